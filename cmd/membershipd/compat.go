@@ -17,8 +17,8 @@ func addFormerServeFlags(fl *pflag.FlagSet, cfg *membershipd.Config) {
 	fl.Lookup(onDamage).Hidden = true
 }
 
-// fillServeFromEnv is fillFromEnv for flags of which two set the same: either of them on the command
-// line wins over the variables of both.
+// fillServeFromEnv is fillFromEnv for "serve", where --on-damage is an alias of --on-corruption. If either flag is
+// on the command line, the environment variables of both are ignored.
 func fillServeFromEnv(fl *pflag.FlagSet, getenv func(string) string) error {
 	given := fl.Changed(onDamage) || fl.Changed(onCorruption)
 	err := fillFromEnv(fl, func(name string) string {
@@ -34,11 +34,13 @@ func fillServeFromEnv(fl *pflag.FlagSet, getenv func(string) string) error {
 	return err
 }
 
-// clientTLSFlags belong to the other commands. Their variables may be set for serve too.
+// clientTLSFlags are the TLS flags of the client commands. "serve" does not read their environment variables, but
+// allows them to be set.
 var clientTLSFlags = []string{"ca", "cert", "key"}
 
-// warnOfClientVariables names the variables that could be mistaken for settings of the node's TLS.
-func warnOfClientVariables(log *slog.Logger, getenv func(string) string) {
+// warnAboutClientVariables logs a warning for each client TLS variable that is set, since an operator could
+// mistake it for the node's TLS configuration.
+func warnAboutClientVariables(log *slog.Logger, getenv func(string) string) {
 	for _, flag := range clientTLSFlags {
 		if getenv(variableOf(flag)) != "" {
 			log.Warn(fmt.Sprintf("%s is for the other commands and has no effect on this node, which reads %s",

@@ -16,6 +16,8 @@ import (
 	"github.com/unibus/unibus/cmd/membershipd/internal/dev"
 )
 
+// newDev returns the command 'membershipd dev'. It checks the flags and prints events; package dev runs the nodes,
+// as child processes of this executable.
 func newDev(getenv func(string) string) *cobra.Command {
 	var cfg dev.Config
 	var asJSON bool
@@ -32,19 +34,20 @@ Exit codes: 0 stopped by one of these signals, 1 failed, 2 wrong usage.`,
   membershipd dev --data-dir bus --port 4222   # the same data, key and URLs at each start
   membershipd dev --json                       # for scripts: wait for the event "ready"`,
 		RunE: func(c *cobra.Command, _ []string) (err error) {
-			if last := math.MaxUint16 - dev.Size + 1; cfg.Port < 0 || cfg.Port > last {
+			if last := math.MaxUint16 - dev.Size + 1; cfg.Port < 0 || cfg.Port > last { // each node takes the next port
 				return fmt.Errorf("--port %d: want 1 to %d, or 0 for any free ports", cfg.Port, last)
 			}
 			if c.Flags().Changed("data-dir") && cfg.DataDir == "" {
 				return errors.New("--data-dir is empty: name a directory, or omit the flag for a temporary one")
 			}
 			if cfg.Program, err = os.Executable(); err != nil {
+				// failed marks an error for exit code 1. The unmarked errors above are wrong usage.
 				return failed(err)
 			}
-			lines := json.NewEncoder(c.OutOrStdout())
+			encoder := json.NewEncoder(c.OutOrStdout())
 			cfg.Report = func(e dev.Event) error {
 				if asJSON {
-					return lines.Encode(e)
+					return encoder.Encode(e)
 				}
 				_, err := io.WriteString(c.OutOrStdout(), devText(e, cfg.Program, getenv))
 				return err
@@ -52,7 +55,7 @@ Exit codes: 0 stopped by one of these signals, 1 failed, 2 wrong usage.`,
 			ctx, stop := devSignals(c.Context())
 			defer stop()
 			if err = dev.Run(ctx, cfg); err != nil && asJSON {
-				err = errors.Join(err, lines.Encode(errorDocument(err)))
+				err = errors.Join(err, encoder.Encode(errorDocument(err)))
 			}
 			return failed(err)
 		},
@@ -64,12 +67,13 @@ Exit codes: 0 stopped by one of these signals, 1 failed, 2 wrong usage.`,
 	return c
 }
 
-// devSignals takes over from [signals], so that neither a second Ctrl-C nor a closed pipe cuts the clean-up short.
+// devSignals replaces the signal handling of [signals], and returns a context that is canceled by SIGINT, SIGTERM
+// or SIGHUP. A second Ctrl-C and SIGPIPE are ignored, so that they cannot interrupt the cleanup.
 func devSignals(ctx context.Context) (context.Context, context.CancelFunc) {
 	stops := []os.Signal{os.Interrupt, syscall.SIGTERM}
 	signal.Reset(stops...)
 	signal.Ignore(syscall.SIGPIPE)
-	if !signal.Ignored(syscall.SIGHUP) { // as under nohup
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores SIGHUP; keep it that way
 		stops = append(stops, syscall.SIGHUP)
 	}
 	return signal.NotifyContext(ctx, stops...)

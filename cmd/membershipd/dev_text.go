@@ -12,8 +12,12 @@ import (
 	"github.com/unibus/unibus/cmd/membershipd/internal/dev"
 )
 
-// Only commands are indented. They have no comments, which an interactive zsh would not skip. Without
-// --no-context, a context that the user has selected would win over NATS_URL, and lead to another cluster.
+// This file has the text that 'membershipd dev' prints for a person. That command runs a local three-node cluster, and
+// on SIGUSR1 restarts the nodes that have ended.
+
+// devGuide is printed when the cluster is first ready. Only commands are indented. They have no trailing comments,
+// which an interactive zsh would treat as arguments. Without --no-context, the user's selected nats context would
+// override NATS_URL and send the commands to another cluster.
 const devGuide = `Three nodes are ready. Their data and logs are in {dir}
 
 {nodes}
@@ -43,7 +47,7 @@ Bring n1 back:
 Ctrl-C stops the nodes and {fate} their data.
 `
 
-// devText is what people read of an event.
+// devText returns the human-readable output for an event.
 func devText(e dev.Event, program string, getenv func(string) string) string {
 	switch e.Kind {
 	case dev.Waiting:
@@ -55,6 +59,7 @@ func devText(e dev.Event, program string, getenv func(string) string) string {
 	case dev.Restored:
 		return "\nAll nodes are ready again.\n" + devNodes(e.Nodes)
 	}
+	// The remaining kind of event is the end of the whole cluster.
 	if e.Temporary {
 		return "\nThe nodes have stopped, and their data are removed.\n"
 	}
@@ -70,9 +75,17 @@ func fillDevGuide(e dev.Event, program string, getenv func(string) string) strin
 	if e.Temporary {
 		fate = "removes"
 	}
-	return strings.NewReplacer("{dir}", e.DataDir, "{nodes}", devNodes(e.Nodes), "{unset}", unsetOtherLogins(getenv),
-		"{urls}", strings.Join(urls, ","), "{key}", shellWord(e.NkeyFile), "{membershipd}", commandFor(program),
-		"{n1}", strconv.Itoa(e.Nodes[0].PID), "{starter}", strconv.Itoa(e.PID), "{fate}", fate).Replace(devGuide)
+	return strings.NewReplacer(
+		"{dir}", e.DataDir,
+		"{nodes}", devNodes(e.Nodes),
+		"{unset}", unsetOtherLogins(getenv),
+		"{urls}", strings.Join(urls, ","),
+		"{key}", shellWord(e.NkeyFile),
+		"{membershipd}", commandFor(program),
+		"{n1}", strconv.Itoa(e.Nodes[0].PID),
+		"{starter}", strconv.Itoa(e.PID), // the 'membershipd dev' process itself
+		"{fate}", fate,
+	).Replace(devGuide)
 }
 
 func devNodes(nodes []dev.Node) string {
@@ -83,7 +96,8 @@ func devNodes(nodes []dev.Node) string {
 	return rows.String()
 }
 
-// unsetOtherLogins returns a line that removes what the user's shell has for another cluster, or "".
+// unsetOtherLogins returns a shell line that unsets the credential and connection variables that the user has set
+// for another cluster, or "" if none are set.
 func unsetOtherLogins(getenv func(string) string) string {
 	names := []string{"NATS_USER", "NATS_PASSWORD", "NATS_TOKEN", "NATS_CREDS", "NATS_JWT", "NATS_SEED",
 		"NATS_CA", "NATS_CERT", "NATS_KEY", "NATS_SOCKS_PROXY"}
@@ -97,12 +111,13 @@ func unsetOtherLogins(getenv func(string) string) string {
 	return "  unset " + strings.Join(names, " ") + "\n"
 }
 
-// commandFor returns the short name of this program if the PATH leads to it.
+// commandFor returns the shell command that runs program: "membershipd" if PATH resolves to it, or else its quoted
+// path.
 func commandFor(program string) string {
 	const short = "membershipd"
 	found, _ := exec.LookPath(short) // after any error, SameFile is false
 	onPath, _ := os.Stat(found)
-	if own, _ := os.Stat(program); os.SameFile(own, onPath) {
+	if self, _ := os.Stat(program); os.SameFile(self, onPath) {
 		return short
 	}
 	return shellWord(program)
@@ -110,6 +125,7 @@ func commandFor(program string) string {
 
 var plainWord = regexp.MustCompile(`^[\w./-]+$`)
 
+// shellWord quotes text for a POSIX shell if necessary.
 func shellWord(text string) string {
 	if plainWord.MatchString(text) {
 		return text

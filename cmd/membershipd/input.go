@@ -6,7 +6,8 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// readText reads a file that a person wrote, however it was saved. "-" is standard input.
+// readText reads a text file of at most limit bytes, and normalizes its encoding and line endings. The path "-"
+// means standard input.
 func readText(stdin io.Reader, path string, limit int64) ([]byte, error) {
 	if path == "-" {
 		return spelling.Read(stdin, limit)

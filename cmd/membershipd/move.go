@@ -15,6 +15,9 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
+// This file has the command line of "membershipd move"; backup.Move does the work. To "fence" a stream is to make it
+// refuse publishes, so that it does not change while it is copied.
+
 const moveHelp = `
 
 Streams, buckets and object stores keep their sequences and times, and consumers their positions.
@@ -28,15 +31,18 @@ A stream that serves at the target, or has taken new messages there, is never de
 --dry-run reads every stream, and lets the target judge empty ones of the same kind, which exist
 for a moment. It changes nothing else.`
 
-// mover is "move in" or "move out".
+// mover implements "move in" and "move out".
+//
+// The embedded target is not the target of the move. It holds the flags with which every client command connects to
+// membershipd, whichever way the data moves, and supplies flags, callFor and print.
 type mover struct {
 	target
-	inward      bool
-	getenv      func(string) string
-	plain       natsLogin
-	move        backup.Move
-	users       userMove
-	undo, force bool
+	toMembershipd bool // from nats-server to membershipd
+	getenv        func(string) string
+	plainLogin    natsLogin // connection to nats-server
+	move          backup.Move
+	users         userMove
+	undo, force   bool
 }
 
 func newMove(getenv func(string) string) *cobra.Command {
@@ -45,7 +51,7 @@ func newMove(getenv func(string) string) *cobra.Command {
 		Example: "  membershipd move in --nats-context prod --dry-run --nkey-file admin.nk",
 		RunE:    func(*cobra.Command, []string) error { return errors.New(`a command is missing: "in" or "out"`) },
 	}
-	c.AddCommand((&mover{inward: true, getenv: getenv}).command(&cobra.Command{
+	c.AddCommand((&mover{toMembershipd: true, getenv: getenv}).command(&cobra.Command{
 		Use: "in", Short: "Take streams, consumers and users from a running nats-server",
 		Example: "  membershipd move in --nats-context prod --config nats.conf --users access.yaml --users-only\n" +
 			"  membershipd move in --nats-context prod --dry-run --nkey-file admin.nk\n" +
@@ -58,13 +64,15 @@ func newMove(getenv func(string) string) *cobra.Command {
 	return c
 }
 
+// command adds the shared help, flags and action to c, and returns c.
 func (m *mover) command(c *cobra.Command) *cobra.Command {
-	c.Long, c.Args = c.Short+"."+moveHelp, cobra.NoArgs
+	c.Long = c.Short + "." + moveHelp
+	c.Args = cobra.NoArgs
 	c.RunE = func(c *cobra.Command, _ []string) error { return m.run(c) }
 	fl := c.Flags()
 	m.flags(c)
-	m.plain.flags(fl)
-	m.users.flags(fl, m.inward)
+	m.plainLogin.flags(fl)
+	m.users.flags(fl, m.toMembershipd)
 	fl.StringSliceVar(&m.move.Streams, "stream", nil, "move only this `stream`, such as KV_settings; can be repeated")
 	fl.StringSliceVar(&m.move.Skip, "skip", nil, "leave this `stream` out; can be repeated")
 	fl.BoolVar(&m.move.DryRun, "dry-run", false, "only check, and print what would move")
@@ -90,56 +98,65 @@ func (m *mover) check() error {
 	case m.undo && (m.move.DryRun || m.users.file != ""):
 		return errors.New("--undo excludes --dry-run and --users")
 	}
-	return m.users.check(m.inward)
+	return m.users.check(m.toMembershipd)
 }
 
-// run connects to the source, and to the target if it is needed.
+// run connects to the source and, unless --force or --users-only is given, to the destination. Then it executes
+// the move. "move in --users-only" also works without any connection, from the configuration file alone.
 func (m *mover) run(c *cobra.Command) error {
 	if err := m.check(); err != nil {
 		return err
 	}
+	// plain and daemon point to the ends of the move that get the nats-server and the membershipd connection.
 	plain, daemon := &m.move.To, &m.move.From
-	if m.inward {
-		plain, daemon, m.move.Reserved = daemon, plain, []string{"unibus.>"}
+	if m.toMembershipd {
+		plain, daemon = daemon, plain
+		m.move.Reserved = []string{"unibus.>"} // the daemon's own subjects
 	}
-	sourceOnly := m.force || m.users.only
-	if m.inward || !sourceOnly {
-		conn, err := m.plain.dial(c.Context(), m.getenv)
-		if *plain = conn; err == nil {
+	// --undo --force does not check the target, and --users-only writes to a file, so neither needs the destination.
+	sourceOnly := m.force || m.users.usersOnly
+	if m.toMembershipd || !sourceOnly {
+		// dial returns errNoNATS if no server was named, which --users-only tolerates.
+		conn, err := m.plainLogin.dial(c.Context(), m.getenv)
+		*plain = conn
+		if err == nil {
 			defer conn.Close()
-		} else if !m.users.only || !errors.Is(err, errNoNATS) {
-			return m.reported(c, err)
+		} else if configFileOnly := m.users.usersOnly && errors.Is(err, errNoNATS); !configFileOnly {
+			return m.reportError(c, err)
 		}
 	}
-	if m.inward && sourceOnly {
-		return m.reported(c, failed(m.do(c.Context(), c)))
+	if m.toMembershipd && sourceOnly {
+		return m.reportError(c, failed(m.execute(c.Context(), c))) // failed marks an error as not a usage error
 	}
-	return m.callFor(c, m.getenv, math.MaxInt64, func(ctx context.Context, conn *control.Client) error {
+	// callFor connects to membershipd, and calls the function with the connection.
+	return m.callFor(c, m.getenv, math.MaxInt64 /* no timeout */, func(ctx context.Context, conn *control.Client) error {
 		*daemon = conn
-		return m.do(ctx, c)
+		return m.execute(ctx, c)
 	})
 }
 
-// reported prints an error for --json, as callFor does.
-func (m *mover) reported(c *cobra.Command, err error) error {
+// reportError also prints err as a JSON document if --json is set, as callFor does. It returns err.
+func (m *mover) reportError(c *cobra.Command, err error) error {
 	if err != nil && m.json {
 		return errors.Join(err, printJSON(c.OutOrStdout(), errorDocument(err)))
 	}
 	return err
 }
 
-// moveResult is what a move prints with --json.
+// moveResult is the --json output of a move.
 type moveResult struct {
 	*backup.Moved
 	Users *movedUsers `json:"users,omitempty"`
 }
 
-func (m *mover) do(ctx context.Context, c *cobra.Command) (err error) {
+// execute performs the move or the undo on the established connections, and prints the result.
+func (m *mover) execute(ctx context.Context, c *cobra.Command) (err error) {
 	if m.undo {
 		names, err := m.move.Undo(ctx)
 		if err != nil {
-			return reasons(err)
+			return flattenError(err)
 		}
+		// The append makes the JSON list [] instead of null.
 		return m.print(c, map[string][]string{"unfenced": append([]string{}, names...)},
 			fmt.Sprintf("%d streams serve at the source again", len(names)))
 	}
@@ -151,23 +168,24 @@ func (m *mover) do(ctx context.Context, c *cobra.Command) (err error) {
 		}
 		lines = result.Users.lines()
 	}
-	if !m.users.only {
+	if !m.users.usersOnly {
 		began := time.Now()
 		m.move.Step = func(stream, what string) {
 			c.PrintErrf("%6.1f s  %s\n", time.Since(began).Seconds(), strings.TrimSpace(stream+" "+what))
 		}
 		moved, err := m.move.Run(withProgress(ctx, c))
 		if err != nil {
-			return reasons(err)
+			return flattenError(err)
 		}
-		result.Moved, lines = &moved, append(lines, movedLines(moved)...)
+		result.Moved = &moved
+		lines = append(lines, movedLines(moved)...)
 	}
 	return m.print(c, result, strings.Join(lines, "\n"))
 }
 
-// reasons keeps several errors apart in one line. It hides their types, whose hints assume that
-// membershipd has failed.
-func reasons(err error) error {
+// flattenError formats joined errors as one line, separated by " | ". It deliberately drops the error types:
+// hintFor would add hints that assume the error came from membershipd, but it may have come from nats-server.
+func flattenError(err error) error {
 	return errors.New(strings.NewReplacer(":\n", ": ", "\n", " | ").Replace(err.Error()))
 }
 
@@ -184,7 +202,7 @@ func movedLines(m backup.Moved) (lines []string) {
 	switch {
 	case m.DryRun:
 		return append(lines, fmt.Sprintf("%d streams can move; nothing was changed", len(m.Streams)))
-	case m.Pause == 0:
+	case m.Pause == 0: // the time from the first fence until the target opened; 0 if nothing was fenced
 		return append(lines, "nothing to do: the account of this login has no stream left to move")
 	}
 	return append(lines, fmt.Sprintf("moved and verified; the pause was %.1f s; point the clients to the target now",

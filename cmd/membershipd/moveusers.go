@@ -20,15 +20,23 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// userMove writes the users of the source into a file for the target. A person reads and applies it.
+// This file implements the --users flag of "membershipd move". "move in" turns the users of a nats-server
+// configuration into an access file for "membershipd apply". "move out" turns the cluster's users into a block for a
+// nats-server configuration. Package natsusers does the translation. membershipd has no passwords, so --keys generates
+// an nkey for each user who had one.
+
+// userMove translates the source's users into a file for the destination. It does not apply the file: the operator
+// reviews it first.
 type userMove struct {
-	file, keys        string
-	only, sharedInbox bool
-	from              natsusers.Import
+	file        string // --users: the file to write
+	keyDir      string // --keys: the directory for new nkeys
+	usersOnly   bool   // --users-only
+	sharedInbox bool
+	from        natsusers.Import // --config and --account
 }
 
 func (u *userMove) flags(fl *pflag.FlagSet, inward bool) {
-	fl.BoolVar(&u.only, "users-only", false, "write --users, and move no stream")
+	fl.BoolVar(&u.usersOnly, "users-only", false, "write --users, and move no stream")
 	if !inward {
 		fl.StringVar(&u.file, "users", "", "write the users into this new `file`, which nats-server can include")
 		fl.BoolVar(&u.sharedInbox, "shared-inbox", false, "let all users subscribe to _INBOX.>, and so read all replies")
@@ -37,12 +45,12 @@ func (u *userMove) flags(fl *pflag.FlagSet, inward bool) {
 	fl.StringVar(&u.file, "users", "", "write the users of --config into this new `file`, for \"membershipd apply\"")
 	fl.StringVar(&u.from.Config, "config", "", "`file` with the configuration of nats-server")
 	fl.StringVar(&u.from.Account, "account", "", "`name` of the account in --config, if it has several")
-	fl.StringVar(&u.keys, "keys", "", "`directory` for new nkeys of the users who have a password")
+	fl.StringVar(&u.keyDir, "keys", "", "`directory` for new nkeys of the users who have a password")
 }
 
 func (u *userMove) check(inward bool) error {
 	switch {
-	case u.file == "" && (u.only || u.sharedInbox || u.keys+u.from.Config+u.from.Account != ""):
+	case u.file == "" && (u.usersOnly || u.sharedInbox || u.keyDir+u.from.Config+u.from.Account != ""):
 		return errors.New("--users is required: the file to write the users into")
 	case u.file != "" && inward && u.from.Config == "":
 		return errors.New("--users needs --config: the configuration of nats-server")
@@ -66,13 +74,15 @@ func (m movedUsers) lines() (lines []string) {
 	return append(lines, "the users are in "+m.File+": read it, and give it to the target")
 }
 
-// write never replaces a file, which a person may have edited. The source may be nil on the way in.
+// write translates the users and writes them to u.file. It never replaces an existing file, which the operator may
+// have edited; a file with identical content is accepted. source may be nil for "move in".
 func (u *userMove) write(ctx context.Context, source *control.Client, dryRun bool) (*movedUsers, error) {
 	text, notes, err := u.translate(ctx, source, dryRun)
 	if err != nil {
 		return nil, err
 	}
-	old, err := spelling.ReadFile(u.file, max(int64(len(text)), 16<<20))
+	const minReadLimit = 16 << 20 // bytes
+	old, err := spelling.ReadFile(u.file, max(int64(len(text)), minReadLimit))
 	switch missing := errors.Is(err, fs.ErrNotExist); {
 	case missing && dryRun:
 		_, err = os.Stat(filepath.Dir(u.file))
@@ -81,9 +91,11 @@ func (u *userMove) write(ctx context.Context, source *control.Client, dryRun boo
 	case err == nil && !bytes.Equal(old, text):
 		err = fmt.Errorf("%s exists with other content: choose another file for --users", u.file)
 	}
-	return &movedUsers{u.file, !dryRun, notes}, err
+	return &movedUsers{File: u.file, Written: !dryRun, Notes: notes}, err
 }
 
+// translate returns the content of the users file, and notes on what could not be carried over.
+// Only "move in" has a configuration file, so its presence selects the direction.
 func (u *userMove) translate(ctx context.Context, source *control.Client,
 	dryRun bool) (_ []byte, _ []string, err error) {
 	if u.from.Config == "" {
@@ -98,8 +110,8 @@ func (u *userMove) translate(ctx context.Context, source *control.Client,
 			return nil, nil, err
 		}
 	}
-	if u.keys != "" {
-		u.from.Key = func(name string) (string, error) { return keyAt(filepath.Join(u.keys, name+".nk"), dryRun) }
+	if u.keyDir != "" {
+		u.from.Key = func(name string) (string, error) { return keyAt(filepath.Join(u.keyDir, name+".nk"), dryRun) }
 	}
 	f, notes, err := u.from.File()
 	if err != nil {

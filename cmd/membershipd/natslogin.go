@@ -13,22 +13,25 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
+// This file connects "membershipd move" to the plain nats-server cluster that it copies streams from or to. The flags
+// and environment variables follow the nats CLI. A flag overrides its variable.
+
 var errNoNATS = errors.New("name the nats-server with --nats-server or --nats-context")
 
-// natsLogin is how a command reaches plain nats-server.
+// natsLogin holds the flags for connecting to a plain nats-server.
 type natsLogin struct {
 	url, context, creds, nkey, user, ca, cert, key, inbox string
 	tlsFirst                                              bool
 }
 
-// natsSetting is a flag of the nats command, with its variable.
-type natsSetting struct {
+// natsFlag describes a flag of the nats CLI and its environment variable. Here the flag has the prefix "nats-".
+type natsFlag struct {
 	value                 *string
 	flag, variable, usage string
 }
 
-func (l *natsLogin) settings() []natsSetting {
-	return []natsSetting{
+func (l *natsLogin) settings() []natsFlag {
+	return []natsFlag{
 		{&l.url, "server", "NATS_URL", "`URL`s of nats-server, with commas between them"},
 		{&l.context, "context", "NATS_CONTEXT", "saved context of the nats command, by `name`"},
 		{&l.creds, "creds", "NATS_CREDS", "`file` with the user's credentials"},
@@ -48,7 +51,8 @@ func (l *natsLogin) flags(fl *pflag.FlagSet) {
 	fl.BoolVar(&l.tlsFirst, "nats-tlsfirst", false, "begin TLS before the server's greeting")
 }
 
-// dial does not wrap the errors of the connection: their hints would name the flags for membershipd.
+// dial connects to nats-server. It does not wrap connection errors: hintFor, which adds advice to errors that it
+// recognizes, would then suggest the flags for connecting to membershipd.
 func (l *natsLogin) dial(ctx context.Context, getenv func(string) string) (*control.Client, error) {
 	for _, s := range l.settings() {
 		if *s.value == "" {
@@ -59,6 +63,7 @@ func (l *natsLogin) dial(ctx context.Context, getenv func(string) string) (*cont
 	if err != nil {
 		return nil, err
 	}
+	// Reconnect forever, but without a reconnect buffer: a request during an outage fails instead of being sent later.
 	nc, err := nats.Connect(url, append(options, nats.Name("membershipd move"), nats.MaxReconnects(-1),
 		nats.ReconnectWait(client.ReconnectWait), nats.ReconnectBufSize(-1), nats.PingInterval(requestTimeout))...)
 	if err != nil {
@@ -68,10 +73,12 @@ func (l *natsLogin) dial(ctx context.Context, getenv func(string) string) (*cont
 		nc.Close()
 		return nil, failed(err)
 	}
+	// With the adopted connection, a request that the user may not send fails at once instead of timing out.
 	return control.Adopt(nc), nil
 }
 
-// checkDomain keeps a move away from the streams of another domain than the context names.
+// checkDomain returns an error unless the connected server is in the given JetStream domain. Without this check, a
+// move would act on the streams of a different domain than the context names. An empty domain matches any server.
 func checkDomain(ctx context.Context, nc *nats.Conn, domain string) error {
 	js, err := jetstream.New(nc)
 	if err != nil || domain == "" {

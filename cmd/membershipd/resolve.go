@@ -12,8 +12,10 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
+// newResolve returns the command 'membershipd resolve', with which an operator settles a conflict between a stream's
+// replicas that the nodes cannot settle themselves.
 func newResolve(getenv func(string) string) *cobra.Command {
-	var t target
+	var t target // the flags for reaching the cluster and for the output format
 	var req control.ResolveRequest
 	c := &cobra.Command{
 		Use: "resolve STREAM --keep NODE", Short: "Say which replica of a stream is right", Args: exactly(1),
@@ -29,7 +31,7 @@ diverged/. "membershipd status" shows when they are healed.`,
 				return errors.New("--keep is required: the node whose replica is right")
 			}
 			req.Stream = args[0]
-			if !strings.Contains(req.Stream, "/") {
+			if !strings.Contains(req.Stream, "/") { // the request needs ACCOUNT/STREAM; default to the users' account
 				req.Stream = streams.AccountBus + "/" + req.Stream
 			}
 			return t.call(c, getenv, func(ctx context.Context, client *control.Client) error {

@@ -2,5 +2,5 @@
 
 package main
 
-// execute leaves the restart to a supervisor.
+// execute does nothing on platforms without exec. The process exits, and a supervisor has to restart it.
 func execute(string, []string, []string) error { return nil }

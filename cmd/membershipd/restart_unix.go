@@ -4,4 +4,5 @@ package main
 
 import "syscall"
 
+// execute replaces the current process. It returns only on error.
 var execute = syscall.Exec

@@ -64,7 +64,7 @@ one of its guarantees or that contradicts a flag. It reads the file only when it
 			if f.check {
 				return checkSettings(c.OutOrStdout(), cfg, f.config != "")
 			}
-			warnOfClientVariables(cfg.Log, getenv)
+			warnAboutClientVariables(cfg.Log, getenv)
 			cfg.EndOnDamage = true // see restartToRepair
 			d, err := membershipd.New(cfg)
 			if err != nil {
@@ -72,7 +72,7 @@ one of its guarantees or that contradicts a flag. It reads the file only when it
 			}
 			defer onHangup(d.Reload)()
 			if getenv("GOGC") == "" { // else the operator has chosen when to collect
-				go collectWhenIdle(c.Context())
+				go runIdleGC(c.Context())
 			}
 			return failed(restartToRepair(c.Context(), cfg.Log, d.Run(c.Context())))
 		},

@@ -106,7 +106,7 @@ func statusRows(s health.Status, peers map[string]health.Status) []string {
 			waiting = append(waiting, name+" is not ready: "+firstReasons(n.Reasons))
 		}
 		scrubs = scrubs || n.Store.Scrub != health.Scrub{}
-		scrub = append(scrub, name+": "+scrubWords(n.Store))
+		scrub = append(scrub, name+": "+describeScrub(n.Store))
 		healed = append(healed, prefixed(name, n.Store.Repaired)...)
 		compared = slices.Concat(compared, prefixed(name+" DIFFERS", n.Replicas.Differ.First),
 			prefixed(name+" has healed", n.Replicas.Healed.First),

@@ -7,8 +7,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/health"
 )
 
-// scrubWords says how far a node has verified its store.
-func scrubWords(store health.Store) string {
+// describeScrub describes the state of a node's scrub, the background verification of its store, for "status".
+func describeScrub(store health.Store) string {
 	s := store.Scrub
 	last := "the whole store was last read " + s.LastPass.UTC().Format("2006-01-02 15:04 UTC")
 	switch {

@@ -13,11 +13,11 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/health"
 )
 
-// newerServer says how to get a daemon with a version of nats-server.
-const newerServer = `install a release package, or run "make build NATS=v%s"`
+// serverUpgradeHint is a format string that tells how to get a membershipd with a given nats-server version.
+const serverUpgradeHint = `install a release package, or run "make build NATS=v%s"`
 
 func newWorkarounds() *cobra.Command {
-	var out target // only prints
+	var out target // used only for its output methods; the command does not connect
 	c := &cobra.Command{
 		Use: "workarounds", Short: "List what this binary does against bugs of nats-server", Args: cobra.NoArgs,
 		Long: `List what this binary does against bugs of the nats-server that it embeds, and the bugs that only
@@ -53,10 +53,10 @@ func workaroundRows(s health.Server) (rows []string) {
 	for _, bug := range s.Bugs {
 		rows = append(rows, "  - "+bug)
 	}
-	return append(rows, "", fmt.Sprintf("To get that server, "+newerServer+".", s.FixedIn))
+	return append(rows, "", fmt.Sprintf("To get that server, "+serverUpgradeHint+".", s.FixedIn))
 }
 
-// addServerFlags is for the commands that open a store.
+// addServerFlags adds the flags for the embedded nats-server to a command that opens a store.
 func addServerFlags(fl *pflag.FlagSet, cfg *membershipd.Config) {
 	fl.StringSliceVar(&cfg.DisableWorkaround, "disable-workaround", nil,
 		"`name` of a workaround to turn off, which can lose messages; repeat it, or use commas; "+
@@ -65,7 +65,8 @@ func addServerFlags(fl *pflag.FlagSet, cfg *membershipd.Config) {
 		"run although the embedded nats-server is neither a tested release nor a later patch of one")
 }
 
-// serverWarnings says why the guarantees may not hold on one node.
+// serverWarnings returns the reasons why the guarantees may not hold on a node: an untested nats-server, or
+// disabled workarounds.
 func serverWarnings(s health.Server) (warnings []string) {
 	if s.Untested {
 		warnings = append(warnings, "the daemon is NOT TESTED with nats-server "+s.Version)
@@ -82,25 +83,26 @@ func serverWarnings(s health.Server) (warnings []string) {
 	return warnings
 }
 
-// serverLines returns for "status" the versions of nats-server, the warnings, and a note for each outdated version.
-// Nodes of earlier releases do not tell, and are left out.
+// serverLines returns the lines of "status" about the embedded nats-server: the versions in use, each node's
+// warnings, and a note for each outdated version. Nodes of earlier releases do not report a version, and are
+// omitted.
 func serverLines(names []string, nodes map[string]health.Status) []string {
 	var versions, warnings, notes []string
-	runOn := map[string][]string{}
+	nodesByVersion := map[string][]string{}
 	for _, name := range names {
 		s := nodes[name].Server
 		if s.Version == "" {
 			continue
 		}
-		if s.MissingFixes > 0 && runOn[s.Version] == nil {
-			notes = append(notes, fmt.Sprintf(`note: %s lacks %d fixes (see "membershipd workarounds"); `+newerServer,
+		if s.MissingFixes > 0 && nodesByVersion[s.Version] == nil {
+			notes = append(notes, fmt.Sprintf(`note: %s lacks %d fixes (see "membershipd workarounds"); `+serverUpgradeHint,
 				s.Version, s.MissingFixes, s.FixedIn))
 		}
-		runOn[s.Version] = append(runOn[s.Version], name)
+		nodesByVersion[s.Version] = append(nodesByVersion[s.Version], name)
 		warnings = append(warnings, prefixed(name, serverWarnings(s))...)
 	}
-	for _, version := range slices.Sorted(maps.Keys(runOn)) {
-		versions = append(versions, version+" on "+strings.Join(runOn[version], ", "))
+	for _, version := range slices.Sorted(maps.Keys(nodesByVersion)) {
+		versions = append(versions, version+" on "+strings.Join(nodesByVersion[version], ", "))
 	}
 	return slices.Concat(versions, warnings, notes)
 }

@@ -187,7 +187,8 @@ func TestAnswersGoToTheAsker(t *testing.T) {
 			t.Errorf("%s: there is a stream that collects payments", what)
 		}
 	}
-	if m, err := rita.Request("svc.echo", []byte("hello"), servertest.WaitTimeout); err != nil || string(m.Data) != "hello" {
+	if m, err := rita.Request("svc.echo", []byte("hello"), servertest.WaitTimeout); err != nil ||
+		string(m.Data) != "hello" {
 		t.Errorf("an honest request: %v", err)
 	}
 	s.storeTrace(t, s.add(t, s.admin, "tina", "reader"))

@@ -24,7 +24,9 @@ func (c *inProcess) awayFor(i int, d time.Duration) {
 	}
 }
 
-func (c *inProcess) reasons(i int) string { return strings.Join(c.nodes[i].eval.View().Reasons, "; ") }
+func (c *inProcess) reasons(i int) string {
+	return strings.Join(c.nodes[i].evaluator.View().Reasons, "; ")
+}
 
 // TestWrongClock starts a node whose clock is an hour off. It must wait and say why, and start once
 // its clock is right, or at once with --on-clock=ignore.

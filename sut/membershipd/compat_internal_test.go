@@ -51,7 +51,7 @@ func TestServezIsReadyz(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	routes := (&endpoints{eval: d.eval.Evaluator, metrics: http.NotFoundHandler(), log: d.log}).routes()
+	routes := (&endpoints{eval: d.evaluator.Evaluator, metrics: http.NotFoundHandler(), log: d.log}).routes()
 	for _, path := range []string{"/readyz", "/servez", "/servez"} {
 		w := httptest.NewRecorder()
 		routes.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil))

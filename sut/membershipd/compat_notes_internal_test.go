@@ -41,10 +41,10 @@ func checkStoredNotes(t *testing.T, notes string) {
 	if removed, err := leave.WasRemoved(dir); !removed {
 		t.Errorf("removed.json has no effect: %v", err)
 	}
-	if err := d.store.rewriteAfterFailure(t.Context()); err != nil || !missing(filepath.Join(dir, "server-failed")) {
+	if err := d.store.rewriteAfterFailure(t.Context()); err != nil || !pathMissing(filepath.Join(dir, "server-failed")) {
 		t.Errorf("server-failed has no effect: %v", err)
 	}
-	if err := calls.DropUnfinishedRestores(dir, "BUS", log); err != nil || !missing(half) {
+	if err := calls.DropUnfinishedRestores(dir, "BUS", log); err != nil || !pathMissing(half) {
 		t.Errorf("the mark of an unfinished restore has no effect: %v", err)
 	}
 	if _, err := api.LoadSeed(filepath.Join(dir, "deleted-after-its-import"), dir, log); err != nil {

@@ -87,7 +87,8 @@ func (c Config) checkCluster() error {
 	case c.AuthMaxStaleness < 0:
 		return fmt.Errorf("--auth-max-staleness %s: want a positive duration, or 0 for no limit", c.AuthMaxStaleness)
 	case c.failoverAfter() < failover.MinLostTimeout || c.failoverAfter() > failover.MaxLostTimeout:
-		return fmt.Errorf("--failover-after %s: want %s to %s", c.FailoverAfter, failover.MinLostTimeout, failover.MaxLostTimeout)
+		return fmt.Errorf("--failover-after %s: want %s to %s", c.FailoverAfter,
+			failover.MinLostTimeout, failover.MaxLostTimeout)
 	case c.LameDuck < 0 || c.LameDuck > maxLameDuck:
 		return fmt.Errorf("--lame-duck %s: want 0 to %s", c.LameDuck, maxLameDuck)
 	}

@@ -108,7 +108,7 @@ func TestDamagedNodeIsRepaired(t *testing.T) {
 	c.stop(2)
 	c.start(1)
 	untilTrue(t, "n2 waits for a whole copy", func() bool {
-		return strings.Contains(strings.Join(c.nodes[1].eval.View().Reasons, "\n"), "CONTROL/DMG") &&
+		return strings.Contains(strings.Join(c.nodes[1].evaluator.View().Reasons, "\n"), "CONTROL/DMG") &&
 			len(c.nodes[1].status().Store.Damaged) > 0
 	})
 	if c.nodes[1].running.Load() != nil {
@@ -137,7 +137,7 @@ func TestDamagedNodeIsRepaired(t *testing.T) {
 	c.confs[1].OnCorruption = repair.PolicyHalt
 	c.start(1)
 	untilTrue(t, "n2 waits for a human", func() bool {
-		return strings.Contains(strings.Join(c.nodes[1].eval.View().Reasons, "\n"), fmt.Sprintf("--on-corruption=%s",
+		return strings.Contains(strings.Join(c.nodes[1].evaluator.View().Reasons, "\n"), fmt.Sprintf("--on-corruption=%s",
 			repair.PolicyHalt))
 	})
 	c.stop(1)

@@ -39,7 +39,7 @@ func TestHealthCoversUsersStreams(t *testing.T) {
 	must(single, err)
 	name := single.CachedInfo().Cluster.Leader
 	home := slices.IndexFunc(c.confs, func(c Config) bool { return c.Name == name })
-	if d := c.nodes[home].report.freshStatus().Data; d.Examined && d.Unreplicated.Count != 1 {
+	if d := c.nodes[home].reporter.freshStatus().Data; d.Examined && d.Unreplicated.Count != 1 {
 		t.Errorf("the status lacks the stream that was just created: %+v", d)
 	}
 	for range messages {
@@ -67,7 +67,7 @@ func TestHealthCoversUsersStreams(t *testing.T) {
 
 	must(nil, os.RemoveAll(c.confs[home].DataDir))
 	c.start(home)
-	untilTrue(t, "the rebuilt node is ready", func() bool { return c.nodes[home].eval.View().Ready })
+	untilTrue(t, "the rebuilt node is ready", func() bool { return c.nodes[home].evaluator.View().Ready })
 	srv := c.nodes[home].running.Load().server.NATS
 	bus, err := srv.JszAccount(&server.JSzOptions{Account: streams.AccountBus, Streams: true})
 	must(bus, err)

@@ -20,14 +20,14 @@ const (
 	lockFile     = "lock"      // locked while a daemon uses the directory
 )
 
-// owner identifies the node that a data directory belongs to. nats-server derives its Raft peer ID from the server
-// name. Under another name, the store would join as a new peer, and the old peer would count as down forever.
-type owner struct {
+// dataDirOwner identifies the node that a data directory belongs to. nats-server derives its Raft peer ID from the
+// server name. Under another name, the store would join as a new peer, and the old peer would count as down forever.
+type dataDirOwner struct {
 	Name    string `json:"name"`
 	Cluster string `json:"cluster"`
 }
 
-func readOwner(dir string) (o owner, err error) {
+func readOwner(dir string) (o dataDirOwner, err error) {
 	path := filepath.Join(dir, identityFile)
 	b, err := os.ReadFile(path)
 	if err != nil {
@@ -100,8 +100,8 @@ func realPath(path string) (string, error) {
 	return filepath.EvalSymlinks(filepath.Clean(path))
 }
 
-// missing reports whether nothing exists at path. A dangling symlink exists.
-func missing(path string) bool {
+// pathMissing reports whether nothing exists at path. A dangling symlink exists.
+func pathMissing(path string) bool {
 	_, err := os.Lstat(path)
 	return errors.Is(err, fs.ErrNotExist)
 }

@@ -93,7 +93,7 @@ func TestStatusNamesStreamsThatAreNotServed(t *testing.T) {
 	putFiles(t, c.confs[0].DataDir, "{}", "jetstream/SHOP/streams/ORDERS/meta.inf")
 	c.start(0)
 	untilTrue(t, "the node is ready, and names the stream", func() bool {
-		return c.nodes[0].eval.View().Ready && strings.Contains(c.nodes[0].status().Posture.Why, "SHOP/ORDERS")
+		return c.nodes[0].evaluator.View().Ready && strings.Contains(c.nodes[0].status().Posture.Why, "SHOP/ORDERS")
 	})
 }
 
@@ -115,14 +115,14 @@ func TestRecoveryIsKilled(t *testing.T) {
 				}
 			}
 			putFiles(t, storeDir(dir), "old", "block")
-			r := &Recovery{dir: dir, staged: stagingDir(dir)}
+			r := &Recovery{dir: dir, stagingDir: stagingDir(dir)}
 			err := r.stage(t.Context())
-			putFiles(t, r.staged, "new", "jetstream/block", "damaged/1/why.json")
+			putFiles(t, r.stagingDir, "new", "jetstream/block", "damaged/1/why.json")
 			if steps >= 1 {
 				err = errors.Join(err, r.beginExchange())
 			}
 			if steps >= 2 {
-				err = errors.Join(err, move(filepath.Join(r.staged, storeFolder), storeDir(dir)))
+				err = errors.Join(err, move(filepath.Join(r.stagingDir, storeFolder), storeDir(dir)))
 			}
 			release, failed := claimDataDir(Config{Name: "n1", ClusterName: "unibus", DataDir: dir,
 				Log: slog.New(slog.DiscardHandler)})
@@ -137,7 +137,7 @@ func TestRecoveryIsKilled(t *testing.T) {
 				b, _ := os.ReadFile(path) // directories have no content
 				return string(b) == "old" && strings.Contains(path, "before-recovery-")
 			})
-			if steps > 0 && (!kept || !missing(r.staged) || missing(filepath.Join(dir, "damaged/1/why.json"))) {
+			if steps > 0 && (!kept || !pathMissing(r.stagingDir) || pathMissing(filepath.Join(dir, "damaged/1/why.json"))) {
 				t.Errorf("%s, %d steps: left %q", form, steps, listFiles(t, root))
 			}
 		}

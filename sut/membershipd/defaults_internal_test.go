@@ -64,7 +64,7 @@ func TestNoDefaultIsTighterThanOnPlainNATS(t *testing.T) {
 
 func TestTheSettingsFileOverridesTheStreamQueue(t *testing.T) {
 	t.Parallel()
-	queueBytes, queueMsgs := memory.StreamQueue(memory.Available())
+	queueBytes, queueMsgs := memory.StreamQueueLimits(memory.AvailableBytes())
 	for text, want := range map[string][2]int64{
 		"": {queueBytes, int64(queueMsgs)},
 		"jetstream { max_buffered_size: 8MB, max_buffered_msgs: 2000 }": {8 << 20, 2000},

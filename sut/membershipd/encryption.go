@@ -35,9 +35,9 @@ func explainKeyError(err error) error {
 		"as jetstream.prev_key beside a new one", ErrConfig, err)
 }
 
-// convert re-encrypts the store with the configured key and cipher where necessary. It runs after the repair and
+// reencryptStore re-encrypts the store with the configured key and cipher where necessary. It runs after the repair and
 // before the server starts, and shows its progress as the guard's reason for not being ready.
-func (e Encryption) convert(ctx context.Context, dataDir string, guard *repair.Guard, log *slog.Logger) error {
+func (e Encryption) reencryptStore(ctx context.Context, dataDir string, guard *repair.Guard, log *slog.Logger) error {
 	began, blocks := time.Now(), 0
 	defer guard.SetReason("")
 	err := e.keys().Convert(ctx, dataDir, func(s store.Stream, block, of int) {

@@ -100,7 +100,7 @@ func TestServerThatMetDamageKeepsTheDataDirectory(t *testing.T) {
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- d.Run(t.Context()) }()
-	untilTrue(t, "n2 is ready", func() bool { return d.eval.View().Ready })
+	untilTrue(t, "n2 is ready", func() bool { return d.evaluator.View().Ready })
 	d.sup.Fail(repair.ErrDamaged) // as the guard does; a server that is really frozen would outlive the test
 	if err := <-ended; !errors.Is(err, repair.ErrDamaged) {
 		t.Fatalf("Run returns %v", err)

@@ -152,7 +152,7 @@ func (c *inProcess) lookAgain(t *testing.T, i int) {
 	t.Helper()
 	since := time.Now()
 	untilTrue(t, "the node looks at its buckets", func() bool {
-		return c.nodes[i].eval.View().At.Sub(since) > time.Second
+		return c.nodes[i].evaluator.View().At.Sub(since) > time.Second
 	})
 }
 

@@ -110,7 +110,7 @@ func TestDiskThatHangs(t *testing.T) {
 
 	hang(t, filepath.Join(d.cfg.DataDir, diskprobe.File))
 	untilTrue(t, "it says that its disk does not answer", func() bool {
-		return strings.Contains(strings.Join(d.eval.View().Reasons, "\n"),
+		return strings.Contains(strings.Join(d.evaluator.View().Reasons, "\n"),
 			"nothing was synced in the data directory for")
 	})
 	d.store.disk.GiveUp()

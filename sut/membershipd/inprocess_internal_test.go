@@ -63,7 +63,7 @@ func newTestNode(cfg Config) (*testNode, error) {
 	return &testNode{d.node, d.Run, d.Reload}, nil
 }
 
-func (n *testNode) status() health.Status { return n.report.status() }
+func (n *testNode) status() health.Status { return n.reporter.status() }
 
 // lockedBuffer collects the logs of several daemons.
 type lockedBuffer struct {
@@ -177,7 +177,7 @@ func (c *inProcess) start(i int) {
 		case <-done:
 			return true
 		default:
-			return !d.eval.View().At.IsZero()
+			return !d.evaluator.View().At.IsZero()
 		}
 	})
 	c.nodes[i] = d
@@ -202,7 +202,7 @@ func (c *inProcess) startAll() {
 	// Two nodes that dial each other at once may both close the route, and are ready through the third.
 	for _, node := range c.nodes {
 		untilTrue(c.t, "each node can place streams on all others", func() bool {
-			s := node.eval.View()
+			s := node.evaluator.View()
 			return s.Ready && len(s.Peers) == len(c.nodes)-1 &&
 				!slices.ContainsFunc(s.Peers, func(p health.Peer) bool { return !fullyLinked(node, p) })
 		})
@@ -215,7 +215,7 @@ func (c *inProcess) ready(nodes ...int) {
 	c.t.Helper()
 	for _, i := range nodes {
 		untilTrue(c.t, c.confs[i].Name+" is ready", func() bool {
-			s := c.nodes[i].eval.View()
+			s := c.nodes[i].evaluator.View()
 			return s.Ready && !slices.ContainsFunc(s.Peers, func(p health.Peer) bool {
 				return p.Connected && !fullyLinked(c.nodes[i], p)
 			})

@@ -202,7 +202,7 @@ func (c *inProcess) restartAll() {
 		c.start(node)
 	}
 	for _, node := range c.nodes {
-		untilTrue(c.t, "the node serves", func() bool { return node.eval.View().Serves })
+		untilTrue(c.t, "the node serves", func() bool { return node.evaluator.View().Serves })
 	}
 }
 
@@ -260,7 +260,7 @@ func (s *comparedStream) awaitHeld(want seqset.Set, nodes ...int) {
 func (s *comparedStream) awaitDoubt(why string) {
 	s.Helper()
 	untilTrue(s, "n1 asks about "+s.cfg.Name, func() bool {
-		view := s.c.nodes[0].eval.View()
+		view := s.c.nodes[0].evaluator.View()
 		return !view.Ready && s.in(s.status(0).Kept) != "" && slices.ContainsFunc(view.Data.Behind.First,
 			func(reason string) bool {
 				return strings.Contains(reason, why) && strings.Contains(reason, "membershipd resolve BUS/"+s.cfg.Name)

@@ -106,25 +106,25 @@ func (m *membership) newBootstrap(s *embedded.Server, js streams.Client) *stream
 }
 
 // start lets the node take part in elections, and in the creation of the control plane's buckets.
-func (m *membership) start(ctx context.Context, tasks *supervisor.Group, r *running) error {
-	if err := r.leave.Listen(ctx, r.Control); err != nil {
+func (m *membership) start(ctx context.Context, tasks *supervisor.Group, r *runningParts) error {
+	if err := r.leaver.Listen(ctx, r.Control); err != nil {
 		return err
 	}
 	tasks.GoOrFail("heartbeats", func(ctx context.Context) error { return m.beats.Run(ctx, r.Control) })
 	tasks.GoOrFail("failover", func(ctx context.Context) error { return m.failOver(ctx, r) })
-	tasks.GoOrFail("pulls in flight", func(ctx context.Context) error { return r.server.InFlight.Run(ctx, r.System) })
-	tasks.GoOrFail("replica target", func(ctx context.Context) error { return r.boot.FollowSetting(ctx, r.Control) })
+	tasks.GoOrFail("pulls in flight", func(ctx context.Context) error { return r.server.PullTracker.Run(ctx, r.System) })
+	tasks.GoOrFail("replica target", func(ctx context.Context) error { return r.bootstrap.FollowSetting(ctx, r.Control) })
 	tasks.Go("Raft heartbeats", r.server.CoalesceHeartbeats)
 	tasks.Go("ports", r.server.GuardPorts)
 	tasks.GoOrFail("founding", func(ctx context.Context) error {
 		return m.founder.Run(ctx, r.server.NATS, r.server.Leadership, r.System)
 	})
-	tasks.Go("bootstrap", r.boot.Run)
+	tasks.Go("bootstrap", r.bootstrap.Run)
 	return nil
 }
 
 // failOver replaces lost leaders at once, until ctx ends.
-func (m *membership) failOver(ctx context.Context, r *running) error {
+func (m *membership) failOver(ctx context.Context, r *runningParts) error {
 	err := failover.Run(ctx, failover.Config{
 		Server: r.server.NATS, SysConn: r.System, Log: m.log, RouteChanged: m.routesChanged, After: m.cfg.failoverAfter(),
 		Passive:       !m.cfg.FastFailover || mutant.Planted == mutant.SlowFailover,

@@ -16,8 +16,8 @@ type nodeHealth struct {
 
 func (v *nodeHealth) ready() bool { return v.View().Ready }
 
-// serves reports whether the node is ready, or lacks only disk space or some stream and consumer replicas.
-func (v *nodeHealth) serves() bool { return v.View().Serves }
+// isServing reports whether the node is ready, or lacks only disk space or some stream and consumer replicas.
+func (v *nodeHealth) isServing() bool { return v.View().Serves }
 
 // leadsMeta reports whether this node is the JetStream meta leader.
 func (v *nodeHealth) leadsMeta() bool {
@@ -25,8 +25,8 @@ func (v *nodeHealth) leadsMeta() bool {
 	return ok && streams.LeadsMeta(f)
 }
 
-// announceStop permanently marks the node as not ready.
-func (v *nodeHealth) announceStop() {
+// markStopping permanently marks the node as not ready.
+func (v *nodeHealth) markStopping() {
 	v.stopping.Store(true)
 	v.Kick()
 }

@@ -203,7 +203,7 @@ func setJetStream(o *server.Options, c Config) error {
 	o.JetStreamMaxMemory, o.JetStreamMaxStore = c.MaxMemory, c.MaxStore
 	o.JetStreamKey, o.JetStreamOldKey, o.JetStreamCipher = c.Encryption.Key, c.Encryption.PrevKey, c.Encryption.Cipher
 	o.JetStreamConcurrentIOs = cmp.Or(o.JetStreamConcurrentIOs, min(concurrentIO, descriptors.MaxIO()))
-	queueBytes, queueMsgs := memory.StreamQueue(memory.Available())
+	queueBytes, queueMsgs := memory.StreamQueueLimits(memory.AvailableBytes())
 	o.StreamMaxBufferedSize = cmp.Or(o.StreamMaxBufferedSize, queueBytes)
 	o.StreamMaxBufferedMsgs = cmp.Or(o.StreamMaxBufferedMsgs, queueMsgs)
 	o.SyncAlways, o.SyncInterval = interval == 0, interval
@@ -216,7 +216,8 @@ func setJetStream(o *server.Options, c Config) error {
 // embedding returns what the settings decide about the server that opens the store.
 func (c Config) embedding(o *server.Options, guard *repair.Guard, log *slog.Logger) embedded.Config {
 	return embedded.Config{
-		DataDir: c.DataDir, Keys: c.Encryption.keys(), Options: o, Campaigns: !c.FastFailover, Guard: guard, Log: log,
-		Convert: func(ctx context.Context) error { return c.Encryption.convert(ctx, c.DataDir, guard, log) },
+		DataDir: c.DataDir, Keys: c.Encryption.keys(), Options: o, CampaignAfterProbation: !c.FastFailover,
+		RepairGuard: guard, Log: log,
+		ConvertEncryption: func(ctx context.Context) error { return c.Encryption.reencryptStore(ctx, c.DataDir, guard, log) },
 	}
 }

@@ -68,7 +68,7 @@ func Recover(ctx context.Context, cfg Config) (r *Recovery, err error) {
 	if err != nil {
 		return nil, err
 	}
-	r = &Recovery{Node: own.Name, dir: dir, staged: stagingDir(dir), unlock: unlock}
+	r = &Recovery{Node: own.Name, dir: dir, stagingDir: stagingDir(dir), unlock: unlock}
 	discard := r.Discard // after an error r is nil
 	defer func() {
 		if err != nil {
@@ -93,7 +93,7 @@ func Recover(ctx context.Context, cfg Config) (r *Recovery, err error) {
 	}
 	r.Members = len(members)
 	solo := DefaultConfig()
-	solo.Name, solo.ClusterName, solo.DataDir, solo.MaxStore, solo.Log = own.Name, own.Cluster, r.staged, recoveryMax,
+	solo.Name, solo.ClusterName, solo.DataDir, solo.MaxStore, solo.Log = own.Name, own.Cluster, r.stagingDir, recoveryMax,
 		cfg.Log
 	solo.Encryption, solo.MaxMemory = cfg.Encryption, recoveryMax
 	for {
@@ -112,7 +112,7 @@ func Recover(ctx context.Context, cfg Config) (r *Recovery, err error) {
 }
 
 // errIncomplete means that replicas of this node wait for others, and that their Raft logs are now in
-// Recovery.dropped.
+// Recovery.droppedGroups.
 var errIncomplete = errors.New("a replica is incomplete")
 
 // refuseWhileOthersAnswer also protects a node that runs: its own address is among the routes.
@@ -138,10 +138,10 @@ func (r *Recovery) run(ctx context.Context, solo Config, members []string) error
 	select {
 	case err := <-sup.Failed():
 		cancel()
-		_, _ = await.AtMost(embedded.StopGrace, func() { <-done }) //nolint:errcheck // the first error counts
+		_, _ = await.AtMost(embedded.StopTimeout, func() { <-done }) //nolint:errcheck // the first error counts
 		return err
 	case err := <-done:
-		return cmp.Or(sup.Poll(), err)
+		return cmp.Or(sup.PollFailure(), err)
 	}
 }
 
@@ -193,10 +193,10 @@ func (r *Recovery) takeOver(ctx context.Context, solo Config, members []string, 
 	switch {
 	case err != nil || len(groups) == 0:
 		return err
-	case slices.ContainsFunc(groups, func(g string) bool { return slices.Contains(r.dropped, g) }):
+	case slices.ContainsFunc(groups, func(g string) bool { return slices.Contains(r.droppedGroups, g) }):
 		return fmt.Errorf("a replica stays without a leader: %w", errIncomplete)
 	}
-	r.dropped = append(r.dropped, groups...)
+	r.droppedGroups = append(r.droppedGroups, groups...)
 	return errIncomplete
 }
 
@@ -258,9 +258,9 @@ func newAlone(ctx context.Context, solo Config, members int, publicKey string, e
 	guard := repair.New(repair.Config{Name: solo.Name, DataDir: solo.DataDir, Policy: repair.PolicySalvage,
 		Keys: solo.Encryption.keys(), ClusterSize: func() int { return 1 }, Fail: failOn}, log)
 	with := solo.embedding(opts, guard, log)
-	with.Alone, with.Events, with.Fail, with.Released = true, events, failOn, func() {}
+	with.SingleNode, with.Events, with.Fail, with.OnProbationEnd = true, events, failOn, func() {}
 	with.Peers = func() (*nats.Conn, func(), error) { return nil, nil, errors.New("there are no other nodes") }
-	with.Admit = func(s *embedded.Server) error { auth.Use(s.NATS); return nil }
+	with.SetUpAuth = func(s *embedded.Server) error { auth.Use(s.NATS); return nil }
 	return embedded.Open(ctx, ctx, with)
 }
 

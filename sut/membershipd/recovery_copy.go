@@ -15,6 +15,11 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
+// This file handles the files of a disaster recovery, which turns one surviving node into a new cluster. The recovery
+// works on a copy of the store in a staging directory, so that a failure leaves the original untouched. Use then
+// exchanges the two stores by renames; recovery_exchange.go completes them, also after a crash. The command may run as
+// another user than the daemon, so ownLike gives new files to the data directory's owner.
+
 // Recovery is a copy of a surviving node's store, converted into a single-node cluster. The copy is staged next to the
 // node's store, and has no effect until [Recovery.Use]. The data directory stays locked until Use or
 // [Recovery.Discard] is called.
@@ -24,9 +29,9 @@ type Recovery struct {
 	Streams []RecoveredStream `json:"streams"`
 	Kept    string            `json:"kept,omitempty"` // where Use moved the previous store
 
-	dir, staged string   // the node's data directory, and the staging directory with the copy
-	dropped     []string // Raft groups whose logs are left out of the copy
-	unlock      func() error
+	dir, stagingDir string   // the node's data directory, and the staging directory with the copy
+	droppedGroups   []string // Raft groups whose logs are left out of the copy
+	unlock          func() error
 }
 
 // RecoveredStream describes the state of one of the cluster's streams after the recovery.
@@ -41,21 +46,21 @@ type RecoveredStream struct {
 
 // stage copies the store into a fresh staging directory, and removes the dropped Raft logs from the copy.
 func (r *Recovery) stage(ctx context.Context) error {
-	if err := os.RemoveAll(r.staged); err != nil {
+	if err := os.RemoveAll(r.stagingDir); err != nil {
 		return err
 	}
-	if err := os.Mkdir(r.staged, durable.DirMode); err != nil {
+	if err := os.Mkdir(r.stagingDir, durable.DirMode); err != nil {
 		return err
 	}
 	// If this process is killed, the daemon must be able to look into the directory, possibly as another user.
-	if err := ownLike(r.staged, r.dir); err != nil {
+	if err := ownLike(r.stagingDir, r.dir); err != nil {
 		return err
 	}
-	if err := copyTree(ctx, filepath.Join(r.staged, storeFolder), storeDir(r.dir)); err != nil {
+	if err := copyTree(ctx, filepath.Join(r.stagingDir, storeFolder), storeDir(r.dir)); err != nil {
 		return err
 	}
-	for _, group := range r.dropped {
-		if log, ok := store.Find(r.staged, group, true); ok {
+	for _, group := range r.droppedGroups {
+		if log, ok := store.Find(r.stagingDir, group, true /* Raft log */); ok {
 			if err := os.RemoveAll(log.Dir); err != nil {
 				return err
 			}
@@ -80,13 +85,13 @@ func (r *Recovery) Discard() error {
 	if exchanging(r.dir) {
 		return r.unlock()
 	}
-	return errors.Join(os.RemoveAll(r.staged), r.unlock())
+	return errors.Join(os.RemoveAll(r.stagingDir), r.unlock())
 }
 
 // beginExchange makes the recovered store durable, and then moves the node's store into the staging directory. That
 // move is step 1 of the exchange described in recovery_exchange.go, and commits the recovery.
 func (r *Recovery) beginExchange() error {
-	previous := filepath.Join(r.staged, previousFolder)
+	previous := filepath.Join(r.stagingDir, previousFolder)
 	if err := os.Mkdir(previous, durable.DirMode); err != nil {
 		return err
 	}
@@ -94,11 +99,11 @@ func (r *Recovery) beginExchange() error {
 		durable.FileMode); err != nil {
 		return err
 	}
-	if err := r.chownAndSync(r.staged); err != nil {
+	if err := r.chownAndSync(r.stagingDir); err != nil {
 		return err
 	}
 	// Carry over the blocks that the recovery's repair quarantined, so that the node reports those losses.
-	if repaired := filepath.Join(r.staged, damagedFolder); !missing(repaired) {
+	if repaired := filepath.Join(r.stagingDir, damagedFolder); !pathMissing(repaired) {
 		to := filepath.Join(r.dir, damagedFolder)
 		if err := errors.Join(copyTree(context.Background(), to, repaired), r.chownAndSync(to)); err != nil {
 			return err

@@ -29,7 +29,7 @@ func stagingDir(dataDir string) string { return storeDir(dataDir) + ".recovering
 
 // exchanging reports whether the staging directory may hold the node's previous store.
 func exchanging(dataDir string) bool {
-	return !missing(filepath.Join(stagingDir(dataDir), previousFolder, storeFolder))
+	return !pathMissing(filepath.Join(stagingDir(dataDir), previousFolder, storeFolder))
 }
 
 // finishExchange does steps 2 and 3 if step 1 was done, and returns where the previous store is.
@@ -43,12 +43,12 @@ func finishExchange(dataDir string) (kept string, err error) {
 	}
 	staged := stagingDir(dataDir)
 	previous, name := filepath.Join(staged, previousFolder), "before-recovery-"+time.Now().UTC().Format("20060102T150405Z")
-	if recovered := filepath.Join(staged, storeFolder); !missing(recovered) {
+	if recovered := filepath.Join(staged, storeFolder); !pathMissing(recovered) {
 		err = move(recovered, storeDir(dataDir))
 	}
 	if err == nil {
 		kept = dataDir + "." + name
-		if err = move(previous, kept); err != nil && !missing(previous) { // another file system, or no permission
+		if err = move(previous, kept); err != nil && !pathMissing(previous) { // another file system, or no permission
 			kept = filepath.Join(filepath.Dir(staged), name)
 			err = move(previous, kept)
 		}

@@ -38,7 +38,7 @@ func TestRefusedConsumerLeavesNothingBehind(t *testing.T) {
 	}
 	untilTrue(t, "all nodes are healthy, and know only the unfiltered consumers", func() bool {
 		return !slices.ContainsFunc(c.nodes[:], func(d *testNode) bool {
-			s := d.report.freshStatus()
+			s := d.reporter.freshStatus()
 			return !s.Ready || s.Data.Consumers != 2
 		})
 	})

@@ -227,7 +227,7 @@ func (s *comparedStream) deleteOn(seq uint64, nodes ...int) {
 
 func (s *comparedStream) absences(node int) (r *absence.Record) {
 	untilTrue(s, "the replica is followed", func() bool {
-		r = s.c.nodes[node].server.Keeper.Absences(s.member(node, "").StreamReplica())
+		r = s.c.nodes[node].server.LogReplay.Absences(s.member(node, "").StreamReplica())
 		return r != nil
 	})
 	return r
@@ -250,7 +250,7 @@ func (s *comparedStream) in(l health.List) string {
 }
 
 func (s *comparedStream) status(node int) health.Replicas {
-	return s.c.nodes[node].running.Load().compare.Status()
+	return s.c.nodes[node].running.Load().comparer.Status()
 }
 
 func (s *comparedStream) healed() bool { return s.in(s.status(healingNode).Healed) != "" }
@@ -388,7 +388,7 @@ func (s *comparedStream) fences() {
 	s.lead(haltingNode, "c")
 	s.remove(5, haltingNode)
 	untilTrue(s, "the node is unhealthy, and leads neither stream nor consumer", func() bool {
-		view := s.c.nodes[haltingNode].eval.View()
+		view := s.c.nodes[haltingNode].evaluator.View()
 		return !view.Ready && view.Serves && strings.Contains(s.in(view.Data.Behind), "from 5 to 5") &&
 			!s.member(haltingNode, "").Node.Leader() && !s.member(haltingNode, "c").Node.Leader()
 	})

@@ -17,18 +17,19 @@ import (
 
 // secrets holds the credentials that a node reads from files before its server starts.
 type secrets struct {
-	routePass string
-	identity  embedded.Identity
-	static    *users.StaticKeys
-	seed      *api.SeedFile // nil if there is no seed file to import
+	routePass  string            // the password with which this node opens routes
+	identity   embedded.Identity // the nkey with which the node logs in to its own server
+	staticKeys *users.StaticKeys // clients that can log in without a lookup in any bucket
+	seedFile   *api.SeedFile     // the cluster's first users (not an nkey seed); nil if there are none to import
 }
 
+// loadSecrets reads the files that cfg names. At the first start it also creates the node's identity.
 func loadSecrets(cfg Config, log *slog.Logger) (s secrets, err error) {
 	passwords, err := routePasswords(cfg.ClusterPassFile).read()
 	if err != nil {
 		return s, err
 	}
-	s.routePass = passwords[0]
+	s.routePass = passwords[0] // the file has one password, or two during a rotation, of which the first is used
 	key, err := loadOrCreateIdentity(cfg.internalIDFile())
 	if err != nil {
 		return s, err
@@ -36,10 +37,11 @@ func loadSecrets(cfg Config, log *slog.Logger) (s secrets, err error) {
 	if s.identity, err = embedded.NewIdentity(key); err != nil {
 		return s, err
 	}
-	if s.static, err = users.ReadStaticKeys(cfg.StaticKeysFile); err != nil {
+	if s.staticKeys, err = users.ReadStaticKeys(cfg.StaticKeysFile); err != nil {
 		return s, err
 	}
-	if s.seed, err = api.LoadSeed(cfg.SeedFile, cfg.DataDir, log); errors.Is(err, api.ErrSeedRefused) {
+	if s.seedFile, err = api.LoadSeed(cfg.SeedFile, cfg.DataDir, log); errors.Is(err, api.ErrSeedRefused) {
+		// The cluster already has its first users from elsewhere, so the operator must remove --seed-file.
 		err = fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	return s, err

@@ -21,8 +21,8 @@ import (
 // The file overrides a flag's default, but if the user set the flag to a different value, that is an error: neither
 // source silently wins. Errors are collected in the settings.File, so that the user sees them all at once.
 
-// ReadSettings merges the settings from a file in nats-server's syntax into c; see SETTINGS.md. Call it after all
-// other fields are set.
+// ReadSettings merges the settings from a file in nats-server's syntax into c; see docs/configure.md. Call it
+// after all other fields are set.
 //
 // The given function reports whether the user explicitly set a flag of "serve", in which case the file must not
 // contradict the flag. It may be nil if no flags were set. The error lists every rejected setting.
@@ -30,7 +30,7 @@ func (c *Config) ReadSettings(path string, given func(flag string) bool) error {
 	f, err := settings.Read(path)
 	if err == nil {
 		c.file = f
-		m := merger{File: f, c: c, given: given}
+		m := settingsMerger{File: f, c: c, given: given}
 		m.node()
 		m.certificates()
 		m.store()
@@ -60,8 +60,11 @@ func (c Config) logSettings(log *slog.Logger) {
 	}
 }
 
-// merger copies file settings that have an equivalent flag into a Config, and rejects conflicting settings.
-type merger struct {
+// settingsMerger copies file settings that have an equivalent flag into a Config, and rejects conflicting settings.
+type settingsMerger struct {
+	// File has the values as nats-server parsed them, in Options. Has reports whether a setting was accepted, and
+	// Mentions whether it appears at all. Refuse adds an error only if the file mentions the setting, so an
+	// unconditional call means "this setting is not allowed here".
 	*settings.File
 	c     *Config
 	given func(flag string) bool
@@ -69,9 +72,9 @@ type merger struct {
 
 // merge sets *field to value if the file has any of the named settings. It records an error instead if the user set
 // the flag to a different value.
-func merge[T comparable](m merger, field *T, value T, flag string, names ...string) {
+func merge[T comparable](m settingsMerger, field *T, value T, flag string, names ...string) {
 	switch i := slices.IndexFunc(names, m.Has); {
-	case i < 0:
+	case i < 0: // the file does not set it
 	case m.given != nil && m.given(flag) && *field != value:
 		m.Refuse(names[i], "the file says %v, but --%s or its variable says %v: keep one", value, flag, *field)
 	default:
@@ -81,13 +84,13 @@ func merge[T comparable](m merger, field *T, value T, flag string, names ...stri
 
 // address merges a listen address. The file can give it either as one setting (whole, such as "listen") or as separate
 // settings (parts, such as "host" and "port"). A part that the file omits keeps its value from *field.
-func (m merger) address(field *string, host string, port int, flag, whole string, parts ...string) {
+func (m settingsMerger) address(field *string, host string, port int, flag, whole string, parts ...string) {
 	if i := slices.IndexFunc(parts, m.Has); i >= 0 && m.Has(whole) {
 		m.Refuse(parts[i], "%s sets the same: keep one", whole)
 	}
 	oldHost, oldPort, _ := splitAddress(*field) // Config.Check reports an invalid address
 	address := net.JoinHostPort(anyHost(cmp.Or(host, oldHost)), strconv.Itoa(cmp.Or(port, oldPort)))
-	if address == anyHost("")+*field {
+	if address == anyHost("")+*field { // anyHost("") is "0.0.0.0"
 		return // ":4222" and "0.0.0.0:4222" are the same address
 	}
 	names := append([]string{whole}, parts...)
@@ -98,7 +101,7 @@ func (m merger) address(field *string, host string, port int, flag, whole string
 	}
 }
 
-func (m merger) node() {
+func (m settingsMerger) node() {
 	c, o := m.c, &m.Options
 	merge(m, &c.Name, o.ServerName, "name", "server_name")
 	merge(m, &c.ClusterName, o.Cluster.Name, "cluster-name", "cluster.name")
@@ -123,6 +126,7 @@ func (m merger) node() {
 		"cluster.advertise")
 	merge(m, &c.LameDuck, o.LameDuckDuration, "lame-duck", "lame_duck_duration")
 	if m.Has("cluster.routes") {
+		// merge needs comparable values, so the lists are merged as canonical strings.
 		routes := routeList(c.Routes)
 		merge(m, &routes, routeList(m.Texts("cluster.routes")), "routes", "cluster.routes")
 		c.Routes = ParseRoutes(routes)
@@ -152,7 +156,7 @@ func routeList(urls []string) string {
 	return strings.Join(hosts, ",")
 }
 
-func (m merger) certificates() {
+func (m settingsMerger) certificates() {
 	c := m.c
 	file := func(field *string, flag, name string) {
 		merge(m, field, settings.Value[string](m.File, name), flag, name)
@@ -163,6 +167,7 @@ func (m merger) certificates() {
 	file(&c.ClusterTLSCert, "cluster-tls-cert", "cluster.tls.cert_file")
 	file(&c.ClusterTLSKey, "cluster-tls-key", "cluster.tls.key_file")
 	file(&c.ClusterTLSCA, "cluster-tls-ca", "cluster.tls.ca_file")
+	// These two have no flag.
 	file(&c.WebsocketTLSCert, "", "websocket.tls.cert_file")
 	file(&c.WebsocketTLSKey, "", "websocket.tls.key_file")
 	auth := certs.ClientAuthNone
@@ -172,7 +177,7 @@ func (m merger) certificates() {
 	merge(m, &c.TLSClientAuth, auth, "tls-client-auth", "tls.verify")
 }
 
-func (m merger) store() {
+func (m settingsMerger) store() {
 	c, o := m.c, &m.Options
 	merge(m, &c.DataDir, o.StoreDir, "data-dir", "jetstream.store_dir", "store_dir")
 	merge(m, &c.MaxMemory, o.JetStreamMaxMemory, "max-memory", "jetstream.max_memory_store")
@@ -193,7 +198,7 @@ func (m merger) store() {
 }
 
 // limits rejects values with which the node could not operate, and warns about risky ones.
-func (m merger) limits() {
+func (m settingsMerger) limits() {
 	c, o := m.c, &m.Options
 	tagged := slices.ContainsFunc(o.Tags, func(tag string) bool { return strings.HasPrefix(tag, o.JetStreamUniqueTag) })
 	for _, s := range []struct {
@@ -208,6 +213,7 @@ func (m merger) limits() {
 		{"server_tags", o.Tags.Contains("!jetstream"), "with !jetstream the node would get no replica of the control plane"},
 		{"max_pending", o.MaxPending < int64(o.MaxPayload), "want at least max_payload"},
 		{"lame_duck_duration", c.LameDuck > maxLameDuck, "want at most " + maxLameDuck.String()},
+		// Lame duck mode first moves leaders (leaderTransfer), and closes the clients only after the grace period.
 		{"lame_duck_grace_period", o.LameDuckGracePeriod >= max(c.LameDuck-leaderTransfer, minClientMove),
 			"must end more than a second before lame_duck_duration, which is " + c.LameDuck.String()},
 	} {
@@ -215,6 +221,7 @@ func (m merger) limits() {
 			m.Refuse(s.name, "%s", s.why)
 		}
 	}
+	// A route's pongs queue behind a large message, and the route closes after routeMaxPingsOut unanswered pings.
 	if o.MaxPayload > server.MAX_PAYLOAD_MAX_SIZE {
 		m.Warn("max_payload", "a route can count as lost if a large message blocks it for %s",
 			routeMaxPingsOut*routePingInterval)
@@ -227,7 +234,7 @@ func (m merger) limits() {
 	}
 }
 
-func (m merger) websocket() {
+func (m settingsMerger) websocket() {
 	w := m.Options.Websocket
 	// There is no flag for this address, so this only validates it.
 	m.address(new(string), w.Host, w.Port, "", "websocket.listen", "websocket.port", "websocket.host")

@@ -12,6 +12,13 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/repair"
 )
 
+// This file ends a node: it waits for a reason to stop, and then undoes the startup (startup.go). The cause determines
+// how the server stops. In a lame duck period, it first hands its leaders and clients to other nodes. A node whose
+// disk is almost full "steps out", and starts again when it has room.
+//
+// If a server goroutine may outlive the shutdown, the node "abandons" the server, which keeps the data directory
+// locked until the process exits.
+
 // watchInterval is how often waitForEnd checks that JetStream and the disk still work.
 const watchInterval = 250 * time.Millisecond
 
@@ -24,10 +31,10 @@ func (n *node) waitForEnd(ctx context.Context) error {
 		case <-ctx.Done():
 			n.log.Info("shut down", "lame_duck", n.cfg.LameDuck)
 			return nil
-		case <-n.running.Load().leave.Done():
+		case <-n.running.Load().leaver.Done():
 			n.log.Info("shut down: this node was removed from the cluster")
 			return nil
-		case err := <-n.sup.Failed():
+		case err := <-n.sup.Failed(): // a supervised task has failed
 			return err
 		case <-ticks:
 			if !n.server.NATS.JetStreamEnabled() {
@@ -46,12 +53,10 @@ func (n *node) waitForEnd(ctx context.Context) error {
 //	unready -> API -> tasks -> internal connections -> server -> held blocks -> health -> HTTP -> data directory
 //
 // storeFree reports that the server shut down cleanly and that no goroutine of this node can touch the store again.
-//
-//	unready -> API -> tasks -> own connections -> server -> held blocks -> health -> HTTP -> data directory
 func (n *node) stop(cause error) (storeFree bool, err error) {
-	if n.plane != nil {
-		n.eval.announceStop()
-		cause = errors.Join(cause, n.plane.stop())
+	if n.controlPlane != nil {
+		n.evaluator.markStopping() // the node becomes unready
+		cause = errors.Join(cause, n.controlPlane.stop())
 	}
 	clean := false
 	if n.server != nil {
@@ -60,14 +65,15 @@ func (n *node) stop(cause error) (storeFree bool, err error) {
 	for _, cleanup := range slices.Backward(n.cleanups) {
 		cleanup()
 	}
-	return clean && n.sup.Clean() && !n.store.guard.Stuck(), cause
+	// The guard, which verifies message blocks, is Stuck if a server goroutine is blocked for good on a damaged block.
+	return clean && n.sup.StoppedCleanly() && !n.store.guard.Stuck(), cause
 }
 
 func (p *controlPlane) stop() (err error) {
 	if p.stopAPI != nil {
 		err = p.stopAPI() // from now on the other nodes answer the API
 	}
-	p.tasks.Stop()
+	p.tasks.StopWithTimeout()
 	p.conns.Close()
 	return err
 }
@@ -76,42 +82,43 @@ func (p *controlPlane) stop() (err error) {
 // for the scrub, it first moves leaders and clients to other nodes in a lame duck period.
 func (n *node) stopServer(cause error) (clean bool) {
 	if errors.Is(cause, ErrDiskFull) {
-		return n.stepOut()
+		return n.stopForLowDisk()
 	}
 	if errors.Is(cause, clock.ErrWrong) {
 		// Stop Raft before the shutdown can write snapshots. They would lack the messages that this node expired too
 		// early.
 		n.server.Leadership.StopRaft(leadership.WrongClock)
 	}
-	if n.plane != nil && (cause == nil || errors.Is(cause, errScrubRestart)) {
-		clean = n.server.LameDuck(n.cfg.LameDuck)
+	planned := cause == nil || errors.Is(cause, errScrubRestart)
+	if n.controlPlane != nil && planned { // without the control plane, the start was not completed
+		clean = n.server.LameDuckShutdown(n.cfg.LameDuck)
 	} else {
-		n.server.Stop()
+		n.server.StopWithTimeout()
 	}
 	damaged := errors.Is(cause, repair.ErrDamaged)
 	if cause != nil && !damaged {
-		n.store.noteFailure()
+		n.store.noteFailure() // the next start rewrites the latest files, whose sync may have failed
 	}
-	if n.store.guard.Stuck() || damaged && !clean {
+	if n.store.guard.Stuck() || (damaged && !clean) {
 		// A server goroutine may still be running or blocked on a damaged block, so the data directory must stay
 		// locked until the process exits.
-		n.sup.Abandon("embedded server")
+		n.sup.MarkHung("embedded server")
 	}
 	return clean
 }
 
-// stepOut stops the server of a node that is short of disk space, and reports whether it shut down cleanly. It gives
-// up its leaderships but skips the lame duck period, during which the disk would continue to fill.
-func (n *node) stepOut() (clean bool) {
-	n.store.absence.MarkSteppedOut()
-	n.server.Resign(n.life)
-	clean = n.server.LameDuck(0)
+// stopForLowDisk stops the server of a node that is short of disk space, and reports whether it shut down cleanly. It
+// gives up its leaderships but skips the lame duck period, during which the disk would continue to fill.
+func (n *node) stopForLowDisk() (clean bool) {
+	n.store.absence.MarkSteppedOut() // see package space for when the node returns
+	n.server.Resign(n.lifetimeCtx)
+	clean = n.server.LameDuckShutdown(0)
 	if !clean || n.store.guard.Stuck() {
 		n.store.noteFailure()
-		n.sup.Abandon("embedded server")
+		n.sup.MarkHung("embedded server")
 	}
 	if !clean {
 		return false
 	}
-	return n.sup.Poll() == nil
+	return n.sup.PollFailure() == nil // no task failed during the shutdown
 }

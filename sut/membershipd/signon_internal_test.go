@@ -256,7 +256,7 @@ func (c *signOnCluster) testSignOnWithoutQuorum(t *testing.T) {
 	c.addPerson(t, "cleo")
 	c.stop(1)
 	c.stop(2)
-	untilTrue(t, "the node misses its quorum", func() bool { return c.nodes[0].eval.View().Quorum.Have == 1 })
+	untilTrue(t, "the node misses its quorum", func() bool { return c.nodes[0].evaluator.View().Quorum.Have == 1 })
 	c.admits(t, 0, "ann", "1")
 	c.refuses(t, 0, "ann", "9", `the token of ann@example.com has sub \"9\"`)
 	held := c.admits(t, 0, "cleo", "1")

@@ -47,7 +47,7 @@ func TestAnEmptiedStreamCopiesNothingTwice(t *testing.T) {
 	await("the message is copied", 1)
 	for node := range c.nodes { // on a slow machine the keeper may not have found the stream yet
 		if m, ok := c.machine(node, "COPY"); ok {
-			if err := c.nodes[node].server.Keeper.Checkpoint(m); err != nil {
+			if err := c.nodes[node].server.LogReplay.Checkpoint(m); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -19,6 +19,13 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
+// This file starts a node as a fixed list of steps; shutdown.go undoes them. Background tasks run under the node's
+// supervisor, n.sup, and a task that passes an error to n.sup.Fail stops the node.
+//
+// The control plane is everything that needs the running server: the daemon's own buckets, its API and its monitors.
+// It uses one connection per account: Control for the daemon's data, System for nats-server's system account, and Bus
+// for the users.
+
 // A step is one stage of a node's startup. The first error aborts the startup, and node.stop undoes the earlier steps.
 type step struct {
 	name string
@@ -32,7 +39,7 @@ func (n *node) steps() []step {
 		{"check the embedded server", n.checkServer},
 		{"log the settings", n.logSettings},
 		{"claim the data directory", n.claimDataDir},
-		{"unlock the store", n.store.unlock},
+		{"unlock the store", n.store.checkEncryptionKeys},
 		{"check the volume", n.store.checkVolume},
 		{"find the size of the cluster", n.cluster.findSize},
 		{"load secrets, certificates and users", n.load},
@@ -40,31 +47,31 @@ func (n *node) steps() []step {
 		// From here on, a step may wait for a long time. HTTP comes first, so that the health endpoints can say why.
 		{"serve HTTP", n.serveHTTP},
 		{"read when the node was last up", n.store.readLastAlive},
-		{"watch health, certificates and disk", n.watchHost},
+		{"watch health, certificates and disk", n.startHostMonitors},
 		{"stay out if removed", n.store.refuseIfRemoved},
 		{"wait for the disk", n.store.waitForDisk},
 		{"rewrite files after a failure", n.store.rewriteAfterFailure},
 		{"wait for the other nodes if new", n.waitForPeers},
-		{"stay out if short of space", n.waitForRoom},
+		{"stay out if short of space", n.waitForDiskSpace},
 		{"compare the clock", n.waitForClock},
 		{"repair and open the store", n.openStore},
 		{"start the server", n.startServer},
 
 		// The control plane starts without a quorum. Its tasks retry until there is one.
 		{"connect to the server", n.connect},
-		{"guard the server", n.controlPlaneStep(n.guardServer)},
+		{"guard the server", n.controlPlaneStep(n.startServerGuards)},
 		{"budget the disk", n.controlPlaneStep(startBudget)},
 		{"take part in the cluster", n.controlPlaneStep(n.cluster.start)},
 		{"monitor the cluster", n.controlPlaneStep(startMonitors)},
 		{"follow the users", n.controlPlaneStep(n.access.start)},
 		{"watch the store and the clock", n.controlPlaneStep(n.store.start)},
-		{"keep the audit trail", n.controlPlaneStep(n.keepAuditTrail)},
+		{"keep the audit trail", n.controlPlaneStep(n.startAuditTrail)},
 		{"serve the control API", n.controlPlaneStep(n.serveAPI)},
 	}
 }
 
 func (n *node) start(ctx context.Context) error {
-	n.started = time.Now()
+	n.startedAt = time.Now()
 	for _, s := range n.steps() {
 		n.log.Debug("startup step", "step", s.name)
 		if err := s.run(ctx); err != nil {
@@ -95,7 +102,7 @@ func (n *node) claimDataDir(context.Context) error {
 	if err != nil {
 		return err
 	}
-	n.atExit(func() { n.sup.Finally(func() { _ = release() }) }) // the process ends anyway
+	n.atExit(func() { n.sup.AfterTasksEnd(func() { _ = release() }) }) // the process ends anyway
 	return nil
 }
 
@@ -110,10 +117,10 @@ func (n *node) load(context.Context) (err error) {
 }
 
 func (n *node) serveHTTP(ctx context.Context) error {
-	n.report = &reporter{cfg: n.cfg, started: n.started, eval: n.eval, store: n.store, access: n.access, tls: n.tls,
-		build: n.build, running: n.running.Load}
-	e := &endpoints{eval: n.eval.Evaluator, status: n.report.status, log: n.log,
-		metrics: n.metrics.Handler(n.report.metricSources())}
+	n.reporter = &reporter{cfg: n.cfg, started: n.startedAt, eval: n.evaluator, store: n.store, access: n.access,
+		tls: n.tls, build: n.build, running: n.running.Load}
+	e := &endpoints{eval: n.evaluator.Evaluator, status: n.reporter.status, log: n.log,
+		metrics: n.metrics.Handler(n.reporter.metricSources())}
 	stop, err := listenHTTP(ctx, n.cfg.HTTPListen, e.routes(), n.sup.Fail)
 	if err != nil {
 		return err
@@ -122,12 +129,12 @@ func (n *node) serveHTTP(ctx context.Context) error {
 	return nil
 }
 
-// watchHost starts the tasks that run from before the server starts until after it has stopped.
-func (n *node) watchHost(ctx context.Context) error {
+// startHostMonitors starts the tasks that run from before the server starts until after it has stopped.
+func (n *node) startHostMonitors(ctx context.Context) error {
 	tasks, life := n.sup.NewGroup(context.WithoutCancel(ctx))
-	n.life = life
-	n.atExit(tasks.Stop)
-	tasks.Go("health", n.eval.Run)
+	n.lifetimeCtx = life // outlives ctx, to cover the lame duck period
+	n.atExit(tasks.StopWithTimeout)
+	tasks.Go("health", n.evaluator.Run)
 	tasks.Go("certificates", func(ctx context.Context) { n.tls.Watch(ctx, n.reloads) })
 	tasks.Go("disk probe", n.store.disk.Run)
 	return nil
@@ -140,15 +147,16 @@ func (n *node) waitForPeers(ctx context.Context) error {
 	if fresh, err := storeIsNew(n.cfg.DataDir); !fresh {
 		return err
 	}
+	// waitError below returns nil for a completed wait, and otherwise the error, or errInterrupted if ctx has ended.
 	met, forming, err := n.cluster.meet(ctx, n.tls.Of(certs.Routes).TLSConfig())
-	if !met || forming {
+	if !met || forming { // interrupted, or the cluster is new and there is nothing to wait for
 		return waitError(met, err)
 	}
 	return waitError(n.store.guard.WaitUntilReplicated(ctx, n.connectToPeers))
 }
 
-func (n *node) waitForRoom(ctx context.Context) error {
-	return n.store.waitForRoom(ctx, n.connectToPeers)
+func (n *node) waitForDiskSpace(ctx context.Context) error {
+	return n.store.waitForDiskSpace(ctx, n.connectToPeers)
 }
 
 func (n *node) waitForClock(ctx context.Context) error {
@@ -175,22 +183,24 @@ func (n *node) openStore(ctx context.Context) error {
 	if err := n.cfg.connectSites(opts, n.tls); err != nil {
 		return fmt.Errorf("%w: %w", ErrConfig, err)
 	}
-	auth := n.access.authenticator(n.secrets, n.metrics.Login)
+	auth := n.access.authenticator(n.secrets, n.metrics.RecordLogin)
 	opts.CustomClientAuthentication = auth
 
 	embedCfg := n.cfg.embedding(opts, n.store.guard, n.log)
-	embedCfg.Alone = n.cluster.clusterSize() == 1
+	embedCfg.SingleNode = n.cluster.clusterSize() == 1
 	embedCfg.Peers = n.connectToPeers
 	embedCfg.Events = n.events()
 	embedCfg.Fail = n.sup.Fail
 	embedCfg.Resync = func(ctx context.Context) (bool, error) { return n.store.resyncStreams(ctx, embedCfg.Peers) }
-	embedCfg.Released = func() { n.cluster.routesChanged.Send(); n.eval.Kick() }
-	embedCfg.Admit = func(s *embedded.Server) error {
+	// Released is called when replicas that returned after a restart have been checked, and begin to serve.
+	embedCfg.OnProbationEnd = func() { n.cluster.routesChanged.Send(); n.evaluator.Kick() }
+	// Admit sets up authentication and the firewall before the server starts to accept connections.
+	embedCfg.SetUpAuth = func(s *embedded.Server) error {
 		auth.Use(s.NATS)
 		n.access.users.Use(s.Clients())
-		return n.cfg.firewall(opts, n.tls, n.log, n.sup.Fail).InstallContext(n.life, s.NATS)
+		return n.cfg.firewall(opts, n.tls, n.log, n.sup.Fail).InstallContext(n.lifetimeCtx, s.NATS)
 	}
-	n.server, err = embedded.Open(ctx, n.life, embedCfg)
+	n.server, err = embedded.Open(ctx, n.lifetimeCtx, embedCfg)
 	return waitError(n.server != nil, err)
 }
 
@@ -202,9 +212,10 @@ func (n *node) events() *seam.Events {
 		n.sup.Fail(err)
 	})
 	n.cluster.attach(events)
+	// n.running is nil until the step "connect to the server" has run.
 	events.On(seam.StreamLeaderless, func(e seam.Event) {
-		if r := n.running.Load(); r != nil && r.compare != nil {
-			r.compare.CatchUp(n.life, e.Account+"/"+e.Stream)
+		if r := n.running.Load(); r != nil && r.comparer != nil {
+			r.comparer.CatchUp(n.lifetimeCtx, e.Account+"/"+e.Stream)
 		}
 	})
 	return events
@@ -215,11 +226,11 @@ func (n *node) startServer(ctx context.Context) error {
 		"cluster_size", n.cluster.clusterSize())
 	select {
 	case <-n.server.Start(ctx):
-		return n.sup.Poll() // a failure may have been reported during the start
+		return n.sup.PollFailure() // a failure may have been reported during the start
 	case err := <-n.sup.Failed():
 		return err
 	case <-ctx.Done():
-		n.eval.announceStop()
+		n.evaluator.markStopping()
 		return errInterrupted
 	}
 }
@@ -232,61 +243,64 @@ func (n *node) connect(ctx context.Context) error {
 	}
 	ctx = leadership.NewContext(ctx, n.server.Leadership)
 	tasks, ctx := n.sup.NewGroup(context.WithoutCancel(ctx)) // the tasks must keep running until the API has stopped
-	n.plane = &controlPlane{ctx: ctx, tasks: tasks, conns: conns}
+	n.controlPlane = &controlPlane{ctx: ctx, tasks: tasks, conns: conns}
 
-	r := &running{server: n.server, Conns: conns}
-	self := nodeRecord(n.cfg, n.secrets.identity.PublicKey, n.started)
-	r.monitors = newMonitors(n.server, conns, self, n.cfg.DataDir, n.cluster.beats, n.eval, n.log)
-	r.boot = n.cluster.newBootstrap(n.server, r.js())
-	r.audit = api.NewTrail(r.js(), n.log, n.eval.leadsMeta)
-	r.leave = leave.New(n.cfg.Name, n.cfg.DataDir, n.server.NATS, conns.System)
+	r := &runningParts{server: n.server, Conns: conns}
+	self := nodeRecord(n.cfg, n.secrets.identity.PublicKey, n.startedAt)
+	r.monitors = newMonitors(n.server, conns, self, n.cfg.DataDir, n.cluster.beats, n.evaluator, n.log)
+	r.bootstrap = n.cluster.newBootstrap(n.server, r.js())
+	r.audit = api.NewTrail(r.js(), n.log, n.evaluator.leadsMeta)
+	r.leaver = leave.New(n.cfg.Name, n.cfg.DataDir, n.server.NATS, conns.System)
 	r.budget = n.store.newBudget(r)
-	r.compare = n.store.compareReplicas(tasks, n.server, conns.System)
+	r.comparer = n.store.compareReplicas(tasks, n.server, conns.System)
 	n.running.Store(r)
-	n.eval.Kick()
+	n.evaluator.Kick()
 	return nil
 }
 
 // controlPlaneStep adapts a function that starts control plane tasks into a step. The function receives the control
 // plane's context instead of the step's.
 func (n *node) controlPlaneStep(
-	start func(context.Context, *supervisor.Group, *running) error,
+	start func(context.Context, *supervisor.Group, *runningParts) error,
 ) func(context.Context) error {
 	//nolint:contextcheck // the tasks outlast the context of the start
-	return func(context.Context) error { return start(n.plane.ctx, n.plane.tasks, n.running.Load()) }
+	return func(context.Context) error { return start(n.controlPlane.ctx, n.controlPlane.tasks, n.running.Load()) }
 }
 
-func (n *node) guardServer(ctx context.Context, tasks *supervisor.Group, r *running) error {
-	return r.server.StartGuards(ctx, tasks, r.System, n.eval.ready, n.eval.peersUp)
+func (n *node) startServerGuards(ctx context.Context, tasks *supervisor.Group, r *runningParts) error {
+	return r.server.StartGuards(ctx, tasks, r.System, n.evaluator.ready, n.evaluator.peersUp)
 }
 
-func startMonitors(_ context.Context, tasks *supervisor.Group, r *running) error {
+func startMonitors(_ context.Context, tasks *supervisor.Group, r *runningParts) error {
 	r.startMonitors(tasks, r.server, r.js())
 	return nil
 }
 
-// keepAuditTrail starts the tasks that write the audit trail, including the record of what this start repaired.
-func (n *node) keepAuditTrail(_ context.Context, tasks *supervisor.Group, r *running) error {
+// startAuditTrail starts the tasks that write the audit trail, including the record of what this start repaired.
+func (n *node) startAuditTrail(_ context.Context, tasks *supervisor.Group, r *runningParts) error {
 	tasks.GoOrFail("audit trail", r.audit.Run)
 	tasks.Go("audit of repairs", func(ctx context.Context) {
+		// Losses in streams that turn out to be deleted are discarded first. Fail ignores a nil error.
 		n.sup.Fail(n.store.guard.ConfirmLosses(ctx))
-		r.audit.RecordRepairs(ctx, api.Repairs{Node: n.cfg.Name, Key: n.secrets.identity.PublicKey, Started: n.started,
+		r.audit.RecordRepairs(ctx, api.Repairs{Node: n.cfg.Name, Key: n.secrets.identity.PublicKey, Started: n.startedAt,
 			What: n.store.repairs()})
 	})
-	streamTrail := &api.StreamTrail{Trail: r.audit, Holder: n.access.holder}
+	streamTrail := &api.StreamTrail{Trail: r.audit, Holder: n.access.userByKey}
 	tasks.GoOrFail("audit of streams", func(ctx context.Context) error { return streamTrail.Run(ctx, r.Bus) })
 	return nil
 }
 
-func (n *node) serveAPI(ctx context.Context, tasks *supervisor.Group, r *running) (err error) {
+func (n *node) serveAPI(ctx context.Context, tasks *supervisor.Group, r *runningParts) (err error) {
 	a := api.New(api.Config{
 		Node: n.cfg.Name, ClusterSize: n.cluster.clusterSize, JS: r.js(), Sys: streams.Client{NC: r.System}, Log: n.log,
 		Users: n.access.users, Identities: n.access.identities(n.secrets), Trail: r.audit,
-		Replicas: n.cluster.target, Scale: r.scaleTo, Health: n.eval.View, Status: n.report.freshStatus,
-		Count: n.metrics.Request, TakeDisk: r.budget.TakeRecord, Resolve: r.compare.Resolve,
+		Replicas: n.cluster.target, Scale: r.scaleTo, Health: n.evaluator.View, Status: n.reporter.freshStatus,
+		Count: n.metrics.Request, TakeDisk: r.budget.TakeRecord, Resolve: r.comparer.Resolve,
 	})
-	n.access.seed(tasks, api.NewSeeder(a, n.cfg.DataDir, n.secrets.seed))
-	tasks.Go("static keys", func(ctx context.Context) { n.secrets.static.Watch(ctx, n.log, r.server.Clients().CloseKey) })
-	n.plane.stopAPI, err = a.Serve(ctx)
+	n.access.importSeedFile(tasks, api.NewSeeder(a, n.cfg.DataDir, n.secrets.seedFile))
+	tasks.Go("static keys", func(ctx context.Context) {
+		n.secrets.staticKeys.Watch(ctx, n.log, r.server.Clients().CloseKey)
+	})
+	n.controlPlane.stopAPI, err = a.Serve(ctx)
 	return err
 }

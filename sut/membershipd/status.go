@@ -48,7 +48,7 @@ type reporter struct {
 	store   *storage
 	access  *accessPlane
 	tls     *certs.Set
-	running func() *running // returns nil until the server runs
+	running func() *runningParts // returns nil until the server runs
 }
 
 func (p *reporter) status() health.Status {
@@ -63,7 +63,7 @@ func (p *reporter) status() health.Status {
 	}
 	if r := p.running(); r != nil {
 		out.Limits = r.space.Limits()
-		out.Replicas = r.compare.Status()
+		out.Replicas = r.comparer.Status()
 	}
 	for i := range out.Peers {
 		out.Peers[i].ClockAheadSeconds = p.store.clocks.Ahead(out.Peers[i].Name)
@@ -84,8 +84,9 @@ func (p *reporter) status() health.Status {
 	if out.Replicas.Differ.Count > 0 {
 		degrade(&out.Posture, "a replica on "+p.cfg.Name+" differs from the others")
 	}
-	if len(p.store.foreign) > 0 {
-		degrade(&out.Posture, "not served and not replicated: "+nameForeign(p.store.foreign)+" of a plain nats-server")
+	if len(p.store.unservedStreams) > 0 {
+		degrade(&out.Posture,
+			"not served and not replicated: "+nameForeign(p.store.unservedStreams)+" of a plain nats-server")
 	}
 	if s.At.IsZero() {
 		out.AgeSeconds = -1
@@ -101,14 +102,14 @@ func (p *reporter) freshStatus() health.Status {
 	s := p.status()
 	if r := p.running(); r != nil && s.Data.Examined {
 		s.Data = r.census.Fresh()
-		r.compare.AmendHealth(&s.Data)
+		r.comparer.AmendHealth(&s.Data)
 	}
 	return s
 }
 
 func (p *reporter) metricSources() metrics.Sources {
-	return metrics.Sources{Status: p.status, Store: p.store.guard.Status, Counts: p.counts, Led: p.led, Moves: p.moves,
-		TLS: p.tls, FailoverAfter: p.cfg.failoverAfter()}
+	return metrics.Sources{Status: p.status, Store: p.store.guard.Status, Counts: p.counts, LedStreams: p.led,
+		LeaderMoves: p.moves, TLS: p.tls, FailoverAfter: p.cfg.failoverAfter()}
 }
 
 func (p *reporter) counts() metrics.Counts {
@@ -130,7 +131,7 @@ func (p *reporter) moves() map[leadership.Reason]uint64 {
 
 func (p *reporter) led() []server.StreamDetail {
 	if r := p.running(); r != nil {
-		return r.server.Led()
+		return r.server.LedStreams()
 	}
 	return nil
 }

@@ -20,23 +20,28 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
+// This file holds the startup steps that concern the disk and the store; startup.go lists their order, and
+// storage_tasks.go has the background tasks. A step that waits publishes its reason with guard.SetReason, and the
+// health endpoints show that text. The steps run before this node's server starts, so they reach the other nodes
+// through a streams.Connector.
+
 // storage is the part of a node that protects its store from corruption, from a disk that fails or fills up, and from
 // a wrong clock, which would expire messages early.
 type storage struct {
-	cfg     Config
-	log     *slog.Logger
-	eval    *nodeHealth
-	metrics *metrics.Counters
+	cfg       Config
+	log       *slog.Logger
+	evaluator *nodeHealth // evaluates the node's health
+	metrics   *metrics.Counters
 
 	clusterSize func() int
 
-	disk    *diskprobe.Probe
-	guard   *repair.Guard
-	clocks  *clock.Monitor
-	absence space.ReturnGate
+	disk    *diskprobe.Probe // writes a file regularly, to detect a disk that hangs or fails
+	guard   *repair.Guard    // verifies and repairs the store's files
+	clocks  *clock.Monitor   // compares the clock with the other nodes' clocks
+	absence space.ReturnGate // delays the start while the disk is too full
 
-	foreign   []string  // streams in the data directory that the node does not serve
-	lastAlive time.Time // when the node was last up before this start
+	unservedStreams []string  // streams in the data directory that the node does not serve
+	lastAliveAt     time.Time // when the node was last up before this start
 
 	now    func() time.Time // the clock to compare with other nodes
 	volume func(dir string) space.Volume
@@ -44,9 +49,9 @@ type storage struct {
 
 func newStorage(cfg Config, log *slog.Logger, eval *nodeHealth, counters *metrics.Counters, sup *supervisor.Supervisor,
 	clusterSize func() int) *storage {
-	s := &storage{cfg: cfg, log: log, eval: eval, metrics: counters, disk: diskprobe.New(cfg.DataDir, log),
+	s := &storage{cfg: cfg, log: log, evaluator: eval, metrics: counters, disk: diskprobe.New(cfg.DataDir, log),
 		clusterSize: clusterSize, now: time.Now, volume: space.Measure}
-	s.foreign, _ = foreignStreams(cfg.DataDir)
+	s.unservedStreams, _ = foreignStreams(cfg.DataDir)
 	s.clocks = clock.New(clock.Config{
 		Name: cfg.Name, DataDir: cfg.DataDir, OnClock: cfg.OnClock, ClusterSize: clusterSize,
 		Now: func() time.Time { return s.now() }, Fatal: sup.Failed(),
@@ -60,15 +65,15 @@ func newStorage(cfg Config, log *slog.Logger, eval *nodeHealth, counters *metric
 	return s
 }
 
-// describe fills in the health facts about the disk and the store.
-func (s *storage) describe(f *health.Facts) {
+// fillHealthFacts fills in the health facts about the disk and the store.
+func (s *storage) fillHealthFacts(f *health.Facts) {
 	f.Sync = s.cfg.Sync
 	f.DiskAge, f.DiskError = s.disk.Facts()
 	f.Store, f.Losses = s.guard.Reason(), len(s.guard.Status().Lost)
 }
 
-// unlock fails if the store is encrypted and the configured keys cannot decrypt it.
-func (s *storage) unlock(context.Context) error {
+// checkEncryptionKeys fails if the store is encrypted and the configured keys cannot decrypt it.
+func (s *storage) checkEncryptionKeys(context.Context) error {
 	return explainKeyError(s.cfg.Encryption.keys().Unlock(s.cfg.DataDir))
 }
 
@@ -86,7 +91,7 @@ func (s *storage) checkVolume(context.Context) error {
 // readLastAlive reads when the node was last up from the disk probe's file. It must run before the probe starts,
 // because the probe overwrites that file.
 func (s *storage) readLastAlive(context.Context) (err error) {
-	s.lastAlive, err = diskprobe.LastAlive(s.cfg.DataDir)
+	s.lastAliveAt, err = diskprobe.LastAlive(s.cfg.DataDir)
 	return err
 }
 
@@ -100,7 +105,7 @@ func (s *storage) refuseIfRemoved(ctx context.Context) error {
 	s.log.Error("this node was removed from the cluster and does not start")
 	s.guard.SetReason("this node was removed from the cluster: stop its service, or move " + s.cfg.DataDir +
 		" away to let it join as a new node")
-	s.eval.Kick()
+	s.evaluator.Kick() // update the health endpoints now
 	<-ctx.Done()
 	return cmp.Or(err, errInterrupted)
 }
@@ -118,14 +123,17 @@ func (s *storage) waitForDisk(ctx context.Context) error {
 	return nil
 }
 
+// waitForClock waits until the clock is plausible, given when the node was last up and what its peers' clocks show.
 func (s *storage) waitForClock(ctx context.Context, peers streams.Connector) error {
-	return waitError(s.clocks.WaitUntilRight(ctx, s.lastAlive, peers, s.guard.SetReason))
+	return waitError(s.clocks.WaitUntilRight(ctx, s.lastAliveAt, peers, s.guard.SetReason))
 }
 
 // resyncStreams fetches from the other nodes the messages that this node may have expired while its clock was wrong.
 // It does nothing unless an earlier run left a note about a wrong clock. It reports whether the server may start.
 func (s *storage) resyncStreams(ctx context.Context, peers streams.Connector) (bool, error) {
 	wasWrong, err := s.clocks.WasWrong()
+	// To show that the harness detects bugs, a test build can contain one on purpose (mutant.Planted). The bug
+	// ForgottenKept skips this resync. A release has none.
 	if err != nil || !wasWrong || mutant.Planted == mutant.ForgottenKept {
 		return err == nil, err
 	}

@@ -12,13 +12,17 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
+// This file connects a node to package space, which keeps disks from filling up. A space.Budget estimates the free
+// space of every node's disk. When space runs short, users' writes are refused, or the node "steps out": it stops its
+// server until there is room.
+
 func (s *storage) spaceConfig() space.Config {
 	return space.Config{Node: s.cfg.Name, Store: storeDir(s.cfg.DataDir), ClusterSize: s.clusterSize,
 		Volume: func() space.Volume { return s.volume(s.cfg.DataDir) }}
 }
 
-// waitForRoom delays the start while the node has stepped out for lack of disk space; see package space.
-func (s *storage) waitForRoom(ctx context.Context, peers streams.Connector) error {
+// waitForDiskSpace delays the start while the node has stepped out for lack of disk space; see package space.
+func (s *storage) waitForDiskSpace(ctx context.Context, peers streams.Connector) error {
 	return s.absence.Wait(ctx, s.spaceConfig(), peers, s.guard.SetReason)
 }
 
@@ -30,22 +34,26 @@ func (s *storage) causedByFullDisk(err error) bool {
 	return isStorageError && s.volume(s.cfg.DataDir).Exhausted()
 }
 
-func (s *storage) newBudget(r *running) *space.Budget {
+// newBudget returns a disk budget that queries the running node r.
+func (s *storage) newBudget(r *runningParts) *space.Budget {
 	return space.New(s.spaceConfig(), space.Server{
-		NoDescriptors:  func() bool { return !descriptors.ReplicaFits(r.server.Stores) },
+		// NoFiles and FewFiles report a shortage of file descriptors for another replica.
+		NoDescriptors:  func() bool { return !descriptors.ReplicaFits(r.server.NumStores) },
 		FewDescriptors: descriptors.Scarce,
-		Streams:        r.server.Calls.BudgetStreams,
+		Streams:        r.server.CallGuard.BudgetStreams,
+		// Current reports whether the census has examined this node's replicas, and found none that is behind.
 		CaughtUp: func() bool {
-			data := r.census.Facts()
-			return data.Examined && data.Behind.Count == 0
+			replicas := r.census.Facts()
+			return replicas.Examined && replicas.Behind.Count == 0
 		},
 	})
 }
 
-// startBudget starts enforcing the disk budget. When space runs short, the server refuses users' writes, or the node
-// steps out (stops its server until there is room).
-func startBudget(_ context.Context, tasks *supervisor.Group, r *running) error {
-	if err := r.server.Calls.EnforceBudget(streams.AccountBus, r.budget); err != nil {
+// startBudget starts enforcing the disk budget.
+func startBudget(_ context.Context, tasks *supervisor.Group, r *runningParts) error {
+	// Calls intercepts JetStream requests. EnforceBudget makes it enforce the budget on the file storage of the users'
+	// account.
+	if err := r.server.CallGuard.EnforceBudget(streams.AccountBus, r.budget); err != nil {
 		return err
 	}
 	tasks.GoOrFail("disk budget", func(ctx context.Context) error { return r.budget.Run(ctx, r.Control) })

@@ -19,27 +19,36 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
+// This file starts the background tasks that protect the store while the server runs. s.guard verifies the store's
+// message blocks: its scrub reads all of them at a limited rate, and its watch checks each block that the server
+// loads. If the server needs a damaged block, the stream is "frozen" on this node until a restart repairs it. The
+// comparison finds replicas whose files are intact, but whose messages differ from their peers'.
+
 // start launches the tasks that watch the store and the clock, and answers other nodes' requests about this node's
 // replicas and time.
-func (s *storage) start(ctx context.Context, tasks *supervisor.Group, r *running) error {
+func (s *storage) start(ctx context.Context, tasks *supervisor.Group, r *runningParts) error {
 	srv, nc := r.server.NATS, r.Control
+	// Take a snapshot on the leader when a follower is slow to drop its uncommitted entries. A task started with
+	// GoOrFail stops the node if it returns an error.
 	tasks.Go("catch-up", repair.NewCatchup(srv, s.log, s.metrics.Snapshots).Run)
 	tasks.GoOrFail("scrub", func(ctx context.Context) error { return s.scrub(ctx, nc) })
 	tasks.GoOrFail("store guard", func(ctx context.Context) error {
-		return s.guard.Watch(ctx, nc, func() bool { return s.takesClients(r) }, streams.AccountControl, streams.AccountBus)
+		return s.guard.Watch(ctx, nc, func() bool { return s.acceptsClients(r) }, streams.AccountControl, streams.AccountBus)
 	})
+	// Once the node serves, let work queues remove the messages that were acked just before a crash.
 	tasks.GoOrFail("recheck of acks", func(ctx context.Context) error {
-		return repair.RecheckAcks(ctx, srv, s.eval.serves)
+		return repair.RecheckAcks(ctx, srv, s.evaluator.isServing)
 	})
 	repairSub, err := nc.Subscribe(repair.Subject, s.guard.Answer)
 	if err != nil {
 		return fmt.Errorf("subscribe to repair requests: %w", err)
 	}
-	clockSub, err := nc.Subscribe(clock.Subject, func(m *nats.Msg) { s.clocks.Answer(s.eval.serves, m) })
+	clockSub, err := nc.Subscribe(clock.Subject, func(m *nats.Msg) { s.clocks.Answer(s.evaluator.isServing, m) })
 	if err != nil {
 		return fmt.Errorf("subscribe to clock requests: %w", err)
 	}
 	tasks.GoOrFail("clock", func(ctx context.Context) error { return s.clocks.Watch(ctx, nc) })
+	// A consumer leader whose clock was ahead leaves delivery times in the future, which would delay redeliveries.
 	tasks.GoOrFail("times of deliveries", func(ctx context.Context) error { return s.clocks.CorrectDeliveries(ctx, srv) })
 	context.AfterFunc(ctx, func() { _ = errors.Join(repairSub.Unsubscribe(), clockSub.Unsubscribe()) })
 	return nil
@@ -48,7 +57,7 @@ func (s *storage) start(ctx context.Context, tasks *supervisor.Group, r *running
 // scrub verifies the store in the background, once the node is serving. If it finds damage, it waits until the cluster
 // can spare this node and returns errScrubRestart, so that the node restarts and repairs the store.
 func (s *storage) scrub(ctx context.Context, nc *nats.Conn) error {
-	if !await.Until(ctx, time.Second, s.eval.serves) {
+	if !await.Until(ctx, time.Second, s.evaluator.isServing) {
 		return nil
 	}
 	if damaged := s.guard.Scrub(ctx); !damaged {
@@ -60,19 +69,19 @@ func (s *storage) scrub(ctx context.Context, nc *nats.Conn) error {
 	return nil
 }
 
-// takesClients reports whether the node is serving clients. It turns false sooner than /readyz does, because the locks
-// held by a frozen stream can stall the whole server.
-func (s *storage) takesClients(r *running) bool {
-	const stalled = 5 * time.Second
-	ok, _ := s.eval.Traffic()
-	return ok && !s.eval.stopping.Load() && r.probeAge() < stalled && time.Since(s.eval.View().At) < stalled
+// acceptsClients reports whether the node is serving clients. It turns false sooner than /readyz does, because the
+// locks held by a frozen stream can stall the whole server.
+func (s *storage) acceptsClients(r *runningParts) bool {
+	const stalled = 5 * time.Second // without a successful write of the quorum probe, or a health evaluation
+	ok, _ := s.evaluator.Traffic()
+	return ok && !s.evaluator.stopping.Load() && r.probeAge() < stalled && time.Since(s.evaluator.View().At) < stalled
 }
 
 // compareReplicas starts comparing this node's replicas with their peers. It returns nil if the corruption policy is
 // "ignore".
 func (s *storage) compareReplicas(tasks *supervisor.Group, srv *embedded.Server, sys *nats.Conn) *compare.Comparer {
-	// In builds with these deliberate bugs, the comparison would resync the lost messages, and the test harness's
-	// checkers would have nothing to find.
+	// A mutant is a test build with a deliberate bug, which the harness must detect. These three lose messages.
+	// The comparison would resync them, and the harness's checkers would have nothing to find.
 	const seededLoss = mutant.Planted == mutant.AuditSkipped || mutant.Planted == mutant.RepairAlone ||
 		mutant.Planted == mutant.ForgottenKept
 	if s.cfg.OnCorruption == repair.PolicyIgnore || seededLoss {
@@ -80,9 +89,12 @@ func (s *storage) compareReplicas(tasks *supervisor.Group, srv *embedded.Server,
 	}
 	c := compare.New(compare.Config{
 		Server: srv.NATS, SysConn: sys, Log: s.log, DataDir: s.cfg.DataDir, Keys: s.cfg.Encryption.keys(),
+		// With the policy "halt", a replica that differs is reported but not resynced.
 		AutoResync: s.cfg.OnCorruption != repair.PolicyHalt, Rate: s.cfg.ScrubRate, FullScanInterval: s.cfg.ScrubInterval,
-		PeersUp: s.eval.peersUp, VerifyAhead: s.guard.VerifyAhead, OnHealthChange: s.eval.Kick, Leadership: srv.Leadership,
-		AbsenceRecordOf: srv.Keeper.Absences, OnEmptied: srv.Keeper.ResetSourcePositions, Probation: srv.Probation, QuarantineDir: srv.QuarantineDir,
+		PeersUp: s.evaluator.peersUp, VerifyAhead: s.guard.VerifyAhead, OnHealthChange: s.evaluator.Kick,
+		Leadership:      srv.Leadership,
+		AbsenceRecordOf: srv.LogReplay.Absences, OnEmptied: srv.LogReplay.ResetSourcePositions,
+		Probation: srv.Probation, QuarantineDir: srv.QuarantineDir,
 	})
 	tasks.GoOrFail("comparison of replicas", c.Run)
 	return c

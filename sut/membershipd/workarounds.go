@@ -15,6 +15,10 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
+// The daemon works around bugs of the nats-server that it embeds. Each workaround has a name and a switch (package
+// workaround), and many rely on the server's private fields, which package seam accesses. This file checks at the
+// start that those fields are as expected, and reports the workarounds' states.
+
 // DescribeServer describes the nats-server in this binary, and the state that each workaround would have on a node
 // whose [Config.DisableWorkaround] is disable. It fails if the daemon cannot hook into that server's internals.
 func DescribeServer(disable []string) (health.Server, error) {
@@ -22,12 +26,13 @@ func DescribeServer(disable []string) (health.Server, error) {
 	if err != nil {
 		return health.Server{}, err
 	}
-	untested, err := seam.Check(true)
+	untested, err := seam.Check(true /* allowUntested */)
 	if err != nil {
 		return health.Server{}, err
 	}
-	s := serverBuild{set, untested}.status()
-	s.Bugs = workaround.UnguardedBugs()
+	s := serverBuild{workarounds: set, untested: untested}.status()
+	s.Bugs = workaround.UnguardedBugs() // the known bugs of this server version that have no workaround
+	// status has listed the workarounds in the same order. Kept is the reason why one stays on despite a fix.
 	for i, row := range set.List() {
 		w := &s.Workarounds[i]
 		w.Harm, w.Bug, w.FixedIn, w.Kept = string(row.Harm), row.Bug, row.FixedIn, row.Kept
@@ -54,14 +59,14 @@ func newWorkarounds(disable []string) (*workaround.Set, error) {
 // serverBuild describes the nats-server in this binary, and the workarounds that a node applies to it.
 type serverBuild struct {
 	workarounds *workaround.Set
-	untested    bool
+	untested    bool // the daemon has not been tested with this version of nats-server
 }
 
 // checkServer verifies that the daemon can hook into the nats-server in this binary, and logs disabled workarounds. It
 // must pass before anything touches the data directory, because without the workarounds the server can drop messages
 // when it opens the store.
 func checkServer(ctx context.Context, cfg Config, log *slog.Logger) (serverBuild, error) {
-	check := cfg.checkSeam
+	check := cfg.checkSeam // set by tests
 	if check == nil {
 		check = seam.Check
 	}
@@ -83,7 +88,7 @@ func checkServer(ctx context.Context, cfg Config, log *slog.Logger) (serverBuild
 			log.Warn("a workaround is disabled", "name", w.Name, "harm", w.Harm, "bug", w.Bug)
 		}
 	}
-	return serverBuild{set, untested}, nil
+	return serverBuild{workarounds: set, untested: untested}, nil
 }
 
 // status returns the server's part of the node status. It omits the descriptions of bugs, because monitoring systems

@@ -55,7 +55,7 @@ func TestNodeShowsItsWorkarounds(t *testing.T) {
 	})
 	putFiles(t, c.confs[0].DataDir, "", failedFile, "jetstream/block")
 	c.start(0)
-	untilTrue(t, "the node waits", func() bool { return c.nodes[0].eval.View().Facts.Gathering })
+	untilTrue(t, "the node waits", func() bool { return c.nodes[0].evaluator.View().Facts.Gathering })
 	get := func(path string) string {
 		resp, err := http.Get("http://" + c.confs[0].HTTPListen + path)
 		if err != nil {
@@ -95,10 +95,10 @@ func TestNoteOfAFailureWaitsForTheRewrite(t *testing.T) {
 	putFiles(t, d.cfg.DataDir, "record", "jetstream/block")
 	d.store.noteFailure()
 	note := filepath.Join(d.cfg.DataDir, failedFile)
-	if err := d.store.rewriteAfterFailure(workaround.NewContext(t.Context(), off)); err != nil || missing(note) {
+	if err := d.store.rewriteAfterFailure(workaround.NewContext(t.Context(), off)); err != nil || pathMissing(note) {
 		t.Errorf("a start without the workaround takes the note: %v", err)
 	}
-	if err := d.store.rewriteAfterFailure(t.Context()); err != nil || !missing(note) {
+	if err := d.store.rewriteAfterFailure(t.Context()); err != nil || !pathMissing(note) {
 		t.Errorf("a start with the workaround leaves the note: %v", err)
 	}
 }

@@ -8,6 +8,9 @@ import (
 
 // This file keeps roles compatible with earlier releases. It loads roles that they stored but that would now be
 // rejected, and displays the built-in roles as their clients expect.
+//
+// The Index is a node's in-memory copy of the users and roles, and is saved to disk as a snapshot. A record that it
+// rejects is "quarantined": it has no effect, and is reported to administrators.
 
 // reservedRole reports whether name belongs to a built-in role that a stored role may not replace. [RoleSite] is the
 // exception: users could choose that name before the role was built in, so a stored role takes precedence.
@@ -16,8 +19,11 @@ func reservedRole(name string) bool {
 	return taken && name != RoleSite
 }
 
-// loadRole parses and validates a stored role. Earlier releases accepted a grant on the stream named [noDomain], which
-// would open every stream. Such a grant is ignored, and the rest of the role still applies.
+// loadRole parses and validates a stored role. It ignores a grant on the stream named [noDomain], which earlier
+// releases accepted; the rest of the role still applies.
+//
+// noDomain is "_", which stands for "no JetStream domain" in ack subjects. The ack subjects of a stream with that
+// name, $JS.ACK._.>, therefore cover those of every stream.
 func loadRole(r Record) (*role, error) {
 	var stored Role
 	if err := parse(r.Value, &stored); err != nil {
@@ -28,9 +34,9 @@ func loadRole(r Record) (*role, error) {
 	out := &role{revision: r.Revision}
 	if slices.ContainsFunc(stored.Streams, opensAllStreams) {
 		kept.Streams = slices.DeleteFunc(slices.Clone(stored.Streams), opensAllStreams)
-		out.whole = &stored
+		out.whole = &stored // set only if a grant is ignored
 	}
-	if err := kept.checkUnder(r.Key); err != nil {
+	if err := kept.checkUnder(r.Key); err != nil { // validates the role as stored under this key
 		return nil, err
 	}
 	out.Role, out.permissions = kept, rolePermissions(kept)
@@ -83,7 +89,7 @@ func (x *Index) ReadRole(r Record) []Effect {
 func displayed(r Role) Role {
 	if r.Name == RoleAdmin {
 		r.Limits = defaultLimits
-		r.Limits.Payload = 0
+		r.Limits.Payload = 0 // leaves the three: connections, subscriptions and pending bytes
 	}
 	return r
 }

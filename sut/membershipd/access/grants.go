@@ -7,6 +7,9 @@ import (
 
 // This file translates a role's grants on streams, buckets, object stores, consumers and services into NATS subjects,
 // and validates those grants.
+//
+// A grant names one resource and an access level. For example, write access to the bucket "config" allows the API
+// subjects for reading the stream KV_config, and publishing to $KV.config.>.
 
 // anyName is the wildcard for all consumers of a stream, or for all services.
 const anyName = "*"
@@ -19,14 +22,16 @@ func (r Role) jetStreamSubjects() (subjects []string) {
 		subjects = append(subjects, accountInfo, streamNames)
 	}
 	for _, g := range r.Streams {
-		subjects = append(subjects, streamSubjects(g.Name, g.Access != StreamConsume)...)
+		// Without read, the role may only use existing consumers, and can neither create any nor get messages directly.
+		read := g.Access != StreamConsume
+		subjects = append(subjects, streamSubjects(g.Name, read)...)
 		if g.Access == StreamManage {
 			subjects = append(subjects, purge+g.Name, "$JS.API.STREAM.MSG.DELETE."+g.Name)
 			subjects = append(subjects, consumerSubjects(g.Name, anyName)...)
 		}
 	}
 	for _, g := range r.Buckets {
-		subjects = append(subjects, streamSubjects("KV_"+g.Name, true)...)
+		subjects = append(subjects, streamSubjects("KV_"+g.Name, true /* read */)...)
 		if g.Access != BucketRead {
 			subjects = append(subjects, "$KV."+g.Name+".>")
 		}
@@ -35,7 +40,7 @@ func (r Role) jetStreamSubjects() (subjects []string) {
 		}
 	}
 	for _, g := range r.ObjectStores {
-		subjects = append(subjects, streamSubjects("OBJ_"+g.Name, true)...)
+		subjects = append(subjects, streamSubjects("OBJ_"+g.Name, true /* read */)...)
 		if g.Access == BucketWrite { // clients purge the chunks of an object that they replace or delete
 			subjects = append(subjects, "$O."+g.Name+".C.>", "$O."+g.Name+".M.>", purge+"OBJ_"+g.Name)
 		}
@@ -72,6 +77,7 @@ func (r Role) checkGrants() error {
 	return firstError(
 		checkEach("streams", r.Streams, func(g StreamGrant) error {
 			return firstError(CheckStream(g.Name),
+				// Both kinds of grant have the same fields, so the conversion lets them share the check.
 				checkAccess("stream", BucketGrant(g), StreamConsume, StreamRead, StreamManage))
 		}),
 		checkEach("buckets", r.Buckets, func(g BucketGrant) error {

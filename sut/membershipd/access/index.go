@@ -166,7 +166,7 @@ func (x *Index) clear(b Bucket) {
 	}
 	x.quarantine[b], x.deleted[b] = map[string]Quarantine{}, map[string]uint64{}
 	x.revisions[b] = 0
-	x.outdate(b)
+	x.invalidateSortedKeys(b)
 	switch b {
 	case Users:
 		x.users, x.keys, x.skeletons, x.names = map[string]*user{}, map[string]*user{}, map[string]string{}, nil
@@ -227,7 +227,7 @@ func (x *Index) wake() {
 func (x *Index) apply(r Record) []Effect {
 	delete(x.quarantine[r.Bucket], r.Key)
 	delete(x.deleted[r.Bucket], r.Key)
-	x.outdate(r.Bucket)
+	x.invalidateSortedKeys(r.Bucket)
 	if len(r.Value) == 0 {
 		x.deleted[r.Bucket][r.Key] = r.Revision
 	}

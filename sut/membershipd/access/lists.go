@@ -6,7 +6,8 @@ import (
 	"slices"
 )
 
-// This file provides the sorted iteration behind the API's paginated lists.
+// This file provides the sorted iteration behind the control API's paginated lists. A client passes the last name of
+// one page to get the next. The records come from the Index, a node's in-memory copy of the access rules.
 
 // RolesAfter yields the roles whose names sort after name, in order.
 func (x *Index) RolesAfter(name string) iter.Seq[StoredRole] {
@@ -35,8 +36,8 @@ func sortedKeys[T any](x *Index, sorted *[]string, records *map[string]T) []stri
 	return *sorted
 }
 
-// outdate invalidates the cached sorted keys of a bucket. The caller must hold x.mu.
-func (x *Index) outdate(b Bucket) {
+// invalidateSortedKeys invalidates the cached sorted keys of a bucket. The caller must hold x.mu.
+func (x *Index) invalidateSortedKeys(b Bucket) {
 	x.deletedKeys[b] = nil
 	switch b {
 	case Roles:

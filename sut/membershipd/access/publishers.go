@@ -1,25 +1,30 @@
 package access
 
+// A push consumer publishes to its deliver subject for as long as it exists, even after its owner has lost the
+// permission to publish there. So when permissions change, package users checks the existing push consumers again.
+// This file tells it which streams to look at, and whether a consumer's owner may still have the consumer.
+
 // MayDeliver reports whether the named user may have a push consumer on stream that delivers to subject. The user must
 // be allowed to create consumers on the stream, and to publish to the subject. The denied result lists the subjects
 // that the user may not read, and that the consumer therefore must not deliver.
 func (x *Index) MayDeliver(name, stream, subject string) (may bool, denied []string) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	r := x.readsOf(Users, name)
-	if max(r.level[stream], r.level[AnyStream]) < levelRead {
+	readable := x.readsOf(Users, name)
+	if max(readable.level[stream], readable.level[AnyStream]) < levelRead { // levelRead allows creating consumers
 		return false, nil
 	}
 	u := x.users[name]
-	return userPermissions(u.User, x.roles[u.Role].permissions, x.memberships(name)).MayPublish(subject), r.deny
+	return userPermissions(u.User, x.roles[u.Role].permissions, x.memberships(name)).MayPublish(subject), readable.deny
 }
 
 // ConsumedBy lists the streams on which the users affected by effects may create consumers. It omits the access that
-// administrators have to all streams, and may list a stream more than once.
+// administrators have to all streams, and may list a stream more than once. Each Effect names a user,
+// role or room whose record has changed.
 func (x *Index) ConsumedBy(effects []Effect) (streams []string) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	roles := map[string]bool{}
+	roles := map[string]bool{} // access to streams comes only from roles, so collect those of the affected users
 	addUser := func(name string) {
 		if u, ok := x.users[name]; ok {
 			roles[u.Role] = true

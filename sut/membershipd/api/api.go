@@ -572,7 +572,7 @@ func unreadable(err error) error {
 // list reads every setting from the stream's leader. Each one is current, but they are not from one
 // moment.
 func (a *Server) list(ctx context.Context, _ caller, data []byte) (any, error) {
-	req, err := page(data)
+	req, err := parsePageRequest(data)
 	if err != nil {
 		return nil, err
 	}

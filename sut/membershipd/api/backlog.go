@@ -32,43 +32,45 @@ import (
 const (
 	// headerCarried holds one carried audit record, as JSON. The header is repeated for each record.
 	headerCarried = "Unibus-Carried"
-	// maxCarried is the header size in bytes above which only revocations are accepted. It is reached after several
+	// maxCarriedBytes is the header size in bytes above which only revocations are accepted. It is reached after several
 	// hundred changes to one key while the trail is down.
-	maxCarried = 16 << 10
-	// carryWait is how long a write waits for the trail to catch up before it carries records. Waiting is preferred,
+	maxCarriedBytes = 16 << 10
+	// carryTimeout is how long a write waits for the trail to catch up before it carries records. Waiting is preferred,
 	// because the node that copies to the trail may run an earlier release, which ignores carried records.
-	carryWait = 300 * time.Millisecond
+	carryTimeout = 300 * time.Millisecond
 	// maxReadAhead is the maximum number of concurrent requests in readPage.
 	maxReadAhead = 128
 )
 
-// carry ensures that writing m does not evict a revision whose audit record would be lost. It waits briefly for the
-// trail, and then adds the endangered records to m's header. No other write to the bucket may happen between this call
-// and the write of m. It returns the same errors as [Trail.waitForRecords].
-func (a *Trail) carry(ctx context.Context, bucket string, m *nats.Msg, r room) error {
+// carryAuditRecords ensures that writing m does not evict a revision whose audit record would be lost. It waits briefly
+// for the trail, and then adds the endangered records to m's header. No other write to the bucket may happen between
+// this call and the write of m. It returns the same errors as [Trail.waitForRecords].
+func (a *Trail) carryAuditRecords(ctx context.Context, bucket string, m *nats.Msg, r room) error {
+	// history is the number of revisions that the bucket keeps per key.
 	key, history := strings.TrimPrefix(m.Subject, streams.KeySubject(bucket, "")), streams.History(bucket)
 	// Skip the wait if one has timed out recently. Writes are serialized, so if each of them waited, the requests at
 	// the end of the queue would time out.
 	if at := a.waitedInVain.Load(); at == nil || time.Since(*at) > requestTimeout {
-		wait, cancel := context.WithTimeout(ctx, carryWait)
+		wait, cancel := context.WithTimeout(ctx, carryTimeout)
 		defer cancel()
 		if err := a.waitForRecords(wait, bucket, key, history); err == nil || wait.Err() == nil {
 			return err
 		}
 		a.waitedInVain.Store(new(time.Now()))
 	}
-	known := a.audited(bucket)
-	missing, err := a.missing(ctx, bucket, key, known, history)
-	if err != nil || len(missing) < history {
+	audited := a.audited(bucket)                                  // the revision up to which the bucket has been copied
+	missing, err := a.missing(ctx, bucket, key, audited, history) // the key's uncopied revisions, oldest first
+	if err != nil || len(missing) < history {                     // with fewer, the write evicts none of them
 		return err
 	}
-	records, err := recordsIn(bucket, missing[0], known)
+	records, err := recordsIn(bucket, missing[0], audited)
 	for _, record := range records {
 		text, e := json.Marshal(record)
 		m.Header.Add(headerCarried, string(text))
 		err = errors.Join(err, e)
 	}
-	if m.Size()-len(m.Data) > maxCarried && r != roomToRevoke {
+	headerSize := m.Size() - len(m.Data)
+	if headerSize > maxCarriedBytes && r != roomToRevoke { // roomToRevoke marks a write that only takes permissions away
 		return control.Errorf(control.Unavailable, "the audit trail misses about %d changes of %q: until it works "+
 			"again, that can only be disabled, revoked or deleted", len(records)*history, key)
 	}
@@ -110,7 +112,8 @@ func (a *Trail) backlog(ctx context.Context, bucket string, after uint64) ([]con
 			}
 			at = m.Seq
 		}
-		if len(page) == 0 || uint64(len(found)) == at-after || bucket == streams.BucketSettings {
+		noGap := uint64(len(found)) == at-after
+		if len(page) == 0 || noGap || bucket == streams.BucketSettings {
 			return slices.SortedFunc(maps.Values(found), func(a, b control.AuditRecord) int {
 				return cmp.Compare(a.Revision, b.Revision)
 			}), nil
@@ -123,7 +126,8 @@ func (a *Trail) backlog(ctx context.Context, bucket string, after uint64) ([]con
 func readPage(ctx context.Context, js streams.Client, stream, filter string, after uint64,
 	limit int) (page []streams.Stored, _ error) {
 	for len(page) < limit {
-		answers := make([]streams.Stored, min(max(len(page), 1), maxReadAhead, limit-len(page)))
+		batchSize := max(len(page), 1) // 1, 1, 2, 4 and so on
+		answers := make([]streams.Stored, min(batchSize, maxReadAhead, limit-len(page)))
 		ctx, cancel := context.WithTimeout(ctx, auditTimeout)
 		var g errgroup.Group
 		for i := range answers {
@@ -143,7 +147,7 @@ func readPage(ctx context.Context, js streams.Client, stream, filter string, aft
 			if m.Seq == 0 {
 				return page, nil
 			}
-			if m.Seq > after {
+			if m.Seq > after { // where sequences are missing, several requests find the same message
 				page, after = append(page, m), m.Seq
 			}
 		}

@@ -83,7 +83,7 @@ func TestLastRoomIsForRevocations(t *testing.T) {
 	c, a := withoutTrail(t)
 	c.add(a, "bob", "member")
 	wordy := self
-	wordy.key = strings.Repeat("k", maxCarried/2)
+	wordy.key = strings.Repeat("k", maxCarriedBytes/2)
 	var err error
 	for i := 0; err == nil && i < 50; i++ {
 		_, err = a.userRotate(t.Context(), wordy, fmt.Appendf(nil, `{"name":"bob","nkey":%q}`, userKey(t)))

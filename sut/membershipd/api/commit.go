@@ -79,8 +79,8 @@ func (a *Server) commit(ctx context.Context, who caller, what string, b access.B
 }
 
 func (a *Server) rules() rules.Rules {
-	return rules.Rules{Index: a.users.Index(), Reserved: a.identities.Reserved,
-		Refusal: func(code, message string) error { return &control.Error{Code: control.Code(code), Message: message} }}
+	return rules.Rules{Index: a.users.Index(), IsReservedKey: a.identities.Reserved,
+		NewError: func(code, message string) error { return &control.Error{Code: control.Code(code), Message: message} }}
 }
 
 // announce tells all nodes of a change, and waits a while until this one has applied it.
@@ -260,13 +260,13 @@ func (a *Server) publishAudited(ctx context.Context, b access.Bucket, r room, re
 	return a.js.Publish(ctx, m.Subject, m.Header, m.Data, nil)
 }
 
-// keepRecords prepares a write to a key that has not changed after that revision; see [Trail.carry].
+// keepRecords prepares a write to a key that has not changed after that revision; see [Trail.carryAuditRecords].
 func (a *Server) keepRecords(ctx context.Context, b access.Bucket, r room, revision uint64, m *nats.Msg) error {
 	bucket := users.BucketNames[b]
 	if a.trail.audited(bucket) >= revision {
 		return nil
 	}
-	err := a.trail.carry(ctx, bucket, m, r)
+	err := a.trail.carryAuditRecords(ctx, bucket, m, r)
 	if _, typed := errors.AsType[*control.Error](err); err == nil || typed || streams.NotSent(err) {
 		return err
 	}

@@ -41,7 +41,7 @@ func (a *Server) userDelete(ctx context.Context, who caller, data []byte) (any, 
 		if err := checkRevision("user", req.Name, stored.Revision, req.Expect); ok && err != nil {
 			return plan{}, err
 		}
-		if err := a.rules().DeleteUser(req.Name); ok && err != nil {
+		if err := a.rules().CheckDeleteUser(req.Name); ok && err != nil {
 			return plan{}, err
 		}
 		return a.deletion(access.Users, req.Name, ok)

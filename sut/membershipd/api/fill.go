@@ -22,9 +22,9 @@ import (
 type room uint64
 
 const (
-	roomToAdd    room = rules.FullAt // for new records
-	roomToEdit   room = 95           // for changes of records
-	roomToRevoke room = 100          // for changes that only take rights away
+	roomToAdd    room = rules.FullPercent // for new records
+	roomToEdit   room = 95                // for changes of records
+	roomToRevoke room = 100               // for changes that only take rights away
 )
 
 // fullHint says, by bucket, what to do instead of adding a record.

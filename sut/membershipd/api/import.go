@@ -15,12 +15,15 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// This file implements the bulk import of users. The users are written in atomic batches. Each batch is planned
-// against this node's index, and its first message expects the bucket to still be at the index's revision. If another
-// write gets in between, JetStream rejects the whole batch, and it is planned again.
+// This file implements the bulk import of users. The users are written in atomic batches. Each batch is planned against
+// this node's index, its in-memory copy of the KV buckets, and its first message expects the bucket to still be at the
+// index's revision. If another write gets in between, JetStream rejects the whole batch, and it is planned again.
+//
+// A rejection is not always final: a deposed stream leader may reject a batch that the real leader has stored. So the
+// last rejected attempt is remembered, and Server.wasDone later checks whether it was stored after all.
 
-// importBatch is the maximum number of users in one atomic batch.
-const importBatch = 250
+// maxImportBatch is the maximum number of users in one atomic batch.
+const maxImportBatch = 250
 
 // userImport adds users in order, and stops at the first error. If some users were processed by then, the error is
 // returned inside the response, together with their number.
@@ -36,13 +39,14 @@ func (a *Server) userImport(ctx context.Context, who caller, data []byte) (any, 
 	for _, u := range req.Users {
 		roles = append(roles, u.Role)
 	}
+	// This node may not have seen the creation or deletion of the roles yet.
 	if err := a.catchUpRoles(ctx, roles...); err != nil {
 		return nil, err
 	}
 	var err error
 	var resp control.UserImportResponse
 	for resp.Done < len(req.Users) && err == nil {
-		part := req.Users[resp.Done:min(resp.Done+importBatch, len(req.Users))]
+		part := req.Users[resp.Done:min(resp.Done+maxImportBatch, len(req.Users))]
 		var n int
 		n, err = a.importPart(ctx, who, part, &resp)
 		resp.Done += n
@@ -67,19 +71,20 @@ func (a *Server) userImport(ctx context.Context, who caller, data []byte) (any, 
 // as [Server.commit].
 func (a *Server) importPart(ctx context.Context, who caller, users []control.UserAddRequest,
 	resp *control.UserImportResponse) (int, error) {
-	// The write turn is held for one batch only, so that a revocation need not wait for the whole import.
+	// The write turn serializes this node's writes to the bucket. It is held for one batch only, so that a revocation
+	// need not wait for the whole import.
 	turn := writeTurn{server: a, bucket: access.Users}
 	if err := turn.take(ctx); err != nil {
 		return 0, err
 	}
 	defer turn.release()
-	who.change = nuid.Next()
-	var before attempt
-	var tried []*nats.Msg // the messages of that attempt
+	who.change = nuid.Next() // identifies this batch in all its attempts
+	var rejected attempt     // the last batch that failed; zero if none has
+	var tried []*nats.Msg    // the messages of that batch
 	added := func(msgs []*nats.Msg, last uint64) {
 		resp.Revision, resp.Changed = last, true
 		for _, m := range msgs {
-			if m.Header.Get(headerWhat) != whatBind {
+			if m.Header.Get(headerWhat) != whatBind { // an SSO binding is a second message for the same user
 				resp.Added++
 			}
 		}
@@ -88,23 +93,26 @@ func (a *Server) importPart(ctx context.Context, who caller, users []control.Use
 	for {
 		revisions, _ := a.users.Index().Revisions()
 		revision := revisions[access.Users]
-		now, err := a.reauthorize(who)
+		current, err := a.reauthorize(who) // the caller may have lost its rights meanwhile
 		if err != nil {
-			if _, err := a.deniedAfterAttempt(ctx, access.Users, before, err); err != nil {
+			// deniedAfterAttempt returns no error if the rejected batch was stored after all.
+			if _, err := a.deniedAfterAttempt(ctx, access.Users, rejected, err); err != nil {
 				return 0, err
 			}
 			return 0, control.Errorf(control.Unknown, "permission was revoked during the import; some users were added")
 		}
-		who = now
+		who = current
 		msgs, done, refused := a.planImport(who, users, revision)
 		if len(msgs) == 0 {
+			// With nothing to write, JetStream does not check the revision, so ask whether the index was current.
 			switch fresh, err := a.upToDate(ctx, access.Users, revision); {
 			case err != nil:
 				return 0, err
 			case !fresh:
 				continue
-			case a.wasDone(ctx, access.Users, before): // the previous attempt succeeded after all
-				added(tried, before.revision+uint64(len(tried)))
+			case a.wasDone(ctx, access.Users, rejected): // the previous attempt succeeded after all
+				// The batch was stored directly after the revision that it expected, one revision per message.
+				added(tried, rejected.revision+uint64(len(tried)))
 			}
 			resp.Revision = max(resp.Revision, revision)
 			return done, refused
@@ -114,8 +122,8 @@ func (a *Server) importPart(ctx context.Context, who caller, users []control.Use
 			added(msgs, last)
 			return done, refused
 		}
-		before, tried = attempt{m: msgs[0], revision: revision}, msgs
-		if err := a.afterRefusedBatch(ctx, before, err); err != nil {
+		rejected, tried = attempt{m: msgs[0], revision: revision}, msgs
+		if err := a.afterRefusedBatch(ctx, rejected, err); err != nil {
 			return 0, err
 		}
 	}
@@ -129,6 +137,7 @@ func (a *Server) publishImport(ctx context.Context, msgs []*nats.Msg) (uint64, e
 	for _, m := range msgs {
 		name, _, _ := strings.Cut(strings.TrimPrefix(m.Subject, streams.KeySubject(streams.BucketUsers, "")), ".")
 		if deleted := a.users.Index().Deleted(access.Users, name); deleted > 0 {
+			// deleted is the revision of the deletion. roomToAdd is how full a bucket may be for a new record.
 			g.Go(func() error { return a.keepRecords(ctx, access.Users, roomToAdd, deleted, m) })
 		}
 	}
@@ -140,9 +149,9 @@ func (a *Server) publishImport(ctx context.Context, msgs []*nats.Msg) (uint64, e
 
 // afterRefusedBatch handles the error of a failed batch. It returns nil if the batch should be planned and tried
 // again.
-func (a *Server) afterRefusedBatch(ctx context.Context, w attempt, why error) error {
+func (a *Server) afterRefusedBatch(ctx context.Context, rejected attempt, why error) error {
 	switch _, typed := errors.AsType[*control.Error](why); {
-	case typed:
+	case typed: // already an error for the client
 		return why
 	case streams.NotSent(why) && await.Sleep(ctx, raceWait):
 		return nil
@@ -152,9 +161,9 @@ func (a *Server) afterRefusedBatch(ctx context.Context, w attempt, why error) er
 		}
 		return nil
 	case streams.HasCode(why, streams.CodeWrongSequence, streams.CodeInProcess, streams.CodeIncompleteBatch):
-		return a.afterRace(ctx, access.Users, w.revision)
+		return a.afterRace(ctx, access.Users, rejected.revision)
 	case isFull(why):
-		_, err := a.refusedFull(ctx, access.Users, w)
+		_, err := a.refusedFull(ctx, access.Users, rejected)
 		return err
 	}
 	return a.writeFailed(access.Users, why)
@@ -164,16 +173,16 @@ func (a *Server) afterRefusedBatch(ctx context.Context, w attempt, why error) er
 // is rejected. The done result is the number of users before that one, and refused is the reason.
 func (a *Server) planImport(who caller, users []control.UserAddRequest, revision uint64) (msgs []*nats.Msg, done int,
 	refused error) {
-	before := &batch{names: map[string]string{}, keys: map[string]string{}}
+	planned := &batch{names: map[string]string{}, keys: map[string]string{}}
 	expect := &streams.Expect{Seq: revision, Whole: true} // set on the first message only; guards the whole batch
 	for i, req := range users {
 		if err := checkAdd(req); err != nil {
 			return msgs, i, err
 		}
-		if before.keys[req.Key] == req.Name {
+		if planned.keys[req.Key] == req.Name {
 			continue // a duplicate within this batch
 		}
-		p, err := a.planAdd(req, before)
+		p, err := a.planAdd(req, planned)
 		if err != nil {
 			return msgs, i, err
 		}
@@ -190,13 +199,13 @@ func (a *Server) planImport(who caller, users []control.UserAddRequest, revision
 		userMsgs := []*nats.Msg{m}
 		if !req.SSO.IsZero() {
 			p = planBinding(req.Name, a.users.Index().Deleted(access.Users, req.Name), req.SSO)
-			if m, err = a.message(who, whatBind, access.Users, p, nil); err != nil {
+			if m, err = a.message(who, whatBind, access.Users, p, nil /* expect */); err != nil {
 				return msgs, i, err
 			}
 			userMsgs = append(userMsgs, m)
 		}
 		msgs, expect = append(msgs, userMsgs...), nil
-		before.add(req)
+		planned.add(req)
 	}
 	return msgs, len(users), nil
 }

@@ -8,11 +8,12 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
-// pageBytes limits the encoded size of a page. A response above the 1 MiB payload limit would never reach the client.
-const pageBytes = 512 << 10
+// maxPageBytes limits the encoded size of a page. A response above the 1 MiB payload limit would never reach the
+// client.
+const maxPageBytes = 512 << 10
 
-// page decodes and validates a PageRequest, and applies the default limit.
-func page(data []byte) (control.PageRequest, error) {
+// parsePageRequest decodes and validates a PageRequest, and applies the default limit.
+func parsePageRequest(data []byte) (control.PageRequest, error) {
 	var req control.PageRequest
 	if err := decode(data, &req); err != nil {
 		return req, err
@@ -44,7 +45,7 @@ func paginate[T any](all iter.Seq[T], name func(T) string, req control.PageReque
 		}
 		body, err := json.Marshal(v)
 		size += len(body)
-		tooLarge := err == nil && len(part) > 0 && size > pageBytes
+		tooLarge := err == nil && len(part) > 0 && size > maxPageBytes
 		if tooLarge || len(part) == req.Limit {
 			return part, name(part[len(part)-1])
 		}

@@ -8,6 +8,10 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/users"
 )
 
+// This file has checks that the API's handlers run before they decide on a request. Handlers read from the index, this
+// node's in-memory copy of the KV buckets of users, roles, rooms and members. The index can lag behind a write that
+// another node has just made, so a handler first catches up with the buckets that it depends on.
+
 // firstInvalid returns the first non-nil error as a control.Invalid error, or nil if there is none.
 func firstInvalid(errs ...error) error {
 	for _, err := range errs {
@@ -34,6 +38,7 @@ func (a *Server) catchUp(ctx context.Context, buckets ...access.Bucket) error {
 			return control.Errorf(control.Unavailable, "%s", why)
 		}
 		revisions, _ := a.users.Index().Revisions()
+		// upToDate waits for the missing revisions. Its result only says whether there were any.
 		if _, err := a.upToDate(ctx, b, revisions[b]); err != nil {
 			return err
 		}

@@ -8,6 +8,14 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
+// This file implements the control API's endpoints for roles. A role is a named set of permissions, and every user has
+// one.
+//
+// The handlers read from the index, this node's in-memory copy of the KV buckets; catchUp first brings it up to date.
+// They make a change by passing a function to Server.commit, which checks the request against the index and plans the
+// one record to write. If another write gets in first, commit calls that function again, so the function must have no
+// side effects.
+
 // rolePut creates or replaces a role.
 func (a *Server) rolePut(ctx context.Context, who caller, data []byte) (any, error) {
 	var req control.RolePutRequest
@@ -24,19 +32,21 @@ func (a *Server) rolePut(ctx context.Context, who caller, data []byte) (any, err
 		if err := checkRevision("role", r.Name, old.Revision, req.Expect); err != nil {
 			return plan{}, err
 		}
-		if err := a.rules().PutRole(r.Name); err != nil {
+		if err := a.rules().CheckPutRole(r.Name); err != nil {
 			return plan{}, err
 		}
 		if err := a.checkNodesSupportRole(old.Role, r); err != nil {
 			return plan{}, err
 		}
+		// Trimmed means that the stored role has a grant which this release ignores, so it differs from old.Role.
 		if exists && !old.Trimmed && reflect.DeepEqual(old.Role, r) {
 			return plan{unchanged: true, revision: old.Revision}, nil
 		}
-		// p.room sets how full the bucket may be for this change; see the room type.
+		// JetStream refuses every write to a full bucket. p.room therefore limits how full the bucket may be for this
+		// change: additions stop early, so that there is always space to take permissions away.
 		p := plan{key: r.Name, record: r}
 		switch {
-		case !exists || old.Builtin:
+		case !exists || old.Builtin: // a built-in role has no stored record yet
 			p.room = roomToAdd
 		case r.Narrows(old.Role):
 			p.room = roomToRevoke
@@ -50,7 +60,7 @@ func roleOf(r access.StoredRole) control.Role {
 }
 
 func (a *Server) roleList(ctx context.Context, _ caller, data []byte) (any, error) {
-	req, err := page(data)
+	req, err := parsePageRequest(data)
 	if err != nil {
 		return nil, err
 	}
@@ -87,16 +97,18 @@ func (a *Server) roleDelete(ctx context.Context, who caller, data []byte) (any, 
 	if err := decode(data, &req); err != nil {
 		return nil, err
 	}
+	// The check that no user has the role needs the current users.
 	if err := a.catchUp(ctx, access.Users); err != nil {
 		return nil, err
 	}
 	return a.commit(ctx, who, "roles.delete", access.Roles, func(caller) (plan, error) {
-		r, ok := a.users.Index().Role(req.Name)
+		r, exists := a.users.Index().Role(req.Name)
 		if r.Builtin && a.users.Index().Deleted(access.Roles, req.Name) > 0 {
-			ok = false // the stored role that replaced this built-in role is already deleted
-		} else if err := a.rules().DeleteRole(req.Name); err != nil {
+			exists = false // the stored role that replaced this built-in role is already deleted
+		} else if err := a.rules().CheckDeleteRole(req.Name); err != nil {
 			return plan{}, err
 		}
-		return a.deletion(access.Roles, req.Name, ok)
+		// Repeating a deletion succeeds and changes nothing.
+		return a.deletion(access.Roles, req.Name, exists)
 	})
 }

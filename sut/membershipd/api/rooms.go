@@ -11,8 +11,15 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
-// memberPage is the number of members per response. That many fit even if all have names of the maximum length.
-const memberPage = 10_000
+// This file implements the control API's endpoints for rooms. A room is a named set of subjects that its members
+// share, and each member has a level, such as owner.
+//
+// The handlers read from the index, this node's in-memory copy of the KV buckets, which catchUp first brings up to
+// date. A write goes through Server.commit, whose callback checks the request against the index and returns the one
+// record to write. If another write gets in first, commit calls it again, so the callback must have no side effects.
+
+// membersPerPage is the number of members per response. That many fit even if all have names of the maximum length.
+const membersPerPage = 10_000
 
 // roomCreate creates a room. It succeeds without a change if the room exists with the same owner and subjects.
 func (a *Server) roomCreate(ctx context.Context, who caller, data []byte) (any, error) {
@@ -37,7 +44,10 @@ func (a *Server) roomCreate(ctx context.Context, who caller, data []byte) (any, 
 				r.Name)
 		}
 		owner, err := a.rules().User(r.Owner)
+		// A generation is the revision at which an earlier record with the same name was deleted, or 0. It keeps references
+		// to that earlier room or user from applying to the new one.
 		r.Generation, r.OwnerGeneration = a.users.Index().Deleted(access.Rooms, r.Name), owner.Generation
+		// roomToAdd concerns storage: it is how full the bucket may be for this write. New records are refused first.
 		return plan{key: r.Name, record: r, room: roomToAdd}, err
 	})
 }
@@ -87,7 +97,7 @@ func (a *Server) roomUpdate(ctx context.Context, who caller, data []byte) (any, 
 }
 
 func (a *Server) roomList(ctx context.Context, _ caller, data []byte) (any, error) {
-	req, err := page(data)
+	req, err := parsePageRequest(data)
 	if err != nil {
 		return nil, err
 	}
@@ -112,7 +122,8 @@ func (a *Server) roomShow(ctx context.Context, who caller, data []byte) (any, er
 	if err := a.catchUp(ctx, access.Rooms, access.Members); err != nil {
 		return nil, err
 	}
-	if !who.may(needRead) && (who.name == "" || a.users.Index().Level(req.Name, who.name) == "") {
+	isMember := func() bool { return who.name != "" && a.users.Index().Level(req.Name, who.name) != "" }
+	if !who.may(needRead) && !isMember() {
 		return nil, control.Errorf(control.Denied, "this key may only see its own rooms")
 	}
 	r, ok := a.users.Index().Room(req.Name)
@@ -122,17 +133,17 @@ func (a *Server) roomShow(ctx context.Context, who caller, data []byte) (any, er
 	out := control.Room{Room: r.Room, Revision: r.Revision, Members: r.Members}
 	if req.After != nil {
 		maps.DeleteFunc(out.Members, func(user, _ string) bool { return user <= *req.After })
-		if len(out.Members) > memberPage {
-			out.Next = slices.Sorted(maps.Keys(out.Members))[memberPage-1]
+		if len(out.Members) > membersPerPage {
+			out.Next = slices.Sorted(maps.Keys(out.Members))[membersPerPage-1]
 			maps.DeleteFunc(out.Members, func(user, _ string) bool { return user > out.Next })
 		}
 	}
 	return out, nil
 }
 
-// mayGrant returns an error unless the caller is an administrator or an owner of the room.
-func (a *Server) mayGrant(who caller, room string) error {
-	if who.may(needWrite) || who.name != "" && a.users.Index().Level(room, who.name) == access.LevelOwner {
+// checkMayGrant returns an error unless the caller is an administrator or an owner of the room.
+func (a *Server) checkMayGrant(who caller, room string) error {
+	if who.may(needWrite) || (who.name != "" && a.users.Index().Level(room, who.name) == access.LevelOwner) {
 		return nil
 	}
 	return control.Errorf(control.Denied, "only an administrator or an owner of the room %q may do that", room)
@@ -167,24 +178,24 @@ func (a *Server) setLevel(ctx context.Context, who caller, what, room, user, lev
 		return nil, err
 	}
 	return a.commit(ctx, who, what, access.Members, func(who caller) (plan, error) {
-		if err := a.mayGrant(who, room); err != nil {
+		if err := a.checkMayGrant(who, room); err != nil {
 			return plan{}, err
 		}
-		m, err := a.rules().Member(room, user, level)
+		member, err := a.rules().NewMember(room, user, level)
 		if err != nil {
 			return plan{}, err
 		}
-		had := a.users.Index().Level(room, user)
-		if had == level {
+		oldLevel := a.users.Index().Level(room, user)
+		if oldLevel == level {
 			revisions, _ := a.users.Index().Revisions()
 			return plan{unchanged: true, revision: revisions[access.Members]}, nil
 		}
-		p := plan{key: access.MemberKey(room, user), record: m}
-		// p.room is unrelated to the room being changed: it sets how full the bucket may be for this change.
+		p := plan{key: access.MemberKey(room, user), record: member}
+		// A revocation is accepted in a fuller bucket than a new membership, so that rights can always be taken away.
 		switch {
 		case level == "":
 			p.room = roomToRevoke
-		case had == "":
+		case oldLevel == "":
 			p.room = roomToAdd
 		}
 		return p, nil

@@ -42,7 +42,7 @@ const (
 // are stored with the change itself, so a node that dies right after a change leaves no gap. The
 // next node continues after the last record. A compare-and-set makes each record once. A change
 // must not push a revision out of the bucket's history that the trail misses. That of a setting
-// waits (see waitForRecords), and others take the record along (see carry).
+// waits (see waitForRecords), and others take the record along (see carryAuditRecords).
 //
 // The trail has a size limit, so new records of one bucket can push out the last record of another.
 // So each write also tells how far the trail of every bucket is.

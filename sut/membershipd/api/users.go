@@ -64,7 +64,7 @@ func (a *Server) planAdd(req control.UserAddRequest, before *batch) (plan, error
 	}
 	u := access.User{Schema: access.Schema, Name: req.Name, Key: req.Key, Role: req.Role, Created: time.Now().UTC(),
 		Disabled: req.Disabled, Expires: req.Expires.UTC(), Generation: x.Deleted(access.Users, req.Name)}
-	if err := a.rules().AddUser(u); err != nil {
+	if err := a.rules().CheckAddUser(u); err != nil {
 		return plan{}, err
 	}
 	if before != nil {
@@ -109,7 +109,7 @@ func (a *Server) changeUser(ctx context.Context, who caller, what, name string, 
 		if next == stored.User {
 			return plan{unchanged: true, revision: stored.Revision}, nil
 		}
-		if err := a.rules().ChangeUser(stored.User, next); err != nil {
+		if err := a.rules().CheckChangeUser(stored.User, next); err != nil {
 			return plan{}, err
 		}
 		p := plan{key: name, record: next}
@@ -180,7 +180,7 @@ func (a *Server) userSetExpiry(ctx context.Context, who caller, data []byte) (an
 }
 
 func (a *Server) userList(ctx context.Context, _ caller, data []byte) (any, error) {
-	req, err := page(data)
+	req, err := parsePageRequest(data)
 	if err != nil {
 		return nil, err
 	}

@@ -207,7 +207,7 @@ func (s *Stream) check(ctx context.Context, r io.Reader, progress Progress) erro
 		}
 		if stored-told >= chunkSize || e.isEnd() {
 			told = stored
-			progress.tell(s.Name, stored)
+			progress.report(s.Name, stored)
 		}
 		return ctx.Err()
 	})

@@ -25,33 +25,36 @@ import (
 // The second check decides. The first check avoids sealing a stream that is in use. The pause keeps
 // the stream's own sources from adding, between the checks, a message that they have removed from a
 // work queue or interest stream (see drain.go).
+//
+// A stream drains a work queue or interest stream that it mirrors or sources (its origin), because
+// the origin drops each message once it is copied.
 
 var (
-	// errKept is wrapped by every refusal to delete a stream.
-	errKept        = errors.New("it is not deleted, because it may have messages that exist nowhere else")
-	errFenceLifted = fmt.Errorf("a client has created it or lifted its fence: %w", errKept)
+	// errNotDeleted is wrapped by every refusal to delete a stream.
+	errNotDeleted  = errors.New("it is not deleted, because it may have messages that exist nowhere else")
+	errFenceLifted = fmt.Errorf("a client has created it or lifted its fence: %w", errNotDeleted)
 )
 
-// uploadAbandonedAfter is the time after which nats-server has given up on an upload whose client
-// is gone.
-const uploadAbandonedAfter = stall + time.Second
+// uploadAbandonTimeout is the time after which nats-server has given up on an upload whose client
+// is gone. stall is how long the server waits for the next chunk.
+const uploadAbandonTimeout = stall + time.Second
 
-// An extent says which messages of a stream also exist elsewhere.
-type extent struct {
+// A savedExtent says which messages of a stream also exist elsewhere.
+type savedExtent struct {
 	lastSeq uint64
 	// lastTime is the timestamp of the last message in the upload that created the stream. It is
 	// zero if it is unknown, or if the stream is not an uploaded copy.
 	lastTime time.Time
 }
 
-// A disposal deletes one fenced stream.
-type disposal struct {
+// A streamDeletion deletes one fenced stream.
+type streamDeletion struct {
 	client *control.Client
 	name   string
-	// check returns an error that wraps errKept unless its argument is the fenced stream that the
+	// check returns an error that wraps errNotDeleted unless its argument is the fenced stream that the
 	// caller means to delete. Otherwise it returns which of the stream's messages also exist
 	// elsewhere.
-	check func(*streamDetails) (extent, error)
+	check func(*streamDetails) (savedExtent, error)
 
 	// isOriginal is set if the stream is the user's own, rather than an uploaded copy. Such a
 	// stream is not sealed while it may still be draining an origin: a late message would leave it
@@ -67,7 +70,7 @@ type disposal struct {
 // run deletes the stream, and returns nil once it is gone. Every retry starts with the checks: a
 // delete request that got no response may have succeeded, and a client may have created a new
 // stream since.
-func (d disposal) run(ctx context.Context) error {
+func (d streamDeletion) run(ctx context.Context) error {
 	began := time.Now()
 	return insist(ctx, func() error {
 		s, err := getStream(ctx, d.client, d.name)
@@ -86,7 +89,7 @@ func (d disposal) run(ctx context.Context) error {
 
 // sealAndDelete makes one attempt at the steps described at the top of this file. s is the stream
 // as it was just fetched.
-func (d disposal) sealAndDelete(ctx context.Context, s *streamDetails) (err error) {
+func (d streamDeletion) sealAndDelete(ctx context.Context, s *streamDetails) (err error) {
 	elsewhere, err := d.check(s)
 	if err != nil {
 		return err
@@ -102,6 +105,7 @@ func (d disposal) sealAndDelete(ctx context.Context, s *streamDetails) (err erro
 	if len(s.config.Subjects) == 0 && len(drained) == 0 {
 		return deleteStream(ctx, d.client, d.name) // it can only have copies of its origins' messages
 	}
+	// stopped is false if messages may still be drained from an origin.
 	stopped := s.config.pauseDraining(ctx, d.client, drained)
 	if len(drained) > 0 {
 		// A restore pauses an original before saving it, and resumes it at the end of the run.
@@ -122,7 +126,9 @@ func (d disposal) sealAndDelete(ctx context.Context, s *streamDetails) (err erro
 	// Skip the seal if nothing can reach the stream any more, or if a message that is drained late
 	// could leave the user's own stream sealed.
 	noSubjects := len(s.config.Subjects) == 0
-	if stopped && noSubjects || !stopped && d.isOriginal {
+	unreachable := stopped && noSubjects
+	mustStayUnsealed := !stopped && d.isOriginal
+	if unreachable || mustStayUnsealed {
 		return deleteStream(ctx, d.client, d.name)
 	}
 	ctx = context.WithoutCancel(ctx) // an interrupt must not leave the stream sealed
@@ -133,6 +139,7 @@ func (d disposal) sealAndDelete(ctx context.Context, s *streamDetails) (err erro
 	if err != nil {
 		return err
 	}
+	// The stamp names the run that set the fence, so another stamp means that the fence is not ours.
 	if sealed.stamp != s.stamp || sealed.fenceLifted {
 		return errFenceLifted
 	}
@@ -151,10 +158,10 @@ func (d disposal) sealAndDelete(ctx context.Context, s *streamDetails) (err erro
 // stream, whose new messages get the sequences of the messages that never arrived. For example, if
 // 41 of 100 messages were uploaded, the first message drained from a work queue gets sequence 42.
 // Only its timestamp tells it from an uploaded message.
-func (d disposal) lastSavedSeq(ctx context.Context, s *streamDetails, elsewhere extent,
+func (d streamDeletion) lastSavedSeq(ctx context.Context, s *streamDetails, elsewhere savedExtent,
 	drained []origin) (uint64, error) {
 	last := min(elsewhere.lastSeq, s.State.Last)
-	isCopy := s.is(stageRestoring) || s.is(stageArriving)
+	isCopy := s.inStage(stageRestoring) || s.inStage(stageArriving) // uploaded by a restore or a move
 	if !isCopy || len(drained) == 0 {
 		return last, nil
 	}
@@ -176,6 +183,7 @@ func lastSeqUntil(ctx context.Context, c *control.Client, stream string, last ui
 		if err != nil {
 			return 0, err
 		}
+		// m is the first message at or after middle. Sequence 0 means that there is none.
 		if m.Sequence == 0 || m.Time.After(until) {
 			last = middle - 1
 		} else {
@@ -188,17 +196,19 @@ func lastSeqUntil(ctx context.Context, c *control.Client, stream string, last ui
 // checkNoNewMessages fails if s has a message after sequence saved that would be lost with the
 // stream. Messages that the server can generate again do not count, unless they come from a drained
 // origin.
-func (d disposal) checkNoNewMessages(ctx context.Context, s *streamDetails, saved uint64, drained []origin) error {
+func (d streamDeletion) checkNoNewMessages(ctx context.Context, s *streamDetails, saved uint64,
+	drained []origin,
+) error {
 	return fetchMessages(ctx, d.client, d.name, saved+1, s.State.Last, func(e entry) error {
 		from := s.config.drainedFrom(e, drained)
 		switch {
 		case from != "" && d.isOriginal:
 			return fmt.Errorf("message %d has come from %s, whose publishers must stop first: %w", e.Sequence, from,
-				errKept)
+				errNotDeleted)
 		case from == "" && e.serverGenerated():
 			return nil
 		}
-		return fmt.Errorf("message %d is new: %w", e.Sequence, errKept)
+		return fmt.Errorf("message %d is new: %w", e.Sequence, errNotDeleted)
 	})
 }
 
@@ -224,17 +234,17 @@ func (s *streamDetails) seal(ctx context.Context, c *control.Client) error {
 //
 // A cluster keeps the stream assignment of a failed upload, even if no node has the stream.
 // membershipd usually removes that assignment by itself, after which a client can take the name. To
-// avoid racing with that, deleteFailedUpload asks for a retry until uploadAbandonedAfter has passed
+// avoid racing with that, deleteFailedUpload asks for a retry until uploadAbandonTimeout has passed
 // since began.
-func (d disposal) deleteFailedUpload(ctx context.Context, infoErr error, began time.Time) error {
+func (d streamDeletion) deleteFailedUpload(ctx context.Context, infoErr error, began time.Time) error {
 	assigned, err := isAssignedWithSubject(ctx, d.client, d.name, d.fenceSubject)
 	switch {
 	case err != nil:
 		return err
 	case !assigned:
 		return infoErr
-	case time.Since(began) < uploadAbandonedAfter:
-		return again{infoErr}
+	case time.Since(began) < uploadAbandonTimeout:
+		return again{infoErr} // makes run retry
 	}
 	return deleteStream(ctx, d.client, d.name)
 }
@@ -260,6 +270,6 @@ func isAssignedWithSubject(ctx context.Context, c *control.Client, name, fenceSu
 // before the given time. If the stream were deleted sooner, the receiving node would find its files
 // missing and restart.
 func awaitUploadAbandoned(ctx context.Context, killedBefore time.Time) error {
-	await.Sleep(ctx, time.Until(killedBefore.Add(uploadAbandonedAfter)))
+	await.Sleep(ctx, time.Until(killedBefore.Add(uploadAbandonTimeout)))
 	return ctx.Err()
 }

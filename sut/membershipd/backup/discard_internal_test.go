@@ -38,7 +38,7 @@ func (l restoreLab) uploadPartly(ctx context.Context, s Stream, last uint64) {
 // rerun restores s like the next run after a kill, but does not wait for an upload to be abandoned.
 func (l restoreLab) rerun(ctx context.Context, s Stream) error {
 	r := l.file.newRestoration(l.c, Choice{Streams: []string{s.Name}}, nil)
-	r.began = time.Now().Add(-uploadAbandonedAfter)
+	r.began = time.Now().Add(-uploadAbandonTimeout)
 	sure(0, r.survey(ctx, []Stream{s}))
 	sure(0, r.plan(ctx))
 	return r.run(ctx)
@@ -80,7 +80,7 @@ func TestRerunAfterPartialUpload(t *testing.T) {
 				}
 				servertest.WaitUntil(t, "A drains Q", func() bool { return l.lost("A", newest) == 0 && l.lost("Q", newest) == 1 })
 				err := l.rerun(ctx, s)
-				if !strings.Contains(fmt.Sprint(err), errKept.Error()) || l.lost("A", newest) > 0 {
+				if !strings.Contains(fmt.Sprint(err), errNotDeleted.Error()) || l.lost("A", newest) > 0 {
 					t.Errorf("the rerun has not kept the only copy of a message: %v", err)
 				}
 			})
@@ -105,7 +105,7 @@ func TestMoveAfterPartialUpload(t *testing.T) {
 	sure(0, call(ctx, b.c, "STREAM.CREATE.S", sure(killed.streamConfig(killed.toCopy[0])), nil))
 	sure(b.Publish(ctx, "Q", []byte("new")))
 	b.reaches("S", 1)
-	if _, err := move.Run(ctx); !errors.Is(err, errKept) || b.lost("S", []string{"new"}) > 0 {
+	if _, err := move.Run(ctx); !errors.Is(err, errNotDeleted) || b.lost("S", []string{"new"}) > 0 {
 		t.Errorf("the rerun has not kept the only copy of a message: %v", err)
 	}
 }

@@ -19,16 +19,17 @@ import (
 //
 // A stream's origins are the streams that it mirrors or sources. The stream drains an origin that
 // is a work queue or an interest stream: such an origin drops each message once it is copied, so
-// the stream may hold the only copy. A fence does not prevent this, because it only keeps
-// publishers away.
+// the stream may hold the only copy. A fence, the prefix that a move or a restore puts on a stream's
+// subjects (fence.go), does not prevent this, because it only keeps publishers away.
 //
 // Before such a stream is saved or deleted, we therefore pause its feeds: the consumers on the
 // origin through which it reads. nats-server keeps the pause when the stream reconnects to its
 // consumer. Removing the sources from the configuration would not do: that deletes the consumers,
 // and a mirror cannot be given its origin back.
 //
-// The feed on an origin in another account or domain is not paused. A stream with such an origin is
-// only checked for new messages, like a stream whose feed the client has no permission to pause.
+// The feed on an origin in another account or domain is not paused. A restore only checks a stream
+// with such an origin for new messages, like a stream whose feed the client has no permission to
+// pause.
 
 // drainPauseUntil is the pause_until with which feeds are paused. The distinctive date tells this
 // pause from a user's or a move's.
@@ -41,13 +42,16 @@ func (c config) drainedOrigins(ctx context.Context, client *control.Client) (dra
 	for _, o := range c.allOrigins() {
 		originStream, err := o.getStreamAnywhere(ctx, client)
 		switch {
-		case notFound(err):
+		case notFound(err): // nothing to drain
 		case err != nil && o.isExternal():
 			// An account need not export its stream info to be sourced, so assume the worst.
 			drained = append(drained, o)
 		case err != nil:
 			return nil, fmt.Errorf("look at its origin %s: %w", o.Name, err)
-		case originStream.config.Retention != "limits" && (originStream.is(stageServing) || originStream.is(stageReplacing)):
+		// The origin counts if no move or restore has marked it (serving), or if a restore is about to delete it
+		// (replacing).
+		case originStream.config.Retention != "limits" &&
+			(originStream.inStage(stageServing) || originStream.inStage(stageReplacing)):
 			drained = append(drained, o)
 		}
 	}
@@ -74,7 +78,8 @@ func (o origin) getStreamAnywhere(ctx context.Context, c *control.Client) (*stre
 func (c config) drainedFrom(e entry, drained []origin) string {
 	header := e.sourceFields()
 	for _, o := range drained {
-		if c.Mirror != nil || header != nil && o.isNamedBy(header[0]) {
+		// A mirror has all its messages from its only origin. A sourced message names its origin in a header.
+		if c.Mirror != nil || (header != nil && o.isNamedBy(header[originField])) {
 			return o.Name
 		}
 	}
@@ -84,11 +89,13 @@ func (c config) drainedFrom(e entry, drained []origin) string {
 // feedMatcher returns a function that reports whether a consumer of the origin is a feed of the
 // named stream.
 func (o origin) feedMatcher(stream string) func(*consumerInfo) bool {
-	return func(r *consumerInfo) bool {
-		if o.Consumer != nil {
-			return r.Name == o.Consumer.Name
+	return func(consumer *consumerInfo) bool {
+		if o.Consumer != nil { // the source names a durable consumer
+			return consumer.Name == o.Consumer.Name
 		}
-		metadata := r.config.Metadata
+		// nats-server names the reading stream in the metadata of the consumer that it creates for a source or
+		// mirror.
+		metadata := consumer.config.Metadata
 		return metadata["_nats.src.stream"] == stream || metadata["_nats.mirror.stream"] == stream
 	}
 }
@@ -105,6 +112,7 @@ func findConsumers(ctx context.Context, c *control.Client, stream string,
 	var mu sync.Mutex
 	var found []*consumerInfo
 	errs := askAll(ctx, names, func(ctx context.Context, name string) error {
+		// Decode the typed configuration along with the info, because match reads it.
 		var info struct {
 			consumerInfo
 			Config server.ConsumerConfig `json:"config"`
@@ -128,7 +136,7 @@ func findConsumers(ctx context.Context, c *control.Client, stream string,
 // certainly stopped. It cannot stop a feed that does not exist yet, that is in another account or
 // domain, or that the client has no permission to pause.
 func (c config) pauseDraining(ctx context.Context, client *control.Client, drained []origin) (stopped bool) {
-	if c.Sealed {
+	if c.Sealed { // a sealed stream copies nothing
 		return true
 	}
 	// A canceled request could still take effect, after the cleanup has looked for pauses to undo.
@@ -142,6 +150,7 @@ func (c config) pauseDraining(ctx context.Context, client *control.Client, drain
 			stopped = stopped && idle
 			refused = refused || denied(err)
 		}
+		// Give up after a permission error, or if the feeds are not idle within one request timeout.
 		if stopped || refused || time.Since(began) > glance {
 			return stopped && len(local) == len(drained)
 		}
@@ -155,16 +164,17 @@ func (o origin) pauseFeeds(ctx context.Context, c *control.Client, stream string
 	if len(feeds) == 0 {
 		return false, err
 	}
-	for _, r := range feeds {
-		if r.paused() {
+	for _, feed := range feeds {
+		if feed.paused() {
 			continue
 		}
-		err := callWithin(ctx, glance, c, "CONSUMER.PAUSE."+o.Name+"."+r.Name, fields{"pause_until": drainPauseUntil}, nil)
+		err := callWithin(ctx, glance, c, "CONSUMER.PAUSE."+o.Name+"."+feed.Name,
+			fields{"pause_until": drainPauseUntil}, nil)
 		if err != nil {
 			return false, err
 		}
 	}
-	busy := slices.ContainsFunc(feeds, func(r *consumerInfo) bool { return !r.paused() || r.NumAckPending > 0 })
+	busy := slices.ContainsFunc(feeds, func(f *consumerInfo) bool { return !f.paused() || f.NumAckPending > 0 })
 	return !busy, nil
 }
 
@@ -184,13 +194,15 @@ func (c config) resumeDraining(ctx context.Context, client *control.Client, drai
 // resumeFeeds resumes the stream's consumers that are paused until [drainPauseUntil] and for which
 // match is true.
 func resumeFeeds(ctx context.Context, c *control.Client, stream string, match func(*consumerInfo) bool) error {
+	// This is cleanup, so it must also run after the user has interrupted the command.
 	ctx = context.WithoutCancel(ctx)
 	err := insistFor(ctx, grace, func() error {
-		paused, findErr := findConsumers(ctx, c, stream, func(r *consumerInfo) bool {
-			return r.paused() && r.config.PauseUntil.Equal(drainPauseUntil) && match(r)
+		paused, findErr := findConsumers(ctx, c, stream, func(consumer *consumerInfo) bool {
+			return consumer.paused() && consumer.config.PauseUntil.Equal(drainPauseUntil) && match(consumer)
 		})
-		for _, r := range paused {
-			err := callWithin(ctx, glance, c, "CONSUMER.PAUSE."+stream+"."+r.Name, fields{}, nil)
+		for _, consumer := range paused {
+			// A pause request without pause_until resumes the consumer.
+			err := callWithin(ctx, glance, c, "CONSUMER.PAUSE."+stream+"."+consumer.Name, fields{}, nil)
 			if err != nil && !hasCode(err, server.JSConsumerNotFoundErr) {
 				return err
 			}
@@ -216,9 +228,9 @@ func (o origin) lastReachableSeq(ctx context.Context, c *control.Client, stream 
 		return last
 	}
 	feeds, _ := findConsumers(ctx, c, o.Name, o.feedMatcher(stream)) // a backup must work without this permission
-	for _, r := range feeds {
-		if r.paused() {
-			last = min(last, r.AckFloor.Stream)
+	for _, feed := range feeds {
+		if feed.paused() {
+			last = min(last, feed.AckFloor.Stream)
 		}
 	}
 	return last

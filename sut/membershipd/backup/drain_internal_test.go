@@ -160,7 +160,7 @@ func TestRerunKeepsDrainedMessages(t *testing.T) {
 			servertest.WaitUntil(t, "Q is empty", func() bool { return len(l.messages("Q")) == 0 })
 
 			rerun := l.file.newRestoration(l.c, choice, nil)
-			rerun.began = time.Now().Add(-uploadAbandonedAfter)
+			rerun.began = time.Now().Add(-uploadAbandonTimeout)
 			sure(0, rerun.survey(ctx, []Stream{a}))
 			sure(0, errors.Join(rerun.plan(ctx), rerun.run(ctx)))
 			if l.lost("A", []string{"new"}) > 0 {
@@ -235,7 +235,7 @@ func TestReplaceWithExternalOrigin(t *testing.T) {
 				servertest.WaitUntil(t, "Q is empty", func() bool { return len(other.messages("Q")) == 0 })
 			}
 			err := r.discardReplaced(ctx, "A")
-			if kept := l.lost("A", []string{"new"}) == 0; kept != c.kept || errors.Is(err, errKept) != c.kept {
+			if kept := l.lost("A", []string{"new"}) == 0; kept != c.kept || errors.Is(err, errNotDeleted) != c.kept {
 				t.Errorf("A was kept: %t, want %t: %v", kept, c.kept, err)
 			}
 		})

@@ -27,7 +27,8 @@ const unknownCount = -1
 // adds a note for the user.
 func (c *streamContents) findFailedJobs(ctx context.Context) error {
 	candidates := slices.DeleteFunc(slices.Clone(c.consumers),
-		func(r *consumerInfo) bool { return !r.canHaveFailedJobs() })
+		func(consumer *consumerInfo) bool { return !consumer.canHaveFailedJobs() })
+	// With limits retention, consumers do not decide which messages stay.
 	if c.config.Retention == "limits" || len(candidates) == 0 {
 		return nil
 	}
@@ -37,35 +38,36 @@ func (c *streamContents) findFailedJobs(ctx context.Context) error {
 		// holder is the consumer to which e is attributed if nothing else explains it: one that has
 		// moved past e, and preferably one that may have given up on it.
 		var holder *consumerInfo
-		for _, r := range candidates {
-			if r.movedPast(e) && (holder == nil || r.mayHaveFailed(e)) {
-				holder = r
+		for _, consumer := range candidates {
+			if consumer.movedPast(e) && (holder == nil || consumer.mayHaveFailed(e)) {
+				holder = consumer
 			}
 		}
-		for _, r := range candidates {
-			explained := slices.ContainsFunc(c.consumers, func(o *consumerInfo) bool {
-				return o != r && (o.needs(e) || o.mayHaveFailed(e))
+		for _, consumer := range candidates {
+			explained := slices.ContainsFunc(c.consumers, func(other *consumerInfo) bool {
+				return other != consumer && (other.needsMessage(e) || other.mayHaveFailed(e))
 			})
-			listedBySnapshot := r.mayHaveFailed(e) && r.redeliveredSeqs != nil
-			onlyExplanation := r == holder && !explained
+			listedBySnapshot := consumer.mayHaveFailed(e) && consumer.redeliveredSeqs != nil
+			onlyExplanation := consumer == holder && !explained
 			if listedBySnapshot || onlyExplanation {
-				r.failedJobs = append(r.failedJobs, e.Sequence)
-			} else if r.mayHaveFailed(e) {
-				ambiguous[r] = append(ambiguous[r], e.Sequence)
+				consumer.failedJobs = append(consumer.failedJobs, e.Sequence)
+			} else if consumer.mayHaveFailed(e) {
+				ambiguous[consumer] = append(ambiguous[consumer], e.Sequence)
 			}
 		}
 		return nil
 	})
-	for _, r := range candidates {
-		allFound := r.NumRedelivered > 0 && len(r.failedJobs) >= r.NumRedelivered
-		if more := ambiguous[r]; len(more) > 0 && !allFound {
-			r.failedJobs = slices.Sorted(slices.Values(append(r.failedJobs, more...)))
-			c.note("%d messages may stay after their last ack: they may be failed jobs of consumer %s", len(more), r.Name)
+	for _, consumer := range candidates {
+		allFound := consumer.NumRedelivered > 0 && len(consumer.failedJobs) >= consumer.NumRedelivered
+		if more := ambiguous[consumer]; len(more) > 0 && !allFound {
+			consumer.failedJobs = slices.Sorted(slices.Values(append(consumer.failedJobs, more...)))
+			c.note("%d messages may stay after their last ack: they may be failed jobs of consumer %s",
+				len(more), consumer.Name)
 		}
-		// A replica of an interest stream that has caught up removes all messages below the
-		// consumers' ack floors.
+		// A replica of an interest stream that has caught up removes all messages below the consumers' ack floors,
+		// which would include the failed jobs.
 		if c.config.Retention == "interest" {
-			r.lowerAckFloor()
+			consumer.lowerAckFloor()
 		}
 	}
 	return err
@@ -80,11 +82,14 @@ func (c *consumerInfo) canHaveFailedJobs() bool {
 
 // movedPast reports whether the consumer's filters select e, but the consumer will not deliver it
 // (again).
-func (c *consumerInfo) movedPast(e entry) bool { return c.matches(e.Name) && !c.needs(e) }
+func (c *consumerInfo) movedPast(e entry) bool {
+	subject := e.Name
+	return c.matches(subject) && !c.needsMessage(e) // it needs a message that is pending or still to be delivered
+}
 
 // mayHaveFailed reports whether there is evidence that e is a failed job of this consumer.
 func (c *consumerInfo) mayHaveFailed(e entry) bool {
-	if c.redeliveredSeqs != nil {
+	if c.redeliveredSeqs != nil { // the snapshot reliably lists the messages with a redelivery count
 		return containsSeq(c.redeliveredSeqs, e) && c.movedPast(e)
 	}
 	// With max_deliver 1, nats-server always reports num_redelivered as 0.

@@ -32,19 +32,22 @@ import (
 // One stream update sets or removes both. Because they are stored in the stream, a later run can
 // pick up after one that was killed. But any client that updates the stream can also remove them,
 // so callers must check that a fence still stands.
+//
+// A move takes a stream from one cluster, the source, to another, the target. Its commit is the point
+// after which it is completed rather than rolled back.
 
 // The nats-server releases that introduced features on which a move depends.
 const (
-	sinceAnyFilter = "v2.10" // a consumer's filter need not match the subjects of its stream
-	sincePause     = "v2.11" // consumers can be paused
-	sinceArchive   = "v2.15" // snapshots hold messages instead of files, and work for memory streams
+	versionAnyFilter     = "v2.10" // a consumer's filter need not match the subjects of its stream
+	versionConsumerPause = "v2.11" // consumers can be paused
+	versionArchive       = "v2.15" // snapshots hold messages instead of files, and work for memory streams
 )
 
 // A clusterClient is a connection to the source or the target cluster.
 type clusterClient struct {
 	*control.Client
-	version string // nats-server version of the server that was connected at the start
-	link    *downlink
+	version string    // nats-server version of the server that was connected at the start
+	link    *downlink // limits the snapshot data in flight on this connection
 }
 
 // newClusterClient wraps c. It returns the zero value if c is nil.
@@ -52,10 +55,12 @@ func newClusterClient(c *control.Client) clusterClient {
 	if c == nil {
 		return clusterClient{}
 	}
-	return clusterClient{c, c.Conn().ConnectedServerVersion(), &downlink{}}
+	return clusterClient{Client: c, version: c.Conn().ConnectedServerVersion(), link: &downlink{}}
 }
 
-func (c clusterClient) atLeast(version string) bool { return release.AtLeast(c.version, version) }
+func (c clusterClient) versionAtLeast(version string) bool {
+	return release.AtLeast(c.version, version)
+}
 
 // A stage says how far a stream has come in a [Move] or a restore. The stream is fenced in every
 // stage except stageServing.
@@ -76,10 +81,10 @@ func (s stage) isRestore() bool { return s == stageRestoring || s == stageReplac
 // moveFencePrefix is the subject prefix of a stream that a move has fenced.
 const moveFencePrefix = "_MOVE."
 
-// prefix returns the subject prefix of a stream in this stage. The two stages of a restore need
+// fencePrefix returns the subject prefix of a stream in this stage. The two stages of a restore need
 // different prefixes, because an uploaded stream may have the subjects of another stream that is
 // yet to be replaced.
-func (s stage) prefix() string {
+func (s stage) fencePrefix() string {
 	switch s {
 	case stageServing:
 		return ""
@@ -107,7 +112,8 @@ type stamp struct {
 // stampKey is the metadata key that holds a restore's stamp if the description has no room for it.
 const stampKey = "membershipd.restore"
 
-// stampPattern matches a description that ends with the output of [stamp.String].
+// stampPattern matches a description that ends with the output of [stamp.String]. Its groups are the
+// original description, the stage, the run ID, the time and the optional last uploaded sequence.
 var stampPattern = regexp.MustCompile(`(?s)^(.*)\[(leaving|left|arriving|restoring|replacing): ` +
 	`membershipd (?:move|restore) (\w+) at (\S+)(?: up to (\d+))?\]$`)
 
@@ -133,9 +139,10 @@ func cutStamp(description string) (string, stamp) {
 	if m == nil {
 		return description, stamp{}
 	}
-	since, _ := time.Parse(time.RFC3339, m[4])     // only used to report the duration of the pause
-	uploaded, _ := strconv.ParseUint(m[5], 10, 64) // 0 if it is absent
-	return m[1], stamp{stage: stage(m[2]), runID: m[3], since: since, lastUploadedSeq: uploaded}
+	original, stageName, runID, sinceText, uploadedText := m[1], m[2], m[3], m[4], m[5]
+	since, _ := time.Parse(time.RFC3339, sinceText)        // only used to report the duration of the pause
+	uploaded, _ := strconv.ParseUint(uploadedText, 10, 64) // 0 if it is absent
+	return original, stamp{stage: stage(stageName), runID: runID, since: since, lastUploadedSeq: uploaded}
 }
 
 // splitStamp is like [cutStamp] for the stream's description, but prefers a restore's stamp in the
@@ -168,8 +175,8 @@ type streamDetails struct {
 	fenceLifted bool // the stream has a stamp, but a subject lacks the fence prefix
 }
 
-// is reports whether the stream is in the given stage. It is false for a nil stream.
-func (s *streamDetails) is(st stage) bool { return s != nil && s.stamp.stage == st }
+// inStage reports whether the stream is in the given stage. It is false for a nil stream.
+func (s *streamDetails) inStage(st stage) bool { return s != nil && s.stamp.stage == st }
 
 // lags reports whether the stream's mirror or one of its sources is behind its origin.
 func (s *streamDetails) lags() bool {
@@ -177,6 +184,7 @@ func (s *streamDetails) lags() bool {
 }
 
 // callWithRetry sends an idempotent JetStream API request, and retries it after temporary errors.
+// glance is the timeout of one attempt, and silence limits the retries.
 func callWithRetry(ctx context.Context, c *control.Client, api string, req, resp any) error {
 	return insistFor(ctx, silence, func() error { return callWithin(ctx, glance, c, api, req, resp) })
 }
@@ -221,7 +229,7 @@ func (s *streamDetails) parse() error {
 	}
 	s.config.Description, s.stamp = s.config.splitStamp()
 	for i, subject := range s.config.Subjects {
-		unfenced, fenced := strings.CutPrefix(subject, s.stamp.stage.prefix())
+		unfenced, fenced := strings.CutPrefix(subject, s.stamp.stage.fencePrefix())
 		s.config.Subjects[i] = unfenced
 		s.fenceLifted = s.fenceLifted || !fenced
 	}
@@ -233,7 +241,7 @@ func (s *streamDetails) parse() error {
 func (s *streamDetails) fenceChanges(st stamp) fields {
 	var subjects []string
 	for _, subject := range s.config.Subjects {
-		subject = st.stage.prefix() + subject
+		subject = st.stage.fencePrefix() + subject
 		if !slices.Contains(subjects, subject) { // a client may have added the unfenced subject as well
 			subjects = append(subjects, subject)
 		}

@@ -14,6 +14,10 @@ import (
 // nats-server aborts the snapshot or the restore or disconnects the client, and other requests time
 // out. So transfers start small, and grow to keep about as much data in flight as the link carries
 // in one second.
+//
+// An upload sends one chunk at a time, so its chunk size is its data in flight; chunkSize is the
+// maximum. A snapshot is a download, and its window is the number of bytes that the server may send
+// ahead.
 const (
 	minWindow    = 256 << 10 // two seconds at 1 Mbit/s
 	minChunkSize = 8 << 10

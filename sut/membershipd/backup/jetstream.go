@@ -84,7 +84,8 @@ func final(err error) bool {
 	}
 	e, ok := errors.AsType[*control.Error](err)
 	refusedByDaemon := ok && e.Code != control.Unavailable && e.Code != control.Unknown
-	return refusedByDaemon || errors.Is(err, errPosition) || errors.Is(err, errDiffers) || errors.Is(err, errKept)
+	return refusedByDaemon || errors.Is(err, errUnknownPosition) || errors.Is(err, errDiffers) ||
+		errors.Is(err, errNotDeleted)
 }
 
 // doubtful reports whether a refusal may have a passing cause, but needs a person if it lasts. For
@@ -120,7 +121,7 @@ func deleteStream(ctx context.Context, c *control.Client, name string) error {
 	return call(ctx, c, "STREAM.DELETE."+name, nil, nil)
 }
 
-// remove makes sure that there is no such probe. Nodes may fail meanwhile. A user's stream needs a [disposal].
+// remove makes sure that there is no such probe. Nodes may fail meanwhile. A user's stream needs a [streamDeletion].
 func remove(ctx context.Context, c *control.Client, name string) error {
 	if err := insist(ctx, func() error { return deleteStream(ctx, c, name) }); !notFound(err) {
 		return err

@@ -13,6 +13,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/durable"
 )
 
+// This file lets a restore that was killed or has failed continue where it stopped.
+
 // A journal tells a rerun which streams an unfinished restore has already restored. It is a
 // directory next to the backup file, with one file for each such stream.
 //
@@ -41,8 +43,8 @@ type journalEntry struct {
 
 // readJournal loads the backup's journal, and skips entries that it cannot read. That is safe: a
 // stream without an entry is treated like any other existing stream.
-func readJournal(b *File) journal {
-	j := journal{dir: b.Path + ".restoring", entries: map[string]journalEntry{}}
+func readJournal(backupFile *File) journal {
+	j := journal{dir: backupFile.Path + ".restoring", entries: map[string]journalEntry{}}
 	files, _ := os.ReadDir(j.dir)
 	for _, f := range files {
 		path := filepath.Join(j.dir, f.Name())
@@ -65,10 +67,10 @@ func (j journal) add(e journalEntry) (string, error) {
 }
 
 // find returns the paths of the entries which show that the stream with the given creation time was
-// restored from s. sameCommand reports whether one of them has the given command digest.
-func (j journal) find(s Stream, created time.Time, command string) (paths []string, sameCommand bool) {
+// restored from saved. sameCommand reports whether one of them has the given command digest.
+func (j journal) find(saved Stream, created time.Time, command string) (paths []string, sameCommand bool) {
 	for path, e := range j.entries {
-		if e.Stream == s.Name && e.Digest == s.digest && slices.ContainsFunc(e.Created, created.Equal) {
+		if e.Stream == saved.Name && e.Digest == saved.digest && slices.ContainsFunc(e.Created, created.Equal) {
 			paths = append(paths, path)
 			sameCommand = sameCommand || e.Command == command
 		}
@@ -76,8 +78,8 @@ func (j journal) find(s Stream, created time.Time, command string) (paths []stri
 	return paths, sameCommand
 }
 
-// commandDigest returns a digest of what the choice restores and replaces. A rerun of the same
-// command has the same digest.
+// commandDigest returns a digest of what the user has chosen to restore and to replace. A rerun of
+// the same command has the same digest.
 func (c Choice) commandDigest() string {
 	set := func(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }
 	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %q %t", set(c.Streams), set(c.Replace), c.Access)))

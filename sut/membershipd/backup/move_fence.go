@@ -17,15 +17,21 @@ import (
 //
 // A fence is only a stream configuration, which a client or another move can overwrite at any time.
 // So the steps fetch the stream again and check its stamp, rather than rely on what the plan found.
+//
+// A fence is a prefix on a stream's subjects that keeps publishers away, and a stamp in the
+// description names the stage and the run. At the source cluster, a stream goes from stageServing (no
+// fence) to stageLeaving, and to stageLeft at the commit. Its copy at the target cluster is in
+// stageArriving until it is opened.
 
 var errFenceChanged = errors.New("its fence was changed: stop clients that update the stream, and other moves")
 
-// keptAdvice is appended to errors about a stream at the target that holds messages which exist
+// notDeletedAdvice is appended to errors about a stream at the target that holds messages which exist
 // nowhere else.
-const keptAdvice = "save them and delete the stream at the target, or leave it out with --skip"
+const notDeletedAdvice = "save them and delete the stream at the target, or leave it out with --skip"
 
-var errTargetFenceLifted = fmt.Errorf("a client has lifted the fence of its copy at the target: %w; %s", errKept,
-	keptAdvice)
+// errTargetFenceLifted wraps errNotDeleted, the refusal to delete messages that may exist nowhere else.
+var errTargetFenceLifted = fmt.Errorf("a client has lifted the fence of its copy at the target: %w; %s", errNotDeleted,
+	notDeletedAdvice)
 
 func (r *moveRun) stamp(s stage) stamp { return stamp{stage: s, runID: r.id, since: r.fencedAt} }
 
@@ -33,7 +39,7 @@ func (r *moveRun) stamp(s stage) stamp { return stamp{stage: s, runID: r.id, sin
 // then take effect after the rollback.
 func (r *moveRun) fence(ctx context.Context, t *transfer) error {
 	s, err := getStreamWithRetry(ctx, r.From, t.name())
-	if err == nil && s.stamp != t.source.stamp {
+	if err == nil && s.stamp != t.source.stamp { // t.source is the stream as the plan found it
 		err = errFenceChanged
 	}
 	if err == nil {
@@ -49,7 +55,7 @@ func (r *moveRun) fence(ctx context.Context, t *transfer) error {
 
 // pause stops deliveries at the source, if its nats-server can pause consumers.
 func (r *moveRun) pause(ctx context.Context, t *transfer) error {
-	if !r.from.atLeast(sincePause) {
+	if !r.from.versionAtLeast(versionConsumerPause) {
 		return nil
 	}
 	return pauseConsumers(ctx, r.From, t.name())
@@ -73,11 +79,11 @@ func (r *moveRun) awaitAcks(deadline time.Time) transferStep {
 // consumer that the copy lacks. For example, a publish that was in flight at the time of the fence
 // may have been stored late.
 func (r *moveRun) checkSourceUnchanged(ctx context.Context, t *transfer) error {
-	s, err := getStreamWithRetry(ctx, r.From, t.name())
+	current, err := getStreamWithRetry(ctx, r.From, t.name())
 	if err != nil {
 		return err
 	}
-	if s.stamp.runID != r.id || s.fenceLifted {
+	if current.stamp.runID != r.id || current.fenceLifted {
 		return errFenceChanged
 	}
 	consumers, err := listConsumerInfos(ctx, r.From, t.name())
@@ -93,17 +99,18 @@ func (r *moveRun) checkSourceUnchanged(ctx context.Context, t *transfer) error {
 				"after --ack-wait", t.name(), c.Name, copied.NumAckPending-c.NumAckPending))
 		}
 	}
-	grew := s.State.Last > t.spool.state.Last
-	behind := grew || s.lags()
-	if grew && r.precedesDrainedOrigin(t) || behind && r.copiesInterestStream(t) {
+	lastCopied := t.spool.state.Last // the spool is the local copy of the stream's messages
+	grew := current.State.Last > lastCopied
+	behind := grew || current.lags()
+	if (grew && r.precedesDrainedOrigin(t)) || (behind && r.copiesInterestStream(t)) {
 		return errors.New("it is still copying its origin")
 	}
 	// A mirror catches up by itself at the target. Other streams do the same for the messages that
 	// the server generates, unless the source's position is already past them.
-	if s.config.Mirror != nil {
+	if current.config.Mirror != nil {
 		return nil
 	}
-	return fetchMessages(ctx, r.From, t.name(), t.spool.state.Last+1, s.State.Last, func(e entry) error {
+	return fetchMessages(ctx, r.From, t.name(), lastCopied+1, current.State.Last, func(e entry) error {
 		if !e.serverGenerated() || t.alreadySourced(e) {
 			return fmt.Errorf("message %d arrived during the copy", e.Sequence)
 		}
@@ -120,9 +127,10 @@ func (r *moveRun) copiesInterestStream(t *transfer) bool {
 	})
 }
 
-// precedesDrainedOrigin reports whether the stream is copied before an origin that it drains, as
-// happens if two streams source each other. A message that the stream takes from the origin between
-// the two copies is in neither of them. In the usual order, the origin's copy still has the message.
+// precedesDrainedOrigin reports whether the stream is copied before one of its origins (the streams that it mirrors or
+// sources) that drops each message once it is taken, as happens if two streams source each other. A message that the
+// stream takes from the origin between the two copies is in neither of them. In the usual order, the origin's copy
+// still has the message.
 func (r *moveRun) precedesDrainedOrigin(t *transfer) bool {
 	return slices.ContainsFunc(r.toCopy[slices.Index(r.toCopy, t)+1:], func(o *transfer) bool {
 		return o.source.config.Retention != "limits" && t.source.config.copies(o.source.config)
@@ -136,33 +144,36 @@ func (e entry) serverGenerated() bool {
 	return slices.ContainsFunc([]string{server.JSStreamSource, server.JSMarkerReason, server.JSScheduler}, e.hasHeader)
 }
 
-// owns reports whether the stream is fenced with this run's stamp, or with the stamp that the plan
+// ownsFence reports whether the stream is fenced with this run's stamp, or with the stamp that the plan
 // found. planned may be nil.
-func (r *moveRun) owns(now, planned *streamDetails) bool {
-	return !now.is(stageServing) && (now.stamp.runID == r.id || planned != nil && now.stamp == planned.stamp)
+func (r *moveRun) ownsFence(now, planned *streamDetails) bool {
+	if now.inStage(stageServing) {
+		return false
+	}
+	return now.stamp.runID == r.id || (planned != nil && now.stamp == planned.stamp)
 }
 
 // commit marks the stream at the source as "left". It keeps the run ID in the stamp, by which a
 // later run matches the stream with its verified copy.
 func (r *moveRun) commit(ctx context.Context, t *transfer) error {
-	s, err := getStreamWithRetry(ctx, r.From, t.name())
+	current, err := getStreamWithRetry(ctx, r.From, t.name())
 	if err != nil {
 		return err
 	}
-	if !r.owns(s, t.source) || s.fenceLifted {
+	if !r.ownsFence(current, t.source) || current.fenceLifted {
 		return errFenceChanged
 	}
-	s.stamp.stage = stageLeft
-	if err := s.update(ctx, r.From, s.fenceChanges(s.stamp)); err != nil {
+	current.stamp.stage = stageLeft
+	if err := current.update(ctx, r.From, current.fenceChanges(current.stamp)); err != nil {
 		return err
 	}
 	r.reportStep(t.name(), "committed")
 	return nil
 }
 
-// open resumes the consumers at the target and lifts the fence. The stamp is removed last, so that
+// openAtTarget resumes the consumers at the target and lifts the fence. The stamp is removed last, so that
 // a later run can tell that the stream is unfinished.
-func (r *moveRun) open(ctx context.Context, t *transfer) error {
+func (r *moveRun) openAtTarget(ctx context.Context, t *transfer) error {
 	s, err := getStreamWithRetry(ctx, r.To, t.name())
 	if err != nil {
 		return err
@@ -170,7 +181,7 @@ func (r *moveRun) open(ctx context.Context, t *transfer) error {
 	if err := resumeConsumers(ctx, r.To, t.name()); err != nil {
 		return err
 	}
-	changes := s.fenceChanges(stamp{})
+	changes := s.fenceChanges(stamp{})         // the zero stamp lifts the fence
 	changes["sealed"] = t.source.config.Sealed // an earlier release uploaded the copy without its seal
 	if err := s.update(ctx, r.To, changes); err != nil {
 		return err
@@ -187,63 +198,68 @@ func (r *moveRun) unfence(ctx context.Context, t *transfer) error {
 		return nil
 	case err != nil:
 		return err
-	case !s.is(stageServing) && !r.owns(s, t.source): // another run has taken over
+	case !s.inStage(stageServing) && !r.ownsFence(s, t.source): // another run has taken over
 		return errFenceChanged
 	}
-	if err := resumeConsumers(ctx, r.From, t.name()); err != nil || s.is(stageServing) {
+	if err := resumeConsumers(ctx, r.From, t.name()); err != nil || s.inStage(stageServing) {
 		return err
 	}
 	return s.update(ctx, r.From, s.fenceChanges(stamp{}))
 }
 
 // errNotOurs marks a stream at the target that the move has no reason to delete.
-var errNotOurs = fmt.Errorf("it is not a copy of this move: %w", errKept)
+var errNotOurs = fmt.Errorf("it is not a copy of this move: %w", errNotDeleted)
 
-// discard deletes the unfinished copy at the target and, with Replace, the fenced stream that an
+// deleteTargetCopy deletes the unfinished copy at the target and, with Replace, the fenced stream that an
 // earlier move left there. It leaves any other stream of that name alone.
-func (r *moveRun) discard(ctx context.Context, t *transfer) error {
+func (r *moveRun) deleteTargetCopy(ctx context.Context, t *transfer) error {
 	// A killed run may have been in the middle of an upload, which a cluster needs time to give up
 	// on.
-	killedUpload := t.killedRunID != "" && !t.target.is(stageLeft) && r.To.Conn().ConnectedClusterName() != ""
+	killedUpload := t.killedRunID != "" && !t.target.inStage(stageLeft) && r.To.Conn().ConnectedClusterName() != ""
 	if killedUpload {
 		names, err := StreamNames(ctx, r.To)
 		if err == nil && slices.Contains(names, t.name()) {
-			err = awaitUploadAbandoned(ctx, r.began)
+			err = awaitUploadAbandoned(ctx, r.startedAt)
 		}
 		if err != nil {
 			return err
 		}
 	}
-	err := disposal{
+	err := streamDeletion{
 		client:            r.To,
 		name:              t.name(),
-		check:             func(s *streamDetails) (extent, error) { return r.checkDiscard(t, s) },
+		check:             func(s *streamDetails) (savedExtent, error) { return r.checkDiscard(t, s) },
 		mayBeFailedUpload: t.uploaded || killedUpload,
 		fenceSubject:      t.source.config.fenceSubject(stageArriving),
 	}.run(ctx)
 	switch {
 	case errors.Is(err, errNotOurs):
 		return nil
-	case errors.Is(err, errKept) && !errors.Is(err, errTargetFenceLifted):
-		return fmt.Errorf("at the target: %w; %s", err, keptAdvice)
+	case errors.Is(err, errNotDeleted) && !errors.Is(err, errTargetFenceLifted):
+		return fmt.Errorf("at the target: %w; %s", err, notDeletedAdvice)
 	}
 	return err
 }
 
-// checkDiscard is the check function of the [disposal] of s, the stream at the target.
-func (r *moveRun) checkDiscard(t *transfer, s *streamDetails) (extent, error) {
-	ours := r.owns(s, t.target) || s.stamp.runID == t.killedRunID
+// checkDiscard is the check function of the [streamDeletion] of s, the stream at the target. It fails if
+// the move must not delete s. Otherwise it returns up to where the messages of s also exist at the
+// source.
+func (r *moveRun) checkDiscard(t *transfer, s *streamDetails) (savedExtent, error) {
+	ours := r.ownsFence(s, t.target) || s.stamp.runID == t.killedRunID
 	switch {
-	case s.is(stageLeft) && (!r.Replace || !ours || t.target == nil):
-		return extent{}, errNotOurs
-	case s.fenceLifted, s.is(stageServing) && t.uploaded:
-		return extent{}, errTargetFenceLifted
-	case s.is(stageLeft):
-		return extent{lastSeq: t.target.State.Last}, nil // checkReplaced has checked these messages
-	case !s.is(stageArriving) || !ours:
-		return extent{}, errNotOurs
+	// What an earlier move left behind is deleted only with Replace, and only if the plan has seen it.
+	case s.inStage(stageLeft) && (!r.Replace || !ours || t.target == nil):
+		return savedExtent{}, errNotOurs
+	// Publishers can reach the stream, so it may have new messages.
+	case s.fenceLifted, s.inStage(stageServing) && t.uploaded:
+		return savedExtent{}, errTargetFenceLifted
+	case s.inStage(stageLeft):
+		return savedExtent{lastSeq: t.target.State.Last}, nil // checkReplaced has checked these messages
+	case !s.inStage(stageArriving) || !ours:
+		return savedExtent{}, errNotOurs
+	// The source has grown since t.source was fetched, and the upload included those messages.
 	case t.spool != nil && t.spool.state.Last > t.source.State.Last:
-		return extent{lastSeq: t.spool.state.Last, lastTime: t.spool.state.LastTime}, nil
+		return savedExtent{lastSeq: t.spool.state.Last, lastTime: t.spool.state.LastTime}, nil
 	}
-	return extent{lastSeq: t.source.State.Last, lastTime: t.source.State.LastTime}, nil
+	return savedExtent{lastSeq: t.source.State.Last, lastTime: t.source.State.LastTime}, nil
 }

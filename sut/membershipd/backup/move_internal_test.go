@@ -218,7 +218,7 @@ func TestMoveAfterKill(t *testing.T) {
 				r := m.newRun()
 				r.dir = t.TempDir()
 				sure(0, r.plan(ctx))
-				steps := []transferStep{r.fence, r.pause, r.read, r.write, r.commit, r.open}
+				steps := []transferStep{r.fence, r.pause, r.read, r.write, r.commit, r.openAtTarget}
 				sure(0, eachTransfer(ctx, r.toCopy, steps[:last]...))
 				sure(0, steps[last](ctx, r.toCopy[0]))
 				if undo && name != "open" {
@@ -386,7 +386,7 @@ func TestMoveBackKeepsNewMessages(t *testing.T) {
 			sure(Move{From: a.c, To: b.c}.Run(t.Context()))
 			c.change(a, b)
 			_, err := Move{From: b.c, To: a.c, Replace: true}.Run(t.Context())
-			if c.kept && (!errors.Is(err, errKept) || a.lost("S", []string{"new"}) > 0) {
+			if c.kept && (!errors.Is(err, errNotDeleted) || a.lost("S", []string{"new"}) > 0) {
 				t.Errorf("the only copy of a message was not kept: %v", err)
 			}
 			if !c.kept && err != nil {
@@ -406,9 +406,9 @@ func TestMoveBackKeepsMessageUnderRemovedSequence(t *testing.T) {
 	sure(b.Publish(ctx, "S", nil))
 	sure(0, sure(b.Stream(ctx, "S")).Purge(ctx))
 	r := Move{From: b.c, To: a.c, Replace: true}.newRun()
-	s := sure(r.survey(ctx))[0]
+	s := sure(r.listTransfers(ctx))[0]
 	s.source.Created = s.source.Created.Add(-clockSlack) // as if the publish had come that much later
-	if err := r.checkReplaced(ctx, s); !errors.Is(err, errKept) {
+	if err := r.checkReplaced(ctx, s); !errors.Is(err, errNotDeleted) {
 		t.Errorf("got %v", err)
 	}
 }

@@ -14,10 +14,18 @@ import (
 // This file plans a move. It works out from the streams' stages what is left to do, and looks for
 // reasons why the move would fail. All of this happens before the source is fenced, so that a move
 // that cannot succeed causes no outage.
+//
+// A move copies streams from a source cluster to a target cluster. It first fences each stream: a prefix on its
+// subjects keeps publishers away, and a stamp in its description records the stage and the run (fence.go). The stamps
+// let a later run finish an interrupted move:
+//
+//	source: stageServing (no fence) -> stageLeaving -> stageLeft (committed)
+//	target: no stream -> stageArriving -> stageServing (opened)
 
-// survey returns a transfer for each selected stream, with the stream's current state in both
+// listTransfers returns a transfer for each selected stream, with the stream's current state in both
 // clusters.
-func (r *moveRun) survey(ctx context.Context) (transfers []*transfer, _ error) {
+func (r *moveRun) listTransfers(ctx context.Context) (transfers []*transfer, _ error) {
+	// Retry for a few seconds (grace), to tell a passing failure from a login that has no access.
 	if err := insistFor(ctx, grace, func() error { return call(ctx, r.From, "INFO", nil, nil) }); err != nil {
 		return nil, fmt.Errorf("the login at the source does not reach JetStream: %w", err)
 	}
@@ -36,7 +44,7 @@ func (r *moveRun) survey(ctx context.Context) (transfers []*transfer, _ error) {
 			r.unselected = append(r.unselected, name)
 		case strings.HasPrefix(name, "$MQTT_"):
 			r.note("stream %s: is not moved: it is the server's own state of MQTT", name)
-		case !strings.HasPrefix(name, moveProbePrefix):
+		case !strings.HasPrefix(name, moveProbePrefix): // a move's own temporary streams are not moved
 			transfers = append(transfers, &transfer{source: &streamDetails{config: config{Name: name}}})
 		}
 	}
@@ -45,7 +53,8 @@ func (r *moveRun) survey(ctx context.Context) (transfers []*transfer, _ error) {
 		if err != nil {
 			return fmt.Errorf("at the source: %w", err)
 		}
-		if s.is(stageLeaving) {
+		if s.inStage(stageLeaving) {
+			// An earlier run fenced the stream, and neither committed nor rolled back.
 			t.killedRunID = s.stamp.runID
 		}
 		t.source = s
@@ -62,10 +71,10 @@ func (r *moveRun) survey(ctx context.Context) (transfers []*transfer, _ error) {
 // plan fills r.toCopy and r.committed, and runs the preflight checks. It reports the problems of
 // all streams together. It does not affect clients.
 func (r *moveRun) plan(ctx context.Context) error {
-	if !r.to.atLeast(sinceAnyFilter) {
-		return fmt.Errorf("the target runs nats-server %s, and needs %s or later", r.to.version, sinceAnyFilter)
+	if !r.to.versionAtLeast(versionAnyFilter) {
+		return fmt.Errorf("the target runs nats-server %s, and needs %s or later", r.to.version, versionAnyFilter)
 	}
-	transfers, err := r.survey(ctx)
+	transfers, err := r.listTransfers(ctx)
 	if err != nil {
 		return err
 	}
@@ -75,7 +84,8 @@ func (r *moveRun) plan(ctx context.Context) error {
 		}
 	}
 	r.sortForRestore()
-	r.beginPass(ctx, "reading", 1)
+	const traversals = 1 // for the progress display: checkContent reads each stream once
+	r.beginPass(ctx, "reading", traversals)
 	if err := errors.Join(err, eachTransfer(ctx, r.toCopy, r.checkPermissions, r.checkSubjects, r.checkOrigins,
 		r.checkFenceAccepted, r.checkReplaced, r.checkContent, r.noteDifferences)); err != nil {
 		return err
@@ -83,7 +93,7 @@ func (r *moveRun) plan(ctx context.Context) error {
 	if len(r.unselected) > 0 {
 		r.note("not chosen: %s", strings.Join(r.unselected, ", "))
 	}
-	return r.probeAll(ctx)
+	return r.probeAll(ctx) // tests with temporary streams that the target accepts each configuration
 }
 
 // classify decides from the stream's stages in both clusters whether it must be copied, only needs
@@ -93,14 +103,15 @@ func (r *moveRun) classify(t *transfer, transfers []*transfer) error {
 	// A run commits only after it has verified all its streams. So if any stream with the same run
 	// ID has left, this stream's copy is verified too.
 	committed := slices.ContainsFunc(transfers, func(o *transfer) bool {
-		return o.source.is(stageLeft) && o.source.stamp.runID == sourceStamp.runID
+		return o.source.inStage(stageLeft) && o.source.stamp.runID == sourceStamp.runID
 	})
 	switch {
 	case sourceStamp.stage.isRestore(), t.target != nil && t.target.stamp.stage.isRestore():
 		return errors.New("a restore of it is unfinished: run that restore again, or leave the stream out with --skip")
-	case sourceStamp.stage == stageArriving, t.target.is(stageLeaving):
+	case sourceStamp.stage == stageArriving, t.target.inStage(stageLeaving):
 		return errors.New("a move in the other direction is unfinished: complete it, or take it back with --undo")
-	case sourceStamp.stage == stageLeft && t.target.is(stageServing):
+	// An earlier run has moved the stream completely.
+	case sourceStamp.stage == stageLeft && t.target.inStage(stageServing):
 		if targetLast, sourceLast := t.target.State.Last, t.source.State.Last; targetLast < sourceLast {
 			r.note("stream %s: ends at %d at the source, but at %d at the target: has it moved elsewhere?", t.name(),
 				sourceLast, targetLast)
@@ -110,21 +121,23 @@ func (r *moveRun) classify(t *transfer, transfers []*transfer) error {
 		}
 		r.result.Earlier = append(r.result.Earlier, t.name())
 		return nil
-	case committed && t.target.is(stageArriving) && t.target.stamp.runID == sourceStamp.runID:
+	// An earlier run has copied and verified the stream, but has not opened it.
+	case committed && t.target.inStage(stageArriving) && t.target.stamp.runID == sourceStamp.runID:
 		r.committed = append(r.committed, t)
 		r.result.Earlier = append(r.result.Earlier, t.name())
 	case sourceStamp.stage == stageLeft:
 		return errors.New("it has moved, but is not at this target: --skip leaves it out, --undo opens it again")
-	case t.target.is(stageServing):
+	case t.target.inStage(stageServing):
 		return fmt.Errorf("the target has a stream of this name, with %d messages: delete it there, or leave it out "+
 			"with --skip", t.target.State.Messages)
 	case t.target != nil && t.target.fenceLifted:
 		return errTargetFenceLifted
-	case t.target.is(stageLeft) && !r.Replace:
+	case t.target.inStage(stageLeft) && !r.Replace:
 		return errors.New("the target still has the fenced copy that an earlier move left: --replace deletes it")
 	default:
 		r.toCopy = append(r.toCopy, t)
 	}
+	// The pause that clients see began with the earliest fence that still stands.
 	if sourceStamp.stage != stageServing && (r.fencedAt.IsZero() || sourceStamp.since.Before(r.fencedAt)) {
 		r.fencedAt = sourceStamp.since
 	}
@@ -159,7 +172,7 @@ func (r *moveRun) checkPermissions(ctx context.Context, t *transfer) (err error)
 		{"source", r.from, []string{"STREAM.UPDATE." + t.name(), "STREAM.SNAPSHOT." + t.name()}},
 		{"target", r.to, []string{"STREAM.UPDATE." + t.name(), "STREAM.RESTORE." + t.name()}},
 	} {
-		if len(t.consumers) > 0 && side.atLeast(sincePause) {
+		if len(t.consumers) > 0 && side.versionAtLeast(versionConsumerPause) {
 			side.needs = append(side.needs, "CONSUMER.PAUSE."+t.name()+"."+t.consumers[0].Name)
 		}
 		for _, api := range side.needs {
@@ -202,7 +215,8 @@ func (r *moveRun) checkSubjects(ctx context.Context, t *transfer) error {
 	return nil
 }
 
-// checkOrigins fails if the stream mirrors or sources a stream that stays active at the source.
+// checkOrigins fails if one of the stream's origins, the streams that it mirrors or sources, stays active at the
+// source.
 func (r *moveRun) checkOrigins(ctx context.Context, t *transfer) error {
 	for _, o := range t.source.config.origins() {
 		if !slices.Contains(r.unselected, o.Name) {
@@ -212,7 +226,7 @@ func (r *moveRun) checkOrigins(ctx context.Context, t *transfer) error {
 		if err != nil {
 			return err
 		}
-		if !s.is(stageLeft) {
+		if !s.inStage(stageLeft) {
 			return fmt.Errorf("it copies stream %s, which stays: move both", o.Name)
 		}
 	}
@@ -223,9 +237,9 @@ func (r *moveRun) checkOrigins(ctx context.Context, t *transfer) error {
 // it. It asks the source to create the stream: nats-server validates the configuration before it
 // notices that the name is in use.
 func (r *moveRun) checkFenceAccepted(ctx context.Context, t *transfer) error {
-	f := t.source.fenceChanges(r.stamp(stageLeaving))
-	f["sealed"] = false
-	config, err := f.set(t.source.RawConfig)
+	changes := t.source.fenceChanges(r.stamp(stageLeaving))
+	changes["sealed"] = false // nats-server does not create a sealed stream
+	config, err := changes.set(t.source.RawConfig)
 	if err != nil {
 		return err
 	}
@@ -238,28 +252,33 @@ func (r *moveRun) checkFenceAccepted(ctx context.Context, t *transfer) error {
 	return nil
 }
 
-// checkContent checks that the target can restore the stream's messages. That requires reading the
-// stream, which it does only in a dry run, if the target has a lower max_payload, or if the stream
-// evicts messages and the position of one of its sources is unknown.
+// checkContent checks that the target can restore the stream's messages. That requires reading the whole stream, which
+// it does only in a dry run or if one of two problems is possible. A message may exceed the target's lower
+// max_payload. Or the stream evicts messages and the position of one of its sources is unknown, which can fail the
+// move: a message that is sourced twice could evict a newer one.
 func (r *moveRun) checkContent(ctx context.Context, t *transfer) error {
-	if t.source.config.inMemory() && !r.to.atLeast(sinceArchive) {
+	if t.source.config.inMemory() && !r.to.versionAtLeast(versionArchive) {
 		return fmt.Errorf("it is in memory, and nats-server %s restores only files: upgrade the target to %s, or leave "+
-			"it out with --skip", r.to.version, sinceArchive)
+			"it out with --skip", r.to.version, versionArchive)
 	}
 	limit := r.To.Conn().MaxPayload()
 	targetLimitIsLower := limit < r.From.Conn().MaxPayload()
 	c := t.source.config
-	if !targetLimitIsLower && !r.DryRun &&
-		(!c.evicts() || len(caughtUpPositions(ctx, r.From, c.Name, false)) == len(c.Sources)) {
-		return nil
+	if !targetLimitIsLower && !r.DryRun {
+		if !c.evicts() {
+			return nil
+		}
+		if known := caughtUpPositions(ctx, r.From, c.Name, mayBeBusy); len(known) == len(c.Sources) {
+			return nil
+		}
 	}
 	if err := insistFor(ctx, silence, func() error { return r.read(ctx, t) }); err != nil {
 		return err
 	}
 	t.spool.removeFile()
-	if targetLimitIsLower && t.spool.largest > limit {
+	if targetLimitIsLower && t.spool.maxMsgSize > limit {
 		return fmt.Errorf("it has a message of %d bytes, and the target accepts at most %d: raise its max_payload first",
-			t.spool.largest, limit)
+			t.spool.maxMsgSize, limit)
 	}
 	return nil
 }
@@ -268,7 +287,7 @@ func (r *moveRun) checkContent(ctx context.Context, t *transfer) error {
 func (r *moveRun) noteDifferences(_ context.Context, t *transfer) error {
 	c := t.source.config
 	localOrigins := len(c.origins())
-	hasExternalOrigin := localOrigins < len(c.Sources) || localOrigins == 0 && c.Mirror != nil
+	hasExternalOrigin := localOrigins < len(c.Sources) || (localOrigins == 0 && c.Mirror != nil)
 	if hasExternalOrigin {
 		r.note("stream %s: copies another account or domain, which the target must be able to reach", c.Name)
 	}
@@ -281,7 +300,7 @@ func (r *moveRun) noteDifferences(_ context.Context, t *transfer) error {
 	if r.replicas(t) == 1 && r.Replicas == 0 && r.To.Conn().ConnectedClusterName() != "" {
 		r.note("stream %s: has one replica, as at the source; --replicas changes that", c.Name)
 	}
-	if len(t.consumers) > 0 && !r.from.atLeast(sincePause) {
+	if len(t.consumers) > 0 && !r.from.versionAtLeast(versionConsumerPause) {
 		r.note("stream %s: nats-server %s cannot pause consumers: messages delivered during the move are redelivered",
 			c.Name, r.from.version)
 	}

@@ -6,48 +6,56 @@ import (
 	"time"
 )
 
-// This file checks the stream that an earlier move left at the target, before Replace deletes it.
+// This file protects messages when a stream is moved back to the cluster that it came from. The earlier move left the
+// original stream behind there, fenced (with a subject prefix that keeps publishers away). The Replace option deletes
+// that leftover, so it is first checked for messages that exist nowhere else.
 //
-// That stream can have gained messages since it was copied: a client may have lifted its fence for
-// a while, or it may have drained an origin. The moved stream has meanwhile given the same sequences
-// to other messages. A copy preserves timestamps, so a message was copied if the source has a message
-// with the same sequence and timestamp. All earlier messages were then copied too.
+// The leftover can have gained messages since it was copied: a client may have lifted its fence for a while, or it may
+// have drained an origin, that is, consumed from a work queue or interest stream that it mirrors or sources. The moved
+// stream, now the source of this move, has meanwhile given the same sequences to other messages. A copy preserves
+// timestamps, so a message was copied if the source has a message with the same sequence and timestamp. All earlier
+// messages were then copied too.
 
 // checkReplaced fails if the stream that Replace would delete has a message that the source never
 // had, and that the server cannot generate again. It goes backwards through the stream, a batch at
 // a time, until it reaches the messages that were copied.
 func (r *moveRun) checkReplaced(ctx context.Context, t *transfer) error {
 	left := t.target
-	if !left.is(stageLeft) {
+	if !left.inStage(stageLeft) { // not the leftover of a committed move
 		return nil
 	}
 	drained, err := left.config.drainedOrigins(ctx, r.To)
-	if err != nil || len(left.config.Subjects) == 0 && len(drained) == 0 {
+	if err != nil {
 		return err
 	}
+	if len(left.config.Subjects) == 0 && len(drained) == 0 {
+		return nil // it can only have copies of messages that its origins keep
+	}
 	reachedCopied := false
-	check := func(e entry) error {
-		m, err := getMessage(ctx, r.From, t.name(), fields{"seq": e.Sequence})
+	check := func(leftMsg entry) error {
+		atSource, err := getMessage(ctx, r.From, t.name(), fields{"seq": leftMsg.Sequence})
 		if err != nil {
 			return err
 		}
-		storedAt := time.Unix(0, e.Timestamp)
-		isNew := !m.Time.Equal(storedAt)
-		if m.Sequence == 0 {
+		storedAt := time.Unix(0, leftMsg.Timestamp)
+		isNew := !atSource.Time.Equal(storedAt)
+		if atSource.Sequence == 0 {
 			// The source has removed the sequence, or has not reached it. A message that is newer
-			// than the source stream was not in the upload that created that stream.
-			isNew = e.Sequence > t.source.State.Last || storedAt.After(t.source.Created.Add(clockSlack))
+			// than the source stream was not in the upload that created that stream. clockSlack
+			// allows for different clocks in the two clusters.
+			isNew = leftMsg.Sequence > t.source.State.Last || storedAt.After(t.source.Created.Add(clockSlack))
 		}
 		if !isNew {
 			// If the source has removed everything, only the time of the fence ends the search.
-			reachedCopied = reachedCopied || m.Sequence > 0 || storedAt.Before(left.stamp.since.Add(-clockSlack))
+			fencedAt := left.stamp.since
+			reachedCopied = reachedCopied || atSource.Sequence > 0 || storedAt.Before(fencedAt.Add(-clockSlack))
 			return nil
 		}
-		switch from := left.config.drainedFrom(e, drained); {
+		switch from := left.config.drainedFrom(leftMsg, drained); {
 		case from != "":
-			return fmt.Errorf("its copy at the target has taken message %d out of %s: %w; %s", e.Sequence, from,
-				errKept, keptAdvice)
-		case !e.serverGenerated():
+			return fmt.Errorf("its copy at the target has taken message %d out of %s: %w; %s", leftMsg.Sequence, from,
+				errNotDeleted, notDeletedAdvice)
+		case !leftMsg.serverGenerated(): // a client has published it
 			return errTargetFenceLifted
 		}
 		return nil

@@ -6,12 +6,16 @@ import (
 	"time"
 )
 
+// This file reports the progress of saving a backup, restoring it, and moving streams to another cluster. An operation
+// can traverse the data several times, and each such pass is reported separately. The pass "trying" loads a backup
+// into a temporary server, to show that it can be restored.
+
 // Progress is called with the number of bytes of a stream that have been copied so far. It may be
 // nil.
 type Progress func(stream string, copied int64)
 
-// tell calls p unless it is nil.
-func (p Progress) tell(stream string, copied int64) {
+// report calls p unless it is nil.
+func (p Progress) report(stream string, copied int64) {
 	if p != nil {
 		p(stream, copied)
 	}
@@ -44,7 +48,7 @@ func WithStatus(ctx context.Context, report func(Status)) context.Context {
 func beginPass(ctx context.Context, pass string, total int64, next Progress) Progress {
 	report, wanted := ctx.Value(statusKey{}).(func(Status))
 	if !wanted {
-		return next.tell
+		return next.report
 	}
 	var start time.Time
 	var done int64
@@ -56,7 +60,7 @@ func beginPass(ctx context.Context, pass string, total int64, next Progress) Pro
 		done += copied - byStream[stream]
 		byStream[stream] = copied
 		report(Status{Pass: pass, Stream: stream, Done: done, Total: max(total, done), Elapsed: time.Since(start)})
-		next.tell(stream, copied)
+		next.report(stream, copied)
 	}
 }
 
@@ -70,9 +74,10 @@ func sizeOf(streams []Stream) (size int64) {
 
 // reader returns a reader of the whole section that reports its offset to p.
 func (p Progress) reader(stream string, section *io.SectionReader) *io.SectionReader {
-	return io.NewSectionReader(progressReader{section, stream, p}, 0, section.Size())
+	return io.NewSectionReader(progressReader{from: section, stream: stream, progress: p}, 0, section.Size())
 }
 
+// A progressReader reports the end offset of each read as the number of bytes copied.
 type progressReader struct {
 	from     io.ReaderAt
 	stream   string
@@ -81,6 +86,6 @@ type progressReader struct {
 
 func (m progressReader) ReadAt(p []byte, at int64) (int, error) {
 	n, err := m.from.ReadAt(p, at)
-	m.progress.tell(m.stream, at+int64(n))
+	m.progress.report(m.stream, at+int64(n))
 	return n, err
 }

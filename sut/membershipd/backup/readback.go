@@ -10,13 +10,17 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
+// This file checks a snapshot while it is being written to the backup file, by following the file
+// with a second reader. The check thus sees what is in the file rather than what was received, and
+// needs no separate pass.
+
 // syncEvery is the number of bytes between background syncs, which leave little work for the final
 // sync.
 const syncEvery = 16 << 20
 
-// readBack wraps content, a function for [writer.addFrom], so that check reads the data back from f
-// while it is still being written. The check and the syncs run in the background and never block
-// the writer, because nats-server aborts a snapshot whose receiver stalls.
+// readBack wraps content, a function that writes one stream's snapshot to the end of f, so that check
+// reads the data back from f while it is still being written. The check and the syncs run in the
+// background and never block the writer, because nats-server aborts a snapshot whose receiver stalls.
 func readBack(f *os.File, content func(io.Writer) error, check func(io.Reader) error) func(io.Writer) error {
 	return func(out io.Writer) error {
 		at, err := f.Seek(0, io.SeekCurrent)
@@ -30,8 +34,8 @@ func readBack(f *os.File, content func(io.Writer) error, check func(io.Reader) e
 		go func() { checked <- check(t) }()
 		err = content(t)
 		close(t.grown)
-		// Wait for both goroutines even after an error. A write error takes precedence, because it
-		// also makes the check fail.
+		// Wait for both goroutines even after an error. A sync or write error takes precedence, because it
+		// can also make the check fail.
 		syncErr := t.syncs.Wait()
 		checkErr := <-checked
 		return cmp.Or(syncErr, err, checkErr)
@@ -60,7 +64,7 @@ func (t *fileTail) Write(p []byte) (int, error) {
 	if t.unsynced < syncEvery {
 		return n, err
 	}
-	if t.syncs.TryGo(t.sync) {
+	if t.syncs.TryGo(t.sync) { // false while the previous sync is running
 		t.unsynced = 0
 	}
 	return n, err

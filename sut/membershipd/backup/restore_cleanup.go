@@ -16,6 +16,8 @@ import (
 // copy that was uploaded. If that copy was to replace an existing stream, the cleanup lifts the
 // fence of the existing stream or, if it is already deleted, restores it from the file to which it
 // was saved.
+//
+// A fence is a subject prefix that keeps publishers away from a stream (fence.go).
 
 // UnfinishedError is returned by a restore that failed after it had begun to change the cluster.
 type UnfinishedError struct {
@@ -61,7 +63,7 @@ func (r *restoration) fail(ctx context.Context, cause error) error {
 		switch {
 		case errors.Is(err, errLeftSealed):
 			note("the previous stream %s %v", s.Name, err)
-		case errors.Is(err, errKept):
+		case errors.Is(err, errNotDeleted): // it may have new messages
 			note("a stream %s exists%s, and may be incomplete: %v; if the next run refuses it too, back it up and "+
 				"delete it", s.Name, r.stillFencedClause(ctx, s.Name), err)
 		case err != nil:
@@ -76,13 +78,13 @@ func (r *restoration) fail(ctx context.Context, cause error) error {
 		}
 	}
 	slices.Sort(e.NotRestored)
-	if r.saved != nil {
-		r.putBack(ctx, deleted, note)
+	if r.saved != nil { // the backup of the streams that were to be replaced
+		r.restoreReplaced(ctx, deleted, note)
 		note("the streams from before --replace are saved in %s", r.choice.Replaced)
 	}
 
 	switch {
-	case r.accessBegun:
+	case r.accessBegun: // "access" is the users, roles, rooms and settings
 		note("users, roles, rooms and settings may be partly restored")
 	case r.choice.Access:
 		note("users, roles, rooms and settings are not restored")
@@ -112,47 +114,50 @@ var errLeftSealed = errors.New("has all its messages, but is sealed and accepts 
 // cleanUp deletes the unfinished copy of s, if there is one. Otherwise it lifts the fence of the
 // stream that s was to replace, or completes that stream's deletion if it has already been sealed.
 func (r *restoration) cleanUp(ctx context.Context, s Stream) error {
-	if _, exists := r.copies.LoadAndDelete(s.Name); exists {
+	if _, exists := r.copies.LoadAndDelete(s.Name); exists { // an uploaded copy may exist
 		return r.discardCopy(ctx, s)
 	}
 	old, replaces := r.existing[s.Name]
 	if !replaces {
 		return nil
 	}
-	now, err := getStreamWithRetry(ctx, r.c, s.Name)
-	_, displaced := r.displaced.Load(s.Name)
+	current, err := getStreamWithRetry(ctx, r.c, s.Name)
+	_, displaced := r.displaced.Load(s.Name) // the deletion of the old stream has begun
 	var outcome error
 	switch {
 	case notFound(err):
 		return nil
 	case err != nil:
 		return err
-	case displaced && now.config.Sealed && !old.Config.Sealed:
+	case displaced && current.config.Sealed && !old.Config.Sealed:
 		// A seal cannot be undone. Only deleting the stream and putting it back lets it accept
 		// messages again.
-		if err := r.discardReplaced(ctx, s.Name); !errors.Is(err, errKept) {
+		if err := r.discardReplaced(ctx, s.Name); !errors.Is(err, errNotDeleted) {
 			return err
 		}
 		outcome = errLeftSealed
-	case displaced && !now.is(stageReplacing) && len(now.config.Subjects) > 0 && !now.Created.Equal(old.Created):
+	case displaced && !current.inStage(stageReplacing) && len(current.config.Subjects) > 0 &&
+		!current.Created.Equal(old.Created):
 		// The deletion succeeded, and a client has since created a stream of the same name.
 		return errFenceLifted
 	}
+	// The old stream stays, so it need not be put back.
 	r.displaced.Delete(s.Name)
-	if err := r.setFence(ctx, s.Name, stamp{}); err != nil {
+	if err := r.setFence(ctx, s.Name, stamp{}); err != nil { // the zero stamp lifts the fence
 		return err
 	}
 	return outcome
 }
 
-// putBack restores the named streams from the file to which they were saved before being replaced.
-func (r *restoration) putBack(ctx context.Context, names []string, note func(format string, args ...any)) {
+// restoreReplaced restores the named streams from the file to which they were saved before being replaced.
+func (r *restoration) restoreReplaced(ctx context.Context, names []string, note func(format string, args ...any)) {
 	streams := slices.DeleteFunc(inOrder(r.saved.Streams), func(s Stream) bool { return !slices.Contains(names, s.Name) })
 	pass := r.beginPass(ctx, streams)
 	for _, s := range streams {
-		_, err := r.uploadAndVerify(ctx, s, streams, pass, func() {})
+		onUploaded := func() {} // no other upload is waiting
+		_, err := r.uploadAndVerify(ctx, s, streams, pass, onUploaded)
 		if err == nil {
-			err = r.setFence(ctx, s.Name, stamp{})
+			err = r.setFence(ctx, s.Name, stamp{}) // lifts the fence
 		}
 		if err != nil {
 			note("the previous stream %s was deleted, and could not be put back: %v", s.Name, err)

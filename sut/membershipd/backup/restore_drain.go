@@ -13,6 +13,9 @@ import (
 // This file pauses draining while a restore replaces streams. A stream drains a work queue or
 // interest stream that it mirrors or sources, and may then hold the only copy of a message. See
 // drain.go.
+//
+// Draining is stopped by pausing the feeds, the consumers through which a stream reads the streams that it copies (its
+// origins).
 
 // drainQuietPeriod is how long a stream whose draining cannot be paused must copy nothing before it
 // may be replaced.
@@ -22,19 +25,21 @@ const drainQuietPeriod = time.Second
 // file to which they are saved has every message that they have drained. It fails if a stream
 // cannot be stopped and is still copying.
 func (r *restoration) pauseReplaced(ctx context.Context) error {
-	return inParallel(slices.Collect(maps.Values(r.existing)), func(old live) error {
+	toReplace := r.existing
+	return inParallel(slices.Collect(maps.Values(toReplace)), func(old live) error {
 		name := old.Config.Name
 		var drained []origin
-		err := insistFor(ctx, silence, func() (err error) {
+		err := insistFor(ctx, silence, func() (err error) { // retries, with silence as the timeout
 			drained, err = old.Config.drainedOrigins(ctx, r.c)
 			return err
 		})
 		if err != nil {
 			return fmt.Errorf("the present stream %s: %w", name, err)
 		}
-		if old.Config.pauseDraining(ctx, r.c, drained) {
+		if stopped := old.Config.pauseDraining(ctx, r.c, drained); stopped {
 			return nil
 		}
+		// It may not have stopped, so watch whether it still copies anything.
 		before, err := getStreamWithRetry(ctx, r.c, name)
 		if err != nil {
 			return err
@@ -56,12 +61,12 @@ func (r *restoration) pauseReplaced(ctx context.Context) error {
 
 // resumeAll undoes the drain pauses of this run and of earlier runs. Failures become warnings.
 func (r *restoration) resumeAll(ctx context.Context) {
-	ctx = context.WithoutCancel(ctx)
+	ctx = context.WithoutCancel(ctx) // a cancelled restore must not leave the feeds paused
 	var configs []config
-	for _, s := range slices.Concat(r.streams, r.earlier) {
+	for _, s := range slices.Concat(r.streams, r.earlier) { // restored by this run, and by earlier runs
 		configs = append(configs, s.config)
 	}
-	for _, old := range r.existing {
+	for _, old := range r.existing { // the streams that were to be replaced
 		configs = append(configs, old.Config)
 	}
 	for _, c := range configs {
@@ -75,7 +80,7 @@ func (r *restoration) resumeAll(ctx context.Context) {
 // which other streams drain it. The latter matter because the stream may have been saved, and thus
 // restored, with such a consumer paused.
 func (r *restoration) resumeStream(ctx context.Context, c config) error {
-	if c.Retention != "limits" {
+	if c.Retention != "limits" { // only a work queue or an interest stream can be drained
 		if err := resumeFeeds(ctx, r.c, c.Name, func(*consumerInfo) bool { return true }); err != nil {
 			return err
 		}

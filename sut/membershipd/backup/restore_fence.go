@@ -13,6 +13,10 @@ import (
 // A restore fences streams as a move does (see fence.go), but with its own stages and subject
 // prefixes. The stream may already have a move's fence. The restore adds its own on top, and
 // preserves the move's like any other setting.
+//
+// A fence is a subject prefix that keeps publishers away, and a stamp in the description names the stage and the run.
+// An uploaded copy is in stageRestoring, and an existing stream that --replace will delete is in stageReplacing. The
+// zero stamp has stageServing, which means no fence.
 
 // withRestoreFence returns the stream configuration with the fence and stamp st, in place of any
 // earlier restore fence. For the zero stamp, it returns the configuration without a restore fence.
@@ -37,6 +41,7 @@ func withRestoreFence(settings json.RawMessage, st stamp) (json.RawMessage, erro
 		delete(s.config.Metadata, stampKey)
 		changes["metadata"] = s.config.Metadata
 	}
+	// If the description has no room for the stamp, the stamp goes into the metadata.
 	if len(s.config.Description+st.String()) > server.JSMaxDescriptionLen {
 		metadata := map[string]string{}
 		maps.Copy(metadata, s.config.Metadata)
@@ -53,7 +58,7 @@ func (c config) fenceSubject(st stage) string {
 	if len(c.Subjects) == 0 {
 		return ""
 	}
-	return st.prefix() + c.Subjects[0]
+	return st.fencePrefix() + c.Subjects[0]
 }
 
 func (r *restoration) stamp(st stage) stamp { return stamp{stage: st, runID: r.id, since: r.began} }
@@ -62,49 +67,54 @@ func (r *restoration) stamp(st stage) stamp { return stamp{stage: st, runID: r.i
 // interrupt does not cancel the update, because it might then take effect after the cleanup.
 func (r *restoration) setFence(ctx context.Context, name string, st stamp) error {
 	ctx = context.WithoutCancel(ctx)
-	return insist(ctx, func() error {
+	return insist(ctx, func() error { // retries while the cluster is unavailable
 		s, err := getStream(ctx, r.c, name)
-		if err != nil || st.stage == stageServing && !s.stamp.stage.isRestore() {
+		if err != nil {
 			return err
+		}
+		if st.stage == stageServing && !s.stamp.stage.isRestore() {
+			return nil // there is no fence to lift
 		}
 		settings, err := withRestoreFence(s.RawConfig, st)
 		if err != nil {
 			return err
 		}
-		return callWithin(ctx, glance, r.c, "STREAM.UPDATE."+name, settings, nil)
+		return callWithin(ctx, glance, r.c, "STREAM.UPDATE."+name, settings, nil) // glance is a timeout
 	})
 }
 
-// discardCopy deletes the fenced stream that this run or an earlier run has uploaded for s.
+// discardCopy deletes the fenced stream that this run or an earlier run has uploaded for s. The disposal (discard.go)
+// keeps a stream that has messages beyond the extent that check returns, because they exist nowhere else.
 func (r *restoration) discardCopy(ctx context.Context, s Stream) error {
-	return disposal{
+	return streamDeletion{
 		client:            r.c,
 		name:              s.Name,
 		mayBeFailedUpload: true,
 		fenceSubject:      s.config.fenceSubject(stageRestoring),
-		check: func(now *streamDetails) (extent, error) {
-			if !now.is(stageRestoring) || now.fenceLifted {
-				return extent{}, errFenceLifted
+		check: func(now *streamDetails) (savedExtent, error) {
+			if !now.inStage(stageRestoring) || now.fenceLifted {
+				return savedExtent{}, errFenceLifted
 			}
 			if uploaded := now.stamp.lastUploadedSeq; uploaded != s.Last { // an earlier run used another backup
-				return extent{lastSeq: uploaded}, nil
+				return savedExtent{lastSeq: uploaded}, nil
 			}
-			return extent{lastSeq: s.Last, lastTime: s.state.LastTime}, nil
+			return savedExtent{lastSeq: s.Last, lastTime: s.state.LastTime}, nil
 		},
 	}.run(ctx)
 }
 
-// discardReplaced deletes a stream that --replace names, unless it has messages that r.saved lacks.
-// It adds the stream to r.displaced before the deletion can take effect, so that the cleanup knows
-// to put it back.
+// discardReplaced deletes a stream that --replace names, unless it has messages that r.saved, the backup of the
+// replaced streams, lacks. It adds the stream to r.displaced before the deletion can take effect, so that the cleanup
+// knows to put it back.
 func (r *restoration) discardReplaced(ctx context.Context, name string) error {
 	saved := r.saved.Streams[indexOf(r.saved.Streams, name)]
-	return disposal{client: r.c, name: name, isOriginal: true, check: func(now *streamDetails) (extent, error) {
-		fenced := now.is(stageReplacing) && now.stamp.runID == r.id && !now.fenceLifted
+	return streamDeletion{client: r.c, name: name, isOriginal: true, check: func(now *streamDetails) (savedExtent, error) {
+		fenced := now.inStage(stageReplacing) && now.stamp.runID == r.id && !now.fenceLifted
+		// A stream without subjects has no publishers, and so needs no fence.
 		if len(now.config.Subjects) > 0 && !fenced {
-			return extent{}, errFenceLifted
+			return savedExtent{}, errFenceLifted
 		}
 		r.displaced.Store(name, nil)
-		return extent{lastSeq: saved.Last}, nil
+		return savedExtent{lastSeq: saved.Last}, nil
 	}}.run(ctx)
 }

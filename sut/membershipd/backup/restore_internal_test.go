@@ -214,11 +214,11 @@ func TestRestoreAfterKill(t *testing.T) {
 			}
 			if name == "fence lifted" {
 				s := sure(getStreamWithRetry(ctx, l.c, "A"))
-				sure(0, s.update(ctx, l.c, fields{"subjects": []string{stageRestoring.prefix() + "A", "A"}}))
+				sure(0, s.update(ctx, l.c, fields{"subjects": []string{stageRestoring.fencePrefix() + "A", "A"}}))
 				sure(l.Publish(ctx, "A", nil))
 			}
 			rerun := l.file.newRestoration(l.c, l.choice("A", "B"), nil)
-			rerun.began = rerun.began.Add(-uploadAbandonedAfter)
+			rerun.began = rerun.began.Add(-uploadAbandonTimeout)
 			sure(0, rerun.survey(ctx, l.file.Streams))
 			sure(0, errors.Join(rerun.plan(ctx), rerun.run(ctx)))
 			if len(l.messages("A")) != want || !l.serves("A") || !reflect.DeepEqual(l.settings("B"), settings) {
@@ -232,12 +232,12 @@ func TestRestoreAfterKill(t *testing.T) {
 func TestDisposalHasNoRace(t *testing.T) {
 	t.Parallel()
 	ctx, s := t.Context(), startPlain(t, "", jetstream.StreamConfig{Name: "S", Subjects: []string{moveFencePrefix + "S"}})
-	err := disposal{client: s.c, name: "S", check: func(*streamDetails) (extent, error) {
+	err := streamDeletion{client: s.c, name: "S", check: func(*streamDetails) (savedExtent, error) {
 		sure(s.UpdateStream(ctx, jetstream.StreamConfig{Name: "S"}))
 		sure(s.Publish(ctx, "S", nil))
-		return extent{}, nil
+		return savedExtent{}, nil
 	}}.run(ctx)
-	if !errors.Is(err, errKept) || len(s.messages("S")) != 1 {
+	if !errors.Is(err, errNotDeleted) || len(s.messages("S")) != 1 {
 		t.Errorf("got %v", err)
 	}
 }
@@ -252,8 +252,8 @@ func TestDisposalOfEveryKindOfStream(t *testing.T) {
 	} {
 		c.Name = name
 		sure(s.CreateStream(ctx, c))
-		check := func(*streamDetails) (extent, error) { return extent{}, nil }
-		err := disposal{client: s.c, name: name, check: check}.run(ctx)
+		check := func(*streamDetails) (savedExtent, error) { return savedExtent{}, nil }
+		err := streamDeletion{client: s.c, name: name, check: check}.run(ctx)
 		if err != nil || len(s.names()) != 1 {
 			t.Errorf("%s: %v", name, err)
 		}
@@ -289,7 +289,7 @@ func TestFailedMoveKeepsNewMessages(t *testing.T) {
 				}
 				interrupt()
 			}}.Run(ctx)
-			if !errors.Is(err, errKept) || !slices.Contains(b.names(), "S") || !a.serves("S") {
+			if !errors.Is(err, errNotDeleted) || !slices.Contains(b.names(), "S") || !a.serves("S") {
 				t.Errorf("the target has %q: %v", b.names(), err)
 			}
 		})
@@ -375,7 +375,7 @@ func TestSealedOriginalIsReported(t *testing.T) {
 	sure(0, r.survey(ctx, l.file.Streams))
 	sure(0, r.saveReplaced(ctx))
 	defer r.saved.Close() //nolint:errcheck // only read
-	sure(l.Publish(ctx, stageReplacing.prefix()+"A", nil))
+	sure(l.Publish(ctx, stageReplacing.fencePrefix()+"A", nil))
 	sure(0, sure(getStreamWithRetry(ctx, l.c, "A")).seal(ctx, l.c))
 	text := r.fail(ctx, r.discardReplaced(ctx, "A")).Error()
 	if !strings.Contains(text, errLeftSealed.Error()) || strings.Contains(text, "may be deleted") ||

@@ -22,9 +22,9 @@ import (
 // and then rewrites consumer states and message headers during the upload. The backup file is not
 // modified.
 
-// prepareUpload returns s with the fenced configuration and the edits for its upload, and the
-// contents against which to verify the result. batch lists the streams that are restored together
-// with s.
+// prepareUpload returns s with the configuration and the edits for its upload, and the contents against which to
+// verify the result. The configuration has a fence, a subject prefix that keeps publishers away until the stream is
+// verified (fence.go). batch lists the streams that are restored together with s.
 func (r *restoration) prepareUpload(ctx context.Context, s Stream, batch []Stream) (Stream, *streamContents, error) {
 	contents, err := s.loadContents()
 	if err != nil {
@@ -33,6 +33,7 @@ func (r *restoration) prepareUpload(ctx context.Context, s Stream, batch []Strea
 	if err := contents.findFailedJobs(ctx); err != nil {
 		return s, nil, err
 	}
+	// Decide where each source resumes. s.facts is what the backup recorded beside the snapshot.
 	if err := contents.planSources(ctx, originContext{client: r.c, reached: s.facts.Positions, batch: batch}); err != nil {
 		return s, nil, err
 	}
@@ -40,16 +41,17 @@ func (r *restoration) prepareUpload(ctx context.Context, s Stream, batch []Strea
 	if err != nil {
 		return s, nil, err
 	}
-	st := r.stamp(stageRestoring)
-	st.lastUploadedSeq = s.Last
-	s.meta.Config, err = withRestoreFence(s.meta.Config, st)
+	fenceStamp := r.stamp(stageRestoring)
+	fenceStamp.lastUploadedSeq = s.Last
+	s.meta.Config, err = withRestoreFence(s.meta.Config, fenceStamp)
 	if err != nil {
 		return s, nil, err
 	}
 
-	// Rewritten headers can make a message larger. s.largest must allow for that, because it
+	// Rewritten headers can make a message larger. s.maxMsgSize must allow for that, because it
 	// determines how far max_msg_size is raised during the upload.
 	s.largest += contents.maxHeaderGrowth()
+	// edit is called for each record of the snapshot, such as a consumer or a message.
 	s.edit = func(e entry, add func(entry) error) (err error) {
 		if e.isConsumer() {
 			consumer := consumerNamed(contents.consumers, strings.TrimPrefix(e.Name, consumerEntry))
@@ -97,10 +99,10 @@ func (s Stream) loadContents() (*streamContents, error) {
 		// When nats-server takes a snapshot, it caps each consumer's position at the stream's last
 		// sequence. Undo that for a consumer that is still waiting for a later opt_start_seq, or it
 		// would deliver messages from before its start.
-		if start := c.config.OptStartSeq; start > s.Last+1 && c.Delivered.Consumer == 0 {
+		if start := c.config.OptStartSeq; start > s.Last+1 && c.Delivered.Consumer == 0 { // no deliveries yet
 			c.Delivered.Stream, c.AckFloor.Stream = start-1, start-1
 		}
-		c.pinStart()
+		c.pinStart() // or the server could apply the deliver policy again, and skip the restored messages
 		contents.consumers = append(contents.consumers, c)
 	}
 	return contents, nil

@@ -19,6 +19,9 @@ import (
 // Until it is opened, the uploaded copy is fenced against publishers (see fence.go), so a failed
 // attempt can delete it and start again. Once open, it is never deleted. See [restoration] for the
 // whole run.
+//
+// The journal records finished streams, so that a rerun can skip them. A fenced stream has a stamp in its description,
+// which names the run and its stage.
 
 // restoreStreams uploads one stream at a time, and verifies and opens each stream while the next
 // ones are uploaded. After an error it starts no further stream.
@@ -51,6 +54,7 @@ func (r *restoration) restoreStreams(ctx context.Context) error {
 			}
 			return nil
 		})
+		// Only one upload runs at a time, so wait before starting the next stream.
 		<-uploadDone
 	}
 	return g.Wait()
@@ -99,7 +103,7 @@ func (r *restoration) restoreStream(ctx context.Context, s Stream, later []Strea
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if err := r.makeRoom(ctx, s, later); err != nil {
+	if err := r.deleteConflicting(ctx, s, later); err != nil {
 		return err
 	}
 	created, err := r.uploadAndVerify(ctx, s, slices.Concat(r.streams, r.earlier), progress, onUploaded)
@@ -110,7 +114,7 @@ func (r *restoration) restoreStream(ctx context.Context, s Stream, later []Strea
 	// the journal lacks. A write error is not fatal, because the backup may be on a read-only disk.
 	entry, journalErr := r.journal.add(journalEntry{Stream: s.Name, Digest: s.digest, Created: created,
 		Command: r.choice.commandDigest()})
-	if err := r.setFence(ctx, s.Name, stamp{}); err != nil {
+	if err := r.setFence(ctx, s.Name, stamp{}); err != nil { // the zero stamp opens the stream
 		return fmt.Errorf("open it: %w", err)
 	}
 	r.mu.Lock()
@@ -123,11 +127,12 @@ func (r *restoration) restoreStream(ctx context.Context, s Stream, later []Strea
 	return nil
 }
 
-// makeRoom deletes the stream that s replaces. It also deletes streams that are due to be replaced
+// deleteConflicting deletes the stream that s replaces. It also deletes streams that are due to be replaced
 // later, if they could make nats-server reject s or would drain messages from s.
-func (r *restoration) makeRoom(ctx context.Context, s Stream, later []Stream) error {
+func (r *restoration) deleteConflicting(ctx context.Context, s Stream, later []Stream) error {
 	for _, next := range slices.Concat(later, []Stream{s}) {
-		old, exists := r.existing[next.Name]
+		old, exists := r.existing[next.Name] // the cluster's stream that next replaces
+		// A work queue or interest stream drops each message that another stream copies from it.
 		drains := s.config.Retention != "limits" && old.Config.copies(s.config)
 		inTheWay := next.Name == s.Name || s.config.hinderedBy(old.Config) || drains
 		if !exists || !inTheWay {
@@ -164,14 +169,15 @@ func (r *restoration) uploadAndVerify(ctx context.Context, s Stream, batch []Str
 			return nil, err
 		}
 	}
-	now, err := getStreamWithRetry(ctx, r.c, s.Name)
+	current, err := getStreamWithRetry(ctx, r.c, s.Name)
 	if err != nil {
 		return nil, err
 	}
 	// A client's stream update may have removed the stamp. The creation time tells whether this is
 	// still the uploaded stream.
-	updated := !now.stamp.stage.isRestore() && !now.Created.After(copied.Created)
-	if !updated && (!now.is(stageRestoring) || now.stamp != copied.stamp) {
+	onlyUpdated := !current.stamp.stage.isRestore() && !current.Created.After(copied.Created)
+	stillStamped := current.inStage(stageRestoring) && current.stamp == copied.stamp
+	if !onlyUpdated && !stillStamped {
 		return nil, errors.New("another client has created a stream of this name in its place")
 	}
 	r.mu.Lock()
@@ -185,9 +191,9 @@ func (r *restoration) uploadAndVerify(ctx context.Context, s Stream, batch []Str
 // if it passes verification.
 func (r *restoration) upload(ctx context.Context, s Stream, progress Progress) (*streamDetails, error) {
 	discard := func() error { return r.discardCopy(ctx, s) }
-	if _, exists := r.copies.Load(s.Name); exists {
+	if _, mayExist := r.copies.Load(s.Name); mayExist {
 		err := discard()
-		if errors.Is(err, errKept) {
+		if errors.Is(err, errNotDeleted) { // it may have new messages
 			return r.adopt(ctx, s, err)
 		}
 		if err != nil {
@@ -195,6 +201,8 @@ func (r *restoration) upload(ctx context.Context, s Stream, progress Progress) (
 		}
 		r.copies.Delete(s.Name)
 	}
+	// bringBack uploads the snapshot, and calls discard before each retry. After any result but
+	// notBegun, a copy may exist.
 	err := s.bringBack(ctx, r.c, discard, progress)
 	if !errors.As(err, new(notBegun)) {
 		r.copies.Store(s.Name, nil)
@@ -209,12 +217,13 @@ func (r *restoration) upload(ctx context.Context, s Stream, progress Progress) (
 // raised for its upload. It returns keptErr if the copy has lost its stamp or was sealed, and so
 // cannot become the restored stream.
 func (r *restoration) adopt(ctx context.Context, s Stream, keptErr error) (*streamDetails, error) {
-	now, err := getStreamWithRetry(ctx, r.c, s.Name)
+	current, err := getStreamWithRetry(ctx, r.c, s.Name)
 	if err != nil {
 		return nil, err
 	}
-	if !now.is(stageRestoring) || now.config.Sealed != s.config.Sealed {
+	if !current.inStage(stageRestoring) || current.config.Sealed != s.config.Sealed {
 		return nil, keptErr
 	}
-	return now, insistFor(ctx, silence, func() error { return s.lower(ctx, r.c) })
+	// lower resets the limits. Retry it for as long as the server may take for one answer.
+	return current, insistFor(ctx, silence, func() error { return s.lower(ctx, r.c) })
 }

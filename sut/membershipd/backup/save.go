@@ -186,7 +186,7 @@ func (s saving) stream(ctx context.Context, name string, ownConsumers bool, list
 	if snap.meta.Config, err = withRestoreFence(snap.meta.Config, stamp{}); err != nil { // a restore may be replacing it
 		return err
 	}
-	content := func(out io.Writer) error { return snap.copy(ctx, out, func(n int64) { s.progress.tell(name, n) }) }
+	content := func(out io.Writer) error { return snap.copy(ctx, out, func(n int64) { s.progress.report(name, n) }) }
 	if ownConsumers {
 		content = withConsumers(content, consumers)
 	}
@@ -246,8 +246,8 @@ type savedMeta struct {
 
 // facts are what a snapshot lacks. Any of them may be unknown, and older releases saved none.
 type facts struct {
-	Redelivered map[string]int `json:"num_redelivered,omitempty"` // by consumer
-	Positions   positions      `json:"sourced,omitempty"`
+	Redelivered map[string]int  `json:"num_redelivered,omitempty"` // by consumer
+	Positions   sourcePositions `json:"sourced,omitempty"`
 }
 
 // askFacts must precede the snapshot, so that no source is ahead of the messages.

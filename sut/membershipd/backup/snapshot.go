@@ -62,7 +62,7 @@ func openSnapshot(ctx context.Context, c clusterClient, o order) (*snapshot, err
 // gauge measures the link to a distant server with the beginning of a large stream. A snapshot keeps its first window,
 // and the smallest one would leave a fast link idle for most of each round trip.
 func gauge(ctx context.Context, c clusterClient, o order) {
-	if o.size <= minWindow || c.link.window() >= o.window || !c.atLeast(sinceArchive) {
+	if o.size <= minWindow || c.link.window() >= o.window || !c.versionAtLeast(versionArchive) {
 		return // earlier releases refuse a snapshot until they have noticed the end of the last one
 	}
 	if rtt := roundTrip(ctx, c); rtt < distant || time.Duration(o.size/minWindow)*rtt < worthGauging {

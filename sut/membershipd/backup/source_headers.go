@@ -25,8 +25,17 @@ import (
 // An uploaded stream knows only from these headers how far it has copied each origin. If it cannot
 // use them, it copies the origin again from the start. source_positions.go decides what they must
 // say.
+//
+// The target is the cluster that receives the upload. The server writes the header in genSourceHeader, and parses it in
+// streamAndSeq.
 
 var sourceHeader = regexp.MustCompile(`\r\n` + server.JSStreamSource + `: ([^\r]+)`)
+
+// Indexes of header fields.
+const (
+	originField   = 0
+	sequenceField = 1
+)
 
 // Numbers of leading header fields.
 const (
@@ -35,7 +44,8 @@ const (
 	fieldsWithoutIdentity = 5 // up to SUBJECT
 )
 
-// sourceFields returns the fields of the message's source header, or nil if it has none.
+// sourceFields returns the fields of the message's source header, or nil if it has none. e is a message of a snapshot,
+// and its content is HeaderSize bytes of headers followed by the payload.
 func (e entry) sourceFields() []string {
 	if m := sourceHeader.FindSubmatch(e.content[:e.HeaderSize]); m != nil {
 		return strings.Split(string(m[1]), " ")
@@ -47,8 +57,9 @@ func (e entry) sourceFields() []string {
 func (e entry) withSourceFields(parts []string) entry {
 	m := sourceHeader.FindSubmatchIndex(e.content[:e.HeaderSize])
 	value := strings.Join(parts, " ")
-	e.content = slices.Concat(e.content[:m[2]], []byte(value), e.content[m[3]:])
-	e.HeaderSize += int64(len(value) - (m[3] - m[2]))
+	start, end := m[2], m[3] // of the header's value
+	e.content = slices.Concat(e.content[:start], []byte(value), e.content[end:])
+	e.HeaderSize += int64(len(value) - (end - start))
 	return e
 }
 
@@ -60,7 +71,7 @@ func (e entry) withSourceFields(parts []string) entry {
 // of nats-server 2.9, which the target would ignore.
 func (e entry) withResumableHeader(sources []origin) (_ entry, from string) {
 	parts := e.sourceFields()
-	i := slices.IndexFunc(sources, func(o origin) bool { return parts != nil && o.isNamedBy(parts[0]) })
+	i := slices.IndexFunc(sources, func(o origin) bool { return parts != nil && o.isNamedBy(parts[originField]) })
 	if i < 0 {
 		return e, ""
 	}
@@ -85,7 +96,7 @@ func (o origin) transforms() []server.SubjectTransformConfig {
 }
 
 // selectionFields returns the FILTER and DESTINATION fields that nats-server writes for this
-// source.
+// source. Like the server, it separates several transforms with form feeds.
 func (o origin) selectionFields() []string {
 	var from, to []string
 	for _, t := range o.transforms() {
@@ -127,15 +138,19 @@ func (c *streamContents) sourceOf(e entry) (*sourceState, uint64) {
 	}
 	parts := e.sourceFields()
 	for i, s := range c.sources {
+		// One origin can be sourced several times with different filters. A header of nats-server 2.9 has
+		// no filter, and fits any of them.
 		selectionFits := len(parts) == fieldsInV29 ||
 			len(parts) >= fieldsWithSelection && slices.Equal(parts[fieldsInV29:fieldsWithSelection], s.selectionFields())
-		if !selectionFits || !s.isNamedBy(parts[0]) {
+		if !selectionFits || !s.isNamedBy(parts[originField]) {
 			continue
 		}
-		hasSuffix := parts[0] != s.Name
+		// ORIGIN has a suffix exactly if the source is in another account or domain, or names a durable
+		// consumer.
+		hasSuffix := parts[originField] != s.Name
 		needsSuffix := s.External != nil || s.Consumer != nil
 		if hasSuffix == needsSuffix {
-			position, _ := strconv.ParseUint(parts[1], 10, 64) // 0 if invalid: a client can set this header to anything
+			position, _ := strconv.ParseUint(parts[sequenceField], 10, 64) // 0 if invalid: clients can set the header
 			return &c.sources[i], position
 		}
 	}
@@ -151,14 +166,14 @@ func (c *streamContents) scanSourceHeaders(ctx context.Context) error {
 		c.sources = append(c.sources, sourceState{origin: o})
 	}
 	var previous, lastRemoved uint64
-	now := time.Now().Add(clockSlack)
+	now := time.Now().Add(clockSlack) // the target's clock may be ahead, and expire messages earlier
 	err := c.forEachStored(ctx, func(e entry) error {
 		if e.Sequence > previous+1 {
 			lastRemoved = e.Sequence - 1
 		}
 		previous = e.Sequence
 		if s, position := c.sourceOf(e); s != nil {
-			s.last = sourcedMsg{e.Sequence, position}
+			s.last = sourcedMsg{seq: e.Sequence, originSeq: position}
 			if !e.expired(now, c.config) {
 				s.lastUnexpired = s.last
 			}
@@ -166,6 +181,7 @@ func (c *streamContents) scanSourceHeaders(ctx context.Context) error {
 		return nil
 	})
 	for i, s := range c.sources {
+		// There is a gap after the source's last message, or the stream's newest messages are gone.
 		c.sources[i].removedAfterLast = lastRemoved > s.last.seq || previous < c.state.Last
 	}
 	return err
@@ -177,9 +193,11 @@ func (s *sourceState) rewriteHeader(e entry) entry {
 	if s.originRecreated {
 		e, _ = e.withResumableHeader([]origin{s.origin})
 	}
+	// Later messages from this origin have expired, but the target may still see them, so they get the
+	// position too.
 	if s.overridePosition && e.Sequence >= s.lastUnexpired.seq {
 		parts := e.sourceFields()
-		parts[1] = strconv.FormatUint(s.position, 10)
+		parts[sequenceField] = strconv.FormatUint(s.position, 10)
 		return e.withSourceFields(parts)
 	}
 	return e
@@ -189,6 +207,8 @@ func (s *sourceState) rewriteHeader(e entry) entry {
 // message.
 func (c *streamContents) maxHeaderGrowth() (bytes int64) {
 	for _, s := range c.sources {
+		// At most, a header gains a new SEQUENCE, a FILTER and a DESTINATION. Sprint's brackets and spaces cover the
+		// separators.
 		bytes = max(bytes, int64(len(fmt.Sprint(s.position, s.selectionFields()))))
 	}
 	return bytes

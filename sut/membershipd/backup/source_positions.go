@@ -26,16 +26,22 @@ import (
 // 2. After an upload it would resume after message 1, copy message 2 again, and overwrite the newer
 // value. So we determine the position before the snapshot, and pass it to the target by rewriting
 // that header or, if no message from the origin is left, by setting the source's opt_start_seq.
+//
+// In this file "a source" is an element of a stream's sources setting, not the cluster that a move leaves. The target
+// is the cluster that receives the upload.
 
 // sourceRetryWait is longer than a source waits before it retries a message for which the stream
 // had no room.
 const sourceRetryWait = 3 * time.Second
 
-var errPosition = errors.New("it is not known how far it has been copied, and duplicates would evict newer " +
+var errUnknownPosition = errors.New("it is not known how far it has been copied, and duplicates would evict newer " +
 	"messages: let the stream catch up, or remove the source first")
 
-// positions holds the position of each source of a stream, by [origin.key].
-type positions map[string]uint64
+// sourcePositions holds the position of each source of a stream, by [origin.key].
+type sourcePositions map[string]uint64
+
+// mayBeBusy is the value of requireIdle that lets the stream go on storing messages.
+const mayBeBusy = false
 
 // caughtUpPositions waits briefly for the stream's sources to catch up, and returns the positions
 // of those that do. It returns nil if the stream needs no positions, because it is sealed or has
@@ -44,36 +50,44 @@ type positions map[string]uint64
 // It first notes each origin's last sequence. A source that has heard from its origin since then
 // and reports no lag has reached that sequence. This is certain only if the stream has also stopped
 // storing messages, which requireIdle demands.
-func caughtUpPositions(ctx context.Context, c *control.Client, name string, requireIdle bool) positions {
+func caughtUpPositions(ctx context.Context, c *control.Client, name string, requireIdle bool) sourcePositions {
 	s, err := getStream(ctx, c, name)
-	if err != nil || s.State.Messages == s.State.Last || s.config.Sealed || s.mayBeFull() {
+	if err != nil {
 		return nil
 	}
-	originLastSeqs, reached := positions{}, positions{}
+	neverRemoved := s.State.Messages == s.State.Last
+	if neverRemoved || s.config.Sealed || s.mayBeFull() {
+		return nil
+	}
+	originLastSeqs, reached := sourcePositions{}, sourcePositions{}
 	for _, o := range s.config.Sources {
 		if originStream, err := o.fetchDetails(ctx, c); err == nil {
 			originLastSeqs[o.key()] = o.lastReachableSeq(ctx, c, name, originStream)
 		}
 	}
+	// A stream that can reject messages may look idle while a source waits to retry.
 	idlePeriod := settlePoll
 	if s.config.Discard == "new" && (s.config.MaxMsgs > 0 || s.config.MaxBytes > 0) {
 		idlePeriod = sourceRetryWait
 	}
 	began := time.Now()
-	last := s.State.Last
+	lastSeq := s.State.Last
+	// Poll until all sources have caught up, for at most glance, the timeout of one request.
 	for changedAt := began; len(reached) < len(originLastSeqs) && time.Since(began) < glance &&
 		await.Sleep(ctx, settlePoll); {
 		elapsed := time.Since(began)
 		if s, err = getStream(ctx, c, name); err != nil || s.mayBeFull() {
 			break
 		}
-		if requireIdle && s.State.Last != last {
+		if requireIdle && s.State.Last != lastSeq {
 			changedAt = time.Now()
-			last = s.State.Last
+			lastSeq = s.State.Last
 		}
 		for _, o := range s.config.Sources {
-			if end, known := originLastSeqs[o.key()]; known && time.Since(changedAt) >= idlePeriod && s.hasCaughtUp(o, elapsed) {
-				reached[o.key()] = end
+			originLastSeq, known := originLastSeqs[o.key()]
+			idle := time.Since(changedAt) >= idlePeriod
+			if known && idle && s.hasCaughtUp(o, elapsed) {
+				reached[o.key()] = originLastSeq
 			}
 		}
 	}
@@ -92,7 +106,7 @@ func (o origin) fetchDetails(ctx context.Context, c *control.Client) (*streamDet
 // have heard from the origin within the given time.
 func (s *streamDetails) hasCaughtUp(o origin, within time.Duration) bool {
 	return len(s.Sources) > 0 && !slices.ContainsFunc(s.Sources, func(i server.StreamSourceInfo) bool {
-		silent := i.Active < 0 || i.Active >= within
+		silent := i.Active < 0 || i.Active >= within // Active is the time since the last contact; -1 for never
 		return i.Name == o.Name && (i.Error != nil || i.Lag > 0 || silent)
 	})
 }
@@ -106,13 +120,14 @@ func (s *streamDetails) mayBeFull() bool {
 	}
 	atMaxMsgs := c.MaxMsgs > 0 && n >= c.MaxMsgs
 	nearMaxBytes := c.MaxBytes > 0 && s.State.Bytes+2*s.State.Bytes/n > c.MaxBytes // within two average messages
+	// With discard_new_per_subject (DiscardPer), one subject may be full whatever the totals are.
 	return c.DiscardPer || atMaxMsgs || nearMaxBytes
 }
 
 // originContext is what a move or a restore knows about the origins of a stream.
 type originContext struct {
 	client  *control.Client // connected to a cluster that has the origins
-	reached positions       // from caughtUpPositions
+	reached sourcePositions // from caughtUpPositions
 	isMove  bool            // this is a move, which recreates all origins at the target
 	batch   []Stream        // in a restore, the streams that are restored together
 }
@@ -133,9 +148,12 @@ func (c *streamContents) planSources(ctx context.Context, origins originContext)
 // planSource determines the position of s, and how to pass it to the target.
 func (c *streamContents) planSource(ctx context.Context, origins originContext, s *sourceState) error {
 	reached, known := origins.reached[s.key()]
+	// The position is at least the origin sequence in the header of the stream's last message from this source.
 	s.position = max(s.last.originSeq, reached)
 	s.originRecreated = origins.isMove
 	originStream, err := s.fetchDetails(ctx, origins.client)
+	// An origin that was created after the stream's last message cannot be the stream that it has
+	// copied.
 	originIsNewer := err == nil && originStream.Created.After(c.state.LastTime)
 	switch i := indexOf(origins.batch, s.Name); {
 	case i >= 0 && s.External == nil:
@@ -162,6 +180,7 @@ func (c *streamContents) planSource(ctx context.Context, origins originContext, 
 	if s.Consumer != nil || c.config.Sealed {
 		return nil
 	}
+	// The headers may be behind, caughtUpPositions found no position, and the origin has later messages.
 	if s.removedAfterLast && !known && s.nextSeq(ctx, origins.client, s.position) > 0 {
 		if err := c.guessPosition(ctx, origins, s, originStream); err != nil {
 			return err
@@ -170,21 +189,23 @@ func (c *streamContents) planSource(ctx context.Context, origins originContext, 
 	// Left alone, the target would resume after the last unexpired message. Override that if it is
 	// beyond the position, or if the target would then copy a message again.
 	next := s.nextSeq(ctx, origins.client, s.lastUnexpired.originSeq)
-	copiesNothingAgain := next == 0 || next > s.position && s.lastUnexpired.seq > 0
+	hasHeader := s.lastUnexpired.seq > 0 // some message from the origin is left to carry the position
+	copiesNothingAgain := next == 0 || (next > s.position && hasHeader)
 	switch {
-	case s.position >= s.lastUnexpired.originSeq && copiesNothingAgain:
-	case s.lastUnexpired.seq > 0:
+	case s.position >= s.lastUnexpired.originSeq && copiesNothingAgain: // the headers are good enough
+	case hasHeader:
 		s.overridePosition = true
 		c.note("the header %s of message %d names message %d of %s instead of %d, so that sourcing resumes there",
 			server.JSStreamSource, s.lastUnexpired.seq, s.position, s.Name, s.lastUnexpired.originSeq)
-	case s.position >= max(s.Start, 1):
+	case s.position >= max(s.Start, 1): // the configured opt_start_seq is too early
 		s.overridePosition = true
 		c.note("its source %s gets opt_start_seq %d, so that sourcing resumes there", s.Name, s.position+1)
 	}
 	return nil
 }
 
-// wasRestored reports whether the stream has a message that is older than the stream itself.
+// wasRestored reports whether the stream came from a snapshot, which shows in a message that is older than the stream
+// itself.
 func (s *streamDetails) wasRestored() bool {
 	return s.State.Messages > 0 && s.State.FirstTime.Before(s.Created)
 }
@@ -199,9 +220,10 @@ func (s *streamDetails) wasRestored() bool {
 func (c *streamContents) guessPosition(ctx context.Context, origins originContext, s *sourceState,
 	originStream *streamDetails) error {
 	if c.config.evicts() && origins.isMove {
-		err := fmt.Errorf("its source %s: %w", s.Name, errPosition)
+		err := fmt.Errorf("its source %s: %w", s.Name, errUnknownPosition)
 		if s.External == nil {
-			return again{err} // after an election, a source may be silent for longer than we waited
+			// Have the caller retry: after an election, a source may be silent for longer than we waited.
+			return again{err}
 		}
 		return err
 	}
@@ -210,7 +232,8 @@ func (c *streamContents) guessPosition(ctx context.Context, origins originContex
 		return nil
 	}
 	later, err := getMessage(ctx, origins.client, s.Name, fields{"start_time": c.state.LastTime})
-	s.position = max(s.position, cmp.Or(later.Sequence, originStream.State.Last+1)-1)
+	resumeAt := cmp.Or(later.Sequence, originStream.State.Last+1) // the origin's end if nothing is newer
+	s.position = max(s.position, resumeAt-1)
 	c.note("the backup does not say how far it had copied %s: it skips what is older than its own last message", s.Name)
 	return err
 }
@@ -228,8 +251,8 @@ func (o origin) nextSeq(ctx context.Context, c *control.Client, position uint64)
 		if err != nil {
 			return from
 		}
-		if m.Sequence > 0 {
-			first = min(cmp.Or(first, m.Sequence), m.Sequence)
+		if m.Sequence > 0 && (first == 0 || m.Sequence < first) {
+			first = m.Sequence
 		}
 	}
 	return first

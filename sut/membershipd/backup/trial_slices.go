@@ -9,6 +9,9 @@ import (
 // This file splits a snapshot for a trial, which restores a backup into a temporary in-process
 // server to prove that it loads (see trial.go). Loading one slice at a time keeps the server's
 // memory use independent of the stream's size.
+//
+// A snapshot is a series of entries: the stream state, the consumers, the messages and an end marker.
+// Only messages have a sequence.
 
 const (
 	// sliceBytes is the approximate size of a slice, including indexBytes for each message.
@@ -30,6 +33,7 @@ type slicer struct {
 // writeNext writes the next slice, and returns the number of messages in it.
 func (s *slicer) writeNext(w io.Writer) (messages uint64, err error) {
 	err = writeEntries(w, func(add func(entry) error) error {
+		// s.state is still unset for the first slice, which reads the original state entry in the loop below.
 		if s.state.isState() {
 			if err := add(s.state); err != nil {
 				return err
@@ -40,6 +44,8 @@ func (s *slicer) writeNext(w io.Writer) (messages uint64, err error) {
 			if err != nil {
 				return err
 			}
+			// forTrial adapts the entry to a single server, keeps it from expiring, and adds it. If s.ended is set, the
+			// entry was the original end marker, so the slice is complete.
 			if err := forTrial(e, add); err != nil || s.ended {
 				return err
 			}
@@ -53,6 +59,7 @@ func (s *slicer) writeNext(w io.Writer) (messages uint64, err error) {
 	return messages, err
 }
 
+// next reads one entry, and notes what later slices and the subject count need from it.
 func (s *slicer) next() (entry, error) {
 	e, err := s.in.next()
 	switch {

@@ -11,6 +11,10 @@ import (
 	"os"
 )
 
+// This file is part of a trial, which loads a saved stream into a temporary in-process server to show
+// that it can be restored. An entry is one message of the stream's snapshot, and its Name is the
+// subject.
+
 const (
 	messagesPerCounterFile = 200_000 // intended number of messages per file
 	maxCounterFiles        = 512     // all files are open at the same time
@@ -49,6 +53,7 @@ func newSubjectCounter(dir string, s Stream) (*subjectCounter, error) {
 func (t *subjectCounter) add(e entry) {
 	if n := uint64(len(t.files)); n > 0 {
 		row := []uint64{maphash.String(t.seeds[0], e.Name), maphash.String(t.seeds[1], e.Name), e.Sequence}
+		// The first hash picks the file, so all messages of a subject end up in the same one.
 		_ = binary.Write(t.buffers[row[0]%n], binary.NativeEndian, row) // check gets the error from Flush
 	}
 }
@@ -75,10 +80,10 @@ func (t *subjectCounter) count(rows io.Reader) error {
 		} else if err != nil {
 			return err
 		}
-		subject := [2]uint64(row)
+		subject, seq := [2]uint64(row[:2]), row[2]
 		counts[subject]++
 		if counts[subject] > t.limit {
-			return fmt.Errorf("in a restore, message %d would push out another: max_msgs_per_subject is %d", row[2], t.limit)
+			return fmt.Errorf("in a restore, message %d would push out another: max_msgs_per_subject is %d", seq, t.limit)
 		}
 	}
 }

@@ -22,6 +22,9 @@ import (
 // may be absent, but only if one of the stream's own rules explains it. For example, in a stream
 // with max_msgs_per_subject, an absent message is accepted if its subject has received a message
 // since the upload, but not if only other subjects have.
+//
+// The target is the cluster that received the upload. In the consumer checks, want is a consumer as it was uploaded,
+// and got is what the target reports.
 
 // An absenceReason is a legitimate reason for a message to be absent at the target. Its text is
 // shown to the user.
@@ -50,7 +53,7 @@ type comparison struct {
 }
 
 // consumerCounts are lower limits for a consumer's num_pending, num_ack_pending and
-// num_redelivered.
+// num_redelivered. failed counts the failed jobs: the messages that have exhausted max_deliver.
 type consumerCounts struct{ undelivered, unacknowledged, failed int }
 
 // differenceError returns an error that wraps errDiffers.
@@ -62,6 +65,7 @@ func differenceError(format string, args ...any) error {
 // the target settles. progress receives the number of bytes read.
 func (a *comparison) run(ctx context.Context, progress func(int64)) error {
 	// A cluster assigns the consumers of a restored stream one by one, so wait for them.
+	// insistFor retries for up to the given time.
 	err := insistFor(ctx, grace, func() error { return a.loadTargetConsumers(ctx) })
 	if err != nil {
 		return differenceError("%v", err)
@@ -111,7 +115,7 @@ func (a *comparison) loadTargetConsumers(ctx context.Context) error {
 // because its inactive threshold may have passed.
 func (a *comparison) mayBeAbsent(c *consumerInfo) bool {
 	threshold := c.config.InactiveThreshold
-	if c.config.Durable == "" {
+	if c.config.Durable == "" { // the server gives an ephemeral consumer a default threshold
 		threshold = cmp.Or(threshold, server.JsDeleteWaitTimeDefault)
 	}
 	if !c.transferable() {
@@ -120,7 +124,8 @@ func (a *comparison) mayBeAbsent(c *consumerInfo) bool {
 	if threshold <= 0 || time.Since(a.collectedAt) <= threshold {
 		return false
 	}
-	keptByPause := c.pausedByMove() && a.target.atLeast(sincePause)
+	// A move pauses the consumers, and a server that supports pauses does not delete a paused consumer as inactive.
+	keptByPause := c.pausedByMove() && a.target.versionAtLeast(versionConsumerPause)
 	return !keptByPause
 }
 
@@ -143,17 +148,19 @@ func (a *comparison) compareMessages(ctx context.Context, progress func(int64)) 
 			if want.expired(time.Now().Add(clockSlack), a.config) {
 				a.absent[absentExpired]++
 			} else {
-				a.unexplained = append(a.unexplained, entry{want.Header, slices.Clone(want.content[:want.HeaderSize])})
+				headers := slices.Clone(want.content[:want.HeaderSize])
+				a.unexplained = append(a.unexplained, entry{Header: want.Header, content: headers})
 			}
 		}
 	}
+	// Read the stream from the target, without keeping a local copy.
 	err := new(spool).scan(ctx, a.target, a.config.Name, progress, func(got entry) error {
 		skipTo(got.Sequence)
 		got.PayloadSize = want.PayloadSize // not always set; the contents are compared below
 		switch {
 		case got.Sequence > a.state.Last && a.alreadySourced(got):
 			return differenceError("message %d was sourced from its origin a second time", got.Sequence)
-		case got.Sequence > a.state.Last:
+		case got.Sequence > a.state.Last: // stored since the upload
 			return nil
 		case !more || got.Header != want.Header || !bytes.Equal(got.content, want.content):
 			return differenceError("message %d does not match the original", got.Sequence)
@@ -186,7 +193,7 @@ func (a *comparison) countMatch(e entry) {
 		case got == nil, e.expired(time.Now().Add(clockSlack), a.config):
 		case containsSeq(want.failedJobs, e):
 			counts.failed++
-		case !want.needs(e):
+		case !want.needsMessage(e): // neither pending nor still to be delivered
 		case e.Sequence > got.Delivered.Stream:
 			counts.undelivered++
 		// With max_deliver 1, a pending message has used up its only delivery.
@@ -214,6 +221,7 @@ func (a *comparison) compareConsumers() (err error) {
 			problem = fmt.Sprintf("would skip %d messages", counts.unacknowledged-got.NumAckPending)
 		case got.NumRedelivered < counts.failed && want.config.MaxDeliver != 1:
 			problem = fmt.Sprintf("keeps %d of its %d failed jobs", got.NumRedelivered, counts.failed)
+		// A last_per_subject consumer leaves out replaced messages, which counts.undelivered includes.
 		case int(got.NumPending) < counts.undelivered && want.config.DeliverPolicy != server.DeliverLastPerSubject:
 			problem = fmt.Sprintf("sees %d of its %d messages", got.NumPending, counts.undelivered)
 		default:
@@ -245,9 +253,13 @@ func (a *comparison) explainAbsence(ctx context.Context, e entry, now state) (ab
 		if evictedAsOldest || e.hasHeader(server.JSSchedulePattern) {
 			return absentEvicted, nil
 		}
-		newer, err := getMessage(ctx, a.target.Client, c.Name, fields{"last_by_subj": e.Name})
-		if err != nil || newer.Sequence > a.state.Last && (c.MaxMsgsPer > 0 || c.AllowRollup) {
+		subject := e.Name
+		newer, err := getMessage(ctx, a.target.Client, c.Name, fields{"last_by_subj": subject})
+		if err != nil {
 			return absentEvicted, err
+		}
+		if newer.Sequence > a.state.Last && (c.MaxMsgsPer > 0 || c.AllowRollup) {
+			return absentEvicted, nil
 		}
 	}
 	return "", differenceError("message %d is missing", e.Sequence)
@@ -257,16 +269,18 @@ func (a *comparison) explainAbsence(ctx context.Context, e entry, now state) (ab
 // consumer may still need e or hold it as a failed job. A work queue also keeps a message until
 // some consumer has received it, whereas an interest stream does not.
 func (a *comparison) wasConsumed(e entry) bool {
+	subject := e.Name
 	removable := a.config.Retention == "interest"
 	delivered := func(got *consumerInfo) bool {
-		return a.mayHaveAdvanced(got) && got.matches(e.Name) && e.Sequence <= got.Delivered.Stream
+		return a.mayHaveAdvanced(got) && got.matches(subject) && e.Sequence <= got.Delivered.Stream
 	}
 	for _, want := range a.consumers {
 		got := a.targetConsumers[want.Name]
-		if got != nil && (containsSeq(want.failedJobs, e) || want.needs(e) && !delivered(got)) {
+		if got != nil && (containsSeq(want.failedJobs, e) || (want.needsMessage(e) && !delivered(got))) {
 			return false
 		}
-		removable = removable || want.movedPast(e) || want.config.Sourcing && want.matches(e.Name)
+		// A sourcing consumer feeds another stream, which may have taken the message.
+		removable = removable || want.movedPast(e) || (want.config.Sourcing && want.matches(subject))
 	}
 	for _, got := range a.targetConsumers {
 		removable = removable || delivered(got)

@@ -5,12 +5,13 @@ import (
 	"fmt"
 )
 
-// This file applies a declarative access file to a cluster. ApplyFile exports the cluster's state, computes the steps
-// that lead to the desired state (diff.go), checks them on a local copy (rehearsal.go), and executes them. The steps
-// are separate API calls and not a transaction, so it then compares again, until no difference remains.
+// This file applies an access file, which declares roles, users and rooms (the records), to a cluster. ApplyFile
+// exports the cluster's state, computes the steps that lead to the desired state (diff.go), checks them on a local
+// copy (rehearsal.go), and executes them. The steps are separate API calls and not a transaction, so it then compares
+// again, until no difference remains.
 
-// among returns the records of f whose names also appear in at least one of files.
-func (f File) among(files ...File) File {
+// limitedTo returns the records of f whose names also appear in at least one of files.
+func (f File) limitedTo(files ...File) File {
 	out := File{Roles: map[string]FileRole{}, Users: map[string]FileUser{}, Rooms: map[string]FileRoom{}}
 	for _, other := range files {
 		intersect(out.Roles, f.Roles, other.Roles)
@@ -53,7 +54,7 @@ func (c *Client) ApplyFile(ctx context.Context, want File, o ApplyOptions, done 
 		}
 		inScope := have
 		if o.Among != nil {
-			inScope = have.among(want, *o.Among)
+			inScope = have.limitedTo(want, *o.Among)
 		}
 		steps := Diff(inScope, want, o.Prune)
 		if len(steps) == 0 {
@@ -81,16 +82,16 @@ func (c *Client) ApplyFile(ctx context.Context, want File, o ApplyOptions, done 
 // import. It stops at the first error.
 func (c *Client) apply(ctx context.Context, steps []Step, done func(Step)) error {
 	for len(steps) > 0 {
-		n := 1
+		n := 1 // the number of steps that this iteration completes
 		var err error
 		if steps[0].add != nil {
 			var users []UserAddRequest
 			for n = 0; n < len(steps) && steps[n].add != nil; n++ {
 				users = append(users, *steps[n].add)
 			}
-			var all Import
-			all, err = c.ImportAll(ctx, users, ImportOptions{})
-			n = all.Decided
+			var imported Import
+			imported, err = c.ImportAll(ctx, users, ImportOptions{})
+			n = imported.Decided // the leading users that exist now; an error is reported for the next one
 		} else if err = steps[0].do(ctx, c); err != nil {
 			n = 0
 		}

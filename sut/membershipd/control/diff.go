@@ -14,6 +14,11 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/access"
 )
 
+// This file compares two access files, which list roles, users and rooms (named sets of subjects with members), and
+// returns the API calls that turn one into the other. The first file is normally an export of the cluster. Each Step
+// can be run in two ways: do calls the cluster, and rehearse applies the change to a local copy (rehearsal.go), so
+// that a bad file is rejected before any step is executed.
+
 // Step is one change that brings a cluster closer to the state described by a [File].
 type Step struct {
 	Text string          // for example "~ user alice: role member -> trader"
@@ -32,22 +37,22 @@ type Step struct {
 func Diff(have, want File, prune bool) []Step {
 	var all []Step
 	for _, name := range slices.Sorted(maps.Keys(want.Roles)) {
-		old, ok := have.Roles[name]
-		all = append(all, step("role "+name, old, want.Roles[name], ok, func(ctx context.Context, c *Client) error {
+		old, exists := have.Roles[name]
+		all = append(all, step("role "+name, old, want.Roles[name], exists, func(ctx context.Context, c *Client) error {
 			_, err := c.PutRole(ctx, RolePutRequest{Role: want.Roles[name].role(name)})
 			return err
-		}, func(r *rehearsal) error { return r.putRole(want.Roles[name].role(name), !ok) })...)
+		}, func(r *rehearsal) error { return r.putRole(want.Roles[name].role(name), !exists) })...)
 	}
 	for _, name := range slices.Sorted(maps.Keys(want.Users)) {
-		old, ok := have.Users[name]
+		old, exists := have.Users[name]
 		next := want.Users[name]
 		// A file without an SSO binding keeps the existing binding. The times are normalized for the comparison.
 		next.SSO = cmp.Or(next.SSO, old.SSO)
 		next.Expires, old.Expires = next.Expires.UTC(), old.Expires.UTC()
-		steps := step("user "+name, old, next, ok, func(ctx context.Context, c *Client) error {
+		steps := step("user "+name, old, next, exists, func(ctx context.Context, c *Client) error {
 			return c.changeUser(ctx, name, old, next)
 		}, func(r *rehearsal) error { return r.putUser(next.user(name)) })
-		if !ok {
+		if !exists { // a new user always has exactly one step
 			steps[0].add = &UserAddRequest{Name: name, Key: next.Key, Role: next.Role, Disabled: next.Disabled,
 				Expires: next.Expires, SSO: next.SSO}
 		}
@@ -91,12 +96,12 @@ func (c *Client) changeUser(ctx context.Context, name string, old, next FileUser
 
 // roomSteps returns the steps that create or update a room, followed by one step per changed membership.
 func roomSteps(name string, rooms map[string]FileRoom, want FileRoom) []Step {
-	old, ok := rooms[name]
+	old, exists := rooms[name]
 	was, next := old, want
 	was.Members, next.Members = nil, nil
-	all := step("room "+name, was, next, ok, func(ctx context.Context, c *Client) error {
+	all := step("room "+name, was, next, exists, func(ctx context.Context, c *Client) error {
 		var err error
-		if ok {
+		if exists {
 			_, err = c.UpdateRoom(ctx, RoomUpdateRequest{Name: name, Owner: want.Owner, Subjects: want.Subjects,
 				Description: &want.Description})
 		} else {
@@ -104,7 +109,8 @@ func roomSteps(name string, rooms map[string]FileRoom, want FileRoom) []Step {
 				Description: want.Description})
 		}
 		return err
-	}, func(r *rehearsal) error { return r.putRoom(want.room(name), !ok) })
+	}, func(r *rehearsal) error { return r.putRoom(want.room(name), !exists) })
+	// Visit the old and the new members. A level of "" means that the user is not a member.
 	members := maps.Clone(old.Members)
 	if members == nil {
 		members = map[string]string{}

@@ -13,6 +13,10 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/rules"
 )
 
+// This file gives "membershipd apply" a dry run. That command turns the difference between the cluster's roles, users
+// and rooms (have) and those in a file (want) into steps, which it executes one by one. A step that the cluster
+// rejects would leave the file half applied, so all steps are first tried on a local copy.
+
 // recordOverhead estimates the bytes that a bucket stores per record in addition to its key and value, such as the
 // headers that say who wrote it.
 const recordOverhead = 240
@@ -20,8 +24,10 @@ const recordOverhead = 240
 // A rehearsal is a dry run of a list of steps. It applies them to a local copy of the cluster's records, using the
 // same rules as the nodes, so that a bad file is rejected before any of it has been applied.
 type rehearsal struct {
+	// Rules has the checks that the nodes run before a write, such as PutRole and AddUser. Despite their names they
+	// change nothing; they read Rules.Index, which here is the local copy.
 	rules.Rules
-	revision uint64
+	revision uint64                    // of the last simulated write
 	buckets  map[string]*health.Bucket // keyed by access.Bucket.String
 }
 
@@ -33,15 +39,17 @@ func (c *Client) rehearse(ctx context.Context, have, want File, steps []Step) er
 		return err
 	}
 	key := c.nc.Opts.Nkey
-	name, had, _ := r.Index.Caller(key) // a key without a user record is not affected by any step
+	name, accessBefore, _ := r.Index.Caller(key) // a key without a user record is not affected by any step
 	for i, s := range steps {
 		if err := s.rehearse(r); err != nil {
 			return fmt.Errorf("%s: %w", s.Text, err)
 		}
 		// The caller must keep write access until the last step. That step may reduce it to read access, which is
 		// enough for ApplyFile's final comparison.
-		_, has, _ := r.Index.Caller(key)
-		if had == access.ControlWrite && has != had && (has != access.ControlRead || i < len(steps)-1) {
+		_, accessNow, _ := r.Index.Caller(key)
+		lostWrite := accessBefore == access.ControlWrite && accessNow != access.ControlWrite
+		readSuffices := accessNow == access.ControlRead && i == len(steps)-1
+		if lostWrite && !readSuffices {
 			return fmt.Errorf("%s: %w", s.Text, Errorf(Denied, "this would lock out %q, who applies the file: use the "+
 				"key of another administrator", name))
 		}
@@ -64,7 +72,7 @@ func (r *rehearsal) checkMembersExist(want File) error {
 // newRehearsal returns a rehearsal that starts from the records in have. It asks the cluster for what a File does not
 // contain: reserved keys, quarantined users, and how full the buckets are.
 func (c *Client) newRehearsal(ctx context.Context, have File) (*rehearsal, error) {
-	usersPage, err := c.UsersPage(ctx, PageRequest{Limit: 1})
+	usersPage, err := c.UsersPage(ctx, PageRequest{Limit: 1}) // only for its reserved keys and quarantined users
 	if err != nil {
 		return nil, err
 	}
@@ -73,21 +81,22 @@ func (c *Client) newRehearsal(ctx context.Context, have File) (*rehearsal, error
 		return nil, err
 	}
 	r := &rehearsal{buckets: map[string]*health.Bucket{}, Rules: rules.Rules{
-		Index:    access.NewIndex(),
-		Reserved: func(key string) bool { return slices.Contains(usersPage.ReservedKeys, key) },
-		Refusal:  func(code, message string) error { return &Error{Code: Code(code), Message: message} },
+		Index:         access.NewIndex(),
+		IsReservedKey: func(key string) bool { return slices.Contains(usersPage.ReservedKeys, key) },
+		NewError:      func(code, message string) error { return &Error{Code: Code(code), Message: message} },
 	}}
+	// These records are not new, because the bucket sizes in status already include them.
 	for name, role := range have.Roles {
-		err = errors.Join(err, r.put(access.Roles, name, role.role(name), false))
+		err = errors.Join(err, r.put(access.Roles, name, role.role(name), false /* isNew */))
 	}
 	for name, u := range have.Users {
-		err = errors.Join(err, r.put(access.Users, name, u.user(name), false))
+		err = errors.Join(err, r.put(access.Users, name, u.user(name), false /* isNew */))
 	}
 	for name, room := range have.Rooms { // members are omitted, because no rule depends on them
-		err = errors.Join(err, r.put(access.Rooms, name, room.room(name), false))
+		err = errors.Join(err, r.put(access.Rooms, name, room.room(name), false /* isNew */))
 	}
-	for _, name := range usersPage.Quarantined {
-		r.write(access.Users, name, []byte("unreadable"))
+	for _, name := range usersPage.Quarantined { // users whose stored record the nodes cannot accept
+		r.write(access.Users, name, []byte("unreadable")) // not JSON, so the index quarantines it too
 	}
 	for _, b := range status.Buckets {
 		r.buckets[strings.TrimPrefix(b.Name, "UNIBUS_")] = &b
@@ -108,9 +117,9 @@ func (r *rehearsal) put(b access.Bucket, key string, record any, isNew bool) err
 		return err
 	}
 	if fill := r.buckets[b.String()]; isNew && fill != nil && fill.MaxBytes > 0 {
-		if fill.Bytes += uint64(len(key) + len(value) + recordOverhead); fill.Bytes > fill.MaxBytes*rules.FullAt/100 {
+		if fill.Bytes += uint64(len(key) + len(value) + recordOverhead); fill.Bytes > fill.MaxBytes*rules.FullPercent/100 {
 			return Errorf(Unavailable, "the bucket %s would be full: it takes new records up to %d %% of %d bytes",
-				fill.Name, rules.FullAt, fill.MaxBytes)
+				fill.Name, rules.FullPercent, fill.MaxBytes)
 		}
 	}
 	r.write(b, key, value)
@@ -118,7 +127,7 @@ func (r *rehearsal) put(b access.Bucket, key string, record any, isNew bool) err
 }
 
 func (r *rehearsal) putRole(role access.Role, isNew bool) error {
-	if err := r.PutRole(role.Name); err != nil {
+	if err := r.CheckPutRole(role.Name); err != nil {
 		return err
 	}
 	return r.put(access.Roles, role.Name, role, isNew)
@@ -127,9 +136,9 @@ func (r *rehearsal) putRole(role access.Role, isNew bool) error {
 func (r *rehearsal) putUser(u access.User) (err error) {
 	old, exists := r.Index.UserRecord(u.Name)
 	if exists {
-		err = r.ChangeUser(old.User, u)
+		err = r.CheckChangeUser(old.User, u)
 	} else {
-		err = r.AddUser(u)
+		err = r.CheckAddUser(u)
 	}
 	if err != nil {
 		return err
@@ -138,14 +147,14 @@ func (r *rehearsal) putUser(u access.User) (err error) {
 }
 
 func (r *rehearsal) putRoom(room access.Room, isNew bool) error {
-	if _, err := r.User(room.Owner); err != nil {
+	if _, err := r.User(room.Owner); err != nil { // the owner must exist
 		return err
 	}
 	return r.put(access.Rooms, room.Name, room, isNew)
 }
 
 func (r *rehearsal) putMember(room, user, level string, isNew bool) error {
-	m, err := r.Member(room, user, level)
+	m, err := r.NewMember(room, user, level)
 	if err != nil {
 		return err
 	}
@@ -155,9 +164,9 @@ func (r *rehearsal) putMember(room, user, level string, isNew bool) error {
 func (r *rehearsal) delete(b access.Bucket, name string) (err error) {
 	switch b {
 	case access.Users:
-		err = r.DeleteUser(name)
+		err = r.CheckDeleteUser(name)
 	case access.Roles:
-		err = r.DeleteRole(name)
+		err = r.CheckDeleteRole(name)
 	default:
 	}
 	if err == nil {

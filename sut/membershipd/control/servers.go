@@ -9,8 +9,8 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// answerTime is the longest time that a node spends on a call.
-const answerTime = 2 * time.Second
+// maxCallDuration is the longest time that a node spends on a call.
+const maxCallDuration = 2 * time.Second
 
 // tryServers runs call, and if the result is [Unavailable], retries it once on each of the other configured servers. A
 // node that is starting or partitioned still accepts connections, while the other nodes may be able to answer.
@@ -18,8 +18,6 @@ const answerTime = 2 * time.Second
 //
 // Each retry uses a new connection. The first node may have no route to the other server, and the client's main
 // connection may be in use by other calls.
-//
-// Each gets a connection of its own: the first node may have no route to it, and other calls may be under way.
 func (c *Client) tryServers(ctx context.Context, call func(*Client) error) error {
 	first := c.nc.ConnectedServerId()
 	refusal := call(c)
@@ -30,11 +28,11 @@ func (c *Client) tryServers(ctx context.Context, call func(*Client) error) error
 		if !hasTimeForCall(ctx) {
 			break
 		}
-		other, err := c.dialOnly(ctx, server)
+		other, err := c.dialServer(ctx, server)
 		if err != nil {
 			continue
 		}
-		err = refusal
+		err = refusal // if this server is skipped
 		if other.nc.ConnectedServerId() != first && hasTimeForCall(ctx) {
 			err = call(other)
 		}
@@ -46,8 +44,9 @@ func (c *Client) tryServers(ctx context.Context, call func(*Client) error) error
 	return refusal
 }
 
-// dialOnly opens a temporary connection to one server. The caller's connect and close handlers are not invoked for it.
-func (c *Client) dialOnly(ctx context.Context, server string) (*Client, error) {
+// dialServer opens a temporary connection to one server. The caller's connect and close handlers are not invoked for
+// it.
+func (c *Client) dialServer(ctx context.Context, server string) (*Client, error) {
 	o := c.options
 	o.Servers, o.Background = []string{server}, false
 	o.NATS = append(slices.Clip(o.NATS), nats.ConnectHandler(nil), nats.NoCallbacksAfterClientClose())
@@ -63,5 +62,5 @@ func isUnavailable(err error) bool {
 // definite result [Unavailable] into [Unknown].
 func hasTimeForCall(ctx context.Context) bool {
 	deadline, limited := ctx.Deadline()
-	return !limited || time.Until(deadline) > answerTime
+	return !limited || time.Until(deadline) > maxCallDuration
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
+// This file decodes the YAML in which an operator defines roles, users and rooms, for [ParseFile].
+
 // These limits protect against a small file that expands enormously through aliases and merge keys.
 const (
 	maxValues = 20_000_000 // after expanding aliases
@@ -21,7 +23,9 @@ const (
 // decoder decodes YAML nodes into types that have JSON struct tags. Unlike the YAML library's decoder, it takes linear
 // time for a large mapping, such as one with many users. It keeps mapping keys as written, even if they look like
 // numbers.
-type decoder struct{ values int }
+type decoder struct {
+	values int // visited so far; see maxValues
+}
 
 func (d *decoder) decode(n *yaml.Node, into reflect.Value) (err error) {
 	if n, err = d.visit(n); err != nil || n.ShortTag() == "!!null" {
@@ -93,7 +97,7 @@ func (d *decoder) decodeList(n *yaml.Node, into reflect.Value) error {
 
 func (d *decoder) decodeMap(n *yaml.Node, into reflect.Value) error {
 	into.Set(reflect.MakeMap(into.Type()))
-	return d.pairs(n, map[string]bool{}, 0, func(key, value *yaml.Node) error {
+	return d.pairs(n, map[string]bool{}, 0 /* depth */, func(key, value *yaml.Node) error {
 		v := reflect.New(into.Type().Elem()).Elem()
 		err := d.decode(value, v)
 		into.SetMapIndex(reflect.ValueOf(key.Value), v)
@@ -107,11 +111,11 @@ func (d *decoder) decodeStruct(n *yaml.Node, into reflect.Value) error {
 		names[i], _, _ = strings.Cut(into.Type().Field(i).Tag.Get("json"), ",")
 	}
 	set := make([]bool, len(names))
-	return d.pairs(n, map[string]bool{}, 0, func(key, value *yaml.Node) error {
+	return d.pairs(n, map[string]bool{}, 0 /* depth */, func(key, value *yaml.Node) error {
 		i := slices.Index(names, strings.ToLower(key.Value))
 		if i < 0 {
 			return fmt.Errorf("line %d: unknown field %.20q; want one of %s", key.Line, key.Value, strings.Join(names, ", "))
-		} else if set[i] {
+		} else if set[i] { // pairs misses keys that differ only in case
 			return duplicateKeyError(key)
 		}
 		set[i] = true
@@ -136,13 +140,13 @@ func (d *decoder) pairs(n *yaml.Node, seen map[string]bool, depth int, do func(k
 	for pair := range slices.Chunk(n.Content, 2) {
 		key, err := d.visit(pair[0])
 		switch value := pair[1]; {
-		case err != nil:
+		case err != nil: // returned below
 		case own[key.Value]:
 			err = duplicateKeyError(key)
 		case key.ShortTag() == "!!merge" && value.Kind == yaml.SequenceNode:
 			merged = value.Content
 		case key.ShortTag() == "!!merge":
-			merged = pair[1:]
+			merged = pair[1:] // the value alone
 		case !seen[key.Value]:
 			err = do(key, value)
 		}

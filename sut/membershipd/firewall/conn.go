@@ -71,7 +71,7 @@ type Conn struct {
 
 	workarounds *workaround.Set
 
-	ids        [recentIDs][]byte // of the last messages that had one
+	ids        [maxRecentIDs][]byte // of the last messages that had one
 	identified int
 	ahead      bool // something precedes the command in question that the server has not got yet
 }

@@ -11,18 +11,20 @@ import (
 )
 
 // This file works around a nats-server bug with the Nats-Expected-Last-Msg-Id header. Version 2.15.3 checks that
-// header only when it applies a replicated message, and a mismatch makes every replica give up the stream.
-// Nats-Expected-Last-Sequence, in contrast, is checked before replication.
+// header only when it applies a replicated message (processJetStreamMsgWithBatch), and a mismatch makes every replica
+// give up the stream. Nats-Expected-Last-Sequence, in contrast, is checked before replication.
 //
-// The firewall therefore translates the first header into the second. It reads the stream's last message. If that has
-// the expected ID, the publish is made to expect its sequence, and so succeeds only if the message is still the last
-// one. Otherwise the publish is made to expect an impossible sequence, and JetStream rejects it.
-const (
-	lastSequence = "Nats-Expected-Last-Sequence"
-	msgID        = "Nats-Msg-Id"
-	noSequence   = "999999999999999999" // never reached, so JetStream answers "wrong last sequence"
+// The firewall, which sits between each client and the embedded server, therefore translates the first header into
+// the second. It reads the stream's last message. If that has the expected ID, the publish is made to expect its
+// sequence, and so succeeds only if the message is still the last one. Otherwise the publish is made to expect an
+// impossible sequence, and JetStream rejects it.
 
-	recentIDs      = 8 // message IDs remembered per connection; those messages may still be in flight
+const (
+	expectedLastSeqHeader = "Nats-Expected-Last-Sequence"
+	msgIDHeader           = "Nats-Msg-Id"
+	impossibleSequence    = "999999999999999999" // never reached, so JetStream answers "wrong last sequence"
+
+	maxRecentIDs   = 8 // message IDs remembered per connection; those messages may still be in flight
 	firstPollDelay = 2 * time.Millisecond
 	maxPollDelay   = 512 * time.Millisecond // the delay doubles up to this, for a total of about a second
 )
@@ -36,8 +38,8 @@ type Streams interface {
 	Last(stream string) (id string, seq uint64, err error)
 }
 
-// header returns the first value of the named header, or nil if it is absent. The name is case-sensitive.
-func header(headers []byte, name string) []byte {
+// headerValue returns the first value of the named header, or nil if it is absent. The name is case-sensitive.
+func headerValue(headers []byte, name string) []byte {
 	for line := range bytes.Lines(headers) {
 		if isHeader(line, name) {
 			return bytes.Trim(line[len(name)+1:], " \t\r\n")
@@ -50,16 +52,19 @@ func isHeader(line []byte, name string) bool {
 	return len(line) > len(name) && line[len(name)] == ':' && string(line[:len(name)]) == name
 }
 
-// expectsID reports whether m has a Nats-Expected-Last-Msg-Id header that the firewall should translate.
+// expectsID reports whether the publish m has a Nats-Expected-Last-Msg-Id header that the firewall should translate.
+// m.passesID is set if the workaround is off. No stream is looked up for a subject that has wildcards, or that the
+// client may not publish to.
 func (r *Rules) expectsID(m message) bool {
-	return !m.passesID && len(header(m.headers, lastMsgID)) > 0 && r.Streams != nil && literal(m.subject) &&
+	return !m.passesID && len(headerValue(m.headers, lastMsgID)) > 0 && r.Streams != nil && literal(m.subject) &&
 		r.mayPublish(string(m.subject))
 }
 
 // rememberID adds the ID of a message that the client publishes to the connection's ring of recent IDs.
 func (c *Conn) rememberID(headers []byte) {
-	if id := header(headers, msgID); len(id) > 0 && len(id) <= maxReason {
-		slot := &c.ids[c.identified%recentIDs]
+	// maxReason is an unrelated limit, reused to bound memory.
+	if id := headerValue(headers, msgIDHeader); len(id) > 0 && len(id) <= maxReason {
+		slot := &c.ids[c.identified%maxRecentIDs] // identified counts the IDs so far
 		*slot = append((*slot)[:0], id...)
 		c.identified++
 	}
@@ -67,42 +72,42 @@ func (c *Conn) rememberID(headers []byte) {
 
 // expectSequence returns m's headers with the expected message ID replaced by an expected sequence.
 func (c *Conn) expectSequence(s Streams, m message) ([]byte, error) {
-	want, err := c.sequenceOf(s, string(m.subject), header(m.headers, lastMsgID))
+	want, err := c.sequenceOf(s, string(m.subject), headerValue(m.headers, lastMsgID))
 	if err != nil {
 		return nil, err
 	}
-	if own := header(m.headers, lastSequence); len(own) > 0 && string(own) != want {
-		want = noSequence // the client also expects a sequence, and both conditions cannot hold
+	if given := headerValue(m.headers, expectedLastSeqHeader); len(given) > 0 && string(given) != want {
+		want = impossibleSequence // the client also expects a sequence, and both conditions cannot hold
 	}
 	var out []byte
 	replaced := false
 	for line := range bytes.Lines(m.headers) {
 		switch {
-		case !isHeader(line, lastMsgID) && !isHeader(line, lastSequence):
+		case !isHeader(line, lastMsgID) && !isHeader(line, expectedLastSeqHeader):
 			out = append(out, line...)
 		case !replaced:
-			out, replaced = append(out, lastSequence+": "+want+"\r\n"...), true
+			out, replaced = append(out, expectedLastSeqHeader+": "+want+"\r\n"...), true
 		}
 	}
 	return out, nil
 }
 
 // sequenceOf returns the sequence of the last message in the stream that captures subject, if that message has the
-// given ID, and otherwise noSequence. If this client recently published that ID, the message may still be in flight,
-// so sequenceOf polls for about a second.
+// given ID, and otherwise impossibleSequence. If this client recently published that ID, the message may still be in
+// flight, so sequenceOf polls for about a second.
 func (c *Conn) sequenceOf(s Streams, subject string, id []byte) (string, error) {
 	stream, err := s.Storing(subject)
 	if err != nil || stream == "" {
-		return noSequence, err
+		return impossibleSequence, err
 	}
-	own := slices.ContainsFunc(c.ids[:], func(sent []byte) bool { return bytes.Equal(sent, id) })
+	sentRecently := slices.ContainsFunc(c.ids[:], func(sent []byte) bool { return bytes.Equal(sent, id) })
 	for pause := firstPollDelay; ; pause *= 2 {
 		last, seq, err := s.Last(stream)
 		switch {
 		case err == nil && last == string(id):
 			return strconv.FormatUint(seq, 10), nil
-		case err != nil || !own || pause > maxPollDelay:
-			return noSequence, err
+		case err != nil || !sentRecently || pause > maxPollDelay:
+			return impossibleSequence, err
 		}
 		await.Sleep(context.Background(), pause)
 	}

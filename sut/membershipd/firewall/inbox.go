@@ -36,7 +36,7 @@ func (r *Rules) own(subject []byte) (translated []byte, changed bool) {
 // subscribe translates "subject [queue] sid" in a line of size bytes.
 func (c *Conn) subscribe(args []byte, size int) (verdict, error) {
 	var field [4][]byte
-	n := split(args, &field)
+	n := splitArgs(args, &field)
 	if n != 2 && n != 3 {
 		return verdict{}, errArguments
 	}
@@ -44,7 +44,7 @@ func (c *Conn) subscribe(args []byte, size int) (verdict, error) {
 	if subject, changed := c.permitted().own(field[0]); changed {
 		c.inboxes[c.subscribed%recentInboxes] = inboxName(field[0])
 		c.subscribed++
-		v.insert = join("SUB", append([][]byte{subject}, field[1:n]...)...)
+		v.insert = joinControlLine("SUB", append([][]byte{subject}, field[1:n]...)...)
 	}
 	return v, nil
 }

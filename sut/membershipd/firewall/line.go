@@ -45,13 +45,13 @@ func cutVerb(line []byte) (verb string, args []byte) {
 // be empty.
 func controlLine(subject, reply []byte, sizes ...[]byte) []byte {
 	if len(sizes) == 2 {
-		return join("HPUB", subject, reply, sizes[0], sizes[1])
+		return joinControlLine("HPUB", subject, reply, sizes[0], sizes[1])
 	}
-	return join("PUB", subject, reply, sizes[0])
+	return joinControlLine("PUB", subject, reply, sizes[0])
 }
 
-// join builds a control line from a verb and its arguments, skipping empty arguments.
-func join(verb string, args ...[]byte) []byte {
+// joinControlLine builds a control line from a verb and its arguments, skipping empty arguments.
+func joinControlLine(verb string, args ...[]byte) []byte {
 	line := make([]byte, 0, 128)
 	line = append(line, verb...)
 	for _, a := range args {
@@ -62,18 +62,22 @@ func join(verb string, args ...[]byte) []byte {
 	return append(line, "\r\n"...)
 }
 
-// split splits args at spaces and tabs, as nats-server does, and stores the parts in field. It returns their number,
-// or 0 if there are too many or args contains a carriage return.
-func split(args []byte, field *[4][]byte) (n int) {
+// splitArgs splits args at spaces and tabs, as nats-server's processPub does, and stores the parts in field. It returns
+// their number, or 0 if there are too many or args contains a carriage return. The longest line, HPUB with a reply,
+// has four arguments.
+func splitArgs(args []byte, field *[4][]byte) (n int) {
 	for i := 0; i < len(args); i++ {
 		start := i
+		// Skip eight bytes at a time while none of them can be a separator, and then find the exact end.
 		for len(args)-i >= 8 && aboveSpace(binary.LittleEndian.Uint64(args[i:])) {
 			i += 8
 		}
 		for i < len(args) && inArgument(args[i]) {
 			i++
 		}
-		if i < len(args) && args[i] == '\r' || i > start && n == len(field) {
+		atCarriageReturn := i < len(args) && args[i] == '\r'
+		tooMany := i > start && n == len(field)
+		if atCarriageReturn || tooMany {
 			return 0
 		}
 		if i > start {
@@ -93,8 +97,9 @@ func aboveSpace(bytes uint64) bool {
 	return (bytes-each*(' '+1))&^bytes&(each*0x80) == 0
 }
 
-// number parses a decimal size as nats-server does. It returns -1 for invalid input.
-func number(digits []byte) (n int) {
+// parseSize parses a decimal size as nats-server's parseSize does, which allows nine digits and no sign. It returns -1
+// for invalid input.
+func parseSize(digits []byte) (n int) {
 	if len(digits) == 0 || len(digits) > maxDigits {
 		return -1
 	}

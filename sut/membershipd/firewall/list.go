@@ -9,14 +9,14 @@ import "github.com/nats-io/nats-server/v2/server"
 // so its only effect is that a client in verbose mode still gets its +OK.
 const noCommand = "UNSUB unibus.listed\r\n"
 
-// lists reports whether m is a request for a list of streams that Rules.List should answer.
-func (r *Rules) lists(m message) bool {
+// isListRequest reports whether m is a request for a list of streams that Rules.List should answer.
+func (r *Rules) isListRequest(m message) bool {
 	return r.List != nil && (string(m.subject) == server.JSApiStreamList || string(m.subject) == server.JSApiStreams)
 }
 
-// list passes a request to Rules.List, and replaces it with noCommand. The request is size bytes long. If only have
-// bytes of it are buffered so far, list asks for the rest instead.
-func (c *Conn) list(r *Rules, m message, size, have int) verdict {
+// divertListRequest passes a request to Rules.List, and replaces it with noCommand. The request is size bytes long. If
+// only have bytes of it are buffered so far, it asks for the rest instead.
+func (c *Conn) divertListRequest(r *Rules, m message, size, have int) verdict {
 	if size > have {
 		c.need = size
 		return verdict{}

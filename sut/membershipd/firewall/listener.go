@@ -27,7 +27,7 @@ func Install(srv *server.Server, address string, config *tls.Config, perSource i
 //
 // nats-server has a field for a listener that exists already (getServerListener in server.go), and
 // no function that sets it. So Install writes to two unexported fields. It returns
-// seam.ErrServer if one of them is missing. If a later version ignores them, Of returns false
+// seam.ErrServerMismatch if one of them is missing. If a later version ignores them, Of returns false
 // for every client, and the authenticator refuses them all.
 func (o Options) Install(srv *server.Server) error {
 	return o.InstallContext(context.Background(), srv)
@@ -37,7 +37,7 @@ func (o Options) Install(srv *server.Server) error {
 func (o Options) InstallContext(ctx context.Context, srv *server.Server) (err error) {
 	o.Log, o.Limits = cmp.Or(o.Log, slog.New(slog.DiscardHandler)), o.Limits.orDefaults()
 	l := &listener{Options: o, arrivals: make(chan arrival), closed: make(chan struct{}),
-		sources: sources{max: o.PerSource, open: map[string]int{}}, workarounds: workaround.FromContext(ctx)}
+		sources: addressLimiter{max: o.PerSource, open: map[string]int{}}, workarounds: workaround.FromContext(ctx)}
 	if o.Websocket != nil {
 		if l.websockets, err = seam.AdvertiseWebsocket(srv, o.Websocket); err != nil {
 			return fmt.Errorf("advertise the websocket: %w", err)
@@ -54,7 +54,7 @@ type listener struct {
 	loopEnded  func()          // tells the server that its accept loop has ended
 	websockets func() []string // the addresses of all nodes
 
-	sources     sources
+	sources     addressLimiter
 	workarounds *workaround.Set
 
 	once     sync.Once
@@ -71,7 +71,7 @@ type arrival struct {
 // Addr implements net.Listener. The server's accept loop calls it first.
 func (l *listener) Addr() net.Addr {
 	l.once.Do(func() {
-		l.open(l.Address, l.serveClients, tell)
+		l.open(l.Address, l.serveClients, writeErrLine)
 		if w := l.Websocket; w != nil {
 			l.open(net.JoinHostPort(w.Host, strconv.Itoa(w.Port)), l.serveWebsocket, func(c net.Conn, why error) {
 				_, _ = fmt.Fprintf(c, "HTTP/1.1 429 %s\r\n\r\n", why) // with TLS, the handshake fails
@@ -92,7 +92,7 @@ func (l *listener) open(address string, serve func(net.Listener), refuse func(ne
 		return
 	}
 	l.ports = append(l.ports, in)
-	go serve(port{in.(*net.TCPListener), &l.sources, refuse})
+	go serve(limitedListener{in.(*net.TCPListener), &l.sources, refuse})
 }
 
 // serveClients accepts clients until in is closed. The server pauses after an error.

@@ -8,6 +8,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
+// This file defines the settings of the firewall, the proxy in front of the embedded nats-server that checks what
+// clients send. The firewall and the server both limit sizes, and the server's limits must be the higher ones.
+
 // ServerPayload is the minimum max_payload of the server behind the firewall. The server needs a higher limit than its
 // clients, because it does not restore messages above max_payload, and a stream can hold larger messages than clients
 // publish: sourcing adds a header, for example. Clients are held to Limits.Payload by their account's limit, and the
@@ -50,7 +53,8 @@ func (l Limits) serverPayload() int { return max(ServerPayload, l.Payload+payloa
 func (l Limits) Apply(o *server.Options) {
 	l = l.orDefaults()
 	o.MaxPayload = int32(l.serverPayload())
-	pending := cmp.Or(o.MaxPending, max(server.MAX_PENDING_SIZE, 2*int64(o.MaxPayload)))
-	o.MaxPending = max(pending, int64(o.MaxPayload))
+	defaultPending := max(server.MAX_PENDING_SIZE, 2*int64(o.MaxPayload))
+	pending := cmp.Or(o.MaxPending, defaultPending)
+	o.MaxPending = max(pending, int64(o.MaxPayload)) // the server refuses a max_pending below max_payload
 	o.MaxControlLine = int32(max(l.Line, server.MAX_CONTROL_LINE_SIZE) + l.Token + lineRoom)
 }

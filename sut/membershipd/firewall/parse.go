@@ -128,7 +128,7 @@ func (c *Conn) command(b []byte) (verdict, error) {
 	}
 	verb, args := cutVerb(b[:size-1])
 	if len(args) > limit {
-		return verdict{}, c.tooLong()
+		return verdict{}, c.lineTooLongError()
 	}
 	switch verb {
 	case "PUB ":
@@ -147,7 +147,7 @@ func (c *Conn) other(verb string, args []byte) error {
 	case "":
 		return errOperation
 	case "UNSUB ":
-		if n := split(args, new([4][]byte)); n != 1 && n != 2 {
+		if n := splitArgs(args, new([4][]byte)); n != 1 && n != 2 {
 			return errArguments
 		}
 	case "CONNECT", "INFO":
@@ -165,7 +165,7 @@ func (c *Conn) other(verb string, args []byte) error {
 // incomplete is nil as long as the end of a line may still come within the limit.
 func (c *Conn) incomplete(b []byte, limit int) error {
 	if len(b) >= limit {
-		return c.tooLong()
+		return c.lineTooLongError()
 	}
 	if len(b) > maxBuffer/2 {
 		c.need = limit
@@ -185,13 +185,13 @@ type message struct {
 // control line is b[:line].
 func (c *Conn) publish(b, args []byte, line, sizes int) (verdict, error) {
 	var field [4][]byte
-	n := split(args, &field)
+	n := splitArgs(args, &field)
 	if n != 1+sizes && n != 2+sizes {
 		return verdict{}, errArguments
 	}
-	headers, total := 0, number(field[n-1])
+	headers, total := 0, parseSize(field[n-1])
 	if sizes == 2 {
-		headers = number(field[n-2])
+		headers = parseSize(field[n-2])
 	}
 	if headers < 0 || total < headers {
 		return verdict{}, errSize
@@ -218,12 +218,13 @@ func (c *Conn) publish(b, args []byte, line, sizes int) (verdict, error) {
 	c.need = 0
 	m.headers, m.payload = b[line:line+headers], b[line+headers:line+inspected]
 	m.passesID = !c.workarounds.On(workaround.ExpectedID)
-	if c.ahead && (rules.expectsID(m) || rules.lists(m)) { // the expected message, or the reply's SUB, may precede it
+	// The expected message, or the reply's SUB, may precede it.
+	if c.ahead && (rules.expectsID(m) || rules.isListRequest(m)) {
 		return verdict{}, nil
 	}
 	rewritten, why := c.rewrite(rules, &m)
-	if why == "" && rules.lists(m) {
-		return c.list(rules, m, line+v.skip, len(b)), nil
+	if why == "" && rules.isListRequest(m) {
+		return c.divertListRequest(rules, m, line+v.skip, len(b)), nil
 	}
 	if rewritten {
 		v = verdict{size: line + inspected, skip: v.skip - inspected, insert: slices.Concat(m.headers, m.payload)}
@@ -246,7 +247,7 @@ func (c *Conn) publish(b, args []byte, line, sizes int) (verdict, error) {
 }
 
 func (r *Rules) inspectsPayload(m message) bool {
-	return namesSubjects(m.subject) || r.lists(m) || len(r.Denied) > 0 && r.readsBySubject(string(m.subject))
+	return namesSubjects(m.subject) || r.isListRequest(m) || len(r.Denied) > 0 && r.readsBySubject(string(m.subject))
 }
 
 // rewrite translates the headers and the payload of a message, and says why the result is refused.

@@ -232,7 +232,7 @@ func (r *Rules) refusedConsumer(payload []byte) string {
 	if req.Config.Direct || req.Config.Sourcing { // consumers between servers, which no list shows
 		return badConsumer + "direct"
 	}
-	return r.refusedDelivery(req.Config)
+	return r.deliveryRefusal(req.Config)
 }
 
 // controlAPI begins the subjects on which the daemon answers. A stream there would answer in its

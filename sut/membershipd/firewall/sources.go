@@ -7,8 +7,12 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/descriptors"
 )
 
-// sources counts and limits the open connections per client IP address.
-type sources struct {
+// This file decides which incoming TCP connections the firewall accepts at all. It refuses a connection if its IP
+// address (its "source") has too many open already, or if the node is close to its limit of open files. The remaining
+// file descriptors are kept for routes and the store; see package descriptors.
+
+// addressLimiter counts and limits the open connections per client IP address.
+type addressLimiter struct {
 	max  int // 0 means no limit
 	mu   sync.Mutex
 	open map[string]int
@@ -16,7 +20,7 @@ type sources struct {
 
 // admit counts a new connection, and returns a wrapper that is counted until it is closed. It returns nil if the
 // connection's address is at its limit.
-func (s *sources) admit(raw *net.TCPConn) net.Conn {
+func (s *addressLimiter) admit(raw *net.TCPConn) net.Conn {
 	host, _, err := net.SplitHostPort(raw.RemoteAddr().String())
 	if err != nil || s.max == 0 {
 		return raw
@@ -36,7 +40,7 @@ func (s *sources) admit(raw *net.TCPConn) net.Conn {
 	}}
 }
 
-// countedConn is a connection that releases its place in sources when it is closed.
+// countedConn is a connection that releases its place in the addressLimiter when it is closed.
 type countedConn struct {
 	*net.TCPConn
 	once   sync.Once
@@ -49,21 +53,21 @@ func (c *countedConn) Close() error {
 	return c.TCPConn.Close()
 }
 
-// port is a listener that rejects connections beyond the per-address limit or the file descriptor budget.
-type port struct {
+// limitedListener is a listener that rejects connections beyond the per-address limit or the file descriptor budget.
+type limitedListener struct {
 	*net.TCPListener
-	sources *sources
+	sources *addressLimiter
 	refuse  func(net.Conn, error) // tells a rejected client why, before its connection is closed
 }
 
 // Accept implements net.Listener.
-func (p port) Accept() (net.Conn, error) {
+func (p limitedListener) Accept() (net.Conn, error) {
 	for {
 		raw, err := p.AcceptTCP()
 		if err != nil {
 			return nil, err
 		}
-		if !descriptors.Clients.Fits() {
+		if !descriptors.Clients.HasRoom() {
 			p.refuse(raw, errNoFiles)
 		} else if c := p.sources.admit(raw); c != nil {
 			return c, nil

@@ -18,12 +18,12 @@ import (
 // client wait. Only the client's own node can do this: if the stream leader paused a route, it would stall all other
 // clients of that node too.
 //
-// To keep this cheap, the firewall tracks only one chunk per checkpointInterval, and searches what the server writes
+// To keep this cheap, the firewall tracks only one chunk per checkpointBytes, and searches what the server writes
 // for that chunk's reply subject. A missed or false match changes only the pace of the upload.
 
 const (
-	checkpointInterval = 2 << 20 // bytes of chunks
-	maxCheckpoints     = 4       // unacknowledged; with one more, the connection pauses
+	checkpointBytes = 2 << 20 // bytes of chunks
+	maxCheckpoints  = 4       // unacknowledged; with one more, the connection pauses
 
 	// checkpointTimeout ends the wait for an ack that may never come, for example after an election. It limits
 	// one pause; a request behind many chunks on the same connection can meet several.
@@ -52,7 +52,7 @@ func (w *uploadWindow) add(m message, size int) {
 		return
 	}
 	w.sinceCheckpoint += size
-	if w.sinceCheckpoint < checkpointInterval {
+	if w.sinceCheckpoint < checkpointBytes {
 		return
 	}
 	w.sinceCheckpoint = 0

@@ -27,7 +27,8 @@ import (
 //
 //	client ==TLS== HTTP upgrade, frames --> Conn.Read --> nats-server
 //
-//	client ==TLS== HTTP upgrade, frames --> Conn.Read --> nats-server
+// listener.wrap turns the byte stream into a Conn, which checks what the client sends, and listener.offer hands that
+// Conn to the server's accept loop. A translator rewrites what the server sends; here it changes only INFO lines.
 
 const (
 	handshakeTimeout = 5 * time.Second
@@ -84,9 +85,9 @@ func (l *listener) upgrade(w http.ResponseWriter, r *http.Request) {
 	if secured, ok := socket.(*tls.Conn); ok {
 		socket = secured.NetConn()
 	}
-	c := l.wrap(&framed{Conn: socket, frames: frames, out: translator{info: l.websocketInfo}}, nil)
+	c := l.wrap(&websocketConn{Conn: socket, frames: frames, out: translator{info: l.websocketInfo}}, nil /* TLS config */)
 	c.socket = socket
-	l.offer(c, nil)
+	l.offer(c, nil /* error */)
 }
 
 // allowsOrigin applies the same_origin and allowed_origins settings as nats-server does. A request without an Origin
@@ -133,12 +134,12 @@ func (l *listener) websocketInfo(line []byte) []byte {
 	if err != nil {
 		return line
 	}
-	return join("INFO", text)
+	return joinControlLine("INFO", text)
 }
 
-// framed presents a websocket as a byte stream. Unlike websocket.NetConn, it accepts both text and binary frames, as
-// nats-server does.
-type framed struct {
+// websocketConn presents a websocket as a byte stream. Unlike websocket.NetConn, it accepts both text and binary
+// frames, as nats-server does.
+type websocketConn struct {
 	net.Conn // the socket, for addresses and deadlines
 	frames   *websocket.Conn
 	message  io.Reader // the websocket message being read; nil between messages
@@ -148,7 +149,7 @@ type framed struct {
 }
 
 // Read implements net.Conn.
-func (f *framed) Read(p []byte) (n int, err error) {
+func (f *websocketConn) Read(p []byte) (n int, err error) {
 	for n == 0 && err == nil {
 		if f.message == nil {
 			_, f.message, err = f.frames.Reader(context.Background())
@@ -156,14 +157,14 @@ func (f *framed) Read(p []byte) (n int, err error) {
 			f.message, err = nil, nil
 		}
 	}
-	if err != nil && websocket.CloseStatus(err) >= 0 {
+	if err != nil && websocket.CloseStatus(err) >= 0 { // the client sent a close frame
 		err = io.EOF
 	}
 	return n, err
 }
 
 // Write implements net.Conn.
-func (f *framed) Write(p []byte) (int, error) {
+func (f *websocketConn) Write(p []byte) (int, error) {
 	f.writing.Lock()
 	defer f.writing.Unlock()
 	err := f.frames.Write(context.Background(), websocket.MessageBinary, f.out.translate(p))
@@ -176,4 +177,4 @@ func (f *framed) Write(p []byte) (int, error) {
 }
 
 // Close implements net.Conn. It waits a few seconds for the client to complete the closing handshake.
-func (f *framed) Close() error { return f.frames.Close(websocket.StatusNormalClosure, "") }
+func (f *websocketConn) Close() error { return f.frames.Close(websocket.StatusNormalClosure, "") }

@@ -168,7 +168,7 @@ func (c *Census) survey(js source, assets []seam.Asset, up map[string]bool, now 
 		}
 		p.set(js, a.Peers, c.self, up)
 		if p.noQuorum() {
-			d.NoQuorum.Add(func() string { return assetName(a) + ": " + p.outage() })
+			d.NoQuorum.Add(func() string { return assetName(a) + ": " + p.describeOutage() })
 		}
 		voters := len(a.Peers)
 		if slices.Contains(a.Peers, c.self) {
@@ -178,7 +178,7 @@ func (c *Census) survey(js source, assets []seam.Asset, up map[string]bool, now 
 			}
 		}
 		if voters < safeReplicas {
-			d.Unreplicated.Add(func() string { return assetName(a) + ": " + p.replication(voters) })
+			d.Unreplicated.Add(func() string { return assetName(a) + ": " + p.describeReplication(voters) })
 		}
 	}
 	d.OnlyHere, d.OnlyHereCount = onlyHere.First, onlyHere.Count

@@ -24,20 +24,22 @@ func (p *placement) set(js source, peers []string, self string, up map[string]bo
 
 func (p *placement) noQuorum() bool { return len(p.nodes)-len(p.down) <= len(p.nodes)/2 }
 
-// outage describes which nodes are down.
-func (p *placement) outage() string {
+// describeOutage describes which nodes are down.
+func (p *placement) describeOutage() string {
 	if len(p.nodes) == 1 {
 		return "its only node " + p.nodes[0] + " is down"
 	}
-	return fmt.Sprintf("%d of its %d nodes are down: %s", len(p.down), len(p.nodes), sorted(p.down))
+	return fmt.Sprintf("%d of its %d nodes are down: %s", len(p.down), len(p.nodes), joinSorted(p.down))
 }
 
-// replication describes how many of the assigned replicas are voters.
-func (p *placement) replication(voters int) string {
+// describeReplication describes how many of the assigned replicas are voters.
+func (p *placement) describeReplication(voters int) string {
 	if voters < len(p.nodes) {
 		return fmt.Sprintf("%d of %d replicas are filled", voters, len(p.nodes))
 	}
-	return fmt.Sprintf("R%d on %s", voters, sorted(p.nodes))
+	return fmt.Sprintf("R%d on %s", voters, joinSorted(p.nodes))
 }
 
-func sorted(names []string) string { return strings.Join(slices.Sorted(slices.Values(names)), ", ") }
+func joinSorted(names []string) string {
+	return strings.Join(slices.Sorted(slices.Values(names)), ", ")
+}

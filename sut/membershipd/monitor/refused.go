@@ -9,6 +9,10 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
+// This file cleans up after a nats-server bug that leaves a refused consumer assigned to its nodes. It runs as part of
+// the Census, the periodic check of this node's replicas. An asset is a stream or consumer that the meta leader has
+// assigned to some nodes, with the error, if any, from creating it.
+
 // withdrawRefused asks the meta leader to remove the assignments of new consumers that a work queue stream has
 // refused. It repeats the request on every census until the assignment is gone.
 //
@@ -17,31 +21,27 @@ import (
 // never become healthy. At their next start they do create the consumer, and it can displace the unfiltered one.
 //
 // Only a recently created consumer is withdrawn. An older one may have run on other nodes, and have acks to lose.
-//
-// The meta leader of nats-server 2.15 assigns a filtered consumer beside an unfiltered one. The replicas
-// refuse it, and the client gets that error, but the assignment stays. Its nodes are then never healthy. At
-// their next start it comes to life, and can displace the unfiltered consumer.
-//
-// Only a new consumer is withdrawn. An older one may have run on other nodes, and have acks to lose.
 func (c *Census) withdrawRefused(js source, assets []seam.Asset, now time.Time) {
-	known := c.refused
+	withdrawnBefore := c.refused
 	c.refused = map[replicaKey]bool{}
-	for _, a := range assets {
-		if !wasRefused(a) || !slices.Contains(a.Peers, c.self) || js.Replica(a).Exists {
+	for _, asset := range assets {
+		if !wasRefused(asset) || !slices.Contains(asset.Peers, c.self) || js.Replica(asset).Exists {
 			continue
 		}
-		if len(a.Peers) > 1 && server.IsNatsErr(a.Err, server.JSClusterNotAssignedErr) {
+		if len(asset.Peers) > 1 && server.IsNatsErr(asset.Err, server.JSClusterNotAssignedErr) {
 			continue // leave it to the other replicas, which know the real error
 		}
-		if !known[keyOf(a)] {
-			if now.Sub(a.Created).Abs() >= startGrace || !hasUnfilteredSibling(a, assets) {
+		// Once begun, a withdrawal is repeated even if the assignment is no longer new.
+		if !withdrawnBefore[keyOf(asset)] {
+			// Created comes from the meta leader's clock, so it may lie in the future.
+			if now.Sub(asset.Created).Abs() >= startGrace || !hasUnfilteredSibling(asset, assets) {
 				continue
 			}
-			c.log.Info("the assignment of a refused consumer is withdrawn", "stream", a.Account+"/"+a.Stream,
-				"consumer", a.ConsumerName)
+			c.log.Info("the assignment of a refused consumer is withdrawn", "stream", asset.Account+"/"+asset.Stream,
+				"consumer", asset.ConsumerName)
 		}
-		c.refused[keyOf(a)] = true
-		js.Withdraw(a)
+		c.refused[keyOf(asset)] = true
+		js.Withdraw(asset)
 	}
 }
 
@@ -60,6 +60,6 @@ func hasUnfilteredSibling(a seam.Asset, assets []seam.Asset) bool {
 		c := other.Consumer
 		return c != nil && other.Account == a.Account && other.Stream == a.Stream &&
 			other.ConsumerName != a.ConsumerName && c.FilterSubject == "" && len(c.FilterSubjects) == 0 &&
-			!c.Direct && !c.Sourcing
+			!c.Direct && !c.Sourcing // the server's stream.partitionUnique ignores the consumers of mirrors and sources
 	})
 }

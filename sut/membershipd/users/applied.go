@@ -14,6 +14,10 @@ import (
 // This file tracks how far the other nodes have applied the access buckets. Each node broadcasts its revisions. After
 // a change, the API waits for these announcements, so that it can tell the client on which nodes the change has taken
 // effect.
+//
+// The access buckets are the KV buckets of users, roles, rooms and members. Every node follows them into its Cache,
+// and access.Revisions holds one revision for each bucket. For example, after a write at revision 12 of the users
+// bucket, a node is "done" once it has announced at least 12 for that bucket, and "pending" until then.
 
 // applyNotice is a node's announcement of the revisions that it has applied, and of those that it knows were written.
 type applyNotice struct {
@@ -21,11 +25,12 @@ type applyNotice struct {
 	Key     string           `json:"key"` // public key of the node's internal identity
 	Applied access.Revisions `json:"applied"`
 	Written access.Revisions `json:"written"`
-	Grants  bool             `json:"grants"` // see Cache.LacksApplicationGrants
+	Grants  bool             `json:"grants"` // the node can read roles that grant object stores and services
 }
 
 // Announce broadcasts the revisions that this node has saved to disk, and the revisions that it knows were written.
-// Delivery is best effort, because the other nodes also watch the buckets themselves.
+// Grants is always true in this release; older releases omit it. Delivery is best effort, because the other nodes also
+// watch the buckets themselves.
 func (p *Cache) Announce(nc *nats.Conn, written access.Revisions) {
 	body, err := json.Marshal(applyNotice{Node: p.node, Key: p.key, Applied: p.OnDisk(), Written: written, Grants: true})
 	if err == nil {
@@ -43,10 +48,10 @@ type appliedRevisions struct {
 
 // nodeApplied is the state from another node's latest announcement.
 type nodeApplied struct {
-	at       time.Time
-	key      string
-	progress [access.NumBuckets]progress
-	older    bool // the node's release lacks application grants
+	at          time.Time // when the announcement arrived
+	key         string    // see applyNotice.Key
+	progress    [access.NumBuckets]progress
+	lacksGrants bool // the node's release cannot read roles that grant object stores and services
 }
 
 // progress tracks how far another node has applied one bucket.
@@ -70,9 +75,9 @@ func (p *progress) announce(revision uint64) {
 // confirm returns the other node's confirmed revision, given this node's revision of the bucket.
 func (p *progress) confirm(mine uint64) uint64 {
 	switch {
-	case p.announced <= mine:
+	case p.announced <= mine: // this node has reached the latest announcement
 		p.confirmed, p.awaited = p.announced, p.announced
-	case p.awaited <= mine:
+	case p.awaited <= mine: // it has reached the earlier one, so await the latest next
 		p.confirmed, p.awaited = p.awaited, p.announced
 	case p.confirmed > mine: // this node's revision went back, because it reloaded the bucket
 		p.confirmed = 0
@@ -84,28 +89,30 @@ func newAppliedRevisions() *appliedRevisions {
 	return &appliedRevisions{nodes: map[string]nodeApplied{}, changed: make(chan struct{})}
 }
 
-// hear processes an announcement. It ignores malformed ones, and those from this node.
-func (a *appliedRevisions) hear(self string, body []byte) {
-	var n applyNotice
-	if err := json.Unmarshal(body, &n); err != nil || n.Node == self || !streams.ValidName(n.Node) {
+// onAnnouncement processes an announcement. It ignores malformed ones, and those from this node.
+func (a *appliedRevisions) onAnnouncement(self string, body []byte) {
+	var notice applyNotice
+	if err := json.Unmarshal(body, &notice); err != nil || notice.Node == self || !streams.ValidName(notice.Node) {
 		return
 	}
 	a.mu.Lock()
-	peer := nodeApplied{at: time.Now(), key: n.Key, progress: a.nodes[n.Node].progress, older: !n.Grants}
-	for b, revision := range n.Applied {
-		peer.progress[b].announce(revision)
+	peer := nodeApplied{at: time.Now(), key: notice.Key, progress: a.nodes[notice.Node].progress,
+		lacksGrants: !notice.Grants}
+	for bucket, revision := range notice.Applied {
+		peer.progress[bucket].announce(revision)
 	}
-	a.nodes[n.Node] = peer
+	a.nodes[notice.Node] = peer
 	written := a.written
 	a.mu.Unlock()
 	a.wake()
 	if written == nil {
 		return
 	}
-	for b := range n.Written {
-		n.Written[b] = max(n.Written[b], n.Applied[b])
+	// A revision that was applied must have been written.
+	for bucket := range notice.Written {
+		notice.Written[bucket] = max(notice.Written[bucket], notice.Applied[bucket])
 	}
-	written(n.Written)
+	written(notice.Written)
 }
 
 // wake makes the goroutines that wait on a.changed check again.
@@ -135,24 +142,25 @@ func (a *appliedRevisions) onWritten(f func(access.Revisions)) {
 	a.written = f
 }
 
-// behind divides nodes into those that have applied the want revisions (done) and the rest (pending). The nodes map
-// says whether each node is up, and mine holds this node's revisions.
+// splitByProgress divides nodes into those that have applied the want revisions (done) and the rest (pending). The
+// nodes map says whether each node is up, and mine holds this node's revisions.
 //
 // The wait result reports whether a pending node is worth waiting for: it is up, and has announced either recently or
 // not at all yet. The changed channel is closed when it is time to check again.
-func (a *appliedRevisions) behind(nodes map[string]bool, want, mine access.Revisions) (done, pending []string,
+func (a *appliedRevisions) splitByProgress(nodes map[string]bool, want, mine access.Revisions) (done, pending []string,
 	wait bool, changed <-chan struct{}) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for n, up := range nodes {
-		peer, ok := a.nodes[n]
-		applied := a.confirm(n, mine)
+	for node, up := range nodes {
+		peer, ok := a.nodes[node]
+		applied := a.confirm(node, mine)
 		if ok && applied.Reached(want) {
-			done = append(done, n)
+			done = append(done, node)
 			continue
 		}
-		pending = append(pending, n)
-		wait = wait || up && (!ok || time.Since(peer.at) <= announceFresh)
+		pending = append(pending, node)
+		mayAnnounce := !ok || time.Since(peer.at) <= announceFresh
+		wait = wait || (up && mayAnnounce)
 	}
 	return done, pending, wait, a.changed
 }

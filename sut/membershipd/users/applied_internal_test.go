@@ -25,8 +25,8 @@ func TestOnlyRevisionsOfTheSameContentCountAsApplied(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			a.hear("n1", notice)
-			done, _, _, _ := a.behind(map[string]bool{"n2": true}, access.Revisions{s.want}, access.Revisions{s.mine})
+			a.onAnnouncement("n1", notice)
+			done, _, _, _ := a.splitByProgress(map[string]bool{"n2": true}, access.Revisions{s.want}, access.Revisions{s.mine})
 			if applied := len(done) == 1; applied != s.applied {
 				t.Errorf("%s, step %d: applied is %t, want %+v", name, i+1, applied, s)
 			}

@@ -102,7 +102,7 @@ type Config struct {
 func New(c Config, log *slog.Logger) *Cache {
 	return &Cache{
 		log: log, node: c.Node, enforce: c.Enforce, maxStale: c.MaxStaleness, limits: c.Limits, index: access.NewIndex(),
-		sessions: newSessions(), memory: memory.NewBudget(memory.Available(), log),
+		sessions: newSessions(), memory: memory.NewBudget(memory.AvailableBytes(), log),
 		store: access.NewStore(c.Dir), unwritten: make(chan struct{}, 1), applied: newAppliedRevisions(),
 		revoked: newRevocations(),
 	}
@@ -144,11 +144,11 @@ func (p *Cache) Rewinds() uint64 { return p.rewinds.Load() }
 // Sessions counts the open connections of users.
 func (p *Cache) Sessions() int { return p.sessions.count() }
 
-// Behind lists which nodes have applied the revisions. See appliedRevisions.behind.
+// Behind lists which nodes have applied the revisions. See appliedRevisions.splitByProgress.
 func (p *Cache) Behind(nodes map[string]bool, want access.Revisions) (done, pending []string, wait bool,
 	changed <-chan struct{}) {
 	mine, _ := p.index.Revisions()
-	return p.applied.behind(nodes, want, mine)
+	return p.applied.splitByProgress(nodes, want, mine)
 }
 
 // LacksApplicationGrants reports whether another node, when it was last heard, ran a release that
@@ -156,7 +156,7 @@ func (p *Cache) Behind(nodes map[string]bool, want access.Revisions) (done, pend
 func (p *Cache) LacksApplicationGrants(node string) bool {
 	p.applied.mu.Lock()
 	defer p.applied.mu.Unlock()
-	return p.applied.nodes[node].older
+	return p.applied.nodes[node].lacksGrants
 }
 
 // Connections are those of the embedded server.
@@ -478,7 +478,7 @@ func (p *Cache) grantOf(key string, login access.Login) grant {
 		g = enforced(streams.AccountBus, login.Permissions, login.Name)
 		g.rules.Catalog = &p.catalog
 		if login.Permissions.ListStreams {
-			g.rules.List = ownStreams{&p.catalog, g.rules.MayPublish}.answer
+			g.rules.List = streamLister{&p.catalog, g.rules.MayPublish}.answer
 		}
 		if !login.Admin {
 			g.rules.Denied, g.rules.Owner = login.Permissions.SubscribeDeny, login.Name
@@ -520,7 +520,7 @@ func (p *Cache) Stale() bool {
 // Refresh announces what is applied, hears the other nodes, disconnects users who have expired and
 // drops closed connections, until ctx ends.
 func (p *Cache) Refresh(ctx context.Context, nc *nats.Conn) error {
-	sub, err := nc.Subscribe(subjectApplied, func(m *nats.Msg) { p.applied.hear(p.node, m.Data) })
+	sub, err := nc.Subscribe(subjectApplied, func(m *nats.Msg) { p.applied.onAnnouncement(p.node, m.Data) })
 	if err != nil {
 		return fmt.Errorf("listen for applied revisions: %w", err)
 	}

@@ -7,6 +7,10 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
+// This file handles an upgrade after which the node accepts roles that its previous release rejected. A node keeps a
+// snapshot of users and roles on disk. A rejected record is "quarantined": the snapshot has only its key and revision.
+// The bucketWatcher, which follows one KV bucket into the Cache, must therefore fetch such roles again.
+
 // readRoles fetches from the bucket's leader the roles that were quarantined in the snapshot on disk; see
 // [access.Index.UnreadRoles]. It reports whether it fetched them all. If not, the next call continues with the rest.
 func (f *bucketWatcher) readRoles(ctx context.Context) bool {
@@ -25,6 +29,8 @@ func (f *bucketWatcher) readRoles(ctx context.Context) bool {
 	return true
 }
 
+// readRole adds a fetched role to the index, applies the effects to open connections (enact), and has the snapshot on
+// disk rewritten.
 func (p *Cache) readRole(r access.Record) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -26,7 +26,7 @@ func TestANodeWaitsForTheDeletionOfAnother(t *testing.T) {
 		}
 		return nil
 	})
-	if _, err := nc.Request(subjectDeleted+"n2", nil, servertest.WaitTimeout); err != nil {
+	if _, err := nc.Request(deletionWaitSubject+"n2", nil, servertest.WaitTimeout); err != nil {
 		t.Errorf("n2 after its deletion: %v", err)
 	}
 }

@@ -13,14 +13,19 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
+// This file answers a user's requests for the list of streams in place of nats-server. The firewall, which sits
+// between each client and the server, diverts those requests here. The node fetches the full list over its own
+// connection (catalog.client), removes the streams that the user may not see, and publishes the result to the user's
+// reply subject in the format of the JetStream API.
+
 const (
 	streamInfo  = "$JS.API.STREAM.INFO."
-	listReaders = 32
+	listReaders = 32 // concurrent STREAM.INFO requests
 )
 
-// ownStreams answers a user's STREAM.LIST and STREAM.NAMES requests with only the streams whose info the user may
+// streamLister answers a user's STREAM.LIST and STREAM.NAMES requests with only the streams whose info the user may
 // request. nats-server would list every stream in the account.
-type ownStreams struct {
+type streamLister struct {
 	catalog    *catalog
 	mayPublish func(subject string) bool
 }
@@ -34,7 +39,7 @@ type listPage[T string | *server.StreamInfo] struct {
 }
 
 // answer implements firewall.Rules.List.
-func (o ownStreams) answer(subject, reply string, request []byte) {
+func (o streamLister) answer(subject, reply string, request []byte) {
 	js, err := o.catalog.client()
 	if err != nil {
 		return // no reply, like JetStream while it starts
@@ -44,9 +49,11 @@ func (o ownStreams) answer(subject, reply string, request []byte) {
 		head.Type = server.JSApiStreamNamesResponseType
 	}
 	var req server.JSApiStreamNamesRequest
+	// An empty request is valid, although it is not JSON.
 	if err := json.Unmarshal(request, &req); err != nil && len(bytes.TrimSpace(request)) > 0 {
 		head.Error = server.NewJSInvalidJSONError(err)
 	} else if err := o.list(js, reply, head, req); err != nil {
+		// Use the codes of "JetStream system temporarily unavailable", with the real cause as the description.
 		head.Error = &server.ApiError{Code: server.NewJSClusterNotAvailError().Code,
 			ErrCode: uint16(server.JSClusterNotAvailErr), Description: fmt.Sprint("cannot list the streams: ", err)}
 	}
@@ -55,7 +62,7 @@ func (o ownStreams) answer(subject, reply string, request []byte) {
 	}
 }
 
-func (o ownStreams) list(js streams.Client, reply string, head server.ApiResponse,
+func (o streamLister) list(js streams.Client, reply string, head server.ApiResponse,
 	req server.JSApiStreamNamesRequest) error {
 	ctx, cancel := context.WithTimeout(context.Background(), catalogWait)
 	defer cancel()
@@ -72,7 +79,7 @@ func (o ownStreams) list(js streams.Client, reply string, head server.ApiRespons
 }
 
 // names lists the streams whose info the user may request. A non-empty subject limits the list to matching streams.
-func (o ownStreams) names(ctx context.Context, js streams.Client, subject string) (all []string, _ error) {
+func (o streamLister) names(ctx context.Context, js streams.Client, subject string) (all []string, _ error) {
 	for req := (server.JSApiStreamNamesRequest{Subject: subject}); ; req.Offset = len(all) {
 		var page listPage[string]
 		if err := js.Call(ctx, server.JSApiStreams, req, &page); err != nil {
@@ -100,7 +107,7 @@ func describe(ctx context.Context, js streams.Client, names []string) (page list
 	for i, err := range errs {
 		if err == nil {
 			page.Streams = append(page.Streams, &infos[i])
-		} else if !streams.NotFound(err) {
+		} else if !streams.NotFound(err) { // a stream that was deleted meanwhile is just left out
 			page.Missing = append(page.Missing, names[i])
 		}
 	}
@@ -110,8 +117,8 @@ func describe(ctx context.Context, js streams.Client, names []string) (page list
 // send replies with the streams from offset on. It halves the page size until the reply fits into one message.
 func (p listPage[T]) send(js streams.Client, reply string, offset int) error {
 	p.Total = len(p.Streams)
-	p.Offset = min(max(offset, 0), p.Total)
-	rest := append([]T{}, p.Streams[p.Offset:]...)
+	p.Offset = min(max(offset, 0), p.Total)        // the client can send any number
+	rest := append([]T{}, p.Streams[p.Offset:]...) // never nil, so that JSON has [] instead of null
 	for p.Limit = server.JSApiNamesLimit; ; p.Limit /= 2 {
 		p.Streams = rest[:min(len(rest), p.Limit)]
 		body, err := json.Marshal(p)

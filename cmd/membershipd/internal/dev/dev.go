@@ -1,4 +1,8 @@
-// Package dev runs three ordinary nodes on loopback, as child processes.
+// Package dev implements "membershipd dev": it runs a three-node cluster on the loopback interface.
+//
+// Each node is a child process that runs an ordinary "membershipd serve". The data, logs and generated credentials
+// are in one directory, which is temporary unless the user names it. [Run] supervises the nodes and reports
+// changes as events. A node that exits stays down until SIGUSR1, so that the user can try out failover.
 package dev
 
 import (
@@ -18,18 +22,18 @@ const (
 	Size = 3
 
 	pollInterval   = 100 * time.Millisecond
-	remindInterval = 10 * time.Second // between two events about a node that is not ready
+	remindInterval = 10 * time.Second // between Waiting events
 )
 
 // Config describes a cluster.
 type Config struct {
 	Program string            // the path of membershipd
-	DataDir string            // "" for a temporary one
-	Port    int               // for the clients of the first node, which the others follow; 0 for any free ones
-	Report  func(Event) error // an error stops the cluster
+	DataDir string            // "" for a temporary directory
+	Port    int               // first of three consecutive client ports; 0 for any free ports
+	Report  func(Event) error // called for each event; an error stops the cluster
 }
 
-// Kind says what has happened.
+// Kind is the type of an [Event].
 type Kind string
 
 // The kinds of events.
@@ -41,15 +45,15 @@ const (
 	Stopped  Kind = "stopped"  // all nodes have stopped, and a temporary directory is gone
 )
 
-// An Event has the state of the whole cluster.
+// Event reports a change, together with the state of the whole cluster.
 type Event struct {
 	Kind      Kind   `json:"event"`
 	Node      string `json:"node,omitempty"`
 	Why       string `json:"why,omitempty"`
-	PID       int    `json:"pid"` // of the starter
+	PID       int    `json:"pid"` // of the "membershipd dev" process
 	DataDir   string `json:"data_dir"`
 	Temporary bool   `json:"temporary"`
-	NkeyFile  string `json:"nkey_file"` // of the administrator
+	NkeyFile  string `json:"nkey_file"` // the administrator's seed file
 	Nodes     []Node `json:"nodes"`
 }
 
@@ -60,9 +64,9 @@ type cluster struct {
 	exits chan exit
 }
 
-// Run runs the cluster until ctx ends. SIGUSR1 starts the nodes that have exited.
+// Run runs the cluster until ctx is done. SIGUSR1 restarts the nodes that have exited.
 func Run(ctx context.Context, cfg Config) error {
-	dir, err := claim(cfg.DataDir)
+	dir, err := openDirectory(cfg.DataDir)
 	if err != nil {
 		return err
 	}
@@ -78,7 +82,7 @@ func (c *cluster) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer loopback.ReleaseAll(ports) //nolint:errcheck // the process ends next
+	defer loopback.ReleaseAll(ports) //nolint:errcheck // the process is about to exit
 	if c.nodes, err = newNodes(c.dir, ports, c.cfg.Port); err != nil {
 		return err
 	}
@@ -92,37 +96,40 @@ func (c *cluster) run(ctx context.Context) error {
 	return c.watch(ctx)
 }
 
-// watch reports events until ctx ends. An exit is an error only before the cluster was ready once.
+// watch reports events until ctx is done. A node's exit is an error only before the cluster is first ready.
+// Readiness is polled only after nodes were started, until all are ready or one exits.
 func (c *cluster) watch(ctx context.Context) (err error) {
 	restart := make(chan os.Signal, 1)
-	notifyOfRestart(restart)
+	notifyRestart(restart)
 	defer signal.Stop(restart)
-	poll, remind := time.NewTicker(pollInterval), time.Now().Add(remindInterval)
+	nextReminder := time.Now().Add(remindInterval)
+	poll := time.NewTicker(pollInterval)
 	defer poll.Stop()
-	for goal := Ready; err == nil; {
+	readyKind := Ready // the event to report when all nodes are ready
+	for err == nil {
 		select {
 		case <-ctx.Done():
 			return nil
 		case e := <-c.exits:
 			poll.Stop()
 			e.node.forgetProcess()
-			if goal == Ready && ctx.Err() == nil {
+			if readyKind == Ready && ctx.Err() == nil {
 				return fmt.Errorf("%s ended during the start: %s", e.node.Name, e.why)
 			}
 			err = c.report(Event{Kind: Exited, Node: e.node.Name, Why: e.why})
 		case <-restart:
 			poll.Reset(pollInterval)
-			remind = time.Now().Add(remindInterval)
+			nextReminder = time.Now().Add(remindInterval)
 			err = c.startNodes()
 		case now := <-poll.C:
-			switch node, why := c.firstUnready(ctx); {
-			case why == nil:
+			switch node, notReady := c.firstUnready(ctx); {
+			case notReady == nil:
 				poll.Stop()
-				err = c.report(Event{Kind: goal})
-				goal = Restored
-			case now.After(remind):
-				remind = now.Add(remindInterval)
-				err = c.report(Event{Kind: Waiting, Node: node, Why: why.Error()})
+				err = c.report(Event{Kind: readyKind})
+				readyKind = Restored
+			case now.After(nextReminder):
+				nextReminder = now.Add(remindInterval)
+				err = c.report(Event{Kind: Waiting, Node: node, Why: notReady.Error()})
 			}
 		}
 	}
@@ -139,7 +146,10 @@ func (c *cluster) firstUnready(ctx context.Context) (name string, why error) {
 }
 
 func (c *cluster) report(e Event) error {
-	e.PID, e.Nodes = os.Getpid(), slices.Clone(c.nodes)
-	e.DataDir, e.Temporary, e.NkeyFile = c.dir.path, c.dir.temporary, c.dir.file(keyFile)
+	e.PID = os.Getpid()
+	e.Nodes = slices.Clone(c.nodes)
+	e.DataDir = c.dir.path
+	e.Temporary = c.dir.temporary
+	e.NkeyFile = c.dir.file(keyFile)
 	return c.cfg.Report(e)
 }

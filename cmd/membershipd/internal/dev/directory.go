@@ -18,12 +18,15 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/durable"
 )
 
-// The files beside the nodes' directories and logs. Users keep such directories, so the names must stay.
+// This file manages the directory in which "membershipd dev" keeps the data and the credentials of a local development
+// cluster.
+
+// Files in the cluster's directory. Users keep these directories between releases, so the names must not change.
 const (
-	lockFile = "membershipd-dev.lock" // also marks the directory as one of this command
-	passFile = "cluster.pass"
-	keyFile  = "admin.nk"
-	seedFile = "first-admins.json"
+	lockFile        = "membershipd-dev.lock" // also marks the directory as created by "membershipd dev"
+	passFile        = "cluster.pass"
+	keyFile         = "admin.nk"
+	firstAdminsFile = "first-admins.json" // the users that a new cluster starts with
 )
 
 const adminName = "root-admin"
@@ -32,15 +35,16 @@ const adminName = "root-admin"
 type directory struct {
 	path      string // absolute, since the user pastes it into another shell
 	temporary bool
-	release   func() error
+	release   func() error // unlocks the directory, or removes it if it is temporary
 }
 
 func (d directory) file(name string) string { return filepath.Join(d.path, name) }
 
-// claim locks a named directory, or creates a temporary one for "".
-func claim(name string) (directory, error) {
+// openDirectory creates the named directory if necessary, and locks it. If name is empty, it creates a temporary
+// directory.
+func openDirectory(name string) (directory, error) {
 	if name == "" {
-		return claimTemporary()
+		return createTempDirectory()
 	}
 	path, err := filepath.Abs(name)
 	if err == nil {
@@ -49,14 +53,14 @@ func claim(name string) (directory, error) {
 	if err != nil {
 		return directory{}, fmt.Errorf("create %s: %w", name, err)
 	}
-	lock, err := lockOwn(path)
+	lock, err := lockDirectory(path)
 	if err != nil {
 		return directory{}, err
 	}
 	return directory{path: path, release: lock.Close}, nil
 }
 
-func claimTemporary() (directory, error) {
+func createTempDirectory() (directory, error) {
 	path, err := filepath.Abs(os.TempDir())
 	if err == nil {
 		path, err = os.MkdirTemp(path, "membershipd-dev-")
@@ -67,14 +71,15 @@ func claimTemporary() (directory, error) {
 	return directory{path: path, temporary: true, release: func() error { return os.RemoveAll(path) }}, nil
 }
 
-// lockOwn writes nothing to a directory that has other files and no mark.
-func lockOwn(path string) (*os.File, error) {
+// lockDirectory locks the directory at path, and returns the open lock file. It refuses a non-empty directory
+// without a lock file, so that it never writes into unrelated data.
+func lockDirectory(path string) (*os.File, error) {
 	entries, err := os.ReadDir(path)
 	if err != nil {
 		return nil, err
 	}
-	marked := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == lockFile })
-	if len(entries) > 0 && !marked {
+	hasLockFile := slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == lockFile })
+	if len(entries) > 0 && !hasLockFile {
 		return nil, fmt.Errorf(`%s has files that "membershipd dev --data-dir" did not create: name a new or empty `+
 			"directory", path)
 	}
@@ -92,7 +97,8 @@ func lockOwn(path string) (*os.File, error) {
 	return lock, nil
 }
 
-// addCredentials creates the password of the routes and the administrator, unless an earlier start did.
+// addCredentials creates the route password and the administrator's key, unless they exist from an earlier start,
+// and adds the administrator to the seed file.
 func (d directory) addCredentials() error {
 	fresh, err := nkeys.CreateUser()
 	if err != nil {
@@ -107,6 +113,7 @@ func (d directory) addCredentials() error {
 			return err
 		}
 	}
+	// Read the key back, because the file may hold the key of an earlier start instead of the fresh one.
 	key, err := client.LoadSeed(d.file(keyFile))
 	if err != nil {
 		return err
@@ -115,7 +122,7 @@ func (d directory) addCredentials() error {
 	if err != nil {
 		return err
 	}
-	if _, err := api.AddToSeedFile(d.file(seedFile), adminName, public, access.RoleAdmin); err != nil {
+	if _, err := api.AddToSeedFile(d.file(firstAdminsFile), adminName, public, access.RoleAdmin); err != nil {
 		return fmt.Errorf("add the administrator: %w; is %s still the key of the first start?", err, d.file(keyFile))
 	}
 	return nil

@@ -17,15 +17,18 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/health"
 )
 
+// This file defines the nodes of a local development cluster, which has Size nodes: their addresses, their command
+// lines, and the check that they are ready.
+
 const (
 	portsPerNode  = 3 // for routes, clients and HTTP
 	statusTimeout = 5 * time.Second
 )
 
-// A Node is one "membershipd serve".
+// Node describes one "membershipd serve" process.
 type Node struct {
 	Name string `json:"name"`
-	PID  int    `json:"pid,omitempty"` // 0 while it does not run
+	PID  int    `json:"pid,omitempty"` // 0 while the node is not running
 	URL  string `json:"url"`           // for clients
 	HTTP string `json:"http"`          // for /healthz and the other endpoints
 	Log  string `json:"log"`
@@ -34,13 +37,14 @@ type Node struct {
 	process *os.Process
 }
 
-// newNodes shares out the reserved ports. Clients get those from clientPort on instead, unless that is 0.
+// newNodes assigns the reserved ports, portsPerNode for each node, to the nodes. If clientPort is not 0, the nodes use
+// consecutive client ports starting there instead.
 func newNodes(dir directory, reserved []loopback.Port, clientPort int) (nodes []Node, err error) {
-	var all []string
+	var addrs []string
 	for _, p := range reserved {
-		all = append(all, p.Addr)
+		addrs = append(addrs, p.Addr)
 	}
-	routes, clients, web := all[:Size], all[Size:2*Size], all[2*Size:]
+	routes, clients, httpAddrs := addrs[:Size], addrs[Size:2*Size], addrs[2*Size:]
 	for i := range Size {
 		if clientPort != 0 {
 			if clients[i], err = freeAddress(clientPort + i); err != nil {
@@ -49,16 +53,17 @@ func newNodes(dir directory, reserved []loopback.Port, clientPort int) (nodes []
 		}
 		name := fmt.Sprint("n", i+1)
 		nodes = append(nodes, Node{
-			Name: name, URL: "nats://" + clients[i], HTTP: "http://" + web[i], Log: dir.file(name + ".log"),
+			Name: name, URL: "nats://" + clients[i], HTTP: "http://" + httpAddrs[i], Log: dir.file(name + ".log"),
 			args: []string{"serve", "--name", name, "--data-dir", dir.file(name),
-				"--cluster-pass-file", dir.file(passFile), "--seed-file", dir.file(seedFile),
+				"--cluster-pass-file", dir.file(passFile), "--seed-file", dir.file(firstAdminsFile),
 				"--routes", strings.Join(routes, ","), "--cluster-listen", routes[i],
-				"--client-listen", clients[i], "--http-listen", web[i]},
+				"--client-listen", clients[i], "--http-listen", httpAddrs[i]},
 		})
 	}
 	return nodes, nil
 }
 
+// freeAddress returns the loopback address for port, after checking that it can be listened on.
 func freeAddress(port int) (string, error) {
 	address := net.JoinHostPort(loopback.Host, strconv.Itoa(port))
 	l, err := net.Listen("tcp", address)
@@ -68,7 +73,8 @@ func freeAddress(port int) (string, error) {
 	return address, l.Close()
 }
 
-// checkReady asks for more than /healthz does: a first stream with three replicas needs every node.
+// checkReady returns nil if the node is ready and can place streams on all its peers. This is stricter than
+// /healthz, because the user's first stream with three replicas needs every node.
 func (n *Node) checkReady(ctx context.Context) error {
 	s, err := n.status(ctx)
 	switch {
@@ -87,11 +93,11 @@ func (n *Node) status(ctx context.Context) (s health.Status, err error) {
 	if err != nil {
 		return s, err
 	}
-	answer, err := (&http.Client{Timeout: statusTimeout}).Do(req)
+	resp, err := (&http.Client{Timeout: statusTimeout}).Do(req)
 	if err != nil {
 		return s, err
 	}
-	defer answer.Body.Close() //nolint:errcheck // only read
-	err = json.NewDecoder(answer.Body).Decode(&s)
+	defer resp.Body.Close() //nolint:errcheck // only read
+	err = json.NewDecoder(resp.Body).Decode(&s)
 	return s, err
 }

@@ -9,4 +9,4 @@ import (
 
 func childAttributes() *syscall.SysProcAttr { return nil }
 
-func notifyOfRestart(chan<- os.Signal) {}
+func notifyRestart(chan<- os.Signal) {}

@@ -8,11 +8,12 @@ import (
 	"syscall"
 )
 
-// childAttributes keeps the terminal's Ctrl-C from a node. With the starter's signal it would get two, and end at once.
+// childAttributes puts a node in its own process group, so that the terminal's Ctrl-C does not reach it. Otherwise
+// the node would get both that signal and our SIGTERM, and a second signal makes it exit without a clean shutdown.
 func childAttributes() *syscall.SysProcAttr {
 	attr := &syscall.SysProcAttr{Setpgid: true}
 	dieWithParent(attr)
 	return attr
 }
 
-func notifyOfRestart(c chan<- os.Signal) { signal.Notify(c, syscall.SIGUSR1) }
+func notifyRestart(c chan<- os.Signal) { signal.Notify(c, syscall.SIGUSR1) }

@@ -4,5 +4,5 @@ package dev
 
 import "syscall"
 
-// dieWithParent has no effect here: the signal for a parent's death is Linux's.
+// dieWithParent does nothing: the parent-death signal is used only on Linux.
 func dieWithParent(*syscall.SysProcAttr) {}

@@ -14,18 +14,20 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/durable"
 )
 
-// stopGrace is TimeoutStopSec of the systemd unit. A node whose stop stalls gives up sooner by itself.
+// stopGrace is how long the nodes may take to stop before they are killed. It matches TimeoutStopSec in the
+// systemd unit. A node whose shutdown stalls exits by itself before then.
 const stopGrace = 90 * time.Second
 
+// exit reports that a node's process has exited.
 type exit struct {
 	node *Node
 	why  string
 }
 
-// startNodes starts those that do not run.
+// startNodes starts the nodes that are not running.
 func (c *cluster) startNodes() error {
 	for i, n := range c.nodes {
-		if n.runs() {
+		if n.running() {
 			continue
 		}
 		if err := c.start(&c.nodes[i]); err != nil {
@@ -42,16 +44,17 @@ func (c *cluster) start(n *Node) error {
 	}
 	defer log.Close() //nolint:errcheck // only the child writes
 	cmd := exec.Command(c.cfg.Program, n.args...)
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = log, log, childAttributes()
-	// The shell may have the settings of a real node.
+	cmd.Stdout, cmd.Stderr = log, log
+	cmd.SysProcAttr = childAttributes()
+	// Drop the UNIBUS_ variables, which may hold the settings of a production node.
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, membershipd.EnvPrefix) })
-	cmd.Env = append(cmd.Env, "TMPDIR="+c.dir.path) // a killed node leaves nothing elsewhere
+	cmd.Env = append(cmd.Env, "TMPDIR="+c.dir.path) // so that a killed node leaves no files elsewhere
 	if err := cmd.Start(); err != nil {
 		return err
 	}
 	n.process, n.PID = cmd.Process, cmd.Process.Pid
 	go func() {
-		_ = cmd.Wait() // the state tells
+		_ = cmd.Wait() // ProcessState has the result
 		why := cmd.ProcessState.String()
 		if cmd.ProcessState.ExitCode() > 0 {
 			why += ": " + lastLine(n.Log)
@@ -61,7 +64,7 @@ func (c *cluster) start(n *Node) error {
 	return nil
 }
 
-// lastLine returns the error with which a node has ended.
+// lastLine returns the last line of a log file. For a node that failed, this is its error message.
 func lastLine(log string) string {
 	text, err := os.ReadFile(log)
 	if err != nil {
@@ -71,14 +74,16 @@ func lastLine(log string) string {
 	return string(text[bytes.LastIndexByte(text, '\n')+1:])
 }
 
-// stopNodes returns when no node runs. Only data that stay are worth an orderly stop.
+// stopNodes stops all nodes and waits for them to exit. If the directory is temporary, it kills them at once,
+// since their data is about to be removed.
 func (c *cluster) stopNodes() {
 	grace := time.Duration(0)
 	if !c.dir.temporary {
 		grace = stopGrace
 		c.signalNodes(syscall.SIGTERM)
 	}
-	for overdue := time.After(grace); slices.ContainsFunc(c.nodes, Node.runs); {
+	overdue := time.After(grace)
+	for slices.ContainsFunc(c.nodes, Node.running) {
 		select {
 		case e := <-c.exits:
 			e.node.forgetProcess()
@@ -90,12 +95,12 @@ func (c *cluster) stopNodes() {
 
 func (c *cluster) signalNodes(s os.Signal) {
 	for _, n := range c.nodes {
-		if n.runs() {
+		if n.running() {
 			_ = n.process.Signal(s) // it may have just ended
 		}
 	}
 }
 
-func (n Node) runs() bool { return n.process != nil }
+func (n Node) running() bool { return n.process != nil }
 
 func (n *Node) forgetProcess() { n.process, n.PID = nil, 0 }

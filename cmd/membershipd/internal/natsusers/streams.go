@@ -13,8 +13,18 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/sso"
 )
 
-// knowledge is what the account is known to use.
-type knowledge struct {
+// This file is part of importing nats-server users into membershipd. It translates their permissions for JetStream API
+// subjects into a role's access levels.
+//
+// A role cannot list $JS, $KV or $O subjects. Instead it has an access level for each stream, bucket and object
+// store, and each level implies a set of subjects. A user gets the highest level for which nats-server already
+// allowed every subject. The one exception, for flow control, is described at notPermittedBy.
+//
+// A rule is a nats-server user's allow and deny list. Wherever the role differs from the user's permissions, a note
+// for the operator is added to role.notes.
+
+// inventory holds the subjects and streams that the account is known to use.
+type inventory struct {
 	subjects []string
 	streams  []stream
 }
@@ -22,106 +32,113 @@ type knowledge struct {
 // stream is a stream, bucket or object store that a role can name.
 type stream struct {
 	name     string
-	prefix   string   // that the name of the stream has before it: ofBucket, ofObjects or none
+	prefix   string   // precedes name in the stream's name: bucketPrefix, objectStorePrefix or ""
 	subjects []string // nil if they are not known
 	levels   []level  // the highest first
 }
 
 const (
-	ofBucket  = "KV_"
-	ofObjects = "OBJ_"
+	bucketPrefix      = "KV_"
+	objectStorePrefix = "OBJ_"
 )
 
-// level is an access to a stream, with the subjects that it lets a user publish to.
+// level is an access level for a stream, with the JetStream subjects that it lets a user publish to.
 type level struct {
-	name  string
-	gives []string
+	name            string
+	publishSubjects []string
 }
 
 var (
-	namesStream = regexp.MustCompile(
+	streamInSubject = regexp.MustCompile(
 		`^\$JS\.(?:ACK|API\.(?:STREAM|CONSUMER|DIRECT)\.(?:MSG\.|DURABLE\.)?[A-Z*]+)\.([\w-]+)`)
-	namesBucket  = regexp.MustCompile(`^\$KV\.([\w-]+)`)
-	namesObjects = regexp.MustCompile(`^\$O\.([\w-]+)`)
+	bucketInSubject      = regexp.MustCompile(`^\$KV\.([\w-]+)`)
+	objectStoreInSubject = regexp.MustCompile(`^\$O\.([\w-]+)`)
 )
 
-func ofJetStream(subject string) bool {
+func isJetStreamSubject(subject string) bool {
 	return strings.HasPrefix(subject, "$JS.") || strings.HasPrefix(subject, "$KV.") || strings.HasPrefix(subject, "$O.")
 }
 
-func survey(users []user, running map[string][]string) (*knowledge, error) {
-	k, names := &knowledge{}, slices.Collect(maps.Keys(running))
+// buildInventory collects the subjects and streams that appear in the users' permissions or in running, which maps
+// the names of the server's streams to their subjects.
+func buildInventory(users []user, running map[string][]string) (*inventory, error) {
+	known := &inventory{}
+	names := slices.Collect(maps.Keys(running))
 	for _, u := range users {
 		publish, subscribe := rulesOf(u.permissions)
-		k.subjects = append(append(k.subjects, publish.allow...), subscribe.allow...)
+		known.subjects = append(append(known.subjects, publish.allow...), subscribe.allow...)
 	}
-	for _, s := range k.subjects {
-		if m := namesStream.FindStringSubmatch(s); m != nil {
+	for _, s := range known.subjects {
+		if m := streamInSubject.FindStringSubmatch(s); m != nil {
 			names = append(names, m[1])
-		} else if m := namesBucket.FindStringSubmatch(s); m != nil {
-			names = append(names, ofBucket+m[1])
-		} else if m := namesObjects.FindStringSubmatch(s); m != nil {
-			names = append(names, ofObjects+m[1])
+		} else if m := bucketInSubject.FindStringSubmatch(s); m != nil {
+			names = append(names, bucketPrefix+m[1])
+		} else if m := objectStoreInSubject.FindStringSubmatch(s); m != nil {
+			names = append(names, objectStorePrefix+m[1])
 		}
 	}
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
-		if k.subjects = append(k.subjects, running[name]...); access.CheckStream(name) != nil || name == ofBucket {
+		known.subjects = append(known.subjects, running[name]...)
+		if access.CheckStream(name) != nil || name == bucketPrefix { // a role cannot name it
 			continue
 		}
-		s, err := describe(name, running[name])
+		s, err := newStream(name, running[name])
 		if err != nil {
 			return nil, err
 		}
-		k.streams = append(k.streams, s)
+		known.streams = append(known.streams, s)
 	}
-	slices.Sort(k.subjects)
-	k.subjects = slices.Compact(k.subjects)
-	return k, nil
+	slices.Sort(known.subjects)
+	known.subjects = slices.Compact(known.subjects)
+	return known, nil
 }
 
-// describe asks the daemon's own rules what each access gives.
-func describe(name string, subjects []string) (stream, error) {
+// newStream describes the named stream and its access levels. It finds each level's subjects by evaluating a
+// temporary role with membershipd's access rules, so the two cannot drift apart.
+func newStream(name string, subjects []string) (stream, error) {
 	s := stream{name: name, subjects: subjects}
 	levels := []string{access.StreamManage, access.StreamRead, access.StreamConsume}
-	if bucket, ok := strings.CutPrefix(name, ofBucket); ok {
-		s = stream{name: bucket, prefix: ofBucket, subjects: []string{"$KV." + bucket + ".>"}}
+	if bucket, ok := strings.CutPrefix(name, bucketPrefix); ok {
+		s = stream{name: bucket, prefix: bucketPrefix, subjects: []string{"$KV." + bucket + ".>"}}
 		levels = []string{access.BucketManage, access.BucketWrite, access.BucketRead}
-	} else if store, ok := strings.CutPrefix(name, ofObjects); ok && store != "" && holdsObjects(subjects) {
-		s = stream{name: store, prefix: ofObjects, subjects: []string{"$O." + store + ".>"}}
+	} else if store, ok := strings.CutPrefix(name, objectStorePrefix); ok && store != "" && holdsObjects(subjects) {
+		s = stream{name: store, prefix: objectStorePrefix, subjects: []string{"$O." + store + ".>"}}
 		levels = []string{access.BucketWrite, access.BucketRead}
 	}
-	key, err := sso.Key("u") // any key
+	key, err := sso.Key("u") // the temporary user needs a valid public key, and any will do
 	if err != nil {
 		return s, err
 	}
 	for _, l := range levels {
 		var r control.FileRole
 		s.grant(&r, l)
-		x, err := control.File{Roles: map[string]control.FileRole{"r": r},
+		index, err := control.File{Roles: map[string]control.FileRole{"r": r},
 			Users: map[string]control.FileUser{"u": {Key: key, Role: "r"}}}.Index()
 		if err != nil {
 			return s, err
 		}
-		login, err := x.Login(key)
+		login, err := index.Login(key)
 		if err != nil {
 			return s, err
 		}
-		s.levels = append(s.levels, level{l,
-			slices.DeleteFunc(login.Permissions.PublishAllow, func(s string) bool { return !ofJetStream(s) })})
+		allowed := slices.DeleteFunc(login.Permissions.PublishAllow, func(s string) bool { return !isJetStreamSubject(s) })
+		s.levels = append(s.levels, level{name: l, publishSubjects: allowed})
 	}
 	return s, nil
 }
 
-// holdsObjects is false for an ordinary stream that only has the name of an object store.
+// holdsObjects reports whether a stream with these subjects can be an object store. It is false for an ordinary
+// stream whose name merely starts with OBJ_, and true if the subjects are unknown.
 func holdsObjects(subjects []string) bool { return len(subjects) == 0 || overlaps(subjects, "$O.>") }
 
+// grant gives r the access level for s.
 func (s stream) grant(r *control.FileRole, level string) {
 	list := &r.Streams
 	switch s.prefix {
-	case ofBucket:
+	case bucketPrefix:
 		list = &r.Buckets
-	case ofObjects:
+	case objectStorePrefix:
 		list = &r.ObjectStores
 	}
 	if *list == nil {
@@ -130,70 +147,80 @@ func (s stream) grant(r *control.FileRole, level string) {
 	(*list)[s.name] = level
 }
 
-// held returns the subjects that the stream may hold. If they are not known, each denied one counts.
-func (s stream) held(denied []string) []string {
+// possibleSubjects returns the subjects that the stream may hold. If they are unknown, it conservatively assumes
+// that the stream holds every denied subject outside $SYS.
+func (s stream) possibleSubjects(denied []string) []string {
 	if s.subjects != nil {
 		return s.subjects
 	}
 	return slices.DeleteFunc(slices.Clone(denied), func(d string) bool { return strings.HasPrefix(d, "$SYS.") })
 }
 
-// grantStreams gives the highest access to each stream of which the user had every subject.
-func (r *role) grantStreams(k *knowledge, publish, subscribe rule) {
-	var given []string
-	hears := slices.ContainsFunc(subscribe.allow, func(s string) bool { return !covers(subscribe.deny, s) })
-	for _, s := range k.streams {
-		i := slices.IndexFunc(s.levels, func(l level) bool { return len(l.beyond(publish)) == 0 })
-		grants := i >= 0 && hears
-		if grants {
-			grants = r.denyWithin(subscribe.deny, s.held(subscribe.deny)...)
+// grantStreams grants, for each known stream, the highest access level whose subjects the user could publish to.
+// Since reading a stream reveals its messages, the subscribe denials that overlap the stream are added to the
+// role.
+func (r *role) grantStreams(known *inventory, publish, subscribe permissionRule) {
+	var granted []string
+	// covers is true if every subject of a pattern is matched, and overlaps if any is.
+	canSubscribe := slices.ContainsFunc(subscribe.allow, func(s string) bool { return !covers(subscribe.deny, s) })
+	for _, s := range known.streams {
+		// i is the highest level whose subjects the user could all publish to, or -1.
+		i := slices.IndexFunc(s.levels, func(l level) bool { return len(l.notPermittedBy(publish)) == 0 })
+		grants := i >= 0 && canSubscribe
+		if grants { // unless a role cannot express one of the denials
+			grants = r.addDenials(subscribe.deny, s.possibleSubjects(subscribe.deny)...)
 		}
-		switch least := s.levels[len(s.levels)-1]; {
+		switch lowest := s.levels[len(s.levels)-1]; {
 		case grants:
 			s.grant(&r.FileRole, s.levels[i].name)
-			given = append(given, s.levels[i].gives...)
-			if more := slices.DeleteFunc(slices.Clone(s.levels[i].gives), publish.permits); len(more) > 0 {
-				r.lost.add("gains %s with the right to acknowledge", strings.Join(more, " "))
+			granted = append(granted, s.levels[i].publishSubjects...)
+			// Only flow control subjects can be left over: see notPermittedBy.
+			if more := slices.DeleteFunc(slices.Clone(s.levels[i].publishSubjects), publish.permits); len(more) > 0 {
+				r.notes.add("gains %s with the right to acknowledge", strings.Join(more, " "))
 			}
-		case i >= 0:
-			r.lost.add("%s is left out: the user may not subscribe to all of it", s.name)
-		case slices.ContainsFunc(least.gives, func(g string) bool {
+		case i >= 0: // the publish rule allows a level, but the subscribe rule does not
+			r.notes.add("%s is left out: the user may not subscribe to all of it", s.name)
+		case slices.ContainsFunc(lowest.publishSubjects, func(g string) bool {
 			return strings.Contains(g, s.name) && overlaps(publish.allow, g) && !covers(publish.deny, g)
-		}):
-			r.lost.add("\"%s: %s\" is left out: it would also allow %s", s.name, least.name,
-				strings.Join(least.beyond(publish), " "))
+		}): // the user had only a part of the lowest level
+			r.notes.add("\"%s: %s\" is left out: it would also allow %s", s.name, lowest.name,
+				strings.Join(lowest.notPermittedBy(publish), " "))
 		}
 	}
-	if r.ListStreams = len(given) > 0 && publish.permits(server.JSApiStreamList); r.ListStreams {
-		given = append(given, server.JSApiStreamList)
-		r.lost.add("lists show only the role's own streams")
+	r.ListStreams = len(granted) > 0 && publish.permits(server.JSApiStreamList)
+	if r.ListStreams {
+		granted = append(granted, server.JSApiStreamList)
+		r.notes.add("lists show only the role's own streams")
 	}
-	r.noteNarrowed(publish, given)
+	r.noteNarrowed(publish, granted)
 }
 
-// noteNarrowed names the subjects of JetStream that the user had beyond those given.
-func (r *role) noteNarrowed(publish rule, given []string) {
+// noteNarrowed adds a note for each JetStream subject that the user could publish to and that granted does not
+// cover.
+func (r *role) noteNarrowed(publish permissionRule, granted []string) {
 	for name, level := range r.ObjectStores {
 		if level == access.BucketWrite {
-			given = append(given, "$O."+name+".>") // only its chunks and metadata mean anything
+			granted = append(granted, "$O."+name+".>") // only the chunk and metadata subjects in it are used
 		}
 	}
 	for _, s := range publish.allow {
 		switch {
-		case !ofJetStream(s) || covers(given, s):
-		case overlaps(given, s):
-			r.lost.add("publish %q is narrowed to the use of the role's streams and buckets", s)
+		case !isJetStreamSubject(s) || covers(granted, s):
+		case overlaps(granted, s):
+			r.notes.add("publish %q is narrowed to the use of the role's streams and buckets", s)
 		default:
-			r.lost.add("publish %q is left out: a role reaches JetStream only by its streams and buckets", s)
+			r.notes.add("publish %q is left out: a role reaches JetStream only by its streams and buckets", s)
 		}
 	}
 }
 
-// beyond returns what the access gives, but the rule does not. An answer to flow control does no more than
-// an ack, and pull consumers send none.
-func (l level) beyond(publish rule) []string {
-	return slices.DeleteFunc(slices.Clone(l.gives), func(s string) bool {
+// notPermittedBy returns the level's subjects that the publish rule does not permit. A flow control subject counts
+// as permitted if the matching ack subject is, unless it is denied: a flow control reply can do no more than an
+// ack, and pull consumers send none.
+func (l level) notPermittedBy(publish permissionRule) []string {
+	return slices.DeleteFunc(slices.Clone(l.publishSubjects), func(s string) bool {
 		rest, flow := strings.CutPrefix(s, "$JS.FC.")
-		return publish.permits(s) || flow && publish.permits("$JS.ACK."+rest) && !overlaps(publish.deny, s)
+		impliedByAck := flow && publish.permits("$JS.ACK."+rest) && !overlaps(publish.deny, s)
+		return publish.permits(s) || impliedByAck
 	})
 }

@@ -21,11 +21,11 @@ const (
 	replicas     Use = 14 // see ReplicaFits
 )
 
-// Fits reports whether the use may take another descriptor.
-func (u Use) Fits() bool { return lowestFree() < proc.FileLimit()/16*int(u) }
+// HasRoom reports whether the use may take another descriptor.
+func (u Use) HasRoom() bool { return lowestFree() < proc.FileLimit()/16*int(u) }
 
 // Scarce reports whether descriptors are scarce enough that ReplicaFits may return false.
-func Scarce() bool { return !manyReplicas.Fits() }
+func Scarce() bool { return !manyReplicas.HasRoom() }
 
 // ReplicaFits reports whether the node has descriptors for a new stream or consumer. stores returns the number of the
 // node's streams and Raft logs.
@@ -38,7 +38,7 @@ func ReplicaFits(stores func() int) bool {
 		return true
 	}
 	fewStores := proc.FileLimit() / 4
-	return replicas.Fits() && stores() < fewStores
+	return replicas.HasRoom() && stores() < fewStores
 }
 
 // MaxClients returns the upper limit on a node's client connections.

@@ -14,7 +14,7 @@ type listener struct {
 func (l listener) Accept() (net.Conn, error) {
 	for {
 		c, err := l.Listener.Accept()
-		if err != nil || l.use.Fits() {
+		if err != nil || l.use.HasRoom() {
 			return c, err
 		}
 		_ = c.Close() // nothing was written

@@ -10,6 +10,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/users"
 )
 
+// This file opens the in-process NATS connections over which the daemon uses its own embedded server.
+
 const internalReconnectWait = 50 * time.Millisecond
 
 // An Identity is the nkey with which a node logs in to its own server.
@@ -24,10 +26,11 @@ func NewIdentity(key nkeys.KeyPair) (Identity, error) {
 	if err != nil {
 		return Identity{}, fmt.Errorf("read the internal identity: %w", err)
 	}
-	return Identity{public, key.Sign}, nil
+	return Identity{PublicKey: public, Sign: key.Sign}, nil
 }
 
-// Conns holds the daemon's connections to its embedded server, one for each account.
+// Conns holds the daemon's connections to its embedded server, one for each account. Control has the daemon's own
+// buckets, System is nats-server's system account, and Bus has the users and their streams.
 type Conns struct{ Control, System, Bus *nats.Conn }
 
 // Connect opens all three connections. If one fails, it closes the others.
@@ -56,8 +59,10 @@ func (c Conns) Close() {
 func (id Identity) connect(srv nats.InProcessConnProvider, name string) (nc *nats.Conn, err error) {
 	const attempts = 5 // a handshake times out if the process is paused meanwhile
 	for range attempts {
+		// Reconnect without a limit, and fail publishes instead of buffering them while disconnected.
 		nc, err = nats.Connect("", nats.InProcessServer(srv), nats.Name(name), nats.Nkey(id.PublicKey, id.Sign),
 			nats.MaxReconnects(-1), nats.ReconnectWait(internalReconnectWait), nats.ReconnectBufSize(-1),
+			// nats.go would otherwise stop reconnecting after a repeated auth error.
 			nats.IgnoreAuthErrorAbort(),
 			nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // the monitor detects real failures
 		if err == nil {

@@ -5,7 +5,7 @@
 // files before the server reads them, some must install hooks before it starts, and some need a connection to the
 // running server. The calls therefore have a fixed order:
 //
-//	Open -> Start -> Connect -> StartGuards -> LameDuck or Stop
+//	Open -> Start -> Connect -> StartGuards -> LameDuckShutdown or StopWithTimeout
 package embedded
 
 import (
@@ -29,56 +29,56 @@ import (
 
 // Config holds what differs between the two callers of Open: the daemon and the "recover" command.
 type Config struct {
-	DataDir   string
-	Keys      store.Keys
-	Options   *server.Options
-	Alone     bool // the cluster has no other node
-	Campaigns bool // see probation.Config
-	Log       *slog.Logger
-	Events    *seam.Events      // from NewEvents; Open adds the hooks that concern the store
-	Guard     *repair.Guard     // verifies and repairs the store's files
-	Peers     streams.Connector // connects to the nodes that help with a repair
-	Fail      func(error)       // reports an error after which the server must stop; must ignore nil
+	DataDir                string
+	Keys                   store.Keys
+	Options                *server.Options
+	SingleNode             bool // the cluster has no other node
+	CampaignAfterProbation bool // a consumer whose probation ends campaigns without waiting for its election timer
+	Log                    *slog.Logger
+	Events                 *seam.Events      // from NewEvents; Open adds the hooks that concern the store
+	RepairGuard            *repair.Guard     // verifies and repairs the store's files
+	Peers                  streams.Connector // connects to the nodes that help with a repair
+	Fail                   func(error)       // reports an error after which the server must stop; must ignore nil
 
 	// Resync, if not nil, runs after the repair and may fetch streams from other nodes. It reports whether the server
 	// may start.
 	Resync func(context.Context) (bool, error)
-	// Convert converts the repaired store to the encryption that Keys specifies.
-	Convert func(context.Context) error
-	// Admit sets up authentication on the new server, before it starts.
-	Admit func(*Server) error
-	// Released is called when replicas that were on probation begin to serve.
-	Released func()
+	// ConvertEncryption converts the repaired store to the encryption that Keys specifies.
+	ConvertEncryption func(context.Context) error
+	// SetUpAuth sets up authentication on the new server, before it starts.
+	SetUpAuth func(*Server) error
+	// OnProbationEnd is called when replicas that were on probation begin to serve.
+	OnProbationEnd func()
 }
 
 // A Server is a nats-server that runs on a node's store, together with the guards that work around its bugs.
 type Server struct {
 	NATS          *server.Server
-	Leadership    *leadership.Owner
-	QuarantineDir *diverged.Dir
-	Keeper        *replay.Tracker
-	Calls         *calls.Guard
-	Probation     *probation.Manager
-	InFlight      *inflight.Tracker
+	Leadership    *leadership.Owner  // moves leaders, and keeps replicas from leading
+	QuarantineDir *diverged.Dir      // quarantines messages before a replica gives them up
+	LogReplay     *replay.Tracker    // prepares the streams' Raft logs for replay at startup
+	CallGuard     *calls.Guard       // runs the workarounds for single streams and consumers
+	Probation     *probation.Manager // suspends a restarted replica until it has caught up and been compared
+	PullTracker   *inflight.Tracker  // tracks the pull requests of replicated consumers
 
-	cfg    Config
-	groups *groupcommit.Manager
+	cfg         Config
+	groupCommit *groupcommit.Manager // lets several writes share one fsync
 }
 
 // MetaGroup returns the meta group's Raft node, or nil if JetStream is not running.
 func (s *Server) MetaGroup() server.RaftNode { return seam.RaftNode(s.NATS, streams.MetaGroup) }
 
-// Stores returns the number of streams and Raft logs on this node, or 0 if the server cannot report it.
-func (s *Server) Stores() int {
+// NumStores returns the number of streams and Raft logs on this node, or 0 if the server cannot report it.
+func (s *Server) NumStores() int {
 	js, err := s.NATS.Jsz(nil)
 	if err != nil {
 		return 0
 	}
-	return js.Streams + js.HAAssets
+	return js.Streams + js.HAAssets // HAAssets counts Raft groups
 }
 
-// Led returns the users' streams that this node leads.
-func (s *Server) Led() (led []server.StreamDetail) {
+// LedStreams returns the users' streams that this node leads.
+func (s *Server) LedStreams() (led []server.StreamDetail) {
 	all, err := s.NATS.Jsz(&server.JSzOptions{Account: streams.AccountBus, Streams: true, StreamLeaderOnly: true})
 	if err != nil {
 		return nil // JetStream is not running
@@ -97,6 +97,7 @@ func (s *Server) LimitUsersStore(bytes int64) {
 	}
 	limits := bus.JetStreamUsage().Limits
 	limits.MaxStore = bytes
+	// The key "" sets limits that are not tiered by replica count.
 	if err := bus.UpdateJetStreamLimits(map[string]server.JetStreamAccountLimits{"": limits}); err != nil {
 		s.cfg.Log.Warn("cannot change the limit of users' streams", "error", err)
 	}

@@ -9,6 +9,10 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
+// The daemon learns of the embedded server's failures from its log. seam.Events recognizes certain log lines, and
+// calls hooks on the goroutine that logged them. workaround.Set.CountIfOn reports whether the operator has left a
+// workaround on, and counts an action if so.
+
 // ErrFailed is wrapped by the errors that report a fatal failure of the embedded server.
 var ErrFailed = errors.New("the embedded server failed")
 

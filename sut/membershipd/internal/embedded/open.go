@@ -27,6 +27,10 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
+// This file assembles the embedded nats-server and the components that work around its bugs. Most of them hook into the
+// server through cfg.Events, which calls them when the server logs certain lines, such as the opening of a stream. The
+// operator can turn each workaround off.
+
 // Open repairs and prepares a node's store, and returns a server with its hooks installed. It is the only safe way to
 // open the store, because a plain nats-server drops messages while doing so. The caller must start the server and then
 // call StartGuards.
@@ -40,37 +44,45 @@ func Open(ctx, serverCtx context.Context, cfg Config) (s *Server, err error) {
 		return nil, err
 	}
 	s = &Server{cfg: cfg}
-	set := workaround.FromContext(serverCtx)
-	if set.CountIfOn(workaround.MirrorReads) {
+	workarounds := workaround.FromContext(serverCtx)
+	// CountIfOn reports whether a workaround is on, like On, and also counts a use of it.
+	if workarounds.CountIfOn(workaround.MirrorReads) {
 		seam.ShortenSourceWait()
 	}
 	// Without this flag, a replica that catches up from a snapshot does not learn its position in each source.
-	cfg.Options.FeatureFlags = map[string]bool{server.FeatureFlagJsSnapshotSources: set.On(workaround.SaveSourcePositions)}
+	cfg.Options.FeatureFlags = map[string]bool{
+		server.FeatureFlagJsSnapshotSources: workarounds.On(workaround.SaveSourcePositions)}
 	if s.NATS, err = server.NewServer(cfg.Options); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrFailed, err)
 	}
-	if err := cfg.Admit(s); err != nil {
+	if err := cfg.SetUpAuth(s); err != nil {
 		return nil, err
 	}
-	if cfg.Alone {
+	if cfg.SingleNode {
 		seam.AllowSingleNode(s.NATS)
 	}
-	cfg.Guard.Use(s.NATS)
-	cfg.Events.On(seam.BadRecord, func(bad seam.Event) { cfg.preserveDamagedBlock(set, bad) })
-	s.QuarantineDir = &diverged.Dir{DataDir: cfg.DataDir, Key: cfg.Keys.Key}
-	s.Leadership = leadership.New(s.NATS, cfg.Log)
-	s.Calls = calls.New(s.NATS, set, s.Leadership, s.QuarantineDir, cfg.Log, cfg.Fail)
+	cfg.RepairGuard.Use(s.NATS) // RepairGuard verifies and repairs the store's files
+	cfg.Events.On(seam.BadRecord, func(bad seam.Event) { cfg.preserveDamagedBlock(workarounds, bad) })
+	s.QuarantineDir = &diverged.Dir{DataDir: cfg.DataDir, Key: cfg.Keys.Key} // quarantines discarded messages
+	s.Leadership = leadership.New(s.NATS, cfg.Log)                           // carries out step-downs and campaigns
+	// CallGuard intercepts JetStream API requests.
+	s.CallGuard = calls.New(s.NATS, workarounds, s.Leadership, s.QuarantineDir, cfg.Log, cfg.Fail)
+	// Probation keeps a returning replica from serving until it agrees with a peer.
+	// BeforeApply is a closure because s.LogReplay is set only later, by installOpenHooks.
 	s.Probation = probation.New(probation.Config{Server: s.NATS, Log: cfg.Log, Leadership: s.Leadership,
-		OnRelease: cfg.Released, StartsAlone: cfg.Alone, CampaignOnRelease: cfg.Campaigns, Workarounds: set,
-		BeforeApply: func(m seam.Machine) { s.Keeper.BeforeApply(m) }})
+		OnRelease: cfg.OnProbationEnd, StartsAlone: cfg.SingleNode, CampaignOnRelease: cfg.CampaignAfterProbation,
+		Workarounds: workarounds,
+		BeforeApply: func(m seam.Machine) { s.LogReplay.BeforeApply(m) }})
 	s.Probation.Attach(cfg.Events)
 	if err := s.installOpenHooks(serverCtx, crashed); err != nil {
 		return nil, err
 	}
-	// The order matters: group commit must see a new consumer before Calls saves the consumer's start position.
-	s.groups = groupcommit.New(s.NATS, cfg.Events, set, func(err error) { cfg.Fail(fmt.Errorf("%w: %w", ErrFailed, err)) })
-	s.Calls.RegisterHooks(cfg.Events) //nolint:contextcheck // the server calls the hooks
-	s.InFlight = inflight.New(s.NATS, cfg.Events)
+	// The order matters: group commit must see a new consumer before CallGuard saves the consumer's start position.
+	s.groupCommit = groupcommit.New(s.NATS, cfg.Events, workarounds,
+		func(err error) { cfg.Fail(fmt.Errorf("%w: %w", ErrFailed, err)) })
+	s.CallGuard.RegisterHooks(cfg.Events) //nolint:contextcheck // the server calls the hooks
+	// PullTracker ends the pull requests that a deposed consumer leader still holds.
+	s.PullTracker = inflight.New(s.NATS, cfg.Events)
 	if err := cfg.Events.Attach(s.NATS, cfg.Options.Debug); err != nil {
 		return nil, err
 	}
@@ -79,13 +91,13 @@ func Open(ctx, serverCtx context.Context, cfg Config) (s *Server, err error) {
 
 // preserveDamagedBlock keeps the server from truncating a block with a bad record, which would hide the damage. The
 // process then exits, and the next start repairs the block.
-func (cfg Config) preserveDamagedBlock(set *workaround.Set, bad seam.Event) {
-	if !set.On(workaround.BadRecord) {
+func (cfg Config) preserveDamagedBlock(workarounds *workaround.Set, bad seam.Event) {
+	if !workarounds.On(workaround.BadRecord) {
 		return
 	}
-	if !cfg.Guard.MayRebuild(bad.Path) {
-		set.Count(workaround.BadRecord)
-		bad.Block()
+	if !cfg.RepairGuard.MayRebuild(bad.Path) {
+		workarounds.Count(workaround.BadRecord)
+		bad.Block() // suspends the server's goroutine until the process exits
 	}
 }
 
@@ -94,7 +106,7 @@ func (cfg Config) prepareFiles(ctx context.Context) (bool, error) {
 	if err := calls.DropUnfinishedRestores(cfg.DataDir, streams.AccountBus, cfg.Log); err != nil {
 		return false, fmt.Errorf("drop an unfinished restore: %w", err)
 	}
-	if repaired, err := cfg.Guard.Repair(ctx, cfg.Peers); !repaired {
+	if repaired, err := cfg.RepairGuard.Repair(ctx, cfg.Peers); !repaired {
 		return false, err
 	}
 	if cfg.Resync != nil {
@@ -102,10 +114,11 @@ func (cfg Config) prepareFiles(ctx context.Context) (bool, error) {
 			return false, err
 		}
 	}
-	if err := cfg.Convert(ctx); err != nil {
+	if err := cfg.ConvertEncryption(ctx); err != nil { // to the configured encryption
 		return false, err
 	}
-	err := cfg.Guard.ProtectCompressed(context.WithoutCancel(ctx))
+	// Decompress the blocks that the server's recovery would destroy. This must follow all other repairs.
+	err := cfg.RepairGuard.ProtectCompressed(context.WithoutCancel(ctx))
 	return err == nil, err
 }
 
@@ -117,17 +130,21 @@ func (s *Server) installOpenHooks(ctx context.Context, crashed bool) error {
 	if err != nil && !errors.Is(err, store.ErrNoStore) {
 		return fmt.Errorf("list the Raft logs: %w", err)
 	}
-	set := workaround.FromContext(ctx)
-	opened, err := opening.Prepare(keys, s.cfg.DataDir, set)
-	s.Keeper = replay.New(replay.Config{Server: s.NATS, Logs: logs, Log: s.cfg.Log, ConfigWithLimits: opened.ConfigWithLimits,
-		Crashed: crashed, Workarounds: set, MaintainStream: func(m seam.Machine) { s.groups.RefreshStream(m) }})
+	workarounds := workaround.FromContext(ctx)
+	// Prepare lifts the limits of some streams until they are open. Its error is returned at the end.
+	opened, err := opening.Prepare(keys, s.cfg.DataDir, workarounds)
+	// LogReplay makes the replay of Raft logs after a restart safe.
+	s.LogReplay = replay.New(replay.Config{Server: s.NATS, Logs: logs, Log: s.cfg.Log,
+		ConfigWithLimits: opened.ConfigWithLimits, Crashed: crashed, Workarounds: workarounds,
+		MaintainStream: func(m seam.Machine) { s.groupCommit.RefreshStream(m) }})
+	// Fail stops the node, and ignores a nil error.
 	s.cfg.Events.On(seam.StreamOpening, func(e seam.Event) { s.cfg.Fail(opened.RestoreMetadata(e.Account, e.Stream)) })
 	s.cfg.Events.On(seam.StreamOpened, func(e seam.Event) {
-		// This must precede Finish, which restores the limits: removed messages must not count towards them.
-		s.cfg.Fail(s.Keeper.PrepareReplay(ctx, e.Account, e.Stream))
-		s.cfg.Guard.Recovered(e.Account, e.Stream)
+		// This must precede FinishOpening, which restores the limits: removed messages must not count towards them.
+		s.cfg.Fail(s.LogReplay.PrepareReplay(ctx, e.Account, e.Stream))
+		s.cfg.RepairGuard.Recovered(e.Account, e.Stream)
 		s.cfg.Fail(opened.FinishOpening(s.NATS, e.Account, e.Stream))
-		s.Keeper.RewriteEmptiedBlocks(e.Account, e.Stream)
+		s.LogReplay.RewriteEmptiedBlocks(e.Account, e.Stream)
 	})
 	return err
 }
@@ -136,20 +153,21 @@ func (s *Server) installOpenHooks(ctx context.Context, crashed bool) error {
 // sys a connection in the system account. healthy reports this node's health, and peersUp which other nodes are up.
 func (s *Server) StartGuards(ctx context.Context, tasks *supervisor.Group, sys *nats.Conn, healthy func() bool,
 	peersUp func() map[string]bool) error {
-	if err := s.groups.Start(ctx, tasks.WaitGroup("group commit")); err != nil {
+	if err := s.groupCommit.Start(ctx, tasks.WaitGroup("group commit")); err != nil {
 		return err
 	}
-	if err := s.Calls.Start(ctx, tasks.WaitGroup("JetStream calls"), sys, healthy); err != nil {
+	if err := s.CallGuard.Start(ctx, tasks.WaitGroup("JetStream calls"), sys, healthy); err != nil {
 		return err
 	}
 	tasks.GoOrFail("probation", s.Probation.Run)
 	tasks.GoOrFail("replay", func(ctx context.Context) error {
-		return s.Keeper.Run(ctx, streams.AccountBus, streams.AccountControl)
+		return s.LogReplay.Run(ctx, streams.AccountBus, streams.AccountControl)
 	})
-	tasks.Go("clean-up of stores", s.Keeper.CleanStores)
+	tasks.Go("clean-up of stores", s.LogReplay.CleanStores)
 	tasks.GoOrFail("edit barrier", func(ctx context.Context) error {
 		return edits.Run(ctx, edits.Config{Server: s.NATS, SysConn: sys, Log: s.cfg.Log, Peers: peersUp,
-			Checkpoint: s.Keeper.Checkpoint, PauseGroupCommit: s.groups.Pause, OnMissedCheckpoint: s.Probation.OnMisorderedUpdate})
+			Checkpoint: s.LogReplay.Checkpoint, PauseGroupCommit: s.groupCommit.Pause,
+			OnMissedCheckpoint: s.Probation.OnMisorderedUpdate})
 	})
 	return nil
 }

@@ -29,9 +29,9 @@ func (s *Server) reportRecoveryProgress(ctx context.Context) (stop func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		defer s.cfg.Guard.SetReason("")
-		for before > 0 && await.Sleep(ctx, time.Second) {
-			s.cfg.Guard.SetReason(fmt.Sprintf("starting: the embedded server recovers the store (%d MiB read)",
+		defer s.cfg.RepairGuard.SetReason("")             // RepairGuard holds the reason why the node is not ready
+		for before > 0 && await.Sleep(ctx, time.Second) { // 0 means that the platform has no counter
+			s.cfg.RepairGuard.SetReason(fmt.Sprintf("starting: the embedded server recovers the store (%d MiB read)",
 				(bytesRead()-before)>>20))
 		}
 	}()

@@ -16,8 +16,14 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// StopGrace is how long Stop waits for the server to shut down.
-const StopGrace = 3 * time.Second
+// This file has the ways to stop the embedded server. LameDuckShutdown is the orderly one, and StopWithTimeout is for
+// failures. A server can hang on a failing disk, so most waits use await.AtMost, which runs a function in a goroutine
+// and stops waiting for it after a timeout. The server also blocks for good when it tries to read a damaged message
+// block, which repair.Guard.Await detects. Server.Leadership makes the daemon's Raft step-downs, and counts them by
+// reason.
+
+// StopTimeout is how long StopWithTimeout waits for the server to shut down.
+const StopTimeout = 3 * time.Second
 
 // shutdownStallTimeout is how long the shutdown may go without progress once the lame duck period is over. Closing a
 // single stream can take seconds on a slow disk.
@@ -29,16 +35,17 @@ func (s *Server) StopAndWait() {
 	s.NATS.WaitForShutdown()
 }
 
-// shutDown is StopAndWait for a node whose Raft groups continue without it: it first announces the shutdown to
+// announceAndStop is StopAndWait for a node whose Raft groups continue without it: it first announces the shutdown to
 // Leadership.
-func (s *Server) shutDown() {
+func (s *Server) announceAndStop() {
 	s.Leadership.RecordShutdown(leadership.Shutdown)
 	s.StopAndWait()
 }
 
-// Stop shuts the server down. It does not wait longer than StopGrace, because a server that is starting can hang.
-func (s *Server) Stop() {
-	if _, inTime := await.AtMost(StopGrace, s.shutDown); !inTime {
+// StopWithTimeout shuts the server down. It does not wait longer than StopTimeout, because a server that is starting
+// can hang.
+func (s *Server) StopWithTimeout() {
+	if _, inTime := await.AtMost(StopTimeout, s.announceAndStop); !inTime {
 		s.cfg.Log.Warn("the embedded server did not stop in time")
 	}
 }
@@ -55,9 +62,11 @@ func (s *Server) Resign(ctx context.Context) {
 	})
 }
 
-// LameDuck moves leaders and clients to the other nodes over the given duration, and then stops the server. It gives
-// up if the shutdown stalls or needs a damaged block. It reports whether the server stopped cleanly.
-func (s *Server) LameDuck(duration time.Duration) (stopped bool) {
+// LameDuckShutdown moves leaders and clients to the other nodes over the given duration, and then stops the server. It
+// gives up if the shutdown stalls or needs a damaged block. It reports whether the server stopped cleanly.
+func (s *Server) LameDuckShutdown(duration time.Duration) (stopped bool) {
+	// A deliberate bug for testing the fault-injection harness. It is never compiled into a release.
+	// The mapping diverts all messages, so publishes are lost during the lame duck period.
 	if mutant.Planted == mutant.LameDuckDrops {
 		if bus, err := s.NATS.LookupAccount(streams.AccountBus); err == nil {
 			_ = bus.AddMapping(">", "unibus.draining.>")
@@ -65,27 +74,30 @@ func (s *Server) LameDuck(duration time.Duration) (stopped bool) {
 	}
 	var inTime bool
 	lameDuckEnd := time.Now().Add(duration)
-	completed := s.cfg.Guard.Await(func() {
+	blocked := !s.cfg.RepairGuard.Await(func() {
 		countOpen := s.openPartsCounter()
+		// AtMost returns when the lame duck period is over, and done tells when the shutdown is. After that period,
+		// the shutdown may go on for as long as the number of open parts keeps changing.
 		done, _ := await.AtMost(duration, func() {
 			if duration > 0 {
 				s.Leadership.RecordShutdown(leadership.LameDuck)
 				s.NATS.LameDuckShutdown()
 			}
-			s.shutDown()
+			s.announceAndStop()
 		})
 		inTime = stall.Await(done, shutdownStallTimeout, countOpen)
 	})
 	switch {
-	case !completed:
+	case blocked:
 		s.cfg.Log.Warn("ending lame duck mode early: the embedded server is blocked on a damaged block")
-		_, _ = await.AtMost(StopGrace, s.Clients().CloseAll)
+		_, _ = await.AtMost(StopTimeout, s.Clients().CloseAll)
 	case !inTime:
 		s.cfg.Log.Warn("the lame duck took too long")
-		_, _ = await.AtMost(StopGrace, s.Clients().CloseAll)
-		s.Stop()
+		_, _ = await.AtMost(StopTimeout, s.Clients().CloseAll)
+		s.StopWithTimeout()
 	default:
-		s.noteCleanStop(max(time.Since(lameDuckEnd), 0))
+		closingTime := max(time.Since(lameDuckEnd), 0)
+		s.noteCleanStop(closingTime)
 		return true
 	}
 	return false
@@ -107,8 +119,8 @@ func (s *Server) openPartsCounter() func() int {
 // the disk hangs. Recording syncs every stream, which can take as long as closing them did, so closingTime is added to
 // the timeout.
 func (s *Server) noteCleanStop(closingTime time.Duration) {
-	await.AtMost(StopGrace+closingTime, func() {
-		if err := s.cfg.Guard.NoteCleanStop(); err != nil {
+	await.AtMost(StopTimeout+closingTime, func() {
+		if err := s.cfg.RepairGuard.NoteCleanStop(); err != nil {
 			s.cfg.Log.Warn("cannot record the clean stop: the next start will read the whole store", "error", err)
 		}
 	})

@@ -48,13 +48,13 @@ func slowServer(t *testing.T, each time.Duration) *Server {
 	}
 	log := slog.New(slog.DiscardHandler)
 	return &Server{NATS: srv, Leadership: leadership.New(srv, log),
-		cfg: Config{Log: log, Guard: repair.New(repair.Config{Policy: repair.PolicyIgnore}, log)}}
+		cfg: Config{Log: log, RepairGuard: repair.New(repair.Config{Policy: repair.PolicyIgnore}, log)}}
 }
 
 func TestAStopLastsWhileStreamsClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, began := slowServer(t, shutdownStallTimeout/2), time.Now()
-		if stopped := s.LameDuck(0); !stopped || time.Since(began) < 2*shutdownStallTimeout {
+		if stopped := s.LameDuckShutdown(0); !stopped || time.Since(began) < 2*shutdownStallTimeout {
 			t.Errorf("stopped in order: %t, after %v", stopped, time.Since(began))
 		}
 	})
@@ -63,7 +63,7 @@ func TestAStopLastsWhileStreamsClose(t *testing.T) {
 func TestAStopGivesUpOnAStreamThatHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, began := slowServer(t, time.Hour), time.Now()
-		if stopped := s.LameDuck(0); stopped || time.Since(began) > shutdownStallTimeout+StopGrace+time.Second {
+		if stopped := s.LameDuckShutdown(0); stopped || time.Since(began) > shutdownStallTimeout+StopTimeout+time.Second {
 			t.Errorf("stopped in order: %t, after %v", stopped, time.Since(began))
 		}
 	})

@@ -11,7 +11,11 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 )
 
-// GuardPorts applies the file descriptor budget to the ports that nats-server listens on itself, until ctx ends.
+// This file has two background tasks that need the embedded server's private state, which package seam provides.
+
+// GuardPorts closes new connections to the ports that nats-server listens on itself while the process is short of file
+// descriptors, so that descriptors remain for the store. Each class of connections (a descriptors.Use) has its own
+// threshold. GuardPorts runs until ctx ends.
 func (s *Server) GuardPorts(ctx context.Context) {
 	for !s.NATS.ReadyForConnections(time.Second) { // the server opens its route listener asynchronously
 		if ctx.Err() != nil {
@@ -21,7 +25,7 @@ func (s *Server) GuardPorts(ctx context.Context) {
 	ports := seam.PortsOf(s.NATS)
 	var guards sync.WaitGroup
 	guard := func(use descriptors.Use, l *net.TCPListener) {
-		if l == nil {
+		if l == nil { // the server does not listen on this port
 			return
 		}
 		if err := use.Guard(ctx, l); err != nil {
@@ -34,7 +38,8 @@ func (s *Server) GuardPorts(ctx context.Context) {
 	guards.Wait()
 }
 
-// CoalesceHeartbeats sends the heartbeats of idle Raft groups together, until ctx ends.
+// CoalesceHeartbeats sends the heartbeats of idle Raft groups together, until ctx ends. In nats-server each leader has
+// its own timer, so every group would cost each node a packet and a wake-up per second.
 func (s *Server) CoalesceHeartbeats(ctx context.Context) {
 	c := seam.HeartbeatBatcher{Server: s.NATS}
 	for tick.Wait(ctx, seam.HeartbeatInterval) {

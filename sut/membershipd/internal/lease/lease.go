@@ -83,8 +83,10 @@ func (s *Set) Room(others int) error {
 	return checkDescriptorBudget(len(s.files) + others)
 }
 
+// checkDescriptorBudget returns an error unless another block may be held open, in addition to the given number. Each
+// lease costs a descriptor, so blocks have a limit of their own, and must also leave descriptors for other uses.
 func checkDescriptorBudget(open int) error {
-	if !supported || open >= descriptors.MaxBlocks() || !descriptors.Blocks.Fits() {
+	if !supported || open >= descriptors.MaxBlocks() || !descriptors.Blocks.HasRoom() {
 		return errTooMany
 	}
 	return nil
@@ -143,7 +145,7 @@ func (s *Set) watch(breaking chan os.Signal) {
 	defer signal.Stop(breaking)
 	sweep := time.NewTicker(sweepInterval)
 	defer sweep.Stop()
-	slots := make(chan struct{}, runtime.GOMAXPROCS(0))
+	slots := make(chan struct{}, runtime.GOMAXPROCS(0)) // limits the number of concurrent checks
 	for s.keepWatching() {
 		sweeping := false
 		select {

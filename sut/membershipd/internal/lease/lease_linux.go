@@ -7,6 +7,9 @@ import (
 	"syscall"
 )
 
+// This file has the Linux system calls for write leases. While a process holds a write lease on a file, the kernel
+// blocks any attempt to open that file, and sends the holder SIGIO. This is called breaking the lease; see fcntl(2).
+
 // fcntl calls fcntl(2) on f. It fails if f has been closed.
 func fcntl(f *os.File, command, argument int) (result uintptr, err error) {
 	conn, err := f.SyscallConn()
@@ -23,6 +26,7 @@ func fcntl(f *os.File, command, argument int) (result uintptr, err error) {
 	return result, err
 }
 
+// acquireLease takes a write lease on f. It fails if the file is open elsewhere.
 func acquireLease(f *os.File) error {
 	_, errOwner := fcntl(f, syscall.F_SETOWN, os.Getpid()) // signal the process, not this thread
 	_, err := fcntl(f, syscall.F_SETLEASE, syscall.F_WRLCK)
@@ -40,6 +44,7 @@ func isBreaking(f *os.File) bool {
 	return err == nil && kind != syscall.F_WRLCK
 }
 
+// duplicate returns a second descriptor for the same open file, which shares its lease.
 func duplicate(f *os.File) (*os.File, error) {
 	fd, err := fcntl(f, syscall.F_DUPFD_CLOEXEC, 0)
 	if err != nil {
@@ -50,4 +55,5 @@ func duplicate(f *os.File) (*os.File, error) {
 
 func notifyOnBreak(breaking chan<- os.Signal) { signal.Notify(breaking, syscall.SIGIO) }
 
+// supported says that this platform has leases.
 const supported = true

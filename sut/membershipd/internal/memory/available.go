@@ -15,11 +15,13 @@ import (
 
 const assumedMemory = 4 << 30 // bytes; used if the platform does not report its memory
 
-// Available returns the bytes of memory that this process may use: the minimum of the machine's memory, the process's
-// cgroup limits, and GOMEMLIMIT.
-func Available() int64 {
-	return slices.Min(append(cgroupLimits(os.DirFS("/")), cmp.Or(sysmem.Memory(), assumedMemory),
-		debug.SetMemoryLimit(-1)))
+// AvailableBytes returns the bytes of memory that this process may use: the minimum of the machine's memory, the
+// process's cgroup limits, and GOMEMLIMIT.
+func AvailableBytes() int64 {
+	limits := cgroupLimits(os.DirFS("/"))
+	machine := cmp.Or(sysmem.Memory(), assumedMemory)
+	goLimit := debug.SetMemoryLimit(-1) // a negative value only reads the limit
+	return slices.Min(append(limits, machine, goLimit))
 }
 
 // cgroupLimits returns all memory limits that apply to this process under cgroups v1 and v2.

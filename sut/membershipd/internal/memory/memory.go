@@ -45,9 +45,11 @@ type connection struct {
 	socket Socket
 	read   func() seam.ClientLoad
 
-	seam.ClientLoad // as of the last sample
-	writes          uint64
-	stalledSamples  int64 // consecutive samples with pending data but no write
+	// ClientLoad is the server's state at the last sample. Its Pending is the number of bytes that wait to be written to
+	// the client, and MaxPending is the server's limit on them.
+	seam.ClientLoad
+	writes         uint64 // Socket.Writes at the last sample
+	stalledSamples int64  // consecutive samples with pending data but no write
 }
 
 func (c *connection) sample() {
@@ -74,7 +76,7 @@ type Budget struct {
 	added []*connection // not yet moved to all
 }
 
-// NewBudget returns a Budget for a node with the given bytes of memory; see [Available].
+// NewBudget returns a Budget for a node with the given bytes of memory; see [AvailableBytes].
 func NewBudget(available int64, log *slog.Logger) *Budget {
 	return &Budget{limit: available / budgetDivisor, log: log}
 }
@@ -114,7 +116,7 @@ func (b *Budget) limitStuck() {
 		}
 	}
 	for _, conns := range stuck {
-		limit := stuckBacklogs * max(conns[0].MaxPending, server.MAX_PENDING_SIZE)
+		limit := stuckBacklogs * max(conns[0].MaxPending, server.MAX_PENDING_SIZE) // all belong to one user
 		b.shed(conns, limit, "the user's connections that do not read")
 	}
 }
@@ -136,7 +138,7 @@ func (b *Budget) shed(conns []*connection, limit int64, scope string) {
 		}
 		c.socket.Drop()
 		excess -= c.size()
-		c.ClientLoad = seam.ClientLoad{Closed: true}
+		c.ClientLoad = seam.ClientLoad{Closed: true} // so that the next limit does not count it again
 		closed[c.user]++
 	}
 	for user, n := range closed {

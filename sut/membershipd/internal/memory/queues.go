@@ -8,11 +8,12 @@ const (
 	maxQueueFactor = 8
 )
 
-// StreamQueue returns the default limits of a stream's queue of incoming publishes, given the result of [Available].
+// StreamQueueLimits returns the default limits of a stream's queue of incoming publishes, given the result of
+// [AvailableBytes].
 //
 // A stream that syncs every write drains its queue more slowly than on plain nats-server, so the same burst needs a
 // longer queue. The limits are one to eight times nats-server's defaults, depending on the node's memory.
-func StreamQueue(available int64) (bytes int64, msgs int) {
+func StreamQueueLimits(available int64) (bytes int64, msgs int) {
 	bytes = min(max(available/queueDivisor, serverQueueBytes), maxQueueFactor*serverQueueBytes)
 	return bytes, int(bytes * serverQueueMsgs / serverQueueBytes)
 }

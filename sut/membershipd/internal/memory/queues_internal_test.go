@@ -14,7 +14,7 @@ func TestStreamQueueFollowsTheMemory(t *testing.T) {
 		{8 << 30, 512 << 20, 400_000},
 		{math.MaxInt64, 1 << 30, 800_000},
 	} {
-		if bytes, msgs := StreamQueue(c.available); bytes != c.bytes || msgs != c.msgs {
+		if bytes, msgs := StreamQueueLimits(c.available); bytes != c.bytes || msgs != c.msgs {
 			t.Errorf("with %d bytes of memory, the queue takes %d bytes and %d messages", c.available, bytes, msgs)
 		}
 	}

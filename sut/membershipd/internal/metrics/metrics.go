@@ -1,4 +1,5 @@
-// Package metrics exports a node's Prometheus metrics. MONITORING.md describes them.
+// Package metrics exports a node's Prometheus metrics. The table in docs/monitor.md is generated from
+// their help texts.
 //
 // [Counters] are updated as events happen. All other metrics are computed from [Sources] at each scrape.
 package metrics
@@ -49,12 +50,12 @@ func New() *Counters {
 
 // Sources supplies the values that are read at each scrape.
 type Sources struct {
-	Status func() health.Status
-	Store  func() health.Store
-	Counts func() Counts
-	Led    func() []server.StreamDetail // the users' streams that this node leads
-	Moves  func() map[leadership.Reason]uint64
-	TLS    *certs.Set
+	Status      func() health.Status
+	Store       func() health.Store
+	Counts      func() Counts
+	LedStreams  func() []server.StreamDetail // the users' streams that this node leads
+	LeaderMoves func() map[leadership.Reason]uint64
+	TLS         *certs.Set
 
 	FailoverAfter time.Duration
 }
@@ -64,16 +65,21 @@ func (m *Counters) Handler(from Sources) http.Handler {
 	// Also export the live heap size, which shows how much memory users and streams take.
 	runtimeMetrics := collectors.WithGoCollectorRuntimeMetrics(
 		collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile(`^/gc/heap/live:bytes$`)})
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(collectors.NewGoCollector(runtimeMetrics),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	registry.MustRegister(m.daemonCollectors(from)...)
+	return promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
+}
+
+// daemonCollectors returns the collectors of all metrics whose names begin with "unibus_".
+func (m *Counters) daemonCollectors(from Sources) []prometheus.Collector {
 	failoverAfter := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "unibus_failover_after_seconds",
 		Help: "The setting --failover-after: how long this node waits for a silent leader."}, from.FailoverAfter.Seconds)
-	registry := prometheus.NewRegistry()
-	registry.MustRegister(collectors.NewGoCollector(runtimeMetrics),
-		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
-		m.requests, m.latency, m.logins, m.Snapshots, failoverAfter,
-		&nodeCollector{from.Status, from.Counts}, tlsCollector{from.TLS}, mirrorCollector{from.Led},
-		scrubCollector{from.Store}, movesCollector(from.Moves))
-	return promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
+	return []prometheus.Collector{m.requests, m.latency, m.logins, m.Snapshots, failoverAfter,
+		&nodeCollector{from.Status, from.Counts}, tlsCollector{from.TLS}, mirrorCollector{from.LedStreams},
+		scrubCollector{from.Store}, movesCollector(from.LeaderMoves)}
 }
 
 // Request records a control API request and its latency.
@@ -82,8 +88,8 @@ func (m *Counters) Request(endpoint, code string, took time.Duration) {
 	m.latency.WithLabelValues(endpoint).Observe(took.Seconds())
 }
 
-// Login records the outcome of a login by a client that presented a valid signature.
-func (m *Counters) Login(ok bool) {
+// RecordLogin records the outcome of a login by a client that presented a valid signature.
+func (m *Counters) RecordLogin(ok bool) {
 	outcome := "refused"
 	if ok {
 		outcome = "accepted"

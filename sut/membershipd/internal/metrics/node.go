@@ -8,14 +8,19 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/health"
 )
 
-// Counts are the figures that the status of a node lacks.
+// This file exports a node's health status, which /healthz is based on too, as Prometheus metrics. The control plane is
+// the daemon's own data, such as users and roles, which it keeps in key-value buckets and an audit stream.
+//
+// The helper gauge puts "unibus_" before each name. A new metric must be added to both Describe and Collect.
+
+// Counts holds the values that [health.Status] does not include.
 type Counts struct {
 	Routes, Clients               int
 	ProbeFailures, SessionsClosed uint64
 	LastBackup                    *time.Time // nil while unknown
 }
 
-// nodeCollector reads the latest judgement at each scrape.
+// nodeCollector reports the node's latest health status at each scrape.
 type nodeCollector struct {
 	status func() health.Status
 	counts func() Counts
@@ -38,10 +43,10 @@ var (
 	descBytes    = gauge("bucket_bytes", "Size of a control-plane stream, including history.", "bucket")
 	descMaxBytes = gauge("bucket_max_bytes", "Maximum size of a control-plane stream.", "bucket")
 	descPeer     = gauge("peer_seen_seconds", "Time since the last sign of another node; -1 for never.", "peer")
-	descClock    = gauge("clock_ahead_seconds", "How far this node's clock is ahead of another one's, within a second.",
+	descClock    = gauge("clock_ahead_seconds",
+		"How far this node's clock is ahead of another one's, within a second.",
 		"peer")
-	descProbe = gauge("probe_age_seconds",
-		"Time since the start of the last successful write through a quorum; -1 for never.")
+	descProbe       = gauge("probe_age_seconds", "Time since the start of the last successful write through a quorum; -1 for never.")
 	descAge         = gauge("judgement_age_seconds", "Time since the last judgement of readiness.")
 	descDegraded    = gauge("posture_degraded", "1 if the loss of one more node may stop the control plane.")
 	descRoutes      = gauge("routes", "Open routes.")
@@ -49,7 +54,8 @@ var (
 	descUsers       = gauge("users", "Users that this node knows, including disabled ones.")
 	descQuarantined = gauge("quarantined_records",
 		"Stored records of users, roles, rooms and members that this build does not understand. They grant nothing.")
-	descUsersAge    = gauge("users_age_seconds", "Time since the users were last known to be current; -1 for never.")
+	descUsersAge = gauge("users_age_seconds",
+		"Time since the users were last known to be current; -1 for never.")
 	descUsersLoaded = gauge("users_loaded", "1 if all records about users were read since the process started.")
 	descApplied     = gauge("users_applied_revision", "Last revision of a bucket that this node has applied.", "bucket")
 	descSessions    = gauge("user_sessions", "Open connections of users.")
@@ -61,12 +67,13 @@ var (
 	descAuditBytes = gauge("store_audit_bytes", "Bytes of the store that the audit before this start verified.")
 	descAuditTook  = gauge("store_audit_seconds", "Duration of that audit.")
 	descDamaged    = gauge("store_damaged", "1 while the store has damage that is not repaired yet.")
-	descRepaired   = gauge("store_repaired",
-		"Streams and Raft logs that were damaged and that this node repaired before it started.")
-	descLost   = gauge("store_lost", "Streams that lost acknowledged messages, until a person removes the reports.")
+	descRepaired   = gauge("store_repaired", "Streams and Raft logs that were damaged and that this node repaired before it started.")
+	descLost       = gauge("store_lost",
+		"Streams that lost acknowledged messages, until a person removes the reports.")
 	descBackup = gauge("last_backup_timestamp_seconds",
 		"When all streams were last backed up, or else the cluster first started, in Unix time.")
-	descProbeFailed = prometheus.NewDesc("unibus_probe_failures_total", "Failed writes of the probe.", nil, nil)
+	descProbeFailed = prometheus.NewDesc("unibus_probe_failures_total",
+		"Failed writes of the probe.", nil, nil)
 )
 
 // Describe implements prometheus.Collector.
@@ -90,32 +97,33 @@ func (c *nodeCollector) Collect(ch chan<- prometheus.Metric) {
 	set := func(d *prometheus.Desc, v float64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
-	s, counts := c.status(), c.counts()
-	set(descInfo, 1, s.Node, s.Version)
-	set(descReady, boolValue(s.Ready))
-	collectData(s, set)
-	collectWorkarounds(s.Server.Workarounds, ch)
-	collectReplicas(s.Replicas, ch)
-	set(descHave, float64(s.Quorum.Have))
-	set(descNeed, float64(s.Quorum.Need))
-	set(descSize, float64(s.ClusterSize))
-	if s.MetaLeader != "" {
-		set(descLeader, 1, s.MetaLeader)
+	status, counts := c.status(), c.counts()
+	set(descInfo, 1, status.Node, status.Version)
+	set(descReady, boolValue(status.Ready))
+	collectData(status, set)
+	collectWorkarounds(status.Server.Workarounds, ch)
+	collectReplicas(status.Replicas, ch)
+	set(descHave, float64(status.Quorum.Have))
+	set(descNeed, float64(status.Quorum.Need))
+	set(descSize, float64(status.ClusterSize))
+	if status.MetaLeader != "" {
+		set(descLeader, 1, status.MetaLeader)
 	}
-	set(descIsLeader, boolValue(s.MetaLeader == s.Node))
-	set(descWant, float64(s.Posture.Replicas))
-	set(descProbe, s.ProbeSeconds)
-	set(descAge, s.AgeSeconds)
-	set(descDegraded, boolValue(s.Posture.State != health.PostureOK))
-	for _, p := range s.Peers {
+	set(descIsLeader, boolValue(status.MetaLeader == status.Node))
+	set(descWant, float64(status.Posture.Replicas))
+	set(descProbe, status.ProbeSeconds)
+	set(descAge, status.AgeSeconds)
+	set(descDegraded, boolValue(status.Posture.State != health.PostureOK))
+	for _, p := range status.Peers {
 		set(descPeer, p.SeenSeconds, p.Name)
 		if p.ClockAheadSeconds != nil {
 			set(descClock, *p.ClockAheadSeconds, p.Name)
 		}
 	}
-	streams := s.Buckets
-	if s.Audit.Name != "" {
-		streams = append(streams[:len(streams):len(streams)], s.Audit)
+	streams := status.Buckets
+	if status.Audit.Name != "" {
+		// Limit the capacity, so that append copies the slice and does not write into the shared status.
+		streams = append(streams[:len(streams):len(streams)], status.Audit)
 	}
 	for _, b := range streams {
 		set(descReplicas, float64(b.Replicas), b.Name)
@@ -126,26 +134,26 @@ func (c *nodeCollector) Collect(ch chan<- prometheus.Metric) {
 			set(descMaxBytes, float64(b.MaxBytes), b.Name)
 		}
 	}
-	set(descUsers, float64(s.Access.Users))
-	set(descQuarantined, float64(s.Access.Quarantines))
-	set(descUsersAge, s.Access.AgeSeconds)
-	set(descUsersLoaded, boolValue(s.Access.Loaded))
-	set(descSessions, float64(s.Access.Sessions))
-	set(descEnforce, boolValue(s.Posture.Enforce))
-	set(descAuditBytes, float64(s.Store.AuditedBytes))
-	set(descAuditTook, s.Store.AuditSeconds)
-	set(descDamaged, boolValue(len(s.Store.Damaged) > 0))
-	set(descRepaired, float64(len(s.Store.Repaired)))
-	set(descRebuilt, float64(len(s.Store.Repaired)))
-	set(descLost, float64(len(s.Store.Lost)))
+	set(descUsers, float64(status.Access.Users))
+	set(descQuarantined, float64(status.Access.Quarantines))
+	set(descUsersAge, status.Access.AgeSeconds)
+	set(descUsersLoaded, boolValue(status.Access.Loaded))
+	set(descSessions, float64(status.Access.Sessions))
+	set(descEnforce, boolValue(status.Posture.Enforce))
+	set(descAuditBytes, float64(status.Store.AuditedBytes))
+	set(descAuditTook, status.Store.AuditSeconds)
+	set(descDamaged, boolValue(len(status.Store.Damaged) > 0))
+	set(descRepaired, float64(len(status.Store.Repaired)))
+	set(descRebuilt, float64(len(status.Store.Repaired))) // a deprecated alias
+	set(descLost, float64(len(status.Store.Lost)))
 	if at := counts.LastBackup; at != nil {
 		set(descBackup, float64(at.Unix()))
 	}
-	for bucket, revision := range s.Access.Applied {
+	for bucket, revision := range status.Access.Applied {
 		set(descApplied, float64(revision), bucket)
 	}
 	ch <- prometheus.MustNewConstMetric(descKicked, prometheus.CounterValue, float64(counts.SessionsClosed))
-	ch <- prometheus.MustNewConstMetric(descRewinds, prometheus.CounterValue, float64(s.Access.Rewinds))
+	ch <- prometheus.MustNewConstMetric(descRewinds, prometheus.CounterValue, float64(status.Access.Rewinds))
 	set(descRoutes, float64(counts.Routes))
 	set(descConnections, float64(counts.Clients))
 	ch <- prometheus.MustNewConstMetric(descProbeFailed, prometheus.CounterValue, float64(counts.ProbeFailures))

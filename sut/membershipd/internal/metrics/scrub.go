@@ -7,11 +7,15 @@ import (
 )
 
 var (
-	descScrubProgress = gauge("scrub_progress_ratio", "The part of the scrub's current or last pass that is done.")
-	descScrubLast     = gauge("scrub_last_pass_timestamp_seconds", "When the whole store was last verified.")
-	descScrubInterval = gauge("scrub_interval_seconds", "The pause between two passes; 0 if the scrub is off.")
-	descUnverified    = gauge("store_unverified_bytes", "Blocks that the node verifies before the server reads them.")
-	descScrubBytes    = prometheus.NewDesc("unibus_scrub_bytes_total", "Bytes that the scrub has read.", nil, nil)
+	descScrubProgress = gauge("scrub_progress_ratio",
+		"The part of the scrub's current or last pass that is done.")
+	descScrubLast = gauge("scrub_last_pass_timestamp_seconds",
+		"When the whole store was last verified.")
+	descScrubInterval = gauge("scrub_interval_seconds",
+		"The pause between two passes; 0 if the scrub is off.")
+	descUnverified = gauge("store_unverified_bytes",
+		"Blocks that the node verifies before the server reads them.")
+	descScrubBytes = prometheus.NewDesc("unibus_scrub_bytes_total", "Bytes that the scrub has read.", nil, nil)
 )
 
 // scrubCollector reports the progress of the scrub, the background verification of the store.

@@ -1,6 +1,6 @@
 // Package rules checks that a change to users, roles, rooms or room members is consistent with the existing records.
 // Nodes and clients share these checks: a node runs them before each write, and a client runs them for every step of
-// an access file before it applies the first.
+// an access file before it applies the first. A room is a named set of subjects that its members share.
 package rules
 
 import (
@@ -11,8 +11,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/access"
 )
 
-// FullAt is the usage, in percent of its size limit, at which a bucket stops accepting new records.
-const FullAt = 90
+// FullPercent is the usage, in percent of its size limit, at which a bucket stops accepting new records.
+const FullPercent = 90
 
 // Error codes of the control API.
 const (
@@ -23,15 +23,16 @@ const (
 
 // Rules checks changes against the records in Index. Its methods change nothing.
 type Rules struct {
-	Index *access.Index
-	// Reserved reports whether a key can log in without a user record: a node's key or a static key.
-	Reserved func(key string) bool
-	// Refusal builds a control API error. It is injected because the control package imports this one.
-	Refusal func(code, message string) error
+	Index *access.Index // an in-memory copy of the records
+	// IsReservedKey reports whether a key can log in without a user record: a node's key, or a static key, which
+	// is listed in a file on the nodes.
+	IsReservedKey func(key string) bool
+	// NewError builds a control API error. It is injected because the control package imports this one.
+	NewError func(code, message string) error
 }
 
 func (r Rules) refuse(code, format string, args ...any) error {
-	return r.Refusal(code, fmt.Sprintf(format, args...))
+	return r.NewError(code, fmt.Sprintf(format, args...))
 }
 
 // Encode returns the stored form of a record. It refuses a record that is too large.
@@ -55,25 +56,25 @@ func (r Rules) User(name string) (access.StoredUser, error) {
 	return u, nil
 }
 
-// AddUser checks a new user. The caller must have established that the name is not taken.
-func (r Rules) AddUser(u access.User) error {
-	if _, ok := r.Index.QuarantinedUser(u.Name); ok {
+// CheckAddUser checks a new user. The caller must have established that the name is not taken.
+func (r Rules) CheckAddUser(u access.User) error {
+	if _, ok := r.Index.QuarantinedUser(u.Name); ok { // a record is stored under this name, but is invalid
 		return r.refuse(conflict, "the record of the user %q is quarantined; \"user show\" says why", u.Name)
 	}
 	if other, ok := r.Index.Lookalike(u.Name); ok {
 		return r.refuse(conflict, "the name %q looks like that of the user %q", u.Name, other)
 	}
-	return r.ChangeUser(access.User{}, u)
+	return r.CheckChangeUser(access.User{}, u)
 }
 
-// ChangeUser checks an update to a user. It checks only the fields that change, so that a user whose record is already
-// inconsistent can still be disabled.
-func (r Rules) ChangeUser(old, next access.User) error {
+// CheckChangeUser checks an update to a user. It checks only the fields that change, so that a user whose record is
+// already inconsistent can still be disabled.
+func (r Rules) CheckChangeUser(old, next access.User) error {
 	if next.Key != old.Key {
 		if holder, ok := r.Index.Holder(next.Key); ok {
 			return r.refuse(conflict, "the key belongs to the user %q", holder)
 		}
-		if r.Reserved(next.Key) {
+		if r.IsReservedKey(next.Key) {
 			return r.refuse(conflict, "the key belongs to a node or is a static key")
 		}
 	}
@@ -83,8 +84,8 @@ func (r Rules) ChangeUser(old, next access.User) error {
 	return r.checkAdminRemains(old, next)
 }
 
-// DeleteUser refuses to delete a user who owns a room or is the last administrator.
-func (r Rules) DeleteUser(name string) error {
+// CheckDeleteUser refuses to delete a user who owns a room or is the last administrator.
+func (r Rules) CheckDeleteUser(name string) error {
 	if rooms := r.Index.Owned(name); len(rooms) > 0 {
 		return r.refuse(conflict, "%q owns rooms: give them to another user first: %s", name, strings.Join(rooms, ", "))
 	}
@@ -99,17 +100,17 @@ func (r Rules) checkAdminRemains(old, next access.User) error {
 	return nil
 }
 
-// PutRole refuses to redefine a built-in role that is in use. The role's users would get the new permissions, and
+// CheckPutRole refuses to redefine a built-in role that is in use. The role's users would get the new permissions, and
 // their leaf nodes would be refused.
-func (r Rules) PutRole(name string) error {
+func (r Rules) CheckPutRole(name string) error {
 	if old, _ := r.Index.Role(name); old.Builtin && old.Users > 0 {
 		return r.refuse(conflict, "%d users have the built-in role %q: choose another name", old.Users, name)
 	}
 	return nil
 }
 
-// DeleteRole refuses to delete a role that is built in or in use.
-func (r Rules) DeleteRole(name string) error {
+// CheckDeleteRole refuses to delete a role that is built in or in use.
+func (r Rules) CheckDeleteRole(name string) error {
 	switch role, _ := r.Index.Role(name); {
 	case role.Builtin:
 		return r.refuse(invalid, "the role %q is built in", name)
@@ -119,9 +120,9 @@ func (r Rules) DeleteRole(name string) error {
 	return nil
 }
 
-// Member returns the membership record that sets a user's level in a room. The room and the user must exist, and the
+// NewMember returns the membership record that sets a user's level in a room. The room and the user must exist, and the
 // room's owner cannot be given another level.
-func (r Rules) Member(room, user, level string) (access.Member, error) {
+func (r Rules) NewMember(room, user, level string) (access.Member, error) {
 	stored, ok := r.Index.RoomRecord(room)
 	if !ok {
 		return access.Member{}, r.refuse(notFound, "there is no room %q", room)
@@ -130,6 +131,7 @@ func (r Rules) Member(room, user, level string) (access.Member, error) {
 	if err == nil && stored.Owner == user && level != access.LevelOwner {
 		err = r.refuse(conflict, "%q owns the room %q: give the room to another user first", user, room)
 	}
+	// The generations keep the membership from applying to a later user or room with the same name.
 	return access.Member{Schema: access.Schema, Room: room, User: user, Level: level,
 		RoomGeneration: stored.Generation, UserGeneration: u.Generation}, err
 }

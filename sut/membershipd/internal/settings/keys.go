@@ -6,14 +6,24 @@ import (
 	"time"
 )
 
-// This file has a rule for every key of nats-server's configuration file. The main kinds of rule are:
+// The daemon accepts a configuration file in nats-server's format, but not every setting is safe for its embedded
+// server. This file has a rule for every key of that format. The main kinds of rule are:
 //
-//	passed    the embedded server gets the setting unchanged
-//	own       the daemon reads the setting from File.Options, and decides what to do with it
-//	refused   the setting is an error, unless its value is one that is listed after the reason
+//	serverSetting  the embedded server gets the setting unchanged
+//	daemonSetting  the daemon reads the setting from File.Options, and decides what to do with it
+//	refused        the setting is an error, unless its value is one that is listed after the reason
 //
 // In a table key, spaces separate settings that share a rule, and "|" separates the aliases of one setting.
 // TestEveryKeyOfTheServerHasARule compares the tables with nats-server's source.
+//
+// For example, "max_connections|max_conn": daemonSetting.between(16, ...) is one setting with two spellings, which the
+// daemon reads, and which must be at least 16. minLimit also accepts 0 and -1, which mean the default or no limit.
+// newIn marks a key that nats-server has only from the given release on. refused(why, false) rejects a setting unless
+// it is false. The rules text and boolean check only the type, secret is text that is never printed, and block
+// introduces nested keys; see rule.go.
+//
+// The reasons mention the control plane, which is the daemon's own buckets and API, and the firewall, which sits
+// between each client and the embedded server and checks what the client sends.
 
 // Reasons that several rules share, and the keys of a listen address.
 const (
@@ -23,32 +33,33 @@ const (
 	ocspMsg   = "the daemon asks no OCSP responder: disable the user, or replace the authority"
 	neededMsg = "the control plane needs that"
 	shortMsg  = "healthy clients would lose their connections"
-	addrKeys  = "listen port host|net "
+	addrKeys  = "listen port host|net " // ends with a space, so that more keys can be appended
 )
 
 var (
-	timeout = own.minDuration(100*time.Millisecond, shortMsg)
-	count   = passed.between(0, math.MaxInt32, "want a number from 0 on")
+	timeout = daemonSetting.minDuration(100*time.Millisecond, shortMsg)
+	count   = serverSetting.between(0, math.MaxInt32, "want a number from 0 on")
 	enabled = refused("the control plane is stored in JetStream", true, "enabled", "enable")
 )
 
 var topLevel = keys{
-	addrKeys + "client_advertise server_name store_dir|storedir http http_port|monitor_port lame_duck_duration": own,
+	addrKeys +
+		"client_advertise server_name store_dir|storedir http http_port|monitor_port lame_duck_duration": daemonSetting,
 
-	"max_payload":                own.between(64<<10, 64<<20, "want 64KB to 64MB"),
-	"max_control_line":           own.between(1<<10, 32<<10, "want 1KB to 32KB"),
-	"max_connections|max_conn":   own.between(16, math.MaxInt32, "want at least 16: "+neededMsg),
-	"max_subscriptions|max_subs": own.minLimit(16, neededMsg),
-	"max_pending":                passed.between(8<<20, math.MaxInt64, "want at least 8MB; a role can have less"),
+	"max_payload":                daemonSetting.between(64<<10, 64<<20, "want 64KB to 64MB"),
+	"max_control_line":           daemonSetting.between(1<<10, 32<<10, "want 1KB to 32KB"),
+	"max_connections|max_conn":   daemonSetting.between(16, math.MaxInt32, "want at least 16: "+neededMsg),
+	"max_subscriptions|max_subs": daemonSetting.minLimit(16, neededMsg),
+	"max_pending":                serverSetting.between(8<<20, math.MaxInt64, "want at least 8MB; a role can have less"),
 
-	"max_sub_tokens|max_subscription_tokens": passed.minLimit(16, neededMsg),
+	"max_sub_tokens|max_subscription_tokens": serverSetting.minLimit(16, neededMsg),
 
-	"ping_interval write_deadline": passed.minDuration(100*time.Millisecond, shortMsg),
+	"ping_interval write_deadline": serverSetting.minDuration(100*time.Millisecond, shortMsg),
 
 	"ping_max max_closed_clients connect_error_reports reconnect_error_reports prof_block_rate": count,
 
-	"server_tags server_metadata http_base_path pid_file|pidfile lame_duck_grace_period": passed,
-	"debug no_fast_producer_stall disable_sublist_cache|no_sublist_cache":                passed,
+	"server_tags server_metadata http_base_path pid_file|pidfile lame_duck_grace_period": serverSetting,
+	"debug no_fast_producer_stall disable_sublist_cache|no_sublist_cache":                serverSetting,
 
 	"jetstream":    {block: jetStream, check: enabled.check},
 	"cluster":      block(cluster),
@@ -96,22 +107,22 @@ var topLevel = keys{
 }
 
 var jetStream = keys{
-	"store_dir|storedir|store sync_interval|sync cipher":             own,
-	"max_memory_store|max_mem_store|max_mem max_file_store|max_file": own,
+	"store_dir|storedir|store sync_interval|sync cipher":             daemonSetting,
+	"max_memory_store|max_mem_store|max_mem max_file_store|max_file": daemonSetting,
 	"key|ek|encryption_key prev_key|prev_ek|prev_encryption_key":     secret,
 
-	"strict unique_tag max_outstanding_catchup max_buffered_size":        passed,
-	"meta_compact meta_compact_size meta_compact_sync max_concurrent_io": passed,
-	"max_buffered_msgs request_queue_limit info_queue_limit":             passed.minLimit(1000, neededMsg),
+	"strict unique_tag max_outstanding_catchup max_buffered_size":        serverSetting,
+	"meta_compact meta_compact_size meta_compact_sync max_concurrent_io": serverSetting,
+	"max_buffered_msgs request_queue_limit info_queue_limit":             serverSetting.minLimit(1000, neededMsg),
 	"limits": block(keys{
-		"max_ack_pending max_request_batch":   passed,
-		"max_ha_assets default_max_consumers": passed.minLimit(32, neededMsg),
-		"duplicate_window":                    passed.minDuration(2*time.Minute, neededMsg),
+		"max_ack_pending max_request_batch":   serverSetting,
+		"max_ha_assets default_max_consumers": serverSetting.minLimit(32, neededMsg),
+		"duplicate_window":                    serverSetting.minDuration(2*time.Minute, neededMsg),
 		"batch": block(keys{
 			"max_inflight_per_stream max_inflight_total": count,
 
-			"max_msgs": passed.minLimit(1000, "an import of users is a batch"),
-			"timeout":  passed.minDuration(time.Second, "an import of users is a batch"),
+			"max_msgs": serverSetting.minLimit(1000, "an import of users is a batch"),
+			"timeout":  serverSetting.minDuration(time.Second, "an import of users is a batch"),
 		}),
 	}),
 
@@ -122,8 +133,8 @@ var jetStream = keys{
 }
 
 var cluster = keys{
-	addrKeys + "name advertise|cluster_advertise": own,
-	"no_advertise connect_retries compression":    passed,
+	addrKeys + "name advertise|cluster_advertise": daemonSetting,
+	"no_advertise connect_retries compression":    serverSetting,
 
 	"routes": rule{}.with(func(v any) bool {
 		all, ok := texts(v)
@@ -139,8 +150,8 @@ var cluster = keys{
 }
 
 var websocket = keys{
-	addrKeys + "advertise no_tls same_origin compression|compress headers":     own,
-	"allowed_origins|allowed_origin|allow_origins|allow_origin|origins|origin": own,
+	addrKeys + "advertise no_tls same_origin compression|compress headers":     daemonSetting,
+	"allowed_origins|allowed_origin|allow_origins|allow_origin|origins|origin": daemonSetting,
 
 	"handshake_timeout": timeout,
 	"tls": tls(keys{

@@ -6,6 +6,10 @@ import (
 	"strings"
 )
 
+// This file finds keys that are repeated in the daemon's configuration file, which is read with nats-server's
+// parser.
+
+// renameSuffix marks the keys that the first parse kept.
 const renameSuffix = "~"
 
 // findRepeated reports keys that occur twice in a block. The parser silently keeps only the last occurrence, so a
@@ -14,18 +18,19 @@ const renameSuffix = "~"
 // To find the dropped occurrences, it appends renameSuffix to every key that the parser kept, and parses the text
 // again. If a block then has both "jetstream~" and "jetstream", the key was repeated.
 func (f *File) findRepeated() {
-	// Rename from the end of the file backwards, so that the remaining positions stay valid.
+	// f.visited has the known keys that the parser returned, each with its line and its column (Position). Rename
+	// from the end of the file backwards, so that the remaining positions stay valid.
 	keys := slices.SortedFunc(slices.Values(f.visited), func(a, b setting) int {
 		return cmp.Or(b.Line()-a.Line(), b.Position()-a.Position())
 	})
 	marked := source{lines: slices.Clone(f.source.lines)}
 	for _, s := range keys {
-		l := &marked.lines[s.Line()-1]
-		from := min(max(s.Position()-1, 0), len(l.text))
+		line := &marked.lines[s.Line()-1]
+		from := min(max(s.Position()-1, 0), len(line.text)) // where to search for the key, kept within the line
 		// Skip a key that is used as a variable, whose references would break, and a key that is already renamed.
-		isRenamed := strings.Contains(l.text[from:min(from+len(s.key)+2, len(l.text))], renameSuffix)
+		isRenamed := strings.Contains(line.text[from:min(from+len(s.key)+2, len(line.text))], renameSuffix)
 		if !s.IsUsedVariable() && !isRenamed {
-			l.text = l.text[:from] + strings.Replace(l.text[from:], s.key, s.key+renameSuffix, 1)
+			line.text = line.text[:from] + strings.Replace(line.text[from:], s.key, s.key+renameSuffix, 1)
 		}
 	}
 	if block, err := marked.parse(); err == nil {

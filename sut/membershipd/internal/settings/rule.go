@@ -9,6 +9,10 @@ import (
 	"time"
 )
 
+// This file defines the vocabulary of the tables in keys.go, which have a rule for every key of nats-server's
+// configuration file. A rule starts from one of the variables below, and its methods add a check. For example,
+// serverSetting.minLimit(16, why) hands a setting to the embedded server if it is at least 16, or leaves the default.
+
 // A use says which component acts on a setting, and how it gets the value.
 type use int
 
@@ -53,11 +57,11 @@ func (k keys) spellings() (spellings []string) {
 }
 
 var (
-	passed  = rule{use: forServer}
-	own     = rule{use: forDaemon}
-	boolean = rule{}.with(func(v any) bool { _, ok := v.(bool); return ok }, "want true or false")
-	text    = rule{}.with(func(v any) bool { s, _ := v.(string); return s != "" }, "want text in quotes, not empty")
-	secret  = rule{use: forDaemon, check: text.check, secret: true}
+	serverSetting = rule{use: forServer}
+	daemonSetting = rule{use: forDaemon}
+	boolean       = rule{}.with(func(v any) bool { _, ok := v.(bool); return ok }, "want true or false")
+	text          = rule{}.with(func(v any) bool { s, _ := v.(string); return s != "" }, "want text in quotes, not empty")
+	secret        = rule{use: forDaemon, check: text.check, secret: true}
 )
 
 func (r rule) newIn(release string) rule {

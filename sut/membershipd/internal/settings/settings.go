@@ -28,6 +28,8 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
+// nats-server's option parser and its validation are private, so they are called through package seam.
+
 // A File holds the settings of a configuration file and its includes. The zero value is an empty file.
 //
 // Methods identify a setting by its canonical name, such as "jetstream.key", in which each part is the first alias
@@ -44,8 +46,8 @@ type File struct {
 
 // A setting is one key in the file, with its value and its rule.
 type setting struct {
-	token
-	rule
+	token              // the value from nats-server's parser, with the position of its key
+	rule               // from keys.go: who uses the key, how it is checked, and the nested keys of a block
 	key         string // as written in the file, such as "ek"
 	writtenPath string // key with its enclosing blocks, such as "jetstream.ek"
 	name        string // the canonical name, such as "jetstream.key"
@@ -78,10 +80,10 @@ func (f *File) visit(block map[string]any, outer setting) {
 	for _, key := range slices.Sorted(maps.Keys(block)) {
 		t, ok := block[key].(token)
 		if !ok { // the block comes from an environment variable, so its values have no position
-			t = tokenWithValue{outer.token, block[key]}
+			t = tokenWithValue{token: outer.token, value: block[key]}
 		}
 		name, r := outer.block.find(key)
-		s := setting{t, r, key, join(outer.writtenPath, key), join(outer.name, name)}
+		s := setting{token: t, rule: r, key: key, writtenPath: join(outer.writtenPath, key), name: join(outer.name, name)}
 		inner, isBlock := t.Value().(map[string]any)
 		switch {
 		case t.IsUsedVariable() && name == "": // defines a variable, not a setting
@@ -112,10 +114,10 @@ func (f *File) refuseUnknown(s setting, in keys) {
 
 // accept validates a setting and adds it to the accepted settings.
 func (f *File) accept(s setting) error {
-	if s.block != nil && s.check == nil {
+	if s.block != nil && s.check == nil { // visit has found no block here, and the key has no other form
 		return errors.New("want a block in braces")
 	}
-	if s.use != byValue {
+	if s.use != byValue { // a byValue setting is read as it is, and never reaches nats-server's option parser
 		if err := validate(s); err != nil {
 			return err
 		}
@@ -153,6 +155,8 @@ func (f *File) warnAboutSecret(s setting) {
 }
 
 var (
+	// These rewrite nats-server's errors: its position prefix is replaced by ours, and a failed type assertion by the
+	// kind of value that it wanted.
 	serverPosition = regexp.MustCompile(`(?m)^(:\d+:\d+: )+`)
 	wrongType      = regexp.MustCompile(`interface conversion: .*, not (\w+)`)
 	types          = map[string]string{"int64": "a whole number such as 100 or 8MB, without quotes",
@@ -191,7 +195,7 @@ func (f *File) set(o *server.Options, uses ...use) (err error) {
 		path := strings.Split(name, ".")
 		for _, key := range path[:len(path)-1] {
 			if block[key] == nil {
-				block[key] = tokenWithValue{s, map[string]any{}}
+				block[key] = tokenWithValue{token: s, value: map[string]any{}}
 			}
 			block = block[key].(token).Value().(map[string]any)
 		}
@@ -246,7 +250,7 @@ func (f *File) Warn(name, format string, args ...any) {
 }
 
 func (f *File) refuse(s setting, why string) {
-	f.refusals = append(f.refusals, refusal{s.Line(), f.formatMessage(s, why)})
+	f.refusals = append(f.refusals, refusal{line: s.Line(), text: f.formatMessage(s, why)})
 }
 
 func (f *File) warn(s setting, why string) { f.Warnings = append(f.Warnings, f.formatMessage(s, why)) }

@@ -12,6 +12,10 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
+// This file turns a configuration file and its includes into one text, and parses that with nats-server's parser. It
+// expands the includes itself, because the parser follows them without any limit. Each line remembers its original
+// file and number, so that errors can point there.
+
 // Limits on a file together with all its includes.
 const (
 	maxBytes = 4 << 20
@@ -75,7 +79,7 @@ func (s *source) add(path string, chain []string) error {
 
 func (s *source) addLines(text, file string, first int) {
 	for i, l := range strings.Split(text, "\n") {
-		s.lines = append(s.lines, line{l, file, first + i})
+		s.lines = append(s.lines, line{text: l, file: file, number: first + i})
 	}
 }
 
@@ -114,7 +118,7 @@ var (
 func (s *source) rewriteParseError(message string) error {
 	position := s.lines[0].file
 	if m := lineNumber.FindStringSubmatch(message); m != nil {
-		n, _ := strconv.Atoi(m[1] + m[2]) // digits
+		n, _ := strconv.Atoi(m[1] + m[2]) // only one of the two groups has matched, and it has only digits
 		if position = s.line(n).position(); n > len(s.lines) {
 			message = "the file ends within a setting"
 		}

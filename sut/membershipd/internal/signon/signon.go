@@ -22,6 +22,9 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/users"
 )
 
+// A verified token yields an sso.Person, whose Key is derived from the person's name and identifies the user's record.
+// Users are read from this node's in-memory index, and changed through the control API, as an administrator would.
+
 const (
 	// signOnTimeout limits the control API calls of one login. It must be shorter than the client's login timeout.
 	signOnTimeout  = 3 * time.Second
@@ -87,19 +90,20 @@ func (s Service) bind(ctx context.Context, p sso.Person, account access.Binding)
 		switch q := s.Quorum(); {
 		case !ok:
 			return fmt.Errorf("%s has no user", p.Name)
-		case u.SSO.Unknown:
+		case u.SSO.Unknown: // a binding may exist, so the user must not be treated as unbound
 			return fmt.Errorf("the binding of the user %s is quarantined, or %w", name, users.ErrNotLoaded)
 		case !u.MayLogIn():
 			return fmt.Errorf("the user %s is disabled or has expired", name)
 		case !bound.IsZero(): // already bound; compared below
-		case q.Have < q.Need:
-			bound = s.Users.Hold(u, account)
+		case q.Have < q.Need: // no quorum
+			bound = s.Users.Hold(u, account) // remembers and returns the first account that this node saw
 		case ctx.Err() != nil:
 			return fmt.Errorf("bind the user %s at its first login: %w", name, errors.Join(lastErr, ctx.Err()))
 		default:
 			// Whatever the result, read the index again. It shows which binding won, even after a conflict or a lost
 			// response.
-			if lastErr = s.storeBinding(ctx, u, cmp.Or(s.Users.Binding(u), account)); lastErr != nil {
+			first := cmp.Or(s.Users.Binding(u), account) // an account that was admitted without a quorum comes first
+			if lastErr = s.storeBinding(ctx, u, first); lastErr != nil {
 				await.Sleep(ctx, bindRetryDelay)
 			}
 			continue

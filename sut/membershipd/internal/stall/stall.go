@@ -16,16 +16,16 @@ const pollInterval = 100 * time.Millisecond
 
 // A Clock measures the time since the last progress. The zero value starts at the first call of Stalled.
 type Clock struct {
-	minLeft      int
-	lastProgress time.Time
+	minLeft        int
+	lastProgressAt time.Time
 }
 
 // Stalled records how many parts are left, and returns the time since the last progress.
 func (c *Clock) Stalled(left int) time.Duration {
-	if c.lastProgress.IsZero() || left < c.minLeft {
-		c.minLeft, c.lastProgress = left, time.Now()
+	if c.lastProgressAt.IsZero() || left < c.minLeft {
+		c.minLeft, c.lastProgressAt = left, time.Now()
 	}
-	return time.Since(c.lastProgress)
+	return time.Since(c.lastProgressAt)
 }
 
 // WithTimeout returns a context that is canceled when the work has made no progress for limit. left returns the number

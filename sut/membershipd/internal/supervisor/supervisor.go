@@ -1,8 +1,8 @@
 // Package supervisor runs a node's background tasks. It never restarts a task: the first error stops the node.
 //
 // Tasks belong to groups that stop together. A task can hang on a failing disk, so stopping a group has a timeout.
-// Tasks are named so that the log can say which ones hang, and [Supervisor.Finally] delays cleanup until they have
-// ended.
+// Tasks are named so that the log can say which ones hang, and [Supervisor.AfterTasksEnd] delays cleanup until they
+// have ended.
 package supervisor
 
 import (
@@ -15,7 +15,7 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// stopTimeout is how long Group.Stop waits for the group's tasks.
+// stopTimeout is how long Group.StopWithTimeout waits for the group's tasks.
 const stopTimeout = 5 * time.Second
 
 // A Supervisor records the first fatal error, and the tasks that did not end when they were stopped.
@@ -65,8 +65,8 @@ func (s *Supervisor) Fail(err error) {
 // Failed returns a channel that delivers the first error passed to Fail. Only one receiver gets it.
 func (s *Supervisor) Failed() <-chan error { return s.failed }
 
-// Poll receives from Failed without blocking. It returns nil if no error is waiting.
-func (s *Supervisor) Poll() error {
+// PollFailure receives from Failed without blocking. It returns nil if no error is waiting.
+func (s *Supervisor) PollFailure() error {
 	select {
 	case err := <-s.failed:
 		return err
@@ -75,18 +75,18 @@ func (s *Supervisor) Poll() error {
 	}
 }
 
-// Abandon records a task that will not end before the process exits. Finally then never calls its function.
-func (s *Supervisor) Abandon(name string) {
+// MarkHung records a task that will not end before the process exits. AfterTasksEnd then never calls its function.
+func (s *Supervisor) MarkHung(name string) {
 	s.hanging = append(s.hanging, task{name, make(chan struct{})})
 }
 
-// Clean reports whether all stopped groups ended in time, and nothing was abandoned.
-func (s *Supervisor) Clean() bool { return len(s.hanging) == 0 }
+// StoppedCleanly reports whether all stopped groups ended in time, and no task was marked as hung.
+func (s *Supervisor) StoppedCleanly() bool { return len(s.hanging) == 0 }
 
-// Finally calls release at once if the Supervisor is Clean. Otherwise it does so in the background, when the last
+// AfterTasksEnd calls release at once if StoppedCleanly is true. Otherwise it does so in the background, when the last
 // hanging task has ended.
-func (s *Supervisor) Finally(release func()) {
-	if s.Clean() {
+func (s *Supervisor) AfterTasksEnd(release func()) {
+	if s.StoppedCleanly() {
 		release()
 		return
 	}
@@ -140,9 +140,9 @@ func (g *Group) WaitGroup(name string) *sync.WaitGroup {
 	return &p.WaitGroup
 }
 
-// Stop cancels the tasks and waits for them, but only for a few seconds, because a task may be blocked on a hung disk.
-// It logs the names of the tasks that are still running.
-func (g *Group) Stop() {
+// StopWithTimeout cancels the tasks and waits for them, but only for a few seconds, because a task may be blocked on a
+// hung disk. It logs the names of the tasks that are still running.
+func (g *Group) StopWithTimeout() {
 	g.beginStop()
 	_, _ = await.AtMost(stopTimeout, func() { waitFor(g.tasks) })
 	var names []string

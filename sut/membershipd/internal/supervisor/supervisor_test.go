@@ -20,11 +20,11 @@ func TestFirstErrorIsTheCause(t *testing.T) {
 	tasks.GoOrFail("reader", func(context.Context) error { return io.EOF })
 	tasks.StopAndWait()
 	s.Fail(io.ErrClosedPipe)
-	if err := s.Poll(); !errors.Is(err, io.EOF) {
+	if err := s.PollFailure(); !errors.Is(err, io.EOF) {
 		t.Errorf("the cause is %v", err)
 	}
 	released := false
-	s.Finally(func() { released = true })
+	s.AfterTasksEnd(func() { released = true })
 	if !released {
 		t.Error("Finally waits although all tasks have ended")
 	}
@@ -40,12 +40,12 @@ func TestHangingTasksAreNamedAndAwaited(t *testing.T) {
 		tasks.Go("journal", func(context.Context) { <-disk })
 		tasks.Go("census", func(ctx context.Context) { <-ctx.Done() })
 		tasks.WaitGroup("watchers").Go(func() { <-disk })
-		tasks.Stop()
-		if s.Clean() || !strings.Contains(log.String(), `tasks="journal, watchers"`) {
-			t.Errorf("clean: %t; the log has %q", s.Clean(), &log)
+		tasks.StopWithTimeout()
+		if s.StoppedCleanly() || !strings.Contains(log.String(), `tasks="journal, watchers"`) {
+			t.Errorf("clean: %t; the log has %q", s.StoppedCleanly(), &log)
 		}
 		released := make(chan struct{}, 1)
-		s.Finally(func() { released <- struct{}{} })
+		s.AfterTasksEnd(func() { released <- struct{}{} })
 		synctest.Wait()
 		if len(released) > 0 {
 			t.Error("Finally does not wait for the tasks")
