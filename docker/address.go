@@ -9,33 +9,40 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
-	"github.com/testcontainers/testcontainers-go"
 
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file gives a node a new IP address, as Kubernetes does when it replaces a pod. A pod here is one node's set of
+// containers. They share the network namespace of an idle "pause" container, which therefore owns the address.
+
 var _ cluster.Relocatable = (*pod)(nil)
 
-// lastingName leads a harness on the cluster's network to a node that can move; otherwise it is "". The
-// node's ID would not do: the harness is on the networks of several clusters.
-func (p *pod) lastingName() string {
-	if p.publish || !p.c.spec.Topology.DNS {
+// dnsName returns the DNS name by which a harness on the cluster's network reaches a node whose address can
+// change. It returns "" if the harness uses published ports or the topology has no DNS.
+//
+// The name includes the network ID. The node ID alone would be ambiguous, because the harness can be on the
+// networks of several clusters at once.
+func (p *pod) dnsName() string {
+	usesPublishedPorts := p.publish
+	if usesPublishedPorts || !p.c.spec.Topology.DNS {
 		return ""
 	}
 	return fmt.Sprintf("%s-%.12s", p.id, p.c.network)
 }
 
-// aliases are the node's names on the cluster's network.
+// aliases returns the node's DNS names on the cluster's network.
 func (p *pod) aliases() []string {
-	if name := p.lastingName(); name != "" {
+	if name := p.dnsName(); name != "" {
 		return []string{string(p.id), name}
 	}
 	return []string{string(p.id)}
 }
 
-// addressOf returns a container's address on the cluster's network.
+// addressOf returns a container's network settings and its IP address on the cluster's network.
 func (c *dockerCluster) addressOf(ctx context.Context, id string) (*container.NetworkSettings, string, error) {
-	r, err := c.b.cli.ContainerInspect(ctx, id, client.ContainerInspectOptions{})
+	engine := c.b.cli
+	r, err := engine.ContainerInspect(ctx, id, client.ContainerInspectOptions{})
 	if err != nil {
 		return nil, "", fmt.Errorf("inspect pause container: %w", err)
 	}
@@ -51,18 +58,17 @@ func (c *dockerCluster) addressOf(ctx context.Context, id string) (*container.Ne
 	return nil, "", errors.New("inspect pause container: it has no address")
 }
 
-// Relocate implements cluster.Relocatable. The pod leaves the network and joins it again. The engine
-// hands out the first free address, so a placeholder takes the old one in between.
+// Relocate implements cluster.Relocatable. It gives a stopped node a new IP address and returns that address.
 func (p *pod) Relocate(ctx context.Context) (string, error) {
 	if !p.c.spec.Topology.DNS {
 		return "", fmt.Errorf("move %s: the topology has no DNS, so clients would lose the node", p.id)
 	}
-	p.starting.Lock()
+	p.starting.Lock() // the node must not start while it has no address
 	defer p.starting.Unlock()
 	if err := p.waitStopped(ctx); err != nil {
 		return "", fmt.Errorf("move %s: %w", p.id, err)
 	}
-	addr, err := p.rejoin(ctx)
+	addr, err := p.reconnectNetwork(ctx)
 	if err != nil {
 		return "", fmt.Errorf("move %s: %w", p.id, err)
 	}
@@ -75,8 +81,11 @@ func (p *pod) Relocate(ctx context.Context) (string, error) {
 	return addr, nil
 }
 
-func (p *pod) rejoin(ctx context.Context) (string, error) {
-	p.c.moving.Lock()
+// reconnectNetwork disconnects the pod from the cluster's network, connects it again, and returns its new address. The
+// engine assigns the first free address, which would be the old address, so a placeholder container is started in
+// between to occupy it.
+func (p *pod) reconnectNetwork(ctx context.Context) (string, error) {
+	p.c.moving.Lock() // another node that moves now could take the freed address
 	defer p.c.moving.Unlock()
 	role := fmt.Sprintf("placeholder-%d", len(p.placeholders)+1)
 	placeholder, err := p.create(ctx, role, p.images.pause, testcontainers.ContainerRequest{
@@ -90,7 +99,7 @@ func (p *pod) rejoin(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	p.placeholders = append(p.placeholders, placeholder)
+	p.placeholders = append(p.placeholders, placeholder) // it keeps running, and so keeps the old address
 	engine := p.c.b.cli
 	_, err = engine.NetworkDisconnect(ctx, p.c.network, client.NetworkDisconnectOptions{Container: p.pauseID})
 	if err != nil {

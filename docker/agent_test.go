@@ -231,7 +231,7 @@ func frozenAgentBlocksNoCall(t *testing.T, n cluster.Node) {
 }
 
 func TestPublishedPorts(t *testing.T) {
-	if docker.Available(t.Context()) == nil && job.Own().Joins {
+	if docker.Available(t.Context()) == nil && job.Own().JoinsNetwork {
 		t.Skip("the test itself runs in a container of the engine")
 	}
 	_, sub := backend(t)

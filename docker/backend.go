@@ -111,7 +111,7 @@ func Available(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = b.Close() }() // all requests have ended
-	if b.outOfReach(ctx) {
+	if b.containersUnreachable(ctx) {
 		return errOutOfReach
 	}
 	return nil
@@ -155,7 +155,7 @@ func engine(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%w: %w", engineError(ctx), err)
 	}
-	lastInfo.Store(&info.Info)
+	engineInfo.Store(&info.Info)
 	if err := job.Find(ctx, p.Client()); err != nil {
 		return "", err
 	}
@@ -204,7 +204,7 @@ func pingNamed(ctx context.Context) error {
 		return fmt.Errorf("%w at %s: %w", ErrNoEngine, host, err)
 	}
 	defer func() { _ = cli.Close() }() // read-only
-	if err := listens(host); err != nil {
+	if err := checkListening(host); err != nil {
 		return fmt.Errorf("%w at %s: %w", ErrNoEngine, host, err)
 	}
 	if _, err := cli.Ping(ctx, client.PingOptions{}); err != nil {

@@ -84,7 +84,7 @@ func (b *Backend) make(ctx context.Context, spec cluster.Spec, images podImages)
 	b.mu.Lock()
 	publish := b.publish || spec.Topology.DNS // clients keep their URLs when a node moves
 	b.mu.Unlock()
-	if job.Own().Joins {
+	if job.Own().JoinsNetwork {
 		publish = false // the engine's loopback interface is not ours
 	}
 	creds, err := launch.NewCredentials(spec)
@@ -127,7 +127,7 @@ func (c *dockerCluster) build(ctx context.Context, images podImages, publish boo
 		return err
 	}
 	if !publish && !Reachable(ctx, c.pods[0].addr) {
-		if job.Own().Joins {
+		if job.Own().JoinsNetwork {
 			return errOutOfReach
 		}
 		return errUnreachable
@@ -143,7 +143,7 @@ func (c *dockerCluster) makeNetwork(ctx context.Context, name string) error {
 	defer cancel()
 	//nolint:staticcheck // its successor connects to the engine once more for each network, and chooses the name itself
 	n, err := c.b.provider.CreateNetwork(ctx, testcontainers.NetworkRequest{Name: name,
-		Labels: c.b.Labels(c.spec, "", "network"), Driver: "bridge", Internal: job.Own().Joins})
+		Labels: c.b.Labels(c.spec, "", "network"), Driver: "bridge", Internal: job.Own().JoinsNetwork})
 	if err != nil {
 		return fmt.Errorf("create network: %w", Explain(err))
 	}

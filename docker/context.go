@@ -15,19 +15,24 @@ import (
 	"github.com/moby/moby/client"
 )
 
-// The docker command finds its engine by DOCKER_HOST, or else by a context: that of DOCKER_CONTEXT,
-// or the current one of its configuration. testcontainers knows no contexts. So this file translates
-// a context into DOCKER_HOST and its TLS variables, which Compose and child processes inherit too.
+// This file makes the harness use the same engine as the docker command.
+//
+// The docker command selects its engine by DOCKER_HOST or, if that is unset, by a Docker context: the context
+// named in DOCKER_CONTEXT, or else the current context in config.json. testcontainers does not support contexts,
+// so we translate the context into DOCKER_HOST and the TLS environment variables. Compose and other child
+// processes inherit those variables.
 
 const (
 	envContext = "DOCKER_CONTEXT"
 	envConfig  = "DOCKER_CONFIG"
-	envTLS     = "DOCKER_TLS" // without it, the docker command uses TLS only if it is to verify the engine
+	// envTLS enables TLS. Without it, the docker command uses TLS only if DOCKER_TLS_VERIFY is set.
+	envTLS = "DOCKER_TLS"
 )
 
-// variables are changes of the environment. An empty value removes a variable.
+// variables is a set of changes to the environment. An empty value unsets the variable.
 type variables map[string]string
 
+// export applies the changes to this process's environment.
 func (v variables) export() (err error) {
 	for name, value := range v {
 		if value == "" {
@@ -39,14 +44,16 @@ func (v variables) export() (err error) {
 	return err
 }
 
-// engineVariables returns the variables that lead to the engine of the docker command.
+// engineVariables returns the environment variables that select the docker command's engine, or nil if the
+// environment needs no change. It fails if the selected context cannot be used.
 func engineVariables() (variables, error) {
-	home, _ := os.UserHomeDir() // without one there is no configuration
+	home, _ := os.UserHomeDir() // without a home directory, there is no configuration to find
 	dir := cmp.Or(os.Getenv(envConfig), filepath.Join(home, ".docker"))
 	if os.Getenv(client.EnvOverrideHost) != "" {
-		if os.Getenv(client.EnvTLSVerify) == "" || lackingTLSFile(dir) != "" {
+		if os.Getenv(client.EnvTLSVerify) == "" || missingTLSFile(dir) != "" {
 			return nil, nil
 		}
+		// Like the docker command, look for the certificates in the configuration directory by default.
 		return variables{client.EnvOverrideCertPath: cmp.Or(os.Getenv(client.EnvOverrideCertPath), dir)}, nil
 	}
 	name := os.Getenv(envContext)
@@ -62,7 +69,7 @@ func engineVariables() (variables, error) {
 	}
 	v, err := readContext(dir, name)
 	if err == nil {
-		err = listens(v[client.EnvOverrideHost])
+		err = checkListening(v[client.EnvOverrideHost])
 	}
 	if err != nil {
 		return nil, fmt.Errorf("the Docker context %q: %w", name, err)
@@ -70,7 +77,7 @@ func engineVariables() (variables, error) {
 	return v, nil
 }
 
-// contextMeta is what 'docker context create' stores.
+// contextMeta is the part of a context's meta.json that we need. 'docker context create' writes the file.
 type contextMeta struct {
 	Endpoints map[string]struct {
 		Host          string
@@ -78,8 +85,10 @@ type contextMeta struct {
 	}
 }
 
-// readContext reads a context below the configuration folder of the docker command.
+// readContext returns the environment variables that are equivalent to the named context. dir is the docker
+// command's configuration directory.
 func readContext(dir, name string) (variables, error) {
+	// The docker command names a context's directories after the SHA-256 of the context's name.
 	id := fmt.Sprintf("%x", sha256.Sum256([]byte(name)))
 	meta, err := readJSON[contextMeta](filepath.Join(dir, "contexts", "meta", id, "meta.json"))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -89,28 +98,31 @@ func readContext(dir, name string) (variables, error) {
 		return nil, err
 	}
 	endpoint := meta.Endpoints["docker"]
+	// Unset inherited TLS variables, which belong to another engine.
 	v := variables{client.EnvOverrideHost: endpoint.Host, client.EnvOverrideCertPath: "", client.EnvTLSVerify: "",
 		envTLS: ""}
 	certs, err := filepath.Abs(filepath.Join(dir, "contexts", "tls", id, "docker"))
 	if err != nil {
 		return nil, err
 	}
-	files, _ := os.ReadDir(certs) // most contexts have none
-	if !strings.HasPrefix(endpoint.Host, "tcp://") || len(files) == 0 && !endpoint.SkipTLSVerify {
+	files, _ := os.ReadDir(certs) // most contexts have no TLS directory
+	usesTLS := strings.HasPrefix(endpoint.Host, "tcp://") && (len(files) > 0 || endpoint.SkipTLSVerify)
+	if !usesTLS {
 		return v, nil
 	}
-	if file := lackingTLSFile(certs); file != "" {
+	if file := missingTLSFile(certs); file != "" {
 		return nil, fmt.Errorf("it uses TLS and has no %s; give it ca, cert and key with 'docker context update'", file)
 	}
-	v[client.EnvOverrideCertPath], v[envTLS] = certs, "1"
+	v[client.EnvOverrideCertPath] = certs
+	v[envTLS] = "1"
 	if !endpoint.SkipTLSVerify {
 		v[client.EnvTLSVerify] = "1"
 	}
 	return v, nil
 }
 
-// lackingTLSFile names a file that a folder needs to serve as DOCKER_CERT_PATH, or returns "".
-func lackingTLSFile(dir string) string {
+// missingTLSFile returns the first file that dir lacks to serve as DOCKER_CERT_PATH, or "" if dir is complete.
+func missingTLSFile(dir string) string {
 	for _, name := range []string{"ca.pem", "cert.pem", "key.pem"} {
 		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {
 			return name
@@ -119,6 +131,7 @@ func lackingTLSFile(dir string) string {
 	return ""
 }
 
+// readJSON decodes the file at path. An empty file yields the zero value.
 func readJSON[T any](path string) (v T, err error) {
 	text, err := os.ReadFile(path)
 	if err != nil || len(text) == 0 {
@@ -130,8 +143,8 @@ func readJSON[T any](path string) (v T, err error) {
 	return v, nil
 }
 
-// listens checks that the address of an engine accepts connections.
-func listens(host string) error {
+// checkListening returns an error unless the engine at host, a DOCKER_HOST value, accepts connections.
+func checkListening(host string) error {
 	u, err := client.ParseHostURL(host)
 	if err != nil {
 		return err

@@ -125,7 +125,7 @@ func (p *pod) locate(ctx context.Context) error {
 		if p.publish {
 			return published(ns.Ports, port)
 		}
-		return net.JoinHostPort(cmp.Or(p.lastingName(), p.addr), strconv.Itoa(port))
+		return net.JoinHostPort(cmp.Or(p.dnsName(), p.addr), strconv.Itoa(port))
 	}
 	p.endpoints = launch.Endpoints(p.c.spec, at(portClient), at(portHTTP), at(portMonitor))
 	if p.c.spec.Websocket {

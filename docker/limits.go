@@ -24,7 +24,7 @@ const exhaustBound = 30 * time.Second
 
 // cgroupsUnavailable returns why the daemon's resources cannot be limited, or "".
 func cgroupsUnavailable() string {
-	if why := apart(); why != "" {
+	if why := engineIsolationReason(); why != "" {
 		return why + ": the agent has no access to its control groups"
 	}
 	for _, at := range []string{"memory", "cgroup.controllers"} {

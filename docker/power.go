@@ -38,7 +38,7 @@ func Missing() cluster.Capabilities {
 }
 
 func powerFSUnavailable() string {
-	if why := apart(); why != "" {
+	if why := engineIsolationReason(); why != "" {
 		return why + ": its containers cannot mount a file system from here"
 	}
 	if job.Own().ID != "" {

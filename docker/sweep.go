@@ -85,7 +85,7 @@ func (s *sweeper) wanted(ctx context.Context, labels map[string]string) bool {
 	if s.opts.RunID != "" {
 		return labels[labelRun] == s.opts.RunID
 	}
-	return ownerDead(labels, s.host) || jobOf(labels).Ended(ctx, s.cli)
+	return ownerDead(labels, s.host) || jobOf(labels).HasStopped(ctx, s.cli)
 }
 
 func jobOf(labels map[string]string) job.Container { return job.Container{ID: labels[labelJob]} }

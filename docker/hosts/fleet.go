@@ -130,7 +130,7 @@ func (f *Fleet) makeNetwork(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), makeBound)
 	defer cancel()
 	n, err := f.b.docker.API().NetworkCreate(ctx, f.name(), client.NetworkCreateOptions{Driver: "bridge",
-		Labels: f.b.docker.Labels(f.spec, "", "network"), Internal: job.Own().Joins})
+		Labels: f.b.docker.Labels(f.spec, "", "network"), Internal: job.Own().JoinsNetwork})
 	if err != nil {
 		return fmt.Errorf("create network: %w", docker.Explain(err))
 	}

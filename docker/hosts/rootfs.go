@@ -1,7 +1,6 @@
 package hosts
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -131,7 +130,10 @@ func Unavailable() string {
 		return lackingProgram()
 	}
 	if commands("", "") != nil {
-		return cmp.Or(lackingProgram(), lackingNamespace())
+		if problem := lackingProgram(); problem != "" {
+			return problem
+		}
+		return userNamespaceProblem()
 	}
 	if runtime.GOOS != "linux" {
 		return "the system of a host can be built on Linux only"

@@ -14,7 +14,7 @@ func TestEachRestrictionOfUserNamespacesHasItsCommand(t *testing.T) {
 		{"user/max_user_namespaces", "0\n", "user.max_user_namespaces=15000"},
 		{"user/max_user_namespaces", "100\n", "--add-subuids"},
 	} {
-		if got := allowNamespace(fstest.MapFS{c.file: {Data: []byte(c.value)}}); !strings.Contains(got, c.want) {
+		if got := namespaceFix(fstest.MapFS{c.file: {Data: []byte(c.value)}}); !strings.Contains(got, c.want) {
 			t.Errorf("with %s at %q: got %q, want %q in it", c.file, c.value, got, c.want)
 		}
 	}

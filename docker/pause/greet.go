@@ -6,7 +6,8 @@ import (
 	"net"
 )
 
-// greet writes a text to each connection. It logs a line when it listens.
+// greet listens on port, and sends text to each client before closing the connection. It logs a line once it is
+// listening; the harness waits for that line.
 func greet(port, text string) error {
 	l, err := net.Listen("tcp", ":"+port)
 	if err != nil {
@@ -18,7 +19,7 @@ func greet(port, text string) error {
 		if err != nil {
 			return err
 		}
-		_, _ = io.WriteString(conn, text) // the client notices
+		_, _ = io.WriteString(conn, text) // the client detects a missing greeting
 		_ = conn.Close()
 	}
 }

@@ -12,14 +12,18 @@ import (
 	"github.com/hashicorp/yamux"
 )
 
-// relay carries connections between the container's networks and the harness, which is attached to its
-// standard streams. So it needs no route to the host. Each connection begins with a line:
+// relay tunnels TCP connections between the container's networks and the harness. The harness is attached to the
+// container's stdin and stdout, so the container needs no route to the host. Each connection is a yamux stream that
+// begins with a header line:
 //
 //	to the harness:    PORT REMOTE-IP
 //	from the harness:  HOST:PORT, which is answered with an empty line or an error
 func relay(ports []string) error {
 	config := yamux.DefaultConfig()
-	config.EnableKeepAlive, config.ConnectionWriteTimeout = false, time.Minute
+	// yamux closes the whole session if a keepalive ping goes unanswered, and fails a write after 10s by default. With
+	// these settings, a harness that is merely slow does not lose its connections.
+	config.EnableKeepAlive = false
+	config.ConnectionWriteTimeout = time.Minute
 	session, err := yamux.Server(struct {
 		io.Reader
 		io.WriteCloser
@@ -32,18 +36,19 @@ func relay(ports []string) error {
 		if err != nil {
 			return err
 		}
-		go forward(l, port, session)
+		go forwardToHarness(l, port, session)
 	}
 	for {
 		stream, err := session.Accept()
 		if err != nil {
 			return err
 		}
-		go dial(stream)
+		go dialForHarness(stream)
 	}
 }
 
-func forward(l net.Listener, port string, session *yamux.Session) {
+// forwardToHarness opens a stream to the harness for each connection that l accepts.
+func forwardToHarness(l net.Listener, port string, session *yamux.Session) {
 	for {
 		conn, err := l.Accept()
 		if err != nil {
@@ -55,13 +60,15 @@ func forward(l net.Listener, port string, session *yamux.Session) {
 			continue
 		}
 		ip, _, _ := net.SplitHostPort(conn.RemoteAddr().String())
-		_, _ = fmt.Fprintln(stream, port, ip) // the copies fail too
-		go join(conn, stream)
+		_, _ = fmt.Fprintln(stream, port, ip) // if this fails, so does pipe
+		go pipe(conn, stream)
 	}
 }
 
-func dial(stream net.Conn) {
-	addr, _ := bufio.NewReader(stream).ReadString('\n') // nothing follows before the answer
+// dialForHarness connects a stream that the harness opened to the address in the stream's header line.
+func dialForHarness(stream net.Conn) {
+	// The buffer cannot swallow any payload, because the harness sends nothing more until it has our reply.
+	addr, _ := bufio.NewReader(stream).ReadString('\n')
 	conn, err := net.DialTimeout("tcp", strings.TrimSpace(addr), 5*time.Second)
 	if err != nil {
 		_, _ = fmt.Fprintln(stream, err)
@@ -69,16 +76,16 @@ func dial(stream net.Conn) {
 		return
 	}
 	_, _ = fmt.Fprintln(stream)
-	join(conn, stream)
+	pipe(conn, stream)
 }
 
-// join copies both ways. Closing a stream ends only its writing.
-func join(conn, stream net.Conn) {
+// pipe copies data in both directions. Closing a yamux stream is a half-close: the stream can still be read.
+func pipe(conn, stream net.Conn) {
 	go func() {
 		_, _ = io.Copy(stream, conn)
 		_ = stream.Close()
 	}()
 	_, _ = io.Copy(conn, stream)
-	_, _ = io.Copy(io.Discard, stream) // for a peer that is gone
+	_, _ = io.Copy(io.Discard, stream) // drain the stream in case conn's peer has gone
 	_ = conn.Close()
 }

@@ -1,6 +1,6 @@
 package cluster
 
-// Subject was renamed.
+// Subject is the former name of [Build].
 //
 // Deprecated: use [Build].
 type Subject = Build

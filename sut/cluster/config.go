@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// StreamRules are what a user's configuration demands of the streams of an account.
+// StreamRules are the restrictions that a user's configuration places on an account's streams.
 type StreamRules struct {
-	MemoryOnly bool          `json:",omitempty"`
-	MaxBytes   int64         `json:",omitempty"` // a size that fits, if every stream must have one
-	Duplicates time.Duration `json:",omitempty"` // the longest duplicate window; 0 for any
+	MemoryOnly bool          `json:",omitempty"` // the account has no file storage
+	MaxBytes   int64         `json:",omitempty"` // a max_bytes within the limits, if the account requires one
+	Duplicates time.Duration `json:",omitempty"` // the maximum duplicate window; 0 for no limit
 }
 
-// Tags returns the server_tags of a configuration, which may be nil.
+// Tags returns the configuration's server_tags, whether they are one string or a list. c may be nil.
 func (c *ServerConfig) Tags() (tags []string) {
 	if c == nil {
 		return nil
@@ -26,8 +26,8 @@ func (c *ServerConfig) Tags() (tags []string) {
 	return tags
 }
 
-// Encrypted reports whether a user's configuration encrypts the store of some node. The harness
-// cannot read such files.
+// Encrypted reports whether the user's configuration enables JetStream encryption on any node. The harness cannot
+// read an encrypted store's files.
 func (s Spec) Encrypted() bool {
 	return slices.ContainsFunc(s.Layout().Nodes(), func(n NodeSpec) bool {
 		c := s.ConfigOf(n.ID)

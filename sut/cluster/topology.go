@@ -9,44 +9,48 @@ import (
 	"strconv"
 )
 
-// Limits of a topology. Spare nodes count.
+// This file describes the shape of the NATS deployment that a test starts. Backends start and connect nodes according
+// to a Topology, and test plans are validated against it before any node runs.
+
+// Size limits of a topology, including spare nodes.
 const (
-	MaxClusterSize = 9  // nodes of one cluster
-	MaxNodes       = 24 // nodes of all clusters
+	MaxClusterSize = 9  // nodes in one cluster
+	MaxNodes       = 24 // nodes in all clusters together
 )
 
-// Topology is the shape of a deployment. Gateways join all clusters that are no leaves.
+// Topology describes a deployment's clusters and the connections between them. A cluster is either a leaf of another
+// cluster or a hub. All hubs are connected to each other by gateways.
 //
 //	east: n1 n2 n3 ══ gateways ══ west: n4 n5 n6
 //	        ^
 //	        └── leaf link ── leaf1
 type Topology struct {
 	Clusters []Site `json:"clusters"`
-	// DNS makes nodes dial each other by name, so that one can return with another address. See
+	// DNS makes nodes dial each other by name, so that a node can restart with a different IP address. See
 	// [Relocatable].
 	DNS bool `json:"dns,omitempty"`
 }
 
 // Site is one NATS cluster of a topology: nodes with routes to each other. It may be a single node.
 type Site struct {
-	Name  string     `json:"name,omitempty"` // "" is for the only cluster, and keeps the configuration's name
+	Name  string     `json:"name,omitempty"` // a sole cluster may use "" to keep its configured name
 	Nodes []NodeSpec `json:"nodes"`
-	// LeafOf names the cluster that the nodes connect to as leaf nodes; "" for none. Leaf nodes without
-	// a Domain have no JetStream: their clients use that of the hub.
+	// LeafOf names the cluster that the nodes connect to as leaf nodes; "" for a hub. Leaf nodes without a Domain have
+	// no JetStream, and their clients use the hub's JetStream.
 	LeafOf string `json:"leaf_of,omitempty"`
-	Domain string `json:"domain,omitempty"` // of JetStream; clusters with gateways share one
+	Domain string `json:"domain,omitempty"` // the JetStream domain; the same for all hubs
 }
 
 // NodeSpec describes one node.
 type NodeSpec struct {
 	ID     NodeID        `json:"id"`
-	Spare  bool          `json:"spare,omitempty"`  // the others do not know it until it joins, see [Resizable]
+	Spare  bool          `json:"spare,omitempty"`  // not a member until it joins; see [Resizable]
 	Tags   []string      `json:"tags,omitempty"`   // server_tags
 	Build  string        `json:"build,omitempty"`  // a key of Spec.Builds; "" for Spec.Build
 	Config *ServerConfig `json:"config,omitempty"` // nil for Spec.Config
 }
 
-// Link is a kind of connection. Each has a port of its own.
+// Link is a kind of NATS connection. A node listens on a separate port for each kind.
 type Link string
 
 // Kinds of links.
@@ -57,12 +61,12 @@ const (
 	LinkLeaf    Link = "leaf"
 )
 
-// Port is where a node with a host of its own listens for this kind of link.
+// Port returns the standard port for this kind of link, which a node uses if it has a host to itself.
 func (l Link) Port() int {
 	return map[Link]int{LinkClient: 4222, LinkRoute: 6222, LinkGateway: 7222, LinkLeaf: 7422}[l]
 }
 
-// Numbered returns count nodes from n<first> on.
+// Numbered returns count nodes with consecutive IDs. For example, Numbered(4, 2) returns n4 and n5.
 func Numbered(first, count int) []NodeSpec {
 	var nodes []NodeSpec
 	for i := range count {
@@ -71,7 +75,8 @@ func Numbered(first, count int) []NodeSpec {
 	return nodes
 }
 
-// Single is one cluster of n1, n2, ... and then the spare nodes.
+// Single returns a topology of one cluster, with the given numbers of members and spare nodes, named n1, n2, and so
+// on.
 func Single(size, spare int) Topology {
 	nodes := Numbered(1, size+spare)
 	for i := size; i < len(nodes); i++ {
@@ -80,7 +85,7 @@ func Single(size, spare int) Topology {
 	return Topology{Clusters: []Site{{Nodes: nodes}}}
 }
 
-// Layout returns Topology, or the one that Size, Spare, Names and SiteKey are short for.
+// Layout returns s.Topology if it is set, or else the topology that Size, Spare, Names and SiteKey describe.
 func (s Spec) Layout() Topology {
 	if len(s.Topology.Clusters) > 0 {
 		return s.Topology
@@ -91,13 +96,14 @@ func (s Spec) Layout() Topology {
 	for i, id := range s.Names[:min(len(s.Names), len(nodes))] {
 		nodes[i].ID = id
 	}
+	// With a SiteKey, the spare nodes form a second membershipd cluster, which connects to the first as a leaf.
 	if s.SiteKey != nil && s.Spare > 0 {
 		t.Clusters = []Site{{Name: "unibus", Nodes: nodes[:size]}, {Name: "second", Nodes: nodes[size:], LeafOf: "unibus"}}
 	}
 	return t
 }
 
-// BuildOf returns what a node runs at first.
+// BuildOf returns the build that a node runs initially.
 func (s Spec) BuildOf(id NodeID) Build {
 	n, _ := s.Layout().Node(id)
 	if b, ok := s.Builds[n.Build]; ok {
@@ -106,13 +112,13 @@ func (s Spec) BuildOf(id NodeID) Build {
 	return s.Build
 }
 
-// ConfigOf returns the user's configuration that a node has at first; nil for the harness's own.
+// ConfigOf returns a node's initial user configuration, or nil if the node uses the harness's configuration.
 func (s Spec) ConfigOf(id NodeID) *ServerConfig {
 	n, _ := s.Layout().Node(id)
 	return cmp.Or(n.Config, s.Config)
 }
 
-// Nodes lists the nodes of all clusters, spare ones too.
+// Nodes lists the nodes of all clusters, including spare nodes.
 func (t Topology) Nodes() []NodeSpec {
 	var all []NodeSpec
 	for _, c := range t.Clusters {
@@ -124,7 +130,7 @@ func (t Topology) Nodes() []NodeSpec {
 // Members lists the nodes that are not spare.
 func (t Topology) Members() []NodeID { return Site{Nodes: t.Nodes()}.Members() }
 
-// Node finds a node.
+// Node returns the node with the given ID, and whether it exists.
 func (t Topology) Node(id NodeID) (NodeSpec, bool) {
 	for _, n := range t.Nodes() {
 		if n.ID == id {
@@ -134,12 +140,12 @@ func (t Topology) Node(id NodeID) (NodeSpec, bool) {
 	return NodeSpec{}, false
 }
 
-// Site finds a cluster by its name.
+// Site returns the cluster with the given name, and whether it exists.
 func (t Topology) Site(name string) (Site, bool) {
 	return t.find(func(c Site) bool { return c.Name == name })
 }
 
-// SiteOf finds the cluster of a node.
+// SiteOf returns the cluster that contains a node, and whether there is one.
 func (t Topology) SiteOf(id NodeID) (Site, bool) {
 	return t.find(func(c Site) bool { return slices.Contains(c.IDs(), id) })
 }
@@ -151,30 +157,30 @@ func (t Topology) find(match func(Site) bool) (Site, bool) {
 	return Site{}, false
 }
 
-// Hubs lists the clusters that are no leaves.
+// Hubs lists the clusters that are not leaves of another cluster.
 func (t Topology) Hubs() []Site {
 	return slices.DeleteFunc(slices.Clone(t.Clusters), func(c Site) bool { return c.LeafOf != "" })
 }
 
 // Between returns the kind of link that joins two nodes, or "" if they do not connect.
 func (t Topology) Between(a, b NodeID) Link {
-	x, okA := t.SiteOf(a)
-	y, okB := t.SiteOf(b)
+	siteA, okA := t.SiteOf(a)
+	siteB, okB := t.SiteOf(b)
 	switch {
 	case !okA || !okB || a == b:
 		return ""
-	case x.Name == y.Name:
+	case siteA.Name == siteB.Name:
 		return LinkRoute
-	case x.LeafOf == "" && y.LeafOf == "":
+	case siteA.LeafOf == "" && siteB.LeafOf == "":
 		return LinkGateway
-	case x.LeafOf == y.Name || y.LeafOf == x.Name:
+	case siteA.LeafOf == siteB.Name || siteB.LeafOf == siteA.Name:
 		return LinkLeaf
 	}
 	return ""
 }
 
-// MetaGroups returns the clusters that share a meta leader: first the hubs, then each leaf cluster
-// with a domain. A group of one node has no Raft.
+// MetaGroups groups the clusters by JetStream meta group: first all hubs together, then each leaf cluster that has
+// its own domain. A group that has only one node does not use Raft.
 func (t Topology) MetaGroups() [][]Site {
 	groups := [][]Site{t.Hubs()}
 	for _, c := range t.Clusters {
@@ -185,7 +191,7 @@ func (t Topology) MetaGroups() [][]Site {
 	return groups
 }
 
-// IDs lists all nodes of the cluster, spare ones too.
+// IDs lists the IDs of the cluster's nodes, including spare nodes.
 func (c Site) IDs() []NodeID {
 	var ids []NodeID
 	for _, n := range c.Nodes {
@@ -202,10 +208,11 @@ func (c Site) Members() []NodeID {
 // HasJetStream reports whether the nodes store streams.
 func (c Site) HasJetStream() bool { return c.LeafOf == "" || c.Domain != "" }
 
-// validName is for nodes, clusters and domains. Names become parts of paths, subjects and host names.
+// validName matches valid node, cluster and domain names. These names become parts of paths, subjects and host
+// names.
 var validName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
 
-// Check returns why the topology cannot be built.
+// Check returns an error if the topology is invalid.
 func (t Topology) Check() error {
 	hubs := t.Hubs()
 	if len(hubs) == 0 {
@@ -214,7 +221,9 @@ func (t Topology) Check() error {
 	if n := len(t.Nodes()); n > MaxNodes {
 		return fmt.Errorf("the topology has %d nodes, and the limit is %d", n, MaxNodes)
 	}
-	nodes, names, domains := map[NodeID]bool{}, map[string]bool{}, map[string]bool{hubs[0].Domain: true}
+	nodes := map[NodeID]bool{}
+	names := map[string]bool{}
+	domains := map[string]bool{hubs[0].Domain: true}
 	for _, c := range t.Clusters {
 		if err := t.checkSite(c); err != nil {
 			return err
@@ -241,6 +250,7 @@ func (t Topology) Check() error {
 	return nil
 }
 
+// checkSite validates one cluster's size and names, and checks that following LeafOf from it ends at a hub.
 func (t Topology) checkSite(c Site) error {
 	label := cmp.Or(c.Name, "the cluster")
 	switch {
@@ -253,19 +263,19 @@ func (t Topology) checkSite(c Site) error {
 	case c.Domain != "" && !validName.MatchString(c.Domain):
 		return invalidName("domain", c.Domain)
 	}
-	for at, hops := c, 0; at.LeafOf != ""; hops++ {
-		hub, ok := t.Site(at.LeafOf)
+	for current, hops := c, 0; current.LeafOf != ""; hops++ {
+		hub, ok := t.Site(current.LeafOf)
 		if !ok {
-			return fmt.Errorf("%s is a leaf of %s, but no cluster has that name", at.Name, at.LeafOf)
+			return fmt.Errorf("%s is a leaf of %s, but no cluster has that name", current.Name, current.LeafOf)
 		}
 		if hops == len(t.Clusters) {
 			return fmt.Errorf("the leaf links of %s form a loop", c.Name)
 		}
-		at = hub
+		current = hub
 	}
 	return nil
 }
 
-func invalidName(of, name string) error {
-	return fmt.Errorf("%q cannot name a %s: use up to 63 letters, digits, '-' and '_'", name, of)
+func invalidName(kind, name string) error {
+	return fmt.Errorf("%q cannot name a %s: use up to 63 letters, digits, '-' and '_'", name, kind)
 }

@@ -5,9 +5,10 @@ import (
 	"io"
 )
 
-// Workstation is implemented by clusters whose builds cannot run as a child process of the harness.
+// Workstation is implemented by clusters whose binaries cannot run as child processes of the harness, such as
+// simulated clusters. It provides a separate machine for administrative commands.
 type Workstation interface {
-	// Exec runs a build where an administrator would, and returns its exit code. The program reaches
-	// the nodes' endpoints and the harness's temporary files. The end of ctx kills it.
+	// Exec runs a build on the workstation and returns its exit code. The program can reach the nodes' endpoints and
+	// the harness's temporary files. It is killed when ctx ends.
 	Exec(ctx context.Context, b Build, args []string, output io.Writer) (exit int, err error)
 }

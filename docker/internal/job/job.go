@@ -1,5 +1,9 @@
-// Package job knows the container in which the harness itself runs: a CI job or a dev container that
-// has the engine's socket. Its loopback interface and its paths are not those of the engine's host.
+// Package job supports a harness that itself runs in a container, such as a CI job or a dev container with access
+// to the engine's socket.
+//
+// Such a harness shares neither its loopback interface nor its file paths with the engine's host. It cannot use
+// ports that are published on the host's loopback interface, so it joins each cluster's network, and it must
+// translate its paths before the engine can mount them.
 package job
 
 import (
@@ -15,37 +19,42 @@ import (
 	"github.com/moby/moby/client"
 )
 
-// A Container holds a harness. The zero value is for a harness outside of the engine's containers.
+// Container is the container in which a harness runs. The zero value stands for a harness that does not run in one
+// of the engine's containers.
 type Container struct {
 	ID string
-	// Joins means that it reaches nodes by joining their network. That network must be internal: the
-	// engine could otherwise move the container's default route there, and break its connections.
-	Joins bool
+	// JoinsNetwork is set if the harness reaches the nodes by joining their network. That network must be internal.
+	// Otherwise the engine could move the container's default route to it, which would break the container's connections.
+	JoinsNetwork bool
 
 	mounts []container.MountPoint
 }
 
-var own atomic.Value
+// ownContainer holds the Container that Find found.
+var ownContainer atomic.Value
 
-// Own returns the container that [Find] has found.
+// Own returns the container of this process, or the zero Container if [Find] has not found one.
 func Own() Container {
-	c, _ := own.Load().(Container)
+	c, _ := ownContainer.Load().(Container)
 	return c
 }
 
-// ownFiles matches the mounts that an engine makes from its folder for a container. Unlike the host name,
-// they have the ID whatever the user sets. In a shared network namespace, it is that of the owner.
-var ownFiles = regexp.MustCompile(`/([0-9a-f]{64})/(?:userdata/)?(?:hostname|hosts|resolv\.conf) /etc/`)
+// containerIDInMounts extracts the container ID from /proc/self/mountinfo. The engine mounts /etc/hostname,
+// /etc/hosts and /etc/resolv.conf from a directory that is named after the ID. The host name would be less
+// reliable, because the user can set it. If the container shares another container's network namespace, the ID
+// belongs to the namespace's owner.
+var containerIDInMounts = regexp.MustCompile(`/([0-9a-f]{64})/(?:userdata/)?(?:hostname|hosts|resolv\.conf) /etc/`)
 
-// Find asks the engine for the container of this process.
+// Find looks up the container in which this process runs and stores it for [Own]. It is not an error if the
+// process runs in none of the engine's containers.
 func Find(ctx context.Context, engine client.APIClient) error {
 	mounts, _ := os.ReadFile("/proc/self/mountinfo") // only Linux has it
-	id := ownFiles.FindSubmatch(mounts)
+	id := containerIDInMounts.FindSubmatch(mounts)
 	if id == nil {
 		return nil
 	}
 	r, err := engine.ContainerInspect(ctx, string(id[1]), client.ContainerInspectOptions{})
-	if errdefs.IsNotFound(err) { // it belongs to another engine
+	if errdefs.IsNotFound(err) { // the container belongs to another engine
 		return nil
 	}
 	if err != nil {
@@ -53,15 +62,15 @@ func Find(ctx context.Context, engine client.APIClient) error {
 	}
 	c := Container{ID: r.Container.ID, mounts: r.Container.Mounts}
 	if h := r.Container.HostConfig; h != nil {
-		c.Joins = h.NetworkMode.IsPrivate() && !h.NetworkMode.IsNone()
+		c.JoinsNetwork = h.NetworkMode.IsPrivate() && !h.NetworkMode.IsNone()
 	}
-	own.Store(c)
+	ownContainer.Store(c)
 	return nil
 }
 
-// Join connects the container to a network, if it needs that.
+// Join connects the container to network if c.JoinsNetwork is set.
 func (c Container) Join(ctx context.Context, engine client.APIClient, network string) error {
-	if !c.Joins {
+	if !c.JoinsNetwork {
 		return nil
 	}
 	if _, err := engine.NetworkConnect(ctx, network, client.NetworkConnectOptions{Container: c.ID}); err != nil {
@@ -70,19 +79,20 @@ func (c Container) Join(ctx context.Context, engine client.APIClient, network st
 	return nil
 }
 
-// RemoveNetwork removes a network that the container may have joined. A stopped container leaves it too:
-// it could not start again otherwise.
+// RemoveNetwork disconnects the container from network and removes the network. A stopped container must be
+// disconnected too, or it could not be started again.
 func (c Container) RemoveNetwork(ctx context.Context, engine client.APIClient, network string) error {
 	if c.ID != "" {
-		// This fails if it has not joined. After another failure, the removal reports the network as in use.
+		// This fails harmlessly if the container never joined. After any other failure, NetworkRemove reports that the
+		// network is in use.
 		_, _ = engine.NetworkDisconnect(ctx, network, client.NetworkDisconnectOptions{Container: c.ID})
 	}
 	_, err := engine.NetworkRemove(ctx, network, client.NetworkRemoveOptions{})
 	return err
 }
 
-// Ended reports whether the container has certainly stopped.
-func (c Container) Ended(ctx context.Context, engine client.APIClient) bool {
+// HasStopped reports whether the container has certainly stopped or been removed.
+func (c Container) HasStopped(ctx context.Context, engine client.APIClient) bool {
 	if c.ID == "" {
 		return false
 	}
@@ -93,7 +103,8 @@ func (c Container) Ended(ctx context.Context, engine client.APIClient) bool {
 	return r.Container.State != nil && !r.Container.State.Running
 }
 
-// HostPath returns where the engine's host has a file of the container.
+// HostPath translates a path in the container to the corresponding path on the engine's host, using the innermost
+// mount that contains the path. It fails if the path is on no volume or bind mount.
 func (c Container) HostPath(path string) (string, error) {
 	if c.ID == "" {
 		return path, nil
@@ -102,17 +113,17 @@ func (c Container) HostPath(path string) (string, error) {
 		path = target
 	}
 	var deepest container.MountPoint
-	var below string
+	var pathInMount string
 	for _, m := range c.mounts {
 		rel, err := filepath.Rel(m.Destination, path)
 		inside := err == nil && filepath.IsLocal(rel)
 		if inside && len(m.Destination) > len(deepest.Destination) {
-			deepest, below = m, rel
+			deepest, pathInMount = m, rel
 		}
 	}
 	if deepest.Source == "" {
 		return "", fmt.Errorf("the engine cannot mount %s: only the container that chaos runs in has it; "+
 			"put it on a volume or a bind mount of that container", path)
 	}
-	return filepath.Join(deepest.Source, below), nil
+	return filepath.Join(deepest.Source, pathInMount), nil
 }

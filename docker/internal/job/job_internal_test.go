@@ -15,7 +15,7 @@ func TestOnlyOwnMountsNameTheContainer(t *testing.T) {
 		"/ /var/lib/docker/containers/ID/mounts/shm":           false, // as the engine's host has it
 		"/var/lib/docker/volumes/ID/_data /etc/app":            false,
 	} {
-		if ownFiles.MatchString(strings.Replace(mount, "ID", strings.Repeat("0a", 32), 1)) != want {
+		if containerIDInMounts.MatchString(strings.Replace(mount, "ID", strings.Repeat("0a", 32), 1)) != want {
 			t.Errorf("%s: want %t", mount, want)
 		}
 	}

@@ -2,5 +2,5 @@
 
 package agent
 
-// CountersOf counts nothing here.
+// CountersOf returns zero counters, because only Linux is supported.
 func CountersOf(int) (Counters, error) { return Counters{}, nil }

@@ -14,7 +14,7 @@ func appendTo(root *os.Root, name string, data []byte) error {
 	if len(data) > MaxChunk {
 		return fmt.Errorf("append to %s: %w: %d bytes to write", name, ErrBadEdit, len(data))
 	}
-	if err := create(root, name, false); err != nil {
+	if err := createIfMissing(root, name, false); err != nil {
 		return fmt.Errorf("create %s: %w", name, err)
 	}
 	f, err := root.OpenFile(name, os.O_WRONLY|os.O_APPEND, 0)
@@ -25,24 +25,27 @@ func appendTo(root *os.Root, name string, data []byte) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// create makes a file or a directory that is missing, and syncs its name.
-func create(root *os.Root, name string, isDir bool) error {
+// createIfMissing creates a file or directory and any missing parents. It syncs the parent directory of each new
+// entry, so that the entry survives a power failure.
+func createIfMissing(root *os.Root, name string, isDir bool) error {
 	if _, err := root.Lstat(name); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	parent := filepath.Dir(name)
-	err := create(root, parent, true)
+	err := createIfMissing(root, parent, true)
 	if err != nil {
 		return err
 	}
-	shared := fs.FileMode(0o666)
+	sharedMode := fs.FileMode(0o666)
 	if isDir {
-		shared, err = 0o777, root.Mkdir(name, 0o700)
+		sharedMode = 0o777
+		err = root.Mkdir(name, 0o700)
 	} else {
 		err = root.WriteFile(name, nil, 0o600)
 	}
-	if err == nil && os.Geteuid() == 0 { // the agent may not give files away, and the daemon is another user
-		err = root.Chmod(name, shared)
+	// The daemon runs as another user, and the fault agent may not chown, so make the entry writable for everyone.
+	if err == nil && os.Geteuid() == 0 {
+		err = root.Chmod(name, sharedMode)
 	}
 	if err != nil {
 		return err

@@ -2,7 +2,7 @@ package launch
 
 import "github.com/unibus/unibus/sut/cluster"
 
-// Knows reports whether node i of a cluster is in the routes of node j from the start.
+// Knows reports whether node j lists node i in its initial routes.
 //
 // Deprecated: use [Wire].
 func Knows(s cluster.Spec, j, i int) bool {
@@ -12,7 +12,8 @@ func Knows(s cluster.Spec, j, i int) bool {
 	return i < s.Size || i == j
 }
 
-// ConnectSites fills in what node i needs for a second site, if there is one.
+// ConnectSites sets the leaf node addresses of node i if the spec has a second site. at returns the addresses on
+// which a node accepts leaf connections and at which it is dialled.
 //
 // Deprecated: use [Wire].
 func (a *Addresses) ConnectSites(s cluster.Spec, i int, at func(i int) (listen, dial string)) {
@@ -28,7 +29,7 @@ func (a *Addresses) ConnectSites(s cluster.Spec, i int, at func(i int) (listen, 
 	}
 }
 
-// SetNodes sets all nodes. The first of them are members.
+// SetNodes sets the list of all nodes. all[:members] are cluster members, and the rest are spare nodes.
 //
 // Deprecated: use [Members.SetLayout].
 func (m *Members) SetNodes(all []cluster.Node, members int) {

@@ -10,158 +10,179 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// leafnodes adds what a hub and a leaf need; a node may be both. It returns the files of the leaf's
-// credentials.
-func (n Node) leafnodes(s settings, c *cluster.ServerConfig) (files []File, err error) {
-	if n.Addr.Leafnodes == "" && len(n.Addr.FirstSite) == 0 {
+// This file generates the leafnodes block of a nats-server configuration. A leaf node connects to a hub cluster with
+// one remote per account. A site is one cluster of the topology. The addresses always come from the test's topology,
+// and a remote that has no login of its own gets one that the harness also adds to the hub.
+
+// addLeafnodes adds the leafnodes block to the generated configuration if the node is a hub, a leaf node or both. given
+// is the user's configuration for the node, or harnessConfig if there is none. It returns the credentials files that
+// the node's remotes refer to.
+func (n Node) addLeafnodes(generated settings, given *cluster.ServerConfig) (files []File, err error) {
+	listenAddr, hubAddrs := n.Addr.Leafnodes, n.Addr.FirstSite
+	if listenAddr == "" && len(hubAddrs) == 0 {
 		return nil, nil
 	}
-	l := block(c.Leafnodes)
-	delete(l, "remotes")
-	delete(l, "tls")
-	if n.Addr.Leafnodes != "" {
-		n.acceptLeaves(s, l, c)
+	leafnodes := cloneBlock(given.Leafnodes)
+	// The user's remotes and TLS settings name real hosts and files. They are generated again below.
+	delete(leafnodes, "remotes")
+	delete(leafnodes, "tls")
+	if listenAddr != "" {
+		n.listenForLeafnodes(generated, leafnodes, given)
 	}
-	if len(n.Addr.FirstSite) > 0 {
-		if l["remotes"], files, err = n.remotes(c); err != nil {
+	if len(hubAddrs) > 0 {
+		if leafnodes["remotes"], files, err = n.leafRemotes(given); err != nil {
 			return nil, err
 		}
 	}
-	s["leafnodes"] = l
-	n.shareJetStream(s, c)
-	if n.Addr.Gateway != "" && systemOf(c) == systemAccount && c.Credentials == "" {
-		nameSystemAccount(s)
+	generated["leafnodes"] = leafnodes
+	n.setDefaultJSDomain(generated, given)
+	if n.Addr.Gateway != "" && systemAccountOf(given) == systemAccount && given.Credentials == "" {
+		declareSystemAccount(generated)
 	}
 	return files, nil
 }
 
-// nameSystemAccount writes out the default. A server with gateways and leaves does not start without it.
-func nameSystemAccount(s settings) {
-	accounts := block(s["accounts"])
-	accounts[systemAccount] = block(accounts[systemAccount])
-	s["accounts"], s["system_account"] = accounts, systemAccount
+// declareSystemAccount makes the default system account explicit. A server that has both gateways and leaf nodes
+// does not start without an explicit system account.
+func declareSystemAccount(s settings) {
+	accounts := cloneBlock(s["accounts"])
+	accounts[systemAccount] = cloneBlock(accounts[systemAccount])
+	s["accounts"] = accounts
+	s["system_account"] = systemAccount
 }
 
-// acceptLeaves makes the node listen, with a login for each account.
-func (n Node) acceptLeaves(s, l settings, c *cluster.ServerConfig) {
-	l["listen"] = n.Addr.Leafnodes
+// listenForLeafnodes makes the node listen for leaf connections, and adds a leaf user for each account unless users are
+// defined by JWTs. leafnodes is the leafnodes block of the generated configuration.
+func (n Node) listenForLeafnodes(generated, leafnodes settings, given *cluster.ServerConfig) {
+	leafnodes["listen"] = n.Addr.Leafnodes
 	if n.Addr.LeafnodesAdvertise != "" {
-		l["advertise"] = n.Addr.LeafnodesAdvertise
+		leafnodes["advertise"] = n.Addr.LeafnodesAdvertise
 	}
-	if n.encryptsLeaves(c) {
-		l["tls"] = n.tls(c.Leafnodes["tls"], cluster.FileClientCert, cluster.FileClientKey, cluster.FileClientCA)
+	if n.encryptsLeaves(given) {
+		leafnodes["tls"] = n.tls(given.Leafnodes["tls"],
+			cluster.FileClientCert, cluster.FileClientKey, cluster.FileClientCA)
 	}
-	if c.Credentials != "" {
+	if given.Credentials != "" { // operator mode
 		return
 	}
-	for i, account := range accountsOf(c) {
+	for i, account := range clientAccounts(given) {
 		user := settings{"user": leafUser(i), "password": n.Password}
-		// Leaves log in as clients do, until their block has users of its own.
-		if block(l["authorization"])["users"] == nil && hasUsers(c) {
-			addUser(s, account, user)
+		// Leaf nodes authenticate against the client users, unless the leafnodes block has its own users.
+		if cloneBlock(leafnodes["authorization"])["users"] == nil && hasUsers(given) {
+			addUser(generated, account, user)
 			continue
 		}
 		if account != globalAccount {
 			user["account"] = account
 		}
-		l["authorization"] = withUser(l["authorization"], user)
+		leafnodes["authorization"] = withUser(leafnodes["authorization"], user)
 	}
 }
 
-// leafUser is the login of leaves to the i-th of the hub's accounts.
+// leafUser returns the user name with which leaf nodes log in to the hub's account at index i of clientAccounts.
 func leafUser(i int) string { return fmt.Sprintf("chaos-leaf-%d", i+1) }
 
+// hasUsers reports whether clients log in as users, rather than anonymously or with a token.
 func hasUsers(c *cluster.ServerConfig) bool { return !c.Open && c.Token == "" }
 
 func (n Node) encryptsLeaves(hub *cluster.ServerConfig) bool {
 	return n.TLS != nil && hub.Leafnodes["tls"] != nil
 }
 
-// remotes are the links of a leaf: those of its configuration, or else one for each account that
-// the hub has too.
-func (n Node) remotes(c *cluster.ServerConfig) (remotes []settings, files []File, err error) {
+// leafRemotes returns a leaf node's remotes and their credentials files. If the configuration lists no remotes,
+// there is one for the node's default account and one for each other account that the hub also has.
+func (n Node) leafRemotes(given *cluster.ServerConfig) (remotes []settings, files []File, err error) {
 	site, _ := n.Spec.Layout().Site(n.site().LeafOf)
 	hub := configOf(n.Spec, site.Nodes[0].ID)
-	given, _ := c.Leafnodes["remotes"].([]any)
-	for _, r := range given {
-		remotes = append(remotes, block(r))
+	configured, _ := given.Leafnodes["remotes"].([]any)
+	for _, r := range configured {
+		remotes = append(remotes, cloneBlock(r))
 	}
-	for i, account := range accountsOf(c) {
-		if len(given) == 0 && (i == 0 || slices.Contains(accountsOf(hub), account)) {
+	for i, account := range clientAccounts(given) {
+		isDefault := i == 0 // clientAccounts lists the default account first
+		if len(configured) == 0 && (isDefault || slices.Contains(clientAccounts(hub), account)) {
 			remotes = append(remotes, settings{"account": account, "no_randomize": true})
 		}
 	}
 	for i, r := range remotes {
-		credentials, err := n.dialHub(r, hub)
+		credentials, err := n.completeRemote(r, hub)
 		if err != nil {
 			return nil, nil, err
 		}
 		if credentials != nil {
 			file := n.conf(fmt.Sprintf("leaf-%d.creds", i+1))
-			r["credentials"], files = file, append(files, File{file, credentials})
+			r["credentials"] = file
+			files = append(files, File{file, credentials})
 		}
 	}
 	return remotes, files, nil
 }
 
-// dialHub completes a remote. Without a login of its own it joins the hub's account of the same name,
-// or else the usual one. It returns the credentials for a hub with an operator.
-func (n Node) dialHub(r settings, hub *cluster.ServerConfig) (credentials []byte, err error) {
-	accounts := accountsOf(hub)
-	i := max(0, slices.Index(accounts, text(r["account"])))
+// completeRemote sets a remote's URLs, login and TLS settings. A remote that has no usable login joins the hub's
+// account of the same name or, failing that, the hub's default account. If the hub is in operator mode,
+// completeRemote returns the contents of the credentials file that the remote needs.
+func (n Node) completeRemote(remote settings, hub *cluster.ServerConfig) (credentials []byte, err error) {
+	accounts := clientAccounts(hub)
+	i := max(0, slices.Index(accounts, asString(remote["account"]))) // 0, the default account, if the hub lacks it
 	login := url.UserPassword(leafUser(i), n.Password)
+	hubHasUsers := hasUsers(hub) || cloneBlock(hub.Leafnodes["authorization"])["users"] != nil
 	switch {
-	case hub.Credentials != "" && r["credentials"] != nil:
-		login, credentials = nil, []byte(text(r["credentials"]))
-	case hub.Credentials != "":
+	case hub.Credentials != "" && remote["credentials"] != nil: // operator mode; the value is the file's contents
+		login = nil
+		credentials = []byte(asString(remote["credentials"]))
+	case hub.Credentials != "": // operator mode; use the test clients' credentials for the account
 		login = nil
 		if credentials, err = os.ReadFile(cmp.Or(hub.Logins[accounts[i]], hub.Credentials)); err != nil {
 			return nil, fmt.Errorf("read the credentials for the leaf link: %w", err)
 		}
-	case r["nkey"] != nil:
+	case remote["nkey"] != nil:
 		login = nil
-	case r["user"] != nil && hub != ownConfig && (hasUsers(hub) || block(hub.Leafnodes["authorization"])["users"] != nil):
-		login = url.UserPassword(text(r["user"]), text(r["password"]))
+	// Keep the remote's own login only if the hub can know it, which a hub without the user's configuration cannot.
+	case remote["user"] != nil && hub != harnessConfig && hubHasUsers:
+		login = url.UserPassword(asString(remote["user"]), asString(remote["password"]))
 	}
 	for _, key := range []string{"user", "password", "credentials"} {
-		delete(r, key)
+		delete(remote, key)
 	}
-	r["urls"] = urls("nats-leaf", login, n.Addr.FirstSite)
+	hubAddrs := n.Addr.FirstSite
+	remote["urls"] = urls("nats-leaf", login, hubAddrs)
 	if n.encryptsLeaves(hub) {
-		r["tls"] = settings{"ca_file": n.conf(cluster.FileClientCA), "timeout": tlsSeconds}
+		remote["tls"] = settings{"ca_file": n.conf(cluster.FileClientCA), "timeout": tlsSeconds}
 	}
 	return credentials, nil
 }
 
-// shareJetStream lets the clients of a leaf without JetStream use that of its hub. By default both
-// ends of a leaf link block the JetStream API.
-func (n Node) shareJetStream(s settings, c *cluster.ServerConfig) {
+// setDefaultJSDomain sets default_js_domain so that clients of a leaf node without JetStream can use the hub's
+// JetStream. By default, both ends of a leaf connection block the JetStream API.
+func (n Node) setDefaultJSDomain(generated settings, given *cluster.ServerConfig) {
 	t, site := n.Spec.Layout(), n.site()
 	provider := site
 	for !provider.HasJetStream() {
 		provider, _ = t.Site(provider.LeafOf)
 	}
-	serves := site.Domain == "" && slices.ContainsFunc(leavesOf(t, site), func(leaf cluster.Site) bool {
+	servesLeaves := site.Domain == "" && slices.ContainsFunc(leavesOf(t, site), func(leaf cluster.Site) bool {
 		return !leaf.HasJetStream()
 	})
-	if s["default_js_domain"] != nil || site.HasJetStream() && !serves {
+	// Keep the user's own setting. A site with JetStream needs the setting only if it has no domain and serves
+	// leaf nodes without JetStream.
+	if generated["default_js_domain"] != nil || site.HasJetStream() && !servesLeaves {
 		return
 	}
 	domains := settings{}
-	for _, account := range accountsOf(c) {
+	for _, account := range clientAccounts(given) {
 		domains[account] = provider.Domain
 	}
-	s["default_js_domain"] = domains
+	generated["default_js_domain"] = domains
 }
 
-// withoutJetStream turns JetStream off, for the server and for its accounts.
-func withoutJetStream(s settings) {
+// disableJetStream turns JetStream off for the server and for all its accounts.
+func disableJetStream(s settings) {
 	delete(s, "jetstream")
-	accounts := block(s["accounts"])
+	accounts := cloneBlock(s["accounts"])
 	for name := range accounts {
-		account := block(accounts[name])
+		account := cloneBlock(accounts[name])
 		delete(account, "jetstream")
 		accounts[name] = account
-		s["accounts"] = accounts
+		s["accounts"] = accounts // block returned a copy; inside the loop, so that no empty block is added
 	}
 }

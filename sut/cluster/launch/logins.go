@@ -8,83 +8,96 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file adds users for the harness's clients to a nats-server configuration, without changing how the user's
+// own clients log in.
+//
+// Each of the harness's users is identified by a public NKey from the cluster's Spec.
+
 // Accounts that every nats-server has.
 const (
 	globalAccount = "$G"
 	systemAccount = "$SYS"
 )
 
-// ownConfig is the harness's own configuration without its settings, which [Node.plain] has.
-var ownConfig = &cluster.ServerConfig{Account: "BUS", System: "SYS",
+// harnessConfig is the configuration of nodes for which the user supplied none. Its Settings depend on the
+// nats-server release, and come from [Node.plain].
+var harnessConfig = &cluster.ServerConfig{Account: "BUS", System: "SYS",
 	Gateway: settings{"tls": settings{}}, Leafnodes: settings{"tls": settings{}}}
 
-// configOf returns the configuration of a node, be it the user's or the harness's.
+// configOf returns the user's configuration for a node, or harnessConfig if there is none.
 func configOf(s cluster.Spec, id cluster.NodeID) *cluster.ServerConfig {
-	return cmp.Or(s.ConfigOf(id), ownConfig)
+	return cmp.Or(s.ConfigOf(id), harnessConfig)
 }
 
-// systemOf returns the system account. A configuration that a program has built may lack System.
-func systemOf(c *cluster.ServerConfig) string {
-	return cmp.Or(c.System, text(c.Settings["system_account"]), text(c.Settings["system"]), systemAccount)
+// systemAccountOf returns the name of the system account. It falls back on the settings, because a configuration
+// that was built in Go rather than read from a file may not have System set.
+func systemAccountOf(c *cluster.ServerConfig) string {
+	return cmp.Or(c.System, asString(c.Settings["system_account"]), asString(c.Settings["system"]), systemAccount)
 }
 
-// accountsOf lists the accounts that the harness can log in to, without the system account. The
-// usual one is the first.
-func accountsOf(c *cluster.ServerConfig) []string {
-	others := slices.Sorted(maps.Keys(block(c.Settings["accounts"])))
-	if c.Credentials != "" {
+// clientAccounts lists the accounts that the harness can log in to, except the system account. The default account
+// of the harness's clients comes first, and the rest are sorted.
+func clientAccounts(c *cluster.ServerConfig) []string {
+	others := slices.Sorted(maps.Keys(cloneBlock(c.Settings["accounts"])))
+	if c.Credentials != "" { // operator mode: accounts are in JWTs, and only those with a login are usable
 		others = slices.Sorted(maps.Keys(c.Logins))
 	}
-	usual := cmp.Or(c.Account, globalAccount)
-	return append([]string{usual}, slices.DeleteFunc(others, func(name string) bool {
-		return name == usual || name == systemOf(c)
+	defaultAccount := cmp.Or(c.Account, globalAccount)
+	return append([]string{defaultAccount}, slices.DeleteFunc(others, func(name string) bool {
+		return name == defaultAccount || name == systemAccountOf(c)
 	})...)
 }
 
-// addLogins gives the harness's clients a user with full rights in each of their accounts.
-func (n Node) addLogins(s settings, c *cluster.ServerConfig) {
+// addLogins adds a user with full permissions to each account that the harness's clients use. given is the user's
+// configuration, and generated is the node's configuration that is being built from it.
+func (n Node) addLogins(generated settings, given *cluster.ServerConfig) {
 	switch {
-	case c.Credentials != "" || c.Token != "": // the users are in JWTs, or the server can have none
+	case given.Credentials != "" || given.Token != "": // users come from JWTs, or a token rules out users
 		return
-	case c.Open && n.Spec.SystemKey != "": // the first user closes the server for anonymous clients
-		addUser(s, globalAccount, settings{"user": "anonymous", "password": n.Password})
-		s["no_auth_user"] = "anonymous"
-	case !c.Open:
-		addUser(s, cmp.Or(c.Account, globalAccount), settings{"nkey": n.Spec.AdminKey})
+	case given.Open && n.Spec.SystemKey != "":
+		// The user's clients need no credentials, but adding the system user below turns authentication on.
+		// no_auth_user keeps letting them in.
+		addUser(generated, globalAccount, settings{"user": "anonymous", "password": n.Password})
+		generated["no_auth_user"] = "anonymous"
+	case !given.Open: // the harness needs credentials for the default account too
+		addUser(generated, cmp.Or(given.Account, globalAccount), settings{"nkey": n.Spec.AdminKey})
 	}
-	for _, account := range accountsOf(c)[1:] {
+	for _, account := range clientAccounts(given)[1:] { // the default account is handled above
 		if key := n.Spec.AccountKeys[account]; key != "" {
-			addUser(s, account, settings{"nkey": key})
+			addUser(generated, account, settings{"nkey": key})
 		}
 	}
 	if n.Spec.SystemKey != "" {
-		addUser(s, systemOf(c), settings{"nkey": n.Spec.SystemKey})
+		addUser(generated, systemAccountOf(given), settings{"nkey": n.Spec.SystemKey})
 	}
 }
 
-func addUser(s settings, account string, user settings) {
-	skipCallout(s, user)
+// addUser adds a user to an account. The global account's users are in the authorization block.
+func addUser(generated settings, account string, user settings) {
+	bypassAuthCallout(generated, user)
 	if account == globalAccount {
-		s["authorization"] = withUser(s["authorization"], user)
+		generated["authorization"] = withUser(generated["authorization"], user)
 		return
 	}
-	accounts := block(s["accounts"])
+	accounts := cloneBlock(generated["accounts"]) // a copy, so it is stored back below
 	accounts[account] = withUser(accounts[account], user)
-	s["accounts"] = accounts
+	generated["accounts"] = accounts
 }
 
-// skipCallout lets a user of the harness log in without the user's auth callout service.
-func skipCallout(s, user settings) {
-	if callout, ok := block(s["authorization"])["auth_callout"].(settings); ok {
-		users := append(words(callout["auth_users"]), cmp.Or(text(user["nkey"]), text(user["user"])))
+// bypassAuthCallout adds a harness user to auth_users, so that it can log in without the auth callout service. It
+// does nothing if the configuration has no auth callout.
+func bypassAuthCallout(generated, user settings) {
+	if callout, ok := cloneBlock(generated["authorization"])["auth_callout"].(settings); ok {
+		users := append(stringList(callout["auth_users"]), cmp.Or(asString(user["nkey"]), asString(user["user"])))
 		change := settings{"auth_callout": settings{"auth_users": users}}
-		s["authorization"] = cluster.Merged(block(s["authorization"]), change)
+		generated["authorization"] = cluster.Merged(cloneBlock(generated["authorization"]), change)
 	}
 }
 
-// withUser returns a copy of a block with one more user, whom its default_permissions do not bind.
+// withUser returns a copy of an account or authorization block with user appended to its users. If the block has
+// default_permissions, user gets an empty permissions block, so that the defaults do not restrict it.
 func withUser(old any, user settings) settings {
-	b := block(old)
+	b := cloneBlock(old)
 	if b["default_permissions"] != nil {
 		user["permissions"] = settings{}
 	}

@@ -92,14 +92,14 @@ func (n Node) config() (*cluster.ServerConfig, error) {
 			return nil, err
 		}
 	}
-	all := block(c.Settings)
+	all := cloneBlock(c.Settings)
 	all["gateway"], all["leafnodes"] = c.Gateway, c.Leafnodes
 	all, _ = natsconf.Confine(all)
 	for _, changes := range append([]settings{n.Spec.Settings}, n.changes...) {
 		changes, _ = natsconf.Confine(changes)
 		all, _ = natsconf.Confine(cluster.Merged(all, changes))
 	}
-	c.Settings, c.Gateway, c.Leafnodes = all, block(all["gateway"]), block(all["leafnodes"])
+	c.Settings, c.Gateway, c.Leafnodes = all, cloneBlock(all["gateway"]), cloneBlock(all["leafnodes"])
 	delete(all, "gateway")
 	delete(all, "leafnodes")
 	return &c, nil
@@ -112,7 +112,7 @@ func (n Node) natsServer() (Command, error) {
 	if err != nil {
 		return Command{}, err
 	}
-	s := block(c.Settings)
+	s := cloneBlock(c.Settings)
 	n.addLogins(s, c)
 	n.identify(s)
 	if c.Resolver != nil && len(n.Spec.Topology.Clusters) > 0 {
@@ -124,7 +124,7 @@ func (n Node) natsServer() (Command, error) {
 		s["tls"] = n.tls(s["tls"], cluster.FileClientCert, cluster.FileClientKey, cluster.FileClientCA)
 	}
 	if len(n.Addr.Routes) > 1 || n.Addr.Gateway != "" {
-		routes := n.peers(block(s["cluster"]), n.Addr.Cluster, n.Addr.ClusterAdvertise)
+		routes := n.peers(cloneBlock(s["cluster"]), n.Addr.Cluster, n.Addr.ClusterAdvertise)
 		routes["routes"], s["cluster"] = urls("nats-route", n.peerLogin(), n.Addr.Routes), routes
 	} else { // a cluster of one node never elects a meta leader
 		delete(s, "cluster")
@@ -132,7 +132,7 @@ func (n Node) natsServer() (Command, error) {
 	if n.Addr.Gateway != "" {
 		s["gateway"] = n.gateway(c)
 	}
-	credentials, err := n.leafnodes(s, c)
+	credentials, err := n.addLeafnodes(s, c)
 	if err := cmp.Or(err, natsconf.CheckVariables(s)); err != nil {
 		return Command{}, err
 	}
@@ -152,19 +152,19 @@ func (n Node) identify(s settings) {
 		s["client_advertise"] = n.Addr.ClientAdvertise
 	}
 	n.addTags(s)
-	site, js := n.site(), block(s["jetstream"])
+	site, js := n.site(), cloneBlock(s["jetstream"])
 	js["store_dir"] = n.DataDir
 	if site.Domain != "" {
 		js["domain"] = site.Domain
 	}
 	if s["jetstream"] = js; !site.HasJetStream() {
-		withoutJetStream(s)
+		disableJetStream(s)
 	}
 }
 
 // peers adds the name, addresses and credentials that routes and gateways have in common.
 func (n Node) peers(b settings, listen, advertise string) settings {
-	b["name"], b["listen"] = cmp.Or(n.site().Name, text(b["name"]), n.configuredName(), "chaos"), listen
+	b["name"], b["listen"] = cmp.Or(n.site().Name, asString(b["name"]), n.configuredName(), "chaos"), listen
 	if advertise != "" {
 		b["advertise"] = advertise
 	}
@@ -181,7 +181,7 @@ func (n Node) peers(b settings, listen, advertise string) settings {
 // seed has it.
 func (n Node) configuredName() (name string) {
 	for _, id := range n.site().IDs() {
-		name = cmp.Or(name, text(block(configOf(n.Spec, id).Settings["cluster"])["name"]))
+		name = cmp.Or(name, asString(cloneBlock(configOf(n.Spec, id).Settings["cluster"])["name"]))
 	}
 	return name
 }
@@ -189,7 +189,7 @@ func (n Node) configuredName() (name string) {
 func (n Node) peerLogin() *url.Userinfo { return url.UserPassword(cluster.RouteUser, n.Password) }
 
 func (n Node) gateway(c *cluster.ServerConfig) settings {
-	g := n.peers(block(c.Gateway), n.Addr.Gateway, n.Addr.GatewayAdvertise)
+	g := n.peers(cloneBlock(c.Gateway), n.Addr.Gateway, n.Addr.GatewayAdvertise)
 	var remotes []settings
 	for _, other := range n.Addr.Gateways {
 		remotes = append(remotes, settings{"name": other.Name, "urls": urls("nats", n.peerLogin(), other.Addresses)})
@@ -200,18 +200,18 @@ func (n Node) gateway(c *cluster.ServerConfig) settings {
 
 // tls has the test's certificates in the place of the user's.
 func (n Node) tls(old any, cert, key, ca string) settings {
-	return cluster.Merged(block(old),
+	return cluster.Merged(cloneBlock(old),
 		settings{"cert_file": n.conf(cert), "key_file": n.conf(key), "ca_file": n.conf(ca), "timeout": tlsSeconds})
 }
 
 // SyncPolicy returns the sync policy that the nodes really have, for evidence. Releases before
 // v2.10 ignore the setting.
 func SyncPolicy(spec cluster.Spec) string {
-	if v := block(spec.Settings["jetstream"])["sync_interval"]; v != nil {
+	if v := cloneBlock(spec.Settings["jetstream"])["sync_interval"]; v != nil {
 		return fmt.Sprint(v)
 	}
 	if spec.Config != nil {
-		js := block(spec.Config.Settings["jetstream"])
+		js := cloneBlock(spec.Config.Settings["jetstream"])
 		for _, key := range []string{"sync_interval", "sync"} {
 			if v := js[key]; v != nil {
 				return fmt.Sprint(v)

@@ -8,11 +8,12 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// settings are a configuration of nats-server.
+// settings is a nats-server configuration, or one block of it.
 type settings = cluster.Settings
 
-// block copies a block of settings. A word such as "enabled" in its place is an empty block.
-func block(v any) settings {
+// cloneBlock returns a shallow copy of a configuration block. Any other value, such as nil or "enabled", gives an empty
+// block.
+func cloneBlock(v any) settings {
 	b := settings{}
 	if m, ok := v.(settings); ok {
 		maps.Copy(b, m)
@@ -20,21 +21,22 @@ func block(v any) settings {
 	return b
 }
 
-// text is a setting that is a word, or "".
-func text(v any) string {
+// asString returns v if it is a string, and "" otherwise.
+func asString(v any) string {
 	s, _ := v.(string)
 	return s
 }
 
-func urls(scheme string, login *url.Userinfo, addresses []string) (all []string) {
+// urls returns a URL for each host:port address. login may be nil.
+func urls(scheme string, login *url.Userinfo, addresses []string) (result []string) {
 	for _, a := range addresses {
-		all = append(all, (&url.URL{Scheme: scheme, User: login, Host: a}).String())
+		result = append(result, (&url.URL{Scheme: scheme, User: login, Host: a}).String())
 	}
-	return all
+	return result
 }
 
-// words is a setting that takes one word or several.
-func words(v any) (all []string) {
+// stringList returns the values of a setting that accepts either a string or a list of strings.
+func stringList(v any) (values []string) {
 	switch v := v.(type) {
 	case string:
 		return []string{v}
@@ -42,8 +44,8 @@ func words(v any) (all []string) {
 		return slices.Clone(v)
 	case []any:
 		for _, word := range v {
-			all = append(all, text(word))
+			values = append(values, asString(word))
 		}
 	}
-	return all
+	return values
 }

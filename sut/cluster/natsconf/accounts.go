@@ -11,20 +11,26 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file handles configurations whose accounts are defined in the file rather than in JWTs. It chooses the
+// account for the test clients (the harness's own clients) and prepares the configuration so that package launch
+// can add users for them.
+
 // Accounts that every nats-server has.
 const globalAccount, systemAccount = "$G", "$SYS"
 
-// useAccounts decides where the harness's clients work, and how they log in. The user's own clients
-// log in as they always do.
-func (r *reader) useAccounts(c *cluster.ServerConfig) error {
+// chooseAccountAndLogin chooses the account that the test clients use, and how they log in. The user's own clients keep
+// their logins.
+func (r *reader) chooseAccountAndLogin(c *cluster.ServerConfig) error {
+	// nats-server also accepts a list of account names. Turn it into a block of empty accounts, to which users can
+	// be added.
 	if names, ok := c.Settings["accounts"].([]any); ok {
 		c.Settings["accounts"] = cluster.Settings{}
 		for _, name := range names {
-			block(c.Settings["accounts"])[text(name)] = cluster.Settings{}
+			asBlock(c.Settings["accounts"])[asString(name)] = cluster.Settings{}
 		}
 	}
-	auth := block(c.Settings["authorization"])
-	moveUser(auth)
+	auth := asBlock(c.Settings["authorization"]) // not a copy: changes apply to c.Settings
+	convertSingleUser(auth)
 	if err := r.chooseAccount(c); err != nil {
 		return err
 	}
@@ -35,8 +41,9 @@ func (r *reader) useAccounts(c *cluster.ServerConfig) error {
 		r.note("authorization.auth_callout: the test clients are added to auth_users; " +
 			"your application can log in only if your callout service runs with it")
 	}
-	switch c.Token = text(auth["token"]); {
-	case strings.HasPrefix(c.Token, "$2a$") || strings.HasPrefix(c.Token, "$2b$") || strings.HasPrefix(c.Token, "$2y$"):
+	c.Token = asString(auth["token"])
+	switch {
+	case isBcryptHash(c.Token):
 		c.Token = ""
 		delete(auth, "token")
 		r.note("authorization.token is left out: the test clients cannot use its hash; " +
@@ -51,22 +58,28 @@ func (r *reader) useAccounts(c *cluster.ServerConfig) error {
 	return nil
 }
 
-// admitAnonymous keeps the server open for clients that send no credentials. A user for the harness
-// would close it.
+func isBcryptHash(s string) bool {
+	return strings.HasPrefix(s, "$2a$") || strings.HasPrefix(s, "$2b$") || strings.HasPrefix(s, "$2y$")
+}
+
+// admitAnonymous keeps the server open to clients that send no credentials, if the user's configuration accepts
+// them. Adding a user for the harness would otherwise lock those clients out.
 func (r *reader) admitAnonymous(c *cluster.ServerConfig) {
 	s := c.Settings
 	hasUsers := slices.ContainsFunc(append(accountNames(s), ""), func(a string) bool { return len(usersOf(s, a)) > 0 })
 	switch {
-	case s["no_auth_user"] != nil:
-	case c.Account == "" && (!hasUsers || s["authorization"] == nil): // users of the system account do not close it
-		c.Open = true
+	case s["no_auth_user"] != nil: // the user's configuration already admits them
+	case c.Account == "" && (!hasUsers || s["authorization"] == nil): // system users do not force a login
+		c.Open = true // clients need no credentials
 	case !hasUsers:
 		s["no_auth_user"] = "anonymous"
 		setInAccount(s, c.Account, "users", []any{cluster.Settings{"user": "anonymous"}})
 		r.note("no_auth_user is set: clients without credentials work in %s, which has no users", c.Account)
-	case block(r.settings["tls"])["verify_and_map"] == true:
+	// r.settings is the user's original configuration. With verify_and_map, its clients log in by certificate
+	// alone.
+	case asBlock(r.settings["tls"])["verify_and_map"] == true:
 		for _, user := range usersOf(s, c.Account) {
-			if name := text(block(user)["user"]); name != "" {
+			if name := asString(asBlock(user)["user"]); name != "" {
 				s["no_auth_user"] = name
 				r.note("no_auth_user stands in for tls.verify_and_map: clients without credentials are %q", name)
 				return
@@ -75,80 +88,91 @@ func (r *reader) admitAnonymous(c *cluster.ServerConfig) {
 	}
 }
 
-// moveUser turns a single user into a list, so that the harness's user can be added.
-func moveUser(auth cluster.Settings, also ...string) {
-	if text(auth["user"]) == "" {
+// convertSingleUser rewrites an authorization block's single user and password as a users list, so that the
+// harness's user can be appended. extraKeys are further settings that move into the user's entry.
+func convertSingleUser(auth cluster.Settings, extraKeys ...string) {
+	if asString(auth["user"]) == "" {
 		return
 	}
 	user := cluster.Settings{}
-	for _, key := range append(also, "user", "password") {
+	for _, key := range append(extraKeys, "user", "password") {
 		if v := auth[key]; v != nil {
 			user[key] = v
 			delete(auth, key)
 		}
 	}
-	delete(auth, "default_permissions") // nats-server applies them only to a list
+	delete(auth, "default_permissions") // ignored for a single user, but would apply to a users list
 	auth["users"] = []any{user}
 }
 
-// chooseAccount leaves Account empty for the global account. That has JetStream as long as there is no
-// other one but the system account.
+// chooseAccount sets c.Account to the account that the user asked for or, failing that, to the best-ranked
+// account, preferring accounts with JetStream. It leaves c.Account empty for the global account, which has
+// JetStream only if the configuration defines no account other than the system account.
 func (r *reader) chooseAccount(c *cluster.ServerConfig) error {
 	s, system := c.Settings, cmp.Or(c.System, systemAccount)
 	lacksJetStream := func(name string) bool { return !enabled(accountOf(s, name)["jetstream"]) }
-	all := slices.DeleteFunc(accountNames(s), func(name string) bool { return name == system })
-	able := slices.DeleteFunc(slices.Clone(all), lacksJetStream)
+	candidates := slices.DeleteFunc(accountNames(s), func(name string) bool { return name == system })
+	withJetStream := slices.DeleteFunc(slices.Clone(candidates), lacksJetStream)
 	switch {
-	case !lacksJetStream(system) && !r.Leaf:
+	case !lacksJetStream(system) && !r.Leaf: // a leaf node needs no JetStream
 		return fmt.Errorf("nats-server does not start with JetStream in the system account %s", system)
-	case len(all) == 0 && cmp.Or(r.Account, globalAccount) == globalAccount:
+	case len(candidates) == 0 && cmp.Or(r.Account, globalAccount) == globalAccount:
 		return nil
 	case r.Account == system && accountOf(s, system) != nil:
 		return fmt.Errorf("%s is the system account, which cannot have streams: remove 'account'", system)
-	case len(all) == 0:
+	case len(candidates) == 0:
 		return fmt.Errorf("there is no account %s: the file has no accounts", r.Account)
-	case r.Account != "" && !slices.Contains(all, r.Account):
+	case r.Account != "" && !slices.Contains(candidates, r.Account):
 		return fmt.Errorf("there is no account %s; it has %s", r.Account, strings.Join(accountNames(s), ", "))
-	case len(able) > 0:
-		all = able
+	case len(withJetStream) > 0:
+		candidates = withJetStream
 	}
-	c.Account = cmp.Or(r.Account, slices.MaxFunc(all, func(a, b string) int { return rank(s, a) - rank(s, b) }))
-	if r.Account == "" && len(all) > 1 {
-		r.note("streams and test clients are in the account %s, one of %d; 'account' chooses another", c.Account, len(all))
+	byRank := func(a, b string) int { return accountRank(s, a) - accountRank(s, b) }
+	c.Account = cmp.Or(r.Account, slices.MaxFunc(candidates, byRank))
+	if r.Account == "" && len(candidates) > 1 {
+		r.note("streams and test clients are in the account %s, one of %d; 'account' chooses another",
+			c.Account, len(candidates))
 	}
-	if len(able) == 0 && !r.Leaf && text(block(s["default_js_domain"])[c.Account]) == "" {
+	// With a default_js_domain, the account uses the JetStream of another domain.
+	if len(withJetStream) == 0 && !r.Leaf && asString(asBlock(s["default_js_domain"])[c.Account]) == "" {
 		setInAccount(s, c.Account, "jetstream", "enabled")
 		r.note("accounts.%s.jetstream is turned on: no account has it, and the test needs it", c.Account)
 	}
 	return nil
 }
 
-// rank is higher for an account in which the user's application is more likely to work.
-func rank(s cluster.Settings, account string) int {
-	users, anonymous := usersOf(s, account), text(s["no_auth_user"])
+// accountRank estimates how likely the user's application is to use an account. From highest to lowest: the
+// account of no_auth_user, an account with users, an account without users, and the auth callout service's
+// account.
+func accountRank(s cluster.Settings, account string) int {
+	users, anonymous := usersOf(s, account), asString(s["no_auth_user"])
 	switch {
-	case text(block(block(s["authorization"])["auth_callout"])["account"]) == account:
+	case asString(asBlock(asBlock(s["authorization"])["auth_callout"])["account"]) == account:
 		return -1
-	case slices.ContainsFunc(users, func(user any) bool { return block(user)["user"] == anonymous }):
+	case slices.ContainsFunc(users, func(user any) bool { return asBlock(user)["user"] == anonymous }):
 		return 2
+	case len(users) > 0:
+		return 1
 	}
-	return min(len(users), 1)
+	return 0
 }
 
-func accountNames(s cluster.Settings) []string { return slices.Sorted(maps.Keys(block(s["accounts"]))) }
+func accountNames(s cluster.Settings) []string {
+	return slices.Sorted(maps.Keys(asBlock(s["accounts"])))
+}
 
 func accountOf(s cluster.Settings, name string) cluster.Settings {
-	return block(block(s["accounts"])[name])
+	return asBlock(asBlock(s["accounts"])[name])
 }
 
 func setInAccount(s cluster.Settings, name, key string, value any) {
-	block(s["accounts"])[name] = cluster.Merged(accountOf(s, name), cluster.Settings{key: value})
+	asBlock(s["accounts"])[name] = cluster.Merged(accountOf(s, name), cluster.Settings{key: value})
 }
 
-// usersOf takes "" for the global account.
+// usersOf returns an account's users. The name "" stands for the global account.
 func usersOf(s cluster.Settings, account string) []any {
 	if account == "" {
-		return list(block(s["authorization"])["users"])
+		return asList(asBlock(s["authorization"])["users"])
 	}
-	return list(accountOf(s, account)["users"])
+	return asList(accountOf(s, account)["users"])
 }

@@ -22,12 +22,12 @@ func TestSchemasHaveEveryKeyOfTheServer(t *testing.T) {
 		t.Fatal(err)
 	}
 	for function, s := range map[string]*schema{
-		"processConfigFileLine": topLevel, "parseCluster": clusterBlock, "parseGateway": gatewayBlock,
+		"processConfigFileLine": topLevelSchema, "parseCluster": clusterBlock, "parseGateway": gatewayBlock,
 		"parseJetStream": jetStreamBlock, "parseLeafNodes": leafnodesBlock, "parseRemoteLeafNodes": remoteBlock,
 		"parseLeafAuthorization": leafnodesBlock.blocks["authorization"], "parseLeafUsers": userBlock,
 		"parseAuthorization": authorizationBlock, "parseAuthCallout": authorizationBlock.blocks["auth_callout"],
 		"parseAccounts": accountBlock, "parseJetStreamForAccount": accountBlock.blocks["jetstream"],
-		"parseUsers": userBlock, "parseTLS": linkTLS,
+		"parseUsers": userBlock, "parseTLS": linkTLSSchema,
 	} {
 		settings := longestSwitch(source, function)
 		if len(settings) < 4 {
@@ -36,7 +36,7 @@ func TestSchemasHaveEveryKeyOfTheServer(t *testing.T) {
 		for _, aliases := range settings {
 			want, _, _ := s.lookUp(aliases[0])
 			for _, key := range aliases {
-				if name, f, _ := s.lookUp(key); f == unknown || name != want {
+				if name, f, _ := s.lookUp(key); f == settingUnknown || name != want {
 					t.Errorf("%s: the schema does not have %s as a name of %s", function, key, want)
 				}
 			}

@@ -15,40 +15,52 @@ import (
 	"github.com/unibus/unibus/sut/internal/release"
 )
 
-const maxReasons = 10
+// This file validates a configuration with nats-server's own code. The parsed settings are encoded again with one
+// value per line, so that the line number in a nats-server error identifies a setting, which in turn identifies a
+// line in the user's files.
+//
+// A path names a setting by its keys and list indexes, as in "authorization.users.0".
 
-// located matches a message of nats-server about a line of a text.
-var located = regexp.MustCompile(`(?s)^:([0-9]+):[0-9]+: (.*)`)
+// maxValidationErrors limits how many validation errors are reported.
+const maxValidationErrors = 10
 
-// check lets nats-server judge the whole configuration, also the parts that the test leaves out.
-func (r *reader) check() error {
-	e := encoder{spread: true}
-	if e.file(r.checkable()); e.err != nil {
+// errorWithPosition matches a nats-server error that starts with a position. It captures the line and the message.
+var errorWithPosition = regexp.MustCompile(`(?s)^:([0-9]+):[0-9]+: (.*)`)
+
+// validate checks the whole configuration, including the settings that nodes under test do not get.
+func (r *reader) validate() error {
+	e := encoder{linePerValue: true}
+	e.writeFile(r.settingsToValidate())
+	if e.err != nil {
 		return e.err
 	}
 	var reasons []string
-	again := false
-	for _, err := range refusals(e.String()) {
+	retry := false
+	for _, err := range validationErrors(e.String()) {
 		place, path, reason := r.name(), "", err.Error()
-		if m := located.FindStringSubmatch(reason); m != nil {
-			line, _ := strconv.Atoi(m[1]) // digits
-			path = e.paths[min(max(line, 1), len(e.paths))-1]
-			place, reason = r.place(path), m[2]
+		if m := errorWithPosition.FindStringSubmatch(reason); m != nil {
+			line, _ := strconv.Atoi(m[1])          // the pattern matches only digits
+			line = min(max(line, 1), len(e.paths)) // keep it within the encoded text
+			path = e.paths[line-1]
+			place, reason = r.position(path), m[2]
 		}
 		isUnknown := strings.HasPrefix(strings.ToLower(reason), "unknown field")
-		if t := r.tokens[path]; isUnknown && t != nil && t.IsUsedVariable() && remove(r.settings, "", path) {
-			again = true // it defined a variable, in a block that has no schema
+		// A key that the file refers to as $KEY defines a variable. Our encoding has lost the reference, so nats-server
+		// takes the key for an unknown setting. Delete it, and validate again.
+		if t := r.tokens[path]; isUnknown && t != nil && t.IsUsedVariable() && deleteSetting(r.settings, "", path) {
+			retry = true
 			continue
 		}
-		if r.decides(isUnknown) {
-			reasons = append(reasons, place+": "+explained(reason, path))
+		if r.appliesToServer(isUnknown) {
+			reasons = append(reasons, place+": "+clarifyError(reason, path))
 		}
 	}
-	if again {
-		return r.check()
+	if retry {
+		return r.validate()
 	}
-	if slices.Sort(reasons); len(reasons) > maxReasons {
-		reasons = append(reasons[:maxReasons], fmt.Sprintf("and %d more", len(reasons)-maxReasons))
+	slices.Sort(reasons)
+	if len(reasons) > maxValidationErrors {
+		reasons = append(reasons[:maxValidationErrors], fmt.Sprintf("and %d more", len(reasons)-maxValidationErrors))
 	}
 	if len(reasons) > 0 {
 		return fmt.Errorf("nats-server refuses %s", strings.Join(slices.Compact(reasons), "; "))
@@ -56,10 +68,11 @@ func (r *reader) check() error {
 	return nil
 }
 
-// decides reports whether a refusal by [Release] holds for the server under test. An earlier release
-// knows no more keys, but may check less.
-func (r *reader) decides(unknownKey bool) bool {
-	if r.Server == "" || r.Server == Release {
+// appliesToServer reports whether a validation error from [Release], the linked nats-server, also holds for the
+// server under test. For another version, only an unknown key in an earlier release is certain: an earlier release
+// knows no additional keys, but may validate less.
+func (r *reader) appliesToServer(unknownKey bool) bool {
+	if r.Server == "" || r.Server == Release { // the release under test is the linked one
 		return true
 	}
 	return unknownKey && semver.IsValid(r.Server) && release.Before(r.Server, Release)
@@ -67,79 +80,85 @@ func (r *reader) decides(unknownKey bool) bool {
 
 var passwordInURL = regexp.MustCompile(`(://[^:/@\s]*:)[^@\s]*@`)
 
-// explained names the setting where nats-server does not, and hides passwords.
-func explained(reason, path string) string {
+// clarifyError adds the setting's path to a type error, for which nats-server gives none, and masks passwords in
+// URLs.
+func clarifyError(reason, path string) string {
 	if strings.HasPrefix(reason, "interface conversion") {
 		return fmt.Sprintf("%s has a value of the wrong type (%s)", path, reason)
 	}
 	return passwordInURL.ReplaceAllString(reason, "${1}xxx@")
 }
 
-// remove deletes the key with a path from the value at another one.
-func remove(v any, at, path string) bool {
-	for key, inner := range block(v) {
-		if join(at, key) == path {
-			delete(block(v), key)
+// deleteSetting deletes the setting at path from v, and reports whether it was found. prefix is the path of v
+// itself.
+func deleteSetting(v any, prefix, path string) bool {
+	for key, inner := range asBlock(v) {
+		if joinPath(prefix, key) == path {
+			delete(asBlock(v), key)
 			return true
 		}
-		if !strings.HasPrefix(path, join(at, key)) {
+		if !strings.HasPrefix(path, joinPath(prefix, key)) {
 			continue
 		}
-		if remove(inner, join(at, key), path) {
+		if deleteSetting(inner, joinPath(prefix, key), path) {
 			return true
 		}
 	}
-	all, _ := v.([]any)
-	for i, inner := range all {
-		if remove(inner, join(at, strconv.Itoa(i)), path) {
+	items, _ := v.([]any)
+	for i, inner := range items {
+		if deleteSetting(inner, joinPath(prefix, strconv.Itoa(i)), path) {
 			return true
 		}
 	}
 	return false
 }
 
-// checkable returns the settings without what only the user's hosts have.
-func (r *reader) checkable() cluster.Settings {
-	s := block(portable(r.settings, ""))
-	if resolver := block(s["resolver"]); block(r.settings["resolver"])["dir"] != nil {
-		resolver["dir"] = filepath.Join(r.copies.dir, "jwt") // nats-server creates it
+// settingsToValidate returns a copy of the settings that can be validated on this machine, without the files and
+// variables that exist only on the user's hosts.
+func (r *reader) settingsToValidate() cluster.Settings {
+	s := asBlock(withoutHostSettings(r.settings, ""))
+	if resolver := asBlock(s["resolver"]); asBlock(r.settings["resolver"])["dir"] != nil {
+		resolver["dir"] = filepath.Join(r.copies.dir, "jwt") // validation creates this directory
 	}
 	return s
 }
 
-// portable copies the value of a key without certificates and unset variables.
-func portable(v any, key string) any {
+// withoutHostSettings returns a deep copy of v, the value of key, without certificates and without settings that
+// refer to an unset variable.
+func withoutHostSettings(v any, key string) any {
 	switch v := v.(type) {
 	case cluster.Settings:
 		s := maps.Clone(v)
-		if nameIn("tls resolver_tls", key) != "" {
+		if canonicalName("tls resolver_tls", key) != "" { // key is one of these two, in any case
 			dropCertificates(s)
 		}
 		for key, inner := range s {
-			if s[key] = portable(inner, key); block(inner) == nil && unsetIn(inner) != "" {
+			s[key] = withoutHostSettings(inner, key)
+			if asBlock(inner) == nil && firstUnsetVariable(inner) != "" {
 				delete(s, key)
 			}
 		}
 		return s
 	case []any:
-		all := make([]any, len(v))
+		items := make([]any, len(v))
 		for i := range v {
-			all[i] = portable(v[i], key)
+			items[i] = withoutHostSettings(v[i], key)
 		}
-		return all
+		return items
 	}
 	return v
 }
 
-// dropCertificates keeps half of a pair, which nats-server refuses before it opens the file.
+// dropCertificates removes the certificate settings from a tls block. It keeps a cert_file that has no key_file,
+// and the reverse, because nats-server reports that mistake before it opens the file.
 func dropCertificates(tls cluster.Settings) {
 	var pair []string
 	for key := range tls {
-		if nameIn("cert_file key_file", key) != "" {
+		if canonicalName("cert_file key_file", key) != "" {
 			pair = append(pair, key)
 		}
 	}
 	maps.DeleteFunc(tls, func(key string, _ any) bool {
-		return nameIn(certificates, key) != "" || len(pair) > 1 && slices.Contains(pair, key)
+		return canonicalName(certificateKeys, key) != "" || len(pair) > 1 && slices.Contains(pair, key)
 	})
 }

@@ -8,20 +8,23 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// spellings are the keys of a file, by the paths of their settings. Release a09a63c returned these keys.
+// spellings maps a setting's canonical path to the keys that the user's file has for it. [Read] returns these keys
+// as well as the canonical ones, for callers written against release a09a63c.
 type spellings map[string][]string
 
+// addTo copies each value in settings, recursively, to the keys under which the file has it. path is the path of
+// the settings block.
 func (s spellings) addTo(settings cluster.Settings, path string) {
 	if path == "authorization.users.0" && s["authorization.users"] == nil {
-		path = "authorization" // see moveUser
+		path = "authorization" // convertSingleUser made this entry from the block's single user
 	}
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
-		at, value := join(path, name), settings[name]
-		if inner := block(value); inner != nil {
+		at, value := joinPath(path, name), settings[name]
+		if inner := asBlock(value); inner != nil {
 			s.addTo(inner, at)
 		} else {
-			for i, item := range list(value) {
-				s.addTo(block(item), join(at, strconv.Itoa(i)))
+			for i, item := range asList(value) {
+				s.addTo(asBlock(item), joinPath(at, strconv.Itoa(i)))
 			}
 		}
 		for _, key := range s[at] {
@@ -30,8 +33,8 @@ func (s spellings) addTo(settings cluster.Settings, path string) {
 	}
 }
 
-// repeats reports whether a block also has the setting of this key under the harness's name.
-func (s *schema) repeats(settings cluster.Settings, key string) bool {
+// isDuplicateAlias reports whether key is an alias of a setting that the block also has under its canonical name.
+func (s *schema) isDuplicateAlias(settings cluster.Settings, key string) bool {
 	name, _, _ := s.lookUp(key)
 	return name != key && settings[name] != nil
 }

@@ -14,44 +14,52 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// unset is the parser's message for a variable that neither the file nor the environment has.
-var unset = regexp.MustCompile(`variable reference for '([^']+)' on line \d+ can not be found`)
+// This file resolves the variables in a configuration. nats-server's parser reads them from the process
+// environment, and fails at the first one that is not set. But a variable may exist only on the user's hosts, and
+// is often used in a setting that the harness replaces anyway, as in 'server_name: $HOSTNAME'. An unset variable
+// therefore gets a placeholder value, which is an error only if it ends up in a setting that a node needs.
 
-// A placeholder is the name of its variable between these.
+// unsetVariableError matches the parser's error for a variable that is neither in the file nor in the environment.
+var unsetVariableError = regexp.MustCompile(`variable reference for '([^']+)' on line \d+ can not be found`)
+
+// The placeholder for an unset variable is the variable's name between these two strings.
 const placeholderStart, placeholderEnd = "unset-variable-", "-end"
 
-// maxUnset bounds the placeholders: each costs a pass of the parser.
+// maxUnset limits the number of placeholders, because each one costs another pass of the parser.
 const maxUnset = 100
 
-// globals guards what nats-server's code takes from the process: its environment and its flags.
-var globals sync.Mutex
+// processStateMu guards the process-wide state that nats-server's code uses: the environment and
+// server.FlagSnapshot.
+var processStateMu sync.Mutex
 
-// parseWith parses a file with further environment variables. A variable that is not set becomes a
-// placeholder: only the servers' hosts may have it, and often it is in a setting that the test
-// replaces, as in 'server_name: $HOSTNAME'.
-func parseWith(path string, env map[string]string) (tokens map[string]any, err error) {
-	globals.Lock()
-	defer globals.Unlock()
+// parseWithEnv parses a file with env temporarily added to the environment, and with a placeholder for each unset
+// variable.
+func parseWithEnv(path string, env map[string]string) (tokens map[string]any, err error) {
+	processStateMu.Lock()
+	defer processStateMu.Unlock()
 	for name, value := range env {
 		defer setenv(name, value)()
 	}
 	for range maxUnset {
 		tokens, err = conf.ParseFileWithChecks(path)
-		found := unset.FindStringSubmatch(fmt.Sprint(err))
+		found := unsetVariableError.FindStringSubmatch(fmt.Sprint(err))
 		if found == nil {
 			break
 		}
+		// The variable stays set for the following passes, until this function returns.
 		defer setenv(found[1], placeholderStart+found[1]+placeholderEnd)()
 	}
 	return tokens, err
 }
 
-var reference = regexp.MustCompile(`\$\{\w+\}`)
+// variableReference matches ${NAME}.
+var variableReference = regexp.MustCompile(`\$\{\w+\}`)
 
-// expanded returns the source with this process's variable for each ${NAME} in Env and Args.
-func (s Source) expanded() Source {
-	globals.Lock()
-	defer globals.Unlock()
+// withExpandedEnv returns a copy of s, which describes how the user starts a server. Each ${NAME} in its environment
+// and arguments is replaced by the variable's value in this process, or by a placeholder if the variable is not set.
+func (s Source) withExpandedEnv() Source {
+	processStateMu.Lock()
+	defer processStateMu.Unlock()
 	value := func(ref string) string {
 		name := strings.Trim(ref, "${}")
 		if value, ok := os.LookupEnv(name); ok {
@@ -61,15 +69,16 @@ func (s Source) expanded() Source {
 	}
 	s.Env, s.Args = maps.Clone(s.Env), slices.Clone(s.Args)
 	for name, word := range s.Env {
-		s.Env[name] = reference.ReplaceAllStringFunc(word, value)
+		s.Env[name] = variableReference.ReplaceAllStringFunc(word, value)
 	}
 	for i, word := range s.Args {
-		s.Args[i] = reference.ReplaceAllStringFunc(word, value)
+		s.Args[i] = variableReference.ReplaceAllStringFunc(word, value)
 	}
 	return s
 }
 
-// setenv ignores a name that no variable can have: the parser reports a reference to it.
+// setenv sets an environment variable and returns a function that restores it. An invalid name is ignored, because
+// the parser reports any reference to it.
 func setenv(name, value string) (undo func()) {
 	old, had := os.LookupEnv(name)
 	_ = os.Setenv(name, value)
@@ -79,17 +88,17 @@ func setenv(name, value string) (undo func()) {
 	return func() { _ = os.Unsetenv(name) }
 }
 
-// CheckVariables returns an error if settings that [Read] has returned lack the value of a variable.
-// Read checks all but those of gateways and leaf links, which only some topologies use.
+// CheckVariables returns an error if settings returned by [Read] depend on a variable that is not set. Read makes
+// this check itself, except for the gateway and leafnodes blocks, which only some topologies use.
 func CheckVariables(settings cluster.Settings) error {
-	if name := unsetIn(settings); name != "" {
+	if name := firstUnsetVariable(settings); name != "" {
 		return fmt.Errorf("$%s is not set: the configuration needs it, so export it first", name)
 	}
 	return nil
 }
 
-// unsetIn returns the variable of the first placeholder in a value, or "".
-func unsetIn(v any) string {
+// firstUnsetVariable returns the variable name in the first placeholder in v, or "" if v has none.
+func firstUnsetVariable(v any) string {
 	_, rest, _ := strings.Cut(fmt.Sprint(v), placeholderStart)
 	name, _, _ := strings.Cut(rest, placeholderEnd)
 	return name

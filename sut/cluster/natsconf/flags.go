@@ -10,7 +10,12 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// flagSettings are the settings that flags stand for. The test replaces or leaves out all other flags.
+// This file converts the command line of a user's nats-server into settings, so that flags and the configuration file
+// pass through the same allow-list of what the nodes under test get. Each flag that they do not get is recorded, and
+// later reported to the user.
+
+// flagSettings maps a nats-server flag to the paths of the settings that it sets, separated by spaces. Other flags
+// do not affect the nodes, except for --config and --tls.
 var flagSettings = map[string]string{
 	"js": "jetstream.enabled", "jetstream": "jetstream.enabled",
 	"user": "authorization.user", "pass": "authorization.password", "auth": "authorization.token",
@@ -22,12 +27,14 @@ var flagSettings = map[string]string{
 }
 
 var (
-	// commandFlags make nats-server do something else than serve.
+	// commandFlags make nats-server do something other than run a server.
 	commandFlags = strings.Fields("h help help_tls v version t test_reload sl signal")
+	// leftOutFlags are reported to the user as left out, rather than as replaced by the harness.
 	leftOutFlags = strings.Fields("tlsverify s syslog r remote_syslog P pid ports_file_dir profile log_size_limit")
 )
 
-// readFlags returns the changes that the command line makes to the file, which it may name.
+// readFlags returns the settings that the command line overrides. If r.File is empty, it sets r.File to the
+// configuration file that the command line names.
 func (r *reader) readFlags() (changes cluster.Settings, err error) {
 	args := r.Args
 	if len(args) > 0 && path.Base(args[0]) == "nats-server" {
@@ -39,7 +46,7 @@ func (r *reader) readFlags() (changes cluster.Settings, err error) {
 	}
 	noTLS := false
 	flags.Visit(func(f *flag.Flag) {
-		switch name := dashed(f.Name); {
+		switch name := withDashes(f.Name); {
 		case slices.Contains(commandFlags, f.Name):
 			err = fmt.Errorf("nats-server does not serve with the argument %s: remove it", name)
 		case (name == "-c" || name == "--config") && r.File == "":
@@ -51,17 +58,19 @@ func (r *reader) readFlags() (changes cluster.Settings, err error) {
 		case flagSettings[f.Name] != "":
 			changes = cluster.Merged(changes, settingsOf(f))
 		case slices.Contains(leftOutFlags, f.Name):
-			r.removed[name] = leftOut
+			r.removed[name] = settingDropped
 		default:
-			r.removed[name] = replaced
+			r.removed[name] = settingReplaced // the harness supplies its own value, as for ports
 		}
 	})
-	if changes = cluster.Merged(changes, nil); noTLS {
+	changes = cluster.Merged(changes, nil) // never a nil map
+	if noTLS {                             // --tls=false overrides the file, and a nil value removes a setting
 		changes["tls"] = nil
 	}
 	return changes, err
 }
 
+// settingsOf returns the settings that are equivalent to a flag in flagSettings.
 func settingsOf(f *flag.Flag) cluster.Settings {
 	s, value := cluster.Settings{}, f.Value.(flag.Getter).Get()
 	for key := range strings.FieldsSeq(flagSettings[f.Name]) {
@@ -74,8 +83,8 @@ func settingsOf(f *flag.Flag) cluster.Settings {
 	return s
 }
 
-// dashed spells a flag as nats-server's help does.
-func dashed(name string) string {
+// withDashes returns a flag's name with one dash if it has up to two letters, and with two dashes otherwise.
+func withDashes(name string) string {
 	if len(name) <= 2 {
 		return "-" + name
 	}

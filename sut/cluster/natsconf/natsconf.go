@@ -55,8 +55,8 @@ func (s Source) read(written spellings) (c *cluster.ServerConfig, notes []string
 		return nil, nil, fmt.Errorf("read the configuration: %w", err)
 	}
 	defer func() { _ = os.RemoveAll(scratch) }()
-	r := &reader{Source: s.expanded(), copies: copies{dir: scratch, originals: map[string]string{}},
-		tokens: map[string]token{}, removed: removed{}, written: written}
+	r := &reader{Source: s.withExpandedEnv(), copies: fileCopies{dir: scratch, originals: map[string]string{}},
+		tokens: map[string]token{}, removed: removedSettings{}, written: written}
 	if err := r.load(); err != nil {
 		return nil, nil, err
 	}
@@ -70,11 +70,11 @@ func (s Source) read(written spellings) (c *cluster.ServerConfig, notes []string
 // reader is the state of [Source.Read].
 type reader struct {
 	Source
-	copies   copies
+	copies   fileCopies
 	settings cluster.Settings // all of the source
 	tokens   map[string]token // by the paths of the settings
 	written  spellings        // nil if the caller does not want them
-	removed  removed
+	removed  removedSettings
 	notes    []string
 }
 
@@ -100,23 +100,23 @@ func (r *reader) load() error {
 	if err := cmp.Or(CheckVariables(needed), r.readJWTs()); err != nil {
 		return fmt.Errorf("%s: %w", r.name(), err)
 	}
-	return r.check()
+	return r.validate()
 }
 
 // adapt makes the configuration of a node under test.
 func (r *reader) adapt() (*cluster.ServerConfig, error) {
 	r.keepRemoteLogins()
-	s := r.removed.confineBlock(r.settings, topLevel, "")
-	c := &cluster.ServerConfig{Settings: s, System: r.system(), Gateway: block(s["gateway"]),
-		Leafnodes: block(s["leafnodes"])}
+	s := r.removed.confineBlock(r.settings, topLevelSchema, "")
+	c := &cluster.ServerConfig{Settings: s, System: r.system(), Gateway: asBlock(s["gateway"]),
+		Leafnodes: asBlock(s["leafnodes"])}
 	for _, key := range []string{"gateway", "leafnodes"} {
 		if s[key] != nil {
 			r.note("%s is left out, but for the links of the test's own topology", key)
 		}
 		delete(s, key)
 	}
-	moveUser(block(c.Leafnodes["authorization"]), "account")
-	if tls := block(s["tls"]); tls["handshake_first"] != nil && tls["handshake_first"] != false {
+	convertSingleUser(asBlock(c.Leafnodes["authorization"]), "account")
+	if tls := asBlock(s["tls"]); tls["handshake_first"] != nil && tls["handshake_first"] != false {
 		tls["handshake_first"] = "auto"
 		r.note("tls.handshake_first is auto: the test clients wait for the server's INFO")
 	}
@@ -128,18 +128,18 @@ func (r *reader) adapt() (*cluster.ServerConfig, error) {
 		delete(s, "resolver")
 		r.note("resolver is left out: the configuration has no operator")
 	}
-	return c, r.useAccounts(c)
+	return c, r.chooseAccountAndLogin(c)
 }
 
 func (r *reader) adaptJetStream(s cluster.Settings) {
-	js := block(s["jetstream"])
+	js := asBlock(s["jetstream"])
 	if !enabled(s["jetstream"]) && r.Leaf {
 		delete(s, "jetstream")
 	} else if !enabled(s["jetstream"]) {
 		r.note("jetstream is turned on: the configuration has it off, and the test needs it")
 	}
 	delete(js, "enabled")
-	if tag := text(js["unique_tag"]); tag != "" {
+	if tag := asString(js["unique_tag"]); tag != "" {
 		r.note("server_tags get a %q of its own for each node, unless the nodes differ in it: "+
 			"jetstream.unique_tag needs that", tag)
 	}
@@ -147,24 +147,24 @@ func (r *reader) adaptJetStream(s cluster.Settings) {
 
 // enabled reads the setting jetstream of a server or an account.
 func enabled(jetstream any) bool {
-	if b := block(jetstream); b != nil {
+	if b := asBlock(jetstream); b != nil {
 		return b["enabled"] != false
 	}
-	return jetstream == true || strings.HasPrefix(strings.ToLower(text(jetstream)), "enable")
+	return jetstream == true || strings.HasPrefix(strings.ToLower(asString(jetstream)), "enable")
 }
 
 // keepRemoteLogins separates the login of each leaf remote from its address: as "user" and "password",
 // or as the content of "credentials". Without one, the link logs in as the test clients do.
 func (r *reader) keepRemoteLogins() {
-	for i, v := range list(block(r.settings["leafnodes"])["remotes"]) {
-		remote := block(v)
-		for _, address := range list(remote["urls"]) {
-			if u, err := url.Parse(text(address)); err == nil && u.User != nil {
+	for i, v := range asList(asBlock(r.settings["leafnodes"])["remotes"]) {
+		remote := asBlock(v)
+		for _, address := range asList(remote["urls"]) {
+			if u, err := url.Parse(asString(address)); err == nil && u.User != nil {
 				remote["user"] = u.User.Username()
 				remote["password"], _ = u.User.Password()
 			}
 		}
-		if file := text(remote["credentials"]); file != "" {
+		if file := asString(remote["credentials"]); file != "" {
 			content, err := spelling.ReadFile(r.find(filepath.Dir(r.File), file), maxJWT)
 			if remote["credentials"] = string(content); err != nil {
 				delete(remote, "credentials")

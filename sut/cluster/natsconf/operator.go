@@ -34,9 +34,9 @@ func (r *reader) hasOperator() bool {
 
 // system is the system account that the file or its operator names, or "".
 func (r *reader) system() string {
-	name := text(r.settings["system_account"])
-	for _, token := range list(r.settings["operator"]) {
-		if operator, err := jwt.DecodeOperatorClaims(text(token)); err == nil {
+	name := asString(r.settings["system_account"])
+	for _, token := range asList(r.settings["operator"]) {
+		if operator, err := jwt.DecodeOperatorClaims(asString(token)); err == nil {
 			name = cmp.Or(name, operator.SystemAccount)
 		}
 	}
@@ -49,9 +49,9 @@ func (r *reader) readJWTs() (err error) {
 	if !r.hasOperator() {
 		return nil
 	}
-	operators := list(r.settings["operator"])
+	operators := asList(r.settings["operator"])
 	for i, v := range operators {
-		if name := text(v); name != "" && !strings.HasPrefix(name, jwtPrefix) {
+		if name := asString(v); name != "" && !strings.HasPrefix(name, jwtPrefix) {
 			if operators[i], err = readJWT(r.find(filepath.Dir(r.File), name)); err != nil {
 				return fmt.Errorf("read the operator: %w; copy the file to the side of the configuration", err)
 			}
@@ -73,8 +73,8 @@ func (r *reader) readJWTs() (err error) {
 
 // readAccounts returns the preloaded JWTs and those in the resolver's folder, by public key.
 func (r *reader) readAccounts() (accounts cluster.Settings, err error) {
-	accounts = cluster.Merged(block(r.settings["resolver_preload"]), nil)
-	dir := text(block(r.settings["resolver"])["dir"])
+	accounts = cluster.Merged(asBlock(r.settings["resolver_preload"]), nil)
+	dir := asString(asBlock(r.settings["resolver"])["dir"])
 	if dir == "" {
 		return accounts, nil
 	}
@@ -98,7 +98,7 @@ func (r *reader) readAccounts() (accounts cluster.Settings, err error) {
 }
 
 func (r *reader) lacks(what string) error {
-	if dir := text(block(r.settings["resolver"])["dir"]); dir != "" {
+	if dir := asString(asBlock(r.settings["resolver"])["dir"]); dir != "" {
 		return fmt.Errorf("the resolver's folder %s has no %s on this machine; %w", dir, what, ErrResolver)
 	}
 	return fmt.Errorf("resolver_preload has no %s; %w", what, ErrResolver)
@@ -108,9 +108,9 @@ func (r *reader) lacks(what string) error {
 // one only with a system account.
 func (r *reader) useJWTs(c *cluster.ServerConfig) (err error) {
 	resolver := c.Settings["resolver"]
-	switch kind := strings.ToUpper(cmp.Or(text(block(resolver)["type"]), text(resolver))); {
+	switch kind := strings.ToUpper(cmp.Or(asString(asBlock(resolver)["type"]), asString(resolver))); {
 	case kind == "FULL" && c.System != "":
-		c.Resolver = block(resolver)
+		c.Resolver = asBlock(resolver)
 	case !strings.HasPrefix(kind, "MEM"):
 		r.note("resolver is %s, with the accounts that are on this machine", memoryResolver)
 	}
@@ -120,7 +120,7 @@ func (r *reader) useJWTs(c *cluster.ServerConfig) (err error) {
 	if c.Account, err = AccountOf(r.Credentials); err != nil {
 		return err
 	}
-	account, err := jwt.DecodeAccountClaims(text(block(c.Settings["resolver_preload"])[c.Account]))
+	account, err := jwt.DecodeAccountClaims(asString(asBlock(c.Settings["resolver_preload"])[c.Account]))
 	if err != nil {
 		return r.lacks(fmt.Sprintf("JWT of %s, the account of %s", c.Account, filepath.Base(r.Credentials)))
 	}

@@ -13,7 +13,11 @@ import (
 	"github.com/unibus/unibus/sut/internal/include"
 )
 
-// token is a value as the parser returns it.
+// This file parses the user's nats-server configuration with nats-server's own parser, and converts the result to plain
+// maps and lists, from which the test nodes' configurations are generated. Many settings have aliases, so each key is
+// replaced by its canonical name from the schema of its block.
+
+// token is a value with its source position, as nats-server's parser returns it.
 type token interface {
 	Value() any
 	IsUsedVariable() bool
@@ -21,26 +25,29 @@ type token interface {
 	Line() int
 }
 
-// parse reads the file into plain values, under the harness's names for its keys.
+// parse reads r.File into r.settings, as plain values under canonical key names.
 func (r *reader) parse() error {
 	if r.File == "" {
 		return nil
 	}
+	// The parser reads temporary copies of the files, so its errors must be mapped back to the original names.
 	path, err := r.copies.add(r.File, nil)
 	if err != nil {
 		return err
 	}
-	tokens, err := parseWith(path, r.Env)
+	tokens, err := parseWithEnv(path, r.Env)
 	if err != nil {
-		return fmt.Errorf("%s: %s", r.File, r.copies.restore(err.Error()))
+		return fmt.Errorf("%s: %s", r.File, r.copies.withOriginalNames(err.Error()))
 	}
 	if err := include.CheckValues(tokens); err != nil {
 		return fmt.Errorf("%s: %w", r.File, err)
 	}
-	r.settings = r.unwrapBlock(tokens, topLevel, "")
+	r.settings = r.unwrapBlock(tokens, topLevelSchema, "")
 	return nil
 }
 
+// unwrap converts a parsed value to a plain value, and records its tokens in r.tokens. A path is a list of keys
+// and list indexes joined by dots, such as "authorization.users.0".
 func (r *reader) unwrap(v any, s *schema, path string) any {
 	switch v := v.(type) {
 	case token:
@@ -49,80 +56,85 @@ func (r *reader) unwrap(v any, s *schema, path string) any {
 	case map[string]any:
 		return r.unwrapBlock(v, s, path)
 	case []any:
-		all := make([]any, len(v))
+		items := make([]any, len(v))
 		for i := range v {
-			all[i] = r.unwrap(v[i], s, join(path, strconv.Itoa(i)))
+			items[i] = r.unwrap(v[i], s, joinPath(path, strconv.Itoa(i)))
 		}
-		return all
+		return items
 	}
 	return v
 }
 
-// unwrapBlock drops the definitions of variables that are no settings too. A node would refuse them as
-// unknown, because its file has their values in place of the references.
+// unwrapBlock is unwrap for a block. It drops variable definitions that are not also settings. A node's generated
+// file has values in place of the references, so the node would reject the definitions as unknown fields.
 func (r *reader) unwrapBlock(tokens map[string]any, s *schema, path string) cluster.Settings {
 	settings := cluster.Settings{}
 	for _, key := range slices.Sorted(maps.Keys(tokens)) {
-		name, f, inner := s.lookUp(key)
+		name, treat, inner := s.lookUp(key) // inner is the schema of the key's value
 		t, ok := tokens[key].(token)
-		needsLowerCase := s == topLevel && name == "system_account" || path == "resolver"
+		// nats-server lower-cases most keys, but looks up system_account (configureSystemAccount) and the keys of the
+		// resolver block (processConfigFileLine) exactly as they are written.
+		needsLowerCase := s == topLevelSchema && name == "system_account" || path == "resolver"
 		ignored := needsLowerCase && key != strings.ToLower(key)
-		noSetting := f == unknown || ignored || path == "accounts"
+		// Any key of the accounts block could be an account name, so one that is used as a variable counts as a
+		// variable.
+		notSetting := treat == settingUnknown || ignored || path == "accounts"
 		switch {
-		case ok && t.IsUsedVariable() && noSetting:
+		case ok && t.IsUsedVariable() && notSetting: // only a variable definition
 		case ignored:
-			r.note("%s is left out: nats-server ignores this key unless it is in lower case", join(path, key))
+			r.note("%s is left out: nats-server ignores this key unless it is in lower case", joinPath(path, key))
 		default:
-			at := join(path, name)
-			if r.written != nil {
+			at := joinPath(path, name)
+			if r.written != nil { // the caller wants the keys as the user spelled them
 				r.written[at] = append(r.written[at], key)
 			}
-			settings[name] = r.both(settings[name], r.unwrap(tokens[key], inner, at), at)
+			settings[name] = r.mergeAliases(settings[name], r.unwrap(tokens[key], inner, at), at)
 		}
 	}
 	return settings
 }
 
-// both joins the values of a setting that a block has in two spellings.
-func (r *reader) both(first, second any, path string) any {
-	if a, b := block(first), block(second); a != nil && b != nil {
+// mergeAliases merges the values of a setting that a block has under two names. Blocks are merged key by key.
+// Otherwise the second value wins, with a note if the values differ.
+func (r *reader) mergeAliases(first, second any, path string) any {
+	if a, b := asBlock(first), asBlock(second); a != nil && b != nil {
 		for _, key := range slices.Sorted(maps.Keys(b)) {
-			a[key] = r.both(a[key], b[key], join(path, key))
+			a[key] = r.mergeAliases(a[key], b[key], joinPath(path, key))
 		}
 		return a
 	}
 	if first != nil && !reflect.DeepEqual(first, second) {
-		r.note("%s is set twice, and nats-server may take either: the test takes that of %s", path, r.place(path))
+		r.note("%s is set twice, and nats-server may take either: the test takes that of %s", path, r.position(path))
 	}
 	return second
 }
 
-// place is the file and line of a setting, or else its path.
-func (r *reader) place(path string) string {
+// position returns the file and line of the setting at path, or path itself if the setting is not from a file.
+func (r *reader) position(path string) string {
 	if t := r.tokens[path]; t != nil {
 		return fmt.Sprintf("%s:%d", r.copies.originals[t.SourceFile()], t.Line())
 	}
 	return path
 }
 
-func join(path, key string) string { return strings.TrimPrefix(path+"."+key, ".") }
+func joinPath(path, key string) string { return strings.TrimPrefix(path+"."+key, ".") }
 
-// block is nil for a value that is no block.
-func block(v any) cluster.Settings {
+// asBlock returns v if it is a configuration block, and nil otherwise. It does not copy the block.
+func asBlock(v any) cluster.Settings {
 	b, _ := v.(cluster.Settings)
 	return b
 }
 
-// list returns the values of a setting that takes one or several.
-func list(v any) []any {
-	if all, ok := v.([]any); ok || v == nil {
-		return all
+// asList returns the values of a setting that accepts either one value or a list.
+func asList(v any) []any {
+	if items, ok := v.([]any); ok || v == nil {
+		return items
 	}
 	return []any{v}
 }
 
-// text is "" for a value that is no string.
-func text(v any) string {
+// asString returns v if it is a string, and "" otherwise.
+func asString(v any) string {
 	s, _ := v.(string)
 	return s
 }

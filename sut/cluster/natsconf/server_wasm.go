@@ -5,10 +5,10 @@ import (
 	"flag"
 )
 
-// Release is empty in the simulation's harness. It gets configurations that were read outside, so it
-// does not link nats-server.
+// Release is empty in the WebAssembly build, which is the harness that runs inside the simulation. That harness
+// receives configurations that were already read on the host, so it does not link nats-server.
 const Release = ""
 
 func parseFlags([]string) (*flag.FlagSet, error) { return nil, errors.ErrUnsupported }
 
-func refusals(string) []error { return []error{errors.ErrUnsupported} }
+func validationErrors(string) []error { return []error{errors.ErrUnsupported} }

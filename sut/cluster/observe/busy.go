@@ -2,84 +2,106 @@ package observe
 
 import "slices"
 
-// A stream is busy if it takes busyMessages between two polls. Some are always in flight then, so no
-// poll finds its replicas equal. They are compared when the clients have stopped.
-const (
-	busyMessages = 50
-	busyPolls    = 3 // in a row, in which all replicas must keep up
+// This file decides whether the replicas of a stream that is still being written have converged. Such a stream
+// always has messages in flight, so no poll may ever find its replicas equal. It counts as converged if its
+// replicas keep up with each other, in one of two ways:
+//
+// Under heavy traffic, the stream grows by at least busyMessages per poll, and every replica is past the highest
+// sequence of the previous poll, for busyPolls polls in a row.
+//
+// Under light traffic on a slow machine, the replicas complete requiredLaps laps in a row. A lap ends when every
+// replica is past the highest sequence that any replica had when the lap began. Laps are counted for the last
+// sequence and also for the first, because each replica expires messages on its own timer.
+//
+// The exact comparison of the replicas happens after the clients have stopped.
 
-	// On a slow machine a few messages are always in flight too. A lap ends when each replica has more than
-	// any had at its start.
-	slowLaps = 10
-	lapPolls = 10 // at most
+const (
+	busyMessages = 50 // new messages per poll that make a stream busy
+	busyPolls    = 3  // consecutive polls in which a busy stream's replicas must keep up
+
+	// A lap that takes more than maxPollsPerLap polls resets the count of laps.
+	requiredLaps   = 10
+	maxPollsPerLap = 10
 )
 
-// busyStreams has what the last poll saw of each stream.
-type busyStreams map[string]streak
+// busyStreamTracker holds each stream's progress as of the previous poll, by the stream's qualified name
+// (Stream.Target).
+type busyStreamTracker map[string]streamProgress
 
-type streak struct {
-	last   uint64 // the highest sequence of any replica
-	polls  int
-	laps   laps // of the last sequence
-	expiry laps // of the first: each replica expires messages by a timer of its own
+// streamProgress records for how long a stream's replicas have kept up with each other.
+type streamProgress struct {
+	lastSeq    uint64     // the highest sequence of any replica
+	polls      int        // consecutive polls in which the stream was busy and its replicas kept up
+	appendLaps lapCounter // laps of the last sequence
+	expiryLaps lapCounter // laps of the first sequence
 }
 
-type laps struct {
-	done, polls int    // the polls are those of the current one
-	mark        uint64 // the highest sequence at its start
+// lapCounter counts consecutive laps of a sequence number.
+type lapCounter struct {
+	done  int    // completed laps
+	polls int    // polls in the current lap
+	goal  uint64 // the highest sequence when the current lap began
 }
 
-// after counts laps while the replicas differ only in how far a sequence has come, from least to most.
-func (l laps) after(diverged bool, least, most uint64) laps {
+// advance returns the counter after a poll in which the replicas' sequences range from lowest to highest. The
+// count restarts if the replicas have diverged, if the sequences are equal, or if the lap has taken too long.
+func (l lapCounter) advance(diverged bool, lowest, highest uint64) lapCounter {
 	switch {
-	case diverged, least == most, l.polls >= lapPolls:
-		return laps{mark: most}
-	case least > l.mark:
-		return laps{done: l.done + 1, mark: most}
+	case diverged, lowest == highest, l.polls >= maxPollsPerLap:
+		return lapCounter{goal: highest}
+	case lowest > l.goal:
+		return lapCounter{done: l.done + 1, goal: highest}
 	}
 	l.polls++
 	return l
 }
 
-func anyPair(ss []replica, holds func(a, b replica) bool) bool {
-	return slices.ContainsFunc(ss, func(a replica) bool {
-		return slices.ContainsFunc(ss, func(b replica) bool { return holds(a, b) })
+// anyPair reports whether holds is true for any ordered pair of replicas.
+func anyPair(replicas []replica, holds func(a, b replica) bool) bool {
+	return slices.ContainsFunc(replicas, func(a replica) bool {
+		return slices.ContainsFunc(replicas, func(b replica) bool { return holds(a, b) })
 	})
 }
 
-// beyondFlight reports a difference that no message in flight explains.
-func beyondFlight(a, b replica) bool { return a.Last == b.Last && a.lacks(b) != "" }
+// differsBeyondInFlight reports whether a lacks data that b has although both have the same last sequence, so that
+// messages in flight cannot explain the difference. a.lacks(b) describes what a is missing, or is "".
+func differsBeyondInFlight(a, b replica) bool { return a.Last == b.Last && a.lacks(b) != "" }
 
-// beyondExpiry reports a difference that remains when b has expired as much as a.
-func beyondExpiry(a, b replica) bool {
+// differsBeyondExpiry is like differsBeyondInFlight, but also tolerates that a has expired more messages than b.
+func differsBeyondExpiry(a, b replica) bool {
 	lacksOnlyOldest := a.Msgs < b.Msgs && a.First > b.First && b.Msgs-a.Msgs <= a.First-b.First
-	return beyondFlight(a, b) && !lacksOnlyOldest
+	return differsBeyondInFlight(a, b) && !lacksOnlyOldest
 }
 
-// note adds a busy stream to agreed once its replicas keep up: each has all that any had a poll earlier.
-func (b busyStreams) note(vs []View, agreed map[string]bool) {
-	copies := map[string][]replica{}
-	for _, v := range vs {
+// recordPoll updates each stream's progress from one poll's views, one per node, and marks the stream in agreed once
+// its replicas have kept up for long enough.
+func (b busyStreamTracker) recordPoll(views []View, agreed map[string]bool) {
+	byStream := map[string][]replica{}
+	for _, v := range views {
 		for i, s := range v.Streams {
-			copies[s.Target] = append(copies[s.Target], replica{v.Node, &v.Streams[i]})
+			byStream[s.Target] = append(byStream[s.Target], replica{v.Node, &v.Streams[i]})
 		}
 	}
-	for target, ss := range copies {
+	for target, replicas := range byStream {
 		var firsts, lasts []uint64
-		for _, s := range ss {
+		for _, s := range replicas {
 			firsts, lasts = append(firsts, s.First), append(lasts, s.Last)
 		}
-		least, now := slices.Min(lasts), streak{last: slices.Max(lasts)}
+		lowestLast := slices.Min(lasts)
+		now := streamProgress{lastSeq: slices.Max(lasts)}
 		before, polled := b[target]
-		if polled && len(ss) == min(ss[0].Replicas, len(vs)) && leaderless(ss) == "" {
-			apart := least < before.last || anyPair(ss, beyondExpiry)
-			now.laps = before.laps.after(anyPair(ss, beyondFlight), least, now.last)
-			now.expiry = before.expiry.after(apart, slices.Min(firsts), slices.Max(firsts))
-			if least > before.last && now.last >= before.last+busyMessages {
+		allReplicasAnswered := len(replicas) == min(replicas[0].Replicas, len(views))
+		// leaderless describes a missing or disputed leader, and is "" if the replicas agree on one.
+		if polled && allReplicasAnswered && leaderless(replicas) == "" { // otherwise all counts restart
+			diverged := lowestLast < before.lastSeq || anyPair(replicas, differsBeyondExpiry)
+			now.appendLaps = before.appendLaps.advance(anyPair(replicas, differsBeyondInFlight), lowestLast, now.lastSeq)
+			now.expiryLaps = before.expiryLaps.advance(diverged, slices.Min(firsts), slices.Max(firsts))
+			if lowestLast > before.lastSeq && now.lastSeq >= before.lastSeq+busyMessages {
 				now.polls = before.polls + 1
 			}
 		}
-		keepUp := now.polls >= busyPolls || max(now.laps.done, now.expiry.done) >= slowLaps
-		b[target], agreed[target] = now, agreed[target] || keepUp
+		keepUp := now.polls >= busyPolls || max(now.appendLaps.done, now.expiryLaps.done) >= requiredLaps
+		b[target] = now
+		agreed[target] = agreed[target] || keepUp
 	}
 }

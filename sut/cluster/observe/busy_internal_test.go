@@ -18,10 +18,10 @@ func TestBusyReplicasMustKeepUp(t *testing.T) {
 		view := func(last uint64) View {
 			return View{Streams: []Stream{{Target: "S", Last: last, Replicas: c.replicas, Leader: c.leader}}}
 		}
-		busy, agreed := busyStreams{}, map[string]bool{}
+		busy, agreed := busyStreamTracker{}, map[string]bool{}
 		for poll := range uint64(6) {
 			last := 5000 + poll*c.step
-			busy.note([]View{view(last), view(last - c.behind), {}}, agreed)
+			busy.recordPoll([]View{view(last), view(last - c.behind), {}}, agreed)
 			if agreed["S"] != (c.want && poll >= busyPolls) {
 				t.Errorf("%s: agreed is %t at poll %d", name, agreed["S"], poll)
 			}
@@ -43,9 +43,9 @@ func TestAFewMessagesAlwaysInFlight(t *testing.T) {
 		view := func(last, msgs uint64) View {
 			return View{Streams: []Stream{{Target: "S", Replicas: 3, Leader: "n1", Last: last, Msgs: msgs}}}
 		}
-		busy, agreed := busyStreams{}, map[string]bool{}
+		busy, agreed := busyStreamTracker{}, map[string]bool{}
 		for n := uint64(1000); n < 4000; n += 6 {
-			busy.note([]View{view(n, n), view(n-4, n-4), view(c.third(n))}, agreed)
+			busy.recordPoll([]View{view(n, n), view(n-4, n-4), view(c.third(n))}, agreed)
 		}
 		if agreed["S"] != c.agrees {
 			t.Errorf("%s: the replicas agree: %t", name, agreed["S"])
@@ -66,12 +66,12 @@ func TestReplicasThatExpireInTurn(t *testing.T) {
 		"takes nothing new":   {func(s *Stream) { s.First, s.Last, s.Msgs = s.First+9, 1000, 992-s.First }, false},
 		"has lost the oldest": {func(s *Stream) { s.First, s.Msgs = 900, s.Last-899 }, false},
 	} {
-		busy, agreed := busyStreams{}, map[string]bool{}
+		busy, agreed := busyStreamTracker{}, map[string]bool{}
 		for poll := range uint64(100) {
 			s := Stream{Target: "A/S", First: 1 + 3*poll, Last: 1000 + 3*poll, Msgs: 1000, Replicas: 2, Leader: "n1"}
 			other := s
 			c.other(&other)
-			busy.note([]View{{Node: "n1", Streams: []Stream{s}}, {Node: "n2", Streams: []Stream{other}}}, agreed)
+			busy.recordPoll([]View{{Node: "n1", Streams: []Stream{s}}, {Node: "n2", Streams: []Stream{other}}}, agreed)
 		}
 		if agreed["A/S"] != c.want {
 			t.Errorf("%s: agreed is %v, want %v", name, agreed["A/S"], c.want)

@@ -66,7 +66,7 @@ type Want struct {
 // rarely equal at one instant: it is enough that they were equal once since the call, or that
 // they keep up with each other.
 func WaitConverged(ctx context.Context, c cluster.Cluster, want Want) (last Progress) {
-	agreed, busy := map[string]bool{}, busyStreams{}
+	agreed, busy := map[string]bool{}, busyStreamTracker{}
 	await.Until(ctx, cmp.Or(want.Every, pollInterval), func() bool {
 		p := poll(ctx, c, want, agreed, busy)
 		if !last.Bootstrapped.IsZero() {
@@ -106,7 +106,7 @@ func lastLogLine(ctx context.Context, n cluster.Node) string {
 	return text[strings.LastIndexByte(text, '\n')+1:]
 }
 
-func poll(ctx context.Context, c cluster.Cluster, want Want, agreed map[string]bool, busy busyStreams) Progress {
+func poll(ctx context.Context, c cluster.Cluster, want Want, agreed map[string]bool, busy busyStreamTracker) Progress {
 	ready, statuses := askReady(ctx, c)
 	p := Progress{Ready: ready}
 	p.Why = p.buckets(statuses, want)
@@ -125,7 +125,7 @@ func poll(ctx context.Context, c cluster.Cluster, want Want, agreed map[string]b
 			s.First, s.Msgs, s.Bytes = 0, 0, 0
 		}
 	}
-	busy.note(views, agreed)
+	busy.recordPoll(views, agreed)
 	p.Current, p.Identical, p.Why = agreement(views, agreed)
 	if p.Why = cmp.Or(p.Why, membership(views), oneMetaLeader(views)); p.Why == "" {
 		p.Why = missingLink(ctx, c)
@@ -252,7 +252,7 @@ func agreement(vs []View, agreed map[string]bool) (current, identical bool, why 
 	home, members := map[string]string{}, map[string][]string{} // the cluster of each stream, and their nodes
 	for i := range vs {
 		if vs[i].Err != nil {
-			return false, false, silent(vs[i].Node, vs[i].Err)
+			return false, false, describeNoResponse(vs[i].Node, vs[i].Err)
 		}
 		if len(vs[i].site.Nodes) > 0 {
 			members[vs[i].site.Name] = append(members[vs[i].site.Name], string(vs[i].Node))

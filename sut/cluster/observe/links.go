@@ -10,14 +10,17 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// missingLink names the first gateway or leaf link of the topology that is not connected, or
-// returns "". A node is ready without them.
+// This file checks the connections between clusters while the harness waits for convergence. Hub clusters connect to
+// each other through gateways, and each node of a leaf cluster connects to the hub that its LeafOf names.
+
+// missingLink describes the first gateway or leaf connection in the topology that is not established, or returns
+// "" if all are. A node's readiness check does not cover these connections.
 func missingLink(ctx context.Context, c cluster.Cluster) string {
 	t := c.Spec().Topology
 	if len(t.Clusters) < 2 {
 		return ""
 	}
-	var hubs []string // that have members
+	var hubs []string // the hub clusters that currently have members
 	for _, id := range cluster.IDs(c) {
 		if site, _ := t.SiteOf(id); site.LeafOf == "" && !slices.Contains(hubs, site.Name) {
 			hubs = append(hubs, site.Name)
@@ -38,22 +41,25 @@ func missingLink(ctx context.Context, c cluster.Cluster) string {
 	return ""
 }
 
-func missingGateway(ctx context.Context, n cluster.Node, own string, hubs []string) string {
+// missingGateway describes the first other hub cluster to which n has no outbound gateway connection, or returns
+// "".
+func missingGateway(ctx context.Context, n cluster.Node, ownCluster string, hubs []string) string {
 	var gatewayz struct {
 		Outbound map[string]json.RawMessage `json:"outbound_gateways"`
 	}
 	if err := GetJSON(ctx, n.Endpoints().Monitor+"/gatewayz", &gatewayz); err != nil {
-		return silent(n.ID(), err)
+		return describeNoResponse(n.ID(), err)
 	}
 	for _, hub := range hubs {
-		if hub != own && gatewayz.Outbound[hub] == nil {
+		if hub != ownCluster && gatewayz.Outbound[hub] == nil {
 			return fmt.Sprintf("%s has no gateway connection to %s", n.ID(), hub)
 		}
 	}
 	return ""
 }
 
-// missingLeafLink demands one link for each remote: a leaf node has one for each of its accounts.
+// missingLeafLink describes the shortfall if n has fewer leaf connections to its hub than it has remotes, or
+// returns "". A leaf node has one remote per account.
 func missingLeafLink(ctx context.Context, n cluster.Node, hub cluster.Site) string {
 	var varz struct {
 		Leaf struct {
@@ -62,12 +68,14 @@ func missingLeafLink(ctx context.Context, n cluster.Node, hub cluster.Site) stri
 	}
 	var leafz struct {
 		Links []struct {
-			Name cluster.NodeID `json:"name"` // of the other end; "" in old releases
+			Name cluster.NodeID `json:"name"` // the remote server's name; "" in old releases
 		} `json:"leafs"`
 	}
 	monitor := n.Endpoints().Monitor
-	if err := cmp.Or(GetJSON(ctx, monitor+"/varz", &varz), GetJSON(ctx, monitor+"/leafz", &leafz)); err != nil {
-		return silent(n.ID(), err)
+	varzErr := GetJSON(ctx, monitor+"/varz", &varz)
+	leafzErr := GetJSON(ctx, monitor+"/leafz", &leafz)
+	if err := cmp.Or(varzErr, leafzErr); err != nil {
+		return describeNoResponse(n.ID(), err)
 	}
 	links := 0
 	for _, l := range leafz.Links {
@@ -81,6 +89,7 @@ func missingLeafLink(ctx context.Context, n cluster.Node, hub cluster.Site) stri
 	return ""
 }
 
-func silent(id cluster.NodeID, err error) string {
+// describeNoResponse describes a node whose monitoring request failed.
+func describeNoResponse(id cluster.NodeID, err error) string {
 	return fmt.Sprintf("%s does not answer: %v", id, err)
 }

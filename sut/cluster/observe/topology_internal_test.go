@@ -40,7 +40,7 @@ func TestTopologyConverges(t *testing.T) {
 		for _, domain := range []string{"", "edge"} {
 			c := newTopology(t, domain)
 			change(c.nodes)
-			if p := poll(t.Context(), c, Want{}, map[string]bool{}, busyStreams{}); p.Why != want || p.OK != (want == "") {
+			if p := poll(t.Context(), c, Want{}, map[string]bool{}, busyStreamTracker{}); p.Why != want || p.OK != (want == "") {
 				t.Errorf("with the domain %q: %+v, want %q", domain, p, want)
 			}
 		}

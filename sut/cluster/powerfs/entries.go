@@ -22,7 +22,7 @@ type entryOp struct {
 
 // do makes an operation visible and adds it to the journal.
 func (fs *FS) do(op *entryOp) {
-	op.findQueues()
+	op.assignQueues()
 	for _, e := range op.edits {
 		if old := e.dir.now[e.name]; old != nil {
 			old.links--

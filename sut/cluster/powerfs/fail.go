@@ -75,7 +75,7 @@ func inOrder(m map[*inode]string) []*inode {
 
 // loseEntries drops the directory operations that do not survive.
 func (f *failure) loseEntries() {
-	kept, dropped := f.fs.surviving(f.rng, f.chance)
+	kept, dropped := f.fs.splitSurvivors(f.rng, f.chance)
 	f.rec.PendingEntries, f.rec.KeptEntries, f.rec.DroppedEntries = len(f.fs.journal), len(kept), len(dropped)
 	for _, op := range dropped {
 		f.rec.Entries = append(f.rec.Entries, cluster.DroppedEntry{Op: op.verb, Path: op.path, To: op.target})

@@ -406,7 +406,7 @@ func (fs *FS) sync(n *inode) (works bool, err error) {
 		return false, nil
 	}
 	fs.synced++
-	flushed, rest := fs.flushedBy(n)
+	flushed, rest := fs.splitFlushedBy(n)
 	fs.journal = rest
 	fs.settle(flushed, nil)
 	return true, nil

@@ -10,7 +10,8 @@ import (
 // Agent implements cluster.Agented.
 func (n *node) Agent() cluster.Agent { return nodeAgent{n} }
 
-// nodeAgent reads the daemon's counters, and leaves the other methods to the links.
+// nodeAgent is the fault agent of a child process. It reads the daemon's resource counters itself, and passes all
+// other calls to linkAgent, which controls the proxies between nodes.
 type nodeAgent struct{ *node }
 
 // Call implements cluster.Agent.

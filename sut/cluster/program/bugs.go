@@ -2,8 +2,9 @@ package program
 
 import "github.com/unibus/unibus/sut/internal/serverbugs"
 
-// ServerBug is a known bug of nats-server: what it does, and which releases have it.
+// ServerBug describes a known nats-server bug and the releases that have it.
 type ServerBug = serverbugs.Bug
 
-// KnownBug returns the bug of nats-server with an ID, or the zero value. Its slices are shared.
+// KnownBug returns the nats-server bug with the given ID, or the zero value if there is none. The caller must not
+// modify the result's slices.
 func KnownBug(id string) ServerBug { return serverbugs.Find(id) }

@@ -69,7 +69,7 @@ type builder struct {
 	Options
 
 	toolchain toolchain // of builds for the simulation; the zero value is the go command in the PATH
-	pin       pins.Pin  // see choose
+	pin       pins.Pin  // see selectServer
 	foreign   bool      // it builds a [Package], with the settings of its user
 	cgo       bool
 }
@@ -95,7 +95,7 @@ func newBuilder(o Options) (*builder, error) {
 // variant is a change of a package of this tree.
 type variant struct {
 	kind   string   // part of the name in the cache; "" for none
-	server string   // the nats-server to embed, see choose
+	server string   // the nats-server to embed, see selectServer
 	suffix string   // of the version
 	tags   []string // build tags
 	flags  []string // of "go build"
@@ -108,16 +108,16 @@ type variant struct {
 // does not change the other programs.
 func (b *builder) own(ctx context.Context, pkg string, v variant) (path, version string, err error) {
 	name := filepath.Base(pkg)
-	unchanged := v.suffix == "" && !b.Race && slices.Contains([]string{"", pins.Newest, linkedServer()}, v.server)
+	unchanged := v.suffix == "" && !b.Race && slices.Contains([]string{"", pins.Newest, linkedServerVersion()}, v.server)
 	if b.Source == "" && Packed() && unchanged {
-		b.pin.Version = linkedServer()
+		b.pin.Version = linkedServerVersion()
 		return b.unpack(name, "")
 	}
-	tree, err := b.source(ctx)
+	tree, err := b.sourceTree(ctx)
 	if err != nil {
 		return "", "", err
 	}
-	if err := b.choose(tree, v.server); err != nil {
+	if err := b.selectServer(tree, v.server); err != nil {
 		return "", "", err
 	}
 	if v.test {
@@ -129,9 +129,9 @@ func (b *builder) own(ctx context.Context, pkg string, v variant) (path, version
 		flags += " -X main.version=" + version
 	}
 	b.log(name, version)
-	entry := name + v.kind + b.pinned() + b.raced() + "-" + b.goos() + "-"
+	entry := name + v.kind + b.pinSuffix() + b.raceSuffix() + "-" + b.goos() + "-"
 	path, err = b.rebuild(ctx, name, entry, entry+"last", func(out string) error {
-		return b.buildOwn(ctx, tree, out, pkg, v, flags)
+		return b.buildInTree(ctx, tree, out, pkg, v, flags)
 	})
 	return path, version, err
 }
@@ -176,19 +176,19 @@ func writeProgram(path string, from io.Reader) error {
 // parallel tests, one builds.
 func (b *builder) release(ctx context.Context, version string) (string, error) {
 	const name = "nats-server"
-	if Packed() && (version == LatestServer || version == linkedServer()) && !b.Race {
+	if Packed() && (version == LatestServer || version == linkedServerVersion()) && !b.Race {
 		path, _, err := b.unpack(name, version)
 		return path, err
 	}
-	tree := b.treeWith(ctx, version)
-	entry := fmt.Sprintf("%s-%s-%s-%s", name, version, b.goos(), b.goarch()) + b.raced()
+	tree := b.selectPinnedTree(ctx, version)
+	entry := fmt.Sprintf("%s-%s-%s-%s", name, version, b.goos(), b.goarch()) + b.raceSuffix()
 	if b.GOOS == Simulated {
 		if err := b.useOwnToolchain(ctx); err != nil {
 			return "", err
 		}
 		entry += "-names-" + signalsName() + "-" + assertions + "-" + b.toolchain.name()
 	} else {
-		entry += b.forcedGo()
+		entry += b.toolchainSuffix()
 	}
 	path := filepath.Join(b.Cache, entry, name)
 	built := func() bool {
@@ -212,7 +212,7 @@ func (b *builder) release(ctx context.Context, version string) (string, error) {
 			return b.buildCommit(ctx, m[1], dir, out)
 		}
 		if tree != "" && b.GOOS != Simulated {
-			return b.buildOwn(ctx, tree, out, natsPackage, variant{}, b.stripped())
+			return b.buildInTree(ctx, tree, out, natsPackage, variant{}, b.stripped())
 		}
 		if err := b.writeModule(dir, tree, version); err != nil {
 			return fmt.Errorf("write a temporary module: %w", err)
@@ -267,7 +267,7 @@ func (b *builder) writeModule(dir, tree, version string) error {
 		mod := fmt.Sprintf("module unibus.invalid/release\n\ngo 1.21\n\nrequire %s %s\n", natsPackage, version)
 		return os.WriteFile(filepath.Join(dir, "go.mod"), []byte(mod), 0o644)
 	}
-	from, err := b.moduleOf(tree)
+	from, err := b.moduleDir(tree)
 	for _, name := range []string{"go.mod", "go.sum"} {
 		err = errors.Join(err, copyFile(filepath.Join(dir, name), filepath.Join(from, name)))
 	}

@@ -7,12 +7,13 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// takesFailoverAfter looks for the flag's name in the program. That may be built for another platform, so it
-// cannot be asked. Its version does not tell either: the builds between two releases share a number.
-func takesFailoverAfter(b cluster.Build) (bool, error) {
+// hasFailoverAfterFlag reports whether a build has the --failover-after flag, by searching the binary for the flag's
+// name. The binary cannot be run to find out, because it may be for another platform. Its version does not tell
+// either, because all builds between two releases have the same version number.
+func hasFailoverAfterFlag(b cluster.Build) (bool, error) {
 	if !b.Kind.Server().Promises(cluster.DetectsSilence) {
 		return false, nil
 	}
-	program, err := os.ReadFile(b.Path)
-	return bytes.Contains(program, []byte("failover-after")), err
+	binary, err := os.ReadFile(b.Path)
+	return bytes.Contains(binary, []byte("failover-after")), err
 }

@@ -12,10 +12,14 @@ import (
 	"strings"
 )
 
-// An Obstacle is an import that keeps a package out of the simulation.
+// This file explains why a user's package cannot run in the simulation. It searches the package's import graph for
+// database drivers, child processes and cgo, and reports the shortest import chain that leads to one. The search
+// for databases and child processes is a heuristic, based on import paths and source text.
+
+// An Obstacle is an import that prevents a package from running in the simulation.
 type Obstacle struct {
-	Chain []string // import paths: each imports the next, and the last is the reason
-	Why   string   // what the last one does: "uses cgo"
+	Chain []string // import paths; each package imports the next, and the last is the cause
+	Why   string   // what the last package does, such as "uses cgo"
 }
 
 func (o *Obstacle) Error() string {
@@ -26,7 +30,7 @@ func (o *Obstacle) Error() string {
 	return text
 }
 
-// databaseClients are the modules of common clients that do not register with database/sql.
+// databaseClients are the import path prefixes of common database clients that do not register with database/sql.
 var databaseClients = []string{
 	"github.com/jackc/pgx", "github.com/jackc/pgconn", "github.com/go-pg/pg", "go.mongodb.org/mongo-driver/mongo",
 	"go.mongodb.org/mongo-driver/v2/mongo", "github.com/redis/go-redis", "github.com/go-redis/redis",
@@ -35,8 +39,8 @@ var databaseClients = []string{
 	"github.com/aws/aws-sdk-go-v2/service/dynamodb",
 }
 
-// A listed is what 'go list' says about a package.
-type listed struct {
+// A listedPackage is a package as 'go list -json' describes it.
+type listedPackage struct {
 	ImportPath, Name, Dir      string
 	Standard, DepOnly          bool
 	Imports, GoFiles, CgoFiles []string
@@ -45,13 +49,13 @@ type listed struct {
 		Main bool
 	}
 
-	importer *listed // on the shortest way from the root
+	importer *listedPackage // the previous package on the shortest import chain from the root
 }
 
-// An importGraph is a package and all that it imports, the nearest first.
-type importGraph []*listed
+// An importGraph is a root package followed by its transitive imports, in breadth-first order.
+type importGraph []*listedPackage
 
-// listImports lists with cgo, so that the files which need it are named.
+// listImports returns p's import graph. It enables cgo, because go list would otherwise not report CgoFiles.
 func (b *builder) listImports(ctx context.Context, p Package) (importGraph, error) {
 	lister := *b
 	lister.cgo = true
@@ -61,9 +65,9 @@ func (b *builder) listImports(ctx context.Context, p Package) (importGraph, erro
 		return nil, err
 	}
 	var g importGraph
-	unseen := map[string]*listed{}
+	unseen := map[string]*listedPackage{}
 	for d := json.NewDecoder(strings.NewReader(out)); d.More(); {
-		l := &listed{}
+		l := &listedPackage{}
 		if err := d.Decode(l); err != nil {
 			return nil, fmt.Errorf("read the imports of %s: %w", p.Dir, err)
 		}
@@ -77,19 +81,20 @@ func (b *builder) listImports(ctx context.Context, p Package) (importGraph, erro
 	if len(g) == 0 {
 		return nil, fmt.Errorf("%s has no Go package", p.Dir)
 	}
-	return g.extended(unseen), nil
+	return g.withImports(unseen), nil
 }
 
-// extended adds the imports, breadth first. Those of the standard library and of natstest are known to
-// work.
-func (g importGraph) extended(unseen map[string]*listed) importGraph {
+// withImports appends the packages in unseen that g imports, breadth first. It does not follow the imports of the
+// standard library or of natstest, which are known to work in the simulation.
+func (g importGraph) withImports(unseen map[string]*listedPackage) importGraph {
 	for i := 0; i < len(g); i++ {
 		if g[i].Standard || g[i].ImportPath == module+"/scenarios/natstest" {
 			continue
 		}
 		for _, path := range g[i].Imports {
 			if l := unseen[path]; l != nil {
-				l.importer, g = g[i], append(g, l)
+				l.importer = g[i]
+				g = append(g, l)
 				delete(unseen, path)
 			}
 		}
@@ -97,11 +102,11 @@ func (g importGraph) extended(unseen map[string]*listed) importGraph {
 	return g
 }
 
-func (g importGraph) root() *listed { return g[0] }
+func (g importGraph) root() *listedPackage { return g[0] }
 
-// obstacle returns an import that builds, but cannot work on a simulated machine; nil for none. Many
-// libraries import os/exec for a feature that few use, so only the user's own imports of it count.
-func (g importGraph) obstacle() *Obstacle {
+// findObstacle returns an import that compiles but cannot work on a simulated machine, or nil. Many libraries
+// import os/exec for a rarely used feature, so os/exec counts only if the user's own module imports it.
+func (g importGraph) findObstacle() *Obstacle {
 	const noDatabase = ", and the simulation has no database"
 	for _, l := range g {
 		isClient := func(path string) bool { return strings.HasPrefix(l.ImportPath+"/", path+"/") }
@@ -121,26 +126,33 @@ func (g importGraph) obstacle() *Obstacle {
 	return nil
 }
 
-// callsSQL reports whether the package calls a function of database/sql.
-func (l *listed) callsSQL(function string) bool {
+// callsSQL reports whether the package's source text contains a call to the named database/sql function.
+func (l *listedPackage) callsSQL(function string) bool {
 	return slices.Contains(l.Imports, "database/sql") &&
 		slices.ContainsFunc(slices.Concat(l.GoFiles, l.CgoFiles), func(name string) bool {
-			source, _ := os.ReadFile(filepath.Join(l.Dir, name)) // the build reports it
+			source, _ := os.ReadFile(filepath.Join(l.Dir, name)) // the build reports an unreadable file
 			return bytes.Contains(source, []byte("sql."+function+"("))
 		})
 }
 
-// failedPackage matches the package in an error of the compiler, or of the go command.
+// failedPackage matches the import path in an error from the compiler or the go command.
 var failedPackage = regexp.MustCompile(`(?m)^# (\S+)|imports (\S+): `)
 
-// namedIn returns the package that has failed a build, or else the root.
-func (g importGraph) namedIn(output string) *listed {
+// failedIn returns the package that the output of a failed build names, or the root package if it names none.
+func (g importGraph) failedIn(output string) *listedPackage {
 	m := failedPackage.FindStringSubmatch(output)
-	return g[max(0, slices.IndexFunc(g, func(l *listed) bool { return m != nil && l.ImportPath == m[1]+m[2] }))]
+	if m == nil {
+		return g.root()
+	}
+	named := m[1] + m[2] // only one of the two groups matches
+	if i := slices.IndexFunc(g, func(l *listedPackage) bool { return l.ImportPath == named }); i >= 0 {
+		return g[i]
+	}
+	return g.root()
 }
 
-// cgoBelow returns the use of cgo by a package or one of its direct imports; nil for none.
-func (g importGraph) cgoBelow(failed *listed) *Obstacle {
+// cgoObstacle returns an obstacle if the failed package or one of its direct imports uses cgo, and nil otherwise.
+func (g importGraph) cgoObstacle(failed *listedPackage) *Obstacle {
 	for _, l := range g {
 		near := l.ImportPath == failed.ImportPath || slices.Contains(failed.Imports, l.ImportPath)
 		if near && !l.Standard && len(l.CgoFiles) > 0 {
@@ -150,8 +162,8 @@ func (g importGraph) cgoBelow(failed *listed) *Obstacle {
 	return nil
 }
 
-// obstacle blames the package, or one of its imports.
-func (l *listed) obstacle(why string, imported ...string) *Obstacle {
+// obstacle returns an Obstacle whose chain leads from the root to this package, and on to imported if given.
+func (l *listedPackage) obstacle(why string, imported ...string) *Obstacle {
 	o := &Obstacle{Chain: imported, Why: why}
 	for ; l != nil; l = l.importer {
 		o.Chain = slices.Insert(o.Chain, 0, l.ImportPath)

@@ -55,7 +55,7 @@ func Parse(name string) (cluster.Kind, string, error) {
 	first, version, versioned := strings.Cut(name, "@")
 	kind := cluster.Kind(first)
 	switch {
-	case kind == cluster.Membershipd && (!versioned || ownRevision.MatchString(version)), embeddedIn(name) != "":
+	case kind == cluster.Membershipd && (!versioned || revisionPattern.MatchString(version)), embeddedServerIn(name) != "":
 		return cluster.Membershipd, "", nil
 	case kind == cluster.NATSServer && natsVersion.MatchString(version):
 		return cluster.NATSServer, version, nil
@@ -103,11 +103,11 @@ func Resolve(ctx context.Context, name string, o Options) (cluster.Build, error)
 		return File(ctx, kind, name)
 	}
 	if kind == cluster.Membershipd {
-		if server := embeddedIn(name); server != "" || name == string(kind) {
+		if server := embeddedServerIn(name); server != "" || name == string(kind) {
 			return daemon(ctx, o, "", variant{server: server})
 		}
 		if revision, ok := strings.CutPrefix(name, string(kind)+"@"); ok && !isSource(name) {
-			return daemonAt(ctx, revision, "", o)
+			return buildDaemonAt(ctx, revision, "", o)
 		}
 		if o.Source, err = filepath.Abs(name); err != nil {
 			return cluster.Build{}, fmt.Errorf("find the source tree: %w", err)
@@ -145,7 +145,7 @@ func describe(b cluster.Build, err error) (cluster.Build, error) {
 		b.Digest, err = Digest(b.Path)
 	}
 	if err == nil {
-		b.TakesFailoverAfter, err = takesFailoverAfter(b)
+		b.TakesFailoverAfter, err = hasFailoverAfterFlag(b)
 	}
 	if err != nil {
 		return cluster.Build{}, fmt.Errorf("build %s: %w", b.Source, err)
@@ -182,7 +182,7 @@ func Previous(ctx context.Context, of cluster.Build, o Options) (cluster.Build, 
 		}
 		return Resolve(ctx, string(of.Kind)+"@"+PreviousServer, o)
 	}
-	b, err := daemonAt(ctx, lastRelease, of.Embeds, o)
+	b, err := buildDaemonAt(ctx, lastReleaseCommit, of.Embeds, o)
 	why := "the build under test is that release"
 	if errors.Is(err, errNoHistory) {
 		why = errNoHistory.Error()
@@ -191,7 +191,7 @@ func Previous(ctx context.Context, of cluster.Build, o Options) (cluster.Build, 
 	}
 	b, err = daemon(ctx, o, " with "+natsPackage+"@"+PreviousEmbedded, variant{kind: "-previous",
 		suffix: "+nats-server-" + PreviousEmbedded, server: PreviousEmbedded})
-	b.StandsInFor = fmt.Sprintf("the last release (%s): %s", lastRelease, why)
+	b.StandsInFor = fmt.Sprintf("the last release (%s): %s", lastReleaseCommit, why)
 	return b, err
 }
 
@@ -210,13 +210,13 @@ func File(ctx context.Context, kind cluster.Kind, path string) (cluster.Build, e
 		return cluster.Build{}, err
 	}
 	b := cluster.Build{Kind: kind, Version: "given", Path: path, Digest: digest, Source: path, Race: hasRaceDetector(path)}
-	if b.TakesFailoverAfter, err = takesFailoverAfter(b); err != nil {
+	if b.TakesFailoverAfter, err = hasFailoverAfterFlag(b); err != nil {
 		return cluster.Build{}, err
 	}
 	if kind == cluster.NATSServer {
 		b.Version, err = versionOf(ctx, path)
 	} else if info, err := buildinfo.ReadFile(path); err == nil {
-		b.Embeds = serverOf(info)
+		b.Embeds = serverVersionOf(info)
 	}
 	return b, err
 }

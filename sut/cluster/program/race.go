@@ -12,18 +12,18 @@ import (
 	"strings"
 )
 
-// ErrNoRace means that a server cannot be had with the race detector.
+// ErrNoRace means that a server cannot be built with the race detector.
 var ErrNoRace = errors.New("the race detector is not available")
 
-// raced is a part of the names in the cache.
-func (o Options) raced() string {
+// raceSuffix returns the part of a cache entry's name that marks a build with the race detector.
+func (o Options) raceSuffix() string {
 	if o.Race {
 		return "-race"
 	}
 	return ""
 }
 
-// checkRace returns why the go command cannot build with the race detector in dir.
+// checkRace returns an error if the go command cannot build with the race detector in dir.
 func (b *builder) checkRace(ctx context.Context, dir string) error {
 	if b.goos() != runtime.GOOS || b.goarch() != runtime.GOARCH {
 		return fmt.Errorf("%w for %s/%s: it needs child processes of this host", ErrNoRace, b.goos(), b.goarch())
@@ -33,7 +33,7 @@ func (b *builder) checkRace(ctx context.Context, dir string) error {
 		return err
 	}
 	cc, _, _ = strings.Cut(cc, " ")
-	if _, err := exec.LookPath(cc); err != nil && runtime.GOOS != "darwin" { // there it needs no cgo
+	if _, err := exec.LookPath(cc); err != nil && runtime.GOOS != "darwin" { // on macOS, -race needs no cgo
 		return fmt.Errorf("%w: it needs cgo, and the C compiler %q is missing; install it, or set CC", ErrNoRace, cc)
 	}
 	return nil

@@ -14,8 +14,8 @@ import (
 func TestLastReleaseIsThatOfTheChangelog(t *testing.T) {
 	text, err := os.ReadFile("../../../CHANGELOG.md")
 	m := regexp.MustCompile("[|] `([0-9a-f]+)` [|]").FindSubmatch(text)
-	if m == nil || string(m[1]) != lastRelease {
-		t.Errorf("the changelog has %q, not %s (%v)", m, lastRelease, err)
+	if m == nil || string(m[1]) != lastReleaseCommit {
+		t.Errorf("the changelog has %q, not %s (%v)", m, lastReleaseCommit, err)
 	}
 }
 
@@ -51,9 +51,9 @@ func TestUpgradesBeginWithTheLastReleaseIfGitHasIt(t *testing.T) {
 		if b.Commit == "" || strings.HasSuffix(b.Commit, "-dirty") != (want == "present") {
 			t.Errorf("the %s source has the commit %q", want, b.Commit)
 		}
-		git("tag", "--force", lastRelease)
+		git("tag", "--force", lastReleaseCommit)
 	}
-	if b, err := Resolve(t.Context(), "membershipd@last-release", o); b.Name() != "membershipd@"+lastRelease {
+	if b, err := Resolve(t.Context(), "membershipd@last-release", o); b.Name() != "membershipd@"+lastReleaseCommit {
 		t.Errorf("%+v, %v", b, err)
 	}
 }

@@ -13,12 +13,12 @@ import (
 // more in its go.mod and go.sum.
 func contain(t *testing.T, mod, sum, imports string) {
 	t.Helper()
-	contained = fstest.MapFS{
+	embeddedSource = fstest.MapFS{
 		"go.mod":               {Data: []byte("module " + module + "\n\ngo 1.21\n" + mod)},
 		"go.sum":               {Data: []byte(sum)},
 		"docker/pause/main.go": {Data: []byte("package main\n" + imports + "\nfunc main() {}\n")},
 	}
-	t.Cleanup(func() { contained = nil })
+	t.Cleanup(func() { embeddedSource = nil })
 	t.Chdir(t.TempDir())
 }
 
@@ -26,7 +26,7 @@ func TestUnpackedSourceIsMended(t *testing.T) {
 	contain(t, "", "", "")
 	b := &builder{Options: Options{Cache: t.TempDir()}}
 	for _, harm := range []func(string) error{os.Remove, func(file string) error { return os.Truncate(file, 3) }} {
-		tree, err := b.source(t.Context())
+		tree, err := b.sourceTree(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -34,7 +34,7 @@ func TestUnpackedSourceIsMended(t *testing.T) {
 		if err := harm(file); err != nil {
 			t.Fatal(err)
 		}
-		_, err = b.source(t.Context())
+		_, err = b.sourceTree(t.Context())
 		if text, _ := os.ReadFile(file); err != nil || !strings.Contains(string(text), "func main") {
 			t.Errorf("the file has %q (%v)", text, err)
 		}

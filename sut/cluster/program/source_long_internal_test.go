@@ -17,7 +17,7 @@ func TestInstalledEmbedsTheChosenServer(t *testing.T) {
 	const newer = "v2.99.0"
 	require := func(v string) string { return fmt.Sprintf("require %s %s\nreplace %[1]s => ./%s\n", natsPackage, v) }
 	contain(t, require(LatestServer), "", "")
-	add := func(name, text string) { contained.(fstest.MapFS)[name] = &fstest.MapFile{Data: []byte(text)} }
+	add := func(name, text string) { embeddedSource.(fstest.MapFS)[name] = &fstest.MapFile{Data: []byte(text)} }
 	add("cmd/membershipd/main.go", `package main; import s "`+natsPackage+`"; func main() { print(s.V) }`)
 	add(pins.Folder+"/"+newer+".mod", require(newer))
 	add(pins.Folder+"/"+newer+".sum", "")

@@ -11,40 +11,47 @@ import (
 	"github.com/unibus/unibus/sut/internal/pins"
 )
 
-// SourceOf builds a daemon again, in the same way: from the folder that the build names, or else from
-// Options.Source. That tree, again.Source, is the daemon's source if both have the same digest. again has none if the
-// tree lacks the daemon's nats-server. With env, the go command compiles the same sources for this host.
-func SourceOf(ctx context.Context, of cluster.Build, o Options) (again cluster.Build, env []string, err error) {
-	if filepath.IsAbs(of.Source) && isSource(of.Source) {
-		o.Source = of.Source
+// SourceOf looks for the source of a membershipd build by rebuilding it with the same settings, from the directory
+// in original.Source or else from Options.Source.
+//
+// The tree that was used, rebuilt.Source, is the build's source if rebuilt.Digest equals original.Digest.
+// rebuilt.Digest is empty if the tree does not pin the build's nats-server release. env holds the environment variables
+// with which the go command compiles the same sources for this host.
+func SourceOf(ctx context.Context, original cluster.Build,
+	o Options) (rebuilt cluster.Build, env []string, err error) {
+	if filepath.IsAbs(original.Source) && isSource(original.Source) {
+		o.Source = original.Source
 	}
 	if o.Source == "" {
-		return again, nil, ErrNoSource
+		return rebuilt, nil, ErrNoSource
 	}
 	b, err := newBuilder(Options{Cache: o.Cache})
 	if err != nil {
-		return again, nil, err
+		return rebuilt, nil, err
 	}
-	switch err := b.choose(o.Source, of.Embeds); {
+	serverRelease := original.Embeds
+	switch err := b.selectServer(o.Source, serverRelease); {
 	case errors.Is(err, pins.ErrNotPinned):
 		return cluster.Build{Source: o.Source}, nil, nil
 	case err != nil:
-		return again, nil, err
+		return rebuilt, nil, err
 	}
-	if again, err = rebuild(ctx, of, o); err != nil {
-		return again, nil, err
+	if rebuilt, err = rebuildDaemon(ctx, original, o); err != nil {
+		return rebuilt, nil, err
 	}
-	again.Source = o.Source
-	module, err := b.moduleOf(o.Source)
+	rebuilt.Source = o.Source
+	module, err := b.moduleDir(o.Source)
 	flags := "GOFLAGS=-trimpath"
-	if b.pin.HasChanges() {
+	if b.pin.HasChanges() { // the release needs changes to the tree's go.mod, which an overlay supplies
 		flags += ` "-overlay=` + filepath.Join(module, "overlay.json") + `"`
 	}
-	return again, append(b.env(), flags, pins.EnvVar+"="+of.Embeds), err
+	return rebuilt, append(b.env(), flags, pins.EnvVar+"="+serverRelease), err
 }
 
-func rebuild(ctx context.Context, of cluster.Build, o Options) (cluster.Build, error) {
-	info, err := buildinfo.ReadFile(of.Path)
+// rebuildDaemon builds membershipd with the platform, race detector setting and nats-server release of an existing
+// build.
+func rebuildDaemon(ctx context.Context, original cluster.Build, o Options) (cluster.Build, error) {
+	info, err := buildinfo.ReadFile(original.Path)
 	if err != nil {
 		return cluster.Build{}, fmt.Errorf("read how the binary was built: %w", err)
 	}
@@ -52,6 +59,6 @@ func rebuild(ctx context.Context, of cluster.Build, o Options) (cluster.Build, e
 	for _, s := range info.Settings {
 		settings[s.Key] = s.Value
 	}
-	o.GOOS, o.GOARCH, o.Race = settings["GOOS"], settings["GOARCH"], of.Race
-	return daemon(ctx, o, "", variant{server: of.Embeds})
+	o.GOOS, o.GOARCH, o.Race = settings["GOOS"], settings["GOARCH"], original.Race
+	return daemon(ctx, o, "", variant{server: original.Embeds})
 }

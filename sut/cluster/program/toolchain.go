@@ -53,7 +53,7 @@ func (b *builder) useOwnToolchain(ctx context.Context) error {
 
 // ownModule returns the source tree, or else a folder without a module.
 func (b *builder) ownModule(ctx context.Context) string {
-	dir, err := b.source(ctx)
+	dir, err := b.sourceTree(ctx)
 	if err != nil {
 		return b.Cache
 	}
@@ -91,10 +91,10 @@ func (b *builder) findToolchain(ctx context.Context, dir string) (toolchain, err
 	t := toolchain{root: env.GOROOT, downloaded: strings.HasPrefix(env.GOROOT, env.GOMODCACHE+string(filepath.Separator))}
 	t.version, _, _ = strings.Cut(env.GOVERSION, " ")
 	if version.Compare(version.Lang(t.version), newestGo) > 0 {
-		return t, unknownGo(t.version, errors.New("it is newer than "+newestGo))
+		return t, unsupportedGoError(t.version, errors.New("it is newer than "+newestGo))
 	}
 	if t.overlay, err = overlay.New(t.root); err != nil {
-		return t, unknownGo(t.version, err)
+		return t, unsupportedGoError(t.version, err)
 	}
 	return t, nil
 }

@@ -11,24 +11,26 @@ import (
 	"github.com/unibus/unibus/sut/internal/sources"
 )
 
-// SourceVersion returns the version of the daemon that a source tree gives.
+// SourceVersion returns the version that membershipd has when it is built from a source tree.
 func SourceVersion(tree fs.FS) (string, error) { return sources.Version(tree) }
 
-// treeVersion is [SourceVersion] for the tree of any release. It is "devel" if the tree does not tell.
+// treeVersion is like [SourceVersion], but also accepts the trees of older releases. It returns "devel" if the
+// version cannot be determined.
 func treeVersion(ctx context.Context, tree string) string {
-	version, err := anyVersion(ctx, tree)
+	version, err := readTreeVersion(ctx, tree)
 	if err != nil || version == "" || strings.ContainsAny(version, " '\"") {
 		return "devel"
 	}
 	return version
 }
 
-func anyVersion(ctx context.Context, tree string) (string, error) {
+// readTreeVersion returns a tree's version. Older releases lack package sources, and compute it in a shell script.
+func readTreeVersion(ctx context.Context, tree string) (string, error) {
 	if _, err := os.Stat(filepath.Join(tree, sources.Folder)); err == nil {
 		return SourceVersion(os.DirFS(tree))
 	}
 	script := exec.CommandContext(ctx, "sh", filepath.Join(tree, "cmd/membershipd/version.sh"))
-	script.Env = gitEnv() // that of an older release asks git
+	script.Env = gitEnv() // the script may run git
 	out, err := script.Output()
 	return strings.TrimSpace(string(out)), err
 }

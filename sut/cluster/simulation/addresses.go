@@ -9,31 +9,35 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-const (
-	firstIP    = 10<<24 | 1         // 10.0.0.1, of the first machine
-	firstMoved = 10<<24 | 1<<16 | 1 // 10.1.0.1, of the first machine that moves
-	localhost  = 127<<24 | 1
-	nameServer = uint64(10<<24|254)<<16 | 53
+// This file assigns IP addresses to machines and resolves their names. An IP address is held in the low 32 bits of
+// a uint64, and a socket address is ip<<16 | port.
 
-	queryTime    = time.Millisecond
-	queryTimeout = 5 * time.Second // the default of resolv.conf
+const (
+	firstIP          = 10<<24 | 1         // 10.0.0.1; machine i starts at firstIP+i
+	firstRelocatedIP = 10<<24 | 1<<16 | 1 // 10.1.0.1; the first address that Relocate assigns
+	localhost        = 127<<24 | 1
+	nameServer       = uint64(10<<24|254)<<16 | 53 // 10.0.0.254:53
+
+	dnsQueryLatency = time.Millisecond
+	dnsQueryTimeout = 5 * time.Second // resolv.conf's default
 )
 
-// IP is the machine's address.
+// IP returns the machine's current IP address.
 func (m *Machine) IP() string { return address(m.ip) }
 
-// Relocate gives the machine an address that no machine has had. Its name leads there at once, and
-// packets to the old address vanish. It fails with cluster.ErrRunning if a program runs.
+// Relocate gives the machine an IP address that no machine has had. The machine's name resolves to the new address
+// immediately, and packets to the old address are dropped. It fails with cluster.ErrRunning if a program is
+// running.
 func (m *Machine) Relocate() error {
 	if m.Running() {
 		return fmt.Errorf("relocate %s: %w", m.Name, cluster.ErrRunning)
 	}
-	m.ip = firstMoved + m.w.moves
+	m.ip = firstRelocatedIP + m.w.moves // moves counts the relocations in the whole simulation
 	m.w.moves++
 	return nil
 }
 
-// Find returns the index of the last machine with a name, or -1.
+// Find returns the index of the last machine with the given name, or -1 if there is none.
 func (w *World) Find(name string) int {
 	i := len(w.Machines) - 1
 	for i >= 0 && w.Machines[i].Name != name {
@@ -42,48 +46,53 @@ func (w *World) Find(name string) int {
 	return i
 }
 
-// route returns where a connection to an address leads: loopback addresses are the machine's own.
-func (m *Machine) route(addr uint64) uint64 {
+// resolveLoopback returns the socket address that a connection to addr reaches. It replaces a loopback or
+// unspecified IP address with the machine's own.
+func (m *Machine) resolveLoopback(addr uint64) uint64 {
 	if ip := addr >> 16; ip == 0 || ip>>24 == localhost>>24 {
 		return m.ip<<16 | uint64(uint16(addr))
 	}
 	return addr
 }
 
-// host returns the machine that has an address, or -1.
-func (w *World) host(addr uint64) int {
+// machineAt returns the index of the machine that has a socket address's IP address, or -1 if there is none.
+func (w *World) machineAt(addr uint64) int {
 	ip := addr >> 16
+	// Fast path for a machine that still has its first address. An address below firstIP wraps around to a large i.
 	if i := ip - firstIP; i < uint64(len(w.Machines)) && w.Machines[i].ip == ip {
 		return int(i)
 	}
 	return slices.IndexFunc(w.Machines, func(m *Machine) bool { return m.ip == ip })
 }
 
-// silent reports whether packets to an address vanish: its machine is off, or has moved. Addresses
-// outside the world refuse them.
-func (w *World) silent(addr uint64) bool {
-	if i := w.host(addr); i >= 0 {
+// dropsPackets reports whether packets to a socket address are dropped without a reply, because its machine is
+// powered off or has been relocated. An address that no machine ever had refuses connections instead.
+func (w *World) dropsPackets(addr uint64) bool {
+	if i := w.machineAt(addr); i >= 0 {
 		return w.Machines[i].off
 	}
 	ip := addr >> 16
-	return ip-firstIP < uint64(len(w.Machines)) || ip-firstMoved < w.moves
+	// Did a machine ever have this address? The subtractions are unsigned, so each comparison tests both ends of a
+	// range.
+	return ip-firstIP < uint64(len(w.Machines)) || ip-firstRelocatedIP < w.moves
 }
 
-// query asks the world's name server, which knows the machines and nothing else. The error is
-// errNoEntry for an unknown name, and errAgain if a network fault drops the query. A machine
-// knows its own name and localhost without a query, as from /etc/hosts.
-func (m *Machine) query(name string, timeout time.Duration) (ip uint64, took time.Duration, _ errno) {
+// lookUpName resolves a host name and returns how long the lookup takes. The simulated name server knows only the
+// machines' names. The WASI error number is 0 on success, errNoEntry for an unknown name, and errAgain if a network
+// fault drops the query. A machine resolves localhost and its own name without a query, as if from /etc/hosts.
+func (m *Machine) lookUpName(name string, timeout time.Duration) (ip uint64, took time.Duration, _ errno) {
 	name = strings.TrimSuffix(name, ".")
 	i := slices.IndexFunc(m.w.Machines, func(o *Machine) bool { return strings.EqualFold(o.Name, name) })
+	query := packet{conn: noConn, from: m.ip<<16 | probePort, to: nameServer, size: udpHeaders}
 	switch {
 	case strings.EqualFold(name, "localhost"):
 		return localhost, 0, 0
 	case i == m.id:
 		return m.ip, 0, 0
-	case m.w.judgeBoth(packet{noConn, m.ip<<16 | probePort, nameServer, udpHeaders}) != accept:
+	case m.w.judgeBoth(query) != accept: // a network fault blocks the query or its reply
 		return 0, timeout, errAgain
 	case i < 0:
-		return 0, queryTime, errNoEntry
+		return 0, dnsQueryLatency, errNoEntry
 	}
-	return m.w.Machines[i].ip, queryTime, 0
+	return m.w.Machines[i].ip, dnsQueryLatency, 0
 }

@@ -2,9 +2,14 @@ package simulation
 
 import "crypto/ed25519"
 
-// signatures is what the overlay's package ed25519 imports. Each login with an nkey needs all three, and
-// WebAssembly lacks the wide multiplication that makes them fast. The result 1 means true.
-var signatures = []hostFunc{
+// ed25519Funcs are the host functions that the patched crypto/ed25519 (see package overlay) calls. Every nkey
+// login needs all three. They run on the host because WebAssembly lacks the wide multiplication that makes them
+// fast. Their result is a boolean, 1 for true, rather than an error number.
+//
+// Each entry has a name, one "i" for each 32-bit parameter, and the implementation. The parameters are
+// addresses in the program's memory, and a length: (key, seed), (signature, private key, message, length) and
+// (signature, public key, message, length). c.bytes(2, 3) is the message.
+var ed25519Funcs = []hostFunc{
 	{"ed25519_key", "ii", func(c *call) errno {
 		copy(c.array(0, ed25519.PrivateKeySize), ed25519.NewKeyFromSeed(c.array(1, ed25519.SeedSize)))
 		return 1
@@ -22,4 +27,5 @@ var signatures = []hostFunc{
 	}},
 }
 
+// array returns size bytes of the program's memory, at the address in the call's argument number ptr.
 func (c *call) array(ptr, size int) []byte { return c.mem[c.u32(ptr):][:size] }

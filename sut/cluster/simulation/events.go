@@ -1,27 +1,32 @@
 package simulation
 
+// This file defines the event queue that drives the simulation. Virtual time jumps from one event to the next. An
+// event either resumes a simulated machine, or acts on an endpoint, one end of a simulated TCP connection.
+
 type eventKind uint8
 
 const (
-	eventWake eventKind = iota
-	eventSyn
-	eventOpen
-	eventReset
-	eventArrive
-	eventRoom
+	eventWake      eventKind = iota // resume a machine's program
+	eventSyn                        // a connection request arrives
+	eventOpen                       // the dialling side learns that its connection is open
+	eventReset                      // a connection reset arrives
+	eventArrive                     // a TCP segment arrives
+	eventSendReady                  // wake a sender, because its connection has room for more data
 )
 
+// An event is something that is scheduled to happen at a virtual time.
 type event struct {
-	at         int64
-	seq        uint64
+	at         int64  // nanoseconds since Epoch
+	seq        uint64 // order of scheduling; breaks ties, so that runs are deterministic
 	kind       eventKind
-	id         int // of a machine for eventWake, of an endpoint otherwise
-	generation int
+	id         int // a machine's index for eventWake, and an endpoint's otherwise
+	generation int // for eventWake: Machine.generation when the event was scheduled
 }
 
 func (e event) before(o event) bool { return e.at < o.at || e.at == o.at && e.seq < o.seq }
 
-// An eventQueue is a binary heap, with the next event first. container/heap would allocate each event twice.
+// An eventQueue is a binary min-heap of events. It does not use container/heap, which would allocate twice per
+// event.
 type eventQueue []event
 
 func (q *eventQueue) push(e event) {
@@ -45,6 +50,7 @@ func (q *eventQueue) pop() event {
 		}
 		heap[i] = heap[child]
 	}
-	heap[i], *q = last, heap[:n]
+	heap[i] = last
+	*q = heap[:n]
 	return next
 }

@@ -80,7 +80,7 @@ func (r *rule) count(out bool, seen, dropped uint64) {
 // ends when f returns false.
 func (w *World) eachRule(p packet, f func(r *rule, out bool) bool) {
 	for i, addr := range [2]uint64{p.from, p.to} {
-		m, out := w.host(addr), i == 0
+		m, out := w.machineAt(addr), i == 0
 		if m < 0 {
 			continue
 		}
@@ -103,7 +103,7 @@ const (
 
 // judge applies cut links and network faults to a packet, and counts it unless it is accepted.
 func (w *World) judge(p packet) (v verdict) {
-	if from, to := w.host(p.from), w.host(p.to); from >= 0 && to >= 0 {
+	if from, to := w.machineAt(p.from), w.machineAt(p.to); from >= 0 && to >= 0 {
 		switch l := w.link(from, to); {
 		case l.Cut:
 			l.Dropped++

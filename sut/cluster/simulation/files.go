@@ -260,7 +260,7 @@ func (c *call) setTimes(t target) error {
 func (c *call) readDir(f *file) error {
 	size, from := int(c.u32(2)), int(c.args[3])
 	if from == 0 {
-		if err := c.listShared(f.path); err != nil {
+		if err := c.copySharedEntries(f.path); err != nil {
 			return err
 		}
 		entries, err := f.node.disk.fs.ReadDir(f.node.ino)

@@ -29,12 +29,12 @@ var network = []hostFunc{
 		if c.full() {
 			return errTooManyFiles
 		}
-		c.put32(1, c.open(&file{kind: fileSocket, end: c.w.connect(c.Machine, c.route(c.args[0]))}))
+		c.put32(1, c.open(&file{kind: fileSocket, end: c.w.connect(c.Machine, c.resolveLoopback(c.args[0]))}))
 		return 0
 	}},
 	// resolve sends one query for a name. It stores the address, and how long the program must wait.
 	{"resolve", "iiii", func(c *call) errno {
-		ip, took, e := c.query(c.str(0, 1), queryTimeout)
+		ip, took, e := c.lookUpName(c.str(0, 1), dnsQueryTimeout)
 		c.put32(2, uint32(ip))
 		c.put64(3, uint64(took))
 		return e
@@ -59,7 +59,7 @@ var network = []hostFunc{
 		}
 		return what
 	}},
-	{"pause", "lii", func(c *call) errno { return c.pauseAt(c.args[0], c.u32(1), c.u32(2) != 0) }},
+	{"pause", "lii", func(c *call) errno { return c.pauseMicrosAt(c.args[0], c.u32(1), c.u32(2) != 0) }},
 	// grow lets the program use its memory up to an address. The result is -1 if that is too much.
 	{"grow", "l", func(c *call) errno {
 		if !c.running.grow(c.args[0]) {
@@ -99,7 +99,7 @@ var network = []hostFunc{
 }
 
 // hostModules has the functions that programs can import, by their module.
-var hostModules = map[string][]hostFunc{"wasi_snapshot_preview1": wasi, "sim": slices.Concat(network, signatures)}
+var hostModules = map[string][]hostFunc{"wasi_snapshot_preview1": wasi, "sim": slices.Concat(network, ed25519Funcs)}
 
 // serve answers a call of m's program. A panic ends the program.
 func (h *hostFunc) serve(m *Machine, args []uint64) errno {

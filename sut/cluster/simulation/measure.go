@@ -47,7 +47,7 @@ func (m *Machine) dial(p agent.DialParams) (r agent.DialResult, _ time.Duration,
 	for at, rto := int64(0), synRTO; at < limit; at, rto = at+rto, 2*rto {
 		v := m.w.judgeBoth(syn)
 		took := at + m.w.delay(syn, m.now()+at) + m.w.delay(syn.reversed(), m.now()+at)
-		if v == drop || took > limit || m.w.silent(to) {
+		if v == drop || took > limit || m.w.dropsPackets(to) {
 			continue
 		}
 		r.Answered, r.Connected = true, v == accept && m.w.listener(to) != nil
@@ -63,7 +63,7 @@ func (m *Machine) dial(p agent.DialParams) (r agent.DialResult, _ time.Duration,
 
 // resolve sends one query for a name.
 func (m *Machine) resolve(p agent.ResolveParams) (r agent.ResolveResult, _ time.Duration, _ error) {
-	ip, took, e := m.query(p.Name, time.Duration(timeout(p.TimeoutMS)))
+	ip, took, e := m.lookUpName(p.Name, time.Duration(timeout(p.TimeoutMS)))
 	r.TookMS = agent.MS(took)
 	switch e {
 	case errAgain:
@@ -101,7 +101,7 @@ func (m *Machine) sendUDP(p agent.SendUDPParams) (r agent.SendUDPResult, _ error
 	if err != nil {
 		return r, err
 	}
-	peer := m.w.host(to)
+	peer := m.w.machineAt(to)
 	for i := range p.Count {
 		r.Sent++
 		at := m.now() + int64(i)*udpInterval

@@ -8,6 +8,7 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation/rewrite"
 )
 
+// loadNative always fails on this platform, which makes [Load] use the portable engine.
 func loadNative([]byte) (engine, rewrite.Result, error) {
 	return nil, rewrite.Result{}, errors.ErrUnsupported
 }

@@ -81,7 +81,7 @@ func (w *World) Isolate(m *Machine, cut bool) {
 
 // delay draws how long a packet, or all those of a segment, takes when it is sent at a time.
 func (w *World) delay(p packet, at int64) int64 {
-	from, to := w.host(p.from), w.host(p.to)
+	from, to := w.machineAt(p.from), w.machineAt(p.to)
 	if from < 0 || to < 0 {
 		return 0
 	}
@@ -132,7 +132,7 @@ func (w *World) open(m, to *Machine, port uint16) int {
 
 // listener returns what listens at an address, or nil.
 func (w *World) listener(addr uint64) *listener {
-	if i := w.host(addr); i >= 0 {
+	if i := w.machineAt(addr); i >= 0 {
 		return w.Machines[i].listeners[uint16(addr)]
 	}
 	return nil
@@ -148,7 +148,7 @@ func (w *World) synArrived(id int) {
 	case v == reject:
 		w.reset(id, errConnRefused, 0)
 		return
-	case v == drop || w.silent(e.remote):
+	case v == drop || w.dropsPackets(e.remote):
 		e.rto = min(max(synRTO, 2*e.rto), maxRTO) // Linux repeats a SYN like this
 		w.schedule(w.now+e.rto, eventSyn, id)
 		return
@@ -159,7 +159,7 @@ func (w *World) synArrived(id int) {
 		w.reset(id, errConnRefused, back)
 		return
 	}
-	m := w.Machines[w.host(e.remote)]
+	m := w.Machines[w.machineAt(e.remote)]
 	o.machine, o.generation, o.state = m.id, m.generation, established
 	l.backlog = append(l.backlog, id^1)
 	w.wake(m, w.now)
@@ -225,11 +225,11 @@ func (w *World) arrive(id int) {
 		w.reset(id^1, errConnReset, 0)
 		return
 	}
-	if e.rto > 0 && w.host(e.remote) < 0 { // the sender has moved, and repeats nothing
+	if e.rto > 0 && w.machineAt(e.remote) < 0 { // the sender has moved, and repeats nothing
 		e.queue = nil
 		return
 	}
-	if v == drop || w.silent(e.local) {
+	if v == drop || w.dropsPackets(e.local) {
 		e.rto = min(max(minRTO, 2*e.rto), maxRTO)
 		w.schedule(w.now+e.rto, eventArrive, id)
 		return
@@ -274,7 +274,7 @@ func (w *World) read(id int, to []byte) (int, errno) {
 		if e.full && e.flight < window/2 {
 			e.full = false
 			now := w.Machines[e.machine].time
-			w.schedule(now+w.delay(w.packet(id, 0), now), eventRoom, id^1)
+			w.schedule(now+w.delay(w.packet(id, 0), now), eventSendReady, id^1)
 		}
 		return n, 0
 	case e.state == dead:

@@ -38,7 +38,7 @@ func (s *Snapshot) Branch(seed uint64) (*World, error) {
 	moment := uint64(w.now) << streamBits
 	w.seed, w.rand = seed, stream(seed, moment|1)
 	for i, m := range w.Machines {
-		m.rand, m.pausing.chosen = stream(seed, moment|uint64(2+i)), false
+		m.rand, m.pausing.ignoredIsCurrent = stream(seed, moment|uint64(2+i)), false
 		if s.images[i] == nil {
 			continue
 		}
@@ -96,7 +96,7 @@ func (m *Machine) copy(w *World, disks copyDisks) *Machine {
 	}
 	c.rules, c.listening, c.datagrams = copyRules(m.rules), maps.Clone(m.listening), maps.Clone(m.datagrams)
 	c.delays, c.exits, c.signals = maps.Clone(m.delays), slices.Clone(m.exits), slices.Clone(m.signals)
-	c.pausing.done, c.folder.copied = slices.Clip(m.pausing.done), maps.Clone(m.folder.copied)
+	c.pausing.pauses, c.folder.copied = slices.Clip(m.pausing.pauses), maps.Clone(m.folder.copied)
 	for token, d := range c.delays {
 		c.delays[token] = delay{until: d.until}
 	}

@@ -2,7 +2,49 @@
 // machine has its own clock, disk, address and random numbers. One seed gives one run, byte for
 // byte. Nothing waits in real time: when all machines are idle, the clock jumps to the next event.
 //
-// README.md shows how to start a world, run programs in it, and branch it from a snapshot.
+// docs/scenarios.md lists what the simulation cannot show.
+//
+// # Usage
+//
+// Build a program for the simulation, start a [World] of machines, and let virtual time pass:
+//
+//	b, err := program.Resolve(ctx, "nats-server@v2.15.3", program.Options{GOOS: program.Simulated})
+//	p, err := simulation.LoadFile(ctx, b.Path)
+//
+//	w := simulation.New(p, seed, 3, simulation.LAN)
+//	defer w.Close()
+//	for _, m := range w.Machines {
+//		err := m.Root.Write("/etc/nats.conf", conf(m.IP()))
+//		m.Args = []string{"nats-server", "-c", "/etc/nats.conf"}
+//		err = m.Start()
+//	}
+//	w.RunUntil(time.Minute, func() bool { return ready })
+//	w.Isolate(w.Machines[0], true)
+//	w.Run(10 * time.Second)
+//
+// [World.Snapshot] saves a world. Any number of worlds can branch from the snapshot, each with its
+// own seed. A branch does not inherit hooks such as Machine.OnLine.
+//
+// Each machine has two file systems. Machine.Disk is mounted at /data, and can lose unsynced data,
+// fill up, fail and be slow. Machine.Root holds everything else, and always works.
+//
+// # How it works
+//
+// Programs are compiled to WebAssembly (GOOS=wasip1). Package overlay patches the standard library
+// at build time, so that an idle program returns to the host. The program's memory is then its whole
+// state, which is why a snapshot only has to copy memory. On Linux with amd64, package rewrite
+// translates the program to machine code, which is not sandboxed. Other hosts run it with wazero.
+//
+// Time stands still while a program computes, except for 0.5 µs at each host call. The Go scheduler,
+// the program's random numbers and the network's delays all derive from the seed.
+//
+// # Differences from Linux
+//
+// Only the machines' names and localhost resolve, each to one address, and nothing reaches the real
+// network. A port is open on all of a machine's addresses, even if the program listens on localhost.
+// System errors have Linux's texts only where programs are known to compare them. On Linux with
+// amd64, a program that loops 500 million times without a system call is terminated. On other hosts
+// such a loop blocks the simulation.
 package simulation
 
 import (
@@ -129,8 +171,8 @@ type Machine struct {
 	delays      map[uint32]delay
 	lastDelay   uint32
 	coverage    rewrite.Coverage
-	left        leftBlocks
-	pausing     pausing
+	left        pendingBlocks
+	pausing     pauseState
 	collect     bool // the program must collect its garbage when it resumes
 
 	folder sharedFolder
@@ -256,7 +298,7 @@ func (w *World) handle(e event) {
 		w.resetArrived(e.id)
 	case eventArrive:
 		w.arrive(e.id)
-	case eventRoom:
+	case eventSendReady:
 		w.wake(w.Machines[w.ends[e.id].machine], w.now)
 	}
 }
@@ -312,7 +354,7 @@ func (m *Machine) run() {
 	m.wakeAt = -1
 	m.time = max(m.time, m.w.now)
 	m.until = forever
-	m.announcePauses()
+	m.updatePauseFlag()
 	began := time.Now()
 	err := m.running.resume(m)
 	m.Busy += time.Since(began)
@@ -363,7 +405,7 @@ func (m *Machine) end(tell bool) {
 		}
 	}
 	m.updateCoverage()
-	m.left, m.collect = leftBlocks{m.running.layout, m.TakeBlocks(nil)}, false
+	m.left, m.collect = pendingBlocks{m.running.layout, m.TakeBlocks(nil)}, false
 	m.Program.release(m.running)
 	m.running, m.listeners, m.files, m.delays, m.piped = nil, nil, nil, nil, false
 	m.generation++

@@ -6,61 +6,79 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation/internal/amd64"
 )
 
-// accesses has the instruction for each load and store, from opI32Load on. Floats are only bits.
-var accesses = [...]amd64.Op{
+// This file compiles WebAssembly loads, stores and bulk memory instructions to amd64.
+//
+// A funcCompiler compiles one function. It tracks the operand stack at compile time, where each value is a constant, or
+// a register or slot plus an addend, so that additions can be folded into an address. The register amd64.MemoryBase
+// holds the address of the linear memory.
+
+// memoryOps holds the amd64 instruction for each WebAssembly load and store, indexed by opcode - opI32Load. Floats
+// are moved as integers of the same size.
+var memoryOps = [...]amd64.Op{
+	// i32.load, i64.load, f32.load, f64.load
 	amd64.Load, amd64.Load | amd64.Wide, amd64.Load, amd64.Load | amd64.Wide,
+	// i32.load8 and i32.load16, each signed and unsigned
 	amd64.LoadSigned8, amd64.Load8, amd64.LoadSigned16, amd64.Load16,
+	// i64.load8, i64.load16 and i64.load32, each signed and unsigned
 	amd64.LoadSigned8, amd64.Load8, amd64.LoadSigned16, amd64.Load16, amd64.LoadSigned32, amd64.Load,
+	// i32.store, i64.store, f32.store, f64.store
 	amd64.Store, amd64.Store | amd64.Wide, amd64.Store, amd64.Store | amd64.Wide,
+	// i32.store8, i32.store16, i64.store8, i64.store16, i64.store32
 	amd64.Store8, amd64.Store16, amd64.Store8, amd64.Store16, amd64.Store,
 }
 
-// memory returns the operand for an address and an offset. It may use the spare register. The offset of
-// the result has room for maxClear bytes more.
-func (l *lowering) memory(address value, in instruction, spare amd64.Register) amd64.Operand {
-	small := func(n int64) bool { return n >= 0 && in.arg >= 0 && n < math.MaxInt32-maxClear-in.arg }
+// memoryOperand returns the operand for a linear memory address plus the static offset of in. It may clobber
+// spare. The caller can add up to maxClear to the result's Offset without overflow.
+func (l *funcCompiler) memoryOperand(address value, in instruction, spare amd64.Register) amd64.Operand {
+	staticOffset := in.arg
+	// An amd64 displacement is a signed 32-bit number.
+	fitsOffset := func(n int64) bool { return n >= 0 && staticOffset >= 0 && n < math.MaxInt32-maxClear-staticOffset }
 	switch {
-	case !small(0):
+	case !fitsOffset(0):
 		l.fail("the offset is too large", in)
-	case address.kind == isConstant && small(address.plus):
-		return amd64.Base.Plus(int32(address.plus + in.arg))
-	case address.reads(registerSP.Operand()) && small(address.plus):
-		return amd64.Base.Plus(int32(address.plus+in.arg)).With(registerSP, 0)
+	case address.kind == kindConstant && fitsOffset(address.addend):
+		return amd64.MemoryBase.MemoryAt(int32(address.addend + staticOffset))
+	case address.reads(registerSP.Operand()) && fitsOffset(address.addend):
+		// The upper half of the goroutine's stack pointer is always zero, so it can be the index register as it is.
+		return amd64.MemoryBase.MemoryAt(int32(address.addend+staticOffset)).WithIndex(registerSP, 0)
 	}
-	l.move(spare, address, 0)
-	return amd64.Base.Plus(int32(in.arg)).With(spare, 0)
+	l.move(spare, address, 0) // a 32-bit move, which clears the upper half
+	return amd64.MemoryBase.MemoryAt(int32(staticOffset)).WithIndex(spare, 0)
 }
 
-func (l *lowering) load(in instruction) {
-	from := l.memory(l.pop(), in, amd64.AX)
-	to := l.target(value{})
-	l.Binary(accesses[in.op-opI32Load], to, from)
-	l.result(to)
+func (l *funcCompiler) load(in instruction) {
+	from := l.memoryOperand(l.pop(), in, amd64.AX)
+	to := l.resultRegister(value{}) // there is no second operand
+	l.Binary(memoryOps[in.op-opI32Load], to, from)
+	l.pushResult(to)
 }
 
-func (l *lowering) store(in instruction) {
+func (l *funcCompiler) store(in instruction) {
 	v := l.pop()
-	l.storeAt(accesses[in.op-opI32Load], l.memory(l.pop(), in, amd64.AX), v)
+	l.storeAt(memoryOps[in.op-opI32Load], l.memoryOperand(l.pop(), in, amd64.AX), v)
 }
 
-// copyOrClear writes short ones of a constant size as loads and stores.
-func (l *lowering) copyOrClear(in instruction) {
-	if len(l.stack) != len(stackRegisters) || in.op == opMemoryFill && l.stack[1] != constant(0) {
+// copyOrClear compiles memory.copy and memory.fill. A short range of constant size is inlined as vector loads and
+// stores, and any other range calls an assembly routine.
+func (l *funcCompiler) copyOrClear(in instruction) {
+	// Only what Go's compiler emits is supported: the three operands are the whole stack, and a fill writes zeros.
+	if len(l.stack) != len(stackRegisters) || in.op == opMemoryFill && l.stack[1] != constantValue(0) {
 		l.fail("this is not how Go copies or clears memory", in)
 		return
 	}
 	to, from, size := l.stack[0], l.stack[1], l.stack[2]
-	short := func(limit int64) bool {
-		return size.kind == isConstant && size.plus >= vectorSize && size.plus <= limit
+	canInline := func(limit int64) bool {
+		return size.kind == kindConstant && size.addend >= vectorSize && size.addend <= limit
 	}
 	routine := amd64.Copy
-	switch l.stack = nil; {
-	case in.op == opMemoryCopy && short(maxCopy):
-		l.vectors(amd64.LoadVector, from, size.plus, 1) // all before any store: both ranges may overlap
-		l.vectors(amd64.StoreVector, to, size.plus, 1)
-	case in.op == opMemoryFill && short(maxClear):
-		l.Binary(amd64.XorVector, 0, amd64.Operand{})
-		l.vectors(amd64.StoreVector, to, size.plus, 0)
+	l.stack = nil
+	switch {
+	case in.op == opMemoryCopy && canInline(maxCopy):
+		l.moveVectors(amd64.LoadVector, from, size.addend, 1) // load everything first: the ranges may overlap
+		l.moveVectors(amd64.StoreVector, to, size.addend, 1)
+	case in.op == opMemoryFill && canInline(maxClear):
+		l.Binary(amd64.XorVector, 0, amd64.Operand{}) // X0 = 0
+		l.moveVectors(amd64.StoreVector, to, size.addend, 0)
 	case in.op == opMemoryFill:
 		routine = amd64.Clear
 		fallthrough
@@ -72,9 +90,10 @@ func (l *lowering) copyOrClear(in instruction) {
 	}
 }
 
-// vectors loads or stores a range. With the step 0 it uses only the first vector register.
-func (l *lowering) vectors(op amd64.Op, address value, size int64, step amd64.Register) {
-	first := l.memory(address, instruction{}, amd64.AX)
+// moveVectors emits the vector loads or stores that cover size bytes at address. With step 1, each instruction
+// uses the next vector register. With step 0, all use X0.
+func (l *funcCompiler) moveVectors(op amd64.Op, address value, size int64, step amd64.Register) {
+	first := l.memoryOperand(address, instruction{}, amd64.AX)
 	for i, offset := range offsets(size) {
 		place := first
 		place.Offset += int32(offset)

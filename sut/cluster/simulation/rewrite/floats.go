@@ -2,23 +2,28 @@ package rewrite
 
 import "math"
 
-// firstCalculation plus an opcode is the request to calculate with floats. Servers seldom do, so it need
-// not be fast.
-const firstCalculation = 1 << 16
+// The simulation translates WebAssembly programs to machine code. This file implements their floating-point
+// instructions. Servers rarely use them, so they are not compiled. Instead, each one calls out of the translated
+// program (a host request), and [Calculate] evaluates it in Go.
 
-// Calculate answers a request of a [Translation] that is not for an import.
+// floatRequestBase is added to a floating-point opcode to form its host request number.
+const floatRequestBase = 1 << 16
+
+// Calculate serves a floating-point request from a [Translation], which is any request that is not for an imported
+// function. It stores the result in arguments[0].
 func Calculate(request int, arguments []uint64) {
-	arguments[0] = floats[opcode(request-firstCalculation)].calculate(arguments[0], arguments[1])
+	arguments[0] = floatOps[opcode(request-floatRequestBase)].calculate(arguments[0], arguments[1])
 }
 
-// A calculation takes and returns the bits of its values.
-type calculation struct {
+// A floatOp implements one floating-point instruction. Its operands and result are raw bit patterns.
+type floatOp struct {
 	operands  int
 	calculate func(a, b uint64) uint64
 }
 
-var floats = func() map[opcode]calculation {
-	all := map[opcode]calculation{
+// floatOps holds the supported floating-point instructions.
+var floatOps = func() map[opcode]floatOp {
+	all := map[opcode]floatOp{
 		opF32Demote:  {1, func(a, _ uint64) uint64 { return single.bits(float32(double.value(a))) }},
 		opF64Promote: {1, func(a, _ uint64) uint64 { return double.bits(float64(single.value(a))) }},
 	}
@@ -27,8 +32,9 @@ var floats = func() map[opcode]calculation {
 	return all
 }()
 
-// A format is a type of floats, with the first opcode of each group of its instructions.
-type format[F float32 | float64] struct {
+// A floatFormat describes f32 or f64: the conversions from and to bits, the sign bit, and the first opcode of each
+// group of instructions.
+type floatFormat[F float32 | float64] struct {
 	value                       func(uint64) F
 	bits                        func(F) uint64
 	sign                        uint64
@@ -36,39 +42,52 @@ type format[F float32 | float64] struct {
 }
 
 var (
-	single = format[float32]{
-		func(b uint64) float32 { return math.Float32frombits(uint32(b)) },
-		func(f float32) uint64 { return uint64(math.Float32bits(f)) },
-		1 << 31, opF32Eq, opF32Abs, opF32Convert, opLastTrunc - 3,
+	single = floatFormat[float32]{
+		value: func(b uint64) float32 { return math.Float32frombits(uint32(b)) },
+		bits:  func(f float32) uint64 { return uint64(math.Float32bits(f)) },
+		sign:  1 << 31,
+		eq:    opF32Eq, abs: opF32Abs, convert: opF32Convert,
+		truncated: opLastTrunc - 3, // i64.trunc_sat_f32_s
 	}
-	double = format[float64]{math.Float64frombits, math.Float64bits, 1 << 63, opF64Eq, opF64Abs, opF64Convert,
-		opLastTrunc - 1}
+	double = floatFormat[float64]{
+		value: math.Float64frombits,
+		bits:  math.Float64bits,
+		sign:  1 << 63,
+		eq:    opF64Eq, abs: opF64Abs, convert: opF64Convert,
+		truncated: opLastTrunc - 1, // i64.trunc_sat_f64_s
+	}
 )
 
-// addTo adds the instructions in the order of their opcodes.
-func (f format[F]) addTo(all map[opcode]calculation) {
+// addTo adds the format's instructions to ops. Each group is listed in opcode order.
+func (f floatFormat[F]) addTo(ops map[opcode]floatOp) {
 	add := func(op opcode, operands int, group ...func(a, b uint64) uint64) {
 		for i, calculate := range group {
-			all[op+opcode(i)] = calculation{operands, calculate}
+			ops[op+opcode(i)] = floatOp{operands, calculate}
 		}
 	}
-	add(f.eq, 2, f.test(func(a, b F) bool { return a == b }), f.test(func(a, b F) bool { return a != b }),
-		f.test(func(a, b F) bool { return a < b }), f.test(func(a, b F) bool { return a > b }),
-		f.test(func(a, b F) bool { return a <= b }), f.test(func(a, b F) bool { return a >= b }))
+	// eq, ne, lt, gt, le, ge
+	add(f.eq, 2, f.comparison(func(a, b F) bool { return a == b }), f.comparison(func(a, b F) bool { return a != b }),
+		f.comparison(func(a, b F) bool { return a < b }), f.comparison(func(a, b F) bool { return a > b }),
+		f.comparison(func(a, b F) bool { return a <= b }), f.comparison(func(a, b F) bool { return a >= b }))
+	// abs, neg, ceil, floor, trunc, nearest, sqrt
 	add(f.abs, 1, func(a, _ uint64) uint64 { return a &^ f.sign }, func(a, _ uint64) uint64 { return a ^ f.sign },
 		f.unary(math.Ceil), f.unary(math.Floor), f.unary(math.Trunc), f.unary(math.RoundToEven), f.unary(math.Sqrt))
+	// add, sub, mul, div, min, max, copysign, which follow the seven opcodes above
 	add(f.abs+7, 2, f.binary(func(a, b F) F { return a + b }), f.binary(func(a, b F) F { return a - b }),
 		f.binary(func(a, b F) F { return a * b }), f.binary(func(a, b F) F { return a / b }),
-		f.choice(func(a, b F) F { return min(a, b) }), f.choice(func(a, b F) F { return max(a, b) }),
+		f.minOrMax(func(a, b F) F { return min(a, b) }), f.minOrMax(func(a, b F) F { return max(a, b) }),
 		func(a, b uint64) uint64 { return a&^f.sign | b&f.sign })
+	// convert_i64_s, convert_i64_u
 	add(f.convert, 1, func(a, _ uint64) uint64 { return f.bits(F(int64(a))) },
 		func(a, _ uint64) uint64 { return f.bits(F(a)) })
+	// i64.trunc_sat, signed and unsigned
 	add(f.truncated, 1,
 		func(a, _ uint64) uint64 { return uint64(saturate[int64](f.value(a), math.MinInt64, math.MaxInt64)) },
 		func(a, _ uint64) uint64 { return saturate[uint64](f.value(a), 0, math.MaxUint64) })
 }
 
-func (f format[F]) test(holds func(a, b F) bool) func(a, b uint64) uint64 {
+// comparison adapts a predicate to an instruction that returns 1 or 0.
+func (f floatFormat[F]) comparison(holds func(a, b F) bool) func(a, b uint64) uint64 {
 	return func(a, b uint64) uint64 {
 		if holds(f.value(a), f.value(b)) {
 			return 1
@@ -77,16 +96,18 @@ func (f format[F]) test(holds func(a, b F) bool) func(a, b uint64) uint64 {
 	}
 }
 
-func (f format[F]) unary(of func(float64) float64) func(a, b uint64) uint64 {
+func (f floatFormat[F]) unary(of func(float64) float64) func(a, b uint64) uint64 {
 	return func(a, _ uint64) uint64 { return f.bits(F(of(float64(f.value(a))))) }
 }
 
-func (f format[F]) binary(of func(a, b F) F) func(a, b uint64) uint64 {
+func (f floatFormat[F]) binary(of func(a, b F) F) func(a, b uint64) uint64 {
 	return func(a, b uint64) uint64 { return f.bits(of(f.value(a), f.value(b))) }
 }
 
-// choice is binary for min and max. Its NaN has the bits that wazero gives, unlike that of Go's functions.
-func (f format[F]) choice(of func(a, b F) F) func(a, b uint64) uint64 {
+// minOrMax is like binary, for min and max. A NaN result is computed as a + b, which has the same bits as the
+// result of wazero, the other engine that runs these programs. Go's built-in min and max give different bits, and
+// both engines must give identical runs.
+func (f floatFormat[F]) minOrMax(of func(a, b F) F) func(a, b uint64) uint64 {
 	return f.binary(func(a, b F) F {
 		if chosen := of(a, b); !math.IsNaN(float64(chosen)) {
 			return chosen
@@ -95,7 +116,7 @@ func (f format[F]) choice(of func(a, b F) F) func(a, b uint64) uint64 {
 	})
 }
 
-// saturate returns the integer towards zero that is in a range, or 0 for NaN.
+// saturate truncates f towards zero and clamps it to the range from lowest to highest. It returns 0 for NaN.
 func saturate[I int64 | uint64, F float32 | float64](f F, lowest, highest I) I {
 	switch {
 	case math.IsNaN(float64(f)):

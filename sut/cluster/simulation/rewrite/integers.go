@@ -2,126 +2,151 @@ package rewrite
 
 import "github.com/unibus/unibus/sut/cluster/simulation/internal/amd64"
 
-// The instructions for integers have the same order for both sizes.
+// This file compiles WebAssembly's numeric instructions to amd64.
+//
+// A funcCompiler compiles one function, and embeds the assembler. It keeps WebAssembly's operand stack at compile time,
+// where a value is a constant, a register or memory slot plus an addend, or a condition in the CPU flags. That defers
+// code until a value is used. AX and CX are scratch registers.
+
+// WebAssembly orders its i32 and i64 opcodes in the same way, so these tables serve both sizes.
 var (
-	// comparisons follow opI32Eqz and opI64Eqz.
+	// comparisons holds the conditions for the opcodes that follow opI32Eqz and opI64Eqz.
 	comparisons = [...]amd64.Condition{amd64.Equal, amd64.NotEqual, amd64.Less, amd64.Below, amd64.Greater, amd64.Above,
 		amd64.NotGreater, amd64.NotAbove, amd64.NotLess, amd64.NotBelow}
-	// counts come before opI32Add and opI64Add.
-	counts = [...]amd64.Op{amd64.HighZeros, amd64.LowZeros, amd64.Ones}
-	// arithmetic begins at opI32Add and opI64Add. The gap is for divisions.
+	// bitCounts holds clz, ctz and popcnt, the opcodes just before opI32Add and opI64Add.
+	bitCounts = [...]amd64.Op{amd64.LeadingZeros, amd64.TrailingZeros, amd64.PopCount}
+	// arithmetic holds the opcodes from opI32Add and opI64Add on. The gap is for division and remainder.
 	arithmetic = [...]amd64.Op{amd64.Add, amd64.Sub, amd64.Multiply,
 		firstLogical: amd64.And, amd64.Or, amd64.Xor,
 		firstShift: amd64.ShiftLeft, amd64.ShiftSigned, amd64.ShiftRight, amd64.RotateLeft}
-	// extensions end at opI64Extend32.
-	extensions = [...]amd64.Op{amd64.LoadSigned8, amd64.LoadSigned16, amd64.LoadSigned32}
+	// signExtensions holds the three opcodes that end with opI64Extend32.
+	signExtensions = [...]amd64.Op{amd64.LoadSigned8, amd64.LoadSigned16, amd64.LoadSigned32}
 )
 
-// Positions in arithmetic.
+// Indexes in the arithmetic table.
 const firstDivision, firstLogical, firstShift = 3, 7, 10
 
-func (l *lowering) compute(in instruction) {
+// compileNumeric compiles a numeric instruction or a select.
+func (l *funcCompiler) compileNumeric(in instruction) {
+	// Choose the first opcodes of the comparisons and of the arithmetic for the instruction's size. The cases below
+	// index the tables by the distance from them. size is ORed into an amd64 opcode: 0 for 32 bits, Wide for 64.
 	size, eqz, add := amd64.Op(0), opI32Eqz, opI32Add
+	// The i64 comparisons end where the float comparisons begin, and the i64 arithmetic follows i32.rotr.
 	if in.op >= opI64Eqz && in.op < opF32Eq || in.op > opI32Rotr {
 		size, eqz, add = amd64.Wide, opI64Eqz, opI64Add
 	}
 	switch op := in.op; {
-	case op == opI32Wrap:
+	case op == opI32Wrap: // needs no code, because the upper half of a 32-bit value is ignored
 	case op == opI64Extend:
-		l.extend()
+		l.zeroExtend()
 	case op == opI64ExtendS:
 		l.unary(amd64.LoadSigned32)
 	case op == opSelect:
-		l.choose()
+		l.selectValue()
 	case op == eqz:
-		l.push(flags(l.nonzero(l.pop(), size).Not()))
-	case op > eqz && int(op-eqz) <= len(comparisons):
+		l.push(flagsValue(l.nonzero(l.pop(), size).Not()))
+	case op > eqz && int(op-eqz) <= len(comparisons): // eq, ne, lt, gt, le and ge
 		second := l.pop()
 		l.combine(amd64.Compare|size, l.register(l.pop(), amd64.AX), second)
-		l.push(flags(comparisons[op-eqz-1]))
-	case op < add && int(add-op) <= len(counts):
-		l.unary(counts[len(counts)-int(add-op)] | size)
-	case op <= opI64Extend32 && int(opI64Extend32-op) < len(extensions):
-		l.unary(extensions[len(extensions)-1-int(opI64Extend32-op)])
-	case op >= opI64Add+firstDivision && op < opI64Add+firstLogical:
+		l.push(flagsValue(comparisons[op-eqz-1]))
+	case op < add && int(add-op) <= len(bitCounts): // clz, ctz and popcnt
+		l.unary(bitCounts[len(bitCounts)-int(add-op)] | size)
+	case op <= opI64Extend32 && int(opI64Extend32-op) < len(signExtensions): // i64.extend8_s, 16_s and 32_s
+		l.unary(signExtensions[len(signExtensions)-1-int(opI64Extend32-op)])
+	case op >= opI64Add+firstDivision && op < opI64Add+firstLogical: // only for i64; i32 division is unsupported
 		l.divide(op - opI64Add - firstDivision)
 	case op >= add && int(op-add) < len(arithmetic) && arithmetic[op-add] != 0:
 		l.binary(arithmetic[op-add], size, op-add >= firstShift)
-	case floats[op].calculate != nil:
-		l.request(firstCalculation+int(op), signature{floats[op].operands, 1})
+	case floatOps[op].calculate != nil: // floating point is not compiled; the host computes the one result
+		l.emitHostRequest(floatRequestBase+int(op), signature{floatOps[op].operands, 1})
 	default:
 		l.fail("Go's compiler does not use it", in)
 	}
 }
 
-// extend clears the upper half.
-func (l *lowering) extend() {
+// zeroExtend compiles i64.extend_i32_u, which clears the upper half of a value.
+func (l *funcCompiler) zeroExtend() {
 	switch v := l.pop(); {
-	case v.kind == isConstant:
-		l.push(constant(int64(uint32(v.plus))))
-	case v.kind == isFlags, v == at(registerSP.Operand()):
+	case v.kind == kindConstant:
+		l.push(constantValue(int64(uint32(v.addend))))
+	case v.kind == kindFlags, v == placedValue(registerSP.Operand()):
+		// 0 or 1, or the stack pointer: the upper half is zero
 		l.push(v)
 	default:
-		to := l.target(value{})
-		l.move(to, v, 0)
-		l.result(to)
+		to := l.resultRegister(value{}) // there is no second operand whose register must be avoided
+		l.move(to, v, 0)                // a 32-bit move clears the upper half
+		l.pushResult(to)
 	}
 }
 
-func (l *lowering) choose() {
-	first := l.condition(l.pop())
+// selectValue compiles select as a conditional move.
+func (l *funcCompiler) selectValue() {
+	takeFirst := l.condition(l.pop())
 	second := l.pop()
 	v := l.pop()
-	to := l.target(second)
+	to := l.resultRegister(second)
 	l.move(to, v, amd64.Wide)
-	l.Binary(first.Not().Move(), to, l.operand(second, amd64.CX))
-	l.result(to)
+	l.Binary(takeFirst.Not().MoveOp(), to, l.operand(second, amd64.CX))
+	l.pushResult(to)
 }
 
-func (l *lowering) unary(op amd64.Op) {
+func (l *funcCompiler) unary(op amd64.Op) {
 	from := l.operand(l.pop(), amd64.AX)
-	to := l.target(value{})
+	to := l.resultRegister(value{})
 	l.Binary(op, to, from)
-	l.result(to)
+	l.pushResult(to)
 }
 
-func (l *lowering) binary(op, size amd64.Op, isShift bool) {
+// binary compiles an arithmetic, logical or shift instruction. Adding or subtracting a constant usually emits no
+// code: the constant is folded into the value's addend.
+func (l *funcCompiler) binary(op, size amd64.Op, isShift bool) {
 	second := l.pop()
 	first := l.pop()
-	if op == amd64.Sub && second.kind == isConstant {
-		op, second.plus = amd64.Add, -second.plus
+	if op == amd64.Sub && second.kind == kindConstant {
+		op, second.addend = amd64.Add, -second.addend
 	}
-	if op == amd64.Add && second.kind == isConstant && (first.kind == isConstant || amd64.Fits(first.plus+second.plus)) {
-		first.plus += second.plus
+	addsConstant := op == amd64.Add && second.kind == kindConstant
+	if addsConstant && (first.kind == kindConstant || amd64.FitsInt32(first.addend+second.addend)) {
+		first.addend += second.addend
 		l.push(first)
 		return
 	}
-	to := l.target(second)
-	switch l.move(to, first, amd64.Wide); {
+	to := l.resultRegister(second)
+	l.move(to, first, amd64.Wide)
+	switch {
 	case !isShift:
 		l.combine(op|size, to, second)
-	case second.kind == isConstant:
-		l.Constant(op|size, to.Operand(), int32(second.plus))
+	case second.kind == kindConstant:
+		l.Immediate(op|size, to.Operand(), int32(second.addend))
 	default:
-		l.move(amd64.CX, second, 0)
+		l.move(amd64.CX, second, 0) // amd64 takes a variable shift count in CL
 		l.Unary(op|size, to.Operand())
 	}
-	l.result(to)
+	l.pushResult(to)
 }
 
-// combine writes an instruction whose second operand may be a constant.
-func (l *lowering) combine(op amd64.Op, first amd64.Register, second value) {
+// combine emits a two-operand instruction, in its immediate form if second is a suitable constant. The assembler's
+// Constant cannot encode a multiplication.
+func (l *funcCompiler) combine(op amd64.Op, first amd64.Register, second value) {
 	if second.fits(op) && op&^amd64.Wide != amd64.Multiply {
-		l.Constant(op, first.Operand(), int32(second.plus))
+		l.Immediate(op, first.Operand(), int32(second.addend))
 	} else {
 		l.Binary(op, first, l.operand(second, amd64.CX))
 	}
 }
 
-// divide writes one of div_s, div_u, rem_s and rem_u, which are counted from 0 on.
-func (l *lowering) divide(which opcode) {
+// divide compiles i64.div_s, div_u, rem_s or rem_u, which variant selects with the values 0 to 3.
+func (l *funcCompiler) divide(variant opcode) {
 	l.move(amd64.CX, l.pop(), amd64.Wide)
 	l.move(amd64.AX, l.pop(), amd64.Wide)
-	l.Unary(amd64.Call, [...]amd64.Routine{amd64.DivideSigned, amd64.Divide}[which%2].Operand())
-	l.result([...]amd64.Register{amd64.AX, amd64.DX}[which/2])
+	routine, result := amd64.DivideSigned, amd64.AX
+	if isUnsigned := variant%2 == 1; isUnsigned {
+		routine = amd64.Divide
+	}
+	if isRemainder := variant >= 2; isRemainder {
+		result = amd64.DX
+	}
+	// The routine divides AX by CX, and returns the quotient in AX and the remainder in DX.
+	l.Unary(amd64.Call, routine.Operand())
+	l.pushResult(result)
 }

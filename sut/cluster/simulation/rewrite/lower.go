@@ -7,67 +7,89 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation/internal/amd64"
 )
 
-// The use of the registers. AX and CX are free within an instruction.
+// This file compiles ("lowers") one WebAssembly function to amd64 in a single pass.
+//
+// Registers are assigned statically. The first local variables and the bottom of the WebAssembly operand stack
+// live in registers, and the rest in spill slots. The slots belong to the instance, not to a stack frame. That is
+// safe because Go code keeps nothing in WebAssembly locals across a call to another Go function: see [convention].
+//
+// Go's WebAssembly port switches goroutines by returning 1 from every function on the stack, which is called
+// unwinding. It later resumes a function by calling it with the position to continue at, localPC. Here, unwinding
+// is a single jump that resets the native stack pointer, and a direct call skips the test of localPC.
+//
+// The input is a function as a list of basic blocks, in which opGoto and opGotoIf jump to a block index. The
+// operand stack exists only at compile time (see values.go): each value on it is a constant, a register or slot, or
+// a condition in the CPU flags.
+
+// Fixed register assignments. AX and CX are scratch registers within one WebAssembly instruction.
 const (
-	registerPC = amd64.DX  // localPC, at the beginning of a function and before a call; otherwise free
-	registerSP = amd64.R14 // both globalSP and localSP
+	registerPC = amd64.DX  // holds localPC on function entry and before a call; otherwise a scratch register
+	registerSP = amd64.R14 // holds both globalSP and localSP, the goroutine's stack pointer
 )
 
 var (
-	// localRegisters have the first variables. Go's compiler uses these most. The others have slots.
+	// localRegisters hold the first local variables, which Go's compiler uses most. The other locals are in slots.
 	localRegisters = []amd64.Register{amd64.BX, amd64.BP, amd64.SI, amd64.DI, amd64.R11, amd64.R12, amd64.R13}
-	// stackRegisters have the lowest values on the stack of WebAssembly.
+	// stackRegisters hold the bottom values of the WebAssembly operand stack.
 	stackRegisters = []amd64.Register{amd64.R8, amd64.R9, amd64.R10}
 )
 
 const (
-	// localSlots is how many slots there are for variables. The stack has the others.
+	// localSlots is the number of spill slots reserved for local variables. The operand stack uses the rest.
 	localSlots = 48
-	// resumeCheck is the size of a Go function's first two instructions, which direct calls skip.
-	resumeCheck = 8
+	// resumeCheckSize is the size in bytes of the test of localPC and the jump that start every Go function. Direct
+	// calls skip them.
+	resumeCheckSize = 8
 )
 
-// A lowering writes the machine code of a function in one pass. Label i is at block i.
-type lowering struct {
+// A funcCompiler holds the state for compiling one function. Label i marks the start of basic block i.
+type funcCompiler struct {
 	amd64.Assembler
 	*translator
-	self   callee
-	locals []value
-	saved  []amd64.Operand // by a helper, for its caller
-	stack  []value
-	scopes []scope
-	block  int  // the present one
-	rest   code // of the block, after the present instruction
+	self   callee          // the function being compiled
+	locals []value         // where each local variable lives
+	saved  []amd64.Operand // the registers that a helper function must preserve for its caller
+	stack  []value         // the operand stack
+	scopes []scope         // the enclosing scopes, innermost last
+	block  int             // the index of the current basic block
+	rest   code            // the current block's remaining instructions
 	err    error
 }
 
-// A scope is a block, a loop or an if of WebAssembly.
+// A scope is an open WebAssembly block, loop or if. branch is the target of a br instruction, and otherwise is
+// where an if continues when its condition is false.
 type scope struct {
 	op                opcode
 	branch, otherwise amd64.Label
 }
 
+// lower compiles f to machine code.
 func (t *translator) lower(f *function, self callee) (amd64.Function, error) {
-	l := &lowering{translator: t, self: self}
-	var resumes []int
+	l := &funcCompiler{translator: t, self: self}
+	var resumes []int // the blocks at which a goroutine can enter or resume the function
 	for i, b := range f.blocks {
-		if l.NewLabel(); b.resumes || i == 0 {
+		l.NewLabel() // label i
+		if b.resumes || i == 0 {
 			resumes = append(resumes, i)
 		}
 	}
 	l.placeLocals(f)
 	resume := l.NewLabel()
+	// Compiled Go code starts with the resume check: a localPC other than 0 continues in the middle of the
+	// function.
 	if self.convention == goFunction {
 		l.Binary(amd64.Test, registerPC, registerPC.Operand())
 		l.JumpIf(amd64.NotEqual, resume)
 	}
+	// Only a helper, a runtime function with ordinary parameters, saves registers. Its parameters come first.
 	for i, op := range l.saved {
-		if l.Unary(amd64.Push, op); i < self.params {
+		l.Unary(amd64.Push, op)
+		if i < self.params {
 			l.Binary(amd64.Load|amd64.Wide, op.Register, amd64.Argument(i))
 		}
 	}
 	for i, b := range f.blocks {
-		l.Place(amd64.Label(i))
+		l.BindLabel(amd64.Label(i))
 		l.block = i
 		for l.rest = b.code; len(l.rest) > 0 && l.err == nil; {
 			in := l.rest[0]
@@ -75,19 +97,21 @@ func (t *translator) lower(f *function, self callee) (amd64.Function, error) {
 			l.instruction(in)
 		}
 	}
-	l.Place(resume)
+	l.BindLabel(resume)
 	l.dispatch(f, resumes)
 	return l.Finish(), l.err
 }
 
-func (l *lowering) fail(what string, in instruction) {
+// fail records that an instruction cannot be compiled, unless an error is already recorded.
+func (l *funcCompiler) fail(what string, in instruction) {
 	if l.err == nil {
 		l.err = fmt.Errorf("instruction %#x %d: %s", in.op, in.arg, what)
 	}
 }
 
-// placeLocals gives a place to each variable that is ever set. The others are the constant 0.
-func (l *lowering) placeLocals(f *function) {
+// placeLocals assigns a register or slot to each parameter, and to each local variable that the function sets. A
+// local that is never set is the constant 0.
+func (l *funcCompiler) placeLocals(f *function) {
 	l.locals = make([]value, l.self.params+len(f.locals))
 	isSet := make([]bool, len(l.locals))
 	for _, b := range f.blocks {
@@ -101,12 +125,13 @@ func (l *lowering) placeLocals(f *function) {
 	for i := range l.locals {
 		switch {
 		case l.self.convention == goFunction && i == localPC:
-			l.locals[i] = at(registerPC.Operand())
+			l.locals[i] = placedValue(registerPC.Operand())
 		case l.self.convention == goFunction && i == localSP:
-			l.locals[i] = at(registerSP.Operand())
+			l.locals[i] = placedValue(registerSP.Operand())
 		case isSet[i] || i < l.self.params:
-			l.locals[i], placed = at(localPlace(placed)), placed+1
-			if l.self.convention == helper {
+			l.locals[i] = placedValue(localPlace(placed))
+			placed++
+			if l.self.convention == helperFunction {
 				l.saved = append(l.saved, l.locals[i].place)
 			}
 		}
@@ -116,6 +141,7 @@ func (l *lowering) placeLocals(f *function) {
 	}
 }
 
+// localPlace returns the register or slot for the i-th placed local variable.
 func localPlace(i int) amd64.Operand {
 	if i < len(localRegisters) {
 		return localRegisters[i].Operand()
@@ -123,27 +149,31 @@ func localPlace(i int) amd64.Operand {
 	return amd64.Slot(i - len(localRegisters))
 }
 
-// dispatch jumps to the one of some blocks that registerPC selects, by binary search.
-func (l *lowering) dispatch(f *function, blocks []int) {
+// dispatch emits a binary search over blocks that jumps to the block that registerPC selects. A block's pc is the
+// lowest localPC that selects it.
+func (l *funcCompiler) dispatch(f *function, blocks []int) {
 	for len(blocks) > 1 {
 		half := len(blocks) / 2
 		upper := amd64.Label(blocks[half])
 		if len(blocks) > 2 {
 			upper = l.NewLabel()
 		}
-		l.Constant(amd64.Compare, registerPC.Operand(), int32(f.blocks[blocks[half]].pc))
+		l.Immediate(amd64.Compare, registerPC.Operand(), int32(f.blocks[blocks[half]].pc))
 		l.JumpIf(amd64.NotBelow, upper)
-		if l.dispatch(f, blocks[:half]); len(blocks) == 2 {
+		l.dispatch(f, blocks[:half])
+		if len(blocks) == 2 {
 			return
 		}
-		l.Place(upper)
+		l.BindLabel(upper)
 		blocks = blocks[half:]
 	}
 	l.JumpIf(amd64.Always, amd64.Label(blocks[0]))
 }
 
-func (l *lowering) instruction(in instruction) {
-	if !slices.Contains(readFlags, in.op) {
+// instruction compiles one WebAssembly instruction.
+func (l *funcCompiler) instruction(in instruction) {
+	// Other instructions may overwrite the CPU flags, so first move a pending condition out of them.
+	if !slices.Contains(flagConsumers, in.op) {
 		l.saveFlags()
 	}
 	switch op := in.op; {
@@ -153,7 +183,7 @@ func (l *lowering) instruction(in instruction) {
 	case op >= opLocalGet && op <= opGlobalSet:
 		l.variable(in)
 	case op >= opI32Const && op <= opF64Const:
-		l.push(constant(in.arg))
+		l.push(constantValue(in.arg))
 	case op.isLoad():
 		l.load(in)
 	case op.isStore():
@@ -163,28 +193,30 @@ func (l *lowering) instruction(in instruction) {
 	case op == opCall, op == opCallIndirect:
 		l.call(in)
 	case op == opReturn:
-		l.leave()
+		l.emitReturn()
 	case op == opUnreachable:
 		l.Unary(amd64.Call, amd64.Trap.Operand())
 		l.stack = nil
-	case op <= opBrIf, op.isGoto():
+	case op <= opBrIf, op.isGoto(): // the opcodes up to br_if are block, loop, if, else, end and br
 		l.control(in)
 	default:
-		l.compute(in)
+		l.compileNumeric(in)
 	}
 }
 
-func (l *lowering) variable(in instruction) {
+// variable compiles a get, set or tee of a local or global variable.
+func (l *funcCompiler) variable(in instruction) {
+	// The opcodes are in the order local.get, local.set, local.tee, global.get, global.set.
 	var v value
 	switch {
 	case in.op <= opLocalTee && in.arg < int64(len(l.locals)):
 		v = l.locals[in.arg]
-	case in.op <= opLocalTee || in.arg >= amd64.Globals:
+	case in.op <= opLocalTee || in.arg >= amd64.NumGlobals:
 		l.fail("no such variable", in)
 	case in.arg == globalSP:
-		v = at(registerSP.Operand())
+		v = placedValue(registerSP.Operand())
 	default:
-		v = at(amd64.Global(int(in.arg)))
+		v = placedValue(amd64.Global(int(in.arg)))
 	}
 	if in.op != opLocalGet && in.op != opGlobalGet {
 		l.assign(v.place, l.pop())
@@ -194,17 +226,21 @@ func (l *lowering) variable(in instruction) {
 	}
 }
 
-func (l *lowering) control(in instruction) {
+// control compiles a jump, or the start or end of a scope. The operand stack must be empty afterwards, because the
+// code at a label cannot know where each predecessor left its values.
+func (l *funcCompiler) control(in instruction) {
 	innermost := len(l.scopes) - 1
 	switch {
 	case in.op.opens():
-		s := scope{in.op, l.NewLabel(), l.NewLabel()}
-		if l.scopes = append(l.scopes, s); in.op == opIf {
+		s := scope{op: in.op, branch: l.NewLabel(), otherwise: l.NewLabel()}
+		l.scopes = append(l.scopes, s)
+		switch in.op {
+		case opIf:
 			l.JumpIf(l.condition(l.pop()).Not(), s.otherwise)
-		} else if in.op == opLoop {
-			l.Place(s.branch)
+		case opLoop:
+			l.BindLabel(s.branch)
 		}
-	case in.op.isGoto() && int(in.arg) <= l.block:
+	case in.op.isGoto() && int(in.arg) <= l.block: // a loop
 		l.jumpBack(in.op == opGotoIf, amd64.Label(in.arg))
 	case in.op.isGoto():
 		l.jump(in.op == opGotoIf, amd64.Label(in.arg))
@@ -212,15 +248,16 @@ func (l *lowering) control(in instruction) {
 		l.fail("no such label", in)
 	case in.op == opElse:
 		l.JumpIf(amd64.Always, l.scopes[innermost].branch)
-		l.Place(l.scopes[innermost].otherwise)
+		l.BindLabel(l.scopes[innermost].otherwise)
 		l.scopes[innermost].op = opElse
 	case in.op == opEnd:
 		s := l.scopes[innermost]
-		if l.scopes = l.scopes[:innermost]; s.op == opIf {
-			l.Place(s.otherwise)
+		l.scopes = l.scopes[:innermost]
+		if s.op == opIf {
+			l.BindLabel(s.otherwise)
 		}
 		if s.op != opLoop {
-			l.Place(s.branch)
+			l.BindLabel(s.branch)
 		}
 	default:
 		l.jump(in.op == opBrIf, l.scopes[innermost-int(in.arg)].branch)
@@ -230,40 +267,41 @@ func (l *lowering) control(in instruction) {
 	}
 }
 
-func (l *lowering) jump(conditional bool, to amd64.Label) {
+func (l *funcCompiler) jump(conditional bool, to amd64.Label) {
 	if !conditional {
 		l.JumpIf(amd64.Always, to)
-	} else if v := l.pop(); v != constant(0) {
+	} else if v := l.pop(); v != constantValue(0) {
 		l.JumpIf(l.condition(v), to)
 	}
 }
 
-// jumpBack uses up fuel. Nothing else can end a loop that never calls the host.
-func (l *lowering) jumpBack(conditional bool, to amd64.Label) {
+// jumpBack emits a backward jump that consumes one unit of [amd64.Fuel], and traps when none is left. Nothing else
+// could interrupt a loop that never calls the host.
+func (l *funcCompiler) jumpBack(conditional bool, to amd64.Label) {
 	next := l.NewLabel()
 	if conditional {
 		l.JumpIf(l.condition(l.pop()).Not(), next)
 	}
-	l.Constant(amd64.Sub|amd64.Wide, amd64.Fuel(), 1)
+	l.Immediate(amd64.Sub|amd64.Wide, amd64.Fuel(), 1)
 	l.JumpIf(amd64.NotEqual, to)
 	l.Unary(amd64.Call, amd64.Trap.Operand())
-	l.Place(next)
+	l.BindLabel(next)
 }
 
-// leave returns. A Go function that unwinds goes straight to the outermost one, so no other caller
-// needs to look at a result.
-func (l *lowering) leave() {
+// emitReturn compiles a return. A Go function that unwinds jumps straight back to the outermost function, so the
+// callers in between never need to test a result.
+func (l *funcCompiler) emitReturn() {
 	switch {
-	case l.self.results > len(l.stack): // after another return
+	case l.self.results > len(l.stack): // unreachable code after another return
 	case l.self.convention != goFunction:
 		if l.self.results > 0 {
 			l.move(amd64.AX, l.pop(), amd64.Wide)
 		}
 		l.restore(l.saved)
 		l.Return()
-	case l.stack[0] == constant(0):
+	case l.stack[0] == constantValue(0):
 		l.Return()
-	case l.stack[0] == constant(1):
+	case l.stack[0] == constantValue(1): // the goroutine unwinds
 		l.Unary(amd64.Jump, amd64.Unwind.Operand())
 	default:
 		l.fail("the result is not known", instruction{opReturn, 0})
@@ -271,7 +309,8 @@ func (l *lowering) leave() {
 	l.stack = nil
 }
 
-func (l *lowering) call(in instruction) {
+// call compiles a call according to the callee's convention.
+func (l *funcCompiler) call(in instruction) {
 	switch index := int(in.arg); {
 	case in.op == opCallIndirect:
 		l.callGo(in)
@@ -279,80 +318,86 @@ func (l *lowering) call(in instruction) {
 		l.fail("no such function", in)
 	case l.callees[index].convention == goFunction:
 		l.callGo(in)
-	case l.callees[index].convention == imported:
-		l.request(index, l.callees[index].signature)
+	case l.callees[index].convention == importedFunction: // a host function
+		l.emitHostRequest(index, l.callees[index].signature)
 	default:
 		l.passArguments(l.callees[index].params)
-		var below []amd64.Operand
+		// The callee uses the same operand stack registers and slots, so save the ones that hold a value.
+		var live []amd64.Operand
 		for i, v := range l.stack {
 			if v.place == stackPlace(i) {
-				below = append(below, v.place)
+				live = append(live, v.place)
 			}
 		}
-		l.save(below)
-		l.CallFunction(index-len(l.Imports), 0)
-		l.restore(below)
+		l.save(live)
+		l.CallFunction(index-len(l.Imports), 0) // only Go functions have a test to skip
+		l.restore(live)
 		l.takeResults(l.callees[index].results)
 	}
 }
 
-func (l *lowering) callGo(in instruction) {
+// callGo compiles a direct or indirect call to a Go function.
+func (l *funcCompiler) callGo(in instruction) {
 	if in.op == opCallIndirect {
-		l.move(amd64.AX, l.pop(), 0)
+		l.move(amd64.AX, l.pop(), 0) // the table index; 0 instead of amd64.Wide moves 32 bits
 	}
 	pc := l.pop()
 	var live []amd64.Operand
 	switch l.self.convention {
-	case helper: // the write barrier, when its buffer is full
+	case helperFunction: // the write barrier calls Go code when its buffer is full, and must preserve its caller's locals
 		for i := range localSlots {
 			live = append(live, localPlace(i))
 		}
-	case outermost:
-		l.Binary(amd64.Address|amd64.Wide, amd64.CX, amd64.SP.Plus(-8))
-		l.Binary(amd64.Store|amd64.Wide, amd64.CX, amd64.Outermost())
+	case outermostFunction: // unwinding stops here, so record where this call's return address will be, for amd64.Unwind
+		l.Binary(amd64.LoadAddress|amd64.Wide, amd64.CX, amd64.SP.MemoryAt(-8))
+		l.Binary(amd64.Store|amd64.Wide, amd64.CX, amd64.OutermostSP())
 	}
 	l.save(live)
 	if in.op == opCallIndirect {
 		l.move(registerPC, pc, 0)
-		l.Constant(amd64.And, amd64.AX.Operand(), int32(len(l.Code.Table)-1))
+		// Masking keeps the index within the table.
+		l.Immediate(amd64.And, amd64.AX.Operand(), int32(len(l.Code.Table)-1))
 		l.Binary(amd64.Load|amd64.Wide, amd64.CX, amd64.Table())
-		l.Unary(amd64.Call, amd64.CX.Plus(0).With(amd64.AX, 3))
+		l.Unary(amd64.Call, amd64.CX.MemoryAt(0).WithIndex(amd64.AX, 3)) // entries have 1<<3 bytes
 	} else {
-		l.CallFunction(int(in.arg)-len(l.Imports), resumeCheck)
+		l.CallFunction(int(in.arg)-len(l.Imports), resumeCheckSize)
 	}
 	l.restore(live)
-	if len(l.stack) > 0 || in.op == opCall && pc != constant(0) {
+	if len(l.stack) > 0 || in.op == opCall && pc != constantValue(0) {
 		l.fail("this is not how Go calls a function", in)
 	}
-	l.push(constant(0))
+	l.push(constantValue(0)) // a callee that returns here did not unwind
 }
 
-func (l *lowering) request(number int, s signature) {
+// emitHostRequest emits a host request with the given number.
+func (l *funcCompiler) emitHostRequest(number int, s signature) {
 	l.passArguments(s.params)
 	l.Set(amd64.AX, int64(number))
 	l.Unary(amd64.Call, amd64.Request.Operand())
 	l.takeResults(s.results)
 }
 
-func (l *lowering) passArguments(n int) {
+// passArguments pops n values into the argument area.
+func (l *funcCompiler) passArguments(n int) {
 	for i := n - 1; i >= 0; i-- {
 		l.write(amd64.Argument(i), l.pop())
 	}
 }
 
-func (l *lowering) takeResults(n int) {
+// takeResults pushes the result in AX, if the callee has one.
+func (l *funcCompiler) takeResults(n int) {
 	if n > 0 {
-		l.result(amd64.AX)
+		l.pushResult(amd64.AX)
 	}
 }
 
-func (l *lowering) save(places []amd64.Operand) {
+func (l *funcCompiler) save(places []amd64.Operand) {
 	for _, p := range places {
 		l.Unary(amd64.Push, p)
 	}
 }
 
-func (l *lowering) restore(places []amd64.Operand) {
+func (l *funcCompiler) restore(places []amd64.Operand) {
 	for _, p := range slices.Backward(places) {
 		l.Unary(amd64.Pop, p)
 	}

@@ -111,7 +111,7 @@ func readModule(wasm []byte, prefixes []string) (*module, error) {
 	m.bits, m.Functions = chooseFunctions(names, prefixes)
 	isImplicit := map[int64]bool{}
 	for i, name := range names {
-		isImplicit[imported+int64(i)] = implicit.MatchString(name)
+		isImplicit[imported+int64(i)] = compilerInsertedCall.MatchString(name)
 	}
 	m.targets = make([][]int64, len(m.Functions))
 	inParallel(len(m.bodies), func(i int) {
@@ -121,7 +121,7 @@ func readModule(wasm []byte, prefixes []string) (*module, error) {
 			}
 		}
 	})
-	m.number(m.Functions, m.targets)
+	m.numberBlocks(m.Functions, m.targets)
 	return m, nil
 }
 
@@ -145,7 +145,7 @@ func (m *module) each(id byte, read func(*reader)) error {
 
 func (m *module) cover(position int, f *function) {
 	if bit, covered := m.bits[position]; covered {
-		f.cover(m.Layout, bit, m.targets[bit])
+		f.addCoverage(m.Layout, bit, m.targets[bit])
 	}
 }
 

@@ -10,30 +10,38 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation/internal/amd64"
 )
 
-// A Translation is a module as machine code.
+// The simulation runs programs that Go has compiled to WebAssembly. This file translates such a module to amd64 machine
+// code. It reads the module's sections, classifies each function by its calling convention, and compiles the functions
+// in parallel. lower.go describes how one function is compiled.
+
+// A Translation is a WebAssembly module compiled to machine code.
 type Translation struct {
-	Result // without Wasm
+	Result // Wasm is not set
 	Code   amd64.Module
-	Memory []byte // as the program begins with it
-	// Imports are the first requests of the code, each as "module.name". [Calculate] answers all others.
+	Memory []byte // the initial contents of the linear memory
+	// Imports lists the imported functions as "module.name". Host request i is a call to Imports[i]. [Calculate]
+	// serves all other requests.
 	Imports []string
 }
 
-// A signature is how many values a function takes and returns.
+// A signature holds a function's numbers of parameters and results.
 type signature struct{ params, results int }
 
-// A convention says how a function is called.
+// A convention is a function's calling convention.
 type convention uint8
 
 const (
-	// goFunction takes the place at which to resume, and returns whether to unwind. Its arguments are on
-	// the goroutine's stack, and the variables of its caller are not used after the call.
+	// goFunction is compiled Go code. Its parameter is the position at which to resume, and its result says whether to
+	// unwind the stack. The Go arguments are on the goroutine's stack, and the caller does not use its WebAssembly
+	// locals after the call.
 	goFunction convention = iota
-	// helper takes and returns values as usual in WebAssembly. Its caller's variables must survive.
-	helper
-	// outermost is the entry of the program, or the loop that resumes goroutines. Unwinding ends there.
-	outermost
-	imported
+	// helperFunction is a runtime function with ordinary WebAssembly parameters and results. It must preserve its caller's
+	// locals.
+	helperFunction
+	// outermostFunction is the program's entry point, or the loop that resumes goroutines. Unwinding stops there.
+	outermostFunction
+	// importedFunction is a host function, which is called through a host request.
+	importedFunction
 )
 
 // A callee is what a caller must know about a function.
@@ -42,34 +50,38 @@ type callee struct {
 	convention
 }
 
-// A translator has the callees by their index, which counts the imports too.
+// A translator holds the state for translating one module.
 type translator struct {
 	Translation
-	*module
-	callees []callee
+	*module          // the sections, and each function's name and body by its position in the code section
+	callees []callee // by function index; imports come first
 }
 
-// Translate compiles a module of Go's linker, and records its coverage as [Module] does. It relies on Go's
-// conventions, so it needs less time than a compiler for all of WebAssembly, and its code does too. The error
-// wraps [errors.ErrUnsupported] if a Go release has other conventions.
+// Translate compiles a WebAssembly module from Go's linker to amd64, with the same coverage instrumentation as
+// [Module]. Because it relies on Go's conventions, it compiles faster than a general WebAssembly compiler and
+// generates faster code. The error wraps [errors.ErrUnsupported] if the module does not follow those conventions,
+// as may happen with a new Go release.
 func Translate(wasm []byte, prefixes ...string) (Translation, error) {
 	m, err := readModule(wasm, prefixes)
 	if err != nil {
 		return Translation{}, err
 	}
 	t := &translator{Translation: Translation{Result: m.Result}, module: m}
-	if err := cmp.Or(t.readCallees(), t.readMemory(), t.readStart()); err != nil {
+	if err := t.readSections(); err != nil {
 		return Translation{}, fmt.Errorf("read the sections of the module: %w", err)
 	}
 	if len(m.names) != len(m.bodies) {
 		return Translation{}, fmt.Errorf("translate a module without names: %w", errors.ErrUnsupported)
 	}
 	t.Code.Functions = make([]amd64.Function, len(m.bodies))
+	// The table maps the operand of an indirect call to a function. Its length must be a power of two, because
+	// generated code masks the operand instead of checking it. A call to an entry that stays -1 traps.
 	t.Code.Table = slices.Repeat([]int{-1}, 1<<bits.Len(uint(m.firstInTable+len(m.bodies))))
 	errs := make([]error, len(m.bodies))
 	inParallel(len(m.bodies), func(i int) {
 		f, err := t.translate(i)
-		if f.Name = m.names[i]; err != nil {
+		f.Name = m.names[i]
+		if err != nil {
 			errs[i] = fmt.Errorf("translate %s: %w: %w", f.Name, errors.ErrUnsupported, err)
 		}
 		t.Code.Functions[i] = f
@@ -77,72 +89,112 @@ func Translate(wasm []byte, prefixes ...string) (Translation, error) {
 	return t.Translation, cmp.Or(errs...)
 }
 
+func (t *translator) readSections() error {
+	if err := t.readCallees(); err != nil {
+		return err
+	}
+	if err := t.readMemory(); err != nil {
+		return err
+	}
+	return t.readStart()
+}
+
+// readCallees fills in t.Imports and t.callees. A function that starts by reloading the stack pointer is a Go function.
+// Any other function is a helper if it has a result, and an outermost function if not.
 func (t *translator) readCallees() error {
 	var types []signature
 	err := t.each(sectionType, func(r *reader) {
-		r.byte() // a function
-		types = append(types, signature{len(r.sized()), len(r.sized())})
+		r.byte() // the tag of a function type
+		// sized reads a length and that many bytes. The parameter types and then the result types take one byte each.
+		types = append(types, signature{params: len(r.sized()), results: len(r.sized())})
 	})
+	if err != nil {
+		return err
+	}
 	typeOf := func(r *reader) (s signature) {
-		if i := r.unsigned(); uint64(i) < uint64(len(types)) && types[i].params <= amd64.Arguments {
+		if i := r.unsigned(); uint64(i) < uint64(len(types)) && types[i].params <= amd64.NumArguments {
 			return types[i]
 		}
 		r.fail(errors.New("a function has an unknown type"))
 		return s
 	}
-	err = cmp.Or(err, t.each(sectionImport, func(r *reader) {
+	err = t.each(sectionImport, func(r *reader) {
 		t.Imports = append(t.Imports, string(r.sized())+"."+string(r.sized()))
-		r.byte() // a function
-		t.callees = append(t.callees, callee{typeOf(r), imported})
-	}), t.each(sectionFunction, func(r *reader) {
-		c := callee{typeOf(r), helper}
+		r.byte() // the kind of import, assumed to be a function
+		t.callees = append(t.callees, callee{typeOf(r), importedFunction})
+	})
+	if err != nil {
+		return err
+	}
+	err = t.each(sectionFunction, func(r *reader) {
+		c := callee{typeOf(r), helperFunction}
 		if c.results == 0 {
-			c.convention = outermost
+			c.convention = outermostFunction
 		}
 		t.callees = append(t.callees, c)
-	}))
-	if err != nil || len(t.callees) != len(t.Imports)+len(t.bodies) {
-		return cmp.Or(err, errors.New("a function has no type or no code"))
+	})
+	if err != nil {
+		return err
+	}
+	if len(t.callees) != len(t.Imports)+len(t.bodies) {
+		return errors.New("a function has no type or no code")
 	}
 	for i, body := range t.bodies {
 		r := &reader{rest: body}
-		if r.locals(); (code{r.instruction(), r.instruction()}).hasPrefix(reloadSP) {
+		r.locals() // skip the declarations
+		if (code{r.instruction(), r.instruction()}).hasPrefix(reloadSP) {
 			t.callees[len(t.Imports)+i].convention = goFunction
 		}
 	}
 	return nil
 }
 
+// readMemory builds the initial linear memory from the memory and data sections.
 func (t *translator) readMemory() error {
 	const pageSize = 64 << 10
-	return cmp.Or(t.each(sectionMemory, func(r *reader) {
-		r.byte() // no maximum
+	err := t.each(sectionMemory, func(r *reader) {
+		r.byte() // the flag that says that no maximum size follows
 		t.Memory = make([]byte, int(uint16(r.unsigned()))*pageSize)
-	}), t.each(sectionData, func(r *reader) {
-		_, at, _, data := r.byte(), r.instruction().arg, r.instruction(), r.sized()
-		if at < 0 || at+int64(len(data)) > int64(len(t.Memory)) {
+	})
+	if err != nil {
+		return err
+	}
+	return t.each(sectionData, func(r *reader) {
+		r.byte() // the index of the memory; there is only one
+		offset := r.instruction().arg
+		r.instruction() // the end of the offset expression
+		data := r.sized()
+		if offset < 0 || offset+int64(len(data)) > int64(len(t.Memory)) {
 			r.fail(errors.New("data lies outside of the memory"))
 			return
 		}
-		copy(t.Memory[at:], data)
-	}))
+		copy(t.Memory[offset:], data)
+	})
 }
 
+// readStart finds the entry point, which is exported as _start.
 func (t *translator) readStart() error {
 	t.Code.Start = -1
 	err := t.each(sectionExport, func(r *reader) {
-		if name, _, index := r.sized(), r.byte(), r.unsigned(); string(name) == "_start" {
+		name := r.sized()
+		r.byte() // the kind of export
+		index := r.unsigned()
+		if string(name) == "_start" {
 			t.Code.Start = int(index) - len(t.Imports)
 		}
 	})
-	if t.Code.Start < 0 || t.Code.Start >= len(t.bodies) {
-		return cmp.Or(err, errors.New("it has no function _start"))
+	if err != nil {
+		return err
 	}
-	return err
+	if t.Code.Start < 0 || t.Code.Start >= len(t.bodies) {
+		return errors.New("the module exports no function _start")
+	}
+	return nil
 }
 
-// byteLoops are helpers of Go's runtime that take one byte at a time, and what replaces them.
-var byteLoops = map[string]amd64.Routine{
+// replacedHelpers maps the Go runtime's helpers that process one byte at a time to the vectorized routines that
+// replace them.
+var replacedHelpers = map[string]amd64.Routine{
 	"memcmp": amd64.CompareBytes, "memeqbody": amd64.EqualBytes, "memchr": amd64.FindByte,
 }
 
@@ -152,25 +204,28 @@ func (t *translator) translate(i int) (amd64.Function, error) {
 	if self.convention == goFunction {
 		t.Code.Table[t.Translation.firstInTable+i] = i
 	}
-	if routine, ok := byteLoops[t.names[i]]; ok {
+	if routine, ok := replacedHelpers[t.names[i]]; ok {
 		var a amd64.Assembler
 		a.Unary(amd64.Jump, routine.Operand())
 		return a.Finish(), nil
 	}
 	if f, ok := parse(t.bodies[i]); ok {
+		// parse has split the function into basic blocks. Move the failure paths of nil checks and stack checks to the
+		// end, and add the coverage instrumentation.
 		f.moveChecksAside()
 		t.cover(i, f)
 		return t.lower(f, self)
 	}
-	f, err := oneBlock(t.bodies[i])
+	f, err := parseAsOneBlock(t.bodies[i])
 	if err != nil {
 		return amd64.Function{}, err
 	}
 	return t.lower(f, self)
 }
 
-// oneBlock reads a function that has no jump table, and so cannot be resumed.
-func oneBlock(body []byte) (*function, error) {
+// parseAsOneBlock reads a function that parse does not accept as a single basic block. Such a function cannot be
+// resumed.
+func parseAsOneBlock(body []byte) (*function, error) {
 	r := &reader{rest: body}
 	f, c := &function{locals: r.locals()}, code{}
 	for r.more() {
@@ -179,6 +234,7 @@ func oneBlock(body []byte) (*function, error) {
 	if !c.hasSuffix(code{{opEnd, 0}}) {
 		return nil, cmp.Or(r.err, errors.New("it has no end"))
 	}
-	c[len(c)-1].op, f.blocks = opReturn, []block{{code: c}}
+	c[len(c)-1].op = opReturn
+	f.blocks = []block{{code: c}}
 	return f, nil
 }

@@ -6,51 +6,63 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation/internal/amd64"
 )
 
-// A value is on the stack of WebAssembly. Code for it is written as late as possible, so that constants
-// and variables become operands. The upper half of a 32-bit value can be anything.
+// This file models the WebAssembly operand stack at compile time. Pushing a constant or a variable emits no code.
+// The stack only records where the value is, so that the instruction that consumes it can use it directly as an
+// operand. For example, "local.get 2; i64.const 8; i64.add" leaves a single entry: local 2 plus 8.
+//
+// An entry is materialized, that is, written to the register or slot for its stack position, when it would
+// otherwise be lost: before the variable that it reads is assigned, or before the CPU flags that hold it are
+// overwritten.
+//
+// The simulation compiles WebAssembly programs to amd64 code, and a funcCompiler is the state of that compiler for one
+// function. A slot is a word in memory for a value that has no register.
+
+// A value is an entry on the compile-time operand stack. The upper half of a 32-bit value is undefined.
 type value struct {
-	kind  valueKind
-	place amd64.Operand // a variable, or the value's own stackPlace
-	plus  int64         // the constant, or what is yet to be added to place
-	holds amd64.Condition
+	kind   valueKind
+	place  amd64.Operand   // for kindPlaced: a variable, or the value's own stackPlace
+	addend int64           // the constant, or the amount still to be added to place
+	cond   amd64.Condition // for kindFlags: the condition under which the value is 1
 }
 
 type valueKind uint8
 
 const (
-	isConstant valueKind = iota
-	isPlaced
-	isFlags // 1 if a condition holds; only at the top of the stack
+	kindConstant valueKind = iota
+	kindPlaced             // in a register or in memory
+	kindFlags              // 1 or 0, depending on the CPU flags; only at the top of the stack
 )
 
-// readFlags are the instructions that can take a value in the flags.
-var readFlags = []opcode{opIf, opBrIf, opGotoIf, opSelect, opI32Eqz, opI64Eqz, opI32Wrap, opI64Extend}
+// flagConsumers are the instructions that accept an operand that is still in the CPU flags.
+var flagConsumers = []opcode{opIf, opBrIf, opGotoIf, opSelect, opI32Eqz, opI64Eqz, opI32Wrap, opI64Extend}
 
-func constant(n int64) value        { return value{plus: n} }
-func at(place amd64.Operand) value  { return value{kind: isPlaced, place: place} }
-func flags(c amd64.Condition) value { return value{kind: isFlags, holds: c} }
+func constantValue(n int64) value           { return value{addend: n} }
+func placedValue(place amd64.Operand) value { return value{kind: kindPlaced, place: place} }
+func flagsValue(c amd64.Condition) value    { return value{kind: kindFlags, cond: c} }
 
-func (v value) reads(place amd64.Operand) bool { return v.kind == isPlaced && v.place == place }
+func (v value) reads(place amd64.Operand) bool { return v.kind == kindPlaced && v.place == place }
 
-// fits reports whether the value can be a part of an instruction with a size.
+// fits reports whether v is a constant that can be the immediate of an instruction of the given size.
 func (v value) fits(size amd64.Op) bool {
-	return v.kind == isConstant && (size&amd64.Wide == 0 || amd64.Fits(v.plus))
+	return v.kind == kindConstant && (size&amd64.Wide == 0 || amd64.FitsInt32(v.addend))
 }
 
+// stackPlace returns the register or slot for position i of the operand stack.
 func stackPlace(i int) amd64.Operand {
 	if i < len(stackRegisters) {
 		return stackRegisters[i].Operand()
 	}
-	return amd64.Slot(localSlots + i)
+	return amd64.Slot(localSlots + i) // the first localSlots slots hold local variables
 }
 
-func (l *lowering) push(v value) {
-	if l.stack = append(l.stack, v); localSlots+len(l.stack) >= amd64.Slots {
+func (l *funcCompiler) push(v value) {
+	l.stack = append(l.stack, v)
+	if localSlots+len(l.stack) >= amd64.NumSlots {
 		l.err = errors.New("its stack is too deep")
 	}
 }
 
-func (l *lowering) pop() (v value) {
+func (l *funcCompiler) pop() (v value) {
 	if len(l.stack) == 0 {
 		l.err = errors.New("it takes a value from an empty stack")
 		return v
@@ -59,34 +71,37 @@ func (l *lowering) pop() (v value) {
 	return v
 }
 
-// move loads a register, with 32 bits for the size 0. It keeps the flags.
-func (l *lowering) move(to amd64.Register, v value, size amd64.Op) {
+// move loads v into a register, without changing the CPU flags. size is amd64.Wide for 64 bits, or 0 for 32 bits.
+func (l *funcCompiler) move(to amd64.Register, v value, size amd64.Op) {
 	switch {
-	case v.kind == isConstant && size == 0:
-		l.Set(to, int64(uint32(v.plus)))
-	case v.kind == isConstant:
-		l.Set(to, v.plus)
-	case v.kind == isFlags:
-		l.Unary(v.holds.Set(), to.Operand())
-		l.Binary(amd64.Load8, to, to.Operand())
-	case v.plus != 0:
-		l.Binary(amd64.Address|size, to, l.register(at(v.place), to).Plus(int32(v.plus)))
+	case v.kind == kindConstant && size == 0:
+		l.Set(to, int64(uint32(v.addend)))
+	case v.kind == kindConstant:
+		l.Set(to, v.addend)
+	case v.kind == kindFlags:
+		l.Unary(v.cond.Set(), to.Operand())     // SETcc writes only the low byte
+		l.Binary(amd64.Load8, to, to.Operand()) // MOVZX clears the rest
+	case v.addend != 0: // LEA adds without changing the flags
+		l.Binary(amd64.LoadAddress|size, to, l.register(placedValue(v.place), to).MemoryAt(int32(v.addend)))
+	// A 32-bit move of a register to itself clears its upper half. The upper half of registerSP, which holds the
+	// goroutine's stack pointer, is always zero.
 	case v.place != to.Operand() || size == 0 && to != registerSP:
 		l.Binary(amd64.Load|size, to, v.place)
 	}
 }
 
-// operand returns the place of a value. It may use the spare register.
-func (l *lowering) operand(v value, spare amd64.Register) amd64.Operand {
-	if v != at(v.place) {
+// operand returns an operand that holds v. If v is not already in a register or in memory, it is loaded into
+// spare.
+func (l *funcCompiler) operand(v value, spare amd64.Register) amd64.Operand {
+	if v != placedValue(v.place) { // a constant, the flags, or a place with an addend
 		l.move(spare, v, amd64.Wide)
 		return spare.Operand()
 	}
 	return v.place
 }
 
-// register is like operand, and uses the spare register for a value in memory too.
-func (l *lowering) register(v value, spare amd64.Register) amd64.Register {
+// register returns a register that holds v. If v is not already in a register, it is loaded into spare.
+func (l *funcCompiler) register(v value, spare amd64.Register) amd64.Register {
 	if v.place.InMemory {
 		l.move(spare, v, amd64.Wide)
 		return spare
@@ -94,11 +109,11 @@ func (l *lowering) register(v value, spare amd64.Register) amd64.Register {
 	return l.operand(v, spare).Register
 }
 
-// write puts a value in any place. It may use CX.
-func (l *lowering) write(to amd64.Operand, v value) {
+// write stores v in a register or in memory. It may clobber CX.
+func (l *funcCompiler) write(to amd64.Operand, v value) {
 	switch {
 	case to == registerSP.Operand():
-		l.move(registerSP, v, 0) // it is a part of addresses
+		l.move(registerSP, v, 0) // used as an index in addresses, so its upper half must be zero
 	case !to.InMemory:
 		l.move(to.Register, v, amd64.Wide)
 	default:
@@ -106,56 +121,61 @@ func (l *lowering) write(to amd64.Operand, v value) {
 	}
 }
 
-func (l *lowering) storeAt(op amd64.Op, to amd64.Operand, v value) {
+func (l *funcCompiler) storeAt(op amd64.Op, to amd64.Operand, v value) {
 	if v.fits(op) {
-		l.Constant(op, to, int32(v.plus))
+		l.Immediate(op, to, int32(v.addend))
 	} else {
 		l.Binary(op, l.register(v, amd64.CX), to)
 	}
 }
 
-// settle puts the i-th value of the stack in its own place.
-func (l *lowering) settle(i int) {
+// materialize writes the i-th stack value to its stackPlace.
+func (l *funcCompiler) materialize(i int) {
 	l.write(stackPlace(i), l.stack[i])
-	l.stack[i] = at(stackPlace(i))
+	l.stack[i] = placedValue(stackPlace(i))
 }
 
-// release settles the values that read a variable, which is about to change.
-func (l *lowering) release(variable amd64.Operand) {
+// materializeReaders materializes the stack values that read a variable, before the variable is assigned.
+func (l *funcCompiler) materializeReaders(variable amd64.Operand) {
 	for i, v := range l.stack {
 		if v.reads(variable) {
-			l.settle(i)
+			l.materialize(i)
 		}
 	}
 }
 
-func (l *lowering) assign(variable amd64.Operand, v value) {
-	l.release(variable)
+func (l *funcCompiler) assign(variable amd64.Operand, v value) {
+	l.materializeReaders(variable)
 	l.write(variable, v)
 }
 
-func (l *lowering) saveFlags() {
-	if top := len(l.stack) - 1; top >= 0 && l.stack[top].kind == isFlags {
-		l.settle(top)
+// saveFlags materializes the top stack value if it is in the CPU flags.
+func (l *funcCompiler) saveFlags() {
+	if top := len(l.stack) - 1; top >= 0 && l.stack[top].kind == kindFlags {
+		l.materialize(top)
 	}
 }
 
-// condition returns the state of the flags in which a 32-bit value is not zero.
-func (l *lowering) condition(v value) amd64.Condition { return l.nonzero(v, 0) }
+// condition returns the condition that holds if the 32-bit value v is not zero. It may emit a test instruction.
+func (l *funcCompiler) condition(v value) amd64.Condition { return l.nonzero(v, 0) }
 
-func (l *lowering) nonzero(v value, size amd64.Op) amd64.Condition {
-	if v.kind == isFlags {
-		return v.holds
+func (l *funcCompiler) nonzero(v value, size amd64.Op) amd64.Condition {
+	if v.kind == kindFlags {
+		return v.cond
 	}
 	r := l.register(v, amd64.AX)
 	l.Binary(amd64.Test|size, r, r.Operand())
 	return amd64.NotEqual
 }
 
-// target chooses the register for a result, after the operands were popped: best that of the variable
-// which is set next. The instruction may change it before it has read its second operand.
-func (l *lowering) target(second value) amd64.Register {
+// resultRegister chooses the register for an instruction's result, after the operands have been popped. If the
+// next instruction stores the result in a local variable, it prefers that variable's register, which saves a move.
+// It never returns a register that second reads, because the result register may be written before the second
+// operand is read.
+func (l *funcCompiler) resultRegister(second value) amd64.Register {
 	to := stackPlace(len(l.stack))
+	// l.rest holds the instructions after the current one. The stack must be empty, because a remaining entry might
+	// still read the variable's old value.
 	if l.rest.hasPrefix(code{{opLocalSet, anyArg}}) && l.rest[0].arg < int64(len(l.locals)) && len(l.stack) == 0 {
 		to = l.locals[l.rest[0].arg].place
 	}
@@ -165,10 +185,11 @@ func (l *lowering) target(second value) amd64.Register {
 	return to.Register
 }
 
-// result pushes the value in a register.
-func (l *lowering) result(r amd64.Register) {
-	l.push(at(r.Operand()))
+// pushResult pushes the value in r. A value in a scratch register (AX, CX or DX) is materialized, unless the next
+// instruction stores it in a local variable.
+func (l *funcCompiler) pushResult(r amd64.Register) {
+	l.push(placedValue(r.Operand()))
 	if r <= amd64.DX && !l.rest.hasPrefix(code{{opLocalSet, anyArg}}) {
-		l.settle(len(l.stack) - 1)
+		l.materialize(len(l.stack) - 1)
 	}
 }

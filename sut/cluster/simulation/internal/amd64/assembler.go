@@ -1,10 +1,11 @@
-// Package amd64 writes machine code, and runs it on Linux. Package rewrite translates programs to it.
+// Package amd64 assembles x86-64 machine code and runs it on Linux. Package rewrite uses it to compile the
+// simulation's WebAssembly programs.
 //
-// Each instance of a program has one range of addresses. The program cannot leave it, because its
-// pointers and lengths have 32 bits. So it needs no bounds checks.
+// Each instance of a program has one contiguous mapping. The program's pointers and lengths have 32 bits, and the
+// mapping covers every address that they can form, so the generated code needs no bounds checks.
 //
 //	| stack of return addresses | state | the program's memory | reachable by a wrong pointer |
-//	                                    ^ register Base
+//	                                    ^ register MemoryBase
 package amd64
 
 import (
@@ -12,7 +13,7 @@ import (
 	"math"
 )
 
-// A Register has its number in the encoding.
+// A Register is a general-purpose register. Its value is its number in the instruction encoding.
 type Register uint8
 
 // Registers.
@@ -32,7 +33,7 @@ const (
 	R12
 	R13
 	R14
-	Base // R15 has the address of the program's memory
+	MemoryBase // R15, which holds the address of the program's linear memory
 )
 
 // An Operand is a register, or the memory at Register + Index<<Shift + Offset.
@@ -45,77 +46,80 @@ type Operand struct {
 	Offset   int32
 }
 
-// Operand is the register itself.
+// Operand returns the register as an operand.
 func (r Register) Operand() Operand { return Operand{Register: r} }
 
-// Plus is the memory at an offset from the address in the register.
-func (r Register) Plus(offset int32) Operand {
+// MemoryAt returns the memory operand at r + offset.
+func (r Register) MemoryAt(offset int32) Operand {
 	return Operand{Register: r, InMemory: true, Offset: offset}
 }
 
-// With adds an index to an address.
-func (o Operand) With(index Register, shift uint8) Operand {
+// WithIndex returns the memory operand o with index<<shift added to its address.
+func (o Operand) WithIndex(index Register, shift uint8) Operand {
 	o.Indexed, o.Index, o.Shift = true, index, shift
 	return o
 }
 
-// An Op has an opcode of one or two bytes, then a prefix, then the flags below.
+// An Op describes an instruction. Bits 0-7 are the opcode, bits 8-15 an optional escape byte (0x0f), and bits
+// 16-23 an optional prefix. The higher bits hold the flags below.
 type Op uint32
 
 const (
-	// Wide makes an instruction use 64 bits. Without it, one that writes a register clears the upper half.
-	Wide     Op = 1 << 24
-	lowByte  Op = 1 << 25 // of a register is used
-	extended Op = 1 << 26 // times the number that some opcodes have in the place of a register
+	// Wide selects a 64-bit operand size (REX.W). Without it, a 32-bit write to a register clears the upper half.
+	Wide        Op = 1 << 24
+	lowByte     Op = 1 << 25 // uses a register's low byte, which needs a REX prefix for SP, BP, SI and DI
+	opExtension Op = 1 << 26 // multiplied by the opcode extension (/digit) that goes in ModRM's reg field
 )
 
-// Instructions with a register and an operand. All but the stores change the register.
+// Instructions that take a register and an operand, for [Assembler.Binary]. The register is the destination, except
+// in stores, and in Compare and Test, which only set the flags.
 const (
-	Add          Op = 0x03
-	Or           Op = 0x0b
-	And          Op = 0x23
-	Sub          Op = 0x2b
-	Xor          Op = 0x33
-	Compare      Op = 0x3b
-	Test         Op = 0x85
-	Multiply     Op = 0x0faf
-	Address      Op = 0x8d
-	Load         Op = 0x8b
-	Load8        Op = 0x0fb6 | lowByte
-	Load16       Op = 0x0fb7
-	LoadSigned8  Op = 0x0fbe | Wide
-	LoadSigned16 Op = 0x0fbf | Wide
-	LoadSigned32 Op = 0x63 | Wide
-	Store        Op = 0x89
-	Store8       Op = 0x88 | lowByte
-	Store16      Op = 0x660089
-	Ones         Op = 0xf30fb8
-	LowZeros     Op = 0xf30fbc
-	HighZeros    Op = 0xf30fbd
+	Add           Op = 0x03
+	Or            Op = 0x0b
+	And           Op = 0x23
+	Sub           Op = 0x2b
+	Xor           Op = 0x33
+	Compare       Op = 0x3b
+	Test          Op = 0x85
+	Multiply      Op = 0x0faf
+	LoadAddress   Op = 0x8d // LEA
+	Load          Op = 0x8b
+	Load8         Op = 0x0fb6 | lowByte
+	Load16        Op = 0x0fb7
+	LoadSigned8   Op = 0x0fbe | Wide
+	LoadSigned16  Op = 0x0fbf | Wide
+	LoadSigned32  Op = 0x63 | Wide
+	Store         Op = 0x89
+	Store8        Op = 0x88 | lowByte
+	Store16       Op = 0x660089
+	PopCount      Op = 0xf30fb8 // POPCNT
+	TrailingZeros Op = 0xf30fbc // TZCNT
+	LeadingZeros  Op = 0xf30fbd // LZCNT
 
-	// For these the register is one of X0 to X15.
+	// In vector instructions, the register number selects one of X0 to X15.
 
 	LoadVector  Op = 0x0f10
 	StoreVector Op = 0x0f11
 	XorVector   Op = 0x0f57
 )
 
-// Instructions with one operand. Shifts take their count from CX.
+// Instructions that take one operand, for [Assembler.Unary]. Shifts and rotations take their count from CX.
 const (
 	RotateLeft  Op = 0xd3
-	ShiftLeft   Op = 0xd3 | 4*extended
-	ShiftRight  Op = 0xd3 | 5*extended
-	ShiftSigned Op = 0xd3 | 7*extended
-	Call        Op = 0xff | 2*extended
-	Jump        Op = 0xff | 4*extended
-	Push        Op = 0xff | 6*extended
+	ShiftLeft   Op = 0xd3 | 4*opExtension
+	ShiftRight  Op = 0xd3 | 5*opExtension
+	ShiftSigned Op = 0xd3 | 7*opExtension
+	Call        Op = 0xff | 2*opExtension
+	Jump        Op = 0xff | 4*opExtension
+	Push        Op = 0xff | 6*opExtension
 	Pop         Op = 0x8f
 )
 
-// A Condition is a state of the flags.
+// A Condition is an x86 condition code, which tests the CPU flags.
 type Condition uint8
 
-// Conditions. Below and Above are for unsigned numbers.
+// Conditions. Below and Above compare unsigned numbers, and Less and Greater signed numbers. Always is not an x86
+// condition code, and is valid only for [Assembler.JumpIf].
 const (
 	Below Condition = iota + 2
 	NotBelow
@@ -130,42 +134,45 @@ const (
 	Always
 )
 
-// Not is the opposite.
+// Not returns the negated condition.
 func (c Condition) Not() Condition { return c ^ 1 }
 
-// Move is the instruction that loads a register if the condition holds.
-func (c Condition) Move() Op { return 0x0f40 | Op(c) | Wide }
+// MoveOp returns the instruction that loads a register if the condition holds (CMOVcc).
+func (c Condition) MoveOp() Op { return 0x0f40 | Op(c) | Wide }
 
-// Set is the instruction that sets the low byte of its operand to 1 or 0.
+// Set returns the instruction that sets a byte to 1 if the condition holds, and to 0 otherwise (SETcc).
 func (c Condition) Set() Op { return 0x0f90 | Op(c) | lowByte }
 
-// Fits reports whether a constant can be a part of an instruction.
-func Fits(n int64) bool { return n == int64(int32(n)) }
+// FitsInt32 reports whether n can be encoded as a sign-extended 32-bit immediate.
+func FitsInt32(n int64) bool { return n == int64(int32(n)) }
 
-func short(n int32) bool { return n == int32(int8(n)) }
+func fitsInt8(n int32) bool { return n == int32(int8(n)) }
 
-// An Assembler writes one function.
+// An Assembler assembles one function. The zero value is ready to use.
 type Assembler struct {
 	code   []byte
-	labels []int // their positions
-	jumps  []reference
-	calls  []reference
+	labels []int // each label's offset in code
+	jumps  []relocation
+	calls  []relocation
 }
 
-// A reference is a distance to a label or a function, in the four bytes before end. They begin as an
-// offset from that target.
-type reference struct{ end, target int }
+// A relocation is the 32-bit relative displacement of a jump or call, in the four bytes before the offset end.
+// target is a label or a function index. Until the relocation is resolved, those bytes hold an addend.
+type relocation struct{ end, target int }
 
-func (r reference) resolve(code []byte, to int) {
+// resolve patches the displacement in code, given the target's offset from the start of code.
+func (r relocation) resolve(code []byte, to int) {
 	field := code[r.end-4:]
 	binary.LittleEndian.PutUint32(field, binary.LittleEndian.Uint32(field)+uint32(to-r.end))
 }
 
-// Binary writes an instruction with a register and an operand.
+// Binary emits an instruction that takes a register and an operand.
 func (a *Assembler) Binary(op Op, r Register, o Operand) {
 	if prefix := byte(op >> 16); prefix != 0 {
 		a.code = append(a.code, prefix)
 	}
+	// The REX prefix is 0100WRXB: W selects 64 bits, and R, X and B are the fourth bits of the register, the index
+	// and the base.
 	rex := byte(op&Wide>>21) | byte(r>>3<<2|o.Index>>3<<1|o.Register>>3)
 	if rex != 0 || op&lowByte != 0 {
 		a.code = append(a.code, 0x40|rex)
@@ -174,41 +181,44 @@ func (a *Assembler) Binary(op Op, r Register, o Operand) {
 		a.code = append(a.code, escape)
 	}
 	a.code = append(a.code, byte(op))
-	a.operand(byte(r&7<<3), o)
+	a.emitOperand(byte(r&7<<3), o)
 }
 
-// operand writes the bytes ModRM and SIB, and the offset.
-func (a *Assembler) operand(modRM byte, o Operand) {
+// emitOperand emits the ModRM byte and, if needed, the SIB byte and the displacement. The caller has set modRM's
+// reg field.
+func (a *Assembler) emitOperand(modRM byte, o Operand) {
 	base, size := byte(o.Register&7), 0
 	switch {
 	case !o.InMemory:
-		a.code = append(a.code, 0xc0|modRM|base)
+		a.code = append(a.code, 0xc0|modRM|base) // mod 11: a register
 		return
-	case !short(o.Offset):
-		modRM, size = modRM|0x80, 4
-	case o.Offset != 0 || base == byte(BP):
-		modRM, size = modRM|0x40, 1
+	case !fitsInt8(o.Offset):
+		modRM, size = modRM|0x80, 4 // mod 10: a 32-bit displacement
+	case o.Offset != 0 || base == byte(BP): // BP and R13 cannot be a base without a displacement
+		modRM, size = modRM|0x40, 1 // mod 01: an 8-bit displacement
 	}
 	switch {
-	case o.Indexed:
+	case o.Indexed: // SP in the r/m field announces a SIB byte: scale, index, base
 		a.code = append(a.code, modRM|byte(SP), o.Shift<<6|byte(o.Index&7<<3)|base)
-	case base == byte(SP):
+	case base == byte(SP): // SP and R12 cannot be a base without a SIB byte
 		a.code = append(a.code, modRM|base, base<<3|base)
 	default:
 		a.code = append(a.code, modRM|base)
 	}
-	a.constant(int64(o.Offset), size)
+	a.emitImmediate(int64(o.Offset), size)
 }
 
-func (a *Assembler) constant(n int64, size int) {
+// emitImmediate emits the low size bytes of n, in little-endian order.
+func (a *Assembler) emitImmediate(n int64, size int) {
 	a.code = binary.LittleEndian.AppendUint64(a.code, uint64(n))[:len(a.code)+size]
 }
 
-// Unary writes an instruction with one operand.
-func (a *Assembler) Unary(op Op, o Operand) { a.Binary(op, Register(op/extended), o) }
+// Unary emits an instruction that takes one operand.
+func (a *Assembler) Unary(op Op, o Operand) { a.Binary(op, Register(op/opExtension), o) }
 
-// Constant writes a store, a shift, or one of Add to Compare, with a constant in the place of the register.
-func (a *Assembler) Constant(op Op, o Operand, n int32) {
+// Immediate emits the immediate form of op, with the source n and the destination o. op must be a store, a shift, a
+// rotation, or one of Add, Or, And, Sub, Xor and Compare.
+func (a *Assembler) Immediate(op Op, o Operand, n int32) {
 	wide, size := op&Wide, 1
 	switch op &^= Wide; {
 	case op == Store8:
@@ -217,68 +227,69 @@ func (a *Assembler) Constant(op Op, o Operand, n int32) {
 		op, size = 0x6600c7, 2
 	case op == Store:
 		op, size = 0xc7, 4
-	case op%extended == RotateLeft:
+	case op%opExtension == RotateLeft: // any shift or rotation: 0xc1 replaces 0xd3, and the extension stays
 		op -= RotateLeft - 0xc1
-	case short(n):
-		op = 0x83 | op>>3*extended
+	case fitsInt8(n): // arithmetic: bits 3-5 of the opcode become the extension of 0x83 or 0x81
+		op = 0x83 | op>>3*opExtension
 	default:
-		op, size = 0x81|op>>3*extended, 4
+		op, size = 0x81|op>>3*opExtension, 4
 	}
 	a.Unary(op|wide, o)
-	a.constant(int64(n), size)
+	a.emitImmediate(int64(n), size)
 }
 
-// Set loads any constant. It keeps the flags.
+// Set loads any 64-bit constant into a register, without changing the CPU flags.
 func (a *Assembler) Set(r Register, n int64) {
 	switch {
-	case uint64(n) > math.MaxUint32 && Fits(n):
-		a.Constant(Store|Wide, r.Operand(), int32(n))
-	case uint64(n) > math.MaxUint32:
+	case uint64(n) > math.MaxUint32 && FitsInt32(n): // a small negative number, which is sign-extended
+		a.Immediate(Store|Wide, r.Operand(), int32(n))
+	case uint64(n) > math.MaxUint32: // REX.W MOV r64, imm64
 		a.code = append(a.code, 0x48|byte(r>>3), 0xb8|byte(r&7))
-		a.constant(n, 8)
+		a.emitImmediate(n, 8)
 	case r >= R8:
-		a.code = append(a.code, 0x41)
+		a.code = append(a.code, 0x41) // REX.B
 		fallthrough
-	default:
+	default: // MOV r32, imm32, which clears the upper half
 		a.code = append(a.code, 0xb8|byte(r&7))
-		a.constant(n, 4)
+		a.emitImmediate(n, 4)
 	}
 }
 
-// A Label is a place in the function. They are numbered from 0 on.
+// A Label is a jump target within a function. Labels are numbered from 0, in order of creation.
 type Label int
 
-// NewLabel returns one that has no place yet.
+// NewLabel returns a new label, which [Assembler.BindLabel] must position if any jump refers to it.
 func (a *Assembler) NewLabel() Label {
 	a.labels = append(a.labels, 0)
 	return Label(len(a.labels) - 1)
 }
 
-// Place puts a label before the next instruction.
-func (a *Assembler) Place(l Label) { a.labels[l] = len(a.code) }
+// BindLabel positions a label at the next instruction.
+func (a *Assembler) BindLabel(l Label) { a.labels[l] = len(a.code) }
 
-// JumpIf writes a jump of 6 bytes, or of 5 for Always.
+// JumpIf emits a conditional jump to a label. The jump always takes 6 bytes, or 5 if c is Always.
 func (a *Assembler) JumpIf(c Condition, to Label) {
 	if c == Always {
 		a.code = append(a.code, 0xe9)
 	} else {
 		a.code = append(a.code, 0x0f, 0x80|byte(c))
 	}
-	a.constant(0, 4)
-	a.jumps = append(a.jumps, reference{len(a.code), int(to)})
+	a.emitImmediate(0, 4)
+	a.jumps = append(a.jumps, relocation{len(a.code), int(to)})
 }
 
-// CallFunction calls one of [Module.Functions], without its first bytes.
+// CallFunction emits a call to the function at an index of [Module.Functions]. The call enters the function skip
+// bytes after its start.
 func (a *Assembler) CallFunction(index int, skip int64) {
 	a.code = append(a.code, 0xe8)
-	a.constant(skip, 4)
-	a.calls = append(a.calls, reference{len(a.code), index})
+	a.emitImmediate(skip, 4)
+	a.calls = append(a.calls, relocation{len(a.code), index})
 }
 
-// Return returns from the function.
+// Return emits a return instruction.
 func (a *Assembler) Return() { a.code = append(a.code, 0xc3) }
 
-// Finish returns the function.
+// Finish resolves the jumps and returns the assembled function. Calls are resolved when the module is linked.
 func (a *Assembler) Finish() Function {
 	for _, jump := range a.jumps {
 		jump.resolve(a.code, a.labels[jump.target])

@@ -10,7 +10,7 @@ func TestEnginesApartFromTheHost(t *testing.T) {
 	for _, c := range []struct {
 		goos, address string
 		info          system.Info
-		apart         bool
+		isolated      bool
 	}{
 		{"linux", "", system.Info{SecurityOptions: []string{"name=cgroupns"}}, false},
 		{"linux", "unix:///run/docker.sock", system.Info{}, false},
@@ -21,7 +21,7 @@ func TestEnginesApartFromTheHost(t *testing.T) {
 		{"linux", "", system.Info{OperatingSystem: "Docker Desktop"}, true},
 		{"linux", "", system.Info{SecurityOptions: []string{"name=cgroupns", "name=rootless"}}, true},
 	} {
-		if why := whyApart(c.goos, "6.1.0", c.address, &c.info); (why != "") != c.apart {
+		if why := isolationReason(c.goos, "6.1.0", c.address, &c.info); (why != "") != c.isolated {
 			t.Errorf("%s at %q, %s %v: %q", c.goos, c.address, c.info.OperatingSystem, c.info.SecurityOptions, why)
 		}
 	}

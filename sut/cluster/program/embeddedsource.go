@@ -1,0 +1,74 @@
+package program
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"strings"
+
+	"github.com/unibus/unibus/sut/internal/pins"
+)
+
+// The chaos binary embeds the source that it was built from, so that it can build membershipd and the simulated
+// harness outside a git clone. This file holds that source and compares it with a tree on disk.
+
+// embeddedSource is the part of the module's source that builds need, or nil if this binary embeds none.
+var embeddedSource fs.FS
+
+// UseSource registers the source tree that this binary was built from, for builds outside a git clone. It must be
+// called before any other function in this package.
+func UseSource(tree fs.FS) { embeddedSource = tree }
+
+// Contained returns the source tree that was passed to [UseSource], or nil.
+func Contained() fs.FS { return embeddedSource }
+
+// embeddedSourceDigest returns a hash of the names and contents of all embedded source files.
+func embeddedSourceDigest() (string, error) {
+	h := sha256.New()
+	err := fs.WalkDir(embeddedSource, ".", func(name string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
+		}
+		b, err := fs.ReadFile(embeddedSource, name)
+		_, _ = fmt.Fprintf(h, "%q %d %s", name, len(b), b) // writing to a hash cannot fail
+		return err
+	})
+	return hex.EncodeToString(h.Sum(nil)), err
+}
+
+// firstDifferingFile compares a tree on disk with the embedded source. It returns the name of a file that is
+// changed, missing, or added to an embedded package, or "" if there is none.
+//
+// Test files are ignored. So are go.mod and go.sum if this binary was built with one of the tree's alternative
+// nats-server versions (see package pins), because it then embeds the merged versions of those files.
+func firstDifferingFile(tree string) string {
+	pin, _ := pins.Find(tree, linkedServerVersion()) // without a pin, go.mod and go.sum are compared too
+	onDisk := os.DirFS(tree)
+	found := ""
+	_ = fs.WalkDir(embeddedSource, ".", func(name string, d fs.DirEntry, _ error) error { // in memory: cannot fail
+		names := []string{name}
+		if d.IsDir() && name != "." {
+			names, _ = fs.Glob(onDisk, path.Join(name, "[a-z]*.go")) // the pattern is well-formed
+		} else if d.IsDir() || pin.HasChanges() && (name == "go.mod" || name == "go.sum") {
+			return nil
+		}
+		for _, n := range names {
+			if !strings.HasSuffix(n, "_test.go") && !matchesEmbedded(onDisk, n) {
+				found = n
+				return fs.SkipAll
+			}
+		}
+		return nil
+	})
+	return found
+}
+
+func matchesEmbedded(other fs.FS, name string) bool {
+	a, errA := fs.ReadFile(embeddedSource, name)
+	b, errB := fs.ReadFile(other, name)
+	return errA == nil && errB == nil && bytes.Equal(a, b)
+}
