@@ -7,6 +7,11 @@ import (
 	"net/url"
 )
 
+// This file fills in the JetStream limits and usage of accounts, for the check on full accounts.
+// Limits are kept by tier: account.Tiers has the keys "R1", "R3" and so on, by replica count, or
+// the single key "" for an account without tiers. A snapshot is what the cluster reported at one
+// moment.
+
 // jwtLimits holds the JetStream limits in an account JWT, for the whole account or for one tier.
 type jwtLimits struct {
 	Memory    int64 `json:"mem_storage"`
@@ -25,7 +30,8 @@ func (s *snapshot) readLimits(ctx context.Context) {
 		streamsByAccount[k] = append(streamsByAccount[k], &s.Streams[i])
 	}
 	inParallel(ctx, s.Accounts, func(a *account) {
-		if len(streamsByAccount[a.key()]) > 0 && len(a.knownTo.Operators) > 0 && !s.recorded {
+		// An archive (s.recorded) has no accountz response.
+		if len(streamsByAccount[a.key()]) > 0 && len(a.reportedBy.Operators) > 0 && !s.recorded {
 			if err := a.readJWTLimits(ctx); err != nil {
 				s.addFailure("the limits of "+a.title(), err)
 			}
@@ -51,8 +57,9 @@ func (a *account) readJWTLimits(ctx context.Context) error {
 			} `json:"decoded_jwt"`
 		} `json:"account_detail"`
 	}
-	q := monitorRequest{"accountz", "acc=" + url.QueryEscape(a.ID), fmt.Sprintf(`{"account":%q}`, a.ID)}
-	if err := a.knownTo.query(ctx, q, &answer); err != nil {
+	q := monitorRequest{endpoint: "accountz", query: "acc=" + url.QueryEscape(a.ID),
+		body: fmt.Sprintf(`{"account":%q}`, a.ID)}
+	if err := a.reportedBy.query(ctx, q, &answer); err != nil {
 		return err
 	}
 	claimed := answer.Detail.JWT.NATS.Limits

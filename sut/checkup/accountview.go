@@ -17,6 +17,9 @@ import (
 // into the snapshot. The servers may already have reported the same streams through jsz. Their
 // reports are kept, since they include every replica. The user's lists add the assets that no
 // responding server holds, and the user's connection makes it possible to sample messages.
+//
+// The snapshot is everything that the cluster reported at one moment. Stream names in it are unique within an account
+// and a realm, which is a meta group or a standalone server.
 
 // accountView is what a user sees of its own account. In a cluster, the lists come from the meta
 // leader, so they also name the streams and consumers that no running server holds.
@@ -56,6 +59,8 @@ func (a *accountAPI) readAccount(ctx context.Context) *accountView {
 // older than 2.10, if the user may not ask, or if the JetStream API is imported from another
 // account.
 func (a *accountAPI) identifyAccount(ctx context.Context) (id, name string) {
+	// conn.api is the API prefix that the user gave, or "" for $JS.API. A prefix outside $JS. is an import, whose
+	// streams belong to another account than the user's.
 	if a.conn.api != "" && !strings.HasPrefix(a.conn.api, "$JS.") {
 		return "", ""
 	}
@@ -71,6 +76,7 @@ func (a *accountAPI) identifyAccount(ctx context.Context) (id, name string) {
 
 // addAccountView merges v into the snapshot, and lists the consumers that are not yet known.
 func (s *snapshot) addAccountView(ctx context.Context, v *accountView) {
+	// Without access to the monitoring endpoints, the server of this connection is the only one that is known.
 	if s.Access < serversAccess {
 		s.add(v.connectedServer)
 	}
@@ -105,7 +111,8 @@ func (s *snapshot) addStreams(v *accountView, a *account, infos []streamInfo) {
 	for name, why := range v.streams.offline {
 		s.Offline = append(s.Offline, offlineAsset{a.asset(name, ""), why})
 	}
-	s.Streams = slices.DeleteFunc(s.Streams, func(st stream) bool { // a standalone server may report them
+	// A standalone server may also have reported the offline streams. Keep them only in s.Offline.
+	s.Streams = slices.DeleteFunc(s.Streams, func(st stream) bool {
 		return st.owner() == a.key() && v.streams.offline[st.Config.Name] != ""
 	})
 	for i := range s.Streams {
@@ -124,25 +131,27 @@ func (s *snapshot) addStreams(v *accountView, a *account, infos []streamInfo) {
 	s.Streams = append(s.Streams, added...)
 }
 
-// recordListFailure records why a user could not list any streams. A failure makes the report
-// incomplete. A mere lack of access, such as an account without JetStream, only skips checks.
+// recordListFailure records why a user could not list any streams. A failure makes the report incomplete
+// (s.recordMissing). A mere lack of access, such as an account without JetStream, only skips checks (s.recordSkipped).
 func (s *snapshot) recordListFailure(v *accountView) {
-	s.noStreams = v.listErr.Error()
+	s.whyNoStreams = v.listErr.Error()
 	what := "the streams of " + v.title()
 	if hasErrorCode(v.listErr, codeUnavailable) {
 		s.Unavailable = append(s.Unavailable, shortName(v.connectedServer.Name)+": "+v.listErr.Error())
 	}
 	switch {
 	case v.api.conn.api != "" && errors.Is(v.listErr, nats.ErrNoResponders):
-		s.miss(what, "no server answers at "+v.api.conn.api+": is the domain or prefix right, and connected?")
+		s.recordMissing(what, "no server answers at "+v.api.conn.api+": is the domain or prefix right, and connected?")
+	// A real failure, or a denial that leaves no other way to see the streams.
 	case !outOfReach(v.listErr), errors.Is(v.listErr, errDenied) && s.Access < serversAccess:
-		s.miss(what, v.listErr.Error())
+		s.recordMissing(what, v.listErr.Error())
 	default:
 		if len(s.views) > 1 || s.Access == serversAccess { // otherwise the list of skipped checks already says so
-			s.skip(what, s.needs(accountAccess))
+			s.recordSkipped(what, s.needs(accountAccess))
 		}
 		return
 	}
+	// No server has reported these streams either, so count them as unread from the account's usage.
 	if s.Access < serversAccess {
 		s.unread.accounts++
 		for _, t := range v.Tiers {
@@ -153,7 +162,7 @@ func (s *snapshot) recordListFailure(v *accountView) {
 }
 
 // decodeStreams decodes the listed streams, except those that are offline. A stream that is known
-// only by name gets an empty group; see [nameOnly].
+// only by name gets an empty group; see [isPlaceholderGroup].
 func (s *snapshot) decodeStreams(v *accountView) []streamInfo {
 	infos := make([]streamInfo, 0, len(v.streams.items))
 	for _, name := range v.streams.names() {
@@ -162,9 +171,9 @@ func (s *snapshot) decodeStreams(v *accountView) []streamInfo {
 		}
 		var info streamInfo
 		if raw := v.streams.items[name]; raw == nil {
-			info.Config.Name, info.Group = name, &group{}
+			info.Config.Name, info.Group = name, &raftGroup{}
 		} else if err := json.Unmarshal(raw, &info); err != nil {
-			s.miss("the stream "+name, err.Error())
+			s.recordMissing("the stream "+name, err.Error())
 			continue
 		} else if s.verbatim {
 			info.raw = raw
@@ -190,11 +199,13 @@ func (s *snapshot) findOrAddAccount(v *accountView, infos []streamInfo) *account
 			scores[st.owner()] += 2
 		}
 	}
+	// If the user's own server serves the API and was also monitored, its realm is known exactly.
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.ID == v.connectedServer.ID && n.domain() == v.Domain && v.api.conn.api == "" {
 			v.Realm = cmp.Or(n.Realm, v.Realm)
 		}
 	}
+	// An account whose ID is unknown gets a unique placeholder, such as "#0".
 	v.ID = cmp.Or(v.ID, fmt.Sprint("#", slices.Index(s.views, v)))
 	scores[v.key()]++
 	var best *account
@@ -218,27 +229,27 @@ func (s *snapshot) addConsumers(ctx context.Context, api *accountAPI, a *account
 	var mu sync.Mutex
 	inParallel(ctx, infos, func(info *streamInfo) {
 		st := s.find(streamKey{a.Realm, a.ID, info.Config.Name})
-		var l *listing
+		var consumers *listing
 		var err error
-		if nameOnly(st.Group) { // CONSUMER.LIST would wait in vain for the consumers
-			l, err = api.readPages(ctx, "CONSUMER.NAMES."+st.Config.Name)
+		if isPlaceholderGroup(st.Group) { // CONSUMER.LIST would wait in vain for the consumers
+			consumers, err = api.readPages(ctx, "CONSUMER.NAMES."+st.Config.Name)
 		} else {
 			st.api = api
 			if info.State.Consumers > len(st.Consumers) {
-				l, err = api.list(ctx, "CONSUMER", "."+st.Config.Name)
+				consumers, err = api.list(ctx, "CONSUMER", "."+st.Config.Name)
 			}
 		}
-		if l == nil || hasErrorCode(err, codeNoStream) {
+		if consumers == nil || hasErrorCode(err, codeNoStream) {
 			return
 		}
-		err = errors.Join(err, st.addListedConsumers(l, s.verbatim))
+		err = errors.Join(err, st.addListedConsumers(consumers, s.verbatim))
 		mu.Lock()
 		defer mu.Unlock()
 		if err != nil {
 			s.addFailure("the consumers of "+s.label(st), err)
 			s.unread.consumers += max(0, info.State.Consumers-len(st.Consumers))
 		}
-		for name, why := range l.offline {
+		for name, why := range consumers.offline {
 			s.Offline = append(s.Offline, offlineAsset{a.asset(st.Config.Name, name), why})
 		}
 	})
@@ -256,7 +267,7 @@ func (st *stream) addListedConsumers(l *listing, verbatim bool) (failed error) {
 		}
 		c := consumerInfo{Name: name}
 		if raw == nil {
-			c.Group = &group{}
+			c.Group = &raftGroup{}
 		} else if err := json.Unmarshal(raw, &c); err != nil {
 			failed = err
 			continue

@@ -14,11 +14,11 @@ import (
 // This file runs the checks on an archive made by 'nats audit gather'. It rebuilds each server's
 // monitoring responses from the archive and feeds them to the code that reads a live cluster.
 //
-// The command queries the servers one after another, so the replicas of a busy stream always differ
-// within one pass. However, it records the streams twice: in each server's jsz response, and stream
-// by stream at the end. If the passes are at least secondLook apart, they serve as the two
-// snapshots that the checks need. Everything else is recorded once, and is the same in both
-// snapshots.
+// A live checkup takes two snapshots of the cluster, secondLook (two seconds) apart, to tell lasting problems from
+// transient ones. The command queries the servers one after another, so the replicas of a busy stream always differ
+// within one pass. However, it records the streams twice: in each server's jsz response, and stream by stream at the
+// end. If the passes are at least secondLook apart, they serve as the two snapshots. Everything else is recorded once,
+// and is the same in both snapshots.
 
 // RunArchive is like [Run], but reads an archive made by 'nats audit gather' and makes no network
 // connections.
@@ -42,14 +42,14 @@ func RunArchive(ctx context.Context, file string, ignore []string) (*Report, err
 	// Comparing clocks needs the time at which each request was sent, which an archive lacks.
 	const clockCheck = "clocks-apart"
 	if !slices.Contains(ignore, clockCheck) {
-		s.skip("clocks", needsLive)
+		s.recordSkipped("clocks", needsLiveCluster) // the report lists what was skipped, and what it would need
 	}
 	if len(s.Streams) > 0 {
-		s.skip("samples of messages", needsLive)
-		s.skip("the limits of accounts, except on bytes without tiers", needsLive)
+		s.recordSkipped("samples of messages", needsLiveCluster)
+		s.recordSkipped("the limits of accounts, except on bytes without tiers", needsLiveCluster)
 	}
 	findings, _ := judge(s, append(slices.Clone(ignore), clockCheck))
-	if s.before == nil && len(s.Streams) > 0 {
+	if s.before == nil && len(s.Streams) > 0 { // there is no earlier snapshot to compare with
 		findings = s.demoteUnconfirmed(findings)
 	}
 	r := s.report(findings, ignore)
@@ -57,20 +57,21 @@ func RunArchive(ctx context.Context, file string, ignore []string) (*Report, err
 	return r, nil
 }
 
-const needsLive = "a connection to the cluster"
+const needsLiveCluster = "a connection to the cluster"
 
 // demoteUnconfirmed removes the findings that only a second snapshot could confirm, and records
 // their evidence as missing data. The findings of clusterChecks are kept, because an archive never
 // has more than one record of routes, health and the meta group.
 func (s *snapshot) demoteUnconfirmed(findings []Finding) []Finding {
-	s.skip("whether replicas and consumers move on", "an archive of 'nats audit gather' with its default flags")
+	s.recordSkipped("whether replicas and consumers move on", "an archive of 'nats audit gather' with its default flags")
 	return slices.DeleteFunc(findings, func(f Finding) bool {
+		// A check is marked "passes" if its problem may be transient.
 		needsConfirmation := func(c check) bool { return c.id == f.ID && c.passes }
 		if !slices.ContainsFunc(checks, needsConfirmation) || slices.ContainsFunc(clusterChecks, needsConfirmation) {
 			return false
 		}
 		for _, line := range f.Evidence {
-			s.miss("suspected "+f.ID+", which one look cannot decide", line)
+			s.recordMissing("suspected "+f.ID+", which one look cannot decide", line)
 		}
 		return true
 	})
@@ -102,27 +103,31 @@ type archiveSource struct {
 	singlePass bool // set by look if some server has no usable second pass
 }
 
-func (l *archiveSource) look(ctx context.Context, s *snapshot) error {
+// look adds every server's recorded responses to s. Data that the archive should have but lacks is noted with
+// s.recordMissing, which makes the report incomplete.
+func (src *archiveSource) look(ctx context.Context, s *snapshot) error {
+	// askedAll says that every server was asked, so that a server without a response counts as down.
 	s.askedAll = true
-	for _, name := range slices.Sorted(maps.Keys(l.servers)) {
+	for _, name := range slices.Sorted(maps.Keys(src.servers)) {
 		reportProgress(ctx, "reading the answers of "+name)
 		r := serverRecording{endpoints: jsonObject{}, secondStreams: map[string][]json.RawMessage{}}
-		for _, art := range l.servers[name] {
+		for _, art := range src.servers[name] {
 			if ctx.Err() != nil {
 				return context.Cause(ctx)
 			}
-			if err := r.read(l.archive, art); err != nil {
-				s.miss(art.file, err.Error())
+			if err := r.read(src.archive, art); err != nil {
+				s.recordMissing(art.file, err.Error())
 			}
 		}
-		l.singlePass = l.singlePass || !r.hasTwoPasses()
-		s.askedAll = s.askedAll && !r.hasGatewayOutside(l.clusters)
-		if err := s.addRecorded(r.responses(l.secondPass)); err != nil {
-			s.miss("the server "+name, err.Error())
+		src.singlePass = src.singlePass || !r.hasTwoPasses()
+		// A gateway to a cluster that the archive lacks shows that the command did not reach all servers.
+		s.askedAll = s.askedAll && !r.hasGatewayOutside(src.clusters)
+		if err := s.addRecorded(r.responses(src.secondPass)); err != nil {
+			s.recordMissing("the server "+name, err.Error())
 			s.askedAll = false // otherwise the server would be reported as down
 		}
 		if have, want := r.streamCount(), jsonMember[int](r.jsz, "streams"); have < want {
-			s.miss("the streams of "+name, fmt.Sprintf("the archive has %d of %d", have, want))
+			s.recordMissing("the streams of "+name, fmt.Sprintf("the archive has %d of %d", have, want))
 		}
 	}
 	if len(s.Nodes) == 0 {
@@ -157,7 +162,7 @@ type serverRecording struct {
 	secondAt       time.Time                    // the second pass began after this time
 }
 
-// read adds one artifact of a to the recording.
+// read adds one artifact, a response stored in the archive, to the recording.
 func (r *serverRecording) read(a *archive, art artifact) error {
 	data, at, err := a.readResponse(art.file)
 	if err != nil {

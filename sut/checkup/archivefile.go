@@ -12,6 +12,9 @@ import (
 	"time"
 )
 
+// This file reads the monitoring responses in an archive of 'nats audit gather', so that 'chaos check' can examine
+// a cluster without connecting to it (see archive.go).
+
 // Limits on the uncompressed size of one file, and of all files of one server. Artifacts that are
 // never read, such as profiles, connections and subscriptions, do not count.
 const (
@@ -54,7 +57,8 @@ func openArchive(file string) (*archive, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	a := &archive{z, map[string]*zip.File{}, map[string][]artifact{}, map[string]bool{}}
+	a := &archive{ReadCloser: z, files: map[string]*zip.File{}, servers: map[string][]artifact{},
+		clusters: map[string]bool{}}
 	for _, f := range z.File {
 		a.files[f.Name] = f
 	}
@@ -81,6 +85,7 @@ func (a *archive) readManifest() error {
 		if endpointByKind[kind] == "" && kind != jszArtifact && kind != accountArtifact && kind != streamArtifact {
 			continue
 		}
+		// A missing or oversized file does not count, because decode refuses it without unpacking it.
 		if f := a.files[file]; f != nil && f.UncompressedSize64 <= maxArchivedFile {
 			unpacked[server] += f.UncompressedSize64
 		}

@@ -17,8 +17,13 @@ import (
 // The meta group assigns every stream and consumer to servers. This file finds the two ways in
 // which assignments and servers can disagree: an offline asset is assigned but not running, as
 // happens after a downgrade, and an orphaned stream is running but not assigned.
+//
+// An asset is a stream or consumer. The checks work on a snapshot, what the cluster reported at one moment. A
+// problem that may be transient must also show in a second snapshot, which is taken two seconds later.
 
-// assignmentChecks compare what the meta group has assigned with what the servers run.
+// assignmentChecks compare what the meta group has assigned with what the servers run. A check's probe fetches
+// extra data into the snapshot, and its judge computes the findings. "passes" marks a problem that may be
+// transient.
 var assignmentChecks = []check{
 	{
 		id: "offline", about: "offline streams and consumers", needs: accountAccess,
@@ -54,27 +59,30 @@ func offlineAssets(s *snapshot) []Finding {
 	for _, o := range s.Offline {
 		f.list(o.String()+": "+o.reason, o.Asset)
 	}
-	return proven(f)
+	return withEvidence(f)
 }
 
 // probeOfflineStreams finds offline streams in the accounts for which no user has listed the
 // streams. jsz and healthz omit an offline stream, but its servers still subscribe to the meta
 // leader's stream info requests. A stream that has such a subscription and is not in the snapshot
-// is recorded in s.idle, and is reported as offline if the previous snapshot recorded it too.
+// is recorded in s.notRunning, and is reported as offline if the previous snapshot recorded it too.
 func probeOfflineStreams(ctx context.Context, s *snapshot) {
 	unlistedAccounts := map[accountKey]*account{}
 	for i, a := range s.Accounts {
-		if !a.listed {
+		if !a.listed { // no user of the account has listed its streams
 			unlistedAccounts[a.key()] = &s.Accounts[i]
 		}
 	}
-	if len(unlistedAccounts) == 0 || s.before != nil && s.before.noneIdle {
+	// The request is expensive, so it is not repeated if the previous snapshot found no candidate.
+	if len(unlistedAccounts) == 0 || s.before != nil && s.before.allRunning {
 		return
 	}
-	s.idle = map[streamKey]bool{}
+	s.notRunning = map[streamKey]bool{}
 	var failed atomic.Bool
 	var mu sync.Mutex
 	inParallel(ctx, s.Nodes, func(n *node) {
+		// Skip a server that is not clustered or is too old to have offline streams. Also skip one whose jsz
+		// failed, because its running streams are then missing from the snapshot.
 		if n.JS == nil || n.JS.Meta == nil || n.Failed["jsz"] != nil || !release.AtLeast(n.Version, "v2.11.9") {
 			return
 		}
@@ -82,29 +90,30 @@ func probeOfflineStreams(ctx context.Context, s *snapshot) {
 			mu.Lock()
 			defer mu.Unlock()
 			a := unlistedAccounts[accountKey{k.realm, k.account}]
-			if a == nil || s.idle[k] || s.find(k) != nil {
+			if a == nil || s.notRunning[k] || s.find(k) != nil {
 				return
 			}
-			s.idle[k] = true
-			s.again = true
-			if s.before != nil && s.before.idle[k] { // if seen only once, it may just have been created
+			s.notRunning[k] = true
+			s.needsAnother = true                          // ask for a second snapshot
+			if s.before != nil && s.before.notRunning[k] { // if seen only once, it may just have been created
 				s.Offline = append(s.Offline, offlineAsset{a.asset(k.name, ""), "it is assigned, and no server runs it"})
 			}
 		})
 		if err != nil {
 			failed.Store(true)
-			s.skip("offline streams on "+shortName(n.Name), "an answer to subsz, or a user of their account")
+			s.recordSkipped("offline streams on "+shortName(n.Name), "an answer to subsz, or a user of their account")
 		}
 	})
-	s.noneIdle = len(s.idle) == 0 && !failed.Load()
+	s.allRunning = len(s.notRunning) == 0 && !failed.Load()
 }
 
 // forEachAssignedStream calls visit for each stream for which the server subscribes to
 // $JSC.SI.<account>.<stream>, the subject on which the meta leader requests stream info.
 func (n *node) forEachAssignedStream(ctx context.Context, visit func(streamKey)) error {
-	q := monitorRequest{"subsz", "subs=true&limit=" + noLimit + "&acc=" + url.QueryEscape(n.System),
-		fmt.Sprintf(`{"subscriptions":true,"limit":%s,"account":%q}`, noLimit, n.System)}
-	return n.send(ctx, q, requestCost{n.assetCount(), true}, func(d *json.Decoder) error {
+	q := monitorRequest{endpoint: "subsz", query: "subs=true&limit=" + noLimit + "&acc=" + url.QueryEscape(n.System),
+		body: fmt.Sprintf(`{"subscriptions":true,"limit":%s,"account":%q}`, noLimit, n.System)}
+	cost := requestCost{assets: n.assetCount(), inResponse: true}
+	return n.send(ctx, q, cost, func(d *json.Decoder) error {
 		return readObject(d, &struct{}{}, "subscriptions_list", func() error {
 			return readEach(d, '[', func() error {
 				var sub struct {
@@ -127,8 +136,10 @@ func orphanedStreams(s *snapshot) []Finding {
 	var f Finding
 	for i := range s.Streams {
 		st := &s.Streams[i]
-		was := cmp.Or(s.before, s).find(st.key())
-		if st.unlisted && was != nil && was.unlisted && was.Created == st.Created {
+		// The first snapshot is compared with itself. A finding then causes a second snapshot.
+		previous := cmp.Or(s.before, s).find(st.key())
+		// unlisted: its account's stream list lacks it. Equal creation times rule out a recreated stream.
+		if st.unlisted && previous != nil && previous.unlisted && previous.Created == st.Created {
 			var servers []string
 			for _, r := range st.Copies {
 				servers = append(servers, shortName(r.Node))
@@ -136,5 +147,5 @@ func orphanedStreams(s *snapshot) []Finding {
 			f.list(s.label(st)+" on "+list(servers), st.asset())
 		}
 	}
-	return proven(f)
+	return withEvidence(f)
 }

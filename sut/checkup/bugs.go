@@ -35,7 +35,7 @@ func bugsOf(v release.Version) []serverbugs.Bug {
 	})
 }
 
-// threat is a bug that a fleet may meet.
+// threat is a bug that a versionGroup may meet.
 type threat struct {
 	serverbugs.Bug
 	exposure
@@ -55,8 +55,8 @@ func (t threat) rank() int {
 	return rank + 2*len(severities)
 }
 
-// threats lists what the fleet would meet on a version, the worst first.
-func (f *fleet) threats(v release.Version) []threat {
+// threats lists what the group would meet on a version, the worst first.
+func (f *versionGroup) threats(v release.Version) []threat {
 	var all []threat
 	for _, b := range bugsOf(v) {
 		if e := f.exposureTo(b.Needs); e.possible {
@@ -72,7 +72,7 @@ func (f *fleet) threats(v release.Version) []threat {
 func knownBugs(s *snapshot) []Finding {
 	var out []Finding
 	for _, name := range s.versions() {
-		v, f := release.Parse(name), s.fleet(name)
+		v, f := release.Parse(name), s.versionGroup(name)
 		s.skipUnknown(name, v)
 		threats := f.threats(v)
 		if slices.ContainsFunc(threats, threat.certain) {
@@ -80,7 +80,7 @@ func knownBugs(s *snapshot) []Finding {
 			finding.Fix = f.upgrade(v, threats)
 			out = append(out, finding)
 		} else if len(threats) > 0 {
-			s.skip(unseenBugs(name, threats), "a look at the configuration, or an "+f.upgrade(v, threats))
+			s.recordSkipped(unseenBugs(name, threats), "a look at the configuration, or an "+f.upgrade(v, threats))
 		}
 	}
 	return out
@@ -89,7 +89,7 @@ func knownBugs(s *snapshot) []Finding {
 func unseenBugs(name string, threats []threat) string {
 	var unseen []string
 	for _, t := range threats {
-		unseen = append(unseen, t.unseen...)
+		unseen = append(unseen, t.unobserved...)
 	}
 	return fmt.Sprintf("%s of %s concerning %s", count(len(threats), "known bug", "known bugs"), name,
 		list(sortedUnique(unseen)))
@@ -100,11 +100,11 @@ func (s *snapshot) skipUnknown(name string, v release.Version) {
 	known := serverbugs.Releases()
 	switch {
 	case v.Release == "" || v.Early:
-		s.skip(fmt.Sprintf("all known bugs of %q", name), "a released version of nats-server")
+		s.recordSkipped(fmt.Sprintf("all known bugs of %q", name), "a released version of nats-server")
 	case semver.Compare(v.Release, known[0]) < 0:
-		s.skip("all known bugs of "+name, "nats-server "+known[0][1:]+" or later")
+		s.recordSkipped("all known bugs of "+name, "nats-server "+known[0][1:]+" or later")
 	case !slices.Contains(known, v.Release):
-		s.skip("known bugs of "+name, "a newer chaos")
+		s.recordSkipped("known bugs of "+name, "a newer chaos")
 	}
 }
 
@@ -144,7 +144,7 @@ func (s *snapshot) bugLine(v release.Version, t threat) string {
 	const maxStreams = 3 // the finding's assets have all
 	line := t.Severity
 	if !t.certain() {
-		line += " if you use " + list(t.unseen) + " (not visible)"
+		line += " if you use " + list(t.unobserved) + " (not visible)"
 	}
 	line += ": " + t.What
 	var streams []string
@@ -173,7 +173,7 @@ func (t threat) proof(v release.Version) string {
 
 // upgrade names the nearest release without the threats. If that is of another line, it also names
 // a smaller step that ends the critical ones.
-func (f *fleet) upgrade(v release.Version, threats []threat) string {
+func (f *versionGroup) upgrade(v release.Version, threats []threat) string {
 	all := f.nearest(v, threats, threat.critical)
 	advice := "upgrade to " + all[1:]
 	urgent := func(t threat) bool { return t.critical() && t.certain() }
@@ -189,7 +189,7 @@ func (f *fleet) upgrade(v release.Version, threats []threat) string {
 
 // nearest returns the first release after v that has the fixes of all threats, and no bad bug. The
 // newest release has every fix.
-func (f *fleet) nearest(v release.Version, threats []threat, bad func(threat) bool) (next string) {
+func (f *versionGroup) nearest(v release.Version, threats []threat, bad func(threat) bool) (next string) {
 	for _, next = range serverbugs.Releases() {
 		unfixed := func(t threat) bool { return t.Affects(next) || semver.Compare(next, serverbugs.Fix(t.Bug, v)) < 0 }
 		if semver.Compare(next, v.String()) > 0 && !slices.ContainsFunc(threats, unfixed) &&

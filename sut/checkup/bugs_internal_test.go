@@ -88,7 +88,7 @@ func TestAdvisedReleasesAreBetter(t *testing.T) {
 	for _, name := range serverbugs.Releases() {
 		s, v := onRelease(name), release.Parse(name)
 		for _, found := range knownBugs(s) {
-			f, advised := s.fleet(name), release.Parse(strings.TrimPrefix(found.Fix, "upgrade to "))
+			f, advised := s.versionGroup(name), release.Parse(strings.TrimPrefix(found.Fix, "upgrade to "))
 			bad := func(t threat) bool { return t.critical() || t.Affects(v.Release) }
 			if advised.Release == "" || slices.ContainsFunc(f.threats(advised), bad) {
 				t.Errorf("%s: %s", name, found.Fix)

@@ -9,6 +9,10 @@ import (
 	"strings"
 )
 
+// This file checks how close servers and accounts are to their limits. Each check takes a snapshot
+// of what the cluster reported, and returns a Finding with one line of evidence for each limit that
+// is nearly reached, or no Finding if there is none.
+
 // Fractions of a limit at which usage becomes a warning, and critical.
 const (
 	warningUsage  = 0.80
@@ -35,7 +39,7 @@ func (f *Finding) addUsage(owner, resource string, used uint64, limit int64) boo
 func storageFull(s *snapshot) []Finding {
 	var f Finding
 	for _, n := range s.Nodes {
-		if n.JS != nil {
+		if n.JS != nil { // the jsz response; nil without JetStream
 			f.addUsage(n.Name, "disk", n.JS.Storage, n.JS.Config.MaxStorage)
 			f.addUsage(n.Name, "memory", n.JS.Memory, n.JS.Config.MaxMemory)
 		}
@@ -43,7 +47,7 @@ func storageFull(s *snapshot) []Finding {
 	if st := s.largestUnlimitedStream(); st != nil && len(f.Evidence) > 0 {
 		f.list(fmt.Sprintf("%s has %s, and no limit", s.label(st), size(st.State.Bytes)), st.asset())
 	}
-	return proven(f)
+	return withEvidence(f)
 }
 
 // accountFull finds accounts that are at or near their JetStream limits.
@@ -51,7 +55,7 @@ func accountFull(s *snapshot) []Finding {
 	streamsByAccount := map[streamKey][]*stream{}
 	for i := range s.Streams {
 		k := s.Streams[i].key()
-		k.name = ""
+		k.name = "" // the rest of the key identifies the account
 		streamsByAccount[k] = append(streamsByAccount[k], &s.Streams[i])
 	}
 	f := Finding{Severity: Warning}
@@ -60,7 +64,7 @@ func accountFull(s *snapshot) []Finding {
 			s.addTierUsage(&f, a, name, streamsByAccount[streamKey{realm: a.Realm, account: cmp.Or(a.ID, a.Name)}])
 		}
 	}
-	return proven(f)
+	return withEvidence(f)
 }
 
 // addTierUsage adds evidence for each limit of one account tier that is reached or nearly reached.
@@ -120,5 +124,5 @@ func connectionsFull(s *snapshot) []Finding {
 			lines = append(lines, fmt.Sprintf("%s has %d of %d connections", n.Name, n.Connections, n.MaxConn))
 		}
 	}
-	return found(lines)
+	return findingFrom(lines)
 }

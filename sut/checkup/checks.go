@@ -23,10 +23,10 @@ type check struct {
 
 // checks is the table of all checks. Findings of the same severity are listed in this order.
 var checks = slices.Concat(clusterChecks, topologyChecks, assignmentChecks,
-	streamChecks, interestChecks, releaseChecks, settingChecks)
+	streamChecks, subscriptionChecks, releaseChecks, settingChecks)
 
-// found makes a finding of its evidence, or none.
-func found(evidence []string) []Finding {
+// findingFrom makes a finding of its evidence, or none.
+func findingFrom(evidence []string) []Finding {
 	if len(evidence) == 0 {
 		return nil
 	}

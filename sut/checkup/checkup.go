@@ -39,7 +39,7 @@ func Run(ctx context.Context, sources []Source, ignore []string) (*Report, error
 		}
 		findings, passing := judge(s, ignore)
 		// What only the second look has reached is not confirmed yet.
-		again := looks == 1 && (passing || s.again) || looks == 2 && s.streamReporters() > before.streamReporters()
+		again := looks == 1 && (passing || s.needsAnother) || looks == 2 && s.streamReporters() > before.streamReporters()
 		if !again {
 			return s.report(findings, ignore), nil
 		}
@@ -98,7 +98,7 @@ func judge(s *snapshot, ignore []string) (findings []Finding, passing bool) {
 		for _, f := range c.judge(s) {
 			f.ID, f.Severity = c.id, cmp.Or(f.Severity, c.severity)
 			f.Problem, f.Fix = cmp.Or(f.Problem, c.problem), cmp.Or(f.Fix, c.fix)
-			f.Proof = cmp.Or(f.Proof, s.proof(f))
+			f.Proof = cmp.Or(f.Proof, s.demoCommand(f))
 			findings, passing = append(findings, f), passing || c.passes
 		}
 	}

@@ -28,7 +28,7 @@ var clusterChecks = []check{
 		fix: "check that both servers reach each other's cluster port, then restart one of them",
 	},
 	{
-		id: "unhealthy", about: "health checks", needs: serversAccess, passes: true, judge: unhealthy,
+		id: "unhealthy", about: "health checks", needs: serversAccess, passes: true, judge: healthzFindings,
 		severity: Warning, problem: "Servers report that they are not healthy",
 		fix: "read /healthz?details=true on the monitoring port, and the server's log",
 	},
@@ -183,7 +183,7 @@ func notAMember(s *snapshot) []Finding {
 				leader.Name, len(meta.Peers), meta.Size))
 		}
 	}
-	return found(lines)
+	return findingFrom(lines)
 }
 
 // missingRoutes counts the connections of each pair of servers. A route that serves a single
@@ -237,7 +237,9 @@ func clocksApart(s *snapshot) []Finding {
 	if d < apart {
 		return nil
 	}
-	return found([]string{fmt.Sprintf("%s is %s ahead of %s", ahead.Name, d.Round(100*time.Millisecond), behind.Name)})
+	return findingFrom([]string{
+		fmt.Sprintf("%s is %s ahead of %s", ahead.Name, d.Round(100*time.Millisecond), behind.Name),
+	})
 }
 
 func mixedVersions(s *snapshot) []Finding {
@@ -255,5 +257,5 @@ func mixedVersions(s *snapshot) []Finding {
 		}
 		lines = append(lines, v+" on "+names(on))
 	}
-	return found(lines)
+	return findingFrom(lines)
 }

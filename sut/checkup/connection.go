@@ -25,7 +25,7 @@ func (c Connection) look(ctx context.Context, s *snapshot) error {
 	nodes, err := c.discoverServers(ctx)
 	if c.Conn.IsClosed() {
 		err = cmp.Or(c.Conn.LastError(), nats.ErrConnectionClosed)
-		s.miss("a connection has ended", err.Error())
+		s.recordMissing("a connection has ended", err.Error())
 		return err
 	}
 	s.conns = append(s.conns, c)
@@ -39,7 +39,7 @@ func (c Connection) look(ctx context.Context, s *snapshot) error {
 	v := newAccountAPI(c).readAccount(ctx)
 	s.views = append(s.views, v)
 	if err != nil && outOfReach(v.listErr) && !outOfReach(err) { // it may well be the system account
-		s.miss("the servers", err.Error())
+		s.recordMissing("the servers", err.Error())
 	}
 	return nil
 }

@@ -6,18 +6,23 @@ import (
 	"time"
 )
 
-// This file checks each consumer against its stream. Every invariant receives a consumerView, in
-// which c is the consumer now, c.was is the consumer in the previous snapshot, and c.stream is its
-// stream. See invariant.go for why two snapshots are needed.
+// This file checks each consumer of a live cluster against its stream. A single reading cannot tell a stuck
+// consumer from a busy one, so the checks compare two snapshots, about two seconds apart (see invariant.go). Each
+// check receives a consumerView, in which c is the consumer now and c.was is the consumer in the previous snapshot.
 //
-// Note that Delivered.Consumer counts deliveries, including redeliveries, whereas Delivered.Stream
-// is the stream sequence that the consumer has advanced to.
+// A check returns violations, each with advice and evidence. STREAM and CONSUMER in the advice are replaced by
+// names. A violation has its check's severity, unless demoteToWarningIf lowers it to a warning.
+//
+// Note that Delivered.Consumer counts deliveries, including redeliveries, whereas Delivered.Stream is the stream
+// sequence that the consumer has advanced to.
 
 const (
-	maxStall        = 5 * time.Second // how long a busy server may take to deliver or store a message
+	stallThreshold  = 5 * time.Second // how long a busy server may take to deliver or store a message
 	maxPullInterval = time.Minute     // how long a polling client may pause between two pull requests
 )
 
+// consumerChecks are this file's entries in the table of checks.
+// "passes" marks a problem that may be transient, so that a second snapshot must confirm it.
 var consumerChecks = []check{
 	{
 		id: "consumer-ahead", about: "consumers against their streams", needs: accountAccess, passes: true,
@@ -79,15 +84,17 @@ func (c *consumerConfig) maxAckWait() time.Duration {
 
 // minUndelivered returns a lower bound on the number of messages that the consumer has yet to
 // deliver. It is computed from the stream's state, independently of the server's pending count.
-// Only messages that were already stored in the previous snapshot count, and every hole is assumed
-// to lie ahead of the consumer. The result is 0 if a filter or the deliver policy makes the number
-// unknowable.
+// Only messages that were already stored in the previous snapshot count, and every hole (a deleted
+// sequence within the stream) is assumed to lie ahead of the consumer. The result is 0 if a filter or
+// the deliver policy makes the number unknowable.
 func (c consumerView) minUndelivered() uint64 {
 	started := c.Config.DeliverPolicy == "all" || c.Delivered.Consumer > 0
 	if !started || c.Config.DeliverPolicy == "last_per_subject" || !c.stream.Config.coveredBy(c.Config.filters()) {
 		return 0
 	}
-	return subOrZero(c.stream.was.State.Last, max(c.Delivered.Stream, c.stream.State.firstSeq()-1)+c.stream.State.holes())
+	// For example, if the stream ended at 100 and has 5 holes, a consumer at 80 has at least 15 to go.
+	doneUpTo := max(c.Delivered.Stream, c.stream.State.firstSeq()-1) // delivered, or no longer stored
+	return subOrZero(c.stream.was.State.Last, doneUpTo+c.stream.State.interiorDeletes())
 }
 
 // reloadAdvice returns advice on how to make the consumer reload its state.
@@ -103,7 +110,9 @@ func (c consumerView) reloadAdvice() string {
 // reads from that replica. A consumer that is waiting for a future start sequence is allowed.
 func consumerAhead(c consumerView) []violation {
 	last := c.stream.State.Last
-	reached := min(max(c.Delivered.Stream, c.AckFloor.Stream), max(c.was.Delivered.Stream, c.was.AckFloor.Stream))
+	positionNow := max(c.Delivered.Stream, c.AckFloor.Stream)
+	positionBefore := max(c.was.Delivered.Stream, c.was.AckFloor.Stream)
+	reached := min(positionNow, positionBefore) // in both snapshots
 	if c.Group != nil && c.stream.replicaOn(c.Group.Leader) != nil {
 		last = max(last, c.stream.replicaOn(c.Group.Leader).State.Last)
 	}
@@ -111,42 +120,47 @@ func consumerAhead(c consumerView) []violation {
 	if reached <= last || awaitingStart {
 		return nil
 	}
-	return violated("the stream has lost its end or began again; save its messages (`nats stream backup STREAM DIR`), "+
-		"then create CONSUMER again", "it is at sequence %d, and the stream ends at %d", reached, last)
+	return newViolations(
+		"the stream has lost its end or began again; save its messages (`nats stream backup STREAM DIR`), "+
+			"then create CONSUMER again", "it is at sequence %d, and the stream ends at %d", reached, last)
 }
 
 // clientsStarved reports whether clients were waiting in both snapshots and the consumer, although
-// not throttled, made no progress in between.
+// not throttled, had no delivery and no ack in between.
 func (c consumerView) clientsStarved() bool {
 	return c.hasClient() && c.was.hasClient() && c.sameProgress(c.was) && !c.throttled()
 }
 
 // notDelivering finds a consumer that has new messages, waiting clients and room for more unacked
-// messages, but has delivered nothing for maxStall.
+// messages, but has delivered nothing for stallThreshold.
 func notDelivering(c consumerView) []violation {
-	pending := max(min(c.Pending, c.was.Pending), c.minUndelivered())
-	if pending == 0 || !c.clientsStarved() || c.atMaxAckPending() || c.age(c.Delivered.Active) < maxStall {
+	reportedPending := min(c.Pending, c.was.Pending)    // in both snapshots
+	pending := max(reportedPending, c.minUndelivered()) // the server's count may be too low
+	if pending == 0 || !c.clientsStarved() || c.atMaxAckPending() || c.timeSince(c.Delivered.ActiveAt) < stallThreshold {
 		return nil
 	}
+	// The server pauses a push consumer until its client answers flow control, so the client may be at fault.
 	if c.Config.FlowControl {
-		return warnOnlyIf(true, violated("see that the client of CONSUMER reads, and may publish to $JS.FC.>",
+		return demoteToWarningIf(true, newViolations("see that the client of CONSUMER reads, and may publish to $JS.FC.>",
 			"%d messages wait for an answer to flow control", pending))
 	}
 	// If the stream's state does not confirm that messages are waiting, as with a filter, the only
 	// fault may be the server's pending count.
 	countMayBeWrong := c.stream.State.Msgs == 0 || c.minUndelivered() == 0 && c.stream.State.removed() > 0
-	return warnOnlyIf(countMayBeWrong,
-		violated(c.reloadAdvice(), "%d messages wait behind sequence %d", pending, c.Delivered.Stream))
+	return demoteToWarningIf(countMayBeWrong,
+		newViolations(c.reloadAdvice(), "%d messages wait behind sequence %d", pending, c.Delivered.Stream))
 }
 
 // notRedelivering finds a consumer whose unacked messages are long overdue for redelivery. This is
 // only a warning, because the delay of a nak is not visible in the consumer info.
 func notRedelivering(c consumerView) []violation {
-	idle := c.age(c.lastActive())
-	if c.AckPending == 0 || c.atMaxAckPending() || !c.clientsStarved() || idle < c.Config.maxAckWait()+maxSilence {
+	idle := c.timeSince(c.lastActive())
+	// A consumer at max_ack_pending is left to ackWindowFull. maxPeerSilence (30 s) is a margin against false
+	// positives.
+	if c.AckPending == 0 || c.atMaxAckPending() || !c.clientsStarved() || idle < c.Config.maxAckWait()+maxPeerSilence {
 		return nil
 	}
-	return warnOnlyIf(true, violated("unless clients have asked for this delay with a nak, "+c.reloadAdvice(),
+	return demoteToWarningIf(true, newViolations("unless clients have asked for this delay with a nak, "+c.reloadAdvice(),
 		"%d unacknowledged messages were not delivered again for %s; the ack wait is %s",
 		c.AckPending, short(idle), short(c.Config.maxAckWait())))
 }
@@ -160,19 +174,23 @@ func ackWindowFull(c consumerView) []violation {
 	if !stayedFull || moved || c.Pending == 0 || c.Paused {
 		return nil
 	}
-	idle, wait := c.age(c.AckFloor.Active), c.Config.maxAckWait()
-	withinAckWait := c.Redelivered == 0 && c.age(c.Delivered.Active) < wait
+	sinceAck := c.timeSince(c.AckFloor.ActiveAt)
+	ackWait := c.Config.maxAckWait()
+	withinAckWait := c.Redelivered == 0 && c.timeSince(c.Delivered.ActiveAt) < ackWait
 	oneAtATime := c.Config.MaxAckPending == 1
-	ackedLately := c.AckFloor.Active > 0 && (idle < maxStall || oneAtATime && idle < maxSilence)
+	// With max_ack_pending 1 the window is full whenever a handler runs, so allow the longer maxPeerSilence (30 s).
+	ackedLately := c.AckFloor.ActiveAt > 0 && (sinceAck < stallThreshold || oneAtATime && sinceAck < maxPeerSilence)
 	if withinAckWait && ackedLately {
 		return nil
 	}
 	inUse := c.hasClient() || c.Delivered.Consumer > c.was.Delivered.Consumer
-	return warnOnlyIf(withinAckWait || !inUse || idle < wait+maxStall,
-		violated("find out why the clients do not acknowledge: `nats consumer info STREAM CONSUMER`; "+
+	// This is critical only if clients are present and have not acked for longer than the ack wait.
+	mayBeHarmless := withinAckWait || !inUse || sinceAck < ackWait+stallThreshold
+	return demoteToWarningIf(mayBeHarmless,
+		newViolations("find out why the clients do not acknowledge: `nats consumer info STREAM CONSUMER`; "+
 			"max_deliver ends the redelivery of messages that always fail",
 			"%d of %d unacknowledged, no ack for %s, ack floor at %d, %d more wait",
-			c.AckPending, c.Config.MaxAckPending, short(idle), c.AckFloor.Stream, c.Pending))
+			c.AckPending, c.Config.MaxAckPending, short(sinceAck), c.AckFloor.Stream, c.Pending))
 }
 
 // removedBeforeDelivery finds a consumer whose next messages were removed by a stream limit. It
@@ -182,11 +200,12 @@ func removedBeforeDelivery(c consumerView) []violation {
 	cfg := &c.stream.Config
 	missed := subOrZero(c.stream.was.State.firstSeq(), c.Delivered.Stream+1)
 	limited := cfg.MaxAge > 0 || cfg.Discard != "new" && (cfg.MaxMsgs > 0 || cfg.MaxBytes > 0)
-	if missed == 0 || !limited || c.Delivered.Consumer == 0 || cfg.MaxMsgsPer > 0 || cfg.AllowRollup ||
-		!cfg.coveredBy(c.Config.filters()) {
+	replacesMessages := cfg.MaxMsgsPer > 0 || cfg.AllowRollup
+	started := c.Delivered.Consumer > 0
+	if missed == 0 || !limited || !started || replacesMessages || !cfg.coveredBy(c.Config.filters()) {
 		return nil
 	}
-	return violated("add clients to CONSUMER, or raise the limits: `nats stream edit STREAM`",
+	return newViolations("add clients to CONSUMER, or raise the limits: `nats stream edit STREAM`",
 		"the stream removed %d messages after sequence %d before they were delivered", missed, c.Delivered.Stream)
 }
 
@@ -194,12 +213,15 @@ func removedBeforeDelivery(c consumerView) []violation {
 // has made deliveries.
 func tooFewDeliveries(c consumerView) []violation {
 	st := c.stream.State
-	passed := subOrZero(min(c.was.Delivered.Stream, c.Delivered.Stream)+1, st.firstSeq()+st.holes())
+	// passed is a lower bound on the stored messages up to the consumer's position: every hole is
+	// assumed to lie in that range.
+	position := min(c.was.Delivered.Stream, c.Delivered.Stream)
+	passed := subOrZero(position+1, st.firstSeq()+st.interiorDeletes())
 	if c.Config.DeliverPolicy != "all" || passed <= c.Delivered.Consumer || c.Delivered.Stream > st.Last ||
 		!c.stream.Config.coveredBy(c.Config.filters()) {
 		return nil
 	}
-	return violated("unless CONSUMER was reset or had another filter, read the messages with a new consumer: "+
+	return newViolations("unless CONSUMER was reset or had another filter, read the messages with a new consumer: "+
 		"`nats consumer add STREAM`", "it has passed %d messages with %d deliveries", passed, c.Delivered.Consumer)
 }
 
@@ -213,29 +235,30 @@ func consumerMiscounts(c consumerView) []violation {
 	maxPending := min(st.Msgs, st.Last-c.Delivered.Stream)
 	switch {
 	case c.AckFloor.Stream > c.Delivered.Stream || c.AckFloor.Consumer > c.Delivered.Consumer:
-		return violated(c.reloadAdvice(), "its ack floor is at delivery %d and sequence %d, after %s",
+		return newViolations(c.reloadAdvice(), "its ack floor is at delivery %d and sequence %d, after %s",
 			c.AckFloor.Consumer, c.AckFloor.Stream, c.describeProgress())
 	case !c.stream.unchanged() || c.Pending != c.was.Pending:
-		return nil
+		return nil // the cases below compare counters that were read at different moments
 	case c.Pending > maxPending:
-		return violated(c.reloadAdvice(), "it counts %d undelivered messages of at most %d", c.Pending, maxPending)
+		return newViolations(c.reloadAdvice(), "it counts %d undelivered messages of at most %d", c.Pending, maxPending)
 	case c.Pending < c.minUndelivered() && !c.throttled():
-		return violated(c.reloadAdvice(), "it counts %d undelivered messages of at least %d", c.Pending, c.minUndelivered())
-	case c.AckPending > 0 && uint64(c.AckPending) > st.Msgs && c.age(c.Delivered.Active) > c.Config.maxAckWait():
-		return violated(c.reloadAdvice(), "it waits for %d acks, and the stream has %d messages", c.AckPending, st.Msgs)
+		return newViolations(c.reloadAdvice(),
+			"it counts %d undelivered messages of at least %d", c.Pending, c.minUndelivered())
+	case c.AckPending > 0 && uint64(c.AckPending) > st.Msgs && c.timeSince(c.Delivered.ActiveAt) > c.Config.maxAckWait():
+		return newViolations(c.reloadAdvice(), "it waits for %d acks, and the stream has %d messages", c.AckPending, st.Msgs)
 	}
 	return nil
 }
 
 // consumerIdle finds a consumer that has pending messages and is paused or has no client.
 func consumerIdle(c consumerView) []violation {
-	switch idle := c.age(c.lastActive()); {
+	switch idle := c.timeSince(c.lastActive()); {
 	case c.Pending == 0:
 	case c.Paused:
-		return violated("`nats consumer resume STREAM CONSUMER`", "paused until %v, %d messages wait",
+		return newViolations("`nats consumer resume STREAM CONSUMER`", "paused until %v, %d messages wait",
 			c.Config.PauseUntil, c.Pending)
 	case !c.hasClient() && !c.was.hasClient() && c.was.Pending > 0 && c.sameProgress(c.was) && idle > maxPullInterval:
-		return violated("start or restart the clients of CONSUMER", "no client asks, %d messages wait", c.Pending)
+		return newViolations("start or restart the clients of CONSUMER", "no client asks, %d messages wait", c.Pending)
 	}
 	return nil
 }

@@ -10,6 +10,9 @@ import (
 // only in part is never reported as healthy. The expected numbers come from what the responding
 // servers say about the others: routes, gateways, leaf node connections, the meta group's peers and
 // JetStream's totals. Whatever is expected but absent is recorded in the snapshot's gaps.
+//
+// A snapshot is what the cluster reported at one moment. It has two kinds of gap: s.recordMissing makes the report
+// incomplete, and s.recordSkipped, for a lack of access, does not.
 
 // nameAndIDSet returns the set of the nodes' names and IDs. The set includes "", so that a
 // neighbour without a name is never waited for or reported as silent.
@@ -23,10 +26,11 @@ func nameAndIDSet(nodes []node) map[string]bool {
 
 // silentNeighbours returns the servers that nodes are connected to but that are not in nodes, by
 // name if it is known and otherwise by ID. Gateway connections reveal only IDs. A leaf node counts
-// only if askedAll is set and it is connected in the system account, because only then has it
-// received the request.
+// only if the request went to every server (askedAll), not just to a list of monitoring URLs, and the
+// leaf node is connected in the system account. Only then has it received the request.
 func silentNeighbours(nodes []node, askedAll bool) (silent []string) {
-	known, neighbours := nameAndIDSet(nodes), map[string]string{}
+	known := nameAndIDSet(nodes)
+	neighbours := map[string]string{} // display names by ID; a leaf node has its name as the key
 	for i := range nodes {
 		n := &nodes[i]
 		for _, r := range n.Routes {
@@ -55,19 +59,24 @@ func silentNeighbours(nodes []node, askedAll bool) (silent []string) {
 // computeCoverage counts the examined and the expected servers, accounts, streams and consumers. It
 // records those that were not examined in the snapshot's gaps.
 func (s *snapshot) computeCoverage() Coverage {
-	c := Coverage{Servers: s.countServers(), Accounts: Count{len(s.Accounts), len(s.Accounts) + s.unread.accounts}}
-	c.Streams.Expected, c.Consumers.Expected = len(s.Streams)+s.unread.streams, s.unread.consumers
+	// s.unread counts the items that are known only by their number.
+	c := Coverage{
+		Servers:   s.countServers(),
+		Accounts:  Count{Examined: len(s.Accounts), Expected: len(s.Accounts) + s.unread.accounts},
+		Streams:   Count{Expected: len(s.Streams) + s.unread.streams},
+		Consumers: Count{Expected: s.unread.consumers},
+	}
 	for i := range s.Streams {
 		st := &s.Streams[i]
-		if nameOnly(st.Group) {
-			s.miss("the stream "+s.label(st), "none of its servers answers for it")
+		if isPlaceholderGroup(st.Group) {
+			s.recordMissing("the stream "+s.label(st), "none of its servers answers for it")
 		} else {
 			c.Streams.Examined++
 		}
 		s.countConsumers(st, &c.Consumers)
 	}
 	for _, o := range s.Offline {
-		s.miss("the "+o.String(), "it is offline")
+		s.recordMissing("the "+o.String(), "it is offline")
 		if o.Consumer == "" {
 			c.Streams.Expected++
 		} else {
@@ -89,15 +98,15 @@ func (s *snapshot) computeCoverage() Coverage {
 // counts only if it was also unresponsive in the previous snapshot, because consumer lists also
 // name consumers that are just being created or deleted.
 func (s *snapshot) countConsumers(st *stream, n *Count) {
-	was := cmp.Or(s.before.find(st.key()), st)
+	was := cmp.Or(s.before.find(st.key()), st) // without an earlier state, use the current one
 	for _, c := range st.Consumers {
 		at, known := slices.BinarySearchFunc(was.Consumers, c, compareConsumers)
 		switch {
-		case !nameOnly(c.Group):
+		case !isPlaceholderGroup(c.Group):
 			n.Examined++
-		case nameOnly(st.Group):
-		case known && nameOnly(was.Consumers[at].Group):
-			s.miss("the consumer "+c.Name+" of "+s.label(st), "none of its servers answers for it")
+		case isPlaceholderGroup(st.Group): // expected, but the whole stream is already recorded as missing
+		case known && isPlaceholderGroup(was.Consumers[at].Group):
+			s.recordMissing("the consumer "+c.Name+" of "+s.label(st), "none of its servers answers for it")
 		default:
 			continue
 		}
@@ -120,9 +129,11 @@ func (s *snapshot) streamReporters() (n int) {
 	return n
 }
 
-// nameOnly reports whether g is the empty placeholder group of a stream or consumer that was listed
+// isPlaceholderGroup reports whether g is the empty placeholder group of a stream or consumer that was listed
 // by name, but for which no server responded.
-func nameOnly(g *group) bool { return g != nil && g.Name == "" && g.Leader == "" && len(g.Peers) == 0 }
+func isPlaceholderGroup(g *raftGroup) bool {
+	return g != nil && g.Name == "" && g.Leader == "" && len(g.Peers) == 0
+}
 
 // endpointTopics says, for use in the report, what each monitoring endpoint describes.
 var endpointTopics = map[string]string{
@@ -133,7 +144,7 @@ var endpointTopics = map[string]string{
 // failed does not count as examined.
 func (s *snapshot) countServers() Count {
 	known := nameAndIDSet(s.Nodes)
-	c := Count{len(s.Nodes), len(s.Nodes) + s.countAbsentServers() + s.countReplicaHosts()}
+	c := Count{Examined: len(s.Nodes), Expected: len(s.Nodes) + s.countAbsentServers() + s.countReplicaHosts()}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		if n.Failed["jsz"] != nil {
@@ -142,14 +153,15 @@ func (s *snapshot) countServers() Count {
 		for endpoint, err := range n.Failed {
 			what := "the " + endpointTopics[endpoint] + " of " + shortName(n.Name)
 			if endpoint == "jsz" {
-				s.miss(what, err.Error()) // even if denied: almost every check needs the streams
+				s.recordMissing(what, err.Error()) // even if denied: almost every check needs the streams
 			} else {
 				s.addFailure(what, err)
 			}
 		}
 		for _, l := range n.Leaves {
 			if !known[l.Remote] && !slices.Contains(s.Silent, l.Remote) {
-				s.skip("the server "+shortName(l.Remote), "a leaf node connection of the system account, or --monitor for it")
+				s.recordSkipped("the server "+shortName(l.Remote),
+					"a leaf node connection of the system account, or --monitor for it")
 			}
 		}
 	}
@@ -168,7 +180,7 @@ func (s *snapshot) countReplicaHosts() (n int) {
 			if !known[name] {
 				known[name] = true
 				n++
-				s.skip("the server "+shortName(name), s.needs(serversAccess))
+				s.recordSkipped("the server "+shortName(name), s.needs(serversAccess))
 			}
 		}
 	}
@@ -183,12 +195,15 @@ func (s *snapshot) countAbsentServers() int {
 	if !s.askedAll {
 		why = "no answer at any URL of --monitor"
 	}
-	absent, members := s.absentMetaPeers()
-	if members > 0 && slices.ContainsFunc(s.Accounts, func(a account) bool { return !a.listed }) {
-		s.miss("streams and consumers that only the absent servers hold", "only a user of their account can list them")
+	absent, atLeast := s.absentMetaPeers()
+	if atLeast > 0 && slices.ContainsFunc(s.Accounts, func(a account) bool { return !a.listed }) {
+		s.recordMissing("streams and consumers that only the absent servers hold",
+			"only a user of their account can list them")
 	}
-	if nameless := members - len(absent); nameless > len(s.Silent) {
-		s.miss(count(nameless, "member", "members")+" of the meta group", why)
+	// Members that are known only from the group's size get a line, unless they may be among s.Silent, the servers that
+	// others are connected to but that did not respond.
+	if nameless := atLeast - len(absent); nameless > len(s.Silent) {
+		s.recordMissing(count(nameless, "member", "members")+" of the meta group", why)
 	}
 	var bareIDs []string
 	for _, name := range s.Silent {
@@ -202,18 +217,18 @@ func (s *snapshot) countAbsentServers() int {
 	// server could appear twice, by name and by ID.
 	absent = sortedUnique(absent)
 	if len(s.Silent) > len(absent) {
-		members = max(members, len(s.Silent))
+		atLeast = max(atLeast, len(s.Silent))
 		absent = append(absent, bareIDs...)
 	} else {
-		members = max(members, len(absent))
+		atLeast = max(atLeast, len(absent))
 	}
 	for _, name := range absent {
-		s.miss("the server "+shortName(name), why)
+		s.recordMissing("the server "+shortName(name), why)
 	}
-	for _, dead := range s.Dead {
-		s.miss("a monitoring port", dead)
+	for _, dead := range s.Dead { // the monitoring URLs that failed
+		s.recordMissing("a monitoring port", dead)
 	}
-	return max(members, len(s.Dead))
+	return max(atLeast, len(s.Dead))
 }
 
 // serverIDLength is the length of a server ID, which is a public NKey.
@@ -228,7 +243,7 @@ func (s *snapshot) absentMetaPeers() (absent []string, total int) {
 		if !hasLeader {
 			reporter = members[0]
 		}
-		present := nameAndIDSet(members) // per group, because another realm may use the same names
+		present := nameAndIDSet(members) // per group, because another meta group may use the same names
 		absentBefore := len(absent)
 		absentBySize := reporter.JS.Meta.Size - len(members)
 		for _, name := range sortedUnique(reporter.metaMembers()) {
@@ -242,7 +257,7 @@ func (s *snapshot) absentMetaPeers() (absent []string, total int) {
 			}
 			absentBySize-- // the server responded, but without JetStream data
 			if s.Nodes[at].Failed["jsz"] == nil {
-				s.miss("the streams of "+name, "it is a member of the meta group, and its JetStream is off")
+				s.recordMissing("the streams of "+name, "it is a member of the meta group, and its JetStream is off")
 			}
 		}
 		// A leader names all of its peers. In older releases, a follower reports only the group's size.
@@ -258,8 +273,8 @@ func (s *snapshot) absentMetaPeers() (absent []string, total int) {
 // otherwise as missing.
 func (g *gaps) addFailure(what string, err error) {
 	if errors.Is(err, errDenied) {
-		g.skip(what, "a user with more permissions")
+		g.recordSkipped(what, "a user with more permissions")
 	} else {
-		g.miss(what, err.Error())
+		g.recordMissing(what, err.Error())
 	}
 }

@@ -9,6 +9,10 @@ import (
 	"time"
 )
 
+// This file describes a running cluster for 'chaos init', which writes an experiment that imitates
+// it. It takes the same snapshot of the cluster as a checkup but runs no checks. With
+// snapshot.verbatim set, each stream and consumer keeps the server's JSON in its raw field.
+
 // Deployment describes the servers, streams and consumers of a running cluster.
 type Deployment struct {
 	Nodes   []DeployedNode
@@ -61,7 +65,8 @@ func (c Connection) Deployment(ctx context.Context) (d Deployment, err error) {
 			d.Unknown = append(d.Unknown, "the streams of "+n.Name+": "+err.Error())
 		}
 	}
-	if s.noStreams != "" {
+	// s.misses is what the cluster failed to report, and the skipped groups are what the user may not read.
+	if s.whyNoStreams != "" {
 		d.Unknown = append(d.Unknown, s.needs(accountAccess))
 	} else {
 		d.Unknown = append(d.Unknown, s.misses...)
@@ -84,7 +89,7 @@ func (c Connection) Deployment(ctx context.Context) (d Deployment, err error) {
 // pingServers returns the servers that respond to discoveryRequest, by ID. The result is empty if
 // the user may not send the request.
 func (c Connection) pingServers(ctx context.Context) map[string]DeployedNode {
-	const pause = 250 * time.Millisecond
+	const pause = 250 * time.Millisecond // stop collecting when no server has answered for this long
 	call, err := c.broadcast(ctx, discoveryRequest.message("PING"))
 	if err != nil {
 		return nil
@@ -108,7 +113,10 @@ func (s *snapshot) deployedNodes(connected DeployedNode, answers map[string]Depl
 			Domain: connected.Domain}
 	}
 	for _, n := range answers {
-		n.Leaf = n.Name != connected.Name && (n.Domain != connected.Domain || n.Cluster == "" || n.Cluster == n.Name)
+		// A leaf node has another domain, or no cluster, or a cluster that is named after itself.
+		looksLikeLeaf := n.Domain != connected.Domain || n.Cluster == "" || n.Cluster == n.Name
+		n.Leaf = n.Name != connected.Name && looksLikeLeaf
+		// askedAll means that the servers were read through the system account, which shows their settings.
 		if at := slices.IndexFunc(s.Nodes, func(x node) bool { return x.ID == n.ID }); at >= 0 && s.askedAll {
 			n.copySettings(s.Nodes[at])
 		}
@@ -121,6 +129,7 @@ func (s *snapshot) deployedNodes(connected DeployedNode, answers map[string]Depl
 // repeat.
 func (s *snapshot) streamPeers(cluster string) (names []string) {
 	for _, st := range s.Streams {
+		// Group.Name is the cluster's name, as in the server's ClusterInfo.
 		if g := st.Group; g != nil && cluster != "" && g.Name == cluster && g.Leader != "" {
 			names = append(names, g.Leader)
 			for _, p := range g.Peers {
@@ -148,8 +157,9 @@ func (d *Deployment) addStream(st stream) {
 		d.Unknown = append(d.Unknown, "the stream "+st.Config.Name+": its leader does not answer")
 		return
 	}
-	out := DeployedStream{Name: st.Config.Name, Node: cmp.Or(st.Group, &group{}).Leader, Info: st.raw}
-	if st.Account != "$G" && st.api == nil {
+	out := DeployedStream{Name: st.Config.Name, Node: cmp.Or(st.Group, &raftGroup{}).Leader, Info: st.raw}
+	ownAccount := st.api != nil // only streams of the connected user's account have a JetStream API handle
+	if st.Account != "$G" && !ownAccount {
 		out.Account = st.Account
 	}
 	for _, c := range st.Consumers {

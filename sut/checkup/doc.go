@@ -1,6 +1,6 @@
 // Package checkup inspects a running NATS cluster and reports problems that cause, or are about to
-// cause, data loss or an outage. It implements 'chaos check'; README.md is the user's guide and
-// CHECKS.md lists the checks.
+// cause, data loss or an outage. It implements 'chaos check'; docs/check.md is the user's guide
+// and lists the checks.
 //
 // A checkup only reads. It uses the monitoring endpoints, over HTTP ([Monitor]) or through the
 // system account ([Connection]), and read-only JetStream API calls. [RunArchive] reads the same

@@ -21,7 +21,7 @@ const (
 // needs says how to get the access.
 func (s *snapshot) needs(a access) string {
 	if a == accountAccess {
-		return "the list of the account's streams (" + s.noStreams + ")"
+		return "the list of the account's streams (" + s.whyNoStreams + ")"
 	}
 	return "a user of the system account (--creds, --nkey), or --monitor http://HOST:8222 for each server"
 }
@@ -39,18 +39,18 @@ type snapshot struct {
 	Offline     []offlineAsset
 	Unavailable []string // refusals of the JetStream API for want of a meta leader
 
-	askedAll  bool      // every server of the cluster was asked, not only those that are named
-	noStreams string    // why the streams of the account could not be listed
-	before    *snapshot // an earlier look; nil at the first
-	recorded  bool      // the answers come from a file, so there is no second look
-	again     bool      // a check wants a second look, although it has found nothing yet
-	conns     []Connection
-	index     streamIndex
-	verbatim  bool                                       // streams and consumers keep the words of the servers
-	views     []*accountView                             // until they are added
-	unread    struct{ accounts, streams, consumers int } // known only by their number
-	idle      map[streamKey]bool                         // see [probeOfflineStreams]
-	noneIdle  bool                                       // so the next look need not ask
+	askedAll     bool      // every server of the cluster was asked, not only those that are named
+	whyNoStreams string    // why the streams of the account could not be listed
+	before       *snapshot // an earlier look; nil at the first
+	recorded     bool      // the answers come from a file, so there is no second look
+	needsAnother bool      // a check wants a second look, although it has found nothing yet
+	conns        []Connection
+	index        streamIndex
+	verbatim     bool                                       // streams and consumers keep the words of the servers
+	views        []*accountView                             // until they are added
+	unread       struct{ accounts, streams, consumers int } // known only by their number
+	notRunning   map[streamKey]bool                         // see [probeOfflineStreams]
+	allRunning   bool                                       // so the next look need not ask
 	gaps
 }
 
@@ -64,15 +64,15 @@ type stream struct {
 	api    *accountAPI // nil without a user of its account
 	Copies []replica   // empty unless a server that holds one was asked
 
-	unlisted bool     // a complete list of its account lacks it
-	unheard  []string // its subjects that the leader has no subscription for
+	unlisted     bool     // a complete list of its account lacks it
+	unsubscribed []string // its subjects that the leader has no subscription for
 }
 
 // replica is one node's own replica of a stream.
 type replica struct {
 	Node      string
 	State     streamState
-	Group     *group         // as this node sees it
+	Group     *raftGroup     // as this node sees it
 	Consumers []consumerInfo // this node's own replicas, by name
 	Created   timestamp
 	Config    *streamConfig
@@ -83,8 +83,8 @@ type account struct {
 	Realm, Domain, Name, ID string
 	Tiers                   map[string]tier // "R1", "R3" and so on, or "" alone
 
-	knownTo *node // nil without access to the servers
-	listed  bool  // one of its users has listed all its streams
+	reportedBy *node // nil without access to the servers
+	listed     bool  // one of its users has listed all its streams
 }
 
 type accountKey struct{ realm, id string }

@@ -15,6 +15,10 @@ import (
 //
 // Some features cannot be observed, either at all or with the user's access, so there are three
 // outcomes: not exposed, possibly exposed and certainly exposed. See [exposure].
+//
+// Access is how much the user can see: a server's INFO message, then one account's streams, then,
+// with serversAccess, every server's monitoring data. A node is a server, and a stream's Copies are
+// the replicas that servers have reported.
 
 // feature is a precondition of a known bug. Its stream and server functions detect it. A feature
 // that has neither cannot be observed.
@@ -80,10 +84,14 @@ func withStreamFeatures(all map[string]feature) map[string]feature {
 	return all
 }
 
-// bugSettings converts the stream and its consumers to the form against which bugs are matched. If
+// bugMatchConfig converts the stream and its consumers to the form against which bugs are matched. If
 // the stream has consumers but none could be listed, one consumer with empty settings stands in.
-func (st *stream) bugSettings() *serverbugs.Stream {
-	s := &serverbugs.Stream{Consumers: make([]serverbugs.Consumer, max(len(st.Consumers), min(st.State.Consumers, 1)))}
+func (st *stream) bugMatchConfig() *serverbugs.Stream {
+	consumers := len(st.Consumers)
+	if consumers == 0 && st.State.Consumers > 0 {
+		consumers = 1
+	}
+	s := &serverbugs.Stream{Consumers: make([]serverbugs.Consumer, consumers)}
 	config, _ := json.Marshal(st.Config) // both types use the server's JSON keys
 	_ = json.Unmarshal(config, s)
 	for i := range st.Consumers {
@@ -95,21 +103,21 @@ func (st *stream) bugSettings() *serverbugs.Stream {
 	return s
 }
 
-// fleet is the set of servers that run one nats-server version, with the streams that they may
+// versionGroup is the set of servers that run one nats-server version, with the streams that they may
 // hold.
-type fleet struct {
+type versionGroup struct {
 	access   access
-	complete bool // streams is known to hold all of the fleet's streams
+	complete bool // streams is known to hold all of the group's streams
 	nodes    []*node
 	streams  []*stream
 	settings map[*stream]*serverbugs.Stream
 	cache    map[string]exposure // results of exposureTo; many bugs need the same features
 }
 
-// fleet returns the fleet for a version. A stream whose replicas are unknown belongs to every
-// fleet.
-func (s *snapshot) fleet(version string) *fleet {
-	f := &fleet{access: s.Access, cache: map[string]exposure{}, settings: map[*stream]*serverbugs.Stream{}}
+// versionGroup returns the group for a version. A stream whose replicas are unknown belongs to every
+// group.
+func (s *snapshot) versionGroup(version string) *versionGroup {
+	f := &versionGroup{access: s.Access, cache: map[string]exposure{}, settings: map[*stream]*serverbugs.Stream{}}
 	f.complete = s.Access == serversAccess && len(s.misses) == 0
 	inFleet := map[string]bool{}
 	for i := range s.Nodes {
@@ -122,37 +130,37 @@ func (s *snapshot) fleet(version string) *fleet {
 		st := &s.Streams[i]
 		if len(st.Copies) == 0 || slices.ContainsFunc(st.Copies, func(r replica) bool { return inFleet[r.Node] }) {
 			f.streams = append(f.streams, st)
-			f.settings[st] = st.bugSettings()
+			f.settings[st] = st.bugMatchConfig()
 		}
 	}
 	return f
 }
 
-// exposure says whether a fleet uses all the features that a bug needs.
+// exposure says whether a versionGroup uses all the features that a bug needs.
 type exposure struct {
-	possible bool      // no needed feature was ruled out
-	unseen   []string  // names of the needed features that could not be observed
-	streams  []*stream // the affected streams; empty if only server features are needed
+	possible   bool      // no needed feature was ruled out
+	unobserved []string  // names of the needed features that could not be observed
+	streams    []*stream // the affected streams; empty if only server features are needed
 }
 
-func (e exposure) certain() bool { return e.possible && len(e.unseen) == 0 }
+func (e exposure) certain() bool { return e.possible && len(e.unobserved) == 0 }
 
-// exposureTo returns the fleet's exposure to a bug that needs the given feature keywords.
-func (f *fleet) exposureTo(needs []string) exposure {
+// exposureTo returns the group's exposure to a bug that needs the given feature keywords.
+func (f *versionGroup) exposureTo(needs []string) exposure {
 	key := strings.Join(needs, " ")
 	e, ok := f.cache[key]
 	if !ok {
 		servers := f.serverExposure(needs)
 		e = f.streamExposure(needs)
 		e.possible = e.possible && servers.possible
-		e.unseen = append(e.unseen, servers.unseen...)
+		e.unobserved = append(e.unobserved, servers.unobserved...)
 		f.cache[key] = e
 	}
 	return e
 }
 
 // serverExposure looks for one server that has all the server features in needs.
-func (f *fleet) serverExposure(needs []string) (e exposure) {
+func (f *versionGroup) serverExposure(needs []string) (e exposure) {
 	nodes := slices.Clone(f.nodes)
 	for _, keyword := range needs {
 		ft := features[keyword]
@@ -160,8 +168,9 @@ func (f *fleet) serverExposure(needs []string) (e exposure) {
 		if observable {
 			nodes = slices.DeleteFunc(nodes, func(n *node) bool { return !ft.server(n) })
 		}
+		// Stream features are left to streamExposure, and common features are assumed.
 		if ft.unconfirmable || !observable && ft.stream == nil && !ft.common {
-			e.unseen = append(e.unseen, ft.name)
+			e.unobserved = append(e.unobserved, ft.name)
 		}
 	}
 	e.possible = len(nodes) > 0
@@ -169,8 +178,8 @@ func (f *fleet) serverExposure(needs []string) (e exposure) {
 }
 
 // streamExposure looks for streams that have all the stream features in needs. If there are none,
-// the bug is ruled out only if all of the fleet's streams are known.
-func (f *fleet) streamExposure(needs []string) exposure {
+// the bug is ruled out only if all of the group's streams are known.
+func (f *versionGroup) streamExposure(needs []string) exposure {
 	var unseen []string
 	streams := slices.Clone(f.streams)
 	needed := false // whether needs has any stream feature
@@ -178,6 +187,7 @@ func (f *fleet) streamExposure(needs []string) exposure {
 		if ft := features[keyword]; ft.stream != nil {
 			needed = true
 			streams = slices.DeleteFunc(streams, func(st *stream) bool { return !ft.stream(f.settings[st]) })
+			// A common feature is assumed if no stream is known. unobserved is used only if no stream matches.
 			if !ft.common || len(f.streams) > 0 {
 				unseen = append(unseen, ft.name)
 			}
@@ -189,5 +199,5 @@ func (f *fleet) streamExposure(needs []string) exposure {
 	case len(streams) > 0:
 		return exposure{possible: true, streams: streams}
 	}
-	return exposure{possible: !f.complete, unseen: unseen}
+	return exposure{possible: !f.complete, unobserved: unseen}
 }

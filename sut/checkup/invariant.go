@@ -8,9 +8,10 @@ import (
 	"time"
 )
 
-// This file is the framework for checks on streams and consumers. An invariant is a function that
-// takes a view, which is one stream or consumer in two snapshots, and returns the violations that
-// it finds. forEachStream and forEachConsumer turn invariants into a check.
+// This file is the framework for checks on streams and consumers. A check turns snapshots of what the cluster
+// reports, taken two seconds apart, into Findings. An invariant is a function that takes a view, which is one stream
+// or consumer in two snapshots, and returns the violations that it finds. forEachStream and forEachConsumer turn
+// invariants into a check.
 //
 // A snapshot is not atomic: each server reads each stream and consumer at a different moment. If a
 // stream ends at sequence 100 and its consumer is at 105 in the same snapshot, five messages may
@@ -46,13 +47,13 @@ type violation struct {
 	consumer string   // replaces CONSUMER; "" if the violation concerns the stream
 }
 
-// violated returns a single violation with the given advice and formatted evidence.
-func violated(fix, format string, args ...any) []violation {
+// newViolations returns a single violation with the given advice and formatted evidence.
+func newViolations(fix, format string, args ...any) []violation {
 	return []violation{{fix: fix, evidence: fmt.Sprintf(format, args...)}}
 }
 
-// warnOnlyIf lowers the violations to warnings if mayBeHarmless is set, and returns them.
-func warnOnlyIf(mayBeHarmless bool, violations []violation) []violation {
+// demoteToWarningIf lowers the violations to warnings if mayBeHarmless is set, and returns them.
+func demoteToWarningIf(mayBeHarmless bool, violations []violation) []violation {
 	if mayBeHarmless {
 		for i := range violations {
 			violations[i].severity = Warning
@@ -61,8 +62,8 @@ func warnOnlyIf(mayBeHarmless bool, violations []violation) []violation {
 	return violations
 }
 
-// onServer sets the server that the violations' advice refers to, and returns them.
-func onServer(name string, violations []violation) []violation {
+// withServer sets the server that the violations' advice refers to, and returns them.
+func withServer(name string, violations []violation) []violation {
 	for i := range violations {
 		violations[i].server = name
 	}
@@ -73,11 +74,15 @@ func onServer(name string, violations []violation) []violation {
 // recreated in between, or did not report its state in both snapshots. (A stream that is known only
 // by name has a replica count of 0.)
 func (s *snapshot) streamView(st *stream) (streamView, bool) {
-	v := streamView{st, st, s}
+	v := streamView{stream: st, was: st, snap: s}
 	if st != nil && s.before != nil {
 		v.was = s.before.find(st.key())
 	}
-	return v, v.was != nil && st.Config.Replicas > 0 && v.was.Config.Replicas > 0 && v.was.Created == st.Created
+	if v.was == nil { // st is nil or new
+		return v, false
+	}
+	reportedTwice := st.Config.Replicas > 0 && v.was.Config.Replicas > 0
+	return v, reportedTwice && v.was.Created == st.Created
 }
 
 // forEachStream returns a check function that applies the invariants to every stream. For each
@@ -108,7 +113,7 @@ func forEachStream(invariants ...func(streamView) []violation) func(*snapshot) [
 // consumer and its stream had a leader in both snapshots.
 func forEachConsumer(invariants ...func(consumerView) []violation) func(*snapshot) []Finding {
 	return forEachStream(func(v streamView) (out []violation) {
-		if !v.hadLeader() {
+		if !v.hadLeaderInBoth() {
 			return nil
 		}
 		for _, c := range v.consumers() {
@@ -139,7 +144,7 @@ func (v streamView) addToFinding(f *Finding, found violation) {
 		label = "consumer " + found.consumer + " of " + label
 	}
 	if len(f.Assets) == 0 {
-		stream := quoted(asset.Stream)
+		stream := quoted(asset.Stream) // the advice has command lines for the nats tool
 		if v.Domain != "" {
 			stream = "--js-domain " + quoted(v.Domain) + " " + stream
 		}
@@ -163,21 +168,21 @@ func (v streamView) consumers() (out []consumerView) {
 		old := was[c.Name]
 		sameConsumer := old != nil && old.Created == c.Created
 		if sameConsumer && v.snap.reportedByLeader(c.Group) && v.snap.reportedByLeader(old.Group) {
-			out = append(out, consumerView{c, old, v})
+			out = append(out, consumerView{consumerInfo: c, was: old, stream: v})
 		}
 	}
 	return out
 }
 
-// reportedByLeader reports whether g has a working leader and is that leader's own description of
-// the group. A follower's description can be recognised because it lists the leader among the
-// peers. A nil group, as on a standalone server, qualifies.
-func (s *snapshot) reportedByLeader(g *group) bool {
+// reportedByLeader reports whether the Raft group g has a working leader, and g is that leader's own description of
+// the group. A follower's description can be recognised because it lists the leader among the peers. A nil group, as
+// on a standalone server, qualifies.
+func (s *snapshot) reportedByLeader(g *raftGroup) bool {
 	return g == nil || !s.leaderless(g) && g.peer(g.Leader) == nil
 }
 
 // peer returns the peer with the given name, or nil. g may be nil.
-func (g *group) peer(name string) *peer {
+func (g *raftGroup) peer(name string) *peer {
 	if g != nil {
 		if i := slices.IndexFunc(g.Peers, func(p peer) bool { return p.Name == name }); i >= 0 {
 			return &g.Peers[i]
@@ -186,35 +191,35 @@ func (g *group) peer(name string) *peer {
 	return nil
 }
 
-// hadLeader reports whether a working leader, not necessarily the same one, reported the stream's
+// hadLeaderInBoth reports whether a working leader, not necessarily the same one, reported the stream's
 // state in both snapshots. Otherwise the state may be stale, and must not be compared with
 // consumers or other streams.
-func (v streamView) hadLeader() bool {
+func (v streamView) hadLeaderInBoth() bool {
 	return v.snap.reportedByLeader(v.Group) && v.snap.reportedByLeader(v.was.Group)
 }
 
 // lastActive returns the time of the consumer's last delivery or ack, or else of its creation.
 func (c *consumerInfo) lastActive() timestamp {
-	return max(c.Created, c.Delivered.Active, c.AckFloor.Active)
+	return max(c.Created, c.Delivered.ActiveAt, c.AckFloor.ActiveAt)
 }
 
-// provisional reports whether s is the first snapshot of a live cluster, so that a second one can
+// isProvisional reports whether s is the first snapshot of a live cluster, so that a second one can
 // still confirm its findings.
-func (s *snapshot) provisional() bool { return s.before == nil && !s.recorded }
+func (s *snapshot) isProvisional() bool { return s.before == nil && !s.recorded }
 
 // now returns the time against which ages are measured, by the stream leader's clock if it is
 // known. For a provisional snapshot this is the expected time of the second one, so that a timeout
 // that will have expired by then triggers the second snapshot.
 func (v streamView) now() timestamp {
 	now := cmp.Or(v.Now, timestampOf(v.snap.At))
-	if v.snap.provisional() {
-		now += timestamp(secondLook)
+	if v.snap.isProvisional() {
+		now += timestamp(secondLook) // the time between two snapshots
 	}
 	return now
 }
 
-// age returns the time since event, or since the consumer's creation if event is unset or earlier.
-func (c consumerView) age(event timestamp) time.Duration {
+// timeSince returns the time since event, or since the consumer's creation if event is unset or earlier.
+func (c consumerView) timeSince(event timestamp) time.Duration {
 	return c.stream.now().since(max(event, c.Created))
 }
 

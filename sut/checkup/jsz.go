@@ -13,6 +13,10 @@ import (
 
 // This file reads every server's replicas from the jsz monitoring endpoint, and merges the replicas
 // into one stream value for each stream.
+//
+// The result goes into the snapshot, the cluster's reported state that the checks examine. A merged stream has the info
+// from its leader, if that responded, and every server's own replica in Copies. A stream's name is unique only within
+// its account and its realm, which is the meta group or standalone server that it belongs to.
 
 // jsz holds the fields of a jsz response that the checks use.
 type jsz struct {
@@ -52,8 +56,12 @@ type accountDetail struct {
 // allReplicasRequest requests all accounts, streams and consumers in one response. Paging would not
 // limit the response size, because an account cannot be split across pages. Also, older releases do
 // not sort the first page, so pages can overlap.
-var allReplicasRequest = monitorRequest{"jsz", "accounts=true&streams=true&consumers=true&config=true&limit=" + noLimit,
-	`{"accounts":true,"streams":true,"consumer":true,"config":true,"limit":` + noLimit + "}"}
+var allReplicasRequest = monitorRequest{
+	endpoint: "jsz",
+	query:    "accounts=true&streams=true&consumers=true&config=true&limit=" + noLimit,
+	// The server spells one key "consumer" in a request body, but "consumers" in an HTTP query.
+	body: `{"accounts":true,"streams":true,"consumer":true,"config":true,"limit":` + noLimit + "}",
+}
 
 // noLimit is a page size that is large enough to turn paging off.
 const noLimit = "1000000000"
@@ -62,7 +70,9 @@ const noLimit = "1000000000"
 // replicas. If verbatim is set, their raw JSON is kept too.
 func (n *node) readReplicas(ctx context.Context, verbatim bool) error {
 	var js jsz
-	err := n.send(ctx, allReplicasRequest, requestCost{n.assetCount(), true}, func(d *json.Decoder) error {
+	cost := requestCost{assets: n.assetCount(), inResponse: true}
+	// The response can have many megabytes, so decode it one stream at a time instead of holding its text in memory.
+	err := n.send(ctx, allReplicasRequest, cost, func(d *json.Decoder) error {
 		return readObject(d, &js, "account_details", func() error {
 			return readEach(d, '[', func() error {
 				js.details = append(js.details, accountDetail{})
@@ -102,7 +112,7 @@ func (a *accountDetail) read(d *json.Decoder, verbatim bool) error {
 func (s *snapshot) readServers(ctx context.Context) {
 	reportProgress(ctx, "reading the streams of "+count(len(s.Nodes), "server", "servers"))
 	inParallel(ctx, s.Nodes, func(n *node) {
-		if n.JS != nil {
+		if n.JS != nil { // from the earlier jsz request, which had no details
 			n.recordResult("jsz", n.readReplicas(ctx, s.verbatim))
 		}
 	})
@@ -150,7 +160,7 @@ func (a *accountDetail) account(n *node) account {
 	t := tier{Memory: a.Memory, Storage: a.Storage}
 	t.Limits.Memory, t.Limits.Storage = int64(a.MaxMemory), int64(a.MaxStorage)
 	return account{Realm: n.Realm, Domain: n.domain(), Name: a.Name, ID: cmp.Or(a.ID, a.Name),
-		Tiers: map[string]tier{"": t}, knownTo: n}
+		Tiers: map[string]tier{"": t}, reportedBy: n} // jsz has only totals, so there is one unnamed tier
 }
 
 // addReplica adds a server's replica to st. If the server is the best authority on the stream so
@@ -158,13 +168,13 @@ func (a *accountDetail) account(n *node) account {
 // one shares that value, to save memory.
 func (st *stream) addReplica(node string, info *streamInfo) {
 	slices.SortFunc(info.Consumers, compareConsumers)
-	c := replica{Node: node, State: info.State, Group: info.Group, Consumers: info.Consumers, Created: info.Created}
+	added := replica{Node: node, State: info.State, Group: info.Group, Consumers: info.Consumers, Created: info.Created}
 	if len(st.Copies) > 0 && reflect.DeepEqual(st.Copies[0].Config, &info.Config) {
-		c.Config = st.Copies[0].Config
+		added.Config = st.Copies[0].Config
 	} else {
-		c.Config = new(info.Config)
+		added.Config = new(info.Config)
 	}
-	st.Copies = append(st.Copies, c)
+	st.Copies = append(st.Copies, added)
 	if moreAuthoritative(node, info.Group, st.Group) {
 		st.streamInfo = *info
 	}
@@ -190,10 +200,10 @@ func (st *stream) mergeConsumers() {
 
 // moreAuthoritative reports whether the group that node reported should be preferred to other. It
 // should if node is the leader, or if node knows a leader and other has none.
-func moreAuthoritative(node string, reported, other *group) bool {
+func moreAuthoritative(node string, reported, other *raftGroup) bool {
 	return isLeader(reported, node) || reported != nil && reported.Leader != "" && isLeader(other, "")
 }
 
-func isLeader(g *group, node string) bool { return g != nil && g.Leader == node }
+func isLeader(g *raftGroup, node string) bool { return g != nil && g.Leader == node }
 
 func compareConsumers(a, b consumerInfo) int { return cmp.Compare(a.Name, b.Name) }

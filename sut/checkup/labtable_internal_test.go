@@ -19,7 +19,10 @@ import (
 // labAge is how long a state lasts before the tools look. It exceeds the thresholds of all three.
 const labAge = 75 * time.Second
 
-// TestLab prints the manual's table of tools. It needs the nats command on the PATH.
+// TestLab prints a table of what 'chaos check', 'nats audit' and 'nats server check' report for each state of a
+// cluster. It needs the nats command on the PATH:
+//
+//	go test -tags lab -run TestLab -parallel 14 -v ./sut/checkup
 func TestLab(t *testing.T) {
 	_, err := exec.LookPath("nats")
 	noError(t, err)

@@ -6,19 +6,26 @@ import (
 	"time"
 )
 
-// maxSilence is longer than a healthy Raft peer, or the origin of a mirror, ever goes without
-// contact.
-const maxSilence = 30 * time.Second
+// This file has the checks that find replicas which lag behind their leader. A replica of a busy
+// stream is always slightly behind, so the checks compare two snapshots of the cluster, taken about
+// two seconds apart. Throughout, "was" is the earlier snapshot.
 
-const fixBehind = "look for a stopped server, or a slow disk or network, on SERVER"
+// maxPeerSilence is longer than a healthy Raft peer, or the origin of a mirror, ever goes without
+// contact.
+const maxPeerSilence = 30 * time.Second
+
+// fixLaggingReplica is the advice for a lagging replica. withServer replaces SERVER with its server's name.
+const fixLaggingReplica = "look for a stopped server, or a slow disk or network, on SERVER"
 
 // replicaBehind finds replicas that still have not reached the last sequence that the leader had in
 // the previous snapshot.
 func replicaBehind(v streamView) (out []violation) {
 	for _, r := range v.replicaViews() {
-		differs := r.unchanged() && v.unchanged() && !v.Group.catchingUp(r.node) // left to replicasDiffer
+		// If nothing is moving and the leader sees no lag, the replica has diverged instead of
+		// fallen behind. replicasDiffer reports that.
+		differs := r.unchanged() && v.unchanged() && !v.Group.catchingUp(r.node)
 		if r.now.Last < v.was.State.Last && !differs {
-			out = append(out, onServer(r.node, violated(fixBehind, "%s is %d messages behind", r.node,
+			out = append(out, withServer(r.node, newViolations(fixLaggingReplica, "%s is %d messages behind", r.node,
 				subOrZero(v.State.Last, r.now.Last)))...)
 		}
 	}
@@ -29,7 +36,7 @@ func replicaBehind(v streamView) (out []violation) {
 // works with account access alone. The consumers' groups are examined only if the stream's group is
 // healthy.
 func peerBehind(v streamView) []violation {
-	if !v.hadLeader() {
+	if !v.hadLeaderInBoth() {
 		return nil
 	}
 	out := v.snap.laggingPeers(v.Group, v.was.Group, v.unchanged())
@@ -49,22 +56,23 @@ func peerBehind(v streamView) []violation {
 // behind. now and was are the same Raft group in the two snapshots, and idle says that its stream
 // or consumer did not change in between. With access to the servers, peers that are down are left
 // to the server-down check.
-func (s *snapshot) laggingPeers(now, was *group, idle bool) (out []violation) {
-	for _, p := range cmp.Or(now, &group{}).Peers {
+func (s *snapshot) laggingPeers(now, was *raftGroup, idle bool) (out []violation) {
+	for _, p := range cmp.Or(now, &raftGroup{}).Peers {
 		var why string
+		sinceContact := p.Active
 		switch old := was.peer(p.Name); {
 		case old == nil || s.Access == serversAccess && s.gone(p):
-			continue
+			continue // a new peer, or a server that is down
 		case p.Offline:
 			why = "is offline"
-		case p.Active > maxSilence:
-			why = "was last heard of " + ago(p.Active)
+		case sinceContact > maxPeerSilence:
+			why = "was last heard of " + ago(sinceContact)
 		case !p.Current && lagPersists(old.Lag, p.Lag, idle):
 			why = fmt.Sprintf("is %d operations behind", p.Lag)
 		default:
 			continue
 		}
-		out = append(out, onServer(p.Name, violated(fixBehind, "%s %s", p.Name, why))...)
+		out = append(out, withServer(p.Name, newViolations(fixLaggingReplica, "%s %s", p.Name, why))...)
 	}
 	return out
 }

@@ -13,6 +13,10 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
+// This file lists an account's streams, or a stream's consumers, through the JetStream API. A
+// listing must show when it is incomplete, so it keeps the server's total and the names of items
+// that did not respond.
+
 // pagesInFlight limits the concurrent page requests of one listing. It is small because the meta
 // leader queries up to 256 streams or consumers for each page.
 const pagesInFlight = 4
@@ -42,7 +46,7 @@ func (a *accountAPI) list(ctx context.Context, kind, suffix string) (*listing, e
 	if err == nil && len(l.items) < l.total { // a concurrent deletion shifts the pages, so retry once
 		l, err = a.readPages(ctx, kind+".LIST"+suffix)
 	}
-	if errors.Is(err, errDenied) {
+	if errors.Is(err, errDenied) { // the user lacks the permission for LIST
 		if named, namesErr := a.readPages(ctx, kind+".NAMES"+suffix); namesErr == nil {
 			l, err = named, a.fetchInfos(ctx, named, kind+".INFO"+suffix)
 		}
@@ -98,7 +102,7 @@ func (l *listing) add(p listPage) error {
 		if err != nil {
 			return err
 		}
-		if name := cmp.Or(item.Name, item.Config.Name); name != "" {
+		if name := cmp.Or(item.Name, item.Config.Name); name != "" { // stream info has its name only in Config
 			l.items[name] = raw
 		}
 	}
@@ -127,7 +131,7 @@ func (a *accountAPI) fetchInfos(ctx context.Context, l *listing, call string) (f
 			l.total--
 		default:
 			delete(l.items, *name)
-			if failed == nil || errors.Is(failed, errDenied) {
+			if failed == nil || errors.Is(failed, errDenied) { // a real failure outranks a denial
 				failed = fmt.Errorf("%s: %w", *name, err)
 			}
 		}

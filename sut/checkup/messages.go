@@ -16,6 +16,10 @@ import (
 // This file holds the checks that read stored messages, because the counters in stream and consumer
 // info cannot reveal the problem. Each check is a sampler (see samples.go), made of a predicate
 // that selects streams and a function that reads a few messages from each.
+//
+// A checkup takes snapshots of the cluster about two seconds apart, and reports only what two of them show. A
+// streamView is a stream in the current snapshot, and its field was is the stream in the previous one. In the first,
+// "provisional" snapshot the two are the same.
 
 var messageChecks = []check{
 	sampler{applies: hasReplicatedMessages, needsDirectGet: true, read: contentDiffers, check: check{
@@ -83,25 +87,27 @@ func hasReplicatedMessages(v streamView) bool {
 // replicas 2% of the time. The second snapshot reads three times as often, because it has to see
 // the same difference again to confirm it.
 func contentDiffers(ctx context.Context, v streamView) (out []violation, err error) {
-	st := v.was.State
+	st := v.was.State // the same range in both snapshots, so that the second reads the same sequences
 	reads := 10
-	if !v.snap.provisional() {
+	if !v.snap.isProvisional() {
 		reads *= 3
 	}
 	positions := min(samplesPerStream, subOrZero(st.Last+1, st.First))
 	for i := range positions {
+		// The positions run from the first sequence to the last. The division rounds down, so the last
+		// position is set explicitly.
 		seq := st.First + (st.Last-st.First)/max(positions-1, 1)*i
 		if i == positions-1 {
 			seq = st.Last
 		}
 		answers, err := v.distinctDirectGets(ctx, seq, reads)
-		if err != nil {
-			return nil, err
-		}
 		if len(answers) > 1 {
-			out = append(out, violated("copy the stream's directory on each server; `nats stream get STREAM SEQUENCE` "+
+			out = append(out, newViolations("copy the stream's directory on each server; `nats stream get STREAM SEQUENCE` "+
 				"shows the leader's message, and a checkup with the system account compares the servers",
 				"a read from sequence %d returns %s", seq, strings.Join(answers, " or "))...)
+		}
+		if err != nil {
+			return out, err
 		}
 	}
 	return out, nil
@@ -131,11 +137,12 @@ func (st *stream) distinctDirectGets(ctx context.Context, seq uint64, reads int)
 
 // hasUnexplainedHoles reports whether a file stream has holes that its configuration does not
 // explain. Streams with very many holes are excluded, because the server reports lost data only in
-// a response that also lists every hole.
+// a response that also lists every hole. A hole is a sequence between the first and the last that
+// has no message.
 func hasUnexplainedHoles(v streamView) bool {
 	const maxHoles = 100_000
-	return v.Config.Storage == "file" && !v.Config.makesHoles() && v.Mirror == nil &&
-		v.State.holes() > 0 && v.State.holes() <= maxHoles
+	return v.Config.Storage == "file" && !v.Config.deletesInterior() && v.Mirror == nil &&
+		v.State.interiorDeletes() > 0 && v.State.interiorDeletes() <= maxHoles
 }
 
 // messagesLost asks the stream leader whether it has dropped data from damaged files.
@@ -149,8 +156,9 @@ func messagesLost(ctx context.Context, v streamView) ([]violation, error) {
 	}
 	err := v.api.call(ctx, "STREAM.INFO."+v.Config.Name, `{"deleted_details":true}`, &info)
 	if lost := info.State.Lost.Bytes; lost > 0 {
-		return violated("check the disk of the leader (`nats stream info STREAM`); another replica or a backup may have them",
-			"the leader found %s damaged, and lacks %d sequences", size(lost), v.State.holes()), err
+		return newViolations(
+			"check the disk of the leader (`nats stream info STREAM`); another replica or a backup may have them",
+			"the leader found %s damaged, and lacks %d sequences", size(lost), v.State.interiorDeletes()), err
 	}
 	return nil, err
 }
@@ -169,7 +177,7 @@ func timersOverdue(ctx context.Context, v streamView) ([]violation, error) {
 			return nil, err
 		}
 		if what, due := v.Config.messageDeadline(m); due > 0 && v.now().since(due) > expiryGrace {
-			return violated("restart the servers of STREAM one at a time; failing that, publish the message again",
+			return newViolations("restart the servers of STREAM one at a time; failing that, publish the message again",
 				"message %d should have %s at %v", m.Seq, what, due), nil
 		}
 		from = m.Seq + 1
@@ -186,7 +194,7 @@ func (c *streamConfig) messageDeadline(m storedMessage) (verb string, due timest
 	}
 	if at, ok := strings.CutPrefix(header.Get("Nats-Schedule"), "@at "); ok && c.AllowSchedules {
 		if err := due.UnmarshalText([]byte(at)); err == nil {
-			return "fired", max(due, m.Time)
+			return "fired", max(due, m.Time) // a schedule cannot fire before it is stored
 		}
 	}
 	text := cmp.Or(header.Get("Nats-TTL"), c.MaxAge.String())
@@ -197,17 +205,20 @@ func (c *streamConfig) messageDeadline(m storedMessage) (verb string, due timest
 	if err != nil || ttl <= 0 || !c.AllowTTL {
 		return "", 0
 	}
-	return "expired", m.Time + timestamp(max(ttl, c.MarkerTTL))
+	return "expired", m.Time + timestamp(max(ttl, c.MarkerTTL)) // the server may raise shorter TTLs to MarkerTTL
 }
 
 // isIdleFiltered reports whether c is a durable, filtered consumer that claims to have nothing
 // pending although it has not reached the end of the stream. Only reading the stream can verify the
 // claim.
 func isIdleFiltered(c consumerView) bool {
+	// coveredBy means that the filters exclude nothing. A throttled consumer holds messages back on purpose.
 	if c.Pending != 0 || c.Config.Durable == "" || c.stream.Config.coveredBy(c.Config.filters()) || c.throttled() {
 		return false
 	}
 	beforeEnd := c.stream.State.Msgs > 0 && c.Delivered.Stream < c.stream.State.Last
+	// Before its first delivery, a consumer with another deliver policy may skip messages on purpose, and
+	// last_per_subject always may.
 	startKnown := c.Delivered.Consumer > 0 || c.Config.DeliverPolicy == "all"
 	return beforeEnd && c.Config.DeliverPolicy != "last_per_subject" && startKnown
 }
@@ -224,11 +235,11 @@ func messagesOverlooked(ctx context.Context, v streamView) (out []violation, err
 	for _, c := range slices.DeleteFunc(v.consumers(), func(c consumerView) bool { return !isIdleFiltered(c) }) {
 		for _, filter := range c.Config.filters() {
 			if reads++; reads > samplesPerStream {
-				return out, errPartlyRead
+				return out, errPartlyRead // the stream's budget of reads is used up
 			}
 			m, err := v.getMessage(ctx, getRequest{Seq: c.Delivered.Stream + 1, Next: filter})
 			if err != nil {
-				return nil, err
+				return out, err
 			}
 			if m.Seq > 0 && m.Seq <= v.was.State.Last {
 				out = append(out, violation{consumer: c.Name, fix: "unless it had another filter then, " + c.reloadAdvice(),
@@ -245,6 +256,7 @@ func messagesOverlooked(ctx context.Context, v streamView) (out []violation, err
 // subject.
 func needsSampling(c originView) bool {
 	renames := slices.ContainsFunc(c.Transforms, func(t transform) bool { return t.To != "" && t.To != t.From })
+	// c.from is the origin, the stream that is copied. Its api is nil without a user in its account.
 	if !c.originKnown || c.from.api == nil {
 		return false
 	}
@@ -252,6 +264,8 @@ func needsSampling(c originView) bool {
 	return !oneToOne && c.Lag == 0 && !c.mayBeResuming() && !renames
 }
 
+// hasOriginsToSample reports whether newestNotCopied applies. It excludes streams that may lack a copy for a good
+// reason: acks remove it, the stream is sealed, or a transform stores it under another subject.
 func hasOriginsToSample(v streamView) bool {
 	return !v.Config.removesOnAck() && !v.Config.Sealed && v.Config.Transform == nil &&
 		slices.ContainsFunc(v.originViews(nil), needsSampling)
@@ -266,19 +280,21 @@ func newestNotCopied(ctx context.Context, v streamView) (out []violation, err er
 		if i == samplesPerStream {
 			return out, errPartlyRead
 		}
-		subject := append(c.filters(), c.from.Config.storedSubjects()...)[0]
-		newest, err := c.from.getMessage(ctx, getRequest{Last: subject})
+		// Sample the first filter or, without a filter, the origin's first subject.
+		originStream := c.from
+		subject := append(c.filters(), originStream.Config.storedSubjects()...)[0]
+		newest, err := originStream.getMessage(ctx, getRequest{Last: subject})
 		if err != nil {
-			return nil, err
+			return out, err
 		}
 		copied, err := v.getMessage(ctx, getRequest{Last: subject})
 		if err != nil {
-			return nil, err
+			return out, err
 		}
 		afterStart := newest.Seq >= c.StartSeq && newest.Time >= c.StartTime
 		copyMayBeRemoved := copied.Seq == 0 && v.State.removed() > 0
 		if afterStart && !copyMayBeRemoved && newest.Time.since(copied.Time) > clockSkewGrace {
-			out = append(out, violated(c.stallAdvice(), "%s has newer messages on %s than its own last one (sequence %d)",
+			out = append(out, newViolations(c.stallAdvice(), "%s has newer messages on %s than its own last one (sequence %d)",
 				c.Name, subject, copied.Seq)...)
 		}
 	}

@@ -14,7 +14,9 @@ import (
 // sampleCases check the way from a sample to its finding. TestSamples takes the samples.
 func sampleCases() (out []twoLooks) {
 	for _, c := range messageChecks {
-		found := onOrders(func(st *stream) { st.storeSample(c.id, sample{violations: violated("get STREAM", "a sample")}) })
+		found := onOrders(func(st *stream) {
+			st.storeSample(c.id, sample{violations: newViolations("get STREAM", "a sample")})
+		})
 		out = append(out, twoLooks{"a sample shows " + c.id, found, nil, c.id, "ORDERS: a sample\nget ORDERS"})
 	}
 	return out

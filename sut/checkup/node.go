@@ -10,6 +10,9 @@ import (
 	"github.com/unibus/unibus/sut/internal/release"
 )
 
+// This file reads one server's monitoring endpoints for 'chaos check', which examines a running cluster without
+// changing it. The structs declare only the parts of the responses that the checks use.
+
 // node holds what one server reports about itself.
 type node struct {
 	varz
@@ -24,7 +27,7 @@ type node struct {
 	// The server's clock minus the local clock is between clockMin and clockMax. The interval is as
 	// wide as the round trip of the varz request.
 	clockMin, clockMax time.Duration
-	send               sendFunc
+	send               sendFunc // sends a monitoring request to this server
 }
 
 type route struct {
@@ -73,6 +76,7 @@ func readNode(ctx context.Context, send sendFunc) (node, error) {
 		return n, errors.New("this is not a nats-server")
 	}
 	n.Name = cmp.Or(n.Name, n.ID)
+	// The server read its clock (n.Now) at some time between sent and now.
 	n.clockMin, n.clockMax = time.Until(n.Now), n.Now.Sub(sent)
 	read := func(endpoint string, answer any) bool {
 		return n.recordResult(endpoint, n.query(ctx, monitorRequest{endpoint: endpoint}, answer))
@@ -125,12 +129,12 @@ func (n *node) assetCount() int {
 // readHealth reads healthz, the only endpoint that compares what a server runs with what is
 // assigned to it.
 func (n *node) readHealth(ctx context.Context) {
-	q := monitorRequest{"healthz", "details=true", `{"details":true}`}
+	q := monitorRequest{endpoint: "healthz", query: "details=true", body: `{"details":true}`}
 	standalone := n.JS != nil && n.JS.Meta == nil && n.Cluster.Port == 0
 	// Before 2.11, a full health check on a clustered server restarts the replicas that it finds
 	// unhealthy, and a checkup must not change anything.
 	if !standalone && !release.AtLeast(n.Version, "v2.11.0") {
-		q = monitorRequest{"healthz", "js-server-only=true", `{"js-server-only":true}`}
+		q = monitorRequest{endpoint: "healthz", query: "js-server-only=true", body: `{"js-server-only":true}`}
 	}
 	var health struct {
 		Status string        `json:"status"`
@@ -140,6 +144,7 @@ func (n *node) readHealth(ctx context.Context) {
 	n.recordResult("healthz", n.send(ctx, q, requestCost{assets: n.assetCount()}, decodeInto(&health)))
 	slices.SortFunc(health.Errors, func(a, b healthError) int { return cmp.Compare(a.Error, b.Error) })
 	n.Health = health.Errors
+	// Without details, an unhealthy server reports a single error instead of a list.
 	if len(n.Health) == 0 && health.Status != "ok" && health.Status != "" {
 		n.Health = []healthError{{Error: cmp.Or(health.Error, health.Status)}}
 	}

@@ -15,12 +15,17 @@ import (
 //
 // A typical cause is an origin that was deleted and created again. Its sequences restart at 1,
 // while a mirror that had reached 500 may wait for 501 and miss the first 500 new messages.
+//
+// The invariants compare two snapshots of the cluster, taken secondLook (two seconds) apart. A hole is a sequence
+// between a stream's first and last that has no message.
 
 const (
 	maxLag         = 1000        // messages or Raft entries that a healthy follower may lag by
 	clockSkewGrace = time.Second // allowed difference between two servers' timestamps
 )
 
+// originChecks are this file's entries in the table of checks.
+// "passes" marks a problem that may be transient, so that a second snapshot must confirm it.
 var originChecks = []check{
 	{
 		id: "source-incomplete", about: "copies against their origins", needs: accountAccess, passes: true,
@@ -35,12 +40,13 @@ var originChecks = []check{
 }
 
 // originView is the link from an origin to a mirror, or to a stream that sources it, in two
-// snapshots. The embedded origin is the link's current status, with the start position filled in
-// from the configuration.
+// snapshots. The embedded origin is the link's current status, with the start position filled in from the
+// configuration. In it, Seq is the last origin sequence copied (0 if the server does not report it), and SinceContact
+// is negative if there has been no contact.
 type originView struct {
-	origin      // with the start from the configuration
-	was         origin
-	to, from    streamView // to is the copying stream, and from is its origin
+	origin
+	was         origin     // the status in the earlier snapshot
+	dest, from  streamView // the copying stream and its origin; each has its earlier state in its own was
 	originKnown bool       // from is valid, and both streams had a leader in both snapshots
 }
 
@@ -89,11 +95,11 @@ func forEachOrigin(invariants ...func(originView) []violation) func(*snapshot) [
 				if c.from.stream != nil {
 					name = s.label(c.from.stream)
 				} else if c.apiPrefix() != "" {
-					s.skip(s.label(v.stream)+" against its origin "+name, "access to the account or domain of the origin")
+					s.recordSkipped(s.label(v.stream)+" against its origin "+name, "access to the account or domain of the origin")
 				}
 				originGuessed := c.apiPrefix() != "" && !strings.HasPrefix(c.apiPrefix(), "$JS.")
 				reportsHealthy := c.Lag == 0 && c.Error == nil
-				for _, found := range warnOnlyIf(originGuessed && reportsHealthy, firstViolated(c, invariants)) {
+				for _, found := range demoteToWarningIf(originGuessed && reportsHealthy, firstViolated(c, invariants)) {
 					found.evidence = "from " + name + ": " + found.evidence
 					out = append(out, found)
 				}
@@ -107,7 +113,7 @@ func forEachOrigin(invariants ...func(originView) []violation) func(*snapshot) [
 // originViews returns a view of each mirror or source that the stream had in both snapshots.
 // externals comes from indexExternalOrigins; if it is nil, only local origins are resolved.
 func (v streamView) originViews(externals map[streamKey][]*stream) (out []originView) {
-	if len(v.origins()) == 0 || !v.hadLeader() {
+	if len(v.origins()) == 0 || !v.hadLeaderInBoth() {
 		return nil // only the stream leader runs mirrors and sources
 	}
 	was, configs := map[string]origin{}, map[string]originConfig{}
@@ -128,7 +134,7 @@ func (v streamView) originViews(externals map[streamKey][]*stream) (out []origin
 			o.originConfig = *v.Config.Mirror
 		}
 		from, ok := v.snap.streamView(v.findOrigin(o, externals))
-		out = append(out, originView{origin: o, was: old, to: v, from: from, originKnown: ok && from.hadLeader()})
+		out = append(out, originView{origin: o, was: old, dest: v, from: from, originKnown: ok && from.hadLeaderInBoth()})
 	}
 	return out
 }
@@ -161,8 +167,10 @@ func (v streamView) findOrigin(o origin, externals map[streamKey][]*stream) *str
 	}
 	candidates := externals[streamKey{name: o.Name}]
 	if rest, ok := strings.CutPrefix(o.apiPrefix(), "$JS."); ok {
-		candidates = externals[streamKey{strings.TrimSuffix(rest, ".API"), k.account, k.name}]
+		candidates = externals[streamKey{realm: strings.TrimSuffix(rest, ".API"), account: k.account, name: k.name}]
 	}
+	// k is the stream of that name in the copying stream's own account, which an external origin is
+	// not. With more than two candidates, the result is ambiguous even without it.
 	if len(candidates) <= 2 {
 		candidates = slices.DeleteFunc(slices.Clone(candidates), func(st *stream) bool { return st.key() == k })
 	}
@@ -176,27 +184,27 @@ func (v streamView) findOrigin(o origin, externals map[streamKey][]*stream) *str
 // copied: no filter excludes any, the copying stream is not sealed, and the start position has been
 // reached.
 func (c originView) copiesEverything() bool {
-	return c.originKnown && c.from.Config.coveredBy(c.filters()) && !c.to.Config.Sealed &&
+	return c.originKnown && c.from.Config.coveredBy(c.filters()) && !c.dest.Config.Sealed &&
 		c.StartSeq <= c.from.was.State.Last && c.StartTime <= c.from.was.State.LastTime
 }
 
 // isOnlyInput reports whether all of the copying stream's messages come from this origin.
 func (c originView) isOnlyInput() bool {
-	return len(c.to.origins()) == 1 && len(c.to.Config.Subjects) == 0
+	return len(c.dest.origins()) == 1 && len(c.dest.Config.Subjects) == 0
 }
 
 // lastCopiedSeq returns the origin sequence that was copied last, and whether it is known. A mirror
 // keeps the origin's sequences; for a source, only newer servers report it.
 func (c originView) lastCopiedSeq() (uint64, bool) {
-	if c.to.Mirror != nil {
-		return c.to.State.Last, true
+	if c.dest.Mirror != nil {
+		return c.dest.State.Last, true
 	}
 	return c.Seq, c.Seq > 0
 }
 
 // madeNoProgress reports whether nothing was copied between the snapshots.
 func (c originView) madeNoProgress() bool {
-	return c.to.State.Last == c.to.was.State.Last || c.Seq > 0 && c.Seq == c.was.Seq
+	return c.dest.State.Last == c.dest.was.State.Last || c.Seq > 0 && c.Seq == c.was.Seq
 }
 
 // predatesOrigin reports whether the copying stream has messages from before its origin was
@@ -206,23 +214,28 @@ func (c originView) predatesOrigin() bool {
 	if !c.originKnown || !c.isOnlyInput() {
 		return false
 	}
-	copyIsOlder := c.to.State.Msgs > 0 && c.to.State.FirstTime < c.from.Created && c.to.Created < c.from.Created
+	copyIsOlder := c.dest.State.Msgs > 0 && c.dest.State.FirstTime < c.from.Created && c.dest.Created < c.from.Created
 	originRestored := c.from.State.Msgs > 0 && c.from.State.FirstTime < c.from.Created
 	return copyIsOlder && !originRestored
 }
 
-const fixRecreated = "keep this stream, which may have the only copy of older messages " +
+const fixRecreatedOrigin = "keep this stream, which may have the only copy of older messages " +
 	"(`nats stream backup STREAM DIR`), and copy the origin into a new one"
 
 // aheadOfOrigin finds a mirror or source whose position was beyond the end of its origin in both
 // snapshots, unless its configured start sequence explains that.
 func aheadOfOrigin(c originView) []violation {
-	if seq := min(c.Seq, c.was.Seq); c.originKnown && !c.mayBeResuming() && seq > max(c.from.State.Last, c.StartSeq) {
-		return violated(fixRecreated, "the source is at sequence %d, and the origin ends at %d", seq, c.from.State.Last)
+	if !c.originKnown {
+		return nil
 	}
-	if last := min(c.to.State.Last, c.to.was.State.Last); c.originKnown && c.to.Mirror != nil &&
-		last > c.from.State.Last && last >= c.StartSeq {
-		return violated(fixRecreated, "the mirror is at sequence %d, and the origin ends at %d", last, c.from.State.Last)
+	originEnd := c.from.State.Last
+	// Taking the lower of the two snapshots ignores a copy that only seems ahead because it was read later.
+	if seq := min(c.Seq, c.was.Seq); !c.mayBeResuming() && seq > max(originEnd, c.StartSeq) {
+		return newViolations(fixRecreatedOrigin, "the source is at sequence %d, and the origin ends at %d", seq, originEnd)
+	}
+	if last := min(c.dest.State.Last, c.dest.was.State.Last); c.dest.Mirror != nil && last > originEnd &&
+		last >= c.StartSeq {
+		return newViolations(fixRecreatedOrigin, "the mirror is at sequence %d, and the origin ends at %d", last, originEnd)
 	}
 	return nil
 }
@@ -231,8 +244,9 @@ func aheadOfOrigin(c originView) []violation {
 func (c originView) stallAdvice() string {
 	switch {
 	case c.predatesOrigin():
-		return "the origin was created again; " + fixRecreated
-	case c.External != nil && c.Active < secondLook:
+		return "the origin was created again; " + fixRecreatedOrigin
+	// The link is alive and crosses an account or domain, so it probably waits for a flow control reply.
+	case c.External != nil && c.SinceContact < secondLook:
 		return "let answers to flow control reach the origin: export and import the service $JS.FC.>, " +
 			"and allow it on leaf connections"
 	}
@@ -242,7 +256,7 @@ func (c originView) stallAdvice() string {
 // mayBeResuming reports whether the link has had no contact yet, or lost it only recently. Both are
 // normal for some seconds after a leader change.
 func (c originView) mayBeResuming() bool {
-	return c.Active < 0 || c.Active > secondLook && c.Active < maxSilence
+	return c.SinceContact < 0 || c.SinceContact > secondLook && c.SinceContact < maxPeerSilence
 }
 
 // copyingStalled finds a mirror or source that made no progress although its origin already had
@@ -252,36 +266,50 @@ func copyingStalled(c originView) []violation {
 	if !c.copiesEverything() || !c.madeNoProgress() || c.mayBeResuming() || c.from.State.Msgs == 0 {
 		return nil
 	}
-	from, holes := c.from.was.State, c.from.State.holes()
+	originBefore := c.from.was.State
+	holes := c.from.State.interiorDeletes()
 	seq, exact := c.lastCopiedSeq()
-	behind := from.Last > max(seq, c.from.State.First-1)+holes
-	if !exact {
-		behind = holes == 0 && from.Last >= c.from.State.First &&
-			(min(c.Lag, c.was.Lag) > 0 || from.LastTime.since(c.to.State.LastTime) > clockSkewGrace)
+	var behind bool
+	if exact {
+		// Sequences that the origin has removed cannot be copied, and every hole may lie ahead.
+		doneUpTo := max(seq, c.from.State.First-1)
+		behind = originBefore.Last > doneUpTo+holes
+	} else {
+		lastStillStored := holes == 0 && originBefore.Last >= c.from.State.First
+		laggedTwice := c.Lag > 0 && c.was.Lag > 0
+		originIsNewer := originBefore.LastTime.since(c.dest.State.LastTime) > clockSkewGrace
+		behind = lastStillStored && (laggedTwice || originIsNewer)
 	}
 	if !behind {
 		return nil
 	}
 	// The gap may be harmless: a stream drops duplicates and rejects messages beyond its limits, and
 	// timestamps from two servers can be skewed.
-	shownBySequences := c.isOnlyInput() && (exact || c.to.State.Last < from.Last || c.from.Created > c.to.Created)
-	mayBeHarmless := c.to.Config.rejectingLimit(c.to.State) != "" || !shownBySequences && c.Lag == 0 && c.Error == nil
-	return warnOnlyIf(mayBeHarmless, violated(c.stallAdvice(), "it reports a lag of %d and stays at its sequence %d; "+
-		"the origin has newer messages up to %d", c.Lag, c.to.State.Last, c.from.State.Last))
+	originIsYounger := c.from.Created > c.dest.Created
+	shownBySequences := c.isOnlyInput() && (exact || c.dest.State.Last < originBefore.Last || originIsYounger)
+	copyIsFull := c.dest.Config.rejectingLimit(c.dest.State) != ""
+	reportsHealthy := c.Lag == 0 && c.Error == nil
+	mayBeHarmless := copyIsFull || !shownBySequences && reportsHealthy
+	return demoteToWarningIf(mayBeHarmless,
+		newViolations(c.stallAdvice(), "it reports a lag of %d and stays at its sequence %d; "+
+			"the origin has newer messages up to %d", c.Lag, c.dest.State.Last, c.from.State.Last))
 }
 
 // originRecreated finds a mirror or source that continued at its old sequence after the origin was
 // recreated, and so skipped the origin's first messages. Sources that report their sequence are
 // exempt, because the releases that report it also detect a recreated origin.
 func originRecreated(c originView) []violation {
-	if !c.predatesOrigin() || c.Seq > 0 || c.from.State.Msgs == 0 || c.from.State.First > c.to.State.Last {
+	if !c.predatesOrigin() || c.Seq > 0 || c.from.State.Msgs == 0 || c.from.State.First > c.dest.State.Last {
 		return nil
 	}
-	mirrorOverlaps := c.to.Mirror != nil && c.from.State.First <= c.to.State.First
-	sameEnd := c.to.was.State.Last <= c.from.State.Last && c.to.State.Last >= c.from.was.State.Last
+	// The loss is certain if the mirror's old messages have sequences that the new origin also holds,
+	// or if a complete copy is level with the origin although some of its messages are old ones.
+	mirrorOverlaps := c.dest.Mirror != nil && c.from.State.First <= c.dest.State.First
+	sameEnd := c.dest.was.State.Last <= c.from.State.Last && c.dest.State.Last >= c.from.was.State.Last
 	certain := mirrorOverlaps || c.copiesEverything() && c.Lag == 0 && sameEnd
-	return warnOnlyIf(!certain, violated(fixRecreated, "the origin was created again at %v; the copy has older messages, "+
-		"and skips new ones up to its old sequence", c.from.Created))
+	return demoteToWarningIf(!certain,
+		newViolations(fixRecreatedOrigin, "the origin was created again at %v; the copy has older messages, "+
+			"and skips new ones up to its old sequence", c.from.Created))
 }
 
 // fewerThanOrigin finds a mirror or source that reports no lag but has fewer messages than it
@@ -289,24 +317,27 @@ func originRecreated(c originView) []violation {
 // at least as many messages, ever, as the origin holds.
 func fewerThanOrigin(c originView) []violation {
 	lagging := c.Lag+c.was.Lag > 0
-	inContact := c.Active >= 0 && c.Active <= secondLook
+	inContact := c.SinceContact >= 0 && c.SinceContact <= secondLook
 	startsLate := c.StartSeq > 1 || c.StartTime > 0
 	if !c.copiesEverything() || lagging || !inContact || startsLate {
 		return nil
 	}
-	from, to := c.from.State, c.to.State
-	lacks := subOrZero(min(c.from.was.State.Msgs, from.Msgs), to.Last)
-	if c.to.Mirror != nil {
-		if c.to.Config.makesHoles() || from.firstSeq() > c.to.was.State.firstSeq() {
+	from, to := c.from.State, c.dest.State
+	missing := subOrZero(min(c.from.was.State.Msgs, from.Msgs), to.Last) // to.Last counts every message ever stored
+	if c.dest.Mirror != nil {
+		// The counts of holes are comparable only if the mirror removes no inner messages itself, and the
+		// origin still covers the mirror's whole range.
+		if c.dest.Config.deletesInterior() || from.firstSeq() > c.dest.was.State.firstSeq() {
 			return nil
 		}
-		lacks = subOrZero(c.to.was.State.holes(), from.holes())
+		missing = subOrZero(c.dest.was.State.interiorDeletes(), from.interiorDeletes())
 	}
-	if lacks == 0 {
+	if missing == 0 {
 		return nil
 	}
-	return warnOnlyIf(true, violated("unless they were deleted, duplicates or too large, "+fixRecreated,
-		"it reports no lag, and lacks at least %d of the origin's %d messages", lacks, from.Msgs))
+	// Always a warning, because the message lists legitimate causes that a snapshot cannot rule out.
+	return demoteToWarningIf(true, newViolations("unless they were deleted, duplicates or too large, "+fixRecreatedOrigin,
+		"it reports no lag, and lacks at least %d of the origin's %d messages", missing, from.Msgs))
 }
 
 // sourceBehind finds a mirror or source that reports an error, has lost contact or lags, or whose
@@ -315,19 +346,20 @@ func sourceBehind(c originView) []violation {
 	const fix = "check that the origin exists and can be reached: `nats stream info STREAM`"
 	switch {
 	case c.Error != nil:
-		return violated(fix, "%s", c.Error.Description)
+		return newViolations(fix, "%s", c.Error.Description)
 	case c.originMissing():
-		return violated(fix, "no server that answered has this stream")
-	case c.Active < 0 && c.was.Active < 0:
-		return violated(fix, "no contact yet")
-	case c.Active > maxSilence:
-		return violated(fix, "last contact %s", ago(c.Active))
+		return newViolations(fix, "no server that answered has this stream")
+	case c.SinceContact < 0 && c.was.SinceContact < 0:
+		return newViolations(fix, "no contact yet")
+	case c.SinceContact > maxPeerSilence:
+		return newViolations(fix, "last contact %s", ago(c.SinceContact))
 	case min(c.Lag, c.was.Lag) > maxLag:
-		return violated(fix, "%d messages behind", c.Lag)
+		return newViolations(fix, "%d messages behind", c.Lag)
+	// A stall that copyingStalled finds is reported there, and not a second time here.
 	case len(copyingStalled(c)) == 0 && c.was.Lag > 0 && c.Lag >= c.was.Lag && c.madeNoProgress():
-		return violated(c.stallAdvice(), "%d messages behind, and none arrives", c.Lag)
+		return newViolations(c.stallAdvice(), "%d messages behind, and none arrives", c.Lag)
 	case c.originKnown && len(c.from.Config.unmatchedFilters(c.filters())) > 0:
-		return violated("correct the filter: `nats stream edit STREAM`", "the origin does not take %s",
+		return newViolations("correct the filter: `nats stream edit STREAM`", "the origin does not take %s",
 			list(c.from.Config.unmatchedFilters(c.filters())))
 	}
 	return nil
@@ -339,5 +371,5 @@ func (c originView) originMissing() bool {
 	if c.from.stream != nil || c.apiPrefix() != "" {
 		return false
 	}
-	return c.Active < 0 || c.Active > secondLook || c.to.snap.provisional()
+	return c.SinceContact < 0 || c.SinceContact > secondLook || c.dest.snap.isProvisional()
 }

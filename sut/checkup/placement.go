@@ -7,6 +7,10 @@ import (
 	"strings"
 )
 
+// This file checks whether streams and consumers have enough replicas, in enough zones, to survive a failure. Each
+// check reads a snapshot of what the cluster reported, and returns findings for the user, with a line of evidence for
+// each affected stream or consumer.
+
 // oneReplica finds file streams with one replica, and durable consumers with one replica on a
 // replicated stream. Memory streams are not meant to last and a mirror's messages exist elsewhere,
 // so neither is reported.
@@ -33,7 +37,7 @@ func oneReplica(s *snapshot) []Finding {
 		" one replica: if its disk fails, the messages are gone"
 	consumers.Problem = count(len(consumers.Assets), "consumer has", "consumers have") +
 		" one replica: if its server fails, it stops"
-	return proven(streams, consumers)
+	return withEvidence(streams, consumers)
 }
 
 // scaleUpAdvice returns advice on how to give the stream three replicas.
@@ -75,7 +79,7 @@ func evenReplicas(s *snapshot) []Finding {
 			}
 		}
 	}
-	return proven(*byReplicas[2], *byReplicas[4])
+	return withEvidence(*byReplicas[2], *byReplicas[4])
 }
 
 // zoneKeys lists the server tag keys that commonly name a failure domain, in order of preference.
@@ -92,6 +96,7 @@ func (v *varz) zone() string {
 		for _, tag := range v.Tags {
 			unqualified := tag[strings.LastIndex(tag, "/")+1:] // as in topology.kubernetes.io/zone=a
 			value, ok := strings.CutPrefix(unqualified, key[strings.LastIndex(key, "/")+1:])
+			// A separator or digit must follow the key, so that "az" does not match "azure".
 			if ok && strings.IndexAny(value, ":=-_0123456789") == 0 {
 				return tag
 			}
@@ -115,7 +120,9 @@ func oneZone(s *snapshot) []Finding {
 		}
 		zone, replicas := st.largestZone(zones)
 		if slices.ContainsFunc(st.Copies, func(c replica) bool { return zones[c.Node] == "" }) {
-			s.skip("zones", "server_tags such as az:a on every server")
+			// Tell the user that this check is incomplete, and what it needs. The zones that are known are still
+			// checked.
+			s.recordSkipped("zones", "server_tags such as az:a on every server")
 		}
 		if replicas > 1 && 2*replicas >= st.Config.Replicas {
 			f.list(fmt.Sprintf("%s has %d of %d replicas in %s", s.label(st), replicas, st.Config.Replicas, zone), st.asset())
@@ -123,14 +130,14 @@ func oneZone(s *snapshot) []Finding {
 				"one replica at a time: `nats stream cluster peer-remove "+quoted(st.Config.Name)+" SERVER`")
 		}
 	}
-	return proven(f)
+	return withEvidence(f)
 }
 
 // largestZone returns the zone that holds the most replicas of the stream, and their number. zones
 // maps server names to zones.
 func (st *stream) largestZone(zones map[string]string) (largest string, replicas int) {
 	replicasIn := map[string]int{}
-	for _, c := range st.Copies {
+	for _, c := range st.Copies { // the replicas that servers have reported
 		zone := zones[c.Node]
 		if replicasIn[zone]++; zone != "" && replicasIn[zone] > replicas {
 			largest, replicas = zone, replicasIn[zone]

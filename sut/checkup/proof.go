@@ -21,9 +21,9 @@ import (
 // oldestRunnable is the oldest nats-server release that the harness can start.
 const oldestRunnable = "v2.9.0"
 
-// proofExperiment holds the parts of an experiment that are specific to a finding. In them, STREAM
+// demoExperiment holds the parts of an experiment that are specific to a finding. In them, STREAM
 // stands for the name of the experiment's stream.
-type proofExperiment struct {
+type demoExperiment struct {
 	jetstream string // contents of the servers' jetstream configuration block
 	stream    string // extra stream settings in YAML, with a leading comma
 	fault     string // the fault, in YAML
@@ -36,38 +36,38 @@ const (
 	outage       = "fault: kill, for: 30s, target: "
 )
 
-// proofExperiments maps a check ID to the function that builds its experiment from an affected
+// demoExperiments maps a check ID to the function that builds its experiment from an affected
 // stream and that stream's server.
-var proofExperiments = map[string]func(*stream, node) proofExperiment{
-	"one-replica": func(*stream, node) proofExperiment {
-		return proofExperiment{fault: "fault: kill-and-wipe, target: leader of STREAM"}
+var demoExperiments = map[string]func(*stream, node) demoExperiment{
+	"one-replica": func(*stream, node) demoExperiment {
+		return demoExperiment{fault: "fault: kill-and-wipe, target: leader of STREAM"}
 	},
-	"one-zone": func(*stream, node) proofExperiment { return proofExperiment{fault: outage + "majority of STREAM"} },
-	"even-replicas": func(st *stream, _ node) proofExperiment {
+	"one-zone": func(*stream, node) demoExperiment { return demoExperiment{fault: outage + "majority of STREAM"} },
+	"even-replicas": func(st *stream, _ node) demoExperiment {
 		if st.Config.Replicas == 2 {
-			return proofExperiment{fault: outage + "follower of STREAM"}
+			return demoExperiment{fault: outage + "follower of STREAM"}
 		}
-		return proofExperiment{fault: outage + "leader and a follower of STREAM"}
+		return demoExperiment{fault: outage + "leader and a follower of STREAM"}
 	},
-	"sync-interval": func(_ *stream, n node) proofExperiment {
+	"sync-interval": func(_ *stream, n node) demoExperiment {
 		const defaultSyncInterval = 2 * time.Minute
 		if n.JS == nil || n.JS.Config.Sync <= 0 || n.JS.Config.Sync == defaultSyncInterval {
-			return proofExperiment{fault: powerFailure}
+			return demoExperiment{fault: powerFailure}
 		}
-		return proofExperiment{jetstream: fmt.Sprintf("sync_interval: %q", n.JS.Config.Sync), fault: powerFailure}
+		return demoExperiment{jetstream: fmt.Sprintf("sync_interval: %q", n.JS.Config.Sync), fault: powerFailure}
 	},
-	"async-persist": func(*stream, node) proofExperiment {
-		return proofExperiment{jetstream: "sync_interval: always", stream: ", persist_mode: async", fault: powerFailure}
+	"async-persist": func(*stream, node) demoExperiment {
+		return demoExperiment{jetstream: "sync_interval: always", stream: ", persist_mode: async", fault: powerFailure}
 	},
-	"storage-full": func(*stream, node) proofExperiment {
-		return proofExperiment{fault: "fault: disk-full, for: 40s, target: all, restart: true"}
+	"storage-full": func(*stream, node) demoExperiment {
+		return demoExperiment{fault: "fault: disk-full, for: 40s, target: all, restart: true"}
 	},
 }
 
-// proof returns a command that demonstrates f on a new cluster, or "" if there is none. The command
+// demoCommand returns a command that demonstrates f on a new cluster, or "" if there is none. The command
 // is self-contained and needs no access to the checked cluster.
-func (s *snapshot) proof(f Finding) string {
-	build := proofExperiments[f.ID]
+func (s *snapshot) demoCommand(f Finding) string {
+	build := demoExperiments[f.ID]
 	if build == nil {
 		return ""
 	}
@@ -80,7 +80,7 @@ func (s *snapshot) proof(f Finding) string {
 	if !semver.IsValid("v"+n.Version) || !release.AtLeast(n.Version, oldestRunnable) {
 		return ""
 	}
-	t := build(st, n)
+	parts := build(st, n)
 	nodes := max(st.Config.Replicas, 3)
 	if n.Cluster.Name == "" {
 		nodes = 1
@@ -88,12 +88,12 @@ func (s *snapshot) proof(f Finding) string {
 	var commands []string
 	file := "proof-" + f.ID
 	cluster := fmt.Sprintf("server: v%s, size: %d", n.Version, nodes)
-	if t.jetstream != "" {
-		commands = append(commands, fmt.Sprintf("echo 'jetstream {%s}' > %s.conf", t.jetstream, file))
+	if parts.jetstream != "" {
+		commands = append(commands, fmt.Sprintf("echo 'jetstream {%s}' > %s.conf", parts.jetstream, file))
 		cluster += ", config: " + file + ".conf"
 	}
 	experiment := fmt.Sprintf(`printf '%%s\n' 'cluster: {%s}' 'streams: [{name: STREAM, replicas: %d%s}]' `+
-		`'load: [{do: publish, to: STREAM}]' 'faults: [{%s}]'`, cluster, st.Config.Replicas, t.stream, t.fault)
+		`'load: [{do: publish, to: STREAM}]' 'faults: [{%s}]'`, cluster, st.Config.Replicas, parts.stream, parts.fault)
 	experiment = strings.ReplaceAll(experiment, "STREAM", "COPY_"+unsafeNameChars.ReplaceAllString(st.Config.Name, "_"))
 	commands = append(commands, experiment+" > "+file+".yaml", "chaos run "+file+".yaml")
 	return strings.Join(commands, " && ")
@@ -104,7 +104,7 @@ var unsafeNameChars = regexp.MustCompile(`[^\w-]`)
 // affectedStream returns the first stream that f names, or nil if the first asset is a consumer. A
 // finding without assets concerns servers, so any file stream will do.
 func (s *snapshot) affectedStream(f Finding) *stream {
-	first := cmp.Or(f.Assets...)
+	first := cmp.Or(f.Assets...) // the zero Asset if there is none
 	i := slices.IndexFunc(s.Streams, func(st stream) bool {
 		return st.asset() == first || len(f.Assets) == 0 && st.Config.Storage == "file"
 	})

@@ -18,12 +18,12 @@ func TestProofs(t *testing.T) {
 	replicas := map[string][]int{"one-replica": {1}, "async-persist": {1}, "even-replicas": {2, 4}, "one-zone": {3},
 		"sync-interval": {3}, "storage-full": {3}}
 	var got strings.Builder
-	for _, id := range slices.Sorted(maps.Keys(proofExperiments)) {
+	for _, id := range slices.Sorted(maps.Keys(demoExperiments)) {
 		if !slices.Contains(IDs(), id) || replicas[id] == nil {
 			t.Errorf("the trial %s has no check or no case", id)
 		}
 		for _, st.Config.Replicas = range replicas[id] {
-			got.WriteString(s.proof(Finding{ID: id, Assets: []Asset{st.asset()}}) + "\n")
+			got.WriteString(s.demoCommand(Finding{ID: id, Assets: []Asset{st.asset()}}) + "\n")
 		}
 	}
 	if want, err := os.ReadFile("testdata/proofs.sh"); err != nil || got.String() != string(want) {
@@ -37,7 +37,7 @@ func TestNoProofThatCannotRun(t *testing.T) {
 		for i := range s.Nodes {
 			s.Nodes[i].Version = version
 		}
-		if proof := s.proof(Finding{ID: "sync-interval"}); (proof != "") != runs {
+		if proof := s.demoCommand(Finding{ID: "sync-interval"}); (proof != "") != runs {
 			t.Errorf("the proof for %s is %q", version, proof)
 		}
 	}

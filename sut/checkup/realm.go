@@ -2,6 +2,9 @@ package checkup
 
 import "cmp"
 
+// This file decides which servers share a namespace of streams, so that the checks do not take two unrelated streams of
+// the same name for replicas of one.
+
 // assignRealms sets the Realm of every node. A realm is a set of servers that share one namespace
 // of streams: the members of a meta group, or a single standalone server. The JetStream domain does
 // not identify a realm, because independent servers may have the same domain, or none.
@@ -15,6 +18,8 @@ func (s *snapshot) assignRealms() {
 	for i := range s.Nodes {
 		nodesByName[s.Nodes[i].Name] = append(nodesByName[s.Nodes[i].Name], &s.Nodes[i])
 	}
+	// A standalone leaf node reports a cluster name too, so a real cluster also needs a port or a meta
+	// group. Standalone servers that share a name are told apart by their IDs.
 	siteOf := func(n *node) site {
 		switch {
 		case n.Cluster.Name != "" && (n.Cluster.Port != 0 || n.JS != nil && n.JS.Meta != nil):
@@ -32,12 +37,13 @@ func (s *snapshot) assignRealms() {
 		}
 		for _, name := range n.metaMembers() {
 			others := nodesByName[name]
-			namesUnique := len(others) == 1 && len(nodesByName[n.Name]) == 1
+			namesUnique := len(others) == 1 && len(nodesByName[n.Name]) == 1 // peers are listed only by name
 			if namesUnique && others[0].domain() == n.domain() {
 				sites.join(siteOf(n), siteOf(others[0]))
 			}
 		}
 	}
+	// Each set of sites is now a realm. Find the domains that have more than one.
 	firstRoot, shared := map[string]site{}, map[string]bool{} // by domain
 	for i := range s.Nodes {
 		root := sites.root(siteOf(&s.Nodes[i]))

@@ -19,7 +19,12 @@ import (
 // another has none, they have diverged, however many messages arrived in between.
 //
 // If replicas can be shown neither to agree nor to diverge, the stream is listed as not checked.
+//
+// The snapshots are two readings of the cluster, about two seconds apart: "was" is the earlier state, and "now" is the
+// later one. A hole is a sequence between the first and the last that has no message.
 
+// replicaChecks are this file's entries in the table of checks.
+// "passes" marks a problem that may be transient, so that a second snapshot must confirm it.
 var replicaChecks = []check{
 	{
 		id: "replicas-differ", about: "differences between replicas", needs: serversAccess, passes: true,
@@ -47,8 +52,8 @@ func (a streamState) firstSeq() uint64 {
 	return a.First
 }
 
-// holes returns the number of sequences between the first and the last that have no message.
-func (a streamState) holes() uint64 { return subOrZero(a.Last+1, a.firstSeq()+a.Msgs) }
+// interiorDeletes returns the number of sequences between the first and the last that have no message.
+func (a streamState) interiorDeletes() uint64 { return subOrZero(a.Last+1, a.firstSeq()+a.Msgs) }
 
 // removed returns the number of sequences up to the last that have no message. It never decreases.
 func (a streamState) removed() uint64 { return subOrZero(a.Last, a.Msgs) }
@@ -70,7 +75,7 @@ func (a streamState) equals(b streamState) bool {
 	case a.Bytes != b.Bytes || a.Subjects != b.Subjects:
 		return false
 	}
-	timeUnreliable := a.holes() > 0 || a.LastTime == 0 || b.LastTime == 0
+	timeUnreliable := a.interiorDeletes() > 0 || a.LastTime == 0 || b.LastTime == 0
 	return timeUnreliable || a.LastTime == b.LastTime
 }
 
@@ -82,8 +87,8 @@ func (c *streamConfig) removesOnAck() bool {
 	return c.Retention == "interest" || c.Retention == "workqueue"
 }
 
-// makesHoles reports whether normal use of the stream removes messages other than the oldest.
-func (c *streamConfig) makesHoles() bool {
+// deletesInterior reports whether normal use of the stream removes messages other than the oldest.
+func (c *streamConfig) deletesInterior() bool {
 	return c.removesOnAck() || c.MaxMsgsPer > 0 || c.AllowRollup || c.AllowTTL || c.AllowSchedules
 }
 
@@ -104,11 +109,11 @@ func (r replicaView) unchanged() bool { return r.now.sameRange(r.was) }
 // replicaViews returns the replicas that are in both snapshots, except those on servers that the
 // leader no longer lists as members.
 func (v streamView) replicaViews() (out []replicaView) {
-	for _, r := range v.Copies {
+	for _, r := range v.Copies { // the replicas that servers have reported
 		membersKnown := v.Group != nil && v.snap.reportedByLeader(v.Group)
 		member := !membersKnown || isLeader(v.Group, r.Node) || v.Group.peer(r.Node) != nil
 		if old := v.was.replicaOn(r.Node); old != nil && member {
-			out = append(out, replicaView{r.Node, old.State, r.State})
+			out = append(out, replicaView{node: r.Node, was: old.State, now: r.State})
 		}
 	}
 	return out
@@ -135,7 +140,7 @@ func (r *replica) consumer(name string) *consumerInfo {
 
 // catchingUp reports whether the leader knows that node lacks log entries, or node is a peer in a
 // group that is being scaled or moved.
-func (g *group) catchingUp(node string) bool {
+func (g *raftGroup) catchingUp(node string) bool {
 	p := g.peer(node)
 	return p != nil && (p.Lag > 0 || g.Desired != nil)
 }
@@ -145,7 +150,7 @@ func (v streamView) diverged(a, b replicaView) bool {
 	switch {
 	case a.now.equals(b.now) || a.was.equals(b.was):
 		return false
-	case a.unchanged() && b.unchanged():
+	case a.unchanged() && b.unchanged(): // idle, so the difference is not due to messages in flight
 		return !v.Group.catchingUp(a.node) && !v.Group.catchingUp(b.node)
 	case a.now.Last < b.was.Last || b.now.Last < a.was.Last:
 		return false // one replica is lagging, which replicaBehind reports
@@ -159,11 +164,12 @@ func (v streamView) diverged(a, b replicaView) bool {
 // holesDiffer reports whether two replicas have constant but different numbers of holes. It applies
 // to streams that only append and trim, whatever their write rate.
 func (v streamView) holesDiffer(a, b replicaView) bool {
-	steady := func(r replicaView) bool { return r.now.holes() == r.was.holes() }
+	steady := func(r replicaView) bool { return r.now.interiorDeletes() == r.was.interiorDeletes() }
 	// If the first sequence moves although there are no limits, a client may be deleting the messages
 	// that it has read. That leaves a few short-lived holes, so the rule does not apply.
 	trimmed := v.Config.MaxAge > 0 || v.Config.MaxMsgs > 0 || v.Config.MaxBytes > 0 || a.now.First == a.was.First
-	return !v.Config.makesHoles() && trimmed && steady(a) && steady(b) && a.now.holes() != b.now.holes()
+	return !v.Config.deletesInterior() && trimmed && steady(a) && steady(b) &&
+		a.now.interiorDeletes() != b.now.interiorDeletes()
 }
 
 // keepsRemovedMessages reports whether a has advanced beyond b's previous state, but still has
@@ -186,12 +192,13 @@ func (v streamView) keepsRemovedMessages(a, b replicaView) bool {
 // so that lag is ruled out, and differed both times: in content, or by the same number of messages.
 // The caller has established that their states were unequal in both snapshots.
 func (v streamView) constantDifference(a, b replicaView) bool {
+	// The same sequences but unequal states: the bytes, subjects or last timestamps differ.
 	if a.now.sameRange(b.now) && a.was.sameRange(b.was) && !v.Config.removesOnAck() {
 		return true
 	}
-	deleting := !v.Config.makesHoles() && a.now.removed() != a.was.removed()
+	deleting := !v.Config.deletesInterior() && a.now.removed() != a.was.removed()
 	advancedTogether := a.now.Last > a.was.Last && a.now.Last == b.now.Last && a.was.Last == b.was.Last
-	sameDifference := a.now.Msgs-b.now.Msgs == a.was.Msgs-b.was.Msgs
+	sameDifference := a.now.Msgs-b.now.Msgs == a.was.Msgs-b.was.Msgs // also right if both wrap around
 	return !v.Config.removesIndependently() && !deleting && advancedTogether && sameDifference
 }
 
@@ -207,18 +214,21 @@ func (v streamView) lacksKeys(a, b replicaView) bool {
 	return keepsKeys && neitherShrank && a.now.Last > b.was.Last && a.now.Subjects < b.was.Subjects
 }
 
-// agree reports whether the counters give reason to believe that two replicas have the same
+// replicasAgree reports whether the counters give reason to believe that two replicas have the same
 // messages. It is not the negation of diverged: for a busy stream, both can be false.
-func (v streamView) agree(a, b replicaView) bool {
+func (v streamView) replicasAgree(a, b replicaView) bool {
 	if a.now.equals(b.now) || a.was.equals(b.was) {
 		return true
 	}
-	bucket := v.Config.MaxMsgsPer > 0 && a.now.Msgs == b.now.Msgs && a.now.Subjects == b.now.Subjects
-	if bucket {
+	sameKeyCount := v.Config.MaxMsgsPer > 0 && a.now.Msgs == b.now.Msgs && a.now.Subjects == b.now.Subjects
+	if sameKeyCount {
 		return true
 	}
-	sameHoles := a.now.holes() == b.now.holes() && (a.now.holes() == 0 || !v.Config.makesHoles())
-	return sameHoles && a.now.firstSeq() >= b.was.firstSeq() && b.now.firstSeq() >= a.was.firstSeq()
+	sameHoles := a.now.interiorDeletes() == b.now.interiorDeletes() &&
+		(a.now.interiorDeletes() == 0 || !v.Config.deletesInterior())
+	// Each replica has by now removed the old messages that the other had removed before.
+	trimmedAlike := a.now.firstSeq() >= b.was.firstSeq() && b.now.firstSeq() >= a.was.firstSeq()
+	return sameHoles && trimmedAlike
 }
 
 // replicasDiffer compares every pair of the stream's replicas. Any inequality requests a second
@@ -233,16 +243,17 @@ func replicasDiffer(v streamView) []violation {
 				conflicts[a.node]++
 				conflicts[b.node]++
 			}
-			undecided = undecided || !v.agree(a, b)
-			v.snap.again = v.snap.again || !a.now.equals(b.now)
+			undecided = undecided || !v.replicasAgree(a, b)
+			v.snap.needsAnother = v.snap.needsAnother || !a.now.equals(b.now)
 		}
 	}
 	if len(conflicts) > 0 {
 		mayBeHarmless := v.mayStillBeStoring(replicas) || slices.ContainsFunc(replicas, v.racedConsumerCreation)
-		return warnOnlyIf(mayBeHarmless, v.divergenceViolation(replicas, conflicts))
+		return demoteToWarningIf(mayBeHarmless, v.divergenceViolation(replicas, conflicts))
 	}
 	if undecided {
-		v.snap.skip("small differences between the replicas of "+v.snap.label(v.stream), "a moment with fewer writes")
+		v.snap.recordSkipped("small differences between the replicas of "+v.snap.label(v.stream),
+			"a moment with fewer writes")
 	}
 	return nil
 }
@@ -250,9 +261,12 @@ func replicasDiffer(v streamView) []violation {
 // mayStillBeStoring reports whether the replicas differ only by recent messages that a slow disk
 // may still store.
 func (v streamView) mayStillBeStoring(replicas []replicaView) bool {
-	return v.now().since(v.State.LastTime) < maxStall &&
-		slices.ContainsFunc(replicas, func(r replicaView) bool { return r.now.Last != v.State.Last }) &&
-		!slices.ContainsFunc(replicas, func(r replicaView) bool { return !r.unchanged() || r.now.holes() != v.State.holes() })
+	recentWrite := v.now().since(v.State.LastTime) < stallThreshold
+	endsElsewhere := func(r replicaView) bool { return r.now.Last != v.State.Last }
+	differsOtherwise := func(r replicaView) bool {
+		return !r.unchanged() || r.now.interiorDeletes() != v.State.interiorDeletes()
+	}
+	return recentWrite && slices.ContainsFunc(replicas, endsElsewhere) && !slices.ContainsFunc(replicas, differsOtherwise)
 }
 
 // racedConsumerCreation reports whether the oldest message in a replica of an interest stream
@@ -266,6 +280,7 @@ func (v streamView) racedConsumerCreation(r replicaView) bool {
 }
 
 const (
+	// withServer supplies the name for SERVER in these texts.
 	fixResyncReplica = "while the other servers are healthy, stop SERVER, move the stream's directory and that of " +
 		"its Raft group out of the store (`nats stream info STREAM` names the group), and start it: " +
 		"it copies the stream again"
@@ -282,20 +297,21 @@ func (v streamView) divergenceViolation(replicas []replicaView, conflicts map[st
 	})
 	fullest := slices.MaxFunc(replicas, func(a, b replicaView) int { return cmp.Compare(a.now.Msgs, b.now.Msgs) })
 	othersAgree := len(replicas) > 2 && !slices.ContainsFunc(replicas, func(r replicaView) bool {
-		return r != outlier && conflicts[r.node] != 1
+		return r != outlier && conflicts[r.node] != 1 // one conflict: that with the outlier
 	})
 	var states []string
 	for _, r := range replicas {
 		text := fmt.Sprintf("%s has %d (%d to %d)", r.node, r.now.Msgs, r.now.First, r.now.Last)
+		// If all replicas have the same range, show the counters in which they may differ.
 		if !slices.ContainsFunc(replicas, func(other replicaView) bool { return !other.now.sameRange(r.now) }) {
 			text += fmt.Sprintf(" with %d bytes on %d subjects until %v", r.now.Bytes, r.now.Subjects, r.now.LastTime)
 		}
 		states = append(states, text)
 	}
 	if othersAgree && outlier.now.Msgs < fullest.now.Msgs {
-		return onServer(outlier.node, violated(fixResyncReplica, "%s", strings.Join(states, ", ")))
+		return withServer(outlier.node, newViolations(fixResyncReplica, "%s", strings.Join(states, ", ")))
 	}
-	return onServer(fullest.node, violated(fixCompareReplicas, "%s", strings.Join(states, ", ")))
+	return withServer(fullest.node, newViolations(fixCompareReplicas, "%s", strings.Join(states, ", ")))
 }
 
 // consumerReplicasDiffer compares each follower of a consumer with the consumer leader. It mainly
@@ -310,19 +326,23 @@ func consumerReplicasDiffer(c consumerView) (out []violation) {
 		if now == nil || was == nil || c.Group.peer(r.Node) == nil || c.Delivered.Consumer < c.was.Delivered.Consumer {
 			continue // not a follower, or the consumer was reset
 		}
+		// now and was are the follower, and c and c.was the leader. The follower is stuck if it stands
+		// still below the leader's earlier count, and ahead if it exceeded the leader's latest count twice.
 		stuck := now.sameProgress(was) && now.Delivered.Consumer < c.was.Delivered.Consumer
 		ahead := min(was.Delivered.Consumer, now.Delivered.Consumer) > c.Delivered.Consumer
 		idle := now.sameProgress(was) && c.sameProgress(c.was)
 		nothingDropped := c.stream.State.removed() == 0 && c.Config.MaxDeliver <= 0
+		// A delivery that reached max_deliver stays pending on followers only, so consumers with that limit are exempt.
 		acksDiffer := idle && now.AckPending != c.AckPending && c.Config.MaxDeliver <= 0
 		positionDiffers := idle && nothingDropped && len(c.Config.filters()) == 0 && c.Delivered.Consumer > 0 &&
 			now.Delivered.Stream != c.Delivered.Stream
 		if stuck || ahead || acksDiffer || positionDiffers {
-			stuckBriefly := stuck && c.age(now.lastActive()) < maxStall
+			stuckBriefly := stuck && c.timeSince(now.lastActive()) < stallThreshold
 			leaderMayHaveDropped := !stuck && !ahead && !nothingDropped
 			mayBeHarmless := c.Group.catchingUp(r.Node) || stuckBriefly || leaderMayHaveDropped
-			out = append(out, warnOnlyIf(mayBeHarmless, onServer(r.Node, violated(fix, "%s has %s, the leader %s has %s",
-				r.Node, now.describeProgress(), c.Group.Leader, c.describeProgress())))...)
+			out = append(out, demoteToWarningIf(mayBeHarmless, withServer(r.Node,
+				newViolations(fix, "%s has %s, the leader %s has %s",
+					r.Node, now.describeProgress(), c.Group.Leader, c.describeProgress())))...)
 		}
 	}
 	return out

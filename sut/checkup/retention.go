@@ -10,11 +10,17 @@ import (
 // say they should. Work queue and interest streams remove a message once it is acked, so their
 // contents can be reconciled with their consumers' counters: a surplus means stranded messages, and
 // a deficit means messages that were dropped without a delivery.
+//
+// The checks compare two snapshots of the cluster, taken secondLook (two seconds) apart. A problem counts only if both
+// show it, because counters that are read at different moments can disagree briefly. The field "was" of a stream or
+// consumer is its state in the earlier snapshot.
 
 // expiryGrace is how long a message may outlive its expiry, to allow for late timers and clock
 // skew.
 const expiryGrace = 10 * time.Second
 
+// retentionChecks are this file's entries in the table of checks.
+// "passes" marks a problem that may be transient, so that a second snapshot must confirm it.
 var retentionChecks = []check{
 	{
 		id: "stream-full", about: "full streams", needs: accountAccess, passes: true, judge: forEachStream(streamFull),
@@ -32,7 +38,7 @@ var retentionChecks = []check{
 	},
 	{
 		id: "messages-stranded", about: "work queues and interest streams", needs: accountAccess, passes: true,
-		judge:    forEachStream(stranded),
+		judge:    forEachStream(strandedMessages),
 		severity: Warning, problem: "Work queues or interest streams keep messages that no consumer will deliver",
 	},
 	{
@@ -48,7 +54,7 @@ func exceeds(n uint64, limit int64) bool { return limit > 0 && n > uint64(limit)
 // streamFull finds a stream that was rejecting new messages in both snapshots.
 func streamFull(v streamView) []violation {
 	if limit := v.Config.rejectingLimit(v.State); limit != "" && v.Config.rejectingLimit(v.was.State) != "" {
-		return violated("consume messages, or raise the limit: `nats stream edit STREAM`",
+		return newViolations("consume messages, or raise the limit: `nats stream edit STREAM`",
 			"%d messages of %s, with %s and discard new", v.State.Msgs, size(v.State.Bytes), limit)
 	}
 	return nil
@@ -73,9 +79,9 @@ func (c *streamConfig) rejectingLimit(st streamState) string {
 func forEachReplicaState(problem func(streamView, streamState) string) func(streamView) []violation {
 	const fix = "save the stream (`nats stream backup STREAM DIR`), then restart its servers one at a time"
 	return func(v streamView) []violation {
-		for _, r := range append(v.replicaViews(), replicaView{"the leader", v.was.State, v.State}) {
+		for _, r := range append(v.replicaViews(), replicaView{node: "the leader", was: v.was.State, now: v.State}) {
 			if why := problem(v, r.now); why != "" && problem(v, r.was) != "" {
-				return violated(fix, "%s has %s", r.node, why)
+				return newViolations(fix, "%s has %s", r.node, why)
 			}
 		}
 		return nil
@@ -90,6 +96,7 @@ func overLimit(v streamView, st streamState) string {
 		return fmt.Sprintf("%d messages, and max_msgs is %d", st.Msgs, c.MaxMsgs)
 	case exceeds(st.Bytes, c.MaxBytes):
 		return fmt.Sprintf("%d bytes, and max_bytes is %d", st.Bytes, c.MaxBytes)
+	// The fullest subject has at least the average number of messages, rounded up.
 	case st.Subjects > 0 && exceeds((st.Msgs-1)/st.Subjects+1, c.MaxMsgsPer):
 		return fmt.Sprintf("%d messages on %d subjects, and max_msgs_per_subject is %d", st.Msgs, st.Subjects, c.MaxMsgsPer)
 	case c.MaxAge > 0 && !c.AllowTTL && st.FirstTime > 0 && age-expiryGrace > c.MaxAge: // a TTL can be "never"
@@ -115,19 +122,20 @@ func impossibleState(_ streamView, st streamState) string {
 // and every one of its consumers had a leader in both snapshots.
 func (v streamView) allConsumers() ([]consumerView, bool) {
 	consumers := v.consumers()
-	return consumers, v.hadLeader() && len(consumers) >= max(len(v.Consumers), len(v.was.Consumers), v.State.Consumers)
+	return consumers, v.hadLeaderInBoth() &&
+		len(consumers) >= max(len(v.Consumers), len(v.was.Consumers), v.State.Consumers)
 }
 
 // outstanding returns the number of messages that are undelivered or awaiting an ack.
 func (c *consumerInfo) outstanding() uint64 { return c.Pending + uint64(max(c.AckPending, 0)) }
 
-// stranded finds messages in a work queue or interest stream that no consumer will deliver. Either
+// strandedMessages finds messages in a work queue or interest stream that no consumer will deliver. Either
 // every consumer is done with the oldest message, or the stream is idle and has more messages than
 // its consumers have outstanding. Streams with schedules are exempt, because a schedule stays until
 // it fires, and so is a work queue that is waiting for its first consumer.
-func stranded(v streamView) []violation {
-	if !v.Config.removesOnAck() || v.Config.AllowSchedules || v.was.State.Msgs == 0 ||
-		v.State.firstSeq() != v.was.State.First {
+func strandedMessages(v streamView) []violation {
+	oldestStayed := v.was.State.Msgs > 0 && v.State.firstSeq() == v.was.State.First
+	if !v.Config.removesOnAck() || v.Config.AllowSchedules || !oldestStayed {
 		return nil
 	}
 	consumers, ok := v.allConsumers()
@@ -138,14 +146,17 @@ func stranded(v streamView) []violation {
 	idle := v.unchanged()
 	var outstanding uint64
 	for _, c := range consumers {
-		allPastOldest = allPastOldest && (c.was.AckFloor.Stream >= v.State.First || c.outstanding()+c.was.outstanding() == 0)
+		ackedOldest := c.was.AckFloor.Stream >= v.State.First
+		expectsNothing := c.outstanding()+c.was.outstanding() == 0
+		allPastOldest = allPastOldest && (ackedOldest || expectsNothing)
 		idle = idle && c.sameProgress(c.was)
 		outstanding += c.outstanding()
 	}
-	if !allPastOldest && (!idle || v.State.Msgs <= outstanding) {
+	hasSurplus := idle && v.State.Msgs > outstanding
+	if !allPastOldest && !hasSurplus {
 		return nil
 	}
-	return violated("look at them (`nats stream get STREAM SEQUENCE`), then publish them again or remove them",
+	return newViolations("look at them (`nats stream get STREAM SEQUENCE`), then publish them again or remove them",
 		"%d messages from sequence %d, of which consumers expect %d; the others %s", v.State.Msgs, v.State.First, outstanding,
 		v.whyStranded(consumers))
 }
@@ -167,9 +178,9 @@ func (v streamView) whyStranded(consumers []consumerView) string {
 	return "were acknowledged or skipped, or match no filter"
 }
 
-// messagesDropped finds work queue and interest streams that removed messages without delivering
-// them. It skips the origins of mirrors and sources, which may be read through consumers that are
-// not listed, unless such a consumer is visible.
+// messagesDropped finds work queue and interest streams that removed messages without delivering them. It skips a
+// stream that a mirror or source copies from, because the copy may read it through a consumer that is not listed. The
+// exception is a stream on which such a consumer is visible, which its ack policy flow_control shows.
 func messagesDropped(s *snapshot) []Finding {
 	isOrigin := map[string]bool{}
 	for i := range s.Streams {
@@ -190,16 +201,19 @@ func messagesDropped(s *snapshot) []Finding {
 // delivered. It applies only if all consumers were created within a minute of the stream, since a
 // later consumer may have replaced one whose deliveries are no longer counted.
 func droppedFromWorkQueue(v streamView) []violation {
+	// A per-subject limit replaces undelivered messages, and a mirror skips the sequences that its origin lacks.
 	if v.Config.Retention != "workqueue" || v.Config.MaxMsgsPer > 0 || v.Mirror != nil {
 		return nil
 	}
 	consumers, ok := v.allConsumers()
 	var deliveries uint64
 	for _, c := range consumers {
-		deliveries += c.Delivered.Consumer
+		deliveries += c.Delivered.Consumer // the consumer sequence, which counts deliveries
 		ok = ok && c.Created.since(v.Created) < time.Minute
 	}
 	// Sequences below a configured first_seq never had a message.
+	// removed() counts all sequences up to the last that have no message. It is taken from the earlier snapshot, so
+	// that the deliveries include every delivery that preceded those removals.
 	removed := subOrZero(v.was.State.removed(), subOrZero(v.Config.FirstSeq, 1))
 	explained := deliveries
 	if v.Config.AllowSchedules {
@@ -218,19 +232,22 @@ func droppedFromWorkQueue(v streamView) []violation {
 // delivered, although all of the consumers existed when it arrived.
 func droppedFromInterestStream(v streamView) []violation {
 	was := v.was.State
-	if v.Config.Retention != "interest" || was.Msgs > 0 || was.Last < max(v.Config.FirstSeq, 1) {
+	everHadMessage := was.Last >= max(v.Config.FirstSeq, 1)
+	if v.Config.Retention != "interest" || was.Msgs > 0 || !everHadMessage {
 		return nil
 	}
 	consumers, ok := v.allConsumers()
 	for _, c := range consumers {
-		delivered := c.Delivered.Stream >= was.Last && was.LastTime.since(c.Delivered.Active) < secondLook
-		deliveryTimeUnknown := c.Delivered.Stream >= was.Last && c.Delivered.Active == 0 && c.Delivered.Consumer > 0
+		// A consumer's position also passes messages that it skips. It can have delivered the last message
+		// only if its last delivery was not clearly before that message arrived.
+		delivered := c.Delivered.Stream >= was.Last && was.LastTime.since(c.Delivered.ActiveAt) < secondLook
+		deliveryTimeUnknown := c.Delivered.Stream >= was.Last && c.Delivered.ActiveAt == 0 && c.Delivered.Consumer > 0
 		ok = ok && !delivered && !deliveryTimeUnknown && c.Created < was.LastTime
 	}
 	if !ok {
 		return nil
 	}
-	return violated("unless it was purged, see that a consumer selects each subject: `nats consumer report STREAM`; "+
+	return newViolations("unless it was purged, see that a consumer selects each subject: `nats consumer report STREAM`; "+
 		"if one does, restart the stream's servers one at a time",
 		"sequence %d is gone, and reached none of its %s", was.Last, count(len(consumers), "consumer", "consumers"))
 }

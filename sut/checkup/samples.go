@@ -9,6 +9,9 @@ import (
 	"time"
 )
 
+// This file runs the checks that read stored messages (see messages.go) within a budget. A checkup takes up to three
+// snapshots of the cluster, two seconds apart, so that a transient problem is not reported.
+
 // Limits on the load that one sampler causes in one snapshot.
 const (
 	maxSampledStreams = 200 // number of streams
@@ -24,12 +27,14 @@ var errPartlyRead = errors.New("the stream needs more reads than a sample has")
 //
 // Reading is expensive for the server, so the first snapshot samples only as many streams as the
 // limits above allow. The second snapshot rereads only the streams that had a violation, and keeps
-// the violations that recur.
+// the violations that recur. A violation is dropped only if the stream could be reread. Otherwise it
+// stays unconfirmed, which makes the report incomplete. A third snapshot keeps these results.
 type sampler struct {
 	check
 	applies        func(streamView) bool // selects the streams to read
 	needsDirectGet bool                  // the stream must have allow_direct
-	read           func(context.Context, streamView) ([]violation, error)
+	// read returns the violations that it has found, even if a later request fails.
+	read func(context.Context, streamView) ([]violation, error)
 }
 
 // sample is a sampler's result for one stream.
@@ -38,38 +43,44 @@ type sample struct {
 	err        error
 }
 
-func (p sampler) asCheck() check {
-	c := p.check
+// asCheck returns the sampler's entry in the table of checks. Its probe fetches the data, and its judge function turns
+// the data into findings.
+func (sm sampler) asCheck() check {
+	c := sm.check
 	c.needs = accountAccess
-	c.passes = true
-	c.probe = p.readSamples
-	c.judge = p.findings
+	c.passes = true // the problem may be transient, so a second snapshot must confirm it
+	c.probe = sm.readSamples
+	c.judge = sm.findings
 	return c
 }
 
 // readSamples reads the samples and stores the results in the streams. It starts at a pseudo-random
 // stream, so that repeated checkups eventually cover an account that is too large for one.
-func (p sampler) readSamples(ctx context.Context, s *snapshot) {
+func (sm sampler) readSamples(ctx context.Context, s *snapshot) {
 	var toRead []streamView
 	for i := range s.Streams {
 		v, ok := s.streamView(&s.Streams[i])
-		if !ok || v.api == nil || !v.hadLeader() || !p.applies(v) {
+		// v.api is nil without a user in the stream's account.
+		if !ok || v.api == nil || !v.hadLeaderInBoth() || !sm.applies(v) {
 			continue
 		}
-		if p.needsDirectGet && !v.Config.AllowDirect {
+		if sm.needsDirectGet && !v.Config.AllowDirect {
 			continue
 		}
-		if previous, ok := v.was.samples[p.id]; s.before == nil || len(previous.violations) > 0 {
+		// v.was is the stream in the previous snapshot, s.before, which is nil during the first.
+		if previous, ok := v.was.samples[sm.id]; s.before == nil || len(previous.violations) > 0 {
 			toRead = append(toRead, v)
 		} else if ok {
-			v.storeSample(p.id, previous)
+			v.storeSample(sm.id, previous)
 		}
 	}
 	start := s.At.Nanosecond() / int(time.Microsecond) % max(len(toRead), 1)
-	toRead = slices.Concat(toRead[start:], toRead[:start])[:min(len(toRead), maxSampledStreams)]
+	rotated := slices.Concat(toRead[start:], toRead[:start])
+	toRead = rotated[:min(len(rotated), maxSampledStreams)]
 	var bytesSpent atomic.Uint64
 	began := time.Now()
 	inParallel(ctx, toRead, func(v *streamView) {
+		// The most that the server may have to load: one block for each position.
 		bytes := min(v.State.Bytes, samplesPerStream*blockSize)
 		if s.before == nil { // only the first snapshot has a budget; the second must confirm every violation
 			if time.Since(began) > maxSampleTime {
@@ -79,11 +90,11 @@ func (p sampler) readSamples(ctx context.Context, s *snapshot) {
 				return
 			}
 		}
-		found, err := p.read(ctx, *v)
+		found, err := sm.read(ctx, *v)
 		if s.before != nil {
-			found = lasting(v.was.samples[p.id].violations, found)
+			found = lasting(v.was.samples[sm.id].violations, found)
 		}
-		v.storeSample(p.id, sample{found, err})
+		v.storeSample(sm.id, sample{violations: found, err: err})
 	})
 }
 
@@ -94,16 +105,17 @@ func (st *stream) storeSample(checkID string, result sample) {
 	st.samples[checkID] = result
 }
 
-// findings turns the stored samples into findings, and records as skipped the streams that should
-// have been sampled but were not.
-func (p sampler) findings(s *snapshot) []Finding {
+// findings turns the stored samples into findings, and records as skipped the streams that should have been sampled but
+// were not.
+func (sm sampler) findings(s *snapshot) []Finding {
 	unread := map[string][]string{} // stream labels, by what is needed to sample them
 	findings := forEachStream(func(v streamView) []violation {
 		var needs string
-		switch result, ok := v.samples[p.id]; {
-		case ok && result.err == nil || !v.hadLeader() || !p.applies(v):
+		switch result, ok := v.samples[sm.id]; {
+		// The stream was sampled completely, or it was not meant to be sampled.
+		case ok && result.err == nil || !v.hadLeaderInBoth() || !sm.applies(v):
 			return result.violations
-		case p.needsDirectGet && !v.Config.AllowDirect:
+		case sm.needsDirectGet && !v.Config.AllowDirect:
 			needs = "allow_direct, so that every replica answers reads"
 		case v.api == nil:
 			needs = "a user of the stream's account"
@@ -117,13 +129,13 @@ func (p sampler) findings(s *snapshot) []Finding {
 			needs = "an answer to requests for messages"
 		}
 		unread[needs] = append(unread[needs], s.label(v.stream))
-		return v.samples[p.id].violations
+		return v.samples[sm.id].violations
 	})(s)
 	for needs, streams := range unread {
 		if n := len(streams); n > 3 {
 			streams = append(streams[:2], fmt.Sprintf("%d more streams", n-2))
 		}
-		s.skip(p.about+" of "+list(streams), needs)
+		s.recordSkipped(sm.about+" of "+list(streams), needs)
 	}
 	return findings
 }

@@ -16,12 +16,16 @@ import (
 
 // This file checks how well the servers' ports are protected: authentication, TLS and certificate
 // expiry. The first two ignore ports that listen only on a loopback address.
+//
+// The checks are part of 'chaos check', which inspects a user's running cluster. They read a snapshot of the servers'
+// monitoring responses (varz). What a snapshot cannot show is reported as not checked, together with what would be
+// needed to check it.
 
 // port is one of a server's listeners, together with its purpose.
 type port struct {
 	listener
-	serves  string // who connects, as worded in the report
-	enabled bool
+	clientKind string // who connects, as worded in the report
+	enabled    bool
 	// sharesUsers is set if the port accepts the client port's users unless it has its own
 	// authorization. No monitoring endpoint shows which is the case.
 	sharesUsers bool
@@ -31,14 +35,15 @@ func (n *node) ports() []port {
 	routes := listener{Host: n.Cluster.Host, TLS: n.Cluster.TLS, CertExpiry: n.Cluster.CertExpiry}
 	websocket, mqtt := n.Websocket.listener, n.MQTT.listener
 	websocket.TLS = !n.Websocket.NoTLS
+	// Give the MQTT port the benefit of the doubt, so that noTLS reports it as not checked and not as unencrypted.
 	mqtt.TLS = !mqtt.CertExpiry.IsZero() || n.mqttTLSUnknown()
 	return []port{
-		{listener: n.listener, serves: "clients", enabled: true},
-		{listener: routes, serves: "routes", enabled: len(n.Routes) > 0},
-		{listener: n.Gateway.listener, serves: "gateways", enabled: n.Gateway.Port != 0},
-		{listener: n.Leaf.listener, serves: "leaf nodes", enabled: n.Leaf.Port != 0, sharesUsers: true},
-		{listener: websocket, serves: "websockets", enabled: websocket.Port != 0, sharesUsers: true},
-		{listener: mqtt, serves: "MQTT", enabled: mqtt.Port != 0, sharesUsers: true},
+		{listener: n.listener, clientKind: "clients", enabled: true},
+		{listener: routes, clientKind: "routes", enabled: len(n.Routes) > 0},
+		{listener: n.Gateway.listener, clientKind: "gateways", enabled: n.Gateway.Port != 0},
+		{listener: n.Leaf.listener, clientKind: "leaf nodes", enabled: n.Leaf.Port != 0, sharesUsers: true},
+		{listener: websocket, clientKind: "websockets", enabled: websocket.Port != 0, sharesUsers: true},
+		{listener: mqtt, clientKind: "MQTT", enabled: mqtt.Port != 0, sharesUsers: true},
 	}
 }
 
@@ -46,7 +51,9 @@ func (n *node) ports() []port {
 // reliable sign of TLS on that port is a certificate expiry date, which older servers do not
 // report.
 func (n *node) mqttTLSUnknown() bool {
+	// Servers report expiry dates from 2.12.4 on. One that omits the date for a TLS client port evidently does not.
 	reportsExpiry := !n.CertExpiry.IsZero() || !n.TLS && release.AtLeast(n.Version, "v2.12.4")
+	// The server sets a default TLSTimeout for every MQTT listener, with or without TLS.
 	return n.MQTT.TLSTimeout > 0 && n.MQTT.CertExpiry.IsZero() && !reportsExpiry
 }
 
@@ -76,6 +83,7 @@ func (v *varz) prepareAnonymousLogin(monitorURL string, tlsConfig *tls.Config, t
 	o.Timeout = timeout
 	o.AllowReconnect = false
 	if tlsConfig != nil && v.TLS {
+		// Copy only the CAs: a client certificate would be a credential.
 		o.Secure, o.TLSConfig = true, &tls.Config{RootCAs: tlsConfig.RootCAs, MinVersion: tls.VersionTLS12}
 	}
 	v.anonymous.connect = o.Connect
@@ -90,6 +98,7 @@ func probeAnonymousLogins(ctx context.Context, s *snapshot) {
 	}
 	if s.before != nil {
 		for _, n := range s.before.Nodes {
+			// Leave connect nil, so that the server is not tried again.
 			known[n.ID] = anonymousLogin{conclusive: n.anonymous.conclusive, accepted: n.anonymous.accepted}
 		}
 	}
@@ -97,7 +106,8 @@ func probeAnonymousLogins(ctx context.Context, s *snapshot) {
 		if a, ok := known[n.ID]; ok {
 			n.anonymous = a
 		}
-		if n.anonymous.connect != nil && !n.Verify && !isLoopback(n.Host) {
+		needsClientCert := n.Verify
+		if n.anonymous.connect != nil && !needsClientCert && !isLoopback(n.Host) {
 			n.anonymous.try(n.ID)
 		}
 	})
@@ -121,9 +131,10 @@ func noAuthentication(s *snapshot) []Finding {
 	var untried []node
 	for _, n := range s.Nodes {
 		refused := n.anonymous.conclusive && !n.anonymous.accepted
+		needsClientCert, authRequired := n.Verify, n.Auth
 		switch {
-		case isLoopback(n.Host), n.Verify, refused:
-		case !n.Auth:
+		case isLoopback(n.Host), needsClientCert, refused: // the client port is protected
+		case !authRequired:
 			lines = append(lines, n.Name+" asks for no login")
 		case n.anonymous.accepted:
 			lines = append(lines, n.Name+" has users, and accepted a client without a login")
@@ -134,16 +145,18 @@ func noAuthentication(s *snapshot) []Finding {
 			switch {
 			case !p.exposed():
 			case p.NoAuthUser != "":
-				lines = append(lines, n.Name+" has the no_auth_user "+p.NoAuthUser+" for "+p.serves)
+				lines = append(lines, n.Name+" has the no_auth_user "+p.NoAuthUser+" for "+p.clientKind)
+			// Such a port may be as open as the client port, which is not known to refuse anonymous clients.
 			case p.sharesUsers && !p.Verify && !refused:
-				s.skip("logins for "+p.serves, "a look at the configuration: without users, such a port lets everybody in")
+				s.recordSkipped("logins for "+p.clientKind,
+					"a look at the configuration: without users, such a port lets everybody in")
 			}
 		}
 	}
 	if len(untried) > 0 {
-		s.skip("anonymous logins on "+names(untried), "the client URL of that server")
+		s.recordSkipped("anonymous logins on "+names(untried), "the client URL of that server")
 	}
-	return found(lines)
+	return findingFrom(lines)
 }
 
 // noTLS finds exposed ports without TLS.
@@ -151,21 +164,21 @@ func noTLS(s *snapshot) []Finding {
 	var lines []string
 	for _, n := range s.Nodes {
 		if n.mqttTLSUnknown() && !isLoopback(n.MQTT.Host) {
-			s.skip("TLS for MQTT", "a look at the configuration, or nats-server 2.12.4 or later")
+			s.recordSkipped("TLS for MQTT", "a look at the configuration, or nats-server 2.12.4 or later")
 		}
 		for _, p := range n.ports() {
 			if p.exposed() && !p.TLS {
-				lines = append(lines, n.Name+" does not encrypt its port for "+p.serves)
+				lines = append(lines, n.Name+" does not encrypt its port for "+p.clientKind)
 			}
 		}
 	}
-	return found(lines)
+	return findingFrom(lines)
 }
 
-// renewBefore is how long before its expiry a certificate should be replaced.
-const renewBefore = 14 * 24 * time.Hour
+// certRenewalMargin is how long before its expiry a certificate should be replaced.
+const certRenewalMargin = 14 * 24 * time.Hour
 
-// expiringCertificates finds certificates that expire within renewBefore, by their server's clock.
+// expiringCertificates finds certificates that expire within certRenewalMargin, by their server's clock.
 // An expired certificate is critical.
 func expiringCertificates(s *snapshot) []Finding {
 	f := Finding{Severity: Warning}
@@ -173,16 +186,17 @@ func expiringCertificates(s *snapshot) []Finding {
 		for _, p := range n.ports() {
 			left := p.CertExpiry.Sub(n.Now)
 			if p.CertExpiry.IsZero() && p.enabled && p.TLS {
-				s.skip("certificates for "+p.serves, "servers that tell when they end, as nats-server does from 2.12.4 on")
+				s.recordSkipped("certificates for "+p.clientKind,
+					"servers that tell when they end, as nats-server does from 2.12.4 on")
 			}
-			if p.CertExpiry.IsZero() || left > renewBefore {
+			if p.CertExpiry.IsZero() || left > certRenewalMargin {
 				continue
 			}
 			if left <= 0 {
 				f.Severity = Critical
 			}
-			f.list("the certificate for " + p.serves + " of " + n.Name + " ends at " + p.CertExpiry.Format(time.DateTime))
+			f.list("the certificate for " + p.clientKind + " of " + n.Name + " ends at " + p.CertExpiry.Format(time.DateTime))
 		}
 	}
-	return proven(f)
+	return withEvidence(f)
 }

@@ -87,7 +87,7 @@ func largePayload(s *snapshot) []Finding {
 			lines = append(lines, "max_payload is "+size(uint64(n.MaxPayload))+" on "+n.Name)
 		}
 	}
-	return found(lines)
+	return findingFrom(lines)
 }
 
 // syncInterval finds servers that acknowledge messages before they are on disk.
@@ -125,7 +125,7 @@ func temporaryStore(s *snapshot) []Finding {
 			lines = append(lines, n.Name+" has its store in "+n.JS.Config.StoreDir)
 		}
 	}
-	return found(lines)
+	return findingFrom(lines)
 }
 
 // temporary matches the folders that Linux, macOS and Windows empty. A server without store_dir uses
@@ -141,7 +141,7 @@ func asyncPersist(s *snapshot) []Finding {
 			f.list(s.label(st)+" has persist_mode: async", st.asset())
 		}
 	}
-	return proven(f)
+	return withEvidence(f)
 }
 
 // list adds a line of evidence, and what it is about.
@@ -149,7 +149,7 @@ func (f *Finding) list(evidence string, about ...Asset) {
 	f.Evidence, f.Assets = append(f.Evidence, evidence), append(f.Assets, about...)
 }
 
-// proven returns the findings that have evidence.
-func proven(findings ...Finding) []Finding {
+// withEvidence returns the findings that have evidence.
+func withEvidence(findings ...Finding) []Finding {
 	return slices.DeleteFunc(findings, func(f Finding) bool { return len(f.Evidence) == 0 })
 }

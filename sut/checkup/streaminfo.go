@@ -9,8 +9,8 @@ import (
 // JetStream API. Policies are plain strings, because nats-server's enum types fail to decode the
 // values that newer releases add.
 
-// group describes the Raft group of a stream or consumer, as one server sees it.
-type group struct {
+// raftGroup describes the Raft group of a stream or consumer, as one server sees it.
+type raftGroup struct {
 	Name    string     `json:"name"` // the cluster's name
 	Raft    string     `json:"raft_group"`
 	Leader  string     `json:"leader"`
@@ -29,7 +29,7 @@ type streamInfo struct {
 	Now       timestamp      `json:"ts"` // by the server's clock; for jsz, set by mergeReplicas
 	Config    streamConfig   `json:"config"`
 	State     streamState    `json:"state"`
-	Group     *group         `json:"cluster"` // nil on a server without a cluster
+	Group     *raftGroup     `json:"cluster"` // nil on a server without a cluster
 	Consumers []consumerInfo `json:"consumer_detail"`
 	Mirror    *origin        `json:"mirror"`
 	Sources   []origin       `json:"sources"`
@@ -102,9 +102,9 @@ type consumerInfo struct {
 	Created     timestamp      `json:"created"`
 	Now         timestamp      `json:"ts"` // by the server's clock
 	Config      consumerConfig `json:"config"`
-	Group       *group         `json:"cluster"`
-	Delivered   position       `json:"delivered"`
-	AckFloor    position       `json:"ack_floor"`
+	Group       *raftGroup     `json:"cluster"`
+	Delivered   sequenceInfo   `json:"delivered"`
+	AckFloor    sequenceInfo   `json:"ack_floor"`
 	AckPending  int            `json:"num_ack_pending"`
 	Redelivered int            `json:"num_redelivered"`
 	Waiting     int            `json:"num_waiting"` // number of waiting pull requests
@@ -137,11 +137,11 @@ type consumerConfig struct {
 	Memory            bool            `json:"mem_storage"`
 }
 
-// position is a consumer's last delivered message or its ack floor.
-type position struct {
+// sequenceInfo is a consumer's last delivered message or its ack floor.
+type sequenceInfo struct {
 	Consumer uint64    `json:"consumer_seq"`
 	Stream   uint64    `json:"stream_seq"`
-	Active   timestamp `json:"last_active"` // time of the last delivery or ack under the current leader
+	ActiveAt timestamp `json:"last_active"` // time of the last delivery or ack under the current leader
 }
 
 // originConfig is the configuration of a mirror or source. Name is the origin, the stream that is
@@ -163,10 +163,10 @@ type external struct {
 // origin is the status of a mirror or source, as reported by the copying stream.
 type origin struct {
 	originConfig
-	Lag    uint64        `json:"lag"`
-	Seq    uint64        `json:"seq"`    // last origin sequence copied; 0 in older releases
-	Active time.Duration `json:"active"` // time since the last contact; negative for never
-	Error  *struct {
+	Lag          uint64        `json:"lag"`
+	Seq          uint64        `json:"seq"`    // last origin sequence copied; 0 in older releases
+	SinceContact time.Duration `json:"active"` // time since the last contact; negative for never
+	Error        *struct {
 		Description string `json:"description"`
 	} `json:"error"`
 }

@@ -37,7 +37,7 @@ var groupChecks = []check{
 
 // leaderless reports whether a group has no leader that can act. A leader that lost its majority
 // still calls itself one for a while.
-func (s *snapshot) leaderless(g *group) bool {
+func (s *snapshot) leaderless(g *raftGroup) bool {
 	if g == nil || g.Leader == "" || s.Access < serversAccess {
 		return g != nil && g.Leader == ""
 	}
@@ -79,14 +79,14 @@ func noLeader(s *snapshot) []Finding {
 			}
 		}
 	}
-	return proven(f)
+	return withEvidence(f)
 }
 
 // membership is what the servers say about the Raft group of a stream or consumer at one look.
 type membership struct {
 	consumer string
-	group    *group // in the leader's words
-	replicas int    // as configured; 0 if the server chooses
+	group    *raftGroup // in the leader's words
+	replicas int        // as configured; 0 if the server chooses
 	holders  []holder
 	told     []string // the servers that would have listed a replica
 }
@@ -94,7 +94,7 @@ type membership struct {
 // holder is a server with a replica.
 type holder struct {
 	node   string
-	group  *group
+	group  *raftGroup
 	config any // a pointer to the stream's or the consumer's
 }
 
@@ -168,7 +168,7 @@ func (s *snapshot) memberships(st *stream) []membership {
 }
 
 // members lists the leader, its peers and more, in order.
-func (g *group) members(more ...string) []string {
+func (g *raftGroup) members(more ...string) []string {
 	if g == nil || g.Leader == "" {
 		return nil
 	}
@@ -189,7 +189,7 @@ func twoLeaders(m membership) []violation {
 			if len(h.group.Peers) > len(m.group.Peers) {
 				odd = m.group.Leader
 			}
-			return onServer(odd, violated(fixRestart, "both %s and %s say that they lead it", h.node, m.group.Leader))
+			return withServer(odd, newViolations(fixRestart, "both %s and %s say that they lead it", h.node, m.group.Leader))
 		}
 	}
 	return nil
@@ -198,11 +198,12 @@ func twoLeaders(m membership) []violation {
 func orphanedReplica(m membership) []violation {
 	for _, h := range m.holders {
 		if h.node != m.group.Leader && m.group.peer(h.node) == nil {
-			return warnOnlyIf(true, onServer(h.node, violated(fixRestart, "%s has a replica, but the members are %s",
-				h.node, list(m.group.members()))))
+			return demoteToWarningIf(true, withServer(h.node,
+				newViolations(fixRestart, "%s has a replica, but the members are %s",
+					h.node, list(m.group.members()))))
 		}
 		if h.group != nil && h.group.Raft != m.group.Raft && h.group.Raft != "" && m.group.Raft != "" {
-			return onServer(h.node, violated(fixRestart, "%s is in the Raft group %s, and the leader in %s",
+			return withServer(h.node, newViolations(fixRestart, "%s is in the Raft group %s, and the leader in %s",
 				h.node, h.group.Raft, m.group.Raft))
 		}
 	}
@@ -213,7 +214,7 @@ func absentReplica(m membership) []violation {
 	for _, p := range m.group.Peers {
 		held := slices.ContainsFunc(m.holders, func(h holder) bool { return h.node == p.Name })
 		if !held && slices.Contains(m.told, p.Name) {
-			return onServer(p.Name, violated("unless it is still starting, "+fixRestart,
+			return withServer(p.Name, newViolations("unless it is still starting, "+fixRestart,
 				"%s is a member, but has no replica", p.Name))
 		}
 	}
@@ -224,8 +225,9 @@ func absentReplica(m membership) []violation {
 func membersDiffer(m membership) []violation {
 	for _, h := range m.holders {
 		if h.group != nil && h.group.Leader == m.group.Leader && len(h.group.Peers) != len(m.group.Peers) {
-			return warnOnlyIf(true, onServer(h.node, violated(fixRestart, "the members are %s for %s, and %s for the leader",
-				list(h.group.members(h.node)), h.node, list(m.group.members()))))
+			return demoteToWarningIf(true, withServer(h.node,
+				newViolations(fixRestart, "the members are %s for %s, and %s for the leader",
+					list(h.group.members(h.node)), h.node, list(m.group.members()))))
 		}
 	}
 	return nil
@@ -233,13 +235,13 @@ func membersDiffer(m membership) []violation {
 
 func wrongSize(m membership) []violation {
 	if d := m.group.Desired; d != nil {
-		return violated("see that the new replicas make progress: `nats stream info STREAM`",
+		return newViolations("see that the new replicas make progress: `nats stream info STREAM`",
 			"it is being scaled or moved since %v", d.Began)
 	}
 	if m.replicas == 0 || len(m.group.Peers)+1 == m.replicas {
 		return nil
 	}
-	return violated("unless it is being moved, see that enough servers fit its placement: `nats stream info STREAM`",
+	return newViolations("unless it is being moved, see that enough servers fit its placement: `nats stream info STREAM`",
 		"configured for %s, and runs on %s", count(m.replicas, "replica", "replicas"), list(m.group.members()))
 }
 
@@ -254,7 +256,7 @@ func configsDiffer(m membership) []violation {
 			if m.consumer != "" {
 				fix = "apply the intended configuration again: `nats consumer edit STREAM CONSUMER`"
 			}
-			return violated(fix, "%s", strings.Join(settings, "; "))
+			return newViolations(fix, "%s", strings.Join(settings, "; "))
 		}
 	}
 	return nil

@@ -48,7 +48,7 @@ func billingOn(st *stream, node string) *consumerInfo { return st.replicaOn(node
 func delivered(n uint64, unacked int) edit {
 	return onBilling(func(c *consumerInfo) {
 		floor := n - uint64(unacked)
-		c.Delivered, c.AckFloor = position{Consumer: n, Stream: n}, position{Consumer: floor, Stream: floor}
+		c.Delivered, c.AckFloor = sequenceInfo{Consumer: n, Stream: n}, sequenceInfo{Consumer: floor, Stream: floor}
 		c.AckPending, c.Pending, c.Config.DeliverPolicy = unacked, subOrZero(20, n), "all"
 	})
 }
@@ -114,14 +114,15 @@ func streamCases(t *testing.T) (out []checkCase) {
 }
 
 var groupCases = []twoLooks{
-	{"a consumer without a leader", onOrders(func(st *stream) { st.Consumers[0].Group = &group{} }), nil,
+	{"a consumer without a leader", onOrders(func(st *stream) { st.Consumers[0].Group = &raftGroup{} }), nil,
 		"no-leader", "consumer billing of ORDERS"},
 	{"an election during a look", edits(), onOrders(func(st *stream) {
-		st.Consumers[0].Group = &group{}
+		st.Consumers[0].Group = &raftGroup{}
 	}), "", ""},
-	{"two leaders", onOrders(func(st *stream) { st.Copies[2].Group = &group{Leader: "n3"} }), nil,
+	{"two leaders", onOrders(func(st *stream) { st.Copies[2].Group = &raftGroup{Leader: "n3"} }), nil,
 		"group-split", "both n3 and n2"},
-	{"a change of leader during a look", edits(), onOrders(func(st *stream) { st.Copies[2].Group = &group{Leader: "n3"} }),
+	{"a change of leader during a look", edits(),
+		onOrders(func(st *stream) { st.Copies[2].Group = &raftGroup{Leader: "n3"} }),
 		"", ""},
 	{"a member without the consumer", onOrders(func(st *stream) { st.Copies[2].Consumers = nil }), nil,
 		"group-split", "billing of ORDERS: n3 is a member, but has no replica"},
@@ -176,7 +177,7 @@ var replicaCases = []twoLooks{
 
 func followerAt(n uint64) edit {
 	return onOrders(func(st *stream) {
-		c, at := billingOn(st, "n3"), position{Consumer: n, Stream: n}
+		c, at := billingOn(st, "n3"), sequenceInfo{Consumer: n, Stream: n}
 		c.Delivered, c.AckFloor = at, at
 	})
 }
@@ -243,7 +244,7 @@ var recreated = onOrders(func(st *stream) {
 })
 
 var originCases = []twoLooks{
-	{"a mirror that lost its origin", onCopy(func(st *stream) { st.Mirror.Active = time.Hour }), nil,
+	{"a mirror that lost its origin", onCopy(func(st *stream) { st.Mirror.SinceContact = time.Hour }), nil,
 		"source-behind", "COPY: from ORDERS: last contact 1h0m ago"},
 	{"a mirror ahead", holding("COPY", 1, 30, 30), nil, "source-incomplete", "at sequence 30, and the origin ends at 20"},
 	{"a mirror stands still without lag", holding("COPY", 1, 10, 10), nil, "source-incomplete", "lag of 0"},

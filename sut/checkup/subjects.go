@@ -5,6 +5,11 @@ import (
 	"strings"
 )
 
+// This file matches NATS subjects with wildcards against each other, and has two checks that rely
+// on that: for subjects that overlap, and for filters that match nothing.
+
+// subjectChecks are this file's entries in the table of checks.
+// "passes" marks a problem that may be transient, so that a second snapshot must confirm it.
 var subjectChecks = []check{
 	{
 		id: "subjects-overlap", about: "overlapping subjects", needs: accountAccess, passes: true, judge: subjectsOverlap,
@@ -54,7 +59,7 @@ func (t *subjectTree) overlappingOwner(subject string) (owner string) {
 			owner = o
 		}
 	}
-	consider(t.children[">"].overlappingOwner(""))
+	consider(t.children[">"].overlappingOwner("")) // a ">" in the tree matches the whole rest
 	token, rest, _ := strings.Cut(subject, ".")
 	if token != "*" && token != ">" {
 		consider(t.children[token].overlappingOwner(rest))
@@ -64,16 +69,16 @@ func (t *subjectTree) overlappingOwner(subject string) (owner string) {
 	for _, child := range t.children {
 		consider(child.overlappingOwner(rest))
 		if token == ">" {
-			consider(child.overlappingOwner(">"))
+			consider(child.overlappingOwner(">")) // ">" may also match further tokens
 		}
 	}
 	return owner
 }
 
-// claim adds subjects to the tree. If one of them overlaps a subject that was added earlier, claim
+// addExclusive adds subjects to the tree. If one of them overlaps a subject that was added earlier, addExclusive
 // returns it together with the earlier owner.
-func (t *subjectTree) claim(owner string, subjects []string) (subject, other string) {
-	defer t.add(owner, subjects)
+func (t *subjectTree) addExclusive(owner string, subjects []string) (subject, other string) {
+	defer t.add(owner, subjects) // only afterwards, so that the owner's subjects are not compared with each other
 	for _, subject := range subjects {
 		if other := t.overlappingOwner(subject); other != "" {
 			return subject, other
@@ -88,12 +93,12 @@ func filterCovers(filter, subject string) bool {
 	if filter == "" || subject == "" {
 		return filter == subject
 	}
-	f, filter, _ := strings.Cut(filter, ".")
-	s, subject, _ := strings.Cut(subject, ".")
-	if f == ">" {
+	filterToken, filter, _ := strings.Cut(filter, ".")
+	subjectToken, subject, _ := strings.Cut(subject, ".")
+	if filterToken == ">" {
 		return true
 	}
-	tokenIncluded := f == s || f == "*" && s != ">"
+	tokenIncluded := filterToken == subjectToken || filterToken == "*" && subjectToken != ">"
 	return tokenIncluded && filterCovers(filter, subject)
 }
 
@@ -124,9 +129,11 @@ func (c *streamConfig) unmatchedFilters(filters []string) []string {
 	return slices.DeleteFunc(slices.Clone(filters), func(f string) bool { return t.overlappingOwner(f) != "" })
 }
 
+// filterUnmatched finds a consumer with a filter that matches none of its stream's subjects. The report replaces STREAM
+// and CONSUMER in the advice with their names.
 func filterUnmatched(c consumerView) []violation {
 	if filters := c.stream.Config.unmatchedFilters(c.Config.filters()); len(filters) > 0 {
-		return violated("correct the filter (`nats consumer edit STREAM CONSUMER`) or the stream's subjects",
+		return newViolations("correct the filter (`nats consumer edit STREAM CONSUMER`) or the stream's subjects",
 			"it selects %s, and the stream takes %s", list(filters), list(c.stream.Config.Subjects))
 	}
 	return nil
@@ -142,8 +149,9 @@ func subjectsOverlap(s *snapshot) []Finding {
 		if accounts[k] == nil {
 			accounts[k] = &subjectTree{}
 		}
-		if subject, other := accounts[k].claim(v.Config.Name, v.Config.Subjects); other != "" {
-			return violated("leave the subject to one stream: `nats stream edit STREAM`", "%s also goes to %s", subject, other)
+		if subject, other := accounts[k].addExclusive(v.Config.Name, v.Config.Subjects); other != "" {
+			return newViolations("leave the subject to one stream: `nats stream edit STREAM`",
+				"%s also goes to %s", subject, other)
 		}
 		return nil
 	}, workQueueFiltersOverlap)(s)
@@ -162,8 +170,8 @@ func workQueueFiltersOverlap(v streamView) []violation {
 		} else if len(filters) == 0 {
 			filters = []string{">"}
 		}
-		if subject, other := t.claim(c.Name, filters); other != "" {
-			return violated("give the consumers of a work queue distinct filters: `nats consumer report STREAM`",
+		if subject, other := t.addExclusive(c.Name, filters); other != "" {
+			return newViolations("give the consumers of a work queue distinct filters: `nats consumer report STREAM`",
 				"its consumers %s and %s both select %s", other, c.Name, subject)
 		}
 	}

@@ -12,12 +12,17 @@ import (
 // A stream stores a published message only if its leader subscribes to the message's subject. This
 // file compares each stream's configured subjects with the subscriptions that subsz shows on its
 // leader.
+//
+// The check has two parts. probeSubscriptions adds the missing subscriptions to a snapshot of the cluster, and
+// notSubscribed reports those that were also missing in the previous snapshot, two seconds earlier.
 
 // maxSubscriptions limits the size of a subsz response. Paging is not an option, because older
 // releases return the list in a different order each time.
 const maxSubscriptions = 50_000
 
-var interestChecks = []check{{
+// subscriptionChecks are this file's entries in the table of checks.
+// "passes" marks a problem that may be transient, so that a second snapshot must confirm it.
+var subscriptionChecks = []check{{
 	id: "stream-not-subscribed", about: "the subscriptions of streams", needs: serversAccess, passes: true,
 	probe: probeSubscriptions, judge: forEachStream(notSubscribed), severity: Critical,
 	problem: "Streams do not listen on their subjects: what is published there is not stored",
@@ -26,15 +31,15 @@ var interestChecks = []check{{
 // subscribingServer returns the server that must subscribe to the stream's subjects, or "" if no
 // replica claims to be the leader.
 func (st *stream) subscribingServer() string {
-	for _, c := range st.Copies {
-		if c.Group == nil || isLeader(c.Group, c.Node) {
-			return c.Node
+	for _, replica := range st.Copies {
+		if replica.Group == nil || isLeader(replica.Group, replica.Node) { // without a Raft group it is the only one
+			return replica.Node
 		}
 	}
 	return ""
 }
 
-// probeSubscriptions sets the unheard field of each stream to the subjects for which its leader has
+// probeSubscriptions sets the unsubscribed field of each stream to the subjects for which its leader has
 // no subscription. It sends one request for each server and each account in which that server leads
 // streams.
 func probeSubscriptions(ctx context.Context, s *snapshot) {
@@ -42,7 +47,7 @@ func probeSubscriptions(ctx context.Context, s *snapshot) {
 		node    *node
 		account string
 	}
-	type nodeKey struct{ realm, name string }
+	type nodeKey struct{ realm, name string } // a realm is a meta group or a standalone server
 	nodes := map[nodeKey]*node{}
 	for i, n := range s.Nodes {
 		nodes[nodeKey{n.Realm, n.Name}] = &s.Nodes[i]
@@ -64,11 +69,11 @@ func probeSubscriptions(ctx context.Context, s *snapshot) {
 			return
 		}
 		if len(subjects) >= maxSubscriptions {
-			s.skip(what, fmt.Sprintf("fewer than %d subscriptions of an account on one server", maxSubscriptions))
+			s.recordSkipped(what, fmt.Sprintf("fewer than %d subscriptions of an account on one server", maxSubscriptions))
 			return
 		}
 		for _, st := range streamsLed[*at] {
-			st.unheard = slices.DeleteFunc(slices.Clone(st.Config.Subjects), func(subject string) bool {
+			st.unsubscribed = slices.DeleteFunc(slices.Clone(st.Config.Subjects), func(subject string) bool {
 				_, ok := slices.BinarySearch(subjects, subject)
 				return ok
 			})
@@ -84,9 +89,9 @@ func (n *node) subscriptions(ctx context.Context, account string) (subjects []st
 			Subject string `json:"subject"`
 		} `json:"subscriptions_list"`
 	}
-	err = n.query(ctx, monitorRequest{"subsz",
-		fmt.Sprintf("subs=true&limit=%d&acc=%s", maxSubscriptions, url.QueryEscape(account)),
-		fmt.Sprintf(`{"subscriptions":true,"limit":%d,"account":%s}`, maxSubscriptions, toJSON(account))}, &answer)
+	err = n.query(ctx, monitorRequest{endpoint: "subsz",
+		query: fmt.Sprintf("subs=true&limit=%d&acc=%s", maxSubscriptions, url.QueryEscape(account)),
+		body:  fmt.Sprintf(`{"subscriptions":true,"limit":%d,"account":%s}`, maxSubscriptions, toJSON(account))}, &answer)
 	for _, sub := range answer.List {
 		subjects = append(subjects, sub.Subject)
 	}
@@ -98,16 +103,20 @@ func (n *node) subscriptions(ctx context.Context, account string) (subjects []st
 // be the same in both snapshots, because it takes a moment to subscribe after an election or a
 // configuration update.
 func notSubscribed(v streamView) []violation {
-	if v.snap.recorded {
-		v.snap.skip("the subscriptions of streams", needsLive)
+	if v.snap.recorded { // read from an archive, so the probe has not run
+		v.snap.recordSkipped("the subscriptions of streams", needsLiveCluster)
 	}
 	leader := v.subscribingServer()
-	if len(v.unheard) == 0 || leader != v.was.subscribingServer() || !slices.Equal(v.unheard, v.was.unheard) {
+	previous := v.was
+	if len(v.unsubscribed) == 0 || leader != previous.subscribingServer() ||
+		!slices.Equal(v.unsubscribed, previous.unsubscribed) {
 		return nil
 	}
+	// SERVER and STREAM are placeholders in the advice.
 	fix := "restart SERVER"
 	if v.Config.Replicas > 1 {
 		fix = "`nats stream cluster step-down STREAM`, then restart SERVER"
 	}
-	return onServer(leader, violated(fix, "%s has no subscription for %s", leader, strings.Join(several(v.unheard), ", ")))
+	return withServer(leader, newViolations(fix, "%s has no subscription for %s",
+		leader, strings.Join(several(v.unsubscribed), ", ")))
 }

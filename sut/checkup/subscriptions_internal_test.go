@@ -8,7 +8,7 @@ import (
 )
 
 func interestCases(t *testing.T) []checkCase {
-	unheard := func(s *snapshot) { s.stream("ORDERS").unheard = []string{"orders.>"} }
+	unheard := func(s *snapshot) { s.stream("ORDERS").unsubscribed = []string{"orders.>"} }
 	return []checkCase{
 		{name: "a leader without its subscription", finds: []string{"stream-not-subscribed"},
 			says: "has no subscription for orders.>", change: func(s *snapshot) { unheard(s); s.later(t, unheard) }},
@@ -30,8 +30,8 @@ func TestOnlySubscriptionsOfTheStreamsAccountCount(t *testing.T) {
 		noError(t, err)
 		bills := s.stream("BILLS")
 		bills.Config.Subjects = append(bills.Config.Subjects, "refund.*")
-		if probeSubscriptions(t.Context(), s); !slices.Equal(bills.unheard, []string{"refund.*"}) {
-			t.Errorf("%T misses subscriptions for %q", source, bills.unheard)
+		if probeSubscriptions(t.Context(), s); !slices.Equal(bills.unsubscribed, []string{"refund.*"}) {
+			t.Errorf("%T misses subscriptions for %q", source, bills.unsubscribed)
 		}
 	}
 }

@@ -23,6 +23,9 @@ import (
 // This file queries the monitoring endpoints through the system account. A request to
 // $SYS.REQ.SERVER.<id>.<ENDPOINT> reaches one server, and a request with PING in place of the ID
 // reaches all of them. Each response is wrapped in an envelope that identifies its sender.
+//
+// A request times out when the connection has been idle for Connection.Timeout, plus an extra time for expensive
+// requests.
 
 const (
 	serverSubjectPrefix = "$SYS.REQ.SERVER."
@@ -49,7 +52,7 @@ func (c Connection) discoverServers(ctx context.Context) (nodes []node, err erro
 	var mu sync.Mutex
 	var firstErr error
 	for err == nil && (expectMoreServers(nodes) || ping.hasQueued()) {
-		var servers []DeployedNode
+		var servers []DeployedNode // only their identities; readNode fetches the monitoring data
 		servers, err = ping.nextBatch(ctx, batchGap)
 		inParallel(ctx, servers, func(server *DeployedNode) {
 			n, err := readNode(ctx, sys.sendTo(*server))
@@ -73,7 +76,8 @@ func (c Connection) discoverServers(ctx context.Context) (nodes []node, err erro
 // expectMoreServers reports whether discovery should continue: no server has responded, a neighbour
 // is still silent, or a failed request may have hidden a neighbour.
 func expectMoreServers(nodes []node) bool {
-	return len(nodes) == 0 || len(silentNeighbours(nodes, true)) > 0 ||
+	const askedAll = true // the request was a broadcast
+	return len(nodes) == 0 || len(silentNeighbours(nodes, askedAll)) > 0 ||
 		slices.ContainsFunc(nodes, func(n node) bool { return len(n.Failed) > 0 })
 }
 
@@ -92,15 +96,15 @@ type systemClient struct {
 	pendingBytes *semaphore.Weighted // of size maxPending; set when discovery ends
 }
 
-// sendTo returns the sendFunc for one server.
+// sendTo returns a function that sends a monitoring request to one server, and passes the response to read.
 func (sys *systemClient) sendTo(server DeployedNode) sendFunc {
 	compresses := sys.conn.Conn.HeadersSupported() && release.AtLeast(server.Version, "v2.9.25")
-	return func(ctx context.Context, q monitorRequest, c requestCost, read func(*json.Decoder) error) error {
-		m := q.message(server.ID)
-		if c.inResponse {
-			responseSize := int64(c.assets) * bytesPerAsset
+	return func(ctx context.Context, query monitorRequest, cost requestCost, read func(*json.Decoder) error) error {
+		m := query.message(server.ID)
+		if cost.inResponse { // the response describes each of cost.assets streams and consumers
+			responseSize := int64(cost.assets) * bytesPerAsset
 			if compresses {
-				responseSize = int64(c.assets) * bytesPerAssetGzip
+				responseSize = int64(cost.assets) * bytesPerAssetGzip
 				m.Header = nats.Header{"Accept-Encoding": {"gzip"}}
 			}
 			if responseSize > sys.maxPending {
@@ -111,10 +115,10 @@ func (sys *systemClient) sendTo(server DeployedNode) sendFunc {
 			}
 			defer sys.pendingBytes.Release(responseSize)
 		}
-		answer, err := sys.conn.request(ctx, m, c.extraTimeout())
-		if outOfReach(err) {
-			m.Subject = q.message("PING").Subject
-			answer, err = sys.requestByName(ctx, server, m, c.extraTimeout())
+		answer, err := sys.conn.request(ctx, m, cost.extraTimeout())
+		if outOfReach(err) { // denied, or no responders
+			m.Subject = query.message("PING").Subject
+			answer, err = sys.requestByName(ctx, server, m, cost.extraTimeout())
 		}
 		if err == nil {
 			_, err = decodeEnvelope(answer, read)
@@ -189,7 +193,8 @@ type broadcast struct {
 // broadcast publishes m and subscribes to the responses. Unless it fails, the caller must close the
 // result.
 func (c Connection) broadcast(ctx context.Context, m *nats.Msg) (b broadcast, err error) {
-	ctx, done := c.await(ctx, m.Subject, 0)
+	// await returns a context that ends at the timeout, or when the server denies the subject.
+	ctx, done := c.await(ctx, m.Subject, 0 /* extra timeout */)
 	defer done()
 	if ctx.Err() != nil { // do not repeat a denied request, because the server logs every denial
 		return b, context.Cause(ctx)
@@ -225,7 +230,7 @@ func (b broadcast) next(ctx context.Context, extraTimeout time.Duration) (*nats.
 // nextBatch waits for a response, then collects further responses until none arrives for pause. It
 // returns their senders.
 func (b broadcast) nextBatch(ctx context.Context, pause time.Duration) (servers []DeployedNode, err error) {
-	m, err := b.next(ctx, 0)
+	m, err := b.next(ctx, 0 /* extra timeout */)
 	if err != nil {
 		return nil, err
 	}

@@ -10,12 +10,16 @@ import (
 	"github.com/unibus/unibus/sut/internal/release"
 )
 
-// topologyChecks cover what connects the servers: the meta group, gateways and leaf node
-// connections.
+// This file has the checks with which a checkup finds broken links between the servers of a live deployment. They read
+// a snapshot, which is what the servers reported at one moment. Elections and reconnects look like failures for a
+// moment, so most checks report only what a second snapshot confirms.
+
+// topologyChecks cover what connects the servers: the meta group, gateways and leaf node connections. The field passes
+// marks a problem that may pass by itself, and serversAccess is access to every server's monitoring data.
 var topologyChecks = []check{
 	{
 		id: "jetstream-unavailable", about: "the JetStream API", passes: true,
-		judge:    func(s *snapshot) []Finding { return found(s.Unavailable) },
+		judge:    func(s *snapshot) []Finding { return findingFrom(s.Unavailable) },
 		severity: Critical, problem: "JetStream refuses requests: it has no meta leader",
 		fix: "start the servers that are missing",
 	},
@@ -52,11 +56,11 @@ func inBothSnapshots(evidence func(*snapshot) []string) func(*snapshot) []Findin
 			earlier := evidence(s.before)
 			lines = slices.DeleteFunc(lines, func(l string) bool { return !slices.Contains(earlier, l) })
 		}
-		return found(lines)
+		return findingFrom(lines)
 	}
 }
 
-// metaSplit finds realms in which several servers claim to be the meta leader.
+// metaSplit finds meta groups in which several servers claim to be the leader.
 func metaSplit(s *snapshot) (lines []string) {
 	for _, members := range s.metaGroups() {
 		leaders := slices.DeleteFunc(members, func(n node) bool { return n.JS.Meta.Leader != n.Name })
@@ -77,10 +81,10 @@ func metaBehind(s *snapshot) (lines []string) {
 		}
 		for _, p := range leader.JS.Meta.Peers {
 			switch at := slices.IndexFunc(members, func(n node) bool { return n.Name == p.Name }); {
-			case at < 0:
+			case at < 0: // it did not respond, which the server-down check reports
 			case members[at].JS.Meta.Leader == "":
 				lines = append(lines, p.Name+" knows no meta leader, although "+leader.Name+" leads")
-			case p.Active > maxSilence:
+			case p.Active > maxPeerSilence: // Active is the time since the leader last heard from the peer
 				lines = append(lines, "the meta leader "+leader.Name+" does not hear of "+p.Name)
 			case !p.Current && p.Lag > maxHealthyLag:
 				lines = append(lines, fmt.Sprintf("%s is more than %d entries behind %s", p.Name, maxHealthyLag, leader.Name))
@@ -96,6 +100,7 @@ func missingGateways(s *snapshot) (lines []string) {
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		for _, cluster := range n.gatewayClusters() {
+			// If the request to /gatewayz failed, the list of gateways proves nothing.
 			if _, ok := n.Gateways.Out[cluster]; !ok && n.Failed["gatewayz"] == nil {
 				lines = append(lines, shortName(n.Name)+" has no gateway to "+cluster)
 			}
@@ -115,7 +120,7 @@ func leafDown(s *snapshot) (lines []string) {
 			}
 		}
 		for _, r := range n.Leaf.Remotes {
-			account := cmp.Or(r.Account, "$G")
+			account := cmp.Or(r.Account, "$G") // the server's default account
 			want[account]++
 			urls[account] = append(urls[account], r.URLs...)
 		}
@@ -129,25 +134,27 @@ func leafDown(s *snapshot) (lines []string) {
 	return lines
 }
 
-// unhealthy reports the errors from healthz. An error about a stream or consumer counts only if it
+// healthzFindings reports the errors from healthz. An error about a stream or consumer counts only if it
 // is in both snapshots. The finding is critical if a server cannot write or start a replica, or
 // lacks a stream that no other server has.
-func unhealthy(s *snapshot) []Finding {
-	earlier := map[[2]string]bool{}
+func healthzFindings(s *snapshot) []Finding {
+	type serverError struct{ server, message string }
+	earlier := map[serverError]bool{}
+	// Without an earlier snapshot, s confirms itself, so every error counts.
 	for _, n := range cmp.Or(s.before, s).Nodes {
 		for _, c := range n.Health {
-			earlier[[2]string{n.Name, c.Error}] = true
+			earlier[serverError{n.Name, c.Error}] = true
 		}
 	}
 	var f Finding
 	named := map[Asset]bool{}
 	for _, n := range s.Nodes {
 		for _, c := range n.Health {
-			if c.Stream != "" && !earlier[[2]string{n.Name, c.Error}] {
+			if c.Stream != "" && !earlier[serverError{n.Name, c.Error}] {
 				continue
 			}
 			f.Evidence = append(f.Evidence, shortName(n.Name)+": "+c.Error)
-			asset := Asset{n.domain(), c.Account, c.Stream, c.Consumer}
+			asset := Asset{Domain: n.domain(), Account: c.Account, Stream: c.Stream, Consumer: c.Consumer}
 			st := s.find(streamKey{n.Realm, c.Account, c.Stream})
 			if st != nil {
 				asset.Account = st.Account
@@ -156,6 +163,7 @@ func unhealthy(s *snapshot) []Finding {
 				f.Assets = append(f.Assets, asset)
 				named[asset] = true
 			}
+			// healthz has no codes for these errors, so match their text.
 			broken := strings.Contains(c.Error, "write error") || strings.Contains(c.Error, "could not be recovered") ||
 				strings.Contains(c.Error, "assignment error")
 			onNoServer := c.Stream != "" && st == nil && n.Failed["jsz"] == nil
@@ -164,5 +172,5 @@ func unhealthy(s *snapshot) []Finding {
 			}
 		}
 	}
-	return proven(f)
+	return withEvidence(f)
 }

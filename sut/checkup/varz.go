@@ -59,7 +59,7 @@ type varz struct {
 		} `json:"config"`
 	} `json:"jetstream"`
 
-	anonymous anonymousLogin
+	anonymous anonymousLogin // not from varz: the result of our attempt to connect without credentials
 }
 
 // listener describes a port on which a server listens. Port is 0 if the listener is not configured.
