@@ -8,6 +8,12 @@ import (
 	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
+// This file defines the target of a fault or an operator action, such as "the leader of ORDERS", and works out the
+// Raft group and the clusters to which a target refers.
+//
+// A topology consists of sites (clusters). The hubs are the sites that are not leaf nodes, and share one meta group.
+// A leaf site with its own JetStream domain has its own meta group.
+
 // Target identifies what a step applies to: nodes by name or by role, a stream, a consumer, an
 // account or an application. [ParseTarget] parses the text form on the left:
 //
@@ -31,7 +37,7 @@ type Target struct {
 // Role selects nodes by their Raft role or by their number instead of by name.
 type Role string
 
-// Roles. If the target has no stream, the first four refer to the meta group.
+// Roles. The leader, follower and replica roles refer to the meta group if the target has no stream.
 const (
 	RoleLeader            Role = "leader"
 	RoleFollower          Role = "follower"
@@ -58,33 +64,33 @@ func (r Role) isRaftRole() bool {
 
 // String returns the text form that [ParseTarget] parses. It returns "" for the zero Target.
 func (t Target) String() string {
-	subject := t.object()
+	text := t.objectName()
 	switch {
 	case len(t.Nodes) > 0:
 		return strings.Join(cluster.Names(t.Nodes), " ")
-	case t.Role != "" && subject != "":
-		subject = string(t.Role) + " of " + subject
+	case t.Role != "" && text != "":
+		text = string(t.Role) + " of " + text
 	case t.Role.isRaftRole():
-		subject = MetaGroup + " " + string(t.Role)
+		text = MetaGroup + " " + string(t.Role)
 	case t.Role != "":
-		subject = string(t.Role)
-	case subject == "":
+		text = string(t.Role)
+	case text == "":
 		return cmp.Or(t.Cluster, t.Account, t.App)
 	}
 	if t.Cluster != "" {
-		subject += " in " + t.Cluster
+		text += " in " + t.Cluster
 	} else if t.Domain != "" {
-		subject += " in domain " + t.Domain
+		text += " in domain " + t.Domain
 	}
 	if t.Account != "" && t.Stream != "" {
-		subject += " in account " + t.Account
+		text += " in account " + t.Account
 	}
-	return subject
+	return text
 }
 
-// object returns the stream or consumer name, such as "ORDERS" or "ORDERS/ship", or "" if t has
+// objectName returns the stream or consumer name, such as "ORDERS" or "ORDERS/ship", or "" if t has
 // neither.
-func (t Target) object() string {
+func (t Target) objectName() string {
 	if t.Consumer != "" {
 		return t.Stream + "/" + t.Consumer
 	}
@@ -96,7 +102,7 @@ func (t Target) object() string {
 func (t Target) Group() string {
 	group := MetaGroup
 	if t.Stream != "" {
-		group = t.Account + "/" + t.object()
+		group = t.Account + "/" + t.objectName()
 	}
 	return observe.InDomain(group, t.Domain)
 }
@@ -107,29 +113,29 @@ func groupTarget(role Role, group string) Target {
 	group, t.Domain, _ = strings.Cut(group, " in ")
 	t.Account, group, _ = strings.Cut(group, "/")
 	t.Stream, t.Consumer, _ = strings.Cut(group, "/")
-	if t.Stream == "" {
+	if t.Stream == "" { // the name was "meta", which is not an account
 		t.Account = ""
 	}
 	return t
 }
 
-// scope returns the clusters from which the target's role selects nodes. That is the named cluster
+// candidateSites returns the clusters from which the target's role selects nodes. That is the named cluster
 // if there is one, every cluster for "all" and "each" without a domain, and otherwise the clusters
 // in the target's JetStream domain.
-func (t Target) scope(top cluster.Topology) []cluster.Site {
+func (t Target) candidateSites(top cluster.Topology) []cluster.Site {
 	if site, ok := top.Site(t.Cluster); ok && t.Cluster != "" {
 		return []cluster.Site{site}
 	}
 	if t.Domain == "" && (t.Role == RoleAll || t.Role == RoleEach) {
 		return top.Clusters
 	}
-	return t.metaGroup(top)
+	return t.metaGroupSites(top)
 }
 
-// metaGroup lists the clusters that store the streams of the target's domain.
-func (t Target) metaGroup(top cluster.Topology) []cluster.Site {
+// metaGroupSites lists the clusters that store the streams of the target's domain.
+func (t Target) metaGroupSites(top cluster.Topology) []cluster.Site {
 	domain := cmp.Or(t.Domain, leafDomain(top, t.Cluster))
-	for _, group := range top.MetaGroups()[1:] {
+	for _, group := range top.MetaGroups()[1:] { // [0] is the hubs' group
 		if group[0].Domain == domain {
 			return group
 		}
@@ -140,7 +146,7 @@ func (t Target) metaGroup(top cluster.Topology) []cluster.Site {
 // leafDomain returns the JetStream domain that serves the clients of the named cluster, or "" for
 // the hubs' domain. A leaf without a domain uses the domain of the cluster that it connects to.
 func leafDomain(top cluster.Topology, name string) string {
-	for range top.Clusters {
+	for range top.Clusters { // follow LeafOf, for at most as many hops as there are clusters
 		site, _ := top.Site(name)
 		switch {
 		case site.LeafOf == "":

@@ -7,8 +7,13 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// The faults in this file hit a user's application instead of the cluster. The scenario engine
+// carries them out, through signals or through a proxy between the application and the nodes. They
+// are defined here only so that they are listed and validated with all other faults.
+
 // applicationFaults returns the definitions of the faults that hit a user's application. The
-// [Instant] faults wait for matching traffic and hit one message per stream or consumer.
+// [Instant] faults wait for matching traffic and hit one message per stream or consumer. The others, which have no
+// traits (0), last until they are healed.
 func applicationFaults() []Definition {
 	const (
 		byProxy = "the proxy between the application and the nodes"
@@ -16,6 +21,7 @@ func applicationFaults() []Definition {
 	)
 	define := func(name, doc, mechanism string, traits Trait) Definition {
 		d := Definition{Name: name, Group: "application", On: OnApp, Doc: doc, Mechanism: mechanism, Traits: traits}
+		// These faults have no parameters, and their stub has no victim nodes.
 		return withParams(d, struct{}{}, func(struct{}, Call) (Fault, error) { return appStub{newTarget(name, nil)}, nil })
 	}
 	return []Definition{

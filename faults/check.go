@@ -9,10 +9,15 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file validates a step of an experiment before any node starts, so that the user learns of a mistake at once. A
+// step is a fault or an operator action (a Definition) with a target. The target names a stream, a consumer, a Raft
+// group or nodes. Nodes are given by name or by a role such as "leader of ORDERS", and those that are selected when
+// the step runs are its victims.
+
 // Check validates a step against a topology and returns an error if the step cannot run there. It
 // starts no nodes, so it cannot tell whether the target's stream exists.
 func (d Definition) Check(target Target, args json.RawMessage, top cluster.Topology) error {
-	if err := target.check(d.On, top); err != nil {
+	if err := target.check(d.On, top); err != nil { // d.On is the kind of target that the step needs
 		return fmt.Errorf("%s on %q: %w", d.Name, target, err)
 	}
 	if n := target.maxVictims(top); d.On == OnNodes && n < d.MinVictims {
@@ -22,6 +27,7 @@ func (d Definition) Check(target Target, args json.RawMessage, top cluster.Topol
 	if err := d.checkStore(target, top); err != nil {
 		return err
 	}
+	// Make validates the arguments. It does not inject the fault.
 	f, err := d.Make(Call{Target: target, Args: args})
 	if err != nil {
 		return err
@@ -64,11 +70,11 @@ func (t Target) check(on Object, top cluster.Topology) error {
 	case on == OnConsumer && (t.Stream == "" || t.Consumer == ""):
 		return errors.New("it needs a consumer as its target, such as ORDERS/ship")
 	case (on == OnStream || on == OnConsumer) && t.Role != "":
-		return fmt.Errorf("it takes no role: write %s", t.object())
+		return fmt.Errorf("it takes no role: write %s", t.objectName())
 	case on == OnGroup && (len(t.Nodes) > 0 || t.Role != "" && t.Role != RoleLeader):
 		return errors.New("it needs a Raft group as its target: meta, STREAM or STREAM/consumer")
 	case on == OnNodes && t.Stream != "" && t.Role == "" && len(t.Nodes) == 0:
-		return fmt.Errorf("it needs nodes as its target, such as 'leader of %s'", t.object())
+		return fmt.Errorf("it needs nodes as its target, such as 'leader of %s'", t.objectName())
 	case on == OnNodes && t.maxVictims(top) == 0 && t.Role == RoleMinority:
 		return errors.New("fewer than three nodes have no minority")
 	}
@@ -79,7 +85,7 @@ func (t Target) check(on Object, top cluster.Topology) error {
 func (t Target) checkNames(top cluster.Topology) error {
 	for i, id := range t.Nodes {
 		if _, ok := top.Node(id); !ok {
-			return fmt.Errorf("there is no node %s%s", id, choices(string(id), nodeNames(top), "the nodes are"))
+			return fmt.Errorf("there is no node %s%s", id, suggestionSuffix(string(id), nodeNames(top), "the nodes are"))
 		}
 		if slices.Contains(t.Nodes[:i], id) {
 			return fmt.Errorf("it names %s twice", id)
@@ -87,13 +93,13 @@ func (t Target) checkNames(top cluster.Topology) error {
 	}
 	switch clusters, domains := siteNames(top), domainNames(top); {
 	case t.Cluster != "" && !slices.Contains(clusters, t.Cluster):
-		return fmt.Errorf("there is no cluster %s%s", t.Cluster, choices(t.Cluster, clusters, "the clusters are"))
+		return fmt.Errorf("there is no cluster %s%s", t.Cluster, suggestionSuffix(t.Cluster, clusters, "the clusters are"))
 	case t.Domain != "" && !slices.Contains(domains, t.Domain):
-		return fmt.Errorf("there is no domain %s%s", t.Domain, choices(t.Domain, domains, "the domains are"))
+		return fmt.Errorf("there is no domain %s%s", t.Domain, suggestionSuffix(t.Domain, domains, "the domains are"))
 	case t.Cluster != "" && t.Domain != "" && t.Domain != leafDomain(top, t.Cluster):
 		return fmt.Errorf("name either the cluster %s or the domain %s", t.Cluster, t.Domain)
 	case t.Role != "" && !slices.Contains(roles(), t.Role):
-		return fmt.Errorf("%q is no role%s", t.Role, choices(string(t.Role), roleNames(), "the roles are"))
+		return fmt.Errorf("%q is no role%s", t.Role, suggestionSuffix(string(t.Role), roleNames(), "the roles are"))
 	}
 	return nil
 }
@@ -104,9 +110,10 @@ func (t Target) candidates(top cluster.Topology) (ids []cluster.NodeID) {
 	if len(t.Nodes) > 0 {
 		return t.Nodes
 	}
-	sites := t.scope(top)
+	sites := t.candidateSites(top) // a site is one cluster of the topology
+	// A stream's replicas, and the meta leader, can be in any cluster of the JetStream domain.
 	if t.Stream != "" || t.Role == RoleLeader {
-		sites = t.metaGroup(top)
+		sites = t.metaGroupSites(top)
 	}
 	for _, s := range sites {
 		ids = append(ids, s.IDs()...)
@@ -119,7 +126,7 @@ func (t Target) maxVictims(top cluster.Topology) int {
 	switch {
 	case len(t.Nodes) > 0:
 		return len(t.Nodes)
-	case t.Role == RoleEach:
+	case t.Role == RoleEach: // one node after another
 		return 1
 	}
 	return t.role().count(len(t.candidates(top)))

@@ -78,7 +78,7 @@ func jumpParamSet(sign int64) paramSet {
 			return nil, fmt.Errorf("offset is %v: use whole seconds", p.Offset)
 		}
 		skew := agent.ClockSkew{OffsetSeconds: sign * int64(time.Duration(p.Offset)/time.Second)}
-		return clockConstructor(name, skew), inRange("offset", p.Offset, minSkew, tenYears)
+		return clockConstructor(name, skew), checkRange("offset", p.Offset, minSkew, tenYears)
 	})
 }
 
@@ -91,8 +91,8 @@ func strobeParamSet() paramSet {
 	defaults := strobeParams{Duration(DefaultSwing), Duration(DefaultPeriod)}
 	return params(defaults, func(name string, p strobeParams, _ Call) (Constructor, error) {
 		return clockConstructor(name, agent.ClockSkew{SwingMS: int64(p.Swing.ms()), PeriodMS: int64(p.Period.ms())}),
-			cmp.Or(inRange("swing", p.Swing, minSkew, Duration(24*time.Hour)),
-				inRange("period", p.Period, Duration(100*time.Millisecond), Duration(900*time.Millisecond)))
+			cmp.Or(checkRange("swing", p.Swing, minSkew, Duration(24*time.Hour)),
+				checkRange("period", p.Period, Duration(100*time.Millisecond), Duration(900*time.Millisecond)))
 	})
 }
 
@@ -108,7 +108,7 @@ func driftParamSet() paramSet {
 			least, most = -90, -2
 		}
 		return clockConstructor(name, agent.ClockSkew{DriftPPM: int64(p.Percent * ppm)}),
-			inRange("percent", p.Percent, least, most)
+			checkRange("percent", p.Percent, least, most)
 	})
 }
 

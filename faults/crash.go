@@ -16,6 +16,9 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file defines the fault "crash", which tests recovery from a crash at an exact point in a daemon's disk I/O. The
+// fault's victims are the nodes that a step of the test plan targets.
+
 // crashPollInterval is how often the harness checks whether a daemon has triggered its trap.
 const crashPollInterval = 10 * time.Millisecond
 
@@ -29,9 +32,9 @@ type crashParams struct {
 }
 
 func defineCrash() Definition {
-	d := Definition{Name: "crash", Group: "disk", MinVictims: 1, Traits: EndsProcess | kills, Mechanism: byFUSE,
+	d := Definition{Name: "crash", Group: "disk", MinVictims: 1, Traits: EndsProcess | traitKills, Mechanism: byFUSE,
 		Doc: "kills the daemon at a certain write to a file, with or without its power; healing starts it again"}
-	return d.takes(params(crashParams{Write: 1, Within: Duration(30 * time.Second)}, crashAt))
+	return d.withParamSet(params(crashParams{Write: 1, Within: Duration(30 * time.Second)}, crashAt))
 }
 
 // crash kills a daemon at an exact point in its disk I/O.
@@ -44,29 +47,38 @@ func defineCrash() Definition {
 //	armed ── Nth change ──> triggered ── kill or power failure ──> crashed ── Heal ──> started
 type crash struct {
 	target
-	trap   cluster.DiskFault
-	within time.Duration // how long Inject waits for the crashes; 0 allows them until Heal
-	lease  lease
+	trap         cluster.DiskFault
+	crashTimeout time.Duration // how long Inject waits for the crashes; 0 allows them until Heal
+	lease        lease         // renews the traps, which would otherwise expire in the nodes' file systems
 
-	mu           sync.Mutex
-	stopWatchers func()                           // stops the watchers and waits for them; nil if none run
-	crashed      map[cluster.NodeID]cluster.State // each crashed victim's process state before the kill
-	watchErr     error                            // errors that stopped a watcher
-	notCrashed   map[cluster.NodeID]bool          // victims that have not crashed, or crashed too late
-	overdue      bool                             // the deadline for the crashes has passed
+	mu             sync.Mutex
+	stopWatchers   func()                           // stops the watchers and waits for them; nil if none run
+	crashed        map[cluster.NodeID]cluster.State // each crashed victim's process state before the kill
+	watchErr       error                            // errors that stopped a watcher
+	notCrashed     map[cluster.NodeID]bool          // victims that have not crashed, or crashed too late
+	deadlinePassed bool                             // the deadline for the crashes has passed
 }
 
+// crashAt validates the parameters of a crash step, and returns the constructor of its fault.
 func crashAt(name string, p crashParams, c Call) (Constructor, error) {
 	if p.Keep != 0 && !p.PowerFailure {
 		return nil, errors.New("keep needs 'power_failure: true': a crash of the daemon alone loses no data")
 	}
+	if err := checkRange("write", p.Write, 1, 1_000_000); err != nil {
+		return nil, err
+	}
+	if err := checkRange("keep", p.Keep, 0, 100); err != nil {
+		return nil, err
+	}
+	if err := checkRange("within", p.Within, 0, Duration(10*time.Minute)); err != nil {
+		return nil, err
+	}
 	trap := cluster.DiskFault{Kind: cluster.DiskCrash, File: p.File, Nth: p.Write, PowerOff: p.PowerFailure,
 		KeepPercent: p.Keep, Seed: c.Seed}
 	return func(victims ...cluster.NodeID) Fault {
-			return &crash{target: newTarget(name, victims), trap: trap, within: time.Duration(p.Within),
-				crashed: map[cluster.NodeID]cluster.State{}}
-		}, cmp.Or(inRange("write", p.Write, 1, 1_000_000), inRange("keep", p.Keep, 0, 100),
-			inRange("within", p.Within, 0, Duration(10*time.Minute)))
+		return &crash{target: newTarget(name, victims), trap: trap, crashTimeout: time.Duration(p.Within),
+			crashed: map[cluster.NodeID]cluster.State{}}
+	}, nil
 }
 
 // Needs lists the capabilities that a backend must have.
@@ -74,7 +86,7 @@ func (f *crash) Needs() []cluster.Capability {
 	return []cluster.Capability{cluster.CapLifecycle, cluster.CapDiskFaults, cluster.CapPowerFail}
 }
 
-// Inject arms the traps and waits up to f.within for every victim to crash. A missing crash is not
+// Inject arms the traps and waits up to f.crashTimeout for every victim to crash. A missing crash is not
 // an error here; InForce and Overdue report it.
 func (f *crash) Inject(ctx context.Context, c cluster.Cluster) error {
 	victims, err := f.nodes(c)
@@ -93,7 +105,8 @@ func (f *crash) Inject(ctx context.Context, c cluster.Cluster) error {
 	}
 	f.lease.keepDisks(ctx, victims, disks)
 	f.mu.Lock()
-	f.notCrashed, f.overdue = map[cluster.NodeID]bool{}, false
+	f.notCrashed = map[cluster.NodeID]bool{}
+	f.deadlinePassed = false
 	for _, n := range victims {
 		f.notCrashed[n.ID()] = true
 	}
@@ -108,7 +121,7 @@ func (f *crash) Inject(ctx context.Context, c cluster.Cluster) error {
 	f.stopWatchers = func() { cancel(); watchers.Wait() }
 	f.mu.Unlock()
 
-	waitCtx, done := context.WithTimeout(ctx, f.within)
+	waitCtx, done := context.WithTimeout(ctx, f.crashTimeout)
 	defer done()
 	await.Until(waitCtx, crashPollInterval, func() bool {
 		f.mu.Lock()
@@ -117,7 +130,8 @@ func (f *crash) Inject(ctx context.Context, c cluster.Cluster) error {
 	})
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.overdue = f.within > 0
+	// With 'within: 0s' there is no deadline until Heal.
+	f.deadlinePassed = f.crashTimeout > 0
 	return ctx.Err() // the probe tells whether the daemons have crashed
 }
 
@@ -126,22 +140,22 @@ func (f *crash) Inject(ctx context.Context, c cluster.Cluster) error {
 func (f *crash) Overdue() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.overdue || len(f.notCrashed) == 0 {
+	if !f.deadlinePassed || len(f.notCrashed) == 0 {
 		return nil
 	}
 	nodes := strings.Join(cluster.Names(slices.Sorted(maps.Keys(f.notCrashed))), " and ")
 	missing := fmt.Sprintf("%s did not reach change %d to %s", nodes, f.trap.Nth, cmp.Or(f.trap.File, "any file"))
-	if f.within == 0 {
+	if f.crashTimeout == 0 {
 		return fmt.Errorf("%s before the fault was healed", missing)
 	}
 	return fmt.Errorf("%s within %v; to let later steps cause the crash, give it 'within: 0s' and a label",
-		missing, f.within)
+		missing, f.crashTimeout)
 }
 
 // noteCrash records that a victim crashed, unless the deadline has passed. The caller must hold
 // f.mu.
 func (f *crash) noteCrash(id cluster.NodeID) {
-	if !f.overdue {
+	if !f.deadlinePassed {
 		delete(f.notCrashed, id)
 	}
 }
@@ -149,7 +163,8 @@ func (f *crash) noteCrash(id cluster.NodeID) {
 // trapOf returns the trap for one victim, with a seed derived from the node's ID.
 func (f *crash) trapOf(id cluster.NodeID) cluster.DiskFault {
 	trap := f.trap
-	trap.ID, trap.Seed = f.Name(), seedOf(id, trap.Seed)
+	trap.ID = f.Name()
+	trap.Seed = seedOf(id, trap.Seed)
 	return trap
 }
 
@@ -160,7 +175,7 @@ func (f *crash) watch(ctx context.Context, n cluster.Node, d cluster.DiskFaulty)
 	for last := false; !last; {
 		last = !await.Sleep(ctx, crashPollInterval)
 		trap, _, err := diskFaultState(callCtx, n.ID(), d, f.Name())
-		if err == nil && trap.Hit == 0 {
+		if err == nil && trap.Hit == 0 { // not triggered yet
 			continue
 		}
 		var ended cluster.State
@@ -168,7 +183,9 @@ func (f *crash) watch(ctx context.Context, n cluster.Node, d cluster.DiskFaulty)
 			ended, err = f.killDaemon(callCtx, n, d)
 		}
 		f.mu.Lock()
-		f.crashed[n.ID()], f.watchErr = ended, errors.Join(f.watchErr, nodeError(n.ID(), "crash", err))
+		// Record the node even after an error. Heal then starts its daemon if necessary, and probe reports the error.
+		f.crashed[n.ID()] = ended
+		f.watchErr = errors.Join(f.watchErr, nodeError(n.ID(), "crash", err))
 		if err == nil {
 			f.noteCrash(n.ID())
 		}
@@ -183,7 +200,7 @@ func (f *crash) watch(ctx context.Context, n cluster.Node, d cluster.DiskFaulty)
 func (f *crash) killDaemon(ctx context.Context, n cluster.Node, d cluster.DiskFaulty) (cluster.State, error) {
 	s, err := n.State(ctx)
 	switch {
-	case err != nil || !s.Running:
+	case err != nil || !s.Running: // nothing to kill
 	case f.trap.PowerOff:
 		var power cluster.PowerLoser
 		if power, err = powerOf(n); err == nil {
@@ -212,16 +229,17 @@ func (f *crash) Heal(ctx context.Context, c cluster.Cluster) error {
 	err = forEach(victims, func(n cluster.Node) error { return nodeError(n.ID(), "heal crash of", f.heal(ctx, n)) })
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.overdue = true
+	f.deadlinePassed = true
 	return err
 }
 
+// heal removes one victim's trap, and starts its daemon again if the trap was triggered.
 func (f *crash) heal(ctx context.Context, n cluster.Node) error {
 	d, err := diskOf(n)
 	if err != nil {
 		return err
 	}
-	late, _, err := diskFaultState(ctx, n.ID(), d, f.Name()) // it may have fired after the watcher's last poll
+	trap, _, err := diskFaultState(ctx, n.ID(), d, f.Name()) // it may have fired after the watcher's last poll
 	if err = errors.Join(err, d.ClearDiskFault(ctx, f.Name())); err != nil {
 		return err
 	}
@@ -229,7 +247,7 @@ func (f *crash) heal(ctx context.Context, n cluster.Node) error {
 	before, crashed := f.crashed[n.ID()]
 	f.mu.Unlock()
 	now, err := n.State(ctx)
-	if err == nil && (crashed || late.Hit > 0) {
+	if err == nil && (crashed || trap.Hit > 0) {
 		err = startAgain(ctx, n, before, now)
 	}
 	if err != nil {
@@ -237,7 +255,7 @@ func (f *crash) heal(ctx context.Context, n cluster.Node) error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if late.Hit > 0 {
+	if trap.Hit > 0 {
 		f.noteCrash(n.ID())
 	}
 	delete(f.crashed, n.ID())
@@ -251,6 +269,8 @@ func (f *crash) InForce(ctx context.Context, c cluster.Cluster) (Observation, er
 	return f.observe(ctx, c, f.probe)
 }
 
+// probe measures how far the fault is present on n: not at all (the default), partially if the trap is armed but the
+// daemon has not ended, and fully once the daemon has crashed.
 func (f *crash) probe(ctx context.Context, n cluster.Node) (finding, error) {
 	d, err := diskOf(n)
 	if err != nil {
@@ -270,7 +290,8 @@ func (f *crash) probe(ctx context.Context, n cluster.Node) (finding, error) {
 		found.presence = full
 		found.detail = fmt.Sprintf("crashed before change %d to %s, %s", f.trap.Nth, files, now.describe())
 	case armed || crashed:
-		if found.presence = partial; f.within == 0 {
+		found.presence = partial
+		if f.crashTimeout == 0 {
 			found.presence = full
 		}
 		found.detail = fmt.Sprintf("has not crashed: the trap has counted %d of %d changes to %s",

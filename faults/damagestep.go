@@ -35,25 +35,32 @@ type damageParams struct {
 }
 
 func defineDamage() Definition {
-	d := Definition{Name: "damage", Group: "disk", MinVictims: 1, Traits: EndsProcess | kills | LosesData,
+	d := Definition{Name: "damage", Group: "disk", MinVictims: 1, Traits: EndsProcess | traitKills | LosesData,
 		Doc:       "ends the daemon and flips a bit in a file, truncates it or removes it; healing starts the daemon",
 		Mechanism: "a signal, then the agent edits the file"}
-	return d.takes(params(damageParams{How: howBitFlip}, damageStep))
+	return d.withParamSet(params(damageParams{How: howBitFlip}, damageStep))
 }
 
+// damageStep validates the parameters of a damage step. It returns the constructor of a fault that first stops the
+// target nodes, and then edits a file on each.
 func damageStep(name string, p damageParams, c Call) (Constructor, error) {
 	pick := cmp.Or(p.Pick, int(c.Seed%math.MaxInt32))
 	damage, err := p.damage(pick)
-	if err = cmp.Or(err, inRange("pick", p.Pick, 0, math.MaxInt32)); err != nil {
+	if err != nil {
 		return nil, err
 	}
-	stop, file := killAndWait(), matchingFile(cmp.Or(p.Stream, c.Target.Stream), p.File, pick)
+	if err := checkRange("pick", p.Pick, 0, math.MaxInt32); err != nil {
+		return nil, err
+	}
+	stop := killAndWait()
+	file := matchingFile(cmp.Or(p.Stream, c.Target.Stream), p.File, pick)
 	if p.Stream == "" && p.File != "" { // the pattern may match Raft files, which are outside the stream's directory
 		file = matchingFile("", p.File, pick)
 	}
 	fault := damageConstructor(name, damage, file)
 	if p.Bit != nil {
-		if p.File == "" || *p.Bit < 0 || p.How != howBitFlip || p.Stream != "" || p.Position != nil || p.Pick != 0 {
+		hasOtherParams := p.How != howBitFlip || p.Stream != "" || p.Position != nil || p.Pick != 0
+		if p.File == "" || *p.Bit < 0 || hasOtherParams {
 			return nil, errors.New("bit must be 0 or more; it needs 'file', and takes no other parameter but 'graceful'")
 		}
 		fault = flipChosenBit(name, p.File, *p.Bit)
@@ -61,21 +68,24 @@ func damageStep(name string, p damageParams, c Call) (Constructor, error) {
 	if p.Graceful {
 		stop = Stop()
 	}
-	return afterStop(stop, fault), nil
+	return withStopFirst(stop, fault), nil
 }
 
 // damage returns the edit that p describes. pick selects the bit within a byte and, unless
 // p.Position is set, the byte offset.
+//
+// For example, pick 83 flips bit 3 of byte 10, if the file is that long.
 func (p damageParams) damage(pick int) (Damage, error) {
 	if p.Position != nil {
 		if p.How == howRemove {
 			return Damage{}, errors.New("a file that is removed needs no position")
 		}
-		if err := inRange("position", *p.Position, 0, 99); err != nil {
+		if err := checkRange("position", *p.Position, 0, 99); err != nil {
 			return Damage{}, err
 		}
 	}
-	at := func(f cluster.FileInfo) int64 {
+	// f.Size is not 0, because matchingFile skips empty files.
+	offsetIn := func(f cluster.FileInfo) int64 {
 		if p.Position != nil {
 			return int64(*p.Position / 100 * float64(f.Size))
 		}
@@ -84,11 +94,11 @@ func (p damageParams) damage(pick int) (Damage, error) {
 	switch p.How {
 	case howBitFlip:
 		return Damage{p.How, func(f cluster.FileInfo, read readFunc) (cluster.Edit, error) {
-			return flip(f, read, at(f), 1<<(pick%8))
+			return flip(f, read, offsetIn(f), 1<<(pick%8))
 		}}, nil
 	case howTruncate:
 		return Damage{p.How, func(f cluster.FileInfo, _ readFunc) (cluster.Edit, error) {
-			return cluster.Edit{Path: f.Path, Kind: cluster.EditTruncate, Offset: at(f)}, nil
+			return cluster.Edit{Path: f.Path, Kind: cluster.EditTruncate, Offset: offsetIn(f)}, nil
 		}}, nil
 	case howRemove:
 		return Damage{p.How, func(f cluster.FileInfo, _ readFunc) (cluster.Edit, error) {
@@ -96,20 +106,23 @@ func (p damageParams) damage(pick int) (Damage, error) {
 		}}, nil
 	}
 	return Damage{}, fmt.Errorf("how cannot be %q%s", p.How,
-		choices(p.How, []string{howBitFlip, howTruncate, howRemove}, "use one of"))
+		suggestionSuffix(p.How, []string{howBitFlip, howTruncate, howRemove}, "use one of"))
 }
 
 // matchingFile selects one non-empty file that belongs to stream and matches pattern, using pick as
 // an index into the sorted matches. An empty stream means any stream, and an empty pattern means
 // any message block.
 func matchingFile(stream, pattern string, pick int) StoreFile {
-	name, dir := "file like "+pattern, ""
+	name := "file like " + pattern
+	dir := ""
 	if pattern == "" {
 		name, pattern = "block of messages", "/streams/*/msgs/*"+blockExt
 	}
 	if stream != "" {
-		name, dir = name+" of "+stream, "/streams/"+stream+"/"
+		name = name + " of " + stream
+		dir = "/streams/" + stream + "/"
 	}
+	// name describes the selection in reports.
 	return StoreFile{name, func(files []cluster.FileInfo) ([]cluster.FileInfo, error) {
 		found := slices.DeleteFunc(slices.Clone(files), func(f cluster.FileInfo) bool {
 			return f.Size == 0 || !strings.Contains(f.Path, dir) || !cluster.PathHas(f.Path, pattern)
@@ -141,15 +154,16 @@ func ChooseBit(files []cluster.FileInfo, pattern string, bit int) (cluster.FileI
 	return cluster.FileInfo{}, 0, ErrNoFile
 }
 
+// flipChosenBit returns the constructor of a fault that flips the bit which ChooseBit selects.
 func flipChosenBit(name, pattern string, bit int) Constructor {
 	file := StoreFile{"file like " + pattern, func(files []cluster.FileInfo) ([]cluster.FileInfo, error) {
 		f, _, err := ChooseBit(files, pattern, bit)
 		return []cluster.FileInfo{f}, err
 	}}
 	return damageAmong(name, file, func(files []cluster.FileInfo) Damage {
-		_, at, _ := ChooseBit(files, pattern, bit) // the file selector above reports the error
+		_, bitOffset, _ := ChooseBit(files, pattern, bit) // the file selector above reports the error
 		return Damage{howBitFlip, func(f cluster.FileInfo, read readFunc) (cluster.Edit, error) {
-			return flip(f, read, at/8, 1<<(at%8))
+			return flip(f, read, bitOffset/8, 1<<(bitOffset%8))
 		}}
 	})
 }

@@ -10,6 +10,10 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
+// This file defines the entries of the fault catalogue. A step of a test plan names a fault or an
+// operator action, a target and parameters. The Definition with that name turns the step into a
+// Fault, which acts on the victims, the nodes that the target selects.
+
 // Definition describes one fault or operator action of the catalogue.
 type Definition struct {
 	Name       string // "kill"
@@ -64,17 +68,18 @@ const (
 	MovesClock                    // the daemon's clock is changed
 	Instant                       // a one-time change that has no duration and is never healed
 
-	wholeCluster  // the default target is all nodes
-	kills         // the daemon gets no time to save its state
-	cutsPower     // unsynced data may be lost
-	failsDisk     // reads, writes or syncs fail, and the daemon may exit
-	dropsReplicas // the cluster continues without the node's data, although it is intact
+	traitWholeCluster  // the default target is all nodes
+	traitKills         // the daemon gets no time to save its state
+	traitCutsPower     // unsynced data may be lost
+	traitFailsDisk     // reads, writes or syncs fail, and the daemon may exit
+	traitDropsReplicas // the cluster continues without the node's data, although it is intact
 )
 
 // Has reports whether the definition has any of the traits in t.
 func (d Definition) Has(t Trait) bool { return d.Traits&t != 0 }
 
-// Needs lists the capabilities that a backend must have for the default parameters.
+// Needs lists the capabilities that a backend (what runs the nodes, such as containers or the
+// simulation) must have for the default parameters.
 func (d Definition) Needs() []cluster.Capability {
 	if d.New != nil {
 		return d.New().Needs()

@@ -37,4 +37,6 @@
 // An operator action is a change that an administrator would make, such as purging a stream or
 // upgrading the nodes. Actions implement Fault too, but they are permanent: healing does not undo
 // them. The exception is lame-duck, which is healed like a stop. See op.go.
+//
+// docs/catalogue.md lists the faults and the syntax of targets.
 package faults

@@ -12,6 +12,9 @@ import (
 // address, so a node that joins or gets a new address during a partition would otherwise reach both
 // sides. The rules are refreshed whenever the lease is renewed, and before an operator action
 // starts a node.
+//
+// The rules are leased: a node removes them unless the harness keeps renewing them. A fault's victims are the nodes
+// that it targets.
 
 // ruleRefresher is a fault whose rules depend on the cluster's nodes and their addresses.
 type ruleRefresher interface {
@@ -33,11 +36,12 @@ func refreshAllRules(ctx context.Context, c cluster.Cluster, faults []Fault) err
 func (f *networkFault) refreshRules(ctx context.Context, c cluster.Cluster) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.addrs == nil || f.params.Action == agent.ActionHalfOpen { // half-open hits only existing connections
+	installed := f.addrs != nil                                // f.addrs has the peer addresses in the installed rules
+	if !installed || f.params.Action == agent.ActionHalfOpen { // half-open hits only existing connections
 		return nil
 	}
 	f.plan = f.withJoinedNodes(*f.plan, c)
-	ends, err := f.plan.ends()
+	ends, err := f.plan.ends() // the nodes that need rules, each with its links
 	if err != nil || slices.Equal(f.addrs, peerAddrs(ends)) {
 		return err
 	}
@@ -53,13 +57,19 @@ func (f *networkFault) refreshRules(ctx context.Context, c cluster.Cluster) erro
 // that was cut off stays together. That does not apply to faults that need several victims or that
 // block a victim's port.
 func (f *networkFault) withJoinedNodes(p networkPlan, c cluster.Cluster) *networkPlan {
-	ids := idsOf(p.nodes)
-	for _, n := range without(c, ids) {
+	planned := idsOf(p.nodes)
+	for _, n := range without(c, planned) {
 		site, _ := p.top.SiteOf(n.ID())
-		isNonVictim := func(id cluster.NodeID) bool { return slices.Contains(ids, id) && !slices.Contains(p.victims, id) }
-		if len(site.Nodes) > 0 && !slices.ContainsFunc(site.IDs(), isNonVictim) && f.minVictims == 1 && !f.ownPort {
+		isNonVictim := func(id cluster.NodeID) bool {
+			return slices.Contains(planned, id) && !slices.Contains(p.victims, id)
+		}
+		wholeClusterHit := len(site.Nodes) > 0 && !slices.ContainsFunc(site.IDs(), isNonVictim)
+		needsOneVictim := f.minVictims == 1
+		blocksVictimPort := f.ownPort
+		if wholeClusterHit && needsOneVictim && !blocksVictimPort {
 			p.victims = append(slices.Clip(p.victims), n.ID())
 		}
+		// Clip makes append copy the slice, which the old plan still shares.
 		p.nodes = append(slices.Clip(p.nodes), n)
 		p.rules = f.rulesIn(p.top, idsOf(p.nodes), p.victims)
 	}

@@ -148,7 +148,7 @@ func byChance(permille int, impairment func(permille int) agent.Impairment) para
 	defaults := chanceParams{Percent: float64(permille) / 10, Link: linkNodes}
 	return params(defaults, func(name string, p chanceParams, c Call) (Constructor, error) {
 		fault, err := impairLink(name, p.Link, impairment(perMille(p.Percent)), BothDirections, c.Seed)
-		return fault, cmp.Or(err, inRange("percent", p.Percent, minPercent, maxPercent))
+		return fault, cmp.Or(err, checkRange("percent", p.Percent, minPercent, maxPercent))
 	})
 }
 
@@ -170,8 +170,8 @@ func latencyParamSet() paramSet {
 		jitter := jitterOf(p.Delay, p.Jitter)
 		i := agent.Impairment{DelayMS: p.Delay.ms(), JitterMS: jitter.ms(), Loss: perMille(p.Loss)}
 		fault, err := impairLink(name, p.Link, i, d, c.Seed)
-		return fault, cmp.Or(err, inRange("delay", p.Delay, minLatency, maxLatency), inRange("jitter", jitter, 0, p.Delay),
-			inRange("loss", cmp.Or(p.Loss, minPercent), minPercent, maxPercent))
+		return fault, cmp.Or(err, checkRange("delay", p.Delay, minLatency, maxLatency),
+			checkRange("jitter", jitter, 0, p.Delay), checkRange("loss", cmp.Or(p.Loss, minPercent), minPercent, maxPercent))
 	})
 }
 
@@ -194,6 +194,6 @@ func bandwidthParamSet() paramSet {
 	defaults := bandwidthParams{Bandwidth: DefaultBandwidth, Link: linkNodes}
 	return params(defaults, func(name string, p bandwidthParams, c Call) (Constructor, error) {
 		fault, err := impairLink(name, p.Link, agent.Impairment{RateKbit: int(p.Bandwidth)}, BothDirections, c.Seed)
-		return fault, cmp.Or(err, inRange("bandwidth", p.Bandwidth, minRate, maxRate))
+		return fault, cmp.Or(err, checkRange("bandwidth", p.Bandwidth, minRate, maxRate))
 	})
 }

@@ -53,7 +53,7 @@ type Injector struct {
 
 	mu     sync.Mutex
 	active map[string]bool // injected faults by name: true once a probe has seen them in force
-	others overlaps
+	others overlapTracker
 }
 
 // Run injects f, calls hold and heals f, whatever hold returns.

@@ -58,7 +58,7 @@ type cpuParams struct {
 
 func cpuParamSet() paramSet {
 	return params(cpuParams{DefaultCPU}, func(name string, p cpuParams, _ Call) (Constructor, error) {
-		return limitConstructor(name, agent.CPU, uint64(p.CPU*1000), cluster.CapResources), inRange("cpu", p.CPU, 0.01, 1)
+		return limitConstructor(name, agent.CPU, uint64(p.CPU*1000), cluster.CapResources), checkRange("cpu", p.CPU, 0.01, 1)
 	})
 }
 

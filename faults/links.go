@@ -9,6 +9,11 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file implements the "link" parameter of a step, which restricts a network fault to one kind of connection, such
+// as routes or gateways. A networkFault (network.go) consists of rules, each of which affects the packets between a
+// node and some peers, so restricting the fault means removing peers from its rules. The victims are the nodes that
+// the step targets.
+
 // Values of the "link" parameter in addition to the link kinds of package cluster.
 const (
 	linkNodes cluster.Link = "nodes" // routes, gateways and leaf links
@@ -50,16 +55,16 @@ func onLink(name string, kind cluster.Link, nodes, clients Constructor) (Constru
 	}
 	switch {
 	case !slices.Contains(allowed, string(kind)):
-		return nil, fmt.Errorf("link cannot be %q%s", kind, choices(string(kind), allowed, "use one of"))
+		return nil, fmt.Errorf("link cannot be %q%s", kind, suggestionSuffix(string(kind), allowed, "use one of"))
 	case kind == cluster.LinkClient:
-		return restrictToLink(clients, name, ""), nil
+		return restrictToLink(clients, name, ""), nil // only renames it; it affects nothing but clients already
 	case kind == linkAll:
 		return func(victims ...cluster.NodeID) Fault {
 			return Group(newTarget(name, victims).Name(), restrictToLink(nodes, name, "")(victims...),
 				restrictToLink(clients, name, "")(victims...))
 		}, nil
 	case kind == linkNodes:
-		kind = ""
+		kind = "" // every kind of link between nodes
 	}
 	return restrictToLink(nodes, name, kind), nil
 }
@@ -70,7 +75,8 @@ func restrictToLink(network Constructor, name string, only cluster.Link) Constru
 	return func(victims ...cluster.NodeID) Fault {
 		made := network(victims...)
 		if f, ok := made.(*networkFault); ok {
-			f.fault, f.only = name, only
+			f.fault = name
+			f.only = only
 		}
 		return made
 	}
@@ -79,7 +85,7 @@ func restrictToLink(network Constructor, name string, only cluster.Link) Constru
 // cutAll defines a fault that cuts all links of one kind that the victims have.
 func cutAll(name, doc string, kind cluster.Link) Definition {
 	d := Definition{Name: name, Group: "network", Doc: doc, Mechanism: byNftables, MinVictims: 1}
-	return d.takes(noParams(restrictToLink(Isolate(), name, kind)))
+	return d.withParamSet(noParams(restrictToLink(Isolate(), name, kind)))
 }
 
 // linkOf returns the kind of link between two nodes, or "" if they are not linked. A node that is
@@ -98,7 +104,7 @@ func linkOf(top cluster.Topology, a, b cluster.NodeID) cluster.Link {
 // needed.
 func (f *networkFault) rulesIn(top cluster.Topology, all, victims []cluster.NodeID) []rule {
 	rules := f.rules(all, victims)
-	if f.ownPort {
+	if f.ownPort { // the rules block a port of the victims, and name no peers
 		return rules
 	}
 	for i, r := range rules {
@@ -121,15 +127,17 @@ func (f *networkFault) linkName() string {
 // ("each", or "random" without a stream), every candidate must have such a link. For other roles
 // one candidate is enough.
 func (f *networkFault) fits(t Target, top cluster.Topology) error {
-	all, candidates := cluster.Site{Nodes: top.Nodes()}.IDs(), t.candidates(top)
-	if slices.Contains(f.params.PeerPorts, dnsPort) && len(all) == 1 {
+	all := cluster.Site{Nodes: top.Nodes()}.IDs()
+	candidates := t.candidates(top)
+	blocksDNS := slices.Contains(f.params.PeerPorts, dnsPort)
+	if blocksDNS && len(all) == 1 {
 		return errors.New("a single node has no names to look up")
 	}
 	hits := func(victims ...cluster.NodeID) bool { return len(f.rulesIn(top, all, victims)) > 0 }
 	misses := func(id cluster.NodeID) bool { return !hits(id) }
 	var ok bool
 	switch {
-	case len(t.Nodes) > 0 || t.role() == RoleAll || f.minVictims > 1:
+	case len(t.Nodes) > 0 || t.role() == RoleAll || f.minVictims > 1: // all candidates are victims together
 		ok = hits(candidates...)
 	case t.Role == RoleEach || t.role() == RoleRandom && t.Stream == "":
 		if i := slices.IndexFunc(candidates, misses); i >= 0 {

@@ -32,8 +32,8 @@ import (
 // message to purge.
 const idleTimeout = 3 * time.Second
 
-// dataHeld is the event data key that marks an action whose goal held before the action started.
-const dataHeld = "held_already"
+// keyGoalAlreadyMet is the event data key that marks an action whose goal held before the action started.
+const keyGoalAlreadyMet = "held_already"
 
 // ErrRefused means that the server rejected an operator action, or that the action is impossible.
 // It indicates a mistake in the test plan, not a failure of the cluster.
@@ -62,7 +62,7 @@ type operation interface {
 	// prepare reads the baseline state that probe compares against. It does not change the cluster,
 	// and may be called more than once.
 	prepare(ctx context.Context) error
-	// perform carries out the action and returns once [console.await] has seen the effect.
+	// perform carries out the action and returns once [console.awaitEffect] has seen the effect.
 	perform(ctx context.Context) error
 	// probe reads the cluster's state once, and sets InForce if the action's goal holds.
 	probe(ctx context.Context) (Observation, error)
@@ -90,7 +90,7 @@ func (d Definition) Requires(target Target, args json.RawMessage) Requirements {
 
 // DefaultTarget returns the target to use for a step that does not specify one.
 func (d Definition) DefaultTarget() Target {
-	if d.Has(wholeCluster) {
+	if d.Has(traitWholeCluster) {
 		return Target{Role: RoleAll}
 	}
 	return Target{}
@@ -100,7 +100,8 @@ func (d Definition) DefaultTarget() Target {
 // validates the parameters, records the step's requirements in the console, and returns the
 // operation.
 func defineAction[P any](d Definition, defaults P, build func(P, *console) (operation, error)) Definition {
-	d.Group, d.Traits = GroupOperator, d.Traits|Instant
+	d.Group = GroupOperator
+	d.Traits = d.Traits | Instant
 	if d.On == OnNodes {
 		d.MinVictims = 1
 	}
@@ -116,11 +117,11 @@ func defineAction[P any](d Definition, defaults P, build func(P, *console) (oper
 
 // action adapts an operation to the [Fault] interface. Its effect is permanent.
 type action struct {
-	target
-	*console
-	op operation
+	target   // the name of the action, and the nodes that it targets (victims)
+	*console // shared with op; also has lastObservation and goalAlreadyMet
+	op       operation
 
-	prepared, done bool
+	prepared, done bool // done: Inject has succeeded
 }
 
 // Name returns the action and its target, such as "purge[ORDERS]" or "add-node[n4]".
@@ -128,7 +129,7 @@ func (a *action) Name() string {
 	if len(a.victims) > 0 {
 		return a.target.Name()
 	}
-	return a.fault + "[" + a.object() + "]"
+	return a.fault + "[" + a.targetName() + "]"
 }
 
 // Victims returns the target nodes. It is empty if the target is a stream, a consumer or an
@@ -139,8 +140,9 @@ func (a *action) Victims() []cluster.NodeID { return a.target.Victims() }
 func (a *action) Needs() []cluster.Capability { return a.needs }
 
 // HeldAlready reports whether the goal held before the action.
-func (a *action) HeldAlready() bool { return a.heldAlready }
+func (a *action) HeldAlready() bool { return a.goalAlreadyMet }
 
+// fits lets an operation reject a topology on which it cannot work.
 func (a *action) fits(_ Target, t cluster.Topology) error {
 	if op, ok := a.op.(interface{ fits(cluster.Topology) error }); ok {
 		return op.fits(t)
@@ -163,11 +165,13 @@ func (a *action) ensurePrepared(ctx context.Context, c cluster.Cluster) (err err
 		if err := a.op.prepare(ctx); err != nil {
 			return err
 		}
-		if err := a.retry(ctx, func() (err error) { a.last, err = a.op.probe(ctx); return err }); err != nil {
+		if err := a.retry(ctx, func() (err error) { a.lastObservation, err = a.op.probe(ctx); return err }); err != nil {
 			return err
 		}
-		if !a.last.InForce || a.alwaysSend || time.Now().After(deadline) {
-			a.prepared, a.heldAlready = true, a.last.InForce
+		// An alwaysSend action sends its request even if the goal holds, so it need not wait for work.
+		if !a.lastObservation.InForce || a.alwaysSend || time.Now().After(deadline) {
+			a.prepared = true
+			a.goalAlreadyMet = a.lastObservation.InForce
 			return nil
 		}
 		if !await.Sleep(ctx, retryInterval) {
@@ -179,7 +183,7 @@ func (a *action) ensurePrepared(ctx context.Context, c cluster.Cluster) (err err
 // Inject carries the action out.
 func (a *action) Inject(ctx context.Context, c cluster.Cluster) error {
 	err := a.ensurePrepared(ctx, c)
-	if err == nil && (!a.heldAlready || a.alwaysSend) {
+	if err == nil && (!a.goalAlreadyMet || a.alwaysSend) {
 		err = a.op.perform(ctx)
 	}
 	a.done = err == nil
@@ -191,7 +195,7 @@ func (a *action) Inject(ctx context.Context, c cluster.Cluster) error {
 // example, the old leader may be re-elected.
 func (a *action) InForce(ctx context.Context, c cluster.Cluster) (Observation, error) {
 	if a.done {
-		return a.last, nil
+		return a.lastObservation, nil
 	}
 	if err := a.ensurePrepared(ctx, c); err != nil {
 		return Observation{}, err
@@ -220,21 +224,24 @@ func actionOf(f Fault) (*action, bool) {
 	return a, ok
 }
 
-// perform runs an operator action and reports its stages. f is either a itself or a [Noop] of a.
+// perform runs an operator action and records its stages in the run's history. f is either a itself or a [Noop] of a,
+// which skips the injection in order to test that the probe notices.
 //
 //	absent -> decided -> (perform) -> in-force
 //	   |                     |
 //	   +---------------------+--- not-seen, and an error
 //
-// An action whose goal already holds goes through the same stages, marked with dataHeld.
+// An action whose goal already holds goes through the same stages, marked with keyGoalAlreadyMet.
 func (i *Injector) perform(ctx context.Context, f Fault, a *action) error {
 	defer a.closeConns()
 	a.activeFaults = &i.others
 	began := time.Now()
 	report := func(stage history.Stage, o Observation, marks ...string) {
 		o.Figures = maps.Collect(maps.All(o.Figures)) // a copy that is never nil
-		if a.heldAlready {
-			o.InForce, o.Figures[dataHeld] = stage == history.StageInForce, 1
+		// The probe says "in force" at every stage, so report what the stage expects instead.
+		if a.goalAlreadyMet {
+			o.InForce = stage == history.StageInForce
+			o.Figures[keyGoalAlreadyMet] = 1
 			o.Detail = "its goal held already: " + o.Detail
 		}
 		for _, mark := range append(marks, history.DataAction) {
@@ -244,21 +251,21 @@ func (i *Injector) perform(ctx context.Context, f Fault, a *action) error {
 	}
 	err := a.ensurePrepared(ctx, i.Cluster)
 	if err == nil {
-		report(history.StageAbsent, a.last)
+		report(history.StageAbsent, a.lastObservation)
 		report(history.StageDecided, Observation{Detail: "performing " + f.Name()})
 		began = time.Now()
 		err = f.Inject(ctx, i.Cluster)
 	}
 	switch {
-	case err != nil || a.done:
-	case a.heldAlready: // a no-op must fail even if the goal already held
-		err = fmt.Errorf("%w: %s", errNoEffect, a.last.Detail)
+	case err != nil || a.done: // a real action has failed, or has already seen its effect
+	case a.goalAlreadyMet: // a no-op must fail even if the goal already held
+		err = fmt.Errorf("%w: %s", errNoEffect, a.lastObservation.Detail)
 	default: // a no-op: run the probe, which is expected to time out
-		err = a.await(ctx, cmp.Or(i.Limits.InForce, defaultInForce), a.op.probe)
+		err = a.awaitEffect(ctx, cmp.Or(i.Limits.InForce, defaultInForce), a.op.probe)
 	}
 	switch {
 	case err == nil:
-		report(history.StageInForce, a.last)
+		report(history.StageInForce, a.lastObservation)
 		return nil
 	case errors.Is(err, errNoEffect) && ctx.Err() == nil:
 		o := Observation{Detail: strings.TrimPrefix(err.Error(), errNoEffect.Error()+": ")}

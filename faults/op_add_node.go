@@ -1,7 +1,6 @@
 package faults
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,8 +9,12 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file defines add-node, a step of a chaos test that grows a running cluster as an operator would. The
+// framework in op.go calls fits before any node starts, and prepare and then perform when the step's turn comes.
+// The step succeeds once probe sees its goal. As for a fault, the nodes that the step names are called its victims.
+
 // rejoinTimeout exceeds the five minutes for which a Raft leader ignores a removed peer
-// (peerRemoveTimeout in nats-server).
+// (peerRemoveTimeout in nats-server), so that a node that was just removed can be added again.
 const rejoinTimeout = 7 * time.Minute
 
 type addNodeParams struct {
@@ -24,16 +27,17 @@ func defineAddNode() Definition {
 		Name: "add-node", Doc: "starts a new node, which joins its cluster",
 		Mechanism: "the backend starts a spare node; it must be ready, and the meta leader must call it current",
 	}, addNodeParams{Timeout: Duration(rejoinTimeout)}, func(p addNodeParams, c *console) (operation, error) {
-		c.needs, c.requires.Nodes = []cluster.Capability{cluster.CapLifecycle, cluster.CapMembers}, c.Target.Nodes
+		c.needs = []cluster.Capability{cluster.CapLifecycle, cluster.CapMembers}
+		c.requires.Nodes = c.Target.Nodes
 		if p.Wipe {
 			c.needs = append(c.needs, cluster.CapStorage)
 		}
-		return &addNode{c, p}, checkPositive("timeout", p.Timeout)
+		return &addNode{console: c, addNodeParams: p}, checkPositive("timeout", p.Timeout)
 	})
 }
 
 type addNode struct {
-	*console
+	*console // the step's target, and the means to talk to the cluster
 	addNodeParams
 }
 
@@ -49,11 +53,16 @@ func (a *addNode) fits(t cluster.Topology) error {
 	return nil
 }
 
-// prepare accepts a node that is already a member only if the node is running.
+// prepare accepts a node that is already a member only if the node is running. perform does not start members, so
+// it would wait for a stopped one in vain. A refusal blames the test's plan, not the cluster.
 func (a *addNode) prepare(ctx context.Context) error {
 	for _, id := range a.memberVictims() {
-		if s, err := cluster.Find(a.cluster, id).State(ctx); err != nil || !s.Running {
-			return cmp.Or(err, refusef("%s is a member already, and does not run", id))
+		s, err := cluster.Find(a.cluster, id).State(ctx)
+		if err != nil {
+			return err
+		}
+		if !s.Running {
+			return refusef("%s is a member already, and does not run", id)
 		}
 	}
 	return nil
@@ -62,15 +71,16 @@ func (a *addNode) prepare(ctx context.Context) error {
 func (a *addNode) perform(ctx context.Context) error {
 	for _, id := range a.Victims {
 		if cluster.Find(a.cluster, id) != nil {
-			continue
+			continue // already a member
 		}
 		if err := a.start(ctx, id); err != nil {
 			return err
 		}
 	}
-	return a.await(ctx, time.Duration(a.Timeout), a.probe)
+	return a.awaitEffect(ctx, time.Duration(a.Timeout), a.probe)
 }
 
+// start adds a spare node to the backend's list of members, wipes it if asked to, and starts it.
 func (a *addNode) start(ctx context.Context, id cluster.NodeID) error {
 	if err := a.setMembers(append(cluster.IDs(a.cluster), id)); err != nil {
 		return err
@@ -88,25 +98,27 @@ func (a *addNode) start(ctx context.Context, id cluster.NodeID) error {
 			return nodeError(id, "wipe", err)
 		}
 	}
+	// Active network faults must cover the new node too, or it would reach both sides of a partition.
 	return a.startUnderActiveFaults(ctx, n)
 }
 
-// probe checks that each new node is ready and, if it runs JetStream, current in the meta group.
+// probe checks that each new node is ready and, if it runs JetStream, current in the meta group. The
+// observation's InForce field says whether that goal holds.
 func (a *addNode) probe(ctx context.Context) (Observation, error) {
 	return a.probeVictims(func(id cluster.NodeID) (Observation, error) {
 		n := cluster.Find(a.cluster, id)
 		if n == nil {
-			return observed(false, "%s does not run", id)
+			return probeResult(false, "%s does not run", id)
 		}
 		ready, err := probeHealth(n, n.Endpoints().Ready)(ctx)
 		if site, _ := a.cluster.Spec().Layout().SiteOf(id); err != nil || !ready.InForce || !site.HasJetStream() {
 			return ready, err
 		}
-		meta, err := a.meta(ctx)
+		meta, err := a.fetchMetaGroup(ctx)
 		if err != nil {
 			return Observation{}, err
 		}
 		peer, _ := meta.member(id)
-		return observed(peer.Current, "the meta group has %s", meta)
+		return probeResult(peer.Current, "the meta group has %s", meta)
 	})
 }

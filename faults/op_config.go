@@ -12,7 +12,7 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// This file handles the "set" parameter, with which a step gives stream or consumer settings. A
+// This file handles the "set" parameter, with which a fault step creates or updates a stream or consumer. A
 // schema validates the settings and converts them to their API form, so {max_age: 30s} becomes
 // {"max_age": 30000000000}. The result is merged into the current configuration, and later compared
 // with the configuration that the server reports.
@@ -94,29 +94,32 @@ func (s schema) read(set map[string]any) (config, error) {
 		}
 		out[key] = converted
 	}
-	// filter_subject and filter_subjects are mutually exclusive, so setting one removes the other.
+	// filter_subject and filter_subjects are mutually exclusive, so giving one removes the other (nil) from the
+	// current configuration. Each pass handles one direction.
 	for _, pair := range [][2]string{{"filter_subject", "filter_subjects"}, {"filter_subjects", "filter_subject"}} {
-		if _, given := out[pair[0]]; given && isUnset(out[pair[1]]) {
-			out[pair[1]] = nil
-		} else if !isUnset(out[pair[0]]) {
-			return nil, fmt.Errorf("set: give %s or %s, not both", pair[0], pair[1])
+		key, other := pair[0], pair[1]
+		if _, given := out[key]; given && isUnset(out[other]) {
+			out[other] = nil
+		} else if !isUnset(out[key]) {
+			return nil, fmt.Errorf("set: give %s or %s, not both", key, other)
 		}
 	}
 	// Round-trip through JSON, so that the values have the same Go types as those from the server.
 	var exact config
-	err := decodeExactly([]byte(asJSON(out)), &exact)
+	err := decodeWithNumbers([]byte(asJSON(out)), &exact)
 	return exact, err
 }
 
 func (s schema) kindOf(key string) (valueKind, error) {
 	var all []string
 	for kind, keys := range s {
+		// all collects the keys for the error below. An earlier kind would already have returned.
 		if all = append(all, strings.Fields(keys)...); slices.Contains(all, key) {
 			return kind, nil
 		}
 	}
 	slices.Sort(all)
-	return "", fmt.Errorf("set: unknown key %s%s", key, choices(key, all, "the keys are"))
+	return "", fmt.Errorf("set: unknown key %s%s", key, suggestionSuffix(key, all, "the keys are"))
 }
 
 // convert returns value in its API form, and reports whether it is valid for kind k.
@@ -152,6 +155,7 @@ func (k valueKind) convert(value any) (any, bool) {
 		}
 		return list, true
 	}
+	// What remains is a number, of whichever Go type. A bare size is in bytes, and a bare duration in nanoseconds.
 	n, err := strconv.ParseInt(asJSON(value), 10, 64)
 	return n, err == nil && (k == kindNumber || k == kindSize || k == kindDuration)
 }
@@ -159,6 +163,7 @@ func (k valueKind) convert(value any) (any, bool) {
 // with returns a copy of c in which the top-level settings of set replace those of c. Settings with
 // a nil value are removed.
 func (c config) with(set config) config {
+	// Unlike maps.Clone, this gives a writable map if c is nil.
 	out := maps.Collect(maps.All(c))
 	maps.Copy(out, set)
 	maps.DeleteFunc(out, func(_ string, v any) bool { return v == nil })
@@ -175,12 +180,14 @@ func (c config) withoutServerMetadata() config {
 	return c.with(config{"metadata": metadata})
 }
 
-// has reports whether c matches every setting in set. text lists c's values for those settings.
-func (c config) has(set config) (all bool, text string) {
-	c, all = c.withoutServerMetadata(), true
+// matches reports whether c has every setting in set. text lists c's values for those settings.
+func (c config) matches(set config) (all bool, text string) {
+	c = c.withoutServerMetadata()
+	all = true
 	var shown []string
 	for _, key := range slices.Sorted(maps.Keys(set)) {
 		all = all && sameSetting(set[key], c[key])
+		// Leave out a setting that was to be removed and is absent, unless there would be nothing to show.
 		if set[key] != nil || c[key] != nil || len(set) == 1 {
 			shown = append(shown, key+" "+asJSON(c[key]))
 		}
@@ -206,6 +213,8 @@ func sameSetting(a, b any) bool {
 	return a == b
 }
 
+// isUnset reports whether v is one of the values by which the server shows a setting that is not
+// set.
 func isUnset(v any) bool {
 	return slices.Contains([]string{`null`, `false`, `0`, `-1`, `""`, `[]`, `{}`, `"none"`, `"default"`}, asJSON(v))
 }
@@ -227,9 +236,9 @@ func asJSON(v any) string {
 	return strings.TrimSpace(b.String())
 }
 
-// decodeExactly decodes JSON with numbers as json.Number. A float64 would round large values, such
+// decodeWithNumbers decodes JSON with numbers as json.Number. A float64 would round large values, such
 // as a long max_age in nanoseconds.
-func decodeExactly(b []byte, into any) error {
+func decodeWithNumbers(b []byte, into any) error {
 	d := json.NewDecoder(bytes.NewReader(b))
 	d.UseNumber()
 	return d.Decode(into)

@@ -16,8 +16,8 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// This file implements how operator actions (see op.go) talk to a cluster that may be suffering
-// from other faults. Each layer builds on the previous one:
+// This file implements how operator actions, such as a purge or a stream update (see op.go), talk to a cluster that may
+// be suffering from other faults. Each layer builds on the previous one:
 //
 //   - ask makes a single request.
 //   - send retries the request until the server accepts or rejects it.
@@ -26,6 +26,9 @@ import (
 // There are three kinds of error. ErrRefused means that the server rejected the request, and
 // errNoEffect that the cluster did not respond or act in time. Any other error is treated as
 // transient and retried.
+//
+// A probe reads the cluster's state once, and sets Observation.InForce if the action's goal holds. The history is the
+// run's record, from which the checkers later work out which messages may be gone.
 
 const (
 	requestTimeout = 5 * time.Second // for one request; the nats CLI's default
@@ -72,28 +75,29 @@ type Conn interface {
 
 // console is one operator action's session with the cluster. Operations embed it.
 type console struct {
-	Call
-	needs      []cluster.Capability
-	requires   Requirements
-	alwaysSend bool // send the request even if the goal already holds
+	Call // the step's Target, and its Victims: the nodes that the target selected
 
-	cluster        cluster.Cluster
-	activeFaults   *overlaps // the run's active faults; nil without an Injector
-	conns          map[Login]Conn
-	last           Observation // the initial probe, then the latest one that saw the effect
-	heldAlready    bool        // the goal held before the action
-	failedRequests int         // consecutive transient request failures
+	needs      []cluster.Capability // what the backend must support
+	requires   Requirements         // what the test plan must provide
+	alwaysSend bool                 // send the request even if the goal already holds
+
+	cluster         cluster.Cluster
+	activeFaults    *overlapTracker // the run's active faults; nil without an Injector
+	conns           map[Login]Conn
+	lastObservation Observation // the initial probe, then the latest one that saw the effect
+	goalAlreadyMet  bool        // the goal held before the action
+	failedRequests  int         // consecutive transient request failures
 }
 
 type probeFunc func(ctx context.Context) (Observation, error)
 
-// observed builds a probe's result. seen says whether the action's goal holds.
-func observed(seen bool, format string, args ...any) (Observation, error) {
+// probeResult builds a probe's result. seen says whether the action's goal holds.
+func probeResult(seen bool, format string, args ...any) (Observation, error) {
 	return Observation{InForce: seen, Detail: fmt.Sprintf(format, args...)}, nil
 }
 
-// object returns the target's name for messages: "ORDERS", "ORDERS/ship", an account, or "meta".
-func (c *console) object() string {
+// targetName returns the target's name for messages: "ORDERS", "ORDERS/ship", an account, or "meta".
+func (c *console) targetName() string {
 	return cmp.Or(strings.TrimSuffix(c.Target.Stream+"/"+c.Target.Consumer, "/"), c.Target.Account, "meta")
 }
 
@@ -109,11 +113,12 @@ func (c *console) sites() []cluster.Site {
 			return group
 		}
 	}
-	return t.Hubs()
+	return t.Hubs() // the clusters that are not leaf nodes
 }
 
-// user returns the login for the target's account in the target's JetStream domain.
-func (c *console) user() Login {
+// userLogin returns the login for the target's account in the target's JetStream domain. If that domain is on leaf
+// nodes, the login connects to them.
+func (c *console) userLogin() Login {
 	as := Login{Account: c.Target.Account}
 	if site := c.sites()[0]; site.LeafOf != "" {
 		as.At = site.Name
@@ -121,7 +126,7 @@ func (c *console) user() Login {
 	return as
 }
 
-func (c *console) system() Login { return Login{System: true, At: c.user().At} }
+func (c *console) systemLogin() Login { return Login{System: true, At: c.userLogin().At} }
 
 func (c *console) server() cluster.Server { return c.cluster.Spec().Build.Kind.Server() }
 
@@ -191,19 +196,19 @@ type request struct {
 	timeout  time.Duration // 0 means requestTimeout
 }
 
-// api builds, but does not send, a JetStream API request for the target. method is, for example,
+// apiRequest builds, but does not send, a JetStream API request for the target. method is, for example,
 // "STREAM.INFO".
-func (c *console) api(method string, body, response any) request {
+func (c *console) apiRequest(method string, body, response any) request {
 	subject := "$JS.API." + method + "." + c.Target.Stream
 	if c.Target.Consumer != "" && strings.HasPrefix(method, "CONSUMER.") {
 		subject += "." + c.Target.Consumer
 	}
-	return request{as: c.user(), subject: subject, body: body, response: response}
+	return request{as: c.userLogin(), subject: subject, body: body, response: response}
 }
 
-// ask sends r once. After a transient error it closes the connections, so that the next attempt
+// requestOnce sends r once. After a transient error it closes the connections, so that the next attempt
 // goes to another node.
-func (c *console) ask(ctx context.Context, r request) (err error) {
+func (c *console) requestOnce(ctx context.Context, r request) (err error) {
 	defer func() {
 		if err == nil || errors.Is(err, ErrRefused) {
 			c.failedRequests = 0
@@ -247,7 +252,7 @@ func decodeAPIResponse(response []byte, into any) error {
 	case into == nil:
 		return nil
 	}
-	return decodeExactly(response, into)
+	return decodeWithNumbers(response, into)
 }
 
 // retry calls try until it succeeds or returns ErrRefused. It gives up with errNoEffect after
@@ -266,24 +271,25 @@ func (c *console) retry(ctx context.Context, try func() error) error {
 	}
 }
 
-// send retries r until the cluster accepts or rejects it.
+// sendWithRetry retries r until the cluster accepts or rejects it.
 //
 // A request whose response was lost may still have taken effect, so send probes before each retry.
 // For the same reason a rejection counts as success if it answers a retry, or says "not found", and
 // the probe sees the goal: the second attempt to delete a stream fails because the first one
 // worked. The probe proves nothing if the goal held before the action, and is then ignored.
-func (c *console) send(ctx context.Context, r request, probe probeFunc) error {
+func (c *console) sendWithRetry(ctx context.Context, r request, probe probeFunc) error {
 	isRetry := false
 	seen := func() bool {
 		o, err := probe(ctx)
-		return err == nil && o.InForce && !c.heldAlready
+		return err == nil && o.InForce && !c.goalAlreadyMet
 	}
 	return c.retry(ctx, func() error {
 		if isRetry && seen() {
 			return nil
 		}
-		err := c.ask(ctx, r)
-		if (isRetry || isMissing(err)) && errors.Is(err, ErrRefused) && seen() {
+		err := c.requestOnce(ctx, r)
+		mayBeDone := isRetry || isMissing(err)
+		if mayBeDone && errors.Is(err, ErrRefused) && seen() {
 			return nil
 		}
 		isRetry = true
@@ -291,10 +297,10 @@ func (c *console) send(ctx context.Context, r request, probe probeFunc) error {
 	})
 }
 
-// await polls probe until it sees the effect, and returns errNoEffect if that takes longer than
-// within. It always probes at least once. A probe can end the wait early by returning errNoEffect
+// awaitEffect polls probe until it sees the effect, and returns errNoEffect if that takes longer than
+// timeout. It always probes at least once. A probe can end the wait early by returning errNoEffect
 // or ErrRefused; its other errors are retried.
-func (c *console) await(ctx context.Context, timeout time.Duration, probe probeFunc) error {
+func (c *console) awaitEffect(ctx context.Context, timeout time.Duration, probe probeFunc) error {
 	if c.Operator != nil && c.Operator.Waiting != nil {
 		defer c.Operator.Waiting("the action to take effect", timeout)()
 	}
@@ -306,7 +312,7 @@ func (c *console) await(ctx context.Context, timeout time.Duration, probe probeF
 		case err != nil:
 			o.Detail = err.Error()
 		case o.InForce:
-			c.last = o
+			c.lastObservation = o
 			return nil
 		}
 		if time.Now().After(deadline) {
@@ -321,7 +327,7 @@ func (c *console) await(ctx context.Context, timeout time.Duration, probe probeF
 // apply sends r, waits for its effect, and records change in the history unless the server rejected
 // the request. probe may fill in fields of change.
 func (c *console) apply(ctx context.Context, r request, probe probeFunc, change *history.Change) error {
-	return c.applyFunc(ctx, change, effectTimeout, probe, func() error { return c.send(ctx, r, probe) })
+	return c.applyFunc(ctx, change, effectTimeout, probe, func() error { return c.sendWithRetry(ctx, r, probe) })
 }
 
 // applyFunc is like apply, for a change that needs several requests or a different timeout. do
@@ -330,16 +336,20 @@ func (c *console) apply(ctx context.Context, r request, probe probeFunc, change 
 func (c *console) applyFunc(ctx context.Context, change *history.Change, timeout time.Duration, probe probeFunc,
 	do func() error) error {
 	recorder := c.Operator.Recorder
-	change.Account, change.Domain, change.Stream = c.Target.Account, c.Target.Domain, c.Target.Stream
-	change.Consumer, change.From = c.Target.Consumer, recorder.Now()
+	change.Account = c.Target.Account
+	change.Domain = c.Target.Domain
+	change.Stream = c.Target.Stream
+	change.Consumer = c.Target.Consumer
+	change.From = recorder.Now()
 	err := do()
 	if errors.Is(err, ErrRefused) {
 		return err
 	}
 	if err == nil {
-		err = c.await(ctx, timeout, probe)
+		err = c.awaitEffect(ctx, timeout, probe)
 	}
-	change.To, change.Seen = recorder.Now(), err == nil
+	change.To = recorder.Now()
+	change.Seen = err == nil
 	recorder.Event(change.Event())
 	return err
 }

@@ -3,6 +3,6 @@ package faults
 func defineDeleteConsumer() Definition {
 	return defineAction(Definition{
 		Name: "delete-consumer", On: OnConsumer, Doc: "deletes a consumer",
-		Mechanism: byJetStreamAPI + "the cluster must then not find the consumer",
+		Mechanism: jetStreamMechanism + "the cluster must then not find the consumer",
 	}, struct{}{}, newDeletion)
 }

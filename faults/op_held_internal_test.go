@@ -76,7 +76,7 @@ func TestGoalThatHoldsAlready(t *testing.T) {
 				t.Errorf("the no-op of %s gives %v", c.verb, err)
 			}
 			err = injector.Inject(t.Context(), f)
-			said := last.InForce && last.Figures[dataHeld] == 1 && strings.Contains(last.Detail, "held already")
+			said := last.InForce && last.Figures[keyGoalAlreadyMet] == 1 && strings.Contains(last.Detail, "held already")
 			if !errors.Is(err, c.want) || server.changes != c.sent || said != (c.want == nil) {
 				t.Errorf("%s %s gives %v after %d requests: %+v", c.verb, c.args, err, server.changes, last)
 			}

@@ -12,10 +12,17 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-const byJetStreamAPI = "a request to the JetStream API; "
+// This file has the JetStream API requests that operator actions share. An operator action is a test step that changes
+// a stream or consumer as an operator would. Its console (op_console.go) is its session with the cluster, and knows the
+// target. A successful response does not prove that a change took effect, so console.apply also polls a probe, a
+// function that reads the state once, until it sees the goal. The change is recorded in the history, so that the
+// checkers do not mistake it for a failure.
 
-// info is the part of a stream info or consumer info response that actions use.
-type info struct {
+// jetStreamMechanism begins the description of an action's mechanism in the manual.
+const jetStreamMechanism = "a request to the JetStream API; "
+
+// jetStreamInfo is the part of a stream info or consumer info response that actions use.
+type jetStreamInfo struct {
 	Name    string    `json:"name"`
 	Created time.Time `json:"created"`
 	Config  config    `json:"config"`
@@ -61,35 +68,38 @@ func (g *raftGroup) String() string {
 	return fmt.Sprintf("%s (leader %s)", strings.Join(cluster.Names(g.peers()), ", "), g.Leader)
 }
 
-// kind returns the token for the target in JetStream API subjects.
-func (c *console) kind() string {
+// apiSubjectToken returns the token for the target in JetStream API subjects.
+func (c *console) apiSubjectToken() string {
 	if c.Target.Consumer != "" {
 		return "CONSUMER"
 	}
 	return "STREAM"
 }
 
-// info requests the target's stream or consumer info once. A response from a group without a leader
+// fetchInfo requests the target's stream or consumer info once. A response from a group without a leader
 // is a transient error.
-func (c *console) info(ctx context.Context) (info, error) {
-	var i info
-	r := c.api(c.kind()+".INFO", nil, &i)
+func (c *console) fetchInfo(ctx context.Context) (jetStreamInfo, error) {
+	var i jetStreamInfo
+	r := c.apiRequest(c.apiSubjectToken()+".INFO", nil /* body */, &i)
 	// A new leader may drop a request, so start with a short timeout and lengthen it after each
 	// failure.
 	r.timeout = min(requestTimeout, time.Duration(1+c.failedRequests)*time.Second)
-	if err := c.ask(ctx, r); err != nil {
+	if err := c.requestOnce(ctx, r); err != nil {
 		return i, err
 	}
-	if g := i.Cluster; g != nil && g.Leader == "" && (g.Name != "" || len(g.Replicas) > 0) {
-		c.closeConns()
-		return i, fmt.Errorf("%s has no leader", c.object())
+	g := i.Cluster
+	// A standalone server has no leader either, which is not an error.
+	hasRaftGroup := g != nil && (g.Name != "" || len(g.Replicas) > 0)
+	if hasRaftGroup && g.Leader == "" {
+		c.closeConns() // so that the next attempt asks another node
+		return i, fmt.Errorf("%s has no leader", c.targetName())
 	}
 	return i, nil
 }
 
 // read is like info, but retries until the leader responds.
-func (c *console) read(ctx context.Context) (i info, err error) {
-	err = c.retry(ctx, func() (err error) { i, err = c.info(ctx); return err })
+func (c *console) read(ctx context.Context) (i jetStreamInfo, err error) {
+	err = c.retry(ctx, func() (err error) { i, err = c.fetchInfo(ctx); return err })
 	return i, err
 }
 
@@ -97,19 +107,19 @@ func isMissing(err error) bool { return hasCode(err, codeNoStream, codeNoConsume
 
 // probeGone is a probe whose goal is that the target does not exist.
 func (c *console) probeGone(ctx context.Context) (Observation, error) {
-	_, err := c.info(ctx)
+	_, err := c.fetchInfo(ctx)
 	switch {
 	case isMissing(err):
-		return observed(true, "%s does not exist", c.object())
+		return probeResult(true, "%s does not exist", c.targetName())
 	case err != nil:
 		return Observation{}, err
 	}
-	return observed(false, "%s exists", c.object())
+	return probeResult(false, "%s exists", c.targetName())
 }
 
-// remove deletes the target. was is its state before the deletion, for the history.
-func (c *console) remove(ctx context.Context, was info) error {
-	return c.apply(ctx, c.api(c.kind()+".DELETE", nil, nil), c.probeGone, &history.Change{
+// deleteTarget deletes the target. was is its state before the deletion, for the history.
+func (c *console) deleteTarget(ctx context.Context, was jetStreamInfo) error {
+	return c.apply(ctx, c.apiRequest(c.apiSubjectToken()+".DELETE", nil, nil), c.probeGone, &history.Change{
 		Kind: history.ChangeDeleted, Before: was.Config.String(), FirstSeq: was.State.First, LastSeq: was.State.Last})
 }
 
@@ -117,28 +127,29 @@ func (c *console) remove(ctx context.Context, was info) error {
 // configuration in change.
 func (c *console) probeExists(change *history.Change) probeFunc {
 	return func(ctx context.Context) (Observation, error) {
-		now, err := c.info(ctx)
+		now, err := c.fetchInfo(ctx)
 		switch {
 		case isMissing(err):
-			return observed(false, "%s does not exist", c.object())
+			return probeResult(false, "%s does not exist", c.targetName())
 		case err != nil:
 			return Observation{}, err
 		}
 		change.After = now.Config.String()
-		return observed(true, "%s exists, created at %s", c.object(), now.Created.UTC().Format(time.RFC3339Nano))
+		return probeResult(true, "%s exists, created at %s", c.targetName(), now.Created.UTC().Format(time.RFC3339Nano))
 	}
 }
 
 // write builds the request that creates or updates the target. verb is "create" or "update".
 func (c *console) write(verb string, cfg config, resp any) request {
 	if c.Target.Consumer == "" {
-		return c.api("STREAM."+strings.ToUpper(verb), cfg, resp)
+		return c.apiRequest("STREAM."+strings.ToUpper(verb), cfg, resp)
 	}
-	return c.api("CONSUMER.CREATE", map[string]any{"stream_name": c.Target.Stream, "config": cfg, "action": verb}, resp)
+	return c.apiRequest("CONSUMER.CREATE",
+		map[string]any{"stream_name": c.Target.Stream, "config": cfg, "action": verb}, resp)
 }
 
-// create creates the target, waits until it exists, and records the change.
-func (c *console) create(ctx context.Context, cfg config) error {
+// createTarget creates the target, waits until it exists, and records the change.
+func (c *console) createTarget(ctx context.Context, cfg config) error {
 	change := &history.Change{Kind: history.ChangeCreated, After: cfg.String()}
 	return c.apply(ctx, c.write("create", cfg.withoutServerMetadata(), nil), c.probeExists(change), change)
 }

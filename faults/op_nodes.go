@@ -16,6 +16,10 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
+// This file has the helpers with which operator actions (op.go) look up, query, start and stop nodes. They are mostly
+// methods of console (op_console.go), one action's session with the cluster. Victims are the nodes that the step
+// targets.
+
 // varz is the part of a node's /varz response that actions use.
 type varz struct {
 	Version    string    `json:"version"`
@@ -32,6 +36,8 @@ func checkNodeParam(t cluster.Topology, key, name string) error {
 	return nil
 }
 
+// node returns the member with the given ID. Its error, from refusef, wraps ErrRefused: the step is impossible, as
+// opposed to one that the cluster failed to carry out.
 func (c *console) node(id cluster.NodeID) (cluster.Node, error) {
 	if n := cluster.Find(c.cluster, id); n != nil {
 		return n, nil
@@ -48,7 +54,7 @@ func (c *console) memberVictims() []cluster.NodeID {
 // runningVictims returns the victims and their process states. It returns ErrRefused if a victim is
 // stopped or paused, because such a node cannot handle a signal.
 func (c *console) runningVictims(ctx context.Context) ([]cluster.Node, map[cluster.NodeID]cluster.State, error) {
-	nodes, err := newTarget("find", c.Victims).nodes(c.cluster)
+	nodes, err := newTarget("find", c.Victims).nodes(c.cluster) // "find" only names the operation
 	if err != nil {
 		return nil, nil, err
 	}
@@ -91,9 +97,9 @@ func (c *console) requireRelease(ctx context.Context, since string) error {
 	return nil
 }
 
-// meta returns the meta group as reported by its leader. If several nodes claim to be the leader,
+// fetchMetaGroup returns the meta group as reported by its leader. If several nodes claim to be the leader,
 // it picks the one that the most nodes name as their leader.
-func (c *console) meta(ctx context.Context) (*raftGroup, error) {
+func (c *console) fetchMetaGroup(ctx context.Context) (*raftGroup, error) {
 	nodes := c.domainNodes()
 	views, _ := collect(nodes, func(n cluster.Node) (raftGroup, error) { // a node may be down
 		var jsz struct {
@@ -126,10 +132,12 @@ func (g *raftGroup) member(id cluster.NodeID) (raftPeer, bool) {
 			return p, true
 		}
 	}
+	// The leader does not list itself among the replicas.
 	return raftPeer{Name: id, Current: g.Leader == id}, g.Leader == id
 }
 
-// setMembers updates the backend's list of cluster members. It does not change Raft membership.
+// setMembers updates the list of cluster members that the backend (containers, processes or the simulation) keeps. It
+// does not change Raft membership.
 func (c *console) setMembers(ids []cluster.NodeID) error {
 	r, ok := c.cluster.(cluster.Resizable)
 	if !ok {
@@ -157,7 +165,7 @@ func stopWithin(ctx context.Context, n cluster.Node, sig syscall.Signal, grace t
 		err = signalAndWait(ctx, n, syscall.SIGKILL, func() {})
 	}
 	if errors.Is(err, cluster.ErrNotRunning) {
-		err = n.WaitExit(ctx)
+		err = n.WaitExit(ctx) // it had exited before the signal, which is as good as stopping it
 	}
 	return nodeError(n.ID(), "stop", err)
 }
@@ -167,10 +175,11 @@ func exitsWithin(ctx context.Context, n cluster.Node, sig syscall.Signal, limit 
 	if err := n.Signal(ctx, sig); err != nil {
 		return false, err
 	}
-	bound, cancel := context.WithTimeout(ctx, limit)
+	waitCtx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	err := n.WaitExit(bound)
-	if err != nil && ctx.Err() == nil && (bound.Err() != nil || errors.Is(err, context.DeadlineExceeded)) {
+	err := n.WaitExit(waitCtx)
+	// Running into limit is a result. Only the end of the caller's context is an error.
+	if err != nil && ctx.Err() == nil && (waitCtx.Err() != nil || errors.Is(err, context.DeadlineExceeded)) {
 		return false, nil
 	}
 	return err == nil, err
@@ -187,7 +196,7 @@ func probeHealth(n cluster.Node, url string) probeFunc {
 		if err != nil {
 			return Observation{}, nodeError(n.ID(), "probe", err)
 		}
-		return observed(code == http.StatusOK, "%s answers %s with %d %.300s", n.ID(), url[strings.LastIndex(url, "/"):],
+		return probeResult(code == http.StatusOK, "%s answers %s with %d %.300s", n.ID(), url[strings.LastIndex(url, "/"):],
 			code, strings.TrimSpace(string(body)))
 	}
 }
@@ -204,14 +213,15 @@ func lastLogLine(ctx context.Context, n cluster.Node) string {
 // probeVictims probes the victims in turn and combines the results. The goal must hold on all of
 // them.
 func (c *console) probeVictims(probe func(cluster.NodeID) (Observation, error)) (Observation, error) {
-	all := Observation{InForce: true}
+	all := Observation{InForce: true} // InForce means that the action's goal holds
 	var details []string
 	for _, id := range c.Victims {
 		o, err := probe(id)
 		if err != nil {
 			return o, err
 		}
-		all.InForce, details = all.InForce && o.InForce, append(details, o.Detail)
+		all.InForce = all.InForce && o.InForce
+		details = append(details, o.Detail)
 	}
 	all.Detail = strings.Join(slices.Compact(details), "; ")
 	return all, nil

@@ -8,6 +8,10 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
+// This file defines pause-consumer, a test step that pauses a consumer through the JetStream API as an operator would.
+// The server stores the pause as the setting pause_until, so the step reuses the probe of a configuration update
+// (op_edit_stream.go), which checks that the consumer leader shows the settings in p.set.
+
 type pauseConsumerParams struct {
 	Pause Duration `json:"pause" wait:"true" doc:"until the server resumes the consumer; the next step does not wait"`
 }
@@ -15,12 +19,12 @@ type pauseConsumerParams struct {
 func definePauseConsumer() Definition {
 	return defineAction(Definition{
 		Name: "pause-consumer", On: OnConsumer, Doc: "pauses the deliveries of a consumer (nats-server 2.11 and later)",
-		Mechanism: byJetStreamAPI + "the consumer's leader must show the end of the pause",
+		Mechanism: jetStreamMechanism + "the consumer's leader must show the end of the pause",
 	}, pauseConsumerParams{Pause: Duration(10 * time.Second)}, func(p pauseConsumerParams, c *console) (operation, error) {
 		if p.Pause <= 0 {
 			return nil, errors.New("pause must be longer than 0s")
 		}
-		return &pauseConsumer{edit{console: c}, time.Duration(p.Pause)}, nil
+		return &pauseConsumer{edit: edit{console: c}, pause: time.Duration(p.Pause)}, nil
 	})
 }
 
@@ -30,6 +34,7 @@ type pauseConsumer struct {
 	pause time.Duration
 }
 
+// prepare reads the consumer's configuration, and fixes the end of the pause. It changes nothing in the cluster.
 func (p *pauseConsumer) prepare(ctx context.Context) error {
 	if err := p.requireRelease(ctx, "v2.11"); err != nil {
 		return err
@@ -39,8 +44,9 @@ func (p *pauseConsumer) prepare(ctx context.Context) error {
 	return err
 }
 
+// perform sends the request, waits until the probe sees the pause, and records the change for the checkers.
 func (p *pauseConsumer) perform(ctx context.Context) error {
 	p.change = history.Change{Kind: history.ChangeEdited, Before: p.before.Config.String(),
 		After: p.before.Config.with(p.set).String()}
-	return p.apply(ctx, p.api("CONSUMER.PAUSE", p.set, nil), p.probe, &p.change)
+	return p.apply(ctx, p.apiRequest("CONSUMER.PAUSE", p.set, nil /* response */), p.probe, &p.change)
 }

@@ -8,6 +8,13 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
+// This file defines the operator action purge, which purges a stream during a test and records in the history what was
+// removed, so that the checkers do not report those messages as lost. It implements the operation interface (op.go):
+// prepare reads the initial state, perform makes the change, and probe reports whether the goal holds.
+//
+// Clients publish during the purge, so its exact extent is unknown. The recorded change therefore
+// has two bounds: messages up to SureSeq must be gone, and messages up to LastSeq may be.
+
 type purgeParams struct {
 	Subject string `json:"subject" doc:"purge only this subject, which may have wildcards"`
 	Keep    int    `json:"keep" doc:"keep so many of the newest messages"`
@@ -17,7 +24,7 @@ type purgeParams struct {
 func definePurge() Definition {
 	return defineAction(Definition{
 		Name: "purge", On: OnStream, Doc: "removes the messages of a stream, or its oldest ones, or those of a subject",
-		Mechanism: byJetStreamAPI + "the oldest message that is left must be a newer one",
+		Mechanism: jetStreamMechanism + "the oldest message that is left must be a newer one",
 	}, purgeParams{}, func(p purgeParams, c *console) (operation, error) {
 		switch {
 		case p.Keep < 0 || p.Seq < 0:
@@ -34,9 +41,9 @@ func definePurge() Definition {
 }
 
 type purge struct {
-	*console
+	*console // the action's access to the cluster and to the target stream
 	purgeParams
-	change history.Change
+	change history.Change // begun by prepare, and completed by probe
 }
 
 // prepare computes SureSeq, the sequence up to which the purge must remove messages regardless of
@@ -69,13 +76,14 @@ func (p *purge) prepare(ctx context.Context) error {
 
 // oldest returns the sequence of the first message that matches the subject filter, and the stream
 // info. If no message matches, it returns the next sequence that the stream will assign.
-func (p *purge) oldest(ctx context.Context) (uint64, info, error) {
-	now, err := p.info(ctx)
+func (p *purge) oldest(ctx context.Context) (uint64, jetStreamInfo, error) {
+	now, err := p.fetchInfo(ctx)
 	if err != nil || p.Subject == "" {
+		// A stream that never had a message reports the first sequence 0.
 		return max(now.State.First, 1), now, err
 	}
 	var found struct{ Message struct{ Seq uint64 } }
-	err = p.ask(ctx, p.api("STREAM.MSG.GET", map[string]any{"seq": 1, "next_by_subj": p.Subject}, &found))
+	err = p.requestOnce(ctx, p.apiRequest("STREAM.MSG.GET", map[string]any{"seq": 1, "next_by_subj": p.Subject}, &found))
 	if hasCode(err, codeNoMessage) {
 		return now.State.Last + 1, now, nil
 	}
@@ -83,20 +91,21 @@ func (p *purge) oldest(ctx context.Context) (uint64, info, error) {
 }
 
 // count returns a lower bound on the number of messages that match the subject filter.
-func (p *purge) count(ctx context.Context, stream info) (count uint64, err error) {
+func (p *purge) count(ctx context.Context, stream jetStreamInfo) (count uint64, err error) {
 	if p.Subject == "" {
 		return stream.State.Messages, nil
 	}
-	err = p.ask(ctx, p.api("STREAM.INFO", map[string]string{"subjects_filter": p.Subject}, &stream))
+	err = p.requestOnce(ctx, p.apiRequest("STREAM.INFO", map[string]string{"subjects_filter": p.Subject}, &stream))
 	for _, n := range stream.State.Subjects {
 		count += n
 	}
 	return count, err
 }
 
+// perform sends the purge, waits until probe sees its effect, and records p.change in the history.
 func (p *purge) perform(ctx context.Context) error {
 	body := map[string]any{"filter": p.Subject, "keep": p.Keep, "seq": p.Seq}
-	return p.apply(ctx, p.api("STREAM.PURGE", body, nil), p.probe, &p.change)
+	return p.apply(ctx, p.apiRequest("STREAM.PURGE", body, nil), p.probe, &p.change)
 }
 
 // probe checks that no matching message up to SureSeq is left. It then records in LastSeq how far
@@ -106,13 +115,14 @@ func (p *purge) probe(ctx context.Context) (Observation, error) {
 	if err != nil {
 		return Observation{}, err
 	}
-	seen := oldest > p.change.SureSeq
-	if seen {
+	purged := oldest > p.change.SureSeq
+	if purged {
 		p.change.LastSeq = oldest - 1
-		if p.Seq > 0 {
+		if p.Seq > 0 { // the purge cannot have removed p.Seq or a later message
 			p.change.LastSeq = min(oldest, uint64(p.Seq)) - 1
 		}
 	}
-	return observed(seen, "%s has %d messages up to sequence %d, and none%s before %d", p.object(), now.State.Messages,
-		now.State.Last, strings.TrimSuffix(" of "+p.Subject, " of "), oldest)
+	// TrimSuffix omits " of " if there is no subject filter.
+	return probeResult(purged, "%s has %d messages up to sequence %d, and none%s before %d", p.targetName(),
+		now.State.Messages, now.State.Last, strings.TrimSuffix(" of "+p.Subject, " of "), oldest)
 }

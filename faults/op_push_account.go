@@ -14,6 +14,11 @@ import (
 	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
+// This file defines the operator action push-account, which updates an account's JWT on a running cluster, as 'nsc
+// push' does. The framework in op.go calls prepare to check the initial state, perform to make the change, and probe
+// to see whether the change has taken effect. An error from refusef means that the step is impossible, not that the
+// cluster failed.
+
 type pushAccountParams struct {
 	JWT         string `json:"jwt" need:"true" file:"text" doc:"the file with the account's new JWT"`
 	Credentials string `json:"credentials" file:"path" doc:"the file of a user of the system account"`
@@ -31,14 +36,16 @@ func definePushAccount() Definition {
 		if a := c.Target.Account; a != "" && a != push.account && a != push.name {
 			return nil, fmt.Errorf("the target is %s, but the JWT is that of %s (%s)", a, push.name, push.account)
 		}
-		c.Target.Account, c.requires.System = cmp.Or(push.name, push.account), p.Credentials == ""
-		c.requires.Only, c.alwaysSend = cluster.NATSServer, true
+		c.Target.Account = cmp.Or(push.name, push.account)
+		c.requires.System = p.Credentials == "" // the plan must then provide a user of the system account
+		c.requires.Only = cluster.NATSServer
+		c.alwaysSend = true // even if the nodes already have this JWT
 		return push, nil
 	})
 }
 
 type pushAccount struct {
-	*console
+	*console                  // has the step's Target, and talks to the cluster
 	credentials        string // path of a credentials file; "" to use the system account login
 	jwt, account, name string // the encoded JWT, and the account's public key and name from it
 }
@@ -48,7 +55,7 @@ type pushAccount struct {
 func (p *pushAccount) read(file string) error {
 	for word := range strings.FieldsSeq(file) {
 		parts := strings.Split(word, ".")
-		if len(parts) != 3 {
+		if len(parts) != 3 { // a JWT is HEADER.CLAIMS.SIGNATURE
 			continue
 		}
 		var claims struct{ Sub, Name string }
@@ -58,7 +65,9 @@ func (p *pushAccount) read(file string) error {
 		if !strings.HasPrefix(claims.Sub, "A") { // the prefix of an account's public NKey
 			return errors.New("jwt: the file has the JWT of a user or an operator, not of an account")
 		}
-		p.jwt, p.account, p.name = word, claims.Sub, claims.Name
+		p.jwt = word
+		p.account = claims.Sub
+		p.name = claims.Name
 		return nil
 	}
 	return errors.New("jwt must name a file with an account's JWT, as 'nsc describe account --raw' prints it")
@@ -73,8 +82,9 @@ func (p *pushAccount) login() Login {
 func (p *pushAccount) hasMemoryResolver() bool {
 	spec := p.cluster.Spec()
 	resolver, _ := spec.Config.Settings["resolver"].(string)
-	full := spec.Config.Resolver != nil && len(spec.Topology.Clusters) > 0
-	return !full && strings.HasPrefix(strings.ToUpper(resolver), "MEM")
+	// In a cluster with a topology, the harness replaces the configured resolver with Config.Resolver, a full resolver.
+	usesFullResolver := spec.Config.Resolver != nil && len(spec.Topology.Clusters) > 0
+	return !usesFullResolver && strings.HasPrefix(strings.ToUpper(resolver), "MEM")
 }
 
 func (p *pushAccount) prepare(context.Context) error {
@@ -89,15 +99,16 @@ func (p *pushAccount) perform(ctx context.Context) error {
 	if p.hasMemoryResolver() {
 		r.subject = "$SYS.REQ.ACCOUNT." + p.account + ".CLAIMS.UPDATE"
 	}
-	if err := p.send(ctx, r, p.probe); err != nil {
+	// send retries the request, and await polls the probe until it sees the new JWT.
+	if err := p.sendWithRetry(ctx, r, p.probe); err != nil {
 		return err
 	}
-	return p.await(ctx, effectTimeout, p.probe)
+	return p.awaitEffect(ctx, effectTimeout, p.probe)
 }
 
 // probe checks that every reachable node that has loaded the account reports the new JWT.
 func (p *pushAccount) probe(ctx context.Context) (Observation, error) {
-	nodes := p.domainNodes()
+	nodes := p.domainNodes()                                         // the nodes of the JetStream domain
 	jwts, _ := collect(nodes, func(n cluster.Node) (string, error) { // a node may be down, or lack the account
 		var accountz struct {
 			Detail struct{ JWT string } `json:"account_detail"`
@@ -114,14 +125,14 @@ func (p *pushAccount) probe(ctx context.Context) (Observation, error) {
 			updated++
 		}
 	}
-	return observed(updated == len(jwts), "%d of the %d nodes that use %s have the new JWT", updated, len(jwts),
-		p.object())
+	return probeResult(updated == len(jwts), "%d of the %d nodes that use %s have the new JWT", updated, len(jwts),
+		p.targetName())
 }
 
 // probeResolver asks the resolver for the JWT. It is used when no node has loaded the account yet.
 func (p *pushAccount) probeResolver(ctx context.Context) (Observation, error) {
 	if p.hasMemoryResolver() {
-		return Observation{}, refusef("no node uses %s, and a MEMORY resolver stores no new JWT", p.object())
+		return Observation{}, refusef("no node uses %s, and a MEMORY resolver stores no new JWT", p.targetName())
 	}
 	conn, err := p.conn(ctx, p.login())
 	if err != nil {
@@ -134,7 +145,7 @@ func (p *pushAccount) probeResolver(ctx context.Context) (Observation, error) {
 	case errors.Is(err, ErrRefused):
 		return Observation{}, err
 	case string(jwt) != p.jwt: // some releases do not answer about an unknown account
-		return observed(false, "the resolver lacks the new JWT of %s", p.object())
+		return probeResult(false, "the resolver lacks the new JWT of %s", p.targetName())
 	}
-	return observed(true, "the resolver has the new JWT of %s", p.object())
+	return probeResult(true, "the resolver has the new JWT of %s", p.targetName())
 }

@@ -8,6 +8,10 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
+// This file defines the operator action recreate-stream, which replaces a stream with an empty one of the same name.
+// The framework in op.go calls prepare to read the initial state, perform to make the change, and probe to see whether
+// it has taken effect.
+
 type recreateParams struct {
 	Set       map[string]any `json:"set" doc:"settings that differ from those of the old stream"`
 	Consumers bool           `json:"consumers" doc:"create its durable consumers again"`
@@ -27,13 +31,14 @@ func defineRecreateStream() Definition {
 	})
 }
 
+// recreate is the operation of one recreate-stream step.
 type recreate struct {
-	*console
+	*console // sends API requests about the step's target stream, and records the changes in the history
 	recreateParams
-	set config
+	set config // the validated form of Set
 
-	before   info
-	durables []info
+	before   jetStreamInfo   // the stream before its deletion
+	durables []jetStreamInfo // the consumers to create again
 }
 
 func (r *recreate) prepare(ctx context.Context) (err error) {
@@ -53,12 +58,13 @@ func (r *recreate) listDurables(ctx context.Context) error {
 	for offset := 0; ; {
 		var page struct {
 			Total     int
-			Consumers []info
+			Consumers []jetStreamInfo
 			Missing   []string
 		}
-		if err := r.ask(ctx, r.api("CONSUMER.LIST", map[string]int{"offset": offset}, &page)); err != nil {
+		if err := r.requestOnce(ctx, r.apiRequest("CONSUMER.LIST", map[string]int{"offset": offset}, &page)); err != nil {
 			return err
 		}
+		// The configuration of a consumer that did not answer is unknown, so it could not be created again.
 		if len(page.Missing) > 0 {
 			return errors.New("the consumer " + page.Missing[0] + " does not answer")
 		}
@@ -74,39 +80,43 @@ func (r *recreate) listDurables(ctx context.Context) error {
 }
 
 func (r *recreate) perform(ctx context.Context) error {
-	if err := r.remove(ctx, r.before); err != nil {
+	if err := r.deleteTarget(ctx, r.before); err != nil {
 		return err
 	}
 	if !await.Sleep(ctx, time.Duration(r.Gap)) {
 		return ctx.Err()
 	}
+	// If the server rejects the new settings, tryNewConfig brings the stream back with its old ones. Otherwise a
+	// mistake in the test plan would look like a lost stream.
 	if err := tryNewConfig(r.before.Config, r.set, func(cfg config) error { return r.createAll(ctx, cfg) }); err != nil {
 		return err
 	}
-	return r.await(ctx, effectTimeout, r.probe)
+	return r.awaitEffect(ctx, effectTimeout, r.probe)
 }
 
 // createAll creates the stream and then the consumers in r.durables.
 func (r *recreate) createAll(ctx context.Context, stream config) error {
-	if err := r.create(ctx, stream); err != nil {
+	if err := r.createTarget(ctx, stream); err != nil {
 		return err
 	}
+	// A second console, because create acts on the Target, which must now name each consumer.
 	consumer := &console{Call: r.Call, cluster: r.cluster}
 	defer consumer.closeConns()
 	for _, d := range r.durables {
 		consumer.Target.Consumer = d.Name
-		if err := consumer.create(ctx, d.Config); err != nil {
+		if err := consumer.createTarget(ctx, d.Config); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// probe checks that the stream's creation time has changed.
 func (r *recreate) probe(ctx context.Context) (Observation, error) {
-	now, err := r.info(ctx)
+	now, err := r.fetchInfo(ctx)
 	if err != nil {
 		return Observation{}, err
 	}
-	return observed(!now.Created.Equal(r.before.Created), "%s was created at %s, and its last sequence is %d",
-		r.object(), now.Created.UTC().Format(time.RFC3339Nano), now.State.Last)
+	return probeResult(!now.Created.Equal(r.before.Created), "%s was created at %s, and its last sequence is %d",
+		r.targetName(), now.Created.UTC().Format(time.RFC3339Nano), now.State.Last)
 }

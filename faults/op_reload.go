@@ -14,6 +14,13 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
+// This file defines the operator action reload, which changes the configuration file of running nats-servers and
+// sends them SIGHUP. A reload counts as done once /varz shows a new config_load_time, and as refused if the server
+// logs that it failed.
+//
+// The framework in op.go calls prepare to read the initial state, perform to make the change, and probe to observe
+// whether it has taken effect.
+
 // reloadFailedPrefix precedes the reason in nats-server's log when a reload fails.
 const reloadFailedPrefix = "Failed to reload server configuration: "
 
@@ -24,14 +31,15 @@ type reloadParams struct {
 
 func defineReload() Definition {
 	return defineAction(Definition{
-		Name: "reload", Traits: wholeCluster,
+		Name: "reload", Traits: traitWholeCluster,
 		Doc:       "changes the configuration of nats-server, and makes it read the file again",
 		Mechanism: "the backend rewrites the file and sends SIGHUP; /varz must show a new config_load_time",
 	}, reloadParams{}, func(p reloadParams, c *console) (operation, error) {
 		if p.Set != nil && p.Config != nil {
 			return nil, errors.New("give set or config, not both")
 		}
-		c.needs, c.requires.Only = []cluster.Capability{cluster.CapLifecycle}, cluster.NATSServer
+		c.needs = []cluster.Capability{cluster.CapLifecycle}
+		c.requires.Only = cluster.NATSServer
 		return &reload{console: c, reloadParams: p}, normalizeUnits(p.Set)
 	})
 }
@@ -69,8 +77,9 @@ func normalizeUnits(set cluster.Settings) (err error) {
 	return nil
 }
 
+// reload is one run of the action.
 type reload struct {
-	*console
+	*console // has the step's target, and talks to the cluster
 	reloadParams
 
 	nodes    []cluster.Node
@@ -78,10 +87,10 @@ type reload struct {
 }
 
 func (r *reload) prepare(ctx context.Context) (err error) {
-	if r.server().HasControlAPI() {
+	if r.server().HasControlAPI() { // refusef marks the step as impossible, as opposed to a cluster failure
 		return refusef("membershipd has no configuration file")
 	}
-	if r.nodes, _, err = r.runningVictims(ctx); err != nil {
+	if r.nodes, _, err = r.runningVictims(ctx); err != nil { // the running nodes that the target selects
 		return err
 	}
 	return r.retry(ctx, func() (err error) {
@@ -102,7 +111,7 @@ func (r *reload) perform(ctx context.Context) error {
 			return err
 		}
 	}
-	return r.await(ctx, effectTimeout, r.probe)
+	return r.awaitEffect(ctx, effectTimeout, r.probe)
 }
 
 func (r *reload) rewrite(ctx context.Context, n cluster.Node) error {
@@ -121,21 +130,21 @@ func (r *reload) rewrite(ctx context.Context, n cluster.Node) error {
 // in the Operator for later reloads. If the step gives a whole file, the changes are the difference
 // between that file and the node's current settings.
 func (r *reload) changes(id cluster.NodeID) cluster.Settings {
-	o := r.Operator
+	o := r.Operator // shared by all actions of the run
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	now, reloaded := o.settings[id]
-	if first := r.cluster.Spec().ConfigOf(id); !reloaded && first != nil {
-		now = first.Settings
+	current, reloaded := o.settings[id]
+	if initial := r.cluster.Spec().ConfigOf(id); !reloaded && initial != nil {
+		current = initial.Settings
 	}
 	changes := r.Set
 	if r.Config != nil {
-		changes = difference(now, r.Config)
+		changes = difference(current, r.Config)
 	}
 	if o.settings == nil {
 		o.settings = map[cluster.NodeID]cluster.Settings{}
 	}
-	o.settings[id] = cluster.Merged(now, changes)
+	o.settings[id] = cluster.Merged(current, changes)
 	return changes
 }
 
@@ -146,7 +155,7 @@ func difference(old, next cluster.Settings) cluster.Settings {
 		was, wasBlock := old[key].(cluster.Settings)
 		block, isBlock := next[key].(cluster.Settings)
 		switch {
-		case asJSON(old[key]) == asJSON(next[key]):
+		case asJSON(old[key]) == asJSON(next[key]): // unchanged
 		case wasBlock && isBlock:
 			changes[key] = difference(was, block)
 		default:
@@ -159,19 +168,20 @@ func difference(old, next cluster.Settings) cluster.Settings {
 // signal sends SIGHUP and waits until the node has reloaded its configuration or logged why it
 // could not.
 func (r *reload) signal(ctx context.Context, n cluster.Node) error {
-	old, err := cluster.ReadLog(ctx, n)
+	logBefore, err := cluster.ReadLog(ctx, n)
 	if err == nil {
 		err = n.Signal(ctx, syscall.SIGHUP)
 	}
 	if err != nil {
 		return nodeError(n.ID(), "reload", err)
 	}
-	return r.await(ctx, effectTimeout, func(ctx context.Context) (Observation, error) {
+	return r.awaitEffect(ctx, effectTimeout, func(ctx context.Context) (Observation, error) {
 		log, err := cluster.ReadLog(ctx, n)
 		if err != nil {
 			return Observation{}, fmt.Errorf("read the log of %s: %w", n.ID(), err)
 		}
-		if _, why, refused := bytes.Cut(log[min(len(old), len(log)):], []byte(reloadFailedPrefix)); refused {
+		// Search only what has been logged since the signal.
+		if _, why, refused := bytes.Cut(log[min(len(logBefore), len(log)):], []byte(reloadFailedPrefix)); refused {
 			why, _, _ = bytes.Cut(why, []byte("\n"))
 			return Observation{}, refusef("%s says: %s", n.ID(), why)
 		}
@@ -184,7 +194,7 @@ func (r *reload) probeNode(ctx context.Context, id cluster.NodeID) (Observation,
 	if err != nil {
 		return Observation{}, err
 	}
-	return observed(!v.ConfigLoad.Equal(r.loadedAt[id]), "%s read its configuration at %s", id,
+	return probeResult(!v.ConfigLoad.Equal(r.loadedAt[id]), "%s read its configuration at %s", id,
 		v.ConfigLoad.UTC().Format("15:04:05.000"))
 }
 

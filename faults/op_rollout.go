@@ -12,6 +12,11 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file defines the operator action rollout, which restarts the selected nodes (the victims) as Kubernetes rolls
+// out a StatefulSet of the official NATS Helm chart. By default each node gets a new address, and the next node is
+// stopped as soon as the chart's probes pass. The code that stops, starts and verifies a node is shared with the
+// action upgrade, in the embedded type restarts (op_upgrade.go).
+
 // Defaults of the official NATS Helm chart.
 const (
 	helmGrace          = time.Minute      // terminationGracePeriodSeconds
@@ -32,7 +37,7 @@ type rolloutParams struct {
 func defineRollout() Definition {
 	defaults := rolloutParams{Grace: Duration(helmGrace), Delay: Duration(helmDelay), Timeout: Duration(copyTimeout)}
 	return defineAction(Definition{
-		Name: "rollout", Traits: EndsProcess | wholeCluster,
+		Name: "rollout", Traits: EndsProcess | traitWholeCluster,
 		Doc: "replaces one node after the other as Kubernetes does, the highest first",
 		Mechanism: "lame duck mode, SIGKILL after the grace period, a new address, a start, then the Helm chart's startup " +
 			"and readiness probes",
@@ -43,9 +48,10 @@ func defineRollout() Definition {
 		case p.Delay < 0:
 			return nil, errors.New("delay must not be negative")
 		}
-		r := &rollout{restarts: newRestarts(c, p.To), rolloutParams: p}
+		r := &rollout{restarts: newRollingRestart(c, p.To), rolloutParams: p}
 		if !p.KeepAddress {
-			c.needs, c.requires.DNS = append(c.needs, cluster.CapAddresses), true
+			c.needs = append(c.needs, cluster.CapAddresses)
+			c.requires.DNS = true
 		}
 		return r, errors.Join(checkPositive("grace", p.Grace), checkPositive("timeout", p.Timeout))
 	})
@@ -56,6 +62,8 @@ type rollout struct {
 	rolloutParams
 }
 
+// prepare refuses the action, before any node is stopped, if the victims cannot get new addresses. That takes DNS,
+// because the other nodes must find a moved node by its name.
 func (r *rollout) prepare(ctx context.Context) error {
 	if err := r.restarts.prepare(ctx); err != nil || r.KeepAddress {
 		return err
@@ -68,6 +76,8 @@ func (r *rollout) prepare(ctx context.Context) error {
 	return nil
 }
 
+// perform replaces the victims from the highest ordinal down, as a StatefulSet does, and then verifies that each runs
+// a new process.
 func (r *rollout) perform(ctx context.Context) error {
 	for _, n := range slices.Backward(r.cluster.Nodes()) {
 		if !slices.Contains(r.Victims, n.ID()) {
@@ -77,7 +87,7 @@ func (r *rollout) perform(ctx context.Context) error {
 			return err
 		}
 	}
-	return r.await(ctx, effectTimeout, r.probe)
+	return r.awaitEffect(ctx, effectTimeout, r.probe)
 }
 
 // replacePod restarts one node the way Kubernetes replaces a pod. It omits the SIGTERM that follows
@@ -102,13 +112,14 @@ func (r *rollout) replacePod(ctx context.Context, n cluster.Node) error {
 		return ctx.Err()
 	}
 	for _, url := range r.probeURLs(n.Endpoints()) {
-		if err := r.await(ctx, time.Duration(r.Timeout), probeHealth(n, url)); err != nil {
+		if err := r.awaitEffect(ctx, time.Duration(r.Timeout), probeHealth(n, url)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// probeURLs returns the URLs that must return 200, one after the other, before the next node is replaced.
 func (r *rollout) probeURLs(e cluster.Endpoints) []string {
 	switch {
 	case r.Probe != "":

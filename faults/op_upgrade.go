@@ -11,6 +11,11 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file defines the operator action upgrade, with which a scenario tests a rolling upgrade or downgrade. It
+// restarts the selected nodes (the victims) one at a time with another binary, and waits for each to be ready before
+// it stops the next. It implements the operation interface (op.go): prepare reads the initial state, perform makes the
+// change, and probe reports whether the goal holds.
+
 type upgradeParams struct {
 	To       string   `json:"to" need:"true" doc:"a release such as v2.12.4, or a build; an older one downgrades"`
 	LameDuck bool     `json:"lame_duck" doc:"stop each node in lame duck mode, not with SIGTERM"`
@@ -18,14 +23,15 @@ type upgradeParams struct {
 }
 
 func defineUpgrade() Definition {
+	// The default timeout is the long copyTimeout, because a node may have streams to recover before it is ready.
 	return defineAction(Definition{
-		Name: "upgrade", Traits: EndsProcess | wholeCluster, Doc: "restarts one node after the other with another build",
+		Name: "upgrade", Traits: EndsProcess | traitWholeCluster, Doc: "restarts one node after the other with another build",
 		Mechanism: "SIGTERM, then the backend starts the other binary; the node must be ready and report that release",
 	}, upgradeParams{Timeout: Duration(copyTimeout)}, func(p upgradeParams, c *console) (operation, error) {
 		if p.To == "" {
 			return nil, errors.New("to is needed: a release such as v2.12.4")
 		}
-		return &upgrade{newRestarts(c, p.To), p}, checkPositive("timeout", p.Timeout)
+		return &upgrade{restarts: newRollingRestart(c, p.To), upgradeParams: p}, checkPositive("timeout", p.Timeout)
 	})
 }
 
@@ -46,17 +52,18 @@ func (u *upgrade) perform(ctx context.Context) error {
 		if err := u.start(ctx, n); err != nil {
 			return err
 		}
-		if err := u.await(ctx, time.Duration(u.Timeout), probeHealth(n, n.Endpoints().Ready)); err != nil {
+		if err := u.awaitEffect(ctx, time.Duration(u.Timeout), probeHealth(n, n.Endpoints().Ready)); err != nil {
 			return err
 		}
 	}
-	return u.await(ctx, effectTimeout, u.probe)
+	return u.awaitEffect(ctx, effectTimeout, u.probe)
 }
 
 // restarts is the logic that upgrade and rollout share: every victim is restarted, optionally with
 // a different build.
 type restarts struct {
-	*console
+	*console // the action's access to the cluster; its await method polls a probe until the goal holds
+
 	to string // a key of Spec.Builds; "" keeps the build
 
 	build  cluster.Build
@@ -65,7 +72,7 @@ type restarts struct {
 	notes  map[cluster.NodeID]string // text to append to each node's probe detail
 }
 
-func newRestarts(c *console, to string) restarts {
+func newRollingRestart(c *console, to string) restarts {
 	c.needs = []cluster.Capability{cluster.CapLifecycle}
 	if to != "" {
 		c.requires.Builds = []string{to}
@@ -73,6 +80,7 @@ func newRestarts(c *console, to string) restarts {
 	return restarts{console: c, to: to, notes: map[cluster.NodeID]string{}}
 }
 
+// prepare records the victims' processes, for probe to compare with, and refuses a build that they cannot switch to.
 func (r *restarts) prepare(ctx context.Context) (err error) {
 	if r.nodes, r.before, err = r.runningVictims(ctx); err != nil || r.to == "" {
 		return err
@@ -82,7 +90,7 @@ func (r *restarts) prepare(ctx context.Context) (err error) {
 	if r.build, ok = spec.Builds[r.to]; !ok {
 		return refusef("the cluster was made without the build %s", r.to)
 	}
-	if r.build.Kind != spec.Build.Kind {
+	if r.build.Kind != spec.Build.Kind { // one is nats-server and the other membershipd
 		return refusef("%s cannot take the place of %s", r.build, spec.Build)
 	}
 	for _, n := range r.nodes {
@@ -93,6 +101,8 @@ func (r *restarts) prepare(ctx context.Context) (err error) {
 	return nil
 }
 
+// stop sends sig to a node, and kills the node if it has not exited within grace. A kill does not fail the action; it
+// is noted for the report.
 func (r *restarts) stop(ctx context.Context, n cluster.Node, sig syscall.Signal, grace time.Duration) error {
 	if err := stopWithin(ctx, n, sig, grace); err != nil {
 		return err
@@ -111,6 +121,7 @@ func (r *restarts) start(ctx context.Context, n cluster.Node) error {
 			return nodeError(n.ID(), "replace the binary of", err)
 		}
 	}
+	// Active network faults are applied again first. A node with a new address would otherwise bypass a partition.
 	return r.startUnderActiveFaults(ctx, n)
 }
 
@@ -130,8 +141,10 @@ func (r *restarts) probe(ctx context.Context) (Observation, error) {
 		if err != nil {
 			return Observation{}, err
 		}
-		wanted := releasePattern.FindStringSubmatch(r.build.Name())
-		return observed(now.Running && !sameProcess(r.before[id], now.State) && (wanted == nil || wanted[1] == v.Version),
+		wanted := releasePattern.FindStringSubmatch(r.build.Name()) // [1] is the version
+		restarted := now.Running && !sameProcess(r.before[id], now.State)
+		rightVersion := wanted == nil || wanted[1] == v.Version
+		return probeResult(restarted && rightVersion,
 			"%s runs nats-server %s as process %d%s", id, v.Version, now.PID, r.notes[id])
 	})
 }

@@ -14,11 +14,16 @@ import (
 // This file connects a Definition to its parameter struct. The struct's tags (see
 // Definition.Params) drive both the decoding of a step's arguments and the documentation of the
 // parameters.
+//
+// A Definition is an entry of the fault catalogue. For example, d.withParamSet(params(defaults, build)) gives d the
+// parameters of the struct defaults. For each step that uses the fault, build then receives the decoded arguments and
+// returns a Constructor, which creates the fault for its victims, the target nodes.
 
 // withParams sets d's Params and Make for parameters of type P. Make decodes a step's arguments
 // over a copy of defaults and passes the result to build.
 func withParams[P any](d Definition, defaults P, build func(P, Call) (Fault, error)) Definition {
-	d.Params, d.parameters = reflect.TypeFor[P](), describeParams(reflect.ValueOf(defaults))
+	d.Params = reflect.TypeFor[P]()
+	d.parameters = describeParams(reflect.ValueOf(defaults))
 	d.Make = func(c Call) (Fault, error) {
 		p := defaults
 		if err := d.decode(c.Args, &p); err != nil {
@@ -32,8 +37,8 @@ func withParams[P any](d Definition, defaults P, build func(P, Call) (Fault, err
 // paramSet adds parameters and a Make function to the definition of a fault that targets nodes.
 type paramSet func(Definition) Definition
 
-// takes returns d with the parameters p.
-func (d Definition) takes(p paramSet) Definition { return p(d) }
+// withParamSet returns d with the parameters p.
+func (d Definition) withParamSet(p paramSet) Definition { return p(d) }
 
 // params returns a paramSet with the given defaults. build receives the name under which the fault
 // is recorded, which includes the non-default parameters, as in "latency(delay=50ms,link=leaf)".
@@ -49,15 +54,16 @@ func params[P any](defaults P, build func(name string, p P, c Call) (Constructor
 	}
 }
 
+// noParams returns the paramSet of a fault that takes no arguments.
 func noParams(fault Constructor) paramSet {
 	return params(struct{}{}, func(string, struct{}, Call) (Constructor, error) { return fault, nil })
 }
 
-// released defines an entry of [Catalogue]. The entry has no parameters unless they are added with
-// takes.
-func released(name, group, doc, mechanism string, minVictims int, fault Constructor) Definition {
+// catalogueEntry defines an entry of [Catalogue]. The entry has no parameters unless they are added with
+// withParamSet. mechanism says how the fault is injected.
+func catalogueEntry(name, group, doc, mechanism string, minVictims int, fault Constructor) Definition {
 	d := Definition{Name: name, Group: group, Doc: doc, Mechanism: mechanism, MinVictims: minVictims, New: fault}
-	return d.takes(noParams(fault))
+	return d.withParamSet(noParams(fault))
 }
 
 // formatNonDefaults formats the parameters that differ from their defaults, as in
@@ -76,11 +82,12 @@ func formatNonDefaults(p, defaults reflect.Value) string {
 	return "(" + strings.NewReplacer(" ", "%20", "[", "%5B").Replace(strings.Join(pairs, ",")) + ")"
 }
 
-func (d Definition) with(t Trait) Definition {
+func (d Definition) withTraits(t Trait) Definition {
 	d.Traits |= t
 	return d
 }
 
+// describeParams lists the parameters of a struct, with its non-zero values as their defaults.
 func describeParams(defaults reflect.Value) (all []Parameter) {
 	for _, f := range reflect.VisibleFields(defaults.Type()) {
 		name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
@@ -112,7 +119,7 @@ func (d Definition) decode(args json.RawMessage, into any) error {
 	}
 	for _, key := range slices.Sorted(maps.Keys(given)) {
 		if !slices.Contains(names, key) {
-			return fmt.Errorf("%s has no parameter %s%s", d.Name, key, choices(key, names, "it takes"))
+			return fmt.Errorf("%s has no parameter %s%s", d.Name, key, suggestionSuffix(key, names, "it takes"))
 		}
 		one := json.NewDecoder(bytes.NewReader(fmt.Appendf(nil, "{%q:%s}", key, given[key])))
 		one.DisallowUnknownFields()

@@ -10,9 +10,11 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// ParseTarget parses the text form of a target. It uses the kind of target and the topology to tell
-// node names from stream names, but does not check that streams and accounts exist. Empty input
-// yields the zero Target. The accepted forms are:
+// This file parses the target of a fault as users write it in an experiment or a test, such as "leader of ORDERS".
+
+// ParseTarget parses the text form of a target. on is the kind of object that the fault acts on. It
+// and the topology tell node names from stream names. ParseTarget does not check that streams and
+// accounts exist. Empty input yields the zero Target. The accepted forms are:
 //
 //	n1 n2 | west                                 nodes, or all nodes of a cluster
 //	random | majority | minority | all | each    [in CLUSTER]
@@ -45,7 +47,8 @@ func ParseTarget(words string, on Object, top cluster.Topology) (Target, error) 
 	if err != nil {
 		return Target{}, fmt.Errorf("target %q: %w", words, err)
 	}
-	// Normalize the domain: a cluster implies its domain, and the hubs' domain is always "".
+	// Normalize the domain, so that one place has one spelling: a cluster implies its domain, and the domain of the
+	// hubs, the clusters that are not leaf nodes, is always "".
 	if t.Cluster != "" && (t.Stream != "" || t.Role.isRaftRole()) {
 		t.Domain = leafDomain(top, t.Cluster)
 	} else if t.Domain != "" && t.Domain == top.Hubs()[0].Domain {
@@ -56,9 +59,13 @@ func ParseTarget(words string, on Object, top cluster.Topology) (Target, error) 
 
 // cutScopes parses trailing "in CLUSTER", "in domain NAME" and "in account NAME" clauses into t,
 // and returns the remaining words.
+//
+// For example, "leader of ORDERS in west" sets t.Cluster and returns "leader of ORDERS".
 func (t *Target) cutScopes(words []string) ([]string, error) {
 	for {
-		n, into, length := len(words), &t.Cluster, 2
+		n := len(words)
+		into := &t.Cluster // the field that the last clause sets
+		length := 2        // the number of words in that clause
 		switch {
 		case n > 3 && words[n-3] == "in" && words[n-2] == "account":
 			into, length = &t.Account, 3
@@ -81,23 +88,23 @@ func (t *Target) parseSelection(words []string, on Object, top cluster.Topology)
 	role, object, ofObject := strings.Cut(text, " of ")
 	metaRole, ofMeta := strings.CutPrefix(text, MetaGroup+" ")
 	switch {
-	case ofObject:
+	case ofObject: // "leader of ORDERS", "leader of meta"
 		if t.Role = Role(role); !slices.Contains(roles(), t.Role) {
-			return fmt.Errorf("%q is no role%s", role, choices(role, roleNames(), "the roles are"))
+			return fmt.Errorf("%q is no role%s", role, suggestionSuffix(role, roleNames(), "the roles are"))
 		}
-		if object == MetaGroup && t.Role.isRaftRole() {
+		if object == MetaGroup && t.Role.isRaftRole() { // a Raft role without a stream refers to the meta group
 			return nil
 		}
 		return t.parseObject(object)
 	case on == OnStream || on == OnConsumer:
 		return t.parseObject(text)
-	case text == MetaGroup && on == OnGroup:
+	case text == MetaGroup && on == OnGroup: // "meta", for a fault on a Raft group
 		t.Role = RoleLeader
-	case ofMeta && Role(metaRole).isRaftRole():
+	case ofMeta && Role(metaRole).isRaftRole(): // "meta follower"
 		t.Role = Role(metaRole)
-	case on == OnGroup:
+	case on == OnGroup: // a stream's or consumer's Raft group
 		return t.parseObject(text)
-	case slices.Contains(roles(), Role(text)) && !Role(text).isRaftRole():
+	case slices.Contains(roles(), Role(text)) && !Role(text).isRaftRole(): // "random", "majority"
 		t.Role = Role(text)
 	default:
 		return t.parseNodes(words, top)
@@ -109,7 +116,8 @@ func (t *Target) parseSelection(words []string, on Object, top cluster.Topology)
 func (t *Target) parseObject(text string) error {
 	var slash bool
 	t.Stream, t.Consumer, slash = strings.Cut(text, "/")
-	if t.Stream == "" || slash && t.Consumer == "" || strings.ContainsAny(t.Stream+t.Consumer, " /.*>") {
+	nameMissing := t.Stream == "" || slash && t.Consumer == ""
+	if nameMissing || strings.ContainsAny(t.Stream+t.Consumer, " /.*>") {
 		return fmt.Errorf("%q is neither STREAM nor STREAM/consumer", text)
 	}
 	return nil
@@ -129,7 +137,7 @@ func (t *Target) parseNodes(words []string, top cluster.Topology) error {
 			t.Nodes = append(t.Nodes, cluster.NodeID(word))
 		case !isSite || word == "":
 			return unknownWord(word, strings.Join(words, " "), top)
-		case len(words) == 1:
+		case len(words) == 1: // a cluster alone stays a cluster; in a list it stands for its members
 			t.Cluster = word
 		default:
 			t.Nodes = append(t.Nodes, site.Members()...)
@@ -150,9 +158,9 @@ func unknownWord(word, text string, top cluster.Topology) error {
 		strings.Join(names, ", "), strings.Join(known, ", "))
 }
 
-// choices returns the suffix for an error about an unknown word, such as " (did you mean west?);
+// suggestionSuffix returns the suffix for an error about an unknown word, such as " (did you mean west?);
 // the clusters are east, west".
-func choices(word string, names []string, intro string) string {
+func suggestionSuffix(word string, names []string, intro string) string {
 	if len(names) == 0 {
 		return ""
 	}

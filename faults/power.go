@@ -26,7 +26,8 @@ type powerParams struct {
 
 func powerParamSet() paramSet {
 	return params(powerParams{Keep: 50}, func(name string, p powerParams, c Call) (Constructor, error) {
-		return powerConstructor(name, cluster.PowerLoss{Seed: c.Seed, KeepPercent: p.Keep}), inRange("keep", p.Keep, 0, 100)
+		return powerConstructor(name, cluster.PowerLoss{Seed: c.Seed, KeepPercent: p.Keep}),
+			checkRange("keep", p.Keep, 0, 100)
 	})
 }
 

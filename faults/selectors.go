@@ -153,11 +153,11 @@ func (r Role) count(size int) int {
 
 func (t Target) pick(ctx context.Context, c cluster.Cluster, rng *rand.Rand) ([]cluster.NodeID, error) {
 	top, role := c.Spec().Layout(), t.role()
-	ids := within(c, t.scope(top))
+	ids := within(c, t.candidateSites(top))
 	if t.Stream == "" && !role.isRaftRole() {
 		return role.choose(ids, rng)
 	}
-	members := within(c, t.metaGroup(top))
+	members := within(c, t.metaGroupSites(top))
 	if len(members) == 1 && role != RoleMinority { // a single server has no Raft, and every role
 		return members, nil
 	}

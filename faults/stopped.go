@@ -8,6 +8,9 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// Faults that edit a node's stored data, such as a wipe, need its daemon to be stopped. This file adds the stop and
+// the restart to such a fault, so that a scenario can apply it to a node (a victim) whether or not that is running.
+
 // offlineFault wraps a fault that edits stored data and therefore needs a stopped daemon. Inject
 // first stops the victims that are running, and Heal restarts only those. A victim that was already
 // down stays down.
@@ -19,8 +22,8 @@ type offlineFault struct {
 	combined Fault // Fault, grouped with the stop if Inject found running victims
 }
 
-// afterStop returns a constructor that applies stop to the running victims before it injects fault.
-func afterStop(stop, fault Constructor) Constructor {
+// withStopFirst returns a constructor that applies stop to the running victims before it injects fault.
+func withStopFirst(stop, fault Constructor) Constructor {
 	return func(victims ...cluster.NodeID) Fault {
 		f := fault(victims...)
 		return &offlineFault{Fault: f, stop: stop, combined: f}
@@ -38,6 +41,8 @@ func (f *offlineFault) current() Fault {
 	return f.combined
 }
 
+// remember lets the embedded fault note the cluster's state, with which its probe later compares. The method is
+// optional, so the embedded interface type would hide it.
 func (f *offlineFault) remember(ctx context.Context, c cluster.Cluster) error {
 	return remember(ctx, c, f.Fault)
 }
@@ -54,6 +59,7 @@ func (f *offlineFault) Inject(ctx context.Context, c cluster.Cluster) error {
 	}
 	combined := f.Fault
 	if up := slices.DeleteFunc(f.Victims(), func(id cluster.NodeID) bool { return !now[id].Running }); len(up) > 0 {
+		// A group injects its parts in order and heals them in reverse, so the restart comes last.
 		combined = Group(f.Name(), f.stop(up...), f.Fault)
 	}
 	f.mu.Lock()
@@ -67,12 +73,12 @@ func (f *offlineFault) Heal(ctx context.Context, c cluster.Cluster) error {
 	return f.current().Heal(ctx, c)
 }
 
-// InForce probes the data and the daemons that Inject stopped.
+// InForce reports whether the fault is active: the data is edited, and the daemons that Inject stopped are down.
 func (f *offlineFault) InForce(ctx context.Context, c cluster.Cluster) (Observation, error) {
 	return f.current().InForce(ctx, c)
 }
 
-// ProbeOthers probes the data and the daemons of the other nodes.
+// ProbeOthers checks that the data and the daemons of the other nodes are unaffected.
 func (f *offlineFault) ProbeOthers(ctx context.Context, c cluster.Cluster,
 	exclude ...cluster.NodeID) (Observation, bool, error) {
 	return f.current().ProbeOthers(ctx, c, exclude...)

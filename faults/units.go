@@ -27,8 +27,8 @@ func (b *bandwidth) UnmarshalText(text []byte) error {
 	if m == nil {
 		return fmt.Errorf("%q is no bandwidth: write 500kbit or 2Mbit", text)
 	}
-	n, _ := strconv.ParseFloat(m[1], 64) // the pattern admits only valid numbers
-	*b = bandwidth(math.Round(n * math.Pow10(3*strings.Index("kmg", m[2]))))
+	n, _ := strconv.ParseFloat(m[1], 64)                                     // the pattern admits only valid numbers
+	*b = bandwidth(math.Round(n * math.Pow10(3*strings.Index("kmg", m[2])))) // k: 1, m: 1000, g: 1000000
 	return nil
 }
 
@@ -62,8 +62,8 @@ func (s *byteSize) UnmarshalJSON(b []byte) error {
 // perMille converts a percentage to parts per thousand.
 func perMille(percent float64) int { return int(math.Round(10 * percent)) }
 
-// inRange returns an error if a parameter is out of its range.
-func inRange[T cmp.Ordered](key string, value, least, most T) error {
+// checkRange returns an error if a parameter is out of its range.
+func checkRange[T cmp.Ordered](key string, value, least, most T) error {
 	if value < least || value > most {
 		return fmt.Errorf("%s is %v: use %v to %v", key, value, least, most)
 	}

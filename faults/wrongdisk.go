@@ -11,6 +11,10 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file defines the fault "wrong-disk", which restarts a node on a copy of another node's store (its data
+// directory). The nodes that a fault targets are its victims. After injecting a fault, the harness verifies that
+// the victims have it (InForce), and that no other node does (ProbeOthers).
+
 const (
 	// maxStoreBytes limits the size of a store, because wrong-disk holds whole stores in memory.
 	maxStoreBytes = 256 << 20
@@ -26,12 +30,13 @@ type wrongDiskParams struct {
 }
 
 func defineWrongDisk() Definition {
-	d := Definition{Name: "wrong-disk", Group: "disk", MinVictims: 1, Traits: EndsProcess | kills | dropsReplicas,
+	d := Definition{Name: "wrong-disk", Group: "disk", MinVictims: 1,
+		Traits:    EndsProcess | traitKills | traitDropsReplicas,
 		Doc:       "restarts the daemon on a copy of another node's data; healing restarts it on its own",
 		Mechanism: "SIGKILL, then the agent replaces the files; each store may have 256 MiB"}
-	return d.takes(params(wrongDiskParams{}, func(name string, p wrongDiskParams, _ Call) (Constructor, error) {
+	return d.withParamSet(params(wrongDiskParams{}, func(name string, p wrongDiskParams, _ Call) (Constructor, error) {
 		return func(victims ...cluster.NodeID) Fault {
-			return &wrongDisk{target: newTarget(name, victims), of: p.Of, ownStore: map[cluster.NodeID][]storedFile{}}
+			return &wrongDisk{target: newTarget(name, victims), copyFrom: p.Of, ownStore: map[cluster.NodeID][]storedFile{}}
 		}, nil
 	}))
 }
@@ -41,7 +46,7 @@ func defineWrongDisk() Definition {
 // node's store. Heal restarts the victim on its saved store.
 type wrongDisk struct {
 	target
-	of cluster.NodeID
+	copyFrom cluster.NodeID // "" for the next node in the victim's cluster
 
 	mu       sync.Mutex
 	ownStore map[cluster.NodeID][]storedFile // each victim's own store, until Heal restores it
@@ -57,27 +62,28 @@ func (f *wrongDisk) Needs() []cluster.Capability {
 	return []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage}
 }
 
+// fits checks, before any node starts, that every possible victim has another node to copy from.
 func (f *wrongDisk) fits(t Target, top cluster.Topology) error {
 	switch {
-	case f.of == "":
+	case f.copyFrom == "":
 		for _, id := range t.candidates(top) {
 			if site, _ := top.SiteOf(id); len(site.Nodes) == 1 {
 				return fmt.Errorf("the cluster of %s has no other node: name one with 'of'", id)
 			}
 		}
 		return nil
-	case slices.Contains(t.Nodes, f.of):
-		return fmt.Errorf("%s cannot get a copy of its own disk", f.of)
+	case slices.Contains(t.Nodes, f.copyFrom):
+		return fmt.Errorf("%s cannot get a copy of its own disk", f.copyFrom)
 	}
-	return Target{Nodes: []cluster.NodeID{f.of}}.checkNames(top)
+	return Target{Nodes: []cluster.NodeID{f.copyFrom}}.checkNames(top)
 }
 
-// sourceNode returns the node whose store is copied to victim: f.of if set, and otherwise the next
+// sourceNode returns the node whose store is copied to victim: f.copyFrom if set, and otherwise the next
 // node in the victim's cluster.
 func (f *wrongDisk) sourceNode(c cluster.Cluster, victim cluster.NodeID) (cluster.Node, error) {
-	id := f.of
+	id := f.copyFrom
 	if site, _ := c.Spec().Layout().SiteOf(victim); id == "" {
-		ids := within(c, []cluster.Site{site})
+		ids := within(c, []cluster.Site{site}) // the current members of the victim's NATS cluster
 		id = ids[(slices.Index(ids, victim)+1)%len(ids)]
 	}
 	if n := cluster.Find(c, id); n != nil && id != victim {
@@ -116,7 +122,7 @@ func (f *wrongDisk) swap(ctx context.Context, n cluster.Node, files []storedFile
 	}
 	ownStore, err := readStore(ctx, n)
 	if err != nil {
-		return errors.Join(err, n.Start(ctx))
+		return errors.Join(err, n.Start(ctx)) // nothing was saved, so Heal would not restart the node
 	}
 	f.mu.Lock()
 	f.ownStore[n.ID()] = ownStore
@@ -159,18 +165,20 @@ func (f *wrongDisk) ProbeOthers(ctx context.Context, c cluster.Cluster,
 	return observeOthers(f.others(c, exclude), func(n cluster.Node) (finding, error) { return findCopy(ctx, n) })
 }
 
+// findCopy reports whether n has a copied store, which it recognizes by the marker file.
 func findCopy(ctx context.Context, n cluster.Node) (finding, error) {
-	e, files, err := listFiles(ctx, n)
+	disk, files, err := listFiles(ctx, n)
 	if err != nil {
 		return finding{}, err
 	}
-	s, err := processState(ctx, n)
-	found := finding{detail: fmt.Sprintf("%d files of its own, %s", len(files), s.describe()), figures: s.figures()}
+	proc, err := processState(ctx, n)
+	found := finding{detail: fmt.Sprintf("%d files of its own, %s", len(files), proc.describe()), figures: proc.figures()}
 	if err != nil || !slices.ContainsFunc(files, func(f cluster.FileInfo) bool { return f.Path == copyMarkerFile }) {
 		return found, err
 	}
-	of, err := e.ReadFile(ctx, copyMarkerFile, 0, fileChunk)
-	found.presence, found.detail = full, fmt.Sprintf("%d files from the disk of %s, %s", len(files)-1, of, s.describe())
+	origin, err := disk.ReadFile(ctx, copyMarkerFile, 0, fileChunk)
+	found.presence = full // the node has the fault
+	found.detail = fmt.Sprintf("%d files from the disk of %s, %s", len(files)-1, origin, proc.describe())
 	return found, nodeError(n.ID(), "read a file of", err)
 }
 
@@ -184,7 +192,7 @@ func killIfRunning(ctx context.Context, n cluster.Node) error {
 // readStore reads a node's data directory into memory. The daemon may be running, so a read error
 // is ignored, and the file skipped, if the file has been removed or changed since it was listed.
 func readStore(ctx context.Context, n cluster.Node) (all []storedFile, _ error) {
-	e, files, err := listFiles(ctx, n)
+	disk, files, err := listFiles(ctx, n)
 	if err != nil {
 		return nil, err
 	}
@@ -193,12 +201,12 @@ func readStore(ctx context.Context, n cluster.Node) (all []storedFile, _ error) 
 		if total += f.Size; total > maxStoreBytes {
 			return nil, fmt.Errorf("the store has more than %v", byteSize(maxStoreBytes))
 		}
-		data, err := readWhole(ctx, e, f)
+		data, err := readWhole(ctx, disk, f)
 		if err == nil {
-			all = append(all, storedFile{f.Path, data})
+			all = append(all, storedFile{path: f.Path, data: data})
 			continue
 		}
-		now, listErr := e.Files(ctx)
+		now, listErr := disk.Files(ctx)
 		if listErr != nil || slices.ContainsFunc(now, func(o cluster.FileInfo) bool { return o == f }) {
 			return nil, errors.Join(err, listErr)
 		}
@@ -206,9 +214,9 @@ func readStore(ctx context.Context, n cluster.Node) (all []storedFile, _ error) 
 	return all, nil
 }
 
-func readWhole(ctx context.Context, e cluster.Editable, f cluster.FileInfo) (data []byte, _ error) {
+func readWhole(ctx context.Context, disk cluster.Editable, f cluster.FileInfo) (data []byte, _ error) {
 	for int64(len(data)) < f.Size {
-		b, err := e.ReadFile(ctx, f.Path, int64(len(data)), fileChunk)
+		b, err := disk.ReadFile(ctx, f.Path, int64(len(data)), fileChunk)
 		if err != nil || len(b) == 0 {
 			return data, err
 		}
@@ -226,14 +234,14 @@ func startWithStore(ctx context.Context, n cluster.Node, files []storedFile) err
 	if _, err := s.Wipe(ctx); err != nil {
 		return err
 	}
-	e, _, err := listFiles(ctx, n)
+	disk, _, err := listFiles(ctx, n)
 	if err != nil {
 		return err
 	}
 	for _, f := range files {
 		for at := 0; at == 0 || at < len(f.data); at += fileChunk { // at least once, to create empty files
 			chunk := f.data[at:min(at+fileChunk, len(f.data))]
-			if _, err := e.Edit(ctx, cluster.Edit{Path: f.path, Kind: cluster.EditAppend, Data: chunk}); err != nil {
+			if _, err := disk.Edit(ctx, cluster.Edit{Path: f.path, Kind: cluster.EditAppend, Data: chunk}); err != nil {
 				return err
 			}
 		}

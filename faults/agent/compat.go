@@ -1,4 +1,4 @@
-// Package agent forwards the names of release 5da7d72 to their present place.
+// Package agent keeps code that was written for release 5da7d72 compiling. Its contents have moved.
 //
 // Deprecated: use sut/cluster/agent.
 package agent

@@ -6,4 +6,7 @@
 //	_, err := faults.Set(agent.NetworkFault{ID: "cut", Peers: []string{"192.0.2.7"}, In: true, Out: true})
 //	...
 //	_, err = faults.Renew() // more often than every agent.Lease, or the fault ends
+//
+// Delays and other impairments use NFQUEUE instead of netem. The kernel bypasses a queue that nobody
+// reads, whereas a netem queueing discipline has no lease and would outlive a dead agent.
 package network

@@ -1,6 +1,6 @@
 //go:build linux
 
-// Package fusemount forwards the names of release 5da7d72 to their present place.
+// Package fusemount keeps code that was written for release 5da7d72 compiling. Its contents have moved.
 //
 // Deprecated: use sut/cluster/powerfs/fusemount.
 package fusemount
