@@ -79,7 +79,7 @@ type highlights struct {
 	Actions        int     // of operators, whose effect was seen
 	Doubt          bool    // a scenario did not pass, so something may be lost that Lost does not count
 
-	Excused ledger.Excuses // messages that are gone for a reason
+	Excused ledger.ReasonCounts // messages that are gone for a reason
 
 	App               bool   // there is an application, whose publishes these are not
 	Publishes, Failed int    // attempts, and those without an ack
@@ -87,7 +87,7 @@ type highlights struct {
 }
 
 func highlightsOfAll(proofs []Proof) (all highlights) {
-	all.Excused = ledger.Excuses{}
+	all.Excused = ledger.ReasonCounts{}
 	for _, p := range proofs {
 		if p.Evidence.Variant == "" { // a negative control's figures say nothing about the build
 			all.add(highlightsOf(p))
@@ -152,8 +152,8 @@ func highlightsOf(p Proof) highlights {
 }
 
 // excusedIn counts the messages that the claims have excused. Two claims may judge the same writes.
-func excusedIn(p Proof) ledger.Excuses {
-	all := ledger.Excuses{}
+func excusedIn(p Proof) ledger.ReasonCounts {
+	all := ledger.ReasonCounts{}
 	for _, reason := range ledger.Reasons {
 		byTarget := map[string]int{}
 		for _, r := range p.Claims {

@@ -99,7 +99,7 @@ func mayExcuseRemovals(c Claim, s *Sealed) bool {
 	}
 	_ = json.Unmarshal(c.Spec.Params, &accounting) // the checker has already validated the parameters
 	stream := ledger.New(s.History).Streams[accounting.Target]
-	return accounting.AsConfigured && stream != nil && stream.Removes()
+	return accounting.AsConfigured && stream != nil && stream.MayRemoveMessages()
 }
 
 // revised reports whether the rules of a claim have changed since its bundle was written.

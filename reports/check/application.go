@@ -75,11 +75,11 @@ func (c Application) judge(h *history.History) (judgement, error) {
 		return judgement{}, err
 	}
 	j := judgement{pass: rep.Summary, figures: []Figure{count("examined", rep.Examined)}, seen: witnessesOf(rep.Untested)}
-	if due := run.Redeliveries(); due > 0 && (c.Aspect == AppDuplicates || c.Aspect == AppFollows) {
+	if due := run.DueRedeliveries(); due > 0 && (c.Aspect == AppDuplicates || c.Aspect == AppFollows) {
 		j.figures = append(j.figures, count(FigureRedeliveries, due))
 	}
-	if rep.Doubt != "" {
-		j.doubt = inconclusive(CodeTooFewArrived, "%s", rep.Doubt)
+	if rep.WhyInconclusive != "" {
+		j.doubt = inconclusive(CodeTooFewArrived, "%s", rep.WhyInconclusive)
 	} else if rep.Examined == 0 {
 		j.doubt = inconclusive(CodeNoOps, "The traffic has nothing to judge.")
 	}
@@ -115,9 +115,9 @@ func (c Application) examine(h *history.History, run *conduct.Run) (conduct.Repo
 	case AppReads:
 		return run.Readers(c.MustReceive), nil
 	case AppKeepsUp:
-		return run.Pace(), nil
+		return run.SlowConsumers(), nil
 	case AppWorks:
-		return run.Works(strings.Fields(c.Of)), nil
+		return run.Progress(strings.Fields(c.Of)), nil
 	case AppEffects:
 		return run.Verified(c.Of, c.Driver, conduct.Expect(c.Expect)), nil
 	case AppExits:

@@ -88,7 +88,7 @@ func (c Availability) judge(h *history.History) (judgement, error) {
 		reason: fmt.Sprintf("No operation invoked in the window was acked within %g s of its start.", c.WithinSeconds)}
 	j.broken = []*violation{none, long, late}
 	if first != nil {
-		j.figures = append(j.figures, secs("first_ok_s", pauses.Outside(w.From, first.Complete)))
+		j.figures = append(j.figures, secs("first_ok_s", pauses.UncoveredTime(w.From, first.Complete)))
 	}
 	if len(acks) == 0 {
 		none.add(atTime(w.From).after(gaveUp(w)), "no ack from here to %.3f s later", seconds(w.length()))
@@ -104,7 +104,7 @@ func (c Availability) judge(h *history.History) (judgement, error) {
 				seconds(length))
 		}
 	}
-	if c.WithinSeconds > 0 && (first == nil || pauses.Outside(w.From, first.Complete) > nanos(c.WithinSeconds)) {
+	if c.WithinSeconds > 0 && (first == nil || pauses.UncoveredTime(w.From, first.Complete) > nanos(c.WithinSeconds)) {
 		d := waited(w, c.WithinSeconds, true)
 		if first != nil {
 			d = overran(Span{w.From, first.Complete}, c.WithinSeconds)
@@ -134,8 +134,8 @@ func (c Availability) triedDuring(h *history.History, gap Span) (n int) {
 func longestGap(times []int64, w Span, pauses semantics.Spans) (gap Span, length int64) {
 	gap, last := Span{w.From, w.From}, w.From
 	for _, t := range append(slices.Clone(times), w.To) {
-		if t = min(max(t, w.From), w.To); pauses.Outside(last, t) > length {
-			gap, length = Span{last, t}, pauses.Outside(last, t)
+		if t = min(max(t, w.From), w.To); pauses.UncoveredTime(last, t) > length {
+			gap, length = Span{last, t}, pauses.UncoveredTime(last, t)
 		}
 		last = max(last, t)
 	}

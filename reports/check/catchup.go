@@ -57,7 +57,7 @@ func (c CatchUp) judge(h *history.History) (judgement, error) {
 	for seq, at := range s.Holes {
 		holes.add(atTime(at), "sequence %d is missing", seq)
 	}
-	excused, rest := s.Excused(func(e *ledger.Entry) bool { return e.Link != nil }), "none is missing"
+	excused, rest := s.CountAbsences(func(e *ledger.Entry) bool { return e.Link != nil }), "none is missing"
 	if reasons := excused.String(); reasons != "" {
 		rest = "each missing one has a reason: " + reasons
 	}
@@ -88,15 +88,15 @@ func judgeMissing(s *ledger.Stream, origins string, copied int) (skipped, behind
 	highest := map[*ledger.Link]int{}
 	for _, e := range s.Entries {
 		if e.Seq != 0 {
-			highest[e.Link] = max(highest[e.Link], e.Rank)
+			highest[e.Link] = max(highest[e.Link], e.OriginIndex)
 		}
 	}
 	for _, e := range s.Entries {
-		if !s.Lacks(e) {
+		if !s.LacksRequiredCopy(e) {
 			continue
 		}
 		v, of := skipped, e.Link.Origin.Target
-		if e.Rank > highest[e.Link] || highest[e.Link] == 0 {
+		if e.OriginIndex > highest[e.Link] || highest[e.Link] == 0 {
 			v = behind
 		}
 		if e.Origin.Epoch > 0 {
@@ -120,7 +120,7 @@ func judgeRecopies(s *ledger.Stream) (twice, afterCrash *violation) {
 		if r.Crashed {
 			v = afterCrash
 		}
-		v.add(atTime(r.At), "%q was at sequence %d, and was copied again to %d", r.Value, r.FirstSeq, r.Again)
+		v.add(atTime(r.At), "%q was at sequence %d, and was copied again to %d", r.Value, r.FirstSeq, r.SecondSeq)
 	}
 	return twice, afterCrash
 }
@@ -140,20 +140,20 @@ func judgeCopiedItems(s *ledger.Stream, twice *violation) []*violation {
 	for _, it := range s.Items {
 		e, first := s.At(it.Value, it.Seq), s.ByValue[it.Value][0]
 		switch {
-		case first.Unasked && !s.MayHold(e.Value):
+		case first.Unexplained && !s.MayHold(e.Value):
 			never.add(at, "sequence %d holds %q (%s)", it.Seq, it.Value, it.Key)
-		case e.Unasked && first.Link != nil && first.Once && first.Present:
+		case e.Unexplained && first.Link != nil && first.AtMostOnce && first.Present:
 			twice.add(at, "%q is at sequence %d and again at %d", it.Value, first.Seq, it.Seq)
 		case e.Link == nil: // not copied from an origin
 		case otherKey(e.Subject, it.Key):
 			subject.add(at, "%q has the subject %s instead of %s", it.Value, it.Key, e.Subject)
-		case e.Rank < 0:
+		case e.OriginIndex < 0:
 		case mirror && e.Origin.Seq != it.Seq:
 			sequence.add(at, "%q is at sequence %d, and at %d of %s", it.Value, it.Seq, e.Origin.Seq, e.Link.Name)
-		case e.Rank < highest[e.Link]:
+		case e.OriginIndex < highest[e.Link]:
 			order.add(at, "%q, sequence %d of %s, comes after a later one", it.Value, e.Origin.Seq, e.Link.Name)
 		default:
-			highest[e.Link] = e.Rank
+			highest[e.Link] = e.OriginIndex
 		}
 	}
 	return []*violation{never, subject, twice, order, sequence}
@@ -190,11 +190,11 @@ func (c CatchUp) corrupt(f func(items []history.Item, i, last int) []history.Ite
 		ranks := map[*ledger.Link]Span{} // From: first rank read back, plus 1; To: last rank
 		for _, it := range s.Items {
 			e := of(it)
-			ranks[e.Link] = Span{cmp.Or(ranks[e.Link].From, int64(e.Rank+1)), max(ranks[e.Link].To, int64(e.Rank))}
+			ranks[e.Link] = Span{cmp.Or(ranks[e.Link].From, int64(e.OriginIndex+1)), max(ranks[e.Link].To, int64(e.OriginIndex))}
 		}
 		i := pick(rng, s.Items, func(it *history.Item) bool {
 			e := of(*it)
-			return e.Link != nil && e.Once && int64(e.Rank) >= ranks[e.Link].From && int64(e.Rank) < ranks[e.Link].To &&
+			return e.Link != nil && e.AtMostOnce && int64(e.OriginIndex) >= ranks[e.Link].From && int64(e.OriginIndex) < ranks[e.Link].To &&
 				s.ProvablyCopied(e)
 		})
 		if i < 0 {

@@ -55,7 +55,7 @@ func (c ConsumerDelivery) consumer(h *history.History) (*ledger.Consumer, error)
 	consumer := s.Consumers[c.Consumer]
 	switch {
 	case consumer != nil && s.App:
-	case consumer == nil || !consumer.Read || !consumer.Configs.Ever(semantics.Since(0), ledger.AnyConfig):
+	case consumer == nil || !consumer.OnlyTestReaders || !consumer.Configs.Ever(semantics.Since(0), ledger.AnyConfig):
 		return nil, inconclusive(CodeNoOps, "No test client read the consumer %s/%s.", c.Target, c.Consumer)
 	case s.Last.At == s.First.At || s.Last.Status == history.StreamSilence:
 		return nil, inconclusive(CodeUnanswered, "No node described %s at the end: %s", c.Target, orDash(s.Last.Err))
@@ -81,10 +81,10 @@ func (c ConsumerDelivery) judge(h *history.History) (judgement, error) {
 		case consumer.Abandoned(e):
 			abandon(abandoned, consumer.ByEntry[e][len(consumer.ByEntry[e])-1], consumer.End)
 		case e.Seq == 0 || consumer.ByValue[e.Value]: // never seen in this stream, or delivered
-		case consumer.Owes(e):
+		case consumer.HadToDeliver(e):
 			missing.add(atEntry(e), "%q (%s) was stored at sequence %d and was never delivered; %s", e.Value, e.Subject,
 				e.Seq, presenceNote(e))
-		case consumer.Wants(e, e.To):
+		case consumer.MustSelect(e, e.To):
 			excused++
 		}
 	}
@@ -101,10 +101,10 @@ func (c ConsumerDelivery) judge(h *history.History) (judgement, error) {
 		j.pass += fmt.Sprintf(" It did not owe %d more: limits, operator actions, its start or its ack policy explain them.",
 			excused)
 	}
-	if consumer.Renewed > 0 {
+	if consumer.RenewedAt > 0 {
 		j.pass += " The server deleted it during the run, and its reader created it again."
 	}
-	if why := consumer.Unfinished(); why != "" && !c.Partly {
+	if why := consumer.WhyUnfinished(); why != "" && !c.Partly {
 		j.doubt = inconclusive(CodeNotPromised, "Whether the consumer %s delivers everything: %s.", name, why)
 	} else if len(consumer.Deliveries) == 0 {
 		j.doubt = inconclusive(CodeNotPromised, "The deliveries of the consumer %s: it owed no message in this run.", name)
@@ -156,13 +156,13 @@ func judgeConsumerState(c *ledger.Consumer, name string) *violation {
 	switch lost := changedSettings(c); {
 	case c.State == nil && c.Configs.Always(end, ledger.AnyConfig) && !c.MayHaveExpired():
 		v.reason = fmt.Sprintf("The consumer %s is gone, although no client deleted it.", name)
-		if c.Configs.Latest().Inactive > 0 {
+		if c.Configs.Latest().InactiveThreshold > 0 {
 			v.reason += " It had not been without a reader for its inactive_threshold."
 		}
-	case c.Renewed > 0 && !c.MayHaveExpired():
+	case c.RenewedAt > 0 && !c.MayHaveExpired():
 		v.reason = fmt.Sprintf("The consumer %s was gone, although it had not been without a reader for its "+
 			"inactive_threshold.", name)
-		v.add(atTime(c.Renewed), "its reader created it again")
+		v.add(atTime(c.RenewedAt), "its reader created it again")
 		return v
 	case c.State != nil && !c.Configs.Ever(end, ledger.AnyConfig):
 		v.code, v.reason = CodeCameBack, fmt.Sprintf("The consumer %s exists again, although it was deleted.", name)
@@ -215,23 +215,23 @@ func judgeDeliveries(c *ledger.Consumer, name string) []*violation {
 		e, at := cmp.Or(d.Entry, &ledger.Entry{}), atTime(d.At)
 		during := semantics.Between(min(e.From, d.At), d.At)
 		switch {
-		case !c.MayWant(d.Key, during):
+		case !c.MaySelect(d.Key, during):
 			outside.add(at, "%s got sequence %d, which has the subject %s", d.Client, d.Seq, d.Key)
 		case c.BeforeStart(d):
 			outside.add(at, "%s got sequence %d, which is before the consumer's start", d.Client, d.Seq)
-		case e.Unasked && e.Op == nil && !c.Stream.MayHold(e.Value):
+		case e.Unexplained && e.Op == nil && !c.Stream.MayHold(e.Value):
 			differs.add(at, "%s got %q at sequence %d, which no client sent", d.Client, d.Value, d.Seq)
 		case otherKey(e.Subject, d.Key):
 			differs.add(at, "%s got %q with the subject %s instead of %s", d.Client, d.Value, d.Key, e.Subject)
 		case d.Bytes > 0 && !c.Configs.Ever(during, func(cfg *semantics.ConsumerConfig) bool { return !cfg.HeadersOnly }):
 			differs.add(at, "%s got %d bytes of payload with sequence %d, despite headers_only", d.Client, d.Bytes, d.Seq)
-		case !c.Configs.Ever(during, func(cfg *semantics.ConsumerConfig) bool { return ledger.Allows(cfg, d.Count) }):
+		case !c.Configs.Ever(during, func(cfg *semantics.ConsumerConfig) bool { return ledger.WithinMaxDeliver(cfg, d.Count) }):
 			tooOften.add(at, "%s got sequence %d for the %dth time", d.Client, d.Seq, d.Count)
 		case c.ArrivedTooOften(d):
 			tooOften.add(at, "%s got sequence %d once too often; the server counted %d deliveries", d.Client, d.Seq, d.Count)
 		case c.AckedBefore(d):
 			again.add(at, "%s got sequence %d, which was sent after its ack was confirmed", d.Client, d.Seq)
-		case c.TooEarly(d):
+		case c.RedeliveredTooEarly(d):
 			early.add(at, "%s got delivery %d of sequence %d too early", d.Client, d.Count, d.Seq)
 		}
 	}
@@ -277,7 +277,7 @@ func (c ConsumerDelivery) dropDelivery(h *history.History, rng *rand.Rand) strin
 // the read-back or the publish ack. Only then can the checker notice that its deliveries are
 // missing.
 func knownWithoutDelivery(e *ledger.Entry) bool {
-	if e == nil || ledger.Foreign(e.Value) {
+	if e == nil || ledger.IsForeign(e.Value) {
 		return false
 	}
 	ackedHere := e.Link == nil && e.Op != nil && e.Op.Seq == e.Seq
@@ -288,11 +288,11 @@ func knownWithoutDelivery(e *ledger.Entry) bool {
 // end, the filters select it, and either no fault can have dropped it or it would have been
 // redelivered.
 func requiredDespiteFaults(c *ledger.Consumer, e *ledger.Entry) bool {
-	heldAtEnd := e.Kept > c.End && e.Seq <= c.Stream.Last.Last
-	if !heldAtEnd || !c.Wants(e, c.End) {
+	heldAtEnd := e.KeptUntil > c.End && e.Seq <= c.Stream.Last.Last
+	if !heldAtEnd || !c.MustSelect(e, c.End) {
 		return false
 	}
-	return c.Repeats(e) || !c.Stream.Troubled(semantics.Since(e.From-2*semantics.InTransit))
+	return c.MustRedeliver(e) || !c.Stream.Unstable(semantics.Since(e.From-2*semantics.InTransit))
 }
 
 // corruptDelivery returns a corruption that appends a copy of a random delivery, modified by f. It

@@ -30,7 +30,7 @@ var (
 	badDisk    = exitReason{trait: history.FaultFailsDisk,
 		says: regexp.MustCompile(`(?i)no space left|input/output error|I/O error|` + lostStore)}
 	slowDisk      = exitReason{impact: impact.SlowsSync, says: regexp.MustCompile(`it hangs, nothing was synced`)}
-	noDescriptors = exitReason{impact: impact.TakesDescriptors,
+	noDescriptors = exitReason{impact: impact.ExhaustsDescriptors,
 		says: regexp.MustCompile(`(?i)too many open files|file descriptor value too large|` + lostStore)}
 	wrongDisk = exitReason{impact: impact.SwapsDisk, says: regexp.MustCompile(`belongs to node`)}
 	// Damage can hit any file, and make any error.
@@ -38,9 +38,9 @@ var (
 
 	// starvations are fatal errors of Go's runtime, which no program can handle. They are no panics.
 	starvations = []exitReason{
-		{impact: impact.TakesThreads, says: regexp.MustCompile(`^fatal error: newosproc|pthread_create failed`)},
-		{impact: impact.TakesMemory, says: regexp.MustCompile(`^fatal error: .*(out of memory|cannot allocate memory)`)},
-		{impact: impact.TakesDescriptors, says: regexp.MustCompile(`^fatal error: runtime: (netpollinit|eventfd) failed`)},
+		{impact: impact.ExhaustsThreads, says: regexp.MustCompile(`^fatal error: newosproc|pthread_create failed`)},
+		{impact: impact.ExhaustsMemory, says: regexp.MustCompile(`^fatal error: .*(out of memory|cannot allocate memory)`)},
+		{impact: impact.ExhaustsDescriptors, says: regexp.MustCompile(`^fatal error: runtime: (netpollinit|eventfd) failed`)},
 	}
 )
 
@@ -99,7 +99,7 @@ func endsAction(e *history.Event) bool {
 // asked reports whether an operator made the server leave by other means than SIGTERM, and it did so cleanly.
 func (p *exitPlan) asked(x history.Exit) bool {
 	return x.Code == 0 && slices.ContainsFunc(p.faults, func(f faultSpan) bool {
-		return f.impacts.Has(impact.AsksToLeave) &&
+		return f.impacts.Has(impact.AllowsCleanExit) &&
 			slices.Contains(f.nodes, x.Node) && f.From <= x.At && x.At <= f.To+semantics.ExitNotice
 	})
 }

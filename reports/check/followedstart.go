@@ -41,7 +41,7 @@ func (c Followed) selection(h *history.History) (selection, error) {
 		if e := &h.Events[i]; e.Kind == history.ConsumerBegan && e.Name == c.Kind {
 			before, _ := number(e, "before")
 			after, _ := number(e, "after")
-			if semantics.TroubleOf(h).Have(e.At) {
+			if semantics.InstabilityOf(h).Contain(e.At) {
 				before = 0 // the consumer may be on a replica that is behind
 			}
 			s.starts[e.Detail], s.clients[e.Detail] = orderedStart{uint64(before), uint64(after)}, nil

@@ -76,7 +76,7 @@ func (c JetStream) corruptions() []Corruption {
 	changeGet := func(what string, answer func(was string) string) corruptFunc {
 		return func(h *history.History, rng *rand.Rand) string {
 			if !loaded {
-				candidates, loaded = jsmodel.Check(h, c.options()).Firm, true
+				candidates, loaded = jsmodel.Check(h, c.options()).DeterminedGets, true
 			}
 			if len(candidates) == 0 {
 				return ""

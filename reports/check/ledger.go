@@ -54,7 +54,7 @@ func atEntry(e *ledger.Entry) moment {
 }
 
 // excusedFigures returns, for each reason that occurred, how many missing messages it explains.
-func excusedFigures(excused ledger.Excuses) (figures []Figure) {
+func excusedFigures(excused ledger.ReasonCounts) (figures []Figure) {
 	for _, r := range ledger.Reasons {
 		if excused[r] > 0 {
 			figures = append(figures, count(r.Figure(), excused[r]))
@@ -75,5 +75,5 @@ func firstMissed(s *ledger.Stream) []Figure {
 	if len(times) == 0 {
 		return nil
 	}
-	return []Figure{secs(ledger.FirstMissed, slices.Min(times))}
+	return []Figure{secs(ledger.FirstMissedKey, slices.Min(times))}
 }

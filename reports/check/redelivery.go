@@ -79,7 +79,7 @@ func pacing(h *history.History, changes []history.Change, d *history.Delivery) (
 		// The deliveries of a stream's only consumer do not name it.
 		own := c.Stream == d.Target && c.Consumer != "" && (d.Consumer == "" || d.Consumer == c.Consumer)
 		if own && json.Unmarshal([]byte(c.After), &after) == nil {
-			_, wait := after.Waits()
+			_, wait := after.AckWaitRange()
 			grace, resumed = max(grace, 2*wait), int64(after.PauseUntil.Sub(h.Start))
 		}
 	}

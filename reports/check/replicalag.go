@@ -36,7 +36,7 @@ func (c ReplicaAgreement) lagsOf(h *history.History) map[string]lag {
 	lags, reported := map[string]lag{}, newReplicaSet(h, history.SourceJsz)
 	for _, s := range ledger.New(h).Streams {
 		group := s.Last.Use.Group
-		if !s.App && s.RemovesUnasked(h.Replicas[len(h.Replicas)-1].At) {
+		if !s.App && s.RemovesWithoutPublish(h.Replicas[len(h.Replicas)-1].At) {
 			lags[group] = lag{s, reported.last[group]}
 		}
 	}
@@ -45,15 +45,15 @@ func (c ReplicaAgreement) lagsOf(h *history.History) map[string]lag {
 
 // expiring counts, by reason, the messages in the observation has that may have expired by the time
 // of the observation lacks.
-func (l lag) expiring(has, lacks history.Replica) ledger.Excuses {
+func (l lag) expiring(has, lacks history.Replica) ledger.ReasonCounts {
 	if l.stream == nil || loadReadBacks(l.stream.History, l.stream) != nil {
-		return ledger.Excuses{}
+		return ledger.ReasonCounts{}
 	}
 	if lacks.Msgs == 0 {
 		lacks.First = lacks.Last + 1
 	}
 	during := semantics.Between(min(has.At, lacks.At)-semantics.ReplicaReportAge, max(has.At, lacks.At))
-	due := l.stream.Expiring(during, has.First, lacks.First)
+	due := l.stream.CountExpiring(during, has.First, lacks.First)
 	if end := l.stream.Drain.Last; has.Last > end && l.stream.Configs.Latest().AllowTTL {
 		due[ledger.TTL] += int(has.Last - end) // later delete markers and fired schedules expire too
 	}
@@ -62,8 +62,8 @@ func (l lag) expiring(has, lacks history.Replica) ledger.Excuses {
 
 // missing attributes to reasons the number of messages by which lacks falls short of has. The
 // unexplained remainder is counted under [ledger.NoReason].
-func (l lag) missing(has, lacks history.Replica) ledger.Excuses {
-	left, found := int(has.Msgs)-int(lacks.Msgs), ledger.Excuses{}
+func (l lag) missing(has, lacks history.Replica) ledger.ReasonCounts {
+	left, found := int(has.Msgs)-int(lacks.Msgs), ledger.ReasonCounts{}
 	if left <= 0 {
 		return found
 	}

@@ -50,7 +50,7 @@ type agreement struct {
 	history  *history.History
 	lags     map[string]lag // by target
 	lagging  int            // replicas that were not compared by their content
-	excused  ledger.Excuses
+	excused  ledger.ReasonCounts
 	cutShort bool
 }
 
@@ -68,7 +68,7 @@ func (c ReplicaAgreement) judge(h *history.History) (judgement, error) {
 		damaged: newViolation(CodeReplicaDamaged, promiseReplicas, "replicas are damaged or lack sequences"),
 		differ:  newViolation(CodeReplicasDiffer, promiseReplicas, "replicas differ from the others"),
 		missing: newViolation(CodeReplicaMissing, promiseReplicas, "replicas are missing"),
-		history: h, lags: c.lagsOf(h), excused: ledger.Excuses{}, cutShort: c.cutShort(h),
+		history: h, lags: c.lagsOf(h), excused: ledger.ReasonCounts{}, cutShort: c.cutShort(h),
 	}
 	for _, source := range c.sources() {
 		set := newReplicaSet(h, source)
@@ -198,7 +198,7 @@ func (c ReplicaAgreement) judgeTarget(set replicaSet, target string, want int, a
 func (c ReplicaAgreement) cutShort(h *history.History) bool {
 	for _, e := range slices.Backward(h.Events) {
 		if wait, ok := e.Convergence(); ok {
-			return c.Configured && wait.OK && semantics.TroubleOf(h).Have(semantics.Forever)
+			return c.Configured && wait.OK && semantics.InstabilityOf(h).Contain(semantics.Forever)
 		}
 	}
 	return false

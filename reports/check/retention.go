@@ -57,7 +57,7 @@ func removalRules(s *ledger.Stream) []removalRule {
 			s.Deleted},
 		{newViolation(CodeNotRemoved, promisePurge, "messages are in %s although they were purged", s.Target), s.Purged},
 		{newViolation(CodeNotRemoved, promiseConsumed, "messages are in %s although its consumers are done with them",
-			s.Target), s.Consumed},
+			s.Target), s.MustBeConsumed},
 		{newViolation(CodeExpiredLate, promiseAge, "messages were in %s more than %v after they had expired", s.Target,
 			time.Duration(semantics.ExpiryGrace)), func(e *ledger.Entry) bool { return s.Overdue(e, s.Last.At) }},
 	}
@@ -73,13 +73,13 @@ func (c Retention) judge(h *history.History) (judgement, error) {
 	late := removals[len(removals)-1].violation
 	for _, e := range s.Entries {
 		i := slices.IndexFunc(removals, func(r removalRule) bool { return e.Seq != 0 && r.due(e) })
-		seen, outlived := s.Outlived(e)
+		seen, outlived := s.HeldAfterExpiry(e)
 		switch {
 		case i >= 0 && e.Present:
 			removals[i].add(atEntry(e), "%q (%s) is still at sequence %d", e.Value, e.Subject, e.Seq)
 		case outlived:
 			late.add(atTime(seen.At), "%q was at sequence %d when it was %.1f s old", e.Value, e.Seq, seconds(seen.Asked-e.To))
-		case e.Sure && !e.Present && (i >= 0 || e.Kept <= s.Drain.At):
+		case e.SurelyStored && !e.Present && (i >= 0 || e.KeptUntil <= s.Drain.At):
 			removed++
 		}
 	}
@@ -115,7 +115,7 @@ func judgeLookups(s *ledger.Stream, late *violation) (early *violation, judged i
 		judged++
 		if e := s.At(op.Value, op.Seq); e != nil && !reported[e] && s.Overdue(e, op.Invoke) {
 			reported[e] = true
-			if _, counted := s.Outlived(e); counted {
+			if _, counted := s.HeldAfterExpiry(e); counted {
 				continue // already reported from an inventory
 			}
 			late.add(atOps(op), "%q was at sequence %d when it was %.1f s old", e.Value, e.Seq, seconds(op.Invoke-e.To))
@@ -245,7 +245,7 @@ func (c Retention) changeLookup(f func(*ledger.Stream, *ledger.Entry, *history.O
 			return ""
 		}
 		lookups := without(h.Ops, func(op history.Op) bool {
-			return !acked(&op, c.Target, history.Lookup) || s.Troubled(semantics.Between(op.Invoke, op.Complete))
+			return !acked(&op, c.Target, history.Lookup) || s.Unstable(semantics.Between(op.Invoke, op.Complete))
 		})
 		if len(lookups) == 0 {
 			return ""

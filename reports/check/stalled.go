@@ -66,7 +66,7 @@ func waited(s Span, allowedSeconds float64, cutOff bool) delay {
 func longGaps(times []int64, w Span, pauses semantics.Spans, allowedSeconds float64) (delays []delay) {
 	last := w.From
 	for i, t := range append(slices.Clone(times), w.To) {
-		if length := pauses.Outside(last, t); length > nanos(allowedSeconds) {
+		if length := pauses.UncoveredTime(last, t); length > nanos(allowedSeconds) {
 			delays = append(delays, waited(Span{last, t}, allowedSeconds+seconds(t-last-length), i == len(times)))
 		}
 		last = t

@@ -31,7 +31,7 @@ func (c StreamAccounting) evidence(h *history.History) (readback, *ledger.Stream
 // hasOtherSource reports whether the ledger explains a message that no test client published to
 // this stream.
 func (l *accounts) hasOtherSource(it history.Item) bool {
-	return l.config != nil && (!l.config.ByValue[it.Value][0].Unasked || l.config.MayHold(it.Value))
+	return l.config != nil && (!l.config.ByValue[it.Value][0].Unexplained || l.config.MayHold(it.Value))
 }
 
 // subjectOf returns the subject under which a message must be stored; "" if that is unknown.
@@ -56,7 +56,7 @@ func (l *accounts) mayBeRemoved(a publish) bool {
 // other writer can have stored it there.
 func (l *accounts) cameAgain(a publish) bool {
 	s := l.config
-	return a.seq != 0 && s.At(a.Value, a.Seq).Once && s.At(a.Value, a.seq).Unasked && !s.MayHold(a.Value)
+	return a.seq != 0 && s.At(a.Value, a.Seq).AtMostOnce && s.At(a.Value, a.seq).Unexplained && !s.MayHold(a.Value)
 }
 
 // maxDeliverNote returns a suffix for a lost message's witness if the message had reached a consumer's
@@ -83,7 +83,7 @@ func (l *accounts) configuredJudgement(lost [3]int) judgement {
 	}
 	j := l.judgement(lost)
 	j.broken = append(j.broken, shortReplicas(s))
-	excused := s.Excused(func(e *ledger.Entry) bool { return e.Link == nil && e.Op != nil && e.Op.Outcome == history.OK })
+	excused := s.CountAbsences(func(e *ledger.Entry) bool { return e.Link == nil && e.Op != nil && e.Op.Outcome == history.OK })
 	j.figures = slices.Concat(j.figures, excusedFigures(excused), firstMissed(s))
 	j = withStreamFailures(s, j)
 	kept := len(without(l.order, func(m *message) bool { return m.acked == 0 || m.seq == 0 }))
@@ -108,7 +108,7 @@ func shortReplicas(s *ledger.Stream) *violation {
 		r := reports[node]
 		var required, inRange uint64
 		for _, e := range s.Entries {
-			if e.Present && e.Op != nil && e.Seq <= r.Last && s.Excuse(e, r.At) == ledger.NoReason {
+			if e.Present && e.Op != nil && e.Seq <= r.Last && s.AbsenceReason(e, r.At) == ledger.NoReason {
 				required++
 				if e.Seq >= r.First {
 					inRange++
@@ -177,7 +177,7 @@ func (c StreamAccounting) keptItems(h *history.History) (readback, []int) {
 	}
 	for i, it := range s.Items {
 		e := s.At(it.Value, it.Seq)
-		if !s.App && e.Link == nil && e.Once && e.Op.Seq == e.Seq && s.Stores(e.Op.Key, e.Span) != "" && s.MustHold(e) {
+		if !s.App && e.Link == nil && e.AtMostOnce && e.Op.Seq == e.Seq && s.StoredSubject(e.Op.Key, e.Span) != "" && s.MustHold(e) {
 			kept = append(kept, i)
 		}
 	}

@@ -22,9 +22,9 @@ func withStreamFailures(s *ledger.Stream, j judgement) judgement {
 	var partialLoss []*violation
 	for _, r := range s.Rollbacks {
 		switch reset := rollbackViolation(s, r); {
-		case !s.Harms(r):
+		case !s.RollbackLostData(r):
 			j.warned = append(j.warned, reset)
-		case s.BeganAgain(r):
+		case s.RolledBackToStart(r):
 			totalLoss = append(totalLoss, reset)
 		default:
 			partialLoss = append(partialLoss, reset)
@@ -52,7 +52,7 @@ func (j judgement) withLostStream(c Checker, h *history.History) judgement {
 			continue
 		}
 		lost := vanishedViolations(s)
-		if i := slices.IndexFunc(s.Rollbacks, s.BeganAgain); i >= 0 {
+		if i := slices.IndexFunc(s.Rollbacks, s.RolledBackToStart); i >= 0 {
 			lost = append(lost, rollbackViolation(s, s.Rollbacks[i]))
 			// A new message at the sequence of an acked one only looks like a redelivery.
 			j.broken = without(j.broken, func(v *violation) bool { return v.code == CodeRedelivered })
@@ -84,7 +84,7 @@ func messageTarget(c Checker) string {
 // vanishedViolations returns a single violation if the stream disappeared without being deleted, or else
 // nil.
 func vanishedViolations(s *ledger.Stream) []*violation {
-	during, ok := s.Vanished()
+	during, ok := s.VanishedDuring()
 	if !ok || len(s.Inventories) == 0 {
 		return nil
 	}
@@ -98,11 +98,11 @@ func vanishedViolations(s *ledger.Stream) []*violation {
 func rollbackViolation(s *ledger.Stream, r ledger.Rollback) *violation {
 	reset := newViolation(CodeStreamReset, promiseMetadata, "")
 	reset.add(atTime(r.To), "the next sequence of %s was %d; it had acknowledged %d at %.1f s", s.Name, r.Next,
-		r.Reached, seconds(r.From))
-	reset.reason = fmt.Sprintf("%s lost its end: it went back from sequence %d to %d.", s.Name, r.Reached, r.Next)
-	if s.BeganAgain(r) {
+		r.MaxAckedSeq, seconds(r.From))
+	reset.reason = fmt.Sprintf("%s lost its end: it went back from sequence %d to %d.", s.Name, r.MaxAckedSeq, r.Next)
+	if s.RolledBackToStart(r) {
 		reset.reason = fmt.Sprintf("%s began again after sequence %d, although no client deleted it.", nameWithStorage(s),
-			r.Reached)
+			r.MaxAckedSeq)
 	}
 	return reset
 }

@@ -71,11 +71,11 @@ func (c Subjects) judge(h *history.History) (judgement, error) {
 func unansweredProbes(s *ledger.Stream, probes []*history.Op) (first, last *history.Op) {
 	for _, op := range probes {
 		during := semantics.Between(op.Invoke, op.Complete)
-		serves := s.Configs.Always(during, func(c *semantics.StreamConfig) bool { return !c.NoAck && c.Listens(op.Key) })
+		serves := s.Configs.Always(during, func(c *semantics.StreamConfig) bool { return !c.NoAck && c.ListensOn(op.Key) })
 		switch {
-		case op.Err != "no-responders" && op.Err != "timeout" || !serves || s.Troubled(during):
+		case op.Err != "no-responders" && op.Err != "timeout" || !serves || s.Unstable(during):
 			first = nil
-		case first == nil || s.Troubled(semantics.Between(first.Invoke, op.Invoke)):
+		case first == nil || s.Unstable(semantics.Between(first.Invoke, op.Invoke)):
 			first = op
 		case op.Invoke-first.Invoke > int64(ProbePatience):
 			return first, op
@@ -92,7 +92,7 @@ func (c Subjects) corruptions() []Corruption {
 func (c Subjects) timeOutProbes(h *history.History, rng *rand.Rand) string {
 	s := ledger.New(h).Streams[c.Target]
 	i := pick(rng, h.Ops, func(op *history.Op) bool {
-		return acked(op, c.Target, history.Probe) && op.Invoke >= s.Last.At && !s.Troubled(semantics.Since(op.Invoke))
+		return acked(op, c.Target, history.Probe) && op.Invoke >= s.Last.At && !s.Unstable(semantics.Since(op.Invoke))
 	})
 	if i < 0 {
 		return ""

@@ -109,7 +109,7 @@ func withExcused(figures []Figure, s *ledger.Stream, view *history.History) []Fi
 	}
 	all := ackedIn(s.History)
 	figures[i].Value += float64(len(all) - len(ackedIn(view)))
-	return append(figures, excusedFigures(s.Excused(func(e *ledger.Entry) bool { return all[e.Value] }))...)
+	return append(figures, excusedFigures(s.CountAbsences(func(e *ledger.Entry) bool { return all[e.Value] }))...)
 }
 
 // tooFewCode returns the code of doubt if it was created by [tooFew], and "" otherwise.
@@ -165,9 +165,11 @@ func (c Trimmed) view(s *ledger.Stream) (Checker, *history.History, error) {
 	case KVLinearizable:
 		view.Ops = withoutAbsences(s)
 	case KVDurable: // the revision that overwrote a write may be gone too
-		hideAcks(func(e *ledger.Entry) bool { return e.Kept <= rb.drain.At && !s.Lost(e) })
+		hideAcks(func(e *ledger.Entry) bool { return e.KeptUntil <= rb.drain.At && !s.Lost(e) })
 	case WorkQueue: // hide the deliveries too, since they prove that the job was stored
-		gone := func(e *ledger.Entry) bool { return !e.Present && e.MayBeTrimmed(rb.drain.At) && !s.LeftBehind(e) }
+		gone := func(e *ledger.Entry) bool {
+			return !e.Present && e.MayBeTrimmed(rb.drain.At) && !s.SkippedByConsumer(e)
+		}
 		hideAcks(gone)
 		view.Deliveries = without(h.Deliveries, func(d history.Delivery) bool {
 			return d.Target == s.Target && slices.ContainsFunc(s.ByValue[d.Value], gone)
@@ -209,7 +211,7 @@ func withRemovalsByLimits(s *ledger.Stream, readBack int64) (ops []history.Op) {
 	for op := range operations(s.History, s.Bucket, history.Create) {
 		keptUntil[op.Key] = semantics.Forever
 		for _, e := range s.ByValue[op.Value] {
-			keptUntil[op.Key] = min(keptUntil[op.Key], e.Limited) // ignores rollups: only the key's deletion causes one
+			keptUntil[op.Key] = min(keptUntil[op.Key], e.TrimmableWithoutRollupAt) // ignores rollups: only the key's deletion causes one
 		}
 		if keptUntil[op.Key] <= readBack {
 			removal := *op
@@ -243,8 +245,8 @@ func withoutAbsences(s *ledger.Stream) (ops []history.Op) {
 		for i := len(times) - 1; i >= 0 && e.Op != nil && e.Seq != 0 && times[i].To == semantics.Forever; i-- {
 			times[i].To = e.To
 		}
-		if e.Op != nil && e.Trimmed < semantics.Forever {
-			absent[e.Subject] = append(times, semantics.Since(e.Trimmed))
+		if e.Op != nil && e.TrimmableAt < semantics.Forever {
+			absent[e.Subject] = append(times, semantics.Since(e.TrimmableAt))
 		}
 	}
 	for subject, times := range absent {

@@ -42,7 +42,7 @@ func (c Consumers) withRemovedRevisions(s *ledger.Stream, j judgement) judgement
 			case i < len(got) && watcherSkipped(e, got[0], got[i]):
 				skipped.add(atTime(got[i].At), "watcher %s received revision %d, but not %d of key %q", client, got[i].Seq,
 					e.Seq, e.Op.Key)
-			case i == len(got) && !s.Troubled(semantics.Since(e.From)):
+			case i == len(got) && !s.Unstable(semantics.Since(e.From)):
 				undelivered = append(undelivered, e)
 			}
 		}
@@ -59,5 +59,5 @@ func (c Consumers) withRemovedRevisions(s *ledger.Stream, j judgement) judgement
 // watcherSkipped reports whether e was written after the watcher started and was still stored when the
 // later revision next arrived. first is the watcher's lowest revision.
 func watcherSkipped(e *ledger.Entry, first, next *history.Delivery) bool {
-	return e.From > cmp.Or(next.Asked, first.At) && next.At < e.Kept
+	return e.From > cmp.Or(next.Asked, first.At) && next.At < e.KeptUntil
 }

@@ -5,6 +5,9 @@ import (
 	"strings"
 )
 
+// This file parses the subjects of the requests in a run's history, so that checkers and scripts can tell which
+// JetStream operation a request was, and on which stream and consumer.
+
 // An APICall is the parsed subject of a request.
 type APICall struct {
 	// API is the JetStream operation without prefix or names, such as "STREAM.PURGE" or "ACK". It is
@@ -17,30 +20,32 @@ type APICall struct {
 // ParseAPICall parses a subject. For example, "$JS.API.CONSUMER.MSG.NEXT.ORDERS.billing" has the
 // API "CONSUMER.MSG.NEXT", the stream "ORDERS" and the consumer "billing".
 func ParseAPICall(subject string) (c APICall) {
-	t := strings.Split(subject, ".")
+	// An ack subject has this many tokens or more if it includes a domain and an account hash.
+	const longAckTokens = 11
+	tokens := strings.Split(subject, ".")
 	switch {
-	case len(t) < 3 || t[0] != "$JS":
+	case len(tokens) < 3 || tokens[0] != "$JS":
 		return APICall{API: "PUBLISH"}
-	case t[1] == "ACK" && len(t) >= 11: // $JS.ACK.<domain>.<account hash>.<stream>...
-		c.API, t = t[1], t[4:]
-	case t[1] == "SNAPSHOT" && t[2] == "RESTORE":
-		c.API, t = "SNAPSHOT.RESTORE", t[3:]
-	case t[1] != "API":
-		c.API, t = t[1], t[2:]
+	case tokens[1] == "ACK" && len(tokens) >= longAckTokens: // $JS.ACK.<domain>.<account hash>.<stream>...
+		c.API, tokens = tokens[1], tokens[4:]
+	case tokens[1] == "SNAPSHOT" && tokens[2] == "RESTORE":
+		c.API, tokens = "SNAPSHOT.RESTORE", tokens[3:]
+	case tokens[1] != "API": // for example, the short form $JS.ACK.<stream>.<consumer>...
+		c.API, tokens = tokens[1], tokens[2:]
 	default:
 		// Operation names have two tokens (STREAM.INFO), or three for a few groups (STREAM.MSG.GET).
-		n := min(4, len(t))
-		if n < len(t) && slices.Contains([]string{"MSG", "LEADER", "PEER", "DURABLE"}, t[3]) {
-			n++
+		nameEnd := min(4, len(tokens))
+		if nameEnd < len(tokens) && slices.Contains([]string{"MSG", "LEADER", "PEER", "DURABLE"}, tokens[3]) {
+			nameEnd++
 		}
-		c.API, t = strings.Join(t[2:n], "."), t[n:]
+		c.API, tokens = strings.Join(tokens[2:nameEnd], "."), tokens[nameEnd:]
 	}
-	if len(t) > 0 {
-		c.Stream, t = t[0], t[1:]
+	if len(tokens) > 0 {
+		c.Stream, tokens = tokens[0], tokens[1:]
 	}
-	if len(t) > 0 && (c.API == "ACK" || strings.HasPrefix(c.API, "CONSUMER.")) {
-		c.Consumer, t = t[0], t[1:]
+	if len(tokens) > 0 && (c.API == "ACK" || strings.HasPrefix(c.API, "CONSUMER.")) {
+		c.Consumer, tokens = tokens[0], tokens[1:]
 	}
-	c.Rest = strings.Join(t, ".")
+	c.Rest = strings.Join(tokens, ".")
 	return c
 }

@@ -113,7 +113,7 @@ func (r *Recorder) Invoke(op *Op) {
 // Complete writes op with its outcome, and the answer if there was one.
 func (r *Recorder) Complete(op *Op) {
 	op.Complete = r.Now()
-	r.write(tOp, forFile(op), func(m *History) {
+	r.write(tOp, withBinaryPayloads(op), func(m *History) {
 		m.Ops = append(m.Ops, *op)
 		if op.Outcome == OK {
 			r.ok++
@@ -124,7 +124,7 @@ func (r *Recorder) Complete(op *Op) {
 // Abandon writes an operation that got no answer before the run ended.
 func (r *Recorder) Abandon(op *Op) {
 	op.Complete, op.Outcome = 0, Unknown
-	r.write(tOp, forFile(op), func(m *History) { m.Ops = append(m.Ops, *op) })
+	r.write(tOp, withBinaryPayloads(op), func(m *History) { m.Ops = append(m.Ops, *op) })
 }
 
 // Item writes one message that was read back.

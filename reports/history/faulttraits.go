@@ -34,7 +34,9 @@ func (e Event) OfFault(kind string, traits FaultTraits) Event {
 	if e.Data == nil {
 		e.Data = map[string]any{}
 	}
-	e.Kind, e.Data[dataKind], e.Data[dataTraits] = "fault", kind, float64(traits)
+	e.Kind = "fault"
+	e.Data[dataKind] = kind
+	e.Data[dataTraits] = float64(traits)
 	return e
 }
 

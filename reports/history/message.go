@@ -8,6 +8,9 @@ import (
 	"unicode/utf8"
 )
 
+// This file defines how the history records raw NATS messages. Clients record what they sent and received without
+// interpreting it, and the checkers decode it after the run.
+
 // Kinds of operations that are recorded in wire form, see [Wire]. Key is the subject. Responses are
 // not interpreted: the outcome OK means only that one arrived, even if it is an error.
 const (
@@ -23,7 +26,8 @@ const (
 )
 
 // Pad is the byte that clients prepend to enlarge a payload. They prepend a multiple of three
-// bytes, so that the padding and the rest of the payload encode to separate base64 groups.
+// bytes, so that the padding and the rest of the payload encode to separate base64 groups. That
+// lets the history omit the padding even where a JSON response embeds the payload in base64.
 const Pad = '.'
 
 // Wire is what one operation sent and received.
@@ -51,8 +55,8 @@ type Message struct {
 	Binary []byte `json:"binary,omitempty"`
 }
 
-// forFile returns op, or a copy of op whose binary payloads are moved to [Message.Binary].
-func forFile(op *Op) *Op {
+// withBinaryPayloads returns op, or a copy of op whose binary payloads are moved to [Message.Binary].
+func withBinaryPayloads(op *Op) *Op {
 	isBinary := func(m Message) bool { return !utf8.ValidString(m.Data) }
 	if op.Wire == nil || !isBinary(op.Wire.Message) && !slices.ContainsFunc(op.Wire.Answers, isBinary) {
 		return op
@@ -68,7 +72,7 @@ func forFile(op *Op) *Op {
 	return &stored
 }
 
-// restoreBinary undoes forFile.
+// restoreBinary undoes withBinaryPayloads.
 func restoreBinary(op *Op) {
 	if op.Wire == nil {
 		return
@@ -96,7 +100,8 @@ func (m Message) Get(header string) string {
 }
 
 // ParseTTL converts a Nats-TTL header value to [Op.TTL]: nanoseconds, truncated to whole seconds,
-// or -1 for "never". It returns 0 for a value that servers reject.
+// or -1 for "never". It returns 0 for a value that servers reject. Like nats-server's
+// parseMessageTTL, it accepts a duration of at least a second, or a number of seconds.
 func ParseTTL(header string) int64 {
 	if strings.EqualFold(header, "never") {
 		return -1

@@ -7,9 +7,9 @@ import (
 
 const refusalKind = "refusal"
 
-// briefRefusal is the time within which a refused call must succeed for the refusal to be ignored.
+// refusalGracePeriod is the time within which a refused call must succeed for the refusal to be ignored.
 // Clients need a moment to adapt to a configuration update.
-const briefRefusal = int64(10 * time.Second)
+const refusalGracePeriod = int64(10 * time.Second)
 
 // A Refusal records that the server rejected a test client's call because of a setting, a limit or
 // a permission.
@@ -45,8 +45,8 @@ func Refusals(h *History) []Refusal {
 			open[r] = pending{len(all), e.At}
 			r.Answer = e.Detail
 			all = append(all, r)
-		} else if b, ok := open[r]; ok && e.At-b.at < briefRefusal {
-			all[b.index].Answer = ""
+		} else if latest, ok := open[r]; ok && e.At-latest.at < refusalGracePeriod {
+			all[latest.index].Answer = "" // the call soon succeeded, so mark the refusal for deletion below
 		}
 	}
 	return slices.DeleteFunc(all, func(r Refusal) bool { return r.Answer == "" })

@@ -6,6 +6,9 @@ import (
 	"slices"
 )
 
+// This file stores in a run's history when the test machine stalled, and reads that back for the checkers. Times are
+// nanoseconds since the run began.
+
 const stallsKind = "stalls"
 
 // DataTimedOut is the Event.Data key that marks a step that timed out and thereby ended the run.
@@ -40,11 +43,14 @@ func (h *History) Stalls() (s Stalls, measured bool) {
 			continue
 		}
 		var part Stalls
+		// Data holds Go slices in a live run, but generic JSON values if it was read from a file. A round trip decodes
+		// both.
 		b, err := json.Marshal(e.Data)
 		if err != nil || json.Unmarshal(b, &part) != nil {
 			return Stalls{}, false
 		}
-		s, measured = Stalls{append(s.CPU, part.CPU...), append(s.Disk, part.Disk...)}, true
+		s = Stalls{append(s.CPU, part.CPU...), append(s.Disk, part.Disk...)}
+		measured = true
 	}
 	return s, measured
 }
@@ -55,7 +61,8 @@ func (s Stalls) Within(from, to int64) (ns int64) {
 	slices.SortFunc(all, func(a, b [2]int64) int { return cmp.Compare(a[0], b[0]) })
 	for _, x := range all {
 		if start, end := max(x[0], from), min(x[1], to); end > start {
-			ns, from = ns+end-start, end
+			ns += end - start
+			from = end // so that the next stall does not count the same time again
 		}
 	}
 	return ns

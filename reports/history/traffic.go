@@ -95,7 +95,7 @@ const (
 )
 
 // Said returns the kind of acknowledgement that nats-server reads from an ack payload, or "" if the
-// server ignores the payload.
+// server ignores the payload. It mirrors the server's consumer.processAck.
 func Said(payload string) string {
 	switch {
 	case payload == "", payload == "+ACK", payload == "+OK", strings.HasPrefix(payload, "+NXT"):
@@ -171,6 +171,7 @@ func (t *Traffic) IsAcknowledged() bool {
 func (t *Traffic) IsWork() bool {
 	switch t.Kind {
 	case AppPublish:
+		// A stream may rightly reject a conditional publish, so that counts as work too.
 		return !t.Reply || t.Outcome == OK || t.Conditional && t.Stream != ""
 	case AppRequest:
 		return strings.Contains(t.Subject, ".DIRECT.GET.") || strings.Contains(t.Subject, ".STREAM.MSG.GET.")

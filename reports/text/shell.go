@@ -5,11 +5,11 @@ import (
 	"strings"
 )
 
-var plainWord = regexp.MustCompile(`^[\w./@+-]+$`)
+var needsNoQuotes = regexp.MustCompile(`^[\w./@+-]+$`)
 
-// ShellWord returns s as one word of a shell command. It adds quotes only if they are needed.
+// ShellWord returns s as a single shell word, quoted only if necessary.
 func ShellWord(s string) string {
-	if plainWord.MatchString(s) {
+	if needsNoQuotes.MatchString(s) {
 		return s
 	}
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"

@@ -11,14 +11,14 @@ import (
 	"golang.org/x/text/width"
 )
 
-// Widths of output, in columns.
+// Output widths, in columns.
 const (
-	DefaultColumns = 80 // of files and pipes
+	DefaultColumns = 80 // for files and pipes
 	minColumns     = 60
 	maxColumns     = 120
 )
 
-// Columns returns the width of the text for w, and whether w is a terminal.
+// Columns returns the width at which to wrap text that is written to w, and whether w is a terminal.
 func Columns(w io.Writer) (n int, terminal bool) {
 	f, ok := w.(*os.File)
 	if !ok || !term.IsTerminal(int(f.Fd())) {
@@ -30,11 +30,11 @@ func Columns(w io.Writer) (n int, terminal bool) {
 	return DefaultColumns, true
 }
 
-// Width is the number of columns that s takes on a terminal.
+// Width returns the number of terminal columns that s occupies.
 func Width(s string) (n int) {
 	for _, r := range s {
 		switch kind := width.LookupRune(r).Kind(); {
-		case unicode.Is(unicode.Mn, r):
+		case unicode.Is(unicode.Mn, r): // combining marks have no width
 		case kind == width.EastAsianWide || kind == width.EastAsianFullwidth:
 			n += 2
 		default:
@@ -44,55 +44,64 @@ func Width(s string) (n int) {
 	return n
 }
 
-// word keeps a time together with its unit.
-var word = regexp.MustCompile(`\S*\d m?s\b\S*|\S+`)
+// wordPattern matches a word. A duration such as "5 ms" counts as one word, so that it stays on one line.
+var wordPattern = regexp.MustCompile(`\S*\d m?s\b\S*|\S+`)
 
-// Wrap puts s behind a prefix, and breaks it into lines that all begin in the same column. It never
-// breaks a path or a URL, so that it can be copied. The result ends with a newline.
+// Wrap word-wraps s to the given width. The first line starts with prefix, and later lines are indented to match.
+// Paths and URLs are never broken, so that they can be copied. The result ends with a newline.
 func Wrap(prefix, s string, columns int) string {
 	room := max(columns-Width(prefix), columns/4)
 	var words []string
-	for _, w := range word.FindAllString(s, -1) {
-		words = append(words, pieces(w, room)...)
+	for _, w := range wordPattern.FindAllString(s, -1) {
+		words = append(words, splitLongWord(w, room)...)
 	}
 	return fill(prefix, words, columns, "")
 }
 
-// pieces breaks a word that is wider than a line.
-func pieces(word string, room int) (all []string) {
+// splitLongWord splits word into parts of at most room columns. A path or URL stays whole; it is recognized by a
+// slash, unless a brace or bracket suggests JSON.
+func splitLongWord(word string, room int) (parts []string) {
 	if strings.Contains(word, "/") && !strings.ContainsAny(word, "{[") {
 		return []string{word}
 	}
 	from, used := 0, 0
 	for i, r := range word {
 		w := Width(string(r))
-		if used += w; used > room {
-			all, from, used = append(all, word[from:i]), i, w
+		used += w
+		if used > room {
+			parts = append(parts, word[from:i])
+			from, used = i, w
 		}
 	}
-	return append(all, word[from:])
+	return append(parts, word[from:])
 }
 
-var shellWord = regexp.MustCompile(`(?:'[^']*'|"(?:\\.|[^"\\])*"|\\.|\S)+`)
+// shellWordPattern matches a shell word, including any quoted or escaped spaces.
+var shellWordPattern = regexp.MustCompile(`(?:'[^']*'|"(?:\\.|[^"\\])*"|\\.|\S)+`)
 
-// WrapCommand is [Wrap] for a command line. A shell reads the lines as the same command.
+// WrapCommand is like [Wrap] for a command line. It breaks only between shell words and ends each continued line
+// with a backslash, so that a shell reads the result as the same command.
 func WrapCommand(prefix, command string, columns int) string {
-	return fill(prefix, shellWord.FindAllString(command, -1), columns, ` \`)
+	return fill(prefix, shellWordPattern.FindAllString(command, -1), columns, ` \`)
 }
 
-// fill ends each line but the last with continued. A word that is too long moves into the indent.
-func fill(prefix string, words []string, columns int, continued string) string {
+// fill arranges words in lines after prefix, and ends each line but the last with continuation. It reduces the
+// indent for a word that would not fit otherwise.
+func fill(prefix string, words []string, columns int, continuation string) string {
 	var b strings.Builder
 	line, space := prefix, ""
-	columns -= len(continued)
+	columns -= len(continuation)
 	for _, w := range words {
 		if Width(line+space+w) > columns {
 			if line = strings.TrimRight(line, " "); line != "" {
-				b.WriteString(line + continued + "\n")
+				b.WriteString(line + continuation + "\n")
 			}
-			line, space = strings.Repeat(" ", max(0, min(Width(prefix), columns-Width(w)))), ""
+			indent := max(0, min(Width(prefix), columns-Width(w)))
+			line = strings.Repeat(" ", indent)
+			space = ""
 		}
-		line, space = line+space+w, " "
+		line += space + w
+		space = " "
 	}
 	return b.String() + strings.TrimRight(line, " ") + "\n"
 }

@@ -143,7 +143,7 @@ func TestSymptomsUseKnownWords(t *testing.T) {
 			}
 			for _, word := range slices.Concat(b.Needs, more) {
 				_, isFeature := knownbugs.Features[word]
-				if d, _ := faults.Lookup(word); !isFeature && facts[word] == nil && d.Name != word {
+				if d, _ := faults.Lookup(word); !isFeature && preconditions[word] == nil && d.Name != word {
 					t.Errorf("%s needs %q, which no run has", id, word)
 				}
 			}
@@ -170,7 +170,7 @@ func TestALossIsTiedToItsFault(t *testing.T) {
 	} {
 		f := failure("", lost, one, "", c.steps+", sync 2m")
 		f.At, f.History.Events[2].Data = 5e9, c.probe
-		f.Result.Figures = []check.Figure{{Name: ledger.FirstMissed, Value: c.missed}}
+		f.Result.Figures = []check.Figure{{Name: ledger.FirstMissedKey, Value: c.missed}}
 		if got := f.Fix(); !strings.Contains(got, c.want) || c.want == "" && got != "" || len(f.Suspects()) != c.suspects {
 			t.Errorf("%+v: got %q, and the suspects %v", c, got, f.Suspects())
 		}

@@ -25,8 +25,8 @@ var trackRecord = map[string][]part{
 	"5840": {compareAndSet, oneReplica},
 
 	// A damaged block hides messages.
-	"7549-flip":     {flipBit(filesOf + "S")},
-	"7549-truncate": {truncate(filesOf + "S")},
+	"7549-flip":     {flipBit(filesOfPrefix + "S")},
+	"7549-truncate": {truncate(filesOfPrefix + "S")},
 
 	// A crash undoes what was acknowledged, and not yet synced.
 	"7564":          {periodicSync, fault("power-failure", "n1", "n2", "n3")},

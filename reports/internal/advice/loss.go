@@ -11,26 +11,33 @@ import (
 	"github.com/unibus/unibus/reports/internal/ledger"
 )
 
-// This file ties a loss to faults: by their time, their nodes, and what their probes measured there.
+// This file attributes a data loss to faults. A fault is a possible cause if it can destroy the stream's kind of
+// storage, hit a node with a replica, and was active between the write and the moment at which the data was found
+// missing. The fault's probe, which measures its actual effect, can rule it out.
+//
+// A [Failure] is a failed claim together with the history of its run. The functions here only produce advice for the
+// report, and do not affect the verdict.
 
-// Suspects names the faults that destroyed data of the claim's streams while the loss happened.
+// Suspects returns the names of the faults that may have destroyed data in the claim's streams at the time of the
+// loss. It returns nil unless the failure is a loss, or a damaged or diverged replica.
 func (f Failure) Suspects() (names []string) {
 	if !f.Loss && f.Result.Code != check.CodeReplicaDamaged && f.Result.Code != check.CodeReplicasDiffer {
 		return nil
 	}
 	for _, s := range f.streams() {
-		for _, x := range s.faults {
-			onReplica := slices.ContainsFunc(x.Nodes, func(n string) bool { return slices.Contains(s.nodes, n) })
-			if onReplica && x.Traits.Has(s.destroyedBy()) && f.during(span{x.Decided, endOf(x)}) {
-				names = append(names, x.Name)
+		for _, fault := range s.faults {
+			active := span{fault.Decided, faultEnd(fault)} // Decided is when the injection began
+			onReplica := slices.ContainsFunc(fault.Nodes, func(n string) bool { return slices.Contains(s.nodes, n) })
+			if onReplica && fault.Traits.Has(s.destructiveTraits()) && f.lossOverlaps(active) {
+				names = append(names, fault.Name)
 			}
 		}
 	}
-	return once(names)
+	return sortedUnique(names)
 }
 
-// destroyedBy is the faults that can take messages from a replica.
-func (s *stream) destroyedBy() history.FaultTraits {
+// destructiveTraits returns the fault traits that can make a replica of the stream lose messages.
+func (s *stream) destructiveTraits() history.FaultTraits {
 	const onDisk = history.FaultLosesData | history.FaultLosesUnsynced
 	switch {
 	case s.Storage == "memory":
@@ -41,23 +48,31 @@ func (s *stream) destroyedBy() history.FaultTraits {
 	return onDisk
 }
 
-// during reports whether the loss may have happened within a span: after the write, and before a client missed it.
-func (f Failure) during(x span) bool {
-	if there, ok := f.lastThere(); ok {
-		return x.to >= there && x.from <= f.At
+// lossOverlaps reports whether the loss may have happened within period. The loss happened after the write, and before
+// a client found the data missing.
+//
+// f.At is the time of the failure's first evidence, or 0 if that is unknown. If the evidence is a read that missed a
+// key, the loss lies between the last sighting and f.At. If it is the write, the loss lies between f.At and the first
+// miss, a figure in seconds. Otherwise the loss only has to precede f.At.
+func (f Failure) lossOverlaps(period span) bool {
+	if seenAt, ok := f.lastSeenAt(); ok {
+		return period.to >= seenAt && period.from <= f.At
 	}
 	switch f.Result.Code {
 	case check.CodeAckedMissing, check.CodeUnackedMissing, check.CodeHistoryLost, check.CodeSkipped,
-		check.CodeNotDelivered: // their evidence has the time of the write
-		missed, known := f.Result.Figure(ledger.FirstMissed)
-		return x.to >= f.At && (!known || x.from <= int64(missed*1e9))
+		check.CodeNotDelivered: // for these codes, f.At is the time of the write
+		missed, known := f.Result.Figure(ledger.FirstMissedKey)
+		return period.to >= f.At && (!known || period.from <= int64(missed*1e9))
 	}
-	return x.from <= cmp.Or(f.At, never)
+	return period.from <= cmp.Or(f.At, forever)
 }
 
-// lastThere is for evidence that has the time at which a read missed a key or an object. It returns when a client
-// had last written or found that.
-func (f Failure) lastThere() (at int64, ok bool) {
+// lastSeenAt returns when a client last wrote or read the key or object that went missing. ok is false unless f.At
+// is the time of the read that missed it, rather than the time of the write.
+//
+// It looks for the create operation that the first witness (the first piece of evidence) refers to. If that had
+// completed before f.At, then f.At belongs to a later read.
+func (f Failure) lastSeenAt() (at int64, ok bool) {
 	evidence, ops := f.Result.Witnesses, f.History.Ops
 	if f.Result.Code != check.CodeAckedMissing || len(evidence) == 0 {
 		return 0, false
@@ -77,59 +92,62 @@ func (f Failure) lastThere() (at int64, ok bool) {
 	return at, true
 }
 
-// causes has the advice for each thing that happened during a loss, and that the stream cannot survive.
-func (f Failure) causes(s *stream) (all []string) {
+// lossCauses returns one piece of advice for each kind of fault that the stream's configuration cannot survive and
+// that affected a majority of its replicas at the time of the loss.
+func (f Failure) lossCauses(s *stream) (causes []string) {
 	add := func(applies bool, trait history.FaultTraits, advice string) {
-		if f.Loss && applies && slices.ContainsFunc(s.spans(with(trait), s.majority()), f.during) {
-			all = append(all, advice)
+		if f.Loss && applies && slices.ContainsFunc(s.affectedIntervals(hasTrait(trait), s.majority()), f.lossOverlaps) {
+			causes = append(causes, advice)
 		}
 	}
-	inFiles := s.Storage != "memory"
-	add(!inFiles, history.FaultEndsProcess,
-		fmt.Sprintf("%s is in memory, so it cannot survive a stop of %s. Give it file storage.", s.name, s.quorum()))
-	add(inFiles && s.Replicas == 1, history.FaultLosesData,
+	fileStorage := s.Storage != "memory"
+	add(!fileStorage, history.FaultEndsProcess,
+		fmt.Sprintf("%s is in memory, so it cannot survive a stop of %s. Give it file storage.", s.name, s.describeQuorum()))
+	add(fileStorage && s.Replicas == 1, history.FaultLosesData,
 		fmt.Sprintf("A step damaged the only copy of %s. Give it three replicas.", s.name))
-	add(inFiles && s.Replicas > 1, history.FaultLosesData,
-		fmt.Sprintf("%s cannot survive damage to %s. Keep a backup or a mirror.", s.name, s.quorum()))
+	add(fileStorage && s.Replicas > 1, history.FaultLosesData,
+		fmt.Sprintf("%s cannot survive damage to %s. Keep a backup or a mirror.", s.name, s.describeQuorum()))
 	add(s.PersistMode == "async", history.FaultKills,
 		fmt.Sprintf("%s has 'persist_mode: async', and its server was killed. Create it without that.", s.name))
-	add(inFiles && f.Sync != "" && f.Sync != "always", history.FaultLosesUnsynced,
+	add(fileStorage && f.Sync != "" && f.Sync != "always", history.FaultLosesUnsynced,
 		"The power failed, and the servers acknowledge writes before they sync them. Set 'sync_interval: always'.")
-	return all
+	return causes
 }
 
-// narrow takes from each fault the losses that its probes have ruled out for the stream: damage that hit other
-// files, and a power failure that dropped nothing.
-func (s *stream) narrow(h *history.History) {
+// ruleOutHarmlessFaults clears the data-loss traits of faults whose probes show that the stream lost nothing:
+// damage that hit only other files, and a power failure that dropped no unsynced data.
+func (s *stream) ruleOutHarmlessFaults(h *history.History) {
 	for _, e := range h.Events {
-		if e.Stage != history.StageInForce {
+		if e.Stage != history.StageInForce { // only this stage has the probe's figures
 			continue
 		}
 		i := slices.IndexFunc(s.faults, func(x history.FaultRun) bool { return x.Name == e.Name })
 		if i < 0 {
 			continue
 		}
-		own, _ := measured(e, filesOf+s.name, filesOf+"KV_"+s.name, filesOf+"OBJ_"+s.name)
-		if own == 0 && countsFiles(e) {
+		streamFiles, _ := sumProbeFigures(e, filesOfPrefix+s.name, filesOfPrefix+"KV_"+s.name, filesOfPrefix+"OBJ_"+s.name)
+		if streamFiles == 0 && attributesDamage(e) {
 			s.faults[i].Traits &^= history.FaultLosesData
 		}
-		if dropped, known := measured(e, "dropped_pages", "dropped_entries"); known && dropped == 0 {
+		if dropped, known := sumProbeFigures(e, "dropped_pages", "dropped_entries"); known && dropped == 0 {
 			s.faults[i].Traits &^= history.FaultLosesUnsynced
 		}
 	}
 }
 
-// The figures in which a probe counts damaged files: those of each stream, and the others.
+// Names of the probe figures that count damaged files. filesOfPrefix is followed by a stream name, and sharedFiles
+// counts the files that belong to no stream.
 const (
-	filesOf     = "files_of."
-	sharedFiles = "shared_files"
+	filesOfPrefix = "files_of."
+	sharedFiles   = "shared_files"
 )
 
-// countsFiles reports whether a probe says whose files were damaged. Records up to 0.4.0 do not.
-func countsFiles(e history.Event) bool {
+// attributesDamage reports whether the probe in e says which stream the damaged files belong to. Histories from
+// releases up to 0.4.0 lack that information.
+func attributesDamage(e history.Event) bool {
 	for _, node := range e.Nodes {
 		for figure := range e.Data {
-			if figure == node+"."+sharedFiles || strings.HasPrefix(figure, node+"."+filesOf) {
+			if figure == node+"."+sharedFiles || strings.HasPrefix(figure, node+"."+filesOfPrefix) {
 				return true
 			}
 		}
@@ -137,12 +155,14 @@ func countsFiles(e history.Event) bool {
 	return false
 }
 
-// measured sums up figures of a probe over the fault's nodes.
-func measured(e history.Event, figures ...string) (sum float64, known bool) {
+// sumProbeFigures adds up the named probe figures over the fault's nodes. They are in e.Data, under keys such as
+// "n1.dropped_pages". known is false if e has none of them.
+func sumProbeFigures(e history.Event, figures ...string) (sum float64, known bool) {
 	for _, node := range e.Nodes {
 		for _, name := range figures {
 			value, ok := e.Data[node+"."+name].(float64)
-			sum, known = sum+value, known || ok
+			sum += value
+			known = known || ok
 		}
 	}
 	return sum, known

@@ -15,36 +15,40 @@ import (
 	"github.com/unibus/unibus/sut/knownbugs"
 )
 
-// stream is what a record tells about one stream.
+// This file reconstructs, from the history of a run, the streams that a failed claim is about. A claim is a checker
+// with its parameters, such as "no acked message of ORDERS is lost". The advice depends on how each stream was
+// configured, which nodes held it, and which faults hit those nodes.
+
+// stream is what the history reveals about one stream: its configuration, its placement and the run's faults.
 type stream struct {
 	knownbugs.Stream
-	name   string
-	nodes  []string // that may have had its replicas
-	spare  int      // how many of them had none, if the record does not tell which
-	faults []history.FaultRun
+	name       string
+	nodes      []string           // nodes that may have held a replica
+	extraNodes int                // if the placement is unknown, how many of nodes held no replica
+	faults     []history.FaultRun // all faults of the run that took effect
 
-	run       Failure
+	failure   Failure
 	clustered bool
 }
 
-// parameters are those of checkers that tell about their streams.
-type parameters struct {
-	Check              check.Spec
+// checkerParams holds the checker parameters that identify a claim's streams and consumers.
+type checkerParams struct {
+	Check              check.Spec // the inner checker, if the claim wraps one
 	Target, Consumer   string
 	Targets, Consumers []string
 	MaxDeliver         int `json:"max_deliver"`
 }
 
-// streams returns those of the claim. A claim that names none is about all.
-func (f Failure) streams() (all []*stream) {
-	var p parameters
-	_ = json.Unmarshal(f.Spec.Params, &p)  // the checker has read them
-	_ = json.Unmarshal(p.Check.Params, &p) // of check.Trimmed; others have none
+// streams returns the streams that the claim is about. A claim that names no stream is about all streams.
+func (f Failure) streams() (streams []*stream) {
+	var p checkerParams
+	_ = json.Unmarshal(f.Spec.Params, &p)  // the checker has already validated them
+	_ = json.Unmarshal(p.Check.Params, &p) // only check.Trimmed wraps another checker
 	targets := append(p.Targets, p.Target)
-	var described []history.Metadata
+	var metadata []history.Metadata // the recorded descriptions of streams
 	for _, e := range f.History.Events {
 		if m, ok := e.Metadata(); ok && m.Config != "" {
-			described = append(described, m)
+			metadata = append(metadata, m)
 			if p.Target == "" && len(p.Targets) == 0 {
 				targets = append(targets, m.Target)
 			}
@@ -53,28 +57,35 @@ func (f Failure) streams() (all []*stream) {
 	slices.Sort(targets)
 	for _, target := range slices.Compact(targets) {
 		if target != "" {
-			all = append(all, f.stream(target, p, described))
+			streams = append(streams, f.stream(target, p, metadata))
 		}
 	}
-	return all
+	return streams
 }
 
-func (f Failure) stream(target string, p parameters, described []history.Metadata) *stream {
-	s := &stream{name: path.Base(target), run: f}
-	s.Storage = "file" // as the streams of test clients have, which no record describes
+// stream collects what the history reveals about target, which is a claim's name for a stream or bucket.
+func (f Failure) stream(target string, p checkerParams, metadata []history.Metadata) *stream {
+	s := &stream{name: path.Base(target), failure: f}
+	s.Storage = "file" // the default for test clients' streams, which have no metadata in the history
 	s.faults = slices.DeleteFunc(history.Faults(f.History), func(x history.FaultRun) bool {
-		return x.Noop || x.InForce == 0
+		tookEffectAt := x.InForce
+		return x.Noop || tookEffectAt == 0 // deliberately not injected, or never took effect
 	})
-	group := ""
-	for _, m := range described {
+	replicaTarget := "" // "ACCOUNT/STREAM", under which the history lists the replicas; "" if unknown
+	for _, m := range metadata {
+		// m.Use has the stream's other names. Only some descriptions have it; the rest go by m.Target.
 		use := cmp.Or(m.Use, &history.Use{Name: m.Target})
+		// Depending on its checker, a claim names the stream ("ORDERS"), a bucket ("cfg" for the stream
+		// "KV_cfg"), or the stream's replicas ("ACCOUNT/ORDERS", which is use.Group).
 		ofTarget := m.Target == target || m.Target == "KV_"+target || use.Group == target || use.Bucket == target
+		// A description without Use has no account, so only the last part of the target can be compared.
 		byNameAlone := m.Use == nil && m.Target == s.name
 		if !ofTarget && !byNameAlone {
 			continue
 		}
-		s.name, group = use.Name, cmp.Or(use.Group, group)
-		_ = json.Unmarshal([]byte(m.Config), &s.Stream) // the server wrote it
+		s.name = use.Name
+		replicaTarget = cmp.Or(use.Group, replicaTarget)
+		_ = json.Unmarshal([]byte(m.Config), &s.Stream) // the server wrote this JSON
 		for _, c := range m.Consumers {
 			var config knownbugs.Consumer
 			if (p.Consumer == "" || p.Consumer == c.Name) && json.Unmarshal([]byte(c.Config), &config) == nil {
@@ -82,40 +93,48 @@ func (f Failure) stream(target string, p parameters, described []history.Metadat
 			}
 		}
 	}
+	// The work queue checker implies the retention policy: a work queue, or interest if the claim lists
+	// Consumers.
 	if cmp.Or(p.Check.Checker, f.Spec.Checker) == (check.WorkQueue{}).Name() {
-		s.Retention, s.Consumers = "workqueue", append(s.Consumers, knownbugs.Consumer{MaxDeliver: p.MaxDeliver})
+		s.Retention = "workqueue"
+		s.Consumers = append(s.Consumers, knownbugs.Consumer{MaxDeliver: p.MaxDeliver})
 		if len(p.Consumers) > 0 {
 			s.Retention = "interest"
 		}
 	}
-	s.place(f.History, group)
-	s.narrow(f.History)
+	s.locateReplicas(f.History, replicaTarget)
+	s.ruleOutHarmlessFaults(f.History)
 	return s
 }
 
-// is reports whether a name is that of the stream, or of its bucket.
-func (s *stream) is(name string) bool {
+// hasName reports whether name refers to the stream, with or without the "KV_" prefix of a bucket's stream.
+func (s *stream) hasName(name string) bool {
 	return strings.TrimPrefix(name, "KV_") == strings.TrimPrefix(s.name, "KV_")
 }
 
-// place finds the nodes of the stream: those with a replica at the end, and those that were removed.
-func (s *stream) place(h *history.History, group string) {
-	var all []string
+// locateReplicas sets the stream's replica count and the nodes that may have held a replica: the nodes that had a
+// replica at the end of the run, and any that were peer-removed. If the history shows too few replicas, every node
+// is a candidate.
+func (s *stream) locateReplicas(h *history.History, replicaTarget string) {
+	var allNodes []string
 	for _, e := range h.Events {
 		if e.Kind == "node" {
-			all = append(all, e.Nodes...)
+			allNodes = append(allNodes, e.Nodes...)
 		}
 	}
-	all = once(all)
-	s.clustered = len(all) > 1
+	allNodes = sortedUnique(allNodes)
+	s.clustered = len(allNodes) > 1
 	for _, r := range h.Replicas {
-		if r.Target == group || group == "" && s.is(path.Base(r.Target)) {
-			s.nodes, s.Replicas = append(s.nodes, r.Node), cmp.Or(s.Replicas, r.Replicas)
+		if r.Target == replicaTarget || replicaTarget == "" && s.hasName(path.Base(r.Target)) {
+			s.nodes = append(s.nodes, r.Node)
+			s.Replicas = cmp.Or(s.Replicas, r.Replicas)
 		}
 	}
-	s.Replicas = cmp.Or(s.Replicas, min(len(all), 3))
-	if len(once(s.nodes)) < s.Replicas {
-		s.nodes, s.spare = all, max(len(all)-s.Replicas, 0)
+	const assumedReplicas = 3 // if the history has no replica count
+	s.Replicas = cmp.Or(s.Replicas, min(len(allNodes), assumedReplicas))
+	if len(sortedUnique(s.nodes)) < s.Replicas {
+		s.nodes = allNodes
+		s.extraNodes = max(len(allNodes)-s.Replicas, 0)
 	}
 	for _, x := range s.faults {
 		if x.Kind == "peer-remove" {
@@ -124,56 +143,73 @@ func (s *stream) place(h *history.History, group string) {
 	}
 }
 
-func once(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }
+func sortedUnique(names []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(names)))
+}
 
 func (s *stream) majority() int { return s.Replicas/2 + 1 }
 
-func (s *stream) quorum() string {
+// describeQuorum describes a majority of the stream's replicas, for use in a sentence.
+func (s *stream) describeQuorum() string {
 	if s.Replicas == 1 {
 		return "its only replica"
 	}
 	return fmt.Sprintf("%d of its %d replicas", s.majority(), s.Replicas)
 }
 
+// A span is an interval on the history's clock, in nanoseconds.
 type span struct{ from, to int64 }
 
-const never = math.MaxInt64
+const forever = math.MaxInt64
 
-func with(trait history.FaultTraits) func(history.FaultRun) bool {
+func hasTrait(trait history.FaultTraits) func(history.FaultRun) bool {
 	return func(x history.FaultRun) bool { return x.Traits.Has(trait) }
 }
 
-func takesDown(x history.FaultRun) bool {
-	return x.Traits.Has(history.FaultEndsProcess) || impact.Of(x.Kind).Has(impact.Freezes|impact.Isolates)
+// takesDown reports whether a fault makes its nodes unavailable to the cluster.
+func takesDown(fault history.FaultRun) bool {
+	return fault.Traits.Has(history.FaultEndsProcess) || impact.Of(fault.Kind).Has(impact.Freezes|impact.Isolates)
 }
 
-// spans returns the times in which faults of a sort held that many replicas at once.
-func (s *stream) spans(sort func(history.FaultRun) bool, replicas int) (all []span) {
-	for _, last := range s.faults {
+// affectedIntervals returns the intervals in which matching faults affected at least the given number of the
+// stream's replicas at once.
+//
+// Such an interval can only begin when a fault begins. So for each fault, we take the time until which each node
+// is affected by the faults begun so far; the nth latest of those times ends the interval. If the placement is
+// unknown, n includes s.extraNodes, so that enough replicas were affected wherever they were.
+//
+// For example, n1 is down from 10 to 30 and n2 from 20 to 40. At the second fault the ends are 30 and 40, so two
+// replicas are affected from 20 to 30.
+func (s *stream) affectedIntervals(match func(history.FaultRun) bool, replicas int) (intervals []span) {
+	for _, latest := range s.faults {
+		beganAt := latest.Decided
 		var ends []int64
-		for _, node := range once(s.nodes) {
+		for _, node := range sortedUnique(s.nodes) {
 			end := int64(0)
-			for _, x := range s.faults {
-				if x.Action && replicas != 1 { // an operator takes one node after the other
+			for _, fault := range s.faults {
+				if fault.Action && replicas != 1 { // an operator action handles one node at a time
 					continue
 				}
-				if sort(x) && x.Decided <= last.Decided && slices.Contains(x.Nodes, node) {
-					end = max(end, endOf(x))
+				if match(fault) && fault.Decided <= beganAt && slices.Contains(fault.Nodes, node) {
+					end = max(end, faultEnd(fault))
 				}
 			}
 			ends = append(ends, end)
 		}
 		slices.Sort(ends)
-		if i := len(ends) - s.spare - max(replicas, 1); i >= 0 && ends[i] > last.Decided {
-			all = append(all, span{last.Decided, ends[i]})
+		neededNodes := max(replicas, 1) + s.extraNodes
+		if i := len(ends) - neededNodes; i >= 0 && ends[i] > beganAt {
+			intervals = append(intervals, span{from: beganAt, to: ends[i]})
 		}
 	}
-	return all
+	return intervals
 }
 
-func endOf(x history.FaultRun) int64 {
-	if x.Action || x.Healing != 0 {
-		return x.Until()
+// faultEnd returns when a fault ended, or forever if it was never healed.
+func faultEnd(fault history.FaultRun) int64 {
+	healingBeganAt := fault.Healing
+	if fault.Action || healingBeganAt != 0 { // an operator action, such as a purge, needs no healing
+		return fault.Until() // the time of its last recorded stage
 	}
-	return never
+	return forever
 }

@@ -84,19 +84,23 @@ func Trace(h *history.History, findings []Finding) (chains []Chain, warnings map
 	if len(findings) == 0 {
 		return nil, nil
 	}
-	t, warnings := newTimeline(h, findings), map[int]Exposure{}
+	t := newTimeline(h, findings)
+	warnings = map[int]Exposure{}
 	t.link()
 	for i, f := range findings {
 		if f.Warning {
 			warnings[i] = t.exposureOf(t.byFinding[i][0])
 			continue
 		}
-		root, harm := t.rootOf(i), harmOf(f)
+		root := t.rootOf(i)
+		harm := harmOf(f)
 		k := slices.IndexFunc(chains, func(c Chain) bool { return c.root == root })
 		if k < 0 {
-			k, chains = len(chains), append(chains, t.newChain(root, harm))
+			k = len(chains)
+			chains = append(chains, t.newChain(root, harm))
 		}
-		chains[k].Failures, chains[k].harm = append(chains[k].Failures, i), min(chains[k].harm, harm)
+		chains[k].Failures = append(chains[k].Failures, i)
+		chains[k].harm = min(chains[k].harm, harm)
 	}
 	for _, c := range chains {
 		slices.SortStableFunc(c.Failures, func(i, j int) int {
@@ -115,7 +119,7 @@ func (t *timeline) newChain(root *event, harm check.Harm) Chain {
 	c := Chain{Exit: root.exit, Finding: root.finding, Witness: root.witness, Exposure: t.exposureOf(root), root: root,
 		harm: harm}
 	if t.isFailure(root) && root.cause != nil {
-		c.Unexplained = t.unexplained(root.finding).witness
+		c.Unexplained = t.firstUnexplained(root.finding).witness
 	}
 	return c
 }
@@ -142,7 +146,7 @@ func harmOf(f Finding) check.Harm {
 // separate fix, so it is its own root.
 func (t *timeline) rootOf(failure int) *event {
 	first := t.byFinding[failure][0]
-	if t.unexplained(failure) != nil {
+	if t.firstUnexplained(failure) != nil {
 		return first
 	}
 	return t.origin(first.cause)
@@ -159,8 +163,8 @@ func (t *timeline) origin(cause *event) *event {
 	return t.origin(cause.cause)
 }
 
-// unexplained returns the first event of a failure that has no cause, or nil.
-func (t *timeline) unexplained(failure int) *event {
+// firstUnexplained returns the first event of a failure that has no cause, or nil.
+func (t *timeline) firstUnexplained(failure int) *event {
 	for _, e := range t.byFinding[failure] {
 		if e.cause == nil {
 			return e
@@ -194,20 +198,23 @@ func (t *timeline) candidates() (lasting []*event, byMessage map[string][]*event
 		finding                   int
 		instance, stream, message string
 	}
-	seen, byMessage := map[subject]bool{}, map[string][]*event{}
+	seen := map[subject]bool{}
+	byMessage = map[string][]*event{}
 	for _, e := range t.events {
 		s := subject{finding: e.finding, instance: e.witness.Instance, stream: e.witness.Stream}
-		if e.kind.ofOneMessage() {
+		if e.kind.isPerMessage() {
 			s.message = e.message
 		}
 		switch {
 		case e.exit != nil:
 			lasting = append(lasting, e)
 		case seen[s]:
-		case e.kind.ofOneMessage():
-			seen[s], byMessage[e.message] = true, append(byMessage[e.message], e)
+		case e.kind.isPerMessage():
+			seen[s] = true
+			byMessage[e.message] = append(byMessage[e.message], e)
 		default:
-			seen[s], lasting = true, append(lasting, e)
+			seen[s] = true
+			lasting = append(lasting, e)
 		}
 	}
 	return lasting, byMessage

@@ -16,6 +16,10 @@ import (
 
 // This file turns findings and exits into events, each with a time and with the instances, streams and
 // message that it concerns.
+//
+// A finding is a failed claim (a checked statement about the run) or a warning, and a witness is one piece of its
+// evidence. An instance is one replica of the user's application. rules.go then links each event to the event that
+// explains it. Times are nanoseconds since the run began.
 
 const never = math.MaxInt64
 
@@ -24,7 +28,7 @@ type event struct {
 	kind      kind
 	at        int64          // when it was observed; never if that is unknown
 	active    semantics.Span // when it can have had consequences
-	exposedAt int64          // see [Exposure.At]
+	exposedAt int64          // the time at which to look for an active fault; see [Exposure.At]
 
 	// What the event concerns; empty if unknown.
 	instances, streams []string
@@ -43,7 +47,7 @@ type timeline struct {
 	faults    []history.FaultRun
 	findings  []Finding
 	flows     flows
-	streams   map[string]*ledger.Stream // by target
+	streams   map[string]*ledger.Stream // by target, the name by which claims refer to a stream
 	events    []*event                  // sorted by time
 	byFinding [][]*event                // at least one event per finding, in the order of its evidence
 	unsentAt  map[occurrence]bool       // the events of kind unsent
@@ -61,7 +65,7 @@ func newTimeline(h *history.History, findings []Finding) *timeline {
 	for i, f := range findings {
 		streams := t.namesOf(streamsOf(f.Spec))
 		for _, w := range slices.Concat(f.Result.Witnesses, f.Result.Further) {
-			if w.At > 0 {
+			if w.At > 0 { // 0 means that the witness has no time
 				t.byFinding[i] = append(t.byFinding[i], t.newEvent(i, streams, w))
 			}
 		}
@@ -96,13 +100,13 @@ func (t *timeline) newEvent(finding int, streams []string, w check.Witness) *eve
 	e := &event{kind: kindOf(f), at: cmp.Or(w.At, never), finding: finding, witness: w, message: w.Message,
 		instances: t.instancesOf(f, w), exposedAt: w.At}
 	e.active = semantics.Between(e.at, never)
-	if !f.OfApp {
+	if !f.OfApp { // the finding is about the cluster, not about the application
 		e.streams = streams
 	} else if w.Stream != "" {
 		e.streams = []string{w.Stream}
 	}
 	if e.kind == streamLost {
-		e.active.From = t.lostFrom(f, e.at)
+		e.active.From = t.streamLostAt(f, e.at)
 	}
 	return e
 }
@@ -163,11 +167,15 @@ func (t *timeline) exits() (all []*event) {
 		}
 	}
 	slices.Sort(names)
-	run := conduct.New(t.history, 0)
+	const noGracePeriod = 0 // Exits does not use it
+	run := conduct.New(t.history, noGracePeriod)
 	for _, name := range slices.Compact(names) {
 		for _, x := range run.Exits(name) {
-			all = append(all, &event{kind: exited, at: x.At, active: semantics.Between(cmp.Or(x.Setback.At, x.At), x.Back),
-				exposedAt: x.Disturbed, instances: []string{name}, exit: &x})
+			// An exit has consequences from its setback, the failed publish or lost connection that led to it, until the
+			// instance is back at work.
+			all = append(all, &event{kind: exited, at: x.At,
+				active: semantics.Between(cmp.Or(x.Setback.At, x.At), x.RecoveredAt), exposedAt: x.DisturbedAt,
+				instances: []string{name}, exit: &x})
 		}
 	}
 	return all
@@ -193,15 +201,16 @@ func countedExits(witnesses, exits []*event) (counted []*event) {
 
 func (e *event) isPermanent() bool { return e.active.To == never }
 
-// lostFrom estimates when a stream vanished, given when it was found missing. It returns the start of
+// streamLostAt estimates when a stream vanished, given when it was found missing. It returns the start of
 // the first fault that the checker suspects, or else of the last fault before missed.
-func (t *timeline) lostFrom(f Finding, missed int64) int64 {
+func (t *timeline) streamLostAt(f Finding, missed int64) int64 {
 	from := missed
 	for _, fault := range t.faults {
-		if fault.Decided > missed {
+		startedAt := fault.Decided
+		if startedAt > missed {
 			break
 		}
-		from = fault.Decided
+		from = startedAt
 		if slices.Contains(f.Result.Suspects, fault.Name) {
 			break
 		}
@@ -229,6 +238,7 @@ func (t *timeline) isInspection(f Finding, at int64) bool {
 		_, ok := e.Metadata()
 		return ok
 	}
+	// Measurements, descriptions of a stream, read-backs (Drains) and reports of replicas are all inspections.
 	return f.Spec.Checker == check.Measured{}.Name() ||
 		slices.ContainsFunc(h.Events, described) ||
 		slices.ContainsFunc(h.Drains, func(d history.Drain) bool { return d.At == at }) ||

@@ -8,6 +8,9 @@ import (
 
 // This file infers from the traffic which instances use which streams, and which instances depend on
 // each other.
+//
+// The traffic is the recorded NATS activity of the user's application, and an instance is one replica of that
+// application. A subject family is a subject with its IDs replaced by "*", such as "orders.*.paid".
 
 // A flow is the messages that one instance sends or receives on a subject family. stream and consumer
 // are empty for core NATS.
@@ -33,13 +36,13 @@ func flowsOf(h *history.History) flows {
 	return all
 }
 
-// use reports whether any of the instances writes or reads any of the streams. An empty list of
+// usesStream reports whether any of the instances writes or reads any of the streams. An empty list of
 // instances matches every instance.
-func (all flows) use(instances, streams []string) bool {
+func (all flows) usesStream(instances, streams []string) bool {
 	return anyFlow(all.sent, instances, streams) || anyFlow(all.received, instances, streams)
 }
 
-// anyFlow is like [flows.use] for a single set of flows.
+// anyFlow is like [flows.usesStream] for a single set of flows.
 func anyFlow(some map[flow]bool, instances, streams []string) bool {
 	for f := range some {
 		selected := len(instances) == 0 || slices.Contains(instances, f.instance)
@@ -81,8 +84,8 @@ func (all flows) peers(instances []string) (names []string) {
 	return names
 }
 
-// feed reports whether any sender publishes to a subject family that any receiver reads.
-func (all flows) feed(senders, receivers []string) bool {
+// publishesTo reports whether any sender publishes to a subject family that any receiver reads.
+func (all flows) publishesTo(senders, receivers []string) bool {
 	families := map[string]bool{}
 	for f := range all.sent {
 		if slices.Contains(senders, f.instance) {

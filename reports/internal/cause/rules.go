@@ -13,6 +13,9 @@ import (
 // Each finding has a kind, which follows from its code. For example, a publish that was never retried
 // (unsent) explains a missing database row (effectMissing) if both concern the same request. A code
 // that is not listed in kinds explains nothing.
+//
+// A finding is a failed claim (a checked statement about the run) or a warning. An event is one piece of a finding's
+// evidence, or the exit of an instance, which is one replica of the user's application.
 
 // A kind classifies an event. An event can only explain events of a later kind, so the order of the
 // constants matters, and rules out cycles.
@@ -24,20 +27,20 @@ const (
 	ackedLost          // a stream lacks messages that it had acked
 	clusterFailed      // any other failure of the cluster
 
-	exited       // an instance exited by itself
-	disconnected // a client never reconnected
-	stuck        // a reader or a publisher stopped for good
-	unsent       // a message never reached its stream
-	dropped      // a stream acknowledged a message, and the application dropped or skipped it
-	repeated     // a message was stored or delivered again
-	effectMissing
-	effectRepeated
-	unavailable // the application did not serve, or does not work at the end
-	appFailed   // any other failure of the application
+	exited         // an instance exited by itself
+	disconnected   // a client never reconnected
+	stuck          // a reader or a publisher stopped for good
+	unsent         // a message never reached its stream
+	dropped        // a stream acknowledged a message, and the application dropped or skipped it
+	repeated       // a message was stored or delivered again
+	effectMissing  // a message did not have its expected effect, such as a database row
+	effectRepeated // a message had its effect more than once
+	unavailable    // the application did not serve, or does not work at the end
+	appFailed      // any other failure of the application
 )
 
-// ofOneMessage reports whether events of kind k can only explain events about the same message.
-func (k kind) ofOneMessage() bool { return k == unsent || k == dropped || k == repeated }
+// isPerMessage reports whether events of kind k can only explain events about the same message.
+func (k kind) isPerMessage() bool { return k == unsent || k == dropped || k == repeated }
 
 // kinds maps the codes of findings to their kinds.
 var kinds = map[string]kind{
@@ -85,7 +88,7 @@ func kindOf(f Finding) kind {
 // last success, or a message that was in flight.
 const maxLead = int64(time.Second)
 
-// during reports whether e happened while cause was active.
+// during reports whether e happened while cause was active, that is, able to have consequences.
 func (e *event) during(cause *event) bool {
 	return cause.active.From-maxLead <= e.at && e.at <= cause.active.To
 }
@@ -144,10 +147,12 @@ func (t *timeline) followsStreamLoss(lost, e *event) bool {
 	onStream := shareStream(lost.streams, e.streams)
 	switch e.kind {
 	case ackedLost, clusterFailed:
+		// The evidence of lost or altered data may have the time of the write, which precedes the loss of the stream.
 		hasWriteTime := t.findings[e.finding].Harm.ToData()
 		return onStream && (hasWriteTime || e.during(lost))
 	case exited:
-		return t.outlived(lost, e) && !t.hitByMessageFault(e) && t.flows.use(e.instances, lost.streams)
+		// flows.usesStream reports whether the instances use one of the streams.
+		return t.survivedStreamLoss(lost, e) && !t.hitByMessageFault(e) && t.flows.usesStream(e.instances, lost.streams)
 	case stuck, unsent, dropped, effectMissing, unavailable:
 		if onStream && e.awaitsReader() {
 			return true // its message was lost with the stream
@@ -158,22 +163,27 @@ func (t *timeline) followsStreamLoss(lost, e *event) bool {
 		if t.findings[lost.finding].Result.Code == check.CodeStreamReset && t.hitByMessageFault(e) {
 			return false // the stream existed again by then
 		}
-		return onStream || len(e.streams) == 0 && t.flows.use(e.instances, lost.streams)
+		return onStream || len(e.streams) == 0 && t.flows.usesStream(e.instances, lost.streams)
 	}
 	return false
 }
 
-// outlived reports whether an instance survived the fault that destroyed a stream. If it did not, the
+// survivedStreamLoss reports whether an instance survived the fault that destroyed a stream. If it did not, the
 // missing stream cannot be why it exited.
-func (t *timeline) outlived(lost, exit *event) bool {
+func (t *timeline) survivedStreamLoss(lost, exit *event) bool {
+	// A lost stream's active period begins when the suspected fault began (Decided); see streamLostAt.
 	i := slices.IndexFunc(t.faults, func(f history.FaultRun) bool { return f.Decided == lost.active.From })
 	if i < 0 {
 		return exit.at >= lost.at
 	}
+	// InForce is when the fault took effect, and Healing when its removal began.
 	return exit.at >= max(t.faults[i].InForce, t.faults[i].Healing)
 }
 
 // hitByMessageFault reports whether a fault on a single message hit at the exposure time of e.
+//
+// Such a fault, a dropped ack for example, begins and takes effect at the same instant. It is a more direct
+// explanation than a lost stream or a stopped instance.
 func (t *timeline) hitByMessageFault(e *event) bool {
 	return slices.ContainsFunc(t.faults, func(f history.FaultRun) bool {
 		return f.Decided == e.exposedAt && f.InForce == e.exposedAt
@@ -186,15 +196,15 @@ func (t *timeline) followsInstanceDown(down, e *event) bool {
 	ofSameInstance, ofWholeApp := sameInstance(down, e), len(e.instances) == 0
 	switch {
 	case e.kind == unavailable:
-		return ofSameInstance || ofWholeApp || t.flows.feed(down.instances, e.instances)
+		return ofSameInstance || ofWholeApp || t.flows.publishesTo(down.instances, e.instances)
 	case e.kind == unsent && down.kind == exited:
 		// The report leads with the publish at which the instance ended, so that publish must be among the lost ones.
 		// It may just as well have been stored, and have lost only its ack.
-		endedAtLoss := t.unsentAt[occurrence{e.finding, down.exit.LastAttempt}]
+		endedAtLoss := t.unsentAt[occurrence{e.finding, down.exit.LastAttemptAt}]
 		return ofSameInstance && endedAtLoss && e.at >= down.active.From // the instance survived any earlier losses
 	case e.kind == unsent:
 		return down.kind == disconnected && (ofSameInstance || ofWholeApp)
-	case !down.isPermanent(): // a restart does not excuse the failures below
+	case !down.isPermanent(): // the instance came back, and a restart does not excuse the failures below
 		return false
 	case e.kind == stuck:
 		return ofSameInstance

@@ -7,8 +7,11 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// This file follows one message through the traffic. Each function scans all the traffic, so they are
-// too slow to call for every witness.
+// This file follows one message through the recorded NATS traffic of the user's application, so that a report can show
+// what happened to it. The message's trail is its publishes, deliveries and acks. A message is recognized by the unique
+// value of a test client's request that it carries, or by the key of one of the user's rules, such as an order number.
+//
+// Each function scans all the traffic, so they are too slow to call for every message that a checker cites.
 
 // records returns the traffic that wanted accepts, sorted by time.
 func (t *timeline) records(wanted func(*history.Traffic) bool) (all []*history.Traffic) {
@@ -74,16 +77,18 @@ func (t *timeline) earlierCopies(delivery *history.Traffic) []*history.Traffic {
 	return trail
 }
 
-// sendersOf returns the instances that should have published the request with this value, which are
-// those that first published other requests from the same driver. overtaken is when they first
-// published a later request, or never.
+// sendersOf returns the application instances that should have published the request with this value, which are the
+// instances that first published other requests from the same test client. overtaken is when they first published a
+// later request, or the constant never.
 func (t *timeline) sendersOf(value string) (names []string, overtaken int64) {
 	ops := t.history.Ops
+	// A Call is a test client's request to the application.
 	i := slices.IndexFunc(ops, func(op history.Op) bool { return op.Kind == history.Call && op.Value == value })
 	if value == "" || i < 0 {
 		return nil, never
 	}
-	unseen := map[string]int64{} // when each request was made
+	answeredAt := ops[i].Complete
+	unseen := map[string]int64{} // by value, when each of the client's requests was made
 	for _, op := range ops {
 		if op.Kind == history.Call && op.Client == ops[i].Client {
 			unseen[op.Value] = op.Invoke
@@ -92,15 +97,15 @@ func (t *timeline) sendersOf(value string) (names []string, overtaken int64) {
 	overtaken = never
 	for _, x := range t.trail(func(x *history.Traffic) bool { return len(x.Values) > 0 }) {
 		for _, v := range x.Values {
-			made, first := unseen[v]
-			delete(unseen, v)
+			madeAt, first := unseen[v]
+			delete(unseen, v) // only the first record with a value shows who sent it
 			if !first || x.Kind != history.AppPublish {
 				continue
 			}
 			if !slices.Contains(names, x.Instance) {
 				names = append(names, x.Instance)
 			}
-			if made > ops[i].Complete {
+			if madeAt > answeredAt {
 				overtaken = min(overtaken, x.At)
 			}
 		}

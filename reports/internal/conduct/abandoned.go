@@ -15,18 +15,23 @@ import (
 // they look like a backlog, and the stop looks like a live view being closed. Only the rule tells the
 // cases apart: the reader's messages had effects, and no later cause has one. It does not matter when
 // or how the reader was stopped.
+//
+// A rule is the user's statement that each message of one kind (a cause) leads to a message of another kind (its
+// effect) with the same key, such as an invoice for each order number. A reader is a consumer or watcher.
 
 // abandonedReaders returns evidence for each stopped or paused reader after which the rule's effects
 // ceased.
 func (e *effects) abandonedReaders(f *skipFinder) (found []Evidence) {
-	if e.truncated {
+	if e.truncated { // recording stopped early, so later effects may just be missing from the history
 		return nil
 	}
 	var stopped []*reader
 	running := map[readerID]*reader{}
 	for id, rd := range e.readers().all {
+		lastDelivery := rd.last
 		switch {
-		case rd.last.Stream == "" || !f.workers[rd.last.Instance]:
+		// Ignore core subscriptions, and instances that do not turn causes into effects.
+		case lastDelivery.Stream == "" || !f.workers[lastDelivery.Instance]:
 		case e.haltedAt(rd) > 0:
 			stopped = append(stopped, rd)
 		default:
@@ -34,11 +39,14 @@ func (e *effects) abandonedReaders(f *skipFinder) (found []Evidence) {
 		}
 	}
 	for _, rd := range stopped {
-		lastEffect, left := e.lastEffectOf(rd), e.causesLeftBy(rd)
+		lastEffect := e.lastEffectOf(rd)
+		left := e.causesLeftBy(rd)
+		// The rule does not need a reader that never led to an effect, left nothing behind, or has a substitute.
 		if lastEffect == 0 || len(left) == 0 || e.awaitsOtherReader(left[0], running) {
 			continue
 		}
-		if !e.hadTime(max(lastEffect, rd.last.At, f.storedAt(left[0].message)), e.end) {
+		// The application may still be about to resume the work, unless it has had a fault-free grace period.
+		if !e.hadGracePeriod(max(lastEffect, rd.last.At, f.storedAt(left[0].message)), e.end) {
 			continue
 		}
 		at := e.haltedAt(rd)
@@ -55,7 +63,7 @@ func (r *Run) haltedAt(rd *reader) int64 {
 	if stop, _ := r.stopOf(rd); stop != nil {
 		return stop.At
 	}
-	if pause := r.lastPause(consumerOf(rd.last)); pause.To > rd.last.At && !r.hadTime(pause.To, r.end) {
+	if pause := r.lastPause(consumerOf(rd.last)); pause.To > rd.last.At && !r.hadGracePeriod(pause.To, r.end) {
 		return pause.From
 	}
 	return 0
@@ -64,13 +72,13 @@ func (r *Run) haltedAt(rd *reader) int64 {
 // lastEffectOf returns when the last of the causes that rd received first led to an effect, or 0.
 func (e *effects) lastEffectOf(rd *reader) (at int64) {
 	id, _ := e.readerOf(rd.last)
-	for _, x := range e.of(history.AppDeliver) {
-		value, _ := e.keyOf(x, e.rule.Each, e.rule.By)
-		c := e.chains.by[value]
+	for _, delivered := range e.records(history.AppDeliver) {
+		key, _ := e.keyOf(delivered, e.rule.Each, e.rule.By)
+		c := e.chains.by[key] // the causes and effects with this key
 		if c == nil || c.firstEffect == nil || len(c.effects.keys) == 0 {
 			continue
 		}
-		if receiver, _ := e.readerOf(x); receiver == id {
+		if receiver, _ := e.readerOf(delivered); receiver == id {
 			at = max(at, c.firstEffect.At)
 		}
 	}
@@ -94,10 +102,11 @@ func (e *effects) causesLeftBy(rd *reader) (left []unreadCause) {
 				first = m
 			}
 		}
-		if first == nil || first.Seq <= rd.reached {
+		highestReceived := rd.highestSeq
+		if first == nil || first.Seq <= highestReceived {
 			continue
 		}
-		if len(c.effects.keys) > 0 || c.uncertain {
+		if len(c.effects.keys) > 0 || c.uncertain { // uncertain: the publish of an effect has an unknown outcome
 			return nil
 		}
 		left = append(left, unreadCause{first, c})
@@ -112,12 +121,15 @@ func (e *effects) awaitsOtherReader(cause unreadCause, running map[readerID]*rea
 	m := cause.message
 	for _, rd := range running {
 		selected := rd.last.Stream == m.Stream && matchesAny(rd.filters, m.Subject)
-		if selected && rd.reached < m.Seq && (rd.durable || rd.isContinuous()) {
+		if selected && rd.highestSeq < m.Seq && (rd.durable || rd.isContinuous()) {
 			return true
 		}
 	}
 	return slices.ContainsFunc(cause.chain.deliveries, func(d *delivery) bool {
 		id, _ := e.readerOf(d.traffic)
-		return running[id] != nil && d.next == nil && (!d.settled() || e.passedOn(d))
+		// d.next is the message's next redelivery. A settled delivery was acked or terminated, but its work may continue
+		// in a later stage.
+		stillHeld := running[id] != nil && d.next == nil
+		return stillHeld && (!d.settled() || e.awaitsLaterStage(d))
 	})
 }

@@ -10,22 +10,28 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
+// This package checks how the user's application behaved under faults, from the traffic that a proxy recorded between
+// it and NATS: one record for each publish, delivery, ack, connect and so on. This file has what all checks share: the
+// index of that traffic, and the types of their results.
+//
+// An instance is one replica of the application. Times are nanoseconds since the run began.
+
 // A Report is the result of one check.
 type Report struct {
-	Examined int    // how many messages, connections or exits were checked; 0 if none
-	Summary  string // the text to show if no finding is proven
-	Doubt    string // why the check cannot be made; "" if it can
-	Findings []*Finding
-	Untested []Evidence // readers that were not checked, because no message tested them
+	Examined        int    // how many messages, connections or exits were checked; 0 if none
+	Summary         string // the text to show if no finding is proven
+	WhyInconclusive string // why the check cannot be made; "" if it can
+	Findings        []*Finding
+	Untested        []Evidence // readers that were not checked, because no message tested them
 }
 
 // A Finding collects the occurrences of one kind of mistake. A report also lists the findings that
 // never occurred, with a Count of 0.
 type Finding struct {
-	Code     string
-	Proven   bool
-	What     string // the heading for the count, such as "Messages stored twice"
-	Fix      string
+	Code     string // identifies the kind of mistake
+	Proven   bool   // an occurrence fails the check; otherwise it is only a warning
+	What     string
+	Fix      string // advice for the application's developer
 	Count    int
 	Evidence []Evidence // one per occurrence
 }
@@ -41,10 +47,12 @@ type Evidence struct {
 type Place struct {
 	At               int64
 	Instance, Stream string
-	Message          string // the message's request value, or else its rule key
+	Message          string // identifies the message; see placeOf
 }
 
-// placeOf returns the time, instance, stream and message of a record.
+// placeOf returns the time, instance, stream and message of a record. A message is identified by the unique value that
+// the harness put into the request that caused it. Failing that, it is identified by a key, such as an order ID, that
+// one of the user's rules extracted.
 func placeOf(x *traffic) Place {
 	p := Place{At: x.At, Instance: x.Instance, Stream: x.Stream}
 	if len(x.Values) > 0 {
@@ -55,19 +63,19 @@ func placeOf(x *traffic) Place {
 	return p
 }
 
-func (p Place) at(t int64) Place {
+func (p Place) withTime(t int64) Place {
 	p.At = t
 	return p
 }
 
-// in sets the stream, which the record of a publish lacks if no stream responded.
-func (p Place) in(stream string) Place {
+// withStream sets the stream, which the record of a publish lacks if no stream responded.
+func (p Place) withStream(stream string) Place {
 	p.Stream = stream
 	return p
 }
 
-// minPattern is how many occurrences the heuristics need before they treat a behaviour as regular.
-const minPattern = 5
+// minOccurrences is how many occurrences the heuristics need before they treat a behaviour as regular.
+const minOccurrences = 5
 
 // proof registers a finding that fails the claim if it occurs. Tests find the calls of proof and hint
 // by name, to list the codes and to check that each fix is in fixes.go.
@@ -110,15 +118,15 @@ type Run struct {
 	end         int64
 	truncated   bool // recording stopped at history.MaxTraffic, before the end of the run
 
-	byKind        map[history.TrafficKind][]*traffic // sorted by time
-	processes     map[string][]*process              // by instance
-	streams       map[string]*history.State
-	consumers     map[consumer]*history.State
-	faults        spans
-	unstable      spans // the faults, each extended by semantics.AppAftermath
-	deliveries    []*delivery
-	acksInFaults  map[*traffic]*traffic // delivery -> its ack, nak or term, if sent during a fault
-	messageFaults []history.FaultRun    // faults that hit one message; Decided is that record's time
+	byKind          map[history.TrafficKind][]*traffic // sorted by time
+	processes       map[string][]*process              // by instance
+	streams         map[string]*history.State
+	consumers       map[consumer]*history.State
+	faults          spans
+	unstablePeriods spans // the faults, each extended by semantics.AppAftermath
+	deliveries      []*delivery
+	acksInFaults    map[*traffic]*traffic // delivery -> its ack, nak or term, if sent during a fault
+	messageFaults   []history.FaultRun    // faults that hit one message; Decided is that record's time
 }
 
 // A process is one execution of an instance, from its start to its exit.
@@ -139,7 +147,8 @@ func New(h *history.History, gracePeriod time.Duration) *Run {
 	r := &Run{history: h, gracePeriod: int64(gracePeriod), byKind: map[history.TrafficKind][]*traffic{},
 		processes: map[string][]*process{}, streams: map[string]*history.State{}, consumers: map[consumer]*history.State{}}
 	for _, x := range h.Traffic {
-		r.byKind[x.Kind], r.end = append(r.byKind[x.Kind], x), max(r.end, x.At, x.Done)
+		r.byKind[x.Kind] = append(r.byKind[x.Kind], x)
+		r.end = max(r.end, x.At, x.Done)
 		switch {
 		case x.State == nil:
 		case x.Kind == history.AppStream:
@@ -151,18 +160,23 @@ func New(h *history.History, gracePeriod time.Duration) *Run {
 	for _, all := range r.byKind {
 		slices.SortStableFunc(all, byTime)
 	}
-	for _, x := range slices.Concat(r.of(history.AppEnd), r.of(history.AppFull)) {
-		r.end, r.truncated = x.At, x.Kind == history.AppFull
+	// An explicit end overrides the time of the last record. AppFull comes last and so wins, because nothing is known
+	// after the recording stopped.
+	for _, x := range slices.Concat(r.records(history.AppEnd), r.records(history.AppFull)) {
+		r.end = x.At
+		r.truncated = x.Kind == history.AppFull
 	}
 	for _, f := range history.Faults(h) {
-		r.faults = append(r.faults, between(f.Decided, f.Until()))
-		r.unstable = append(r.unstable, between(f.Decided, f.Until()+semantics.AppAftermath))
+		began := f.Decided // when the harness decided to inject it
+		r.faults = append(r.faults, between(began, f.Until()))
+		r.unstablePeriods = append(r.unstablePeriods, between(began, f.Until()+semantics.AppAftermath))
 		// A fault on a single message is decided and takes effect at the same instant.
 		if f.InForce == f.Decided {
 			r.messageFaults = append(r.messageFaults, f)
 		}
 	}
-	r.faults, r.unstable = r.faults.Merged(), r.unstable.Merged()
+	r.faults = r.faults.Merged()
+	r.unstablePeriods = r.unstablePeriods.Merged()
 	r.findProcesses()
 	r.findDeliveries()
 	return r
@@ -170,9 +184,9 @@ func New(h *history.History, gracePeriod time.Duration) *Run {
 
 func byTime(a, b *traffic) int { return cmp.Compare(a.At, b.At) }
 
-// of returns the records of the given kinds, sorted by time. For a single kind the slice is shared, and
-// must not be modified.
-func (r *Run) of(kinds ...history.TrafficKind) (all []*traffic) {
+// records returns the traffic of the given kinds, sorted by time. For a single kind the slice is shared,
+// and must not be modified.
+func (r *Run) records(kinds ...history.TrafficKind) (all []*traffic) {
 	if len(kinds) == 1 {
 		return r.byKind[kinds[0]]
 	}
@@ -183,15 +197,17 @@ func (r *Run) of(kinds ...history.TrafficKind) (all []*traffic) {
 	return all
 }
 
+// findProcesses fills r.processes from the recorded starts and exits. It ignores exits from r.end on, which are
+// outside the checked part of the run.
 func (r *Run) findProcesses() {
-	for _, x := range r.of(history.AppStart, history.AppExit) {
+	for _, x := range r.records(history.AppStart, history.AppExit) {
 		if x.Kind == history.AppStart {
 			r.processes[x.Instance] = append(r.processes[x.Instance], &process{start: x.At, end: r.end})
 			continue
 		}
 		r.ensureProcess(x.Instance)
-		if l := r.processOf(x); x.At < r.end {
-			l.end, l.endedBy = x.At, x.By
+		if exited := r.processOf(x); x.At < r.end {
+			exited.end, exited.endedBy = x.At, x.By
 		}
 	}
 	for _, x := range r.history.Traffic {
@@ -209,46 +225,48 @@ func (r *Run) ensureProcess(instance string) {
 // processOf returns the process in which x happened. The instance of x must appear in the history.
 func (r *Run) processOf(x *traffic) *process {
 	processes := r.processes[x.Instance]
-	next, _ := slices.BinarySearchFunc(processes, x.At+1, func(l *process, t int64) int { return cmp.Compare(l.start, t) })
+	// Find the first process that started after x. The one before it is the process of x.
+	next, _ := slices.BinarySearchFunc(processes, x.At+1, func(p *process, t int64) int { return cmp.Compare(p.start, t) })
 	return processes[max(next-1, 0)]
 }
 
-// hadTime reports whether the time between from and to includes an uninterrupted fault-free grace
+// hadGracePeriod reports whether the time between from and to includes an uninterrupted fault-free grace
 // period. Checks call it before they blame the application for something that it has not done yet.
-func (r *Run) hadTime(from, to int64) bool {
+func (r *Run) hadGracePeriod(from, to int64) bool {
 	return from <= to && r.faults.LongestGap(between(from, to)) >= r.gracePeriod
 }
 
-// paused returns when each instance was frozen by a fault. Each span starts slowAck early, to cover
+// pauseSpans returns when each instance was frozen by a fault. Each span starts slowAckThreshold early, to cover
 // calls in flight, and is extended by after.
-func (r *Run) paused(after int64) spansBy {
-	times := spansBy{}
+func (r *Run) pauseSpans(after int64) spansByInstance {
+	times := spansByInstance{}
 	for _, f := range history.Faults(r.history) {
-		if f.Kind == "pause-app" && len(f.Nodes) == 1 {
-			times.add(f.Nodes[0], between(f.Decided-slowAck, f.Until()+after))
+		if f.Kind == "pause-app" && len(f.Nodes) == 1 { // for this fault, Nodes holds instances
+			times.add(f.Nodes[0], between(f.Decided-slowAckThreshold, f.Until()+after))
 		}
 	}
 	return times.merged()
 }
 
-// groups is a map that iterates in insertion order, so that a history always gives the same report.
-type groups[K comparable, V any] struct {
+// orderedMap is a map that iterates in insertion order, so that a history always gives the same report.
+type orderedMap[K comparable, V any] struct {
 	keys []K
 	by   map[K]*V
 }
 
-// at returns the value for k, and inserts a zero value if k is new.
-func (g *groups[K, V]) at(k K) *V {
+// getOrCreate returns the value for k, and inserts a zero value if k is new.
+func (g *orderedMap[K, V]) getOrCreate(k K) *V {
 	if g.by[k] == nil {
 		if g.by == nil {
 			g.by = map[K]*V{}
 		}
-		g.keys, g.by[k] = append(g.keys, k), new(V)
+		g.keys = append(g.keys, k)
+		g.by[k] = new(V)
 	}
 	return g.by[k]
 }
 
-func (g *groups[K, V]) all(yield func(K, *V) bool) {
+func (g *orderedMap[K, V]) all(yield func(K, *V) bool) {
 	for _, k := range g.keys {
 		if !yield(k, g.by[k]) {
 			return

@@ -14,6 +14,10 @@ import (
 // The history does not say which connection replaces which, so each new connection of a process makes
 // up for its oldest lost one. A connection that lasted less than a second while others stayed open need
 // not be replaced.
+//
+// The input is the traffic that a proxy between the application and NATS has recorded. An instance is one replica of
+// the application, and a process is one execution of an instance. A dial is a connection attempt that ended before the
+// login.
 
 // minFailedDials is how many dials in a row must fail, in a process that only ever tried one server, to
 // show that it knows no other server.
@@ -21,28 +25,33 @@ const minFailedDials = 3
 
 // connections tracks the connections of one process.
 type connections struct {
-	opened       map[int]int64 // open connection -> when it was opened
-	lost         []*traffic    // disconnects that no new connection has made up for
-	dials        []*traffic    // failed dials since the last connect
-	longestDials []*traffic    // the longest series of failed dials
-	nodes        groups[string, struct{}]
+	openedAt     map[int]int64                // open connection -> when it was opened
+	lost         []*traffic                   // disconnects that no new connection has made up for
+	dials        []*traffic                   // failed dials since the last connect
+	longestDials []*traffic                   // the longest series of failed dials
+	nodes        orderedMap[string, struct{}] // the set of nodes that the process has tried
 }
 
 func (l *connections) add(x *traffic) {
-	l.nodes.at(x.Node)
+	l.nodes.getOrCreate(x.Node) // adds the node to the set
 	switch x.Kind {
 	case history.AppConnect:
-		if l.opened == nil {
-			l.opened = map[int]int64{}
+		if l.openedAt == nil {
+			l.openedAt = map[int]int64{}
 		}
-		l.opened[x.Conn], l.lost, l.dials = x.At, l.lost[min(len(l.lost), 1):], nil
+		l.openedAt[x.Conn] = x.At
+		if len(l.lost) > 0 {
+			l.lost = l.lost[1:] // this connection replaces the oldest lost one
+		}
+		l.dials = nil
 	case history.AppDial:
 		if l.dials = append(l.dials, x); len(l.dials) > len(l.longestDials) {
 			l.longestDials = l.dials
 		}
 	case history.AppDisconnect:
-		lasting := x.At-l.opened[x.Conn] >= second
-		if delete(l.opened, x.Conn); x.By != history.ByApplication && (lasting || len(l.opened) == 0) {
+		lasting := x.At-l.openedAt[x.Conn] >= second
+		closedByApplication := x.By == history.ByApplication
+		if delete(l.openedAt, x.Conn); !closedByApplication && (lasting || len(l.openedAt) == 0) {
 			l.lost = append(l.lost, x)
 		}
 	}
@@ -51,32 +60,36 @@ func (l *connections) add(x *traffic) {
 // Connections finds clients that never reconnected, or that use only one server. servers is the number
 // of servers that each instance was given.
 func (r *Run) Connections(servers int) (rep Report) {
+	// A finding that is registered with proof fails the check, whereas a hint is only a warning. Braces hold the
+	// singular and the plural of the text.
 	gone := rep.proof("never-reconnected", "Connections that never came back", fixReconnect)
 	single := rep.proof("one-server", "Instances that know only one server", fixAllServers)
 	refused := rep.hint("server-error", "Errors that a server sent to the application", lookAtPermissions)
-	var all groups[*process, connections]
+	var all orderedMap[*process, connections]
 	broken := 0
-	for _, x := range r.of(history.AppDisconnect, history.AppDial, history.AppConnect) {
+	for _, x := range r.records(history.AppDisconnect, history.AppDial, history.AppConnect) {
 		if x.At <= r.end {
-			all.at(r.processOf(x)).add(x)
+			all.getOrCreate(r.processOf(x)).add(x)
 		}
 		if x.Kind == history.AppDisconnect && x.By != history.ByApplication {
 			broken++
 		}
 	}
-	for process, l := range all.all {
-		for _, x := range l.lost {
-			if process.endedBy == "" && r.hadTime(x.At, r.end) && !r.faults.Have(r.end) {
-				gone.addAt(placeOf(x), "%s %s", describeDisconnect(x), l.describeDials())
+	for process, conns := range all.all {
+		// A lost connection counts only if its process still runs at the end, had a fault-free grace period to reconnect,
+		// and no fault is active at the end.
+		for _, x := range conns.lost {
+			if process.endedBy == "" && r.hadGracePeriod(x.At, r.end) && !r.faults.Contain(r.end) {
+				gone.addAt(placeOf(x), "%s %s", describeDisconnect(x), conns.describeDials())
 			}
 		}
-		if servers > 1 && len(l.nodes.keys) == 1 && len(l.longestDials) >= minFailedDials {
-			x := l.longestDials[0]
+		if servers > 1 && len(conns.nodes.keys) == 1 && len(conns.longestDials) >= minFailedDials {
+			x := conns.longestDials[0]
 			single.addAt(placeOf(x), "%s dialled %s %d times in vain from %s on, and never one of the other %d servers.",
-				x.Instance, x.Node, len(l.longestDials), seconds(x.At), servers-1)
+				x.Instance, x.Node, len(conns.longestDials), seconds(x.At), servers-1)
 		}
 	}
-	for _, x := range r.of(history.AppError) {
+	for _, x := range r.records(history.AppError) {
 		timedOut := x.Text == "Stale Connection" || x.Text == "Authentication Timeout" // caused by faults
 		if x.By == history.ByServer && !isSlowConsumer(x) && !timedOut {
 			refused.addAt(placeOf(x), "%s to %s: %s", x.Node, x.Instance, x.Text)
@@ -102,33 +115,35 @@ func (l *connections) describeDials() string {
 
 func isSlowConsumer(x *traffic) bool { return strings.HasPrefix(x.Text, "Slow Consumer") }
 
-// Pace finds slow consumers. A client library drops messages after it has read them from the
+// SlowConsumers finds slow consumers. A client library drops messages after it has read them from the
 // connection, so only the application's log shows those drops. Errors during and shortly after a pause
 // of the instance are ignored.
-func (r *Run) Pace() (rep Report) {
+func (r *Run) SlowConsumers() (rep Report) {
 	dropped := rep.proof("slow-consumer", "Times that messages were dropped, because the application was too slow",
 		fixSlowConsumer)
 	behind := rep.hint("falls-behind", "Signs that the application does not keep up", fixBacklog)
-	paused := r.paused(semantics.AppAftermath)
-	for _, x := range r.of(history.AppError, history.AppLog) {
+	paused := r.pauseSpans(semantics.AppAftermath)
+	for _, x := range r.records(history.AppError, history.AppLog) {
 		switch {
-		case paused[x.Instance].Have(x.At):
+		case paused[x.Instance].Contain(x.At): // a frozen process falls behind through no fault of its own
 		case x.Kind == history.AppLog && history.LogsSlowConsumer(x.Text):
 			dropped.add(x.At, "%s logged: %s", x.Instance, x.Text)
-		case x.Kind == history.AppLog:
+		case x.Kind == history.AppLog: // any other log line
 		case isSlowConsumer(x):
 			dropped.add(x.At, "%s closed the connection of %s: %s.", x.Node, x.Instance, x.Text)
-		case x.By == history.ByHarness:
+		case x.By == history.ByHarness: // the proxy reported the error, not a server
 			behind.addAt(placeOf(x), "%s: %s.", x.Instance, x.Text)
 		}
 	}
+	// Warn of a durable consumer whose oldest undelivered message is much older than its last delivery. The
+	// threshold is nats-server's default ack_wait of 30 seconds.
 	for _, rd := range r.readers().all {
 		if first := rd.missed.first; rd.durable && first != nil && rd.last.At-first.At > defaultAckWait {
 			behind.addAt(placeOf(rd.last), "%s is %s behind at the end: %d messages wait.", rd, seconds(rd.last.At-first.At),
 				rd.missed.count)
 		}
 	}
-	rep.Examined = len(r.of(history.AppDeliver))
+	rep.Examined = len(r.records(history.AppDeliver))
 	rep.Summary = fmt.Sprintf("%d messages were delivered. Neither a server nor the log tells of a slow consumer.",
 		rep.Examined)
 	return rep

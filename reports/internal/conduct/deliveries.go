@@ -9,6 +9,10 @@ import (
 
 // This file pairs each consumer delivery with the application's response, and checks that handlers
 // respond within the consumer's ack wait.
+//
+// The input is the traffic that a proxy recorded between NATS and the instances (replicas) of the user's
+// application, while faults were injected. Faults slow every handler down, so the hard part is not to blame the
+// application for an unstable period: a fault and a fixed time after it. Times are in nanoseconds.
 
 // defaultAckWait is nats-server's default ack_wait.
 const defaultAckWait = 30 * second
@@ -16,10 +20,10 @@ const defaultAckWait = 30 * second
 // A delivery is one delivery of a message by a consumer, with the application's response.
 type delivery struct {
 	*traffic
-	answer     *traffic  // its ack, nak or term; nil for none
-	silence    span      // the longest wait for the next response, including in-progress acks
-	lastActive int64     // the time of the last response, or else of the arrival
-	prev, next *delivery // adjacent deliveries of the same message, or nil
+	answer         *traffic  // its ack, nak or term, or nil; answer.Fault names a fault that dropped it
+	longestSilence span      // the longest wait for the next response, including in-progress acks
+	lastActiveAt   int64     // the time of the last response, or else of the arrival
+	prev, next     *delivery // adjacent deliveries of the same message, or nil
 }
 
 func (d *delivery) String() string { return fmt.Sprintf("%s #%d", d.Stream, d.Seq) }
@@ -31,11 +35,11 @@ func (d *delivery) settled() bool {
 	return (d.answeredWith(history.SaidAck) || d.answeredWith(history.SaidTerm)) && d.answer.Fault == ""
 }
 
-// held returns when the application may have been working on the delivery. Without an answer, the work
+// heldSpan returns when the application may have been working on the delivery. Without an answer, the work
 // is assumed to end defaultAckWait after the last activity.
-func (d *delivery) held() span {
+func (d *delivery) heldSpan() span {
 	if d.answer == nil {
-		return between(d.At, d.lastActive+defaultAckWait)
+		return between(d.At, d.lastActiveAt+defaultAckWait)
 	}
 	return between(d.At, d.answer.At)
 }
@@ -48,22 +52,23 @@ func (r *Run) findDeliveries() {
 		seq uint64
 	}
 	latest := map[message]*delivery{}
-	for _, x := range r.of(history.AppDeliver, history.AppAck) {
+	for _, x := range r.records(history.AppDeliver, history.AppAck) {
 		m := message{consumerOf(x), x.Seq}
 		switch d := latest[m]; {
-		case x.Consumer == "":
+		case x.Consumer == "": // core NATS has no acks
 		case x.Kind == history.AppAck:
 			d.noteResponse(x)
 		default:
-			latest[m] = &delivery{traffic: x, lastActive: x.At}
-			if r.deliveries = append(r.deliveries, latest[m]); d != nil && d.Digest == x.Digest {
+			latest[m] = &delivery{traffic: x, lastActiveAt: x.At}
+			r.deliveries = append(r.deliveries, latest[m])
+			if d != nil && d.Digest == x.Digest {
 				d.next, latest[m].prev = latest[m], d
 			}
 		}
 	}
 	r.acksInFaults = map[*traffic]*traffic{}
 	for _, d := range r.deliveries {
-		if d.answer != nil && r.faults.Have(d.answer.At) {
+		if d.answer != nil && r.faults.Contain(d.answer.At) {
 			r.acksInFaults[d.traffic] = d.answer
 		}
 	}
@@ -78,10 +83,11 @@ func (d *delivery) noteResponse(x *traffic) {
 	if d == nil {
 		return
 	}
-	if x.At-d.lastActive > d.silence.To-d.silence.From {
-		d.silence = between(d.lastActive, x.At)
+	if x.At-d.lastActiveAt > d.longestSilence.To-d.longestSilence.From {
+		d.longestSilence = between(d.lastActiveAt, x.At)
 	}
-	if d.lastActive = x.At; x.Text != history.SaidProgress {
+	d.lastActiveAt = x.At
+	if x.Text != history.SaidProgress {
 		d.answer = x
 	}
 }
@@ -99,35 +105,38 @@ func (r *Run) ackWait(c consumer) int64 {
 // nearly all of the consumer's deliveries are slow. It must also have been redelivered before its ack.
 // A delivery that overlaps an unstable period, and is too slow even without that time, is a warning.
 func (r *Run) AckWait() (rep Report) {
+	// A proof fails the check, and a hint is only a warning.
 	redelivered := rep.proof("ack-wait-exceeded", "Messages delivered again because their work took longer than AckWait",
 		fixAckWait)
 	late := rep.hint("ack-late", "Messages acknowledged after AckWait had passed", fixAckWait)
-	var all groups[consumer, struct {
+	var byConsumer orderedMap[consumer, struct {
 		acked int
 		slow  []*delivery
 	}]
 	for _, d := range r.deliveries {
 		if wait := r.ackWait(consumerOf(d.traffic)); wait > 0 && d.answeredWith(history.SaidAck) {
 			rep.Examined++
-			c := all.at(consumerOf(d.traffic))
-			if c.acked++; d.silence.To-d.silence.From > wait {
+			c := byConsumer.getOrCreate(consumerOf(d.traffic))
+			c.acked++
+			if d.longestSilence.To-d.longestSilence.From > wait {
 				c.slow = append(c.slow, d)
 			}
 		}
 	}
 	publishWaits := r.publishWaits()
-	for name, c := range all.all {
-		always, wait := len(c.slow) > 1 && nearlyAll(len(c.slow), c.acked), r.ackWait(name)
+	for name, c := range byConsumer.all {
+		always := len(c.slow) > 1 && nearlyAll(len(c.slow), c.acked) // too regular for faults to explain
+		wait := r.ackWait(name)
 		for _, d := range c.slow {
 			text := fmt.Sprintf("%s held %s for %s without a word; the AckWait of %s is %s.", d.Instance, d,
-				seconds(d.silence.To-d.silence.From), name, seconds(wait))
+				seconds(d.longestSilence.To-d.longestSilence.From), name, seconds(wait))
 			switch {
-			case !always && publishWaits[d.Instance].Overlap(d.silence):
-			case !always && r.unstable.Overlap(d.silence):
-				if r.unstable.Outside(d.silence.From, d.silence.To) > wait {
+			case !always && publishWaits[d.Instance].Overlap(d.longestSilence): // the handler may have been waiting for NATS
+			case !always && r.unstablePeriods.Overlap(d.longestSilence):
+				if r.unstablePeriods.UncoveredTime(d.longestSilence.From, d.longestSilence.To) > wait {
 					late.addAt(placeOf(d.answer), "%s", text)
 				}
-			case d.next != nil && d.next.At < d.answer.At:
+			case d.next != nil && d.next.At < d.answer.At: // redelivered before the ack
 				redelivered.addAt(placeOf(d.next.traffic), "%s %s got it again at %s.", text, d.next.Instance, seconds(d.next.At))
 			default:
 				late.addAt(placeOf(d.answer), "%s", text)
@@ -141,11 +150,15 @@ func (r *Run) AckWait() (rep Report) {
 
 // publishWaits returns when each instance was waiting for a slow or failed publish. A cluster may be
 // slow long after a fault.
-func (r *Run) publishWaits() spansBy {
-	times, streamOf := spansBy{}, r.streamFinder()
-	for _, x := range r.of(history.AppPublish) {
+func (r *Run) publishWaits() spansByInstance {
+	times := spansByInstance{}
+	streamOf := r.streamFinder()
+	for _, x := range r.records(history.AppPublish) {
+		// A stream's refusal is a normal answer to a conditional publish, such as one that expects a last sequence.
 		answered := confirmed(x) || x.Conditional && x.Stream != ""
-		if x.Reply && (!answered || x.Done-x.At > semantics.AppKeptWaiting) && streamOf(x) != "" {
+		slow := x.Done-x.At > semantics.AppKeptWaiting
+		wantsAck := x.Reply
+		if wantsAck && (!answered || slow) && streamOf(x) != "" {
 			times.add(x.Instance, between(x.At, max(x.At, x.Done)))
 		}
 	}
@@ -155,12 +168,17 @@ func (r *Run) publishWaits() spansBy {
 // nearlyAll reports whether some is at least 90% of all.
 func nearlyAll(some, all int) bool { return 10*some >= 9*all }
 
-// Redeliveries counts the messages whose response a fault dropped, and whose redelivery was still due
+// DueRedeliveries counts the messages whose response a fault dropped, and whose redelivery was still due
 // when the history ended. How the application handles them is not known yet.
-func (r *Run) Redeliveries() (due int) {
+func (r *Run) DueRedeliveries() (due int) {
 	for _, d := range r.deliveries {
-		if d.next == nil && d.answer != nil && d.answer.Fault != "" &&
-			r.end < d.At+max(r.ackWait(consumerOf(d.traffic)), defaultAckWait)+semantics.AppAftermath {
+		responseDropped := d.answer != nil && d.answer.Fault != ""
+		if d.next != nil || !responseDropped {
+			continue
+		}
+		ackWait := max(r.ackWait(consumerOf(d.traffic)), defaultAckWait)
+		// AppAftermath allows for the elections and reconnects that follow the fault.
+		if r.end < d.At+ackWait+semantics.AppAftermath {
 			due++
 		}
 	}

@@ -49,7 +49,7 @@
 // The checks assume that all of the application's NATS traffic passes the tap, that the history has
 // every fault, and that equal digests mean equal content. Most use the last recorded configuration
 // of a stream or consumer for the whole run. "Proven" is relative to these assumptions and to
-// heuristics such as subject families and the thresholds slowAck and minPattern.
+// heuristics such as subject families and the thresholds slowAckThreshold and minOccurrences.
 //
 // # What is not checked
 //

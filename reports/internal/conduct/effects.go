@@ -10,28 +10,28 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// This file checks a rule, such as "each message on orders.new leads to one on invoices.new with the
-// same order number".
+// This file checks a rule that the user states about their application, such as "each message on orders.new (a cause)
+// leads to one on invoices.new (its effect) with the same order number (the key)". The input is the traffic that a
+// proxy recorded between the application and NATS, and the read-back, a final read of the streams.
 //
-// Causes and effects are grouped into a chain by the value of the rule's key. An effect counts as
-// repeated only if more effects certainly happened than there were causes. It counts as forgotten only
-// if the cause was acked, no effect can have happened, no later stage of a pipeline is still working on
-// it, and the grace period has passed. An effect whose publish has an unknown outcome therefore counts
-// neither way, unless a delivery or the read-back resolves it.
+// Causes and effects are grouped into a chain by the value of the rule's key. An effect counts as repeated only if more
+// effects certainly happened than there were causes. It counts as forgotten only if the cause was acked, no effect can
+// have happened, no later stage of a pipeline is still working on it, and the grace period has passed. An effect whose
+// publish has an unknown outcome therefore counts neither way, unless a delivery or the read-back resolves it.
 //
-// skipped.go covers causes that were stored but never finished, and abandoned.go covers readers that the
-// application stopped.
+// skipped.go covers causes that were stored but never finished, and abandoned.go covers readers that the application
+// stopped.
 
 // A chain holds the causes and effects that share one value of a rule's key.
 type chain struct {
-	causes      groups[string, struct{}]
-	first       *traffic   // the first delivery of a cause; nil if none was delivered
-	stored      []*traffic // one record for each stream sequence that holds a cause
-	needNoAck   []*traffic // the deliveries by core NATS, and by consumers without acks
-	deliveries  []*delivery
-	effects     groups[string, *traffic] // the effects that certainly happened, by identity
-	firstEffect *traffic                 // the first publish of an effect
-	uncertain   bool                     // a further effect may have happened
+	causes            orderedMap[string, struct{}] // the set of distinct causes that were delivered
+	first             *traffic                     // the first delivery of a cause; nil if none was delivered
+	stored            []*traffic                   // one record for each stream sequence that holds a cause
+	acklessDeliveries []*traffic                   // the deliveries by core NATS, and by consumers without acks
+	deliveries        []*delivery
+	effects           orderedMap[string, *traffic] // the effects that certainly happened, by [effectKey]
+	firstEffect       *traffic                     // the first publish of an effect
+	uncertain         bool                         // a further effect may have happened
 }
 
 // keyOf reports whether the subject of x matches filter, and returns the value of its key by, or "".
@@ -44,6 +44,7 @@ func (e *effects) keyOf(x *traffic, filter, by string) (value string, matches bo
 		value = x.Keys[i].Value
 	}
 	const payload = "payload"
+	// By locates the key in a cause, and As in an effect if that differs.
 	meetsPayload := e.rule.By == payload || e.rule.As == payload
 	if meetsPayload && by != payload && value != "" {
 		digest := fnv.New64a()
@@ -56,11 +57,11 @@ func (e *effects) keyOf(x *traffic, filter, by string) (value string, matches bo
 // effects holds the state for checking one rule.
 type effects struct {
 	*Run
-	rule       history.Rule
-	chains     groups[string, chain]
-	reached    groups[consumer, uint64] // the highest sequence of a cause that each consumer delivered
-	unfinished map[string]bool          // unsettled messages, keyed by [place]
-	received   int                      // the number of chains with a delivery
+	rule            history.Rule
+	chains          orderedMap[string, chain]
+	highestCauseSeq orderedMap[consumer, uint64] // the highest sequence of a cause that each consumer delivered
+	unfinished      map[string]bool              // messages that are neither acked nor terminated, keyed by [streamSeqKey]
+	received        int                          // the number of chains with a delivery
 	// Messages on the rule's subjects that lack its key.
 	keylessCauses, keylessEffects int
 }
@@ -68,6 +69,7 @@ type effects struct {
 // Effects checks a rule: each cause that the application acks has one effect, and the application skips
 // no cause that a stream has stored.
 func (r *Run) Effects(rule history.Rule, readBack ReadBack) (rep Report) {
+	// Register the kinds of mistakes. A proof fails the check, and a hint is only a warning.
 	forgotten := rep.proof("acked-without-work", "Messages acknowledged although their work was not done",
 		fixAckAfterResult)
 	skipped := rep.proof("message-skipped", "Stored messages that the application skipped", fixKeepConsumer)
@@ -83,39 +85,42 @@ func (r *Run) Effects(rule history.Rule, readBack ReadBack) (rep Report) {
 	e.findStored()
 	e.findEffects()
 	skips := e.newSkipFinder(readBack)
-	lag := e.longestLag()
+	lag := e.longestLag() // only for the evidence of a forgotten effect
 	done, undelivered := 0, 0
 	for value, c := range e.chains.all {
-		name, have := fmt.Sprintf("%s (%s %s)", c.subject(), rule.By, value), len(c.effects.keys)
-		acked := e.finished(c)
+		name := fmt.Sprintf("%s (%s %s)", c.subject(), rule.By, value)
+		effectCount := len(c.effects.keys)
+		acked := e.finishingDelivery(c)
+		// A cause can have been skipped only if it has no effect, and none can still be on its way.
 		var s *skip
-		if have == 0 && !c.uncertain && (acked == nil || !e.passedOn(acked)) {
+		if effectCount == 0 && !c.uncertain && (acked == nil || !e.awaitsLaterStage(acked)) {
 			s = skips.find(c)
 		}
-		if c.first == nil && s == nil && have == 0 {
+		if c.first == nil && s == nil && effectCount == 0 {
 			undelivered++
 			continue
 		}
 		rep.Examined++
-		done += min(have, 1)
+		done += min(effectCount, 1)
 		switch {
-		case s != nil && s.doubt == "":
+		case s != nil && s.whyUnproven == "": // a proven skip
 			skipped.addEvidence(skips.evidence(s, name))
-		case s != nil && acked == nil:
+		case s != nil && acked == nil: // a skip that the stream or the server may have caused
 			unread.addEvidence(skips.evidence(s, name))
-		case c.first == nil:
-		case have > len(c.causes.keys) && !rule.OrMore:
-			last := *c.effects.at(c.effects.keys[have-1])
-			r.addForMessage(repeated, placeOf(c.first).at(c.repeatedAt(last)), recordsOf(c.deliveries...),
-				"%s led to %d messages on %s. Deliveries of it: %d.", name, have, last.Subject, max(len(c.deliveries), 1))
-		case have > 0 && acked != nil && c.firstEffect != nil && c.firstEffect.Instance == acked.Instance &&
-			acked.answer.At < c.firstEffect.At:
+		case c.first == nil: // an effect without a recorded delivery; nothing to compare
+		case effectCount > len(c.causes.keys) && !rule.OrMore: // OrMore allows several effects per cause
+			last := *c.effects.getOrCreate(c.effects.keys[effectCount-1])
+			r.addForMessage(repeated, placeOf(c.first).withTime(c.repeatedAt(last)), recordsOf(c.deliveries...),
+				"%s led to %d messages on %s. Deliveries of it: %d.", name, effectCount, last.Subject, max(len(c.deliveries), 1))
+		case effectCount > 0 && c.ackedBeforeEffect(acked):
 			early.addAt(placeOf(acked.answer), "%s acknowledged %s, and published %s only %s later.", acked.Instance,
 				name, c.firstEffect.Subject, seconds(c.firstEffect.At-acked.answer.At))
-		case have > 0 || c.uncertain:
-		case acked != nil && r.hadTime(acked.answer.At, r.end) && !e.passedOn(acked):
-			forgotten.addEvidence(e.forgotten(c, acked, name, lag))
-		case acked == nil && r.hadTime(c.first.At+defaultAckWait, r.end):
+		case effectCount > 0 || c.uncertain: // the rule holds, or may hold
+		// The effect is missing. That counts only after a fault-free grace period (hadGracePeriod).
+		case acked != nil && r.hadGracePeriod(acked.answer.At, r.end) && !e.awaitsLaterStage(acked):
+			forgotten.addEvidence(e.missingEffectEvidence(c, acked, name, lag))
+		// The cause was never acked. Its grace period starts when a redelivery would be due by default.
+		case acked == nil && r.hadGracePeriod(c.first.At+defaultAckWait, r.end):
 			undone.addAt(placeOf(c.first), "%s got %s at %s. Nothing on %s followed.", c.first.Instance, name,
 				seconds(c.first.At), rule.LeadsTo)
 		}
@@ -123,7 +128,7 @@ func (r *Run) Effects(rule history.Rule, readBack ReadBack) (rep Report) {
 	for _, evidence := range e.abandonedReaders(skips) {
 		stopped.addEvidence(evidence)
 	}
-	if rep.Doubt = e.doubt(done); rep.Doubt != "" {
+	if rep.WhyInconclusive = e.whyInconclusive(done); rep.WhyInconclusive != "" {
 		rep.Findings = nil
 	}
 	rep.Summary = fmt.Sprintf("%d of %d messages had led to their effect by the end. None was acknowledged and forgotten.",
@@ -136,6 +141,15 @@ func (r *Run) Effects(rule history.Rule, readBack ReadBack) (rep Report) {
 			"pending, or no consumer selected them when they were stored.", undelivered)
 	}
 	return rep
+}
+
+// ackedBeforeEffect reports whether one instance acked the cause, and only then published its first
+// effect. A crash in between would lose the work. acked may be nil.
+func (c *chain) ackedBeforeEffect(acked *delivery) bool {
+	if acked == nil || c.firstEffect == nil {
+		return false
+	}
+	return c.firstEffect.Instance == acked.Instance && acked.answer.At < c.firstEffect.At
 }
 
 func (c *chain) subject() string {
@@ -154,10 +168,10 @@ func (c *chain) repeatedAt(effect *traffic) int64 {
 	return effect.At
 }
 
-// doubt returns why the rule does not seem to fit the traffic, or "". done is the number of chains with
+// whyInconclusive returns why the rule does not seem to fit the traffic, or "". done is the number of chains with
 // an effect. A mistyped rule makes the check inconclusive instead of failing it.
-func (e *effects) doubt(done int) string {
-	finished := func(value string) bool { return e.finished(e.chains.at(value)) != nil }
+func (e *effects) whyInconclusive(done int) string {
+	finished := func(value string) bool { return e.finishingDelivery(e.chains.getOrCreate(value)) != nil }
 	switch rule := e.rule; {
 	case e.received == 0 && e.keylessCauses == 0:
 		return fmt.Sprintf("The application received no message on %s.", rule.Each)
@@ -175,33 +189,43 @@ func (e *effects) doubt(done int) string {
 // findCauses creates the chains for the delivered causes. Redeliveries of a stream message are one
 // cause, whereas each core NATS delivery is a separate cause.
 func (e *effects) findCauses() {
-	for i, x := range e.of(history.AppDeliver) {
-		value, matches := e.keyOf(x, e.rule.Each, e.rule.By)
+	causeSubject, causeKey := e.rule.Each, e.rule.By
+	for i, x := range e.records(history.AppDeliver) {
+		value, matches := e.keyOf(x, causeSubject, causeKey)
 		if value == "" {
 			if matches {
 				e.keylessCauses++
 			}
 			continue
 		}
-		c := e.chains.at(value)
-		if c.first = cmp.Or(c.first, x); x.Stream == "" {
-			c.causes.at(strconv.Itoa(i))
+		c := e.chains.getOrCreate(value)
+		c.first = cmp.Or(c.first, x)
+		if x.Stream == "" {
+			c.causes.getOrCreate(strconv.Itoa(i))
 		} else {
-			c.causes.at(place(x))
+			c.causes.getOrCreate(streamSeqKey(x))
 		}
-		if e.ackWait(consumerOf(x)) == 0 {
-			c.needNoAck = append(c.needNoAck, x)
+		if e.ackWait(consumerOf(x)) == 0 { // no acks, or the consumer's configuration is unknown
+			c.acklessDeliveries = append(c.acklessDeliveries, x)
 		}
 	}
 	e.received = len(e.chains.keys)
 	for _, d := range e.deliveries {
+		// The message was not redelivered (d.next), and still awaits an ack or a term.
 		if d.next == nil && !d.settled() && e.ackWait(consumerOf(d.traffic)) > 0 {
-			e.unfinished[place(d.traffic)] = true
+			e.unfinished[streamSeqKey(d.traffic)] = true
 		}
-		if value, _ := e.keyOf(d.traffic, e.rule.Each, e.rule.By); value != "" &&
-			(d.answer != nil || e.consumers[consumerOf(d.traffic)] == nil || e.ackWait(consumerOf(d.traffic)) > 0) {
-			c, reached := e.chains.at(value), e.reached.at(consumerOf(d.traffic))
-			c.deliveries, *reached = append(c.deliveries, d), max(*reached, d.Seq)
+		value, _ := e.keyOf(d.traffic, causeSubject, causeKey)
+		if value == "" {
+			continue
+		}
+		consumer := consumerOf(d.traffic)
+		// Leave out only the unanswered deliveries of a consumer that is known to need no acks.
+		if d.answer != nil || e.consumers[consumer] == nil || e.ackWait(consumer) > 0 {
+			c := e.chains.getOrCreate(value)
+			c.deliveries = append(c.deliveries, d)
+			reached := e.highestCauseSeq.getOrCreate(consumer)
+			*reached = max(*reached, d.Seq)
 		}
 	}
 }
@@ -209,95 +233,100 @@ func (e *effects) findCauses() {
 // findStored adds the causes that streams have stored, whether or not they were delivered.
 func (e *effects) findStored() {
 	known := map[string]bool{}
-	for _, x := range e.of(history.AppPublish, history.AppDriven, history.AppStored) {
-		if value, _ := e.keyOf(x, e.rule.Each, e.rule.By); value != "" && x.Seq > 0 && !known[place(x)] {
-			known[place(x)] = true
-			c := e.chains.at(value)
+	for _, x := range e.records(history.AppPublish, history.AppDriven, history.AppStored) {
+		if value, _ := e.keyOf(x, e.rule.Each, e.rule.By); value != "" && x.Seq > 0 && !known[streamSeqKey(x)] {
+			known[streamSeqKey(x)] = true
+			c := e.chains.getOrCreate(value)
 			c.stored = append(c.stored, x)
 		}
 	}
 }
 
-// place returns a map key for the stream and sequence of x.
-func place(x *traffic) string { return x.Stream + " " + strconv.FormatUint(x.Seq, 10) }
+// streamSeqKey returns a map key for the stream and sequence of x.
+func streamSeqKey(x *traffic) string { return x.Stream + " " + strconv.FormatUint(x.Seq, 10) }
 
 // findEffects adds the effects to their chains. Publishes come first, so that deliveries and the
 // read-back count only for streams to which the application published effects.
 func (e *effects) findEffects() {
-	streamOf, homes := e.streamFinder(), map[string]bool{}
-	for i, x := range slices.Concat(e.of(history.AppPublish), e.of(history.AppDeliver), e.of(history.AppStored)) {
+	streamOf := e.streamFinder()
+	effectStreams := map[string]bool{}
+	all := slices.Concat(e.records(history.AppPublish), e.records(history.AppDeliver), e.records(history.AppStored))
+	for i, x := range all {
 		value, matches := e.keyOf(x, e.rule.LeadsTo, cmp.Or(e.rule.As, e.rule.By))
 		if matches && value == "" {
 			e.keylessEffects++
 		}
-		c, stream := e.chains.by[value], x.Stream
+		c := e.chains.by[value]
+		stream := x.Stream
 		if c == nil {
 			continue
 		}
 		if x.Kind == history.AppPublish {
 			stream = streamOf(x)
-			c.firstEffect, homes[stream] = cmp.Or(c.firstEffect, x), true
-		} else if stream == "" || !homes[stream] { // a core delivery, or a copy in another stream
+			c.firstEffect = cmp.Or(c.firstEffect, x)
+			effectStreams[stream] = true
+		} else if stream == "" || !effectStreams[stream] { // a core delivery, or a copy in another stream
 			continue
 		}
 		switch state := e.streams[stream]; {
-		case x.Outcome == history.Failed:
-		// No stream acked this publish. If the read-back is complete and the message was stored, it is
-		// counted through its own record.
+		case x.Outcome == history.Failed: // the publish certainly had no effect
+		// No stream acked this publish. If the stream has removed nothing and was read back completely (Whole), a
+		// stored message is counted through its own record.
 		case x.Seq == 0 && stream != "":
 			c.uncertain = c.uncertain || state == nil || !state.Whole
-		case x.Seq == 0 && x.Reply && x.Outcome == history.Unknown:
+		case x.Seq == 0 && x.Reply && x.Outcome == history.Unknown: // a core request without an answer
 			c.uncertain = true
 		default:
-			effect := c.effects.at(identity(x, i))
+			effect := c.effects.getOrCreate(effectKey(x, i))
 			*effect = cmp.Or(*effect, x)
 		}
 	}
 }
 
-// identity returns a key that is equal for all records of one effect. serial is used if nothing else
+// effectKey returns a key that is equal for all records of one effect. serial is used if nothing else
 // identifies x. An ID that was stored twice is one effect here, because [Run.Duplicates] checks that.
-func identity(x *traffic, serial int) string {
+func effectKey(x *traffic, serial int) string {
 	switch {
-	case inBucket(x):
+	case isBucketSubject(x): // all writes of one key count as one effect
 		return x.Subject
 	case x.MsgID != "":
 		return "id " + x.MsgID
 	case x.Seq > 0:
-		return place(x)
+		return streamSeqKey(x)
 	}
 	return strconv.Itoa(serial)
 }
 
-// finished returns the last acked delivery of a chain's causes. It returns nil if a cause is unsettled
+// finishingDelivery returns the last acked delivery of a chain's causes. It returns nil if a cause is unsettled
 // or was terminated, or if another durable consumer has yet to reach it.
-func (e *effects) finished(c *chain) (last *delivery) {
+func (e *effects) finishingDelivery(c *chain) (last *delivery) {
 	for _, d := range c.deliveries {
 		switch {
-		case d.next != nil:
+		case d.next != nil: // only the last delivery of a message counts
 		case !d.settled() || d.answeredWith(history.SaidTerm):
 			return nil
 		case last == nil || d.answer.At > last.answer.At:
 			last = d
 		}
 	}
-	for name, reached := range e.reached.all {
+	for name, reached := range e.highestCauseSeq.all {
 		state := e.consumers[name]
-		if last != nil && name.stream == last.Stream && *reached < last.Seq && state != nil && state.Durable &&
-			matchesAny(state.Subjects, last.Subject) {
+		behind := last != nil && name.stream == last.Stream && *reached < last.Seq
+		durable := state != nil && state.Durable
+		if behind && durable && matchesAny(state.Subjects, last.Subject) {
 			return nil
 		}
 	}
 	return last
 }
 
-// passedOn reports whether a later stage may still produce the effect: the instance published a message
+// awaitsLaterStage reports whether a later stage may still produce the effect: the instance published a message
 // while it held the cause, and a consumer has received that message but not settled it.
-func (e *effects) passedOn(cause *delivery) bool {
-	all := e.of(history.AppPublish)
+func (e *effects) awaitsLaterStage(cause *delivery) bool {
+	all := e.records(history.AppPublish)
 	from, _ := slices.BinarySearchFunc(all, cause.traffic, byTime)
 	to, _ := slices.BinarySearchFunc(all, cause.answer, byTime)
 	return slices.ContainsFunc(all[from:to], func(x *traffic) bool {
-		return x.Instance == cause.Instance && e.unfinished[place(x)] && !history.Matches(e.rule.Each, x.Subject)
+		return x.Instance == cause.Instance && e.unfinished[streamSeqKey(x)] && !history.Matches(e.rule.Each, x.Subject)
 	})
 }

@@ -9,25 +9,28 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// This file describes why an instance exited, for package cause. It decides no verdict; restarts.go
-// does that.
+// This file finds the probable reason why an instance (one replica of the user's application) exited by itself, so
+// that package cause can link the exit to a fault and suggest a fix. It decides no verdict; restarts.go does that.
+//
+// It reads the instance's records: its starts, exits, log lines and NATS traffic. In them it looks for a setback,
+// which is a failed publish or a lost connection that the process did not recover from.
 
 // An Exit describes an instance that exited by itself. The exits of a crash loop form a single Exit.
 type Exit struct {
 	Evidence
-	Back    int64    // when the instance worked again, or math.MaxInt64
-	Output  []string // the last lines that it logged
-	Setback Evidence // the failed publish or lost connection that it did not recover from, or zero
-	// LastAttempt is when the instance last tried the publish in Setback, or 0 if Setback is not a
+	RecoveredAt int64    // when the instance worked again, or math.MaxInt64
+	Output      []string // the last lines that it logged
+	Setback     Evidence // the failed publish or lost connection that it did not recover from, or zero
+	// LastAttemptAt is when the instance last tried the publish in Setback, or 0 if Setback is not a
 	// publish.
-	LastAttempt int64
-	// Disturbed is when a fault may have hit the instance, or 0 if nothing suggests that one did.
-	Disturbed int64
-	Fix       string
+	LastAttemptAt int64
+	// DisturbedAt is when a fault may have hit the instance, or 0 if nothing suggests that one did.
+	DisturbedAt int64
+	Fix         string // advice for the application's developer
 }
 
-// lastLines is the maximum length of Exit.Output.
-const lastLines = 5
+// maxOutputLines is the maximum length of Exit.Output.
+const maxOutputLines = 5
 
 // Exits returns the exits that an instance made by itself, sorted by time.
 func (r *Run) Exits(instance string) (all []Exit) {
@@ -38,52 +41,58 @@ func (r *Run) Exits(instance string) (all []Exit) {
 		}
 	}
 	slices.SortStableFunc(records, byTime)
-	started, back := 0, int64(0)
+	started := 0   // the index of the current process's start
+	var back int64 // when the instance recovered from its last exit; exits before then are a crash loop
 	for i, x := range records {
 		if x.Kind == history.AppStart {
 			started = i
 		}
 		if x.Kind == history.AppExit && x.By == history.ByApplication && x.At >= back {
-			e := r.exit(records[started:i], x, records[i+1:])
-			all, back = append(all, e), e.Back
+			e := r.newExit(records[started:i], x, records[i+1:])
+			all = append(all, e)
+			back = e.RecoveredAt
 		}
 	}
 	return all
 }
 
-// exit describes the exit x, given the records of its process and the later records of its instance.
-func (r *Run) exit(records []*traffic, x *traffic, later []*traffic) Exit {
-	e := Exit{Evidence: Evidence{Place: placeOf(x)}, Back: math.MaxInt64, Output: output(records),
+// newExit describes the exit x, given the records of its process and the later records of its instance.
+func (r *Run) newExit(records []*traffic, x *traffic, later []*traffic) Exit {
+	e := Exit{Evidence: Evidence{Place: placeOf(x)}, RecoveredAt: math.MaxInt64, Output: output(records),
 		Fix: lookAtExit}
-	then := "never worked again"
+	outcome := "never worked again"
 	if i := slices.IndexFunc(later, r.showsRecovery); i >= 0 {
-		e.Back, then = later[i].At, "was started again"
+		e.RecoveredAt = later[i].At
+		outcome = "was started again"
 	}
-	e.Text = fmt.Sprintf("%s, and %s.", describeExit(x), then)
+	e.Text = fmt.Sprintf("%s, and %s.", describeExit(x), outcome)
 
+	// workedAt is when the process last made progress.
 	workedAt := r.processOf(x).start
-	for _, y := range records {
-		if y.IsWork() && !unansweredAt(y, x.At) {
-			workedAt = y.At
+	for _, record := range records {
+		if record.IsWork() && !unansweredAt(record, x.At) {
+			workedAt = record.At
 		}
 	}
-	switch s := findSetback(records, workedAt, x.At); {
-	case s == nil:
-		if r.unstable.Have(x.At) && r.faults.Overlap(between(workedAt, x.At)) {
-			e.Disturbed = x.At
+	switch setback := findSetback(records, workedAt, x.At); {
+	case setback == nil: // suspect a fault only if the exit was close to one, with no work in between
+		if r.unstablePeriods.Contain(x.At) && r.faults.Overlap(between(workedAt, x.At)) {
+			e.DisturbedAt = x.At
 		}
-	case s.Kind == history.AppPublish:
-		e.Setback, e.Disturbed = Evidence{placeOf(s), describePublish(s)}, s.At
-		e.LastAttempt = lastAttempt(s, records)
-		if s.MsgID != "" { // without an id, an equal publish after the restart may be a new message
-			e.LastAttempt = max(e.LastAttempt, lastAttempt(s, later))
+	case setback.Kind == history.AppPublish:
+		e.Setback = Evidence{placeOf(setback), describePublish(setback)}
+		e.DisturbedAt = setback.At
+		e.LastAttemptAt = lastAttempt(setback, records)
+		if setback.MsgID != "" { // without an id, an equal publish after the restart may be a new message
+			e.LastAttemptAt = max(e.LastAttemptAt, lastAttempt(setback, later))
 		}
 		e.Fix = fixExitAtPublish
 	default:
-		e.Setback, e.Disturbed = Evidence{placeOf(s), describeDisconnect(s)}, s.At
+		e.Setback = Evidence{placeOf(setback), describeDisconnect(setback)}
+		e.DisturbedAt = setback.At
 		e.Fix = fixExitAtDisconnect
 	}
-	restarted := slices.ContainsFunc(later, func(y *traffic) bool { return y.Kind == history.AppStart })
+	restarted := slices.ContainsFunc(later, func(record *traffic) bool { return record.Kind == history.AppStart })
 	if e.Setback.At > 0 && !restarted {
 		e.Fix += " " + fixRestart
 	}
@@ -93,7 +102,7 @@ func (r *Run) exit(records []*traffic, x *traffic, later []*traffic) Exit {
 // lastAttempt returns the time of the last record that publishes the same message as x, or 0.
 func lastAttempt(x *traffic, records []*traffic) int64 {
 	for _, y := range slices.Backward(records) {
-		sameMessage := y.MsgID == x.MsgID && (x.MsgID != "" || payloadOf(y) == payloadOf(x))
+		sameMessage := y.MsgID == x.MsgID && (x.MsgID != "" || payloadDigest(y) == payloadDigest(x))
 		if y.Kind == history.AppPublish && y.Subject == x.Subject && sameMessage {
 			return y.At
 		}
@@ -110,10 +119,10 @@ func describeExit(x *traffic) string {
 // instance.
 func (r *Run) showsRecovery(x *traffic) bool {
 	switch x.Kind {
-	case history.AppStart:
+	case history.AppStart: // the new process outlived the period in which a fault can still have effects
 		return r.processOf(x).end-x.At >= semantics.AppAftermath
 	case history.AppAck:
-		return x.Text == history.SaidAck
+		return x.Text == history.SaidAck // as opposed to a nak, for example
 	case history.AppDeliver:
 		return false
 	}
@@ -126,7 +135,7 @@ func output(records []*traffic) (lines []string) {
 			lines = append(lines, x.Text)
 		}
 	}
-	return lines[max(0, len(lines)-lastLines):]
+	return lines[max(0, len(lines)-maxOutputLines):]
 }
 
 // unansweredAt reports whether x is a publish that asked for a reply, and that the application had not
@@ -135,33 +144,37 @@ func unansweredAt(x *traffic, at int64) bool {
 	if x.Kind != history.AppPublish || !x.Reply {
 		return false
 	}
+	// The publish failed, a fault dropped it or its reply, or the reply came (x.Done) too late.
 	return !x.IsWork() || x.Fault != "" || x.Done > at
 }
 
 // findSetback returns the likely reason for an exit at end: the first failed publish or lost connection
 // since the process last completed work, at workedAt. Failing that, it returns a recent failed publish
 // that was never retried successfully, or nil.
+//
+// It walks backwards, so first ends up as the earliest match, and a retry is seen before the attempt that failed.
 func findSetback(records []*traffic, workedAt, end int64) *traffic {
 	var first, givenUp *traffic
-	repeated, recovered := map[content]bool{}, false
+	succeededLater := map[content]bool{}
+	recovered := false
 	for _, x := range slices.Backward(records) {
 		recent := end-x.At <= semantics.AppAftermath
-		message := content{subject: x.Subject, key: x.MsgID, digest: payloadOf(x)}
-		inFlight := x.Outcome != history.Failed && x.Fault == "" && end-x.At < slowAck
+		message := content{subject: x.Subject, key: x.MsgID, digest: payloadDigest(x)}
+		inFlight := x.Outcome != history.Failed && x.Fault == "" && end-x.At < slowAckThreshold
 		switch {
 		case x.Kind == history.AppConnect:
-			recovered = !recent
+			recovered = !recent // a connection from long before the exit makes up for earlier disconnects
 		case x.Kind == history.AppDisconnect:
 			if x.By != history.ByApplication && x.At >= workedAt && !recovered {
 				first = x
 			}
 		case x.Kind != history.AppPublish:
 		case !unansweredAt(x, end):
-			repeated[message] = true
+			succeededLater[message] = true
 		case inFlight: // the exit cut it short
 		case x.At >= workedAt:
 			first = x
-		case recent && givenUp == nil && !repeated[message]:
+		case recent && givenUp == nil && !succeededLater[message]:
 			givenUp = x
 		}
 	}

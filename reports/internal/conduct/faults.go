@@ -7,23 +7,26 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// This file relates faults to the messages and instances that they hit.
+// This file relates injected faults to the messages and instances (replicas of the application) that they hit, so
+// that a finding about the application's behaviour can name the fault that provoked it.
 
 // addForMessage adds evidence about the message that has the given records. Reports name the fault that
 // was active at the time of the evidence. So if a fault hit one of the records or its ack, the evidence
 // takes that fault's time and mentions it.
-func (r *Run) addForMessage(f *Finding, p Place, records []*traffic, format string, args ...any) {
+func (r *Run) addForMessage(finding *Finding, place Place, records []*traffic, format string, args ...any) {
 	struck := ""
 	for _, fault := range r.messageFaults {
-		if slices.ContainsFunc(records, func(x *traffic) bool {
-			ack := r.acksInFaults[x]
-			return slices.Contains(fault.Nodes, x.Instance) && (x.At == fault.Decided || ack != nil && ack.At == fault.Decided)
+		// A fault on a single message, such as a dropped ack, begins at exactly the time of that message's record.
+		began, victims := fault.Decided, fault.Nodes
+		if slices.ContainsFunc(records, func(record *traffic) bool {
+			ack := r.acksInFaults[record]
+			return slices.Contains(victims, record.Instance) && (record.At == began || ack != nil && ack.At == began)
 		}) {
-			p.At, struck = fault.Decided, fmt.Sprintf(" The fault: %s struck this message at %s.", fault.Kind,
-				seconds(fault.Decided))
+			place.At = began
+			struck = fmt.Sprintf(" The fault: %s struck this message at %s.", fault.Kind, seconds(began))
 		}
 	}
-	f.addAt(p, "%s%s", fmt.Sprintf(format, args...), struck)
+	finding.addAt(place, "%s%s", fmt.Sprintf(format, args...), struck)
 }
 
 func recordsOf(deliveries ...*delivery) (all []*traffic) {
@@ -33,17 +36,19 @@ func recordsOf(deliveries ...*delivery) (all []*traffic) {
 	return all
 }
 
-// faultTimesFor returns the times of the faults that affect an instance, each extended by after.
+// faultTimesFor returns the periods of the faults that affect an instance, each extended by after nanoseconds.
 func (r *Run) faultTimesFor(instance string, after int64) (times spans) {
 	for _, f := range history.Faults(r.history) {
 		if r.affects(f, instance) {
-			times = append(times, between(f.Decided, f.Until()+after))
+			began := f.Decided
+			times = append(times, between(began, f.Until()+after))
 		}
 	}
 	return times.Merged()
 }
 
-// affects reports whether a fault was injected into the given instance or into the cluster.
+// affects reports whether a fault was injected into the given instance or into the cluster, and was not a no-op. A
+// fault's Nodes may name servers or instances.
 func (r *Run) affects(f history.FaultRun, instance string) bool {
 	isInstance := func(name string) bool { return r.processes[name] != nil }
 	onOthers := slices.ContainsFunc(f.Nodes, isInstance) && !slices.Contains(f.Nodes, instance)

@@ -11,38 +11,50 @@ import (
 // For example, a producer numbers its messages with a counter, restarts, and counts from 1 again. The
 // stream acks the new messages as duplicates and discards them. Conversely, a worker that gives each
 // result a random ID stores a second result when its input is redelivered.
+//
+// A proxy between the application and NATS records each publish attempt, and a message here is all attempts with one
+// Nats-Msg-Id. Two things identify a message better than its payload, if it has them: the unique values of the
+// requests that the test sent to the application, and the keys by which the user's rules link inputs to results.
 
 // findIDCollisions finds new messages that a stream discarded as duplicates. A different payload alone
 // is only a warning, since a retry may have a new timestamp. A collision is proven by a different
 // request value or key, or by a process that reuses a series of another process's IDs. Both series must
 // span two seconds, which a burst of retries after a restart would not.
 func (df duplicateFinder) findIDCollisions(rep *Report, messages []*message) {
+	// A proof fails the check, and a hint is only a warning.
 	proven := rep.proof("id-collision", "New messages discarded, because an earlier one had their id", fixUniqueID)
 	likely := rep.hint("id-with-other-content", "Messages discarded as duplicates, although their content differs",
 		fixUniqueID)
 	type collision struct{ first, later *traffic }
-	var byProcess groups[*process, []collision]
+	var byProcess orderedMap[*process, []collision]
 	for _, m := range messages {
-		for i, x := range m.attempts[1:] {
-			if !x.Duplicate || !differs(m.traffic, x) || m.attempts[i].Duplicate && !differs(m.attempts[i], x) {
+		for i, attempt := range m.attempts[1:] { // m.attempts[i] is the previous attempt
+			discarded := attempt.Duplicate // according to the stream's ack
+			if !discarded || !differs(m.traffic, attempt) {
 				continue
 			}
-			if df.isNewMessage(m.traffic, m.attempts[i], x) {
-				all := byProcess.at(df.processOf(x))
-				*all = append(*all, collision{m.traffic, x})
+			if prev := m.attempts[i]; prev.Duplicate && !differs(prev, attempt) {
+				continue // a retry of the previous attempt, which was discarded too
+			}
+			if df.isNewMessage(m.traffic, m.attempts[i], attempt) {
+				all := byProcess.getOrCreate(df.processOf(attempt))
+				*all = append(*all, collision{m.traffic, attempt})
 			}
 		}
 	}
 	for process, all := range byProcess.all {
 		first, last := (*all)[0], (*all)[len(*all)-1]
-		counts := len(*all) >= minPattern && df.processOf(first.first) != process &&
-			min(last.first.At-first.first.At, last.later.At-first.later.At) >= 2*second
+		originalsSpan := last.first.At - first.first.At
+		reusesSpan := last.later.At - first.later.At
+		reusesSeries := len(*all) >= minOccurrences && df.processOf(first.first) != process &&
+			min(originalsSpan, reusesSpan) >= 2*second
 		for _, c := range *all {
-			f := likely
-			if _, known := sameCause(c.first, c.later); known || counts {
-				f = proven
+			finding := likely
+			if _, known := sameCause(c.first, c.later); known || reusesSeries { // if known, isNewMessage found them different
+				finding = proven
 			}
-			f.addAt(placeOf(c.later), "%s published %s at %s. %s discarded it: #%d has the id %q, and other content.",
+			finding.addAt(placeOf(c.later),
+				"%s published %s at %s. %s discarded it: #%d has the id %q, and other content.",
 				c.later.Instance, label(c.later), seconds(c.later.At), c.later.Stream, c.later.Seq, c.later.MsgID)
 		}
 	}
@@ -55,10 +67,13 @@ func (df duplicateFinder) isNewMessage(first, previous, x *traffic) bool {
 	if same, known := sameCause(first, x); known {
 		return !same
 	}
+	// x is new unless something, such as a retry or a redelivery, explains it as a repeat by the same process.
 	return why == intentional || why == otherProcess
 }
 
-func differs(a, b *traffic) bool { return a.Subject != b.Subject || payloadOf(a) != payloadOf(b) }
+func differs(a, b *traffic) bool {
+	return a.Subject != b.Subject || payloadDigest(a) != payloadDigest(b)
+}
 
 // sameCause compares two messages by their request values, or else by their rule keys. known is false
 // if they cannot be compared by either.
@@ -75,27 +90,38 @@ func sameCause(a, b *traffic) (same, known bool) {
 // findSurplusResults warns of subject families that get one result per delivery instead of one per
 // message. It compares totals, because deliveries overlap and the time of a publish does not identify
 // its cause.
+//
+// A subject family is a subject with its IDs replaced by "*". For example, a consumer delivers 100 orders and
+// redelivers 3, and 103 different invoices are stored.
 func (df duplicateFinder) findSurplusResults(rep *Report, messages []*message) {
-	var results groups[string, []*traffic]
+	var results orderedMap[string, []*traffic]
 	for _, m := range messages {
+		// Count each stored content once. Messages with a rule key are left to the rule.
 		if len(m.seqs) > 0 && len(m.Keys) == 0 && m == m.equalMessages.messages[0] {
-			all := results.at(m.Family())
+			all := results.getOrCreate(m.Family())
 			*all = append(*all, m.traffic)
 		}
 	}
 	for _, deliveries := range byConsumer(df.deliveries).all {
-		again := slices.DeleteFunc(slices.Clone(*deliveries), func(d *delivery) bool { return d.prev == nil })
+		redeliveries := slices.DeleteFunc(slices.Clone(*deliveries), func(d *delivery) bool { return d.prev == nil })
 		for family, stored := range results.all {
-			if extra := len(*stored) - len(*deliveries) + len(again); extra < 1 || extra > len(again) ||
-				family == again[0].Family() || !nearlyAll(countPublishing(*deliveries, *stored), len(*deliveries)) {
+			firstDeliveries := len(*deliveries) - len(redeliveries)
+			surplus := len(*stored) - firstDeliveries
+			// Redeliveries must be able to account for the whole surplus.
+			if surplus < 1 || surplus > len(redeliveries) {
 				continue
 			}
-			f := rep.hint("result-for-each-delivery", "Messages that stored a new result with each delivery",
+			// The family must look like this consumer's output: another subject, published during nearly every delivery.
+			if family == redeliveries[0].Family() ||
+				!nearlyAll(countPublishing(*deliveries, *stored), len(*deliveries)) {
+				continue
+			}
+			finding := rep.hint("result-for-each-delivery", "Messages that stored a new result with each delivery",
 				fmt.Sprintf("%s %s follows: [{each: %q, leads_to: %q, by: FIELD}]",
-					fixRedelivery, fixAddRule, again[0].Family(), family))
-			for _, d := range again {
+					fixRedelivery, fixAddRule, redeliveries[0].Family(), family))
+			for _, d := range redeliveries {
 				if countPublishing([]*delivery{d.prev, d}, *stored) == 2 {
-					df.addForMessage(f, placeOf(d.traffic), recordsOf(d.prev),
+					df.addForMessage(finding, placeOf(d.traffic), recordsOf(d.prev),
 						"%s got %s a second time at %s, and stored a new message on %s both times.",
 						d.Instance, d, seconds(d.At), family)
 				}
@@ -104,10 +130,10 @@ func (df duplicateFinder) findSurplusResults(rep *Report, messages []*message) {
 	}
 }
 
-func byConsumer(all []*delivery) *groups[consumer, []*delivery] {
-	by := &groups[consumer, []*delivery]{}
+func byConsumer(all []*delivery) *orderedMap[consumer, []*delivery] {
+	by := &orderedMap[consumer, []*delivery]{}
 	for _, d := range all {
-		deliveries := by.at(consumerOf(d.traffic))
+		deliveries := by.getOrCreate(consumerOf(d.traffic))
 		*deliveries = append(*deliveries, d)
 	}
 	return by
@@ -118,7 +144,7 @@ func byConsumer(all []*delivery) *groups[consumer, []*delivery] {
 func countPublishing(deliveries []*delivery, publishes []*traffic) (n int) {
 	for _, d := range deliveries {
 		from, _ := slices.BinarySearchFunc(publishes, d.traffic, byTime)
-		to, _ := slices.BinarySearchFunc(publishes, &traffic{At: d.held().To + 1}, byTime)
+		to, _ := slices.BinarySearchFunc(publishes, &traffic{At: d.heldSpan().To + 1}, byTime)
 		if slices.ContainsFunc(publishes[from:to], d.mayCause) {
 			n++
 		}

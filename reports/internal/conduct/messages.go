@@ -13,10 +13,13 @@ import (
 // This file groups publishes into messages, on two levels. Attempts with the same Nats-Msg-Id on a
 // stream are one message. Messages with the same content share an equalMessages, which is how retries
 // without a stable ID are recognized.
+//
+// Each attempt is a record (traffic) of a proxy between the application and NATS. A record has digests in place of the
+// payload.
 
-// slowAck is how long an ack may take before we assume that the client may have timed out. The checks
+// slowAckThreshold is how long an ack may take before we assume that the client may have timed out. The checks
 // also use it as the margin for calls and messages in flight.
-const slowAck = second / 4
+const slowAckThreshold = second / 4
 
 // content is what makes two publishes look like the same message: the stream, the subject, and a rule's
 // key or else a digest.
@@ -25,20 +28,24 @@ type content struct {
 	digest               uint64
 }
 
-// payloadOf returns the digest of the payload without the headers.
-func payloadOf(x *traffic) uint64 { return cmp.Or(x.Payload, x.Digest) }
+// payloadDigest returns the digest of the payload without the headers. x.Digest covers the payload and the
+// application's headers. x.Payload covers the payload alone, and is 0 if there are no such headers.
+func payloadDigest(x *traffic) uint64 { return cmp.Or(x.Payload, x.Digest) }
 
-// contentFinder returns a function that computes a record's content. Headers are ignored on subject
-// families where they rarely tell equal payloads apart, because a header such as a trace ID may differ
-// between attempts.
+// contentFinder returns a function that computes a record's content. Headers are ignored on subject families (subjects
+// with their IDs replaced by "*") where they rarely tell equal payloads apart, because a header such as a trace ID may
+// differ between attempts.
 func (r *Run) contentFinder() func(stream string, x *traffic) content {
-	var families groups[string, struct{ plain, all int }]
-	digests := map[content]uint64{}
-	for _, x := range r.of(history.AppPublish) {
+	// all counts a family's publishes that have headers. plain counts those whose payload is new, or had the same
+	// headers the last time.
+	var families orderedMap[string, struct{ plain, all int }]
+	digests := map[content]uint64{} // for each payload, the digest with headers of its latest publish
+	for _, x := range r.records(history.AppPublish) {
 		if x.Payload == 0 || x.Duplicate || x.Reply && !confirmed(x) {
-			continue
+			continue // no headers, or possibly one of several attempts
 		}
-		f, c := families.at(x.Family()), content{subject: x.Subject, digest: x.Payload}
+		f := families.getOrCreate(x.Family())
+		c := content{subject: x.Subject, digest: x.Payload}
 		f.all++
 		if cmp.Or(digests[c], x.Digest) == x.Digest {
 			f.plain++
@@ -47,8 +54,9 @@ func (r *Run) contentFinder() func(stream string, x *traffic) content {
 	}
 	return func(stream string, x *traffic) content {
 		c := content{stream: stream, subject: x.Subject, digest: x.Digest}
-		if len(x.Keys) > 0 {
-			c.key, c.digest = x.Keys[0].Value, 0
+		if len(x.Keys) > 0 { // the user's rules identify the message by a field, such as an order number
+			c.key = x.Keys[0].Value
+			c.digest = 0
 		} else if x.Payload != 0 {
 			if f := families.by[x.Family()]; f != nil && nearlyAll(f.plain, f.all) {
 				c.digest = x.Payload
@@ -69,10 +77,10 @@ type message struct {
 
 // equalMessages holds the messages that have the same content, sorted by time.
 type equalMessages struct {
-	messages    []*message
-	seqs        sequences
-	confirmed   uint64 // the highest sequence whose ack the application got
-	mayBeStored bool   // some attempt may have been stored
+	messages        []*message
+	seqs            sequences
+	maxConfirmedSeq uint64 // the highest sequence whose ack the application got
+	mayBeStored     bool   // some attempt may have been stored
 }
 
 // sequences is a sorted set of stream sequences.
@@ -101,9 +109,9 @@ func (m *message) confirmed() bool { return slices.ContainsFunc(m.attempts, conf
 // confirmed reports whether a publish succeeded and no fault dropped its ack.
 func confirmed(x *traffic) bool { return x.Outcome == history.OK && x.Fault == "" }
 
-// inBucket reports whether x is on a subject of a KV or object store, where a repeated write is
+// isBucketSubject reports whether x is on a subject of a KV or object store, where a repeated write is
 // harmless.
-func inBucket(x *traffic) bool {
+func isBucketSubject(x *traffic) bool {
 	return strings.Contains(x.Subject, "$KV.") || strings.Contains(x.Subject, "$O.")
 }
 
@@ -140,7 +148,7 @@ func describePublish(x *traffic) string {
 // unanswered publish it uses other responses on the subject, and then the streams' subjects.
 func (r *Run) streamFinder() func(*traffic) string {
 	answered := map[string]string{}
-	for _, x := range r.of(history.AppPublish) {
+	for _, x := range r.records(history.AppPublish) {
 		if x.Stream != "" {
 			answered[x.Subject] = x.Stream
 		}
@@ -162,36 +170,42 @@ func (r *Run) streamFinder() func(*traffic) string {
 // messages returns the messages published to streams, in order of their first attempts. It leaves out
 // publishes that expect a last sequence or belong to a batch, because a refusal is a normal outcome for
 // them.
-func (r *Run) messages() (all []*message) {
+func (r *Run) messages() (published []*message) {
 	type id struct{ stream, id string }
-	var byContent groups[content, equalMessages]
-	byID, streamOf, contentOf := map[id]*message{}, r.streamFinder(), r.contentFinder()
-	for _, x := range r.of(history.AppPublish) {
+	var byContent orderedMap[content, equalMessages]
+	byID := map[id]*message{}
+	streamOf := r.streamFinder()
+	contentOf := r.contentFinder()
+	for _, x := range r.records(history.AppPublish) {
 		stream := streamOf(x)
 		if stream == "" || x.Conditional {
 			continue
 		}
 		m := byID[id{stream, x.MsgID}]
 		if m == nil {
-			m = &message{traffic: x, stream: stream, equalMessages: byContent.at(contentOf(stream, x))}
-			if all, m.equalMessages.messages = append(all, m), append(m.equalMessages.messages, m); x.MsgID != "" {
+			m = &message{traffic: x, stream: stream, equalMessages: byContent.getOrCreate(contentOf(stream, x))}
+			published = append(published, m)
+			m.equalMessages.messages = append(m.equalMessages.messages, m)
+			if x.MsgID != "" {
 				byID[id{stream, x.MsgID}] = m
 			}
 		}
 		m.attempts = append(m.attempts, x)
 		m.seqs.add(x.Seq)
-		if m.equalMessages.seqs.add(x.Seq); confirmed(x) {
-			m.equalMessages.confirmed = max(m.equalMessages.confirmed, x.Seq)
+		m.equalMessages.seqs.add(x.Seq)
+		if confirmed(x) {
+			m.equalMessages.maxConfirmedSeq = max(m.equalMessages.maxConfirmedSeq, x.Seq)
 		}
 		m.equalMessages.mayBeStored = m.equalMessages.mayBeStored || x.Outcome != history.Failed
 	}
-	for _, x := range slices.Concat(r.of(history.AppDeliver), r.of(history.AppStored)) {
+	// Deliveries and the final read of a stream show where messages are stored whose ack never came.
+	for _, x := range slices.Concat(r.records(history.AppDeliver), r.records(history.AppStored)) {
 		if m := byID[id{x.Stream, x.MsgID}]; m != nil {
 			m.seqs.add(x.Seq)
 		}
-		if t := byContent.by[contentOf(x.Stream, x)]; t != nil {
-			t.seqs.add(x.Seq)
+		if equal := byContent.by[contentOf(x.Stream, x)]; equal != nil {
+			equal.seqs.add(x.Seq)
 		}
 	}
-	return all
+	return published
 }

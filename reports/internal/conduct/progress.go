@@ -10,17 +10,21 @@ import (
 
 // This file checks that the application makes progress. An idle application would pass every other
 // check, so a run in which it did no work from the first fault on is inconclusive.
+//
+// The input is the traffic that a proxy recorded between the application and NATS. An instance is one replica of the
+// application.
 
-// Works checks that the instances did some work from the first fault on, and finds consumers and
+// Progress checks that the instances did some work from the first fault on, and finds consumers and
 // publishers that stopped making progress.
-func (r *Run) Works(instances []string) (rep Report) {
-	own := func(x *traffic) bool { return slices.Contains(instances, x.Instance) }
+func (r *Run) Progress(instances []string) (rep Report) {
+	isChecked := func(x *traffic) bool { return slices.Contains(instances, x.Instance) }
 	var since int64
+	// If recording stopped early, the work under the faults may be missing from the record, so all work counts.
 	if len(r.faults) > 0 && !r.truncated {
 		since = r.faults[0].From
 	}
 	for _, x := range r.history.Traffic {
-		if x.At >= since && x.IsWork() && own(x) {
+		if x.At >= since && x.IsWork() && isChecked(x) {
 			rep.Examined++
 		}
 	}
@@ -32,28 +36,30 @@ func (r *Run) Works(instances []string) (rep Report) {
 	names := strings.Join(instances, ", ")
 	rep.Summary = fmt.Sprintf("%s handled %d messages and operations from the first fault on.", names, rep.Examined)
 	if rep.Examined == 0 {
-		rep.Doubt = names + " had no work under the faults: it received no message, and none of its own arrived. " +
+		rep.WhyInconclusive = names + " had no work under the faults: it received no message, and none of its own arrived. " +
 			"Give it work with 'drive', or name it in 'checks.unjudged'."
 	}
 	if len(instances) == 0 {
-		rep.Doubt = "No application was tested: none has connected to NATS. The lines 'Not examined', or the logs in " +
-			"the report's folder, say why."
+		rep.WhyInconclusive =
+			"No application was tested: none has connected to NATS. The lines 'Not examined', or the logs in " +
+				"the report's folder, say why."
 	}
-	if !r.truncated {
-		r.findStalledConsumers(&rep, own)
-		r.findHungPublishers(&rep, own)
+	if !r.truncated { // the end of a truncated record would look like a stall
+		r.findStalledConsumers(&rep, isChecked)
+		r.findHungPublishers(&rep, isChecked)
 	}
-	r.findHandledTwice(&rep, own)
+	r.findHandledTwice(&rep, isChecked)
 	return rep
 }
 
 // findStalledConsumers finds consumers that, after their last ack, rejected several deliveries or let
 // them expire. If a consumer has acked anything, its redeliveries do not count, so that one poison
 // message does not look like a stall.
-func (r *Run) findStalledConsumers(rep *Report, own func(*traffic) bool) {
-	f := rep.proof("finishes-nothing", "Consumers that finish no message", lookAtHandler)
-	for c, deliveries := range byConsumer(r.deliveries).all {
-		if r.ackWait(c) == 0 {
+func (r *Run) findStalledConsumers(rep *Report, isChecked func(*traffic) bool) {
+	// proof registers a kind of mistake that fails the check once addAt gives it evidence.
+	finding := rep.proof("finishes-nothing", "Consumers that finish no message", lookAtHandler)
+	for consumer, deliveries := range byConsumer(r.deliveries).all {
+		if r.ackWait(consumer) == 0 {
 			continue
 		}
 		var lastAckAt int64
@@ -63,58 +69,67 @@ func (r *Run) findStalledConsumers(rep *Report, own func(*traffic) bool) {
 			}
 		}
 		refused := slices.DeleteFunc(slices.Clone(*deliveries), func(d *delivery) bool {
-			stillOpen := d.answer == nil && d.next == nil
-			leftOver := lastAckAt > 0 && d.prev != nil // a redelivery, to a consumer that has finished others
-			return d.At <= lastAckAt || stillOpen || !own(d.traffic) || leftOver
+			stillOpen := d.answer == nil && d.next == nil // no ack, nak or term yet, and no redelivery
+			leftOver := lastAckAt > 0 && d.prev != nil    // a redelivery, to a consumer that has finished others
+			return d.At <= lastAckAt || stillOpen || !isChecked(d.traffic) || leftOver
 		})
-		if len(refused) >= minPattern && r.hadTime(refused[0].At, r.end) {
-			f.addAt(placeOf(refused[0].traffic), "The consumer %s of %s acknowledged nothing from %s on. It refused %d "+
-				"deliveries, or let them expire.", c, refused[0].Instance, seconds(refused[0].At), len(refused))
+		// Blame the application only if it then had a fault-free grace period in which to recover.
+		if len(refused) >= minOccurrences && r.hadGracePeriod(refused[0].At, r.end) {
+			finding.addAt(placeOf(refused[0].traffic),
+				"The consumer %s of %s acknowledged nothing from %s on. It refused %d "+
+					"deliveries, or let them expire.", consumer, refused[0].Instance, seconds(refused[0].At), len(refused))
 		}
 	}
 }
 
 // findHungPublishers finds subject families whose regular publishes end with an unanswered one,
-// although the process keeps running. That is how a publish without a timeout looks.
-func (r *Run) findHungPublishers(rep *Report, own func(*traffic) bool) {
-	f := rep.proof("publisher-hangs", "Publishers that stop at a lost ack", fixTimeout)
-	var families groups[string, []*traffic]
-	for _, x := range r.of(history.AppPublish) {
-		if own(x) {
-			all := families.at(x.Family())
-			*all = append(*all, x)
+// although the process keeps running. That is how a publish without a timeout looks. A family is a
+// subject with its IDs replaced by "*".
+func (r *Run) findHungPublishers(rep *Report, isChecked func(*traffic) bool) {
+	finding := rep.proof("publisher-hangs", "Publishers that stop at a lost ack", fixTimeout)
+	var families orderedMap[string, []*traffic]
+	for _, x := range r.records(history.AppPublish) {
+		if isChecked(x) {
+			publishes := families.getOrCreate(x.Family())
+			*publishes = append(*publishes, x)
 		}
 	}
-	for family, all := range families.all {
-		first, last := (*all)[0], (*all)[len(*all)-1]
+	for family, publishes := range families.all {
+		first, last := (*publishes)[0], (*publishes)[len(*publishes)-1]
 		unanswered := last.Reply && (last.Fault != "" || last.Outcome == history.Unknown)
-		usualPause := (last.At - first.At) / int64(len(*all))
-		if unanswered && len(*all) >= minPattern && last.At-first.At >= second && r.processOf(last).endedBy == "" &&
-			r.hadTime(last.At+minPattern*usualPause, r.end) {
-			f.addAt(placeOf(last), "%s It had published %d times on %s, and never did again.",
-				describePublish(last), len(*all), family)
+		usualPause := (last.At - first.At) / int64(len(*publishes))
+		regular := len(*publishes) >= minOccurrences && last.At-first.At >= second
+		// The process must still run, and have been silent for several of its usual pauses plus a grace period.
+		if unanswered && regular && r.processOf(last).endedBy == "" &&
+			r.hadGracePeriod(last.At+minOccurrences*usualPause, r.end) {
+			finding.addAt(placeOf(last), "%s It had published %d times on %s, and never did again.",
+				describePublish(last), len(*publishes), family)
 		}
 	}
 }
 
 // findHandledTwice warns of acked messages that were delivered again: either their consumer was
 // deleted, or they were acked twice and the history does not show their effects.
-func (r *Run) findHandledTwice(rep *Report, own func(*traffic) bool) {
+func (r *Run) findHandledTwice(rep *Report, isChecked func(*traffic) bool) {
+	// Unlike a proof, a hint is only a warning.
 	replayed := rep.hint("consumer-deleted", "Acknowledged messages that came again, because their consumer was deleted",
 		fixBind)
 	unseen := rep.hint("handled-twice", "Messages handled twice, whose effects were not seen", fixAddVerify)
 	deleted := r.consumerDeletions()
 	for c, deliveries := range byConsumer(r.deliveries).all {
-		gone := deleted[c]
-		seen := len(r.of(history.AppEffect)) > 0 ||
-			nearlyAll(countPublishing(*deliveries, r.of(history.AppPublish)), len(*deliveries))
+		deletions := deleted[c]
+		// The effects are visible if a verify command printed some, or if nearly every delivery leads to a publish.
+		effectsVisible := len(r.records(history.AppEffect)) > 0 ||
+			nearlyAll(countPublishing(*deliveries, r.records(history.AppPublish)), len(*deliveries))
 		for _, d := range *deliveries {
 			switch {
-			case d.prev == nil || !d.prev.answeredWith(history.SaidAck) || !own(d.traffic):
-			case d.Count == 1 && gone.Overlap(between(d.prev.At, d.At)):
+			case d.prev == nil || !d.prev.answeredWith(history.SaidAck) || !isChecked(d.traffic):
+				// Only a delivery whose previous delivery was acked is of interest.
+			case d.Count == 1 && deletions.Overlap(between(d.prev.At, d.At)): // a new consumer counts from 1 again
 				replayed.addAt(placeOf(d.traffic), "%s had acknowledged %s at %s. %s was deleted, and delivered it again at %s.",
 					d.prev.Instance, d, seconds(d.prev.answer.At), c, seconds(d.At))
-			case d.answeredWith(history.SaidAck) && !seen && len(d.Keys) == 0:
+			case d.answeredWith(history.SaidAck) && !effectsVisible && len(d.Keys) == 0:
+				// A delivery with Keys is skipped, because a 'follows' rule matches it with its effects.
 				r.addForMessage(unseen, placeOf(d.traffic), recordsOf(d.prev), "%s acknowledged %s as %s at %s, and again at %s.",
 					d.Instance, label(d.traffic), d, seconds(d.prev.answer.At), seconds(d.answer.At))
 			}

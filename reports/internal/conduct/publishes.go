@@ -14,52 +14,65 @@ import (
 // may leave its input unacked so that it is redelivered. A loss is proven only if the stream certainly
 // lacks the message, the application had time to retry or exited by itself, and nothing suggests that
 // it delegated the failure in such a way.
+//
+// The input is the traffic that a proxy between the application and NATS has recorded. A publish is confirmed if it
+// succeeded and no fault dropped the ack, and a message is all attempts with one Nats-Msg-Id. A driver is a test
+// client that sends requests to the application, each with a unique value that can be recognized in the resulting
+// publishes (traffic.Values). A subject family is a subject with its IDs replaced by "*".
 
 // Publishes finds stream publishes that got no ack and were not retried, and accepted requests whose
 // message was never sent.
 func (r *Run) Publishes() (rep Report) {
+	// proof registers a kind of mistake that fails the check, and hint a kind that is only a warning.
 	lost := rep.proof("publish-lost", "Messages lost, because their publish got no ack and was not repeated", fixRepeat)
 	uncertain := rep.hint("publish-not-repeated", "Publishes that got no ack and were not repeated", fixRepeat)
 	unseen := rep.hint("caller-unseen", "Lost publishes whose caller may have got the error", fixDriveRequests)
 	noAck := rep.hint("publish-without-ack", "Publishes to a stream that ask for no ack", fixAskForAck)
 
 	messages := r.messages()
-	delegated, overwritten := r.delegations(messages), map[string]int64{}
+	delegated := r.delegations(messages)
+	overwritten := map[string]int64{} // by KV or object subject, the time of the last confirmed write
 	for _, m := range messages {
-		if inBucket(m.traffic) && m.confirmed() {
+		if isBucketSubject(m.traffic) && m.confirmed() {
 			overwritten[m.Subject] = m.At
 		}
 	}
 	repeated, unchecked, callerTold := 0, 0, 0
 	for _, m := range messages {
-		x := m.last()
-		process, newest := r.processOf(x), m.equalMessages.messages[len(m.equalMessages.messages)-1]
-		if !x.Reply {
-			noAck.addAt(placeOf(x).in(m.stream), "%s", describePublish(x))
+		x := m.last() // the last attempt
+		process := r.processOf(x)
+		newest := m.equalMessages.messages[len(m.equalMessages.messages)-1] // with the same content as m
+		askedForAck := x.Reply
+		if !askedForAck {
+			noAck.addAt(placeOf(x).withStream(m.stream), "%s", describePublish(x))
 		}
 		switch gone, where := r.isMissing(m); {
-		case confirmed(m.traffic), !x.Reply && !gone:
+		// Nothing failed: the first attempt was acked, or the publish asked for no ack and may have been stored.
+		case confirmed(m.traffic), !askedForAck && !gone:
+		// The failure was made up for: by a later attempt, a newer write of the key, another publish for the same
+		// request, or a later message with the same content.
 		case m.confirmed() || overwritten[m.Subject] > x.At || delegated.resent(x),
 			m != newest && (m.MsgID == "" || !m.repetitive()):
 			repeated++
-		case delegated.requests.refused(x):
+		case delegated.requests.refused(x): // the request that caused the publish failed too
 			callerTold++
 		// The process had no time to retry. That is no excuse if it had accepted the request and a
 		// grace period followed its end, because an accepted request must survive a crash.
-		case process.endedBy != history.ByApplication && !r.hadTime(max(x.At, x.Done), process.end) &&
-			(delegated.requests.accepted(x) == nil || !r.hadTime(process.end, r.end)):
+		case process.endedBy != history.ByApplication && !r.hadGracePeriod(max(x.At, x.Done), process.end) &&
+			(delegated.requests.acceptedRequest(x) == nil || !r.hadGracePeriod(process.end, r.end)):
 			unchecked++
 		case !gone:
-			uncertain.addAt(placeOf(x).in(m.stream), "%s %s", describePublish(x), where)
-		case delegated.excuse(m) != "":
-			uncertain.addAt(placeOf(x).in(m.stream), "%s %s %s", describePublish(x), where, delegated.excuse(m))
+			uncertain.addAt(placeOf(x).withStream(m.stream), "%s %s", describePublish(x), where)
+		case delegated.whyNoRetryNeeded(m) != "":
+			uncertain.addAt(placeOf(x).withStream(m.stream), "%s %s %s", describePublish(x), where,
+				delegated.whyNoRetryNeeded(m))
 		case delegated.caller(x) != "":
-			unseen.addAt(placeOf(x).in(m.stream), "%s %s Such work comes from %s.", describePublish(x), where,
+			unseen.addAt(placeOf(x).withStream(m.stream), "%s %s Such work comes from %s.", describePublish(x), where,
 				delegated.caller(x))
 		default:
-			lost.addAt(placeOf(x).in(m.stream), "%s It was never sent again. %s%s", describePublish(x), where,
+			lost.addAt(placeOf(x).withStream(m.stream), "%s It was never sent again. %s%s", describePublish(x), where,
 				delegated.requests.acceptanceNote(x))
-			if delegated.requests.accepted(x) != nil {
+			if delegated.requests.acceptedRequest(x) != nil {
 				lost.Fix = fixRepeat + " " + fixOutliveCrash
 			}
 		}
@@ -87,10 +100,14 @@ func (m *message) repetitive() bool { return len(m.equalMessages.seqs) > 2 }
 
 // isMissing reports whether m was certainly not stored, and returns a sentence on what is known.
 func (r *Run) isMissing(m *message) (bool, string) {
-	seqs, refused := m.equalMessages.seqs, !m.equalMessages.mayBeStored
-	if m.repetitive() { // other acks explain most of the sequences
-		unexplained, _ := slices.BinarySearch(seqs, m.equalMessages.confirmed+1)
-		if seqs = seqs[unexplained:]; m.MsgID != "" {
+	seqs := m.equalMessages.seqs // where the stream has a message with this content
+	refused := !m.equalMessages.mayBeStored
+	if m.repetitive() {
+		// Other acks explain most of the sequences. Count only those above the highest acked sequence or, if m has an
+		// ID, those at which m itself is known to be stored.
+		unexplained, _ := slices.BinarySearch(seqs, m.equalMessages.maxConfirmedSeq+1)
+		seqs = seqs[unexplained:]
+		if m.MsgID != "" {
 			seqs = m.seqs
 		}
 		refused = !slices.ContainsFunc(m.attempts, func(x *traffic) bool { return x.Outcome != history.Failed })
@@ -98,7 +115,7 @@ func (r *Run) isMissing(m *message) (bool, string) {
 	switch stream := r.streams[m.stream]; {
 	case len(seqs) > 0:
 		return false, fmt.Sprintf("%s has it as #%d, which the application cannot know.", m.stream, seqs[len(seqs)-1])
-	case refused, stream != nil && stream.Whole && !r.truncated:
+	case refused, stream != nil && stream.Whole && !r.truncated: // Whole: it removed nothing, and was read in full
 		return true, m.stream + " does not have it."
 	}
 	return false, "Whether " + m.stream + " stored it is unknown."
@@ -108,7 +125,7 @@ func (r *Run) isMissing(m *message) (bool, string) {
 type delegations struct {
 	// reported is the time before each failure that an instance reported. unfinished is when it held a
 	// delivery that it did not ack.
-	reported, unfinished spansBy
+	reported, unfinished spansByInstance
 	requests             requests
 	stored               map[content]int64 // the last confirmed publish of each value on a subject family
 	called               []*traffic        // the [history.AppCalled] records
@@ -118,54 +135,63 @@ type delegations struct {
 }
 
 func (r *Run) delegations(messages []*message) delegations {
-	h, answering, working := delegations{reported: spansBy{}, unfinished: spansBy{}}, spansBy{}, spansBy{}
-	h.requests, h.stored = r.requests(), map[content]int64{}
-	for _, x := range r.of(history.AppPublish) {
+	evidence := delegations{reported: spansByInstance{}, unfinished: spansByInstance{}}
+	answering := spansByInstance{} // by instance, when it was handling a NATS request
+	working := spansByInstance{}   // by instance, when it held a delivery
+	evidence.requests = r.requests()
+	evidence.stored = map[content]int64{}
+	for _, x := range r.records(history.AppPublish) {
 		if len(x.Values) > 0 && confirmed(x) {
-			h.stored[content{subject: x.Family(), key: x.Values[0]}] = x.At
+			evidence.stored[content{subject: x.Family(), key: x.Values[0]}] = x.At
 		}
 	}
 	for i := range r.history.Ops {
 		if op := &r.history.Ops[i]; op.Kind == history.Call && op.Outcome == history.Failed {
-			h.reported.add(op.Client, between(op.Invoke-semantics.AppAftermath, op.Invoke))
+			evidence.reported.add(op.Client, between(op.Invoke-semantics.AppAftermath, op.Invoke))
 		}
 	}
-	for _, x := range r.of(history.AppRespond) {
+	for _, x := range r.records(history.AppRespond) {
 		answering.add(x.Instance, between(x.Since, x.At))
 	}
 	for _, d := range r.deliveries {
-		if d.answer == nil && r.ackWait(consumerOf(d.traffic)) == 0 {
+		if d.answer == nil && r.ackWait(consumerOf(d.traffic)) == 0 { // the consumer may not require acks
 			continue
 		}
-		if working.add(d.Instance, d.held()); !d.answeredWith(history.SaidAck) {
-			h.unfinished.add(d.Instance, d.held())
+		working.add(d.Instance, d.heldSpan())
+		if !d.answeredWith(history.SaidAck) {
+			evidence.unfinished.add(d.Instance, d.heldSpan())
 		}
 	}
-	h.reported, h.unfinished = h.reported.merged(), h.unfinished.merged()
-	h.forRequest, h.forDelivery = familiesWithin(messages, answering.merged()), familiesWithin(messages, working.merged())
-	h.forDriver, h.called = r.drivenFamilies(h.requests, messages), r.of(history.AppCalled)
-	return h
+	evidence.reported = evidence.reported.merged()
+	evidence.unfinished = evidence.unfinished.merged()
+	evidence.forRequest = familiesWithin(messages, answering.merged())
+	evidence.forDelivery = familiesWithin(messages, working.merged())
+	evidence.forDriver = r.drivenFamilies(evidence.requests, messages)
+	evidence.called = r.records(history.AppCalled)
+	return evidence
 }
 
 // familiesWithin returns the subject families in which at least 99% of the confirmed messages were both
 // sent and acked within their instance's times.
-func familiesWithin(messages []*message, times spansBy) map[string]bool {
+func familiesWithin(messages []*message, times spansByInstance) map[string]bool {
 	if len(times) == 0 {
 		return nil
 	}
-	var counts groups[string, struct{ inside, all int }]
+	var counts orderedMap[string, struct{ inside, all int }]
 	for _, m := range messages {
 		if !confirmed(m.traffic) {
 			continue
 		}
-		c := counts.at(m.Family())
-		if c.all++; times[m.Instance].Have(m.At) && times[m.Instance].Have(m.Done) {
+		c := counts.getOrCreate(m.Family())
+		c.all++
+		if times[m.Instance].Contain(m.At) && times[m.Instance].Contain(m.Done) {
 			c.inside++
 		}
 	}
+	const minPercentInside = 99
 	families := map[string]bool{}
 	for family, c := range counts.all {
-		families[family] = 100*c.inside >= 99*c.all
+		families[family] = 100*c.inside >= minPercentInside*c.all
 	}
 	return families
 }
@@ -176,29 +202,31 @@ func (h delegations) resent(x *traffic) bool {
 	return len(x.Values) > 0 && h.stored[content{subject: x.Family(), key: x.Values[0]}] > x.At
 }
 
-// caller names the services that may have been told of the failure of x, or returns "".
+// caller names the services that may have been told of the failure of x, or returns "". A record in h.called says that
+// an instance stopped publishing to a subject family while the services in its Text were frozen.
 func (h delegations) caller(x *traffic) string {
 	for _, c := range h.called {
-		if c.Instance == x.Instance && c.Subject == x.Family() && x.Reply && len(x.Values) == 0 &&
-			!h.forDelivery[c.Subject] {
+		matches := c.Instance == x.Instance && c.Subject == x.Family()
+		if matches && x.Reply && len(x.Values) == 0 && !h.forDelivery[c.Subject] {
 			return c.Text
 		}
 	}
 	return ""
 }
 
-// excuse returns why the application may not have had to retry m, or "".
-func (h delegations) excuse(m *message) string {
+// whyNoRetryNeeded returns why the application may not have had to retry m, or "".
+func (h delegations) whyNoRetryNeeded(m *message) string {
 	switch x := m.last(); {
-	case inBucket(x):
+	case isBucketSubject(x):
 		return "The value may have been outdated by then."
-	case h.reported[x.Instance].Have(x.At):
+	case h.reported[x.Instance].Contain(x.At):
 		return "The application reported a failure."
-	case h.forDriver[x.Family()] && h.requests.failing.Have(x.At) && len(x.Values) == 0 && !h.forDelivery[x.Family()]:
+	// Without a request value, only the time can link the publish to a failed request.
+	case h.forDriver[x.Family()] && h.requests.failing.Contain(x.At) && len(x.Values) == 0 && !h.forDelivery[x.Family()]:
 		return "A request to the application failed at that time."
-	case h.forRequest[x.Family()] && h.requests.accepted(x) == nil:
+	case h.forRequest[x.Family()] && h.requests.acceptedRequest(x) == nil:
 		return "It acted on a request, and may have told the requester."
-	case h.forDelivery[x.Family()] && h.unfinished[x.Instance].Have(x.At):
+	case h.forDelivery[x.Family()] && h.unfinished[x.Instance].Contain(x.At):
 		return "It left a delivery unacknowledged, which may have been the cause of this one."
 	}
 	return ""

@@ -16,6 +16,9 @@ import (
 // first of them. Silence that began around a fault fails the claim, and other silence is a warning.
 // stopped.go excuses readers that the application stopped on purpose. A reader that never received a
 // message is not checked.
+//
+// The input is the traffic that a proxy between the application and NATS has recorded. An instance is one replica of
+// the application, and a process is one execution of an instance.
 
 // A readerID identifies a reader across reconnects, and across the ephemeral consumers that a watcher
 // creates one after another.
@@ -28,14 +31,14 @@ type readerID struct {
 // A reader is a subscription, a queue group, a durable consumer, or a series of ephemeral consumers
 // such as a watcher.
 type reader struct {
-	durable     bool
-	filters     []string
-	first, last *traffic // its first and last deliveries
-	reached     uint64
-	latest      *traffic // the first delivery of its latest consumer
-	lasted      bool     // one of its consumers delivered for at least a second
-	renewals    int      // how often its consumer was replaced before the first fault
-	missed      struct { // messages published for it after the last one that it received
+	durable               bool
+	filters               []string
+	first, last           *traffic // its first and last deliveries
+	highestSeq            uint64   // the highest stream sequence that it received
+	firstOfLatestConsumer *traffic // the first delivery of its latest consumer
+	longLived             bool     // one of its consumers delivered for at least a second
+	renewals              int      // how often its consumer was replaced before the first fault
+	missed                struct { // messages published for it after the last one that it received
 		first, last *traffic
 		count       int
 	}
@@ -56,33 +59,38 @@ func (rd *reader) String() string {
 
 // readers returns the readers that received a message. It leaves out subscriptions that were
 // unsubscribed, and readers that belong to a process that has ended.
-func (r *Run) readers() *groups[readerID, reader] {
-	all := &groups[readerID, reader]{}
-	for _, x := range r.of(history.AppDeliver) {
+func (r *Run) readers() *orderedMap[readerID, reader] {
+	all := &orderedMap[readerID, reader]{}
+	for _, x := range r.records(history.AppDeliver) {
 		id, filters := r.readerOf(x)
 		if len(filters) == 0 {
 			continue
 		}
-		rd := all.at(id)
+		rd := all.getOrCreate(id)
 		if rd.first == nil {
-			rd.first, rd.filters, rd.durable = x, filters, id.name != ""
+			rd.first = x
+			rd.filters = filters
+			rd.durable = id.name != ""
 		}
-		if rd.latest == nil || rd.latest.Consumer != x.Consumer {
-			if rd.latest != nil && len(r.faults) > 0 && x.At < r.faults[0].From {
+		if rd.firstOfLatestConsumer == nil || rd.firstOfLatestConsumer.Consumer != x.Consumer {
+			if rd.firstOfLatestConsumer != nil && len(r.faults) > 0 && x.At < r.faults[0].From {
 				rd.renewals++
 			}
-			rd.latest = x
+			rd.firstOfLatestConsumer = x
 		}
-		rd.last, rd.reached, rd.lasted = x, max(rd.reached, x.Seq), rd.lasted || x.At-rd.latest.At >= second
+		rd.last = x
+		rd.highestSeq = max(rd.highestSeq, x.Seq)
+		rd.longLived = rd.longLived || x.At-rd.firstOfLatestConsumer.At >= second
 	}
-	for _, x := range r.of(history.AppUnsubscribe) {
+	for _, x := range r.records(history.AppUnsubscribe) {
 		id, _ := r.readerOf(&traffic{At: x.At, Instance: x.Instance, Filter: x.Subject, Queue: x.Queue})
 		if rd := all.by[id]; rd != nil && rd.last.At <= x.At && x.At < r.end {
-			rd.filters = nil
+			rd.filters = nil // marks the reader for removal below
 		}
 	}
 	all.keys = slices.DeleteFunc(all.keys, func(id readerID) bool {
-		return all.by[id].filters == nil || id.process != nil && id.process.endedBy != ""
+		processEnded := id.process != nil && id.process.endedBy != ""
+		return all.by[id].filters == nil || processEnded
 	})
 	writes := r.writes()
 	for _, rd := range all.all {
@@ -95,10 +103,14 @@ func (r *Run) readers() *groups[readerID, reader] {
 
 // readerOf returns the reader that x belongs to, and its subject filters. filters is nil if the reader
 // is unknown.
+//
+// The members of a queue group and the users of a durable consumer share their messages, so each forms one reader
+// across processes. An ephemeral consumer is identified by its filters, because its name changes when it is
+// replaced.
 func (r *Run) readerOf(x *traffic) (id readerID, filters []string) {
 	switch state := r.consumers[consumerOf(x)]; {
 	case x.Stream == "" && x.Filter == "", x.Stream != "" && state == nil:
-		return id, nil
+		return id, nil // a core subscription without a subject, or a consumer whose configuration is unknown
 	case x.Queue != "":
 		return readerID{filter: x.Filter, queue: x.Queue}, []string{x.Filter}
 	case x.Stream == "":
@@ -113,21 +125,22 @@ func (r *Run) readerOf(x *traffic) (id readerID, filters []string) {
 // isContinuous reports whether a reader waits for new messages, unlike a one-off read such as a listing
 // of keys.
 func (rd *reader) isContinuous() bool {
-	return rd.last.Stream == "" || rd.lasted || rd.renewals >= minPattern
+	isCoreSubscription := rd.last.Stream == ""
+	return isCoreSubscription || rd.longLived || rd.renewals >= minOccurrences
 }
 
 // writes returns the publishes of the application, drivers and test clients, sorted by time. It leaves
 // out duplicates, publishes hit by a fault, and those too close to the end to be delivered.
 func (r *Run) writes() []*traffic {
-	all := r.of(history.AppPublish, history.AppDriven) // a new slice, so it may be modified
+	all := r.records(history.AppPublish, history.AppDriven) // a new slice, so it may be modified
 	for i := range r.history.Ops {
 		switch op := &r.history.Ops[i]; {
 		case op.Outcome != history.OK:
-		case op.Kind == history.Publish:
+		case op.Kind == history.Publish: // Key is the subject, and Target the stream
 			all = append(all, &traffic{At: op.Invoke, Subject: op.Key, Stream: op.Target, Seq: op.Seq})
-		case op.Kind == history.Send:
+		case op.Kind == history.Send: // a core NATS publish; Target is the subject
 			all = append(all, &traffic{At: op.Invoke, Subject: op.Target})
-		case op.Kind == history.Put || op.Kind == history.Update:
+		case op.Kind == history.Put || op.Kind == history.Update: // Target is the bucket
 			all = append(all, &traffic{At: op.Invoke, Subject: "$KV." + op.Target + "." + op.Key,
 				Stream: "KV_" + op.Target, Seq: op.Seq})
 		}
@@ -141,17 +154,20 @@ func (r *Run) writes() []*traffic {
 // findMissed fills in rd.missed. A durable consumer also misses its backlog, which may have been
 // published before its last delivery.
 func (rd *reader) findMissed(writes []*traffic) {
-	for _, x := range slices.Backward(writes) {
-		later := x.At > rd.last.At
-		if !later && !rd.durable {
+	for _, write := range slices.Backward(writes) {
+		due := write.At > rd.last.At
+		if !due && !rd.durable {
 			return
 		}
 		if rd.last.Stream != "" {
-			later = x.Stream == rd.last.Stream && (later || x.Seq > rd.reached) && x.Seq > 0
+			// A consumer must get only what its stream has stored, which a sequence proves.
+			due = write.Stream == rd.last.Stream && (due || write.Seq > rd.highestSeq) && write.Seq > 0
 		}
-		if later && matchesAny(rd.filters, x.Subject) {
-			if rd.missed.first, rd.missed.count = x, rd.missed.count+1; rd.missed.last == nil {
-				rd.missed.last = x
+		if due && matchesAny(rd.filters, write.Subject) {
+			rd.missed.first = write
+			rd.missed.count++
+			if rd.missed.last == nil {
+				rd.missed.last = write
 			}
 		}
 	}
@@ -161,32 +177,38 @@ func (rd *reader) findMissed(writes []*traffic) {
 // recovered, although messages were published for them. With mustReceive, a reader that is not at fault
 // counts as checked only if it received a message after the last fault.
 func (r *Run) Readers(mustReceive bool) (rep Report) {
+	// proof registers a kind of mistake that fails the check, and hint one that is only a warning. In their texts,
 	silent := rep.proof("stays-silent", "Subscriptions, consumers or watchers that stay silent after a fault",
 		fixReadAgain)
 	ended := rep.hint("stopped-reading", "Subscriptions, consumers or watchers that fell silent without a fault",
 		fixReadAgain)
 	stopped := rep.hint("stopped-under-fault", "Consumers or watchers that the application stopped during a fault",
 		lookAtStop)
-	if r.truncated {
+	if r.truncated { // the recording stopped early, so every reader would look silent
 		return rep
 	}
-	pulled, holding := map[consumer]int64{}, map[consumer]int64{}
-	for _, x := range r.of(history.AppRequest) {
-		pulled[consumerOf(x)] = x.At
+	lastPullAt := map[consumer]int64{}
+	busyUntil := map[consumer]int64{}
+	for _, x := range r.records(history.AppRequest) {
+		lastPullAt[consumerOf(x)] = x.At
 	}
 	for _, d := range r.deliveries { // a consumer may be busy with fetched messages, or await a redelivery
 		c := consumerOf(d.traffic)
-		if holding[c] = max(holding[c], d.lastActive); d.next == nil && !d.settled() && pulled[c] > r.end-defaultAckWait {
-			holding[c] = max(holding[c], d.lastActive+r.ackWait(c))
+		busyUntil[c] = max(busyUntil[c], d.lastActiveAt)
+		awaitsRedelivery := d.next == nil && !d.settled()
+		stillPulls := lastPullAt[c] > r.end-defaultAckWait
+		if awaitsRedelivery && stillPulls {
+			busyUntil[c] = max(busyUntil[c], d.lastActiveAt+r.ackWait(c))
 		}
 	}
 	for _, rd := range r.readers().all {
-		first, c := rd.missed.first, consumerOf(rd.last)
-		blameless := first == nil || r.excusesSilence(rd, max(holding[c], r.lastPause(c).To))
+		first := rd.missed.first
+		c := consumerOf(rd.last)
+		blameless := first == nil || r.excusesSilence(rd, max(busyUntil[c], r.lastPause(c).To))
 		if !blameless {
 			how, stop := r.endingOf(rd)
 			if how == stoppedUnderFault {
-				stopped.addAt(placeOf(rd.last).at(stop.At), "%s was stopped at %s. %d more messages were published for it.",
+				stopped.addAt(placeOf(rd.last).withTime(stop.At), "%s was stopped at %s. %d more messages were published for it.",
 					rd, seconds(stop.At), rd.missed.count)
 				rep.Examined++ // otherwise a run with no other reader would omit the claim, and the warning with it
 				continue
@@ -206,13 +228,13 @@ func (r *Run) Readers(mustReceive bool) (rep Report) {
 		}
 		text := fmt.Sprintf("%s got its last message at %s. %d more were published for it.", rd, seconds(rd.last.At),
 			rd.missed.count)
-		if c.stream != "" && pulled[c] > 0 {
-			text += " Its last pull was at " + seconds(pulled[c]) + "."
+		if c.stream != "" && lastPullAt[c] > 0 {
+			text += " Its last pull was at " + seconds(lastPullAt[c]) + "."
 		}
-		if at := max(rd.last.At, first.At); r.unstable.Overlap(between(rd.last.At, at)) {
-			silent.addAt(placeOf(rd.last).at(r.silencedAt(rd.last, at)), "%s", text)
+		if at := max(rd.last.At, first.At); r.unstablePeriods.Overlap(between(rd.last.At, at)) {
+			silent.addAt(placeOf(rd.last).withTime(r.silencedAt(rd.last, at)), "%s", text)
 		} else {
-			ended.addAt(placeOf(rd.last).at(at), "%s", text)
+			ended.addAt(placeOf(rd.last).withTime(at), "%s", text)
 		}
 	}
 	rep.Summary = fmt.Sprintf("No fault silenced any of %d subscriptions, consumers and watchers.", rep.Examined)
@@ -222,7 +244,7 @@ func (r *Run) Readers(mustReceive bool) (rep Report) {
 // silencedAt returns when a reader lost its connection between its last delivery and the time missed.
 // It returns missed if the reader kept its connection.
 func (r *Run) silencedAt(last *traffic, missed int64) int64 {
-	for _, x := range r.of(history.AppDisconnect) {
+	for _, x := range r.records(history.AppDisconnect) {
 		if x.Instance == last.Instance && x.Conn == last.Conn && between(last.At, missed).Has(x.At) {
 			return x.At
 		}
@@ -236,8 +258,10 @@ func (r *Run) excusesSilence(rd *reader, busyUntil int64) bool {
 	if r.processOf(rd.last).endedBy == history.ByApplication && len(r.processes[rd.last.Instance]) == 1 {
 		return true // its program exited by itself and was not restarted
 	}
-	if !r.hadTime(max(rd.missed.first.At, rd.last.At, busyUntil), r.end) {
+	// The application gets a fault-free grace period to recover.
+	if !r.hadGracePeriod(max(rd.missed.first.At, rd.last.At, busyUntil), r.end) {
 		return true
 	}
-	return rd.last.Stream == "" && r.unstable.Have(rd.missed.last.At) // core NATS may drop messages around a fault
+	// Core NATS may drop messages around a fault.
+	return rd.last.Stream == "" && r.unstablePeriods.Contain(rd.missed.last.At)
 }

@@ -16,26 +16,30 @@ import (
 // prints once for each effect, such as a database row. An accepted request must have its effect. A
 // request that failed may have one or not. Each attempt may have an effect of its own, so an effect is
 // repeated only if the value is printed more often than the request was sent.
+//
+// The tap is the proxy that records the application's NATS traffic, and a driver is a test client that sends the
+// requests. The carriers of a value are the publishes and deliveries that contain it.
 
 // A request is all attempts to call the application with one unique value.
 type request struct {
-	first, accepted *history.Op // accepted is nil if none was
+	first, accepted *history.Op // the first attempt, and the last that succeeded or nil
 	attempts        uint64
 }
 
 // requests indexes the calls that gave the application its work.
 type requests struct {
-	byValue groups[string, request]
+	byValue orderedMap[string, request]
 	pending spans // when a request was in progress
 	failing spans // when a request that did not succeed was in progress
 }
 
 // requests collects the calls made by drivers, and those reported by programs that do not connect to
-// NATS. A program reports a call only once it knows the outcome, so the start is moved back.
+// NATS. A program reports a call only once it knows the outcome, so the real start is unknown. The call is assumed to
+// have begun as much earlier as elections and reconnects may have delayed it.
 func (r *Run) requests() (all requests) {
 	connects := map[string]bool{}
-	for _, x := range r.of(history.AppConnect) {
-		connects[x.Instance] = true
+	for _, connect := range r.records(history.AppConnect) {
+		connects[connect.Instance] = true
 	}
 	for i := range r.history.Ops {
 		op := &r.history.Ops[i]
@@ -52,31 +56,34 @@ func (r *Run) requests() (all requests) {
 		if op.Kind != history.Call || op.Value == "" {
 			continue
 		}
-		q := all.byValue.at(op.Value)
-		q.first, q.attempts = cmp.Or(q.first, op), q.attempts+1
+		req := all.byValue.getOrCreate(op.Value)
+		req.first = cmp.Or(req.first, op)
+		req.attempts++
 		if op.Outcome == history.OK {
-			q.accepted = op
+			req.accepted = op
 		}
 	}
-	all.pending, all.failing = all.pending.Merged(), all.failing.Merged()
+	all.pending = all.pending.Merged()
+	all.failing = all.failing.Merged()
 	return all
 }
 
 // drivenFamilies returns the subject families that, before the first fault, were published to only
-// while a request was in progress.
+// while a request was in progress. A subject family is a subject with its IDs replaced by "*".
 func (r *Run) drivenFamilies(all requests, messages []*message) map[string]bool {
 	early := slices.DeleteFunc(slices.Clone(messages), func(m *message) bool {
 		return len(r.faults) > 0 && m.At >= r.faults[0].From
 	})
-	times := spansBy{}
+	times := spansByInstance{}
 	for _, m := range early {
+		// Any instance may be the one that serves a request, so all get the same periods.
 		times[m.Instance] = all.pending
 	}
 	return familiesWithin(early, times)
 }
 
-// accepted returns a successful request whose value x carries, or nil.
-func (all requests) accepted(x *traffic) *history.Op {
+// acceptedRequest returns a successful request whose value x carries, or nil.
+func (all requests) acceptedRequest(x *traffic) *history.Op {
 	for _, value := range x.Values {
 		if q := all.byValue.by[value]; q != nil && q.accepted != nil {
 			return q.accepted
@@ -86,11 +93,13 @@ func (all requests) accepted(x *traffic) *history.Op {
 }
 
 // refused reports whether x carries request values, but none of an accepted request.
-func (all requests) refused(x *traffic) bool { return len(x.Values) > 0 && all.accepted(x) == nil }
+func (all requests) refused(x *traffic) bool {
+	return len(x.Values) > 0 && all.acceptedRequest(x) == nil
+}
 
 // acceptanceNote returns a sentence to append if x belongs to an accepted request, or "".
 func (all requests) acceptanceNote(x *traffic) string {
-	if op := all.accepted(x); op != nil {
+	if op := all.acceptedRequest(x); op != nil {
 		return " " + describeAnswer(op)
 	}
 	return ""
@@ -103,14 +112,16 @@ func describeAnswer(op *history.Op) string {
 	return fmt.Sprintf("%s was accepted at %s.", op.Key, seconds(op.Complete))
 }
 
-// carriers returns the publishes and deliveries that carry each request value, sorted by time. It
+// recordsByValue returns the publishes and deliveries that carry each request value, sorted by time. It
 // leaves out the NATS request that first brought the value to the application.
-func (r *Run) carriers() map[string][]*traffic {
-	by, answered := map[string][]*traffic{}, map[Place]bool{}
-	for _, x := range r.of(history.AppRespond) {
+func (r *Run) recordsByValue() map[string][]*traffic {
+	by := map[string][]*traffic{}
+	answered := map[Place]bool{}
+	for _, x := range r.records(history.AppRespond) {
+		// In a response, Since is when the request was delivered. That time and the instance identify the delivery.
 		answered[Place{At: x.Since, Instance: x.Instance}] = true
 	}
-	for _, x := range r.of(history.AppPublish, history.AppDeliver) {
+	for _, x := range r.records(history.AppPublish, history.AppDeliver) {
 		isRequest := x.Kind == history.AppDeliver && x.Stream == "" && answered[Place{At: x.At, Instance: x.Instance}]
 		for _, value := range x.Values {
 			if !isRequest || len(by[value]) > 0 {
@@ -124,39 +135,45 @@ func (r *Run) carriers() map[string][]*traffic {
 // findUnsent finds accepted requests whose message never left the client. Not every request has to
 // publish something, so a driver is checked only if it made several requests before the first fault and
 // each led to a stored message.
-func (r *Run) findUnsent(f *Finding, all requests) {
+func (r *Run) findUnsent(finding *Finding, all requests) {
+	// If the recording was truncated, it may simply lack the message.
 	if len(all.byValue.keys) == 0 || len(r.faults) == 0 || r.truncated {
 		return
 	}
-	var drivers groups[string, struct {
-		early, stored int
-		unsent        []*history.Op
+	var drivers orderedMap[string, struct {
+		early  int           // requests whose message was due well before the first fault
+		stored int           // those of them whose message a stream acked
+		unsent []*history.Op // later requests without any message
 	}]
-	carriers, firstFault := r.carriers(), r.faults[0].From
+	carriers := r.recordsByValue()
+	firstFault := r.faults[0].From
 	lags := all.lagsBefore(firstFault, carriers)
-	for value, q := range all.byValue.all {
-		if q.accepted == nil {
+	for value, req := range all.byValue.all {
+		if req.accepted == nil {
 			continue
 		}
-		d, xs := drivers.at(q.accepted.Client), carriers[value]
-		due := q.accepted.Complete + lags[q.accepted.Client]
-		if len(xs) > 0 {
-			due = max(q.accepted.Complete, xs[0].At)
+		driver := drivers.getOrCreate(req.accepted.Client)
+		carrying := carriers[value]
+		// due is when the request's message appeared or, if it has none, when it should have.
+		due := req.accepted.Complete + lags[req.accepted.Client]
+		if len(carrying) > 0 {
+			due = max(req.accepted.Complete, carrying[0].At)
 		}
 		switch {
-		case due < firstFault-second:
-			d.early++
-			if len(xs) > 0 && xs[0].Kind == history.AppPublish && xs[0].Seq > 0 {
-				d.stored++
+		case due < firstFault-second: // "well before" is at least one second
+			driver.early++
+			if len(carrying) > 0 && carrying[0].Kind == history.AppPublish && carrying[0].Seq > 0 {
+				driver.stored++
 			}
-		case len(xs) == 0 && r.hadTime(q.accepted.Complete, r.end):
-			d.unsent = append(d.unsent, q.accepted)
+		case len(carrying) == 0 && r.hadGracePeriod(req.accepted.Complete, r.end):
+			driver.unsent = append(driver.unsent, req.accepted)
 		}
 	}
-	for _, d := range drivers.all {
-		for _, op := range d.unsent {
-			if d.early >= minPattern && d.stored == d.early {
-				f.addAt(Place{At: op.Complete, Message: op.Value}, "No message has the value %s. %s", op.Value, describeAnswer(op))
+	for _, driver := range drivers.all {
+		for _, op := range driver.unsent {
+			if driver.early >= minOccurrences && driver.stored == driver.early {
+				finding.addAt(Place{At: op.Complete, Message: op.Value}, "No message has the value %s. %s",
+					op.Value, describeAnswer(op))
 			}
 		}
 	}
@@ -177,9 +194,10 @@ func (all requests) lagsBefore(end int64, carriers map[string][]*traffic) map[st
 // describeRequest describes a request's outcome and the first messages that carried its value.
 func describeRequest(op *history.Op, carriers []*traffic) string {
 	parts := []string{describeAnswer(op)}
-	for _, x := range carriers[:min(len(carriers), minPattern)] {
-		plain := *x
-		plain.Values, plain.MsgID = nil, ""
+	for _, x := range carriers[:min(len(carriers), minOccurrences)] {
+		plain := *x // without the values and the message ID, so that the description omits them
+		plain.Values = nil
+		plain.MsgID = ""
 		if x.Kind == history.AppPublish {
 			parts = append(parts, describePublish(&plain))
 		} else if x.Stream != "" {
@@ -200,28 +218,34 @@ const (
 
 // Verified compares the output of a verify command with the requests of a driver, or of all drivers if
 // driver is "".
+//
+// The history has an AppEffect record for each value that the command printed, and an AppVerified record for its
+// end. In both, Subject is the command's name.
 func (r *Run) Verified(command, driver string, expect Expect) (rep Report) {
+	// rep.proof registers a kind of finding that fails the check.
 	failed := rep.proof("verify-failed", "Commands of 'verify' that failed", lookAtVerify)
 	var end *traffic
 	printed := map[string]uint64{}
-	for _, x := range r.of(history.AppEffect, history.AppVerified) {
+	for _, x := range r.records(history.AppEffect, history.AppVerified) {
 		if x.Subject == command && x.Kind == history.AppVerified {
 			end = x
 		} else if x.Subject == command && len(x.Values) == 1 {
 			printed[x.Values[0]] = x.Count
 		}
 	}
-	rep.Examined, rep.Summary = 1, command+" succeeded."
+	rep.Examined = 1
+	rep.Summary = command + " succeeded."
 	switch {
 	case end == nil:
-		rep.Doubt = "The run ended before " + command + "."
+		rep.WhyInconclusive = "The run ended before " + command + "."
 	case end.Outcome == history.Unknown:
-		rep.Doubt = fmt.Sprintf("%s gave no result: %s.", command, end.Text)
+		rep.WhyInconclusive = fmt.Sprintf("%s gave no result: %s.", command, end.Text)
 	case end.Outcome == history.Failed:
 		failed.add(end.At, "%s: %s", command, end.Text)
-	case expect == "":
+	case expect == "": // only the exit code counts
 	case len(printed) == 0:
-		rep.Doubt = command + " printed no value of a request. Either no request had its effect, or the command does " +
+		rep.WhyInconclusive = command +
+			" printed no value of a request. Either no request had its effect, or the command does " +
 			"not list them: then write 'expect: exit-0'."
 	default:
 		r.compareEffects(&rep, printed, driver, expect)
@@ -234,17 +258,20 @@ func (r *Run) Verified(command, driver string, expect Expect) (rep Report) {
 func (r *Run) compareEffects(rep *Report, printed map[string]uint64, driver string, expect Expect) {
 	missing := rep.proof("effect-missing", "Accepted requests without their effect", "")
 	twice := rep.proof("effect-repeated", "Requests whose effect happened twice", fixIdempotent)
-	all, carriers, refused := r.requests(), r.carriers(), 0
-	lastFinished := r.lastFinished(printed, carriers)
+	all := r.requests()
+	carriers := r.recordsByValue()
+	refused := 0
+	lastFinished := r.lastFinishedTimes(printed, carriers)
 	report := func(f *Finding, op *history.Op, what string) {
 		xs := carriers[op.Value]
 		place := lastSeen(op, xs)
 		if f == missing && len(xs) > 0 && xs[len(xs)-1].Kind == history.AppDeliver {
-			place.At = r.lostAt(xs[len(xs)-1], lastFinished)
+			// The message reached a worker, so the effect may have been lost only when that process ended.
+			place.At = r.effectLostAt(xs[len(xs)-1], lastFinished)
 		}
 		r.addForMessage(f, place, xs, "%s %s %s", op.Value, what, describeRequest(op, xs))
 	}
-	rep.Examined = 0
+	rep.Examined = 0 // count accepted requests, instead of the one command that Verified has counted
 	for value, q := range all.byValue.all {
 		if driver != "" && q.first.Client != driver {
 			continue
@@ -276,7 +303,8 @@ func lastSeen(op *history.Op, carriers []*traffic) Place {
 		return p
 	}
 	x := carriers[len(carriers)-1]
-	p.At, p.Stream = max(p.At, x.At), x.Stream
+	p.At = max(p.At, x.At)
+	p.Stream = x.Stream
 	if !x.IsAcknowledged() {
 		p.Instance = x.Instance
 	}
@@ -302,9 +330,9 @@ func (all requests) fixForMissing(carriers map[string][]*traffic, op *history.Op
 		return fixAcceptLast
 	case len(xs) == 0:
 		return fixAcceptLast + " " + fixDurable
-	case xs[len(xs)-1].Kind == history.AppDeliver:
+	case xs[len(xs)-1].Kind == history.AppDeliver: // a worker received it
 		return fixAckAfterCommit
-	case xs[len(xs)-1].Seq > 0:
+	case xs[len(xs)-1].Seq > 0: // a stream stored it, but it was never delivered
 		return fixDurable
 	}
 	return fixAcceptLast

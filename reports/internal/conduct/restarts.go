@@ -8,8 +8,9 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// This file checks exits with an error. Exiting during a fault and being restarted is a valid way to
-// recover, so such an exit is only a warning if the instance then works again.
+// This file checks the user's application for exits with an error. Exiting during a fault and being restarted is a
+// valid way to recover, so such an exit is only a warning if the instance then works again. An instance is one
+// replica of the application, and a process one execution of it.
 
 // longestTimeout is the longest time that a program is assumed to wait for a response that a fault
 // dropped, before it exits.
@@ -18,13 +19,14 @@ const longestTimeout = 60 * second
 // Restarts finds instances that exited with an error more than allowed times. An exit does not count if
 // a fault explains it and the instance worked again afterwards.
 func (r *Run) Restarts(allowed int) (rep Report) {
+	// proof registers a kind of finding that fails the check, and hint one that is only a warning. In their texts,
 	failed := rep.proof("out-of-bounds", "Exits with an error that had no fault before them, or no work after them", "")
 	restarted := rep.hint("exited-under-fault", "Exits under a fault, after which the instance worked again",
 		fixKeepRestarting)
-	var exits groups[string, []*traffic]
-	for _, x := range r.of(history.AppExit) {
+	var exits orderedMap[string, []*traffic]
+	for _, x := range r.records(history.AppExit) {
 		if x.Outcome == history.Failed {
-			failures := exits.at(x.Instance)
+			failures := exits.getOrCreate(x.Instance)
 			*failures = append(*failures, x)
 			rep.Examined++
 		}
@@ -33,7 +35,7 @@ func (r *Run) Restarts(allowed int) (rep Report) {
 		var counted []*traffic
 		workedAt := r.timesOfWork(instance)
 		for _, x := range *failures {
-			next, _ := slices.BinarySearch(workedAt, x.At)
+			next, _ := slices.BinarySearch(workedAt, x.At) // the first work after the exit, if any
 			if next == len(workedAt) || !r.underFault(x, workedAt[:next]) {
 				counted = append(counted, x)
 				continue
@@ -72,9 +74,11 @@ func (r *Run) timesOfWork(instance string) (times []int64) {
 // instance made progress. A fault that ended long before, or that was on another instance, explains the
 // exit only if the instance has made no progress since.
 func (r *Run) underFault(exit *traffic, workedAt []int64) bool {
-	if r.faultTimesFor(exit.Instance, semantics.AppAftermath).Have(exit.At) {
+	// The exit came during a fault that affects the instance, or during the elections and reconnects after it.
+	if r.faultTimesFor(exit.Instance, semantics.AppAftermath).Contain(exit.At) {
 		return true
 	}
+	// Or the instance was still waiting, without progress, for a response that such a fault dropped.
 	idle := between(exit.At-longestTimeout, exit.At)
 	if len(workedAt) > 0 {
 		idle.From = max(idle.From, workedAt[len(workedAt)-1])
@@ -82,8 +86,11 @@ func (r *Run) underFault(exit *traffic, workedAt []int64) bool {
 	if r.faultTimesFor(exit.Instance, 0).Overlap(idle) {
 		return true
 	}
+	// Or it was waiting for another instance that a fault had taken down. A Noop fault was deliberately not injected.
 	return slices.ContainsFunc(history.Faults(r.history), func(f history.FaultRun) bool {
-		wasDown := f.Until()-f.Decided >= slowAck // a fault at a message of another instance takes no time
-		return wasDown && !f.Noop && between(f.Decided, f.Until()).Overlaps(idle)
+		began := f.Decided
+		// A fault that only hits one message of another instance takes no time. slowAckThreshold is the margin for that.
+		wasDown := f.Until()-began >= slowAckThreshold
+		return wasDown && !f.Noop && between(began, f.Until()).Overlaps(idle)
 	})
 }

@@ -13,7 +13,9 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// This file finds the causes of a rule that a stream stored and the application skipped.
+// This file finds messages that a stream stored and the application skipped, although it had to process them. The user
+// states that duty as a rule: each message on the subjects Each (a cause) leads to a message on LeadsTo (its effect). A
+// worker is an instance of the application that turns causes into effects.
 //
 // For example, a worker receives #1 to #20 and is killed. It restarts with a new consumer whose deliver policy is
 // "new", and receives #45 and later. No delivery shows #21 to #44, so the check starts from the stored messages.
@@ -24,7 +26,8 @@ import (
 //   - a worker has moved past it, and
 //   - no consumer that is still in use will deliver it.
 //
-// The skip is proven only if the read-back also rules out the stream and the server as the reason.
+// The skip is proven only if the read-back, the final read of the stream, also rules out the stream and the server as
+// the reason.
 
 // ReadBack returns a stream of the application with its entries, or nil if the stream was not read back.
 type ReadBack func(stream string) *ledger.Stream
@@ -50,11 +53,11 @@ type position struct {
 
 // skip is a stored cause that the workers moved past without finishing it.
 type skip struct {
-	message   *traffic // its publish, its delivery, or its record in the read-back
-	lastRead  int64    // when the workers received the preceding message
-	from      int64    // the earliest time at which the workers can have lost the message
-	movedPast *traffic // the record that shows a worker past the message
-	doubt     string   // why the skip is not proven; "" if it is
+	message     *traffic // its publish, its delivery, or its record in the read-back
+	lastReadAt  int64    // when the workers received the preceding message
+	from        int64    // the earliest time at which the workers can have lost the message
+	movedPast   *traffic // the record that shows a worker past the message
+	whyUnproven string   // why the skip is not proven; "" if it is
 
 	notRedelivered bool // a worker ended while it held the message, and the same consumer went on without it
 }
@@ -64,8 +67,8 @@ type skipFinder struct {
 	*Run
 	workers      map[string]bool
 	causeStreams map[string]bool // the streams that delivered a cause to a worker
-	selections   groups[string, selection]
-	positions    groups[consumer, position]
+	selections   orderedMap[string, selection]
+	positions    orderedMap[consumer, position]
 	active       []consumer // the consumers that the application still used at the end
 	deletions    map[consumer]spans
 
@@ -84,7 +87,7 @@ func (e *effects) newSkipFinder(readBack ReadBack) *skipFinder {
 	f := &skipFinder{Run: e.Run, workers: e.workers(), deletions: e.consumerDeletions(), readBack: readBack,
 		streams: map[string]*finalStream{}, causeStreams: map[string]bool{}}
 	states := map[consumer]*history.State{} // at the time of each record, since filters can change
-	for _, x := range e.of(history.AppConsumer, history.AppDeliver, history.AppAck, history.AppRequest) {
+	for _, x := range e.records(history.AppConsumer, history.AppDeliver, history.AppAck, history.AppRequest) {
 		c := consumerOf(x)
 		switch {
 		case x.Instance == "": // the read-back
@@ -102,8 +105,11 @@ func (e *effects) newSkipFinder(readBack ReadBack) *skipFinder {
 		}
 	}
 	for c, p := range f.positions.all {
+		// A consumer is in use if it is durable and its process still runs, or if it was used recently.
+		// A process is one execution of an instance, and its endedBy is "" if it ran until the end.
 		awaitsItsTurn := states[c] != nil && states[c].Durable && f.processOf(p.last).endedBy == ""
-		if awaitsItsTurn || !f.hadTime(p.last.At, f.end) {
+		usedRecently := !f.hadGracePeriod(p.last.At, f.end) // no fault-free grace period has passed since
+		if awaitsItsTurn || usedRecently {
 			f.active = append(f.active, c)
 		}
 	}
@@ -114,14 +120,15 @@ func (e *effects) newSkipFinder(readBack ReadBack) *skipFinder {
 // dashboard, may skip what they like. If no instance does both, the work has several stages. The workers are then
 // the readers that publish on other subjects, or else all readers.
 func (e *effects) workers() map[string]bool {
-	readers, workers := map[string]bool{}, map[string]bool{}
-	for _, x := range e.of(history.AppDeliver) {
+	readers := map[string]bool{}
+	workers := map[string]bool{}
+	for _, x := range e.records(history.AppDeliver) {
 		if history.Matches(e.rule.Each, x.Subject) {
 			readers[x.Instance] = true
 		}
 	}
 	publishers := map[string]bool{}
-	for _, x := range e.of(history.AppPublish) {
+	for _, x := range e.records(history.AppPublish) {
 		if !readers[x.Instance] {
 			continue
 		}
@@ -145,7 +152,7 @@ func (e *effects) workers() map[string]bool {
 // those that showed when the application found a new consumer under an old name.
 func (r *Run) consumerDeletions() map[consumer]spans {
 	deletions := map[consumer]spans{}
-	for _, x := range r.of(history.AppChange) {
+	for _, x := range r.records(history.AppChange) {
 		if change := x.Change; change != nil && change.Kind == history.ChangeDeleted {
 			c := consumer{change.Stream, change.Consumer}
 			deletions[c] = append(deletions[c], between(change.From, change.To))
@@ -158,11 +165,11 @@ func (r *Run) consumerDeletions() map[consumer]spans {
 }
 
 func (f *skipFinder) notePosition(x *traffic) {
-	p := f.positions.at(consumerOf(x))
+	p := f.positions.getOrCreate(consumerOf(x))
 	p.first = cmp.Or(p.first, x)
 	p.last = x
 	p.ofWorker = p.ofWorker || f.workers[x.Instance]
-	if x.Kind == history.AppDeliver && x.Count <= 1 {
+	if x.Kind == history.AppDeliver && x.Count <= 1 { // not a redelivery
 		p.firstSeq = cmp.Or(p.firstSeq, x.Seq)
 		p.latestSeq = x.Seq
 	}
@@ -172,7 +179,7 @@ func (f *skipFinder) noteSelection(x *traffic, filters []string) {
 	if !f.workers[x.Instance] {
 		return
 	}
-	s := f.selections.at(x.Stream + " " + strings.Join(filters, " "))
+	s := f.selections.getOrCreate(x.Stream + " " + strings.Join(filters, " "))
 	if s.first == nil {
 		*s = selection{stream: x.Stream, filters: filters, first: x}
 	}
@@ -184,19 +191,21 @@ func (f *skipFinder) noteSelection(x *traffic, filters []string) {
 	}
 }
 
-// find returns how the workers skipped a cause that had no effect, or nil if they did not.
+// find returns how the workers skipped a cause that had no effect, or nil if they did not. c holds the
+// records of that cause.
 func (f *skipFinder) find(c *chain) *skip {
-	if slices.ContainsFunc(c.needNoAck, f.mayBeForWork) {
+	if slices.ContainsFunc(c.acklessDeliveries, f.mayBeForWork) {
 		return nil // without acks, nothing shows whether the worker lost the cause or ignored it
 	}
-	var dropped int64 // when the last worker that held the cause ended
-	refused := false  // a worker used up a delivery by itself, so the cause may be a poison message
+	var droppedAt int64 // when the last worker that held the cause ended
+	refused := false    // a worker used up a delivery by itself, so the cause may be a poison message
 	messages := slices.Clip(c.stored)
 	for _, d := range c.deliveries {
 		if !f.workers[d.Instance] {
 			continue
 		}
 		process := f.processOf(d.traffic)
+		// d.next is the message's redelivery, and d.answer is the worker's ack, nak or term.
 		if d.next != nil && !d.settled() && (d.answer != nil || process == f.processOf(d.next.traffic)) {
 			refused = true // with a nak, or by letting the ack wait pass
 			continue
@@ -205,24 +214,24 @@ func (f *skipFinder) find(c *chain) *skip {
 			return nil // the worker decided about the cause, or still holds it
 		}
 		refused = refused || process.endedBy == history.ByApplication
-		dropped = max(dropped, process.end)
+		droppedAt = max(droppedAt, process.end)
 		messages = append(messages, d.traffic)
 	}
 	var found *skip
 	for _, m := range messages { // a cause can be stored twice, or in a stream and its mirror
-		s := f.findMovePast(m, dropped)
+		s := f.findMovePast(m, droppedAt)
 		if s == nil {
 			continue
 		}
-		if !f.hadTime(s.movedPast.At, f.end) || f.isPending(s) {
-			return nil
+		if !f.hadGracePeriod(s.movedPast.At, f.end) || f.isPending(s) {
+			return nil // this copy may still be processed
 		}
-		s.doubt = f.doubtAbout(s)
-		s.notRedelivered = dropped > 0 && !f.wasReplaced(s)
-		if s.notRedelivered && refused && s.doubt == "" {
-			s.doubt = "The workers may have given it up on purpose."
+		s.whyUnproven = f.whyUnproven(s)
+		s.notRedelivered = droppedAt > 0 && !f.wasReplaced(s)
+		if s.notRedelivered && refused && s.whyUnproven == "" {
+			s.whyUnproven = "The workers may have given it up on purpose."
 		}
-		if found == nil || found.doubt != "" && s.doubt == "" {
+		if found == nil || found.whyUnproven != "" && s.whyUnproven == "" { // prefer a proven skip
 			found = s
 		}
 	}
@@ -242,6 +251,7 @@ func (f *skipFinder) mayBeForWork(x *traffic) bool {
 		if !p.ofWorker || state == nil || !matchesAny(state.Subjects, x.Subject) || !f.causeStreams[c.stream] {
 			continue
 		}
+		// This consumer is more reliable if x came over core NATS, or if the consumer uses acks.
 		if x.Stream == "" || state.AckWait > 0 {
 			return false
 		}
@@ -263,6 +273,7 @@ func (f *skipFinder) findMovePast(m *traffic, notBefore int64) *skip {
 		case sel.stream == m.Stream:
 			hasConsumer = true
 			s.advance(sel)
+			// The workers had to receive m if the selection already existed, or began with a backlog that included m.
 			selected = selected || sel.first.At < s.from || f.wasInBacklog(sel, s)
 		}
 	}
@@ -273,7 +284,7 @@ func (f *skipFinder) findMovePast(m *traffic, notBefore int64) *skip {
 	if !selected || s.movedPast == nil {
 		return nil
 	}
-	s.from = max(s.from, s.lastRead)
+	s.from = max(s.from, s.lastReadAt)
 	return s
 }
 
@@ -287,12 +298,12 @@ func (f *skipFinder) wasInBacklog(sel *selection, s *skip) bool {
 	if len(sel.peaks) == 0 || sel.peaks[0].Seq >= m.Seq {
 		return false
 	}
-	if !inBucket(m) && s.movedPast != nil && f.wasReplaced(s) {
+	if !isBucketSubject(m) && s.movedPast != nil && f.wasReplaced(s) {
 		return true
 	}
 	if sel.latestAtStart == nil {
 		sel.latestAtStart = map[string]uint64{}
-		for _, x := range f.of(history.AppPublish, history.AppDriven, history.AppStored) {
+		for _, x := range f.records(history.AppPublish, history.AppDriven, history.AppStored) {
 			if x.Stream == sel.stream && f.storedAt(x) <= sel.first.At {
 				sel.latestAtStart[x.Subject] = max(sel.latestAtStart[x.Subject], x.Seq)
 			}
@@ -303,6 +314,9 @@ func (f *skipFinder) wasInBacklog(sel *selection, s *skip) bool {
 
 // advance sets s.movedPast to the selection's first record past the message, unless an earlier record
 // is already known.
+//
+// A selection is past the message once it delivers a higher sequence, or reports that nothing is pending. Such a
+// record counts only if it is later than both s.from and the last delivery up to the message.
 func (s *skip) advance(sel *selection) {
 	next := sort.Search(len(sel.peaks), func(i int) bool { return sel.peaks[i].Seq > s.message.Seq })
 	lastRead := min(sel.first.At, s.from)
@@ -314,7 +328,7 @@ func (s *skip) advance(sel *selection) {
 		i := sort.Search(len(records), func(i int) bool { return records[i].At >= from })
 		if i < len(records) && (s.movedPast == nil || records[i].At < s.movedPast.At) {
 			s.movedPast = records[i]
-			s.lastRead = lastRead
+			s.lastReadAt = lastRead
 		}
 	}
 }
@@ -324,7 +338,7 @@ func (f *skipFinder) storedAt(m *traffic) int64 {
 	if m.Kind != history.AppStored {
 		return m.At
 	}
-	if stream := f.final(m.Stream); stream != nil && stream.entries[m.Seq] != nil {
+	if stream := f.finalStreamOf(m.Stream); stream != nil && stream.entries[m.Seq] != nil {
 		return stream.entries[m.Seq].From
 	}
 	return 0
@@ -333,13 +347,17 @@ func (f *skipFinder) storedAt(m *traffic) int64 {
 // isPending reports whether a consumer that is still in use may yet deliver the message. Later deliveries do not
 // rule that out: a delivery that was lost on its way is redelivered only after the ack wait.
 func (f *skipFinder) isPending(s *skip) bool {
-	m, stream := s.message, f.final(s.message.Stream)
+	m := s.message
+	stream := f.finalStreamOf(s.message.Stream)
 	for _, c := range append(slices.Clip(f.active), consumerOf(s.movedPast)) {
-		p, state := f.positions.by[c], f.consumers[c]
+		p := f.positions.by[c]
+		state := f.consumers[c]
 		if c.stream != m.Stream || state == nil || !matchesAny(state.Subjects, m.Subject) {
 			continue
 		}
-		if 0 < p.latestSeq && p.latestSeq < m.Seq && p.last.At > s.movedPast.At && !f.wasDeleted(c, s) {
+		notReached := 0 < p.latestSeq && p.latestSeq < m.Seq
+		usedSince := p.last.At > s.movedPast.At
+		if notReached && usedSince && !f.wasDeleted(c, s) {
 			return true // it has a backlog
 		}
 		if stream == nil || !p.ofWorker {
@@ -353,7 +371,7 @@ func (f *skipFinder) isPending(s *skip) bool {
 		}
 		// The consumer ended with the application, so only the time tells whether a redelivery was still to come.
 		sentIt := 0 < p.firstSeq && p.firstSeq <= m.Seq
-		if sentIt && state.AckWait > 0 && !f.hadTime(s.movedPast.At+state.AckWait, f.end) {
+		if sentIt && state.AckWait > 0 && !f.hadGracePeriod(s.movedPast.At+state.AckWait, f.end) {
 			return true
 		}
 	}
@@ -361,27 +379,33 @@ func (f *skipFinder) isPending(s *skip) bool {
 }
 
 // wasDeleted reports whether a consumer was deleted during the gap in which the workers skipped a message.
+// The gap is widened by slowAckThreshold, the margin for calls and messages in flight.
 func (f *skipFinder) wasDeleted(c consumer, s *skip) bool {
-	return f.deletions[c].Overlap(between(s.lastRead-slowAck, s.movedPast.At+slowAck))
+	return f.deletions[c].Overlap(between(s.lastReadAt-slowAckThreshold, s.movedPast.At+slowAckThreshold))
 }
 
 // wasReplaced reports whether the consumer that is past the message was created after the workers' earlier consumer.
 func (f *skipFinder) wasReplaced(s *skip) bool {
 	c := consumerOf(s.movedPast)
 	p := f.positions.by[c]
-	return p != nil && (p.first.At > s.lastRead || f.wasDeleted(c, s))
+	return p != nil && (p.first.At > s.lastReadAt || f.wasDeleted(c, s))
 }
 
-// doubtAbout returns why the application may not be to blame for a skip, or "".
-func (f *skipFinder) doubtAbout(s *skip) string {
+// whyUnproven returns why the application may not be to blame for a skip, or "".
+//
+// The stream must have held the message when the workers moved past it: either it still has the message, or it had
+// a reason to remove it only later.
+func (f *skipFinder) whyUnproven(s *skip) string {
 	name := s.message.Stream
-	stream := f.final(name)
-	if stream == nil || f.truncated {
+	stream := f.finalStreamOf(name)
+	if stream == nil || f.truncated { // no read-back, or the recorded traffic is incomplete
 		return "Whether it will still be delivered is unknown."
 	}
 	// An interest stream removes a message when no consumer wants it, which is a result of the skip.
+	// No limit can have removed the message before KeptUntil, and Present means that the read-back found it.
 	entry := stream.entries[s.message.Seq]
-	removedLater := entry != nil && entry.Kept > s.movedPast.At && (stream.interest || entry.Kept < semantics.Forever)
+	removedLater := entry != nil && entry.KeptUntil > s.movedPast.At &&
+		(stream.interest || entry.KeptUntil < semantics.Forever)
 	if !removedLater && (entry == nil || !entry.Present) {
 		return name + " may have removed or lost it before then."
 	}
@@ -397,8 +421,8 @@ func redeliversAll(c history.ConsumerState) bool {
 	return json.Unmarshal([]byte(c.Config), &config) == nil && config.AckPolicy == "explicit" && config.MaxDeliver <= 0
 }
 
-// final loads a stream on first use, because most runs skip nothing. It returns nil without a read-back.
-func (f *skipFinder) final(name string) *finalStream {
+// finalStreamOf loads a stream on first use, because most runs skip nothing. It returns nil without a read-back.
+func (f *skipFinder) finalStreamOf(name string) *finalStream {
 	if stream, loaded := f.streams[name]; loaded {
 		return stream
 	}
@@ -421,7 +445,9 @@ func (f *skipFinder) final(name string) *finalStream {
 // gap. A fault that ended a worker comes first. Otherwise it is the fault that began closest to the workers' last
 // delivery, because a fault under which they went on reading did them no harm.
 func (f *skipFinder) faultBehind(s *skip) (fault history.FaultRun, found bool) {
-	gap, gapStart := between(s.from-slowAck, s.movedPast.At+slowAck), cmp.Or(s.lastRead, s.from)
+	// A fault counts from fault.Decided, the time at which the harness began to inject it.
+	gap := between(s.from-slowAckThreshold, s.movedPast.At+slowAckThreshold)
+	gapStart := cmp.Or(s.lastReadAt, s.from)
 	faults := slices.DeleteFunc(slices.Clone(history.Faults(f.history)), func(fault history.FaultRun) bool {
 		relevant := f.workerOf(fault) != "" || f.affects(fault, s.movedPast.Instance)
 		return !relevant || !gap.Overlaps(between(fault.Decided, fault.Until()))
@@ -449,7 +475,7 @@ func (f *skipFinder) workerOf(fault history.FaultRun) string {
 func (f *skipFinder) endedWorker(fault history.FaultRun) bool {
 	worker := f.workerOf(fault)
 	return worker != "" && slices.ContainsFunc(f.processes[worker], func(l *process) bool {
-		return l.endedBy == history.ByHarness && f.endOf(l, worker) == fault.Decided
+		return l.endedBy == history.ByHarness && f.processEndedAt(l, worker) == fault.Decided
 	})
 }
 
@@ -457,7 +483,7 @@ func (f *skipFinder) endedWorker(fault history.FaultRun) bool {
 // the message was stored long before it.
 func (f *skipFinder) evidence(s *skip, name string) Evidence {
 	m := s.message
-	place := placeOf(m).at(s.from)
+	place := placeOf(m).withTime(s.from)
 	place.Instance = s.movedPast.Instance
 	if fault, found := f.faultBehind(s); found {
 		place.At = fault.Decided
@@ -471,6 +497,6 @@ func (f *skipFinder) evidence(s *skip, name string) Evidence {
 	if s.notRedelivered {
 		how += " A worker had ended while it held the message, and no redelivery came; see max_deliver and ack_policy."
 	}
-	text := fmt.Sprintf("%s stored %s as #%d, and no worker finished it. %s %s", m.Stream, name, m.Seq, how, s.doubt)
+	text := fmt.Sprintf("%s stored %s as #%d, and no worker finished it. %s %s", m.Stream, name, m.Seq, how, s.whyUnproven)
 	return Evidence{place, strings.TrimSpace(text)}
 }

@@ -9,12 +9,12 @@ type (
 
 func between(from, to int64) span { return semantics.Between(from, to) }
 
-// spansBy maps an instance to time spans.
-type spansBy map[string]spans
+// spansByInstance maps an instance to time spans.
+type spansByInstance map[string]spans
 
-func (by spansBy) add(instance string, s span) { by[instance] = append(by[instance], s) }
+func (by spansByInstance) add(instance string, s span) { by[instance] = append(by[instance], s) }
 
-func (by spansBy) merged() spansBy {
+func (by spansByInstance) merged() spansByInstance {
 	for instance, ss := range by {
 		by[instance] = ss.Merged()
 	}

@@ -13,6 +13,9 @@ import (
 // A program that is done with a consumer unsubscribes, deletes the consumer or closes the connection. A program that
 // gives up at an error cleans up with the same calls. A stop during a fault therefore proves no mistake, unless the
 // tap saw the consumer report an error right before it. Whether a rule needs the reader is checked in abandoned.go.
+//
+// The evidence is the traffic recorded by the tap, a proxy between the application and NATS. A reader is a
+// subscription, a consumer or a watcher.
 
 // ending says how a reader came to get no more messages.
 type ending int
@@ -24,24 +27,31 @@ const (
 )
 
 // endingOf classifies a reader that has missed messages. stop is the record that ended the reader, or nil.
+//
+// A stop does not excuse a reader that had already been missing messages for a while outside faults, because that
+// reader was broken before it was stopped.
 func (r *Run) endingOf(rd *reader) (how ending, stop *traffic) {
 	stop, atError := r.stopOf(rd)
 	if stop == nil {
 		return fellSilent, nil
 	}
+	// The program ended an ephemeral consumer or a subscription by itself, not by closing the whole connection.
 	ownConsumer := !rd.durable && stop.Kind != history.AppDisconnect
 	if ownConsumer && r.tookOver(rd, stop) {
 		return stoppedOnPurpose, stop
 	}
 	// A working reader also misses messages during a fault, and until its client has recovered.
 	unstable := r.faultTimesFor(stop.Instance, semantics.AppAftermath)
-	if atError || unstable.Outside(max(rd.last.At, rd.missed.first.At), stop.At) > semantics.AppLastMessages {
+	lastDeliveryAt := rd.last.At
+	missingSince := max(lastDeliveryAt, rd.missed.first.At)
+	silentOutsideFaults := unstable.UncoveredTime(missingSince, stop.At)
+	if atError || silentOutsideFaults > semantics.AppLastMessages {
 		return fellSilent, stop
 	}
 	if ownConsumer { // unrelated errors rarely end a watcher, so a delivery since the fault excuses it
 		unstable = r.faultTimesFor(stop.Instance, 0)
 	}
-	if unstable.Overlap(between(min(rd.last.At, stop.At), stop.At)) {
+	if unstable.Overlap(between(min(lastDeliveryAt, stop.At), stop.At)) {
 		return stoppedUnderFault, stop
 	}
 	return stoppedOnPurpose, stop
@@ -49,38 +59,46 @@ func (r *Run) endingOf(rd *reader) (how ending, stop *traffic) {
 
 // stopOf returns the record with which the application stopped a reader, or nil. atError is true if the
 // stop followed an error from the consumer. A later pull or a replacement consumer cancels a stop.
+//
+// It replays the records from about the last delivery on, and follows the reader from one consumer to its
+// replacement. The first stop that is not canceled counts.
 func (r *Run) stopOf(rd *reader) (stop *traffic, atError bool) {
 	id, _ := r.readerOf(rd.last)
-	current, process := consumerOf(rd.last), r.processOf(rd.last)
+	current := consumerOf(rd.last)
+	process := r.processOf(rd.last)
 	closing := r.closingOf(rd.last)
 	ordered := r.isOrderedPullConsumer(rd)
 	replace := func(name string) {
-		current.name, atError = name, false
-		if !ordered {
+		current.name = name
+		atError = false
+		if !ordered { // an ordered consumer's library creates replacements by itself, so only a pull cancels its stop
 			stop = nil
 		}
 	}
-	for _, x := range r.of(history.AppConsumer, history.AppRequest, history.AppUnsubscribe, history.AppDisconnect) {
-		// A delivery may still be in flight at the stop, and a fault may delay it.
-		if x.At >= r.end || r.faults.Outside(x.At, rd.last.At) > slowAck {
+	for _, x := range r.records(history.AppConsumer, history.AppRequest, history.AppUnsubscribe, history.AppDisconnect) {
+		// Skip records from after the run, and from well before the last delivery (rd.last). A stop may precede that
+		// delivery by slowAckThreshold plus the time in faults, because the message may still have been in flight.
+		if x.At >= r.end || r.faults.UncoveredTime(x.At, rd.last.At) > slowAckThreshold {
 			continue
 		}
-		sameProcess, ofCurrent := r.processOf(x) == process, x.Consumer != "" && consumerOf(x) == current
+		sameProcess := r.processOf(x) == process
+		ofCurrent := x.Consumer != "" && consumerOf(x) == current
 		unsubscribes := x.Kind == history.AppUnsubscribe && ofCurrent
 		name, recreates := rd.recreatedBy(x)
 		switch {
 		case x.Kind == history.AppRequest && ofCurrent: // a pull
 			stop = nil
-		case !sameProcess || process.endedBy != "":
+		case !sameProcess || process.endedBy != "": // only its own process counts, if that ran to the end
 		case recreates && x.At > rd.last.At:
 			replace(name)
-		case x.Kind == history.AppConsumer && !ofCurrent:
+		case x.Kind == history.AppConsumer && !ofCurrent: // the server has described another consumer
 			if other, _ := r.readerOf(x); other == id && x.At > rd.last.At {
 				replace(x.Consumer)
 			}
-		case stop != nil:
+		case stop != nil: // keep the first stop
 		case x == closing, unsubscribes, deletes(x, current):
-			stop, atError = x, x.Outcome == history.Failed
+			stop = x
+			atError = x.Outcome == history.Failed
 		}
 	}
 	return stop, atError
@@ -90,19 +108,23 @@ func (r *Run) stopOf(rd *reader) (stop *traffic, atError bool) {
 // across reconnects. A client library closes a connection that a fault has made stale, so during a fault a close
 // counts only if no new connection follows.
 func (r *Run) closingOf(delivery *traffic) (closing *traffic) {
-	conn, process, reconnecting := delivery.Conn, r.processOf(delivery), false
-	for _, x := range r.of(history.AppConnect, history.AppDisconnect) {
+	conn := delivery.Conn
+	process := r.processOf(delivery)
+	reconnecting := false
+	for _, x := range r.records(history.AppConnect, history.AppDisconnect) {
 		switch {
 		case r.processOf(x) != process:
 		case x.Kind == history.AppConnect:
 			if reconnecting {
-				conn, closing, reconnecting = x.Conn, nil, false
+				conn = x.Conn
+				closing = nil
+				reconnecting = false
 			}
-		case x.Conn != conn:
+		case x.Conn != conn: // another connection of the process ended
 		case x.By == history.ByApplication:
 			closing = x
-			reconnecting = r.faultTimesFor(x.Instance, 0).Have(x.At)
-		default:
+			reconnecting = r.faultTimesFor(x.Instance, 0).Contain(x.At)
+		default: // the application did not close it, so the client will reconnect
 			reconnecting = true
 		}
 	}
@@ -115,7 +137,8 @@ func (r *Run) closingOf(delivery *traffic) (closing *traffic) {
 func (r *Run) isOrderedPullConsumer(rd *reader) bool {
 	c := consumerOf(rd.last)
 	pulls := func(x *traffic) bool { return consumerOf(x) == c }
-	return c.stream != "" && !rd.durable && r.ackWait(c) == 0 && slices.ContainsFunc(r.of(history.AppRequest), pulls)
+	// A core NATS subscription has no stream, and the ack wait is 0 for a consumer without acks.
+	return c.stream != "" && !rd.durable && r.ackWait(c) == 0 && slices.ContainsFunc(r.records(history.AppRequest), pulls)
 }
 
 // recreatedBy reports whether x asks for a consumer that takes the reader's place, and returns that consumer's name.
@@ -132,6 +155,7 @@ func (rd *reader) recreatedBy(x *traffic) (name string, ok bool) {
 	case filtered:
 		return name, slices.Equal(rd.filters, []string{filter})
 	}
+	// Without a filter in the subject, the new consumer has several filters or none.
 	return name, len(rd.filters) > 1 || rd.filters[0] == ">"
 }
 
@@ -143,9 +167,9 @@ func deletes(x *traffic, c consumer) bool {
 // there was none. A request to resume is a pause of length zero.
 func (r *Run) lastPause(c consumer) span {
 	suffix := ".CONSUMER.PAUSE." + c.stream + "." + c.name
-	for _, x := range slices.Backward(r.of(history.AppRequest)) {
+	for _, x := range slices.Backward(r.records(history.AppRequest)) {
 		if strings.HasSuffix(x.Subject, suffix) {
-			return span{From: x.At, To: x.At + x.TTL}
+			return span{From: x.At, To: x.At + x.TTL} // TTL is the length of the pause
 		}
 	}
 	return span{}
@@ -154,10 +178,13 @@ func (r *Run) lastPause(c consumer) span {
 // tookOver reports whether a program went from reading some subjects to writing them, as a standby does with a lease.
 func (r *Run) tookOver(rd *reader, stop *traffic) bool {
 	wrote := func(during span) bool {
-		return slices.ContainsFunc(r.of(history.AppPublish), func(x *traffic) bool {
-			return x.Instance == stop.Instance && during.Has(x.At) && x.Seq > 0 && matchesAny(rd.filters, x.Subject)
+		return slices.ContainsFunc(r.records(history.AppPublish), func(x *traffic) bool {
+			stored := x.Seq > 0
+			return x.Instance == stop.Instance && during.Has(x.At) && stored && matchesAny(rd.filters, x.Subject)
 		})
 	}
 	handover := between(stop.At-second, stop.At+semantics.AppAftermath) // it may write before it stops reading
-	return wrote(handover) && !wrote(between(rd.latest.At, handover.From))
+	// rd.latest is the first delivery of the reader's latest consumer.
+	readingSince := rd.firstOfLatestConsumer.At
+	return wrote(handover) && !wrote(between(readingSince, handover.From))
 }

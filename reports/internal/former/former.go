@@ -1,10 +1,11 @@
-// Package former knows the ids that claims had in the first release.
+// Package former maps claim IDs to the IDs that the same claims had in the first release, so that stored evidence
+// and gate policies that use the old IDs still match.
 package former
 
 import "strings"
 
-// claims maps the id of a claim to its former one. Where the id also names a claim that was not
-// renamed, the key begins with the start of the scenario's name and a slash.
+// claims maps a claim's current ID to its former ID. If another scenario uses the same ID for a claim that was not
+// renamed, the key has the form "prefix/id" and applies only to scenarios whose names start with prefix.
 var claims = map[string]string{
 	"acl-enforced":            "as-the-rules-say",
 	"acl-matrix":              "the-whole-matrix",
@@ -45,17 +46,17 @@ var claims = map[string]string{
 	"wrong-model-rooms":       "a-model-without-rooms",
 }
 
-// ClaimID is the former id of a scenario's claim, or "" if it was not renamed.
+// ClaimID returns the former ID of a scenario's claim, or "" if the claim was not renamed.
 func ClaimID(scenario, id string) string {
-	for key, was := range claims {
+	for key, formerID := range claims {
 		if prefix, name, ok := strings.Cut(key, "/"); ok && name == id && strings.HasPrefix(scenario, prefix) {
-			return was
+			return formerID
 		}
 	}
 	return claims[id]
 }
 
-// SameClaim reports whether two ids name one claim, in the same or in different releases.
+// SameClaim reports whether the IDs a and b name the same claim, allowing for a rename between releases.
 func SameClaim(scenario, a, b string) bool {
 	if a == b {
 		return true

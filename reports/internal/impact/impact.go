@@ -1,33 +1,35 @@
-// Package impact has what judges must know about a kind of fault beyond the traits in its record.
+// Package impact describes how each kind of fault affects a node. It supplements the traits that the history
+// records with each fault (history.FaultTraits), for checkers and reports that need more detail.
 package impact
 
-// Set is some impacts of a fault on its victims.
+// Set is a bit set of the effects that a fault has on its target nodes.
 type Set uint
 
-// Impacts.
+// The possible impacts. In the comments, "it" is the server on a target node.
 const (
-	Freezes          Set = 1 << iota // the server does not run, and its sockets stay open
-	Isolates                         // it reaches no other server
-	DelaysStop                       // it may be too slow to shut down
-	AsksToLeave                      // it may exit cleanly without a SIGTERM
-	SlowsSync                        // an fsync may seem to hang
-	FakesSync                        // an fsync makes nothing durable
-	DamagesFiles                     // any file may have wrong contents, also after the fault
-	SwapsDisk                        // it finds the store of another node
-	TakesDescriptors                 // it can open no file or socket
-	TakesThreads                     // it can start no thread
-	TakesMemory                      // it can allocate no memory
-	ReplacesServer                   // another release may run afterwards
-	EmptiesDisk                      // it starts again without any data
-	CutsRoutes                       // it loses its routes to some other servers, or to all
-	EntersLameDuck                   // it sends its clients away before it stops
-	MovesLeader                      // a Raft group elects another leader, and no node stops
+	Freezes             Set = 1 << iota // the server does not run, and its sockets stay open
+	Isolates                            // it reaches no other server
+	DelaysStop                          // it may be too slow to shut down
+	AllowsCleanExit                     // it may exit cleanly without a SIGTERM
+	SlowsSync                           // an fsync may seem to hang
+	FakesSync                           // an fsync makes nothing durable
+	DamagesFiles                        // any file may have wrong contents, also after the fault
+	SwapsDisk                           // it finds the store of another node
+	ExhaustsDescriptors                 // it can open no file or socket
+	ExhaustsThreads                     // it can start no thread
+	ExhaustsMemory                      // it can allocate no memory
+	ReplacesServer                      // another release may run afterwards
+	EmptiesDisk                         // it starts again without any data
+	CutsRoutes                          // it loses its routes to some other servers, or to all
+	EntersLameDuck                      // it sends its clients away before it stops
+	MovesLeader                         // a Raft group elects another leader, and no node stops
 
 	none Set = 0
 )
 
-// byKind has a row for each fault and operator action on nodes. One that only hits the network, moves a
-// clock or fails a disk may have none. Stored records are judged by these rows too.
+// byKind has an entry for each fault and operator action that targets nodes. A fault that only affects the
+// network, moves a clock or fails a disk may be omitted. The table is also used to check stored histories, so a
+// change to it can change their verdicts.
 var byKind = map[string]Set{
 	"kill":    none,
 	"stop":    none,
@@ -50,29 +52,29 @@ var byKind = map[string]Set{
 	"wrong-disk":    SwapsDisk,
 
 	"limit-cpu":          DelaysStop,
-	"oom-kill":           TakesMemory | TakesThreads,
-	"out-of-descriptors": TakesDescriptors,
-	"out-of-threads":     TakesThreads,
+	"oom-kill":           ExhaustsMemory | ExhaustsThreads,
+	"out-of-descriptors": ExhaustsDescriptors,
+	"out-of-threads":     ExhaustsThreads,
 
 	"add-node":    none,
 	"reload":      none,
 	"step-down":   MovesLeader,
-	"lame-duck":   AsksToLeave | EntersLameDuck,
-	"peer-remove": AsksToLeave,
-	"rollout":     AsksToLeave | EntersLameDuck | ReplacesServer,
-	"upgrade":     AsksToLeave | ReplacesServer,
+	"lame-duck":   AllowsCleanExit | EntersLameDuck,
+	"peer-remove": AllowsCleanExit,
+	"rollout":     AllowsCleanExit | EntersLameDuck | ReplacesServer,
+	"upgrade":     AllowsCleanExit | ReplacesServer,
 }
 
-// definedAs has the kinds that records name otherwise than the catalogue.
-var definedAs = map[string]string{"bit-flip": "damage", "truncate": "damage", "slow-sync": "slow-fsync"}
+// catalogueKind maps a kind as recorded in a history to its name in the fault catalogue, where the two differ.
+var catalogueKind = map[string]string{"bit-flip": "damage", "truncate": "damage", "slow-sync": "slow-fsync"}
 
 // Of returns the impacts of a kind of fault. An unknown kind has none.
 func Of(kind string) Set {
-	if name, ok := definedAs[kind]; ok {
+	if name, ok := catalogueKind[kind]; ok {
 		return byKind[name]
 	}
 	return byKind[kind]
 }
 
-// Has reports whether the set has one of some impacts.
-func (s Set) Has(some Set) bool { return s&some != 0 }
+// Has reports whether s contains at least one of impacts.
+func (s Set) Has(impacts Set) bool { return s&impacts != 0 }

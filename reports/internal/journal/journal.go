@@ -166,7 +166,8 @@ func Read(folder string) ([]Attempt, error) {
 	case err != nil:
 		return nil, fmt.Errorf("read the journal: %w", err)
 	case !info.Mode().IsRegular() || info.Size() > maxFileBytes:
-		return nil, fmt.Errorf("%s is not a file of up to %d GiB; use a new output folder", path, maxFileBytes>>30)
+		return nil, fmt.Errorf("%s is not a file of up to %d GiB; use a new output folder",
+			path, maxFileBytes>>30)
 	}
 	f, err := os.Open(path)
 	if err != nil {

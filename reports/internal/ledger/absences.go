@@ -11,22 +11,31 @@ import (
 // This file decides whether a missing message is lost. The message needs a reason that applies to
 // it, and that already applied when it was first seen to be missing. Checking only at the read-back
 // would hide losses, because max_age or a limit may have removed the message by then anyway.
+//
+// For example, a message is stored at 10s under a max_age of 60s. If a read misses it at 30s, it is lost. If
+// only the read-back at 100s misses it, max_age explains that.
+//
+// The read-back (a [history.Drain]) is the harness's read of the whole stream at the end of the run. Earlier evidence
+// comes from lookups, which read the first message at or after a sequence, and from inventories, in which the leader
+// lists the sequences that the stream holds.
 
-// Excuse returns why an entry may be missing at the given time, or NoReason if it must be present.
-func (s *Stream) Excuse(e *Entry, at int64) Reason {
+// AbsenceReason returns why an entry may be missing at the given time, or NoReason if it must be present.
+func (s *Stream) AbsenceReason(e *Entry, at int64) Reason {
 	switch {
-	case s.mayBeConsumed(e):
+	case s.mayBeConsumed(e): // by work-queue or interest retention
 		return Consumed
-	case e.Kept <= at:
-		return e.removedBy
-	case at >= s.Last.At && !s.Exists() && !s.vanished():
+	case e.KeptUntil <= at: // something else, such as a limit, may have removed it by then
+		return e.removalReason
+	case at >= s.Last.At && !s.Exists() && !s.vanished(): // the stream is gone, and a client may have deleted it
 		return Deleted
 	}
 	return NoReason
 }
 
 // MustHold reports whether an entry must have been read back.
-func (s *Stream) MustHold(e *Entry) bool { return e.Sure && s.Excuse(e, s.Drain.At) == NoReason }
+func (s *Stream) MustHold(e *Entry) bool {
+	return e.SurelyStored && s.AbsenceReason(e, s.Drain.At) == NoReason
+}
 
 // Absence is the time at which the history first shows that a message is missing, and the reason
 // that applied at that time.
@@ -38,25 +47,28 @@ type Absence struct {
 // Absence returns when and why an entry that is not in the read-back went missing.
 func (s *Stream) Absence(e *Entry) Absence {
 	at := cmp.Or(e.missedAt, s.Drain.At)
-	next := e.successor
-	sequenceReused := next != nil && e.Link == nil && s.hasKnownPosition(e) && s.hasKnownPosition(next)
+	next := e.successor // the message that later got the same sequence
+	copied := e.Link != nil
+	sequenceReused := next != nil && !copied && s.hasKnownPosition(e) && s.hasKnownPosition(next)
 	if sequenceReused && !s.mayBeConsumed(e) {
-		return Absence{min(at, next.To), NoReason} // no limit frees a sequence for reuse
+		return Absence{At: min(at, next.To), Reason: NoReason} // no limit frees a sequence for reuse
 	}
-	return Absence{at, s.Excuse(e, at)}
+	return Absence{At: at, Reason: s.AbsenceReason(e, at)}
 }
 
 // Lost reports whether a stored entry went missing without a reason.
-func (s *Stream) Lost(e *Entry) bool { return e.Sure && !e.Present && s.Absence(e).Reason == NoReason }
+func (s *Stream) Lost(e *Entry) bool {
+	return e.SurelyStored && !e.Present && s.Absence(e).Reason == NoReason
+}
 
-// Excused counts, by reason, the missing messages that were stored or selected for copying, and for
+// CountAbsences counts, by reason, the missing messages that were stored or selected for copying, and for
 // which include returns true.
-func (s *Stream) Excused(include func(*Entry) bool) Excuses {
-	excused := Excuses{}
+func (s *Stream) CountAbsences(include func(*Entry) bool) ReasonCounts {
+	excused := ReasonCounts{}
 	for _, e := range s.Entries {
-		if (e.Sure || e.selected) && include(e) && !s.holds(e.Value) {
+		if (e.SurelyStored || e.selected) && include(e) && !s.holds(e.Value) {
 			reason := s.Absence(e).Reason
-			if !e.Sure {
+			if !e.SurelyStored {
 				reason = cmp.Or(reason, NotCopied)
 			}
 			excused[reason]++
@@ -65,13 +77,16 @@ func (s *Stream) Excused(include func(*Entry) bool) Excuses {
 	return excused
 }
 
-// Lookups yields the stream's successful lookups in stable periods. In an unstable period, a
-// deposed leader may have responded.
+// Lookups yields the stream's successful lookups, except those in an unstable period (the time around a fault or
+// restart), in which a deposed leader may have responded.
 func (s *Stream) Lookups(yield func(*history.Op) bool) {
 	for i := range s.History.Ops {
 		op := &s.History.Ops[i]
-		if op.Kind == history.Lookup && op.Target == s.Target && op.Outcome == history.OK &&
-			!s.Troubled(span(op.Invoke, op.Complete)) && !yield(op) {
+		successfulLookup := op.Kind == history.Lookup && op.Target == s.Target && op.Outcome == history.OK
+		if !successfulLookup || s.Unstable(span(op.Invoke, op.Complete)) {
+			continue
+		}
+		if !yield(op) {
 			return
 		}
 	}
@@ -86,7 +101,9 @@ func (s *Stream) Misses(yield func(*Entry, *history.Op) bool) {
 	remaining := sortedBySequence(s.Entries)
 	for _, op := range lookups {
 		wasStored := func(e *Entry) bool { return s.storedBefore(e, op.Invoke) }
-		for _, e := range remaining.take(op.Prev, cmp.Or(op.Seq, math.MaxUint64), wasStored) {
+		requested := op.Prev
+		found := cmp.Or(op.Seq, math.MaxUint64) // a lookup that found nothing skipped all later sequences
+		for _, e := range remaining.take(requested, found, wasStored) {
 			if !yield(e, op) {
 				return
 			}
@@ -96,14 +113,16 @@ func (s *Stream) Misses(yield func(*Entry, *history.Op) bool) {
 
 // MustFind reports whether a lookup had to find an entry.
 func (s *Stream) MustFind(e *Entry, op *history.Op) bool {
-	return !e.rolledBack && s.storedBefore(e, op.Invoke) && s.Excuse(e, op.Complete) == NoReason
+	return !e.rolledBack && s.storedBefore(e, op.Invoke) && s.AbsenceReason(e, op.Complete) == NoReason
 }
 
 // storedBefore reports whether a published message certainly had its sequence before the given
 // time. Copied entries of earlier incarnations are excluded, because a recreated copy assigns new
 // sequences.
 func (s *Stream) storedBefore(e *Entry, at int64) bool {
-	return e.To < at && e.Op != nil && (e.Link == nil || e.Epoch == len(s.resets()))
+	storedBy, publish, copied := e.To, e.Op, e.Link != nil
+	currentIncarnation := len(s.resets()) // each deletion or rollback begins a new one
+	return storedBy < at && publish != nil && (!copied || e.Epoch == currentIncarnation)
 }
 
 // markMissing records that the entry was missing at the given time, and keeps the earliest such
@@ -115,13 +134,13 @@ func (e *Entry) markMissing(at int64) { e.missedAt = min(cmp.Or(e.missedAt, at),
 func (s *Stream) findAbsences() {
 	s.findRolledBack()
 	s.findMissedInInventories()
-	if vanished, ok := s.Vanished(); ok {
+	if vanished, ok := s.VanishedDuring(); ok {
 		for _, e := range s.Entries {
 			e.markMissing(vanished.To)
 		}
 	}
 	for e, op := range s.Misses {
-		if e.Link == nil { // a copy may get it again
+		if e.Link == nil { // a mirror or source may fetch it again; findMissedCopies handles those
 			e.markMissing(min(op.Complete, s.Drain.At))
 		}
 	}
@@ -132,9 +151,10 @@ func (s *Stream) findAbsences() {
 	if i < 0 || !h.Drains[i].Complete || h.Drains[i].At >= s.Drain.At {
 		return
 	}
-	first, had := h.Drains[i], map[uint64]bool{}
+	first := h.Drains[i]
+	had := map[uint64]bool{}
 	for _, it := range h.Items {
-		if it.Target == s.Target && len(had) < first.Items {
+		if it.Target == s.Target && len(had) < first.Items { // the first read-back's items come first
 			had[it.Seq] = true
 		}
 	}
@@ -145,16 +165,17 @@ func (s *Stream) findAbsences() {
 	}
 }
 
-// Expiring counts the read-back messages that may have expired within a span in which the stream's
+// CountExpiring counts the read-back messages that may have expired within a span in which the stream's
 // first sequence advanced from "from" to "to". Only a per-message TTL can remove a later sequence.
-func (s *Stream) Expiring(during Span, from, to uint64) Excuses {
-	expiring := Excuses{}
+func (s *Stream) CountExpiring(during Span, from, to uint64) ReasonCounts {
+	expiring := ReasonCounts{}
 	for _, e := range s.Entries {
+		ttlMayEndDuring := e.expiryReason() == TTL && e.goneBy > during.From
 		switch {
-		case !e.Present || e.Seq < from:
-		case e.Op == nil && s.mayReachOwnTTL(e, during):
+		case !e.Present || e.Seq < from: // not in the read-back, or before the range
+		case e.Op == nil && s.mayReachOwnTTL(e, during): // no recorded publish tells its TTL
 			expiring[TTL]++
-		case s.earliestExpiry(e) <= during.To && (e.Seq < to || e.expiryReason() == TTL && e.goneBy > during.From):
+		case s.earliestExpiry(e) <= during.To && (e.Seq < to || ttlMayEndDuring):
 			expiring[e.expiryReason()]++
 		}
 	}
@@ -170,5 +191,5 @@ func (s *Stream) mayReachOwnTTL(e *Entry, during Span) bool {
 		return true // such a history lacks the headers of other writers' messages
 	}
 	ends := s.item(e.Seq).Expires
-	return ends != 0 && s.trouble.Expires(0, ends) <= during.To
+	return ends != 0 && s.unstable.EarliestExpiry(0, ends) <= during.To
 }

@@ -10,50 +10,77 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// This file tracks a consumer's configurations and decides which messages it had to deliver.
+// This file decides which messages a JetStream consumer had to deliver in a recorded test run. Package check
+// reports such a message if it never arrived. To avoid false positives, a message is required only if no
+// execution that fits the recording can explain its absence.
 //
-// A message that never arrived is a violation only if the stream certainly held it and the consumer
-// certainly selected it. A fault may lose a delivery in transit, so a message that the consumer
-// passed in an unstable period is required only if the consumer must redeliver it.
+// The decision builds on three narrower questions:
+//
+//	MustSelect     did the consumer exist, with filters and a start position that include the message?
+//	MustRedeliver  would it have sent the message again, had a fault lost the delivery in transit?
+//	overtook       did it deliver later messages at a time when this one had to come first?
+//
+// HadToDeliver combines them. For example, a consumer delivers sequences 4 and 6, but never 5, which the
+// stream held and the filters match. Without a fault, 5 is required. If a node was killed just then, 5 may
+// have been lost in transit. It is then required only if the consumer must redeliver it, which is not so with
+// the ack policy "none".
+//
+// Terms and types from other files:
+//
+//   - Test clients are the harness's clients, and the application is the user's program under test. A reader
+//     is any client of a consumer. The read-back is the harness's read of a whole stream at the end of the run.
+//   - An [Entry] is one message of the stream. It was stored between e.From and e.To. Before the time
+//     e.KeptUntil, only work-queue or interest retention can have removed it. e.Present means that it is in
+//     the read-back, and e.SurelyStored that the stream certainly stored it.
+//   - An unstable period is the time around a fault or restart, in which a deposed leader may respond.
+//   - Clients cannot see when an update takes effect, so a timeline (Configs) may have several configurations
+//     for one moment. Always tests all of them, and fails if the consumer may not have existed. Ever tests any.
+//   - Times are nanoseconds on the history's clock. since(t) is the span from t to forever.
 
-// deleteRetry is how long a node may wait before it retries the deletion of an inactive consumer.
+// deleteRetryDelay is how long a node may wait before it retries the deletion of an inactive consumer.
 // The wait doubles with each failure (deleteNotActive in nats-server's consumer.go).
-const deleteRetry = int64(time.Minute)
+const deleteRetryDelay = int64(time.Minute)
 
 // Consumer is one consumer of a [Stream].
 type Consumer struct {
-	Stream           *Stream
-	name             string
-	Read             bool // only test clients read from the consumer
-	Configs          timeline[consumerConfig]
-	created          int64                  // when the last recorded creation had taken effect; 0 for none
-	Renewed          int64                  // when its reader last recreated the consumer; 0 for never
-	createdAfter     int64                  // the earliest time at which that creation can have taken effect
-	predecessorUntil int64                  // until when an earlier consumer of the same name may have delivered
-	State            *history.ConsumerState // at the end; nil if it did not exist
-	End              int64                  // when the clients gave up waiting for messages
+	Stream          *Stream
+	name            string
+	OnlyTestReaders bool // only test clients read from the consumer
+	Configs         timeline[consumerConfig]
+	State           *history.ConsumerState // as the server reported it at End; nil if it did not exist
+	End             int64                  // the time at which the clients gave up waiting for messages
 
-	Deliveries []Delivered // in order of arrival
-	ByEntry    map[*Entry][]*history.Delivery
-	ByValue    map[string]bool // whether a message arrived, at any sequence
-	passed     map[*Entry]Span // for each entry that never arrived, when the consumer moved past it
+	// The last recorded creation took effect between these two times. Both are 0 if there is none.
+	createdAfter, createdBefore int64
+	RenewedAt                   int64 // when its reader last recreated the ephemeral consumer; 0 for never
+	predecessorUntil            int64 // until when an earlier consumer of the same name may have delivered
 
-	usedByApp       bool                // the application made a request about the consumer
-	lastUnsettledAt int64               // the last delivery that a test client did not settle
-	responses       map[*Entry]response // the nil key stands for all unidentified messages
-	arrivals        []int64
-	lowest, highest uint64 // the range of sequences that arrived
-	highestSettled  uint64 // the highest sequence that may have been settled
+	// Load sets these fields from the deliveries to test clients.
+	Deliveries   []Delivered // in order of arrival
+	ByEntry      map[*Entry][]*history.Delivery
+	ByValue      map[string]bool // whether the message with an Entry.Value arrived, at any sequence
+	passedDuring map[*Entry]Span // for each entry that never arrived, when the consumer moved past it
+
+	// findResponses sets these fields from all readers. To settle a message is to ack or terminate it.
+	usedByApp                     bool                // the application made a request about the consumer
+	lastUnsettledAt               int64               // the last delivery that a test client did not settle; 0 for none
+	responses                     map[*Entry]response // the nil key stands for all unidentified messages
+	arrivals                      []int64             // the time of each delivery
+	lowestArrived, highestArrived uint64              // the range of sequences that arrived
+	highestSettled                uint64              // the highest sequence that may have been settled
 
 	backlog semantics.Backlog // for the policies last and last_per_subject
 }
 
-// Delivered is a delivery with its entry. Entry is nil if the message cannot be identified.
+// Delivered is a delivery with its entry. Entry is nil if the message cannot be identified. Of the delivery's
+// fields, Asked is when the client sent the pull request, At is when the message arrived, and Count is the
+// server's delivery count, starting at 1.
 type Delivered struct {
 	*history.Delivery
 	Entry *Entry
 }
 
+// stateOf returns the named consumer's state in a stream description, or nil.
 func stateOf(o Description, name string) *history.ConsumerState {
 	if i := slices.IndexFunc(o.Consumers, func(c history.ConsumerState) bool { return c.Name == name }); i >= 0 {
 		return &o.Consumers[i]
@@ -66,40 +93,51 @@ func (s *Stream) consumer(name string) *Consumer {
 	if c := s.Consumers[name]; c != nil {
 		return c
 	}
-	c := &Consumer{Stream: s, name: name, Read: slices.Contains(s.Read, name), State: stateOf(s.Last, name),
+	c := &Consumer{Stream: s, name: name, OnlyTestReaders: slices.Contains(s.Read, name), State: stateOf(s.Last, name),
 		End: s.Last.At, responses: map[*Entry]response{}}
 	s.Consumers[name] = c
-	start := s.First
-	if twin := s.Streams[s.Name]; s.App && twin != nil && !twin.App {
-		start = twin.First
-	} else if s.App { // an application's stream is described only at the end
-		start = Description{}
-	}
-	first := cmp.Or(stateOf(start, name), &history.ConsumerState{})
+	// If the consumer did not exist at first, the empty Config parses to nil, which means just that.
+	first := cmp.Or(stateOf(s.initialDescription(), name), &history.ConsumerState{})
 	c.Configs.replace(Span{}, parseConsumer(first.Config))
 	for _, change := range mergeChanges(s.changes, s.withoutRedeclarations(s.consumerChanges[name])) {
-		switch effect := s.effectSpan(change); {
-		case change.Consumer == name || change.Consumer == "" && change.Kind == history.ChangeDeleted:
+		effect := s.effectSpan(change)
+		ofStream := change.Consumer == ""
+		switch {
+		case change.Consumer == name, ofStream && change.Kind == history.ChangeDeleted:
 			if change.Kind == history.ChangeCreated {
 				if s.App && s.tookEffectPromptly(change) { // the application may rely on it at once
 					effect.To = change.To
 				}
-				c.createdAfter, c.created = effect.From, effect.To
+				c.createdAfter, c.createdBefore = effect.From, effect.To
 				c.predecessorUntil = min(c.Configs.lastExisted(), effect.To)
 			}
-			c.Configs.replace(effect, parseConsumer(change.After))
-		case change.Consumer == "" && change.Kind == history.ChangeRestored:
+			c.Configs.replace(effect, parseConsumer(change.After)) // After is empty for a deletion
+		case ofStream && change.Kind == history.ChangeRestored:
 			if c.State == nil {
 				effect.To = forever // the backup may have lacked consumers
 			}
-			c.restore(change.BackupAt, effect)
+			c.applyRestore(change.BackupAt, effect)
 		}
 	}
-	if c.State != nil && !c.Configs.Ever(since(0), AnyConfig) { // another client has created it
+	if c.State != nil && !c.Configs.Ever(since(0), AnyConfig) { // an unrecorded client has created it
 		c.Configs.replace(since(0), cmp.Or(parseConsumer(c.State.Config), &consumerConfig{}))
 	}
 	c.findRenewals()
 	return c
+}
+
+// initialDescription returns the stream's metadata from the start of the run, or the zero value.
+//
+// A stream that the application publishes to (s.App) is described only at the end. If test clients use the
+// same stream, the ledger has a second Stream for their messages, whose first description serves instead.
+func (s *Stream) initialDescription() Description {
+	if !s.App {
+		return s.First
+	}
+	if forTestClients := s.Streams[s.Name]; forTestClients != nil && !forTestClients.App {
+		return forTestClients.First
+	}
+	return Description{}
 }
 
 // withoutRedeclarations drops inferred consumer deletions that cannot have happened.
@@ -128,40 +166,52 @@ func (s *Stream) cannotVanish(cfg *consumerConfig, until int64) bool {
 	if cfg == nil || cfg.Memory || s.Configs.Latest().Storage == "memory" {
 		return false
 	}
-	if cfg.Inactive > 0 {
-		return s.trouble.Expires(0, cfg.Inactive) > until
+	if cfg.InactiveThreshold > 0 { // inactive_threshold; assume the worst case: no reader since the start of the run
+		return s.unstable.EarliestExpiry(0, cfg.InactiveThreshold) > until
 	}
 	return cfg.Durable != ""
 }
 
-// findRenewals adds to the timeline the spans in which an ephemeral consumer may not have existed,
-// from when its reader last heard from it until the reader recreated it.
+// findRenewals adds to the timeline the spans in which an ephemeral consumer may not have existed: from its
+// last response to its reader until the reader recreated it. A version without a configuration marks such a
+// span.
 func (c *Consumer) findRenewals() {
 	for _, e := range c.Stream.History.Events {
 		if e.Kind == history.ConsumerRenewed && e.Name == c.Stream.Target+"/"+c.name {
-			heard, _ := e.Data["heard"].(float64)
-			c.Configs = append(c.Configs, version[consumerConfig]{Span: span(int64(heard), e.At)})
-			c.Renewed = e.At
+			c.Configs = append(c.Configs, version[consumerConfig]{Span: span(eventTime(e, keyLastResponse), e.At)})
+			c.RenewedAt = e.At
 		}
 	}
 }
 
-// ephemeral reports whether the plan has declared the consumer without a durable name.
+// Keys of the times in the Data of the events that a reader records when its consumer has disappeared.
+const (
+	keyLastResponse = "heard" // when the consumer last responded to the reader
+	keyWorkedUntil  = "busy"  // when the reader finished working on its last message
+)
+
+// eventTime returns the time under a key of an event's Data, or 0.
+func eventTime(e history.Event, key string) int64 {
+	t, _ := e.Data[key].(float64)
+	return int64(t)
+}
+
+// ephemeral reports whether this is a test clients' consumer that has no durable name and expires when idle.
 func (c *Consumer) ephemeral() bool {
 	cfg := c.Configs.Latest()
-	return c.Read && cfg.Durable == "" && cfg.Inactive > 0
+	return c.OnlyTestReaders && cfg.Durable == "" && cfg.InactiveThreshold > 0
 }
 
-// restore adds each version that a backup taken at the given time may contain. If there are
-// several, all remain possible.
-func (c *Consumer) restore(backup int64, effect Span) {
+// applyRestore applies a restore of the stream to the timeline. It adds each version that the consumer may have
+// had when the backup was taken. If there are several, all remain possible.
+func (c *Consumer) applyRestore(backupAt int64, effect Span) {
 	for _, v := range slices.Clone(c.Configs) {
-		if v.Has(backup) {
+		if v.Has(backupAt) {
 			c.Configs.replace(effect, v.config)
-			effect.To = forever
+			effect.To = forever // further versions must not end this one
 		}
 	}
-	c.created, c.createdAfter = 0, 0
+	c.createdBefore, c.createdAfter = 0, 0
 }
 
 // Load collects the consumer's deliveries to test clients. [Stream.Load] must have been called.
@@ -170,11 +220,14 @@ func (c *Consumer) Load() {
 		return
 	}
 	s := c.Stream
-	c.ByEntry, c.ByValue, c.passed = map[*Entry][]*history.Delivery{}, map[string]bool{}, map[*Entry]Span{}
+	c.ByEntry = map[*Entry][]*history.Delivery{}
+	c.ByValue = map[string]bool{}
+	c.passedDuring = map[*Entry]Span{}
 	for i := range s.History.Deliveries {
 		if d := &s.History.Deliveries[i]; d.Target == s.Target && consumerOf(d) == c.name {
-			it := s.item(d.Seq) // a delivery without its payload may lack a value
-			c.Deliveries = append(c.Deliveries, Delivered{d, s.bySeq[placement{cmp.Or(d.Value, it.Value), d.Seq}]})
+			// A delivery without its payload may lack a value. The read-back then identifies the message.
+			value := cmp.Or(d.Value, s.item(d.Seq).Value)
+			c.Deliveries = append(c.Deliveries, Delivered{Delivery: d, Entry: s.At(value, d.Seq)})
 		}
 	}
 	slices.SortStableFunc(c.Deliveries, func(a, b Delivered) int { return cmp.Compare(a.At, b.At) })
@@ -187,128 +240,152 @@ func (c *Consumer) Load() {
 	c.findPassed()
 }
 
-// findPassed fills c.passed. The consumer moved past an entry that never arrived between the first
-// deliveries of the entry's neighbours, allowing for time in transit.
+// findPassed fills c.passedDuring. First deliveries are sent in stream order, so the consumer moved past an
+// entry that never arrived between the first deliveries of its neighbours. For example, if 4 arrived at 10s
+// and 6 at 12s, it passed 5 between 10s and 12s. The span starts [semantics.InTransit] earlier, because a
+// message is sent before it arrives. If no later entry arrived, the span ends at c.End.
 func (c *Consumer) findPassed() {
-	var waiting []*Entry
-	var from int64
-	pass := func(to int64) {
-		for _, e := range waiting {
-			c.passed[e] = span(min(max(cmp.Or(from, to), e.From), to)-semantics.InTransit, max(from, to))
+	var missing []*Entry // the entries since the previous neighbour
+	var previousAt int64 // when that neighbour arrived; 0 if there is none
+	passMissing := func(nextAt int64) {
+		for _, e := range missing {
+			earliest := cmp.Or(previousAt, nextAt)
+			earliest = max(earliest, e.From) // e cannot be passed before it is stored
+			// Different clients may receive the neighbours out of order, so previousAt can be after nextAt.
+			earliest = min(earliest, nextAt)
+			c.passedDuring[e] = span(earliest-semantics.InTransit, max(previousAt, nextAt))
 		}
-		waiting, from = nil, to
+		missing = nil
+		previousAt = nextAt
 	}
 	for _, e := range c.Stream.Entries {
-		switch ds := c.ByEntry[e]; {
-		case len(ds) == 0:
-			waiting = append(waiting, e)
-		case ds[0].Count <= 1 && c.Stream.hasKnownPosition(e):
-			pass(ds[0].At)
+		switch deliveries := c.ByEntry[e]; {
+		case len(deliveries) == 0:
+			missing = append(missing, e)
+		case deliveries[0].Count <= 1 && c.Stream.hasKnownPosition(e): // a redelivery says nothing about the order
+			passMissing(deliveries[0].At)
 		}
 	}
-	pass(c.End)
+	passMissing(c.End)
 }
 
-// MayWant reports whether the consumer may have selected a subject at some time of a span.
-func (c *Consumer) MayWant(subject string, during Span) bool {
+// MaySelect reports whether the consumer may have selected a subject at some time of a span.
+func (c *Consumer) MaySelect(subject string, during Span) bool {
 	return c.Configs.Ever(during, func(cfg *consumerConfig) bool { return cfg.MaySelect(subject) })
 }
 
-// Wants reports whether the consumer certainly existed and selected an entry, from when the entry
+// MustSelect reports whether the consumer certainly existed and selected an entry, from when the entry
 // was stored until the given time.
-func (c *Consumer) Wants(e *Entry, until int64) bool {
-	s, from, created := c.Stream, e.From, max(c.created, c.Renewed)
-	createdMeanwhile := e.From <= created && created < until
-	readsBacklog := createdMeanwhile && c.beginsWith(e)
-	if readsBacklog && !s.Configs.Ever(since(from), (*streamConfig).Consumes) {
-		from = created + 1 // a new consumer begins with what the stream has
+func (c *Consumer) MustSelect(e *Entry, until int64) bool {
+	s := c.Stream
+	from := e.From
+	createdAt := max(c.createdBefore, c.RenewedAt)
+	// A consumer that is newer than the entry need only exist from its creation on, if its deliver policy
+	// includes the entry. That is not safe with work-queue or interest retention, which may have removed the
+	// entry before.
+	createdMeanwhile := e.From <= createdAt && createdAt < until
+	if createdMeanwhile && c.policyIncludes(e) && !s.Configs.Ever(since(from), (*streamConfig).RemovesOnAck) {
+		from = createdAt + 1
 	}
+	seq := max(e.Seq, e.minSeq) // a lower bound if no client saw the sequence
 	return c.Configs.Always(span(from, max(from, until)), func(cfg *consumerConfig) bool {
-		return cfg.Selects(e.Subject) && max(e.Seq, e.minSeq) >= cfg.StartSeq && s.after(e.From, cfg.StartTime)
+		return cfg.Selects(e.Subject) && seq >= cfg.StartSeq && s.isAfterWallTime(e.From, cfg.StartTime)
 	})
 }
 
-// Owes reports whether the consumer had to deliver an entry that never arrived. A delivery that a
-// fault may have lost in transit is required only if the consumer must redeliver it.
-func (c *Consumer) Owes(e *Entry) bool {
-	s, passed := c.Stream, c.passed[e]
-	late := e.To > c.End && e.Seq > s.Last.Last // stored after the consumer's final state was read
-	// A delivery without its payload is recognised only by the read-back.
-	unrecognisable := Foreign(e.Value) && c.Configs.Latest().HeadersOnly && !e.Present
-	if !e.Sure || late || unrecognisable {
+// HadToDeliver reports whether it is a violation that an entry never arrived.
+func (c *Consumer) HadToDeliver(e *Entry) bool {
+	if !e.SurelyStored {
 		return false
 	}
-	finished := c.Unfinished() == ""
+	if e.To > c.End && e.Seq > c.Stream.Last.Last { // Last.Last is the stream's last sequence at c.End
+		return false // it may have been stored after the clients stopped waiting
+	}
+	// With headers_only, a message that no test client sent can be identified only through the read-back. If it
+	// is not there, it may have arrived unrecognised.
+	if IsForeign(e.Value) && c.Configs.Latest().HeadersOnly && !e.Present {
+		return false
+	}
+	finished := c.WhyUnfinished() == ""
 	belowAckFloor := c.State != nil && 0 < e.Seq && e.Seq <= c.State.AckFloor
-	due := finished || belowAckFloor
-	if due && e.Kept > c.End && c.Wants(e, c.End) && c.Repeats(e) {
+	heldAtEnd := e.KeptUntil > c.End
+	hadTime := finished || belowAckFloor
+	if hadTime && heldAtEnd && c.MustSelect(e, c.End) && c.MustRedeliver(e) {
+		return true // the consumer had time for it, and redeliveries make up for any fault
+	}
+	if c.deliveredPast(e) {
 		return true
 	}
-	return c.leftBehind(e) || finished && c.offered(e, passed)
+	// Even if no later message arrived, a finished consumer had to deliver e unless a fault interfered.
+	return finished && c.deliverableThroughout(e, c.passedDuring[e])
 }
 
-// offered reports whether, throughout a span, the cluster was stable, the stream held an entry and
-// the consumer selected it.
-func (c *Consumer) offered(e *Entry, during Span) bool {
-	return e.Kept > during.To && c.Wants(e, during.To) && !c.Stream.Troubled(during)
+// deliverableThroughout reports whether nothing can have kept the consumer from delivering an entry during a
+// span: the cluster was stable, the stream held the entry, and the consumer selected it.
+func (c *Consumer) deliverableThroughout(e *Entry, during Span) bool {
+	return e.KeptUntil > during.To && c.MustSelect(e, during.To) && !c.Stream.Unstable(during)
 }
 
-// leftBehind reports whether the consumer delivered later messages while it had to deliver e first,
-// and never delivered e. It does not matter whether a limit has removed e since.
-func (c *Consumer) leftBehind(e *Entry) bool {
-	passed, missing := c.passed[e]
+// deliveredPast reports whether the consumer delivered later messages while it had to deliver e first, and never
+// delivered e. It does not matter whether a limit has removed e since.
+func (c *Consumer) deliveredPast(e *Entry) bool {
+	passed, missing := c.passedDuring[e]
 	if !missing || passed.To >= c.End {
-		return false
+		return false // e arrived, or no later message did
 	}
-	if c.offered(e, passed) {
+	if c.deliverableThroughout(e, passed) {
 		return true
 	}
-	// A fault may have lost the delivery. Redeliveries precede new messages, so look for a first
-	// delivery that was sent after a whole ack wait in a stable period.
-	var wait int64
+	// A fault may have lost the delivery. After a whole ack wait without faults, its redelivery is due, and
+	// redeliveries precede new messages. So a first delivery that was sent after that time has overtaken e.
+	var longestAckWait int64
 	for _, v := range c.Configs.since(e.From) {
-		_, most := v.config.Waits()
-		wait = max(wait, most)
+		_, longest := v.config.AckWaitRange()
+		longestAckWait = max(longestAckWait, longest)
 	}
-	stable := c.Stream.trouble.FirstGap(passed.To, later(wait, semantics.InTransit))
+	stable := c.Stream.unstable.FirstGap(passed.To, saturatingAdd(longestAckWait, semantics.InTransit))
 	i := sort.Search(len(c.Deliveries), func(i int) bool { return c.Deliveries[i].At > stable.To })
 	for _, d := range c.Deliveries[i:] {
 		if d.Count == 1 && c.sentAfter(d) > stable.To {
-			return c.Repeats(e) && c.offered(e, span(stable.From, d.At+semantics.InTransit))
+			return c.MustRedeliver(e) && c.deliverableThroughout(e, span(stable.From, d.At+semantics.InTransit))
 		}
 	}
 	return false
 }
 
-// LeftBehind reports whether some consumer skipped an entry while the stream had to hold it.
-func (s *Stream) LeftBehind(e *Entry) bool {
+// SkippedByConsumer reports whether some consumer delivered later messages instead of an entry while the stream had
+// to hold it. It ignores consumers that may have had unrecorded deliveries.
+func (s *Stream) SkippedByConsumer(e *Entry) bool {
 	for _, c := range s.Consumers {
 		c.Load()
-		if e.Sure && c.fullyObserved() && c.responses[e].arrived == 0 && !c.ByValue[e.Value] && c.leftBehind(e) {
+		neverArrived := c.responses[e].arrivedAt == 0 && !c.ByValue[e.Value]
+		if e.SurelyStored && c.fullyObserved() && neverArrived && c.deliveredPast(e) {
 			return true
 		}
 	}
 	return false
 }
 
-// Repeats reports whether the consumer must redeliver an unacked entry more often than faults can
+// MustRedeliver reports whether the consumer must redeliver an unacked entry more often than faults can
 // have lost its deliveries.
-func (c *Consumer) Repeats(e *Entry) bool {
-	from := max(e.From, c.created+1, c.Renewed+1)
-	return c.Configs.Always(since(from), func(cfg *consumerConfig) bool { return c.repeats(cfg, e) })
+func (c *Consumer) MustRedeliver(e *Entry) bool {
+	from := max(e.From, c.createdBefore+1, c.RenewedAt+1)
+	return c.Configs.Always(since(from), func(cfg *consumerConfig) bool { return c.mustRedeliverUnder(cfg, e) })
 }
 
-// repeats is [Consumer.Repeats] for one configuration. It assumes that each unstable period loses
+// mustRedeliverUnder is [Consumer.MustRedeliver] for one configuration. It assumes that each unstable period loses
 // one delivery, plus one for each ack wait that fits into the period.
-func (c *Consumer) repeats(cfg *consumerConfig, e *Entry) bool {
+func (c *Consumer) mustRedeliverUnder(cfg *consumerConfig, e *Entry) bool {
+	// With the ack policy "all", the ack of a later message also covers a lost one.
 	if cfg.AckPolicy != semantics.AckExplicit || !c.survivesCrashes(cfg, e) {
 		return false
 	}
-	wait, _ := cfg.Waits()
+	shortestAckWait, _ := cfg.AckWaitRange()
 	mayBeLost := int64(0)
-	for _, t := range c.Stream.trouble.Spans {
-		if t.To >= e.From {
-			mayBeLost += 1 + (min(t.To, c.End)-max(t.From, e.From))/wait
+	for _, period := range c.Stream.unstable.Spans {
+		if period.To >= e.From {
+			exposed := min(period.To, c.End) - max(period.From, e.From) // the part in which e was waiting
+			mayBeLost += 1 + exposed/shortestAckWait
 		}
 	}
 	return cfg.MaxDeliver <= 0 || int64(cfg.MaxDeliver) > mayBeLost
@@ -317,39 +394,58 @@ func (c *Consumer) repeats(cfg *consumerConfig, e *Entry) bool {
 // survivesCrashes reports whether the consumer must still deliver an entry after a crash: either it
 // cannot have lost its state, or its deliver policy would include the entry again.
 func (c *Consumer) survivesCrashes(cfg *consumerConfig, e *Entry) bool {
-	if c.durable(cfg) || cfg.DeliverPolicy == semantics.DeliverAll || !c.Stream.Troubled(since(e.From)) {
+	if c.hasDurableState(cfg) || cfg.DeliverPolicy == semantics.DeliverAll || !c.Stream.Unstable(since(e.From)) {
 		return true
 	}
-	return cfg.DeliverPolicy == c.Configs.Latest().DeliverPolicy && c.beginsWith(e)
+	return cfg.DeliverPolicy == c.Configs.Latest().DeliverPolicy && c.policyIncludes(e)
 }
 
-// durable reports whether the consumer's state survives a node crash, which takes replicated file
+// hasDurableState reports whether the consumer's state survives a node crash, which takes replicated file
 // storage. It does not refer to durable_name.
-func (c *Consumer) durable(cfg *consumerConfig) bool {
+func (c *Consumer) hasDurableState(cfg *consumerConfig) bool {
 	// On a stream with limits retention, an ephemeral consumer has one replica by default.
-	singleReplica := cfg.Replicas == 1 || cfg.Replicas == 0 && c.ephemeral() && !c.Stream.Configs.Latest().Consumes()
+	defaultsToOne := c.ephemeral() && !c.Stream.Configs.Latest().RemovesOnAck()
+	singleReplica := cfg.Replicas == 1 || cfg.Replicas == 0 && defaultsToOne
 	return !cfg.Memory && !singleReplica &&
 		!c.Stream.Configs.Ever(since(0), func(s *streamConfig) bool { return s.Replicas <= 1 })
 }
 
-// Unfinished returns why the consumer need not have delivered everything at the end, or "".
-func (c *Consumer) Unfinished() string {
-	cfg, trouble := c.Configs.Latest(), c.Stream.trouble.Spans
-	_, wait := cfg.Waits()
-	switch n := len(c.Deliveries); {
-	case c.State == nil && cfg.Inactive > 0 && c.Configs.Always(since(c.End), AnyConfig):
-		return "the server has deleted it after its inactive_threshold"
-	case c.State == nil:
+// WhyUnfinished returns why the consumer need not have delivered everything at the end. It returns "" if
+// there is no such reason.
+func (c *Consumer) WhyUnfinished() string {
+	if c.State == nil {
+		// If no client deleted the consumer, the timeline still has it.
+		if c.Configs.Latest().InactiveThreshold > 0 && c.Configs.Always(since(c.End), AnyConfig) {
+			return "the server has deleted it after its inactive_threshold"
+		}
+		return ""
+	}
+	n := len(c.Deliveries)
+	deliveredRecently := n > 0 && c.End-c.Deliveries[n-1].At < semantics.ConsumerStall
+	switch {
 	case c.State.Paused:
 		return "it was paused at the end"
-	case c.State.Pending > 0 && n > 0 && c.End-c.Deliveries[n-1].At < semantics.ConsumerStall:
+	case c.State.Pending > 0 && deliveredRecently:
 		return "it was still delivering when the time was up"
-	case c.State.AckPending > 0 && c.refusedSince(c.End-wait-semantics.ConsumerStall),
-		c.State.AckPending > 0 && len(trouble) > 0 && trouble[len(trouble)-1].To < forever &&
-			later(trouble[len(trouble)-1].To, wait) > c.End:
+	case c.State.AckPending > 0 && c.mayAwaitRedelivery():
 		return "its ack_wait was not over when the time was up"
 	}
 	return ""
+}
+
+// mayAwaitRedelivery reports whether an ack wait may still have been running at the end: a test client had
+// recently left a delivery unsettled, or a recent fault may have lost one.
+func (c *Consumer) mayAwaitRedelivery() bool {
+	_, longestAckWait := c.Configs.Latest().AckWaitRange()
+	if c.leftUnsettledSince(c.End - longestAckWait - semantics.ConsumerStall) {
+		return true
+	}
+	periods := c.Stream.unstable.Spans
+	if len(periods) == 0 {
+		return false
+	}
+	stableFrom := periods[len(periods)-1].To // forever if the cluster never recovered, which is no excuse
+	return stableFrom < forever && saturatingAdd(stableFrom, longestAckWait) > c.End
 }
 
 // doneAt returns the time by which the consumer had certainly finished with an entry, or forever.
@@ -358,21 +454,25 @@ func (c *Consumer) doneAt(e *Entry) int64 {
 	cfg := c.Configs.Latest()
 	for _, d := range slices.Backward(c.ByEntry[e]) {
 		_, restored := c.Stream.restoredAfter(d.At)
+		lastAllowed := cfg.MaxDeliver > 0 && d.Count >= uint64(cfg.MaxDeliver)
+		slowAck := d.Acked-d.At >= c.halfShortestAckWait() // Acked is when the server confirmed the response
 		switch {
-		case restored || cfg.MaxDeliver > 0 && d.Count >= uint64(cfg.MaxDeliver) && d.Acked-d.At >= c.shortestWait():
-			return forever // a restore undid the ack, or max_deliver may have been reached first
+		case restored:
+			return forever // a restore undid the ack
+		case lastAllowed && slowAck:
+			return forever // the consumer may have given up on the message before the ack came
 		case cfg.AckPolicy == semantics.AckNone:
 			return d.At
-		case d.Ack == history.OK && d.Said != history.SaidNak:
+		case d.Ack == history.OK && d.Said != history.SaidNak: // the server confirmed an ack or a term
 			return d.Acked
 		}
 	}
 	return forever
 }
 
-// shortestWait returns half of the consumer's shortest ack wait.
-func (c *Consumer) shortestWait() int64 {
-	least, _ := c.Configs.Latest().Waits()
+// halfShortestAckWait returns half of the consumer's shortest ack wait.
+func (c *Consumer) halfShortestAckWait() int64 {
+	least, _ := c.Configs.Latest().AckWaitRange()
 	return least / 2
 }
 
@@ -380,55 +480,75 @@ func (c *Consumer) shortestWait() int64 {
 // that the consumer was last given. ok is false if either is unknown or several versions are
 // possible.
 func (c *Consumer) FinalConfigs() (has, given *semantics.ConsumerConfig, ok bool) {
-	possible := without(c.Configs, func(v version[consumerConfig]) bool { return v.To < c.End })
+	replacedBeforeEnd := func(v version[consumerConfig]) bool { return v.To < c.End }
+	possible := without(c.Configs, replacedBeforeEnd)
 	if c.State == nil || len(possible) != 1 {
 		return nil, nil, false
 	}
-	has, given = parseConsumer(c.State.Config), possible[0].config
+	has = parseConsumer(c.State.Config)
+	given = possible[0].config
 	return has, given, has != nil && given != nil
 }
 
-// refusedSince reports whether a test client left a delivery unsettled at or after t.
-func (c *Consumer) refusedSince(t int64) bool { return c.lastUnsettledAt > 0 && c.lastUnsettledAt >= t }
+// leftUnsettledSince reports whether a test client left a delivery unsettled at or after t.
+func (c *Consumer) leftUnsettledSince(t int64) bool {
+	return c.lastUnsettledAt > 0 && c.lastUnsettledAt >= t
+}
 
-// MayHaveExpired reports whether the consumer may have had no reader for its inactive_threshold. A
-// reader counts as active while it holds a message whose ack wait has not expired.
+// MayHaveExpired reports whether the server may have been right to delete the consumer, because it had no
+// reader for its inactive_threshold.
 func (c *Consumer) MayHaveExpired() bool {
-	s, threshold := c.Stream, int64(forever)
+	s := c.Stream
+	threshold := int64(forever) // the lowest that the consumer ever had
 	for _, v := range c.Configs.since(0) {
-		threshold = min(threshold, cmp.Or(v.config.Inactive, forever))
+		threshold = min(threshold, cmp.Or(v.config.InactiveThreshold, forever))
 	}
-	last := Delivered{Delivery: &history.Delivery{}}
+	last := Delivered{Delivery: &history.Delivery{}} // all times are 0 if nothing was delivered
 	if n := len(c.Deliveries); n > 0 {
 		last = c.Deliveries[n-1]
 	}
 	for _, e := range s.History.Events {
-		if e.Kind != history.ConsumerMissed || e.Name != s.Target+"/"+c.name {
-			continue
-		}
-		heard, _ := e.Data["heard"].(float64)
-		busy, _ := e.Data["busy"].(float64)
-		used := int64(heard)
-		if cfg := c.Configs.Latest(); cfg.AwaitsAcks() && last.Entry != nil {
-			wait, _ := cfg.Waits()
-			used = max(used, min(int64(busy), used+wait, last.Entry.Kept))
-		}
-		if e.At < later(used-semantics.ClockSlack, threshold) && !s.Troubled(span(int64(heard), e.At)) &&
-			!c.deletedLate(e.At, threshold) {
+		if e.Kind == history.ConsumerMissed && e.Name == s.Target+"/"+c.name && c.goneTooSoon(e, last, threshold) {
 			return false
 		}
 	}
-	if c.Renewed > 0 && c.State != nil || c.deletedLate(c.End, threshold) {
+	if c.RenewedAt > 0 && c.State != nil {
+		return true // its reader recreated it, and no disappearance came too soon
+	}
+	if c.deletedLate(c.End, threshold) {
 		return true
 	}
-	return later(max(c.createdAfter, last.Asked), threshold) <= c.End || threshold < forever && s.trouble.Clocks.To > 0
+	if threshold < forever && s.unstable.HasClockFault() {
+		return true // a node's clock was moved, so its idea of the idle time is unknown
+	}
+	lastActiveAt := max(c.createdAfter, last.Asked) // its creation, or the last pull that got a message
+	return saturatingAdd(lastActiveAt, threshold) <= c.End
+}
+
+// goneTooSoon reports whether a reader found the consumer missing before it can have expired. missed is the
+// reader's event, and last is the consumer's last delivery.
+func (c *Consumer) goneTooSoon(missed history.Event, last Delivered, threshold int64) bool {
+	respondedAt := eventTime(missed, keyLastResponse)
+	activeUntil := respondedAt
+	if cfg := c.Configs.Latest(); cfg.AwaitsAcks() && last.Entry != nil {
+		// A pending message keeps the consumer active until the reader is done with it, its ack wait expires, or
+		// the stream removes it.
+		ackWait, _ := cfg.AckWaitRange()
+		pendingUntil := min(eventTime(missed, keyWorkedUntil), respondedAt+ackWait, last.Entry.KeptUntil)
+		activeUntil = max(activeUntil, pendingUntil)
+	}
+	earliestExpiry := saturatingAdd(activeUntil-semantics.ClockSlack, threshold)
+	return missed.At < earliestExpiry && !c.Stream.Unstable(span(respondedAt, missed.At)) &&
+		!c.deletedLate(missed.At, threshold)
 }
 
 // deletedLate reports whether an ephemeral consumer may have expired during a fault, with its
 // deletion delayed until the given time. The consumer keeps serving its readers in the meantime.
 func (c *Consumer) deletedLate(at, threshold int64) bool {
-	return c.ephemeral() && slices.ContainsFunc(c.Stream.trouble.Spans, func(t Span) bool {
-		length := t.To - t.From
-		return length >= threshold && t.From < at && at < later(t.To, later(length, deleteRetry))
+	return c.ephemeral() && slices.ContainsFunc(c.Stream.unstable.Spans, func(period Span) bool {
+		length := period.To - period.From
+		// The wait between retries doubles, so the last wait can be about as long as the period itself.
+		deletedBy := saturatingAdd(period.To, saturatingAdd(length, deleteRetryDelay))
+		return length >= threshold && period.From < at && at < deletedBy
 	})
 }

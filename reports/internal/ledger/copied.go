@@ -17,47 +17,58 @@ import (
 // message is therefore required only if the history shows that it was copied, if the origin still
 // had it when a later message was copied or the run ended, or if the origin kept it for
 // [semantics.CopyLag] while the link was undisturbed.
+//
+// A copy is a stream that mirrors or sources another stream, its origin, over a [Link]. It has an [Entry] for each
+// origin message that a link may select. The evidence is what clients read from the copy during the run: gets of its
+// last message, lookups of the first message at or after a sequence, and inventories, which list the sequences that
+// it holds.
 
-// copyRetry is how long a mirror or source may back off before it reconnects after a fault.
-const copyRetry = int64(2 * time.Minute)
+// copyRetryDelay is how long a mirror or source may back off before it reconnects after a fault.
+const copyRetryDelay = int64(2 * time.Minute)
 
-// findRequiredCopies sets mustBeCopied and Sure. Each link's entries must be in origin order.
+// findRequiredCopies sets mustBeCopied and SurelyStored. Each link's entries must be in origin order.
 func (s *Stream) findRequiredCopies() {
 	if len(s.Links) == 0 {
 		return
 	}
-	seen := s.confirmedCopyTimes()
-	if len(s.resets()) > 0 { // the reads may be from an earlier incarnation
-		clear(seen)
+	seenAt := s.confirmedCopyTimes()
+	if len(s.resets()) > 0 { // the copy was deleted or rolled back, possibly after the reads
+		clear(seenAt)
 	}
 	// A link copies in order, so it has copied every message that the origin still had when a later one arrived.
-	passed := map[*Link]int64{}
+	laterSeenAt := map[*Link]int64{}
 	for _, e := range slices.Backward(s.Entries) {
-		by := s.Last.At // the clients have waited for the copy until then
-		if e.Rank >= 0 {
-			by = min(cmp.Or(passed[e.Link], by), cmp.Or(seen[e], by))
-			passed[e.Link] = by
+		passedBy := s.Last.At   // the clients have waited for the copy until then
+		if e.OriginIndex >= 0 { // its position in the origin is known
+			passedBy = min(cmp.Or(laterSeenAt[e.Link], passedBy), cmp.Or(seenAt[e], passedBy))
+			laterSeenAt[e.Link] = passedBy
 		}
-		e.mustBeCopied = seen[e] > 0 || e.selected && (e.Origin.Kept > by || e.Origin.Present)
+		// Before KeptUntil, only a consumer can have removed a message. Present means that it was there at the end.
+		availableInOrigin := e.selected && (e.Origin.KeptUntil > passedBy || e.Origin.Present)
+		e.mustBeCopied = seenAt[e] > 0 || availableInOrigin
 	}
 	// A link must also copy promptly, unless a fault came after the last sign that it was connected.
-	connected := map[*Link]int64{}
+	connectedAt := map[*Link]int64{}
 	for _, e := range s.Entries {
-		if o := e.Origin; e.selected && o.Kept-o.To > semantics.CopyLag {
-			faultsMatterFrom := max(o.From-copyRetry, min(connected[e.Link], o.From))
-			e.mustBeCopied = e.mustBeCopied || !s.Troubled(span(faultsMatterFrom, o.To+semantics.CopyLag))
+		// The origin stored the message between o.From and o.To.
+		if o := e.Origin; e.selected && o.KeptUntil-o.To > semantics.CopyLag {
+			// An earlier fault matters for copyRetryDelay, or until the link has shown that it is connected again.
+			lastConnected := min(connectedAt[e.Link], o.From)
+			faultsMatterFrom := max(o.From-copyRetryDelay, lastConnected)
+			e.mustBeCopied = e.mustBeCopied || !s.Unstable(span(faultsMatterFrom, o.To+semantics.CopyLag))
 		}
-		if at := seen[e]; at > 0 && at-e.From < semantics.CopyLag {
-			connected[e.Link] = e.From
+		if at := seenAt[e]; at > 0 && at-e.From < semantics.CopyLag { // only a connected link copies promptly
+			connectedAt[e.Link] = e.From
 		}
-		e.Sure = e.Sure || e.mustBeCopied
+		e.SurelyStored = e.SurelyStored || e.mustBeCopied
 	}
 }
 
 // confirmedCopyTimes returns, for each entry that reads show to have been copied, a time by which
 // it was.
 func (s *Stream) confirmedCopyTimes() map[*Entry]int64 {
-	seen, ends := map[*Entry]int64{}, []copyEnd{}
+	seen := map[*Entry]int64{}
+	ends := []copyEnd{}
 	for i := range s.History.Ops {
 		op := &s.History.Ops[i]
 		if op.Kind != history.Get || op.Target != s.Target || op.Outcome != history.OK {
@@ -83,9 +94,9 @@ type copyEnd struct {
 // confirmBetweenReads adds to seen the entries that a copy with a single link provably stored
 // between two reads of its last message.
 func (s *Stream) confirmBetweenReads(ends []copyEnd, seen map[*Entry]int64) {
-	next := 1
+	next := 1 // ends[next-1] and ends[next] are the reads on either side of e
 	for _, e := range s.inOriginOrder()[s.Links[0]] {
-		for next < len(ends) && ends[next].Rank <= e.Rank {
+		for next < len(ends) && ends[next].OriginIndex <= e.OriginIndex {
 			next++
 		}
 		if next >= len(ends) {
@@ -97,24 +108,29 @@ func (s *Stream) confirmBetweenReads(ends []copyEnd, seen map[*Entry]int64) {
 	}
 }
 
-// copiedBy returns a time by which the copy had stored e, which lies between a and b in origin
+// copiedBy returns a time by which the copy had stored e, which lies between the two reads before and after in origin
 // order. It returns 0 if the history does not prove that e was stored.
-func (s *Stream) copiedBy(e *Entry, a, b copyEnd) int64 {
-	if a.Rank < 0 || a.Rank > e.Rank || a.Origin.Epoch != b.Origin.Epoch {
+func (s *Stream) copiedBy(e *Entry, before, after copyEnd) int64 {
+	// Sequences from different incarnations (epochs) of the origin cannot be compared.
+	if before.OriginIndex < 0 || before.OriginIndex > e.OriginIndex || before.Origin.Epoch != after.Origin.Epoch {
 		return 0
 	}
-	if s.Configs.Always(since(0), func(c *streamConfig) bool { return c.Mirror != nil }) { // same sequences
-		i := sort.Search(len(s.Inventories), func(i int) bool { return s.Inventories[i].Asked > b.read.Complete })
+	if s.Configs.Always(since(0), func(c *streamConfig) bool { return c.Mirror != nil }) {
+		// A mirror keeps the origin's sequences, so the next inventory shows whether it stored e.
+		readAt := after.read.Complete
+		i := sort.Search(len(s.Inventories), func(i int) bool { return s.Inventories[i].Asked > readAt })
 		if i < len(s.Inventories) && e.Origin.Epoch == 0 && s.Inventories[i].Holds(e.Origin.Seq) {
-			return b.read.Complete
+			return readAt
 		}
 		return 0
 	}
+	// A source assigns its own sequences, so count instead. For example, if the origin advanced by 5, the
+	// filters exclude 2 of those and the copy grew by 3, then the copy has all the others.
 	onlyCopies := len(s.Writes) == 0 && !s.HasOtherWriters() &&
 		s.Configs.Always(since(0), func(c *streamConfig) bool { return c.Mirror == nil })
-	atMost := b.Origin.Seq - a.Origin.Seq - (b.filteredOut - a.filteredOut)
-	if onlyCopies && b.read.Seq-a.read.Seq == atMost { // the copy grew by every message that the link can have selected
-		return b.read.Complete
+	atMost := after.Origin.Seq - before.Origin.Seq - (after.filteredOut - before.filteredOut)
+	if onlyCopies && after.read.Seq-before.read.Seq == atMost { // it grew by all that the link can have selected
+		return after.read.Complete
 	}
 	return 0
 }
@@ -122,7 +138,7 @@ func (s *Stream) copiedBy(e *Entry, a, b copyEnd) int64 {
 // copyOf returns the entry of a copied message, or nil if the message can have been stored more
 // than once.
 func (s *Stream) copyOf(value string) *Entry {
-	if same := s.ByValue[value]; len(same) == 1 && same[0].Link != nil && same[0].Once {
+	if same := s.ByValue[value]; len(same) == 1 && same[0].Link != nil && same[0].AtMostOnce {
 		return same[0]
 	}
 	return nil
@@ -132,12 +148,12 @@ func (s *Stream) copyOf(value string) *Entry {
 func (s *Stream) inOriginOrder() map[*Link][]*Entry {
 	byLink := map[*Link][]*Entry{}
 	for _, e := range s.Entries {
-		if e.Link != nil && e.Rank >= 0 {
+		if e.Link != nil && e.OriginIndex >= 0 {
 			byLink[e.Link] = append(byLink[e.Link], e)
 		}
 	}
 	for _, entries := range byLink {
-		slices.SortFunc(entries, func(a, b *Entry) int { return cmp.Compare(a.Rank, b.Rank) })
+		slices.SortFunc(entries, func(a, b *Entry) int { return cmp.Compare(a.OriginIndex, b.OriginIndex) })
 	}
 	return byLink
 }
@@ -152,7 +168,9 @@ func (s *Stream) findMissedCopies() {
 		for op := range s.Lookups {
 			first, end := s.passedOver(op, open)
 			mayCome := without(open[first:end], func(e *Entry) bool {
-				if op.Seq != 0 || cmp.Or(e.Origin.missedAt, forever) < op.Invoke-semantics.CopyLag {
+				foundLater := op.Seq != 0
+				longGoneFromOrigin := cmp.Or(e.Origin.missedAt, forever) < op.Invoke-semantics.CopyLag
+				if foundLater || longGoneFromOrigin {
 					e.missedAt = min(op.Complete, s.Drain.At)
 				}
 				return e.missedAt > 0
@@ -165,38 +183,53 @@ func (s *Stream) findMissedCopies() {
 // passedOver returns the range [first, end) of a link's entries that a lookup would have returned
 // instead of its result, had the copy held them.
 func (s *Stream) passedOver(op *history.Op, entries []*Entry) (first, end int) {
-	index := func(value string, offset, unknown int) int {
+	// rankOf returns the rank of a message, if it came over the same link and its order is known.
+	rankOf := func(value string) (rank int, ok bool) {
 		e := s.copyOf(value)
-		if e == nil || e.Rank < 0 || len(entries) == 0 || e.Link != entries[0].Link {
-			return unknown
+		if e == nil || e.OriginIndex < 0 || len(entries) == 0 || e.Link != entries[0].Link {
+			return 0, false
 		}
-		return sort.Search(len(entries), func(i int) bool { return entries[i].Rank >= e.Rank+offset })
+		return e.OriginIndex, true
 	}
-	if op.Prev > 1 {
-		first = index(op.After, 1, len(entries))
+	indexOf := func(rank int) int {
+		return sort.Search(len(entries), func(i int) bool { return entries[i].OriginIndex >= rank })
 	}
-	if op.Seq == 0 {
+	startSeq, precedingValue := op.Prev, op.After
+	if startSeq > 1 { // the lookup did not start at the beginning, but after the message with precedingValue
+		rank, ok := rankOf(precedingValue)
+		if !ok {
+			return len(entries), len(entries)
+		}
+		first = indexOf(rank + 1)
+	}
+	if op.Seq == 0 { // it found nothing
 		return first, len(entries)
 	}
-	return first, max(first, index(op.Value, 0, 0))
+	rank, ok := rankOf(op.Value)
+	if !ok {
+		return first, first
+	}
+	return first, max(first, indexOf(rank))
 }
 
-// roomUntil returns, for each copied entry, the time until which a limit certainly had room for it.
+// copiesFitUntil returns, for each copied entry, the time until which a limit certainly had room for it.
 // Most messages that a copy has removed were never seen at a sequence, so this uses the origin's
 // order instead. The limit applies separately to each group.
-func (s *Stream) roomUntil(l semantics.Limit, limit int64, group func(*Entry) string) map[*Entry]int64 {
+func (s *Stream) copiesFitUntil(l semantics.Limit, limit int64, group func(*Entry) string) map[*Entry]int64 {
 	if len(s.Links) == 0 || s.MayHold(history.Foreign) {
-		return nil
+		return nil // not a copy, or unrecorded messages may take up any amount of room
 	}
 	until := map[*Entry]int64{}
 	for link, ordered := range s.inOriginOrder() {
 		room := limit
 		for _, e := range s.Entries {
-			if e.Link != link || e.Rank < 0 || e.Subject == "" { // its position is unknown, so it always counts
+			if e.Link != link || e.OriginIndex < 0 || e.Subject == "" { // its position is unknown, so it always counts
 				room -= s.weight(l, e.bytes)
 			}
 		}
-		logs, entries, stored := map[string][]semantics.Held{}, map[string][]*Entry{}, int64(0)
+		logs := map[string][]semantics.Held{}
+		entries := map[string][]*Entry{}
+		var stored int64 // a link copies in order, so no message was stored before its predecessors
 		for _, e := range ordered {
 			g := group(e)
 			stored = max(stored, e.From)
@@ -205,7 +238,7 @@ func (s *Stream) roomUntil(l semantics.Limit, limit int64, group func(*Entry) st
 			entries[g] = append(entries[g], e)
 		}
 		for g, log := range logs {
-			for i, t := range displaced(log, max(room, 0)) {
+			for i, t := range possibleEvictions(log, max(room, 0)) {
 				until[entries[g][i]] = t
 			}
 		}

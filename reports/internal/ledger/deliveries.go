@@ -12,6 +12,10 @@ import (
 //
 // Clients see when a delivery arrived, not when it was sent. A redelivery that arrives after an ack
 // may have been in transit already, so that rule uses the earliest possible send time.
+//
+// The rules are relaxed in unstable periods, the time around a fault or restart in which a deposed leader may respond.
+// A configuration update takes effect at an unknown moment, so Configs.Always requires a condition of every
+// configuration that may have applied.
 
 // Kinds of deliveries from durable consumers.
 const kindPull, kindPush = "pull", "push"
@@ -21,32 +25,40 @@ const kindPull, kindPush = "pull", "push"
 // beyond the end of the stream may begin with the next message. The exception is an ephemeral
 // consumer whose first delivery respected opt_start_seq: it must keep respecting it.
 func (c *Consumer) BeforeStart(d Delivered) bool {
-	s, e, cfg := c.Stream, d.Entry, c.Configs.Latest()
-	if c.ephemeral() && d.Seq < cfg.StartSeq && c.Deliveries[0].Seq >= cfg.StartSeq && c.created == 0 {
+	s := c.Stream
+	e := d.Entry
+	cfg := c.Configs.Latest()
+	creationUnrecorded := c.createdBefore == 0 // createdAfter and createdBefore bound the time of the creation
+	if c.ephemeral() && d.Seq < cfg.StartSeq && c.Deliveries[0].Seq >= cfg.StartSeq && creationUnrecorded {
 		return true
 	}
-	if e == nil || e.To >= c.createdAfter || c.sentAfter(d) < c.predecessorUntil {
-		return false
+	// e.To is the latest time at which the message can have been stored.
+	if e == nil || e.To >= c.createdAfter {
+		return false // the message may be newer than the consumer
 	}
-	return cfg.DeliverPolicy == "new" || e.Seq < cfg.StartSeq || s.before(e.To, cfg.StartTime)
+	if c.sentAfter(d) < c.predecessorUntil {
+		return false // an earlier consumer of the same name may have sent it
+	}
+	return cfg.DeliverPolicy == "new" || e.Seq < cfg.StartSeq || s.isBeforeWallTime(e.To, cfg.StartTime)
 }
 
 // sentAfter returns the earliest time at which the server can have sent a delivery.
 func (c *Consumer) sentAfter(d Delivered) int64 {
 	if d.Kind != kindPush {
-		return d.Asked
+		return d.Asked // when the client sent the pull request
 	}
+	// A push delivery has no request, so Asked is about when it arrived.
 	t := d.Asked - semantics.InTransit
-	for _, trouble := range slices.Backward(c.Stream.trouble.Spans) {
-		if trouble.Overlaps(span(t, d.At)) { // the fault may have delayed the message
-			t = min(t, trouble.From-semantics.InTransit)
+	for _, period := range slices.Backward(c.Stream.unstable.Spans) {
+		if period.Overlaps(span(t, d.At)) { // the fault may have delayed the message
+			t = min(t, period.From-semantics.InTransit)
 		}
 	}
 	return max(t, 0)
 }
 
-// Allows reports whether max_deliver allows the given number of deliveries.
-func Allows(c *consumerConfig, deliveries uint64) bool {
+// WithinMaxDeliver reports whether max_deliver allows the given number of deliveries.
+func WithinMaxDeliver(c *consumerConfig, deliveries uint64) bool {
 	return c.MaxDeliver <= 0 || deliveries <= uint64(c.MaxDeliver)
 }
 
@@ -55,18 +67,21 @@ func Allows(c *consumerConfig, deliveries uint64) bool {
 // unstable period, and counts per subscriber for a push consumer, whose subscribers may all get the
 // same delivery.
 func (c *Consumer) ArrivedTooOften(d Delivered) bool {
-	all := c.ByEntry[d.Entry]
-	if len(all) < 2 {
+	deliveries := c.ByEntry[d.Entry]
+	if len(deliveries) < 2 {
 		return false
 	}
-	n, during := uint64(0), span(d.At, d.At)
-	for _, o := range all {
-		toOtherSubscriber := d.Kind == kindPush && o.Client != d.Client
-		if o.At <= d.At && !toOtherSubscriber && !c.Stream.Troubled(span(o.At-semantics.InTransit, d.At)) {
-			n, during.From = n+1, min(during.From, o.At)
+	var arrivals uint64
+	during := span(d.At, d.At)
+	for _, other := range deliveries {
+		toOtherSubscriber := d.Kind == kindPush && other.Client != d.Client
+		if other.At <= d.At && !toOtherSubscriber &&
+			!c.Stream.Unstable(span(other.At-semantics.InTransit, d.At)) {
+			arrivals++
+			during.From = min(during.From, other.At)
 		}
 	}
-	return c.Configs.Always(during, func(cfg *consumerConfig) bool { return !Allows(cfg, n) })
+	return c.Configs.Always(during, func(cfg *consumerConfig) bool { return !WithinMaxDeliver(cfg, arrivals) })
 }
 
 // AckedBefore reports whether the same consumer had confirmed an ack of the message before it sent
@@ -74,31 +89,44 @@ func (c *Consumer) ArrivedTooOften(d Delivered) bool {
 func (c *Consumer) AckedBefore(d Delivered) bool {
 	return slices.ContainsFunc(c.ByEntry[d.Entry], func(first *history.Delivery) bool {
 		between := span(first.At, d.At)
-		return first.Ack == history.OK && first.Said != history.SaidNak && first.Acked < c.sentAfter(d) &&
-			c.Configs.Always(between, func(cfg *consumerConfig) bool { return c.durable(cfg) || !c.Stream.Troubled(between) })
+		// Ack is OK if the server confirmed the client's response, at the time Acked. Said is "nak" or "term" if that
+		// response was not a plain ack.
+		ackConfirmed := first.Ack == history.OK && first.Said != history.SaidNak
+		// A consumer without replicated file storage may forget the ack in a fault.
+		keepsState := func(cfg *consumerConfig) bool { return c.hasDurableState(cfg) || !c.Stream.Unstable(between) }
+		return ackConfirmed && first.Acked < c.sentAfter(d) && c.Configs.Always(between, keepsState)
 	})
 }
 
-// TooEarly reports whether d redelivers a message that got no response before its ack wait expired.
-func (c *Consumer) TooEarly(d Delivered) bool {
-	all := c.ByEntry[d.Entry]
-	return slices.ContainsFunc(all, func(first *history.Delivery) bool {
+// RedeliveredTooEarly reports whether d redelivers a message that got no response before its ack wait expired.
+func (c *Consumer) RedeliveredTooEarly(d Delivered) bool {
+	deliveries := c.ByEntry[d.Entry]
+	return slices.ContainsFunc(deliveries, func(first *history.Delivery) bool {
+		isPrevious := first.Count > 0 && first.Count+1 == d.Count
+		noResponse := first.Ack == history.Failed && first.Said == "" // certainly no ack, nak or term
+		// The ack wait is measured from the pull request, the earliest possible send time. A push delivery has none.
+		if !isPrevious || !noResponse || first.Kind == kindPush {
+			return false
+		}
 		between := span(first.Asked, d.At)
-		return first.Count+1 == d.Count && first.Count > 0 && first.Kind != kindPush && first.Ack == history.Failed &&
-			first.Said == "" && !c.Stream.Troubled(between) && c.Configs.Always(between, func(cfg *consumerConfig) bool {
+		withinAckWait := func(cfg *consumerConfig) bool {
 			return d.At+semantics.ClockSlack < first.Asked+cfg.Wait(first.Count)
-		})
+		}
+		return !c.Stream.Unstable(between) && c.Configs.Always(between, withinAckWait)
 	})
 }
 
 // Abandoned reports whether the consumer had to redeliver an entry and never did.
 func (c *Consumer) Abandoned(e *Entry) bool {
-	all := c.ByEntry[e]
-	if len(all) == 0 || c.mayBeDone(e) || c.State == nil || e.Kept <= c.End || c.Unfinished() != "" {
-		return false
+	deliveries := c.ByEntry[e]
+	if len(deliveries) == 0 || c.mayBeDone(e) {
+		return false // it never arrived, or may have been acked
 	}
-	last := all[len(all)-1]
-	return !c.mayHaveGivenUp(last.Count, last.At) && c.Wants(e, c.End) && c.Repeats(e)
+	if c.State == nil || e.KeptUntil <= c.End || c.WhyUnfinished() != "" {
+		return false // the consumer or the message may be gone, or the run ended too early
+	}
+	last := deliveries[len(deliveries)-1]
+	return !c.mayHaveGivenUp(last.Count, last.At) && c.MustSelect(e, c.End) && c.MustRedeliver(e)
 }
 
 // mayHaveGivenUp reports whether a message may have reached max_deliver after its last arrival.
@@ -106,5 +134,6 @@ func (c *Consumer) Abandoned(e *Entry) bool {
 // request, and any number in an unstable period.
 func (c *Consumer) mayHaveGivenUp(count uint64, at int64) bool {
 	cfg := c.Configs.Latest()
-	return cfg.GivesUp() && (!Allows(cfg, count+2) || c.Stream.Troubled(since(at)))
+	nextToArrive := count + 2 // after one lost delivery
+	return cfg.HasMaxDeliver() && (!WithinMaxDeliver(cfg, nextToArrive) || c.Stream.Unstable(since(at)))
 }

@@ -10,24 +10,31 @@ import (
 // This file decides which of a stream's existing messages a new consumer must deliver. The server
 // applies the deliver policy at an unknown moment. With the policies last and last_per_subject, a
 // message is therefore required only if no newer message can have superseded it by then.
+//
+// An [Entry] is one message of the stream. Deleting a stream or rolling it back resets its sequences, so only messages
+// of the last incarnation, the stream's lifetime since the last reset, are considered for those policies.
 
-// beginsWith reports whether the deliver policy includes an entry, regardless of when the consumer
+// policyIncludes reports whether the deliver policy includes an entry, regardless of when the consumer
 // chose its start. The caller must check the filters, opt_start_seq and opt_start_time.
-func (c *Consumer) beginsWith(e *Entry) bool {
-	s, cfg := c.Stream, c.Configs.Latest()
+func (c *Consumer) policyIncludes(e *Entry) bool {
+	s := c.Stream
+	cfg := c.Configs.Latest()
 	switch cfg.DeliverPolicy {
 	case semantics.DeliverAll, semantics.DeliverBySequence:
 		return true
 	case semantics.DeliverByTime:
-		return s.trouble.Clocks.To == 0
+		return !s.unstable.HasClockFault() // a wrong clock gives messages wrong timestamps
 	case semantics.DeliverLast, semantics.DeliverLastPerSubject:
-		edited := c.Configs.Ever(since(later(c.created, 1)), func(other *consumerConfig) bool {
+		// If the filters may have changed after the creation, it is unknown which message was the last to match.
+		edited := c.Configs.Ever(since(saturatingAdd(c.createdBefore, 1)), func(other *consumerConfig) bool {
 			return !slices.Equal(other.Subjects(), cfg.Subjects())
 		})
-		placed := e.Subject != "" && e.unseenAfter == 0 && s.hasKnownPosition(e) && e.Epoch == len(s.resets())
+		// To know that e is the last, we need its subject and position, and every message after it.
+		unseenLaterMessages := e.laterUnseenCount
+		placed := e.Subject != "" && unseenLaterMessages == 0 && s.hasKnownPosition(e) && e.Epoch == len(s.resets())
 		return placed && !edited && !c.backlog.Supersedes(e.Seq, e.Subject)
 	}
-	return false
+	return false // the policy "new" includes no existing message
 }
 
 // findBacklog collects the messages of the last incarnation that may have existed when the consumer
@@ -38,9 +45,11 @@ func (c *Consumer) findBacklog() {
 		return
 	}
 	c.backlog = semantics.NewBacklog(cfg)
-	by, epoch := c.choseStartBy(), len(c.Stream.resets())
+	choseStartBy := c.choseStartBy()
+	lastIncarnation := len(c.Stream.resets())
 	for _, e := range c.Stream.Entries {
-		if e.From <= by && e.Epoch == epoch && cfg.MaySelect(e.Subject) {
+		earliestStoredAt := e.From
+		if earliestStoredAt <= choseStartBy && e.Epoch == lastIncarnation && cfg.MaySelect(e.Subject) {
 			c.backlog.Add(e.Seq, e.Subject)
 		}
 	}
@@ -50,9 +59,13 @@ func (c *Consumer) findBacklog() {
 // result is forever if the creation time is unknown, or if a later fault may have made the consumer
 // choose again.
 func (c *Consumer) choseStartBy() int64 {
-	s, created := c.Stream, max(c.created, c.Renewed)
+	s := c.Stream
+	// A reader recreates an expired ephemeral consumer at RenewedAt. Both times are 0 if there is no such event.
+	created := max(c.createdBefore, c.RenewedAt)
 	laterFault := slices.ContainsFunc(s.faults, func(f history.FaultRun) bool { return f.Until() > created })
-	if created == 0 || laterFault || len(s.trouble.From(created)) > 1 {
+	// An unstable period is the time around a fault or an election.
+	severalUnstablePeriods := len(s.unstable.From(created)) > 1
+	if created == 0 || laterFault || severalUnstablePeriods {
 		return forever
 	}
 	return created

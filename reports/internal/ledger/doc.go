@@ -17,7 +17,7 @@
 //
 //  1. Each stream and consumer has a timeline of the configurations that it may have had.
 //  2. Each message that a stream stored or may have stored has an [Entry].
-//  3. Each entry has the earliest time at which it may have been removed ([Entry.Kept]), and the
+//  3. Each entry has the earliest time at which it may have been removed ([Entry.KeptUntil]), and the
 //     time at which it was first seen to be missing.
 //
 // For example, a message is published at 10s to a stream with a max_age of 60s. If a lookup misses

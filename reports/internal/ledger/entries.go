@@ -13,42 +13,52 @@ import (
 // This file builds a stream's entries from publishes, from the entries of its origins, and from
 // what clients read. An entry starts with the widest bounds that its publish allows. It gets a
 // sequence and narrower bounds when a publish ack, a delivery or the read-back shows the message.
+//
+// The checkers use the entries to decide whether a message was lost, duplicated or invented. Messages come from the
+// harness's test clients or from the user's application. The read-back is the harness's read of the whole stream at the
+// end of the run. A copy is a stream that mirrors or sources another stream, its origin. An incarnation is a stream's
+// lifetime between two resets, that is, deletions or rollbacks.
 
 // Entry is one message that a stream stored, or may have stored.
 type Entry struct {
 	Span // when the message was stored
 
-	Value   string
-	Subject string      // "" if it is unknown
-	Seq     uint64      // 0 if no client saw the message in this stream
-	minSeq  uint64      // Seq, or a lower bound if Seq is unknown
-	Epoch   int         // the incarnation: the number of resets before the message was stored
-	ttl     int64       // per-message TTL; 0 for none, forever for "never"
-	bytes   int         // upper bound on the size, with subject and headers; 0 if unknown
-	Op      *history.Op // the publish, to this stream or an origin; nil if unknown
-	rollup  string      // the Nats-Rollup header in the read-back
-	Once    bool        // no retry can have stored the message a second time
+	Value      string      // identifies the message, whatever its sequence
+	Subject    string      // "" if it is unknown
+	Seq        uint64      // 0 if no client saw the message in this stream
+	minSeq     uint64      // Seq, or a lower bound if Seq is unknown
+	Epoch      int         // the incarnation: the number of resets before the message was stored
+	ttl        int64       // per-message TTL; 0 for none, forever for "never"
+	bytes      int         // upper bound on the size, with subject and headers; 0 if unknown
+	Op         *history.Op // the publish, to this stream or an origin; nil if unknown
+	rollup     string      // the Nats-Rollup header in the read-back
+	AtMostOnce bool        // no retry can have stored the message a second time
 
-	Sure    bool // the stream certainly stored the message or, as a copy, had to
-	Unasked bool // a client saw the message, but no publish or origin explains it
-	Present bool // the message is in the read-back
+	SurelyStored bool // the stream certainly stored the message or, as a copy, had to
+	Unexplained  bool // a client saw the message, but no publish or origin explains it
+	Present      bool // the message is in the read-back
 
-	Kept          int64  // before this time, only consumers can have removed the message
-	removedBy     Reason // what may remove the message from Kept on
-	missedAt      int64  // when it was first seen to be missing; 0 if not before the read-back
-	Trimmed       int64  // like Kept, but ignoring the stream's initial max_msgs_per_subject
-	Limited       int64  // like Trimmed, but also ignoring rollups
-	goneBy        int64  // when the message had certainly been removed; forever if unknown
-	unseenAfter   int64  // the number of later sequences that no client saw
-	unseenFrom    int64  // the earliest time at which one of those sequences was stored
-	replacedBy    int64  // when max_msgs_per_subject newer messages had been stored; 0 for never
-	rolledBack    bool   // see [Rollback.Took]
-	olderSurvived bool   // an older message of the same incarnation is in the read-back
-	successor     *Entry // the entry that later got the same sequence, or nil
+	// Before the time KeptUntil, only consumers can have removed the message. From then on, removalReason may have.
+	// It is forever if nothing else can remove the message.
+	KeptUntil     int64
+	removalReason Reason
+	// TrimmableAt is like KeptUntil, but ignores the stream's initial max_msgs_per_subject. For a key-value
+	// bucket, that limit is the history length, which the bucket's checkers allow for themselves.
+	TrimmableAt              int64
+	TrimmableWithoutRollupAt int64 // like TrimmableAt, but also ignoring rollups
+
+	missedAt         int64  // when it was first seen to be missing; 0 if not before the read-back
+	goneBy           int64  // when the message had certainly been removed; forever if unknown
+	laterUnseenCount int64  // the number of later sequences that no client saw
+	unseenFrom       int64  // the earliest time at which one of those sequences was stored
+	supersededAt     int64  // when max_msgs_per_subject newer messages had been stored; 0 for never
+	rolledBack       bool   // a [Rollback] discarded its sequence
+	olderSurvived    bool   // an older message of the same incarnation is in the read-back
+	successor        *Entry // the entry that later got the same sequence, or nil
 
 	Link         *Link  // the link that the message was copied over; nil if it is not a copy
 	Origin       *Entry // the corresponding entry of the origin
-	Rank         int    // the index of Origin in its stream's entries; -1 if the order is unknown
+	OriginIndex  int    // the index of Origin in its stream's entries; -1 if the order is unknown
 	filteredOut  uint64 // the number of sequences before Origin that the link certainly skips
 	selected     bool   // the link had to copy the message if the origin kept it long enough
 	mustBeCopied bool   // selected and kept long enough, or known to have been copied
@@ -60,16 +70,16 @@ type placement struct {
 	seq   uint64
 }
 
-// Foreign reports whether a value stands for a message that no test client sent.
-func Foreign(value string) bool { return strings.HasPrefix(value, history.Foreign) }
+// IsForeign reports whether a value stands for a message that no test client sent.
+func IsForeign(value string) bool { return strings.HasPrefix(value, history.Foreign) }
 
-// Reader returns a stream's read-back, or an error if the read-back cannot be used as evidence.
-type Reader func(*Stream) (history.Drain, []history.Item, error)
+// ReadBackFunc returns a stream's read-back, or an error if the read-back cannot be used as evidence.
+type ReadBackFunc func(*Stream) (history.Drain, []history.Item, error)
 
 // Load builds the entries of the stream and of its origins, and derives their bounds. Later calls
 // return the first result. If streams copy each other in a cycle, messages are followed around the
 // cycle only once.
-func (s *Stream) Load(read Reader) error {
+func (s *Stream) Load(read ReadBackFunc) error {
 	if s.loaded {
 		return s.err
 	}
@@ -79,7 +89,8 @@ func (s *Stream) Load(read Reader) error {
 		return s.err
 	}
 	n := len(s.Items) // a capacity hint: most entries are usually read back
-	s.ByValue, s.bySeq = make(map[string][]*Entry, n), make(map[placement]*Entry, n)
+	s.ByValue = make(map[string][]*Entry, n)
+	s.bySeq = make(map[placement]*Entry, n)
 	s.Entries = make([]*Entry, 0, n)
 	s.findWrites()
 	s.findRollbacks()
@@ -88,7 +99,7 @@ func (s *Stream) Load(read Reader) error {
 		return s.err
 	}
 	s.addSeen()
-	if s.App && len(s.resets()) == 0 {
+	if s.App && len(s.resets()) == 0 { // this matches by sequence, which is ambiguous after a reset
 		s.setTestMessageTimes()
 	}
 	s.sortEntries()
@@ -101,6 +112,7 @@ func (s *Stream) Load(read Reader) error {
 	return nil
 }
 
+// add appends an entry to the stream, indexes it, and returns it.
 func (s *Stream) add(e *Entry) *Entry {
 	s.Entries = append(s.Entries, e)
 	s.ByValue[e.Value] = append(s.ByValue[e.Value], e)
@@ -114,9 +126,10 @@ func (s *Stream) add(e *Entry) *Entry {
 // sequence but may have been stored. An attempt without a message ID cannot be deduplicated, so it
 // gets its own entry if its outcome is unknown.
 func (s *Stream) addPublished() {
-	attempts, ids := make(map[string][]*history.Op, len(s.Items)), make([]string, 0, len(s.Items))
+	attempts := make(map[string][]*history.Op, len(s.Items))
+	ids := make([]string, 0, len(s.Items))
 	for _, op := range s.Writes {
-		if op.Outcome == history.Failed {
+		if op.Outcome == history.Failed { // certainly not stored, unlike Unknown, as after a timeout
 			continue
 		}
 		if attempts[op.Value] = append(attempts[op.Value], op); len(attempts[op.Value]) == 1 {
@@ -124,10 +137,12 @@ func (s *Stream) addPublished() {
 		}
 	}
 	for _, id := range ids {
+		// Invoke is when a publish was sent, Complete is when it was answered, and Key is its subject.
 		first := slices.MinFunc(attempts[id], func(a, b *history.Op) int { return cmp.Compare(a.Invoke, b.Invoke) })
-		unknown := Entry{Span: since(first.Invoke), Value: id, ttl: ttlOf(first), Op: first, Once: len(attempts[id]) == 1,
-			Subject: s.Stores(first.Key, since(first.Invoke))}
-		unknown.bytes = s.maxStoredSize(first.Bytes, false)
+		// unknown is the template for the message's entries: stored at any time after the first attempt, if at all.
+		unknown := Entry{Span: since(first.Invoke), Value: id, ttl: ttlOf(first), Op: first,
+			AtMostOnce: len(attempts[id]) == 1, Subject: s.StoredSubject(first.Key, since(first.Invoke))}
+		unknown.bytes = s.maxStoredSize(first.Bytes, false /* copied */)
 		for _, op := range attempts[id] {
 			if op.NoID && op.Outcome == history.Unknown {
 				e := unknown
@@ -136,14 +151,17 @@ func (s *Stream) addPublished() {
 			}
 			if op.Outcome == history.OK && op.Seq != 0 && s.bySeq[placement{id, op.Seq}] == nil {
 				e := unknown
-				e.To, e.Seq, e.Op, e.Sure = op.Complete, op.Seq, op, true
-				e.Subject = s.Stores(op.Key, e.Span)
+				e.To = op.Complete
+				e.Seq = op.Seq
+				e.Op = op
+				e.SurelyStored = true
+				e.Subject = s.StoredSubject(op.Key, e.Span)
 				s.add(&e)
 			}
 		}
 		if s.ByValue[id] == nil {
-			e := unknown                               // only this copy goes to the heap
-			if first.Outcome == history.OK && e.Once { // an object store's ack has no sequence
+			e := unknown                                     // only this copy goes to the heap
+			if first.Outcome == history.OK && e.AtMostOnce { // an object store's ack has no sequence
 				e.To = first.Complete
 			}
 			s.add(&e)
@@ -154,7 +172,7 @@ func (s *Stream) addPublished() {
 // ttlOf returns the TTL of a publish as the server counts it, in whole seconds.
 func ttlOf(op *history.Op) int64 {
 	switch {
-	case op.TTL < 0:
+	case op.TTL < 0: // "never"
 		return forever
 	case op.TTL > int64(time.Second):
 		return op.TTL - op.TTL%int64(time.Second)
@@ -167,19 +185,19 @@ func (e *Entry) knowsTTL() bool {
 	if e.Op == nil {
 		return false
 	}
-	ackedAsDuplicate := e.Op.Invoke == 0                  // see appWrite
+	ackedAsDuplicate := e.Op.Invoke == 0                  // appWrite marks a duplicate ack this way
 	isSchedule := 0 < e.ttl && e.ttl < int64(time.Second) // may be removed at once, or stay
 	return !ackedAsDuplicate && !isSchedule
 }
 
-// Stores returns the subject, after any subject transform, under which the stream stored a message
+// StoredSubject returns the subject, after any subject transform, under which the stream stored a message
 // that arrived within a span. It returns "" if the possible configurations disagree or the subject
 // is unknown.
-func (s *Stream) Stores(published string, within Span) string {
+func (s *Stream) StoredSubject(published string, within Span) string {
 	var stored []string
 	for _, v := range s.Configs {
 		if v.Overlaps(within) && v.config != nil && published != "" {
-			stored = append(stored, v.config.Stores(published))
+			stored = append(stored, v.config.StoredSubject(published))
 		}
 	}
 	if stored = slices.Compact(stored); len(stored) != 1 {
@@ -194,28 +212,36 @@ func (s *Stream) addSeen() {
 		if d.Target != s.Target || d.Value == "" {
 			continue
 		}
-		if c := s.Consumers[d.Consumer]; s.App || c != nil && c.Read {
-			s.place(d.Value, d.Key, d.Seq, d.At)
+		if c := s.Consumers[d.Consumer]; s.App || c != nil && c.OnlyTestReaders {
+			s.recordSighting(d.Value, d.Key, d.Seq, d.At)
 		}
 	}
+	readBackAt := s.Drain.At
 	for _, it := range s.Items {
-		e := s.place(it.Value, it.Key, it.Seq, s.Drain.At)
-		e.Present, e.bytes, e.rollup = true, cmp.Or(it.Bytes, e.bytes), it.Rollup
+		e := s.recordSighting(it.Value, it.Key, it.Seq, readBackAt)
+		e.Present = true
+		e.bytes = cmp.Or(it.Bytes, e.bytes)
+		e.rollup = it.Rollup
 	}
 }
 
-// place records that a client saw a message at seq at the given time, and returns the message's
-// entry. It adds an Unasked entry if no existing entry can be that message.
-func (s *Stream) place(value, subject string, seq uint64, at int64) *Entry {
-	e, same := s.bySeq[placement{value, seq}], s.ByValue[value]
+// recordSighting records that a client saw a message at seq at the given time, and returns the message's
+// entry. It adds an Unexplained entry if no existing entry can be that message.
+func (s *Stream) recordSighting(value, subject string, seq uint64, at int64) *Entry {
+	e := s.bySeq[placement{value, seq}]
+	same := s.ByValue[value]
 	if e == nil {
 		if e = unplaced(same, subject); e == nil {
-			e = s.add(&Entry{Span: since(0), Value: value, Unasked: true})
-			if len(same) > 0 {
-				e.From, e.ttl, e.bytes, e.Op = same[0].From, same[0].ttl, same[0].bytes, same[0].Op
+			e = s.add(&Entry{Span: since(0), Value: value, Unexplained: true})
+			if len(same) > 0 { // a second instance of a known message
+				e.From = same[0].From
+				e.ttl = same[0].ttl
+				e.bytes = same[0].bytes
+				e.Op = same[0].Op
 			}
 		}
-		e.Seq, e.Sure = seq, true
+		e.Seq = seq
+		e.SurelyStored = true
 		s.bySeq[placement{value, seq}] = e
 	}
 	e.To = min(e.To, at)
@@ -230,7 +256,7 @@ func unplaced(entries []*Entry, subject string) (other *Entry) {
 		if e.Seq == 0 && (e.Subject == subject || e.Subject == "" || subject == "") {
 			return e
 		}
-		if e.Seq == 0 && other == nil && !Foreign(e.Value) {
+		if e.Seq == 0 && other == nil && !IsForeign(e.Value) {
 			other = e
 		}
 	}
@@ -241,7 +267,8 @@ func unplaced(entries []*Entry, subject string) (other *Entry) {
 // A copied entry without a sequence follows the previous entry of its link. An entry that may have
 // been stored during a reset is assigned to the new incarnation.
 func (s *Stream) sortEntries() {
-	resets, before := s.resets(), map[*Link]Entry{}
+	resets := s.resets()
+	lastWithSeq := map[*Link]Entry{} // for each link, the latest entry whose sequence is known
 	for _, e := range s.Entries {
 		e.minSeq = e.Seq
 		for _, c := range resets {
@@ -249,21 +276,22 @@ func (s *Stream) sortEntries() {
 				e.Epoch++
 			}
 		}
-		if prev := before[e.Link]; e.Seq == 0 && e.Link != nil && e.Rank >= 0 && prev.Epoch == e.Epoch {
+		if prev := lastWithSeq[e.Link]; e.Seq == 0 && e.Link != nil && e.OriginIndex >= 0 && prev.Epoch == e.Epoch {
 			e.minSeq = prev.Seq
-		} else if e.Seq != 0 && e.Rank >= 0 {
-			before[e.Link] = *e
+		} else if e.Seq != 0 && e.OriginIndex >= 0 {
+			lastWithSeq[e.Link] = *e
 		}
 	}
 	slices.SortStableFunc(s.Entries, func(a, b *Entry) int {
 		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.minSeq, b.minSeq))
 	})
+	// Two entries with the same sequence are now adjacent. The one that was stored later is the successor.
 	for i := 1; i < len(s.Entries); i++ {
 		a, b := s.Entries[i-1], s.Entries[i]
 		if b.To < a.To {
 			a, b = b, a
 		}
-		if a.Seq != 0 && a.Seq == b.Seq && a.Epoch == b.Epoch && !b.Unasked {
+		if a.Seq != 0 && a.Seq == b.Seq && a.Epoch == b.Epoch && !b.Unexplained {
 			a.successor = b
 		}
 	}
@@ -282,8 +310,13 @@ func (s *Stream) holds(value string) bool {
 // MayHold reports whether the stream may have a message that neither a publish nor an origin
 // explains.
 func (s *Stream) MayHold(value string) bool {
-	return !strings.HasPrefix(value, history.Damaged) && (s.HasOtherWriters() || slices.ContainsFunc(s.Links,
-		func(l *Link) bool { return l.Origin == nil || l.cyclic || l.Origin.MayHold(value) }))
+	if strings.HasPrefix(value, history.Damaged) {
+		return false // a corrupted test message is never legitimate
+	}
+	return s.HasOtherWriters() || slices.ContainsFunc(s.Links, func(l *Link) bool {
+		originIncomplete := l.Origin == nil || l.cyclic
+		return originIncomplete || l.Origin.MayHold(value)
+	})
 }
 
 // HasOtherWriters reports whether other clients, or the server itself, may write to the stream.
@@ -294,21 +327,26 @@ func (s *Stream) HasOtherWriters() bool {
 // MayRepeat reports whether retries may legitimately have stored a message twice: it had no message
 // ID, or the duplicate window may have expired between the attempts.
 func (s *Stream) MayRepeat(it history.Item) bool {
-	attempts, n := span(forever, 0), 0
+	attempts := span(forever, 0) // empty at first; grows to cover every attempt
+	n := 0
 	for _, op := range s.Writes {
 		if op.Value != it.Value || op.Outcome == history.Failed {
 			continue
 		}
-		attempts, n = span(min(attempts.From, op.Invoke), max(attempts.To, op.Complete)), n+1
+		attempts = span(min(attempts.From, op.Invoke), max(attempts.To, op.Complete))
+		n++
 		if op.NoID {
-			return !s.At(it.Value, it.Seq).Unasked
+			// addPublished gave each such attempt its own entry, so only a copy beyond those is illegitimate.
+			return !s.At(it.Value, it.Seq).Unexplained
 		}
 		if op.Outcome == history.Unknown {
+			// An attempt without an answer may have reached the server long after the client gave up.
 			attempts.To = max(attempts.To, op.Invoke+semantics.LateArrival)
 		}
 	}
-	return n > 1 && (attempts.Overlaps(s.trouble.Clocks) ||
-		!s.Configs.Always(attempts, func(c *streamConfig) bool { return c.Duplicates > attempts.To-attempts.From }))
+	windowCoversAttempts := func(c *streamConfig) bool { return c.DuplicateWindow > attempts.To-attempts.From }
+	// A clock fault can end the duplicate window early.
+	return n > 1 && (attempts.Overlaps(s.unstable.ClockFaults) || !s.Configs.Always(attempts, windowCoversAttempts))
 }
 
 // maxStoredSize returns an upper bound on a message's size after a source or a subject transform

@@ -16,9 +16,9 @@ type (
 
 const forever = semantics.Forever
 
-func span(from, to int64) Span { return semantics.Between(from, to) }
-func since(t int64) Span       { return semantics.Since(t) }
-func later(t, d int64) int64   { return semantics.Later(t, d) }
+func span(from, to int64) Span       { return semantics.Between(from, to) }
+func since(t int64) Span             { return semantics.Since(t) }
+func saturatingAdd(t, d int64) int64 { return semantics.SaturatingAdd(t, d) }
 
 // without returns a copy of s without the elements for which drop returns true.
 func without[T any](s []T, drop func(T) bool) []T { return slices.DeleteFunc(slices.Clone(s), drop) }

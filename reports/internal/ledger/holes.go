@@ -11,6 +11,9 @@ import (
 // This file finds losses from sequence numbers alone, so it also covers writers that the history
 // lacks. If a stream can remove only its oldest messages, its sequences must be contiguous: a
 // stream that holds 4, 5 and 7 has lost 6.
+//
+// The sequences come from two sources. The read-back is the harness's read of the whole stream at the end of the run.
+// An inventory is a leader's report, during the run, of which sequences the stream held.
 
 // Holes yields the first sequence of each interior gap, with the time at which the gap was seen. It
 // yields nothing if the stream may remove messages other than its oldest. A mirror inherits its
@@ -21,9 +24,11 @@ func (s *Stream) Holes(yield func(seq uint64, at int64) bool) {
 	}
 	holes := s.holesInInventories()
 	if !s.Configs.Ever(since(0), func(c *streamConfig) bool { return c.Mirror != nil }) {
-		for i := 1; i < len(s.Items); i++ {
-			if before := s.Items[i-1].Seq; before >= s.Drain.First && before+1 < s.Items[i].Seq {
-				holes[before+1] = cmp.Or(holes[before+1], s.Drain.At)
+		readBack, streamFirstSeq, readAt := s.Items, s.Drain.First, s.Drain.At
+		for i := 1; i < len(readBack); i++ {
+			// A message below streamFirstSeq left the stream during the read-back, and the next ones may have too.
+			if before := readBack[i-1].Seq; before >= streamFirstSeq && before+1 < readBack[i].Seq {
+				holes[before+1] = cmp.Or(holes[before+1], readAt) // keep the earlier time from an inventory
 			}
 		}
 	}
@@ -34,31 +39,34 @@ func (s *Stream) Holes(yield func(seq uint64, at int64) bool) {
 	}
 }
 
+// removesOnlyOldest reports whether every removal that the stream allows takes its oldest message.
 func (s *Stream) removesOnlyOldest() bool {
 	ageless := slices.ContainsFunc(s.Entries, func(e *Entry) bool { return e.ttl == forever })
 	leavesHoles := func(c *streamConfig) bool {
-		expiresAroundOne := ageless && c.MaxAge > 0
-		return c.Consumes() || c.AllowTTL || c.AllowRollup || c.MaxPerSubject > 0 || expiresAroundOne
+		expiresAroundOne := ageless && c.MaxAge > 0 // a message with the TTL "never" outlives newer ones
+		return c.RemovesOnAck() || c.AllowTTL || c.AllowRollup || c.MaxPerSubject > 0 || expiresAroundOne
 	}
-	return len(s.purged)+len(s.resets()) == 0 && !s.Configs.Ever(since(0), leavesHoles)
+	// Recorded purges and message deletions can leave gaps, and after a reset (a stream deletion or a rollback)
+	// sequences are reused. since(0) is the whole run.
+	return len(s.purges)+len(s.resets()) == 0 && !s.Configs.Ever(since(0), leavesHoles)
 }
 
 // holesInInventories maps the first sequence of each gap to the time at which the gap appeared. It
 // includes only sequences that the previous inventory held and no later inventory holds.
 func (s *Stream) holesInInventories() map[uint64]int64 {
 	holes := map[uint64]int64{}
-	var before history.Inventory
-	for _, v := range s.Inventories {
-		if !s.isCurrent(v) {
+	var previous history.Inventory
+	for _, inventory := range s.Inventories {
+		if !s.isCurrent(inventory) { // it found no stream, or may come from a deposed leader
 			continue
 		}
-		maps.DeleteFunc(holes, func(seq uint64, _ int64) bool { return v.Holds(seq) })
-		for _, gap := range v.Gaps {
-			if before.Holds(gap[0]) {
-				holes[gap[0]] = v.At
+		maps.DeleteFunc(holes, func(seq uint64, _ int64) bool { return inventory.Holds(seq) })
+		for _, gap := range inventory.Gaps {
+			if firstMissing := gap[0]; previous.Holds(firstMissing) {
+				holes[firstMissing] = inventory.At
 			}
 		}
-		before = v
+		previous = inventory
 	}
 	return holes
 }

@@ -9,17 +9,18 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// This file uses a stream's inventories to find when entries went missing, or that they stayed too
-// long.
+// This file uses a stream's inventories to find when messages (entries) went missing, or that they stayed too long. An
+// inventory is a leader's report of which sequences the stream holds: First to Last, except for the Gaps. It was
+// requested at the time Asked, and received at the time At.
 //
-// In an unstable period, an inventory may come from a deposed leader, which lacks the newest
-// messages and may still have removed ones. That leader has stored every sequence up to its last
-// one, though, so a gap below that sequence is evidence at any time.
+// In an unstable period, the time around a fault or restart, an inventory may come from a deposed leader, which lacks
+// the newest messages and may still have removed ones. That leader has stored every sequence up to its last one,
+// though, so a gap below that sequence is evidence at any time.
 
 // isCurrent reports whether an inventory found the stream and cannot have come from a deposed
 // leader.
 func (s *Stream) isCurrent(v history.Inventory) bool {
-	return v.Status == history.StreamFound && !s.Troubled(span(v.Asked, v.At))
+	return v.Status == history.StreamFound && !s.Unstable(span(v.Asked, v.At))
 }
 
 // findMissedInInventories notes when an inventory first lacked each published entry.
@@ -27,15 +28,18 @@ func (s *Stream) findMissedInInventories() {
 	if len(s.Inventories) == 0 {
 		return
 	}
+	// Leave out messages that were copied from another stream (Link), and those still Present at the end of the run.
 	remaining := sortedBySequence(without(s.Entries, func(e *Entry) bool { return e.Link != nil || e.Present }))
 	for _, v := range s.Inventories {
 		if v.Status != history.StreamFound {
 			continue
 		}
-		// An operator's restore may bring a message back.
+		// The message was stored between e.From and e.To. Its absence proves nothing if the stream may have been
+		// deleted since, because an operator's restore may bring the message back.
 		wasStored := func(e *Entry) bool { return e.To < v.Asked && !s.mayBeDeleted(span(e.From, v.At)) }
-		lacking := remaining.take(1, v.First, wasStored)
+		lacking := remaining.take(1, v.First, wasStored) // everything below the first sequence
 		for _, gap := range v.Gaps {
+			// A gap includes both its ends, but take excludes its upper bound.
 			lacking = append(lacking, remaining.take(gap[0], gap[1]+1, wasStored)...)
 		}
 		if !s.othersMayHaveReplaced(lacking, v) {
@@ -51,26 +55,29 @@ func (s *Stream) findMissedInInventories() {
 // messages of at most one subject, unless it rolls up the whole stream.
 func (s *Stream) othersMayHaveReplaced(lacking []*Entry, v history.Inventory) bool {
 	rollsUp := s.Configs.Ever(since(0), func(c *streamConfig) bool { return c.AllowRollup })
-	replaces := rollsUp || s.Configs.Ever(since(0), semantics.MaxPerSubject.On)
+	replaces := rollsUp || s.Configs.Ever(since(0), semantics.MaxPerSubject.IsSet)
 	if !replaces || !s.HasOtherWriters() {
 		return false
 	}
-	subjects, oldest := map[string]bool{}, v.Last
+	subjects := map[string]bool{}
+	oldest := v.Last
 	for _, e := range lacking {
-		if s.Excuse(e, v.At) == NoReason {
-			subjects[e.Subject], oldest = true, min(oldest, e.Seq)
+		if s.AbsenceReason(e, v.At) == NoReason {
+			subjects[e.Subject] = true
+			oldest = min(oldest, e.Seq)
 		}
 	}
 	if len(subjects) == 0 {
 		return false
 	}
 	isUnknown := func(seq uint64) bool {
-		e := s.storedAt(seq, v.At)
-		return e == nil || e.Unasked
+		e := s.entryWithSeqAt(seq, v.At)
+		return e == nil || e.Unexplained // no recorded publish explains it
 	}
 	if rollsUp && oldest < v.First && v.First <= v.Last && isUnknown(v.First) {
-		return true
+		return true // the oldest remaining message may be another writer's rollup of the whole stream
 	}
+	// Otherwise each subject needs its own unknown message, stored after the oldest missing one.
 	unexplained := len(subjects)
 	for seq := oldest + 1; seq <= v.Last && unexplained > 0; seq++ {
 		if isUnknown(seq) {
@@ -80,9 +87,9 @@ func (s *Stream) othersMayHaveReplaced(lacking []*Entry, v history.Inventory) bo
 	return unexplained == 0
 }
 
-// Outlived returns the first current inventory taken after an entry must have expired, and reports
+// HeldAfterExpiry returns the first current inventory taken after an entry must have expired, and reports
 // whether that inventory still holds the entry.
-func (s *Stream) Outlived(e *Entry) (history.Inventory, bool) {
+func (s *Stream) HeldAfterExpiry(e *Entry) (history.Inventory, bool) {
 	if len(s.Inventories) == 0 || e.rolledBack {
 		return history.Inventory{}, false
 	}

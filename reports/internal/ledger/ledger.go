@@ -9,14 +9,25 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
+// This file finds the streams of a history, the recording of a test run, and builds the timeline of each
+// stream's configurations. entries.go then adds the messages.
+//
+// A stream is written either by test clients, which belong to the harness, or by the application, which is the
+// user's program and is known only from its recorded traffic. The history refers to a stream by a target: its name,
+// qualified if another account or domain has the same name.
+//
+// A change (a creation, update, purge, deletion or restore) does not reach all nodes at one instant. So each
+// configuration takes effect within a span, and a checker must accept both the old and the new one during that
+// span.
+
 // Ledger holds the streams of one history.
 type Ledger struct {
 	History          *history.History
 	Streams          map[string]*Stream // by target
 	faults           []history.FaultRun
-	trouble          semantics.Trouble
-	trafficTruncated bool  // the history reached its size limit and lacks later application traffic
-	appStoppedAt     int64 // 0 if the history has no such event
+	unstable         semantics.Instability // clock faults, and the periods in which a deposed leader may respond
+	trafficTruncated bool                  // the history reached its size limit and lacks later application traffic
+	appStoppedAt     int64                 // 0 if the history has no such event
 
 	// confirmedToApp has the changes that the application made. It may rely on them as soon as it
 	// has the response.
@@ -26,17 +37,20 @@ type Ledger struct {
 // Stream is one stream of a [Ledger].
 type Stream struct {
 	*Ledger
+	// Use says who used the stream. App is set if its messages come from the application's traffic, Shared if
+	// the history lacks some writers or readers, and Read names the consumers that only test clients read.
 	history.Use
 
 	Target          string
 	First, Last     Description      // the first and last descriptions in the history
 	changes         []history.Change // changes to the stream itself, except purges
-	purged          purgeIndex
+	purges          purgeIndex
 	consumerChanges map[string][]history.Change
 	Configs         timeline[streamConfig]
 	Consumers       map[string]*Consumer
 	Inventories     []history.Inventory
 
+	// The remaining fields are mostly set by Load. The read-back is the read of the whole stream at the end of the run.
 	loaded  bool
 	err     error          // the result of Load
 	Drain   history.Drain  // summary of the read-back
@@ -44,11 +58,11 @@ type Stream struct {
 	Entries []*Entry       // in stream order; copied entries without a sequence are in origin order
 	ByValue map[string][]*Entry
 	bySeq   map[placement]*Entry
-	atSeq   map[uint64][]*Entry // built on first use by storedAt
+	atSeq   map[uint64][]*Entry // built on first use by entryWithSeqAt
 	Writes  []*history.Op       // every attempt to store a message, including retries
-	Links   []*Link
+	Links   []*Link             // the stream's mirror configuration or sources
 
-	Rollbacks []Rollback
+	Rollbacks []Rollback // the times at which the stream lost acked sequences and assigned them again
 }
 
 // Description is a stream's metadata as recorded at time At.
@@ -60,17 +74,18 @@ type Description struct {
 // New returns a ledger of the streams whose [history.Use] the history records. The streams have no
 // entries until [Stream.Load] is called.
 func New(h *history.History) *Ledger {
-	l := &Ledger{History: h, Streams: map[string]*Stream{}, faults: history.Faults(h), trouble: semantics.TroubleOf(h)}
+	l := &Ledger{History: h, Streams: map[string]*Stream{}, faults: history.Faults(h),
+		unstable: semantics.InstabilityOf(h)}
 	for i := range h.Events {
 		d, ok := h.Events[i].Metadata()
 		if !ok || d.Use == nil {
 			continue
 		}
-		o := Description{d, h.Events[i].At}
+		described := Description{Metadata: d, At: h.Events[i].At}
 		if l.Streams[d.Target] == nil {
-			l.Streams[d.Target] = &Stream{Ledger: l, Use: *d.Use, Target: d.Target, First: o}
+			l.Streams[d.Target] = &Stream{Ledger: l, Use: *d.Use, Target: d.Target, First: described}
 		}
-		l.Streams[d.Target].Last = o
+		l.Streams[d.Target].Last = described
 	}
 	for _, v := range h.Inventories {
 		if s := l.Streams[v.Target]; s != nil {
@@ -118,19 +133,22 @@ func mergeChanges(a, b []history.Change) []history.Change {
 // buildTimelines indexes the stream's changes, and builds the configuration timelines of the stream
 // and its consumers.
 func (s *Stream) buildTimelines(changes []history.Change) {
-	s.purged, s.consumerChanges, s.Consumers = purgeIndex{}, map[string][]history.Change{}, map[string]*Consumer{}
+	s.purges = purgeIndex{}
+	s.consumerChanges = map[string][]history.Change{}
+	s.Consumers = map[string]*Consumer{}
 	for _, c := range changes {
 		switch {
 		case c.Consumer != "":
 			s.consumerChanges[c.Consumer] = append(s.consumerChanges[c.Consumer], c)
 		case c.Kind == history.ChangePurged:
-			s.purged.add(c)
+			s.purges.add(c)
 		default:
 			s.changes = append(s.changes, c)
 		}
 	}
 	first := s.First.Config
 	if s.App && len(s.changes) > 0 { // an application's stream is described only at the end
+		// Start from the configuration before the first change or, if that is a creation, from the one it set.
 		first = cmp.Or(s.changes[0].Before, s.changes[0].After, first)
 	}
 	s.Configs.replace(Span{}, parseStream(first))
@@ -140,6 +158,7 @@ func (s *Stream) buildTimelines(changes []history.Change) {
 		}
 	}
 	for _, name := range s.Read {
+		// consumer creates the Consumer and its timeline on first use.
 		s.consumer(name)
 	}
 	for _, c := range slices.Concat(s.First.Consumers, s.Last.Consumers) {
@@ -150,16 +169,18 @@ func (s *Stream) buildTimelines(changes []history.Change) {
 // effectSpan returns the span in which a change took effect on all nodes. A node under a fault may
 // learn of the change only when it recovers. The span has no end if no probe confirmed the change.
 func (l *Ledger) effectSpan(c history.Change) Span {
-	if !c.Seen {
+	if !c.Seen { // the harness never saw the change's effect
 		return since(c.From)
 	}
 	if l.confirmedToApp[c] {
 		return span(c.From, c.To)
 	}
-	to := c.To + semantics.ChangeSpreads
+	to := c.To + semantics.ChangeSpreads // the time that a change needs to reach all healthy nodes
 	for _, f := range l.faults {
-		if f.Healing > 0 && f.Decided <= c.To && c.From <= f.Until() {
-			to = max(to, semantics.Recovered(l.History, f.Until()))
+		// The fault lasted from the time Decided to Until. Healing is when the harness began to undo it, or 0.
+		overlapsChange := f.Decided <= c.To && c.From <= f.Until()
+		if f.Healing > 0 && overlapsChange {
+			to = max(to, semantics.RecoveredAt(l.History, f.Until()))
 		}
 	}
 	return span(c.From, to)
@@ -171,19 +192,19 @@ func (l *Ledger) tookEffectPromptly(c history.Change) bool {
 	return l.effectSpan(c).To <= c.To+semantics.ChangeSpreads
 }
 
-// Troubled reports whether a span overlaps an unstable period.
-func (l *Ledger) Troubled(during Span) bool { return l.trouble.Overlap(during) }
+// Unstable reports whether a span overlaps an unstable period.
+func (l *Ledger) Unstable(during Span) bool { return l.unstable.Overlap(during) }
 
-// after reports whether history time t is certainly after a wall-clock time, on the nodes' clocks
+// isAfterWallTime reports whether history time t is certainly after a wall-clock time, on the nodes' clocks
 // too. It returns true if wall is zero.
-func (l *Ledger) after(t int64, wall time.Time) bool {
+func (l *Ledger) isAfterWallTime(t int64, wall time.Time) bool {
 	return wall.IsZero() || l.History.Start.Add(time.Duration(t-semantics.StartTimeSlack)).After(wall)
 }
 
-// before reports whether history time t is certainly before a wall-clock time, on the nodes' clocks
+// isBeforeWallTime reports whether history time t is certainly before a wall-clock time, on the nodes' clocks
 // too. It returns false if wall is zero or the history has a clock fault.
-func (l *Ledger) before(t int64, wall time.Time) bool {
-	return !wall.IsZero() && l.trouble.Clocks.To == 0 &&
+func (l *Ledger) isBeforeWallTime(t int64, wall time.Time) bool {
+	return !wall.IsZero() && !l.unstable.HasClockFault() &&
 		l.History.Start.Add(time.Duration(t+semantics.StartTimeSlack)).Before(wall)
 }
 
@@ -191,6 +212,7 @@ func (l *Ledger) before(t int64, wall time.Time) bool {
 func (s *Stream) resets() []history.Change {
 	all := without(s.changes, func(c history.Change) bool { return c.Kind != history.ChangeDeleted })
 	for _, r := range s.Rollbacks {
+		// Represent a rollback as a confirmed change at the time at which it was observed.
 		all = mergeChanges(all, []history.Change{{From: r.To, To: r.To, Seen: true}})
 	}
 	return all
@@ -210,21 +232,23 @@ func (s *Stream) Exists() bool { return s.Last.Status != history.StreamAbsent }
 
 // vanished reports whether the stream was gone at the end, and no operator action explains that.
 func (s *Stream) vanished() bool {
+	// A deletion leaves the timeline without a configuration, so Always fails if one may have happened.
 	return !s.Exists() && s.Configs.Always(since(s.Last.At), AnyConfig)
 }
 
-// Removes reports whether a configuration or a change of the stream can remove messages.
-func (s *Stream) Removes() bool {
-	return len(s.purged)+len(s.resets()) > 0 || s.Configs.Ever(since(0), func(c *streamConfig) bool {
-		return c.Consumes() || c.AllowTTL || c.AllowRollup || max(c.MaxMsgs, c.MaxBytes, c.MaxPerSubject, c.MaxAge) > 0
+// MayRemoveMessages reports whether a configuration or a change of the stream can remove messages.
+func (s *Stream) MayRemoveMessages() bool {
+	return len(s.purges)+len(s.resets()) > 0 || s.Configs.Ever(since(0), func(c *streamConfig) bool {
+		hasLimit := max(c.MaxMsgs, c.MaxBytes, c.MaxPerSubject, c.MaxAge) > 0
+		return c.RemovesOnAck() || c.AllowTTL || c.AllowRollup || hasLimit
 	})
 }
 
-// RemovesUnasked reports whether messages may have left the stream by the given time without a
+// RemovesWithoutPublish reports whether messages may have left the stream by the given time without a
 // publish causing it. This includes mirrors, which record gaps in their origin like removals.
-func (s *Stream) RemovesUnasked(by int64) bool {
+func (s *Stream) RemovesWithoutPublish(by int64) bool {
 	return s.Configs.Ever(since(0), func(c *streamConfig) bool {
-		reachesMaxAge := c.MaxAge > 0 && s.trouble.Expires(0, c.MaxAge) < by
-		return c.Consumes() || c.AllowTTL || c.Mirror != nil || reachesMaxAge
+		reachesMaxAge := c.MaxAge > 0 && s.unstable.EarliestExpiry(0, c.MaxAge) < by
+		return c.RemovesOnAck() || c.AllowTTL || c.Mirror != nil || reachesMaxAge
 	})
 }

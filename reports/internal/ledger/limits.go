@@ -16,6 +16,11 @@ import (
 // client saw take up room too. For example, with a max_msgs of 2, sequence 1 may be gone as soon as
 // the publish of sequence 3 was sent. Overestimating the contents can hide a loss, but cannot
 // report a false one.
+//
+// An [Entry] is one message, which was stored at some time between its From and To. Its Seq is 0 if no client saw
+// where it was stored. The time of a configuration update is uncertain too, so each version of the configuration has a
+// span in which it may have applied, and the spans overlap. The results go to Entry.allowRemovalFrom, which keeps the
+// earliest time of any removal.
 
 const (
 	// maxAddedBytes is an upper bound on the bytes that a source or a transform adds to a message.
@@ -26,49 +31,54 @@ const (
 )
 
 // applyLimit records when max_msgs or max_bytes may have removed each entry.
-func (s *Stream) applyLimit(l semantics.Limit, why Reason) {
-	if !s.Configs.Ever(since(0), l.On) {
+func (s *Stream) applyLimit(limit semantics.Limit, why Reason) {
+	if !s.Configs.Ever(since(0), limit.IsSet) {
 		return
 	}
-	log, entries := s.limitLog(l)
-	for k, v := range s.Configs.since(0) {
-		if !l.On(v.config) {
+	log, entries := s.limitLog(limit)
+	for k, version := range s.Configs.since(0) {
+		if !limit.IsSet(version.config) {
 			continue
 		}
-		room := s.roomUntil(l, l.Of(v.config), func(*Entry) string { return "" })
-		for i, t := range displaced(log, l.Of(v.config)) {
-			if e := entries[i]; e != nil && !e.olderSurvived && t <= s.displacesUntil(l, k) {
-				e.mayRemove(max(t, v.From, room[e]), why)
+		oneGroup := func(*Entry) string { return "" }
+		fitsUntil := s.copiesFitUntil(limit, limit.Value(version.config), oneGroup)
+		for i, displacedAt := range possibleEvictions(log, limit.Value(version.config)) {
+			// A limit removes the oldest message first, so it did not remove e if an older message outlasted the run.
+			if e := entries[i]; e != nil && !e.olderSurvived && displacedAt <= s.evictsUntil(limit, k) {
+				// The stream must have been full while this limit applied. A mirrored or sourced message must also
+				// have been displaced in its origin's order (fitsUntil).
+				e.allowRemovalFrom(max(displacedAt, version.From, fitsUntil[e]), why)
 			}
 		}
 		finalUsage := int64(s.Last.Msgs)
-		if l.Bytes {
+		if limit.Bytes {
 			finalUsage = int64(s.Last.Bytes)
 		}
 		for _, e := range s.Entries {
-			if e.Seq == 0 && e.Link != nil && l.Refuses(v.config) && finalUsage+s.weight(l, e.bytes) > l.Of(v.config) {
-				e.mayRemove(v.From, why) // a full copy with discard "new" may never have stored it
+			if e.Seq == 0 && e.Link != nil && limit.Refuses(version.config) &&
+				finalUsage+s.weight(limit, e.bytes) > limit.Value(version.config) {
+				e.allowRemovalFrom(version.From, why) // a full copy with discard "new" may never have stored it
 			}
 		}
 	}
 }
 
-// displacesUntil returns until when the limit of configuration k may remove messages, or -1 for
+// evictsUntil returns until when the limit of configuration k may remove messages, or -1 for
 // never. A limit that rejects new messages removes old ones only while an update that lowers it
 // takes effect.
-func (s *Stream) displacesUntil(l semantics.Limit, k int) int64 {
-	switch v := s.Configs[k]; {
-	case !l.Refuses(v.config):
-		return v.To
+func (s *Stream) evictsUntil(limit semantics.Limit, k int) int64 {
+	switch version := s.Configs[k]; {
+	case !limit.Refuses(version.config): // discard "old"
+		return version.To
 	case k == 0:
 		return -1
 	}
-	return s.Configs[k-1].To
+	return s.Configs[k-1].To // the update has taken effect once the previous version has certainly ended
 }
 
-// displaced yields the index of each message in log that a limit may have removed, with the
+// possibleEvictions yields the index of each message in log that a limit may have removed, with the
 // earliest time of the removal.
-func displaced(log []semantics.Held, limit int64) iter.Seq2[int, int64] {
+func possibleEvictions(log []semantics.Held, limit int64) iter.Seq2[int, int64] {
 	return func(yield func(int, int64) bool) {
 		next := 0
 		for newest, oldest := range semantics.Overflows(log, limit) {
@@ -84,27 +94,32 @@ func displaced(log []semantics.Held, limit int64) iter.Seq2[int, int64] {
 // limitLog returns the messages that count towards a limit, and a parallel slice of their entries.
 // Each run of unseen sequences is one element with a nil entry. Entries without a sequence weigh
 // nothing, because the unseen sequences already account for them.
-func (s *Stream) limitLog(l semantics.Limit) (log []semantics.Held, entries []*Entry) {
+func (s *Stream) limitLog(limit semantics.Limit) (log []semantics.Held, entries []*Entry) {
+	// An unseen message is assumed to be as large as the largest message.
 	largest := 0
 	for _, e := range s.Entries {
 		largest = max(largest, cmp.Or(e.bytes, unknownMessageBytes))
 	}
-	if s.MayHold(history.Foreign) {
+	if s.MayHold(history.Foreign) { // messages that the history does not have
 		largest = max(largest, unknownMessageBytes)
 	}
-	var stored int64
-	log, entries = make([]semantics.Held, 0, len(s.Entries)), make([]*Entry, 0, len(s.Entries))
+	var stored int64 // a message cannot be stored before those with lower sequences
+	log = make([]semantics.Held, 0, len(s.Entries))
+	entries = make([]*Entry, 0, len(s.Entries))
 	for i, e := range s.Entries {
-		weight, gap := int64(0), e.unseenAfter
+		var weight int64
+		gap := e.laterUnseenCount // all later sequences that no client saw
 		if e.Seq != 0 {
-			stored, weight = max(stored, e.From), s.weight(l, e.bytes)
+			stored = max(stored, e.From)
+			weight = s.weight(limit, e.bytes)
 		}
-		log, entries = append(log, semantics.Held{Span: span(stored, e.goneBy), Weight: weight}), append(entries, e)
+		log = append(log, semantics.Held{Span: span(stored, e.goneBy), Weight: weight})
+		entries = append(entries, e)
 		if i+1 < len(s.Entries) {
-			gap -= s.Entries[i+1].unseenAfter
+			gap -= s.Entries[i+1].laterUnseenCount // leaves the unseen sequences directly after e
 		}
 		if gap > 0 {
-			log = append(log, semantics.Held{Span: since(stored), Weight: gap * s.weight(l, largest)})
+			log = append(log, semantics.Held{Span: since(stored), Weight: gap * s.weight(limit, largest)})
 			entries = append(entries, nil)
 		}
 	}
@@ -112,38 +127,39 @@ func (s *Stream) limitLog(l semantics.Limit) (log []semantics.Held, entries []*E
 }
 
 // weight returns an upper bound on what a message of the given size counts towards a limit.
-func (s *Stream) weight(l semantics.Limit, bytes int) int64 {
-	if !l.Bytes {
+func (s *Stream) weight(limit semantics.Limit, bytes int) int64 {
+	if !limit.Bytes {
 		return 1
 	}
-	return semantics.StoredBytes(cmp.Or(bytes, unknownMessageBytes), true, s.Configs.Latest().Storage == "memory")
+	const withHeaders = true // the larger case
+	return semantics.StoredBytes(cmp.Or(bytes, unknownMessageBytes), withHeaders, s.Configs.Latest().Storage == "memory")
 }
 
 // applySubjectLimit records when max_msgs_per_subject may have removed each entry.
 func (s *Stream) applySubjectLimit() {
-	l := semantics.MaxPerSubject
-	if !s.Configs.Ever(since(0), l.On) {
+	limit := semantics.MaxPerSubject
+	if !s.Configs.Ever(since(0), limit.IsSet) {
 		return
 	}
 	bySubject := map[string][]*Entry{}
 	for _, e := range s.Entries {
-		bySubject[e.Subject] = append(bySubject[e.Subject], e)
+		bySubject[e.Subject] = append(bySubject[e.Subject], e) // "" collects the entries whose subject is unknown
 	}
-	for k, v := range s.Configs.since(0) {
-		if !l.On(v.config) {
+	for k, version := range s.Configs.since(0) {
+		if !limit.IsSet(version.config) {
 			continue
 		}
-		room := s.roomUntil(l, l.Of(v.config), func(e *Entry) string { return e.Subject })
+		fitsUntil := s.copiesFitUntil(limit, limit.Value(version.config), func(e *Entry) string { return e.Subject })
 		for _, entries := range bySubject {
-			for e, t := range s.superseded(entries, bySubject[""], v.config) {
+			for e, displacedAt := range s.superseded(entries, bySubject[""], version.config) {
 				switch {
-				case e.Seq == 0 && l.Refuses(v.config): // the stream may have rejected it
-					e.mayRemove(v.From, PerSubject)
-				case t > s.displacesUntil(l, k):
-				case k > 0:
-					e.mayRemove(max(t, v.From, room[e]), PerSubject)
-				default:
-					e.mayRemoveBySubjectLimit(max(t, room[e]), PerSubject)
+				case e.Seq == 0 && limit.Refuses(version.config): // the stream may have rejected it
+					e.allowRemovalFrom(version.From, PerSubject)
+				case displacedAt > s.evictsUntil(limit, k): // by then this configuration removes nothing
+				case k > 0: // an update set the limit
+					e.allowRemovalFrom(max(displacedAt, version.From, fitsUntil[e]), PerSubject)
+				default: // the initial limit: a KV bucket's history length, which its checkers allow for themselves
+					e.lowerKeptUntil(max(displacedAt, fitsUntil[e]), PerSubject)
 				}
 			}
 		}
@@ -152,10 +168,13 @@ func (s *Stream) applySubjectLimit() {
 
 // superseded yields each entry of one subject with the earliest time at which enough newer messages
 // may have existed for max_msgs_per_subject to remove it. Any entry in unknownSubject may be among
-// those messages. It also updates the entries' goneBy and replacedBy.
+// those messages. It also updates the entries' goneBy and supersededAt.
+//
+// For example, with a limit of 2 and the subject's sequences 3, 8 and 9, sequence 3 may be gone once 9 may
+// have been stored. If another publish to the subject timed out, it may be gone once 8 may have been.
 func (s *Stream) superseded(entries, unknownSubject []*Entry, c *streamConfig) iter.Seq2[*Entry, int64] {
 	return func(yield func(*Entry, int64) bool) {
-		var placed, unplaced []*Entry
+		var placed, unplaced []*Entry // with and without a known sequence
 		for _, e := range entries {
 			if e.Seq == 0 {
 				unplaced = append(unplaced, e)
@@ -163,39 +182,46 @@ func (s *Stream) superseded(entries, unknownSubject []*Entry, c *streamConfig) i
 				placed = append(placed, e)
 			}
 		}
+		// Assume that every entry with an unknown sequence or subject takes up one of the subject's slots.
 		overflowAt := fullAt(placed, c.MaxPerSubject-int64(len(unplaced)+len(unknownSubject)))
 		// If something else can remove newer messages first, they need not displace an older one.
-		onlyLimitRemoves := len(s.Configs) == 1 && !c.Consumes() && !c.AllowTTL && !c.NewPerSubject && len(s.purged) == 0
+		onlyLimitRemoves := len(s.Configs) == 1 && len(s.purges) == 0 &&
+			!c.RemovesOnAck() && !c.AllowTTL && !c.NewPerSubject
 		// Other writers' messages may have been removed already, or have come too late for the
 		// read-back.
-		mayHaveUnseenWrites := s.Shared && (c.Consumes() || c.AllowTTL || s.Drain.Last > s.Last.Last)
-		newer := placed
+		mayHaveUnseenWrites := s.Shared && (c.RemovesOnAck() || c.AllowTTL || s.Drain.Last > s.Last.Last)
+		newer := placed // the placed entries after e
 		for _, e := range entries {
 			if e.Seq != 0 {
 				newer = newer[1:]
 			}
-			n := c.MaxPerSubject
-			if onlyLimitRemoves && e.Seq != 0 && e.Subject != "" && n <= int64(len(newer)) {
-				e.goneBy = min(e.goneBy, newer[n-1].To)
+			limit := c.MaxPerSubject
+			// Once limit newer messages have certainly been stored, e is certainly gone.
+			if onlyLimitRemoves && e.Seq != 0 && e.Subject != "" && limit <= int64(len(newer)) {
+				e.goneBy = min(e.goneBy, newer[limit-1].To)
 			}
-			if e.Seq != 0 && n <= int64(len(newer)) {
-				e.replacedBy = newer[n-1].To
+			if e.Seq != 0 && limit <= int64(len(newer)) {
+				e.supersededAt = newer[limit-1].To
 			}
-			t := nthStoredFrom(newer, n)
-			// Messages with an unknown sequence or subject may have filled some of the n slots
-			// sooner.
-			hidden := mayFollow(e, unplaced, t, min(n, e.unseenAfter)) + mayFollow(e, unknownSubject, t, n)
+			displacedAt := nthStoredFrom(newer, limit)
+			// Messages with an unknown sequence or subject may have filled some of the subject's slots sooner.
+			hidden := countPossiblyLater(e, unplaced, displacedAt, min(limit, e.laterUnseenCount)) +
+				countPossiblyLater(e, unknownSubject, displacedAt, limit)
 			switch {
 			case e.Subject == "":
-				t = e.From
-			case mayHaveUnseenWrites && e.unseenAfter > 0:
-				t = min(nthStoredFrom(newer, n-hidden), max(nthStoredFrom(newer, n-hidden-e.unseenAfter), e.unseenFrom))
+				displacedAt = e.From // any message may have had its subject
+			case mayHaveUnseenWrites && e.laterUnseenCount > 0:
+				// Every unseen sequence may have had this subject too, but none existed before unseenFrom.
+				withUnseen := max(nthStoredFrom(newer, limit-hidden-e.laterUnseenCount), e.unseenFrom)
+				displacedAt = min(nthStoredFrom(newer, limit-hidden), withUnseen)
 			case e.Seq == 0:
-				t = nthStoredFrom(newer, n-hidden)
+				displacedAt = nthStoredFrom(newer, limit-hidden)
 			default:
-				t = max(nthStoredFrom(newer, n-hidden), overflowAt[len(placed)-len(newer)-1])
+				// The newer messages must also have been in the stream together, which overflowAt accounts for.
+				index := len(placed) - len(newer) - 1 // of e in placed
+				displacedAt = max(nthStoredFrom(newer, limit-hidden), overflowAt[index])
 			}
-			if !yield(e, t) {
+			if !yield(e, displacedAt) {
 				return
 			}
 		}
@@ -205,12 +231,15 @@ func (s *Stream) superseded(entries, unknownSubject []*Entry, c *streamConfig) i
 // fullAt returns, for each entry, the earliest time at which it and the newer entries may have
 // exceeded room messages.
 func fullAt(entries []*Entry, room int64) []int64 {
-	log, times, stored := make([]semantics.Held, len(entries)), make([]int64, len(entries)), int64(0)
+	log := make([]semantics.Held, len(entries))
+	times := make([]int64, len(entries))
+	var stored int64
 	for i, e := range entries {
 		stored = max(stored, e.From)
-		log[i], times[i] = semantics.Held{Span: span(stored, e.goneBy), Weight: 1}, forever
+		log[i] = semantics.Held{Span: span(stored, e.goneBy), Weight: 1}
+		times[i] = forever
 	}
-	for i, t := range displaced(log, max(room, 0)) {
+	for i, t := range possibleEvictions(log, max(room, 0)) {
 		times[i] = t
 	}
 	return times
@@ -227,14 +256,16 @@ func nthStoredFrom(entries []*Entry, n int64) int64 {
 	return entries[n-1].From
 }
 
-// mayFollow counts the entries in others that may have been stored after e and before the given
-// time. It stops counting at most.
-func mayFollow(e *Entry, others []*Entry, before, most int64) (n int64) {
-	for i := len(others) - 1; i >= 0 && n < most; i-- { // the last ones most likely follow
+// countPossiblyLater counts the entries in others that may have been stored after e and before the given
+// time. The result is capped at atMost.
+func countPossiblyLater(e *Entry, others []*Entry, before, atMost int64) (n int64) {
+	for i := len(others) - 1; i >= 0 && n < atMost; i-- { // the last ones most likely follow
 		o := others[i]
-		if o.Link != nil && o.Link == e.Link && 0 <= o.Rank && o.Rank < e.Rank { // a link preserves the origin's order
+		// A link preserves the origin's order.
+		if o.Link != nil && o.Link == e.Link && 0 <= o.OriginIndex && o.OriginIndex < e.OriginIndex {
 			continue
 		}
+		// A publish, even one without a response, is assumed to be stored within LateArrival of its end, or never.
 		arrivedEarlier := o.Link == nil && o.Op != nil && o.Op.Complete+semantics.LateArrival <= e.From
 		if o != e && o.From < before && !arrivedEarlier {
 			n++

@@ -9,9 +9,13 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// This file derives a copy's entries from its origins. Each origin entry that a link may select
-// becomes an entry of the copy, without a sequence. copied.go then decides which of them are
-// required.
+// This file works out which messages a copy may hold. A copy is a stream that mirrors or sources another stream, its
+// origin; in this file the receiver s is usually the copy. Each origin message ([Entry]) that a link may select
+// becomes an entry of the copy, without a sequence. copied.go then decides which of them are required, so that
+// checkers can report them as lost.
+//
+// The time of a configuration update is known only roughly, so several configurations may have applied at one time.
+// Configs.Ever tests whether any of them satisfies a condition.
 
 // maxSourceHeaderBytes is an upper bound on the bytes that a source adds to a message.
 const maxSourceHeaderBytes = 512
@@ -29,6 +33,7 @@ type Link struct {
 	filteredOut uint64 // the number of origin sequences that the filters certainly exclude
 }
 
+// originKey returns the key of a mirror's or source's origin in [history.Use.Origins].
 func originKey(src semantics.Source) string { return history.OriginKey(src.Name, src.External.API) }
 
 // same reports whether a source copies the same messages as the link.
@@ -37,12 +42,12 @@ func (l *Link) same(src semantics.Source) bool {
 }
 
 // addCopied adds an entry for each message that a link may have copied.
-func (s *Stream) addCopied(read Reader) error {
-	for _, v := range s.Configs {
-		if v.config == nil {
+func (s *Stream) addCopied(read ReadBackFunc) error {
+	for _, version := range s.Configs {
+		if version.config == nil {
 			continue
 		}
-		for _, src := range v.config.Origins() {
+		for _, src := range version.config.Origins() {
 			if !slices.ContainsFunc(s.Links, func(l *Link) bool { return l.same(src) }) {
 				s.Links = append(s.Links, &Link{Source: src, Origin: s.Streams[s.Origins[originKey(src)]], lapsesAt: forever})
 			}
@@ -58,14 +63,17 @@ func (s *Stream) addCopied(read Reader) error {
 			return err
 		}
 		l.findLapse(s.Configs.Latest().Mirror != nil)
-		for rank, o := range slices.Clone(l.Origin.Entries) {
-			s.addCopy(l, o, rank)
+		for rank, original := range slices.Clone(l.Origin.Entries) {
+			s.addCopy(l, original, rank)
 		}
 	}
-	for _, same := range s.ByValue {
-		for i, e := range same { // deduplication may drop all but one, and no client can tell which
-			if e.Link != nil && len(same) > 1 {
-				e.selected, e.Rank = e.selected && i == 0, -1
+	// Among copies with the same payload, deduplication may drop all but one, and no client can tell which. So
+	// require at most one, and forget their order (OriginIndex -1).
+	for _, samePayload := range s.ByValue {
+		for i, e := range samePayload {
+			if e.Link != nil && len(samePayload) > 1 {
+				e.selected = e.selected && i == 0
+				e.OriginIndex = -1
 			}
 		}
 	}
@@ -76,7 +84,11 @@ func (s *Stream) addCopied(read Reader) error {
 // reaches reports whether s copies the stream to, through at most hops intermediate streams.
 func (s *Stream) reaches(to *Stream, hops int) bool {
 	for _, src := range s.Configs.Latest().Origins() {
-		if from := s.Streams[s.Origins[originKey(src)]]; from == to || from != nil && hops > 0 && from.reaches(to, hops-1) {
+		from := s.Streams[s.Origins[originKey(src)]]
+		if from == to {
+			return true
+		}
+		if from != nil && hops > 0 && from.reaches(to, hops-1) {
 			return true
 		}
 	}
@@ -95,44 +107,59 @@ func (l *Link) findLapse(mirror bool) {
 			l.Why = "was created again, and a mirror cannot go back to its first sequence"
 		case l.Origin.Configs.Latest().Retention == semantics.Interest:
 			l.Why = "was created again, and drops messages until the source shows its interest"
-		default:
+		default: // any other source follows an origin that was created again
 			continue
 		}
-		l.lapsesAt, l.Why = c.From, l.Origin.Target+" "+l.Why
+		l.lapsesAt = c.From
+		l.Why = l.Origin.Target + " " + l.Why
 		return
 	}
 }
 
-// addCopy adds the copy of origin entry o, unless the link's filters certainly exclude it.
-func (s *Stream) addCopy(l *Link, o *Entry, rank int) {
-	subject, copied := l.Selects(o.Subject)
-	if o.Subject == "" { // a filter may or may not select it
-		subject, copied = "", l.Filter == "" && len(l.Transforms) == 0
+// addCopy adds the copy of an origin's entry, unless the link's filters certainly exclude it. rank is the entry's
+// index in the origin.
+func (s *Stream) addCopy(l *Link, original *Entry, rank int) {
+	subject, copied := l.Selects(original.Subject)
+	if original.Subject == "" { // the subject is unknown, so a filter may or may not select it
+		subject = ""
+		copied = l.Filter == "" && len(l.Transforms) == 0
 	} else if !copied {
-		if l.Origin.hasKnownPosition(o) && !l.cyclic { // the entries of a cycle are not sorted yet
+		if l.Origin.hasKnownPosition(original) && !l.cyclic { // the entries of a cycle are not sorted yet
 			l.filteredOut++
 		}
 		return
 	}
-	if !l.Origin.hasKnownPosition(o) {
+	if !l.Origin.hasKnownPosition(original) {
 		rank = -1
 	}
-	_, restored := l.Origin.restoredAfter(o.From)
-	s.add(&Entry{Span: since(o.From), Value: o.Value, Subject: s.Stores(subject, since(o.From)), ttl: o.ttl, Op: o.Op,
-		Once: o.Once && !restored && !l.cyclic, selected: copied && s.mustCopy(l, o), Link: l, Origin: o,
-		Rank: rank, filteredOut: l.filteredOut, bytes: s.maxStoredSize(o.bytes, true)})
+	_, restored := l.Origin.restoredAfter(original.From)
+	s.add(&Entry{
+		Span:        since(original.From),
+		Value:       original.Value,
+		Subject:     s.StoredSubject(subject, since(original.From)),
+		ttl:         original.ttl,
+		Op:          original.Op,
+		AtMostOnce:  original.AtMostOnce && !restored && !l.cyclic, // a restore or a cycle may present it again
+		selected:    copied && s.mustCopy(l, original),
+		Link:        l,
+		Origin:      original,
+		OriginIndex: rank,
+		filteredOut: l.filteredOut,
+		bytes:       s.maxStoredSize(original.bytes, true /* copied */),
+	})
 }
 
-// linkNeededFrom returns the time from which a link must have existed for o to be required. A link
+// linkNeededFrom returns the time from which a link must have existed for the copy of original to be required. A link
 // with an explicit start also copies what the origin held before an update added the link.
-func (s *Stream) linkNeededFrom(l *Link, o *Entry) int64 {
-	from := o.From
-	if l.StartSeq == 0 && l.StartTime == "" || !o.Present {
+func (s *Stream) linkNeededFrom(l *Link, original *Entry) int64 {
+	from := original.From
+	hasExplicitStart := l.StartSeq != 0 || l.StartTime != ""
+	if !hasExplicitStart || !original.Present { // Present: the origin still had it at the end of the run
 		return from
 	}
-	for _, v := range s.Configs {
-		if v.config != nil && v.To < forever && !slices.ContainsFunc(v.config.Origins(), l.same) {
-			from = max(from, v.To+1)
+	for _, version := range s.Configs {
+		if version.config != nil && version.To < forever && !slices.ContainsFunc(version.config.Origins(), l.same) {
+			from = max(from, version.To+1)
 		}
 	}
 	return from
@@ -140,37 +167,45 @@ func (s *Stream) linkNeededFrom(l *Link, o *Entry) int64 {
 
 // mustCopy reports whether a link had to copy a message that its filters select, provided that the
 // origin kept the message long enough.
-func (s *Stream) mustCopy(l *Link, o *Entry) bool {
+func (s *Stream) mustCopy(l *Link, original *Entry) bool {
 	start, _ := time.Parse(time.RFC3339, l.StartTime) // zero if unset
-	if o.Seq == 0 || o.Seq < l.StartSeq || !s.after(o.From, start) || o.To >= l.lapsesAt {
-		return false
+	if original.Seq == 0 || original.Seq < l.StartSeq || !s.isAfterWallTime(original.From, start) ||
+		original.To >= l.lapsesAt {
+		return false // it may never have been stored, or may lie outside the range that the link copies
 	}
-	if s.App && !o.Present && !l.Origin.waitsForCopy(o) { // the copy's creation time is unknown
+	// A stream of the user's application is described only at the end, so its creation time is unknown. The origin
+	// may have removed the message before then.
+	if s.App && !original.Present && !l.Origin.onlyCopyCanRemove(original) {
 		return false
 	}
 	refuses := func(c *streamConfig) bool {
-		return !slices.ContainsFunc(c.Origins(), l.same) || copyMayBeTooLarge(o, c)
+		return !slices.ContainsFunc(c.Origins(), l.same) || copyMayBeTooLarge(original, c)
 	}
-	if s.Configs.Ever(since(s.linkNeededFrom(l, o)), refuses) || l.cyclic && o.Origin != nil {
-		return false
+	if s.Configs.Ever(since(s.linkNeededFrom(l, original)), refuses) {
+		return false // the link may not have existed, or the message may not have fitted
 	}
-	if slices.ContainsFunc(s.resets(), func(c history.Change) bool { return s.effectSpan(c).To >= o.From }) {
-		return o.Present && l.lapsesAt == forever // the new stream begins with what the origin has then
+	if l.cyclic && original.Origin != nil {
+		return false // in a cycle, only messages that were published to the origin itself are required
+	}
+	// The copy may have been deleted or rolled back after the origin stored the message.
+	if slices.ContainsFunc(s.resets(), func(c history.Change) bool { return s.effectSpan(c).To >= original.From }) {
+		return original.Present && l.lapsesAt == forever // the new stream begins with what the origin has then
 	}
 	return true
 }
 
 // copyMayBeTooLarge reports whether the copy of an entry may exceed max_msg_size.
-func copyMayBeTooLarge(o *Entry, c *streamConfig) bool {
+func copyMayBeTooLarge(original *Entry, c *streamConfig) bool {
 	if c.MaxMsgSize <= 0 {
 		return false
 	}
-	sizeUnknown := o.Op == nil || o.Op.Bytes == 0
-	return sizeUnknown || int64(o.Op.Bytes+maxSourceHeaderBytes) > c.MaxMsgSize
+	sizeUnknown := original.Op == nil || original.Op.Bytes == 0
+	return sizeUnknown || int64(original.Op.Bytes+maxSourceHeaderBytes) > c.MaxMsgSize
 }
 
-// CopiedAway reports whether another stream may mirror or source a subject from s.
-func (s *Stream) CopiedAway(subject string) bool {
+// MayBeCopied reports whether another stream may mirror or source a subject from s. An empty subject
+// stands for any subject.
+func (s *Stream) MayBeCopied(subject string) bool {
 	for _, to := range s.Streams {
 		if to.Configs.Ever(since(0), func(c *streamConfig) bool {
 			return slices.ContainsFunc(c.Origins(), func(src semantics.Source) bool {
@@ -184,8 +219,8 @@ func (s *Stream) CopiedAway(subject string) bool {
 	return false
 }
 
-// Lacks reports whether the stream must have a copy of a message, and has none.
-func (s *Stream) Lacks(e *Entry) bool {
+// LacksRequiredCopy reports whether the stream must have a copy of a message, and has none.
+func (s *Stream) LacksRequiredCopy(e *Entry) bool {
 	return e.Link != nil && !s.holds(e.Value) && s.Lost(e)
 }
 
@@ -193,21 +228,23 @@ func (s *Stream) Lacks(e *Entry) bool {
 // even if no client had seen it in the copy.
 func (s *Stream) ProvablyCopied(e *Entry) bool {
 	subject, copied := e.Link.Selects(e.Origin.Subject)
-	subjectKnown := copied && e.Origin.Subject != "" && s.Stores(subject, since(e.From)) != ""
+	subjectKnown := copied && e.Origin.Subject != "" && s.StoredSubject(subject, since(e.From)) != ""
 	if !subjectKnown || !e.mustBeCopied || !s.MustHold(e) {
 		return false
 	}
-	limited := func(c *streamConfig) bool { return c.Consumes() || max(c.MaxPerSubject, c.MaxMsgs, c.MaxBytes) > 0 }
+	limited := func(c *streamConfig) bool { return c.RemovesOnAck() || max(c.MaxPerSubject, c.MaxMsgs, c.MaxBytes) > 0 }
 	rollsUp := e.Op != nil && e.Op.Rollup != ""
-	return !s.Configs.Ever(since(0), limited) && len(s.purged) == 0 && !rollsUp
+	return !s.Configs.Ever(since(0), limited) && len(s.purges) == 0 && !rollsUp
 }
 
-// waitsForCopy reports whether only a copy can have taken an entry out of a work queue.
-func (s *Stream) waitsForCopy(e *Entry) bool {
+// onlyCopyCanRemove reports whether only a copy can have taken an entry out of a work queue.
+func (s *Stream) onlyCopyCanRemove(e *Entry) bool {
 	for _, c := range s.Consumers {
 		if c.fullyObserved() && c.mayBeDone(e) {
 			return false
 		}
 	}
-	return s.Configs.Latest().Retention == semantics.WorkQueue && e.Kept > s.Drain.At && !s.trafficTruncated
+	// No limit may have removed it before the final read-back, and the history must not lack any of the application's
+	// acks.
+	return s.Configs.Latest().Retention == semantics.WorkQueue && e.KeptUntil > s.Drain.At && !s.trafficTruncated
 }

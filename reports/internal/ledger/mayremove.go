@@ -13,41 +13,45 @@ import (
 
 // This file and limits.go derive the earliest time at which each message may have been removed.
 //
-// [Entry.Kept] starts at forever, and each cause of removal lowers it: stream deletion, purge,
+// [Entry.KeptUntil] starts at forever, and each cause of removal lowers it: stream deletion, purge,
 // expiry, rollup and limits. A time that is too early can hide a loss. A time that is too late
 // reports a false one, so every doubt is resolved towards the earlier time.
+//
+// An [Entry] is one message of a stream, stored at some time between its From and To. The read-back is the harness's
+// read of the whole stream at the end of the run. An incarnation (epoch) is the stream's lifetime between two resets,
+// that is, deletions or rollbacks.
 
-// findRemovals sets each entry's removal bounds. Removal by consumers does not lower Kept, and is
-// handled by [Stream.Excuse].
+// findRemovals sets each entry's removal bounds. Removal by consumers does not lower KeptUntil, and is
+// handled by [Stream.AbsenceReason].
 func (s *Stream) findRemovals() {
 	s.findSurvivors()
 	for _, e := range s.Entries {
-		e.Kept, e.Trimmed, e.Limited = forever, forever, forever
+		e.KeptUntil, e.TrimmableAt, e.TrimmableWithoutRollupAt = forever, forever, forever
 		e.goneBy = min(s.expiredBy(e), s.consumedBy(e))
-		e.mayRemove(s.earliestDeletion(e), Deleted)
-		e.mayRemove(s.earliestPurge(e), Purged)
-		e.mayRemove(s.earliestExpiry(e), e.expiryReason())
+		e.allowRemovalFrom(s.earliestDeletion(e), Deleted)
+		e.allowRemovalFrom(s.earliestPurge(e), Purged)
+		e.allowRemovalFrom(s.earliestExpiry(e), e.expiryReason())
 	}
-	s.rollUp()
+	s.applyRollups()
 	s.applySubjectLimit()
 	s.applyLimit(semantics.MaxMsgs, MaxMsgs)
 	s.applyLimit(semantics.MaxBytes, MaxBytes)
 }
 
-// mayRemove records that the entry may be removed from time t on.
-func (e *Entry) mayRemove(t int64, why Reason) {
-	e.Trimmed = min(e.Trimmed, max(t, e.From))
+// allowRemovalFrom records that the entry may be removed from time t on.
+func (e *Entry) allowRemovalFrom(t int64, why Reason) {
+	e.TrimmableAt = min(e.TrimmableAt, max(t, e.From))
 	if why != RolledUp {
-		e.Limited = min(e.Limited, max(t, e.From))
+		e.TrimmableWithoutRollupAt = min(e.TrimmableWithoutRollupAt, max(t, e.From))
 	}
-	e.mayRemoveBySubjectLimit(t, why)
+	e.lowerKeptUntil(t, why)
 }
 
-// mayRemoveBySubjectLimit is like mayRemove, but lowers only Kept. It is called directly for the
-// stream's initial max_msgs_per_subject, which [Entry.Trimmed] ignores.
-func (e *Entry) mayRemoveBySubjectLimit(t int64, why Reason) {
-	if until := max(t, e.From); until < e.Kept {
-		e.Kept, e.removedBy = until, why
+// lowerKeptUntil is like allowRemovalFrom, but lowers only KeptUntil. It is called directly for the stream's initial
+// max_msgs_per_subject, which [Entry.TrimmableAt] ignores.
+func (e *Entry) lowerKeptUntil(t int64, why Reason) {
+	if until := max(t, e.From); until < e.KeptUntil {
+		e.KeptUntil, e.removalReason = until, why
 	}
 }
 
@@ -59,19 +63,25 @@ func (e *Entry) expiryReason() Reason {
 	return MaxAge
 }
 
-// findSurvivors sets olderSurvived, unseenAfter and unseenFrom. max_msgs, max_bytes and max_age
-// remove the oldest messages first, so they cannot explain a missing message if an older one
-// survived.
+// findSurvivors notes for each entry whether an older message is in the read-back (olderSurvived). max_msgs, max_bytes
+// and max_age remove the oldest messages first, so they cannot explain a missing message if an older one survived. It
+// also counts the later sequences that no client saw (laterUnseenCount), and notes when the first of them can have been
+// stored (unseenFrom): those messages may have evicted the entry too.
 func (s *Stream) findSurvivors() {
-	epoch, older := len(s.resets()), false
+	readBack := s.Drain
+	epoch := len(s.resets())
+	older := false
 	for _, e := range s.Entries {
 		e.olderSurvived = older && e.Epoch == epoch
-		stayed := e.Present && e.Seq >= s.Drain.First // the stream may have removed it while later ones were read
-		if stayed && e.Epoch == epoch && e.ttl != forever {
+		stayed := e.Present && e.Seq >= readBack.First      // the stream may have removed it while later ones were read
+		if stayed && e.Epoch == epoch && e.ttl != forever { // max_age spares a message with the TTL "never"
 			older = true
 		}
 	}
-	next, unseenAfter, unseenFrom := s.Drain.Last+1, int64(0), int64(0)
+	// Walk from the newest entry to the oldest, and add up the gaps between their sequences.
+	next := readBack.Last + 1 // the lowest known sequence after e
+	var unseenAfter int64
+	var unseenFrom int64
 	for _, e := range slices.Backward(s.Entries) {
 		if e.Epoch < epoch { // the last sequence of an earlier incarnation is unknown
 			epoch = e.Epoch
@@ -79,48 +89,55 @@ func (s *Stream) findSurvivors() {
 			next, unseenFrom = 0, 0
 		}
 		if e.Seq != 0 {
-			if between(e.Seq, next) > 0 {
+			if seqsBetween(e.Seq, next) > 0 {
 				unseenFrom = e.From
 			}
-			unseenAfter += between(e.Seq, next)
+			unseenAfter += seqsBetween(e.Seq, next)
 			next = e.Seq
 			e.unseenFrom = unseenFrom
 		}
-		e.unseenAfter = unseenAfter + between(e.minSeq, next)
+		e.laterUnseenCount = unseenAfter + seqsBetween(e.minSeq, next)
 	}
 }
 
 // unboundedCount stands for an unknown number of messages. It is more than any history has.
 const unboundedCount = 1 << 32
 
-// between returns the number of sequences strictly between a and b, at most unboundedCount.
-func between(a, b uint64) int64 { return int64(min(max(b, a+1)-a-1, unboundedCount)) }
+// seqsBetween returns the number of sequences strictly between a and b, at most unboundedCount.
+func seqsBetween(a, b uint64) int64 {
+	end := max(b, a+1) // keeps the unsigned difference from wrapping
+	return int64(min(end-a-1, unboundedCount))
+}
 
 // maxUnseenMessages returns how many messages the stream may have stored without a client seeing them.
 func (s *Stream) maxUnseenMessages() int64 {
-	if s.MayHold(history.Foreign) {
+	if s.MayHold(history.Foreign) { // messages that no test client sent
 		return unboundedCount
 	}
-	return int64(len(s.Entries) - len(s.bySeq))
+	return int64(len(s.Entries) - len(s.bySeq)) // the entries without a known sequence
 }
 
 // earliestDeletion returns the earliest time at which a stream deletion may have permanently
 // removed an entry, or forever.
 func (s *Stream) earliestDeletion(e *Entry) int64 {
-	for i, c := range s.changes {
-		if c.Kind != history.ChangeDeleted || s.effectSpan(c).To < e.From {
+	for i, change := range s.changes {
+		// Skip a deletion that had taken effect on all nodes before the entry was stored.
+		if change.Kind != history.ChangeDeleted || s.effectSpan(change).To < e.From {
 			continue
 		}
-		if s.tookEffectPromptly(c) && slices.ContainsFunc(s.changes[i+1:], func(next history.Change) bool {
-			return next.After != "" && next.Seen && next.To < e.From
+		if s.tookEffectPromptly(change) && slices.ContainsFunc(s.changes[i+1:], func(next history.Change) bool {
+			streamExists, confirmed := next.After != "", next.Seen // After is the resulting configuration
+			return streamExists && confirmed && next.To < e.From
 		}) {
 			continue // the entry was stored in a later incarnation
 		}
-		back, restored := s.restoredAfter(c.To)
-		inBackup := restored && back.Seen && e.To < back.BackupAt && back.BackupAt < c.From
+		// The loss is not permanent if a confirmed restore brought the entry back from a backup, or if the stream is a
+		// mirror or has sources and can copy the entry from its origin again.
+		restore, restored := s.restoredAfter(change.To)
+		inBackup := restored && restore.Seen && e.To < restore.BackupAt && restore.BackupAt < change.From
 		copiedAgain := e.Origin != nil && e.Origin.Present && s.Exists()
 		if !inBackup && !copiedAgain {
-			return c.From
+			return change.From
 		}
 	}
 	return forever
@@ -129,8 +146,10 @@ func (s *Stream) earliestDeletion(e *Entry) int64 {
 // earliestPurge returns the earliest time at which a purge may have removed an entry.
 func (s *Stream) earliestPurge(e *Entry) int64 {
 	t := int64(forever)
-	for c := range s.purged.of(e) {
-		if c.Removes(cmp.Or(e.Seq, max(e.minSeq, c.FirstSeq)), e.Subject) && s.effectSpan(c).To >= e.From {
+	for c := range s.purges.of(e) {
+		// If the sequence is unknown, assume the lowest one in the purge's range that it can have.
+		seq := cmp.Or(e.Seq, max(e.minSeq, c.FirstSeq))
+		if c.Removes(seq, e.Subject) && s.effectSpan(c).To >= e.From {
 			t = min(t, c.From)
 		}
 	}
@@ -160,28 +179,30 @@ func (p purgeIndex) of(e *Entry) iter.Seq[history.Change] {
 // earliestExpiry returns the earliest time at which an entry may expire.
 func (s *Stream) earliestExpiry(e *Entry) int64 {
 	earliest := int64(forever)
-	for _, v := range s.Configs.since(e.From) {
-		life := v.config.Life(e.ttl).Least
+	for _, period := range s.Configs.since(e.From) {
+		life := period.config.Lifetime(e.ttl).Least
 		if life == forever {
 			continue
 		}
-		t := s.trouble.Expires(e.From, life)
-		if e.olderSurvived && e.ttl == 0 && !v.config.AllowTTL {
-			t = max(t, s.Drain.At+1)
+		t := s.unstable.EarliestExpiry(e.From, life) // allows for clock faults and unstable periods
+		if e.olderSurvived && e.ttl == 0 && !period.config.AllowTTL {
+			readBackAt := s.Drain.At
+			t = max(t, readBackAt+1) // max_age would have removed the older message first
 		}
-		if t <= v.To {
-			earliest = min(earliest, max(t, v.From))
+		if t <= period.To {
+			earliest = min(earliest, max(t, period.From))
 		}
 	}
 	return earliest
 }
 
-// rollUp records when a message with a Nats-Rollup header may have removed older entries.
-func (s *Stream) rollUp() {
+// applyRollups records when a message with a Nats-Rollup header may have removed older entries.
+func (s *Stream) applyRollups() {
 	if !s.Configs.Ever(since(0), func(c *streamConfig) bool { return c.AllowRollup }) {
 		return
 	}
-	newer, unplaced := rollUps{}, rollUps{}
+	newer := rollUps{}    // the rollups with a higher sequence than the current entry
+	unplaced := rollUps{} // those with an unknown sequence, which may be any unseen one
 	for _, e := range s.Entries {
 		if e.Seq == 0 {
 			unplaced.add(e, e.From)
@@ -189,9 +210,9 @@ func (s *Stream) rollUp() {
 	}
 	from := s.storedFrom()
 	for i, e := range slices.Backward(s.Entries) {
-		e.mayRemove(newer.first(e.Subject), RolledUp)
-		if e.unseenAfter > 0 {
-			e.mayRemove(unplaced.first(e.Subject), RolledUp)
+		e.allowRemovalFrom(newer.first(e.Subject), RolledUp)
+		if e.laterUnseenCount > 0 {
+			e.allowRemovalFrom(unplaced.first(e.Subject), RolledUp)
 		}
 		if e.Seq != 0 {
 			newer.add(e, from[i])
@@ -202,7 +223,8 @@ func (s *Stream) rollUp() {
 // storedFrom returns the earliest time at which each entry can have been stored. A message that no
 // client sent, such as a delete marker, was stored after the messages with lower sequences.
 func (s *Stream) storedFrom() []int64 {
-	from, latest := make([]int64, len(s.Entries)), int64(0)
+	from := make([]int64, len(s.Entries))
+	var latest int64
 	for i, e := range s.Entries {
 		from[i] = e.From
 		if e.Op == nil && e.Present && len(s.Inventories) > 0 {
@@ -219,30 +241,32 @@ func (s *Stream) storedFrom() []int64 {
 // stream.
 type rollUps map[string]int64
 
+// add records e, stored at from or later, if it is a rollup.
 func (r rollUps) add(e *Entry, from int64) {
 	header := e.rollup
 	if e.Op != nil {
 		header = e.Op.Rollup
 	}
 	if subject, rolls := semantics.RollUpFilter(header, e.Subject); rolls {
-		r[subject] = min(cmp.Or(r[subject], forever), max(from, 1))
+		from = max(from, 1) // 0 stands for no rollup
+		r[subject] = min(cmp.Or(r[subject], forever), from)
 	}
 }
 
 // first returns the earliest time at which a rollup may have covered subject, or forever.
 func (r rollUps) first(subject string) int64 {
 	if subject == "" && len(r) > 0 {
-		return 0
+		return 0 // the subject is unknown, so any rollup may have covered it
 	}
 	return min(cmp.Or(r[subject], forever), cmp.Or(r[""], forever))
 }
 
 // KeepsAll reports whether the stream had to keep every message until the read-back.
 func (s *Stream) KeepsAll() bool {
-	return !s.Configs.Ever(since(0), (*streamConfig).Consumes) && len(s.resets()) == 0 &&
-		!slices.ContainsFunc(s.Entries, func(e *Entry) bool { return e.Kept <= s.Drain.At })
+	return !s.Configs.Ever(since(0), (*streamConfig).RemovesOnAck) && len(s.resets()) == 0 &&
+		!slices.ContainsFunc(s.Entries, func(e *Entry) bool { return e.KeptUntil <= s.Drain.At })
 }
 
 // MayBeTrimmed reports whether an entry may have been removed by a time, and before a later message of
 // its subject replaced it or a consumer took it.
-func (e *Entry) MayBeTrimmed(by int64) bool { return e.Trimmed <= min(e.goneBy, by) }
+func (e *Entry) MayBeTrimmed(by int64) bool { return e.TrimmableAt <= min(e.goneBy, by) }

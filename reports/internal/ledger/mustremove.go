@@ -10,74 +10,107 @@ import (
 
 // This file decides when a message must have been removed, so that a stream that still has it is in
 // violation. It is the counterpart of mayremove.go: when in doubt, the message may stay.
+//
+// An [Entry] is one message, which was stored at some time between e.From and e.To. The exact time
+// at which a configuration update took effect is unknown too, so a rule must hold for every
+// configuration that may have applied (Configs.Always).
+//
+// A change is a recorded deletion, purge or restore, and its Seen means that the harness confirmed it. A
+// purge certainly removed the sequences up to SureSeq. A restore may have brought back those up to LastSeq.
+// Configs holds every configuration that may have applied at each time: Always tests all of them, and Ever
+// tests any. An unstable period is the time around a fault or restart, in which a deposed leader may respond.
 
 // Deleted reports whether an entry was certainly in the stream when the stream was deleted, and no
 // restore can have brought it back.
 func (s *Stream) Deleted(e *Entry) bool {
+	// A restore brings back the sequences up to its LastSeq.
 	restored := slices.ContainsFunc(s.changes, func(c history.Change) bool {
 		unsure := !s.tookEffectPromptly(c) // a fault may have lost the response that has LastSeq
 		return c.Kind == history.ChangeRestored && c.To >= e.From && (unsure || e.Seq <= c.LastSeq)
 	})
-	return e.Link == nil && e.Once && !restored && slices.ContainsFunc(s.changes, func(c history.Change) bool {
-		return c.Kind == history.ChangeDeleted && c.Seen && e.To < c.From
+	// A recreated stream may get the message again, from a mirror or source (Link) or from a retry.
+	return e.Link == nil && e.AtMostOnce && !restored && slices.ContainsFunc(s.changes, func(c history.Change) bool {
+		confirmed := c.Seen
+		return c.Kind == history.ChangeDeleted && confirmed && e.To < c.From
 	})
 }
 
-// Purged reports whether a purge of the last incarnation has certainly removed an entry.
+// Purged reports whether a purge has certainly removed an entry. Sequences are reused after a reset
+// (a deletion or rollback of the stream), so only entries and purges after the last reset count.
 func (s *Stream) Purged(e *Entry) bool {
 	resets := s.resets()
-	if e.Subject == "" || e.Epoch != len(resets) {
+	resetsBeforeEntry := e.Epoch
+	if e.Subject == "" || resetsBeforeEntry != len(resets) { // an unknown subject cannot be matched to a filter
 		return false
 	}
-	for c := range s.purged.of(e) {
+	for c := range s.purges.of(e) {
 		ofLastStream := len(resets) == 0 || resets[len(resets)-1].To < c.To
-		if ofLastStream && c.Seen && e.Seq <= c.SureSeq && c.Removes(e.Seq, e.Subject) {
+		confirmed, certainlyPurgedUpTo := c.Seen, c.SureSeq
+		if ofLastStream && confirmed && e.Seq <= certainlyPurgedUpTo && c.Removes(e.Seq, e.Subject) {
 			return true
 		}
 	}
 	return false
 }
 
-// Consumed reports whether retention must have removed an entry before the read-back. In a work
-// queue, a consumer must have finished with it [semantics.RemovalGrace] earlier. In an interest
-// stream, every consumer that may select it must have.
-func (s *Stream) Consumed(e *Entry) bool {
-	during, by := since(e.From), s.Drain.At-semantics.RemovalGrace
+// MustBeConsumed reports whether retention must have removed an entry before the read-back, the final
+// read of the whole stream. In a work queue, a consumer must have finished with the entry
+// [semantics.RemovalGrace] earlier. In an interest stream, every consumer that may select it must
+// have.
+func (s *Stream) MustBeConsumed(e *Entry) bool {
+	during := since(e.From)
+	readBackAt := s.Drain.At
+	by := readBackAt - semantics.RemovalGrace
 	retention := s.Configs.Latest().Retention
-	if !s.Configs.Always(during, func(c *streamConfig) bool { return c.Consumes() && c.Retention == retention }) {
+	if !s.Configs.Always(during, func(c *streamConfig) bool { return c.RemovesOnAck() && c.Retention == retention }) {
 		return false
 	}
-	acked := false
-	held := s.Shared || e.To > by || s.CopiedAway(e.Subject)
+	acked := false // some consumer that had to select e has finished with it
+	// held means that something may still have interest in e: an unrecorded reader, a mirror or source, or a consumer.
+	held := s.Shared || e.To > by || s.MayBeCopied(e.Subject)
 	for _, c := range s.Consumers {
 		doneAt := int64(forever)
-		if c.Read {
+		if c.OnlyTestReaders {
 			doneAt = c.doneAt(e)
 		}
 		done := doneAt <= by
-		acked = acked || done && c.Wants(e, doneAt)
+		if done && !acked {
+			acked = c.MustSelect(e, doneAt)
+		}
 		// Deleting a consumer releases its messages. Updating its filters may not.
-		held = held || !done && c.State != nil && c.MayWant(e.Subject, during)
+		if !done && !held {
+			stillExists := c.State != nil
+			held = stillExists && c.MaySelect(e.Subject, during)
+		}
 	}
-	return retention == semantics.WorkQueue && acked || retention == semantics.Interest && !held
+	switch retention {
+	case semantics.WorkQueue:
+		return acked
+	case semantics.Interest:
+		return !held
+	}
+	return false
 }
 
 // Overdue reports whether an entry must have expired by a time.
 func (s *Stream) Overdue(e *Entry, at int64) bool {
-	grace, clocks := span(at-semantics.ExpiryGrace, at), s.trouble.Clocks
-	if clocks.To > 0 && at >= clocks.From || s.Troubled(grace) { // a wrong timestamp also delays later expiry
+	grace := span(at-semantics.ExpiryGrace, at)
+	afterClockFault := s.unstable.HasClockFault() && at >= s.unstable.ClockFaults.From
+	if afterClockFault || s.Unstable(grace) { // a wrong timestamp also delays later expiry
 		return false
 	}
 	return s.Configs.Always(grace, func(c *streamConfig) bool {
 		mayStay := c.AllowTTL && !e.knowsTTL()
-		return !mayStay && later(e.To, c.Life(e.ttl).Most) < grace.From
+		longestLifetime := c.Lifetime(e.ttl).Most
+		return !mayStay && saturatingAdd(e.To, longestLifetime) < grace.From
 	})
 }
 
 // expiredBy returns a time by which an entry has certainly expired, or forever.
 func (s *Stream) expiredBy(e *Entry) int64 {
-	due := later(e.To, s.Configs.Latest().Life(e.ttl).Most)
-	if at := s.trouble.FirstGap(later(due, 1), semantics.ExpiryGrace).To; at < forever && s.Overdue(e, at) {
+	due := saturatingAdd(e.To, s.Configs.Latest().Lifetime(e.ttl).Most)
+	// A fault resets the expiry timer, so wait for a whole grace period without one.
+	if at := s.unstable.FirstGap(saturatingAdd(due, 1), semantics.ExpiryGrace).To; at < forever && s.Overdue(e, at) {
 		return at
 	}
 	return forever
@@ -87,18 +120,21 @@ func (s *Stream) expiredBy(e *Entry) int64 {
 // entry, or forever. After an ack in an unstable period, the removal may take minutes, so the
 // result is forever.
 func (s *Stream) consumedBy(e *Entry) int64 {
-	during, done := since(e.From), e.To
-	if !s.Configs.Always(during, (*streamConfig).Consumes) || s.CopiedAway(e.Subject) {
+	during := since(e.From)
+	doneAt := e.To
+	if !s.Configs.Always(during, (*streamConfig).RemovesOnAck) || s.MayBeCopied(e.Subject) {
 		return forever
 	}
+	// An interest stream removes a message that no consumer selects. A work queue keeps it.
 	taken := s.Configs.Latest().Retention == semantics.Interest
 	for _, c := range s.Consumers {
-		if c.MayWant(e.Subject, during) {
-			taken, done = true, max(done, cmp.Or(c.responses[e].acked, forever))
+		if c.MaySelect(e.Subject, during) {
+			taken = true
+			doneAt = max(doneAt, cmp.Or(c.responses[e].ackedAt, forever)) // forever without a known ack
 		}
 	}
-	by := later(done, semantics.RemovalGrace)
-	if !taken || s.Troubled(span(e.From, by)) {
+	by := saturatingAdd(doneAt, semantics.RemovalGrace)
+	if !taken || s.Unstable(span(e.From, by)) {
 		return forever
 	}
 	return by

@@ -6,6 +6,9 @@ import (
 	"github.com/unibus/unibus/reports/text"
 )
 
+// This file names the reasons for which a message may be missing from a stream without being lost. The checkers count
+// the missing messages by reason, and reports print the counts.
+
 // Reason is a legitimate cause for a missing message. The values appear in reports.
 type Reason string
 
@@ -23,7 +26,7 @@ const (
 	Purged     Reason = "purge"
 	Deleted    Reason = "deletion"  // the stream was deleted
 	Consumed   Reason = "retention" // work-queue or interest retention
-	// NotCopied is for a message that may have left its origin before the copy could get it.
+	// NotCopied is for a message that its origin stream may have removed before a mirror or source could copy it.
 	NotCopied Reason = "origin_removal"
 	// Unflushed is for a message that a node has not yet written to the stream's files.
 	Unflushed Reason = "pending_flush"
@@ -36,11 +39,11 @@ var Reasons = []Reason{MaxAge, TTL, MaxMsgs, MaxBytes, PerSubject, RolledUp, Pur
 // Figure returns the key under which a check's result counts the reason.
 func (r Reason) Figure() string { return "excused_" + string(r) }
 
-// Excuses counts missing messages by their reasons.
-type Excuses map[Reason]int
+// ReasonCounts counts missing messages by their reasons.
+type ReasonCounts map[Reason]int
 
 // String formats the counts, for example "1,204 by max_age, 3 by purge".
-func (x Excuses) String() string {
+func (x ReasonCounts) String() string {
 	var parts []string
 	for _, r := range Reasons {
 		if x[r] > 0 {
@@ -50,5 +53,6 @@ func (x Excuses) String() string {
 	return strings.Join(parts, ", ")
 }
 
-// FirstMissed is the key of the figure that holds the time at which the history first shows a loss.
-const FirstMissed = "first_missed_s"
+// FirstMissedKey is the key under which a check's result reports the time, in seconds, at which the history first shows
+// a loss.
+const FirstMissedKey = "first_missed_s"

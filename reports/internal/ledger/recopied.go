@@ -11,12 +11,17 @@ import (
 // This file finds messages that a copy stored twice, even though it did not hold both at the end. A
 // limit or a consumer may have removed the first one, so the read-back alone would not show the
 // duplicate.
+//
+// A copy is a stream that mirrors or sources another stream, its origin, over a [Link]. A value identifies a
+// message, and the read-back is the harness's read of the whole stream at the end. For example, if a consumer
+// receives value "m7" at sequence 7 and later at sequence 12, the source has copied it twice. The second
+// [Entry] is then marked Unexplained, because the origin accounts for only one.
 
 // A Recopy is a message that clients saw at two sequences of a copy.
 type Recopy struct {
-	Value           string
-	FirstSeq, Again uint64
-	At              int64 // when the message was seen at Again
+	Value               string
+	FirstSeq, SecondSeq uint64
+	At                  int64 // when the message was seen at SecondSeq
 	// Crashed reports whether a node may have lost its position in the origin in the meantime.
 	Crashed bool
 }
@@ -54,22 +59,26 @@ func (s *Stream) observations() (all []observation) {
 // Recopies returns the messages that were copied twice. It omits duplicates that a retry or a
 // recreated link may explain, and those that are both in the read-back.
 func (s *Stream) Recopies() (all []Recopy) {
-	first, checked := map[string]uint64{}, map[string]bool{}
+	first := map[string]uint64{}
+	checked := map[string]bool{}
 	crashes := s.crashes()
 	for _, x := range s.observations() {
-		seq := cmp.Or(first[x.value], x.seq)
-		if first[x.value] = seq; x.seq <= seq || checked[x.value] {
+		seq := cmp.Or(first[x.value], x.seq) // where the message was first seen
+		first[x.value] = seq
+		if x.seq <= seq || checked[x.value] {
 			continue
 		}
 		checked[x.value] = true
-		explained := without(s.ByValue[x.value], func(e *Entry) bool { return e.Unasked })
+		explained := without(s.ByValue[x.value], func(e *Entry) bool { return e.Unexplained })
 		holdsBoth := s.item(seq).Value == x.value && s.item(x.seq).Value == x.value
-		if len(explained) != 1 || holdsBoth {
+		if len(explained) != 1 || holdsBoth { // only a message that should exist exactly once counts
 			continue
 		}
 		e := explained[0]
-		if during := span(e.From, x.at); e.Link != nil && e.Once && !s.mayStartOver(e, during) {
-			all = append(all, Recopy{x.value, seq, x.seq, x.at, crashes.Overlap(during)})
+		// A duplicate is wrong only if the message came over a link, and no retried publish can have stored it twice.
+		if during := span(e.From, x.at); e.Link != nil && e.AtMostOnce && !s.mayStartOver(e, during) {
+			all = append(all, Recopy{Value: x.value, FirstSeq: seq, SecondSeq: x.seq, At: x.at,
+				Crashed: crashes.Overlap(during)})
 		}
 	}
 	return all
@@ -89,13 +98,17 @@ func (s *Stream) mayStartOver(e *Entry, during Span) bool {
 	added := slices.IndexFunc(s.Configs, func(v version[streamConfig]) bool {
 		return v.config != nil && hasLink(v.config)
 	})
+	// Versions of the configuration from before the link was first added do not count as its removal.
 	return !s.Configs[added:].Always(during, hasLink) || l.Origin.mayStartOver(e.Origin, during)
 }
 
 // crashes returns the times in which a node may have forgotten what the stream, or a copy that feeds it, had copied.
 func (s *Stream) crashes() semantics.Spans {
+	// forgets is the set of fault traits that can cause this. With memory storage, a clean stop is enough.
 	forgets := semantics.LosesBuffers | history.FaultLosesData
 	for _, o := range s.Streams {
+		// The other stream matters if s copies from it, directly or not, and it is a copy too. No chain of copies is
+		// longer than the number of streams.
 		feeds := o == s || len(o.Links) > 0 && s.reaches(o, len(s.Streams))
 		if feeds && o.Configs.Latest().Storage == "memory" {
 			forgets |= history.FaultEndsProcess

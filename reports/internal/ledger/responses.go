@@ -10,6 +10,11 @@ import (
 // This file records which messages a consumer's readers received and settled, and derives whether
 // work-queue or interest retention may have removed a message. An ack that may have reached the
 // server allows the removal even if it was never confirmed.
+//
+// A reader is one of the harness's test clients, or the application, which is the user's program under test. To settle
+// a message is to ack or terminate it. An [Entry] is one message of the stream. The history shows only roughly when a
+// configuration update took effect, so a rule that requires something tests all configurations that may have applied
+// (Always), and a rule that allows something tests any (Ever).
 
 // defaultPullConsumer is the consumer of the pull deliveries that name no consumer.
 const defaultPullConsumer = "workers"
@@ -24,9 +29,9 @@ func consumerOf(d *history.Delivery) string {
 
 // response is what the readers of a consumer did with one message.
 type response struct {
-	arrived int64 // the first arrival; 0 for never
-	settled bool  // an ack or a term may have reached the server
-	acked   int64 // when the latest ack or term did; 0 if unknown
+	arrivedAt int64 // the first arrival; 0 for never
+	settled   bool  // an ack or a term may have reached the server
+	ackedAt   int64 // when the latest ack or term did; 0 if unknown
 }
 
 // findResponses records the deliveries and responses of the test clients and the application.
@@ -36,37 +41,39 @@ func (s *Stream) findResponses() {
 		if consumerOf(d) == "" || !s.isReadAs(d.Target) {
 			continue
 		}
-		c, e := s.consumer(consumerOf(d)), s.delivered(d)
-		c.arrive(e, d.Seq, d.At)
+		c := s.consumer(consumerOf(d))
+		e := s.entryOfDelivery(d)
+		c.recordArrival(e, d.Seq, d.At)
 		if maySettle(d) {
-			c.settle(e, d.Seq, d.Acked)
+			c.recordSettlement(e, d.Seq, d.Acked)
 		} else {
 			c.lastUnsettledAt = max(c.lastUnsettledAt, d.At)
 		}
 	}
 	for _, x := range s.History.Traffic {
 		switch {
-		case x.Stream != s.Name || x.Consumer == "":
+		case x.Stream != s.Name || x.Consumer == "": // not about a consumer of this stream
 		case x.Kind == history.AppDeliver:
-			s.consumer(x.Consumer).arrive(s.storedAt(x.Seq, x.At), x.Seq, x.At)
+			s.consumer(x.Consumer).recordArrival(s.entryWithSeqAt(x.Seq, x.At), x.Seq, x.At)
 		case x.Kind == history.AppAck && semantics.Settles(x.Text):
-			s.consumer(x.Consumer).settle(s.storedAt(x.Seq, x.At), x.Seq, x.At)
-		case x.Instance != "":
+			s.consumer(x.Consumer).recordSettlement(s.entryWithSeqAt(x.Seq, x.At), x.Seq, x.At)
+		case x.Instance != "": // any other request from a process of the application
 			s.consumer(x.Consumer).usedByApp = true
 		}
 	}
 }
 
-// delivered returns the entry of a delivery to a test client, or nil.
-func (s *Stream) delivered(d *history.Delivery) *Entry {
+// entryOfDelivery returns the entry of a delivery to a test client, or nil.
+func (s *Stream) entryOfDelivery(d *history.Delivery) *Entry {
 	if e := s.At(d.Value, d.Seq); e != nil {
 		return e
 	}
-	return s.storedAt(d.Seq, d.At)
+	return s.entryWithSeqAt(d.Seq, d.At)
 }
 
 // maySettle reports whether an ack or a term of a delivery may have reached the server.
 func maySettle(d *history.Delivery) bool {
+	// Ack is Failed only if the server certainly did not take the response. Said is empty for a plain ack.
 	return d.Ack != history.Failed && semantics.Settles(cmp.Or(d.Said, history.SaidAck))
 }
 
@@ -74,8 +81,9 @@ func maySettle(d *history.Delivery) bool {
 // stream by its name.
 func (s *Stream) isReadAs(target string) bool { return target == s.Target || s.App && target == s.Name }
 
-// storedAt returns the entry that had a sequence at a time, or nil.
-func (s *Stream) storedAt(seq uint64, at int64) (found *Entry) {
+// entryWithSeqAt returns the entry that had a sequence at a time, or nil. A stream that is deleted or rolled back
+// reuses sequences, so it picks the latest entry that can have been stored by then.
+func (s *Stream) entryWithSeqAt(seq uint64, at int64) (found *Entry) {
 	if s.atSeq == nil {
 		s.atSeq = map[uint64][]*Entry{}
 		for _, e := range s.Entries {
@@ -90,19 +98,20 @@ func (s *Stream) storedAt(seq uint64, at int64) (found *Entry) {
 	return found
 }
 
-// arrive records a delivery. e is nil if the message is unknown.
-func (c *Consumer) arrive(e *Entry, seq uint64, at int64) {
+// recordArrival records a delivery. e is nil if the message is unknown.
+func (c *Consumer) recordArrival(e *Entry, seq uint64, at int64) {
 	a := c.responses[e]
-	a.arrived = min(cmp.Or(a.arrived, at), at)
+	a.arrivedAt = min(cmp.Or(a.arrivedAt, at), at)
 	c.responses[e] = a
 	c.arrivals = append(c.arrivals, at)
-	c.lowest, c.highest = min(cmp.Or(c.lowest, seq), seq), max(c.highest, seq)
+	c.lowestArrived, c.highestArrived = min(cmp.Or(c.lowestArrived, seq), seq), max(c.highestArrived, seq)
 }
 
-// settle records an ack or a term that may have reached the server.
-func (c *Consumer) settle(e *Entry, seq uint64, acked int64) {
+// recordSettlement records an ack or a term that may have reached the server.
+func (c *Consumer) recordSettlement(e *Entry, seq uint64, acked int64) {
 	a := c.responses[e]
-	a.settled, a.acked = true, max(a.acked, acked)
+	a.settled = true
+	a.ackedAt = max(a.ackedAt, acked)
 	c.responses[e] = a
 	c.highestSettled = max(c.highestSettled, seq)
 }
@@ -110,61 +119,72 @@ func (c *Consumer) settle(e *Entry, seq uint64, acked int64) {
 // fullyObserved reports whether the history has every delivery and response of the consumer's
 // readers.
 func (c *Consumer) fullyObserved() bool {
+	// State is the server's report at the end of the run, or nil if the consumer was gone. Idle means that the consumer
+	// has never delivered.
 	idle := c.State != nil && c.State.Idle
 	used := c.usedByApp || len(c.arrivals) > 0
-	return c.Read || idle || used && !c.Stream.trafficTruncated
+	// A consumer that has delivered although the history shows no reader must have a reader that was not recorded.
+	return c.OnlyTestReaders || idle || used && !c.Stream.trafficTruncated
 }
 
 // mayBeDone reports whether the consumer may consider an entry acked, by an ack or term for that
 // entry, by its ack policy, or through a reader that the history lacks.
 func (c *Consumer) mayBeDone(e *Entry) bool {
-	during := since(e.From)
-	if c.responses[e].settled || e.Seq == 0 && c.responses[nil].settled && c.MayWant(e.Subject, during) {
+	during := since(e.From) // from the earliest time at which e can have been stored
+	if c.responses[e].settled {
 		return true
 	}
+	if e.Seq == 0 && c.responses[nil].settled && c.MaySelect(e.Subject, during) {
+		return true // a reader settled an unidentified message, which may be e
+	}
 	return c.Configs.Ever(during, func(cfg *consumerConfig) bool {
-		return cfg.MaySelect(e.Subject) && (!c.fullyObserved() || cfg.Passes(e.minSeq, c.highestSettled))
+		return cfg.MaySelect(e.Subject) && (!c.fullyObserved() || cfg.ImpliesAck(e.minSeq, c.highestSettled))
 	})
 }
 
-// holdsBack reports whether an interest stream must keep an entry for the consumer.
-func (c *Consumer) holdsBack(e *Entry) bool {
-	if c.Read {
-		c.Load()
-		if !c.ByValue[e.Value] && c.Owes(e) {
-			return true
+// keepsInStream reports whether an interest stream must keep an entry for the consumer.
+func (c *Consumer) keepsInStream(e *Entry) bool {
+	if c.OnlyTestReaders {
+		c.Load() // fills c.ByValue with the delivered values
+		if !c.ByValue[e.Value] && c.HadToDeliver(e) {
+			return true // it had to be delivered and never was, so no reader can have acked it
 		}
 	}
-	return c.State != nil && !c.mayBeDone(e) && c.Wants(e, c.End) &&
+	return c.State != nil && !c.mayBeDone(e) && c.MustSelect(e, c.End) &&
 		c.Configs.Always(since(e.From), func(cfg *consumerConfig) bool {
-			return c.survivesCrashes(cfg, e) && (!cfg.GivesUp() || cfg.AckPolicy == semantics.AckExplicit)
+			// A message that reaches max_deliver is relied on to stay only with explicit acks.
+			return c.survivesCrashes(cfg, e) && (!cfg.HasMaxDeliver() || cfg.AckPolicy == semantics.AckExplicit)
 		})
 }
 
 // mayBeConsumed reports whether interest or work-queue retention may have removed an entry.
 func (s *Stream) mayBeConsumed(e *Entry) bool {
 	during := since(e.From)
-	if !s.Configs.Ever(during, (*streamConfig).Consumes) {
+	if !s.Configs.Ever(during, (*streamConfig).RemovesOnAck) {
 		return false
 	}
 	hasInterestRetention := func(c *streamConfig) bool { return c.Retention == semantics.Interest }
+	// No recorded ack is needed if acks may be missing from the history, or if the stream may have dropped the
+	// message for lack of interest.
 	taken := s.trafficTruncated || s.Configs.Ever(during, hasInterestRetention)
 	for _, c := range s.Consumers {
-		if c.holdsBack(e) {
+		if c.keepsInStream(e) {
 			return false
 		}
 		taken = taken || c.mayBeDone(e)
 	}
-	return taken || s.CopiedAway(e.Subject)
+	// A mirror or source reads through a consumer of its own, whose acks the history does not have.
+	return taken || s.MayBeCopied(e.Subject)
 }
 
 // Skipped reports whether the consumer's ack floor has passed an entry that it had to deliver and
 // that no reader acked.
 func (c *Consumer) Skipped(e *Entry) bool {
-	if c.State == nil || !c.fullyObserved() || e.Seq > c.State.AckFloor || e.Kept <= c.End || c.mayBeDone(e) {
+	// From KeptUntil on, something other than an ack may have removed e, and the ack floor passes removed messages.
+	if c.State == nil || !c.fullyObserved() || e.Seq > c.State.AckFloor || e.KeptUntil <= c.End || c.mayBeDone(e) {
 		return false
 	}
-	if !c.Wants(e, c.End) && !c.startedWith(e) {
+	if !c.MustSelect(e, c.End) && !c.startIncludes(e) {
 		return false
 	}
 	// The ack floor refers to sequences of the last incarnation.
@@ -172,23 +192,24 @@ func (c *Consumer) Skipped(e *Entry) bool {
 		return false
 	}
 	cfg := c.Configs.Latest()
-	mayHaveGivenUp := cfg.GivesUp() && c.responses[e].arrived != 0
-	return c.repeats(cfg, e) && !mayHaveGivenUp
+	mayHaveGivenUp := cfg.HasMaxDeliver() && c.responses[e].arrivedAt != 0
+	return c.mustRedeliverUnder(cfg, e) && !mayHaveGivenUp
 }
 
-// startedWith reports whether the consumer must deliver an entry even if the entry is older than
+// startIncludes reports whether the consumer must deliver an entry even if the entry is older than
 // the consumer. This is known only for a consumer that was created once and never updated.
-func (c *Consumer) startedWith(e *Entry) bool {
+func (c *Consumer) startIncludes(e *Entry) bool {
 	cfg := c.Configs.Latest()
+	// The first version, without a configuration, is the time before the consumer existed.
 	createdOnce := len(c.Configs) == 2 && c.Configs[0].config == nil
-	if !createdOnce || !cfg.Selects(e.Subject) || !e.Present {
+	if !createdOnce || !cfg.Selects(e.Subject) || !e.Present { // Present: it was read back at the end
 		return false
 	}
 	switch cfg.DeliverPolicy {
 	case semantics.DeliverAll:
 		return true
 	case semantics.DeliverLastPerSubject:
-		return c.beginsWith(e)
+		return c.policyIncludes(e)
 	}
-	return c.lowest > 0 && e.Seq > c.lowest // the consumer delivered an older message
+	return c.lowestArrived > 0 && e.Seq > c.lowestArrived // the consumer delivered an older message
 }

@@ -14,13 +14,16 @@ import (
 // Sequences only increase. If sequence 10 was acked, and a publish sent after that ack gets
 // sequence 8, the stream has rolled back. Concurrent publishes may be acked in any order, so a
 // sample is compared only with acks that completed before the sample began.
+//
+// The evidence consists of publish acks and of inventories, which are a leader's reports of the sequences that the
+// stream holds. A Span (From, To) is the interval of time within which something must have happened.
 
 // A Rollback is an event in which a stream lost acked sequences and began to assign them again.
 type Rollback struct {
-	Span // from the ack of Reached until the rollback was observed
+	Span // from the ack of MaxAckedSeq until the rollback was observed
 
-	Reached uint64 // the highest acked sequence before the rollback
-	Next    uint64 // the stream's next sequence when the rollback was observed
+	MaxAckedSeq uint64 // the highest acked sequence before the rollback
+	Next        uint64 // the stream's next sequence when the rollback was observed
 }
 
 // A nextSeqSample is evidence that next was the stream's next sequence at some moment of a span.
@@ -34,32 +37,36 @@ type nextSeqSample struct {
 // time.
 func (s *Stream) nextSeqSamples() []nextSeqSample {
 	all := make([]nextSeqSample, 0, len(s.Writes))
-	for _, op := range s.Writes {
-		if op.Outcome == history.OK && op.Seq != 0 && !op.Dup {
-			all = append(all, nextSeqSample{span(op.Invoke, op.Complete), op.Seq, true})
+	for _, publish := range s.Writes {
+		if publish.Outcome == history.OK && publish.Seq != 0 && !publish.Dup {
+			all = append(all, nextSeqSample{Span: span(publish.Invoke, publish.Complete), next: publish.Seq, acked: true})
 		}
 	}
-	for _, v := range s.Inventories {
-		if s.isCurrent(v) {
-			all = append(all, nextSeqSample{span(v.Asked, v.At), v.Last + 1, false})
+	for _, inventory := range s.Inventories {
+		if s.isCurrent(inventory) { // not from a deposed leader, whose last sequence may be stale
+			all = append(all, nextSeqSample{Span: span(inventory.Asked, inventory.At), next: inventory.Last + 1})
 		}
 	}
 	slices.SortStableFunc(all, func(a, b nextSeqSample) int { return cmp.Compare(a.To, b.To) })
 	return all
 }
 
+// findRollbacks fills s.Rollbacks. A sample shows a rollback if its next sequence is no higher than one that
+// had been acked before the sample began.
 func (s *Stream) findRollbacks() {
 	var rising []nextSeqSample // the acks that have raised the highest sequence
-	for _, t := range s.nextSeqSamples() {
-		n := sort.Search(len(rising), func(i int) bool { return rising[i].To >= t.From })
-		if n > 0 && t.next <= rising[n-1].next {
-			if before := rising[n-1]; !s.mayBeDeleted(span(before.From, t.To)) {
-				s.Rollbacks = append(s.Rollbacks, Rollback{span(before.To, t.To), before.next, t.next})
+	for _, sample := range s.nextSeqSamples() {
+		// The first n acks completed before the sample began.
+		n := sort.Search(len(rising), func(i int) bool { return rising[i].To >= sample.From })
+		if n > 0 && sample.next <= rising[n-1].next {
+			if before := rising[n-1]; !s.mayBeDeleted(span(before.From, sample.To)) {
+				s.Rollbacks = append(s.Rollbacks,
+					Rollback{Span: span(before.To, sample.To), MaxAckedSeq: before.next, Next: sample.next})
 			}
-			rising = nil
+			rising = nil // the sequences have started over
 		}
-		if t.acked && (len(rising) == 0 || t.next > rising[len(rising)-1].next) {
-			rising = append(rising, t)
+		if sample.acked && (len(rising) == 0 || sample.next > rising[len(rising)-1].next) {
+			rising = append(rising, sample)
 		}
 	}
 }
@@ -71,13 +78,14 @@ func (s *Stream) mayBeDeleted(during Span) bool {
 	})
 }
 
-// Took reports whether the rollback discarded an entry's sequence.
+// Took reports whether the rollback discarded a message: its sequence was assigned again, and it had been stored
+// before the rollback was observed. Messages that were mirrored or sourced (e.Link) never count.
 func (r Rollback) Took(e *Entry) bool { return e.Link == nil && e.Seq >= r.Next && e.To < r.To }
 
-// BeganAgain reports whether a rollback restarted the stream from its first sequence. r.Next alone
+// RolledBackToStart reports whether a rollback restarted the stream from its first sequence. r.Next alone
 // may not show that, because other writers or unacked publishes may have taken the first sequences.
 // It returns false if the stream has no inventories.
-func (s *Stream) BeganAgain(r Rollback) bool {
+func (s *Stream) RolledBackToStart(r Rollback) bool {
 	if len(s.Inventories) == 0 {
 		return false
 	}
@@ -87,9 +95,9 @@ func (s *Stream) BeganAgain(r Rollback) bool {
 	})
 }
 
-// Harms reports whether the rollback discarded a message that consumers cannot have removed
+// RollbackLostData reports whether the rollback discarded a message that consumers cannot have removed
 // already.
-func (s *Stream) Harms(r Rollback) bool {
+func (s *Stream) RollbackLostData(r Rollback) bool {
 	return slices.ContainsFunc(s.Entries, func(e *Entry) bool { return r.Took(e) && !s.mayBeConsumed(e) })
 }
 
@@ -100,7 +108,7 @@ func (s *Stream) findRolledBack() {
 	for _, r := range s.Rollbacks {
 		at := r.To
 		for _, e := range s.Entries {
-			if e.To >= r.To && e.From > r.From {
+			if e.To >= r.To && e.From > r.From { // e may have been stored after the rollback
 				at = min(at, e.From-1)
 			}
 		}
@@ -113,25 +121,25 @@ func (s *Stream) findRolledBack() {
 	}
 }
 
-// Vanished returns the span from when the stream was last seen until it was first found permanently
+// VanishedDuring returns the span from when the stream was last seen until it was first found permanently
 // missing. It returns false if the stream exists at the end, or if a client may have deleted it.
-func (s *Stream) Vanished() (Span, bool) {
+func (s *Stream) VanishedDuring() (Span, bool) {
 	if !s.vanished() {
 		return Span{}, false
 	}
-	during := span(0, s.Last.At)
-	for _, op := range s.Writes {
-		if op.Outcome == history.OK {
-			during.From = max(during.From, op.Invoke)
+	during := span(0, s.Last.At) // up to the stream's last description
+	for _, publish := range s.Writes {
+		if publish.Outcome == history.OK {
+			during.From = max(during.From, publish.Invoke)
 		}
 	}
-	for _, v := range slices.Backward(s.Inventories) {
+	for _, inventory := range slices.Backward(s.Inventories) {
 		switch {
-		case v.Asked <= during.From:
-		case v.Status == history.StreamFound:
-			during.From = v.Asked
-		case v.Status == history.StreamAbsent:
-			during.To = v.At
+		case inventory.Asked <= during.From: // the stream was seen after this inventory
+		case inventory.Status == history.StreamFound:
+			during.From = inventory.Asked
+		case inventory.Status == history.StreamAbsent:
+			during.To = inventory.At
 		}
 	}
 	return during, true

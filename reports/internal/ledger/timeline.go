@@ -9,6 +9,10 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
+// This file keeps the configurations that a stream or consumer may have had over a test run. Times are
+// nanoseconds on the history's clock, a [Span] is the interval from From to To, and forever is later than the
+// end of the run.
+
 // parseStream returns nil if text is empty or not a configuration.
 func parseStream(text string) *streamConfig {
 	c := semantics.ParseConfig([]byte(text))
@@ -38,8 +42,8 @@ type version[C any] struct {
 // timeline is the versions of one stream or consumer, oldest first.
 type timeline[C any] []version[C]
 
-// replace adds a version that takes effect within a span. A span without an end may never take
-// effectSpan.
+// replace adds a version that takes effect within a span. If the span has no end, the
+// change may never take effect, so the earlier versions remain possible.
 func (t *timeline[C]) replace(within Span, config *C) {
 	if config != nil && t.knownToHave(config, within.To) {
 		return

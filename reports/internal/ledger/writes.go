@@ -8,9 +8,16 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
+// This file collects every attempt to store a message in a stream during a test run, as [history.Op] publishes.
+// entries.go builds the stream's messages from them. In an Op, Key is the subject ("" if unknown), and Value
+// identifies the message.
+//
+// The harness's test clients record their operations directly. The user's application does not, so for its streams
+// the operations are derived from the traffic that a proxy recorded.
+
 // findWrites fills s.Writes. Key-value writes are converted to publishes.
 func (s *Stream) findWrites() {
-	if s.App {
+	if s.App { // the application writes this stream
 		s.findAppWrites()
 		return
 	}
@@ -29,15 +36,17 @@ func (s *Stream) findWrites() {
 // subjectIfListening returns subject if the stream ever listened on it. Otherwise the message was
 // mapped to an unknown subject, and the result is "".
 func (s *Stream) subjectIfListening(subject string) string {
-	if s.Configs.Ever(since(0), func(c *streamConfig) bool { return c.Listens(subject) }) {
+	if s.Configs.Ever(since(0), func(c *streamConfig) bool { return c.ListensOn(subject) }) {
 		return subject
 	}
 	return ""
 }
 
-// findAppWrites adds the application's publishes that the stream acked before its last description.
-// An ack marked as a duplicate counts only if no other ack has that sequence.
+// findAppWrites adds the application's publishes that the stream acked before the harness last read its info.
+// An ack marked as a duplicate counts only if no other ack has that sequence, as when the first ack was lost.
 func (s *Stream) findAppWrites() {
+	// A reset (a deletion or a rollback) makes the stream reuse its sequences, and so starts a new incarnation. Only a
+	// confirmed (Seen) reset counts, and only if no restore undid it.
 	var incarnationStart int64 // of the last incarnation
 	for _, c := range s.resets() {
 		if _, restored := s.restoredAfter(c.To); !restored && c.Seen {
@@ -47,7 +56,8 @@ func (s *Stream) findAppWrites() {
 	acked := without(s.History.Traffic, func(x *history.Traffic) bool {
 		return !x.IsAcknowledged() || x.Stream != s.Name || x.Done > s.Last.At
 	})
-	seqHasWrite, mapped := map[uint64]bool{}, false
+	seqHasWrite := map[uint64]bool{}
+	mapped := false // some message is stored under a subject that the stream's configuration does not explain
 	for _, x := range acked {
 		seqHasWrite[x.Seq] = seqHasWrite[x.Seq] || !x.Duplicate
 	}
@@ -56,12 +66,16 @@ func (s *Stream) findAppWrites() {
 			continue
 		}
 		seqHasWrite[x.Seq] = true
-		op, held := s.appWrite(x), s.item(x.Seq)
-		if x.Done < incarnationStart { // a later incarnation may have an equal message at that sequence
-			op.Value += fmt.Sprint(" at ", x.Done)
+		op := s.appWrite(x)
+		held := s.item(x.Seq) // what the final read of the stream found at that sequence
+		ackedAt := x.Done
+		// A later incarnation may have an equal message at that sequence, so make this one's identity unique.
+		if ackedAt < incarnationStart {
+			op.Value += fmt.Sprint(" at ", ackedAt)
 		}
-		stored := s.Stores(op.Key, span(x.At, x.Done))
-		mapped = mapped || held.Value == op.Value && stored != "" && held.Key != stored
+		expectedSubject := s.StoredSubject(op.Key, span(x.At, ackedAt)) // after the stream's subject transform
+		actualSubject := held.Key
+		mapped = mapped || held.Value == op.Value && expectedSubject != "" && actualSubject != expectedSubject
 		s.Writes = append(s.Writes, op)
 	}
 	for _, op := range s.Writes {
@@ -77,29 +91,37 @@ func (s *Stream) appWrite(x *history.Traffic) *history.Op {
 	if _, key, ok := strings.Cut(subject, ".API.$KV."); ok { // a write to a bucket in another domain
 		subject = "$KV." + key
 	}
+	// Traffic without an application instance comes from a driver, one of the harness's load generators.
 	op := &history.Op{Client: cmp.Or(x.Instance, "a driver"), Kind: history.Publish, Target: s.Target,
 		Key: s.subjectIfListening(subject), Value: history.AppValue(x.Stream, x.Seq, x.Digest), Bytes: x.Bytes, TTL: x.TTL,
 		Rollup: x.Rollup, Invoke: x.At, Complete: x.Done, Outcome: history.OK, Seq: x.Seq}
 	switch held := s.item(x.Seq); {
-	case x.Duplicate, x.Bytes == 0: // the ack is for an earlier message, whose content may differ
-		op.Invoke, op.Key, op.Bytes, op.Value = 0, "", 0, cmp.Or(held.Value, op.Value)
+	// The ack is for an earlier message, whose content may differ. Bytes is 0 for a message that only ends a batch.
+	case x.Duplicate, x.Bytes == 0:
+		op.Invoke = 0 // that message may have been sent at any time
+		op.Key = ""
+		op.Bytes = 0
+		op.Value = cmp.Or(held.Value, op.Value)
 	case s.Configs.Latest().AllowCounter: // the server replaces the payload with the counter's total
-		op.Bytes, op.Value = 0, cmp.Or(held.Value, op.Value)
+		op.Bytes = 0
+		op.Value = cmp.Or(held.Value, op.Value)
 	}
 	return op
 }
 
 // setTestMessageTimes sets the span, publish and TTL of the messages that test clients published to
-// an application's stream. They are not in the application's traffic, so they were added as
-// Unasked.
+// an application's stream. They are not in the application's traffic, so their entries were marked
+// Unexplained: seen by a client, but without a known publish.
 func (s *Stream) setTestMessageTimes() {
 	for i := range s.History.Ops {
 		op := &s.History.Ops[i]
 		if op.Target != s.Name || op.Kind != history.Publish || op.Outcome != history.OK || op.Dup {
 			continue
 		}
-		if e := s.At(s.item(op.Seq).Value, op.Seq); e != nil && e.Unasked {
-			e.Span, e.Op, e.ttl = span(op.Invoke, op.Complete), op, ttlOf(op)
+		if e := s.At(s.item(op.Seq).Value, op.Seq); e != nil && e.Unexplained {
+			e.Span = span(op.Invoke, op.Complete)
+			e.Op = op
+			e.ttl = ttlOf(op)
 		}
 	}
 }

@@ -10,13 +10,22 @@ import (
 // This file checks the responses to stream management requests: that a stream exists exactly when
 // it should, has its last confirmed configuration, rejects what it must reject, and is available
 // again after the faults.
+//
+// A call is one recorded request or publish. It is stable if no fault or election overlapped it, so that only one
+// leader can have responded. A call takes effect at an unknown moment in its window, and a timed-out update may or may
+// not have been applied. So several configurations may be possible at one time, and a rule is violated only if none of
+// them explains the response.
+//
+// A stream value is one incarnation: the lifetime of a stream between deletions or permitted data losses. The audit is
+// the last phase of a run, in which the clients read everything back after the faults.
 
 // checkAdminCalls checks the responses to requests that modify or describe the stream.
 func (s *stream) checkAdminCalls() {
 	for _, c := range s.calls {
-		if c.errCode == errNoStream && c.stable && c.config == nil && c.consumer == "" {
+		aboutStreamOnly := c.config == nil && c.consumer == ""
+		if c.errCode == errNoStream && c.stable && aboutStreamOnly {
 			if !s.checkNotLost(c) {
-				return
+				return // the stream is lost, and further violations would only follow from that
 			}
 		}
 		switch c.api {
@@ -34,11 +43,12 @@ func (s *stream) checkAdminCalls() {
 }
 
 // checkNotLost checks a response that says the stream does not exist, and reports whether that is
-// allowed. A new stream has [semantics.WireSpreads] to become known on all nodes, except in the
+// allowed. A new stream has [semantics.MaxPropagationDelay] to become known on all nodes, except in the
 // audit, when the cluster has already settled.
 func (s *stream) checkNotLost(c *call) bool {
-	mustBeKnown := s.existedThroughout(span(c.Invoke-semantics.WireSpreads, c.answeredAt)) ||
+	mustBeKnown := s.existedThroughout(span(c.Invoke-semantics.MaxPropagationDelay, c.answeredAt)) ||
 		c.Invoke >= s.auditStart && s.existedThroughout(span(s.auditStart, c.answeredAt))
+	// require reports a violation if its condition is false, and returns the condition.
 	return s.require(streamLost, !mustBeKnown, ops(c), "%v is gone, and nothing deleted it.", s)
 }
 
@@ -50,8 +60,9 @@ func (s *stream) checkReportedConfig(c *call) {
 		scalingUndone := s.moveCancelledBy(c.answeredAt) && s.configs.ever(wholeRun, func(x *streamConfig) bool {
 			return x.Replicas == got.Replicas
 		})
+		// Essence omits the replica count and the fields that the server fills in.
 		s.require(configLost, s.configs.ever(c.window(), func(x *streamConfig) bool {
-			return x.Essence() == got.Essence() && (x.Replicas == got.Replicas || scalingUndone)
+			return x.ComparisonKey() == got.ComparisonKey() && (x.Replicas == got.Replicas || scalingUndone)
 		}), ops(c), "%v reports a configuration that is not the last confirmed one.", s)
 	}
 }
@@ -60,36 +71,38 @@ func (s *stream) checkReportedConfig(c *call) {
 // Cancelling also reverts a change of the replica count.
 func (s *stream) moveCancelledBy(t int64) bool {
 	return slices.ContainsFunc(s.model.calls, func(c *call) bool {
-		return c.From <= t && strings.Contains(c.Key, ".CANCEL_MOVE.") && strings.HasSuffix(c.Key, "."+s.name)
+		subject := c.Key
+		return c.From <= t && strings.Contains(subject, ".CANCEL_MOVE.") && strings.HasSuffix(subject, "."+s.name)
 	})
 }
 
 // hasInvalidConfig reports whether the call requests a stream configuration that no server may
 // accept.
 func (c *call) hasInvalidConfig() bool {
-	return c.config != nil && (c.config.Invalid() != "" || c.api == apiUpdate && c.config.Name != c.stream)
+	return c.config != nil && (c.config.WhyInvalid() != "" || c.api == apiUpdate && c.config.Name != c.stream)
 }
 
 // checkAcceptedConfig checks that a successful create or update request was valid and did not
 // change an immutable setting.
 func (s *stream) checkAcceptedConfig(c *call) {
-	if c.effect != yes {
+	if c.tookEffect != yes {
 		return
 	}
 	if !s.require(wronglyAccepted, c.config != nil, ops(c), "%v accepted invalid JSON.", s) {
 		return
 	}
-	s.require(wronglyAccepted, c.config.Invalid() == "", ops(c), "%v accepted %s.", s, c.config.Invalid())
+	s.require(wronglyAccepted, c.config.WhyInvalid() == "", ops(c), "%v accepted %s.", s, c.config.WhyInvalid())
 	others := slices.DeleteFunc(slices.Clone(s.configs), func(v version[streamConfig]) bool { return v.setBy == c })
-	s.require(wronglyAccepted, s.mayInherit || !others.always(c.window(), func(x *streamConfig) bool {
-		return x.Fixes(c.config)
-	}), ops(c), "%v accepted a change of a setting that is fixed.", s)
+	forbidden := others.always(c.window(), func(x *streamConfig) bool { return x.ForbidsUpdateTo(c.config) })
+	// The rule is waived if this incarnation may continue an earlier one, whose state its own calls do not explain.
+	s.require(wronglyAccepted, s.mayContinuePrev || !forbidden, ops(c),
+		"%v accepted a change of a setting that is fixed.", s)
 }
 
 // checkDenial checks that the stream denies a purge or a message deletion if and only if it is
 // configured to.
 func (s *stream) checkDenial(c *call, what string, denies func(*streamConfig) bool) {
-	if c.effect == yes {
+	if c.tookEffect == yes {
 		s.require(wronglyAccepted, !s.configs.always(c.window(), denies), ops(c), "%v accepted a %s that it must deny.", s,
 			what)
 	} else if c.stable && (c.errCode == errSealed || strings.HasSuffix(c.errText, "not permitted")) {
@@ -110,7 +123,7 @@ func (s *stream) checkMessageDeletion(c *call) {
 // checkStreamLists checks that responses name the streams that exist, and no others.
 func (m *model) checkStreamLists() {
 	for _, c := range m.calls {
-		if !c.stable || c.effect != yes {
+		if !c.stable || c.tookEffect != yes {
 			continue
 		}
 		if names, complete := c.listedStreams(); names != nil {
@@ -139,7 +152,7 @@ func (c *call) listedStreams() (names []string, complete bool) {
 		return []string{c.stream}, false
 	case apiNames:
 		a, ok := decodeResponse[struct{ Streams []string }](c)
-		return append([]string{}, a.Streams...), ok && unfiltered
+		return append([]string{}, a.Streams...), ok && unfiltered // not nil, even if the list is empty
 	case apiList:
 		a, ok := decodeResponse[struct {
 			Streams []struct{ Config struct{ Name string } }
@@ -169,7 +182,8 @@ func (m *model) checkListedStream(c *call, name string) {
 func (s *stream) checkLiveness() {
 	last := map[string]*call{}
 	for _, c := range s.calls {
-		if c.Invoke >= s.auditStart && c.stable && !c.special {
+		// Special publishes, such as counter increments and schedules, are exempt from the rules for plain publishes.
+		if c.Invoke >= s.auditStart && c.stable && !c.skipsPublishRules {
 			last[c.api] = c
 		}
 	}
@@ -184,9 +198,9 @@ func (s *stream) checkLiveness() {
 	if c := last[apiMsgGet]; c != nil {
 		s.require(streamStalled, !c.stalled(), ops(c), "%v gives no message after the faults: %s.", s, c.failureText())
 	}
-	if c := last[apiPublish]; c != nil && last[apiInfo] != nil && s.configs.always(c.window(), func(x *streamConfig) bool {
-		return x.Listens(c.Key) && !x.NoAck
-	}) {
+	c := last[apiPublish]
+	mustAck := func(x *streamConfig) bool { return x.ListensOn(c.Key) && !x.NoAck } // Key is the subject
+	if c != nil && last[apiInfo] != nil && s.configs.always(c.window(), mustAck) {
 		s.require(streamStalled, !c.stalled(), ops(c), "%v takes no message after the faults: %s.", s, c.failureText())
 	}
 }
@@ -195,6 +209,7 @@ func (s *stream) checkLiveness() {
 // unavailable. A stream that is merely full has not stalled.
 func (c *call) stalled() bool {
 	unavailable := slices.Contains([]int{errUnavailable, errSequenceMismatch, errStreamOffline}, c.errCode)
+	// The errors for a full stream begin with "maximum", as in "maximum messages exceeded".
 	storeFailed := c.errCode == errStore && !strings.HasPrefix(c.errText, "maximum")
 	return c.answeredAt == forever || unavailable || storeFailed
 }

@@ -24,5 +24,5 @@ var wholeRun = since(0)
 
 func span(from, to int64) Span        { return semantics.Between(from, to) }
 func since(t int64) Span              { return semantics.Since(t) }
-func later(t, d int64) int64          { return semantics.Later(t, d) }
+func saturatingAdd(t, d int64) int64  { return semantics.SaturatingAdd(t, d) }
 func bounds(least, most int64) amount { return amount{Least: least, Most: most} }

@@ -17,6 +17,9 @@ import (
 //
 // A fast batch is not atomic, so its messages stay "maybe stored", and only the final ack is
 // checked.
+//
+// Each publish is a call, whose effect is yes, no or maybe (for example after a timeout), and whose
+// Span is the period in which it took effect.
 
 var (
 	batchPartial = &Rule{"batch-not-atomic",
@@ -62,10 +65,11 @@ func (m *model) findBatches() {
 		commits := c.Wire.Get("Nats-Batch-Commit") != ""
 		// A fast batch's reply subject ends in ID.FLOW.GAPMODE.SEQUENCE.OPERATION.$FI. Operation 2 is
 		// the commit.
+		const fastBatchTokens = 6
 		tokens := strings.Split(c.Wire.Reply, ".")
-		fast := len(tokens) >= 6 && tokens[len(tokens)-1] == "$FI"
+		fast := len(tokens) >= fastBatchTokens && tokens[len(tokens)-1] == "$FI"
 		if fast {
-			id = tokens[len(tokens)-6]
+			id = tokens[len(tokens)-fastBatchTokens]
 			commits = tokens[len(tokens)-2] == "2"
 		}
 		if id == "" {
@@ -92,40 +96,44 @@ func (m *model) findBatches() {
 // resolveAtomicBatch gives each message of b the outcome of the commit. If the commit was acked,
 // each message also gets its own sequence and becomes a plain publish.
 func (m *model) resolveAtomicBatch(b *batch) {
-	outcome := call{effect: no, Span: never}
+	outcome := call{tookEffect: no, Span: never}
 	stored := b.storedOnCommit()
-	if b.commit != nil && (b.sentCompletely() || b.commit.effect == yes) {
+	if b.commit != nil && (b.sentCompletely() || b.commit.tookEffect == yes) {
 		outcome = *b.commit
 	}
-	if outcome.effect == yes {
+	if outcome.tookEffect == yes {
 		ack := outcome.ack
 		acksWholeBatch := b.sentCompletely() && ack.Count == uint64(len(stored)) && ack.Seq >= ack.Count
+		// If the ack is wrong, report that, and assume nothing about what was stored.
 		if !m.require(batchVoid, acksWholeBatch, ops(b.commit),
 			"Stream %s acknowledged %d messages of the batch %s, of which the client had sent %d.", ack.Stream, ack.Count,
 			b.id, len(stored)) {
-			outcome.effect = maybe
+			outcome.tookEffect = maybe
 			outcome.To = forever
 			outcome.ack = pubAck{}
 		}
 	}
 	for i, c := range b.sent {
-		c.special = true
+		c.skipsPublishRules = true
 		c.ack = pubAck{}
-		if i == len(stored) || outcome.effect == no {
-			c.effect, c.Span = no, never
+		isEndMarker := i == len(stored) // an "eob" commit
+		if isEndMarker || outcome.tookEffect == no {
+			c.tookEffect = no
+			c.Span = never
 			continue
 		}
-		c.effect = outcome.effect
+		c.tookEffect = outcome.tookEffect
 		c.Span = outcome.Span
-		c.effectBy = outcome.effectBy
+		c.effectDeadline = outcome.effectDeadline
 		c.propagatedBy = outcome.propagatedBy
 		c.stream = outcome.stream
 		c.answeredAt = outcome.answeredAt
 		c.stable = outcome.stable
 		c.errCode = outcome.errCode
-		if c.effect == yes {
-			c.special = false
-			c.ack = pubAck{Stream: c.stream, Seq: outcome.ack.Seq - uint64(len(stored)-1-i)}
+		if c.tookEffect == yes {
+			c.skipsPublishRules = false
+			following := uint64(len(stored) - 1 - i) // the commit's ack has the sequence of the last message
+			c.ack = pubAck{Stream: c.stream, Seq: outcome.ack.Seq - following}
 		}
 	}
 }
@@ -133,26 +141,27 @@ func (m *model) resolveAtomicBatch(b *batch) {
 // resolveFastBatch marks the messages of b as possibly stored. It keeps the final ack only if that
 // counts every message, because any other ack may refer to an earlier message.
 func (m *model) resolveFastBatch(b *batch) {
-	acked := b.commit != nil && b.commit.effect == yes && b.commit.ack.Count == uint64(len(b.sent))
+	acked := b.commit != nil && b.commit.tookEffect == yes && b.commit.ack.Count == uint64(len(b.sent))
 	for _, c := range b.sent {
-		c.special = true
+		c.skipsPublishRules = true
 		if c.Outcome != history.Failed && (!acked || c != b.commit) {
-			c.effect = maybe
+			c.tookEffect = maybe
 			c.Span = since(c.Invoke)
 			c.ack = pubAck{}
 			c.errCode = 0
 			c.stream = ""
-			c.effectBy = m.propagationDeadline(max(c.Complete, c.Invoke) + semantics.Election)
-			c.propagatedBy = c.effectBy
+			c.effectDeadline = m.propagationDeadline(max(c.Complete, c.Invoke) + semantics.Election)
+			c.propagatedBy = c.effectDeadline
 		}
-		if acked && c != b.commit {
-			c.effectBy = b.commit.answeredAt
+		if acked && c != b.commit { // it cannot be stored after the final ack
+			c.effectDeadline = b.commit.answeredAt
 		}
 	}
 }
 
-// observeBatches checks that the observed messages of each atomic batch were committed and are
-// contiguous. It also adds observations for the messages that they imply.
+// observeBatches checks that the messages of each atomic batch that clients have observed in the
+// stream were committed and are contiguous. It also adds observations for the messages that they
+// imply.
 func (s *stream) observeBatches() {
 	type member struct {
 		*batch
@@ -161,7 +170,7 @@ func (s *stream) observeBatches() {
 	members := map[string]member{} // by payload
 	for _, b := range s.batches {
 		for i, c := range b.sent {
-			if !b.fast && s.configs.ever(wholeRun, func(x *streamConfig) bool { return x.Listens(c.Key) }) {
+			if !b.fast && s.configs.ever(wholeRun, func(x *streamConfig) bool { return x.ListensOn(c.Key) }) {
 				members[c.Wire.Data] = member{b, uint64(i)}
 			}
 		}
@@ -172,7 +181,7 @@ func (s *stream) observeBatches() {
 		if !ok {
 			continue
 		}
-		if !s.require(batchVoid, m.sent[m.index].effect != no, append(ops(m.sent...), x.op),
+		if !s.require(batchVoid, m.sent[m.index].tookEffect != no, append(ops(m.sent...), x.op),
 			"%v has a message of the batch %s at sequence %d, although that was not committed.", s, m.id, x.seq) {
 			continue
 		}
@@ -187,17 +196,20 @@ func (s *stream) observeBatches() {
 	}
 }
 
-// observeWholeBatch adds an observation for every message of b, starting at firstSeq: x showed one
+// observeWholeBatch adds an observation for every message of b, starting at firstSeq: seen is one
 // of them, so all must have been stored. An acked batch does not need this, and with a subject
 // transform the stored subjects would differ from the published ones.
-func (s *stream) observeWholeBatch(b *batch, firstSeq uint64, x observation) {
-	if b.sent[0].effect == yes || firstSeq == 0 || firstSeq > x.seq ||
-		s.configs.ever(wholeRun, func(c *streamConfig) bool { return c.Transform != nil }) {
+func (s *stream) observeWholeBatch(b *batch, firstSeq uint64, seen observation) {
+	transforms := func(c *streamConfig) bool { return c.Transform != nil }
+	acked := b.sent[0].tookEffect == yes
+	// firstSeq is 0, or has wrapped around, if the batch cannot fit before the observed sequence.
+	// The caller reports that.
+	if acked || firstSeq == 0 || firstSeq > seen.seq || s.configs.ever(wholeRun, transforms) {
 		return
 	}
 	for i, c := range b.storedOnCommit() {
-		implied := observation{Message: c.Wire.Message, seq: firstSeq + uint64(i), op: x.op,
-			during: span(b.commit.Invoke, s.propagationDeadline(x.during.To))}
+		implied := observation{Message: c.Wire.Message, seq: firstSeq + uint64(i), op: seen.op,
+			during: span(b.commit.Invoke, s.propagationDeadline(seen.during.To))}
 		implied.Subject = c.Key
 		s.observe(implied)
 	}
@@ -207,7 +219,10 @@ func (s *stream) observeWholeBatch(b *batch, firstSeq uint64, x observation) {
 // backward from the acked sequence, and stops at the first entry whose content is unknown.
 func (s *stream) checkFastBatches() {
 	for _, b := range s.batches {
-		if !b.fast || b.commit == nil || b.commit.effect != yes || !slices.Contains(s.calls, b.commit) || s.mayInherit {
+		acked := b.commit != nil && b.commit.tookEffect == yes
+		// A stream that may have inherited messages, as from a restore, has contents that its calls
+		// do not explain.
+		if !b.fast || !acked || !slices.Contains(s.calls, b.commit) || s.mayContinuePrev {
 			continue
 		}
 		remaining := b.sent[:len(b.sent)-1]

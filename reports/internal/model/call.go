@@ -17,6 +17,9 @@ import (
 // may or may not have taken effect, possibly after the client gave up. An error proves that nothing
 // happened only if it came from the sole leader, or if its code does not depend on who answered;
 // see [call.certainlyRefused].
+//
+// Times are nanoseconds, and forever is later than the end of the run. An unstable period is the time around a fault
+// or an election, in which a deposed leader may respond.
 
 // Values of call.api. For the JetStream API, the value is the request subject without the prefix
 // and without the stream and consumer names.
@@ -53,8 +56,8 @@ const (
 
 // A call is one request or publish, together with its responses.
 type call struct {
-	*history.Op
-	// is when the call took effect. It is never if effect is no, and its To is forever if effect is
+	*history.Op // Invoke and Complete are when the client sent it and stopped waiting; Wire has the raw messages
+	// Span is when the call took effect. It is never if effect is no, and its To is forever if effect is
 	// maybe. For a finite upper bound, use window.
 	Span
 
@@ -63,20 +66,20 @@ type call struct {
 	stream, consumer string // names in the subject; for a publish, the stream that responded
 	subjectTail      string // the subject's tokens after the names
 
-	effect       certainty // whether the call took effect
-	errCode      int       // JetStream err_code, or a status of 400 or more; 0 if there was no error
-	errText      string    // description of the error
-	answeredAt   int64     // arrival of the first response; forever if there was none
-	effectBy     int64     // the call cannot take effect after this time
-	propagatedBy int64     // by this time, all nodes know of the call's effect, if any
-	stable       bool      // no unstable period overlaps the call, so there was only one leader
+	tookEffect     certainty
+	errCode        int    // JetStream err_code, or a status of 400 or more; 0 if there was no error
+	errText        string // description of the error
+	answeredAt     int64  // arrival of the first response; forever if there was none
+	effectDeadline int64  // the call cannot take effect after this time
+	propagatedBy   int64  // by this time, all nodes know of the call's effect, if any
+	stable         bool   // no unstable period overlaps the call, so there was only one leader
 
 	config *streamConfig // configuration in a stream create, update or restore request
 	ack    pubAck        // response to a publish
-	// special marks a publish that is exempt from the rules for plain publishes: a counter
+	// skipsPublishRules marks a publish that is exempt from the rules for plain publishes: a counter
 	// increment, a schedule or its cancellation, or a batch message that is not part of an
 	// acknowledged atomic batch.
-	special bool
+	skipsPublishRules bool
 }
 
 // pubAck is JetStream's response to a publish.
@@ -103,7 +106,7 @@ func decodeResponse[T any](c *call) (v T, ok bool) {
 }
 
 // window returns the span from the call's invocation until it can no longer take effect.
-func (c *call) window() Span { return span(c.Invoke, c.effectBy) }
+func (c *call) window() Span { return span(c.Invoke, c.effectDeadline) }
 
 // ops returns the operations of the non-nil calls, as evidence for a violation.
 func ops(calls ...*call) (evidence []*history.Op) {
@@ -138,7 +141,8 @@ func byInvocation(a, b *call) int {
 // decodeSubject sets the fields that derive from the subject, and decodes the requested stream
 // configuration, if any.
 func (c *call) decodeSubject() {
-	parsed := history.ParseAPICall(c.Key)
+	subject := c.Key
+	parsed := history.ParseAPICall(subject)
 	c.api = parsed.API
 	c.stream = parsed.Stream
 	c.consumer = parsed.Consumer
@@ -180,7 +184,8 @@ func (c *call) decodeOutcome() {
 		c.errText = body.Error.Reason
 	}
 	if c.api == apiPublish {
-		c.ack, c.stream = body.pubAck, body.Stream
+		c.ack = body.pubAck
+		c.stream = body.Stream
 	}
 }
 
@@ -196,38 +201,42 @@ func serverStatus(m history.Message) string {
 
 // findEffect decides whether and when a call took effect.
 func (m *model) findEffect(c *call) {
-	end := min(c.answeredAt, max(c.Complete, c.Invoke))
+	stoppedWaitingAt := max(c.Complete, c.Invoke) // Complete is 0 if the run ended first
+	end := min(c.answeredAt, stoppedWaitingAt)
 	c.stable = !m.unstable(span(c.Invoke, end))
-	c.effect = maybe
+	c.tookEffect = maybe
 	c.Span = since(c.Invoke)
-	c.effectBy = m.propagationDeadline(end)
-	c.propagatedBy = c.effectBy
+	c.effectDeadline = m.propagationDeadline(end)
+	c.propagatedBy = c.effectDeadline
 
 	unanswered := c.answeredAt == forever
 	failedInClient := c.Outcome == history.Failed && unanswered
 	refused := c.errCode != 0 && c.certainlyRefused()
 	deduplicated := c.ack.Duplicate && c.stable
 	invalid := c.hasInvalidConfig() && (c.errCode != 0 || unanswered)
+	confirmed := !unanswered && c.errCode == 0 && (c.api != apiPublish || c.ack.Seq != 0)
+	timedOut := unanswered && c.Outcome != history.OK
 	switch {
 	case failedInClient, refused, deduplicated, invalid:
-		c.effect = no
-		c.Span = never
-		c.effectBy = end
+		c.tookEffect = no
+		c.Span = never // the span of an event that did not happen
+		c.effectDeadline = end
 	case c.ack.Duplicate:
 		// With two leaders, one may have reported a duplicate while the other stored the message.
 	case c.api == apiRestore:
 		// The response only starts the restore. The snapshot is uploaded afterwards.
-		c.effectBy = m.propagationDeadline(end + semantics.Election)
-		c.propagatedBy = c.effectBy
-	case !unanswered && c.errCode == 0 && (c.api != apiPublish || c.ack.Seq != 0):
-		c.effect = yes
+		c.effectDeadline = m.propagationDeadline(end + semantics.Election)
+		c.propagatedBy = c.effectDeadline
+	case confirmed:
+		c.tookEffect = yes
 		c.To = c.answeredAt
-		c.effectBy = c.answeredAt
-	case c.stable && unanswered && c.Outcome != history.OK && c.Invoke < m.auditStart:
-		// A timeout in a stable period means that something is slow for a reason that the history
-		// does not show. Allow as much time as for an election.
-		c.effectBy = m.propagationDeadline(end + semantics.Election)
-		c.propagatedBy = c.effectBy
+		c.effectDeadline = c.answeredAt
+	case c.stable && timedOut && c.Invoke < m.auditStart:
+		// A timeout in a stable period means that something is slow for a reason that the history does not show.
+		// Allow as much time as for an election. This does not apply in the audit, the last phase of a run, in which
+		// the clients read everything back.
+		c.effectDeadline = m.propagationDeadline(end + semantics.Election)
+		c.propagatedBy = c.effectDeadline
 	}
 }
 
@@ -278,10 +287,10 @@ const (
 func (c *call) certainlyRefused() bool {
 	switch c.errCode {
 	case errBadRequest, errInvalidJSON, errWrongStream, errInvalidTTL, statusNoResponders:
-		return true
+		return true // any leader would have refused the request, or nobody received it
 	case errUnavailable, errCreateFailed, errDeleteFailed, errUpdateFailed, errGeneral, errConsumerCreateFailed,
 		errStreamOffline, errConsumerOffline:
-		return false
+		return false // a single replica may send these after the commit
 	}
 	return c.stable
 }

@@ -15,9 +15,12 @@ import (
 // the consumer rules start from: did the consumer exist at a given time, and must it have kept its
 // state?
 //
-// Unlike a stream, a consumer is not split into incarnations. Anything that may make it forget its
-// position, such as a second creation or a reset, is recorded in stateLosses, and the rules do not
-// compare deliveries or acks across those periods.
+// A call is one request or publish in the run's history. It may have taken effect at any time within a window, or, as
+// after a timeout, not at all, so each answer here says only what is certain.
+//
+// A stream is split into incarnations, its lifetimes between deletions or permitted data losses, but a consumer is not.
+// Anything that may make it forget its position, such as a second creation or a reset, is recorded in stateLosses, and
+// the rules do not compare deliveries or acks across those periods.
 
 // Values of call.api for the consumer API.
 const (
@@ -38,9 +41,9 @@ type consumer struct {
 	*model
 	stream    *stream
 	name      string
-	calls     map[string][]*call // by API, including ambiguous calls
-	configs   timeline[consumerConfig]
-	creations []*creation // calls that may have created the consumer; never empty
+	calls     map[string][]*call       // by API, including calls that may have reached another incarnation
+	configs   timeline[consumerConfig] // each version, with the span in which it took effect
+	creations []*creation              // calls that may have created the consumer; never empty
 	// stateLosses holds the periods in which the consumer may have forgotten what it had delivered.
 	stateLosses []Span
 	// ambiguous is set if the consumer's calls or deliveries may belong to another incarnation of
@@ -84,7 +87,9 @@ func (s *stream) collectConsumers() {
 		}
 		c := s.consumer(x.consumer)
 		if c == nil {
-			c = &consumer{model: s.model, stream: s, name: x.consumer, calls: map[string][]*call{}, ambiguous: s.mayInherit}
+			c = &consumer{model: s.model, stream: s, name: x.consumer, calls: map[string][]*call{}, ambiguous: s.mayContinuePrev}
+			// The stream may continue an earlier incarnation, for example if a deletion failed. The consumer may then
+			// still have its earlier configuration.
 			for _, earlier := range s.predecessors() {
 				if same := earlier.consumer(c.name); same != nil {
 					c.configs = append(c.configs, same.configs...)
@@ -115,7 +120,7 @@ func (s *stream) consumer(name string) *consumer {
 // addCall records a call to the consumer. Rejected calls are dropped, except for info requests,
 // whose errors show whether the consumer exists.
 func (c *consumer) addCall(x *call) {
-	if x.effect == no && x.api != apiConsumerInfo {
+	if x.tookEffect == no && x.api != apiConsumerInfo {
 		return
 	}
 	c.calls[x.api] = append(c.calls[x.api], x)
@@ -136,6 +141,8 @@ func (c *consumer) findStateLosses() {
 	for _, x := range c.calls[apiReset] {
 		c.stateLosses = append(c.stateLosses, x.window())
 	}
+	// A later creation may have replaced the consumer with a new one, at any time from its sending (Invoke) until all
+	// nodes knew of both creations.
 	for _, s := range c.creations[1:] {
 		c.stateLosses = append(c.stateLosses, span(s.Invoke, max(s.propagatedBy, c.creations[0].propagatedBy)))
 	}
@@ -143,11 +150,13 @@ func (c *consumer) findStateLosses() {
 	// state some time after it has confirmed an ack.
 	for _, v := range c.configs {
 		if n := c.minReplicas(v.value); n == 1 || v.value.Memory {
-			c.stateLosses = append(c.stateLosses, c.quorumOutages(n, nil, since(v.applied.From), losesMemory)...)
+			c.stateLosses = append(c.stateLosses, c.quorumOutages(n, nil /* any node */, since(v.applied.From), losesMemory)...)
 		}
 	}
+	// The removal of a peer counts as a possible loss only for a consumer with fewer than three replicas.
+	fewReplicas := func(config *consumerConfig) bool { return c.minReplicas(config) < 3 }
 	for _, x := range c.stream.allCalls() {
-		if strings.HasSuffix(x.api, ".REMOVE") && c.ever(func(x *consumerConfig) bool { return c.minReplicas(x) < 3 }) {
+		if strings.HasSuffix(x.api, ".REMOVE") && c.ever(fewReplicas) {
 			c.stateLosses = append(c.stateLosses, span(x.Invoke, x.propagatedBy))
 		}
 	}
@@ -160,7 +169,7 @@ func (c *consumer) minReplicas(config *consumerConfig) int {
 	n := math.MaxInt
 	for _, s := range c.stream.configs.during(since(c.creations[0].Invoke)) {
 		n = min(n, s.Replicas)
-		if config.Replicas == 0 && config.Durable == "" && !s.Consumes() {
+		if config.Replicas == 0 && config.Durable == "" && !s.RemovesOnAck() {
 			return 1
 		}
 	}
@@ -183,12 +192,15 @@ func (c *consumer) keepsState(during Span) bool {
 	return !c.ambiguous && !slices.ContainsFunc(c.stateLosses, during.Overlaps)
 }
 
-// tracksDeliveries reports whether the consumer must remember every delivery that it made during
-// the span. This is stronger than keepsState: in an unstable period it holds only if the leader
-// commits each delivery before sending it, which it does not do without acks or with flow control.
+// tracksDeliveries reports whether the consumer must remember every delivery that it made during the span. This is
+// stronger than keepsState: around a fault or an election (an unstable period) it holds only if the leader commits each
+// delivery before sending it, which it does not do without acks or with flow control.
 func (c *consumer) tracksDeliveries(during Span) bool {
-	return c.keepsState(during) && (!c.unstable(during) ||
-		c.hasConsistentState() && c.always(func(x *consumerConfig) bool { return x.AwaitsAcks() && !x.FlowControl }))
+	commitsDeliveries := func(x *consumerConfig) bool { return x.AwaitsAcks() && !x.FlowControl }
+	if !c.keepsState(during) {
+		return false
+	}
+	return !c.unstable(during) || c.hasConsistentState() && c.always(commitsDeliveries)
 }
 
 // hasConsistentState reports whether the servers run 2.11 or later, which made the state of
@@ -201,13 +213,13 @@ func (c *consumer) hasConsistentState() bool { return c.versionAtLeast("v2.11") 
 func (c *consumer) earliestEnd(t int64) int64 {
 	end := c.stream.deleted.From
 	for _, x := range c.calls[apiConsumerDelete] {
-		if x.effectBy >= t {
+		if x.effectDeadline >= t { // the deletion may take effect at or after t
 			end = min(end, x.From)
 		}
 	}
 	for _, v := range c.configs {
-		if v.replacedBy >= t {
-			end = min(end, later(c.creations[0].From, c.inactiveThreshold(v.value)))
+		if v.replacedByTime >= t { // this configuration may still apply at t
+			end = min(end, saturatingAdd(c.creations[0].From, c.inactiveThreshold(v.value)))
 		}
 	}
 	return end
@@ -221,12 +233,12 @@ func (c *consumer) inactiveThreshold(config *consumerConfig) int64 {
 	}
 	for _, s := range c.stream.configs.during(wholeRun) {
 		var inherited consumerConfig
-		if json.Unmarshal(s.Fields["consumer_limits"], &inherited) == nil && inherited.Inactive > 0 {
-			limit = min(limit, inherited.Inactive)
+		if json.Unmarshal(s.Fields["consumer_limits"], &inherited) == nil && inherited.InactiveThreshold > 0 {
+			limit = min(limit, inherited.InactiveThreshold)
 		}
 	}
-	if config.Inactive > 0 {
-		return config.Inactive
+	if config.InactiveThreshold > 0 {
+		return config.InactiveThreshold
 	}
 	return limit
 }
@@ -234,8 +246,9 @@ func (c *consumer) inactiveThreshold(config *consumerConfig) int64 {
 // proofOfExistence returns a confirmed create or update call which proves that the consumer existed
 // for the whole span, or nil.
 func (c *consumer) proofOfExistence(during Span) *call {
-	if c.ambiguous || c.ever(func(x *consumerConfig) bool { return x.Memory }) && !c.keepsState(span(0, during.To)) {
-		return nil
+	inMemory := c.ever(func(x *consumerConfig) bool { return x.Memory })
+	if c.ambiguous || inMemory && !c.keepsState(span(0, during.To)) {
+		return nil // a memory consumer may disappear along with its state
 	}
 	for _, v := range c.configs {
 		if v.applied.Before(during) && during.To < c.earliestEnd(v.applied.From) {
@@ -250,20 +263,22 @@ func (c *consumer) proofOfExistence(during Span) *call {
 func (c *consumer) proofOfDeletion(during Span) *call {
 	for _, x := range c.calls[apiConsumerDelete] {
 		created := func(s *creation) bool { return s.window().Overlaps(span(x.From, during.To)) }
-		if x.effect == yes && x.propagatedBy < during.From && !c.ambiguous && !slices.ContainsFunc(c.creations, created) {
+		if x.tookEffect == yes && x.propagatedBy < during.From && !c.ambiguous && !slices.ContainsFunc(c.creations, created) {
 			return x
 		}
 	}
 	return nil
 }
 
-// withReplicaLag extends s backward by the time that a replica may lag in a stable period. No
-// replica lags when the audit starts, so a span in the audit is not extended beyond that.
+// withReplicaLag extends s backward by the time that a replica may lag when there is no fault. No replica lags at the
+// start of the audit, the final phase in which the clients read everything back, so a span in the audit is not extended
+// beyond that start.
 func (m *model) withReplicaLag(s Span) Span {
+	// MaxPropagationDelay is how long a change may take to reach all nodes.
 	if s.From >= m.auditStart {
-		return span(max(s.From-semantics.WireSpreads, m.auditStart), s.To)
+		return span(max(s.From-semantics.MaxPropagationDelay, m.auditStart), s.To)
 	}
-	return span(s.From-semantics.WireSpreads, s.To)
+	return span(s.From-semantics.MaxPropagationDelay, s.To)
 }
 
 // consumerRequest is the body of a request to create or update a consumer.

@@ -54,7 +54,7 @@ func (s story) lacks(lacks bool) {
 
 func (s story) audits() {
 	s.wait(2 * time.Second)
-	s.event("mark", Audit)
+	s.event("mark", AuditMark)
 }
 
 const longWait = `,"ack_wait":30000000000`

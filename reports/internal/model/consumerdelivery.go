@@ -18,6 +18,11 @@ import (
 // span in which it was sent, and the rules use whichever end favors the server. For example, the
 // ack wait is measured from the earliest time at which one delivery can have been sent to the
 // arrival of the next.
+//
+// Most rules apply only over a span in which the consumer must remember its deliveries (tracksDeliveries), which it
+// need not across a reset, for example. An unstable period is the time around a fault or an election, in which a
+// deposed leader may respond. Around an update, several configurations are possible, so a rule asks whether any of
+// them (ever) or all of them (always) have a property.
 
 // deliveryMeta is the metadata in a delivery's ack subject.
 type deliveryMeta struct {
@@ -31,8 +36,9 @@ type deliveryMeta struct {
 func parseAckSubject(subject string) (stream, consumer string, meta deliveryMeta, ok bool) {
 	x := call{Op: &history.Op{Key: subject}}
 	x.decodeSubject()
+	const metaTokens = 5 // delivery count, stream sequence, consumer sequence, timestamp, pending count
 	tokens := strings.Split(x.subjectTail, ".")
-	if x.api != apiAck || len(tokens) < 5 {
+	if x.api != apiAck || len(tokens) < metaTokens {
 		return "", "", meta, false
 	}
 	meta = deliveryMeta{
@@ -73,7 +79,7 @@ func (a ack) earliestRedelivery() int64 {
 	if json.Unmarshal([]byte(options), &asked) != nil {
 		return a.From
 	}
-	return a.From + asked.Delay
+	return a.From + asked.Delay // From is the earliest time at which the nak took effect
 }
 
 // findPushDeliveries assigns the messages that subscriptions received to their push consumers.
@@ -95,11 +101,15 @@ func (m *model) findPushDeliveries() {
 		}
 		// The message was sent after the subscription began. In a stable period, it was also sent
 		// shortly before it arrived.
-		d := &delivery{op.Wire.Message, meta, op, span(subscribedAt[op.Prev], op.Invoke)}
-		d.Subject = op.Key
-		if !m.unstable(m.withReplicaLag(span(op.Invoke, op.Invoke))) {
-			d.sent.From = max(d.sent.From, op.Invoke-semantics.WireSpreads)
+		subscription, arrivedAt := op.Prev, op.Invoke
+		d := &delivery{Message: op.Wire.Message, deliveryMeta: meta, op: op,
+			sent: span(subscribedAt[subscription], arrivedAt)}
+		d.Subject = op.Key // an operation keeps its subject in Key
+		if !m.unstable(m.withReplicaLag(span(arrivedAt, arrivedAt))) {
+			d.sent.From = max(d.sent.From, arrivedAt-semantics.MaxPropagationDelay)
 		}
+		// A stream that was deleted and created again has several incarnations. If more than one may have sent the
+		// message, the consumer is ambiguous, and its deliveries prove nothing about the stream's contents.
 		incarnations := m.incarnations(op.Wire.Account, stream, d.sent)
 		for _, s := range incarnations {
 			if c := s.consumer(name); c != nil {
@@ -116,7 +126,8 @@ func (c *consumer) findDeliveries() {
 	for _, x := range c.calls[apiPull] {
 		for _, m := range x.Wire.Answers {
 			if _, _, meta, ok := parseAckSubject(m.Reply); ok {
-				c.deliveries = append(c.deliveries, &delivery{m, meta, x.Op, span(x.Invoke, m.At)})
+				d := &delivery{Message: m, deliveryMeta: meta, op: x.Op, sent: span(x.Invoke, m.At)}
+				c.deliveries = append(c.deliveries, d)
 			}
 		}
 	}
@@ -125,7 +136,9 @@ func (c *consumer) findDeliveries() {
 	for _, d := range c.deliveries {
 		c.deliveriesBySeq[d.seq] = append(c.deliveriesBySeq[d.seq], d)
 		if !c.ambiguous {
-			during := span(d.sent.From-semantics.WireSpreads, d.sent.To)
+			// The consumer may have read the message from a replica that lags by up to MaxPropagationDelay. A headers_only
+			// consumer replaces the payload by the header Nats-Msg-Size.
+			during := span(d.sent.From-semantics.MaxPropagationDelay, d.sent.To)
 			c.stream.observe(observation{Message: d.Message, seq: d.seq, op: d.op, during: during, timestamp: d.timestamp,
 				upToDate: !c.unstable(during), noPayload: d.Get("Nats-Msg-Size") != ""})
 		}
@@ -136,9 +149,10 @@ func (c *consumer) findDeliveries() {
 func (c *consumer) findAcks() {
 	c.acks = map[uint64][]ack{}
 	for _, x := range c.calls[apiAck] {
-		_, _, meta, _ := parseAckSubject(x.Key)
+		subject := x.Key
+		_, _, meta, _ := parseAckSubject(subject)
 		a := ack{call: x, deliveryMeta: meta}
-		if i := slices.IndexFunc(c.deliveriesBySeq[meta.seq], func(d *delivery) bool { return d.Reply == x.Key }); i >= 0 {
+		if i := slices.IndexFunc(c.deliveriesBySeq[meta.seq], func(d *delivery) bool { return d.Reply == subject }); i >= 0 {
 			a.delivery = c.deliveriesBySeq[meta.seq][i]
 		}
 		c.acks[meta.seq] = append(c.acks[meta.seq], a)
@@ -180,6 +194,7 @@ func (c *consumer) checkDeliveries() {
 		c.checkPause(d)
 		unacked = c.checkMaxAckPending(d, unacked)
 		if o := byConsumerSeq[d.consumerSeq]; o != nil && c.tracksDeliveries(span(min(o.sent.From, d.sent.From), d.sent.To)) {
+			// require reports a violation of the rule if the condition is false.
 			c.require(consumerRewound, o.deliveryMeta == d.deliveryMeta, []*history.Op{o.op, d.op},
 				"%v used its sequence %d twice, for the stream's sequences %d and %d.", c, d.consumerSeq, o.seq, d.seq)
 		}
@@ -200,18 +215,21 @@ func (c *consumer) checkSelection(d *delivery) {
 	c.require(notSelected, c.maySelect(e, during), evidence,
 		"%v delivered sequence %d (%s), which is outside its filters or before its start.", c, d.seq, d.Subject)
 	headersOnly := d.Get("Nats-Msg-Size") != "" && d.Data == ""
-	c.require(notSelected, c.configs.ever(d.sent, func(x *consumerConfig) bool { return x.HeadersOnly == headersOnly }) ||
-		e.Get("Nats-Msg-Size") != "", evidence, "%v did not keep to headers_only with sequence %d.", c, d.seq)
+	asConfigured := c.configs.ever(d.sent, func(x *consumerConfig) bool { return x.HeadersOnly == headersOnly })
+	storedWithSizeHeader := e.Get("Nats-Msg-Size") != "" // the header then says nothing about the consumer
+	c.require(notSelected, asConfigured || storedWithSizeHeader, evidence,
+		"%v did not keep to headers_only with sequence %d.", c, d.seq)
 }
 
 // replayDelayHint returns a hint if the ack arrived while the replay policy "original" was already
 // delaying delivery d. Otherwise it returns "".
 func (c *consumer) replayDelayHint(d *delivery, acked *call) string {
-	if acked == nil || !c.always((*consumerConfig).Paced) || c.unstable(span(acked.Invoke, d.sent.To)) {
+	if acked == nil || !c.always((*consumerConfig).ReplaysOriginal) || c.unstable(span(acked.Invoke, d.sent.To)) {
 		return ""
 	}
 	for _, prev := range c.deliveries {
-		if prev.consumerSeq+1 == d.consumerSeq && d.sent.From-(d.timestamp-prev.timestamp) <= acked.To {
+		replayDelay := d.timestamp - prev.timestamp // the policy repeats the messages' original spacing
+		if prev.consumerSeq+1 == d.consumerSeq && d.sent.From-replayDelay <= acked.To {
 			return " It was holding the message back by then."
 		}
 	}
@@ -228,6 +246,7 @@ func (c *consumer) checkRedelivery(d *delivery) {
 	c.require(ackedRedelivered, acked == nil, append(ops(acked), d.op),
 		"%v delivered sequence %d again, after it had confirmed its ack.%s", c, d.seq, c.replayDelayHint(d, acked))
 
+	// Count the deliveries of the message that clients saw, in case the server's own count is too low.
 	consumerSeqs := map[uint64]bool{d.consumerSeq: true}
 	from := d.sent.From
 	for _, o := range c.deliveriesBySeq[d.seq] {
@@ -240,10 +259,11 @@ func (c *consumer) checkRedelivery(d *delivery) {
 			}
 		}
 	}
-	if n := max(len(consumerSeqs), int(d.count)); c.configs.always(span(from, d.sent.To), (*consumerConfig).GivesUp) {
-		c.require(deliveredTooOften, c.configs.ever(span(from, d.sent.To), func(x *consumerConfig) bool {
-			return n <= x.MaxDeliver
-		}), []*history.Op{d.op}, "%v delivered sequence %d %d times, more than its max_deliver.", c, d.seq, n)
+	n := max(len(consumerSeqs), int(d.count))
+	if during := span(from, d.sent.To); c.configs.always(during, (*consumerConfig).HasMaxDeliver) {
+		withinLimit := c.configs.ever(during, func(x *consumerConfig) bool { return n <= x.MaxDeliver })
+		c.require(deliveredTooOften, withinLimit, []*history.Op{d.op},
+			"%v delivered sequence %d %d times, more than its max_deliver.", c, d.seq, n)
 	}
 }
 
@@ -255,7 +275,7 @@ func (c *consumer) checkAckWait(prev, d *delivery) {
 		due = min(due, prev.sent.From+x.Wait(prev.count))
 	}
 	for _, a := range c.acks[d.seq] {
-		if a.effectBy >= prev.sent.From {
+		if a.effectDeadline >= prev.sent.From { // the server may have processed this nak after it sent prev
 			due = min(due, a.earliestRedelivery())
 		}
 	}
@@ -273,7 +293,7 @@ func (c *consumer) checkPause(d *delivery) {
 			break
 		}
 		if pause != nil {
-			earlierEffectBy = max(earlierEffectBy, pause.effectBy)
+			earlierEffectBy = max(earlierEffectBy, pause.effectDeadline)
 		}
 		pause = x
 	}
@@ -294,13 +314,17 @@ func (c *consumer) checkPause(d *delivery) {
 // updated list.
 func (c *consumer) checkMaxAckPending(d *delivery, unacked []*delivery) []*delivery {
 	limited := func(x *consumerConfig) bool { return x.MaxAckPending > 0 }
-	if d.count != 1 || !c.configs.always(d.sent, limited) || c.ever((*consumerConfig).GivesUp) {
+	// With max_deliver, the server may stop counting a message as pending although nobody has acked it.
+	if d.count != 1 || !c.configs.always(d.sent, limited) || c.ever((*consumerConfig).HasMaxDeliver) {
 		return unacked
 	}
 	unacked = slices.DeleteFunc(unacked, func(o *delivery) bool {
 		e := c.stream.entry(o.seq)
-		return e == nil || o.seq >= d.seq || min(e.removed.From, c.mayBeDoneSince(e, d.sent.To)) <= d.sent.To ||
-			!c.tracksDeliveries(span(min(o.sent.From, d.sent.From), d.sent.To))
+		if e == nil || o.seq >= d.seq {
+			return true
+		}
+		mayBeSettled := min(e.removed.From, c.mayBeDoneSince(e, d.sent.To)) <= d.sent.To
+		return mayBeSettled || !c.tracksDeliveries(span(min(o.sent.From, d.sent.From), d.sent.To))
 	})
 	hasRoom := c.configs.ever(d.sent, func(x *consumerConfig) bool { return len(unacked) < x.MaxAckPending })
 	c.require(deliveredTooSoon, hasRoom, []*history.Op{d.op},

@@ -28,6 +28,7 @@ func parseConsumerState(digest string) (consumerState, bool) {
 	if match == nil {
 		return consumerState{}, false
 	}
+	// Groups 1 to 6 are the numbers below, and groups 7 and 8 are the optional texts.
 	s := consumerState{pausedUntil: match[7], description: match[8]}
 	numbers := []*uint64{&s.delivered.stream, &s.delivered.consumer, &s.ackFloor.stream, &s.ackFloor.consumer,
 		&s.ackPending, &s.redelivered}

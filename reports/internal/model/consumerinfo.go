@@ -16,8 +16,14 @@ import (
 // necessarily a message that the consumer skipped. The consumer sequence bounds the number of lost
 // deliveries: if an info reports consumer sequence 10 and clients received 8 of those, at most 2
 // messages can have been delivered unseen.
+//
+// The input is a recorded test run. An entry is what the model knows about one stream sequence, including the spans
+// within which its message was stored and removed. The run ends with the audit, in which the clients read
+// everything back after the faults. Most checks apply only to a stable response, which no fault or election
+// overlapped, because otherwise a deposed leader may have sent it.
 
-// The consumer rules.
+// The consumer rules. A check calls require with a rule and a condition, which reports a violation of the rule if
+// the condition is false, and returns the condition.
 var (
 	consumerLost = &Rule{"consumer-lost",
 		"A consumer exists from its creation until it is deleted, or idle for its inactive threshold."}
@@ -47,7 +53,7 @@ func consumerRules() []*Rule {
 
 // consumerInfo is a successful response to CONSUMER.INFO.
 type consumerInfo struct {
-	*call `json:"-"`
+	*call `json:"-"` // the recorded request: Invoke is when it was sent, and To when the response arrived
 
 	Config      *consumerConfig `json:"config"`
 	Delivered   sequences       `json:"delivered"`
@@ -66,11 +72,13 @@ type sequences struct {
 // idle reports whether the consumer has nothing left to deliver and awaits no acks. With the replay
 // policy "original" that is unknown, because the info does not count a message that is being
 // delayed.
-func (i consumerInfo) idle() bool { return i.Pending == 0 && i.AckPending == 0 && !i.Config.Paced() }
+func (i consumerInfo) idle() bool {
+	return i.Pending == 0 && i.AckPending == 0 && !i.Config.ReplaysOriginal()
+}
 
 func (c *consumer) findInfos() {
 	for _, x := range c.calls[apiConsumerInfo] {
-		if i, ok := decodeResponse[consumerInfo](x); ok && i.Config != nil && x.effect == yes {
+		if i, ok := decodeResponse[consumerInfo](x); ok && i.Config != nil && x.tookEffect == yes {
 			i.call = x
 			c.infos = append(c.infos, i)
 		}
@@ -104,8 +112,8 @@ func (s *stream) checkConsumers() {
 // checkExistence checks every response from a stable period that shows whether the consumer exists.
 func (c *consumer) checkExistence() {
 	for _, x := range c.calls[apiConsumerInfo] {
-		if x.stable && (x.effect == yes || x.errCode == errNoConsumer) {
-			c.checkPresence(x.effect == yes, span(x.Invoke, x.answeredAt), "its info", x)
+		if x.stable && (x.tookEffect == yes || x.errCode == errNoConsumer) {
+			c.checkPresence(x.tookEffect == yes, span(x.Invoke, x.answeredAt), "its info", x)
 		}
 	}
 	for _, x := range c.stream.calls {
@@ -135,19 +143,20 @@ func (c *consumer) checkPresence(present bool, during Span, reportedBy string, x
 // checkInfo checks one consumer info. The counters are checked only in the audit.
 func (c *consumer) checkInfo(info consumerInfo) {
 	if c.ambiguous {
-		return
+		return // the info may describe a consumer of another stream of the same name
 	}
 	c.checkAckFloor(info)
 	if !info.stable {
 		return
 	}
-	c.require(consumerChanged, c.configs.ever(info.Span, info.Config.Grants), ops(info.call),
+	// The reported configuration must match one that may have been current during the request.
+	c.require(consumerChanged, c.configs.ever(info.Span, info.Config.MatchesRequested), ops(info.call),
 		"%v has a configuration that it was not last given: %v.", c, info.Config)
 	c.checkPosition(info)
 	// A push consumer's counters stand still only at the audit's first info, before the consumer
 	// gets a subscriber.
 	first := slices.IndexFunc(c.infos, func(o consumerInfo) bool { return o.Invoke >= c.auditStart })
-	if info.Invoke >= c.auditStart && (!info.Config.Pushes() || c.infos[first].call == info.call) {
+	if info.Invoke >= c.auditStart && (!info.Config.IsPush() || c.infos[first].call == info.call) {
 		c.checkNumPending(info)
 		c.checkDeliveryCounts(info)
 	}
@@ -159,13 +168,13 @@ func (c *consumer) checkInfo(info consumerInfo) {
 func (c *consumer) checkAckFloor(info consumerInfo) {
 	last, _ := c.lastAuditInfo()
 	drained := info.call == last.call && info.idle()
-	hint := ""
+	hint := "" // context for the violation's text; it does not affect the verdict
 	for _, e := range slices.Backward(c.stream.entries) {
 		if e.seq <= info.Floor.StreamSeq && e.removed.From <= info.To {
 			hint = " A later message may have been removed."
 		}
 		passed := e.seq <= info.Floor.StreamSeq || drained && e.stored.To < c.auditStart
-		inStream := e.stored.To != forever && info.To < e.removed.From
+		inStream := e.stored.To != forever && info.To < e.removed.From // certainly stored, and certainly not removed
 		if !passed || !inStream || !c.mustDeliver(e, info.To) {
 			continue
 		}
@@ -189,8 +198,11 @@ func (c *consumer) checkPosition(info consumerInfo) {
 		covered := info.Delivered.ConsumerSeq >= d.consumerSeq && info.Delivered.StreamSeq >= d.seq
 		c.require(consumerRewound, covered, []*history.Op{d.op, info.Op},
 			"%v says that it has delivered up to sequence %d, after it had delivered %d.", c, info.Delivered.StreamSeq, d.seq)
-		if acked := c.confirmedAck(d.seq, lagged); acked != nil && info.Invoke >= c.auditStart && info.AckPending == 0 &&
-			!c.ever((*consumerConfig).GivesUp) {
+		acked := c.confirmedAck(d.seq, lagged)
+		idleInAudit := info.Invoke >= c.auditStart && info.AckPending == 0
+		// A message that has reached max_deliver is never acked, yet no longer counts as pending, so with that
+		// setting an idle consumer proves nothing about its ack floor.
+		if acked != nil && idleInAudit && !c.ever((*consumerConfig).HasMaxDeliver) {
 			c.require(consumerRewound, info.Floor.StreamSeq >= d.seq, ops(acked, info.call),
 				"%v awaits no ack, but its ack floor %d is below the acknowledged sequence %d.", c, info.Floor.StreamSeq, d.seq)
 		}
@@ -201,9 +213,11 @@ func (c *consumer) checkPosition(info consumerInfo) {
 // checkNumPending checks num_pending against the bounds that the entries give, provided that all
 // entries are known.
 func (c *consumer) checkNumPending(info consumerInfo) {
-	if c.stream.unknownTailSince <= info.To ||
-		info.Config.DeliverPolicy == semantics.DeliverLastPerSubject && c.creations[0].Invoke < c.auditStart {
-		return
+	if c.stream.unknownTailSince <= info.To {
+		return // the stream may have messages after the last entry
+	}
+	if info.Config.DeliverPolicy == semantics.DeliverLastPerSubject && c.creations[0].Invoke < c.auditStart {
+		return // with this policy, only a consumer that the audit created is checked
 	}
 	least := 0
 	most := 0
@@ -216,7 +230,7 @@ func (c *consumer) checkNumPending(info consumerInfo) {
 			}
 		}
 	}
-	if info.Config.Paced() {
+	if info.Config.ReplaysOriginal() {
 		least-- // the info does not count a message that is being delayed
 	}
 	c.require(consumerMiscounted, info.Pending >= least, ops(info.call),
@@ -228,7 +242,7 @@ func (c *consumer) checkNumPending(info consumerInfo) {
 // checkDeliveryCounts checks the info's position, num_ack_pending and num_redelivered against all
 // deliveries. Each consumer sequence that no client received may account for one message.
 func (c *consumer) checkDeliveryCounts(info consumerInfo) {
-	if !c.tracksDeliveries(span(c.creations[0].Invoke, info.To)) || info.Config.Paced() {
+	if !c.tracksDeliveries(span(c.creations[0].Invoke, info.To)) || info.Config.ReplaysOriginal() {
 		return
 	}
 	seen := map[uint64]bool{}
@@ -241,7 +255,7 @@ func (c *consumer) checkDeliveryCounts(info consumerInfo) {
 			}
 		}
 	}
-	lost := int(info.Delivered.ConsumerSeq) - len(seen)
+	lost := int(info.Delivered.ConsumerSeq) - len(seen) // deliveries that no client received
 	var missing []*entry
 	for _, e := range c.stream.entries {
 		passedUnseen := e.seq <= info.Delivered.StreamSeq && len(c.deliveriesBySeq[e.seq]) == 0
@@ -257,7 +271,9 @@ func (c *consumer) checkDeliveryCounts(info consumerInfo) {
 	}
 	c.require(consumerMiscounted, info.AckPending <= len(unacked)+lost, ops(info.call),
 		"%v has a num_ack_pending of %d, but at most %d messages lack their ack.", c, info.AckPending, len(unacked)+lost)
-	c.require(consumerMiscounted, info.Redelivered <= info.AckPending || c.ever((*consumerConfig).GivesUp), ops(info.call),
+	// A message that has reached max_deliver may still count as redelivered, but no longer awaits an ack.
+	plausible := info.Redelivered <= info.AckPending || c.ever((*consumerConfig).HasMaxDeliver)
+	c.require(consumerMiscounted, plausible, ops(info.call),
 		"%v has a num_redelivered of %d, but awaits only %d acks.", c, info.Redelivered, info.AckPending)
 }
 
@@ -268,17 +284,21 @@ func (c *consumer) checkProgress() {
 	if len(infoCalls) == 0 || infoCalls[len(infoCalls)-1].Invoke < c.auditStart {
 		return
 	}
-	x := infoCalls[len(infoCalls)-1]
+	lastCall := infoCalls[len(infoCalls)-1]
 	last, answered := c.lastAuditInfo()
-	if proof := c.proofOfExistence(span(x.Invoke, x.Complete)); proof != nil && x.errCode != errNoConsumer &&
-		x.errCode != errNoStream {
-		c.require(consumerStalled, answered && last.To > x.Invoke-semantics.WireStall, ops(proof, x),
-			"%v does not describe itself after the faults: %s.", c, cmp.Or(x.errText, x.Err))
+	reportedMissing := lastCall.errCode == errNoConsumer || lastCall.errCode == errNoStream // other rules cover that
+	if proof := c.proofOfExistence(span(lastCall.Invoke, lastCall.Complete)); proof != nil && !reportedMissing {
+		// The last request may fail, provided that one succeeded shortly before. WireStall is how long a consumer
+		// may be silent during the audit.
+		c.require(consumerStalled, answered && last.To > lastCall.Invoke-semantics.WireStall, ops(proof, lastCall),
+			"%v does not describe itself after the faults: %s.", c, cmp.Or(lastCall.errText, lastCall.Err))
 	}
-	if !answered || last.Config.Paced() {
+	if !answered || last.Config.ReplaysOriginal() {
 		return
 	}
-	quietSince := c.infos[slices.IndexFunc(c.infos, func(i consumerInfo) bool { return i.Invoke >= c.auditStart })].To
+	// Silence counts from the audit's first info or from the last delivery, whichever is later.
+	firstInAudit := slices.IndexFunc(c.infos, func(i consumerInfo) bool { return i.Invoke >= c.auditStart })
+	quietSince := c.infos[firstInAudit].To
 	if n := len(c.deliveries); n > 0 {
 		quietSince = max(quietSince, c.deliveries[n-1].sent.To)
 	}
@@ -287,6 +307,7 @@ func (c *consumer) checkProgress() {
 	awaitsAcks := last.Config.AwaitsAcks() && last.AckPending > 0
 	windowFull := last.Config.MaxAckPending > 0 && last.AckPending >= last.Config.MaxAckPending
 	onlyRedelivers := awaitsAcks && (last.Pending == 0 || windowFull)
+	// Silence proves nothing if the audit did not last until well after the redeliveries were due.
 	if silent && onlyRedelivers && last.Invoke < c.redeliveryDueBy(last.Config, quietSince)+semantics.WireStall/2 {
 		c.report.NotExamined = append(c.report.NotExamined,
 			fmt.Sprintf("Whether %s redelivers: its ack wait is longer than the audit.", c.name))
@@ -295,7 +316,7 @@ func (c *consumer) checkProgress() {
 	c.require(consumerStalled, last.Pending == 0 || !silent, ops(last.call),
 		"%v delivers nothing more, although it has %d messages pending.", c, last.Pending)
 	// A stream that started over may no longer have the unacknowledged messages.
-	overdue := silent && awaitsAcks && last.Pending == 0 && !c.stream.mayInherit
+	overdue := silent && awaitsAcks && last.Pending == 0 && !c.stream.mayContinuePrev
 	c.require(consumerStalled, !overdue, ops(last.call),
 		"%v awaits %d acks, but does not deliver their messages again.", c, last.AckPending)
 }
@@ -303,7 +324,7 @@ func (c *consumer) checkProgress() {
 // redeliveryDueBy returns the time by which every unacknowledged message that was delivered by the
 // given time is due for redelivery, including nak delays.
 func (c *consumer) redeliveryDueBy(config *consumerConfig, delivered int64) int64 {
-	_, wait := config.Waits()
+	_, wait := config.AckWaitRange()
 	due := delivered + wait
 	for _, acks := range c.acks {
 		if asked := acks[len(acks)-1].earliestRedelivery(); asked != forever {
@@ -317,8 +338,8 @@ func (c *consumer) redeliveryDueBy(config *consumerConfig, delivered int64) int6
 func (c *consumer) checkDisjointFilters(o *consumer) {
 	mine, found := c.lastAuditInfo()
 	other, foundOther := o.lastAuditInfo()
-	if found && foundOther && !c.stream.mayInherit && c.stream.configs.at(forever).Retention == semantics.WorkQueue {
-		c.require(queueShared, !mine.Config.Collides(other.Config), ops(mine.call, other.call),
+	if found && foundOther && !c.stream.mayContinuePrev && c.stream.configs.at(forever).Retention == semantics.WorkQueue {
+		c.require(queueShared, !mine.Config.FiltersOverlap(other.Config), ops(mine.call, other.call),
 			"%v shares subjects with the consumer %s [%s].", c, o.name, o.describe(forever))
 	}
 }

@@ -11,6 +11,9 @@ import (
 // This file checks that a consumer's replicas agree at the end of a run. Correct replicas need not
 // be identical: each skips gaps and non-matching subjects at its own pace, and only the leader
 // cleans up after an abandoned delivery. The comparison ignores those differences.
+//
+// Each node reports its replica as a [history.Replica] during the audit, the last phase of a run, in which the
+// clients read everything back after the faults.
 
 // A consumerReplica is a replica whose digest could be parsed.
 type consumerReplica struct {
@@ -28,11 +31,14 @@ func (c *consumer) checkReplicas() {
 		}
 	}
 	if len(replicas) == 0 || replicas[0].At < c.auditStart || c.stream.alive.To != forever {
-		return
+		return // there are no reports from the audit, or they are about a later stream of this name
 	}
+	// A consumer that was certainly deleted must have no replica left. Otherwise the replicas are compared only if the
+	// consumer must still exist, and if its replay policy is not "original": with that policy, it may still be in the
+	// middle of a delayed delivery.
 	if at := replicas[0].At; c.proofOfDeletion(since(at)) != nil {
-		c.checkPresence(true, since(at), "the monitoring of a node", nil)
-	} else if c.earliestEnd(at) > at && !c.ever((*consumerConfig).Paced) {
+		c.checkPresence(true /* present */, since(at), "the monitoring of a node", nil)
+	} else if c.earliestEnd(at) > at && !c.ever((*consumerConfig).ReplaysOriginal) {
 		slices.SortFunc(replicas, func(a, b history.Replica) int { return strings.Compare(a.Node, b.Node) })
 		c.compareReplicas(replicas)
 	}
@@ -43,6 +49,7 @@ func (c *consumer) checkReplicas() {
 func (c *consumer) compareReplicas(replicas []history.Replica) {
 	var parsed []consumerReplica
 	for _, r := range replicas {
+		// require reports a violation of the rule if the condition is false, and returns the condition.
 		if !c.require(consumerDiverged, r.Replicas == len(replicas), nil, "%v is on %d nodes, but %s counts %d replicas.", c,
 			len(replicas), r.Node, r.Replicas) {
 			return
@@ -91,6 +98,8 @@ func (c *consumer) checkAgreement(a, b consumerReplica) bool {
 // mayHaveAbandoned reports whether a delivery may have ended without an ack by the given time,
 // because it reached max_deliver or because the stream removed its message.
 func (c *consumer) mayHaveAbandoned(at int64) bool {
+	// The stream may have removed the message before the consumer was done with it. A nil entry is a sequence about
+	// which nothing is known.
 	removed := func(e *entry) bool { return e == nil || e.removed.From < min(at, c.mayBeDoneSince(e, at)) }
 	last, _ := c.lastAuditInfo()
 	consumerSeqs := map[uint64]bool{}
@@ -99,10 +108,11 @@ func (c *consumer) mayHaveAbandoned(at int64) bool {
 	}
 	mayHaveUnseenDeliveries := last.Delivered.ConsumerSeq > uint64(len(consumerSeqs)) ||
 		!c.tracksDeliveries(span(c.creations[0].Invoke, at))
-	if c.stream.mayInherit || mayHaveUnseenDeliveries && slices.ContainsFunc(c.stream.entries, removed) {
+	// mayContinuePrev means that the stream may have messages and consumers from before a restore or a possible deletion.
+	if c.stream.mayContinuePrev || mayHaveUnseenDeliveries && slices.ContainsFunc(c.stream.entries, removed) {
 		return true // a delivery that no client received may have been of a removed message
 	}
-	return c.ever((*consumerConfig).GivesUp) ||
+	return c.ever((*consumerConfig).HasMaxDeliver) ||
 		slices.ContainsFunc(c.deliveries, func(d *delivery) bool { return removed(c.stream.entry(d.seq)) })
 }
 

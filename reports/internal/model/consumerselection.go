@@ -13,8 +13,16 @@ import (
 // The start position is often uncertain. For example, with the deliver policy "new", a message
 // published while the consumer is being created may fall on either side. The consumer may deliver
 // such a message (maySelect), but does not have to (mustDeliver).
+//
+// The model checks a recorded test run from the outside, so it knows times only as spans: an entry (one stream
+// sequence) was stored somewhere within e.stored, and removed somewhere within e.removed. A check must never blame
+// a correct server, so every doubt counts in the server's favour. Doubt is greatest in an unstable period: the time
+// around a fault or an election, in which a deposed leader may respond. The run ends with the audit, in which the
+// clients read everything back after the faults.
+//
+// Times are in nanoseconds. As a result, 0 means "possibly from the start" and forever means "never".
 
-// A creation is a call that may have created a consumer, and so determined its start position.
+// A creation is a recorded request that may have created a consumer, and so determined its start position.
 type creation struct {
 	*call
 	config *consumerConfig
@@ -36,52 +44,62 @@ func (s *creation) lastKey(e *entry) string {
 // findLastSequences fills in certainLast and possibleLast for each creation. It must run after all
 // removals have been recorded.
 func (c *consumer) findLastSequences() {
-	for _, s := range c.creations {
-		s.certainLast = map[string]uint64{}
-		s.possibleLast = map[string]uint64{}
-		during := c.withReplicaLag(s.window())
+	for _, created := range c.creations {
+		created.certainLast = map[string]uint64{}
+		created.possibleLast = map[string]uint64{}
+		during := c.withReplicaLag(created.window())
 		for _, e := range c.stream.entries {
-			if e.Subject != "" && s.config.Selects(e.Subject) && e.mustBePresent(during) {
-				s.certainLast[s.lastKey(e)] = e.seq
+			subjectKnown := e.Subject != ""
+			if subjectKnown && created.config.Selects(e.Subject) && e.mustBePresent(during) {
+				created.certainLast[created.lastKey(e)] = e.seq
 			}
-			if s.config.MaySelect(e.Subject) && e.mayBePresent(during) {
-				s.possibleLast[s.lastKey(e)] = e.seq
+			if created.config.MaySelect(e.Subject) && e.mayBePresent(during) {
+				created.possibleLast[created.lastKey(e)] = e.seq
 			}
 		}
 	}
 }
 
-// startIncludes reports whether e is at or after the start position that creation s chose,
+// startIncludes reports whether e is at or after the start position that the creation chose,
 // considering events up to until. It ignores whether e matches the filters.
-func (c *consumer) startIncludes(s *creation, e *entry, until int64) certainty {
-	switch s.config.DeliverPolicy {
+func (c *consumer) startIncludes(created *creation, e *entry, until int64) certainty {
+	switch created.config.DeliverPolicy {
 	case semantics.DeliverAll, "":
 		return yes
 	case semantics.DeliverBySequence:
-		return certaintyOf(e.seq >= s.config.StartSeq)
+		return certaintyOf(e.seq >= created.config.StartSeq)
 	}
-	lifetime := span(s.Invoke, until)
-	during := c.withReplicaLag(s.window())
+	lifetime := span(created.Invoke, until)
+	during := c.withReplicaLag(created.window())
+	// Stable also requires that the consumer was given only one configuration.
 	stable := !c.unstable(span(during.From, until)) && len(c.configs) == 1
-	switch policy := s.config.DeliverPolicy; {
-	case !c.keepsState(lifetime), policy == semantics.DeliverByTime && c.wrongClocks.From < until:
-		return maybe
-	case e.stored.From > s.effectBy && policy != semantics.DeliverByTime:
-		return yes
+	policy := created.config.DeliverPolicy
+	startsAtLast := policy == semantics.DeliverLast || policy == semantics.DeliverLastPerSubject
+	switch {
+	case !c.keepsState(lifetime):
+		return maybe // the consumer may have lost its state, and chosen its start again
+	case policy == semantics.DeliverByTime && c.clockFaultSpan.From < until:
+		return maybe // a clock fault may have falsified the timestamps
+	case e.stored.From > created.effectDeadline && policy != semantics.DeliverByTime:
+		return yes // the message was stored after the latest time at which the creation can have taken effect
 	case policy == semantics.DeliverByTime:
-		after := e.timestamp >= s.config.StartTime.UnixNano()
+		// A message before the start time is certainly excluded only if it is older than the consumer.
+		// The timestamp is 0 if no client saw it.
+		after := e.timestamp >= created.config.StartTime.UnixNano()
 		if after || e.timestamp != 0 && stable && e.stored.Before(during) {
 			return certaintyOf(after)
 		}
-	case !stable || !e.stored.Before(during) || s.certainLast == nil:
+	case !stable || !e.stored.Before(during) || created.certainLast == nil:
 		// The stream's contents at the time of the creation are not known well enough.
-	case policy != semantics.DeliverLast && policy != semantics.DeliverLastPerSubject, e.seq < s.certainLast[s.lastKey(e)]:
-		return no
-	case policy == semantics.DeliverLast && s.config.Selects("") && c.stream.mayHaveSuccessor(e, during.To):
+	case !startsAtLast:
+		return no // the policy is "new", and the message is older than the consumer
+	case e.seq < created.certainLast[created.lastKey(e)]:
+		return no // a newer message had certainly superseded it
+	case policy == semantics.DeliverLast && created.config.Selects("") && c.stream.mayHaveSuccessor(e, during.To):
 		// Without a filter, the consumer starts at the stream's last sequence even if that message is
 		// gone, so it may skip the last message that is present.
-	case e.seq >= max(s.possibleLast[s.lastKey(e)], s.possibleLast[""]):
-		return yes
+	case e.seq >= max(created.possibleLast[created.lastKey(e)], created.possibleLast[""]):
+		return yes // no newer message can have superseded it
 	}
 	return maybe
 }
@@ -109,17 +127,18 @@ func (c *consumer) maySkipSince(e *entry, until int64) int64 {
 	t := int64(forever)
 	startUncertain := slices.ContainsFunc(c.creations,
 		func(s *creation) bool { return c.startIncludes(s, e, until) != yes })
+	// An ambiguous consumer may belong to an earlier or later stream of the same name, so it need not deliver e.
 	if c.ambiguous || startUncertain && !c.hasDelivered(e, until) {
 		return 0
 	}
 	for _, v := range c.configs {
-		if v.replacedBy >= e.stored.From && !v.value.Selects(e.Subject) {
+		if v.replacedByTime >= e.stored.From && !v.value.Selects(e.Subject) {
 			t = min(t, v.applied.From)
 		}
 	}
-	for _, x := range c.calls[apiReset] {
-		if to, _ := decodeRequest[struct{ Seq uint64 }](x); to.Seq > e.seq {
-			t = min(t, x.From)
+	for _, reset := range c.calls[apiReset] {
+		if to, _ := decodeRequest[struct{ Seq uint64 }](reset); to.Seq > e.seq {
+			t = min(t, reset.From)
 		}
 	}
 	return t
@@ -153,6 +172,7 @@ func (c *consumer) mayBeDoneSince(e *entry, until int64) int64 {
 			t = min(t, a.From)
 		}
 	}
+	// With ack_all, the first ack at or beyond e settles e too.
 	if i := slices.IndexFunc(c.advancingAcks, func(a ack) bool { return a.seq >= e.seq }); cumulative && i >= 0 {
 		t = min(t, c.advancingAcks[i].From)
 	}
@@ -165,13 +185,13 @@ func (c *consumer) mayBeDoneSince(e *entry, until int64) int64 {
 // The lower bound comes from the acks. There is an upper bound only once the audit has found the
 // consumers idle, and only if the history shows all of the stream's consumers.
 func (s *stream) noteRetentionRemovals() {
-	i := slices.IndexFunc(s.configs, func(v version[streamConfig]) bool { return v.value.Consumes() })
+	i := slices.IndexFunc(s.configs, func(v version[streamConfig]) bool { return v.value.RemovesOnAck() })
 	if i < 0 {
 		return
 	}
 	queue := s.configs[i].value.Retention == semantics.WorkQueue
 	hidden := s.hasHiddenConsumers()
-	alwaysConsumes := s.configs.always(wholeRun, (*streamConfig).Consumes)
+	alwaysRemovesOnAck := s.configs.always(wholeRun, (*streamConfig).RemovesOnAck)
 	copied := len(s.copyLinks()) > 0
 	for _, e := range s.entries {
 		when := since(e.stored.From)
@@ -181,17 +201,20 @@ func (s *stream) noteRetentionRemovals() {
 		case !queue:
 			when.From = max(when.From, s.configs[i].applied.From, s.interestUntil(e))
 		}
-		if alwaysConsumes && !hidden && !copied && e.stored.To < s.auditStart && when.From != forever {
-			when.To = later(max(when.From, s.drainedAt(e, queue)), semantics.WireRemoval)
+		onlyKnownConsumers := !hidden && !copied
+		if alwaysRemovesOnAck && onlyKnownConsumers && e.stored.To < s.auditStart && when.From != forever {
+			// The stream gets a grace period, WireRemoval, from when the audit saw that no consumer needs e.
+			when.To = saturatingAdd(max(when.From, s.drainedAt(e, queue)), semantics.WireRemoval)
 		}
 		e.noteRemoval(when, "the acks of its consumers")
 	}
 }
 
 // hasHiddenConsumers reports whether the stream may have consumers that the history does not
-// explain. The internal consumers of mirrors and sources are handled by [stream.noteCopyRemovals].
+// explain, because it may continue an earlier stream of the same name, or be confused with one. The internal
+// consumers of mirrors and sources are handled by [stream.noteCopyRemovals].
 func (s *stream) hasHiddenConsumers() bool {
-	return s.mayInherit || slices.ContainsFunc(s.consumers, func(c *consumer) bool { return c.ambiguous })
+	return s.mayContinuePrev || slices.ContainsFunc(s.consumers, func(c *consumer) bool { return c.ambiguous })
 }
 
 // earliestQueueRemoval returns the earliest time at which some consumer may have let a work queue
@@ -209,6 +232,7 @@ func (s *stream) earliestQueueRemoval(e *entry) int64 {
 // interestUntil returns the time until which some consumer certainly had interest in e, or 0.
 func (s *stream) interestUntil(e *entry) (t int64) {
 	for _, c := range s.consumers {
+		// Only a consumer that every replica knew of before e was stored certainly keeps e in the stream.
 		if x := c.proofOfExistence(span(e.stored.From, e.stored.From)); x != nil && c.knownBy(x) < e.stored.From {
 			t = max(t, min(c.allowsRemovalSince(e), c.earliestEnd(x.From)))
 		}
@@ -228,13 +252,14 @@ func (c *consumer) knownBy(x *call) int64 {
 // message that has reached max_deliver stays in the stream, but a purge or a reset makes the
 // consumer forget that.
 func (c *consumer) allowsRemovalSince(e *entry) int64 {
+	// Before nats-server 2.11, or after a loss of its state, a consumer is not trusted to remember it either.
 	keepsExhausted := c.hasConsistentState() && len(c.stateLosses) == 0 &&
 		!slices.ContainsFunc(c.stream.calls, func(x *call) bool { return x.api == apiPurge }) &&
 		c.always(func(x *consumerConfig) bool { return x.AckPolicy == semantics.AckExplicit })
 	if last, _ := c.lastAuditInfo(); !keepsExhausted && c.mayHaveExhausted(e, last) {
 		return 0
 	}
-	return c.mayBeDoneSince(e, forever-1)
+	return c.mayBeDoneSince(e, forever-1) // considers the whole run
 }
 
 // mayHaveExhausted reports whether e may have reached max_deliver by the time of info, which may be
@@ -243,7 +268,7 @@ func (c *consumer) allowsRemovalSince(e *entry) int64 {
 // Each consumer sequence that no client received may have been a delivery of e. With ack_all,
 // giving up on a later message also moves the consumer past e.
 func (c *consumer) mayHaveExhausted(e *entry, info consumerInfo) bool {
-	limited := c.ever((*consumerConfig).GivesUp)
+	limited := c.ever((*consumerConfig).HasMaxDeliver)
 	if !limited || info.call == nil || !c.tracksDeliveries(span(0, info.To)) {
 		return limited
 	}
@@ -257,14 +282,15 @@ func (c *consumer) mayHaveExhausted(e *entry, info consumerInfo) bool {
 			maxDeliveries = max(maxDeliveries, len(c.deliveriesBySeq[d.seq]))
 		}
 	}
-	maxDeliveries += int(info.Delivered.ConsumerSeq) - len(seen)
-	return c.ever(func(x *consumerConfig) bool { return x.GivesUp() && maxDeliveries >= x.MaxDeliver })
+	maxDeliveries += int(info.Delivered.ConsumerSeq) - len(seen) // the deliveries that no client received
+	return c.ever(func(x *consumerConfig) bool { return x.HasMaxDeliver() && maxDeliveries >= x.MaxDeliver })
 }
 
 // drainedAt returns the time at which the audit had seen that no consumer still needs e, or forever
 // if it did not see that.
 func (s *stream) drainedAt(e *entry, queue bool) int64 {
-	t, taken := s.auditStart, false
+	t := s.auditStart
+	taken := false // some consumer selects e; without one, a work queue keeps it
 	for _, c := range s.consumers {
 		if c.proofOfDeletion(since(s.auditStart)) != nil ||
 			!c.ever(func(x *consumerConfig) bool { return x.MaySelect(e.Subject) }) {
@@ -274,7 +300,7 @@ func (s *stream) drainedAt(e *entry, queue bool) int64 {
 		if !ok || !last.idle() || !c.mustDeliver(e, last.answeredAt) {
 			return forever
 		}
-		if c.ever((*consumerConfig).GivesUp) && c.confirmedAck(e.seq, last.Span) == nil {
+		if c.ever((*consumerConfig).HasMaxDeliver) && c.confirmedAck(e.seq, last.Span) == nil {
 			return forever // a message that has reached max_deliver stays in the stream
 		}
 		t = max(t, last.answeredAt)

@@ -11,6 +11,10 @@ import (
 // This file checks that stored messages are the messages that clients published. It relies on
 // payloads being unique within a run, apart from retries, so that a payload identifies its publish
 // even if the ack was lost.
+//
+// The model has an entry for each stream sequence. Acks link most entries to their publishes, and the payloads that
+// clients read back (observations) link the rest. A publish is placed once it is linked to an entry. The checks
+// report a violation by calling require with a false condition.
 
 // serverMayRewrite reports whether the server may change or drop the header before it stores a
 // message.
@@ -43,10 +47,12 @@ func (s *stream) compareWithPublish(e *entry, x observation) {
 		same = same && (x.noHeaders || serverMayRewrite(name) || slices.Equal(values, x.Header[name]))
 	}
 	s.require(contentChanged, same, evidence, "%v changed the payload or the headers of sequence %d.", s, e.seq)
+	publishedSubject := e.publish.Key
+	// StoredSubject applies the subject transform. It returns "" if the result is unknown, which is then accepted.
 	s.require(contentChanged, x.Subject == "" || s.configs.ever(e.publish.window(), func(c *streamConfig) bool {
-		return c.Stores(e.publish.Key) == x.Subject || c.Stores(e.publish.Key) == ""
+		return c.StoredSubject(publishedSubject) == x.Subject || c.StoredSubject(publishedSubject) == ""
 	}), evidence, "%v has sequence %d under the subject %s. Its configuration gives a publish to %s another one.", s,
-		e.seq, x.Subject, e.publish.Key)
+		e.seq, x.Subject, publishedSubject)
 }
 
 // compareWithObservations checks that x agrees with the previous observation of the same entry.
@@ -59,11 +65,13 @@ func (s *stream) compareWithObservations(e *entry, x observation) {
 	sameSubject := x.Subject == prev.Subject || x.Subject == "" || prev.Subject == ""
 	samePayload := x.noPayload || prev.noPayload || x.Data == prev.Data && x.Padding == prev.Padding
 	same := sameSubject && samePayload
-	comparedWithPublish := e.publish != nil && !e.publish.special // which has already reported any difference
+	// compareWithPublish has already reported any difference, except for special publishes such as counter increments.
+	comparedWithPublish := e.publish != nil && !e.publish.skipsPublishRules
 	if s.require(sequenceReused, same || comparedWithPublish, evidence,
 		"%v gave two different messages for sequence %d.", s, e.seq) {
 		sameTimestamp := x.timestamp == 0 || e.timestamp == 0 || x.timestamp == e.timestamp
-		s.require(contentChanged, sameTimestamp || s.mayInherit, evidence,
+		// Timestamps are not compared if the stream may have messages from before a deletion, restore or data loss.
+		s.require(contentChanged, sameTimestamp || s.mayContinuePrev, evidence,
 			"%v gave two different timestamps for sequence %d.", s, e.seq)
 	}
 }
@@ -92,20 +100,23 @@ func (s *stream) matchPublishesByPayload() {
 			continue
 		}
 		sent := s.publishesByPayload[e.observations[i].Data]
+		// Look for a publish of this payload that has an unknown outcome, is not placed yet, and was sent in time.
 		k := slices.IndexFunc(sent, func(c *call) bool {
-			undecided := streamCalls[c.Op] != nil && streamCalls[c.Op].effect == maybe && placed[c.Op] == nil
-			if !undecided || c.Invoke > e.stored.To {
+			undecided := streamCalls[c.Op] != nil && streamCalls[c.Op].tookEffect == maybe && placed[c.Op] == nil
+			sentAt, storedBy := c.Invoke, e.stored.To
+			if !undecided || sentAt > storedBy {
 				return false
 			}
 			// A server-generated message may have the same payload under another subject.
-			return !s.mayGenerate() || cmp.Or(s.storedSubject(c), e.Subject) == e.Subject
+			return !s.mayHaveUnpublished() || cmp.Or(s.storedSubject(c), e.Subject) == e.Subject
 		})
 		if k < 0 {
 			s.checkUnexplainedMessage(e, e.observations[i], placed)
 			continue
 		}
-		e.publish, placed[sent[k].Op] = streamCalls[sent[k].Op], e
-		if !e.publish.special && len(sent) == 1 {
+		e.publish = streamCalls[sent[k].Op]
+		placed[sent[k].Op] = e
+		if !e.publish.skipsPublishRules && len(sent) == 1 {
 			s.compareWithPublish(e, e.observations[i])
 		}
 	}
@@ -116,11 +127,13 @@ func (s *stream) matchPublishesByPayload() {
 func (s *stream) mayBeGenerated(x observation) bool {
 	republished := x.Get("Nats-Stream") != "" && x.Get("Nats-Stream") != s.name
 	sourced := x.noHeaders || x.Get("Nats-Stream-Source") != ""
-	return s.mayInherit || republished || x.Get(schedulerHeader) != "" ||
-		slices.ContainsFunc(s.publishesByPayload[x.Data], func(c *call) bool { return c.special }) ||
-		s.configs.ever(wholeRun, func(c *streamConfig) bool {
-			return c.Mirror != nil || c.AllowCounter || len(c.Sources) > 0 && sourced
-		})
+	isSpecial := func(c *call) bool { return c.skipsPublishRules }
+	generates := func(c *streamConfig) bool {
+		return c.Mirror != nil || c.AllowCounter || len(c.Sources) > 0 && sourced
+	}
+	scheduled := x.Get(schedulerHeader) != ""
+	return s.mayContinuePrev || republished || scheduled ||
+		slices.ContainsFunc(s.publishesByPayload[x.Data], isSpecial) || s.configs.ever(wholeRun, generates)
 }
 
 // checkUnexplainedMessage reports the violation for a stored message that matches no ack and no
@@ -143,9 +156,9 @@ func (s *stream) checkUnexplainedMessage(e *entry, x observation, placed map[*hi
 	}
 	c := sent[len(sent)-1]
 	switch evidence := []*history.Op{c.Op, x.op}; {
-	case c.effect == no:
+	case c.tookEffect == no: // the publish is known to have failed
 		s.require(refusedStored, false, evidence, "%v has a message at sequence %d that it had refused.", s, e.seq)
-	case c.effectBy < s.alive.From:
+	case c.effectDeadline < s.alive.From: // the publish was over before this incarnation of the stream began
 		s.require(notRemoved, false, evidence, "%v has a message at sequence %d from before its creation.", s, e.seq)
 	default:
 		s.require(neverSent, false, evidence, "%v has a message at sequence %d that no client sent to it.", s, e.seq)
@@ -167,11 +180,11 @@ func (s *stream) maxPurgeSeq() (seq uint64) {
 // checkSequenceGaps checks that there are enough unplaced publishes to account for the entries that
 // no client acked or observed.
 func (s *stream) checkSequenceGaps(unexplained []*entry) {
-	if s.mayGenerate() {
+	if s.mayHaveUnpublished() {
 		return
 	}
-	available := len(s.unplaced)
-	skipped := s.maxPurgeSeq()
+	available := len(s.unplacedPublishes)
+	skipped := s.maxPurgeSeq()    // a purge or first_seq may have skipped the sequences below this
 	for _, v := range s.configs { // any of the create requests may have taken effect
 		skipped = max(skipped, v.value.FirstSeq)
 	}
@@ -180,9 +193,9 @@ func (s *stream) checkSequenceGaps(unexplained []*entry) {
 			continue
 		}
 		available--
-		if !s.require(sequenceGap, available >= 0 && slices.ContainsFunc(s.unplaced, func(c *call) bool {
-			return c.Invoke <= e.stored.To
-		}), nil, "%v used up sequence %d, and no publish can have got it.", s, e.seq) {
+		sentInTime := func(c *call) bool { return c.Invoke <= e.stored.To }
+		explained := available >= 0 && slices.ContainsFunc(s.unplacedPublishes, sentInTime)
+		if !s.require(sequenceGap, explained, nil, "%v used up sequence %d, and no publish can have got it.", s, e.seq) {
 			return
 		}
 	}

@@ -16,6 +16,8 @@ import (
 // The list of known bugs matches on this text, to tell a known bug from a new one. So the wording
 // is an interface, and an event should appear only where it may have played a part. Otherwise a
 // known bug could hide a new bug that has the same symptom.
+//
+// A call is one recorded request or publish, and an entry is what the model knows about one stream sequence.
 
 // A pastEvent is something that happened to a stream or a consumer and may explain a violation.
 type pastEvent struct {
@@ -27,9 +29,11 @@ type pastEvent struct {
 // max_msgs; after edit of max_msgs, purge with keep, restart".
 func (s *stream) describe(at int64) string {
 	firstWrite := s.firstWriteTime()
-	events := slices.Concat(s.configEvents(firstWrite), s.requestEvents(firstWrite, nil))
+	events := slices.Concat(s.configEvents(firstWrite), s.requestEvents(firstWrite, nil /* any entry */))
+	// lastOutage returns -1 if no node lost that kind of state within the span, and withPastEvents then omits the
+	// event.
 	events = append(events, pastEvent{s.lastOutage(span(firstWrite, at), losesMemory), "restart"})
-	for _, e := range s.mayReappear(at) {
+	for _, e := range s.reappearableEntries(at) {
 		if e.limitReached {
 			events = append(events, pastEvent{e.evictableSince, "room under a limit"})
 		}
@@ -41,7 +45,7 @@ func (s *stream) describe(at int64) string {
 // filter_subject; after edit of filter, fault".
 func (c *consumer) describe(at int64) string {
 	var events []pastEvent
-	for i, v := range c.configs[1:] {
+	for i, v := range c.configs[1:] { // c.configs[i] is the version before v
 		if was := c.configs[i].value; !slices.Equal(was.Subjects(), v.value.Subjects()) {
 			events = append(events, pastEvent{v.applied.From, "edit of filter"})
 		} else if was.Replicas != v.value.Replicas {
@@ -80,7 +84,9 @@ func withPastEvents(options string, events []pastEvent, at int64) string {
 
 // firstWriteTime returns the earliest time at which the stream may have had a message, or forever.
 func (s *stream) firstWriteTime() int64 {
-	if s.mayInherit || s.configs.ever(wholeRun, (*streamConfig).Copies) {
+	// A stream has messages without any publish if it may have kept them across a deletion, restore or data loss, or
+	// if it copies them as a mirror or from sources.
+	if s.mayContinuePrev || s.configs.ever(wholeRun, (*streamConfig).HasMirrorOrSources) {
 		return s.alive.From
 	}
 	for _, c := range s.allCalls() {
@@ -106,7 +112,7 @@ func (s *stream) configEvents(from int64) (events []pastEvent) {
 		names := slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(after))
 		slices.Sort(names)
 		for _, name := range names {
-			if before[name] != after[name] && v.setBy.effectBy >= from {
+			if before[name] != after[name] && v.setBy.effectDeadline >= from {
 				events = append(events, pastEvent{v.applied.From, "edit of " + name})
 			}
 		}
@@ -121,12 +127,12 @@ func (s *stream) requestEvents(from int64, touched *entry) (events []pastEvent) 
 	for _, c := range s.allCalls() {
 		what := ""
 		switch {
-		case touched != nil && !s.mayAffect(c, touched):
-		case c.api == apiMsgDelete && c.effect != yes:
+		case touched != nil && !s.mayAffect(c, touched): // irrelevant to that entry
+		case c.api == apiMsgDelete && c.tookEffect != yes: // the deletion failed or timed out
 			if e := s.deletionTarget(c); e != nil && (c.Invoke < e.stored.From || strings.HasSuffix(c.errText, "EOF")) {
 				what = "deletion ahead" // the sequence had not been stored yet
 			}
-		case c.effect == no:
+		case c.tookEffect == no: // the request certainly changed nothing
 		case c.api == apiRestore:
 			what = "restore"
 		case c.api == apiPeerRemove:
@@ -140,7 +146,7 @@ func (s *stream) requestEvents(from int64, touched *entry) (events []pastEvent) 
 				what = "purge"
 			}
 		case c.api == apiConsumerCreate, c.api == apiConsumerDelete:
-			if c.effectBy >= from && s.configs.ever(since(c.Invoke), (*streamConfig).Consumes) {
+			if c.effectDeadline >= from && s.configs.ever(since(c.Invoke), (*streamConfig).RemovesOnAck) {
 				what = "change of consumers"
 			}
 		case strings.EqualFold(c.Wire.Get(headerTTL), "never") &&
@@ -164,9 +170,9 @@ func (s *stream) mayAffect(c *call, e *entry) bool {
 		return s.deletionTarget(c) == e
 	case apiPurge:
 		r, _ := decodeRequest[purgeRequest](c)
-		return e.stored.From <= c.effectBy && e.mayMatch(r.Filter)
+		return e.stored.From <= c.effectDeadline && e.mayMatch(r.Filter)
 	}
-	return e.stored.From <= c.effectBy
+	return e.stored.From <= c.effectDeadline
 }
 
 // describeEntry returns the suffix of a violation about a lost message, which lists the events that
@@ -177,6 +183,7 @@ func (s *stream) describeEntry(e *entry, at int64) string {
 	if e.publish != nil && e.publish.Wire.Get("Nats-Batch-Id") != "" {
 		events = append(events, pastEvent{e.stored.From, "batch"})
 	}
+	// A power failure matters only until the message must have been synced to disk.
 	unsynced := span(e.stored.From, min(at, s.unstablePeriods.FirstGap(e.stored.To, s.maxSyncDelay()).To))
 	events = append(events, pastEvent{s.lastOutage(unsynced, losesUnsynced), "power failure"},
 		pastEvent{s.lastOutage(span(e.stored.From, at), losesMemory), "restart"})
@@ -186,24 +193,34 @@ func (s *stream) describeEntry(e *entry, at int64) string {
 	return ""
 }
 
-// forgottenEvictionHint is appended to a violation about an entry in [stream.mayReappear].
+// forgottenEvictionHint is appended to a violation about an entry in [stream.reappearableEntries].
 const forgottenEvictionHint = " A limit had removed it before a restart, and has room for it again."
 
-// mayReappear returns the entries that a limit may have evicted before a restart, and that fit
+// reappearableEntries returns the entries that a limit may have evicted before a restart, and that fit
 // within the limits again at the given time. A file store forgets such evictions unless it stops
 // cleanly. Their return is still a violation; this list only classifies it.
-func (s *stream) mayReappear(at int64) (entries []*entry) {
+func (s *stream) reappearableEntries(at int64) (entries []*entry) {
 	restarted := s.lastOutage(span(0, at), losesMemory)
-	now := span(min(at, forever-1), min(at, forever-1))
+	moment := min(at, forever-1) // nothing is certainly present at forever itself
+	now := span(moment, moment)
+	// The usage of the newer messages that are certainly present.
 	var msgs, bytes int64
 	subjects := map[string]int64{}
 	for _, e := range slices.Backward(s.entries) {
 		if e.mustBePresent(now) && (e.evictableSince == 0 || e.evictableSince > at) {
 			msgs, bytes = msgs+1, bytes+e.size.Least
 			subjects[e.Subject]++
-		} else if e.evictableSince != 0 && e.evictableSince <= restarted && msgs < s.highestLimit(semantics.MaxMsgs, now) &&
+			continue
+		}
+		// evictableSince is when a limit may first have evicted the message, or 0 if none can have.
+		evictedBeforeRestart := e.evictableSince != 0 && e.evictableSince <= restarted
+		if !evictedBeforeRestart {
+			continue
+		}
+		fits := msgs < s.highestLimit(semantics.MaxMsgs, now) &&
 			bytes+e.size.Least <= s.highestLimit(semantics.MaxBytes, now) &&
-			subjects[e.Subject] < s.highestLimit(semantics.MaxPerSubject, now) {
+			subjects[e.Subject] < s.highestLimit(semantics.MaxPerSubject, now)
+		if fits {
 			entries = append(entries, e)
 		}
 	}
@@ -213,7 +230,7 @@ func (s *stream) mayReappear(at int64) (entries []*entry) {
 // reappearanceHint returns [forgottenEvictionHint] if that may explain why e is present at the
 // given time, and "" otherwise.
 func (s *stream) reappearanceHint(e *entry, at int64) string {
-	if e.evictableSince != 0 && slices.Contains(s.mayReappear(at), e) {
+	if e.evictableSince != 0 && slices.Contains(s.reappearableEntries(at), e) {
 		return forgottenEvictionHint
 	}
 	return ""

@@ -11,7 +11,7 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// This file checks mirrors and sources (ADR-59, ADR-60). A "copy" is a stream that mirrors or
+// This file checks mirrors and sources (NATS ADR-59 and ADR-60). A "copy" is a stream that mirrors or
 // sources another stream, and the "origin" is the stream that it reads from.
 //
 // Each message of a copy is traced back to its origin: in a mirror by its sequence, and in a
@@ -21,6 +21,11 @@ import (
 // Replication is asynchronous, so a gap is a violation only if the origin certainly still had the
 // message. For example, if the copy goes from origin sequence 4 to 6, that is wrong only if nothing
 // can have removed 5 from the origin before the copy stored 6.
+//
+// A stream value is one incarnation: the lifetime of a stream between deletions or permitted data losses. An entry is
+// what the model knows about one of its sequences, including the spans within which the message was stored and
+// removed. Its Subject is empty if no client saw the message. The audit is the last phase of a run, in which the
+// clients read everything back after the faults.
 
 var (
 	copySkipped = &Rule{"copy-skipped",
@@ -51,7 +56,8 @@ func (s *stream) links() (links []*link) {
 		for _, src := range c.Origins() {
 			i := slices.IndexFunc(links, func(l *link) bool { return l.ID() == src.ID() })
 			if i < 0 {
-				links = append(links, &link{src, s, src.StartSeq, s.incarnations(s.account, src.Name, wholeRun)})
+				links = append(links, &link{source: src, copy: s, minStartSeq: src.StartSeq,
+					origins: s.incarnations(s.account, src.Name, wholeRun)})
 				continue
 			}
 			l := links[i]
@@ -76,7 +82,7 @@ func (s *stream) copyLinks() (links []*link) {
 // copy's internal consumer acks the messages that it selects. In a copy, a message expires by the
 // TTL that it had in the origin.
 func (s *stream) noteCopyRemovals() {
-	consumed := s.configs.ever(wholeRun, (*streamConfig).Consumes)
+	consumed := s.configs.ever(wholeRun, (*streamConfig).RemovesOnAck)
 	copiers := s.copyLinks()
 	expiring := s.mayCopyHeader(headerTTL)
 	for _, e := range s.entries {
@@ -94,10 +100,10 @@ func (s *stream) noteCopyRemovals() {
 func (s *stream) mayCopyHeader(header string) bool {
 	return slices.ContainsFunc(s.links(), func(l *link) bool {
 		return slices.ContainsFunc(l.origins, func(origin *stream) bool {
-			allows := func(c *streamConfig) bool { return c.AllowRollup || c.AllowTTL || c.Copies() }
-			sent := func(c *call) bool { return c.effect != no && c.Wire.Get(header) != "" }
+			allows := func(c *streamConfig) bool { return c.AllowRollup || c.AllowTTL || c.HasMirrorOrSources() }
+			sent := func(c *call) bool { return c.tookEffect != no && c.Wire.Get(header) != "" }
 			return origin.configs.ever(wholeRun, allows) &&
-				(origin.mayGenerate() || slices.ContainsFunc(origin.allCalls(), sent))
+				(origin.mayHaveUnpublished() || slices.ContainsFunc(origin.allCalls(), sent))
 		})
 	})
 }
@@ -111,12 +117,15 @@ func (s *stream) mayRemoveOldest() bool {
 // mayRemoveInterior reports whether anything other than the retention policy may have removed
 // messages from the middle of the stream.
 func (s *stream) mayRemoveInterior() bool {
+	limitsSubjects := func(c *streamConfig) bool { return c.MaxPerSubject > 0 }
+	mayRemove := func(c *call) bool {
+		if c.tookEffect == no {
+			return false
+		}
+		return c.api == apiPurge || c.api == apiMsgDelete || c.Wire.Get(headerRollup) != "" || c.Wire.Get(headerTTL) != ""
+	}
 	return s.mayCopyHeader(headerRollup) || s.mayCopyHeader(headerTTL) ||
-		s.configs.ever(wholeRun, func(c *streamConfig) bool { return c.MaxPerSubject > 0 }) ||
-		slices.ContainsFunc(s.allCalls(), func(c *call) bool {
-			return c.effect != no &&
-				(c.api == apiPurge || c.api == apiMsgDelete || c.Wire.Get(headerRollup)+c.Wire.Get(headerTTL) != "")
-		})
+		s.configs.ever(wholeRun, limitsSubjects) || slices.ContainsFunc(s.allCalls(), mayRemove)
 }
 
 // mayRejectInternal reports whether the stream may reject a message that comes from the server
@@ -130,6 +139,7 @@ func (s *stream) rejectsWhenFull() bool {
 }
 
 func (s *stream) rejectsWhenNotFull() bool {
+	// Quotas are account or server limits.
 	return s.Quotas || s.configs.ever(wholeRun, func(c *streamConfig) bool { return c.MaxMsgSize > 0 || c.Sealed })
 }
 
@@ -183,7 +193,8 @@ func (s *stream) checkCopies() {
 	for _, l := range s.links() {
 		switch {
 		case s.configs.ever(wholeRun, func(c *streamConfig) bool { return c.AllowCounter }): // see checkSourcedCounters
-		case s.mayInherit || slices.ContainsFunc(l.origins, func(o *stream) bool { return o.mayInherit }):
+		// After a restore or a possible deletion, a stream may have messages that the recorded calls do not explain.
+		case s.mayContinuePrev || slices.ContainsFunc(l.origins, func(o *stream) bool { return o.mayContinuePrev }):
 			s.report.NotExamined = append(s.report.NotExamined,
 				fmt.Sprintf("What %s copied from %s: one of them may have begun again.", s.name, l.Name))
 		case s.configs.always(wholeRun, func(c *streamConfig) bool { return c.Mirror != nil }):
@@ -205,19 +216,20 @@ type position struct {
 // position. It returns the zero value if it cannot tell which incarnation of the origin had the
 // message.
 func (l *link) traceToOrigin(e *entry, seq uint64) position {
-	var unknown []*stream
+	var unknown []*stream // the incarnations whose message at seq no client saw
 	for _, origin := range l.origins {
 		switch o := origin.entry(seq); {
 		case o == nil || o.Subject == "":
 			unknown = append(unknown, origin)
 		case o.Data == e.Data || e.Data == "" || o.Data == "": // a client may have seen only the headers
 			if len(l.origins) > 1 && (e.Data == "" || o.Data == "") {
-				return position{}
+				return position{} // without payloads, any incarnation may match
 			}
 			subject, selected := l.Selects(o.Subject)
 			transforms := l.copy.configs.ever(wholeRun, func(c *streamConfig) bool { return c.Transform != nil })
 			// Some servers lower a start sequence that lies beyond the end of the origin.
 			started := seq >= l.minStartSeq || len(l.origins) > 1
+			// require reports a violation of the rule if the condition is false.
 			l.copy.require(copyDiffers, selected && started && (subject == e.Subject || transforms), evidenceFor(e),
 				"%v has sequence %d of %s under %s, against its filter, start or transform.", l.copy, seq, l.Name, e.Subject)
 			return position{origin, seq}
@@ -255,10 +267,10 @@ func evidenceFor(e *entry) []*history.Op {
 func (l *link) mustCopy(origin *stream, o *entry, t int64) bool {
 	_, selected := l.Selects(o.Subject)
 	if !selected || o.Subject == "" || o.seq < l.StartSeq {
-		return false
+		return false // the filter or the start may exclude it
 	}
 	if o.stored.To >= origin.auditStart || l.mayDeduplicate(origin, o) {
-		return false
+		return false // it may have come too late, or may count as a duplicate
 	}
 	return o.removed.From > t || l.isOnlyRemover(origin)
 }
@@ -267,17 +279,31 @@ func (l *link) mustCopy(origin *stream, o *entry, t int64) bool {
 // also arrive from another publish or through another link.
 func (l *link) mayDeduplicate(origin *stream, o *entry) bool {
 	id := o.Get(headerID)
-	return id != "" && (o.publish == nil || len(l.copy.links()) > 1 || slices.ContainsFunc(origin.model.calls,
-		func(c *call) bool { return c.Op != o.publish.Op && c.effect != no && c.Wire.Get(headerID) == id }))
+	if id == "" {
+		return false
+	}
+	if o.publish == nil || len(l.copy.links()) > 1 {
+		return true
+	}
+	return slices.ContainsFunc(origin.model.calls, func(c *call) bool {
+		return c.Op != o.publish.Op && c.tookEffect != no && c.Wire.Get(headerID) == id
+	})
 }
 
 // isOnlyRemover reports whether the origin's messages can be removed only by this link's acks. From
 // 2.14.0 on, those follow the storing of the message, so a removal from the origin does not justify
 // a gap.
 func (l *link) isOnlyRemover(origin *stream) bool {
-	return origin.versionAtLeast("v2.14.0") && origin.configs.always(wholeRun, (*streamConfig).Consumes) &&
-		!origin.mayRemoveOldest() && !origin.mayRemoveInterior() && len(l.copy.links()) == 1 &&
-		!slices.ContainsFunc(origin.allCalls(), func(c *call) bool { return c.consumer != "" })
+	if !origin.versionAtLeast("v2.14.0") || !origin.configs.always(wholeRun, (*streamConfig).RemovesOnAck) {
+		return false
+	}
+	if origin.mayRemoveOldest() || origin.mayRemoveInterior() {
+		return false
+	}
+	// A request that names a consumer means that the origin may have another consumer, whose acks remove messages
+	// too.
+	namesConsumer := func(c *call) bool { return c.consumer != "" }
+	return len(l.copy.links()) == 1 && !slices.ContainsFunc(origin.allCalls(), namesConsumer)
 }
 
 // firstRequired returns the first origin entry strictly between after and before that the copy must
@@ -326,7 +352,7 @@ func (l *link) checkMirror() {
 // own last sequence.
 func (l *link) checkMirrorGaps(from position, final inventory) {
 	s := l.copy
-	if s.mayRemoveInterior() || s.maySkipRejected() || s.configs.ever(wholeRun, (*streamConfig).Consumes) {
+	if s.mayRemoveInterior() || s.maySkipRejected() || s.configs.ever(wholeRun, (*streamConfig).RemovesOnAck) {
 		return // the mirror may have removed or rejected the message itself
 	}
 	for _, o := range from.origin.entries {
@@ -349,8 +375,9 @@ func (l *link) checkMirrorGaps(from position, final inventory) {
 func (l *link) checkSource() {
 	s := l.copy
 	final := l.copy.auditInventory()
-	var last position
-	var lastEntry *entry
+	var last position    // the origin position of lastEntry
+	var lastEntry *entry // the previous entry from this source
+	// lastIsCertain means that no unobserved entry after lastEntry can have come from this source.
 	// A stream that no longer has its first message starts a source by time.
 	lastIsCertain := final.call != nil && final.First <= 1
 	if lastIsCertain {
@@ -362,8 +389,11 @@ func (l *link) checkSource() {
 		}
 		// The header is "NAME SEQUENCE FILTER DESTINATION", possibly followed by more fields.
 		fields := strings.Split(e.Get("Nats-Stream-Source"), " ")
-		if len(fields) < 4 || fields[0]+" "+fields[2]+" "+fields[3] != l.ID() {
-			lastIsCertain = lastIsCertain && (len(fields) >= 4 || e.publish != nil)
+		hasHeader := len(fields) >= 4
+		fromThisSource := hasHeader && fields[0]+" "+fields[2]+" "+fields[3] == l.ID()
+		if !fromThisSource {
+			// The entry is known not to be from this source only if it names another source, or a client published it.
+			lastIsCertain = lastIsCertain && (hasHeader || e.publish != nil)
 			continue
 		}
 		at := l.traceToOrigin(e, parseUint(fields[1]))
@@ -389,6 +419,7 @@ func (s *stream) storedBy(e *entry) int64 {
 	if e.timestamp == 0 || s.hadWrongClock() {
 		return e.stored.To
 	}
+	// The timestamp is Unix time, while the history's times count from the start of the run.
 	return min(e.stored.To, e.timestamp-s.h.Start.UnixNano()+clockSlack)
 }
 
@@ -404,8 +435,11 @@ func (l *link) remembersCopying(e *entry, at int64) bool {
 	}
 	s := l.copy
 	between := span(e.stored.From, at)
-	return l.configuredThroughout(between) &&
-		(e.removed.From > at || s.versionAtLeast("v2.15.0") && !s.mayHaveCrashed(between))
+	if !l.configuredThroughout(between) {
+		return false
+	}
+	stillHeld := e.removed.From > at
+	return stillHeld || s.versionAtLeast("v2.15.0") && !s.mayHaveCrashed(between)
 }
 
 // configuredThroughout reports whether the link was certainly in the copy's configuration for the
@@ -439,12 +473,19 @@ func (l *link) checkSourceStep(last, at position, e *entry, lastIsCertain bool) 
 func (l *link) checkCaughtUp(last position, final inventory) {
 	s := l.copy
 	now := final.call.window()
-	limitsAcks := func(c *streamConfig) bool { return strings.Contains(string(c.Fields["consumer_limits"]), "max_ack") }
-	if s.mayRejectInternal() || !last.origin.existedThroughout(span(s.auditStart, now.To)) ||
-		!l.configuredThroughout(now) || last.origin.configs.ever(wholeRun, limitsAcks) {
+	if !l.mustHaveCaughtUp(last.origin, now) {
 		return
 	}
-	o := l.firstRequired(last, forever, now.To)
+	o := l.firstRequired(last, forever /* no upper sequence */, now.To)
 	s.require(copyStalled, o == nil, ops(final.call),
 		"%v had not copied sequence %d of its origin after the faults. %v had it.", s, cmp.Or(o, &entry{}).seq, last.origin)
+}
+
+// mustHaveCaughtUp reports whether nothing can have kept the link from copying origin until the span
+// now, which is part of the audit.
+func (l *link) mustHaveCaughtUp(origin *stream, now Span) bool {
+	// The origin's consumer_limits may cap max_ack_pending, and so restrict the copy's internal consumer too.
+	limitsAcks := func(c *streamConfig) bool { return strings.Contains(string(c.Fields["consumer_limits"]), "max_ack") }
+	return !l.copy.mayRejectInternal() && origin.existedThroughout(span(l.copy.auditStart, now.To)) &&
+		l.configuredThroughout(now) && !origin.configs.ever(wholeRun, limitsAcks)
 }

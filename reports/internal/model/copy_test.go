@@ -11,7 +11,7 @@ import (
 
 func (s *script) beginAudit() {
 	s.now += int64(time.Second)
-	s.Events = append(s.Events, history.Event{At: s.now, Kind: "mark", Name: Audit})
+	s.Events = append(s.Events, history.Event{At: s.now, Kind: "mark", Name: AuditMark})
 }
 
 // withHeaders returns a message, given headers such as "Nats-Incr: +1".

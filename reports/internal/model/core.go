@@ -16,6 +16,10 @@ import (
 // Core NATS delivers at most once, so a message may be lost during a fault. Routing, duplicates and
 // order are checked for the whole run, but delivery is required only for the probes that the audit
 // sends. Duplicates and order are not checked across a reconnect.
+//
+// The input is the test clients' operations: sends, subscribes, unsubscribes and received messages. An operation's
+// Key is its subject, and Invoke and Complete are when it began and ended. Each payload is unique, so it identifies
+// its send. The audit is the last phase of a run, after the faults.
 
 var (
 	coreMisrouted = &Rule{"core-misrouted",
@@ -57,7 +61,7 @@ func (s *coreSubscription) String() string {
 	if s.Value != "" {
 		options[0] = "queue group"
 	}
-	if s.Wire.Account != "" {
+	if s.Wire.Account != "" { // "" is the default account
 		options = append(options, "import")
 	}
 	return fmt.Sprintf("Subscription %s [%s] of %s", s.Key, strings.Join(options, ", "), s.Client)
@@ -113,9 +117,9 @@ func (m *model) checkCore() {
 		c.checkArrivals(s)
 	}
 	for _, op := range c.sent {
-		// Responders echo the request's payload.
+		// Responders echo the request's payload. require reports a violation if its condition is false.
 		for _, answer := range op.Wire.Answers {
-			m.require(coreReply, answer.Data == op.Wire.Data, []*history.Op{op},
+			c.require(coreReply, answer.Data == op.Wire.Data, []*history.Op{op},
 				"The request %q to %s got the reply to %q.", op.Wire.Data, op.Key, answer.Data)
 		}
 	}
@@ -139,7 +143,8 @@ func (m *model) collectCoreTraffic() *coreTraffic {
 	slices.SortFunc(ops, byID)
 	subs := map[uint64]*coreSubscription{}
 	for _, op := range ops {
-		switch s := subs[op.Prev]; {
+		subscribeID := op.Prev // set for an unsubscribe and a received message
+		switch s := subs[subscribeID]; {
 		case op.Kind == history.Sent:
 			c.sent = append(c.sent, op)
 			c.sentByPayload[op.Wire.Data] = op
@@ -160,7 +165,8 @@ func (m *model) collectCoreTraffic() *coreTraffic {
 func byID(a, b *history.Op) int { return cmp.Compare(a.ID, b.ID) }
 
 // stayedConnected reports whether the client kept the same connection between the two times. A
-// client that reconnects to another server can receive a message again.
+// client that reconnects to another server can receive a message again. Connection events up to ReconnectLag after
+// the second time count too.
 func (c *coreTraffic) stayedConnected(client string, from, to int64) bool {
 	connected := true
 	for _, x := range c.connEvents[client] {
@@ -181,19 +187,22 @@ func (c *coreTraffic) checkArrivals(s *coreSubscription) {
 	for _, got := range s.received {
 		data := got.Wire.Data
 		sent := c.sentByPayload[data]
-		if !c.require(coreMisrouted, sent != nil && sent.Outcome != history.Failed && s.expectedSubject(sent) == got.Key &&
-			sent.Wire.Padding == got.Wire.Padding, []*history.Op{got},
+		mayBePublished := sent != nil && sent.Outcome != history.Failed
+		matches := mayBePublished && s.expectedSubject(sent) == got.Key && sent.Wire.Padding == got.Wire.Padding
+		if !c.require(coreMisrouted, matches, []*history.Op{got},
 			"%s received %q on %s, where no client had published it.", s, data, got.Key) {
 			continue
 		}
 		arrival := coreArrival{data, s.receiverID()}
 		first := c.arrivals[arrival]
 		c.arrivals[arrival] = got
-		c.require(coreTwice, first == nil || !c.stayedConnected(got.Client, sent.Invoke, got.Invoke) ||
-			!c.stayedConnected(first.Client, sent.Invoke, first.Invoke), []*history.Op{sent, cmp.Or(first, got), got},
+		duplicated := first != nil && c.stayedConnected(got.Client, sent.Invoke, got.Invoke) &&
+			c.stayedConnected(first.Client, sent.Invoke, first.Invoke)
+		c.require(coreTwice, !duplicated, []*history.Op{sent, cmp.Or(first, got), got},
 			"%s received %q, which had already been delivered.", s, data)
 		if prev := latest[sent.Client]; prev != nil && c.stayedConnected(sent.Client, sent.Invoke, prev.Complete) &&
 			c.stayedConnected(s.Client, sent.Invoke, got.Invoke) {
+			// prev arrived first, which is wrong if it was published only after sent had completed.
 			c.require(coreReordered, sent.Outcome != history.OK || prev.Invoke <= sent.Complete,
 				[]*history.Op{sent, prev, got}, "%s received %q after %q, which %s had published later.", s, data,
 				prev.Wire.Data, sent.Client)

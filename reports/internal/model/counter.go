@@ -12,6 +12,9 @@ import (
 // have been stored in between, but each needs a sequence that no ack accounts for. For example, if
 // sequence 4 has the value 10, and +1 is acked at sequence 6 with the value 16, then sequence 5
 // must be an unacknowledged +5.
+//
+// The checks run on the recorded history after a run, whose last phase, the audit, reads everything back. They
+// report a violation by calling require with a false condition.
 
 var (
 	counterValue = &Rule{"counter-wrong", "The value of a counter is the sum of the increments that were stored (ADR-49)."}
@@ -34,9 +37,9 @@ func (s *stream) increments() (acked, uncertain []*call) {
 	for _, c := range s.allCalls() {
 		switch {
 		case c.Wire.Get(incrementHeader) == "":
-		case c.effect == yes:
+		case c.tookEffect == yes:
 			acked = append(acked, c)
-		case c.effect == maybe:
+		case c.tookEffect == maybe:
 			uncertain = append(uncertain, c)
 		}
 	}
@@ -44,32 +47,45 @@ func (s *stream) increments() (acked, uncertain []*call) {
 	return acked, uncertain
 }
 
+// mayResetCounters reports whether a purge, a deletion, max_msgs, max_bytes or max_age may have
+// removed the last message of a subject, which holds the counter's value.
+func (s *stream) mayResetCounters() bool {
+	return s.mayRemoveOldest() || slices.ContainsFunc(s.allCalls(), func(c *call) bool {
+		return c.api == apiPurge || c.api == apiMsgDelete
+	})
+}
+
 // checkCounters checks each acknowledged value against the previous value of the same subject. It
-// skips streams in which a purge, a deletion, max_msgs, max_bytes or max_age may have reset a
-// counter.
+// skips streams in which a counter may have been reset.
 func (s *stream) checkCounters() {
 	acked, uncertain := s.increments()
-	if s.mayInherit || s.mayRemoveOldest() || slices.ContainsFunc(s.allCalls(), func(c *call) bool {
-		return c.api == apiPurge || c.api == apiMsgDelete
-	}) {
+	// A stream that may have inherited messages from before a deletion, restore or data loss has unknown start
+	// values.
+	if s.mayContinuePrev || s.mayResetCounters() {
 		return
 	}
 	// unexplained counts the sequences so far that no acked increment accounts for.
 	type step struct{ value, unexplained int64 }
 	last := map[string]step{} // by subject
 	for i, c := range acked {
-		prev := last[c.Key]
-		cur := step{parseInt(c.ack.Value), int64(c.ack.Seq) - int64(i) - 1}
+		subject := c.Key
+		prev := last[subject]
+		// Of the sequences up to this ack, i+1 belong to acked increments.
+		cur := step{value: parseInt(c.ack.Value), unexplained: int64(c.ack.Seq) - int64(i) - 1}
 		increment := parseInt(c.Wire.Get(incrementHeader))
 		var candidates []int64
 		for _, o := range uncertain {
-			if o.Key == c.Key && o.Invoke < c.answeredAt {
+			if o.Key == subject && o.Invoke < c.answeredAt { // sent before c was acked, so it may be stored before c
 				candidates = append(candidates, parseInt(o.Wire.Get(incrementHeader)))
 			}
 		}
-		s.require(counterValue, canSum(cur.value-increment-prev.value, candidates, cur.unexplained-prev.unexplained), ops(c),
-			"%v added %d to %s at sequence %d, and went from %d to %d.", s, increment, c.Key, c.ack.Seq, prev.value, cur.value)
-		last[c.Key] = cur
+		// Unacked increments must make up any difference, with one free sequence for each.
+		difference := cur.value - increment - prev.value
+		freeSeqs := cur.unexplained - prev.unexplained
+		s.require(counterValue, canSum(difference, candidates, freeSeqs), ops(c),
+			"%v added %d to %s at sequence %d, and went from %d to %d.", s, increment, subject, c.ack.Seq, prev.value,
+			cur.value)
+		last[subject] = cur
 	}
 }
 
@@ -81,8 +97,8 @@ func canSum(sum int64, terms []int64, n int64) bool {
 	}
 	var least, most int64
 	for _, t := range terms {
-		least = least + min(t, 0)
-		most = most + max(t, 0)
+		least += min(t, 0)
+		most += max(t, 0)
 	}
 	return least <= sum && sum <= most
 }
@@ -90,42 +106,45 @@ func canSum(sum int64, terms []int64, n int64) bool {
 // checkSourcedCounters checks that each counter in a stream that is fed only by sources equals the
 // sum of the sources' values in the audit.
 func (s *stream) checkSourcedCounters() {
-	final := s.auditInventory()
-	if c := s.configs.at(forever); !c.AllowCounter || len(c.Subjects) > 0 || final.call == nil || s.mayInherit ||
-		s.mayRejectInternal() {
+	final := s.auditInventory() // the stream's state in the audit; final.call is nil if it was not read
+	config := s.configs.at(forever)
+	onlySourcedCounters := config.AllowCounter && len(config.Subjects) == 0
+	if !onlySourcedCounters || final.call == nil || s.mayContinuePrev || s.mayRejectInternal() {
 		return
 	}
-	want := map[string]int64{}
+	want := map[string]int64{} // by subject, the sum of the sources' last acked values
 	// An increment with an unknown outcome can still arrive during the audit, when its client
 	// reconnects. Each later entry of the subject in a source may be such an increment.
-	unknown := map[string][]int64{}
-	late := map[string]int64{}
+	unknown := map[string][]int64{} // by subject, the amounts of those increments
+	late := map[string]int64{}      // by subject, how many of them may have been stored
 	for _, l := range s.links() {
-		if len(l.origins) != 1 || l.origins[0].mayInherit {
+		// l is one source. It has several origins if the sourced stream was recreated, and then the sum is unknown.
+		if len(l.origins) != 1 || l.origins[0].mayContinuePrev {
 			return
 		}
-		acked, open := l.origins[0].increments()
+		acked, uncertain := l.origins[0].increments()
 		last := map[string]*call{}
 		for _, c := range acked {
 			last[c.Key] = c
 		}
-		for key, c := range last {
+		for originSubject, c := range last {
 			if c.Invoke < s.auditStart {
-				return
+				return // only an increment of the audit is sure to show the final value
 			}
-			subject, _ := l.Selects(key)
+			subject, _ := l.Selects(originSubject) // applies the source's filter and subject transform
 			want[subject] += parseInt(c.ack.Value)
 			for _, e := range l.origins[0].entries {
-				if e.seq > c.ack.Seq && e.Subject == key {
+				if e.seq > c.ack.Seq && e.Subject == originSubject {
 					late[subject]++
 				}
 			}
 		}
-		for _, c := range open {
+		for _, c := range uncertain {
 			subject, _ := l.Selects(c.Key)
 			unknown[subject] = append(unknown[subject], parseInt(c.Wire.Get(incrementHeader)))
 		}
 	}
+	// A subject's last message holds its value. Check that message, and then remove the subject from want.
 	for _, e := range slices.Backward(s.entries) {
 		var got struct{ Val string }
 		if e.seq > final.Last || !final.contains(e.seq) {
@@ -134,7 +153,7 @@ func (s *stream) checkSourcedCounters() {
 		if json.Unmarshal([]byte(e.Data), &got) != nil {
 			return // no client has read it
 		}
-		if sum, open := want[e.Subject]; open {
+		if sum, unchecked := want[e.Subject]; unchecked {
 			s.require(counterSum, canSum(parseInt(got.Val)-sum, unknown[e.Subject], late[e.Subject]), evidenceFor(e),
 				"%v has the value %s at %s after the faults, and its sources add up to %d.", s, got.Val, e.Subject, sum)
 			delete(want, e.Subject)

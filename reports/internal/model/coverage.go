@@ -19,8 +19,8 @@ func (m *model) coverageStates() []string {
 		}
 		var prev *call
 		for _, c := range s.calls {
-			seen[fmt.Sprint(kind, c.api, c.errCode, c.effect)] = true
-			if c.effect != yes {
+			seen[fmt.Sprint(kind, c.api, c.errCode, c.tookEffect)] = true
+			if c.tookEffect != yes {
 				continue
 			}
 			if prev != nil && prev.Overlaps(c.Span) {

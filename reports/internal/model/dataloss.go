@@ -28,12 +28,15 @@ import (
 // For example, an R3 memory stream may lose its messages if n1 and n2 are killed together, but not
 // if n2 is killed a minute after n1 has returned.
 //
-// Each permitted loss is a discontinuity, which starts a new incarnation (see stream.go). Messages
-// that were already durable carry over into the new incarnation and are still required.
+// Each permitted loss is a discontinuity, which starts a new incarnation, or lifetime, of the stream (see stream.go).
+// Messages that were already durable carry over into the new incarnation and are still required.
+//
+// A call is one recorded request or publish, and its effect is yes, no or maybe (for example after a timeout). An
+// unstable period is the time around a fault or an election, in which a deposed leader may respond.
 
 // The fault traits that make a node lose each kind of state.
 const (
-	losesMemory   = history.FaultEndsProcess | history.FaultFailsDisk
+	losesMemory   = history.FaultEndsProcess | history.FaultFailsDisk // either trait suffices
 	losesBuffers  = semantics.LosesBuffers
 	losesUnsynced = history.FaultLosesUnsynced
 	losesDisk     = history.FaultLosesData
@@ -48,16 +51,19 @@ type outage struct {
 }
 
 // findOutages sets m.outages and m.fakeSyncSince. A node counts as caught up once the cluster has
-// converged, or once [semantics.Election] has passed without an outage on any node.
+// converged (the harness has seen that all replicas are current), or once [semantics.Election] has passed without an
+// outage on any node.
 func (m *model) findOutages() {
 	var anyOutage semantics.Spans
 	m.fakeSyncSince = forever
 	for _, f := range history.Faults(m.h) {
 		during := span(f.Decided, f.Until())
-		if f.InForce != 0 && f.Healed == 0 && !f.Action {
-			during.To = semantics.Converged(m.h, during.To)
+		// InForce and Healed are the times at which the fault was seen to begin and end, or 0.
+		neverSeenHealed := f.InForce != 0 && f.Healed == 0
+		if neverSeenHealed && !f.Action { // an operator action needs no healing
+			during.To = semantics.ConvergedAt(m.h, during.To)
 		}
-		if impact.Of(f.Kind).Has(impact.FakesSync) {
+		if impact.Of(f.Kind).Has(impact.FakesSync) { // the disk confirms syncs that it has not done
 			m.fakeSyncSince = min(m.fakeSyncSince, f.Decided)
 		}
 		anyOutage = append(anyOutage, during)
@@ -86,7 +92,7 @@ func (m *model) findOutages() {
 	}
 	anyOutage = anyOutage.Merged()
 	for i, o := range m.outages {
-		m.outages[i].caughtUpBy = min(semantics.Converged(m.h, o.To), anyOutage.FirstGap(o.To, semantics.Election).To)
+		m.outages[i].caughtUpBy = min(semantics.ConvergedAt(m.h, o.To), anyOutage.FirstGap(o.To, semantics.Election).To)
 	}
 }
 
@@ -109,10 +115,11 @@ func (m *model) lastOutage(during Span, traits history.FaultTraits) int64 {
 func (m *model) quorumOutages(replicas int, holders []string, existed Span,
 	traits history.FaultTraits) (periods []Span) {
 	relevant := slices.DeleteFunc(slices.Clone(m.outages), func(o outage) bool {
-		return !o.traits.Has(traits) || !o.Overlaps(existed) || holders != nil && !slices.Contains(holders, o.node)
+		onOtherNode := holders != nil && !slices.Contains(holders, o.node)
+		return !o.traits.Has(traits) || !o.Overlaps(existed) || onOtherNode
 	})
 	for _, last := range relevant {
-		nodes := map[string]bool{}
+		nodes := map[string]bool{} // those that had not caught up when the outage last began
 		for _, o := range relevant {
 			if span(o.From, o.caughtUpBy).Has(last.From) {
 				nodes[o.node] = true
@@ -130,26 +137,32 @@ func (m *model) quorumOutages(replicas int, holders []string, existed Span,
 func (m *model) permittedLosses(calls []*call) (losses []discontinuity) {
 	holders, clustered := m.placement(calls)
 	for _, c := range calls {
-		if c.config == nil || c.effect == no {
+		// Only a call that creates, updates or restores the stream has a config.
+		if c.config == nil || c.tookEffect == no {
 			continue
 		}
 		existed := configActiveSpan(c, calls)
-		add := func(traits history.FaultTraits, lossWindow int64, mayDeleteStream bool) {
+		// allow permits the given kind of loss whenever outages with the traits hit a quorum.
+		allow := func(traits history.FaultTraits, loss discontinuity) {
 			for _, during := range m.quorumOutages(c.config.Replicas, holders, existed, traits) {
 				losses = append(losses, discontinuity{window: during, confirmedAt: forever, propagatedBy: during.To,
-					dataLoss: true, mayDeleteStream: mayDeleteStream, lossWindow: lossWindow})
+					dataLoss: true, mayDeleteStream: loss.mayDeleteStream, lossWindow: loss.lossWindow})
 			}
 		}
 		async := c.config.PersistMode == "async"
-		add(losesDisk, forever, true)
+		allow(losesDisk, discontinuity{lossWindow: forever, mayDeleteStream: true})
 		if c.config.Storage == "memory" {
-			add(losesMemory, forever, !clustered) // in a cluster, the meta group recreates the stream
+			// In a cluster, the meta group recreates the stream.
+			allow(losesMemory, discontinuity{lossWindow: forever, mayDeleteStream: !clustered})
 		}
 		if async {
-			add(losesBuffers, semantics.WireSpreads, false)
+			// Buffered writes are no older than MaxPropagationDelay, the time that a change may take to reach all nodes.
+			allow(losesBuffers, discontinuity{lossWindow: semantics.MaxPropagationDelay})
 		}
-		if async || m.Unsynced || m.lastOutage(since(m.fakeSyncSince), losesUnsynced) >= 0 {
-			add(losesUnsynced|losesDisk, m.maxSyncDelay(), true)
+		mayHaveIgnoredSyncs := m.lastOutage(since(m.fakeSyncSince), losesUnsynced) >= 0
+		// m.Unsynced means that the servers acknowledge writes before they sync them.
+		if async || m.Unsynced || mayHaveIgnoredSyncs {
+			allow(losesUnsynced|losesDisk, discontinuity{lossWindow: m.maxSyncDelay(), mayDeleteStream: true})
 		}
 	}
 	return losses
@@ -163,25 +176,28 @@ func (m *model) maxSyncDelay() int64 {
 }
 
 // configActiveSpan returns when the storage type and the replica count requested by c may have
-// applied to the stream. calls holds all calls to that stream name.
+// applied to the stream. calls holds all calls to that stream name. A call cannot take effect after its effectDeadline,
+// and is known to all nodes by its propagatedBy.
 func configActiveSpan(c *call, calls []*call) Span {
 	during := since(c.From)
-	for _, o := range calls {
-		if o.config == nil || o.effect != yes {
+	for _, other := range calls {
+		if other.config == nil || other.tookEffect != yes {
 			continue
 		}
 		deletes := func(d *call) bool {
-			return d.api == apiDelete && d.effect != no && d.window().Overlaps(span(min(o.From, c.From), c.effectBy))
+			return d.api == apiDelete && d.tookEffect != no &&
+				d.window().Overlaps(span(min(other.From, c.From), c.effectDeadline))
 		}
 		// A stream's storage type is immutable. So a confirmed file stream rules out the memory
 		// stream that c requested, unless a deletion may have come between them.
-		switch storageConflict := c.config.Storage == "memory" && o.config.Storage != "memory"; {
-		case storageConflict && c.effect == maybe && o.To < c.From && !slices.ContainsFunc(calls, deletes):
+		switch storageConflict := c.config.Storage == "memory" && other.config.Storage != "memory"; {
+		case storageConflict && c.tookEffect == maybe && other.To < c.From && !slices.ContainsFunc(calls, deletes):
 			return never // the name was already in use
-		case storageConflict && c.From < o.From && (c.effectBy < o.From || !slices.ContainsFunc(calls, deletes)):
-			during.To = min(during.To, o.To)
-		case c.effectBy < o.From:
-			during.To = min(during.To, o.propagatedBy)
+		case storageConflict && c.From < other.From &&
+			(c.effectDeadline < other.From || !slices.ContainsFunc(calls, deletes)):
+			during.To = min(during.To, other.To) // the later request found or made a file stream
+		case c.effectDeadline < other.From:
+			during.To = min(during.To, other.propagatedBy) // other replaced the configuration
 		}
 	}
 	return during
@@ -194,11 +210,12 @@ var movesPeers = regexp.MustCompile(`MOVE|EVACUATE`)
 // holders is nil if the responses may not name every such node. clustered reports whether a meta
 // group placed the stream.
 func (m *model) placement(calls []*call) (holders []string, clustered bool) {
+	// A move or an operator action may put the stream on nodes that no response names.
 	known := !slices.ContainsFunc(m.calls, func(c *call) bool { return movesPeers.MatchString(c.Key) }) &&
 		!slices.ContainsFunc(history.Faults(m.h), func(f history.FaultRun) bool { return f.Action })
 	peers := ""
 	for _, c := range calls {
-		if c.config == nil || c.effect == no {
+		if c.config == nil || c.tookEffect == no {
 			continue
 		}
 		peers = cmp.Or(peers, c.config.Peers())
@@ -213,7 +230,8 @@ func (m *model) placement(calls []*call) (holders []string, clustered bool) {
 			// A standalone leaf node reports its own name as the cluster name.
 			clustered = clustered || group.Name != "" && group.Name != group.Leader
 		}
-		clustered = clustered || c.effect == yes && c.config.Replicas > 1
+		clustered = clustered || c.tookEffect == yes && c.config.Replicas > 1
+		// Peers is a key of the replica count and the placement. If it changes, the stream may have got other nodes.
 		known = known && peers == c.config.Peers() && (c.api == apiUpdate || namedPeers >= c.config.Replicas)
 	}
 	if !known {
@@ -222,10 +240,10 @@ func (m *model) placement(calls []*call) (holders []string, clustered bool) {
 	return holders, clustered
 }
 
-// survives reports whether a write that was made by the given time had become durable before
+// wasDurableBefore reports whether a write that was made by the given time had become durable before
 // discontinuity r. The write's whole loss window must have been stable.
-func (m *model) survives(r discontinuity, written int64) bool {
-	safe := later(written, r.lossWindow)
+func (m *model) wasDurableBefore(r discontinuity, written int64) bool {
+	safe := saturatingAdd(written, r.lossWindow)
 	return safe < r.window.From && !m.unstable(span(written, safe))
 }
 
@@ -238,8 +256,8 @@ func (s *stream) inheritedEntries() (entries []*entry) {
 	}
 	restored := s.restoredUpTo()
 	for _, e := range s.prev.entries {
-		acknowledged := e.inheritedFrom != nil || e.publish != nil && e.publish.effect == yes
-		if acknowledged && (e.seq <= restored || s.survives(s.startedBy, e.stored.To)) {
+		acknowledged := e.inheritedFrom != nil || e.publish != nil && e.publish.tookEffect == yes
+		if acknowledged && (e.seq <= restored || s.wasDurableBefore(s.startedBy, e.stored.To)) {
 			entries = append(entries, e)
 		}
 	}
@@ -254,8 +272,8 @@ func (s *stream) restoredUpTo() uint64 {
 	confirms := func(c *call) bool { // an unfinished restore may leave an empty stream
 		return c.api == apiRestoreDone && c.answeredAt != forever && c.errCode == 0 && c.Invoke > creations[0].Invoke
 	}
-	if len(creations) != 1 || creations[0].api != apiRestore || s.startedBy.dataLoss ||
-		!slices.ContainsFunc(s.allCalls(), confirms) {
+	onlyRestored := len(creations) == 1 && creations[0].api == apiRestore
+	if !onlyRestored || s.startedBy.dataLoss || !slices.ContainsFunc(s.allCalls(), confirms) {
 		return 0
 	}
 	var snapshot *call

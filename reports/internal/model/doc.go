@@ -60,7 +60,7 @@
 //   - All operations and events are timed on one clock. Server clocks agree with it to within
 //     [semantics.ClockSlack], unless the history has a clock fault.
 //   - Every fault and restart is in the history. In a stable period each Raft group has one leader,
-//     and a change reaches all nodes within [semantics.WireSpreads]. Package semantics defines
+//     and a change reaches all nodes within [semantics.MaxPropagationDelay]. Package semantics defines
 //     this tolerance and the others.
 //   - The cluster has had time to settle when the audit starts.
 //
@@ -69,6 +69,19 @@
 // Each rule checks its responses against the bounds separately, so a history can pass even though
 // no single execution explains all of it. Errors and reads from unstable periods prove little. An
 // incarnation that may continue an earlier one is exempt from the rules that need a stream's
-// complete history. scenarios/explore/MODEL.md lists the features that the model does not cover,
-// and [Report.NotExamined] names some of the omissions in a particular history.
+// complete history. [Report.NotExamined] names some of the omissions in a particular history.
+//
+// The model allows or ignores the following:
+//
+//   - Ack waits and pauses are checked only in stable periods. Core NATS messages may be lost during
+//     faults.
+//   - A stream is not compared with its earlier contents if it may have been deleted and created
+//     again. After that, or after a restore or a permitted loss, the stream's mirrors, its sources
+//     and the state of its consumers are not checked.
+//   - An R1 or memory consumer may forget its state when its nodes stop.
+//   - The audit reads about 150 messages of a long stream, and its list of deleted sequences.
+//   - No rule checks the counts in purge responses, account usage, delete markers during faults,
+//     priority groups, rate_limit_bps, pull limits, the expiry of idle consumers, mirrors and sources
+//     under a quota, whether a repeating schedule keeps firing, or monitoring and trace responses.
+//   - For a consumer with replay_original, no rule checks the pace, the replicas or the ack counts.
 package model

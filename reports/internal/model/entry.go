@@ -25,6 +25,11 @@ import (
 //	          stored              removed
 //	-------[From    To]--------[From    To]-------> time
 //	absent    either    present   either    absent
+//
+// A call is one recorded request or publish, and its effect is yes, no or maybe (for example after a timeout). A
+// stream value is one incarnation: the lifetime of a stream between deletions or permitted data losses.
+//
+// Times are nanoseconds, and forever is later than the end of the run.
 
 // maxEntries limits the number of entries of one stream. A sequence further than this from
 // first_seq is a violation, unless the stream can skip or generate sequences.
@@ -47,20 +52,20 @@ type entry struct {
 	size            amount        // what the message adds to the stream's byte count
 	timestamp       int64         // in Unix nanoseconds; 0 if no client saw it
 
-	// presentAt is a time at or after which the leader still had the message, so anything that
+	// lastPresentAt is a time at or after which the leader still had the message, so anything that
 	// finished earlier did not remove it there. mayLackSince is the earliest time at which anything
-	// could have removed the message, regardless of presentAt. It applies to replicas, which may be
+	// could have removed the message, regardless of lastPresentAt. It applies to replicas, which may be
 	// ahead of the leader.
-	presentAt, mayLackSince int64
-	presentOp               *history.Op // the operation that established presentAt
-	// keptUntil and firstEvictor split the possible removals into two kinds: the message stays
-	// until keptUntil, unless storing sequence firstEvictor or a later one evicts it. Sequences
+	lastPresentAt, mayLackSince int64
+	presentOp                   *history.Op // the operation that established lastPresentAt
+	// keptUntil and firstEvictorSeq split the possible removals into two kinds: the message stays
+	// until keptUntil, unless storing sequence firstEvictorSeq or a later one evicts it. Sequences
 	// order evictions exactly, even when the publishes overlap in time.
-	keptUntil      int64
-	firstEvictor   uint64
-	evictableSince int64 // when a limit may first have evicted it; 0 if none can have
-	limitReached   bool  // that limit was exceeded even without the messages that were due to expire
-	expires        Span  // from when it is due to expire until it can no longer count toward a limit
+	keptUntil       int64
+	firstEvictorSeq uint64
+	evictableSince  int64 // when a limit may first have evicted it; 0 if none can have
+	limitReached    bool  // that limit was exceeded even without the messages that were due to expire
+	expirySpan      Span  // from when it is due to expire until it can no longer count toward a limit
 }
 
 // An observation is a stored message as a client received it: from a get, a consumer or a
@@ -111,8 +116,9 @@ func (e *entry) noteRemoval(when Span, cause string) {
 
 // allowRemoval records that something may remove the message within window, but not later.
 func (e *entry) allowRemoval(window Span) {
-	if e.allowEviction(window, math.MaxUint64) {
-		e.keptUntil = min(e.keptUntil, max(window.From, e.presentAt))
+	const noEvictor = math.MaxUint64
+	if e.allowEviction(window, noEvictor) {
+		e.keptUntil = min(e.keptUntil, max(window.From, e.lastPresentAt))
 	}
 }
 
@@ -121,18 +127,19 @@ func (e *entry) allowRemoval(window Span) {
 // mayLackSince changes.
 func (e *entry) allowEviction(window Span, evictorSeq uint64) bool {
 	e.mayLackSince = min(e.mayLackSince, window.From)
-	if window.To < e.presentAt {
+	if window.To < e.lastPresentAt {
 		return false
 	}
-	e.removed.From = min(e.removed.From, max(window.From, e.presentAt))
-	e.firstEvictor = min(e.firstEvictor, evictorSeq)
+	e.removed.From = min(e.removed.From, max(window.From, e.lastPresentAt))
+	e.firstEvictorSeq = min(e.firstEvictorSeq, evictorSeq)
 	return true
 }
 
 // requireRemoval records that the message must have been removed by deadline.
 func (e *entry) requireRemoval(deadline int64, cause string) {
 	if deadline < e.removed.To {
-		e.removed.To, e.removalCause = deadline, cause
+		e.removed.To = deadline
+		e.removalCause = cause
 	}
 }
 
@@ -149,7 +156,7 @@ func (e *entry) mayBePresent(during Span) bool {
 // presentOnArrivalOf reports whether e was certainly still in the stream when the later entry next
 // arrived.
 func (e *entry) presentOnArrivalOf(next *entry) bool {
-	return e.keptUntil > next.stored.To && e.firstEvictor >= next.seq
+	return e.keptUntil > next.stored.To && e.firstEvictorSeq >= next.seq
 }
 
 // matches reports whether filter certainly matches the entry's subject. An empty filter matches
@@ -168,16 +175,16 @@ func (e *entry) headersKnown() bool {
 
 // notePresent records that, according to op, the leader had the message at time from or later.
 func (e *entry) notePresent(from int64, op *history.Op) {
-	if from > e.presentAt {
-		e.presentAt, e.presentOp = from, op
+	if from > e.lastPresentAt {
+		e.lastPresentAt, e.presentOp = from, op
 	}
 }
 
-// mayGenerate reports whether the stream may have messages that no client published to this
+// mayHaveUnpublished reports whether the stream may have messages that no client published to this
 // incarnation: inherited, mirrored, sourced or scheduled messages, or delete markers.
-func (s *stream) mayGenerate() bool {
-	return s.mayInherit || s.configs.ever(wholeRun, func(c *streamConfig) bool {
-		return c.Copies() || c.AllowSchedule || c.MarkerTTL > 0
+func (s *stream) mayHaveUnpublished() bool {
+	return s.mayContinuePrev || s.configs.ever(wholeRun, func(c *streamConfig) bool {
+		return c.HasMirrorOrSources() || c.AllowSchedule || c.MarkerTTL > 0
 	})
 }
 
@@ -206,7 +213,7 @@ func (s *stream) findEntries() {
 	s.findUnplaced()
 	for _, e := range s.entries {
 		e.size = s.sizeOf(e)
-		if e.publish == nil && (e.Subject == "" || s.mayInherit && e.inheritedFrom == nil) {
+		if e.publish == nil && (e.Subject == "" || s.mayContinuePrev && e.inheritedFrom == nil) {
 			// The sequence may be a gap, or its message may have a TTL or a past that the history does
 			// not show. Its absence proves nothing.
 			e.allowRemoval(wholeRun)
@@ -228,15 +235,16 @@ func (s *stream) makeEntries() {
 	first := s.firstSeq()
 	last := uint64(0)
 	note := func(seq uint64, op *history.Op) {
-		if seq < first || seq == maxSeq {
+		if seq < first || seq == maxSeq { // maxSeq is the end of an unbounded range, not a real sequence
 			return
 		}
-		plausible := s.mayGenerate() || seq < s.maxPurgeSeq()
+		plausible := s.mayHaveUnpublished() || seq < s.maxPurgeSeq()
 		// An unconfirmed create request may have set another first_seq. The +1 is for an empty
 		// stream, whose last sequence is first_seq-1.
 		for _, v := range s.configs {
 			plausible = plausible || seq+1-max(v.value.FirstSeq, 1) <= maxEntries
 		}
+		// require reports a violation of the rule if its condition is false, and returns the condition.
 		if s.require(sequenceGap, plausible, []*history.Op{op}, "%v has sequence %d, far more than was published.", s, seq) {
 			last = max(last, seq)
 		}
@@ -256,9 +264,10 @@ func (s *stream) makeEntries() {
 	// A mirror or a purge can jump over billions of sequences, and some rules take quadratic time
 	// in the number of entries. So keep only the newest sequences.
 	maxCount := uint64(min(maxEntries, maxGenerated+4*len(s.h.Ops)))
-	for seq := max(first, last-min(last, maxCount)); seq <= last; seq++ {
-		s.entries = append(s.entries, &entry{seq: seq, stored: since(s.alive.From), removed: never, expires: never,
-			mayLackSince: forever, keptUntil: forever, firstEvictor: math.MaxUint64})
+	oldestKept := last - min(last, maxCount) // min keeps the unsigned difference from wrapping
+	for seq := max(first, oldestKept); seq <= last; seq++ {
+		s.entries = append(s.entries, &entry{seq: seq, stored: since(s.alive.From), removed: never, expirySpan: never,
+			mayLackSince: forever, keptUntil: forever, firstEvictorSeq: math.MaxUint64})
 	}
 }
 
@@ -274,12 +283,14 @@ func (s *stream) applyAck(c *call) {
 		return
 	}
 	e.stored.To = min(e.stored.To, c.answeredAt)
+	// An "eob" (end of batch) message commits a batch without being stored itself.
 	if c.ack.Duplicate || strings.HasPrefix(c.Wire.Get("Nats-Batch-Commit"), "eob") {
 		return // the acked sequence belongs to another message
 	}
 	if s.require(sequenceReused, e.publish == nil && e.inheritedFrom == nil, ops(e.publish, c),
 		"%v acknowledged two messages with sequence %d.", s, e.seq) {
-		e.publish, e.Message = c, c.Wire.Message
+		e.publish = c
+		e.Message = c.Wire.Message
 		e.Subject = s.storedSubject(c)
 	}
 }
@@ -287,8 +298,9 @@ func (s *stream) applyAck(c *call) {
 // storedSubject returns the subject under which publish c is stored after the stream's subject
 // transform, or "" if that is uncertain.
 func (s *stream) storedSubject(c *call) string {
-	subject := s.configs.at(c.From).Stores(c.Key)
-	if s.configs.ever(c.window(), func(x *streamConfig) bool { return x.Stores(c.Key) != subject }) {
+	publishedTo := c.Key
+	subject := s.configs.at(c.From).StoredSubject(publishedTo)
+	if s.configs.ever(c.window(), func(x *streamConfig) bool { return x.StoredSubject(publishedTo) != subject }) {
 		return ""
 	}
 	return subject
@@ -313,11 +325,14 @@ func (s *stream) applyObservation(x observation) {
 	case e.publish == nil:
 		e.stored.To = min(e.stored.To, s.propagationDeadline(x.during.To))
 	}
-	if e.publish != nil && !e.publish.special {
+	// Some publishes, such as counter increments, are exempt from the rules for plain publishes.
+	if e.publish != nil && !e.publish.skipsPublishRules {
 		s.compareWithPublish(e, x)
 	}
 	s.compareWithObservations(e, x)
 	complete := func(x observation) bool { return !x.noPayload && !x.noHeaders }
+	// Take the content from the first complete observation. Until then, a partial one serves if the publish is
+	// unknown.
 	if !slices.ContainsFunc(e.observations, complete) && (complete(x) || e.publish == nil) {
 		e.Message = x.Message
 	}
@@ -327,7 +342,8 @@ func (s *stream) applyObservation(x observation) {
 }
 
 // applyRead narrows the entries' times using the highest sequence that a read reached and, for a
-// stream info, the sequences that it shows to be present.
+// stream info, the sequences that it shows to be present. A read is a get or a stream info, and it is upToDate if the
+// only leader responded.
 func (s *stream) applyRead(r *read) {
 	if e := s.entry(r.reachedSeq); e != nil && r.upToDate {
 		e.stored.To = min(e.stored.To, r.answeredAt)
@@ -337,6 +353,7 @@ func (s *stream) applyRead(r *read) {
 	if r.state == nil || !r.upToDate {
 		return
 	}
+	// The next sequence did not exist yet when the info was requested.
 	if e := s.entry(r.state.Last + 1); e != nil && e.publish == nil {
 		e.stored.From = max(e.stored.From, min(r.From, e.stored.To))
 	}
@@ -372,15 +389,16 @@ func (s *stream) orderEntries() {
 	}
 }
 
-// findUnplaced sets s.unplaced and s.unknownTailSince. A publish is unplaced if it may have been
+// findUnplaced sets s.unplacedPublishes and s.unknownTailSince. A publish is unplaced if it may have been
 // stored, either as an entry whose publish is unknown or after the last entry.
 func (s *stream) findUnplaced() {
 	placed := map[*history.Op]bool{}
-	tailFrom := s.alive.From
+	tailFrom := s.alive.From // no sequence after the last entry can have been stored before this time
 	last := s.firstSeq() - 1
 	var unexplained []*entry
 	for _, e := range s.entries {
-		tailFrom, last = e.stored.From, e.seq
+		tailFrom = e.stored.From
+		last = e.seq
 		if e.publish != nil {
 			placed[e.publish.Op] = true
 		} else {
@@ -393,33 +411,33 @@ func (s *stream) findUnplaced() {
 		}
 	}
 	s.unknownTailSince = forever
-	if s.mayGenerate() {
+	if s.mayHaveUnpublished() {
 		s.unknownTailSince = tailFrom
 	}
 	candidates := slices.DeleteFunc(s.allCalls(), func(c *call) bool {
-		hasSequence := placed[c.Op] || c.effect == yes && c.ack.Seq != 0
-		return c.api != apiPublish || c.effect == no || hasSequence
+		hasSequence := placed[c.Op] || c.tookEffect == yes && c.ack.Seq != 0
+		return c.api != apiPublish || c.tookEffect == no || hasSequence
 	})
-	// A publish can arrive after its effectBy: TCP may retransmit what a client wrote before an
-	// outage for as long again as the outage lasted, even on a closed connection. Allow that only
-	// for as many publishes as the replicas report sequences beyond the last entry.
-	extraSeqs := s.reportedBeyond(last)
+	// effectDeadline is normally the last time at which a call can take effect. But a publish can arrive later: TCP may
+	// retransmit what a client wrote before an outage for as long again as the outage lasted, even on a closed
+	// connection. Allow that only for as many publishes as the replicas report sequences beyond the last entry.
+	extraSeqs := s.maxReplicaSeqsAfter(last)
 	for _, c := range candidates {
-		if c.effectBy >= tailFrom && extraSeqs > 0 { // this publish explains one without being late
+		if c.effectDeadline >= tailFrom && extraSeqs > 0 { // this publish explains one without being late
 			extraSeqs--
 		}
 	}
 	for _, c := range candidates {
 		switch {
-		case c.effectBy >= tailFrom:
+		case c.effectDeadline >= tailFrom:
 			s.unknownTailSince = min(s.unknownTailSince, max(c.From, tailFrom))
 		case extraSeqs > 0 && c.answeredAt == forever:
 			s.unknownTailSince = min(s.unknownTailSince, tailFrom)
 			extraSeqs = extraSeqs - 1
 		case !slices.ContainsFunc(unexplained, func(e *entry) bool { return e.stored.Overlaps(c.window()) }):
-			continue
+			continue // no sequence is left that c can have got
 		}
-		s.unplaced = append(s.unplaced, c)
+		s.unplacedPublishes = append(s.unplacedPublishes, c)
 	}
 	s.checkSequenceGaps(unexplained)
 }
@@ -428,7 +446,10 @@ func (s *stream) findUnplaced() {
 // create requests, the storage type may be uncertain.
 func (s *stream) sizeOf(e *entry) amount {
 	inMemory := func(c *streamConfig) bool { return c.Storage == "memory" }
-	return bounds(e.sizeIn(s.configs.ever(wholeRun, inMemory)).Least, e.sizeIn(s.configs.always(wholeRun, inMemory)).Most)
+	// A message takes less room in memory than in a file.
+	least := e.sizeIn(s.configs.ever(wholeRun, inMemory)).Least
+	most := e.sizeIn(s.configs.always(wholeRun, inMemory)).Most
+	return bounds(least, most)
 }
 
 // sizeIn returns bounds on the entry's size in a memory store or a file store. The size is exact if
@@ -445,7 +466,7 @@ func (e *entry) sizeIn(memory bool) amount {
 			return bounds(storedBytes(x.headerSize), storedBytes(x.headerSize))
 		}
 	}
-	switch plain := e.publish != nil && !e.publish.special && e.Subject != ""; {
+	switch plain := e.publish != nil && !e.publish.skipsPublishRules && e.Subject != ""; {
 	case plain && !hasRewritableHeader(e.publish.Wire.Message):
 		return bounds(storedBytes(headerBytes(e.publish.Wire.Header)), storedBytes(headerBytes(e.publish.Wire.Header)))
 	case plain, payloadKnown:

@@ -12,6 +12,9 @@ import (
 // This file checks stream info responses. The counters must be consistent with each other, within
 // the stream's limits, and between two bounds from the entries: the messages that must have been
 // present, and the messages that may have been.
+//
+// An entry is what the model knows about one sequence, including when it may have been stored and removed. Each info
+// is also a read (read.go): it shows that some ranges of sequences were absent.
 
 // streamState is the "state" object of a stream info.
 type streamState struct {
@@ -65,13 +68,16 @@ func (s *stream) addInfoRead(r *read) {
 	if state.Msgs == 0 {
 		first = state.Last + 1
 	}
-	r.absences = []absence{{last: max(first, 1) - 1, passed: true}, {first: state.Last + 1, last: maxSeq}}
+	// passed says that the node had reached these sequences, so lag cannot explain their absence.
+	beforeFirst := absence{last: max(first, 1) - 1, passed: true}
+	afterLast := absence{first: state.Last + 1, last: maxSeq}
+	r.absences = []absence{beforeFirst, afterLast}
 	for _, seq := range state.Deleted {
 		r.absences = append(r.absences, absence{first: seq, last: seq, passed: true})
 	}
 }
 
-// A tally bounds the contents of a stream during a span.
+// A tally bounds the contents of a stream during a span. Each amount is a range from Least to Most.
 type tally struct {
 	msgs, bytes amount
 	subjects    map[string]amount // messages by subject; "" for unknown subjects
@@ -93,15 +99,15 @@ func (s *stream) tally(during Span) tally {
 	return t
 }
 
-// checkStates checks the counters in each up-to-date stream info. It stops at the first violation,
-// because a wrong counter stays wrong.
+// checkStates checks the counters in each stream info that came from the only leader. It stops at the first
+// violation, because a wrong counter stays wrong.
 func (s *stream) checkStates() {
 	for _, r := range s.reads {
 		if r.state == nil || !r.upToDate {
 			continue
 		}
 		if !s.checkState(r) {
-			return // a wrong counter stays wrong
+			return
 		}
 		if !s.checkSubjectCounts(r) {
 			return
@@ -116,7 +122,10 @@ func (s *stream) checkState(r *read) bool {
 	expected := s.tally(r.during)
 	evidence := ops(r.call)
 	next := s.entry(state.Last + 1)
-	if extra := state.Msgs - expected.msgs.Most; extra > 0 && extra <= int64(len(s.mayReappear(r.Invoke))) {
+	// A file store that does not stop cleanly may forget that a limit evicted a message. If that can explain the
+	// surplus, say so instead of reporting a wrong count. require reports a violation of the rule if the condition is
+	// false, and returns the condition.
+	if extra := state.Msgs - expected.msgs.Most; extra > 0 && extra <= int64(len(s.reappearableEntries(r.Invoke))) {
 		return s.require(notRemoved, false, evidence, "%v counts a message that was gone.%s", s, forgottenEvictionHint)
 	}
 	if !s.require(sequenceReused, next == nil || !next.stored.Before(r.during), evidence,
@@ -152,12 +161,12 @@ func (s *stream) checkLimit(r *read, l limit, n int64) bool {
 	// With the discard policy "new", lowering a limit need not remove messages, so the highest
 	// earlier limit applies.
 	if s.configs.ever(r.during, l.Refuses) {
-		if s.mayInherit {
+		if s.mayContinuePrev { // messages from before a restore or a possible deletion were stored under unknown limits
 			return true
 		}
 		allowed = s.highestLimit(l, span(0, r.during.To))
 	}
-	if allowed == forever {
+	if allowed == forever { // no limit
 		return true
 	}
 	return s.require(overLimit, n <= allowed, ops(r.call), "%v is at %d, and its %s is %d.", s, n, l.Name, allowed)
@@ -170,7 +179,8 @@ func (s *stream) checkSubjectCounts(r *read) bool {
 		Filter string `json:"subjects_filter"`
 		Offset int
 	}](r.call)
-	if !understood || q.Filter == "" || !semantics.WellFormed(q.Filter) || q.Offset != 0 {
+	// Only the first page of the counts for a valid filter is checked.
+	if !understood || q.Filter == "" || !semantics.ValidFilters(q.Filter) || q.Offset != 0 {
 		return true
 	}
 	if s.entry(r.state.Last+1) == nil && s.unknownTailSince <= r.during.To {
@@ -181,6 +191,7 @@ func (s *stream) checkSubjectCounts(r *read) bool {
 	slices.Sort(subjects)
 	for _, subject := range slices.Compact(subjects) {
 		n := r.state.Subjects[subject]
+		// Any message with an unknown subject may have this one.
 		allowed := bounds(expected[subject].Least, expected[subject].Most+expected[""].Most)
 		if subject == "" || !history.Matches(q.Filter, subject) && n == 0 {
 			continue

@@ -5,20 +5,27 @@ import "slices"
 // This file handles subject delete markers (ADR-43). With subject_delete_marker_ttl set, the server
 // stores a marker when the last message of a subject expires. The marker is a rollup, so it can
 // itself remove a message that arrived on the same subject at about that time.
+//
+// The model replays a run's recorded calls against JetStream's rules. It keeps an entry for each stream sequence, with
+// the time spans in which the message may have been stored and removed.
 
-// markerExposure returns, for each entry, the earliest time at which a server-generated rollup can
+// markerRemovalTimes returns, for each entry, the earliest time at which a server-generated rollup can
 // remove it. A delete marker requires the removal of a message on the same subject, and the server
 // may decide on the marker while the entry is arriving.
 //
 // An entry that is missing from the result is exposed from time 0, which is the safe default.
-func (s *stream) markerExposure() map[*entry]int64 {
-	schedules := func(c *call) bool { return c.effect != no && c.Wire.Get(scheduleHeader) != "" }
-	if s.mayInherit || len(s.links()) > 0 || slices.ContainsFunc(s.allCalls(), schedules) {
+func (s *stream) markerRemovalTimes() map[*entry]int64 {
+	// mayContinuePrev is set if the stream may have messages from before a deletion, a restore or a data loss. links are
+	// its mirror and sources.
+	schedules := func(c *call) bool { return c.tookEffect != no && c.Wire.Get(scheduleHeader) != "" }
+	if s.mayContinuePrev || len(s.links()) > 0 || slices.ContainsFunc(s.allCalls(), schedules) {
 		return nil // the stream may have messages on subjects that no request shows
 	}
 	exposedSince := map[*entry]int64{}
+	// mayBeEmptiedSince holds, by subject, the earliest time at which any replica may have removed a message. The key
+	// "" stands for an unknown subject, which could be any.
 	mayBeEmptiedSince := map[string]int64{}
-	for _, c := range s.unplaced {
+	for _, c := range s.unplacedPublishes { // publishes that may have been stored at an unknown sequence
 		mayBeEmptiedSince[s.storedSubject(c)] = 0
 	}
 	for _, e := range s.entries {
@@ -36,25 +43,27 @@ func (s *stream) markerExposure() map[*entry]int64 {
 // subject. The marker expires too, but its sequence stays used, so any later entry that may have
 // the subject counts.
 func (s *stream) checkDeleteMarkers() {
-	final := s.auditInventory()
+	final := s.auditInventory() // the stream info at the end of the run; final.call is nil if there is none
 	onlyExpires := func(c *streamConfig) bool {
-		return c.MarkerTTL > 0 && !c.Copies() && !c.Consumes() && c.MaxMsgs <= 0 && c.MaxBytes <= 0
+		return c.MarkerTTL > 0 && !c.HasMirrorOrSources() && !c.RemovesOnAck() && c.MaxMsgs <= 0 && c.MaxBytes <= 0
 	}
-	if final.call == nil || !final.call.stable || s.mayInherit || s.mayRejectInternal() ||
-		!s.configs.always(wholeRun, onlyExpires) {
+	stableAudit := final.call != nil && final.call.stable // no fault or election overlapped it
+	// A stream that may reject the server's own messages, for example when it is full, may reject the marker.
+	if !stableAudit || s.mayContinuePrev || s.mayRejectInternal() || !s.configs.always(wholeRun, onlyExpires) {
 		return
 	}
 	clientRemovalsEnd := int64(0) // until when a client may have removed messages
 	for _, c := range s.allCalls() {
-		if c.effect != no && (c.api == apiPurge || c.api == apiMsgDelete || c.Wire.Get(headerRollup) != "") {
-			clientRemovalsEnd = max(clientRemovalsEnd, c.propagatedBy)
+		if c.tookEffect != no && (c.api == apiPurge || c.api == apiMsgDelete || c.Wire.Get(headerRollup) != "") {
+			clientRemovalsEnd = max(clientRemovalsEnd, c.propagatedBy) // when all nodes knew of it
 		}
 	}
 	for i, e := range s.entries {
-		expiresLater := func(o *entry) bool { return o.mayMatch(e.Subject) && o.expires.To > e.expires.To }
-		plain := e.publish != nil && !e.publish.special
-		expired := e.stored.From >= clientRemovalsEnd && e.expires.To < final.call.Invoke && !final.contains(e.seq)
-		if !plain || !expired || s.unstable(span(e.stored.From, e.expires.To)) ||
+		expiresLater := func(o *entry) bool { return o.mayMatch(e.Subject) && o.expirySpan.To > e.expirySpan.To }
+		plain := e.publish != nil && !e.publish.skipsPublishRules // not a counter, a schedule or an uncertain batch
+		expired := e.stored.From >= clientRemovalsEnd && e.expirySpan.To < final.call.Invoke && !final.contains(e.seq)
+		// No marker is due if a fault or election may have interfered, or an older message may have outlived e.
+		if !plain || !expired || s.unstable(span(e.stored.From, e.expirySpan.To)) ||
 			slices.ContainsFunc(s.entries[:i], expiresLater) {
 			continue
 		}

@@ -10,6 +10,11 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
+// This file has the entry point, which runs the model's phases over a history, the recording of a test run,
+// and collects the violations. A call is one recorded request or publish. An incarnation is one lifetime of a
+// stream, and an entry is what the model knows about one of its sequences. The audit is the last phase of a
+// run, in which the clients read everything back after the faults. The package comment explains the approach.
+
 // Options describe the parts of the cluster's setup that the history does not show.
 type Options struct {
 	Version  string // nats-server release, such as "v2.12.4"; "" for the newest
@@ -48,11 +53,11 @@ type Report struct {
 	// States lists the kinds of situations that occur in the history. Exploration uses them as a
 	// coverage signal.
 	States []string
-	// Firm lists the IDs of the STREAM.MSG.GET operations for which the model allows only one
-	// response: a published message that nothing can have removed. There is one list for each
+	// DeterminedGets lists the IDs of the STREAM.MSG.GET operations for which the model allows only
+	// one response: a published message that nothing can have removed. There is one list for each
 	// stream that has such operations. The checker's self-test corrupts these responses and expects
 	// a violation.
-	Firm [][]int64
+	DeterminedGets [][]int64
 }
 
 // Rules returns all rules, the most severe first.
@@ -70,11 +75,11 @@ type model struct {
 	streams            []*stream // all incarnations; those of one stream name are in chronological order
 	publishesByPayload map[string][]*call
 	batches            []*batch
-	faults             semantics.Trouble
+	faults             semantics.Instability
 	unstablePeriods    semantics.Spans // merged; see stability.go
 	outages            []outage
 	fakeSyncSince      int64  // when a disk may first have ignored syncs; forever if none did
-	wrongClocks        Span   // starts at the first clock fault and never ends; never if there was none
+	clockFaultSpan     Span   // starts at the first clock fault and never ends; never if there was none
 	auditStart         int64  // forever if the history has no audit
 	currentStream      string // name of the stream that forEachStream is visiting, or ""
 }
@@ -139,7 +144,7 @@ func (m *model) reportUnchecked() {
 		"The record has no audit, so the final state is unknown.": m.auditStart == forever,
 		"A stream may have begun anew: after a restore, a deletion without an answer, or the loss of its memory. " +
 			"Of its past, only what a sync or a snapshot had saved was demanded.": slices.ContainsFunc(m.streams,
-			func(s *stream) bool { return s.mayInherit }),
+			func(s *stream) bool { return s.mayContinuePrev }),
 		"The counts in the answers to purges, and the usage of accounts.": slices.ContainsFunc(m.calls,
 			func(c *call) bool { return c.api == apiPurge || c.api == apiAccount }),
 		"The replicas in the JetStream domain of a leaf.": slices.ContainsFunc(m.streams, (*stream).reportedInLeaf),

@@ -55,7 +55,7 @@ func TestAPrefixSelectsStreams(t *testing.T) {
 	for _, x := range examples() {
 		var bad script
 		x.write(&bad, true)
-		if r := Check(&bad.History, Options{StreamPrefix: "other"}); len(r.Violations)+len(r.Examined)+len(r.Firm) > 0 {
+		if r := Check(&bad.History, Options{StreamPrefix: "other"}); len(r.Violations)+len(r.Examined)+len(r.DeterminedGets) > 0 {
 			t.Errorf("%s counts for another stream: %+v", x.name, r)
 		}
 		if x.rule == ackedMissing && len(Check(&bad.History, Options{StreamPrefix: "S"}).Violations) == 0 {

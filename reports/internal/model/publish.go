@@ -12,6 +12,11 @@ import (
 // This file checks a stream's responses to publishes. A stored message must be allowed by the
 // configuration and by its Nats-Expected-* headers. A duplicate ack needs an earlier message with
 // the same ID. An error needs a cause that may have been true.
+//
+// The model sees only what clients recorded, so it knows when a call took effect, or a message was stored or removed,
+// only as a span of time. Several configurations may be possible within a span. To avoid false positives, a response
+// is a violation only if no possible configuration and order of events explains it. Each s.require call states one
+// rule, and reports a violation if its condition is false.
 
 // Publish headers.
 const (
@@ -28,9 +33,10 @@ const (
 // checkPublishes checks every stored message, duplicate ack and rejected publish.
 func (s *stream) checkPublishes() {
 	for _, e := range s.entries {
-		// If an unconfirmed publish was retried with the same payload, another attempt may have
-		// stored the message.
-		if c := e.publish; c != nil && !c.special && (c.effect == yes || len(s.publishesByPayload[c.Wire.Data]) == 1) {
+		// Special publishes (counter increments, schedules and unfinished batches) have their own rules. If an
+		// unconfirmed publish was retried with the same payload, another attempt may have stored the message.
+		if c := e.publish; c != nil && !c.skipsPublishRules &&
+			(c.tookEffect == yes || len(s.publishesByPayload[c.Wire.Data]) == 1) {
 			s.checkAdmission(c)
 			s.checkExpectations(e, c)
 		}
@@ -38,10 +44,12 @@ func (s *stream) checkPublishes() {
 	s.checkDeduplication()
 	for _, c := range s.calls {
 		switch {
-		case c.api != apiPublish || c.special:
+		case c.api != apiPublish || c.skipsPublishRules:
 		case c.ack.Duplicate:
 			s.checkDuplicateAck(c)
-		case c.errCode != 0 && c.stable && !s.mayInherit:
+		// A rejection cannot be checked if a deposed leader may have sent it, or if the stream may hold unknown
+		// messages from before a deletion, restore or data loss.
+		case c.errCode != 0 && c.stable && !s.mayContinuePrev:
 			s.require(wrongRefusal, s.mayReject(c), ops(c), "%v refused a publish without a cause: %s (%d).", s, c.errText,
 				c.errCode)
 		}
@@ -72,17 +80,19 @@ func rejectionCodes(config *streamConfig, c *call) (codes []int) {
 
 // checkAdmission checks that some possible configuration allows the stored publish c.
 func (s *stream) checkAdmission(c *call) {
+	subject := c.Key
 	var codes []int
-	admits := s.configs.ever(c.window(), func(x *streamConfig) bool {
-		codes = rejectionCodes(x, c)
+	admits := s.configs.ever(c.window(), func(config *streamConfig) bool {
+		codes = rejectionCodes(config, c)
 		// A message without interest is acked and dropped before its TTL is checked.
-		if x.Retention == semantics.Interest {
+		if config.Retention == semantics.Interest {
 			codes = slices.DeleteFunc(codes, func(code int) bool { return code == errInvalidTTL || code == errTTLDisabled })
 		}
+		// A server may either reject a TTL that overflows 32 bits, or accept it.
 		if ttlOverflows(c.Wire.Get(headerTTL)) {
 			codes = slices.DeleteFunc(codes, func(code int) bool { return code == errInvalidTTL })
 		}
-		return len(codes) == 0 && x.Listens(c.Key)
+		return len(codes) == 0 && config.ListensOn(subject)
 	})
 	s.require(wronglyAccepted, admits, ops(c), "%v stored a message that its configuration forbids (codes %v).", s, codes)
 }
@@ -96,7 +106,8 @@ func (s *stream) expectedSubject(c *call) string {
 // expectedSeq parses a header of the publish as a sequence. It returns false if the header is
 // missing or invalid.
 func (c *call) expectedSeq(header string) (uint64, bool) {
-	seq, err := strconv.ParseUint(c.Wire.Get(header), 10, 63)
+	const bits = 63 // the value must fit in an int64
+	seq, err := strconv.ParseUint(c.Wire.Get(header), 10, bits)
 	return seq, err == nil
 }
 
@@ -120,6 +131,7 @@ func (s *stream) checkExpectations(e *entry, c *call) {
 	mayHaveHad := expected != nil && last < e.seq && expected.mayMatch(filter) && expected.mayBePresent(c.window())
 	s.require(conditionIgnored, last == 0 || mayHaveHad, ops(c),
 		"%v stored a message at sequence %d that expected sequence %d, which its subject did not have.", s, e.seq, last)
+	// The expected message must also have been the newest that matches the filter.
 	for _, newer := range slices.Backward(s.entriesBetween(last+1, e.seq-1)) {
 		if newer.presentOnArrivalOf(e) && newer.matches(filter) {
 			what := "subject"
@@ -128,7 +140,7 @@ func (s *stream) checkExpectations(e *entry, c *call) {
 			}
 			s.require(conditionIgnored, false, ops(newer.publish, c),
 				"%v stored a message at sequence %d that expected sequence %d, and its %s was at %d.%s", s, e.seq,
-				last, what, newer.seq, s.reappearanceHint(newer, newer.presentAt))
+				last, what, newer.seq, s.reappearanceHint(newer, newer.lastPresentAt))
 			return
 		}
 	}
@@ -151,8 +163,9 @@ func (s *stream) checkDeduplication() {
 		// A node that restarts or catches up rebuilds its message IDs from the messages that are
 		// still stored, so it may not know the ID of a removed message.
 		mayHaveForgotten := s.unstable(both) && first.mayLackSince <= both.To
-		windowMayHavePassed := !both.Before(s.wrongClocks) || s.configs.ever(both, func(c *streamConfig) bool {
-			return both.To-both.From+clockSlack >= c.Duplicates
+		// s.clockFaultSpan starts at the first clock fault. From then on, a node's measure of the window is unknown.
+		windowMayHavePassed := !both.Before(s.clockFaultSpan) || s.configs.ever(both, func(c *streamConfig) bool {
+			return both.To-both.From+clockSlack >= c.DuplicateWindow
 		})
 		s.require(storedTwice, mayHaveForgotten || windowMayHavePassed, ops(first.publish, e.publish),
 			"%v stored one message id at sequences %d and %d, within its duplicate window.", s, first.seq, e.seq)
@@ -172,9 +185,11 @@ func (s *stream) checkDuplicateAck(c *call) {
 		return
 	}
 	age := span(e.stored.To, c.Invoke)
-	s.require(wrongDuplicate, s.unstable(age) || !age.Before(s.wrongClocks) || len(s.configs) > 1 ||
-		age.To-age.From <= s.configs[0].value.Duplicates+semantics.ExpiryGrace ||
-		s.configs[0].setBy.effect != yes, ops(e.publish, c),
+	uncertain := s.unstable(age) || !age.Before(s.clockFaultSpan) || len(s.configs) > 1
+	creation := s.configs[0] // the only configuration, unless uncertain is set
+	mayBeInWindow := uncertain || age.To-age.From <= creation.value.DuplicateWindow+semantics.ExpiryGrace
+	// If the stream's creation is unconfirmed, its real duplicate window is unknown.
+	s.require(wrongDuplicate, mayBeInWindow || creation.setBy.tookEffect != yes, ops(e.publish, c),
 		"%v dropped a message as a duplicate of sequence %d, long after its duplicate window.", s, e.seq)
 }
 
@@ -183,12 +198,14 @@ func (s *stream) checkDuplicateAck(c *call) {
 func (s *stream) noConcurrentPublish(c *call) bool {
 	overlaps := func(o *call) bool {
 		during := o.window()
-		if o.special { // a batch may be stored after its responses
+		if o.skipsPublishRules { // a batch may be stored after its responses
 			during.To = o.propagatedBy
 		}
 		return o != c && o.api == apiPublish && during.Overlaps(c.window())
 	}
-	return !s.mayGenerate() && !slices.ContainsFunc(s.calls, overlaps) && !slices.ContainsFunc(s.ambiguousCalls, overlaps)
+	// Besides publishes, the server itself may store messages: mirrored, sourced or scheduled ones, or delete markers.
+	return !s.mayHaveUnpublished() && !slices.ContainsFunc(s.calls, overlaps) &&
+		!slices.ContainsFunc(s.ambiguousCalls, overlaps)
 }
 
 // mayReject reports whether the stream's state may justify the error returned for publish c. Error
@@ -196,9 +213,9 @@ func (s *stream) noConcurrentPublish(c *call) bool {
 func (s *stream) mayReject(c *call) bool {
 	switch c.errCode {
 	case errSealed, errTooLarge, errWrongStream, errTTLDisabled, errInvalidTTL, errRollup:
-		return s.configs.ever(c.window(), func(x *streamConfig) bool {
-			return slices.Contains(rejectionCodes(x, c), c.errCode) ||
-				c.errCode == errTooLarge && x.MaxMsgSize > 0 && len(c.Wire.Header) > 0
+		return s.configs.ever(c.window(), func(config *streamConfig) bool {
+			mayBeTooLarge := config.MaxMsgSize > 0 && len(c.Wire.Header) > 0
+			return slices.Contains(rejectionCodes(config, c), c.errCode) || c.errCode == errTooLarge && mayBeTooLarge
 		})
 	case errWrongLastSeq:
 		// membershipd converts an expected message ID into an expected sequence.
@@ -208,7 +225,7 @@ func (s *stream) mayReject(c *call) bool {
 		return !s.noConcurrentPublish(c)
 	case errWrongLastID:
 		return !s.noConcurrentPublish(c) || s.expectedIDMayDiffer(c)
-	case errStore:
+	case errStore: // the code covers all store errors; only "maximum ... exceeded" can be checked
 		return !strings.HasPrefix(c.errText, "maximum") || s.mayBeFull(c)
 	}
 	return true
@@ -218,7 +235,7 @@ func (s *stream) mayReject(c *call) bool {
 // nil.
 func (s *stream) lastPossibleEntry(c *call) *entry {
 	for _, e := range slices.Backward(s.entries) {
-		if e.stored.From <= c.effectBy {
+		if e.stored.From <= c.effectDeadline {
 			return e
 		}
 	}
@@ -229,8 +246,11 @@ func (s *stream) lastPossibleEntry(c *call) *entry {
 // that publish c expected.
 func (s *stream) expectedIDMayDiffer(c *call) bool {
 	last := s.lastPossibleEntry(c)
-	return last == nil || last.publish == nil || last.publish.Wire.Get(headerID) != c.Wire.Get(headerExpectedID) ||
-		!last.mustBePresent(c.window()) || s.unstable(span(last.stored.From, c.Invoke))
+	if last == nil || last.publish == nil {
+		return true
+	}
+	differs := last.publish.Wire.Get(headerID) != c.Wire.Get(headerExpectedID)
+	return differs || !last.mustBePresent(c.window()) || s.unstable(span(last.stored.From, c.Invoke))
 }
 
 // expectedSeqMayDiffer reports whether the last sequence of the stream or of the subject may have
@@ -241,8 +261,10 @@ func (s *stream) expectedSeqMayDiffer(c *call) bool {
 	if last != nil {
 		lastSeq = last.seq
 	}
-	if s.unknownTailSince <= c.effectBy || last != nil && !last.stored.Before(c.window()) {
-		return true
+	// From s.unknownTailSince on, the stream may have messages that the model has no entry for. c.effectDeadline is the
+	// latest time at which the publish can have taken effect.
+	if s.unknownTailSince <= c.effectDeadline || last != nil && !last.stored.Before(c.window()) {
+		return true // the last sequence at the time of the publish is uncertain
 	}
 	if want, ok := c.expectedSeq(headerExpectedSeq); c.Wire.Get(headerExpectedSeq) != "" && (!ok || want != lastSeq) {
 		return true
@@ -267,15 +289,17 @@ func (s *stream) expectedSeqMayDiffer(c *call) bool {
 // c.
 func (s *stream) mayBeFull(c *call) bool {
 	const maxOverhead = 128 // upper bound on the bytes that a store adds to a message
-	t := s.tally(c.window())
-	countsUncertain := !s.noConcurrentPublish(c) || s.unknownTailSince <= c.effectBy
-	size := int64(len(c.Key) + headerBytes(c.Wire.Header) + c.Wire.Padding + len(c.Wire.Data) + maxOverhead)
-	return s.configs.ever(c.window(), func(x *streamConfig) bool {
-		subjectMsgs := t.subjects[x.Stores(c.Key)].Most + t.subjects[""].Most
-		atMaxMsgs := x.MaxMsgs > 0 && t.msgs.Most >= x.MaxMsgs
-		atMaxBytes := x.MaxBytes > 0 && t.bytes.Most+size > x.MaxBytes
-		atMaxPerSubject := x.NewPerSubject && subjectMsgs >= x.MaxPerSubject
+	subject := c.Key
+	contents := s.tally(c.window())
+	countsUncertain := !s.noConcurrentPublish(c) || s.unknownTailSince <= c.effectDeadline
+	size := int64(len(subject) + headerBytes(c.Wire.Header) + c.Wire.Padding + len(c.Wire.Data) + maxOverhead)
+	return s.configs.ever(c.window(), func(config *streamConfig) bool {
+		// Most is an upper bound. Messages whose subject is unknown ("") may have this subject too.
+		subjectMsgs := contents.subjects[config.StoredSubject(subject)].Most + contents.subjects[""].Most
+		atMaxMsgs := config.MaxMsgs > 0 && contents.msgs.Most >= config.MaxMsgs
+		atMaxBytes := config.MaxBytes > 0 && contents.bytes.Most+size > config.MaxBytes
+		atMaxPerSubject := config.NewPerSubject && subjectMsgs >= config.MaxPerSubject
 		atLimit := atMaxMsgs || atMaxBytes || atMaxPerSubject
-		return x.DiscardsNew() && (countsUncertain || atLimit)
+		return config.DiscardsNew() && (countsUncertain || atLimit)
 	})
 }

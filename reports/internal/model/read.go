@@ -23,6 +23,9 @@ import (
 //
 // A stale node may lack a message simply because it has not received it yet. So an absence counts
 // only if the node had evidently passed that sequence, or had had enough stable time to receive it.
+//
+// An entry is what the model knows about one stream sequence, including the spans within which its message was stored
+// and removed. Time is stable while there is no fault or election.
 
 // A read is a response that reveals some of a stream's contents.
 type read struct {
@@ -93,13 +96,14 @@ func (s *stream) addMsgGetRead(r *read) {
 	switch m := body.Message; {
 	case !understood:
 	case m != nil:
+		// The history keeps only the length of the padding that makes a payload large.
 		data := bytes.TrimLeft(m.Data, string(history.Pad))
-		s.addRead(r, q, true, observation{seq: m.Seq, timestamp: m.Time.UnixNano(), headerSize: len(m.Hdrs),
-			noHeaders: q.NoHeaders,
+		s.addRead(r, q, true /* complete */, observation{seq: m.Seq, timestamp: m.Time.UnixNano(),
+			headerSize: len(m.Hdrs), noHeaders: q.NoHeaders,
 			Message: history.Message{Subject: m.Subject, Header: parseHeader(string(m.Hdrs)), Data: string(data),
 				Padding: r.Wire.Answers[0].Padding + len(m.Data) - len(data)}})
 	case r.errCode == errNoMessage:
-		s.addRead(r, q, true)
+		s.addRead(r, q, true /* complete */)
 	}
 }
 
@@ -119,7 +123,7 @@ func (s *stream) addDirectGetRead(r *read) {
 	const endOfBatch = "204"
 	q, understood := decodeRequest[getRequest](r.call)
 	q.LastFor = cmp.Or(r.subjectTail, q.LastFor)
-	if !understood || q.NoHeaders {
+	if !understood || q.NoHeaders { // only the headers tell the stream, subject and sequence of a response
 		return
 	}
 	r.upToDate = r.stable && s.configs.always(r.during, func(c *streamConfig) bool { return c.Replicas == 1 })
@@ -133,6 +137,7 @@ func (s *stream) addDirectGetRead(r *read) {
 		if status := serverStatus(m); status != "" {
 			ended := status == endOfBatch && len(got) > 0
 			belowLimits := q.MaxBytes == 0 && (len(got) < q.Batch || q.Batch == 0)
+			// A batch that ended below the request's limits has returned every match.
 			complete = complete || ended && belowLimits
 			continue
 		}
@@ -164,7 +169,9 @@ func (s *stream) addRead(r *read, q getRequest, complete bool, got ...observatio
 		x.op = r.Op
 		x.during = r.during
 		x.upToDate = r.upToDate
-		s.require(wrongMessage, malformed || q.selects(x) && (i == 0 || x.seq > got[i-1].seq), ops(r.call),
+		ascending := i == 0 || x.seq > got[i-1].seq
+		// require reports a violation of the rule if the condition is false.
+		s.require(wrongMessage, malformed || q.selects(x) && ascending, ops(r.call),
 			"%v answered a get with sequence %d, which the request does not select.", s, x.seq)
 		s.observe(x)
 		r.reachedSeq = max(r.reachedSeq, x.seq)
@@ -178,7 +185,7 @@ func (s *stream) addRead(r *read, q getRequest, complete bool, got ...observatio
 // malformed reports whether the request has a value for which NATS guarantees no particular
 // response.
 func (q getRequest) malformed() bool {
-	badFilter := !semantics.WellFormed(q.LastFor, q.NextFor) || !semantics.WellFormed(q.MultiLast...) ||
+	badFilter := !semantics.ValidFilters(q.LastFor, q.NextFor) || !semantics.ValidFilters(q.MultiLast...) ||
 		slices.Contains(q.MultiLast, "")
 	negativeLimit := q.Batch < 0 || q.MaxBytes < 0
 	startOverflows := q.Start != nil && !q.Start.Equal(time.Unix(0, q.Start.UnixNano()))
@@ -222,9 +229,11 @@ func (q getRequest) absences(got []observation, complete bool) (absences []absen
 		next.startTime = q.Start.UnixNano()
 	}
 	for _, x := range got {
-		absences = append(absences, absence{next.first, x.seq - 1, next.filter, next.startTime, true})
+		skipped := absence{first: next.first, last: x.seq - 1, filter: next.filter, startTime: next.startTime, passed: true}
+		absences = append(absences, skipped)
 		next.first = x.seq + 1
 	}
+	// A single get stops at its first match, so that response says nothing about later sequences.
 	if complete && (len(got) == 0 || q.Batch > 0) {
 		absences = append(absences, next)
 	}
@@ -233,7 +242,7 @@ func (q getRequest) absences(got []observation, complete bool) (absences []absen
 
 // multiLastAbsences returns the absences implied by the response to a multi_last request.
 func (q getRequest) multiLastAbsences(got []observation, complete bool) (absences []absence) {
-	if q.UpToTime != nil {
+	if q.UpToTime != nil { // the response does not tell which sequence the time stands for
 		return nil
 	}
 	last := cmp.Or(q.UpToSeq, maxSeq)
@@ -251,14 +260,15 @@ func (q getRequest) multiLastAbsences(got []observation, complete bool) (absence
 // forEachMissing calls f for each entry that the responding node must have received, but did not
 // have.
 func (s *stream) forEachMissing(r *read, f func(*entry)) {
-	stored := r.during
+	withLag := r.during // the node must have received what was stored before this span
 	if !r.upToDate {
-		stored.From -= semantics.WireSpreads
+		withLag.From -= semantics.MaxPropagationDelay // how far a replica may lag without a fault
 	}
-	lagIsBounded := !s.unstable(stored) || r.Invoke >= s.auditStart && r.stable
+	// The audit, in which the clients read everything back, comes after all faults, so no replica is still behind.
+	lagIsBounded := !s.unstable(withLag) || r.Invoke >= s.auditStart && r.stable
 	for _, a := range r.absences {
 		for _, e := range s.entriesBetween(a.first, a.last) {
-			reachedNode := a.passed || lagIsBounded && e.stored.Before(stored)
+			reachedNode := a.passed || lagIsBounded && e.stored.Before(withLag)
 			afterStartTime := a.startTime == 0 || e.timestamp >= a.startTime && !s.hadWrongClock()
 			if reachedNode && e.matches(a.filter) && afterStartTime {
 				f(e)
@@ -272,12 +282,12 @@ func (s *stream) forEachMissing(r *read, f func(*entry)) {
 // the message, it must not come back.
 func (s *stream) noteAbsences(r *read) {
 	if r.upToDate {
-		s.forEachMissing(r, func(e *entry) { e.requireRemoval(r.during.To, "") })
+		s.forEachMissing(r, func(e *entry) { e.requireRemoval(r.during.To, "" /* cause unknown */) })
 	}
 }
 
 // checkReads checks that each read finds what must be present, and nothing that must be gone. It
-// also fills in [Report.Firm].
+// also fills in [Report.DeterminedGets].
 func (s *stream) checkReads() {
 	lost := map[*entry]bool{}
 	for _, r := range s.reads {
@@ -285,10 +295,12 @@ func (s *stream) checkReads() {
 		reported := map[string]bool{}
 		s.countCheck(ackedMissing)
 		s.forEachMissing(r, func(e *entry) {
-			if r.during.To >= e.removed.From || !r.upToDate && r.during.To >= e.mayLackSince || lost[e] {
+			mayBeRemoved := r.during.To >= e.removed.From
+			replicaMayLack := !r.upToDate && r.during.To >= e.mayLackSince
+			if mayBeRemoved || replicaMayLack || lost[e] {
 				return
 			}
-			if e.removed.To < e.presentAt && e.presentAt <= r.during.To {
+			if e.removed.To < e.lastPresentAt && e.lastPresentAt <= r.during.To {
 				return // correctly absent; checkStaysRemoved reports the read that still found it
 			}
 			context := s.describeEntry(e, r.during.To)
@@ -312,8 +324,8 @@ func (s *stream) checkReads() {
 		// Accept the reported losses as removals, so that later rules do not report them again.
 		e.removed.From = min(e.removed.From, e.removed.To)
 	}
-	if len(determined) > 0 && s.inScope() {
-		s.report.Firm = append(s.report.Firm, determined)
+	if len(determined) > 0 && s.inScope(s.name) {
+		s.report.DeterminedGets = append(s.report.DeterminedGets, determined)
 	}
 }
 
@@ -327,13 +339,13 @@ func (s *stream) reportAbsence(r *read, e *entry, context string) {
 	switch evidence := ops(e.publish, r.call); {
 	case !r.upToDate:
 		s.require(ackedMissing, false, evidence, "%v has a replica that lacks %s, which nothing removed.%s", s, what, context)
-	case e.presentAt > r.during.To && e.mayLackSince <= r.during.To:
+	case e.lastPresentAt > r.during.To && e.mayLackSince <= r.during.To:
 		s.require(notRemoved, false, append(evidence, e.presentOp), "%v had removed %s, and later had it again.%s", s, what,
-			s.reappearanceHint(e, e.presentAt))
-	case e.presentAt > r.during.To:
+			s.reappearanceHint(e, e.lastPresentAt))
+	case e.lastPresentAt > r.during.To:
 		s.require(ackedMissing, false, append(evidence, e.presentOp),
 			"%v did not find %s, and later had it again.%s", s, what, context)
-	case e.publish != nil && e.publish.effect == yes:
+	case e.publish != nil && e.publish.tookEffect == yes:
 		s.require(ackedMissing, false, evidence,
 			"%v lost %s, which it had acknowledged and nothing removed.%s", s, what, context)
 	default:
@@ -350,14 +362,16 @@ func (s *stream) checkStaysRemoved(e *entry) bool {
 	}
 	cause := cmp.Or(e.removalCause, "it was gone")
 	s.countCheck(notRemoved)
-	if e.presentAt > e.removed.To {
+	if e.lastPresentAt > e.removed.To {
 		return s.require(notRemoved, false, append(ops(e.publish), e.presentOp),
-			"%v still had sequence %d after %s.%s", s, e.seq, cause, s.reappearanceHint(e, e.presentAt))
+			"%v still had sequence %d after %s.%s", s, e.seq, cause, s.reappearanceHint(e, e.lastPresentAt))
 	}
 	for _, x := range e.observations {
-		if x.upToDate || !strings.Contains(x.op.Key, apiDirectGet) || s.unstable(x.during) {
+		subject := x.op.Key
+		if x.upToDate || !strings.Contains(subject, apiDirectGet) || s.unstable(x.during) {
 			continue
 		}
+		// FirstGap finds the first stable period of that length after the removal.
 		if x.during.From > s.unstablePeriods.FirstGap(e.removed.To, semantics.ExpiryGrace).To {
 			return s.require(notRemoved, false, append(ops(e.publish), x.op),
 				"%v has a replica that still had sequence %d after %s.%s", s, e.seq, cause, s.reappearanceHint(e, x.during.From))
@@ -368,12 +382,17 @@ func (s *stream) checkStaysRemoved(e *entry) bool {
 
 // determinedGets returns the IDs of the gets for which e was the only allowed response.
 func (s *stream) determinedGets(e *entry) (ids []int64) {
-	if e.publish == nil || e.publish.special || e.publish.effect != yes {
+	// Only a plain publish that certainly took effect counts. Special ones are, for example, counter increments.
+	if e.publish == nil || e.publish.skipsPublishRules || e.publish.tookEffect != yes {
 		return nil
 	}
 	for _, x := range e.observations {
-		if x.upToDate && strings.Contains(x.op.Key, apiMsgGet) && e.stored.Before(x.during) && x.during.To < e.mayLackSince &&
-			!s.unstable(x.during) && !asksByTime(x.op) {
+		subject := x.op.Key
+		if !x.upToDate || !strings.Contains(subject, apiMsgGet) {
+			continue
+		}
+		mustBePresent := e.stored.Before(x.during) && x.during.To < e.mayLackSince
+		if mustBePresent && !s.unstable(x.during) && !asksByTime(x.op) {
 			ids = append(ids, x.op.ID)
 		}
 	}

@@ -21,7 +21,8 @@ func TestGetByTimeIsNotFirm(t *testing.T) {
 	s.now += 60e9
 	bySequence := ask("$JS.API.STREAM.MSG.GET.S", `{"seq":1}`, message)
 	ask("$JS.API.STREAM.MSG.GET.S", `{"start_time":"2020-01-01T00:00:00Z"}`, message)
-	if firm := slices.Concat(Check(&s.History, Options{}).Firm...); !slices.Equal(firm, []int64{bySequence}) {
-		t.Errorf("the firm gets are %v", firm)
+	determined := slices.Concat(Check(&s.History, Options{}).DeterminedGets...)
+	if !slices.Equal(determined, []int64{bySequence}) {
+		t.Errorf("the firm gets are %v", determined)
 	}
 }

@@ -15,6 +15,14 @@ import (
 // be present, and must evict it if enough newer messages are certainly present. For example, with
 // max_msgs 2 and the acked messages 1 and 2, a third publish that times out allows the removal of
 // message 1. A third publish that is acked requires it.
+//
+// The input is a recorded test run, so times are known only as spans. An entry is what the model knows about one
+// sequence: its message was stored within e.stored, and removed within e.removed. allowRemoval and allowEviction
+// record a "may" by lowering e.removed.From, and requireRemoval records a "must" by lowering e.removed.To. Other
+// checks then report a message that is missing before the first bound, or present after the second.
+//
+// The entries can be incomplete. A publish that timed out may have been stored at a sequence that no client saw, so
+// the stream may have an unknown tail after its last entry. Whatever is unknown widens "may", and never "must".
 
 // purgeRequest is the body of a STREAM.PURGE request.
 type purgeRequest struct {
@@ -32,13 +40,14 @@ type purgeRequest struct {
 // "must" runs before "may".
 func (s *stream) findRemovals() {
 	for _, e := range s.entries {
+		// The message comes from an earlier stream of the same name, where it may already have been removed.
 		if e.inheritedFrom != nil {
 			e.allowRemoval(since(e.inheritedFrom.mayLackSince))
 		}
 	}
 	for _, c := range s.allCalls() {
 		switch {
-		case c.effect == no:
+		case c.tookEffect == no: // the request certainly had no effect; one that timed out may have had one
 		case c.api == apiPurge:
 			s.notePurge(c)
 		case c.api == apiMsgDelete:
@@ -58,32 +67,36 @@ func (s *stream) findRemovals() {
 		s.notePossibleEvictions(s.entries, l)
 	}
 	for _, c := range s.calls {
-		if c.api == apiPurge && c.effect == yes {
+		if c.api == apiPurge && c.tookEffect == yes {
 			s.notePurgeWithKeep(c)
 		}
 	}
 }
 
-// notePurge records what purge c may remove and, unless it has a keep count, what it must remove. A
+// notePurge records what a purge may remove and, unless it has a keep count, what it must remove. A
 // request with an invalid filter may remove anything.
-func (s *stream) notePurge(c *call) {
-	r, understood := decodeRequest[purgeRequest](c)
-	if !semantics.WellFormed(r.Filter) {
-		r.Filter, understood = "", false
+func (s *stream) notePurge(purge *call) {
+	req, understood := decodeRequest[purgeRequest](purge)
+	if !semantics.ValidFilters(req.Filter) {
+		req.Filter = ""
+		understood = false
 	}
-	newer := 0
+	newer := 0 // the newer matching messages that may have been present, and so count toward keep
 	for _, e := range slices.Backward(s.entries) {
-		if c.effectBy < e.stored.From || !e.mayMatch(r.Filter) || r.Seq > 0 && e.seq >= r.Seq {
+		beyondPurge := req.Seq > 0 && e.seq >= req.Seq
+		if purge.effectDeadline < e.stored.From || !e.mayMatch(req.Filter) || beyondPurge {
 			continue
 		}
-		if newer >= r.Keep || s.unknownTailSince <= c.effectBy {
-			e.allowRemoval(span(c.From, c.propagatedBy))
+		// Messages in an unknown tail may fill the keep count. The purge is sent at From, cannot take effect after
+		// effectDeadline, and is known to all nodes by propagatedBy.
+		if newer >= req.Keep || s.unknownTailSince <= purge.effectDeadline {
+			e.allowRemoval(span(purge.From, purge.propagatedBy))
 		}
-		if e.mayBePresent(c.window()) {
+		if e.mayBePresent(purge.window()) {
 			newer++
 		}
-		if understood && r.Keep == 0 && e.matches(r.Filter) && e.stored.Before(c.Span) {
-			e.requireRemoval(c.To, "a purge")
+		if understood && req.Keep == 0 && e.matches(req.Filter) && e.stored.Before(purge.Span) {
+			e.requireRemoval(purge.To, "a purge")
 		}
 	}
 }
@@ -92,7 +105,7 @@ func (s *stream) notePurge(c *call) {
 // the newer entries that are certainly present, so it runs after all other causes.
 func (s *stream) notePurgeWithKeep(c *call) {
 	r, _ := decodeRequest[purgeRequest](c)
-	if r.Keep <= 0 || !semantics.WellFormed(r.Filter) {
+	if r.Keep <= 0 || !semantics.ValidFilters(r.Filter) {
 		return
 	}
 	newer := 0
@@ -115,7 +128,7 @@ func (s *stream) deletionTarget(c *call) *entry {
 }
 
 func (s *stream) noteDeletion(c *call) {
-	if e := s.deletionTarget(c); e != nil && e.stored.From <= c.effectBy {
+	if e := s.deletionTarget(c); e != nil && e.stored.From <= c.effectDeadline {
 		e.allowRemoval(span(c.From, c.propagatedBy))
 		e.requireRemoval(c.To, "its deletion")
 	}
@@ -132,7 +145,7 @@ func ttlOverflows(ttl string) bool {
 // expired and come back. Otherwise it returns "".
 func (s *stream) expiryHint(e *entry, at int64) string {
 	ttl, _ := semantics.ParseTTL(e.Get(headerTTL))
-	if later(e.stored.To, s.configs.at(forever).Life(ttl).Most) < at {
+	if saturatingAdd(e.stored.To, s.configs.at(forever).Lifetime(ttl).Most) < at {
 		return " It has outlived its expiry."
 	}
 	return ""
@@ -144,29 +157,31 @@ func (s *stream) noteExpiry() {
 	for _, e := range s.entries {
 		ttl, _ := semantics.ParseTTL(e.Get(headerTTL))
 		for _, v := range s.configs {
-			lifetime := v.value.Life(ttl)
+			lifetime := v.value.Lifetime(ttl)
 			storedAt := e.stored.From
-			if v.value.Mirror != nil || e.publish == nil && s.mayInherit {
+			if v.value.Mirror != nil || e.publish == nil && s.mayContinuePrev {
 				storedAt = 0 // the message keeps its original timestamp, which may be older
 			}
 			if (!e.headersKnown() || ttlOverflows(e.Get(headerTTL))) && v.value.AllowTTL {
-				lifetime = bounds(0, forever)
+				lifetime = bounds(0, forever) // it may have any TTL
 			}
-			if lifetime.Least == forever || v.replacedBy < e.stored.From {
+			// Skip a version under which e never expires, or which was certainly replaced before e was stored.
+			if lifetime.Least == forever || v.replacedByTime < e.stored.From {
 				continue
 			}
-			if from := s.faults.Expires(storedAt, lifetime.Least); from <= v.replacedBy {
-				e.allowRemoval(span(max(from, v.applied.From), v.replacedBy))
+			if from := s.faults.EarliestExpiry(storedAt, lifetime.Least); from <= v.replacedByTime {
+				e.allowRemoval(span(max(from, v.applied.From), v.replacedByTime))
 			}
-			due := max(later(e.stored.To, lifetime.Most), v.applied.To)
+			due := max(saturatingAdd(e.stored.To, lifetime.Most), v.applied.To)
 			// Timers start over after a restart or a leader change, so the whole grace period must be
 			// stable.
 			grace := s.unstablePeriods.FirstGap(due, semantics.ExpiryGrace)
-			if grace.Before(s.wrongClocks) &&
-				s.configs.always(grace, func(c *streamConfig) bool { return c.Life(ttl).Most <= lifetime.Most }) {
+			if grace.Before(s.clockFaultSpan) &&
+				s.configs.always(grace, func(c *streamConfig) bool { return c.Lifetime(ttl).Most <= lifetime.Most }) {
 				e.requireRemoval(grace.To, "its expiry")
+				// Until the expiry timer fires, the message still counts toward the limits; see freedBy.
 				freesRoom := s.unstablePeriods.FirstGap(due, semantics.ExpiredTakesRoom).To
-				e.expires = span(min(e.expires.From, due), min(e.expires.To, freesRoom))
+				e.expirySpan = span(min(e.expirySpan.From, due), min(e.expirySpan.To, freesRoom))
 			}
 		}
 	}
@@ -179,10 +194,12 @@ func (s *stream) noteRollups() {
 		return
 	}
 	// Copied messages and delete markers can be rollups that no client sent or observed.
-	unrecorded := func(l *link) bool { return s.mayInherit || len(l.origins) == 0 }
+	// A mirror or source is unrecorded if the history may not show what its origin held.
+	unrecorded := func(l *link) bool { return s.mayContinuePrev || len(l.origins) == 0 }
 	mayGenerateRollups := s.mayCopyHeader(headerRollup) || slices.ContainsFunc(s.links(), unrecorded) ||
 		s.configs.ever(wholeRun, func(c *streamConfig) bool { return c.MarkerTTL > 0 })
-	exposedSince := s.markerExposure()
+	// A delete marker can remove an entry only from exposedSince on, when its subject may first have been emptied.
+	exposedSince := s.markerRemovalTimes()
 	for i, next := range s.entries {
 		filter, isRollup := semantics.RollUpFilter(next.Get(headerRollup), next.Subject)
 		mayBeRollup := mayGenerateRollups && !next.headersKnown()
@@ -204,9 +221,9 @@ func (s *stream) noteRollups() {
 		if mayGenerateRollups {
 			e.allowRemoval(since(max(s.unknownTailSince, exposedSince[e])))
 		}
-		for _, c := range s.unplaced {
+		for _, c := range s.unplacedPublishes { // publishes that may have been stored at an unknown sequence
 			filter, isRollup := semantics.RollUpFilter(c.Wire.Get(headerRollup), s.storedSubject(c))
-			if isRollup && e.stored.From <= c.effectBy && e.mayMatch(filter) {
+			if isRollup && e.stored.From <= c.effectDeadline && e.mayMatch(filter) {
 				e.allowRemoval(c.window())
 			}
 		}
@@ -224,11 +241,11 @@ func weight(l limit, e *entry) amount {
 // highestLimit returns the highest value that limit l may have had during the span, or forever if
 // it may have been off.
 func (s *stream) highestLimit(l limit, during Span) (highest int64) {
-	if !s.configs.always(during, l.On) {
+	if !s.configs.always(during, l.IsSet) {
 		return forever
 	}
 	for _, c := range s.configs.during(during) {
-		highest = max(highest, l.Of(c))
+		highest = max(highest, l.Value(c))
 	}
 	return highest
 }
@@ -236,7 +253,7 @@ func (s *stream) highestLimit(l limit, during Span) (highest int64) {
 // notePerSubjectEvictions applies max_msgs_per_subject to each subject. An entry with an unknown
 // subject counts toward every subject for "may", and toward none for "must".
 func (s *stream) notePerSubjectEvictions() {
-	if !s.configs.ever(wholeRun, semantics.MaxPerSubject.On) {
+	if !s.configs.ever(wholeRun, semantics.MaxPerSubject.IsSet) {
 		return
 	}
 	known := map[string][]*entry{}
@@ -250,7 +267,7 @@ func (s *stream) notePerSubjectEvictions() {
 		for subject := range possible {
 			possible[subject] = append(possible[subject], e)
 		}
-		e.allowRemoval(wholeRun)
+		e.allowRemoval(wholeRun) // it is unknown which newer messages share its subject
 	}
 	for subject := range known {
 		s.noteCertainEvictions(known[subject], semantics.MaxPerSubject)
@@ -261,7 +278,7 @@ func (s *stream) notePerSubjectEvictions() {
 // noteCertainEvictions records, for each of the entries, which older entries limit l must have
 // evicted by the time it was stored.
 func (s *stream) noteCertainEvictions(entries []*entry, l limit) {
-	if !s.configs.ever(wholeRun, l.On) {
+	if !s.configs.ever(wholeRun, l.IsSet) {
 		return
 	}
 	oldest := 0 // index of the oldest entry that the limit may have kept
@@ -270,6 +287,8 @@ func (s *stream) noteCertainEvictions(entries []*entry, l limit) {
 		if s.configs.ever(next.stored, l.Refuses) {
 			continue // the policy "new" need not evict, even after an update lowered the limit
 		}
+		// Fill the limit from the newest entry backward with those that are certainly present. The first entry that
+		// does not fit is evicted, along with all older ones.
 		for k := i; k >= oldest && room != forever; k-- {
 			if e := entries[k]; next.stored.Before(e.removed) {
 				room -= weight(l, e).Least
@@ -283,14 +302,19 @@ func (s *stream) noteCertainEvictions(entries []*entry, l limit) {
 
 // freedBy reports whether e certainly no longer counts toward any limit at time t.
 func (e *entry) freedBy(t int64) bool {
-	gone := min(e.removed.To, e.expires.To)
-	return gone < t && e.presentAt <= gone
+	goneBy := min(e.removed.To, e.expirySpan.To)
+	seenLater := e.lastPresentAt > goneBy // a violation, but the message then did take up room
+	return goneBy < t && !seenLater
 }
 
 // notePossibleEvictions records which of the entries limit l may evict, either when a newer entry
 // is stored or when a configuration update lowers the limit.
+//
+// It replays the entries in order. Each time, it fills the limit from the newest entry backward, assuming
+// that every entry that may still count is present and as large as it can be. The entries that do not fit may
+// be evicted.
 func (s *stream) notePossibleEvictions(entries []*entry, l limit) {
-	if !s.configs.ever(wholeRun, l.On) {
+	if !s.configs.ever(wholeRun, l.IsSet) {
 		return
 	}
 	var present []*entry
@@ -301,15 +325,18 @@ func (s *stream) notePossibleEvictions(entries []*entry, l limit) {
 			whileNewest.To = entries[i+1].stored.To
 		}
 		for k, v := range s.configs {
+			// updated means that an update to v may have taken effect while last was the newest entry.
 			updated := k > 0 && whileNewest.Overlaps(span(v.applied.From, v.setBy.propagatedBy))
-			if !l.On(v.value) || !whileNewest.Overlaps(span(v.applied.From, v.replacedBy)) {
+			if !l.IsSet(v.value) || !whileNewest.Overlaps(span(v.applied.From, v.replacedByTime)) {
 				continue
 			}
-			if l.Refuses(v.value) && !updated && !v.value.Copies() {
+			// With the discard policy "new", eviction is allowed only for an update, or in a mirror or sourcing
+			// stream.
+			if l.Refuses(v.value) && !updated && !v.value.HasMirrorOrSources() {
 				continue // the stream rejects the new message and keeps the old ones
 			}
 			window := span(max(last.stored.From, v.applied.From), last.stored.To)
-			room := l.Of(v.value)
+			room := l.Value(v.value)
 			if updated {
 				window.To = max(window.To, v.setBy.propagatedBy)
 			}
@@ -321,12 +348,14 @@ func (s *stream) notePossibleEvictions(entries []*entry, l limit) {
 				room -= weight(l, e).Most
 				if room < 0 {
 					e.allowEviction(window, last.seq)
+					// limitReached and evictableSince only help to explain a violation (context.go). The first says
+					// that e does not fit even if the overdue entries have expired.
 					e.limitReached = e.limitReached || room+overdue < 0
 					if window.From <= e.removed.To && (e.evictableSince == 0 || window.From < e.evictableSince) {
 						e.evictableSince = window.From
 					}
 				}
-				if e.expires.From < last.stored.From {
+				if e.expirySpan.From < last.stored.From {
 					overdue += weight(l, e).Most
 				}
 			}
@@ -340,11 +369,11 @@ func (s *stream) notePossibleEvictions(entries []*entry, l limit) {
 func (s *stream) noteTailEvictions(present []*entry, l limit) {
 	room := int64(forever)
 	for _, c := range s.configs.during(since(s.unknownTailSince)) {
-		if l.On(c) {
-			room = min(room, l.Of(c))
+		if l.IsSet(c) {
+			room = min(room, l.Value(c))
 		}
 	}
-	for _, c := range s.unplaced {
+	for _, c := range s.unplacedPublishes {
 		e := &entry{Message: c.Wire.Message, publish: c}
 		e.Subject = s.storedSubject(c)
 		e.size = s.sizeOf(e)
@@ -352,7 +381,8 @@ func (s *stream) noteTailEvictions(present []*entry, l limit) {
 	}
 	for _, e := range slices.Backward(present) {
 		room -= weight(l, e).Most
-		if room < 0 || s.mayGenerate() {
+		// Messages that no client published, such as copies or delete markers, can fill any amount of room.
+		if room < 0 || s.mayHaveUnpublished() {
 			e.allowRemoval(since(s.unknownTailSince))
 		}
 	}

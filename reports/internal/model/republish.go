@@ -7,11 +7,14 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
+// This file checks the messages that a stream republishes to core NATS subscribers, as test clients recorded them.
+// The headers of such a message name the stream, the sequence and the stored subject.
+
 var republishDiffers = &Rule{"republish-differs",
 	"A stream republishes a message to the subject that its transform gives, at most once (ADR-28)."}
 
 // observeRepublished checks the subject and the uniqueness of each republished message. It also
-// records the message as an observation, because the stream must have stored it.
+// records the message as an observation, which is evidence for the other rules, because the stream must have stored it.
 func (m *model) observeRepublished() {
 	type message struct {
 		stream *stream
@@ -20,28 +23,33 @@ func (m *model) observeRepublished() {
 	previous := map[message]*history.Op{}
 	for i := range m.h.Ops {
 		op := &m.h.Ops[i]
+		// Nats-Last-Sequence is the header by which a republished message is recognized.
 		if op.Kind != history.Received || op.Wire == nil || op.Wire.Get("Nats-Last-Sequence") == "" {
 			continue
 		}
-		incarnations := m.incarnations(op.Wire.Account, op.Wire.Get("Nats-Stream"), span(0, op.Invoke))
+		arrivedOn, arrivedAt := op.Key, op.Invoke
+		// An incarnation is one lifetime of a stream. If the name has had several, any of them may be the sender.
+		incarnations := m.incarnations(op.Wire.Account, op.Wire.Get("Nats-Stream"), span(0, arrivedAt))
 		if len(incarnations) != 1 {
 			continue
 		}
 		s := incarnations[0]
-		x := observation{Message: op.Wire.Message, seq: parseUint(op.Wire.Get("Nats-Sequence")), op: op}
-		x.Subject = x.Get("Nats-Subject")
-		x.noPayload = x.Get("Nats-Msg-Size") != ""
-		x.during = span(s.alive.From, op.Invoke)
-		s.observe(x)
-		m.require(republishDiffers, slices.ContainsFunc(s.configs.during(x.during), func(c *streamConfig) bool {
-			return c.Republish != nil && transformsTo(c.Republish.Transform, x.Subject, op.Key)
-		}), []*history.Op{op}, "%v republished a message of %s to %s.", s, x.Subject, op.Key)
-		// A node may apply its Raft log again in an unstable period, and then republishes again.
-		if before := previous[message{s, x.seq}]; before != nil && !s.mayInherit {
-			m.require(republishDiffers, m.unstable(span(before.Invoke, op.Invoke)), []*history.Op{before, op},
-				"%v republished sequence %d twice.", s, x.seq)
+		seen := observation{Message: op.Wire.Message, seq: parseUint(op.Wire.Get("Nats-Sequence")), op: op}
+		seen.Subject = seen.Get("Nats-Subject")
+		seen.noPayload = seen.Get("Nats-Msg-Size") != "" // set with headers_only
+		seen.during = span(s.alive.From, arrivedAt)
+		s.observe(seen)
+		// require reports a violation if its condition is false. Any configuration that the stream had so far may apply.
+		s.require(republishDiffers, slices.ContainsFunc(s.configs.during(seen.during), func(c *streamConfig) bool {
+			return c.Republish != nil && transformsTo(c.Republish.Transform, seen.Subject, arrivedOn)
+		}), []*history.Op{op}, "%v republished a message of %s to %s.", s, seen.Subject, arrivedOn)
+		// Around a fault or an election (an unstable period), a node may apply its Raft log again, and then republishes
+		// again. A stream that may continue an earlier incarnation (mayContinuePrev) is exempt.
+		if before := previous[message{s, seen.seq}]; before != nil && !s.mayContinuePrev {
+			s.require(republishDiffers, m.unstable(span(before.Invoke, arrivedAt)), []*history.Op{before, op},
+				"%v republished sequence %d twice.", s, seen.seq)
 		}
-		previous[message{s, x.seq}] = op
+		previous[message{s, seen.seq}] = op
 	}
 }
 

@@ -15,6 +15,9 @@ import (
 //
 // Every firing is checked for its target and its time. A one-time schedule must also fire exactly
 // once. Whether a repeating schedule keeps firing is not checked.
+//
+// The checks run after the test, on its recorded requests and publishes (calls), whose effect is yes, no or maybe, as
+// after a timeout. The audit is the last phase of the test, which inspects the streams when the faults are over.
 
 var (
 	scheduleLost  = &Rule{"schedule-never-fired", "A schedule fires unless it is replaced or removed (ADR-51)."}
@@ -35,7 +38,7 @@ const (
 func (m *model) markSpecialPublishes() {
 	for _, c := range m.calls {
 		if c.Wire.Get(incrementHeader)+c.Wire.Get(scheduleHeader)+c.Wire.Get(schedulerHeader) != "" {
-			c.special = true
+			c.skipsPublishRules = true
 		}
 	}
 }
@@ -49,8 +52,10 @@ type schedule struct {
 	successors []*call // publishes that may have replaced or cancelled the schedule
 }
 
+// checkSchedules checks all schedules of the stream. It skips a stream that may have inherited messages from before a
+// deletion, restore or data loss.
 func (s *stream) checkSchedules() {
-	if s.mayInherit || !s.configs.ever(wholeRun, func(c *streamConfig) bool { return c.AllowSchedule }) {
+	if s.mayContinuePrev || !s.configs.ever(wholeRun, func(c *streamConfig) bool { return c.AllowSchedule }) {
 		return
 	}
 	final := s.auditInventory()
@@ -76,9 +81,10 @@ func (s *stream) schedules() (schedules []schedule) {
 	}
 	writes := map[string][]*call{} // by the subject of the schedule that they would replace or cancel
 	for _, c := range s.allCalls() {
-		if c.api == apiPublish && c.effect != no {
+		if c.api == apiPublish && c.tookEffect != no {
+			subject := c.Key
 			cancelled := c.Wire.Get(schedulerHeader)
-			writes[c.Key] = append(writes[c.Key], c)
+			writes[subject] = append(writes[subject], c)
 			writes[cancelled] = append(writes[cancelled], c)
 		}
 	}
@@ -88,8 +94,9 @@ func (s *stream) schedules() (schedules []schedule) {
 			continue
 		}
 		due, err := time.Parse(time.RFC3339, strings.TrimPrefix(when, "@at "))
-		successors := slices.DeleteFunc(slices.Clone(writes[c.Key]), func(o *call) bool {
-			cameEarlier := o.effect == yes && o.ack.Seq < c.ack.Seq
+		subject := c.Key
+		successors := slices.DeleteFunc(slices.Clone(writes[subject]), func(o *call) bool {
+			cameEarlier := o.tookEffect == yes && o.ack.Seq < c.ack.Seq
 			return o == c || cameEarlier
 		})
 		schedules = append(schedules, schedule{publish: c, once: err == nil, due: due, firings: firings[c.Wire.Data],
@@ -109,13 +116,16 @@ func (s *stream) checkFiredAtMostOnce(sch schedule) {
 // when it fires, so the schedule must either be gone and have a firing, or still be stored and not
 // yet be overdue.
 func (s *stream) checkFiredAtLeastOnce(sch schedule, final inventory, firingsKnown bool) {
-	if sch.publish.effect != yes || final.call == nil || s.mayRejectInternal() || s.hadWrongClock() {
+	// Nothing can be demanded if the schedule may not have been stored, the audit has no stream info, the stream may
+	// reject the fired message (for example because it is full), or a server's clock was wrong.
+	if sch.publish.tookEffect != yes || final.call == nil || s.mayRejectInternal() || s.hadWrongClock() {
 		return
 	}
 	seq := sch.publish.ack.Seq
 	evidence := ops(sch.publish, final.call)
 	switch {
 	case final.contains(seq):
+		// Faults may delay a firing, so the allowed lateness (WireSchedule) counts from the audit at the earliest.
 		deadline := max(int64(sch.due.Sub(s.h.Start)), s.auditStart) + semantics.WireSchedule
 		s.require(scheduleLost, final.call.Invoke < deadline, evidence,
 			"%v still has the schedule at sequence %d, long after its time and the faults.", s, seq)
@@ -128,7 +138,8 @@ func (s *stream) checkFiredAtLeastOnce(sch schedule, final inventory, firingsKno
 // crashHint returns a hint if a node crashed just after e was stored, and "" otherwise.
 func (s *stream) crashHint(e *entry) string {
 	at := e.timestamp - s.h.Start.UnixNano()
-	if e.timestamp == 0 || s.lastOutage(span(at, at+semantics.WireSpreads), history.FaultKills) < 0 {
+	// MaxPropagationDelay is how long a write may take to reach all nodes. lastOutage returns -1 if there was no outage.
+	if e.timestamp == 0 || s.lastOutage(span(at, at+semantics.MaxPropagationDelay), history.FaultKills) < 0 {
 		return ""
 	}
 	return " A node crashed right after the first."
@@ -142,7 +153,7 @@ func (s *stream) allMessagesKnown(final inventory) bool {
 			return false
 		}
 	}
-	return !s.mayRemoveOldest() && !s.mayRemoveInterior() && !s.configs.ever(wholeRun, (*streamConfig).Consumes)
+	return !s.mayRemoveOldest() && !s.mayRemoveInterior() && !s.configs.ever(wholeRun, (*streamConfig).RemovesOnAck)
 }
 
 // checkFiring checks that firing e has the schedule's target subject, is not early, and does not
@@ -150,21 +161,23 @@ func (s *stream) allMessagesKnown(final inventory) bool {
 func (s *stream) checkFiring(sch schedule, e *entry) {
 	c := sch.publish
 	evidence := append(ops(c), evidenceFor(e)...)
-	s.require(scheduleWrong, c.effect != no && e.Subject == c.Wire.Get("Nats-Schedule-Target"), evidence,
+	s.require(scheduleWrong, c.tookEffect != no && e.Subject == c.Wire.Get("Nats-Schedule-Target"), evidence,
 		"%v fired the schedule %q to %s, which no stored schedule asked for.", s, c.Wire.Data, e.Subject)
 	i := slices.IndexFunc(e.observations, func(x observation) bool { return x.timestamp != 0 })
 	if i < 0 || s.hadWrongClock() {
 		return
 	}
 	stamp := time.Unix(0, e.observations[i].timestamp)
+	// A repeating schedule has a zero due time, so it always passes.
 	s.require(scheduleWrong, !stamp.Add(time.Duration(clockSlack)).Before(sch.due), evidence,
 		"%v fired the schedule %q %v before its time.", s, c.Wire.Data, sch.due.Sub(stamp))
 	for _, successor := range sch.successors {
-		if c.effect != yes || successor.effect != yes {
+		if c.tookEffect != yes || successor.tookEffect != yes {
 			continue
 		}
 		// A firing may already be on its way when the schedule ends.
 		inTime := e.seq < successor.ack.Seq || int64(stamp.Sub(s.h.Start)) < s.propagationDeadline(successor.answeredAt)
+		// require returns its condition. One violation is enough for a firing.
 		if !s.require(scheduleWrong, inTime, append(evidence, successor.Op),
 			"%v fired the schedule %q after sequence %d had ended it.", s, c.Wire.Data, successor.ack.Seq) {
 			return

@@ -15,9 +15,12 @@ import (
 // Most rules depend on this. In an unstable period a read may be stale, and an error does not prove
 // that a request had no effect. A success still counts: an acked message must not be lost, whenever
 // it was acked.
+//
+// Times are nanoseconds since the start of the run.
 
-// Audit is the name of the history mark at which the clients start reading everything back.
-const Audit = "audit"
+// AuditMark is the name of the history mark that begins the last phase of a run, in which the faults
+// are over and the clients read everything back.
+const AuditMark = "audit"
 
 const clockSlack = semantics.ClockSlack
 
@@ -25,20 +28,24 @@ const clockSlack = semantics.ClockSlack
 // group.
 var changesPeers = regexp.MustCompile(`STEPDOWN|MOVE|EVACUATE`)
 
-// findUnstablePeriods sets m.unstablePeriods, along with m.auditStart, m.faults and m.wrongClocks.
+// findUnstablePeriods sets m.unstablePeriods, along with m.auditStart, m.faults and m.clockFaultSpan.
 func (m *model) findUnstablePeriods() {
-	m.auditStart, m.wrongClocks = forever, never
-	if at, ok := m.h.Mark(Audit); ok {
+	m.auditStart = forever
+	m.clockFaultSpan = never
+	if at, ok := m.h.Mark(AuditMark); ok {
 		m.auditStart = at
 	}
-	m.faults = semantics.TroubleOf(m.h)
-	if m.faults.Clocks.To != 0 {
-		m.wrongClocks = since(m.faults.Clocks.From)
+	m.faults = semantics.InstabilityOf(m.h)
+	if m.faults.HasClockFault() {
+		m.clockFaultSpan = since(m.faults.ClockFaults.From)
 	}
-	periods := semantics.Spans(append(m.faults.Each, m.peerChanges()...))
+	faultPeriods := m.faults.Unmerged
+	periods := semantics.Spans(append(faultPeriods, m.peerChanges()...))
 	for _, c := range m.calls {
-		if c.api != apiPublish && c.Outcome != history.Failed && changesPeers.MatchString(c.Key) {
-			periods = append(periods, span(c.Invoke, c.Invoke+semantics.Election))
+		subject, sentAt := c.Key, c.Invoke
+		// Only Failed rules out an effect. A request that timed out may still have caused an election.
+		if c.api != apiPublish && c.Outcome != history.Failed && changesPeers.MatchString(subject) {
+			periods = append(periods, span(sentAt, sentAt+semantics.Election))
 		}
 	}
 	for i, s := range periods {
@@ -53,7 +60,7 @@ func (m *model) findUnstablePeriods() {
 // peerChanges returns the periods after configuration updates that may have changed the peers of a
 // stream or a consumer.
 func (m *model) peerChanges() (all []Span) {
-	peers := map[string]string{}
+	peers := map[string]string{} // the first requested peerSettings of each stream and consumer
 	for _, c := range m.calls {
 		key := c.account + " " + c.stream + " " + c.consumer
 		requested := c.peerSettings()
@@ -63,7 +70,8 @@ func (m *model) peerChanges() (all []Span) {
 		if earlier, known := peers[key]; !known {
 			peers[key] = requested
 		} else if earlier != requested {
-			peers[key] = "" // uncertain from now on, so every later request counts as a change
+			// It is uncertain which settings apply from now on, so every later request counts as a change.
+			peers[key] = ""
 			all = append(all, span(c.Invoke, c.Invoke+semantics.Election))
 		}
 	}
@@ -88,10 +96,10 @@ func (c *call) peerSettings() string {
 func (m *model) unstable(s Span) bool { return m.unstablePeriods.Overlap(s) }
 
 // propagationDeadline returns the time by which all nodes know what one node knew at t. Propagation
-// takes at most [semantics.WireSpreads], extends to the end of any unstable period that it runs
+// takes at most [semantics.MaxPropagationDelay], extends to the end of any unstable period that it runs
 // into, and finishes before the audit.
 func (m *model) propagationDeadline(t int64) int64 {
-	end := later(t, semantics.WireSpreads)
+	end := saturatingAdd(t, semantics.MaxPropagationDelay)
 	for _, s := range m.unstablePeriods {
 		if s.Overlaps(span(t, end)) {
 			end = max(end, s.To)
@@ -104,4 +112,4 @@ func (m *model) propagationDeadline(t int64) int64 {
 }
 
 // hadWrongClock reports whether a fault has moved the clock of some node.
-func (m *model) hadWrongClock() bool { return m.wrongClocks != never }
+func (m *model) hadWrongClock() bool { return m.clockFaultSpan != never }

@@ -20,7 +20,11 @@ import (
 //	|------ first incarnation -----| |-- second incarnation --|
 //
 // If the deletion timed out, the second incarnation may really be the first one continuing. It is
-// then marked mayInherit, and the rules that need a stream's complete history skip it.
+// then marked mayContinuePrev, and the rules that need a stream's complete history skip it.
+//
+// The history rarely shows exactly when something happened, so events are placed in a [Span] from their earliest to
+// their latest possible time. To is forever if the event may not have happened at all, as for a call (a request or
+// publish) that timed out, whose effect is "maybe". The span of an event that did not happen is never.
 
 // A stream is one incarnation of a JetStream stream: its lifetime between two discontinuities.
 type stream struct {
@@ -28,25 +32,25 @@ type stream struct {
 	account, name    string
 	created, deleted Span
 	alive            Span // when any node may have responded for this incarnation
-	// mayInherit is set if this incarnation may continue an earlier one: a deletion may have
+	// mayContinuePrev is set if this incarnation may continue an earlier one: a deletion may have
 	// failed, a snapshot was restored, or a fault may or may not have destroyed the data. The
 	// stream may then have messages and consumers that its own calls do not explain.
-	mayInherit bool
-	prev       *stream       // previous incarnation, or nil
-	startedBy  discontinuity // the discontinuity that precedes this incarnation
-	configs    timeline[streamConfig]
+	mayContinuePrev bool
+	prev            *stream       // previous incarnation, or nil
+	startedBy       discontinuity // the discontinuity that precedes this incarnation
+	configs         timeline[streamConfig]
 	// calls holds the calls that can have reached only this incarnation. ambiguousCalls holds those
 	// that may have reached another incarnation or stream instead. They are copies whose effect is
 	// maybe, and their responses prove nothing. Both are in order of invocation.
 	calls, ambiguousCalls []*call
 
-	consumers    []*consumer
-	goneBy       int64  // by then the stream is deleted, and no other deletion is in flight
-	maxAckedSeq  uint64 // highest sequence acknowledged before the deletion
-	reads        []*read
-	observations []observation
-	entries      []*entry // one for each sequence, in order and without gaps
-	unplaced     []*call  // publishes that may have been stored at a sequence that no client saw
+	consumers         []*consumer
+	goneBy            int64  // by then the stream is deleted, and no other deletion is in flight
+	maxAckedSeq       uint64 // highest sequence acknowledged before the deletion
+	reads             []*read
+	observations      []observation
+	entries           []*entry // one for each sequence, in order and without gaps
+	unplacedPublishes []*call  // publishes that may have been stored at a sequence that no client saw
 	// unknownTailSince is the time from which the stream may have sequences beyond the last entry,
 	// or forever if it cannot have any.
 	unknownTailSince int64
@@ -123,7 +127,7 @@ type discontinuity struct {
 func (m *model) discontinuities(calls []*call) []discontinuity {
 	found := m.permittedLosses(calls)
 	for _, c := range calls {
-		if c.api == apiDelete && c.effect != no && !c.deletionDisproved(calls) {
+		if c.api == apiDelete && c.tookEffect != no && !c.deletionDisproved(calls) {
 			found = append(found, discontinuity{window: c.window(), confirmedAt: c.To, propagatedBy: c.propagatedBy,
 				mayDeleteStream: true, lossWindow: forever})
 		}
@@ -134,20 +138,25 @@ func (m *model) discontinuities(calls []*call) []discontinuity {
 // deletionDisproved reports whether the unconfirmed deletion c must have failed: the stream
 // responded afterwards, and none of the calls can have created it again.
 func (c *call) deletionDisproved(calls []*call) bool {
-	i := slices.IndexFunc(calls, func(o *call) bool { return o.provesStreamExists() && o.From > c.propagatedBy })
-	return c.effect == maybe && i >= 0 && !slices.ContainsFunc(calls, func(o *call) bool {
-		return o.mayCreateStream() && o.window().Overlaps(span(c.From, calls[i].To))
-	})
+	existsAfterwards := func(other *call) bool { return other.provesStreamExists() && other.From > c.propagatedBy }
+	i := slices.IndexFunc(calls, existsAfterwards)
+	if c.tookEffect != maybe || i < 0 {
+		return false
+	}
+	untilResponse := span(c.From, calls[i].To)
+	mayRecreate := func(other *call) bool { return other.mayCreateStream() && other.window().Overlaps(untilResponse) }
+	return !slices.ContainsFunc(calls, mayRecreate)
 }
 
 // mayCreateStream reports whether the call may have created its stream.
 func (c *call) mayCreateStream() bool {
-	return (c.api == apiCreate || c.api == apiRestore) && c.config != nil && c.effect != no
+	return (c.api == apiCreate || c.api == apiRestore) && c.config != nil && c.tookEffect != no
 }
 
 // provesStreamExists reports whether the response shows that a node had the stream.
 func (c *call) provesStreamExists() bool {
-	return c.effect == yes && (c.api == apiPublish || c.api == apiInfo && c.stable)
+	// During a fault or an election, stream info may come from a node with outdated state, so c must be stable.
+	return c.tookEffect == yes && (c.api == apiPublish || c.api == apiInfo && c.stable)
 }
 
 // mergeDiscontinuities sorts list in place, and returns its discontinuities with the overlapping
@@ -172,7 +181,7 @@ func mergeDiscontinuities(list []discontinuity) (merged []discontinuity) {
 // stream may have existed. calls holds all calls to one stream name.
 func (m *model) findIncarnations(calls []*call) {
 	var prev *stream
-	opening := discontinuity{window: span(-1, -1)}
+	opening := discontinuity{window: span(-1, -1)} // the one before the current period; at first, before the run
 	unmerged := m.discontinuities(calls)
 	// A sentinel at each end gives the first and the last period their boundaries.
 	final := discontinuity{window: never, confirmedAt: forever, propagatedBy: forever}
@@ -181,14 +190,15 @@ func (m *model) findIncarnations(calls []*call) {
 			deleted: span(next.window.From, next.confirmedAt), goneBy: max(next.confirmedAt, next.window.To), prev: prev,
 			startedBy: opening}
 		s.findCreation(calls, unmerged, next.window)
-		prevMaySurvive := prev != nil && prev.deleted.To == forever
+		prevMaySurvive := prev != nil && prev.deleted.To == forever // no deletion of it was confirmed
 		// After a data loss, the stream can exist without a new create request.
 		if prev != nil && opening.dataLoss && (prevMaySurvive || prev.deleted.To >= opening.window.From) {
-			s.created.From, s.mayInherit = opening.window.From, true
+			s.created.From = opening.window.From
+			s.mayContinuePrev = true
 		}
 		switch {
-		case s.created.From != forever:
-			s.mayInherit = s.mayInherit || prevMaySurvive
+		case s.created.From != forever: // the stream may have existed in this period
+			s.mayContinuePrev = s.mayContinuePrev || prevMaySurvive
 			if prevMaySurvive {
 				s.created.From = opening.window.From
 			}
@@ -219,12 +229,14 @@ func (s *stream) findCreation(calls []*call, discontinuities []discontinuity, ne
 	for _, c := range calls {
 		if c.mayCreateStream() && c.window().Overlaps(span(opening.From, next.To)) {
 			s.created.From = min(s.created.From, max(c.From, opening.From))
-			s.mayInherit = s.mayInherit || c.api == apiRestore
+			s.mayContinuePrev = s.mayContinuePrev || c.api == apiRestore
 		}
-		confirmed := (c.api == apiCreate || c.api == apiRestoreDone) && c.effect == yes
+		confirmed := (c.api == apiCreate || c.api == apiRestoreDone) && c.tookEffect == yes
+		// mayUndo reports whether r may have deleted the stream after c. It cannot if it had finished before c, or
+		// if the stream was durable by then.
 		mayUndo := func(r discontinuity) bool {
 			finished := c.From > r.propagatedBy || confirmed && c.From > r.window.To
-			return r.mayDeleteStream && r.window.From < next.From && !finished && !s.survives(r, c.To)
+			return r.mayDeleteStream && r.window.From < next.From && !finished && !s.wasDurableBefore(r, c.To)
 		}
 		if (confirmed || c.provesStreamExists()) && c.To < next.From && !slices.ContainsFunc(discontinuities, mayUndo) {
 			s.created.To = min(s.created.To, max(c.To, opening.To))
@@ -240,8 +252,10 @@ func (m *model) assignCall(c *call) {
 		if s.account != c.account || !s.alive.Overlaps(c.window()) || s.ackedByLaterIncarnation(c) {
 			continue
 		}
-		if s.name == c.stream || c.stream == "" && c.effect != no &&
-			s.configs.ever(c.window(), func(x *streamConfig) bool { return x.Listens(c.Key) }) {
+		subject := c.Key
+		listens := func(config *streamConfig) bool { return config.ListensOn(subject) }
+		routedBySubject := c.stream == "" && c.tookEffect != no // a publish to which no stream responded
+		if s.name == c.stream || routedBySubject && s.configs.ever(c.window(), listens) {
 			reached = append(reached, s)
 		}
 	}
@@ -251,8 +265,9 @@ func (m *model) assignCall(c *call) {
 			if !c.ack.Duplicate && c.To < s.deleted.From {
 				s.maxAckedSeq = max(s.maxAckedSeq, c.ack.Seq)
 			}
-		} else if ambiguous := *c; c.effect != no {
-			ambiguous.effect, ambiguous.To = maybe, forever
+		} else if ambiguous := *c; c.tookEffect != no {
+			ambiguous.tookEffect = maybe
+			ambiguous.To = forever
 			s.ambiguousCalls = append(s.ambiguousCalls, &ambiguous)
 		}
 	}
@@ -261,7 +276,7 @@ func (m *model) assignCall(c *call) {
 // ackedByLaterIncarnation reports whether the ack of publish c must come from a later incarnation:
 // s was already deleted, and had used that sequence before.
 func (s *stream) ackedByLaterIncarnation(c *call) bool {
-	return s.goneBy < c.From && c.effect == yes && c.ack.Seq != 0 && c.ack.Seq <= s.maxAckedSeq
+	return s.goneBy < c.From && c.tookEffect == yes && c.ack.Seq != 0 && c.ack.Seq <= s.maxAckedSeq
 }
 
 // allCalls returns a new slice of s.calls and s.ambiguousCalls, in order of invocation.
@@ -273,10 +288,11 @@ func (s *stream) allCalls() []*call {
 
 // predecessors returns the incarnations that s may be a continuation of.
 func (s *stream) predecessors() []*stream {
-	if !s.mayInherit {
+	if !s.mayContinuePrev {
 		return nil
 	}
-	return s.incarnations(s.account, s.name, span(s.alive.From-1, s.alive.From-1))
+	justBefore := s.alive.From - 1
+	return s.incarnations(s.account, s.name, span(justBefore, justBefore))
 }
 
 // findConfigs builds the timeline of the stream's configurations, and reports whether there are
@@ -287,10 +303,10 @@ func (s *stream) findConfigs() bool {
 	}
 	observed := s.observedConfig()
 	for _, c := range s.allCalls() {
-		if c.config == nil || c.effect == no {
+		if c.config == nil || c.tookEffect == no {
 			continue
 		}
-		if c.effect == maybe && observed != nil && isWorkQueue(c.config) != isWorkQueue(observed) {
+		if c.tookEffect == maybe && observed != nil && isWorkQueue(c.config) != isWorkQueue(observed) {
 			continue // the observed retention shows that this call had no effect
 		}
 		config := c.config
@@ -306,7 +322,7 @@ func (s *stream) findConfigs() bool {
 // info response, or nil.
 func (s *stream) observedConfig() *streamConfig {
 	for _, c := range s.calls {
-		if c.api != apiInfo || c.effect != yes || s.mayInherit || !s.existedThroughout(c.window()) {
+		if c.api != apiInfo || c.tookEffect != yes || s.mayContinuePrev || !s.existedThroughout(c.window()) {
 			continue
 		}
 		if info, ok := decodeResponse[struct{ Config json.RawMessage }](c); ok {

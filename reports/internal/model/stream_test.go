@@ -146,7 +146,7 @@ func removalExamples() (all []example) {
 			s.fill("a")
 			s.wait(time.Minute)
 			s.event("node", "started")
-			s.event("mark", Audit)
+			s.event("mark", AuditMark)
 			s.describes(ifElse(broken, "", `"storage":"memory",`), contents{})
 		}})
 }
@@ -294,7 +294,7 @@ func streamExamples() []example {
 			s.finds(1, ifElse(broken, "a", "b"))
 		}),
 		told("audit", streamStalled, "", func(s story, broken bool) {
-			s.event("mark", Audit)
+			s.event("mark", AuditMark)
 			s.describes("", contents{})
 			s.send("a", "")
 			s.send("b", ifElse(broken, refused(errUnavailable, "temporarily unavailable"), acked(1)))
@@ -309,7 +309,7 @@ func TestADeposedLeaderMayAnswer(t *testing.T) {
 	s.fill("a")
 	s.finds(1, "")
 	s.send("b", refused(errWrongLastSeq, ""), headerExpectedSeq, "1")
-	s.event("mark", Audit)
+	s.event("mark", AuditMark)
 	s.finds(2, "b")
 	if r := Check(&s.History, Options{}); len(r.Violations) > 0 {
 		t.Errorf("violations: %+v", r.Violations)
@@ -346,7 +346,7 @@ func TestAMessageIsForgottenOnlyWithARestartAndRoomForIt(t *testing.T) {
 		if s.wait(time.Minute); x.restart {
 			s.event("node", "started")
 		}
-		s.event("mark", Audit)
+		s.event("mark", AuditMark)
 		s.finds(1, "a")
 		r := Check(&s.History, Options{})
 		if len(r.Violations) != 1 || strings.HasSuffix(r.Violations[0].Text, forgottenEvictionHint) != (x.restart && x.room) {
@@ -371,7 +371,7 @@ func TestStatesTellSituationsApartAndNotTheirParticulars(t *testing.T) {
 func TestAJumpOfSequencesMakesFewEntries(t *testing.T) {
 	t.Parallel()
 	const far = 1 << 32
-	s := &stream{mayInherit: true, observations: []observation{{seq: far}},
+	s := &stream{mayContinuePrev: true, observations: []observation{{seq: far}},
 		configs: timeline[streamConfig]{{value: &streamConfig{}}},
 		model:   &model{h: &history.History{}, report: Report{Examined: map[*Rule]int{}}}}
 	if s.makeEntries(); s.entry(far) == nil || len(s.entries) > maxGenerated+1 {
@@ -387,7 +387,7 @@ func TestLabelExcusesNoLoss(t *testing.T) {
 		s.fill("a", "b")
 		s.event("fault", name)
 		s.wait(time.Minute)
-		s.event("mark", Audit)
+		s.event("mark", AuditMark)
 		s.finds(1, "")
 		if len(Check(&s.History, Options{}).Violations) == 0 {
 			t.Errorf("%s: the lost message is not noticed", name)

@@ -1,6 +1,8 @@
 package model
 
-// The stream rules, taken from the JetStream documentation and the ADRs.
+// The guarantees about streams that the model checks a run's history against, taken from the JetStream documentation
+// and the ADRs. Each Rule has the stable code of its violation, which it is named after, and the guarantee that a
+// report quotes.
 var (
 	ackedMissing = &Rule{"acked-missing",
 		"JetStream (streams): a stored message stays until a limit, a consumer or a request removes it."}
@@ -38,6 +40,7 @@ var (
 		"JetStream (ADR-43): a delete marker follows when the last message of a subject expires."}
 )
 
+// streamRules returns the stream rules, the most severe first. A new rule must be added here too.
 func streamRules() []*Rule {
 	return []*Rule{ackedMissing, streamLost, sequenceReused, contentChanged, storedTwice, wrongDuplicate,
 		conditionIgnored, refusedStored, neverSent, notRemoved, streamCameBack, configLost, streamStalled, sequenceOrder,

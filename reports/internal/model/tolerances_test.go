@@ -94,7 +94,7 @@ func tolerancePairs() []tolerancePair {
 			s.finds(1, "")
 		},
 	}, {
-		tolerance: "WireSpreads", excused: 900 * ms, blamed: 1100 * ms,
+		tolerance: "MaxPropagationDelay", excused: 900 * ms, blamed: 1100 * ms,
 		rule: streamLost, stream: threeReplicas,
 		tell: func(s story, afterCreation time.Duration) {
 			s.wait(afterCreation)

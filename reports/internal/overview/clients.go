@@ -14,16 +14,22 @@ import (
 	"github.com/unibus/unibus/reports/text"
 )
 
+// This file builds the rows that show what clients saw: acked writes, gaps between acks, and errors.
+//
+// The rows are part of a report's timeline picture. A Span is a colored interval in a Row, in nanoseconds since the run
+// began.
+
 const (
-	outage     = int64(time.Second) // a gap of this length is shown even without a fault
-	errorCells = 400                // errors that are closer than this part of the run are one span
+	minOutage  = int64(time.Second) // a gap this long is shown even without a fault
+	errorCells = 400                // errors less than 1/errorCells of the run apart share a span
 )
 
 var writeKinds = []history.Kind{history.Publish, history.Append, history.Put, history.Create, history.Update,
 	history.Delete}
 
-// writeRows has a row for the target that the claims measure, or else for the busiest one. The
-// others share a second row, so that their acks cannot hide its gaps.
+// writeRows returns two rows of writes. The first is for the target (stream or bucket) that most claims measure,
+// with ties going to the busiest. All other targets share the second row, so that their acks cannot hide the first
+// target's gaps. Writes whose refusal was expected are omitted; expected is indexed like h.Ops.
 func writeRows(h *history.History, expected []bool, claims []check.Availability, faults []fault) []Row {
 	byTarget := map[string][]*history.Op{}
 	for i := range h.Ops {
@@ -34,29 +40,32 @@ func writeRows(h *history.History, expected []bool, claims []check.Availability,
 	if len(byTarget) == 0 {
 		return nil
 	}
-	measured := map[string]int{}
+	// A claim is a check that the scenario makes. Its targets are the streams whose availability it measures.
+	claimCount := map[string]int{}
 	for _, c := range claims {
 		for _, target := range c.Targets {
-			measured[target]++
+			claimCount[target]++
 		}
 	}
 	targets := slices.SortedFunc(maps.Keys(byTarget), func(a, b string) int {
-		return cmp.Or(measured[b]-measured[a], len(byTarget[b])-len(byTarget[a]), cmp.Compare(a, b))
+		return cmp.Or(claimCount[b]-claimCount[a], len(byTarget[b])-len(byTarget[a]), cmp.Compare(a, b))
 	})
 	var others []*history.Op
 	for _, target := range targets[1:] {
 		others = append(others, byTarget[target]...)
 	}
-	pauses := semantics.Pauses(h)
+	pauses := semantics.Pauses(h) // when the scenario stopped its clients on purpose
+	// The second row gets no faults, so it does not label the longest gap of each fault.
 	return []Row{{targets[0] + " writes", writeSpans(byTarget[targets[0]], faults, pauses)},
 		{"other writes", writeSpans(others, nil, pauses)}}
 }
 
-// writeSpans shows when writes were acknowledged, and every outage. Of the shorter gaps it shows the
-// longest during each fault, and the longest since the first fault.
+// writeSpans returns spans for the periods in which writes were acked, and labeled spans for notable gaps. A gap
+// is notable if it lasts at least minOutage, if no ack ever ends it, or if it is the longest during a fault or the
+// longest since the first fault. Long gaps in which no write was waiting are left blank.
 func writeSpans(writes []*history.Op, faults []fault, pauses semantics.Spans) []Span {
-	resting := func(g Span) bool { return g.Class == Pace && g.length() >= outage }
-	gaps := slices.DeleteFunc(gapsOf(writes, pauses), resting)
+	idle := func(g Span) bool { return g.Class == Pace && g.length() >= minOutage }
+	gaps := slices.DeleteFunc(splitAtAcks(writes, pauses), idle)
 	longest := map[Span]bool{}
 	for _, f := range faults {
 		longest[longestIn(gaps, f.From, f.To)] = true
@@ -66,11 +75,12 @@ func writeSpans(writes []*history.Op, faults []fault, pauses semantics.Spans) []
 	}
 	var acked, shown []Span
 	for i, g := range gaps {
+		// The last piece is endless if the end of the writes closed it, rather than an ack.
 		endless := i == len(gaps)-1 && !slices.ContainsFunc(writes, func(op *history.Op) bool {
 			return op.Outcome == history.OK && op.Complete == g.To
 		})
-		if !longest[g] && !endless && g.length() < outage {
-			acked = extend(acked, Span{Span: g.Span, Class: Acked, Title: "writes were acknowledged"}, 0)
+		if !longest[g] && !endless && g.length() < minOutage {
+			acked = appendOrMerge(acked, Span{Span: g.Span, Class: Acked, Title: "writes were acknowledged"}, 0)
 			continue
 		}
 		g.Label, g.Title = text.Duration(g.length()), "no write was acknowledged"
@@ -82,13 +92,16 @@ func writeSpans(writes []*history.Op, faults []fault, pauses semantics.Spans) []
 	return append(acked, shown...)
 }
 
-// gapsOf cuts the time from the first write to the last at each ack and pause. A piece is a [Gap] if
-// a write failed in it, or waited for half of it.
-func gapsOf(writes []*history.Op, pauses semantics.Spans) (gaps []Span) {
+// splitAtAcks splits the time from the first write to the last at each ack and at the bounds of each client pause.
+// A piece is a [Gap] if a write was pending for at least half of it, or if a write that was invoked in it did not
+// succeed. Otherwise the piece only reflects the clients' [Pace]. splitAtAcks sorts writes in place.
+func splitAtAcks(writes []*history.Op, pauses semantics.Spans) (gaps []Span) {
 	if len(writes) == 0 {
 		return nil
 	}
+	// Until cuts is sorted, cuts[0] and cuts[1] are the start and the end of all writes.
 	cuts := []int64{writes[0].Invoke, writes[0].Invoke}
+	// A write lasts from op.Invoke to op.Complete.
 	for _, op := range writes {
 		cuts[0], cuts[1] = min(cuts[0], op.Invoke), max(cuts[1], op.Invoke, op.Complete)
 		if op.Outcome == history.OK {
@@ -105,25 +118,27 @@ func gapsOf(writes []*history.Op, pauses semantics.Spans) (gaps []Span) {
 	for i, to := range cuts[1:] {
 		gaps = append(gaps, Span{Span: between(cuts[i], to), Class: Pace})
 	}
-	// In the order of invocation, the latest ends so far tell what was under way in a gap.
+	// Sweep the writes in order of invocation. If lastEnd, the latest completion so far, reaches the end of a piece,
+	// an earlier write was pending throughout that piece.
 	slices.SortFunc(writes, func(a, b *history.Op) int { return cmp.Compare(a.Invoke, b.Invoke) })
 	var lastEnd int64
 	for i := range gaps {
 		g := &gaps[i]
-		troubled := lastEnd >= g.To
+		stalled := lastEnd >= g.To
 		for ; len(writes) > 0 && writes[0].Invoke < g.To; writes = writes[1:] {
 			op := writes[0]
 			lastEnd = max(lastEnd, op.Complete)
-			troubled = troubled || op.Outcome != history.OK || g.To-op.Invoke >= g.length()/2
+			stalled = stalled || op.Outcome != history.OK || g.To-op.Invoke >= g.length()/2
 		}
-		if troubled {
+		if stalled {
 			g.Class = Gap
 		}
 	}
 	return gaps
 }
 
-// longestIn returns the longest gap that reaches into a time, if there is one.
+// longestIn returns the longest gap that overlaps the interval from..to, or the zero Span. gaps must be in time
+// order.
 func longestIn(gaps []Span, from, to int64) (longest Span) {
 	first := sort.Search(len(gaps), func(i int) bool { return gaps[i].To > from })
 	for i := first; i < len(gaps) && gaps[i].From <= to; i++ {
@@ -134,13 +149,13 @@ func longestIn(gaps []Span, from, to int64) (longest Span) {
 	return longest
 }
 
-// slowestClients shows the longest time that one of the claims' clients was not served, in each of their windows.
-func slowestClients(h *history.History, claims []check.ClientGaps) Row {
+// slowestClientRow shows, for each time window in claims, the longest interval in which a client was not served.
+func slowestClientRow(h *history.History, claims []check.ClientGaps) Row {
 	longest := map[check.Span]Span{}
 	for _, c := range claims {
 		w, err := c.Window.Span(h)
 		if err != nil {
-			continue // the claim reports it
+			continue // the claim's own result reports the error
 		}
 		for _, a := range c.Activity(h, w) {
 			if s := (Span{Span: a.Gap, Class: Gap}); s.length() > longest[w].length() {
@@ -154,7 +169,7 @@ func slowestClients(h *history.History, claims []check.ClientGaps) Row {
 	}))}
 }
 
-// errorRow shows when the operations were invoked that failed, or got no answer.
+// errorRow shows the invocation times of the operations that failed unexpectedly or got no response.
 func errorRow(h *history.History, expected []bool, end int64) Row {
 	var times []int64
 	for i := range h.Ops {
@@ -165,7 +180,8 @@ func errorRow(h *history.History, expected []bool, end int64) Row {
 	slices.Sort(times)
 	row := Row{Name: "client errors"}
 	for _, at := range times {
-		row.Spans = extend(row.Spans, Span{Span: between(at, at), Class: Error, Title: "operations failed"}, end/errorCells)
+		row.Spans = appendOrMerge(row.Spans, Span{Span: between(at, at), Class: Error, Title: "operations failed"},
+			end/errorCells)
 	}
 	return row
 }

@@ -11,16 +11,19 @@ import (
 	"github.com/unibus/unibus/reports/text"
 )
 
-// fault is a fault, or another end of a daemon, with the rows that show it.
+// This file builds the rows of a report's timeline picture that show the cluster: each node's readiness and faults, and
+// the waits for recovery. Each row holds coloured spans, whose times are nanoseconds since the run began.
+
+// fault is the span of an injected fault, or of a daemon exit that no fault explains.
 type fault struct {
 	Span
-	rows []string
+	rows []string // names of the rows that show the span
 }
 
-// ClassOf tells kills and freezes from other faults.
+// ClassOf returns the class in which a fault is drawn: Kill, Freeze or Fault.
 func ClassOf(f history.FaultRun) Class {
 	switch {
-	case f.Traits.Has(history.FaultKills) || f.Kind == "kill-app":
+	case f.Traits.Has(history.FaultKills) || f.Kind == "kill-app": // the -app faults hit the user's application
 		return Kill
 	case impact.Of(f.Kind).Has(impact.Freezes) || f.Kind == "pause-app":
 		return Freeze
@@ -28,51 +31,62 @@ func ClassOf(f history.FaultRun) Class {
 	return Fault
 }
 
-// faultsOf lists the faults that took effect, by time.
-func faultsOf(h *history.History, end int64) (all []fault) {
+// collectFaults returns the faults that took effect and the daemon exits outside them, sorted by start time.
+func collectFaults(h *history.History, end int64) (faults []fault) {
 	for _, f := range history.Faults(h) {
-		if f.InForce == 0 || f.Noop {
+		// Each of these times is 0 if the fault never got that far.
+		beganAt, tookEffectAt, healingBeganAt := f.Decided, f.InForce, f.Healing
+		if tookEffectAt == 0 || f.Noop { // Noop: deliberately not injected
 			continue
 		}
-		x := fault{Span{between(f.Decided, cmp.Or(f.Healing, end)), ClassOf(f), cmp.Or(f.Kind, f.Label()), f.Name}, f.Nodes}
+		x := fault{rows: f.Nodes, Span: Span{
+			Span:  between(beganAt, cmp.Or(healingBeganAt, end)),
+			Class: ClassOf(f),
+			Label: cmp.Or(f.Kind, f.Label()),
+			Title: f.Name,
+		}}
 		switch {
-		case f.Action:
-			x.To, x.rows = f.InForce, []string{"operator"}
+		case f.Action: // an operator action is over once it has taken effect
+			x.To = tookEffectAt
+			x.rows = []string{"operator"}
 		case len(x.rows) == 0:
 			x.rows = []string{"cluster"}
 		}
 		if x.Class == Freeze {
 			x.Label = "freeze"
 		}
-		all = append(all, x)
+		faults = append(faults, x)
 	}
-	all = append(all, otherExits(h, all, end)...)
-	slices.SortStableFunc(all, func(a, b fault) int { return cmp.Compare(a.From, b.From) })
-	return all
+	faults = append(faults, exitsOutsideFaults(h, faults, end)...)
+	slices.SortStableFunc(faults, func(a, b fault) int { return cmp.Compare(a.From, b.From) })
+	return faults
 }
 
-// otherExits lists the ends of daemons that no fault explains: crashes, and stops by a step of the
-// scenario. It leaves out the stop at the end of the run.
-func otherExits(h *history.History, faults []fault, end int64) (exits []fault) {
+// exitsOutsideFaults returns the daemon's crashes, and the stops and kills by scenario steps that are not part of
+// a fault. It omits a stop that no start follows, such as the shutdown at the end of the run.
+func exitsOutsideFaults(h *history.History, faults []fault, end int64) (exits []fault) {
 	for _, e := range h.Events {
-		x, ok := e.Exit()
+		exit, ok := e.Exit()
 		if !ok || e.Name != history.NodeExited {
 			continue
 		}
-		next := slices.IndexFunc(h.Events, func(s history.Event) bool {
-			return isStart(s) && s.At >= x.At && slices.Contains(s.Nodes, x.Node)
+		nextStart := slices.IndexFunc(h.Events, func(s history.Event) bool {
+			return isStart(s) && s.At >= exit.At && slices.Contains(s.Nodes, exit.Node)
 		})
-		s := Span{between(cmp.Or(x.StopAt, x.At), end), Fault, "stop", e.Detail}
-		if next >= 0 {
-			s.To = h.Events[next].At
+		// The span starts at the first SIGTERM (StopAt), if there was one.
+		s := Span{Span: between(cmp.Or(exit.StopAt, exit.At), end), Class: Fault, Label: "stop", Title: e.Detail}
+		if nextStart >= 0 {
+			s.To = h.Events[nextStart].At
 		}
-		explains := func(f fault) bool { return f.Has(s.From) && slices.Contains(f.rows, x.Node) }
+		explains := func(f fault) bool { return f.Has(s.From) && slices.Contains(f.rows, exit.Node) }
+		// An exit also counts as a crash if the harness neither killed the process nor sent it SIGTERM (Stops).
+		crashed := exit.Panicked || !exit.Killed && exit.Stops == 0
 		switch {
-		case x.Panicked || !x.Killed && x.Stops == 0:
-			s.Span, s.Class, s.Label = between(x.At, x.At), Kill, "exit"
-		case next < 0 || slices.ContainsFunc(faults, explains):
+		case crashed:
+			s.Span, s.Class, s.Label = between(exit.At, exit.At), Kill, "exit"
+		case nextStart < 0 || slices.ContainsFunc(faults, explains):
 			continue
-		case x.Killed:
+		case exit.Killed:
 			s.Class, s.Label = Kill, "kill"
 		}
 		exits = append(exits, fault{s, e.Nodes})
@@ -82,7 +96,8 @@ func otherExits(h *history.History, faults []fault, end int64) (exits []fault) {
 
 func isStart(e history.Event) bool { return e.Kind == "node" && e.Name == "started" }
 
-// nodeRows shows the faults of each node over its readiness. Each answer holds until the next poll.
+// nodeRows returns a row for each node, with the node's faults drawn over its readiness. The result of a readiness
+// poll is assumed to hold until the next poll. Faults without a node add the rows "operator" and "cluster".
 func nodeRows(h *history.History, faults []fault) (rows []Row) {
 	polls, spans := map[string][]history.Health{}, map[string][]Span{}
 	for _, p := range h.Health {
@@ -97,8 +112,8 @@ func nodeRows(h *history.History, faults []fault) (rows []Row) {
 			if p.Code == http.StatusOK {
 				s.Class = Ready
 			}
-			if p.Code != 0 {
-				spans[node] = extend(spans[node], s, 0)
+			if p.Code != 0 { // a poll without an answer leaves the row blank
+				spans[node] = appendOrMerge(spans[node], s, 0)
 			}
 		}
 	}
@@ -113,8 +128,9 @@ func nodeRows(h *history.History, faults []fault) (rows []Row) {
 	return rows
 }
 
-// recoveries shows each wait for convergence that failed, or that followed a fault or a start.
-func recoveries(h *history.History, faults []fault) Row {
+// recoveryRow shows the waits for the cluster to converge. It includes a wait only if the wait failed, or if a
+// fault ended or a node started since the previous wait.
+func recoveryRow(h *history.History, faults []fault) Row {
 	row := Row{Name: "recovery"}
 	var previous int64
 	for _, e := range h.Events {
@@ -122,13 +138,16 @@ func recoveries(h *history.History, faults []fault) Row {
 		if !ok {
 			continue
 		}
-		since, took := between(previous, e.At), int64(c.Seconds*1e9)
-		s := Span{between(e.At-took, e.At), Converged, text.Duration(took), "converged: " + e.Name}
+		since := between(previous, e.At)
+		took := int64(c.Seconds * 1e9)
+		s := Span{Span: between(e.At-took, e.At), Class: Converged, Label: text.Duration(took),
+			Title: "converged: " + e.Name}
 		if !c.OK {
 			s.Class, s.Label, s.Title = Gap, "not converged", c.Why
 		}
-		if !c.OK || slices.ContainsFunc(faults, func(f fault) bool { return since.Has(f.To) }) ||
-			slices.ContainsFunc(h.Events, func(x history.Event) bool { return isStart(x) && since.Has(x.At) }) {
+		faultEnded := slices.ContainsFunc(faults, func(f fault) bool { return since.Has(f.To) })
+		nodeStarted := slices.ContainsFunc(h.Events, func(x history.Event) bool { return isStart(x) && since.Has(x.At) })
+		if !c.OK || faultEnded || nodeStarted {
 			row.Spans = append(row.Spans, s)
 		}
 		previous = e.At

@@ -1,7 +1,13 @@
-// Package planted takes single messages out of a record, as a server would that loses them. A verdict
-// that does not change has not judged their stream or consumer.
+// Package planted injects artificial data loss into a history, to test that a run's claims would have detected
+// real loss.
 //
-// It asks no checker which messages must stay: one that was read back was meant to.
+// [Objects] lists each stream, bucket and consumer with a few candidate losses. Each loss removes one message or
+// delivery, as if the server had lost it. check.TestObjects applies the losses to a copy of the history and reruns
+// the claims. If they still pass, they do not cover that object.
+//
+// The package does not ask the checkers under test which messages had to survive. It mainly relies on the
+// read-back, the harness's read of each stream at the end of the run: a message that was read back is assumed to
+// be required.
 package planted
 
 import (
@@ -15,71 +21,92 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
+// A history is the recording of a test run, and a claim is a check that it must pass. The history refers to a
+// stream or bucket by a name called its target, and to a message by a unique value. It has two kinds of client: the
+// harness's test clients (Ops and Deliveries), and the application, the user's program under test (Traffic).
+
 // Object is a stream, a bucket or a consumer that had traffic.
 type Object struct {
 	Name    string   // as a user knows it: "ORDERS", or "ORDERS/billing"
-	Targets []string // under which claims may judge it
-	Losses  []Loss   // a few from all parts of the run
-	// Emptied says that no message is left that must be there. The losses may then all be allowed.
+	Targets []string // the names by which claims may refer to the object
+	Losses  []Loss   // candidates, sampled from across the run
+	// Emptied is set if the object has no required message left. It is then acceptable that no claim detects any of
+	// the losses.
 	Emptied bool
 }
 
-// Loss is one message or delivery to take away.
+// Loss is the removal of one message or delivery from a history.
 type Loss struct {
-	Note  string
-	Plant func(*history.History) // it changes no slice in place
+	Note  string                 // describes the loss, in the past tense
+	Plant func(*history.History) // applies the loss; it copies slices, so a shallow copy of the history is safe
 }
 
-// record is a history with only the last read-back of each target.
-type record struct {
+// indexedHistory is a history with lookup tables. The history has only the last read-back of each target.
+type indexedHistory struct {
 	*history.History
-	streams map[string]*ledger.Stream
-	trouble semantics.Trouble
-	acked   map[string]*history.Op // by value
-	byApp   map[place]*history.Traffic
+	streams         map[string]*ledger.Stream      // configurations and consumers, by target
+	unstablePeriods semantics.Instability          // when faults disturbed the cluster or its clocks
+	acked           map[string]*history.Op         // acked writes, by value
+	appAcked        map[messageID]*history.Traffic // the application's acked publishes
 }
 
-type place struct {
+// messageID identifies a message by its stream and sequence.
+type messageID struct {
 	stream string
 	seq    uint64
 }
 
-// Objects lists those of a history, which must have only one read-back of each target.
-func Objects(h *history.History) (all []Object) {
-	r := record{h, ledger.New(h).Streams, semantics.TroubleOf(h),
-		make(map[string]*history.Op, len(h.Ops)), map[place]*history.Traffic{}}
+// Objects returns the streams, buckets and consumers that had traffic in h. h must have only one read-back of each
+// target.
+func Objects(h *history.History) (objects []Object) {
+	r := indexedHistory{
+		History:         h,
+		streams:         ledger.New(h).Streams,
+		unstablePeriods: semantics.InstabilityOf(h),
+		acked:           make(map[string]*history.Op, len(h.Ops)),
+		appAcked:        map[messageID]*history.Traffic{},
+	}
 	written := map[string]bool{}
 	for i := range h.Ops {
-		if op := &h.Ops[i]; op.Outcome == history.OK && slices.Contains(stores, op.Kind) {
-			r.acked[op.Value], written[op.Target] = op, true
+		if op := &h.Ops[i]; op.Outcome == history.OK && slices.Contains(writeKinds, op.Kind) {
+			r.acked[op.Value] = op
+			written[op.Target] = true
 		}
 	}
 	for _, x := range h.Traffic {
 		if x.IsAcknowledged() {
-			r.byApp[place{x.Stream, x.Seq}], written[r.appTarget(x.Stream)] = x, true
+			r.appAcked[messageID{x.Stream, x.Seq}] = x
+			written[r.appTarget(x.Stream)] = true
+			// Enter the publish as an operation too, so that the code below handles both kinds of client alike.
 			r.acked[history.AppValue(x.Stream, x.Seq, x.Digest)] = &history.Op{Target: x.Stream, Invoke: x.At, TTL: x.TTL}
 		}
 	}
-	for _, d := range h.Drains {
-		if s := r.streams[d.Target]; !written[d.Target] && (s == nil || s.Configs.Latest().Copies()) &&
-			len(r.held(d.Target))+len(r.seen(d.Target, d.Target)) > 0 {
+	// Include the targets that hold messages although no client wrote to them directly, such as mirrors.
+	for _, d := range h.Drains { // one for each read-back
+		s := r.streams[d.Target]
+		mayBeCopy := s == nil || s.Configs.Latest().HasMirrorOrSources() // a mirror or a sourcing stream
+		if written[d.Target] || !mayBeCopy {
+			continue
+		}
+		if len(r.heldItems(d.Target))+len(r.observedMessages(d.Target, d.Target)) > 0 {
 			written[d.Target] = true
 		}
 	}
 	for _, target := range slices.Sorted(maps.Keys(written)) {
-		o := r.store(target)
-		o.Losses = append(o.Losses, r.earlierLosses(target, o.Name)...)
-		o.Emptied = o.Emptied && !r.mustShowEarlier(target)
-		all = append(all, o)
+		o := r.streamObject(target)
+		o.Losses = append(o.Losses, r.midRunLosses(target, o.Name)...)
+		o.Emptied = o.Emptied && !r.mustDetectMidRunLoss(target)
+		objects = append(objects, o)
 	}
-	return slices.Concat(all, r.consumers(), r.appConsumers())
+	return slices.Concat(objects, r.consumers(), r.appConsumers())
 }
 
-var stores = []history.Kind{history.Publish, history.Append, history.Put, history.Create, history.Update,
+var writeKinds = []history.Kind{history.Publish, history.Append, history.Put, history.Create, history.Update,
 	history.Schedule}
 
-// appTarget is the target of the application's messages in a stream.
-func (r record) appTarget(name string) string {
+// appTarget returns the target under which the history records the application's messages in the named stream. It
+// returns name itself if the stream is not the application's.
+func (r indexedHistory) appTarget(name string) string {
 	for target, s := range r.streams {
 		if s.App && s.Name == name {
 			return target
@@ -88,8 +115,9 @@ func (r record) appTarget(name string) string {
 	return name
 }
 
-// config returns the last configuration of a stream or bucket, and its name.
-func (r record) config(target string) (*semantics.StreamConfig, string) {
+// config returns the latest configuration and the user-facing name of a stream or bucket. The configuration is
+// empty if the history has none.
+func (r indexedHistory) config(target string) (*semantics.StreamConfig, string) {
 	if s := r.streams[target]; s != nil && s.App {
 		return s.Configs.Latest(), s.Name
 	}
@@ -99,51 +127,59 @@ func (r record) config(target string) (*semantics.StreamConfig, string) {
 	return &semantics.StreamConfig{}, target
 }
 
-// held returns the indexes of the acknowledged messages that were read back, and not about to expire.
-func (r record) held(target string) (items []int) {
+// heldItems returns the indexes in r.Items of target's acked messages that were read back and could not have
+// expired by then.
+func (r indexedHistory) heldItems(target string) (items []int) {
 	config, _ := r.config(target)
-	var end int64
+	var readBackAt int64
 	for _, d := range r.Drains {
 		if d.Target == target {
-			end = d.At
+			readBackAt = d.At
 		}
 	}
 	for i := range r.Items {
-		if r.Items[i].Target != target || r.Items[i].Del {
+		if r.Items[i].Target != target || r.Items[i].Del { // Del is a delete marker
 			continue
 		}
 		op := r.acked[r.Items[i].Value]
-		if op != nil && op.Kind != history.Schedule && // a consumer shows that it fired
-			(op.TTL < 0 || r.trouble.Expires(op.Invoke, config.Life(op.TTL).Least) > end) {
+		if op == nil || op.Kind == history.Schedule { // a schedule is checked by the delivery of what it fired
+			continue
+		}
+		neverExpires := op.TTL < 0
+		if neverExpires || r.unstablePeriods.EarliestExpiry(op.Invoke, config.Lifetime(op.TTL).Least) > readBackAt {
 			items = append(items, i)
 		}
 	}
 	return items
 }
 
-// store is a stream or a bucket. If it has no message left, or consumers remove them, the losses are of
-// messages that clients saw during the run.
-func (r record) store(target string) Object {
+// streamObject returns the Object for a stream or bucket. Its losses remove messages from the read-back. If no
+// message is left, or if acks remove messages (work-queue or interest retention), it also has losses of messages
+// that clients received during the run.
+func (r indexedHistory) streamObject(target string) Object {
 	config, name := r.config(target)
 	o := Object{Name: name, Targets: []string{target}}
-	for _, i := range spread(r.held(target)) {
+	for _, i := range sample(r.heldItems(target)) {
 		it := r.Items[i]
 		o.Losses = append(o.Losses, Loss{fmt.Sprintf("removed %q from sequence %d of %s", it.Value, it.Seq, name),
 			func(h *history.History) { dropItem(h, target, it.Seq) }})
 	}
-	if len(o.Losses) > 0 && !config.Consumes() {
-		o.Emptied = r.copiesOnlyWhatIsGone(target)
+	if len(o.Losses) > 0 && !config.RemovesOnAck() {
+		o.Emptied = r.hasOnlyEmptyOrigins(target)
 		return o
 	}
-	seen := r.seen(target, name)
+	observed := r.observedMessages(target, name)
 	if len(o.Losses) == 0 {
-		hadJobs := len(seen) > 0 && config.Retention == semantics.WorkQueue
-		o.Emptied = !hadJobs || r.expires(target) || r.copiesOnlyWhatIsGone(target)
+		// Only an ack removes a message from a work queue, so its loss must be detected even if the queue ends
+		// empty.
+		hadJobs := len(observed) > 0 && config.Retention == semantics.WorkQueue
+		o.Emptied = !hadJobs || r.expires(target) || r.hasOnlyEmptyOrigins(target)
 	}
-	if s := r.streams[target]; s != nil && s.CopiedAway("") { // the copy is an object too
+	// A stream that mirrors or sources this stream is tested as a separate object.
+	if s := r.streams[target]; s != nil && s.MayBeCopied("" /* any subject */) {
 		o.Emptied = true
 	}
-	for _, m := range spread(seen) {
+	for _, m := range sample(observed) {
 		o.Losses = append(o.Losses, Loss{fmt.Sprintf("let %s lose sequence %d before any client saw it", name, m.seq),
 			func(h *history.History) {
 				dropItem(h, target, m.seq)
@@ -154,42 +190,46 @@ func (r record) store(target string) Object {
 	return o
 }
 
-// expires reports whether the life of a target's messages ends within the run.
-func (r record) expires(target string) bool {
+// expires reports whether any of target's acked messages may have expired before the end of the run.
+func (r indexedHistory) expires(target string) bool {
 	config, name := r.config(target)
 	end := r.End()
 	for _, op := range r.acked {
-		if op.Target == name && op.TTL >= 0 && r.trouble.Expires(op.Invoke, config.Life(op.TTL).Least) < end {
+		if op.Target == name && op.TTL >= 0 &&
+			r.unstablePeriods.EarliestExpiry(op.Invoke, config.Lifetime(op.TTL).Least) < end {
 			return true
 		}
 	}
 	return false
 }
 
-// copiesOnlyWhatIsGone reports whether a stream is a copy whose origins have no message left. It need not
-// have got those that they had only for a moment.
-func (r record) copiesOnlyWhatIsGone(target string) bool {
+// hasOnlyEmptyOrigins reports whether target mirrors or sources only streams that have no message left. Such a
+// stream may legitimately miss messages that its origins held only briefly.
+func (r indexedHistory) hasOnlyEmptyOrigins(target string) bool {
 	config, _ := r.config(target)
 	s := r.streams[target]
-	return s != nil && config.Copies() && !slices.ContainsFunc(config.Origins(), func(src semantics.Source) bool {
-		return len(r.held(s.Origins[history.OriginKey(src.Name, src.External.API)])) > 0
-	})
+	return s != nil && config.HasMirrorOrSources() &&
+		!slices.ContainsFunc(config.Origins(), func(src semantics.Source) bool {
+			return len(r.heldItems(s.Origins[history.OriginKey(src.Name, src.External.API)])) > 0
+		})
 }
 
-// seen returns the acknowledged messages of a target that clients got during the run.
-func (r record) seen(target, name string) (all []place) {
-	own := r.ackedBy(name)
+// observedMessages returns target's acked messages that clients received during the run, through a delivery or a
+// read, in sequence order.
+func (r indexedHistory) observedMessages(target, name string) (messages []messageID) {
+	isAcked := r.isAckedBy(name)
 	if s := r.streams[target]; s != nil && s.App {
-		own = func(seq uint64) bool { return r.byApp[place{name, seq}] != nil }
+		isAcked = func(seq uint64) bool { return r.appAcked[messageID{name, seq}] != nil }
 	}
 	add := func(stream string, seq uint64) {
-		if stream == name && own(seq) {
-			all = append(all, place{name, seq})
+		if stream == name && isAcked(seq) {
+			messages = append(messages, messageID{name, seq})
 		}
 	}
 	for i := range r.Deliveries {
 		if d := &r.Deliveries[i]; d.Target == target && target == name && r.acked[d.Value] != nil {
-			all = append(all, place{name, d.Seq}) // a copy, or what a schedule fired, has a sequence of its own
+			// Match by value, because a sourced or scheduled message has a different sequence from the acked write.
+			messages = append(messages, messageID{name, d.Seq})
 		} else {
 			add(d.Target, d.Seq)
 		}
@@ -204,12 +244,12 @@ func (r record) seen(target, name string) (all []place) {
 			add(r.Ops[i].Target, r.Ops[i].Seq)
 		}
 	}
-	slices.SortFunc(all, func(a, b place) int { return cmp.Compare(a.seq, b.seq) })
-	return slices.Compact(all)
+	slices.SortFunc(messages, func(a, b messageID) int { return cmp.Compare(a.seq, b.seq) })
+	return slices.Compact(messages)
 }
 
-// ackedBy tells the sequences that a target has acknowledged to test clients.
-func (r record) ackedBy(target string) func(uint64) bool {
+// isAckedBy returns a function that reports whether target acked a sequence to a test client.
+func (r indexedHistory) isAckedBy(target string) func(uint64) bool {
 	seqs := map[uint64]bool{}
 	for _, op := range r.acked {
 		if op.Target == target && op.Seq > 0 {
@@ -219,12 +259,13 @@ func (r record) ackedBy(target string) func(uint64) bool {
 	return func(seq uint64) bool { return seqs[seq] }
 }
 
-// spread returns a few elements from all parts of a list, the middle one first.
-func spread[T comparable](all []T) (some []T) {
+// sample returns up to seven distinct elements from across a list, starting with the middle element. The
+// positions are fixed, so that a history always yields the same losses.
+func sample[T comparable](list []T) (picked []T) {
 	for _, percent := range []int{50, 100, 90, 0, 75, 97, 5} {
-		if i := (len(all) - 1) * percent / 100; len(all) > 0 && !slices.Contains(some, all[i]) {
-			some = append(some, all[i])
+		if i := (len(list) - 1) * percent / 100; len(list) > 0 && !slices.Contains(picked, list[i]) {
+			picked = append(picked, list[i])
 		}
 	}
-	return some
+	return picked
 }

@@ -1,5 +1,6 @@
-// Package refusal tells the refusals that a healthy cluster gives from failures. Only the pages of
-// a report use it: checkers judge every operation by its recorded outcome.
+// Package refusal distinguishes the refusals that a healthy cluster is expected to give, such as a lost
+// compare-and-set race, from real errors. It affects only how a report is displayed. Checkers use each operation's
+// recorded outcome.
 package refusal
 
 import (
@@ -18,61 +19,67 @@ const (
 	writeInFlight     = "nats:10164"
 )
 
-// Expected reports for each operation whether it was refused as its workload intends: clients race
-// for the same keys, and ask for records that others delete.
+// Expected reports, for each operation, whether it was refused in a way that its workload intends. Clients
+// deliberately race for the same keys, and request records that other clients delete.
 //
-// A leader without a quorum also refuses a write because another is in flight. So a refusal with an
-// unknown outcome is expected only if the record has the acknowledged write that won the race.
+// A leader without a quorum also refuses a write because another write is in flight, so the error code alone does
+// not show that the cluster was healthy. A JetStream refusal therefore counts as expected only if the history has
+// the acked write that won the race.
 func Expected(ops []history.Op) []bool {
-	expected, won := make([]bool, len(ops)), winners(ops)
+	expected := make([]bool, len(ops))
+	ackedWrites := ackedWritesByKey(ops)
 	for i := range ops {
 		op := &ops[i]
 		conditional := op.Kind == history.Create || op.Kind == history.Update || op.Kind == history.Append
 		switch op.Err {
-		case controlapi.Conflict:
+		case controlapi.Conflict: // this and the next are errors of membershipd's control API
 			expected[i] = op.Outcome == history.Failed && (conditional || op.Kind == history.Admin)
 		case controlapi.NotFound:
 			expected[i] = op.Outcome == history.Failed && op.Kind == history.Admin
 		case wrongLastID, wrongLastSequence:
-			rival := until(won[contested(op)], op.Complete)
-			expected[i] = conditional && rival.seq > op.Prev && (op.After == "" || op.After != rival.id)
+			// The race was lost if an acked write, begun before the refusal, went past what op expected to be last.
+			expectedSeq := op.Prev
+			expectedID := op.After // "" if op expects a sequence
+			rival := summaryAt(ackedWrites[contestedKey(op)], op.Complete)
+			expected[i] = conditional && rival.seq > expectedSeq && (expectedID == "" || expectedID != rival.id)
 		case writeInFlight:
-			expected[i] = conditional && until(won[contested(op)], op.Complete).acked > op.Invoke
+			// An acked write must have overlapped op: invoked before op completed, and acked after op was invoked.
+			expected[i] = conditional && summaryAt(ackedWrites[contestedKey(op)], op.Complete).acked > op.Invoke
 		}
 	}
 	return expected
 }
 
-// key is what clients race for: a key of a bucket, or the end of a stream.
+// key identifies what clients race for: a key in a bucket or, with an empty name, the end of a stream.
 type key struct{ target, name string }
 
-func contested(op *history.Op) key {
+func contestedKey(op *history.Op) key {
 	if op.Kind == history.Append {
 		return key{target: op.Target}
 	}
 	return key{op.Target, op.Key}
 }
 
-// write is the newest acknowledged write of those that were invoked until some time.
-type write struct {
-	invoked int64 // that time
-	acked   int64 // the last ack of any of them
-	seq     uint64
-	id      string
+// writeSummary summarizes the acked writes to one key that were invoked up to some time.
+type writeSummary struct {
+	invoked int64  // the time up to which writes are included
+	acked   int64  // the latest ack of any of the writes
+	seq     uint64 // the highest sequence of any of the writes
+	id      string // the value of the write with that sequence, which is also its message ID
 }
 
-// winners returns the acknowledged writes of each key, in the order of their invocation.
-func winners(ops []history.Op) map[key][]write {
+// ackedWritesByKey returns, for each key, one running summary per acked write, in order of invocation.
+func ackedWritesByKey(ops []history.Op) map[key][]writeSummary {
 	kinds := []history.Kind{history.Put, history.Create, history.Update, history.Delete, history.Append}
-	won := map[key][]write{}
+	ackedWrites := map[key][]writeSummary{}
 	for i := range ops {
 		if op := &ops[i]; op.Outcome == history.OK && slices.Contains(kinds, op.Kind) {
-			k := contested(op)
-			won[k] = append(won[k], write{op.Invoke, op.Complete, op.Seq, op.Value})
+			k := contestedKey(op)
+			ackedWrites[k] = append(ackedWrites[k], writeSummary{op.Invoke, op.Complete, op.Seq, op.Value})
 		}
 	}
-	for _, ws := range won {
-		slices.SortFunc(ws, func(a, b write) int { return cmp.Compare(a.invoked, b.invoked) })
+	for _, ws := range ackedWrites {
+		slices.SortFunc(ws, func(a, b writeSummary) int { return cmp.Compare(a.invoked, b.invoked) })
 		for i := 1; i < len(ws); i++ {
 			w, before := &ws[i], ws[i-1]
 			w.acked = max(w.acked, before.acked)
@@ -81,12 +88,13 @@ func winners(ops []history.Op) map[key][]write {
 			}
 		}
 	}
-	return won
+	return ackedWrites
 }
 
-func until(ws []write, at int64) write {
+// summaryAt returns the summary of the writes that were invoked at or before the given time.
+func summaryAt(ws []writeSummary, at int64) writeSummary {
 	if n := sort.Search(len(ws), func(i int) bool { return ws[i].invoked > at }); n > 0 {
 		return ws[n-1]
 	}
-	return write{}
+	return writeSummary{}
 }

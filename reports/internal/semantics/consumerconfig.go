@@ -23,33 +23,34 @@ const (
 	DeliverLastPerSubject = "last_per_subject"
 )
 
-// ConsumerConfig is the configuration of a consumer. A limit is off unless it is positive.
+// ConsumerConfig is the configuration of a JetStream consumer, as far as the checkers use it. A
+// limit is off unless it is positive. Durations are nanoseconds.
 type ConsumerConfig struct {
-	Durable        string    `json:"durable_name"`
-	Description    string    `json:"description"`
-	DeliverPolicy  string    `json:"deliver_policy"`
-	StartSeq       uint64    `json:"opt_start_seq"`
-	StartTime      time.Time `json:"opt_start_time"`
-	AckPolicy      string    `json:"ack_policy"`
-	AckWait        int64     `json:"ack_wait"`
-	BackOff        []int64   `json:"backoff"`
-	MaxDeliver     int       `json:"max_deliver"`
-	MaxAckPending  int       `json:"max_ack_pending"`
-	Filter         string    `json:"filter_subject"`
-	Filters        []string  `json:"filter_subjects"`
-	ReplayPolicy   string    `json:"replay_policy"`
-	HeadersOnly    bool      `json:"headers_only"`
-	Inactive       int64     `json:"inactive_threshold"`
-	Replicas       int       `json:"num_replicas"`
-	Memory         bool      `json:"mem_storage"`
-	PriorityPolicy string    `json:"priority_policy"`
-	DeliverSubject string    `json:"deliver_subject"`
-	FlowControl    bool      `json:"flow_control"`
+	Durable           string    `json:"durable_name"`
+	Description       string    `json:"description"`
+	DeliverPolicy     string    `json:"deliver_policy"`
+	StartSeq          uint64    `json:"opt_start_seq"`
+	StartTime         time.Time `json:"opt_start_time"`
+	AckPolicy         string    `json:"ack_policy"`
+	AckWait           int64     `json:"ack_wait"`
+	BackOff           []int64   `json:"backoff"`
+	MaxDeliver        int       `json:"max_deliver"`
+	MaxAckPending     int       `json:"max_ack_pending"`
+	Filter            string    `json:"filter_subject"`
+	Filters           []string  `json:"filter_subjects"`
+	ReplayPolicy      string    `json:"replay_policy"`
+	HeadersOnly       bool      `json:"headers_only"`
+	InactiveThreshold int64     `json:"inactive_threshold"`
+	Replicas          int       `json:"num_replicas"`
+	Memory            bool      `json:"mem_storage"`
+	PriorityPolicy    string    `json:"priority_policy"`
+	DeliverSubject    string    `json:"deliver_subject"`
+	FlowControl       bool      `json:"flow_control"`
 }
 
-// Waits returns the shortest and longest ack wait of any delivery, from backoff or ack_wait. An
+// AckWaitRange returns the shortest and longest ack wait of any delivery, from backoff or ack_wait. An
 // unset ack_wait counts as the server's default.
-func (c *ConsumerConfig) Waits() (least, most int64) {
+func (c *ConsumerConfig) AckWaitRange() (least, most int64) {
 	if len(c.BackOff) > 0 {
 		return max(1, slices.Min(c.BackOff)), slices.Max(c.BackOff)
 	}
@@ -76,8 +77,8 @@ func (c *ConsumerConfig) Selects(subject string) bool {
 // MaySelect reports whether the filters may match a subject. An empty subject is unknown.
 func (c *ConsumerConfig) MaySelect(subject string) bool { return subject == "" || c.Selects(subject) }
 
-// Collides reports whether two consumers select a common subject.
-func (c *ConsumerConfig) Collides(o *ConsumerConfig) bool {
+// FiltersOverlap reports whether two consumers select a common subject.
+func (c *ConsumerConfig) FiltersOverlap(o *ConsumerConfig) bool {
 	return slices.ContainsFunc(c.Subjects(), func(f string) bool {
 		return slices.ContainsFunc(o.Subjects(), func(g string) bool { return FiltersCollide(f, g) })
 	})
@@ -102,15 +103,15 @@ func (c *ConsumerConfig) AwaitsAcks() bool {
 	return c.AckPolicy == AckExplicit || c.AckPolicy == AckAll
 }
 
-// GivesUp reports whether the consumer has a max_deliver.
-func (c *ConsumerConfig) GivesUp() bool { return c.MaxDeliver > 0 }
+// HasMaxDeliver reports whether the consumer has a max_deliver.
+func (c *ConsumerConfig) HasMaxDeliver() bool { return c.MaxDeliver > 0 }
 
-// Paced reports whether the replay policy may delay a message. Consumer info does not count a
+// ReplaysOriginal reports whether the replay policy may delay a message. Consumer info does not count a
 // message while it is delayed.
-func (c *ConsumerConfig) Paced() bool { return c.ReplayPolicy == "original" }
+func (c *ConsumerConfig) ReplaysOriginal() bool { return c.ReplayPolicy == "original" }
 
-// Pushes reports whether the consumer is a push consumer.
-func (c *ConsumerConfig) Pushes() bool { return c.DeliverSubject != "" }
+// IsPush reports whether the consumer is a push consumer.
+func (c *ConsumerConfig) IsPush() bool { return c.DeliverSubject != "" }
 
 // Wait returns the ack wait of the nth delivery of a message, counting from 1. Unlike
 // [ConsumerConfig.Waits], it returns 0 if neither ack_wait nor backoff is set.
@@ -121,9 +122,9 @@ func (c *ConsumerConfig) Wait(n uint64) int64 {
 	return c.BackOff[min(int(n), len(c.BackOff))-1]
 }
 
-// Grants reports whether c, as returned by a server, matches the requested configuration. It
+// MatchesRequested reports whether c, as returned by a server, matches the requested configuration. It
 // compares only some of the fields, and allows for the server's defaults.
-func (c *ConsumerConfig) Grants(want *ConsumerConfig) bool {
+func (c *ConsumerConfig) MatchesRequested(want *ConsumerConfig) bool {
 	return c.Description == want.Description && slices.Equal(c.Subjects(), want.Subjects()) &&
 		c.AckPolicy == cmp.Or(want.AckPolicy, AckNone) && c.DeliverPolicy == cmp.Or(want.DeliverPolicy, DeliverAll) &&
 		c.StartSeq == want.StartSeq && c.HeadersOnly == want.HeadersOnly && c.DeliverSubject == want.DeliverSubject &&
@@ -136,10 +137,10 @@ func (c *ConsumerConfig) String() string {
 	var enabled []string
 	for option, isSet := range map[string]bool{
 		fmt.Sprint("R", c.Replicas): c.Replicas > 0, "deliver_" + c.DeliverPolicy: c.DeliverPolicy != DeliverAll,
-		"ephemeral": c.Durable == "", "mem_storage": c.Memory, "push": c.Pushes(), "flow_control": c.FlowControl,
-		"filter_subject": c.Filter != "", "filter_subjects": len(c.Filters) > 0, "max_deliver": c.GivesUp(),
-		"backoff": len(c.BackOff) > 0, "max_ack_pending": c.MaxAckPending > 0, "inactive_threshold": c.Inactive > 0,
-		"replay_original": c.Paced(), c.PriorityPolicy: c.PriorityPolicy != "",
+		"ephemeral": c.Durable == "", "mem_storage": c.Memory, "push": c.IsPush(), "flow_control": c.FlowControl,
+		"filter_subject": c.Filter != "", "filter_subjects": len(c.Filters) > 0, "max_deliver": c.HasMaxDeliver(),
+		"backoff": len(c.BackOff) > 0, "max_ack_pending": c.MaxAckPending > 0, "inactive_threshold": c.InactiveThreshold > 0,
+		"replay_original": c.ReplaysOriginal(), c.PriorityPolicy: c.PriorityPolicy != "",
 	} {
 		if isSet {
 			enabled = append(enabled, option)

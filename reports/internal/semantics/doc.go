@@ -20,7 +20,7 @@
 // # Terms
 //
 //   - An unstable period is a time in which a deposed leader or a lagging replica may respond,
-//     because of a fault or a restart. See [Trouble].
+//     because of a fault or a restart. See [Instability].
 //   - The cluster has converged when the harness has seen that all replicas are current.
 //   - A copy is a stream that mirrors or sources another stream, its origin.
 //   - A message is settled once a client has acked or terminated it.

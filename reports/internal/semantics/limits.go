@@ -6,25 +6,39 @@ import (
 	"slices"
 )
 
+// This file models when a stream's limits may have evicted messages, so that the checkers can tell an eviction from a
+// loss.
+
 // Limit describes a stream limit that removes the oldest messages when it is exceeded.
 type Limit struct {
 	Name    string
-	Of      func(*StreamConfig) int64 // returns the limit's value
+	Value   func(*StreamConfig) int64 // returns the limit's value
 	Refuses func(*StreamConfig) bool  // reports whether a full stream rejects new messages instead
 	Bytes   bool                      // the limit counts bytes, not messages
 }
 
 // The limits of a stream.
 var (
-	MaxMsgs  = Limit{"max_msgs", func(c *StreamConfig) int64 { return c.MaxMsgs }, (*StreamConfig).DiscardsNew, false}
-	MaxBytes = Limit{"max_bytes", func(c *StreamConfig) int64 { return c.MaxBytes }, (*StreamConfig).DiscardsNew, true}
-
-	MaxPerSubject = Limit{"max_msgs_per_subject", func(c *StreamConfig) int64 { return c.MaxPerSubject },
-		func(c *StreamConfig) bool { return c.NewPerSubject }, false}
+	MaxMsgs = Limit{
+		Name:    "max_msgs",
+		Value:   func(c *StreamConfig) int64 { return c.MaxMsgs },
+		Refuses: (*StreamConfig).DiscardsNew,
+	}
+	MaxBytes = Limit{
+		Name:    "max_bytes",
+		Value:   func(c *StreamConfig) int64 { return c.MaxBytes },
+		Refuses: (*StreamConfig).DiscardsNew,
+		Bytes:   true,
+	}
+	MaxPerSubject = Limit{
+		Name:    "max_msgs_per_subject",
+		Value:   func(c *StreamConfig) int64 { return c.MaxPerSubject },
+		Refuses: func(c *StreamConfig) bool { return c.NewPerSubject },
+	}
 )
 
-// On reports whether a configuration sets the limit.
-func (l Limit) On(c *StreamConfig) bool { return l.Of(c) > 0 }
+// IsSet reports whether a configuration sets the limit.
+func (l Limit) IsSet(c *StreamConfig) bool { return l.Value(c) > 0 }
 
 // Held is a message that counts towards a limit.
 type Held struct {
@@ -49,13 +63,15 @@ func Overflows(log []Held, limit int64) iter.Seq2[int, int] {
 		}
 		slices.SortFunc(leaving, func(a, b int) int { return cmp.Compare(log[a].To, log[b].To) })
 		counted := make([]int64, len(log)) // each message's share of sum; 0 once dropped
-		sum, oldest := int64(0), 0
+		var sum int64
+		oldest := 0
 		drop := func(i int) { sum, counted[i] = sum-counted[i], 0 }
 		for i, m := range log {
 			for ; len(leaving) > 0 && log[leaving[0]].To < m.From; leaving = leaving[1:] {
 				drop(leaving[0])
 			}
-			sum, counted[i] = sum+m.Weight, m.Weight
+			sum += m.Weight
+			counted[i] = m.Weight
 			for ; sum > limit; oldest++ {
 				drop(oldest)
 			}

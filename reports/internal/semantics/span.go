@@ -29,8 +29,8 @@ func (s Span) Overlaps(o Span) bool { return s.From <= o.To && o.From <= s.To }
 // Has reports whether t is in the span.
 func (s Span) Has(t int64) bool { return s.From <= t && t <= s.To }
 
-// Later returns t+d, saturating at Forever.
-func Later(t, d int64) int64 {
+// SaturatingAdd returns t+d, saturating at Forever.
+func SaturatingAdd(t, d int64) int64 {
 	if t == Forever || d >= Forever-max(t, 0) {
 		return Forever
 	}
@@ -66,11 +66,11 @@ func (ss Spans) Overlap(s Span) bool {
 	return len(later) > 0 && later[0].From <= s.To
 }
 
-// Have reports whether any of the spans contains t.
-func (ss Spans) Have(t int64) bool { return ss.Overlap(Span{t, t}) }
+// Contain reports whether any of the spans contains t.
+func (ss Spans) Contain(t int64) bool { return ss.Overlap(Span{t, t}) }
 
-// Outside returns how much of the time between from and to is covered by no span.
-func (ss Spans) Outside(from, to int64) int64 {
+// UncoveredTime returns how much of the time between from and to is covered by no span.
+func (ss Spans) UncoveredTime(from, to int64) int64 {
 	length := to - from
 	for _, s := range ss.From(from) {
 		if s.From >= to {
@@ -87,7 +87,8 @@ func (ss Spans) LongestGap(within Span) (longest int64) {
 		if s.From > within.To {
 			break
 		}
-		longest, within.From = max(longest, s.From-within.From), s.To
+		longest = max(longest, s.From-within.From)
+		within.From = s.To
 	}
 	return max(longest, within.To-within.From)
 }
@@ -96,9 +97,9 @@ func (ss Spans) LongestGap(within Span) (longest int64) {
 // no span.
 func (ss Spans) FirstGap(t, length int64) Span {
 	for _, s := range ss {
-		if s.Overlaps(Span{t, Later(t, length)}) {
-			t = Later(s.To, 1)
+		if s.Overlaps(Span{t, SaturatingAdd(t, length)}) {
+			t = SaturatingAdd(s.To, 1)
 		}
 	}
-	return Span{t, Later(t, length)}
+	return Span{t, SaturatingAdd(t, length)}
 }

@@ -12,6 +12,10 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
+// This file decodes a JetStream stream configuration as it appears in a recorded test run, and answers the
+// checkers' questions about it. It restates nats-server's defaults and validation, but only as far as some
+// checker needs them. Durations are nanoseconds.
+
 // Values of a stream's retention.
 const (
 	Limits    = "limits"
@@ -21,38 +25,38 @@ const (
 
 // StreamConfig is the configuration of a stream. A limit is off unless it is positive.
 type StreamConfig struct {
-	Name          string     `json:"name"`
-	Subjects      []string   `json:"subjects"`
-	Retention     string     `json:"retention"`
-	Storage       string     `json:"storage"`
-	Replicas      int        `json:"num_replicas"`
-	MaxConsumers  int        `json:"max_consumers"`
-	MaxMsgs       int64      `json:"max_msgs"`
-	MaxBytes      int64      `json:"max_bytes"`
-	MaxAge        int64      `json:"max_age"`
-	MaxPerSubject int64      `json:"max_msgs_per_subject"`
-	MaxMsgSize    int64      `json:"max_msg_size"`
-	Discard       string     `json:"discard"`
-	NewPerSubject bool       `json:"discard_new_per_subject"`
-	Duplicates    int64      `json:"duplicate_window"`
-	FirstSeq      uint64     `json:"first_seq"`
-	NoAck         bool       `json:"no_ack"`
-	Sealed        bool       `json:"sealed"`
-	DenyDelete    bool       `json:"deny_delete"`
-	DenyPurge     bool       `json:"deny_purge"`
-	AllowRollup   bool       `json:"allow_rollup_hdrs"`
-	AllowDirect   bool       `json:"allow_direct"`
-	MirrorDirect  bool       `json:"mirror_direct"`
-	AllowTTL      bool       `json:"allow_msg_ttl"`
-	MarkerTTL     int64      `json:"subject_delete_marker_ttl"`
-	AllowCounter  bool       `json:"allow_msg_counter"`
-	AllowAtomic   bool       `json:"allow_atomic"`
-	AllowSchedule bool       `json:"allow_msg_schedules"`
-	PersistMode   string     `json:"persist_mode"`
-	Transform     *Transform `json:"subject_transform"`
-	Republish     *Republish `json:"republish"`
-	Mirror        *Source    `json:"mirror"`
-	Sources       []Source   `json:"sources"`
+	Name            string     `json:"name"`
+	Subjects        []string   `json:"subjects"`
+	Retention       string     `json:"retention"`
+	Storage         string     `json:"storage"`
+	Replicas        int        `json:"num_replicas"`
+	MaxConsumers    int        `json:"max_consumers"`
+	MaxMsgs         int64      `json:"max_msgs"`
+	MaxBytes        int64      `json:"max_bytes"`
+	MaxAge          int64      `json:"max_age"`
+	MaxPerSubject   int64      `json:"max_msgs_per_subject"`
+	MaxMsgSize      int64      `json:"max_msg_size"`
+	Discard         string     `json:"discard"`
+	NewPerSubject   bool       `json:"discard_new_per_subject"`
+	DuplicateWindow int64      `json:"duplicate_window"`
+	FirstSeq        uint64     `json:"first_seq"`
+	NoAck           bool       `json:"no_ack"`
+	Sealed          bool       `json:"sealed"`
+	DenyDelete      bool       `json:"deny_delete"`
+	DenyPurge       bool       `json:"deny_purge"`
+	AllowRollup     bool       `json:"allow_rollup_hdrs"`
+	AllowDirect     bool       `json:"allow_direct"`
+	MirrorDirect    bool       `json:"mirror_direct"`
+	AllowTTL        bool       `json:"allow_msg_ttl"`
+	MarkerTTL       int64      `json:"subject_delete_marker_ttl"`
+	AllowCounter    bool       `json:"allow_msg_counter"`
+	AllowAtomic     bool       `json:"allow_atomic"`
+	AllowSchedule   bool       `json:"allow_msg_schedules"`
+	PersistMode     string     `json:"persist_mode"`
+	Transform       *Transform `json:"subject_transform"`
+	Republish       *Republish `json:"republish"`
+	Mirror          *Source    `json:"mirror"`
+	Sources         []Source   `json:"sources"`
 
 	Fields map[string]json.RawMessage `json:"-"` // every field of the JSON, including those not decoded above
 }
@@ -81,36 +85,44 @@ func ParseConfig(text []byte) *StreamConfig {
 	if json.Unmarshal(text, c) != nil || json.Unmarshal(text, &c.Fields) != nil {
 		return nil
 	}
-	c.Retention, c.Storage, c.Replicas = cmp.Or(c.Retention, Limits), cmp.Or(c.Storage, "file"), max(c.Replicas, 1)
-	if len(c.Subjects) == 0 && !c.Copies() {
+	c.Retention = cmp.Or(c.Retention, Limits)
+	c.Storage = cmp.Or(c.Storage, "file")
+	c.Replicas = max(c.Replicas, 1)
+	if len(c.Subjects) == 0 && !c.HasMirrorOrSources() {
 		c.Subjects = []string{c.Name}
 	}
-	if c.MarkerTTL > 0 || c.AllowSchedule {
-		c.AllowRollup, c.DenyPurge, c.AllowTTL = true, false, c.AllowTTL || c.MarkerTTL > 0
+	if c.MarkerTTL > 0 || c.AllowSchedule { // the server implements both with rollups
+		c.AllowRollup = true
+		c.DenyPurge = false
+		c.AllowTTL = c.AllowTTL || c.MarkerTTL > 0
 	}
 	if c.Sealed {
-		c.MaxAge, c.Discard, c.DenyDelete, c.DenyPurge, c.AllowRollup = 0, "new", true, true, false
+		c.MaxAge = 0
+		c.Discard = "new"
+		c.DenyDelete = true
+		c.DenyPurge = true
+		c.AllowRollup = false
 	}
 	return c
 }
 
-// Copies reports whether the stream is a mirror or has sources.
-func (c *StreamConfig) Copies() bool { return c.Mirror != nil || len(c.Sources) > 0 }
+// HasMirrorOrSources reports whether the stream is a mirror or has sources.
+func (c *StreamConfig) HasMirrorOrSources() bool { return c.Mirror != nil || len(c.Sources) > 0 }
 
-// Consumes reports whether the stream has work-queue or interest retention, under which acks remove
+// RemovesOnAck reports whether the stream has work-queue or interest retention, under which acks remove
 // messages.
-func (c *StreamConfig) Consumes() bool { return c.Retention != Limits }
+func (c *StreamConfig) RemovesOnAck() bool { return c.Retention != Limits }
 
 // DiscardsNew reports whether a full stream refuses messages, and keeps its oldest.
 func (c *StreamConfig) DiscardsNew() bool { return c.Discard == "new" }
 
-// Listens reports whether one of the stream's subjects matches subject.
-func (c *StreamConfig) Listens(subject string) bool {
+// ListensOn reports whether one of the stream's subjects matches subject.
+func (c *StreamConfig) ListensOn(subject string) bool {
 	return slices.ContainsFunc(c.Subjects, func(filter string) bool { return history.Matches(filter, subject) })
 }
 
-// Stores returns the subject under which a published message is stored, or "" if that is unknown.
-func (c *StreamConfig) Stores(subject string) string {
+// StoredSubject returns the subject under which a published message is stored, or "" if that is unknown.
+func (c *StreamConfig) StoredSubject(subject string) string {
 	if c.Transform != nil {
 		if to, ok := c.Transform.Apply(subject); ok {
 			return to
@@ -126,13 +138,13 @@ func (c *StreamConfig) Peers() string { return fmt.Sprint(c.Replicas, string(c.F
 // Options returns the JSON values of the enabled options by name. It omits basic settings such as
 // the name, subjects and storage.
 func (c *StreamConfig) Options() map[string]string {
+	offValues := []string{"0", "-1", "false", "null", "{}", "[]", `""`, `"none"`, `"old"`, `"default"`}
+	basicSettings := []string{"name", "subjects", "num_replicas", "storage", "retention", "metadata",
+		"description", "duplicate_window"}
 	on := map[string]string{}
 	for name, value := range c.Fields {
 		switch {
-		case slices.Contains([]string{"0", "-1", "false", "null", "{}", "[]", `""`, `"none"`, `"old"`, `"default"`},
-			string(value)):
-		case slices.Contains([]string{"name", "subjects", "num_replicas", "storage", "retention", "metadata",
-			"description", "duplicate_window"}, name):
+		case slices.Contains(offValues, string(value)), slices.Contains(basicSettings, name):
 		case name == "discard":
 			on["discard_new"] = string(value)
 		default:
@@ -145,49 +157,51 @@ func (c *StreamConfig) Options() map[string]string {
 // String lists the enabled options, for example "R3, file, workqueue, max_msgs".
 func (c *StreamConfig) String() string {
 	head := []string{"R" + strconv.Itoa(c.Replicas), c.Storage}
-	if c.Consumes() {
+	if c.RemovesOnAck() {
 		head = append(head, c.Retention)
 	}
 	return strings.Join(append(head, slices.Sorted(maps.Keys(c.Options()))...), ", ")
 }
 
-// WellFormed reports whether each filter is valid or empty.
-func WellFormed(filters ...string) bool {
+// ValidFilters reports whether each filter is valid or empty.
+func ValidFilters(filters ...string) bool {
 	return !slices.ContainsFunc(filters, func(f string) bool {
-		dotted := "." + f + "."
-		return f != "" && (strings.Contains(dotted, "..") || strings.Contains(f, " ") || strings.Contains("."+f, ".>."))
+		hasEmptyToken := strings.Contains("."+f+".", "..")
+		continuesAfterWildcard := strings.Contains("."+f, ".>.")
+		return f != "" && (hasEmptyToken || strings.Contains(f, " ") || continuesAfterWildcard)
 	})
 }
 
-// Essence returns a key by which the model compares two configurations. It omits the replica count,
+// ComparisonKey returns a key by which the model compares two configurations. It omits the replica count,
 // which is compared separately, and the fields that the server fills in.
-func (c *StreamConfig) Essence() string {
+func (c *StreamConfig) ComparisonKey() string {
 	return fmt.Sprint(c.Subjects, c.Retention, c.Storage, max(c.MaxMsgs, 0), max(c.MaxBytes, 0), c.MaxAge,
 		max(c.MaxPerSubject, 0), max(c.MaxMsgSize, 0), c.DiscardsNew(), c.Sealed, c.DenyDelete, len(c.Sources),
 		c.Mirror != nil, string(c.Fields["description"]))
 }
 
-// Invalid returns why a server must reject the configuration. It returns "" if it finds no reason,
+// WhyInvalid returns why a server must reject the configuration. It returns "" if it finds no reason,
 // which does not prove that the configuration is valid.
-func (c *StreamConfig) Invalid() string {
+func (c *StreamConfig) WhyInvalid() string {
+	const maxReplicas = 5
 	switch {
-	case c.Replicas > 5 || strings.HasPrefix(string(c.Fields["num_replicas"]), "-"):
+	case c.Replicas > maxReplicas || strings.HasPrefix(string(c.Fields["num_replicas"]), "-"):
 		return "fewer replicas than one, or more than five"
-	case c.MaxAge < 0 || c.Duplicates < 0:
+	case c.MaxAge < 0 || c.DuplicateWindow < 0:
 		return "a negative duration"
 	case c.NewPerSubject && (!c.DiscardsNew() || c.MaxPerSubject <= 0):
 		return "discard_new_per_subject without its limit or policy"
 	case c.Mirror != nil && (len(c.Sources) > 0 || len(c.Subjects) > 0):
 		return "a mirror with subjects or sources"
-	case !WellFormed(c.Subjects...):
+	case !ValidFilters(c.Subjects...):
 		return "an invalid subject"
 	}
 	return ""
 }
 
-// Fixes reports whether an update from c to next changes an immutable setting, so that a server
+// ForbidsUpdateTo reports whether an update from c to next changes an immutable setting, so that a server
 // must reject it.
-func (c *StreamConfig) Fixes(next *StreamConfig) bool {
+func (c *StreamConfig) ForbidsUpdateTo(next *StreamConfig) bool {
 	switch {
 	case c.Storage != next.Storage,
 		(c.Retention == WorkQueue) != (next.Retention == WorkQueue),

@@ -11,8 +11,10 @@ import "time"
 //	model    every request and response, and an audit after the faults
 //	conduct  an application's traffic; it checks the application
 //
-// A value is a chosen margin, unless its comment derives it. Workload rates, and nats-server's
-// defaults and retry timers, are defined next to the rules that use them.
+// Names that begin with Wire belong to package model, which reads the requests on the wire.
+//
+// A value is a chosen margin, unless its comment derives it. Workload rates, and nats-server's defaults and retry
+// timers, are defined next to the rules that use them.
 //
 // Each tolerance is tested with one history just inside it and one just outside, in
 // tolerances_test.go of package check or model. A new value changes the verdicts of stored bundles,
@@ -75,7 +77,7 @@ const (
 	RemovalGrace = 2 * second
 	// WireRemoval is how long a stream may keep a message that no consumer needs (model). It is
 	// measured from when the audit saw the consumers idle, not from the ack.
-	WireRemoval = 5 * WireSpreads / 2
+	WireRemoval = 5 * MaxPropagationDelay / 2
 )
 
 // A message expires after max_age or its TTL.
@@ -89,7 +91,7 @@ const (
 	// ExpiredTakesRoom is how long an expired message may still count towards a limit and displace
 	// another message (model). The expiry timer ticks once a second. ExpiryGrace allows the expired
 	// message to stay; this allows the displaced message to be missing.
-	ExpiredTakesRoom = 2 * WireSpreads
+	ExpiredTakesRoom = 2 * MaxPropagationDelay
 )
 
 // A change reaches all nodes.
@@ -97,9 +99,9 @@ const (
 	// ChangeSpreads is how long an operator's change may take to reach all nodes after a probe has
 	// seen its effect (ledger).
 	ChangeSpreads = 500 * millisecond
-	// WireSpreads is how long a change may take to reach all nodes when there is no fault (model).
+	// MaxPropagationDelay is how long a change may take to reach all nodes when there is no fault (model).
 	// The model has no probes, so it is measured from the response to the request.
-	WireSpreads = 1 * second
+	MaxPropagationDelay = 1 * second
 	// PauseSpreads is how long after its confirmation a consumer pause may take effect (check). It
 	// is not extended for faults, so it allows for a new consumer leader that learns of the pause
 	// late.

@@ -10,6 +10,10 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
+// This file predicts the subject under which a stream stores a transformed message, so that the checkers know where to
+// expect it. It mirrors TransformTokenizedSubject in nats-server's subject_transform.go, but supports only the mapping
+// functions wildcard and partition.
+
 // Transform is a subject transform of a stream, a mirror or a source.
 type Transform struct {
 	Src  string `json:"src"`
@@ -48,7 +52,7 @@ func transformSubject(src, dest, subject string) string {
 			t = strings.Join(rest, ".")
 		case strings.HasPrefix(t, "{{") || t == "*":
 			t = evalMappingFunction(t, wildcards, subject)
-		case numberedToken.MatchString(t):
+		case numberedToken.MatchString(t): // "$1" is the older spelling of "{{wildcard(1)}}"
 			t = wildcardToken(wildcards, t[1:])
 		}
 		if t == "" {
@@ -71,10 +75,11 @@ func evalMappingFunction(call string, wildcards []string, subject string) string
 	if m == nil {
 		return ""
 	}
-	args := strings.Split(m[2], ",")
-	if strings.EqualFold(m[1], "wildcard") {
+	name, args := m[1], strings.Split(m[2], ",")
+	if strings.EqualFold(name, "wildcard") {
 		return wildcardToken(wildcards, args[0])
 	}
+	// partition(n, i, j, ...) hashes the given wildcard tokens, or else the whole subject, into n buckets.
 	buckets, err := strconv.ParseUint(args[0], 10, 32)
 	if err != nil || buckets == 0 {
 		return ""
@@ -86,6 +91,7 @@ func evalMappingFunction(call string, wildcards []string, subject string) string
 	if len(args) == 1 {
 		key = subject
 	}
+	// The hash must match the server's getHashPartition: 32-bit FNV-1a of the tokens, joined without a separator.
 	h := fnv.New32a()
 	_, _ = h.Write([]byte(key)) // never fails
 	return strconv.FormatUint(uint64(h.Sum32())%buckets, 10)

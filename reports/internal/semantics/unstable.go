@@ -10,18 +10,24 @@ import (
 // This file finds a history's unstable periods. A fault's effects outlast the fault, because
 // leaders must be elected and replicas must catch up. A period therefore lasts until the cluster is
 // seen to have converged, plus [Aftermath]. If the cluster never converges, the period never ends.
+//
+// The cluster has converged when the harness has seen that all replicas are current. Times are
+// nanoseconds on the history's clock.
 
-// Trouble holds the unstable periods of a history: the times in which a deposed leader or a lagging
+// Instability holds the unstable periods of a history: the times in which a deposed leader or a lagging
 // replica may respond.
-type Trouble struct {
-	Spans        // the merged periods of faults, operator actions and restarts
-	Clocks Span  // from the start of the first clock fault to the end of the last; To is 0 for none
-	skew   int64 // the most that all clock faults together can have aged a message
-	// Each has the periods unmerged, for a checker that sees every request. Unlike Spans, it
+type Instability struct {
+	Spans             // the merged periods of faults, operator actions and restarts
+	ClockFaults Span  // from the start of the first clock fault to the end of the last; To is 0 for none
+	skew        int64 // the most that all clock faults together can have aged a message
+	// Unmerged has the individual periods, for a checker that sees every request. Unlike Spans, it
 	// includes node exits, and starts the period of a kill, an exit or a start only
 	// [AbruptNodeEvent] before the event.
-	Each []Span
+	Unmerged []Span
 }
+
+// HasClockFault reports whether a fault has moved the clock of some node.
+func (t Instability) HasClockFault() bool { return t.ClockFaults.To != 0 }
 
 // Names of the node events that package engine records.
 const (
@@ -31,25 +37,31 @@ const (
 	NodeWiped   = "wiped"
 )
 
-// TroubleOf returns the unstable periods of a history.
-func TroubleOf(h *history.History) (t Trouble) {
+// InstabilityOf returns the unstable periods of a history.
+func InstabilityOf(h *history.History) (t Instability) {
 	for _, f := range history.Faults(h) {
-		s := Span{f.Decided, Recovered(h, f.Until())}
+		decidedAt, endedAt := f.Decided, f.Until() // the fault cannot act before the harness decides to inject it
+		s := Span{decidedAt, RecoveredAt(h, endedAt)}
 		if f.Traits.Has(history.FaultMovesClock) {
-			t.Clocks = Span{min(cmp.Or(t.Clocks.From, s.From), s.From), max(t.Clocks.To, s.To)}
-			t.skew = Later(Later(t.skew, skewOf(h, f)), s.To-s.From) // a clock drifts by 100 % at most
+			t.ClockFaults.From = min(cmp.Or(t.ClockFaults.From, s.From), s.From) // From is 0 before the first
+			t.ClockFaults.To = max(t.ClockFaults.To, s.To)
+			// Add the fault's offset, and its duration for drift, which is 100% at most.
+			t.skew = SaturatingAdd(SaturatingAdd(t.skew, skewOf(h, f)), s.To-s.From)
 		}
-		t.Spans, t.Each = append(t.Spans, s), append(t.Each, s)
+		t.Spans = append(t.Spans, s)
+		t.Unmerged = append(t.Unmerged, s)
 	}
 	for _, e := range Restarts(h) {
-		s := Span{e.At - Aftermath, Recovered(h, e.At)}
+		// The period begins before the event, because a stopping node first disconnects its
+		// clients.
+		s := Span{e.At - Aftermath, RecoveredAt(h, e.At)}
 		if e.Name != history.NodeExited {
 			t.Spans = append(t.Spans, s)
 		}
 		if e.Name == history.NodeExited || e.Name == NodeStarted || e.Name == NodeKilled {
 			s.From = e.At - AbruptNodeEvent
 		}
-		t.Each = append(t.Each, s)
+		t.Unmerged = append(t.Unmerged, s)
 	}
 	t.Spans = t.Merged()
 	return t
@@ -65,23 +77,27 @@ func skewOf(h *history.History, f history.FaultRun) int64 {
 	return Forever
 }
 
-// Expires returns the earliest time at which any node's clock may consider a message expired, given
+// EarliestExpiry returns the earliest time at which any node's clock may consider a message expired, given
 // when it was stored and its lifetime. A clock fault can bring that time forward by the total skew,
 // but not to before the first clock fault began.
-func (t Trouble) Expires(storedAt, lifetime int64) int64 {
-	due := Later(storedAt-ClockSlack, lifetime)
-	if due == Forever || t.Clocks.To == 0 || storedAt > t.Clocks.To {
+func (t Instability) EarliestExpiry(storedAt, lifetime int64) int64 {
+	due := SaturatingAdd(storedAt-ClockSlack, lifetime)
+	if due == Forever || !t.HasClockFault() || storedAt > t.ClockFaults.To {
 		return due
 	}
-	return min(due, max(storedAt, t.Clocks.From, due-min(t.skew, lifetime)))
+	skewedDue := due - min(t.skew, lifetime)
+	notBefore := max(storedAt, t.ClockFaults.From)
+	return min(due, max(skewedDue, notBefore))
 }
 
-// Recovered returns when a fault that ended at t has certainly stopped disturbing clients.
-func Recovered(h *history.History, t int64) int64 { return Later(Converged(h, t), Aftermath) }
+// RecoveredAt returns when a fault that ended at t has certainly stopped disturbing clients.
+func RecoveredAt(h *history.History, t int64) int64 {
+	return SaturatingAdd(ConvergedAt(h, t), Aftermath)
+}
 
-// Converged returns the first time at or after t at which all replicas were seen to be current, or
+// ConvergedAt returns the first time at or after t at which all replicas were seen to be current, or
 // Forever.
-func Converged(h *history.History, t int64) int64 {
+func ConvergedAt(h *history.History, t int64) int64 {
 	for i := range h.Events {
 		if e := &h.Events[i]; e.At >= t {
 			if c, ok := e.Convergence(); ok && c.OK {
@@ -95,12 +111,13 @@ func Converged(h *history.History, t int64) int64 {
 // Restarts returns the node events, such as stops, exits and starts, between the start of the first
 // operation and the end of the last.
 func Restarts(h *history.History) (all []*history.Event) {
-	workload := Span{Forever, 0}
+	workload := Span{From: Forever, To: 0} // empty at first; grows to cover every operation
 	for i := range h.Ops {
 		workload = Span{min(workload.From, h.Ops[i].Invoke), max(workload.To, h.Ops[i].Complete)}
 	}
 	for i := range h.Events {
 		e := &h.Events[i]
+		// NodeWatched and NodeMayExit are notes by the harness, not changes of a node.
 		if e.Kind == "node" && e.Name != history.NodeWatched && e.Name != history.NodeMayExit && workload.Has(e.At) {
 			all = append(all, e)
 		}
@@ -115,7 +132,7 @@ const LosesBuffers = history.FaultKills | history.FaultFailsDisk
 func FaultsWith(h *history.History, traits history.FaultTraits) (all Spans) {
 	for _, f := range history.Faults(h) {
 		if f.Traits.Has(traits) {
-			all = append(all, Span{f.Decided, Recovered(h, f.Until())})
+			all = append(all, Span{f.Decided, RecoveredAt(h, f.Until())})
 		}
 	}
 	return all.Merged()
