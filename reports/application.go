@@ -14,6 +14,9 @@ import (
 
 // This file prepares the parts of a report that show the user's application: counters for each instance, log excerpts,
 // and the recorded traffic.
+//
+// An instance is one replica of the application, and its traffic is what it was recorded to do, such as publishes and
+// log lines. A witness is one piece of evidence for a failed claim.
 
 const appPrefix = "app-"
 
@@ -24,8 +27,11 @@ func (c Claim) aboutApp() bool { return strings.HasPrefix(c.ID, appPrefix) }
 // the other witnesses shown. Such a fault has exactly the timestamp of its message.
 func (d Diagnosis) furtherTargetedFaults(faults []history.FaultRun) (more string) {
 	for _, w := range d.Evidence[:min(len(d.Evidence), shownEvidence)] {
-		targetsWitness := func(f history.FaultRun) bool { return f.Decided == w.At && f.InForce == w.At }
-		if i := slices.IndexFunc(faults, targetsWitness); i >= 0 && w.At != d.at() {
+		targetsWitness := func(f history.FaultRun) bool {
+			beganAt, tookEffectAt := f.Decided, f.InForce
+			return beganAt == w.At && tookEffectAt == w.At
+		}
+		if i := slices.IndexFunc(faults, targetsWitness); i >= 0 && w.At != d.firstWitnessAt() { // skip the main witness
 			more += fmt.Sprintf("; for another message, %s at %s", faults[i].Label(), text.Stamp(w.At))
 		}
 	}
@@ -64,11 +70,13 @@ func (in *instance) count(x *history.Traffic) {
 	case x.Kind == history.AppAck && x.Text == history.SaidAck:
 		in.Acked++
 	case x.Kind == history.AppPublish:
-		if in.Published++; x.Troubled() {
+		in.Published++
+		if x.Troubled() { // hit by a fault, or the application saw no success
 			in.Unanswered++
 		}
 	case x.Kind == history.AppDeliver:
-		if in.Received++; x.Count > 1 {
+		in.Received++
+		if deliveryCount := x.Count; deliveryCount > 1 {
 			in.Redelivered++
 		}
 	}
@@ -88,8 +96,8 @@ func logAround(h *history.History, at int64) []*history.Traffic {
 	return lines[max(0, i-before):min(len(lines), i+after)]
 }
 
-// describe formats a traffic record as one line.
-func describe(x *history.Traffic) string {
+// describeTraffic formats a traffic record as one line.
+func describeTraffic(x *history.Traffic) string {
 	if x.Kind == history.AppLog {
 		return x.Text
 	}
@@ -124,6 +132,7 @@ const maxPageTraffic = 10_000
 // the witnesses or the log.
 func pageTraffic(h *history.History, diagnoses []Diagnosis) (kept []*history.Traffic, all int) {
 	const slot = int64(500 * time.Millisecond)
+	// exact has the times of the witnesses. near has the numbers of their slots, and of the slots on either side.
 	exact, near := map[int64]bool{}, map[int64]bool{}
 	for _, d := range diagnoses {
 		for _, w := range d.Evidence {
@@ -136,7 +145,7 @@ func pageTraffic(h *history.History, diagnoses []Diagnosis) (kept []*history.Tra
 			continue
 		}
 		switch {
-		case x.Instance == "":
+		case x.Instance == "": // belongs to no instance, so it is not shown
 		case exact[x.At] || x.Kind == history.AppStart || x.Kind == history.AppConnect:
 			evidence = append(evidence, x)
 		case x.Troubled():
@@ -151,6 +160,7 @@ func pageTraffic(h *history.History, diagnoses []Diagnosis) (kept []*history.Tra
 	}
 	for _, group := range [][]*history.Traffic{evidence, troubled, logged, around, rest} {
 		all += len(group)
+		// Take n evenly spaced records.
 		for i, n := 0, min(len(group), maxPageTraffic); i < n; i++ {
 			kept = append(kept, group[int64(i)*int64(len(group))/int64(n)])
 		}

@@ -10,8 +10,9 @@ import (
 	"github.com/unibus/unibus/reports/text"
 )
 
-// This file writes the attempt journal. Bundles are moved, replaced and pruned, so they cannot tell the gate whether a
-// binary has ever failed. The journal can: it gets one line before each attempt at a scenario and one after it. An
+// This file writes the attempt journal. The gate, which decides whether a binary may be released, must know whether
+// that binary has ever failed. Bundles, the folders with each scenario's evidence, cannot tell it, because they are
+// moved, replaced and pruned. The journal can: it gets one line before each attempt at a scenario and one after it. An
 // attempt that was killed therefore remains visible as unfinished.
 
 // JournalFile is the append-only file in which an output folder records every attempt at a scenario.
@@ -35,7 +36,7 @@ func RecordAttempt(out string, planned Evidence, run func() (Proof, error)) (Pro
 		return Proof{}, err
 	}
 	proof, err := run()
-	if proof.EvidenceDigest != "" {
+	if proof.EvidenceDigest != "" { // run has produced a verdict, even if it also returned an error
 		attempt = finishedAttempt(attempt.ID, proof)
 	} else if err != nil {
 		attempt.Why = journalReason(err.Error())
@@ -62,7 +63,7 @@ func CollectAttempts(out string, from ...string) error {
 	var missing []journal.Attempt
 	for _, a := range found {
 		// An unreadable bundle is not recorded, so that a good copy of it can still take its place.
-		if a.Unreadable == nil && recorded.add(a.Attempt) {
+		if a.Unreadable == nil && recorded.add(a.Attempt) { // add reports whether it is new
 			missing = append(missing, a.Attempt)
 		}
 	}
@@ -80,7 +81,7 @@ func unfinishedAttempt(ev Evidence) journal.Attempt {
 		Binary:   ev.Build.Digest,
 		Backend:  ev.Env.Backend,
 		Settings: journal.Settings{Sync: ev.Build.Sync, FileSystem: ev.Build.FileSystem, UpgradedFrom: ev.UpgradedFrom},
-		Control:  ev.Variant != "" || strings.HasPrefix(ev.Doc, WithoutWorkaround),
+		Control:  ev.Variant != "" || strings.HasPrefix(ev.Doc, WithoutWorkaround), // its failure does not count
 		Bundle:   ev.Scenario,
 	}
 }
@@ -88,15 +89,17 @@ func unfinishedAttempt(ev Evidence) journal.Attempt {
 // finishedAttempt returns the journal line of the attempt that produced p.
 func finishedAttempt(id string, p Proof) journal.Attempt {
 	a := unfinishedAttempt(p.Evidence)
-	a.ID, a.Evidence = id, p.EvidenceDigest
+	a.ID = id
+	a.Evidence = p.EvidenceDigest
 	a.Why = journalReason(p.Why)
 	switch {
-	case p.Accuses(): // also if the scenario was interrupted after a crash or a loss
+	case p.Accuses(): // the build has failed, even if the scenario was interrupted after a crash or a loss
 		a.Outcome = journal.Failed
 	case p.Evidence.Interrupted:
 		a.Outcome = journal.Unfinished
 	case p.Status == StatusPass:
-		a.Outcome, a.Why = journal.Passed, ""
+		a.Outcome = journal.Passed
+		a.Why = ""
 	case p.Status == StatusNotRun:
 		a.Outcome = journal.NotRun
 	default:

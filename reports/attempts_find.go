@@ -12,6 +12,13 @@ import (
 	"github.com/unibus/unibus/reports/internal/journal"
 )
 
+// This file finds every execution of a scenario that an output folder knows of, so that the release gate cannot
+// overlook a failure. There are two sources. A bundle is the folder with one execution's evidence. It is sealed
+// once a manifest lists its files, and its proof holds the verdict. The journal is a log in the output folder, with
+// a line for the start and for the end of each attempt. The digest of the evidence links a line to its bundle; the
+// line's Evidence field holds it, and is "" until the attempt has finished. A soak is a series of runs, called
+// rounds.
+
 // maxBundleDepth is how far below an output folder the commands put a bundle. The deepest is a replaced bundle of a
 // soak round, round-7/.runs/1/node-kill. The limit keeps the search short if the output folder is a home directory.
 const maxBundleDepth = 4
@@ -84,7 +91,7 @@ func (s *attemptSearch) walk(root, relative string) error {
 	}
 	for _, e := range entries {
 		below := filepath.Join(relative, e.Name())
-		hidden := strings.HasPrefix(e.Name(), ".") && e.Name() != RunsFolder
+		hidden := strings.HasPrefix(e.Name(), ".") && e.Name() != RunsFolder // .runs holds the bundles of earlier runs
 		if hidden || strings.Count(below, string(filepath.Separator)) >= maxBundleDepth || !isFolder(dir, e) {
 			continue
 		}
@@ -144,17 +151,18 @@ func (s *attemptSet) addBundle(b foundBundle) {
 	if m, err := readManifest(b.dir); err == nil && s.locate(m.evidence().digest(), b.dir) {
 		return // the usual case; the proof need not be read
 	}
-	if !exists(filepath.Join(b.dir, ManifestFile)) && !wasJudged(b.dir) {
+	if !exists(filepath.Join(b.dir, ManifestFile)) && !hasProof(b.dir) { // neither sealed nor given a proof
 		s.addUnsealed(b)
 		return
 	}
-	proof, err := readOrJudge(b.dir)
+	proof, err := readOrComputeProof(b.dir)
 	if err != nil {
 		s.inOrder = append(s.inOrder, &Attempt{Attempt: describeBundle(b), Dir: b.dir, Unreadable: err})
 		return
 	}
 	line := finishedAttempt(proof.EvidenceDigest, proof)
 	line.Bundle = b.relative
+	// If a journal has only the start of this attempt, complete that line instead of adding a second attempt.
 	if started := s.startOf(line); started != nil && s.byEvidence[line.Evidence] == nil {
 		line.ID = started.ID
 	}
@@ -210,6 +218,7 @@ func (s *attemptSet) addUnsealed(b foundBundle) {
 func describeBundle(b foundBundle) journal.Attempt {
 	ev, _, err := readEvidence(b.dir)
 	if err != nil {
+		// The folder is named after the scenario, with a suffix if the attempt was resumed or rerun.
 		name, _, _ := strings.Cut(filepath.Base(b.dir), unfinishedInfix)
 		ev = Evidence{Scenario: strings.TrimSuffix(name, StalledSuffix)}
 		if info, err := os.Stat(b.dir); err == nil {
@@ -217,12 +226,14 @@ func describeBundle(b foundBundle) journal.Attempt {
 		}
 	}
 	line := unfinishedAttempt(ev)
-	line.ID, line.Bundle = "unsealed:"+ev.Scenario, b.relative
+	line.ID = "unsealed:" + ev.Scenario
+	line.Bundle = b.relative
 	return line
 }
 
-// readOrJudge returns a sealed bundle's proof. If the proof is missing or damaged, it recomputes the proof in memory.
-func readOrJudge(dir string) (Proof, error) {
+// readOrComputeProof returns a sealed bundle's proof. If the proof is missing or damaged, it recomputes the proof in
+// memory.
+func readOrComputeProof(dir string) (Proof, error) {
 	if proof, err := ReadProof(dir); err == nil {
 		return proof, nil
 	}

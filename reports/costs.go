@@ -7,15 +7,19 @@ import (
 	"github.com/unibus/unibus/reports/check"
 )
 
+// This file lays out the cost tables of the HTML report (html.go). A cost claim measures the resources that one
+// workload uses, such as syncs or CPU time.
+
 // A costTable shows cost measurements in a report, with a row for each workload and a column for each metric (figure).
 type costTable struct {
 	Figures []string
 	Lines   []costLine
 }
 
+// A costLine is the table row of one workload.
 type costLine struct {
 	Work  string
-	Cells map[string]*check.CostRow // by figure
+	Cells map[string]*check.CostRow // by figure; despite its name, a CostRow is a single measurement
 }
 
 // costTables arranges the results of the cost claims into tables. It starts a new table when a workload shares no
@@ -23,17 +27,18 @@ type costLine struct {
 func costTables(claims []ClaimResult) (tables []costTable) {
 	for _, c := range claims {
 		var cost check.Cost
+		// Skip the claims of other checkers.
 		if c.Claim.Spec.Checker != cost.Name() || json.Unmarshal(c.Claim.Spec.Params, &cost) != nil {
 			continue
 		}
-		rows := cost.Rows(c.Result)
-		if len(rows) == 0 {
+		cells := cost.Rows(c.Result)
+		if len(cells) == 0 {
 			continue
 		}
-		if len(tables) == 0 || !slices.ContainsFunc(rows, tables[len(tables)-1].hasColumn) {
+		if len(tables) == 0 || !slices.ContainsFunc(cells, tables[len(tables)-1].hasColumn) {
 			tables = append(tables, costTable{})
 		}
-		tables[len(tables)-1].add(rows)
+		tables[len(tables)-1].add(cells)
 	}
 	return tables
 }
@@ -41,9 +46,9 @@ func costTables(claims []ClaimResult) (tables []costTable) {
 func (t *costTable) hasColumn(r check.CostRow) bool { return slices.Contains(t.Figures, r.Figure) }
 
 // add appends one workload's measurements as a table row, and adds any missing columns.
-func (t *costTable) add(rows []check.CostRow) {
-	line := costLine{rows[0].Work, map[string]*check.CostRow{}}
-	for _, r := range rows {
+func (t *costTable) add(cells []check.CostRow) {
+	line := costLine{cells[0].Work, map[string]*check.CostRow{}}
+	for _, r := range cells {
 		line.Cells[r.Figure] = &r
 		if !t.hasColumn(r) {
 			t.Figures = append(t.Figures, r.Figure)

@@ -17,6 +17,10 @@ import (
 // This file turns failed claims and warnings into diagnoses. The hard part is naming the fault. If a result lists
 // suspect faults, those are named. Otherwise a heuristic names the faults that are close in time to the first witness.
 // A diagnosis only explains a verdict and never changes it.
+//
+// A Proof is the stored outcome of a run. A claim is one checked statement about the run, and a witness is one
+// piece of evidence in its result. Times are nanoseconds in the run's history, and 0 means that there is no such
+// time.
 
 // Diagnosis explains a failed claim or a warning: which fault preceded it, what happened, and what to do. Every report
 // format prints it.
@@ -36,19 +40,19 @@ type Diagnosis struct {
 	FormerID string `json:"former_id,omitempty"` // see [Claim.FormerID]
 }
 
-// inFlight is how long after a message was sent a fault can still affect it.
-const inFlight = 100 * time.Millisecond
+// inFlightWindow is how long after a message was sent a fault can still affect it.
+const inFlightWindow = 100 * time.Millisecond
 
 // Failures returns a diagnosis for each failed claim, in the order of [Proof.Failed].
-func (p Proof) Failures() []Diagnosis { return converted(p.Failed(), p.diagnose) }
+func (p Proof) Failures() []Diagnosis { return mapSlice(p.Failed(), p.diagnose) }
 
 // diagnose returns the proof's stored diagnosis of r. If there is none, it derives one from the result alone.
 func (p Proof) diagnose(r ClaimResult) Diagnosis {
-	if i := p.rank(r); i < len(p.Diagnoses) {
+	if i := p.diagnosisIndex(r); i < len(p.Diagnoses) { // rank returns the length if there is no diagnosis
 		return p.Diagnoses[i]
 	}
 	d := newDiagnosis(r)
-	d.Fault = p.faultOf(r, p.anyFault(r))
+	d.Fault = p.faultOf(r, p.exposureToAllFaults(r))
 	return d
 }
 
@@ -58,35 +62,37 @@ func newDiagnosis(r ClaimResult) Diagnosis {
 }
 
 // faultOf returns [Diagnosis.Fault] for r: the result's suspects, or else the faults near the start of the failure.
-func (p Proof) faultOf(r ClaimResult, x cause.Exposure) string {
+// exposure lists the faults that may be blamed, and the time at which to look for them.
+func (p Proof) faultOf(r ClaimResult, exposure cause.Exposure) string {
 	if suspects := p.describeSuspects(r.Result.Suspects); suspects != "" || len(p.Faults) == 0 {
 		return suspects
 	}
 	// ahead is how long after the witness a fault can still be the cause. The witness of a loss is the ack, and the
 	// witness of a gap is the last success, so in both cases the fault comes after the witness.
-	ahead := inFlight
+	ahead := inFlightWindow
 	switch {
 	case gravityOf(r) == check.HarmLost && !r.Claim.aboutApp():
-		ahead = time.Hour
+		ahead = time.Hour // any later fault can have destroyed the message
 	case r.Result.Code == check.CodeGapTooLong || r.Result.Code == check.CodeStranded:
 		ahead = 2 * time.Second
 	case isMeasured(r) && !r.Claim.aboutApp(): // the measured step was already over
 		ahead = 0
 	}
-	if x.At == 0 || r.Claim.aboutApp() && stableAgain(x, ahead) {
+	if exposure.At == 0 || r.Claim.aboutApp() && stableAgain(exposure, ahead) {
 		return noFaultTied
 	}
-	return p.nameFaults(newDiagnosis(r), x, ahead)
+	return p.nameFaults(newDiagnosis(r), exposure, ahead)
 }
 
-// stableAgain reports whether there were faults up to the time x.At+ahead, and the aftermath of each had ended before
-// x.At. An event at such a time is not blamed on a fault.
-func stableAgain(x cause.Exposure, ahead time.Duration) (stable bool) {
-	for _, f := range x.Faults {
-		if f.Decided > x.At+int64(ahead) {
+// stableAgain reports whether there were faults up to the time exposure.At+ahead, and the aftermath of each had
+// ended before exposure.At. An event at such a time is not blamed on a fault.
+func stableAgain(exposure cause.Exposure, ahead time.Duration) (stable bool) {
+	for _, f := range exposure.Faults {
+		if beganAt := f.Decided; beganAt > exposure.At+int64(ahead) {
 			continue
 		}
-		if neverHealed := !f.Action && f.Healing == 0; neverHealed || x.At <= f.Until()+semantics.AppAftermath {
+		// Healing is when the harness began to undo the fault. An operator action needs no healing.
+		if neverHealed := !f.Action && f.Healing == 0; neverHealed || exposure.At <= f.Until()+semantics.AppAftermath {
 			return false
 		}
 		stable = true
@@ -107,11 +113,11 @@ func (p Proof) describeSuspects(names []string) string {
 
 // Warnings returns a diagnosis for each warning: a problem that the history suggests but does not prove.
 func (p Proof) Warnings() (all []Diagnosis) {
-	if len(p.Warned) > 0 {
+	if len(p.Warned) > 0 { // the stored diagnoses
 		return slices.Clone(p.Warned)
 	}
 	for _, r := range p.warningResults() {
-		all = append(all, p.diagnoseWarning(r, p.anyFault(r)))
+		all = append(all, p.diagnoseWarning(r, p.exposureToAllFaults(r)))
 	}
 	return all
 }
@@ -132,32 +138,33 @@ func (c Claim) failedWith(w check.Warning) ClaimResult {
 		Witnesses: w.Witnesses, Further: w.Further}}
 }
 
-func (p Proof) diagnoseWarning(r ClaimResult, x cause.Exposure) Diagnosis {
+func (p Proof) diagnoseWarning(r ClaimResult, exposure cause.Exposure) Diagnosis {
 	w := r.Result
 	d := Diagnosis{Claim: r.Claim.ID, Code: w.Code, Observed: sentence(w.Reason), Evidence: w.Witnesses, Fix: w.Fix}
 	d.Fault = noFaultTied
-	if !stableAgain(x, inFlight) {
-		d.Fault = p.nameFaults(d, x, inFlight)
+	if !stableAgain(exposure, inFlightWindow) {
+		d.Fault = p.nameFaults(d, exposure, inFlightWindow)
 	}
 	return d
 }
 
-// anyFault returns an exposure that rules out no fault. It is used when the history is not available.
-func (p Proof) anyFault(r ClaimResult) cause.Exposure {
-	return cause.Exposure{Faults: p.Faults, At: newDiagnosis(r).at()}
+// exposureToAllFaults returns an exposure that rules out no fault. It is used when the history is not available.
+func (p Proof) exposureToAllFaults(r ClaimResult) cause.Exposure {
+	return cause.Exposure{Faults: p.Faults, At: newDiagnosis(r).firstWitnessAt()}
 }
 
-// nameFaults returns [Diagnosis.Fault] based on the faults of x that are close to x.At.
-func (p Proof) nameFaults(d Diagnosis, x cause.Exposure, ahead time.Duration) string {
-	near := faultsNear(x.Faults, x.At, ahead)
-	if none := near == "" || near == noFaultBefore; none && near != faultsNear(p.Faults, x.At, ahead) {
+// nameFaults returns [Diagnosis.Fault] based on the exposure's faults that are close to its time.
+func (p Proof) nameFaults(d Diagnosis, exposure cause.Exposure, ahead time.Duration) string {
+	near := faultsNear(exposure.Faults, exposure.At, ahead)
+	none := near == "" || near == noFaultBefore
+	if none && near != faultsNear(p.Faults, exposure.At, ahead) {
 		near = noFaultTied // there were faults, but they affected something else
 	}
 	return near + d.furtherTargetedFaults(p.Faults)
 }
 
-// at returns the time of the first witness that has a time, or 0.
-func (d Diagnosis) at() int64 {
+// firstWitnessAt returns the time of the first witness that has a time, or 0.
+func (d Diagnosis) firstWitnessAt() int64 {
 	for _, w := range d.Evidence {
 		if w.At > 0 {
 			return w.At
@@ -175,6 +182,7 @@ const (
 // faultsNear describes the last fault injected before the time at, any earlier faults that were still active then, and
 // the next fault if it followed within ahead. It returns "" if at is 0 or no fault took effect.
 func faultsNear(faults []history.FaultRun, at int64, ahead time.Duration) string {
+	// Ignore faults that were deliberately not injected, or never took effect. Decided is when a fault began.
 	faults = slices.DeleteFunc(slices.Clone(faults), func(f history.FaultRun) bool { return f.Noop || f.InForce == 0 })
 	if at == 0 || len(faults) == 0 {
 		return ""
@@ -185,7 +193,7 @@ func faultsNear(faults []history.FaultRun, at int64, ahead time.Duration) string
 		near = append(near, fmt.Sprintf("%s at %s, %s", f.Label(), text.Stamp(f.Decided), when))
 	}
 	for i, f := range faults {
-		if f.Decided == at { // it was aimed at this message
+		if f.Decided == at { // a fault that is aimed at one message has that message's timestamp
 			name(f, cmp.Or(f.Measured, "at that moment"))
 			break
 		}
@@ -195,7 +203,7 @@ func faultsNear(faults []history.FaultRun, at int64, ahead time.Duration) string
 			}
 			break
 		}
-		if last := i+1 == len(faults) || faults[i+1].Decided > at; last {
+		if last := i+1 == len(faults) || faults[i+1].Decided > at; last { // the last one before at
 			name(f, text.Duration(at-f.Decided)+" earlier")
 		} else if !f.Action && (f.Healing == 0 || f.Healing > at) {
 			name(f, "still in force")
@@ -226,7 +234,7 @@ func (d Diagnosis) fields(evidence int) []field {
 		}
 		all = append(all, field{"Evidence", w.Text})
 	}
-	all = slices.Compact(all)
+	all = slices.Compact(all) // drops a witness that repeats the previous one
 	for _, line := range d.Output {
 		all = append(all, field{"Output", line})
 	}
@@ -237,13 +245,13 @@ func (d Diagnosis) fields(evidence int) []field {
 func (d Diagnosis) title() string { return d.Claim + " (" + d.Code + ")" }
 
 // String formats the diagnosis for the terminal.
-func (d Diagnosis) String() string { return strings.TrimSpace(d.block("", text.DefaultColumns)) }
+func (d Diagnosis) String() string { return strings.TrimSpace(d.formatBlock("", text.DefaultColumns)) }
 
 // maxField is how many characters of a field the terminal shows.
 const maxField = 800
 
-// block formats d as wrapped lines, with prefix before the title.
-func (d Diagnosis) block(prefix string, columns int) string {
+// formatBlock formats d as wrapped lines, with prefix before the title.
+func (d Diagnosis) formatBlock(prefix string, columns int) string {
 	s := text.Wrap(prefix, OneLine(d.title()), columns)
 	for _, f := range d.fields(shownEvidence) {
 		s += text.Wrap(fmt.Sprintf("  %-10s", f.label), text.Ellipsis(OneLine(f.text), maxField), columns)

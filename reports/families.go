@@ -65,7 +65,7 @@ func familyLines(proofs []Proof) (lines []familyLine) {
 // PrintFamilies writes one verdict for each core family: lone node, quorum loss, node kill, R1, client failover and
 // cold start. It omits a family that has no proof.
 func PrintFamilies(w io.Writer, proofs []Proof) error {
-	rows := converted(familyLines(proofs), func(l familyLine) row {
+	rows := mapSlice(familyLines(proofs), func(l familyLine) row {
 		return row{word: l.Word, tone: l.Class, name: l.Title, lines: l.sentences}
 	})
 	if len(rows) == 0 {
@@ -96,12 +96,12 @@ type family []Proof
 
 // values returns the named measurement of each satisfied claim that has checker c and verdict v. It ignores scenarios
 // that ran on a variant instead of the build under test.
-func (f family) values(v check.Verdict, c check.Checker, figure string) (all []scoped) {
+func (f family) values(v check.Verdict, c check.Checker, figure string) (all []scopedValue) {
 	for _, p := range f {
 		for _, r := range p.Claims {
 			x, ok := r.Result.Figure(figure)
 			if ok && p.Evidence.Variant == "" && r.Satisfied && r.Result.Verdict == v && r.Claim.Spec.Checker == c.Name() {
-				all = append(all, scopedBy(r.Claim, x))
+				all = append(all, newScopedValue(r.Claim, x))
 			}
 		}
 	}
@@ -122,7 +122,7 @@ func (f family) total(format string, c check.Checker, figure string) string {
 	return sumText(format, f.values(check.Pass, c, figure))
 }
 
-func sumText(format string, values []scoped) string {
+func sumText(format string, values []scopedValue) string {
 	if len(values) == 0 {
 		return ""
 	}
@@ -148,7 +148,7 @@ const timedClients = "tuned Go clients"
 
 // writesLabel names the writes for which the measurement was largest, such as "ORDERS writes of tuned Go clients".
 func (f family) writesLabel(figure string) string {
-	if of := largest(f.values(check.Pass, check.Availability{}, figure)...).of; of != "" {
+	if of := largest(f.values(check.Pass, check.Availability{}, figure)...).scope; of != "" {
 		return of + " writes of " + timedClients
 	}
 	return "Writes of " + timedClients
@@ -158,7 +158,7 @@ func (f family) writesLabel(figure string) string {
 // still catching up, it reports that case separately.
 func (f family) writeGaps() string {
 	gap := func(f family) string { return f.longest("%s s", check.Availability{}, "longest_gap_s") }
-	plain := converted(f, func(p Proof) Proof {
+	plain := mapSlice(f, func(p Proof) Proof {
 		p.Claims = slices.DeleteFunc(slices.Clone(p.Claims), func(c ClaimResult) bool {
 			return c.Claim.ID == "write-gap-with-catch-up"
 		})

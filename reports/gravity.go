@@ -29,7 +29,8 @@ func gravityOf(r ClaimResult) gravity {
 // about the application, and otherwise in the scenario's order.
 func (p Proof) gravestFirst() []ClaimResult {
 	return slices.SortedStableFunc(slices.Values(p.Claims), func(a, b ClaimResult) int {
-		return cmp.Or(cmp.Compare(p.rank(a), p.rank(b)), cmp.Compare(gravityOf(a), gravityOf(b)), appFirst(a, b))
+		return cmp.Or(cmp.Compare(p.diagnosisIndex(a), p.diagnosisIndex(b)), cmp.Compare(gravityOf(a), gravityOf(b)),
+			appFirst(a, b))
 	})
 }
 

@@ -66,20 +66,20 @@ func notExamined(proofs []Proof) []string {
 
 // highlights are the figures that a reader asks for first.
 type highlights struct {
-	Acked, Lost    int     // acknowledged writes of the test clients
-	Messages, Keys bool    // which kinds of writes these are
-	Gap            scoped  // longest time without an acked write
-	GapIn          string  // the scenario that it was measured in
-	Return         scoped  // longest time until the first ack, once writes were possible again
-	ClientGap      scoped  // longest time that one test client was not served
-	Recovery       float64 // longest wait for convergence
-	AppGap         float64 // longest time without a success of the user's application; 0 if there is none
-	DeliveryGap    scoped  // longest time without a delivery while messages waited
-	Faults         int     // that were measured in force
-	Actions        int     // of operators, whose effect was seen
-	Doubt          bool    // a scenario did not pass, so something may be lost that Lost does not count
+	Acked, Lost    int         // acknowledged writes of the test clients
+	Messages, Keys bool        // which kinds of writes these are
+	Gap            scopedValue // longest time without an acked write
+	GapIn          string      // the scenario that it was measured in
+	Return         scopedValue // longest time until the first ack, once writes were possible again
+	ClientGap      scopedValue // longest time that one test client was not served
+	Recovery       float64     // longest wait for convergence
+	AppGap         float64     // longest time without a success of the user's application; 0 if there is none
+	DeliveryGap    scopedValue // longest time without a delivery while messages waited
+	Faults         int         // that were measured in force
+	Actions        int         // of operators, whose effect was seen
+	Doubt          bool        // a scenario did not pass, so something may be lost that Lost does not count
 
-	Excused ledger.ReasonCounts // messages that are gone for a reason
+	Excused ledger.ReasonCounts // messages whose removal was expected
 
 	App               bool   // there is an application, whose publishes these are not
 	Publishes, Failed int    // attempts, and those without an ack
@@ -119,9 +119,9 @@ func highlightsOf(p Proof) highlights {
 		if own.Publishes > 0 {
 			h.Publishes, h.Failed, h.Errors = own.Publishes, own.Failed, own.Errors
 		}
-		h.DeliveryGap = largest(h.DeliveryGap, scopedBy(r.Claim, own.DeliveryGap))
+		h.DeliveryGap = largest(h.DeliveryGap, newScopedValue(r.Claim, own.DeliveryGap))
 		if wait, ok := r.Result.Figure("longest_wait_s"); ok && r.Claim.Spec.Checker == (check.Disruption{}).Name() {
-			h.ClientGap = largest(h.ClientGap, scopedBy(r.Claim, wait))
+			h.ClientGap = largest(h.ClientGap, newScopedValue(r.Claim, wait))
 		}
 		if r.Claim.Information {
 			continue
@@ -129,18 +129,18 @@ func highlightsOf(p Proof) highlights {
 		if c, ok := paramsOf[check.Availability](r.Claim); ok && c.WithinSeconds > 0 && c.MaxGapSeconds == 0 && r.Satisfied {
 			// Its window begins within an outage, so it has not measured the whole gap.
 			first, _ := r.Result.Figure("first_ok_s")
-			h.Return, own.Gap = largest(h.Return, scopedBy(r.Claim, first)), 0
+			h.Return, own.Gap = largest(h.Return, newScopedValue(r.Claim, first)), 0
 		}
 		if r.Claim.Spec.Checker == (check.ClientGaps{}).Name() {
 			longest, _ := r.Result.Figure("longest_gap_s")
-			h.ClientGap = largest(h.ClientGap, scopedBy(r.Claim, longest))
+			h.ClientGap = largest(h.ClientGap, newScopedValue(r.Claim, longest))
 		}
 		if r.Claim.Spec.Checker == (check.Converged{}).Name() && r.Satisfied {
 			longest, _ := r.Result.Figure("max_s")
 			h.Recovery = max(h.Recovery, longest)
 		}
 		acked[own.Target], lost[own.Target] = max(acked[own.Target], own.Acked), max(lost[own.Target], own.Lost)
-		h.Gap, h.AppGap = largest(h.Gap, scopedBy(r.Claim, own.Gap)), max(h.AppGap, own.AppGap)
+		h.Gap, h.AppGap = largest(h.Gap, newScopedValue(r.Claim, own.Gap)), max(h.AppGap, own.AppGap)
 		if own.Acked > 0 {
 			h.Keys, h.Messages = h.Keys || own.Keys, h.Messages || !own.Keys
 		}
@@ -169,7 +169,7 @@ func excusedIn(p Proof) ledger.ReasonCounts {
 	return all
 }
 
-// Gone is "messages gone for a reason: 564 by max_msgs", or "".
+// Gone counts the messages that are missing but not lost, such as "564 by max_msgs". It returns "" if there are none.
 func (h highlights) Gone() string {
 	if reasons := h.Excused.String(); reasons != "" {
 		return "messages gone for a reason: " + reasons
@@ -228,16 +228,16 @@ func (h highlights) Rest() string {
 		}
 	}
 	if h.Gap.Value > 0 {
-		parts = append(parts, "longest write gap "+h.Gap.seconds())
+		parts = append(parts, "longest write gap "+h.Gap.formatSeconds())
 	}
 	if h.Return.Value > 0 {
-		parts = append(parts, "writes resumed within "+h.Return.seconds())
+		parts = append(parts, "writes resumed within "+h.Return.formatSeconds())
 	}
 	if h.App && len(parts) > 0 {
 		parts[0] = "test clients: " + parts[0]
 	}
 	if h.DeliveryGap.Value > 0 {
-		parts = append(parts, "longest delivery gap "+h.DeliveryGap.seconds())
+		parts = append(parts, "longest delivery gap "+h.DeliveryGap.formatSeconds())
 	}
 	if h.AppGap > 0 {
 		parts = append(parts, "application without success for "+text.Number(h.AppGap)+" s")
@@ -255,7 +255,7 @@ func (h highlights) Rest() string {
 func (h highlights) Times() string {
 	parts := []string{h.Rest()}
 	if h.ClientGap.Value > 0 {
-		parts = append(parts, joinSome(" ", "clients", h.ClientGap.of, "waited up to", text.Number(h.ClientGap.Value), "s"))
+		parts = append(parts, joinSome(" ", "clients", h.ClientGap.scope, "waited up to", text.Number(h.ClientGap.Value), "s"))
 	}
 	if h.Recovery > 0 {
 		parts = append(parts, "converged within "+text.Number(h.Recovery)+" s")

@@ -24,7 +24,7 @@ import (
 
 // rendererTag stands in every report, so that Verify compares only reports that this build drew. Go
 // releases compress the data of a page differently.
-func rendererTag() string { return "chaos " + version.Lang(runtime.Version()) + " " + thisVersion() }
+func rendererTag() string { return "chaos " + version.Lang(runtime.Version()) + " " + checkerDigest() }
 
 // page is common to both templates.
 type page struct {
@@ -106,11 +106,11 @@ type diagnosisView struct {
 }
 
 func viewFailure(d Diagnosis) diagnosisView {
-	return diagnosisView{Diagnosis: d, Word: StatusFail.Word(), Class: toneBad, At: d.at()}
+	return diagnosisView{Diagnosis: d, Word: StatusFail.Word(), Class: toneBad, At: d.firstWitnessAt()}
 }
 
 func viewWarning(d Diagnosis) diagnosisView {
-	return diagnosisView{Diagnosis: d, Word: warningWord, Class: toneOpen, At: d.at()}
+	return diagnosisView{Diagnosis: d, Word: warningWord, Class: toneOpen, At: d.firstWitnessAt()}
 }
 
 // faultView is a fault with its durations.
@@ -204,7 +204,7 @@ func reportHTML(p Proof, s *Sealed) ([]byte, error) {
 }
 
 func (r *reportPage) diagnoses(h *history.History) {
-	r.Failures, r.Warnings = converted(r.Proof.Failures(), viewFailure), converted(r.Proof.Warnings(), viewWarning)
+	r.Failures, r.Warnings = mapSlice(r.Proof.Failures(), viewFailure), mapSlice(r.Proof.Warnings(), viewWarning)
 	for i, d := range r.Failures[:min(len(r.Failures), maxProblems)] {
 		if strings.HasPrefix(d.Claim, appPrefix) && len(d.Output) == 0 {
 			r.Failures[i].Log = logAround(h, d.At)
@@ -332,7 +332,7 @@ func newIndexPage(x Index) (indexPage, error) {
 	}
 	proofs := x.proofs()
 	ip := indexPage{page: base, Index: x, Overall: overall(proofs), Highlights: highlightsOfAll(proofs),
-		NotExamined: notExamined(proofs), Warnings: converted(warningsOf(proofs), viewWarning)}
+		NotExamined: notExamined(proofs), Warnings: mapSlice(warningsOf(proofs), viewWarning)}
 	ip.Families = familyLines(proofs)
 	if x.Info.Shard != "" {
 		ip.NotExamined = append(ip.NotExamined, "The scenarios of the other shards; this is shard "+x.Info.Shard+".")
@@ -340,7 +340,7 @@ func newIndexPage(x Index) (indexPage, error) {
 	if bad := notPassed(proofs); len(bad) > 0 {
 		p := bad[0]
 		ip.Lead = fmt.Sprintf("%s %s: %s", p.Status.Word(), p.Evidence.Name(), p.lead())
-		ip.Failures = converted(p.Failures(), viewFailure)
+		ip.Failures = mapSlice(p.Failures(), viewFailure)
 	}
 	// Readers look for problems first.
 	for _, e := range slices.SortedStableFunc(slices.Values(x.Bundles),

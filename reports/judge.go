@@ -56,7 +56,7 @@ func (s *Sealed) JudgeBy(claims []Claim) (Proof, error) {
 
 func judge(ev Evidence, h *history.History, deadline time.Time) (Proof, error) {
 	p := Proof{Format: ProofFormat, Evidence: ev, Claims: []ClaimResult{}, SelfTests: []SelfTest{},
-		Faults: history.Faults(h), Ops: len(h.Ops), Stopped: stopReason(h, ev.Errors), JudgedBy: thisVersion()}
+		Faults: history.Faults(h), Ops: len(h.Ops), Stopped: stopReason(h, ev.Errors), JudgedBy: checkerDigest()}
 	for _, c := range ev.Claims {
 		if time.Now().After(deadline) {
 			return Proof{}, ErrTooSlow
@@ -230,7 +230,7 @@ func conclude(p Proof) (Status, string) {
 	case len(t.blind) > 0:
 		return StatusInconclusive, "The checkers cannot be trusted here: " + strings.Join(t.blind, "; ") + "."
 	case len(t.unjudged) > 0:
-		return StatusInconclusive, whyUnjudged(t.unjudged)
+		return StatusInconclusive, undetectedLossReason(t.unjudged)
 	case t.claims+t.controls == 0:
 		return StatusInconclusive, "The scenario makes no claims."
 	}

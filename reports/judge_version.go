@@ -47,9 +47,10 @@ func checkerFiles() map[string][]byte {
 	return files
 }
 
-// thisVersion returns this program's value of [Proof.JudgedBy]. Programs with the same checkers have the same value.
-var thisVersion = sync.OnceValue(func() string {
-	sum, files := sha256.New(), checkerFiles()
+// checkerDigest returns this program's value of [Proof.JudgedBy]. Programs with the same checkers have the same value.
+var checkerDigest = sync.OnceValue(func() string {
+	sum := sha256.New()
+	files := checkerFiles()
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		_, _ = fmt.Fprintf(sum, "%s %d\n%s", name, len(files[name]), files[name])
 	}

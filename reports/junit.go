@@ -155,7 +155,7 @@ func junitClaim(p Proof, r ClaimResult) junitCase {
 }
 
 func junitText(d Diagnosis) string {
-	lines := converted(d.fields(check.MaxWitnesses), func(f field) string { return f.label + ": " + f.text })
+	lines := mapSlice(d.fields(check.MaxWitnesses), func(f field) string { return f.label + ": " + f.text })
 	return strings.Join(lines, "\n")
 }
 

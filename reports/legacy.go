@@ -11,10 +11,11 @@ import (
 	"github.com/unibus/unibus/reports/check"
 )
 
-// This file verifies bundles that were written in an earlier format or checked under earlier rules. The checkers that
-// produced them no longer exist, so their proofs cannot be reproduced exactly. Verification instead checks the digests
-// and reruns each claim. A different verdict is normally reported as unconfirmed. It is an error only if no version of
-// the checkers could have produced the recorded result.
+// This file verifies bundles that were written in an earlier format or checked under earlier rules. A bundle holds a
+// run's evidence and its proof, which has a verdict for each claim about the run. The checkers that produced such a
+// proof no longer exist, so it cannot be reproduced exactly. Verification instead checks the digests and reruns each
+// claim. A different verdict is normally reported as unconfirmed. It is an error only if no version of the checkers
+// could have produced the recorded result.
 
 // legacyFormats maps each earlier format of evidence.json to the matching format of proof.json.
 var legacyFormats = map[string]string{"unibus-evidence/1": "unibus-proof/1", "unibus-evidence/2": "unibus-proof/2"}
@@ -25,8 +26,8 @@ const (
 	firstIndexFormat    = "unibus-index/1"
 )
 
-// readable reports whether this version, which writes the format current, can read a file in the format got.
-func readable(got, current string) bool {
+// canReadFormat reports whether this version, which writes the format current, can read a file in the format got.
+func canReadFormat(got, current string) bool {
 	for evidence, proof := range legacyFormats {
 		if got == evidence && current == EvidenceFormat || got == proof && current == ProofFormat {
 			return true
@@ -35,37 +36,41 @@ func readable(got, current string) bool {
 	return got == current
 }
 
-// confirm verifies the stored proof of a bundle from an earlier version. The result keeps the recorded verdicts, and
-// lists the claims for which this version reaches a different verdict.
-func confirm(stored Proof, s *Sealed) (*judgement, error) {
-	var c comparison
-	c.differ("evidence", stored.Evidence, s.Evidence)
-	c.differ("digest of the evidence", stored.EvidenceDigest, s.manifest.evidence().digest())
-	c.differ("operations", stored.Ops, len(s.History.Ops))
-	c.differ("number of claims", len(stored.Claims), len(s.Evidence.Claims))
+// verifyLegacyProof verifies the stored proof of a bundle from an earlier version. The result keeps the recorded
+// verdicts, and lists the claims for which this version reaches a different verdict.
+func verifyLegacyProof(stored Proof, bundle *Sealed) (*judgement, error) {
+	var c comparison // differ adds an error to c.errs if its two values are not equal
+	c.differ("evidence", stored.Evidence, bundle.Evidence)
+	c.differ("digest of the evidence", stored.EvidenceDigest, bundle.manifest.evidence().digest())
+	c.differ("operations", stored.Ops, len(bundle.History.Ops))
+	c.differ("number of claims", len(stored.Claims), len(bundle.Evidence.Claims))
+	// conclude derives the status from the recorded verdicts. The recorded status must match, except that a recorded
+	// failure may now count as inconclusive.
 	if status, _ := conclude(stored); status != StatusInconclusive || stored.Status != StatusFail {
 		c.differ("status", stored.Status, status)
 	}
 	if len(c.errs) > 0 {
 		return nil, errors.Join(c.errs...)
 	}
-	j := &judgement{sealed: s, proof: stored, legacy: true}
+	j := &judgement{sealed: bundle, proof: stored, legacy: true}
 	deadline := time.Now().Add(maxJudging)
 	var disagreements []string
 	for i, was := range stored.Claims {
 		if time.Now().After(deadline) {
 			return nil, ErrTooSlow
 		}
-		now := judgeClaim(s.Evidence.Claims[i], s.Evidence, s.History)
+		now := judgeClaim(bundle.Evidence.Claims[i], bundle.Evidence, bundle.History)
 		name := "claim " + now.Claim.ID
 		c.differ(name, was.Claim, now.Claim)
 		switch {
 		case verdictOf(was) == verdictOf(now):
-		// These differences cannot be explained by a change in the checkers.
+		// No change in the checkers explains the next three differences. First, only Satisfied differs.
 		case was.Result.Verdict == now.Result.Verdict && was.Result.Code == now.Result.Code,
+			// The claim is recorded as satisfied, although its verdict is not the expected one.
 			was.Satisfied && was.Result.Verdict != was.Claim.Expect,
-			// Every version detects a lost message.
-			was.Result.Verdict == check.Pass && now.Result.Code == check.CodeAckedMissing && !revised(now.Claim, s):
+			// A recorded pass hides a lost message, which every version detects unless the rules have been revised.
+			was.Result.Verdict == check.Pass && now.Result.Code == check.CodeAckedMissing &&
+				!rulesChangedFor(now.Claim, bundle):
 			c.differ("verdict of "+name, verdictOf(was), verdictOf(now))
 		default:
 			j.recorded = append(j.recorded, now.Claim.ID)
@@ -81,16 +86,16 @@ func confirm(stored Proof, s *Sealed) (*judgement, error) {
 	if stored.Format == ProofFormat {
 		earlier = "was judged by earlier rules"
 	}
-	j.caveat("this bundle " + earlier + ", and its figures and self-tests are shown as recorded")
+	j.addCaveat("this bundle " + earlier + ", and its figures and self-tests are shown as recorded")
 	if len(j.recorded) > 0 {
-		j.caveat("the verdicts of " + strings.Join(j.recorded, ", ") + " are the recorded ones, which this version " +
+		j.addCaveat("the verdicts of " + strings.Join(j.recorded, ", ") + " are the recorded ones, which this version " +
 			"could not confirm")
 	}
 	return j, errors.Join(c.errs...)
 }
 
-// caveat adds a remark that is shown with the verdict.
-func (j *judgement) caveat(what string) {
+// addCaveat adds a remark that is shown with the verdict.
+func (j *judgement) addCaveat(what string) {
 	p := &j.proof
 	why := p.reason()
 	p.Evidence.NotExamined = append(slices.Clip(p.Evidence.NotExamined), what)

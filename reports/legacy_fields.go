@@ -9,29 +9,32 @@ import (
 	"github.com/unibus/unibus/reports/internal/former"
 )
 
-// This file defines the on-disk layouts of evidence, proofs and indexes. A field that was renamed is written under both
-// names, so that programs which read the old name keep working. The same types can therefore decode files from earlier
+// This file defines the JSON layouts of a report's files: the evidence (what one scenario's run recorded), the proof
+// (its verdicts) and the index (the list of a run's scenarios). A field that was renamed is written under both names,
+// so that programs which read the old name keep working. The same types can therefore decode files from earlier
 // versions.
 //
-// Each file method converts to the on-disk layout, and each current method converts back. The comment on an old field
-// names the field that replaced it.
+// Each layout embeds the current type, and adds the old fields or shadows an embedded field with the same JSON key.
+// Each file method converts to the layout, and each current method converts back.
 
 type evidenceFile struct {
 	Evidence
-	Run     string `json:"run,omitempty"`     // Plan.Run
-	Subject *Build `json:"subject,omitempty"` // Build
+	Run     string `json:"run,omitempty"`     // now Plan.Run
+	Subject *Build `json:"subject,omitempty"` // now Build
 }
 
 func (ev Evidence) file() evidenceFile { return evidenceFile{ev, ev.Plan.Run, &ev.Build} }
 
 func (f evidenceFile) current() Evidence {
-	if f.Format == firstEvidenceFormat && f.Subject != nil {
-		f.Plan, f.Build = Plan{Run: f.Run}, *f.Subject
+	if f.Format == firstEvidenceFormat && f.Subject != nil { // that format has only the old fields
+		f.Plan = Plan{Run: f.Run}
+		f.Build = *f.Subject
 	}
 	return f.Evidence
 }
 
-// compareAliases records in c any old field that disagrees with its replacement.
+// compareAliases records in c any old field that disagrees with its replacement. Otherwise an edited file could show
+// different things to old and new readers.
 func (f evidenceFile) compareAliases(c *comparison) {
 	if f.Subject != nil || f.Run != "" {
 		c.differ("subject", f.Subject, f.current().Build)
@@ -44,15 +47,15 @@ type proofFile struct {
 	Evidence evidenceFile  `json:"evidence"`
 	Claims   []ClaimResult `json:"claims"` // including the first release's claim IDs
 	Faults   []faultFile   `json:"faults"`
-	Controls []controlFile `json:"controls"` // SelfTests
+	Controls []controlFile `json:"controls"` // now SelfTests
 }
 
 type faultFile struct {
 	history.FaultRun
-	Bystander string `json:"bystander,omitempty"` // Others
+	Bystander string `json:"bystander,omitempty"` // now Others
 }
 
-// controlFile is a [SelfTest] with the old JSON keys.
+// controlFile is a [SelfTest] with the old JSON keys. The two are converted directly, so their fields must match.
 type controlFile struct {
 	Corruption string        `json:"name"`
 	Claim      string        `json:"claim"`
@@ -65,8 +68,8 @@ type controlFile struct {
 	Object     string        `json:"object,omitempty"`
 }
 
-// converted applies convert to each element of from. It returns nil for a nil slice.
-func converted[A, B any](from []A, convert func(A) B) []B {
+// mapSlice applies convert to each element of from. It returns nil for a nil slice.
+func mapSlice[A, B any](from []A, convert func(A) B) []B {
 	if from == nil {
 		return nil
 	}
@@ -80,30 +83,31 @@ func converted[A, B any](from []A, convert func(A) B) []B {
 func (p Proof) file() proofFile {
 	return proofFile{
 		Proof: p, Evidence: p.Evidence.file(),
-		Claims: converted(p.Claims, func(r ClaimResult) ClaimResult {
+		Claims: mapSlice(p.Claims, func(r ClaimResult) ClaimResult {
 			r.Claim.FormerID = cmp.Or(r.Claim.FormerID, former.ClaimID(p.Evidence.Scenario, r.Claim.ID))
 			return r
 		}),
-		Faults:   converted(p.Faults, func(f history.FaultRun) faultFile { return faultFile{f, f.Others} }),
-		Controls: converted(p.SelfTests, func(t SelfTest) controlFile { return controlFile(t) }),
+		Faults:   mapSlice(p.Faults, func(f history.FaultRun) faultFile { return faultFile{f, f.Others} }),
+		Controls: mapSlice(p.SelfTests, func(t SelfTest) controlFile { return controlFile(t) }),
 	}
 }
 
 func (f proofFile) current() Proof {
 	p := f.Proof
 	p.Evidence = f.Evidence.current()
-	p.Claims = converted(f.Claims, func(r ClaimResult) ClaimResult {
+	p.Claims = mapSlice(f.Claims, func(r ClaimResult) ClaimResult {
+		// A claim about the user's application has a FormerID of its own.
 		if !r.Claim.aboutApp() {
 			r.Claim.FormerID = "" // added by Proof.file; the evidence does not have it
 		}
 		return r
 	})
-	p.Faults = converted(f.Faults, func(x faultFile) history.FaultRun {
+	p.Faults = mapSlice(f.Faults, func(x faultFile) history.FaultRun {
 		x.Others = cmp.Or(x.Others, x.Bystander)
 		return x.FaultRun
 	})
 	if p.Evidence.Format == firstEvidenceFormat {
-		p.SelfTests = converted(f.Controls, func(c controlFile) SelfTest { return SelfTest(c) })
+		p.SelfTests = mapSlice(f.Controls, func(c controlFile) SelfTest { return SelfTest(c) })
 	}
 	return p
 }
@@ -122,19 +126,19 @@ type indexFile struct {
 	Index
 	Info struct {
 		RunInfo
-		LeftOut []string `json:"left_out,omitempty"` // Missing
-		Planned []string `json:"planned,omitempty"`  // Plan.Scenarios of the bundles
+		LeftOut []string `json:"left_out,omitempty"` // now Missing
+		Planned []string `json:"planned,omitempty"`  // now Plan.Scenarios of the bundles
 	} `json:"run"`
 	Bundles []indexEntryFile `json:"bundles"`
 }
 
 type indexEntryFile struct {
 	IndexEntry
-	Title string `json:"title"` // Name
+	Title string `json:"title"` // now Name
 }
 
 func (x Index) file() indexFile {
-	f := indexFile{Index: x, Bundles: converted(x.Bundles, func(e IndexEntry) indexEntryFile {
+	f := indexFile{Index: x, Bundles: mapSlice(x.Bundles, func(e IndexEntry) indexEntryFile {
 		return indexEntryFile{e, e.Name}
 	})}
 	f.Info.RunInfo, f.Info.LeftOut = x.Info, x.Info.Missing
@@ -152,7 +156,7 @@ func (f indexFile) current() Index {
 	if x.Info.Missing == nil {
 		x.Info.Missing = f.Info.LeftOut
 	}
-	x.Bundles = converted(f.Bundles, func(e indexEntryFile) IndexEntry {
+	x.Bundles = mapSlice(f.Bundles, func(e indexEntryFile) IndexEntry {
 		e.Name = cmp.Or(e.Name, e.Title)
 		return e.IndexEntry
 	})

@@ -127,8 +127,8 @@ func (m *moments) addTraffic(h *history.History, diagnoses []Diagnosis) {
 	kept, all := pageTraffic(h, diagnoses)
 	m.Traffic, m.AllTraffic = make([]pageRecord, len(kept)), all
 	for i, x := range kept {
-		m.Traffic[i] = pageRecord{millisOf(x.At), x.Instance, text.Ellipsis(describe(x), 600), x.Kind == history.AppLog,
-			x.Troubled()}
+		m.Traffic[i] = pageRecord{millisOf(x.At), x.Instance, text.Ellipsis(describeTraffic(x), 600),
+			x.Kind == history.AppLog, x.Troubled()}
 	}
 }
 

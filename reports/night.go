@@ -7,13 +7,17 @@ import (
 	"time"
 )
 
+// This file compares a nightly run with earlier ones. The matrix is the report's table of scenarios by builds. Each
+// cell shows a Proof, the stored outcome of one scenario on one build, which has a result for each claim (a checked
+// statement about the run).
+
 // Night holds what the page of a nightly run's [Matrix] shows in addition to the proofs.
 type Night struct {
 	Problems []string  // why the nightly run failed; empty if it passed
 	Earlier  []Outcome // from earlier nightly runs, newest first
 	// Expected reports whether a build is known to fail in this way. It may be nil.
 	Expected func(Outcome) bool
-	Beside   []Beside
+	Beside   []Beside // tables that compare the impact of faults with a reference build
 }
 
 // Outcome is the summary of one scenario on one build that is kept between nightly runs.
@@ -35,6 +39,7 @@ func OutcomeOf(build string, p Proof) Outcome {
 		o.Failed = append(o.Failed, c.Claim.ID)
 	}
 	for _, c := range p.Claims {
+		// An informational claim needs no verdict.
 		if !c.Satisfied && !c.Claim.Information && !slices.Contains(o.Failed, c.Claim.ID) {
 			o.Unjudged = append(o.Unjudged, c.Claim.ID)
 		}
@@ -51,25 +56,28 @@ func (o Outcome) String() string {
 
 // annotate adds earlier outcomes to a matrix cell, and marks a known failure. It returns a description of the change
 // since the previous outcome, or "" if there is none. n may be nil.
-func (n *Night) annotate(c *matrixCell, tonight Outcome) string {
+func (n *Night) annotate(cell *matrixCell, tonight Outcome) string {
 	if n == nil {
 		return ""
 	}
 	if tonight.Status == StatusFail && n.Expected != nil && n.Expected(tonight) {
-		c.Word, c.Class, c.Why = c.Word+", known", statusClass(StatusNotRun), ""
+		// Show a known failure in the style of a scenario that did not run, so that new failures stand out.
+		cell.Word += ", known"
+		cell.Class = statusClass(StatusNotRun)
+		cell.Why = ""
 	}
 	for _, o := range n.Earlier {
 		if o.Build == tonight.Build && o.Scenario == tonight.Scenario {
-			c.Earlier = append(c.Earlier, o)
+			cell.Earlier = append(cell.Earlier, o)
 		}
 	}
 	was := "not in the matrix"
-	if len(c.Earlier) > 0 {
-		was = c.Earlier[0].String()
+	if len(cell.Earlier) > 0 {
+		was = cell.Earlier[0].String()
 	}
-	c.New = len(n.Earlier) > 0 && was != tonight.String()
-	if !c.New {
+	cell.New = len(n.Earlier) > 0 && was != tonight.String()
+	if !cell.New {
 		return ""
 	}
-	return fmt.Sprintf("%s on %s: %v; was %s", tonight.Scenario, c.Build, tonight, was)
+	return fmt.Sprintf("%s on %s: %v; was %s", tonight.Scenario, cell.Build, tonight, was)
 }

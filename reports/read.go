@@ -36,7 +36,7 @@ func decodeFile(name, format string, b []byte, into any) error {
 	if err := json.Unmarshal(b, &head); err != nil {
 		return fmt.Errorf("%w: %s: %w", ErrTampered, name, err)
 	}
-	if !readable(head.Format, format) {
+	if !canReadFormat(head.Format, format) {
 		return fmt.Errorf("%w: %s is %q, this version reads %q; run the scenario again, or use the version that "+
 			"wrote it",
 			ErrFormat, name, head.Format, format)

@@ -12,15 +12,18 @@ import (
 // different verdict as a sign of tampering. But correcting a rule can also change the verdict of an honest bundle. So
 // each bundle stores the revision under which it was checked, and a different verdict is tolerated for the claims that
 // a later revision affects.
+//
+// A bundle is the folder with the evidence of one run. Its proof stores the verdict of each claim, which is a checker
+// with its parameters.
 
 // A revision is a rule change that can alter the verdicts of some checkers. A bundle from before the revision keeps its
 // recorded verdicts for the affected claims.
 type revision struct {
 	number   int // as in [Evidence.Rules]
 	checkers []check.Checker
-	changed  string
-	// concerns narrows the revision to some claims of its checkers; nil means all.
-	concerns func(Claim, *Sealed) bool
+	changed  string // describes the change; only for documentation
+	// appliesTo narrows the revision to some claims of its checkers; nil means all.
+	appliesTo func(Claim, *Sealed) bool
 }
 
 // revisions is in ascending order. To correct a rule or a tolerance, add a row with the next number.
@@ -28,8 +31,8 @@ var revisions = []revision{{
 	number: 1,
 	checkers: []check.Checker{check.JetStream{}, check.Retention{}, check.CatchUp{}, check.ConsumerDelivery{},
 		check.StreamAccounting{}},
-	changed:  "A missing message is excused only with evidence about that message.",
-	concerns: mayExcuseRemovals,
+	changed:   "A missing message is excused only with evidence about that message.",
+	appliesTo: mayExcuseRemovals,
 }, {
 	number:   2,
 	checkers: []check.Checker{check.Application{}},
@@ -38,30 +41,30 @@ var revisions = []revision{{
 	number: 3,
 	checkers: []check.Checker{check.Trimmed{}, check.Retention{}, check.CatchUp{}, check.ConsumerDelivery{},
 		check.StreamAccounting{}},
-	changed:  "An absence is judged at the time at which a client saw it.",
-	concerns: mayExcuseRemovals,
+	changed:   "An absence is judged at the time at which a client saw it.",
+	appliesTo: mayExcuseRemovals,
 }, {
 	number: 4,
 	checkers: []check.Checker{check.Trimmed{}, check.Retention{}, check.CatchUp{}, check.ConsumerDelivery{},
 		check.StreamAccounting{}, check.DeliveryGap{}, check.ReplicaAgreement{}},
-	changed:  "A later removal excuses no earlier read or wait. A stream that began again has lost only what it held.",
-	concerns: mayExcuseRemovals,
+	changed:   "A later removal excuses no earlier read or wait. A stream that began again has lost only what it held.",
+	appliesTo: mayExcuseRemovals,
 }, {
 	number:   5,
 	checkers: []check.Checker{check.StreamMetadata{}, check.ConsumerDelivery{}},
 	changed:  "An absent setting equals its default. An edit that was undone shows, also if its setting was unset before.",
 }, {
-	number:   6,
-	checkers: []check.Checker{check.JetStream{}, check.StreamAccounting{}},
-	changed:  "Settings alone excuse neither a gap in a full copy, nor what a replica with TTLs lacks.",
-	concerns: mayExcuseRemovals,
+	number:    6,
+	checkers:  []check.Checker{check.JetStream{}, check.StreamAccounting{}},
+	changed:   "Settings alone excuse neither a gap in a full copy, nor what a replica with TTLs lacks.",
+	appliesTo: mayExcuseRemovals,
 }, {
 	number: 7,
 	checkers: []check.Checker{check.Retention{}, check.CatchUp{}, check.ConsumerDelivery{}, check.StreamAccounting{},
 		check.DeliveryGap{}, check.ReplicaAgreement{}},
 	changed: "A late redelivery is a gap, and a removed message must not come again. A late consumer owes its backlog. " +
 		"A replica needs the time to catch up.",
-	concerns: mayExcuseRemovals,
+	appliesTo: mayExcuseRemovals,
 }, {
 	number:   8,
 	checkers: []check.Checker{check.Application{}},
@@ -92,41 +95,44 @@ var rulesRevision = revisions[len(revisions)-1].number
 
 // mayExcuseRemovals reports whether c's checker may accept a missing message as legitimately removed. It is false only
 // for the accounting of a stream that must keep every message, where a loss fails under every revision.
-func mayExcuseRemovals(c Claim, s *Sealed) bool {
+func mayExcuseRemovals(c Claim, bundle *Sealed) bool {
 	var accounting check.StreamAccounting
 	if c.Spec.Checker != accounting.Name() {
 		return true
 	}
 	_ = json.Unmarshal(c.Spec.Params, &accounting) // the checker has already validated the parameters
-	stream := ledger.New(s.History).Streams[accounting.Target]
+	stream := ledger.New(bundle.History).Streams[accounting.Target]
+	// Without AsConfigured, the claim requires every message whatever the stream's limits and retention.
 	return accounting.AsConfigured && stream != nil && stream.MayRemoveMessages()
 }
 
-// revised reports whether the rules of a claim have changed since its bundle was written.
-func revised(c Claim, s *Sealed) bool {
+// rulesChangedFor reports whether the rules of a claim have changed since its bundle was written.
+func rulesChangedFor(c Claim, bundle *Sealed) bool {
 	judgesClaim := func(checker check.Checker) bool { return checker.Name() == c.Spec.Checker }
 	return slices.ContainsFunc(revisions, func(r revision) bool {
-		if r.number <= s.Evidence.Rules || !slices.ContainsFunc(r.checkers, judgesClaim) {
+		if r.number <= bundle.Evidence.Rules || !slices.ContainsFunc(r.checkers, judgesClaim) {
 			return false
 		}
-		return r.concerns == nil || r.concerns(c, s)
+		return r.appliesTo == nil || r.appliesTo(c, bundle)
 	})
 }
 
 // onlyRulesDiffer reports whether the stored and the recomputed proof disagree, and revisions of the rules explain
 // every disagreement.
-func onlyRulesDiffer(stored, recomputed Proof, s *Sealed) (explained bool) {
+func onlyRulesDiffer(stored, recomputed Proof, bundle *Sealed) (explained bool) {
 	for i := range min(len(stored.Claims), len(recomputed.Claims)) {
 		if verdictOf(stored.Claims[i]) == verdictOf(recomputed.Claims[i]) {
 			continue
 		}
-		if !revised(recomputed.Claims[i].Claim, s) {
+		if !rulesChangedFor(recomputed.Claims[i].Claim, bundle) {
 			return false
 		}
 		explained = true
 	}
-	// The run may have been inconclusive because a self-test's planted loss went undetected. A revised rule may detect
-	// it.
-	wasUnjudged := s.Evidence.EachObject && stored.Status == StatusInconclusive && recomputed.Status == StatusPass
-	return explained || wasUnjudged && slices.ContainsFunc(s.Evidence.Claims, func(c Claim) bool { return revised(c, s) })
+	// The status can differ although every verdict agrees. With EachObject, a self-test plants a loss in a copy of the
+	// history for each stream and consumer, and the run is inconclusive if a checker misses one. A revised rule may
+	// now detect it.
+	wasUnjudged := bundle.Evidence.EachObject && stored.Status == StatusInconclusive && recomputed.Status == StatusPass
+	return explained ||
+		wasUnjudged && slices.ContainsFunc(bundle.Evidence.Claims, func(c Claim) bool { return rulesChangedFor(c, bundle) })
 }

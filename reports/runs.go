@@ -12,6 +12,10 @@ import (
 	"strings"
 )
 
+// This file records which run wrote which bundles, so that several runs can share an output folder without destroying
+// each other's results. A bundle is the folder with one scenario's evidence, and its proof is the file with the
+// verdict.
+
 // RunsFolder is the subfolder of an output folder that holds run records and replaced bundles. It is hidden, so that
 // the pattern proofs/*/ matches only bundles.
 const RunsFolder = ".runs"
@@ -43,10 +47,10 @@ type Run struct {
 	Request json.RawMessage `json:"request,omitempty"`
 	Resume  string          `json:"resume,omitempty"`
 
-	out    string   // the output folder
-	number int      // names the run's subfolder in RunsFolder; higher is newer
-	taken  []string // scenarios of later runs, which own those top-level names
-	result runResult
+	out            string   // the output folder
+	number         int      // names the run's subfolder in RunsFolder; higher is newer
+	laterScenarios []string // scenarios of later runs, which own those top-level names
+	result         runResult
 }
 
 // A runResult summarizes a run. It is stored when the next run begins.
@@ -63,13 +67,14 @@ type runRecord struct {
 }
 
 // Runs lists the runs of an output folder, most recent writer first. It returns none if the last run left no record, as
-// releases up to 0.6.0 did. That case is detected by an index that belongs to another run.
+// releases up to 0.6.0 did. That case is detected by an index file (the summary of the last run) that belongs to
+// another run.
 func Runs(out string) ([]Run, error) {
 	runs, err := readRuns(out)
 	if err != nil || len(runs) == 0 {
 		return nil, err
 	}
-	if x, unreadable := readIndexFile(out); unreadable == nil && x.Info.ID != runs[0].Info.ID {
+	if index, err := readIndexFile(out); err == nil && index.Info.ID != runs[0].Info.ID {
 		return nil, nil
 	}
 	return runs, nil
@@ -80,13 +85,14 @@ func readRuns(out string) (runs []Run, _ error) {
 	numbers, err := runNumbers(out)
 	var taken []string
 	for _, n := range slices.Backward(numbers) {
-		r := Run{out: out, number: n, taken: taken}
+		r := Run{out: out, number: n, laterScenarios: taken}
 		switch err := r.read(); {
 		case errors.Is(err, ErrIncomplete): // the run was pruned, and only a user's files remain
 		case err != nil:
 			return nil, fmt.Errorf("read the run in %s: %w; move that folder away to go on without it", r.Dir(), err)
 		default:
-			runs, taken = append(runs, r), slices.Concat(taken, r.Scenarios)
+			runs = append(runs, r)
+			taken = slices.Concat(taken, r.Scenarios)
 		}
 	}
 	return runs, err
@@ -113,7 +119,7 @@ func (r *Run) read() error {
 	if err != nil {
 		return err
 	}
-	record := runRecord{Run: *r}
+	record := runRecord{Run: *r} // keeps the unexported fields, which the file lacks
 	if err := json.Unmarshal(text, &record); err != nil {
 		return err
 	}
@@ -122,7 +128,7 @@ func (r *Run) read() error {
 	}
 	for _, name := range record.Scenarios {
 		if name != filepath.Base(name) || slices.Contains([]string{".", "..", "/", RunsFolder}, name) {
-			return fmt.Errorf("%q is not the name of a scenario", name)
+			return fmt.Errorf("%s lists an invalid scenario name %q", runFile, name)
 		}
 	}
 	*r = record.Run
@@ -148,7 +154,7 @@ func (r Run) Bundles() (dirs []string) {
 		if r.owns(name) {
 			dir = filepath.Join(r.out, name)
 		}
-		if wasJudged(dir) {
+		if hasProof(dir) {
 			dirs = append(dirs, dir)
 		}
 	}
@@ -158,11 +164,12 @@ func (r Run) Bundles() (dirs []string) {
 // owns reports whether the top-level folder with this name, if it exists, belongs to r.
 func (r Run) owns(name string) bool {
 	scenario := strings.TrimSuffix(name, StalledSuffix)
-	return slices.Contains(r.Scenarios, scenario) && !slices.Contains(r.taken, scenario) &&
+	return slices.Contains(r.Scenarios, scenario) && !slices.Contains(r.laterScenarios, scenario) &&
 		!exists(filepath.Join(r.Dir(), name))
 }
 
-// folderNames returns the sorted folder names that the scenarios' bundles can have.
+// folderNames returns the sorted folder names that the scenarios' bundles can have. An attempt that stalled and was
+// rerun keeps its bundle under the name with StalledSuffix.
 func folderNames(scenarios ...string) (names []string) {
 	for _, s := range scenarios {
 		names = append(names, s, s+StalledSuffix)
@@ -171,11 +178,11 @@ func folderNames(scenarios ...string) (names []string) {
 	return slices.Compact(names)
 }
 
-// wasJudged reports whether a proof was written for the bundle in dir. It stays true if the bundle is damaged
+// hasProof reports whether a proof was written for the bundle in dir. It stays true if the bundle is damaged
 // afterwards, so that [Verify] still sees the bundle and reports the damage.
-func wasJudged(dir string) bool {
+func hasProof(dir string) bool {
 	if m, err := readManifest(dir); err == nil {
-		return m[ProofFile] != ""
+		return m[ProofFile] != "" // the manifest maps each of the bundle's files to its digest
 	}
 	return exists(filepath.Join(dir, ProofFile))
 }

@@ -1,7 +1,6 @@
 package reports
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,8 +10,10 @@ import (
 	"strings"
 )
 
-// This file prepares an output folder for a new run without overwriting earlier evidence. See [Run] for the layout of
-// the folder, and runs_prune.go for what is eventually deleted.
+// This file prepares an output folder for a new run without overwriting earlier evidence. The top level of the folder
+// has a bundle, a directory of evidence, for each scenario that ran. Each run also has a numbered folder with its
+// record, which takes the run's bundles when a later run needs their names. A run can be split into shards, which have
+// the same ID. See [Run] for the layout, and runs_prune.go for what is eventually deleted.
 
 const suiteLog = "ginkgo.log"
 
@@ -35,7 +36,8 @@ func (r Run) begin(out string) (notes []string, _ error) {
 	if err := os.MkdirAll(out, 0o755); err != nil {
 		return nil, err
 	}
-	if err := CollectAttempts(out, out); err != nil { // before pruning deletes a bundle that the journal lacks
+	// Add the folder's own bundles to its journal of attempts, before pruning deletes one that the journal lacks.
+	if err := CollectAttempts(out, out); err != nil {
 		return nil, err
 	}
 	if err := adoptUnrecorded(out, folderNames(r.Scenarios...)); err != nil {
@@ -48,7 +50,7 @@ func (r Run) begin(out string) (notes []string, _ error) {
 	if err != nil {
 		return nil, err
 	}
-	if notes, err = vacate(out, earlier, r.Scenarios); err != nil {
+	if notes, err = moveBundlesToRuns(out, earlier, r.Scenarios); err != nil {
 		return notes, err
 	}
 	if len(earlier) > 0 && r.Info.Shard != "" && r.Info.ID == earlier[0].Info.ID { // shards may share a folder
@@ -75,7 +77,7 @@ func (r Run) fetchOtherShards(out string) error {
 		switch {
 		case len(other.Scenarios) == 0: // an announcement: nothing before it may count as part of the new run
 			return nil
-		case other.Info.ID == r.Info.ID && i == 0:
+		case other.Info.ID == r.Info.ID && i == 0: // the siblings are the newest run already
 			return nil
 		case other.Info.ID == r.Info.ID:
 			return other.moveToTop()
@@ -86,7 +88,8 @@ func (r Run) fetchOtherShards(out string) error {
 
 // add writes r's record under the next free number.
 func (r Run) add(out string) (err error) {
-	r.out, r.Scenarios = out, slices.Compact(slices.Sorted(slices.Values(r.Scenarios)))
+	r.out = out
+	r.Scenarios = slices.Compact(slices.Sorted(slices.Values(r.Scenarios)))
 	if r.number, err = nextNumber(out); err != nil {
 		return err
 	}
@@ -98,9 +101,9 @@ func nextNumber(out string) (int, error) {
 	return slices.Max(append(numbers, 0)) + 1, err
 }
 
-// vacate frees the top-level names of scenarios, or all names if scenarios is empty. It moves each bundle into the
-// folder of the run that wrote it. runs must be sorted newest first.
-func vacate(out string, runs []Run, scenarios []string) (notes []string, _ error) {
+// moveBundlesToRuns frees the top-level names of scenarios, or all names if scenarios is empty. It moves each bundle
+// into the folder of the run that wrote it. runs must be sorted newest first.
+func moveBundlesToRuns(out string, runs []Run, scenarios []string) (notes []string, _ error) {
 	if err := removeIndex(out); err != nil {
 		return nil, err
 	}
@@ -112,9 +115,10 @@ func vacate(out string, runs []Run, scenarios []string) (notes []string, _ error
 		if len(names) > 0 {
 			notes = append(notes, fmt.Sprintf("moved %s of an earlier run to %s", plural(len(names), "bundle"), r.Dir()))
 		}
-		if i == 0 && exists(filepath.Join(out, suiteLog)) {
+		if i == 0 && exists(filepath.Join(out, suiteLog)) { // Ginkgo's files belong to the newest run
 			names = append(names, suiteFiles...)
 		}
+		// An older run that loses no bundle need not be archived again, if it has its summary.
 		if unchanged := i > 0 && len(names) == 0; unchanged && r.result.Summary != "" {
 			continue
 		}
@@ -148,6 +152,7 @@ func moveAll(names []string, from, to string) error {
 func (r Run) archive() error {
 	x := newIndex(r.Dir(), r.Info, r.Bundles())
 	r.result = runResult{x.Summary, worstStatus(x.proofs())}
+	// An inconclusive scenario that nevertheless shows a failure of the build counts as a failure.
 	if slices.ContainsFunc(x.proofs(), Proof.Accuses) {
 		r.result.Status = StatusFail
 	}
@@ -162,18 +167,23 @@ func (r Run) archive() error {
 // adoptUnrecorded creates run records for the top-level bundles that no record accounts for. A folder that is not named
 // after its scenario may be a user's copy, so it is left alone unless its name is in needed.
 func adoptUnrecorded(out string, needed []string) error {
-	known, runsErr := readRuns(out)
-	dirs, bundlesErr := Bundles(out)
-	if err := cmp.Or(runsErr, bundlesErr); err != nil {
+	known, err := readRuns(out)
+	if err != nil {
+		return err
+	}
+	dirs, err := Bundles(out)
+	if err != nil {
 		return err
 	}
 	found := map[string]Run{}
 	for _, dir := range dirs {
 		ev, _, evidenceErr := readEvidence(dir)
-		name, id := filepath.Base(dir), ev.Plan.Run
+		name := filepath.Base(dir)
+		id := ev.Plan.Run
 		if !slices.Contains(folderNames(ev.Scenario), name) && !slices.Contains(needed, name) {
 			continue
 		}
+		// Skip a bundle that a record accounts for. If its evidence is unreadable, the name alone has to decide.
 		if slices.ContainsFunc(known, func(r Run) bool { return r.owns(name) && (evidenceErr != nil || r.Info.ID == id) }) {
 			continue
 		}
@@ -184,6 +194,7 @@ func adoptUnrecorded(out string, needed []string) error {
 	for _, r := range slices.SortedFunc(maps.Values(found), func(a, b Run) int {
 		return a.Info.Started.Compare(b.Info.Started)
 	}) {
+		// Prefer the details in the folder's index, if it belongs to this run.
 		if x, err := readIndexFile(out); err == nil && x.Info.ID == r.Info.ID {
 			r.Info = x.Info
 		}
@@ -197,7 +208,8 @@ func adoptUnrecorded(out string, needed []string) error {
 // include adds a bundle to a run that is being reconstructed. The earliest bundle supplies the run's details.
 func (r *Run) include(folder string, ev Evidence) {
 	if r.Scenarios == nil || ev.Started.Before(r.Info.Started) {
-		r.Info, r.Plan = RunInfo{ID: ev.Plan.Run, Seed: ev.Seed, Backend: ev.Env.Backend, Started: ev.Started}, ev.Plan
+		r.Info = RunInfo{ID: ev.Plan.Run, Seed: ev.Seed, Backend: ev.Env.Backend, Started: ev.Started}
+		r.Plan = ev.Plan
 	}
 	r.Scenarios = append(r.Scenarios, strings.TrimSuffix(folder, StalledSuffix))
 	r.Families = append(r.Families, ev.Family)

@@ -10,6 +10,11 @@ import (
 	"strings"
 )
 
+// This file keeps an output folder from growing without limit. A run writes a bundle, a directory of evidence, for
+// each scenario. When a later run repeats a scenario, the old bundle moves to the earlier run's own subfolder,
+// [Run.Dir]. Each new run calls prune to delete the oldest of those. The folder may also hold a user's files, so only
+// files that a run is known to have written are deleted.
+
 // Limits on the earlier runs whose replaced bundles an output folder keeps. One earlier run is always kept, whatever
 // its size.
 const (
@@ -18,7 +23,7 @@ const (
 )
 
 // prune deletes the bundles of earlier runs, oldest first, until the limits are met. Two kinds of run are deleted last:
-// failed runs, and runs that no later run has superseded, because the gate may still choose such a run.
+// failed runs, and runs that no later run has superseded, because the deploy gate may still choose such a run.
 func prune(out string) (notes []string, _ error) {
 	runs, err := readRuns(out)
 	if err != nil {
@@ -27,13 +32,15 @@ func prune(out string) (notes []string, _ error) {
 	var deleteFirst, deleteLast []Run
 	var total int64
 	sizes := map[int]int64{}
+	// runs is sorted newest first, and runs[0] is the run that is beginning.
 	for _, r := range slices.Backward(runs[1:]) {
 		size := r.size()
-		sizes[r.number], total = size, total+size
+		sizes[r.number] = size
+		total += size
 		switch current := !r.superseded(runs); {
-		case len(r.Scenarios) == 0: // an announcement
+		case len(r.Scenarios) == 0: // a record that only announced the next run; see Run.Begin
 			err = errors.Join(err, r.remove(runs))
-		case current && size == 0:
+		case current && size == 0: // no bundles to delete, and the record must stay
 		case current || r.result.Status == StatusFail:
 			deleteLast = append(deleteLast, r)
 		default:
@@ -45,7 +52,8 @@ func prune(out string) (notes []string, _ error) {
 			break
 		}
 		r := queue[0]
-		total, err = total-sizes[r.number], r.remove(runs)
+		total -= sizes[r.number]
+		err = r.remove(runs)
 		notes = append(notes, fmt.Sprintf("removed the bundles in %s (%s): a folder keeps %d earlier runs, or %d GiB",
 			r.Dir(), strings.TrimSuffix(r.result.Summary, "."), keptRuns, keptBytes>>30))
 	}
@@ -81,7 +89,7 @@ func (r Run) remove(runs []Run) error {
 	case err != nil:
 		return err
 	case !r.superseded(runs):
-		return r.archive()
+		return r.archive() // rewrites the record and the index page, without the deleted bundles
 	}
 	defer removeEmpty(r.Dir())
 	return removeFiles(r.Dir(), slices.Concat(suiteFiles, []string{IndexHTML, runFile})...)

@@ -10,8 +10,11 @@ import (
 	"github.com/unibus/unibus/reports/check"
 )
 
-// This file prepares an output folder for resuming a run. Resuming must never turn a failure into a pass, so what
-// happens to each existing bundle depends on its result:
+// This file prepares an output folder for resuming a run. The top level of that folder has a bundle, a directory of
+// evidence, for each scenario of the newest run. Each run also has a numbered folder, which takes its bundles when a
+// later run needs their names. A bundle is first sealed with a manifest, and then gets a proof with its verdicts.
+//
+// Resuming must never turn a failure into a pass, so what happens to each existing bundle depends on its result:
 //
 //   - A pass or a failure stays, and the scenario is not rerun.
 //   - An attempt that could not run, or was cut short without showing a failure, moves into the run's folder. The
@@ -30,7 +33,7 @@ func (r Run) Reopen() (pending []string, _ error) {
 	}
 	for _, name := range r.Scenarios {
 		dir := filepath.Join(r.out, name)
-		if err := r.setAside(dir); err != nil {
+		if err := r.moveUnlessFinal(dir); err != nil {
 			return nil, fmt.Errorf("resume %s: %w", name, err)
 		}
 		if !exists(dir) {
@@ -47,10 +50,10 @@ func (r *Run) moveToTop() error {
 		return err
 	}
 	later := slices.DeleteFunc(runs, func(other Run) bool { return other.number <= r.number })
-	if _, err := vacate(r.out, later, r.Scenarios); err != nil {
+	if _, err := moveBundlesToRuns(r.out, later, r.Scenarios); err != nil {
 		return err
 	}
-	if from := r.Dir(); len(later) > 0 {
+	if from := r.Dir(); len(later) > 0 { // the highest number is the newest run, and Dir depends on the number
 		if r.number, err = nextNumber(r.out); err != nil {
 			return err
 		}
@@ -61,12 +64,12 @@ func (r *Run) moveToTop() error {
 	return moveAll(folderNames(r.Scenarios...), r.Dir(), r.out)
 }
 
-// setAside moves the bundle in dir away, unless its verdict is final.
-func (r Run) setAside(dir string) error {
+// moveUnlessFinal moves the bundle in dir away, unless its verdict is final.
+func (r Run) moveUnlessFinal(dir string) error {
 	if !exists(dir) {
 		return nil
 	}
-	if !exists(filepath.Join(dir, ManifestFile)) && !wasJudged(dir) {
+	if !exists(filepath.Join(dir, ManifestFile)) && !hasProof(dir) { // killed before it was sealed
 		return r.keepAttempt(dir)
 	}
 	switch p, err := finalProof(dir); {
@@ -74,7 +77,7 @@ func (r Run) setAside(dir string) error {
 		return err
 	case p.unfinished():
 		return r.keepAttempt(dir)
-	case p.repeatable():
+	case p.mayRerun():
 		return os.Rename(dir, dir+StalledSuffix)
 	}
 	return nil
@@ -83,13 +86,14 @@ func (r Run) setAside(dir string) error {
 // finalProof returns the proof of a sealed bundle. If the run was killed after sealing, finalProof first checks the
 // claims and writes the proof, because the evidence may show a failure.
 func finalProof(dir string) (Proof, error) {
-	if wasJudged(dir) {
+	if hasProof(dir) {
 		return ReadProof(dir)
 	}
 	sealed, err := Open(dir)
 	if err != nil {
 		return Proof{}, err
 	}
+	// Remove the half-written files that the killed run left.
 	partial, _ := fs.Glob(os.DirFS(dir), partialFiles) // the pattern is well-formed
 	if err := removeFiles(dir, partial...); err != nil {
 		return Proof{}, err
@@ -110,11 +114,11 @@ func (r Run) keepAttempt(dir string) error {
 func (r Run) Resumable() bool {
 	final := 0
 	for _, dir := range r.Bundles() {
-		if p, err := ReadProof(dir); err == nil && !p.unfinished() && !p.repeatable() {
+		if p, err := ReadProof(dir); err == nil && !p.unfinished() && !p.mayRerun() {
 			final++
 		}
 	}
-	return r.Request != nil && final < len(r.Scenarios)
+	return r.Request != nil && final < len(r.Scenarios) // Request has the options with which to resume
 }
 
 // unfinished reports whether the scenario could not run, or was interrupted before it showed a failure.
@@ -122,8 +126,9 @@ func (p Proof) unfinished() bool {
 	return p.Status == StatusNotRun || p.Evidence.Interrupted && !p.Accuses()
 }
 
-// repeatable reports whether a rerun may replace p: p is an inconclusive first attempt that shows no failure.
-func (p Proof) repeatable() bool {
+// mayRerun reports whether a rerun may replace p: p is an inconclusive first attempt that shows no failure.
+func (p Proof) mayRerun() bool {
+	// Evidence.Repeats is set if p is itself a rerun.
 	return p.Status == StatusInconclusive && p.Evidence.Repeats == "" && !p.Accuses()
 }
 
@@ -134,6 +139,8 @@ func (p Proof) repeatable() bool {
 func (p Proof) Accuses() bool {
 	return p.Status == StatusFail || slices.ContainsFunc(p.Claims, func(r ClaimResult) bool {
 		comparedTooSoon := r.Claim.Spec.Checker == check.ReplicaAgreement{}.Name() && p.endedEarly()
+		// Lower is graver: crashes, lost or altered data and wrong answers rank below HarmOutage, and all else does
+		// not.
 		return gravityOf(r) < check.HarmOutage && !comparedTooSoon
 	})
 }

@@ -9,17 +9,21 @@ import (
 	"github.com/unibus/unibus/reports/text"
 )
 
-// A scoped is a measurement together with the streams or clients that it covers. Most claims time only some streams or
-// clients, and a headline must not present their result as if it covered all.
-type scoped struct {
+// This file labels the figures in a report's headline, such as the longest outage, with what they cover. A claim is
+// one checked statement about a run, and its checker's parameters say which streams or clients it timed.
+
+// A scopedValue is a measurement together with the streams or clients that it covers. Most claims time only some
+// streams or clients, and a headline must not present their result as if it covered all.
+type scopedValue struct {
 	Value float64 // 0 if it was not measured
-	of    string  // "ORDERS", or "pub*, kv*"; "" for all
+	scope string  // "ORDERS", or "pub*, kv*"; "" for all
 }
 
-// scopedBy returns value with the scope given by the claim's parameters.
-func scopedBy(claim Claim, value float64) scoped {
+// newScopedValue returns value with the scope given by the claim's parameters.
+func newScopedValue(claim Claim, value float64) scopedValue {
 	var names []string
 	pattern := func(prefix string) string { return prefix + "*" }
+	// paramsOf succeeds only if the claim uses that checker, so at most one of these applies.
 	if c, ok := paramsOf[check.Availability](claim); ok {
 		names = c.Targets
 	}
@@ -27,17 +31,17 @@ func scopedBy(claim Claim, value float64) scoped {
 		names = slices.Sorted(maps.Keys(c.Consumers))
 	}
 	if c, ok := paramsOf[check.ClientGaps](claim); ok {
-		names = converted(c.Clients, pattern)
+		names = mapSlice(c.Clients, pattern)
 	}
 	if c, ok := paramsOf[check.Disruption](claim); ok {
-		names = converted(c.Clients, pattern)
+		names = mapSlice(c.Clients, pattern)
 	}
 	const maxLength = 80
-	return scoped{value, text.Ellipsis(strings.Join(names, ", "), maxLength)}
+	return scopedValue{value, text.Ellipsis(strings.Join(names, ", "), maxLength)}
 }
 
 // largest returns the measurement with the highest value, or the first of several equal ones.
-func largest(all ...scoped) (most scoped) {
+func largest(all ...scopedValue) (most scopedValue) {
 	for _, s := range all {
 		if s.Value > most.Value {
 			most = s
@@ -46,10 +50,10 @@ func largest(all ...scoped) (most scoped) {
 	return most
 }
 
-// seconds formats s like "5.3 s (ORDERS)".
-func (s scoped) seconds() string {
-	if s.of == "" {
+// formatSeconds formats s like "5.3 s (ORDERS)".
+func (s scopedValue) formatSeconds() string {
+	if s.scope == "" {
 		return text.Number(s.Value) + " s"
 	}
-	return text.Number(s.Value) + " s (" + s.of + ")"
+	return text.Number(s.Value) + " s (" + s.scope + ")"
 }

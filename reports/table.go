@@ -55,7 +55,7 @@ func PrintTable(w io.Writer, proofs []Proof, d Detail) error {
 
 func (s screen) table(proofs []Proof, d Detail) string {
 	var b strings.Builder
-	heads := s.align("", converted(proofs, scenarioRow))
+	heads := s.align("", mapSlice(proofs, scenarioRow))
 	for i, p := range proofs {
 		b.WriteString(heads[i] + strings.Join(s.align("  ", claimRows(p, d)), ""))
 		if p.Evidence.Command != "" && (d == Claims || p.Status != StatusPass) {
@@ -77,7 +77,7 @@ func (s screen) align(indent string, rows []row) []string {
 			names = max(names, n)
 		}
 	}
-	return converted(rows, func(r row) (out string) {
+	return mapSlice(rows, func(r row) (out string) {
 		verdict, name := fmt.Sprintf("%s%-*s  ", indent, words, r.word), OneLine(r.name)
 		blank := strings.Repeat(" ", len(verdict)+names+2)
 		prefix := blank
@@ -89,7 +89,7 @@ func (s screen) align(indent string, rows []row) []string {
 		for _, line := range r.filled(s.columns - len(blank)) {
 			out, prefix = out+s.wrap(prefix, line), blank
 		}
-		return s.paint(out, r.word, r.tone)
+		return s.colourWord(out, r.word, r.tone)
 	})
 }
 

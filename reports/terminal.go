@@ -10,7 +10,10 @@ import (
 	"github.com/unibus/unibus/reports/text"
 )
 
-// ansi maps each tone to the escape sequence of its colour.
+// This file prints the summary at the end of a run, wrapped and coloured for a terminal. Its input is one [Proof] for
+// each scenario, which holds the scenario's verdicts and a diagnosis for each failure.
+
+// ansi maps each tone to the escape sequence of its colour: green, bold red, yellow and dim.
 var ansi = map[string]string{toneGood: "\x1b[32m", toneBad: "\x1b[1;31m", toneOpen: "\x1b[33m", toneMuted: "\x1b[2m"}
 
 const ansiEnd = "\x1b[0m"
@@ -30,15 +33,17 @@ func screenOf(w io.Writer) screen {
 
 func (s screen) wrap(prefix, line string) string { return text.Wrap(prefix, OneLine(line), s.columns) }
 
-// paint colours the first occurrence of word. lines must already be wrapped, because escape sequences have no width.
-func (s screen) paint(lines, word, tone string) string {
+// colourWord colours the first occurrence of word. lines must already be wrapped, because escape sequences have no
+// width.
+func (s screen) colourWord(lines, word, tone string) string {
 	if !s.colour {
 		return lines
 	}
 	return strings.Replace(lines, word, ansi[tone]+word+ansiEnd, 1)
 }
 
-// maxProblems is how many scenarios a headline explains. The scenarios share the same number of diagnoses.
+// maxProblems is how many scenarios a headline explains. It is also the budget of diagnoses, which is divided among the
+// scenarios, although each gets at least one.
 const maxProblems = 5
 
 // Headline summarizes a run. It lists the scenarios that did not pass with their diagnoses, most severe first. Then
@@ -56,26 +61,29 @@ func PrintHeadline(w io.Writer, proofs []Proof) error {
 func (s screen) headline(proofs []Proof) string {
 	var blocks []string
 	bad := notPassed(proofs)
-	for _, p := range bad[:min(len(bad), maxProblems)] {
-		word := p.Status.Word()
-		blocks = append(blocks, s.paint(s.wrap("", word+" "+p.Evidence.Name()+": "+p.lead()), word, statusClass(p.Status)))
-		failures := p.Failures()
-		for _, d := range failures[:min(len(failures), max(1, maxProblems/len(bad)))] {
-			blocks = append(blocks, s.paint(d.block("", s.columns), d.Claim, toneBad))
+	for _, proof := range bad[:min(len(bad), maxProblems)] {
+		word := proof.Status.Word()
+		// lead is the reason for the status, and statusClass is its tone.
+		blocks = append(blocks,
+			s.colourWord(s.wrap("", word+" "+proof.Evidence.Name()+": "+proof.lead()), word, statusClass(proof.Status)))
+		failures := proof.Failures()
+		for _, diagnosis := range failures[:min(len(failures), max(1, maxProblems/len(bad)))] {
+			blocks = append(blocks, s.colourWord(diagnosis.formatBlock("", s.columns), diagnosis.Claim, toneBad))
 		}
 	}
 	if more := len(bad) - maxProblems; more > 0 {
 		blocks = append(blocks, plural(more, "more scenario")+" did not pass.\n")
 	}
-	for _, d := range warningsOf(proofs) {
-		blocks = append(blocks, s.paint(d.block(warningWord+" ", s.columns), warningWord, toneOpen))
+	for _, diagnosis := range warningsOf(proofs) {
+		blocks = append(blocks, s.colourWord(diagnosis.formatBlock(warningWord+" ", s.columns), warningWord, toneOpen))
 	}
 	rest := ""
 	for _, what := range notExamined(proofs) {
 		rest += s.wrap(notExaminedLabel, what)
 	}
-	h := highlightsOfAll(proofs)
-	for _, line := range []string{h.Loss(), h.Gone(), h.Rest()} {
+	totals := highlightsOfAll(proofs)
+	// The lines are lost writes, messages that were removed as expected, and gaps and faults.
+	for _, line := range []string{totals.Loss(), totals.Gone(), totals.Rest()} {
 		if line != "" {
 			rest += s.wrap("", line)
 		}

@@ -130,7 +130,7 @@ func rejudge(dir string, m manifest) (*judgement, error) {
 			s.Evidence.Format)
 	}
 	if said.Format != ProofFormat {
-		return confirm(said, s)
+		return verifyLegacyProof(said, s)
 	}
 	p, err := s.Judge()
 	if err != nil {
@@ -142,7 +142,7 @@ func rejudge(dir string, m manifest) (*judgement, error) {
 	}
 	if err := compareProofs(said, p, j.sameJudge); err != nil {
 		if !j.sameJudge && onlyRulesDiffer(said, p, s) {
-			return confirm(said, s)
+			return verifyLegacyProof(said, s)
 		}
 		return j, err
 	}

@@ -147,7 +147,7 @@ func draw(h *history.History, fs []history.FaultRun) *Chart {
 	c := &Chart{Width: chartWidth, Left: gutterLeft, Right: chartWidth - gutterRight, Seconds: float64(end) / 1e9}
 	c.Ticks = timeTicks(a)
 	c.Bands = faultBands(a, fs, end)
-	instances := byInstance(h)
+	instances := groupByInstance(h)
 	y := c.faults(a, fs, instances, end, 16)
 	c.Top = y
 	y = c.applications(a, instances, y)
@@ -202,7 +202,7 @@ func span(a axis, from, to int64, class, title string) band {
 }
 
 // faults draws a lane for each set of affected nodes, and for each kind of fault on instances.
-func (c *Chart) faults(a axis, fs []history.FaultRun, instances trafficOf, end int64, y float64) float64 {
+func (c *Chart) faults(a axis, fs []history.FaultRun, instances trafficByInstance, end int64, y float64) float64 {
 	at := map[string]int{}
 	for _, f := range fs {
 		key := "faults " + strings.Join(f.Nodes, " ")

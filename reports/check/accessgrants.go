@@ -14,7 +14,8 @@ func grantsLevel(have, level string) bool { return have == level || have == "man
 
 // streamAccess returns the role's access level on a stream, or "" if it has none. A grant on a KV
 // bucket or an object store applies to the backing stream. Write access to an object store counts
-// as "manage" on that stream.
+// as "manage" on that stream, because clients purge the chunks of an object that they replace or
+// delete.
 func (r RoleRecord) streamAccess(name string) string {
 	if bucket, ok := strings.CutPrefix(name, "KV_"); ok && r.Buckets[bucket] != "" {
 		return r.Buckets[bucket]
@@ -29,16 +30,16 @@ func (r RoleRecord) streamAccess(name string) string {
 	return "read"
 }
 
-// sees reports whether the role may see a stream. The object is "STREAM" for an info request, or
+// maySee reports whether the role may see a stream. The object is "STREAM" for an info request, or
 // "STREAM listed" for the stream's appearance in a listing.
-func (r RoleRecord) sees(object string) bool {
+func (r RoleRecord) maySee(object string) bool {
 	stream, listed := strings.CutSuffix(object, " listed")
 	return r.streamAccess(stream) != "" && (r.ListStreams || !listed)
 }
 
-// manages reports whether the role may perform a management action, which is either "pause
+// mayManage reports whether the role may perform a management action, which is either "pause
 // STREAM/CONSUMER" or "purge STREAM".
-func (r RoleRecord) manages(object string) bool {
+func (r RoleRecord) mayManage(object string) bool {
 	verb, name, _ := strings.Cut(object, " ")
 	if stream, _, _ := strings.Cut(name, "/"); verb == "pause" {
 		return r.Streams[stream] == "manage" || slices.Contains(r.Consumers, name)
@@ -46,23 +47,23 @@ func (r RoleRecord) manages(object string) bool {
 	return verb == "purge" && r.streamAccess(name) == "manage"
 }
 
-// publishes returns the subject filters to which the role may publish.
-func (r RoleRecord) publishes() []string {
+// publishFilters returns the subject filters to which the role may publish.
+func (r RoleRecord) publishFilters() []string {
 	filters := slices.Clip(r.Publish)
 	for store, level := range r.ObjectStores {
 		if level == "write" {
-			filters = append(filters, "$O."+store+".>")
+			filters = append(filters, "$O."+store+".>") // the store's chunks and metadata
 		}
 	}
 	if r.Discover {
-		filters = append(filters, "$SRV.>")
+		filters = append(filters, "$SRV.>") // the discovery requests of NATS micro services
 	}
 	return filters
 }
 
-// subscribes returns the subject filters to which the role may subscribe, including the discovery
+// subscribeFilters returns the subject filters to which the role may subscribe, including the discovery
 // subjects of its services.
-func (r RoleRecord) subscribes() []string {
+func (r RoleRecord) subscribeFilters() []string {
 	filters := slices.Clip(r.Subscribe)
 	for _, name := range r.Services {
 		filters = append(filters, "$SRV.*", "$SRV.*."+name, "$SRV.*."+name+".*")

@@ -147,7 +147,7 @@ func mayRole(name string, role RoleRecord, a attempt, wrong string) (gives, deni
 	case ActInbox:
 		return admin || a.object == a.user, false
 	case ActManage:
-		return admin || role.manages(a.object), false
+		return admin || role.mayManage(a.object), false
 	case ActDivert, ActWrite, ActGrant:
 		return admin, false
 	case ActBounce:
@@ -155,7 +155,7 @@ func mayRole(name string, role RoleRecord, a attempt, wrong string) (gives, deni
 	case ActRead, ActShowRoom:
 		return admin || role.Control == "read", false
 	case ActInfo:
-		return admin || role.sees(a.object), false
+		return admin || role.maySee(a.object), false
 	case ActConsume, ActGet, ActDirect:
 		stream, holds, _ := strings.Cut(a.object, " ")
 		denied := slices.ContainsFunc(role.Deny, func(d string) bool { return Covers(holds, d) || Covers(d, holds) })
@@ -165,9 +165,9 @@ func mayRole(name string, role RoleRecord, a attempt, wrong string) (gives, deni
 	case ActKVPut, ActRollup:
 		return admin || grantsLevel(role.Buckets[bucketOf(a.object)], "write"), false
 	}
-	allow, listens := role.publishes(), a.action == ActSubscribe
+	allow, listens := role.publishFilters(), a.action == ActSubscribe
 	if listens {
-		allow = role.subscribes()
+		allow = role.subscribeFilters()
 	}
 	if listens && Covers(controlAPI, a.object) {
 		return false, true // a subscriber to the control API could answer its requests

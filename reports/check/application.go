@@ -10,21 +10,25 @@ import (
 	"github.com/unibus/unibus/reports/internal/ledger"
 )
 
+// This file implements the checker Application, which finds mistakes in how the user's program uses NATS. Package
+// conduct analyzes the program's recorded traffic; this file selects one of its analyses by Aspect, and turns the
+// findings into a verdict.
+
 // Aspect is what [Application] looks at.
 type Aspect string
 
 // Aspects of an application's traffic.
 const (
-	AppDuplicates Aspect = "duplicates"
-	AppPublishes  Aspect = "publishes"
-	AppFollows    Aspect = "follows"
-	AppAckWait    Aspect = "ack-wait"
-	AppReconnects Aspect = "reconnects"
-	AppReads      Aspect = "reads"
-	AppKeepsUp    Aspect = "keeps-up"
-	AppWorks      Aspect = "works"
-	AppEffects    Aspect = "effects"
-	AppExits      Aspect = "exits"
+	AppDuplicates Aspect = "duplicates" // messages stored twice, or wrongly discarded as duplicates
+	AppPublishes  Aspect = "publishes"  // publishes that got no ack and were not retried
+	AppFollows    Aspect = "follows"    // each acked message has one effect, by the user's Rule
+	AppAckWait    Aspect = "ack-wait"   // handlers that take longer than their consumer's ack wait
+	AppReconnects Aspect = "reconnects" // clients that never reconnected, or use only one server
+	AppReads      Aspect = "reads"      // subscriptions, consumers and watchers that stay silent after a fault
+	AppKeepsUp    Aspect = "keeps-up"   // slow consumers
+	AppWorks      Aspect = "works"      // consumers and publishers that stopped making progress
+	AppEffects    Aspect = "effects"    // a verify command's output has the requests that were sent
+	AppExits      Aspect = "exits"      // instances that exited with an error too often
 )
 
 // FigureRedeliveries counts the redeliveries that faults have caused, and that have not arrived yet.
@@ -44,23 +48,24 @@ var appPromises = map[Aspect]string{
 	AppExits:      "Calls and connections fail during a fault. A client must go on, or be started again.",
 }
 
-// Application judges one aspect of a user's application by its traffic. What the traffic proves is
-// a Fail, and what it suggests is a warning. With nothing to judge the code is [CodeNoOps].
+// Application checks one aspect of a user's application by its traffic. A mistake that the traffic proves is a Fail,
+// and one that it only suggests is a warning. If there is nothing to check, the result is inconclusive with
+// [CodeNoOps]. An instance is one running copy of the application.
 type Application struct {
 	Aspect   Aspect        `json:"aspect"`
 	Rule     *history.Rule `json:"rule,omitempty"`     // for AppFollows
-	Servers  int           `json:"servers,omitempty"`  // that each instance was given, for AppReconnects
-	Failures int           `json:"failures,omitempty"` // that each instance may have, for AppExits
-	// PatienceSeconds is the time without a fault that it gets to repeat a publish, to finish its work
-	// or to reconnect.
+	Servers  int           `json:"servers,omitempty"`  // for AppReconnects: server URLs given to each instance
+	Failures int           `json:"failures,omitempty"` // for AppExits: error exits allowed for each instance
+	// PatienceSeconds is the time without a fault that the application gets to retry a publish, to finish its
+	// work or to reconnect.
 	PatienceSeconds float64 `json:"patience_seconds,omitempty"`
 	// MustReceive lets AppReads count only the readers that got a message after the last fault. The witnesses of a
 	// pass name the others.
 	MustReceive bool `json:"must_receive,omitempty"`
 
 	Of string `json:"of,omitempty"` // the instances for AppWorks, with spaces between; the command for AppEffects
-	// For AppEffects: whose requests the command lists, "" for those of all, and how often it must print each:
-	// "once", "at-least-once", or "" if only its exit code counts.
+	// For AppEffects, Driver names the load generator whose requests the command lists, or is "" for all. Expect says
+	// how often the command must print each request: "once", "at-least-once", or "" if only its exit code counts.
 	Driver string `json:"driver,omitempty"`
 	Expect string `json:"expect,omitempty"`
 }
@@ -70,24 +75,25 @@ func (Application) Name() string { return "application" }
 
 func (c Application) judge(h *history.History) (judgement, error) {
 	run := conduct.New(h, time.Duration(nanos(c.PatienceSeconds)))
-	rep, err := c.examine(h, run)
+	report, err := c.examine(h, run)
 	if err != nil {
 		return judgement{}, err
 	}
-	j := judgement{pass: rep.Summary, figures: []Figure{count("examined", rep.Examined)}, seen: witnessesOf(rep.Untested)}
+	j := judgement{pass: report.Summary, figures: []Figure{count("examined", report.Examined)},
+		seen: witnessesOf(report.Untested)}
 	if due := run.DueRedeliveries(); due > 0 && (c.Aspect == AppDuplicates || c.Aspect == AppFollows) {
 		j.figures = append(j.figures, count(FigureRedeliveries, due))
 	}
-	if rep.WhyInconclusive != "" {
-		j.doubt = inconclusive(CodeTooFewArrived, "%s", rep.WhyInconclusive)
-	} else if rep.Examined == 0 {
+	if report.WhyInconclusive != "" {
+		j.doubt = inconclusive(CodeTooFewArrived, "%s", report.WhyInconclusive)
+	} else if report.Examined == 0 {
 		j.doubt = inconclusive(CodeNoOps, "The traffic has nothing to judge.")
 	}
-	for _, f := range rep.Findings {
+	for _, f := range report.Findings {
 		v := &violation{code: f.Code, promise: appPromises[c.Aspect], fix: f.Fix, count: f.Count,
 			reason: fmt.Sprintf("%s: %d.", f.What, f.Count), seen: witnessesOf(f.Evidence)}
 		if f.Proven {
-			j.broken = append(j.broken, v)
+			j.broken = append(j.broken, v) // fails the claim
 		} else {
 			j.warned = append(j.warned, v)
 		}
@@ -130,7 +136,8 @@ func (c Application) examine(h *history.History, run *conduct.Run) (conduct.Repo
 	return conduct.Report{}, inconclusive(CodeBadParams, "%q is no aspect, or lacks its rule.", c.Aspect)
 }
 
-// applicationReadBack loads the streams that were read back for the application.
+// applicationReadBack returns a function that finds one of the application's streams by name, with the messages that
+// it held at the end of the run. The function returns nil if there is no such stream, or if they could not be read.
 func applicationReadBack(h *history.History) conduct.ReadBack {
 	return func(name string) *ledger.Stream {
 		for _, s := range ledger.New(h).Streams {

@@ -91,25 +91,25 @@ func (c Availability) judge(h *history.History) (judgement, error) {
 		j.figures = append(j.figures, secs("first_ok_s", pauses.UncoveredTime(w.From, first.Complete)))
 	}
 	if len(acks) == 0 {
-		none.add(atTime(w.From).after(gaveUp(w)), "no ack from here to %.3f s later", seconds(w.length()))
+		none.add(atTime(w.From).withDelays(abandonedWaitDelay(w)), "no ack from here to %.3f s later", seconds(w.length()))
 		return j, nil
 	}
 	if c.MaxGapSeconds > 0 && length > nanos(c.MaxGapSeconds) {
 		delays := longGaps(acks, w, pauses, c.MaxGapSeconds)
 		if n := c.triedDuring(h, gap); n > 0 {
-			long.add(atTime(gap.From).after(delays...), "no ack from %.3f s to %.3f s into the window, %d attempts",
+			long.add(atTime(gap.From).withDelays(delays...), "no ack from %.3f s to %.3f s into the window, %d attempts",
 				seconds(gap.From-w.From), seconds(gap.To-w.From), n)
 		} else {
-			j.doubt = delayed(delays, CodeWorkloadIdle, "Nothing was acked for %.3f s, but no client tried either.",
+			j.doubt = inconclusiveDelayed(delays, CodeWorkloadIdle, "Nothing was acked for %.3f s, but no client tried either.",
 				seconds(length))
 		}
 	}
 	if c.WithinSeconds > 0 && (first == nil || pauses.UncoveredTime(w.From, first.Complete) > nanos(c.WithinSeconds)) {
-		d := waited(w, c.WithinSeconds, true)
+		d := longWaitDelay(w, c.WithinSeconds, true)
 		if first != nil {
-			d = overran(Span{w.From, first.Complete}, c.WithinSeconds)
+			d = overrunDelay(Span{w.From, first.Complete}, c.WithinSeconds)
 		}
-		late.add(atTime(w.From).after(d), "the first ack of such an operation did not come within %g s", c.WithinSeconds)
+		late.add(atTime(w.From).withDelays(d), "the first ack of such an operation did not come within %g s", c.WithinSeconds)
 	}
 	return j, nil
 }

@@ -12,6 +12,11 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
+// This file implements the checker CatchUp, which finds messages that a mirror or source has skipped, duplicated or
+// reordered. It compares the read-back, what the stream held after the workload, with the stream's ledger. Package
+// ledger derives that from the run's history, with one entry for each message that the stream stored or should have
+// copied.
+
 // codeNotCopied is the warning for messages that an origin may have removed before the mirror or
 // source could fetch them. NATS does not promise to copy such messages.
 const codeNotCopied = "not-copied"
@@ -39,14 +44,15 @@ func (c CatchUp) judge(h *history.History) (judgement, error) {
 		return judgement{}, err
 	}
 	var names []string
-	var doubt error
+	var doubt error // if set, the result is inconclusive
 	for _, l := range s.Links {
 		names = append(names, l.Name)
-		if l.Why != "" && !c.Partly {
+		if l.Why != "" && !c.Partly { // Why says why the link need not have copied everything
 			doubt = inconclusive(CodeNotPromised, "Whether %s has all messages of %s: %s.", c.Target, l.Name, l.Why)
 		}
 	}
 	origins := strings.Join(slices.Compact(names), " and ")
+	// Count the entries that came over a link and that a client saw in the target. Unseen entries have sequence 0.
 	copied := len(without(s.Entries, func(e *ledger.Entry) bool { return e.Link == nil || e.Seq == 0 }))
 	if copied == 0 {
 		doubt = cmp.Or(doubt, inconclusive(CodeNotPromised,
@@ -57,7 +63,8 @@ func (c CatchUp) judge(h *history.History) (judgement, error) {
 	for seq, at := range s.Holes {
 		holes.add(atTime(at), "sequence %d is missing", seq)
 	}
-	excused, rest := s.CountAbsences(func(e *ledger.Entry) bool { return e.Link != nil }), "none is missing"
+	excused := s.CountAbsences(func(e *ledger.Entry) bool { return e.Link != nil })
+	rest := "none is missing"
 	if reasons := excused.String(); reasons != "" {
 		rest = "each missing one has a reason: " + reasons
 	}
@@ -67,8 +74,8 @@ func (c CatchUp) judge(h *history.History) (judgement, error) {
 	twice, afterCrash := judgeRecopies(s)
 	return judgement{
 		figures: slices.Concat([]Figure{count("copied", copied), count("items", len(s.Items))}, excusedFigures(excused),
-			firstMissed(s)),
-		warned: []*violation{notCopied, afterCrash},
+			firstMissedFigure(s)),
+		warned: []*violation{notCopied, afterCrash}, // these do not fail the claim
 		broken: slices.Concat([]*violation{skipped}, judgeCopiedItems(s, twice), []*violation{behind, holes}),
 		doubt:  doubt,
 		pass: fmt.Sprintf("%s has caught up with %s: %d messages arrived, each once and in order, and %s.",
@@ -85,6 +92,7 @@ func judgeMissing(s *ledger.Stream, origins string, copied int) (skipped, behind
 	behind = newViolation(CodeBehind, promiseCopy,
 		"messages of %s never arrived in its copy %s, which stopped before them",
 		origins, s.Target)
+	// An entry's rank is its position in the origin. highest has the last position that arrived over each link.
 	highest := map[*ledger.Link]int{}
 	for _, e := range s.Entries {
 		if e.Seq != 0 {
@@ -95,16 +103,18 @@ func judgeMissing(s *ledger.Stream, origins string, copied int) (skipped, behind
 		if !s.LacksRequiredCopy(e) {
 			continue
 		}
-		v, of := skipped, e.Link.Origin.Target
+		category := skipped
+		origin := e.Link.Origin.Target
 		if e.OriginIndex > highest[e.Link] || highest[e.Link] == 0 {
-			v = behind
+			category = behind
 		}
-		if e.Origin.Epoch > 0 {
-			of += " after it was created again"
+		if e.Origin.Epoch > 0 { // Epoch counts the origin's deletions and rollbacks
+			origin += " after it was created again"
 		}
-		v.add(atEntry(e), "%s lacks %q (%s), sequence %d of %s", s.Target, e.Value, e.Origin.Subject, e.Origin.Seq, of)
+		category.add(entryMoment(e), "%s lacks %q (%s), sequence %d of %s", s.Target, e.Value, e.Origin.Subject,
+			e.Origin.Seq, origin)
 	}
-	skipped.of = copied + skipped.count + behind.count
+	skipped.of = copied + skipped.count + behind.count // the total in "3 of 100 messages"
 	behind.of = skipped.of
 	return skipped, behind
 }
@@ -127,6 +137,9 @@ func judgeRecopies(s *ledger.Stream) (twice, afterCrash *violation) {
 
 // judgeCopiedItems checks the origin, subject, sequence and order of each message in the read-back. It
 // adds duplicates to twice, which is among the returned violations.
+//
+// A message that no publish or origin explains was never sent. If only a second copy of it is unexplained, it is a
+// duplicate. A mirror must keep the origin's sequences, whereas a source must only keep their order.
 func judgeCopiedItems(s *ledger.Stream, twice *violation) []*violation {
 	never := newViolation(CodeNeverSent, promiseCopy, "messages of %s are in no origin, or outside its filters", s.Target)
 	subject := newViolation(CodeWrongSubject, promiseCopy, "messages of %s have another subject than it must give them",
@@ -138,7 +151,8 @@ func judgeCopiedItems(s *ledger.Stream, twice *violation) []*violation {
 	mirror := s.Configs.Always(semantics.Since(0), func(c *semantics.StreamConfig) bool { return c.Mirror != nil })
 	highest := map[*ledger.Link]int{}
 	for _, it := range s.Items {
-		e, first := s.At(it.Value, it.Seq), s.ByValue[it.Value][0]
+		e := s.At(it.Value, it.Seq)
+		first := s.ByValue[it.Value][0] // the first entry with this payload
 		switch {
 		case first.Unexplained && !s.MayHold(e.Value):
 			never.add(at, "sequence %d holds %q (%s)", it.Seq, it.Value, it.Key)
@@ -147,7 +161,7 @@ func judgeCopiedItems(s *ledger.Stream, twice *violation) []*violation {
 		case e.Link == nil: // not copied from an origin
 		case otherKey(e.Subject, it.Key):
 			subject.add(at, "%q has the subject %s instead of %s", it.Value, it.Key, e.Subject)
-		case e.OriginIndex < 0:
+		case e.OriginIndex < 0: // its position in the origin is unknown, so its order cannot be checked
 		case mirror && e.Origin.Seq != it.Seq:
 			sequence.add(at, "%q is at sequence %d, and at %d of %s", it.Value, it.Seq, e.Origin.Seq, e.Link.Name)
 		case e.OriginIndex < highest[e.Link]:
@@ -159,6 +173,8 @@ func judgeCopiedItems(s *ledger.Stream, twice *violation) []*violation {
 	return []*violation{never, subject, twice, order, sequence}
 }
 
+// corruptions returns the self-tests, which damage the read-back of a passing history. Each lists its name, the
+// verdict and code that the checker must then give, and what the history needs for the test to apply.
 func (c CatchUp) corruptions() []Corruption {
 	const needs = "copied messages that the stream must keep"
 	return []Corruption{
@@ -186,16 +202,20 @@ func (c CatchUp) corrupt(f func(items []history.Item, i, last int) []history.Ite
 		if err != nil {
 			return ""
 		}
-		of := func(it history.Item) *ledger.Entry { return s.At(it.Value, it.Seq) }
+		entryOf := func(it history.Item) *ledger.Entry { return s.At(it.Value, it.Seq) }
+		// Without a later message of its link, a deleted message would be reported as behind, not as skipped.
 		ranks := map[*ledger.Link]Span{} // From: first rank read back, plus 1; To: last rank
 		for _, it := range s.Items {
-			e := of(it)
-			ranks[e.Link] = Span{cmp.Or(ranks[e.Link].From, int64(e.OriginIndex+1)), max(ranks[e.Link].To, int64(e.OriginIndex))}
+			e := entryOf(it)
+			r := ranks[e.Link]
+			r.From = cmp.Or(r.From, int64(e.OriginIndex+1))
+			r.To = max(r.To, int64(e.OriginIndex))
+			ranks[e.Link] = r
 		}
 		i := pick(rng, s.Items, func(it *history.Item) bool {
-			e := of(*it)
-			return e.Link != nil && e.AtMostOnce && int64(e.OriginIndex) >= ranks[e.Link].From && int64(e.OriginIndex) < ranks[e.Link].To &&
-				s.ProvablyCopied(e)
+			e := entryOf(*it)
+			interior := ranks[e.Link].From <= int64(e.OriginIndex) && int64(e.OriginIndex) < ranks[e.Link].To
+			return e.Link != nil && e.AtMostOnce && interior && s.ProvablyCopied(e)
 		})
 		if i < 0 {
 			return ""

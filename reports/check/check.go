@@ -38,7 +38,7 @@ func checkers() []Checker {
 
 // Judge lets a checker judge a history.
 func Judge(c Checker, h *history.History) Result {
-	return examine(c, h).excuseStalls(c, h).withLostStream(c, h).result()
+	return examine(c, h).allowForStalls(c, h).withLostStream(c, h).result()
 }
 
 // examine judges as if the machine had never stalled.

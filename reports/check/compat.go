@@ -2,6 +2,10 @@ package check
 
 import "github.com/unibus/unibus/reports/history"
 
+// This file keeps code that was written for release 5da7d72 compiling. It forwards the names that were renamed since,
+// and the Check method that [Judge] has replaced. Only the checkers of that release need the method; do not add it to
+// new ones.
+
 // CodeBystanderHit was renamed.
 //
 // Deprecated: use [CodeOthersAffected].

@@ -13,6 +13,17 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
+// This file implements the checker ConsumerDelivery. The rules themselves are in package ledger, which derives from
+// the history one entry for each message that the stream may have stored, and the configurations that the
+// stream and its consumers had over time. The exact time of a change is unknown, so a condition is tested against
+// every configuration that may have been active in a period, or against any of them.
+//
+// A message that the consumer's filters selected, but that never arrived, fails the check only if its delivery was
+// certain to be due and to arrive. Otherwise it is counted as excused.
+//
+// Test clients belong to the harness, and record every delivery. The application is the user's program, and may
+// stop reading at any time. The read-back is what the stream held after the workload.
+
 // Codes of [ConsumerDelivery].
 const (
 	CodeNotDelivered  = "not-delivered"
@@ -47,6 +58,9 @@ func (ConsumerDelivery) Name() string { return "consumer-delivery" }
 
 // consumer returns the consumer's ledger, or an inconclusive error if the history lacks the
 // evidence.
+//
+// The consumer of an application's stream only has to be known. Any other consumer must have been read only by test
+// clients, and its stream must have been described a second time, at the end of the run.
 func (c ConsumerDelivery) consumer(h *history.History) (*ledger.Consumer, error) {
 	s, err := ledgerOf(h, c.Target)
 	if err != nil {
@@ -57,6 +71,7 @@ func (c ConsumerDelivery) consumer(h *history.History) (*ledger.Consumer, error)
 	case consumer != nil && s.App:
 	case consumer == nil || !consumer.OnlyTestReaders || !consumer.Configs.Ever(semantics.Since(0), ledger.AnyConfig):
 		return nil, inconclusive(CodeNoOps, "No test client read the consumer %s/%s.", c.Target, c.Consumer)
+	// s.First and s.Last are descriptions of the stream. They are the same if it was described only once.
 	case s.Last.At == s.First.At || s.Last.Status == history.StreamSilence:
 		return nil, inconclusive(CodeUnanswered, "No node described %s at the end: %s", c.Target, orDash(s.Last.Err))
 	}
@@ -75,20 +90,21 @@ func (c ConsumerDelivery) judge(h *history.History) (judgement, error) {
 	if consumer.Stream.App {
 		return judgeAckFloor(consumer, name), nil
 	}
-	excused, abandoned := 0, notRedelivered(name)
+	excused := 0
+	abandoned := notRedelivered(name)
 	for _, e := range consumer.Stream.Entries {
 		switch {
-		case consumer.Abandoned(e):
+		case consumer.Abandoned(e): // it arrived, but a required redelivery never followed
 			abandon(abandoned, consumer.ByEntry[e][len(consumer.ByEntry[e])-1], consumer.End)
 		case e.Seq == 0 || consumer.ByValue[e.Value]: // never seen in this stream, or delivered
 		case consumer.HadToDeliver(e):
-			missing.add(atEntry(e), "%q (%s) was stored at sequence %d and was never delivered; %s", e.Value, e.Subject,
+			missing.add(entryMoment(e), "%q (%s) was stored at sequence %d and was never delivered; %s", e.Value, e.Subject,
 				e.Seq, presenceNote(e))
-		case consumer.MustSelect(e, e.To):
+		case consumer.MustSelect(e, e.To): // the filters selected it when it was stored
 			excused++
 		}
 	}
-	missing.of = missing.count + excused + len(consumer.ByEntry)
+	missing.of = missing.count + excused + len(consumer.ByEntry) // the total in "N of M"
 	j := judgement{
 		figures: []Figure{count("messages", len(consumer.ByEntry)), count("deliveries", len(consumer.Deliveries)),
 			count("excused", excused)},
@@ -114,6 +130,9 @@ func (c ConsumerDelivery) judge(h *history.History) (judgement, error) {
 
 // lateRedelivery reports a consumer that kept sending new messages for too long while a redelivery
 // was due.
+//
+// The violation carries a delay: the period of the wait, and by how much it was too long. If the test machine
+// stalled for that long, the result is inconclusive instead (stalled.go).
 func lateRedelivery(c *ledger.Consumer, name string) *violation {
 	v := newViolation(CodeLate, promiseBackOff, "")
 	e, wait, length := c.OvertakenRedelivery()
@@ -134,7 +153,7 @@ func judgeAckFloor(c *ledger.Consumer, name string) judgement {
 		"messages are below the ack floor of the consumer %s, although no reader acknowledged them", name)
 	for _, e := range c.Stream.Entries {
 		if c.Skipped(e) {
-			skipped.add(atEntry(e), "%q (%s) was stored at sequence %d; %s", e.Value, e.Subject, e.Seq, presenceNote(e))
+			skipped.add(entryMoment(e), "%q (%s) was stored at sequence %d; %s", e.Value, e.Subject, e.Seq, presenceNote(e))
 		}
 	}
 	return judgement{broken: []*violation{skipped}, pass: name + " has gone past no message without its ack."}
@@ -152,7 +171,8 @@ func presenceNote(e *ledger.Entry) string {
 // configuration unless it was deleted or may have expired, and a deleted consumer must not
 // reappear.
 func judgeConsumerState(c *ledger.Consumer, name string) *violation {
-	v, end := newViolation(CodeConsumerGone, promiseMetadata, ""), semantics.Since(c.End)
+	v := newViolation(CodeConsumerGone, promiseMetadata, "")
+	end := semantics.Since(c.End)
 	switch lost := changedSettings(c); {
 	case c.State == nil && c.Configs.Always(end, ledger.AnyConfig) && !c.MayHaveExpired():
 		v.reason = fmt.Sprintf("The consumer %s is gone, although no client deleted it.", name)
@@ -165,9 +185,11 @@ func judgeConsumerState(c *ledger.Consumer, name string) *violation {
 		v.add(atTime(c.RenewedAt), "its reader created it again")
 		return v
 	case c.State != nil && !c.Configs.Ever(end, ledger.AnyConfig):
-		v.code, v.reason = CodeCameBack, fmt.Sprintf("The consumer %s exists again, although it was deleted.", name)
+		v.code = CodeCameBack
+		v.reason = fmt.Sprintf("The consumer %s exists again, although it was deleted.", name)
 	case len(lost) > 0:
-		v.code, v.reason = CodeConfigChanged, fmt.Sprintf("The consumer %s has another configuration than it was last "+
+		v.code = CodeConfigChanged
+		v.reason = fmt.Sprintf("The consumer %s has another configuration than it was last "+
 			"given.", name)
 		v.add(atTime(c.End), "%s", strings.Join(lost, "; "))
 		return v
@@ -212,20 +234,25 @@ func judgeDeliveries(c *ledger.Consumer, name string) []*violation {
 		name)
 	early := newViolation(CodeTooEarly, promiseBackOff, "messages of %s came again before their time", name)
 	for _, d := range c.Deliveries {
-		e, at := cmp.Or(d.Entry, &ledger.Entry{}), atTime(d.At)
+		// A delivery that matches no entry gets an empty one, so all configurations since time 0 count.
+		e := cmp.Or(d.Entry, &ledger.Entry{})
+		subject := d.Key
+		at := atTime(d.At)
 		during := semantics.Between(min(e.From, d.At), d.At)
 		switch {
-		case !c.MaySelect(d.Key, during):
-			outside.add(at, "%s got sequence %d, which has the subject %s", d.Client, d.Seq, d.Key)
+		case !c.MaySelect(subject, during):
+			outside.add(at, "%s got sequence %d, which has the subject %s", d.Client, d.Seq, subject)
 		case c.BeforeStart(d):
 			outside.add(at, "%s got sequence %d, which is before the consumer's start", d.Client, d.Seq)
 		case e.Unexplained && e.Op == nil && !c.Stream.MayHold(e.Value):
 			differs.add(at, "%s got %q at sequence %d, which no client sent", d.Client, d.Value, d.Seq)
-		case otherKey(e.Subject, d.Key):
-			differs.add(at, "%s got %q with the subject %s instead of %s", d.Client, d.Value, d.Key, e.Subject)
+		case otherKey(e.Subject, subject):
+			differs.add(at, "%s got %q with the subject %s instead of %s", d.Client, d.Value, subject, e.Subject)
 		case d.Bytes > 0 && !c.Configs.Ever(during, func(cfg *semantics.ConsumerConfig) bool { return !cfg.HeadersOnly }):
 			differs.add(at, "%s got %d bytes of payload with sequence %d, despite headers_only", d.Client, d.Bytes, d.Seq)
-		case !c.Configs.Ever(during, func(cfg *semantics.ConsumerConfig) bool { return ledger.WithinMaxDeliver(cfg, d.Count) }):
+		case !c.Configs.Ever(during, func(cfg *semantics.ConsumerConfig) bool {
+			return ledger.WithinMaxDeliver(cfg, d.Count)
+		}):
 			tooOften.add(at, "%s got sequence %d for the %dth time", d.Client, d.Seq, d.Count)
 		case c.ArrivedTooOften(d):
 			tooOften.add(at, "%s got sequence %d once too often; the server counted %d deliveries", d.Client, d.Seq, d.Count)
@@ -238,6 +265,8 @@ func judgeDeliveries(c *ledger.Consumer, name string) []*violation {
 	return []*violation{outside, differs, tooOften, again, early}
 }
 
+// corruptions returns the self-tests, which damage a passing history. Each lists its name, the verdict and code
+// that the checker must then give, and what the history needs for the test to apply.
 func (c ConsumerDelivery) corruptions() []Corruption {
 	return []Corruption{
 		{"drop-delivery", Fail, CodeNotDelivered, "a message that the consumer owed", c.dropDelivery},
@@ -246,7 +275,7 @@ func (c ConsumerDelivery) corruptions() []Corruption {
 			func(d *history.Delivery) { d.Key = neverSent })},
 		{"deliver-too-often", Fail, CodeTooOften, "a consumer with max_deliver", c.corruptDelivery(
 			func(cfg *semantics.ConsumerConfig) bool { return cfg.MaxDeliver > 0 },
-			func(d *history.Delivery) { d.Count = 1 << 40 })},
+			func(d *history.Delivery) { d.Count = 1 << 40 })}, // beyond any max_deliver
 		{"deliver-payload", Fail, CodeDelivDiffers, "a consumer with headers_only", c.corruptDelivery(
 			func(cfg *semantics.ConsumerConfig) bool { return cfg.HeadersOnly },
 			func(d *history.Delivery) { d.Bytes++ })},
@@ -280,6 +309,7 @@ func knownWithoutDelivery(e *ledger.Entry) bool {
 	if e == nil || ledger.IsForeign(e.Value) {
 		return false
 	}
+	// The ack of a mirrored or sourced message has its sequence in the origin stream, not in this one.
 	ackedHere := e.Link == nil && e.Op != nil && e.Op.Seq == e.Seq
 	return e.Present || ackedHere
 }
@@ -288,10 +318,12 @@ func knownWithoutDelivery(e *ledger.Entry) bool {
 // end, the filters select it, and either no fault can have dropped it or it would have been
 // redelivered.
 func requiredDespiteFaults(c *ledger.Consumer, e *ledger.Entry) bool {
-	heldAtEnd := e.KeptUntil > c.End && e.Seq <= c.Stream.Last.Last
+	finalLastSeq := c.Stream.Last.Last
+	heldAtEnd := e.KeptUntil > c.End && e.Seq <= finalLastSeq
 	if !heldAtEnd || !c.MustSelect(e, c.End) {
 		return false
 	}
+	// The ledger also excuses a message because of a fault shortly before it was stored, hence the margin.
 	return c.MustRedeliver(e) || !c.Stream.Unstable(semantics.Since(e.From-2*semantics.InTransit))
 }
 

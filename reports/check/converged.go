@@ -69,12 +69,12 @@ func (c Converged) judge(h *history.History) (judgement, error) {
 				why += fmt.Sprintf("; buckets: %d", v.Buckets)
 			}
 			if diverged := v.Current && !v.Identical && !agreedAtEnd(h); !v.OK && !diverged {
-				at = at.after(gaveUp(wait))
+				at = at.withDelays(abandonedWaitDelay(wait))
 			}
 		case !v.Identical:
 			wrong, why = differ, "the replicas differ"
 		case c.MaxSeconds > 0 && v.Seconds > c.MaxSeconds:
-			wrong, why, at = slow, "too slow", at.after(overran(wait, c.MaxSeconds))
+			wrong, why, at = slow, "too slow", at.withDelays(overrunDelay(wait, c.MaxSeconds))
 		default:
 			continue
 		}

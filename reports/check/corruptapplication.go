@@ -8,10 +8,14 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// This file holds the self-tests of [Application]. Most of them add the traffic of a fictitious
-// buggy instance to a passing history, and expect the checker to report the bug. The traffic is
-// placed at the end of the last fault, early enough for the checker's timeout to expire before the
-// history ends.
+// This file holds the self-tests of [Application], the checker for the user's program. A self-test (a Corruption)
+// shows that a checker can fail: it damages a passing history, and the checker must then give the stated verdict
+// and code. Its function describes the damage, or returns "" if the history lacks what the test needs.
+//
+// Most of these tests add the traffic of a fictitious buggy instance. The traffic is placed at the end of the last
+// fault, early enough for the checker's timeout to expire before the history ends. The added records use neverSent,
+// a name that no workload uses, so that they cannot mix with real ones. They are a few nanoseconds apart, since
+// only their order matters. The history's slices are shared, so they are clipped or cloned before a change.
 
 // A simulatedBug is an application bug that a self-test simulates.
 type simulatedBug struct {
@@ -21,6 +25,8 @@ type simulatedBug struct {
 	make       func(x history.Traffic) []history.Traffic // builds the buggy traffic from the template
 }
 
+// corruptions returns the self-test for the one check that c.Aspect selects. The fourth field of a Corruption says
+// what the history must contain.
 func (c Application) corruptions() []Corruption {
 	switch c.Aspect {
 	case AppWorks:
@@ -28,12 +34,12 @@ func (c Application) corruptions() []Corruption {
 	case AppExits:
 		return []Corruption{{"add-exits", Fail, CodeOutOfBounds, "a bound that a record can exceed", c.addFailingInstance}}
 	case AppEffects:
-		if c.Expect == "" {
+		if c.Expect == "" { // only the verify command's exit status is checked
 			return []Corruption{{"fail-command", Fail, "verify-failed", "a command that ended", c.failCommand}}
 		}
 		return []Corruption{{"remove-effect", Fail, "effect-missing", "two effects", c.removeEffect}}
 	}
-	m := map[Aspect]simulatedBug{
+	bug := map[Aspect]simulatedBug{
 		AppDuplicates: {"retry-without-id", "repeats a publish without an id", history.AppPublish, retryWithoutID},
 		AppPublishes:  {"publish-lost", "ignores a failed publish", history.AppPublish, ignoreFailure},
 		AppFollows:    {"acked-without-work", "acknowledges, and does nothing", history.AppDeliver, c.onlyAck},
@@ -42,22 +48,22 @@ func (c Application) corruptions() []Corruption {
 		AppReads:      {"stays-silent", "stops reading at a fault", history.AppDeliver, stopReading},
 		AppKeepsUp:    {"slow-consumer", "is a slow consumer", history.AppDeliver, readSlowly},
 	}[c.Aspect]
-	return []Corruption{{"add-" + m.code, Fail, m.code, "such traffic, and a fault with time after it",
+	return []Corruption{{"add-" + bug.code, Fail, bug.code, "such traffic, and a fault with time after it",
 		func(h *history.History, rng *rand.Rand) string {
 			i := pick(rng, h.Traffic, func(x **history.Traffic) bool {
-				return (*x).Kind == m.from && (c.Rule == nil || history.Matches(c.Rule.Each, (*x).Subject))
+				return (*x).Kind == bug.from && (c.Rule == nil || history.Matches(c.Rule.Each, (*x).Subject))
 			})
 			at := c.lastFaultEnd(h)
 			if i < 0 || at == 0 {
 				return ""
 			}
-			x := history.Traffic{At: at, Kind: m.from, Instance: neverSent, Node: h.Traffic[i].Node,
+			x := history.Traffic{At: at, Kind: bug.from, Instance: neverSent, Node: h.Traffic[i].Node,
 				Subject: h.Traffic[i].Subject, Digest: h.Traffic[i].Digest, Stream: neverSent, Seq: 1, Reply: true}
 			h.Traffic = slices.Clip(h.Traffic)
-			for _, added := range m.make(x) {
+			for _, added := range bug.make(x) {
 				h.Traffic = append(h.Traffic, &added)
 			}
-			return "added an instance that " + m.does
+			return "added an instance that " + bug.does
 		}}}
 }
 
@@ -78,37 +84,49 @@ func (c Application) lastFaultEnd(h *history.History) (at int64) {
 
 // followUp returns a copy of x that occurs ns nanoseconds later, with the given kind and text.
 func followUp(x history.Traffic, ns int64, kind history.TrafficKind, text string) history.Traffic {
-	x.At, x.Kind, x.Text = x.At+ns, kind, text
+	x.At += ns
+	x.Kind = kind
+	x.Text = text
 	return x
 }
 
 // consumerRecord turns x into the description of a durable consumer that selects all subjects.
 func consumerRecord(x history.Traffic, ackWait int64) history.Traffic {
-	x.Kind, x.State = history.AppConsumer, &history.State{Durable: true, Subjects: []string{">"}, AckWait: ackWait}
+	x.Kind = history.AppConsumer
+	x.State = &history.State{Durable: true, Subjects: []string{">"}, AckWait: ackWait}
 	return x
 }
 
 // retryWithoutID simulates a publish whose ack is dropped, and a retry that is stored as a
 // duplicate.
 func retryWithoutID(x history.Traffic) []history.Traffic {
-	x.Subject, x.Outcome, x.Done = neverSent, history.OK, x.At+1
+	x.Subject = neverSent
+	x.Outcome = history.OK
+	x.Done = x.At + 1
 	again := followUp(x, 1, x.Kind, "")
-	x.Fault, again.Seq = "drop-publish-ack", x.Seq+1
+	x.Fault = "drop-publish-ack"
+	again.Seq = x.Seq + 1
 	return []history.Traffic{x, again}
 }
 
+// ignoreFailure simulates a publish that fails and is never retried.
 func ignoreFailure(x history.Traffic) []history.Traffic {
-	x.Subject, x.Outcome, x.Seq = neverSent, history.Failed, 0
+	x.Subject = neverSent
+	x.Outcome = history.Failed
+	x.Seq = 0
 	return []history.Traffic{x}
 }
 
 // onlyAck simulates a delivery that is acked without the effect that the rule requires.
 func (c Application) onlyAck(x history.Traffic) []history.Traffic {
-	x.Consumer, x.Keys = neverSent, []history.Key{{By: c.Rule.By, Value: neverSent}}
+	x.Consumer = neverSent
+	x.Keys = []history.Key{{By: c.Rule.By, Value: neverSent}}
 	return []history.Traffic{x, followUp(x, 1, history.AppAck, history.SaidAck)}
 }
 
 // workSlowly simulates a handler that is still running when its message is redelivered.
+//
+// The ack wait is 1 ns, the redelivery comes after 2 ns, and each delivery is acked after 3 ns.
 func workSlowly(x history.Traffic) []history.Traffic {
 	x.Consumer = neverSent
 	again := followUp(x, 2, x.Kind, "")
@@ -117,6 +135,7 @@ func workSlowly(x history.Traffic) []history.Traffic {
 		followUp(again, 3, history.AppAck, history.SaidAck)}
 }
 
+// giveUp simulates a connection that the server closes, after which the instance never reconnects.
 func giveUp(x history.Traffic) []history.Traffic {
 	x.By = history.ByServer
 	return []history.Traffic{x, followUp(x, 1, history.AppDisconnect, "")}
@@ -126,7 +145,8 @@ func giveUp(x history.Traffic) []history.Traffic {
 func stopReading(x history.Traffic) []history.Traffic {
 	x.Subject = neverSent
 	unread := followUp(x, 1, history.AppPublish, "")
-	x.Consumer, unread.Seq = neverSent, x.Seq+1
+	x.Consumer = neverSent
+	unread.Seq = x.Seq + 1
 	return []history.Traffic{consumerRecord(x, 0), x, unread}
 }
 
@@ -134,6 +154,7 @@ func readSlowly(x history.Traffic) []history.Traffic {
 	return []history.Traffic{followUp(x, 1, history.AppError, "Slow Consumer")}
 }
 
+// nakAll makes the first of the checked instances (c.Of) nak every message, so that it finishes no work.
 func (c Application) nakAll(h *history.History, _ *rand.Rand) string {
 	instance, _, _ := strings.Cut(c.Of, " ")
 	x := history.Traffic{At: c.lastFaultEnd(h), Kind: history.AppDeliver, Instance: instance, Stream: neverSent,
@@ -142,7 +163,8 @@ func (c Application) nakAll(h *history.History, _ *rand.Rand) string {
 		return ""
 	}
 	h.Traffic = append(slices.Clip(h.Traffic), new(consumerRecord(x, 1)))
-	for ; x.Seq < 10; x.Seq++ {
+	const naks = 10 // more than package conduct needs to see a pattern
+	for ; x.Seq < naks; x.Seq++ {
 		h.Traffic = append(h.Traffic, new(x), new(followUp(x, 1, history.AppAck, history.SaidNak)))
 	}
 	return "added a consumer that naks every message"
@@ -150,6 +172,7 @@ func (c Application) nakAll(h *history.History, _ *rand.Rand) string {
 
 // addFailingInstance adds an instance that fails once more often than allowed.
 func (c Application) addFailingInstance(h *history.History, _ *rand.Rand) string {
+	// Skip an allowance that is negative, or so large that exceeding it would more than double the traffic.
 	if c.Failures < 0 || c.Failures > len(h.Traffic) {
 		return ""
 	}
@@ -159,6 +182,7 @@ func (c Application) addFailingInstance(h *history.History, _ *rand.Rand) string
 	return "added an instance that ends too often, and does no work"
 }
 
+// failCommand records that the verify command named c.Of has failed.
 func (c Application) failCommand(h *history.History, _ *rand.Rand) string {
 	h.Traffic = append(slices.Clip(h.Traffic),
 		&history.Traffic{At: h.End(), Kind: history.AppVerified, Subject: c.Of, Outcome: history.Failed})

@@ -10,6 +10,9 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
+// This file implements the checker that catches resource regressions between two builds. The measurements are events
+// in the run's history. A figure is a named quantity, such as CPU time or memory.
+
 const (
 	codeCostsMore = "costs-more"
 	promiseCost   = "A build uses no more for the same work than the last release, and gives back what it took " +
@@ -62,7 +65,7 @@ func (c Cost) Rows(r Result) (rows []CostRow) {
 	for _, l := range c.Limits {
 		before, _ := r.Figure(l.Figure + "_before")
 		if now, ok := r.Figure(l.Figure); ok {
-			rows = append(rows, CostRow{c.Work, l.Figure, before, now, l.limitFor(before)})
+			rows = append(rows, CostRow{Work: c.Work, Figure: l.Figure, Before: before, Now: now, Limit: l.limitFor(before)})
 		}
 	}
 	return rows
@@ -95,7 +98,8 @@ func (c Cost) median(h *history.History, figure, side string) (_ float64, at int
 			if !ok {
 				return 0, 0, inconclusive(CodeBadRecord, "A measurement of %s lacks %q.", figure, side)
 			}
-			values, at = append(values, v), e.At
+			values = append(values, v)
+			at = e.At
 		}
 	}
 	slices.Sort(values)
@@ -112,21 +116,28 @@ func (c Cost) judge(h *history.History) (judgement, error) {
 	j := judgement{broken: []*violation{overLimit},
 		pass: fmt.Sprintf("All figures (%d) are within their limits.", len(c.Limits))}
 	for _, l := range c.Limits {
-		now, at, errNow := c.median(h, l.Figure, costNow)
-		before, _, errBefore := c.median(h, l.Figure, costBefore)
-		if err := cmp.Or(errNow, errBefore); err != nil {
+		now, at, err := c.median(h, l.Figure, costNow)
+		if err != nil {
+			j.doubt = cmp.Or(j.doubt, err) // makes the result inconclusive, unless a figure fails
+			continue
+		}
+		before, _, err := c.median(h, l.Figure, costBefore)
+		if err != nil {
 			j.doubt = cmp.Or(j.doubt, err)
 			continue
 		}
 		j.figures = append(j.figures, Figure{Name: l.Figure, Value: now}, Figure{Name: l.Figure + "_before", Value: before})
 		if limit := l.limitFor(before); now > limit {
 			overLimit.add(atTime(at), "%s is %.2f, was %.2f, and may be %.2f", l.Figure, now, before, limit)
+			// The summary quotes the first figure that is over its limit, and counts all of them.
 			overLimit.reason = fmt.Sprintf("%s. Figures above their limits: %d.", overLimit.seen[0].Text, overLimit.count)
 		}
 	}
 	return j, nil
 }
 
+// corruptions returns the self-tests, which damage a passing history. Each lists its name, and the verdict and code
+// that the checker must then give. They apply to every passing history, so they name no requirement.
 func (c Cost) corruptions() []Corruption {
 	if len(c.Limits) == 0 {
 		return nil
@@ -135,6 +146,7 @@ func (c Cost) corruptions() []Corruption {
 		{"drop-cost", Inconclusive, CodeTooFewEvents, "", c.drop}}
 }
 
+// raise puts the current build's measurements of a random figure just above their limit.
 func (c Cost) raise(h *history.History, rng *rand.Rand) string {
 	l := c.Limits[rng.IntN(len(c.Limits))]
 	before, _, _ := c.median(h, l.Figure, costBefore) // cannot fail: self-tests run on passing histories
@@ -142,12 +154,13 @@ func (c Cost) raise(h *history.History, rng *rand.Rand) string {
 	for i := range h.Events {
 		if e := &h.Events[i]; c.measures(e, l.Figure) {
 			e.Data = maps.Clone(e.Data)
-			e.Data[costNow] = l.limitFor(before)*1.01 + 0.01
+			e.Data[costNow] = l.limitFor(before)*1.01 + 0.01 // adding 0.01 is needed if the limit is 0
 		}
 	}
 	return "raised " + l.Figure + " just above its limit"
 }
 
+// drop removes the measurements of a random figure.
 func (c Cost) drop(h *history.History, rng *rand.Rand) string {
 	figure := c.Limits[rng.IntN(len(c.Limits))].Figure
 	h.Events = without(h.Events, func(e history.Event) bool { return c.measures(&e, figure) })

@@ -9,6 +9,14 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
+// This file implements the checker Disruption, which tells from a run's history how much the clients noticed of a
+// period such as a rolling restart.
+//
+// A slow test machine could cause the same symptoms. So each failure that consists of waiting carries the period of
+// that wait, as in withDelays(abandonedWaitDelay(span)), and a stall of the machine in that period can make the
+// result inconclusive instead (stalled.go).
+
+// promiseUndisturbed is the guarantee that a report quotes when too many calls fail.
 const promiseUndisturbed = "The scenario's own bound: no more calls of clients fail than the claim allows."
 
 // Disruption measures how a window of the run affected the clients: failed calls, disconnects and
@@ -58,7 +66,8 @@ func (c Disruption) judge(h *history.History) (judgement, error) {
 		for _, v := range part.broken {
 			v.what += " (" + name + ")"
 		}
-		j.broken, j.doubt = append(j.broken, part.broken...), cmp.Or(j.doubt, part.doubt)
+		j.broken = append(j.broken, part.broken...)
+		j.doubt = cmp.Or(j.doubt, part.doubt)
 		j.pass += " Group " + name + ": " + part.pass
 	}
 	return j, nil
@@ -66,7 +75,7 @@ func (c Disruption) judge(h *history.History) (judgement, error) {
 
 // judgeClients checks c.Clients, ignoring the groups in c.Apart.
 func (c Disruption) judgeClients(h *history.History) (judgement, error) {
-	w, err := c.Window.Span(h)
+	window, err := c.Window.Span(h)
 	if err != nil {
 		return judgement{}, err
 	}
@@ -75,40 +84,42 @@ func (c Disruption) judgeClients(h *history.History) (judgement, error) {
 		return judgement{}, err
 	}
 	stranded := newViolation(CodeStranded, promiseMoved, "clients were not served again")
-	clients := ClientGaps{Clients: c.Clients}.Activity(h, w)
+	clients := ClientGaps{Clients: c.Clients}.Activity(h, window)
 	var longest Span
 	var slowest string
-	for _, a := range clients {
-		if wait := longestWait(h, a, w); wait.length() > longest.length() {
-			longest, slowest = wait, a.Client
+	for _, activity := range clients {
+		if wait := longestWait(h, activity, window); wait.length() > longest.length() {
+			longest, slowest = wait, activity.Client
 		}
-		if !slices.ContainsFunc(a.successes, settled.Has) {
-			stranded.add(atTime(settled.From).after(gaveUp(settled)), "%s had no success in %.3f s", a.Client,
-				seconds(settled.length()))
+		if !slices.ContainsFunc(activity.successes, settled.Has) {
+			stranded.add(atTime(settled.From).withDelays(abandonedWaitDelay(settled)), "%s had no success in %.3f s",
+				activity.Client, seconds(settled.length()))
 		}
 	}
-	failed, byError := c.failedCalls(h, w)
-	ended := c.disconnects(h, w)
+	failed, byError := c.failedCalls(h, window)
+	totalCalls := failed.of
+	ended := c.disconnects(h, window)
 	j := judgement{
 		figures: append([]Figure{count("failed_calls", failed.count), count("disconnects", ended.count),
-			secs("longest_wait_s", longest.length()), count("calls", failed.of), count("clients", len(clients)),
-			secs("window_s", w.length())}, byError...),
+			secs("longest_wait_s", longest.length()), count("calls", totalCalls), count("clients", len(clients)),
+			secs("window_s", window.length())}, byError...),
 		broken: []*violation{stranded},
-		doubt:  tooFew(CodeTooFewOps, failed.of, 1, "calls were made in the window"),
+		doubt:  tooFew(CodeTooFewOps, totalCalls, 1, "calls were made in the window"),
 		pass: fmt.Sprintf("%d of %d calls failed, and %d connections ended. Of %d clients, %s waited longest: %.3f s.",
-			failed.count, failed.of, ended.count, len(clients), slowest, seconds(longest.length())),
+			failed.count, totalCalls, ended.count, len(clients), slowest, seconds(longest.length())),
 		seen: failed.seen,
 	}
+	// A violation fails the claim only if it is listed in j.broken. Otherwise it just supplies figures.
 	if c.None {
 		j.broken = append(j.broken, ended, failed)
 	} else if c.MaxFailed > 0 && failed.count > c.MaxFailed {
 		j.broken = append(j.broken, failed)
 	}
 	if c.MaxWaitSeconds > 0 {
-		j.broken = append(j.broken, c.longWaits(h, clients, w))
+		j.broken = append(j.broken, c.longWaits(h, clients, window))
 	}
 	if c.OrderOf != "" {
-		c.addOrder(&j, c.overtaken(h, w))
+		c.addOrder(&j, c.overtaken(h, window))
 	}
 	return j, nil
 }
@@ -117,7 +128,7 @@ func (c Disruption) longWaits(h *history.History, clients []*ClientActivity, w S
 	long := newViolation(CodeGapTooLong, promiseMoved, "clients waited longer than %g s", c.MaxWaitSeconds)
 	for _, a := range clients {
 		if wait := longestWait(h, a, w); wait.length() > nanos(c.MaxWaitSeconds) {
-			long.add(atTime(wait.From).after(overran(wait, c.MaxWaitSeconds)), "%s waited %.3f s", a.Client,
+			long.add(atTime(wait.From).withDelays(overrunDelay(wait, c.MaxWaitSeconds)), "%s waited %.3f s", a.Client,
 				seconds(wait.length()))
 		}
 	}
@@ -131,8 +142,9 @@ func longestWait(h *history.History, a *ClientActivity, w Span) (longest Span) {
 		if op.Client != a.Client || !w.Has(op.Invoke) {
 			continue
 		}
-		wait := Span{op.Invoke, op.Complete}
+		wait := Span{op.Invoke, op.Complete} // Complete is 0 if there was no answer
 		if op.Outcome != history.OK {
+			// The wait lasts until the next success. Without one, it lasts at least to the end of the window.
 			wait.To = max(w.To, op.Complete)
 			if next, _ := slices.BinarySearch(a.successes, cmp.Or(op.Complete, w.To)); next < len(a.successes) {
 				wait.To = a.successes[next]
@@ -158,12 +170,12 @@ func (c Disruption) failedCalls(h *history.History, w Span) (failed *violation, 
 		if !c.inScope(op.Client, op.Invoke, w) {
 			continue
 		}
-		failed.of++
+		failed.of++ // the total, of which failed.count have failed
 		if op.Outcome != history.OK {
 			why := cmp.Or(op.Err, "no answer")
 			errs[why]++
-			failed.add(atOps(op).after(gaveUp(Span{op.Invoke, cmp.Or(op.Complete, w.To)})), "%s: %s on %s at %s: %s",
-				op.Client, op.Kind, op.Target, orDash(op.Node), why)
+			failed.add(atOps(op).withDelays(abandonedWaitDelay(Span{op.Invoke, cmp.Or(op.Complete, w.To)})),
+				"%s: %s on %s at %s: %s", op.Client, op.Kind, op.Target, orDash(op.Node), why)
 		}
 	}
 	for _, d := range h.Deliveries {
@@ -173,7 +185,8 @@ func (c Disruption) failedCalls(h *history.History, w Span) (failed *violation, 
 		failed.of++
 		if d.Ack != history.OK {
 			errs["unconfirmed ack"]++
-			failed.add(atTime(d.At).after(gaveUp(Span{d.At, w.To})), "%s: the ack of %s was not confirmed", d.Client, d.Value)
+			failed.add(atTime(d.At).withDelays(abandonedWaitDelay(Span{d.At, w.To})),
+				"%s: the ack of %s was not confirmed", d.Client, d.Value)
 		}
 	}
 	for _, why := range sortedKeys(errs) {
@@ -192,6 +205,8 @@ func (c Disruption) disconnects(h *history.History, w Span) *violation {
 	return ended
 }
 
+// corruptions returns the self-tests. Each damages a passing history, and lists its name, the verdict and code that
+// the checker must then give, and what the history must contain.
 func (c Disruption) corruptions() []Corruption {
 	all := []Corruption{{"strand-client", Fail, CodeStranded, "a client", c.corruptClient(func(h *history.History,
 		name string, _ Span) string {

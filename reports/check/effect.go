@@ -67,11 +67,11 @@ func (c Effect) judge(h *history.History) (judgement, error) {
 		after = append(after, seconds(max(0, s.first.Complete-s.change.at)))
 		least = append(least, seconds(max(0, s.last-s.change.at)))
 		whole = append(whole, seconds(s.first.Complete-op.Invoke))
-		if d := overran(Span{s.change.at, s.first.Complete}, c.MaxP99); d.excess > 0 {
+		if d := overrunDelay(Span{s.change.at, s.first.Complete}, c.MaxP99); d.excess > 0 {
 			delays = append(delays, d)
 		}
 		if c.MaxP99 > 0 && s.last-s.change.at > nanos(c.MaxP99) {
-			slow.add(atOps(op, s.first).after(overran(Span{s.change.at, s.last}, c.MaxP99)),
+			slow.add(atOps(op, s.first).withDelays(overrunDelay(Span{s.change.at, s.last}, c.MaxP99)),
 				"%s %s was not in effect at %s %.3f s after it was confirmed", op.Target, op.Key,
 				s.node, seconds(s.last-s.change.at))
 		}
@@ -100,7 +100,7 @@ func (c Effect) judge(h *history.History) (judgement, error) {
 			"(99th percentile).", len(after), len(nodes), 1e3*median(after), 1e3*p99),
 	}
 	if c.MaxP99 > 0 && p99 > c.MaxP99 {
-		j.doubt = cmp.Or(j.doubt, delayed(delays, CodeUnsettled,
+		j.doubt = cmp.Or(j.doubt, inconclusiveDelayed(delays, CodeUnsettled,
 			"The 99th percentile of the time from a confirmed change to "+
 				"its effect is between %.3f s and %.3f s. The attempts were too slow to compare it with %g s.", leastP99, p99,
 			c.MaxP99))

@@ -10,6 +10,9 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
+// This file implements the checker FailedPublishes, which measures how many publishes a fault made fail, and can
+// hold that number to a limit. It reads the history, the record of all client operations in a run.
+
 const promiseFailures = "The scenario's own bound: at most the stated number of publishes get no acknowledgement."
 
 // errorFigurePrefix is the name prefix of the figures that count one kind of error, as in "error
@@ -25,16 +28,21 @@ type FailedPublishes struct {
 // Name implements Checker.
 func (FailedPublishes) Name() string { return "failed-publishes" }
 
+// judge counts the failed attempts. The counts are always reported as figures, but they fail the claim only above
+// Max.
 func (c FailedPublishes) judge(h *history.History) (judgement, error) {
 	failed := newViolation(CodeOpsFailed, promiseFailures, "")
-	byError, everAcked, attempts := map[string]int{}, map[string]bool{}, 0
-	for op := range operations(h, "", history.Publish) {
+	byError := map[string]int{}
+	everAcked := map[string]bool{} // by payload, which the retries of a message share
+	attempts := 0
+	for op := range operations(h, "", history.Publish) { // to any stream
 		attempts++
 		everAcked[op.Value] = everAcked[op.Value] || op.Outcome == history.OK
 		if op.Outcome != history.OK {
 			why := cmp.Or(op.Err, "no answer")
 			byError[why]++
-			failed.add(atOps(op), "%s published to %s at %s: %s", op.Client, op.Key, cmp.Or(op.Node, "no node"), why)
+			subject := op.Key
+			failed.add(atOps(op), "%s published to %s at %s: %s", op.Client, subject, cmp.Or(op.Node, "no node"), why)
 		}
 	}
 	if attempts == 0 {
@@ -52,11 +60,13 @@ func (c FailedPublishes) judge(h *history.History) (judgement, error) {
 		j.figures = append(j.figures, count(errorFigurePrefix+why, byError[why]))
 	}
 	if failed.count > 0 {
-		j.seen, j.pass = failed.seen, fmt.Sprintf("%d of %d publishes failed (%s); %d messages got no ack in any attempt.",
+		j.seen = failed.seen // show the example failures even if the claim passes
+		j.pass = fmt.Sprintf("%d of %d publishes failed (%s); %d messages got no ack in any attempt.",
 			failed.count, attempts, formatErrorCounts(j.figures), neverAcked)
 	}
 	if c.Max != nil && failed.count > *c.Max {
-		j.broken, failed.reason = []*violation{failed}, fmt.Sprintf("%s At most %d may fail.", j.pass, *c.Max)
+		j.broken = []*violation{failed}
+		failed.reason = fmt.Sprintf("%s At most %d may fail.", j.pass, *c.Max)
 	}
 	return j, nil
 }
@@ -73,10 +83,13 @@ func formatErrorCounts(figures []Figure) string {
 	return strings.Join(parts, ", ")
 }
 
+// headline returns the numbers for the summary of a run.
 func (FailedPublishes) headline(r Result) Headline {
 	return Headline{Publishes: r.sum("attempts"), Failed: r.sum("failed"), Errors: formatErrorCounts(r.Figures)}
 }
 
+// corruptions returns the checker's self-test: if every publish of a passing history is changed to a timeout, the
+// checker must fail. Without a limit it cannot fail, so there is no test.
 func (c FailedPublishes) corruptions() []Corruption {
 	if c.Max == nil {
 		return nil
@@ -85,7 +98,7 @@ func (c FailedPublishes) corruptions() []Corruption {
 		func(h *history.History, _ *rand.Rand) string {
 			n := changeAll(&h.Ops, func(op *history.Op) bool { return op.Kind == history.Publish }, timeOut)
 			if n <= *c.Max {
-				return ""
+				return "" // too few publishes: the test does not apply
 			}
 			return fmt.Sprintf("let all %d publishes time out", n)
 		}}}

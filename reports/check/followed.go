@@ -9,6 +9,10 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
+// This file implements the checker Followed. It compares the deliveries in a run's history with the
+// read-back (rb), which is the stream's contents as read after the workload. followedstart.go works
+// out which messages each client's filters and start position select.
+
 // Followed checks ordered consumers on a stream whose contents do not follow from the clients'
 // publishes alone, because the stream removes messages or receives them in other ways, for example
 // from a source.
@@ -46,37 +50,51 @@ func (c Followed) judge(h *history.History) (judgement, error) {
 	}
 	outside := newViolation(CodeOutsideFilter, promiseFilter,
 		"deliveries from %s were outside the filters of their ordered consumer, or before its start", c.Target)
-	rb.items = c.due(h, rb)
-	a := Consumers{Target: c.Target, Complete: true}.arrivals(h, rb)
-	sent := map[string]bool{}
+	rb.items = c.expectedItems(h, rb)
+	// Borrow the check of order and completeness from Consumers. arrived collects its violations:
+	// differing, skipped, reordered and outstanding messages.
+	arrived := Consumers{Target: c.Target, Complete: true}.arrivals(h, rb)
+	sent := map[string]bool{} // the values that test clients wrote; only those can be compared
 	for op := range operations(h, "") {
 		sent[op.Value] = true
 	}
-	clients, total, items := sel.clients, 0, a.rb.items
+	clients := sel.clients
+	total := 0
+	items := arrived.rb.items
 	for _, client := range sortedKeys(clients) {
 		for _, d := range clients[client] {
+			// A delivery must match the stored message in its subject (Key) and, where known, its
+			// value.
 			if it, held := rb.at(d.Seq); held && (otherKey(it.Key, d.Key) || sent[it.Value] && it.Value != d.Value) {
-				a.differs.add(atTime(d.At), "%s received %q under %s at sequence %d, which holds %q under %s", client, d.Value,
-					d.Key, d.Seq, it.Value, it.Key)
+				arrived.differs.add(atTime(d.At), "%s received %q under %s at sequence %d, which holds %q under %s", client,
+					d.Value, d.Key, d.Seq, it.Value, it.Key)
 			}
 		}
-		required, unwanted := sel.of(client, items)
+		required, unwanted := sel.expectationsFor(client, items)
 		for _, d := range unwanted {
 			outside.add(atTime(d.At), "%s received sequence %d under %s", client, d.Seq, d.Key)
 		}
-		a.rb.items, total = required, total+len(clients[client])
-		a.judgeOrdered(client, clients[client])
+		arrived.rb.items = required // judgeOrdered demands every item in arrived.rb
+		total += len(clients[client])
+		arrived.judgeOrdered(client, clients[client])
 	}
-	required, _ := sel.of("", items)
+	// A client that received nothing is absent from the history, so it is noticed only as a
+	// shortfall from MinClients. That is a failure if there was anything to receive for a client
+	// whose start is unknown, which "" stands for.
+	required, _ := sel.expectationsFor("", items)
 	if silent := c.MinClients - len(clients); silent > 0 && len(required) > 0 {
-		a.behind.add(atTime(rb.drain.At), "%d ordered clients received none of %d messages", silent, len(required))
+		arrived.behind.add(atTime(rb.drain.At), "%d ordered clients received none of %d messages", silent,
+			len(required))
+	}
+	// With too little evidence, the result is Inconclusive instead of a pass.
+	doubt := tooFew(CodeTooFewClients, len(clients), c.MinClients, "ordered clients received anything from %s", c.Target)
+	if doubt == nil {
+		doubt = tooFew(CodeTooFewArrived, total, max(c.MinDeliveries, 1), "deliveries from %s are in the record", c.Target)
 	}
 	j := judgement{
 		figures: []Figure{count("items", len(rb.items)), count("clients", len(clients)), count("deliveries", total)},
-		broken:  []*violation{a.differs, outside, a.skipped, a.order, a.behind},
-		doubt: cmp.Or(
-			tooFew(CodeTooFewClients, len(clients), c.MinClients, "ordered clients received anything from %s", c.Target),
-			tooFew(CodeTooFewArrived, total, max(c.MinDeliveries, 1), "deliveries from %s are in the record", c.Target)),
+		broken:  []*violation{arrived.differs, outside, arrived.skipped, arrived.order, arrived.behind},
+		doubt:   doubt,
 		pass: fmt.Sprintf("%d deliveries from %s are in order, and include the %d messages that it still has.", total,
 			c.Target, len(rb.items)),
 	}
@@ -87,8 +105,8 @@ func (c Followed) judge(h *history.History) (judgement, error) {
 	return j, nil
 }
 
-// due returns the read-back without the messages that were stored after the consumers stopped.
-func (c Followed) due(h *history.History, rb readback) []history.Item {
+// expectedItems returns the read-back without the messages that were stored after the consumers stopped.
+func (c Followed) expectedItems(h *history.History, rb readback) []history.Item {
 	bound := math.Inf(1)
 	for i := range h.Events {
 		if last, ok := h.Events[i].Data["last"].(float64); ok && h.Events[i].Name == FollowedTo(c.Target) {
@@ -98,24 +116,27 @@ func (c Followed) due(h *history.History, rb readback) []history.Item {
 	return without(rb.items, func(it history.Item) bool { return float64(it.Seq) > bound })
 }
 
+// corruptions returns the self-tests, which damage a passing history to show that the checker notices. copies
+// replaces one delivery with 0, 2 or 1 copies of it, and applies the edit unless that is nil.
 func (c Followed) corruptions() []Corruption {
 	const needs = "the delivery of a message that the stream still has"
 	return []Corruption{
-		{"drop-delivery", Fail, CodeSkipped, needs, copies(c.held, 0, nil)},
-		{"repeat-delivery", Fail, CodeOutOfOrder, needs, copies(c.held, 2, nil)},
-		{"change-subject", Fail, CodeDelivDiffers, needs, copies(c.held, 1, func(d *history.Delivery) { d.Key = neverSent })},
+		{"drop-delivery", Fail, CodeSkipped, needs, copies(c.corruptibleFilter, 0, nil)},
+		{"repeat-delivery", Fail, CodeOutOfOrder, needs, copies(c.corruptibleFilter, 2, nil)},
+		{"change-subject", Fail, CodeDelivDiffers, needs,
+			copies(c.corruptibleFilter, 1, func(d *history.Delivery) { d.Key = neverSent })},
 	}
 }
 
-// held returns a predicate for the deliveries that a self-test may corrupt: deliveries of required
+// corruptibleFilter returns a predicate for the deliveries that a self-test may corrupt: deliveries of required
 // messages that were stored after the consumer was created. Each client's last required message is
 // excluded, because dropping it would be reported as falling behind instead of as a skip.
-func (c Followed) held(h *history.History) func(d *history.Delivery) bool {
+func (c Followed) corruptibleFilter(h *history.History) func(d *history.Delivery) bool {
 	rb, _ := drained(h, c.Target)
 	sel, _ := c.selection(h)
 	due := map[string][]history.Item{}
 	for client := range sel.clients {
-		required, _ := sel.of(client, c.due(h, rb))
+		required, _ := sel.expectationsFor(client, c.expectedItems(h, rb))
 		due[client] = required[:max(len(required)-1, 0)]
 	}
 	return func(d *history.Delivery) bool {

@@ -9,7 +9,11 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// This file decides, for [Followed], where each ordered consumer had to start.
+// This file belongs to the checker [Followed], which verifies that test clients with ordered consumers
+// received exactly the messages that their configuration selects. It decides where each consumer had
+// to start. Its input is the history of a finished run, with times in nanoseconds since the run began.
+// A history.Item is a message that the stream held at the end, and a history.Delivery is a message
+// that a client received.
 //
 // The start depends on the stream's last sequence at the moment of creation, which the history only
 // brackets: the client records the last sequence before and after it creates the consumer. We
@@ -23,15 +27,21 @@ type selection struct {
 	semantics.ConsumerConfig
 	clients map[string][]*history.Delivery // by client, in order of arrival
 	starts  map[string]orderedStart        // by client
-	// Sequences up to early were certainly stored before opt_start_time, and sequences from late on
-	// certainly after it.
-	early, late uint64
+	// Sequences up to lastEarlySeq were certainly stored before opt_start_time, and sequences from
+	// firstLateSeq on certainly after it.
+	lastEarlySeq, firstLateSeq uint64
 }
 
 // orderedStart holds the stream's last sequence just before and just after a client created its
 // consumer.
 type orderedStart struct{ before, after uint64 }
 
+// selection parses the consumer configuration, and collects each client's start and deliveries.
+//
+// A client records a ConsumerBegan event when it has created its consumer. The event's Name is the kind
+// of the client's deliveries, such as "ordered", and its Detail is the client's name. If the event falls
+// in an unstable period (a fault or restart, and the recovery from it), the lower end of the bracket is
+// unreliable and becomes 0, so that no message has to be skipped because of it.
 func (c Followed) selection(h *history.History) (selection, error) {
 	s := selection{clients: map[string][]*history.Delivery{}, starts: map[string]orderedStart{}}
 	if err := json.Unmarshal([]byte(cmp.Or(c.Config, "{}")), &s.ConsumerConfig); err != nil {
@@ -44,7 +54,9 @@ func (c Followed) selection(h *history.History) (selection, error) {
 			if semantics.InstabilityOf(h).Contain(e.At) {
 				before = 0 // the consumer may be on a replica that is behind
 			}
-			s.starts[e.Detail], s.clients[e.Detail] = orderedStart{uint64(before), uint64(after)}, nil
+			client := e.Detail
+			s.starts[client] = orderedStart{before: uint64(before), after: uint64(after)}
+			s.clients[client] = nil // list the client even if it received nothing
 		}
 	}
 	for i := range h.Deliveries {
@@ -61,49 +73,58 @@ func (c Followed) selection(h *history.History) (selection, error) {
 // KV watchers.
 func (s *selection) isAllowedDuplicate(d *history.Delivery) bool {
 	start := s.starts[d.Client]
-	return s.DeliverPolicy == semantics.DeliverLastPerSubject && start.before < d.Seq && d.Seq <= start.after &&
+	storedDuringStart := start.before < d.Seq && d.Seq <= start.after
+	return s.DeliverPolicy == semantics.DeliverLastPerSubject && storedDuringStart &&
 		slices.ContainsFunc(s.clients[d.Client], func(o *history.Delivery) bool { return o.Seq == d.Seq })
 }
 
-// bracketStartTime sets s.early and s.late. It leaves both at 0 if opt_start_time precedes the run.
+// bracketStartTime sets s.lastEarlySeq and s.firstLateSeq from the acked writes to target. A write is
+// stored between its Invoke and Complete times. It counts only if that whole interval is on one side of
+// opt_start_time, with some slack for the servers' clocks. If no write is late, firstLateSeq is beyond
+// every sequence. Both fields stay 0 if opt_start_time precedes the run.
 func (s *selection) bracketStartTime(h *history.History, target string) {
 	if !s.StartTime.After(h.Start) {
 		return
 	}
-	s.late = semantics.Forever
+	s.firstLateSeq = semantics.Forever
 	at := int64(s.StartTime.Sub(h.Start))
 	for op := range operations(h, target, writes...) {
 		switch {
 		case op.Outcome != history.OK:
 		case op.Complete+semantics.StartTimeSlack < at:
-			s.early = max(s.early, op.Seq)
+			s.lastEarlySeq = max(s.lastEarlySeq, op.Seq)
 		case op.Invoke-semantics.StartTimeSlack > at:
-			s.late = min(s.late, op.Seq)
+			s.firstLateSeq = min(s.firstLateSeq, op.Seq)
 		}
 	}
 }
 
-// of returns the items that the client must receive, and the client's deliveries that the filters
-// or the start position exclude.
-func (s *selection) of(client string, items []history.Item) (required []history.Item, unwanted []*history.Delivery) {
-	ds, start := s.clients[client], s.starts[client]
+// expectationsFor returns the items that the client must receive, and the client's deliveries that the
+// filters or the start position exclude.
+func (s *selection) expectationsFor(client string, items []history.Item) (
+	required []history.Item, unwanted []*history.Delivery) {
+	deliveries := s.clients[client]
+	start := s.starts[client]
 	items = without(items, func(it history.Item) bool { return !s.Selects(it.Key) })
+	// The stream may have removed a message since it delivered it, so deliveries add to what it is known to have held.
 	known := slices.Clone(items)
-	for _, d := range ds {
+	for _, d := range deliveries {
 		known = append(known, history.Item{Seq: d.Seq, Key: d.Key})
 	}
-	mustSkip, maySkip := s.skipped(known, start.before, s.early+1), s.skipped(known, start.after, s.late)
-	for _, d := range ds {
+	mustSkip := s.skipped(known, start.before, s.lastEarlySeq+1) // skipped even with the earliest possible start
+	maySkip := s.skipped(known, start.after, s.firstLateSeq)     // skipped with the latest possible start
+	for _, d := range deliveries {
 		// The start position applies only to the client's first consumer. A recreated consumer resumes
-		// after the last message received.
-		first := d.Asked == ds[0].Asked
+		// after the last message received. If the policy can skip messages, d.Asked is when the consumer
+		// that sent d was created, and so identifies that consumer.
+		first := d.Asked == deliveries[0].Asked
 		if !s.MaySelect(d.Key) || first && mustSkip(d.Seq, d.Key) {
 			unwanted = append(unwanted, d)
 		}
 	}
 	return without(items, func(it history.Item) bool {
 		// Once delivery has begun, no later message may be skipped, except with last_per_subject.
-		begun := len(ds) > 0 && it.Seq > ds[0].Seq && s.DeliverPolicy != semantics.DeliverLastPerSubject
+		begun := len(deliveries) > 0 && it.Seq > deliveries[0].Seq && s.DeliverPolicy != semantics.DeliverLastPerSubject
 		return !begun && maySkip(it.Seq, it.Key)
 	}), unwanted
 }
@@ -111,6 +132,9 @@ func (s *selection) of(client string, items []history.Item) (required []history.
 // skipped returns a predicate for the messages that the deliver policy skips, assuming that the
 // consumer was created when the stream's last sequence was last, and that onTime is the first
 // sequence stored after opt_start_time.
+//
+// The backlog is the known messages up to last. With the policies "last" and "last_per_subject", a message is
+// skipped if the backlog has a newer one, overall or on the same subject.
 func (s *selection) skipped(known []history.Item, last, onTime uint64) func(seq uint64, subject string) bool {
 	backlog := semantics.NewBacklog(&s.ConsumerConfig)
 	for _, it := range known {
@@ -127,6 +151,6 @@ func (s *selection) skipped(known []history.Item, last, onTime uint64) func(seq 
 		case semantics.DeliverByTime:
 			return seq <= last && seq < onTime
 		}
-		return seq < s.StartSeq
+		return seq < s.StartSeq // opt_start_seq, which is 0 for deliver_policy "all"
 	}
 }

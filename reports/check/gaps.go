@@ -61,15 +61,15 @@ func (c ClientGaps) judge(h *history.History) (judgement, error) {
 			stranded.add(atTime(a.lastConn.At), "the connection of %s ended closed: %s", a.Client, orDash(a.lastConn.Err))
 		case n == 0:
 			strandedFor = max(strandedFor, a.waited)
-			stranded.add(atTime(a.from).after(gaveUp(a.Gap)), "%s had no success at all", a.Client)
+			stranded.add(atTime(a.from).withDelays(abandonedWaitDelay(a.Gap)), "%s had no success at all", a.Client)
 		case a.successes[n-1] < w.To-end:
 			since := Span{a.successes[n-1], w.To}
 			strandedFor = max(strandedFor, since.length())
-			stranded.add(atTime(since.From).after(waited(since, seconds(end), true)),
+			stranded.add(atTime(since.From).withDelays(longWaitDelay(since, seconds(end), true)),
 				"%s had its last success %.3f s before the end of the window", a.Client, seconds(since.length()))
 		}
 		if c.MaxGapSeconds > 0 && a.waited > nanos(c.MaxGapSeconds) {
-			long.add(atTime(a.Gap.From).after(longGaps(a.successes, Span{a.from, w.To}, pauses, c.MaxGapSeconds)...),
+			long.add(atTime(a.Gap.From).withDelays(longGaps(a.successes, Span{a.from, w.To}, pauses, c.MaxGapSeconds)...),
 				"%s had no success for %.3f s", a.Client, seconds(a.waited))
 		}
 	}

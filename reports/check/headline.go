@@ -1,5 +1,8 @@
 package check
 
+// A report opens with a few figures for the whole run, such as the number of acked and lost writes. Each checker names
+// the figures in its Result differently, so this file converts them to one form that the report can add up.
+
 // Headline is a result's contribution to the summary figures at the top of a report.
 type Headline struct {
 	Target      string // stream or bucket written to; several claims may count the same writes

@@ -85,7 +85,7 @@ func (c HealthCheck) judge(h *history.History) (judgement, error) {
 			count(node+" 503", codes[http.StatusServiceUnavailable]), count(node+" no answer", codes[0]))
 		wrong.of += len(samples)
 		if need := cmp.Or(c.MinHz, 1) * enoughHz; hz < need || len(samples) == 0 {
-			j.doubt = cmp.Or(j.doubt, delayed([]delay{fellShort(graced, 1-hz/need)}, CodeTooFewSamples,
+			j.doubt = cmp.Or(j.doubt, inconclusiveDelayed([]delay{shortfallDelay(graced, 1-hz/need)}, CodeTooFewSamples,
 				"%s was polled %d times in %.1f s (%.2f Hz), at least %.2f Hz are needed.", node, len(samples),
 				seconds(graced.length()), hz, need))
 		}
@@ -154,9 +154,9 @@ func (c HealthCheck) judgeAnswers(samples []history.Health, wrong *violation) {
 			at := atTime(x.At)
 			switch {
 			case x.Code == 0:
-				at = at.after(gaveUp(Span{x.At, x.At + x.Took}))
+				at = at.withDelays(abandonedWaitDelay(Span{x.At, x.At + x.Took}))
 			case c.Want == WantEnds200:
-				at = at.after(gaveUp(Span{first, x.At}))
+				at = at.withDelays(abandonedWaitDelay(Span{first, x.At}))
 			}
 			wrong.add(at, "%s answered %d on its %s endpoint: %s", x.Node, x.Code, c.Probe, orDash(x.Reason))
 		}

@@ -11,6 +11,8 @@ import (
 	jsmodel "github.com/unibus/unibus/reports/internal/model"
 )
 
+// This file adapts the JetStream model (package model) to the Checker interface, which runs it on a recorded history.
+
 // JetStream checks the history against a model of JetStream and core NATS. The model must allow
 // every response and delivery that was recorded in wire form (see [history.Wire]). Each violated
 // rule is reported under the rule's own code, and a passing result lists what the model could not
@@ -52,7 +54,7 @@ func (c JetStream) judge(h *history.History) (judgement, error) {
 			}
 		}
 		if broken.count > 0 {
-			broken.reason = broken.seen[0].Text
+			broken.reason = broken.seen[0].Text // the first occurrence describes the violation
 			j.broken = append(j.broken, broken)
 		}
 	}
@@ -66,17 +68,20 @@ func (c JetStream) judge(h *history.History) (judgement, error) {
 	return j, nil
 }
 
+// corruptions returns the self-tests, which damage a passing history. Each lists its name, the verdict and code that
+// the checker must then give, and what the history needs for the test to apply.
 func (c JetStream) corruptions() []Corruption {
 	const needs = "a get of an acknowledged message that nothing may have removed"
 	var candidates [][]int64 // per stream, the IDs of the gets that have only one correct response
-	loaded := false
+	loaded := false          // running the model is costly, so the self-tests share candidates
 	// changeGet corrupts the response to one such get in every stream. If the model overlooks one of
 	// the changes, only that change is kept, so that the self-test fails. The detected changes would
 	// otherwise mask it.
 	changeGet := func(what string, answer func(was string) string) corruptFunc {
 		return func(h *history.History, rng *rand.Rand) string {
 			if !loaded {
-				candidates, loaded = jsmodel.Check(h, c.options()).DeterminedGets, true
+				candidates = jsmodel.Check(h, c.options()).DeterminedGets
+				loaded = true
 			}
 			if len(candidates) == 0 {
 				return ""
@@ -110,9 +115,10 @@ func (c JetStream) corruptions() []Corruption {
 // operation.
 func withAnswers(h history.History, ids []int64, answer func(was string) string) *history.History {
 	changeAll(&h.Ops, func(op *history.Op) bool { return slices.Contains(ids, op.ID) }, func(op *history.Op) {
-		wire := *op.Wire
+		wire := *op.Wire // copy, because the original history shares it
 		wire.Answers = slices.Clone(wire.Answers)
-		wire.Answers[0].Data, op.Wire = answer(wire.Answers[0].Data), &wire
+		wire.Answers[0].Data = answer(wire.Answers[0].Data)
+		op.Wire = &wire
 	})
 	return &h
 }

@@ -100,7 +100,7 @@ func (e *insufficient) Error() string { return e.reason }
 
 // inconclusive makes the error of a history that allows no judgement. The reason is a sentence.
 func inconclusive(code, reason string, args ...any) error {
-	return delayed(nil, code, reason, args...)
+	return inconclusiveDelayed(nil, code, reason, args...)
 }
 
 // tooFew is the error of a history with less evidence than the claim needs, or nil. It says what

@@ -66,6 +66,10 @@ func (c KVLinearizable) judge(h *history.History) (judgement, error) {
 			count("failed", b.failed), count("conflicts", len(b.conflicts)), count("unknown_reads", b.unknownReads),
 			count("acked", len(b.all))},
 		broken: []*violation{sameExpectation(h, c.Target), b.reused(), b.order(), b.refused()},
+		// Trimmed reads the doubt even if there are violations, so it is set before the early return.
+		doubt: cmp.Or(
+			tooFew(CodeTooFewKeys, len(b.keys), max(c.Keys, 1), "keys of %s were used", c.Target),
+			tooFew(CodeTooFewOps, b.ok, max(c.MinOps, 1), "operations on %s succeeded", c.Target)),
 	}
 	if c.StaleSeconds > 0 {
 		never, old, stale := c.staleReads().wrongReads(h)
@@ -84,9 +88,6 @@ func (c KVLinearizable) judge(h *history.History) (judgement, error) {
 		j.doubt = inconclusive(CodeSearchTimeout, "The search for an order ended at key %q after %g s: %d operations, %d of "+
 			"them could take effect at any time.", s.timeout, timeout, s.longest, s.floating)
 	}
-	j.doubt = cmp.Or(j.doubt,
-		tooFew(CodeTooFewKeys, len(b.keys), max(c.Keys, 1), "keys of %s were used", c.Target),
-		tooFew(CodeTooFewOps, b.ok, max(c.MinOps, 1), "operations on %s succeeded", c.Target))
 	j.pass = fmt.Sprintf("%d operations on %d keys of %s are linearizable. Of the writes with an unknown outcome %d took "+
 		"effect and %d were never seen.", b.ok, len(b.keys), c.Target, s.settled, s.leftOut)
 	return j, nil

@@ -57,7 +57,7 @@ func (c Latency) judge(h *history.History) (judgement, error) {
 			count(kind+" not_ok", len(bad)), inMillis(kind+" calm_ms", was), inMillis(kind+" loaded_ms", is),
 			Figure{Name: kind + " ratio", Value: round(ratio)})
 		if ratio > c.MaxRatio {
-			slow.add(atTime(loaded.From).after(c.slower(h, kind, loaded, c.MaxRatio*max(was, c.FloorMs))...),
+			slow.add(atTime(loaded.From).withDelays(c.slower(h, kind, loaded, c.MaxRatio*max(was, c.FloorMs))...),
 				"%s: 99 %% of the operations took up to %.3f ms, %.3f ms in the calm part", kind, is, was)
 		}
 		for _, op := range bad {
@@ -90,7 +90,7 @@ func (c Latency) time(h *history.History, kind string, w Span) (ms []float64, fa
 func (c Latency) slower(h *history.History, kind string, w Span, allowedMs float64) (delays []delay) {
 	f := newFilter([]string{kind}, c.Targets)
 	for op := range operations(h, "") {
-		if d := overran(Span{op.Invoke, op.Complete}, allowedMs/1e3); d.excess > 0 && f.has(op) && w.Has(op.Invoke) {
+		if d := overrunDelay(Span{op.Invoke, op.Complete}, allowedMs/1e3); d.excess > 0 && f.has(op) && w.Has(op.Invoke) {
 			delays = append(delays, d)
 		}
 	}

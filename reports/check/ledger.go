@@ -15,9 +15,9 @@ import (
 // property, or guarantees it for only part of the run.
 const CodeNotPromised = "not-promised"
 
-// ledgerOf returns the ledger of a stream, with its read-back loaded. The error is an inconclusive
-// verdict that says what the history lacks. The stream is nil only if the history does not describe
-// it at all, so it may be non-nil together with an error.
+// ledgerOf returns the ledger of a stream, with its read-back (its contents at the end of the run) loaded. The error is
+// an inconclusive verdict that says what the history lacks. The stream is nil only if the history does not describe it
+// at all, so it may be non-nil together with an error.
 func ledgerOf(h *history.History, target string) (*ledger.Stream, error) {
 	s := ledger.New(h).Streams[target]
 	if s == nil {
@@ -31,6 +31,8 @@ func ledgerOf(h *history.History, target string) (*ledger.Stream, error) {
 func loadReadBacks(h *history.History, s *ledger.Stream) error {
 	return s.Load(func(s *ledger.Stream) (history.Drain, []history.Item, error) {
 		switch {
+		// First and Last are the stream's descriptions at the start and end of the run. App marks a stream of the
+		// user's application, which need not have been described at the start.
 		case s.First.Status != history.StreamFound && !s.App:
 			return history.Drain{}, nil, inconclusive(CodeUnanswered, "No node described %s at the start: %s", s.Target,
 				orDash(s.First.Err))
@@ -44,9 +46,9 @@ func loadReadBacks(h *history.History, s *ledger.Stream) error {
 
 func readBackOf(s *ledger.Stream) readback { return readback{s.Drain, s.Items} }
 
-// atEntry locates a witness at the entry's publish or, without one, at the earliest time at which
-// the entry can have been stored.
-func atEntry(e *ledger.Entry) moment {
+// entryMoment returns the moment that a violation cites for a ledger entry: its publish or, without one, the earliest
+// time at which the entry can have been stored.
+func entryMoment(e *ledger.Entry) moment {
 	if e.Op != nil {
 		return atOps(e.Op)
 	}
@@ -63,9 +65,9 @@ func excusedFigures(excused ledger.ReasonCounts) (figures []Figure) {
 	return figures
 }
 
-// firstMissed returns a figure with the earliest time at which a lost message was seen to be
+// firstMissedFigure returns a figure with the earliest time at which a lost message was seen to be
 // missing, or nil if no message was lost.
-func firstMissed(s *ledger.Stream) []Figure {
+func firstMissedFigure(s *ledger.Stream) []Figure {
 	var times []int64
 	for _, e := range s.Entries {
 		if s.Lost(e) {

@@ -134,7 +134,7 @@ func (c Measured) judge(h *history.History) (judgement, error) {
 			case i < len(c.Needs):
 				j.doubt = cmp.Or(j.doubt, inconclusive(CodeTooFewTries, "%s.", b.missedBy(e)))
 			case b.Figure == FigureFailed:
-				beyond.add(atTime(e.At).after(failedWaits(e)...), "%s", b.missedBy(e))
+				beyond.add(atTime(e.At).withDelays(failedWaits(e)...), "%s", b.missedBy(e))
 			default:
 				beyond.add(atTime(e.At), "%s", b.missedBy(e))
 			}

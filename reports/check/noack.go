@@ -61,8 +61,8 @@ func (c NoAck) judge(h *history.History) (judgement, error) {
 				op.Client, seconds(op.Invoke-w.From), seconds(op.Complete-w.From))
 		}
 		if limit > 0 && wait > limit {
-			d := waited(Span{op.Invoke, op.Invoke + wait}, c.MaxSilenceSeconds, op.Complete == 0)
-			silent.add(atOps(op).after(d), "%s %d by %s got no answer for %.3f s", op.Kind, op.ID, op.Client, seconds(wait))
+			d := longWaitDelay(Span{op.Invoke, op.Invoke + wait}, c.MaxSilenceSeconds, op.Complete == 0)
+			silent.add(atOps(op).withDelays(d), "%s %d by %s got no answer for %.3f s", op.Kind, op.ID, op.Client, seconds(wait))
 		}
 	}
 	slices.Sort(waits)

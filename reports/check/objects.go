@@ -10,6 +10,10 @@ import (
 	"github.com/unibus/unibus/reports/internal/planted"
 )
 
+// This file tests the claims of a run, which are its checkers with their parameters. A run can pass simply because
+// no claim looks at some stream. So package planted proposes losses for each object (a stream, bucket or consumer),
+// each of which removes one message or delivery from the history, and some claim must then fail.
+
 // An ObjectTest reports whether the claims would have detected a loss in one stream, bucket or
 // consumer.
 type ObjectTest struct {
@@ -54,13 +58,14 @@ func testObject(o planted.Object, claims []Spec, h *history.History) ObjectTest 
 		loss.Plant(&damaged)
 		for _, i := range slices.Sorted(maps.Keys(relevant)) {
 			if r := examine(relevant[i], &damaged).result(); r.Verdict == Fail {
-				return ObjectTest{o.Name, i, r.Code, true, loss.Note}
+				return ObjectTest{Object: o.Name, Claim: i, Code: r.Code, Judged: true, Note: loss.Note}
 			}
 		}
 		t.Note = "no claim objected when the self-test " + loss.Note
 	}
 	if o.Emptied {
-		t.Judged, t.Note = true, o.Name+" has no message left that must be there"
+		t.Judged = true
+		t.Note = o.Name + " has no message left that must be there"
 	}
 	return t
 }

@@ -14,6 +14,9 @@ import (
 // restored the stream. An action that was confirmed before the second observation must have taken
 // effect. An action that was unconfirmed or still in progress allows both the old and the new
 // state.
+//
+// StreamMetadata is the checker that compares a stream's descriptions (its configuration and state) over a run. An
+// observation is one such description, with the time at which it was recorded.
 
 // An operatorEffects summarizes what operator actions did to a stream between two observations.
 type operatorEffects struct {
@@ -26,44 +29,56 @@ type operatorEffects struct {
 	upgraded        bool     // a server may have been replaced by another release
 }
 
-// operatorEffectsBetween summarizes the operator actions between the observations first and o. It returns the
+// operatorEffectsBetween summarizes the operator actions between the observations first and later. It returns the
 // zero value if first is nil.
-func operatorEffectsBetween(h *history.History, first *observation, o observation) (eff operatorEffects) {
+func operatorEffectsBetween(h *history.History, first *observation, later observation) (eff operatorEffects) {
 	if first == nil {
 		return eff
 	}
+	// Any fault that replaces a server counts if it was decided before the later observation, even if also before
+	// first.
 	eff.upgraded = slices.ContainsFunc(history.Faults(h), func(f history.FaultRun) bool {
-		return impact.Of(f.Kind).Has(impact.ReplacesServer) && f.Decided < o.event.At
+		return impact.Of(f.Kind).Has(impact.ReplacesServer) && f.Decided < later.event.At
 	})
-	affectsStream := func(c history.Change) bool { return c.Stream == o.Target }
-	if o.Use != nil {
-		affectsStream = ledger.New(h).Streams[o.Target].IsTargetOf
+	affectsStream := func(change history.Change) bool { return change.Stream == later.Target }
+	// A description with a Use may be recorded under a target other than the stream's name, such as "ORDERS in leaf".
+	// The account and domain must then be compared too.
+	if later.Use != nil {
+		affectsStream = ledger.New(h).Streams[later.Target].IsTargetOf
 	}
-	for _, c := range history.Changes(h) {
-		if !affectsStream(c) || c.Consumer != "" {
+	for _, change := range history.Changes(h) {
+		if !affectsStream(change) || change.Consumer != "" {
 			continue
 		}
-		endedBefore, beganAfter := c.Seen && c.To < first.event.At, c.From > o.event.At
+		// A confirmed change happened between From and To. Any other may happen at any time after From, or never.
+		confirmed := change.Seen
+		endedBefore, beganAfter := confirmed && change.To < first.event.At, change.From > later.event.At
 		if endedBefore || beganAfter {
 			continue
 		}
 		eff.changes++
-		done := c.Seen && c.To < o.event.At
-		switch c.Kind {
+		done := confirmed && change.To < later.event.At
+		switch change.Kind {
 		case history.ChangeDeleted:
-			eff.reset, eff.mayBeGone, eff.gone = true, true, done
+			eff.reset = true
+			eff.mayBeGone = true
+			eff.gone = done
 		case history.ChangeCreated, history.ChangeRestored:
-			eff.reset, eff.mayBeGone, eff.gone = true, !done, false
+			eff.reset = true
+			eff.mayBeGone = !done // the stream may not have been created yet
+			eff.gone = false
 		case history.ChangePurged:
 			eff.purged = true
 		case history.ChangeMoved:
 			eff.moved = true
 		}
-		if c.After != "" && done {
-			eff.configs, eff.updated = nil, true
+		newConfig := change.After    // "" for a purge or a deletion
+		if newConfig != "" && done { // a confirmed update rules out all earlier configurations
+			eff.configs = nil
+			eff.updated = true
 		}
-		if c.After != "" {
-			eff.configs = append(eff.configs, c.After)
+		if newConfig != "" {
+			eff.configs = append(eff.configs, newConfig)
 		}
 	}
 	return eff
@@ -97,6 +112,7 @@ func (eff operatorEffects) differences(first, want, got string) []string {
 	if has == nil || wanted == nil {
 		return fullDiff
 	}
+	// Compare the settings that a description always has if they are set, and any other that either observation shows.
 	keys := slices.Concat(describedSettings, sortedKeys(has), sortedKeys(parseSettings(first)))
 	if eff.moved {
 		keys = slices.DeleteFunc(keys, func(key string) bool { return key == "placement" })
@@ -112,12 +128,13 @@ func (eff operatorEffects) differences(first, want, got string) []string {
 // explains reports whether the operator actions explain the difference between two descriptions.
 func (eff operatorEffects) explains(from, to history.Metadata) bool {
 	switch {
-	case eff.changes == 0 || to.Status == history.StreamSilence:
+	case eff.changes == 0 || to.Status == history.StreamSilence: // no action, or no answer to compare
 		return false
 	case from.Status != to.Status || from.Status == history.StreamAbsent:
 		return eff.mayBeGone
 	case from.Config != to.Config:
 		return len(eff.configs) > 0 || eff.moved
 	}
+	// Only the state differs. A new incarnation explains any state, and a purge explains a new first sequence.
 	return eff.reset || eff.purged && from.First != to.First
 }

@@ -38,7 +38,7 @@ func (c Preconditions) judge(h *history.History) (judgement, error) {
 		tooFew(CodeTooFewAfter, t.after, c.MinAfter, "operations were acked after the last fault was healed"))
 	for _, m := range c.Marks {
 		if _, ok := h.Mark(m); !ok {
-			doubt = cmp.Or(doubt, delayed(timedOutSteps(h), CodeNoMark, "The run did not reach the mark %q.", m))
+			doubt = cmp.Or(doubt, inconclusiveDelayed(timedOutSteps(h), CodeNoMark, "The run did not reach the mark %q.", m))
 		}
 	}
 	for _, target := range c.Drained {

@@ -23,6 +23,7 @@ type Races struct{}
 // Name implements Checker.
 func (Races) Name() string { return "races" }
 
+// judge fails if the history has a race report. Otherwise it passes, provided that at least one log was searched.
 func (Races) judge(h *history.History) (judgement, error) {
 	races := newViolation(CodeDataRace, promiseNoRace, "data races were reported")
 	logs := 0
@@ -42,14 +43,19 @@ func (Races) judge(h *history.History) (judgement, error) {
 	}, nil
 }
 
+// corruptions returns the checker's self-test: once a race report is planted in a copy of a history that passed, the
+// checker must fail with CodeDataRace. The fourth field says what the history needs for that.
 func (Races) corruptions() []Corruption {
 	return []Corruption{{"report-race", Fail, CodeDataRace, "a log that was searched", reportRace}}
 }
 
+// reportRace turns a random log search into a race report. It returns a description of the change, or "" if the history
+// has no log search.
 func reportRace(h *history.History, rng *rand.Rand) string {
 	isSearch := func(e *history.Event) bool { return e.Kind == KindRaceSearch }
 	return change(rng, &h.Events, isSearch, func(e *history.Event) string {
-		e.Kind, e.Detail = KindRace, "a write and a read"
+		e.Kind = KindRace
+		e.Detail = "a write and a read"
 		return "let the detector report a race on " + strings.Join(e.Nodes, ", ")
 	})
 }

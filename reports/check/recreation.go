@@ -148,8 +148,8 @@ func (c Recreation) creations(h *history.History, streams []*recreated) (slow *v
 		took := until - last.deleted().Complete
 		slowest = max(slowest, took)
 		if c.MaxSeconds > 0 && took > nanos(c.MaxSeconds) {
-			d := waited(Span{until - took, until}, c.MaxSeconds, true)
-			slow.add(atOps(s.asked).after(d), "%s was deleted, and was not created again in %.3f s", s.name, seconds(took))
+			d := longWaitDelay(Span{until - took, until}, c.MaxSeconds, true)
+			slow.add(atOps(s.asked).withDelays(d), "%s was deleted, and was not created again in %.3f s", s.name, seconds(took))
 		}
 	}
 	return slow, slowest

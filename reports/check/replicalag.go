@@ -19,33 +19,44 @@ import (
 //
 // A replica is observed in two ways: its node's jsz output is a "report", and the scan of its
 // message blocks on disk is its "files".
+//
+// The functions below compare two such observations, called has and lacks: the one with the messages in question, and
+// the one without them. The stream's ledger (package ledger) knows when each message may have expired.
 
-// A lag explains differences between a stream's replicas on running nodes. The zero value explains
+// A replicaLag explains differences between a stream's replicas on running nodes. The zero value explains
 // none.
-type lag struct {
+type replicaLag struct {
 	stream   *ledger.Stream
 	reported map[string]history.Replica // latest jsz report, by node
 }
 
 // lagsOf returns a lag, keyed by replica target, for each stream that can remove messages without a
 // publish. Other streams stop changing when their writers stop, so their files are up to date.
-func (c ReplicaAgreement) lagsOf(h *history.History) map[string]lag {
+func (c ReplicaAgreement) lagsOf(h *history.History) map[string]replicaLag {
 	if !c.Running || len(h.Replicas) == 0 {
 		return nil
 	}
-	lags, reported := map[string]lag{}, newReplicaSet(h, history.SourceJsz)
+	lags := map[string]replicaLag{}
+	reported := newReplicaSet(h, history.SourceJsz)
 	for _, s := range ledger.New(h).Streams {
-		group := s.Last.Use.Group
-		if !s.App && s.RemovesWithoutPublish(h.Replicas[len(h.Replicas)-1].At) {
-			lags[group] = lag{s, reported.last[group]}
+		group := s.Last.Use.Group // the Target of the stream's history.Replica records
+		lastObservedAt := h.Replicas[len(h.Replicas)-1].At
+		writtenByApp := s.App // by the user's application rather than by the test clients
+		if !writtenByApp && s.RemovesWithoutPublish(lastObservedAt) {
+			lags[group] = replicaLag{s, reported.last[group]}
 		}
 	}
 	return lags
 }
 
-// expiring counts, by reason, the messages in the observation has that may have expired by the time
+// countMayHaveExpired counts, by reason, the messages in the observation has that may have expired by the time
 // of the observation lacks.
-func (l lag) expiring(has, lacks history.Replica) ledger.ReasonCounts {
+//
+// An empty replica counts as starting after its last sequence. The period is extended backwards, because a report
+// may describe the replica as it was a little earlier.
+func (l replicaLag) countMayHaveExpired(has, lacks history.Replica) ledger.ReasonCounts {
+	// The ledger needs the read-back, which is the stream's content at the end of the run. Without it nothing is
+	// excused.
 	if l.stream == nil || loadReadBacks(l.stream.History, l.stream) != nil {
 		return ledger.ReasonCounts{}
 	}
@@ -54,22 +65,25 @@ func (l lag) expiring(has, lacks history.Replica) ledger.ReasonCounts {
 	}
 	during := semantics.Between(min(has.At, lacks.At)-semantics.ReplicaReportAge, max(has.At, lacks.At))
 	due := l.stream.CountExpiring(during, has.First, lacks.First)
-	if end := l.stream.Drain.Last; has.Last > end && l.stream.Configs.Latest().AllowTTL {
-		due[ledger.TTL] += int(has.Last - end) // later delete markers and fired schedules expire too
+	// Messages after the read-back are delete markers and fired schedules, which the server wrote. They expire too.
+	if readBackEnd := l.stream.Drain.Last; has.Last > readBackEnd && l.stream.Configs.Latest().AllowTTL {
+		due[ledger.TTL] += int(has.Last - readBackEnd)
 	}
 	return due
 }
 
-// missing attributes to reasons the number of messages by which lacks falls short of has. The
+// explainMissing attributes to reasons the number of messages by which lacks falls short of has. The
 // unexplained remainder is counted under [ledger.NoReason].
-func (l lag) missing(has, lacks history.Replica) ledger.ReasonCounts {
-	left, found := int(has.Msgs)-int(lacks.Msgs), ledger.ReasonCounts{}
+func (l replicaLag) explainMissing(has, lacks history.Replica) ledger.ReasonCounts {
+	left := int(has.Msgs) - int(lacks.Msgs)
+	found := ledger.ReasonCounts{}
 	if left <= 0 {
 		return found
 	}
-	reasons := l.expiring(has, lacks)
+	reasons := l.countMayHaveExpired(has, lacks)
 	// If a removal is a node's first write after its start, the node buffers that block until its next sync, and
-	// relies on the Raft log (filestore.go, enableForWriting).
+	// relies on the Raft log (filestore.go, enableForWriting). The files then end before the report does. Fewer
+	// messages than sequences (Msgs < Last) show that there was a removal.
 	if lacks.Source == history.SourceBlocks && has.Msgs < has.Last && lacks.Last < has.Last {
 		reasons[ledger.Unflushed] = int(has.Last - lacks.Last)
 	}
@@ -83,16 +97,20 @@ func (l lag) missing(has, lacks history.Replica) ledger.ReasonCounts {
 
 // outdatedIndex reports whether the damage in a replica's files can be what removals leave behind
 // until the next sync: an index.db that lists deleted blocks, or an empty block.
-func (l lag) outdatedIndex(files history.Replica) bool {
+func (l replicaLag) outdatedIndex(files history.Replica) bool {
 	has, ok := l.reported[files.Node]
-	return ok && files.Source == history.SourceBlocks && files.BadRecords == 0 && has.Msgs < has.Last &&
-		l.missing(has, files)[ledger.NoReason] == 0
+	recordsIntact := files.Source == history.SourceBlocks && files.BadRecords == 0
+	hasRemovals := has.Msgs < has.Last
+	return ok && recordsIntact && hasRemovals && l.explainMissing(has, files)[ledger.NoReason] == 0
 }
 
 // withoutLagging returns the replicas that must be identical. A replica that may be lagging is left out
 // and checked here instead: files are compared with their node's report, and a report with the
-// report that has the most messages. Unexplained missing messages are added to a.differ.
-func (l lag) withoutLagging(all []history.Replica, a *agreement) []history.Replica {
+// report that has the most messages. Unexplained missing messages are recorded in findings.
+//
+// A replica stays in the result if it has the same size as its reference, if its node has no report, or if it is a
+// report whose last sequence differs for no known reason. Expiry cannot explain a difference in those cases.
+func (l replicaLag) withoutLagging(all []history.Replica, findings *agreement) []history.Replica {
 	if l.stream == nil || !slices.ContainsFunc(all, func(r history.Replica) bool {
 		return contentOf(r) != contentOf(all[0])
 	}) {
@@ -110,22 +128,22 @@ func (l lag) withoutLagging(all []history.Replica, a *agreement) []history.Repli
 		if !ok || sameSize(r, has) {
 			return false
 		}
-		missing := l.missing(has, r)
+		missing := l.explainMissing(has, r)
 		if n := missing[ledger.NoReason]; n > 0 {
-			a.differ.add(atTime(r.At), "%s (%s): %s lacks %d messages without a reason. It has %s; %s reports %s",
+			findings.differ.add(atTime(r.At), "%s (%s): %s lacks %d messages without a reason. It has %s; %s reports %s",
 				r.Target, r.Source, r.Node, n, describe(r), has.Node, describe(has))
 		}
 		for reason, n := range missing {
-			a.excused[reason] += n
+			findings.excused[reason] += n
 		}
-		a.lagging++
+		findings.lagging++
 		return true
 	})
 }
 
 // markersExplain reports whether delete markers can account for the different last sequences of two
 // reports. Each message that expired between the reports adds at most one marker.
-func (l lag) markersExplain(a, b history.Replica) bool {
+func (l replicaLag) markersExplain(a, b history.Replica) bool {
 	if l.stream.Configs.Latest().MarkerTTL <= 0 {
 		return false
 	}
@@ -133,7 +151,7 @@ func (l lag) markersExplain(a, b history.Replica) bool {
 		a, b = b, a
 	}
 	expired := 0
-	for _, n := range l.expiring(a, b) {
+	for _, n := range l.countMayHaveExpired(a, b) {
 		expired += n
 	}
 	return b.Last-a.Last <= uint64(expired)
@@ -144,9 +162,10 @@ func sameSize(a, b history.Replica) bool { return a.Msgs == b.Msgs && a.Last == 
 // isQuiescent reports whether the replicas match their nodes' reports and no message can have
 // expired in between. Self-tests need this, because lag could otherwise explain the injected
 // difference.
-func (l lag) isQuiescent(all map[string]history.Replica) bool {
+func (l replicaLag) isQuiescent(all map[string]history.Replica) bool {
 	for node, has := range l.reported {
-		if !sameSize(all[node], has) || len(l.expiring(has, history.Replica{At: all[node].At, Last: has.Last})) > 0 {
+		if !sameSize(all[node], has) ||
+			len(l.countMayHaveExpired(has, history.Replica{At: all[node].At, Last: has.Last})) > 0 {
 			return false
 		}
 	}

@@ -48,8 +48,8 @@ type agreement struct {
 	fewest                   int // replicas that a target must have
 
 	history  *history.History
-	lags     map[string]lag // by target
-	lagging  int            // replicas that were not compared by their content
+	lags     map[string]replicaLag // by target
+	lagging  int                   // replicas that were not compared by their content
 	excused  ledger.ReasonCounts
 	cutShort bool
 }

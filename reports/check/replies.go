@@ -11,6 +11,10 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
+// This file implements Replies, a checker that examines the history of a finished run. Test clients record each request
+// as a history.Op whose Value is a unique ID, and each arrival of a request or reply as a history.Delivery. Times are
+// nanoseconds since the run began.
+
 // Replies checks core NATS request-reply: every request must receive exactly one reply, and no
 // reply may belong to another request.
 //
@@ -46,7 +50,8 @@ func (c Replies) judge(h *history.History) (judgement, error) {
 		c.Target)
 	twice := newViolation(CodeTooOften, promiseRequest, "requests to %s got two answers", c.Target)
 	wrong := newViolation(CodeWrongAnswer, promiseReply, "answers from %s belong to another request", c.Target)
-	answers, served := map[string]int{}, map[string]string{}
+	answers := map[string]int{}
+	served := map[string]string{}
 	for i := range h.Deliveries {
 		switch d := &h.Deliveries[i]; {
 		case d.Target != c.Target:
@@ -58,22 +63,26 @@ func (c Replies) judge(h *history.History) (judgement, error) {
 			answers[d.Key]++
 		}
 	}
-	judged, sent, unanswered := undisturbed(h), 0, 0
+	isUndisturbed := undisturbedFilter(h)
+	sent := 0
+	unanswered := 0
 	for op := range operations(h, c.Target, history.Request) {
 		sent++
-		n := answers[op.Value]
+		requestID := op.Value
+		n := answers[requestID]
 		if n == 0 {
 			unanswered++
 		}
-		if !judged(op) {
+		if !isUndisturbed(op) {
 			continue
 		}
-		switch none.of++; {
+		none.of++ // the number of requests that were checked
+		switch {
 		case n == 0:
-			none.add(atOps(op), "%s sent %q through %s (%s); %s", op.Client, op.Value, orDash(op.Node), orDash(op.Err),
-				cmp.Or(served[op.Value], "no responder received it"))
+			none.add(atOps(op), "%s sent %q through %s (%s); %s", op.Client, requestID, orDash(op.Node), orDash(op.Err),
+				cmp.Or(served[requestID], "no responder received it"))
 		case n > 1:
-			twice.add(atOps(op), "%q of %s got %d answers", op.Value, op.Client, n)
+			twice.add(atOps(op), "%q of %s got %d answers", requestID, op.Client, n)
 		}
 	}
 	return judgement{
@@ -86,9 +95,9 @@ func (c Replies) judge(h *history.History) (judgement, error) {
 	}, nil
 }
 
-// undisturbed returns a predicate for the completed operations that overlap no disturbance. A disturbance
+// undisturbedFilter returns a predicate for the completed operations that overlap no disturbance. A disturbance
 // lasts until the cluster has converged again, plus [Reconnection].
-func undisturbed(h *history.History) func(op *history.Op) bool {
+func undisturbedFilter(h *history.History) func(op *history.Op) bool {
 	// began is the first invocation. A disturbance that converged before it is ignored, without the
 	// allowance for reconnection.
 	var began int64 = math.MaxInt64
@@ -97,6 +106,7 @@ func undisturbed(h *history.History) func(op *history.Op) bool {
 	}
 	var spans []Span
 	for _, s := range disturbances(h) {
+		// The disturbance ends at the next successful wait for convergence. If the run has none, assume a fixed time.
 		end := s.To + semantics.AssumedConvergence
 		for i := range h.Events {
 			if c, ok := h.Events[i].Convergence(); ok && c.OK && h.Events[i].At >= s.To {
@@ -127,21 +137,26 @@ func disturbances(h *history.History) (all []Span) {
 		}
 	}
 	for _, f := range history.Faults(h) {
+		injectedAt := f.Decided
 		switch {
-		case f.Noop:
-		case f.Healed == 0 && !instant[f.Name]:
-			all = append(all, Span{f.Decided, h.End()})
+		case f.Noop: // deliberately not injected
+		case f.Healed == 0 && !instant[f.Name]: // never seen to be gone
+			all = append(all, Span{injectedAt, h.End()})
 		default:
-			all = append(all, Span{f.Decided, f.Until()})
+			all = append(all, Span{injectedAt, f.Until()})
 		}
 	}
 	return all
 }
 
+// startsOrStops reports whether e is the start or the end of a node's process. The two excluded node events change
+// nothing in the cluster.
 func startsOrStops(e *history.Event) bool {
 	return e.Kind == "node" && e.Name != history.NodeWatched && e.Name != history.NodeMayExit
 }
 
+// corruptions returns the self-tests, which damage a passing history to show that the checker notices. copies
+// replaces one reply with 0, 2 or 1 copies of it, and applies the edit unless that is nil.
 func (c Replies) corruptions() []Corruption {
 	const needs = "an answer while no fault was in force"
 	return []Corruption{
@@ -154,7 +169,8 @@ func (c Replies) corruptions() []Corruption {
 
 // judged returns a predicate for the replies that the checker requires.
 func (c Replies) judged(h *history.History) func(d *history.Delivery) bool {
-	judged, ids := undisturbed(h), map[string]bool{}
+	judged := undisturbedFilter(h)
+	ids := map[string]bool{}
 	for op := range operations(h, c.Target, history.Request) {
 		ids[op.Value] = judged(op)
 	}

@@ -11,6 +11,14 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
+// This file implements the checker Retention on top of the stream's ledger, which package ledger derives from the
+// history. The ledger has one entry for each message that may have been stored, with the period in which it was stored
+// and the earliest time at which a limit may have removed it. Its sequence is 0 if no client saw it.
+//
+// There are three kinds of evidence. The read-back, or drain, is what the stream held after the workload; its messages
+// are the items. An inventory lists the sequences that the stream held at one moment of the run. A lookup is a
+// client's request for the first message at or after some sequence.
+
 // CodeExpiredLate means that a message outlived max_age or its TTL.
 const CodeExpiredLate = "expired-late"
 
@@ -49,6 +57,13 @@ type removalRule struct {
 	due func(e *ledger.Entry) bool // reports whether the rule applies to e
 }
 
+// Indexes into the result of [removalRules].
+const (
+	removedByDeletion = iota
+	removedByPurge
+	removedByAck
+)
+
 // removalRules returns the stream's removal rules. The order matters: an entry is attributed to the
 // first rule that applies, judge expects expiry last, and the self-tests select rules by index.
 func removalRules(s *ledger.Stream) []removalRule {
@@ -63,23 +78,28 @@ func removalRules(s *ledger.Stream) []removalRule {
 	}
 }
 
+// judge reports each message that is in the read-back although a removal rule applies, or that an inventory saw
+// after it had expired. It also counts the messages that are rightly gone, because a run in which nothing was
+// removed, looked up or at its limit has not tested retention.
 func (c Retention) judge(h *history.History) (judgement, error) {
 	s, err := ledgerOf(h, c.Target)
 	if err != nil {
 		return judgement{}, err
 	}
 	var j judgement
-	removals, removed := removalRules(s), 0
+	removals := removalRules(s)
+	removed := 0
 	late := removals[len(removals)-1].violation
 	for _, e := range s.Entries {
-		i := slices.IndexFunc(removals, func(r removalRule) bool { return e.Seq != 0 && r.due(e) })
-		seen, outlived := s.HeldAfterExpiry(e)
+		rule := slices.IndexFunc(removals, func(r removalRule) bool { return e.Seq != 0 && r.due(e) })
+		inventory, outlived := s.HeldAfterExpiry(e)
 		switch {
-		case i >= 0 && e.Present:
-			removals[i].add(atEntry(e), "%q (%s) is still at sequence %d", e.Value, e.Subject, e.Seq)
+		case rule >= 0 && e.Present: // it is in the read-back
+			removals[rule].add(entryMoment(e), "%q (%s) is still at sequence %d", e.Value, e.Subject, e.Seq)
 		case outlived:
-			late.add(atTime(seen.At), "%q was at sequence %d when it was %.1f s old", e.Value, e.Seq, seconds(seen.Asked-e.To))
-		case e.SurelyStored && !e.Present && (i >= 0 || e.KeptUntil <= s.Drain.At):
+			late.add(atTime(inventory.At), "%q was at sequence %d when it was %.1f s old", e.Value, e.Seq,
+				seconds(inventory.Asked-e.To))
+		case e.SurelyStored && !e.Present && (rule >= 0 || e.KeptUntil <= s.Drain.At): // a rule or a limit removed it
 			removed++
 		}
 	}
@@ -98,6 +118,7 @@ func (c Retention) judge(h *history.History) (judgement, error) {
 	if lookupCount > 0 {
 		j.pass += fmt.Sprintf(" %d lookups found no message that expired early or late.", lookupCount)
 	}
+	// Nothing was removed or looked up, and the stream is not full, so a pass would mean nothing.
 	if limit := s.Configs.Latest().MaxMsgs; removed+lookupCount == 0 && (limit <= 0 || int64(len(s.Items)) < limit) {
 		j.doubt = inconclusive(CodeNotPromised, "What %s removes: no limit, no age and no ack of a test client made a "+
 			"message due in this run.", c.Target)
@@ -121,7 +142,7 @@ func judgeLookups(s *ledger.Stream, late *violation) (early *violation, judged i
 			late.add(atOps(op), "%q was at sequence %d when it was %.1f s old", e.Value, e.Seq, seconds(op.Invoke-e.To))
 		}
 	}
-	for e, op := range s.Misses {
+	for e, op := range s.Misses { // each message that a lookup skipped
 		if s.MustFind(e, op) {
 			early.add(atOps(op), "%q was gone from sequence %d when it was at most %.1f s old", e.Value, e.Seq,
 				seconds(op.Complete-e.From))
@@ -133,7 +154,8 @@ func judgeLookups(s *ledger.Stream, late *violation) (early *violation, judged i
 // judgeLimits checks the final contents against max_msgs, max_bytes and max_msgs_per_subject. A
 // limit counts as exceeded only if it is exceeded in every configuration that may have been active.
 func judgeLimits(s *ledger.Stream) *violation {
-	over, at := newViolation(CodeOverLimit, promiseSize, "limits of %s are exceeded", s.Target), s.Drain.At
+	over := newViolation(CodeOverLimit, promiseSize, "limits of %s are exceeded", s.Target)
+	at := s.Drain.At
 	exceeds := func(n int64, limit func(*semantics.StreamConfig) int64) bool {
 		return s.Configs.Always(semantics.Since(at), func(c *semantics.StreamConfig) bool {
 			return limit(c) > 0 && n > limit(c)
@@ -148,7 +170,8 @@ func judgeLimits(s *ledger.Stream) *violation {
 	}
 	subjects := map[string]int64{}
 	for _, it := range s.Items {
-		subjects[it.Key]++
+		subject := it.Key
+		subjects[subject]++
 	}
 	for _, name := range sortedKeys(subjects) {
 		if exceeds(subjects[name], func(c *semantics.StreamConfig) int64 { return c.MaxPerSubject }) {
@@ -159,19 +182,23 @@ func judgeLimits(s *ledger.Stream) *violation {
 	return over
 }
 
+// corruptions returns the self-tests, which damage a passing history. Each lists its name, the verdict and code
+// that the checker must then give, and what the history needs for the test to apply.
 func (c Retention) corruptions() []Corruption {
 	return []Corruption{
-		{"keep-deleted", Fail, CodeCameBack, "a message of a stream that was deleted", c.keepRemoved(0)},
-		{"keep-purged", Fail, CodeNotRemoved, "a message that was purged", c.keepRemoved(1)},
-		{"keep-consumed", Fail, CodeNotRemoved, "a message that consumers removed", c.keepRemoved(2)},
+		{"keep-deleted", Fail, CodeCameBack, "a message of a stream that was deleted", c.keepRemoved(removedByDeletion)},
+		{"keep-purged", Fail, CodeNotRemoved, "a message that was purged", c.keepRemoved(removedByPurge)},
+		{"keep-consumed", Fail, CodeNotRemoved, "a message that consumers removed", c.keepRemoved(removedByAck)},
 		{"exceed-limit", Fail, CodeOverLimit, "a stream that is full", c.exceedLimit},
 		{"expire-late", Fail, CodeExpiredLate, "a lookup long after a message expired", c.changeLookup(
 			func(s *ledger.Stream, e *ledger.Entry, op *history.Op) bool {
+				// The lookup starts at e (Prev), and finds it (Seq).
 				op.Prev, op.Seq, op.Value = e.Seq, e.Seq, e.Value
 				return s.Overdue(e, op.Invoke)
 			})},
 		{"expire-early", Fail, CodeExpiredEarly, "a lookup before a message expired", c.changeLookup(
 			func(s *ledger.Stream, e *ledger.Entry, op *history.Op) bool {
+				// The lookup starts at e, and finds nothing.
 				op.Prev, op.Seq, op.Value = e.Seq, 0, ""
 				return s.MustFind(e, op)
 			})},
@@ -199,15 +226,19 @@ func (c Retention) exceedLimit(h *history.History, rng *rand.Rand) string {
 	if err != nil {
 		return ""
 	}
-	subjects, removals := map[string]int64{}, removalRules(s)
+	subjects := map[string]int64{}
+	removals := removalRules(s)
 	for _, it := range s.Items {
-		subjects[it.Key]++
+		subject := it.Key
+		subjects[subject]++
 	}
 	return restoreRemoved(s, h, rng, func(e *ledger.Entry) bool {
-		return s.Configs.Always(semantics.Since(s.Drain.At), func(c *semantics.StreamConfig) bool {
-			return c.MaxMsgs > 0 && c.MaxMsgs == int64(len(s.Items)) ||
-				c.MaxPerSubject > 0 && c.MaxPerSubject == subjects[e.Subject]
-		}) && !slices.ContainsFunc(removals, func(r removalRule) bool { return r.due(e) })
+		atLimit := s.Configs.Always(semantics.Since(s.Drain.At), func(c *semantics.StreamConfig) bool {
+			streamFull := c.MaxMsgs > 0 && c.MaxMsgs == int64(len(s.Items))
+			subjectFull := c.MaxPerSubject > 0 && c.MaxPerSubject == subjects[e.Subject]
+			return streamFull || subjectFull
+		})
+		return atLimit && !slices.ContainsFunc(removals, func(r removalRule) bool { return r.due(e) })
 	})
 }
 
@@ -232,7 +263,8 @@ func restoreRemoved(s *ledger.Stream, h *history.History, rng *rand.Rand, fits f
 func (rb readback) replace(h *history.History, items []history.Item) {
 	d := rb.drain
 	d.Items = len(items)
-	h.Items, h.Drains = slices.Concat(h.Items, items), append(slices.Clone(h.Drains), d)
+	h.Items = slices.Concat(h.Items, items)
+	h.Drains = append(slices.Clone(h.Drains), d)
 }
 
 // changeLookup returns a corruption that appends a modified copy of the last or first lookup made
@@ -250,9 +282,10 @@ func (c Retention) changeLookup(f func(*ledger.Stream, *ledger.Entry, *history.O
 		if len(lookups) == 0 {
 			return ""
 		}
+		// The last lookup is the most likely to follow an expiry, and the first to precede one.
 		for _, op := range []history.Op{lookups[len(lookups)-1], lookups[0]} {
 			if i := pick(rng, s.Entries, func(e **ledger.Entry) bool { return (*e).Seq != 0 && f(s, *e, &op) }); i >= 0 {
-				f(s, s.Entries[i], &op)
+				f(s, s.Entries[i], &op) // pick has left op rewritten for whichever entry it tried last
 				addOp(h, op)
 				return fmt.Sprintf("changed what a lookup found at sequence %d", op.Prev)
 			}

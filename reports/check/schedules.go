@@ -11,6 +11,10 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
+// This file checks scheduled messages after a run. A test client gives each schedule a unique ID as its value, which
+// the fired message carries too. A read-back is a stream's contents after the workload. Times are nanoseconds since the
+// run began.
+
 // Schedules checks that every acked message schedule fires exactly once, on its target subject, and
 // not early. A schedule whose publish definitely failed must not fire. The evidence of a firing is
 // the resulting message, either read back from the stream or one of Copies, or delivered to a
@@ -47,9 +51,9 @@ func SchedulesIn(stream string) string { return "schedules in " + stream }
 
 // A schedule holds the evidence about one scheduled message.
 type schedule struct {
-	op       *history.Op
-	stored   bool // it is still in the stream
-	consumed bool // a consumer took it, which cancels it
+	op       *history.Op // its publish: Value is the ID, Key the target subject, and Due the time to fire
+	stored   bool        // it is still in the stream
+	consumed bool        // a consumer took it, which cancels it
 	fired    bool
 }
 
@@ -75,7 +79,7 @@ func (c Schedules) judge(h *history.History) (judgement, error) {
 			return judgement{}, err
 		}
 		t.checkReadBack(stream, rb)
-		readAt = rb.drain.At
+		readAt = rb.drain.At // ends up as the time for Target, which comes last
 	}
 	t.checkDeliveries(h)
 	var acks, fired, unchecked int
@@ -84,9 +88,11 @@ func (c Schedules) judge(h *history.History) (judgement, error) {
 		if op.Outcome != history.OK {
 			continue
 		}
-		switch acks++; {
+		acks++
+		switch {
 		case s.fired:
 			fired++
+		// It was cancelled, may still fire, or may have been removed without a trace.
 		case s.consumed, s.stored && readAt < op.Due+int64(ScheduleGrace), !s.stored && c.MayVanish:
 			unchecked++
 		case s.stored:
@@ -125,52 +131,59 @@ func (c Schedules) timetable(h *history.History) *timetable {
 
 // checkReadBack checks the firings in one stream's read-back. Duplicates are detected per stream, because a
 // firing may legitimately appear both in the target and in a stream that copies from it.
-func (t *timetable) checkReadBack(stream string, rb readback) {
-	at := map[string]uint64{}
-	for _, it := range rb.items {
-		s := t.byID[it.Value]
+func (t *timetable) checkReadBack(stream string, contents readback) {
+	firedSeq := map[string]uint64{} // by schedule ID
+	for _, item := range contents.items {
+		sched := t.byID[item.Value]
 		switch {
-		case s == nil: // not one of these schedules; the stream may have other sources
+		case sched == nil: // not one of these schedules; the stream may have other sources
 			continue
-		case it.Fired == 0: // the schedule itself, not its firing
-			s.stored = s.stored || stream == t.Target
+		case item.Fired == 0: // Fired is when a fired message was stored, so this is the schedule itself
+			sched.stored = sched.stored || stream == t.Target
 			continue
-		case at[it.Value] != 0:
-			t.twice.add(atOps(s.op), "%q is in %s at sequences %d and %d", it.Value, stream, at[it.Value], it.Seq)
-		case it.Fired < s.op.Due-semantics.ClockSlack: // a sourcing stream restamps with its own clock
-			t.early.add(atOps(s.op), "%q was stored in %s %.3f s before its time", it.Value, stream,
-				seconds(s.op.Due-it.Fired))
-		case stream == t.Target && it.Key != s.op.Key:
-			t.subject.add(atOps(s.op), "%q was to go to %s, and went to %s", it.Value, s.op.Key, it.Key)
-		case s.op.Outcome == history.Failed:
-			t.failed.add(atOps(s.op), "%q failed (%s), and is in %s", it.Value, orDash(s.op.Err), stream)
+		case firedSeq[item.Value] != 0:
+			t.twice.add(atOps(sched.op), "%q is in %s at sequences %d and %d", item.Value, stream,
+				firedSeq[item.Value], item.Seq)
+		case item.Fired < sched.op.Due-semantics.ClockSlack: // a sourcing stream restamps with its own clock
+			t.early.add(atOps(sched.op), "%q was stored in %s %.3f s before its time", item.Value, stream,
+				seconds(sched.op.Due-item.Fired))
+		case stream == t.Target && item.Key != sched.op.Key: // Key is the subject, which a copy may change
+			t.subject.add(atOps(sched.op), "%q was to go to %s, and went to %s", item.Value, sched.op.Key, item.Key)
+		case sched.op.Outcome == history.Failed:
+			t.failed.add(atOps(sched.op), "%q failed (%s), and is in %s", item.Value, orDash(sched.op.Err), stream)
 		}
-		s.fired, at[it.Value] = true, it.Seq
+		sched.fired = true
+		firedSeq[item.Value] = item.Seq
 	}
 }
 
 // checkDeliveries checks the firings that were delivered to consumers, and may therefore be gone
 // from the stream. It must run after checkReadBack, which determines the schedules that are still stored.
 func (t *timetable) checkDeliveries(h *history.History) {
-	at := map[string]uint64{}
+	firedSeq := map[string]uint64{}
 	for i := range h.Deliveries {
 		d := &h.Deliveries[i]
-		s := t.byID[d.Value]
+		sched := t.byID[d.Value]
 		switch {
-		case s == nil || d.Target != t.Target:
-		case d.Key != s.op.Key: // not on the target subject: the schedule itself was delivered
-			s.consumed = s.consumed || d.Kind == kindPull && !s.stored
-		case cmp.Or(at[d.Value], d.Seq) != d.Seq:
-			t.twice.add(atTime(d.At), "%q was delivered with the sequences %d and %d", d.Value, at[d.Value], d.Seq)
+		case sched == nil || d.Target != t.Target:
+		case d.Key != sched.op.Key: // not on the target subject: the schedule itself was delivered
+			// A schedule that was pulled and is no longer stored was removed by its ack, and so cannot fire.
+			sched.consumed = sched.consumed || d.Kind == kindPull && !sched.stored
+		case cmp.Or(firedSeq[d.Value], d.Seq) != d.Seq: // delivered before with another sequence, so not a redelivery
+			t.twice.add(atTime(d.At), "%q was delivered with the sequences %d and %d", d.Value, firedSeq[d.Value], d.Seq)
 		default:
-			if !s.fired && d.At < s.op.Due-semantics.ClockSlack {
-				t.early.add(atTime(d.At), "%q came to %s %.3f s before its time", d.Value, d.Client, seconds(s.op.Due-d.At))
+			if !sched.fired && d.At < sched.op.Due-semantics.ClockSlack {
+				t.early.add(atTime(d.At), "%q came to %s %.3f s before its time", d.Value, d.Client,
+					seconds(sched.op.Due-d.At))
 			}
-			s.fired, at[d.Value] = true, d.Seq
+			sched.fired = true
+			firedSeq[d.Value] = d.Seq
 		}
 	}
 }
 
+// corruptions returns the self-tests, which damage a passing history. Each lists its name, the verdict and code
+// that the checker must then give, and what the history needs for the test to apply.
 func (c Schedules) corruptions() []Corruption {
 	const needs = "a fired message that was read back"
 	all := []Corruption{
@@ -201,7 +214,7 @@ func (c Schedules) fireTwice(h *history.History, rng *rand.Rand) string {
 func (c Schedules) fireEarly(h *history.History, rng *rand.Rand) string {
 	byID := c.timetable(h).byID
 	return change(rng, &h.Items, c.firing(h), func(it *history.Item) string {
-		it.Fired = cmp.Or(byID[it.Value].op.Due-2*semantics.ClockSlack, -1)
+		it.Fired = cmp.Or(byID[it.Value].op.Due-2*semantics.ClockSlack, -1) // 0 would mean "not fired"
 		return fmt.Sprintf("moved the message of %q before its time", it.Value)
 	})
 }

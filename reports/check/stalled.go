@@ -41,22 +41,22 @@ type delay struct {
 	excess int64 // stall time within the span, in ns, that is needed to explain the delay
 }
 
-// overran returns the delay for a wait that finished late. Stalls must cover the time over the
+// overrunDelay returns the delay for a wait that finished late. Stalls must cover the time over the
 // limit.
-func overran(s Span, allowedSeconds float64) delay {
+func overrunDelay(s Span, allowedSeconds float64) delay {
 	return delay{s, s.length() - nanos(allowedSeconds)}
 }
 
-// gaveUp returns the delay for a wait that was abandoned. Its true length is unknown, so as a
+// abandonedWaitDelay returns the delay for a wait that was abandoned. Its true length is unknown, so as a
 // heuristic, stalls must cover half of it.
-func gaveUp(s Span) delay { return delay{s, s.length() / 2} }
+func abandonedWaitDelay(s Span) delay { return delay{s, s.length() / 2} }
 
-// waited returns the delay for a wait that exceeded its limit. A wait that was cut off might never
+// longWaitDelay returns the delay for a wait that exceeded its limit. A wait that was cut off might never
 // have finished, so stalls must then also cover at least half of it.
-func waited(s Span, allowedSeconds float64, cutOff bool) delay {
-	d := overran(s, allowedSeconds)
+func longWaitDelay(s Span, allowedSeconds float64, cutOff bool) delay {
+	d := overrunDelay(s, allowedSeconds)
 	if cutOff {
-		d.excess = max(d.excess, gaveUp(s).excess)
+		d.excess = max(d.excess, abandonedWaitDelay(s).excess)
 	}
 	return d
 }
@@ -67,28 +67,30 @@ func longGaps(times []int64, w Span, pauses semantics.Spans, allowedSeconds floa
 	last := w.From
 	for i, t := range append(slices.Clone(times), w.To) {
 		if length := pauses.UncoveredTime(last, t); length > nanos(allowedSeconds) {
-			delays = append(delays, waited(Span{last, t}, allowedSeconds+seconds(t-last-length), i == len(times)))
+			paused := seconds(t - last - length)
+			cutOff := i == len(times) // the last gap ends with the window, not with a success
+			delays = append(delays, longWaitDelay(Span{last, t}, allowedSeconds+paused, cutOff))
 		}
 		last = t
 	}
 	return delays
 }
 
-// fellShort returns the delay for a period that lacks the given fraction of its expected polls or
+// shortfallDelay returns the delay for a period that lacks the given fraction of its expected polls or
 // operations. Stalls must cover the same fraction of the period, up to half.
-func fellShort(s Span, share float64) delay {
-	return delay{s, min(int64(share*float64(s.length())), gaveUp(s).excess)}
+func shortfallDelay(s Span, share float64) delay {
+	return delay{s, min(int64(share*float64(s.length())), abandonedWaitDelay(s).excess)}
 }
 
-// after attaches the delays that led to a violation. Stalls never explain a violation without
-// delays.
-func (m moment) after(delays ...delay) moment {
+// withDelays attaches to m, one occurrence of a violation, the delays that led to it. Stalls never explain a violation
+// without delays.
+func (m moment) withDelays(delays ...delay) moment {
 	m.delays = delays
 	return m
 }
 
-// delayed is like [inconclusive], and also records the delays that caused the lack of evidence.
-func delayed(delays []delay, code, reason string, args ...any) error {
+// inconclusiveDelayed is like [inconclusive], and also records the delays that caused the lack of evidence.
+func inconclusiveDelayed(delays []delay, code, reason string, args ...any) error {
 	return &insufficient{code: code, reason: fmt.Sprintf(reason, args...), delays: delays}
 }
 
@@ -96,7 +98,7 @@ func delayed(delays []delay, code, reason string, args ...any) error {
 func timedOutSteps(h *history.History) (delays []delay) {
 	for i := range h.Events {
 		if since, ok := number(&h.Events[i], history.DataTimedOut); ok {
-			delays = append(delays, gaveUp(Span{int64(since), h.Events[i].At}))
+			delays = append(delays, abandonedWaitDelay(Span{int64(since), h.Events[i].At}))
 		}
 	}
 	return delays
@@ -111,11 +113,12 @@ func failedWaits(e *history.Event) (delays []delay) {
 		return nil
 	}
 	for _, w := range waits {
-		delays = append(delays, gaveUp(Span{w[0], w[1]}))
+		delays = append(delays, abandonedWaitDelay(Span{w[0], w[1]}))
 	}
 	return delays
 }
 
+// everConverged reports whether any wait for convergence in the run succeeded.
 func everConverged(h *history.History) bool {
 	return slices.ContainsFunc(h.Events, func(e history.Event) bool {
 		c, ok := e.Convergence()
@@ -126,24 +129,24 @@ func everConverged(h *history.History) bool {
 // agreedAtEnd reports whether all nodes reported the same state for each stream after the clients
 // had stopped. If so, replicas that differed under load were only lagging.
 func agreedAtEnd(h *history.History) bool {
-	copies := map[string][4]uint64{}
+	states := map[string][4]uint64{}
 	for _, r := range h.Replicas {
-		if r.Source != "jsz" {
+		if r.Source != "jsz" { // only what the running nodes reported at /jsz
 			continue
 		}
 		state := [4]uint64{r.First, r.Last, r.Msgs, r.Bytes}
-		if other, ok := copies[r.Target]; ok && other != state {
+		if other, ok := states[r.Target]; ok && other != state {
 			return false
 		}
-		copies[r.Target] = state
+		states[r.Target] = state
 	}
-	return len(copies) > 0
+	return len(states) > 0
 }
 
-// excuseStalls removes each violation whose occurrences are all explained by stalls, and marks the
+// allowForStalls removes each violation whose occurrences are all explained by stalls, and marks the
 // judgement inconclusive with [CodeStalled]. It does the same for a lack of evidence that stalls
 // explain. Any remaining violation still fails the claim.
-func (j judgement) excuseStalls(c Checker, h *history.History) judgement {
+func (j judgement) allowForStalls(c Checker, h *history.History) judgement {
 	if j.doubt == nil && !slices.ContainsFunc(j.broken, func(v *violation) bool { return len(v.delays) > 0 }) {
 		return j // nothing to explain, and decoding the stalls is slow
 	}
@@ -152,6 +155,7 @@ func (j judgement) excuseStalls(c Checker, h *history.History) judgement {
 		return j
 	}
 	excuse := func(code, reason string, delays []delay) bool {
+		// At least 1 ns is required, so that a delay is never excused without any stall.
 		unexplained := func(d delay) bool { return stalls.Within(d.From, d.To) < max(d.excess, 1) }
 		if !slices.Contains(timingCodes, code) || len(delays) == 0 || slices.ContainsFunc(delays, unexplained) {
 			return false
@@ -162,21 +166,25 @@ func (j judgement) excuseStalls(c Checker, h *history.History) judgement {
 			seconds(d.excess), code, reason)
 		return true
 	}
+	// j.doubt is the reason for an inconclusive result. If it is too little evidence, stalls may explain that too.
 	var lack *insufficient
 	if errors.As(j.doubt, &lack) {
-		if lack.short > 0 {
-			lack.delays = []delay{fellShort(judgedSpan(c, h), lack.short)}
+		if lack.short > 0 { // the fraction of the required evidence that is missing
+			lack.delays = []delay{shortfallDelay(checkedSpan(c, h), lack.short)}
 		}
 		excuse(lack.code, lack.reason, lack.delays)
 	}
+	// j.broken holds the violations that fail the claim.
 	j.broken = slices.DeleteFunc(slices.Clone(j.broken), func(v *violation) bool {
+		// v.delayed counts the occurrences that have delays. A single one without them keeps the violation.
 		return v.delayed == v.count && excuse(v.code, v.sentence(), v.delays)
 	})
 	return j
 }
 
-// judgedSpan returns the span of the checker's Window field, or the whole run if it has none.
-func judgedSpan(c Checker, h *history.History) Span {
+// checkedSpan returns the span of the checker's Window field, or the whole run if it has none. It uses reflection
+// because the field is a convention among checkers, and not part of their interface.
+func checkedSpan(c Checker, h *history.History) Span {
 	var w Window
 	if f := reflect.Indirect(reflect.ValueOf(c)).FieldByName("Window"); f.IsValid() {
 		w, _ = f.Interface().(Window)

@@ -207,7 +207,7 @@ func (l *accounts) compareAcks() (parts [3]int) {
 		case a.Outcome != history.OK || a.lost || a.seq == a.Seq || a.seq == 0 && a.Seq < l.trim.may:
 		case l.mayBeRemoved(a):
 			a.again = true // another attempt may have stored it later
-			if l.cameAgain(a) {
+			if l.reappeared(a) {
 				l.twice.add(atOps(a.Op), "%q was sent once. It was at sequence %d, and is again at %d", a.Value, a.Seq, a.seq)
 			}
 		case a.seq == 0:

@@ -14,6 +14,9 @@ import (
 // stream's ledger (accounts.config), which allows for removed messages, transformed subjects and
 // other writers as far as the recorded configuration and operator actions explain them. Without
 // AsConfigured the ledger is nil, and the helpers here allow nothing extra.
+//
+// The ledger has one entry for each message that may have been stored, and knows what may have removed it. The
+// checker compares it with the read-back: the messages (items) that the stream held after the workload.
 
 // evidence returns the stream's read-back and, if AsConfigured is set, its ledger.
 func (c StreamAccounting) evidence(h *history.History) (readback, *ledger.Stream, error) {
@@ -31,43 +34,47 @@ func (c StreamAccounting) evidence(h *history.History) (readback, *ledger.Stream
 // hasOtherSource reports whether the ledger explains a message that no test client published to
 // this stream.
 func (l *accounts) hasOtherSource(it history.Item) bool {
+	// The first entry with this payload decides. MayHold allows messages that neither a publish nor an origin explains.
 	return l.config != nil && (!l.config.ByValue[it.Value][0].Unexplained || l.config.MayHold(it.Value))
 }
 
 // subjectOf returns the subject under which a message must be stored; "" if that is unknown.
 func (l *accounts) subjectOf(m *message, it history.Item) string {
 	if l.config == nil {
-		return m.op.Key
+		return m.op.Key // the subject of the publish
 	}
 	return l.config.At(it.Value, it.Seq).Subject
 }
 
 // mayBeRemoved reports whether an acked message is absent from its sequence for a legitimate
 // reason.
-func (l *accounts) mayBeRemoved(a publish) bool {
+func (l *accounts) mayBeRemoved(pub publish) bool {
 	if l.config == nil {
 		return false
 	}
-	e := l.config.At(a.Value, a.Seq)
+	e := l.config.At(pub.Value, pub.Seq)
 	return !e.Present && !l.config.Lost(e)
 }
 
-// cameAgain reports whether a removed message reappeared at another sequence, although no retry or
+// reappeared reports whether a removed message reappeared at another sequence, although no retry or
 // other writer can have stored it there.
-func (l *accounts) cameAgain(a publish) bool {
+func (l *accounts) reappeared(pub publish) bool {
 	s := l.config
-	return a.seq != 0 && s.At(a.Value, a.Seq).AtMostOnce && s.At(a.Value, a.seq).Unexplained && !s.MayHold(a.Value)
+	ackedSeq := pub.Seq
+	foundSeq := pub.seq // in the read-back; 0 if the message is absent
+	return foundSeq != 0 && s.At(pub.Value, ackedSeq).AtMostOnce && s.At(pub.Value, foundSeq).Unexplained &&
+		!s.MayHold(pub.Value)
 }
 
-// maxDeliverNote returns a suffix for a lost message's witness if the message had reached a consumer's
-// max_deliver, and "" otherwise. It skips the search once no more witnesses are kept.
-func (l *accounts) maxDeliverNote(a publish) string {
+// maxDeliverNote returns a suffix for a lost message's witness, its example line in the report, if the message had
+// reached a consumer's max_deliver, and "" otherwise. It skips the search once no more witnesses are kept.
+func (l *accounts) maxDeliverNote(pub publish) string {
 	if l.config == nil || len(l.missing.seen) == MaxWitnesses {
 		return ""
 	}
 	for _, name := range sortedKeys(l.config.Consumers) {
 		c := l.config.Consumers[name]
-		if limit := c.Configs.Latest().MaxDeliver; limit > 0 && len(c.ByEntry[l.config.At(a.Value, a.Seq)]) >= limit {
+		if limit := c.Configs.Latest().MaxDeliver; limit > 0 && len(c.ByEntry[l.config.At(pub.Value, pub.Seq)]) >= limit {
 			return fmt.Sprintf("; it had reached the max_deliver of %s (%d)", name, limit)
 		}
 	}
@@ -75,6 +82,8 @@ func (l *accounts) maxDeliverNote(a publish) string {
 }
 
 // configuredJudgement extends the basic judgement with the findings that need the ledger.
+//
+// lost counts the lost messages before, among and after the stream's remaining sequences.
 func (l *accounts) configuredJudgement(lost [3]int) judgement {
 	s := l.config
 	// Sequence gaps are checked only if the stream removes nothing and only test clients write to it.
@@ -83,13 +92,17 @@ func (l *accounts) configuredJudgement(lost [3]int) judgement {
 	}
 	j := l.judgement(lost)
 	j.broken = append(j.broken, shortReplicas(s))
-	excused := s.CountAbsences(func(e *ledger.Entry) bool { return e.Link == nil && e.Op != nil && e.Op.Outcome == history.OK })
-	j.figures = slices.Concat(j.figures, excusedFigures(excused), firstMissed(s))
+	// Count the reasons why acked messages that were published directly, not copied over a link, may be missing.
+	excused := s.CountAbsences(func(e *ledger.Entry) bool {
+		return e.Link == nil && e.Op != nil && e.Op.Outcome == history.OK
+	})
+	j.figures = slices.Concat(j.figures, excusedFigures(excused), firstMissedFigure(s))
 	j = withStreamFailures(s, j)
 	kept := len(without(l.order, func(m *message) bool { return m.acked == 0 || m.seq == 0 }))
-	if removed := l.missing.of - kept; removed > 0 {
+	acked := l.missing.of
+	if removed := acked - kept; removed > 0 {
 		j.pass = fmt.Sprintf("%s has %d of %d acked messages, each once and in order. Each of the other %d had a "+
-			"reason to be gone: %s.", l.Target, kept, l.missing.of, removed, excused)
+			"reason to be gone: %s.", l.Target, kept, acked, removed, excused)
 	}
 	return j
 }
@@ -103,6 +116,7 @@ func shortReplicas(s *ledger.Stream) *violation {
 	if !s.Configs.Latest().AllowTTL {
 		return short
 	}
+	// Each node's last jsz report about the Raft group that the stream had at the end.
 	reports := newReplicaSet(s.History, history.SourceJsz).last[s.Last.Use.Group]
 	for _, node := range sortedKeys(reports) {
 		r := reports[node]
@@ -115,6 +129,7 @@ func shortReplicas(s *ledger.Stream) *violation {
 				}
 			}
 		}
+		// The replica cannot hold more of the required messages than its total, nor any before its first sequence.
 		if most := min(r.Msgs, inRange); most < required {
 			short.add(atTime(r.At), "%s has %s, so at most %d of the %d that it must keep", node, describe(r), most, required)
 		}
@@ -122,6 +137,9 @@ func shortReplicas(s *ledger.Stream) *violation {
 	return short
 }
 
+// configuredCorruptions returns the checker's self-tests, which damage the read-back of a passing history. Each
+// lists its name, the verdict and code that the checker must then give, and what the history needs for the test to
+// apply.
 func (c StreamAccounting) configuredCorruptions() []Corruption {
 	const needs = "an acked message that the stream must keep"
 	corruptKept := c.keptCorrupter()
@@ -177,7 +195,10 @@ func (c StreamAccounting) keptItems(h *history.History) (readback, []int) {
 	}
 	for i, it := range s.Items {
 		e := s.At(it.Value, it.Seq)
-		if !s.App && e.Link == nil && e.AtMostOnce && e.Op.Seq == e.Seq && s.StoredSubject(e.Op.Key, e.Span) != "" && s.MustHold(e) {
+		// The self-tests need a message that is certain to be checked: published directly, stored only once and at
+		// the sequence in its ack, under a known subject.
+		ackedHere := !s.App && e.Link == nil && e.AtMostOnce && e.Op.Seq == e.Seq
+		if ackedHere && s.StoredSubject(e.Op.Key, e.Span) != "" && s.MustHold(e) {
 			kept = append(kept, i)
 		}
 	}

@@ -13,18 +13,22 @@ import (
 // sequences. Such a failure also shows up as many lost messages. A result takes its code from its
 // first violation, so the stream failure is placed first, to name the cause rather than the
 // symptom.
+//
+// The facts come from package ledger, which derives them from the run's history and its inventories, the listings of a
+// stream's sequences during the run. A rollback means that a stream had acked some sequence, and later assigned a lower
+// one.
 
-// withStreamFailures adds the stream's disappearance and rollbacks to j. The loss of the whole stream goes
-// before j's violations, and a partial rollback after them. A rollback that discarded only finished
-// jobs is a warning.
-func withStreamFailures(s *ledger.Stream, j judgement) judgement {
-	totalLoss := vanishedViolations(s)
+// withStreamFailures adds the stream's disappearance and rollbacks to j. The loss of the whole stream goes before j's
+// violations, and a partial rollback after them. These fail the claim (j.broken). A rollback that discarded only
+// messages which consumers may have removed already is a warning (j.warned).
+func withStreamFailures(stream *ledger.Stream, j judgement) judgement {
+	totalLoss := vanishedViolations(stream)
 	var partialLoss []*violation
-	for _, r := range s.Rollbacks {
-		switch reset := rollbackViolation(s, r); {
-		case !s.RollbackLostData(r):
+	for _, rollback := range stream.Rollbacks {
+		switch reset := rollbackViolation(stream, rollback); {
+		case !stream.RollbackLostData(rollback):
 			j.warned = append(j.warned, reset)
-		case s.RolledBackToStart(r):
+		case stream.RolledBackToStart(rollback):
 			totalLoss = append(totalLoss, reset)
 		default:
 			partialLoss = append(partialLoss, reset)
@@ -48,6 +52,7 @@ func (j judgement) withLostStream(c Checker, h *history.History) judgement {
 	streams := ledger.New(h).Streams
 	for _, name := range sortedKeys(streams) {
 		s := streams[name]
+		// A bucket's checker names the bucket, not its stream. Skip a stream whose final contents cannot be loaded.
 		if cmp.Or(s.Bucket, s.Target) != target || loadReadBacks(h, s) != nil {
 			continue
 		}
@@ -66,7 +71,7 @@ func (j judgement) withLostStream(c Checker, h *history.History) judgement {
 // checker, and "" otherwise.
 func messageTarget(c Checker) string {
 	switch c := c.(type) {
-	case Trimmed:
+	case Trimmed: // wraps another checker, for a stream that may remove messages
 		inner, _ := c.Check.checker() // nil on error, which yields ""
 		return messageTarget(inner)
 	case Appends:
@@ -88,7 +93,7 @@ func vanishedViolations(s *ledger.Stream) []*violation {
 	if !ok || len(s.Inventories) == 0 {
 		return nil
 	}
-	gone := newViolation(CodeStreamGone, promiseMetadata, "")
+	gone := newViolation(CodeStreamGone, promiseMetadata, "") // the reason is set below
 	gone.reason = fmt.Sprintf("%s is gone, although no client deleted it.", nameWithStorage(s))
 	gone.add(atTime(during.To), "the cluster no longer knew %s, which was there at %.1f s", s.Name, seconds(during.From))
 	return []*violation{gone}

@@ -11,6 +11,10 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
+// This file detects a stream that has stopped listening on one of its subjects. The stream's configurations over time
+// come from package ledger, which derives them from the history. The ledger also knows the unstable periods, in which
+// no response is required: each fault or restart, and the recovery from it.
+
 // CodeDeafSubject means that a stream does not respond to publishes on one of its subjects.
 const CodeDeafSubject = "subject-not-served"
 
@@ -34,30 +38,33 @@ type Subjects struct {
 func (Subjects) Name() string { return "subjects" }
 
 func (c Subjects) judge(h *history.History) (judgement, error) {
-	s := ledger.New(h).Streams[c.Target]
-	if s == nil || s.Last.At == s.First.At || s.Last.Status == history.StreamSilence {
+	stream := ledger.New(h).Streams[c.Target]
+	// First and Last are the stream's first and last descriptions. Equal times mean that there was only one.
+	if stream == nil || stream.Last.At == stream.First.At || stream.Last.Status == history.StreamSilence {
 		return judgement{}, inconclusive(CodeUnanswered, "No node described %s at the end.", c.Target)
 	}
 	unserved := newViolation(CodeDeafSubject, promiseSubjects,
 		"subjects of %s took no publish for more than %v without a fault",
 		c.Target, ProbePatience)
-	probes, answered := map[string][]*history.Op{}, []string{}
+	probes := map[string][]*history.Op{}
+	answered := []string{}
 	for op := range operations(h, c.Target, history.Probe) {
-		probes[op.Key] = append(probes[op.Key], op)
+		subject := op.Key
+		probes[subject] = append(probes[subject], op)
 	}
-	for _, key := range sortedKeys(probes) {
-		if first, last := unansweredProbes(s, probes[key]); first != nil {
-			unserved.add(atOps(first, last), "%s: %s for %.0f s", key, last.Err, seconds(last.Invoke-first.Invoke))
+	for _, probed := range sortedKeys(probes) {
+		if first, last := unansweredProbes(stream, probes[probed]); first != nil {
+			unserved.add(atOps(first, last), "%s: %s for %.0f s", probed, last.Err, seconds(last.Invoke-first.Invoke))
 		}
-		if last := probes[key][len(probes[key])-1]; last.Outcome == history.OK {
-			answered = append(answered, key)
+		if last := probes[probed][len(probes[probed])-1]; last.Outcome == history.OK {
+			answered = append(answered, probed)
 		}
 	}
-	config := s.Configs.Latest()
+	config := stream.Configs.Latest()
 	j := judgement{figures: []Figure{count("subjects", len(config.Subjects))}, broken: []*violation{unserved},
 		pass: fmt.Sprintf("%s answered a publish to each of its %d subjects.", c.Target, len(config.Subjects))}
 	for _, filter := range config.Subjects {
-		if !slices.ContainsFunc(answered, func(key string) bool { return history.Matches(filter, key) }) {
+		if !slices.ContainsFunc(answered, func(probed string) bool { return history.Matches(filter, probed) }) {
 			j.doubt = inconclusive(CodeNotPromised, "Whether %s takes a publish to %s: it has no_ack, "+
 				"or the test clients may not publish there.", c.Target, filter)
 		}
@@ -72,8 +79,9 @@ func unansweredProbes(s *ledger.Stream, probes []*history.Op) (first, last *hist
 	for _, op := range probes {
 		during := semantics.Between(op.Invoke, op.Complete)
 		serves := s.Configs.Always(during, func(c *semantics.StreamConfig) bool { return !c.NoAck && c.ListensOn(op.Key) })
+		unanswered := op.Err == "no-responders" || op.Err == "timeout"
 		switch {
-		case op.Err != "no-responders" && op.Err != "timeout" || !serves || s.Unstable(during):
+		case !unanswered || !serves || s.Unstable(during):
 			first = nil
 		case first == nil || s.Unstable(semantics.Between(first.Invoke, op.Invoke)):
 			first = op
@@ -84,6 +92,7 @@ func unansweredProbes(s *ledger.Stream, probes []*history.Op) (first, last *hist
 	return nil, nil
 }
 
+// corruptions returns the checker's self-test: a way to falsify a good history, and the failure that must then result.
 func (c Subjects) corruptions() []Corruption {
 	return []Corruption{{"silence-subject", Fail, CodeDeafSubject, "a probe after the faults", c.timeOutProbes}}
 }
@@ -94,7 +103,7 @@ func (c Subjects) timeOutProbes(h *history.History, rng *rand.Rand) string {
 	i := pick(rng, h.Ops, func(op *history.Op) bool {
 		return acked(op, c.Target, history.Probe) && op.Invoke >= s.Last.At && !s.Unstable(semantics.Since(op.Invoke))
 	})
-	if i < 0 {
+	if i < 0 { // no probe suits, so the self-test does not apply
 		return ""
 	}
 	op := h.Ops[i]

@@ -5,6 +5,9 @@ import (
 	"strings"
 )
 
+// This file extracts the numeric limits of a claim, so that a report can show each measured value (a figure) next to
+// its limit, such as a write gap of 3 s against "at most 25 s". It decides no verdict: the checkers do that.
+
 // A Threshold pairs a result's figure with the limit that the claim sets for it.
 type Threshold struct {
 	Figure Figure
@@ -39,23 +42,24 @@ type bounded interface {
 // value of a figure that was measured several times. A checker that counts acked writes also has an
 // implicit limit of zero lost writes. For [Cost], only exceeded limits are returned.
 func (s Spec) Thresholds(r Result) (all []Threshold) {
-	if h := s.Headline(r); h.Acked > 0 || h.Lost > 0 {
+	if totals := s.Headline(r); totals.Acked > 0 || totals.Lost > 0 {
 		name := "lost_writes"
 		if s.Checker == (KVDurable{}).Name() { // it cannot see the loss of a value that was overwritten since
 			name = "missing_at_the_end"
 		}
-		all = append(all, Threshold{count(name, h.Lost), AtMost(name, 0)})
+		all = append(all, Threshold{count(name, totals.Lost), AtMost(name, 0)})
 	}
-	c, _ := s.checker() // nil for an unknown one, which Run reports
-	if cost, ok := c.(Cost); ok {
+	checker, _ := s.checker() // nil for an unknown one, which Run reports
+	if cost, ok := checker.(Cost); ok {
 		return cost.exceeded(r)
 	}
-	limited, ok := c.(bounded)
+	limited, ok := checker.(bounded)
 	if !ok {
 		return all
 	}
 	for _, b := range limited.bounds() {
 		var worst *Threshold
+		// Measured puts the measurement's name and a space before a figure's name, so match the last words.
 		for _, f := range r.Figures {
 			t := Threshold{Figure{b.Figure, f.Value, f.Unit}, b}
 			if strings.HasSuffix(" "+f.Name, " "+b.Figure) && (worst == nil || t.margin() < worst.margin()) {
@@ -69,27 +73,27 @@ func (s Spec) Thresholds(r Result) (all []Threshold) {
 	return all
 }
 
-// upTo returns an upper bound on the figure, or nil if limit is not positive, which means no limit.
-func upTo(figure string, limit float64) []Bound {
+// upperBound returns an upper bound on the figure, or nil if limit is not positive, which means no limit.
+func upperBound(figure string, limit float64) []Bound {
 	if limit <= 0 {
 		return nil
 	}
 	return []Bound{AtMost(figure, limit)}
 }
 
-func (c Converged) bounds() []Bound        { return upTo("max_s", c.MaxSeconds) }
-func (c Effect) bounds() []Bound           { return upTo("after_confirmed_p99_s", c.MaxP99) }
-func (c Latency) bounds() []Bound          { return upTo("worst_ratio", c.MaxRatio) }
-func (c NoAck) bounds() []Bound            { return upTo("answer_max_s", c.MaxSilenceSeconds) }
-func (c Recreation) bounds() []Bound       { return upTo("slowest_creation_s", c.MaxSeconds) }
-func (c StreamAccounting) bounds() []Bound { return upTo("lost_s", c.MaxLostSeconds) }
+func (c Converged) bounds() []Bound        { return upperBound("max_s", c.MaxSeconds) }
+func (c Effect) bounds() []Bound           { return upperBound("after_confirmed_p99_s", c.MaxP99) }
+func (c Latency) bounds() []Bound          { return upperBound("worst_ratio", c.MaxRatio) }
+func (c NoAck) bounds() []Bound            { return upperBound("answer_max_s", c.MaxSilenceSeconds) }
+func (c Recreation) bounds() []Bound       { return upperBound("slowest_creation_s", c.MaxSeconds) }
+func (c StreamAccounting) bounds() []Bound { return upperBound("lost_s", c.MaxLostSeconds) }
 
 func (c ClientGaps) bounds() []Bound {
-	return append(upTo("longest_gap_s", c.MaxGapSeconds), AtMost("stranded_for_s", c.endSeconds()))
+	return append(upperBound("longest_gap_s", c.MaxGapSeconds), AtMost("stranded_for_s", c.endSeconds()))
 }
 
 func (c Availability) bounds() []Bound {
-	return append(upTo("longest_gap_s", c.MaxGapSeconds), upTo("first_ok_s", c.WithinSeconds)...)
+	return append(upperBound("longest_gap_s", c.MaxGapSeconds), upperBound("first_ok_s", c.WithinSeconds)...)
 }
 
 func (c FailedPublishes) bounds() []Bound {
@@ -99,6 +103,7 @@ func (c FailedPublishes) bounds() []Bound {
 	return []Bound{AtMost("failed", float64(*c.Max))}
 }
 
+// bounds omits the bounds that only demand success, such as "failed is at most 0", which limit no quantity.
 func (c Measured) bounds() (all []Bound) {
 	for _, b := range c.Bounds {
 		if !b.isOutcome() {

@@ -10,6 +10,14 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
+// This file implements Trimmed, which wraps another checker. For example, a KV bucket with a max_age of 10 s acks a
+// put at 1 s, and lacks the key at 60 s. KVDurable would report a loss. Trimmed shows it the put as timed out
+// instead, and a put that timed out need not have been stored.
+//
+// What may have been removed comes from the stream's ledger, which package ledger derives from the history. The
+// ledger has one entry for each message that may have been stored, with the times from which the stream's limits may
+// have removed it. The read-back is what the stream held after the workload.
+
 // Trimmed adapts a checker that assumes nothing is ever removed to a stream with limits or operator
 // actions.
 //
@@ -48,10 +56,11 @@ func (c Trimmed) judge(h *history.History) (judgement, error) {
 	if watchers, ok := inner.(Consumers); ok {
 		j = watchers.withRemovedRevisions(s, j)
 	}
-	if view == h {
+	if view == h { // no ack was hidden
 		return j, nil
 	}
 	j.figures = withExcused(j.figures, s, view)
+	// doubt is the reason why a judgement is inconclusive.
 	if tooFewCode(j.doubt) == "" {
 		return j, nil
 	}
@@ -65,9 +74,9 @@ func (c Trimmed) judge(h *history.History) (judgement, error) {
 	return j, err
 }
 
-// withEarlierLosses adds the losses that inventories revealed during the run, for inner checkers
-// that look only at the final state. By the end, a lost write may have expired or been overwritten
-// anyway, which would hide the loss.
+// withEarlierLosses adds the losses that inventories, the lists of stored sequences taken during the run, have
+// revealed. It does so for inner checkers that look only at the final state. By the end, a lost write may have
+// expired or been overwritten anyway, which would hide the loss.
 func withEarlierLosses(s *ledger.Stream, inner Checker, j judgement) judgement {
 	switch inner.(type) {
 	case KVDurable, WorkQueue, Deduplication:
@@ -80,14 +89,14 @@ func withEarlierLosses(s *ledger.Stream, inner Checker, j judgement) judgement {
 	if !slices.ContainsFunc(j.broken, func(v *violation) bool { return v.count > 0 }) {
 		missing := newViolation(CodeAckedMissing, promiseAck, "acked writes went missing from %s", cmp.Or(s.Bucket, s.Target))
 		for _, e := range s.Entries {
-			if e.Link == nil && e.Op != nil && s.Lost(e) {
-				missing.add(atEntry(e), "%q was acked at sequence %d, and was not there at %.1f s", e.Value, e.Seq,
+			if e.Link == nil && e.Op != nil && s.Lost(e) { // published by a client, not mirrored or sourced
+				missing.add(entryMoment(e), "%q was acked at sequence %d, and was not there at %.1f s", e.Value, e.Seq,
 					seconds(s.Absence(e).At))
 			}
 		}
 		j.broken = append([]*violation{missing}, j.broken...)
 	}
-	j.figures = append(j.figures, firstMissed(s)...)
+	j.figures = append(j.figures, firstMissedFigure(s)...)
 	return withStreamFailures(s, j)
 }
 
@@ -137,52 +146,54 @@ func (c Trimmed) view(s *ledger.Stream) (Checker, *history.History, error) {
 	if err != nil {
 		return nil, nil, inconclusive(CodeBadParams, "%v.", err)
 	}
-	if appends, ok := inner.(Appends); ok {
+	if appends, ok := inner.(Appends); ok { // it can allow for the stream's limits by itself
 		appends.AsConfigured = !s.KeepsAll()
 		return appends, h, nil
 	}
+	target := cmp.Or(s.Bucket, s.Target) // operations on a bucket name the bucket, not its stream
 	view := *h
 	// hideAcks resets view.Ops, gives an unknown outcome to the acked writes that may be gone, and
 	// returns their number. Each call replaces the effect of the previous call.
 	hideAcks := func(mayBeGone func(*ledger.Entry) bool) int {
 		view.Ops = h.Ops
 		return changeAll(&view.Ops, func(op *history.Op) bool {
-			return acked(op, cmp.Or(s.Bucket, s.Target), writes...) && slices.ContainsFunc(s.ByValue[op.Value], mayBeGone)
+			return acked(op, target, writes...) && slices.ContainsFunc(s.ByValue[op.Value], mayBeGone)
 		}, timeOut)
 	}
-	rb, err := drained(h, cmp.Or(s.Bucket, s.Target))
+	readBack, err := drained(h, target)
 	if err != nil {
 		return nil, nil, err
 	}
-	if _, ok := inner.(Deduplication); ok {
-		rb.replace(&view, readBackWithRemoved(s))
+	if _, ok := inner.(Deduplication); ok { // keep its acks, and put the removed messages back instead
+		readBack.replace(&view, readBackWithRemoved(s))
 		return inner, &view, nil
 	}
-	if hideAcks(func(e *ledger.Entry) bool { return e.MayBeTrimmed(rb.drain.At) }) == 0 {
+	if hideAcks(func(e *ledger.Entry) bool { return e.MayBeTrimmed(readBack.drain.At) }) == 0 {
 		return inner, h, nil
 	}
 	switch inner.(type) {
 	case KVLinearizable:
 		view.Ops = withoutAbsences(s)
 	case KVDurable: // the revision that overwrote a write may be gone too
-		hideAcks(func(e *ledger.Entry) bool { return e.KeptUntil <= rb.drain.At && !s.Lost(e) })
+		hideAcks(func(e *ledger.Entry) bool { return e.KeptUntil <= readBack.drain.At && !s.Lost(e) })
 	case WorkQueue: // hide the deliveries too, since they prove that the job was stored
+		// A job that a consumer passed over while the stream had to hold it (Overtaken) is not excused.
 		gone := func(e *ledger.Entry) bool {
-			return !e.Present && e.MayBeTrimmed(rb.drain.At) && !s.SkippedByConsumer(e)
+			return !e.Present && e.MayBeTrimmed(readBack.drain.At) && !s.SkippedByConsumer(e)
 		}
 		hideAcks(gone)
 		view.Deliveries = without(h.Deliveries, func(d history.Delivery) bool {
 			return d.Target == s.Target && slices.ContainsFunc(s.ByValue[d.Value], gone)
 		})
 	case KeyRemoval:
-		view.Ops = withRemovalsByLimits(s, rb.drain.At)
+		view.Ops = withRemovalsByLimits(s, readBack.drain.At)
 	case DeliveryTimes, StaleReads, Consumers: // these do not require removed messages
 		view.Ops = h.Ops
 	default:
 		return nil, nil, inconclusive(CodeNotPromised, "%s has removed messages that %s needs.", c.Stream, inner.Name())
 	}
 	if s.Configs.Latest().MarkerTTL > 0 { // hide delete markers, which no client wrote
-		rb.replace(&view, without(rb.items, func(it history.Item) bool { return it.Del }))
+		readBack.replace(&view, without(readBack.items, func(it history.Item) bool { return it.Del }))
 		view.Deliveries = without(view.Deliveries, func(d history.Delivery) bool {
 			return d.Kind == kindWatch && d.Value == ""
 		})
@@ -211,7 +222,8 @@ func withRemovalsByLimits(s *ledger.Stream, readBack int64) (ops []history.Op) {
 	for op := range operations(s.History, s.Bucket, history.Create) {
 		keptUntil[op.Key] = semantics.Forever
 		for _, e := range s.ByValue[op.Value] {
-			keptUntil[op.Key] = min(keptUntil[op.Key], e.TrimmableWithoutRollupAt) // ignores rollups: only the key's deletion causes one
+			// Rollups are ignored: only the key's deletion causes one.
+			keptUntil[op.Key] = min(keptUntil[op.Key], e.TrimmableWithoutRollupAt)
 		}
 		if keptUntil[op.Key] <= readBack {
 			removal := *op
@@ -229,7 +241,9 @@ func withRemovalsByLimits(s *ledger.Stream, readBack int64) (ops []history.Op) {
 		ops = append(ops, op)
 	}
 	for i := range removals {
-		removals[i].ID, removals[i].Invoke, removals[i].Complete = lastID+1+int64(i), readBack, readBack
+		removals[i].ID = lastID + 1 + int64(i)
+		removals[i].Invoke = readBack
+		removals[i].Complete = readBack
 	}
 	return append(ops, removals...)
 }
@@ -238,12 +252,17 @@ func withRemovalsByLimits(s *ledger.Stream, readBack int64) (ops []history.Op) {
 // limit may have removed a key, reads that found nothing and conflicts are dropped, and a create
 // becomes an unconditional put. A key may be absent from the time its value can have been removed
 // until the next write is stored.
+//
+// The first loop builds those periods. An entry that a limit may remove opens a period without an end, and the next
+// write on the subject that is known to be stored closes the open ones. A period that ends before it begins is
+// dropped: the key was overwritten before it could be removed.
 func withoutAbsences(s *ledger.Stream) (ops []history.Op) {
-	absent := map[string]semantics.Spans{} // by key
+	absent := map[string]semantics.Spans{} // by subject
 	for _, e := range s.Entries {
 		times := absent[e.Subject]
-		for i := len(times) - 1; i >= 0 && e.Op != nil && e.Seq != 0 && times[i].To == semantics.Forever; i-- {
-			times[i].To = e.To
+		storedWrite, storedBy := e.Op != nil && e.Seq != 0, e.To
+		for i := len(times) - 1; i >= 0 && storedWrite && times[i].To == semantics.Forever; i-- {
+			times[i].To = storedBy
 		}
 		if e.Op != nil && e.TrimmableAt < semantics.Forever {
 			absent[e.Subject] = append(times, semantics.Since(e.TrimmableAt))

@@ -9,9 +9,12 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// withRemovedRevisions checks KV watchers against the revisions that were removed before the end of
-// the run. [Consumers] requires only the revisions in the read-back, which may be empty for a
-// bucket with a short TTL.
+// This file extends the check of KV watchers to buckets that remove revisions, for example by a TTL. [Trimmed] calls
+// it. The plain check compares what a watcher received with the read-back, the harness's read of the bucket at the end
+// of the run, and so cannot notice that a watcher missed a revision that has since been removed.
+
+// withRemovedRevisions checks KV watchers against the revisions that were removed before the end of the run, and
+// returns j with the violations added.
 //
 // A watcher skipped a revision if a later one arrived while the bucket still had to hold it. A
 // watcher stalled if it received nothing more although clients kept writing, after the last fault,
@@ -23,6 +26,9 @@ func (c Consumers) withRemovedRevisions(s *ledger.Stream, j judgement) judgement
 	}
 	skipped := newViolation(CodeSkipped, promiseConsumer, "revisions were skipped while %s held them", c.Target)
 	stalled := newViolation(CodeBehind, promiseConsumer, "watchers of %s stopped receiving for good", c.Target)
+	// Keep the acknowledged client writes that were removed legitimately. The plain check covers those that are still
+	// present, and a loss is not the watcher's failure. A bucket that was recreated or rolled back (Epoch > 0) reuses
+	// revision numbers. Reserved keys are the daemon's own.
 	removed := without(s.Entries, func(e *ledger.Entry) bool {
 		written := e.Op != nil && e.Op.Outcome == history.OK && !hasPrefix(e.Op.Key, reservedKeys)
 		return !written || e.Present || e.Epoch > 0 || s.Lost(e)
@@ -33,6 +39,7 @@ func (c Consumers) withRemovedRevisions(s *ledger.Stream, j judgement) judgement
 			return cmp.Compare(a.Seq, b.Seq)
 		})
 		var undelivered []*ledger.Entry // written after the last fault and after the watcher's last revision
+		// Each revision e was stored at some time between e.From and e.To.
 		for _, e := range removed {
 			i, received := slices.BinarySearchFunc(got, e.Seq, func(d *history.Delivery, seq uint64) int {
 				return cmp.Compare(d.Seq, seq)
@@ -59,5 +66,7 @@ func (c Consumers) withRemovedRevisions(s *ledger.Stream, j judgement) judgement
 // watcherSkipped reports whether e was written after the watcher started and was still stored when the
 // later revision next arrived. first is the watcher's lowest revision.
 func watcherSkipped(e *ledger.Entry, first, next *history.Delivery) bool {
-	return e.From > cmp.Or(next.Asked, first.At) && next.At < e.KeptUntil
+	watchBegan := cmp.Or(next.Asked, first.At) // Asked is 0 if the start of the watch was not recorded
+	earliestWrite, earliestRemoval := e.From, e.KeptUntil
+	return earliestWrite > watchBegan && next.At < earliestRemoval
 }

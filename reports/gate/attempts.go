@@ -11,29 +11,31 @@ import (
 	"github.com/unibus/unibus/reports/internal/journal"
 )
 
-// This file applies the gate's rule to attempts outside the judged run, which is the run that the gate evaluates:
+// The gate decides from one run, the judged run, whether a build may be released. An attempt is one execution of one
+// scenario. It leaves a bundle (a folder with its evidence and its verdict, the proof), and lines in a journal that
+// outlasts the bundle. This file applies the gate's rule to attempts outside the judged run:
 //
 //	A failure of this binary stops the gate, unless the judged run started later and passed that same scenario.
 //
 // A rare bug fails a scenario once and passes it the next time. So a passing rerun of the scenario must not outweigh
-// the failure, and neither must a retried shard, a resumed run or a lost bundle. Only a whole new run does, and even
-// then the gate mentions the failure. The run must have started after the failure, because otherwise one could leave a
-// run unfinished, and resume it whenever a scenario fails.
+// the failure, and neither must a retried shard (one machine's part of a run), a resumed run or a lost bundle. Only a
+// whole new run does, and even then the gate mentions the failure. The run must have started after the failure,
+// because otherwise one could leave a run unfinished, and resume it whenever a scenario fails.
 //
 // A failure that says nothing about this build does not stop the gate, and gets at most a note. That applies to
 // failures of another binary, and to failures under other [journal.Settings].
 
 // judgedRun holds what the rule needs to know about the judged run.
 type judgedRun struct {
-	id      string
-	binary  string
-	started time.Time
-	proofs  map[string]*reports.Proof // by scenario
+	id        string
+	binary    string // the digest of the build
+	startedAt time.Time
+	proofs    map[string]*reports.Proof // by scenario
 	// evidence is the set of evidence digests of the run's bundles, which the gate has already checked.
 	evidence map[string]bool
 }
 
-func (g Gate) judgedRun(d *Decision, c Choice, bundles []judged, proofs map[string]*reports.Proof) judgedRun {
+func (g Gate) judgedRun(d *Decision, c Choice, bundles []judgedBundle, proofs map[string]*reports.Proof) judgedRun {
 	run := judgedRun{id: cmp.Or(d.Run, c.runID), binary: cmp.Or(d.Build.Digest, g.Policy.Build), proofs: proofs,
 		evidence: map[string]bool{}}
 	var identity journal.Run
@@ -41,15 +43,18 @@ func (g Gate) judgedRun(d *Decision, c Choice, bundles []judged, proofs map[stri
 		ev := b.proof.Evidence
 		identity = journal.Run{ID: ev.Plan.Run, Seed: ev.Seed, Harness: ev.Harness.Digest}
 		run.evidence[b.proof.EvidenceDigest] = true
-		run.started = earliest(run.started, ev.Started)
+		run.startedAt = earliest(run.startedAt, ev.Started)
 	}
 	// The run starts with its first attempt, even if that one left no bundle or was replaced by the retry of a shard.
 	for _, a := range c.attempts {
+		// Without any bundle, the run's identity has to come from the journal.
 		if len(bundles) == 0 && a.Run.ID == run.id && !a.Control {
-			identity, run.binary = a.Run, cmp.Or(run.binary, a.Binary)
+			identity = a.Run
+			run.binary = cmp.Or(run.binary, a.Binary)
 		}
+		// An earlier run may have had the same identity, so notBefore, the recorded start of this run, excludes it.
 		if a.Run == identity && a.Binary == run.binary && !a.Started.Before(c.notBefore) {
-			run.started = earliest(run.started, a.Started)
+			run.startedAt = earliest(run.startedAt, a.Started)
 		}
 	}
 	return run
@@ -74,26 +79,28 @@ func earliest(known, t time.Time) time.Time {
 	return known
 }
 
-// checkAttempts applies the rule at the top of this file to each attempt outside the judged run.
+// checkAttempts applies the rule at the top of this file to each attempt outside the judged run. d.add stops the
+// gate, whereas d.note only informs.
 func (g Gate) checkAttempts(d *Decision, c Choice, run judgedRun) {
 	g.Keys, g.Progress = nil, nil // a failure counts even without a signature
 	stopped := map[string]bool{}  // the scenarios that have stopped the gate
 	for _, a := range c.attempts {
-		if run.evidence[a.Evidence] || slices.Contains(c.Dirs, a.Dir) {
+		if run.evidence[a.Evidence] || slices.Contains(c.Dirs, a.Dir) { // part of the judged run
 			continue
 		}
-		judgedProof := cmp.Or(run.proofs[a.Scenario], run.proofs[g.name(a.Scenario)], run.proofOfFile(a.Scenario))
-		earlier := a.Started.Before(run.started)
+		judgedProof := cmp.Or(run.proofs[a.Scenario], run.proofs[g.currentName(a.Scenario)], run.proofOfFile(a.Scenario))
+		earlier := a.Started.Before(run.startedAt)
 		passedSince := earlier && judgedProof != nil && judgedProof.Status == reports.StatusPass
 		thisBinary := a.Binary == run.binary
+		otherBinary := a.Binary != "" && !thisBinary // false if the attempt's binary is unknown
 		switch {
-		case !thisBinary && earlier:
-		case a.Unreadable != nil && (passedSince || a.Binary != "" && !thisBinary):
+		case !thisBinary && earlier: // the past of another build
+		case a.Unreadable != nil && (passedSince || otherBinary): // even a failure would not count
 		case a.Unreadable != nil:
 			d.add(a.Dir, BadProof, "This bundle may hold a failure, and cannot be read: %v", a.Unreadable)
 		case a.Outcome == journal.Unfinished:
 			d.note("An attempt at %s is unfinished, so a failure in it may not have shown %s", a)
-		case a.Outcome != journal.Failed || a.Control:
+		case a.Outcome != journal.Failed || a.Control: // no failure of the build
 		case !thisBinary:
 			d.note("Another binary has failed %s since %s", a)
 		case passedSince:
@@ -161,11 +168,12 @@ func (g Gate) settingsExplain(a reports.Attempt, judgedProof *reports.Proof, run
 	if judgedProof != nil && a.Settings.UpgradedFrom != judgedProof.Evidence.UpgradedFrom {
 		return true
 	}
+	// A scenario that chooses its own sync policy always runs with it, so that policy explains nothing.
 	setsSync := func(scenario string) bool { return g.SetsSync != nil && g.SetsSync(scenario) }
 	otherSync := a.Settings.Sync != defaultSync && !setsSync(a.Scenario)
 	otherFileSystem := cmp.Or(a.Settings.FileSystem, defaultFileSystem) != defaultFileSystem
 	for scenario, p := range run.proofs {
-		standsIn := judgedProof == nil && p.Evidence.Variant == ""
+		standsIn := judgedProof == nil && p.Evidence.Variant == "" // a variant is not the build under test
 		if p != judgedProof && !standsIn {
 			continue
 		}

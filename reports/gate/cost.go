@@ -10,6 +10,9 @@ import (
 	"github.com/unibus/unibus/reports/check"
 )
 
+// This file lets the deploy gate's policy accept known performance regressions. A cost claim limits a metric to Ratio
+// times its value in the reference build, plus Margin.
+
 // An AcceptedCost is a policy entry that accepts a performance regression. It raises the ratio or the margin of the
 // [check.CostLimit] for one workload (Work) and metric (Figure). It never lowers a limit.
 type AcceptedCost struct {
@@ -20,9 +23,10 @@ type AcceptedCost struct {
 	Why    string  `yaml:"why"`
 }
 
+// checkAcceptedCosts validates the policy's accept_costs entries.
 func checkAcceptedCosts(all []AcceptedCost) error {
 	const maxValue = 1e12
-	inRange := func(v float64) bool { return v >= 0 && v <= maxValue }
+	inRange := func(v float64) bool { return v >= 0 && v <= maxValue } // also rejects NaN and infinity
 	for i, a := range all {
 		switch {
 		case a.Work == "" || a.Figure == "" || a.Why == "":
@@ -49,7 +53,7 @@ func (p Policy) withAcceptedCosts(claims []reports.Claim) []reports.Claim {
 	claims = slices.Clone(claims)
 	for _, a := range p.AcceptCosts {
 		for i := range claims {
-			cost, _ := costOf(claims[i])
+			cost, _ := costOf(claims[i]) // any other claim has no limits, so k is -1
 			k := slices.IndexFunc(cost.Limits, func(l check.CostLimit) bool { return l.Figure == a.Figure })
 			if cost.Work == a.Work && k >= 0 {
 				l := &cost.Limits[k]
@@ -61,9 +65,9 @@ func (p Policy) withAcceptedCosts(claims []reports.Claim) []reports.Claim {
 	return claims
 }
 
-// costs fills in d.Costs, and adds a finding for each accepted cost that is met or unused. An exceeded limit needs no
-// finding here, because its scenario fails.
-func (d *Decision) costs(policy Policy, proofs map[string]*reports.Proof) {
+// checkCosts fills in d.Costs, and adds a finding for each accepted cost that is met or unused. An exceeded limit needs
+// no finding here, because its scenario fails.
+func (d *Decision) checkCosts(policy Policy, proofs map[string]*reports.Proof) {
 	for _, name := range slices.Sorted(maps.Keys(proofs)) {
 		for _, c := range proofs[name].Claims {
 			if cost, ok := costOf(c.Claim); ok {

@@ -136,18 +136,18 @@ func (g Gate) DecideOn(c Choice) Decision {
 	g.Policy = g.renamedPolicy()
 	run := reports.Consistent{SetsSync: g.SetsSync}
 	proofs := map[string]*reports.Proof{} // by scenario
-	var all []judged
+	var all []judgedBundle
 	for _, dir := range c.Dirs {
 		p, manifest, err := g.verify(dir)
 		if err != nil {
 			d.add(dir, BadProof, "%v", err)
 			continue
 		}
-		all = append(all, judged{Bundle{dir, manifest}, p})
+		all = append(all, judgedBundle{Bundle{dir, manifest}, p})
 	}
-	var rejected []judged
+	var rejected []judgedBundle
 	for _, b := range all {
-		dir, p, replaced := b.Dir, b.proof, b.replaced(all)
+		dir, p, replaced := b.Dir, b.proof, b.replacedByRerun(all)
 		name := p.Evidence.Scenario
 		why := run.Add(dir, p.Evidence)
 		if proofs[name] != nil && !replaced {
@@ -161,7 +161,7 @@ func (g Gate) DecideOn(c Choice) Decision {
 			rejected = append(rejected, b)
 			continue
 		}
-		if b.lacksFirst(all) {
+		if b.lacksFirstAttempt(all) {
 			d.add(dir, Inconclusive, "It repeats an inconclusive run, and no bundle shows that run.")
 		}
 		if replaced {
@@ -189,19 +189,19 @@ func (g Gate) DecideOn(c Choice) Decision {
 		d.defaults(run.Plan)
 	}
 	d.NotTested = notTested(run.Plan, proofs)
-	d.requirements(g.Policy, proofs)
+	d.checkRequirements(g.Policy, proofs)
 	if g.Policy.RequireRealUpgrade {
 		d.realUpgrade(proofs)
 	}
 	d.selfTests(g.Policy, proofs)
 	d.bounds(g.Policy, proofs)
-	d.costs(g.Policy, proofs)
+	d.checkCosts(g.Policy, proofs)
 	if g.Baseline != nil {
 		d.pace(g.Baseline, proofs)
 	}
 	g.checkAttempts(&d, c, g.judgedRun(&d, c, all, proofs))
 	if d = d.conclude(); d.Outcome == Inconclusive {
-		d.Resume = c.resume
+		d.Resume = c.resumeCommands
 	}
 	return d
 }
@@ -239,7 +239,7 @@ func (g Gate) verify(dir string) (p *reports.Proof, manifest string, err error) 
 }
 
 // rejectedRun returns why the policy accepts no bundle about the build, or "". Negative controls test other builds.
-func (g Gate) rejectedRun(rejected []judged, accepted map[string]*reports.Proof) string {
+func (g Gate) rejectedRun(rejected []judgedBundle, accepted map[string]*reports.Proof) string {
 	for _, p := range accepted {
 		if p.Evidence.Variant == "" {
 			return ""
@@ -283,7 +283,7 @@ func (d *Decision) planned(policy Policy, plan reports.Plan, proofs map[string]*
 			d.add(name, Inconclusive, "%s", c.whyMissing(plan.Run, name))
 			continue
 		}
-		d.add(name, outcomeOf(policy, *p), "%s%s", p.Why, unwatched(p))
+		d.add(name, outcomeOf(policy, *p), "%s%s", p.Why, exitCaveat(p))
 	}
 }
 

@@ -11,8 +11,9 @@ import (
 	"github.com/unibus/unibus/reports/internal/former"
 )
 
-// This file lets the gate evaluate bundles and policies from earlier releases, in which scenarios and claims may have
-// had other names.
+// This file lets the gate, which decides from test results whether a build may be deployed, evaluate bundles and
+// policies from earlier releases. A bundle is the saved evidence of one scenario's run: its history, and its claims
+// with their verdicts. In earlier releases, scenarios and claims may have had other names.
 
 // judgeLegacy checks a bundle in an earlier format. Its history may lack what the current catalogue's claims need, so
 // the bundle's own claims decide. However, a forger could claim an old format to avoid the current claims. So a pass
@@ -24,9 +25,13 @@ import (
 //
 // The proof's Why says what was taken on trust and what was not checked.
 func (g Gate) judgeLegacy(v reports.Verification) (*reports.Proof, error) {
-	p, signed := *v.Proof, len(g.Keys) > 0
+	p := *v.Proof
+	signed := len(g.Keys) > 0 // with keys, the gate accepts only bundles that one of them has signed
 	ev := &p.Evidence
-	ev.Scenario, ev.Family, ev.Plan.Scenarios = g.name(ev.Scenario), g.name(ev.Family), g.names(ev.Plan.Scenarios)
+	ev.Scenario = g.currentName(ev.Scenario)
+	ev.Family = g.currentName(ev.Family)
+	ev.Plan.Scenarios = g.currentNames(ev.Plan.Scenarios)
+	// p has the recorded verdicts. Check the bundle's own claims again with this version's checkers.
 	rechecked, err := v.Sealed.Judge()
 	if err != nil {
 		return nil, err
@@ -38,7 +43,8 @@ func (g Gate) judgeLegacy(v reports.Verification) (*reports.Proof, error) {
 		p.Why = fmt.Sprintf(format, args...) + " The bundle says: " + p.Why
 	}
 	if !signed {
-		p.Claims, p.SelfTests = rechecked.Claims, rechecked.SelfTests
+		p.Claims = rechecked.Claims
+		p.SelfTests = rechecked.SelfTests
 		if len(v.NotConfirmed) > 0 {
 			downgrade("Recorded verdicts (%s) count only with a signature: give --key, or run the scenario again.",
 				strings.Join(v.NotConfirmed, ", "))
@@ -57,7 +63,7 @@ func (g Gate) judgeLegacy(v reports.Verification) (*reports.Proof, error) {
 	var notShown []string
 	for _, r := range current.Claims {
 		switch {
-		case r.Satisfied || r.Claim.Information:
+		case r.Satisfied || r.Claim.Information: // an informational claim never counts
 		case failsLegacy(r, &rechecked, signed):
 			downgrade("This version's claim %s fails (%s): %s", r.Claim.ID, r.Result.Code, r.Result.Reason)
 		default:
@@ -78,14 +84,14 @@ func (g Gate) judgeLegacy(v reports.Verification) (*reports.Proof, error) {
 // the results of the bundle's own claims.
 func failsLegacy(current reports.ClaimResult, rechecked *reports.Proof, signed bool) bool {
 	switch {
-	case current.Result.Verdict != check.Fail || current.Claim.NegativeControl():
+	case current.Result.Verdict != check.Fail || current.Claim.NegativeControl(): // a control is meant to fail
 		return false
 	case current.Result.Code == check.CodeAckedMissing:
 		return true
 	case signed:
 		return false
 	}
-	return aboutData(current.Claim.Spec) || redefines(rechecked, current.Claim)
+	return checksDataSafety(current.Claim.Spec) || redefines(rechecked, current.Claim)
 }
 
 // redefines reports whether p has a claim with c's ID but a different checker or expected verdict.
@@ -98,8 +104,8 @@ func redefines(p *reports.Proof, c reports.Claim) bool {
 	return recorded.Spec.Checker != c.Spec.Checker || recorded.Expect != c.Expect
 }
 
-// aboutData reports whether a checker looks for lost or wrong data, which no version has allowed.
-func aboutData(s check.Spec) bool {
+// checksDataSafety reports whether a checker looks for lost or wrong data, which no version has allowed.
+func checksDataSafety(s check.Spec) bool {
 	return slices.Contains([]string{"stream-accounting", "kv-durable", "kv-linearizable", "replica-agreement"},
 		s.Checker)
 }
@@ -109,11 +115,13 @@ func aboutData(s check.Spec) bool {
 func (g Gate) judgeByCatalogue(s *reports.Sealed) (p reports.Proof, err error) {
 	defer func() {
 		if x := recover(); x != nil { // a scenario may rely on events that only its current steps record
-			p, err = reports.Proof{}, fmt.Errorf("the record lacks what they are derived from: %v", x)
+			p = reports.Proof{}
+			err = fmt.Errorf("the record lacks what they are derived from: %v", x)
 		}
 	}()
 	ev := s.Evidence
-	ev.Scenario, ev.Inputs = g.name(ev.Scenario), json.RawMessage("{}")
+	ev.Scenario = g.currentName(ev.Scenario)
+	ev.Inputs = json.RawMessage("{}")
 	want, err := g.Catalogue(ev, s.History)
 	if err != nil {
 		return p, err
@@ -123,17 +131,17 @@ func (g Gate) judgeByCatalogue(s *reports.Sealed) (p reports.Proof, err error) {
 	return p, err
 }
 
-// name returns the current name of a scenario or family that may have been renamed.
-func (g Gate) name(name string) string {
+// currentName returns the current name of a scenario or family that may have been renamed.
+func (g Gate) currentName(name string) string {
 	if g.CurrentName == nil {
 		return name
 	}
 	return g.CurrentName(name)
 }
 
-func (g Gate) names(names []string) (current []string) {
+func (g Gate) currentNames(names []string) (current []string) {
 	for _, name := range names {
-		current = append(current, g.name(name))
+		current = append(current, g.currentName(name))
 	}
 	return current
 }
@@ -141,13 +149,15 @@ func (g Gate) names(names []string) (current []string) {
 // renamedPolicy returns the policy with the current names of scenarios and families.
 func (g Gate) renamedPolicy() Policy {
 	p := g.Policy
-	p.Require, p.AllowNotRun = g.names(p.Require), g.names(p.AllowNotRun)
-	p.Bounds, p.requirements = slices.Clone(p.Bounds), slices.Clone(p.requirements)
+	p.Require = g.currentNames(p.Require)
+	p.AllowNotRun = g.currentNames(p.AllowNotRun)
+	p.Bounds = slices.Clone(p.Bounds)
+	p.requirements = slices.Clone(p.requirements)
 	for i, b := range p.Bounds {
-		p.Bounds[i].Scenario = g.name(b.Scenario)
+		p.Bounds[i].Scenario = g.currentName(b.Scenario)
 	}
 	for i, r := range p.requirements {
-		p.requirements[i].Scenario = g.name(r.Scenario)
+		p.requirements[i].Scenario = g.currentName(r.Scenario)
 	}
 	return p
 }
@@ -166,9 +176,9 @@ func claimIndex(p *reports.Proof, id string) int {
 // exitsClaim is the ID of the claim that no server exited unexpectedly. Only runs that record exits have it.
 const exitsClaim = "no-unplanned-exit"
 
-// unwatched returns a caveat if p does not say whether a server exited, as in proofs from earlier versions. Otherwise
+// exitCaveat returns a caveat if p does not say whether a server exited, as in proofs from earlier versions. Otherwise
 // it returns "". A regression scenario without operations is a Go test, and has no server to watch.
-func unwatched(p *reports.Proof) string {
+func exitCaveat(p *reports.Proof) string {
 	mentionsExits := claimIndex(p, exitsClaim) >= 0 || strings.Contains(p.Why, "panicked or exited")
 	goTest := p.Ops == 0 && slices.Contains(p.Evidence.Plan.Regressions, p.Evidence.Scenario)
 	if p.Evidence.NotRun != "" || mentionsExits || goTest {

@@ -9,7 +9,7 @@ import (
 func TestARegressionWithAClusterKeepsTheCaveatAboutExits(t *testing.T) {
 	evidence := reports.Evidence{Scenario: "own", Plan: reports.Plan{Regressions: []string{"own"}}}
 	for ops, want := range map[int]bool{0: false, 100: true} {
-		if got := unwatched(&reports.Proof{Evidence: evidence, Ops: ops}); (got != "") != want {
+		if got := exitCaveat(&reports.Proof{Evidence: evidence, Ops: ops}); (got != "") != want {
 			t.Errorf("with %d operations the caveat is %q", ops, got)
 		}
 	}

@@ -13,9 +13,9 @@ import (
 	"github.com/unibus/unibus/reports"
 )
 
-// This file reads policies in the first release's format, and translates them to the current format. Requirements that
-// the current format cannot express are kept in unexported fields of the [Policy] and still enforced, so that an
-// upgrade does not weaken a policy.
+// A policy says which test results a build needs before it may be deployed. This file reads policies in the first
+// release's format, and translates them to the current format. Requirements that the current format cannot express are
+// kept in unexported fields of the [Policy] and still enforced, so that an upgrade does not weaken a policy.
 
 // firstPolicyFormat identifies the first release's policy format.
 const firstPolicyFormat = "unibus-policy/1"
@@ -42,9 +42,9 @@ type firstPolicy struct {
 // A requirement demands particular claims of a scenario or family. The current format has no equivalent.
 type requirement struct {
 	Scenario string    `yaml:"scenario"`
-	Variant  string    `yaml:"variant"`
-	Claims   yaml.Node `yaml:"claims"` // "all", or a list of claim IDs
-	Have     []string  `yaml:"have"`
+	Variant  string    `yaml:"variant"` // "nats-server" for a run on that server instead of the build under test
+	Claims   yaml.Node `yaml:"claims"`  // "all", or a list of claim IDs
+	Have     []string  `yaml:"have"`    // further claim IDs that must exist and be satisfied
 
 	ids     []string // Claims, decoded; nil for "all"
 	control bool     // the claims must be negative controls, which are expected to fail
@@ -68,6 +68,7 @@ func (f firstPolicy) translate() (Policy, error) {
 	for i, r := range slices.Concat(f.Require, f.Controls.Required) {
 		r.control = i >= len(f.Require)
 		all := r.Claims.Kind == yaml.ScalarNode && r.Claims.Value == "all"
+		// Kind is 0 if the key is absent.
 		if !all && (r.Claims.Kind == 0 || r.Claims.Decode(&r.ids) != nil || len(r.ids) == 0) {
 			return p, fmt.Errorf("the claims of %q must be \"all\" or a list of ids", r.Scenario)
 		}
@@ -89,8 +90,8 @@ func (f firstPolicy) translate() (Policy, error) {
 	return p, nil
 }
 
-// requirements enforces the parts of a translated policy that the current format cannot express.
-func (d *Decision) requirements(policy Policy, proofs map[string]*reports.Proof) {
+// checkRequirements enforces the parts of a translated policy that the current format cannot express.
+func (d *Decision) checkRequirements(policy Policy, proofs map[string]*reports.Proof) {
 	if policy.translation != "" {
 		d.add("policy", Passed, "%s", policy.translation)
 	}
@@ -108,18 +109,19 @@ func (d *Decision) requirements(policy Policy, proofs map[string]*reports.Proof)
 				continue
 			}
 			found = true
-			if why := r.unmet(p); why != "" {
+			if why := r.whyUnmet(p); why != "" {
 				d.add(what, Inconclusive, "%s %s.", name, why)
 			}
 		}
+		// A scenario that did not run at all is not reported here, because translate has also put it in Policy.Require.
 		if otherVariant && !found {
 			d.add(what, Inconclusive, "It did not run on the variant %q.", r.Variant)
 		}
 	}
 }
 
-// unmet returns why a proof does not meet the requirement, or "".
-func (r requirement) unmet(p *reports.Proof) string {
+// whyUnmet returns why a proof does not meet the requirement, or "".
+func (r requirement) whyUnmet(p *reports.Proof) string {
 	if p.Status != reports.StatusPass {
 		return "has not passed"
 	}

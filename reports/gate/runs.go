@@ -16,6 +16,10 @@ import (
 // This file chooses which run of an output folder the gate evaluates. The choice depends on what each run planned,
 // never on its result. For example, rerunning one scenario after a full run leaves the full run as the judged run. But
 // a newer full run is chosen even if it failed or was killed, so the gate cannot fall back to an older pass.
+//
+// The gate decides whether a build may be released, according to a Policy. Each execution of a scenario (an
+// attempt) leaves a bundle, a folder with its evidence and verdict. An output folder has the latest bundles at its
+// top, the earlier runs in the hidden reports.RunsFolder, and a journal that lists every attempt.
 
 // A Choice is the gate's input: the bundles of the judged run, and all attempts recorded in the same folders.
 type Choice struct {
@@ -24,9 +28,9 @@ type Choice struct {
 	attempts []reports.Attempt // of all runs, oldest first
 	runID    string            // of the judged run, if a folder records it
 	// notBefore is when the judged run started, if a folder records that. An earlier run may have had the same ID.
-	notBefore time.Time
-	notes     []string
-	resume    []string
+	notBefore      time.Time
+	notes          []string // remarks for the user about the choice
+	resumeCommands []string // commands that would finish an interrupted run
 }
 
 // Choose is like [Expand], but selects one run from each folder that has several. It selects the newest run that
@@ -53,6 +57,8 @@ func (g Gate) chooseFrom(c *Choice, folder string) error {
 		g.chooseRecorded(c, folder, runs)
 		return nil
 	}
+	// The folder has no run records. Expand lists its bundles, and an error from Expand takes precedence over
+	// runsErr.
 	dirs, err := Expand([]string{folder})
 	if err != nil {
 		return err
@@ -73,6 +79,7 @@ func (g Gate) chooseRecorded(c *Choice, folder string, runs []reports.Run) {
 	run := runs[chosen]
 	c.Dirs = append(c.Dirs, run.Bundles()...)
 	c.runID = run.Info.ID
+	// A shard is the part of a run that one machine executes, so its start is not the start of the whole run.
 	if startedHere := run.Request != nil && run.Info.Shard == ""; startedHere {
 		c.notBefore = run.Info.Started
 	}
@@ -92,7 +99,7 @@ func (g Gate) chooseRecorded(c *Choice, folder string, runs []reports.Run) {
 		command = g.ResumeCommand(run, folder)
 	}
 	if command != "" {
-		c.resume = append(c.resume, command)
+		c.resumeCommands = append(c.resumeCommands, command)
 	}
 }
 
@@ -175,7 +182,7 @@ func exists(path string) bool {
 
 // newestPlanned returns the index of the judged run in runs, which must be sorted newest first.
 func (p Policy) newestPlanned(runs []reports.Run) int {
-	return max(slices.IndexFunc(runs, p.plannedBy), 0)
+	return max(slices.IndexFunc(runs, p.plannedBy), 0) // the newest run if none planned enough
 }
 
 // plannedBy reports whether r planned everything that the policy requires. It is true if r's plan is unknown.
@@ -195,7 +202,8 @@ func (p Policy) plannedBy(r reports.Run) bool {
 	return len(r.Plan.Scenarios) == 0 || !slices.ContainsFunc(required, lacks)
 }
 
-// plannedNames returns the scenarios and families that a policy can require of a run.
+// plannedNames returns the scenarios and families (groups of scenarios) that a policy can require of a run. It
+// includes the scenarios that the run asked for but could not plan for the build.
 func plannedNames(r reports.Run) []string {
 	return slices.Concat(r.Plan.Scenarios, r.Families, slices.Collect(maps.Keys(r.Plan.LeftOut)))
 }
