@@ -19,7 +19,7 @@ func shortFailover() engine.Scenario {
 		return catalogue.FastSilenceGap, catalogue.FastSilenceGap
 	})
 	s.Name, s.Family, s.Nightly, s.Only = "short-failover", "short-failover", true, cluster.Membershipd
-	s.FailoverAfter, s.Doc = failover.Short, "with --failover-after "+failover.Short.String()+", "+s.Doc
+	s.FailoverAfter, s.Doc = failover.ShortTimeout, "with --failover-after "+failover.ShortTimeout.String()+", "+s.Doc
 	claims, frozen := s.Claims, engine.Window("pause-leader", "pause-leader-end")
 	s.Claims = func(r *engine.Run) []reports.Claim {
 		return append(claims(r), catalogue.WritesGoOn("write-gap", frozen, beforeDefault, 20))

@@ -13,8 +13,8 @@ const pressureFile = "/proc/pressure/cpu"
 // ErrNoPressure means that the kernel does not report CPU pressure.
 var ErrNoPressure = errors.New("the kernel does not report CPU pressure")
 
-// CPUPressure reads the kernel's figure, on Linux 4.20 and later. See
-// Documentation/accounting/psi.rst.
+// CPUPressure returns the percentage of the last ten seconds in which some task was waiting for a CPU. It requires
+// Linux 4.20 or later; see Documentation/accounting/psi.rst in the kernel's source.
 func CPUPressure() (float64, error) {
 	b, err := os.ReadFile(pressureFile)
 	if err != nil {
@@ -23,6 +23,7 @@ func CPUPressure() (float64, error) {
 	return parsePressure(string(b))
 }
 
+// parsePressure extracts the avg10 value from a line such as "some avg10=1.23 avg60=...".
 func parsePressure(s string) (float64, error) {
 	for line := range strings.Lines(s) {
 		words := strings.Fields(line)

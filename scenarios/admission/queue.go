@@ -69,9 +69,11 @@ func Machine() (Queue, error) {
 		return Queue{}, fmt.Errorf("open the queue: %w", err)
 	}
 	cores := runtime.NumCPU()
-	pressure := func() (float64, error) { return stall.Waiting(max(sample/time.Duration(cores), minSample)), nil }
+	pressure := func() (float64, error) {
+		return stall.MeasureCPUStall(max(sample/time.Duration(cores), minSample)), nil
+	}
 	return Queue{Dir: filepath.Join(cache, "unibus", "queue"), Pressure: pressure, Limit: limit, Poll: poll,
-		setting: setting, room: float64(perCore * cores), watchEvery: watchEvery}, nil
+		setting: setting, room: float64(perCore * cores), watchEvery: sampleInterval}, nil
 }
 
 const (
@@ -89,7 +91,8 @@ func (q Queue) Enter(ctx context.Context, queued func(why string)) (leave func()
 	if err := q.claimDir(); err != nil {
 		return nil, err
 	}
-	ticket, err := queue.Join(ctx, q.Dir, queue.Entry{Name: cmp.Or(q.Name, "a cluster"), Load: q.load(), Alone: q.Alone})
+	ticket, err := queue.Join(ctx, q.Dir,
+		queue.Entry{Name: cmp.Or(q.Name, "a cluster"), Load: q.load(), Exclusive: q.Alone})
 	if err != nil {
 		return nil, fmt.Errorf("open the queue: %w", err)
 	}
@@ -133,7 +136,7 @@ func (q Queue) claimDir() error {
 
 func (q Queue) wait(ctx context.Context, ticket *queue.Ticket, queued func(why string)) error {
 	for {
-		ahead, err := ticket.Ahead()
+		ahead, err := ticket.EntriesAhead()
 		if err != nil {
 			return err
 		}
@@ -156,7 +159,7 @@ func (q Queue) obstacle(ahead []queue.Entry) string {
 		_ = os.Remove(filepath.Join(q.Dir, capacityFile)) // the next run measures for itself
 		return ""
 	}
-	if i := slices.IndexFunc(ahead, func(e queue.Entry) bool { return e.Admitted.IsZero() }); i >= 0 {
+	if i := slices.IndexFunc(ahead, func(e queue.Entry) bool { return e.AdmittedAt.IsZero() }); i >= 0 {
 		return fmt.Sprintf("number %d in line, behind %s", len(ahead)-i+1, ahead[len(ahead)-1])
 	}
 	why := q.full(ahead)
@@ -180,7 +183,7 @@ func (q Queue) full(running []queue.Entry) string {
 	switch chosen := q.setting.Clusters; {
 	case q.Alone:
 		return "it must run alone"
-	case newest.Alone:
+	case newest.Exclusive:
 		return "another cluster must run alone"
 	case chosen > len(running):
 		return ""
@@ -195,10 +198,10 @@ func (q Queue) full(running []queue.Entry) string {
 	}
 	switch p, err := q.Pressure(); {
 	case err != nil: // without a figure no cluster waits
-	case q.MostlyIdle && p < starved: // it adds little, and its starts take turns with those of the others
+	case q.MostlyIdle && p < starvedPressure: // it adds little, and its starts take turns with those of the others
 	case p >= q.Limit:
 		return fmt.Sprintf("the machine stalls %.0f %% of the time", p)
-	case time.Since(newest.Admitted) < time.Duration(p/q.Limit*float64(q.Spacing)):
+	case time.Since(newest.AdmittedAt) < time.Duration(p/q.Limit*float64(q.Spacing)):
 		return "another cluster is starting"
 	}
 	return ""

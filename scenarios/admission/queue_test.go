@@ -142,7 +142,7 @@ func TestKilledProcessesLeave(t *testing.T) {
 		t.Fatal("it ended by itself")
 	}
 	enter(t, q)()
-	if n := queue.Admitted(q.Dir); n > 0 {
+	if n := queue.CountAdmitted(q.Dir); n > 0 {
 		t.Errorf("%d tickets are left", n)
 	}
 }

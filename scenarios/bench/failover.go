@@ -94,7 +94,7 @@ func (o Options) natsSystem(b cluster.Build) system {
 // shortFailover has a name of its own, so that a row's name and system still identify it.
 func (o Options) shortFailover() system {
 	b := o.Membershipd
-	b.FailoverAfter = failover.Short
+	b.FailoverAfter = failover.ShortTimeout
 	s := o.natsSystem(b)
 	s.name += " --failover-after " + b.FailoverAfter.String()
 	if !b.TakesFailoverAfter {

@@ -13,10 +13,18 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// actionSteps does an operator action, or injects, holds and heals a fault.
+// This file turns the spec of a fault or an operator action into steps. A fault, such as a kill, is injected and
+// later healed. An operator action with the trait [faults.Instant], such as a purge, runs once and is never healed.
+// The nodes that a step acts on are its victims.
+//
+// A spec is a step as data, such as an entry of an experiment file. Steps either run one after the other, or on a
+// timeline, where each has a start time (StepSpec.At) and they may overlap.
+
+// actionSteps returns a single step for an instant operator action. For a fault, it returns the steps that inject
+// the fault, keep it active for s.For, and heal it.
 func actionSteps(d faults.Definition, s StepSpec) []Step {
 	hold := s.For
-	s.For = 0 // the second step has it
+	s.For = 0 // the duration belongs to the hold step
 	steps := []Step{actionStep(d, s)}
 	if d.Has(faults.Instant) {
 		return steps
@@ -24,17 +32,19 @@ func actionSteps(d faults.Definition, s StepSpec) []Step {
 	heal := Heal(s.Label)
 	if hold > 0 {
 		held := Hold("in force", time.Duration(hold))
-		held.Spec.At, held.follows = s.At, true
+		held.Spec.At = s.At
+		held.follows = true // on a timeline, wait for the previous step even if it is late
 		steps = append(steps, held)
 	}
-	if heal.follows = true; s.At != nil {
+	heal.follows = true
+	if s.At != nil {
 		end := *s.At + hold
 		heal.Spec.At = &end
 	}
 	return append(steps, heal)
 }
 
-// actionStep does an operator action or injects a fault.
+// actionStep returns the step that runs an operator action or injects a fault.
 func actionStep(d faults.Definition, s StepSpec) Step {
 	name := "inject " + s.Label
 	if d.Has(faults.Instant) {
@@ -46,23 +56,26 @@ func actionStep(d faults.Definition, s StepSpec) Step {
 		name += " on " + target
 	}
 	return Step{Name: name, Kind: KindInject, Fault: d.Name, Spec: s,
-		Do: func(ctx context.Context, r *Run) error { return r.act(ctx, d, s) }}
+		Do: func(ctx context.Context, r *Run) error { return r.runAction(ctx, d, s) }}
 }
 
+// selector returns the selector of the step's victims.
 func (s StepSpec) selector() faults.Selector {
-	if s.Of != "" {
+	if s.Of != "" { // the label of an earlier step, whose victims this step reuses
 		return Chosen(s.Of)
 	}
 	return s.Target.Selector()
 }
 
-// randFor returns the random numbers of one step. Steps on a time line cannot share the plan's.
+// randFor returns a random source derived from the plan's seed and a step's label. Steps on a timeline run
+// concurrently, so sharing Plan.Rand would be a data race and would not be reproducible.
 func (r *Run) randFor(label string) *rand.Rand {
 	return rand.New(rand.NewPCG(r.Plan.Seed, workload.Hash(label)))
 }
 
-// victims finds and remembers the nodes of a step. A node that it names need not be a member yet.
-func (r *Run) victims(ctx context.Context, s StepSpec, rng *rand.Rand) (ids []cluster.NodeID, err error) {
+// selectVictims selects the nodes that a step acts on, and saves them under the step's label for later steps. Nodes
+// that the step names explicitly are not validated, because they may not have joined the cluster yet.
+func (r *Run) selectVictims(ctx context.Context, s StepSpec, rng *rand.Rand) (ids []cluster.NodeID, err error) {
 	if ids = s.Target.Nodes; len(ids) == 0 {
 		ids, err = r.pick(ctx, s.selector(), rng)
 	}
@@ -72,11 +85,13 @@ func (r *Run) victims(ctx context.Context, s StepSpec, rng *rand.Rand) (ids []cl
 	return ids, err
 }
 
-func (r *Run) act(ctx context.Context, d faults.Definition, s StepSpec) (err error) {
+// runAction runs an operator action or injects a fault. If an operator action changes the cluster's membership, it
+// updates the watched nodes and the clients' server pools.
+func (r *Run) runAction(ctx context.Context, d faults.Definition, s StepSpec) (err error) {
 	rng := r.randFor(s.Label)
 	call := faults.Call{Target: s.Target, Args: s.Args, Seed: rng.Uint64(), Operator: r.operator}
 	if d.On == faults.OnNodes {
-		if call.Victims, err = r.victims(ctx, s, rng); err != nil {
+		if call.Victims, err = r.selectVictims(ctx, s, rng); err != nil {
 			return err
 		}
 	}
@@ -89,9 +104,12 @@ func (r *Run) act(ctx context.Context, d faults.Definition, s StepSpec) (err err
 	}
 	members := cluster.IDs(r.Cluster)
 	err = r.activate(ctx, s.Label, &activeFault{fault: f, instant: true})
-	r.forget(s.Label)
-	r.setLastStart()
-	if a, ok := f.(interface{ HeldAlready() bool }); ok && err == nil && a.HeldAlready() && !r.Scenario.OutsideFaults {
+	r.forget(s.Label) // there is nothing to heal, so the action does not stay active
+	r.setLastStart()  // the time limit of the next Converge step counts from here
+	action, ok := f.(interface{ HeldAlready() bool })
+	// An action whose goal already held, such as a purge of an empty stream, has tested nothing. The report says so.
+	changedNothing := ok && err == nil && action.HeldAlready()
+	if changedNothing && !r.Scenario.OutsideFaults {
 		r.NotExamined(fmt.Sprintf("A change by %s %s: its goal held already.", s.Label, f.Name()))
 	}
 	if !slices.Equal(members, cluster.IDs(r.Cluster)) {
@@ -103,16 +121,19 @@ func (r *Run) act(ctx context.Context, d faults.Definition, s StepSpec) (err err
 	return err
 }
 
-// eachStep does the steps of a spec to one node after the other.
+// eachStep returns the step for the target "each", which applies the fault or action to one node at a time.
 func eachStep(d faults.Definition, s StepSpec) Step {
 	step := actionStep(d, s)
 	step.Do = func(ctx context.Context, r *Run) error {
-		ids, err := r.victims(ctx, s, r.randFor(s.Label))
+		ids, err := r.selectVictims(ctx, s, r.randFor(s.Label))
 		for i, id := range ids {
-			one := s
-			one.Label, one.Target, one.At = s.Label+"-"+string(id), faults.Target{Nodes: ids[i : i+1]}, nil
-			if err = r.play(ctx, actionSteps(d, one)...); err == nil && i+1 < len(ids) {
-				err = r.awaitReturn(ctx, s, one.Label, id)
+			nodeSpec := s
+			nodeSpec.Label = s.Label + "-" + string(id)
+			nodeSpec.Target = faults.Target{Nodes: ids[i : i+1]}
+			nodeSpec.At = nil // only the enclosing step is on the timeline
+			err = r.runSubsteps(ctx, actionSteps(d, nodeSpec)...)
+			if err == nil && i+1 < len(ids) {
+				err = r.awaitNodeRecovery(ctx, s, nodeSpec.Label, id)
 			}
 			if err != nil {
 				break
@@ -123,22 +144,23 @@ func eachStep(d faults.Definition, s StepSpec) Step {
 	return step
 }
 
-// awaitReturn waits before the next node is hit. While other faults may be in force the cluster
-// cannot converge, so the node only gets some time to become ready.
-func (r *Run) awaitReturn(ctx context.Context, s StepSpec, label string, id cluster.NodeID) error {
+// awaitNodeRecovery waits between two nodes of an eachStep: for s.Between if it is set, and otherwise until the cluster
+// has converged. Convergence may be impossible while other faults can be active. In that case it waits only for the
+// node to become ready, and continues after a timeout.
+func (r *Run) awaitNodeRecovery(ctx context.Context, s StepSpec, label string, id cluster.NodeID) error {
 	if s.Between != nil {
-		return r.play(ctx, Hold("no fault", time.Duration(*s.Between)))
+		return r.runSubsteps(ctx, Hold("no fault", time.Duration(*s.Between)))
 	}
 	r.mu.Lock()
-	alone := s.At == nil && len(r.active) == 0
+	noOtherFaults := s.At == nil && len(r.active) == 0 // on a timeline, another fault may start at any time
 	r.mu.Unlock()
-	if alone {
-		return r.play(ctx, Converge("after "+label))
+	if noOtherFaults {
+		return r.runSubsteps(ctx, Converge("after "+label))
 	}
-	if r.Node(id) == nil { // it has left
+	if r.Node(id) == nil { // the node has left the cluster
 		return nil
 	}
-	err := r.play(ctx, WaitReady(healthyTimeout, id))
+	err := r.runSubsteps(ctx, WaitReady(healthyTimeout, id))
 	if errors.Is(err, ErrClusterFailed) {
 		r.Note("the node is not ready", err.Error(), id)
 		return nil

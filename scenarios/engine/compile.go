@@ -14,55 +14,63 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/base/verb"
 )
 
-// StepError is a mistake in one of the specs that [Compile] was given.
+// This file validates the steps of a plan and makes them executable. A StepSpec has a verb (what to do), a
+// target, a duration (For) and optionally a start time (At). A label names a step, and a later step refers to it
+// with Of. For example, {Verb: "kill", Label: "a"} followed by {Verb: "heal", Of: "a"} keeps a node down in
+// between. A fault's victims are the nodes that it hits.
+
+// A StepError reports an invalid spec passed to [Compile].
 type StepError struct {
-	Index int // of the spec, from 0
+	Index int // zero-based index of the spec
 	Err   error
 }
 
-// Error counts steps from 1.
+// Error returns the message, in which steps are numbered from 1.
 func (e *StepError) Error() string { return fmt.Sprintf("step %d: %v", e.Index+1, e.Err) }
 
-// Unwrap returns the mistake.
+// Unwrap returns the underlying error.
 func (e *StepError) Unwrap() error { return e.Err }
 
-// Compile makes steps of their data. Its error is a [*StepError]. It does not know the topology:
-// see [faults.Definition.Check].
+// Compile turns step specs into executable steps. Any error is a [*StepError]. Compile does not know the cluster's
+// topology, so it cannot check that targets exist; see [faults.Definition.Check].
 //
-// A fault is injected, held for For, and healed. If a later step heals it, it lasts until then. An
-// operator action that is [faults.Instant] is done once. With the role "each" all that happens to
-// one node after the other. A fault without a label is called fault-N-VERB. Its victims depend on
-// its label and the plan's seed, and not on the other steps.
+// A fault is injected, kept active for the duration For, and healed. If a later step heals the fault, it stays
+// active until that step. An operator action that is [faults.Instant] runs once. With the role "each", the fault or
+// action is applied to one node at a time. A fault without a label is named fault-N-VERB. The random choice of a
+// fault's victims depends on its label and the plan's seed, and not on the other steps.
 //
-// The engine's own verbs are wait, wait-ops, wait-healthy, converge, settle, mark, choose, heal,
-// start, kill-all, stop-all, pause-clients and resume-clients. Compile adds no wait for convergence
-// by itself.
+// The engine's built-in verbs are wait, wait-ops, wait-healthy, converge, settle, mark, choose, heal, start,
+// kill-all, stop-all, pause-clients and resume-clients. Compile does not insert waits for convergence between
+// specs.
 func Compile(specs []StepSpec) ([]Step, error) {
-	c := compiler{specs: specs, labels: map[string]labelled{}}
+	c := compiler{specs: specs, labels: map[string]labelInfo{}}
 	var all []Step
 	for i, s := range specs {
 		steps, err := c.compile(i, s)
 		if err != nil {
-			return nil, &StepError{i, err}
+			return nil, &StepError{Index: i, Err: err}
 		}
 		all = append(all, steps...)
 	}
 	return all, nil
 }
 
+// A compiler holds the specs and the labels that the specs compiled so far have defined.
 type compiler struct {
 	specs  []StepSpec
-	labels map[string]labelled
+	labels map[string]labelInfo
 }
 
-// labelled is what later steps may do with a label.
-type labelled struct{ hasNodes, inForce bool }
+// A labelInfo says how later steps may refer to a label. If hasNodes is true, they may target the labelled step's
+// nodes. If healable is true, the label is a fault that is waiting for a heal step.
+type labelInfo struct{ hasNodes, healable bool }
 
 const maxStepTime = faults.Duration(24 * time.Hour)
 
-// validLabel is for labels that become words in the history, and names of files.
+// validLabel restricts labels, because they are used as words in the history and in file names.
 var validLabel = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,99}$`)
 
+// compile returns the steps for s, which is the i-th spec.
 func (c *compiler) compile(i int, s StepSpec) ([]Step, error) {
 	if err := checkBetween(s); err != nil {
 		return nil, err
@@ -81,8 +89,11 @@ func (c *compiler) compile(i int, s StepSpec) ([]Step, error) {
 		s.Label = cmp.Or(s.Label, c.newLabel(i, s.Verb))
 		return c.fault(d, s, c.specs[i+1:])
 	}
-	step, err := c.own(i, s)
-	if err = cmp.Or(err, checkUsed(s, step.Spec)); err != nil {
+	step, err := c.builtin(i, s)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkUsed(s, step.Spec); err != nil {
 		return nil, err
 	}
 	step.Spec.At = s.At
@@ -102,16 +113,17 @@ func checkBetween(s StepSpec) error {
 	return nil
 }
 
-// checkUsed returns an error if the step that was made of one of the engine's verbs lacks a part of
-// what was given.
+// checkUsed returns an error if a spec with a built-in verb sets a field that the verb ignores. It detects this by
+// comparing the given spec with the spec of the step that was made from it.
 func checkUsed(given, made StepSpec) error {
 	target := given.Target
 	switch given.Verb {
 	case verb.Choose:
-		target = made.Target // it takes any
+		target = made.Target // choose accepts any target
 	case verb.WaitOps:
-		target.Account, target.Domain = "", "" // the history has only the names of streams
+		target.Account, target.Domain = "", "" // the history identifies streams by name only
 	case verb.Start:
+		// "all" means the same as no target.
 		if target.Role == faults.RoleAll {
 			target.Role = ""
 		}
@@ -129,6 +141,7 @@ func checkUsed(given, made StepSpec) error {
 	return nil
 }
 
+// newLabel returns a default label for the i-th spec that no spec uses explicitly.
 func (c *compiler) newLabel(i int, name string) string {
 	label := fmt.Sprintf("fault-%d-%s", i+1, name)
 	for slices.ContainsFunc(c.specs, func(s StepSpec) bool { return s.Label == label }) {
@@ -137,7 +150,8 @@ func (c *compiler) newLabel(i int, name string) string {
 	return label
 }
 
-func (c *compiler) define(label string, l labelled) error {
+// define registers a label, which must be valid and unique.
+func (c *compiler) define(label string, l labelInfo) error {
 	if !validLabel.MatchString(label) {
 		return fmt.Errorf("%q cannot label a step: use up to 100 letters, digits, '.', '-' and '_'", label)
 	}
@@ -148,14 +162,16 @@ func (c *compiler) define(label string, l labelled) error {
 	return nil
 }
 
+// fault compiles a fault or an operator action. It searches the later specs for a step that heals the fault.
 func (c *compiler) fault(d faults.Definition, s StepSpec, later []StepSpec) ([]Step, error) {
-	if t := s.Target; s.Of == "" && t.Role == "" && len(t.Nodes) == 0 && t.Stream == "" {
+	hasTarget := s.Target.Role != "" || len(s.Target.Nodes) > 0 || s.Target.Stream != ""
+	if s.Of == "" && !hasTarget {
 		s.Target.Role = d.DefaultTarget().Role
 	}
 	healedLater := slices.ContainsFunc(later, func(l StepSpec) bool { return l.Verb == verb.Heal && l.Of == s.Label })
 	each := d.On == faults.OnNodes && s.Target.Role == faults.RoleEach
 	switch instant := d.Has(faults.Instant); {
-	case d.On == faults.OnApp:
+	case d.On == faults.OnApp: // the fault hits the user's application, not the cluster
 		return c.appFault(s, healedLater)
 	case instant && (s.For > 0 || healedLater):
 		return nil, fmt.Errorf("%s is done once and stays done: it has no duration, and nothing heals it", d.Name)
@@ -164,10 +180,10 @@ func (c *compiler) fault(d faults.Definition, s StepSpec, later []StepSpec) ([]S
 	case s.Of != "" && d.On != faults.OnNodes:
 		return nil, fmt.Errorf("%s does not aim at nodes, so it cannot take those of %s", d.Name, s.Of)
 	}
-	if _, err := d.Make(faults.Call{Target: s.Target, Args: s.Args}); err != nil {
+	if _, err := d.Make(faults.Call{Target: s.Target, Args: s.Args}); err != nil { // only to validate the parameters
 		return nil, err
 	}
-	if err := c.define(s.Label, labelled{hasNodes: d.On == faults.OnNodes, inForce: healedLater}); err != nil {
+	if err := c.define(s.Label, labelInfo{hasNodes: d.On == faults.OnNodes, healable: healedLater}); err != nil {
 		return nil, err
 	}
 	switch {
@@ -179,8 +195,8 @@ func (c *compiler) fault(d faults.Definition, s StepSpec, later []StepSpec) ([]S
 	return actionSteps(d, s), nil
 }
 
-// own compiles one of the engine's verbs.
-func (c *compiler) own(i int, s StepSpec) (Step, error) {
+// builtin compiles one of the engine's built-in verbs.
+func (c *compiler) builtin(i int, s StepSpec) (Step, error) {
 	switch s.Verb {
 	case verb.Mark:
 		if s.Label == "" {
@@ -188,12 +204,12 @@ func (c *compiler) own(i int, s StepSpec) (Step, error) {
 		}
 		return Mark(s.Label), nil
 	case verb.Choose:
-		return Choose(s.Label, s.selector()), c.define(s.Label, labelled{hasNodes: true})
+		return Choose(s.Label, s.selector()), c.define(s.Label, labelInfo{hasNodes: true})
 	case verb.Heal:
-		if !c.labels[s.Of].inForce {
+		if !c.labels[s.Of].healable {
 			return Step{}, fmt.Errorf("no fault with the label %q is in force", s.Of)
 		}
-		c.labels[s.Of] = labelled{hasNodes: true}
+		c.labels[s.Of] = labelInfo{hasNodes: true} // no longer healable
 		return Heal(s.Of), nil
 	}
 	step, err := waitOrControl(s, cmp.Or(s.Label, fmt.Sprintf("step %d", i+1)))
@@ -203,7 +219,8 @@ func (c *compiler) own(i int, s StepSpec) (Step, error) {
 	return step, err
 }
 
-// waitOrControl compiles the verbs that no other step refers to.
+// waitOrControl compiles the built-in verbs that neither define nor refer to a label. The argument when names the
+// step in convergence records.
 func waitOrControl(s StepSpec, when string) (Step, error) {
 	switch s.Verb {
 	case verb.Wait:
@@ -214,6 +231,7 @@ func waitOrControl(s StepSpec, when string) (Step, error) {
 			return Step{}, fmt.Errorf("%s needs a count of 1 or more", s.Verb)
 		}
 		limit := cmp.Or(time.Duration(s.For), opsTimeout)
+		// longer keeps the count and extends the timeout if the clients run at a reduced rate.
 		step := moreOps(int64(n.Count), limit, longer)
 		if s.Target.Stream != "" {
 			step = moreWrites(s.Target.Stream, n.Count, limit, longer)

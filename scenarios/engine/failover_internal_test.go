@@ -47,7 +47,7 @@ func TestCostsAreComparedWithEqualFailover(t *testing.T) {
 		metered  bool
 		previous cluster.Build
 		want     time.Duration
-	}{{true, earlier, failover.Short}, {true, present, 0}, {false, earlier, 0}} {
+	}{{true, earlier, failover.ShortTimeout}, {true, present, 0}, {false, earlier, 0}} {
 		set := Settings{Build: present, Previous: map[cluster.Kind]cluster.Build{DefaultKind: c.previous}}
 		if got := newRun(Scenario{Metered: c.metered}, set, nil).Build.FailoverAfter; got != c.want {
 			t.Errorf("%#v: got %v", c, got)

@@ -37,7 +37,7 @@ func injectStep(name string, fault faults.Constructor, on faults.Selector,
 	do func(ctx context.Context, r *Run) error) Step {
 	kind, _, _ := strings.Cut(fault().Name(), "[")
 	return Step{Name: fmt.Sprintf("inject %s on %s", name, on.Name()), Kind: KindInject, Fault: kind, Do: do,
-		Spec: StepSpec{Verb: kind, Label: name}.aimed(on)}
+		Spec: StepSpec{Verb: kind, Label: name}.withTarget(on)}
 }
 
 // Inject is the step [Inject] as a part of another step.
@@ -163,7 +163,7 @@ func Choose(name string, on faults.Selector) Step {
 		ids, err := r.Select(ctx, on)
 		r.choose(name, ids)
 		return err
-	}).As(StepSpec{Verb: verb.Choose, Label: name}.aimed(on))
+	}).As(StepSpec{Verb: verb.Choose, Label: name}.withTarget(on))
 }
 
 func (r *Run) choose(name string, ids []cluster.NodeID) {

@@ -10,9 +10,9 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// Begin creates the cluster of a scenario for a caller that decides on its steps as it goes, such as a
-// Go test. No daemon runs yet. The run has a history in memory, and no bundle. The caller ends it with
-// [Run.End], and then closes Run.Cluster.
+// Begin creates a scenario's cluster for a caller that chooses steps as it goes, such as a Go test. It does not
+// start the daemons. The run keeps its history in memory and writes no bundle. The caller must call [Run.End] and
+// then close Run.Cluster.
 func Begin(ctx context.Context, s Scenario, set Settings) (*Run, error) {
 	rec, err := history.NewRecorder(io.Discard)
 	if err != nil {
@@ -25,13 +25,14 @@ func Begin(ctx context.Context, s Scenario, set Settings) (*Run, error) {
 	return r, nil
 }
 
-// Play adds steps to the plan of a run that [Begin] made, and runs them until one fails.
+// Play appends steps to a run created by [Begin], and runs them until one fails.
 func (r *Run) Play(ctx context.Context, steps ...Step) error {
 	r.Steps = append(r.Steps, steps...)
-	return r.play(ctx, steps...)
+	return r.runSubsteps(ctx, steps...)
 }
 
-// End records the exits of the daemons so far, for [NoUnplannedExit]. It leaves faults in force.
+// End records the daemons' exits so far, for [NoUnplannedExit], and returns the run's harness errors. It does not
+// heal active faults.
 func (r *Run) End(ctx context.Context) error {
 	r.recordExits(ctx)
 	if failures := r.failures(); len(failures) > 0 {

@@ -10,7 +10,8 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// readRaces records what the race detector has reported, if the build has it.
+// readRaces searches the nodes' logs for race detector reports, if the build has the race detector. It records each
+// report, and also that the log was searched.
 func (r *Run) readRaces(ctx context.Context) {
 	if !r.Build.Race {
 		return
@@ -29,7 +30,7 @@ func (r *Run) readRaces(ctx context.Context) {
 	}
 }
 
-// noDataRace is a claim of every scenario whose build has the race detector.
+// noDataRace returns the claim that is added to every scenario whose build has the race detector.
 func noDataRace() reports.Claim {
 	return Claim("no-data-race", "Go's race detector reported nothing in any server.", check.Races{})
 }

@@ -11,7 +11,11 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// withRemoved is a cluster together with nodes that have left it.
+// A fault's victims are the nodes that it hits, and to heal a fault is to end it, for example by restarting a
+// killed node. This file handles a victim that left the cluster while its fault was active. r.watched lists every
+// node that has been a member, including removed ones.
+
+// withRemoved is a view of a cluster whose Nodes method also returns nodes that have been removed from it.
 type withRemoved struct {
 	cluster.Cluster
 	removed []cluster.Node
@@ -20,21 +24,28 @@ type withRemoved struct {
 // Nodes implements cluster.Cluster.
 func (c withRemoved) Nodes() []cluster.Node { return slices.Concat(c.Cluster.Nodes(), c.removed) }
 
-// healActive heals a fault. A victim that peer-remove has taken out of the cluster meanwhile stays
-// down.
+// healActive heals a fault, allowing for victims that a peer-remove has taken out of the cluster in the meantime.
+// Such nodes must stay down.
+//
+// If the fault terminated its victims and all of them have been removed, there is nothing to undo. Otherwise the
+// fault is healed on a view of the cluster that includes the removed nodes, which are then killed.
 func (r *Run) healActive(ctx context.Context, f faults.Fault) error {
-	left := except(f.Victims(), cluster.IDs(r.Cluster))
-	if len(left) == 0 {
+	removedIDs := except(f.Victims(), cluster.IDs(r.Cluster))
+	if len(removedIDs) == 0 {
 		return r.injector.Heal(ctx, f)
 	}
 	r.mu.Lock()
 	removed := slices.DeleteFunc(slices.Clone(r.watched),
-		func(n cluster.Node) bool { return !slices.Contains(left, n.ID()) })
+		func(n cluster.Node) bool { return !slices.Contains(removedIDs, n.ID()) })
 	r.mu.Unlock()
-	seen := faults.Observation{Detail: JoinIDs(left) + " has left the cluster, and stays down"}
-	r.recordFault(history.StageHealing, f, seen, 0)
-	if _, traits := faults.Recorded(f); len(left) < len(f.Victims()) || !traits.Has(history.FaultEndsProcess) {
-		err := (&faults.Injector{Cluster: withRemoved{r.Cluster, removed}, Limits: r.Settings.Limits}).Heal(ctx, f)
+	observation := faults.Observation{Detail: JoinIDs(removedIDs) + " has left the cluster, and stays down"}
+	r.recordFault(history.StageHealing, f, observation, 0)
+	_, traits := faults.Recorded(f)
+	needsHealing := len(removedIDs) < len(f.Victims()) || !traits.Has(history.FaultEndsProcess)
+	if needsHealing {
+		// This injector records nothing; the stages are recorded here instead.
+		view := withRemoved{Cluster: r.Cluster, removed: removed}
+		err := (&faults.Injector{Cluster: view, Limits: r.Settings.Limits}).Heal(ctx, f)
 		for _, n := range removed {
 			err = errors.Join(err, signalAndWait(ctx, n, syscall.SIGKILL))
 		}
@@ -42,6 +53,6 @@ func (r *Run) healActive(ctx context.Context, f faults.Fault) error {
 			return err
 		}
 	}
-	r.recordFault(history.StageHealed, f, seen, 0)
+	r.recordFault(history.StageHealed, f, observation, 0)
 	return nil
 }

@@ -153,7 +153,7 @@ func newRun(s Scenario, set Settings, rec *history.Recorder) *Run {
 		build = set.NATSServer
 	}
 	if s.Metered {
-		build.FailoverAfter = failover.Common(set.Previous[build.Kind])
+		build.FailoverAfter = failover.CommonTimeout(set.Previous[build.Kind])
 	}
 	build.FailoverAfter = cmp.Or(s.FailoverAfter, build.FailoverAfter)
 	return &Run{
@@ -297,14 +297,14 @@ func (r *Run) run(ctx context.Context, first cluster.Build) {
 	err := r.watchMachine(ctx)
 	defer r.machine.Stop()
 	if err != nil {
-		r.fail(checkMachine, err)
+		r.fail(machineErrorPrefix, err)
 		return
 	}
 	if r.Scenario.NoCluster {
-		if r.allSteps(ctx) {
+		if r.runAllSteps(ctx) {
 			r.Rec.Mark(stepsDone)
 		}
-		r.blameMachine()
+		r.recordMachineError()
 		return
 	}
 	if p := r.Settings.Prepared; p != nil {
@@ -319,7 +319,7 @@ func (r *Run) run(ctx context.Context, first cluster.Build) {
 		r.startSampler(ctx)
 	}
 	var teardown []Step
-	if r.allSteps(ctx) {
+	if r.runAllSteps(ctx) {
 		r.Rec.Mark(stepsDone)
 		teardown = r.Scenario.Teardown
 	}
@@ -328,14 +328,14 @@ func (r *Run) run(ctx context.Context, first cluster.Build) {
 	if ctx.Err() == nil {
 		r.blameExits()
 	}
-	r.blameMachine()
-	queue.LastTurn(ctx) // not earlier: while the cluster waits, replicas could heal or messages expire
+	r.recordMachineError()
+	queue.TakeLastTurn(ctx) // not earlier: while the cluster waits, replicas could heal or messages expire
 }
 
 // step reports whether the next step may follow. An interrupted run is the harness's failure,
 // whatever the step returned: a wait that was cut short looks like a cluster that does not answer.
 func (r *Run) step(ctx context.Context, s Step) bool {
-	r.begin(s)
+	r.recordStepStart(s)
 	began, err := r.Rec.Now(), ctx.Err()
 	if err == nil {
 		err = doStep(ctx, r, s)

@@ -11,12 +11,19 @@ import (
 	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
-// errTimedOut is the [ErrClusterFailed] of a step that gave up waiting.
+// A stall is a period in which the host machine did not give the run CPU time or disk I/O. A stall can make a
+// healthy cluster miss a deadline, so the engine records stalls and step timeouts in the history. A run that failed
+// only because of a stall can then be recognized and rerun.
+
+// errTimedOut marks a step that timed out. It has the same text as [ErrClusterFailed] and matches it, but errors.Is can
+// still tell a timeout from other failures.
 var errTimedOut = fmt.Errorf("%w", ErrClusterFailed)
 
+// canStall reports whether the run uses a real machine rather than the simulation.
 func (r *Run) canStall() bool { return !r.Settings.Env.Simulated() && r.Settings.Env.Backend != "" }
 
-// watchStalls measures the stalls of a real machine. The returned function records them.
+// watchStalls starts to measure stalls on a real machine. The returned function stops measuring and adds the stalls
+// to the history.
 func (r *Run) watchStalls(ctx context.Context) (record func()) {
 	if !r.canStall() {
 		return func() {}
@@ -28,13 +35,14 @@ func (r *Run) watchStalls(ctx context.Context) (record func()) {
 			r.Note("stalls of the disk were not measured", err.Error())
 		}
 		for _, e := range stalls.Events() {
-			r.Rec.Last(func(h *history.History) { e.At = h.End() }) // open windows end with the last record
+			// Date the event at the history's current end. A later time would extend periods that are still open.
+			r.Rec.Last(func(h *history.History) { e.At = h.End() })
 			r.Rec.Event(e)
 		}
 	}
 }
 
-// noteEarlyEnd records why a step that began at a time has ended the run.
+// noteEarlyEnd records that a step ended the run with err. For a timeout, it also records when the step began.
 func (r *Run) noteEarlyEnd(began int64, err error) {
 	e := history.Event{Kind: "note", Name: "scenario stopped early", Detail: err.Error()}
 	if errors.Is(err, errTimedOut) || errors.Is(err, context.DeadlineExceeded) {
@@ -44,15 +52,16 @@ func (r *Run) noteEarlyEnd(began int64, err error) {
 	r.Rec.Event(e)
 }
 
-// readBackAfterTimeout brings the cluster back and reads the clients' data: a cluster that is late may have
-// lost messages too. A run that stalled is repeated only if it shows that nothing was lost.
+// readBackAfterTimeout runs after a step has timed out. It heals all faults, restarts the nodes and reads the
+// clients' data back, because a slow cluster may also have lost messages. A stalled run is rerun only if its
+// history shows that nothing was lost.
 func (r *Run) readBackAfterTimeout(ctx context.Context) {
 	if !r.timedOut.Load() || ctx.Err() != nil || len(r.running)+len(r.paused) == 0 {
 		return
 	}
 	r.setPhase("reading back after the early end")
 	r.healAll(ctx)
-	r.paused = append(r.paused, r.running...)
+	r.paused = append(r.paused, r.running...) // read back all workloads, running or paused
 	r.stopRunning()
 	for _, id := range cluster.IDs(r.Cluster) {
 		if err := r.StartNode(ctx, id); err != nil && !errors.Is(err, cluster.ErrRunning) {
@@ -61,7 +70,7 @@ func (r *Run) readBackAfterTimeout(ctx context.Context) {
 	}
 	limited, cancel := r.stalls.WithTimeout(ctx, healthyTimeout)
 	defer cancel()
-	observe.WaitConverged(limited, r.Cluster, observe.Want{}) // what does not serve stays unread
+	observe.WaitConverged(limited, r.Cluster, observe.Want{}) // best effort: read back whatever is available
 	r.drain(ctx, r.paused, readBackTimeout)
 	r.paused = nil
 }

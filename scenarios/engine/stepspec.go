@@ -12,26 +12,32 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// StepSpec is a step as data: a verb, a target, parameters and a time. See [Compile].
+// This file defines the data form of a step, and how steps and the topology are recorded in the history (the
+// run's event log) and read from it again. A Step is the executable form: a function Do together with its spec. A
+// selector picks nodes when the step runs; Chosen(label) selects the nodes of an earlier step.
+
+// A StepSpec describes a step as data: a verb, a target, parameters and timing. See [Compile].
 type StepSpec struct {
-	// Verb is a fault or an operator action that [faults.Lookup] finds, or one of the engine's own.
+	// Verb is a fault or operator action known to [faults.Lookup], or one of the engine's built-in verbs.
 	Verb   string        `json:"verb"`
-	Label  string        `json:"label,omitempty"` // names the step in the history, and for later steps
+	Label  string        `json:"label,omitempty"` // identifies the step in the history and to later steps
 	Target faults.Target `json:"target,omitzero"`
-	// Of is the label of an earlier step. This one aims at the nodes that it hit, or heals it.
+	// Of is the label of an earlier step. This step targets the same nodes or, if Verb is heal, heals that step's
+	// fault.
 	Of   string          `json:"of,omitempty"`
 	Args json.RawMessage `json:"args,omitempty"` // see [faults.Definition.Params]
 
-	// At puts the step on a time line with its neighbours that have one. The line begins when the step
-	// before them has ended. A step without At waits for all steps before it.
+	// At is the step's start time on a timeline. Consecutive steps with At form one timeline, which starts when the
+	// preceding step has ended, and they may overlap. A step without At waits for all earlier steps.
 	At  *faults.Duration `json:"at,omitempty"`
-	For faults.Duration  `json:"for,omitempty"` // how long a fault is in force, or a wait lasts
-	// Between is the time from one node of the role "each" to the next; nil waits for the node's return.
+	For faults.Duration  `json:"for,omitempty"` // how long a fault stays active, or a wait lasts
+	// Between is the pause between two nodes with the role "each". If it is nil, the step waits for each node to
+	// recover.
 	Between *faults.Duration `json:"between,omitempty"`
 }
 
-// String is such as "kill on leader of ORDERS at 3s for 5s". It has no parameters: they may be
-// secret.
+// String returns a description such as "kill on leader of ORDERS at 3s for 5s". It omits the parameters, which may
+// contain secrets.
 func (s StepSpec) String() string {
 	text := s.Verb
 	if s.Of != "" {
@@ -48,19 +54,19 @@ func (s StepSpec) String() string {
 	return text
 }
 
-// As returns the step with a description of what it does, for the history and for exports.
+// As returns a copy of the step with the given spec, which describes the step in the history and in exports.
 func (s Step) As(spec StepSpec) Step {
 	s.Spec = spec
 	return s
 }
 
-// WithArgs returns the spec with parameters. They must be a value that JSON can encode.
+// WithArgs returns a copy of the spec with args as its parameters. The value must be encodable as JSON.
 func (s StepSpec) WithArgs(args any) StepSpec {
 	s.Args = encode(args)
 	return s
 }
 
-// encode returns nil for what JSON cannot encode.
+// encode returns v as JSON, or nil if v cannot be encoded.
 func encode(v any) json.RawMessage {
 	b, err := json.Marshal(v)
 	if err != nil {
@@ -69,39 +75,40 @@ func encode(v any) json.RawMessage {
 	return b
 }
 
-// aimed returns the spec with the target of a selector. A scenario's own selector has none.
-func (s StepSpec) aimed(on faults.Selector) StepSpec {
-	if c, ok := on.(chosen); ok && !c.others {
+// withTarget returns a copy of the spec that targets the selector's nodes. The target stays empty for a custom
+// selector, which cannot be expressed as data.
+func (s StepSpec) withTarget(on faults.Selector) StepSpec {
+	if c, ok := on.(chosen); ok && !c.others { // others means all nodes except the chosen ones
 		s.Of = c.name
 	}
 	s.Target = faults.TargetOf(on)
 	return s
 }
 
-// Kinds of events, and the keys of their data.
+// Event kinds and Event.Data keys.
 const (
 	kindPhase    = "phase"
 	dataStep     = "step"
-	kindTopology = "topology" // also its key
+	kindTopology = "topology" // used both as a kind and as a key
 )
 
-// begin shows and records that a step begins.
-func (r *Run) begin(s Step) {
+// recordStepStart reports the start of a step to the progress display, and records it in the history.
+func (r *Run) recordStepStart(s Step) {
 	if s.Kind != KindMark { // a mark takes no time
 		r.setStep(s)
 	}
 	e := history.Event{Kind: kindPhase, Name: s.Name}
 	if s.Spec.Verb != "" {
 		public, _ := s.Spec.Public()
-		e.Data = map[string]any{dataStep: string(encode(public))} // a text keeps large numbers exact
+		e.Data = map[string]any{dataStep: string(encode(public))} // a string keeps large numbers exact
 	}
 	r.Rec.Event(e)
 }
 
-// play runs steps as a part of another step.
-func (r *Run) play(ctx context.Context, steps ...Step) error {
+// runSubsteps runs steps as part of another step, and stops at the first error.
+func (r *Run) runSubsteps(ctx context.Context, steps ...Step) error {
 	for _, s := range steps {
-		r.begin(s)
+		r.recordStepStart(s)
 		if err := s.Do(ctx, r); err != nil {
 			return err
 		}
@@ -109,8 +116,8 @@ func (r *Run) play(ctx context.Context, steps ...Step) error {
 	return nil
 }
 
-// Public returns the spec without the parameters that come from a user's files or configuration, and
-// their keys.
+// Public returns a copy of the spec that is safe to record, and the keys of the parameters that it left out. These
+// are the parameters tagged "file" or "secret", whose values come from a user's files or configuration.
 func (s StepSpec) Public() (public StepSpec, withheld []string) {
 	d, ok := faults.Lookup(s.Verb)
 	var args map[string]json.RawMessage
@@ -119,7 +126,8 @@ func (s StepSpec) Public() (public StepSpec, withheld []string) {
 	}
 	for _, f := range reflect.VisibleFields(d.Params) {
 		key, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		if args[key] != nil && f.Tag.Get("file")+f.Tag.Get("secret") != "" {
+		sensitive := f.Tag.Get("secret") != "" || f.Tag.Get("secret") != ""
+		if args[key] != nil && sensitive {
 			delete(args, key)
 			withheld = append(withheld, key)
 		}
@@ -130,8 +138,8 @@ func (s StepSpec) Public() (public StepSpec, withheld []string) {
 	return s.WithArgs(args), withheld
 }
 
-// RecordedStep returns the step that begins with an event of a history. ok is false for any other
-// event. The verb is "" for a scenario's own step, and in histories of earlier releases.
+// RecordedStep returns the spec of the step whose start the event records. For any other event, ok is false. The
+// verb is "" for a step made with [Do], and in histories from older releases.
 func RecordedStep(e history.Event) (spec StepSpec, ok bool) {
 	if e.Kind != kindPhase {
 		return StepSpec{}, false
@@ -142,12 +150,13 @@ func RecordedStep(e history.Event) (spec StepSpec, ok bool) {
 	return spec, true
 }
 
-// recordTopology records the scenario's topology, if it has one, without the nodes' configurations.
+// recordTopology records the scenario's topology, if it has one. It leaves out the nodes' server configurations.
 func (r *Run) recordTopology() {
 	t := r.Scenario.Topology
-	if t.Clusters = slices.Clone(t.Clusters); len(t.Clusters) == 0 {
+	if len(t.Clusters) == 0 {
 		return
 	}
+	t.Clusters = slices.Clone(t.Clusters)
 	for i, site := range t.Clusters {
 		t.Clusters[i].Nodes = slices.Clone(site.Nodes)
 		for k := range site.Nodes {

@@ -92,7 +92,7 @@ func moreOps(n int64, limit time.Duration, thin thinning) Step {
 			return nil
 		}
 		return err
-	}).As(StepSpec{Verb: verb.WaitOps}.WithArgs(verb.Count{Count: int(n)})).within(limit)
+	}).As(StepSpec{Verb: verb.WaitOps}.WithArgs(verb.Count{Count: int(n)})).withStatedTimeout(limit)
 }
 
 // MoreWrites waits until n more writes to one target, such as a stream, have succeeded.
@@ -105,7 +105,8 @@ func moreWrites(target string, n int, limit time.Duration, thin thinning) Step {
 		return r.Until(ctx, limit, fmt.Sprintf("%d successful writes to %s", n, target), func(context.Context) bool {
 			return r.written(target)-before >= n
 		})
-	}).As(StepSpec{Verb: verb.WaitOps, Target: faults.Target{Stream: target}}.WithArgs(verb.Count{Count: n})).within(limit)
+	}).As(StepSpec{Verb: verb.WaitOps, Target: faults.Target{Stream: target}}.WithArgs(verb.Count{Count: n})).
+		withStatedTimeout(limit)
 }
 
 func (r *Run) written(target string) (n int) {
@@ -131,7 +132,8 @@ func WaitReady(limit time.Duration, ids ...cluster.NodeID) Step {
 			}
 			return true
 		})
-	}).As(StepSpec{Verb: verb.WaitReady, Target: faults.Target{Nodes: ids}, For: faults.Duration(limit)}).within(limit)
+	}).As(StepSpec{Verb: verb.WaitReady, Target: faults.Target{Nodes: ids}, For: faults.Duration(limit)}).
+		withStatedTimeout(limit)
 }
 
 // WaitHealthy waits until every node's /healthz is 200. The steps continue if that does not happen:
@@ -150,7 +152,7 @@ func waitHealthy(limit time.Duration) Step {
 			return nil
 		}
 		return err
-	}).As(StepSpec{Verb: verb.WaitHealthy}).within(limit)
+	}).As(StepSpec{Verb: verb.WaitHealthy}).withStatedTimeout(limit)
 }
 
 // Converge waits until the cluster has converged: all nodes ready, every bucket led and replicated,
@@ -182,7 +184,7 @@ func (r *Run) Converge(ctx context.Context, when string) error {
 	if began.Before(r.converged) { // nothing has happened since
 		began = time.Now()
 	}
-	limit := r.Scenario.recoveryLimit()
+	limit := r.Scenario.recoveryTimeout()
 	if began.Before(r.gaveUp) { // the same start has been waited for already
 		limit = min(limit, secondWait)
 	}
@@ -259,7 +261,7 @@ func (r *Run) waitConverged(
 }
 
 func (r *Run) watchConvergence(ctx context.Context, want observe.Want, limit time.Duration) observe.Progress {
-	defer r.waitFor(convergence, limit)()
+	defer r.waitFor(convergenceText, limit)()
 	limited, cancel := r.stalls.WithTimeout(ctx, limit)
 	defer cancel()
 	if d := r.Settings.Density; d > 0 && !r.Scenario.Exact {

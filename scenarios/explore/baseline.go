@@ -61,8 +61,8 @@ func (s Setup) Against(ctx context.Context, build string, log io.Writer) (Setup,
 		return s, fmt.Errorf("the baseline is %s, and the build under test is %s: compare two builds of one program",
 			b.Kind, s.job.Build.Kind)
 	}
-	s.FailoverAfter = cmp.Or(Offset(failover.Common(s.job.Build, b)), s.FailoverAfter)
-	failover.Explain(log, s.job.Build, b)
+	s.FailoverAfter = cmp.Or(Offset(failover.CommonTimeout(s.job.Build, b)), s.FailoverAfter)
+	failover.LogOverrides(log, s.job.Build, b)
 	base := s
 	base.Build, base.Mutant, b.Source = b.Name(), "", ""
 	base.job.Build, base.job.NATSServer = b, b

@@ -13,15 +13,15 @@ import (
 // equivalent value, and for nats-server 0.
 func (s Setup) failoverAfter() Offset {
 	if !s.job.Build.TakesFailoverAfter {
-		return Offset(failover.Common(s.job.Build))
+		return Offset(failover.CommonTimeout(s.job.Build))
 	}
-	return cmp.Or(s.FailoverAfter, Offset(failover.Default))
+	return cmp.Or(s.FailoverAfter, Offset(failover.DefaultTimeout))
 }
 
 // failoverFlag returns the value to pass as --failover-after, or 0 to omit the flag. A finding stores the
 // default explicitly, but an exact replay needs the original command line, which had no flag.
 func (t Target) failoverFlag() time.Duration {
-	if t.FailoverAfter == Offset(failover.Default) {
+	if t.FailoverAfter == Offset(failover.DefaultTimeout) {
 		return 0
 	}
 	return time.Duration(t.FailoverAfter)
@@ -30,12 +30,12 @@ func (t Target) failoverFlag() time.Duration {
 // storedFailover returns the --failover-after of a finding read from a file. If the finding stores none, its
 // daemon predates the flag and the equivalent value is used.
 func (t Target) storedFailover(kind cluster.Kind) (Offset, error) {
-	after := cmp.Or(time.Duration(t.FailoverAfter), failover.Common(cluster.Build{Kind: kind}))
+	after := cmp.Or(time.Duration(t.FailoverAfter), failover.CommonTimeout(cluster.Build{Kind: kind}))
 	return Offset(after), failover.Check(after)
 }
 
 // shortFaults returns the length of a short fault phase. It grows with --failover-after, because otherwise few
 // pauses and partitions would last long enough to cause a failover.
 func (s Setup) shortFaults() Offset {
-	return Offset(guest.ShortFaults) + max(0, s.failoverAfter()-Offset(failover.Short))
+	return Offset(guest.ShortFaults) + max(0, s.failoverAfter()-Offset(failover.ShortTimeout))
 }

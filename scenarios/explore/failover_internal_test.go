@@ -16,8 +16,8 @@ func TestFindingKeepsItsFailover(t *testing.T) {
 		want    time.Duration // on the command line of a replay
 	}{
 		"the default":        {Target{Build: daemon}, true, 0},
-		"against 0.6.0":      {Target{Build: daemon, FailoverAfter: Offset(failover.Short)}, true, failover.Short},
-		"an earlier release": {Target{Build: daemon}, false, failover.Short},
+		"against 0.6.0":      {Target{Build: daemon, FailoverAfter: Offset(failover.ShortTimeout)}, true, failover.ShortTimeout},
+		"an earlier release": {Target{Build: daemon}, false, failover.ShortTimeout},
 		"nats-server":        {Target{Build: "nats-server@v2.15.3"}, false, 0},
 	} {
 		s := Setup{Target: c.target}
@@ -49,8 +49,8 @@ func TestShortFaultsOutlastAFailover(t *testing.T) {
 	without := s.shortFaults()
 	s.job.Build.TakesFailoverAfter = true
 	byDefault := s.shortFaults()
-	s.FailoverAfter = Offset(failover.Short)
-	if byDefault != without+Offset(failover.Delay) || s.shortFaults() != without {
+	s.FailoverAfter = Offset(failover.ShortTimeout)
+	if byDefault != without+Offset(failover.ExtraDelay) || s.shortFaults() != without {
 		t.Errorf("%v without the flag, %v by default, %v with the shortest setting", without, byDefault, s.shortFaults())
 	}
 }

@@ -1,4 +1,4 @@
-// Package room forwards the names of release 5da7d72 to their present place.
+// Package room keeps the API of release 5da7d72 working by forwarding it to package admission.
 //
 // Deprecated: use scenarios/admission.
 package room

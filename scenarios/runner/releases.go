@@ -128,11 +128,11 @@ func (r *Releases) PrepareAlike(ctx context.Context, builds ...string) error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	after := failover.Common(made...)
+	after := failover.CommonTimeout(made...)
 	for _, name := range builds {
 		r.sessions[name].cfg.Build.FailoverAfter = after
 	}
-	failover.Explain(r.Log, made...)
+	failover.LogOverrides(r.Log, made...)
 	return nil
 }
 

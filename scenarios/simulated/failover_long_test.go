@@ -25,7 +25,7 @@ func TestShortFailoverFailsWithoutItsFlag(t *testing.T) {
 	must(t, err)
 	without := build
 	without.TakesFailoverAfter = false
-	for want, b := range map[time.Duration]cluster.Build{failover.Short: build, failover.Default: without} {
+	for want, b := range map[time.Duration]cluster.Build{failover.ShortTimeout: build, failover.DefaultTimeout: without} {
 		p, err := r.Run(t.Context(), list[0], simulated.Job{Scenario: list[0].Name, RunID: "test", Seed: 1, Build: b,
 			Density: 1, PlainText: true, Env: reports.Environment{Backend: inside.Name}}, t.TempDir(), nil)
 		must(t, err)

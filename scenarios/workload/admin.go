@@ -16,13 +16,19 @@ import (
 	unibus "github.com/unibus/unibus/sut/client"
 )
 
+// This file implements the connections for package faults' operator actions, which do not use nats.go themselves.
+// An action retries every error except one that wraps faults.ErrRefused, so the main job here is to tell
+// permanent errors from transient ones. An Env holds the cluster and the credentials, and e.In selects the
+// account and the nodes.
+
 const (
-	maxSnapshot = 512 << 20        // bytes; the harness keeps a backup in memory
-	chunkWait   = 30 * time.Second // for the next part of a snapshot
+	maxSnapshot  = 512 << 20        // bytes; the harness keeps a backup in memory
+	chunkTimeout = 30 * time.Second // timeout for the next chunk of a snapshot
 )
 
-// Operator returns the access to the cluster that operator actions have. Their requests are no
-// operations of the history: the actions record what they change.
+// Operator returns the handle through which operator actions, such as a purge or a backup, connect to the cluster.
+// Their requests are not recorded as operations in the history, because each action records its own changes.
+// Successive connections start at successive nodes.
 func (e *Env) Operator() *faults.Operator {
 	var calls atomic.Int64
 	connect := func(ctx context.Context, as faults.Login) (faults.Conn, error) {
@@ -31,6 +37,8 @@ func (e *Env) Operator() *faults.Operator {
 	return &faults.Operator{Recorder: e.Recorder, Connect: connect}
 }
 
+// connectAdmin opens the connection for one operator action. It tries the nodes in order, starting at index first,
+// and does not reconnect. An error that a retry would not fix wraps faults.ErrRefused.
 func (e *Env) connectAdmin(ctx context.Context, as faults.Login, first int) (faults.Conn, error) {
 	scope := Scope{Account: as.Account, At: as.At}
 	if as.System {
@@ -38,14 +46,16 @@ func (e *Env) connectAdmin(ctx context.Context, as faults.Login, first int) (fau
 	}
 	e = e.In(scope)
 	key, login, err := e.login()
+	// A credentials file replaces the nkey, so it does not matter if the account has no user.
 	if as.Credentials != "" {
-		key, login, err = e.Identity, withoutKey("", as.Credentials), nil
+		key, login, err = e.Identity, keylessOptions("", as.Credentials), nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", faults.ErrRefused, err)
 	}
+	// The empty error handler keeps nats.go from printing asynchronous errors, such as permission violations.
 	nc, err := unibus.Connect(ctx, unibus.Options{
-		Servers: e.servers(first), InOrder: true, Key: key, Authorities: Authorities(e.Cluster),
+		Servers: e.serverURLs(first), InOrder: true, Key: key, Authorities: Authorities(e.Cluster),
 		Name: "operator",
 		NATS: append(login, nats.NoReconnect(), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})),
 	})
@@ -66,6 +76,8 @@ type adminConn struct{ nc *nats.Conn }
 // Request implements faults.Conn.
 func (c adminConn) Request(ctx context.Context, subject string, body []byte) ([]byte, error) {
 	m, err := c.nc.RequestWithContext(ctx, subject, body)
+	// The server does not respond to a request that the user may not send. It reports the violation on the
+	// connection.
 	switch denied := c.nc.LastError(); {
 	case err != nil && errors.Is(denied, nats.ErrPermissionViolation):
 		return nil, fmt.Errorf("%w: %w", faults.ErrRefused, denied)
@@ -76,17 +88,20 @@ func (c adminConn) Request(ctx context.Context, subject string, body []byte) ([]
 	case err != nil:
 		return nil, err
 	}
-	failed := &controlError{Code: m.Header.Get(micro.ErrorCodeHeader), Text: m.Header.Get(micro.ErrorHeader)}
+	// membershipd's control API reports errors in headers. certain means that the request did not take effect. That
+	// is a refusal, unless the node was merely unavailable, in which case a retry may succeed.
+	apiErr := &controlError{Code: m.Header.Get(micro.ErrorCodeHeader), Text: m.Header.Get(micro.ErrorHeader)}
 	switch {
-	case failed.Code == "":
+	case apiErr.Code == "":
 		return m.Data, nil
-	case failed.certain() && failed.Code != "unavailable":
-		return nil, fmt.Errorf("%w: the server says: %w", faults.ErrRefused, failed)
+	case apiErr.certain() && apiErr.Code != "unavailable":
+		return nil, fmt.Errorf("%w: the server says: %w", faults.ErrRefused, apiErr)
 	}
-	return nil, failed
+	return nil, apiErr
 }
 
-// Download implements faults.Conn. An empty message ends the snapshot.
+// Download implements faults.Conn. It calls start with the subject to which the server should send a stream
+// snapshot, and collects chunks until an empty message marks the end.
 func (c adminConn) Download(ctx context.Context, start func(subject string) error) ([]byte, error) {
 	sub, err := c.nc.SubscribeSync(c.nc.NewInbox())
 	if err != nil {
@@ -109,14 +124,15 @@ func (c adminConn) Download(ctx context.Context, start func(subject string) erro
 	return nil, fmt.Errorf("%w: the backup is larger than %d MiB", faults.ErrRefused, maxSnapshot>>20)
 }
 
-// nextChunk receives a part of a snapshot, and asks for more.
+// nextChunk receives one chunk of a snapshot and acknowledges it, which the server's flow control requires.
 func nextChunk(ctx context.Context, sub *nats.Subscription) (*nats.Msg, error) {
-	ctx, cancel := context.WithTimeout(ctx, chunkWait)
+	ctx, cancel := context.WithTimeout(ctx, chunkTimeout)
 	defer cancel()
 	m, err := sub.NextMsgWithContext(ctx)
 	if err != nil {
 		return nil, err
 	}
+	// A chunk has no status, and the empty message at the end of a complete snapshot has the status 204.
 	if status := cmp.Or(m.Header.Get("Status"), "204"); status != "204" {
 		return nil, fmt.Errorf("the server ended it: %s %s", status, m.Header.Get("Description"))
 	}

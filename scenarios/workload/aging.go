@@ -53,7 +53,8 @@ func (w *Aging) Setup(ctx context.Context, e *Env) error {
 	}
 	for _, s := range w.Streams {
 		err := w.Members[0].ensureStream(ctx, jetstream.StreamConfig{Name: s.Name, Subjects: []string{s.subject(), s.short()},
-			Replicas: e.replicas(), MaxAge: s.MaxAge, Duplicates: cmp.Or(s.Window, dedupWindow), AllowMsgTTL: s.ShortLived})
+			Replicas: e.defaultReplicas(), MaxAge: s.MaxAge, Duplicates: cmp.Or(s.Window, dedupWindow),
+			AllowMsgTTL: s.ShortLived})
 		if err != nil {
 			return err
 		}

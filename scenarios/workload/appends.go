@@ -39,7 +39,7 @@ func (w *Appends) Setup(ctx context.Context, e *Env) error {
 		return err
 	}
 	return w.Members[0].ensureStream(ctx, jetstream.StreamConfig{Name: w.Target, Subjects: []string{w.Subject},
-		Replicas: e.replicas(), Duplicates: dedupWindow})
+		Replicas: e.defaultReplicas(), Duplicates: dedupWindow})
 }
 
 // streamEnd is the last message of a stream, as a client knows it.

@@ -9,12 +9,16 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
+// Buckets and object stores are streams underneath. This file derives those streams' configurations as nats.go
+// does in prepareKeyValueConfig and CreateObjectStore, which cannot be called without a server. The harness can then
+// create and check them like any other stream. -1 means unlimited.
+
 // BucketConfig is the configuration of a key-value bucket or an object store.
 type BucketConfig jetstream.KeyValueConfig
 
 var bucketName = regexp.MustCompile(`^[a-zA-Z0-9_-]+$`)
 
-// KeyValue returns the stream that clients create for a key-value bucket.
+// KeyValue returns the configuration of the stream that a client library creates for a key-value bucket.
 func (b BucketConfig) KeyValue() (jetstream.StreamConfig, error) {
 	const prefix = "KV_"
 	keys := func(bucket string) string { return "$KV." + bucket + ".>" }
@@ -22,9 +26,11 @@ func (b BucketConfig) KeyValue() (jetstream.StreamConfig, error) {
 	if b.History > jetstream.KeyValueMaxHistory {
 		return c, fmt.Errorf("history is %d, and the limit is %d", b.History, jetstream.KeyValueMaxHistory)
 	}
-	c.MaxMsgsPerSubject, c.MaxMsgSize = max(1, int64(b.History)), cmp.Or(b.MaxValueSize, -1)
+	c.MaxMsgsPerSubject = max(1, int64(b.History))
+	c.MaxMsgSize = cmp.Or(b.MaxValueSize, -1)
 	c.AllowMsgTTL, c.SubjectDeleteMarkerTTL = b.LimitMarkerTTL != 0, b.LimitMarkerTTL
-	c.DenyDelete, c.RePublish = true, b.RePublish
+	c.DenyDelete = true
+	c.RePublish = b.RePublish
 	if b.Mirror != nil {
 		c.Mirror, c.MirrorDirect = new(*b.Mirror), true
 		c.Mirror.Name = prefix + strings.TrimPrefix(b.Mirror.Name, prefix)
@@ -32,9 +38,13 @@ func (b BucketConfig) KeyValue() (jetstream.StreamConfig, error) {
 		c.Subjects = []string{keys(b.Bucket)}
 	}
 	for _, source := range b.Sources {
-		s := *cmp.Or(source, &jetstream.StreamSource{})
-		if origin := strings.TrimPrefix(s.Name, prefix); len(s.SubjectTransforms) == 0 {
-			if s.Name = prefix + origin; origin != b.Bucket {
+		s := *cmp.Or(source, &jetstream.StreamSource{}) // a copy; the source may be nil
+		// Unless the user gave transforms, the source names a bucket, whose keys are mapped into this bucket's
+		// subjects.
+		if len(s.SubjectTransforms) == 0 {
+			origin := strings.TrimPrefix(s.Name, prefix)
+			s.Name = prefix + origin
+			if origin != b.Bucket {
 				s.SubjectTransforms = []jetstream.SubjectTransformConfig{{Source: keys(origin), Destination: keys(b.Bucket)}}
 			}
 		}
@@ -43,18 +53,20 @@ func (b BucketConfig) KeyValue() (jetstream.StreamConfig, error) {
 	return c, err
 }
 
-// ObjectStore returns the stream that clients create for an object store.
+// ObjectStore returns the configuration of the stream that a client library creates for an object store.
 func (b BucketConfig) ObjectStore() (jetstream.StreamConfig, error) {
 	c, err := b.stream("OBJ_")
-	if b.History != 0 || b.MaxValueSize != 0 || b.LimitMarkerTTL != 0 || b.RePublish != nil || b.Mirror != nil ||
-		len(b.Sources) > 0 {
-		return c, fmt.Errorf("%s is an object store: it has no history, value size, markers, republish, mirror or sources",
-			b.Bucket)
+	hasValueOptions := b.History != 0 || b.MaxValueSize != 0 || b.LimitMarkerTTL != 0
+	hasCopyOptions := b.RePublish != nil || b.Mirror != nil || len(b.Sources) > 0
+	if hasValueOptions || hasCopyOptions {
+		return c, fmt.Errorf("%s is an object store: it has no history, value size, markers, republish, mirror or sources", b.Bucket)
 	}
+	// An object's chunks are stored under C, and its metadata under M.
 	c.Subjects = []string{"$O." + b.Bucket + ".C.>", "$O." + b.Bucket + ".M.>"}
 	return c, err
 }
 
+// stream returns the stream settings that key-value buckets and object stores have in common.
 func (b BucketConfig) stream(prefix string) (jetstream.StreamConfig, error) {
 	c := jetstream.StreamConfig{
 		Name: prefix + b.Bucket, Description: b.Description, Storage: b.Storage, Replicas: max(1, b.Replicas),

@@ -10,43 +10,46 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// The bystanders of [Everyday] are never connected to the node that leads their streams. A fault there ends none of
-// their connections, so they learn of it only from the answers that they get.
+// Bystanders are clients of [Everyday] that are kept away from the node that leads their streams. A fault on that
+// node does not break their connections, so they do not reconnect, and they learn of the failover only from the
+// responses that they get.
 
-// These begin the names of the clients of [Everyday.Tasks] and of [Everyday.Events].
+// Name prefixes of the clients of [Everyday.Tasks] and [Everyday.Events].
 const (
 	OncePrefix     = "once-"
 	PipelinePrefix = "pipeline-"
 )
 
-// Publishes a second, of all clients together.
+// Publish rates per second, summed over all clients.
 const (
 	taskRate  = 10.0
 	eventRate = 20.0
 )
 
-// bystanders has a client of each kind for every node but one.
-func (w *Everyday) bystanders(e *Env, user Identity) (parts []part) {
+// newBystanderParts returns the workloads for Tasks and Events. Each is sized to have a client on every node except the
+// leader.
+func (w *Everyday) newBystanderParts(e *Env, user Identity) (parts []part) {
 	n := max(len(e.Nodes())-1, 1)
-	named := func(prefix string) *Env {
-		own := e.stockAs(user, prefix)
-		own.Density = 0 // with fewer publishes, none might meet a failover
-		return own
+	envFor := func(prefix string) *Env {
+		env := e.withStockClients(user, prefix) // its clients keep nats.go's default timeouts
+		// Turn off the scaling down of rates, or no publish might coincide with a failover.
+		env.Density = 0
+		return env
 	}
 	if w.Tasks != "" {
 		tasks := WorkQueue{Target: w.Tasks, Clients: n, Rate: taskRate / float64(n)}
-		parts = append(parts, part{&onceQueue{tasks}, named(OncePrefix)})
+		parts = append(parts, part{&noRetryQueue{tasks}, envFor(OncePrefix)})
 	}
 	if w.Events != "" {
 		events := Streams{Target: w.Events, Subjects: queueSubjects(w.Events), Publishers: n, Rate: eventRate / float64(n)}
-		parts = append(parts, part{&pipeline{events}, named(PipelinePrefix)})
+		parts = append(parts, part{&pipeline{events}, envFor(PipelinePrefix)})
 	}
 	return parts
 }
 
-// avoid spreads the clients of this Env over all nodes but one. Each connects again, so that a worker also begins
-// anew, and does not wait for a leader that the plan has moved.
-func (e *Env) avoid(ctx context.Context, node cluster.NodeID) error {
+// moveClientsOff spreads this Env's clients over all nodes except node. Every client reconnects, even if it was on
+// another node already, so that a worker starts a new pull instead of waiting for the previous consumer leader.
+func (e *Env) moveClientsOff(ctx context.Context, node cluster.NodeID) error {
 	var urls []string
 	for _, n := range e.Nodes() {
 		if n.ID() != node {
@@ -56,6 +59,7 @@ func (e *Env) avoid(ctx context.Context, node cluster.NodeID) error {
 	if len(urls) == 0 {
 		return fmt.Errorf("the clients have no other node than %s", node)
 	}
+	// openClients lists the clients of the whole run, so keep only those of e.
 	for i, c := range slices.DeleteFunc(e.openClients(), func(c *Client) bool { return c.env != e }) {
 		if err := c.moveTo(ctx, urls[i%len(urls)], urls); err != nil {
 			return fmt.Errorf("move %s away from %s: %w", c.Name, node, err)
@@ -64,9 +68,10 @@ func (e *Env) avoid(ctx context.Context, node cluster.NodeID) error {
 	return nil
 }
 
-// moveTo connects to one server, and leaves the client a pool for later.
+// moveTo reconnects the client to url, and then sets the server pool that later reconnects use.
 func (c *Client) moveTo(ctx context.Context, url string, pool []string) error {
 	before := c.nc.Stats().Reconnects
+	// ForceReconnect takes no address, so leave it only one server to choose.
 	if err := c.nc.SetServerPool([]string{url}); err != nil {
 		return err
 	}

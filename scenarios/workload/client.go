@@ -46,7 +46,7 @@ type Client struct {
 	// repeats makes a publish or a get one call of package client, which may send it several times.
 	repeats bool
 	noRetry bool // a stock client does without the retries of nats.go
-	calls   calls
+	calls   callTracker
 
 	mu        sync.Mutex
 	node      string             // the node that it is connected to; "" for none
@@ -63,7 +63,7 @@ func (e *Env) Connect(ctx context.Context, name string, i int) (*Client, error) 
 	}
 	c := &Client{Name: name, env: e, first: make(chan struct{})}
 	c.connected, c.lost = context.WithCancel(context.Background())
-	servers := e.servers(i)
+	servers := e.serverURLs(i)
 	if len(servers) == 0 {
 		return nil, fmt.Errorf("connect %s: no member of the cluster is in %q", name, cmp.Or(e.scope.At, e.scope.Domain))
 	}
@@ -77,7 +77,7 @@ func (e *Env) Connect(ctx context.Context, name string, i int) (*Client, error) 
 		c.nc, err = e.dialStock(name, servers, c.handlers()...)
 	} else {
 		c.nc, err = unibus.Connect(ctx, unibus.Options{
-			Servers: servers, InOrder: true, Key: key, Authorities: authorities(e.Cluster, e.config()),
+			Servers: servers, InOrder: true, Key: key, Authorities: authorities(e.Cluster, e.userConfig()),
 			Name: name, Background: true, NATS: append(c.handlers(), login...),
 		})
 	}
@@ -179,7 +179,7 @@ func (c *Client) handlers() []nats.Option {
 		nats.ReconnectHandler(func(nc *nats.Conn) { c.onConnect(nc, "reconnected") }),
 		nats.DisconnectErrHandler(func(_ *nats.Conn, err error) { c.onDisconnect("disconnected", err) }),
 		nats.ClosedHandler(func(nc *nats.Conn) { c.onDisconnect("closed", nc.LastError()) }),
-		nats.ReconnectErrHandler(func(_ *nats.Conn, err error) { c.needs(callConnect, "", err) }),
+		nats.ReconnectErrHandler(func(_ *nats.Conn, err error) { c.recordCallResult(callConnect, "", err) }),
 		nats.ErrorHandler(c.onError),
 	}
 }
@@ -190,7 +190,7 @@ func (c *Client) onConnect(nc *nats.Conn, state string) {
 	c.node = node
 	c.mu.Unlock()
 	c.env.Recorder.Conn(history.Conn{Client: c.Name, State: state, Node: node})
-	c.needs(callConnect, "", nil)
+	c.recordCallResult(callConnect, "", nil)
 	c.once.Do(func() { close(c.first) })
 }
 
@@ -251,7 +251,7 @@ func (c *Client) Do(ctx context.Context, op *history.Op, timeout time.Duration,
 		err = context.Cause(ctx)
 	}
 	op.Outcome, op.Err = classify(op, err)
-	c.needsOp(op, err)
+	c.recordOpResult(op, err)
 	if errors.Is(err, ErrBadAnswer) || errors.Is(err, jetstream.ErrInvalidJSAck) {
 		op.Answer = Shorten(err.Error())
 	}

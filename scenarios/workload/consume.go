@@ -276,7 +276,7 @@ func (w *PullConsumer) pull(ctx context.Context, c *Client, cons *jetstream.Cons
 	if ctx.Err() == nil {
 		err = batch.Error()
 	}
-	c.needs(callPull, w.Target, err)
+	c.recordCallResult(callPull, w.Target, err)
 	return err
 }
 

@@ -50,7 +50,7 @@ func (w *Copy) Setup(ctx context.Context, e *Env) error {
 	if err := w.Connect(ctx, e, "copy", 1); err != nil {
 		return err
 	}
-	cfg := jetstream.StreamConfig{Name: w.Target, Replicas: e.replicas()}
+	cfg := jetstream.StreamConfig{Name: w.Target, Replicas: e.defaultReplicas()}
 	if w.Mirror != "" {
 		cfg.Mirror = &jetstream.StreamSource{Name: w.Mirror}
 	}

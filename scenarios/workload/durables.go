@@ -34,7 +34,7 @@ func (w *Durables) Setup(ctx context.Context, e *Env) error {
 	if err := w.Connect(ctx, e, "durables", 1); err != nil {
 		return err
 	}
-	return w.Members[0].ensureStream(ctx, jetstream.StreamConfig{Name: w.Target, Replicas: e.replicas()})
+	return w.Members[0].ensureStream(ctx, jetstream.StreamConfig{Name: w.Target, Replicas: e.defaultReplicas()})
 }
 
 func durableName(request int) string { return fmt.Sprintf("reader-%d", request%durableCount) }
@@ -74,6 +74,7 @@ func (w *Durables) Drain(ctx context.Context, e *Env) error {
 			errs = append(errs, fmt.Errorf("ask for the consumer %s: %w", durableName(i), err))
 		}
 	}
-	e.measure(w.Name(), map[string]any{"created": float64(min(w.confirmed, durableCount)), "missing": float64(len(errs))})
+	e.recordMeasurement(w.Name(),
+		map[string]any{"created": float64(min(w.confirmed, durableCount)), "missing": float64(len(errs))})
 	return errors.Join(errs...)
 }

@@ -16,35 +16,39 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file composes several simple workloads (parts) into one that resembles a real application. Rates are in
+// operations per second and client.
+
 const (
-	backlogJobs  = 450 // one default pull takes them all
-	backlogBytes = 120_000
-	objectBytes  = 1 << 20
-	leaseTTL     = 10 * time.Second
-	presenceKept = 3 // messages of a subject
-	presenceRate = 5
+	backlogJobs     = 450 // few enough that a single pull with nats.go's default batch size fetches them all
+	backlogBytes    = 120_000
+	objectBytes     = 1 << 20
+	leaseTTL        = 10 * time.Second
+	presenceHistory = 3 // history depth of the presence bucket, in messages per key
+	presenceRate    = 5 // writes per second and publisher
 )
 
-// Everyday is an ordinary application. Its clients are nats.go with its defaults. On membershipd they have a role
-// with the default limits. The fields name its streams and buckets.
+// Everyday simulates a typical application. Its clients use nats.go's default settings and, on membershipd, a role
+// with the default limits. The fields are the names of its streams and buckets.
 type Everyday struct {
-	Jobs     string // a work queue with a worker at each node; instances declare it at each start
-	Backlog  string // a work queue whose only worker finds 54 MB of jobs
+	Jobs     string // a work queue with a worker on each node; every starting instance declares it again
+	Backlog  string // a work queue whose single worker starts with a 54 MB backlog
 	Settings string // a bucket with a long TTL, and a watcher at each node
-	Presence string // a watched bucket with a short history; half of its values live for a second
+	Presence string // a watched bucket with a short history; half of its values have a TTL of one second
 	Leases   string // a bucket with a short TTL
 	Files    string // a store of large objects
 
-	// The streams of the bystanders, which [Everyday.LeadFrom] keeps away from their leader; "" for none.
-	Tasks  string // a work queue whose clients repeat no publish, and ignore a bare 409
-	Events string // a stream that gets pipelines of asynchronous publishes
+	// Tasks and Events are optional. They are used by bystanders: clients that [Everyday.LeadFrom] connects to nodes
+	// other than the stream leader.
+	Tasks  string // a work queue whose clients never retry a publish and do not pull again after a 409
+	Events string // a stream that receives pipelined asynchronous publishes
 
-	streams []jetstream.StreamConfig
-	parts   []part
-	aside   []part // the bystanders among them
+	streams        []jetstream.StreamConfig
+	parts          []part
+	bystanderParts []part // the subset of parts that are bystanders
 }
 
-// part is a workload with the Env of its clients.
+// A part is one of Everyday's workloads, together with the Env that its clients use.
 type part struct {
 	Workload
 
@@ -68,8 +72,8 @@ func (w *Everyday) Setup(ctx context.Context, e *Env) error {
 	if err != nil {
 		return err
 	}
-	w.aside = w.bystanders(e, user)
-	w.parts = append(w.application(e, user), w.aside...)
+	w.bystanderParts = w.newBystanderParts(e, user)
+	w.parts = append(w.mainParts(e, user), w.bystanderParts...)
 	for _, part := range w.parts {
 		if err := part.Setup(ctx, part.env); err != nil {
 			return fmt.Errorf("%s: %w", part.Name(), err)
@@ -78,50 +82,55 @@ func (w *Everyday) Setup(ctx context.Context, e *Env) error {
 	return nil
 }
 
-func (w *Everyday) application(e *Env, user Identity) (parts []part) {
-	nodes, env := len(e.Nodes()), e.stockAs(user, StockPrefix)
+// mainParts returns the workloads other than the bystanders.
+func (w *Everyday) mainParts(e *Env, user Identity) (parts []part) {
+	nodes := len(e.Nodes())
+	env := e.withStockClients(user, StockPrefix) // stock clients keep nats.go's default settings
 	all := []Workload{
 		&WorkQueue{Target: w.Jobs, Clients: nodes, Rate: 1},
 		&WorkQueue{Target: w.Backlog, Clients: 1, Rate: 1},
 		&KV{Target: w.Settings, Clients: nodes, Rate: 2, Mix: Mix{Put: 3, Direct: 1}},
 		&Watcher{Target: w.Settings, Clients: nodes},
-		w.presence("present", 0), w.presence("fleeting", time.Second),
+		w.presence("present", 0), w.presence("fleeting", time.Second), // without and with a TTL
 		&Watcher{Target: w.Presence, Clients: nodes},
 		&leases{bucket: w.Leases},
 		&Files{Target: w.Files, Clients: 1, Rate: 1, Bytes: objectBytes},
-		&instances{stream: w.streams[0], bucket: w.Settings, admin: e.Identity},
+		&instances{stream: w.streams[0], bucket: w.Settings, admin: e.Identity}, // streams[0] is Jobs
 	}
-	for _, each := range all {
-		parts = append(parts, part{each, env})
+	for _, wl := range all {
+		parts = append(parts, part{wl, env})
 	}
 	return parts
 }
 
 func queueSubjects(stream string) []string { return []string{strings.ToLower(stream) + ".>"} }
 
-// createStreams gives the busiest streams a replica on every node, so that any victim can lead them.
+// createStreams creates the application's streams and buckets. The busiest streams get a replica on every node, so
+// that whichever node a fault targets can be made their leader first.
 func (w *Everyday) createStreams(ctx context.Context, e *Env) error {
-	all, usual := len(e.Nodes()), e.replicas()
-	queue := func(name string, replicas int) jetstream.StreamConfig {
-		return jetstream.StreamConfig{Name: name, Subjects: queueSubjects(name), Replicas: replicas,
+	everyNode, replicas := len(e.Nodes()), e.defaultReplicas()
+	queue := func(name string, n int) jetstream.StreamConfig {
+		return jetstream.StreamConfig{Name: name, Subjects: queueSubjects(name), Replicas: n,
 			Retention: jetstream.WorkQueuePolicy}
 	}
-	settings, err1 := BucketConfig{Bucket: w.Settings, Replicas: usual, History: KVHistory, TTL: enoughAge}.KeyValue()
-	presence, err2 := BucketConfig{Bucket: w.Presence, Replicas: all, History: presenceKept}.KeyValue()
-	leased, err3 := BucketConfig{Bucket: w.Leases, Replicas: usual, TTL: leaseTTL}.KeyValue()
-	files, err4 := BucketConfig{Bucket: w.Files, Replicas: usual}.ObjectStore()
+	settings, err1 := BucketConfig{Bucket: w.Settings, Replicas: replicas, History: KVHistory, TTL: enoughAge}.KeyValue()
+	presence, err2 := BucketConfig{Bucket: w.Presence, Replicas: everyNode, History: presenceHistory}.KeyValue()
+	leased, err3 := BucketConfig{Bucket: w.Leases, Replicas: replicas, TTL: leaseTTL}.KeyValue()
+	files, err4 := BucketConfig{Bucket: w.Files, Replicas: replicas}.ObjectStore()
 	if err := errors.Join(err1, err2, err3, err4); err != nil {
 		return err
 	}
 	presence.AllowMsgTTL = true
-	files.AllowDirect = false // a follower may not know an object right after its upload
-	w.streams = []jetstream.StreamConfig{queue(w.Jobs, all), queue(w.Backlog, usual), settings, presence, leased, files}
+	files.AllowDirect = false // a follower may not have an object yet right after its upload
+	w.streams = []jetstream.StreamConfig{
+		queue(w.Jobs, everyNode), queue(w.Backlog, replicas), settings, presence, leased, files,
+	}
 	if w.Tasks != "" {
-		w.streams = append(w.streams, queue(w.Tasks, all))
+		w.streams = append(w.streams, queue(w.Tasks, everyNode))
 	}
 	if w.Events != "" {
 		w.streams = append(w.streams,
-			jetstream.StreamConfig{Name: w.Events, Subjects: queueSubjects(w.Events), Replicas: all})
+			jetstream.StreamConfig{Name: w.Events, Subjects: queueSubjects(w.Events), Replicas: everyNode})
 	}
 	return e.With(ctx, "creator", func(c *Client) error {
 		for _, cfg := range w.streams {
@@ -134,6 +143,7 @@ func (w *Everyday) createStreams(ctx context.Context, e *Env) error {
 }
 
 func (w *Everyday) fillBacklog(ctx context.Context, e *Env) error {
+	// A run may perform only a fraction (Density) of the usual operations. Scale the backlog down to match.
 	fill := &Fill{Messages: check.Sparser(backlogJobs, e.Density),
 		Streams: Streams{Target: w.Backlog, Subjects: queueSubjects(w.Backlog), Publishers: 1, PayloadBytes: backlogBytes}}
 	defer fill.Close()
@@ -143,7 +153,8 @@ func (w *Everyday) fillBacklog(ctx context.Context, e *Env) error {
 	return fill.Publish(ctx)
 }
 
-// addUser returns the usual user on a program without roles.
+// addUser creates a role with access to the application's streams and buckets, and returns a new user with that
+// role. Plain nats-server has no roles, so there it returns the Env's own identity.
 func (w *Everyday) addUser(ctx context.Context, e *Env) (Identity, error) {
 	if !e.Cluster.Spec().Build.Kind.Server().HasControlAPI() {
 		return e.Identity, nil
@@ -185,13 +196,14 @@ func (w *Everyday) addUser(ctx context.Context, e *Env) (Identity, error) {
 	return id, nil
 }
 
-// presence writes keys that come and go. Each is written for about two seconds, so that values expire while the
-// history evicts others.
+// presence returns publishers that write short-lived keys. Each key is written for about two seconds, so that some
+// values expire through their TTL while the history limit evicts others.
 func (w *Everyday) presence(label string, ttl time.Duration) *Streams {
 	return &Streams{Label: label, Target: bucketStream(w.Presence), Publishers: 2, Rate: presenceRate, TTL: ttl,
-		PayloadBytes: 32, once: true,
+		PayloadBytes: 32, once: true, // a publish without an ack is not retried
 		subject: func(c *Client, i, n int) string {
-			key := n/presenceKept + c.RandFor(c.value(n)).IntN(presenceKept)
+			// The n-th write of publisher i goes to one of presenceHistory keys, in a window that slides with n.
+			key := n/presenceHistory + c.RandFor(c.value(n)).IntN(presenceHistory)
 			return bucketSubject(w.Presence, fmt.Sprintf("p%d.%d", i, key))
 		}}
 }
@@ -220,32 +232,32 @@ func (w *Everyday) Close() {
 	}
 }
 
-// LeadFrom makes a node the leader of each of the application's streams and durable consumers that it has a
-// replica of. Then it connects the bystanders to the other nodes.
+// LeadFrom makes node the leader of every application stream and work queue consumer of which it has a replica. It
+// then moves the bystanders' connections to the other nodes.
 func (w *Everyday) LeadFrom(ctx context.Context, e *Env, node cluster.NodeID, within time.Duration) error {
 	err := e.With(ctx, "inspector", func(c *Client) error {
 		return pace.Until(ctx, within, inspectEvery, func(ctx context.Context) (err error) {
 			for _, cfg := range w.streams {
-				err = errors.Join(err, c.handOverStream(ctx, cfg, node))
+				err = errors.Join(err, c.moveStreamLeader(ctx, cfg, node))
 			}
 			return err
 		})
 	})
-	for _, part := range w.aside {
-		err = errors.Join(err, part.env.avoid(ctx, node))
+	for _, part := range w.bystanderParts {
+		err = errors.Join(err, part.env.moveClientsOff(ctx, node))
 	}
 	return err
 }
 
-// handOverStream includes the consumer of a work queue.
-func (c *Client) handOverStream(ctx context.Context, cfg jetstream.StreamConfig, node cluster.NodeID) error {
+// moveStreamLeader calls moveLeader for a stream and, if the stream is a work queue, for its consumer.
+func (c *Client) moveStreamLeader(ctx context.Context, cfg jetstream.StreamConfig, node cluster.NodeID) error {
 	ctx, cancel := context.WithTimeout(ctx, APITimeout)
 	defer cancel()
 	s, err := c.JS.Stream(ctx, cfg.Name)
 	if err != nil {
 		return err
 	}
-	err = c.handOver(ctx, "STREAM", cfg.Name, s.CachedInfo().Cluster, node)
+	err = c.moveLeader(ctx, "STREAM", cfg.Name, s.CachedInfo().Cluster, node)
 	if err != nil || cfg.Retention != jetstream.WorkQueuePolicy {
 		return err
 	}
@@ -253,15 +265,18 @@ func (c *Client) handOverStream(ctx context.Context, cfg jetstream.StreamConfig,
 	if err != nil {
 		return err
 	}
-	return c.handOver(ctx, "CONSUMER", cfg.Name+"."+Durable, workers.CachedInfo().Cluster, node)
+	return c.moveLeader(ctx, "CONSUMER", cfg.Name+"."+Durable, workers.CachedInfo().Cluster, node)
 }
 
-// handOver returns nil if the node is no follower in the group. Otherwise it asks the leader to step down.
-func (c *Client) handOver(ctx context.Context, kind, name string, group *jetstream.ClusterInfo,
+// moveLeader returns nil if node already leads the Raft group or is not a member of it. Otherwise it asks the
+// leader to step down in favour of node and returns an error, so that the caller polls until the leadership has
+// moved.
+func (c *Client) moveLeader(ctx context.Context, kind, name string, group *jetstream.ClusterInfo,
 	node cluster.NodeID) error {
 	if group == nil || group.Leader == "" {
 		return fmt.Errorf("%s has no leader", name)
 	}
+	// Replicas lists only the followers, so this also covers the case that node is the leader.
 	if !slices.ContainsFunc(group.Replicas, func(p *jetstream.PeerInfo) bool { return p.Name == string(node) }) {
 		return nil
 	}

@@ -57,7 +57,7 @@ func (w *Files) Setup(ctx context.Context, e *Env) error {
 	for range w.Members {
 		w.kept = append(w.kept, map[string]bool{})
 	}
-	err := w.Members[0].ensureStream(ctx, jetstream.StreamConfig{Name: w.stream(), Replicas: e.replicas(),
+	err := w.Members[0].ensureStream(ctx, jetstream.StreamConfig{Name: w.stream(), Replicas: e.defaultReplicas(),
 		Subjects:    []string{"$O." + w.Target + ".C.>", w.metaSubject() + ">"},
 		AllowRollup: true, Discard: jetstream.DiscardNew})
 	if err != nil {
@@ -127,7 +127,7 @@ func (w *Files) put(ctx context.Context, c *Client, store jetstream.ObjectStore,
 // leader agrees: the replica may have an older state. A destroyed object counts as missing.
 func (w *Files) read(ctx context.Context, c *Client, store jetstream.ObjectStore, op *history.Op) error {
 	b, err := store.GetBytes(ctx, op.Key)
-	c.needs(callDownload, w.Target, err) // it takes a consumer, unlike the read of a missing object
+	c.recordCallResult(callDownload, w.Target, err) // it takes a consumer, unlike the read of a missing object
 	if errors.Is(err, jetstream.ErrDigestMismatch) && w.destroyed(ctx, c, op.Key) {
 		return nil
 	}

@@ -11,15 +11,19 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// Limits of what [Fill] has in flight. nats-server drops messages once a stream has 10,000 queued.
+// This file defines the workload that gives a stream a backlog before a test's faults begin. Fill borrows its
+// clients, its subjects and the final read-back from the Streams workload, but not its paced publishing.
+
+// Limits on the publishes that [Fill] has in flight. nats-server drops messages once 10,000 are queued for a
+// stream.
 const (
 	fillMessages = 512
 	fillBytes    = 4 << 20
 	fillTimeout  = 10 * time.Second
 )
 
-// Fill publishes a number of messages as fast as the stream takes them, when a step calls Publish.
-// Rate and Repeat have no effect.
+// Fill publishes a fixed number of messages as fast as the stream accepts them. It is idle until a step calls
+// [Fill.Publish]. The embedded Rate and Repeat have no effect.
 type Fill struct {
 	Streams
 	Messages int
@@ -33,19 +37,21 @@ func (w *Fill) Name() string { return "fill of " + w.Target }
 
 // Setup implements Workload.
 func (w *Fill) Setup(ctx context.Context, e *Env) error {
-	w.Label, w.Timeout = cmp.Or(w.Label, "fill"), cmp.Or(w.Timeout, fillTimeout)
+	w.Label = cmp.Or(w.Label, "fill")
+	w.Timeout = cmp.Or(w.Timeout, fillTimeout)
 	return w.Streams.Setup(ctx, e)
 }
 
-// Run implements Workload.
+// Run implements Workload. It bypasses Streams.Run, which would publish at a fixed rate.
 func (w *Fill) Run(ctx context.Context, e *Env) error { return w.Group.Run(ctx, e) }
 
-// Publish publishes the messages, and records a measurement under the workload's name. It gives up
-// when all messages in flight have failed, as they do on a stream that is full.
+// Publish publishes the messages and records a measurement under the workload's name. It gives up after a whole
+// window of consecutive publishes has failed, as happens when the stream is full.
 func (w *Fill) Publish(ctx context.Context) error {
-	if len(w.Members) == 0 {
+	if len(w.Members) == 0 { // Setup connects these clients
 		return ErrNotSetUp
 	}
+	// The window is the number of publishes in flight, each in its own goroutine.
 	window := int64(min(fillMessages, max(1, fillBytes/w.PayloadBytes)))
 	var next, acked, failedInRow atomic.Int64
 	var wg sync.WaitGroup
@@ -58,7 +64,9 @@ func (w *Fill) Publish(ctx context.Context) error {
 				if n >= w.Messages {
 					return
 				}
-				if c := w.Members[i]; w.publishOften(ctx, c, w.subjects.nth(n, max(1, w.Spread)), c.value(n)) {
+				c := w.Members[i]
+				// publishOften retries the publish, and reports whether it was acknowledged.
+				if w.publishOften(ctx, c, w.subjects.nth(n, max(1, w.Spread)), c.value(n) /* unique message ID */) {
 					acked.Add(1)
 					failedInRow.Store(0)
 				} else {
@@ -68,12 +76,12 @@ func (w *Fill) Publish(ctx context.Context) error {
 		})
 	}
 	wg.Wait()
-	w.Members[0].env.measure(w.Name(), map[string]any{"wanted": float64(w.Messages), "acked": float64(acked.Load()),
-		"seconds": time.Since(began).Seconds()})
+	w.Members[0].env.recordMeasurement(w.Name(), map[string]any{"wanted": float64(w.Messages),
+		"acked": float64(acked.Load()), "seconds": time.Since(began).Seconds()})
 	return ctx.Err()
 }
 
-// measure records figures for [check.Measured].
-func (e *Env) measure(name string, figures map[string]any) {
+// recordMeasurement records figures for [check.Measured].
+func (e *Env) recordMeasurement(name string, figures map[string]any) {
 	e.Recorder.Event(history.Event{Kind: check.KindMeasured, Name: name, Data: figures})
 }

@@ -81,7 +81,7 @@ func (w *follower) readOn(ctx context.Context, c *Client, i int, patience time.D
 	}
 	asked := time.Now()
 	cons, err := w.create(ctx, c, w.received[i].Load(), patience)
-	c.needs(callCreateConsumer, w.target, err)
+	c.recordCallResult(callCreateConsumer, w.target, err)
 	if err != nil {
 		return fmt.Errorf("create: %w", err)
 	}
@@ -99,13 +99,13 @@ func (w *follower) readOn(ctx context.Context, c *Client, i int, patience time.D
 		}
 		for m := range batch.Messages() {
 			n++
-			c.needs(callPull, w.target, nil)
+			c.recordCallResult(callPull, w.target, nil)
 			if err := w.record(c, i, n, m); err != nil {
 				return err
 			}
 		}
 		if err := batch.Error(); err != nil {
-			c.needs(callPull, w.target, err)
+			c.recordCallResult(callPull, w.target, err)
 			return fmt.Errorf("next: %w", err)
 		}
 	}

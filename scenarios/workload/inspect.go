@@ -131,7 +131,7 @@ func (c *Client) streamInfo(ctx context.Context, target string) (*history.Metada
 
 // led returns an error for a stream without a leader.
 func led(info *jetstream.StreamInfo) error {
-	return inventory.Led(info)
+	return inventory.CheckHasLeader(info)
 }
 
 // LeadFrom makes a node the leader of a stream. The leader steps down, in favour of that node where

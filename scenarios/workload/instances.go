@@ -11,34 +11,41 @@ import (
 	"github.com/unibus/unibus/scenarios/workload/pace"
 )
 
-// startRate is how many instances start in a second, at each node.
+// This file has the workload that checks that an application can start during a fault. Each start is recorded as one
+// operation in the run's history, which is checked afterwards. Its clients are "stock" clients, which keep nats.go's
+// default settings.
+
+// startRate is the number of instances that start per second on each node.
 const startRate = 0.5
 
-// instances starts an application again and again. Each start declares a stream and its consumer, which exist
-// and do not change, and reads the keys of a bucket.
+// instances simulates application instances that start over and over. As applications commonly do at startup, each
+// instance declares a stream and a consumer that already exist with the same configuration, and then lists the keys
+// of a bucket.
 type instances struct {
 	stream jetstream.StreamConfig
 	bucket string
-	admin  Identity // declares the stream: no role of membershipd may
-	Group
+	admin  Identity // declares the stream, which membershipd does not allow an application's role to do
+	Group           // the administrator's clients, one for each node
 }
 
 func (w *instances) Name() string { return "instances that declare " + w.stream.Name }
 
 func (w *instances) Setup(ctx context.Context, e *Env) error {
-	return w.Connect(ctx, e.stockAs(w.admin, StockPrefix), "instance", len(e.Nodes()))
+	return w.Connect(ctx, e.withStockClients(w.admin, StockPrefix), "instance", len(e.Nodes()))
 }
 
 func (w *instances) Run(ctx context.Context, e *Env) error {
 	return w.Each(ctx, e, func(c *Client, i int) int {
+		// Closed loop: the next instance starts only when the previous one has finished.
 		return pace.Closed(ctx, e.Pacer(startRate), func(int) {
-			op := history.Op{Kind: history.Make, Target: w.stream.Name, Key: Durable}
+			op := history.Op{Kind: history.Make, Target: w.stream.Name, Key: Durable} // Key is the consumer's name
 			c.Do(ctx, &op, stockTimeout, func(ctx context.Context) error {
-				ctx = context.WithoutCancel(ctx) // each request has the timeout of nats.go
+				ctx = context.WithoutCancel(ctx) // without a deadline, each request gets nats.go's default timeout
 				if _, err := c.JS.CreateOrUpdateStream(ctx, w.stream); err != nil {
 					return err
 				}
-				nc, err := e.dialStock(c.Name, e.servers(i), nats.ErrorHandler(c.nc.ErrorHandler()))
+				// Like a new process, the instance opens its own connection, as the application's user.
+				nc, err := e.dialStock(c.Name, e.serverURLs(i), nats.ErrorHandler(c.nc.ErrorHandler()))
 				if err != nil {
 					return err
 				}
@@ -49,7 +56,7 @@ func (w *instances) Run(ctx context.Context, e *Env) error {
 	})
 }
 
-// start is what an instance does with its own connection.
+// start runs the part of an instance's startup that uses the application's own connection.
 func (w *instances) start(ctx context.Context, nc *nats.Conn) error {
 	js, err := jetstream.New(nc)
 	if err != nil {
@@ -67,5 +74,5 @@ func (w *instances) start(ctx context.Context, nc *nats.Conn) error {
 	if _, err := bucket.Keys(ctx); err != nil && !errors.Is(err, jetstream.ErrNoKeysFound) {
 		return err
 	}
-	return ctx.Err() // Keys returns what it has when the time is over
+	return ctx.Err() // on a timeout, Keys returns a partial list rather than an error
 }

@@ -82,12 +82,12 @@ func (w *KV) Setup(ctx context.Context, e *Env) error {
 	for _, c := range w.Members {
 		c.repeats = w.Repeat
 	}
-	return w.Members[0].ensureBucket(ctx, jetstream.KeyValueConfig{Bucket: w.Target, Replicas: e.replicas(),
+	return w.Members[0].ensureBucket(ctx, jetstream.KeyValueConfig{Bucket: w.Target, Replicas: e.defaultReplicas(),
 		History: KVHistory})
 }
 
 func (c *Client) ensureBucket(ctx context.Context, cfg jetstream.KeyValueConfig) error {
-	fit := c.env.fitted(jetstream.StreamConfig{Storage: cfg.Storage, MaxBytes: cfg.MaxBytes})
+	fit := c.env.applyStreamRules(jetstream.StreamConfig{Storage: cfg.Storage, MaxBytes: cfg.MaxBytes})
 	cfg.Storage, cfg.MaxBytes = fit.Storage, fit.MaxBytes
 	return c.ensure(ctx, bucketStream(cfg.Bucket), func(ctx context.Context) error {
 		_, err := c.JS.CreateKeyValue(ctx, cfg)

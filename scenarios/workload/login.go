@@ -13,44 +13,48 @@ import (
 	"github.com/unibus/unibus/sut/pki"
 )
 
-// A Login lets another program on this machine connect as the clients of a scope do. It has secrets.
+// A Login holds what another process on this machine needs to connect as the clients of a [Scope] do. It contains
+// secrets.
 type Login struct {
 	Servers     []string
-	Authorities []byte // nil without TLS
-	Seed        []byte
-	Keyless     *Keyless // nil if the seed logs in
+	Authorities []byte   // CA certificates in PEM format; nil without TLS
+	Seed        []byte   // the user's nkey seed
+	Keyless     *Keyless // nil if the client authenticates with Seed
 }
 
-// Keyless is the login for a configuration without nkeys. It is empty if all may connect.
+// Keyless holds the token or the credentials file for a server configuration that does not use nkey users. Both
+// fields are empty if the server requires no authentication.
 type Keyless struct{ Token, Credentials string }
 
 func (k *Keyless) options() []nats.Option {
 	if k == nil {
 		return nil
 	}
-	return withoutKey(k.Token, k.Credentials)
+	return keylessOptions(k.Token, k.Credentials)
 }
 
-// Login returns that of the clients.
+// Login returns the servers and credentials that this Env's clients use.
 func (e *Env) Login() (Login, error) {
 	id, keyless, err := e.user()
-	l := Login{Servers: e.servers(0), Seed: id.seed, Keyless: keyless}
-	if s, ok := e.Cluster.(cluster.Secured); ok && authorities(e.Cluster, e.config()) != nil {
+	l := Login{Servers: e.serverURLs(0), Seed: id.seed, Keyless: keyless} // serverURLs(0) begins at the first node
+	// A cluster can have certificates although the user's configuration has no TLS. authorities is nil then.
+	if s, ok := e.Cluster.(cluster.Secured); ok && authorities(e.Cluster, e.userConfig()) != nil {
 		l.Authorities = s.Trust().ClientRoots
 	}
 	return l, err
 }
 
-// Connect connects once. Nothing is recorded.
+// Connect opens a connection that does not reconnect and is not recorded in the history.
 func (l Login) Connect(ctx context.Context, name string) (*nats.Conn, error) {
 	key, err := nkeys.FromSeed(l.Seed)
 	if err != nil {
 		return nil, fmt.Errorf("connect %s: %w", name, err)
 	}
-	o := unibus.Options{Servers: l.Servers, InOrder: true, Key: key, Name: name, NATS: append(l.Keyless.options(),
+	// The empty error handler replaces nats.go's default one, which prints asynchronous errors to stderr.
+	options := unibus.Options{Servers: l.Servers, InOrder: true, Key: key, Name: name, NATS: append(l.Keyless.options(),
 		nats.NoReconnect(), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))}
 	if l.Authorities != nil {
-		o.Authorities = func() (*x509.CertPool, error) { return pki.Pool(l.Authorities) }
+		options.Authorities = func() (*x509.CertPool, error) { return pki.Pool(l.Authorities) }
 	}
-	return unibus.Connect(ctx, o)
+	return unibus.Connect(ctx, options)
 }

@@ -17,41 +17,55 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// Observed is a stream that is judged by its own configuration.
+// This file, observe_run.go and observe_end.go implement the observers.
+//
+// A user's stream may legitimately drop messages because of limits, TTLs, its retention policy or a purge, so a
+// message that is missing at the end has not necessarily been lost. To tell the two apart, the checkers need to
+// know the stream's configuration and what the stream held at different times. An observer records this evidence
+// for one stream. It never decides whether the stream behaved correctly; the checkers do that later, from the
+// history.
+//
+// An inventory is the list of sequences that a stream holds at one moment. A probe is a publish that the stream is
+// meant to reject, and that shows whether the stream is listening on a subject.
+
+// Observed identifies a stream that is checked against the guarantees of its own configuration.
 type Observed struct {
-	Target string // in the record
-	Scope  Scope
-	Use    history.Use
-	// DescribeOnly is for a stream whose workload reads it back and judges its messages.
+	Target string      // the stream's name in the history
+	Scope  Scope       // the account and the nodes that the observer's client uses
+	Use    history.Use // what the plan says about the stream, including its name on the server
+	// DescribeOnly limits the observer to recording the stream's configuration and state. It is for a stream whose own
+	// workload reads the messages back.
 	DescribeOnly bool
-	// Operated says that a step of the plan acts on the stream, and so may remove its messages.
+	// Operated is true if a step of the plan acts on the stream, and so may remove its messages.
 	Operated bool
 }
 
-// Observe returns the clients that record what checkers need to judge streams by their
-// configurations. List them behind all other workloads. Each step of the end has the time limit of
-// one workload:
+// Observe returns the workloads that record the evidence needed to check streams against their configurations. List
+// them after all other workloads, because workloads are drained in order. The final phases are separate workloads
+// so that each gets its own drain timeout.
 //
-//	start  describe streams and consumers
-//	run    take inventories; look up messages that expire, and the last one of each copy;
-//	       probe the subjects after each edit
-//	end    read the consumers, and wait for copies ─> wait for removals ─> describe, read back
-//	       ─> probe the subjects, and see the last messages expire
+//	Setup  record the configuration and state of streams and consumers
+//	Run    take inventories; look up expiring messages and the last message of each mirror or
+//	       sourcing stream; probe the subjects after each configuration update
+//	Drain  1. read the consumers, and wait for mirrors and sources to catch up
+//	       2. wait for acknowledged messages to be removed
+//	       3. record the configuration and state again, and read the messages back
+//	       4. probe the subjects, and wait for the last messages to expire
 func Observe(streams []Observed) []Workload {
 	o := &observers{}
 	for _, s := range streams {
 		o.all = append(o.all, &observer{Observed: s, group: o})
 	}
 	return []Workload{
-		&ending{o, "the end of consumers and copies", (*observer).catchUp},
-		&ending{o, "the removal of acknowledged messages", (*observer).awaitRemoval},
-		&ending{o, "all streams", (*observer).readBack},
+		&drainPhase{o, "the end of consumers and copies", (*observer).catchUp},
+		&drainPhase{o, "the removal of acknowledged messages", (*observer).awaitRemoval},
+		&drainPhase{o, "all streams", (*observer).readBack},
 		o,
 	}
 }
 
-// observers has one observer for each stream. Those of one scope share a client, which connects
-// only when it is needed: the account may have few connections.
+// observers is the workload that runs one observer per stream. Observers in the same scope share a client, which is
+// connected only on demand because the account may have a low connection limit.
 type observers struct {
 	all []*observer
 	env *Env
@@ -63,14 +77,14 @@ type observers struct {
 // observer watches one stream.
 type observer struct {
 	Observed
-	group     *observers
-	c         *Client // see connect
-	config    jetstream.StreamConfig
-	readers   []*Consume
-	expiring  []expiry  // acked messages with a TTL
-	seenOps   int       // how many operations of the record expiring covers
-	restarted bool      // a fault has ended a node
-	counted   time.Time // when the last inventory was taken
+	group            *observers
+	c                *Client // set by connect
+	config           jetstream.StreamConfig
+	readers          []*Consume // clients that read the consumers during the drain
+	expiries         []expiry   // acked messages with a TTL
+	scannedOps       int        // number of history operations already scanned for expiries
+	serverTerminated bool       // a fault has terminated a server process
+	lastInventoryAt  time.Time  // when the last inventory was taken
 }
 
 // Name implements Workload.
@@ -78,12 +92,13 @@ func (w *observers) Name() string { return "observers of streams" }
 
 // Setup implements Workload.
 func (w *observers) Setup(ctx context.Context, e *Env) error {
-	defer w.Close()
+	defer w.Close() // free the connections until they are needed again
 	w.env = e
 	return w.each(ctx, func(o *observer, ctx context.Context) error {
-		o.Use.Group, o.Use.AllFiles = o.c.env.Group(o.Use.Name), true
+		o.Use.Group = o.c.env.Group(o.Use.Name) // the name under which nodes report the stream's replicas
+		o.Use.AllFiles = true                   // compare the replicas' files even if the stream removes messages
 		o.awaitLinks(ctx)
-		o.describe(ctx, DescribedFirst)
+		o.recordState(ctx, DescribedFirst)
 		o.takeInventory(ctx)
 		return ctx.Err()
 	})
@@ -93,7 +108,7 @@ func (w *observers) Setup(ctx context.Context, e *Env) error {
 func (w *observers) Run(ctx context.Context, _ *Env) error {
 	var wg sync.WaitGroup
 	for _, o := range w.all {
-		wg.Go(func() { o.watch(ctx) })
+		wg.Go(func() { o.sampleStream(ctx) })
 	}
 	wg.Wait()
 	return nil
@@ -114,11 +129,11 @@ func (w *observers) Close() {
 
 func (o *observer) stopReading() {
 	for _, r := range o.readers {
-		r.end()
+		r.stopReaders()
 	}
 }
 
-// connect gives the observer an open client.
+// connect sets o.c to the shared client of the observer's scope, and connects that client first if necessary.
 func (o *observer) connect(ctx context.Context) error {
 	w := o.group
 	w.mu.Lock()
@@ -144,7 +159,7 @@ func (w *observers) Drain(ctx context.Context, _ *Env) error {
 	})
 }
 
-// each calls f for all streams at the same time.
+// each connects every observer and calls f for all of them in parallel.
 func (w *observers) each(ctx context.Context, f func(*observer, context.Context) error) error {
 	errs := make([]error, len(w.all))
 	var wg sync.WaitGroup
@@ -163,26 +178,30 @@ func (w *observers) each(ctx context.Context, f func(*observer, context.Context)
 	return errors.Join(errs...)
 }
 
-// ending is one step of the observers after the other clients have stopped.
-type ending struct {
+// A drainPhase is a workload that only has a Drain. It runs one of the observers' final phases after the other
+// clients have stopped.
+type drainPhase struct {
 	observers *observers
 	name      string
 	step      func(*observer, context.Context) error
 }
 
-func (w *ending) Name() string                      { return w.name }
-func (w *ending) Setup(context.Context, *Env) error { return nil }
-func (w *ending) Run(context.Context, *Env) error   { return nil }
-func (w *ending) Close()                            {}
-func (w *ending) Drain(ctx context.Context, _ *Env) error {
+func (w *drainPhase) Name() string                      { return w.name }
+func (w *drainPhase) Setup(context.Context, *Env) error { return nil }
+func (w *drainPhase) Run(context.Context, *Env) error   { return nil }
+func (w *drainPhase) Close()                            {}
+func (w *drainPhase) Drain(ctx context.Context, _ *Env) error {
 	return w.observers.each(ctx, w.step)
 }
 
-// describe records the stream with its consumers. It returns whether the stream exists.
-func (o *observer) describe(ctx context.Context, name string) bool {
+// recordState records the configuration and state of the stream and its consumers, as an event with the given name. It
+// returns false if the server reported that the stream does not exist.
+//
+// The status is StreamSilence if the stream or its consumer list did not respond in time.
+func (o *observer) recordState(ctx context.Context, name string) bool {
 	m := o.c.describe(ctx, o.Use.Name, describeWithin)
 	m.Target, m.Use = o.Target, &o.Use
-	_ = json.Unmarshal([]byte(m.Config), &o.config) // there is none without an answer
+	_ = json.Unmarshal([]byte(m.Config), &o.config) // m.Config is empty if the server did not respond
 	if m.Status == history.StreamFound && !o.DescribeOnly {
 		if err := pace.Until(ctx, describeWithin, inspectEvery, func(ctx context.Context) (err error) {
 			m.Consumers, err = o.consumers(ctx)
@@ -196,16 +215,18 @@ func (o *observer) describe(ctx context.Context, name string) bool {
 	return m.Status != history.StreamAbsent
 }
 
-// consumers describes the stream's consumers. After an error they have all names, or are nil.
+// consumers returns the state of the stream's consumers. If the consumers cannot be listed, the result is nil. If
+// only some info requests fail, it returns an error together with all consumers, and the failed ones have only a
+// name.
 func (o *observer) consumers(ctx context.Context) (all []history.ConsumerState, err error) {
-	list, cancel := context.WithTimeout(ctx, APITimeout)
+	listCtx, cancel := context.WithTimeout(ctx, APITimeout)
 	defer cancel()
-	s, err := o.c.JS.Stream(list, o.Use.Name)
+	s, err := o.c.JS.Stream(listCtx, o.Use.Name)
 	if err != nil {
 		return nil, err
 	}
 	var names []string
-	lister := s.ConsumerNames(list)
+	lister := s.ConsumerNames(listCtx)
 	for name := range lister.Name() {
 		names = append(names, name)
 	}
@@ -214,11 +235,12 @@ func (o *observer) consumers(ctx context.Context) (all []history.ConsumerState, 
 	}
 	slices.Sort(names)
 	for _, name := range names {
-		info, failed := o.c.consumerInfo(ctx, o.Use.Name, name)
+		info, infoErr := o.c.consumerInfo(ctx, o.Use.Name, name)
 		switch {
-		case errors.Is(failed, errNoConsumer):
-		case failed != nil:
-			all, err = append(all, history.ConsumerState{Name: name}), failed
+		case errors.Is(infoErr, errNoConsumer): // deleted since it was listed
+		case infoErr != nil:
+			all = append(all, history.ConsumerState{Name: name})
+			err = infoErr
 		default:
 			all = append(all, history.ConsumerState{Name: name, Config: string(info.Raw), Pending: info.Pending,
 				AckPending: info.AckPending, Paused: info.Paused, AckFloor: info.AckFloor.Seq, Idle: info.Delivered.Seq == 0})
@@ -227,80 +249,88 @@ func (o *observer) consumers(ctx context.Context) (all []history.ConsumerState, 
 	return all, err
 }
 
-// readBack describes the stream, and records its messages unless its workload has just done so.
+// readBack records the stream's final configuration and state. It also records the messages, unless the stream's
+// workload has already read back the same state.
 func (o *observer) readBack(ctx context.Context) error {
-	exists := o.describe(ctx, DescribedLast)
+	exists := o.recordState(ctx, DescribedLast)
 	defer o.stopReading()
 	if !exists || o.DescribeOnly {
 		return nil
 	}
 	st, err := o.c.steadyState(ctx, o.Use.Name)
-	if err == nil && o.isRecorded(st) {
+	if err == nil && o.hasCurrentReadBack(st) {
 		return nil
 	}
 	var got []*message
 	if err == nil {
+		// Read again if the stream leader counts messages that it does not return.
 		got, st, err = o.c.readRepeatedly(ctx, o.Use.Name, func(err error) bool { return errors.Is(err, errMiscounted) })
 		if errors.Is(err, errChanged) {
-			err = nil // messages expire, or schedules fire; checkers allow for that
+			err = nil // messages expired or schedules fired during the read; the checkers allow for that
 		}
 	}
 	return o.c.recordDrain(o.Target, got, st, err, func(m *message) history.Item {
-		return history.Item{Key: m.Subject, Value: o.c.valueOf(m.header(), m.Data),
+		return history.Item{Key: m.Subject, Value: o.c.historyValue(m.header(), m.Data),
 			Bytes: len(m.Subject) + len(m.Hdrs) + len(m.Data), Rollup: m.header().Get(jetstream.MsgRollup),
-			Expires: o.endOfTTL(m)}
+			Expires: o.ttlDeadline(m)}
 	})
 }
 
-// endOfTTL is [history.Item.Expires].
-func (o *observer) endOfTTL(m *message) int64 {
+// ttlDeadline returns the time on the history's clock at which the message's TTL expires, or 0 if the message has
+// no TTL. See [history.Item.Expires].
+func (o *observer) ttlDeadline(m *message) int64 {
 	ttl := time.Duration(history.ParseTTL(m.header().Get(jetstream.MsgTTLHeader)))
 	if ttl <= 0 {
 		return 0
 	}
+	// The TTL counts in whole seconds. The result is at least 1, because 0 means no TTL.
 	return max(1, int64(m.Time.Add(ttl.Truncate(time.Second)).Sub(o.c.env.Recorder.Start())))
 }
 
-// isRecorded reports whether the last drain of the stream found it in this state, with test
-// messages only.
-func (o *observer) isRecorded(st state) (same bool) {
+// hasCurrentReadBack reports whether the history's latest read-back of the stream is complete, matches st, and contains
+// only messages from test clients.
+func (o *observer) hasCurrentReadBack(st state) (same bool) {
 	o.c.env.Recorder.Last(func(h *history.History) {
 		for _, d := range h.Drains {
 			if d.Target == o.Target {
+				// The last read-back wins. state is the first and last sequence, and the numbers of messages and gaps.
 				same = d.Complete && st == state{d.First, d.Last, uint64(d.Items), d.Missing}
 			}
 		}
 		same = same && !slices.ContainsFunc(h.Items, func(it history.Item) bool {
-			return it.Target == o.Target && !o.c.sent(it.Value)
+			return it.Target == o.Target && !o.c.isTestID(it.Value)
 		})
 	})
 	return same
 }
 
-// progress is one look at something that takes time.
+// progress is the result of one poll by waitForProgress.
 type progress struct {
-	done     bool
-	at       uint64        // changes while it goes on
-	steady   time.Duration // for how long it must be done and unchanged
-	patience time.Duration // for how long it may be unchanged without being done
+	done         bool
+	position     uint64        // any value that changes while there is progress, such as a sequence
+	stableFor    time.Duration // how long done must hold, with position unchanged, to end the wait
+	stallTimeout time.Duration // how long position may stay unchanged before giving up; 0 means describeWithin
 }
 
-// waitForProgress waits until something is done, or has stopped. Checkers judge which it was, so
-// only the last error of look is returned.
-func waitForProgress(ctx context.Context, look func(context.Context) (progress, error)) error {
-	var last progress
-	for changed, since := time.Now(), time.Now(); ; {
-		p, err := look(ctx)
-		if err == nil && p.at != last.at {
-			changed, since, last.at = time.Now(), time.Now(), p.at
+// waitForProgress polls until the work is done or has stopped making progress. A stall is not an error here,
+// because the checkers detect it from the history. The result is the error of the last poll, if any.
+func waitForProgress(ctx context.Context, poll func(context.Context) (progress, error)) error {
+	var position uint64
+	changedAt, steadySince := time.Now(), time.Now()
+	for {
+		p, err := poll(ctx)
+		if err == nil && p.position != position {
+			position = p.position
+			changedAt, steadySince = time.Now(), time.Now()
 		}
 		if !p.done {
-			since = time.Now()
+			steadySince = time.Now()
 		}
-		if p.done && time.Since(since) >= p.steady {
+		if p.done && time.Since(steadySince) >= p.stableFor {
 			return nil
 		}
-		if !p.done && time.Since(changed) > cmp.Or(p.patience, describeWithin) || !await.Sleep(ctx, catchUpEvery) {
+		stalled := !p.done && time.Since(changedAt) > cmp.Or(p.stallTimeout, describeWithin)
+		if stalled || !await.Sleep(ctx, catchUpEvery) {
 			return err
 		}
 	}

@@ -15,18 +15,23 @@ import (
 	"github.com/unibus/unibus/scenarios/workload/pace"
 )
 
+// This file has the waits that an observer (see observe.go) performs after the other clients have stopped. They
+// give consumers, mirrors and retention policies time to finish their work, so that the checkers do not mistake a
+// delay for a failure. A link is the connection from a mirror or source to its origin stream.
+
 const (
-	// linkAlive is more than the time between two heartbeats of a mirror or source.
-	linkAlive = 2500 * time.Millisecond
-	// linkSteady is how long a copy must be unchanged and without lag to have caught up.
-	linkSteady = 4 * time.Second
-	// stallWait is how long a connected copy, or a consumer beyond its ack_wait, may make no progress.
-	stallWait = 30 * time.Second
-	// repairWait is how long nats-server may take to connect a copy again, or to find acknowledged
-	// messages that a new leader has missed.
-	repairWait = 155 * time.Second
+	// maxLinkSilence is the silence after which a link counts as disconnected. It exceeds the link's heartbeat interval.
+	maxLinkSilence = 2500 * time.Millisecond
+	// linkSettleTime is how long a stream with links must be unchanged and without lag to count as caught up.
+	linkSettleTime = 4 * time.Second
+	// stallTimeout is how long a connected link, or a consumer whose ack_wait has expired, may make no progress.
+	stallTimeout = 30 * time.Second
+	// repairTimeout is how long nats-server may take to reconnect a link, or to remove acknowledged messages that a new
+	// leader has missed.
+	repairTimeout = 155 * time.Second
 )
 
+// info returns the stream's info. It also returns an error if the stream has no leader.
 func (o *observer) info(ctx context.Context) (*jetstream.StreamInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, APITimeout)
 	defer cancel()
@@ -37,48 +42,57 @@ func (o *observer) info(ctx context.Context) (*jetstream.StreamInfo, error) {
 	return s.CachedInfo(), led(s.CachedInfo())
 }
 
-// links looks at the mirror or the sources of the stream. It leaves out origins that the run lacks.
-func (o *observer) links(info *jetstream.StreamInfo) (n int, alive, lagging bool) {
+// linkStatus returns the number of the stream's links, whether all of them are connected, and whether any has lag. It
+// ignores links whose origin stream is not part of the run.
+func (o *observer) linkStatus(info *jetstream.StreamInfo) (n int, alive, lagging bool) {
 	alive = true
 	for _, l := range append(slices.Clone(info.Sources), info.Mirror) {
-		if l != nil && o.Use.Origins[originKey(l)] != "" {
-			n, alive, lagging = n+1, alive && l.Active >= 0 && l.Active < linkAlive, lagging || l.Lag > 0
+		if l != nil && o.Use.Origins[originKey(l)] != "" { // the origin is a stream of this run
+			n++
+			// Active is the time since the link last heard from its origin, and negative if it never has.
+			alive = alive && l.Active >= 0 && l.Active < maxLinkSilence
+			lagging = lagging || l.Lag > 0
 		}
 	}
 	return n, alive, lagging
 }
 
-// awaitLinks waits for a copy to connect: an origin with interest retention drops messages until
-// then.
+// awaitLinks waits until the stream's links are connected. Before that, an origin with interest retention would
+// drop messages. A timeout is ignored, because the checkers report a link that never delivers.
 func (o *observer) awaitLinks(ctx context.Context) {
-	_ = pace.Until(ctx, stallWait, catchUpEvery, func(ctx context.Context) error { // checkers judge one that does not
+	_ = pace.Until(ctx, stallTimeout, catchUpEvery, func(ctx context.Context) error {
 		info, err := o.info(ctx)
 		if err != nil {
 			return pace.Permanent(err)
 		}
-		if _, alive, _ := o.links(info); !alive {
+		if _, alive, _ := o.linkStatus(info); !alive {
 			return errors.New("it is not connected")
 		}
 		return nil
 	})
 }
 
-// catchUp reads the stream's consumers until the stream has caught up with its origins, and they
-// have caught up with the stream. The readers stay, so that no consumer expires before it is described.
+// catchUp reads the stream's consumers until the stream has caught up with its origins and the consumers have
+// caught up with the stream. The readers keep running afterwards, so that no consumer is deleted for inactivity
+// before readBack has recorded its state.
 func (o *observer) catchUp(ctx context.Context) error {
-	for _, name := range o.Use.Read {
+	testConsumers := o.Use.Read // the consumers that only test clients read
+	for _, name := range testConsumers {
 		w := &Consume{Stream: o.Use.Name, Consumer: name, Target: o.Target, Group: Group{Members: []*Client{o.c}}}
 		w.start(ctx)
 		o.readers = append(o.readers, w)
 	}
-	err := waitForProgress(ctx, o.copying)
-	for _, name := range o.Use.Read {
+	err := waitForProgress(ctx, o.linkProgress)
+	for _, name := range testConsumers {
 		err = errors.Join(err, waitForProgress(ctx, func(ctx context.Context) (progress, error) {
 			info, err := o.c.consumerInfo(ctx, o.Use.Name, name)
-			p := progress{at: info.Delivered.Seq, patience: stallWait,
-				done: errors.Is(err, errNoConsumer) || err == nil && info.Pending == 0 && info.AckPending == 0}
+			drained := err == nil && info.Pending == 0 && info.AckPending == 0
+			// waitForProgress gives up once position has not changed for stallTimeout.
+			p := progress{done: drained || errors.Is(err, errNoConsumer), position: info.Delivered.Seq,
+				stallTimeout: stallTimeout}
 			if info.AckPending > 0 {
-				p.patience += slices.Max(append(info.config.BackOff, info.config.AckWait))
+				// An unacknowledged message may have to wait this long for its redelivery.
+				p.stallTimeout += slices.Max(append(info.config.BackOff, info.config.AckWait))
 			}
 			return p, err
 		}))
@@ -86,26 +100,27 @@ func (o *observer) catchUp(ctx context.Context) error {
 	return err
 }
 
-func (o *observer) copying(ctx context.Context) (progress, error) {
+// linkProgress reports how far the stream has caught up with its origins.
+func (o *observer) linkProgress(ctx context.Context) (progress, error) {
 	info, err := o.info(ctx)
 	if err != nil {
 		return progress{done: errors.Is(err, jetstream.ErrStreamNotFound)}, err
 	}
-	n, alive, lagging := o.links(info)
-	p := progress{done: alive && !lagging, at: info.State.LastSeq, patience: stallWait}
+	n, alive, lagging := o.linkStatus(info)
+	p := progress{done: alive && !lagging, position: info.State.LastSeq, stallTimeout: stallTimeout}
 	if n > 0 {
-		p.steady = linkSteady
+		p.stableFor = linkSettleTime
 	}
 	if !alive {
-		p.patience = repairWait
+		p.stallTimeout = repairTimeout
 	}
 	return p, nil
 }
 
-// awaitRemoval waits until an interest stream or a work queue has removed what its consumers are
-// done with.
+// awaitRemoval waits until an interest or work queue stream has removed the messages that its consumers have
+// acknowledged.
 func (o *observer) awaitRemoval(ctx context.Context) error {
-	if o.DescribeOnly {
+	if o.DescribeOnly { // the stream's own workload reads it back
 		return nil
 	}
 	return waitForProgress(ctx, func(ctx context.Context) (progress, error) {
@@ -113,13 +128,18 @@ func (o *observer) awaitRemoval(ctx context.Context) error {
 		if err != nil || info.Config.Retention == jetstream.LimitsPolicy {
 			return progress{done: err == nil || errors.Is(err, jetstream.ErrStreamNotFound)}, err
 		}
-		left, err := o.leftOver(ctx, info)
-		return progress{done: err == nil && !left, steady: check.RemovalGrace, patience: repairWait}, err
+		left, err := o.hasLeftovers(ctx, info)
+		return progress{done: err == nil && !left, stableFor: check.RemovalGrace, stallTimeout: repairTimeout}, err
 	})
 }
 
-// leftOver reports whether the stream has messages that no consumer seems to need.
-func (o *observer) leftOver(ctx context.Context, stream *jetstream.StreamInfo) (bool, error) {
+// hasLeftovers reports whether an interest or work queue stream still holds messages that it should remove. This is
+// a heuristic that only decides how long to wait.
+//
+// An interest stream should be empty once no consumer has pending messages, unless it has clients that the history
+// does not record. A work queue keeps messages that match no consumer, so there only the filters of the test
+// clients' finished consumers are searched.
+func (o *observer) hasLeftovers(ctx context.Context, stream *jetstream.StreamInfo) (bool, error) {
 	if stream.State.Msgs == 0 {
 		return false, nil
 	}
@@ -128,16 +148,18 @@ func (o *observer) leftOver(ctx context.Context, stream *jetstream.StreamInfo) (
 	for _, c := range consumers {
 		if c.Pending > 0 || c.AckPending > 0 {
 			if stream.Config.Retention == jetstream.InterestPolicy {
-				return false, err
+				return false, err // this consumer may still need the messages
 			}
 		} else if slices.Contains(o.Use.Read, c.Name) {
 			filters = append(filters, filtersOf(c.Config)...)
 		}
 	}
 	if err != nil || stream.Config.Retention == jetstream.InterestPolicy {
-		return !o.Use.Shared, err
+		hasUnrecordedClients := o.Use.Shared
+		return !hasUnrecordedClients, err
 	}
 	for _, f := range filters {
+		// Ask for the first message that matches the filter. errNone means that there is none.
 		if _, err := o.c.getWithRetry(ctx, o.Use.Name, msgGet{Seq: 1, Next: f}); !errors.Is(err, errNone) {
 			return true, err
 		}
@@ -152,13 +174,14 @@ func originKey(l *jetstream.StreamSourceInfo) string {
 	return history.OriginKey(l.Name, l.External.APIPrefix)
 }
 
-// filtersOf returns the subjects that a consumer selects, given its configuration as JSON.
+// filtersOf returns a consumer's subject filters, given its configuration as JSON.
 func filtersOf(config string) []string {
 	var c struct {
 		One  string   `json:"filter_subject"`
 		Many []string `json:"filter_subjects"`
 	}
-	if _ = json.Unmarshal([]byte(config), &c); len(c.Many) > 0 { // consumerInfo has decoded it before
+	_ = json.Unmarshal([]byte(config), &c) // consumerInfo has already decoded it successfully
+	if len(c.Many) > 0 {
 		return c.Many
 	}
 	return []string{cmp.Or(c.One, ">")}

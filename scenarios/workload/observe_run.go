@@ -19,123 +19,140 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
+// This file has the lookups and probes that an observer (see observe.go) performs during and after the run.
+//
+// A stream may remove messages legitimately, so the observer records what it held over time, for the checkers to
+// examine after the run. An inventory lists all its sequences. A lookup asks for the first message at or after a
+// sequence. A probe is a publish that the stream rejects, which shows that it listens on the subject. A stream is
+// shared if it has clients that the run's history does not record, such as a user's application.
+
 const (
-	observeEvery = 500 * time.Millisecond
-	// watchedLife is the longest max_age or TTL whose end the observers wait for.
-	watchedLife = time.Minute
-	// probeToken fills the wildcards of a subject, and names the stream that a probe expects.
+	observeInterval = 500 * time.Millisecond
+	// maxWatchedTTL is the longest max_age or TTL whose expiry the observers wait for.
+	maxWatchedTTL = time.Minute
+	// probeToken replaces the wildcards in a probe's subject. It is also the probe's Nats-Expected-Stream.
 	probeToken = "chaos-probe"
 )
 
-// expiry is a message with a TTL.
+// An expiry is the sequence of a message and the time at which the message is due to expire.
 type expiry struct {
 	seq uint64
-	at  int64 // in the record
+	at  int64 // nanoseconds since the run began
 }
 
-// watch takes inventories, looks up the messages that are next to go, and probes the subjects after each change of
-// the stream. It sends no probe while other clients may subscribe to them.
-func (o *observer) watch(ctx context.Context) {
-	var deaf []string
+// sampleStream samples the stream until ctx ends, unless the observer only records the stream's configuration and state
+// (DescribeOnly). It takes inventories, looks up the messages that are due to be removed next, and probes the stream's
+// subjects after each operator action on the stream. It does not probe a shared stream, because the user's application
+// might receive the probes.
+func (o *observer) sampleStream(ctx context.Context) {
+	var unanswered []string // subjects that must be probed again
 	rng := o.c.RandFor("lookups of " + o.Target)
-	for known := 0; !o.DescribeOnly && await.Sleep(ctx, observeEvery); {
-		changes := o.follow()
-		trims := len(o.expiring) > 0 || o.expiresSoon() ||
-			max(o.config.MaxMsgs, o.config.MaxBytes, o.config.MaxMsgsPerSubject) > 0 && !o.Use.Shared
-		copies := len(o.Use.Origins) > 0
-		if changes == known && !o.mayHideLoss() && !copies && len(deaf) == 0 {
+	for seenChanges := 0; !o.DescribeOnly && await.Sleep(ctx, observeInterval); {
+		changes := o.scanHistory()
+		hasSizeLimit := max(o.config.MaxMsgs, o.config.MaxBytes, o.config.MaxMsgsPerSubject) > 0
+		removesMessages := len(o.expiries) > 0 || o.expiresSoon() || hasSizeLimit && !o.Use.Shared
+		hasOrigins := len(o.Use.Origins) > 0 // the stream mirrors or sources other streams of the run
+		needsSample := changes != seenChanges || o.mayHideLoss() || hasOrigins || len(unanswered) > 0
+		if !needsSample {
 			continue
 		}
 		if err := o.connect(ctx); err != nil {
 			continue
 		}
 		o.takeInventory(ctx)
-		if changes != known {
+		if changes != seenChanges {
 			info, err := o.info(ctx)
 			if err != nil {
 				continue
 			}
-			if o.config, known = info.Config, changes; !o.Use.Shared {
-				deaf = probed(o.config)
+			o.config = info.Config
+			seenChanges = changes
+			if !o.Use.Shared {
+				unanswered = probeSubjects(o.config)
 			}
 		}
-		deaf = o.probe(ctx, deaf)
-		if n := len(o.expiring); n > 0 {
-			o.lookup(ctx, o.expiring[rng.IntN(n)].seq)
+		unanswered = o.probe(ctx, unanswered)
+		if n := len(o.expiries); n > 0 {
+			o.lookup(ctx, o.expiries[rng.IntN(n)].seq)
 		}
-		if trims {
-			o.lookup(ctx, 1)
+		if removesMessages {
+			o.lookup(ctx, 1) // the stream's oldest message
 		}
-		if copies && trims && o.restarted {
-			o.lookIntoGap(ctx, rng)
+		if hasOrigins && removesMessages && o.serverTerminated {
+			o.sampleGap(ctx, rng)
 		}
-		if copies {
-			o.readLast(ctx)
+		if hasOrigins {
+			o.recordLastMessage(ctx)
 		}
 	}
 }
 
-// mayHideLoss reports whether a message may leave the stream before the end. Of any other stream, the read-back
-// shows each loss.
+// mayHideLoss reports whether messages can legitimately leave the stream, which could hide an earlier loss. Other
+// streams need no sampling, because the final read-back reveals every loss.
 func (o *observer) mayHideLoss() bool {
 	c := o.config
 	limited := max(c.MaxMsgs, c.MaxBytes, c.MaxMsgsPerSubject, int64(c.MaxAge)) > 0
 	consumed := c.Retention != jetstream.LimitsPolicy
+	// Operated means that a step of the plan, such as a purge, acts on the stream.
 	return limited || consumed || c.AllowMsgTTL || c.AllowRollup || o.Operated || o.Use.Shared
 }
 
-// takeInventory takes one if it is due.
+// takeInventory records which sequences the stream holds, at most once per inventory.Interval.
 func (o *observer) takeInventory(ctx context.Context) {
-	if !o.DescribeOnly && time.Since(o.counted) >= inventory.Every {
-		o.counted = time.Now()
+	if !o.DescribeOnly && time.Since(o.lastInventoryAt) >= inventory.Interval {
+		o.lastInventoryAt = time.Now()
 		inventory.Take(ctx, o.c.JS, o.c.env.Recorder, o.Use.Name, o.Target)
 	}
 }
 
-// expiresSoon reports whether the first messages reach max_age within a minute, or have done so.
+// expiresSoon reports whether messages from the start of the run reach max_age within maxWatchedTTL, or already have.
 func (o *observer) expiresSoon() bool {
-	return o.config.MaxAge > 0 && o.config.MaxAge <= time.Duration(o.c.env.Recorder.Now())+watchedLife
+	return o.config.MaxAge > 0 && o.config.MaxAge <= time.Duration(o.c.env.Recorder.Now())+maxWatchedTTL
 }
 
-// lookIntoGap reads the messages around one of the gaps of a copy. No ack tells its sequences, so only these show
-// what is missing there.
-func (o *observer) lookIntoGap(ctx context.Context, rng *rand.Rand) {
-	asking, cancel := context.WithTimeout(ctx, opTimeout)
+// sampleGap picks a random gap in the sequences of a mirror or sourcing stream, and records the messages on both
+// sides of it. Publish acks carry only the origin's sequences, so these two messages are needed to tell which
+// messages the gap stands for.
+func (o *observer) sampleGap(ctx context.Context, rng *rand.Rand) {
+	reqCtx, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
-	s, err := o.c.JS.Stream(asking, o.Use.Name)
+	s, err := o.c.JS.Stream(reqCtx, o.Use.Name)
 	if err != nil || s.CachedInfo().State.NumDeleted == 0 || s.CachedInfo().State.NumDeleted > inventory.MaxDeleted {
 		return
 	}
-	info, err := s.Info(asking, jetstream.WithDeletedDetails(true))
+	info, err := s.Info(reqCtx, jetstream.WithDeletedDetails(true))
 	if err != nil || len(info.State.Deleted) == 0 {
 		return
 	}
 	deleted := info.State.Deleted
 	i := rng.IntN(len(deleted))
-	for i > 0 && deleted[i-1] == deleted[i]-1 {
+	for i > 0 && deleted[i-1] == deleted[i]-1 { // go to the start of the gap
 		i--
 	}
-	if before, err := o.c.get(asking, o.Use.Name, msgGet{Seq: deleted[i] - 1}); err == nil {
+	if before, err := o.c.get(reqCtx, o.Use.Name, msgGet{Seq: deleted[i] - 1}); err == nil {
+		// In a Lookup, Prev is the sequence to search from, and After is the value of the message just before it.
 		o.read(ctx, &history.Op{Kind: history.Lookup, Target: o.Target, Prev: deleted[i],
-			After: o.c.valueOf(before.header(), before.Data)}, msgGet{Seq: deleted[i], Next: ">"})
+			After: o.c.historyValue(before.header(), before.Data)}, msgGet{Seq: deleted[i], Next: ">"})
 	}
 }
 
-// readLast records the last message of a copy. It shows how far the copy had got at that time.
-func (o *observer) readLast(ctx context.Context) {
+// recordLastMessage records the last message of a mirror or sourcing stream, which shows how far it had caught up.
+func (o *observer) recordLastMessage(ctx context.Context) {
 	o.read(ctx, &history.Op{Kind: history.Get, Target: o.Target, Key: ">"}, msgGet{LastBy: ">"})
 }
 
-// follow reads what is new in the record. It returns how often operator actions changed the stream.
-func (o *observer) follow() (changes int) {
+// scanHistory updates o.expiries and o.serverTerminated from the history. It returns the number of operator actions
+// that have changed the stream so far.
+func (o *observer) scanHistory() (changes int) {
 	o.c.env.Recorder.Last(func(h *history.History) {
-		for _, op := range h.Ops[o.seenOps:] {
-			if op.Target == o.Target && op.Outcome == history.OK && op.TTL > 0 && op.TTL <= int64(watchedLife) {
-				o.expiring = append(o.expiring, expiry{op.Seq, op.Complete + op.TTL})
+		for _, op := range h.Ops[o.scannedOps:] {
+			shortLived := op.TTL > 0 && op.TTL <= int64(maxWatchedTTL)
+			if op.Target == o.Target && op.Outcome == history.OK && shortLived {
+				o.expiries = append(o.expiries, expiry{seq: op.Seq, at: op.Complete + op.TTL})
 			}
 		}
-		o.seenOps = len(h.Ops)
-		o.restarted = o.restarted || slices.ContainsFunc(history.Faults(h), func(f history.FaultRun) bool {
+		o.scannedOps = len(h.Ops)
+		o.serverTerminated = o.serverTerminated || slices.ContainsFunc(history.Faults(h), func(f history.FaultRun) bool {
 			return f.Traits.Has(history.FaultEndsProcess)
 		})
 		for _, c := range history.Changes(h) {
@@ -147,93 +164,104 @@ func (o *observer) follow() (changes int) {
 	return changes
 }
 
-// lookup records the first message from a sequence on, and returns its sequence; 0 for none.
+// lookup records the first message at or after the sequence from. It returns that message's sequence, or 0 if there
+// is no such message, and whether the stream leader responded.
 func (o *observer) lookup(ctx context.Context, from uint64) (seq uint64, answered bool) {
 	op := history.Op{Kind: history.Lookup, Target: o.Target, Prev: from}
 	outcome := o.read(ctx, &op, msgGet{Seq: from, Next: ">"})
 	return op.Seq, outcome == history.OK
 }
 
-// read records an operation with the message that the stream's leader returns, if any.
+// read gets a message from the stream leader and records the request as op. "No message found" counts as success.
 func (o *observer) read(ctx context.Context, op *history.Op, req msgGet) history.Outcome {
 	return o.c.Do(ctx, op, opTimeout, func(ctx context.Context) error {
 		m, err := o.c.get(ctx, o.Use.Name, req)
 		if errors.Is(err, errNone) {
 			return nil
-		} else if err == nil {
-			op.Seq, op.Value = m.Seq, o.c.valueOf(m.header(), m.Data)
 		}
-		return err
+		if err != nil {
+			return err
+		}
+		op.Seq, op.Value = m.Seq, o.c.historyValue(m.header(), m.Data)
+		return nil
 	})
 }
 
-// awaitExpiry goes on with lookups until the last short-lived message is gone, or overdue.
+// awaitExpiry keeps recording lookups until the last short-lived message has expired or is overdue.
 func (o *observer) awaitExpiry(ctx context.Context) error {
 	info, err := o.info(ctx)
 	if err != nil || o.DescribeOnly {
 		return err
 	}
-	o.follow()
+	o.scanHistory()
 	now := o.c.env.Recorder.Now()
-	last := expiry{info.State.LastSeq, now + int64(info.Config.MaxAge)}
-	switch ttl := o.expiring; {
-	case info.Config.MaxAge > 0 && info.Config.MaxAge <= watchedLife:
+	last := expiry{seq: info.State.LastSeq, at: now + int64(info.Config.MaxAge)}
+	switch ttl := o.expiries; {
+	case info.Config.MaxAge > 0 && info.Config.MaxAge <= maxWatchedTTL: // wait for the stream's last message
 	case len(ttl) > 0:
-		last = slices.MaxFunc(ttl, func(a, b expiry) int { return int(a.at/1e6 - b.at/1e6) })
+		last = slices.MaxFunc(ttl, func(a, b expiry) int { return int(a.at/1e6 - b.at/1e6) }) // in milliseconds
 	default:
 		return nil
 	}
-	for overdue := max(now, last.at) + int64(check.ExpiryGrace+2*observeEvery); o.c.env.Recorder.Now() < overdue; {
-		o.lookup(ctx, 1)
-		if seq, answered := o.lookup(ctx, last.seq); answered && seq != last.seq || !await.Sleep(ctx, observeEvery) {
+	deadline := max(now, last.at) + int64(check.ExpiryGrace+2*observeInterval)
+	for o.c.env.Recorder.Now() < deadline {
+		o.lookup(ctx, 1) // the stream's oldest message
+		seq, answered := o.lookup(ctx, last.seq)
+		gone := answered && seq != last.seq
+		if gone || !await.Sleep(ctx, observeInterval) {
 			break
 		}
 	}
 	return nil
 }
 
-// probed returns a subject for each one of the stream's.
-func probed(cfg jetstream.StreamConfig) (subjects []string) {
+// probeSubjects returns one literal subject for each of the stream's subjects. It returns nil for a no_ack stream,
+// which would not respond to probes.
+func probeSubjects(cfg jetstream.StreamConfig) (subjects []string) {
+	if cfg.NoAck {
+		return nil
+	}
 	for _, s := range cfg.Subjects {
-		if !cfg.NoAck {
-			subjects = append(subjects, subject.Fill(s, probeToken))
-		}
+		subjects = append(subjects, subject.FillWildcards(s, probeToken))
 	}
 	return subjects
 }
 
-// probeAll probes the subjects until all have answered, or until it is clear that some do not.
+// probeAll probes the stream's subjects until the stream has responded on all of them, or for twice as long as the
+// checker allows.
 func (o *observer) probeAll(ctx context.Context) error {
 	info, err := o.info(ctx)
 	if err != nil || o.DescribeOnly {
 		return err
 	}
-	deaf := o.probe(ctx, probed(info.Config))
-	for end := time.Now().Add(2 * check.ProbePatience); len(deaf) > 0 && time.Now().Before(end); {
-		if !await.Sleep(ctx, observeEvery) {
+	unanswered := o.probe(ctx, probeSubjects(info.Config))
+	for end := time.Now().Add(2 * check.ProbePatience); len(unanswered) > 0 && time.Now().Before(end); {
+		if !await.Sleep(ctx, observeInterval) {
 			return ctx.Err()
 		}
-		deaf = o.probe(ctx, deaf)
+		unanswered = o.probe(ctx, unanswered)
 	}
 	return nil
 }
 
-// probe publishes an empty message to each subject, and returns those on which the stream did not
-// answer. The message expects another stream, so the stream refuses it.
+// probe publishes an empty message to each subject, and returns the subjects on which the stream did not respond.
+// The message's Nats-Expected-Stream header names another stream, so the stream rejects it and stores nothing.
 func (o *observer) probe(ctx context.Context, subjects []string) []string {
 	return slices.DeleteFunc(subjects, func(s string) bool {
 		op := history.Op{Kind: history.Probe, Target: o.Target, Key: s}
-		return o.c.Do(ctx, &op, opTimeout, func(ctx context.Context) error { return o.refusal(ctx, s) }) == history.OK
+		return o.c.Do(ctx, &op, opTimeout, func(ctx context.Context) error { return o.sendProbe(ctx, s) }) == history.OK
 	})
 }
 
-func (o *observer) refusal(ctx context.Context, to string) error {
-	o.c.mayBeDenied(to)
+// sendProbe sends one probe, and returns nil if the response came from the observed stream.
+func (o *observer) sendProbe(ctx context.Context, to string) error {
+	o.c.allowDenial(to) // a permission violation for a probe is not recorded as a refusal
 	m, err := o.c.nc.RequestMsgWithContext(ctx,
 		&nats.Msg{Subject: to, Header: nats.Header{jetstream.ExpectedStreamHeader: {probeToken}}})
-	if denied := o.c.nc.LastError(); err != nil && errors.Is(denied, nats.ErrPermissionViolation) {
-		return denied
-	} else if err != nil {
+	if err != nil {
+		if denied := o.c.nc.LastError(); errors.Is(denied, nats.ErrPermissionViolation) {
+			return denied
+		}
 		return err
 	}
 	var ack struct {

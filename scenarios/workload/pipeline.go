@@ -5,24 +5,28 @@ import (
 	"sync"
 )
 
-// pipeline is publishers that call PublishAsync of nats.go, and go on without waiting for the ack.
+// pipeline is a workload whose publishers use nats.go's asynchronous publish, and send the next message without
+// waiting for the previous ack. The embedded Streams supplies the clients, the subjects and the final read-back.
 type pipeline struct{ Streams }
 
-// Run implements Workload. The operations of a client have their ids in the order of its calls.
+// Run implements Workload. A client starts a publish only after its previous call has returned, so the IDs of its
+// operations are in the order in which the messages were sent.
 func (w *pipeline) Run(ctx context.Context, e *Env) error {
-	return w.Each(ctx, e, func(c *Client, i int) (skipped int) {
+	return w.Each(ctx, e, func(c *Client, clientIndex int) (skipped int) {
 		var acks sync.WaitGroup
 		defer acks.Wait()
-		for n, due := 0, e.Pacer(w.Rate); due.Wait(ctx); n++ {
+		for n, pacer := 0, e.Pacer(w.Rate); pacer.Wait(ctx); n++ {
 			sent := make(chan struct{})
-			acks.Go(func() { w.publishAsync(ctx, c, w.subjects.at(i, n), c.value(n), sent) })
+			// Each publish waits for its ack in a goroutine. c.value(n) is a unique message ID.
+			acks.Go(func() { w.publishAsync(ctx, c, w.subjects.at(clientIndex, n), c.value(n), sent) })
 			<-sent
 		}
-		return 0
+		return 0 // no publish is skipped
 	})
 }
 
-// publishAsync closes sent when the call has returned, and then waits for the ack.
+// publishAsync performs one asynchronous publish, and records it in the run's history for the checkers. It closes sent
+// as soon as PublishMsgAsync has returned, and then waits for the ack.
 func (w *pipeline) publishAsync(ctx context.Context, c *Client, subject, id string, sent chan<- struct{}) {
 	m, op := w.message(subject, id)
 	c.Do(ctx, op, w.Timeout, func(ctx context.Context) error {
@@ -33,7 +37,7 @@ func (w *pipeline) publishAsync(ctx context.Context, c *Client, subject, id stri
 		}
 		select {
 		case ack := <-future.Ok():
-			return c.stored(op, w.Target, ack)
+			return c.stored(op, w.Target, ack) // checks the ack, and copies its sequence to op
 		case err := <-future.Err():
 			return err
 		case <-ctx.Done():

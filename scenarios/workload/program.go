@@ -10,8 +10,8 @@ import (
 	unibus "github.com/unibus/unibus/sut/client"
 )
 
-// Dial connects a user's program to other addresses, with the login of the test clients. Unlike
-// theirs, the connection buffers publishes while it reconnects, as nats.go does by default.
+// Dial opens a connection to urls for a user's program, with the test clients' credentials. Unlike a test client's
+// connection, it buffers publishes while it reconnects, as nats.go does by default.
 func (e *Env) Dial(ctx context.Context, name string, urls []string) (*nats.Conn, error) {
 	key, login, err := e.login()
 	if err != nil {
@@ -21,8 +21,8 @@ func (e *Env) Dial(ctx context.Context, name string, urls []string) (*nats.Conn,
 		NATS: append(login, nats.ReconnectBufSize(nats.DefaultReconnectBufSize))})
 }
 
-// Messages reads a whole stream from its leader. It needs no consumer, and so removes nothing. It
-// fails if the stream changes meanwhile.
+// Messages reads a whole stream from the stream leader. It uses no consumer, so it does not remove messages from a
+// work queue or interest stream. It fails if the stream changes during the read.
 func (c *Client) Messages(ctx context.Context, stream string) ([]jetstream.RawStreamMsg, error) {
 	got, _, err := c.readAll(ctx, stream)
 	all := make([]jetstream.RawStreamMsg, len(got))
@@ -32,7 +32,7 @@ func (c *Client) Messages(ctx context.Context, stream string) ([]jetstream.RawSt
 	return all, err
 }
 
-// Remaining is [Client.Messages] for a stream whose messages may expire or be consumed meanwhile.
+// Remaining is like [Client.Messages], but tolerates messages that expire or are consumed during the read.
 func (c *Client) Remaining(ctx context.Context, stream string) ([]jetstream.RawStreamMsg, error) {
 	all, err := c.Messages(ctx, stream)
 	if errors.Is(err, errChanged) {

@@ -18,37 +18,45 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
+// This file implements [Consume], which must be able to read any consumer that a user has configured. It therefore
+// speaks the JetStream protocol directly instead of using nats.go's consumer API. Each client runs a reader, which
+// fetches the consumer's configuration, pulls or subscribes accordingly, and starts over after an error.
+//
+// Every message is recorded as a history.Delivery, for the checkers to examine after the run. Its times are
+// nanoseconds since the run began.
+
 const (
-	readExpires = time.Second            // of a pull
-	readGrace   = 4 * time.Second        // after that, until a client gives up waiting for the end of the pull
-	pollPause   = 100 * time.Millisecond // after a pull with no_wait that was not filled
-	pushBacklog = 1 << 14                // messages that have arrived and wait for their turn
-	// backlogWait is how long [Consume] waits at its end for a consumer that delivers nothing.
-	backlogWait = 5 * time.Second
-	maxRefusals = 3 // of one message, without a max_deliver
+	pullExpiry      = time.Second
+	pullGracePeriod = 4 * time.Second        // how long after pullExpiry the client still waits for the pull to end
+	pollPause       = 100 * time.Millisecond // pause after a no_wait pull that returned less than a full batch
+	pushQueueSize   = 1 << 14                // capacity of the queue of push messages that wait to be processed
+	// drainStallTimeout is how long [Consume.Drain] waits for a consumer that has stopped delivering.
+	drainStallTimeout    = 5 * time.Second
+	maxUnackedDeliveries = 3 // deliveries of a message that may go without an ack if there is no max_deliver
 )
 
-// Consume reads a consumer as an application does, whatever its configuration is: it pulls
-// or subscribes, works on each message, and answers it. It follows edits.
+// Consume reads a consumer of any configuration as an application would: it pulls or subscribes, processes each
+// message, and acknowledges it. It adapts when the consumer's configuration is updated.
 type Consume struct {
 	Stream, Consumer string
-	Target           string        // the stream in the record; "" means Stream
+	Target           string        // the stream's name in the history; "" means Stream
 	Clients          int           // 0 means 3; only one reads a push consumer without a queue group
-	Takes            time.Duration // the work on one message
-	// Shares of the messages that get a nak, a term or no answer: at each delivery if the consumer has a
-	// max_deliver, and else at the first three.
+	Takes            time.Duration // processing time per message
+	// Nak, Term and Ignore are the fractions of messages that get a nak, a term or no response. They apply to every
+	// delivery if the consumer has a max_deliver, and otherwise to a message's first three deliveries.
 	Nak, Term, Ignore float64
-	// Ephemeral is the consumer, if the first client is to create it whenever it is gone.
+	// Ephemeral, if not nil, is a configuration with which the first client creates the consumer whenever it is
+	// missing.
 	Ephemeral *jetstream.ConsumerConfig
-	// Batch is how many messages a pull asks for, up to the consumer's max_batch; 0 means 64, or 1 with Takes.
+	// Batch is the batch size of a pull, capped at the consumer's max_batch; 0 means 64, or 1 if Takes is set.
 	Batch int
-	// NoWait makes each pull return at once with the messages that are there.
+	// NoWait makes each pull return immediately with the messages that are available.
 	NoWait bool
 
-	Group
-	hurry   atomic.Bool // messages take no time
-	stop    context.CancelFunc
-	reading sync.WaitGroup
+	Group                 // holds the clients, as Members
+	fullSpeed atomic.Bool // skip the processing time and ack every message
+	stop      context.CancelFunc
+	reading   sync.WaitGroup
 }
 
 var _ Workload = (*Consume)(nil)
@@ -58,40 +66,44 @@ func (w *Consume) Name() string { return "readers of " + w.Stream + "/" + w.Cons
 
 // Setup implements Workload.
 func (w *Consume) Setup(ctx context.Context, e *Env) error {
-	if err := w.Connect(ctx, e, "consume", cmp.Or(w.Clients, 3)); err != nil || w.Ephemeral == nil {
+	if err := w.Connect(ctx, e, "consume", cmp.Or(w.Clients, 3)); err != nil {
 		return err
 	}
-	defer w.start(ctx) // it would expire while other clients are set up
+	if w.Ephemeral == nil {
+		return nil
+	}
+	defer w.start(ctx) // an idle ephemeral consumer could expire while other workloads are set up
 	return w.Members[0].ensureConsumer(ctx, w.Stream, *w.Ephemeral)
 }
 
-// Run implements Workload. The clients go on reading until Drain.
+// Run implements Workload. The clients keep reading after Run returns, until Drain or Close.
 func (w *Consume) Run(ctx context.Context, _ *Env) error {
 	if len(w.Members) == 0 {
 		return ErrNotSetUp
 	}
-	w.hurry.Store(false)
+	w.fullSpeed.Store(false)
 	w.start(ctx)
 	<-ctx.Done()
-	w.hurry.Store(w.Ephemeral != nil) // its Drain comes after the observers have waited for the backlog
+	w.fullSpeed.Store(w.Ephemeral != nil) // the observers wait for the backlog before this Drain is called
 	return nil
 }
 
+// start starts one reader per client, unless the readers have been started before. They outlive ctx.
 func (w *Consume) start(ctx context.Context) {
 	if w.stop != nil {
 		return
 	}
 	ctx, w.stop = context.WithCancel(context.WithoutCancel(ctx))
 	for i, c := range w.Members {
-		r := &reader{Consume: w, c: c, first: i == 0, slots: make(chan struct{}, acksInFlight)}
+		r := &reader{Consume: w, c: c, first: i == 0, ackSlots: make(chan struct{}, acksInFlight)}
 		w.reading.Go(func() { r.run(ctx) })
 	}
 }
 
 // Drain implements Workload. The clients read the backlog at full speed.
 func (w *Consume) Drain(ctx context.Context, _ *Env) error {
-	defer w.end()
-	w.hurry.Store(true)
+	defer w.stopReaders()
+	w.fullSpeed.Store(true)
 	c, err := w.Connected()
 	if err != nil {
 		return err
@@ -99,14 +111,14 @@ func (w *Consume) Drain(ctx context.Context, _ *Env) error {
 	return waitForProgress(ctx, func(ctx context.Context) (progress, error) {
 		info, err := c.consumerInfo(ctx, w.Stream, w.Consumer)
 		done := err == nil && info.Pending == 0 || errors.Is(err, errNoConsumer)
-		return progress{done: done, at: info.Delivered.Seq, patience: backlogWait}, err
+		return progress{done: done, position: info.Delivered.Seq, stallTimeout: drainStallTimeout}, err
 	})
 }
 
-// end lets the clients finish the messages that are on their way.
-func (w *Consume) end() {
+// stopReaders stops the readers, and waits until they have processed the messages in flight.
+func (w *Consume) stopReaders() {
 	if w.stop != nil {
-		w.hurry.Store(true)
+		w.fullSpeed.Store(true)
 		w.stop()
 		w.reading.Wait()
 	}
@@ -114,12 +126,12 @@ func (w *Consume) end() {
 
 // Close implements Workload.
 func (w *Consume) Close() {
-	w.end()
+	w.stopReaders()
 	w.Group.Close()
 }
 
-// consumerInfo is the answer of CONSUMER.INFO. nats.go would refuse some configurations, and has
-// one call for push consumers and one for pull consumers.
+// consumerInfo is the response to CONSUMER.INFO. It is decoded here because nats.go rejects some configurations and
+// has separate calls for push and pull consumers.
 type consumerInfo struct {
 	Raw       json.RawMessage `json:"config"`
 	Delivered struct {
@@ -149,7 +161,8 @@ type consumerInfo struct {
 
 var errNoConsumer = errors.New("the consumer does not exist")
 
-// consumerInfo asks a consumer's leader.
+// consumerInfo requests a consumer's info from the consumer leader. It returns errNoConsumer if the consumer or its
+// stream does not exist.
 func (c *Client) consumerInfo(ctx context.Context, stream, name string) (info consumerInfo, err error) {
 	ctx, cancel := context.WithTimeout(ctx, APITimeout)
 	defer cancel()
@@ -174,17 +187,20 @@ func (c *Client) consumerInfo(ctx context.Context, stream, name string) (info co
 // reader is one client of a [Consume].
 type reader struct {
 	*Consume
-	c     *Client
-	first bool
-	pin   string        // the server's name for this client in a priority group
-	slots chan struct{} // acks in flight
-	acks  sync.WaitGroup
+	c        *Client
+	first    bool          // this reader recreates an ephemeral consumer, and reads a push consumer without a queue group
+	pinID    string        // the pin ID that the server gave this client in a priority group
+	ackSlots chan struct{} // semaphore that limits the acks in flight
+	acks     sync.WaitGroup
 
-	heard, busy atomic.Int64 // see [history.ConsumerMissed]
-	lost        int64        // heard, while the reader creates its consumer again; else 0
+	// lastResponseAt is when the consumer last responded, and busyUntil is when the reader last finished processing a
+	// message. Both are on the history's clock. recordMissing resets lastResponseAt to 0. See [history.ConsumerMissed].
+	lastResponseAt, busyUntil atomic.Int64
+	// savedResponseAt saves lastResponseAt while the reader recreates its consumer. It is 0 at other times.
+	savedResponseAt int64
 }
 
-// arrival is a message with what is known of its delivery when it arrives.
+// An arrival is a received message together with its delivery record, which is completed after the ack.
 type arrival struct {
 	*nats.Msg
 	history.Delivery
@@ -195,50 +211,53 @@ func (r *reader) run(ctx context.Context) {
 	for ctx.Err() == nil {
 		info, err := r.find(ctx)
 		switch {
-		case err != nil:
-		case info.config.Subject == "":
+		case err != nil: // retry after the pause below
+		case info.config.Subject == "": // a pull consumer
 			for err == nil && ctx.Err() == nil {
 				err = r.pull(ctx, info)
-				r.c.needs(callPull, cmp.Or(r.Target, r.Stream), err)
+				r.c.recordCallResult(callPull, cmp.Or(r.Target, r.Stream), err) // records when refusals begin and end
 			}
 		case r.first || info.config.Queue != "":
 			err = r.subscribe(ctx, info)
 		default: // a second subscriber would get every message too
-			await.Sleep(ctx, readExpires)
+			await.Sleep(ctx, pullExpiry)
 		}
 		r.c.env.Logger().Debug("consume", "client", r.c.Name, "err", err)
 		await.Sleep(ctx, consumerRetry)
 	}
 }
 
-// find describes the consumer. If an ephemeral one is gone, it creates it for the next call.
+// find returns the consumer's info. If an ephemeral consumer is missing, the first reader recreates it and still
+// returns an error, so that the caller tries again.
 func (r *reader) find(ctx context.Context) (consumerInfo, error) {
-	heard := r.heard.Load()
+	heard := r.lastResponseAt.Load()
 	info, err := r.c.consumerInfo(ctx, r.Stream, r.Consumer)
-	r.miss(err)
+	r.recordMissing(err)
 	switch {
 	case errors.Is(err, errNoConsumer) && r.Ephemeral != nil && r.first:
-		r.lost = cmp.Or(r.lost, heard, 1)
+		// Keep the value from the first attempt. 1 stands for "never heard", because 0 means "not recreating".
+		r.savedResponseAt = cmp.Or(r.savedResponseAt, heard, 1)
 		ctx, cancel := context.WithTimeout(ctx, APITimeout)
 		defer cancel()
-		_, refused := r.c.JS.CreateOrUpdateConsumer(ctx, r.Stream, *r.Ephemeral)
-		r.c.needs(callCreateConsumer, cmp.Or(r.Target, r.Stream), refused)
-		return info, errors.Join(err, refused)
-	case err == nil && r.lost > 0:
+		_, createErr := r.c.JS.CreateOrUpdateConsumer(ctx, r.Stream, *r.Ephemeral)
+		r.c.recordCallResult(callCreateConsumer, cmp.Or(r.Target, r.Stream), createErr)
+		return info, errors.Join(err, createErr)
+	case err == nil && r.savedResponseAt > 0:
 		r.c.env.Recorder.Event(history.Event{Kind: history.ConsumerRenewed,
-			Name: cmp.Or(r.Target, r.Stream) + "/" + r.Consumer, Data: map[string]any{"heard": float64(r.lost)}})
-		r.heard.Store(r.lost)
-		r.lost = 0
+			Name: cmp.Or(r.Target, r.Stream) + "/" + r.Consumer, Data: map[string]any{"heard": float64(r.savedResponseAt)}})
+		r.lastResponseAt.Store(r.savedResponseAt)
+		r.savedResponseAt = 0
 	}
 	return info, err
 }
 
-// miss records that the consumer is gone, if that is the error and the reader has used it.
-func (r *reader) miss(err error) {
-	if errors.Is(err, errNoConsumer) && r.heard.Load() > 0 {
+// recordMissing records a ConsumerMissed event if err says that the consumer does not exist although it has
+// responded to this reader before.
+func (r *reader) recordMissing(err error) {
+	if errors.Is(err, errNoConsumer) && r.lastResponseAt.Load() > 0 {
 		r.c.env.Recorder.Event(history.Event{Kind: history.ConsumerMissed,
 			Name: cmp.Or(r.Target, r.Stream) + "/" + r.Consumer,
-			Data: map[string]any{"heard": float64(r.heard.Swap(0)), "busy": float64(r.busy.Load())}})
+			Data: map[string]any{"heard": float64(r.lastResponseAt.Swap(0)), "busy": float64(r.busyUntil.Load())}})
 	}
 }
 
@@ -253,12 +272,12 @@ type pullRequest struct {
 
 func (r *reader) nextRequest(info consumerInfo) pullRequest {
 	batch := cmp.Or(r.Batch, pullBatch)
-	if r.takes() > 0 {
+	if r.processingTime() > 0 {
 		batch = cmp.Or(r.Batch, 1)
 	}
-	request := pullRequest{Batch: min(batch, cmp.Or(info.config.MaxBatch, batch)), NoWait: r.NoWait, Pin: r.pin}
-	if !r.NoWait { // with both, the server would wait for the first message
-		request.Expires = min(readExpires, cmp.Or(info.config.MaxExpires, readExpires))
+	request := pullRequest{Batch: min(batch, cmp.Or(info.config.MaxBatch, batch)), NoWait: r.NoWait, Pin: r.pinID}
+	if !r.NoWait { // with both no_wait and expires, the server would wait for the first message
+		request.Expires = min(pullExpiry, cmp.Or(info.config.MaxExpires, pullExpiry))
 	}
 	if len(info.config.Groups) > 0 {
 		request.Group = info.config.Groups[0]
@@ -266,15 +285,16 @@ func (r *reader) nextRequest(info consumerInfo) pullRequest {
 	return request
 }
 
-// pull works on the messages of one request. A slow client first receives its whole batch, because the
-// work may outlast the request.
+// pull sends one pull request and processes its messages. A slow reader receives the whole batch before it
+// processes any message, because the processing may outlast the request.
 func (r *reader) pull(ctx context.Context, info consumerInfo) error {
-	request, received := r.nextRequest(info), 0
-	collects := request.Batch > 1 && r.takes() > 0
+	request := r.nextRequest(info)
+	received := 0
+	receiveFirst := request.Batch > 1 && r.processingTime() > 0
 	var held []arrival
 	err := r.fetch(ctx, request, func(a arrival) {
 		received++
-		if collects {
+		if receiveFirst {
 			held = append(held, a)
 		} else {
 			r.work(ctx, a, info)
@@ -289,8 +309,8 @@ func (r *reader) pull(ctx context.Context, info consumerInfo) error {
 	return err
 }
 
-// fetch makes one request and waits for its end, also after ctx has ended: a consumer without acks
-// would not deliver again what is on its way.
+// fetch sends one pull request and passes its messages to receive. It waits for the request to finish even after
+// ctx has ended, because a consumer with ack policy none would not redeliver the messages in flight.
 func (r *reader) fetch(ctx context.Context, request pullRequest, receive func(arrival)) error {
 	body, _ := json.Marshal(request) // strings and numbers always encode
 	sub, err := r.c.nc.SubscribeSync(r.c.nc.NewInbox())
@@ -298,68 +318,73 @@ func (r *reader) fetch(ctx context.Context, request pullRequest, receive func(ar
 		return err
 	}
 	defer func() { _ = sub.Unsubscribe() }() // it fails only without a connection
-	open, cancel := r.c.opContext(ctx, request.Expires+readGrace)
+	pullCtx, cancel := r.c.opContext(ctx, request.Expires+pullGracePeriod)
 	defer cancel()
-	asked := r.c.env.Recorder.Now()
+	sentAt := r.c.env.Recorder.Now()
 	if err := r.c.nc.PublishRequest(r.c.api("CONSUMER.MSG.NEXT."+r.Stream+"."+r.Consumer), sub.Subject, body); err != nil {
 		return err
 	}
 	for range request.Batch {
-		m, err := sub.NextMsgWithContext(open)
+		m, err := sub.NextMsgWithContext(pullCtx)
 		if err != nil {
 			return err
 		}
-		a, ok := r.arrived(m, "pull")
-		if status := m.Header.Get("Status"); !ok && (status == "408" || status == "404") { // no more messages
-			r.heard.Store(asked)
-			return nil
-		} else if !ok {
-			r.pin = ""
+		a, ok := r.newArrival(m, "pull")
+		if !ok {
+			status := m.Header.Get("Status")
+			if status == "408" || status == "404" { // the pull expired, or no message was available
+				r.lastResponseAt.Store(sentAt)
+				return nil
+			}
+			r.pinID = "" // the server may have rejected the pin
 			return fmt.Errorf("status %s: %s", status, m.Header.Get("Description"))
 		}
-		r.heard.Store(asked)
-		a.Asked, r.pin = asked, m.Header.Get(pinHeader)
+		r.lastResponseAt.Store(sentAt)
+		a.Asked = sentAt // when the pull was sent
+		r.pinID = m.Header.Get(pinHeader)
 		receive(a)
 	}
 	return nil
 }
 
-// subscribe reads a push consumer until ctx ends, or until the consumer delivers elsewhere.
+// subscribe reads a push consumer until ctx ends, or until the consumer's deliver subject, queue group or ack
+// policy changes.
 func (r *reader) subscribe(ctx context.Context, info consumerInfo) error {
-	backlog := make(chan arrival, pushBacklog)
-	behind := false // messages may have waited in the subscription
+	backlog := make(chan arrival, pushQueueSize)
+	fellBehind := false // once the backlog has been full, arrival times no longer show when the server delivered
 	sub, err := r.c.nc.QueueSubscribe(info.config.Subject, info.config.Queue, func(m *nats.Msg) {
-		if a, ok := r.arrived(m, "push"); ok {
-			if behind = behind || len(backlog) == cap(backlog); !behind {
-				a.Asked = a.At
+		if a, ok := r.newArrival(m, "push"); ok {
+			fellBehind = fellBehind || len(backlog) == cap(backlog)
+			if !fellBehind {
+				a.Asked = a.At // there is no pull, so the arrival time stands in for the time of one
 			}
 			backlog <- a
 		} else if reply := cmp.Or(m.Reply, m.Header.Get("Nats-Consumer-Stalled")); reply != "" {
-			_ = r.c.nc.Publish(reply, nil) // flow control; the next heartbeat asks again
+			_ = r.c.nc.Publish(reply, nil) // flow control; if this fails, the next heartbeat asks again
 		}
 	})
 	if err != nil {
 		return err
 	}
 	sub.SetClosedHandler(func(string) { close(backlog) })
-	err = sub.SetPendingLimits(-1, -1)
+	err = sub.SetPendingLimits(-1, -1) // unlimited, so that nats.go drops nothing
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	watching.Go(func() {
-		for await.Sleep(ctx, readExpires) {
+		for await.Sleep(ctx, pullExpiry) {
 			asked := r.c.env.Recorder.Now()
-			now, err := r.find(ctx)
+			current, err := r.find(ctx)
 			if err != nil {
 				continue
 			}
-			r.heard.Store(asked)
-			if now.config.Ack != info.config.Ack || now.config.Subject != info.config.Subject ||
-				now.config.Queue != info.config.Queue {
+			r.lastResponseAt.Store(asked)
+			if current.config.Ack != info.config.Ack || current.config.Subject != info.config.Subject ||
+				current.config.Queue != info.config.Queue {
 				break
 			}
 		}
 		if !r.c.nc.IsConnected() || sub.Drain() != nil {
-			_ = sub.Unsubscribe() // nothing is on its way without a connection
+			_ = sub.Unsubscribe() // without a connection, there are no messages in flight to drain
 		}
 	})
 	for a := range backlog {
@@ -368,15 +393,18 @@ func (r *reader) subscribe(ctx context.Context, info consumerInfo) error {
 	return err
 }
 
-// arrived is false for a message that is not from the stream.
-func (r *reader) arrived(m *nats.Msg, kind string) (arrival, bool) {
+// newArrival starts the delivery record of m. It returns false if m is a status message rather than a stream
+// message.
+func (r *reader) newArrival(m *nats.Msg, kind string) (arrival, bool) {
 	md, err := m.Metadata()
 	if err != nil {
 		return arrival{}, false
 	}
-	value := r.c.valueOf(m.Header, m.Data)
-	if id := headerID(m.Header); m.Header.Get(nats.MsgSize) != "" && len(m.Data) == 0 {
-		if value = ""; r.c.sent(id) { // headers only
+	value := r.c.historyValue(m.Header, m.Data)
+	if headersOnly := m.Header.Get(nats.MsgSize) != "" && len(m.Data) == 0; headersOnly {
+		// There is no payload, so only the ID header of a test message can identify it.
+		value = ""
+		if id := headerID(m.Header); r.c.isTestID(id) {
 			value = id
 		}
 	}
@@ -385,55 +413,67 @@ func (r *reader) arrived(m *nats.Msg, kind string) (arrival, bool) {
 		Seq: md.Sequence.Stream, Count: md.NumDelivered, At: r.c.env.Recorder.Now()}}, true
 }
 
-func (r *reader) takes() time.Duration {
-	if r.hurry.Load() {
+// processingTime returns how long to spend on a message at present.
+func (r *reader) processingTime() time.Duration {
+	if r.fullSpeed.Load() {
 		return 0
 	}
 	return r.Takes
 }
 
-// work takes its time, and then answers the message in the background.
+// work spends the processing time on a message, and then sends the ack, nak or term in the background. The delivery
+// is recorded once the outcome of that response is known.
 func (r *reader) work(ctx context.Context, a arrival, info consumerInfo) {
-	for end := time.Now().Add(r.takes()); r.takes() > 0 && time.Until(end) > 0; {
-		await.Sleep(context.WithoutCancel(ctx), min(time.Until(end), readExpires))
+	// Sleep in short steps, so that the wait ends soon after fullSpeed is set.
+	for end := time.Now().Add(r.processingTime()); r.processingTime() > 0 && time.Until(end) > 0; {
+		await.Sleep(context.WithoutCancel(ctx), min(time.Until(end), pullExpiry))
 	}
-	r.busy.Store(r.c.env.Recorder.Now())
-	if r.Nak+r.Term+r.Ignore > 0 && !r.hurry.Load() && (info.config.MaxDeliver > 0 || a.Count <= maxRefusals) {
-		x := r.c.RandFor(fmt.Sprint("answer ", r.Consumer, a.Seq)).Float64()
-		a.Said = Refusals{Nak: r.Nak, Term: r.Term, Ignore: r.Ignore}.choose(x, a.Count)
+	r.busyUntil.Store(r.c.env.Recorder.Now())
+	mayRefuse := info.config.MaxDeliver > 0 || a.Count <= maxUnackedDeliveries
+	if r.Nak+r.Term+r.Ignore > 0 && !r.fullSpeed.Load() && mayRefuse {
+		// chance depends on the message but not on the delivery, so a redelivery gets the same value. Said becomes
+		// "nak", "term" or noAnswer, or stays "" for an ack.
+		chance := r.c.RandFor(fmt.Sprint("answer ", r.Consumer, a.Seq)).Float64()
+		a.Said = Refusals{Nak: r.Nak, Term: r.Term, Ignore: r.Ignore}.choose(chance, a.Count)
 	}
 	if info.config.Ack == "none" || a.Said == noAnswer {
-		a.Said, a.Delivery.Ack = "", history.Failed
+		a.Said = ""
+		a.Delivery.Ack = history.Failed // nothing is sent, so the message is certainly not acked
 		r.c.env.Recorder.Delivery(a.Delivery)
 		return
 	}
-	r.slots <- struct{}{}
+	r.ackSlots <- struct{}{}
 	r.acks.Go(func() {
-		defer func() { <-r.slots }()
+		defer func() { <-r.ackSlots }()
 		ctx, cancel := r.c.opContext(ctx, opTimeout)
 		defer cancel()
 		_, err := r.c.nc.RequestWithContext(ctx, a.Reply, []byte(cmp.Or(answers[a.Said], "+ACK")))
-		if a.Delivery.Ack, _ = classify(&history.Op{}, err); err == nil {
+		a.Delivery.Ack, _ = classify(&history.Op{}, err) // whether the response succeeded, failed or is unknown
+		if err == nil {
 			a.Acked = r.c.env.Recorder.Now()
 		}
 		r.c.env.Recorder.Delivery(a.Delivery)
 	})
 }
 
-// sent reports whether an id is one that the test clients of this run make.
-func (c *Client) sent(id string) bool {
-	own := c.value(0)
+// isTestID reports whether id was generated by a test client of this run. All such IDs end in a suffix that is
+// derived from the run's seed.
+func (c *Client) isTestID(id string) bool {
+	own := c.value(0) // any of this client's IDs will do
 	return strings.HasSuffix(id, own[strings.LastIndexByte(own, '.'):])
 }
 
-// valueOf names a message in the record: by its id if a test client sent it, else by a hash. The
-// record thus has no payload of the user's application.
-func (c *Client) valueOf(header nats.Header, data []byte) string {
+// historyValue returns the value that identifies a message in the history: its ID if a test client sent it, and
+// otherwise a hash, so that the history never contains payloads of the user's application. A test message whose
+// header and payload disagree is marked as damaged.
+func (c *Client) historyValue(header nats.Header, data []byte) string {
+	// A test message has its ID both in a header and as the first word of its payload. A headers-only delivery,
+	// marked by nats.MsgSize, has no payload to compare.
 	id, _, _ := strings.Cut(string(data[:min(len(data), maxErrText)]), " ")
 	switch h := headerID(header); {
-	case c.sent(h) && h != id && header.Get(nats.MsgSize) == "":
+	case c.isTestID(h) && h != id && header.Get(nats.MsgSize) == "":
 		return Shorten(history.Damaged + fmt.Sprintf("header %q, payload %q", h, id))
-	case c.sent(id):
+	case c.isTestID(id):
 		return idOf(data)
 	}
 	return fmt.Sprintf("%s%016x", history.Foreign, Hash(string(data)))

@@ -15,9 +15,17 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// This file records the calls that a healthy server refuses, because of a setting, a limit or a permission.
+// This file records refusals: calls that a healthy server rejects because of a setting, a limit or a permission.
+//
+// With a user's configuration, the server may reject something that a test client depends on, such as creating a
+// consumer. Without a record of that, the run would look like an outage. Each client therefore tracks whether each
+// kind of call was last accepted or refused, and records an event when that changes. Errors that a fault or a race
+// can cause, such as timeouts, leave the status unchanged.
+//
+// The events go to the run's history, the record that the checkers examine afterwards. A history.Op is one
+// recorded client operation, and its target is a stream or a bucket.
 
-// Calls that are no recorded operations.
+// Names of calls in refusal events. A recorded operation normally uses its kind as the name.
 const (
 	callConnect        = "connect"
 	callSubject        = "publish or subscribe"
@@ -27,65 +35,71 @@ const (
 	callPull           = "pull"
 )
 
-// clientLimits are the refusals that nats.go has errors for.
+// clientLimits are the refusals for which nats.go has sentinel errors.
 var clientLimits = []error{nats.ErrMaxPayload, nats.ErrMaxConnectionsExceeded, nats.ErrMaxAccountConnectionsExceeded,
 	nats.ErrMaxSubscriptionsExceeded, nats.ErrPermissionViolation, jetstream.ErrBadRequest}
 
-// protocolLimits are those to which the protocol gives a text and no code.
+// protocolLimits are the refusals that can only be recognized by their text.
 var protocolLimits = []string{"Exceeded MaxRequest", nats.MAX_CONNECTIONS_ERR, "maximum control line exceeded"}
 
-type call struct{ name, target string }
+// A callKey identifies a kind of call and the stream or bucket that it is made on.
+type callKey struct{ name, target string }
 
-// standing is what the server last made of a call. It is zero before the first answer.
-type standing int
+// A callStatus says whether the server last accepted or refused a call. It is zero before the first response.
+type callStatus int
 
 const (
-	callAccepted standing = iota + 1
+	callAccepted callStatus = iota + 1
 	callRefused
 )
 
-// calls are those of one client.
-type calls struct {
+// A callTracker holds the status of one client's calls.
+type callTracker struct {
 	mu       sync.Mutex
-	last     map[call]standing
-	optional []string // subjects that the client can do without
+	last     map[callKey]callStatus
+	optional []string // subjects on which a permission violation is not a refusal
 }
 
-// needs notes how a call ended that the test cannot do without. It records each change of its standing.
-func (c *Client) needs(name, target string, err error) {
+// recordCallResult notes the result of a call that the test depends on. It records an event when the call starts to be
+// refused, and another, with an empty answer, when it is accepted again.
+func (c *Client) recordCallResult(name, target string, err error) {
 	c.calls.mu.Lock()
 	defer c.calls.mu.Unlock()
-	k := call{name, target}
-	was, now, answer := c.calls.last[k], callAccepted, ""
+	k := callKey{name: name, target: target}
+	previous, current := c.calls.last[k], callAccepted
+	var answer string
 	if err != nil {
-		if now, answer = callRefused, k.refusal(err, was); answer == "" {
-			return
+		current = callRefused
+		answer = k.refusalReason(err, previous)
+		if answer == "" {
+			return // neither accepted nor refused
 		}
 	}
 	if c.calls.last == nil {
-		c.calls.last = map[call]standing{}
+		c.calls.last = map[callKey]callStatus{}
 	}
-	c.calls.last[k] = now
-	if (was == callRefused) != (now == callRefused) {
+	c.calls.last[k] = current
+	if (previous == callRefused) != (current == callRefused) {
 		c.env.Recorder.Event(history.Refusal{Client: c.Name, Call: name, Target: target, Answer: Shorten(answer)}.Event())
 	}
 }
 
-// needsOp is needs for the operations that are meant to succeed. The others may test what the server refuses.
-func (c *Client) needsOp(op *history.Op, err error) {
+// recordOpResult calls recordCallResult for the kinds of operation that are expected to succeed. Other kinds may
+// deliberately test what the server refuses.
+func (c *Client) recordOpResult(op *history.Op, err error) {
 	switch op.Kind {
-	case history.Make: // each has another target
-		c.needs(callCreateStream, "", err)
+	case history.Make: // tracked without a target, because the target may differ each time
+		c.recordCallResult(callCreateStream, "", err)
 	case history.Publish, history.Append, history.Schedule, history.Put, history.Create, history.Update, history.Delete,
 		history.Get, history.Direct, history.Send, history.Drop, history.Pause, history.Purge, history.Edit:
-		c.needs(string(op.Kind), op.Target, err)
+		c.recordCallResult(string(op.Kind), op.Target, err)
 	}
 }
 
-// refusal returns the server's words, or "" for an error that a fault or a race can cause.
-func (k call) refusal(err error, was standing) string {
+// refusalReason returns the server's reason if err is a refusal, and "" if a fault or a race could have caused err.
+func (k callKey) refusalReason(err error, previous callStatus) string {
 	if api, ok := errors.AsType[*jetstream.APIError](err); ok && api != nil {
-		if !k.isRefusedBy(api, was) {
+		if !k.isRefusedBy(api, previous) {
 			return ""
 		}
 		return fmt.Sprintf("%s (error %d)", api.Description, api.ErrorCode)
@@ -98,35 +112,50 @@ func (k call) refusal(err error, was standing) string {
 	return ""
 }
 
-// isRefusedBy takes the status 400 for a refusal, and lists the exceptions (server/errors.json).
-func (k call) isRefusedBy(api *jetstream.APIError, was standing) bool {
+// isRefusedBy reports whether a JetStream API error is a refusal, given the call's previous status. In general
+// status 400 is a refusal; the cases below are the exceptions. The codes are from nats-server's server/errors.json.
+func (k callKey) isRefusedBy(api *jetstream.APIError, previous callStatus) bool {
 	const (
-		noPeers, writeInFlight, batchIncomplete, otherStream    = 10005, 10164, 10176, 10225
-		moving, changingMembers, reconfiguring                  = 10124, 10202, 10226
-		consumerInUse, streamInUse, stillActive, consumerExists = 10013, 10058, 10105, 10148
-		noMemory, noStorage, invalidConfig, notClustered        = 10028, 10047, 10052, 10074
-		consumerFailed, purgeFailed, rollupFailed               = 10012, 10110, 10111
-		wrongLastID, sealed                                     = 10070, 10109
+		noPeers         = 10005
+		consumerFailed  = 10012
+		consumerInUse   = 10013
+		noMemory        = 10028
+		noStorage       = 10047
+		invalidConfig   = 10052
+		streamInUse     = 10058
+		wrongLastID     = 10070
+		notClustered    = 10074
+		stillActive     = 10105
+		sealed          = 10109
+		purgeFailed     = 10110
+		rollupFailed    = 10111
+		moving          = 10124
+		consumerExists  = 10148
+		writeInFlight   = 10164
+		batchIncomplete = 10176
+		changingMembers = 10202
+		otherStream     = 10225
+		reconfiguring   = 10226
 	)
 	switch api.ErrorCode {
 	case noPeers, writeInFlight, batchIncomplete, otherStream, moving, changingMembers, reconfiguring:
 		return false
-	case consumerInUse, streamInUse, stillActive, consumerExists: // an attempt without an answer has succeeded
+	case consumerInUse, streamInUse, stillActive, consumerExists: // an earlier attempt succeeded without a response
 		return false
-	case sealed: // claims judge it, as they do a full stream
+	case sealed: // left to the checkers, like a full stream
 		return false
-	case wrongLastID, codeWrongLast: // other writes race on purpose
+	case wrongLastID, codeWrongLast: // writes other than plain publishes race on purpose
 		return k.name == string(history.Publish)
 	case invalidConfig, notClustered, rollupFailed:
 		return true
-	case noMemory, noStorage, consumerFailed, purgeFailed: // a full or broken disk gives these too
-		return was != callAccepted
+	case noMemory, noStorage, consumerFailed, purgeFailed: // a full or broken disk also causes these
+		return previous != callAccepted // once the call has worked, assume that the disk is the cause
 	}
 	return api.Code == http.StatusBadRequest
 }
 
-// mayBeDenied says that the test goes on without the permission for a subject.
-func (c *Client) mayBeDenied(subject string) {
+// allowDenial marks a subject as optional, so that a permission violation on it is not recorded as a refusal.
+func (c *Client) allowDenial(subject string) {
 	c.calls.mu.Lock()
 	defer c.calls.mu.Unlock()
 	if !slices.Contains(c.calls.optional, subject) {
@@ -134,14 +163,15 @@ func (c *Client) mayBeDenied(subject string) {
 	}
 }
 
-// onError handles what the server says apart from any request. Only a user's configuration may restrict test clients.
+// onError handles asynchronous errors, such as permission violations. They count as refusals only with a user's
+// server configuration, because the harness's own configuration is not meant to restrict test clients.
 func (c *Client) onError(_ *nats.Conn, _ *nats.Subscription, err error) {
 	c.env.Logger().Debug("client error", "client", c.Name, "err", err)
 	quoted := func(subject string) bool { return strings.Contains(err.Error(), strconv.Quote(subject)) }
 	c.calls.mu.Lock()
 	optional := slices.ContainsFunc(c.calls.optional, quoted)
 	c.calls.mu.Unlock()
-	if !optional && c.env.config() != nil {
-		c.needs(callSubject, "", err)
+	if !optional && c.env.userConfig() != nil {
+		c.recordCallResult(callSubject, "", err)
 	}
 }

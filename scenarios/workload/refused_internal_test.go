@@ -39,7 +39,7 @@ func TestOnlyALastingRefusalCounts(t *testing.T) {
 		}
 		c, got := &Client{env: &Env{Recorder: rec}}, ""
 		for _, err := range x.answers {
-			c.needs(callCreateConsumer, "S", err)
+			c.recordCallResult(callCreateConsumer, "S", err)
 		}
 		rec.Last(func(h *history.History) {
 			for i := range h.Events {

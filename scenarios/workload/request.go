@@ -18,30 +18,35 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
+// This file tests core NATS request-reply during faults. It records every request, its arrival at a responder and the
+// reply in the run's history, which the checkers examine afterwards.
+
 const (
-	interestWithin = 5 * time.Second // for subscriptions to spread over routes, gateways and leaf links
-	probeTimeout   = 250 * time.Millisecond
-	probePrefix    = "probe." // of the ids of requests that are not recorded
+	interestTimeout = 5 * time.Second // for subscriptions to propagate over routes, gateways and leaf node connections
+	probeTimeout    = 250 * time.Millisecond
+	probePrefix     = "probe." // marks the IDs of warm-up requests, which are not recorded
 )
 
-// Service is requesters, and a responder at each node of a scope that echoes their requests. The
-// responders share the requests by their ids, so that answers take every path: a queue group would
-// answer at the nearest node.
+// Service is a request-reply workload, with requesters and with one echoing responder on each node of a scope.
+//
+// By default every responder receives every request, and the request's number decides which one replies. Replies
+// thus travel over every path in the cluster, whereas a queue group would reply from the nearest node. A request's
+// payload is "INBOX ID NUMBER".
 type Service struct {
-	Subject   string // of the requests; wildcards are filled in
+	Subject   string // the request subject; wildcards are replaced by a token
 	Clients   int
-	Rate      float64 // requests a second and client, open loop
-	AnswersAt string  // the cluster or node at which other connections receive the answers; "" for none
-	NewInbox  bool    // each request subscribes to its answer, as 'nats request' does; not with AnswersAt
+	Rate      float64 // requests per second and client, whether or not earlier ones have finished
+	AnswersAt string  // the cluster or node on which separate connections receive the replies; "" for none
+	NewInbox  bool    // subscribe anew for each reply, as 'nats request' does; excludes AnswersAt
 
-	Responders Scope  // an Account of "" is that of the requesters
+	Responders Scope  // where the responders connect; an empty Account means the requesters' account
 	ListenOn   string // what the responders subscribe to; "" means Subject
-	Queue      string // makes them a queue group; "" does not
+	Queue      string // the responders' queue group; "" for none
 
-	inbox                 string   // begins the reply subjects; the index of the client and the id follow
+	inbox                 string   // reply subjects are INBOX.CLIENT.ID
 	waiting               sync.Map // id -> chan *nats.Msg
-	receivers, responders Group
-	Group
+	receivers, responders Group    // receivers is empty unless AnswersAt is set
+	Group                          // the requesters
 }
 
 var _ Workload = (*Service)(nil)
@@ -49,17 +54,20 @@ var _ Workload = (*Service)(nil)
 // Name implements Workload.
 func (w *Service) Name() string { return "requests to " + w.Subject }
 
-// Setup implements Workload. It waits a moment until answers arrive, and goes on if none does.
+// Setup implements Workload. It waits briefly for the first replies, but does not fail if none arrive.
 func (w *Service) Setup(ctx context.Context, e *Env) error {
 	w.inbox = nats.InboxPrefix + e.Label("service")
 	w.Responders.Account = cmp.Or(w.Responders.Account, e.scope.Account)
-	at := e.In(w.Responders)
-	shares, share := len(at.Nodes()), 0
-	err := w.responders.subscribe(ctx, at, "responder", shares, func(c *Client) (*nats.Subscription, error) {
-		own := share
-		share++
+	scoped := e.In(w.Responders)
+	responders, nextIndex := len(scoped.Nodes()), 0
+	err := w.responders.subscribe(ctx, scoped, "responder", responders, func(c *Client) (*nats.Subscription, error) {
+		index := nextIndex
+		nextIndex++
 		return c.nc.QueueSubscribe(cmp.Or(w.ListenOn, w.Subject), w.Queue, func(m *nats.Msg) {
-			if strings.HasPrefix(string(m.Data), w.inbox+" ") && (w.Queue != "" || shareOf(m.Data)%shares == own) {
+			if !strings.HasPrefix(string(m.Data), w.inbox+" ") {
+				return // not a request of this workload
+			}
+			if w.Queue != "" || requestNumber(m.Data)%responders == index {
 				w.respond(c, m)
 			}
 		})
@@ -67,29 +75,38 @@ func (w *Service) Setup(ctx context.Context, e *Env) error {
 	if err != nil {
 		return err
 	}
-	if w.NewInbox {
-		err = w.Connect(ctx, e, "requester", w.Clients)
-	} else if w.AnswersAt == "" {
-		err = w.subscribe(ctx, e, "requester", w.Clients, w.receiver())
-	} else if err = w.Connect(ctx, e, "requester", w.Clients); err == nil {
-		elsewhere := e.In(Scope{Account: e.scope.Account, At: w.AnswersAt})
-		err = w.receivers.subscribe(ctx, elsewhere, "receiver", w.Clients, w.receiver())
+	if err := w.connectRequesters(ctx, e); err != nil {
+		return err
 	}
-	if err == nil {
-		w.awaitInterest(ctx, shares)
-	}
-	return err
+	w.awaitInterest(ctx, responders)
+	return nil
 }
 
-// shareOf is the number at the end of a request's payload.
-func shareOf(data []byte) int {
+// connectRequesters connects the requesters and subscribes to their replies, on separate connections if AnswersAt is
+// set. With NewInbox, each request subscribes by itself.
+func (w *Service) connectRequesters(ctx context.Context, e *Env) error {
+	if w.NewInbox {
+		return w.Connect(ctx, e, "requester", w.Clients)
+	}
+	if w.AnswersAt == "" {
+		return w.subscribe(ctx, e, "requester", w.Clients, w.receiver())
+	}
+	if err := w.Connect(ctx, e, "requester", w.Clients); err != nil {
+		return err
+	}
+	elsewhere := e.In(Scope{Account: e.scope.Account, At: w.AnswersAt})
+	return w.receivers.subscribe(ctx, elsewhere, "receiver", w.Clients, w.receiver())
+}
+
+// requestNumber returns the number at the end of a request's payload.
+func requestNumber(data []byte) int {
 	fields := strings.Fields(string(data))
 	n, _ := strconv.Atoi(fields[len(fields)-1])
 	return n
 }
 
-// idIn is the id in the payload "INBOX ID NUMBER", or the start of any other payload.
-func idIn(data []byte) string {
+// requestID returns the ID in the payload "INBOX ID NUMBER", or the start of any other payload.
+func requestID(data []byte) string {
 	if fields := strings.Fields(string(data)); len(fields) == 3 {
 		return fields[1]
 	}
@@ -97,7 +114,7 @@ func idIn(data []byte) string {
 }
 
 func (w *Service) respond(c *Client, m *nats.Msg) {
-	if id := idIn(m.Data); !strings.HasPrefix(id, probePrefix) {
+	if id := requestID(m.Data); !strings.HasPrefix(id, probePrefix) {
 		w.record(c, check.KindRequest, id, id)
 	}
 	if err := m.Respond(m.Data); err != nil {
@@ -110,8 +127,7 @@ func (w *Service) record(c *Client, kind, request, payload string) {
 		Target: w.Subject, Key: request, Value: payload})
 }
 
-// receiver subscribes one client after the other to the answers for the requester with its index.
-// Answers are recorded also when their request has timed out.
+// receiver returns a function whose i-th call subscribes a client to the replies for the i-th requester.
 func (w *Service) receiver() func(c *Client) (*nats.Subscription, error) {
 	i := -1
 	return func(c *Client) (*nats.Subscription, error) {
@@ -120,12 +136,13 @@ func (w *Service) receiver() func(c *Client) (*nats.Subscription, error) {
 	}
 }
 
-// receive handles the answers for the i-th requester.
+// receive returns the handler of the replies for the i-th requester. It records a reply even if the request has
+// already timed out.
 func (w *Service) receive(c *Client, i int) nats.MsgHandler {
 	return func(m *nats.Msg) {
 		id := strings.TrimPrefix(m.Subject, w.replyTo(i, ""))
 		if !noResponders(m) && !strings.HasPrefix(id, probePrefix) {
-			w.record(c, check.KindAnswer, id, idIn(m.Data))
+			w.record(c, check.KindAnswer, id, requestID(m.Data))
 		}
 		if answer, ok := w.waiting.LoadAndDelete(id); ok {
 			answer.(chan *nats.Msg) <- m
@@ -137,33 +154,35 @@ func (w *Service) replyTo(i int, id string) string { return fmt.Sprintf("%s.%d.%
 
 func noResponders(m *nats.Msg) bool { return len(m.Data) == 0 && m.Header.Get("Status") == "503" }
 
-// awaitInterest returns when every responder has answered every requester, or after interestWithin.
-func (w *Service) awaitInterest(ctx context.Context, shares int) {
-	ctx, cancel := context.WithTimeout(ctx, interestWithin)
+// awaitInterest returns when every responder has replied to every requester, or after interestTimeout.
+func (w *Service) awaitInterest(ctx context.Context, responders int) {
+	ctx, cancel := context.WithTimeout(ctx, interestTimeout)
 	defer cancel()
-	for k := 0; k < len(w.Members)*shares && ctx.Err() == nil; k++ {
-		_ = pace.Until(ctx, interestWithin, consumerRetry, func(ctx context.Context) error {
+	// Request k goes from requester k/responders to responder k%responders.
+	for k := 0; k < len(w.Members)*responders && ctx.Err() == nil; k++ {
+		_ = pace.Until(ctx, interestTimeout, consumerRetry, func(ctx context.Context) error {
 			ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 			defer cancel()
-			return w.ask(ctx, k/shares, probePrefix+strconv.Itoa(k), k)
-		}) // the recorded requests show it
+			return w.ask(ctx, k/responders, probePrefix+strconv.Itoa(k), k)
+		}) // a path that stays broken shows up in the recorded requests
 	}
 }
 
-// ask sends the n-th request of the i-th client, and waits for its answer.
-func (w *Service) ask(ctx context.Context, i int, id string, n int) error {
+// ask sends a request from the given requester, and waits for the reply. number selects the responder.
+func (w *Service) ask(ctx context.Context, requester int, id string, number int) error {
 	answer := make(chan *nats.Msg, 1)
 	w.waiting.Store(id, answer)
 	defer w.waiting.Delete(id)
-	if c := w.Members[i]; w.NewInbox {
-		inbox, err := c.nc.Subscribe(w.replyTo(i, id), w.receive(c, i))
+	if c := w.Members[requester]; w.NewInbox {
+		inbox, err := c.nc.Subscribe(w.replyTo(requester, id), w.receive(c, requester))
 		if err != nil {
 			return err
 		}
-		defer func() { _ = inbox.Unsubscribe() }() // a closed connection has none
+		defer func() { _ = inbox.Unsubscribe() }() // fails only on a closed connection
 	}
-	to, data := subject.Fill(w.Subject, fmt.Sprintf("p%d", i)), fmt.Appendf(nil, "%s %s %d", w.inbox, id, n)
-	if err := w.Members[i].nc.PublishRequest(to, w.replyTo(i, id), data); err != nil {
+	to := subject.FillWildcards(w.Subject, fmt.Sprintf("p%d", requester))
+	data := fmt.Appendf(nil, "%s %s %d", w.inbox, id, number)
+	if err := w.Members[requester].nc.PublishRequest(to, w.replyTo(requester, id), data); err != nil {
 		return err
 	}
 	select {
@@ -173,7 +192,7 @@ func (w *Service) ask(ctx context.Context, i int, id string, n int) error {
 		switch {
 		case noResponders(m):
 			return nats.ErrNoResponders
-		case idIn(m.Data) != id:
+		case requestID(m.Data) != id:
 			return fmt.Errorf("%w: another request's echo", ErrBadAnswer)
 		}
 		return nil
@@ -182,11 +201,13 @@ func (w *Service) ask(ctx context.Context, i int, id string, n int) error {
 
 // Run implements Workload.
 func (w *Service) Run(ctx context.Context, e *Env) error {
+	// open calls the function at the given rate for each requester i, with the request number n. c.Do records the
+	// outcome.
 	err := w.open(ctx, e, w.Rate, func(c *Client, i, n int) {
 		op := history.Op{Kind: history.Request, Target: w.Subject, Key: w.Subject, Value: c.value(n)}
 		c.Do(ctx, &op, opTimeout, func(ctx context.Context) error { return w.ask(ctx, i, op.Value, n) })
 	})
-	await.Sleep(context.WithoutCancel(ctx), lateWait)
+	await.Sleep(context.WithoutCancel(ctx), lateWait) // so that late replies are still recorded
 	return err
 }
 

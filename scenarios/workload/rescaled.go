@@ -52,7 +52,7 @@ func (w *Rescaled) rescale(ctx context.Context, e *Env, one bool) error {
 	if one {
 		return c.setReplicas(ctx, w.Target, 1)
 	}
-	return c.setReplicas(ctx, w.Target, e.replicas())
+	return c.setReplicas(ctx, w.Target, e.defaultReplicas())
 }
 
 // Drain implements Workload.

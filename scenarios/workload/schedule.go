@@ -18,6 +18,9 @@ import (
 	"github.com/unibus/unibus/scenarios/workload/pace"
 )
 
+// This file has the workload that tests message schedules. It only records what it published and what fired, with times
+// in nanoseconds since Recorder.Start. The checkers decide afterwards whether each schedule fired once and on time.
+
 // Headers of message schedules.
 const (
 	scheduleHeader = "Nats-Schedule"
@@ -25,26 +28,26 @@ const (
 	firedHeader    = "Nats-Scheduler" // the server sets it on the message that a schedule fires
 )
 
-const firedEvery = time.Second // between two looks for schedules that have not fired
+const firedPollInterval = time.Second // interval at which Drain polls for schedules that have not fired
 
-// Schedules publishes messages that the server is to publish again later, once, to another subject of
-// the stream. Each has subjects of its own: a second schedule on a subject would replace the first.
-// It needs nats-server 2.12.
+// Schedules publishes scheduled messages, each of which the server must later publish once to another subject of
+// the same stream. Every schedule gets its own subjects, because a second schedule on a subject would replace the
+// first. It requires nats-server 2.12 or later.
 type Schedules struct {
 	Stream  string
-	Subject string // of the schedules; it has a wildcard
-	FiresTo string // the subject of the fired messages; it may have wildcards
-	Within  time.Duration
+	Subject string        // the subject of the schedules; must contain a wildcard
+	FiresTo string        // the subject of the fired messages; it may have wildcards
+	Within  time.Duration // the longest delay until a schedule is due
 	Clients int
-	Rate    float64 // schedules a second and client, open loop
-	// Copies are streams that take messages away from Stream, which is a work queue. Fired messages are
-	// looked for in them too.
+	Rate    float64 // schedules per second and client, whether or not earlier publishes have finished
+	// Copies are streams that mirror or source Stream when Stream is a work queue. They remove messages from Stream,
+	// so Drain looks for fired messages in them too.
 	Copies []Place
 
-	Group
+	Group // the clients
 }
 
-// Place is a stream, and where clients reach it.
+// A Place is a stream together with the scope in which clients can reach it.
 type Place struct {
 	Stream string
 	Scope  Scope
@@ -61,8 +64,8 @@ func (w *Schedules) Setup(ctx context.Context, e *Env) error {
 		return err
 	}
 	c := w.Members[0]
-	if err := c.ensureStream(ctx, jetstream.StreamConfig{Name: w.Stream, Replicas: e.replicas(), AllowRollup: true,
-		Subjects: subject.Broadest([]string{w.Subject, w.FiresTo}), AllowMsgSchedules: true}); err != nil {
+	if err := c.ensureStream(ctx, jetstream.StreamConfig{Name: w.Stream, Replicas: e.defaultReplicas(), AllowRollup: true,
+		Subjects: subject.RemoveCovered([]string{w.Subject, w.FiresTo}), AllowMsgSchedules: true}); err != nil {
 		return err
 	}
 	if s, err := c.JS.Stream(ctx, w.Stream); err == nil && !s.CachedInfo().Config.AllowMsgSchedules {
@@ -71,43 +74,47 @@ func (w *Schedules) Setup(ctx context.Context, e *Env) error {
 	return nil
 }
 
-// Run implements Workload. A schedule without an ack is not published again.
+// Run implements Workload. It does not retry a publish that gets no ack.
 func (w *Schedules) Run(ctx context.Context, e *Env) error {
 	return w.open(ctx, e, w.Rate, func(c *Client, _, n int) {
-		id := c.value(n)
+		id := c.value(n) // unique for this client's n-th operation
 		token := strings.ReplaceAll(id, ".", "-")
-		due := w.due(c.RandFor(id))
-		op := history.Op{Kind: history.Schedule, Target: w.Stream, Key: subject.Fill(w.FiresTo, "due-"+token), Value: id,
+		due := w.pickDueTime(c.RandFor(id))
+		firesTo := subject.FillWildcards(w.FiresTo, "due-"+token)
+		// Round(0) drops the monotonic clock reading, because the server schedules by the wall clock.
+		op := history.Op{Kind: history.Schedule, Target: w.Stream, Key: firesTo, Value: id,
 			Due: int64(due.Sub(e.Recorder.Start().Round(0)))}
-		m := &nats.Msg{Subject: subject.Fill(w.Subject, "at-"+token), Data: []byte(id), Header: nats.Header{
-			scheduleHeader: {"@at " + due.UTC().Format(time.RFC3339Nano)}, targetHeader: {op.Key}}}
+		m := &nats.Msg{Subject: subject.FillWildcards(w.Subject, "at-"+token), Data: []byte(id), Header: nats.Header{
+			scheduleHeader: {"@at " + due.UTC().Format(time.RFC3339Nano)}, targetHeader: {firesTo}}}
 		c.Do(ctx, &op, opTimeout, func(ctx context.Context) error {
 			return c.store(ctx, &op, w.Stream, m, jetstream.WithMsgID(id))
 		})
 	})
 }
 
-// due is one of the next two round times, as the timers of applications are. Schedules thus fire in
-// bursts, and the server does what it does only in a pause while others still wait.
-func (w *Schedules) due(rng *rand.Rand) time.Time {
+// pickDueTime picks one of the next two multiples of Within/2, as applications tend to schedule at round times.
+// Schedules therefore fire in bursts with idle periods in between, which exercises what the server does only when it is
+// idle while other schedules are still pending.
+func (w *Schedules) pickDueTime(rng *rand.Rand) time.Time {
 	period := w.Within / 2
 	return time.Now().Truncate(period).Add(period * time.Duration(1+rng.IntN(2)))
 }
 
-// Drain implements Workload. It waits until no schedule is left or all are overdue, and reads the
-// stream back. The copies come last: a message leaves a work queue only once a copy has it.
+// Drain implements Workload. It waits until all schedules have fired or are overdue, and reads the stream back. It
+// reads Copies last: a message leaves a work queue only after it has been copied, so this order cannot miss one.
 func (w *Schedules) Drain(ctx context.Context, e *Env) error {
 	c, err := w.Connected()
 	if err != nil {
 		return err
 	}
-	_ = pace.Until(ctx, w.Within+check.ScheduleGrace+firedEvery, firedEvery, func(ctx context.Context) error {
-		got, _, err := c.readAll(ctx, w.Stream)
-		if err == nil && slices.ContainsFunc(got, func(m *message) bool { return m.header().Get(scheduleHeader) != "" }) {
-			err = errors.New("some schedules have not fired") // claims judge that
-		}
-		return err
-	})
+	_ = pace.Until(ctx, w.Within+check.ScheduleGrace+firedPollInterval, firedPollInterval,
+		func(ctx context.Context) error {
+			got, _, err := c.readAll(ctx, w.Stream)
+			if err == nil && slices.ContainsFunc(got, func(m *message) bool { return m.header().Get(scheduleHeader) != "" }) {
+				err = errors.New("some schedules have not fired") // only keeps polling; the checkers report it
+			}
+			return err
+		})
 	errs := []error{c.drainSchedules(ctx, w.Stream)}
 	for _, p := range w.Copies {
 		errs = append(errs, e.In(p.Scope).With(ctx, "reader", func(c *Client) error {
@@ -117,9 +124,9 @@ func (w *Schedules) Drain(ctx context.Context, e *Env) error {
 	return errors.Join(errs...)
 }
 
-// drainSchedules reads a stream back. Only the fired messages get a time.
+// drainSchedules reads a stream back, and records the time at which each fired message was stored.
 func (c *Client) drainSchedules(ctx context.Context, stream string) error {
-	return c.drain(ctx, check.SchedulesIn(stream), stream, func(m *message) history.Item {
+	return c.drain(ctx, check.SchedulesIn(stream) /* name in the history */, stream, func(m *message) history.Item {
 		it := history.Item{Key: m.Subject, Value: idOf(m.Data)}
 		if m.header().Get(firedHeader) != "" {
 			it.Fired = int64(m.Time.Sub(c.env.Recorder.Start()))

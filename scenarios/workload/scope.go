@@ -13,36 +13,40 @@ import (
 	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
-// Scope is where clients work. The zero value is the usual account, at the nodes that are no
-// leaves.
+// This file decides where and as whom test clients connect. A site is one cluster of the test's topology. A site of
+// leaf nodes names its hub in LeafOf.
+
+// A Scope selects the account, the nodes and the JetStream domain that clients use. The zero value means the run's
+// default account on all nodes except leaf nodes.
 type Scope struct {
-	Account string // of the configuration; [SystemAccount] for that one, whatever its name
-	At      string // the cluster or the node that they connect to
-	Domain  string // of JetStream; "" for that of the node
+	Account string // an account of the server configuration, or [SystemAccount]
+	At      string // the cluster or node that the clients connect to
+	Domain  string // the JetStream domain; "" means the node's own domain
 }
 
-// SystemAccount stands for the system account in a [Scope].
+// SystemAccount stands for the system account in a [Scope], whatever name the configuration gives it.
 const SystemAccount = "$SYS"
 
-// In returns an Env whose clients work in another scope. A scope that does not exist is an error
-// when they connect.
+// In returns an Env whose clients use the scope s. An invalid scope is reported only when a client connects.
 func (e *Env) In(s Scope) *Env {
 	return &Env{Cluster: e.Cluster, Recorder: e.Recorder, Seed: e.Seed, Identity: e.Identity, Users: e.Users,
 		Log: e.Log, LogDir: e.LogDir, Density: e.Density, scope: s, parent: e.root()}
 }
 
-// root is the Env that has the labels and clients of all scopes.
+// root returns the top-level Env, which holds the labels and clients of all scopes.
 func (e *Env) root() *Env { return cmp.Or(e.parent, e) }
 
-// Scope returns where the clients work.
+// Scope returns the scope of this Env's clients.
 func (e *Env) Scope() Scope { return e.scope }
 
-// Account returns the clients' account, as nodes name it.
+// Account returns the name by which the servers know the clients' account.
 func (e *Env) Account() string { return cmp.Or(e.scope.Account, e.Cluster.Spec().Account()) }
 
-// Nodes returns the members that clients connect to. With a domain alone, those are its nodes.
+// Nodes returns the nodes that this Env's clients connect to. If the scope has a Domain but no At, they are the
+// nodes of that domain.
 func (e *Env) Nodes() []cluster.Node {
 	t := e.Cluster.Spec().Topology
+	// The function returns true for the nodes to leave out.
 	return slices.DeleteFunc(slices.Clone(e.Cluster.Nodes()), func(n cluster.Node) bool {
 		site, _ := t.SiteOf(n.ID())
 		switch s := e.scope; {
@@ -55,8 +59,9 @@ func (e *Env) Nodes() []cluster.Node {
 	})
 }
 
-// jetStream returns the cluster that stores the clients' streams, unless they are placed elsewhere.
-func (e *Env) jetStream() cluster.Site {
+// jetStreamSite returns the cluster that stores the clients' streams by default. A leaf node without JetStream uses
+// its hub.
+func (e *Env) jetStreamSite() cluster.Site {
 	t := e.Cluster.Spec().Topology
 	var site cluster.Site
 	if nodes := e.Nodes(); len(nodes) > 0 {
@@ -73,34 +78,36 @@ func (e *Env) jetStream() cluster.Site {
 	return site
 }
 
-// Group returns the name that package observe and the record of replicas have for one of the
-// clients' streams, or for "STREAM/CONSUMER".
+// Group returns the name under which package observe and the history's replica records know the Raft group of one
+// of the clients' streams, or of a consumer given as "STREAM/CONSUMER".
 func (e *Env) Group(name string) string {
 	name = e.Account() + "/" + name
-	if site := e.jetStream(); site.LeafOf != "" {
+	if site := e.jetStreamSite(); site.LeafOf != "" {
 		return observe.InDomain(name, site.Domain)
 	}
 	return name
 }
 
-// replicas is how many replicas streams have by default: three, or as many as there are nodes.
-func (e *Env) replicas() int { return min(3, len(e.In(Scope{At: e.jetStream().Name}).Nodes())) }
+// defaultReplicas returns the default replica count of a stream: three, or the number of nodes if that is smaller.
+func (e *Env) defaultReplicas() int {
+	return min(3, len(e.In(Scope{At: e.jetStreamSite().Name}).Nodes()))
+}
 
-// servers returns the URLs of the nodes, beginning with the i-th.
-func (e *Env) servers(i int) (urls []string) {
+// serverURLs returns the URLs of the nodes, beginning at the index first and wrapping around.
+func (e *Env) serverURLs(first int) (urls []string) {
 	nodes := e.Nodes()
 	for k := range nodes {
-		urls = append(urls, nodes[(i+k)%len(nodes)].Endpoints().Client)
+		urls = append(urls, nodes[(first+k)%len(nodes)].Endpoints().Client)
 	}
 	return urls
 }
 
-// FollowMembers tells every open client the nodes of its scope again, after nodes have joined or
-// left. Clients keep their connections.
+// FollowMembers updates the server pool of every open client after nodes have joined or left the cluster. Clients
+// keep their current connections.
 func (e *Env) FollowMembers() error {
 	var errs []error
 	for i, c := range e.openClients() {
-		if urls := c.env.servers(i); len(urls) > 0 {
+		if urls := c.env.serverURLs(i); len(urls) > 0 {
 			if err := c.nc.SetServerPool(urls); !errors.Is(err, nats.ErrConnectionClosed) {
 				errs = append(errs, err)
 			}
@@ -109,38 +116,40 @@ func (e *Env) FollowMembers() error {
 	return errors.Join(errs...)
 }
 
-// config returns the user's configuration of the clients' nodes, or nil. Leaf nodes may have their
-// own.
-func (e *Env) config() *cluster.ServerConfig {
+// userConfig returns the user's server configuration for the clients' nodes, or nil if the harness generated the
+// configuration. Leaf nodes may have a different configuration from their hub.
+func (e *Env) userConfig() *cluster.ServerConfig {
 	if nodes := e.Nodes(); len(nodes) > 0 {
 		return e.Cluster.Spec().ConfigOf(nodes[0].ID())
 	}
 	return nil
 }
 
-// login returns how clients log in to their account.
+// login returns the identity and the connection options with which clients authenticate in their account.
 func (e *Env) login() (Identity, []nats.Option, error) {
 	id, keyless, err := e.user()
 	return id, keyless.options(), err
 }
 
+// user returns the credentials for the scope's account. If the Keyless is not nil, it replaces the identity's nkey.
 func (e *Env) user() (Identity, *Keyless, error) {
-	account, usual := e.Account(), cluster.Spec{Config: e.config()}.Account()
-	config := cmp.Or(e.config(), &cluster.ServerConfig{})
-	if e.scope.Account == "" || account == usual {
-		if config.Open || config.Token != "" || config.Credentials != "" {
-			return e.Identity, &Keyless{config.Token, config.Credentials}, nil
+	account, defaultAccount := e.Account(), cluster.Spec{Config: e.userConfig()}.Account()
+	config := cmp.Or(e.userConfig(), &cluster.ServerConfig{})
+	if e.scope.Account == "" || account == defaultAccount {
+		if config.Open || config.Token != "" || config.Credentials != "" { // Open: no authentication
+			return e.Identity, &Keyless{Token: config.Token, Credentials: config.Credentials}, nil
 		}
-		return e.Identity, nil, nil
+		return e.Identity, nil, nil // the nkey user of the default account
 	}
 	names := []string{account}
 	if account == SystemAccount || account == config.System {
-		names = []string{config.System, SystemAccount}
+		names = []string{config.System, SystemAccount} // its real name and its alias
 	}
 	for _, name := range names {
 		if file := config.Logins[name]; file != "" {
 			return e.Identity, &Keyless{Credentials: file}, nil
 		}
+		// config.Credentials is set in operator mode, where the servers accept no plain nkey users.
 		if id, ok := e.Users[name]; ok && config.Credentials == "" {
 			return id, nil, nil
 		}
@@ -151,8 +160,9 @@ func (e *Env) user() (Identity, *Keyless, error) {
 	return Identity{}, nil, fmt.Errorf("the run has no user in the account %s: add it to Scenario.Accounts", account)
 }
 
-// withoutKey is for users' configurations without nkeys: the server would refuse one.
-func withoutKey(token, credentials string) []nats.Option {
+// keylessOptions returns options that authenticate with a token, a credentials file or nothing at all. They clear the
+// nkey, which a server without nkey users would reject.
+func keylessOptions(token, credentials string) []nats.Option {
 	return []nats.Option{func(o *nats.Options) error {
 		o.Nkey, o.SignatureCB, o.Token = "", nil, token
 		if credentials != "" {
@@ -162,7 +172,7 @@ func withoutKey(token, credentials string) []nats.Option {
 	}}
 }
 
-// In returns a workload whose clients work in a scope.
+// In wraps w so that its clients use the scope s.
 func In(s Scope, w Workload) Workload {
 	if s == (Scope{}) {
 		return w
@@ -170,8 +180,8 @@ func In(s Scope, w Workload) Workload {
 	return &scoped{Workload: w, scope: s}
 }
 
-// Unwrap returns what was given to [In]. Any other workload has the zero scope.
-// A workload with a method Unwrap stands for the one that it returns.
+// Unwrap returns the workload and the scope that were passed to [In]. Any other workload has the zero scope. If the
+// workload itself has an Unwrap method, Unwrap returns that method's result instead.
 func Unwrap(w Workload) (_ Workload, scope Scope) {
 	if s, ok := w.(*scoped); ok {
 		w, scope = s.Workload, s.scope
@@ -182,6 +192,7 @@ func Unwrap(w Workload) (_ Workload, scope Scope) {
 	return w, scope
 }
 
+// scoped is the workload that [In] returns.
 type scoped struct {
 	Workload
 	scope Scope

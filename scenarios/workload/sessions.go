@@ -56,7 +56,7 @@ func (w *Sessions) Setup(ctx context.Context, e *Env) error {
 	if err := w.Connect(ctx, e, "session", cmp.Or(w.Clients, 3)); err != nil {
 		return err
 	}
-	bucket := jetstream.KeyValueConfig{Bucket: w.Target, Replicas: e.replicas(), History: 1}
+	bucket := jetstream.KeyValueConfig{Bucket: w.Target, Replicas: e.defaultReplicas(), History: 1}
 	if slices.ContainsFunc(w.Members, lacksMessageTTLs) {
 		w.TTL = 0
 		e.Recorder.Event(history.Event{Kind: "note", Name: "the server has no per-key TTLs",

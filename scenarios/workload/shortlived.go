@@ -103,11 +103,11 @@ func (w *ShortLived) Run(ctx context.Context, e *Env) error {
 
 // create repeats the request until it succeeds.
 func (w *ShortLived) create(ctx context.Context, c *Client, l *life) bool {
-	cfg := jetstream.StreamConfig{Name: l.stream, Subjects: []string{l.subject()}, Replicas: c.env.replicas()}
+	cfg := jetstream.StreamConfig{Name: l.stream, Subjects: []string{l.subject()}, Replicas: c.env.defaultReplicas()}
 	for {
 		op := history.Op{Kind: history.Make, Target: l.target(), Value: fmt.Sprintf("R%d", cfg.Replicas)}
 		if l.do(ctx, c, &op, func(ctx context.Context) error {
-			_, err := c.JS.CreateStream(ctx, c.env.fitted(cfg))
+			_, err := c.JS.CreateStream(ctx, c.env.applyStreamRules(cfg))
 			return err
 		}) {
 			return true

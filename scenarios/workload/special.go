@@ -20,7 +20,8 @@ import (
 func (e *Env) CreateStreams(ctx context.Context, name string, every, d time.Duration) error {
 	return e.With(ctx, "creator", func(c *Client) error {
 		for i, began := 0, time.Now(); time.Since(began) < d; i++ {
-			op := history.Op{Kind: history.Make, Target: fmt.Sprintf("%s_%d", name, i), Value: fmt.Sprintf("R%d", e.replicas())}
+			op := history.Op{Kind: history.Make, Target: fmt.Sprintf("%s_%d", name, i),
+				Value: fmt.Sprintf("R%d", e.defaultReplicas())}
 			out := c.Do(ctx, &op, opTimeout, func(ctx context.Context) error {
 				_, err := c.JS.CreateStream(ctx, e.emptyStream(op.Target))
 				return err
@@ -37,7 +38,7 @@ func (e *Env) CreateStreams(ctx context.Context, name string, every, d time.Dura
 }
 
 func (e *Env) emptyStream(name string) jetstream.StreamConfig {
-	return jetstream.StreamConfig{Name: name, Subjects: []string{name}, Replicas: e.replicas()}
+	return jetstream.StreamConfig{Name: name, Subjects: []string{name}, Replicas: e.defaultReplicas()}
 }
 
 // delete deletes a stream. A stream that stays does no harm.

@@ -14,31 +14,40 @@ import (
 	"github.com/unibus/unibus/scenarios/workload/pace"
 )
 
-// A stock client is nats.go with its defaults: their timeouts, retries, reconnects and heartbeats. The other
-// clients are tuned to show how soon a cluster serves again.
+// A stock client uses nats.go with its default timeouts, retries, reconnect delays and heartbeats, and so shows
+// what a typical application experiences. All other test clients are tuned for fast failover, and show how soon the
+// cluster itself is available again. This file has the code paths in which stock clients differ.
+//
+// An Env gives a workload the cluster and its credentials. c.Do runs one operation and records it in the run's
+// history, which the checkers examine afterwards. A history.Delivery records a received message; its Asked field
+// is when the client requested it.
 
-// StockPrefix begins the names of the clients of [Everyday], but for its bystanders.
+// StockPrefix is the name prefix of the clients of [Everyday], except for the clients of its Tasks and Events.
 const StockPrefix = "app-"
 
 const (
-	stockTimeout = 5 * time.Second  // what package jetstream gives a call without a deadline
-	stockJobs    = 4                // that a worker does at a time
-	stockAckWait = 15 * time.Second // a worker needs some seconds for all that it has pulled
+	stockTimeout = 5 * time.Second  // package jetstream's timeout for a call without a deadline
+	stockJobs    = 4                // jobs that a worker processes concurrently
+	stockAckWait = 15 * time.Second // a worker needs several seconds to process a whole batch
 )
 
-// stockAs returns an Env whose clients are stock clients of a user.
-func (e *Env) stockAs(user Identity, prefix string) *Env {
+// withStockClients returns an Env whose clients are stock clients that authenticate as user and have names starting
+// with prefix.
+func (e *Env) withStockClients(user Identity, prefix string) *Env {
 	e = e.In(e.scope)
-	e.Identity, e.stock, e.prefix = user, true, prefix
+	e.Identity = user
+	e.stock = true
+	e.prefix = prefix
 	return e
 }
 
-// dialStock keeps the order of the servers, so that each run spreads its clients alike. It ignores the addresses
-// that nodes advertise: those of containers may be out of reach.
+// dialStock connects a stock client, with two changes to the defaults. It tries the servers in order, so that every
+// run distributes its clients in the same way. It ignores the addresses that nodes advertise, because a container's
+// address may be unreachable from the host.
 func (e *Env) dialStock(name string, servers []string, more ...nats.Option) (*nats.Conn, error) {
 	options := []nats.Option{nats.Name(name), nats.Nkey(e.Identity.Public(), e.Identity.Sign), nats.DontRandomize(),
 		nats.IgnoreDiscoveredServers()}
-	if roots := authorities(e.Cluster, e.config()); roots != nil {
+	if roots := authorities(e.Cluster, e.userConfig()); roots != nil {
 		options = append(options, nats.ClientTLSConfig(nil, roots))
 	}
 	return nats.Connect(strings.Join(servers, ","), append(options, more...)...)
@@ -48,13 +57,13 @@ func stockConsumer(name string) jetstream.ConsumerConfig {
 	return jetstream.ConsumerConfig{Durable: name, AckWait: stockAckWait}
 }
 
-// consume is the pull of a stock client. It lasts until ctx ends, or nats.go gives up.
+// consume receives messages for a stock client with nats.go's Consume, until ctx ends or nats.go gives up.
 func (w *PullConsumer) consume(ctx context.Context, c *Client, handle func(m jetstream.Msg, asked int64)) error {
 	cons, err := c.JS.Consumer(ctx, w.Target, w.durable())
 	if err != nil {
 		return err
 	}
-	asked := c.env.Recorder.Now() // no pull is earlier
+	asked := c.env.Recorder.Now() // a lower bound for the time of every pull that Consume sends
 	consuming, err := cons.Consume(func(m jetstream.Msg) { handle(m, asked) })
 	if err != nil {
 		return err
@@ -65,7 +74,8 @@ func (w *PullConsumer) consume(ctx context.Context, c *Client, handle func(m jet
 	return errors.New("the subscription has ended")
 }
 
-// watchStock watches until ctx ends. It begins again only if nats.go gives up.
+// watchStock watches the bucket until ctx ends. It creates a new watcher only when nats.go gives up on the current
+// one.
 func (w *Watcher) watchStock(ctx context.Context, c *Client, i int) {
 	for ctx.Err() == nil {
 		err := w.watchAll(ctx, c, i)
@@ -74,6 +84,7 @@ func (w *Watcher) watchStock(ctx context.Context, c *Client, i int) {
 	}
 }
 
+// watchAll records the updates of one watcher, resuming after the last revision that the i-th client received.
 func (w *Watcher) watchAll(ctx context.Context, c *Client, i int) error {
 	bucket, err := c.JS.KeyValue(ctx, w.target)
 	if err != nil {
@@ -91,7 +102,7 @@ func (w *Watcher) watchAll(ctx context.Context, c *Client, i int) error {
 		w.began[i] = c.env.Recorder.Now()
 	}
 	for entry := range watcher.Updates() {
-		if entry == nil { // the present values are complete
+		if entry == nil { // marks the end of the initial values
 			continue
 		}
 		c.env.Recorder.Delivery(history.Delivery{Client: c.Name, Node: c.nc.ConnectedServerName(), Kind: w.kind,
@@ -101,8 +112,8 @@ func (w *Watcher) watchAll(ctx context.Context, c *Client, i int) error {
 	return errors.New("the watcher has ended")
 }
 
-// putStock uploads an object in chunks of the default size. It downloads an acknowledged one at once, so that no
-// deletion hides its loss.
+// putStock uploads an object with the default chunk size. If the upload is acknowledged, putStock downloads the
+// object immediately, so that a later deletion cannot hide its loss.
 func (w *Files) putStock(ctx context.Context, c *Client, store jetstream.ObjectStore, op *history.Op) history.Outcome {
 	outcome := c.Do(ctx, op, 2*stockTimeout, func(ctx context.Context) error {
 		meta := jetstream.ObjectMeta{Name: op.Key, Description: op.Value}
@@ -113,7 +124,7 @@ func (w *Files) putStock(ctx context.Context, c *Client, store jetstream.ObjectS
 		get := history.Op{Kind: history.Get, Target: w.Target, Key: op.Key}
 		c.Do(ctx, &get, 2*stockTimeout, func(ctx context.Context) error {
 			return pace.Until(ctx, stockTimeout, inspectEvery, func(ctx context.Context) error {
-				return w.read(ctx, c, store, &get) // a replica that lags ends it early, with a wrong digest
+				return w.read(ctx, c, store, &get) // retried: a lagging replica ends the download early, with a wrong digest
 			})
 		})
 	}

@@ -59,7 +59,7 @@ type Streams struct {
 	TTL     time.Duration     // of every message; 0 for none
 	NoID    bool              // messages have no Nats-Msg-Id, so a retry may be stored twice
 
-	subjects *rotation
+	subjects *subjectRotation
 	subject  func(c *Client, i, n int) string  // of the n-th message of publisher i; nil for the rotation
 	once     bool                              // a message without an ack is not published again
 	within   time.Duration                     // of the repetition; 0 means repeatWithin
@@ -75,12 +75,12 @@ func (w *Streams) Name() string { return "publishers to " + cmp.Or(w.Target, "OR
 
 // Setup implements Workload. It does not change an existing stream.
 func (w *Streams) Setup(ctx context.Context, e *Env) error {
-	w.Target, w.Replicas = cmp.Or(w.Target, "ORDERS"), cmp.Or(w.Replicas, e.replicas())
+	w.Target, w.Replicas = cmp.Or(w.Target, "ORDERS"), cmp.Or(w.Replicas, e.defaultReplicas())
 	if len(w.Subjects) == 0 {
 		w.Subjects = []string{"orders.>"}
 	}
 	w.Rate, w.PayloadBytes, w.Timeout = cmp.Or(w.Rate, 50), cmp.Or(w.PayloadBytes, 128), cmp.Or(w.Timeout, opTimeout)
-	w.subjects = &rotation{}
+	w.subjects = &subjectRotation{}
 	if w.subjects.set(w.Subjects, w.Filters); len(w.Use) > 0 {
 		w.subjects.set(w.Use, nil)
 	}
@@ -99,7 +99,7 @@ func (w *Streams) Setup(ctx context.Context, e *Env) error {
 // ensureStream creates a stream if it does not exist, and waits until it has a leader and current
 // replicas.
 func (c *Client) ensureStream(ctx context.Context, cfg jetstream.StreamConfig) error {
-	return c.ensureAsGiven(ctx, c.env.fitted(cfg))
+	return c.ensureAsGiven(ctx, c.env.applyStreamRules(cfg))
 }
 
 // ensureAsGiven is for a stream of the user's, which the test does not adapt.
@@ -156,7 +156,7 @@ func (w *Streams) Run(ctx context.Context, e *Env) error {
 	var following sync.WaitGroup
 	defer following.Wait()
 	if w.Follow {
-		following.Go(func() { w.follow(ctx, e) })
+		following.Go(func() { w.followSubjects(ctx, e) })
 	}
 	return w.open(ctx, e, w.Rate, func(c *Client, i, n int) {
 		subject, id := w.subjects.at(i, n), c.value(n)
@@ -280,7 +280,7 @@ func (g *Group) drain(ctx context.Context, stream string) error {
 func (c *Client) item(m *message) history.Item {
 	it := streamItem(m)
 	if strings.HasPrefix(it.Value, history.Damaged) {
-		if value := c.valueOf(m.header(), m.Data); strings.HasPrefix(value, history.Foreign) {
+		if value := c.historyValue(m.header(), m.Data); strings.HasPrefix(value, history.Foreign) {
 			it.Value = value
 		}
 	}

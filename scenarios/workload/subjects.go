@@ -15,55 +15,63 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// subjectsEvery is how often publishers ask for the subjects of their stream.
-const subjectsEvery = 500 * time.Millisecond
+// This file chooses the subjects on which test clients publish to a user's stream, and answers related questions about
+// an Object: a stream or a consumer that the user has configured. An Object has either a StreamConfig or a
+// ConsumerConfig.
 
-// rotation is the subjects that publishers use in turn.
-type rotation struct{ now atomic.Pointer[[]string] }
+// subjectsPollInterval is how often publishers with [Streams.Follow] fetch their stream's subjects.
+const subjectsPollInterval = 500 * time.Millisecond
 
-// set takes the subjects of a stream, and the parts of them that filters select.
-func (r *rotation) set(subjects, filters []string) {
+// A subjectRotation is the list of subjects that publishers cycle through. The list can be replaced while they publish.
+type subjectRotation struct{ subjects atomic.Pointer[[]string] }
+
+// set replaces the list with the stream's subjects plus their intersections with filters, so that every filter
+// matches some of the published messages.
+func (r *subjectRotation) set(subjects, filters []string) {
 	all := slices.Clone(subjects)
 	for _, f := range filters {
 		for _, s := range subjects {
-			if both, ok := subject.Intersect(s, f); ok && !slices.Contains(all, both) {
-				all = append(all, both)
+			if overlap, ok := subject.Intersect(s, f); ok && !slices.Contains(all, overlap) {
+				all = append(all, overlap)
 			}
 		}
 	}
-	r.now.Store(&all)
+	r.subjects.Store(&all)
 }
 
-// at returns the subject of the n-th message of the i-th publisher.
-func (r *rotation) at(i, n int) string {
-	all := *r.now.Load()
-	return subject.Fill(all[(i+n)%len(all)], fmt.Sprintf("p%d", i))
+// at returns the subject of the n-th message of the i-th publisher. The publisher's token replaces wildcards, so
+// "orders.*" becomes "orders.p0" for the first publisher.
+func (r *subjectRotation) at(i, n int) string {
+	all := *r.subjects.Load()
+	return subject.FillWildcards(all[(i+n)%len(all)], fmt.Sprintf("p%d", i))
 }
 
-// nth returns the subject of the n-th message of all publishers. Wildcards get spread different tokens.
-func (r *rotation) nth(n, spread int) string {
-	all := *r.now.Load()
-	return subject.Fill(all[n%len(all)], fmt.Sprintf("p%d", n/len(all)%spread))
+// nth returns the subject of the n-th message, counted across all publishers. It cycles through spread different
+// tokens in place of the wildcards.
+func (r *subjectRotation) nth(n, spread int) string {
+	all := *r.subjects.Load()
+	return subject.FillWildcards(all[n%len(all)], fmt.Sprintf("p%d", n/len(all)%spread))
 }
 
-// follow keeps the subjects up with the stream until ctx ends.
-func (w *Streams) follow(ctx context.Context, e *Env) {
-	for await.Sleep(ctx, e.Pause(subjectsEvery)) {
+// followSubjects polls the stream's configuration until ctx ends, and updates the publishers' subjects to match.
+func (w *Streams) followSubjects(ctx context.Context, e *Env) {
+	for await.Sleep(ctx, e.Pause(subjectsPollInterval)) {
 		c, err := w.Connected()
 		if err != nil {
 			return
 		}
-		limited, cancel := context.WithTimeout(ctx, APITimeout)
-		s, err := c.JS.Stream(limited, w.Target)
+		reqCtx, cancel := context.WithTimeout(ctx, APITimeout)
+		s, err := c.JS.Stream(reqCtx, w.Target)
 		cancel()
+		// led returns an error if the stream has no leader.
 		if err == nil && led(s.CachedInfo()) == nil && len(s.CachedInfo().Config.Subjects) > 0 {
 			w.subjects.set(s.CachedInfo().Config.Subjects, w.Filters)
 		}
 	}
 }
 
-// Filters returns the subjects that the object selects from a stream: as its consumer, as its copy, or
-// with the stream's own transform.
+// Filters returns the subject filters that the object applies to the named stream: as one of its consumers, as a
+// stream that mirrors or sources it, or as that stream's own subject transform. An unset filter is returned as "".
 func (o Object) Filters(stream string) (all []string) {
 	if c := o.ConsumerConfig; c != nil {
 		if o.Stream != stream {
@@ -85,7 +93,7 @@ func (o Object) Filters(stream string) (all []string) {
 	return all
 }
 
-// Copies reports whether the object is a stream that mirrors or sources another.
+// Copies reports whether the object is a stream that mirrors or sources the named stream.
 func (o Object) Copies(stream string) bool {
 	return o.StreamConfig != nil && slices.ContainsFunc(o.origins(), func(s *jetstream.StreamSource) bool {
 		return s.Name == stream
@@ -106,14 +114,17 @@ const (
 	WorkQueuePolicy = jetstream.WorkQueuePolicy
 )
 
-// Trims returns why the limits of a stream remove messages, whatever its retention is, or "".
+// Trims returns the reason why the stream's limits may remove messages, or "" if they do not. It ignores the
+// retention policy.
 func (o Object) Trims() string {
 	c := *o.StreamConfig
+	// Deletes also gives these settings as reasons, so clear them to leave only the limits.
 	c.Retention, c.Mirror, c.Sources, c.SubjectTransform = LimitsPolicy, nil, nil, nil
 	return Deletes(c)
 }
 
-// Refuses returns why a stream takes no message with one of these subjects, this size, and a TTL or none.
+// Refuses returns an error if test clients cannot publish to the stream on these subjects, with this payload size
+// and, if ttl is true, with a per-message TTL.
 func (o Object) Refuses(subjects []string, size int, ttl bool) error {
 	c := o.StreamConfig
 	switch {
@@ -123,18 +134,18 @@ func (o Object) Refuses(subjects []string, size int, ttl bool) error {
 		return errors.New("the stream has no_ack, so no client can know what it has stored")
 	case c.AllowMsgCounter:
 		return errors.New("the stream holds counters, and takes no message with a payload")
-	case c.MaxMsgSize > 0 && size >= int(c.MaxMsgSize):
+	case c.MaxMsgSize > 0 && size >= int(c.MaxMsgSize): // equal is too large, because headers count too
 		return fmt.Errorf("a message has %d bytes and headers, and max_msg_size is %d: lower 'size'", size, c.MaxMsgSize)
 	case ttl && !c.AllowMsgTTL:
 		return errors.New("the stream takes no TTL: set allow_msg_ttl, or remove 'ttl'")
 	}
-	own := c.Subjects
-	if len(own) == 0 {
-		own = []string{c.Name}
+	stored := c.Subjects
+	if len(stored) == 0 {
+		stored = []string{c.Name} // the server's default subject
 	}
 	for _, s := range subjects {
-		if !slices.ContainsFunc(own, func(has string) bool { return subject.Covers(has, s) }) {
-			return fmt.Errorf("the stream does not store %s: it has %s", s, strings.Join(own, ", "))
+		if !slices.ContainsFunc(stored, func(has string) bool { return subject.Covers(has, s) }) {
+			return fmt.Errorf("the stream does not store %s: it has %s", s, strings.Join(stored, ", "))
 		}
 	}
 	return nil

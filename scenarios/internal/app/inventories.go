@@ -33,7 +33,7 @@ type inventoryTaker struct {
 // run takes inventories until ctx is done. It does not connect until there is a stream to inspect,
 // because the account may have a low connection limit.
 func (s *inventoryTaker) run(ctx context.Context, e *workload.Env) error {
-	if !await.Until(ctx, inventory.Every, func() bool { return len(s.streams(e.Recorder)) > 0 }) {
+	if !await.Until(ctx, inventory.Interval, func() bool { return len(s.streams(e.Recorder)) > 0 }) {
 		return nil
 	}
 	return e.With(context.WithoutCancel(ctx), "app-observer", func(c *workload.Client) error {
@@ -43,7 +43,7 @@ func (s *inventoryTaker) run(ctx context.Context, e *workload.Env) error {
 				round.Go(func() { s.take(ctx, c, e.Recorder, name) })
 			}
 			round.Wait()
-			await.Sleep(ctx, inventory.Every)
+			await.Sleep(ctx, inventory.Interval)
 		}
 		return nil
 	})

@@ -91,9 +91,9 @@ func (g *Guest) save(values map[string]string) {
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		g.drivers.saved[name] = values[name]
 		g.secrets = append(g.secrets, redact.Secret{Name: name, Value: values[name]})
-		if len(values[name]) < redact.Shortest {
+		if len(values[name]) < redact.MinSecretLength {
 			notExamined(g.env.Recorder, fmt.Sprintf("Whether the proof has the value %s: one of less than %d bytes "+
-				"is not hidden.", name, redact.Shortest))
+				"is not hidden.", name, redact.MinSecretLength))
 		}
 	}
 }

@@ -55,7 +55,7 @@ func Bound(r *engine.Run, fast, usual float64) float64 {
 // AfterSilence adapts a bound in seconds that holds with [failover.Short] to the setting of a run.
 func AfterSilence(r *engine.Run, seconds float64) float64 {
 	short := time.Duration(math.Round(seconds * float64(time.Second)))
-	return float64(short+r.FailoverAfter()-failover.Short) / float64(time.Second) // a sum of floats prints badly
+	return float64(short+r.FailoverAfter()-failover.ShortTimeout) / float64(time.Second) // a sum of floats prints badly
 }
 
 // UnderLoad is [traffic.UnderLoad] with as much traffic as the claims need.

@@ -20,7 +20,7 @@ const (
 	NodeDownFor = 3 * time.Second
 	PowerOffFor = 3 * time.Second
 	// LeaderSilentFor lets a new leader work for about three seconds before a frozen one returns.
-	LeaderSilentFor = 4*time.Second + failover.Delay
+	LeaderSilentFor = 4*time.Second + failover.ExtraDelay
 )
 
 // Chances of a page to survive a power failure that was not synced, in percent.

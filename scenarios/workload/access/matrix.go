@@ -76,7 +76,7 @@ func (w *Matrix) Setup(ctx context.Context, e *workload.Env) error {
 	}
 	var more []jetstream.StreamConfig
 	if w.Applications {
-		more = append(more, objectStore())
+		more = append(more, objectStoreConfig())
 	}
 	if err := makeStreams(ctx, w.admin.c, more...); err != nil {
 		return err

@@ -191,7 +191,7 @@ func (s *session) attempt(key string) error {
 		return s.acked(s.request("$KV."+obj, header, []byte(id)))
 	case check.ActInfo:
 		if stream, ok := strings.CutSuffix(obj, " listed"); ok {
-			return s.listed(stream)
+			return s.checkStreamListed(stream)
 		}
 		return s.api(s.request("$JS.API.STREAM.INFO."+obj, "", nil))
 	case check.ActConsume:

@@ -7,20 +7,21 @@ import (
 	"strings"
 )
 
-// maxRaceFrames is how many calls of each access a race names.
+// maxRaceFrames is how many stack frames are shown for each of a race's two memory accesses.
 const maxRaceFrames = 3
 
-// access matches the line above each of the two stacks in a report of the race detector.
-var access = regexp.MustCompile(`(?m)^((?:Previous )?(?i:(?:atomic )?(?:read|write))) at 0x\w+ by .*:\r?$`)
+// accessHeader matches the line above each of the two stacks in a race detector report, and captures the kind of
+// access, such as "Previous read".
+var accessHeader = regexp.MustCompile(`(?m)^((?:Previous )?(?i:(?:atomic )?(?:read|write))) at 0x\w+ by .*:\r?$`)
 
-// Races returns one line for each different report of Go's race detector in a log:
+// Races summarizes each distinct report of Go's race detector in a log as one line:
 //
 //	write in server.(*raft).run (raft.go:12); previous read in server.(*raft).State (raft.go:34)
 func Races(log []byte) (races []string) {
 	for _, report := range bytes.Split(log, []byte("WARNING: DATA RACE"))[1:] {
 		report, _, _ = bytes.Cut(report, []byte("=================="))
 		var accesses []string
-		for _, m := range access.FindAllSubmatchIndex(report, 2) {
+		for _, m := range accessHeader.FindAllSubmatchIndex(report, 2) {
 			accesses = append(accesses, strings.ToLower(string(report[m[2]:m[3]]))+" in "+topFrames(report[m[1]:]))
 		}
 		race := strings.Join(accesses, "; ")
@@ -34,7 +35,8 @@ func Races(log []byte) (races []string) {
 	return races
 }
 
-// topFrames reads the stack that text begins with. The detector indents it otherwise than a panic.
+// topFrames returns the innermost frames of the stack at the start of text, joined by " < ". The race detector indents
+// frames differently from a panic, so they are converted to the format that frames parses.
 func topFrames(text []byte) string {
 	stack, _, _ := strings.Cut(string(text), "\n\n")
 	found := strings.Split(frames([]byte(strings.NewReplacer("\n      ", "\n\t", "\n  ", "\n").Replace(stack))), "\n")

@@ -17,12 +17,12 @@ func TestOnlyADaemonWithoutTheFlagChangesTheSetting(t *testing.T) {
 		want  time.Duration
 		notes int
 	}{
-		{earlier, present, failover.Short, 1}, {present, earlier, failover.Short, 1}, {earlier, earlier, failover.Short, 0},
-		{present, present, 0, 0}, {present, plain, 0, 0},
+		{earlier, present, failover.ShortTimeout, 1}, {present, earlier, failover.ShortTimeout, 1},
+		{earlier, earlier, failover.ShortTimeout, 0}, {present, present, 0, 0}, {present, plain, 0, 0},
 	} {
 		var log strings.Builder
-		failover.Explain(&log, c.a, c.b)
-		if got := failover.Common(c.a, c.b); got != c.want || strings.Count(log.String(), "\n") != c.notes {
+		failover.LogOverrides(&log, c.a, c.b)
+		if got := failover.CommonTimeout(c.a, c.b); got != c.want || strings.Count(log.String(), "\n") != c.notes {
 			t.Errorf("%#v: got %v and %q", c, got, &log)
 		}
 	}

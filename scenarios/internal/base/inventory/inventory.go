@@ -1,4 +1,7 @@
-// Package inventory records which sequences a stream holds, while a run goes on.
+// Package inventory records which sequences a stream holds at moments during a run.
+//
+// Reading a stream back at the end cannot reveal the loss of a message that a limit or a purge would have removed by
+// then anyway. An inventory, taken from the stream leader's stream info, can. See [history.Inventory].
 package inventory
 
 import (
@@ -14,35 +17,40 @@ import (
 )
 
 const (
-	// Every is the time between two inventories of a stream.
-	Every = time.Second
-	// timeout is short, so that a request which a fault has swallowed does not delay the next.
+	// Interval is the time between two inventories of a stream.
+	Interval = time.Second
+	// timeout is short, so that a request that is lost during a fault does not hold up later inventories for long.
 	timeout = 2 * time.Second
-	// MaxDeleted is the most deleted sequences that a leader is asked to list.
+	// MaxDeleted is the largest number of deleted sequences that the stream leader is asked to list. With more, the
+	// inventory is partial.
 	MaxDeleted = 10_000
 )
 
-// Take records an inventory of a stream under a target. It returns the leader's answer, or nil.
+// Take records an inventory of a stream in the history, under the name target. It returns the stream leader's
+// response, or nil if the stream does not exist or no leader responded; that outcome is recorded too.
 func Take(ctx context.Context, js jetstream.JetStream, rec *history.Recorder,
 	stream, target string) *jetstream.StreamInfo {
-	v := history.Inventory{Target: target, Asked: rec.Now(), Status: history.StreamSilence}
-	info, err := ask(ctx, js, stream)
+	inv := history.Inventory{Target: target, Asked: rec.Now(), Status: history.StreamSilence}
+	info, err := leaderInfo(ctx, js, stream)
 	switch {
 	case errors.Is(err, jetstream.ErrStreamNotFound):
-		v.Status = history.StreamAbsent
+		inv.Status = history.StreamAbsent
 	case err == nil:
-		v = withState(v, info.State)
+		inv = withState(inv, info.State)
 	}
-	rec.Inventory(v)
+	rec.Inventory(inv)
 	return info
 }
 
-// Taken reports whether a record has an inventory of a target. Claims that stored runs lack depend on it.
-func Taken(h *history.History, target string) bool {
+// IsRecorded reports whether the history has an inventory of target. Histories from older versions have none, so a
+// claim that needs inventories applies only if IsRecorded is true.
+func IsRecorded(h *history.History, target string) bool {
 	return slices.ContainsFunc(h.Inventories, func(v history.Inventory) bool { return v.Target == target })
 }
 
-func ask(ctx context.Context, js jetstream.JetStream, stream string) (*jetstream.StreamInfo, error) {
+// leaderInfo returns the stream info from the stream leader, with the deleted sequences unless there are more than
+// MaxDeleted.
+func leaderInfo(ctx context.Context, js jetstream.JetStream, stream string) (*jetstream.StreamInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	s, err := js.Stream(ctx, stream)
@@ -55,34 +63,37 @@ func ask(ctx context.Context, js jetstream.JetStream, stream string) (*jetstream
 			return nil, err
 		}
 	}
-	if err := Led(info); err != nil {
+	if err := CheckHasLeader(info); err != nil {
 		return nil, err
 	}
 	return info, nil
 }
 
-// Led returns an error for a stream without a leader. Any replica describes it then, even an empty one.
-func Led(info *jetstream.StreamInfo) error {
+// CheckHasLeader returns an error if info describes a replicated stream that has no leader. Such info cannot be
+// trusted: without a leader any replica may respond, even an empty one.
+func CheckHasLeader(info *jetstream.StreamInfo) error {
 	if info.Cluster != nil && info.Cluster.Leader == "" && info.Config.Replicas > 1 {
 		return fmt.Errorf("%s has no leader", info.Config.Name)
 	}
 	return nil
 }
 
-func withState(v history.Inventory, state jetstream.StreamState) history.Inventory {
-	v.Status, v.First, v.Last = history.StreamFound, state.FirstSeq, state.LastSeq
+// withState returns inv with the sequences that state shows.
+func withState(inv history.Inventory, state jetstream.StreamState) history.Inventory {
+	inv.Status, inv.First, inv.Last = history.StreamFound, state.FirstSeq, state.LastSeq
 	if state.Msgs == 0 {
-		v.First = v.Last + 1
-		return v
+		inv.First = inv.Last + 1
+		return inv
 	}
 	deleted := slices.Compact(slices.Sorted(slices.Values(state.Deleted)))
-	v.Partial = state.Msgs+uint64(len(deleted)) != v.Last-v.First+1
+	// The gaps are complete only if stored and deleted messages add up to the whole range.
+	inv.Partial = state.Msgs+uint64(len(deleted)) != inv.Last-inv.First+1
 	for _, seq := range deleted {
-		if n := len(v.Gaps); n > 0 && v.Gaps[n-1][1]+1 == seq {
-			v.Gaps[n-1][1] = seq
+		if n := len(inv.Gaps); n > 0 && inv.Gaps[n-1][1]+1 == seq {
+			inv.Gaps[n-1][1] = seq
 		} else {
-			v.Gaps = append(v.Gaps, [2]uint64{seq, seq})
+			inv.Gaps = append(inv.Gaps, [2]uint64{seq, seq})
 		}
 	}
-	return v
+	return inv
 }

@@ -12,12 +12,17 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file decides whether a server's unplanned exit was caused by the machine. That takes two things: a Watcher
+// (watch.go) saw the problem in time, and the exit is of the kind that the problem causes. For example, a full disk
+// explains exit code 1 with "no space left on device", but not a panic.
+
 // noticeDelay is how much later than a server the harness may notice a problem on a busy machine.
 const noticeDelay = int64(2 * time.Second)
 
-// Trouble is the machine's problems during one scenario. Times are nanoseconds on the history's clock.
-type Trouble struct {
-	disk, descriptors, interrupt problem
+// Problems holds the machine's problems during one scenario. Times are nanoseconds on the history's clock.
+type Problems struct {
+	disk, descriptors problem // too little disk space, too few file descriptors
+	interrupt         problem // the run was cancelled, as by Ctrl-C
 
 	oomKills []interval // the kernel killed some process between these readings
 	readAt   int64      // time of the latest reading; 0 before the first
@@ -33,57 +38,59 @@ type problem struct {
 
 func (p *problem) note(err error, now int64) {
 	if p.err == nil && err != nil {
-		*p = problem{err, now}
+		*p = problem{err: err, seenAt: now}
 	}
 }
 
 // precedes reports whether the problem can have begun before the exit.
 func (p problem) precedes(x history.Exit) bool { return p.err != nil && p.seenAt-noticeDelay <= x.At }
 
-// Shortage returns what the machine has lacked at some time, or nil.
-func (t Trouble) Shortage() error { return errors.Join(t.disk.err, t.descriptors.err) }
+// ShortageError returns an error if the machine was short of disk space or file descriptors at any reading.
+func (t Problems) ShortageError() error { return errors.Join(t.disk.err, t.descriptors.err) }
 
-// What servers and Go's runtime say when the operating system refuses them a resource. The messages about a lost
-// store do not name the system's error.
+// lostStore matches a server's messages about losing its store. They do not include the operating system's error, so
+// they count for both disk space and file descriptors.
 const lostStore = `critical write error|JetStream was disabled|can't start JetStream`
 
 var (
+	// These match what the servers and the Go runtime log when the operating system refuses them a resource.
 	saysNoSpace       = regexp.MustCompile(`(?i)no space left|short of space|` + lostStore)
 	saysNoDescriptors = regexp.MustCompile(`(?i)too many open files|runtime: (netpollinit|eventfd) failed|` + lostStore)
 	saysNoThread      = regexp.MustCompile(`^fatal error: newosproc|^runtime/cgo: pthread_create failed`)
 )
 
-// Explain returns the problem of the machine that explains an exit, or "" if there is none. A problem explains only
+// ExplainExit returns the problem of the machine that explains an exit, or "" if there is none. A problem explains only
 // the kind of exit that it causes, so a panic still fails the build on a full disk or during an interrupt.
 //
 // backendExit is the backend's record of the same exit. needs are the scenario's capabilities: if the scenario
 // limits a resource on purpose, the checker decides whether the server handled that correctly.
-func (t Trouble) Explain(x history.Exit, backendExit cluster.Exit, needs []cluster.Capability) string {
+func (t Problems) ExplainExit(x history.Exit, backendExit cluster.Exit, needs []cluster.Capability) string {
 	watched := t.readAt != 0
 	switch {
 	case t.interrupt.precedes(x) && endedByStopSignal(x):
 		return "the signal that interrupted the run reached the server too"
-	case t.disk.precedes(x) && !x.Panicked && gaveUp(x, saysNoSpace):
+	case t.disk.precedes(x) && !x.Panicked && exitedWithError(x, saysNoSpace):
 		return t.disk.err.Error()
-	case t.descriptors.precedes(x) && gaveUp(x, saysNoDescriptors):
+	case t.descriptors.precedes(x) && exitedWithError(x, saysNoDescriptors):
 		return t.descriptors.err.Error()
 	case backendExit.TakenPort != "" && !x.Panicked && strings.Contains(x.Said, syscall.EADDRINUSE.Error()):
 		return "another program listens on " + backendExit.TakenPort
 	case t.killedForMemory(x) && !slices.Contains(needs, cluster.CapMemory):
 		return "the machine ran out of memory, and the kernel killed the server; lower --procs"
-	case watched && gaveUp(x, saysNoThread) && !slices.Contains(needs, cluster.CapThreads):
+	case watched && exitedWithError(x, saysNoThread) && !slices.Contains(needs, cluster.CapThreads):
 		return "the machine refused the server another thread; raise the limit on processes, or lower --procs"
 	}
 	return ""
 }
 
-// signalExit plus the number of a signal is the exit code of a process that the signal ended.
-const signalExit = 128
+// signalExitBase plus the number of a signal is the exit code of a process that the signal ended.
+const signalExitBase = 128
 
-// gaveUp reports whether the server exited with an error that matches. The last logged error of a server that
-// was killed or that exited with 0 has nothing to do with its exit.
-func gaveUp(x history.Exit, says *regexp.Regexp) bool {
-	return x.Code > 0 && x.Code < signalExit && says.MatchString(x.Said)
+// exitedWithError reports whether the server exited with an error code, and its last error matches pattern. If a
+// server was killed or exited with 0, its last logged error has nothing to do with the exit.
+func exitedWithError(x history.Exit, pattern *regexp.Regexp) bool {
+	lastError := x.Said // the panic message, or else the last error that the server logged
+	return x.Code > 0 && x.Code < signalExitBase && pattern.MatchString(lastError)
 }
 
 // saysFatal matches the error with which membershipd or nats-server gives up.
@@ -95,7 +102,7 @@ func endedByStopSignal(x history.Exit) bool {
 	switch x.Code {
 	case 0:
 		return !x.Panicked
-	case signalExit + sighup, signalExit + sigint, signalExit + sigterm: // before it has installed its handler
+	case signalExitBase + sighup, signalExitBase + sigint, signalExitBase + sigterm: // before it has installed its handler
 		return !x.Panicked
 	case 1:
 		// membershipd exits with 1 at a second signal, and some releases of nats-server at the first. A server
@@ -106,9 +113,10 @@ func endedByStopSignal(x history.Exit) bool {
 }
 
 // killedForMemory reports whether a SIGKILL that the harness did not send coincides with an OOM kill.
-func (t Trouble) killedForMemory(x history.Exit) bool {
+func (t Problems) killedForMemory(x history.Exit) bool {
 	const sigkill = 9
-	return x.Code == signalExit+sigkill && !x.Killed && slices.ContainsFunc(t.oomKills, func(i interval) bool {
+	byHarness := x.Killed
+	return x.Code == signalExitBase+sigkill && !byHarness && slices.ContainsFunc(t.oomKills, func(i interval) bool {
 		return i.from <= x.At && x.At <= i.to+noticeDelay
 	})
 }

@@ -3,7 +3,7 @@
 // A server that exits on a full disk, or because the whole CI job was stopped, is behaving correctly. Blaming
 // the build would stop a good deploy. Trusting the server's own error message would hide real bugs, because a
 // server that leaks descriptors also reports "too many open files". So the harness takes its own measurements:
-// [Check] before a run, and a [Watcher] during each scenario. [Trouble.Explain] then matches an exit with them.
+// [Check] before a run, and a [Watcher] during each scenario. [Problems.ExplainExit] then matches an exit with them.
 //
 // A problem of the machine makes a scenario inconclusive. It never makes a scenario pass.
 package machine
@@ -44,23 +44,23 @@ func Read(dir string) Reading {
 // A volume is a file system. The zero value is one that could not be measured.
 type volume struct {
 	size, free uint64 // bytes
-	noInodes   bool
+	fewInodes  bool
 }
 
-// needed returns the free space below which a healthy server may refuse writes or refuse to start.
+// minFreeBytes returns the free space below which a healthy server may refuse writes or refuse to start.
 //
 // membershipd keeps a twentieth of the volume in reserve, at least 64 and at most 256 MiB, and a quarter more to
 // start. Twice the reserve also leaves room for what the nodes write between two readings.
-func (v volume) needed() uint64 { return 2 * min(max(v.size/20, 64<<20), 256<<20) }
+func (v volume) minFreeBytes() uint64 { return 2 * min(max(v.size/20, 64<<20), 256<<20) }
 
 func (v volume) shortage(dir string) error {
 	switch {
 	case v.size == 0:
 		return nil
-	case v.free < v.needed():
+	case v.free < v.minFreeBytes():
 		return fmt.Errorf("the nodes keep their data in %s, which has %d MiB free and needs %d MiB; free some space there",
-			dir, v.free>>20, v.needed()>>20)
-	case v.noInodes:
+			dir, v.free>>20, v.minFreeBytes()>>20)
+	case v.fewInodes:
 		return fmt.Errorf("the nodes keep their data in %s, which has run out of inodes; delete some files there", dir)
 	}
 	return nil

@@ -22,7 +22,7 @@ func TestShortageOfAVolume(t *testing.T) {
 		{volume{size: 1 << 30, free: 200 << 20}, ""},
 		{volume{size: 1 << 40, free: 300 << 20}, "needs 512 MiB"},
 		{volume{size: 1 << 40, free: 1 << 30}, ""},
-		{volume{size: 1 << 40, free: 1 << 30, noInodes: true}, "inodes"},
+		{volume{size: 1 << 40, free: 1 << 30, fewInodes: true}, "inodes"},
 	} {
 		err := c.volume.shortage("/data")
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
@@ -34,7 +34,7 @@ func TestShortageOfAVolume(t *testing.T) {
 const second = int64(time.Second)
 
 // troubleAt100 returns what a watcher finds on a machine that is healthy until second 99, and then has the reading.
-func troubleAt100(t *testing.T, later Reading, interrupted bool) Trouble {
+func troubleAt100(t *testing.T, later Reading, interrupted bool) Problems {
 	t.Helper()
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
@@ -51,7 +51,7 @@ func troubleAt100(t *testing.T, later Reading, interrupted bool) Trouble {
 	if interrupted {
 		interrupt()
 	}
-	return w.Trouble()
+	return w.Problems()
 }
 
 func TestExplain(t *testing.T) {
@@ -70,7 +70,7 @@ func TestExplain(t *testing.T) {
 		panicked = exit{Code: 2, Panicked: true, Said: "panic: no space left on device"}
 	)
 	for name, c := range map[string]struct {
-		trouble   Trouble
+		trouble   Problems
 		exit      exit
 		takenPort string
 		needs     cluster.Capability
@@ -106,7 +106,7 @@ func TestExplain(t *testing.T) {
 		if c.exit.At == 0 {
 			c.exit.At = 100*second - second/2
 		}
-		got := c.trouble.Explain(c.exit, cluster.Exit{TakenPort: c.takenPort}, []cluster.Capability{c.needs})
+		got := c.trouble.ExplainExit(c.exit, cluster.Exit{TakenPort: c.takenPort}, []cluster.Capability{c.needs})
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}

@@ -13,5 +13,5 @@ func volumeOf(dir string) volume {
 	}
 	block := uint64(s.Bsize)
 	// File systems that allocate inodes on demand, such as Btrfs, report a total of zero.
-	return volume{size: s.Blocks * block, free: s.Bavail * block, noInodes: s.Files > 0 && s.Ffree < minInodes}
+	return volume{size: s.Blocks * block, free: s.Bavail * block, fewInodes: s.Files > 0 && s.Ffree < minInodes}
 }

@@ -7,7 +7,10 @@ import (
 	"time"
 )
 
-const readEvery = 250 * time.Millisecond
+// A scenario can fail because the test machine ran out of disk space, file descriptors or memory, or because the user
+// interrupted it. This file records such problems with their times, so that the failure is not blamed on the cluster.
+
+const readInterval = 250 * time.Millisecond
 
 // A Watcher collects the machine's problems during one scenario. A nil Watcher sees none.
 type Watcher struct {
@@ -18,7 +21,7 @@ type Watcher struct {
 
 	mu       sync.Mutex
 	oomKills uint64 // the highest count so far
-	trouble  Trouble
+	problems Problems
 }
 
 // Watch takes readings until Stop is called, and notes when ctx is cancelled. now is the history's clock.
@@ -28,14 +31,15 @@ func Watch(ctx context.Context, read func() Reading, now func() int64) *Watcher 
 	done := make(chan struct{})
 	var polling sync.WaitGroup
 	polling.Go(func() {
-		ticker := time.NewTicker(readEvery)
+		ticker := time.NewTicker(readInterval)
 		defer ticker.Stop()
 		for interrupt := ctx.Done(); ; w.update() {
 			select {
 			case <-done:
 				return
 			case <-interrupt:
-				interrupt = nil // the cluster still runs while its evidence is collected
+				// Note the interrupt once, and keep reading: the cluster still runs while its evidence is collected.
+				interrupt = nil
 			case <-ticker.C:
 			}
 		}
@@ -54,27 +58,31 @@ func (w *Watcher) Stop() {
 	}
 }
 
-// Trouble takes one more reading, and returns all problems so far.
-func (w *Watcher) Trouble() Trouble {
+// Problems takes one more reading, and returns all problems so far.
+func (w *Watcher) Problems() Problems {
 	if w == nil {
-		return Trouble{}
+		return Problems{}
 	}
 	return w.update()
 }
 
-func (w *Watcher) update() Trouble {
+// update takes a reading, and returns all problems so far.
+func (w *Watcher) update() Problems {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	r, t, now := w.read(), &w.trouble, w.now()
-	t.disk.note(r.Disk, now)
-	t.descriptors.note(r.Descriptors, now)
-	if err := w.ctxErr(); errors.Is(err, context.Canceled) { // a timeout is not a signal
-		t.interrupt.note(err, now)
+	reading := w.read()
+	now := w.now()
+	trouble := &w.problems
+	trouble.disk.note(reading.Disk, now)
+	trouble.descriptors.note(reading.Descriptors, now)
+	if err := w.ctxErr(); errors.Is(err, context.Canceled) { // only a cancellation, as by Ctrl-C, is an interrupt
+		trouble.interrupt.note(err, now)
 	}
-	if t.readAt != 0 && r.OOMKills > w.oomKills {
-		t.oomKills = append(t.oomKills, interval{t.readAt, now})
+	// The kernel counts OOM kills since it booted, so only a rise after the first reading belongs to this scenario.
+	if trouble.readAt != 0 && reading.OOMKills > w.oomKills {
+		trouble.oomKills = append(trouble.oomKills, interval{from: trouble.readAt, to: now})
 	}
-	w.oomKills = max(w.oomKills, r.OOMKills) // a reading has 0 if the counter could not be opened
-	t.readAt = max(now, 1)
-	return *t
+	w.oomKills = max(w.oomKills, reading.OOMKills) // a reading has 0 if the counter could not be opened
+	trouble.readAt = max(now, 1)                   // 0 would mean that there has been no reading
+	return *trouble
 }

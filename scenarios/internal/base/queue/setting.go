@@ -6,16 +6,17 @@ import (
 	"strconv"
 )
 
-// Variable is the environment variable with the user's [Setting].
+// EnvVar is the name of the environment variable that holds the user's [Setting].
 const EnvVar = "UNIBUS_CHAOS_QUEUE"
 
-// Setting is how a run uses the machine's queue. With the zero value the queue measures the machine.
+// Setting says how a run uses the machine's queue. With the zero value, clusters are admitted according to the
+// machine's measured load.
 type Setting struct {
-	Off      bool // the run waits for no other, and none waits for it
-	Clusters int  // so many run at a time, however busy the machine is
+	Off      bool // bypass the queue: neither wait for other runs nor make them wait
+	Clusters int  // if positive, run this many clusters at a time, regardless of load
 }
 
-// ReadSetting reads [Variable].
+// ReadSetting parses [EnvVar], which is "auto" (the default), "off" or a number of clusters.
 func ReadSetting() (Setting, error) {
 	text := os.Getenv(EnvVar)
 	switch text {

@@ -1,7 +1,12 @@
-// Package queue orders the clusters of all processes on a machine, first come, first served.
+// Package queue is a first-come, first-served queue for the test clusters of all processes on a machine, so that
+// parallel runs do not overload it and distort each other's timing.
 //
-// A queue is a folder with one file for each ticket. Its process holds a lock on the file, so the ticket
-// of a killed process no longer counts. A holder looks only at earlier tickets, so none can pass another.
+// A queue is a directory with one numbered file for each [Ticket]. The owning process holds a lock on the file. The
+// operating system releases that lock if the process dies, so others can recognize and remove an abandoned ticket.
+// Each owner decides for itself when to proceed, and considers only earlier tickets, so a later ticket never delays an
+// earlier one.
+//
+// [TakeFirstTurn] and the related functions use such a queue to limit how many clusters are in a CPU-heavy phase.
 package queue
 
 import (
@@ -20,18 +25,20 @@ import (
 	"github.com/unibus/unibus/sut/flock"
 )
 
-const prefix = "ticket-" // the number follows, padded so that the files sort by it
+// ticketPrefix starts the name of a ticket file. The ticket's number follows, zero-padded so that names sort by
+// number.
+const ticketPrefix = "ticket-"
 
-// Entry is what a ticket tells the later ones.
+// Entry is the content of a ticket file, which the owners of later tickets read.
 type Entry struct {
-	Name     string    `json:"name"`
-	PID      int       `json:"pid"`
-	Load     float64   `json:"load"`  // in clusters with the usual traffic
-	Alone    bool      `json:"alone"` // it shares the machine with no other
-	Admitted time.Time `json:"admitted,omitzero"`
+	Name       string    `json:"name"`
+	PID        int       `json:"pid"`
+	Load       float64   `json:"load"`              // 1 is a cluster with the usual traffic
+	Exclusive  bool      `json:"alone"`             // the cluster needs the machine to itself
+	AdmittedAt time.Time `json:"admitted,omitzero"` // zero while the ticket waits
 }
 
-// String is such as "node-kill (process 4711)".
+// String returns a description such as "node-kill (process 4711)".
 func (e Entry) String() string { return fmt.Sprintf("%s (process %d)", e.Name, e.PID) }
 
 // Ticket is a place in a queue.
@@ -40,28 +47,30 @@ type Ticket struct {
 	file  *os.File
 }
 
-// Join takes the last place in the queue of a folder, which must exist.
+// Join adds a ticket at the end of the queue in dir, which must exist. It does not wait for the ticket's turn.
 func Join(ctx context.Context, dir string, e Entry) (*Ticket, error) {
 	lock, err := flock.Wait(ctx, filepath.Join(dir, "lock"))
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = lock.Close() }() // nothing was written
-	names, err := tickets(dir)
+	names, err := ticketNames(dir)
 	if err != nil {
 		return nil, err
 	}
 	last := 0
 	if len(names) > 0 {
-		_, _ = fmt.Sscanf(names[len(names)-1], prefix+"%d", &last)
+		_, _ = fmt.Sscanf(names[len(names)-1], ticketPrefix+"%d", &last)
 	}
-	file, err := os.CreateTemp(dir, fmt.Sprintf("%s%012d-", prefix, last+1))
+	file, err := os.CreateTemp(dir, fmt.Sprintf("%s%012d-", ticketPrefix, last+1))
 	if err != nil {
 		return nil, err
 	}
 	e.PID = os.Getpid()
 	t := &Ticket{e, file}
-	_, err = flock.Try(file) // no later ticket exists yet, whose holder could try it too
+	// The lock is free: only the owner of a later ticket would probe it, and none can join while we hold the queue's
+	// lock.
+	_, err = flock.Try(file)
 	if err := errors.Join(err, t.write()); err != nil {
 		t.Leave()
 		return nil, err
@@ -69,25 +78,26 @@ func Join(ctx context.Context, dir string, e Entry) (*Ticket, error) {
 	return t, nil
 }
 
-// write appends, so that a reader always finds a whole entry.
+// write appends the entry to the ticket file. Rewriting the file could leave a concurrent reader without a complete
+// entry.
 func (t *Ticket) write() error { return json.NewEncoder(t.file).Encode(t.entry) }
 
-// Admit tells the later tickets that this one no longer waits.
+// Admit records that the ticket has stopped waiting.
 func (t *Ticket) Admit() error {
-	t.entry.Admitted = time.Now()
+	t.entry.AdmittedAt = time.Now()
 	return t.write()
 }
 
-// Leave may be called again.
+// Leave removes the ticket from the queue. It is safe to call more than once.
 func (t *Ticket) Leave() {
-	_ = os.Remove(t.file.Name()) // otherwise the holder of a later ticket removes it
+	_ = os.Remove(t.file.Name()) // if this fails, the owner of a later ticket removes the file
 	_ = t.file.Close()
 }
 
-// Ahead returns the earlier tickets, oldest first.
-func (t *Ticket) Ahead() (entries []Entry, _ error) {
+// EntriesAhead returns the entries of the earlier tickets, oldest first. It removes abandoned tickets.
+func (t *Ticket) EntriesAhead() (entries []Entry, _ error) {
 	dir, own := filepath.Split(t.file.Name())
-	names, err := tickets(dir)
+	names, err := ticketNames(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +105,7 @@ func (t *Ticket) Ahead() (entries []Entry, _ error) {
 		if name >= own {
 			break
 		}
-		switch e, err := read(filepath.Join(dir, name)); {
+		switch e, err := readTicket(filepath.Join(dir, name)); {
 		case err == nil:
 			entries = append(entries, e)
 		case !errors.Is(err, fs.ErrNotExist):
@@ -105,18 +115,20 @@ func (t *Ticket) Ahead() (entries []Entry, _ error) {
 	return entries, nil
 }
 
-func tickets(dir string) (names []string, _ error) {
+// ticketNames returns the names of the ticket files in dir, oldest first.
+func ticketNames(dir string) (names []string, _ error) {
 	files, err := os.ReadDir(dir)
 	for _, f := range files {
-		if strings.HasPrefix(f.Name(), prefix) {
+		if strings.HasPrefix(f.Name(), ticketPrefix) {
 			names = append(names, f.Name())
 		}
 	}
 	return names, err
 }
 
-// read removes the ticket of a process that has ended, and then returns [fs.ErrNotExist].
-func read(path string) (e Entry, _ error) {
+// readTicket returns a ticket's current entry. If the owning process has exited, it removes the file and returns
+// [fs.ErrNotExist].
+func readTicket(path string) (e Entry, _ error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return e, err
@@ -131,6 +143,7 @@ func read(path string) (e Entry, _ error) {
 	return lastEntry(f), nil
 }
 
+// lastEntry returns the last complete entry in a ticket file.
 func lastEntry(r io.Reader) (e Entry) {
 	for lines := json.NewDecoder(r); ; {
 		if lines.Decode(&e) != nil {
@@ -139,12 +152,12 @@ func lastEntry(r io.Reader) (e Entry) {
 	}
 }
 
-// Admitted counts the tickets that no longer wait. It skips those that it cannot read.
-func Admitted(dir string) (n int) {
-	names, _ := tickets(dir)
+// CountAdmitted returns the number of tickets in dir that have stopped waiting. It skips unreadable tickets.
+func CountAdmitted(dir string) (n int) {
+	names, _ := ticketNames(dir)
 	for _, name := range names {
 		text, _ := os.ReadFile(filepath.Join(dir, name))
-		if !lastEntry(bytes.NewReader(text)).Admitted.IsZero() {
+		if !lastEntry(bytes.NewReader(text)).AdmittedAt.IsZero() {
 			n++
 		}
 	}

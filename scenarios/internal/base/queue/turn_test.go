@@ -29,7 +29,7 @@ func goesOn(f func()) func() bool {
 }
 
 func create(t *testing.T, dir string, timed bool) context.Context {
-	ctx, end := queue.FirstTurn(t.Context(), dir, "a cluster", timed, func(string) {})
+	ctx, end := queue.TakeFirstTurn(t.Context(), dir, "a cluster", timed, func(string) {})
 	t.Cleanup(end)
 	return ctx
 }
@@ -56,7 +56,7 @@ func TestNoClusterStartsBesideATimedOne(t *testing.T) {
 		if firstRestarts() {
 			t.Fatal("a node starts during the timed faults")
 		}
-		queue.LastTurn(timed)
+		queue.TakeLastTurn(timed)
 		if !firstRestarts() {
 			t.Fatal("a start still waits after the timed faults")
 		}

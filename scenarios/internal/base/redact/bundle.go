@@ -13,22 +13,30 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
+// A bundle is the directory of one run. Its history records all operations, and its evidence (ev) describes the run
+// and lists its claims. Each claim is checked against the history to give a verdict, so the verdicts must be the same
+// before and after redaction. pieceIndex (redact.go) does the replacing.
+
+// verdictChanged is the error that is added to the evidence if redaction changes a verdict.
 const verdictChanged = "a value that 'setup' saves is also a word of the record, and hiding it changes the verdict: " +
 	"write that value into the file, and do not save it"
 
-// Bundle hides secrets in the evidence, and in all files of a bundle whose record h is closed. If that changes a
-// verdict, the evidence gets an error. After an error of Bundle itself the folder may still have secrets.
+// Bundle redacts secrets from all files in the bundle directory dir, and returns a redacted copy of ev. h is the
+// bundle's history, whose file must be closed already.
+//
+// A secret may equal a word that the checkers rely on. If redaction changes a verdict or makes the history unreadable,
+// the returned evidence has an error and no claims. If Bundle itself returns an error, dir may still contain secrets.
 func Bundle(dir string, ev reports.Evidence, h *history.History, secrets []Secret) (reports.Evidence, error) {
-	ps := piecesOf(secrets)
+	index := newPieceIndex(secrets)
 	text, err := json.Marshal(ev)
 	if err != nil {
 		return reports.Evidence{}, err
 	}
-	var hidden reports.Evidence
-	if err := json.Unmarshal(ps.hideInJSON(text), &hidden); err != nil {
-		return hidden, err
+	var redacted reports.Evidence
+	if err := json.Unmarshal(index.hideInJSON(text), &redacted); err != nil {
+		return redacted, err
 	}
-	var record []byte
+	var redactedHistory []byte
 	err = filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
@@ -37,11 +45,11 @@ func Bundle(dir string, ev reports.Evidence, h *history.History, secrets []Secre
 		switch {
 		case err != nil:
 		case entry.Name() == reports.HistoryFile:
-			record, content, err = ps.hideInRecord(content)
+			redactedHistory, content, err = index.hideInHistory(content)
 		case filepath.Ext(path) == ".json":
-			content = ps.hideInJSON(content)
+			content = index.hideInJSON(content)
 		default:
-			content = ps.hide(content)
+			content = index.hide(content)
 		}
 		if err != nil {
 			return err
@@ -49,27 +57,31 @@ func Bundle(dir string, ev reports.Evidence, h *history.History, secrets []Secre
 		return os.WriteFile(path, content, 0o644)
 	})
 	if err != nil {
-		return hidden, err
+		return redacted, err
 	}
-	after, unreadable := history.Read(bytes.NewReader(record))
-	if unreadable != nil || verdicts(ev, h) != verdicts(hidden, after) {
-		hidden.Errors, hidden.Claims = append(hidden.Errors, verdictChanged), nil
+	after, readErr := history.Read(bytes.NewReader(redactedHistory))
+	if readErr != nil || verdicts(ev, h) != verdicts(redacted, after) {
+		redacted.Errors = append(redacted.Errors, verdictChanged)
+		redacted.Claims = nil
 	}
-	return hidden, err
+	return redacted, err
 }
 
-func (ps pieces) hideInRecord(file []byte) (plain, compressed []byte, err error) {
+// hideInHistory redacts a history file, which is zstd-compressed JSON lines. It returns the result both uncompressed
+// and compressed.
+func (index pieceIndex) hideInHistory(file []byte) (plain, compressed []byte, err error) {
 	record, err := zstd.DecodeTo(nil, file)
 	for line := range bytes.Lines(record) {
-		plain = append(plain, ps.hideInJSON(line)...)
+		plain = append(plain, index.hideInJSON(line)...)
 	}
 	return plain, zstd.EncodeTo(nil, plain), err
 }
 
-func verdicts(ev reports.Evidence, h *history.History) (all string) {
+// verdicts returns the verdict and code of every claim, as a string for comparison.
+func verdicts(ev reports.Evidence, h *history.History) (summary string) {
 	for _, c := range ev.Claims {
-		r, _ := c.Spec.Run(h) // the judge reports it
-		all += r.Verdict.String() + " " + r.Code + "\n"
+		r, _ := c.Spec.Run(h) // an error is reported later, when the bundle is checked
+		summary += r.Verdict.String() + " " + r.Code + "\n"
 	}
-	return all
+	return summary
 }

@@ -15,7 +15,7 @@ import (
 const token = "head-of-it.claims+of/the=user.signature"
 
 func TestFormsOfASecret(t *testing.T) {
-	ps := piecesOf([]Secret{{"T", token}, {"PIN", "12345678"}, {"Q", `pass"word`}, {"ROW", "17"}})
+	index := newPieceIndex([]Secret{{"T", token}, {"PIN", "12345678"}, {"Q", `pass"word`}, {"ROW", "17"}})
 	for text, want := range map[string]string{
 		`"in.` + token + `.new"`:              `"in.[hidden:T].[hidden:T].[hidden:T].new"`,
 		`"?t=` + url.QueryEscape(token) + `"`: `"?t=[hidden:T].[hidden:T].[hidden:T]"`,
@@ -24,7 +24,7 @@ func TestFormsOfASecret(t *testing.T) {
 		`["pass\"word","pass\\\"word"]`:       `["[hidden:Q]","[hidden:Q]"]`,
 		`"Basic dToxMjM0NTY3OA=="`:            `"Basic dTox[hidden:PIN]OA=="`,
 	} {
-		if got := string(ps.hideInJSON([]byte(text))); got != want {
+		if got := string(index.hideInJSON([]byte(text))); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}

@@ -1,5 +1,9 @@
-// Package stall measures when the machine keeps its programs waiting. It measures nothing inside a
-// node, so an injected fault is no stall.
+// Package stall measures stalls: intervals in which an overloaded machine keeps programs waiting for the CPU or the
+// disk. With them, a slow machine is not mistaken for a slow server.
+//
+// A CPU stall is detected when a sleeping goroutine wakes late, or when the kernel's run queue is long. A disk stall
+// is detected when syncing a one-byte write is slow. Nothing is measured inside a node, so a fault injected into a
+// node does not count as a stall.
 package stall
 
 import (
@@ -14,13 +18,14 @@ import (
 )
 
 const (
-	wakeEvery = 20 * time.Millisecond
-	lateWake  = 10 * time.Millisecond  // a few time slices; a shorter delay is no stall
-	sumEvery  = 100 * time.Millisecond // the time lost to overload becomes one stall
-	syncEvery = 250 * time.Millisecond
-	slowSync  = 100 * time.Millisecond
+	wakeInterval   = 20 * time.Millisecond
+	minCPUStall    = 10 * time.Millisecond  // a few scheduler time slices
+	overloadWindow = 100 * time.Millisecond // the time lost to overload in each window is recorded as one stall
+	syncInterval   = 250 * time.Millisecond
+	minDiskStall   = 100 * time.Millisecond
 
-	mostPatience = 4
+	// maxTimeoutFactor limits how far stalls can extend a timeout.
+	maxTimeoutFactor = 4
 )
 
 // A Watcher collects stalls.
@@ -34,7 +39,8 @@ type Watcher struct {
 	stalls history.Stalls
 }
 
-// Watch measures until Stop. It syncs a file in dir, and takes times from now.
+// Watch starts measuring stalls, until [Watcher.Stop] is called or ctx is done. It measures the disk with a temporary
+// file in dir. now is the history's clock, in nanoseconds.
 func Watch(ctx context.Context, dir string, now func() int64) *Watcher {
 	ctx, cancel := context.WithCancel(ctx)
 	w := &Watcher{now: now, cancel: cancel}
@@ -43,7 +49,7 @@ func Watch(ctx context.Context, dir string, now func() int64) *Watcher {
 	return w
 }
 
-// Stop returns all stalls. An error means that those of the disk may be missing.
+// Stop ends the measurement and returns all stalls. An error means that disk stalls may be missing.
 func (w *Watcher) Stop() (history.Stalls, error) {
 	w.cancel()
 	w.tasks.Wait()
@@ -56,33 +62,33 @@ func (w *Watcher) add(list *[][2]int64, from, to int64) {
 	*list = append(*list, [2]int64{from, to})
 }
 
-// worked is the time since a moment in which the machine did not stall.
-func (w *Watcher) worked(since int64) time.Duration {
+// unstalledSince returns the time that has passed since the given moment, not counting stalls.
+func (w *Watcher) unstalledSince(since int64) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	now := w.now()
 	return time.Duration(now - since - w.stalls.Within(since, now))
 }
 
-// WithTimeout is [context.WithTimeout] by a clock that stands still during stalls, up to four times the
-// limit. A nil Watcher knows no stalls.
+// WithTimeout is like [context.WithTimeout], but time spent in stalls does not count toward limit. The context ends
+// after four times the limit in any case. On a nil Watcher, it is the same as context.WithTimeout.
 func (w *Watcher) WithTimeout(ctx context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	if w == nil {
 		return context.WithTimeout(ctx, limit)
 	}
-	ctx, cancel := context.WithTimeout(ctx, mostPatience*limit)
+	ctx, cancel := context.WithTimeout(ctx, maxTimeoutFactor*limit)
 	began := w.now()
 	go func() {
 		defer cancel()
 		for left := limit; left > 0 && await.Sleep(ctx, left); {
-			left = limit - w.worked(began)
+			left = limit - w.unstalledSince(began)
 		}
 	}()
 	return ctx, cancel
 }
 
-// Waiting measures for d. It returns the percentage of the time in which the CPU stalled.
-func Waiting(d time.Duration) float64 {
+// MeasureCPUStall blocks for d, and returns the percentage of that time that was spent in CPU stalls.
+func MeasureCPUStall(d time.Duration) float64 {
 	ctx, cancel := context.WithTimeout(context.Background(), d)
 	defer cancel()
 	began := time.Now()
@@ -92,36 +98,40 @@ func Waiting(d time.Duration) float64 {
 	return 100 * float64(w.stalls.Within(0, now())) / float64(now())
 }
 
+// watchCPU records late wake-ups, and the time lost to overload, until ctx is done.
 func (w *Watcher) watchCPU(ctx context.Context, overload func() float64) {
-	summed, lost := w.now(), int64(0)
+	windowStart, lost := w.now(), int64(0)
 	for woke := w.now(); ctx.Err() == nil; {
-		due := woke + int64(wakeEvery)
-		await.Sleep(ctx, wakeEvery)
-		if woke = w.now(); woke-due >= int64(lateWake) {
+		due := woke + int64(wakeInterval)
+		await.Sleep(ctx, wakeInterval)
+		if woke = w.now(); woke-due >= int64(minCPUStall) {
 			w.add(&w.stalls.CPU, due, woke)
 		}
-		lost += int64(overload() * float64(wakeEvery))
-		if woke-summed >= int64(sumEvery) {
-			if lost >= int64(lateWake) {
-				w.add(&w.stalls.CPU, summed, summed+lost)
+		// overload is the fraction of time that threads lose in the run queue. The sum for a window is recorded as a single
+		// stall at the window's start.
+		lost += int64(overload() * float64(wakeInterval))
+		if woke-windowStart >= int64(overloadWindow) {
+			if lost >= int64(minCPUStall) {
+				w.add(&w.stalls.CPU, windowStart, windowStart+lost)
 			}
-			summed, lost = woke, 0
+			windowStart, lost = woke, 0
 		}
 	}
 }
 
+// watchDisk records slow syncs of a file in dir until ctx is done.
 func (w *Watcher) watchDisk(ctx context.Context, dir string) (err error) {
 	f, err := os.CreateTemp(dir, ".sync-*")
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	err = os.Remove(f.Name()) // at once, so that a killed run leaves nothing
-	for err == nil && await.Sleep(ctx, syncEvery) {
+	err = os.Remove(f.Name()) // unlink now, so that a killed run leaves no file behind
+	for err == nil && await.Sleep(ctx, syncInterval) {
 		began := w.now()
 		_, err = f.WriteAt([]byte{0}, 0)
 		err = errors.Join(err, f.Sync())
-		if ended := w.now(); ended-began >= int64(slowSync) {
+		if ended := w.now(); ended-began >= int64(minDiskStall) {
 			w.add(&w.stalls.Disk, began, ended)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"unicode"
 )
 
-// Valid reports whether s is a subject. It may have wildcards.
+// Valid reports whether s is a valid NATS subject. Wildcards are allowed.
 func Valid(s string) bool {
 	tokens := strings.Split(s, ".")
 	return !strings.ContainsFunc(s, unicode.IsSpace) && !slices.Contains(tokens, "") &&
@@ -15,10 +15,10 @@ func Valid(s string) bool {
 }
 
 // HasWildcard reports whether s matches more than one subject.
-func HasWildcard(s string) bool { return Fill(s, "x") != s }
+func HasWildcard(s string) bool { return FillWildcards(s, "x") != s }
 
-// Fill replaces every wildcard with a token.
-func Fill(s, token string) string {
+// FillWildcards replaces every wildcard in s with token.
+func FillWildcards(s, token string) string {
 	tokens := strings.Split(s, ".")
 	for i, t := range tokens {
 		if t == "*" || t == ">" {
@@ -28,7 +28,8 @@ func Fill(s, token string) string {
 	return strings.Join(tokens, ".")
 }
 
-// Intersect returns the subject that matches exactly what a and b both match.
+// Intersect returns the subject that matches exactly the subjects that both a and b match. ok is false if there are
+// none. For example, the intersection of "a.*.c" and "*.b.>" is "a.b.c".
 func Intersect(a, b string) (both string, ok bool) {
 	x, y := strings.Split(a, "."), strings.Split(b, ".")
 	for i := range min(len(x), len(y)) {
@@ -46,7 +47,7 @@ func Intersect(a, b string) (both string, ok bool) {
 	return strings.Join(x, "."), len(x) == len(y)
 }
 
-// Overlap reports whether some subject matches one of a and one of b.
+// Overlap reports whether any subject in a intersects any subject in b.
 func Overlap(a, b []string) bool {
 	return slices.ContainsFunc(a, func(x string) bool {
 		return slices.ContainsFunc(b, func(y string) bool { _, ok := Intersect(x, y); return ok })
@@ -59,11 +60,12 @@ func Covers(filter, s string) bool {
 	return ok && both == s
 }
 
-// Broadest returns the subjects that no other one covers, each once. nats-server refuses a stream whose
-// subjects overlap.
-func Broadest(all []string) (kept []string) {
-	for _, s := range all {
-		if !slices.Contains(kept, s) && !slices.ContainsFunc(all, func(f string) bool { return f != s && Covers(f, s) }) {
+// RemoveCovered returns the subjects without duplicates, and without any subject that another one covers. nats-server
+// refuses a stream whose subjects overlap. Subjects that overlap only partly are all kept.
+func RemoveCovered(subjects []string) (kept []string) {
+	for _, s := range subjects {
+		covered := slices.ContainsFunc(subjects, func(f string) bool { return f != s && Covers(f, s) })
+		if !covered && !slices.Contains(kept, s) {
 			kept = append(kept, s)
 		}
 	}

@@ -35,13 +35,13 @@ func TestValid(t *testing.T) {
 }
 
 func TestFillReplacesOnlyWholeTokens(t *testing.T) {
-	if got := subject.Fill("a*.*.>", "x"); got != "a*.x.x" {
+	if got := subject.FillWildcards("a*.*.>", "x"); got != "a*.x.x" {
 		t.Error(got)
 	}
 }
 
 func TestBroadest(t *testing.T) {
-	if got := subject.Broadest([]string{"a.b", "a.>", "c", "a.>"}); !slices.Equal(got, []string{"a.>", "c"}) {
+	if got := subject.RemoveCovered([]string{"a.b", "a.>", "c", "a.>"}); !slices.Equal(got, []string{"a.>", "c"}) {
 		t.Error(got)
 	}
 }

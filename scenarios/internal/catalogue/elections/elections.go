@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	troubleFor = 20 * time.Second                       // two election timeouts of nats-server
-	flapDown   = 1500*time.Millisecond + failover.Delay // longer than membershipd needs to lose a peer
+	troubleFor = 20 * time.Second                            // two election timeouts of nats-server
+	flapDown   = 1500*time.Millisecond + failover.ExtraDelay // longer than membershipd needs to lose a peer
 	flapUp     = time.Second
 	flapRounds = 8
 	busyCPU    = 0.1 // processors

@@ -26,7 +26,7 @@ const (
 	restartHold = time.Second
 	stormHold   = 800 * time.Millisecond
 	stormGap    = 300 * time.Millisecond
-	stormEdge   = stormHold + failover.Delay // the leader wakes during the election
+	stormEdge   = stormHold + failover.ExtraDelay // the leader wakes during the election
 	stormRounds = 3
 	flapDown    = 400 * time.Millisecond
 	flapUp      = 400 * time.Millisecond

@@ -35,16 +35,16 @@ func seedFile() Definition {
 	})
 }
 
-// Enforced returns the claim that nodes enforce the permissions of the users whose names begin with
+// PermissionsClaim returns the claim that nodes enforce the permissions of the users whose names begin with
 // prefix.
-func Enforced(id, prefix string) reports.Claim {
+func PermissionsClaim(id, prefix string) reports.Claim {
 	return engine.Claim(id, "A node allows nothing that the rules forbid, and refuses nothing that they allow once it "+
 		"has confirmed the change.", check.ACL{Users: []string{prefix}, MaxUnsettled: 1})
 }
 
 // ChurnClaims returns the claims that the changes made by [access.Churn] are enforced and audited.
 func ChurnClaims() []reports.Claim {
-	claims := []reports.Claim{Enforced("changes-enforced", access.ChurnPrefix)}
+	claims := []reports.Claim{PermissionsClaim("changes-enforced", access.ChurnPrefix)}
 	for _, target := range []string{check.TargetUsers, check.TargetRoles, check.TargetRooms, check.TargetMembers} {
 		kind := path.Base(target)
 		claims = append(claims, engine.Claim(kind+"-audited", "The audit trail has every confirmed change of the "+kind+
@@ -72,13 +72,13 @@ func accessMatrix() Definition {
 		Name: "acl-matrix", Traits: Optional,
 		Doc: "has users with random roles try every operation; nodes allow exactly what the rules allow",
 	}, func(*call) Load {
-		return Load{Clients: clients(&access.Matrix{}), claims: claim(Enforced("matrix-enforced", access.MatrixPrefix))}
+		return Load{Clients: clients(&access.Matrix{}), claims: claim(PermissionsClaim("matrix-enforced", access.MatrixPrefix))}
 	})
 }
 
-// APILinearizable returns the claim that the control API calls made by [access.Calls] are
+// APILinearizableClaim returns the claim that the control API calls made by [access.Calls] are
 // linearizable.
-func APILinearizable() reports.Claim {
+func APILinearizableClaim() reports.Claim {
 	return engine.Claim("api-linearizable", "Calls about users, roles and rooms are linearizable: a model of the API "+
 		"gives the same answers.", check.ControlAPI{})
 }
@@ -89,7 +89,7 @@ func controlAPI() Definition {
 		Features: []Feature{feature("control API of membershipd", func(*access.Calls) string { return check.TargetAPI },
 			check.ControlAPI{})},
 	}, func(*call) Load {
-		return Load{Clients: clients(&access.Calls{}), Writes: check.TargetAPI, claims: claim(APILinearizable())}
+		return Load{Clients: clients(&access.Calls{}), Writes: check.TargetAPI, claims: claim(APILinearizableClaim())}
 	})
 }
 
@@ -105,7 +105,7 @@ func logins() Definition {
 			return w.At(ctx, cluster.IDs(r.Cluster)...)
 		})
 		return Load{Clients: clients(w), Before: []engine.Step{change}, Alone: w.At, After: []engine.Step{logIn},
-			claims: claim(Enforced("logins-enforced", access.LoginPrefix))}
+			claims: claim(PermissionsClaim("logins-enforced", access.LoginPrefix))}
 	})
 }
 

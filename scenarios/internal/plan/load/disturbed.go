@@ -72,7 +72,7 @@ func (l Load) Claims(r *engine.Run) (kept []reports.Claim) {
 // of the stream) taken during the run do show it, so the claim is adapted if the history has any.
 func (l Load) whyLossHidden(r *engine.Run, c reports.Claim) (why string) {
 	r.Rec.Last(func(h *history.History) {
-		if c.Spec.Checker == (check.KVDurable{}).Name() && inventory.Taken(h, l.Stream()) {
+		if c.Spec.Checker == (check.KVDurable{}).Name() && inventory.IsRecorded(h, l.Stream()) {
 			why = "new revisions replace old ones"
 		}
 	})

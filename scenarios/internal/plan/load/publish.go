@@ -129,7 +129,7 @@ func (c *call) subjects() []string {
 		}
 		all = append(all, p.Subjects...)
 	}
-	return subject.Broadest(all)
+	return subject.RemoveCovered(all)
 }
 
 // writerOptions returns the options of every spec that writes to the stream, read as

@@ -55,7 +55,7 @@ func appends() Definition {
 			return l, errors.New("the clients could not tell how the stream ends: its messages come from other streams, " +
 				"or get other subjects")
 		}
-		w.Subject, l.whyRemoves = subject.Fill(c.subjects()[0], "ledger"), declared.Deletes()
+		w.Subject, l.whyRemoves = subject.FillWildcards(c.subjects()[0], "ledger"), declared.Deletes()
 		return l, declared.Refuses(nil, 0, false)
 	})
 }

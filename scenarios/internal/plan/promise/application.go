@@ -34,7 +34,7 @@ func (c *claimBuilder) addApplicationClaims() {
 					"the application, until its configuration or a client removes it.",
 				check.StreamAccounting{Target: s.Target, AsConfigured: true}))
 		}
-		if canExpire(s.Config) && s.Status == history.StreamFound && inventory.Taken(c.h, s.Target) {
+		if canExpire(s.Config) && s.Status == history.StreamFound && inventory.IsRecorded(c.h, s.Target) {
 			c.addRetentionClaim(s.Target, s.Name)
 		}
 		// A copy that is in the plan has a claim from addMessageClaims. It needs a second one only if

@@ -165,7 +165,7 @@ func (c *claimBuilder) addMessageClaims(s *stream) {
 		if c.wasEmptied(s) || d.removesMessages() {
 			c.addRetentionClaim(s.Target, s.Target)
 		}
-	case s.Use.Bucket != "" && d.Age > 0 && !s.deletes && !c.AllowLoss && inventory.Taken(c.h, s.Target):
+	case s.Use.Bucket != "" && d.Age > 0 && !s.deletes && !c.AllowLoss && inventory.IsRecorded(c.h, s.Target):
 		c.addRetentionClaim(s.Target, s.Target)
 	}
 }
@@ -281,7 +281,7 @@ func (c *claimBuilder) addDeliveryGapClaim() {
 	for _, s := range c.appStreams {
 		gap.Consumers[s.Target] = s.Readers
 		planned := c.all.first(func(planned *stream) bool { return planned.Target == s.Name })
-		if planned != nil && s.Status != "" && inventory.Taken(c.h, s.Target) { // test clients wait for its messages too
+		if planned != nil && s.Status != "" && inventory.IsRecorded(c.h, s.Target) { // test clients wait for its messages too
 			gap.Consumers[s.Target] = slices.Concat(s.Readers, planned.consumed)
 		}
 	}

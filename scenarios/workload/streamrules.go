@@ -8,9 +8,10 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// fitted returns a stream of the test clients as the user's configuration allows it.
-func (e *Env) fitted(cfg jetstream.StreamConfig) jetstream.StreamConfig {
-	c := cmp.Or(e.config(), &cluster.ServerConfig{})
+// applyStreamRules adapts the configuration of a test stream to the restrictions that the user's server
+// configuration places on the account, so that the server does not refuse to create the stream.
+func (e *Env) applyStreamRules(cfg jetstream.StreamConfig) jetstream.StreamConfig {
+	c := cmp.Or(e.userConfig(), &cluster.ServerConfig{})
 	rules := c.Streams[cmp.Or(e.scope.Account, cluster.Spec{Config: c}.Account())]
 	if rules.MemoryOnly {
 		cfg.Storage = jetstream.MemoryStorage

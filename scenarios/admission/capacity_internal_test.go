@@ -41,7 +41,7 @@ func TestStarvedClustersLowerTheCapacity(t *testing.T) {
 	if !errors.Is(err, context.Canceled) || !strings.Contains(reason, "starved") {
 		t.Errorf("a fourth cluster in a calm moment: %v, %q", err, reason)
 	}
-	if n, _ := q.capacity(time.Now().Add(regainAfter + time.Second)); n != 4 {
+	if n, _ := q.capacity(time.Now().Add(regainInterval + time.Second)); n != 4 {
 		t.Errorf("the capacity is %d after a calm time, want 4", n)
 	}
 }

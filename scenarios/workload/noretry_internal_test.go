@@ -39,7 +39,7 @@ func TestWorkerOrdersAsNATSJSDoes(t *testing.T) {
 			}()
 			var handled int
 			var pulls []int
-			err := keepOrdering(t.Context(), inbox, func(*nats.Msg) { handled++ }, func(batch int) error {
+			err := pullLoop(t.Context(), inbox, func(*nats.Msg) { handled++ }, func(batch int) error {
 				pulls = append(pulls, batch)
 				return nil
 			})
