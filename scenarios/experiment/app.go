@@ -100,7 +100,7 @@ func (f *File) spec(p *Problems, a App) app.Spec {
 // aimsAtApp explains a fault for nodes whose target is an application.
 func (f *File) aimsAtApp(x Fault, top cluster.Topology) error {
 	if c := f.applications(&Problems{}, top); c != nil && c.Check(top) == nil {
-		if _, err := c.Select(x.Target); err == nil && c.Compose == nil || x.Target == "app" {
+		if _, err := c.SelectInstances(x.Target); err == nil && c.Compose == nil || x.Target == "app" {
 			return fmt.Errorf("%s cannot hit an application: use kill-app, stop-app, pause-app or cut-app", x.Fault)
 		}
 	}

@@ -105,7 +105,7 @@ func (f *File) addSetupDriveVerify(p *Problems, c *app.Config, top cluster.Topol
 		}
 	}
 	for i, d := range f.Drive {
-		c.Drive = append(c.Drive, drive.Spec{Name: cmp.Or(d.Name, app.Numbered("drive", i)), HTTP: d.HTTP,
+		c.Drive = append(c.Drive, drive.Spec{Name: cmp.Or(d.Name, app.NumberedName("drive", i)), HTTP: d.HTTP,
 			Publish: d.Publish, Request: d.Request, Run: d.Run, In: d.In, Body: d.Body, Headers: d.Headers, Rate: d.Rate,
 			Outside: d.Outside})
 		if d.Run != "" {
@@ -118,7 +118,7 @@ func (f *File) addSetupDriveVerify(p *Problems, c *app.Config, top cluster.Topol
 	for i, v := range f.Verify {
 		c.Dir = f.path("")
 		c.Verify = append(c.Verify,
-			app.Verify{Name: cmp.Or(v.Name, app.Numbered("verify", i)), Run: v.Run, In: v.In, Of: v.Of, Expect: v.Expect})
+			app.Verify{Name: cmp.Or(v.Name, app.NumberedName("verify", i)), Run: v.Run, In: v.In, Of: v.Of, Expect: v.Expect})
 		if !valid(v.Line) {
 			return
 		}

@@ -164,7 +164,7 @@ func (f *File) Clients() []workload.Workload {
 	p := f.Plan()
 	clients := p.Clients(p.ServerKind())
 	if p.App != nil { // it runs once all are set up
-		clients = slices.Insert(clients, 0, workload.Workload(p.App.Guest()))
+		clients = slices.Insert(clients, 0, workload.Workload(p.App.NewRunner()))
 	}
 	return clients
 }

@@ -50,9 +50,9 @@ func vocabularyOf(tag string) (v vocabulary, ok bool) {
 		"disk":      {words: []string{string(cluster.Journaled), string(cluster.POSIX)}},
 		"restart":   {words: []string{"always", "on-failure", "never"}},
 		"then":      {words: []string{converged}, pattern: durationPattern},
-		"wait":      {words: []string{app.Unchecked}, pattern: durationPattern},
+		"wait":      {words: []string{app.CheckDisabled}, pattern: durationPattern},
 		"traffic":   {words: app.TrafficClaimIDs()},
-		"expect":    {words: []string{app.Once, app.AtLeastOnce, app.ExitZero}},
+		"expect":    {words: []string{app.ExpectOnce, app.ExpectAtLeastOnce, app.ExpectExitZero}},
 		"ack":       {words: slices.Sorted(maps.Keys(ackPayloads))},
 		"lost":      {words: []string{"0", anyLoss}},
 	}[tag]

@@ -125,7 +125,7 @@ func (s *Setup) readExperiment(ctx context.Context, opts program.Options) (b clu
 	}
 	s.notes, s.file = notesOn(*x), s.planOf(x)
 	if s.hasApp() {
-		s.notes = append(s.notes, app.OwnEnvironment)
+		s.notes = append(s.notes, app.SimulatedEnvNote)
 	} else if x.Plan().App != nil && s.withoutApp {
 		s.notes = append(s.notes, "'app' is not used: the finding was made without it")
 	}

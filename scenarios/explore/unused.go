@@ -24,7 +24,7 @@ func (t Target) Check() error {
 	if err := p.CheckSimulatedRates(); err != nil || p.App == nil {
 		return x.Locate(err)
 	}
-	if err := p.App.CanSimulate(); err != nil {
+	if err := p.App.CheckSimulable(); err != nil {
 		return fmt.Errorf("%s: %w", t.Experiment, err)
 	}
 	return nil

@@ -100,7 +100,7 @@ func EveryWorkload() engine.Scenario {
 		Claims: func(r *engine.Run) []reports.Claim {
 			own, set, _ := ownConsumer(r.Plan) // the steps report it
 			cs := append(everyWorkload(r.Plan.Kind).claims(r), own.Claims(r, set.Claims(r))...)
-			return append(load.Numbered(cs), engine.Converged(r), engine.FaultsInForce(r),
+			return append(load.NumberDuplicateIDs(cs), engine.Converged(r), engine.FaultsInForce(r),
 				engine.EnoughTraffic(check.Preconditions{MinOps: 1000, MinBefore: 100, MinDuring: 20, MinAfter: 100}))
 		},
 	}

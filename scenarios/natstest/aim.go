@@ -39,7 +39,7 @@ type aimed struct {
 func (c *Cluster) aim(fault string) {
 	p := &c.program
 	ctx, cancel := context.WithCancel(c.t.Context())
-	p.aimed = append(p.aimed, &aimed{fault: fault, hits: p.tap.Aim(ctx, fault, p.instance), disarm: cancel})
+	p.aimed = append(p.aimed, &aimed{fault: fault, hits: p.tap.ArmFault(ctx, fault, p.instance), disarm: cancel})
 }
 
 // recordHits puts what aimed faults have struck into the history, and names those that still wait.

@@ -16,7 +16,7 @@ import (
 func (c *Cluster) judgeStreams(v *verdict, read *history.History, names []string) bool {
 	own := *v.history
 	own.Deliveries, own.Traffic = nil, slices.DeleteFunc(slices.Clone(own.Traffic), removesFromStream)
-	h := app.Join(&own, read)
+	h := app.MergeHistories(&own, read)
 	var claims []check.Spec
 	judge := func(claim string, checker check.Checker, kind problem) {
 		claims = append(claims, check.Of(checker))

@@ -26,7 +26,7 @@ func (s *session) buildApps(ctx context.Context, x *Experiment, sc *engine.Scena
 	}
 	*sc = p.Scenario()
 	if s.backend().Simulated {
-		s.note("%s", app.OwnEnvironment)
+		s.note("%s", app.SimulatedEnvNote)
 		x.File, x.Files, err = p.Packed()
 	}
 	return err

@@ -74,7 +74,7 @@ func newExperiment(ctx context.Context, o *Options, p plan.Plan, notes []string)
 	if Simulated(o.Backend) {
 
 		if bare := p.WithoutProject(); bare.LacksApp && bare.Check() == nil { // or its steps need the project
-			p, notes = bare, append(notes, app.ProjectNotSimulated)
+			p, notes = bare, append(notes, app.NoComposeInSimNote)
 		}
 	}
 	p, project, err := withComposeServices(ctx, p)

@@ -19,6 +19,12 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
+// This file defines Runner, and its life cycle as a workload: Setup, Run and Close.
+//
+// An instance is one replica of a user's application: a program on the host, or a service in the test's private
+// copy of a Docker Compose project. Instances reach the cluster through the tap, a proxy that records their NATS
+// traffic in the history, from which the checkers later judge the run.
+
 // Target and event names in the history.
 const (
 	appTarget          = history.TargetReported // target of reported operations; also names the exit count event
@@ -27,12 +33,12 @@ const (
 	recoveryOutcome    = "recovery of the application"
 	claimSyntaxOutcome = "reading a claim of the application"
 	setupFailed        = "the setup failed"
-	unexaminedNote     = "not examined"
+	notCheckedNote     = "not examined"
 )
 
-// Guest runs all of the user's applications during one run. It is a [workload.Workload], so the
+// Runner runs all of the user's applications during one run. It is a [workload.Workload], so the
 // engine starts and stops it like a test client.
-type Guest struct {
+type Runner struct {
 	Config
 
 	host      host
@@ -42,13 +48,13 @@ type Guest struct {
 	tap         *tap.Tap
 	rootCAs     []byte // PEM; nil if the cluster does not use TLS
 	instances   []*instance
-	drivers     drivers
-	inventories inventoryTaker
+	drivers     drivers        // send requests that give the application work
+	inventories inventoryTaker // periodically records which messages each stream holds
 	secrets     []redact.Secret
-	faultsBegun atomic.Bool // set once the baseline is recorded
+	faultsBegun atomic.Bool // set once the normal activity before the faults is recorded
 
 	// The remaining fields support Compose projects.
-	stack            Stack
+	stack            Stack // the test's private copy of the project
 	removeOnce       sync.Once
 	projectUp        chan struct{} // closed once the project has started, or in Setup if there is none
 	listeners        []net.Listener
@@ -57,19 +63,19 @@ type Guest struct {
 	composeEnv       []string // from [Stack.WrapCompose]
 }
 
-var _ workload.Workload = (*Guest)(nil)
+var _ workload.Workload = (*Runner)(nil)
 
-// Guest returns a new Guest for c. A Guest can be used for only one run.
-func (c Config) Guest() *Guest {
-	return &Guest{Config: c, host: thisHost(), stopGrace: defaultStopGrace}
+// NewRunner returns a new Runner for c. A Runner can be used for only one run.
+func (c Config) NewRunner() *Runner {
+	return &Runner{Config: c, host: thisHost(), stopGrace: defaultStopGrace}
 }
 
 // Name implements workload.Workload.
-func (g *Guest) Name() string { return "your application" }
+func (g *Runner) Name() string { return "your application" }
 
 // Setup implements workload.Workload. It creates the tap, the instances, the drivers and any
 // Compose containers, but starts no application.
-func (g *Guest) Setup(ctx context.Context, e *workload.Env) (err error) {
+func (g *Runner) Setup(ctx context.Context, e *workload.Env) (err error) {
 	if g.Compose.notLoaded() {
 		return errors.New("only 'chaos run' can start a Compose project")
 	}
@@ -78,7 +84,7 @@ func (g *Guest) Setup(ctx context.Context, e *workload.Env) (err error) {
 	g.drivers = newDrivers()
 	opts := tap.Options{Recorder: e.Recorder, Host: g.host.harnessIP(), Rules: g.Follows}
 	if len(g.Drive) > 0 {
-		opts.Values = g.drivers.values.In
+		opts.Values = g.drivers.values.FindDistinct // lets the tap find the drivers' unique request IDs in messages
 	}
 	if err := g.configureTLS(&opts, e.Cluster); err != nil {
 		return err
@@ -87,7 +93,7 @@ func (g *Guest) Setup(ctx context.Context, e *workload.Env) (err error) {
 		return err
 	}
 	if err := errors.Join(g.setUpInstances(), g.setUpDrivers()); err != nil || g.Compose == nil {
-		close(g.projectUp)
+		close(g.projectUp) // no Compose project will start, so nothing may wait for it
 		return err
 	}
 	if err := g.checkPortsFree(ctx); err != nil {
@@ -96,16 +102,20 @@ func (g *Guest) Setup(ctx context.Context, e *workload.Env) (err error) {
 	if err := g.openHostPorts(ctx); err != nil {
 		return err
 	}
-	if g.stack, err = g.Compose.Project.Create(ctx, g.accept); err != nil || g.hostCommandText() == "" {
+	if g.stack, err = g.Compose.Project.Create(ctx, g.accept); err != nil {
 		return err
 	}
+	if g.hostCommandText() == "" {
+		return nil // nothing runs on the host, so nothing there can call Compose
+	}
+	// A user's command that calls Compose must reach the test's copy of the project, not the user's own.
 	if g.wrapperDir, g.composeEnv, err = g.stack.WrapCompose(); err != nil {
 		return fmt.Errorf("point Compose at the test's copy: %w", err)
 	}
 	return nil
 }
 
-func (g *Guest) setUpInstances() error {
+func (g *Runner) setUpInstances() error {
 	for _, spec := range g.Specs {
 		for i, name := range spec.Names() {
 			in, err := g.newInstance(spec, i)
@@ -114,7 +124,7 @@ func (g *Guest) setUpInstances() error {
 			}
 			g.instances = append(g.instances, in)
 			if spec.Service != "" {
-				in.tap = g.tap.InstanceAt(name, in.nodes, g.Compose.addresses())
+				in.tap = g.tap.AddExternalInstance(name, in.nodes, g.Compose.addresses())
 			} else if in.tap, err = g.tap.Instance(name, in.nodes); err != nil {
 				return err
 			}
@@ -123,19 +133,19 @@ func (g *Guest) setUpInstances() error {
 	return nil
 }
 
-func (g *Guest) newInstance(spec Spec, i int) (*instance, error) {
+func (g *Runner) newInstance(spec Spec, i int) (*instance, error) {
 	name := spec.Names()[i]
 	log, err := openLog(g.env.LogDir, name)
 	if err != nil {
 		return nil, fmt.Errorf("open the application's log: %w", err)
 	}
 	out := newOutput(g.env.Recorder, name, log)
-	out.foreign = spec.Service != ""
-	return &instance{guest: g, spec: spec, name: name, number: i + 1, log: log, out: out}, nil
+	out.foreign = spec.Service != "" // a service's output was not written with the harness in mind
+	return &instance{runner: g, spec: spec, name: name, number: i + 1, log: log, out: out}, nil
 }
 
 // instancesWhere returns the instances for which keep returns true.
-func (g *Guest) instancesWhere(keep func(*instance) bool) []*instance {
+func (g *Runner) instancesWhere(keep func(*instance) bool) []*instance {
 	return slices.DeleteFunc(slices.Clone(g.instances), func(in *instance) bool { return !keep(in) })
 }
 
@@ -155,7 +165,7 @@ func openLog(dir, instance string) (*os.File, error) {
 
 // Run runs the instances, the drivers and the stream inventories until ctx is done. Instances are
 // restarted according to their restart policy.
-func (g *Guest) Run(ctx context.Context, e *workload.Env) error {
+func (g *Runner) Run(ctx context.Context, e *workload.Env) error {
 	// runCtx is canceled only after AppEnd is recorded, so that in the history every effect of the
 	// shutdown follows the end of the run.
 	runCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -166,10 +176,11 @@ func (g *Guest) Run(ctx context.Context, e *workload.Env) error {
 	defer g.tap.Flush()
 	defer end()
 	context.AfterFunc(ctx, end)
+	// Run in parallel: one task per instance, one for the drivers and one for the inventories.
 	return await.Each(len(g.instances)+2, func(i int) error {
 		switch {
 		case i == len(g.instances):
-			return g.drive(runCtx)
+			return g.runDrivers(runCtx)
 		case i > len(g.instances):
 			return g.takeInventories(runCtx, e)
 		case g.instances[i].spec.Service != "" || awaitClosed(runCtx, g.projectUp):
@@ -181,7 +192,7 @@ func (g *Guest) Run(ctx context.Context, e *workload.Env) error {
 }
 
 // Close implements workload.Workload.
-func (g *Guest) Close() {
+func (g *Runner) Close() {
 	if g.tap != nil {
 		g.tap.Close()
 	}

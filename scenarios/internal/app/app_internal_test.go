@@ -29,12 +29,12 @@ type judged struct {
 	results         map[string]check.Result // by claim
 }
 
-func one(s Spec) *Guest {
+func one(s Spec) *Runner {
 	s.Name = DefaultName
-	return Config{Specs: []Spec{s}}.Guest()
+	return Config{Specs: []Spec{s}}.NewRunner()
 }
 
-func setUp(t *testing.T, a *Guest, c cluster.Cluster) *workload.Env {
+func setUp(t *testing.T, a *Runner, c cluster.Cluster) *workload.Env {
 	t.Helper()
 	rec, err := history.NewRecorder(io.Discard)
 	if err != nil {
@@ -49,14 +49,14 @@ func setUp(t *testing.T, a *Guest, c cluster.Cluster) *workload.Env {
 	return e
 }
 
-func judge(t *testing.T, a *Guest, e *workload.Env, checks Checks) judged {
+func judge(t *testing.T, a *Runner, e *workload.Env, checks Checks) judged {
 	t.Helper()
 	e.Recorder.Mark("faults-end")
 	j := judged{results: map[string]check.Result{}}
 	e.Recorder.Last(func(h *history.History) {
 		r := &engine.Run{Rec: history.Recorded(h)}
 		claims := Config{Specs: a.Specs, Checks: checks}.Claims(r, engine.Window("faults", "faults-end"))
-		for _, claim := range load.Numbered(claims) {
+		for _, claim := range load.NumberDuplicateIDs(claims) {
 			var err error
 			if j.results[claim.ID], err = claim.Spec.Run(h); err != nil {
 				t.Error(err)
@@ -73,10 +73,10 @@ func judge(t *testing.T, a *Guest, e *workload.Env, checks Checks) judged {
 }
 
 // unconnected are the checks of an application that needs no cluster.
-var unconnected = Checks{Start: Unchecked, Recovery: Unchecked}
+var unconnected = Checks{Start: CheckDisabled, Recovery: CheckDisabled}
 
 // runApp runs an application until done holds.
-func runApp(t *testing.T, a *Guest, done func(*history.History) bool) judged {
+func runApp(t *testing.T, a *Runner, done func(*history.History) bool) judged {
 	t.Helper()
 	c, err := (&enginetest.Backend{T: t}).NewCluster(t.Context(), cluster.Spec{})
 	if err != nil {

@@ -14,28 +14,32 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
+// This file compiles the applications that are given as Go packages (Spec.Go). On real backends they become programs
+// for the host. For the simulation they become WebAssembly modules, and each instance (replica) gets a simulated
+// machine of its own.
+
 // ErrNotSimulated is wrapped by errors for applications that need a backend with real processes.
 var ErrNotSimulated = errors.New("the simulation cannot run your application")
 
-// OwnEnvironment tells the user that a simulated application does not inherit the environment.
-const OwnEnvironment = "a simulated application inherits only the variables that 'env' names, as in LEVEL: ${LEVEL}"
+// SimulatedEnvNote tells the user that a simulated application does not inherit the environment.
+const SimulatedEnvNote = "a simulated application inherits only the variables that 'env' names, as in LEVEL: ${LEVEL}"
 
-// ProjectNotSimulated tells the user that a simulated run ignores the Compose project.
-const ProjectNotSimulated = "the simulation starts no Compose project, so only the cluster is tested. " +
+// NoComposeInSimNote tells the user that a simulated run ignores the Compose project.
+const NoComposeInSimNote = "the simulation starts no Compose project, so only the cluster is tested. " +
 	"Use --backend docker, and give the application work with 'drive'"
 
-const useProcesses = "run it as a child process: chaos run --backend process (or docker)"
+const processBackendHint = "run it as a child process: chaos run --backend process (or docker)"
 
-// CanSimulate returns an error unless all applications are Go packages and nothing else needs the
+// CheckSimulable returns an error unless all applications are Go packages and nothing else needs the
 // host. Unsupported imports are detected later, by [Config.Build].
-func (c Config) CanSimulate() error {
+func (c Config) CheckSimulable() error {
 	if c.Compose != nil || len(c.SetupSteps)+len(c.Verify) > 0 || slices.ContainsFunc(c.Drive, drive.Spec.NeedsHost) {
 		return fmt.Errorf("%w with Compose, 'setup', HTTP requests or commands: use chaos run --backend docker "+
 			"(or process), or name only its Go packages, as in 'apps: [{go: ./cmd/shop}]'", ErrNotSimulated)
 	}
 	if slices.ContainsFunc(c.Specs, func(s Spec) bool { return s.Go == "" }) {
 		return fmt.Errorf("%w from a command line: name its Go package, as in 'go: ./cmd/shop', or %s",
-			ErrNotSimulated, useProcesses)
+			ErrNotSimulated, processBackendHint)
 	}
 	return nil
 }
@@ -56,22 +60,24 @@ func machineName(instance string) string { return instance + ".app" }
 // where the applications run.
 func (c Config) Build(ctx context.Context, o program.Options) (_ *Config, machines []Machine, _ error) {
 	if o.GOOS != program.Simulated {
-		o.GOOS, o.GOARCH = "", ""
+		o.GOOS, o.GOARCH = "", "" // build for the host, whatever the nodes run on
 	}
 	c.Specs = slices.Clone(c.Specs)
 	for i := range c.Specs {
 		s := &c.Specs[i]
-		if s.Env = inheritEnv(s.Env); s.Go == "" {
+		s.Env = inheritEnv(s.Env)
+		if s.Go == "" {
 			continue
 		}
 		built, err := program.Package{Dir: s.Go}.Build(ctx, o)
-		if errors.As(err, new(*program.Obstacle)) {
+		if errors.As(err, new(*program.Obstacle)) { // an import that the simulation does not support
 			return nil, nil, fmt.Errorf("%w: %w\nKeep that import out with '//go:build !wasip1', or %s",
-				ErrNotSimulated, err, useProcesses)
+				ErrNotSimulated, err, processBackendHint)
 		} else if err != nil {
 			return nil, nil, fmt.Errorf("build %s: %w", s.Name, err)
 		}
-		if s.Program = built.Path; o.GOOS == program.Simulated {
+		s.Program = built.Path
+		if o.GOOS == program.Simulated {
 			machines = append(machines, s.placeOnMachines(built)...)
 		}
 	}
@@ -83,7 +89,7 @@ func (c Config) Build(ctx context.Context, o program.Options) (_ *Config, machin
 func (s *Spec) placeOnMachines(built program.Built) (machines []Machine) {
 	s.Program = path.Base(built.ImportPath) + "@" + built.Digest
 	for _, name := range s.Names() {
-		machines = append(machines, Machine{built, machineName(name), s.Program, s.Dir})
+		machines = append(machines, Machine{Built: built, Name: machineName(name), Program: s.Program, Dir: s.Dir})
 	}
 	s.Go, s.Dir = built.ImportPath, ""
 	return machines

@@ -16,27 +16,30 @@ import (
 // publish fails, the service may pass the error to its caller instead of retrying. The harness
 // cannot see that exchange, so the checkers need to know which publishes these are.
 //
-// After the faults, the possible callers are paused. A subject family (see
-// [history.Traffic.Family]) whose publishes stop during the pause and resume after it is recorded
-// as [history.AppCalled].
+// After the faults, the possible callers of each instance (replica of a service) are paused. A subject family,
+// which is a subject with its IDs replaced as in "orders.*.paid", is recorded as [history.AppCalled] if its
+// publishes stop during the pause and resume after it.
 
 // maxSteadyGap is the longest gap between publishes at which a subject family is still regular
 // enough to test.
 const maxSteadyGap = 10 * time.Second
 
-// findCallerDrivenPublishes runs the test for every instance. The drivers must have stopped,
-// because their requests may pass through a paused caller.
-func (g *Guest) findCallerDrivenPublishes(ctx context.Context) error {
+// findCallerDrivenPublishes runs the test for every instance. The drivers, the harness's load generators, must have
+// stopped, because their requests may pass through a paused caller.
+func (g *Runner) findCallerDrivenPublishes(ctx context.Context) error {
 	rec := g.env.Recorder
 	for _, in := range g.instances {
 		// Never pause a NATS client: the checkers would blame it for the silence.
 		callers := g.instancesWhere(func(c *instance) bool {
-			return slices.Contains(g.Compose.Callers[in.spec.Service], c.spec.Service) && c.running() != nil &&
+			return slices.Contains(g.Compose.Callers[in.spec.Service], c.spec.Service) && c.currentProcess() != nil &&
 				c.tap.Activity().Logins == 0
 		})
-		gaps := in.publishGapsSince(rec.Now() - int64(Patience))
+		// Test only the families that were published to steadily during the fault-free time (ReactionTimeout) that just
+		// passed.
+		gaps := in.publishGapsSince(rec.Now() - int64(ReactionTimeout))
 		maps.DeleteFunc(gaps, func(_ string, gap time.Duration) bool { return gap > maxSteadyGap })
 		if len(callers) > 0 && len(gaps) > 0 {
+			// Observe for three times the longest normal gap, so that an ordinary gap is not mistaken for a stop.
 			longest := slices.Max(slices.Collect(maps.Values(gaps)))
 			in.observeWithCallersPaused(ctx, callers, slices.Sorted(maps.Keys(gaps)), max(baselineDuration, 3*longest))
 		}
@@ -51,7 +54,7 @@ func (in *instance) observeWithCallersPaused(ctx context.Context, callers []*ins
 	var names []string
 	var resumes []func()
 	for _, c := range callers {
-		if p := c.running(); p != nil {
+		if p := c.currentProcess(); p != nil {
 			names = append(names, c.name)
 			resumes = append(resumes, c.pause(p))
 		}
@@ -59,7 +62,7 @@ func (in *instance) observeWithCallersPaused(ctx context.Context, callers []*ins
 	await.Sleep(ctx, d/4) // let requests in flight finish
 	since := in.out.rec.Now()
 	await.Sleep(ctx, d)
-	continued := in.publishGapsSince(since)
+	continued := in.publishGapsSince(since) // has an entry for each family that was published to during the pause
 	for _, resume := range resumes {
 		resume()
 	}
@@ -74,9 +77,9 @@ func (in *instance) observeWithCallersPaused(ctx context.Context, callers []*ins
 	}
 }
 
-// publishGapsSince returns, for each subject family that the instance has published to since the
-// given time, the longest interval without a publish up to now. It counts only publishes that have
-// a stream sequence and carry no driver's value.
+// publishGapsSince returns, for each subject family that the instance has published to since the given time (in
+// nanoseconds on the history's clock), the longest interval without a publish up to now. It counts only publishes
+// that a stream has acked and that do not stem from a driver's request.
 func (in *instance) publishGapsSince(since int64) map[string]time.Duration {
 	gaps, last := map[string]time.Duration{}, map[string]int64{}
 	extendGap := func(family string, at int64) {
@@ -84,7 +87,9 @@ func (in *instance) publishGapsSince(since int64) map[string]time.Duration {
 		last[family] = max(last[family], at)
 	}
 	for _, x := range snapshot(in.out.rec).Traffic {
-		if x.Kind == history.AppPublish && x.Instance == in.name && x.At > since && x.Seq > 0 && len(x.Values) == 0 {
+		streamSeq, driverValues := x.Seq, x.Values
+		if x.Kind == history.AppPublish && x.Instance == in.name && x.At > since && streamSeq > 0 &&
+			len(driverValues) == 0 {
 			extendGap(x.Family(), x.At)
 		}
 	}

@@ -16,12 +16,12 @@ import (
 	"github.com/unibus/unibus/sut/proc"
 )
 
-// This file runs instances as child processes. Each instance gets its own process group, so that
-// signals also reach the processes that its command line starts.
+// This file runs instances, the replicas of the user's application under test, as child processes. Each instance gets
+// its own process group, so that signals also reach the processes that its command line starts.
 
 const (
-	flushWait = time.Second     // after an exit, for remaining children to forward the output
-	drainWait = 5 * time.Second // for the remaining output after SIGKILL
+	flushTimeout = time.Second     // after an exit, for remaining children to forward the output
+	drainTimeout = 5 * time.Second // for the remaining output after SIGKILL
 )
 
 // guardScript wraps a command so that it cannot outlive the harness. A background subshell blocks
@@ -30,7 +30,7 @@ const (
 // survive a graceful stop.
 const guardScript = `(trap '' TERM HUP; read -r _ <&3; kill -9 0) >/dev/null 2>&1 & exec 3<&-; exec "$@"`
 
-// processHost runs instances as child processes, which inherit the harness's environment.
+// processHost is the [host] that runs instances as child processes, which inherit the harness's environment.
 type processHost struct{}
 
 func (processHost) harnessIP() string          { return "127.0.0.1" }
@@ -83,18 +83,19 @@ func writeCAFile(roots []byte) (string, error) {
 	return f.Name(), err
 }
 
-// child is a process on the host, together with its process group.
+// child is the [process] that processHost starts: a process on this machine, together with its process group.
 type child struct {
 	cmd       *exec.Cmd
 	ended     chan struct{} // closed when the command has exited
 	done      chan struct{} // closed when, in addition, all output has been read
 	guardPipe *os.File      // write end of the pipe that guardScript reads
-	output    []*os.File
-	caFile    string // temporary file; "" without TLS
+	output    []*os.File    // read ends of stdout and stderr
+	caFile    string        // temporary file; "" without TLS
 }
 
 func (p *child) start() error {
-	var r, w [3]*os.File // pipes for stdout, stderr and guardScript
+	const stdout, stderr, guard = 0, 1, 2
+	var r, w [3]*os.File // the read and write ends of these three pipes
 	for i := range r {
 		var err error
 		if r[i], w[i], err = os.Pipe(); err != nil {
@@ -102,23 +103,26 @@ func (p *child) start() error {
 			return err
 		}
 	}
-	defer closeAll(w[0], w[1], r[2]) // the child has its own copies
-	p.output, p.guardPipe = r[:2], w[2]
-	p.cmd.Stdout, p.cmd.Stderr = w[0], w[1]
-	p.cmd.ExtraFiles = r[2:]
+	defer closeAll(w[stdout], w[stderr], r[guard]) // the child has its own copies
+	p.output, p.guardPipe = r[:guard], w[guard]
+	p.cmd.Stdout, p.cmd.Stderr = w[stdout], w[stderr]
+	p.cmd.ExtraFiles = r[guard:] // descriptor 3 in the child
 	err := p.cmd.Start()
 	if err != nil {
-		closeAll(r[0], r[1], w[2])
+		closeAll(r[stdout], r[stderr], w[guard])
 	}
 	return err
 }
 
+// wait passes everything that the child prints to out, and closes p.ended and then p.done.
 func (p *child) wait(out *output) {
 	defer close(p.done)
 	var readers sync.WaitGroup
 	for i, from := range p.output {
 		readers.Go(func() {
-			if out.read(from, i == 1) != nil {
+			isStderr := i == 1
+			if out.read(from, isStderr) != nil {
+				// The report lists this sentence among the things that were not checked.
 				notExamined(out.rec, "The end of the application's output: a process outside its group kept it open.")
 			}
 		})
@@ -137,6 +141,7 @@ func closeAll(pipes ...*os.File) {
 func (p *child) exited() <-chan struct{} { return p.ended }
 
 func (p *child) signal(sig syscall.Signal) {
+	// Package cluster has platform-independent numbers for these two signals. Translate them to the host's.
 	hostSignals := map[syscall.Signal]syscall.Signal{cluster.SIGSTOP: proc.SIGSTOP, cluster.SIGCONT: proc.SIGCONT}
 	_ = proc.SignalGroup(p.cmd.Process.Pid, cmp.Or(hostSignals[sig], sig)) // the group may be gone
 }
@@ -150,22 +155,23 @@ func (p *child) doneWithin(d time.Duration) bool {
 	}
 }
 
+// stop sends SIGTERM to the process group, kills it after at most grace, and releases the pipes and the CA file.
 func (p *child) stop(grace time.Duration) exit {
 	select {
 	case <-p.ended:
-		p.doneWithin(flushWait)
+		p.doneWithin(flushTimeout)
 	default:
 	}
 	p.signal(syscall.SIGTERM)
 	graceful := p.doneWithin(grace)
 	p.signal(syscall.SIGKILL) // always needed, because the guard ignores SIGTERM
 	closeAll(p.guardPipe)
-	p.doneWithin(drainWait)
+	p.doneWithin(drainTimeout)
 	closeAll(p.output...) // unblocks the readers if a process outside the group holds the pipes
 	<-p.done
 	_ = os.Remove(p.caFile) // there may be none
-	end := exit{code: p.cmd.ProcessState.ExitCode(), text: p.cmd.ProcessState.String(), forced: !graceful}
-	if end.code < 0 {
+	end := exit{code: p.cmd.ProcessState.ExitCode(), text: p.cmd.ProcessState.String(), neededKill: !graceful}
+	if end.code < 0 { // ended by a signal; report 128 without adding the signal number, which end.text names
 		end.code = signalExitBase
 	}
 	return end

@@ -16,8 +16,13 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/app/drive"
 )
 
-// This file builds the claims about the applications. Everything is derived from the Config and the
-// history, not from a running Guest. Traffic claims are in traffic.go.
+// This file builds the claims about the user's applications in a chaos test. A claim is a sentence about the run,
+// with a checker that decides it from the run's recorded history: pass, fail or inconclusive. Everything is derived
+// from the Config and the history, not from the running processes. Traffic claims are in traffic.go. What cannot be
+// checked is listed in the report, through NotExamined, so that it is not mistaken for a pass.
+//
+// Each Spec is one application, either a Compose service or a program, and may run as several instances. Drivers
+// are load generators that send requests to it.
 
 // shellPipe matches a single |, but not ||.
 var shellPipe = regexp.MustCompile(`[^|]\|[^|]`)
@@ -30,14 +35,14 @@ func (c Config) Claims(r *engine.Run, window check.Window) (cs []reports.Claim) 
 		r.NotExamined("The application: 'setup' failed, so no fault was injected.")
 		return nil
 	}
-	if limit, ok := parseLimit(c.Checks.Start); ok {
+	if limit, ok := parseLimit(c.Checks.Start); ok { // not ok for "any"
 		cs = append(cs, outcomeClaim("app-connects",
 			fmt.Sprintf("The application connects within %v, before the first fault.", limit), connectOutcome))
 	} else {
 		r.NotExamined("Whether the application connects before the first fault: the file says 'app_start: any'.")
 	}
 	for i, v := range c.Verify {
-		cs = append(cs, withEntryName(v.claim(h), i, v.Name, Numbered("verify", i)))
+		cs = append(cs, withEntryName(v.claim(h), i, v.Name, NumberedName("verify", i)))
 	}
 	trafficClaims, unexamined := c.traffic(c.minServers(r.Scenario.Layout())).Claims(h)
 	cs = append(cs, trafficClaims...)
@@ -75,30 +80,34 @@ func (c Config) exitsClaim(h *history.History) reports.Claim {
 // If no application qualifies, it returns an inconclusive claim, so that a run that tested nothing
 // does not pass. Listing a program in checks.unjudged turns that off.
 func (c Config) workClaims(r *engine.Run, h *history.History) (cs []reports.Claim) {
-	var since int64
+	var faultsBeganAt int64
 	if all := history.Faults(h); len(all) > 0 {
-		since = all[0].Decided
+		faultsBeganAt = all[0].Decided // when the harness began to inject it
 	}
 	lastActive := map[string]int64{} // instance -> time of its last activity on a connection
-	waited := map[string]bool{}
+	waited := map[string]bool{}      // instances that pulled, subscribed or acked
 	for _, x := range h.Traffic {
 		pulls := x.Kind == history.AppRequest && x.Consumer != ""
 		waited[x.Instance] = waited[x.Instance] || pulls || x.Kind == history.AppSubscribe || x.Kind == history.AppAck
-		if x.Conn > 0 && x.Kind != history.AppDial {
+		onConnection := x.Conn > 0 && x.Kind != history.AppDial // AppDial is a failed connection attempt
+		if onConnection {
 			lastActive[x.Instance] = max(lastActive[x.Instance], x.At)
-		} else if x.Kind == history.AppFull {
-			since = 0 // later traffic was not recorded, so accept activity at any time
+		} else if x.Kind == history.AppFull { // the history reached its size limit
+			faultsBeganAt = 0 // later traffic was not recorded, so accept activity at any time
 		}
 	}
-	excused := false
+	excused := false // checks.unjudged lists a program
 	for _, s := range c.Specs {
+		isProgram := s.Service == ""
+		shouldWork := func(instance string) bool {
+			usedNATS := lastActive[instance] > 0
+			return lastActive[instance] > faultsBeganAt || waited[instance] || isProgram && usedNATS
+		}
 		switch {
-		case c.Checks.unjudged(s):
-			excused = excused || s.Service == ""
+		case c.Checks.mayBeIdle(s):
+			excused = excused || isProgram
 			r.NotExamined("Whether " + s.Name + " has work: 'checks.unjudged' names it.")
-		case s.Service == "" && len(lastActive) == 0, slices.ContainsFunc(s.Names(), func(name string) bool {
-			return lastActive[name] > since || waited[name] || lastActive[name] > 0 && s.Service == ""
-		}):
+		case isProgram && len(lastActive) == 0, slices.ContainsFunc(s.Names(), shouldWork):
 			cs = append(cs, withEntryName(WorkClaim("The application "+s.Name, s.Names()...), len(cs), s.Name, DefaultName))
 		case endedWithError(h, s.Names()):
 			r.NotExamined(s.Name + " under faults: it ended with an error, and did not use NATS under them.")
@@ -116,6 +125,7 @@ func (c Config) workClaims(r *engine.Run, h *history.History) (cs []reports.Clai
 // that [instance.run] records has the timestamp of the first such exit.
 func endedWithError(h *history.History, instances []string) bool {
 	return slices.ContainsFunc(h.Traffic, func(x *history.Traffic) bool {
+		// Detail describes the first counted failure, and is empty if there was none.
 		counts := func(e history.Event) bool { return e.Name == appTarget && e.At == x.At && e.Detail != "" }
 		return x.Kind == history.AppExit && slices.Contains(instances, x.Instance) && slices.ContainsFunc(h.Events, counts)
 	})
@@ -125,12 +135,14 @@ func endedWithError(h *history.History, instances []string) bool {
 // subject of the claim's sentence. Without instances, the claim is inconclusive.
 func WorkClaim(who string, instances ...string) reports.Claim {
 	return engine.Claim("app-works", who+" has work under the faults, and gets it done.", check.Application{
-		Aspect: check.AppWorks, Of: strings.Join(instances, " "), PatienceSeconds: Patience.Seconds()})
+		Aspect: check.AppWorks, Of: strings.Join(instances, " "), PatienceSeconds: ReactionTimeout.Seconds()})
 }
 
+// traffic returns the settings of the traffic checks. servers is the number of servers that each instance was given.
+// Without the recovery check, the claims about reconnecting and receiving again are skipped too.
 func (c Config) traffic(servers int) Traffic {
-	t := Traffic{Follows: c.Follows, Servers: servers, Patience: Patience, Skip: c.Checks.Skip}
-	if c.Checks.Recovery == Unchecked {
+	t := Traffic{Follows: c.Follows, Servers: servers, Patience: ReactionTimeout, Skip: c.Checks.Skip}
+	if c.Checks.Recovery == CheckDisabled {
 		t.Skip = append(slices.Clip(t.Skip), "app-"+string(check.AppReconnects), "app-"+string(check.AppReads))
 	}
 	return t
@@ -139,19 +151,20 @@ func (c Config) traffic(servers int) Traffic {
 // reportedClaims returns the claims about what the applications print, the drivers' requests and
 // the health URLs.
 func (c Config) reportedClaims(r *engine.Run, window check.Window) (cs []reports.Claim) {
-	reported := c.reported(r)
-	for _, sentence := range reported.unexamined {
+	reported := c.collectReports(r)
+	for _, sentence := range reported.notCheckedNotes {
 		r.NotExamined(sentence)
 	}
-	if reported.calls || c.Checks.LongestGap > 0 && !reported.driven {
+	// A limit on the gaps needs a claim to enforce it. Without drivers that is this claim, even if no call was printed.
+	if reported.printedOperation || c.Checks.LongestGap > 0 && !reported.driverSucceeded {
 		cs = append(cs, availabilityClaim("app-serves", "The application's operations succeed", appTarget, window,
 			c.Checks.LongestGap))
 	}
-	if reported.driven {
+	if reported.driverSucceeded {
 		cs = append(cs, availabilityClaim("app-accepts", "The requests of the drivers succeed", history.TargetDriven,
 			window, c.Checks.LongestGap))
 	}
-	first := len(cs)
+	first := len(cs) // health claims are numbered from here
 	for _, s := range c.Specs {
 		if shellPipe.MatchString(s.Run) {
 			r.NotExamined("What the application prints at its end: SIGTERM also ends the programs behind the '|' in 'run'.")
@@ -162,7 +175,7 @@ func (c Config) reportedClaims(r *engine.Run, window check.Window) (cs []reports
 			cs = append(cs, withEntryName(healthy, len(cs)-first, s.Name, DefaultName))
 		}
 	}
-	if reported.unreadable {
+	if reported.hasInvalidClaim {
 		cs = append(cs, outcomeClaim("app-readable", "Every claim of the application can be understood.",
 			claimSyntaxOutcome))
 	}
@@ -174,18 +187,19 @@ func (c Config) reportedClaims(r *engine.Run, window check.Window) (cs []reports
 }
 
 // withEntryName gives a unique ID to the i-th claim of its kind: "ID-name", or a numbered ID if the
-// entry has its default name. A named claim keeps the numbered ID as its FormerID.
+// entry has its default name. A named claim keeps the numbered ID as its FormerID, under which users
+// can still refer to it.
 func withEntryName(c reports.Claim, i int, name, byDefault string) reports.Claim {
 	if name == byDefault {
-		c.ID = Numbered(c.ID, i)
+		c.ID = NumberedName(c.ID, i)
 	} else {
-		c.ID, c.FormerID = c.ID+"-"+name, Numbered(c.ID, i)
+		c.ID, c.FormerID = c.ID+"-"+name, NumberedName(c.ID, i)
 	}
 	return c
 }
 
-// Numbered returns the name of the i-th entry, counting from 0: "verify", "verify-2", and so on.
-func Numbered(id string, i int) string {
+// NumberedName returns the name of the i-th entry, counting from 0: "verify", "verify-2", and so on.
+func NumberedName(id string, i int) string {
 	if i == 0 {
 		return id
 	}
@@ -209,31 +223,33 @@ func availabilityClaim(id, what, target string, window check.Window, limit fault
 		Targets: []string{target}, MaxGapSeconds: time.Duration(limit).Seconds()})
 }
 
-// appReports summarizes what the applications and drivers reported in a history.
+// appReports summarizes what the applications and drivers reported in a history. An application can print its own
+// operations and claims to its output, from where the harness records them.
 type appReports struct {
-	calls      bool     // an application or driver program printed an operation
-	driven     bool     // a driver's request succeeded; setup steps do not count
-	unreadable bool     // a printed claim could not be parsed
-	claims     []string // distinct texts of the printed claims
-	unexamined []string // sentences from notExamined
+	printedOperation bool     // an application or driver program printed an operation
+	driverSucceeded  bool     // a driver's request succeeded; setup steps do not count
+	hasInvalidClaim  bool     // a printed claim could not be parsed
+	claims           []string // distinct texts of the printed claims
+	notCheckedNotes  []string // sentences from notExamined
 }
 
-func (c Config) reported(r *engine.Run) (found appReports) {
+func (c Config) collectReports(r *engine.Run) (found appReports) {
 	r.Rec.Last(func(h *history.History) {
 		for i := range h.Ops {
-			found.calls = found.calls || h.Ops[i].Target == appTarget
-			found.driven = found.driven || h.Ops[i].Target == history.TargetDriven && h.Ops[i].Outcome == history.OK &&
-				!slices.ContainsFunc(c.SetupSteps, func(s drive.Spec) bool { return s.Name == h.Ops[i].Client })
+			found.printedOperation = found.printedOperation || h.Ops[i].Target == appTarget
+			found.driverSucceeded = found.driverSucceeded ||
+				h.Ops[i].Target == history.TargetDriven && h.Ops[i].Outcome == history.OK &&
+					!slices.ContainsFunc(c.SetupSteps, func(s drive.Spec) bool { return s.Name == h.Ops[i].Client })
 		}
 		for i := range h.Events {
 			e := &h.Events[i]
 			quoted, isClaim := strings.CutPrefix(e.Name, claimPrefix)
 			text, _ := strconv.Unquote(quoted) // output.claim has quoted it
 			switch {
-			case e.Name == unexaminedNote:
-				found.unexamined = append(found.unexamined, e.Detail)
+			case e.Name == notCheckedNote:
+				found.notCheckedNotes = append(found.notCheckedNotes, e.Detail)
 			case e.Name == claimSyntaxOutcome:
-				found.unreadable = true
+				found.hasInvalidClaim = true
 			case isClaim && !slices.Contains(found.claims, text):
 				found.claims = append(found.claims, text)
 			}

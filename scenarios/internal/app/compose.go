@@ -10,13 +10,15 @@ import (
 // Compose describes a user's Compose project. The test runs a private copy of the project, in which
 // the NATS services are replaced by the cluster under test. Package compose implements that behind
 // the [Project] and [Stack] interfaces, because the simulated harness cannot link it.
+//
+// An instance is one container of a service. The tap is the proxy that records the instances' NATS traffic.
 type Compose struct {
 	Files    []string `json:"files"` // Compose files, or a directory
 	Profiles []string `json:"profiles,omitempty"`
-	NATS     []string `json:"nats,omitempty"` // SERVICE[:PORT[:MONITORING-PORT]], in the order of the nodes
-	Without  []string `json:"without,omitempty"`
-	Allow    []string `json:"allow,omitempty"`
-	Outside  bool     `json:"outside,omitempty"`
+	NATS     []string `json:"nats,omitempty"`    // SERVICE[:PORT[:MONITORING-PORT]], in the order of the nodes
+	Without  []string `json:"without,omitempty"` // services that are not started
+	Allow    []string `json:"allow,omitempty"`   // services, volumes and networks exempt from isolation
+	Outside  bool     `json:"outside,omitempty"` // services may reach the host and the internet
 
 	// The remaining fields are set when the Compose files are loaded.
 
@@ -33,8 +35,8 @@ type Route struct{ Service, Port, Monitor, Node string }
 // Port is a service's port (Target) that the Compose files publish on the host (Published).
 type Port struct{ Service, Target, Published string }
 
-// Arrival is an incoming connection to a replaced NATS service.
-type Arrival struct {
+// IncomingConn is an incoming connection to a replaced NATS service.
+type IncomingConn struct {
 	net.Conn
 	Service, Port string
 	From          string // name of the connecting instance; "" if it is not an instance
@@ -46,7 +48,7 @@ type Arrival struct {
 type Project interface {
 	// Create creates the containers without starting the user's services. accept is called
 	// concurrently, once per connection to a replaced NATS service.
-	Create(ctx context.Context, accept func(Arrival)) (Stack, error)
+	Create(ctx context.Context, accept func(IncomingConn)) (Stack, error)
 	// Dialer returns the ID of the process that opened an accepted loopback connection, followed by
 	// its ancestors' IDs. It returns nil if the operating system does not reveal them.
 	Dialer(ctx context.Context, accepted net.Conn) (pids []int)

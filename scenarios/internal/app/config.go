@@ -14,20 +14,25 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file defines and validates the application part of a test plan. An application ([Spec]) runs as one or more
+// instances. Setup steps run once at the start, drivers then send requests to give the application work, and verify
+// commands look for the effects of those requests at the end. Applications, instances, nodes and these entries share
+// one namespace, because faults and log files refer to them by name.
+
 const (
 	// DefaultName is the name of an application that the file does not name.
 	DefaultName = "application"
 	// MaxInstances limits the total number of instances. It also limits the total number of setup,
 	// drive and verify entries.
 	MaxInstances = 32
-	// Unchecked disables [Checks.Start] or [Checks.Recovery] if it takes the place of the duration.
-	Unchecked = "any"
+	// CheckDisabled disables [Checks.Start] or [Checks.Recovery] if it takes the place of the duration.
+	CheckDisabled = "any"
 )
 
 // Config describes a plan's applications and how to drive and check them. It may contain secrets.
 type Config struct {
 	Specs   []Spec         `json:"specs"`
-	Follows []history.Rule `json:"follows,omitempty"`
+	Follows []history.Rule `json:"follows,omitempty"` // each message of one kind must lead to one of another
 	Checks  Checks         `json:"checks,omitzero"`
 	// Aim injects the default application faults before the plan's own steps.
 	Aim bool `json:"aim,omitempty"`
@@ -64,16 +69,16 @@ type Spec struct {
 
 // Checks holds the limits that the claims enforce. A zero value selects the default.
 type Checks struct {
-	Failures         int             `json:"failures,omitempty"`
-	Start            string          `json:"start,omitempty"`    // a duration, or [Unchecked]
-	Recovery         string          `json:"recovery,omitempty"` // a duration, or [Unchecked]
-	LongestGap       faults.Duration `json:"longest_gap,omitempty"`
-	LongestUnhealthy faults.Duration `json:"longest_unhealthy,omitempty"`
-	Skip             []string        `json:"skip,omitempty"`     // claims to disable, from [TrafficClaimIDs]
-	Unjudged         []string        `json:"unjudged,omitempty"` // includes applications that may be idle
+	Failures         int             `json:"failures,omitempty"`          // exits with an error that are tolerated
+	Start            string          `json:"start,omitempty"`             // a duration, or [CheckDisabled]
+	Recovery         string          `json:"recovery,omitempty"`          // a duration, or [CheckDisabled]
+	LongestGap       faults.Duration `json:"longest_gap,omitempty"`       // without a successful operation
+	LongestUnhealthy faults.Duration `json:"longest_unhealthy,omitempty"` // without a 2xx from the health URL
+	Skip             []string        `json:"skip,omitempty"`              // claims to disable, from [TrafficClaimIDs]
+	Unjudged         []string        `json:"unjudged,omitempty"`          // includes applications that may be idle
 }
 
-func (c Checks) unjudged(s Spec) bool { return slices.ContainsFunc(c.Unjudged, s.hasName) }
+func (c Checks) mayBeIdle(s Spec) bool { return slices.ContainsFunc(c.Unjudged, s.hasName) }
 
 func (s Spec) hasName(name string) bool { return name != "" && (name == s.Name || name == s.Service) }
 
@@ -88,10 +93,10 @@ func (s Spec) Names() (names []string) {
 	return names
 }
 
-// Select returns the names of the instances that target selects. A target is an instance, an
+// SelectInstances returns the names of the instances that target selects. A target is an instance, an
 // application, a service, or "" or "all" for every instance. Any name is accepted while the Compose
 // files are not loaded.
-func (c Config) Select(target string) ([]string, error) {
+func (c Config) SelectInstances(target string) ([]string, error) {
 	var all []string
 	for _, s := range c.Specs {
 		if s.hasName(target) {
@@ -120,9 +125,11 @@ func (c Config) Check(top cluster.Topology) error {
 		if err := s.check(top); err != nil {
 			return err
 		}
-		if instances += max(s.Instances, 1); max(instances, s.Instances) > MaxInstances {
+		instances += max(s.Instances, 1)
+		if instances > MaxInstances || s.Instances > MaxInstances { // the second test catches an overflow of the sum
 			return fmt.Errorf("all applications together can have %d instances", MaxInstances)
 		}
+		// A single instance has the name of its application. Compact removes that duplicate.
 		for _, name := range slices.Compact(append([]string{s.Name}, s.Names()...)) {
 			if taken[name] {
 				return fmt.Errorf("the name %s is taken: give each application a 'name' of its own", name)
@@ -130,20 +137,20 @@ func (c Config) Check(top cluster.Topology) error {
 			taken[name] = true
 		}
 	}
-	if err := c.checkWork(taken); err != nil {
+	if err := c.checkEntries(taken); err != nil {
 		return err
 	}
 	return c.checkPorts()
 }
 
-// checkWork validates the setup, drive and verify entries, and adds their names to taken.
-func (c Config) checkWork(taken map[string]bool) error {
+// checkEntries validates the setup, drive and verify entries, and adds their names to taken.
+func (c Config) checkEntries(taken map[string]bool) error {
 	check := func(name, service string) error {
 		known := slices.ContainsFunc(c.Specs, func(s Spec) bool { return s.Service != "" && s.hasName(service) })
 		switch {
 		case len(c.Specs) == 0 && c.Compose == nil:
 			return errors.New("setup, drive and verify are about an application, and the file has no 'app' or 'compose'")
-		case len(c.requests())+len(c.Verify) > MaxInstances:
+		case len(c.setupAndDriveSpecs())+len(c.Verify) > MaxInstances:
 			return fmt.Errorf("setup, drive and verify can have %d entries together", MaxInstances)
 		case taken[name] || !validName.MatchString(name):
 			return fmt.Errorf("%q is taken or is not a valid name: give the entry another 'name'", name)
@@ -153,34 +160,36 @@ func (c Config) checkWork(taken map[string]bool) error {
 		taken[name] = true
 		return nil
 	}
+	// A setup step can save variables for later commands. saved holds the variables defined so far, which works
+	// because c.setupAndDriveSpecs lists the setup steps before the drivers.
 	saved := map[string]string{}
-	for _, d := range c.requests() {
-		d.Saved = saved
-		if err := check(d.Name, d.In); err != nil {
+	for _, request := range c.setupAndDriveSpecs() {
+		request.Saved = saved
+		if err := check(request.Name, request.In); err != nil {
 			return err
 		}
-		if err := d.Check(); err != nil {
+		if err := request.Check(); err != nil {
 			return err
 		}
-		if err := c.checkDestination(d); err != nil {
+		if err := c.checkDestination(request); err != nil {
 			return err
 		}
-		if err := c.checkCommand(d.Run, saved); err != nil {
+		if err := c.checkCommand(request.Run, saved); err != nil {
 			return err
 		}
-		if err := declareSaved(saved, d); err != nil {
+		if err := declareSaved(saved, request); err != nil {
 			return err
 		}
 	}
-	for _, v := range c.Verify {
-		if err := check(v.Name, v.In); err != nil {
+	for _, verify := range c.Verify {
+		if err := check(verify.Name, verify.In); err != nil {
 			return err
 		}
-		if err := c.checkCommand(v.Run, saved); err != nil {
+		if err := c.checkCommand(verify.Run, saved); err != nil {
 			return err
 		}
-		if v.Of != "" && !slices.ContainsFunc(c.Drive, func(d drive.Spec) bool { return d.Name == v.Of }) {
-			return fmt.Errorf("of: no driver has the name %s", v.Of)
+		if verify.Of != "" && !slices.ContainsFunc(c.Drive, func(d drive.Spec) bool { return d.Name == verify.Of }) {
+			return fmt.Errorf("of: no driver has the name %s", verify.Of)
 		}
 	}
 	return nil
@@ -192,6 +201,8 @@ var validName = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,62}$`)
 func (s Spec) check(top cluster.Topology) error {
 	_, isNode := top.Node(cluster.NodeID(s.From))
 	_, isCluster := top.Site(s.From)
+	// The URL may contain ${INSTANCE}, for example in its port, where it would not parse. Any number does for
+	// validation.
 	health, err := url.Parse(strings.ReplaceAll(s.Health, "${INSTANCE}", "1"))
 	switch {
 	case !validName.MatchString(s.Name):
@@ -209,6 +220,8 @@ func (s Spec) check(top cluster.Topology) error {
 }
 
 // minServers returns the smallest number of servers that any application is given.
+//
+// An application without From is given the nodes of all hubs, the clusters that are not leaf nodes.
 func (c Config) minServers(top cluster.Topology) int {
 	fewest := 0
 	for _, hub := range top.Hubs() {
@@ -216,6 +229,7 @@ func (c Config) minServers(top cluster.Topology) int {
 	}
 	for _, s := range c.Specs {
 		if site, _ := top.Site(s.From); s.From != "" {
+			// From names a cluster (a site), or else a single node, in which case site is empty.
 			fewest = min(fewest, max(len(site.Members()), 1))
 		}
 	}

@@ -14,6 +14,9 @@ import (
 // This file defines the default application faults, which [Config.Aim] enables. They target the
 // moments at which applications typically lose or duplicate work, such as just after an ack or
 // during a publish.
+//
+// An application ([Spec]) runs as one or more instances. Faults at a particular message are applied by the tap, the
+// proxy that records the application's NATS traffic.
 
 // defaultOutage spans a few reconnect attempts, but is far shorter than the outage that client
 // libraries tolerate by default.
@@ -21,20 +24,22 @@ const defaultOutage = 12 * time.Second
 
 // defaultFaultSteps returns the steps that inject the default faults. The kills come first, because
 // the checkers do not require a retry that a later kill may have interrupted.
-func (g *Guest) defaultFaultSteps() []engine.Step {
+func (g *Runner) defaultFaultSteps() []engine.Step {
 	kills := g.killsAfterAck()
 	specs := slices.Concat(kills, []engine.StepSpec{{Verb: tap.DeliverTwice}, {Verb: tap.DropPublishAck},
 		{Verb: tap.DropPublish}, {Verb: tap.CutBeforeAck}, {Verb: cutApp, For: faults.Duration(defaultOutage)}})
 	for i := range specs {
 		specs[i].Label = fmt.Sprintf("aim-%d", i+1)
 	}
-	first, _ := engine.Compile(specs[:len(kills)]) // the specs above are valid
-	last, _ := engine.Compile(specs[len(kills):])
-	return slices.Concat(first, singleStep("kill each client, and a publisher at its publish", g.killClients), last)
+	killSteps, _ := engine.Compile(specs[:len(kills)]) // the specs above are valid
+	otherSteps, _ := engine.Compile(specs[len(kills):])
+	killClients := singleStep("kill each client, and a publisher at its publish", g.killClients)
+	return slices.Concat(killSteps, killClients, otherSteps)
 }
 
-// killsAfterAck returns the steps that kill a consumer right after its ack. It returns none without
-// a 'follows' rule or a verify command, since nothing else can detect work lost that way.
+// killsAfterAck returns the steps that kill a consumer right after its ack. Work lost that way can be detected only by
+// a 'follows' rule, which says what message each consumed message must lead to, or by a verify command, which looks
+// for effects outside NATS. Without either, it returns no steps.
 func (c Config) killsAfterAck() (steps []engine.StepSpec) {
 	if len(c.Follows)+len(c.Verify) == 0 {
 		return nil
@@ -55,12 +60,13 @@ func (c Config) killsAfterAck() (steps []engine.StepSpec) {
 func (s Spec) canRestart() bool { return s.Service != "" || s.Restart != "never" }
 
 // killClients kills the NATS clients one application at a time, so that the others keep working.
-func (g *Guest) killClients(ctx context.Context) error {
+func (g *Runner) killClients(ctx context.Context) error {
 	for _, s := range g.Specs {
 		clients := g.instancesWhere(func(in *instance) bool { return in.spec.Name == s.Name && in.isClient() })
 		if s.canRestart() {
 			g.killInstances(ctx, s.Name, clients)
 		} else if len(clients) > 0 {
+			// Have the report list this as not checked.
 			notExamined(g.env.Recorder, "What a crash of "+s.Name+" loses: it has 'restart: never', so the default "+
 				"faults have not killed it.")
 		}
@@ -70,11 +76,11 @@ func (g *Guest) killClients(ctx context.Context) error {
 
 // killInstances kills one application's instances: first at a publish to each stream that they use,
 // and then any instance that no fault has killed yet.
-func (g *Guest) killInstances(ctx context.Context, app string, clients []*instance) {
+func (g *Runner) killInstances(ctx context.Context, app string, clients []*instance) {
 	step := func(verb string) engine.StepSpec {
 		return engine.StepSpec{Label: "aim-crash", Verb: verb, Target: faults.Target{App: app}}
 	}
-	publishes := g.tap.HasSent(tap.KillAtPublish, tapsOf(clients)...)
+	publishes := g.tap.HasSent(tap.KillAtPublish, tapsOf(clients)...) // has any of them published to a stream?
 	g.awaitRestarts(ctx, clients)
 	if publishes {
 		g.injectAtMessage(ctx, step(tap.KillAtPublish), clients)
@@ -89,10 +95,10 @@ func (g *Guest) killInstances(ctx context.Context, app string, clients []*instan
 
 // awaitRestarts waits for killed instances to reconnect, as long as for a first start. Otherwise
 // the next fault would miss an instance that starts slowly.
-func (g *Guest) awaitRestarts(ctx context.Context, clients []*instance) {
-	limit, _ := parseLimit(g.Checks.Start)
+func (g *Runner) awaitRestarts(ctx context.Context, clients []*instance) {
+	limit, _ := parseLimit(g.Checks.Start) // the time that the user allows for a first start
 	for _, in := range clients {
-		if in.killed.Load() && in.baseline.connected {
+		if in.killed.Load() && in.baseline.connected { // it was connected before the first fault
 			in.awaitReconnect(ctx, limit)
 		}
 	}

@@ -14,6 +14,9 @@ import (
 // project. The user's real stack may be running on the same machine, and must not receive test
 // requests by accident. A machine has too many names to list them all, so an address is rejected
 // unless it is known to belong to the test, or the driver has 'outside: true'.
+//
+// A driver ([drive.Spec]) is a load generator from the experiment file. For example, if the service api publishes
+// its port 8080 as 80, both http://api:8080 and http://localhost:80 lead to api:8080 in the copy.
 
 // resolveInProject translates a driver's HOST:PORT to SERVICE:PORT in the test's copy of the
 // project. It returns "" for a loopback port that may belong to one of the test's programs on the
@@ -29,7 +32,7 @@ func (c Config) resolveInProject(addr string) (string, error) {
 		if i := slices.IndexFunc(c.Compose.Published, func(p Port) bool { return p.Published == port }); i >= 0 {
 			return c.Compose.Published[i].address(), nil
 		}
-		if slices.ContainsFunc(c.Specs, func(s Spec) bool { return s.Service == "" }) {
+		if slices.ContainsFunc(c.Specs, func(s Spec) bool { return s.Service == "" }) { // some application runs on the host
 			return "", nil
 		}
 		why = "the test's copy does not publish port " + port
@@ -47,7 +50,7 @@ func isLoopback(host string) bool {
 func (c Config) isConfined(d drive.Spec) bool { return c.Compose != nil && d.HTTP != "" && !d.Outside }
 
 func (c Config) checkDestination(d drive.Spec) error {
-	if !c.isConfined(d) || c.Compose.notLoaded() {
+	if !c.isConfined(d) || c.Compose.notLoaded() { // without the Compose files, the service names are unknown
 		return nil
 	}
 	if _, err := c.resolveInProject(d.Address()); err != nil {
@@ -60,7 +63,7 @@ func (c Config) checkDestination(d drive.Spec) error {
 // driver targets. It must run before the test's programs start, when a listener cannot be the
 // test's.
 func (c Config) checkPortsFree(ctx context.Context) error {
-	for _, d := range c.requests() {
+	for _, d := range c.setupAndDriveSpecs() {
 		if !c.isConfined(d) {
 			continue
 		}
@@ -77,7 +80,7 @@ func (c Config) checkPortsFree(ctx context.Context) error {
 }
 
 // dialer returns the dial function for a driver's HTTP requests.
-func (g *Guest) dialer(d drive.Spec) func(ctx context.Context, network, addr string) (net.Conn, error) {
+func (g *Runner) dialer(d drive.Spec) func(ctx context.Context, network, addr string) (net.Conn, error) {
 	dialFromHost := new(net.Dialer).DialContext
 	if !g.isConfined(d) {
 		return dialFromHost

@@ -16,9 +16,9 @@ type echoStack struct{ Stack }
 
 func (echoStack) Dial(_ context.Context, addr string) (net.Conn, error) { return nil, errors.New(addr) }
 
-func guestWith(d drive.Spec) *Guest {
+func guestWith(d drive.Spec) *Runner {
 	d.Name = "drive"
-	return &Guest{stack: echoStack{}, Config: Config{Drive: []drive.Spec{d}, Compose: &Compose{Outside: true,
+	return &Runner{stack: echoStack{}, Config: Config{Drive: []drive.Spec{d}, Compose: &Compose{Outside: true,
 		Project: struct{ Project }{}, Hosts: map[string]string{"shop": "api"}, Published: []Port{{"api", "8080", "80"}}}}}
 }
 
@@ -26,7 +26,7 @@ func TestDriverReachesTheCopy(t *testing.T) {
 	for _, host := range []string{"shop:8080", "SHOP.:8080", "localhost", "LocalHost.", "a.localhost", "127.0.0.2:80",
 		"[::1]", "0.0.0.0", "[::ffff:127.0.0.1]"} {
 		g := guestWith(drive.Spec{HTTP: "POST http://" + host + "/orders"})
-		if err := g.checkWork(map[string]bool{}); err != nil {
+		if err := g.checkEntries(map[string]bool{}); err != nil {
 			t.Fatal(err)
 		}
 		if _, to := g.dialer(g.Drive[0])(t.Context(), "tcp", g.Drive[0].Address()); fmt.Sprint(to) != "api:8080" {
@@ -40,7 +40,7 @@ func TestDriverLeavesTheCopyOnlyIfAsked(t *testing.T) {
 	for _, host := range []string{"localhost:81", "${OWN}", "shop@localhost:81", "[::]:81", ":81", "127.1", "2130706433",
 		"host.docker.internal", "laptop", "192.0.2.1"} {
 		for _, outside := range []bool{false, true} {
-			err := guestWith(drive.Spec{HTTP: "http://" + host, Outside: outside}).checkWork(map[string]bool{})
+			err := guestWith(drive.Spec{HTTP: "http://" + host, Outside: outside}).checkEntries(map[string]bool{})
 			if (err == nil) != outside || err != nil && !strings.Contains(err.Error(), "http://api:8080") {
 				t.Errorf("%s, outside %t: %v", host, outside, err)
 			}
@@ -56,7 +56,7 @@ func TestPortOfAProgramMustBeVacant(t *testing.T) {
 	defer own.Close() //nolint:errcheck // it accepts nothing
 	g := guestWith(drive.Spec{HTTP: "http://" + own.Addr().String()})
 	g.Specs = []Spec{{Name: "shop", Run: "./shop"}}
-	if err := g.checkWork(map[string]bool{}); err != nil {
+	if err := g.checkEntries(map[string]bool{}); err != nil {
 		t.Error(err)
 	}
 	if g.checkPortsFree(t.Context()) == nil {

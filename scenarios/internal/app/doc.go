@@ -4,8 +4,8 @@
 // The applications are black boxes in any language. The harness learns what they do from their NATS
 // traffic, their output and exit codes, their health URLs, and commands that the user provides.
 //
-//	Guest ── instance ── process ──> tap ──> cluster
-//	             └── its output ──> log, operations, claims
+//	Runner ── instance ── process ──> tap ──> cluster
+//	              └── its output ──> log, operations, claims
 //
 // # Terms
 //
@@ -17,13 +17,13 @@
 //     traffic in the history and applies faults to individual messages.
 //   - A driver (package drive) generates load. Its requests can carry unique values, which a verify
 //     command ([Verify]) later looks for in the application's database or other effects.
-//   - The [Guest] owns all of these for one run.
+//   - The [Runner] owns all of these for one run.
 //
 // # A run
 //
 //  1. Start the applications, run the setup steps, wait for connections, and record a baseline of
 //     normal activity (start.go, setup.go).
-//  2. Inject faults into the cluster and the applications ([Guest.Strike]).
+//  2. Inject faults into the cluster and the applications ([Runner.Strike]).
 //  3. Wait until the applications work again (steps.go).
 //  4. Stop the drivers, run the verify commands, and read the streams back (verify.go, streams.go).
 //  5. Build the claims from the history ([Config.Claims]).

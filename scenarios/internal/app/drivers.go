@@ -19,11 +19,15 @@ import (
 
 // This file runs the drivers, which generate load for the applications, and executes the shell
 // commands of setup, drive and verify entries.
+//
+// The harness sends most drivers' requests itself, through a [drive.Driver]. A driver that is a
+// program of its own, such as k6, runs like an application's instance and is restarted whenever it
+// exits.
 
-// drivers holds a run's drivers. They connect directly to the nodes, so their traffic does not pass
-// through the tap.
+// drivers holds a run's drivers. They connect directly to the nodes, and not through the tap, the
+// proxy that records the applications' NATS traffic.
 type drivers struct {
-	values   *drive.Values
+	values   *drive.Values   // issues the unique value of each request
 	requests []*drive.Driver // drivers whose requests the harness sends
 	programs []*instance     // load generators; see [drive.Spec.IsProgram]
 
@@ -41,13 +45,13 @@ func newDrivers() drivers {
 		saved: map[string]string{}, setupDone: make(chan struct{}), markDone: sync.OnceFunc(func() { close(done) })}
 }
 
-func (g *Guest) driver(spec drive.Spec) *drive.Driver {
+func (g *Runner) driver(spec drive.Spec) *drive.Driver {
 	spec.Saved = g.drivers.saved
 	return &drive.Driver{Spec: spec, Values: g.drivers.values, Dial: g.dialer(spec), Exec: g.runDriverCommand,
-		Published: g.tap.Driven}
+		Published: g.tap.RecordDriverPublish}
 }
 
-func (g *Guest) setUpDrivers() error {
+func (g *Runner) setUpDrivers() error {
 	for _, spec := range g.Drive {
 		if !spec.IsProgram() {
 			g.drivers.requests = append(g.drivers.requests, g.driver(spec))
@@ -57,18 +61,21 @@ func (g *Guest) setUpDrivers() error {
 		if err != nil {
 			return err
 		}
-		in.out.drives = true
+		in.out.drives = true // the operations that it prints carry unique values
 		g.drivers.programs = append(g.drivers.programs, in)
 	}
 	return nil
 }
 
-// drive waits for the Compose project and the setup, and then runs all drivers until ctx is done or
+// runDrivers waits for the Compose project and the setup, and then runs all drivers until ctx is done or
 // [drivers.stop] is called.
-func (g *Guest) drive(ctx context.Context) error {
+func (g *Runner) runDrivers(ctx context.Context) error {
 	ds := &g.drivers
 	defer ds.markDone()
-	if len(g.Drive) == 0 || !awaitClosed(ctx, g.projectUp) || len(g.SetupSteps) > 0 && !awaitClosed(ctx, ds.setupDone) {
+	if len(g.Drive) == 0 || !awaitClosed(ctx, g.projectUp) {
+		return nil
+	}
+	if len(g.SetupSteps) > 0 && !awaitClosed(ctx, ds.setupDone) {
 		return nil
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -86,6 +93,7 @@ func (g *Guest) drive(ctx context.Context) error {
 		}
 		skipped, err := ds.requests[i].Work(ctx, g.env)
 		if skipped > 0 {
+			// The report lists the skipped requests as not checked.
 			notExamined(g.env.Recorder, fmt.Sprintf("%d requests of '%s': too many earlier ones still waited for their "+
 				"answers.", skipped, ds.requests[i].Name))
 		}
@@ -100,20 +108,20 @@ func (ds *drivers) stop() {
 	<-ds.done
 }
 
-// resetOutcomes makes [drivers.failing] consider only requests from now on.
+// resetOutcomes makes [drivers.failureReason] consider only requests from now on.
 func (ds *drivers) resetOutcomes() {
 	for _, d := range ds.requests {
-		d.Forget()
+		d.ResetAccepted()
 	}
 	for _, in := range ds.programs {
 		in.out.forget()
 	}
 }
 
-// failing describes the first driver whose requests do not succeed, or returns "".
-func (ds *drivers) failing() string {
+// failureReason describes the first driver whose requests do not succeed, or returns "".
+func (ds *drivers) failureReason() string {
 	for _, d := range ds.requests {
-		if why := d.Failing(); why != "" {
+		if why := d.FailureReason(); why != "" {
 			return why
 		}
 	}
@@ -126,27 +134,28 @@ func (ds *drivers) failing() string {
 }
 
 // runDriverCommand runs a driver's or setup step's command once. A nonzero exit code is an error.
-func (g *Guest) runDriverCommand(ctx context.Context, service, line string, stdout io.Writer) error {
-	var stderr captured
+func (g *Runner) runDriverCommand(ctx context.Context, service, line string, stdout io.Writer) error {
+	var stderr outputBuffer
 	code, err := g.execute(ctx, service, line, stdout, &stderr)
 	if err != nil || code == 0 {
 		return err
 	}
 	err = fmt.Errorf("exit status %d: %s", code, cmp.Or(stderr.lastLine(), "no output"))
-	if code == notExecutable || code == notFound {
-		return drive.Refusal{Why: err.Error()}
+	if code == notExecutable || code == notFound { // retrying cannot help
+		return drive.PermanentError{Why: err.Error()}
 	}
 	return err
 }
 
 // execute runs a command line in a service's first instance, or on the host if service is "", and
 // returns the exit code.
-func (g *Guest) execute(ctx context.Context, service, line string, stdout, stderr io.Writer) (int, error) {
+func (g *Runner) execute(ctx context.Context, service, line string, stdout, stderr io.Writer) (int, error) {
 	if service != "" {
-		names, _ := g.Select(service) // validated by Config.Check
+		names, _ := g.SelectInstances(service) // validated by Config.Check
 		return g.stack.Exec(ctx, names[0], line, g.drivers.environ(), stdout, stderr)
 	}
-	c, err := (&instance{guest: g, spec: Spec{Run: line}}).command()
+	// A temporary instance gives the command the same variables, such as NATS_URL, as a driver program gets.
+	c, err := (&instance{runner: g, spec: Spec{Run: line}}).command()
 	if err != nil {
 		return 0, err
 	}
@@ -163,7 +172,7 @@ func (g *Guest) execute(ctx context.Context, service, line string, stdout, stder
 	cmd.Env = slices.Concat(os.Environ(), c.environ)
 	cmd.SysProcAttr = proc.OwnGroup()
 	cmd.Stdout, cmd.Stderr = stdout, stderr
-	cmd.WaitDelay = drainWait
+	cmd.WaitDelay = drainTimeout // a leftover child may keep the output pipes open
 	cmd.Cancel = func() error { return proc.SignalGroup(cmd.Process.Pid, syscall.SIGKILL) }
 	if err := cmd.Start(); err != nil {
 		return 0, err
@@ -173,13 +182,13 @@ func (g *Guest) execute(ctx context.Context, service, line string, stdout, stder
 	return cmd.ProcessState.ExitCode(), ctx.Err()
 }
 
-// captured buffers a command's output, up to [maxLog] bytes.
-type captured struct {
+// outputBuffer buffers a command's output, up to [maxLog] bytes.
+type outputBuffer struct {
 	text      []byte
 	truncated bool
 }
 
-func (c *captured) Write(p []byte) (int, error) {
+func (c *outputBuffer) Write(p []byte) (int, error) {
 	c.truncated = c.truncated || len(c.text)+len(p) > maxLog
 	if !c.truncated {
 		c.text = append(c.text, p...)
@@ -187,7 +196,7 @@ func (c *captured) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func (c *captured) lastLine() string {
+func (c *outputBuffer) lastLine() string {
 	text := bytes.TrimSpace(c.text)
 	return shorten(string(text[bytes.LastIndexByte(text, '\n')+1:]))
 }

@@ -21,6 +21,10 @@ import (
 // off, pauses, kills or stops an instance for a given duration. A message fault waits in the tap
 // for a matching message, such as a publish or an ack, and acts at that moment; each such message
 // is a hit. Both kinds record the same stages in the history as faults on cluster nodes do.
+//
+// An instance is one replica of the user's application. The tap is the proxy between the instances and the nodes.
+//
+// The stages of a fault are: absent (the state before), decided (injection begins), in force, healing and healed.
 
 // The lasting faults, as package faults names them. Package tap names the message faults.
 const (
@@ -31,26 +35,26 @@ const (
 )
 
 const (
-	busyAimTimeout   = 15 * time.Second // wait for a hit if matching messages were sent recently
-	idleAimTimeout   = 2 * time.Second  // wait for a hit otherwise
+	busyHitTimeout   = 15 * time.Second // wait for a hit if matching messages were sent recently
+	idleHitTimeout   = 2 * time.Second  // wait for a hit otherwise
 	reconnectTimeout = 10 * time.Second // wait for an instance to reconnect after a fault
 )
 
 // Strike injects an application fault and returns when it is over. A fault that finds nothing to
-// hit is reported as not checked. Each call needs a distinct s.Label.
-func (g *Guest) Strike(ctx context.Context, s engine.StepSpec) error {
-	names, err := g.Select(s.Target.App)
+// hit is reported as not checked. s.Verb names the fault, and each call needs a distinct s.Label.
+func (g *Runner) Strike(ctx context.Context, s engine.StepSpec) error {
+	names, err := g.SelectInstances(s.Target.App)
 	if err != nil {
 		return err
 	}
-	// A fault on all instances skips non-clients. In a Compose project, a kill at a message also
-	// skips programs that would not be restarted.
+	// A fault on all instances skips those that are not NATS clients. In a Compose project, a kill at a
+	// message also skips programs that would not be restarted.
 	all := s.Target.App == "" || s.Target.App == string(faults.RoleAll)
 	victims := g.instancesWhere(func(in *instance) bool {
 		spared := killsAtMessage(s.Verb) && g.Compose != nil && !in.spec.canRestart()
 		return slices.Contains(names, in.name) && (!all || in.isClient() && !spared)
 	})
-	if d, _ := faults.Lookup(s.Verb); d.Has(faults.Instant) {
+	if d, _ := faults.Lookup(s.Verb); d.Has(faults.Instant) { // a message fault
 		g.injectAtMessage(ctx, s, victims)
 		return ctx.Err()
 	}
@@ -70,28 +74,34 @@ func tapsOf(instances []*instance) (taps []*tap.Instance) {
 }
 
 // injectAtMessage arms a message fault on the victims, and returns when all hits have been handled.
-func (g *Guest) injectAtMessage(ctx context.Context, s engine.StepSpec, victims []*instance) {
-	taps, wait := tapsOf(victims), idleAimTimeout
-	if g.tap.Expects(s.Verb, taps...) {
-		wait = busyAimTimeout
+func (g *Runner) injectAtMessage(ctx context.Context, s engine.StepSpec, victims []*instance) {
+	taps, wait := tapsOf(victims), idleHitTimeout
+	if g.tap.SentRecently(s.Verb, taps...) {
+		wait = busyHitTimeout
 	}
-	wait = cmp.Or(time.Duration(s.For), wait)
-	aiming, cancel := context.WithTimeout(ctx, wait)
+	wait = cmp.Or(time.Duration(s.For), wait) // for a message fault, For is the time to wait for a hit
+	waitCtx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	var wg sync.WaitGroup
 	hits := 0
-	for hit := range g.tap.Aim(aiming, s.Verb, taps...) {
+	// Aim arms the fault in the tap, and yields the hits.
+	for hit := range g.tap.ArmFault(waitCtx, s.Verb, taps...) {
 		in, hitSpec := victims[slices.Index(taps, hit.Instance)], s
-		if hits++; hits > 1 {
+		hits++
+		if hits > 1 { // each hit is recorded as a fault of its own
 			hitSpec.Label = fmt.Sprintf("%s.%d", s.Label, hits)
 		}
 		wg.Go(func() { in.completeHit(ctx, hitSpec, hit) })
 	}
-	if wg.Wait(); hits == 0 && ctx.Err() == nil {
+	wg.Wait()
+	if hits == 0 && ctx.Err() == nil {
 		notExamined(g.env.Recorder, fmt.Sprintf("The fault %s: %s sent nothing that it aims at within %v.", s.Verb,
 			cmp.Or(s.Target.App, "the application"), wait))
 	}
 }
+
+// atNow is the timestamp that makes the recorder use the current time.
+const atNow = 0
 
 // faultRecorder records the stages of one fault on one instance.
 type faultRecorder struct {
@@ -101,22 +111,26 @@ type faultRecorder struct {
 
 // beginFault records a fault's first two stages. before describes the state before the fault.
 func (in *instance) beginFault(s engine.StepSpec, at int64, before string) faultRecorder {
-	f := faultRecorder{in.out.rec, fmt.Sprintf("%s %s[%s]", s.Label, s.Verb, in.name), s.Verb, in.name}
+	f := faultRecorder{rec: in.out.rec, name: fmt.Sprintf("%s %s[%s]", s.Label, s.Verb, in.name), kind: s.Verb,
+		instance: in.name}
 	f.record(at, history.StageAbsent, false, before)
 	f.record(at, history.StageDecided, false, "injecting "+s.Verb)
 	return f
 }
 
-// record records that the fault reached a stage at the given time, or now if at is 0.
+// record records that the fault reached a stage at the given time. inForce says whether the fault was
+// confirmed to be active then.
 func (f faultRecorder) record(at int64, stage history.Stage, inForce bool, detail string) {
+	const noTraits = 0
 	f.rec.Event(history.Event{At: at, Name: f.name, Stage: stage, Nodes: []string{f.instance},
-		Detail: detail, Data: map[string]any{"in_force": inForce}}.OfFault(f.kind, 0))
+		Detail: detail, Data: map[string]any{"in_force": inForce}}.OfFault(f.kind, noTraits))
 }
 
+// heal calls undo between the stages healing and healed. after describes the resulting state.
 func (f faultRecorder) heal(undo func(), after string) {
-	f.record(0, history.StageHealing, false, "healing")
+	f.record(atNow, history.StageHealing, false, "healing")
 	undo()
-	f.record(0, history.StageHealed, false, after)
+	f.record(atNow, history.StageHealed, false, after)
 }
 
 // completeHit records a message fault that the tap has applied. For a kill fault it also kills the
@@ -126,7 +140,7 @@ func (in *instance) completeHit(ctx context.Context, s engine.StepSpec, hit tap.
 	f.record(hit.At, history.StageInForce, true, hit.Text)
 	undo := func() {}
 	if killsAtMessage(s.Verb) {
-		undo = in.takeDown(ctx, true)
+		undo = in.takeDown(ctx, true /* kill */)
 		in.tap.Restore(s.Verb)
 	}
 	f.heal(undo, "later messages pass")
@@ -136,12 +150,12 @@ func (in *instance) completeHit(ctx context.Context, s engine.StepSpec, hit tap.
 // injectFault injects a lasting fault, heals it after s.For, and waits for the instance to
 // reconnect.
 func (in *instance) injectFault(ctx context.Context, s engine.StepSpec) {
-	p := in.running()
+	p := in.currentProcess()
 	if p == nil && s.Verb != cutApp {
 		notExamined(in.out.rec, fmt.Sprintf("The fault %s: %s did not run at that time.", s.Verb, in.name))
 		return
 	}
-	f := in.beginFault(s, 0, fmt.Sprintf("it has %d connections", in.tap.Activity().Open))
+	f := in.beginFault(s, atNow, fmt.Sprintf("it has %d connections", in.tap.Activity().Open))
 	var undo func()
 	switch s.Verb {
 	case cutApp:
@@ -154,18 +168,18 @@ func (in *instance) injectFault(ctx context.Context, s engine.StepSpec) {
 	}
 	// Confirm the fault at the tap. A signal does not reach processes outside the process group,
 	// such as a container that the command started.
-	silent := in.fallsSilent(ctx)
+	silent := in.awaitSilence(ctx)
 	before := in.tap.Activity()
-	f.record(0, history.StageInForce, silent,
+	f.record(atNow, history.StageInForce, silent,
 		fmt.Sprintf("%d connections are open; it is silent: %v", before.Open, silent))
 	await.Sleep(ctx, time.Duration(s.For))
 	f.heal(undo, "it may run and connect again")
 	in.awaitReconnect(ctx, reconnectTimeout)
 }
 
-// fallsSilent waits for a poll interval in which the instance sends nothing. It returns false if
+// awaitSilence waits for a poll interval in which the instance sends nothing. It returns false if
 // there is none within reconnectTimeout.
-func (in *instance) fallsSilent(ctx context.Context) bool {
+func (in *instance) awaitSilence(ctx context.Context) bool {
 	for range reconnectTimeout / pollInterval {
 		if before := in.tap.Activity().Sent; !await.Sleep(ctx, pollInterval) || in.tap.Activity().Sent == before {
 			return true
@@ -177,7 +191,7 @@ func (in *instance) fallsSilent(ctx context.Context) bool {
 func (in *instance) pause(p process) (resume func()) {
 	p.signal(cluster.SIGSTOP)
 	return func() {
-		if in.running() == p {
+		if in.currentProcess() == p { // p may have exited in the meantime
 			p.signal(cluster.SIGCONT)
 		}
 	}
@@ -187,7 +201,8 @@ func (in *instance) pause(p process) (resume func()) {
 // restart until release is called.
 func (in *instance) takeDown(ctx context.Context, kill bool) (release func()) {
 	in.mu.Lock()
-	if in.holds++; in.process != nil {
+	in.restartBlocks++ // instance.start does nothing while this is positive
+	if in.process != nil {
 		if kill {
 			in.process.signal(syscall.SIGKILL)
 			in.killed.Store(true)
@@ -195,11 +210,11 @@ func (in *instance) takeDown(ctx context.Context, kill bool) (release func()) {
 		in.stopProcess()
 	}
 	in.mu.Unlock()
-	await.Until(ctx, pollInterval, func() bool { return in.running() == nil })
+	await.Until(ctx, pollInterval, func() bool { return in.currentProcess() == nil })
 	return func() {
 		in.mu.Lock()
 		defer in.mu.Unlock()
-		in.holds--
+		in.restartBlocks--
 	}
 }
 
@@ -211,6 +226,7 @@ func (in *instance) awaitReconnect(ctx context.Context, limit time.Duration) {
 	before := in.tap.Activity()
 	await.Until(ctx, pollInterval, func() bool {
 		now := in.tap.Activity()
+		// A new login counts too, because a short-lived connection may open and close between two polls.
 		return now.Open > 0 || now.Logins > before.Logins || in.finalExit() != ""
 	})
 }

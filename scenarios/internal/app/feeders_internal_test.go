@@ -31,7 +31,7 @@ func TestServiceThatAnswersItsDriverIsNotAbsent(t *testing.T) {
 		relay.must(err)
 		g.drivers.requests = []*drive.Driver{d}
 		api, other := relay.service("api"), relay.service("other")
-		g.findFeeders(ctx)
+		g.markNonClients(ctx)
 		if api.missingConnection() == (status == http.StatusCreated) || !other.missingConnection() {
 			t.Errorf("status %d: api is absent: %t; the other one: %t", status, api.missingConnection(),
 				other.missingConnection())
@@ -43,7 +43,7 @@ func TestServiceThatAnswersItsDriverIsNotAbsent(t *testing.T) {
 func (s *stage) service(name string) *instance {
 	in, err := s.app.newInstance(Spec{Name: name, Service: name}, 0)
 	s.must(err)
-	in.tap, in.process = s.app.tap.InstanceAt(name, in.nodes, nil), &service{send: func(syscall.Signal) {}}
+	in.tap, in.process = s.app.tap.AddExternalInstance(name, in.nodes, nil), &service{send: func(syscall.Signal) {}}
 	s.app.instances = append(s.app.instances, in)
 	return in
 }

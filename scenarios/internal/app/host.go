@@ -13,6 +13,11 @@ import (
 	"time"
 )
 
+// This file defines how an instance (one replica of the user's application) is started on any backend, and builds its
+// command line and environment. Applications connect through the tap, a proxy that records their NATS traffic.
+// Drivers and other helper commands are also represented as instances, but have a nil in.tap and connect to the nodes
+// directly.
+
 // A host starts the instances that are not Compose services: [processHost] or [simulatedHost].
 type host interface {
 	// harnessIP returns the address at which instances reach the tap.
@@ -34,9 +39,9 @@ type process interface {
 
 // exit describes how a process ended.
 type exit struct {
-	code   int // signalExitBase or more if a signal ended it
-	text   string
-	forced bool // SIGTERM was not enough
+	code       int // signalExitBase or more if a signal ended it
+	text       string
+	neededKill bool // SIGTERM was not enough
 }
 
 // A command is a Spec resolved for one instance: Name is the instance's name, and variables are
@@ -66,6 +71,7 @@ func (in *instance) urls() (string, error) {
 	return strings.Join(urls, ","), nil
 }
 
+// variableName turns a node name into part of an environment variable's name: "hub-1" gives "HUB_1".
 func variableName(name string) string {
 	return strings.ToUpper(strings.NewReplacer("-", "_", ".", "_").Replace(name))
 }
@@ -80,15 +86,17 @@ func (in *instance) command() (command, error) {
 	if err != nil {
 		return command{}, err
 	}
+	// pairs alternates variables and their values, as strings.NewReplacer takes them. Node n1, for example, adds
+	// ${NATS_HOST_N1}, ${NATS_PORT_N1} and ${NATS_URL_N1}.
 	pairs, nodes := []string{"${NATS_URL}", urls, "${INSTANCE}", strconv.Itoa(in.number)}, in.nodes()
 	for i, url := range strings.Split(urls, ",")[:len(nodes)] {
 		host, port, _ := net.SplitHostPort(strings.TrimPrefix(url, "nats://"))
 		node := variableName(nodes[i].Name)
 		pairs = append(pairs, "${NATS_HOST_"+node+"}", host, "${NATS_PORT_"+node+"}", port, "${NATS_URL_"+node+"}", url)
 	}
-	pairs = append(pairs, in.guest.portReplacements...)
+	pairs = append(pairs, in.runner.portReplacements...)
 	expand := strings.NewReplacer(pairs...).Replace
-	c := command{Spec: in.spec, rootCAs: in.guest.rootCAs}
+	c := command{Spec: in.spec, rootCAs: in.runner.rootCAs}
 	c.Name, c.Health, c.Args = in.name, expand(c.Health), nil
 	// Skip the first pair. The shell expands ${NATS_URL} itself, so that 'env' can override it.
 	c.Run = strings.NewReplacer(pairs[2:]...).Replace(c.Run)
@@ -97,7 +105,8 @@ func (in *instance) command() (command, error) {
 	}
 	env := map[string]string{"NATS_URL": urls}
 	maps.Copy(env, c.Env)
-	if g := in.guest; g.wrapperDir != "" {
+	// The wrapper scripts make docker and docker-compose act on the test's copy of the Compose project.
+	if g := in.runner; g.wrapperDir != "" {
 		env["PATH"] = g.wrapperDir + string(os.PathListSeparator) + cmp.Or(env["PATH"], os.Getenv("PATH"))
 		c.environ = slices.Clone(g.composeEnv)
 	}
@@ -105,7 +114,7 @@ func (in *instance) command() (command, error) {
 		c.environ = append(c.environ, name+"="+expand(env[name]))
 	}
 	if in.tap == nil {
-		c.environ = append(c.environ, in.guest.drivers.environ()...)
+		c.environ = append(c.environ, in.runner.drivers.environ()...) // values that setup steps saved
 	}
 	return c, nil
 }

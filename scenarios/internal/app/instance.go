@@ -17,6 +17,12 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
+// This file supervises one instance of the user's application: it starts the process, restarts it, and decides which
+// exits count as failures. An exit that the harness caused never counts.
+//
+// An instance is a Compose service if spec.Service is set, and otherwise a program on the host. Its NATS traffic passes
+// through the tap, a recording proxy. A driver is a program that only sends requests to the application.
+
 const (
 	restartDelay     = time.Second      // between an exit and the next start
 	defaultStopGrace = 10 * time.Second // from SIGTERM to SIGKILL
@@ -28,34 +34,34 @@ const (
 // An instance is one replica of an application, or a driver program. It outlives the individual
 // processes, which [instance.run] starts and restarts.
 type instance struct {
-	guest  *Guest
+	runner *Runner
 	spec   Spec
 	name   string
 	number int // 1-based; the value of ${INSTANCE}
 
-	tap       *tap.Instance // nil for drivers and commands, which bypass the tap
-	log       *os.File
-	out       *output
-	healthy   atomic.Bool // the health URL has answered 2xx
-	baseline  activity    // activity before the first fault
-	watch     watch
-	nonClient bool        // see [instance.isClient]
-	finished  atomic.Bool // the last process to exit by itself did so without an error
-	killed    atomic.Bool // a fault has sent it SIGKILL at least once
+	tap           *tap.Instance // nil for drivers and commands, which bypass the tap
+	log           *os.File
+	out           *output     // parses what the process prints; out.rec records the run's history
+	healthy       atomic.Bool // the health URL has answered 2xx
+	baseline      activity    // activity before the first fault
+	watch         watch       // activity in the current observation period
+	nonClient     bool        // see [instance.isClient]
+	exitedCleanly atomic.Bool // the last process to exit by itself did so without an error
+	killed        atomic.Bool // a fault has sent it SIGKILL at least once
 
 	starts, failures int
 	ignoredExitNoted bool          // a failed exit that does not count has been reported
 	firstFailure     history.Event // time and description of the first counted failure
 
-	mu          sync.Mutex
-	process     process            // nil while no process is running
-	stopProcess context.CancelFunc // makes runOnce stop the current process
-	holds       int                // number of active faults that prevent a restart
-	endReason   string             // see [instance.finalExit]
+	mu            sync.Mutex
+	process       process            // nil while no process is running
+	stopProcess   context.CancelFunc // makes runOnce stop the current process
+	restartBlocks int                // number of active faults that prevent a restart
+	endReason     string             // see [instance.finalExit]
 }
 
 func (in *instance) nodes() []tap.Node {
-	return tap.Nodes(in.guest.env.In(workload.Scope{At: in.spec.From}).Nodes())
+	return tap.Nodes(in.runner.env.In(workload.Scope{At: in.spec.From}).Nodes())
 }
 
 // finalExit describes the instance's exit if it will not be restarted, and otherwise returns "".
@@ -71,8 +77,8 @@ func (in *instance) setFinalExit(how string) {
 	in.endReason = how
 }
 
-// running returns the current process, or nil.
-func (in *instance) running() process {
+// currentProcess returns the current process, or nil.
+func (in *instance) currentProcess() process {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	return in.process
@@ -93,9 +99,10 @@ func (in *instance) run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	if c.Health != "" {
-		wg.Go(func() { in.pollHealth(ctx, in.guest.host.healthURL(c)) })
+		wg.Go(func() { in.pollHealth(ctx, in.runner.host.healthURL(c)) })
 	}
-	for in.setFinalExit(""); ctx.Err() == nil; await.Sleep(ctx, restartDelay) {
+	in.setFinalExit("")
+	for ; ctx.Err() == nil; await.Sleep(ctx, restartDelay) {
 		how, failed, err := in.runOnce(ctx, c)
 		if err != nil {
 			in.setFinalExit(err.Error())
@@ -103,7 +110,7 @@ func (in *instance) run(ctx context.Context) error {
 		}
 		if how != "" && !in.restartsAfter(failed) {
 			in.setFinalExit(how)
-			<-ctx.Done()
+			<-ctx.Done() // stay down; this also ends the loop
 		}
 	}
 	return nil
@@ -122,14 +129,15 @@ func (in *instance) restartsAfter(failure bool) bool {
 func (in *instance) start(ctx context.Context, c command, stopProcess context.CancelFunc) (process, error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if in.holds > 0 {
+	if in.restartBlocks > 0 {
 		return nil, nil
 	}
 	in.out.rec.Traffic(history.Traffic{Kind: history.AppStart, Instance: in.name})
-	start := in.guest.host.start
+	start := in.runner.host.start
 	if in.spec.Service != "" {
 		start = in.startService
 	}
+	// Cancelling ctx must not end the process abruptly: runOnce stops it, with a grace period.
 	p, err := start(context.WithoutCancel(ctx), c, in.out)
 	if err != nil {
 		return nil, fmt.Errorf("start %s: %w", in.name, err)
@@ -159,23 +167,26 @@ func (in *instance) runOnce(ctx context.Context, c command) (how string, failed 
 	in.mu.Lock()
 	stopRequested := ctx.Err() != nil
 	in.mu.Unlock()
-	end := p.stop(in.guest.stopGrace)
-	in.out.showEnd()
-	if last := in.out.takeLastWords(); end.code != 0 && last != "" && (!stopRequested || end.code < signalExitBase) {
-		end.text += ": " + last
+	end := p.stop(in.runner.stopGrace)
+	in.out.showEnd() // puts the last lines of output on the report's timeline
+	// The last output usually explains an error, but says nothing about a signal that the harness sent.
+	lastOutput := in.out.takeLastWords()
+	signalledByHarness := stopRequested && end.code >= signalExitBase
+	if end.code != 0 && lastOutput != "" && !signalledByHarness {
+		end.text += ": " + lastOutput
 	}
 	exit := history.Traffic{At: rec.Now(), Kind: history.AppExit, Instance: in.name, By: history.ByHarness, Text: end.text}
 	switch {
 	case !stopRequested:
 		how, failed = end.text, end.code != 0
 		exit.By = history.ByApplication
-		in.finished.Store(!failed)
-	case end.code > 0 && end.code < signalExitBase && in.spec.Service == "":
+		in.exitedCleanly.Store(!failed)
+	case end.code > 0 && end.code < signalExitBase && in.spec.Service == "": // an error code in answer to SIGTERM
 		notExamined(rec, "The application's answer to SIGTERM does not count as a failure: "+end.text)
 	}
-	if end.forced {
+	if end.neededKill { // notExamined makes the report list the sentence as not checked
 		notExamined(rec, fmt.Sprintf("What the application would have printed at its end: it still ran %v after "+
-			"SIGTERM, and was killed.", in.guest.stopGrace))
+			"SIGTERM, and was killed.", in.runner.stopGrace))
 	}
 	if failed {
 		in.countFailure(&exit)
@@ -188,11 +199,12 @@ func (in *instance) runOnce(ctx context.Context, c command) (how string, failed 
 }
 
 // countFailure counts a failed exit against the application. It does not count the exit of a driver
-// program, which may crash whenever its requests fail, or an exit that [instance.crashCounts]
+// program, which may crash whenever its requests fail, or an exit that [instance.crashIsFailure]
 // rejects. The first such exit is noted in the report instead.
 func (in *instance) countFailure(exit *history.Traffic) {
+	hasTap := in.tap != nil // false for a driver
 	switch at, how := exit.At, exit.Text; {
-	case in.tap != nil && in.crashCounts():
+	case hasTap && in.crashIsFailure():
 		in.failures++
 		exit.Outcome = history.Failed
 		in.firstFailure.At = cmp.Or(in.firstFailure.At, at)
@@ -203,22 +215,22 @@ func (in *instance) countFailure(exit *history.Traffic) {
 	}
 }
 
-// crashCounts reports whether a crash now is the application's fault. In a Compose project, an
+// crashIsFailure reports whether a crash now is the application's fault. In a Compose project, an
 // instance may crash while its database is starting, so a crash counts only once the instance has
 // logged in to NATS, and either the faults have begun or it will not be restarted. Elsewhere a
 // crash counts unless a TLS handshake failed and the instance never logged in.
-func (in *instance) crashCounts() bool {
+func (in *instance) crashIsFailure() bool {
 	seen := in.tap.Activity()
-	if in.guest.Compose != nil {
+	if in.runner.Compose != nil {
 		lastChance := in.spec.Restart == "never"
-		return seen.Logins > 0 && (lastChance || in.guest.faultsBegun.Load())
+		return seen.Logins > 0 && (lastChance || in.runner.faultsBegun.Load())
 	}
-	return seen.Logins > 0 || !seen.Distrusts
+	return seen.Logins > 0 || !seen.TLSFailed
 }
 
 // withName prefixes non-empty text with the instance's name if the run has several instances.
 func (in *instance) withName(text string) string {
-	if len(in.guest.instances) == 1 || text == "" {
+	if len(in.runner.instances) == 1 || text == "" {
 		return text
 	}
 	return in.name + ": " + text
@@ -246,7 +258,8 @@ func (in *instance) pollHealth(ctx context.Context, url string) {
 		}
 		_ = resp.Body.Close()
 		ok := resp.StatusCode/100 == 2
-		if record(ok, resp.Status); ok {
+		record(ok, resp.Status)
+		if ok {
 			in.healthy.Store(true)
 		}
 	}

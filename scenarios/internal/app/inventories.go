@@ -14,11 +14,14 @@ import (
 )
 
 // This file takes periodic inventories (see package inventory) of the streams that the application
-// publishes to. It also remembers each stream's last configuration, so that [Guest.recordVanished]
+// publishes to. It also remembers each stream's last configuration, so that [Runner.recordMissingStreams]
 // can describe a stream that is gone at the end of the run.
+//
+// An inventory records which sequences a stream holds at one moment. A scope is the cluster or node that an
+// application connects to. Traffic is the history's record of the application's NATS activity.
 
 // takeInventories takes inventories until ctx is done, from each scope that instances connect to.
-func (g *Guest) takeInventories(ctx context.Context, e *workload.Env) error {
+func (g *Runner) takeInventories(ctx context.Context, e *workload.Env) error {
 	places := g.scopes()
 	return await.Each(len(places), func(i int) error { return g.inventories.run(ctx, e.In(places[i])) })
 }

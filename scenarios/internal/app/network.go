@@ -9,7 +9,10 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/app/tap"
 )
 
-// This file routes connections to a Compose project's replaced NATS services to the cluster.
+// This file connects a user's Docker Compose project to the cluster under test.
+//
+// The test replaces each NATS service of the project with a relay, so that the application keeps its usual addresses.
+// The relay hands each connection to this process, which forwards it to the node that the service's [Route] names.
 
 // addresses maps each node's name to the address at which services reach it. If several routes lead
 // to a node, the first one wins.
@@ -21,26 +24,28 @@ func (c *Compose) addresses() map[string]string {
 	return byNode
 }
 
-// accept serves one connection until it closes. An instance's client connection goes through the
-// tap. Helper commands and monitoring requests go directly to the node. Anything else is closed.
-func (g *Guest) accept(a Arrival) {
-	defer func() { _ = a.Close() }() // it may be closed already
-	from := slices.IndexFunc(g.instances, func(in *instance) bool { return in.name == a.From })
-	for _, n := range tap.Nodes(g.env.Cluster.Nodes()) {
-		for _, r := range g.Compose.Routes {
+// accept serves one connection from a relay until it closes. A client connection of an application instance goes
+// through that instance's tap, the proxy that records its traffic. Helper commands and monitoring requests go directly
+// to the node. Anything else is closed.
+func (g *Runner) accept(conn IncomingConn) {
+	defer func() { _ = conn.Close() }() // it may be closed already
+	sender := slices.IndexFunc(g.instances, func(in *instance) bool { return in.name == conn.From })
+	for _, node := range tap.Nodes(g.env.Cluster.Nodes()) {
+		for _, route := range g.Compose.Routes {
 			switch {
-			case r.Service != a.Service || r.Node != n.Name:
-			case a.Port == r.Port && from >= 0:
-				g.instances[from].tap.Serve(a, n)
-			case a.Port == r.Port && a.fromHelper:
-				proxyTo(a, n.Addr)
-			case a.Port == r.Monitor:
-				proxyTo(a, strings.TrimPrefix(n.Monitor, "http://"))
+			case route.Service != conn.Service || route.Node != node.Name: // not this connection's route
+			case conn.Port == route.Port && sender >= 0:
+				g.instances[sender].tap.Serve(conn, node)
+			case conn.Port == route.Port && conn.fromHelper:
+				proxyTo(conn, node.Addr)
+			case conn.Port == route.Monitor:
+				proxyTo(conn, strings.TrimPrefix(node.Monitor, "http://"))
 			}
 		}
 	}
 }
 
+// proxyTo forwards client to addr. If the node is unreachable, it just returns, and the caller closes client.
 func proxyTo(client net.Conn, addr string) {
 	if server, err := net.DialTimeout("tcp", addr, healthTimeout); err == nil {
 		pipeConns(client, server)

@@ -394,7 +394,7 @@ func recordOutcome(rec *history.Recorder, name, failure string, instances ...str
 
 // notExamined records a sentence that the reports show beside the verdict.
 func notExamined(rec *history.Recorder, sentence string) {
-	rec.Event(history.Event{Kind: "note", Name: unexaminedNote, Detail: sentence})
+	rec.Event(history.Event{Kind: "note", Name: notCheckedNote, Detail: sentence})
 }
 
 func recordCall(rec *history.Recorder, op history.Op, ok bool, why string) {

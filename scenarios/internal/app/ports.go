@@ -17,6 +17,9 @@ import (
 // This file makes a Compose project's published ports available to programs and commands on the
 // host. The harness listens on loopback and forwards each connection into the test's copy of the
 // project, or to the cluster if the port belongs to a replaced NATS service.
+//
+// For example, if the service db publishes 5432, a command can connect to 127.0.0.1:5432, or use ${PORT_DB_5432} to get
+// a free port while the user's real stack is running.
 
 var portVariable = regexp.MustCompile(`\$\{PORT_\w+_\d+\}`)
 
@@ -34,7 +37,8 @@ func (c Config) hostCommandText() string {
 	for _, s := range c.Specs {
 		texts = slices.Concat(texts, []string{s.Run, s.Go, s.Health}, s.Args, slices.Collect(maps.Values(s.Env)))
 	}
-	for _, d := range c.requests() {
+	// The setup and driver commands, and below the verify commands, run on the host unless In names a service.
+	for _, d := range c.setupAndDriveSpecs() {
 		if d.In == "" {
 			texts = append(texts, d.Run)
 		}
@@ -78,7 +82,7 @@ func (c Config) checkPorts() error {
 // openHostPorts listens on loopback for each published port. If any host command uses a ${PORT_...}
 // variable, all listeners get ephemeral ports. Otherwise they use the port numbers from the Compose
 // files, which must be free.
-func (g *Guest) openHostPorts(ctx context.Context) error {
+func (g *Runner) openHostPorts(ctx context.Context) error {
 	text := g.hostCommandText()
 	if text == "" {
 		return nil
@@ -90,7 +94,7 @@ func (g *Guest) openHostPorts(ctx context.Context) error {
 		if byVariables {
 			port = "0"
 		}
-		if open[port] {
+		if open[port] { // never true for "0": open has the ports that were actually assigned
 			continue
 		}
 		l, err := net.Listen("tcp", net.JoinHostPort(processHost{}.harnessIP(), port))
@@ -101,7 +105,7 @@ func (g *Guest) openHostPorts(ctx context.Context) error {
 		_, port, _ = net.SplitHostPort(l.Addr().String())
 		open[port] = true
 		g.listeners = append(g.listeners, l)
-		g.portReplacements = append(g.portReplacements, p.variable(), port)
+		g.portReplacements = append(g.portReplacements, p.variable(), port) // an old and a new string
 		go func() {
 			for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
 				go g.forward(context.WithoutCancel(ctx), conn, p)
@@ -113,11 +117,14 @@ func (g *Guest) openHostPorts(ctx context.Context) error {
 
 // forward serves one connection to a published port. A connection to a service other than NATS is
 // closed if the project is not up yet.
-func (g *Guest) forward(ctx context.Context, conn net.Conn, p Port) {
+func (g *Runner) forward(ctx context.Context, conn net.Conn, p Port) {
 	defer func() { _ = conn.Close() }() // it may be closed already
-	if slices.ContainsFunc(g.Compose.Routes, func(r Route) bool { return r.Service == p.Service }) {
-		pids := g.Compose.Project.Dialer(ctx, conn)
-		g.accept(Arrival{Conn: conn, Service: p.Service, Port: p.Target, From: g.programAmong(pids),
+	isNATS := slices.ContainsFunc(g.Compose.Routes, func(r Route) bool { return r.Service == p.Service })
+	if isNATS {
+		// All host programs share this port, so identify the client by its process and that process's ancestors. A
+		// descendant of the harness that is not an instance is a helper command.
+		pids := g.Compose.Project.Dialer(ctx, conn) // the process that opened conn, and then its ancestors
+		g.accept(IncomingConn{Conn: conn, Service: p.Service, Port: p.Target, From: g.programAmong(pids),
 			fromHelper: slices.Contains(pids, os.Getpid())})
 		return
 	}
@@ -130,11 +137,11 @@ func (g *Guest) forward(ctx context.Context, conn net.Conn, p Port) {
 	}
 }
 
-// dialService connects to a service. Before the faults begin it retries for up to defaultWait,
+// dialService connects to a service. Before the faults begin it retries for up to defaultTimeout,
 // because a service without a health check may still be starting, and a user would normally start a
 // program only after its database is ready.
-func (g *Guest) dialService(ctx context.Context, p Port) (conn net.Conn, err error) {
-	deadline := time.Now().Add(defaultWait)
+func (g *Runner) dialService(ctx context.Context, p Port) (conn net.Conn, err error) {
+	deadline := time.Now().Add(defaultTimeout)
 	await.Until(ctx, pollInterval, func() bool {
 		conn, err = g.stack.Dial(ctx, p.address())
 		return err == nil || g.faultsBegun.Load() || time.Now().After(deadline)
@@ -142,12 +149,12 @@ func (g *Guest) dialService(ctx context.Context, p Port) (conn net.Conn, err err
 	return conn, err
 }
 
-// programAmong returns the name of the host instance whose process is in pids, or "". If pids is
-// unknown (empty) and there is only one host instance, it assumes that instance.
-func (g *Guest) programAmong(pids []int) string {
+// programAmong returns the name of the application instance on the host whose process is in pids, or "". If pids is
+// unknown (empty) and only one instance runs on the host, it assumes that instance.
+func (g *Runner) programAmong(pids []int) string {
 	programs := g.instancesWhere(func(in *instance) bool { return in.spec.Service == "" })
 	for _, in := range programs {
-		if p, ok := in.running().(*child); ok && slices.Contains(pids, p.cmd.Process.Pid) {
+		if p, ok := in.currentProcess().(*child); ok && slices.Contains(pids, p.cmd.Process.Pid) {
 			return in.name
 		}
 	}

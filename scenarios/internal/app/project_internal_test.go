@@ -92,7 +92,7 @@ func (s *lateStack) Dial(context.Context, string) (net.Conn, error) {
 
 func TestProgramWaitsForItsDatabaseOnlyBeforeTheFaults(t *testing.T) {
 	for _, started := range []bool{false, true} {
-		g := &Guest{stack: &lateStack{}}
+		g := &Runner{stack: &lateStack{}}
 		g.faultsBegun.Store(started)
 		if _, err := g.dialService(t.Context(), Port{}); (err != nil) != started {
 			t.Errorf("the faults have begun: %t; %v", started, err)

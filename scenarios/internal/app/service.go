@@ -9,18 +9,21 @@ import (
 	"time"
 )
 
+// This file runs an instance of the user's application as a Docker Compose service, so that faults can signal and
+// restart it like a child process. To follow a container is to stream its output until it exits.
+
 // A service is a [process] that runs in a container of the Compose project.
 type service struct {
-	send   func(syscall.Signal)
-	cancel context.CancelFunc
-	ended  chan struct{}
-	end    exit
+	send   func(syscall.Signal) // signals the container
+	cancel context.CancelFunc   // stops following the container
+	ended  chan struct{}        // closed when the container has exited and its output is read
+	end    exit                 // valid once ended is closed
 }
 
 // startService follows the instance's container. It starts the container only for a restart;
 // [Stack.Up] performs the first start.
 func (in *instance) startService(ctx context.Context, _ command, out *output) (process, error) {
-	stack := in.guest.stack
+	stack := in.runner.stack
 	if in.starts > 0 {
 		if err := stack.Restart(ctx, in.name); err != nil {
 			return nil, err
@@ -43,6 +46,7 @@ func (in *instance) startService(ctx context.Context, _ command, out *output) (p
 		readers.Wait()
 		p.end = exit{code: code, text: fmt.Sprint("exit status ", code)}
 		if err != nil {
+			// The real exit code is unknown, so use 128, the base of the codes for death by a signal.
 			p.end = exit{code: signalExitBase, text: "its container cannot be followed: " + err.Error()}
 		}
 	}()
@@ -55,8 +59,9 @@ func (p *service) signal(sig syscall.Signal) { p.send(sig) }
 // stop ignores the grace argument, because the service's Compose file sets the grace period.
 func (p *service) stop(time.Duration) exit {
 	defer p.cancel()
-	p.send(syscall.SIGTERM)
-	defer time.AfterFunc(drainWait, p.cancel).Stop() // Compose may never have started it
+	p.send(syscall.SIGTERM) // acts like 'docker stop', which waits for the exit and kills after the grace period
+	// If Compose never started the container, no exit will come. Stop following it after drainTimeout, which closes ended.
+	defer time.AfterFunc(drainTimeout, p.cancel).Stop()
 	<-p.ended
 	return p.end
 }

@@ -17,6 +17,9 @@ import (
 // This file validates and runs the 'setup' steps, which prepare the application before the drivers
 // start. A step can save values, such as a login token, for later steps, drivers and verify
 // commands. Saved values are treated as secrets.
+//
+// The application is the user's program under test, and a Runner is its state during one run. Drivers are the load
+// generators that give it work, and verify commands inspect its effects at the end.
 
 var (
 	valueName = regexp.MustCompile(`^[A-Za-z_]\w{0,62}$`)
@@ -33,8 +36,8 @@ func isReserved(name string) bool {
 	return instanceVariable.MatchString(name) || harnessVariable.MatchString(name)
 }
 
-// requests returns the setup steps followed by the drivers.
-func (c Config) requests() []drive.Spec { return slices.Concat(c.SetupSteps, c.Drive) }
+// setupAndDriveSpecs returns the setup steps followed by the drivers.
+func (c Config) setupAndDriveSpecs() []drive.Spec { return slices.Concat(c.SetupSteps, c.Drive) }
 
 // declareSaved validates the names that step saves, and adds a placeholder value for each to saved,
 // so that later entries can be validated before any step has run.
@@ -52,10 +55,11 @@ func declareSaved(saved map[string]string, step drive.Spec) error {
 // single quotes. The shell would report neither mistake.
 func (c Config) checkCommand(line string, saved map[string]string) error {
 	if len(c.SetupSteps) == 0 {
-		return nil
+		return nil // nothing can be saved, so all variables are left to the shell
 	}
 	for _, m := range shellVariable.FindAllStringSubmatch(line, -1) {
 		_, inherited := os.LookupEnv(m[1])
+		// m[0] is the whole ${NAME}. hides reports whether quote is a single-quoted string that contains it.
 		hides := func(quote string) bool { return quote[0] == '\'' && strings.Contains(quote, m[0]) }
 		switch name := m[1]; {
 		case saved[name] == "" && !inherited && !isReserved(name):
@@ -70,15 +74,16 @@ func (c Config) checkCommand(line string, saved map[string]string) error {
 }
 
 // runSetup runs the setup steps in order, and then releases the drivers.
-func (g *Guest) runSetup(ctx context.Context) error {
-	limit, _ := parseLimit(g.Checks.Start)
-	id, number := drive.SetupValues()
+func (g *Runner) runSetup(ctx context.Context) error {
+	limit, _ := parseLimit(g.Checks.Start) // the application's startup timeout also applies to each step
+	id, number := drive.SetupValues()      // the values of ${ID} and ${NUMBER}
 	for _, step := range g.SetupSteps {
 		bounded, cancel := context.WithTimeout(ctx, limit)
-		values, err := g.driver(step).Once(bounded, g.env, id, number)
+		values, err := g.driver(step).RunSetupStep(bounded, g.env, id, number)
 		cancel()
-		g.save(values)
+		g.saveValues(values) // even after an error, so that any values are redacted
 		if err != nil {
+			// This event tells Config.Claims to make no claims about the application.
 			g.env.Recorder.Event(history.Event{Kind: "note", Name: setupFailed, Detail: step.Name})
 			return g.abortUntested("'%s' failed: %s%s. Correct 'setup'", step.Name, err.Error(), g.crashSuffix())
 		}
@@ -87,7 +92,9 @@ func (g *Guest) runSetup(ctx context.Context) error {
 	return nil
 }
 
-func (g *Guest) save(values map[string]string) {
+// saveValues keeps values for later commands, and registers them as secrets. A value that is too short to redact may
+// appear in the run's result (the proof), so the report says so.
+func (g *Runner) saveValues(values map[string]string) {
 	for _, name := range slices.Sorted(maps.Keys(values)) {
 		g.drivers.saved[name] = values[name]
 		g.secrets = append(g.secrets, redact.Secret{Name: name, Value: values[name]})
@@ -98,8 +105,8 @@ func (g *Guest) save(values map[string]string) {
 	}
 }
 
-// Secrets returns the saved values, which the engine redacts from the bundle.
-func (g *Guest) Secrets() []redact.Secret { return g.secrets }
+// Secrets returns the saved values, which the engine redacts from the run's result files.
+func (g *Runner) Secrets() []redact.Secret { return g.secrets }
 
 // environ returns the saved values as environment variables for a command. As arguments, they would
 // be visible to every user of the machine.

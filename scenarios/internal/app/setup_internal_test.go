@@ -85,7 +85,7 @@ func TestMistakesOfASetup(t *testing.T) {
 		g := guestWith(drive.Spec{HTTP: "http://shop/${T}"})
 		step.Name = "second"
 		g.SetupSteps = []drive.Spec{{Name: "first", Run: "login", Save: names{"T": "output"}}, step}
-		if err := g.checkWork(map[string]bool{}); !strings.Contains(fmt.Sprint(err), want) {
+		if err := g.checkEntries(map[string]bool{}); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%v, want %s", err, want)
 		}
 		if g.hostCommandText() == "" {

@@ -16,6 +16,10 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
+// This file runs the user's application in the simulation, where the harness and each instance (replica) of the
+// application have a simulated machine of their own. It implements the interfaces host and process from host.go.
+// Package inside is the harness's access to those machines.
+
 // thisHost returns the host implementation for the platform that the harness runs on.
 func thisHost() host {
 	if runtime.GOOS == program.Simulated {
@@ -47,6 +51,7 @@ func (simulatedHost) start(ctx context.Context, c command, out *output) (process
 		return nil, err
 	}
 	// If a variable is set twice, a Go program uses the first value, so the user's settings win.
+	// FewCollections raises GOGC, because CPU time is scarce in the simulation.
 	env := slices.Concat(c.environ, []string{"HOSTNAME=" + c.Name, "HOME=/data", inside.FewCollections})
 	if c.rootCAs != nil {
 		if err := machine.WriteFile(rootsFile, c.rootCAs); err != nil {
@@ -70,6 +75,7 @@ type simulatedProcess struct {
 	end     exit
 }
 
+// wait copies the process's output to out until the process ends, and then sets p.end.
 func (p *simulatedProcess) wait(ctx context.Context, printed io.ReadCloser, out *output) {
 	defer close(p.ended)
 	defer func() { _ = printed.Close() }() // nothing was written
@@ -80,6 +86,7 @@ func (p *simulatedProcess) wait(ctx context.Context, printed io.ReadCloser, out 
 	switch code := p.end.code; {
 	case err != nil:
 		p.end = exit{code: 1, text: "its machine does not answer: " + err.Error()}
+	// As in a shell, a process that signal n ended has the exit code signalExitBase+n.
 	case code == signalExitBase+int(syscall.SIGKILL), code == signalExitBase+int(syscall.SIGTERM):
 		p.end.text = "signal: " + syscall.Signal(code-signalExitBase).String()
 	default:
@@ -97,6 +104,6 @@ func (p *simulatedProcess) stop(grace time.Duration) exit {
 	p.signal(syscall.SIGTERM)
 	kill := time.AfterFunc(grace, func() { p.signal(syscall.SIGKILL) })
 	<-p.ended
-	p.end.forced = !kill.Stop()
+	p.end.neededKill = !kill.Stop() // the timer has fired, so SIGKILL was sent
 	return p.end
 }

@@ -16,23 +16,25 @@ import (
 // instances are connected and the drivers' requests succeed, and record a baseline of normal
 // activity. If the application does not get that far, the run is aborted, because faults would not
 // test it.
+//
+// An instance is one replica of the user's application: a container of a Compose service, or a program on the host.
+// Drivers are the harness's load generators, which give the application work.
 
 const (
 	minProjectStartTimeout = 5 * time.Minute
-	// connectGrace is how long instances get to connect before [Guest.findFeeders] tests whether
-	// they need NATS at all.
+	// connectGrace is how long instances get to connect before [Runner.markNonClients] looks for feeders: instances
+	// that give the others work without using NATS themselves.
 	connectGrace = 15 * time.Second
 )
 
-// abortUntested records that the application was not tested, and returns the error that ends the
-// run.
-func (g *Guest) abortUntested(format string, args ...any) error {
+// abortUntested notes for the report that the application was not tested, and returns the error that ends the run.
+func (g *Runner) abortUntested(format string, args ...any) error {
 	notExamined(g.env.Recorder, "The application under faults: it did not start its work, so no fault was injected.")
 	return engine.ClusterFailed(fmt.Errorf(format, args...))
 }
 
-func (g *Guest) startProject(ctx context.Context) error {
-	limit, _ := parseLimit(g.Checks.Start)
+func (g *Runner) startProject(ctx context.Context) error {
+	limit, _ := parseLimit(g.Checks.Start) // the default limit applies even if the user has disabled the check
 	limit = max(limit, minProjectStartTimeout)
 	starting, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -51,9 +53,10 @@ func (g *Guest) startProject(ctx context.Context) error {
 
 // crashSuffix describes the first instance that failed and will not be restarted, as a suffix (";
 // ...") for an error message. It returns "" if there is none.
-func (g *Guest) crashSuffix() string {
+func (g *Runner) crashSuffix() string {
 	for _, in := range g.instances {
-		if how := in.finalExit(); how != "" && !in.finished.Load() {
+		// finalExit is "" while an instance runs or will be restarted. finished means that it exited without an error.
+		if how := in.finalExit(); how != "" && !in.exitedCleanly.Load() {
 			return fmt.Sprintf("; %s has ended (%s), see logs/%s", in.name, how, logName(in.name))
 		}
 	}
@@ -72,15 +75,16 @@ func awaitClosed(ctx context.Context, c <-chan struct{}) bool {
 
 // missingConnection reports whether the instance is expected to connect to NATS but has not.
 func (in *instance) missingConnection() bool {
-	needsNoNATS := in.nonClient || in.spec.Optional || in.guest.Checks.unjudged(in.spec)
-	jobIsDone := in.spec.Service != "" && in.finished.Load()
+	needsNoNATS := in.nonClient || in.spec.Optional || in.runner.Checks.mayBeIdle(in.spec)
+	jobIsDone := in.spec.Service != "" && in.exitedCleanly.Load()
 	return !in.watch.connected && !needsNoNATS && !jobIsDone
 }
 
 // awaitConnection waits up to limit until every instance that needs NATS has connected, and at
 // least one has. Otherwise it returns an error that ends the run.
-func (g *Guest) awaitConnection(ctx context.Context, limit time.Duration) error {
+func (g *Runner) awaitConnection(ctx context.Context, limit time.Duration) error {
 	deadline := time.Now().Add(limit)
+	// problem says why the wait must go on for an instance. pollInstances returns one such reason, or "" for none.
 	problem := func(in *instance) string {
 		switch {
 		case in.missingConnection():
@@ -94,27 +98,28 @@ func (g *Guest) awaitConnection(ctx context.Context, limit time.Duration) error 
 	// Look for feeders twice: after the grace period, and again when the limit has expired.
 	for range 2 {
 		if why != "" && limit > 0 {
-			g.findFeeders(ctx)
+			g.markNonClients(ctx)
 			why = g.pollInstances(ctx, time.Until(deadline), problem)
 		}
 	}
-	switch absent := g.instancesWhere((*instance).missingConnection); {
+	switch unconnected := g.instancesWhere((*instance).missingConnection); {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case why == "" && slices.ContainsFunc(g.instances, (*instance).isConnected):
-		recordOutcome(g.env.Recorder, connectOutcome, "")
+		recordOutcome(g.env.Recorder, connectOutcome, "") // no problem, so the app-connects claim passes
 		return nil
-	case len(absent) == 0:
+	case len(unconnected) == 0:
 		return g.abortUntested("no application connected to NATS%s. Look at 'compose.files' and 'compose.profiles'",
 			g.crashSuffix())
-	case absent[0].watch.last.Distrusts:
+	case unconnected[0].watch.lastSample.TLSFailed:
 		return g.abortUntested("%s does not trust the test's certificate. Name the server's own in 'cluster.certificates'; "+
-			"the simulation cannot show it", absent[0].name)
-	case absent[0].spec.Service != "" && g.crashSuffix() != "":
-		return g.abortUntested("%s did not connect%s", absent[0].name, g.crashSuffix())
-	case absent[0].spec.Service != "":
+			"the simulation cannot show it", unconnected[0].name)
+	case unconnected[0].spec.Service != "" && g.crashSuffix() != "":
+		return g.abortUntested("%s did not connect%s", unconnected[0].name, g.crashSuffix())
+	case unconnected[0].spec.Service != "":
 		return g.abortUntested("a service did not connect: %s. If it needs no NATS, name it in 'checks.unjudged'", why)
 	}
+	// A program on the host did not connect. This fails the app-connects claim.
 	recordOutcome(g.env.Recorder, connectOutcome, "it did not connect: "+why+". It must use NATS_URL, which is a list. "+
 		`For a client that takes one URL, write env: {NATS_URL: "${NATS_URL_N1}"}. A program that needs no NATS belongs `+
 		"below 'drive' (checks.app_start sets the time to wait; 'any' turns this off)")
@@ -126,10 +131,10 @@ func (in *instance) isConnected() bool { return in.watch.connected }
 
 // awaitWork waits up to limit until every driver's requests succeed. Otherwise it returns an error
 // that ends the run.
-func (g *Guest) awaitWork(ctx context.Context, limit time.Duration) error {
+func (g *Runner) awaitWork(ctx context.Context, limit time.Duration) error {
 	deadline := time.Now().Add(limit)
-	await.Until(ctx, pollInterval, func() bool { return g.drivers.failing() == "" || !time.Now().Before(deadline) })
-	if why := g.drivers.failing(); why != "" && ctx.Err() == nil {
+	await.Until(ctx, pollInterval, func() bool { return g.drivers.failureReason() == "" || !time.Now().Before(deadline) })
+	if why := g.drivers.failureReason(); why != "" && ctx.Err() == nil {
 		return g.abortUntested("the application has no work: %s%s. Correct 'drive'", why, g.crashSuffix())
 	}
 	return ctx.Err()
@@ -137,7 +142,7 @@ func (g *Guest) awaitWork(ctx context.Context, limit time.Duration) error {
 
 // recordBaseline observes the instances for d without faults. It stores each instance's activity
 // for the recovery check, and decides which instances are not NATS clients.
-func (g *Guest) recordBaseline(ctx context.Context, d time.Duration) {
+func (g *Runner) recordBaseline(ctx context.Context, d time.Duration) {
 	for _, in := range g.instancesWhere(func(in *instance) bool { return in.spec.Service != "" }) {
 		in.resetWatch() // ignore startup work, such as creating streams
 	}
@@ -151,14 +156,15 @@ func (g *Guest) recordBaseline(ctx context.Context, d time.Duration) {
 	g.faultsBegun.Store(true)
 	for _, in := range g.instances {
 		in.baseline = in.watch.activity
+		latest := in.watch.lastSample // the latest sample of the instance's connection counters
 		switch {
 		case in.spec.Service != "":
 			// A service that is not using NATS by now, or has exited, is a database or a one-off
 			// job. The exception is a service that connected and then crashed.
-			staysActive := in.watch.last.Open > 0 || in.baseline.sent.steady()
-			crashed := in.finalExit() != "" && !in.finished.Load() && in.watch.last.Logins > 0
+			staysActive := latest.Open > 0 || in.baseline.sent.steady()
+			crashed := in.finalExit() != "" && !in.exitedCleanly.Load() && latest.Logins > 0
 			in.nonClient = !crashed && (!staysActive || in.finalExit() != "")
-		case !in.watch.connected && g.Checks.unjudged(in.spec):
+		case !in.watch.connected && g.Checks.mayBeIdle(in.spec):
 			in.nonClient = true
 		case in.finalExit() != "":
 			notExamined(g.env.Recorder, "The application under faults: "+in.withName("it ended by itself ("+

@@ -12,12 +12,15 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// This file defines the steps that a Guest adds to a scenario, and implements the recovery check.
+// This file defines the steps that a Runner adds to a scenario, and implements the recovery check.
 // After the last fault, the instances' observations are reset. Each client must then be connected,
 // be healthy, and resume the activity that it showed before the faults.
+//
+// A Runner runs the user's applications, and an instance is one replica. Drivers are the load generators that call the
+// application.
 
 const (
-	defaultWait      = time.Minute // default limit for startup and for recovery
+	defaultTimeout   = time.Minute // default limit for startup and for recovery
 	pollInterval     = 250 * time.Millisecond
 	recheckInterval  = 5 * time.Second
 	baselineDuration = 4 * time.Second // how long normal activity is observed
@@ -27,16 +30,16 @@ const (
 // the default limit, if the check is disabled.
 func parseLimit(value string) (time.Duration, bool) {
 	d, _ := spelling.ParseDuration(value) // validated when the file was loaded
-	return cmp.Or(d, defaultWait), value != Unchecked
+	return cmp.Or(d, defaultTimeout), value != CheckDisabled
 }
 
 func singleStep(name string, f func(context.Context) error) []engine.Step {
 	return []engine.Step{engine.Do(name, func(ctx context.Context, _ *engine.Run) error { return f(ctx) })}
 }
 
-// Verification returns the steps that must follow all of [Guest.Steps]. They stop the drivers, so
+// VerifySteps returns the steps that must follow all of [Runner.Steps]. They stop the drivers, so
 // no availability window may include them.
-func (g *Guest) Verification() (steps []engine.Step) {
+func (g *Runner) VerifySteps() (steps []engine.Step) {
 	if len(g.Drive)+len(g.Verify) > 0 {
 		steps = singleStep("stop the drivers, and look at the effects", g.verify)
 	}
@@ -48,16 +51,16 @@ func (g *Guest) Verification() (steps []engine.Step) {
 
 // Steps returns three groups of steps: before runs before the first fault, watching once the
 // cluster has converged after the last fault, and after before the clients stop. The caller must
-// let [Patience] pass between watching and after.
-func (g *Guest) Steps() (before, watching, after []engine.Step) {
+// let [ReactionTimeout] pass between watching and after.
+func (g *Runner) Steps() (before, watching, after []engine.Step) {
 	if limit, ok := parseLimit(g.Checks.Recovery); ok {
 		watching = singleStep("watch the application", g.watchRecovery)
 		after = singleStep(fmt.Sprintf("wait up to %v until the application works again", limit),
 			func(ctx context.Context) error { return g.awaitRecovery(ctx, limit) })
 	}
-	limit, ok := parseLimit(g.Checks.Start)
+	limit, mustConnect := parseLimit(g.Checks.Start)
 	name := fmt.Sprintf("wait up to %v until the application is connected", limit)
-	if !ok {
+	if !mustConnect {
 		name = "look at the application"
 	}
 	if g.Compose != nil {
@@ -67,7 +70,7 @@ func (g *Guest) Steps() (before, watching, after []engine.Step) {
 		before = append(before, singleStep("set the application up", g.runSetup)...)
 	}
 	before = append(before, singleStep(name, func(ctx context.Context) error {
-		if ok {
+		if mustConnect {
 			if err := g.awaitConnection(ctx, limit); err != nil {
 				return err
 			}
@@ -78,63 +81,63 @@ func (g *Guest) Steps() (before, watching, after []engine.Step) {
 		g.recordBaseline(ctx, baselineDuration)
 		return ctx.Err()
 	})...)
-	if g.Aim {
+	if g.Aim { // the default application faults are enabled
 		before = append(before, g.defaultFaultSteps()...)
 	}
 	return before, watching, after
 }
 
-// pollInstances polls the instances, updating their watches, until problem returns "" for all of
-// them, an instance with a problem has exited for good, or limit expires. It returns a remaining
-// problem, or "". An exit takes precedence over other problems.
-func (g *Guest) pollInstances(ctx context.Context, limit time.Duration, problem func(*instance) string) (why string) {
+// pollInstances polls the instances until problem returns "" for all of them, an instance with a problem has exited for
+// good, or limit expires. Each poll updates the instance's watch, the summary of its NATS activity since the last
+// reset. pollInstances returns a remaining problem, or "". An exit takes precedence over other problems.
+func (g *Runner) pollInstances(ctx context.Context, limit time.Duration, problem func(*instance) string) (why string) {
 	deadline := time.Now().Add(limit)
 	await.Until(ctx, pollInterval, func() bool {
-		hopeless := false
+		gaveUp := false
 		why = ""
-		for _, in := range g.instances {
+		for _, inst := range g.instances {
 			// Check for an exit first, so that the activity read next includes all that the process
 			// did.
-			ended := in.finalExit()
-			in.watch.add(in.tap.Activity(), time.Now())
-			instanceProblem := problem(in)
+			ended := inst.finalExit()
+			inst.watch.add(inst.tap.Activity(), time.Now())
+			instanceProblem := problem(inst)
 			if instanceProblem != "" && ended != "" {
-				instanceProblem, hopeless = "it has ended ("+ended+"), and was not started again", true
-				why = ""
+				instanceProblem, gaveUp = "it has ended ("+ended+"), and was not started again", true
+				why = "" // this exit replaces any problem found so far
 			}
-			why = cmp.Or(why, in.withName(instanceProblem))
+			why = cmp.Or(why, inst.withName(instanceProblem))
 		}
-		return why == "" || hopeless || !time.Now().Before(deadline)
+		return why == "" || gaveUp || !time.Now().Before(deadline)
 	})
 	return why
 }
 
-// watchedNote is the event that [Guest.watchRecovery] records. Histories from older versions lack
+// recoveryBeganNote is the event that [Runner.watchRecovery] records. Histories from older versions lack
 // it.
-const watchedNote = "the application must work again"
+const recoveryBeganNote = "the application must work again"
 
 // watchRecovery starts the recovery period. It resets all observations, so that only activity from
 // now on counts as recovery.
-func (g *Guest) watchRecovery(ctx context.Context) error {
+func (g *Runner) watchRecovery(ctx context.Context) error {
 	for _, in := range g.instances {
 		in.resetWatch()
-		in.out.forget()
+		in.out.forget() // the operations that the instance has printed so far
 		in.healthy.Store(false)
 	}
 	g.drivers.resetOutcomes()
-	g.env.Recorder.Event(history.Event{Kind: "note", Name: watchedNote})
+	g.env.Recorder.Event(history.Event{Kind: "note", Name: recoveryBeganNote})
 	return ctx.Err()
 }
 
 func (in *instance) resetWatch() {
 	now := in.tap.Activity()
-	in.watch = watch{began: now, last: now}
+	in.watch = watch{firstSample: now, lastSample: now}
 }
 
 // awaitRecovery waits up to limit until the instances and drivers work again and no traffic verdict
 // is pending, and records the outcome. A failure to recover fails a claim; it is not returned as an
 // error.
-func (g *Guest) awaitRecovery(ctx context.Context, limit time.Duration) error {
+func (g *Runner) awaitRecovery(ctx context.Context, limit time.Duration) error {
 	rec, deadline := g.env.Recorder, time.Now().Add(limit)
 	why := g.pollInstances(ctx, limit, (*instance).recoveryProblem)
 	var down []string
@@ -144,9 +147,14 @@ func (g *Guest) awaitRecovery(ctx context.Context, limit time.Duration) error {
 		}
 	}
 	await.Until(ctx, recheckInterval, func() bool {
-		return why != "" || !time.Now().Before(deadline) || g.drivers.failing() == "" && !g.traffic(0).verdictMayChange(rec)
+		if why != "" || !time.Now().Before(deadline) {
+			return true // recovery has failed already, or the time is up
+		}
+		// Keep waiting while a driver fails, or a traffic check still expects something, such as a retry.
+		const serversUnknown = 0 // the number of servers that each instance was given
+		return g.drivers.failureReason() == "" && !g.traffic(serversUnknown).verdictMayChange(rec)
 	})
-	why = cmp.Or(why, g.drivers.failing())
+	why = cmp.Or(why, g.drivers.failureReason())
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -154,12 +162,15 @@ func (g *Guest) awaitRecovery(ctx context.Context, limit time.Duration) error {
 		why = "at the end of the run, " + why + " (checks.app_recovery sets the time to wait; 'any' turns this off)"
 	}
 	for _, in := range g.instancesWhere((*instance).isClient) {
-		if reports, _ := in.out.failing(); why == "" && !reports && !in.watch.sent.seen() && !in.watch.received.seen() {
+		reportsOps, _ := in.out.failing()
+		hasTraffic := in.watch.sent.seen() || in.watch.received.seen()
+		if why == "" && !reportsOps && !hasTraffic {
+			// Nothing shows that it works, so the report lists this as not checked.
 			notExamined(rec, "The work of the application: "+in.withName("it is connected after the last fault, "+
 				"but it reports no operations, and sent and received no message."))
 		}
 	}
-	recordOutcome(rec, recoveryOutcome, why, down...)
+	recordOutcome(rec, recoveryOutcome, why, down...) // a claim fails later unless why is ""
 	return nil
 }
 
@@ -175,7 +186,7 @@ func (in *instance) recoveryProblem() string {
 	}
 	// An idle instance is fine if another instance of the same application is working and receiving
 	// messages, because that instance may have taken over all the work.
-	for _, other := range in.guest.instances {
+	for _, other := range in.runner.instances {
 		sameApp := other.spec.Name == in.spec.Name
 		if sameApp && other.activityProblem() == "" && (other == in || other.watch.received.seen()) {
 			return ""
@@ -187,8 +198,8 @@ func (in *instance) recoveryProblem() string {
 // activityProblem explains why a connected instance is not doing its work, or returns "".
 // Operations that the instance reports in its output take precedence over its message counts.
 func (in *instance) activityProblem() string {
-	if reports, why := in.out.failing(); reports {
+	if reportsOps, why := in.out.failing(); reportsOps {
 		return why
 	}
-	return in.watch.missingSince(in.baseline)
+	return in.watch.missingSince(in.baseline) // baseline is the activity before the faults
 }

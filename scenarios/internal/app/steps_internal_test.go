@@ -17,7 +17,7 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// oneNode is a cluster of a real server, as far as a guest uses it.
+// oneNode is a cluster of a real server, as far as a Runner uses it.
 type oneNode struct {
 	cluster.Cluster
 	node listening
@@ -36,7 +36,7 @@ func (n listening) Endpoints() cluster.Endpoints { return cluster.Endpoints{Clie
 // stage is a server with a busy test client. The test plays the application.
 type stage struct {
 	*testing.T
-	app *Guest
+	app *Runner
 	in  *instance
 	env *workload.Env
 	own *nats.Conn

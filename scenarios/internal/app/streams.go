@@ -18,6 +18,8 @@ import (
 
 // This file reads the application's streams back at the end of a run, so that the checkers can
 // compare their contents with the publishes and deliveries that the tap recorded.
+//
+// The tap is the proxy between the user's application and the nodes.
 
 const (
 	// targetSuffix is appended to a stream's name to form its history target, which keeps the
@@ -29,7 +31,7 @@ const (
 )
 
 // Drain implements workload.Workload. It reads back the application's streams.
-func (g *Guest) Drain(ctx context.Context, e *workload.Env) error {
+func (g *Runner) Drain(ctx context.Context, e *workload.Env) error {
 	var errs []error
 	for _, place := range g.scopes() {
 		errs = append(errs, e.In(place).With(ctx, "app-reader", func(c *workload.Client) error {
@@ -40,12 +42,12 @@ func (g *Guest) Drain(ctx context.Context, e *workload.Env) error {
 		notExamined(e.Recorder, "What became of the application's publishes: "+shorten(err.Error())+".")
 		return err
 	}
-	g.recordVanished(e)
+	g.recordMissingStreams(e)
 	return nil
 }
 
 // scopes returns the distinct clusters or nodes that the instances connect to.
-func (g *Guest) scopes() (scopes []workload.Scope) {
+func (g *Runner) scopes() (scopes []workload.Scope) {
 	for _, s := range g.Specs {
 		if place := (workload.Scope{At: s.From}); !slices.Contains(scopes, place) {
 			scopes = append(scopes, place)
@@ -56,10 +58,13 @@ func (g *Guest) scopes() (scopes []workload.Scope) {
 
 // readBack records the contents of the application's streams. While a mirror or source lags, it
 // reads them again for up to catchUpTimeout. Only the last read is recorded.
-func (g *Guest) readBack(ctx context.Context, rec *history.Recorder, r tap.Reader) error {
+func (g *Runner) readBack(ctx context.Context, rec *history.Recorder, r tap.Reader) error {
 	streams, err := g.tap.ReadBack(ctx, r)
-	for end := time.Now().Add(catchUpTimeout); err == nil && time.Now().Before(end) &&
-		mirrorOrSourceLags(Join(snapshot(rec), streams)) && await.Sleep(ctx, catchUpInterval); {
+	deadline := time.Now().Add(catchUpTimeout)
+	for err == nil && time.Now().Before(deadline) && mirrorOrSourceLags(MergeHistories(snapshot(rec), streams)) {
+		if !await.Sleep(ctx, catchUpInterval) {
+			break
+		}
 		streams, err = g.tap.ReadBack(ctx, r)
 	}
 	for _, x := range streams.Events {
@@ -68,6 +73,7 @@ func (g *Guest) readBack(ctx context.Context, rec *history.Recorder, r tap.Reade
 	for _, x := range streams.Deliveries {
 		rec.Delivery(x)
 	}
+	// An Item is one stored message, and a Drain records that a stream was read to its end.
 	for _, x := range streams.Items {
 		rec.Item(x)
 	}
@@ -83,15 +89,19 @@ func mirrorOrSourceLags(h *history.History) bool {
 	})
 }
 
-// recordVanished records as absent each stream that acknowledged a publish but was not found by the
+// recordMissingStreams records as absent each stream that acknowledged a publish but was not found by the
 // read-back. A stream that no inventory found either may just be in another account or JetStream
 // domain, so it counts as absent only in a single cluster without a custom server configuration.
-func (g *Guest) recordVanished(e *workload.Env) {
+func (g *Runner) recordMissingStreams(e *workload.Env) {
 	spec := e.Cluster.Spec()
-	onlyPlace := spec.Config == nil && len(spec.Layout().Clusters) == 1
+	noOtherAccountOrDomain := spec.Config == nil && len(spec.Layout().Clusters) == 1
 	for _, s := range Streams(snapshot(e.Recorder)) {
+		// Inventories are taken periodically during the run. config is "" if none of them found the stream.
 		config := g.inventories.lastConfig(s.Name)
-		if s.Status == "" && (onlyPlace || config != "") {
+		readBack := s.Status != ""
+		if !readBack && (noOtherAccountOrDomain || config != "") {
+			// In Use: the stream is in the default account (Usual), may have writers that the history lacks (Shared), and its
+			// publishes are in the application's traffic (App).
 			e.Recorder.Event(history.MetadataEvent("the application has ended", history.Metadata{
 				Target: s.Name + targetSuffix, Status: history.StreamAbsent, Config: cmp.Or(config, "{}"),
 				Use: &history.Use{Name: s.Name, Usual: true, Shared: true, App: true}}))
@@ -99,8 +109,8 @@ func (g *Guest) recordVanished(e *workload.Env) {
 	}
 }
 
-// Join returns a copy of h extended with streams, a result of [tap.Tap.ReadBack].
-func Join(h, streams *history.History) *history.History {
+// MergeHistories returns a copy of h extended with streams, a result of [tap.Tap.ReadBack].
+func MergeHistories(h, streams *history.History) *history.History {
 	both := *h
 	both.Events = slices.Concat(h.Events, streams.Events)
 	both.Deliveries = slices.Concat(h.Deliveries, streams.Deliveries)
@@ -121,6 +131,7 @@ type Stream struct {
 
 // Streams returns the application's streams in h, sorted by name.
 func Streams(h *history.History) []Stream {
+	// unlistedDurable holds the durable consumers, as {stream, consumer}, that are not in Readers yet.
 	byName, unlistedDurable := map[string]Stream{}, map[[2]string]bool{}
 	for i := range h.Events {
 		if m, ok := h.Events[i].Metadata(); ok && m.Use != nil && m.Use.App {
@@ -131,17 +142,18 @@ func Streams(h *history.History) []Stream {
 			}
 		}
 	}
-	for _, x := range h.Traffic {
-		s, consumer := byName[x.Stream], [2]string{x.Stream, x.Consumer}
+	for _, record := range h.Traffic {
+		s, consumer := byName[record.Stream], [2]string{record.Stream, record.Consumer}
 		switch {
-		case x.IsAcknowledged() && (!x.Duplicate || s.Acked == 0):
-			s.Name, s.Acked = x.Stream, s.Acked+1
-		case x.Kind == history.AppDeliver && unlistedDurable[consumer]:
-			s.Readers, unlistedDurable[consumer] = append(s.Readers, x.Consumer), false
+		// A duplicate stores nothing new, but as the first ack it shows that the stream has stored a message.
+		case record.IsAcknowledged() && (!record.Duplicate || s.Acked == 0):
+			s.Name, s.Acked = record.Stream, s.Acked+1
+		case record.Kind == history.AppDeliver && unlistedDurable[consumer]:
+			s.Readers, unlistedDurable[consumer] = append(s.Readers, record.Consumer), false
 		default:
 			continue
 		}
-		byName[x.Stream] = s
+		byName[record.Stream] = s
 	}
 	return slices.SortedFunc(maps.Values(byName), func(a, b Stream) int { return cmp.Compare(a.Name, b.Name) })
 }

@@ -12,6 +12,11 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file sets up TLS for the tap, the proxy between the user's application and the nodes. The tap terminates the
+// application's TLS, so it needs a server certificate: one signed by the test cluster's CA, or one of the user's own
+// (Options.Own). If the user's servers map client certificates to users (verify_and_map), the tap also needs those
+// users, to log in on the application's behalf.
+
 // Certificate is a certificate of the user's own NATS servers, with its key and CA, in PEM format.
 type Certificate struct {
 	Cert []byte `json:"cert"`
@@ -21,7 +26,8 @@ type Certificate struct {
 
 // configureTLS sets the tap's TLS options and the CAs that the applications should trust. It does
 // nothing if the cluster does not use TLS.
-func (g *Guest) configureTLS(opts *tap.Options, c cluster.Cluster) (err error) {
+func (g *Runner) configureTLS(opts *tap.Options, c cluster.Cluster) (err error) {
+	// Only a cluster with TLS has CAs, and such a cluster implements cluster.Secured.
 	if workload.Authorities(c) == nil {
 		return nil
 	}
@@ -36,7 +42,8 @@ func (g *Guest) configureTLS(opts *tap.Options, c cluster.Cluster) (err error) {
 		if err != nil {
 			return fmt.Errorf("read the server's certificate: %w", err)
 		}
-		opts.Own, g.rootCAs = append(opts.Own, pair), slices.Concat(g.rootCAs, []byte("\n"), own.CA)
+		opts.Own = append(opts.Own, pair)
+		g.rootCAs = slices.Concat(g.rootCAs, []byte("\n"), own.CA)
 		opts.OwnRoots.AppendCertsFromPEM(own.CA)
 	}
 	if g.MapsUsers && c.Spec().Config != nil {
@@ -45,6 +52,8 @@ func (g *Guest) configureTLS(opts *tap.Options, c cluster.Cluster) (err error) {
 	return nil
 }
 
+// handshakeFirst reports whether the configuration mentions handshake_first. The value does not matter: the option only
+// lets an application start TLS before INFO, and the tap still sends INFO first to one that does not.
 func handshakeFirst(c *cluster.ServerConfig) bool {
 	if c == nil {
 		return false

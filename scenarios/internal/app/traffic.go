@@ -14,41 +14,51 @@ import (
 // This file builds the claims about the NATS traffic that the tap recorded. The checkers are in
 // [check.Application]. A claim is made only if the history has something for it to check; otherwise
 // the report lists it as not checked.
+//
+// The tap is the proxy between the user's application and the nodes. A claim is a sentence about the run, with a
+// checker that decides it from the recorded history.
 
-// Patience is the fault-free time within which an application must retry a publish, finish its work
+// ReactionTimeout is the fault-free time within which an application must retry a publish, finish its work
 // or reconnect.
-const Patience = 20 * time.Second
+const ReactionTimeout = 20 * time.Second
 
-// An aspect describes one claim about traffic.
-type aspect struct {
+// A trafficClaimDef describes one claim about traffic.
+type trafficClaimDef struct {
 	check.Aspect
 	claim         string
 	uncheckedNote string        // reported instead of the claim if there is nothing to check
-	rule          *history.Rule // set only for check.AppFollows
+	rule          *history.Rule // a 'follows' rule; set only for check.AppFollows
 }
 
-func (a aspect) id() string { return "app-" + string(a.Aspect) }
+func (a trafficClaimDef) id() string { return "app-" + string(a.Aspect) }
 
-// aspects returns the built-in aspects and one for each rule. Causes come before their symptoms,
+// trafficClaimDefs returns the built-in claims and one for each rule. Causes come before their symptoms,
 // because this order breaks ties between failures of equal severity and time.
-func aspects(rules []history.Rule) []aspect {
-	list := []aspect{
-		{check.AppReconnects, "Every connection of the application comes back, and tries all servers.",
-			"Whether the application reconnects: none of its connections broke.", nil},
-		{check.AppDuplicates, "The application stores no message twice.",
-			"Lost and repeated publishes of the application: it sent no plain message to a stream.", nil},
-		{check.AppPublishes, "The application repeats each publish until it is acknowledged.",
-			"Lost and repeated publishes of the application: it sent no plain message to a stream.", nil},
-		{check.AppAckWait, "The application finishes its work within AckWait.",
-			"Whether work ends within AckWait: the application acknowledged no message.", nil},
-		{check.AppKeepsUp, "The application is no slow consumer.",
-			"Whether the application keeps up: it received no message.", nil},
-		{check.AppReads, "Subscriptions, consumers and watchers get messages again after the faults.",
-			"Whether subscriptions, consumers and watchers recover: none was seen to get a message after the faults.", nil},
+func trafficClaimDefs(rules []history.Rule) []trafficClaimDef {
+	list := []trafficClaimDef{
+		{Aspect: check.AppReconnects,
+			claim:         "Every connection of the application comes back, and tries all servers.",
+			uncheckedNote: "Whether the application reconnects: none of its connections broke."},
+		{Aspect: check.AppDuplicates,
+			claim:         "The application stores no message twice.",
+			uncheckedNote: "Lost and repeated publishes of the application: it sent no plain message to a stream."},
+		{Aspect: check.AppPublishes,
+			claim:         "The application repeats each publish until it is acknowledged.",
+			uncheckedNote: "Lost and repeated publishes of the application: it sent no plain message to a stream."},
+		{Aspect: check.AppAckWait,
+			claim:         "The application finishes its work within AckWait.",
+			uncheckedNote: "Whether work ends within AckWait: the application acknowledged no message."},
+		{Aspect: check.AppKeepsUp,
+			claim:         "The application is no slow consumer.",
+			uncheckedNote: "Whether the application keeps up: it received no message."},
+		{Aspect: check.AppReads,
+			claim: "Subscriptions, consumers and watchers get messages again after the faults.",
+			uncheckedNote: "Whether subscriptions, consumers and watchers recover: " +
+				"none was seen to get a message after the faults."},
 	}
 	for _, r := range rules {
 		howMany := map[bool]string{false: "one message", true: "at least one message"}[r.OrMore]
-		list = append(list, aspect{Aspect: check.AppFollows, rule: &r,
+		list = append(list, trafficClaimDef{Aspect: check.AppFollows, rule: &r,
 			claim: fmt.Sprintf("Each message on %s leads to %s on %s, matched by %s.", r.Each, howMany, r.LeadsTo, r.By)})
 	}
 	return list
@@ -56,7 +66,7 @@ func aspects(rules []history.Rule) []aspect {
 
 // TrafficClaimIDs returns the IDs of the built-in traffic claims, which need no 'follows' rule.
 func TrafficClaimIDs() (ids []string) {
-	for _, a := range aspects(nil) {
+	for _, a := range trafficClaimDefs(nil) {
 		ids = append(ids, a.id())
 	}
 	return ids
@@ -64,26 +74,29 @@ func TrafficClaimIDs() (ids []string) {
 
 // Traffic configures the checks on recorded traffic.
 type Traffic struct {
-	Follows  []history.Rule
-	Servers  int // number of servers that each instance was given
+	Follows  []history.Rule // the user's statements that each message on one subject leads to one on another
+	Servers  int            // number of servers that each instance was given
 	Patience time.Duration
 	Skip     []string // IDs of disabled claims
 }
 
-func (t Traffic) checker(a aspect) check.Application {
+func (t Traffic) checker(a trafficClaimDef) check.Application {
 	return check.Application{Aspect: a.Aspect, Rule: a.rule, Servers: t.Servers, PatienceSeconds: t.Patience.Seconds()}
 }
 
 // Claims returns the claims that can be checked against h, and report sentences about what cannot.
 func (t Traffic) Claims(h *history.History) (claims []reports.Claim, unexamined []string) {
-	watched := slices.ContainsFunc(h.Events, func(e history.Event) bool { return e.Name == watchedNote })
-	for _, a := range aspects(t.Follows) {
+	// After the faults the harness gives the application time to recover, and records recoveryBeganNote; older histories
+	// lack it. With that period, app-reads covers only readers that got a message after the last fault, and the others
+	// are reported as not checked.
+	hadRecoveryPeriod := slices.ContainsFunc(h.Events, func(e history.Event) bool { return e.Name == recoveryBeganNote })
+	for _, a := range trafficClaimDefs(t.Follows) {
 		if slices.Contains(t.Skip, a.id()) {
 			unexamined = append(unexamined, fmt.Sprintf("The claim %s, which is turned off: %s", a.id(), a.claim))
 			continue
 		}
 		c := t.checker(a)
-		c.MustReceive = watched && a.Aspect == check.AppReads
+		c.MustReceive = hadRecoveryPeriod && a.Aspect == check.AppReads
 		judged, gaps := a.coverage(c, h)
 		if judged {
 			claims = append(claims, engine.Claim(a.id(), a.claim, c))
@@ -96,26 +109,27 @@ func (t Traffic) Claims(h *history.History) (claims []reports.Claim, unexamined 
 				"at %d entries. Let it send less.", time.Duration(x.At).Seconds(), history.MaxTraffic))
 		}
 	}
-	acks := slices.ContainsFunc(h.Traffic, func(x *history.Traffic) bool { return x.Kind == history.AppAck })
-	verified := slices.ContainsFunc(h.Traffic, func(x *history.Traffic) bool { return x.Kind == history.AppEffect })
-	if acks && len(t.Follows) == 0 && !verified {
+	hasAcks := slices.ContainsFunc(h.Traffic, func(x *history.Traffic) bool { return x.Kind == history.AppAck })
+	hasEffects := slices.ContainsFunc(h.Traffic, func(x *history.Traffic) bool { return x.Kind == history.AppEffect })
+	// An ack does not show that the work was done. That takes a 'follows' rule, or the output of a verify command.
+	if hasAcks && len(t.Follows) == 0 && !hasEffects {
 		unexamined = append(unexamined, "Whether the work of acknowledged messages was done: no rule in 'follows' says "+
 			"what a message leads to.")
 	}
-	return claims, slices.Compact(unexamined)
+	return claims, slices.Compact(unexamined) // two adjacent aspects have the same note
 }
 
 // coverage reports whether h has anything for the checker to check, and describes what stays
 // unchecked.
-func (a aspect) coverage(c check.Application, h *history.History) (checked bool, gaps []string) {
+func (a trafficClaimDef) coverage(c check.Application, h *history.History) (checked bool, gaps []string) {
 	if a.rule != nil {
 		return true, nil
 	}
 	r := check.Judge(c, h)
-	if r.Code == check.CodeNoOps {
+	if r.Code == check.CodeNoOps { // the history has nothing for this checker
 		return false, []string{a.uncheckedNote}
 	}
-	if r.Verdict == check.Pass {
+	if r.Verdict == check.Pass { // the witnesses (examples) of a pass name what was not tested
 		for _, untested := range r.Witnesses {
 			gaps = append(gaps, untested.Text)
 		}
@@ -130,17 +144,19 @@ func (t Traffic) verdictMayChange(rec *history.Recorder) bool {
 	h := snapshot(rec)
 	h.Traffic = append(slices.Clip(h.Traffic), &history.Traffic{At: rec.Now(), Kind: history.AppEnd})
 	if slices.ContainsFunc(h.Traffic, func(x *history.Traffic) bool { return x.Kind == history.AppFull }) {
-		return false
+		return false // the history is full, so later traffic would not be recorded
 	}
-	return slices.ContainsFunc(aspects(t.Follows), func(a aspect) bool {
+	return slices.ContainsFunc(trafficClaimDefs(t.Follows), func(a trafficClaimDef) bool {
+		// Waiting cannot undo a late ack or a slow consumer.
 		if a.Aspect == check.AppAckWait || a.Aspect == check.AppKeepsUp || slices.Contains(t.Skip, a.id()) {
 			return false
 		}
 		r := check.Judge(t.checker(a), h)
-		_, due := r.Figure(check.FigureRedeliveries)
+		_, due := r.Figure(check.FigureRedeliveries) // present only while a redelivery is due
 		// Only reading the stream back proves that a message was skipped; until then it is a
 		// warning.
 		skipped := slices.ContainsFunc(r.Warnings, func(w check.Warning) bool { return w.Code == "maybe-skipped" })
+		// Each of these codes says that something has not happened, and it still might.
 		return due || skipped || slices.Contains([]string{"never-reconnected", "stays-silent", "publish-lost",
 			"acked-without-work", "accepted-not-sent"}, r.Code)
 	})

@@ -17,12 +17,12 @@ func TestReaderPassesOnlyWithAMessageAfterTheFaults(t *testing.T) {
 		claimed   bool
 		gap       string
 	}{
-		"both":         {watchedNote, after, after, true, ""},
-		"one":          {watchedNote, before, after, true, "The subscription of bell to rings after the last fault"},
-		"none":         {watchedNote, before, before, false, "Whether subscriptions"},
+		"both":         {recoveryBeganNote, after, after, true, ""},
+		"one":          {recoveryBeganNote, before, after, true, "The subscription of bell to rings after the last fault"},
+		"none":         {recoveryBeganNote, before, before, false, "Whether subscriptions"},
 		"a stored run": {"", before, before, true, ""},
 	} {
-		claims, gaps := Traffic{Patience: Patience}.Claims(&history.History{
+		claims, gaps := Traffic{Patience: ReactionTimeout}.Claims(&history.History{
 			Events: []history.Event{history.Event{At: fault, Name: "f", Stage: history.StageDecided}.OfFault(cutApp, 0),
 				{At: after, Kind: "note", Name: c.note}},
 			Traffic: []*history.Traffic{{At: c.bell, Kind: history.AppDeliver, Instance: "bell", Filter: "rings"},

@@ -20,12 +20,16 @@ import (
 // This file runs the 'verify' commands after the drivers have stopped. A command typically queries
 // the application's database and prints one row per effect. The unique request values in its output
 // are recorded, and a checker compares them with the requests that the application accepted.
+//
+// Drivers are the load generators that sent those requests, each with a unique value. A request is accepted if the
+// application answered it with success. For example, if the requests a, b and c were accepted and the command prints
+// a, a and c, then a was applied twice and b was lost.
 
 // Values of [Verify.Expect].
 const (
-	Once        = "once"
-	AtLeastOnce = "at-least-once"
-	ExitZero    = "exit-0"
+	ExpectOnce        = "once"
+	ExpectAtLeastOnce = "at-least-once"
+	ExpectExitZero    = "exit-0"
 )
 
 const (
@@ -42,18 +46,19 @@ type Verify struct {
 	Run    string `json:"run"`
 	In     string `json:"in,omitempty"`     // a Compose service; "" for the host
 	Of     string `json:"of,omitempty"`     // the driver whose values it prints; "" for all
-	Expect string `json:"expect,omitempty"` // "" means Once if requests have values, else ExitZero
+	Expect string `json:"expect,omitempty"` // "" means ExpectOnce if requests have values, else ExpectExitZero
 }
 
 // requests returns the unique values of the requests that v covers, each mapped to whether the
 // application accepted the request.
 func (v Verify) requests(h *history.History) map[string]bool {
 	accepted := map[string]bool{}
-	if v.Expect == ExitZero {
+	if v.Expect == ExpectExitZero {
 		return accepted
 	}
 	for i := range h.Ops {
 		op := &h.Ops[i]
+		// Requests are recorded by the harness's drivers (TargetDriven), or printed by a program (appTarget).
 		isRequest := op.Kind == history.Call && (op.Target == history.TargetDriven || op.Target == appTarget)
 		ofItsDriver := v.Of == "" || v.Of == op.Client
 		if isRequest && ofItsDriver && op.Value != "" {
@@ -66,10 +71,10 @@ func (v Verify) requests(h *history.History) map[string]bool {
 func (v Verify) claim(h *history.History) reports.Claim {
 	c, text := check.Application{Aspect: check.AppEffects, Of: v.Name, Driver: v.Of}, "succeeds"
 	switch {
-	case v.Expect == AtLeastOnce:
-		c.Expect, text = AtLeastOnce, "finds each accepted request"
-	case v.Expect == Once || len(v.requests(h)) > 0:
-		c.Expect, text = Once, "finds each accepted request exactly once"
+	case v.Expect == ExpectAtLeastOnce:
+		c.Expect, text = ExpectAtLeastOnce, "finds each accepted request"
+	case v.Expect == ExpectOnce || len(v.requests(h)) > 0:
+		c.Expect, text = ExpectOnce, "finds each accepted request exactly once"
 	}
 	return engine.Claim("app-effects", fmt.Sprintf("The command '%s' %s.", v.Name, text), c)
 }
@@ -80,24 +85,25 @@ type verifyResult struct {
 	why            string
 	printed        map[string]uint64 // request value -> number of rows
 	missing        int               // accepted requests without a row
-	stdout, stderr captured
+	stdout, stderr outputBuffer
 }
 
 // verify stops the drivers, and records what each command finds.
-func (g *Guest) verify(ctx context.Context) error {
+func (g *Runner) verify(ctx context.Context) error {
 	g.drivers.stop()
 	rec := g.env.Recorder
 	for _, v := range g.Verify {
-		l := g.verifyUntilSettled(ctx, v, v.requests(snapshot(rec)))
+		result := g.verifyUntilSettled(ctx, v, v.requests(snapshot(rec)))
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		for _, value := range slices.Sorted(maps.Keys(l.printed)) {
+		for _, value := range slices.Sorted(maps.Keys(result.printed)) {
 			rec.Traffic(history.Traffic{Kind: history.AppEffect, Subject: v.Name, Values: []string{value},
-				Count: l.printed[value]})
+				Count: result.printed[value]})
 		}
-		rec.Traffic(history.Traffic{Kind: history.AppVerified, Subject: v.Name, Outcome: l.outcome, Text: l.why})
-		err := os.WriteFile(filepath.Join(g.env.LogDir, logName(v.Name)), append(l.stdout.text, l.stderr.text...), 0o644)
+		rec.Traffic(history.Traffic{Kind: history.AppVerified, Subject: v.Name, Outcome: result.outcome, Text: result.why})
+		output := append(result.stdout.text, result.stderr.text...)
+		err := os.WriteFile(filepath.Join(g.env.LogDir, logName(v.Name)), output, 0o644)
 		if err != nil {
 			return fmt.Errorf("save the output of %s: %w", v.Name, err)
 		}
@@ -106,58 +112,61 @@ func (g *Guest) verify(ctx context.Context) error {
 }
 
 // verifyUntilSettled reruns the command, because the application may still be working off a
-// backlog. It stops when the command succeeds and finds every accepted request, when the outcome is
-// unknown, or when no new effect has appeared within the recovery limit. If effects still appear
-// after maxBacklogTime, the outcome is unknown.
-func (g *Guest) verifyUntilSettled(ctx context.Context, v Verify, requests map[string]bool) (l verifyResult) {
+// backlog. It stops when the command succeeds and finds every accepted request, when the
+// outcome is unknown, or when no new effect has appeared within
+// the recovery limit. If effects still appear after maxBacklogTime, the outcome is unknown.
+func (g *Runner) verifyUntilSettled(ctx context.Context, v Verify, requests map[string]bool) (result verifyResult) {
 	timeout, _ := parseLimit(g.Checks.Recovery)
-	began, lastProgress, most := time.Now(), time.Now(), 0
+	began, lastProgress, mostFound := time.Now(), time.Now(), 0
 	for await.Sleep(ctx, verifyInterval) {
-		l = g.verifyOnce(ctx, v, requests)
-		if len(l.printed) > most {
-			lastProgress, most = time.Now(), len(l.printed)
+		result = g.verifyOnce(ctx, v, requests)
+		if len(result.printed) > mostFound {
+			lastProgress, mostFound = time.Now(), len(result.printed)
 		}
 		switch {
-		case l.outcome == history.Unknown, l.outcome == history.OK && l.missing == 0, time.Since(lastProgress) >= timeout:
-			return l
+		case result.outcome == history.Unknown, result.outcome == history.OK && result.missing == 0,
+			time.Since(lastProgress) >= timeout:
+			return result
 		case lastProgress.Sub(began) > maxBacklogTime:
-			l.outcome, l.why = history.Unknown, "the application is still behind with its work; lower the rate"
-			return l
+			result.outcome, result.why = history.Unknown, "the application is still behind with its work; lower the rate"
+			return result
 		}
 	}
-	return l
+	return result
 }
 
 // verifyOnce executes the command once and counts the rows in its output.
-func (g *Guest) verifyOnce(ctx context.Context, v Verify, requests map[string]bool) verifyResult {
+func (g *Runner) verifyOnce(ctx context.Context, v Verify, requests map[string]bool) verifyResult {
 	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
 	defer cancel()
-	l := verifyResult{outcome: history.Unknown}
-	code, err := g.execute(ctx, v.In, v.Run, &l.stdout, &l.stderr)
-	l.why = fmt.Sprintf("exit status %d: %s", code, cmp.Or(l.stderr.lastLine(), l.stdout.lastLine(), "no output"))
+	result := verifyResult{outcome: history.Unknown}
+	code, err := g.execute(ctx, v.In, v.Run, &result.stdout, &result.stderr)
+	result.why = fmt.Sprintf("exit status %d: %s", code,
+		cmp.Or(result.stderr.lastLine(), result.stdout.lastLine(), "no output"))
 	switch {
 	case ctx.Err() != nil:
-		l.why = fmt.Sprintf("it still ran after %v", verifyTimeout)
+		result.why = fmt.Sprintf("it still ran after %v", verifyTimeout)
 	case err != nil:
-		l.why = shorten(err.Error())
-	case l.stdout.truncated:
-		l.why = fmt.Sprintf("it printed more than %d MiB", maxLog>>20)
+		result.why = shorten(err.Error())
+	case result.stdout.truncated:
+		result.why = fmt.Sprintf("it printed more than %d MiB", maxLog>>20)
 	case code == 0:
-		l.outcome, l.why = history.OK, ""
+		result.outcome, result.why = history.OK, ""
 	case code != notExecutable && code != notFound:
-		l.outcome = history.Failed
+		result.outcome = history.Failed
 	}
+	// unclear means that a value repeats within a line, so a duplicate effect may have been counted as one row.
 	var unclear bool
-	l.printed, unclear = countRows(l.stdout.text, g.drivers.values.Each, requests)
+	result.printed, unclear = countRows(result.stdout.text, g.drivers.values.FindAll, requests)
 	for value, accepted := range requests {
-		if accepted && l.printed[value] == 0 {
-			l.missing++
+		if accepted && result.printed[value] == 0 {
+			result.missing++
 		}
-		unclear = unclear && l.printed[value] <= 1 // a definite duplicate outweighs the ambiguity
+		unclear = unclear && result.printed[value] <= 1 // a definite duplicate outweighs the ambiguity
 	}
-	if unclear && l.outcome == history.OK && l.missing == 0 && v.Expect != AtLeastOnce {
-		l.outcome, l.why = history.Unknown, "a value is twice on one line, which may be one row or two; print one "+
-			"column, and each row on a line of its own"
+	if unclear && result.outcome == history.OK && result.missing == 0 && v.Expect != ExpectAtLeastOnce {
+		result.outcome, result.why = history.Unknown, "a value is twice on one line, which may be one row or two; "+
+			"print one column, and each row on a line of its own"
 	}
-	return l
+	return result
 }

@@ -9,6 +9,9 @@ import (
 // This file turns periodic samples of the tap's counters into a summary of an instance's activity.
 // Comparing the summaries from before and after the faults reveals an instance that has reconnected
 // but no longer works.
+//
+// An instance is one replica of the user's application, and the tap is the proxy that counts its NATS messages and
+// logins.
 
 // A flow records the polls that saw new messages in one direction.
 type flow struct {
@@ -23,8 +26,8 @@ const (
 	steadyPolls    = 3
 )
 
-func (f *flow) add(passed bool, now time.Time) {
-	if !passed {
+func (f *flow) add(sawMessages bool, now time.Time) {
+	if !sawMessages {
 		return
 	}
 	if f.polls++; f.polls == 1 {
@@ -43,25 +46,26 @@ type activity struct {
 	sent, received flow
 }
 
-// A watch accumulates an instance's activity, starting from the counters in began.
+// A watch accumulates an instance's activity, starting from the counters in firstSample.
 type watch struct {
 	activity
-	began, last tap.Activity
+	firstSample, lastSample tap.Activity // the samples at the start of the period, and at the latest poll
 }
 
-func (w *watch) add(a tap.Activity, now time.Time) {
-	w.connected, w.listens = a.Open > 0 || a.Logins > w.began.Logins, a.Listens
-	w.sent.add(a.Sent > w.last.Sent, now)
-	w.received.add(a.Received > w.last.Received, now)
-	w.last = a
+// add takes in one sample of the tap's cumulative counters.
+func (w *watch) add(sample tap.Activity, now time.Time) {
+	w.connected, w.listens = sample.Open > 0 || sample.Logins > w.firstSample.Logins, sample.Listens
+	w.sent.add(sample.Sent > w.lastSample.Sent, now)
+	w.received.add(sample.Received > w.lastSample.Received, now)
+	w.lastSample = sample
 }
 
 // whyDisconnected explains why the instance has no connection.
 func (w *watch) whyDisconnected() string {
-	if w.last.Ended == "" {
+	if w.lastSample.Ended == "" {
 		return "it has dialled no node"
 	}
-	return "no node has a connection from it; the last one ended with: " + w.last.Ended
+	return "no node has a connection from it; the last one ended with: " + w.lastSample.Ended
 }
 
 // missingSince describes what a connected instance did before the faults but no longer does, or

@@ -43,7 +43,7 @@ func (p Plan) checkStep(i int, objects []planner.Object, top cluster.Topology) e
 	case d.On == faults.OnApp && p.App == nil:
 		return fmt.Errorf("%s is a fault on an application, and the file has no 'app'", s.Verb)
 	case d.On == faults.OnApp:
-		_, err := p.App.Select(s.Target.App)
+		_, err := p.App.SelectInstances(s.Target.App)
 		return err
 	case ok:
 		return cmp.Or(p.checkNames(i, objects), d.Check(p.targetOf(i), s.Args, top), p.checkRequired(s),

@@ -40,7 +40,7 @@ func (p Plan) AppClaims(r *engine.Run, w check.Window) []reports.Claim {
 	case p.App != nil:
 		return p.App.Claims(r, w)
 	case p.LacksApp:
-		r.NotExamined("Your application: " + app.ProjectNotSimulated + ".")
+		r.NotExamined("Your application: " + app.NoComposeInSimNote + ".")
 		return []reports.Claim{app.WorkClaim("The application")}
 	}
 	return nil
@@ -164,5 +164,5 @@ func Numbered(cs []reports.Claim) []reports.Claim {
 	for i := range cs {
 		cs[i].Spec = cs[i].Spec.Sparser(trafficShare)
 	}
-	return load.Numbered(cs)
+	return load.NumberDuplicateIDs(cs)
 }

@@ -246,7 +246,7 @@ func (p Plan) randomSpace(kind cluster.Kind, loads load.Set) planner.Space {
 // Instances returns the names of all application instances.
 func (p Plan) Instances() (names []string) {
 	if p.App != nil {
-		names, _ = p.App.Select("") // this target is always valid
+		names, _ = p.App.SelectInstances("") // this target is always valid
 	}
 	return names
 }

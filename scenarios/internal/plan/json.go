@@ -90,7 +90,7 @@ func (p Plan) Files() (map[string][]byte, error) {
 // Packed returns what a harness in the simulation needs: [Plan.JSON] and [Plan.Files].
 func (p Plan) Packed() (content []byte, files map[string][]byte, err error) {
 	if p.App != nil {
-		if err := p.App.CanSimulate(); err != nil {
+		if err := p.App.CheckSimulable(); err != nil {
 			return nil, nil, err
 		}
 	}

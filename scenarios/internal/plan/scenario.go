@@ -183,10 +183,10 @@ func (p Plan) buildSteps(kind cluster.Kind) []engine.Step {
 	clients := p.promises().Clients(loads.Clients())
 	var before, watch, after, verify []engine.Step
 	if p.App != nil {
-		guest := p.App.Guest()
+		guest := p.App.NewRunner()
 		clients = slices.Insert(clients, 0, workload.Workload(guest))
 		before, watch, after = guest.Steps()
-		verify = guest.Verification()
+		verify = guest.VerifySteps()
 	}
 	opsBefore := int64(traffic.OpsBefore)
 	if slices.ContainsFunc(p.Steps, losesData) {

@@ -16,31 +16,43 @@ import (
 	"github.com/moby/moby/client"
 )
 
-// maxCopyBytes bounds each writable bind mount.
+// A service must not modify the user's files during a test, so writable bind mounts are replaced by copies.
+//
+// A writable directory becomes a volume, and a writable file is copied into the container's own file system. The data
+// travels through the gateway container, which mounts each source read-only, by way of Docker's archive API. Because
+// the Docker engine reads the files, they keep their owners, and the user does not need permission to read them.
+//
+// The gateway is a helper container that the test adds to the user's Compose project. A stack is one running test
+// copy of that project.
+
+// maxCopyBytes is the size limit of each writable bind mount.
 const maxCopyBytes = 2 << 30
 
-// bindCopy is a writable bind mount. The gateway has it read-only, and the engine copies it from there. So
-// the owners of files stay, and the user need not be able to read them.
+// bindCopy describes one writable bind mount that must be copied before the services start.
 type bindCopy struct {
-	source  string // on the host
-	from    string // in the gateway
-	service string
-	to      string // in that service
+	source  string // path on the host
+	from    string // where the gateway mounts source, read-only
+	service string // whose containers receive the copy
+	to      string // destination in those containers
 }
 
-// replaceBinds turns writable folders into volumes, and writable files into files of the container.
-func replaceBinds(m *types.Project, way *types.ServiceConfig) (copies []bindCopy) {
-	offer := func(c bindCopy) {
+// replaceBinds removes all writable bind mounts from m, except those that expose the host (see exposesHost) and
+// /dev/null. It adds the mounts that copying needs to gatewayService, and returns the copies to make. A file that
+// cannot be copied into its container is mounted read-only instead.
+func replaceBinds(m *types.Project, gatewayService *types.ServiceConfig) (copies []bindCopy) {
+	addCopy := func(c bindCopy) {
 		copies = append(copies, c)
-		way.Volumes = append(way.Volumes,
+		gatewayService.Volumes = append(gatewayService.Volumes,
 			types.ServiceVolumeConfig{Type: types.VolumeTypeBind, Source: c.source, Target: c.from, ReadOnly: true})
 	}
 	folders := copiedFolders(m)
 	for i, source := range folders {
-		m.Volumes[copyName(i)] = types.VolumeConfig{}
+		// All services that mount the directory share one volume, which is filled through the gateway.
+		m.Volumes[copyVolumeName(i)] = types.VolumeConfig{}
 		if !isMissing(source) {
-			way.Volumes = append(way.Volumes, copyAt(i, "/to/"+copyName(i), false))
-			offer(bindCopy{source, "/from/" + copyName(i), gateway, "/to/" + copyName(i)})
+			gatewayService.Volumes = append(gatewayService.Volumes, copyVolumeMount(i, "/to/"+copyVolumeName(i), false))
+			addCopy(bindCopy{source: source, from: "/from/" + copyVolumeName(i), service: gatewayName,
+				to: "/to/" + copyVolumeName(i)})
 		}
 	}
 	for _, name := range m.ServiceNames() {
@@ -48,14 +60,14 @@ func replaceBinds(m *types.Project, way *types.ServiceConfig) (copies []bindCopy
 		var kept []types.ServiceVolumeConfig
 		for _, v := range s.Volumes {
 			switch i := slices.Index(folders, v.Source); {
-			case !isPlainBind(v):
-			case i >= 0:
-				v = copyAt(i, v.Target, v.ReadOnly)
+			case !isPlainBind(v): // keep the mount as it is
+			case i >= 0: // a copied directory
+				v = copyVolumeMount(i, v.Target, v.ReadOnly)
 			case v.ReadOnly || !canHoldFile(s, v.Target):
 				v.ReadOnly = true
 			default:
-				offer(bindCopy{v.Source, fmt.Sprint("/from/file-", len(copies)), name, v.Target})
-				continue
+				addCopy(bindCopy{source: v.Source, from: fmt.Sprint("/from/file-", len(copies)), service: name, to: v.Target})
+				continue // the copy replaces the mount
 			}
 			kept = append(kept, v)
 		}
@@ -65,7 +77,8 @@ func replaceBinds(m *types.Project, way *types.ServiceConfig) (copies []bindCopy
 	return copies
 }
 
-// copiedFolders lists those that some service may write to, and those that the engine would create.
+// copiedFolders returns the bind mount sources that are replaced by volumes: directories that some service may write
+// to, and missing paths, which Docker would otherwise create on the host.
 func copiedFolders(m *types.Project) (folders []string) {
 	for _, name := range m.ServiceNames() {
 		for _, v := range m.Services[name].Volumes {
@@ -81,15 +94,16 @@ func copiedFolders(m *types.Project) (folders []string) {
 	return folders
 }
 
-// canHoldFile reports whether a path is in the container's own, writable layer.
+// canHoldFile reports whether target is certain to be in the container's writable layer, and not under another mount.
 func canHoldFile(s types.ServiceConfig, target string) bool {
 	return !s.ReadOnly && len(s.Tmpfs) == 0 && !slices.ContainsFunc(s.Volumes, func(v types.ServiceVolumeConfig) bool {
-		return v.Target != target && within(v.Target, target)
+		return v.Target != target && isWithinDir(v.Target, target)
 	})
 }
 
+// isPlainBind reports whether v is a bind mount of an ordinary file or directory.
 func isPlainBind(v types.ServiceVolumeConfig) bool {
-	return v.Type == types.VolumeTypeBind && !leadsToHost(v) && v.Source != os.DevNull
+	return v.Type == types.VolumeTypeBind && !exposesHost(v) && v.Source != os.DevNull
 }
 
 func isMissing(path string) bool {
@@ -97,27 +111,33 @@ func isMissing(path string) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-func copyName(i int) string { return fmt.Sprint("chaos-copy-", i) }
+// copyVolumeName returns the name of the volume that replaces the i-th copied directory.
+func copyVolumeName(i int) string { return fmt.Sprint("chaos-copy-", i) }
 
-func copyAt(i int, target string, readOnly bool) types.ServiceVolumeConfig {
-	return types.ServiceVolumeConfig{Type: types.VolumeTypeVolume, Source: copyName(i), Target: target, ReadOnly: readOnly,
-		Volume: &types.ServiceVolumeVolume{NoCopy: true}}
+// copyVolumeMount returns a mount of the i-th copied directory. NoCopy keeps Docker from filling the volume with the
+// image's files, which the original bind mount would have hidden.
+func copyVolumeMount(i int, target string, readOnly bool) types.ServiceVolumeConfig {
+	return types.ServiceVolumeConfig{Type: types.VolumeTypeVolume, Source: copyVolumeName(i), Target: target,
+		ReadOnly: readOnly, Volume: &types.ServiceVolumeVolume{NoCopy: true}}
 }
 
-func (s *stack) copy(ctx context.Context, c bindCopy, container string) error {
-	from, err := s.api.CopyFromContainer(ctx, s.services[gateway][0], client.CopyFromContainerOptions{SourcePath: c.from})
+// copyBind copies a bind mount from the gateway into a container.
+func (s *stack) copyBind(ctx context.Context, c bindCopy, container string) error {
+	from, err := s.api.CopyFromContainer(ctx, s.containerIDs[gatewayName][0],
+		client.CopyFromContainerOptions{SourcePath: c.from})
 	if err != nil {
 		return err
 	}
 	defer func() { _ = from.Content.Close() }() // read-only
-	// The engine locks a container while it archives, so the copy cannot be a stream.
+	// Docker locks a container while it archives its files, and the destination may be the gateway itself. So the archive
+	// is spooled to a file instead of being streamed.
 	spool, err := os.CreateTemp("", "unibus-copy-")
 	if err != nil {
 		return err
 	}
-	_ = os.Remove(spool.Name()) // it lasts while it is open
+	_ = os.Remove(spool.Name()) // the file stays usable while it is open
 	defer func() { _ = spool.Close() }()
-	if err := retar(spool, from.Content, c.to); err != nil {
+	if err := relocateTar(spool, from.Content, c.to); err != nil {
 		return err
 	}
 	if _, err := spool.Seek(0, io.SeekStart); err != nil {
@@ -127,8 +147,9 @@ func (s *stack) copy(ctx context.Context, c bindCopy, container string) error {
 	return err
 }
 
-// retar copies an archive, and moves its top entry to a path.
-func retar(to io.Writer, from io.Reader, top string) error {
+// relocateTar copies a tar archive, and renames its top-level entry to the path top. It fails if the content exceeds
+// maxCopyBytes.
+func relocateTar(to io.Writer, from io.Reader, top string) error {
 	moved := func(name string) string {
 		_, below, _ := strings.Cut(name, "/")
 		return path.Join(".", top, below)

@@ -7,13 +7,16 @@ import (
 	"strings"
 )
 
-// urlOrAddress matches the host in http://api and in api:8080.
+// urlOrAddress matches a URL or a host:port pair, and captures the host: "api" in both http://api and api:8080.
 var urlOrAddress = regexp.MustCompile(`://(?:[^/@\s]*@)?([\w.-]+)|([\w.-]+):\d`)
 
-// callers lists for each service those that have its address. One that shows no address of a service may call all
-// that it waits for.
+// callers maps each service to the services that may send it requests.
+//
+// This is a heuristic. A service calls every service whose address appears in its environment, command or entrypoint,
+// not counting NATS services. If there is no such address, it is assumed to call everything in its depends_on.
 func (p *Project) callers() map[string][]string {
-	callers, hosts := map[string][]string{}, p.hosts()
+	callers := map[string][]string{}
+	hosts := p.hosts()
 	for _, name := range p.model.ServiceNames() {
 		s := p.model.Services[name]
 		texts := slices.Concat(slices.Collect(maps.Values(s.Environment.ToMapping())), s.Command, s.Entrypoint)

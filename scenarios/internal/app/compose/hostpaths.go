@@ -7,11 +7,13 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// timeZoneFiles mean those of the engine's host, wherever chaos runs.
+// timeZoneFiles are never translated: a mount of them refers to the Docker host's files, even if chaos itself runs in
+// a container.
 var timeZoneFiles = []string{"/etc/localtime", "/etc/timezone"}
 
-// useHostPaths names each file that the engine mounts as the engine's host does. For a path that only the
-// container of chaos has, the engine would mount an empty folder without a word.
+// useHostPaths translates the paths of bind mounts, secrets and configs in m to paths on the Docker host. The two
+// differ when chaos itself runs in a container. Given a path that exists only in that container, Docker would silently
+// mount an empty directory.
 func useHostPaths(m *types.Project, hostPath func(string) (string, error)) error {
 	var errs []error
 	onHost := func(path string) string {

@@ -14,36 +14,47 @@ import (
 	"github.com/unibus/unibus/docker"
 )
 
-// gateway is the service through which the harness reaches all others.
-const gateway = "chaos-gateway"
+// This file rewrites the user's project so that a test copy can run next to the user's real stack without touching it.
+//
+// Everything that the two would share is removed: fixed names of containers, networks and volumes, published ports,
+// image tags and writable bind mounts. NATS services are replaced by relays (see relay.go), and by default the
+// networks have no route to the outside. What cannot be isolated in this way is refused instead; see refuse.go.
+//
+// p.model is the user's project as compose-go parsed it, and p.settings is the 'compose' section of the experiment
+// file. A relay is a small container that passes TCP connections to and from the harness. p.routes says which of its
+// ports leads to which cluster node.
 
-// isolate returns the project as a test runs it, and the bind mounts that must be copied for that. All
-// that it creates has the labels.
+// gatewayName is the name of an added relay service that joins every network. The harness connects to the other
+// services through it.
+const gatewayName = "chaos-gateway"
+
+// isolate returns the project as a test runs it, and the bind mounts that must be copied before it starts. labels are
+// added to every container, network and volume that the project creates.
 func (p *Project) isolate(labels map[string]string) (*types.Project, []bindCopy) {
 	m := p.model.WithServicesDisabled() // a deep copy
 	images := p.builtImages()
 	for name, s := range m.Services {
 		if p.isNATS(name) {
-			s = p.standIn(s)
+			s = p.relayFor(s)
 		}
 		p.isolateService(&s, images)
 		m.Services[name] = s
 	}
 	m = m.WithoutUnnecessaryResources()
-	m.Name, m.Extensions, m.Jobs = "", nil, nil
-	way := p.relay()
-	way.Networks = map[string]*types.ServiceNetworkConfig{}
+	m.Name, m.Extensions, m.Jobs = "", nil, nil // each copy gets its name on the command line
+	gatewayService := p.relay()
+	gatewayService.Networks = map[string]*types.ServiceNetworkConfig{}
 	for name, n := range m.Networks {
-		way.Networks[name] = nil
+		gatewayService.Networks[name] = nil
 		if !n.External {
 			m.Networks[name] = p.isolateNetwork(name, n, labels)
 		}
 	}
-	copies := replaceBinds(m, &way)
-	m.Services[gateway] = way
+	copies := replaceBinds(m, &gatewayService)
+	m.Services[gatewayName] = gatewayService
 	for name, v := range m.Volumes {
 		if !v.External {
-			v.Name, v.Labels = "", labels
+			v.Name, v.Labels = "", labels // without a fixed name, Compose derives one from the copy's name
 			m.Volumes[name] = v
 		}
 	}
@@ -56,14 +67,17 @@ func (p *Project) isolate(labels map[string]string) (*types.Project, []bindCopy)
 	return m, copies
 }
 
+// relay returns a service that runs a relay, listening on the given ports.
 func (p *Project) relay(ports ...string) (s types.ServiceConfig) {
-	s.Image, s.Command, s.StdinOpen = p.relayImage, append([]string{"/pause", "relay"}, ports...), true
-	s.Logging = &types.LoggingConfig{Driver: "none"} // its output is the user's traffic
+	s.Image = p.relayImage
+	s.Command = append([]string{"/pause", "relay"}, ports...) // the helper binary built from docker/pause
+	s.StdinOpen = true                                        // the harness talks to the relay over stdin and stdout
+	s.Logging = &types.LoggingConfig{Driver: "none"}          // a relay's stdout carries the user's traffic
 	return s
 }
 
-// standIn has the names, addresses and ports of a NATS service.
-func (p *Project) standIn(server types.ServiceConfig) types.ServiceConfig {
+// relayFor returns the relay that replaces a NATS service. It has the service's names, addresses and ports.
+func (p *Project) relayFor(server types.ServiceConfig) types.ServiceConfig {
 	var ports []string
 	for _, r := range p.routes {
 		if r.Service == server.Name {
@@ -71,56 +85,69 @@ func (p *Project) standIn(server types.ServiceConfig) types.ServiceConfig {
 		}
 	}
 	s := p.relay(slices.DeleteFunc(ports, func(port string) bool { return port == "" })...)
-	s.Name, s.ContainerName, s.Hostname = server.Name, server.ContainerName, server.Hostname
-	s.Networks, s.NetworkMode, s.DomainName = server.Networks, server.NetworkMode, server.DomainName
+	s.Name, s.ContainerName = server.Name, server.ContainerName
+	s.Hostname, s.DomainName = server.Hostname, server.DomainName
+	s.Networks, s.NetworkMode = server.Networks, server.NetworkMode
 	return s
 }
 
+// isolateService removes from s what it would share with the user's stack. images is the result of builtImages.
 func (p *Project) isolateService(s *types.ServiceConfig, images map[string]string) {
 	for name, n := range s.Networks {
 		n = cmp.Or(n, &types.ServiceNetworkConfig{})
+		// The container gets another name, so keep the original name reachable as an alias.
 		alias := p.containerName(*s)
 		if !slices.Contains(n.Aliases, alias) {
 			n.Aliases = append(n.Aliases, alias)
 		}
 		s.Networks[name] = n
 	}
-	s.ContainerName, s.Ports, s.Profiles, s.Develop, s.Attach = "", nil, nil, nil, nil
-	s.EnvFiles, s.LabelFiles = nil, nil // they are resolved
+	// The container name and the published ports would collide with the user's running stack.
+	s.ContainerName, s.Ports = "", nil
+	s.Profiles, s.Develop, s.Attach = nil, nil, nil
+	s.EnvFiles, s.LabelFiles = nil, nil // Read has merged their content into the service
 	if p.isNATS(s.Name) {
 		return
 	}
-	if len(p.settings.Allow) == 0 { // the user's running proxy would send requests to a service with its labels
+	// A reverse proxy in the user's running stack that discovers containers by label would send requests to the copy.
+	if len(p.settings.Allow) == 0 {
 		s.Labels = nil
 	}
-	s.Restart, s.Logging = "", &types.LoggingConfig{Driver: "json-file"} // the harness restarts it, and reads its log
+	// The harness restarts the service itself, and reads its log through the Docker API.
+	s.Restart = ""
+	s.Logging = &types.LoggingConfig{Driver: "json-file"}
 	if s.Deploy != nil {
 		s.Deploy.RestartPolicy = nil
 	}
 	for name, d := range s.DependsOn {
+		// Drop dependencies on NATS, and optional dependencies on services that the test does not start.
 		if _, active := p.model.Services[name]; p.isNATS(name) || !active && !d.Required {
 			delete(s.DependsOn, name) // the cluster is ready before any service starts
 		}
 	}
 	s.Image = cmp.Or(images[s.Image], s.Image)
 	if s.Build != nil {
-		s.Image, s.PullPolicy, s.Build.Tags, s.Build.CacheTo = imageName(*s), "", nil, nil
+		s.Image = imageName(*s)
+		s.PullPolicy = ""
+		s.Build.Tags, s.Build.CacheTo = nil, nil
 		s.Build.Labels = s.Build.Labels.Add(docker.LabelProject, "1")
 	}
 }
 
-// containerName is that of a service in the user's own stack.
+// containerName returns the name that a service's first container has in the user's own stack.
 func (p *Project) containerName(s types.ServiceConfig) string {
 	return cmp.Or(s.ContainerName, fmt.Sprintf("%s-%s-1", p.model.Name, s.Name))
 }
 
-// imageName is the test's own tag for what a service builds.
+// imageName returns the tag under which the test builds a service's image, so that the user's tag is not overwritten.
+// It includes a hash of the build configuration.
 func imageName(s types.ServiceConfig) string {
-	build, _ := json.Marshal(s.Build) // plain values
+	build, _ := json.Marshal(s.Build) // cannot fail: the configuration has only plain values
 	return fmt.Sprintf("unibus-chaos/app-%s:%.6x", plainName(s.Name), sha256.Sum256(build))
 }
 
-// builtImages maps the user's tags of built images to those of the test. Other services may run them.
+// builtImages maps the user's tag of each built image to the test's tag. One service may run an image that another
+// service builds.
 func (p *Project) builtImages() map[string]string {
 	images := map[string]string{}
 	for _, name := range p.model.ServiceNames() {
@@ -131,47 +158,54 @@ func (p *Project) builtImages() map[string]string {
 	return images
 }
 
+// isolateNetwork returns the test's version of a network. A bridge network cannot reach the outside unless
+// compose.outside is set.
 func (p *Project) isolateNetwork(name string, n types.NetworkConfig, labels map[string]string) types.NetworkConfig {
 	n.Name, n.Labels = "", labels
-	if networkRisk(n) != "" { // the experiment allows it
+	if networkRisk(n) != "" { // such a network gets this far only if compose.allow names it
 		return n
 	}
-	fixed := slices.ContainsFunc(p.model.ServiceNames(), func(service string) bool {
-		on := p.model.Services[service].Networks[name]
-		return on != nil && on.Ipv4Address+on.Ipv6Address != ""
+	hasStaticIPs := slices.ContainsFunc(p.model.ServiceNames(), func(service string) bool {
+		endpoint := p.model.Services[service].Networks[name]
+		return endpoint != nil && endpoint.Ipv4Address+endpoint.Ipv6Address != ""
 	})
-	if !fixed { // the running stack has that subnet
+	if !hasStaticIPs { // let Docker choose a subnet, because the user's running stack has the configured one
 		n.Ipam, n.EnableIPv6 = types.IPAMConfig{}, nil
 	}
 	n.DriverOpts = nil
 	if !p.settings.Outside { // without an address on the bridge, the host cannot be reached either
-		n.Internal, n.DriverOpts = true, types.Options{"com.docker.network.bridge.inhibit_ipv4": "true"}
+		n.Internal = true
+		n.DriverOpts = types.Options{"com.docker.network.bridge.inhibit_ipv4": "true"}
 	}
 	return n
 }
 
-// render writes a file that Compose 1.29 reads too.
+// render encodes m as a Compose file. It omits keys that docker-compose 1.29 does not accept.
 func render(m *types.Project) ([]byte, error) {
 	var doc yaml.Node
 	if err := doc.Encode(m); err != nil {
 		return nil, fmt.Errorf("write the test's Compose file: %w", err)
 	}
-	remove(&doc, "services", "*", "depends_on", "*", "required")
-	remove(&doc, "services", "*", "depends_on", "*", "restart")
-	remove(&doc, "services", "*", "healthcheck", "start_interval")
-	remove(&doc, "services", "*", "volumes", "*", "bind", "create_host_path")
+	removeKey(&doc, "services", "*", "depends_on", "*", "required")
+	removeKey(&doc, "services", "*", "depends_on", "*", "restart")
+	removeKey(&doc, "services", "*", "healthcheck", "start_interval")
+	removeKey(&doc, "services", "*", "volumes", "*", "bind", "create_host_path")
 	text, err := yaml.Marshal(&doc)
-	return bytes.ReplaceAll(text, []byte("$"), []byte("$$")), err // the variables are replaced already
+	return bytes.ReplaceAll(text, []byte("$"), []byte("$$")), err // m is interpolated already
 }
 
-// remove deletes the key at the end of a path, in which * is any key or item.
-func remove(n *yaml.Node, path ...string) {
+// removeKey deletes the mapping key at the end of path. In path, "*" matches any key or sequence item.
+func removeKey(n *yaml.Node, path ...string) {
 	for i, child := range n.Content {
+		// The content of a mapping alternates between keys and values.
+		isMapping := n.Kind == yaml.MappingNode
+		isKey := isMapping && i%2 == 0
 		switch {
-		case n.Kind == yaml.MappingNode && (i%2 == 0 || path[0] != "*" && n.Content[i-1].Value != path[0]):
+		case isKey:
+		case isMapping && path[0] != "*" && n.Content[i-1].Value != path[0]: // the value of another key
 		case len(path) > 1:
-			remove(child, path[1:]...)
-		case n.Kind == yaml.MappingNode:
+			removeKey(child, path[1:]...)
+		case isMapping:
 			n.Content = slices.Delete(n.Content, i-1, i+1)
 			return
 		}

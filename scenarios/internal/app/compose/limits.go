@@ -19,34 +19,39 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// compose-go reads the files of 'include' and 'extends' without limits, and has no hook for all of them. So this
-// file visits them first. It leaves missing files and wrong syntax to compose-go.
+// This file protects against project files that are huge or never end, such as a pipe or a device.
+//
+// compose-go reads the files named by 'include' and 'extends' without any limit, and has no hook that covers all of
+// them. So fileChecker walks the same files first, resolving paths as compose-go does, and rejects those that are too
+// large, not regular, or part of an include cycle. Missing files and syntax errors are left for compose-go to report.
 
 const (
-	maxFileBytes = 4 << 20
-	pipeWithin   = 5 * time.Second
+	maxFileBytes    = 4 << 20
+	pipeReadTimeout = 5 * time.Second
 )
 
-// references are the keys of a Compose file that name such files.
-type references struct {
-	Include        []inclusion
+// fileReferences holds the keys of a Compose file that name other Compose files.
+type fileReferences struct {
+	Include        []includeEntry
 	Services, Jobs map[string]struct{ Extends struct{ File string } }
 }
 
-type inclusion struct {
+// includeEntry is one entry of 'include'. In YAML it is a path or a mapping.
+type includeEntry struct {
 	Path      fileNames
 	Directory string    `yaml:"project_directory"`
 	EnvFile   fileNames `yaml:"env_file"`
 }
 
-func (in *inclusion) UnmarshalYAML(n *yaml.Node) error {
+func (in *includeEntry) UnmarshalYAML(n *yaml.Node) error {
 	if n.Kind == yaml.ScalarNode {
 		return n.Decode(&in.Path)
 	}
-	type plain inclusion
+	type plain includeEntry
 	return n.Decode((*plain)(in))
 }
 
+// fileNames is a list of paths that YAML may also give as a single string.
 type fileNames []string
 
 func (f *fileNames) UnmarshalYAML(n *yaml.Node) error {
@@ -57,33 +62,35 @@ func (f *fileNames) UnmarshalYAML(n *yaml.Node) error {
 	return n.Decode((*[]string)(f))
 }
 
-// scope gives meaning to the names in a file.
+// scope is the context in which the paths and variables of one Compose file are resolved.
 type scope struct {
-	dir string
-	// base takes the place of dir for env_file and project_directory. In an included file, compose-go has a
-	// relative path there, which begins at the working directory.
-	base     string
-	env      types.Mapping
-	extended bool // the file's 'include' does not count
+	dir string // the directory that relative paths start from
+	// base replaces dir for env_file and project_directory. For an included file, compose-go keeps a relative path here,
+	// which therefore resolves against the process's working directory.
+	base       string
+	env        types.Mapping
+	viaExtends bool // the file was reached through 'extends', so its 'include' is ignored
 }
 
+// expand substitutes the variables in a file name.
 func (s scope) expand(name string) string {
 	name, _ = template.SubstituteWithOptions(name, s.env.Resolve, template.WithoutLogging)
 	return name
 }
 
-// visits are those of one project.
-type visits struct {
-	ended map[[sha256.Size]byte]bool // for each file and scope whose visit has begun
-	files []string
+// fileChecker walks the files that one project includes or extends.
+type fileChecker struct {
+	finished map[[sha256.Size]byte]bool // by hash of file and scope; false while the visit is in progress
+	files    []string                   // the files visited so far
 }
 
-func (v *visits) follow(ctx context.Context, text []byte, s scope) error {
+// visitReferences visits the files that a Compose file includes or extends. text may have several YAML documents.
+func (v *fileChecker) visitReferences(ctx context.Context, text []byte, s scope) error {
 	var doc yaml.Node
 	for decoder := yaml.NewDecoder(bytes.NewReader(text)); decoder.Decode(&doc) == nil; {
-		var refs references
-		_ = doc.Decode(&refs) // it passes over values of other types, such as 'extends: SERVICE'
-		if s.extended {
+		var refs fileReferences
+		_ = doc.Decode(&refs) // skips values of other types, such as 'extends: SERVICE'
+		if s.viaExtends {
 			refs.Include = nil
 		}
 		for _, in := range refs.Include {
@@ -92,8 +99,8 @@ func (v *visits) follow(ctx context.Context, text []byte, s scope) error {
 			}
 		}
 		for _, service := range slices.AppendSeq(slices.Collect(maps.Values(refs.Services)), maps.Values(refs.Jobs)) {
-			file := resolve(s.dir, paths.ExpandUser(s.expand(service.Extends.File)))
-			if err := v.visit(ctx, file, scope{dir: filepath.Dir(file), env: s.env, extended: true}); err != nil {
+			file := resolvePath(s.dir, paths.ExpandUser(s.expand(service.Extends.File)))
+			if err := v.visit(ctx, file, scope{dir: filepath.Dir(file), env: s.env, viaExtends: true}); err != nil {
 				return err
 			}
 		}
@@ -101,65 +108,69 @@ func (v *visits) follow(ctx context.Context, text []byte, s scope) error {
 	return nil
 }
 
-func (v *visits) include(ctx context.Context, in inclusion, outer scope) error {
+// include visits the files of one 'include' entry, with the variables of its env files.
+func (v *fileChecker) include(ctx context.Context, in includeEntry, outer scope) error {
 	if len(in.Path) == 0 {
 		return nil
 	}
-	s := scope{dir: filepath.Dir(resolve(outer.dir, outer.expand(in.Path[0])))}
+	// An included project's directory is its project_directory, or else the directory of its first file.
+	s := scope{dir: filepath.Dir(resolvePath(outer.dir, outer.expand(in.Path[0])))}
 	if dir := outer.expand(in.Directory); dir != "" {
-		s.dir, s.base = resolve(outer.base, dir), dir
+		s.dir, s.base = resolvePath(outer.base, dir), dir
 	} else {
 		s.base = relative(outer.dir, s.dir)
 	}
 	var envFiles []string
 	for _, name := range in.EnvFile {
-		envFiles = append(envFiles, resolve(outer.base, outer.expand(name)))
+		envFiles = append(envFiles, resolvePath(outer.base, outer.expand(name)))
 	}
 	if envFiles == nil {
 		envFiles = []string{filepath.Join(s.dir, ".env")}
 	}
-	own := types.Mapping{}
+	included := types.Mapping{}
 	for _, file := range envFiles {
 		if !hasContent(file) {
 			continue
 		} else if !isFile(file) {
 			return notRegular(file)
 		}
-		values, err := readEnv(ctx, types.EnvFile{Path: file}, outer.env.Clone().Merge(own))
+		values, err := readEnv(ctx, types.EnvFile{Path: file}, outer.env.Clone().Merge(included))
 		if err != nil {
 			return err
 		}
-		maps.Copy(own, values)
+		maps.Copy(included, values)
 	}
-	s.env = outer.env.Clone().Merge(own)
+	s.env = outer.env.Clone().Merge(included) // Merge keeps existing keys, so the outer variables win
 	for _, name := range in.Path {
-		if err := v.visit(ctx, resolve(outer.dir, outer.expand(name)), s); err != nil {
+		if err := v.visit(ctx, resolvePath(outer.dir, outer.expand(name)), s); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (v *visits) visit(ctx context.Context, file string, s scope) error {
+// visit checks one file and the files that it refers to, once for each scope.
+func (v *fileChecker) visit(ctx context.Context, file string, s scope) error {
 	if !hasContent(file) {
 		return nil
 	}
 	key := sha256.Sum256(fmt.Append(nil, file, s))
-	switch ended, begun := v.ended[key]; {
-	case ended, begun && s.extended:
+	switch finished, begun := v.finished[key]; {
+	case finished, begun && s.viaExtends: // services of one file may extend each other, so that is no include cycle
 		return nil
 	case begun:
 		return fmt.Errorf("%s: the includes form a cycle", file)
 	case !isFile(file):
 		return notRegular(file)
 	}
-	v.ended[key], v.files = false, append(v.files, file)
-	defer func() { v.ended[key] = true }()
+	v.finished[key] = false
+	v.files = append(v.files, file)
+	defer func() { v.finished[key] = true }()
 	text, err := readFile(ctx, file, nil, s.env)
 	if err != nil {
 		return err
 	}
-	return v.follow(ctx, text, s)
+	return v.visitReferences(ctx, text, s)
 }
 
 func notRegular(file string) error {
@@ -167,31 +178,35 @@ func notRegular(file string) error {
 		maxFileBytes>>20)
 }
 
+// hasContent reports whether path exists and is neither a directory nor /dev/null.
 func hasContent(path string) bool {
 	info, err := os.Stat(path)
-	return err == nil && !info.IsDir() && resolved(path) != os.DevNull
+	return err == nil && !info.IsDir() && evalSymlinks(path) != os.DevNull
 }
 
-// readFile returns the text of a Compose file, which it reads unless that is given.
+// readFile returns the content of a Compose file, or text if that is not nil. It fails if the file is too large, or
+// would be after its variables are expanded.
 func readFile(ctx context.Context, path string, text []byte, env types.Mapping) (_ []byte, err error) {
 	if text == nil {
-		text, err = inTime(ctx, path, func() ([]byte, error) { return spelling.ReadFile(path, maxFileBytes) })
+		text, err = readWithTimeout(ctx, path, func() ([]byte, error) { return spelling.ReadFile(path, maxFileBytes) })
 		if err != nil {
 			return nil, err
 		}
 	}
+	// Add only measures the size that the text would have with its variables expanded.
 	if err := new(spelling.Expansion).Add(string(text), env); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	return text, nil
 }
 
-// inTime gives up on a pipe or a device that does not end. Its read stays blocked.
-func inTime(ctx context.Context, path string, read func() ([]byte, error)) ([]byte, error) {
+// readWithTimeout calls read, and gives up after pipeReadTimeout if path is a pipe or a device. The read cannot be
+// interrupted, so its goroutine then stays blocked.
+func readWithTimeout(ctx context.Context, path string, read func() ([]byte, error)) ([]byte, error) {
 	if isFile(path) || !hasContent(path) {
 		return read()
 	}
-	ctx, cancel := context.WithTimeout(ctx, pipeWithin)
+	ctx, cancel := context.WithTimeout(ctx, pipeReadTimeout)
 	defer cancel()
 	var text []byte
 	done := make(chan error, 1)
@@ -204,6 +219,7 @@ func inTime(ctx context.Context, path string, read func() ([]byte, error)) ([]by
 	case err := <-done:
 		return text, err
 	case <-ctx.Done():
-		return nil, fmt.Errorf("%s is a pipe or a device, and did not end within the limit of %v", path, pipeWithin)
+		return nil, fmt.Errorf("%s is a pipe or a device, and did not end within the limit of %v",
+			path, pipeReadTimeout)
 	}
 }

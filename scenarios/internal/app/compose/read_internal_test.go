@@ -138,7 +138,7 @@ WORD=s3cret-e`)
 	if err != nil || strings.Contains(string(file), "s3cret") || !strings.Contains(string(file), "environment: WORD_") {
 		t.Errorf("%v:\n%s", err, file)
 	}
-	p.tool = []string{"sh", "-c", `test "$BUILD $CONF $WORD $WORD_ $IDLE" = 's3cret$b s3cret-c s3cret-d s3cret-e '`}
+	p.composeCmd = []string{"sh", "-c", `test "$BUILD $CONF $WORD $WORD_ $IDLE" = 's3cret$b s3cret-c s3cret-d s3cret-e '`}
 	if err := p.compose(t.Context(), "copy", file, "up"); err != nil {
 		t.Error(err)
 	}

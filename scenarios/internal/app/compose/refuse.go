@@ -12,22 +12,30 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// kind is the part of a project that is refused.
+// This file finds the settings through which a test copy could reach the host or the user's real data, and which
+// isolate therefore cannot make safe: external networks and volumes, privileged containers, the Docker socket, and so
+// on. A run refuses such a project unless the experiment names the service, network or volume in compose.allow, or
+// omits the service with compose.without.
+//
+// A [Source] is the user's Compose project as parsed, and a [Project] is that project prepared for a test. isolate
+// (in isolate.go) rewrites it into the test copy.
+
+// kind is the type of Compose object that a refusal is about.
 type kind string
 
 const (
-	ofService kind = "service"
-	ofNetwork kind = "network"
-	ofVolume  kind = "volume"
+	kindService kind = "service"
+	kindNetwork kind = "network"
+	kindVolume  kind = "volume"
 )
 
 // refusal is a reason why a test does not start a service.
 type refusal struct {
 	kind      kind
-	name, why string
-	key       string // of a service, that has the cause
-	target    string // of the mount that is the cause
-	missing   string // the file that is the cause
+	name, why string // why completes a sentence, as in "the service db is privileged"
+	key       string // the service's key that causes the refusal, if any
+	target    string // the container path of the mount that causes it, if any
+	missing   string // the missing file that causes it, if any
 }
 
 func (r refusal) String() string {
@@ -37,58 +45,63 @@ func (r refusal) String() string {
 	return fmt.Sprintf("the %s %s %s", r.kind, r.name, r.why)
 }
 
-// refusals lists all that a run has against a service, if it allows nothing. Of a server only the networks stay.
-func (s *Source) refusals(name string, isServer bool) (all []refusal) {
+// refusals returns every reason to refuse a service, regardless of compose.allow. A NATS server is replaced by a relay
+// that keeps only its network settings, so only these are checked if isServer is set.
+func (s *Source) refusals(name string, isServer bool) (found []refusal) {
 	service := s.Services[name]
+	// add ignores a refusal without a reason, so callers can pass the result of a risk function unchecked.
 	add := func(r refusal) {
 		if r.why+r.missing != "" {
-			r.kind, r.name = cmp.Or(r.kind, ofService), cmp.Or(r.name, name)
-			all = append(all, r)
+			r.kind, r.name = cmp.Or(r.kind, kindService), cmp.Or(r.name, name)
+			found = append(found, r)
 		}
 	}
 	for _, network := range service.NetworksByPriority() {
-		add(refusal{kind: ofNetwork, name: network, why: networkRisk(s.Networks[network])})
+		add(refusal{kind: kindNetwork, name: network, why: networkRisk(s.Networks[network])})
 	}
 	add(refusal{key: "network_mode", why: namespaceRisk(service.NetworkMode)})
 	if isServer {
-		return all
+		return found
 	}
-	for _, r := range slices.Concat(serviceRisks(service), missing("env_file", service.EnvFiles),
-		missing("label_file", labelFiles(service.ContainerSpec))) {
+	for _, r := range slices.Concat(serviceRisks(service), missingFiles("env_file", service.EnvFiles),
+		missingFiles("label_file", labelFiles(service.ContainerSpec))) {
 		add(r)
 	}
 	for _, v := range service.Volumes {
 		if v.Type == types.VolumeTypeVolume {
-			add(refusal{kind: ofVolume, name: v.Source, why: volumeRisk(s.Volumes[v.Source])})
+			add(refusal{kind: kindVolume, name: v.Source, why: volumeRisk(s.Volumes[v.Source])})
 		}
 	}
-	return all
+	return found
 }
 
-func missing(key string, files []types.EnvFile) (all []refusal) {
+// missingFiles returns a refusal for each required file that does not exist.
+func missingFiles(key string, files []types.EnvFile) (refusals []refusal) {
 	for _, file := range files {
 		if bool(file.Required) && isMissing(file.Path) {
-			all = append(all, refusal{key: key, missing: file.Path})
+			refusals = append(refusals, refusal{key: key, missing: file.Path})
 		}
 	}
-	return all
+	return refusals
 }
 
-// refusals names missing files, and what reaches beyond the test's copy unless the experiment allows it.
+// refusals returns an error for each missing file, and for each service, network or volume that reaches outside the
+// test copy and is not in compose.allow.
 func (p *Project) refusals() (errs []error) {
-	source, said := Source{Project: p.model}, map[string]bool{}
+	source := Source{Project: p.model}
+	reported := map[string]bool{}
 	for _, name := range p.model.ServiceNames() {
 		for _, r := range source.refusals(name, p.isNATS(name)) {
-			about := cmp.Or(r.missing, string(r.kind)+r.name)
+			subject := cmp.Or(r.missing, string(r.kind)+r.name) // report each file or object only once
 			switch {
-			case said[about]:
+			case reported[subject]:
 			case r.missing != "":
 				errs = append(errs, fmt.Errorf("%s: create it", r))
 			case !p.allows(r.name):
 				errs = append(errs, fmt.Errorf("%s, so a test could change your own data: name the service in "+
 					"'compose.without', or %s in 'compose.allow'", r, r.name))
 			}
-			said[about] = true
+			reported[subject] = true
 		}
 	}
 	return errs
@@ -96,6 +109,7 @@ func (p *Project) refusals() (errs []error) {
 
 func (p *Project) allows(name string) bool { return slices.Contains(p.settings.Allow, name) }
 
+// networkRisk returns why a network cannot be isolated, or "" if it can.
 func networkRisk(n types.NetworkConfig) string {
 	switch {
 	case bool(n.External):
@@ -106,6 +120,7 @@ func networkRisk(n types.NetworkConfig) string {
 	return ""
 }
 
+// volumeRisk returns why a volume may hold the user's real data, or "" if it cannot.
 func volumeRisk(v types.VolumeConfig) string {
 	switch {
 	case bool(v.External):
@@ -121,10 +136,11 @@ func volumeRisk(v types.VolumeConfig) string {
 // hostCapabilities let a container act on its host.
 var hostCapabilities = []string{"ALL", "SYS_ADMIN", "SYS_MODULE", "SYS_RAWIO", "SYS_TIME", "DAC_READ_SEARCH"}
 
-func serviceRisks(s types.ServiceConfig) (all []refusal) {
+// serviceRisks returns a refusal for each setting of s that gives it access to the host or to other containers.
+func serviceRisks(s types.ServiceConfig) (risks []refusal) {
 	add := func(key string, applies bool, why string) {
 		if applies {
-			all = append(all, refusal{key: key, why: why})
+			risks = append(risks, refusal{key: key, why: why})
 		}
 	}
 	privileged := func(h types.ServiceHook) bool { return h.Privileged }
@@ -143,8 +159,8 @@ func serviceRisks(s types.ServiceConfig) (all []refusal) {
 			"has the capability "+capability)
 	}
 	for _, v := range s.Volumes {
-		if leadsToHost(v) {
-			all = append(all,
+		if exposesHost(v) {
+			risks = append(risks,
 				refusal{key: "volumes", target: v.Target, why: "mounts " + v.Source + ", which is or has a socket or a device"})
 		}
 	}
@@ -153,9 +169,11 @@ func serviceRisks(s types.ServiceConfig) (all []refusal) {
 	}
 	add("pid", namespaceRisk(s.Pid) != "", namespaceRisk(s.Pid))
 	add("ipc", namespaceRisk(s.Ipc) != "", namespaceRisk(s.Ipc))
-	return all
+	return risks
 }
 
+// namespaceRisk describes a network_mode, pid or ipc value that joins a namespace outside the project. It returns ""
+// for any other value.
 func namespaceRisk(mode string) string {
 	if slices.Contains([]string{"", "none", "private", "shareable"}, mode) ||
 		strings.HasPrefix(mode, types.ServicePrefix) {
@@ -164,31 +182,38 @@ func namespaceRisk(mode string) string {
 	return fmt.Sprintf("shares a namespace (%s)", mode)
 }
 
-// leadsToHost reports whether a mount gives more than files. A read-only socket still takes requests.
-func leadsToHost(v types.ServiceVolumeConfig) bool {
+// exposesHost reports whether a mount gives access to more than files: it is a socket, device or pipe, or a directory
+// that is likely to contain a daemon's socket. Mounting it read-only would not help, because a socket on a read-only
+// mount still accepts requests.
+func exposesHost(v types.ServiceVolumeConfig) bool {
 	if v.Type != types.VolumeTypeBind {
 		return v.Type == types.VolumeTypeNamedPipe
 	}
 	if info, err := os.Stat(v.Source); err == nil && info.Mode()&(fs.ModeSocket|fs.ModeDevice|fs.ModeNamedPipe) != 0 {
 		return v.Source != os.DevNull
 	}
-	source := resolved(v.Source)
-	engine := strings.TrimPrefix(os.Getenv("DOCKER_HOST"), "unix://")
-	return slices.ContainsFunc([]string{"/run", "/var/run", resolved("/var/run")}, func(run string) bool {
-		return within(source, run) || within(run, source) && !isFile(source) && !within(run+"/media", source)
-	}) || within(source, engine) || within(source, resolved(engine))
+	source := evalSymlinks(v.Source)
+	dockerSocket := strings.TrimPrefix(os.Getenv("DOCKER_HOST"), "unix://")
+	// /run holds the sockets of the host's daemons, but /run/media holds removable disks.
+	exposesRunDir := slices.ContainsFunc([]string{"/run", "/var/run", evalSymlinks("/var/run")}, func(run string) bool {
+		isSubdir := isWithinDir(run, source) && !isFile(source) && !isWithinDir(run+"/media", source)
+		// The mount contains the run directory, or is a directory inside it.
+		return isWithinDir(source, run) || isSubdir
+	})
+	return exposesRunDir || isWithinDir(source, dockerSocket) || isWithinDir(source, evalSymlinks(dockerSocket))
 }
 
-// resolved follows the links in a path, if it exists. On macOS, /var and /tmp are links.
-func resolved(path string) string {
+// evalSymlinks returns path with its symbolic links resolved, or unchanged if that fails. On macOS, /var and /tmp are
+// links.
+func evalSymlinks(path string) string {
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		return target
 	}
 	return path
 }
 
-// within reports whether path is dir, or below it.
-func within(dir, path string) bool {
+// isWithinDir reports whether path is dir, or below it.
+func isWithinDir(dir, path string) bool {
 	rel, err := filepath.Rel(dir, path)
 	return err == nil && filepath.IsLocal(rel)
 }

@@ -17,7 +17,7 @@ func TestTheEnginesFolderIsKnownBehindALink(t *testing.T) {
 	}
 	t.Setenv("DOCKER_HOST", "unix://"+socket)
 	for source, want := range map[string]bool{dir: true, link: true, t.TempDir(): false} {
-		if got := leadsToHost(types.ServiceVolumeConfig{Type: types.VolumeTypeBind, Source: source}); got != want {
+		if got := exposesHost(types.ServiceVolumeConfig{Type: types.VolumeTypeBind, Source: source}); got != want {
 			t.Errorf("a mount of %s is refused: %t", source, got)
 		}
 	}

@@ -20,9 +20,20 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// startRelay starts the container of a relay, and serves its connections. Command pause has the protocol.
-func (s *stack) startRelay(ctx context.Context, service string, accept func(app.Arrival)) error {
-	session, err := s.attach(ctx, s.services[service][0])
+// A relay is a container that carries TCP connections between the stack's networks and the harness, as yamux streams
+// over its standard input and output. This file is the harness's end; docker/pause/relay.go is the other.
+//
+// Each stream begins with one line. For a connection from a service, the relay sends "PORT REMOTE-IP". For a
+// connection to a service, the harness sends "HOST:PORT", and the relay answers with an empty line or an error.
+//
+// A stack is one running test copy of the user's Compose project. One relay stands in for each of its NATS
+// services, so that the application reaches the cluster under test at its usual addresses. Another relay, the
+// gateway, lets the harness connect to the services.
+
+// startRelay starts a relay's container, and calls accept in a new goroutine for each connection that the relay
+// receives.
+func (s *stack) startRelay(ctx context.Context, service string, accept func(app.IncomingConn)) error {
+	session, err := s.attach(ctx, s.containerIDs[service][0])
 	if err != nil {
 		return fmt.Errorf("start the relay %s: %w", service, err)
 	}
@@ -34,9 +45,9 @@ func (s *stack) startRelay(ctx context.Context, service string, accept func(app.
 				return
 			}
 			go func() {
-				line, _ := readLine(stream) // without one it has no port, and is closed
+				line, _ := readLine(stream) // after an error the port matches no route, and accept closes the stream
 				port, ip, _ := strings.Cut(line, " ")
-				accept(app.Arrival{Conn: socket{stream}, Service: service, Port: port,
+				accept(app.IncomingConn{Conn: socket{stream}, Service: service, Port: port,
 					From: s.instanceAt(context.WithoutCancel(ctx), ip, service)})
 			}()
 		}
@@ -44,6 +55,7 @@ func (s *stack) startRelay(ctx context.Context, service string, accept func(app.
 	return nil
 }
 
+// attach starts a relay's container, and returns a session over its standard streams once the relay answers a ping.
 func (s *stack) attach(ctx context.Context, id string) (*yamux.Session, error) {
 	attached, err := s.api.ContainerAttach(ctx, id, client.ContainerAttachOptions{Stream: true, Stdin: true, Stdout: true})
 	if err != nil {
@@ -51,11 +63,14 @@ func (s *stack) attach(ctx context.Context, id string) (*yamux.Session, error) {
 	}
 	r, w := io.Pipe()
 	go func() {
+		// Docker multiplexes stdout and stderr on one connection. Strip that framing.
 		_, err := stdcopy.StdCopy(w, io.Discard, attached.Reader)
 		_ = w.CloseWithError(err)
 	}()
 	config := yamux.DefaultConfig()
-	config.EnableKeepAlive, config.ConnectionWriteTimeout, config.LogOutput = false, time.Minute, io.Discard
+	config.EnableKeepAlive = false
+	config.ConnectionWriteTimeout = time.Minute
+	config.LogOutput = io.Discard
 	session, err := yamux.Client(struct {
 		io.Reader
 		io.WriteCloser
@@ -72,22 +87,25 @@ func (s *stack) attach(ctx context.Context, id string) (*yamux.Session, error) {
 	return session, err
 }
 
-// instanceAt returns the instance that has an address now, or "". The engine lists an address only some
-// time after the process has started.
+// instanceAt returns the application instance that currently has the address ip, or "" if there is none. relay is the
+// service at which the connection arrived.
 func (s *stack) instanceAt(ctx context.Context, ip, relay string) string {
+	// A service that shares the relay's network namespace connects from a loopback address.
 	for _, spec := range s.specs {
 		if net.ParseIP(ip).IsLoopback() && s.model.Services[spec.Service].NetworkMode == types.ServicePrefix+relay {
 			return spec.Names()[0]
 		}
 	}
-	for range 10 {
-		all, _ := s.list(ctx) // it is asked again
-		for instance, id := range s.instances {
-			if slices.ContainsFunc(all, func(c container.Summary) bool { return c.ID == id && hasAddress(c, ip) }) {
+	// Docker lists a container's address only some time after its process has started.
+	const attempts = 10
+	for range attempts {
+		containers, _ := s.list(ctx) // an error counts as a failed attempt
+		for instance, id := range s.instanceIDs {
+			if slices.ContainsFunc(containers, func(c container.Summary) bool { return c.ID == id && hasAddress(c, ip) }) {
 				return instance
 			}
 		}
-		await.Sleep(ctx, pollEvery)
+		await.Sleep(ctx, pollInterval)
 	}
 	return ""
 }
@@ -103,14 +121,14 @@ func hasAddress(c container.Summary, ip string) bool {
 
 // Dial implements app.Stack.
 func (s *stack) Dial(_ context.Context, addr string) (net.Conn, error) {
-	stream, err := s.relays[gateway].Open()
+	stream, err := s.relays[gatewayName].Open()
 	if err != nil {
 		return nil, err
 	}
-	_, _ = fmt.Fprintln(stream, s.ownAddress(addr)) // the read fails too
-	refusal, err := readLine(stream)                // the relay has a timeout
-	if refusal != "" {
-		err = errors.New(refusal)
+	_, _ = fmt.Fprintln(stream, s.uniqueAddress(addr)) // if this fails, so does the read
+	dialError, err := readLine(stream)                 // needs no deadline: the relay's dial has a timeout
+	if dialError != "" {
+		err = errors.New(dialError)
 	}
 	if err != nil {
 		_ = stream.Close()
@@ -119,7 +137,7 @@ func (s *stack) Dial(_ context.Context, addr string) (net.Conn, error) {
 	return socket{stream}, nil
 }
 
-// readLine reads nothing beyond the line.
+// readLine reads one line a byte at a time, so that it consumes none of the data that follows.
 func readLine(r io.Reader) (line string, err error) {
 	for b := make([]byte, 1); ; line += string(b) {
 		if _, err := io.ReadFull(r, b); err != nil || b[0] == '\n' {
@@ -128,7 +146,7 @@ func readLine(r io.Reader) (line string, err error) {
 	}
 }
 
-// socket is a stream whose Close also ends a Read.
+// socket wraps a yamux stream so that Close also unblocks a pending Read, as it does on a TCP connection.
 type socket struct{ net.Conn }
 
 func (s socket) Close() error { return errors.Join(s.Conn.Close(), s.SetReadDeadline(time.Now())) }

@@ -2,5 +2,5 @@ package compose
 
 import "github.com/compose-spec/compose-go/v2/types"
 
-// Restart returns when a run starts a service again after its exit: always, on-failure or never.
+// Restart returns the restart policy that a run applies to a service: "always", "on-failure" or "never".
 func (*Source) Restart(service types.ServiceConfig) string { return new(Project).spec(service).Restart }

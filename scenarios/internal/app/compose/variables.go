@@ -16,124 +16,144 @@ import (
 	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/tree"
 	"github.com/compose-spec/compose-go/v2/types"
+
+	"github.com/unibus/unibus/reports/text"
 )
 
-// This file reads a project whose variables lack values, as in a fresh clone.
+// This file handles projects whose variables have no values yet, as in a fresh clone without a .env.
+//
+// Read fails on such a project, with advice on what to create. Preview loads it anyway, so that it can be inspected:
+// it takes values from sample files such as .env.example, and then gives a placeholder to each variable that still
+// keeps the project from loading.
+//
+// A [Source] is the result of one attempt to load the project. Even a failed attempt returns one, which lists the
+// variables and env files that were missing.
 
-// standIn is valid as a port, a number, a name and a tag.
-const standIn = "1"
+// placeholder is the value that Preview gives to a variable as a last resort. It is valid as a port, a number, a name
+// and an image tag.
+const placeholder = "1"
 
-// assumptions take the place of what is missing. A run makes none.
+// assumptions tell the loader what to use in place of missing files and values. [Read] uses the zero value.
 type assumptions struct {
-	samples    bool          // a missing env_file is read from its sample
-	values     types.Mapping // of variables that have none
-	references bool          // commands and environments have ${NAME} in place of those values
+	useSamples     bool          // read a sample file in place of a missing env_file
+	values         types.Mapping // assumed values of variables that are unset or empty
+	keepReferences bool          // keep ${NAME} for such variables in commands and environments
 }
 
-// Preview is [Read] for a project that may still lack its .env or an env_file. Their samples take their place, such
-// as .env.example. The result must not be run.
+// Preview is like [Read], but accepts a project that lacks its .env or an env_file. It uses sample files such as
+// .env.example, and placeholder values, instead. The result is for inspection and must not be run.
 func Preview(ctx context.Context, paths, profiles []string, text []byte) (*Source, error) {
-	r := request{paths: paths, profiles: profiles, text: text, assumptions: assumptions{samples: true}}
-	plain, failure := r.read(ctx)
-	if failure == nil && len(plain.Unset) == 0 && !slices.Contains(plain.Missing, plain.DotEnv) {
-		return plain, nil
+	r := request{paths: paths, profiles: profiles, text: text, assumptions: assumptions{useSamples: true}}
+	initial, initialErr := r.read(ctx)
+	if initialErr == nil && len(initial.Unset) == 0 && !slices.Contains(initial.Missing, initial.DotEnv) {
+		return initial, nil // no variable is unset, and .env is not missing
 	}
-	r.values = plain.sampleValues(ctx, plain.DotEnv)
+	r.values = initial.sampleValues(ctx, initial.DotEnv)
 	s, err := r.read(ctx)
-	var stoodIn []string
+	var placeholders []string
+	// Each round gives a placeholder to at least one more variable, so the loop ends.
 	for err != nil {
-		names := slices.DeleteFunc(slices.Clone(s.blamed()), func(name string) bool { return r.values[name] != "" })
+		names := slices.DeleteFunc(slices.Clone(s.suspectVariables()), func(name string) bool { return r.values[name] != "" })
 		if len(names) == 0 {
-			if failure == nil { // the sample is of no use
-				return plain, nil
+			if initialErr == nil { // the sample's values broke a project that loads without them
+				return initial, nil
 			}
-			return s.orError(err)
+			return s.withAdvice(err)
 		}
 		for _, name := range names {
-			r.values[name], stoodIn = standIn, withName(stoodIn, name)
+			r.values[name] = placeholder
+			placeholders = insertSorted(placeholders, name)
 		}
 		s, err = r.read(ctx)
 	}
-	s.NeedsValues, s.StoodIn = failure != nil, stoodIn
+	s.NeedsValues = initialErr != nil
+	s.StoodIn = placeholders // the variables that got a placeholder
 	return s, nil
 }
 
-// WithReferences returns a preview whose commands and environments keep ${NAME} for each variable of [Source.Assumed].
+// WithReferences loads the project again. In the result, commands and environments keep the text ${NAME} for each
+// variable that [Source.Assumed] reports.
 func (s *Source) WithReferences(ctx context.Context) (*types.Project, error) {
 	r := s.request
-	r.samples, r.references = false, true
+	r.useSamples, r.keepReferences = false, true
 	written, err := r.read(ctx)
 	return written.Project, err
 }
 
-// Assumed returns the value that a preview has taken for a variable. ok is false if the variable lacks none.
+// Assumed reports whether a variable has no real value, and returns the value that [Preview] assumed for it, if any.
 func (s *Source) Assumed(name string) (value string, ok bool) {
 	value, assumed := s.values[name]
-	return value, assumed && s.Environment[name] == "" || slices.Contains(s.empty, name)
+	return value, assumed && s.Environment[name] == "" || slices.Contains(s.emptyVariables, name)
 }
 
-// passedOn returns the value of a variable that 'environment' only names.
-func (s *Source) passedOn(name string) (string, bool) {
+// inheritedValue returns the value of a variable that a service's 'environment' lists without a value.
+func (s *Source) inheritedValue(name string) (string, bool) {
 	if value, ok := s.Environment[name]; ok {
 		return value, true
 	}
-	if s.references {
+	if s.keepReferences {
 		return "${" + name + "}", true
 	}
 	return s.values.Resolve(name)
 }
 
-// blamed lists the variables that may be why the project cannot be read.
-func (s *Source) blamed() []string {
-	if len(s.required) > 0 {
-		return s.required
+// suspectVariables returns the variables whose missing values may be why the project failed to load.
+func (s *Source) suspectVariables() []string {
+	if len(s.missingRequired) > 0 { // these made a ${NAME:?} fail
+		return s.missingRequired
 	}
 	return s.Unset
 }
 
-// orError replaces the errors of compose-go, one for each use of a variable, by what the user must do.
-func (s *Source) orError(err error) (*Source, error) {
-	switch file, isOfFile := errors.AsType[*fs.PathError](err); {
+// withAdvice returns s if err is nil. Otherwise it returns an error that, where possible, tells the user which file to
+// create or which variables to set. compose-go's own error repeats itself for each use of a variable.
+func (s *Source) withAdvice(err error) (*Source, error) {
+	switch file, isPathError := errors.AsType[*fs.PathError](err); {
 	case err == nil:
 		return s, nil
-	case isOfFile && s.Sample(file.Path) != "":
+	case isPathError && s.Sample(file.Path) != "":
 		return nil, errors.New(s.Advice(file.Path, nil))
-	case isOfFile:
-	case len(s.required) > 0:
-		return nil, errors.New(s.Advice(s.DotEnv, s.required))
+	case isPathError: // a problem with a file, which no variable would fix
+	case len(s.missingRequired) > 0:
+		return nil, errors.New(s.Advice(s.DotEnv, s.missingRequired))
 	case len(s.Unset) > 0:
 		return nil, fmt.Errorf("%w; %s", err, s.Advice(s.DotEnv, s.Unset))
 	}
 	return nil, err
 }
 
-// interpolate makes the loader use the assumptions, and notes the variables without a value.
+// interpolate is a loader option that substitutes the assumed values, and records the variables that have no value.
 func (s *Source) interpolate(o *loader.Options) {
-	var withReferences string // of the latest text; the loader casts each text right after its substitution
+	// withReferences is the most recently substituted text, with ${NAME} kept for variables that have no real value.
+	// Substitute is not told which key a text belongs to, but type casts are registered by key, and the loader casts each
+	// text right after substituting it. So the casts below can swap in this version for the keys that need it.
+	var withReferences string
 	o.Interpolate.Substitute = func(text string, given template.Mapping) (string, error) {
-		if withReferences = text; !strings.Contains(text, "$") {
+		withReferences = text
+		if !strings.Contains(text, "$") {
 			return text, nil
 		}
-		own := s.noteUnset(text, given)
+		unset := s.noteUnset(text, given)
 		lookUp := func(name string) (string, bool) {
 			if value, _ := given(name); value == "" && s.values[name] != "" {
 				return s.values[name], true
 			}
 			return given(name)
 		}
-		withReferences, _ = template.Substitute(text, func(name string) (string, bool) { // fails as the next one does
-			if value, _ := given(name); value == "" && (s.values[name] != "" || slices.Contains(own, name)) {
+		// The second Substitute call below returns the same error.
+		withReferences, _ = template.Substitute(text, func(name string) (string, bool) {
+			if value, _ := given(name); value == "" && (s.values[name] != "" || slices.Contains(unset, name)) {
 				return "${" + name + "}", true
 			}
 			return given(name)
 		})
 		result, err := template.Substitute(text, lookUp)
 		if missing, ok := errors.AsType[*template.MissingRequiredError](err); ok {
-			s.required = withName(s.required, missing.Variable)
+			s.missingRequired = insertSorted(s.missingRequired, missing.Variable)
 		}
 		return result, err
 	}
-	if s.references {
+	if s.keepReferences {
 		casts := maps.Clone(o.Interpolate.TypeCastMapping)
 		for _, key := range []tree.Path{"command", "command.*", "entrypoint", "entrypoint.*", "environment.*"} {
 			casts["services.*."+key] = func(string) (any, error) { return withReferences, nil }
@@ -142,33 +162,38 @@ func (s *Source) interpolate(o *loader.Options) {
 	}
 }
 
-// use matches $$, or a variable with the operator that follows its name.
-var use = regexp.MustCompile(`\$(?:\$|([A-Za-z_]\w*)|\{(\w+)(:?[-+?])?)`)
+// variableRef matches $$, $NAME, or ${NAME with the operator that follows the name, such as ":-".
+var variableRef = regexp.MustCompile(`\$(?:\$|([A-Za-z_]\w*)|\{(\w+)(:?[-+?])?)`)
 
-// noteUnset returns the variables of a text that have neither a value nor a default.
+// noteUnset returns the variables in text that are unset or "" and have no default, and adds them to s.emptyVariables.
+// It also adds them to s.Unset, except those that are set to "" where that is allowed.
 func (s *Source) noteUnset(text string, lookUp template.Mapping) (names []string) {
-	for _, m := range use.FindAllStringSubmatch(text, -1) {
+	for _, m := range variableRef.FindAllStringSubmatch(text, -1) {
 		name, operator := m[1]+m[2], m[3]
 		value, set := lookUp(name)
+		// Skip an escaped $$, a variable with a value, and ${NAME:-default} or ${NAME:+other}, which need none.
 		if name == "" || value != "" || strings.ContainsAny(operator, "-+") {
 			continue
 		}
-		names, s.empty = append(names, name), withName(s.empty, name)
+		names = append(names, name)
+		s.emptyVariables = insertSorted(s.emptyVariables, name)
 		if !set || operator == ":?" {
-			s.Unset = withName(s.Unset, name)
+			s.Unset = insertSorted(s.Unset, name)
 		}
 	}
 	return names
 }
 
-func withName(sorted []string, name string) []string {
+// insertSorted adds name to a sorted list, unless the list has it already.
+func insertSorted(sorted []string, name string) []string {
 	if at, has := slices.BinarySearch(sorted, name); !has {
 		return slices.Insert(sorted, at, name)
 	}
 	return sorted
 }
 
-// Sample returns the file that a project offers as the pattern of a missing one, or "".
+// Sample returns the project's sample for a missing env file, such as .env.example for .env. It returns "" if the file
+// exists or has no sample.
 func (s *Source) Sample(file string) string {
 	if !isMissing(file) {
 		return ""
@@ -176,16 +201,18 @@ func (s *Source) Sample(file string) string {
 	if sample := sampleOf(file); sample != "" || file != s.DotEnv {
 		return sample
 	}
-	// Such projects are started with --env-file: the only one beside them, or one in the working directory.
+	// A project without a sample next to its .env may be meant to be started with --env-file. Accept the only .env.* file
+	// in its directory, or else a sample in a working directory above it.
 	if others, _ := filepath.Glob(file + ".*"); len(others) == 1 && isFile(others[0]) {
 		return others[0]
 	}
-	if wd, err := os.Getwd(); err == nil && within(wd, file) {
+	if wd, err := os.Getwd(); err == nil && isWithinDir(wd, file) {
 		return sampleOf(filepath.Join(wd, ".env"))
 	}
 	return ""
 }
 
+// sampleOf returns a file next to file that is named like a sample of it, or "".
 func sampleOf(file string) string {
 	dir, name := filepath.Split(file)
 	bare, ext := strings.TrimPrefix(name, "."), filepath.Ext(name)
@@ -200,33 +227,27 @@ func sampleOf(file string) string {
 	return ""
 }
 
+// sampleValues returns the variables in the sample of a missing file. The result is never nil.
 func (s *Source) sampleValues(ctx context.Context, file string) types.Mapping {
-	values, _ := readEnv(ctx, types.EnvFile{Path: s.Sample(file)}, nil) // none without a valid sample
+	values, _ := readEnv(ctx, types.EnvFile{Path: s.Sample(file)}, nil) // a missing or invalid sample gives no values
 	return types.Mapping{}.Merge(values)
 }
 
-var plainWord = regexp.MustCompile(`^[\w./+][\w./+-]*$`)
-
-// Advice says how the user gets a file of variables that has values for some names.
+// Advice tells the user how to set the given variables in an env file, and how to create the file if it is missing.
 func (s *Source) Advice(file string, names []string) string {
-	const shown = 12
+	const maxNames = 12
 	wd, _ := os.Getwd() // without it the paths stay absolute
-	word := func(path string) string {
-		if path = relative(wd, path); plainWord.MatchString(path) {
-			return path
-		}
-		return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
-	}
-	list := strings.Join(names[:min(len(names), shown)], ", ")
-	if len(names) > shown {
-		list += fmt.Sprintf(" and %d more", len(names)-shown)
+	quotePath := func(path string) string { return text.ShellWord(relative(wd, path)) }
+	list := strings.Join(names[:min(len(names), maxNames)], ", ")
+	if len(names) > maxNames {
+		list += fmt.Sprintf(" and %d more", len(names)-maxNames)
 	}
 	if !isMissing(file) {
-		return fmt.Sprintf("set %s in %s", list, word(file))
+		return fmt.Sprintf("set %s in %s", list, quotePath(file))
 	}
-	advice := word(file) + " is missing: create it"
+	advice := quotePath(file) + " is missing: create it"
 	if sample := s.Sample(file); sample != "" {
-		advice = fmt.Sprintf("%s is missing: cp %s %[1]s", word(file), word(sample))
+		advice = fmt.Sprintf("%s is missing: cp %s %[1]s", quotePath(file), quotePath(sample))
 	}
 	if list != "" {
 		advice += "; it needs values for " + list

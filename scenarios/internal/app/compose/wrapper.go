@@ -7,13 +7,19 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
+
+	"github.com/unibus/unibus/reports/text"
 )
 
-// A command on this machine may call Compose, also deep in a script or a Makefile. That must mean the test's copy.
-// Compose's variables are not enough, because -p and -f override them. So wrappers come first in the PATH.
+// An experiment's commands run on the host and may call Compose, perhaps from deep inside a script or a Makefile. Such
+// a call must act on the test copy, not on the user's real stack. Setting COMPOSE_PROJECT_NAME and COMPOSE_FILE is not
+// enough, because -p and -f override them. So wrapper scripts for docker and docker-compose are put first in PATH.
 
-// composeWrapper replaces the options that choose a project. They precede the subcommand.
+// composeWrapper is a script that drops the options that select a project, and runs the command in %s with the other
+// arguments. Only options before the subcommand are dropped: in 'logs -f', -f means something else.
+//
+// $at says what the next argument is: a global option, the value of an option to drop or to keep, or part of the
+// subcommand.
 const composeWrapper = `#!/bin/sh
 at=option
 for arg do
@@ -35,7 +41,8 @@ done
 exec %s "$@"
 `
 
-// dockerWrapper passes 'docker compose' to the other wrapper, and so to the engine of the copy.
+// dockerWrapper is a script that sends 'docker compose' to the Compose wrapper (the first %s), and any other command
+// to the real docker (the second %s). For Compose it drops docker's global options, which could select another engine.
 const dockerWrapper = `#!/bin/sh
 divert() {
   while [ $# -gt 1 ]; do
@@ -51,39 +58,44 @@ divert "$@"
 exec %s "$@"
 `
 
-// WrapCompose implements app.Stack. The folder is private, because the Compose file may have secrets.
+// WrapCompose implements app.Stack. Only the user can read the directory, because the Compose file in it may contain
+// secrets.
 func (s *stack) WrapCompose() (dir string, environ []string, err error) {
-	tool, err := exec.LookPath(s.tool[0])
+	composePath, err := exec.LookPath(s.composeCmd[0])
 	if err != nil {
 		return "", nil, err
 	}
-	if s.wrappers, err = os.MkdirTemp("", "unibus-compose-"); err != nil {
+	if s.wrapperDir, err = os.MkdirTemp("", "unibus-compose-"); err != nil {
 		return "", nil, err
 	}
-	file, compose := filepath.Join(s.wrappers, "compose.yaml"), filepath.Join(s.wrappers, "docker-compose")
-	line := shellWords(tool) + shellWords(s.tool[1:]...) + shellWords("--project-name", s.name, "--file", file)
+	file := filepath.Join(s.wrapperDir, "compose.yaml")
+	compose := filepath.Join(s.wrapperDir, "docker-compose")
+	line := shellWords(composePath) + shellWords(s.composeCmd[1:]...) +
+		shellWords("--project-name", s.name, "--file", file)
 	err = errors.Join(os.WriteFile(file, s.file, 0o600), writeScript(compose, fmt.Sprintf(composeWrapper, line)))
-	if docker, missing := exec.LookPath("docker"); missing == nil {
-		err = errors.Join(err, writeScript(filepath.Join(s.wrappers, "docker"),
+	if docker, lookErr := exec.LookPath("docker"); lookErr == nil {
+		err = errors.Join(err, writeScript(filepath.Join(s.wrapperDir, "docker"),
 			fmt.Sprintf(dockerWrapper, shellWords(compose), shellWords(docker))))
 	}
-	return s.wrappers, append(slices.Clip(s.variables), "COMPOSE_PROJECT_NAME="+s.name, "COMPOSE_FILE="+file), err
+	return s.wrapperDir, append(slices.Clip(s.variables), "COMPOSE_PROJECT_NAME="+s.name, "COMPOSE_FILE="+file), err
 }
 
+// writeScript writes an executable script, and checks that it can be executed. On a noexec file system, a shell would
+// skip the wrapper and run the real program.
 func writeScript(path, text string) error {
 	if err := os.WriteFile(path, []byte(text), 0o700); err != nil {
 		return err
 	}
-	if _, err := exec.LookPath(path); err != nil { // a shell would pass over it, to the real program
+	if _, err := exec.LookPath(path); err != nil {
 		return fmt.Errorf("%w; set TMPDIR to a folder that allows programs", err)
 	}
 	return nil
 }
 
-// shellWords quotes words for sh, each after a space.
+// shellWords quotes words for sh, and puts a space before each word.
 func shellWords(words ...string) (line string) {
 	for _, word := range words {
-		line += " '" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+		line += " '" + text.ShellWord(word)
 	}
 	return line
 }

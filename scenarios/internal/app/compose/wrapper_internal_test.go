@@ -15,7 +15,7 @@ func TestComposeInACommandMeansTheCopy(t *testing.T) {
 	if err := writeScript(filepath.Join(bin, "docker"), "#!/bin/sh\nIFS=,; printf %s \"$*\""); err != nil {
 		t.Fatal(err)
 	}
-	dir, environ, err := (&stack{Project: &Project{tool: []string{"docker", "compose"}}, name: "copy"}).WrapCompose()
+	dir, environ, err := (&stack{Project: &Project{composeCmd: []string{"docker", "compose"}}, name: "copy"}).WrapCompose()
 	if err != nil {
 		t.Fatal(err)
 	}

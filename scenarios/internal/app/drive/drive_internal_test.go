@@ -11,7 +11,7 @@ func TestValuesAreFoundInBothForms(t *testing.T) {
 	first, id := vs.next(true)
 	second, number := vs.next(false)
 	text := strings.ToUpper(id) + "\x001" + number + "2 " + second.id() + " " + string(first[:4]) + "000002"
-	if got, want := vs.Each([]byte(text)), []string{id, number, number}; !slices.Equal(got, want) {
+	if got, want := vs.FindAll([]byte(text)), []string{id, number, number}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -21,6 +21,13 @@ import (
 	"github.com/unibus/unibus/scenarios/workload/pace"
 )
 
+// This file sends a driver's requests. A driver gives the user's application work by repeating one request ([Spec]):
+// an HTTP request, a NATS publish or request, or a shell command.
+//
+// Each request is recorded as an operation in the history, from which the checkers later judge the run. If the
+// template has ${ID} or ${NUMBER}, each request carries a unique value from [Values], so that its effects can be
+// traced. A request is accepted if it succeeded. A [PermanentError] is a failure that a retry would not fix.
+
 // Request timeouts.
 const (
 	natsTimeout = 10 * time.Second
@@ -48,7 +55,7 @@ type Driver struct {
 	streamFound atomic.Bool
 
 	mu        sync.Mutex
-	accepted  int // requests accepted since the last [Driver.Forget]
+	accepted  int // requests accepted since the last [Driver.ResetAccepted]
 	lastError string
 }
 
@@ -57,13 +64,15 @@ type Driver struct {
 func (d *Driver) Work(ctx context.Context, e *workload.Env) (skipped int, err error) {
 	timeout := httpAndCommandTimeout
 	if d.Publish+d.Request != "" {
-		c, err := e.Connect(ctx, d.Name, 0)
+		c, err := e.Connect(ctx, d.Name, 0) // starts at the first node, and fails over
 		if err != nil {
 			return 0, err
 		}
 		defer c.Close()
 		d.js, timeout = c.JS, natsTimeout
 	}
+	// pace.Open starts each request on schedule, without waiting for the earlier ones. A request in flight outlives ctx,
+	// so that it gets a real outcome.
 	return pace.Open(ctx, pace.New(cmp.Or(d.Rate, defaultRate)), func(int) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 		defer cancel()
@@ -75,12 +84,12 @@ func (d *Driver) Work(ctx context.Context, e *workload.Env) (skipped int, err er
 func (d *Driver) request(ctx context.Context, rec *history.Recorder) {
 	var v value
 	var name string
-	if d.Unique() {
+	if d.HasUniqueValue() {
 		v, name = d.Values.next(strings.Contains(d.templates(), idVariable))
 	}
 	op := d.invoke(rec, name)
 	var err error
-	if d.Unique() && v == "" {
+	if d.HasUniqueValue() && v == "" {
 		err = errors.New("the run has used its million unique values: lower the rate")
 	} else {
 		_, err = d.send(ctx, d.expand(v.id(), string(v)), op.Invoke)
@@ -94,6 +103,7 @@ func (d *Driver) request(ctx context.Context, rec *history.Recorder) {
 	}
 }
 
+// invoke records the start of a request. Its outcome is success unless complete is given an error.
 func (d *Driver) invoke(rec *history.Recorder, value string) *history.Op {
 	op := &history.Op{Client: d.Name, Kind: history.Call, Target: history.TargetDriven, Key: d.String(), Value: value,
 		Outcome: history.OK}
@@ -108,6 +118,7 @@ func complete(rec *history.Recorder, op *history.Op, err error) {
 	rec.Complete(op)
 }
 
+// send sends s, whose variables are already expanded. began is the request's start on the history's clock.
 func (d *Driver) send(ctx context.Context, s Spec, began int64) (a response, err error) {
 	switch {
 	case s.HTTP != "":
@@ -120,24 +131,24 @@ func (d *Driver) send(ctx context.Context, s Spec, began int64) (a response, err
 	return a, err
 }
 
-// Forget resets the count of accepted requests, which [Driver.Accepted] and [Driver.Failing] use.
-func (d *Driver) Forget() {
+// ResetAccepted resets the count of accepted requests, which [Driver.AcceptedCount] and [Driver.FailureReason] use.
+func (d *Driver) ResetAccepted() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.accepted = 0
 }
 
-// Accepted returns the number of requests accepted since the last [Driver.Forget]. A core NATS
+// AcceptedCount returns the number of requests accepted since the last [Driver.ResetAccepted]. A core NATS
 // publish counts as accepted once it is sent.
-func (d *Driver) Accepted() int {
+func (d *Driver) AcceptedCount() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.accepted
 }
 
-// Failing explains why no request has been accepted since the last [Driver.Forget], or returns ""
+// FailureReason explains why no request has been accepted since the last [Driver.ResetAccepted], or returns ""
 // if one has.
-func (d *Driver) Failing() string {
+func (d *Driver) FailureReason() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.accepted > 0 {
@@ -147,12 +158,12 @@ func (d *Driver) Failing() string {
 }
 
 // sendHTTP sends the request without following redirects. Any status other than 2xx or 5xx is a
-// [Refusal].
+// [PermanentError].
 func (d *Driver) sendHTTP(ctx context.Context, s Spec, a *response) error {
 	method, target := s.methodAndURL()
 	req, err := http.NewRequestWithContext(ctx, method, target, strings.NewReader(s.Body))
 	if err != nil {
-		return Refusal{"the request is not valid"} // err contains the URL, which may hold secrets
+		return PermanentError{"the request is not valid"} // err contains the URL, which may hold secrets
 	}
 	if json.Valid([]byte(s.Body)) {
 		req.Header.Set("Content-Type", "application/json")
@@ -180,7 +191,7 @@ func (d *Driver) sendHTTP(ctx context.Context, s Spec, a *response) error {
 	case 5:
 		return errors.New(resp.Status)
 	}
-	return Refusal{resp.Status}
+	return PermanentError{resp.Status}
 }
 
 // errNoAck is returned for a core NATS publish. The message was sent, but delivery is not
@@ -195,8 +206,8 @@ func (d *Driver) sendNATS(ctx context.Context, s Spec, began int64, a *response)
 	}
 	switch {
 	case !isSubject(m.Subject):
-		return Refusal{"the subject is not valid with the values of 'setup'"}
-	case s.Request != "":
+		return PermanentError{"the subject is not valid with the values of 'setup'"}
+	case s.Request != "": // otherwise it is a publish
 		return d.requestReply(ctx, m, a)
 	case d.hasStream(ctx, m.Subject):
 		ack, err := d.js.PublishMsg(ctx, m, jetstream.WithRetryAttempts(0))
@@ -222,7 +233,7 @@ func (d *Driver) requestReply(ctx context.Context, m *nats.Msg, a *response) err
 		a.header.Set(name, reply.Header.Get(name))
 	}
 	if code := reply.Header.Get("Nats-Service-Error-Code"); code != "" {
-		return Refusal{"service error " + code}
+		return PermanentError{"service error " + code}
 	}
 	return nil
 }

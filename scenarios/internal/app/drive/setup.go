@@ -14,26 +14,31 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
+// This file runs a setup step: a request that prepares the user's application before the load begins, such as a
+// login. It is sent like a driver's request (see driver.go) and recorded in the run's history, but it is retried,
+// because the application may still be starting.
+
 const retryInterval = time.Second
 
-// Refusal is an error that retrying will not fix, such as an HTTP 4xx response.
-type Refusal struct{ Why string }
+// A PermanentError is an error that retrying will not fix, such as an HTTP 4xx response.
+type PermanentError struct{ Why string }
 
-func (r Refusal) Error() string { return r.Why }
+func (r PermanentError) Error() string { return r.Why }
 
 // SetupValues returns the ${ID} and ${NUMBER} that all setup steps share. They are random, and the
 // number is outside the range that [Values] issues.
 func SetupValues() (id, number string) {
+	// The ID is a version 4 UUID. Values issues numbers below 1.6e9; this one is above 2e9 and still fits in an int32.
 	return fmt.Sprintf("%08x-%04x-4%03x-8%03x-%012x", rand.Uint32(), rand.N(1<<16), rand.N(1<<12), rand.N(1<<12),
 		rand.Int64N(1<<48)), strconv.Itoa(2e9 + rand.IntN(1e8))
 }
 
-// Once runs a setup step. It retries until the request succeeds, fails with a [Refusal], or ctx is
-// done. It returns the values named in [Spec.Save]; if only some could be extracted, it returns
-// them along with the error.
-func (d *Driver) Once(ctx context.Context, e *workload.Env, id, number string) (map[string]string, error) {
-	if d.Publish+d.Request != "" {
-		c, err := e.Connect(ctx, d.Name, 0)
+// RunSetupStep runs a setup step, with id and number in place of ${ID} and ${NUMBER}. It retries until the request
+// succeeds, fails with a [PermanentError], or ctx is done. It returns the response values named in [Spec.Save]; if only
+// some could be extracted, it returns them along with the error.
+func (d *Driver) RunSetupStep(ctx context.Context, env *workload.Env, id, number string) (map[string]string, error) {
+	if d.Publish+d.Request != "" { // either holds a subject, so the step needs a NATS connection
+		c, err := env.Connect(ctx, d.Name, 0)
 		if err != nil {
 			return nil, err
 		}
@@ -42,13 +47,13 @@ func (d *Driver) Once(ctx context.Context, e *workload.Env, id, number string) (
 	}
 	var lastErr error
 	for ok := true; ok; ok = await.Sleep(ctx, retryInterval) {
-		op := d.invoke(e.Recorder, "")
-		a, err := d.attempt(ctx, d.expand(id, number), op)
-		complete(e.Recorder, op, err)
+		op := d.invoke(env.Recorder, "") // a setup step has no unique value to trace
+		resp, err := d.attempt(ctx, d.expand(id, number), op)
+		complete(env.Recorder, op, err)
 		switch {
 		case err == nil:
-			return a.extract(d.Save)
-		case errors.As(err, new(Refusal)):
+			return resp.extract(d.Save)
+		case errors.As(err, new(PermanentError)):
 			return nil, err
 		case lastErr == nil || ctx.Err() == nil: // prefer an earlier error to one caused by the deadline
 			lastErr = err
@@ -58,22 +63,23 @@ func (d *Driver) Once(ctx context.Context, e *workload.Env, id, number string) (
 }
 
 // attempt sends a setup step's request once.
-func (d *Driver) attempt(ctx context.Context, s Spec, op *history.Op) (response, error) {
+func (d *Driver) attempt(ctx context.Context, spec Spec, op *history.Op) (response, error) {
+	startedAt := op.Invoke
 	// A core NATS publish succeeds even if the application has not subscribed yet. Send it as a
 	// request instead, so that "no responders" causes a retry.
-	if s.Publish != "" && !d.hasStream(ctx, s.Publish) {
+	if spec.Publish != "" && !d.hasStream(ctx, spec.Publish) {
 		brief, cancel := context.WithTimeout(ctx, retryInterval)
 		defer cancel()
-		s.Publish, s.Request = "", s.Publish
-		a, err := d.send(brief, s, op.Invoke)
+		spec.Publish, spec.Request = "", spec.Publish
+		resp, err := d.send(brief, spec, startedAt)
 		if errors.Is(err, context.DeadlineExceeded) {
-			return a, ctx.Err() // a subscriber exists, and need not reply
+			return resp, ctx.Err() // nil unless ctx itself has ended: a subscriber exists, and need not reply
 		}
-		return a, err
+		return resp, err
 	}
-	a, err := d.send(ctx, s, op.Invoke)
-	if len(s.Save) > 0 && (a.status == http.StatusFound || a.status == http.StatusSeeOther) {
-		return a, nil // login forms typically respond with a redirect
+	resp, err := d.send(ctx, spec, startedAt)
+	if len(spec.Save) > 0 && (resp.status == http.StatusFound || resp.status == http.StatusSeeOther) {
+		return resp, nil // login forms typically respond with a redirect
 	}
-	return a, err
+	return resp, err
 }

@@ -66,14 +66,16 @@ func (s Spec) templates() string {
 	return strings.Join(append(slices.Sorted(maps.Values(s.Headers)), s.HTTP, s.Publish, s.Request, s.Run, s.Body), " ")
 }
 
-// Unique reports whether each request carries a unique value, ${ID} or ${NUMBER}.
-func (s Spec) Unique() bool {
+// HasUniqueValue reports whether each request carries a unique value, ${ID} or ${NUMBER}.
+func (s Spec) HasUniqueValue() bool {
 	return strings.Contains(s.templates(), idVariable) || strings.Contains(s.templates(), numberVariable)
 }
 
 // IsProgram reports whether Run is a load generator, such as k6, that makes its own requests. Such
 // a command runs as a long-lived process instead of through a [Driver].
-func (s Spec) IsProgram() bool { return s.Run != "" && s.In == "" && s.Rate == 0 && !s.Unique() }
+func (s Spec) IsProgram() bool {
+	return s.Run != "" && s.In == "" && s.Rate == 0 && !s.HasUniqueValue()
+}
 
 // NeedsHost reports whether the driver needs HTTP, a shell or environment variables, which the
 // simulation does not provide.

@@ -16,6 +16,10 @@ import (
 // "a%26b". An environment variable comes from the user, who may have escaped it already or may mean
 // it as a whole part of the request, as in "${BASE_URL}/orders". It is escaped only if it does not
 // fit its position as it is.
+//
+// A template is a field of a [Spec], which describes a request to the user's application. A saved value is one that
+// an earlier setup step took from its response, such as a login token. ${ID} and ${NUMBER} are the request's unique
+// value, which needs no escaping.
 
 // An insertion is a variable's value together with its position in a template.
 type insertion struct {
@@ -31,23 +35,24 @@ func (s Spec) expand(id, number string) Spec {
 	expandText := func(template string, escape func(insertion) string) string {
 		var text strings.Builder
 		copied := 0
-		for _, at := range variable.FindAllStringIndex(template, -1) {
-			text.WriteString(template[copied:at[0]])
-			copied = at[1]
-			v := template[at[0]:copied]
-			switch name := strings.Trim(v, "${}"); {
-			case v == idVariable:
-				v = id
-			case v == numberVariable:
-				v = number
-			case s.Run != "":
+		for _, match := range variable.FindAllStringIndex(template, -1) {
+			text.WriteString(template[copied:match[0]])
+			copied = match[1]
+			replacement := template[match[0]:copied]
+			switch name := strings.Trim(replacement, "${}"); {
+			case replacement == idVariable:
+				replacement = id
+			case replacement == numberVariable:
+				replacement = number
+			case s.Run != "": // the request is a shell command
 				// Leave the variable to the shell.
 			case s.Saved[name] != "":
-				v = escape(insertion{s.Saved[name], true, text.String(), template[copied:]})
+				replacement = escape(insertion{value: s.Saved[name], saved: true,
+					before: text.String(), after: template[copied:]})
 			default:
-				v = escape(insertion{os.Getenv(name), false, text.String(), template[copied:]})
+				replacement = escape(insertion{value: os.Getenv(name), before: text.String(), after: template[copied:]})
 			}
-			text.WriteString(v)
+			text.WriteString(replacement)
 		}
 		return text.String() + template[copied:]
 	}
@@ -75,9 +80,9 @@ var (
 	encodedValue = regexp.MustCompile(`^([\w.~-]|%[[:xdigit:]]{2})*$`)
 	encodedPath  = regexp.MustCompile(`^([\w.~/:@,-]|%[[:xdigit:]]{2})*(\?[\w.-]+=[^\s#]*)?$`)
 
-	restOfUserinfo = regexp.MustCompile(`^[^/?#]*@`)
-	formStart      = regexp.MustCompile(`^[^\s<{",=]+=`)
-	jsonEscape     = regexp.MustCompile(`\\.`)
+	restOfUserinfo = regexp.MustCompile(`^[^/?#]*@`)     // the rest of "user:password@"
+	formStart      = regexp.MustCompile(`^[^\s<{",=]+=`) // a body that begins with "name="
+	jsonEscape     = regexp.MustCompile(`\\.`)           // a backslash escape
 )
 
 // percentEncoded percent-encodes the value, unless it is an environment variable that is already
@@ -95,7 +100,7 @@ func escapeInURL(in insertion) string {
 	_, query, inQuery := strings.Cut(afterScheme, "?")
 	inPath := strings.Contains(afterScheme, "/")
 	switch {
-	case in.saved:
+	case in.saved: // data, wherever it stands
 		return percentEncoded(in)
 	case inQuery:
 		in.before = query
@@ -113,7 +118,7 @@ func escapeInURL(in insertion) string {
 		}
 		return strings.Join(parts, ":")
 	}
-	return percentEncoded(in)
+	return percentEncoded(in) // a later part of "user:password@", such as the password
 }
 
 // escapeInForm escapes a value in a form body or a query. An environment variable that is neither a
@@ -133,7 +138,7 @@ func escapeInJSON(in insertion) string {
 	// An odd number of unescaped quotes so far means that a string literal is open.
 	inString := strings.Count(jsonEscape.ReplaceAllString(in.before, ""), `"`)%2 == 1
 	switch {
-	case inString && !in.saved && json.Valid([]byte(`"`+in.value+`"`)):
+	case inString && !in.saved && json.Valid([]byte(`"`+in.value+`"`)): // the user has escaped it, or it needs none
 		return in.value
 	case inString:
 		return string(quoted[1 : len(quoted)-1])
@@ -146,13 +151,14 @@ func escapeInJSON(in insertion) string {
 // bodyEscape chooses the escape function for the body. It guesses the body's format after replacing
 // every variable with 1.
 func (s Spec) bodyEscape() func(insertion) string {
-	contentType := formType
+	contentType := formType // without the header, only the body decides whether it is a form
 	for name, value := range s.Headers {
 		if strings.EqualFold(name, "Content-Type") {
 			contentType = strings.ToLower(value)
 		}
 	}
 	switch shape := variable.ReplaceAllString(s.Body, "1"); {
+	// Without the test for a quote, a body that is just one variable would pass for the JSON number 1.
 	case strings.Contains(shape, `"`) && json.Valid([]byte(shape)):
 		return escapeInJSON
 	case s.HTTP != "" && formStart.MatchString(shape) && strings.HasPrefix(contentType, formType):

@@ -9,6 +9,11 @@ import (
 	"sync"
 )
 
+// This file issues the unique values that a driver, a load generator for the user's application, puts into its
+// requests. It also finds them again in NATS messages and database output, so that the checkers can follow a request
+// to its effects. With the prefix 1234, the eighth request gets the number 1234000007, or a UUID that ends in those
+// digits.
+
 const (
 	serialDigits = 6
 	maxValues    = 1_000_000
@@ -52,8 +57,8 @@ func (vs *Values) next(asID bool) (v value, name string) {
 	return v, name
 }
 
-// Each returns the name of every issued value in text, once per occurrence.
-func (vs *Values) Each(text []byte) (names []string) {
+// FindAll returns the name of every issued value in text, once per occurrence.
+func (vs *Values) FindAll(text []byte) (names []string) {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
 	for len(vs.issued) > 0 {
@@ -72,10 +77,10 @@ func (vs *Values) Each(text []byte) (names []string) {
 	return names
 }
 
-// In returns the sorted, distinct names of the issued values in the parts of a message.
-func (vs *Values) In(parts ...[]byte) (names []string) {
+// FindDistinct returns the sorted, distinct names of the issued values in the parts of a message.
+func (vs *Values) FindDistinct(parts ...[]byte) (names []string) {
 	for _, part := range parts {
-		names = append(names, vs.Each(part)...)
+		names = append(names, vs.FindAll(part)...)
 	}
 	slices.Sort(names)
 	return slices.Compact(names)

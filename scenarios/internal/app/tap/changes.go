@@ -16,6 +16,9 @@ import (
 // updates, purges and deletions. The checkers need them to tell a message that the application
 // removed from one that the cluster lost. Removals are parsed from requests; updates are inferred
 // by comparing the configurations in successive API replies.
+//
+// The tap is a proxy between the user's application and the nodes, and the history is its record for the checkers.
+// Times are nanoseconds on the history's clock.
 
 // maxRequestDelay is the longest time that an unconfirmed purge or message deletion is assumed to
 // need to take effect.
@@ -28,24 +31,26 @@ type observation struct {
 	created time.Time
 }
 
-// An object names a stream (consumer is "") or one of its consumers.
-type object struct{ stream, consumer string }
+// An objectKey names a stream (consumer is "") or one of its consumers.
+type objectKey struct{ stream, consumer string }
 
 func (t *Tap) observeStream(info *jetstream.StreamInfo) {
-	t.observe(object{stream: info.Config.Name}, observation{config: StreamConfig(info)})
+	t.observe(objectKey{stream: info.Config.Name}, observation{config: StreamConfig(info)})
 }
 
 func (t *Tap) observeConsumer(info *jetstream.ConsumerInfo) {
-	t.observe(object{info.Stream, info.Name}, observation{config: consumerConfig(info), created: info.Created})
+	t.observe(objectKey{info.Stream, info.Name}, observation{config: consumerConfig(info), created: info.Created})
 }
 
 // observe records a configuration update if o's configuration differs from the last observation.
 // For a consumer, a new creation time means that it was deleted and recreated in between. t.mu must
 // be held.
-func (t *Tap) observe(o object, current observation) {
-	last := t.seen[o]
+func (t *Tap) observe(o objectKey, current observation) {
+	last := t.lastObserved[o]
 	current.at = t.opts.Recorder.Now()
-	t.seen[o] = current
+	t.lastObserved[o] = current
+	// Seen says that the change certainly happened between From and To, here the two observations. The first
+	// observation of an object counts as an update, which gives the checkers its configuration.
 	change := history.Change{Kind: history.ChangeDeleted, Stream: o.stream, Consumer: o.consumer, From: last.at,
 		To: current.at, Seen: true}
 	recreated := last.config != "" && !current.created.Equal(last.created)
@@ -61,7 +66,7 @@ func (t *Tap) observe(o object, current observation) {
 func (t *Tap) recordChange(c history.Change) {
 	fits := c.Consumer == "" // record stream changes even in a full history: they explain missing messages
 	if !fits {
-		fits = t.reserve()
+		fits = t.reserveEntry() // false once the history has reached its size limit
 	}
 	if fits {
 		t.opts.Recorder.Traffic(history.Traffic{Kind: history.AppChange, Stream: c.Stream, Change: &c})
@@ -91,14 +96,17 @@ func parseRemoval(call string, payload []byte) *history.Change {
 		Seq    uint64
 		Filter string
 	}
+	// Split a call such as STREAM.PURGE.ORDERS before its last token. That token is the stream, except in
+	// CONSUMER.DELETE.ORDERS.worker, where it is the consumer.
 	i := strings.LastIndexByte(call, '.') + 1
-	c := &history.Change{Kind: history.ChangePurged, Stream: clip(call[i:]), Seen: true}
+	c := &history.Change{Kind: history.ChangePurged, Stream: clip(call[i:]), Seen: true} // clip shortens long names
 	switch call[:i] {
 	case "STREAM.DELETE.":
 		c.Kind = history.ChangeDeleted
 	case "STREAM.PURGE.":
 		_ = json.Unmarshal(payload, &request) // an empty request purges everything
-		c.Subject, c.LastSeq = clip(request.Filter), cmp.Or(request.Seq, math.MaxInt64)-1
+		c.Subject = clip(request.Filter)
+		c.LastSeq = cmp.Or(request.Seq, math.MaxInt64) - 1 // a purge keeps Seq itself; without Seq it has no bound
 	case "STREAM.MSG.DELETE.":
 		_ = json.Unmarshal(payload, &request) // the server rejects invalid JSON
 		c.FirstSeq, c.LastSeq = request.Seq, request.Seq
@@ -107,27 +115,33 @@ func parseRemoval(call string, payload []byte) *history.Change {
 		if !deletes {
 			return nil
 		}
-		c.Kind, c.Stream, c.Consumer = history.ChangeDeleted, clip(strings.TrimSuffix(stream, ".")), c.Stream
+		c.Kind = history.ChangeDeleted
+		c.Consumer = c.Stream // the last token
+		c.Stream = clip(strings.TrimSuffix(stream, "."))
 	}
 	return c
 }
 
-// recordRemoval records a removal request that was not rejected. confirmed reports whether the
-// server replied with success. t.mu must be held.
-func (t *Tap) recordRemoval(x *history.Traffic, confirmed bool) {
-	c := *x.Change
-	c.From, c.To = x.At, t.opts.Recorder.Now()
+// recordRemoval records a removal request that was not rejected. confirmed reports whether the server replied with
+// success. t.mu must be held.
+//
+// An unconfirmed deletion of a stream or consumer is not Seen: it may take effect at any later time, or never. An
+// unconfirmed purge only gets a later end, because its range says what it may have removed, not what it must have.
+func (t *Tap) recordRemoval(request *history.Traffic, confirmed bool) {
+	c := *request.Change
+	c.From, c.To = request.At, t.opts.Recorder.Now()
 	if c.Kind == history.ChangeDeleted {
 		c.Seen = confirmed
-		t.seen[object{c.Stream, c.Consumer}] = observation{at: x.At}
+		t.lastObserved[objectKey{c.Stream, c.Consumer}] = observation{at: request.At} // forget its configuration
 	} else if !confirmed {
-		c.To = x.At + maxRequestDelay
+		c.To = request.At + maxRequestDelay
 	}
 	t.recordChange(c)
 }
 
-// handleAPIReply handles f, the reply to the JetStream API request x.
-func (c *conn) handleAPIReply(x *history.Traffic, f *frame) {
+// handleAPIReply records what the reply to a JetStream API request shows: a removal, or a consumer's or stream's
+// configuration.
+func (c *conn) handleAPIReply(request *history.Traffic, reply *frame) {
 	var consumer jetstream.ConsumerInfo
 	var stream jetstream.StreamInfo
 	var outcome struct {
@@ -135,17 +149,17 @@ func (c *conn) handleAPIReply(x *history.Traffic, f *frame) {
 		Error   jetstream.APIError
 	}
 	switch {
-	case x.Change != nil:
-		_ = json.Unmarshal(f.payload, &outcome) // a status has no payload
+	case request.Change != nil: // parseRemoval has recognized the request
+		_ = json.Unmarshal(reply.payload, &outcome) // a status has no payload
 		// A status (no responders) or a 4xx error means that nothing was removed.
-		if f.status() == "" && outcome.Error.Code/100 != 4 {
-			c.tap.recordRemoval(x, outcome.Success)
+		if reply.status() == "" && outcome.Error.Code/100 != 4 {
+			c.tap.recordRemoval(request, outcome.Success)
 		}
-	case json.Unmarshal(f.payload, &consumer) == nil && consumer.Name != "":
+	case json.Unmarshal(reply.payload, &consumer) == nil && consumer.Name != "":
 		c.record(consumerState(c.newTraffic(history.AppConsumer), &consumer))
 		c.tap.observeConsumer(&consumer)
-		c.expectPushes(consumer.Config.DeliverSubject, lane{consumer.Stream, consumer.Name})
-	case json.Unmarshal(f.payload, &stream) == nil && stream.Config.Name != "":
+		c.trackPushConsumer(consumer.Config.DeliverSubject, lane{consumer.Stream, consumer.Name})
+	case json.Unmarshal(reply.payload, &stream) == nil && stream.Config.Name != "":
 		c.tap.observeStream(&stream)
 	}
 }

@@ -23,32 +23,36 @@ import (
 // This file proxies one connection: it relays the server's INFO, sets up TLS if the application
 // starts it, and then pumps frames in both directions. Each frame passes through a handler (sent.go
 // and received.go) that records it and may change or drop it.
+//
+// The proxy as a whole, the tap, sits between the user's application and the nodes. What it records in the run's
+// history is all that the checkers see of the application's NATS traffic.
 
 const (
-	greetTimeout  = 30 * time.Second // longer than clients' connect timeouts
-	lingerTimeout = 2 * time.Second  // wait for replies after the application has closed
-	tlsFirstWait  = 500 * time.Millisecond
-	stallAfter    = 2 * time.Second
-	tlsHandshake  = 0x16 // first byte of a TLS handshake record
+	greetTimeout        = 30 * time.Second       // longer than clients' connect timeouts
+	lingerTimeout       = 2 * time.Second        // wait for replies after the application has closed
+	tlsFirstTimeout     = 500 * time.Millisecond // wait for a TLS-first client before sending INFO in plain text
+	writeStallThreshold = 2 * time.Second        // a write to the application that blocks this long is recorded
+	tlsHandshake        = 0x16                   // first byte of a TLS handshake record
 )
 
 var errHandshake = errors.New("TLS failed; does it trust the file in NATS_CA?")
 
 // A conn is one connection from an instance to a node.
 type conn struct {
-	*Instance
+	*Instance // the replica of the application that dialled
+
 	node   Node
-	number int
+	number int      // counts the instance's connections, from 1
 	socket net.Conn // raw connection to the application, below TLS
 	user   *User    // mapped from the client certificate; nil if there is none
 
-	cid          atomic.Uint64 // the server's client ID
+	cid          atomic.Uint64 // the server's client ID; 0 if unknown, or once a slow consumer is recorded
 	writingSince atomic.Int64  // start of the pending write to the application; 0 if none
 
-	client        string // name and language from CONNECT
+	clientName    string // name and language from CONNECT
 	loggedIn      bool
 	subs          map[string]subscription // by sid
-	resumes       *conn                   // the client's previous connection, while the client renews its subscriptions
+	previousConn  *conn                   // the client's previous connection, while the client renews its subscriptions
 	endedBy       string                  // who closed it first; "" while it is open
 	fault         string                  // the fault that cut it, if any
 	lastServerErr string                  // the last -ERR
@@ -61,9 +65,9 @@ func (c *conn) newTraffic(kind history.TrafficKind) history.Traffic {
 	return history.Traffic{At: c.tap.opts.Recorder.Now(), Kind: kind, Instance: c.Name, Conn: c.number, Node: c.node.Name}
 }
 
-// record adds x to the history unless that is full. Tap.mu must be held.
+// record adds x to the history, unless the history has reached its limit of entries. Tap.mu must be held.
 func (c *conn) record(x history.Traffic) {
-	if c.tap.reserve() {
+	if c.tap.reserveEntry() {
 		c.tap.opts.Recorder.Traffic(x)
 	}
 }
@@ -82,7 +86,8 @@ func (in *Instance) serve(ctx context.Context, app net.Conn, n Node) {
 	in.dialCount++
 	c := &conn{Instance: in, node: n, number: in.dialCount, socket: app, subs: map[string]subscription{}}
 	attempt := c.newTraffic(history.AppDial)
-	if in.conns = append(in.conns, c); len(in.activeCuts) > 0 {
+	in.conns = append(in.conns, c)
+	if len(in.activeCuts) > 0 { // faults that close the instance's connections and refuse new ones
 		attempt.Fault = in.activeCuts[0]
 	}
 	in.tap.mu.Unlock()
@@ -99,7 +104,7 @@ func (in *Instance) serve(ctx context.Context, app net.Conn, n Node) {
 	in.conns = slices.DeleteFunc(in.conns, func(other *conn) bool { return other == c })
 	if !c.loggedIn {
 		attempt.Text = cmp.Or(c.lastServerErr, attempt.Text, "closed before the login")
-		in.activity.Ended, in.activity.Distrusts = attempt.Text, handshakeFailed
+		in.activity.Ended, in.activity.TLSFailed = attempt.Text, handshakeFailed
 		c.record(attempt)
 	}
 }
@@ -120,7 +125,7 @@ func (c *conn) relay(ctx context.Context) error {
 	go func() {
 		defer close(forwarded)
 		c.pump(app, server, c.handleClientFrame)
-		c.end(history.ByApplication)
+		c.recordClose(history.ByApplication)
 		// Close only the write side. Closing a socket with unread data resets the connection, which
 		// could lose the application's last publishes.
 		if half, ok := socket.(interface{ CloseWrite() error }); !ok || half.CloseWrite() != nil {
@@ -129,10 +134,10 @@ func (c *conn) relay(ctx context.Context) error {
 		_ = socket.SetReadDeadline(time.Now().Add(lingerTimeout))
 	}()
 	c.pump(server, watchedWriter{app, c}, c.handleServerFrame)
-	first := c.end(history.ByServer)
+	serverClosedFirst := c.recordClose(history.ByServer)
 	_, _ = c.socket.Close(), socket.Close()
 	<-forwarded
-	if first {
+	if serverClosedFirst {
 		c.checkSlowConsumer(ctx)
 	}
 	return nil
@@ -142,7 +147,7 @@ func (c *conn) relay(ctx context.Context) error {
 // application starts TLS, the tap terminates it and starts its own TLS session with the node.
 func (c *conn) handshake(ctx context.Context, socket net.Conn) (app, server net.Conn, err error) {
 	fromApp, fromServer := bufio.NewReader(c.socket), bufio.NewReader(socket)
-	app, server = buffered{c.socket, fromApp}, buffered{socket, fromServer}
+	app, server = bufferedConn{c.socket, fromApp}, bufferedConn{socket, fromServer}
 	var info frame
 	_ = socket.SetReadDeadline(time.Now().Add(greetTimeout))
 	if info.read(fromServer) != nil {
@@ -150,12 +155,16 @@ func (c *conn) handshake(ctx context.Context, socket net.Conn) (app, server net.
 	}
 	_ = socket.SetReadDeadline(time.Time{})
 	c.rewriteInfo(&info)
-	if !c.tap.opts.TLSFirst || !c.beginsTLS(fromApp, tlsFirstWait) {
+	// Normally INFO goes out in plain text, and the client then starts TLS or not. With handshake_first the client may
+	// start TLS at once, and INFO follows inside the TLS session.
+	if !c.tap.opts.TLSFirst || !c.beginsTLS(fromApp, tlsFirstTimeout) {
 		_, _ = app.Write(info.raw) // on failure, the next read fails too
-		if info.drop(); !c.beginsTLS(fromApp, greetTimeout) {
+		info.drop()                // do not send it again below
+		if !c.beginsTLS(fromApp, greetTimeout) {
 			return app, server, nil
 		}
 	}
+	// The application has begun TLS.
 	if c.tap.opts.TLS == nil {
 		return nil, nil, errors.New("it begins TLS, and the servers have none")
 	}
@@ -195,7 +204,7 @@ func (c *conn) rewriteInfo(f *frame) {
 	}
 	if info["connect_urls"] != nil {
 		leaving := ""
-		if string(info["ldm"]) == "true" {
+		if string(info["ldm"]) == "true" { // lame duck mode
 			leaving = c.node.Name
 		}
 		addrs, _ := c.addrs(leaving) // on error, advertise no addresses
@@ -220,22 +229,23 @@ func (c *conn) pump(from io.Reader, to io.Writer, handle func(*frame)) {
 	}
 }
 
-// end records who closed the connection, and reports whether that side was the first. It records
+// recordClose records who closed the connection, and reports whether that side was the first. It records
 // nothing once the tap is closed.
-func (c *conn) end(by string) bool {
+func (c *conn) recordClose(by string) bool {
 	c.tap.mu.Lock()
 	defer c.tap.mu.Unlock()
 	if c.tap.ctx.Err() != nil {
 		return false
 	}
-	return c.endLocked(by)
+	return c.recordCloseLocked(by)
 }
 
-func (c *conn) endLocked(by string) bool {
+func (c *conn) recordCloseLocked(by string) bool {
 	if c.endedBy != "" {
 		return false
 	}
-	if c.endedBy = by; c.loggedIn {
+	c.endedBy = by
+	if c.loggedIn {
 		x := c.newTraffic(history.AppDisconnect)
 		x.By, x.Fault = by, c.fault
 		c.record(x)
@@ -248,21 +258,22 @@ func (c *conn) endLocked(by string) bool {
 // must be held.
 func (c *conn) cut(fault string) {
 	c.fault = cmp.Or(c.fault, fault)
-	c.endLocked(history.ByHarness)
+	c.recordCloseLocked(history.ByHarness)
 	_ = c.socket.Close()
 }
 
 // watchStalls records that the application has stopped reading. While a write to it is blocked, the
 // pump cannot notice that the server closed the connection, so the node is asked instead.
 func (c *conn) watchStalls(ctx context.Context) {
-	for noted := false; await.Sleep(ctx, stallAfter); {
-		if since := c.writingSince.Load(); since == 0 || c.tap.opts.Recorder.Now()-since < int64(stallAfter) {
+	for noted := false; await.Sleep(ctx, writeStallThreshold); {
+		if since := c.writingSince.Load(); since == 0 || c.tap.opts.Recorder.Now()-since < int64(writeStallThreshold) {
 			continue
 		}
 		if !noted {
-			c.recordError(history.ByHarness, fmt.Sprintf("it has not read from its connection for %v", stallAfter))
+			c.recordError(history.ByHarness, fmt.Sprintf("it has not read from its connection for %v", writeStallThreshold))
 		}
-		if noted = true; c.checkSlowConsumer(ctx) {
+		noted = true
+		if c.checkSlowConsumer(ctx) {
 			return
 		}
 	}
@@ -275,11 +286,13 @@ func (c *conn) checkSlowConsumer(ctx context.Context) bool {
 	defer cancel()
 	var connz struct{ Connections []struct{ Reason string } }
 	url := fmt.Sprintf("%s/connz?state=closed&cid=%d", c.node.Monitor, c.cid.Load())
-	if c.node.Monitor == "" || c.cid.Load() == 0 || observe.GetJSON(ctx, url, &connz) != nil ||
-		len(connz.Connections) != 1 || !strings.HasPrefix(connz.Connections[0].Reason, "Slow Consumer") {
+	if c.node.Monitor == "" || c.cid.Load() == 0 || observe.GetJSON(ctx, url, &connz) != nil {
 		return false
 	}
-	if c.cid.Swap(0) != 0 {
+	if len(connz.Connections) != 1 || !strings.HasPrefix(connz.Connections[0].Reason, "Slow Consumer") {
+		return false
+	}
+	if c.cid.Swap(0) != 0 { // relay and watchStalls may both get here
 		c.recordError(history.ByServer, connz.Connections[0].Reason)
 	}
 	return true
@@ -293,13 +306,13 @@ func (c *conn) recordError(by, text string) {
 	c.record(x)
 }
 
-// buffered is a connection whose reads go through a buffer that may already hold data.
-type buffered struct {
+// bufferedConn is a connection whose reads go through a buffer that may already hold data.
+type bufferedConn struct {
 	net.Conn
 	r io.Reader
 }
 
-func (b buffered) Read(p []byte) (int, error) { return b.r.Read(p) }
+func (b bufferedConn) Read(p []byte) (int, error) { return b.r.Read(p) }
 
 // flushingReader flushes w before each read, which may block. Frames are thus forwarded in the
 // batches in which they arrived.

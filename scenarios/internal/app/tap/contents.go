@@ -10,20 +10,36 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
+// This file converts the streams that were read at the end of a run (see readback.go) to history records for the
+// checkers. Each stream is filed under a target: its name plus a suffix that sets it apart from the test clients'
+// records. A stream yields a metadata event, one Item per stored message, and a Drain, which says that it was read to
+// its end.
+//
+// The checkers compare a mirror or sourcing stream with its origin by message value. If ORDERS #7 was sourced into
+// ALL as #31, both get a value that names ORDERS #7. Tap.origins holds those links, from the Nats-Stream-Source
+// header.
+
 // contents converts streams to the history format that test clients' observers record, so that the
 // same checkers apply.
 func (t *Tap) contents(streams map[string]*streamSnapshot, suffix string) *history.History {
-	h, origins := &history.History{}, map[string]string{}
+	h, originTargets := &history.History{}, map[string]string{}
 	for name := range streams {
-		origins[history.OriginKey(name, "")] = name + suffix
+		originTargets[history.OriginKey(name, "")] = name + suffix
 	}
 	for _, name := range slices.Sorted(maps.Keys(streams)) {
 		s := streams[name]
 		s.drain.Target = name + suffix
+		use := &history.Use{
+			Name:    name,
+			Usual:   true,          // the stream is in the default account
+			Shared:  true,          // it may have writers that the history lacks
+			App:     true,          // its publishes are in the application's traffic
+			Origins: originTargets, // the streams that it may mirror or source
+		}
 		described := history.MetadataEvent("the application has ended", history.Metadata{Target: s.drain.Target,
 			Status: history.StreamFound, Config: StreamConfig(s.StreamInfo), Replicas: s.Config.Replicas,
 			First: s.State.FirstSeq, Last: s.State.LastSeq, Msgs: s.State.Msgs, Bytes: s.State.Bytes, Consumers: s.consumers,
-			Use: &history.Use{Name: name, Usual: true, Shared: true, App: true, Origins: origins}})
+			Use: use})
 		described.At = s.describedAt
 		h.Events = append(h.Events, described)
 		h.Drains = append(h.Drains, s.drain)
@@ -33,6 +49,7 @@ func (t *Tap) contents(streams map[string]*streamSnapshot, suffix string) *histo
 		}
 	}
 	var traffic []*history.Traffic
+	// Get the application's traffic that has been recorded so far.
 	t.opts.Recorder.Last(func(h *history.History) { traffic = h.Traffic })
 	// With interest or work queue retention, acked messages are removed, so only the deliveries
 	// show that a mirror or sourcing stream ever had them.
@@ -55,12 +72,12 @@ func (t *Tap) contents(streams map[string]*streamSnapshot, suffix string) *histo
 func (t *Tap) valueOf(x *history.Traffic, streams map[string]*streamSnapshot) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	origin := location{x.Stream, x.Seq}
+	origin := msgLocation{x.Stream, x.Seq}
 	for range streams { // bounded, because sources can form a cycle
 		switch s := streams[origin.stream]; {
 		case s == nil:
 		case s.Config.Mirror != nil:
-			origin.stream = s.Config.Mirror.Name
+			origin.stream = s.Config.Mirror.Name // a mirror keeps the sequences
 		case len(s.Config.Sources) > 0:
 			origin = cmp.Or(t.origins[origin], origin)
 		}

@@ -10,18 +10,19 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// This file implements message faults. A fault is armed for some instances, and hits the next
-// matching message on each lane (stream or consumer). For example, drop-publish on a service that
-// publishes to ORDERS and AUDIT drops one publish to each, and then disarms itself.
+// The tap is a proxy between the user's application and the nodes. This file lets it inject faults into single
+// messages. A fault is armed for some instances (processes of the application), and hits the next matching message on
+// each lane (stream or consumer). For example, drop-publish on a service that publishes to ORDERS and AUDIT drops one
+// publish to each, and then disarms itself.
 
 // The message faults, as package faults names them.
 const (
-	DropPublish    = "drop-publish"
-	DropPublishAck = "drop-publish-ack"
-	CutBeforeAck   = "cut-before-ack"
-	DeliverTwice   = "deliver-twice"
-	// KillAfterAck forwards an ack and then cuts the instance off. The caller must kill the process
-	// and call [Instance.Restore].
+	DropPublish    = "drop-publish"     // the publish reaches no server
+	DropPublishAck = "drop-publish-ack" // the stream stores the message, but the PubAck is lost
+	CutBeforeAck   = "cut-before-ack"   // the connection closes instead of forwarding an ack
+	DeliverTwice   = "deliver-twice"    // an ack is replaced with a nak
+	// KillAfterAck forwards an ack and then cuts the instance off: its connections are closed, and new ones refused.
+	// The caller must kill the process and call [Instance.Restore].
 	KillAfterAck = "kill-after-ack"
 	// KillAtPublish drops a publish and cuts the instance off. The caller proceeds as for
 	// KillAfterAck.
@@ -53,15 +54,15 @@ type armedFault struct {
 	hits      chan Hit      // has room for maxHits, so sending under Tap.mu never blocks
 }
 
-// Aim arms a fault that hits one message on each stream or consumer that the instances are using,
+// ArmFault arms a fault that hits one message on each stream or consumer that the instances are using,
 // or the first matching message if they use none. The returned channel is closed after the last
 // hit, or when ctx is done.
-func (t *Tap) Aim(ctx context.Context, fault string, instances ...*Instance) <-chan Hit {
+func (t *Tap) ArmFault(ctx context.Context, fault string, instances ...*Instance) <-chan Hit {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	a := &armedFault{fault: fault, instances: instances, remaining: t.lanes(fault, instances, inUseWindow),
 		hits: make(chan Hit, maxHits)}
-	t.armed = append(t.armed, a)
+	t.armedFaults = append(t.armedFaults, a)
 	context.AfterFunc(ctx, func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
@@ -70,14 +71,14 @@ func (t *Tap) Aim(ctx context.Context, fault string, instances ...*Instance) <-c
 	return a.hits
 }
 
-// Expects reports whether the instances have recently sent the kind of message that fault targets.
-func (t *Tap) Expects(fault string, instances ...*Instance) bool {
+// SentRecently reports whether the instances have recently sent the kind of message that fault targets.
+func (t *Tap) SentRecently(fault string, instances ...*Instance) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return len(t.lanes(fault, instances, inUseWindow)) > 0
 }
 
-// HasSent is like [Tap.Expects], but considers the whole run.
+// HasSent is like [Tap.SentRecently], but considers the whole run.
 func (t *Tap) HasSent(fault string, instances ...*Instance) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -86,10 +87,12 @@ func (t *Tap) HasSent(fault string, instances ...*Instance) bool {
 
 // lanes returns the lanes that fault applies to and that the instances used within the given time.
 func (t *Tap) lanes(fault string, instances []*Instance, within time.Duration) map[lane]bool {
-	lanes, atPublish := map[lane]bool{}, fault == DropPublish || fault == DropPublishAck || fault == KillAtPublish
+	lanes := map[lane]bool{}
+	atPublish := fault == DropPublish || fault == DropPublishAck || fault == KillAtPublish
 	for _, in := range instances {
 		for l, last := range in.lastUsed {
-			if atPublish == (l.consumer == "") && t.opts.Recorder.Now()-last < int64(within) {
+			isPublishLane := l.consumer == ""
+			if atPublish == isPublishLane && t.opts.Recorder.Now()-last < int64(within) {
 				lanes[l] = true
 			}
 		}
@@ -98,23 +101,25 @@ func (t *Tap) lanes(fault string, instances []*Instance, within time.Duration) m
 }
 
 func (t *Tap) disarm(a *armedFault) {
-	if i := slices.Index(t.armed, a); i >= 0 {
-		t.armed = slices.Delete(t.armed, i, i+1)
+	if i := slices.Index(t.armedFaults, a); i >= 0 {
+		t.armedFaults = slices.Delete(t.armedFaults, i, i+1)
 		close(a.hits)
 	}
 }
 
-// tryHit reports whether fault is armed for this instance and has not hit lane l yet. If so, it
-// marks x and sends the hit; the caller applies the effect. Tap.mu must be held.
-func (c *conn) tryHit(fault string, l lane, x *history.Traffic) bool {
-	for _, a := range c.tap.armed {
+// tryHit reports whether fault is armed for this instance and has not hit lane l yet. If so, it marks the message's
+// history entry, so that the checkers know of the interference, and sends the hit. The caller applies the effect.
+// Tap.mu must be held.
+func (c *conn) tryHit(fault string, l lane, entry *history.Traffic) bool {
+	for _, a := range c.tap.armedFaults {
 		if a.fault != fault || !slices.Contains(a.instances, c.Instance) || slices.Contains(a.done, l) {
 			continue
 		}
-		x.Fault = fault
+		entry.Fault = fault
 		a.done = append(a.done, l)
-		a.hits <- Hit{c.Instance, x.At, describeHit(x)}
-		if delete(a.remaining, l); len(a.remaining) == 0 || len(a.done) == maxHits {
+		a.hits <- Hit{Instance: c.Instance, At: entry.At, Text: describeHit(entry)}
+		delete(a.remaining, l)
+		if len(a.remaining) == 0 || len(a.done) == maxHits {
 			c.tap.disarm(a)
 		}
 		return true
@@ -122,51 +127,54 @@ func (c *conn) tryHit(fault string, l lane, x *history.Traffic) bool {
 	return false
 }
 
-// dropsPublish reports whether a fault drops this publish. Only a subject family that a stream has
-// acknowledged before can be hit, because other requests look the same on the wire.
-func (c *conn) dropsPublish(x *history.Traffic) bool {
-	stream := c.tap.streamByFamily[x.Family()]
+// dropsPublish reports whether a fault drops this publish. Only a subject family, such as "orders.*.paid", that a
+// stream has acknowledged before can be hit, because other requests look the same on the wire.
+func (c *conn) dropsPublish(entry *history.Traffic) bool {
+	stream := c.tap.streamByFamily[entry.Family()]
 	if stream == "" {
 		return false
 	}
-	if c.tryHit(KillAtPublish, lane{stream: stream}, x) {
-		c.cutLocked(KillAtPublish)
+	if c.tryHit(KillAtPublish, lane{stream: stream}, entry) {
+		c.disconnectLocked(KillAtPublish)
 		return true
 	}
-	return c.tryHitPublish(DropPublish, x, stream)
+	return c.tryHitPublish(DropPublish, entry, stream)
 }
 
 // tryHitPublish is like [conn.tryHit], but spares the retry of the last publish that was hit, so
 // that an application that retries once succeeds.
-func (c *conn) tryHitPublish(fault string, x *history.Traffic, stream string) bool {
+func (c *conn) tryHitPublish(fault string, entry *history.Traffic, stream string) bool {
 	l := lane{stream: stream}
-	if last, ok := c.lastHit[l]; ok && last.MsgID == x.MsgID && (x.MsgID != "" || contentOf(last) == contentOf(x)) {
+	// A retry has the same Nats-Msg-Id or, if neither has one, the same subject and content.
+	last, ok := c.lastHit[l]
+	if ok && last.MsgID == entry.MsgID && (entry.MsgID != "" || contentOf(last) == contentOf(entry)) {
 		delete(c.lastHit, l)
 		return false
 	}
-	if !c.tryHit(fault, l, x) {
+	if !c.tryHit(fault, l, entry) {
 		return false
 	}
-	c.lastHit[l] = x
+	c.lastHit[l] = entry
 	return true
 }
 
 // handleAck applies any armed fault to an ack, and records the ack. Only positive acks of first
 // deliveries are hit, so that faults do not exhaust max_deliver.
-func (c *conn) handleAck(x *history.Traffic, f *frame) {
-	l := lane{x.Stream, x.Consumer}
-	switch c.lastUsed[l] = x.At; {
-	case x.Text != history.SaidAck || x.Count > 1:
-	case c.tryHit(DeliverTwice, l, x):
+func (c *conn) handleAck(entry *history.Traffic, f *frame) {
+	l := lane{entry.Stream, entry.Consumer}
+	c.lastUsed[l] = entry.At
+	switch {
+	case entry.Text != history.SaidAck || entry.Count > 1: // not a positive ack, or the ack of a redelivery
+	case c.tryHit(DeliverTwice, l, entry):
 		f.replace("-NAK") // same effect as a lost ack once AckWait has passed
-	case c.tryHit(CutBeforeAck, l, x):
+	case c.tryHit(CutBeforeAck, l, entry):
 		f.drop()
-		c.cut(CutBeforeAck)
-	case c.tryHit(KillAfterAck, l, x):
-		c.cutLocked(KillAfterAck)
-		x.Fault = "" // the ack itself reaches the server
+		c.cut(CutBeforeAck) // only this connection, and the client may reconnect at once
+	case c.tryHit(KillAfterAck, l, entry):
+		c.disconnectLocked(KillAfterAck) // the whole instance, until Restore
+		entry.Fault = ""                 // the ack itself reaches the server
 	}
-	c.record(*x)
+	c.record(*entry)
 }
 
 func describeHit(x *history.Traffic) string {

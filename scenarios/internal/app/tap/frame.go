@@ -12,8 +12,9 @@ import (
 	"strings"
 )
 
-// This file parses the NATS client protocol. The parser keeps each frame's original bytes and
-// forwards malformed lines unchanged, so that the application gets the server's own error.
+// This file parses the NATS client protocol for the tap, the proxy that records the traffic between the user's
+// application and the servers. The parser keeps each frame's original bytes and forwards malformed lines unchanged,
+// so that the application gets the server's own error.
 
 const (
 	bufferSize = 32 << 10
@@ -38,7 +39,8 @@ func (f *frame) read(r *bufio.Reader) error {
 	*f = frame{raw: f.raw[:0]}
 	for {
 		part, err := r.ReadSlice('\n')
-		if f.raw = append(f.raw, part...); err == nil {
+		f.raw = append(f.raw, part...)
+		if err == nil {
 			break
 		}
 		if !errors.Is(err, bufio.ErrBufferFull) || len(f.raw) > maxLine {
@@ -46,11 +48,12 @@ func (f *frame) read(r *bufio.Reader) error {
 		}
 	}
 	line := strings.TrimRight(string(f.raw), crlf)
-	if f.op = line; strings.ContainsAny(line, " \t{") {
-		at := strings.IndexAny(line, " \t{")
+	f.op = line
+	if at := strings.IndexAny(line, " \t{"); at >= 0 { // JSON may follow without a space, as in CONNECT{...}
 		f.op, f.rest = line[:at], strings.TrimLeft(line[at:], " \t")
 	}
-	switch f.op = strings.ToUpper(f.op); f.op {
+	f.op = strings.ToUpper(f.op)
+	switch f.op {
 	case "PUB", "HPUB", "MSG", "HMSG":
 		return f.readMessage(r)
 	}
@@ -65,23 +68,31 @@ func (f *frame) args() []string {
 func (f *frame) readMessage(r *bufio.Reader) error {
 	op, withHeader := strings.CutPrefix(f.op, "H")
 	args, size := cutSize(f.args())
-	headerSize, minArgs := 0, 1
+	headerSize := 0
+	minArgs := 1 // the subject
 	if withHeader {
 		args, headerSize = cutSize(args)
 	}
 	if op == "MSG" {
-		minArgs = 2
+		minArgs = 2 // the subject and the sid
 	}
-	if f.op = ""; headerSize < 0 || headerSize > size || len(args) < minArgs || len(args) > minArgs+1 {
+	validSizes := 0 <= headerSize && headerSize <= size
+	hasReply := len(args) == minArgs+1
+	if !validSizes || len(args) != minArgs && !hasReply {
+		f.op = "" // malformed: forward the line, and read no body
 		return nil
 	}
-	if f.op, f.subject, f.sid = op, args[0], args[minArgs-1]; len(args) > minArgs {
+	f.op = op
+	f.subject = args[0]
+	f.sid = args[minArgs-1] // meaningful only for MSG
+	if hasReply {
 		f.reply = args[minArgs]
 	}
 	at := len(f.raw)
 	for left := size + len(crlf); left > 0; { // grow in steps, so that a bogus size allocates little
 		have, more := len(f.raw), min(left, maxLine)
-		f.raw, left = slices.Grow(f.raw, more)[:have+more], left-more
+		f.raw = slices.Grow(f.raw, more)[:have+more]
+		left -= more
 		if _, err := io.ReadFull(r, f.raw[have:]); err != nil {
 			return err
 		}

@@ -12,6 +12,8 @@ import (
 
 // This file keeps TLS identities working although the tap terminates TLS: it chooses the server
 // certificate that the application sees, and turns a client certificate into a login.
+//
+// The tap is a proxy between the user's application and the nodes.
 
 // User is a user from the servers' configuration.
 type User struct{ User, Password string }
@@ -22,27 +24,33 @@ type User struct{ User, Password string }
 // if that is valid for the name and signed by a known CA, and otherwise the tap's certificate.
 func (c *conn) serverTLS() *tls.Config {
 	opts := c.tap.opts
+	userCerts := opts.Own // of the user's production servers
+	userCAs := opts.OwnRoots
 	config := opts.TLS.Clone()
-	if len(opts.Users) > 0 {
+	if len(opts.Users) > 0 { // the servers use verify_and_map
 		config.ClientAuth = tls.RequestClientCert
 	}
-	config.Certificates = nil
+	config.Certificates = nil // otherwise crypto/tls skips GetCertificate for a client that sends no server name
 	config.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 		name := cmp.Or(hello.ServerName, opts.Host)
-		i := slices.IndexFunc(opts.Own, func(own tls.Certificate) bool {
-			_, err := own.Leaf.Verify(x509.VerifyOptions{Roots: opts.OwnRoots})
-			return (err == nil || c.externalAddrs) && own.Leaf.VerifyHostname(name) == nil
+		isComposeService := c.externalAddrs
+		i := slices.IndexFunc(userCerts, func(own tls.Certificate) bool {
+			_, err := own.Leaf.Verify(x509.VerifyOptions{Roots: userCAs})
+			return (err == nil || isComposeService) && own.Leaf.VerifyHostname(name) == nil
 		})
-		if i >= 0 || c.externalAddrs && len(opts.Own) > 0 {
-			return &opts.Own[max(i, 0)], nil
+		if i >= 0 {
+			return &userCerts[i], nil
 		}
-		return &opts.TLS.Certificates[0], nil
+		if isComposeService && len(userCerts) > 0 { // no name matches, but the service trusts nothing else
+			return &userCerts[0], nil
+		}
+		return &opts.TLS.Certificates[0], nil // the tap's certificate, signed by the test's CA
 	}
 	return config
 }
 
-// userOf maps a certificate to a user as verify_and_map does: by email address, DNS name, URI, or
-// subject. If nothing matches, it returns a made-up user, which the servers reject.
+// userOf maps a certificate to a user by email address, DNS name, URI or subject, as checkClientTLSCertSubject in
+// nats-server does for verify_and_map. If nothing matches, it returns a made-up user, which the servers reject.
 func userOf(cert *x509.Certificate, users []User) User {
 	names := slices.Concat(cert.EmailAddresses, cert.DNSNames)
 	for _, uri := range cert.URIs {
@@ -65,7 +73,7 @@ func rdns(name string) []string {
 // to the node, because it does not have the private key.
 func logInAs(u User, f *frame) {
 	var login map[string]json.RawMessage
-	if json.Unmarshal([]byte(f.rest), &login) != nil || login == nil {
+	if json.Unmarshal([]byte(f.rest), &login) != nil || login == nil { // f.rest is the text after "CONNECT"
 		return
 	}
 	login["user"], _ = json.Marshal(u.User)

@@ -17,13 +17,17 @@ import (
 // Client libraries also unsubscribe after every Fetch, which is no stop. The tap tells the two apart by the pulls
 // that the subscription has served. A client that is disconnected sends no UNSUB at all. It leaves the subscription
 // out when it reconnects.
+//
+// The tap is a proxy between the user's application and the nodes. It records such a stop as AppUnsubscribe, so that
+// the checkers do not expect further deliveries. The inboxes belong to the application instance rather than to one
+// connection, so they survive a reconnect. Times and durations are nanoseconds, on the history's clock.
 
-// reactionTime is how soon after an error an unsubscribe is taken as the reaction to that error.
-const reactionTime = int64(100 * time.Millisecond)
+// errorReactionWindow is how soon after an error an unsubscribe is taken as the reaction to that error.
+const errorReactionWindow = int64(100 * time.Millisecond)
 
 // An inbox tracks one subscription subject, and the consumer that delivers to it, if any.
 type inbox struct {
-	lane
+	lane            // names the stream and the consumer; stream is "" if none is known
 	conn      *conn // the connection that subscribed most recently
 	abandoned bool  // the client reconnected without it
 
@@ -37,8 +41,8 @@ type inbox struct {
 	deleted   bool  // a status said that the consumer is deleted
 }
 
-// expectPushes notes that a push consumer delivers to subject.
-func (c *conn) expectPushes(subject string, from lane) {
+// trackPushConsumer notes that a push consumer delivers to subject.
+func (c *conn) trackPushConsumer(subject string, source lane) {
 	if subject == "" {
 		return
 	}
@@ -46,13 +50,13 @@ func (c *conn) expectPushes(subject string, from lane) {
 		c.inboxes[subject] = &inbox{}
 	}
 	box := c.inboxes[subject]
-	box.lane = from
+	box.lane = source
 	box.longLived = true
 }
 
-// expectCreated notes the deliver subject of a request to create a consumer. The application may unsubscribe before
-// the answer comes.
-func (c *conn) expectCreated(f *frame) {
+// trackConsumerCreate notes the deliver subject of a request to create a consumer. The application may unsubscribe
+// before the answer comes.
+func (c *conn) trackConsumerCreate(f *frame) {
 	var request struct {
 		Stream string `json:"stream_name"`
 		Config struct {
@@ -61,13 +65,13 @@ func (c *conn) expectCreated(f *frame) {
 		}
 	}
 	if json.Unmarshal(f.payload, &request) == nil && request.Config.Name != "" {
-		c.expectPushes(request.Config.DeliverSubject, lane{clip(request.Stream), clip(request.Config.Name)})
+		c.trackPushConsumer(request.Config.DeliverSubject, lane{clip(request.Stream), clip(request.Config.Name)})
 	}
 }
 
-// expectPulled adds a pull to its inbox. It reports false for a pull that the client buffered while it was
+// trackPull adds a pull to its inbox. It reports false for a pull that the client buffered while it was
 // disconnected, and whose subscription it ended since.
-func (c *conn) expectPulled(from lane, at int64, f *frame) bool {
+func (c *conn) trackPull(source lane, at int64, f *frame) bool {
 	var request struct {
 		Batch     int
 		Expires   int64
@@ -78,11 +82,12 @@ func (c *conn) expectPulled(from lane, at int64, f *frame) bool {
 	if box == nil { // the older pull API gives each Fetch a reply subject below one subscription
 		box, wildcard = c.inboxes[f.reply[:strings.LastIndexByte(f.reply, '.')+1]+"*"], true
 	}
-	if box == nil {
+	if box == nil { // an unknown subscription, which is not known to have ended
 		return true
 	}
-	box.longLived = wildcard || box.stream != ""
-	box.lane = from
+	servedEarlierPull := box.stream != ""
+	box.longLived = wildcard || servedEarlierPull
+	box.lane = source
 	box.remaining += request.Batch
 	box.expiresAt = at + request.Expires
 	box.heartbeat = request.Heartbeat
@@ -115,11 +120,13 @@ func (c *conn) updateInbox(f *frame) {
 // reportedError reports whether the client has just got an error from the consumer. Clients report a missed
 // heartbeat after two intervals.
 func (box *inbox) reportedError(now int64) bool {
-	justAfter := func(t int64) bool { return t <= now && now-t <= reactionTime }
+	justAfter := func(t int64) bool { return t <= now && now-t <= errorReactionWindow }
 	missedHeartbeat := box.heartbeat > 0 && justAfter(box.heardAt+2*box.heartbeat)
 	return box.deleted || missedHeartbeat || box.errorAt > 0 && justAfter(box.errorAt)
 }
 
+// openInbox handles a subscribe. If it shows that a client has reconnected, it sets c.previousConn to the client's
+// previous connection, for closeAbandoned.
 func (c *conn) openInbox(subject string) {
 	box := c.inboxes[subject]
 	if box == nil || box.abandoned {
@@ -127,7 +134,7 @@ func (c *conn) openInbox(subject string) {
 		c.inboxes[subject] = box
 	}
 	if box.conn != nil && box.conn != c && isInbox(subject) { // inbox subjects are random, so this is the same client
-		c.resumes = box.conn
+		c.previousConn = box.conn
 	}
 	box.conn = c
 }
@@ -135,45 +142,46 @@ func (c *conn) openInbox(subject string) {
 // closeInbox handles an unsubscribe. It records that the application stopped the consumer, unless
 // the subscription served a single pull that has completed, as after a Fetch.
 func (c *conn) closeInbox(subject string) {
-	box, x := c.inboxes[subject], c.newTraffic(history.AppUnsubscribe)
+	box, stop := c.inboxes[subject], c.newTraffic(history.AppUnsubscribe)
 	delete(c.inboxes, subject)
 	if box == nil || box.stream == "" {
 		return
 	}
-	if pullIsOver := box.remaining <= 0 || x.At >= box.expiresAt; pullIsOver && !box.longLived && !box.deleted {
-		c.fetching[box.lane] = true
+	pullIsOver := box.remaining <= 0 || stop.At >= box.expiresAt
+	if pullIsOver && !box.longLived && !box.deleted {
+		c.fetching[box.lane] = true // remember for closeAbandoned that this consumer is read with Fetch
 		return
 	}
-	x.Stream, x.Consumer = box.stream, box.consumer
-	if box.reportedError(x.At) {
-		x.Outcome = history.Failed
+	stop.Stream, stop.Consumer = box.stream, box.consumer
+	if box.reportedError(stop.At) {
+		stop.Outcome = history.Failed // the stop was a reaction to an error
 	}
-	c.record(x)
+	c.record(stop)
 }
 
 // closeAbandoned records the end of the subscriptions that a client did not renew when it reconnected. Clients renew
 // all subscriptions in a row, so the caller waits for the first other frame.
 func (c *conn) closeAbandoned() {
-	previous, renewed := c.resumes, slices.Collect(maps.Values(c.subs))
-	c.resumes = nil
+	previous, renewed := c.previousConn, slices.Collect(maps.Values(c.subs))
+	c.previousConn = nil
 	for _, sid := range slices.Sorted(maps.Keys(previous.subs)) {
-		s := previous.subs[sid]
-		if slices.Contains(renewed, s) {
+		sub := previous.subs[sid]
+		if slices.Contains(renewed, sub) {
 			continue
 		}
-		c.recordSubscription(history.AppUnsubscribe, s)
-		box := c.inboxes[s.subject]
+		c.recordSubscription(history.AppUnsubscribe, sub)
+		box := c.inboxes[sub.subject]
 		if box == nil || box.conn != previous {
 			continue
 		}
 		if box.stream == "" || !box.longLived && c.fetching[box.lane] { // a Fetch ends by itself during an outage
-			delete(c.inboxes, s.subject)
+			delete(c.inboxes, sub.subject)
 			continue
 		}
 		box.abandoned = true
-		x := c.newTraffic(history.AppUnsubscribe)
-		x.Stream, x.Consumer = box.stream, box.consumer
-		c.record(x)
+		stop := c.newTraffic(history.AppUnsubscribe)
+		stop.Stream, stop.Consumer = box.stream, box.consumer
+		c.record(stop)
 	}
 	clear(previous.subs)
 }
@@ -184,5 +192,6 @@ func pauseLength(f *frame) int64 {
 		Until time.Time `json:"pause_until"`
 	}
 	_ = json.Unmarshal(f.payload, &request) // an empty request resumes
+	// The upper bound leaves room to add the result to a timestamp without overflow.
 	return min(max(int64(time.Until(request.Until)), 0), math.MaxInt64/2)
 }

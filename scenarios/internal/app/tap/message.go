@@ -14,9 +14,10 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/base/subject"
 )
 
-// This file reduces a message to what the history keeps: its subject, a digest, the headers that
-// affect deduplication and retention, and its keys. A key is the value by which a 'follows' rule
-// matches a cause to its effect, such as the order ID in both "orders.new" and "invoices.new".
+// The tap is a proxy that records the traffic of the user's application in the history, which is checked after the run.
+// This file reduces a message to what the history keeps: its subject, a digest, the headers that affect deduplication
+// and retention, and its keys. A key is the value by which a 'follows' rule matches a cause to its effect, such as the
+// order ID in both "orders.new" and "invoices.new".
 
 // maxText limits the length of subjects, IDs and keys in the history.
 const maxText = 300
@@ -26,58 +27,59 @@ const maxText = 300
 var volatileHeaders = []string{"nats-", "traceparent", "tracestate", "baggage", "b3", "x-b3-", "uber-trace",
 	"x-datadog-", "recorded-as"}
 
-// describe fills in x from the message f. t.mu must be held.
-func (t *Tap) describe(x *history.Traffic, f *frame) {
-	x.Subject, x.Reply, x.Digest = clip(f.subject), f.reply != "", digest(f.payload)
-	payload := x.Digest
+// describe fills in a history entry from the message f. t.mu must be held.
+func (t *Tap) describe(entry *history.Traffic, f *frame) {
+	entry.Subject, entry.Reply, entry.Digest = clip(f.subject), f.reply != "", digest(f.payload)
+	payloadDigest := entry.Digest
 	for name, value := range f.headers() {
 		switch lower := strings.ToLower(name); {
 		case name == "Nats-Msg-Id": // the server matches this name case-sensitively
-			x.MsgID = clip(value)
+			entry.MsgID = clip(value)
 		case strings.HasPrefix(name, "Nats-Expected-Last-") || name == "Nats-Batch-Id":
-			x.Conditional = true
-		case name == "Nats-Stream-Source":
-			var from location
+			entry.Conditional = true // the stream may rightly refuse it
+		case name == "Nats-Stream-Source": // remember which message this one was sourced from
+			var from msgLocation
 			if _, err := fmt.Sscan(value, &from.stream, &from.seq); err == nil {
-				t.origins[location{x.Stream, x.Seq}] = from
+				t.origins[msgLocation{entry.Stream, entry.Seq}] = from
 			}
 		case !slices.ContainsFunc(volatileHeaders, func(p string) bool { return strings.HasPrefix(lower, p) }):
-			x.Digest += digest([]byte(name + ":" + value)) // a sum is independent of header order
+			entry.Digest += digest([]byte(name + ":" + value)) // a sum is independent of header order
 		}
 	}
-	if x.Digest != payload {
-		x.Payload = payload
+	if entry.Digest != payloadDigest {
+		entry.Payload = payloadDigest // a digest too, which is left out when it equals Digest
 	}
 	if t.opts.Values != nil {
-		x.Values = t.opts.Values([]byte(f.subject), f.header, f.payload)
+		entry.Values = t.opts.Values([]byte(f.subject), f.header, f.payload)
 	}
 	if t.opts.Inspect != nil {
-		t.opts.Inspect(x, f.payload)
+		t.opts.Inspect(entry, f.payload)
 	}
-	for _, k := range t.keys {
+	for _, k := range t.ruleKeys {
 		if !subject.Covers(k.filter, f.subject) {
 			continue
 		}
-		if found := (history.Key{By: k.by, Value: clip(k.read(f))}); found.Value != "" && !slices.Contains(x.Keys, found) {
-			x.Keys = append(x.Keys, found)
+		found := history.Key{By: k.by, Value: clip(k.read(f))}
+		if found.Value != "" && !slices.Contains(entry.Keys, found) {
+			entry.Keys = append(entry.Keys, found)
 		}
 	}
 }
 
 // describeRetention fills in the size, TTL and rollup, which determine how long a stream keeps the
 // message.
-func describeRetention(x *history.Traffic, f *frame) {
-	x.Bytes = len(f.subject) + len(f.header) + len(f.payload)
+func describeRetention(entry *history.Traffic, f *frame) {
+	entry.Bytes = len(f.subject) + len(f.header) + len(f.payload)
 	for name, value := range f.headers() {
 		switch {
 		case name == "Nats-TTL":
-			x.TTL = cmp.Or(x.TTL, history.ParseTTL(value))
+			entry.TTL = cmp.Or(entry.TTL, history.ParseTTL(value))
 		case name == "Nats-Rollup":
-			x.Rollup = clip(value)
+			entry.Rollup = clip(value)
 		case name == "Nats-Schedule": // replaces its subject's schedule, and may fire at once
-			x.TTL, x.Rollup = 1, "sub"
-		case name == "Nats-Batch-Commit" && value == "eob":
-			x.Bytes = 0
+			entry.TTL, entry.Rollup = 1, "sub" // so treat it as a subject rollup with a TTL of 1 ns
+		case name == "Nats-Batch-Commit" && value == "eob": // only ends an atomic batch, and is not stored
+			entry.Bytes = 0
 		}
 	}
 }
@@ -99,7 +101,7 @@ func clip(s string) string {
 
 // A ruleKey extracts the matching value for one side of a rule from the messages on filter.
 type ruleKey struct {
-	filter, by string
+	filter, by string // by says where the value is, in the syntax of keyReader
 	isCause    bool
 	read       func(*frame) string // "" if the message lacks it
 }
@@ -113,6 +115,8 @@ func CheckRule(r history.Rule) error {
 // keysOf validates the rules and returns two keys for each: its cause and its effect.
 func keysOf(rules []history.Rule) (keys []ruleKey, err error) {
 	for _, r := range rules {
+		// Each message on r.Each must lead to one on r.LeadsTo. r.By says where the cause has its key, and r.As where
+		// the effect has it, if that differs.
 		cause := ruleKey{filter: r.Each, by: r.By, isCause: true}
 		effect := ruleKey{filter: r.LeadsTo, by: cmp.Or(r.As, r.By)}
 		for _, k := range []ruleKey{cause, effect} {

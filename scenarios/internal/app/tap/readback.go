@@ -17,6 +17,9 @@ import (
 // This file reads the streams back at the end of a run. Traffic alone cannot show whether a publish
 // without a PubAck was stored, so the stored messages are matched against such publishes by subject
 // and digest.
+//
+// The tap is a proxy that records the NATS traffic of the user's application in the run's history, for the
+// checkers. A publish is unconfirmed if some attempt of it got no success reply.
 
 // Reader reads an account's streams directly, bypassing the tap.
 type Reader struct {
@@ -25,8 +28,8 @@ type Reader struct {
 	Suffix   string // appended to a stream's name to form its history target
 }
 
-// A location identifies a stored message.
-type location struct {
+// A msgLocation identifies a stored message.
+type msgLocation struct {
 	stream string
 	seq    uint64
 }
@@ -37,7 +40,7 @@ type streamSnapshot struct {
 	consumers   []history.ConsumerState
 	describedAt int64
 	messages    []history.Traffic
-	drain       history.Drain // zero if the messages were not read
+	drain       history.Drain // the stream's bounds after all messages were read; zero if they were not read
 }
 
 // ReadBack records the account's streams and consumers, and which unconfirmed publishes were
@@ -50,6 +53,7 @@ func (t *Tap) ReadBack(ctx context.Context, r Reader) (*history.History, error) 
 	list := r.JS.ListStreams(ctx)
 	for info := range list.Info() {
 		streams[info.Config.Name] = &streamSnapshot{StreamInfo: info}
+		// Both ends of a mirror or source count as used, so that the copy can be compared with its origin.
 		for _, from := range append(slices.Clip(info.Config.Sources), info.Config.Mirror) {
 			if from != nil {
 				used[from.Name], used[info.Config.Name] = true, true
@@ -77,7 +81,7 @@ func (t *Tap) usedStreams() map[string]bool {
 	used := map[string]bool{}
 	t.opts.Recorder.Last(func(h *history.History) {
 		for _, x := range h.Traffic {
-			if x.Seq > 0 {
+			if x.Seq > 0 { // a stream sequence appears in a PubAck or a delivery
 				used[x.Stream] = true
 			}
 		}
@@ -97,22 +101,24 @@ func (t *Tap) readStream(ctx context.Context, r Reader, name string, s *streamSn
 	consumers := handle.ListConsumers(ctx)
 	for c := range consumers.Info() {
 		t.opts.Recorder.Traffic(consumerState(history.Traffic{Kind: history.AppConsumer}, c))
-		t.observeIfKnown(object{c.Stream, c.Name}, func() { t.observeConsumer(c) })
+		t.observeIfKnown(objectKey{c.Stream, c.Name}, func() { t.observeConsumer(c) })
 		s.consumers = append(s.consumers, history.ConsumerState{Name: c.Name, Config: consumerConfig(c),
 			Pending: c.NumPending, AckPending: c.NumAckPending, AckFloor: c.AckFloor.Stream, Idle: c.Delivered.Consumer == 0})
 	}
-	t.observeIfKnown(object{stream: name}, func() { t.observeStream(s.StreamInfo) })
+	t.observeIfKnown(objectKey{stream: name}, func() { t.observeStream(s.StreamInfo) })
 	state := &history.State{Subjects: s.Config.Subjects, Window: int64(s.Config.Duplicates)}
+	// Other retention policies remove acked messages, so there a missing message would prove nothing.
 	unconfirmed := s.Config.Retention == jetstream.LimitsPolicy && t.hasUnconfirmed(s.Config.Subjects)
 	err = consumers.Err()
 	if err == nil && (used || unconfirmed) {
 		err = t.readMessages(ctx, r, s)
 	}
 	if err == nil && unconfirmed {
-		recorded := t.recordStored(s)
+		recognized := t.recordStored(s)
+		// The stream still has every sequence from its configured first one (by default 1) to its last.
 		noneRemoved := uint64(len(s.messages)) == s.drain.Last-max(s.Config.FirstSeq, 1)+1
 		// Only under these conditions does a message's absence prove that it was never stored.
-		state.Whole = recorded && noneRemoved && s.Config.SubjectTransform == nil
+		state.Whole = recognized && noneRemoved && s.Config.SubjectTransform == nil
 	}
 	if err == nil {
 		t.recordUnseenCauses(s)
@@ -123,10 +129,10 @@ func (t *Tap) readStream(ctx context.Context, r Reader, name string, s *streamSn
 
 // observeIfKnown calls observe, with t.mu held, if the application has seen o before. This catches
 // a configuration update whose reply was lost.
-func (t *Tap) observeIfKnown(o object, observe func()) {
+func (t *Tap) observeIfKnown(o objectKey, observe func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.seen[o].at > 0 {
+	if t.lastObserved[o].at > 0 {
 		observe()
 	}
 }
@@ -172,7 +178,7 @@ func (t *Tap) recordStored(s *streamSnapshot) (recognized bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, x := range s.messages {
-		unconfirmed, published := t.unconfirmed[contentOf(&x)]
+		unconfirmed, published := t.unconfirmed[contentOf(&x)] // the map has an entry for every publish
 		if unconfirmed {
 			t.opts.Recorder.Traffic(x)
 		}
@@ -181,11 +187,11 @@ func (t *Tap) recordStored(s *streamSnapshot) (recognized bool) {
 	return recognized
 }
 
-// recordUnseenCauses records the causes of rules that the stream has and the traffic does not show. Test clients,
-// mirrors and sources store messages without passing the tap, so nothing else would show that such a message was
-// skipped.
+// recordUnseenCauses records the causes that the stream has and the traffic does not show. A cause is a message
+// that, by one of the user's 'follows' rules, must lead to another message. Test clients, mirrors and sources store
+// messages without passing the tap, so nothing else would show that the application skipped such a message.
 func (t *Tap) recordUnseenCauses(s *streamSnapshot) {
-	seen := map[uint64]bool{}
+	seen := map[uint64]bool{} // the stream's sequences that appear in the traffic
 	t.opts.Recorder.Last(func(h *history.History) {
 		for _, x := range h.Traffic {
 			if x.Stream == s.Config.Name {
@@ -197,7 +203,7 @@ func (t *Tap) recordUnseenCauses(s *streamSnapshot) {
 	defer t.mu.Unlock()
 	for _, x := range s.messages {
 		isCause := func(k ruleKey) bool { return k.isCause && subject.Covers(k.filter, x.Subject) }
-		if !seen[x.Seq] && len(x.Keys) > 0 && slices.ContainsFunc(t.keys, isCause) {
+		if !seen[x.Seq] && len(x.Keys) > 0 && slices.ContainsFunc(t.ruleKeys, isCause) {
 			t.opts.Recorder.Traffic(x)
 		}
 	}

@@ -13,11 +13,15 @@ import (
 
 // This file handles frames from the server to the application. All conn methods here require
 // Tap.mu.
+//
+// The tap is a proxy between the user's application and the nodes, and a frame is one NATS protocol operation. The tap
+// records deliveries, errors and the outcome of each publish in the history, from which the checkers later judge the
+// run.
 
 // handleServerFrame records a frame from the server, and may drop it.
 func (c *conn) handleServerFrame(f *frame) {
 	switch f.op {
-	case "PONG":
+	case "PONG": // the answer to the PING that follows CONNECT
 		c.markLoggedIn()
 	case "-ERR":
 		x := c.newTraffic(history.AppError)
@@ -25,45 +29,51 @@ func (c *conn) handleServerFrame(f *frame) {
 		c.lastServerErr = x.Text
 		c.record(x)
 	case "MSG":
+		// A message on the reply subject of pending publishes or JetStream API requests answers the oldest of them.
 		waiting := c.pendingRequests[f.subject]
+		// Status messages and API replies do not show that the application is working.
 		if f.status() == "" && (len(waiting) == 0 || waiting[0].Kind != history.AppRequest) {
 			c.activity.Received++
 		}
 		if len(waiting) == 0 {
 			c.updateInbox(f)
-			c.deliver(f)
+			c.recordDelivery(f)
 			return
 		}
-		if c.pendingRequests[f.subject] = waiting[1:]; len(waiting) == 1 {
+		c.pendingRequests[f.subject] = waiting[1:]
+		if len(waiting) == 1 {
 			delete(c.pendingRequests, f.subject)
 		}
 		c.handleReply(waiting[0], f)
 	}
 }
 
-// deliver records a message from a consumer or a core NATS subscription. Other inbox messages and
+// recordDelivery records a message from a consumer or a core NATS subscription. Other inbox messages and
 // status messages are not deliveries.
-func (c *conn) deliver(f *frame) {
+func (c *conn) recordDelivery(f *frame) {
 	x := c.newTraffic(history.AppDeliver)
 	ofConsumer := parseAckSubject(f.reply, &x)
 	isAnswer := !ofConsumer && (isInbox(f.subject) || f.status() != "")
-	if c.endedBy != "" || isAnswer || c.tap.capacity < 0 {
+	closed := c.endedBy != ""
+	historyFull := c.tap.entriesLeft < 0
+	if closed || isAnswer || historyFull {
 		return
 	}
 	c.tap.describe(&x, f)
 	if !ofConsumer {
-		if x.Filter, x.Queue = clip(c.subs[f.sid].subject), clip(c.subs[f.sid].queue); x.Reply {
+		x.Filter, x.Queue = clip(c.subs[f.sid].subject), clip(c.subs[f.sid].queue)
+		if x.Reply { // a request, which the application has yet to answer
 			c.unanswered[f.reply] = &x
 		}
 	}
 	c.record(x)
 }
 
-// handleReply handles f, the reply to the request or publish x. It records the publish's outcome,
-// and drops a PubAck if drop-publish-ack is armed.
-func (c *conn) handleReply(x *history.Traffic, f *frame) {
-	if x.Kind == history.AppRequest {
-		c.handleAPIReply(x, f)
+// handleReply handles f, the reply to the request or publish sent. It records the publish's outcome,
+// and drops a PubAck if the fault drop-publish-ack is armed.
+func (c *conn) handleReply(sent *history.Traffic, f *frame) {
+	if sent.Kind == history.AppRequest {
+		c.handleAPIReply(sent, f)
 		return
 	}
 	var ack struct {
@@ -73,26 +83,28 @@ func (c *conn) handleReply(x *history.Traffic, f *frame) {
 	if bytes.HasPrefix(f.payload, []byte(`{"stream":`)) || bytes.HasPrefix(f.payload, []byte(`{"error":`)) {
 		_ = json.Unmarshal(f.payload, &ack) // a service's reply may only resemble a PubAck
 	}
-	x.Done, x.Outcome, x.Fault = c.tap.opts.Recorder.Now(), history.OK, c.fault
+	// c.fault names the fault that has cut this connection, if any. The application then never sees this reply.
+	sent.Done, sent.Outcome, sent.Fault = c.tap.opts.Recorder.Now(), history.OK, c.fault
 	switch status := f.status(); {
 	case strings.HasPrefix(status, "503"):
-		x.Outcome, x.Text = history.Failed, "no responders"
+		sent.Outcome, sent.Text = history.Failed, "no responders"
 	case status != "":
-		x.Outcome, x.Text = history.Failed, clip(status)
+		sent.Outcome, sent.Text = history.Failed, clip(status)
 	case ack.Error != nil && ack.Error.ErrorCode != 0:
-		x.Outcome, x.Stream, x.Text = history.Failed, clip(ack.Stream), clip(ack.Error.Description)
+		sent.Outcome, sent.Stream, sent.Text = history.Failed, clip(ack.Stream), clip(ack.Error.Description)
 	case ack.Stream != "" && ack.Sequence > 0:
-		x.Stream, x.Seq, x.Duplicate = clip(ack.Stream), ack.Sequence, ack.Duplicate
-		c.tap.streamByFamily[x.Family()] = x.Stream
-		c.lastUsed[lane{stream: x.Stream}] = x.Done
-		if c.endedBy != "" || x.Duplicate {
-			break
+		sent.Stream, sent.Seq, sent.Duplicate = clip(ack.Stream), ack.Sequence, ack.Duplicate
+		// Message faults need to know which subjects lead to a stream, and which streams are in use; see faults.go.
+		c.tap.streamByFamily[sent.Family()] = sent.Stream
+		c.lastUsed[lane{stream: sent.Stream}] = sent.Done
+		if c.endedBy != "" || sent.Duplicate {
+			break // the PubAck is lost anyway, or this publish stored nothing
 		}
-		if c.tryHitPublish(DropPublishAck, x, x.Stream) {
+		if c.tryHitPublish(DropPublishAck, sent, sent.Stream) {
 			f.drop()
 		}
 	}
-	c.tap.complete(x)
+	c.tap.complete(sent)
 }
 
 // consumerState returns x with the consumer's name and state filled in.

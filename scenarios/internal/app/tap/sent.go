@@ -10,6 +10,9 @@ import (
 
 // This file handles frames from the application to the server. All conn methods here require
 // Tap.mu.
+//
+// The tap is a proxy between the user's application and the nodes. It records each frame (one NATS protocol operation)
+// in the history, from which the checkers later judge the run. It also injects faults by dropping frames.
 
 // handleClientFrame records a frame from the application, and may change or drop it.
 func (c *conn) handleClientFrame(f *frame) {
@@ -18,15 +21,16 @@ func (c *conn) handleClientFrame(f *frame) {
 		f.drop()
 		return
 	}
-	if c.resumes != nil && f.op != "SUB" && f.op != "UNSUB" {
+	// A client that has reconnected first renews its subscriptions. Any other frame shows that it has finished.
+	if c.previousConn != nil && f.op != "SUB" && f.op != "UNSUB" {
 		c.closeAbandoned()
 	}
 	switch f.op {
 	case "CONNECT":
 		var login struct{ Name, Lang string }
 		_ = json.Unmarshal([]byte(f.rest), &login) // the server rejects invalid JSON
-		c.client = clip(strings.TrimSpace(login.Name + " " + login.Lang))
-		if c.user != nil {
+		c.clientName = clip(strings.TrimSpace(login.Name + " " + login.Lang))
+		if c.user != nil { // the user that its TLS client certificate maps to
 			logInAs(*c.user, f)
 		}
 	case "SUB":
@@ -49,9 +53,9 @@ func (c *conn) markLoggedIn() {
 	if !c.loggedIn && c.endedBy == "" && c.lastServerErr == "" {
 		c.loggedIn = true
 		c.activity.Logins++
-		x := c.newTraffic(history.AppConnect)
-		x.Text = c.client
-		c.record(x)
+		entry := c.newTraffic(history.AppConnect)
+		entry.Text = c.clientName
+		c.record(entry)
 	}
 }
 
@@ -67,9 +71,9 @@ func (c *conn) subscribe(args []string) {
 
 func (c *conn) recordSubscription(kind history.TrafficKind, s subscription) {
 	if s.subject != "" && !isInbox(s.subject) {
-		x := c.newTraffic(kind)
-		x.Subject, x.Queue = clip(s.subject), clip(s.queue)
-		c.record(x)
+		entry := c.newTraffic(kind)
+		entry.Subject, entry.Queue = clip(s.subject), clip(s.queue)
+		c.record(entry)
 	}
 }
 
@@ -78,47 +82,49 @@ func isInbox(subject string) bool { return strings.HasPrefix(subject, "_INBOX") 
 // handlePublish classifies a PUB as an ack, a JetStream API request, a reply to a delivered
 // request, a flow control reply, or an application message.
 func (c *conn) handlePublish(f *frame) {
-	x := c.newTraffic(history.AppPublish)
+	entry := c.newTraffic(history.AppPublish)
 	call, toAPI := apiCall(f.subject)
 	if !toAPI {
 		c.activity.Sent++
 	}
+	// c.unanswered has the requests that were delivered to the application, by reply subject.
 	switch request := c.unanswered[f.subject]; {
-	case parseAckSubject(f.subject, &x):
-		x.Kind, x.Text = history.AppAck, history.Said(string(f.payload))
-		c.handleAck(&x, f)
+	case parseAckSubject(f.subject, &entry):
+		entry.Kind, entry.Text = history.AppAck, history.Said(string(f.payload)) // Text is the kind of ack
+		c.handleAck(&entry, f)
 	case toAPI:
 		c.handleAPIRequest(call, f)
 	case request != nil:
 		delete(c.unanswered, f.subject)
-		x.Kind, x.Subject, x.Since = history.AppRespond, request.Subject, request.At
-		c.record(x)
+		entry.Kind, entry.Subject, entry.Since = history.AppRespond, request.Subject, request.At
+		c.record(entry)
 	case strings.HasPrefix(f.subject, "$JS.FC."): // flow control; not recorded
 	default:
-		c.publishMessage(&x, f)
+		c.publishMessage(&entry, f)
 	}
 }
 
 // publishMessage records an application message. If the message has a reply subject, recording is
 // deferred until the reply arrives or [Tap.Flush] is called.
-func (c *conn) publishMessage(x *history.Traffic, f *frame) {
-	if !c.tap.reserve() {
+func (c *conn) publishMessage(entry *history.Traffic, f *frame) {
+	if !c.tap.reserveEntry() { // the history is full
 		return
 	}
-	c.tap.describe(x, f)
-	describeRetention(x, f)
-	if !x.Reply {
-		c.tap.complete(x)
+	c.tap.describe(entry, f)
+	describeRetention(entry, f)
+	if !entry.Reply {
+		// No reply will come, so record the message now.
+		c.tap.complete(entry)
 		return
 	}
-	if c.dropsPublish(x) {
-		x.Outcome, x.Done, x.Text = history.Failed, x.At, "it reached no server"
+	if c.dropsPublish(entry) {
+		entry.Outcome, entry.Done, entry.Text = history.Failed, entry.At, "it reached no server"
 		f.drop()
 	}
-	if x.Fault == "" {
-		c.pendingRequests[f.reply] = append(c.pendingRequests[f.reply], x)
+	if entry.Fault == "" { // not dropped, so a reply can come
+		c.pendingRequests[f.reply] = append(c.pendingRequests[f.reply], entry)
 	} else {
-		c.tap.complete(x)
+		c.tap.complete(entry)
 	}
 }
 
@@ -134,39 +140,39 @@ func apiCall(subject string) (call string, ok bool) {
 // are tracked until their replies arrive, because the replies reveal configurations and confirm
 // removals.
 func (c *conn) handleAPIRequest(call string, f *frame) {
-	x := c.newTraffic(history.AppRequest)
-	x.Subject = clip(f.subject)
+	entry := c.newTraffic(history.AppRequest)
+	entry.Subject = clip(f.subject)
 	consumer, pulls := strings.CutPrefix(clip(call), "CONSUMER.MSG.NEXT.")
 	switch {
 	case pulls:
 		stream, name, _ := strings.Cut(consumer, ".")
-		if c.expectPulled(lane{stream, name}, x.At, f) {
-			x.Stream, x.Consumer = stream, name
+		if c.trackPull(lane{stream, name}, entry.At, f) {
+			entry.Stream, entry.Consumer = stream, name
 		}
 	case strings.HasPrefix(call, "CONSUMER.CREATE."):
-		c.expectCreated(f)
+		c.trackConsumerCreate(f)
 	case strings.HasPrefix(call, "CONSUMER.PAUSE."):
-		x.TTL = pauseLength(f)
+		entry.TTL = pauseLength(f) // for this request, TTL holds the length of the pause
 	}
-	if x.IsWork() {
+	if entry.IsWork() { // such as a message get, but not a pull or stream management
 		c.activity.Sent++
 	}
-	c.record(x)
-	x.Change = parseRemoval(call, f.payload)
+	c.record(entry)
+	entry.Change = parseRemoval(call, f.payload) // nil unless the call purges or deletes something
 	describes := strings.HasPrefix(call, "CONSUMER.") || strings.HasPrefix(call, "STREAM.")
-	if describes && !pulls && f.reply != "" && c.tap.capacity > 0 {
-		c.pendingRequests[f.reply] = append(c.pendingRequests[f.reply], &x)
+	if describes && !pulls && f.reply != "" && c.tap.entriesLeft > 0 { // and the history has room
+		c.pendingRequests[f.reply] = append(c.pendingRequests[f.reply], &entry)
 	} else {
-		c.tap.complete(&x)
+		c.tap.complete(&entry) // if it is a purge or deletion, records it as unconfirmed
 	}
 }
 
 // parseAckSubject reports whether subject is an ack subject, and if so copies the delivery's stream,
-// consumer, delivery count and stream sequence to x. The format is:
+// consumer, delivery count and stream sequence to entry. The format is:
 //
 //	$JS.ACK.[domain.account.]stream.consumer.count.seq.consumer-seq.time.pending
-func parseAckSubject(subject string, x *history.Traffic) bool {
-	const short, long = 7, 9
+func parseAckSubject(subject string, entry *history.Traffic) bool {
+	const short, long = 7, 9 // tokens after the prefix, without and with domain and account
 	rest, ok := strings.CutPrefix(subject, "$JS.ACK.")
 	if !ok {
 		return false
@@ -177,8 +183,8 @@ func parseAckSubject(subject string, x *history.Traffic) bool {
 	} else if len(tokens) != short {
 		return false
 	}
-	x.Stream, x.Consumer = clip(tokens[0]), clip(tokens[1])
-	x.Count, _ = strconv.ParseUint(tokens[2], 10, 64)
-	x.Seq, _ = strconv.ParseUint(tokens[3], 10, 64)
+	entry.Stream, entry.Consumer = clip(tokens[0]), clip(tokens[1])
+	entry.Count, _ = strconv.ParseUint(tokens[2], 10, 64)
+	entry.Seq, _ = strconv.ParseUint(tokens[3], 10, 64)
 	return true
 }

@@ -8,7 +8,7 @@
 //
 // An [Instance] is the tap's view of one application instance, across reconnects and restarts. A frame
 // is one protocol operation. A lane is a stream that an instance publishes to, or a consumer whose
-// messages it acks. A message fault is armed with [Tap.Aim], and hits one message per lane.
+// messages it acks. A message fault is armed with [Tap.ArmFault], and hits one message per lane.
 //
 // The tap terminates TLS on both sides, rewrites the addresses in INFO so that clients cannot bypass
 // it, and translates a mapped client certificate into a login. Apart from that and from faults, bytes
@@ -16,6 +16,9 @@
 // consumer. Credentials and payloads are not recorded; messages are identified by digest.
 //
 // One mutex, Tap.mu, guards the state of the tap, its instances and their connections.
+//
+// The history is the record of a run, from which the checkers decide whether it passed. It has room for a limited
+// number of traffic entries; the entry AppFull marks where it ran out.
 package tap
 
 import (
@@ -37,13 +40,13 @@ import (
 type Options struct {
 	Recorder *history.Recorder
 	Host     string         // address to listen on; "" means 127.0.0.1
-	Rules    []history.Rule // 'follows' rules, whose keys are extracted from messages
+	Rules    []history.Rule // the user's 'follows' rules, by which one message must lead to another
 	// TLS is used if an application starts a handshake. It holds a certificate for Host, and the
 	// CAs that verify the nodes.
 	TLS *tls.Config
 
 	Inspect Inspector
-	Values  func(parts ...[]byte) []string // finds drivers' unique values in a message
+	Values  func(parts ...[]byte) []string // finds the unique values that load generators put into requests
 	// TLSFirst lets applications start the TLS handshake before they receive INFO.
 	TLSFirst bool
 
@@ -62,30 +65,30 @@ type Node struct {
 // Tap proxies and records the instances of one run. Its methods, and the methods of its instances,
 // are safe for concurrent use.
 type Tap struct {
-	opts    Options
-	keys    []ruleKey
-	ctx     context.Context // canceled by Close
-	cancel  context.CancelFunc
-	running sync.WaitGroup
+	opts     Options
+	ruleKeys []ruleKey       // how to extract the values that match causes to effects for Options.Rules
+	ctx      context.Context // canceled by Close
+	cancel   context.CancelFunc
+	running  sync.WaitGroup
 
 	mu             sync.Mutex // also guards the instances and their connections
 	instances      []*Instance
-	armed          []*armedFault
-	capacity       int                    // traffic entries left; -1 once AppFull is recorded
-	streamByFamily map[string]string      // subject family -> stream that acknowledged a publish
-	unconfirmed    map[content]bool       // all published contents; true if any attempt was not confirmed
-	seen           map[object]observation // last known configuration of each stream and consumer
-	origins        map[location]location  // sourced message -> the message that it was copied from
+	armedFaults    []*armedFault               // message faults that are waiting for a message
+	entriesLeft    int                         // traffic entries left; -1 once AppFull is recorded
+	streamByFamily map[string]string           // subject without IDs, as "orders.*.paid" -> stream that acked it
+	unconfirmed    map[contentKey]bool         // all published contents; true if any attempt was not confirmed
+	lastObserved   map[objectKey]observation   // last known configuration of each stream and consumer
+	origins        map[msgLocation]msgLocation // sourced message -> the message that it was copied from
 }
 
-// content identifies a message by subject and digest, so retries of a publish have the same
-// content.
-type content struct {
+// contentKey identifies a message by subject and digest, so retries of a publish have the same
+// key.
+type contentKey struct {
 	subject string
 	digest  uint64
 }
 
-func contentOf(x *history.Traffic) content { return content{x.Subject, x.Digest} }
+func contentOf(x *history.Traffic) contentKey { return contentKey{x.Subject, x.Digest} }
 
 // New returns a tap without instances. It fails only if a rule is invalid.
 func New(opts Options) (*Tap, error) {
@@ -94,15 +97,16 @@ func New(opts Options) (*Tap, error) {
 		return nil, err
 	}
 	opts.Host = cmp.Or(opts.Host, "127.0.0.1")
-	t := &Tap{opts: opts, keys: keys, capacity: history.MaxTraffic, streamByFamily: map[string]string{},
-		unconfirmed: map[content]bool{}, seen: map[object]observation{}, origins: map[location]location{}}
+	t := &Tap{opts: opts, ruleKeys: keys, entriesLeft: history.MaxTraffic, streamByFamily: map[string]string{},
+		unconfirmed: map[contentKey]bool{}, lastObserved: map[objectKey]observation{},
+		origins: map[msgLocation]msgLocation{}}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	return t, nil
 }
 
 // Close closes all listeners and connections, and waits for their goroutines.
 func (t *Tap) Close() {
-	t.mu.Lock()
+	t.mu.Lock() // so that Serve cannot add to t.running after Wait has begun
 	t.cancel()
 	t.mu.Unlock()
 	t.running.Wait()
@@ -114,6 +118,7 @@ func (t *Tap) Flush() {
 	defer t.mu.Unlock()
 	for _, in := range t.instances {
 		open := slices.Concat(slices.Collect(maps.Values(in.pendingRequests))...)
+		// Sort, so that the history does not depend on the map's order.
 		slices.SortFunc(open, func(a, b *history.Traffic) int {
 			return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Digest, b.Digest))
 		})
@@ -124,21 +129,21 @@ func (t *Tap) Flush() {
 	}
 }
 
-// reserve reserves space for one traffic entry, and reports whether there was any. The first
+// reserveEntry reserves space for one traffic entry, and reports whether there was any. The first
 // failure records AppFull. t.mu must be held.
-func (t *Tap) reserve() bool {
-	if t.capacity == 0 {
+func (t *Tap) reserveEntry() bool {
+	if t.entriesLeft == 0 {
 		t.opts.Recorder.Traffic(history.Traffic{Kind: history.AppFull})
 	}
-	t.capacity = max(t.capacity-1, -1)
-	return t.capacity >= 0
+	t.entriesLeft = max(t.entriesLeft-1, -1)
+	return t.entriesLeft >= 0
 }
 
 // complete finishes tracking x. It records a publish, for which space must have been reserved, or a
 // removal request that got no reply. t.mu must be held.
 func (t *Tap) complete(x *history.Traffic) {
-	if x.Change != nil {
-		t.recordRemoval(x, false)
+	if x.Change != nil { // a purge or deletion
+		t.recordRemoval(x, false /* confirmed */)
 	}
 	if x.Kind == history.AppPublish {
 		t.unconfirmed[contentOf(x)] = t.unconfirmed[contentOf(x)] || x.Outcome != history.OK
@@ -152,7 +157,7 @@ type Instance struct {
 
 	tap           *Tap
 	nodes         func() []Node
-	externalAddrs bool // created by [Tap.InstanceAt]; the tap opens no ports
+	externalAddrs bool // created by [Tap.AddExternalInstance]; the tap opens no ports
 
 	ports      map[string]string // node name -> host:port that the application dials
 	conns      []*conn
@@ -176,21 +181,21 @@ type Activity struct {
 	Logins         int
 	Sent, Received int    // excluding pulls, status messages and stream management
 	Ended          string // why the last connection or attempt ended
-	Distrusts      bool   // the last failed connection attempt failed in the TLS handshake
+	TLSFailed      bool   // the last failed connection attempt failed in the TLS handshake
 }
 
 // Instance adds an instance and opens a port for each node. nodes is called again later, because
 // the cluster's membership may change during the run.
 func (t *Tap) Instance(name string, nodes func() []Node) (*Instance, error) {
-	in := t.InstanceAt(name, nodes, map[string]string{})
+	in := t.AddExternalInstance(name, nodes, map[string]string{})
 	in.externalAddrs = false
 	_, err := in.URL()
 	return in, err
 }
 
-// InstanceAt adds an instance without opening ports. addrs maps node names to the addresses that
+// AddExternalInstance adds an instance without opening ports. addrs maps node names to the addresses that
 // the application dials. The caller accepts those connections and passes them to [Instance.Serve].
-func (t *Tap) InstanceAt(name string, nodes func() []Node, addrs map[string]string) *Instance {
+func (t *Tap) AddExternalInstance(name string, nodes func() []Node, addrs map[string]string) *Instance {
 	in := &Instance{Name: name, tap: t, nodes: nodes, externalAddrs: true, ports: addrs, lastUsed: map[lane]int64{},
 		pendingRequests: map[string][]*history.Traffic{}, unanswered: map[string]*history.Traffic{},
 		lastHit: map[lane]*history.Traffic{}, inboxes: map[string]*inbox{}, fetching: map[lane]bool{}}
@@ -267,6 +272,7 @@ func (in *Instance) Activity() Activity {
 		if c.loggedIn && c.endedBy == "" {
 			a.Open++
 			for _, s := range c.subs {
+				// Clients receive all replies to their requests through one subscription, _INBOX.<id>.*.
 				a.Listens = a.Listens || !isInbox(s.subject) || !strings.HasSuffix(s.subject, ".*")
 			}
 		}
@@ -279,10 +285,10 @@ func (in *Instance) Activity() Activity {
 func (in *Instance) Cut(fault string) int {
 	in.tap.mu.Lock()
 	defer in.tap.mu.Unlock()
-	return in.cutLocked(fault)
+	return in.disconnectLocked(fault)
 }
 
-func (in *Instance) cutLocked(fault string) int {
+func (in *Instance) disconnectLocked(fault string) int {
 	in.activeCuts = append(in.activeCuts, fault)
 	for _, c := range in.conns {
 		c.cut(fault)

@@ -179,7 +179,7 @@ func TestClientsKeepTheirAuthorityAndTheirUser(t *testing.T) {
 func TestFaultsAtPublishes(t *testing.T) {
 	for fault, next := range map[string]uint64{tap.DropPublish: 2, tap.DropPublishAck: 3} {
 		s, js, _ := withOrders(t)
-		hits := s.tap.Aim(s.ctx, fault, s.in)
+		hits := s.tap.ArmFault(s.ctx, fault, s.in)
 		must(js.PublishAsync("orders.2", nil))
 		<-hits
 		if ack := <-must(js.PublishAsync("orders.3", nil)).Ok(); ack.Sequence != next || js.PublishAsyncPending() != 1 ||
@@ -191,7 +191,7 @@ func TestFaultsAtPublishes(t *testing.T) {
 
 func TestNothingPassesAfterAKillAtAPublish(t *testing.T) {
 	s, js, direct := withOrders(t)
-	hits := s.tap.Aim(s.ctx, tap.KillAtPublish, s.in)
+	hits := s.tap.ArmFault(s.ctx, tap.KillAtPublish, s.in)
 	must(js.PublishAsync("orders.2", nil))
 	_ = js.Conn().Publish("orders.3", nil) // the connection may be cut already
 	<-hits
@@ -206,7 +206,7 @@ func TestFaultsAtAcks(t *testing.T) {
 	for fault, unacked := range map[string]int{tap.DeliverTwice: 1, tap.CutBeforeAck: 1, tap.KillAfterAck: 0} {
 		s, js, direct := withOrders(t)
 		c := must(js.CreateConsumer(s.ctx, "ORDERS", jetstream.ConsumerConfig{Durable: "billing", AckWait: time.Hour}))
-		hits := s.tap.Aim(s.ctx, fault, s.in)
+		hits := s.tap.ArmFault(s.ctx, fault, s.in)
 		s.ok(must(c.Next()).Ack())
 		_ = js.Conn().Publish("orders.2", nil) // it must not pass a cut
 		<-hits
@@ -304,7 +304,7 @@ func TestMessagesOfADriverAreReadBack(t *testing.T) {
 	driver := must(jetstream.New(s.connect(s.server.ClientURL())))
 	for _, header := range []nats.Header{nil, {"a": {"1", "2"}}} {
 		m, began := &nats.Msg{Subject: "orders.2", Header: header, Data: []byte("work")}, s.rec.Now()
-		s.tap.Driven(began, m, must(driver.PublishMsg(s.ctx, m)))
+		s.tap.RecordDriverPublish(began, m, must(driver.PublishMsg(s.ctx, m)))
 		must(js.PublishMsg(s.ctx, m))
 	}
 	driven, tapped := s.nth(2, history.AppDriven), s.nth(3, history.AppPublish)

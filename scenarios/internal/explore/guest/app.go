@@ -18,7 +18,7 @@ const (
 	recoveredMark = "recovered"
 	// appRecovery is the recovery period after the faults. It exceeds app.Patience, before which the checkers
 	// report nothing against an application.
-	appRecovery = app.Patience + 3*time.Second
+	appRecovery = app.ReactionTimeout + 3*time.Second
 )
 
 // forExploration adapts an application's configuration to exploration. It disables the application's aimed faults,
@@ -31,11 +31,11 @@ func forExploration(c app.Config) *app.Config {
 
 // appSteps is [steps] for a user's applications, which run continuously from before the faults until they have
 // recovered.
-func appSteps(guest *app.Guest, load part, x simulated.Exploration) []engine.Step {
+func appSteps(guest *app.Runner, load part, x simulated.Exploration) []engine.Step {
 	type steps = []engine.Step
 	clients, served, after := load.steps()
 	connected, watch, recovered := guest.Steps()
-	recovered = append(recovered, guest.Verification()...)
+	recovered = append(recovered, guest.VerifySteps()...)
 	record := recordFaults()
 	return slices.Concat(
 		steps{engine.StartAll(), engine.Supervise(), engine.Converge("first start"), idle(),

@@ -128,7 +128,7 @@ func OfPlan(p plan.Plan, x simulated.Exploration) engine.Scenario {
 	s.Steps = func(run *engine.Plan) []engine.Step {
 		own.clients, own.loads = p.Work(run.Kind)
 		if p.App != nil {
-			return appSteps(p.App.Guest(), own, x)
+			return appSteps(p.App.NewRunner(), own, x)
 		}
 		return steps([]part{own}, x, nil)
 	}

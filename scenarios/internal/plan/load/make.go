@@ -266,9 +266,9 @@ func (s Set) Claims(r *engine.Run) (all []reports.Claim) {
 	return all
 }
 
-// Numbered makes claim IDs unique, in place, by numbering repeats: "stream-intact",
+// NumberDuplicateIDs makes claim IDs unique, in place, by numbering repeats: "stream-intact",
 // "stream-intact-2".
-func Numbered(cs []reports.Claim) []reports.Claim {
+func NumberDuplicateIDs(cs []reports.Claim) []reports.Claim {
 	seen := map[string]int{}
 	for i, c := range cs {
 		if seen[c.ID]++; seen[c.ID] > 1 {
