@@ -30,7 +30,7 @@ func (f *File) readCluster(p *Problems) {
 	case defaults.configured():
 		f.Settings = f.readConfig(p, defaults, cmp.Or(defaults.Account, c.Account))
 	case isNATSServer:
-		f.Settings = plan.Unconfigured()
+		f.Settings = plan.DefaultServerConfig()
 	}
 	if len(p.List) > 0 {
 		return
@@ -70,7 +70,7 @@ func (f *File) noteLeftOut(sentence string) {
 func (f *File) noteOverrides(s cluster.Site) {
 	clusterName := cmp.Or(s.Name, "the cluster")
 	for _, n := range s.Nodes {
-		c := cmp.Or(n.Config, f.Settings, plan.Unconfigured())
+		c := cmp.Or(n.Config, f.Settings, plan.DefaultServerConfig())
 		if n.Config != nil && c.Settings["jetstream"] != nil && !s.HasJetStream() {
 			f.noteLeftOut("the JetStream of " + clusterName + " is left out: a leaf needs a domain of its own for it")
 		}
@@ -271,7 +271,7 @@ func (f *File) readReloads(p *Problems) {
 				if !ok {
 					n = f.defaultNode()
 				}
-				c := cmp.Or(f.readNodeConfig(p, n.overriddenBy(node{Line: fault.Line, Config: string(path)})), plan.Unconfigured())
+				c := cmp.Or(f.readNodeConfig(p, n.overriddenBy(node{Line: fault.Line, Config: string(path)})), plan.DefaultServerConfig())
 				if fault.args[key] = c.Settings; !f.anyNodeStartsWithLinksOf(c) {
 					f.LeftOut = append(f.LeftOut, "the changes of gateway and leafnodes in "+string(path)+
 						" are left out: a reload takes those with 'set'")

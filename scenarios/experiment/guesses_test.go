@@ -87,7 +87,7 @@ checks: {copies_complete: [B]}
 }
 
 func TestReportTellsWhereEachNodeIs(t *testing.T) {
-	got := planOf(t, "cluster: {gateways: [{name: west, size: 2}], leafs: [{name: shop, hub: west}]}").Shape()
+	got := planOf(t, "cluster: {gateways: [{name: west, size: 2}], leafs: [{name: shop, hub: west}]}").TopologySummary()
 	if got != "6 nodes (hub: n1 n2 n3; west: n4 n5; shop: leaf of west)" {
 		t.Error(got)
 	}

@@ -75,9 +75,9 @@ func TestRatesInTheSimulation(t *testing.T) {
 		{"{do: publish, rate: 100, size: 512KB}", "", true},
 	} {
 		p := planOf(t, "load: ["+c.load+"]")
-		err := p.Playable("simulation", nil, nil)
-		if (err != nil) != c.refused || p.Thinned() != c.thinned || p.Playable("process", nil, nil) != nil {
-			t.Errorf("%s gives %v, and thins %q", c.load, err, p.Thinned())
+		err := p.CheckBackend("simulation", nil, nil)
+		if (err != nil) != c.refused || p.ThrottledWorkloads() != c.thinned || p.CheckBackend("process", nil, nil) != nil {
+			t.Errorf("%s gives %v, and thins %q", c.load, err, p.ThrottledWorkloads())
 		}
 	}
 }

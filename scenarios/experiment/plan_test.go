@@ -121,7 +121,7 @@ func TestSteps(t *testing.T) {
 func TestRandomStepsFollowTheOthers(t *testing.T) {
 	p := planOf(t, "faults: [{fault: kill, repeat: 3}]\nrandom: {for: 20s, faults: [kill]}")
 	for seed := range uint64(5) {
-		drawn := p.Drawn(&engine.Plan{Kind: cluster.NATSServer, Seed: seed})
+		drawn := p.ForRun(&engine.Plan{Kind: cluster.NATSServer, Seed: seed})
 		if err := drawn.Check(); err != nil || len(drawn.Steps) <= len(p.Steps) || drawn.Random != nil {
 			t.Errorf("seed %d draws %d steps: %v", seed, len(drawn.Steps)-len(p.Steps), err)
 		}
@@ -148,7 +148,7 @@ faults: [{fault: step-down, target: B/c}]
 	if c.Account != "BANK" || c.Cluster != "edge" || c.ConsumerConfig.BackOff[0] != time.Second {
 		t.Errorf("c is %+v, %+v", c, c.ConsumerConfig)
 	}
-	target := p.Drawn(&engine.Plan{}).Steps[0].Target
+	target := p.ForRun(&engine.Plan{}).Steps[0].Target
 	if p.Workloads[0].Account != "BANK" || target.Group() != "BANK/B/c in far" {
 		t.Errorf("the clients work in %q, and the step aims at %s", p.Workloads[0].Account, target.Group())
 	}
@@ -234,15 +234,15 @@ func TestPlanSurvivesJSON(t *testing.T) {
 
 func TestPublicPlanHasNoSecret(t *testing.T) {
 	p := planOf(t, everything)
-	public, _ := p.Public().JSON()
+	public, _ := p.Redacted().JSON()
 	whole, _ := p.JSON()
 	if n := strings.Count(string(whole), "hunter2"); n != 5 || strings.Contains(string(public), "hunter2") {
 		t.Errorf("the whole plan has the password %d times, and the public one is %s", n, public)
 	}
-	if err := p.Public().Check(); err == nil || !strings.Contains(err.Error(), "'set' of reload") {
+	if err := p.Redacted().Check(); err == nil || !strings.Contains(err.Error(), "'set' of reload") {
 		t.Errorf("a plan without its secrets: %v", err)
 	}
-	if err := planOf(t, "faults: [{fault: kill}]").Public().Check(); err != nil {
+	if err := planOf(t, "faults: [{fault: kill}]").Redacted().Check(); err != nil {
 		t.Errorf("a plan that has no secrets: %v", err)
 	}
 }
@@ -252,7 +252,7 @@ func TestBackendThatCannotPlay(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = f.Locate(f.Plan().Playable("x", cluster.Capabilities{cluster.CapNetwork: "it has no network"},
+	err = f.Locate(f.Plan().CheckBackend("x", cluster.Capabilities{cluster.CapNetwork: "it has no network"},
 		func([]cluster.Capability) string { return "use y" }))
 	if want := ":3: the backend x cannot play latency: it has no network; use y"; err == nil ||
 		!strings.HasSuffix(err.Error(), want) {

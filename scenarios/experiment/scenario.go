@@ -34,7 +34,7 @@ func (f *File) plan(p *Problems) (plan.Plan, []int) {
 		Checks: plan.Checks{
 			AllowLoss: f.Checks.LostMessages == anyLoss, LongestWriteGap: faults.Duration(f.Checks.LongestWriteGap),
 			Recovery: faults.Duration(f.Checks.Recovery), FailedPublishes: f.Checks.FailedPublishes,
-			CopiesComplete: f.Checks.CopiesComplete, Unjudged: f.Checks.Unjudged,
+			CopiesComplete: f.Checks.CopiesComplete, MayBeUnchecked: f.Checks.Unjudged,
 			LongestDeliveryGap: faults.Duration(f.Checks.LongestDeliveryGap),
 		},
 	}
@@ -71,7 +71,7 @@ func (f *File) plan(p *Problems) (plan.Plan, []int) {
 	}
 	made.App = f.applications(p, made.Topology)
 	if f.Cluster.Config != "" {
-		made.Doc = fmt.Sprintf("%s with %s: %s", made.Shape(), f.Cluster.Config, made.Story())
+		made.Doc = fmt.Sprintf("%s with %s: %s", made.TopologySummary(), f.Cluster.Config, made.StepsSummary())
 	}
 	return made, lines
 }
@@ -173,10 +173,10 @@ func (f *File) Clients() []workload.Workload {
 func (f *File) DataClaims(r *engine.Run) []reports.Claim { return f.Plan().DataClaims(r) }
 
 // ReadBack lists the streams and buckets whose content test clients compare with what they wrote.
-func (f *File) ReadBack() []string { return f.Plan().ReadBack() }
+func (f *File) ReadBack() []string { return f.Plan().ReadBackTargets() }
 
 // Simulated returns the plan of the experiment as JSON, for a harness that does not see this host's
 // files, and those that it needs.
 func (f *File) Simulated() (experiment []byte, files map[string][]byte, err error) {
-	return f.Plan().Packed()
+	return f.Plan().JSONAndFiles()
 }

@@ -319,7 +319,7 @@ func (r *request) compile(c *compiler) error {
 		if r.Data != "" {
 			return errors.New("a request has 'body' or 'data', not both")
 		}
-		form := cmp.Or(script.FormOf(s.Call().API).Request, reflect.TypeFor[object]())
+		form := cmp.Or(script.APITypesOf(s.Call().API).Request, reflect.TypeFor[object]())
 		text, _ := json.Marshal(c.problems.decode(r.body, reflect.New(form).Elem(), field{name: "body"})) // cannot fail
 		s.Data = string(text)
 	}

@@ -94,7 +94,7 @@ func (c *compiler) compileCall() error {
 	last := &c.out[len(c.out)-1]
 	last.Expect = c.problems.decodeWant(c.entry.want, responseType(c.entry.call, *last))
 	switch within := last.Expect.Within; {
-	case within == 0 || last.Reads():
+	case within == 0 || last.IsReadOnly():
 	case last.Call().API == script.Pull:
 		return errors.New("a fetch is sent once: say how long it waits with 'expires', not with 'within'")
 	default:

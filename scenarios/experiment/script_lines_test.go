@@ -52,7 +52,7 @@ func TestEntriesInOneLineStayApart(t *testing.T) {
 	}
 	var places []string
 	for _, entry := range f.Plan().Script.Entries() {
-		places = append(places, entry[0].Place(1))
+		places = append(places, entry[0].Position(1))
 	}
 	if want := []string{"line 1", "line 1, entry 2", "line 1, entry 3"}; !slices.Equal(places, want) {
 		t.Errorf("the entries are %q, want %q", places, want)

@@ -35,7 +35,7 @@ func responseType(c call, s script.Step) reflect.Type {
 	case s.Call().API == script.Publish && !raw:
 		return reflect.TypeFor[script.PubAck]()
 	}
-	return script.FormOf(s.Call().API).Answer
+	return script.APITypesOf(s.Call().API).Answer
 }
 
 // wantsError reports whether want, which may be nil, has an 'error' key with a value other than false.

@@ -231,10 +231,10 @@ func (t *tactic) victims(a aim, m raft.Moment) []int {
 }
 
 func (t *tactic) args(verb string) planner.Args {
-	if fixed, ok := t.space.Fixed[verb]; ok {
+	if fixed, ok := t.space.FixedArgs[verb]; ok {
 		return fixed
 	}
-	args := planner.Usual(verb)
+	args := planner.BaseArgs(verb)
 	if verb == "power-failure" {
 		args.Keep = new(pick(t.rng, []int{0, halfKept}))
 	}

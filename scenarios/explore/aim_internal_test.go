@@ -88,7 +88,7 @@ func TestWhatATacticWaitsFor(t *testing.T) {
 				"  3.000s  partition on n2 n5, for 100ms"}},
 	} {
 		tc := &tactic{aims: c.aims, rng: rand.New(rand.NewPCG(1, 1)),
-			space: planner.Space{Topology: cluster.Single(5, 0), Server: cluster.NATSServer, Unlisted: true, Retires: true}}
+			space: planner.Space{Topology: cluster.Single(5, 0), Server: cluster.NATSServer, HasUnlistedObjects: true, MayRemoveNodes: true}}
 		if c.next != nil {
 			tc.next = func(now Offset) { tc.aims, tc.from = c.next, now }
 		}

@@ -69,7 +69,7 @@ func (s Setup) usualVerbs() []string {
 
 // AppVerbs returns the names of the faults that exploration can inject into an experiment's applications.
 func AppVerbs() []string {
-	return slices.DeleteFunc(planner.Drawable(), func(verb string) bool {
+	return slices.DeleteFunc(planner.PickableVerbs(), func(verb string) bool {
 		d, _ := faults.Lookup(verb)
 		return d.On != faults.OnApp
 	})

@@ -39,7 +39,7 @@ func (s Setup) writeBundle(harness *simulation.Machine, f Finding, out string, b
 }
 
 // ReplayCommand is what a reader types to repeat the finding in a file.
-func ReplayCommand(file string) string { return "chaos replay " + plan.Quoted(file) }
+func ReplayCommand(file string) string { return "chaos replay " + plan.ShellQuote(file) }
 
 // RunCommand is what a reader types to try the finding in a file on real servers.
 func RunCommand(file string) string { return plan.RunCommand(file) }

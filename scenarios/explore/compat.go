@@ -171,7 +171,7 @@ func (f Fault) describe() string {
 // step converts f to the equivalent step in a cluster with the given nodes.
 func (f Fault) step(ids []cluster.NodeID) engine.StepSpec {
 	verb, on := cmp.Or(renamed[f.Kind], f.Kind), []cluster.NodeID{ids[f.Node-1]}
-	a := planner.Usual(verb)
+	a := planner.BaseArgs(verb)
 	switch f.Kind {
 	case Isolate:
 		a.Link = planner.AllLinks

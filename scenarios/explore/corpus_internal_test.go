@@ -95,7 +95,7 @@ func TestMutationsKeepToTheOptions(t *testing.T) {
 	for seed := range uint64(40) {
 		s := narrow.next(&c, seed)
 		if s.Topology != "" || len(s.Steps) > 0 && !narrow.admitsRun(s) ||
-			!slices.Equal(narrow.spaceOf(s.recipe).Possible(), []string{"kill"}) {
+			!slices.Equal(narrow.spaceOf(s.recipe).UsableVerbs(), []string{"kill"}) {
 			t.Errorf("the next cluster is %+v", s)
 		}
 	}

@@ -25,32 +25,32 @@ var favouredFaults = map[string][]string{
 // space returns the faults, targets and constraints from which the planner builds runs that begin at start.
 func (s Setup) space(start Start, opts Options) planner.Space {
 	p := s.plan(start)
-	sp := planner.Space{Topology: p.Topology, Server: s.job.Build.Kind, Verbs: opts.Verbs, Fixed: opts.fixed,
-		QuorumLoss: true, Forming: start.Stage == FirstStart, NoSystem: !guest.HasSystem(p),
+	sp := planner.Space{Topology: p.Topology, Server: s.job.Build.Kind, Verbs: opts.Verbs, FixedArgs: opts.fixed,
+		QuorumLoss: true, Forming: start.Stage == FirstStart, NoSystemAccount: !guest.HasSystem(p),
 		Objects: p.Targets(s.job.Build.Kind)}
 	sp.Verbs = slices.DeleteFunc(slices.Clone(sp.Verbs), func(verb string) bool { return !s.survives(start, verb) })
 	if s.hasApp() {
-		sp.Apps, sp.Threats = p.Instances(), [][]string{AppVerbs()}
+		sp.Apps, sp.VerbsByWorkload = p.Instances(), [][]string{AppVerbs()}
 	}
-	sp.Retires, sp.Corrupts = s.Experiment == "" && !start.hasSingleReplicas(), start.Corrupts
+	sp.MayRemoveNodes, sp.MayCorruptFiles = s.Experiment == "" && !start.hasSingleReplicas(), start.Corrupts
 	// membershipd manages stream moves itself.
-	sp.Unlisted = start.usesGenerator() && !sp.Server.Server().HasControlAPI()
+	sp.HasUnlistedObjects = start.usesGenerator() && !sp.Server.Server().HasControlAPI()
 	for _, d := range start.definitions() {
-		sp.Retires = sp.Retires && !d.Has(load.Unreplicated) && d.RunsOn(cluster.NATSServer)
-		if d.Has(load.Ages) && sp.Server.Server().Promises(cluster.GuardsClock) {
+		sp.MayRemoveNodes = sp.MayRemoveNodes && !d.Has(load.Unreplicated) && d.RunsOn(cluster.NATSServer)
+		if d.Has(load.ExpiresMessages) && sp.Server.Server().Promises(cluster.GuardsClock) {
 			sp.MaxAge = load.MaxAge - maxRun
 		}
 		for i, o := range sp.Objects {
-			if d.Has(load.Unreplicated) && o.Stream == d.Light()[0].Stream() {
+			if d.Has(load.Unreplicated) && o.Stream == d.ExplorationSpecs()[0].Stream() {
 				sp.Objects[i].Replicas = 1
 			}
 		}
-		sp.TimelyAging = sp.TimelyAging || d.Name == "expiry"
-		sp.Threats = append(sp.Threats, favouredFaults[d.Name])
+		sp.NeedsTimelyExpiry = sp.NeedsTimelyExpiry || d.Name == "expiry"
+		sp.VerbsByWorkload = append(sp.VerbsByWorkload, favouredFaults[d.Name])
 	}
 	for _, o := range p.Objects {
 		if c := o.StreamConfig; c != nil && (c.MaxAge > 0 || c.AllowMsgTTL) {
-			sp.MaxAge, sp.TimelyAging = time.Nanosecond, true // some message is always about to expire
+			sp.MaxAge, sp.NeedsTimelyExpiry = time.Nanosecond, true // some message is always about to expire
 		}
 	}
 	return sp
@@ -63,7 +63,7 @@ func draw(sp planner.Space, m moment, seed uint64) []engine.StepSpec {
 	if known := among(verbsWith(hasReactions), sp.Verbs); len(known) > 0 && m.at == 0 &&
 		slices.Contains(m.run.Workloads, load.Health) && rng.IntN(2) == 0 {
 		sp.Verbs, sp.QuorumLoss = known, false
-		return sp.Alone(rng, until)
+		return sp.SingleFaultTimeline(rng, until)
 	}
 	const tries = 8 // a timeline may be empty, and a run without a fault shows little
 	for range tries {
@@ -124,7 +124,7 @@ func conflicts(a, b engine.StepSpec) bool {
 
 // endsDaemon reports whether a step ends the daemon, at its beginning or when it is healed.
 func endsDaemon(step engine.StepSpec) bool {
-	return faults.EndsDaemon(step.Verb) || planner.Usual(step.Verb).Restart
+	return faults.EndsDaemon(step.Verb) || planner.BaseArgs(step.Verb).Restart
 }
 
 // among returns the names that are also in allowed, in their original order.

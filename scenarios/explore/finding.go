@@ -74,12 +74,12 @@ func (f Finding) encode() ([]byte, error) {
 	if err != nil && f.Experiment == "" {
 		return nil, err
 	}
-	if p = p.Public(); f.Experiment != "" {
+	if p = p.Redacted(); f.Experiment != "" {
 		if err != nil { // only a replay needs the file
 			p = f.planOn(plan.Plan{})
 		}
 		p.Objects, p.Workloads, p.LeftOut = nil, nil, nil
-		p.Withheld = append(p.Withheld, "the streams, consumers and clients of "+filepath.Base(f.Experiment))
+		p.RedactedParts = append(p.RedactedParts, "the streams, consumers and clients of "+filepath.Base(f.Experiment))
 	}
 	f.Format, f.Steps, f.Faults = FindingFormat, nil, nil
 	if f.script != nil {
@@ -97,7 +97,7 @@ func (s Setup) Finding(r Result, f Failure) Finding {
 		Run: r.Run, Baseline: r.compared[f].verdict, Repeats: r.compared[f].String(), Loss: seen.loss}
 	found.FailoverAfter = s.failoverAfter()
 	if r.Run.script != nil && r.history != nil {
-		found.script = new(r.Run.script.Answered(r.history, seen.ops))
+		found.script = new(r.Run.script.WithAnswers(r.history, seen.ops))
 	}
 	if s.baseline != nil {
 		found.Against = s.baseline.Build

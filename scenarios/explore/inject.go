@@ -41,7 +41,7 @@ func isDirect(step engine.StepSpec) bool {
 	case "isolate", "reset-connections":
 		return a == planner.Args{} || a == planner.Args{Link: planner.AllLinks}
 	case "latency", "disk-full", "write-error", "fsync-error", "slow-fsync":
-		return a == planner.Usual(step.Verb)
+		return a == planner.BaseArgs(step.Verb)
 	case "clock-forward", "clock-back":
 		return a.Offset > 0
 	case "power-failure":

@@ -59,7 +59,7 @@ func (s *swarm) crossFeatures(rng *rand.Rand, r *recipe, others []string) {
 		return slices.DeleteFunc(slices.Clone(names), func(string) bool { return !draws(rng, percent) })
 	}
 	if slices.Contains(r.Features, r.Theme) && len(s.opts.Features) == 0 {
-		r.Features = among(s.features(s.opts), append(some(r.Features, 50), generate.Theme(rng, r.Theme, s.release())...))
+		r.Features = among(s.features(s.opts), append(some(r.Features, 50), generate.PickRelatedFeatures(rng, r.Theme, s.release())...))
 		return
 	}
 	crossed := among(s.features(s.opts), append(some(r.Features, 70), some(others, 30)...))
@@ -104,7 +104,7 @@ func (s *swarm) admitsRun(old sample) bool {
 	if old.run().check(sp.Topology) != nil {
 		return false
 	}
-	possible := sp.Possible()
+	possible := sp.UsableVerbs()
 	for i, step := range old.Steps {
 		if !slices.Contains(possible, step.Verb) || !sp.Survives(old.Steps[:i], step) {
 			return false

@@ -58,6 +58,6 @@ func (e *explorer) exploreNeighbours(ctx context.Context, seed uint64) error {
 // nextNeighbours runs the neighbours of one randomly picked script.
 func (c *search) nextNeighbours(ctx context.Context, seed uint64, obs observer) (Result, error) {
 	rng, start := rand.New(rand.NewPCG(seed, 5)), c.root.run.Start
-	near := pick(rng, c.scripts).Neighbours(rng, c.layout(start).Members())
+	near := pick(rng, c.scripts).Mutations(rng, c.layout(start).Members())
 	return c.repeat(ctx, Run{Start: start, Reseeds: []Reseed{{0, seed}}, script: &near}, obs)
 }

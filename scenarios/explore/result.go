@@ -195,7 +195,7 @@ func (r *Result) judgeRecord(ev reports.Evidence, h *history.History, logs nodeL
 		r.fail(HarnessClaim, "error", symptom{detail: ev.Errors[0], cause: general(ev.Errors[0])})
 	}
 	for _, e := range h.Events {
-		if verb, ok := e.Data[plan.DataNotTaken].(string); ok {
+		if verb, ok := e.Data[plan.KeySkippedStep].(string); ok {
 			r.notTaken = append(r.notTaken, verb)
 		}
 		if len(r.Open) > 0 && e.Kind == "note" && e.Name == "scenario stopped early" {

@@ -17,7 +17,7 @@ func (r Run) IsScript() bool { return r.script != nil }
 // SameScript reports whether f and o are scripts that fail with the same claim and code, and differ only in
 // names, numbers and waits.
 func (f Finding) SameScript(o Finding) bool {
-	return f.script != nil && o.script != nil && f.Name() == o.Name() && f.script.Shape() == o.script.Shape()
+	return f.script != nil && o.script != nil && f.Name() == o.Name() && f.script.Fingerprint() == o.script.Fingerprint()
 }
 
 // Size describes the size of the run, such as "12 steps".
@@ -46,7 +46,7 @@ func (s Setup) lifted(r Result, f Failure) (Run, bool) {
 	if run.script != nil || r.history == nil || s.Experiment != "" || f.Claim == raftClaim {
 		return run, run.script != nil
 	}
-	lifted := script.Lift(r.history, renameDamageKey(joined(run.Steps), inRun, inPlan),
+	lifted := script.FromHistory(r.history, renameDamageKey(joined(run.Steps), inRun, inPlan),
 		int64(r.began.Sub(r.history.Start)))
 	run.Workloads, run.Theme, run.Stage, run.FaultsFor = nil, "", guest.Scripted, Offset(maxFaultsFor)
 	run.Variant = simulated.Variant{Topology: run.Topology, Settings: run.Settings}

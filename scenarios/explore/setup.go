@@ -93,7 +93,7 @@ func Prepare(ctx context.Context, t Target, log io.Writer) (s Setup, err error) 
 
 // planOf is what the target takes of its experiment.
 func (t Target) planOf(x *experiment.File) plan.Plan {
-	p := guest.WithoutSteps(x.Plan().WithoutProject())
+	p := guest.WithoutSteps(x.Plan().WithoutComposeApp())
 	p.Command = "" // it has a path of this machine
 	if t.withoutApp {
 		p.App = nil
@@ -137,7 +137,7 @@ func (s *Setup) readExperiment(ctx context.Context, opts program.Options) (b clu
 	if err := s.buildApps(ctx, opts); err != nil {
 		return b, err
 	}
-	if s.job.Experiment, s.job.Files, err = s.file.Packed(); err != nil {
+	if s.job.Experiment, s.job.Files, err = s.file.JSONAndFiles(); err != nil {
 		return b, err
 	}
 	s.job.PlainText = false // as the configuration says

@@ -58,10 +58,10 @@ func (s *shrinker) lift(ctx context.Context) (*scriptShrinker, error) {
 		return nil, nil //nolint:nilnil // no script
 	}
 	var attempts []attempt
-	for n := range script.Rounds {
+	for n := range script.SimplifyRounds {
 		guesses := [][]script.Step{run.script.Steps}
 		if !s.best.IsScript() {
-			guesses = run.script.Guesses(s.shown.symptoms[s.best.Failure].stream, n)
+			guesses = run.script.Simplifications(s.shown.symptoms[s.best.Failure].stream, n)
 		}
 		for _, steps := range guesses {
 			attempts = append(attempts, attempt{steps, n})
@@ -132,7 +132,7 @@ func (s *scriptShrinker) simplifyStart(ctx context.Context) error {
 			continue
 		}
 		other.trial = newTrial(ctx, s.Setup, start, s.trial.wanted)
-		failed, err := other.keepFirst(ctx, s.attempts(s.best.script.On(s.layout(start)), s.effort+1), nil)
+		failed, err := other.keepFirst(ctx, s.attempts(s.best.script.StepsForTopology(s.layout(start)), s.effort+1), nil)
 		if err != nil {
 			return err
 		}
@@ -195,7 +195,7 @@ func (s *scriptShrinker) try(ctx context.Context, a attempt, ahead []attempt) (*
 	own, fresh := s.trial.outcome(ctx, a)
 	var running sync.WaitGroup
 	defer running.Wait()
-	for i := 0; fresh && i < min(len(ahead), script.Ahead, runtime.GOMAXPROCS(0)-1); i++ {
+	for i := 0; fresh && i < min(len(ahead), script.MaxSpeculativeRuns, runtime.GOMAXPROCS(0)-1); i++ {
 		early, _ := s.trial.outcome(ctx, ahead[i])
 		running.Go(func() { _, _ = early() }) // the trial caches the result
 	}

@@ -153,7 +153,7 @@ func (s Setup) settings(opts Options) []variant.Setting {
 		return nil
 	}
 	return slices.DeleteFunc(variant.Settings(), func(x variant.Setting) bool {
-		inRelease := generate.Feature{Since: x.Since}.In(s.release())
+		inRelease := generate.Feature{Since: x.Since}.SupportedBy(s.release())
 		overridesSync := x.Group == variant.PeriodicSync && s.Sync != ""
 		allowed := len(opts.Settings) == 0 || slices.Contains(opts.Settings, x.Name)
 		return !inRelease || overridesSync || !allowed
@@ -177,7 +177,7 @@ func (s *swarm) drawSettings(rng *rand.Rand, r *recipe) {
 // features returns the generator features that the target supports and opts allows.
 func (s Setup) features(opts Options) (names []string) {
 	for _, f := range generate.Features() {
-		if f.In(s.release()) && (len(opts.Features) == 0 || slices.Contains(opts.Features, f.Name)) {
+		if f.SupportedBy(s.release()) && (len(opts.Features) == 0 || slices.Contains(opts.Features, f.Name)) {
 			names = append(names, f.Name)
 		}
 	}
@@ -193,13 +193,13 @@ func (s *swarm) drawFeatures(rng *rand.Rand, r *recipe) {
 	if r.Features = all; len(s.opts.Features) > 0 || len(all) == 0 {
 		return
 	}
-	drawn := generate.Draw(rng, s.release())
+	drawn := generate.PickFeatures(rng, s.release())
 	if draws(rng, themePercent) {
 		if len(s.themes) == 0 {
 			s.themes = shuffled(rng, all)
 		}
 		r.Theme, s.themes, r.Streams = s.themes[0], s.themes[1:], 1+rng.IntN(2)
-		drawn = generate.Theme(rng, r.Theme, s.release())
+		drawn = generate.PickRelatedFeatures(rng, r.Theme, s.release())
 	}
 	if t := s.layout(r.Start); len(t.Clusters) > 1 {
 		drawn = append(drawn, "core", "queue_groups")
@@ -268,11 +268,11 @@ func (s *swarm) drawFaults(rng *rand.Rand, r *recipe) {
 		return
 	}
 	sp := s.space(r.Start, s.opts)
-	changes := among(membership, sp.Possible())
+	changes := among(membership, sp.UsableVerbs())
 	if len(changes) == 0 && !draws(rng, fewPercent) {
 		return
 	}
-	r.Verbs = sp.Some(rng, 2+rng.IntN(4))
+	r.Verbs = sp.PickVerbs(rng, 2+rng.IntN(4))
 	if len(changes) > 0 { // clusters that allow membership changes exist to test them
 		r.Verbs = append(without(r.Verbs, changes...), changes...)
 	}
@@ -308,7 +308,7 @@ func (s *swarm) spaceOf(r recipe) planner.Space {
 	if r.Calm && !s.opts.namesVerbs {
 		sp.Verbs = nil
 	}
-	sp.Few, sp.Gap = among(r.Verbs, sp.Possible()), time.Duration(r.Gap)
+	sp.OnlyVerbs, sp.Gap = among(r.Verbs, sp.UsableVerbs()), time.Duration(r.Gap)
 	return sp
 }
 

@@ -88,7 +88,7 @@ func TestTheSwarmDrawsOnlyWhatIsPromised(t *testing.T) {
 		s := swarmOf(t, c.kind, c.version, c.opts)
 		for seed := range uint64(20) {
 			r := s.draw(seed)
-			if had := among(c.never, slices.Concat(s.spaceOf(r).Possible(), r.Settings, []string{r.Topology})); len(had) > 0 {
+			if had := among(c.never, slices.Concat(s.spaceOf(r).UsableVerbs(), r.Settings, []string{r.Topology})); len(had) > 0 {
 				t.Errorf("%s: a cluster has %v", name, had)
 			}
 		}

@@ -50,8 +50,8 @@ var (
 // events, the random steps are often dropped, because they would disturb it.
 func drawAimed(sp planner.Space, m moment, seed uint64) ([]engine.StepSpec, *tactic) {
 	steps, rng := draw(sp, m, seed), rand.New(rand.NewPCG(seed, 2))
-	d := aimDrawer{rng: rng, verbs: sp.Possible(), nodes: len(sp.Topology.Members())}
-	if sp.Unlisted && !sp.Forming && d.nodes > cluster.DefaultSize {
+	d := aimDrawer{rng: rng, verbs: sp.UsableVerbs(), nodes: len(sp.Topology.Members())}
+	if sp.HasUnlistedObjects && !sp.Forming && d.nodes > cluster.DefaultSize {
 		d.verbs = append(d.verbs, among([]string{"move-stream"}, sp.Verbs)...)
 	}
 	if m.run.FaultsFor-m.at < Offset(time.Second) || !draws(rng, aimedPercent) {

@@ -64,7 +64,7 @@ func notesOn(x experiment.File) []string {
 			notes = append(notes, strings.TrimSuffix(fmt.Sprintf("'%s' is not used: %s", key, instead[key]), ": "))
 		}
 	}
-	if names := x.Plan().Thinned(); names != "" {
+	if names := x.Plan().ThrottledWorkloads(); names != "" {
 		notes = append(notes, fmt.Sprintf("the simulation runs %g %% of the default rate of %s; a stated 'rate' holds",
 			100*simulated.Density, names))
 	}

@@ -131,7 +131,7 @@ func verbsWith(t treatment) (verbs []string) {
 // Verbs returns the names of the faults and operator actions that exploration can inject. The usual verbs are
 // used by default, and the optional verbs only when the options name them.
 func Verbs() (usual, optional []string) {
-	for _, verb := range planner.Drawable() {
+	for _, verb := range planner.PickableVerbs() {
 		switch d, _ := faults.Lookup(verb); {
 		case simulable(d) != nil, d.On == faults.OnApp:
 		case treats(verb, byDefault):

@@ -51,7 +51,7 @@ func (t ScriptTest) Write(dir string) (missing []string, err error) {
 	}
 	w := &testWriter{ScriptTest: t, script: script{heals: map[string]string{}}}
 	w.lay(top)
-	for _, what := range t.Plan.Withheld {
+	for _, what := range t.Plan.RedactedParts {
 		w.lack(what)
 	}
 	w.translate()
@@ -78,7 +78,7 @@ func (t ScriptTest) Write(dir string) (missing []string, err error) {
 	all := map[string][]byte{"README.md": readme.Bytes(), "reproduce_test.go": code, "cluster_test.go": helpers,
 		"clients_test.go": scriptHelpers, "ports_test.go": portHelpers, "connections_test.go": connectionHelpers,
 		"subscriptions_test.go": subscriptionHelpers, "backups_test.go": backupHelpers,
-		"wire_test.go": []byte(strings.Replace(steps.Wire, "package script", "package reproduce", 1))}
+		"wire_test.go": []byte(strings.Replace(steps.WireSource, "package script", "package reproduce", 1))}
 	if err := addExpecting(all); err != nil {
 		return nil, err
 	}
@@ -96,12 +96,12 @@ func (t ScriptTest) Write(dir string) (missing []string, err error) {
 
 // addExpecting adds the source files that compare answers with what a script wants.
 func addExpecting(files map[string][]byte) error {
-	entries, err := steps.Expecting.ReadDir(".")
+	entries, err := steps.ExpectationSources.ReadDir(".")
 	if err != nil {
 		return err
 	}
 	for _, entry := range entries {
-		source, err := steps.Expecting.ReadFile(entry.Name())
+		source, err := steps.ExpectationSources.ReadFile(entry.Name())
 		if err != nil {
 			return err
 		}
@@ -160,7 +160,7 @@ func (w *testWriter) translate() {
 		w.earlier = s.Steps[:i]
 		w.step(step)
 	}
-	if slices.ContainsFunc(s.Steps, func(step steps.Step) bool { return step.Async && step.Written() }) {
+	if slices.ContainsFunc(s.Steps, func(step steps.Step) bool { return step.Async && step.IsHandwritten() }) {
 		w.add("c.writtenInFlight.Wait()")
 	}
 	w.omitted = slices.Clone(w.missing)
@@ -185,9 +185,9 @@ func (w *testWriter) translate() {
 			w.add("c.compareConsumers = true")
 		}
 		w.recover()
-	case judged && !s.Unseen:
+	case judged && !s.FailedInDelivery:
 		w.add("c.judge(violation)")
-	case slices.ContainsFunc(s.Steps, steps.Step.Wants):
+	case slices.ContainsFunc(s.Steps, steps.Step.HasWant):
 	default:
 		w.lack("the check: the failure shows in no answer to a request")
 	}
@@ -200,7 +200,7 @@ func (w *testWriter) translate() {
 func (w *testWriter) connect() {
 	var clients []steps.Client
 	for _, s := range w.Plan.Script.Steps {
-		if s.Written() && !slices.Contains(clients, s.Client) {
+		if s.IsHandwritten() && !slices.Contains(clients, s.Client) {
 			clients = append(clients, s.Client)
 		}
 	}
@@ -229,7 +229,7 @@ func (w *testWriter) step(s steps.Step) {
 		}
 	case steps.Converge:
 		// A fault's line also ends with a Converge step, which is meant to be skipped during other faults.
-		if s.Written() && len(w.heals) > 0 && !s.SameEntry(w.earlier[len(w.earlier)-1]) {
+		if s.IsHandwritten() && len(w.heals) > 0 && !s.SameEntry(w.earlier[len(w.earlier)-1]) {
 			w.add("c.spoil(%q)", fmt.Sprintf("line %d: the cluster cannot converge while a fault is active; heal the "+
 				"fault first", s.Line))
 		}
@@ -280,12 +280,12 @@ func (w *testWriter) inject(s steps.Step) {
 		w.lackFault(s)
 		return
 	}
-	if s.Written() && f.Verb != "wipe" { // only a wipe needs no running daemon
+	if s.IsHandwritten() && f.Verb != "wipe" { // only a wipe needs no running daemon
 		w.add("c.checkVictims(%d, %q, %s)", s.Line, f.Verb, victims)
 	}
 	w.add(code[0], victims)
 	w.heals[f.Label] = strings.ReplaceAll(code[1], "%s", victims)
-	if !w.Plan.Script.Lasts(f.Label) {
+	if !w.Plan.Script.HasHealStep(f.Label) {
 		w.step(steps.Step{Do: steps.Heal, Fault: f})
 		w.recover()
 	}
@@ -301,7 +301,7 @@ func (w *testWriter) lackFault(s steps.Step) {
 }
 
 func (w *testWriter) request(s steps.Step) {
-	if w.justConverged && s.Written() && s.Places() && len(w.Plan.Layout().Members()) > 1 {
+	if w.justConverged && s.IsHandwritten() && s.PlacesStream() && len(w.Plan.Layout().Members()) > 1 {
 		w.justConverged = false
 		w.add("c.awaitPlacement(%s)", clientLiterals(s.Client))
 	}
@@ -340,7 +340,7 @@ func fieldsOf(s steps.Step) string {
 // transferOf returns the fields of a backup or a restore. The default client takes a recorded transfer, and the next
 // step waits for it.
 func transferOf(s steps.Step) string {
-	if !s.Written() {
+	if !s.IsHandwritten() {
 		return field("subject: %q", s.Subject)
 	}
 	return fieldsOf(s) + field("async: %t", s.Async)
@@ -348,10 +348,10 @@ func transferOf(s steps.Step) string {
 
 // wantOf returns the fields of a request that say what its author expects.
 func wantOf(s steps.Step) string {
-	if !s.Wants() {
+	if !s.HasWant() {
 		return ""
 	}
-	code := field("reads: %t", s.Reads()) + field("gist: %q", s.Want)
+	code := field("reads: %t", s.IsReadOnly()) + field("gist: %q", s.Want)
 	if s.Expect == nil {
 		return code
 	}

@@ -39,7 +39,7 @@ func TestAScriptFailsOnARealServer(t *testing.T) {
 		"without-a-fault":  {"disk-full", "--- SKIP", nil},
 		"without-a-config": {"kill", "--- SKIP", []string{"the configuration"}},
 	} {
-		kill.Verb, test.Plan.Withheld = c.verb, c.withheld
+		kill.Verb, test.Plan.RedactedParts = c.verb, c.withheld
 		dir := filepath.Join("testdata", name) // in this module, which has nats.go
 		_, err := test.Write(dir)
 		if err := errors.Join(err, os.Remove(filepath.Join(dir, "go.mod"))); err != nil {

@@ -39,7 +39,7 @@ func ReadScript(path string) (t ScriptTest, ok bool, err error) {
 		t.caveats = append(t.caveats, "the build "+t.Release+": name it with NATS_SERVER")
 	}
 	t.Plan.Sync = cmp.Or(t.Plan.Sync, "2m") // the default of nats-server
-	t.Defect.Versions, t.Defect.Configuration = []string{"nats-server " + t.Release}, []string{t.Plan.Shape()}
+	t.Defect.Versions, t.Defect.Configuration = []string{"nats-server " + t.Release}, []string{t.Plan.TopologySummary()}
 	t.Defect.Script, t.Defect.Steps = true, t.Plan.Script.Lines()
 	t.Defect.Expected = cmp.Or(t.Defect.Expected, "Each step below gets the answer that it wants.")
 	return t, true, t.Plan.Layout().Check()
@@ -55,7 +55,7 @@ func scriptOfFile(path string) (ScriptTest, error) {
 	if err == nil && p.Script == nil {
 		err = fmt.Errorf("%s has no script: run it, and export its bundle", path)
 	}
-	return ScriptTest{Plan: p.Public(), Release: strings.TrimPrefix(p.Server, string(cluster.NATSServer)+"@"),
+	return ScriptTest{Plan: p.Redacted(), Release: strings.TrimPrefix(p.Server, string(cluster.NATSServer)+"@"),
 		Defect: Defect{Observed: "The test prints the answers."}}, err
 }
 
@@ -71,16 +71,16 @@ func scriptOfBundle(dir, kept string) (t ScriptTest, _ error) {
 	var witnesses []int64
 	if failed := proof.Failed(); len(failed) > 0 {
 		// A wanted answer is the plainest test.
-		c := failed[max(0, slices.IndexFunc(failed, func(c reports.ClaimResult) bool { return plan.IsWant(c.Claim.ID) }))]
+		c := failed[max(0, slices.IndexFunc(failed, func(c reports.ClaimResult) bool { return plan.IsWantClaim(c.Claim.ID) }))]
 		t.Defect.Observed, t.Defect.Expected = c.Result.Reason, c.Claim.Text
 		if len(c.Result.Witnesses) > 0 {
 			witnesses = c.Result.Witnesses[0].Ops
 		}
 		t.Stalls = slices.Contains([]string{check.Converged{}.Name(), check.Exits{}.Name()}, c.Claim.Spec.Checker)
-		if len(witnesses) == 0 && !t.Stalls && !plan.IsWant(c.Claim.ID) {
+		if len(witnesses) == 0 && !t.Stalls && !plan.IsWantClaim(c.Claim.ID) {
 			t.caveats = append(t.caveats, "the check of "+c.Claim.ID)
 		}
 	}
-	t.Plan.Script = new(p.Script.Answered(h, witnesses))
+	t.Plan.Script = new(p.Script.WithAnswers(h, witnesses))
 	return t, nil
 }

@@ -39,11 +39,11 @@ var formerIDs = map[string]string{"large-objects-intact": "objects-stay-removed"
 // Removals kills the leaders of a bucket whose keys are removed, and of streams whose messages are.
 func Removals() engine.Scenario {
 	clients := listed{
-		load.With(load.Interest, noticesStream, load.InterestOptions{MaxMsgs: noticesKept}),
+		load.NewSpec(load.Interest, noticesStream, load.InterestOptions{MaxMsgs: noticesKept}),
 		{Do: load.KeyRemoval, To: sessionsBucket}, {Do: load.Refusals, To: traffic.JobsStream},
-		load.With(load.Limits, recentStream, load.TrimOptions{Rate: 10, MaxMsgs: recentMessages}),
+		load.NewSpec(load.Limits, recentStream, load.TrimOptions{Rate: 10, MaxMsgs: recentMessages}),
 		{Do: load.LargeObjects, To: filesStore},
-		load.With(load.Recreate, "", load.RecreateOptions{Within: faults.Duration(recreation)}),
+		load.NewSpec(load.Recreate, "", load.RecreateOptions{Within: faults.Duration(recreation)}),
 	}
 	return engine.Scenario{
 		Name: "removals", Family: "removals", Seconds: 75, Nightly: true, MinDensity: 1,

@@ -31,7 +31,7 @@ func (l listed) steps(p *engine.Plan, during func(load.Set) []engine.Step) []eng
 	if err != nil {
 		return failing(err)
 	}
-	steps := traffic.UnderLoad(set.Clients(), slices.Concat(set.Begin(), during(set), set.Before())...)
+	steps := traffic.UnderLoad(set.Clients(), slices.Concat(set.BeforeFaults(), during(set), set.Before())...)
 	return append(steps, set.After()...)
 }
 

@@ -169,9 +169,9 @@ func (s *simulatedTest) start(t *testing.T, m *simulation.Machine) error {
 
 // command repeats the subtest of a seed.
 func (s *simulatedTest) command(subtest string, seed uint64) string {
-	command := fmt.Sprintf("go test %s -run %s", s.ImportPath, plan.Quoted(exactly(subtest)))
+	command := fmt.Sprintf("go test %s -run %s", s.ImportPath, plan.ShellQuote(exactly(subtest)))
 	if tags := buildTags(); tags != "" {
-		command += " -tags " + plan.Quoted(tags)
+		command += " -tags " + plan.ShellQuote(tags)
 	}
 	if seed > s.usualSeeds {
 		command = fmt.Sprintf("%s=%d %s", seedsVariable, seed, command)

@@ -27,7 +27,7 @@ func (s *session) buildApps(ctx context.Context, x *Experiment, sc *engine.Scena
 	*sc = p.Scenario()
 	if s.backend().Simulated {
 		s.note("%s", app.SimulatedEnvNote)
-		x.File, x.Files, err = p.Packed()
+		x.File, x.Files, err = p.JSONAndFiles()
 	}
 	return err
 }

@@ -77,7 +77,7 @@ type fileArguments struct{ path, server string }
 // String formats the arguments for 'chaos shrink'.
 func (f fileArguments) String() string {
 	if f.server == "" {
-		return plan.Quoted(f.path)
+		return plan.ShellQuote(f.path)
 	}
-	return plan.Quoted(f.path) + " --sut " + plan.Quoted(f.server)
+	return plan.ShellQuote(f.path) + " --sut " + plan.ShellQuote(f.server)
 }

@@ -73,7 +73,7 @@ func newExperiment(ctx context.Context, o *Options, p plan.Plan, notes []string)
 	}
 	if Simulated(o.Backend) {
 
-		if bare := p.WithoutProject(); bare.LacksApp && bare.Check() == nil { // or its steps need the project
+		if bare := p.WithoutComposeApp(); bare.LacksApp && bare.Check() == nil { // or its steps need the project
 			p, notes = bare, append(notes, app.NoComposeInSimNote)
 		}
 	}
@@ -85,10 +85,10 @@ func newExperiment(ctx context.Context, o *Options, p plan.Plan, notes []string)
 		notes = append(notes, p.App.HostNotes()...)
 	}
 	if o.SUT != "" && p.Command != "" {
-		p.Command += " --server " + plan.Quoted(o.SUT)
+		p.Command += " --server " + plan.ShellQuote(o.SUT)
 	}
 	x := Experiment{Scenario: p.Scenario(), Server: p.Server, Notes: notes, plan: &p, project: project}
-	if x.File, x.Files, err = p.Packed(); err != nil && (Simulated(o.Backend) || p.App == nil) {
+	if x.File, x.Files, err = p.JSONAndFiles(); err != nil && (Simulated(o.Backend) || p.App == nil) {
 		return Experiment{}, err
 	}
 	return x, nil
@@ -100,7 +100,7 @@ func (x Experiment) playable(name string) error {
 	if x.plan == nil {
 		return nil
 	}
-	return x.plan.Playable(name, backend.Named(name).Missing(), func(needs []cluster.Capability) string {
+	return x.plan.CheckBackend(name, backend.Named(name).Missing(), func(needs []cluster.Capability) string {
 		var capable []string
 		for _, other := range backend.All() {
 			if other.Missing().Missing(needs...) == "" && (!other.Simulated || x.File != nil) {

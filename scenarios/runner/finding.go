@@ -36,5 +36,5 @@ func reproductionVerdict(f explore.Finding, p reports.Proof, bundle fs.FS, path 
 		return what + " UNDECIDED, for the reason above."
 	}
 	return fmt.Sprintf("%s UNDECIDED, for the reason above. Faults that overlap may hide each other from their "+
-		"probes: 'chaos shrink %s' removes those that are not needed.", what, plan.Quoted(path))
+		"probes: 'chaos shrink %s' removes those that are not needed.", what, plan.ShellQuote(path))
 }

@@ -108,12 +108,12 @@ func (s *session) printPlans() error {
 func (s *session) publicPlan(sc engine.Scenario, run *engine.Plan) plan.Plan {
 	var p plan.Plan
 	if own := cmp.Or(s.experiment.plan, s.own[sc.Name].plan); own != nil {
-		p = own.Drawn(run)
+		p = own.ForRun(run)
 	} else {
-		p = plan.Of(sc, run)
+		p = plan.FromScenario(sc, run)
 	}
 	p.Seed = &s.opts.Seed
-	return p.Public()
+	return p.Redacted()
 }
 
 func (p planned) print(w io.Writer, asJSON bool) error {

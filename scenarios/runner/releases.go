@@ -79,7 +79,7 @@ func (r *Releases) Run(ctx context.Context, build string, sc engine.Scenario, se
 func (r *Releases) RunPlan(ctx context.Context, p plan.Plan, seed uint64, out string) (reports.Proof, error) {
 	x := Experiment{Scenario: p.Scenario(), Server: p.Server}
 	var err error
-	if x.File, x.Files, err = p.Packed(); err != nil {
+	if x.File, x.Files, err = p.JSONAndFiles(); err != nil {
 		return reports.Proof{}, err
 	}
 	return r.run(ctx, x, seed, "", out)

@@ -25,21 +25,21 @@ func ResumeCommand(run reports.Run, out string) string {
 // clone's bin/chaos and passes its variables to the shell unquoted. So the command calls this program directly if this
 // program is not that bin/chaos, if an argument needs quoting, or if the run is of a file.
 func (r request) resumeCommand(out, id string) string {
-	direct := plan.Quoted(os.Args[0]) + " run --resume --out " + plan.Quoted(out) + " --run-id " + plan.Quoted(id)
+	direct := plan.ShellQuote(os.Args[0]) + " run --resume --out " + plan.ShellQuote(out) + " --run-id " + plan.ShellQuote(id)
 	clone, err := program.Source()
 	if err != nil || r.File != "" || !isThisProgram(filepath.Join(clone, "bin", "chaos")) {
 		return direct
 	}
 	command := "make"
 	if !sameFile(".", clone) {
-		command, out = "make -C "+plan.Quoted(clone), absolute(out)
+		command, out = "make -C "+plan.ShellQuote(clone), absolute(out)
 	}
-	if plan.Quoted(out) != out || plan.Quoted(id) != id {
+	if plan.ShellQuote(out) != out || plan.ShellQuote(id) != id {
 		return direct
 	}
 	command += " chaos RESUME=1"
 	if r.NATS != "" {
-		command += " NATS=" + plan.Quoted(r.NATS)
+		command += " NATS=" + plan.ShellQuote(r.NATS)
 	}
 	return command + " OUT=" + out + " RUN_ID=" + id
 }

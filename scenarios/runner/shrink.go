@@ -103,7 +103,7 @@ func (o Options) randomFlags() string {
 		c += " --allow-quorum-loss"
 	}
 	if o.SUT != string(engine.DefaultKind) {
-		c += " --sut " + plan.Quoted(o.SUT)
+		c += " --sut " + plan.ShellQuote(o.SUT)
 	}
 	if o.FileSystem != "" {
 		c += " --file-system " + string(o.FileSystem)
@@ -144,7 +144,7 @@ func (s *shrinker) file(ctx context.Context, path string) error {
 		if next.Steps, next.Command = steps, rerunCommand; next.Check() != nil {
 			return false, nil //nolint:nilerr // a step needs one that was removed
 		}
-		return s.fails(ctx, next.Story(), func(tryOpts *Options) ([]reports.Proof, error) {
+		return s.fails(ctx, next.StepsSummary(), func(tryOpts *Options) ([]reports.Proof, error) {
 			return RunPlan(ctx, tryOpts, io.Discard, next)
 		})
 	}
@@ -189,7 +189,7 @@ func (o *Options) pinRandomChoices(p plan.Plan) plan.Plan {
 		o.Seed = newSeed()
 	}
 	o.Seeded, o.SUT, p.Seed, p.Doc, p.Command = true, "", &o.Seed, "", ""
-	p = p.Drawn(engine.NewPlan(p.Scenario(), p.ServerKind(), o.Seed, false, engine.RandomFaults{}))
+	p = p.ForRun(engine.NewPlan(p.Scenario(), p.ServerKind(), o.Seed, false, engine.RandomFaults{}))
 	for i, step := range p.Steps {
 		if planner.IsFault(step) && step.Label == "" {
 			p.Steps[i].Label = fmt.Sprintf("fault-%d-%s", i+1, step.Verb) // the engine's default label

@@ -53,7 +53,7 @@ func controlsOf(p plan.Plan) (all []control) {
 
 // withSteps returns p with its script's steps replaced.
 func withSteps(p plan.Plan, steps []script.Step) plan.Plan {
-	p.Script = &script.Script{Steps: steps, Prompt: p.Script.Prompt}
+	p.Script = &script.Script{Steps: steps, NoLateRemoval: p.Script.NoLateRemoval}
 	return p
 }
 
@@ -84,7 +84,7 @@ func (s *shrinker) script(ctx context.Context, p plan.Plan, path string) error {
 	var lines []string
 	for i, index := range left {
 		entry := r.entries[index]
-		lines = append(lines, reports.Printable(fmt.Sprintf("  %-9s %s", entry[0].Place(i+1), small.Script.Sum(entry))))
+		lines = append(lines, reports.Printable(fmt.Sprintf("  %-9s %s", entry[0].Position(i+1), small.Script.Summarize(entry))))
 	}
 	s.claims = r.claims
 	return s.report(len(r.entries), lines, run)
@@ -102,9 +102,9 @@ func (s *shrinker) runScript(ctx context.Context, what string, p plan.Plan) (res
 	}
 	result.failedClaims = failedClaims(proof)
 	result.wantsHold = !slices.ContainsFunc(proof.Claims, func(c reports.ClaimResult) bool {
-		return plan.IsWant(c.Claim.ID) && c.Result.Verdict != check.Pass
+		return plan.IsWantClaim(c.Claim.ID) && c.Result.Verdict != check.Pass
 	})
-	if slices.ContainsFunc(result.failedClaims, plan.IsWant) {
+	if slices.ContainsFunc(result.failedClaims, plan.IsWantClaim) {
 		h, err := reports.ReadHistory(filepath.Join(out, proof.Evidence.Scenario))
 		if err != nil {
 			return result, fmt.Errorf("find the want that failed: %w", err)
@@ -140,12 +140,12 @@ type scriptReducer struct {
 func (r *scriptReducer) chooseFailure() (fails bool, _ error) {
 	r.wantEntry = noWant
 	for range r.tries {
-		result, err := r.run(r.whole.Story(), r.whole)
+		result, err := r.run(r.whole.StepsSummary(), r.whole)
 		if err != nil {
 			return false, err
 		}
 		if len(result.failedWants) > 0 {
-			r.claims = slices.DeleteFunc(result.failedClaims, func(id string) bool { return !plan.IsWant(id) })
+			r.claims = slices.DeleteFunc(result.failedClaims, func(id string) bool { return !plan.IsWantClaim(id) })
 			r.wantEntry, r.wantStep = r.locate(result.failedWants[0].Step)
 			r.symptom = result.failedWants[0].Symptom
 			return true, nil
@@ -153,7 +153,7 @@ func (r *scriptReducer) chooseFailure() (fails bool, _ error) {
 		if len(r.claims) == 0 {
 			r.claims = result.failedClaims
 		}
-		if len(r.claims) > 0 && !slices.ContainsFunc(r.whole.Script.Steps, script.Step.Wants) {
+		if len(r.claims) > 0 && !slices.ContainsFunc(r.whole.Script.Steps, script.Step.HasWant) {
 			break
 		}
 	}
@@ -210,7 +210,7 @@ func (r *scriptReducer) findControl() (*control, error) {
 }
 
 func (r *scriptReducer) wantsHoldUnder(c control, p plan.Plan) (bool, error) {
-	result, err := r.run(p.Story()+", as a control "+c.name, c.apply(p))
+	result, err := r.run(p.StepsSummary()+", as a control "+c.name, c.apply(p))
 	return result.wantsHold, err
 }
 
@@ -257,7 +257,7 @@ func (r *scriptReducer) planOf(kept []int) (p plan.Plan, want int) {
 // must also hold under c.
 func (r *scriptReducer) stillFails(kept []int, c *control) (bool, error) {
 	p, want := r.planOf(kept)
-	if p.Check() != nil || p.Script.Lacks(*r.whole.Script) {
+	if p.Check() != nil || p.Script.LacksDependency(*r.whole.Script) {
 		return false, nil //nolint:nilerr // a step needs one that was removed
 	}
 	if c != nil {
@@ -266,7 +266,7 @@ func (r *scriptReducer) stillFails(kept []int, c *control) (bool, error) {
 		}
 	}
 	for range r.tries {
-		result, err := r.run(p.Story(), p)
+		result, err := r.run(p.StepsSummary(), p)
 		if err != nil {
 			return false, err
 		}

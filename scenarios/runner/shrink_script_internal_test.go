@@ -41,7 +41,7 @@ func (f fakeServer) run(_ string, p plan.Plan) (result scriptResult, _ error) {
 	}
 	failing, modelFails := f(func(line int) bool { return lines[line] }, p.Server != program.LatestServer)
 	for i, step := range p.Script.Steps {
-		if step.Wants() && slices.Contains(failing, step.Line) {
+		if step.HasWant() && slices.Contains(failing, step.Line) {
 			result.failedWants = append(result.failedWants, plan.FailedWant{Step: i})
 			result.failedClaims = []string{"as-wanted"}
 		}

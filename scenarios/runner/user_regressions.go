@@ -153,5 +153,5 @@ func (s *session) regressionsArgument(flag string) string {
 	if s.opts.Regressions == "" {
 		return ""
 	}
-	return flag + plan.Quoted(s.opts.Regressions)
+	return flag + plan.ShellQuote(s.opts.Regressions)
 }

@@ -48,7 +48,7 @@ func (j Job) masked() (Job, masks) {
 	m := masks{}
 	j.RunID, j.Plan = "simulated", reports.Plan{}
 	j.Env = reports.Environment{Backend: j.Env.Backend, Clusters: min(j.Env.Clusters, 2)} // claims ask: alone or not
-	if content, err := plan.Masked(j.Experiment, m.of); err == nil {                      // not every job has a plan
+	if content, err := plan.MaskHostStrings(j.Experiment, m.of); err == nil {             // not every job has a plan
 		j.Experiment = content
 	}
 	j.Files, j.Builds = withMaskedKeys(j.Files, m), withMaskedKeys(j.Builds, m)

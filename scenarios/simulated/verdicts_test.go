@@ -54,7 +54,7 @@ func (p player) play(t *testing.T, file string, seed uint64) (reports.Proof, str
 		must(t, err)
 		must(t, p.runner.AddOthers(t.Context(), job))
 	}
-	job.Experiment, job.Files, err = plan.Packed()
+	job.Experiment, job.Files, err = plan.JSONAndFiles()
 	must(t, err)
 	proof, err := p.runner.Run(t.Context(), plan.Scenario(), job, t.ArtifactDir(), nil)
 	must(t, err)

@@ -40,17 +40,17 @@ type Part string
 const (
 	InName      Part = "name"
 	InTopology  Part = "topology"
-	InObjects   Part = "objects"
-	InWorkloads Part = "workloads"
-	InSteps     Part = "steps"
-	InRandom    Part = "random"
+	InObjects   Part = "objects"   // the streams and consumers that the plan creates
+	InWorkloads Part = "workloads" // the groups of test clients
+	InSteps     Part = "steps"     // faults, operator actions and waits
+	InRandom    Part = "random"    // random faults
 	InChecks    Part = "checks"
 )
 
 // Mistake is one reason why a plan cannot run.
 type Mistake struct {
 	Part  Part
-	Index int // the index within Part, if Part is a list
+	Index int // the index within Part if Part is a list, and otherwise 0
 	Err   error
 }
 
@@ -81,11 +81,11 @@ func (ms *Mistakes) add(part Part, index int, err error) {
 			ms.add(part, index, one)
 		}
 	case errors.As(err, &loadErr):
-		*ms = append(*ms, Mistake{InWorkloads, loadErr.Index, err})
+		*ms = append(*ms, Mistake{Part: InWorkloads, Index: loadErr.Index, Err: err})
 	case errors.As(err, &stepErr):
-		*ms = append(*ms, Mistake{InSteps, stepErr.Index, stepErr.Err})
+		*ms = append(*ms, Mistake{Part: InSteps, Index: stepErr.Index, Err: stepErr.Err})
 	default:
-		*ms = append(*ms, Mistake{part, index, err})
+		*ms = append(*ms, Mistake{Part: part, Index: index, Err: err})
 	}
 }
 
@@ -103,9 +103,9 @@ var validName = regexp.MustCompile(`^[^./\\\pC][^/\\\pC]*$`)
 // Check returns an error if the plan cannot run. The error is of type [Mistakes], unless parts of the plan were
 // withheld or the error is in its script. Check starts nothing.
 func (p Plan) Check() error {
-	if len(p.Withheld) > 0 {
+	if len(p.RedactedParts) > 0 {
 		return fmt.Errorf("the plan was printed without %s: run the file or the scenario that it was printed from",
-			strings.Join(p.Withheld, ", "))
+			strings.Join(p.RedactedParts, ", "))
 	}
 	if err := p.checkLimits(); err != nil {
 		return err
@@ -117,12 +117,17 @@ func (p Plan) Check() error {
 	ms.add(InTopology, 0, p.FileSystem.Check())
 	ms.add(InTopology, 0, failover.Check(time.Duration(p.FailoverAfter)))
 	if err := p.checkTopology(); err != nil {
-		return append(ms, Mistake{InTopology, 0, err}) // all remaining checks depend on the topology
+		return append(ms, Mistake{Part: InTopology, Index: 0, Err: err}) // all remaining checks depend on the topology
 	}
+	// A script brings its own requests and faults, so the remaining checks do not apply to it.
 	if p.Script != nil {
-		return cmp.Or(ms.err(), p.checkScript())
+		if err := ms.err(); err != nil {
+			return err
+		}
+		return p.checkScript()
 	}
 	if p.App != nil {
+		// The user's application has no Part of its own.
 		ms.add(InName, 0, p.App.Check(p.Layout()))
 	}
 	for i, s := range p.Workloads {
@@ -131,6 +136,7 @@ func (p Plan) Check() error {
 	if len(p.Workloads) == 0 {
 		ms.add(InWorkloads, 0, errors.New("the plan has no workload, so nothing would be judged"))
 	}
+	// Building the workloads validates them, and shows which accounts and streams they use.
 	loads, err := p.loads(p.ServerKind())
 	ms.add(InWorkloads, 0, err)
 	for i, l := range loads {
@@ -156,8 +162,12 @@ func (p Plan) Check() error {
 }
 
 func (p Plan) checkTopology() error {
+	// Check the topology as written, with defaults, and then with the spare nodes that the steps add (p.Layout).
 	top := cluster.Spec{Topology: p.Topology}.Layout()
-	if err := cmp.Or(top.Check(), p.Layout().Check()); err != nil {
+	if err := top.Check(); err != nil {
+		return err
+	}
+	if err := p.Layout().Check(); err != nil {
 		return err
 	}
 	for _, c := range top.Clusters {
@@ -174,16 +184,20 @@ func (p Plan) checkTopology() error {
 	if least := kind.Server().MinNodes(); len(top.Members()) < least {
 		return fmt.Errorf("%s needs %d nodes or more", kind, least)
 	}
-	if len(p.Settings) > 0 && kind.Server().HasControlAPI() {
+	if len(p.Settings) > 0 && kind.Server().HasControlAPI() { // true for membershipd
 		return fmt.Errorf("%s does not take the settings of nats-server: remove them", kind)
 	}
-	return cmp.Or(checkConfined(p.Settings), launch.Supports(kind, top))
+	if err := checkConfined(p.Settings); err != nil {
+		return err
+	}
+	return launch.Supports(kind, top)
 }
 
 // checkConfined rejects settings that could make a server reach addresses or paths outside the test. Only a
 // hand-written plan can have them, because [natsconf.Read] removes them.
 func checkConfined(settings cluster.Settings) error {
 	allowed, others := natsconf.Confine(settings)
+	// The harness creates these links itself from the topology, so reject them even where Confine allows them.
 	for _, link := range []string{"gateway", "leafnodes"} {
 		if allowed[link] != nil {
 			others = append(others, link)
@@ -202,7 +216,8 @@ func (p Plan) checkAccount(name string) error {
 	known := slices.AppendSeq([]string{p.account()}, maps.Keys(added))
 	for _, c := range p.configs() {
 		accounts, _ := c.Settings["accounts"].(cluster.Settings)
-		known = slices.AppendSeq(slices.AppendSeq(known, maps.Keys(accounts)), maps.Keys(c.Logins))
+		known = slices.AppendSeq(known, maps.Keys(accounts))
+		known = slices.AppendSeq(known, maps.Keys(c.Logins))
 	}
 	switch {
 	case name == "" || slices.Contains(known, name):
@@ -223,16 +238,17 @@ func unknownNameError(what, name string, known []string) error {
 		}
 	}
 	if len(known) == 0 {
-		return fmt.Errorf("there is no %s %s, nor any other", what, name)
+		return fmt.Errorf("there is no %s %s, and no other %[1]s is defined", what, name)
 	}
 	return fmt.Errorf("there is no %s %s; use %s", what, name, strings.Join(known, ", "))
 }
 
 // checkObject validates p.Objects[i]. objects are all streams and consumers that will exist.
 func (p Plan) checkObject(i int, objects []planner.Object) error {
-	o, top := p.Objects[i], p.Layout()
+	o := p.Objects[i]
+	top := p.Layout()
 	site, ok := top.Site(o.Cluster)
-	_, size := jetStreamHome(top, o.Cluster)
+	_, size := jetStreamHome(top, o.Cluster) // the number of nodes that can hold its replicas
 	switch {
 	case (o.StreamConfig == nil) == (o.ConsumerConfig == nil):
 		return errors.New("it needs the configuration of either a stream or a consumer")
@@ -249,17 +265,28 @@ func (p Plan) checkObject(i int, objects []planner.Object) error {
 	case o.Replicas > size:
 		return fmt.Errorf("%s has %d replicas, and the cluster %d nodes: change 'size'", o.Stream, o.Replicas, size)
 	case slices.ContainsFunc(p.Objects[:i], func(x workload.Object) bool { return p.identity(x) == p.identity(o) }):
-		return fmt.Errorf("%s is there twice", objectPath(o))
-	case o.ConsumerConfig != nil:
-		return cmp.Or(p.checkAccount(o.Account), checkStream(faults.Target{Stream: o.Stream, Account: o.Account}, objects))
+		return fmt.Errorf("%s is defined twice", objectPath(o))
 	}
-	return p.checkAccount(o.Account)
+	if err := p.checkAccount(o.Account); err != nil {
+		return err
+	}
+	if o.ConsumerConfig != nil {
+		return checkStream(faults.Target{Stream: o.Stream, Account: o.Account}, objects)
+	}
+	return nil
 }
 
-// identity returns the account, JetStream domain and name of o. Two objects with the same identity cannot both exist.
-func (p Plan) identity(o workload.Object) [3]string {
+// An objectID identifies a stream or consumer. Two objects with the same ID cannot both exist.
+type objectID struct {
+	account string
+	domain  string // the JetStream domain; "" except on a leaf
+	path    string // see objectPath
+}
+
+// identity returns the ID of o.
+func (p Plan) identity(o workload.Object) objectID {
 	domain, _ := jetStreamHome(p.Layout(), o.Cluster)
-	return [3]string{cmp.Or(o.Account, p.account()), domain, objectPath(o)}
+	return objectID{account: cmp.Or(o.Account, p.account()), domain: domain, path: objectPath(o)}
 }
 
 // objectPath returns "STREAM" for a stream, and "STREAM/consumer" for a consumer.
@@ -278,7 +305,7 @@ func checkStream(t faults.Target, objects []planner.Object) error {
 	var names []string
 	for _, o := range objects {
 		if o.Stream == t.Stream && o.Consumer == "" {
-			return fmt.Errorf("the stream is not there: it is %v", o.Target)
+			return fmt.Errorf("the stream %s is in another account or domain: it is %v", t.Stream, o.Target)
 		}
 		if o.Consumer == "" {
 			names = append(names, o.Stream)
@@ -299,17 +326,21 @@ func (p Plan) checkRandom(loads load.Set) error {
 	return p.randomSpace(p.ServerKind(), loads).Check()
 }
 
-// Playable returns [Mistakes] if the named backend, which has the capabilities in have, cannot run the plan's steps or
-// sustain its rates. advise returns the advice to print for a step that needs the given capabilities.
-func (p Plan) Playable(backend string, have cluster.Capabilities, advise func([]cluster.Capability) string) error {
+// CheckBackend returns [Mistakes] if the named backend, such as local processes or the simulation, cannot run the
+// plan's steps or sustain its rates. have holds the backend's capabilities, and advise returns the advice to print for
+// a step that needs the given capabilities.
+func (p Plan) CheckBackend(backend string, have cluster.Capabilities, advise func([]cluster.Capability) string) error {
 	var ms Mistakes
 	for i, s := range p.possibleSteps() {
 		part := InSteps
+		// possibleSteps lists the verbs of the random faults after the plan's own steps.
 		if p.Script == nil && i >= len(p.Steps) {
 			part = InRandom
 		}
+		// Missing returns the reason why the backend lacks a capability, or "".
 		if why := have.Missing(neededCapabilities(s)...); why != "" {
 			advice := advise(neededCapabilities(s))
+			// If new IP addresses are the obstacle, the step can be told to keep the old ones.
 			if have.Missing(cluster.CapAddresses) == why {
 				advice += ", or set 'keep_address: true'"
 			}

@@ -15,6 +15,12 @@ import (
 	"github.com/unibus/unibus/sut/cluster/natsconf"
 )
 
+// This file validates each step of a plan against the topology, the streams and consumers that will exist (objects),
+// and the steps that run before it.
+//
+// A step's Verb is either in the catalogue of package faults, which has faults and operator actions, or a command of
+// the engine, such as a wait.
+
 // Verbs whose validity depends on other parts of the plan.
 const (
 	createConsumer = "create-consumer"
@@ -27,7 +33,8 @@ const (
 
 // checkSteps adds the mistakes in the plan's steps to ms.
 func (p Plan) checkSteps(ms *Mistakes, objects []planner.Object) {
-	before, top := len(*ms), p.Layout()
+	before := len(*ms)
+	top := p.Layout()
 	for i := range p.Steps {
 		ms.add(InSteps, i, p.checkStep(i, objects, top))
 	}
@@ -45,10 +52,9 @@ func (p Plan) checkStep(i int, objects []planner.Object, top cluster.Topology) e
 	case d.On == faults.OnApp:
 		_, err := p.App.SelectInstances(s.Target.App)
 		return err
-	case ok:
-		return cmp.Or(p.checkNames(i, objects), d.Check(p.targetOf(i), s.Args, top), p.checkRequired(s),
-			p.checkOrder(i, top), checkReload(s), p.checkPlacement(s), p.checkPeerRemove(s, objects), p.checkNotDeleted(i))
-	case s.Verb == verb.Mark && (s.Label == firstMark || s.Label == lastMark):
+	case ok: // a fault or an operator action
+		return p.checkFault(i, d, objects, top)
+	case s.Verb == verb.Mark && (s.Label == faultsStartMark || s.Label == faultsEndMark):
 		return fmt.Errorf("the run sets the mark %s itself: choose another label", s.Label)
 	case s.Verb == verb.WaitOps:
 		return p.checkHasWriter(s.Target.Stream)
@@ -58,6 +64,33 @@ func (p Plan) checkStep(i int, objects []planner.Object, top cluster.Topology) e
 		return p.checkFollowed(i, verb.ResumeClients)
 	}
 	return p.checkNames(i, objects)
+}
+
+// checkFault validates step i, a fault or operator action with the definition d, and returns the first error.
+func (p Plan) checkFault(i int, d faults.Definition, objects []planner.Object, top cluster.Topology) error {
+	s := p.Steps[i]
+	if err := p.checkNames(i, objects); err != nil {
+		return err
+	}
+	if err := d.Check(p.targetOf(i), s.Args, top); err != nil {
+		return err
+	}
+	if err := p.checkRequired(s); err != nil {
+		return err
+	}
+	if err := p.checkOrder(i, top); err != nil {
+		return err
+	}
+	if err := checkReload(s); err != nil {
+		return err
+	}
+	if err := p.checkPlacement(s); err != nil {
+		return err
+	}
+	if err := p.checkPeerRemove(s, objects); err != nil {
+		return err
+	}
+	return p.checkNotDeleted(i)
 }
 
 // checkFollowed returns an error unless a step with the verb undoVerb follows step i. Without that step the run could
@@ -140,35 +173,41 @@ func (p Plan) checkNames(i int, objects []planner.Object) error {
 // checkRequired returns an error if a step needs another kind of server, or access to the system account that the
 // configuration does not provide.
 func (p Plan) checkRequired(s engine.StepSpec) error {
-	r, c, kind := requires(s), p.Config, p.ServerKind()
+	needs := requirementsOf(s)
+	config := p.Config
+	kind := p.ServerKind()
 	switch {
-	case r.Only != "" && kind != "" && r.Only != kind:
-		return fmt.Errorf("%s needs %s, and the server is %s", s.Verb, r.Only, kind)
-	case !r.System || c == nil:
-	case c.Token != "":
-		return fmt.Errorf("%s needs a user of the system account, and a server with a token has no users", s.Verb)
-	case c.Credentials != "" && c.System == "":
+	case needs.Only != "" && kind != "" && needs.Only != kind:
+		return fmt.Errorf("%s needs %s, and the server is %s", s.Verb, needs.Only, kind)
+	case !needs.System || config == nil: // only the user's own configuration can lack a system account user
+	case config.Token != "":
+		return fmt.Errorf("%s needs a user of the system account, and a server with a token has no users",
+			s.Verb)
+	// With credentials files, the configuration must name a system account and come with a login for it.
+	case config.Credentials != "" && config.System == "":
 		return fmt.Errorf("%s needs a system account, and the configuration has none", s.Verb)
-	case c.Credentials != "" && c.Logins[c.System] == "":
+	case config.Credentials != "" && config.Logins[config.System] == "":
 		return fmt.Errorf("%s needs a user of the system account: add cluster.system_credentials", s.Verb)
 	}
 	return nil
 }
 
 // checkOrder returns an error if step i lacks a prerequisite: a restore needs an earlier backup, a member can be added
-// again only after a peer-remove, and a spare node must be added before it is targeted.
+// again only after a peer-remove, and a spare node (one that is in the topology but not yet in the cluster) must be
+// added before it is targeted.
 func (p Plan) checkOrder(i int, top cluster.Topology) error {
 	s := p.Steps[i]
-	if r := requires(s); !r.Backup && len(r.Nodes) == 0 && checkJoined(s.Target.Nodes, nil, top) == nil {
+	// Most steps have no prerequisite, and need no search through the earlier steps.
+	if r := requirementsOf(s); !r.Backup && len(r.Nodes) == 0 && checkJoined(s.Target.Nodes, nil, top) == nil {
 		return nil
 	}
 	earlier := p.stepsBefore(i)
-	if requires(s).Backup && !slices.ContainsFunc(earlier, func(x engine.StepSpec) bool {
+	if requirementsOf(s).Backup && !slices.ContainsFunc(earlier, func(x engine.StepSpec) bool {
 		return x.Verb == backupStream && x.Target.Group() == s.Target.Group()
 	}) {
 		return fmt.Errorf("%s needs an earlier %s of %s", s.Verb, backupStream, s.Target.Stream)
 	}
-	joined := requires(s).Nodes
+	joined := requirementsOf(s).Nodes // the nodes that this step adds
 	for _, id := range joined {
 		n, _ := top.Node(id)
 		if !slices.ContainsFunc(earlier, func(x engine.StepSpec) bool { return x.Verb == peerRemove }) && !n.Spare {
@@ -176,7 +215,7 @@ func (p Plan) checkOrder(i int, top cluster.Topology) error {
 		}
 	}
 	for _, x := range earlier {
-		joined = slices.Concat(joined, requires(x).Nodes)
+		joined = slices.Concat(joined, requirementsOf(x).Nodes)
 	}
 	return checkJoined(s.Target.Nodes, joined, top)
 }
@@ -187,7 +226,10 @@ func checkReload(s engine.StepSpec) error {
 	if s.Verb != reload || json.Unmarshal(s.Args, &args) != nil {
 		return nil //nolint:nilerr // the step's definition reports wrong parameters
 	}
-	return cmp.Or(natsconf.CheckChanges(args.Set), checkConfined(args.Config))
+	if err := natsconf.CheckChanges(args.Set); err != nil {
+		return err
+	}
+	return checkConfined(args.Config)
 }
 
 // checkJoined returns an error if ids contains a spare node that is not in joined.

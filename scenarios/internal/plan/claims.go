@@ -17,16 +17,20 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan/promise"
 )
 
-// This file builds the claims for a plan with workloads. For a plan with a script, see [Scripted].
+// This file builds the claims for a plan with workloads. For a plan with a script, see [ScriptScenario].
+//
+// A claim is a statement about a run, such as "no acknowledged message is lost", that a checker decides from the
+// recorded history. Claims come from three places: the workloads (loads), the configuration of the user's streams
+// (p.promises), and this file, which adds those about availability, recovery and the amount of traffic.
 
 // trafficShare scales the number of operations that claims require. It is low because users may choose low rates.
 const trafficShare = 0.1
 
 // Window returns the part of a run that claims examine: the steps, and the time after them in which clients recover.
-func Window() check.Window { return engine.Window(firstMark, lastMark) }
+func Window() check.Window { return engine.Window(faultsStartMark, faultsEndMark) }
 
-// WithoutProject returns the plan without its application if that is a Compose project, which cannot be simulated.
-func (p Plan) WithoutProject() Plan {
+// WithoutComposeApp returns the plan without its application if that is a Compose project, which cannot be simulated.
+func (p Plan) WithoutComposeApp() Plan {
 	if p.App != nil && p.App.Compose != nil {
 		p.App, p.LacksApp = nil, true
 	}
@@ -46,39 +50,46 @@ func (p Plan) AppClaims(r *engine.Run, w check.Window) []reports.Claim {
 	return nil
 }
 
-// claims returns all claims for run r. The plan's random steps must already be resolved; see [Plan.Drawn].
+// claims returns all claims for run r. The plan's random steps must already be resolved; see [Plan.ForRun].
 func (p Plan) claims(r *engine.Run) (cs []reports.Claim) {
 	loads, _ := p.loads(r.Plan.Kind) // buildSteps reports this error
 	cs = p.AppClaims(r, Window())
 	if !p.Checks.AllowLoss {
-		r.TestEachObject(p.Checks.Unjudged...)
+		// Make the run inconclusive if a loss in some stream or consumer would have gone unnoticed.
+		r.TestEachObject(p.Checks.MayBeUnchecked...)
 	}
-	var written, refused []string
+	var written, refused []string // streams that get publishes, and those of them that rightly rejected some
 	for _, l := range loads {
-		if l.Do != load.Publish || slices.Contains(written, l.To) {
+		stream := l.To
+		if l.Do != load.Publish || slices.Contains(written, stream) {
 			continue
 		}
-		written = append(written, l.To)
-		if why := p.promises().Refuses(r, l.To); why != "" && p.Checks.LongestWriteGap == 0 {
-			refused = append(refused, l.To)
-			r.NotExamined(fmt.Sprintf("Whether writes to %s go on: %s.", l.To, why))
+		written = append(written, stream)
+		// A stream that was right to reject publishes, because it was full for example, has no outage. It keeps the claim
+		// only if the user set a limit explicitly.
+		if why := p.promises().WhyRefusesPublishes(r, stream); why != "" && p.Checks.LongestWriteGap == 0 {
+			refused = append(refused, stream)
+			r.NotExamined(fmt.Sprintf("Whether writes to %s go on: %s.", stream, why))
 		} else {
-			cs = append(cs, p.writeGapClaim(l.To))
+			cs = append(cs, p.writeGapClaim(stream))
 		}
 	}
-	cs = append(append(cs, p.recoveryClaim(r)), p.dataClaims(r, loads)...)
+	cs = append(cs, p.recoveryClaim(r))
+	cs = append(cs, p.dataClaims(r, loads)...)
 	if len(p.actions()) > 0 || p.injectsAppFaults() {
 		cs = append(cs, engine.FaultsInForce(r))
 	}
+	// Require no traffic from the workloads whose publishes were rightly rejected.
 	served := slices.DeleteFunc(loads, func(l load.Load) bool { return slices.Contains(refused, l.To) })
-	return promise.UnlessRefused(r, Numbered(append(cs, p.enoughTraffic(served))))
+	// AdjustForRefusals withdraws the claims that fail only because the server refused a call that the clients need.
+	return promise.AdjustForRefusals(r, FinalizeClaims(append(cs, p.enoughTrafficClaim(served))))
 }
 
 // DataClaims returns only the claims about what the cluster stores and delivers, which hold whatever the faults were.
 func (p Plan) DataClaims(r *engine.Run) []reports.Claim {
 	loads, _ := p.loads(r.Plan.Kind) // buildSteps reports this error
-	p.Checks.LongestDeliveryGap = 0
-	return promise.UnlessRefused(r, Numbered(p.dataClaims(r, loads)))
+	p.Checks.LongestDeliveryGap = 0  // no limit, because the gap depends on the faults
+	return promise.AdjustForRefusals(r, FinalizeClaims(p.dataClaims(r, loads)))
 }
 
 func (p Plan) dataClaims(r *engine.Run, loads load.Set) []reports.Claim {
@@ -98,15 +109,15 @@ func LeftOutByLoad(p Plan) (sentences []string) {
 	return sentences
 }
 
-// ReadBack returns the streams and buckets that test clients read back and compare with what they wrote.
-func (p Plan) ReadBack() []string {
+// ReadBackTargets returns the streams and buckets that test clients read back and compare with what they wrote.
+func (p Plan) ReadBackTargets() []string {
 	loads, _ := p.loads(p.ServerKind()) // Check has reported any error
 	return readBack(loads)
 }
 
 func readBack(loads load.Set) (targets []string) {
 	for _, l := range loads {
-		if l.ReadBack && !slices.Contains(targets, l.To) {
+		if l.ReadsBack && !slices.Contains(targets, l.To) {
 			targets = append(targets, l.To)
 		}
 	}
@@ -116,28 +127,29 @@ func readBack(loads load.Set) (targets []string) {
 // writeGapClaim returns the claim that publishes to stream never stall for longer than the allowed gap.
 func (p Plan) writeGapClaim(stream string) reports.Claim {
 	return engine.Claim("write-gap", fmt.Sprintf("Writes to %s go on: the longest time without an "+
-		"acknowledged publish is below %v.", stream, p.writeGap()),
+		"acknowledged publish is below %v.", stream, p.maxWriteGap()),
 		check.Availability{Window: Window(), Kinds: []string{string(history.Publish)}, Targets: []string{stream},
-			MaxGapSeconds: p.writeGap().Seconds(), MinOK: 10})
+			MaxGapSeconds: p.maxWriteGap().Seconds(), MinOK: 10})
 }
 
 // recoveryClaim returns the engine's convergence claim with the plan's recovery deadline.
 func (p Plan) recoveryClaim(r *engine.Run) reports.Claim {
 	var c check.Converged
 	_ = json.Unmarshal(engine.Converged(r).Spec.Params, &c) // cannot fail: Params is an encoded check.Converged
-	c.MaxSeconds = p.recovery().Seconds()
+	c.MaxSeconds = p.recoveryTimeout().Seconds()
 	return engine.Claim("recovery", fmt.Sprintf("After each fault all nodes are healthy and all replicas agree within %v.",
-		p.recovery()), c)
+		p.recoveryTimeout()), c)
 }
 
-// enoughTraffic returns the claim that clients performed enough operations before, during and after the faults for the
-// other claims to be meaningful.
-func (p Plan) enoughTraffic(loads load.Set) reports.Claim {
+// enoughTrafficClaim returns the claim that clients performed enough operations before, during and after the faults for
+// the other claims to be meaningful.
+func (p Plan) enoughTrafficClaim(loads load.Set) reports.Claim {
 	want := check.Preconditions{Drained: readBack(loads)}
 	if !hasContinuousWriter(loads) {
 		return engine.EnoughTraffic(want)
 	}
-	if want.MinOps = 100; len(p.actions()) > 0 && !p.FaultsFirst {
+	want.MinOps = 100
+	if len(p.actions()) > 0 && !p.FaultsFirst { // with FaultsFirst, no client runs before or during the faults
 		want.MinBefore, want.MinAfter = 50, 20
 		if p.hasFaultUnderLoad() {
 			want.MinDuring = 10
@@ -150,7 +162,12 @@ func (p Plan) enoughTraffic(loads load.Set) reports.Claim {
 func (p Plan) hasFaultUnderLoad() bool {
 	paused := false
 	for _, s := range p.Steps {
-		paused = s.Verb == verb.PauseClients || paused && s.Verb != verb.ResumeClients
+		switch s.Verb {
+		case verb.PauseClients:
+			paused = true
+		case verb.ResumeClients:
+			paused = false
+		}
 		if d, ok := faults.Lookup(s.Verb); ok && !d.Has(faults.Instant) && !paused {
 			return true
 		}
@@ -158,9 +175,9 @@ func (p Plan) hasFaultUnderLoad() bool {
 	return false
 }
 
-// Numbered makes duplicate claim IDs unique, as when two streams each have the same claim. It also lowers, in place,
-// the number of operations that each claim requires, because users may choose low rates.
-func Numbered(cs []reports.Claim) []reports.Claim {
+// FinalizeClaims makes duplicate claim IDs unique, as when two streams each have the same claim. It also lowers, in
+// place, the number of operations that each claim requires, because users may choose low rates.
+func FinalizeClaims(cs []reports.Claim) []reports.Claim {
 	for i := range cs {
 		cs[i].Spec = cs[i].Spec.Sparser(trafficShare)
 	}

@@ -8,10 +8,10 @@ import (
 )
 
 // RunCommand returns the command line that runs a plan or experiment file.
-func RunCommand(file string) string { return "chaos run -f " + Quoted(file) }
+func RunCommand(file string) string { return "chaos run -f " + ShellQuote(file) }
 
-// Quoted quotes s as a single shell word.
-func Quoted(s string) string { return text.ShellWord(s) }
+// ShellQuote quotes s as a single shell word.
+func ShellQuote(s string) string { return text.ShellWord(s) }
 
 // command returns the command line that reproduces a run of the plan with the given settings.
 func (p Plan) command(set engine.Settings) string {

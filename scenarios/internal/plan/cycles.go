@@ -7,38 +7,42 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
-// checkCycles reports the first stream that would mirror or source its own messages, directly or through other streams.
-// It adds the streams to a graph one at a time, so the mistake points at the stream that closes the cycle.
+// checkCycles is part of a plan's validation, before any cluster starts. It reports the first stream that would mirror
+// or source its own messages, directly or through other streams. It adds the streams to a graph one at a time, so the
+// mistake points at the stream that closes the cycle.
 func (p Plan) checkCycles(ms *Mistakes) {
-	origins := map[[3]string][][3]string{}
+	origins := map[objectID][]objectID{} // for each stream so far, the streams that it copies from
 	for i, o := range p.Objects {
-		self := p.identity(o)
+		self := p.identity(o) // its account, JetStream domain and name
 		origins[self] = p.origins(o)
-		seen := map[[3]string]bool{}
-		var leadsBack func([3]string) bool
-		leadsBack = func(id [3]string) bool {
+		seen := map[objectID]bool{}
+		var leadsBack func(objectID) bool
+		leadsBack = func(id objectID) bool {
 			visited := seen[id]
 			seen[id] = true
 			return id == self || !visited && slices.ContainsFunc(origins[id], leadsBack)
 		}
 		if at := slices.IndexFunc(origins[self], leadsBack); at >= 0 {
 			ms.add(InObjects, i, fmt.Errorf("%s would copy its own messages from %s: remove a mirror or a source of "+
-				"this cycle", o.Stream, origins[self][at][2]))
+				"this cycle", o.Stream, origins[self][at].path))
 			return
 		}
 	}
 }
 
 // origins returns the identities of the streams that o mirrors or sources. It omits sources that have a filter or a
-// subject transform, or that are external, because nats-server allows those to form a cycle.
-func (p Plan) origins(o workload.Object) (ids [][3]string) {
-	c, self := o.StreamConfig, p.identity(o)
-	if c == nil {
+// subject transform, or that are external, because those can form a legitimate cycle. nats-server's own check, in
+// checkStreamCfgLocked, skips external sources, and allows a cycle whose filter matches none of the stream's subjects.
+func (p Plan) origins(o workload.Object) (ids []objectID) {
+	c := o.StreamConfig
+	self := p.identity(o)
+	if c == nil { // o is a consumer
 		return nil
 	}
 	if m := c.Mirror; m != nil && m.External == nil {
-		ids = append(ids, [3]string{self[0], self[1], m.Name})
+		ids = append(ids, objectID{self.account, self.domain, m.Name})
 	}
+	// An external mirror counts if its API prefix names the JetStream domain of one of the plan's clusters.
 	for _, site := range p.Topology.Clusters {
 		if m := c.Mirror; m != nil && m.External != nil && m.External.APIPrefix == "$JS."+site.Domain+".API" {
 			ids = append(ids, p.identity(workload.Object{Account: o.Account, Cluster: site.Name, Stream: m.Name}))
@@ -46,7 +50,7 @@ func (p Plan) origins(o workload.Object) (ids [][3]string) {
 	}
 	for _, s := range c.Sources {
 		if s.External == nil && s.FilterSubject == "" && len(s.SubjectTransforms) == 0 {
-			ids = append(ids, [3]string{self[0], self[1], s.Name})
+			ids = append(ids, objectID{self.account, self.domain, s.Name})
 		}
 	}
 	return ids

@@ -15,15 +15,16 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// This file derives what a plan only implies: the server kind, the full topology, the accounts and builds in use, and
-// the streams and consumers that steps can target.
+// A plan describes one test: a topology, streams and consumers, workloads (groups of test clients), and steps such as
+// faults. This file derives what a plan only implies: the server kind, the full topology, the accounts and builds in
+// use, and the streams and consumers that steps can target.
 
 // ServerKind returns the kind of server that the plan requires, or "" if any kind will do.
 func (p Plan) ServerKind() cluster.Kind {
 	switch name := cluster.Kind(filepath.Base(p.Server)); {
 	case p.Kind != "":
 		return p.Kind
-	case p.Mutant != "" || name.Server().HasControlAPI():
+	case p.Mutant != "" || name.Server().HasControlAPI(): // only membershipd has mutants and a control API
 		return engine.DefaultKind
 	case p.Server != "" || p.Config != nil:
 		return cluster.NATSServer
@@ -34,7 +35,7 @@ func (p Plan) ServerKind() cluster.Kind {
 // account returns the name, in the server's configuration, of the clients' default account.
 func (p Plan) account() string { return cluster.Spec{Config: p.Config}.Account() }
 
-// verbs returns the verbs to pick from. r may be nil.
+// verbs returns the verbs (names of faults and operator actions) to pick from. r may be nil.
 func (r *Random) verbs() []string {
 	switch {
 	case r == nil:
@@ -62,9 +63,9 @@ func (p Plan) possibleSteps() []engine.StepSpec {
 	return all
 }
 
-// requires returns what a step requires of the server and of earlier steps. The result is zero for the engine's own
-// verbs, which are not in the fault catalogue.
-func requires(s engine.StepSpec) faults.Requirements {
+// requirementsOf returns what a step requires of the server and of earlier steps. The result is zero for the engine's
+// own verbs, which are not in the fault catalogue.
+func requirementsOf(s engine.StepSpec) faults.Requirements {
 	if d, ok := faults.Lookup(s.Verb); ok {
 		return d.Requires(s.Target, s.Args)
 	}
@@ -77,6 +78,7 @@ func neededCapabilities(s engine.StepSpec) []cluster.Capability {
 		if all := d.NeedsFor(s.Target, s.Args); len(all) > 0 || s.Target.String() != "" {
 			return all
 		}
+		// The placeholder for a random step has no target or parameters, which may be invalid, so use the defaults.
 		return d.Needs()
 	}
 	return nil
@@ -86,8 +88,9 @@ func neededCapabilities(s engine.StepSpec) []cluster.Capability {
 func (p Plan) Layout() cluster.Topology {
 	t := cloneTopology(cluster.Spec{Topology: p.Topology}.Layout())
 	for _, s := range p.possibleSteps() {
-		r := requires(s)
+		r := requirementsOf(s)
 		t.DNS = t.DNS || r.DNS
+		// A new node joins the cluster that the step names, or else the first cluster.
 		at := max(0, slices.IndexFunc(t.Clusters, func(c cluster.Site) bool { return c.Name == s.Target.Cluster }))
 		for _, id := range r.Nodes {
 			if _, known := t.Node(id); !known {
@@ -113,7 +116,7 @@ func (p Plan) builds() (all []string) {
 		all = append(all, n.Build)
 	}
 	for _, s := range p.explicitSteps() {
-		all = append(all, requires(s).Builds...)
+		all = append(all, requirementsOf(s).Builds...)
 	}
 	return distinct(all)
 }
@@ -124,7 +127,8 @@ func (p Plan) accounts(loads load.Set) (all []string) {
 		all = append(all, o.Account)
 	}
 	for _, l := range loads {
-		all = append(append(all, l.Account), l.Accounts...)
+		all = append(all, l.Account)
+		all = append(all, l.Accounts...)
 	}
 	if p.Script != nil {
 		for _, s := range p.Script.Steps {
@@ -142,12 +146,13 @@ func distinct[S ~string](words []S) []S {
 
 // loads instantiates the plan's workloads. Every call creates new clients.
 func (p Plan) loads(kind cluster.Kind) (load.Set, error) {
+	// Stated keeps a simulation from lowering the rates that the plan states.
 	return load.Make(p.workloads(), load.Context{Kind: kind, Topology: p.Layout(), Account: p.account(),
-		Objects: p.Objects, Steps: p.Steps, App: p.App != nil, Stated: true})
+		Objects: p.Objects, Steps: p.Steps, App: p.App != nil, FromPlan: true})
 }
 
 func (p Plan) workloads() []load.Spec {
-	return load.WithReaders(load.WithOwnConsumers(p.Workloads, p.Objects),
+	return load.WithReaders(load.WithUserConsumers(p.Workloads, p.Objects),
 		load.Context{Topology: p.Topology, Account: p.account(), Objects: p.Objects, App: p.App != nil})
 }
 
@@ -162,12 +167,14 @@ func (p Plan) promises() promise.Promises {
 // is on a leaf, its JetStream domain.
 func (p Plan) targets(loads load.Set) (all []planner.Object) {
 	top := p.Layout()
+	// add lists STREAM or STREAM/consumer once. place is a cluster or node; "" and 0 replicas select the defaults.
 	add := func(name, account, place string, replicas int) {
 		t := faults.Target{Account: cmp.Or(account, p.account())}
 		t.Stream, t.Consumer, _ = strings.Cut(name, "/")
 		at := slices.IndexFunc(all, func(o planner.Object) bool { return o.Stream == t.Stream && o.Account == t.Account })
-		if at >= 0 && place == "" {
-			t.Domain, replicas = all[at].Domain, cmp.Or(replicas, all[at].Replicas)
+		if at >= 0 && place == "" { // the stream is listed already, so inherit from it, as a consumer does
+			t.Domain = all[at].Domain
+			replicas = cmp.Or(replicas, all[at].Replicas)
 		} else {
 			var size int
 			t.Domain, size = jetStreamHome(top, place)
@@ -202,7 +209,7 @@ func jetStreamHome(top cluster.Topology, place string) (domain string, size int)
 		site, ok = top.Site(site.LeafOf)
 	}
 	if !ok {
-		site = top.Hubs()[0]
+		site = top.Hubs()[0] // the first cluster that is not a leaf
 	}
 	if site.LeafOf == "" {
 		return "", len(site.Members())
@@ -229,8 +236,13 @@ func (p Plan) qualifiedSteps(objects []planner.Object) []engine.StepSpec {
 		if len(found) == 0 {
 			continue
 		}
-		o := found[max(0, slices.IndexFunc(found, func(o planner.Object) bool { return o.Account == p.account() }))]
-		if t.Domain = o.Domain; len(found) > 1 || o.Account != p.account() {
+		o := found[0]
+		if at := slices.IndexFunc(found, func(o planner.Object) bool { return o.Account == p.account() }); at >= 0 {
+			o = found[at]
+		}
+		t.Domain = o.Domain
+		// Leave the account implicit only for an unambiguous stream in the default account.
+		if len(found) > 1 || o.Account != p.account() {
 			t.Account = o.Account
 		}
 	}
@@ -240,7 +252,7 @@ func (p Plan) qualifiedSteps(objects []planner.Object) []engine.StepSpec {
 // randomSpace returns the choices from which the planner picks random steps.
 func (p Plan) randomSpace(kind cluster.Kind, loads load.Set) planner.Space {
 	return planner.Space{Topology: p.Layout(), Server: kind, Verbs: p.Random.verbs(), Objects: p.targets(loads),
-		Apps: p.Instances(), Converge: true}
+		Apps: p.Instances(), Converge: true} // wait for convergence after every fault
 }
 
 // Instances returns the names of all application instances.
@@ -251,11 +263,13 @@ func (p Plan) Instances() (names []string) {
 	return names
 }
 
-// Drawn returns the plan for one particular run, with the random steps picked from the run's seed and every target
+// ForRun returns the plan for one particular run, with the random steps picked from the run's seed and every target
 // fully qualified.
-func (p Plan) Drawn(run *engine.Plan) Plan {
+func (p Plan) ForRun(run *engine.Plan) Plan {
 	loads, _ := p.loads(run.Kind) // Check has reported any error
-	p.Topology, p.Steps = p.Layout(), p.qualifiedSteps(p.targets(loads))
+	steps := p.qualifiedSteps(p.targets(loads))
+	p.Topology = p.Layout()
+	p.Steps = steps
 	if p.Random != nil {
 		drawn := p.randomSpace(run.Kind, loads).Sequence(run.Seed, time.Duration(p.Random.For))
 		for i := range drawn {

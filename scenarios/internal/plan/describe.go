@@ -9,12 +9,12 @@ import (
 // goStepVerb is the verb of a step that exists only as Go code. The step's label is its description.
 const goStepVerb = "do"
 
-// Of describes one run of a scenario that is written in Go, including its setup and verification steps. The result can
-// be printed but not run.
-func Of(s engine.Scenario, run *engine.Plan) Plan {
+// FromScenario describes one run of a scenario that is written in Go, including its setup and verification steps. The
+// result can be printed but not run.
+func FromScenario(s engine.Scenario, run *engine.Plan) Plan {
 	p := Plan{Name: s.Name, Doc: s.Doc, Kind: run.Kind, Sync: s.Sync, Topology: s.Layout(), Config: s.Config,
 		FileSystem: s.FileSystem, FailoverAfter: faults.Duration(s.FailoverAfter),
-		Workloads: []load.Spec{}, Withheld: []string{"the code of its clients and claims"}}
+		Workloads: []load.Spec{}, RedactedParts: []string{"the code of its clients and claims"}}
 	for _, step := range s.Steps(run) {
 		if step.Spec.Verb == "" {
 			step.Spec = engine.StepSpec{Verb: goStepVerb, Label: step.Name}

@@ -28,8 +28,8 @@
 //
 // Most methods assume that the plan has passed Check, and ignore the errors that Check would have reported.
 //
-// The plan, the server kind and the seed determine the random steps. [Plan.Drawn] can therefore be called separately
+// The plan, the server kind and the seed determine the random steps. [Plan.ForRun] can therefore be called separately
 // for a run's steps and for its claims.
 //
-// A plan may contain secrets. Print or publish only the result of [Plan.Public].
+// A plan may contain secrets. Print or publish only the result of [Plan.Redacted].
 package plan

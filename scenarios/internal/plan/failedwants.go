@@ -6,6 +6,10 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan/script"
 )
 
+// A want is the answer that a script's step must get. While a script runs, each comparison with a want is recorded in
+// the history as a measurement: an event whose data has named values, called figures. This file reads them back. A
+// symptom classifies how a want failed, such as "seq is too low", so that two failures can be compared.
+
 // figureSymptom is the key of the [script.Expectation.Symptom] in the measurement of a failed want.
 const figureSymptom = "symptom"
 

@@ -17,7 +17,10 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// JSON encodes the plan in the form that [Parse] reads. The result includes secrets; see [Plan.Public].
+// This file converts a plan, the description of one test run, to and from JSON. A plan is encoded in full to hand it to
+// a harness in the simulation, and without its secrets ([Plan.Redacted]) to show it to others.
+
+// JSON encodes the plan in the form that [Parse] reads. The result includes secrets; see [Plan.Redacted].
 func (p Plan) JSON() ([]byte, error) {
 	p.Format = Format
 	b, err := json.Marshal(p)
@@ -29,6 +32,7 @@ func (p Plan) JSON() ([]byte, error) {
 
 // Parse decodes a plan from JSON, and rejects unknown keys. It does not call [Plan.Check].
 func Parse(content []byte) (p Plan, err error) {
+	// Check the format first, so that a plan of another version is not reported as having unknown keys.
 	var head struct {
 		Format string `json:"format"`
 	}
@@ -44,17 +48,18 @@ func Parse(content []byte) (p Plan, err error) {
 		return p, fmt.Errorf("read the plan: %w", err)
 	}
 	for i := range p.Workloads {
-		if err := p.Workloads[i].ReadSize(); err != nil {
+		if err := p.Workloads[i].NormalizeSize(); err != nil {
 			return p, Mistakes{{InWorkloads, i, err}}
 		}
 	}
 	return p, nil
 }
 
+// timeSetting matches a JSON key that holds a time, up to the opening quote (group 1), and its value (group 2).
 var timeSetting = regexp.MustCompile(`("(?:opt_start_time|pause_until)"\s*:\s*")([^"]+)`)
 
-// withStrictTimes rewrites the times in stream and consumer configurations to RFC 3339, the only format that the types
-// of nats.go can decode.
+// withStrictTimes rewrites the times in stream and consumer configurations to RFC 3339. Users may write other formats,
+// but the types of nats.go can decode only that one.
 func withStrictTimes(content []byte) []byte {
 	return timeSetting.ReplaceAllFunc(content, func(setting []byte) []byte {
 		m := timeSetting.FindSubmatch(setting)
@@ -71,7 +76,8 @@ func withStrictTimes(content []byte) []byte {
 func (p Plan) Files() (map[string][]byte, error) {
 	var paths []string
 	for _, c := range p.configs() {
-		paths = append(slices.AppendSeq(paths, maps.Values(c.Logins)), c.Credentials)
+		paths = slices.AppendSeq(paths, maps.Values(c.Logins))
+		paths = append(paths, c.Credentials)
 	}
 	for _, s := range p.explicitSteps() {
 		paths = append(paths, filesReadBy(s)...)
@@ -87,8 +93,8 @@ func (p Plan) Files() (map[string][]byte, error) {
 	return files, nil
 }
 
-// Packed returns what a harness in the simulation needs: [Plan.JSON] and [Plan.Files].
-func (p Plan) Packed() (content []byte, files map[string][]byte, err error) {
+// JSONAndFiles returns what a harness in the simulation needs: [Plan.JSON] and [Plan.Files].
+func (p Plan) JSONAndFiles() (content []byte, files map[string][]byte, err error) {
 	if p.App != nil {
 		if err := p.App.CheckSimulable(); err != nil {
 			return nil, nil, err
@@ -101,22 +107,27 @@ func (p Plan) Packed() (content []byte, files map[string][]byte, err error) {
 	return content, files, err
 }
 
-// Public returns a copy of the plan without anything that may be secret: server configurations, step parameters that
-// come from files, and the application. [Plan.Withheld] names what was removed.
-func (p Plan) Public() Plan {
-	p.Format, p.Topology, p.Steps = Format, cloneTopology(p.Topology), slices.Clone(p.Steps)
+// Redacted returns a copy of the plan without anything that may be secret: server configurations, step parameters that
+// come from files, and the application. [Plan.RedactedParts] names what was removed.
+func (p Plan) Redacted() Plan {
+	p.Format = Format
+	// p shares its slices and pointers with the caller's plan, so copy each before changing it.
+	p.Topology = cloneTopology(p.Topology)
+	p.Steps = slices.Clone(p.Steps)
 	withhold := func(what string) {
-		if !slices.Contains(p.Withheld, what) {
-			p.Withheld = append(slices.Clip(p.Withheld), what)
+		if !slices.Contains(p.RedactedParts, what) {
+			p.RedactedParts = append(slices.Clip(p.RedactedParts), what)
 		}
 	}
-	if c := p.Config; c != nil && !reflect.DeepEqual(*c, *Unconfigured()) {
+	// The default configuration has no secrets, and withholding it would keep the plan from being run.
+	if c := p.Config; c != nil && !reflect.DeepEqual(*c, *DefaultServerConfig()) {
 		p.Config = nil
 		withhold("the configuration")
 	}
 	for _, site := range p.Topology.Clusters {
 		for i, n := range site.Nodes {
-			if site.Nodes[i].Config = nil; n.Config != nil {
+			if n.Config != nil {
+				site.Nodes[i].Config = nil
 				withhold("the configuration of " + string(n.ID))
 			}
 		}
@@ -145,9 +156,9 @@ func (p Plan) Public() Plan {
 	return p
 }
 
-// Unconfigured returns the configuration for a user who supplies none: nats-server's defaults.
-func Unconfigured() *cluster.ServerConfig {
-	return &cluster.ServerConfig{Settings: cluster.Settings{}, Open: true}
+// DefaultServerConfig returns the configuration for a user who supplies none: nats-server's defaults.
+func DefaultServerConfig() *cluster.ServerConfig {
+	return &cluster.ServerConfig{Settings: cluster.Settings{}, Open: true} // Open: clients need no credentials
 }
 
 // filesReadBy returns the paths of the files that a step reads while it runs. They are the parameters tagged

@@ -9,9 +9,14 @@ import (
 	"strings"
 )
 
-// Masked takes a plan's JSON and returns it with mask applied to every host path and to all text that is only for
-// display. The order of the calls to mask does not depend on those strings.
-func Masked(content []byte, mask func(string) string) ([]byte, error) {
+// A simulated run must be the same on every host, but even the length of a path changes its timing. Package simulated
+// therefore replaces a plan's host-specific strings with placeholders before the run, and restores them afterwards.
+// This file knows where a plan has such strings.
+
+// MaskHostStrings takes a plan's JSON and returns it with mask applied to every host path and to all text that is only
+// for display. The order of the calls to mask does not depend on those strings, because the caller numbers its
+// placeholders in that order.
+func MaskHostStrings(content []byte, mask func(string) string) ([]byte, error) {
 	p, err := Parse(content)
 	if err != nil {
 		return nil, err
@@ -22,10 +27,12 @@ func Masked(content []byte, mask func(string) string) ([]byte, error) {
 		}
 		return mask(name)
 	}
-	p.Kind = p.ServerKind()
-	p.Command, p.Doc, p.Server = mask(p.Command), mask(p.Doc), maskBuild(p.Server)
+	p.Kind = p.ServerKind() // may be derived from the server's path, so fix it before that is masked
+	p.Command = mask(p.Command)
+	p.Doc = mask(p.Doc)
+	p.Server = maskBuild(p.Server)
 	for i, note := range p.LeftOut {
-		p.LeftOut[i] = mask(strings.TrimSuffix(note, "."))
+		p.LeftOut[i] = mask(strings.TrimSuffix(note, ".")) // the report adds a period, and cannot trim a masked one
 	}
 	for _, c := range p.configs() {
 		c.Credentials = mask(c.Credentials)
@@ -39,7 +46,9 @@ func Masked(content []byte, mask func(string) string) ([]byte, error) {
 		}
 	}
 	for i, s := range p.Steps {
-		p.Steps[i].Args = replaceStrings(replaceStrings(s.Args, filesReadBy(s), mask), requires(s).Builds, maskBuild)
+		// A step's JSON arguments can name files and server builds.
+		args := replaceStrings(s.Args, filesReadBy(s), mask)
+		p.Steps[i].Args = replaceStrings(args, requirementsOf(s).Builds, maskBuild)
 	}
 	if p.App != nil {
 		p.App.Dir = mask(p.App.Dir)

@@ -13,7 +13,9 @@ import (
 // Format identifies the version of a plan's JSON encoding.
 const Format = "unibus-plan/1"
 
-// A Plan describes one run. Only Name, Topology and either Workloads or Script are required.
+// A Plan describes one chaos test run as data: the cluster, the test clients (Workloads), the faults (Steps), and the
+// thresholds for its claims, which are the properties checked afterwards. Only Name, Topology and either Workloads or
+// Script are required.
 type Plan struct {
 	Format  string  `json:"format"`
 	Name    string  `json:"name"`
@@ -27,7 +29,7 @@ type Plan struct {
 	Server   string                `json:"server,omitempty"`
 	Kind     cluster.Kind          `json:"kind,omitempty"`   // overrides the kind that Server implies
 	Mutant   string                `json:"mutant,omitempty"` // a deliberate bug to build into membershipd
-	Sync     string                `json:"sync,omitempty"`   // see [engine.Scenario]
+	Sync     string                `json:"sync,omitempty"`   // the servers' sync interval; see [engine.Scenario]
 	Topology cluster.Topology      `json:"topology"`
 	Config   *cluster.ServerConfig `json:"config,omitempty"` // the user's configuration; may contain secrets
 	// Settings are merged into the configuration of plain nats-server. Unlike Config, they appear in printed plans.
@@ -41,7 +43,7 @@ type Plan struct {
 	Workloads []load.Spec       `json:"workloads"`
 	Steps     []engine.StepSpec `json:"steps"`
 	Random    *Random           `json:"random,omitempty"`
-	// Script, if set, replaces Objects, Workloads and Steps.
+	// Script, if set, replaces Objects, Workloads, Steps and Checks.
 	Script *script.Script `json:"script,omitempty"`
 	// FaultsFirst runs the steps right after the nodes first start, before the cluster has formed and before any client
 	// runs.
@@ -51,9 +53,9 @@ type Plan struct {
 	// LeftOut has a sentence for each part of the user's input that the run does not apply. The report lists these
 	// parts as not checked.
 	LeftOut []string `json:"left_out,omitempty"`
-	// Withheld names the parts that were omitted when the plan was printed, such as a configuration with secrets. A
+	// RedactedParts names the parts that were omitted when the plan was printed, such as a configuration with secrets. A
 	// plan with withheld parts can be read but not run.
-	Withheld []string `json:"withheld,omitempty"`
+	RedactedParts []string `json:"withheld,omitempty"`
 
 	App *app.Config `json:"app,omitempty"` // the user's application under test, or nil
 	// LacksApp is true if the user's file has an application that this run cannot start. The run is then inconclusive
@@ -76,5 +78,7 @@ type Checks struct {
 	CopiesComplete  []string        `json:"copies_complete,omitempty"`  // mirrors and streams with sources
 
 	LongestDeliveryGap faults.Duration `json:"longest_delivery_gap,omitempty"` // if 0, it is measured but not limited
-	Unjudged           []string        `json:"unjudged,omitempty"`             // see [engine.Run.TestEachObject]
+	// MayBeUnchecked names the streams, buckets and consumers in which a loss may go unnoticed without making the run
+	// inconclusive.
+	MayBeUnchecked []string `json:"unjudged,omitempty"`
 }

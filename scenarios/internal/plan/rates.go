@@ -5,6 +5,9 @@ import (
 	"strings"
 )
 
+// This file keeps a plan's traffic within what the simulation can hold. The simulation lowers a workload's default rate
+// by itself, but uses a rate that the plan states as given.
+
 // Limits on the total load that the configured rates may produce in a simulated run. Each simulated program has 4 GiB
 // of memory, of which garbage may take four fifths.
 const (
@@ -15,7 +18,8 @@ const (
 // CheckSimulatedRates returns [Mistakes] if the plan's clients would write more than the simulation can hold. The plan
 // must be valid.
 func (p Plan) CheckSimulatedRates() error {
-	seconds, share := float64(p.estimatedSeconds()), 0.0
+	seconds := float64(p.estimatedSeconds())
+	share := 0.0 // of the simulation's capacity, used by the workloads so far
 	for i, s := range p.Workloads {
 		ops, bytes := s.PerSecond()
 		share += seconds * max(ops/maxSimulatedOps, bytes/maxSimulatedBytes)
@@ -28,11 +32,11 @@ func (p Plan) CheckSimulatedRates() error {
 	return nil
 }
 
-// Thinned returns a comma-separated list of the workloads whose default rates are lowered in the simulation.
-func (p Plan) Thinned() string {
+// ThrottledWorkloads returns a comma-separated list of the workloads whose default rates are lowered in the simulation.
+func (p Plan) ThrottledWorkloads() string {
 	var names []string
 	for _, s := range p.Workloads {
-		if s.Thinned() {
+		if s.UsesDefaultRate() {
 			names = append(names, s.Do)
 		}
 	}

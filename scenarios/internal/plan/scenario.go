@@ -20,10 +20,14 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file turns a plan into the steps that package engine runs. A plan describes one test: a cluster, its workloads
+// (groups of test clients) and the faults. The scenario adds the setup, the waits for the cluster to converge (all
+// nodes are healthy and their replicas agree), and the claims that are checked against the run's history afterwards.
+
 // The history marks that delimit [Window].
 const (
-	firstMark = "faults"
-	lastMark  = "faults-end"
+	faultsStartMark = "faults"
+	faultsEndMark   = "faults-end"
 )
 
 const (
@@ -49,14 +53,16 @@ func (p Plan) Scenario() engine.Scenario {
 	}
 	loads, _ := p.loads(p.ServerKind()) // Check has reported any error
 	s := engine.Scenario{
-		Name: p.Name, Family: cmp.Or(p.Family, "experiment"), Doc: cmp.Or(p.Doc, p.Shape()+": "+p.Story()),
+		Name: p.Name, Family: cmp.Or(p.Family, "experiment"), Doc: cmp.Or(p.Doc, p.TopologySummary()+": "+p.StepsSummary()),
 		Seconds: p.estimatedSeconds(), Only: p.ServerKind(), Needs: distinct(caps), Sync: p.Sync, Config: p.Config,
 		Topology: p.Layout(), Size: len(p.Layout().Members()), Builds: p.builds(), Accounts: p.accounts(loads),
+		// Power failures and disk faults need the harness's own file system.
 		PowerFS:  slices.Contains(caps, cluster.CapPowerFail) || slices.Contains(caps, cluster.CapDiskFaults),
-		Recovery: p.recovery(), ServerSettings: p.Settings, FileSystem: p.FileSystem,
+		Recovery: p.recoveryTimeout(), ServerSettings: p.Settings, FileSystem: p.FileSystem,
 		FailoverAfter: time.Duration(p.FailoverAfter),
-		Steps:         func(run *engine.Plan) []engine.Step { return p.Drawn(run).buildSteps(run.Kind) },
-		Claims:        func(r *engine.Run) []reports.Claim { return p.Drawn(r.Plan).claims(r) },
+		// ForRun picks the plan's random steps from the run's seed.
+		Steps:  func(run *engine.Plan) []engine.Step { return p.ForRun(run).buildSteps(run.Kind) },
+		Claims: func(r *engine.Run) []reports.Claim { return p.ForRun(r.Plan).claims(r) },
 	}
 	for _, l := range loads {
 		s.FirstAdmins = append(s.FirstAdmins, l.Admins...)
@@ -66,7 +72,7 @@ func (p Plan) Scenario() engine.Scenario {
 	}
 	if p.Script != nil {
 		s.Replicas = min(s.Size, cluster.DefaultSize)
-		return Scripted(s, p.Script, p.saveScriptStep())
+		return ScriptScenario(s, p.Script, p.saveScriptStep())
 	}
 	return s
 }
@@ -74,17 +80,17 @@ func (p Plan) Scenario() engine.Scenario {
 // injectsAppFaults reports whether the run injects the default application faults.
 func (p Plan) injectsAppFaults() bool { return p.App != nil && p.App.Aim }
 
-func (p Plan) recovery() time.Duration {
+func (p Plan) recoveryTimeout() time.Duration {
 	return cmp.Or(time.Duration(p.Checks.Recovery), defaultRecovery)
 }
 
-func (p Plan) writeGap() time.Duration {
+func (p Plan) maxWriteGap() time.Duration {
 	return cmp.Or(time.Duration(p.Checks.LongestWriteGap), defaultWriteGap)
 }
 
 // cooldown returns how long the clients keep running after the last step. It exceeds the allowed write gap, so that a
 // stream which never accepts another write fails the claim.
-func (p Plan) cooldown() time.Duration { return max(p.writeGap(), defaultWriteGap) + time.Second }
+func (p Plan) cooldown() time.Duration { return max(p.maxWriteGap(), defaultWriteGap) + time.Second }
 
 // estimatedSeconds estimates the duration of a run.
 func (p Plan) estimatedSeconds() int {
@@ -112,8 +118,8 @@ func (p Plan) actions() []engine.StepSpec {
 	})
 }
 
-// Shape summarizes the topology, for example as "3 nodes" or "4 nodes (east: n1 n2 n3; shop: leaf of east)".
-func (p Plan) Shape() string {
+// TopologySummary summarizes the topology, for example as "3 nodes" or "4 nodes (east: n1 n2 n3; shop: leaf of east)".
+func (p Plan) TopologySummary() string {
 	top := p.Layout()
 	n := len(top.Members())
 	if n == 1 {
@@ -136,8 +142,8 @@ func (p Plan) Shape() string {
 	return fmt.Sprintf("%d nodes (%s)", n, strings.Join(sites, "; "))
 }
 
-// Story summarizes the steps, for example as "kill on leader of ORDERS, random faults for 1m0s".
-func (p Plan) Story() string {
+// StepsSummary summarizes the steps, for example as "kill on leader of ORDERS, random faults for 1m0s".
+func (p Plan) StepsSummary() string {
 	if p.Script != nil {
 		return fmt.Sprintf("a script of %d steps", len(p.Script.Steps))
 	}
@@ -181,18 +187,23 @@ func (p Plan) buildSteps(kind cluster.Kind) []engine.Step {
 		return []engine.Step{engine.Do("check the plan", func(context.Context, *engine.Run) error { return err })}
 	}
 	clients := p.promises().Clients(loads.Clients())
+	// before, watch and after are the application's steps: before the faults, once the cluster has converged after them,
+	// and after the cooldown. verify runs after the window.
 	var before, watch, after, verify []engine.Step
 	if p.App != nil {
 		guest := p.App.NewRunner()
+		// The guest is the user's application, run as a workload.
 		clients = slices.Insert(clients, 0, workload.Workload(guest))
 		before, watch, after = guest.Steps()
 		verify = guest.VerifySteps()
 	}
 	opsBefore := int64(traffic.OpsBefore)
 	if slices.ContainsFunc(p.Steps, losesData) {
-		opsBefore, verify = opsBeforeDamage, append(verify, replicas.VerifyChecksums())
+		opsBefore = opsBeforeDamage
+		verify = append(verify, replicas.VerifyChecksums())
 	}
 	var early []engine.Step
+	// With FaultsFirst, the plan's steps hit the cluster while it first starts, before any client connects.
 	if p.FaultsFirst {
 		early, planSteps = planSteps, nil
 	}
@@ -203,10 +214,13 @@ func (p Plan) buildSteps(kind cluster.Kind) []engine.Step {
 		planSteps = append(planSteps, engine.Converge("after the last fault"), awaitSteadyState(traffic.OpsBetween, loads))
 	}
 	return slices.Concat(
+		// Start the cluster and the clients.
 		[]engine.Step{engine.StartAll()}, early, []engine.Step{engine.Converge("first start"), engine.StartLoad(clients...)},
-		loads.Begin(), []engine.Step{awaitSteadyState(opsBefore, loads)}, before,
-		[]engine.Step{engine.Mark(firstMark)}, planSteps, watch, []engine.Step{cooldown}, after,
-		[]engine.Step{engine.Mark(lastMark)},
+		loads.BeforeFaults(), []engine.Step{awaitSteadyState(opsBefore, loads)}, before,
+		// The window that the claims examine.
+		[]engine.Step{engine.Mark(faultsStartMark)}, planSteps, watch, []engine.Step{cooldown}, after,
+		[]engine.Step{engine.Mark(faultsEndMark)},
+		// Stop the clients and read back. loads.Before and loads.After are named relative to that stop.
 		verify, loads.Before(), []engine.Step{engine.StopLoad(), engine.Converge("at the end")}, loads.After())
 }
 
@@ -237,7 +251,8 @@ func awaitSteadyState(n int64, loads load.Set) engine.Step {
 	return step
 }
 
-// hasContinuousWriter reports whether any workload keeps writing until it is stopped.
+// hasContinuousWriter reports whether any workload keeps writing until it is stopped. Only such a workload sets
+// WriteTarget.
 func hasContinuousWriter(loads load.Set) bool {
-	return slices.ContainsFunc(loads, func(l load.Load) bool { return l.Writes != "" })
+	return slices.ContainsFunc(loads, func(l load.Load) bool { return l.WriteTarget != "" })
 }

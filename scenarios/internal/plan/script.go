@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -27,17 +26,22 @@ import (
 // This file runs a script on a cluster. It takes the steps in order, heals any fault that is still active, waits for
 // the cluster to converge, and reads back what it stores. See scriptfaults.go for fault steps, scriptwants.go for
 // client steps and their wants, and scriptmissed.go for steps that did not happen as written.
+//
+// A script is an explicit list of requests, waits and faults. A written step comes from a user's experiment file, and a
+// recorded step from an earlier run. A want is the answer that a step must get. The model is the checker that compares
+// all answers with JetStream's rules.
 
-// ReadWithin is the timeout for reading everything back. A mirror may wait 40s for its origin, and a work queue may
-// take minutes to remove acked messages.
-const ReadWithin = 2*time.Minute + check.LateRemoval
+// ReadBackTimeout is the timeout for reading everything back. A mirror may wait 40s for its origin, and a work queue
+// may take minutes to remove acked messages.
+const ReadBackTimeout = 2*time.Minute + check.LateRemoval
 
-// Unprobed is the note on what was not checked, for a script with recorded faults. Such faults are not probed.
+// Unprobed is the note on what was not checked, for a script with recorded faults. Unlike written faults, they get no
+// probe to confirm that they have taken effect.
 const Unprobed = "Whether the faults were in force: a script has no time for probes."
 
-// Scripted returns s with its steps and claims replaced by those that run sc. The steps in first run after the cluster
-// has started and before the script, and may still fill in *sc.
-func Scripted(s engine.Scenario, sc *script.Script, first ...engine.Step) engine.Scenario {
+// ScriptScenario returns s with its steps and claims replaced by those that run sc. The steps in first run after the
+// cluster has started and before the script, and may still fill in *sc.
+func ScriptScenario(s engine.Scenario, sc *script.Script, first ...engine.Step) engine.Scenario {
 	s.Recovery, s.Teardown = 0, nil
 	s.Steps = func(*engine.Plan) []engine.Step {
 		run := engine.Do("play the script", func(ctx context.Context, r *engine.Run) error {
@@ -47,15 +51,18 @@ func Scripted(s engine.Scenario, sc *script.Script, first ...engine.Step) engine
 			[]engine.Step{run})
 	}
 	s.Claims = func(r *engine.Run) (cs []reports.Claim) {
-		if r.Scenario.OutsideFaults { // the engine adds this claim only if it knows all faults
+		// OutsideFaults means that faults are injected without the engine's knowledge, as when the explorer replays a
+		// failure. The engine then omits NoUnplannedExit, and the run does not measure what NoMissedStepsClaim needs.
+		if r.Scenario.OutsideFaults {
 			cs = append(cs, engine.NoUnplannedExit(r))
 		} else {
-			cs = append(cs, Played())
+			cs = append(cs, NoMissedStepsClaim())
 		}
 		if slices.ContainsFunc(sc.Steps, isUnprobedFault) {
 			r.NotExamined(Unprobed)
 		}
-		cs = slices.Concat(cs, WantedAnswers(claimAnswers, *sc), expectationClaims(*sc))
+		cs = slices.Concat(cs, WantedAnswerClaims(claimAnswers, *sc), expectationClaims(*sc))
+		// The last claims compare the replicas' files, for all streams that the script's clients have created.
 		return slices.Concat(append(cs, engine.Converged(r)), modelClaims(r, *sc), replicas.Files{Generated: true}.Claims(r))
 	}
 	return s
@@ -64,9 +71,9 @@ func Scripted(s engine.Scenario, sc *script.Script, first ...engine.Step) engine
 // modelClaims returns the claim that the model allows every answer. It omits the claim if the script has wants and the
 // model has too few operations to check, as in a script without a stream. The wants alone then decide the run.
 func modelClaims(r *engine.Run, sc script.Script) []reports.Claim {
-	claim := load.ModelAllows(r)
+	claim := load.ModelClaim(r)
 	var result check.Result
-	if slices.ContainsFunc(sc.Steps, script.Step.Wants) {
+	if slices.ContainsFunc(sc.Steps, script.Step.HasWant) {
 		r.Rec.Last(func(h *history.History) { result, _ = claim.Spec.Run(h) }) // on error, keep the claim
 	}
 	if result.Code == check.CodeTooFewOps {
@@ -84,7 +91,11 @@ func (p Plan) checkScript() error {
 		if s.Line == 0 { // a recorded step uses the accounts of the variant that was explored
 			continue
 		}
-		if err := cmp.Or(p.checkAccount(s.Account), p.checkRequired(s.Fault)); err != nil {
+		err := p.checkAccount(s.Account)
+		if err == nil {
+			err = p.checkRequired(s.Fault)
+		}
+		if err != nil {
 			return &script.StepError{Number: i + 1, Line: s.Line, Err: err}
 		}
 	}
@@ -97,7 +108,7 @@ const ScriptFile = "script.json"
 // saveScriptStep returns a step that writes [ScriptFile].
 func (p Plan) saveScriptStep() engine.Step {
 	return engine.Do("keep the script", func(_ context.Context, r *engine.Run) error {
-		text, err := p.Public().JSON()
+		text, err := p.Redacted().JSON()
 		if err != nil {
 			return err
 		}
@@ -114,7 +125,7 @@ type scriptRun struct {
 	active  map[string]faults.Fault // the faults that have not been healed, by label
 	actions sync.WaitGroup          // operator actions in progress
 
-	latestProbe atomic.Pointer[runningProbe]
+	latestProbe atomic.Pointer[runningProbe] // nil until a written fault has been injected
 	// justConverged is true at the start and after each convergence, until the next fault or stream placement. The meta
 	// leader may not yet consider every node at that point; see [generate.Player.AwaitPlacement].
 	justConverged bool
@@ -128,23 +139,32 @@ func (p *scriptRun) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	// The explorer's replays must cause the same traffic each time, so their clients add no requests of their own.
 	p.clients.Exploring = p.r.Scenario.OutsideFaults
 	p.justConverged = true
 	audit := engine.Do("read everything back", func(ctx context.Context, _ *engine.Run) error {
-		limited, cancel := context.WithTimeout(ctx, ReadWithin)
+		limited, cancel := context.WithTimeout(ctx, ReadBackTimeout)
 		defer cancel()
 		return engine.ClusterFailed(p.clients.Audit(limited))
 	})
-	steps := replicas.OrElse(engine.Do("take the steps", p.runSteps), []engine.Step{replicas.Record(), audit})
-	return p.r.Play(ctx, steps, audit, replicas.Converge("at the end", p.Consumed() && !p.Prompt))
+	// If the cluster fails a step, WithFinalSteps still records the replicas and runs the audit.
+	steps := replicas.WithFinalSteps(engine.Do("take the steps", p.runSteps), []engine.Step{replicas.Record(), audit})
+	return p.r.Play(ctx, steps, audit, replicas.Converge("at the end", p.mayRemoveLate()))
 }
+
+// mayRemoveLate reports whether convergence needs extra time, because acks remove messages from one of the script's
+// streams and a replica that missed an ack removes the message late. [script.Script.NoLateRemoval] rules that out.
+func (p *scriptRun) mayRemoveLate() bool { return p.RemovesOnAck() && !p.NoLateRemoval }
 
 // runSteps takes the steps in order until one fails, and then heals all remaining faults. If nothing failed, it waits
 // for the cluster to converge.
 func (p *scriptRun) runSteps(ctx context.Context, _ *engine.Run) (err error) {
 	taken := 0
 	for ; taken < len(p.Steps) && err == nil; taken++ {
-		err = cmp.Or(p.runStep(ctx, taken+1, p.Steps[taken]), ctx.Err())
+		err = p.runStep(ctx, taken+1, p.Steps[taken])
+		if err == nil {
+			err = ctx.Err()
+		}
 	}
 	if taken < len(p.Steps) {
 		p.recordMiss(taken+1, errors.New("the run ended before this step"))
@@ -154,7 +174,7 @@ func (p *scriptRun) runSteps(ctx context.Context, _ *engine.Run) (err error) {
 	for _, label := range slices.Sorted(maps.Keys(p.active)) { // only after an error
 		err = errors.Join(err, p.heal(context.WithoutCancel(ctx), label))
 	}
-	p.measurePlayed()
+	p.recordMissedCount()
 	if err != nil {
 		return err
 	}
@@ -169,18 +189,18 @@ func (p *scriptRun) runStep(ctx context.Context, n int, s script.Step) error {
 	case script.Converge:
 		// A fault's entry ends with an implicit Converge step, which may be skipped while other faults are active.
 		// Only a Converge step that starts its own entry counts as missed.
-		if ownEntry := n > 1 && !s.SameEntry(p.Steps[n-2]); ownEntry && s.Written() && len(p.active) > 0 {
+		if ownEntry := n > 1 && !s.SameEntry(p.Steps[n-2]); ownEntry && s.IsHandwritten() && len(p.active) > 0 {
 			p.recordMiss(n, errors.New("the cluster cannot converge while a fault is active; heal the fault first"))
 		}
 		return p.converge(ctx)
 	case script.Intact:
-		p.checkIntact(ctx, s)
+		p.checkIntact(ctx, n, s)
 	case script.Heal:
 		return p.heal(ctx, s.Fault.Label)
 	case script.Fault:
 		return p.runFault(ctx, n, s)
 	default:
-		if p.justConverged && s.Places() {
+		if p.justConverged && s.PlacesStream() { // the step makes the meta leader choose nodes for a stream
 			p.justConverged = false
 			p.clients.AwaitPlacement(ctx, s)
 		}
@@ -196,5 +216,5 @@ func (p *scriptRun) converge(ctx context.Context) error {
 	}
 	p.justConverged = true
 	defer p.clients.AwaitClients(ctx)
-	return replicas.Converge("after the faults", p.Consumed() && !p.Prompt).Do(ctx, p.r)
+	return replicas.Converge("after the faults", p.mayRemoveLate()).Do(ctx, p.r)
 }

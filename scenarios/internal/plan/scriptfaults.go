@@ -25,6 +25,9 @@ import (
 // runs in the background, because it may take seconds and the next request is often meant to follow the fault at once.
 // The next fault or heal does wait for the probe, since it would change what the probe sees. Faults that were recorded
 // from a run are not probed, because reproducing a failure depends on exact timing.
+//
+// A step from an experiment file is called written. If it does not happen as written, it is recorded as missed, and
+// the run is inconclusive.
 
 // The probe's limits are the defaults of [faults.Limits].
 const probeDeadline, probeTimeout, probeInterval = 5 * time.Second, 10 * time.Second, 50 * time.Millisecond
@@ -38,24 +41,25 @@ type runningProbe struct {
 	done    chan struct{}
 }
 
-func isUnprobedFault(s script.Step) bool { return s.Do == script.Fault && !s.Written() }
+func isUnprobedFault(s script.Step) bool { return s.Do == script.Fault && !s.IsHandwritten() }
 
-// runFault takes the n-th step, a fault or an operator action. If the step is impossible, such as killing a node that
-// is already down, runFault records it as missed and the script continues.
-func (p *scriptRun) runFault(ctx context.Context, n int, s script.Step) error {
+// runFault takes a step that is a fault or an operator action. Steps are numbered from 1. If the step is
+// impossible, such as killing a node that is already down, runFault records it as missed and the script continues.
+func (p *scriptRun) runFault(ctx context.Context, stepNumber int, s script.Step) error {
 	p.awaitProbe()
-	d, _ := faults.Lookup(s.Fault.Verb)
-	if d.Has(faults.Instant) {
-		p.actions.Go(func() { p.recordMiss(n, p.runAction(ctx, s)) })
+	def, _ := faults.Lookup(s.Fault.Verb)
+	if def.Has(faults.Instant) { // a one-time action, such as a leader stepdown
+		// recordMiss does nothing if the error is nil.
+		p.actions.Go(func() { p.recordMiss(stepNumber, p.runAction(ctx, s)) })
 		if s.Async {
 			return nil
 		}
 		p.actions.Wait()
 	} else {
-		p.recordMiss(n, noteNotTaken(p.r, s.Fault, p.inject(ctx, d, n, s)))
+		p.recordMiss(stepNumber, noteNotTaken(p.r, s.Fault, p.inject(ctx, def, stepNumber, s)))
 	}
 	p.notifyClients()
-	if p.Lasts(s.Fault.Label) {
+	if p.HasHealStep(s.Fault.Label) { // a later Heal step ends it
 		return nil
 	}
 	if err := p.heal(ctx, s.Fault.Label); err != nil {
@@ -67,24 +71,24 @@ func (p *scriptRun) runFault(ctx context.Context, n int, s script.Step) error {
 // runAction performs an operator action. The engine confirms its effect, so it needs no background probe. For a written
 // step, it is an error if the action had nothing to change.
 func (p *scriptRun) runAction(ctx context.Context, s script.Step) error {
-	if err := TryStep(ctx, p.r, s.Fault); err != nil || !s.Written() {
+	if err := TryStep(ctx, p.r, s.Fault); err != nil || !s.IsHandwritten() {
 		return err
 	}
-	held := false
+	changedNothing := false
 	p.r.Rec.Last(func(h *history.History) {
-		held = slices.ContainsFunc(h.Events, func(e history.Event) bool {
+		changedNothing = slices.ContainsFunc(h.Events, func(e history.Event) bool {
 			return e.Data[dataHeldAlready] != nil && strings.HasPrefix(e.Name, s.Fault.Label+" ")
 		})
 	})
-	if held {
+	if changedNothing {
 		return errors.New("it changed nothing, because its goal held already")
 	}
 	return nil
 }
 
-// inject starts the fault of the n-th step and, for a written step, its probe.
-func (p *scriptRun) inject(ctx context.Context, d faults.Definition, n int, s script.Step) error {
-	f, err := p.makeFault(ctx, d, s.Fault)
+// inject starts the fault of a step and, for a written step, its probe.
+func (p *scriptRun) inject(ctx context.Context, def faults.Definition, stepNumber int, s script.Step) error {
+	f, err := p.makeFault(ctx, def, s.Fault)
 	if err != nil {
 		return err
 	}
@@ -92,10 +96,10 @@ func (p *scriptRun) inject(ctx context.Context, d faults.Definition, n int, s sc
 	p.record(s, f, history.StageDecided, "")
 	err = f.Inject(ctx, p.r.Cluster)
 	if err == nil {
-		err = overdue(f)
+		err = checkTriggered(f)
 	}
 	switch {
-	case !s.Written():
+	case !s.IsHandwritten(): // not probed, so it is recorded as active without a check
 		p.record(s, f, history.StageInForce, "")
 	case err != nil:
 		p.record(s, f, history.StageNotSeen, err.Error())
@@ -104,13 +108,13 @@ func (p *scriptRun) inject(ctx context.Context, d faults.Definition, n int, s sc
 		p.latestProbe.Store(running)
 		go func() {
 			defer close(running.done)
-			p.recordMiss(n, p.probe(ctx, s, f, &running.awaited))
+			p.recordMiss(stepNumber, p.probe(ctx, s, f, &running.awaited))
 		}()
 	}
 	return err
 }
 
-// makeFault selects the fault's victims and constructs the fault.
+// makeFault selects the fault's victims, the nodes that it hits, and constructs the fault.
 func (p *scriptRun) makeFault(ctx context.Context, d faults.Definition, s engine.StepSpec) (faults.Fault, error) {
 	call := faults.Call{Target: s.Target, Args: s.Args, Seed: p.r.Env.Seed, Victims: s.Target.Nodes}
 	if call.Target.Stream != "" {
@@ -125,9 +129,9 @@ func (p *scriptRun) makeFault(ctx context.Context, d faults.Definition, s engine
 	return d.Make(call)
 }
 
-// overdue returns an error if f waits for a trigger, such as a crash at a certain write, and the trigger did not occur
-// in time. A probe cannot detect this, because it reports a fault that is merely armed as active.
-func overdue(f faults.Fault) error {
+// checkTriggered returns an error if f waits for a trigger, such as a crash at a certain write, and the trigger did not
+// occur in time. A probe cannot detect this, because it reports a fault that is merely armed as active.
+func checkTriggered(f faults.Fault) error {
 	if trap, ok := f.(interface{ Overdue() error }); ok {
 		return trap.Overdue()
 	}
@@ -180,7 +184,7 @@ func (p *scriptRun) heal(ctx context.Context, label string) error {
 	p.record(p.Steps[i], f, history.StageHealing, "")
 	err := f.Heal(ctx, p.r.Cluster)
 	p.record(p.Steps[i], f, history.StageHealed, "")
-	p.recordMiss(i+1, overdue(f))
+	p.recordMiss(i+1, checkTriggered(f)) // the fault may have ended without its trigger ever occurring
 	delete(p.active, label)
 	p.notifyClients()
 	return err
@@ -189,28 +193,28 @@ func (p *scriptRun) heal(ctx context.Context, label string) error {
 // notifyClients tells the clients that their connections may have broken, and which nodes the active faults affect.
 func (p *scriptRun) notifyClients() {
 	p.justConverged = false
-	struck := map[string]generate.Strike{}
+	affected := map[string]generate.FaultEffect{}
 	for _, spec := range p.Faults() {
 		f := p.active[spec.Label]
 		if f == nil {
 			continue
 		}
-		strike := generate.Impaired
+		effect := generate.NodeImpaired
 		if d, _ := faults.Lookup(spec.Verb); d.Has(faults.EndsProcess) {
-			strike = generate.Down
+			effect = generate.NodeDown
 		}
 		for _, node := range cluster.Names(f.Victims()) {
-			struck[node] = max(struck[node], strike)
+			affected[node] = max(affected[node], effect)
 		}
 	}
-	p.clients.Disturb(struck)
+	p.clients.FaultsChanged(affected)
 }
 
 // record adds a stage of the fault of step s to the history.
 func (p *scriptRun) record(s script.Step, f faults.Fault, stage history.Stage, detail string) {
 	e := history.Event{Name: s.Fault.Label + " " + f.Name(), Stage: stage, Nodes: cluster.Names(f.Victims()),
 		Detail: detail, Data: map[string]any{}}
-	if !s.Written() {
+	if !s.IsHandwritten() {
 		e.Data[history.DataUnprobed] = f.Name()
 	}
 	p.r.Rec.Event(e.OfFault(faults.Recorded(f)))

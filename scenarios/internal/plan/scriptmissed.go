@@ -13,48 +13,53 @@ import (
 
 // This file records the steps of a script that did not happen as written, which are called missed. A missed step makes
 // the run inconclusive, because a script that skipped a step has not tested what its author meant.
-// [script.Script.Missed] decides which steps count.
+// [script.Script.MissedSteps] decides which steps count.
+//
+// The number of missed steps is recorded in the history as a measurement, and the claim [NoMissedStepsClaim] requires
+// it to be 0.
 
-// The name of the measurement behind [Played], and the key of its count. The key counts every kind of missed step, not
-// only refusals. Both strings must stay, because the gate checks stored bundles against the current claim.
+// The name of the measurement behind [NoMissedStepsClaim], and the key of its count. The key counts every kind of
+// missed step, not only refusals. Both strings must stay, because the gate checks stored bundles against the current
+// claim.
 const playedMeasurement, figureMissed = "requests of the scripts", "refused"
 
-// Played returns the claim that every required step of a script happened as written. See [script.Script.Missed].
-func Played() reports.Claim {
+// NoMissedStepsClaim returns the claim that every required step of a script happened as written. See
+// [script.Script.MissedSteps].
+func NoMissedStepsClaim() reports.Claim {
 	return engine.Claim("scripts-played", "Each step that a script needs happened as written.",
 		check.Measured{Names: []string{playedMeasurement}, Needs: []check.Bound{check.Exactly(figureMissed, 0)}})
 }
 
 // recordMiss records that the n-th step did not happen as written, unless err is nil. It records nothing during an
-// exploration, which counts such steps itself.
+// exploration, which injects faults of its own (Scenario.OutsideFaults) and counts such steps itself.
 func (p *scriptRun) recordMiss(n int, err error) {
 	if err != nil && !p.r.Scenario.OutsideFaults {
 		p.r.Rec.Event(script.MissEvent(n, err))
 	}
 }
 
-// wasMissed reports whether the n-th step did not happen as written.
+// wasMissed reports whether the n-th step did not happen as written. Rec.Last gives access to the history so far.
 func (p *scriptRun) wasMissed(n int) (missed bool) {
 	p.r.Rec.Last(func(h *history.History) { missed = p.WasMissed(h, n) })
 	return missed
 }
 
 // anyMissed reports whether any step has been missed so far, in which case a wrong answer may only be a consequence.
-func (p *scriptRun) anyMissed() bool { return len(p.missed()) > 0 }
+func (p *scriptRun) anyMissed() bool { return len(p.missedSteps()) > 0 }
 
-// missed describes the steps that have been missed so far. It first waits for the latest fault's probe, which may add
-// one.
-func (p *scriptRun) missed() (lines []string) {
+// missedSteps describes the steps that have been missed so far. It first waits for the background check that the latest
+// fault took effect, because a fault without effect is a missed step too.
+func (p *scriptRun) missedSteps() (lines []string) {
 	p.awaitProbe()
-	p.r.Rec.Last(func(h *history.History) { lines = p.Missed(h) })
+	p.r.Rec.Last(func(h *history.History) { lines = p.MissedSteps(h) })
 	return lines
 }
 
-// measurePlayed records the measurement that [Played] checks. Call it after the last step has ended.
-func (p *scriptRun) measurePlayed() {
-	const shown = 3
-	lines := p.missed()
-	if p.r.Scenario.OutsideFaults {
+// recordMissedCount records the measurement that [NoMissedStepsClaim] checks. Call it after the last step has ended.
+func (p *scriptRun) recordMissedCount() {
+	const shown = 3 // missed steps that the measurement describes
+	lines := p.missedSteps()
+	if p.r.Scenario.OutsideFaults { // an exploration; see recordMiss
 		return
 	}
 	detail := strings.Join(lines[:min(len(lines), shown)], "; ")
@@ -63,7 +68,7 @@ func (p *scriptRun) measurePlayed() {
 	}
 	p.r.Measure(playedMeasurement, detail, map[string]any{figureMissed: len(lines)})
 	var unsent []string
-	p.r.Rec.Last(func(h *history.History) { unsent = p.Unsent(h) })
+	p.r.Rec.Last(func(h *history.History) { unsent = p.UnsentSteps(h) })
 	if len(unsent) > 0 {
 		p.r.NotExamined("Optional requests that the client could not send, in " + strings.Join(unsent, ", ") + ".")
 	}

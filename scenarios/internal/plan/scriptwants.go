@@ -17,11 +17,15 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/health"
 )
 
-// This file runs the client steps of a script, and compares their answers with what the script wants.
+// This file runs the client steps of a script, and compares their answers with what the script wants. A step's Want is
+// a one-line summary of the answer (a gist) such as "stored as 3", and its Expect tests single fields or the error.
 //
-// Each comparison is recorded in the history as a measurement, which the claims at the end of this file check. Only
-// reads are retried, because repeating any other request could change the result. Once a step has been missed (see
-// scriptmissed.go), a wrong answer no longer fails the run, because it may be a consequence of the missed step.
+// Each comparison is recorded in the history as a measurement, an event with named values (figures). After the run, the
+// claims at the end of this file turn the measurements into verdicts. Only reads are retried, because repeating any
+// other request could change the result.
+//
+// A step is missed if it did not happen as written (scriptmissed.go). From then on, a wrong answer no longer fails the
+// run, because it may be a consequence of the missed step.
 
 // A read with a [script.Step.Want] is retried, because a source or a new leader may take seconds to catch up.
 const wantTimeout, retryInterval = 20 * time.Second, 500 * time.Millisecond
@@ -38,50 +42,52 @@ const (
 // The IDs of the claims about [script.Step.Want] and [script.Step.Expect].
 const claimAnswers, claimFields = "wanted-answers", "as-wanted"
 
-// IsWant reports whether the claim with the given ID is about the answers that a script wants.
-func IsWant(claim string) bool { return claim == claimAnswers || claim == claimFields }
+// IsWantClaim reports whether the claim with the given ID is about the answers that a script wants.
+func IsWantClaim(claim string) bool { return claim == claimAnswers || claim == claimFields }
 
 // wantMeasurement returns the name of the measurement for a step with a Want, or for an Intact step.
 func wantMeasurement(s script.Step) string { return "[" + cmp.Or(s.Subject, "stream "+s.Stream) + "]" }
 
-// runClientStep takes the n-th step, which a client performs, and checks its answer.
+// runClientStep takes the n-th step, counted from 1, which a client performs, and checks its answer.
 func (p *scriptRun) runClientStep(ctx context.Context, n int, s script.Step) {
-	began := p.r.Rec.Now()
-	if !s.Reads() || s.Async {
+	beganAt := p.r.Rec.Now()
+	// Send the step once. An async step is not retried, because the script does not wait for it.
+	if !s.IsReadOnly() || s.Async {
 		p.clients.Play(ctx, n, s, func(answers script.Answers) {
-			p.checkAnswer(ctx, n, began, answers, p.replyTo(ctx, n, answers))
+			p.checkAnswer(ctx, n, beganAt, answers, p.replyTo(ctx, n, answers))
 		})
 		return
 	}
 	if s.Expect != nil {
-		p.readUntilSettled(ctx, n, began, s)
+		p.readUntilSettled(ctx, n, beganAt, s)
 		return
 	}
 	var last script.Answers
 	await.Until(ctx, retryInterval, func() bool {
-		asked := time.Duration(p.r.Rec.Now() - began)
+		sentAfter := time.Duration(p.r.Rec.Now() - beganAt)
 		p.clients.Play(ctx, n, s, func(answers script.Answers) { last = answers })
-		return s.Want == "" || last.Gist() == s.Want || asked >= wantTimeout
+		return s.Want == "" || last.Gist() == s.Want || sentAfter >= wantTimeout
 	})
-	p.checkAnswer(ctx, n, began, last, last.To(s))
+	p.checkAnswer(ctx, n, beganAt, last, last.To(s))
 }
 
 // readUntilSettled retries the n-th step, a read, until its expectation holds or its time is up.
-func (p *scriptRun) readUntilSettled(ctx context.Context, n int, began int64, s script.Step) {
-	elapsed := func() time.Duration { return time.Duration(p.r.Rec.Now() - began) }
+func (p *scriptRun) readUntilSettled(ctx context.Context, n int, beganAt int64, s script.Step) {
+	elapsed := func() time.Duration { return time.Duration(p.r.Rec.Now() - beganAt) }
 	baseTimeout := cmp.Or(time.Duration(s.Timeout), script.AnswerWithin)
 	for {
 		var answers script.Answers
-		asked := elapsed()
-		s.Timeout = faults.Duration(s.Expect.Timeout(baseTimeout, asked))
+		sentAfter := elapsed()
+		// Shorten the timeout, so that a request that is dropped in an election leaves time for another attempt.
+		s.Timeout = faults.Duration(s.Expect.Timeout(baseTimeout, sentAfter))
 		p.clients.Play(ctx, n, s, func(got script.Answers) { answers = got })
 		after := elapsed()
-		reply := p.replyTo(ctx, n, answers).Arrived(after)
-		if ctx.Err() != nil || s.Expect.Settled(reply, asked) {
+		reply := p.replyTo(ctx, n, answers).WithElapsed(after)
+		if ctx.Err() != nil || s.Expect.Settled(reply, sentAfter) {
 			if s.Do == script.Received {
 				p.recordMiss(n, p.clients.CheckSubscribers(n, s))
 			}
-			p.checkAnswer(ctx, n, began, answers, reply)
+			p.checkAnswer(ctx, n, beganAt, answers, reply)
 			return
 		}
 		await.Sleep(ctx, s.Expect.Pause(elapsed()))
@@ -94,8 +100,8 @@ func (p *scriptRun) replyTo(ctx context.Context, n int, answers script.Answers) 
 	s := p.Steps[n-1]
 	reply := answers.To(s)
 	switch {
-	case s.Expect == nil || !s.Expect.MayBeElection(reply) || p.wasMissed(n):
-	case s.Reads() || s.Async:
+	case s.Expect == nil || !s.Expect.MayBeElection(reply) || p.wasMissed(n): // the duration does not matter
+	case s.IsReadOnly() || s.Async:
 		// Do not wait out an election. A read is retried anyway, and while an async step waited, later steps would
 		// change the cluster's state.
 		reply.Lasting = p.clients.RecipientOf(s).Absent(reply)
@@ -106,13 +112,13 @@ func (p *scriptRun) replyTo(ctx context.Context, n int, answers script.Answers) 
 }
 
 // checkAnswer records whether the n-th step got its wanted answer. It records nothing for a missed step, and does not
-// count a wrong answer as a failure if any step was missed. began is the step's start on the history's clock.
-func (p *scriptRun) checkAnswer(ctx context.Context, n int, began int64, answers script.Answers, reply script.Reply) {
+// count a wrong answer as a failure if any step was missed. beganAt is the step's start on the history's clock.
+func (p *scriptRun) checkAnswer(ctx context.Context, n int, beganAt int64, answers script.Answers, reply script.Reply) {
 	s := p.Steps[n-1]
 	switch {
-	case ctx.Err() != nil, p.wasMissed(n):
+	case ctx.Err() != nil, p.wasMissed(n): // there is no answer to compare
 	case s.Expect != nil:
-		p.checkExpectation(n, began, reply)
+		p.checkExpectation(n, beganAt, reply)
 	case s.Want != "" && (answers.Gist() == s.Want || !p.anyMissed()):
 		p.r.Measure(wantMeasurement(s), "", map[string]any{figureGot: answers.Gist(), figureWant: s.Want})
 	}
@@ -120,7 +126,7 @@ func (p *scriptRun) checkAnswer(ctx context.Context, n int, began int64, answers
 
 // checkExpectation is checkAnswer for a step with an Expect. If the reply cannot be compared with the expectation, the
 // step counts as missed.
-func (p *scriptRun) checkExpectation(n int, began int64, r script.Reply) {
+func (p *scriptRun) checkExpectation(n int, beganAt int64, r script.Reply) {
 	s := p.Steps[n-1]
 	difference, err := s.Expect.Compare(r)
 	if err != nil {
@@ -135,31 +141,35 @@ func (p *scriptRun) checkExpectation(n int, began int64, r script.Reply) {
 	if difference != "" {
 		figures[figureSymptom] = s.Expect.Symptom(r)
 	}
+	// The step may have run out of time. Record when it waited, so that the checker can tell whether a stall of the
+	// machine explains a failure.
 	if r.Error == script.NoAnswer || s.Expect.Within > 0 {
-		figures[check.FigureWaits] = [][2]int64{{began, p.r.Rec.Now()}}
+		figures[check.FigureWaits] = [][2]int64{{beganAt, p.r.Rec.Now()}}
 	}
-	p.r.Measure(expectPrefix+s.Place(n), difference, figures)
+	p.r.Measure(expectPrefix+s.Position(n), difference, figures)
 }
 
-// checkIntact takes a [script.Intact] step. If it finds no resync but some node's status is unavailable or truncated,
-// it records nothing, so that the claim cannot pass.
-func (p *scriptRun) checkIntact(ctx context.Context, s script.Step) {
-	const none = "no healing"
+// checkIntact takes the n-th step, a [script.Intact], which wants that no node has resynced its replica of the stream.
+// If it finds no resync but some node's status is unavailable or truncated, it records nothing, so that the claim
+// cannot pass.
+func (p *scriptRun) checkIntact(ctx context.Context, n int, s script.Step) {
+	const none = "no healing" // the output calls a resync a healing
 	prefix := fmt.Sprintf("stream %s/%s: ", cmp.Or(s.Account, p.r.Env.Account()), s.Stream)
 	ctx, cancel := context.WithTimeout(ctx, wantTimeout)
 	defer cancel()
 	var resyncs []string
 	complete := true
-	for _, n := range p.r.Env.Nodes() {
+	for _, node := range p.r.Env.Nodes() {
 		var status health.Status
-		if url := n.Endpoints().Status; url != "" && observe.GetJSON(ctx, url, &status) != nil {
+		if url := node.Endpoints().Status; url != "" && observe.GetJSON(ctx, url, &status) != nil {
 			complete = false
 		}
+		// Healed counts the replicas that the node has resynced since it started, but describes only the first few.
 		list := status.Replicas.Healed
 		complete = complete && list.Count == len(list.First)
 		for _, line := range list.First {
 			if how, ok := strings.CutPrefix(line, prefix); ok {
-				resyncs = append(resyncs, fmt.Sprintf("a healing on %s, which %s", n.ID(), how))
+				resyncs = append(resyncs, fmt.Sprintf("a healing on %s, which %s", node.ID(), how))
 			}
 		}
 	}
@@ -169,12 +179,14 @@ func (p *scriptRun) checkIntact(ctx context.Context, s script.Step) {
 	}
 }
 
-// WantedAnswers returns the claim about [script.Step.Want] and [script.Intact], if the script has such steps.
-func WantedAnswers(id string, sc script.Script) []reports.Claim {
+// WantedAnswerClaims returns the claim about [script.Step.Want] and [script.Intact], if the script has such steps.
+func WantedAnswerClaims(id string, sc script.Script) []reports.Claim {
+	// The claim fails if the two figures differ, and is inconclusive with fewer than Min measurements.
 	c := check.Measured{Same: [][2]string{{figureGot, figureWant}}}
 	for _, s := range sc.Steps {
 		if s.Want != "" || s.Do == script.Intact {
-			c.Names, c.Min = append(c.Names, wantMeasurement(s)), c.Min+1
+			c.Names = append(c.Names, wantMeasurement(s))
+			c.Min++
 		}
 	}
 	if c.Min == 0 {
@@ -185,6 +197,8 @@ func WantedAnswers(id string, sc script.Script) []reports.Claim {
 
 // expectationClaims returns the claim about [script.Step.Expect], if the script has such steps.
 func expectationClaims(sc script.Script) []reports.Claim {
+	// A violation of Bounds fails the claim. A violation of Needs, or fewer than Min measurements, makes it
+	// inconclusive.
 	c := check.Measured{Names: []string{expectPrefix}, Needs: []check.Bound{check.Exactly(figureConclusive, 1)},
 		Bounds: []check.Bound{check.Exactly(check.FigureFailed, 0)}}
 	for _, s := range sc.Steps {

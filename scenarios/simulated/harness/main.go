@@ -106,7 +106,7 @@ func scenario(job simulated.Job) (engine.Scenario, error) {
 	if job.Explore != nil {
 		return guest.OfPlan(p, *job.Explore), nil
 	}
-	return thinned(p.Scenario(), job, p.Thinned()), nil
+	return thinned(p.Scenario(), job, p.ThrottledWorkloads()), nil
 }
 
 // thinned makes the report name the clients that work below their default rate.

@@ -80,11 +80,11 @@ func sample(ctx context.Context, r *engine.Run, k crowd.Kind) error {
 // undoEvictions aims at what a drawn write hardly ever meets. A group is lost whole after a consumer has saved its
 // evictions. Or it loses pages inside a value, and keeps the tombstone of the former one.
 func undoEvictions(ctx context.Context, r *engine.Run, k crowd.Kind) error {
-	if !k.Replaces() {
+	if !k.EvictsOnPublish() {
 		return nil
 	}
 	for _, keep := range []int{0, 90, 90} {
-		if _, err := play(ctx, r, k.Large(), amidSync(keep)); err != nil {
+		if _, err := play(ctx, r, k.WithLargeMessages(), amidSync(keep)); err != nil {
 			return err
 		}
 	}

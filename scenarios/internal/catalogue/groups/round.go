@@ -85,12 +85,12 @@ func amidSync(keep int) outage {
 		defer clients.Wait()
 		working, stop := context.WithCancel(ctx)
 		defer stop()
-		before := s.Reached()
+		before := s.HighestSeenSeq()
 		clients.Go(func() {
 			s.Work(working)
 			stop()
 		})
-		await.Until(working, poll, func() bool { return s.Reached() > before })
+		await.Until(working, poll, func() bool { return s.HighestSeenSeq() > before })
 		await.Sleep(working, longSync/2)
 		return engine.PowerFail(s.Name, faults.Nodes(cluster.NodeID(s.Node())), keep).Do(ctx, r)
 	}}
@@ -128,7 +128,7 @@ func setTrap(ctx context.Context, r *engine.Run, s *crowd.Stream, write int) err
 
 func judge(ctx context.Context, r *engine.Run, s *crowd.Stream, write int) error {
 	var status struct{ Store struct{ Lost []string } }
-	found, err := s.Judge(ctx)
+	found, err := s.Verify(ctx)
 	if err == nil {
 		err = observe.GetJSON(ctx, r.Node(cluster.NodeID(s.Node())).Endpoints().Status, &status)
 	}

@@ -182,12 +182,12 @@ func TestNeighboursOfEachScriptCanRun(t *testing.T) {
 		before, shapes := s.Lines(), map[string]bool{}
 		const seeds = 5
 		for seed := range uint64(seeds) {
-			near := s.Neighbours(rand.New(rand.NewPCG(seed, uint64(len(s.Steps)))), three.Members())
+			near := s.Mutations(rand.New(rand.NewPCG(seed, uint64(len(s.Steps)))), three.Members())
 			must(t, near.Check(three))
 			if n := len(near.Faults()); n > len(s.Faults())+2 {
 				t.Errorf("the copies of %q do not share their %d faults", before, n)
 			}
-			shapes[near.Shape()] = true
+			shapes[near.Fingerprint()] = true
 			streams, payloads := near.Streams(), map[string]bool{}
 			for _, step := range near.Steps {
 				if step.Want != "" || step.Do == script.Intact || step.Subject != "" && !slices.Contains(streams, step.Stream) {

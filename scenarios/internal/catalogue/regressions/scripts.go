@@ -39,7 +39,7 @@ const (
 
 func (e scripted) claims() []string {
 	ids := []string{e.Name}
-	for _, c := range plan.WantedAnswers(e.Name+answers, e.script) {
+	for _, c := range plan.WantedAnswerClaims(e.Name+answers, e.script) {
 		ids = append(ids, c.ID)
 	}
 	return ids
@@ -111,8 +111,8 @@ func (c shared) script() script.Script {
 	for _, e := range c.scripts() {
 		all = append(all, e.script)
 	}
-	joined := script.Together(all...)
-	joined.Prompt = true // or the comparison of replicas would end an outage before it counts
+	joined := script.Merge(all...)
+	joined.NoLateRemoval = true // or the comparison of replicas would end an outage before it counts
 	return joined
 }
 
@@ -133,7 +133,7 @@ func (c shared) steps(p *engine.Plan) []engine.Step {
 		return []engine.Step{engine.Do("read the scripts", func(context.Context, *engine.Run) error { return err })}
 	}
 	joined := c.script()
-	return plan.Scripted(engine.Scenario{}, &joined, listing(c.scripts())).Steps(p)
+	return plan.ScriptScenario(engine.Scenario{}, &joined, listing(c.scripts())).Steps(p)
 }
 
 func (c shared) claims(r *engine.Run) (cs []reports.Claim) {
@@ -148,9 +148,9 @@ func (c shared) claims(r *engine.Run) (cs []reports.Claim) {
 		own := model
 		own.StreamPrefix = e.Name + separator
 		cs = append(cs, engine.Claim(e.Name, e.Doc+" Evidence: a script, played by the binary.", own))
-		cs = append(cs, plan.WantedAnswers(e.Name+answers, e.script)...)
+		cs = append(cs, plan.WantedAnswerClaims(e.Name+answers, e.script)...)
 	}
 	return append(append(listed(r, cs),
 		engine.Claim("model-allows", "A model of JetStream and core NATS allows all that the scripts saw.", model),
-		plan.Played(), engine.Converged(r)), replicas.Files{Generated: true}.Claims(r)...)
+		plan.NoMissedStepsClaim(), engine.Converged(r)), replicas.Files{Generated: true}.Claims(r)...)
 }

@@ -113,10 +113,10 @@ func readReplicas(healWithin time.Duration) engine.Step {
 		deadline := time.Now().Add(healWithin)
 		return each(all, func(s *story.Stream) error {
 			for _, node := range r.Plan.Nodes() {
-				got, err := s.ReadAt(ctx, r.Env, node)
+				got, err := s.ReadReplica(ctx, r.Env, node)
 				for got != s.Want() && time.Now().Before(deadline) && await.Sleep(ctx, rereadEvery) {
 					r.Note("a replica is not healed yet", s.Name+" "+got, node)
-					got, err = s.ReadAt(ctx, r.Env, node)
+					got, err = s.ReadReplica(ctx, r.Env, node)
 				}
 				if err != nil {
 					return err

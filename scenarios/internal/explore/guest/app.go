@@ -39,15 +39,15 @@ func appSteps(guest *app.Runner, load part, x simulated.Exploration) []engine.St
 	record := recordFaults()
 	return slices.Concat(
 		steps{engine.StartAll(), engine.Supervise(), engine.Converge("first start"), idle(),
-			engine.StartLoad(slices.Insert(clients, 0, workload.Workload(guest))...)}, load.loads.Begin(), connected,
+			engine.StartLoad(slices.Insert(clients, 0, workload.Workload(guest))...)}, load.loads.BeforeFaults(), connected,
 		steps{engine.Mark(faultsMark), faultPhase(x.FaultsFor, justWait), record, engine.Converge("after the faults")},
 		watch, steps{engine.Hold("the application recovers", appRecovery), record}, recovered, served,
-		steps{engine.Mark(recoveredMark), engine.PauseLoad(), engine.ReadBackWithin(plan.ReadWithin)}, after,
+		steps{engine.Mark(recoveredMark), engine.PauseLoad(), engine.ReadBackWithin(plan.ReadBackTimeout)}, after,
 		steps{engine.Converge("at the end")})
 }
 
 func justWait(_ context.Context, _ *engine.Run, wait func()) { wait() }
 
 func appClaims(p plan.Plan, r *engine.Run) []reports.Claim {
-	return plan.Numbered(p.AppClaims(r, engine.Window(faultsMark, recoveredMark)))
+	return plan.FinalizeClaims(p.AppClaims(r, engine.Window(faultsMark, recoveredMark)))
 }

@@ -20,9 +20,9 @@ func replicasAgree(r *engine.Run, parts []part, x simulated.Exploration) []repor
 			continue
 		}
 		for _, l := range p.loads {
-			targets = append(targets, l.Replicas...)
+			targets = append(targets, l.ComparedStreams...)
 			if p.name == "expiry" {
-				mayLag = append(mayLag, l.Replicas...)
+				mayLag = append(mayLag, l.ComparedStreams...)
 			}
 		}
 		generated = generated || p.name == load.JetStream

@@ -162,7 +162,7 @@ func steps(parts []part, x simulated.Exploration, first []engine.Step, last ...e
 	var begin, before, after []engine.Step
 	for _, p := range parts {
 		c, b, a := p.steps()
-		clients, begin = append(clients, c...), append(begin, p.loads.Begin()...)
+		clients, begin = append(clients, c...), append(begin, p.loads.BeforeFaults()...)
 		before, after = append(before, b...), append(after, a...)
 		if observers == nil { // all plain publishers share one stream
 			observers = p.promises.Clients(nil)
@@ -174,13 +174,13 @@ func steps(parts []part, x simulated.Exploration, first []engine.Step, last ...e
 	// read-back writes, which can make them equal again. The read timeout is divided because every client may
 	// time out.
 	salvage := []engine.Step{record, replicas.Record(),
-		engine.ReadBackWithin(plan.ReadWithin / time.Duration(max(1, len(clients))))}
+		engine.ReadBackWithin(plan.ReadBackTimeout / time.Duration(max(1, len(clients))))}
 	if x.OneDown {
 		before = append(withOneDown(parts), before...)
 	}
 	return slices.Concat(untilHealed(x, start, record), before, []engine.Step{
-		engine.PauseLoad(), replicas.OrElse(converge(x, "after the faults"), salvage), record, idleSometimes(),
-		replicas.OrElse(restartSometimes(x, parts), salvage), engine.ReadBackWithin(plan.ReadWithin),
+		engine.PauseLoad(), replicas.WithFinalSteps(converge(x, "after the faults"), salvage), record, idleSometimes(),
+		replicas.WithFinalSteps(restartSometimes(x, parts), salvage), engine.ReadBackWithin(plan.ReadBackTimeout),
 	}, after, last, []engine.Step{
 		converge(x, "at the end"), // a node that ended because its clock was wrong may still be catching up
 	})
@@ -227,7 +227,7 @@ func withOneDown(parts []part) []engine.Step {
 	steps := []engine.Step{repaired, killLast()}
 	for _, p := range parts {
 		if slices.Contains(Steady, p.name) {
-			writes := engine.MoreWrites(p.loads[0].Writes, 1)
+			writes := engine.MoreWrites(p.loads[0].WriteTarget, 1)
 			writes.Name += " while one node is down"
 			steps = append(steps, engine.Hold("answers in flight arrive", time.Second), p.measured(writes))
 		}
@@ -293,9 +293,9 @@ func restartSometimes(x simulated.Exploration, parts []part) engine.Step {
 		steps := []engine.Step{end, engine.Start(0, ids[0])}
 		for _, p := range parts {
 			for _, l := range p.loads {
-				if l.Alone != nil {
+				if l.WhileOneNodeUp != nil {
 					steps = append(steps, engine.Do(p.name, func(ctx context.Context, _ *engine.Run) error {
-						return l.Alone(ctx, ids[0])
+						return l.WhileOneNodeUp(ctx, ids[0])
 					}))
 				}
 			}

@@ -39,5 +39,5 @@ func scripted(s engine.Scenario) engine.Scenario {
 		await.Sleep(ctx, time.Until(begin))
 		return err
 	})
-	return plan.Scripted(s, &given, engine.Hold(FaultsPhase, stepPoll), read)
+	return plan.ScriptScenario(s, &given, engine.Hold(FaultsPhase, stepPoll), read)
 }

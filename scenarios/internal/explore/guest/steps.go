@@ -52,7 +52,7 @@ func faultPhase(d time.Duration, finish func(ctx context.Context, r *engine.Run,
 // pauseIfLong waits for the running steps, and pauses the clients if that takes long. Minutes of traffic would
 // be too much to read back.
 func pauseIfLong(ctx context.Context, r *engine.Run, wait func()) {
-	if done, inTime := await.AtMost(plan.WatchMove, wait); !inTime {
+	if done, inTime := await.AtMost(plan.MoveWaitTimeout, wait); !inTime {
 		_ = engine.PauseLoad().Do(ctx, r) // neither step can fail
 		<-done
 		_ = engine.ResumeLoad().Do(ctx, r)

@@ -24,7 +24,7 @@ var Steady = []string{load.Publish, load.KeyValue, load.Append}
 
 // light returns the low-traffic specs of workload d. The jetstream workload takes its options from v.
 func light(d load.Definition, v simulated.Variant) []load.Spec {
-	specs := d.Light()
+	specs := d.ExplorationSpecs()
 	if d.Name == load.JetStream {
 		options := load.JetStreamOptions{Features: v.Features, Clients: v.Clients, Streams: v.Streams, Rate: v.Rate}
 		if args, err := json.Marshal(options); err == nil && string(args) != "{}" { // these types cannot fail
@@ -63,7 +63,7 @@ func makeParts(x simulated.Exploration, kind cluster.Kind, t cluster.Topology) (
 		if i < 0 || !d.RunsOn(kind) {
 			continue
 		}
-		loads, err := load.Make(light(d, x.Variant), load.Context{Kind: kind, Topology: t, Brief: true})
+		loads, err := load.Make(light(d, x.Variant), load.Context{Kind: kind, Topology: t, Exploring: true})
 		if err != nil {
 			return nil, err
 		}
@@ -88,8 +88,8 @@ func (p part) steps() (clients []workload.Workload, before, after []engine.Step)
 	}
 	var written []string
 	for _, l := range p.loads {
-		if l.Writes != "" && !slices.Contains(written, l.Writes) {
-			written, before = append(written, l.Writes), append(before, p.measured(engine.MoreWrites(l.Writes, 1)))
+		if l.WriteTarget != "" && !slices.Contains(written, l.WriteTarget) {
+			written, before = append(written, l.WriteTarget), append(before, p.measured(engine.MoreWrites(l.WriteTarget, 1)))
 		}
 	}
 	for _, s := range p.loads.Before() {

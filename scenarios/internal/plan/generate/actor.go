@@ -15,18 +15,22 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
+// This file has the basic ways in which a test client talks to the server: request, publish and subscribe. It checks no
+// reply. Each call becomes an operation ([history.Op]) in the run's history, which a checker later compares with a
+// model of JetStream.
+
 // requestTimeout is how long an actor waits for a reply by default.
 const requestTimeout = 2 * time.Second
 
 // An actor is a client with its own source of random numbers. The methods in this file record everything that they
 // send and receive in the history. Its random numbers are not safe for concurrent use; see [actor.fork].
 type actor struct {
-	*world
+	*world               // the state that all actors of the run share
 	env    *workload.Env // scoped to this actor's site and account, unlike world.env
 	client *workload.Client
 	rand   *rand.Rand
-	focus  *focus // nil outside a collision
-	step   uint64 // number of the script step being run, from 1; 0 outside a script
+	focus  *collisionTarget // the target that several actors race on; nil outside [actor.collide]
+	step   uint64           // number of the script step being run, from 1; 0 outside a script
 	// timeout overrides requestTimeout for a script step, unless it is zero.
 	timeout time.Duration
 }
@@ -55,15 +59,17 @@ func (a *actor) fork(c *workload.Client) *actor {
 
 func (a *actor) conn() *nats.Conn { return a.client.JS.Conn() }
 
-// op returns the history entry for an operation on m. The caller records it with the client's Do method.
-func (a *actor) op(kind history.Kind, m *nats.Msg) *history.Op {
+// newOp returns the history entry for an operation on m. The caller passes it to [workload.Client.Do], which runs a
+// function with a timeout and records the entry with the outcome. Wire holds the message and its replies, and Prev
+// the number of the script step that caused the operation, if any.
+func (a *actor) newOp(kind history.Kind, m *nats.Msg) *history.Op {
 	return &history.Op{Kind: kind, Target: Target, Key: m.Subject, Prev: a.step,
 		Wire: &history.Wire{Account: a.env.Scope().Account, Message: recordedContent(m)}}
 }
 
 // request sends m and returns the first reply, or nil if the request failed.
 func (a *actor) request(ctx context.Context, m *nats.Msg) (answer *nats.Msg) {
-	op := a.op(history.Sent, m)
+	op := a.newOp(history.Sent, m)
 	a.client.Do(ctx, op, a.answerTimeout(), func(ctx context.Context) (err error) {
 		if answer, err = a.conn().RequestMsgWithContext(ctx, m); err == nil {
 			op.Wire.Answers = []history.Message{a.recordedReply(answer)}
@@ -92,17 +98,17 @@ func (a *actor) pipeline(ctx context.Context, requests []*nats.Msg) []*nats.Msg 
 	return answers
 }
 
-// gather sends a request that may have several replies. It passes each reply to more, until more returns false or
+// requestMany sends a request that may have several replies. It passes each reply to more, until more returns false or
 // the timeout expires.
-func (a *actor) gather(ctx context.Context, m *nats.Msg, within time.Duration, more func(*nats.Msg) bool) {
+func (a *actor) requestMany(ctx context.Context, m *nats.Msg, within time.Duration, more func(*nats.Msg) bool) {
 	_ = a.exchange(ctx, m, within, func() {}, more)
 }
 
-// exchange is like gather, but calls sent once the request has been published or has failed, and returns the error
+// exchange is like requestMany, but calls sent once the request has been published or has failed, and returns the error
 // that it records.
 func (a *actor) exchange(ctx context.Context, m *nats.Msg, within time.Duration, sent func(),
 	more func(*nats.Msg) bool) (failure error) {
-	op := a.op(history.Sent, m)
+	op := a.newOp(history.Sent, m)
 	a.client.Do(ctx, op, within, func(ctx context.Context) error {
 		m.Reply = a.conn().NewInbox()
 		sub, err := a.conn().SubscribeSync(m.Reply)
@@ -110,12 +116,15 @@ func (a *actor) exchange(ctx context.Context, m *nats.Msg, within time.Duration,
 			defer func() { _ = sub.Unsubscribe() }() // it fails only without a connection
 			err = a.conn().PublishMsg(m)
 		}
-		for sent(); err == nil; {
+		sent()
+		for err == nil {
 			var answer *nats.Msg
-			if answer, err = sub.NextMsgWithContext(ctx); err == nil {
-				if op.Wire.Answers = append(op.Wire.Answers, a.recordedReply(answer)); !more(answer) {
-					break
-				}
+			if answer, err = sub.NextMsgWithContext(ctx); err != nil {
+				break
+			}
+			op.Wire.Answers = append(op.Wire.Answers, a.recordedReply(answer))
+			if !more(answer) {
+				break
 			}
 		}
 		failure = err
@@ -126,7 +135,7 @@ func (a *actor) exchange(ctx context.Context, m *nats.Msg, within time.Duration,
 
 // send publishes m and flushes the connection, without waiting for a reply.
 func (a *actor) send(ctx context.Context, m *nats.Msg) {
-	a.client.Do(ctx, a.op(history.Sent, m), a.answerTimeout(), func(ctx context.Context) error {
+	a.client.Do(ctx, a.newOp(history.Sent, m), a.answerTimeout(), func(ctx context.Context) error {
 		if err := a.conn().PublishMsg(m); err != nil {
 			return err
 		}
@@ -139,13 +148,15 @@ func (a *actor) send(ctx context.Context, m *nats.Msg) {
 func (a *actor) subscribe(ctx context.Context, subject, queue string, handle func(*nats.Msg)) (
 	unsubscribe func(context.Context)) {
 	var sub *nats.Subscription
-	op := a.op(history.Subscribe, &nats.Msg{Subject: subject})
+	op := a.newOp(history.Subscribe, &nats.Msg{Subject: subject})
 	op.Value = queue
 	a.client.Do(ctx, op, a.answerTimeout(), func(ctx context.Context) (err error) {
 		id := uint64(op.ID)
 		sub, err = a.conn().QueueSubscribe(subject, queue, func(m *nats.Msg) {
-			got := a.op(history.Received, m)
-			got.Prev, got.Wire.Reply = id, m.Reply
+			got := a.newOp(history.Received, m)
+			got.Prev = id
+			got.Wire.Reply = m.Reply
+			// The message has arrived already, so there is nothing to run; Do only records it.
 			a.client.Do(ctx, got, requestTimeout, func(context.Context) error { return nil })
 			handle(m)
 		})
@@ -155,7 +166,7 @@ func (a *actor) subscribe(ctx context.Context, subject, queue string, handle fun
 		return a.conn().FlushWithContext(ctx)
 	})
 	return func(ctx context.Context) {
-		end := a.op(history.Unsubscribe, &nats.Msg{Subject: subject})
+		end := a.newOp(history.Unsubscribe, &nats.Msg{Subject: subject})
 		end.Prev = uint64(op.ID)
 		a.client.Do(ctx, end, requestTimeout, func(ctx context.Context) error {
 			if err := sub.Unsubscribe(); err != nil {
@@ -169,7 +180,9 @@ func (a *actor) subscribe(ctx context.Context, subject, queue string, handle fun
 // recordedReply converts a reply to its form in the history. It omits the subject if that is an inbox.
 func (a *actor) recordedReply(m *nats.Msg) history.Message {
 	r := recordedContent(m)
-	if r.At, r.Reply = a.env.Recorder.Now(), m.Reply; !strings.HasPrefix(m.Subject, nats.InboxPrefix) {
+	r.At = a.env.Recorder.Now()
+	r.Reply = m.Reply
+	if !strings.HasPrefix(m.Subject, nats.InboxPrefix) {
 		r.Subject = m.Subject
 	}
 	return r

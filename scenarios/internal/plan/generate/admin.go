@@ -7,6 +7,15 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
+// This file has the random operations that administer streams: purge, delete messages, update, seal, delete and create.
+// An operation runs only if the run has enabled its feature. Errors are ignored, because every reply is recorded in the
+// history and checked after the run.
+//
+// A stream value is the clients' cached view of a stream, and may be stale. onRandomStream picks a stream that
+// satisfies a predicate: isShared (not reserved for one area of the generator, such as buckets), takesPlainPublishes
+// (shared, and takes ordinary publishes), writable (takes them, and is not sealed) or deletable (shared, and not kept
+// for the final read-back).
+
 func adminFeatures() []Feature {
 	return []Feature{
 		{Name: "purge", Doc: "streams are purged: all of them, by subject, or up to a sequence", Weight: 4},
@@ -25,29 +34,29 @@ func adminFeatures() []Feature {
 
 func adminOperations() []operation {
 	return []operation{
-		{name: "purge", feature: "purge", weight: 4, do: onStream(stream.shared, (*actor).purge)},
+		{name: "purge", feature: "purge", weight: 4, do: onRandomStream(stream.isShared, (*actor).purge)},
 		{name: "delete messages", feature: "delete_msg", weight: 10,
-			do: onStream(stream.shared, func(a *actor, ctx context.Context, s stream) {
+			do: onRandomStream(stream.isShared, func(a *actor, ctx context.Context, s stream) {
 				a.deleteRange(ctx, s, oneOf[uint64](a, 1, 1, 1, 1, 2, 8))
 			})},
-		{name: "edit", feature: "edit", weight: 4, do: onStream(stream.shared, (*actor).updateRandomOption)},
-		{name: "seal", feature: "seal", weight: 1, do: onStream(stream.plain, (*actor).seal)},
-		{name: "create stream", weight: 2, do: func(ctx context.Context, a *actor) { a.replenish(ctx) }},
+		{name: "edit", feature: "edit", weight: 4, do: onRandomStream(stream.isShared, (*actor).updateRandomOption)},
+		{name: "seal", feature: "seal", weight: 1, do: onRandomStream(stream.takesPlainPublishes, (*actor).seal)},
+		{name: "create stream", weight: 2, do: func(ctx context.Context, a *actor) { a.replenishStreams(ctx) }},
 		{name: "delete stream", feature: "delete_stream", weight: 1,
-			do: onStream(stream.deletable, func(a *actor, ctx context.Context, s stream) {
+			do: onRandomStream(stream.deletable, func(a *actor, ctx context.Context, s stream) {
 				_ = a.deleteStream(ctx, s.Name)
-				a.replenish(ctx)
+				a.replenishStreams(ctx)
 			})},
-		{name: "recreate", feature: "recreate", weight: 1, do: onStream(stream.deletable, (*actor).recreate)},
+		{name: "recreate", feature: "recreate", weight: 1, do: onRandomStream(stream.deletable, (*actor).recreate)},
 	}
 }
 
 func (a *actor) purge(ctx context.Context, s stream) {
-	r := jetstream.StreamPurgeRequest{Subject: oneOf(a, "", a.subject(s), a.filter(s))}
-	if a.enabled("purge_keep") && a.oneIn(2) {
+	r := jetstream.StreamPurgeRequest{Subject: oneOf(a, "", a.randomSubject(s), a.randomFilter(s))}
+	if a.featureEnabled("purge_keep") && a.oneIn(2) {
 		r.Keep = oneOf[uint64](a, 1, 2, 10)
 	} else if a.oneIn(2) {
-		r.Sequence = a.sequence(s)
+		r.Sequence = a.randomSequence(s)
 	}
 	_ = a.api(ctx, "STREAM.PURGE."+s.Name, encode(r))
 }
@@ -55,18 +64,21 @@ func (a *actor) purge(ctx context.Context, s stream) {
 // deleteRange deletes up to n consecutive sequences, in ascending or descending order. It skips sequences past the
 // end of the stream unless "delete_ahead" is enabled.
 func (a *actor) deleteRange(ctx context.Context, s stream, n uint64) {
-	first, noErase, backwards := a.sequence(s), !a.oneIn(3), a.oneIn(2)
-	if n > 1 && s.last >= n {
-		first = min(first, s.last-n+1)
+	first := a.randomSequence(s)
+	noErase := !a.oneIn(3)
+	backwards := a.oneIn(2)
+	// Move a range back so that it ends within the stream.
+	if n > 1 && s.lastSeq >= n {
+		first = min(first, s.lastSeq-n+1)
 	}
 	for i := range n {
 		if backwards {
 			i = n - 1 - i
 		}
-		if first+i > s.last && !a.enabled("delete_ahead") {
+		if first+i > s.lastSeq && !a.featureEnabled("delete_ahead") {
 			continue
 		}
-		if transient(a.deleteMessage(ctx, s, first+i, noErase)) {
+		if isTransient(a.deleteMessage(ctx, s, first+i, noErase)) {
 			return
 		}
 	}
@@ -82,8 +94,9 @@ func (a *actor) deleteMessage(ctx context.Context, s stream, seq uint64, noErase
 
 // updateRandomOption updates s, setting or unsetting one enabled option. Other areas may adjust the update.
 func (a *actor) updateRandomOption(ctx context.Context, s stream) {
-	options := slices.DeleteFunc(streamOptions(), func(o option) bool { return o.fixed || !a.enabled(o.Name) })
-	if s.Description = a.id(); len(options) > 0 {
+	options := slices.DeleteFunc(streamOptions(), func(o option) bool { return o.fixed || !a.featureEnabled(o.Name) })
+	s.Description = a.uniqueID() // makes each update distinguishable in the history
+	if len(options) > 0 {
 		if o := pick(a.rand, options); o.unset != nil && a.oneIn(3) {
 			o.unset(&s.StreamConfig)
 		} else {
@@ -100,17 +113,18 @@ func (a *actor) updateRandomOption(ctx context.Context, s stream) {
 
 // seal seals s, unless at most one stream is still writable.
 func (a *actor) seal(ctx context.Context, s stream) {
-	if a.count(stream.writable) > 1 {
+	if a.countStreams(stream.writable) > 1 {
 		s.Sealed = true
 		_ = a.update(ctx, s.StreamConfig)
 	}
 }
 
-// replenish creates a stream if fewer streams are writable than at the start, unless too many sealed ones have piled
-// up.
-func (a *actor) replenish(ctx context.Context) {
+// replenishStreams creates a stream if fewer streams are writable than at the start, unless too many sealed ones have
+// piled up.
+func (a *actor) replenishStreams(ctx context.Context) {
 	const maxSealed = 2
-	if a.count(stream.writable) < a.initialStreams && a.count(stream.plain) < a.initialStreams+maxSealed {
+	if a.countStreams(stream.writable) < a.initialStreams &&
+		a.countStreams(stream.takesPlainPublishes) < a.initialStreams+maxSealed {
 		_ = a.createWithBlockSize(ctx, stream{StreamConfig: a.randomStreamConfig()})
 	}
 }
@@ -119,7 +133,7 @@ func (a *actor) replenish(ctx context.Context) {
 func (a *actor) deleteStream(ctx context.Context, name string) error {
 	err := a.api(ctx, "STREAM.DELETE."+name, nil)
 	if err == nil || errorCode(err) == jetstream.JSErrCodeStreamNotFound {
-		a.forget(name)
+		a.uncacheStream(name)
 	}
 	for _, area := range a.areas {
 		if err == nil && area.deleted != nil {
@@ -135,7 +149,8 @@ func (a *actor) recreate(ctx context.Context, s stream) {
 	if !a.oneIn(4) {
 		_ = a.deleteStream(ctx, s.Name)
 	}
-	if s.Sealed = false; s.plain() && len(s.Sources) == 0 && a.oneIn(2) {
+	s.Sealed = false // a stream cannot be created sealed
+	if s.takesPlainPublishes() && len(s.Sources) == 0 && a.oneIn(2) {
 		_ = a.createWithBlockSize(ctx, stream{StreamConfig: a.randomConfigNamed(s.Name)})
 		return
 	}

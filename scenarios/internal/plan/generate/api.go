@@ -14,6 +14,9 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
+// This file sends JetStream API requests for an actor (a test client that records its requests in the history), and
+// classifies the replies as success, lasting rejection or transient failure.
+
 // errNoAnswer stands for a timeout, a lost connection and "no responders".
 var errNoAnswer = errors.New("no answer")
 
@@ -73,11 +76,14 @@ func errorCode(err error) jetstream.ErrorCode {
 	return 0
 }
 
-// transient reports whether err is a missing reply or a temporary rejection, so that a retry may succeed.
-func transient(err error) bool {
+// isTransient reports whether err is a missing reply or a temporary rejection, so that a retry may succeed.
+func isTransient(err error) bool {
 	const (
-		unavailable, notLeader, noPeers = 10008, 10009, 10005
-		streamOffline, consumerOffline  = 10118, 10119
+		unavailable     = 10008
+		notLeader       = 10009
+		noPeers         = 10005
+		streamOffline   = 10118
+		consumerOffline = 10119
 	)
 	var refusal *jetstream.APIError
 	if !errors.As(err, &refusal) {
@@ -94,14 +100,16 @@ func transient(err error) bool {
 // has given up, later calls make only three attempts, so that an unavailable cluster does not cost the full timeout
 // for every request.
 func (a *actor) retry(ctx context.Context, attempt func() error) error {
-	const timeout, attempts, longestPause = 30 * time.Second, 3, 2 * time.Second
-	began, pause := time.Now(), 50*time.Millisecond
+	const timeout, minAttempts, longestPause = 30 * time.Second, 3, 2 * time.Second
+	began := time.Now()
+	pause := 50 * time.Millisecond
 	for n := 1; ; n++ {
 		err := attempt()
-		if !transient(err) {
+		if !isTransient(err) {
 			return err
 		}
-		if n >= attempts && (a.retriesExhausted.Load() || time.Since(began) > timeout) || !await.Sleep(ctx, pause) {
+		giveUp := n >= minAttempts && (a.retriesExhausted.Load() || time.Since(began) > timeout)
+		if giveUp || !await.Sleep(ctx, pause) {
 			a.retriesExhausted.Store(true)
 			return err
 		}

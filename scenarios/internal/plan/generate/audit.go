@@ -14,6 +14,9 @@ import (
 
 // This file audits streams after the faults have ended. The audit checks nothing by itself. It makes the reads and
 // writes that put each stream's final state into the history, where the checker finds it.
+//
+// The actor is a test client that records every request and reply. Its retry method repeats a request after a timeout
+// or a temporary rejection. Errors that remain are ignored here, because they are in the history too.
 
 const (
 	// auditMessages is about how many messages the audit reads from a stream. For the others, the stream info shows
@@ -35,6 +38,7 @@ func (w *world) beginAudit(ctx context.Context) {
 // auditStreams reads back every stream that may exist.
 func auditStreams(ctx context.Context, a *actor) error {
 	for _, list := range []string{"STREAM.NAMES", "INFO"} {
+		// These record which streams exist, and the account's usage.
 		_ = a.retry(ctx, func() error { return a.api(ctx, list, nil) })
 	}
 	for _, name := range a.allStreamNames() {
@@ -46,7 +50,7 @@ func auditStreams(ctx context.Context, a *actor) error {
 func (a *actor) auditStream(ctx context.Context, name string) {
 	var info jetstream.StreamInfo
 	describe := func() (err error) {
-		info, err = a.info(ctx, name, details{Deleted: true, Subjects: ">"})
+		info, err = a.streamInfo(ctx, name, streamInfoRequest{Deleted: true, Subjects: ">"})
 		return err
 	}
 	if a.retry(ctx, describe) != nil {
@@ -55,10 +59,13 @@ func (a *actor) auditStream(ctx context.Context, name string) {
 	a.scan(ctx, name, info.State)
 	subjects := slices.Sorted(maps.Keys(info.State.Subjects))
 	for _, i := range a.rand.Perm(len(subjects))[:min(len(subjects), auditSubjects)] {
-		_, _ = a.getWithRetry(ctx, name, query{LastFor: subjects[i]})
+		_, _ = a.getWithRetry(ctx, name, msgGetRequest{LastFor: subjects[i]})
 	}
 	s, known := a.stream(name)
-	if s.StreamConfig = info.Config; known && s.plain() && !s.NoAck && !a.scripted {
+	s.StreamConfig = info.Config
+	// A script must cause only its own writes, so its audit publishes nothing here.
+	acksPublishes := known && s.takesPlainPublishes() && !s.NoAck
+	if acksPublishes && !a.scripted {
 		a.auditWrites(ctx, s)
 	}
 	_ = a.retry(ctx, describe) // shows whether a delete marker or a sourced message displaced a message meanwhile
@@ -70,24 +77,24 @@ func (a *actor) auditStream(ctx context.Context, name string) {
 func (a *actor) auditWrites(ctx context.Context, s stream) {
 	write := func(subject string, header nats.Header) (ack jetstream.PubAck, err error) {
 		err = a.retry(ctx, func() (err error) {
-			ack, err = a.publish(ctx, &nats.Msg{Subject: subject, Header: header, Data: []byte(a.id())})
+			ack, err = a.publish(ctx, &nats.Msg{Subject: subject, Header: header, Data: []byte(a.uniqueID())})
 			return err
 		})
 		return ack, err
 	}
 	expecting := func(header string, seq uint64) nats.Header { return nats.Header{header: {strconv.FormatUint(seq, 10)}} }
-	ack, err := write(a.subject(s), nil)
+	ack, err := write(a.randomSubject(s), nil)
 	if err != nil {
 		return
 	}
-	_, _ = write(a.subject(s), expecting(jetstream.ExpectedLastSeqHeader, ack.Sequence))
+	_, _ = write(a.randomSubject(s), expecting(jetstream.ExpectedLastSeqHeader, ack.Sequence))
 	for range auditSubjects / 2 {
-		subject := a.subject(s)
-		last, _ := a.getWithRetry(ctx, s.Name, query{LastFor: subject}) // 0 expects no message
+		subject := a.randomSubject(s)
+		last, _ := a.getWithRetry(ctx, s.Name, msgGetRequest{LastFor: subject}) // 0 expects no message
 		_, _ = write(subject, expecting(jetstream.ExpectedLastSubjSeqHeader, last))
 	}
-	for _, id := range s.ids {
-		_, _ = write(a.subject(s), nats.Header{jetstream.MsgIDHeader: {id}})
+	for _, id := range s.msgIDs { // duplicates, unless the duplicate window has passed
+		_, _ = write(a.randomSubject(s), nats.Header{jetstream.MsgIDHeader: {id}})
 	}
 }
 
@@ -96,10 +103,11 @@ func (a *actor) scan(ctx context.Context, name string, state jetstream.StreamSta
 	const head = auditMessages / 3
 	next := uint64(1)
 	for n := 0; n <= 2*auditMessages; n++ { // schedules and sources may add messages for ever
+		// After the first third of the reads, jump ahead so that the others cover the end of the stream.
 		if n == head && state.Msgs > auditMessages {
 			next = max(next, state.LastSeq-(auditMessages-head))
 		}
-		found, err := a.getWithRetry(ctx, name, query{Seq: next, NextFor: ">"})
+		found, err := a.getWithRetry(ctx, name, msgGetRequest{Seq: next, NextFor: ">"})
 		if err != nil {
 			return
 		}
@@ -107,7 +115,7 @@ func (a *actor) scan(ctx context.Context, name string, state jetstream.StreamSta
 	}
 }
 
-func (a *actor) getWithRetry(ctx context.Context, name string, q query) (seq uint64, err error) {
+func (a *actor) getWithRetry(ctx context.Context, name string, q msgGetRequest) (seq uint64, err error) {
 	err = a.retry(ctx, func() (err error) {
 		seq, err = a.get(ctx, name, q)
 		return err

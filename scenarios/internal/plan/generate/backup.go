@@ -13,6 +13,12 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
+// This file takes stream snapshots and restores them, for random operations and for script steps.
+//
+// A snapshot arrives in chunks on a subject that the client chooses, and ends with an empty message. A restore sends
+// the chunks back as requests to a subject that the server chooses, and also ends with an empty message. Both are
+// performed by an actor, a test client that records its requests in the run's history for the checkers.
+
 // backup is a stream snapshot. Its exported fields form the body of the STREAM.RESTORE request.
 type backup struct {
 	Config json.RawMessage `json:"config"`
@@ -20,6 +26,7 @@ type backup struct {
 	chunks [][]byte
 }
 
+// backupFeatures returns the features that a random run can enable to get the backupOperations.
 func backupFeatures() []Feature {
 	return []Feature{
 		{Name: "snapshot", Doc: "clients take snapshots of streams"},
@@ -27,18 +34,21 @@ func backupFeatures() []Feature {
 	}
 }
 
+// backupOperations returns the operations that actors pick at random, in proportion to their weights.
 func backupOperations() []operation {
 	return []operation{
 		{name: "snapshot", feature: "snapshot", weight: 2,
-			do: onStream(everyStream, func(a *actor, ctx context.Context, s stream) { a.snapshot(ctx, s) })},
+			do: onRandomStream(everyStream, func(a *actor, ctx context.Context, s stream) { a.snapshot(ctx, s) })},
 		{name: "restore", feature: "restore", weight: 1,
-			do: onStream(stream.deletable, func(a *actor, ctx context.Context, s stream) {
+			do: onRandomStream(stream.deletable, func(a *actor, ctx context.Context, s stream) {
 				b, ok := a.snapshot(ctx, s)
 				if !ok {
 					return
 				}
 				if err := a.deleteStream(ctx, s.Name); err == nil {
-					_ = a.restore(ctx, s, b, 0) // the model allows an interrupted restore
+					// The checkers allow an interrupted restore, so neither retry a chunk nor report an error.
+					const noRouteWait = 0
+					_ = a.restore(ctx, s, b, noRouteWait)
 				}
 			})},
 	}
@@ -48,11 +58,13 @@ type snapshotRequest struct {
 	To          string `json:"deliver_subject"`
 	NoConsumers bool   `json:"no_consumers,omitempty"`
 	ChunkSize   int    `json:"chunk_size,omitempty"`
-	Check       bool   `json:"jsck,omitempty"`
+	Check       bool   `json:"jsck,omitempty"` // verify the messages' checksums first
 }
 
+// snapshot downloads a snapshot of s with random options, and reports whether it is complete.
 func (a *actor) snapshot(ctx context.Context, s stream) (backup, bool) {
-	b, err := a.download(ctx, s.Name, snapshotRequest{"", a.oneIn(3), oneOf(a, 0, 1024), a.oneIn(2)})
+	r := snapshotRequest{NoConsumers: a.oneIn(3), ChunkSize: oneOf(a, 0, 1024), Check: a.oneIn(2)}
+	b, err := a.download(ctx, s.Name, r)
 	return b, err == nil
 }
 
@@ -75,12 +87,14 @@ func (a *actor) download(ctx context.Context, name string, r snapshotRequest) (b
 			break
 		}
 		if len(m.Data) == 0 {
+			// The server's streamSnapshot ends a complete snapshot with status 204.
 			if status := m.Header.Get("Status"); status != "" && status != "204" {
 				return b, fmt.Errorf("the server ended the download with status %s %s", status, m.Header.Get("Description"))
 			}
 			return b, nil
 		}
-		if b.chunks = append(b.chunks, m.Data); m.Reply != "" {
+		b.chunks = append(b.chunks, m.Data)
+		if m.Reply != "" { // the server's flow control
 			err = m.Respond(nil)
 		}
 	}
@@ -102,6 +116,7 @@ func (a *actor) restore(ctx context.Context, s stream, b backup, routeWait time.
 		}
 		routeWait = 0 // from now on, "no responders" means that the server has given up the restore
 	}
+	// An empty message ends the upload, and its reply is the result of the restore.
 	_, err = decode[struct{}](a.request(ctx, &nats.Msg{Subject: upload.To}))
 	a.afterCreate(ctx, s, err)
 	return err
@@ -121,7 +136,7 @@ func (a *actor) uploadChunk(ctx context.Context, subject string, chunk []byte, r
 			continue
 		}
 		if err == nil && len(m.Data) > 0 {
-			return fmt.Errorf("it answered %.200s", m.Data)
+			return fmt.Errorf("it answered %.200s", m.Data) // the server accepts a chunk with an empty reply
 		}
 		return err
 	}

@@ -16,12 +16,16 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
+// This file has the batch publishes that the random workload's clients (actors) pick from. Each run enables a random
+// set of features, and an operation is picked in proportion to its weight. The operations ignore errors, because every
+// reply is recorded in the history and checked after the run.
+
 // batchArea covers atomic batches, which are stored completely or not at all, and fast batches, which use flow
 // control.
 func batchArea() area {
 	atomics := []string{"atomic"}
-	takesAtomic := func(s stream) bool { return s.plain() && s.AllowAtomicPublish }
-	var large sync.Once
+	takesAtomic := func(s stream) bool { return s.takesPlainPublishes() && s.AllowAtomicPublish }
+	var large sync.Once // at most one batch of a run is large
 	return area{
 		features: []Feature{
 			{Name: "atomic", Doc: "clients publish batches that are stored whole or not at all", Since: v212, Weight: 3},
@@ -34,22 +38,26 @@ func batchArea() area {
 			{Name: "batched", Doc: "clients publish fast batches under flow control", Since: v214, Weight: 2},
 		},
 		operations: []operation{
-			{"atomic batch", "atomic", 12, onStream(takesAtomic, func(a *actor, ctx context.Context, s stream) {
-				const maxBatchSize = 1000
-				size := oneOf(a, 1, 2, 2, 3, 3, 5, 12)
-				if a.enabled("atomic_large") && a.oneIn(200) {
-					large.Do(func() { size = maxBatchSize + a.rand.IntN(2) })
-				}
-				a.sendBatch(ctx, a.randomBatch(s, size))
-			})},
-			{"fast batch", "batched", 8,
-				onStream(func(s stream) bool { return s.plain() && s.AllowBatchPublish }, (*actor).fastBatch)},
+			{name: "atomic batch", feature: "atomic", weight: 12,
+				do: onRandomStream(takesAtomic, func(a *actor, ctx context.Context, s stream) {
+					const maxBatchSize = 1000 // nats-server's default limit
+					size := oneOf(a, 1, 2, 2, 3, 3, 5, 12)
+					if a.featureEnabled("atomic_large") && a.oneIn(200) {
+						large.Do(func() { size = maxBatchSize + a.rand.IntN(2) })
+					}
+					a.sendBatch(ctx, a.randomBatch(s, size))
+				})},
+			{name: "fast batch", feature: "batched", weight: 8,
+				do: onRandomStream(func(s stream) bool { return s.takesPlainPublishes() && s.AllowBatchPublish },
+					(*actor).fastBatch)},
 		},
 		onNewConfig: func(a *actor, c *config) {
-			c.AllowAtomicPublish, c.AllowBatchPublish = a.enabled("atomic"), a.enabled("batched")
+			c.AllowAtomicPublish = a.featureEnabled("atomic")
+			c.AllowBatchPublish = a.featureEnabled("batched")
 		},
 		onUpdateConfig: func(a *actor, c *config) { // disabling batches abandons the open ones
-			c.AllowAtomicPublish, c.AllowBatchPublish = a.mayUse("atomic"), a.mayUse("batched")
+			c.AllowAtomicPublish = a.sometimesUse("atomic") // true three times in four if the feature is enabled
+			c.AllowBatchPublish = a.sometimesUse("batched")
 		},
 	}
 }
@@ -57,21 +65,22 @@ func batchArea() area {
 // randomBatch returns the messages of an atomic batch. With "atomic_broken" one message may be missing, which leaves
 // a gap or a batch without a commit.
 func (a *actor) randomBatch(s stream, size int) (batch []*nats.Msg) {
-	id := a.id()
+	id := a.uniqueID()
 	for i := range size {
-		m := a.message(s)
+		m := a.newMessage(s)
 		m.Header.Set("Nats-Batch-Id", id)
 		m.Header.Set("Nats-Batch-Sequence", strconv.Itoa(i+1))
 		batch = append(batch, m)
 	}
-	if a.enabled("atomic_conditions") {
+	if a.featureEnabled("atomic_conditions") {
 		a.addCondition(s, batch)
 	}
 	commit := batch[size-1].Header
-	if commit.Set("Nats-Batch-Commit", "1"); a.enabled("atomic_eob") && a.oneIn(3) {
+	commit.Set("Nats-Batch-Commit", "1")
+	if a.featureEnabled("atomic_eob") && a.oneIn(3) {
 		commit.Set("Nats-Batch-Commit", "eob")
 	}
-	if i := a.rand.IntN(size); a.enabled("atomic_broken") && a.oneIn(5) {
+	if i := a.rand.IntN(size); a.featureEnabled("atomic_broken") && a.oneIn(5) {
 		batch = slices.Delete(batch, i, i+1)
 	}
 	return batch
@@ -79,14 +88,15 @@ func (a *actor) randomBatch(s stream, size int) (batch []*nats.Msg) {
 
 // addCondition may add a header that the server must check before it stores any message of the batch.
 func (a *actor) addCondition(s stream, batch []*nats.Msg) {
-	last, anywhere := strconv.FormatUint(s.last, 10), pick(a.rand, batch).Header
-	switch a.rand.IntN(6) {
+	last := strconv.FormatUint(s.lastSeq, 10)
+	anywhere := pick(a.rand, batch).Header
+	switch a.rand.IntN(6) { // 4 and 5 add no header
 	case 0:
 		batch[0].Header.Set(jetstream.ExpectedLastSeqHeader, last)
 	case 1:
 		anywhere.Set(jetstream.ExpectedLastSubjSeqHeader, oneOf(a, "0", last))
 	case 2:
-		anywhere.Set(jetstream.MsgIDHeader, fmt.Sprint("batch-", a.rand.IntN(30)))
+		anywhere.Set(jetstream.MsgIDHeader, fmt.Sprint("batch-", a.rand.IntN(30))) // few IDs, so that some repeat
 	case 3:
 		if s.AllowRollup {
 			anywhere.Set(jetstream.MsgRollup, jetstream.MsgRollupSubject)
@@ -111,28 +121,31 @@ func (a *actor) sendBatch(ctx context.Context, batch []*nats.Msg) {
 // gap mode, the position in the batch and the operation. The final ack is recorded as the reply to the last message;
 // flow control acks are not recorded.
 func (a *actor) fastBatch(ctx context.Context, s stream) {
-	const start, add, commit = 0, 1, 2
-	prefix := a.conn().NewInbox() + "." + a.id()
+	const start, add, commit = 0, 1, 2 // the operation codes in the reply subject
+	prefix := a.conn().NewInbox() + "." + a.uniqueID()
 	control, err := a.conn().SubscribeSync(prefix + ".>")
 	if err != nil {
 		return // the connection is closed
 	}
 	defer func() { _ = control.Unsubscribe() }()
-	size, flow := oneOf(a, 1, 2, 4, 8, 16), oneOf(a, 1, 3, 10)
+	size := oneOf(a, 1, 2, 4, 8, 16)
+	flow := oneOf(a, 1, 3, 10)
 	for i, step := 1, start; i <= size; i, step = i+1, add {
 		if i == size {
 			step = commit
 		}
-		m := a.message(s)
+		m := a.newMessage(s)
+		// nats-server's getFastBatch parses this as INBOX.BATCH-ID.FLOW.GAP-MODE.SEQUENCE.OPERATION.$FI.
 		m.Reply = fmt.Sprintf("%s.%d.fail.%d.%d.$FI", prefix, flow, i, step)
-		a.sendFast(ctx, m, m.Reply[strings.LastIndex(prefix, "."):], control, step == commit)
+		afterInbox := m.Reply[strings.LastIndex(prefix, "."):]
+		a.sendFast(ctx, m, afterInbox, control, step == commit)
 	}
 }
 
 // sendFast publishes one message of a fast batch, and waits for the final ack on control if the message commits the
 // batch. reply is the part of m's reply subject after the inbox.
 func (a *actor) sendFast(ctx context.Context, m *nats.Msg, reply string, control *nats.Subscription, commits bool) {
-	op := a.op(history.Sent, m)
+	op := a.newOp(history.Sent, m)
 	op.Wire.Reply = reply
 	a.client.Do(ctx, op, requestTimeout, func(ctx context.Context) error {
 		if err := a.conn().PublishMsg(m); err != nil || !commits {

@@ -12,6 +12,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
+// This file has the random operations on key-value buckets and object stores. Their streams are private, which means
+// that the generator's general operations, such as option updates, leave them alone. Replies are only recorded; a model
+// of JetStream checks them after the run.
+
 // bucketArea covers key-value buckets (ADR-8) and object stores (ADR-20). It accesses their underlying streams
 // directly, so the checker's rules for streams apply to them.
 func bucketArea() area {
@@ -22,21 +26,22 @@ func bucketArea() area {
 			{Name: "objects", Doc: "clients put, replace and delete objects of several chunks"},
 		},
 		operations: []operation{
-			{"write key", "kv", 30, onStream(isBucket, (*actor).writeKey)},
-			{"compact bucket", "kv", 1, onStream(isBucket, func(a *actor, ctx context.Context, s stream) {
-				var keep uint64
-				if a.mayUse("purge_keep") {
-					keep = 1
-				}
-				a.purgeSubject(ctx, s, a.key(s), keep)
-			})},
-			{"write object", "objects", 8, onStream(isObjectStore, (*actor).writeObject)},
+			{name: "write key", feature: "kv", weight: 30, do: onRandomStream(isBucket, (*actor).writeKey)},
+			{name: "compact bucket", feature: "kv", weight: 1,
+				do: onRandomStream(isBucket, func(a *actor, ctx context.Context, s stream) {
+					var keep uint64
+					if a.sometimesUse("purge_keep") {
+						keep = 1
+					}
+					a.purgeSubject(ctx, s, a.randomKey(s), keep)
+				})},
+			{name: "write object", feature: "objects", weight: 8, do: onRandomStream(isObjectStore, (*actor).writeObject)},
 		},
 		setup: func(ctx context.Context, a *actor) error {
-			if a.enabled("kv") {
+			if a.featureEnabled("kv") {
 				a.createBucket(ctx, a.randomBucket())
 			}
-			if a.enabled("objects") {
+			if a.featureEnabled("objects") {
 				s := a.randomStore("OBJ_")
 				bucket := "$O." + strings.TrimPrefix(s.Name, "OBJ_")
 				s.Subjects = []string{bucket + ".C.>", bucket + ".M.>"}
@@ -47,10 +52,11 @@ func bucketArea() area {
 	}
 }
 
-// createBucket creates the stream of a bucket or an object store. It asks for small blocks only if churn is enabled,
-// because doing so for "blocks" alone would change the requests of stored findings.
+// createBucket creates the stream of a bucket or an object store. It asks for small file store blocks only together
+// with churn, the feature that overwrites one hot key all the time. Doing so for the feature "blocks" alone would
+// change the requests of failed runs that have been saved, which must replay exactly.
 func (a *actor) createBucket(ctx context.Context, s stream) {
-	if !a.enabled(churn) {
+	if !a.featureEnabled(churn) {
 		a.createWithRetry(ctx, s)
 		return
 	}
@@ -64,25 +70,30 @@ func isObjectStore(s stream) bool { return strings.HasPrefix(s.Name, "OBJ_") }
 // randomStore returns a private stream with the options that buckets and object stores have in common.
 func (a *actor) randomStore(prefix string) stream {
 	s := a.privateStream(prefix + "B")
-	s.Discard, s.AllowRollup, s.AllowDirect = jetstream.DiscardNew, true, true
+	s.Discard = jetstream.DiscardNew
+	s.AllowRollup = true
+	s.AllowDirect = true
 	return s
 }
 
 func (a *actor) randomBucket() stream {
 	s := a.randomStore("KV_")
 	s.Subjects = []string{"$KV." + strings.TrimPrefix(s.Name, "KV_") + ".>"}
-	s.DenyDelete, s.MaxMsgsPerSubject = true, oneOf[int64](a, 1, 1, 2, 10)
-	if a.enabled(churn) {
+	s.DenyDelete = true
+	s.MaxMsgsPerSubject = oneOf[int64](a, 1, 1, 2, 10)
+	if a.featureEnabled(churn) {
 		s.MaxMsgsPerSubject = a.churnLimit()
 	}
-	if a.enabled("kv_ttl") {
-		s.AllowMsgTTL, s.SubjectDeleteMarkerTTL, s.MaxAge = true, time.Second, oneOf(a, 0, 3*time.Second)
+	if a.featureEnabled("kv_ttl") {
+		s.AllowMsgTTL = true
+		s.SubjectDeleteMarkerTTL = time.Second
+		s.MaxAge = oneOf(a, 0, 3*time.Second)
 	}
 	return s
 }
 
-// key picks the subject of a key in bucket s.
-func (a *actor) key(s stream) string {
+// randomKey picks the subject of a key in bucket s.
+func (a *actor) randomKey(s stream) string {
 	if a.picksHot() {
 		return subjectOf(s, hotKey)
 	}
@@ -103,7 +114,7 @@ func (a *actor) lastMessage(ctx context.Context, s stream, subject string) (seq 
 // writeKey puts, deletes or purges a key, sometimes with an expected revision. Delete and purge markers get a unique
 // payload too, so that the model can tell them apart.
 func (a *actor) writeKey(ctx context.Context, s stream) {
-	m := &nats.Msg{Subject: a.key(s), Header: nats.Header{}, Data: a.payload()}
+	m := &nats.Msg{Subject: a.randomKey(s), Header: nats.Header{}, Data: a.payload()}
 	switch a.rand.IntN(6) {
 	case 0:
 		m.Header.Set("KV-Operation", "DEL")
@@ -111,7 +122,7 @@ func (a *actor) writeKey(ctx context.Context, s stream) {
 		m.Header.Set("KV-Operation", "PURGE")
 		m.Header.Set(jetstream.MsgRollup, jetstream.MsgRollupSubject)
 	}
-	if a.oneIn(2) { // an update, or a create
+	if a.oneIn(2) { // compare-and-set: an update, or a create if the revision is 0
 		revision, _ := a.lastMessage(ctx, s, m.Subject)
 		m.Header.Set(jetstream.ExpectedLastSubjSeqHeader, strconv.FormatUint(revision, 10))
 	}
@@ -128,24 +139,26 @@ func (a *actor) writeObject(ctx context.Context, s stream) {
 		NUID   string `json:"nuid"`
 		Chunks int    `json:"chunks"`
 	}
+	// Subjects[0] covers the chunks and Subjects[1] the metadata; see bucketArea.
 	chunksOf := func(d description) string { return strings.TrimSuffix(s.Subjects[0], ">") + d.NUID }
-	name := strings.TrimSuffix(s.Subjects[1], ">") + pickTarget(a, []string{"1", "2", "3"})
+	metaSubject := strings.TrimSuffix(s.Subjects[1], ">") + pickTarget(a, []string{"1", "2", "3"})
 	var old description
-	_, data := a.lastMessage(ctx, s, name)
+	_, data := a.lastMessage(ctx, s, metaSubject)
 	replaces := json.Unmarshal(data, &old) == nil
-	now := description{a.id(), oneOf(a, 0, 1, 2, 5)}
+	next := description{a.uniqueID(), oneOf(a, 0, 1, 2, 5)}
 	var chunks []*nats.Msg
-	for i := range now.Chunks {
-		chunks = append(chunks, &nats.Msg{Subject: chunksOf(now), Data: padded(fmt.Sprint(now.NUID, "/", i), 3000)})
+	for i := range next.Chunks {
+		chunks = append(chunks, &nats.Msg{Subject: chunksOf(next), Data: padded(fmt.Sprint(next.NUID, "/", i), 3000)})
 	}
 	a.pipeline(ctx, chunks)
-	_, err := a.publish(ctx, &nats.Msg{Subject: name, Data: encode(now),
+	_, err := a.publish(ctx, &nats.Msg{Subject: metaSubject, Data: encode(next),
 		Header: nats.Header{jetstream.MsgRollup: {jetstream.MsgRollupSubject}}})
 	if err == nil && replaces {
 		a.purgeSubject(ctx, s, chunksOf(old), 0)
 	}
 }
 
+// purgeSubject purges a subject of s, except for its newest keep messages.
 func (a *actor) purgeSubject(ctx context.Context, s stream, subject string, keep uint64) {
 	_ = a.api(ctx, "STREAM.PURGE."+s.Name, encode(jetstream.StreamPurgeRequest{Subject: subject, Keep: keep}))
 }

@@ -52,7 +52,7 @@ func TestMoveAndRestoreBringEverything(t *testing.T) {
 				}
 			}()
 			rng := rand.New(rand.NewPCG(seed, 0))
-			features := slices.Concat(generate.Draw(rng, ""), generate.Draw(rng, ""), []string{"consumers"})
+			features := slices.Concat(generate.PickFeatures(rng, ""), generate.PickFeatures(rng, ""), []string{"consumers"})
 			features = slices.DeleteFunc(features, func(f string) bool { return slices.Contains(restless, f) })
 			features = append(features, timed[seed%uint64(len(timed))]...)
 			if slices.Contains(features, "consumed_origin") { // a full copy that goes on would take its messages

@@ -24,6 +24,9 @@ import (
 // old blocks, and with them every trace of a removal that it recorded wrongly. With skewed traffic, a cold message is
 // soon the last live one of its block, so its removal empties a block in the middle of the store. No client writes
 // that subject again, so a message that returns after a crash is still there for the audit.
+//
+// The audit reads the streams back after the faults, and a model of JetStream's rules then checks all recorded replies.
+// That is why the requests here ignore errors. A block is one message file of the server's file store.
 
 // churn is the name of the feature.
 const churn = "churn"
@@ -31,6 +34,8 @@ const churn = "churn"
 // hotKey is the suffix of the hot subject of every stream and bucket.
 const hotKey = "a.1"
 
+// churnArea returns the feature, its operations and its hooks. The weights are relative probabilities. It needs the
+// feature "blocks", which makes blocks small (smallBlockSize), so that a few messages fill one.
 func churnArea() area {
 	cold := &coldSubjects{byStream: map[string][]coldSubject{}}
 	write := func(a *actor, ctx context.Context, s stream) { cold.write(ctx, a, s) }
@@ -39,8 +44,8 @@ func churnArea() area {
 		features: []Feature{{Name: churn, Weight: 4, Needs: []string{"blocks"},
 			Doc: "one subject is overwritten all the time, and others are written once and later removed"}},
 		operations: []operation{
-			{"write cold subject", churn, 4, onStream(stream.acceptsChurn, write)},
-			{"remove cold subject", churn, 12, onStream(stream.acceptsChurn, remove)},
+			{name: "write cold subject", feature: churn, weight: 4, do: onRandomStream(stream.acceptsChurn, write)},
+			{name: "remove cold subject", feature: churn, weight: 12, do: onRandomStream(stream.acceptsChurn, remove)},
 		},
 		onNewConfig: shapeForChurn, setup: cold.setUp, deleted: cold.forget,
 	}
@@ -49,7 +54,7 @@ func churnArea() area {
 // shapeForChurn lets a stream overwrite and roll up messages. Half of the streams get one replica: then no Raft log
 // repeats a removal after a crash, and no peer corrects the store.
 func shapeForChurn(a *actor, c *config) {
-	if !a.enabled(churn) {
+	if !a.featureEnabled(churn) {
 		return
 	}
 	c.MaxMsgsPerSubject = cmp.Or(c.MaxMsgsPerSubject, a.churnLimit())
@@ -59,14 +64,14 @@ func shapeForChurn(a *actor, c *config) {
 	}
 }
 
-func (s stream) acceptsChurn() bool { return s.plain() || isBucket(s) }
+func (s stream) acceptsChurn() bool { return s.takesPlainPublishes() || isBucket(s) }
 
 // churnLimit picks a max_msgs_per_subject with room for a cold subject's messages and their rollup. A lower limit
 // would evict those messages before the rollup removes them.
 func (a *actor) churnLimit() int64 { return oneOf[int64](a, 3, 5) }
 
-// picksHot decides whether a request goes to the hot subject.
-func (a *actor) picksHot() bool { return a.enabled(churn) && !a.oneIn(16) }
+// picksHot decides whether a request goes to the hot subject, as 15 of 16 do with churn.
+func (a *actor) picksHot() bool { return a.featureEnabled(churn) && !a.oneIn(16) }
 
 // subjectOf fills the wildcard of a stream's first subject with a key such as "a.1".
 func subjectOf(s stream, key string) string {
@@ -84,7 +89,7 @@ func (a *actor) newSubject(s stream, kind string) string {
 func (a *actor) overwriteHot(ctx context.Context, s stream, bytes int) {
 	messages := make([]*nats.Msg, 6)
 	for i := range messages {
-		messages[i] = &nats.Msg{Subject: subjectOf(s, hotKey), Data: padded(a.id(), bytes/len(messages))}
+		messages[i] = &nats.Msg{Subject: subjectOf(s, hotKey), Data: padded(a.uniqueID(), bytes/len(messages))}
 	}
 	a.publishAll(ctx, messages)
 }
@@ -94,12 +99,12 @@ func (a *actor) overwriteHot(ctx context.Context, s stream, bytes int) {
 // that compaction.
 func (a *actor) writeSettled(ctx context.Context, s stream) {
 	const large, count = 250_000, 4
-	sizes := []int{0}
+	sizes := []int{0} // one message without padding
 	if s.MaxBytes <= 0 && s.Storage == jetstream.FileStorage && !a.oneIn(4) {
 		sizes = append(sizes, slices.Repeat([]int{large}, count)...)
 	}
 	for _, size := range sizes {
-		_, _ = a.publish(ctx, &nats.Msg{Subject: a.newSubject(s, "settled"), Data: padded(a.id(), size)})
+		_, _ = a.publish(ctx, &nats.Msg{Subject: a.newSubject(s, "settled"), Data: padded(a.uniqueID(), size)})
 	}
 }
 
@@ -119,10 +124,12 @@ type coldSubjects struct {
 // stream whose max_bytes was lifted writes large blocks after its first restart.
 func (c *coldSubjects) setUp(ctx context.Context, a *actor) error {
 	const maxStreams, coldAtStart = 4, 16
-	if !a.enabled(churn) {
+	if !a.featureEnabled(churn) {
 		return nil
 	}
-	await.Sleep(ctx, inFlightWait) // so the model knows that createWithBlockSize has removed a bucket's max_bytes
+	// createWithBlockSize gets small blocks by creating a stream with a low max_bytes, which an update then removes.
+	// Wait until the model can be sure that the update has taken effect.
+	await.Sleep(ctx, inFlightWait)
 	streams := slices.DeleteFunc(a.allStreams(), func(s stream) bool { return !s.acceptsChurn() })
 	for _, i := range a.rand.Perm(len(streams))[:min(len(streams), maxStreams)] {
 		a.writeSettled(ctx, streams[i])
@@ -143,7 +150,7 @@ func (c *coldSubjects) write(ctx context.Context, a *actor, s stream) {
 	}
 	count := oneOf(a, 1, 2, 2, 2) // the server reports the removal of one message and of several in different ways
 	for range count {
-		if ack, err := a.publish(ctx, &nats.Msg{Subject: subject.name, Data: padded(a.id(), size/count)}); err == nil {
+		if ack, err := a.publish(ctx, &nats.Msg{Subject: subject.name, Data: padded(a.uniqueID(), size/count)}); err == nil {
 			subject.sequences = append(subject.sequences, ack.Sequence)
 		}
 	}
@@ -162,7 +169,7 @@ func (c *coldSubjects) remove(ctx context.Context, a *actor, s stream) {
 	}
 	switch kind := a.rand.IntN(4); {
 	case kind < 2 && s.AllowRollup:
-		_, _ = a.publish(ctx, &nats.Msg{Subject: subject.name, Data: []byte(a.id()),
+		_, _ = a.publish(ctx, &nats.Msg{Subject: subject.name, Data: []byte(a.uniqueID()),
 			Header: nats.Header{jetstream.MsgRollup: {jetstream.MsgRollupSubject}}})
 	case kind == 2 && !s.DenyDelete:
 		noErase := !a.oneIn(3)

@@ -10,6 +10,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
+// This file has the random operations that create, change and delete consumers. Actors (test clients) run them
+// concurrently and only record the replies, which are checked after the run. The actors share a cache of the consumers.
+// It only steers the choice of requests, so it may be stale.
+
 // maxConsumers is the number of consumers on a stream at which the actors stop adding more.
 const maxConsumers = 4
 
@@ -26,7 +30,7 @@ type consumer struct {
 
 	mu             sync.Mutex
 	config         jetstream.ConsumerConfig
-	gone           bool
+	gone           bool                    // known to be deleted, or never created
 	unacked        []string                // ack subjects of unacknowledged deliveries, oldest first
 	lastAckSubject string                  // of the most recent delivery
 	deliveries     int                     // number of deliveries received
@@ -34,28 +38,30 @@ type consumer struct {
 	subscriptions  []func(context.Context) // the unsubscribe function of each push subscription
 }
 
+// consumerArea returns the consumer features with their operations, their setup, and their audit (the read-back after
+// the faults).
 func consumerArea() area {
 	cs := &consumers{}
 	add := func(a *actor, ctx context.Context, s stream) { cs.add(ctx, a, s) }
 	return area{
 		features: consumerFeatures(),
 		operations: []operation{
-			{"consume", "consumers", 45, cs.onConsumer((*actor).consume)},
-			{"acknowledge", "consumers", 10, cs.onConsumer((*actor).acknowledge)},
-			{"consumer_info", "consumers", 6, cs.onConsumer((*actor).inspectConsumer)},
-			{"consumer_list", "consumers", 1, cs.onConsumer((*actor).listConsumers)},
-			{"consumer_create", "consumers", 2, onStream(stream.storesWithoutInterest, add)},
-			{"consumer_create_more", "consumer_delete", 4, onStream(stream.shared, add)},
-			{"consumer_delete", "consumer_delete", 3, cs.onConsumer((*actor).deleteConsumer)},
-			{"consumer_recreate", "consumer_recreate", 3, cs.onConsumer((*actor).recreateConsumer)},
-			{"consumer_update", "consumer_update", 5, cs.onConsumer((*actor).updateConsumer)},
-			{"consumer_scale", "consumer_scale", 3, cs.onConsumer((*actor).scaleConsumer)},
-			{"consumer_step_down", "consumer_step_down", 3, cs.onConsumer((*actor).stepDownConsumer)},
-			{"consumer_evacuate", "consumer_evacuate", 2, cs.onConsumer((*actor).evacuateConsumer)},
-			{"consumer_pause", "pause", 3, cs.onConsumer((*actor).pauseConsumer)},
-			{"consumer_reset", "consumer_reset", 2, cs.onConsumer((*actor).resetConsumer)},
-			{"consumer_unpin", "pinned_client", 2, cs.onConsumer((*actor).unpinConsumer)},
-			{"consumer_invalid", "consumer_invalid", 5, cs.onConsumer((*actor).misuseConsumer)},
+			{name: "consume", feature: "consumers", weight: 45, do: cs.onConsumer((*actor).consume)},
+			{name: "acknowledge", feature: "consumers", weight: 10, do: cs.onConsumer((*actor).acknowledge)},
+			{name: "consumer_info", feature: "consumers", weight: 6, do: cs.onConsumer((*actor).inspectConsumer)},
+			{name: "consumer_list", feature: "consumers", weight: 1, do: cs.onConsumer((*actor).listConsumers)},
+			{name: "consumer_create", feature: "consumers", weight: 2, do: onRandomStream(stream.storesWithoutInterest, add)},
+			{name: "consumer_create_more", feature: "consumer_delete", weight: 4, do: onRandomStream(stream.isShared, add)},
+			{name: "consumer_delete", feature: "consumer_delete", weight: 3, do: cs.onConsumer((*actor).deleteConsumer)},
+			{name: "consumer_recreate", feature: "consumer_recreate", weight: 3, do: cs.onConsumer((*actor).recreateConsumer)},
+			{name: "consumer_update", feature: "consumer_update", weight: 5, do: cs.onConsumer((*actor).updateConsumer)},
+			{name: "consumer_scale", feature: "consumer_scale", weight: 3, do: cs.onConsumer((*actor).scaleConsumer)},
+			{name: "consumer_step_down", feature: "consumer_step_down", weight: 3, do: cs.onConsumer((*actor).stepDownConsumer)},
+			{name: "consumer_evacuate", feature: "consumer_evacuate", weight: 2, do: cs.onConsumer((*actor).evacuateConsumer)},
+			{name: "consumer_pause", feature: "pause", weight: 3, do: cs.onConsumer((*actor).pauseConsumer)},
+			{name: "consumer_reset", feature: "consumer_reset", weight: 2, do: cs.onConsumer((*actor).resetConsumer)},
+			{name: "consumer_unpin", feature: "pinned_client", weight: 2, do: cs.onConsumer((*actor).unpinConsumer)},
+			{name: "consumer_invalid", feature: "consumer_invalid", weight: 5, do: cs.onConsumer((*actor).misuseConsumer)},
 		},
 		setup:   cs.setup,
 		audit:   cs.audit,
@@ -63,16 +69,18 @@ func consumerArea() area {
 	}
 }
 
-// storesWithoutInterest reports whether s is shared and stores messages even if no consumer is interested in them.
-// On an interest stream, a known bug makes the replicas diverge if a new consumer races with a publish, so most runs
-// add no consumers to such streams after setup.
+// storesWithoutInterest reports whether s is shared (not reserved by one area) and stores messages even if no consumer
+// is interested in them. On an interest stream, a known bug makes the replicas diverge if a new consumer races with a
+// publish, so most runs add no consumers to such streams after setup.
 func (s stream) storesWithoutInterest() bool {
-	return s.shared() && s.Retention != jetstream.InterestPolicy
+	return s.isShared() && s.Retention != jetstream.InterestPolicy
 }
 
+// setup gives each shared stream one to three consumers. oneOf picks an argument at random, so a repeated value is
+// more likely.
 func (cs *consumers) setup(ctx context.Context, a *actor) error {
 	for _, s := range a.allStreams() {
-		for n := oneOf(a, 1, 1, 2, 3); n > 0 && s.shared() && a.enabled("consumers"); n-- {
+		for n := oneOf(a, 1, 1, 2, 3); n > 0 && s.isShared() && a.featureEnabled("consumers"); n-- {
 			cs.add(ctx, a, s)
 		}
 	}
@@ -90,16 +98,17 @@ func (cs *consumers) list(fits func(*consumer) bool) []*consumer {
 	})
 }
 
-// of returns the stream's consumers that are not known to be gone.
-func (cs *consumers) of(stream string) []*consumer {
+// ofStream returns the stream's consumers that are not known to be gone.
+func (cs *consumers) ofStream(stream string) []*consumer {
 	return cs.list(func(c *consumer) bool { return c.stream == stream && !c.gone })
 }
 
 // onConsumer returns an operation that calls do with a random consumer, or does nothing if there is none.
 func (cs *consumers) onConsumer(do func(*actor, context.Context, *consumer)) func(context.Context, *actor) {
 	return func(ctx context.Context, a *actor) {
-		if s, ok := a.anyStream(func(s stream) bool { return len(cs.of(s.Name)) > 0 }); ok {
-			if all := cs.of(s.Name); len(all) > 0 {
+		if s, ok := a.randomStream(func(s stream) bool { return len(cs.ofStream(s.Name)) > 0 }); ok {
+			// Check again, because another actor may have deleted the consumers meanwhile.
+			if all := cs.ofStream(s.Name); len(all) > 0 {
 				do(a, ctx, pickTarget(a, all))
 			}
 		}
@@ -107,14 +116,14 @@ func (cs *consumers) onConsumer(do func(*actor, context.Context, *consumer)) fun
 }
 
 func (cs *consumers) streamDeleted(name string) {
-	for _, c := range cs.of(name) {
-		c.change(func() { c.gone = true })
+	for _, c := range cs.ofStream(name) {
+		c.withLock(func() { c.gone = true })
 	}
 }
 
 // add creates a consumer with a new name.
 func (cs *consumers) add(ctx context.Context, a *actor, s stream) {
-	if len(cs.of(s.Name)) >= maxConsumers {
+	if len(cs.ofStream(s.Name)) >= maxConsumers {
 		return
 	}
 	c := &consumer{stream: s.Name, name: a.newName("C")}
@@ -122,20 +131,20 @@ func (cs *consumers) add(ctx context.Context, a *actor, s stream) {
 	cs.mu.Lock()
 	cs.all = append(cs.all, c) // from now on other actors race with its creation
 	cs.mu.Unlock()
-	if err := a.putConsumer(ctx, c, "create", c.cachedConfig()); err != nil && !transient(err) {
-		c.change(func() { c.gone = true })
+	if err := a.putConsumer(ctx, c, "create", c.cachedConfig()); err != nil && !isTransient(err) {
+		c.withLock(func() { c.gone = true })
 	}
 }
 
-// change calls f with c.mu held. It is used for reads too.
-func (c *consumer) change(f func()) {
+// withLock calls f with c.mu held.
+func (c *consumer) withLock(f func()) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f()
 }
 
 func (c *consumer) cachedConfig() (cfg jetstream.ConsumerConfig) {
-	c.change(func() { cfg = c.config })
+	c.withLock(func() { cfg = c.config })
 	return cfg
 }
 
@@ -147,10 +156,12 @@ func (c *consumer) subject(verb string) string {
 // putConsumer creates or updates c, depending on action. Each request has a unique description, so that the history
 // shows which configuration took effect.
 func (a *actor) putConsumer(ctx context.Context, c *consumer, action string, cfg jetstream.ConsumerConfig) error {
-	cfg.Description = a.id()
-	err := a.api(ctx, c.subject("CREATE"), encode(consumerRequest{c.stream, cfg, action}))
-	if err == nil || action == "create" && transient(err) {
-		c.change(func() { c.config, c.gone = cfg, false })
+	cfg.Description = a.uniqueID()
+	err := a.api(ctx, c.subject("CREATE"), encode(consumerRequest{Stream: c.stream, Config: cfg, Action: action}))
+	// After a transient error, a timeout or a temporary rejection, the request may still have taken effect.
+	mayBeCreated := action == "create" && isTransient(err)
+	if err == nil || mayBeCreated {
+		c.withLock(func() { c.config, c.gone = cfg, false })
 	}
 	return err
 }
@@ -166,9 +177,9 @@ func (a *actor) consumerInfo(ctx context.Context, c *consumer) (jetstream.Consum
 	info, err := call[jetstream.ConsumerInfo](ctx, a, c.subject("INFO"), nil)
 	switch {
 	case err == nil:
-		c.change(func() { c.config, c.gone = info.Config, false })
+		c.withLock(func() { c.config, c.gone = info.Config, false })
 	case errors.Is(err, jetstream.ErrConsumerNotFound), errors.Is(err, jetstream.ErrStreamNotFound):
-		c.change(func() { c.gone = true })
+		c.withLock(func() { c.gone = true })
 	}
 	return info, err
 }
@@ -183,7 +194,7 @@ func (a *actor) listConsumers(ctx context.Context, c *consumer) {
 
 func (a *actor) deleteConsumer(ctx context.Context, c *consumer) {
 	if a.api(ctx, c.subject("DELETE"), nil) == nil {
-		c.change(func() { c.gone = true })
+		c.withLock(func() { c.gone = true })
 		c.unsubscribe(ctx)
 	}
 }
@@ -232,7 +243,7 @@ func (a *actor) pauseConsumer(ctx context.Context, c *consumer) {
 // resetConsumer resets c to its ack floor or to a random sequence.
 func (a *actor) resetConsumer(ctx context.Context, c *consumer) {
 	if s, ok := a.stream(c.stream); ok {
-		_ = a.api(ctx, c.subject("RESET"), oneOf(a, nil, encode(map[string]uint64{"seq": a.sequence(s)})))
+		_ = a.api(ctx, c.subject("RESET"), oneOf(a, nil, encode(map[string]uint64{"seq": a.randomSequence(s)})))
 	}
 }
 
@@ -253,6 +264,8 @@ func (a *actor) misuseConsumer(ctx context.Context, c *consumer) {
 		return
 	}
 	oneOf(a,
+		// In order: overlapping filters, an empty token, more delays than deliveries, a start sequence that the policy
+		// does not take, an impossible replica count, a wildcard in the deliver subject, and a mismatched name.
 		func() { cfg.FilterSubject, cfg.FilterSubjects = "", []string{c.stream + ".>", c.stream + ".a.>"} },
 		func() { cfg.FilterSubject, cfg.FilterSubjects = c.stream+"..a", nil },
 		func() { cfg.MaxDeliver, cfg.BackOff = 1, []time.Duration{1, 2, 3} },

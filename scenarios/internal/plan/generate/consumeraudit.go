@@ -1,7 +1,6 @@
 package generate
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -13,6 +12,10 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 )
+
+// This file audits consumers after the faults have ended. The audit checks nothing by itself. It fetches and
+// acknowledges whatever each consumer still has, so that the history shows whether a message was skipped or a consumer
+// is stuck. Errors are ignored, because the history has them too.
 
 // Timing and batch size for draining a consumer in the audit.
 const (
@@ -36,13 +39,14 @@ func (cs *consumers) audit(ctx context.Context, a *actor) error {
 		}
 	}
 	for _, s := range a.allStreams() {
-		if !s.shared() || !a.enabled("consumers") {
+		if !s.isShared() || !a.featureEnabled("consumers") { // a stream that is not shared is reserved by another feature
 			continue
 		}
+		// Only the history needs the reply, which shows the consumers that exist.
 		_ = a.retry(ctx, func() error { return a.api(ctx, "CONSUMER.NAMES."+s.Name, nil) })
 		if s.Retention != jetstream.LimitsPolicy {
 			a.awaitRemovals(ctx, s)
-		} else if !a.scripted {
+		} else if !a.scripted { // a script must not get random consumers
 			a.readWithNewConsumers(ctx, s)
 		}
 	}
@@ -62,33 +66,36 @@ func (a *actor) describeConsumer(ctx context.Context, c *consumer) bool {
 func (a *actor) drainConsumer(ctx context.Context, c *consumer) {
 	defer c.unsubscribe(ctx)
 	if c.cachedConfig().PauseUntil != nil {
+		// A pause request without a deadline resumes the consumer.
 		_ = a.retry(ctx, func() error { return a.api(ctx, c.subject("PAUSE"), nil) })
 	}
 	began := time.Now()
-	for progress := began; ctx.Err() == nil; {
+	for lastDeliveryAt := began; ctx.Err() == nil; {
 		delivered := a.fetchAndAck(ctx, c)
 		if delivered {
-			progress = time.Now()
+			lastDeliveryAt = time.Now()
 		}
-		over := time.Since(progress) > auditStallAfter || time.Since(began) > auditLimit
-		if delivered && !over {
+		giveUp := time.Since(lastDeliveryAt) > auditStallAfter || time.Since(began) > auditLimit
+		if delivered && !giveUp {
 			continue
 		}
 		info, err := a.consumerInfo(ctx, c)
-		if over || !transient(err) && info.NumPending == 0 && info.NumAckPending == 0 {
+		// After a lasting error, such as "consumer not found", info is empty and so counts as drained.
+		drained := !isTransient(err) && info.NumPending == 0 && info.NumAckPending == 0
+		if giveUp || drained {
 			return
 		}
-		if err == nil && time.Since(progress) > auditLostAfter && c.needsReset(info) {
+		if err == nil && time.Since(lastDeliveryAt) > auditLostAfter && c.needsReset(info) {
 			_ = a.api(ctx, c.subject("RESET"), nil) // the next round tries again
 		}
-		await.Sleep(ctx, auditPullExpiry+time.Since(progress)/4)
+		await.Sleep(ctx, auditPullExpiry+time.Since(lastDeliveryAt)/4) // back off while nothing arrives
 	}
 }
 
 // needsReset reports whether the actors missed the last delivery of a consumer with the flow_control ack policy.
 // Such a consumer never redelivers, so its client must reset it to its ack floor, as a sourcing stream does.
 func (c *consumer) needsReset(info jetstream.ConsumerInfo) (missed bool) {
-	c.change(func() {
+	c.withLock(func() {
 		streamSeq, consumerSeq, _ := parseAckSubject(c.lastAckSubject)
 		missed = streamSeq != fmt.Sprint(info.Delivered.Stream) || consumerSeq != fmt.Sprint(info.Delivered.Consumer)
 	})
@@ -99,21 +106,25 @@ func (c *consumer) needsReset(info jetstream.ConsumerInfo) (missed bool) {
 // whether any new delivery arrived.
 func (a *actor) fetchAndAck(ctx context.Context, c *consumer) bool {
 	var before, after int
-	c.change(func() { before = c.deliveries })
+	c.withLock(func() { before = c.deliveries })
 	if cfg := c.cachedConfig(); cfg.DeliverSubject == "" {
-		r := c.plainPull(min(auditBatch, cmp.Or(max(cfg.MaxAckPending, 0), auditBatch)), auditPullExpiry)
+		batch := auditBatch
+		if cfg.MaxAckPending > 0 { // the server would not deliver more before the acks
+			batch = min(batch, cfg.MaxAckPending)
+		}
+		r := c.plainPull(batch, auditPullExpiry)
 		r.NoWait = true
 		a.pull(ctx, c, r)
 	} else {
 		a.listen(ctx, c)
-		await.Sleep(ctx, auditPullExpiry/10)
+		await.Sleep(ctx, auditPullExpiry/10) // a push consumer: give its messages time to arrive
 	}
 	for _, subject := range lastDeliveries(c.takeUnacked(math.MaxInt)) {
 		if !a.doubleAck(ctx, &nats.Msg{Subject: subject}) {
 			break
 		}
 	}
-	c.change(func() { after = c.deliveries })
+	c.withLock(func() { after = c.deliveries })
 	return after > before
 }
 
@@ -123,7 +134,8 @@ func lastDeliveries(subjects []string) (last []string) {
 	seen := map[string]bool{}
 	for _, subject := range slices.Backward(subjects) {
 		if seq, _, ok := parseAckSubject(subject); !ok || !seen[seq] {
-			seen[seq], last = true, append(last, subject)
+			seen[seq] = true
+			last = append(last, subject)
 		}
 	}
 	slices.Reverse(last)
@@ -155,9 +167,10 @@ func (a *actor) readWithNewConsumers(ctx context.Context, s stream) {
 
 // awaitRemovals gives s a few seconds to remove acknowledged messages. It returns early if the stream is empty.
 func (a *actor) awaitRemovals(ctx context.Context, s stream) {
-	for pause := auditPullExpiry; pause < auditStallAfter/4; pause *= 2 {
+	for pause := auditPullExpiry; pause < auditStallAfter/4; pause *= 2 { // about three seconds in all
 		info, err := call[jetstream.StreamInfo](ctx, a, "STREAM.INFO."+s.Name, nil)
-		if !transient(err) && info.State.Msgs == 0 || !await.Sleep(ctx, pause) {
+		emptyOrGone := !isTransient(err) && info.State.Msgs == 0
+		if emptyOrGone || !await.Sleep(ctx, pause) {
 			return
 		}
 	}

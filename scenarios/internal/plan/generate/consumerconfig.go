@@ -9,11 +9,17 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/base/subject"
 )
 
+// This file picks random consumer configurations. Each option belongs to a feature, and a run enables only a few
+// features. a.sometimesUse applies an enabled feature three times in four, a.oneIn(n) is true once in n times, and
+// oneOf picks one of its arguments. These consume random numbers, so reordering the calls changes what a stored seed
+// replays.
+
 // priorityGroup is the name of the only priority group of any consumer that has a priority policy.
 const priorityGroup = "jobs"
 
 func consumerFeatures() []Feature {
-	push, update := []string{"push"}, []string{"consumer_update"}
+	push := []string{"push"}
+	update := []string{"consumer_update"}
 	all := []Feature{
 		{Name: "consumer_delete", Doc: "delete consumers, and create others"},
 		{Name: "consumer_recreate", Doc: "delete a consumer, and create another with its name"},
@@ -62,37 +68,38 @@ func consumerFeatures() []Feature {
 
 // randomConsumerConfig returns a random consumer configuration that s should accept.
 func (a *actor) randomConsumerConfig(s stream, name string) jetstream.ConsumerConfig {
-	cfg := jetstream.ConsumerConfig{Name: name, Durable: name, MemoryStorage: a.mayUse("mem_storage")}
-	if a.mayUse("ephemeral") {
+	cfg := jetstream.ConsumerConfig{Name: name, Durable: name, MemoryStorage: a.sometimesUse("mem_storage")}
+	if a.sometimesUse("ephemeral") {
 		cfg.Durable = ""
 	}
-	if a.mayUse("inactive_threshold") {
+	if a.sometimesUse("inactive_threshold") {
 		cfg.InactiveThreshold = oneOf(a, 200*time.Millisecond, 2*time.Second, time.Minute)
 	}
-	if a.mayUse("consumer_replicas") && s.Retention == jetstream.LimitsPolicy {
+	if a.sometimesUse("consumer_replicas") && s.Retention == jetstream.LimitsPolicy {
+		// With other retention policies, the server requires the stream's replica count.
 		cfg.Replicas = 1 + a.rand.IntN(max(1, s.Replicas))
 	}
-	if a.mayUse("replay_original") {
+	if a.sometimesUse("replay_original") {
 		cfg.ReplayPolicy = jetstream.ReplayOriginalPolicy
 	}
-	if a.enabled("pause") && a.oneIn(4) {
+	if a.featureEnabled("pause") && a.oneIn(4) {
 		until := time.Now().Add(time.Second).UTC()
 		cfg.PauseUntil = &until
 	}
-	if a.mayUse("filter_subject") || a.mayUse("filter_subjects") {
+	if a.sometimesUse("filter_subject") || a.sometimesUse("filter_subjects") {
 		a.setFilters(s, &cfg)
 	}
-	if s.Retention != jetstream.WorkQueuePolicy {
-		if a.mayUse("deliver_policy") {
+	if s.Retention != jetstream.WorkQueuePolicy { // a work queue restricts the deliver and ack policies
+		if a.sometimesUse("deliver_policy") {
 			a.setDeliverPolicy(s, &cfg)
 		}
-		if a.mayUse("ack_all") {
+		if a.sometimesUse("ack_all") {
 			cfg.AckPolicy = jetstream.AckAllPolicy
-		} else if a.mayUse("ack_none") {
+		} else if a.sometimesUse("ack_none") {
 			cfg.AckPolicy = jetstream.AckNonePolicy
 		}
 	}
-	if a.mayUse("push") {
+	if a.sometimesUse("push") {
 		a.setPushOptions(&cfg)
 	} else {
 		a.setPullOptions(&cfg)
@@ -103,9 +110,12 @@ func (a *actor) randomConsumerConfig(s stream, name string) jetstream.ConsumerCo
 
 // randomConsumerUpdate returns cfg with either new filters or new values for the other updatable options.
 func (a *actor) randomConsumerUpdate(s stream, cfg jetstream.ConsumerConfig) jetstream.ConsumerConfig {
-	if !a.mayUse("consumer_refilter") {
+	if !a.sometimesUse("consumer_refilter") {
 		a.setUpdatableOptions(&cfg)
-	} else if cfg.FilterSubject, cfg.FilterSubjects = "", nil; !a.oneIn(4) {
+		return cfg
+	}
+	cfg.FilterSubject, cfg.FilterSubjects = "", nil
+	if !a.oneIn(4) {
 		a.setFilters(s, &cfg)
 	}
 	return cfg
@@ -113,8 +123,8 @@ func (a *actor) randomConsumerUpdate(s stream, cfg jetstream.ConsumerConfig) jet
 
 // setFilters gives cfg one or more random filters.
 func (a *actor) setFilters(s stream, cfg *jetstream.ConsumerConfig) {
-	if !a.mayUse("filter_subjects") {
-		cfg.FilterSubject = a.filter(s)
+	if !a.sometimesUse("filter_subjects") {
+		cfg.FilterSubject = a.randomFilter(s)
 		return
 	}
 	a.setSeveralFilters(s, cfg)
@@ -123,7 +133,7 @@ func (a *actor) setFilters(s stream, cfg *jetstream.ConsumerConfig) {
 // setSeveralFilters gives cfg random filters, none of which is a subset of another.
 func (a *actor) setSeveralFilters(s stream, cfg *jetstream.ConsumerConfig) {
 	for range oneOf(a, 2, 3, 5) {
-		f := oneOf(a, a.filter, a.subject)(s)
+		f := oneOf(a, a.randomFilter, a.randomSubject)(s) // pick one of the two generators, and call it
 		if !slices.ContainsFunc(cfg.FilterSubjects, func(g string) bool {
 			return subject.Covers(f, g) || subject.Covers(g, f)
 		}) {
@@ -137,38 +147,46 @@ func (a *actor) setDeliverPolicy(s stream, cfg *jetstream.ConsumerConfig) {
 		jetstream.DeliverByStartSequencePolicy, jetstream.DeliverByStartTimePolicy, jetstream.DeliverLastPerSubjectPolicy)
 	switch policy := cfg.DeliverPolicy; {
 	case policy == jetstream.DeliverByStartSequencePolicy:
-		cfg.OptStartSeq = a.sequence(s)
+		cfg.OptStartSeq = a.randomSequence(s)
 	case policy == jetstream.DeliverByStartTimePolicy:
 		start := time.Now().Add(-time.Duration(a.rand.Int64N(int64(oneOf(a, time.Second, 30*time.Second))))).UTC()
 		cfg.OptStartTime = &start
 	case policy == jetstream.DeliverLastPerSubjectPolicy && cfg.FilterSubject == "" && cfg.FilterSubjects == nil:
-		cfg.FilterSubject = ">"
+		cfg.FilterSubject = ">" // the server requires a filter with this policy
 	}
 }
 
 func (a *actor) setPushOptions(cfg *jetstream.ConsumerConfig) {
-	cfg.DeliverSubject = "push." + a.id()
+	cfg.DeliverSubject = "push." + a.uniqueID()
 	switch {
-	case a.mayUse("ack_flow_control"):
-		cfg.AckPolicy, cfg.FlowControl, cfg.IdleHeartbeat = jetstream.AckFlowControlPolicy, true, time.Second
-	case a.mayUse("deliver_group"):
+	case a.sometimesUse("ack_flow_control"):
+		cfg.AckPolicy = jetstream.AckFlowControlPolicy
+		cfg.FlowControl = true
+		cfg.IdleHeartbeat = time.Second
+	case a.sometimesUse("deliver_group"):
 		cfg.DeliverGroup = "workers"
-	case a.mayUse("flow_control"):
-		cfg.FlowControl, cfg.IdleHeartbeat, cfg.RateLimit = !a.oneIn(4), time.Second, oneOf[uint64](a, 0, 50e6)
+	case a.sometimesUse("flow_control"):
+		cfg.FlowControl = !a.oneIn(4)
+		cfg.IdleHeartbeat = time.Second
+		cfg.RateLimit = oneOf[uint64](a, 0, 50e6)
 	}
 }
 
 func (a *actor) setPullOptions(cfg *jetstream.ConsumerConfig) {
-	if a.mayUse("pull_limits") {
-		cfg.MaxWaiting, cfg.MaxRequestBatch = oneOf(a, 1, 2), oneOf(a, 0, 5)
-		cfg.MaxRequestExpires, cfg.MaxRequestMaxBytes = oneOf(a, 0, auditPullExpiry), oneOf(a, 0, 1<<12)
+	if a.sometimesUse("pull_limits") {
+		cfg.MaxWaiting = oneOf(a, 1, 2)
+		cfg.MaxRequestBatch = oneOf(a, 0, 5)
+		// A lower limit would make the server reject the pulls of the final audit, which drains every consumer.
+		cfg.MaxRequestExpires = oneOf(a, 0, auditPullExpiry)
+		cfg.MaxRequestMaxBytes = oneOf(a, 0, 1<<12)
 	}
 	switch {
-	case a.mayUse("pinned_client"):
-		cfg.PriorityPolicy, cfg.PinnedTTL = jetstream.PriorityPolicyPinned, oneOf(a, 200*time.Millisecond, time.Second)
-	case a.mayUse("overflow"):
+	case a.sometimesUse("pinned_client"):
+		cfg.PriorityPolicy = jetstream.PriorityPolicyPinned
+		cfg.PinnedTTL = oneOf(a, 200*time.Millisecond, time.Second)
+	case a.sometimesUse("overflow"):
 		cfg.PriorityPolicy = jetstream.PriorityPolicyOverflow
-	case a.mayUse("prioritized"):
+	case a.sometimesUse("prioritized"):
 		cfg.PriorityPolicy = jetstream.PriorityPolicyPrioritized
 	default:
 		return
@@ -179,21 +197,25 @@ func (a *actor) setPullOptions(cfg *jetstream.ConsumerConfig) {
 // setUpdatableOptions picks the options that an update may change. Ack waits and backoffs are short, so that the
 // audit can wait for every redelivery.
 func (a *actor) setUpdatableOptions(cfg *jetstream.ConsumerConfig) {
-	cfg.HeadersOnly = a.mayUse("headers_only")
-	if a.mayUse("consumer_metadata") {
-		cfg.Metadata, cfg.SampleFrequency = map[string]string{"owner": a.id()}, oneOf(a, "50%", "100")
+	cfg.HeadersOnly = a.sometimesUse("headers_only")
+	if a.sometimesUse("consumer_metadata") {
+		cfg.Metadata = map[string]string{"owner": a.uniqueID()}
+		cfg.SampleFrequency = oneOf(a, "50%", "100")
 	}
-	if cfg.AckPolicy != jetstream.AckNonePolicy && a.mayUse("max_ack_pending") {
+	if cfg.AckPolicy != jetstream.AckNonePolicy && a.sometimesUse("max_ack_pending") {
 		cfg.MaxAckPending = oneOf(a, 1, 3, 10)
 	}
 	if cfg.AckPolicy == jetstream.AckNonePolicy || cfg.AckPolicy == jetstream.AckFlowControlPolicy {
-		return
+		return // neither policy redelivers
 	}
-	cfg.AckWait, cfg.BackOff, cfg.MaxDeliver = oneOf(a, 300*time.Millisecond, time.Second, 2*time.Second), nil, -1
-	if a.mayUse("backoff") {
-		cfg.BackOff, cfg.MaxDeliver = []time.Duration{cfg.AckWait, cfg.AckWait + time.Second}, 100
+	cfg.AckWait = oneOf(a, 300*time.Millisecond, time.Second, 2*time.Second)
+	cfg.BackOff = nil
+	cfg.MaxDeliver = -1 // unlimited
+	if a.sometimesUse("backoff") {
+		cfg.BackOff = []time.Duration{cfg.AckWait, cfg.AckWait + time.Second}
+		cfg.MaxDeliver = 100
 	}
-	if a.mayUse("max_deliver") {
-		cfg.MaxDeliver = len(cfg.BackOff) + oneOf(a, 1, 2, 3)
+	if a.sometimesUse("max_deliver") {
+		cfg.MaxDeliver = len(cfg.BackOff) + oneOf(a, 1, 2, 3) // the server rejects a limit below the number of backoffs
 	}
 }

@@ -13,6 +13,10 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan/script"
 )
 
+// This file has the random operations that receive and acknowledge messages. An actor is a test client that records
+// every request and delivery in the history, which is checked after the run. A consumer value is the cache that all
+// actors share for one consumer, so one actor may acknowledge what another has received.
+
 // deliveryTimeout is how long an actor waits for an ack's confirmation, or beyond a pull's expiry. It is short, so
 // that a consumer without a leader does not block an actor for long.
 const deliveryTimeout = 500 * time.Millisecond
@@ -42,14 +46,15 @@ func (a *actor) consume(ctx context.Context, c *consumer) {
 	default:
 		a.listen(ctx, c)
 	}
-	if !a.enabled("no_answer") || !a.oneIn(3) {
+	// With the feature "no_answer", clients neglect some deliveries, so that the server must redeliver them.
+	if !a.featureEnabled("no_answer") || !a.oneIn(3) {
 		a.acknowledge(ctx, c)
 	}
 }
 
 // plainPull returns a pull request that fits the consumer's batch limit, priority group and pin.
 func (c *consumer) plainPull(batch int, expires time.Duration) (r pullRequest) {
-	c.change(func() {
+	c.withLock(func() {
 		r = pullRequest{Batch: min(batch, cmp.Or(c.config.MaxRequestBatch, batch)), Expires: expires}
 		if len(c.config.PriorityGroups) > 0 {
 			r.Group = priorityGroup
@@ -63,16 +68,19 @@ func (c *consumer) plainPull(batch int, expires time.Duration) (r pullRequest) {
 
 func (a *actor) randomPullRequest(c *consumer) pullRequest {
 	r := c.plainPull(oneOf(a, 1, 1, 3, 10), oneOf[time.Duration](a, 10, 10, 30, 150)*time.Millisecond)
-	if r.NoWait = a.oneIn(2); r.NoWait && !a.oneIn(4) {
+	r.NoWait = a.oneIn(2)
+	if r.NoWait && !a.oneIn(4) {
 		r.Expires = 0
 	}
-	if a.mayUse("pull_max_bytes") {
-		r.MaxBytes, r.Heartbeat = oneOf(a, 200, 1<<10, 1<<16), r.Expires/3
+	if a.sometimesUse("pull_max_bytes") {
+		r.MaxBytes = oneOf(a, 200, 1<<10, 1<<16)
+		r.Heartbeat = r.Expires / 3 // the server rejects more than half of the expiry
 	}
 	if a.oneIn(2) {
 		switch c.cachedConfig().PriorityPolicy {
 		case jetstream.PriorityPolicyOverflow:
-			r.MinPending, r.MinAckPending = oneOf(a, 0, 2, 10), oneOf(a, 0, 0, 2)
+			r.MinPending = oneOf(a, 0, 2, 10)
+			r.MinAckPending = oneOf(a, 0, 0, 2)
 		case jetstream.PriorityPolicyPrioritized:
 			r.Priority = a.rand.IntN(10)
 		default:
@@ -85,10 +93,10 @@ func (a *actor) randomPullRequest(c *consumer) pullRequest {
 // pull sends a pull request and adds the messages that arrive to c's deliveries. Any status other than a heartbeat
 // (100) ends the pull. Status 423 means that the pin ID is no longer valid.
 func (a *actor) pull(ctx context.Context, c *consumer, r pullRequest) {
-	a.gather(ctx, a.apiMsg(c.subject("MSG.NEXT"), encode(r)), r.Expires+deliveryTimeout, func(m *nats.Msg) bool {
+	a.requestMany(ctx, a.apiMsg(c.subject("MSG.NEXT"), encode(r)), r.Expires+deliveryTimeout, func(m *nats.Msg) bool {
 		status := script.ServerStatus(m)
 		if pin := m.Header.Get("Nats-Pin-Id"); pin != "" || status == "423" {
-			c.change(func() { c.pin = pin })
+			c.withLock(func() { c.pin = pin })
 		}
 		if status != "" {
 			return status == "100"
@@ -101,8 +109,9 @@ func (a *actor) pull(ctx context.Context, c *consumer, r pullRequest) {
 
 // addDelivery notes a delivery, and keeps its ack subject if the ack policy requires the client to send an ack.
 func (c *consumer) addDelivery(m *nats.Msg) {
-	c.change(func() {
-		c.lastAckSubject, c.deliveries = m.Reply, c.deliveries+1
+	c.withLock(func() {
+		c.lastAckSubject = m.Reply
+		c.deliveries++
 		if p := c.config.AckPolicy; p == jetstream.AckExplicitPolicy || p == jetstream.AckAllPolicy {
 			c.unacked = append(c.unacked, m.Reply)
 		}
@@ -111,7 +120,7 @@ func (c *consumer) addDelivery(m *nats.Msg) {
 
 // takeUnacked removes and returns the ack subjects of up to n unacknowledged deliveries, oldest first.
 func (c *consumer) takeUnacked(n int) (taken []string) {
-	c.change(func() {
+	c.withLock(func() {
 		n = min(n, len(c.unacked))
 		taken, c.unacked = slices.Clone(c.unacked[:n]), c.unacked[n:]
 	})
@@ -121,26 +130,29 @@ func (c *consumer) takeUnacked(n int) (taken []string) {
 // listen subscribes to a push consumer, unless it already has a subscriber, or two if it has a deliver group. The
 // subscription answers flow control and lasts until ctx ends.
 func (a *actor) listen(ctx context.Context, c *consumer) {
-	cfg, subscribers := c.cachedConfig(), 0
-	c.change(func() { subscribers = len(c.subscriptions) })
+	cfg := c.cachedConfig()
+	subscribers := 0
+	c.withLock(func() { subscribers = len(c.subscriptions) })
 	if subscribers > 1 || subscribers > 0 && cfg.DeliverGroup == "" {
 		return
 	}
 	end := a.subscribe(ctx, cfg.DeliverSubject, cfg.DeliverGroup, func(m *nats.Msg) {
+		// A status asks for a flow control reply through its reply subject or, in a heartbeat, through a header.
 		if script.ServerStatus(m) == "" {
 			c.addDelivery(m)
 		} else if to := cmp.Or(m.Reply, m.Header.Get("Nats-Consumer-Stalled")); to != "" {
 			a.send(ctx, &nats.Msg{Subject: to, Header: c.flowControlHeader()})
 		}
 	})
-	c.change(func() { c.subscriptions = append(c.subscriptions, end) })
-	// Paused clients acknowledge nothing, and would get thousands of redeliveries.
+	c.withLock(func() { c.subscriptions = append(c.subscriptions, end) })
+	// ctx ends when the clients are paused. They acknowledge nothing then, so a subscription that stayed would get
+	// thousands of redeliveries.
 	context.AfterFunc(ctx, func() { c.unsubscribe(context.WithoutCancel(ctx)) })
 }
 
 // flowControlHeader returns the headers that identify the last delivery in a flow control reply.
 func (c *consumer) flowControlHeader() (h nats.Header) {
-	c.change(func() {
+	c.withLock(func() {
 		if streamSeq, consumerSeq, ok := parseAckSubject(c.lastAckSubject); ok {
 			h = nats.Header{"Nats-Last-Stream": {streamSeq}, "Nats-Last-Consumer": {consumerSeq}}
 		}
@@ -160,7 +172,7 @@ func parseAckSubject(subject string) (streamSeq, consumerSeq string, ok bool) {
 
 func (c *consumer) unsubscribe(ctx context.Context) {
 	var ends []func(context.Context)
-	c.change(func() { ends, c.subscriptions = c.subscriptions, nil })
+	c.withLock(func() { ends, c.subscriptions = c.subscriptions, nil })
 	for _, end := range ends {
 		end(ctx)
 	}
@@ -170,13 +182,13 @@ func (c *consumer) unsubscribe(ctx context.Context) {
 // order and skips some.
 func (a *actor) acknowledge(ctx context.Context, c *consumer) {
 	unacked := c.takeUnacked(oneOf(a, 3, 10, 20))
-	if a.enabled("no_answer") {
+	if a.featureEnabled("no_answer") {
 		a.rand.Shuffle(len(unacked), func(i, j int) { unacked[i], unacked[j] = unacked[j], unacked[i] })
 	}
 	for _, subject := range unacked {
 		m := &nats.Msg{Subject: subject, Data: []byte(a.randomAck())}
 		switch {
-		case a.enabled("no_answer") && a.oneIn(6):
+		case a.featureEnabled("no_answer") && a.oneIn(6): // never acknowledged
 		case a.oneIn(4):
 			a.send(ctx, m)
 		case !a.doubleAck(ctx, m):
@@ -188,9 +200,9 @@ func (a *actor) acknowledge(ctx context.Context, c *consumer) {
 // randomAck returns the payload of an ack. An empty payload means the same as "+ACK".
 func (a *actor) randomAck() string {
 	switch {
-	case a.enabled("nak") && a.oneIn(3):
+	case a.featureEnabled("nak") && a.oneIn(3):
 		return oneOf(a, "-NAK", "-NAK", `-NAK {"delay":500000000}`, "+WPI")
-	case a.enabled("term") && a.oneIn(3):
+	case a.featureEnabled("term") && a.oneIn(3):
 		return "+TERM"
 	}
 	return oneOf(a, "+ACK", "")
@@ -198,7 +210,7 @@ func (a *actor) randomAck() string {
 
 // doubleAck sends an ack as a request, and reports whether the server confirmed it.
 func (a *actor) doubleAck(ctx context.Context, m *nats.Msg) (confirmed bool) {
-	a.gather(ctx, m, deliveryTimeout, func(*nats.Msg) bool {
+	a.requestMany(ctx, m, deliveryTimeout, func(*nats.Msg) bool {
 		confirmed = true
 		return false
 	})

@@ -12,8 +12,9 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// This file covers mirrors and streams with sources. Both are called copies here, and a stream that they copy from
-// is an origin. The other areas treat most copies and origins like any other stream.
+// This file has the random operations on mirrors and streams with sources. Both are called copies here, and a stream
+// that they copy from is an origin. Replies are only recorded; a checker ("the model") compares them with JetStream's
+// rules after the run.
 
 const v214 = "v2.14.0"
 
@@ -22,6 +23,9 @@ type copies struct {
 	origins sync.Map // the names of streams that are copied
 }
 
+// copyArea returns the features of mirrors and sources with their operations, their setup, and their audit (the
+// read-back after the faults). The other areas treat most copies and origins like any other stream, unless a stream is
+// private, that is, reserved for one area.
 func copyArea() area {
 	c := &copies{}
 	sources := []string{"sources"}
@@ -41,9 +45,10 @@ func copyArea() area {
 			{Name: "republish", Doc: "streams publish what they store"},
 		},
 		operations: []operation{
-			{"edit sources", "source_edits", 2, c.updateSources},
-			{"create copy", "late_copies", 1, c.createLate},
-			{"publish to origin", "consumed_origin", 20, onStream(isConsumedOrigin, (*actor).publishPlain)},
+			{name: "edit sources", feature: "source_edits", weight: 2, do: c.updateSources},
+			{name: "create copy", feature: "late_copies", weight: 1, do: c.createLate},
+			{name: "publish to origin", feature: "consumed_origin", weight: 20,
+				do: onRandomStream(isConsumedOrigin, (*actor).publishPlain)},
 		},
 		onNewConfig: c.onNewConfig, onUpdateConfig: c.keepCopyable, setup: c.setup, audit: auditCopies,
 	}
@@ -51,7 +56,7 @@ func copyArea() area {
 
 func isCopy(s stream) bool { return s.Mirror != nil || len(s.Sources) > 0 }
 
-func hasSources(s stream) bool { return s.shared() && len(s.Sources) > 0 }
+func hasSources(s stream) bool { return s.isShared() && len(s.Sources) > 0 }
 
 // isConsumedOrigin reports whether s is the work queue or interest stream of the "consumed_origin" feature.
 func isConsumedOrigin(s stream) bool { return s.private && s.Retention != jetstream.LimitsPolicy }
@@ -60,14 +65,15 @@ func isConsumedOrigin(s stream) bool { return s.private && s.Retention != jetstr
 // the copy would disturb; streams with direct gets, which a mirror would answer too; and streams that limit pending
 // acks, which would reject the copy's consumer.
 func copyable(s stream) bool {
-	return s.plain() && !isCopy(s) && s.Retention == jetstream.LimitsPolicy && !s.AllowDirect &&
+	// takesPlainPublishes also excludes private streams.
+	return s.takesPlainPublishes() && !isCopy(s) && s.Retention == jetstream.LimitsPolicy && !s.AllowDirect &&
 		s.ConsumerLimits.MaxAckPending == 0
 }
 
-func (a *actor) publishPlain(ctx context.Context, s stream) { _, _ = a.publish(ctx, a.message(s)) }
+func (a *actor) publishPlain(ctx context.Context, s stream) { _, _ = a.publish(ctx, a.newMessage(s)) }
 
 func (c *copies) onNewConfig(a *actor, cfg *config) {
-	if a.mayUse("republish") {
+	if a.sometimesUse("republish") {
 		cfg.RePublish = &jetstream.RePublish{Source: ">", Destination: "re.>", HeadersOnly: a.oneIn(3)}
 	}
 	c.keepCopyable(a, cfg)
@@ -76,15 +82,18 @@ func (c *copies) onNewConfig(a *actor, cfg *config) {
 // keepCopyable resets the options that copyable excludes, if cfg belongs to an origin.
 func (c *copies) keepCopyable(_ *actor, cfg *config) {
 	if _, copied := c.origins.Load(cfg.Name); copied {
-		cfg.Retention, cfg.AllowDirect, cfg.ConsumerLimits.MaxAckPending = jetstream.LimitsPolicy, false, 0
+		cfg.Retention = jetstream.LimitsPolicy
+		cfg.AllowDirect = false
+		cfg.ConsumerLimits.MaxAckPending = 0
 	}
 }
 
 func (c *copies) setup(ctx context.Context, a *actor) error {
-	if a.enabled("republish") {
-		a.subscribe(ctx, "re.>", "", func(*nats.Msg) {})
+	if a.featureEnabled("republish") {
+		a.subscribe(ctx, "re.>", "", func(*nats.Msg) {}) // subscribe itself records each message
 	}
-	if _, ok := a.anyStream(copyable); !ok && (a.enabled("mirror") || a.enabled("sources")) {
+	// Make sure that there is an origin. Marking the name first makes keepCopyable adjust its random configuration.
+	if _, ok := a.randomStream(copyable); !ok && (a.featureEnabled("mirror") || a.featureEnabled("sources")) {
 		name := a.newName("S")
 		c.origins.Store(name, true)
 		a.createWithRetry(ctx, stream{StreamConfig: a.randomConfigNamed(name)})
@@ -94,10 +103,11 @@ func (c *copies) setup(ctx context.Context, a *actor) error {
 			a.createWithRetry(ctx, s)
 		}
 	}
-	if a.enabled("consumed_origin") {
+	if a.featureEnabled("consumed_origin") {
 		origin, copied := a.privateStream("O"), a.privateStream("C")
 		origin.Retention = oneOf(a, jetstream.WorkQueuePolicy, jetstream.InterestPolicy)
-		if copied.Subjects = nil; a.oneIn(2) {
+		copied.Subjects = nil
+		if a.oneIn(2) {
 			a.mirror(&copied, a.randomSource(origin))
 		} else {
 			copied.Sources = []*jetstream.StreamSource{a.randomSource(origin)}
@@ -129,13 +139,15 @@ func (c *copies) createLate(ctx context.Context, a *actor) {
 // disabled or no origin is available. Half of the copies have no limits, so that the model sees every message they
 // received.
 func (c *copies) randomCopy(a *actor, kind string) (s stream, ok bool) {
-	if !a.enabled(kind) {
+	if !a.featureEnabled(kind) {
 		return s, false
 	}
-	if s = a.privateStream("C"); a.oneIn(2) {
+	s = a.privateStream("C")
+	if a.oneIn(2) {
 		s.StreamConfig = a.randomConfigNamed(s.Name)
 	}
-	s.private, s.SubjectTransform = false, nil
+	s.private = false
+	s.SubjectTransform = nil
 	if kind == "mirror" {
 		src, ok := c.anySource(a)
 		if ok {
@@ -156,14 +168,15 @@ func (c *copies) randomCopy(a *actor, kind string) (s stream, ok bool) {
 // In v2.15.3 its followers often stop at the first gap, which would hide any other bug in the run.
 func (a *actor) mirror(s *stream, src *jetstream.StreamSource) {
 	whole := src.FilterSubject == "" && src.SubjectTransforms == nil && src.OptStartSeq == 0 && src.OptStartTime == nil
-	if s.Mirror = src; !whole && !a.enabled("sparse_mirror") {
+	s.Mirror = src
+	if !whole && !a.featureEnabled("sparse_mirror") {
 		s.Replicas = 1
 	}
 }
 
 // anySource picks an origin, marks it as such, and returns a random source configuration for it.
 func (c *copies) anySource(a *actor) (*jetstream.StreamSource, bool) {
-	origin, ok := a.anyStream(copyable)
+	origin, ok := a.randomStream(copyable)
 	if !ok {
 		return nil, false
 	}
@@ -186,32 +199,37 @@ func (a *actor) randomSource(origin stream) *jetstream.StreamSource {
 	src := &jetstream.StreamSource{Name: origin.Name}
 	under := func(tokens string) string { return origin.Name + "." + tokens }
 	switch {
-	case a.enabled("source_transforms") && a.oneIn(2):
-		src.SubjectTransforms = []jetstream.SubjectTransformConfig{
-			{Source: under("a.*"), Destination: under("c.{{wildcard(1)}}")}, {Source: under("b.>")}}[:1+a.rand.IntN(2)]
-	case a.mayUse("source_filter"):
+	case a.featureEnabled("source_transforms") && a.oneIn(2):
+		transforms := []jetstream.SubjectTransformConfig{
+			{Source: under("a.*"), Destination: under("c.{{wildcard(1)}}")}, {Source: under("b.>")}}
+		src.SubjectTransforms = transforms[:1+a.rand.IntN(2)]
+	case a.sometimesUse("source_filter"):
 		src.FilterSubject = under(oneOf(a, "a.>", "b.*", "c.1"))
 	}
 	switch {
-	case !a.mayUse("source_start"):
+	case !a.sometimesUse("source_start"):
 	case a.oneIn(4):
 		now := time.Now()
 		src.OptStartTime = &now
 	default:
-		src.OptStartSeq = a.sequence(origin)
+		src.OptStartSeq = a.randomSequence(origin)
 	}
 	return src
 }
 
+// updateSources removes, adds or replaces sources of a random stream.
 func (c *copies) updateSources(ctx context.Context, a *actor) {
-	s, ok := a.anyStream(hasSources)
+	s, ok := a.randomStream(hasSources)
 	if !ok {
 		return
 	}
 	if i := a.rand.IntN(len(s.Sources)); len(s.Sources) > 1 && a.oneIn(2) {
 		s.Sources = slices.Delete(slices.Clone(s.Sources), i, i+1)
-	} else if c.addSource(a, &s.StreamConfig); a.oneIn(3) {
-		s.Sources = s.Sources[len(s.Sources)-1:]
+	} else {
+		c.addSource(a, &s.StreamConfig)
+		if a.oneIn(3) { // keep only the newest source
+			s.Sources = s.Sources[len(s.Sources)-1:]
+		}
 	}
 	_ = a.update(ctx, s.StreamConfig) // the model checks the reply
 }
@@ -223,8 +241,10 @@ func auditCopies(ctx context.Context, a *actor) error {
 	all := slices.DeleteFunc(a.allStreams(), func(s stream) bool { return !isCopy(s) })
 	waiting, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	// quiet counts the consecutive polls at which no copy lagged.
 	for quiet := 0; len(all) > 0 && quiet < quietPolls && await.Sleep(waiting, time.Second); {
-		if quiet++; slices.ContainsFunc(all, func(s stream) bool { return a.lags(ctx, s) }) {
+		quiet++
+		if slices.ContainsFunc(all, func(s stream) bool { return a.lags(ctx, s) }) {
 			quiet = 0
 		}
 	}
@@ -236,15 +256,21 @@ func auditCopies(ctx context.Context, a *actor) error {
 
 // lags reports whether the copy s may be behind an origin that still exists, or has lost contact with that origin.
 func (a *actor) lags(ctx context.Context, s stream) bool {
-	const heartbeat = 1100 * time.Millisecond
+	const heartbeat = 1100 * time.Millisecond // an origin sends one each second
 	info, err := call[jetstream.StreamInfo](ctx, a, "STREAM.INFO."+s.Name, nil)
-	return transient(err) || slices.ContainsFunc(append(info.Sources, info.Mirror),
+	// A transient error, a timeout or a temporary rejection, leaves the lag unknown.
+	return isTransient(err) || slices.ContainsFunc(append(info.Sources, info.Mirror),
 		func(src *jetstream.StreamSourceInfo) bool {
-			if src == nil || src.Lag == 0 && src.Active >= 0 && src.Active < heartbeat {
+			if src == nil {
 				return false
 			}
+			inContact := src.Active >= 0 && src.Active < heartbeat // the time since the last contact; -1 for never
+			if src.Lag == 0 && inContact {
+				return false
+			}
+			// A copy cannot catch up with a deleted origin, so only an origin that may exist counts.
 			err := a.api(ctx, "STREAM.INFO."+src.Name, nil)
-			return err == nil || transient(err)
+			return err == nil || isTransient(err)
 		})
 }
 
@@ -261,7 +287,7 @@ func (a *actor) readNewest(ctx context.Context, s stream) {
 		return
 	}
 	state := info.State
-	for seq, n := state.LastSeq, min(state.Msgs, limit); !transient(err) && n > 0 && seq >= state.FirstSeq; seq-- {
+	for seq, n := state.LastSeq, min(state.Msgs, limit); !isTransient(err) && n > 0 && seq >= state.FirstSeq; seq-- {
 		if _, deleted := slices.BinarySearch(state.Deleted, seq); !deleted {
 			err = a.retry(ctx, func() error {
 				return a.api(ctx, "STREAM.MSG.GET."+s.Name, encode(map[string]uint64{"seq": seq}))
@@ -275,7 +301,7 @@ func (a *actor) readNewest(ctx context.Context, s stream) {
 func (a *actor) readOldest(ctx context.Context, s stream, limit int) {
 	err := a.retry(ctx, func() error { return a.api(ctx, "STREAM.INFO."+s.Name, nil) })
 	for seq := uint64(0); err == nil && limit > 0; limit-- {
-		next := query{Seq: seq + 1, NextFor: ">"}
+		next := msgGetRequest{Seq: seq + 1, NextFor: ">"}
 		err = a.retry(ctx, func() (err error) {
 			seq, err = a.get(ctx, s.Name, next)
 			return err

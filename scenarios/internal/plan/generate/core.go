@@ -15,8 +15,13 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// This file covers core NATS. Clients on every node publish, send requests, subscribe and unsubscribe while faults
-// disrupt the propagation of subscription interest. The audit then probes for interest that is missing or stale.
+// This file generates random core NATS traffic, as one area of the package's random workload. Clients on every node
+// publish, send requests, subscribe and unsubscribe while faults disrupt the propagation of subscription interest.
+// After the faults, an audit probes for interest that is missing or stale.
+//
+// An actor is a test client that records what it sends and receives in the history, which is checked after the run.
+// The audit's probes also only record: they repeat until the result is as expected or time is up, and the checker
+// decides.
 
 // The account peerAccount, if a run has it, imports the stream "core.a.>" and the service
 // "core.b.*". It sees both behind peerPrefix.
@@ -26,7 +31,7 @@ const (
 )
 
 const (
-	maxSubscriptions = 10
+	maxSubscriptions = 10               // beyond this, each new subscription ends a random one
 	interestTimeout  = 20 * time.Second // how long the audit waits for subscription interest to converge
 )
 
@@ -51,6 +56,8 @@ type subscription struct {
 	end           func(context.Context)
 }
 
+// coreArea returns the operations that the generator picks from, in proportion to their weights, and the features that
+// enable them.
 func coreArea() area {
 	c := &core{}
 	return area{
@@ -61,10 +68,10 @@ func coreArea() area {
 				Needs: []string{"core"}},
 		},
 		operations: []operation{
-			{"core publish", "core", 15, c.publish},
-			{"core request", "core", 2, c.request},
-			{"subscribe", "core", 5, c.subscribe},
-			{"unsubscribe", "core", 4, c.unsubscribe},
+			{name: "core publish", feature: "core", weight: 15, do: c.publish},
+			{name: "core request", feature: "core", weight: 2, do: c.request},
+			{name: "subscribe", feature: "core", weight: 5, do: c.subscribe},
+			{name: "unsubscribe", feature: "core", weight: 4, do: c.unsubscribe},
 		},
 		setup: c.connect,
 		audit: c.audit,
@@ -73,7 +80,7 @@ func coreArea() area {
 
 // connect adds a client for each node. With "imports", nodes other than leaf nodes also get a client in peerAccount.
 func (c *core) connect(ctx context.Context, a *actor) error {
-	if !a.enabled("core") {
+	if !a.featureEnabled("core") {
 		return nil
 	}
 	var scopes []workload.Scope
@@ -81,11 +88,11 @@ func (c *core) connect(ctx context.Context, a *actor) error {
 	for _, n := range a.env.Cluster.Nodes() {
 		site, _ := a.env.Cluster.Spec().Topology.SiteOf(n.ID())
 		scopes = append(scopes, workload.Scope{At: site.Name})
-		if imports && a.enabled("imports") && site.LeafOf == "" {
+		if imports && a.featureEnabled("imports") && site.LeafOf == "" {
 			scopes = append(scopes, workload.Scope{At: site.Name, Account: peerAccount})
 		}
 	}
-	taken := map[workload.Scope]int{}
+	taken := map[workload.Scope]int{} // clients so far in each scope, so that each connects to the next node
 	for _, scope := range scopes {
 		client, err := a.connect(ctx, scope, taken[scope])
 		if err != nil {
@@ -100,24 +107,26 @@ func (c *core) connect(ctx context.Context, a *actor) error {
 // isPeer reports whether the actor is in peerAccount.
 func (a *actor) isPeer() bool { return a.env.Scope().Account == peerAccount }
 
-// local returns a subject as the actor's account names it.
-func (a *actor) local(subject string) string {
+// localSubject returns a subject as the actor's account names it.
+func (a *actor) localSubject(subject string) string {
 	if a.isPeer() {
 		return peerPrefix + subject
 	}
 	return subject
 }
 
+// message returns a message with a unique payload, padded to about size bytes.
 func (c *core) message(from *actor, subject string, size int) *nats.Msg {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.sent++
-	return &nats.Msg{Subject: from.local(subject), Data: padded(fmt.Sprint("core-", c.sent), size)}
+	return &nats.Msg{Subject: from.localSubject(subject), Data: padded(fmt.Sprint("core-", c.sent), size)}
 }
 
 func (c *core) publish(ctx context.Context, a *actor) {
 	from := pick(a.rand, c.clients)
 	for range 1 + a.rand.IntN(3) {
+		// Most payloads are not padded; the rest have about 600 or 9000 bytes.
 		from.send(ctx, c.message(from, pick(a.rand, coreSubjects), pick(a.rand, []int{0, 0, 0, 600, 9000})))
 	}
 }
@@ -126,19 +135,23 @@ func (c *core) publish(ctx context.Context, a *actor) {
 // return through a stream import.
 func (c *core) request(ctx context.Context, a *actor) {
 	from := pick(a.rand, c.clients)
-	from.request(ctx, c.message(from, pick(a.rand, coreSubjects[2:]), 0))
+	serviceSubjects := coreSubjects[2:] // core.b.*
+	from.request(ctx, c.message(from, pick(a.rand, serviceSubjects), 0))
 }
 
+// subscribe adds a subscription with a random client and filter. All members of a queue group have the same filter.
 func (c *core) subscribe(ctx context.Context, a *actor) {
 	s := subscription{client: pick(a.rand, c.clients), filter: pick(a.rand, coreFilters)}
-	if a.enabled("queue_groups") && a.rand.IntN(2) == 0 {
+	if a.featureEnabled("queue_groups") && a.rand.IntN(2) == 0 {
 		i := a.rand.IntN(3) // few groups, so that each has several members
-		s.filter, s.queue = coreFilters[i], fmt.Sprint("q", i)
+		s.filter = coreFilters[i]
+		s.queue = fmt.Sprint("q", i)
 	}
 	if s.client.isPeer() { // avoid the service's subjects, on which this account sends requests
 		s.filter = peerPrefix + pick(a.rand, []string{"core.a.*", "core.a.x"})
 		if s.queue != "" {
-			s.filter, s.queue = peerPrefix+"core.a.*", "peers"
+			s.filter = peerPrefix + "core.a.*"
+			s.queue = "peers"
 		}
 	}
 	s.end = s.client.subscribe(ctx, s.filter, s.queue, c.echo)
@@ -212,7 +225,7 @@ func (c *core) probeAll(ctx context.Context, subs []subscription) {
 func (c *core) probe(ctx context.Context, from *actor, subject string, receivers int) bool {
 	m := c.message(from, subject, 0)
 	if receivers == 0 {
-		op := from.op(history.Sent, m)
+		op := from.newOp(history.Sent, m)
 		return history.Failed == from.client.Do(ctx, op, requestTimeout, func(ctx context.Context) error {
 			_, err := from.conn().RequestMsgWithContext(ctx, m)
 			return err
@@ -239,8 +252,9 @@ func receivers(subs []subscription, from *actor, subject string) (n int) {
 	groups := map[string]bool{}
 	exported := strings.HasPrefix(subject, "core.a.")
 	for _, s := range subs {
+		againstImport := exported && from.isPeer() && !s.client.isPeer()
 		switch {
-		case !history.Matches(s.filter, s.client.local(subject)), exported && from.isPeer() && !s.client.isPeer():
+		case !history.Matches(s.filter, s.client.localSubject(subject)), againstImport: // no delivery
 		case s.queue == "":
 			n++
 		default:

@@ -8,6 +8,11 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
+// This file is the part of the random workload generator that exercises counter streams. It creates the streams, has
+// actors (the generator's clients) increment them during the faults, and reads the final values. Replies are only
+// recorded; they are checked after the run.
+
+// counterKeys are the subjects of a stream's counters, after the stream's name.
 var counterKeys = []string{"a.1", "b.1"}
 
 // counterArea covers counter streams, in which a publish adds its Nats-Incr header to the subject's value.
@@ -17,17 +22,21 @@ func counterArea() area {
 			{Name: "counter", Doc: "clients add to counters", Since: v212},
 			{Name: "counter_sources", Doc: "a counter is the sum of two others", Since: v212, Needs: []string{"counter"}},
 		},
-		operations: []operation{{"add", "counter", 25, onStream(isCounter, func(a *actor, ctx context.Context, s stream) {
-			var burst []*nats.Msg
-			for range oneOf(a, 1, 1, 1, 4) {
-				burst = append(burst, increment(s, pickTarget(a, counterKeys), a.rand.IntN(2000)-500))
-			}
-			a.pipeline(ctx, burst)
-		})}},
+		operations: []operation{{name: "add", feature: "counter", weight: 25,
+			do: onRandomStream(isCounter, func(a *actor, ctx context.Context, s stream) {
+				var burst []*nats.Msg
+				for range oneOf(a, 1, 1, 1, 4) { // one time in four, several increments are in flight at once
+					// The amount is from -500 to 1499, so a quarter of the increments are negative.
+					burst = append(burst, increment(s, pickTarget(a, counterKeys), a.rand.IntN(2000)-500))
+				}
+				a.pipeline(ctx, burst)
+			})}},
 		setup: createCounters,
 		audit: func(ctx context.Context, a *actor) error { // the ack for adding 0 reports the current value
 			for _, s := range a.allStreams() {
 				for i := 0; isCounter(s) && i < len(counterKeys); i++ {
+					// A failed read is in the history like any reply. Returning its error would mean that the harness
+					// failed.
 					_ = a.retry(ctx, func() error {
 						_, err := a.publish(ctx, increment(s, counterKeys[i], 0))
 						return err
@@ -42,32 +51,35 @@ func counterArea() area {
 // isCounter reports whether s is a counter stream that clients increment directly.
 func isCounter(s stream) bool { return s.AllowMsgCounter && !isCopy(s) }
 
+// increment returns a publish that adds by to the counter key of stream s.
 func increment(s stream, key string, by int) *nats.Msg {
 	return &nats.Msg{Subject: s.Name + "." + key, Header: nats.Header{"Nats-Incr": {fmt.Sprintf("%+d", by)}}}
 }
 
 // createCounters creates one counter stream or, with "counter_sources", two and a third that sums them.
 func createCounters(ctx context.Context, a *actor) error {
-	if !a.enabled("counter") {
+	if !a.featureEnabled("counter") {
 		return nil
 	}
-	draw := func() stream {
-		s := a.privateStream("K")
-		s.AllowMsgCounter, s.MaxMsgsPerSubject = true, oneOf[int64](a, 0, 1, 5)
+	randomCounter := func() stream {
+		s := a.privateStream("K") // "K" is a name prefix; the stream is reserved for the operations in this file
+		s.AllowMsgCounter = true
+		s.MaxMsgsPerSubject = oneOf[int64](a, 0, 1, 5)
 		return s
 	}
-	parts := []stream{draw()}
-	if a.enabled("counter_sources") {
-		parts = append(parts, draw())
-		sum := draw()
-		for _, s := range parts {
+	counters := []stream{randomCounter()}
+	if a.featureEnabled("counter_sources") {
+		counters = append(counters, randomCounter())
+		sum := randomCounter()
+		for _, s := range counters {
 			sum.Sources = append(sum.Sources, &jetstream.StreamSource{Name: s.Name,
 				SubjectTransforms: []jetstream.SubjectTransformConfig{{Source: s.Name + ".>", Destination: sum.Name + ".>"}}})
 		}
-		sum.Subjects, sum.MaxMsgsPerSubject = nil, 5
-		parts = append(parts, sum)
+		sum.Subjects = nil // only its sources write to it
+		sum.MaxMsgsPerSubject = 5
+		counters = append(counters, sum)
 	}
-	for _, s := range parts {
+	for _, s := range counters {
 		a.createWithRetry(ctx, s)
 	}
 	return ctx.Err()

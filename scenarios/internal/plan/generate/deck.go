@@ -10,6 +10,9 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
+// This file decides which operation each actor (test client) runs next. The operations come from the areas, which are
+// the parts of NATS that the generator covers. A run uses only the operations of its enabled features.
+
 // An operation is one kind of action that an actor can pick, such as a publish or a purge.
 type operation struct {
 	name    string
@@ -18,30 +21,31 @@ type operation struct {
 	do      func(context.Context, *actor)
 }
 
-// reshuffleOneIn is the average number of operations after which a varying deck gets new weights. Simulated runs
-// fork from a snapshot at a time that the actors do not know, so weights picked once at the start would be the same
-// in every fork.
+// reshuffleOneIn is the average number of operations after which a varying operationPicker gets new weights. Simulated
+// runs fork from a snapshot at a time that the actors do not know, so weights picked once at the start would be the
+// same in every fork.
 const reshuffleOneIn = 100
 
-// A deck picks the enabled operations at random, in proportion to their weights.
-type deck struct {
+// An operationPicker picks the enabled operations at random, in proportion to their weights.
+type operationPicker struct {
 	operations []operation
-	vary       bool
+	vary       bool // the weights change from time to time; see reshuffleOneIn
 
 	mu    sync.Mutex
 	cards []int // indexes into operations, each repeated according to its weight
 }
 
-func newDeck(w *world, vary bool) *deck {
-	d := &deck{vary: vary}
+func newOperationPicker(w *world, vary bool) *operationPicker {
+	d := &operationPicker{vary: vary}
 	for _, area := range w.areas {
 		for _, op := range area.operations {
-			if op.feature == "" || w.enabled(op.feature) {
+			if op.feature == "" || w.featureEnabled(op.feature) {
 				d.operations = append(d.operations, op)
 			}
 		}
 	}
-	if candidates := slices.Clone(d.operations); w.enabled("collisions") {
+	// A collision races several of the other operations on one object. It gets a sixteenth of their total weight.
+	if candidates := slices.Clone(d.operations); w.featureEnabled("collisions") {
 		weight := 0
 		for _, op := range candidates {
 			weight += op.weight
@@ -54,18 +58,19 @@ func newDeck(w *world, vary bool) *deck {
 }
 
 // fill rebuilds the cards, multiplying each operation's weight by its factor.
-func (d *deck) fill(factor func(operation) int) {
+func (d *operationPicker) fill(factor func(operation) int) {
 	d.cards = nil
 	for i, op := range d.operations {
 		d.cards = append(d.cards, slices.Repeat([]int{i}, op.weight*factor(op))...)
 	}
 }
 
-func (d *deck) next(rng *rand.Rand) operation {
+func (d *operationPicker) next(rng *rand.Rand) operation {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.vary && rng.IntN(reshuffleOneIn) == 0 {
 		d.fill(func(op operation) int {
+			// The basic operations always stay in the picker, so that it is never empty.
 			if op.feature == "" {
 				return pick(rng, []int{1, 1, 2})
 			}
@@ -75,17 +80,18 @@ func (d *deck) next(rng *rand.Rand) operation {
 	return d.operations[pick(rng, d.cards)]
 }
 
-// work runs random operations until ctx ends, with an average delay of pause between them. A slow operation
+// runOperations runs random operations until ctx ends, with an average delay of pause between them. A slow operation
 // continues in the background. Otherwise all clients could end up waiting for one unavailable stream, and would send
 // almost nothing while a fault is active.
-func (a *actor) work(ctx context.Context, d *deck, pause time.Duration) {
+func (a *actor) runOperations(ctx context.Context, d *operationPicker, pause time.Duration) {
 	const slow, maxConcurrent = 200 * time.Millisecond, 4
 	var running sync.WaitGroup
 	defer running.Wait()
 	slots := make(chan struct{}, maxConcurrent)
 	for await.Sleep(ctx, time.Duration(a.rand.ExpFloat64()*float64(pause))) {
 		slots <- struct{}{}
-		op, worker := d.next(a.rand), a.fork(a.client)
+		op := d.next(a.rand)
+		worker := a.fork(a.client)
 		waiting, done := context.WithTimeout(ctx, slow)
 		running.Go(func() {
 			op.do(ctx, worker)

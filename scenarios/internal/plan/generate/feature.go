@@ -29,9 +29,9 @@ func Features() (all []Feature) {
 	return all
 }
 
-// In reports whether the given nats-server version supports the feature. A version that is not a release number
-// counts as the newest release.
-func (f Feature) In(version string) bool {
+// SupportedBy reports whether the given nats-server version supports the feature. A version that is not a release
+// number counts as the newest release.
+func (f Feature) SupportedBy(version string) bool {
 	return !spelling.ReleaseBefore(version, f.Since)
 }
 
@@ -48,20 +48,20 @@ func Check(names []string, version string) error {
 			}
 			return fmt.Errorf("no feature is called %q; choose from %s", name, strings.Join(known, ", "))
 		}
-		if !all[i].In(version) {
+		if !all[i].SupportedBy(version) {
 			return fmt.Errorf("the feature %s needs nats-server %s or later, and this is %s", name, all[i].Since, version)
 		}
 	}
 	return nil
 }
 
-// Draw picks a random subset of the features that the given nats-server version supports. The density of the subset
-// is random too: in a small subset each feature is exercised often and without interference, while large subsets
+// PickFeatures picks a random subset of the features that the given nats-server version supports. The density of the
+// subset is random too: in a small subset each feature is exercised often and without interference, while large subsets
 // cover more pairs of features. A feature with weight w gets w independent chances to be picked.
-func Draw(rng *rand.Rand, version string) (names []string) {
+func PickFeatures(rng *rand.Rand, version string) (names []string) {
 	density := pick(rng, []float64{1. / 24, 1. / 12, 1. / 12, 1. / 5})
 	for _, f := range Features() {
-		if f.In(version) && rng.Float64() > math.Pow(1-density, cmp.Or(f.Weight, 1)) {
+		if f.SupportedBy(version) && rng.Float64() > math.Pow(1-density, cmp.Or(f.Weight, 1)) {
 			names = append(names, f.Name)
 		}
 	}
@@ -70,7 +70,8 @@ func Draw(rng *rand.Rand, version string) (names []string) {
 
 // withNeeded returns names plus all features that they need, directly or indirectly.
 func withNeeded(names []string) []string {
-	names, all := slices.Clone(names), Features()
+	names = slices.Clone(names)
+	all := Features()
 	for i := 0; i < len(names); i++ {
 		for _, f := range all {
 			if f.Name != names[i] {

@@ -35,7 +35,7 @@ func TestFeaturesAreConsistent(t *testing.T) {
 func TestAReleaseGetsOnlyItsFeatures(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	for range 50 {
-		if err := Check(Draw(rng, "v2.9.25"), "v2.9.25"); err != nil {
+		if err := Check(PickFeatures(rng, "v2.9.25"), "v2.9.25"); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -49,7 +49,7 @@ func TestDrawsAreSparseAndYetHaveEveryPair(t *testing.T) {
 	rng, pairs := rand.New(rand.NewPCG(1, 1)), map[[2]string]int{}
 	var sizes []int
 	for range draws {
-		names := Draw(rng, "")
+		names := PickFeatures(rng, "")
 		sizes = append(sizes, len(names))
 		for i, a := range names {
 			for _, b := range names[i+1:] {

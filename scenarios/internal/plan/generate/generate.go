@@ -29,7 +29,6 @@
 package generate
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -55,9 +54,9 @@ type Generator struct {
 	Clients  int
 	Streams  int     // number of streams to create during setup
 	Rate     float64 // operations per second for each client
-	// Vary makes operations use the runtime's random numbers instead of the seed, so that simulated runs that continue
-	// from the same snapshot differ.
-	Vary bool
+	// IgnoreSeed makes operations use the runtime's random numbers instead of the seed, so that simulated runs that
+	// continue from the same snapshot differ.
+	IgnoreSeed bool
 
 	workload.Group
 	world *world
@@ -116,15 +115,15 @@ func (g *Generator) Setup(ctx context.Context, e *workload.Env) error {
 
 // Run implements workload.Workload.
 func (g *Generator) Run(ctx context.Context, e *workload.Env) error {
-	deck := newDeck(g.world, g.Vary)
+	deck := newOperationPicker(g.world, g.IgnoreSeed)
 	pause := e.Pause(time.Duration(float64(time.Second) / g.Rate))
 	return g.Each(ctx, e, func(_ *workload.Client, i int) int {
 		a := g.world.actors[i]
-		if g.Vary {
+		if g.IgnoreSeed {
 			a.rand = rand.New(runtimeSource{})
 		}
-		a.work(ctx, deck, pause)
-		return 0
+		a.runOperations(ctx, deck, pause)
+		return 0 // the number of skipped operations
 	})
 }
 
@@ -136,19 +135,24 @@ func (g *Generator) Drain(ctx context.Context, _ *workload.Env) (err error) {
 			err = errors.Join(err, a.audit(ctx, g.world.actors[0]))
 		}
 	}
-	return cmp.Or(err, ctx.Err())
+	ctxErr := ctx.Err()
+	if err != nil {
+		return err
+	}
+	return ctxErr
 }
 
 // Close implements workload.Workload.
 func (g *Generator) Close() {
-	if g.Group.Close(); g.world != nil {
+	g.Group.Close()
+	if g.world != nil {
 		for _, extra := range g.world.extraActors {
 			extra.client.Close()
 		}
 	}
 }
 
-// runtimeSource is a [rand.Source] that ignores the run's seed. See [Generator.Vary].
+// runtimeSource is a [rand.Source] that ignores the run's seed. See [Generator.IgnoreSeed].
 type runtimeSource struct{}
 
 func (runtimeSource) Uint64() uint64 { return rand.Uint64() }

@@ -10,16 +10,23 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
+// This file has the random operations that send invalid or extreme requests. The replies are only recorded in the
+// history, which is checked after the run, so errors are ignored here. "Odd" means extreme or malformed.
+
 func invalidFeatures() []Feature {
 	return []Feature{{Name: "invalid", Doc: "clients send odd values, broken JSON and forbidden updates", Weight: 2}}
 }
 
+// invalidOperations returns the operations. onRandomStream picks a random stream for each: a shared stream is one that
+// no other part of the generator has reserved, and a plain stream also takes ordinary publishes.
 func invalidOperations() []operation {
 	return []operation{
-		{name: "odd request", feature: "invalid", weight: 6, do: onStream(stream.shared, (*actor).oddRequest)},
-		{name: "odd header", feature: "invalid", weight: 4, do: onStream(stream.plain, (*actor).oddHeader)},
+		{name: "odd request", feature: "invalid", weight: 6, do: onRandomStream(stream.isShared, (*actor).oddRequest)},
+		{name: "odd header", feature: "invalid", weight: 4,
+			do: onRandomStream(stream.takesPlainPublishes, (*actor).oddHeader)},
 		{name: "odd stream", feature: "invalid", weight: 2, do: func(ctx context.Context, a *actor) { a.oddStream(ctx) }},
-		{name: "forbidden update", feature: "invalid", weight: 2, do: onStream(stream.plain, (*actor).forbiddenUpdate)},
+		{name: "forbidden update", feature: "invalid", weight: 2,
+			do: onRandomStream(stream.takesPlainPublishes, (*actor).forbiddenUpdate)},
 	}
 }
 
@@ -52,10 +59,11 @@ func (a *actor) oddRequest(ctx context.Context, s stream) {
 	type page struct {
 		Offset int `json:"offset"`
 	}
-	subject, body := "STREAM.MSG.GET."+s.Name, withOddField(a, a.randomQuery(s))
+	subject := "STREAM.MSG.GET." + s.Name
+	body := withOddField(a, a.randomQuery(s)) // sent in the sixth case, which the switch leaves out
 	switch a.rand.IntN(6) {
 	case 0:
-		subject, body = "STREAM.INFO."+s.Name, oneOf(a, withOddField(a, page{}), withOddField(a, details{}))
+		subject, body = "STREAM.INFO."+s.Name, oneOf(a, withOddField(a, page{}), withOddField(a, streamInfoRequest{}))
 	case 1:
 		subject, body = oneOf(a, "STREAM.NAMES", "STREAM.LIST", "CONSUMER.NAMES."+s.Name), withOddField(a, page{})
 	case 2:
@@ -81,21 +89,22 @@ func (a *actor) oddHeader(ctx context.Context, s stream) {
 // oddStream tries to create a stream with one extreme value, and deletes the stream if it may have been created.
 func (a *actor) oddStream(ctx context.Context) {
 	c := a.randomConfigNamed(a.newName("ODD"))
-	dropConflictingOptions(&c)
-	if err := a.api(ctx, "STREAM.CREATE."+c.Name, withOddField(a, c)); err == nil || transient(err) {
+	dropConflictingOptions(&c) // which the server would refuse whatever the odd field is
+	if err := a.api(ctx, "STREAM.CREATE."+c.Name, withOddField(a, c)); err == nil || isTransient(err) {
 		_ = a.api(ctx, "STREAM.DELETE."+c.Name, nil)
 	}
 }
 
+// forbiddenUpdate sends a stream update that the server must refuse.
 func (a *actor) forbiddenUpdate(ctx context.Context, s stream) {
 	c := s.StreamConfig
 	switch a.rand.IntN(4) {
 	case 0:
 		c.Name = "OTHER"
 	case 1:
-		c.Replicas = oneOf(a, -1, 6)
+		c.Replicas = oneOf(a, -1, 6) // the maximum is 5
 	case 2:
-		c.MaxAge = oneOf[time.Duration](a, -1, 1)
+		c.MaxAge = oneOf[time.Duration](a, -1, 1) // negative, or below the minimum of 100 ms
 	case 3:
 		c.Subjects = []string{c.Name + ".>", c.Name + "..a"}
 	}

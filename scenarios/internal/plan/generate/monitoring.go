@@ -8,7 +8,7 @@ func monitoringArea() area {
 	return area{
 		features: []Feature{{Name: "monitoring", Weight: 2,
 			Doc: "all servers describe themselves, if the run has a user in the system account"}},
-		operations: []operation{{"monitor", "monitoring", 4, monitor}},
+		operations: []operation{{name: "monitor", feature: "monitoring", weight: 4, do: monitor}},
 	}
 }
 
@@ -17,7 +17,9 @@ func monitor(ctx context.Context, a *actor) {
 		return
 	}
 	name := a.env.Account()
-	server, account, ofAccount := "SERVER.PING.", "ACCOUNT."+name+".", `{"account":"`+name+`"}`
+	server := "SERVER.PING."
+	account := "ACCOUNT." + name + "."
+	ofAccount := `{"account":"` + name + `"}`
 	order := oneOf(a, "cid", "subs", "pending", "msgs_to", "bytes_from", "idle", "uptime")
 	r := pick(a.rand, []struct{ subject, options string }{
 		{server + "JSZ", `{"accounts":true,"streams":true,"consumer":true,"config":true,"raft":true}`},

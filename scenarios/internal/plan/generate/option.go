@@ -10,6 +10,10 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
+// This file picks random stream configurations for the workload that sends random requests. Each option is a feature,
+// and a run enables only a few features. The order of the options and of the random calls determines what a stored
+// seed replays.
+
 type config = jetstream.StreamConfig
 
 // An option is a feature that sets fields of a stream configuration.
@@ -22,7 +26,11 @@ type option struct {
 }
 
 const (
-	v210, v211, v212, v215 = "v2.10.0", "v2.11.0", "v2.12.0", "v2.15.0"
+	// The nats-server releases that introduced features; see Feature.Since.
+	v210 = "v2.10.0"
+	v211 = "v2.11.0"
+	v212 = "v2.12.0"
+	v215 = "v2.15.0"
 	// smallBlockLimit is a max_bytes just low enough for a file store to use blocks of smallBlockSize. If the limit is
 	// raised later, the store keeps that block size until it restarts.
 	smallBlockLimit = 127_000
@@ -32,7 +40,7 @@ const (
 func streamOptions() []option { return append(limitOptions(), otherOptions()...) }
 
 // limitOptions returns the options that limit a stream or remove its messages. The limits are low enough to be
-// reached in a short run.
+// reached in a short run. oneOf picks one of its arguments at random, so a repeated value is more likely.
 func limitOptions() []option {
 	return []option{{
 		Feature: Feature{Name: "max_msgs", Doc: "streams keep few messages", Weight: 2},
@@ -41,7 +49,8 @@ func limitOptions() []option {
 	}, {
 		Feature: Feature{Name: "max_bytes", Doc: "streams keep few bytes"},
 		set: func(a *actor, c *config) {
-			if c.MaxBytes = oneOf[int64](a, 700, 2000, 6000); a.enabled("blocks") {
+			c.MaxBytes = oneOf[int64](a, 700, 2000, 6000)
+			if a.featureEnabled("blocks") { // that feature publishes larger messages
 				c.MaxBytes = oneOf[int64](a, 40_000, 80_000, smallBlockLimit)
 			}
 		},
@@ -63,7 +72,8 @@ func limitOptions() []option {
 	}, {
 		Feature: Feature{Name: "discard_new", Doc: "full streams refuse messages", Weight: 2},
 		set: func(a *actor, c *config) {
-			if c.Discard = jetstream.DiscardNew; c.MaxBytes <= 0 {
+			c.Discard = jetstream.DiscardNew
+			if c.MaxBytes <= 0 { // the stream needs some limit to become full
 				c.MaxMsgs = cmp.Or(c.MaxMsgs, oneOf[int64](a, 5, 15, 40))
 			}
 		},
@@ -120,7 +130,7 @@ func otherOptions() []option {
 		Feature: Feature{Name: "placement", Doc: "streams name their cluster"},
 		set: func(a *actor, c *config) {
 			c.Placement = &jetstream.Placement{}
-			if a.env.Scope() == (workload.Scope{}) {
+			if a.env.Scope() == (workload.Scope{}) { // the default site and account
 				c.Placement.Cluster = a.conn().ConnectedClusterName()
 			}
 		},
@@ -130,7 +140,8 @@ func otherOptions() []option {
 			Since: v212},
 		set: func(a *actor, c *config) {
 			if a.oneIn(2) {
-				c.PersistMode, c.Replicas = jetstream.AsyncPersistMode, 1
+				c.PersistMode = jetstream.AsyncPersistMode
+				c.Replicas = 1
 			}
 		},
 		fixed: true,
@@ -142,7 +153,7 @@ func otherOptions() []option {
 		unset: func(c *config) { c.Compression = jetstream.NoCompression },
 	}, {
 		Feature: Feature{Name: "first_seq", Doc: "streams do not begin at sequence 1", Since: v210},
-		set:     func(a *actor, c *config) { c.FirstSeq = oneOf[uint64](a, 2, 1000, 1<<32-5) },
+		set:     func(a *actor, c *config) { c.FirstSeq = oneOf[uint64](a, 2, 1000, 1<<32-5) }, // soon passes 2^32
 		fixed:   true,
 	}, {
 		Feature: Feature{Name: "duplicate_window", Doc: "streams soon forget the ids of messages",
@@ -152,7 +163,7 @@ func otherOptions() []option {
 	}, {
 		Feature: Feature{Name: "subjects", Doc: "streams listen on several subjects, and edits change them"},
 		set: func(a *actor, c *config) {
-			if len(c.Subjects) > 0 {
+			if len(c.Subjects) > 0 { // a mirror, for example, has none
 				c.Subjects = []string{c.Name + ".a.*", c.Name + ".b.*", c.Name + ".c.*"}[:2+a.rand.IntN(2)]
 			}
 		},
@@ -170,12 +181,15 @@ func otherOptions() []option {
 	}, {
 		Feature: Feature{Name: "deny", Doc: "streams refuse deletes or purges", Needs: []string{"delete_msg", "purge"}},
 		set: func(a *actor, c *config) {
-			c.DenyDelete, c.DenyPurge = c.DenyDelete || a.oneIn(2), c.DenyPurge || a.oneIn(2)
+			c.DenyDelete = c.DenyDelete || a.oneIn(2)
+			c.DenyPurge = c.DenyPurge || a.oneIn(2)
 		},
 	}, {
 		Feature: Feature{Name: "metadata", Doc: "streams have a description and metadata", Since: v210},
-		set:     func(a *actor, c *config) { c.Description, c.Metadata = a.id(), map[string]string{"by": a.id()} },
-		unset:   func(c *config) { c.Description, c.Metadata = "", nil },
+		set: func(a *actor, c *config) {
+			c.Description, c.Metadata = a.uniqueID(), map[string]string{"by": a.uniqueID()}
+		},
+		unset: func(c *config) { c.Description, c.Metadata = "", nil },
 	}}
 }
 
@@ -195,7 +209,8 @@ func (a *actor) randomStreamConfig() jetstream.StreamConfig {
 // conflict; see dropConflictingOptions.
 func (a *actor) randomConfigNamed(name string) config {
 	c := config{Name: name, Subjects: []string{name + ".>"}, Replicas: a.defaultReplicas()}
-	options := slices.DeleteFunc(streamOptions(), func(o option) bool { return !a.mayUse(o.Name) })
+	// sometimesUse applies an enabled feature three times in four.
+	options := slices.DeleteFunc(streamOptions(), func(o option) bool { return !a.sometimesUse(o.Name) })
 	for limit := 2 + a.rand.IntN(4); len(options) > limit; { // the tightest limit would hide the others
 		i := a.rand.IntN(len(options))
 		options = slices.Delete(options, i, i+1)
@@ -211,17 +226,26 @@ func (a *actor) randomConfigNamed(name string) config {
 	return c
 }
 
-// dropConflictingOptions adjusts c so that it has no combination of options that the server rejects.
+// dropConflictingOptions adjusts c so that it has no combination of options that the server rejects. It mirrors
+// the rules in the server's checkStreamCfg.
 func dropConflictingOptions(c *config) {
 	if c.Mirror != nil {
-		c.Subjects, c.Sources, c.SubjectTransform, c.FirstSeq, c.SubjectDeleteMarkerTTL = nil, nil, nil, 0, 0
-		c.AllowMsgCounter, c.AllowAtomicPublish, c.AllowBatchPublish = false, false, false
+		c.Subjects = nil
+		c.Sources = nil
+		c.SubjectTransform = nil
+		c.FirstSeq = 0
+		c.SubjectDeleteMarkerTTL = 0
+		c.AllowMsgCounter = false
+		c.AllowAtomicPublish = false
+		c.AllowBatchPublish = false
 	}
 	if c.Mirror != nil || len(c.Sources) > 0 || c.AllowMsgCounter {
 		c.AllowMsgSchedules = false
 	}
 	if c.AllowMsgCounter {
-		c.Retention, c.AllowMsgTTL, c.SubjectDeleteMarkerTTL = jetstream.LimitsPolicy, false, 0
+		c.Retention = jetstream.LimitsPolicy
+		c.AllowMsgTTL = false
+		c.SubjectDeleteMarkerTTL = 0
 	}
 	if c.AllowMsgCounter || c.AllowMsgSchedules {
 		c.Discard = jetstream.DiscardOld
@@ -233,7 +257,8 @@ func dropConflictingOptions(c *config) {
 		c.AllowMsgTTL = true
 	}
 	if c.SubjectDeleteMarkerTTL > 0 || c.AllowMsgSchedules {
-		c.AllowRollup, c.DenyPurge = true, false
+		c.AllowRollup = true
+		c.DenyPurge = false
 	}
 	if c.DenyPurge {
 		c.AllowRollup = false

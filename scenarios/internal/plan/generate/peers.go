@@ -9,6 +9,10 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file has the random operations that change which nodes lead or store a stream. They ignore errors, because every
+// reply is recorded in the history, which is checked after the run. Features and operations are picked at random in
+// proportion to their weights.
+
 func peerFeatures() []Feature {
 	return []Feature{
 		{Name: "stepdown", Doc: "leaders of streams step down", Weight: 4},
@@ -22,36 +26,39 @@ func peerFeatures() []Feature {
 func peerOperations() []operation {
 	replicated := func(s stream) bool { return s.Replicas > 1 }
 	return []operation{
-		{name: "step down", feature: "stepdown", weight: 2, do: onStream(replicated, (*actor).stepDown)},
+		{name: "step down", feature: "stepdown", weight: 2, do: onRandomStream(replicated, (*actor).stepDown)},
 		{name: "meta step down", feature: "meta_stepdown", weight: 1, do: func(ctx context.Context, a *actor) {
 			if a.systemActor != nil && a.nodeCount() > 1 {
 				_ = a.systemActor.api(ctx, "META.LEADER.STEPDOWN", nil)
 			}
 		}},
-		{name: "scale", feature: "scale", weight: 2, do: onStream(everyStream, func(a *actor, ctx context.Context, s stream) {
-			s.Replicas = a.anyReplicas()
-			_ = a.update(ctx, s.StreamConfig)
-		})},
-		{name: "move", feature: "move", weight: 1, do: onStream(everyStream, (*actor).move)},
-		{name: "remove peer", feature: "peer_remove", weight: 1, do: onStream(replicated, (*actor).removePeer)},
+		{name: "scale", feature: "scale", weight: 2,
+			do: onRandomStream(everyStream, func(a *actor, ctx context.Context, s stream) {
+				s.Replicas = a.anyReplicas()
+				_ = a.update(ctx, s.StreamConfig)
+			})},
+		{name: "move", feature: "move", weight: 1, do: onRandomStream(everyStream, (*actor).move)},
+		{name: "remove peer", feature: "peer_remove", weight: 1, do: onRandomStream(replicated, (*actor).removePeer)},
 	}
 }
 
 // connectSystemActor connects to the system account, if the run has a user there and an enabled feature needs it.
 func (a *actor) connectSystemActor(ctx context.Context) (err error) {
 	_, hasSystemUser := a.env.Users[workload.SystemAccount]
-	managesCluster := a.nodeCount() > 1 && (a.enabled("meta_stepdown") || a.enabled("move"))
-	if hasSystemUser && (a.enabled("monitoring") || managesCluster) {
+	managesCluster := a.nodeCount() > 1 && (a.featureEnabled("meta_stepdown") || a.featureEnabled("move"))
+	if hasSystemUser && (a.featureEnabled("monitoring") || managesCluster) {
 		scope := a.env.Scope()
 		scope.Account = workload.SystemAccount
-		a.systemActor, err = a.connect(ctx, scope, 1)
+		a.systemActor, err = a.connect(ctx, scope, 1) // 1 is the index of the node to connect to
 	}
 	return err
 }
 
-// homeCluster returns the cluster that stores the streams unless they are placed elsewhere.
+// homeCluster returns the cluster that stores the streams unless they are placed elsewhere. That is the cluster of the
+// clients' JetStream domain, or else the first with JetStream that they connect to, or else the first non-leaf cluster.
 func (w *world) homeCluster() cluster.Site {
-	t, domain := w.env.Cluster.Spec().Layout(), w.env.Scope().Domain
+	t := w.env.Cluster.Spec().Layout()
+	domain := w.env.Scope().Domain
 	for _, site := range t.Clusters {
 		if domain != "" && site.Domain == domain {
 			return site
@@ -78,7 +85,7 @@ func (a *actor) anyReplicas() int { return min(oneOf(a, 1, 1, 2, 3, 3, 5, 5), a.
 // anyPeer returns a random node that has a replica of s, and the number of replicas. It returns 0 replicas if the
 // request fails or the stream has no leader.
 func (a *actor) anyPeer(ctx context.Context, s stream) (peer string, peers int) {
-	info, err := a.info(ctx, s.Name, details{})
+	info, err := a.streamInfo(ctx, s.Name, streamInfoRequest{})
 	if err != nil || info.Cluster == nil || info.Cluster.Leader == "" {
 		return "", 0
 	}
@@ -89,6 +96,7 @@ func (a *actor) anyPeer(ctx context.Context, s stream) (peer string, peers int) 
 	return pick(a.rand, names), len(names)
 }
 
+// stepDown asks the leader of s to step down. Sometimes it names a preferred successor, which needs nats-server 2.11.
 func (a *actor) stepDown(ctx context.Context, s stream) {
 	var body []byte
 	if a.versionAtLeast(v211) && a.oneIn(3) {
@@ -100,10 +108,10 @@ func (a *actor) stepDown(ctx context.Context, s stream) {
 
 // move places s in a random cluster, moves it off one of its nodes, or cancels a move.
 func (a *actor) move(ctx context.Context, s stream) {
-	layout := a.env.Cluster.Spec()
-	hubs := layout.Layout().Hubs()
-	// A server with a control API reserves moves for that API.
-	canMove := a.systemActor != nil && a.nodeCount() > 1 && !layout.Build.Kind.Server().HasControlAPI()
+	spec := a.env.Cluster.Spec()
+	hubs := spec.Layout().Hubs() // the clusters that are not leaf clusters
+	// A server with a control API, which is membershipd, reserves moves for that API.
+	canMove := a.systemActor != nil && a.nodeCount() > 1 && !spec.Build.Kind.Server().HasControlAPI()
 	switch name := a.env.Account() + "." + s.Name; {
 	case len(hubs) > 1 && a.homeCluster().LeafOf == "" && a.oneIn(2):
 		s.Placement = &jetstream.Placement{Cluster: pick(a.rand, hubs).Name}

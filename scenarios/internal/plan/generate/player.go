@@ -19,8 +19,15 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
+// This file sends the requests of a script, which is an explicit list of requests, waits and faults. Package plan runs
+// the waits and faults, and hands each client step to a Player.
+//
+// The player sends through actors: test clients that record every request and reply in the run's history. A step is
+// missed if it could not happen as written, which makes the run inconclusive. After the last step, the audit reads
+// all streams back, so that the checkers can compare them with the history.
+
 // A Player runs the client steps of a script, and records their requests as the [Generator] does. It also records
-// each step that it cannot carry out, for [script.Script.Missed]. Its audit reads back the streams and consumers
+// each step that it cannot carry out, for [script.Script.MissedSteps]. Its audit reads back the streams and consumers
 // that the steps created.
 //
 // A step is either written, if it comes from an experiment file, or recorded from an earlier run. The player waits
@@ -31,14 +38,14 @@ type Player struct {
 	Exploring bool
 
 	steps     []script.Step
-	world     *world
-	consumers consumers
+	world     *world    // the state that the actors share
+	consumers consumers // the consumers that the audit drains
 	clients   map[script.Client]*connection
-	strikes   map[string]Strike // by node; see [Player.Disturb]
-	running   sync.WaitGroup
+	effects   map[string]FaultEffect // how the active faults affect each node; see [Player.FaultsChanged]
+	running   sync.WaitGroup         // async requests in flight
 
 	subscriptions map[string][]stepSubscription // open subscriptions, by subject
-	fastBatches   map[string]*nats.Subscription
+	fastBatches   map[string]*nats.Subscription // the subscription for each fast batch's acks, by batch ID
 
 	mu         sync.Mutex
 	deliveries map[script.Delivery]string // the latest ack subject of each message
@@ -65,8 +72,9 @@ func NewPlayer(ctx context.Context, e *workload.Env, s script.Script) (*Player, 
 		fastBatches: map[string]*nats.Subscription{}, deliveries: map[script.Delivery]string{},
 		backups: map[string]backup{}, steps: s.Steps, received: map[string][]arrival{}}
 	p.world.scripted = true
+	// The empty step connects the default client, which the audit uses.
 	for _, step := range append([]script.Step{{}}, s.Steps...) {
-		// A step may add the node later.
+		// A client's node need not be a member yet, because a later step may add it.
 		if _, err := p.connectionOf(ctx, step); err != nil && !errors.Is(err, errNotMember) {
 			return p, err
 		}
@@ -94,31 +102,35 @@ func (p *Player) Play(ctx context.Context, n int, s script.Step, answered func(s
 		p.recordMiss(n, err)
 		return
 	}
-	if s.Written() {
+	if s.IsHandwritten() {
 		began := time.Now()
 		p.awaitConnections(ctx, s)
-		if s.Expect != nil && s.Expect.Within > 0 && !s.Reads() { // its timeout counts from the start of the step
+		// The deadline of a request that is sent only once counts from the start of the step, so deduct the wait. The timeout
+		// must stay positive, because zero selects the default.
+		if s.Expect != nil && s.Expect.Within > 0 && !s.IsReadOnly() {
 			s.Timeout = max(s.Timeout-faults.Duration(time.Since(began)), faults.Duration(time.Millisecond))
 		}
 	}
-	a := client.fork(client.client)
-	a.step = uint64(n) //nolint:gosec // it is positive
+	a := client.fork(client.client) // an actor for this step alone, on the same connection
+	a.step = uint64(n)              //nolint:gosec // it is positive
 	a.timeout = time.Duration(s.Timeout)
 	m := script.Message(s.Subject, s.Header, s.Data, s.Padding)
+	// An ack step names a consumer and a sequence. The real ack subject is known only from the delivery.
 	if s.Call().API == script.Ack {
 		p.mu.Lock()
 		m.Subject = p.deliveries[script.Delivery{Consumer: s.Subject, Seq: s.Seq}]
 		p.mu.Unlock()
 	}
 	switch {
-	case m.Subject == "":
-		// A finding replays the failed run's acks, but a correct server may deliver different messages.
-		if s.Written() || !s.Async && s.Got == "" {
+	case m.Subject == "": // an ack of a message that has not been delivered
+		// A finding replays the failed run's acks, but a correct server may deliver different messages. So a recorded ack is
+		// missed only if the script waits for it and has no recorded answer (Got) for it.
+		if s.IsHandwritten() || !s.Async && s.Got == "" {
 			p.recordMiss(n, errors.New("that message was not delivered"))
 		}
 	case s.Do == script.Subscribe:
 		p.subscribe(ctx, client.actor, a, s)
-	case s.Reply != "":
+	case s.Reply != "": // a message of a fast batch
 		p.sendFast(ctx, a, s, m)
 	case s.Do == script.Send:
 		a.send(ctx, m)
@@ -128,7 +140,8 @@ func (p *Player) Play(ctx context.Context, n int, s script.Step, answered func(s
 		<-sent
 	default:
 		answered(p.request(ctx, a, n, s, m, func() {}))
-		if n == len(p.steps) || p.steps[n].Do != script.Wait { // a Wait step replaces this pause
+		// After a creation, give other nodes time to learn the new subjects, unless the next step waits anyway.
+		if n == len(p.steps) || p.steps[n].Do != script.Wait {
 			await.Sleep(ctx, script.Settles(m))
 		}
 	}
@@ -142,13 +155,14 @@ func (p *Player) recordMiss(n int, why error) { p.world.env.Recorder.Event(scrip
 func (p *Player) subscribe(ctx context.Context, client, a *actor, s script.Step) {
 	end := a.subscribe(ctx, s.Subject, s.Queue, func(m *nats.Msg) {
 		p.respond(ctx, client, s, m)
-		p.ack(ctx, a, s, m)()
+		awaitConfirmation := p.ack(ctx, a, s, m)
+		awaitConfirmation()
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.received[s.Subject] = append(p.received[s.Subject], arrival{s.Client, m})
 	})
 	p.subscriptions[s.Subject] = append(p.subscriptions[s.Subject], stepSubscription{s.Client, end})
-	await.Sleep(ctx, s.Spreads())
+	await.Sleep(ctx, s.PropagationWait()) // until the other nodes know the subscription
 }
 
 // receivedBy returns the messages of the subscriptions that the n-th step refers to.
@@ -166,12 +180,13 @@ func (p *Player) receivedBy(n int, s script.Step) (messages []*nats.Msg) {
 
 // unsubscribe ends the oldest of the subscriptions that the n-th step refers to.
 func (p *Player) unsubscribe(ctx context.Context, n int, s script.Step) {
-	clients, open := s.Subscribers(p.steps[:n-1]), p.subscriptions[s.Subject]
+	clients := s.Subscribers(p.steps[:n-1])
+	open := p.subscriptions[s.Subject]
 	i := slices.IndexFunc(open, func(sub stepSubscription) bool { return slices.Contains(clients, sub.client) })
 	if i >= 0 {
 		open[i].end(ctx)
 		p.subscriptions[s.Subject] = slices.Delete(open, i, i+1)
-	} else if s.Written() {
+	} else if s.IsHandwritten() {
 		p.recordMiss(n, errors.New("the subscription has ended already"))
 	}
 }
@@ -193,14 +208,15 @@ func (p *Player) request(ctx context.Context, a *actor, n int, s script.Step, m 
 	case script.CreateConsumer, script.CreateDurable:
 		p.trackConsumer(call.Stream, call.Consumer)
 	}
-	within, more := script.Awaits(m)
-	if s.Timeout > 0 {
+	within, more := script.Awaits(m) // the timeout, and whether further replies follow a given one
+	if s.Timeout > 0 {               // replace the default timeout, but keep a pull's expiry on top of it
 		within += time.Duration(s.Timeout) - script.AnswerWithin
 	}
 	var confirmations []func()
 	err := a.exchange(ctx, m, within, sent, func(answer *nats.Msg) bool {
 		p.noteDelivery(answer)
-		answers, confirmations = append(answers, answer), append(confirmations, p.ack(ctx, a, s, answer))
+		answers = append(answers, answer)
+		confirmations = append(confirmations, p.ack(ctx, a, s, answer))
 		return more(answer)
 	})
 	for _, wait := range confirmations {
@@ -216,6 +232,7 @@ func (p *Player) ack(ctx context.Context, a *actor, s script.Step, m *nats.Msg) 
 	if s.Ack != "" && script.ParseDelivery(m.Reply).Seq > 0 {
 		sent := make(chan struct{})
 		confirmed.Go(func() {
+			// The actor records the outcome in the history, so the error needs no handling here.
 			_ = a.exchange(ctx, &nats.Msg{Subject: m.Reply, Data: []byte(s.Ack)}, a.answerTimeout(), func() { close(sent) },
 				func(*nats.Msg) bool { return false })
 		})
@@ -224,9 +241,10 @@ func (p *Player) ack(ctx context.Context, a *actor, s script.Step, m *nats.Msg) 
 	return confirmed.Wait
 }
 
-// sendFast sends one message of a fast batch. Each batch gets its own inbox.
+// sendFast sends one message of a fast batch, nats-server's flow-controlled batch publish. That protocol encodes its
+// parameters at the end of the reply subject, which s.Reply holds. Each batch gets its own inbox.
 func (p *Player) sendFast(ctx context.Context, a *actor, s script.Step, m *nats.Msg) {
-	id, _, _ := strings.Cut(s.Reply[1:], ".")
+	id, _, _ := strings.Cut(s.Reply[1:], ".") // s.Reply begins with ".ID."
 	if p.fastBatches[id] == nil {
 		control, err := a.conn().SubscribeSync(a.conn().NewInbox() + ".>")
 		if err != nil {
@@ -267,18 +285,19 @@ func (p *Player) snapshotOrRestore(ctx context.Context, a *actor, s script.Step)
 }
 
 // mustReplayExactly reports whether the player must add no requests of its own to step s. See [Player.Exploring].
-func (p *Player) mustReplayExactly(s script.Step) bool { return p.Exploring && !s.Written() }
+func (p *Player) mustReplayExactly(s script.Step) bool { return p.Exploring && !s.IsHandwritten() }
 
 // respond answers flow control for the subscription of step s.
 //
 // A recorded subscription also echoes requests, as the generator's subscription did. A written subscription only
 // listens: its echo could arrive before the stream's ack, and be taken for the answer to a publish.
 func (p *Player) respond(ctx context.Context, a *actor, s script.Step, m *nats.Msg) {
+	// A heartbeat of a stalled push consumer names the flow control subject in a header instead of its reply.
 	switch to := cmp.Or(m.Reply, m.Header.Get("Nats-Consumer-Stalled")); {
-	case p.noteDelivery(m), to == "":
-	case script.ServerStatus(m) != "":
+	case p.noteDelivery(m), to == "": // a consumer's delivery, or a message that asks for no reply
+	case script.ServerStatus(m) != "": // a flow control request or such a heartbeat
 		a.send(ctx, &nats.Msg{Subject: to})
-	case !s.Written():
+	case !s.IsHandwritten():
 		_ = m.Respond(m.Data) // the requester records that no answer came
 	}
 }
@@ -320,9 +339,10 @@ func (p *Player) Audit(ctx context.Context) error {
 	a := p.clients[script.Client{}].actor
 	p.AwaitClients(ctx)
 	a.beginAudit(ctx)
+	// The script's requests gave only names, so fetch each stream's configuration for the audits below.
 	for _, name := range a.allStreamNames() {
 		_ = a.retry(ctx, func() error {
-			info, err := a.info(ctx, name, details{})
+			info, err := a.streamInfo(ctx, name, streamInfoRequest{})
 			if err == nil {
 				a.remember(stream{StreamConfig: info.Config})
 			}

@@ -21,6 +21,10 @@ import (
 // connection or be about to reconnect, and the request would never reach a server. So after each fault the player
 // pings the server, and waits for the client to reconnect, before it sends the client's next request. It does not ping
 // before every request, which would slow down bursts of requests that are meant to race.
+//
+// A written step comes from a user's experiment file; other steps were recorded from a run and keep their recorded
+// pace. Steps are numbered from 1. A client is pinned if it may connect to only one node. The actor in a connection is
+// the test client that sends and records its requests.
 
 const (
 	connectTimeout = 10 * time.Second
@@ -33,9 +37,9 @@ var errNotMember = errors.New("its node is not a member of the cluster")
 type connection struct {
 	*actor
 
-	pinnedTo   string // the only node that it connects to; "" if it fails over
-	check      connectionCheck
-	reconnects uint64 // the client's reconnect count at the last call of hasReconnected
+	pinnedTo   string          // the only node that it connects to; "" if it fails over
+	check      connectionCheck // the result of the last ping
+	reconnects uint64          // the client's reconnect count at the last call of hasReconnected
 }
 
 // A connectionCheck is what the player has found out about a connection since the last fault began or ended.
@@ -47,19 +51,20 @@ const (
 	unreachable // later steps do not wait again, or a step with 'count: 1000' would take hours
 )
 
-// A Strike is the effect of the active faults on a node.
-type Strike int
+// A FaultEffect says what the active faults do to a node.
+type FaultEffect int
 
-// The kinds of strikes. A node without an active fault has the zero value.
+// The effects, from the mildest to the most severe.
 const (
-	Impaired Strike = iota + 1 // the daemon runs, but may be paused or cut off
-	Down                       // the daemon has ended, or is about to
+	unaffected   FaultEffect = iota // no fault is active on the node
+	NodeImpaired                    // the daemon runs, but may be paused or cut off
+	NodeDown                        // the daemon has ended, or is about to
 )
 
-// Disturb tells the player that a fault or an operator action has begun or ended, so connections must be checked
-// again. strikes lists the nodes that active faults affect, by name.
-func (p *Player) Disturb(strikes map[string]Strike) {
-	p.strikes = strikes
+// FaultsChanged tells the player that a fault or an operator action has begun or ended, so connections must be checked
+// again. effects lists the nodes that active faults affect, by name.
+func (p *Player) FaultsChanged(effects map[string]FaultEffect) {
+	p.effects = effects
 	for _, c := range p.clients {
 		c.check = unchecked
 	}
@@ -70,11 +75,13 @@ func (p *Player) connectionOf(ctx context.Context, s script.Step) (*connection, 
 	if c := p.clients[s.Client]; c != nil {
 		return c, nil
 	}
-	e, c := p.world.env, &connection{}
+	e := p.world.env
+	c := &connection{}
 	site, _ := e.Cluster.Spec().Topology.SiteOf(cluster.NodeID(s.Node))
 	scope := workload.Scope{Account: s.Account, At: site.Name}
 	if s.Pinned() {
-		scope.At, c.pinnedTo = s.Node, s.Node
+		scope.At = s.Node
+		c.pinnedTo = s.Node
 	}
 	first := slices.IndexFunc(e.In(scope).Nodes(), func(n cluster.Node) bool { return string(n.ID()) == s.Node })
 	if first < 0 && s.Pinned() {
@@ -111,20 +118,22 @@ func (p *Player) awaitConnections(ctx context.Context, s script.Step) {
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	// A script may send to a paused node on purpose, and a ping would wait until the client has given up on that node.
-	if own := p.clients[s.Client]; p.strikes[own.pinnedTo] != Impaired || !own.conn().IsConnected() {
+	own := p.clients[s.Client]
+	connectedToImpaired := p.effects[own.pinnedTo] == NodeImpaired && own.conn().IsConnected()
+	if !connectedToImpaired {
 		own.await(limited)
 	}
 	resubscribed := false
 	for _, subject := range slices.Sorted(maps.Keys(p.subscriptions)) {
 		for _, sub := range p.subscriptions[subject] {
-			if c := p.clients[sub.client]; p.strikes[c.pinnedTo] == 0 {
+			if c := p.clients[sub.client]; p.effects[c.pinnedTo] == unaffected {
 				c.await(limited)
 				resubscribed = c.hasReconnected() || resubscribed
 			}
 		}
 	}
 	if resubscribed {
-		await.Sleep(ctx, s.Spreads())
+		await.Sleep(ctx, s.PropagationWait()) // until the other nodes know the restored subscriptions
 	}
 }
 
@@ -138,7 +147,7 @@ func (p *Player) subscribersOf(n int, s script.Step) (subscribers []*connection)
 		}
 	}
 	slices.SortStableFunc(subscribers, func(a, b *connection) int {
-		return cmp.Compare(p.strikes[a.pinnedTo], p.strikes[b.pinnedTo])
+		return cmp.Compare(p.effects[a.pinnedTo], p.effects[b.pinnedTo])
 	})
 	return subscribers
 }
@@ -194,8 +203,9 @@ func (c *connection) hasReconnected() bool {
 // no node has. That creates nothing, and the refusal says "peer offline" for as long as statistics are missing.
 func (p *Player) AwaitPlacement(ctx context.Context, s script.Step) {
 	const (
-		limit, poll = 15 * time.Second, 100 * time.Millisecond
-		subject     = "STREAM.CREATE.CHAOS_PLACEMENT"
+		limit   = 15 * time.Second
+		poll    = 100 * time.Millisecond
+		subject = "STREAM.CREATE.CHAOS_PLACEMENT"
 		// A server without a cluster ignores the tag, but refuses the replicas. Some accounts require max_bytes.
 		config = `{"name":"CHAOS_PLACEMENT","num_replicas":2,"max_bytes":1024,"placement":{"tags":["chaos-no-node"]}}`
 	)

@@ -8,26 +8,35 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// payload returns a payload that is unique in the run. Its size depends on the enabled features.
+// This file has the random operations that publish to a stream. An actor is a test client that records every request
+// and reply in the history, which is checked after the run, so most errors are ignored here.
+//
+// A run enables only a few features. a.featureEnabled reports whether the run has a feature, and a.sometimesUse applies
+// an enabled feature three times in four. A stream value is the actors' cached view of a stream, so an expected
+// sequence taken from it may be stale, and the server may rightly reject the publish.
+
+// payload returns a payload that is unique in the run. Its size depends on the enabled features. Here and below,
+// repeating an argument of oneOf makes it more likely.
 func (a *actor) payload() []byte {
 	switch {
-	case a.enabled("bulk") && a.oneIn(6):
-		return padded(a.id(), oneOf(a, 70_000, 140_000, 300_000))
-	case a.enabled(churn):
-		// Blocks fill only in bursts. membershipd compacts a replicated store whenever it starts a block, so steady
+	case a.featureEnabled("bulk") && a.oneIn(6):
+		return padded(a.uniqueID(), oneOf(a, 70_000, 140_000, 300_000))
+	case a.featureEnabled(churn):
+		// The feature churn overwrites a hot subject in bursts, in order to empty blocks (the store's message files).
+		// Other messages stay small: membershipd compacts a replicated store whenever it starts a block, so steady
 		// large messages would leave a crash no time to find an emptied block.
-		return []byte(a.id())
-	case a.enabled("blocks"):
-		return padded(a.id(), oneOf(a, 0, 3000, 6000, 11000))
-	case a.enabled("max_bytes"), a.enabled("max_msg_size"), a.enabled("compression"):
-		return padded(a.id(), oneOf(a, 0, 0, 100, 600))
+		return []byte(a.uniqueID())
+	case a.featureEnabled("blocks"): // large enough to fill several blocks
+		return padded(a.uniqueID(), oneOf(a, 0, 3000, 6000, 11000))
+	case a.featureEnabled("max_bytes"), a.featureEnabled("max_msg_size"), a.featureEnabled("compression"):
+		return padded(a.uniqueID(), oneOf(a, 0, 0, 100, 600))
 	}
-	return []byte(a.id())
+	return []byte(a.uniqueID())
 }
 
-// message returns a new message for s, with an empty header.
-func (a *actor) message(s stream) *nats.Msg {
-	return &nats.Msg{Subject: a.subject(s), Header: nats.Header{}, Data: a.payload()}
+// newMessage returns a new message for s, with an empty header.
+func (a *actor) newMessage(s stream) *nats.Msg {
+	return &nats.Msg{Subject: a.randomSubject(s), Header: nats.Header{}, Data: a.payload()}
 }
 
 func (a *actor) publish(ctx context.Context, m *nats.Msg) (jetstream.PubAck, error) {
@@ -37,7 +46,7 @@ func (a *actor) publish(ctx context.Context, m *nats.Msg) (jetstream.PubAck, err
 // handlePubAck decodes the reply to a publish, and advances the stream's cached last sequence.
 func (a *actor) handlePubAck(answer *nats.Msg) (jetstream.PubAck, error) {
 	ack, err := decode[jetstream.PubAck](answer)
-	a.changeCached(ack.Stream, func(s *stream) { s.last = max(s.last, ack.Sequence) })
+	a.changeCached(ack.Stream, func(s *stream) { s.lastSeq = max(s.lastSeq, ack.Sequence) })
 	return ack, err
 }
 
@@ -63,46 +72,50 @@ func publishFeatures() []Feature {
 
 func publishOperations() []operation {
 	return []operation{
-		{name: "publish", weight: 50, do: onStream(stream.plain, (*actor).publishOne)},
-		{name: "burst", feature: "bursts", weight: 4, do: onStream(stream.plain, (*actor).burst)},
+		{name: "publish", weight: 50, do: onRandomStream(stream.takesPlainPublishes, (*actor).publishOne)},
+		{name: "burst", feature: "bursts", weight: 4, do: onRandomStream(stream.takesPlainPublishes, (*actor).burst)},
 		{name: "compare and set", feature: "expected_subject", weight: 15,
-			do: onStream(stream.plain, (*actor).compareAndSet)},
-		{name: "publish without reply", feature: "no_ack", weight: 10, do: onStream(
-			func(s stream) bool { return s.plain() || s.NoAck },
+			do: onRandomStream(stream.takesPlainPublishes, (*actor).compareAndSet)},
+		{name: "publish without reply", feature: "no_ack", weight: 10, do: onRandomStream(
+			func(s stream) bool { return s.takesPlainPublishes() || s.NoAck },
 			func(a *actor, ctx context.Context, s stream) { a.send(ctx, a.withHeaders(s)) })},
 	}
 }
 
 // withHeaders returns a new message for s with random headers for the enabled features.
 func (a *actor) withHeaders(s stream) *nats.Msg {
-	m := a.message(s)
-	if a.mayUse("msg_id") {
+	m := a.newMessage(s)
+	if a.sometimesUse("msg_id") {
 		id := a.recentID(oneOf[uint64](a, 0, 0, 0, 0, 1, 3, 20))
 		m.Header.Set(jetstream.MsgIDHeader, id)
-		a.changeCached(s.Name, func(s *stream) { s.ids = append([]string{id}, s.ids[:min(len(s.ids), auditMsgIDs-1)]...) })
+		a.changeCached(s.Name, func(s *stream) { // the final audit publishes the newest IDs again
+			older := s.msgIDs[:min(len(s.msgIDs), auditMsgIDs-1)]
+			s.msgIDs = append([]string{id}, older...)
+		})
 	}
-	if s.AllowRollup && a.enabled("rollup") && a.oneIn(8) {
+	if s.AllowRollup && a.featureEnabled("rollup") && a.oneIn(8) {
 		m.Header.Set(jetstream.MsgRollup, oneOf(a, "sub", "sub", "sub", "all"))
 	}
-	if s.AllowMsgTTL && a.oneIn(2) || a.enabled("msg_ttl") && a.oneIn(20) {
+	// Occasionally send a TTL even to a stream that does not allow it.
+	if s.AllowMsgTTL && a.oneIn(2) || a.featureEnabled("msg_ttl") && a.oneIn(20) {
 		longest := "never"
 		if s.MaxAge > 0 && !a.oneIn(20) { // v2.15.3 expires "never" messages at its next start
 			longest = "1h"
 		}
 		m.Header.Set(jetstream.MsgTTLHeader, oneOf(a, "1s", "1s", "2", "5s", "1h", longest))
 	}
-	if a.enabled("trace") && a.oneIn(8) {
+	if a.featureEnabled("trace") && a.oneIn(8) {
 		m.Header.Set("Nats-Trace-Dest", "trace")
 	}
-	if a.enabled("expected") {
+	if a.featureEnabled("expected") {
 		switch a.rand.IntN(10) {
 		case 0, 1:
-			m.Header.Set(jetstream.ExpectedLastSeqHeader, strconv.FormatUint(s.last, 10))
+			m.Header.Set(jetstream.ExpectedLastSeqHeader, strconv.FormatUint(s.lastSeq, 10))
 		case 2:
 			m.Header.Set(jetstream.ExpectedStreamHeader, oneOf(a, s.Name, s.Name, "OTHER"))
 		}
 	}
-	if a.enabled("expected_msg_id") && a.oneIn(10) {
+	if a.featureEnabled("expected_msg_id") && a.oneIn(10) {
 		m.Header.Set(jetstream.ExpectedLastMsgIDHeader, a.recentID(1))
 	}
 	return m
@@ -127,19 +140,20 @@ func (a *actor) publishWithRetry(ctx context.Context, m *nats.Msg) {
 		if err == nil || id == "" || ctx.Err() != nil {
 			return
 		}
-		if m = (&nats.Msg{Subject: m.Subject, Header: m.Header, Data: a.payload()}); !transient(err) {
+		m = &nats.Msg{Subject: m.Subject, Header: m.Header, Data: a.payload()}
+		if !isTransient(err) {
 			m.Header = nats.Header{jetstream.MsgIDHeader: {id}} // tests that a rejection has not used up the ID
 		}
 	}
 }
 
-// burst pipelines several publishes. It advances its copy of s.last, so that an expected last sequence accounts for
+// burst pipelines several publishes. It advances its copy of s.lastSeq, so that an expected last sequence accounts for
 // the earlier messages of the burst.
 func (a *actor) burst(ctx context.Context, s stream) {
 	messages := make([]*nats.Msg, oneOf(a, 2, 3, 5, 10, 20))
 	for i := range messages {
 		messages[i] = a.withHeaders(s)
-		s.last++
+		s.lastSeq++
 	}
 	a.publishAll(ctx, messages)
 }
@@ -154,11 +168,11 @@ func (a *actor) publishAll(ctx context.Context, messages []*nats.Msg) {
 func (a *actor) compareAndSet(ctx context.Context, s stream) {
 	m := a.withHeaders(s)
 	subject := m.Subject
-	if a.enabled("expected_filter") && a.oneIn(2) {
-		subject = a.filter(s)
+	if a.featureEnabled("expected_filter") && a.oneIn(2) {
+		subject = a.randomFilter(s)
 		m.Header.Set(jetstream.ExpectedLastSubjSeqSubjHeader, subject)
 	}
-	last, _ := a.get(ctx, s.Name, query{LastFor: subject}) // 0 expects no message
+	last, _ := a.get(ctx, s.Name, msgGetRequest{LastFor: subject}) // 0 expects no message
 	m.Header.Set(jetstream.ExpectedLastSubjSeqHeader, strconv.FormatUint(last, 10))
 	a.publishWithRetry(ctx, m)
 }

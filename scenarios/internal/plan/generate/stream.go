@@ -14,7 +14,13 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// streamArea covers stream options, publishes, reads and stream administration.
+// This file creates and updates the generator's streams, and picks random subjects and sequences in them.
+//
+// The generator sends random requests through actors: test clients that record every request and reply. After the run,
+// a checker ("the model") compares the records with JetStream's rules. That is why most errors are ignored here.
+
+// streamArea returns the generator's features and operations for stream options, publishes, reads and stream
+// administration. Its audit reads the streams back after the faults.
 func streamArea() area {
 	return area{
 		features: slices.Concat(optionFeatures(), publishFeatures(), readFeatures(), adminFeatures(), peerFeatures(),
@@ -34,7 +40,7 @@ func streamArea() area {
 func setUpStreams(ctx context.Context, a *actor) error {
 	const many = 8
 	n := a.initialStreams
-	if a.enabled("many_streams") {
+	if a.featureEnabled("many_streams") {
 		n += many
 	}
 	var filled []stream
@@ -42,17 +48,19 @@ func setUpStreams(ctx context.Context, a *actor) error {
 		c := a.randomStreamConfig()
 		_ = a.retry(ctx, func() error { return a.createWithBlockSize(ctx, stream{StreamConfig: c}) }) // a limit may refuse it
 		a.changeCached(c.Name, func(s *stream) { s.keepForAudit = i == 0 && n > 1 })
-		if s, ok := a.stream(c.Name); ok && s.plain() && i < a.initialStreams && a.mayUse("prefill") {
+		// Prefill only streams that take ordinary publishes, and not the extra ones of many_streams.
+		if s, ok := a.stream(c.Name); ok && s.takesPlainPublishes() && i < a.initialStreams && a.sometimesUse("prefill") {
 			filled = append(filled, s)
 		}
 	}
-	if a.enabled("blocks") {
+	if a.featureEnabled("blocks") {
 		await.Sleep(ctx, inFlightWait) // so the model knows that createWithBlockSize has removed max_bytes
 	}
 	for _, s := range filled {
 		a.prefill(ctx, s)
 	}
-	if a.enabled("no_ack") {
+	if a.featureEnabled("no_ack") {
+		// A stream that never acknowledges is private, so that the ordinary operations leave it alone.
 		name := a.newName("S")
 		a.createWithRetry(ctx, stream{private: true,
 			StreamConfig: config{Name: name, Subjects: []string{name + ".>"}, Replicas: a.defaultReplicas(), NoAck: true}})
@@ -66,7 +74,7 @@ func (a *actor) prefill(ctx context.Context, s stream) {
 	for range oneOf(a, 2, 4, 6) {
 		messages := make([]*nats.Msg, round)
 		for i := range messages {
-			messages[i] = a.message(s)
+			messages[i] = a.newMessage(s)
 		}
 		a.publishAll(ctx, messages)
 		if now, ok := a.stream(s.Name); ok && !a.oneIn(3) {
@@ -75,10 +83,10 @@ func (a *actor) prefill(ctx context.Context, s stream) {
 	}
 }
 
-// onStream returns an operation that calls do with a random stream that fits, or does nothing if there is none.
-func onStream(fits func(stream) bool, do func(*actor, context.Context, stream)) func(context.Context, *actor) {
+// onRandomStream returns an operation that calls do with a random stream that fits, or does nothing if there is none.
+func onRandomStream(fits func(stream) bool, do func(*actor, context.Context, stream)) func(context.Context, *actor) {
 	return func(ctx context.Context, a *actor) {
-		if s, ok := a.anyStream(fits); ok {
+		if s, ok := a.randomStream(fits); ok {
 			do(a, ctx, s)
 		}
 	}
@@ -87,7 +95,8 @@ func onStream(fits func(stream) bool, do func(*actor, context.Context, stream)) 
 // create sends one request to create s.
 func (a *actor) create(ctx context.Context, s stream) error {
 	dropConflictingOptions(&s.StreamConfig)
-	s.first, s.last = max(s.FirstSeq, 1), max(s.FirstSeq, 1)-1
+	s.firstSeq = max(s.FirstSeq, 1)
+	s.lastSeq = s.firstSeq - 1 // the stream is empty
 	err := a.api(ctx, "STREAM.CREATE."+s.Name, encode(s.StreamConfig))
 	a.afterCreate(ctx, s, err)
 	return err
@@ -110,13 +119,13 @@ func (a *actor) afterCreate(ctx context.Context, s stream, err error) {
 // the block size from max_bytes when it creates the store. A stream without that limit is therefore created with a
 // low max_bytes, which an update then usually removes.
 func (a *actor) createWithBlockSize(ctx context.Context, s stream) error {
-	if !a.enabled("blocks") || s.Storage != jetstream.FileStorage || s.MaxBytes > 0 {
+	if !a.featureEnabled("blocks") || s.Storage != jetstream.FileStorage || s.MaxBytes > 0 {
 		return a.create(ctx, s)
 	}
 	small := s
 	small.MaxBytes = smallBlockLimit
 	err := a.create(ctx, small)
-	if err == nil && !a.oneIn(4) {
+	if err == nil && !a.oneIn(4) { // one stream in four keeps the low limit
 		_ = a.update(ctx, s.StreamConfig)
 	}
 	return err
@@ -138,8 +147,8 @@ func (a *actor) update(ctx context.Context, c jetstream.StreamConfig) error {
 	return err
 }
 
-// pattern returns a wildcard subject under which s may have messages.
-func (a *actor) pattern(s stream) string {
+// randomWildcard returns a wildcard subject under which s may have messages.
+func (a *actor) randomWildcard(s stream) string {
 	switch {
 	case len(s.Subjects) > 0:
 		return pick(a.rand, s.Subjects)
@@ -151,22 +160,22 @@ func (a *actor) pattern(s stream) string {
 	return s.Name + ".>"
 }
 
-// subject picks a literal subject of s, such as S1.a.2.
-func (a *actor) subject(s stream) string {
+// randomSubject picks a literal subject of s, such as S1.a.2.
+func (a *actor) randomSubject(s stream) string {
 	if len(s.Subjects) > 0 && a.picksHot() {
 		return subjectOf(s, hotKey)
 	}
 	keys := 2
-	if a.enabled("many_subjects") {
+	if a.featureEnabled("many_subjects") {
 		keys = 100
 	}
 	key := strconv.Itoa(1 + a.rand.IntN(keys))
-	return strings.NewReplacer(">", oneOf(a, "a", "a", "b", "c")+"."+key, "*", key).Replace(a.pattern(s))
+	return strings.NewReplacer(">", oneOf(a, "a", "a", "b", "c")+"."+key, "*", key).Replace(a.randomWildcard(s))
 }
 
-// filter picks a subject of s, and usually replaces one of its last two tokens with a wildcard.
-func (a *actor) filter(s stream) string {
-	tokens := strings.Split(a.subject(s), ".")
+// randomFilter picks a subject of s, and usually replaces one of its last two tokens with a wildcard.
+func (a *actor) randomFilter(s stream) string {
+	tokens := strings.Split(a.randomSubject(s), ".")
 	last := len(tokens) - 1
 	switch at := max(0, last-a.rand.IntN(2)); a.rand.IntN(3) {
 	case 0:
@@ -177,9 +186,9 @@ func (a *actor) filter(s stream) string {
 	return strings.Join(tokens, ".")
 }
 
-// sequence picks a nonzero sequence at either end of s, inside it, or just past its end.
-func (a *actor) sequence(s stream) uint64 {
-	first, last := min(s.first, s.last), s.last
+// randomSequence picks a nonzero sequence at either end of s, inside it, or just past its end.
+func (a *actor) randomSequence(s stream) uint64 {
+	first, last := min(s.firstSeq, s.lastSeq), s.lastSeq // an empty stream has first > last
 	inside := first + a.rand.Uint64N(last-first+1)
 	recent := last - a.rand.Uint64N(min(last-first, 5)+1)
 	return cmp.Or(oneOf(a, first, first+1, inside, inside, inside, recent, recent, last, last, last+1), 1)

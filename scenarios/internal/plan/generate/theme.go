@@ -7,7 +7,12 @@ import (
 	"strings"
 )
 
-// featureGroups groups the features by the server state that they touch. A feature may be in several groups.
+// This file picks related features for a random run of the explorer. A feature is a JetStream option or a kind of
+// operation that the run's clients may use. Features that are picked independently seldom touch the same server state,
+// so a theme picks them from one group instead.
+
+// featureGroups groups the features by the server state that they touch. A feature may be in several groups. The group
+// names are only documentation, and features is a space-separated list of [Feature] names.
 var featureGroups = []struct{ name, features string }{
 	{"blocks", `blocks prefill bulk compression first_seq purge purge_keep delete_msg delete_ahead rollup max_msgs
 		max_bytes max_age max_msgs_per_subject persist_async edit seal snapshot restore churn`},
@@ -38,24 +43,30 @@ var featureGroups = []struct{ name, features string }{
 // tightLimits are the stream limits that most runs reach if the feature is enabled.
 var tightLimits = []string{"max_msgs", "max_bytes", "max_age", "max_msgs_per_subject"}
 
-// Theme picks the features for a run that concentrates on the feature lead. The result starts with lead, followed by
-// features that touch the same server state, and often by a tight limit and "collisions".
+// PickRelatedFeatures picks the features for a run that concentrates on the feature lead. The result starts with lead,
+// followed by features that touch the same server state, and often by a tight limit and "collisions", which makes
+// several clients work on one object at the same instant. The features from the group exist in the given nats-server
+// version.
 //
 // Half of the themes take up to four other features from one of lead's groups. The rest take half of the group,
 // because otherwise any three given features would hardly ever be enabled together.
-func Theme(rng *rand.Rand, lead, version string) []string {
+func PickRelatedFeatures(rng *rand.Rand, lead, version string) []string {
 	var groups [][]string
 	for _, s := range featureGroups {
+		// "collisions" is in no group, and goes with all of them.
 		if group := strings.Fields(s.features); slices.Contains(group, lead) || lead == "collisions" {
 			groups = append(groups, group)
 		}
 	}
-	group, names, all := pick(rng, groups), []string{lead}, Features()
-	size := pick(rng, []int{2 + rng.IntN(4), len(group)/2 + 1})
+	group := pick(rng, groups)
+	names := []string{lead}
+	all := Features()
+	size := pick(rng, []int{2 + rng.IntN(4), len(group)/2 + 1}) // including lead
 	for _, i := range rng.Perm(len(all)) {
 		f := all[i]
-		if len(names) < size && f.Name != lead && f.In(version) && slices.Contains(group, f.Name) &&
-			rng.Float64() < cmp.Or(f.Weight, 1) {
+		eligible := len(names) < size && f.Name != lead && f.SupportedBy(version) && slices.Contains(group, f.Name)
+		// A weight below 1 marks a feature that is meant to be rare, and it stays rare in a theme.
+		if eligible && rng.Float64() < cmp.Or(f.Weight, 1) {
 			names = append(names, f.Name)
 		}
 	}

@@ -18,10 +18,10 @@ func TestEachFeatureLeadsATheme(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 1))
 	for _, version := range []string{"", "v2.10.22"} {
 		for _, f := range Features() {
-			if !f.In(version) {
+			if !f.SupportedBy(version) {
 				continue
 			}
-			names := Theme(rng, f.Name, version)
+			names := PickRelatedFeatures(rng, f.Name, version)
 			if err := Check(names, version); err != nil || names[0] != f.Name || len(names) < 2 || len(names) > 14 {
 				t.Errorf("the theme of %s on %q has %v: %v", f.Name, version, names, err)
 			}

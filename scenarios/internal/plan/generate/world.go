@@ -12,18 +12,20 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
+// This file has the state that the actors (the generator's test clients) share, and their helpers for random choices.
+
 // world is the state that the actors of a run share. Its streams are a cache of the server's replies, and may be
 // stale or wrong after a timeout or a race. The cache only steers the choice of requests; the checker never sees it.
 type world struct {
 	env            *workload.Env
-	version        string // of nats-server
-	features       []string
-	areas          []area
+	version        string   // of nats-server
+	features       []string // the options and kinds of operations that this run may use
+	areas          []area   // one for each part of NATS, such as consumers
 	actors         []*actor
 	extraActors    []*actor // created by [actor.connect]
 	systemActor    *actor   // connected to the system account; may be nil
 	initialStreams int      // see [Generator.Streams]
-	scripted       bool     // a [Player] is running, so the audit adds no random writes or consumers
+	scripted       bool     // a [Player] is running, so the final audit adds no random writes or consumers
 
 	serial           atomic.Uint64 // counter for unique IDs and subjects
 	retriesExhausted atomic.Bool   // see [actor.retry]
@@ -37,24 +39,26 @@ type world struct {
 // stream is the cached configuration and state of a stream.
 type stream struct {
 	jetstream.StreamConfig
-	first, last  uint64   // first and last sequence
-	ids          []string // the most recently used message IDs, newest first
-	private      bool     // reserved for the area that created it; see [stream.shared]
-	keepForAudit bool     // never deleted, so that the audit sees what became of its messages
+	firstSeq, lastSeq uint64   // the first and last sequence, as far as replies have shown them
+	msgIDs            []string // the most recently used message IDs, newest first
+	private           bool     // reserved for the area that created it; see [stream.isShared]
+	keepForAudit      bool     // never deleted, so that the final read sees what became of its messages
 }
 
 func everyStream(stream) bool { return true }
 
-// shared reports whether the general operations, such as publishes, purges and option updates, may change the
+// isShared reports whether the general operations, such as publishes, purges and option updates, may change the
 // stream.
-func (s stream) shared() bool { return !s.private }
+func (s stream) isShared() bool { return !s.private }
 
-// plain reports whether the stream is shared and is configured for ordinary publishes. It may be sealed.
-func (s stream) plain() bool { return s.shared() && len(s.Subjects) > 0 && !s.AllowMsgCounter }
+// takesPlainPublishes reports whether the stream is shared and is configured for ordinary publishes. It may be sealed.
+func (s stream) takesPlainPublishes() bool {
+	return s.isShared() && len(s.Subjects) > 0 && !s.AllowMsgCounter
+}
 
-func (s stream) deletable() bool { return s.shared() && !s.keepForAudit }
+func (s stream) deletable() bool { return s.isShared() && !s.keepForAudit }
 
-func (s stream) writable() bool { return s.plain() && !s.Sealed }
+func (s stream) writable() bool { return s.takesPlainPublishes() && !s.Sealed }
 
 func newWorld(e *workload.Env, g *Generator) *world {
 	w := &world{env: e, version: e.Cluster.Spec().Build.Version, features: g.Features, areas: areas(),
@@ -62,7 +66,7 @@ func newWorld(e *workload.Env, g *Generator) *world {
 	if w.features == nil {
 		w.features = featuresOfSeed(e.Seed, w.version)
 	}
-	w.features = withNeeded(w.features)
+	w.features = withNeeded(w.features) // adds the features that these depend on
 	return w
 }
 
@@ -70,18 +74,21 @@ func newWorld(e *workload.Env, g *Generator) *world {
 // seed had in release 0.7.0, so features added since then are removed. They come last in [Features], so they do not
 // shift the random numbers that decide the older features.
 func featuresOfSeed(seed uint64, version string) []string {
-	drawn := Draw(rand.New(rand.NewPCG(seed, workload.Hash(Target))), version)
+	drawn := PickFeatures(rand.New(rand.NewPCG(seed, workload.Hash(Target))), version)
 	return slices.DeleteFunc(drawn, func(name string) bool { return name == churn })
 }
 
-// enabled reports whether the run has a feature.
-func (w *world) enabled(feature string) bool { return slices.Contains(w.features, feature) }
+// featureEnabled reports whether the run has a feature.
+func (w *world) featureEnabled(feature string) bool { return slices.Contains(w.features, feature) }
 
 // versionAtLeast reports whether the servers run the given nats-server release or a later one.
-func (w *world) versionAtLeast(release string) bool { return Feature{Since: release}.In(w.version) }
+func (w *world) versionAtLeast(release string) bool {
+	return Feature{Since: release}.SupportedBy(w.version)
+}
 
 // newName returns a name that is unique in the run: S1, S2 and so on for the prefix "S".
 func (w *world) newName(prefix string) string {
+	// Label returns the bare prefix the first time, and numbers it from 2 after that.
 	if name := w.env.Label(prefix); name != prefix {
 		return name
 	}
@@ -94,7 +101,7 @@ func (w *world) allStreams() []stream {
 	return slices.Clone(w.streams)
 }
 
-func (w *world) count(fits func(stream) bool) int {
+func (w *world) countStreams(fits func(stream) bool) int {
 	return len(slices.DeleteFunc(w.allStreams(), func(s stream) bool { return !fits(s) }))
 }
 
@@ -115,15 +122,16 @@ func (w *world) stream(name string) (stream, bool) {
 
 // remember adds s to the cache, replacing any stream with the same name.
 func (w *world) remember(s stream) {
-	w.forget(s.Name)
+	w.uncacheStream(s.Name)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.streams = append(w.streams, s); !slices.Contains(w.names, s.Name) {
+	w.streams = append(w.streams, s)
+	if !slices.Contains(w.names, s.Name) {
 		w.names = append(w.names, s.Name)
 	}
 }
 
-func (w *world) forget(name string) {
+func (w *world) uncacheStream(name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.streams = slices.DeleteFunc(w.streams, func(s stream) bool { return s.Name == name })
@@ -140,12 +148,12 @@ func (w *world) changeCached(name string, change func(*stream)) {
 	}
 }
 
-// id returns a string that is unique in the run and is a valid subject token.
-func (a *actor) id() string { return fmt.Sprintf("%s-%d", a.client.Name, a.serial.Add(1)) }
+// uniqueID returns a string that is unique in the run and is a valid subject token.
+func (a *actor) uniqueID() string { return fmt.Sprintf("%s-%d", a.client.Name, a.serial.Add(1)) }
 
-// mayUse decides whether to apply a feature to one object or request. It returns true three times in four if the
+// sometimesUse decides whether to apply a feature to one object or request. It returns true three times in four if the
 // feature is enabled, and never otherwise.
-func (a *actor) mayUse(feature string) bool { return a.enabled(feature) && !a.oneIn(4) }
+func (a *actor) sometimesUse(feature string) bool { return a.featureEnabled(feature) && !a.oneIn(4) }
 
 func (a *actor) oneIn(n int) bool { return a.rand.IntN(n) == 0 }
 
@@ -154,7 +162,8 @@ func pick[T any](rng *rand.Rand, from []T) T { return from[rng.IntN(len(from))] 
 // oneOf returns a random element of values. Repeat a value to make it more likely.
 func oneOf[T any](a *actor, values ...T) T { return pick(a.rand, values) }
 
-// pickTarget picks an object to operate on. In a collision, all actors pick the same element from the same list.
+// pickTarget picks an object to operate on. In a collision, where several actors operate on one object at once,
+// a.focus is set and makes them all pick the same element from the same list.
 func pickTarget[T any](a *actor, from []T) T {
 	if a.focus != nil {
 		return from[a.focus.index%len(from)]
@@ -162,9 +171,9 @@ func pickTarget[T any](a *actor, from []T) T {
 	return pick(a.rand, from)
 }
 
-// anyStream picks a cached stream for which fits returns true, or reports false if there is none. In a collision it
+// randomStream picks a cached stream for which fits returns true, or reports false if there is none. In a collision it
 // prefers the collision's stream.
-func (a *actor) anyStream(fits func(stream) bool) (stream, bool) {
+func (a *actor) randomStream(fits func(stream) bool) (stream, bool) {
 	all := slices.DeleteFunc(a.allStreams(), func(s stream) bool { return !fits(s) })
 	if len(all) == 0 {
 		return stream{}, false

@@ -13,12 +13,16 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// The workloads of this file use membershipd's users, roles and rooms. They have no options.
+// This file defines the workloads that test membershipd's access control: its users, roles and rooms. They have no
+// options.
+//
+// A [Definition] pairs test clients, here from package access, with claims: statements that a checker decides from the
+// run's history.
 
 // defineAccess completes the definition of a workload that needs membershipd's control API.
-func defineAccess(d Definition, build func(c *call) Load) Definition {
-	d.needs = cluster.Server.HasControlAPI
-	return define(d, noOptions{}, func(_ noOptions, c *call) (Load, error) { return build(c), nil })
+func defineAccess(d Definition, build func(c *specBuilder) Load) Definition {
+	d.supportsServer = cluster.Server.HasControlAPI
+	return define(d, noOptions{}, func(_ noOptions, c *specBuilder) (Load, error) { return build(c), nil })
 }
 
 // Admins returns the administrators that the seed-file workload needs in membershipd's seed file.
@@ -27,7 +31,7 @@ func Admins() []string { return []string{"first-admin", "second-admin"} }
 func seedFile() Definition {
 	return defineAccess(Definition{
 		Name: "seed-file", Doc: "disables an administrator of the seed file; no start of a node enables it again",
-	}, func(c *call) Load {
+	}, func(c *specBuilder) Load {
 		w := &access.Seeded{Admin: Admins()[1]}
 		return Load{Clients: clients(w), Admins: Admins(), claims: c.readBackClaim("admin-stays-disabled",
 			"An administrator of the seed file who was disabled stays so.",
@@ -38,6 +42,7 @@ func seedFile() Definition {
 // PermissionsClaim returns the claim that nodes enforce the permissions of the users whose names begin with
 // prefix.
 func PermissionsClaim(id, prefix string) reports.Claim {
+	// MaxUnsettled is the share of attempts that may be undecidable because a change was in flight. 1 allows any.
 	return engine.Claim(id, "A node allows nothing that the rules forbid, and refuses nothing that they allow once it "+
 		"has confirmed the change.", check.ACL{Users: []string{prefix}, MaxUnsettled: 1})
 }
@@ -46,7 +51,7 @@ func PermissionsClaim(id, prefix string) reports.Claim {
 func ChurnClaims() []reports.Claim {
 	claims := []reports.Claim{PermissionsClaim("changes-enforced", access.ChurnPrefix)}
 	for _, target := range []string{check.TargetUsers, check.TargetRoles, check.TargetRooms, check.TargetMembers} {
-		kind := path.Base(target)
+		kind := path.Base(target) // such as "users"
 		claims = append(claims, engine.Claim(kind+"-audited", "The audit trail has every confirmed change of the "+kind+
 			" once, with its author.", check.Audited{Target: target}))
 	}
@@ -64,15 +69,18 @@ func permissions() Definition {
 				}
 				return ""
 			}}},
-	}, func(*call) Load { return Load{Clients: clients(&access.Churn{}), claims: claim(ChurnClaims()...)} })
+	}, func(*specBuilder) Load {
+		return Load{Clients: clients(&access.Churn{}), claims: fixedClaims(ChurnClaims()...)}
+	})
 }
 
 func accessMatrix() Definition {
 	return defineAccess(Definition{
 		Name: "acl-matrix", Traits: Optional,
 		Doc: "has users with random roles try every operation; nodes allow exactly what the rules allow",
-	}, func(*call) Load {
-		return Load{Clients: clients(&access.Matrix{}), claims: claim(PermissionsClaim("matrix-enforced", access.MatrixPrefix))}
+	}, func(*specBuilder) Load {
+		return Load{Clients: clients(&access.Matrix{}),
+			claims: fixedClaims(PermissionsClaim("matrix-enforced", access.MatrixPrefix))}
 	})
 }
 
@@ -88,15 +96,17 @@ func controlAPI() Definition {
 		Name: "control-api", Doc: "calls every method for users, roles and rooms; a model gives the same answers",
 		Features: []Feature{feature("control API of membershipd", func(*access.Calls) string { return check.TargetAPI },
 			check.ControlAPI{})},
-	}, func(*call) Load {
-		return Load{Clients: clients(&access.Calls{}), Writes: check.TargetAPI, claims: claim(APILinearizableClaim())}
+	}, func(*specBuilder) Load {
+		// WriteTarget names the target that must accept writes again after the faults.
+		return Load{Clients: clients(&access.Calls{}), WriteTarget: check.TargetAPI,
+			claims: fixedClaims(APILinearizableClaim())}
 	})
 }
 
 func logins() Definition {
 	return defineAccess(Definition{
 		Name: "logins", Doc: "disables users and replaces keys after the faults; exactly those with access log in",
-	}, func(*call) Load {
+	}, func(*specBuilder) Load {
 		w := &access.Logins{Users: 3}
 		change := engine.Do("change users", func(ctx context.Context, _ *engine.Run) error {
 			return engine.ClusterFailed(w.Change(ctx))
@@ -104,8 +114,9 @@ func logins() Definition {
 		logIn := engine.Do("log in at every node", func(ctx context.Context, r *engine.Run) error {
 			return w.At(ctx, cluster.IDs(r.Cluster)...)
 		})
-		return Load{Clients: clients(w), Before: []engine.Step{change}, Alone: w.At, After: []engine.Step{logIn},
-			claims: claim(PermissionsClaim("logins-enforced", access.LoginPrefix))}
+		// Before runs after the faults, WhileOneNodeUp while only one node has restarted, and After follows the read-back.
+		return Load{Clients: clients(w), Before: []engine.Step{change}, WhileOneNodeUp: w.At, After: []engine.Step{logIn},
+			claims: fixedClaims(PermissionsClaim("logins-enforced", access.LoginPrefix))}
 	})
 }
 
@@ -113,17 +124,17 @@ func users() Definition {
 	const mark = "logins"
 	return defineAccess(Definition{
 		Name: "users", Doc: "adds the same users at all nodes; each confirmed one exists with one key, and logs in",
-	}, func(*call) Load {
+	}, func(*specBuilder) Load {
 		w := &access.Adders{}
 		logIn := engine.Do("log in with every key at every node", func(ctx context.Context, r *engine.Run) error {
 			return w.Logins(ctx, r.Env)
 		})
-		return Load{Clients: clients(w), Writes: check.TargetUsers, Replicas: []string{traffic.UsersReplicas},
+		return Load{Clients: clients(w), WriteTarget: check.TargetUsers, ComparedStreams: []string{traffic.UsersReplicas},
 			After: []engine.Step{engine.Mark(mark), logIn},
 			claims: func(r *engine.Run) []reports.Claim {
 				return []reports.Claim{engine.Claim("users-intact", "Every confirmed user exists with its one key and logs in. "+
 					"No other key does.", check.Users{Prefix: access.AddPrefix, Logins: engine.Window(mark, ""),
-					Nodes: members(r)[:1]})}
+					Nodes: members(r)[:1]})} // only the first node must have seen a login of every user
 			}}
 	})
 }

@@ -13,6 +13,11 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
+// This file defines the workloads on key-value buckets and object stores. A [Definition] pairs test clients with
+// claims: statements that a checker decides from the run's history. Its explorationSpecs are the variant for
+// exploration, the search with many short simulated runs. A workload with acceptsUserStream can use a bucket that the
+// user declared.
+
 // Names of workloads on buckets.
 const (
 	KeyValue = "key-value"
@@ -38,30 +43,31 @@ func registerCheckers() []check.Checker {
 
 func keyValue() Definition {
 	return define(Definition{
-		Name: KeyValue, Former: "kv", To: ToBucket, Default: traffic.OrdersBucket, adoptable: true,
+		Name: KeyValue, Former: "kv", To: ToBucket, Default: traffic.OrdersBucket, acceptsUserStream: true,
 		Doc: "puts, updates and reads keys; each key is linearizable, and ends with its last acknowledged value",
 		Features: []Feature{
 			feature("KV put, update and read from the leader", func(w *workload.KV) string { return w.Target },
 				registerCheckers()...),
-			feature("KV default reads (direct get)", func(w *workload.KV) string { return when(w.Mix.Direct > 0, w.Target) },
+			feature("KV default reads (direct get)", func(w *workload.KV) string { return targetIf(w.Mix.Direct > 0, w.Target) },
 				check.StaleReads{}),
 		},
-		light: []Spec{With(KeyValue, "", KeyValueOptions{Clients: 2, Keys: 2, Rate: 40}),
-			With(Watch, "", ReaderOptions{Clients: 1})},
+		explorationSpecs: []Spec{NewSpec(KeyValue, "", KeyValueOptions{Clients: 2, Keys: 2, Rate: 40}),
+			NewSpec(Watch, "", ReaderOptions{Clients: 1})},
 	}, KeyValueOptions{Clients: traffic.KVClients, Rate: 20, Keys: traffic.KVKeys},
-		func(o KeyValueOptions, c *call) (Load, error) {
-			w := &workload.KV{Target: c.To, Clients: o.Clients, Keys: o.Keys, Rate: o.Rate}
+		func(o KeyValueOptions, c *specBuilder) (Load, error) {
+			bucket := c.To // c is the workload's entry in the plan
+			w := &workload.KV{Target: bucket, Clients: o.Clients, Keys: o.Keys, Rate: o.Rate}
 			if o.Direct > 0 {
 				usual, rest := workload.DefaultMix, (1-o.Direct)/100 // DefaultMix is in percent
 				w.Mix = workload.Mix{Put: usual.Put * rest, Create: usual.Create * rest, Update: usual.Update * rest,
 					Get: usual.Get * rest, Direct: o.Direct}
 			}
-			return Load{Clients: clients(w), Writes: c.To, ReadBack: true, Replicas: c.replicas(c.Stream()),
+			return Load{Clients: clients(w), WriteTarget: bucket, ReadsBack: true, ComparedStreams: c.replicaNames(c.Stream()),
 				whyRemoves: c.whyKeysRemoved(), claims: func(r *engine.Run) []reports.Claim {
 					cs := c.keyClaims(r, o.Keys)
 					if o.Direct > 0 {
 						cs = append(cs, engine.Claim("direct-reads", "A read from any replica returns a value that was written to "+
-							"the key.", check.StaleReads{Target: c.To}))
+							"the key.", check.StaleReads{Target: bucket}))
 					}
 					return cs
 				}}, nil
@@ -69,8 +75,9 @@ func keyValue() Definition {
 }
 
 // whyKeysRemoved explains how the user's bucket can remove a key's current value, or returns "".
-// The per-key history limit does not count, because it removes only old revisions.
-func (c *call) whyKeysRemoved() string {
+// The per-key history limit does not count, because it removes only old revisions. [Load.Claims] weakens the claims if
+// there is such a reason.
+func (c *specBuilder) whyKeysRemoved() string {
 	o := c.userStream(c.Stream())
 	if o == nil {
 		return ""
@@ -81,18 +88,20 @@ func (c *call) whyKeysRemoved() string {
 }
 
 // keyClaims returns the claims that the bucket's keys are linearizable and durable.
-func (c *call) keyClaims(r *engine.Run, keys int) []reports.Claim {
-	if c.Context.Brief {
+func (c *specBuilder) keyClaims(r *engine.Run, keys int) []reports.Claim {
+	if c.Context.Exploring {
 		return registerClaims("kv", c.To, "key")
 	}
 	durable := check.KVDurable{Target: c.To, MinKeys: min(keys, traffic.KVKeys), History: workload.KVHistory}
 	if o := c.userStream(c.Stream()); o != nil && o.StreamConfig.MaxMsgsPerSubject > 0 {
 		durable.History = int(o.StreamConfig.MaxMsgsPerSubject)
 	}
+	// Take the standard claims for their IDs and text, and adapt their checkers to this bucket.
 	kept := traffic.Durable(c.To)
 	kept.Spec = check.Of(durable)
-	linear := traffic.Linearizable(r, c.To, 200)
-	params := peek[check.KVLinearizable](linear.Spec.Params)
+	const minOps = 200
+	linear := traffic.Linearizable(r, c.To, minOps)
+	params := decodeLeniently[check.KVLinearizable](linear.Spec.Params)
 	params.Keys = durable.MinKeys
 	linear.Spec = check.Of(params)
 	return []reports.Claim{linear, kept}
@@ -111,14 +120,16 @@ func registerClaims(id, target, noun string) []reports.Claim {
 
 func watch() Definition {
 	return define(Definition{
-		Name: Watch, To: ToBucket, Default: traffic.OrdersBucket, Traits: Reads | Optional, adoptable: true,
+		Name: Watch, To: ToBucket, Default: traffic.OrdersBucket, Traits: ReadOnly | Optional, acceptsUserStream: true,
 		Doc: "watches all keys; each watcher receives the revisions in order, up to the last one",
 		Features: []Feature{feature("KV watch", func(w *workload.Watcher) string { return w.Target },
 			check.Consumers{}).forKind("watch")},
-		light: []Spec{With(KeyValue, "watched", KeyValueOptions{Clients: 1, Keys: 2, Rate: 40}), {Do: Watch, To: "watched"}},
-	}, ReaderOptions{Clients: traffic.Followers}, func(o ReaderOptions, c *call) (Load, error) {
+		explorationSpecs: []Spec{NewSpec(KeyValue, "watched", KeyValueOptions{Clients: 1, Keys: 2, Rate: 40}),
+			{Do: Watch, To: "watched"}},
+	}, ReaderOptions{Clients: traffic.Followers}, func(o ReaderOptions, c *specBuilder) (Load, error) {
 		l := Load{Clients: clients(&workload.Watcher{Target: c.To, Clients: o.Clients}), whyRemoves: c.whyKeysRemoved(),
-			claims: claim(c.watchClaim(o.Clients))}
+			claims: fixedClaims(c.watchClaim(o.Clients))}
+		// writers has indexes into c.all, the plan's workloads. Setting whyUnchecked withdraws the claim.
 		if writers := c.writers(); len(writers) == 0 || c.all[writers[0]].Do != KeyValue {
 			l.whyUnchecked = "no workload key-value writes to it"
 		}
@@ -128,7 +139,7 @@ func watch() Definition {
 
 // watchClaim returns the claim about this spec's watchers. The clients of a run's second watch
 // workload are named watch2-N, and so on, and the claim must select them by that prefix.
-func (c *call) watchClaim(clients int) reports.Claim {
+func (c *specBuilder) watchClaim(clients int) reports.Claim {
 	claim := traffic.Watched(c.To, clients)
 	earlier := slices.DeleteFunc(slices.Clone(c.all[:c.index]), func(s Spec) bool { return s.Do != Watch })
 	if len(earlier) == 0 {
@@ -144,29 +155,37 @@ func (c *call) watchClaim(clients int) reports.Claim {
 // LargeObjects is the name of the workload with objects of several chunks.
 const LargeObjects = "large-objects"
 
+// Object sizes for defineObjectStore.
+const (
+	smallObjectBytes   = 200
+	defaultObjectBytes = 0 // the clients' default of several chunks
+)
+
 func objects() Definition {
 	return defineObjectStore(Definition{Name: Objects,
 		Doc: "puts, reads and deletes small objects; a deleted one stays gone, and every other is read whole",
 		Features: []Feature{feature("object store", func(w *workload.Files) string { return w.Target },
-			check.KeyRemoval{})}}, 200)
+			check.KeyRemoval{})}}, smallObjectBytes)
 }
 
 // largeObjects is optional because it hits a known bug in plain nats-server, which stores the wrong
 // chunks when nats.go resends them after an election.
 func largeObjects() Definition {
 	return defineObjectStore(Definition{Name: LargeObjects, Traits: Optional,
-		Doc: "does the same with objects of six chunks"}, 0)
+		Doc: "does the same with objects of six chunks"}, defaultObjectBytes)
 }
 
 // defineObjectStore completes the definition of an object store workload. bytes is the object size,
 // or 0 for the default of several chunks.
 func defineObjectStore(d Definition, bytes int) Definition {
-	d.adoptable = true
-	d.To, d.Default, d.light = ToStore, d.Name, []Spec{With(d.Name, "", ClientOptions{Clients: 1, Rate: 50})}
-	return define(d, ClientOptions{Clients: 3, Rate: 3}, func(o ClientOptions, c *call) (Load, error) {
+	d.acceptsUserStream = true
+	d.To = ToStore
+	d.Default = d.Name
+	d.explorationSpecs = []Spec{NewSpec(d.Name, "", ClientOptions{Clients: 1, Rate: 50})}
+	return define(d, ClientOptions{Clients: 3, Rate: 3}, func(o ClientOptions, c *specBuilder) (Load, error) {
 		return Load{Clients: clients(&workload.Files{Target: c.To, Clients: o.Clients, Rate: o.Rate, Bytes: bytes}),
-			Writes: c.To, Before: c.awaitConfirmed(history.Delete), whyRemoves: c.whyKeysRemoved(),
-			claims: claim(engine.Claim(d.Name+"-intact", "A deleted object is never found again, and every other one is "+
+			WriteTarget: c.To, Before: c.awaitConfirmed(history.Delete), whyRemoves: c.whyKeysRemoved(),
+			claims: fixedClaims(engine.Claim(d.Name+"-intact", "A deleted object is never found again, and every other one is "+
 				"read whole.", check.KeyRemoval{Target: c.To, MinEach: c.minOps(3)}))}, nil
 	})
 }

@@ -13,6 +13,9 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
+// This file defines the workload that reads a consumer which the user declared in the plan. The plan names the consumer
+// as "STREAM/consumer" in the workload's To field.
+
 // Consume is the name of the workload that reads a consumer of the plan.
 const Consume = "consume"
 
@@ -31,7 +34,7 @@ type ConsumeOptions struct {
 // claims about the plan's consumers, whoever reads them.
 func consume() Definition {
 	return define(Definition{
-		Name: Consume, To: ToConsumer, Traits: Reads | Optional, adoptable: true,
+		Name: Consume, To: ToConsumer, Traits: ReadOnly | Optional, acceptsUserStream: true,
 		Doc: "reads your consumer as an application does; it delivers every message of its filters, and no others",
 		Features: []Feature{
 			feature("durable consumers with acks", func(w *workload.PullConsumer) string { return w.Target },
@@ -39,7 +42,7 @@ func consume() Definition {
 			feature("durable consumers of any configuration", func(w *workload.Consume) string { return w.Stream },
 				check.ConsumerDelivery{}),
 		},
-	}, ConsumeOptions{Clients: 3}, func(o ConsumeOptions, c *call) (Load, error) {
+	}, ConsumeOptions{Clients: 3}, func(o ConsumeOptions, c *specBuilder) (Load, error) {
 		// Rounding to float32 keeps shares that add up to 1 from exceeding it by a rounding error.
 		if sum := o.Nak + o.Term + o.Ignore; float32(sum) > 1 {
 			return Load{}, fmt.Errorf("nak, term and ignore are shares of the same messages, and add up to %.3g", sum)
@@ -50,6 +53,7 @@ func consume() Definition {
 		stream, consumer, _ := strings.Cut(c.To, "/")
 		return Load{Clients: clients(&workload.Consume{Stream: stream, Consumer: consumer, Clients: o.Clients,
 			Takes: time.Duration(o.Takes), Nak: o.Nak, Term: o.Term, Ignore: o.Ignore, Batch: o.Batch, NoWait: o.NoWait,
+			// nil unless the readers should recreate the consumer when it disappears
 			Ephemeral: c.recreatableConsumer().ConsumerConfig})}, nil
 	})
 }
@@ -62,14 +66,17 @@ type pullSettings struct {
 
 // checkPulls returns an error if the consumer would reject the pull options, either as the plan
 // declares it or after a step has updated it.
-func (c *call) checkPulls(o ConsumeOptions) error {
+func (c *specBuilder) checkPulls(o ConsumeOptions) error {
 	var all []pullSettings
-	if declared := c.consumerOf(*cmp.Or(c.userStream(c.Stream()), &workload.Object{})); declared != nil {
+	stream := cmp.Or(c.userStream(c.Stream()), &workload.Object{}) // empty if the plan does not declare it
+	if declared := c.consumerOf(*stream); declared != nil {
 		all = append(all, pullSettings{declared.ConsumerConfig.DeliverSubject, declared.ConsumerConfig.MaxRequestBatch})
 	}
 	for _, s := range c.Context.Steps {
 		if s.Target.Stream+"/"+s.Target.Consumer == c.To && c.accountName(s.Target.Account) == c.account() {
-			all = append(all, peek[struct{ Set pullSettings }](s.Args).Set)
+			// A step that edits the consumer has its new settings under "set". For other steps decodeLeniently returns zero
+			// values.
+			all = append(all, decodeLeniently[struct{ Set pullSettings }](s.Args).Set)
 		}
 	}
 	for _, s := range all {
@@ -85,22 +92,24 @@ func (c *call) checkPulls(o ConsumeOptions) error {
 	return nil
 }
 
-// WithOwnConsumers rewrites each [Refusals] spec whose stream has consumers declared by the user.
-// The spec becomes a [Publish] spec, and a [Consume] spec that naks, terminates and ignores
-// messages is appended for each consumer. Deliveries are then checked against the settings of the
+// WithUserConsumers adapts the [Refusals] workload, whose readers nak, terminate and ignore some messages, to a stream
+// with consumers that the user has declared. Each such spec becomes a [Publish] spec, and a [Consume] spec that treats
+// messages in the same way is appended for each consumer. Deliveries are then checked against the settings of the
 // user's consumers. Existing specs keep their indexes.
-func WithOwnConsumers(specs []Spec, objects []workload.Object) []Spec {
+func WithUserConsumers(specs []Spec, objects []workload.Object) []Spec {
 	all := slices.Clone(specs)
 	for i, s := range specs {
 		for _, o := range objects {
 			if s.Do != Refusals || o.ConsumerConfig == nil || o.Stream != s.Stream() {
 				continue
 			}
-			workers := With(Consume, o.Stream+"/"+ConsumerName(o), ConsumeOptions{
-				Clients: peek[ClientOptions](s.Args).Clients,
+			workers := NewSpec(Consume, o.Stream+"/"+ConsumerName(o), ConsumeOptions{
+				Clients: decodeLeniently[ClientOptions](s.Args).Clients,
 				Nak:     refusalShares.Nak, Term: refusalShares.Term, Ignore: refusalShares.Ignore})
-			workers.Account, workers.From = s.Account, s.From
-			all[i].Do, all[i].To = Publish, o.Stream
+			workers.Account = s.Account
+			workers.From = s.From
+			all[i].Do = Publish
+			all[i].To = o.Stream
 			all = append(all, workers)
 		}
 	}

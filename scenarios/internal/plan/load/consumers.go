@@ -18,6 +18,9 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
+// This file defines the workloads that read with ordered consumers and that create durable consumers. A [Definition]
+// pairs test clients with claims: statements that a checker decides from the run's history.
+
 // OrderedConsumer is the name of the workload that reads a stream with ordered consumers.
 const OrderedConsumer = "ordered-consumer"
 
@@ -83,26 +86,32 @@ func (o OrderedOptions) config() string {
 	return string(b)
 }
 
+// orderedConsumer defines the [OrderedConsumer] workload. Its function turns one entry (spec) of a plan, which c
+// describes, into clients and claims.
 func orderedConsumer() Definition {
 	return define(Definition{
-		Name: OrderedConsumer, To: ToStream, Default: traffic.OrdersStream, Traits: Reads | Optional, adoptable: true,
+		Name: OrderedConsumer, To: ToStream, Default: traffic.OrdersStream,
+		Traits: ReadOnly | Optional, acceptsUserStream: true,
 		Doc: "reads a stream with ordered consumers; each receives every message of its filters, once and in order",
 		Features: []Feature{feature("ordered consumers", func(w *workload.OrderedConsumer) string { return w.Target },
 			check.Consumers{}, check.Followed{}).forKind("ordered")},
-		light: []Spec{With(Publish, "FOLLOWED", lightPublishers(1)),
-			With(OrderedConsumer, "FOLLOWED", ReaderOptions{Clients: 1})},
-	}, OrderedOptions{Clients: traffic.Followers}, func(o OrderedOptions, c *call) (Load, error) {
+		// The cheaper specs that exploration, the search with many short simulated runs, uses for this workload.
+		explorationSpecs: []Spec{NewSpec(Publish, "FOLLOWED", lightPublishers(1)),
+			NewSpec(OrderedConsumer, "FOLLOWED", ReaderOptions{Clients: 1})},
+	}, OrderedOptions{Clients: traffic.Followers}, func(o OrderedOptions, c *specBuilder) (Load, error) {
+		// c.To names the stream to read. userStream returns nil unless the user has declared that stream.
 		if stream := c.userStream(c.To); stream != nil && stream.StreamConfig.Retention == workload.WorkQueuePolicy {
 			return Load{}, errors.New("a work queue takes no ordered consumer: use 'consume', or read a copy of it")
 		}
 		w := &workload.OrderedConsumer{Target: c.To, Clients: o.Clients, Config: o.config()}
+		// Record these deliveries under their own kind, so that the claim checks only them against this configuration.
 		if w.Config != "" {
 			w.Kind = fmt.Sprint("ordered_", c.index+1)
 		}
 		l := Load{Clients: clients(w), staysValid: alwaysValid,
 			claims: func(r *engine.Run) []reports.Claim { return c.orderedClaims(r, w) }}
 		if cmp.Or(o.Policy, "all") != "all" {
-			l.Begin = []engine.Step{engine.Hold("the ordered consumers begin", orderedStartDelay)}
+			l.BeforeFaults = []engine.Step{engine.Hold("the ordered consumers begin", orderedStartDelay)}
 		}
 		return l, o.check()
 	})
@@ -110,7 +119,8 @@ func orderedConsumer() Definition {
 
 // orderedClaims returns the strongest claim about the ordered consumers that the run supports. It
 // makes none if a step replaced the stream.
-func (c *call) orderedClaims(r *engine.Run, w *workload.OrderedConsumer) []reports.Claim {
+func (c *specBuilder) orderedClaims(r *engine.Run, w *workload.OrderedConsumer) []reports.Claim {
+	// changed describes an operator action that may have removed messages, and is "" if there was none.
 	changed, replaced := operatorChange(r, []string{c.To})
 	switch {
 	case replaced:
@@ -129,14 +139,16 @@ func (c *call) orderedClaims(r *engine.Run, w *workload.OrderedConsumer) []repor
 
 // followsAnother reports whether an earlier ordered-consumer spec reads a different stream. The
 // claim from [traffic.Followed] would confuse the clients of the two specs.
-func (c *call) followsAnother() bool {
-	return slices.ContainsFunc(c.all[:c.index], func(s Spec) bool { return s.Do == c.Do && s.To != c.To })
+func (c *specBuilder) followsAnother() bool {
+	earlierSpecs := c.all[:c.index]
+	return slices.ContainsFunc(earlierSpecs, func(s Spec) bool { return s.Do == c.Do && s.To != c.To })
 }
 
 // isPlainLog reports whether the stream holds exactly what the test clients published: nothing else
 // writes to it, nothing is removed, and message IDs prevent duplicates.
-func (c *call) isPlainLog() bool {
-	writers := c.writers()
+func (c *specBuilder) isPlainLog() bool {
+	writers := c.writers() // indexes into c.all, the plan's specs
+	// Context.App means that the user's application uses the stream too.
 	return len(writers) > 0 && slices.Contains([]string{Publish, Fill, Append}, c.all[writers[0]].Do) &&
 		!c.Context.App && c.whyRemoves() == "" &&
 		!slices.ContainsFunc(c.writerOptions(), func(p PublishOptions) bool { return p.NoID })
@@ -147,13 +159,14 @@ type RateOptions struct {
 	Rate float64 `json:"rate,omitempty" max:"10000" doc:"operations a second and client"`
 }
 
+// consumers defines the workload that creates and updates durable consumers.
 func consumers() Definition {
 	return define(Definition{
 		Name: "consumers", To: ToStream, Default: "READ",
 		Doc: "creates and updates durable consumers; each one that was confirmed still answers at the end",
-	}, RateOptions{Rate: 10}, func(o RateOptions, c *call) (Load, error) {
+	}, RateOptions{Rate: 10}, func(o RateOptions, c *specBuilder) (Load, error) {
 		w := &workload.Durables{Target: c.To, Rate: o.Rate}
-		return Load{Clients: clients(w), Writes: c.To, claims: c.readBackClaim("consumers-kept",
+		return Load{Clients: clients(w), WriteTarget: c.To, claims: c.readBackClaim("consumers-kept",
 			"Every consumer that was created still answers.", check.Measured{Names: []string{w.Name()},
 				Needs: []check.Bound{check.AtLeast("created", 1)}, Bounds: []check.Bound{check.AtMost("missing", 0)}})}, nil
 	})
@@ -162,9 +175,9 @@ func consumers() Definition {
 // readBackClaim returns a claim about measurements that the clients record when they read back. In
 // exploration it returns nil: a bad measurement also makes the clients' Drain fail, and exploration
 // already has a claim for that, which its stored findings refer to.
-func (c *call) readBackClaim(id, text string, m check.Measured) func(*engine.Run) []reports.Claim {
-	if c.Context.Brief {
+func (c *specBuilder) readBackClaim(id, text string, m check.Measured) func(*engine.Run) []reports.Claim {
+	if c.Context.Exploring {
 		return nil
 	}
-	return claim(engine.Claim(id, text, m))
+	return fixedClaims(engine.Claim(id, text, m))
 }

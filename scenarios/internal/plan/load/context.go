@@ -15,14 +15,17 @@ import (
 // This file resolves a spec against the rest of the plan: which account and JetStream domain it
 // works in, which of the user's streams it refers to, and which other specs share that stream.
 //
-// A place is the name of a cluster or a node. A stream name is unique only within an account and a
-// domain, so a name alone can match several of the user's streams.
+// A spec is a plan's entry for one workload: Do names the workload, To its target, and From the place (a cluster or a
+// node) that its clients connect to. The receiver, a call, is one spec together with the plan and all other specs.
+//
+// A user's stream is one that the plan declares in Context.Objects. A stream name is unique only within an account and
+// a domain, so a name alone can match several of the user's streams.
 
 // account returns the clients' account, under the name that the nodes use.
-func (c *call) account() string { return c.accountName(c.Account) }
+func (c *specBuilder) account() string { return c.accountName(c.Account) }
 
 // accountName returns account, or the default account if it is "".
-func (c *call) accountName(account string) string {
+func (c *specBuilder) accountName(account string) string {
 	return cmp.Or(account, c.Context.Account, cluster.DefaultAccount)
 }
 
@@ -31,12 +34,13 @@ func (c *call) accountName(account string) string {
 func Places(specs []Spec, ctx Context) (places []string) {
 	specs = withDefaults(specs)
 	for i, s := range specs {
-		places = append(places, (&call{s, ctx, specs, i}).place())
+		places = append(places, (&specBuilder{Spec: s, Context: ctx, all: specs, index: i}).streamLocation())
 	}
 	return places
 }
 
-func (c *call) place() string {
+// streamLocation returns the cluster or node at which the spec's stream is created.
+func (c *specBuilder) streamLocation() string {
 	if o := c.userStream(c.Stream()); o != nil {
 		return c.placeOf(*o)
 	}
@@ -46,18 +50,20 @@ func (c *call) place() string {
 	return c.From
 }
 
-func (c *call) placeOf(o workload.Object) string {
+func (c *specBuilder) placeOf(o workload.Object) string {
 	o, _ = o.PlacedIn(c.topology())
 	return o.Cluster
 }
 
-// home returns the cluster that hosts the target's stream.
-func (c *call) home() cluster.Site { return Home(c.topology(), c.place()) }
+// homeCluster returns the cluster that hosts the target's stream.
+func (c *specBuilder) homeCluster() cluster.Site {
+	return HomeCluster(c.topology(), c.streamLocation())
+}
 
-// Home returns the cluster whose JetStream serves clients connected to place. A leaf cluster
-// without JetStream is served by the cluster that it connects to. For "" or an unknown place, Home
-// returns the first hub.
-func Home(t cluster.Topology, place string) cluster.Site {
+// HomeCluster returns the cluster whose JetStream serves clients connected to place. A leaf cluster
+// without JetStream is served by the cluster that it connects to. For "" or an unknown place, HomeCluster
+// returns the first cluster that is not a leaf.
+func HomeCluster(t cluster.Topology, place string) cluster.Site {
 	site, ok := siteOf(t, place)
 	for ok && !site.HasJetStream() {
 		site, ok = t.Site(site.LeafOf)
@@ -68,12 +74,14 @@ func Home(t cluster.Topology, place string) cluster.Site {
 	return site
 }
 
-func (c *call) domainOf(o workload.Object) string { return Home(c.topology(), c.placeOf(o)).Domain }
+func (c *specBuilder) domainOf(o workload.Object) string {
+	return HomeCluster(c.topology(), c.placeOf(o)).Domain
+}
 
-// replicas returns the names under which the history records the replicas of the given streams,
+// replicaNames returns the names under which the history records the replicas of the given streams,
 // which must be in the target's account and domain.
-func (c *call) replicas(streams ...string) (names []string) {
-	domain := observe.Domain(c.topology(), c.home().Nodes[0].ID)
+func (c *specBuilder) replicaNames(streams ...string) (names []string) {
+	domain := observe.Domain(c.topology(), c.homeCluster().Nodes[0].ID)
 	for _, s := range streams {
 		names = append(names, observe.InDomain(c.account()+"/"+s, domain))
 	}
@@ -82,15 +90,16 @@ func (c *call) replicas(streams ...string) (names []string) {
 
 // scope returns where the clients connect, and which account and domain they use. If From is not
 // set and the stream is on a leaf cluster, they connect to that cluster.
-func (c *call) scope() workload.Scope {
-	s, home := workload.Scope{At: c.From}, c.home()
-	if c.account() != c.accountName("") {
+func (c *specBuilder) scope() workload.Scope {
+	s := workload.Scope{At: c.From}
+	home := c.homeCluster()
+	if c.account() != c.accountName("") { // a scope leaves the default account empty
 		s.Account = c.Account
 	}
 	if from, _ := siteOf(c.topology(), c.From); c.From == "" && home.LeafOf != "" {
 		s.At = home.Name
 	} else if c.From != "" && from.Domain != home.Domain {
-		s.Domain = home.Domain
+		s.Domain = home.Domain // the clients reach the stream from another domain
 	}
 	return s
 }
@@ -98,7 +107,7 @@ func (c *call) scope() workload.Scope {
 // userStream returns the user's stream of that name in the clients' account, or nil. If several
 // domains have such a stream, it prefers those that the workload can use, and among them the stream
 // in the clients' domain.
-func (c *call) userStream(stream string) *workload.Object {
+func (c *specBuilder) userStream(stream string) *workload.Object {
 	all := c.userStreamsNamed(stream)
 	usable := slices.DeleteFunc(slices.Clone(all), func(o workload.Object) bool { return !c.canUse(o) })
 	if len(usable) > 0 {
@@ -107,14 +116,17 @@ func (c *call) userStream(stream string) *workload.Object {
 	if len(all) == 0 {
 		return nil
 	}
-	return &all[max(0, slices.IndexFunc(all, func(o workload.Object) bool {
-		return c.From != "" && c.domainOf(o) == Home(c.topology(), c.From).Domain
-	}))]
+	for i, o := range all {
+		if c.From != "" && c.domainOf(o) == HomeCluster(c.topology(), c.From).Domain {
+			return &all[i]
+		}
+	}
+	return &all[0]
 }
 
 // userStreamsNamed returns the user's streams of that name in the clients' account, from all
 // domains.
-func (c *call) userStreamsNamed(stream string) []workload.Object {
+func (c *specBuilder) userStreamsNamed(stream string) []workload.Object {
 	return slices.DeleteFunc(slices.Clone(c.Context.Objects), func(o workload.Object) bool {
 		return o.Stream != stream || o.StreamConfig == nil || c.accountName(o.Account) != c.account()
 	})
@@ -122,16 +134,16 @@ func (c *call) userStreamsNamed(stream string) []workload.Object {
 
 // canUse reports whether the workload can work on stream. A consumer workload needs its consumer
 // there, and a writer cannot use a mirror or sourcing stream that has no subjects.
-func (c *call) canUse(stream workload.Object) bool {
-	d, _ := Lookup(c.Do)
-	if d.To != ToConsumer {
-		return d.Has(Reads) || len(stream.Origins()) == 0 || len(stream.Subjects) > 0
+func (c *specBuilder) canUse(stream workload.Object) bool {
+	definition, _ := Lookup(c.Do)
+	if definition.To != ToConsumer {
+		return definition.Has(ReadOnly) || len(stream.Origins()) == 0 || len(stream.Subjects) > 0
 	}
 	return c.consumerOf(stream) != nil
 }
 
 // consumerOf returns the user's consumer that the spec targets on stream, or nil.
-func (c *call) consumerOf(stream workload.Object) *workload.Object {
+func (c *specBuilder) consumerOf(stream workload.Object) *workload.Object {
 	at := slices.IndexFunc(c.Context.Objects, func(o workload.Object) bool {
 		return o.ConsumerConfig != nil && o.Stream+"/"+ConsumerName(o) == c.To &&
 			c.accountName(o.Account) == c.account() && c.domainOf(o) == c.domainOf(stream)
@@ -143,21 +155,21 @@ func (c *call) consumerOf(stream workload.Object) *workload.Object {
 }
 
 // copyingStreams returns the user's streams that mirror or source the target.
-func (c *call) copyingStreams() []workload.Object {
+func (c *specBuilder) copyingStreams() []workload.Object {
 	return slices.DeleteFunc(slices.Clone(c.Context.Objects), func(o workload.Object) bool { return !o.Copies(c.To) })
 }
 
 // scopeOf returns the scope in which clients can reach one of the user's streams.
-func (c *call) scopeOf(o workload.Object) workload.Scope {
-	return (&call{Spec: Spec{Do: Publish, To: o.Stream, Account: o.Account}, Context: c.Context}).scope()
+func (c *specBuilder) scopeOf(o workload.Object) workload.Scope {
+	return (&specBuilder{Spec: Spec{Do: Publish, To: o.Stream, Account: o.Account}, Context: c.Context}).scope()
 }
 
 // writers returns the indexes in c.all of the specs that write to this spec's stream, including
 // this spec if it writes.
-func (c *call) writers() (indexes []int) {
+func (c *specBuilder) writers() (indexes []int) {
 	stream := c.Stream()
 	for i, s := range c.all {
-		if d, _ := Lookup(s.Do); stream != "" && !d.Has(Reads) && d.stream(s.To) == stream {
+		if d, _ := Lookup(s.Do); stream != "" && !d.Has(ReadOnly) && d.stream(s.To) == stream {
 			indexes = append(indexes, i)
 		}
 	}
@@ -167,21 +179,25 @@ func (c *call) writers() (indexes []int) {
 // checkSharing returns an error if the spec conflicts with the plan or with an earlier spec. For
 // example, a reader needs something to create its stream, and two writers must not share a stream
 // if their checkers would mistake each other's messages for corruption.
-func (c *call) checkSharing(d Definition) error {
+// d is the definition of the spec's workload, and d.To is the kind of target that it takes.
+func (c *specBuilder) checkSharing(d Definition) error {
 	writers := c.writers()
-	if d.Has(Reads) && len(writers) == 0 && c.userStream(c.Stream()) == nil {
+	if d.Has(ReadOnly) && len(writers) == 0 && c.userStream(c.Stream()) == nil {
 		return fmt.Errorf("nothing creates the %s: add it to 'streams', or add a workload that writes to it", d.To)
 	}
-	if !d.adoptable && c.userStream(c.Stream()) != nil {
-		return fmt.Errorf("it creates its %s with settings of its own: choose a name that the file does not have", d.To)
+	worksOnUserStream := d.acceptsUserStream
+	if !worksOnUserStream && c.userStream(c.Stream()) != nil {
+		return fmt.Errorf("it creates its %s with settings of its own: choose a name that the file does not have",
+			d.To)
 	}
 	again := slices.ContainsFunc(c.all[:c.index], func(s Spec) bool { return s.Do == c.Do && s.To == c.To })
 	if again && (d.To == ToNothing || d.To == ToPrefix) {
 		return errors.New("it is in the list twice")
 	}
 	for _, i := range writers {
-		if other := c.all[i]; !d.Has(Reads) && i < c.index && !canShareStream(other.Do, c.Do) {
-			return fmt.Errorf("%s writes there too, and would not know these messages: give each its own target", other.Do)
+		if other := c.all[i]; !d.Has(ReadOnly) && i < c.index && !canShareStream(other.Do, c.Do) {
+			return fmt.Errorf("%s writes there too, and would not know these messages: give each its own target",
+				other.Do)
 		}
 	}
 	return nil
@@ -190,22 +206,22 @@ func (c *call) checkSharing(d Definition) error {
 // checkNameClash rejects workloads on two different streams of the same name, because the history
 // records their operations without account or domain. The consume workload is exempt, because its
 // records identify the stream fully.
-func (c *call) checkNameClash(d Definition) error {
+func (c *specBuilder) checkNameClash(d Definition) error {
 	if c.Stream() == "" || d.To == ToConsumer {
 		return nil
 	}
 	for i, s := range c.all[:c.index] {
-		switch other := (&call{s, c.Context, c.all, i}); {
+		switch other := (&specBuilder{Spec: s, Context: c.Context, all: c.all, index: i}); {
 		case s.Do == Consume || s.Stream() != c.Stream():
 		case other.account() != c.account():
 			return errors.New("a workload in another account has a target of the same name: rename one")
-		case other.home().Domain != c.home().Domain:
+		case other.homeCluster().Domain != c.homeCluster().Domain:
 			return errors.New("a workload in another domain has a target of the same name: rename one")
 		}
 	}
 	own := c.userStream(c.Stream())
 	for _, o := range c.userStreamsNamed(c.Stream()) {
-		if !d.Has(Reads) && c.domainOf(o) != c.domainOf(*own) && subject.Overlap(o.Subjects, own.Subjects) {
+		if !d.Has(ReadOnly) && c.domainOf(o) != c.domainOf(*own) && subject.Overlap(o.Subjects, own.Subjects) {
 			return errors.New("a stream in another domain has the same name and subjects, so no client can tell " +
 				"which one acknowledges: rename one")
 		}

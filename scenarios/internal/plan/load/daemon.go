@@ -17,6 +17,9 @@ import (
 )
 
 // The workloads of this file test what membershipd adds to nats-server.
+//
+// A workload pairs test clients with claims: statements that a checker decides from the run's history. Exploration,
+// the search with many short simulated runs, uses the same workloads and sets Context.Exploring.
 
 // Health is the name of the workload that polls the health endpoints. Exploration additionally
 // checks how the nodes react to each fault.
@@ -24,33 +27,34 @@ const Health = "health"
 
 const (
 	pollHz = 10
-	// detectionTime is long enough for a node to notice a fault and be polled a few times.
+	// detectionTime is long enough for a node to notice a fault and be polled a few times. Like electionTime, it is an
+	// Outage: how long a fault must last for a workload's claims to detect anything.
 	detectionTime = 10 * time.Second
 	// electionTime is long enough for an election, which can take 9s.
 	electionTime = 15 * time.Second
 )
 
-// serverPromises returns a Definition.needs function that accepts the servers that promise p.
+// serverPromises returns a Definition.supportsServer function that accepts the servers that promise p.
 func serverPromises(p cluster.Promise) func(cluster.Server) bool {
 	return func(s cluster.Server) bool { return s.Promises(p) }
 }
 
 func health() Definition {
 	return define(Definition{
-		Name: Health, Outage: detectionTime, needs: serverPromises(cluster.ReadyNeedsQuorum),
+		Name: Health, Outage: detectionTime, supportsServer: serverPromises(cluster.ReadyNeedsQuorum),
 		Doc: "polls the health endpoints; all nodes end ready, and in exploration only a fault's node reports it",
-	}, noOptions{}, func(_ noOptions, c *call) (Load, error) {
+	}, noOptions{}, func(_ noOptions, c *specBuilder) (Load, error) {
 		const mark, polled = "all nodes are healthy", 2 * time.Second
 		w := &sampler.Health{Hz: pollHz}
 		l := Load{Clients: clients(w)}
-		if !c.Context.Brief {
+		if !c.Context.Exploring { // exploration has its own health checks
 			poll := engine.Do("poll the nodes", func(ctx context.Context, r *engine.Run) error {
 				ctx, cancel := context.WithTimeout(ctx, polled)
 				defer cancel()
 				return w.Run(ctx, r.Env)
 			})
 			// Check readiness only after the other clients have stopped. While they create or scale
-			// streams, a node may legitimately be unready for a moment.
+			// streams, a node may legitimately be unready for a moment. The two marks delimit the polls that count.
 			l.After = []engine.Step{engine.WaitHealthy(), engine.Mark(mark), poll, engine.Mark(mark + " end")}
 			l.claims = func(r *engine.Run) []reports.Claim {
 				return []reports.Claim{engine.Claim("ends-ready", "After the faults every node reports that it is ready.",
@@ -77,15 +81,15 @@ func members(r *engine.Run) (names []string) {
 
 func settings() Definition {
 	return define(Definition{
-		Name: "settings", Outage: electionTime, needs: cluster.Server.HasControlAPI,
+		Name: "settings", Outage: electionTime, supportsServer: cluster.Server.HasControlAPI,
 		Doc: "changes settings and polls health; they are linearizable and audited, and no node is falsely ready",
 		Features: []Feature{feature("settings and audit of membershipd",
 			func(*workload.Control) string { return workload.ControlTarget }, append(registerCheckers(), check.Audited{})...)},
-	}, noOptions{}, func(noOptions, *call) (Load, error) {
+	}, noOptions{}, func(noOptions, *specBuilder) (Load, error) {
 		mix := workload.Mix{Put: 60, Create: 5, Update: 25, Get: 10} // mostly writes: only they reveal an outage
-		return Load{Writes: traffic.Settings, Replicas: []string{traffic.SettingsReplicas},
+		return Load{WriteTarget: traffic.Settings, ComparedStreams: []string{traffic.SettingsReplicas},
 			Clients: clients(&workload.Control{Clients: 3, Keys: 2, Rate: 15, Mix: mix}, &sampler.Health{Hz: pollHz}),
-			claims: claim(append(registerClaims("control", traffic.Settings, "setting"), traffic.Audited(),
+			claims: fixedClaims(append(registerClaims("control", traffic.Settings, "setting"), traffic.Audited(),
 				traffic.NoFalseReady())...)}, nil
 	})
 }
@@ -95,14 +99,17 @@ func settings() Definition {
 // wrong.
 func expiry() Definition {
 	return define(Definition{
-		Name: "expiry", To: ToStream, Default: "EXPIRING", Traits: Ages, needs: serverPromises(cluster.GuardsClock),
-		Doc: "publishes messages with a maximum age of 30 minutes among short-lived ones; none expires early",
+		Name: "expiry", To: ToStream, Default: "EXPIRING", Traits: ExpiresMessages,
+		supportsServer: serverPromises(cluster.GuardsClock),
+		Doc:            "publishes messages with a maximum age of 30 minutes among short-lived ones; none expires early",
 		Features: []Feature{feature("maximum age of messages", func(w *workload.Aging) string { return w.Name() },
 			check.Measured{})},
-	}, noOptions{}, func(_ noOptions, c *call) (Load, error) {
+	}, noOptions{}, func(_ noOptions, c *specBuilder) (Load, error) {
 		w := agingClient{&workload.Aging{Streams: []workload.AgingStream{{Name: c.To, MaxAge: MaxAge, ShortLived: true}},
 			Messages: 5}}
-		return Load{Clients: clients(w), Replicas: c.replicas(c.To), claims: c.readBackClaim("none-expires-early",
+		// A violated Bounds fails the claim. A violated Needs makes it inconclusive: in a run that lasts longer than
+		// MaxAge, the messages may rightly be gone.
+		return Load{Clients: clients(w), ComparedStreams: c.replicaNames(c.To), claims: c.readBackClaim("none-expires-early",
 			"No message expires before its maximum age.", check.Measured{Names: []string{w.measurement()},
 				Needs:  []check.Bound{check.AtMost("age_s", MaxAge.Seconds())},
 				Bounds: []check.Bound{check.AtLeast("left", float64(w.Messages))}})}, nil
@@ -127,6 +134,7 @@ func (w agingClient) Drain(ctx context.Context, e *workload.Env) error {
 	if err != nil {
 		return err
 	}
+	// The time since the run began is an upper bound on the messages' age.
 	e.Recorder.Event(history.Event{Kind: check.KindMeasured, Name: w.measurement(),
 		Data: map[string]any{"left": float64(left), "age_s": time.Duration(e.Recorder.Now()).Seconds()}})
 	if left != w.Messages {
@@ -140,11 +148,12 @@ func (w agingClient) Drain(ctx context.Context, e *workload.Env) error {
 func placement() Definition {
 	const noPeers = "10005" // the code of "no suitable peers for placement"
 	return define(Definition{
-		Name: "placement", To: ToPrefix, Default: "PLACED", needs: serverPromises(cluster.ReadyNeedsQuorum),
+		Name: "placement", To: ToPrefix, Default: "PLACED", supportsServer: serverPromises(cluster.ReadyNeedsQuorum),
 		Doc: "creates streams after the faults; once all nodes are ready, each finds its peers within 3 s",
-	}, noOptions{}, func(_ noOptions, c *call) (Load, error) {
+	}, noOptions{}, func(_ noOptions, c *specBuilder) (Load, error) {
 		create := engine.Do("create a stream each second", func(ctx context.Context, r *engine.Run) error {
-			refused, err := 0, r.Env.In(c.scope()).CreateStreams(ctx, c.To, time.Second, 4*time.Second)
+			refused := 0
+			err := r.Env.In(c.scope()).CreateStreams(ctx, c.To, time.Second, 4*time.Second)
 			r.Rec.Last(func(h *history.History) {
 				for _, op := range h.Ops {
 					if strings.HasPrefix(op.Target, c.To) && strings.Contains(op.Err, noPeers) {
@@ -155,8 +164,10 @@ func placement() Definition {
 			r.Measure(c.To, "", map[string]any{"refused": refused})
 			return err
 		})
-		return Load{Before: []engine.Step{engine.WaitHealthy(), create}, claims: claim(engine.Claim("stream-placed",
+		// The steps in Before run after the faults, before the other clients stop.
+		return Load{Before: []engine.Step{engine.WaitHealthy(), create}, claims: fixedClaims(engine.Claim("stream-placed",
 			"Once all nodes are ready, a new stream finds its peers within three seconds.",
+			// One attempt is made each second, so three refusals stand for three seconds.
 			check.Measured{Names: []string{c.To}, Bounds: []check.Bound{check.AtMost("refused", 3)}}))}, nil
 	})
 }

@@ -23,6 +23,9 @@ import (
 // report data loss. Such a claim is wrapped in [check.Trimmed], which treats the writes that may
 // have been removed as having an unknown outcome. If that is not possible, the claim is withdrawn
 // and reported as not checked.
+//
+// A claim is a statement about a run, such as "no acknowledged write is lost", that a checker decides from the
+// recorded history.
 
 // harmlessSettings are the stream and consumer settings that no checker depends on.
 var harmlessSettings = []string{"description", "metadata", "num_replicas", "placement", "compression", "allow_direct",
@@ -43,10 +46,13 @@ func (l Load) Claims(r *engine.Run) (kept []reports.Claim) {
 	if l.claims == nil {
 		return nil
 	}
+	// Operator actions on the workload's own stream are treated separately from those on its consumers and other
+	// streams.
 	changed, replaced := operatorChange(r, []string{l.Stream()})
 	otherObjects := slices.DeleteFunc(slices.Clone(l.Creates), func(s string) bool { return s == l.Stream() })
 	for _, c := range l.claims(r) {
 		otherChanged, _ := operatorChange(r, otherObjects, trackedSettings[c.Spec.Checker]...)
+		// why is the first reason that the claim cannot stay as it is, or "".
 		why := cmp.Or(l.whyUnchecked, otherChanged, changed, l.whyRemoves, l.whyLossHidden(r, c))
 		if why == "" || l.staysValid != nil && l.staysValid(c) {
 			kept = append(kept, c)
@@ -55,7 +61,9 @@ func (l Load) Claims(r *engine.Run) (kept []reports.Claim) {
 		trimmed := check.Trimmed{Stream: l.Stream(), Check: c.Spec}
 		// Trimmed covers only removals from the workload's own stream. If that stream was replaced, it
 		// is used only for the KV durability checker.
-		applies := l.whyUnchecked+otherChanged == "" && (!replaced || c.Spec.Checker == check.KVDurable{}.Name())
+		onlyOwnStream := l.whyUnchecked == "" && otherChanged == ""
+		applies := onlyOwnStream && (!replaced || c.Spec.Checker == check.KVDurable{}.Name())
+		// Try the wrapped checker on the history. It returns CodeNotPromised if it cannot allow for these removals.
 		r.Rec.Last(func(h *history.History) { applies = applies && check.Judge(trimmed, h).Code != check.CodeNotPromised })
 		if applies {
 			c.Spec = check.Of(trimmed)
@@ -88,17 +96,18 @@ func operatorChange(r *engine.Run, names []string, ignored ...string) (what stri
 	r.Rec.Last(func(h *history.History) { changes = history.Changes(h) })
 	for _, c := range changes {
 		name := strings.TrimSuffix(c.Stream+"/"+c.Consumer, "/")
-		added := c.Kind == history.ChangeCreated && slices.ContainsFunc(names, func(n string) bool {
+		consumerAdded := c.Kind == history.ChangeCreated && slices.ContainsFunc(names, func(n string) bool {
 			return strings.HasPrefix(n, c.Stream+"/") // messages now wait for one more consumer
 		})
 		switch keys := changedSettings(c, slices.Concat(harmlessSettings, ignored)); {
-		case !slices.Contains(names, name) && !added, c.Kind == history.ChangeMoved:
-		case c.Kind == history.ChangeEdited && len(keys) == 0:
+		case !slices.Contains(names, name) && !consumerAdded, c.Kind == history.ChangeMoved:
+			// The change concerns another object, or only moved replicas, which removes no message.
+		case c.Kind == history.ChangeEdited && len(keys) == 0: // only harmless or ignored settings changed
 		case c.Kind == history.ChangeEdited:
 			what = fmt.Sprintf("a step changed %s of %s", strings.Join(keys, " and "), name)
 		case c.Kind == history.ChangePurged || c.Consumer != "":
 			what = fmt.Sprintf("a step %s %s", c.Kind, name)
-		default:
+		default: // the stream itself was deleted, created or restored
 			return fmt.Sprintf("a step %s %s", c.Kind, name), true
 		}
 	}
@@ -107,7 +116,8 @@ func operatorChange(r *engine.Run, names []string, ignored ...string) (what stri
 
 // changedSettings returns the sorted keys of the settings that c changed, except the ignored keys.
 func changedSettings(c history.Change, ignored []string) (keys []string) {
-	before, after := peek[map[string]any](json.RawMessage(c.Before)), peek[map[string]any](json.RawMessage(c.After))
+	before, after := decodeLeniently[map[string]any](json.RawMessage(c.Before)),
+		decodeLeniently[map[string]any](json.RawMessage(c.After))
 	both := map[string]any{}
 	maps.Copy(both, before)
 	maps.Copy(both, after)

@@ -5,11 +5,14 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
+// Each workload declares the NATS features that it tests. Package coverage uses the declarations to report which
+// scenarios exercise and check each feature.
+
 // Feature is a part of NATS that a workload tests.
 type Feature struct {
 	Name     string
 	Checkers []check.Checker // the checkers that can verify the feature
-	Kind     string          // the kind of delivery that the checkers must cover; "" for any
+	Kind     string          // the kind of delivery, such as "pull", that the checkers must cover; "" for any
 	// Target returns the stream, bucket or subject on which w uses the feature, or "" if w does not
 	// use it.
 	Target func(w workload.Workload) string
@@ -23,10 +26,10 @@ func Features() (all []Feature) {
 	return all
 }
 
-// feature returns a Feature that clients of type W use on the target that the target function
-// returns.
-func feature[W workload.Workload](name string, target func(W) string, by ...check.Checker) Feature {
-	return Feature{Name: name, Checkers: by, Target: func(w workload.Workload) string {
+// feature returns a Feature that only workloads of type W use. target returns the stream, bucket or subject on which
+// such a workload uses it.
+func feature[W workload.Workload](name string, target func(W) string, checkers ...check.Checker) Feature {
+	return Feature{Name: name, Checkers: checkers, Target: func(w workload.Workload) string {
 		if client, ok := w.(W); ok {
 			return target(client)
 		}
@@ -40,8 +43,8 @@ func (f Feature) forKind(kind string) Feature {
 	return f
 }
 
-// when returns target if used is true, and "" otherwise.
-func when(used bool, target string) string {
+// targetIf returns target if used is true, and "" otherwise.
+func targetIf(used bool, target string) string {
 	if used {
 		return target
 	}

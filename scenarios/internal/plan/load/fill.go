@@ -14,6 +14,13 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
+// This file defines the workload that gives a stream a backlog before the faults begin. A [Definition] turns one
+// entry of a test plan (a call, whose To field names the stream) into test clients and claims: statements that a
+// checker decides from the run's history.
+//
+// Every message is recorded when it is published, and again when the whole stream is read back at the end of the
+// run. The history has room for a limited number of records, so a plan with too large a fill is rejected.
+
 // FillOptions configures the [Fill] workload.
 type FillOptions struct {
 	Messages int               `json:"messages,omitempty" need:"true" max:"1000000" doc:"how many are published"`
@@ -34,16 +41,17 @@ const (
 
 func fill() Definition {
 	return define(Definition{
-		Name: Fill, To: ToStream, Default: traffic.OrdersStream, Traits: Optional | Ages, adoptable: true,
+		Name: Fill, To: ToStream, Default: traffic.OrdersStream, Traits: Optional | ExpiresMessages, acceptsUserStream: true,
 		Doc: "publishes messages as fast as it can, before the faults; the stream keeps them as those of publish",
 		Features: []Feature{feature("streams with a backlog", func(w *workload.Fill) string { return w.Target },
 			check.StreamAccounting{})},
-		light: []Spec{With(Fill, "FILLED", FillOptions{Messages: 200, Size: 64})},
-	}, FillOptions{Size: traffic.PayloadBytes, Spread: 1}, func(o FillOptions, c *call) (Load, error) {
+		explorationSpecs: []Spec{NewSpec(Fill, "FILLED", FillOptions{Messages: 200, Size: 64})},
+	}, FillOptions{Size: traffic.PayloadBytes, Spread: 1}, func(o FillOptions, c *specBuilder) (Load, error) {
 		w := &workload.Fill{Messages: o.Messages, Spread: o.Spread}
-		l, err := c.publishers(&w.Streams, PublishOptions{Size: o.Size, Subjects: o.Subjects, Headers: o.Headers, TTL: o.TTL})
-		l.Clients = clients(w)
-		l.Begin = []engine.Step{engine.Do(fmt.Sprintf("fill %s with %d messages", c.To, o.Messages),
+		l, err := c.setUpPublishers(&w.Streams,
+			PublishOptions{Size: o.Size, Subjects: o.Subjects, Headers: o.Headers, TTL: o.TTL})
+		l.Clients = clients(w) // keep the setup of the publish workload, but replace its paced publishers
+		l.BeforeFaults = []engine.Step{engine.Do(fmt.Sprintf("fill %s with %d messages", c.To, o.Messages),
 			func(ctx context.Context, _ *engine.Run) error { return w.Publish(ctx) })}
 		l.claims = func(r *engine.Run) []reports.Claim {
 			reportShortfall(r, w.Name())
@@ -57,14 +65,16 @@ func fill() Definition {
 }
 
 // checkFill returns an error if the harness could not read back or record so many messages.
-func (c *call) checkFill(o FillOptions) error {
+func (c *specBuilder) checkFill(o FillOptions) error {
 	if o.Messages*o.Size > maxFillBytes {
 		return fmt.Errorf("%d messages of %d bytes are more than the limit of 1 GiB", o.Messages, o.Size)
 	}
 	records := 0
+	// Add up this fill and the fills before it in the plan.
 	for i, s := range c.all[:c.index+1] {
 		if s.Do == Fill {
-			records += peek[FillOptions](s.Args).Messages * (&call{s, c.Context, c.all, i}).recordsPerMessage()
+			other := &specBuilder{Spec: s, Context: c.Context, all: c.all, index: i}
+			records += decodeLeniently[FillOptions](s.Args).Messages * other.recordsPerMessage()
 		}
 	}
 	if records > maxFillRecords {
@@ -76,14 +86,14 @@ func (c *call) checkFill(o FillOptions) error {
 
 // recordsPerMessage estimates the history records that one message produces: its publish, its
 // read-back from the stream and from each mirror or sourcing stream, and its deliveries.
-func (c *call) recordsPerMessage() int {
-	n := 2 + len(c.copyingStreams())
+func (c *specBuilder) recordsPerMessage() int {
+	n := 2 + len(c.copyingStreams()) // the publish and the read-backs
 	for _, s := range c.all {
 		switch d, _ := Lookup(s.Do); {
-		case !d.Has(Reads) || s.Stream() != c.To:
-		case s.Do == OrderedConsumer:
-			n += cmp.Or(peek[ReaderOptions](s.Args).Clients, traffic.Followers)
-		default:
+		case !d.Has(ReadOnly) || s.Stream() != c.To: // does not consume this stream
+		case s.Do == OrderedConsumer: // every client receives every message
+			n += cmp.Or(decodeLeniently[ReaderOptions](s.Args).Clients, traffic.Followers)
+		default: // the clients share a consumer
 			n++
 		}
 	}

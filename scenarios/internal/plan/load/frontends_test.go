@@ -77,7 +77,7 @@ func plans(t *testing.T, s engine.Scenario, specs []load.Spec, c load.Context) {
 		has = append(has, claim.Spec.Checker)
 	}
 	var want []string
-	for _, step := range slices.Concat(set.Begin(), set.Before(), set.After()) {
+	for _, step := range slices.Concat(set.BeforeFaults(), set.Before(), set.After()) {
 		want = append(want, step.Name)
 	}
 	for _, w := range set.Clients() {
@@ -87,7 +87,7 @@ func plans(t *testing.T, s engine.Scenario, specs []load.Spec, c load.Context) {
 	for _, claim := range claims {
 		want = append(want, claim.Spec.Checker)
 	}
-	if len(claims) == 0 && !c.Brief {
+	if len(claims) == 0 && !c.Exploring {
 		t.Error("the workload makes no claim")
 	}
 	for _, name := range want {
@@ -123,7 +123,7 @@ func TestEveryWorkloadIsInEveryFrontEnd(t *testing.T) {
 			}
 			plans(t, fromFile(t, d.Example(), kind).Scenario(), d.Example(), load.Context{Kind: kind})
 			explored := explore.Scenario(simulated.Exploration{Workloads: []string{d.Name}})
-			plans(t, explored, d.Light(), load.Context{Kind: kind, Brief: true})
+			plans(t, explored, d.ExplorationSpecs(), load.Context{Kind: kind, Exploring: true})
 		})
 	}
 }

@@ -12,6 +12,9 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
+// This file defines the workload that sends random requests with package generate. Its one claim is decided by a model
+// of JetStream, which checks every recorded answer.
+
 // JetStream is the name of the workload that generates random streams, consumers and operations.
 const JetStream = "jetstream"
 
@@ -30,23 +33,26 @@ func jetStream() Definition {
 		// The example fixes the features, because random ones may hit a nats-server bug or change the
 		// leaders of other workloads' streams.
 		example: []Spec{{Do: JetStream, Args: []byte(`{"features": ["replicas", "max_msgs", "msg_id", "consumers"]}`)}},
-	}, JetStreamOptions{Clients: 4, Streams: 2, Rate: 20}, func(o JetStreamOptions, c *call) (Load, error) {
-		if err := generate.Check(o.Features, ""); err != nil {
+	}, JetStreamOptions{Clients: 4, Streams: 2, Rate: 20}, func(o JetStreamOptions, c *specBuilder) (Load, error) {
+		if err := generate.Check(o.Features, ""); err != nil { // "" is the newest release
 			return Load{}, err
 		}
+		// Exploring is set during exploration, which continues many simulated runs from one snapshot. IgnoreSeed makes their
+		// operations differ, although the seed is the same.
 		g := &generate.Generator{Features: o.Features, Clients: o.Clients, Streams: o.Streams, Rate: o.Rate,
-			Vary: c.Context.Brief}
+			IgnoreSeed: c.Context.Exploring}
 		return Load{Clients: clients(g), claims: func(r *engine.Run) []reports.Claim {
-			return []reports.Claim{ModelAllows(r)}
+			return []reports.Claim{ModelClaim(r)}
 		}}, nil
 	})
 }
 
-// ModelAllows returns the claim that a model of NATS allows everything that package generate
+// ModelClaim returns the claim that a model of NATS allows everything that package generate
 // recorded.
-func ModelAllows(r *engine.Run) reports.Claim {
+func ModelClaim(r *engine.Run) reports.Claim {
 	model := check.JetStream{Version: r.Settings.Build.Version}
 	if r.Cluster != nil {
+		// The model must know whether a crash may lose acked writes, and whether a quota may refuse a request.
 		model.Unsynced, model.SyncSeconds = periodicSync(launch.SyncPolicy(r.Cluster.Spec()))
 		model.Quotas = quotaSetting.MatchString(fmt.Sprint(r.Cluster.Spec().Settings))
 	}
@@ -56,7 +62,7 @@ func ModelAllows(r *engine.Run) reports.Claim {
 
 // periodicSync reports whether a sync policy syncs at an interval rather than on every write. An
 // interval of 0 seconds stands for the default of the nats-server release.
-func periodicSync(policy string) (is bool, seconds float64) {
+func periodicSync(policy string) (periodic bool, seconds float64) {
 	interval, err := spelling.ParseDuration(policy)
 	if err != nil {
 		interval, _ = spelling.ParseDuration(policy + "s") // nats-server reads a number as seconds

@@ -17,8 +17,8 @@
 // or reports them as not checked, so that such a removal is not mistaken for data loss.
 //
 // Exploration runs many short simulations with random faults. It uses a light variant of each
-// workload ([Definition.Light]), and requires fewer operations for a claim to be conclusive
-// ([Context.Brief]).
+// workload ([Definition.ExplorationSpecs]), and requires fewer operations for a claim to be conclusive
+// ([Context.Exploring]).
 //
 // To add a workload, follow request.go and list it in definitions.
 package load
@@ -64,17 +64,17 @@ type Definition struct {
 	Traits   Trait
 	Outage   time.Duration // how long a fault must last for the claims to detect anything; 0 for no minimum
 
-	// needs reports whether the workload can run on a server. If nil, it runs on all servers.
-	needs func(cluster.Server) bool
-	// adoptable is set if the workload can use a user's stream. The other workloads must create their
+	// supportsServer reports whether the workload can run on a server. If nil, it runs on all servers.
+	supportsServer func(cluster.Server) bool
+	// acceptsUserStream is set if the workload can use a user's stream. The other workloads must create their
 	// stream themselves, because they depend on its settings.
-	adoptable bool
-	// light is the result of [Definition.Light]; nil means one spec with default options.
-	light []Spec
+	acceptsUserStream bool
+	// explorationSpecs is the result of [Definition.ExplorationSpecs]; nil means one spec with default options.
+	explorationSpecs []Spec
 	// example, if not nil, is the result of [Definition.Example].
 	example  []Spec
 	defaults reflect.Value // the default options, of type Params
-	make     func(*call) (Load, error)
+	make     func(*specBuilder) (Load, error)
 }
 
 // Object is the kind of target that a workload works on.
@@ -98,16 +98,16 @@ type Trait uint
 const (
 	// Optional marks a workload that exploration runs only when asked for it by name.
 	Optional Trait = 1 << iota
-	// Ages marks a workload whose messages may expire after [MaxAge]. No clock may jump that far.
-	Ages
+	// ExpiresMessages marks a workload whose messages may expire after [MaxAge]. No clock may jump that far.
+	ExpiresMessages
 	// Unreplicated marks a workload whose stream sometimes has a single replica, so no node may lose
 	// its data.
 	Unreplicated
-	// Reads marks a read-only workload. Another workload or the plan must create its target.
-	Reads
+	// ReadOnly marks a read-only workload. Another workload or the plan must create its target.
+	ReadOnly
 )
 
-// MaxAge is how long messages live in the streams of workloads with the trait [Ages].
+// MaxAge is how long messages live in the streams of workloads with the trait [ExpiresMessages].
 const MaxAge = 30 * time.Minute
 
 // definitions builds the catalogue. The workloads that need membershipd come last.
@@ -165,19 +165,21 @@ func Names(kind cluster.Kind) (usual, optional []string) {
 func (d Definition) Has(t Trait) bool { return d.Traits&t != 0 }
 
 // RunsOn reports whether the workload runs on a server.
-func (d Definition) RunsOn(kind cluster.Kind) bool { return d.needs == nil || d.needs(kind.Server()) }
+func (d Definition) RunsOn(kind cluster.Kind) bool {
+	return d.supportsServer == nil || d.supportsServer(kind.Server())
+}
 
-// Light returns the specs that exploration runs for this workload: a few clients, plus any readers
+// ExplorationSpecs returns the specs that exploration runs for this workload: a few clients, plus any readers
 // or writers that go with them. The specs need no objects from a plan, and can be combined with the
-// light specs of other definitions.
-func (d Definition) Light() []Spec {
+// exploration specs of other definitions.
+func (d Definition) ExplorationSpecs() []Spec {
 	if d.To == ToConsumer { // the consumer would have to come from a plan
 		return nil
 	}
-	if d.light == nil {
+	if d.explorationSpecs == nil {
 		return []Spec{{Do: d.Name}}
 	}
-	return slices.Clone(d.light)
+	return slices.Clone(d.explorationSpecs)
 }
 
 // Example returns specs that run the workload, with default options where those suffice. The
@@ -186,8 +188,8 @@ func (d Definition) Example() []Spec {
 	if d.example != nil {
 		return slices.Clone(d.example)
 	}
-	if d.Has(Reads) || slices.ContainsFunc(d.Options(), func(o Option) bool { return o.Needed }) {
-		return d.Light()
+	if d.Has(ReadOnly) || slices.ContainsFunc(d.Options(), func(o Option) bool { return o.Needed }) {
+		return d.ExplorationSpecs()
 	}
 	return []Spec{{Do: d.Name}}
 }

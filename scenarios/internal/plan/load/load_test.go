@@ -133,8 +133,8 @@ func TestClientsGoWhereTheirStreamIs(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, got := workload.Unwrap(set.Clients()[0]); got != want || set[0].Replicas[0] != "SHOP/A in far" {
-			t.Errorf("from %q: %+v with the replicas %q, want %+v", from, got, set[0].Replicas, want)
+		if _, got := workload.Unwrap(set.Clients()[0]); got != want || set[0].ComparedStreams[0] != "SHOP/A in far" {
+			t.Errorf("from %q: %+v with the replicas %q, want %+v", from, got, set[0].ComparedStreams, want)
 		}
 	}
 }

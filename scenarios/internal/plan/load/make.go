@@ -17,50 +17,55 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file builds a run's workloads from their specs. A workload is a group of test clients together with its claims,
+// the statements that checkers decide from the run's history. A [Spec] is a plan's entry for a workload, such as "do:
+// publish, to: ORDERS". Its [Definition] turns it into a [Load].
+
 // Context describes the parts of a plan, other than its workloads, that affect how workloads are
 // built.
 type Context struct {
 	Kind     cluster.Kind // the kind of server; "" is plain nats-server
 	Topology cluster.Topology
 	Account  string            // the default account as the nodes name it; "" for cluster.DefaultAccount
-	Objects  []workload.Object // the user's streams and consumers; workloads create missing targets
+	Objects  []workload.Object // streams and consumers in the plan; workloads create missing targets
 	Steps    []engine.StepSpec
 	App      bool // the user's application also uses the objects
-	// Brief is set by exploration, whose runs last only seconds and whose faults are not in Steps.
-	Brief bool
-	// Stated is set if the specs come from a plan. An explicit rate in a spec is then used as given,
+	// Exploring is set by exploration, the search with many simulated runs. Those runs last only seconds, and their
+	// faults are not in Steps.
+	Exploring bool
+	// FromPlan is set if the specs come from a plan. An explicit rate in a spec is then used as given,
 	// and is not scaled down by [workload.Env.Density].
-	Stated bool
+	FromPlan bool
 }
 
 // A Load is a workload that has been built for a single run.
 type Load struct {
 	Spec // with the current name and the default target filled in
 
-	Scope   workload.Scope
-	Clients []workload.Workload // already bound to Scope
-	Begin   []engine.Step       // steps after the clients have started, before the faults
-	Before  []engine.Step       // steps after the faults, before the clients stop
-	After   []engine.Step       // steps after the clients have read everything back
-	// Alone, if not nil, is called while only one node has been restarted.
-	Alone  func(context.Context, ...cluster.NodeID) error
-	Admins []string // administrators that membershipd's seed file must contain
+	Scope        workload.Scope      // where the clients connect, and in which account
+	Clients      []workload.Workload // already bound to Scope
+	BeforeFaults []engine.Step       // steps after the clients have started, before the faults
+	Before       []engine.Step       // steps after the faults, before the clients stop
+	After        []engine.Step       // steps after the clients have read everything back
+	// WhileOneNodeUp, if not nil, is called while only one node has been restarted.
+	WhileOneNodeUp func(context.Context, ...cluster.NodeID) error
+	Admins         []string // administrators that membershipd's seed file must contain
 
 	// Creates lists the streams and durable consumers (as STREAM/consumer) that exist once the
 	// clients have started, and that steps may therefore target.
 	Creates  []string
 	Accounts []string // accounts that the clients use in addition to Spec.Account
 
-	Writes   string   // the target that must accept writes again after the faults; "" for none
-	ReadBack bool     // the clients read To back, and a claim compares it with their writes
-	Replicas []string // streams (ACCOUNT/STREAM) whose replicas' files must agree at the end
+	WriteTarget     string   // the target that must accept writes again after the faults; "" for none
+	ReadsBack       bool     // the clients read To back, and a claim compares it with their writes
+	ComparedStreams []string // streams (ACCOUNT/STREAM) whose replicas' files must agree at the end
 
 	// LeftOut describes the operations that the clients skip because a user's stream does not support
 	// them. Each sentence begins with the workload's name.
 	LeftOut []string
 
-	// claims returns the unadapted claims. It must depend only on the run, and not on the state of
-	// the clients. It may be nil.
+	// claims returns the claims before [Load.Claims] adapts or withdraws them for the reasons below. It must depend
+	// only on the run, and not on the state of the clients. It may be nil.
 	claims func(r *engine.Run) []reports.Claim
 	// whyRemoves explains how the stream itself removes messages that the claims expect to find. It
 	// is "" if the stream does not.
@@ -98,10 +103,10 @@ func Make(specs []Spec, ctx Context) (Set, error) {
 	var set Set
 	var errs []error
 	for i, s := range specs {
-		c := &call{Spec: s, Context: ctx, all: specs, index: i}
+		c := &specBuilder{Spec: s, Context: ctx, all: specs, index: i}
 		l, err := c.load()
 		if err != nil {
-			errs = append(errs, &Error{i, s, err})
+			errs = append(errs, &Error{Index: i, Spec: s, Err: err})
 		}
 		set = append(set, l)
 	}
@@ -116,23 +121,38 @@ func withDefaults(specs []Spec) []Spec {
 	specs = slices.Clone(specs)
 	for i, s := range specs {
 		if d, ok := Lookup(s.Do); ok {
-			specs[i].Do, specs[i].To = d.Name, cmp.Or(s.To, d.Default)
+			specs[i].Do = d.Name
+			specs[i].To = cmp.Or(s.To, d.Default)
 		}
 	}
 	return specs
 }
 
-// A call is one use of a definition: the spec being built, together with the plan and the other
+// A specBuilder is one use of a definition: the spec being built, together with the plan and the other
 // specs, which it may share a stream with.
-type call struct {
+type specBuilder struct {
 	Spec
 	Context Context
 	all     []Spec // all specs of the run
 	index   int    // the position of Spec in all
 }
 
+// checkSpec validates the spec's target and place, and checks that the spec does not conflict with other specs.
+func (c *specBuilder) checkSpec(d Definition) error {
+	if err := d.checkTarget(c.To); err != nil {
+		return err
+	}
+	if err := c.checkPlace("from", c.From); err != nil {
+		return err
+	}
+	if err := c.checkNameClash(d); err != nil {
+		return err
+	}
+	return c.checkSharing(d)
+}
+
 // load validates the spec and builds its Load.
-func (c *call) load() (Load, error) {
+func (c *specBuilder) load() (Load, error) {
 	d, ok := Lookup(c.Do)
 	if !ok {
 		return Load{}, errors.New("no workload has that name; 'chaos list --workloads' has them")
@@ -140,18 +160,19 @@ func (c *call) load() (Load, error) {
 	if !d.RunsOn(c.Context.Kind) {
 		return Load{}, errors.New("it tests membershipd, and does not run on plain nats-server")
 	}
-	if err := cmp.Or(d.checkTarget(c.To), c.checkPlace("from", c.From), c.checkNameClash(d),
-		c.checkSharing(d)); err != nil {
+	if err := c.checkSpec(d); err != nil {
 		return Load{}, err
 	}
 	l, err := d.make(c)
-	l.Spec, l.Scope = c.Spec, c.scope()
-	if d.To != ToConsumer && !d.Has(Reads) && c.Stream() != "" {
+	l.Spec = c.Spec
+	l.Scope = c.scope()
+	// A writer's stream exists once the clients have started, so steps may target it.
+	if d.To != ToConsumer && !d.Has(ReadOnly) && c.Stream() != "" {
 		l.Creates = append([]string{c.Stream()}, l.Creates...)
 	}
 	for i, w := range l.Clients {
-		if c.Context.Stated && c.volume().Rate > 0 {
-			w = fullRate{w}
+		if c.Context.FromPlan && c.volume().Rate > 0 {
+			w = fullRate{w} // the plan gives an explicit rate, which must not be scaled down
 		}
 		l.Clients[i] = workload.In(l.Scope, w)
 	}
@@ -190,16 +211,17 @@ func (d Definition) checkTarget(to string) error {
 	return nil
 }
 
-// checkPlace returns an error if place is set but names no cluster or node. key is the option's
-// name, for the error message.
-func (c *call) checkPlace(key, place string) error {
+// checkPlace returns an error if place, where clients are to connect, is set but names no cluster or node. key is the
+// option's name, for the error message.
+func (c *specBuilder) checkPlace(key, place string) error {
 	if _, ok := siteOf(c.topology(), place); !ok && place != "" {
 		return fmt.Errorf("%s is %s, but no cluster or node has that name", key, place)
 	}
 	return nil
 }
 
-func (c *call) topology() cluster.Topology {
+// topology returns the plan's topology, or the default cluster if the plan has none.
+func (c *specBuilder) topology() cluster.Topology {
 	return cluster.Spec{Topology: c.Context.Topology}.Layout()
 }
 
@@ -220,20 +242,22 @@ func (s Set) Clients() (all []workload.Workload) {
 }
 
 // rank orders workloads for setup. Readers come after the workloads that create their streams. The
-// seed-file workload comes first, because a node rejects the seed file once other workloads have
-// added users.
+// workload that tests membershipd's seed file, its list of initial users, comes first, because a node
+// rejects that file once other workloads have added users.
 func (l Load) rank() int {
 	switch d, _ := Lookup(l.Do); {
-	case len(l.Admins) > 0:
+	case len(l.Admins) > 0: // only the seed-file workload has Admins
 		return 0
-	case d.Has(Reads):
+	case d.Has(ReadOnly):
 		return 2
 	}
 	return 1
 }
 
-// Begin returns the steps to run after the clients have started and before the faults.
-func (s Set) Begin() []engine.Step { return s.steps(func(l Load) []engine.Step { return l.Begin }) }
+// BeforeFaults returns the steps to run after the clients have started and before the faults.
+func (s Set) BeforeFaults() []engine.Step {
+	return s.steps(func(l Load) []engine.Step { return l.BeforeFaults })
+}
 
 // Before returns the steps to run after the faults and before the clients stop.
 func (s Set) Before() []engine.Step { return s.steps(func(l Load) []engine.Step { return l.Before }) }
@@ -249,7 +273,7 @@ func (s Set) steps(of func(Load) []engine.Step) (all []engine.Step) {
 }
 
 // Claims returns the claims of all workloads without duplicates, and reports skipped operations to
-// r as not checked. Claims about different targets may share an ID; see [Numbered].
+// r as not checked. Claims about different targets may share an ID; see [NumberDuplicateIDs].
 func (s Set) Claims(r *engine.Run) (all []reports.Claim) {
 	for _, l := range s {
 		for _, sentence := range l.LeftOut {
@@ -278,8 +302,8 @@ func NumberDuplicateIDs(cs []reports.Claim) []reports.Claim {
 	return cs
 }
 
-// claim returns a Load.claims function for claims that do not depend on the run.
-func claim(cs ...reports.Claim) func(*engine.Run) []reports.Claim {
+// fixedClaims returns a Load.claims function for claims that do not depend on the run.
+func fixedClaims(cs ...reports.Claim) func(*engine.Run) []reports.Claim {
 	return func(*engine.Run) []reports.Claim { return cs }
 }
 
@@ -287,8 +311,8 @@ func clients(ws ...workload.Workload) []workload.Workload { return ws }
 
 // minOps returns how many operations a claim needs to be conclusive: usual, or 1 in the short runs
 // of exploration.
-func (c *call) minOps(usual int) int {
-	if c.Context.Brief {
+func (c *specBuilder) minOps(usual int) int {
+	if c.Context.Exploring {
 		return 1
 	}
 	return usual

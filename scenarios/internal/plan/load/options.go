@@ -13,11 +13,15 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
+// This file decodes and validates a workload's options. They are a struct whose tags give each option's key,
+// description and limit; see [Definition.Params]. A plan gives them as JSON, in [Spec.Args].
+
 // define completes a definition whose options have type P. build is called with the decoded and
 // validated options, in which zero fields have been replaced from defaults.
-func define[P any](d Definition, defaults P, build func(P, *call) (Load, error)) Definition {
-	d.Params, d.defaults = reflect.TypeFor[P](), reflect.ValueOf(defaults)
-	d.make = func(c *call) (Load, error) {
+func define[P any](d Definition, defaults P, build func(P, *specBuilder) (Load, error)) Definition {
+	d.Params = reflect.TypeFor[P]()
+	d.defaults = reflect.ValueOf(defaults)
+	d.make = func(c *specBuilder) (Load, error) { // c is the workload's Spec, together with the rest of the plan
 		var p P
 		if err := d.decode(c.Args, reflect.ValueOf(&p).Elem()); err != nil {
 			return Load{}, err
@@ -30,17 +34,17 @@ func define[P any](d Definition, defaults P, build func(P, *call) (Load, error))
 // noOptions is the options type of a workload that has no options.
 type noOptions struct{}
 
-// decode reads options into p, checks them against their tags, and fills in the defaults.
-func (d Definition) decode(args json.RawMessage, p reflect.Value) error {
+// decode reads args into the struct options, checks its fields against their tags, and fills in the defaults.
+func (d Definition) decode(args json.RawMessage, options reflect.Value) error {
 	if len(args) > 0 {
 		dec := json.NewDecoder(bytes.NewReader(args))
 		dec.DisallowUnknownFields()
-		if err := dec.Decode(p.Addr().Interface()); err != nil {
+		if err := dec.Decode(options.Addr().Interface()); err != nil {
 			return fmt.Errorf("read the options: %w; %s", err, d.keys())
 		}
 	}
 	for i, o := range d.Options() {
-		switch v := p.Field(i); {
+		switch v := options.Field(i); {
 		case !v.IsZero():
 			if err := o.check(v); err != nil {
 				return err
@@ -103,23 +107,23 @@ func (o Option) check(v reflect.Value) error {
 	switch {
 	case n < 0:
 		return fmt.Errorf("%s is %v, and cannot be negative", o.Key, v)
-	case err == nil && n > limit:
+	case err == nil && n > limit: // err is set if the option has no maximum
 		return fmt.Errorf("%s is %v, and the limit is %s", o.Key, v, o.Max)
 	}
 	return nil
 }
 
-// With returns a spec for the workload do on the target to. options must encode to keys that the
+// NewSpec returns a spec for the workload do on the target to. options must encode to keys that the
 // workload accepts.
-func With[P any](do, to string, options P) Spec {
+func NewSpec[P any](do, to string, options P) Spec {
 	args, _ := json.Marshal(options) // options are plain structs
 	return Spec{Do: do, To: to, Args: args}
 }
 
-// ReadSize replaces a "size" option given as text, such as "4KB", with the number of bytes.
-func (s *Spec) ReadSize() error {
-	args := peek[map[string]json.RawMessage](s.Args)
-	text := peek[string](args["size"])
+// NormalizeSize replaces a "size" option given as text, such as "4KB", with the number of bytes.
+func (s *Spec) NormalizeSize() error {
+	args := decodeLeniently[map[string]json.RawMessage](s.Args)
+	text := decodeLeniently[string](args["size"])
 	if text == "" {
 		return nil
 	}
@@ -129,9 +133,9 @@ func (s *Spec) ReadSize() error {
 	return err
 }
 
-// peek decodes as much of args as fits P, and ignores errors. It is for looking at the options of
+// decodeLeniently decodes as much of args as fits P, and ignores errors. It is for looking at the options of
 // another spec or a step, whose own validation reports any mistakes.
-func peek[P any](args json.RawMessage) (p P) {
+func decodeLeniently[P any](args json.RawMessage) (p P) {
 	_ = json.Unmarshal(args, &p)
 	return p
 }

@@ -19,6 +19,13 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file defines the workload that publishes to a stream, and the setup that it shares with the fill workload. A
+// [Definition] pairs test clients with claims: statements that a checker decides from the run's history.
+//
+// The methods of call look at one workload entry of a plan, whose To names the stream. If the user declared that
+// stream, the publishers adapt to it; otherwise they create it. Exploration, the search with many short simulated
+// runs, uses the same workload and sets Context.Exploring.
+
 // Names of the workloads that publish to any stream.
 const (
 	Publish = "publish"
@@ -39,48 +46,61 @@ type PublishOptions struct {
 
 func publish() Definition {
 	return define(Definition{
-		Name: Publish, Former: "stream", To: ToStream, Default: traffic.OrdersStream, Traits: Ages, adoptable: true,
-		Doc: "publishes with message ids; the stream keeps every acknowledged message, once and in order",
+		Name: Publish, Former: "stream", To: ToStream, Default: traffic.OrdersStream, Traits: ExpiresMessages,
+		acceptsUserStream: true,
+		Doc:               "publishes with message ids; the stream keeps every acknowledged message, once and in order",
 		Features: []Feature{
 			feature("publish to a stream", func(w *workload.Streams) string { return w.Target }, check.StreamAccounting{}),
-			feature("deduplication of message ids", func(w *workload.Streams) string { return when(w.Repeat > 0, w.Target) },
+			feature("deduplication of message ids", func(w *workload.Streams) string { return targetIf(w.Repeat > 0, w.Target) },
 				check.Deduplication{}),
 		},
-		light: []Spec{With(Publish, "", lightPublishers(2)), With(OrderedConsumer, "", ReaderOptions{Clients: 1})},
+		explorationSpecs: []Spec{NewSpec(Publish, "", lightPublishers(2)),
+			NewSpec(OrderedConsumer, "", ReaderOptions{Clients: 1})},
 	}, PublishOptions{Clients: traffic.Publishers, Rate: traffic.PublishRate, Size: traffic.PayloadBytes},
-		func(o PublishOptions, c *call) (Load, error) {
+		func(o PublishOptions, c *specBuilder) (Load, error) {
 			w := &workload.Streams{Publishers: o.Clients, Rate: o.Rate, Repeat: o.Repeat, NoID: o.NoID}
-			l, err := c.publishers(w, o)
-			l.Clients, l.Writes = clients(w), c.To
+			l, err := c.setUpPublishers(w, o)
+			l.Clients = clients(w)
+			l.WriteTarget = c.To
 			cs := []reports.Claim{c.intactClaim()}
 			if o.Repeat > 0 {
 				cs = append(cs, traffic.Deduplicated(c.To))
 			}
-			if c.Context.Brief && c.userStream(c.To) == nil { // in a plan, package promise does this
+			// Exploration also claims here that the stream itself is kept. For other plans, package promise does that.
+			if c.Context.Exploring && c.userStream(c.To) == nil {
 				l.Clients = append(l.Clients, &workload.Described{Streams: []string{c.To}})
-				cs = append(cs, traffic.Kept(c.To, true))
+				const keepsStart = true // nothing removes the stream's oldest messages
+				cs = append(cs, traffic.Kept(c.To, keepsStart))
 			}
-			l.claims = claim(cs...)
+			l.claims = fixedClaims(cs...)
 			return l, err
 		})
 }
 
 func lightPublishers(n int) PublishOptions { return PublishOptions{Clients: n, Rate: 30, Size: 64} }
 
-// publishers does the setup shared by publish and fill. It configures w, and returns a Load without
+// setUpPublishers does the setup shared by publish and fill. It configures w, and returns a Load without
 // clients or claims. The claim from intactClaim is marked as staying valid, because package promise
 // adapts it to whatever removes messages.
-func (c *call) publishers(w *workload.Streams, o PublishOptions) (Load, error) {
-	w.Target, w.Subjects, w.Use = c.To, c.subjects(), o.Subjects
-	w.PayloadBytes, w.Headers, w.TTL = o.Size, o.Headers, time.Duration(o.TTL)
+func (c *specBuilder) setUpPublishers(w *workload.Streams, o PublishOptions) (Load, error) {
+	w.Target = c.To
+	w.Subjects = c.subjects()
+	w.Use = o.Subjects
+	w.PayloadBytes = o.Size
+	w.Headers = o.Headers
+	w.TTL = time.Duration(o.TTL)
 	stream := c.userStream(c.To)
-	if len(o.Subjects) == 0 && (!c.Context.Brief || stream != nil) {
-		w.Follow, w.Filters = true, c.filters()
+	if len(o.Subjects) == 0 && (!c.Context.Exploring || stream != nil) {
+		w.Follow = true // publish to the subjects that the stream has at the time, even after an update
+		w.Filters = c.filters()
 	}
-	if c.Context.Brief && c.Context.Kind.Server().Promises(cluster.GuardsClock) {
+	// Only a server that guards its clock keeps messages with a maximum age through a clock fault.
+	if c.Context.Exploring && c.Context.Kind.Server().Promises(cluster.GuardsClock) {
 		w.MaxAge = MaxAge
 	}
-	l := Load{ReadBack: true, Replicas: c.replicas(c.To), whyRemoves: c.whyRemoves(),
+	// Load.Claims weakens the claims if whyRemoves is set, and withdraws them if whyUnchecked is set, except for the
+	// claims that staysValid selects.
+	l := Load{ReadsBack: true, ComparedStreams: c.replicaNames(c.To), whyRemoves: c.whyRemoves(),
 		staysValid: func(x reports.Claim) bool { return x.ID == c.intactClaim().ID }}
 	if stream != nil && stream.StreamConfig.Duplicates > 0 && stream.StreamConfig.Duplicates < dedupWindow {
 		l.whyUnchecked = fmt.Sprintf("it forgets a message id after %v", stream.StreamConfig.Duplicates)
@@ -92,7 +112,7 @@ func (c *call) publishers(w *workload.Streams, o PublishOptions) (Load, error) {
 const dedupWindow = 2 * time.Minute
 
 // intactClaim returns the claim that the stream keeps every acknowledged message.
-func (c *call) intactClaim() reports.Claim {
+func (c *specBuilder) intactClaim() reports.Claim {
 	minOps := c.minOps(100)
 	if writers := c.writers(); !slices.ContainsFunc(writers, func(i int) bool { return c.all[i].Do == Publish }) {
 		minOps = 1 // a fill may publish fewer than 100 messages
@@ -101,9 +121,9 @@ func (c *call) intactClaim() reports.Claim {
 }
 
 // whyRemoves explains how the stream removes published messages by itself, or returns "".
-func (c *call) whyRemoves() string {
-	if o := c.userStream(c.To); o != nil && o.Deletes() != "" {
-		return o.Deletes()
+func (c *specBuilder) whyRemoves() string {
+	if declared := c.userStream(c.To); declared != nil && declared.Deletes() != "" {
+		return declared.Deletes()
 	}
 	if slices.ContainsFunc(c.writerOptions(), func(p PublishOptions) bool {
 		return p.TTL > 0 || p.Headers["Nats-TTL"] != "" || p.Headers["Nats-Rollup"] != ""
@@ -115,12 +135,12 @@ func (c *call) whyRemoves() string {
 
 // subjects returns the subjects of the user's stream or, if there is none, the subjects with which
 // the publishers create the stream.
-func (c *call) subjects() []string {
-	if o := c.userStream(c.To); o != nil {
-		if len(o.Subjects) == 0 {
+func (c *specBuilder) subjects() []string {
+	if declared := c.userStream(c.To); declared != nil {
+		if len(declared.Subjects) == 0 {
 			return []string{c.To} // nats-server's default
 		}
-		return o.Subjects
+		return declared.Subjects
 	}
 	var all []string
 	for _, p := range c.writerOptions() {
@@ -134,9 +154,9 @@ func (c *call) subjects() []string {
 
 // writerOptions returns the options of every spec that writes to the stream, read as
 // PublishOptions.
-func (c *call) writerOptions() (all []PublishOptions) {
+func (c *specBuilder) writerOptions() (all []PublishOptions) {
 	for _, i := range c.writers() {
-		all = append(all, peek[PublishOptions](c.all[i].Args))
+		all = append(all, decodeLeniently[PublishOptions](c.all[i].Args))
 	}
 	return all
 }
@@ -144,18 +164,20 @@ func (c *call) writerOptions() (all []PublishOptions) {
 // filters returns the subject filters that apply to the stream, initially or after a step: those of
 // consumers, mirrors, sources and the subject transform. Publishers need them, because subjects
 // made only by filling in the stream's wildcards would never match.
-func (c *call) filters() (all []string) {
+func (c *specBuilder) filters() (all []string) {
 	for _, o := range c.Context.Objects {
 		all = append(all, o.Filters(c.To)...)
 	}
 	for _, s := range c.all {
 		if s.Do == OrderedConsumer && s.To == c.To {
-			all = append(all, peek[OrderedOptions](s.Args).filters()...)
+			all = append(all, decodeLeniently[OrderedOptions](s.Args).filters()...)
 		}
 	}
 	for _, s := range c.Context.Steps {
 		if s.Target.Stream == c.To {
-			set := peek[struct {
+			// A step that updates a consumer has the new settings under "set". decodeLeniently decodes only the fields named
+			// here.
+			set := decodeLeniently[struct {
 				Set struct {
 					One  string   `json:"filter_subject"`
 					Many []string `json:"filter_subjects"`
@@ -172,7 +194,7 @@ var validHeader = regexp.MustCompile(`^[!-9;-~]+$`)
 
 // checkMessages returns an error if the message options are invalid, or if the stream would reject
 // every message.
-func (c *call) checkMessages(p PublishOptions) error {
+func (c *specBuilder) checkMessages(p PublishOptions) error {
 	for _, s := range p.Subjects {
 		if !subject.Valid(s) {
 			return fmt.Errorf("%q is no valid subject", s)
@@ -194,15 +216,16 @@ func (c *call) checkMessages(p PublishOptions) error {
 	if p.TTL > 0 && time.Duration(p.TTL) < time.Second {
 		return fmt.Errorf("ttl is %v, and nats-server takes 1s or more", p.TTL)
 	}
-	if o := c.userStream(c.To); o != nil && !c.isUpdatedByStep() { // an update may make them acceptable
-		return o.Refuses(p.Subjects, p.Size, p.TTL > 0 || p.Headers["Nats-TTL"] != "")
+	if declared := c.userStream(c.To); declared != nil && !c.isUpdatedByStep() { // an update may make them acceptable
+		return declared.Refuses(p.Subjects, p.Size, p.TTL > 0 || p.Headers["Nats-TTL"] != "")
 	}
 	return nil
 }
 
 // isUpdatedByStep reports whether a step may update the stream's configuration.
-func (c *call) isUpdatedByStep() bool {
+func (c *specBuilder) isUpdatedByStep() bool {
 	return slices.ContainsFunc(c.Context.Steps, func(s engine.StepSpec) bool {
-		return s.Target.Stream == c.To && s.Target.Consumer == "" && len(peek[struct{ Set map[string]any }](s.Args).Set) > 0
+		return s.Target.Stream == c.To && s.Target.Consumer == "" &&
+			len(decodeLeniently[struct{ Set map[string]any }](s.Args).Set) > 0
 	})
 }

@@ -16,6 +16,13 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
+// This file defines the workloads in which publishers add jobs to a stream and workers acknowledge them. A
+// [Definition] turns one entry of a test plan (a call, whose To field names the stream) into test clients and
+// claims: statements that a checker decides from the run's history.
+//
+// Exploration, the search with many short simulated runs, uses each definition's explorationSpecs and sets
+// Context.Exploring. A claim is inconclusive with too few operations, so minOps lowers that minimum to 1 in such runs.
+
 // Names of the workloads whose messages are removed from the stream once they are acked.
 const (
 	WorkQueue      = "work-queue"
@@ -30,37 +37,39 @@ type QueueOptions struct {
 	Slow    float64 `json:"slow,omitempty" max:"1" doc:"the share of jobs that are acked only at their second delivery"`
 }
 
-// usedBy returns a Feature of the [workload.WorkQueue] clients for which uses returns true.
+// usedBy returns a Feature: a named part of NATS that the checker by verifies. A [workload.WorkQueue] exercises the
+// feature if uses returns true.
 func usedBy(name string, uses func(w *workload.WorkQueue) bool, by check.Checker) Feature {
-	return feature(name, func(w *workload.WorkQueue) string { return when(uses(w), w.Target) }, by)
+	return feature(name, func(w *workload.WorkQueue) string { return targetIf(uses(w), w.Target) }, by)
 }
 
 func workQueue() Definition {
 	return define(Definition{
-		Name: WorkQueue, To: ToStream, Default: traffic.JobsStream, adoptable: true,
+		Name: WorkQueue, To: ToStream, Default: traffic.JobsStream, acceptsUserStream: true,
 		Doc: "publishes jobs and works on them; none is lost, and none is delivered after its ack",
 		Features: []Feature{
 			usedBy("work queues", func(*workload.WorkQueue) bool { return true }, check.WorkQueue{}),
 			usedBy("deduplication of jobs that are done", func(w *workload.WorkQueue) bool { return w.Repeat > 0 },
 				check.WorkQueue{}),
 		},
-		light: []Spec{With(WorkQueue, "", QueueOptions{Clients: 1, Rate: 30, Slow: 0.2})},
-	}, QueueOptions{Clients: 3, Rate: 5}, func(o QueueOptions, c *call) (Load, error) {
+		explorationSpecs: []Spec{NewSpec(WorkQueue, "", QueueOptions{Clients: 1, Rate: 30, Slow: 0.2})},
+	}, QueueOptions{Clients: 3, Rate: 5}, func(o QueueOptions, c *specBuilder) (Load, error) {
 		w := &workload.WorkQueue{Target: c.To, Clients: o.Clients, Rate: o.Rate}
 		if o.Slow > 0 {
+			// An ignored job is redelivered after a second. MaxDeliver is so high that no job should reach it.
 			w.Refusals = workload.Refusals{IgnoreOnce: o.Slow, BackOff: []time.Duration{time.Second}, MaxDeliver: 1000}
 		}
 		return c.adoptableQueue(w, traffic.Queued(c.To))
 	})
 }
 
-// adoptableQueue is like queue, but also supports a user's stream. That stream must remove acked
-// messages, and the workers must be its only readers.
-func (c *call) adoptableQueue(w *workload.WorkQueue, cs ...reports.Claim) (Load, error) {
+// adoptableQueue is like queue, but can also run on a stream that the user declared ("adopt" it), instead of one
+// that the workload creates. That stream must remove acked messages, and the workers must be its only readers.
+func (c *specBuilder) adoptableQueue(w *workload.WorkQueue, cs ...reports.Claim) (Load, error) {
 	l := c.queue(w, cs...)
 	stream := c.userStream(c.To)
 	switch {
-	case stream == nil:
+	case stream == nil: // the workload creates the stream
 		return l, nil
 	case stream.StreamConfig.Retention == workload.LimitsPolicy:
 		return l, errors.New("the stream keeps jobs that are done: use 'publish', or the retention workqueue")
@@ -69,14 +78,15 @@ func (c *call) adoptableQueue(w *workload.WorkQueue, cs ...reports.Claim) (Load,
 	}):
 		return l, errors.New("the workers need the stream for themselves: use 'publish' and 'consume'")
 	}
-	w.Subjects, l.whyRemoves = c.subjects(), stream.Trims()
-	return l, stream.Refuses(nil, 0, false)
+	w.Subjects = c.subjects()
+	l.whyRemoves = stream.Trims() // why its limits may remove jobs, or ""
+	return l, checkAcceptsPublishes(stream)
 }
 
 // queue returns the Load for w's publishers and workers.
-func (c *call) queue(w *workload.WorkQueue, cs ...reports.Claim) Load {
-	l := Load{Clients: clients(w), Writes: c.To, claims: claim(cs...)}
-	if c.Context.Brief {
+func (c *specBuilder) queue(w *workload.WorkQueue, cs ...reports.Claim) Load {
+	l := Load{Clients: clients(w), WriteTarget: c.To, claims: fixedClaims(cs...)}
+	if c.Context.Exploring {
 		l.Clients = clients(rereadingQueue{w})
 	}
 	for _, name := range w.Consumers {
@@ -94,11 +104,12 @@ func (c *call) queue(w *workload.WorkQueue, cs ...reports.Claim) Load {
 type rereadingQueue struct{ *workload.WorkQueue }
 
 func (w rereadingQueue) Drain(ctx context.Context, e *workload.Env) error {
-	err, late := w.WorkQueue.Drain(ctx, e), false
+	err := w.WorkQueue.Drain(ctx, e)
+	jobsLeft := false // the first read-back records its messages in h.Items
 	e.Recorder.Last(func(h *history.History) {
-		late = slices.ContainsFunc(h.Items, func(it history.Item) bool { return it.Target == w.Target })
+		jobsLeft = slices.ContainsFunc(h.Items, func(it history.Item) bool { return it.Target == w.Target })
 	})
-	if err != nil || !late || !await.Sleep(ctx, check.LateRemoval) {
+	if err != nil || !jobsLeft || !await.Sleep(ctx, check.LateRemoval) {
 		return err
 	}
 	return w.WorkQueue.Drain(ctx, e)
@@ -113,20 +124,24 @@ var refusalShares = workload.Refusals{Nak: 0.15, Term: 0.15, Ignore: 0.1}
 func refusals() Definition {
 	const attempts = 3 // the consumer's max_deliver
 	return define(Definition{
-		Name: Refusals, To: ToStream, Default: "REFUSED", Traits: Optional, adoptable: true,
+		Name: Refusals, To: ToStream, Default: "REFUSED", Traits: Optional, acceptsUserStream: true,
 		Doc: "naks, terminates and ignores jobs; they come again after the backoff, up to max_deliver times",
 		Features: []Feature{
 			usedBy("Nak, Term and MaxDeliver", func(w *workload.WorkQueue) bool { return w.MaxDeliver > 0 }, check.WorkQueue{}),
 			usedBy("consumers with BackOff", func(w *workload.WorkQueue) bool { return w.BackOff != nil },
 				check.DeliveryTimes{}),
 		},
-		light: []Spec{With(Refusals, "", ClientOptions{Clients: 2, Rate: 40})},
-	}, ClientOptions{Clients: 3, Rate: 5}, func(o ClientOptions, c *call) (Load, error) {
+		explorationSpecs: []Spec{NewSpec(Refusals, "", ClientOptions{Clients: 2, Rate: 40})},
+	}, ClientOptions{Clients: 3, Rate: 5}, func(o ClientOptions, c *specBuilder) (Load, error) {
 		w := &workload.WorkQueue{Target: c.To, Clients: o.Clients, Rate: o.Rate, Refusals: refusalShares}
-		w.MaxDeliver, w.BackOff = attempts, []time.Duration{time.Second, 2 * time.Second}
+		w.MaxDeliver = attempts
+		w.BackOff = []time.Duration{time.Second, 2 * time.Second}
 		jobs := check.WorkQueue{Target: c.To, MinAcked: c.minOps(50), MinHandled: c.minOps(30), MaxDeliver: attempts}
-		if !c.Context.Brief && c.userStream(c.To) == nil { // a job is republished only seconds later
-			w.Repeat, jobs.MinRepeats = 0.2, 5
+		// Publish a fifth of the jobs again, to test deduplication. That happens seconds after the first publish, which
+		// is too late for a brief run.
+		if !c.Context.Exploring && c.userStream(c.To) == nil {
+			w.Repeat = 0.2
+			jobs.MinRepeats = 5
 		}
 		return c.adoptableQueue(w,
 			engine.Claim("jobs-stay-refused", fmt.Sprintf("A job is delivered at most %d times. An acknowledged or "+
@@ -154,8 +169,8 @@ func interest() Definition {
 			usedBy("paused consumers", func(w *workload.WorkQueue) bool { return w.MaxMsgs > 0 && w.Consumers != nil },
 				check.DeliveryTimes{}),
 		},
-		light: []Spec{With(Interest, "", InterestOptions{Clients: 1, Rate: 30})},
-	}, InterestOptions{Clients: 3, Rate: 5}, func(o InterestOptions, c *call) (Load, error) {
+		explorationSpecs: []Spec{NewSpec(Interest, "", InterestOptions{Clients: 1, Rate: 30})},
+	}, InterestOptions{Clients: 3, Rate: 5}, func(o InterestOptions, c *specBuilder) (Load, error) {
 		w := &workload.WorkQueue{Target: c.To, Clients: o.Clients, Rate: o.Rate, Consumers: []string{"mail", "audit"},
 			MaxMsgs: o.MaxMsgs}
 		text := "A notice stays until both consumers have acknowledged it, and no longer."
@@ -169,17 +184,18 @@ func interest() Definition {
 
 func priorityGroups() Definition {
 	const (
-		pinned, overflow = "pinned", "overflow"
-		pinnedFor        = 4 * time.Second
-		helpFrom         = 5 // the overflow consumer's min_pending
+		pinned    = "pinned"
+		overflow  = "overflow"
+		pinnedFor = 4 * time.Second
+		helpFrom  = 5 // the overflow consumer's min_pending
 	)
 	return define(Definition{
 		Name: PriorityGroups, To: ToStream, Default: "TASKS", Traits: Optional,
 		Doc: "has the consumers pinned and overflow; only the right clients get messages, and none is lost",
 		Features: []Feature{usedBy("consumers with priority groups",
 			func(w *workload.WorkQueue) bool { return w.Priorities != nil }, check.PriorityGroup{})},
-		light: []Spec{With(PriorityGroups, "", RateOptions{Rate: 30})},
-	}, RateOptions{Rate: 5}, func(o RateOptions, c *call) (Load, error) {
+		explorationSpecs: []Spec{NewSpec(PriorityGroups, "", RateOptions{Rate: 30})},
+	}, RateOptions{Rate: 5}, func(o RateOptions, c *specBuilder) (Load, error) {
 		// One client of the overflow consumer takes messages at the rate of just one of the three
 		// publishers. A backlog builds up, so the other clients have to help.
 		w := &workload.WorkQueue{Target: c.To, Rate: o.Rate, Consumers: []string{pinned, overflow},

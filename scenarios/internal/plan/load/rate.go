@@ -14,17 +14,22 @@ import (
 // volume holds the options that determine how much traffic a workload generates.
 type volume struct{ Rate, Clients, Size float64 }
 
-func (s Spec) volume() volume { return peek[volume](s.Args) }
+// volume returns the options as the plan gives them, with 0 for those that it omits.
+func (s Spec) volume() volume { return decodeLeniently[volume](s.Args) }
 
+// defaultVolume returns the default options of the spec's workload.
 func (s Spec) defaultVolume() volume {
-	d, _ := Lookup(s.Do)
-	return With(s.Do, s.To, d.defaults.Interface()).volume()
+	workloadName, target := s.Do, s.To
+	d, _ := Lookup(workloadName)
+	return NewSpec(workloadName, target, d.defaults.Interface()).volume()
 }
 
-// Thinned reports whether the spec's clients run at a default rate, which a simulation lowers. The
+// UsesDefaultRate reports whether the spec's clients run at a default rate, which a simulation lowers. The
 // spec must be valid.
-func (s Spec) Thinned() bool {
+func (s Spec) UsesDefaultRate() bool {
 	d, _ := Lookup(s.Do)
+	// A workload that runs only on membershipd counts as having a default rate, even without a rate
+	// option.
 	return s.volume().Rate == 0 && (s.defaultVolume().Rate > 0 || !d.RunsOn(cluster.NATSServer))
 }
 
@@ -51,7 +56,7 @@ func (w fullRate) Run(ctx context.Context, e *workload.Env) error {
 
 // atFullRate returns a copy of e that does not lower rates.
 func atFullRate(e *workload.Env) *workload.Env {
-	e = e.In(e.Scope())
-	e.Density = 0
+	e = e.In(e.Scope()) // a copy with the same scope
+	e.Density = 0       // no scaling
 	return e
 }

@@ -47,7 +47,7 @@ func TestOnlyStatedRatesAreFull(t *testing.T) {
 			args         string
 			stated, full bool
 		}{{`{"rate":7}`, true, true}, {`{}`, true, false}, {`{"rate":7}`, false, false}} {
-			set, err := Make([]Spec{{Do: d.Name, Args: []byte(c.args)}}, Context{Stated: c.stated})
+			set, err := Make([]Spec{{Do: d.Name, Args: []byte(c.args)}}, Context{FromPlan: c.stated})
 			if err != nil {
 				t.Fatal(err)
 			}

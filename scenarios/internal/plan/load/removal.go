@@ -14,6 +14,12 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
+// This file defines the workload that removes keys from a bucket, with the claim that they stay removed. A claim is a
+// statement that a checker decides from the run's history.
+//
+// The workload normally creates its bucket. If the user declared the bucket instead, its settings may rule out some
+// operations. The clients then skip those, and the report lists them.
+
 // KeyRemoval is the name of the workload that deletes keys, purges them and lets them expire.
 const KeyRemoval = "key-removal"
 
@@ -36,17 +42,19 @@ const (
 
 func keyRemoval() Definition {
 	return define(Definition{
-		Name: KeyRemoval, To: ToBucket, Default: "sessions", Traits: Optional, adoptable: true,
+		Name: KeyRemoval, To: ToBucket, Default: "sessions", Traits: Optional, acceptsUserStream: true,
 		Doc: "creates keys, deletes or purges some, and lets others expire; none comes back or goes early",
 		Features: []Feature{feature("KV delete, purge and TTL", func(w *workload.Sessions) string { return w.Target },
 			check.KeyRemoval{})},
-		light: []Spec{With(KeyRemoval, "", RemovalOptions{Clients: 2, Rate: 60, TTL: faults.Duration(2 * time.Second)})},
+		explorationSpecs: []Spec{NewSpec(KeyRemoval, "",
+			RemovalOptions{Clients: 2, Rate: 60, TTL: faults.Duration(2 * time.Second)})},
 	}, RemovalOptions{Clients: 3, Rate: 15, TTL: faults.Duration(6 * time.Second)},
-		func(o RemovalOptions, c *call) (Load, error) {
+		func(o RemovalOptions, c *specBuilder) (Load, error) {
 			ttl := time.Duration(o.TTL)
 			if ttl%time.Second != 0 {
 				return Load{}, fmt.Errorf("ttl is %v, and nats-server counts whole seconds", ttl)
 			}
+			// c is the workload's entry in the plan, and c.To names its bucket.
 			w := &workload.Sessions{Target: c.To, Clients: o.Clients, Rate: o.Rate, TTL: ttl}
 			var leftOut []string
 			if bucket := c.userStream(c.Stream()); bucket != nil {
@@ -56,14 +64,16 @@ func keyRemoval() Definition {
 				leftOut = adaptToBucket(w, *bucket)
 				w.Keeps = lastingKeys
 			}
-			return Load{Clients: clients(w), Writes: c.To, Before: c.awaitConfirmed(history.Delete), LeftOut: leftOut,
+			// Before keeps the clients of a short run going until a delete has succeeded, without which the claim would
+			// be inconclusive.
+			return Load{Clients: clients(w), WriteTarget: c.To, Before: c.awaitConfirmed(history.Delete), LeftOut: leftOut,
 				whyRemoves: c.whyKeysRemoved(), claims: c.removalClaims(w.TTL)}, nil
 		})
 }
 
 // checkRemovable returns an error if the clients could not create and delete keys in the user's
 // bucket.
-func (c *call) checkRemovable(bucket workload.Object) error {
+func (c *specBuilder) checkRemovable(bucket workload.Object) error {
 	switch config := bucket.StreamConfig; {
 	case config.Sealed:
 		return errors.New("the bucket is sealed, and takes no key: choose another one")
@@ -74,14 +84,18 @@ func (c *call) checkRemovable(bucket workload.Object) error {
 		return fmt.Errorf("a test value needs up to %d bytes with its headers, and max_value_size is %d: choose "+
 			"another bucket", keyBytes, config.MaxMsgSize)
 	}
-	return bucket.Refuses([]string{"$KV." + c.To + ".>"}, 0, false)
+	const size, withTTL = 0, false // the size was checked above, and adaptToBucket deals with TTLs
+	return bucket.Refuses([]string{"$KV." + c.To + ".>"}, size, withTTL)
 }
 
 // adaptToBucket restricts w to the operations that the user's bucket supports, and returns a
 // sentence for each operation that is skipped or altered.
 func adaptToBucket(w *workload.Sessions, bucket workload.Object) (leftOut []string) {
 	leave := func(what, why string) { leftOut = append(leftOut, leftOutOf(w.Target, what, why)) }
-	config, asked := bucket.StreamConfig, w.TTL
+	config := bucket.StreamConfig
+	asked := w.TTL
+	// A marker is the message that the server leaves when a key expires. Unless the bucket keeps only one revision per
+	// key, the server raises a shorter TTL to the markers' TTL.
 	if config.MaxMsgsPerSubject != 1 {
 		w.TTL = max(w.TTL, config.SubjectDeleteMarkerTTL.Truncate(time.Second))
 	}
@@ -117,15 +131,16 @@ func leftOutOf(bucket, what, why string) string {
 }
 
 // removalClaims returns the claim that removed keys stay removed. ttl is 0 if no key gets a TTL.
-func (c *call) removalClaims(ttl time.Duration) func(*engine.Run) []reports.Claim {
+func (c *specBuilder) removalClaims(ttl time.Duration) func(*engine.Run) []reports.Claim {
 	return func(r *engine.Run) []reports.Claim {
 		checker := check.KeyRemoval{Target: c.To, GraceSeconds: expiryGraceSeconds, MinEach: c.minOps(10)}
 		switch {
-		case ttl == 0:
+		case ttl == 0: // no key expires
 		case c.serverLackedTTLs(r):
 			r.NotExamined("The workload " + leftOutOf(c.To, keyTTLs, "they need nats-server 2.11") + ".")
 		default:
-			checker.Expiring, checker.TTLSeconds = workload.ExpiringSession, ttl.Seconds()
+			checker.Expiring = workload.ExpiringSession // the prefix of the keys that have a TTL
+			checker.TTLSeconds = ttl.Seconds()
 		}
 		return []reports.Claim{engine.Claim("keys-stay-removed", "A deleted, purged or expired key is never found "+
 			"again, and no key disappears before.", checker)}
@@ -133,7 +148,7 @@ func (c *call) removalClaims(ttl time.Duration) func(*engine.Run) []reports.Clai
 }
 
 // serverLackedTTLs reports whether the clients found their server too old for TTLs.
-func (c *call) serverLackedTTLs(r *engine.Run) (found bool) {
+func (c *specBuilder) serverLackedTTLs(r *engine.Run) (found bool) {
 	r.Rec.Last(func(h *history.History) {
 		found = slices.ContainsFunc(h.Events, func(e history.Event) bool { return e.Data[workload.NoKeyTTLs] == c.To })
 	})

@@ -1,7 +1,6 @@
 package load
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -12,6 +11,9 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/base/subject"
 	"github.com/unibus/unibus/scenarios/workload"
 )
+
+// This file defines the workload that sends core NATS requests. A [Definition] pairs test clients with claims:
+// statements that a checker decides from the run's history.
 
 // RequestOptions configures the "request" workload.
 type RequestOptions struct {
@@ -33,22 +35,26 @@ func request() Definition {
 	return define(Definition{
 		Name: "request", To: ToSubject, Default: "service", Traits: Optional,
 		Doc: "sends requests to a responder at each node; outside the faults, each gets its own answer, once",
+		// Features says which clients exercise each NATS feature, and which checkers cover it.
 		Features: []Feature{
 			feature("requests across nodes and accounts", func(w *workload.Service) string { return w.Subject },
 				check.Replies{}),
 			feature("request and reply", func(*workload.Requesters) string { return workload.RequestSubject },
 				check.ClientGaps{}, check.Latency{}),
 		},
-	}, RequestOptions{Clients: 3, Rate: 10}, func(o RequestOptions, c *call) (Load, error) {
-		w := &workload.Service{Subject: c.To, Clients: o.Clients, Rate: o.Rate, AnswersAt: o.AnswersAt,
+	}, RequestOptions{Clients: 3, Rate: 10}, func(o RequestOptions, c *specBuilder) (Load, error) {
+		requestSubject := c.To // c is the workload's entry in the plan
+		w := &workload.Service{Subject: requestSubject, Clients: o.Clients, Rate: o.Rate, AnswersAt: o.AnswersAt,
 			Responders: workload.Scope{Account: o.Responder, At: o.RespondsAt}, ListenOn: o.ListensOn, Queue: o.Queue,
 			NewInbox: o.NewInbox}
-		l := Load{Clients: clients(w), Writes: c.To,
+		l := Load{Clients: clients(w), WriteTarget: requestSubject,
+			// These steps run after the faults, before the clients stop.
 			Before: []engine.Step{engine.Converge("before the last requests"),
 				engine.Hold("requests are answered again", check.Reconnection+finalRequestTime)},
-			claims: claim(engine.Claim("requests-answered", fmt.Sprintf("Every request to %s gets its own answer, once, "+
-				"while no fault is in force.", c.To), check.Replies{Target: c.To, MinOps: c.minOps(10)}))}
-		if o.Responder != "" && o.Responder != c.accountName("") {
+			claims: fixedClaims(engine.Claim("requests-answered", fmt.Sprintf("Every request to %s gets its own answer, once, "+
+				"while no fault is in force.", requestSubject),
+				check.Replies{Target: requestSubject, MinOps: c.minOps(10)}))}
+		if o.Responder != "" && o.Responder != c.accountName("") { // not the default account, so it must be added
 			l.Accounts = []string{o.Responder}
 		}
 		return l, c.checkRequest(o)
@@ -57,7 +63,7 @@ func request() Definition {
 
 // checkRequest returns an error if the options are invalid, or if a stream would also answer the
 // requests.
-func (c *call) checkRequest(o RequestOptions) error {
+func (c *specBuilder) checkRequest(o RequestOptions) error {
 	switch {
 	case o.ListensOn != "" && !subject.Valid(o.ListensOn):
 		return fmt.Errorf("listens_on is %q, which is no valid subject", o.ListensOn)
@@ -66,12 +72,16 @@ func (c *call) checkRequest(o RequestOptions) error {
 	case strings.ContainsAny(o.Queue, " \t\r\n"):
 		return fmt.Errorf("queue is %q, and a name has no blanks", o.Queue)
 	}
-	for _, x := range c.Context.Objects {
-		for _, s := range x.Subjects {
-			if _, both := subject.Intersect(s, c.To); both && c.accountName(x.Account) == c.account() {
-				return fmt.Errorf("the stream %s stores that subject, and would answer too: use 'publish'", x.Stream)
+	for _, object := range c.Context.Objects {
+		for _, stored := range object.Subjects {
+			if _, overlaps := subject.Intersect(stored, c.To); overlaps && c.accountName(object.Account) == c.account() {
+				return fmt.Errorf("the stream %s stores that subject, and would answer too: use 'publish'",
+					object.Stream)
 			}
 		}
 	}
-	return cmp.Or(c.checkPlace("answers_at", o.AnswersAt), c.checkPlace("responds_at", o.RespondsAt))
+	if err := c.checkPlace("answers_at", o.AnswersAt); err != nil {
+		return err
+	}
+	return c.checkPlace("responds_at", o.RespondsAt)
 }

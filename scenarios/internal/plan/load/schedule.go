@@ -16,6 +16,9 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
+// This file defines the workload that publishes message schedules, with the claim that each fires once. A claim is a
+// statement that a checker decides from the run's history.
+
 // Schedule is the name of the workload with message schedules.
 const Schedule = "schedule"
 
@@ -28,35 +31,37 @@ type ScheduleOptions struct {
 	Within  faults.Duration `json:"within,omitempty" max:"1m" doc:"each is due after this time at the latest"`
 }
 
+// schedule defines the workload. In its build function, c is the workload's entry in the plan, and c.To its stream.
 func schedule() Definition {
 	return define(Definition{
-		Name: Schedule, To: ToStream, Default: "TIMERS", Traits: Optional, adoptable: true,
+		Name: Schedule, To: ToStream, Default: "TIMERS", Traits: Optional, acceptsUserStream: true,
 		Doc: "publishes message schedules; each acknowledged one fires once, and not early",
 		Features: []Feature{feature("scheduled messages", func(w *workload.Schedules) string { return w.Stream },
 			check.Schedules{})},
-		light: []Spec{With(Schedule, "", ScheduleOptions{Clients: 1, Rate: 30, Within: faults.Duration(3 * time.Second)})},
+		explorationSpecs: []Spec{NewSpec(Schedule, "",
+			ScheduleOptions{Clients: 1, Rate: 30, Within: faults.Duration(3 * time.Second)})},
 	}, ScheduleOptions{Clients: 3, Rate: 5, Within: faults.Duration(5 * time.Second)},
-		func(o ScheduleOptions, c *call) (Load, error) {
+		func(o ScheduleOptions, c *specBuilder) (Load, error) {
 			w := &workload.Schedules{Stream: c.To, Within: time.Duration(o.Within), Clients: o.Clients, Rate: o.Rate}
 			var err error
 			w.Subject, w.FiresTo, err = c.scheduleSubjects(o)
 			checker := check.Schedules{Target: c.To, MinFired: c.minOps(20)}
 			// With work queue or interest retention, a mirror or sourcing stream can take fired messages
 			// out of the stream, so look for them there too.
-			if own := c.userStream(c.To); own != nil && own.StreamConfig.Retention != workload.LimitsPolicy {
+			if declared := c.userStream(c.To); declared != nil && declared.StreamConfig.Retention != workload.LimitsPolicy {
 				for _, x := range c.copyingStreams() {
 					w.Copies = append(w.Copies, workload.Place{Stream: x.Stream, Scope: c.scopeOf(x)})
 					checker.Copies = append(checker.Copies, x.Stream)
 				}
 			}
-			return Load{Clients: clients(w), Writes: c.To, Replicas: c.replicas(c.To), staysValid: alwaysValid,
+			return Load{Clients: clients(w), WriteTarget: c.To, ComparedStreams: c.replicaNames(c.To), staysValid: alwaysValid,
 				claims: func(r *engine.Run) []reports.Claim { return c.scheduleClaims(r, checker) }}, err
 		})
 }
 
 // scheduleClaims returns the claim that schedules fire once. It weakens the claim if a schedule can
 // disappear without a trace, and makes none if a step replaced the stream.
-func (c *call) scheduleClaims(r *engine.Run, checker check.Schedules) []reports.Claim {
+func (c *specBuilder) scheduleClaims(r *engine.Run, checker check.Schedules) []reports.Claim {
 	text := "Every acknowledged schedule fires once, and not before its time."
 	changed, replaced := operatorChange(r, append([]string{c.To}, checker.Copies...))
 	if replaced {
@@ -64,7 +69,8 @@ func (c *call) scheduleClaims(r *engine.Run, checker check.Schedules) []reports.
 		return nil
 	}
 	if why := cmp.Or(changed, c.whyFiringsLost()); why != "" {
-		checker.MayVanish, text = true, "No schedule fires twice or before its time, and none stays in the stream."
+		checker.MayVanish = true
+		text = "No schedule fires twice or before its time, and none stays in the stream."
 		r.NotExamined(fmt.Sprintf("Whether the schedules that are gone from %s have fired: %s.", c.To, why))
 	}
 	return []reports.Claim{engine.Claim("schedules-fire", text, checker)}
@@ -72,12 +78,12 @@ func (c *call) scheduleClaims(r *engine.Run, checker check.Schedules) []reports.
 
 // whyFiringsLost explains how a schedule or its fired message could leave the user's stream before
 // the clients see it. It returns "" if that cannot happen.
-func (c *call) whyFiringsLost() string {
+func (c *specBuilder) whyFiringsLost() string {
 	o := c.userStream(c.To)
 	switch {
-	case o == nil:
+	case o == nil: // the user has not declared the stream, so the workload creates it
 		return ""
-	case o.Trims() != "":
+	case o.Trims() != "": // the stream's limits may remove messages
 		return o.Trims()
 	case o.StreamConfig.Retention == workload.LimitsPolicy:
 		return ""
@@ -86,6 +92,7 @@ func (c *call) whyFiringsLost() string {
 	case c.Context.App:
 		return "your application may consume them"
 	}
+	// What remains is a work queue, whose messages move to the streams that mirror or source it.
 	for _, x := range c.copyingStreams() {
 		if why := x.Trims(); why != "" || x.StreamConfig.Retention != workload.LimitsPolicy {
 			return x.Stream + " takes them away, and does not keep all"
@@ -96,7 +103,7 @@ func (c *call) whyFiringsLost() string {
 
 // scheduleSubjects returns the wildcard subject on which schedules are published, and the subject
 // that they fire to. It returns an error if the options or the user's stream rule out schedules.
-func (c *call) scheduleSubjects(o ScheduleOptions) (own, target string, err error) {
+func (c *specBuilder) scheduleSubjects(o ScheduleOptions) (publishOn, target string, err error) {
 	subjects := []string{strings.ToLower(c.To) + ".>"}
 	stream := c.userStream(c.To)
 	if stream != nil {
@@ -109,10 +116,11 @@ func (c *call) scheduleSubjects(o ScheduleOptions) (own, target string, err erro
 		_, both := subject.Intersect(s, o.Target)
 		return both
 	})
-	own = cmp.Or(slices.Concat([]string{o.Subject}, disjoint, subjects)...)
-	target = cmp.Or(o.Target, own)
+	// Take the first that exists: the option, a subject apart from the target, or any wildcard subject.
+	publishOn = cmp.Or(slices.Concat([]string{o.Subject}, disjoint, subjects)...)
+	target = cmp.Or(o.Target, publishOn)
 	switch {
-	case !subject.Valid(own) || !subject.HasWildcard(own):
+	case !subject.Valid(publishOn) || !subject.HasWildcard(publishOn):
 		err = errors.New("each schedule needs a subject of its own: the stream and 'subject' must have a wildcard")
 	case o.Within < faults.Duration(time.Second):
 		err = fmt.Errorf("within is %v, and must be 1s or more", o.Within)
@@ -124,7 +132,8 @@ func (c *call) scheduleSubjects(o ScheduleOptions) (own, target string, err erro
 	case stream.StreamConfig.SubjectTransform != nil:
 		err = errors.New("the stream transforms subjects, so the clients would not know the fired messages")
 	default:
-		err = stream.Refuses([]string{own, target}, 0, false)
+		const size, withTTL = 0, false
+		err = stream.Refuses([]string{publishOn, target}, size, withTTL)
 	}
-	return own, target, err
+	return publishOn, target, err
 }

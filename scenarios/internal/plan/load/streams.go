@@ -18,6 +18,17 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
+// This file defines workloads that each test one behavior of streams, and the core NATS workload. A workload pairs
+// test clients with claims: statements that a checker decides from the run's history.
+//
+// Each definition passes define its description, its default options, and a function that builds the clients and
+// claims for one entry of a plan, whose To names the stream. Exploration, the search with many short simulated runs,
+// uses the definition's explorationSpecs and sets Context.Exploring.
+//
+// c is the workload's entry in the plan, and c.To is its stream. c.userStream returns that stream if the user declared
+// it. c.minOps is the number of operations that a claim needs to be conclusive. Load.Before has steps that run after
+// the faults, before the clients stop.
+
 // Names of workloads on streams.
 const (
 	Append   = "append"
@@ -39,14 +50,16 @@ type ClientOptions struct {
 
 func appends() Definition {
 	return define(Definition{
-		Name: Append, Former: "appends", To: ToStream, Default: traffic.LedgerStream, adoptable: true,
+		Name: Append, Former: "appends", To: ToStream, Default: traffic.LedgerStream, acceptsUserStream: true,
 		Doc: "publishes with an expected last sequence; each message is stored right behind that sequence",
 		Features: []Feature{feature("publish with an expected last message",
 			func(w *workload.Appends) string { return w.Target }, check.Appends{})},
-		light: []Spec{With(Append, "", ClientOptions{Clients: 2, Rate: 20})},
-	}, ClientOptions{Clients: 3, Rate: 5}, func(o ClientOptions, c *call) (Load, error) {
+		explorationSpecs: []Spec{NewSpec(Append, "", ClientOptions{Clients: 2, Rate: 20})},
+	}, ClientOptions{Clients: 3, Rate: 5}, func(o ClientOptions, c *specBuilder) (Load, error) {
 		w := &workload.Appends{Target: c.To, Subject: strings.ToLower(c.To), Clients: o.Clients, Rate: o.Rate}
-		l := Load{Clients: clients(w), Writes: c.To, Replicas: c.replicas(c.To), claims: claim(traffic.Appended(c.To))}
+		l := Load{Clients: clients(w), WriteTarget: c.To, ComparedStreams: c.replicaNames(c.To),
+			claims: fixedClaims(traffic.Appended(c.To))}
+		// If the user declared the stream, the clients must adapt to it. Otherwise they create it as they need it.
 		declared := c.userStream(c.To)
 		if declared == nil {
 			return l, nil
@@ -55,10 +68,15 @@ func appends() Definition {
 			return l, errors.New("the clients could not tell how the stream ends: its messages come from other streams, " +
 				"or get other subjects")
 		}
-		w.Subject, l.whyRemoves = subject.FillWildcards(c.subjects()[0], "ledger"), declared.Deletes()
-		return l, declared.Refuses(nil, 0, false)
+		w.Subject = subject.FillWildcards(c.subjects()[0], "ledger")
+		l.whyRemoves = declared.Deletes() // why the stream may remove messages, or ""
+		return l, checkAcceptsPublishes(declared)
 	})
 }
+
+// checkAcceptsPublishes returns an error if a user's stream would reject even an empty message without a TTL, on
+// subjects that the clients choose.
+func checkAcceptsPublishes(stream *workload.Object) error { return stream.Refuses(nil, 0, false) }
 
 // TrimOptions configures the workloads whose stream keeps only its latest messages.
 type TrimOptions struct {
@@ -67,30 +85,34 @@ type TrimOptions struct {
 }
 
 func purges() Definition {
+	const sameLimit = true
 	return defineTrimmed(Definition{Name: "purges", Default: "RECENT",
 		Doc: "purges and updates a stream with a limit; only the oldest messages go",
 		Features: []Feature{feature("purges and limits of streams", func(w *workload.Recent) string { return w.Target },
-			check.StreamAccounting{})}}, true)
+			check.StreamAccounting{})}}, sameLimit)
 }
 
-// limits is optional because it hits a known bug: each replica applies a new limit at a different
-// message.
+// limits is Optional, so exploration runs it only on request, because it hits a known bug: each replica applies a new
+// limit at a different message.
 func limits() Definition {
+	const sameLimit = false
 	return defineTrimmed(Definition{Name: Limits, Default: "LIMITED", Traits: Optional,
-		Doc: "purges a stream and changes its limit; only the oldest messages go"}, false)
+		Doc: "purges a stream and changes its limit; only the oldest messages go"}, sameLimit)
 }
 
 // defineTrimmed completes the definition of a workload that purges and updates a stream with
 // max_msgs. If sameLimit is set, the updates leave the limit unchanged.
 func defineTrimmed(d Definition, sameLimit bool) Definition {
 	d.To = ToStream
-	return define(d, TrimOptions{Rate: 15, MaxMsgs: 8}, func(o TrimOptions, c *call) (Load, error) {
-		if o.MaxMsgs < 4 {
+	return define(d, TrimOptions{Rate: 15, MaxMsgs: 8}, func(o TrimOptions, c *specBuilder) (Load, error) {
+		if o.MaxMsgs < 4 { // an update may quarter the limit, and 0 would mean no limit
 			return Load{}, fmt.Errorf("max_msgs is %d, and must be at least 4", o.MaxMsgs)
 		}
 		w := &workload.Recent{Target: c.To, Rate: o.Rate, MaxMsgs: o.MaxMsgs, SameLimit: sameLimit}
-		return Load{Clients: clients(w), Writes: c.To, Before: c.awaitConfirmed(history.Purge, history.Edit),
-			claims: claim(engine.Claim(d.Name+"-exact", "Purges and limits remove the oldest messages, and nothing else.",
+		// The steps in Before run after the faults, before the clients stop. With fewer than MinAcked acks, the claim is
+		// inconclusive.
+		return Load{Clients: clients(w), WriteTarget: c.To, Before: c.awaitConfirmed(history.Purge, history.Edit),
+			claims: fixedClaims(engine.Claim(d.Name+"-exact", "Purges and limits remove the oldest messages, and nothing else.",
 				check.StreamAccounting{Target: c.To, MinAcked: c.minOps(50), MaxMsgs: o.MaxMsgs}))}, nil
 	})
 }
@@ -98,8 +120,8 @@ func defineTrimmed(d Definition, sameLimit bool) Definition {
 // awaitConfirmed returns steps that keep the clients running until an operation of each kind has
 // succeeded. It applies only to exploration, whose runs are so short that faults can defeat every
 // instance of a rare operation, leaving the claim inconclusive.
-func (c *call) awaitConfirmed(kinds ...history.Kind) (steps []engine.Step) {
-	if !c.Context.Brief {
+func (c *specBuilder) awaitConfirmed(kinds ...history.Kind) (steps []engine.Step) {
+	if !c.Context.Exploring {
 		return nil
 	}
 	for _, kind := range kinds {
@@ -137,15 +159,16 @@ func mirror() Definition {
 		Doc: "publishes to a stream with the mirror STREAM_MIRROR, which ends with the same messages",
 		Features: []Feature{feature("mirrors and sources", func(w *workload.Copy) string { return w.Target },
 			check.StreamCopy{})},
-	}, ClientOptions{Clients: 1, Rate: 30}, func(o ClientOptions, c *call) (Load, error) {
+	}, ClientOptions{Clients: 1, Rate: 30}, func(o ClientOptions, c *specBuilder) (Load, error) {
 		name := MirrorOf(c.To)
 		cs := []reports.Claim{engine.Claim("mirror-complete", "The mirror of a stream ends with the same messages at the "+
 			"same sequences.", check.StreamCopy{Target: name, Origins: []string{c.To}, Mirror: true, MinMessages: 1})}
-		if !c.Context.Brief { // in exploration, the publish workload covers this
+		if !c.Context.Exploring { // in exploration, the publish workload covers this
 			cs = append(cs, traffic.Intact(c.To, 1))
 		}
 		return Load{Clients: clients(publishersOf(c.To, o), &workload.Copy{Target: name, Mirror: c.To}),
-			Creates: []string{name}, Writes: c.To, Replicas: c.replicas(c.To, name), claims: claim(cs...)}, nil
+			Creates: []string{name}, WriteTarget: c.To, ComparedStreams: c.replicaNames(c.To, name),
+			claims: fixedClaims(cs...)}, nil
 	})
 }
 
@@ -153,10 +176,11 @@ func rescale() Definition {
 	return define(Definition{
 		Name: "rescale", To: ToStream, Default: "RESCALED", Traits: Unreplicated,
 		Doc: "publishes to a stream that has one and three replicas in turn; no acknowledged message is lost",
-	}, ClientOptions{Clients: 1, Rate: 30}, func(o ClientOptions, c *call) (Load, error) {
-		return Load{Clients: clients(&workload.Rescaled{Streams: *publishersOf(c.To, o)}), Writes: c.To,
-			claims: claim(engine.Claim("rescaled-intact", "No acknowledged message is lost while the number of a stream's "+
-				"replicas changes.", check.StreamAccounting{Target: c.To, MinAcked: 1}))}, nil
+	}, ClientOptions{Clients: 1, Rate: 30}, func(o ClientOptions, c *specBuilder) (Load, error) {
+		return Load{Clients: clients(&workload.Rescaled{Streams: *publishersOf(c.To, o)}), WriteTarget: c.To,
+			claims: fixedClaims(
+				engine.Claim("rescaled-intact", "No acknowledged message is lost while the number of a stream's "+
+					"replicas changes.", check.StreamAccounting{Target: c.To, MinAcked: 1}))}, nil
 	})
 }
 
@@ -174,14 +198,15 @@ func recreate() Definition {
 		Doc: "creates, fills and deletes streams again and again; each has only its own messages, and all of them",
 		Features: []Feature{feature("deletion and re-creation of streams",
 			func(w *workload.ShortLived) string { return w.Target }, check.Recreation{})},
-		light: []Spec{With(Recreate, "", RecreateOptions{Clients: 1, Messages: 3, Rate: 60})},
-	}, RecreateOptions{Clients: 3, Rate: 20, Messages: 10}, func(o RecreateOptions, c *call) (Load, error) {
+		explorationSpecs: []Spec{NewSpec(Recreate, "", RecreateOptions{Clients: 1, Messages: 3, Rate: 60})},
+	}, RecreateOptions{Clients: 3, Rate: 20, Messages: 10}, func(o RecreateOptions, c *specBuilder) (Load, error) {
 		recreation := check.Recreation{Target: c.To, MinStreams: c.minOps(12), MaxSeconds: time.Duration(o.Within).Seconds()}
 		return Load{
 			Clients: clients(&workload.ShortLived{Target: c.To, Clients: o.Clients, Messages: o.Messages, Rate: o.Rate}),
 			Before:  []engine.Step{awaitDeletion(c.To)},
-			claims: claim(engine.Claim("streams-start-empty", "A stream that is deleted and created again has none of the "+
-				"old messages, and loses none of its own.", recreation))}, nil
+			claims: fixedClaims(
+				engine.Claim("streams-start-empty", "A stream that is deleted and created again has none of the "+
+					"old messages, and loses none of its own.", recreation))}, nil
 	})
 }
 
@@ -199,10 +224,10 @@ func core() Definition {
 		Name: "core", Doc: "publishes core NATS messages to 'events'; each client receives its own that a server accepted",
 		Features: []Feature{feature("core publish and subscribe",
 			func(*workload.Senders) string { return workload.EventSubject }, check.CoreDelivered{}, check.ClientGaps{})},
-	}, ClientOptions{Clients: 3, Rate: 50}, func(o ClientOptions, _ *call) (Load, error) {
+	}, ClientOptions{Clients: 3, Rate: 50}, func(o ClientOptions, _ *specBuilder) (Load, error) {
 		return Load{Clients: clients(&workload.Senders{Clients: o.Clients, Rate: o.Rate, Echo: true}),
-			Writes: workload.EventSubject,
-			claims: claim(engine.Claim("core-delivered", "A subscriber receives each of its own messages that the server "+
+			WriteTarget: workload.EventSubject,
+			claims: fixedClaims(engine.Claim("core-delivered", "A subscriber receives each of its own messages that the server "+
 				"accepted.", check.CoreDelivered{Target: workload.EventSubject, Clients: []string{"send"}, Echo: true}))}, nil
 	})
 }

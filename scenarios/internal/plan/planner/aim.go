@@ -13,8 +13,11 @@ import (
 )
 
 // This file finds the targets that a verb can have in a space. candidateTargets lists them,
-// proposals turns each into a step with the required arguments, and choices drops the steps that
+// candidateSteps turns each into a step with the required arguments, and validSteps drops the steps that
 // the topology or the server cannot run.
+//
+// A verb names a fault or an operator action. A [Space] describes the cluster, and what a random schedule may use. A
+// target names nodes, or a role such as "the leader of ORDERS" that is resolved when the step runs.
 
 // prerequisites describes what some operator actions need beyond their kind of target. The text
 // appears in error messages. Having an entry also keeps an action from being treated as one that
@@ -26,9 +29,10 @@ var prerequisites = map[string]string{
 	"peer-remove":     "replicated stream with fewer replicas than there are nodes",
 }
 
-// choices returns the proposals for d that are valid for the topology and the server.
-func (s Space) choices(d faults.Definition, seed uint64) []engine.StepSpec {
-	return slices.DeleteFunc(s.proposals(d, seed), func(step engine.StepSpec) bool { return s.validate(d, step) != nil })
+// validSteps returns the candidate steps for d that are valid for the topology and the server.
+func (s Space) validSteps(d faults.Definition, seed uint64) []engine.StepSpec {
+	return slices.DeleteFunc(s.candidateSteps(d, seed),
+		func(step engine.StepSpec) bool { return s.validate(d, step) != nil })
 }
 
 // Action returns a random step that applies an operator action to o, or false if there is none. An
@@ -37,11 +41,11 @@ func (s Space) Action(rng *rand.Rand, verb string, o Object) (engine.StepSpec, b
 	isOnObject := func(t faults.Target) bool { return t.Stream == o.Stream && t.Consumer == o.Consumer }
 	// Accept an object that is not in s.Objects, except for peer-remove: the clients that create such
 	// objects remove replicas themselves, and a second removal could destroy a majority.
-	if s.Unlisted && o.Stream != "" && verb != "peer-remove" {
+	if s.HasUnlistedObjects && o.Stream != "" && verb != "peer-remove" {
 		s.Objects = []Object{o}
 	}
 	d, _ := faults.Lookup(verb)
-	steps := slices.DeleteFunc(s.choices(d, rng.Uint64()),
+	steps := slices.DeleteFunc(s.validSteps(d, rng.Uint64()),
 		func(step engine.StepSpec) bool { return !isOnObject(step.Target) })
 	if len(steps) == 0 {
 		return engine.StepSpec{}, false
@@ -54,15 +58,16 @@ func (s Space) validate(d faults.Definition, step engine.StepSpec) error {
 	switch needs := d.Requires(step.Target, step.Args); {
 	case needs.Only != "" && needs.Only != s.Server:
 		return fmt.Errorf("only %s takes it", needs.Only)
-	case needs.System && s.NoSystem:
+	case needs.System && s.NoSystemAccount:
 		return errors.New("it needs a user of the system account")
 	}
 	return d.Check(step.Target, step.Args, s.Topology)
 }
 
-// proposals returns one step for each candidate target of d. The steps have only their required
+// candidateSteps returns one step for each candidate target of d. The steps have only their required
 // arguments, and no start time or duration.
-func (s Space) proposals(d faults.Definition, seed uint64) (steps []engine.StepSpec) {
+func (s Space) candidateSteps(d faults.Definition, seed uint64) (steps []engine.StepSpec) {
+	// add proposes a step whose JSON arguments are built from format; "" means no arguments.
 	add := func(t faults.Target, format string, a ...any) {
 		step := engine.StepSpec{Verb: d.Name, Target: t}
 		if format != "" {
@@ -71,8 +76,9 @@ func (s Space) proposals(d faults.Definition, seed uint64) (steps []engine.StepS
 		steps = append(steps, step)
 	}
 	const variants = 1000
-	n := seed % variants // varies the arguments, so that a repeated action still changes something
-	if d.Name == "peer-remove" && s.Retires && len(s.hubs()) > minToOutvote+1 {
+	variant := seed % variants // varies the arguments, so that a repeated action still changes something
+	// Remove a node from the whole cluster only if at least four remain.
+	if d.Name == "peer-remove" && s.MayRemoveNodes && len(s.hubs()) > minToOutvote+1 {
 		add(randomNodes(seed, s.hubs(), 1), "")
 	}
 	for _, o := range s.candidateTargets(d, seed) {
@@ -81,20 +87,26 @@ func (s Space) proposals(d faults.Definition, seed uint64) (steps []engine.StepS
 		// A new description takes the same path as any configuration update, but does not affect what
 		// the stream or consumer guarantees.
 		case "edit-stream", "edit-consumer":
-			add(t, `{"set":{"description":"edit %d"}}`, n)
+			add(t, `{"set":{"description":"edit %d"}}`, variant)
 		case "create-consumer":
-			t.Consumer = fmt.Sprintf("drawn-%d", n)
+			t.Consumer = fmt.Sprintf("drawn-%d", variant)
 			add(t, "")
 		case "move-stream":
 			if hasFreeNode {
-				add(t, `{"from":%q}`, []faults.Role{faults.RoleLeader, faults.RoleFollower}[min(int(n%2), o.Replicas-1)])
+				from := faults.RoleLeader
+				if variant%2 == 1 && o.Replicas > 1 {
+					from = faults.RoleFollower
+				}
+				add(t, `{"from":%q}`, from)
 			}
 		case "peer-remove":
-			if t.Role = faults.RoleReplica; hasFreeNode && o.Replicas > 1 {
+			t.Role = faults.RoleReplica
+			if hasFreeNode && o.Replicas > 1 {
 				add(t, `{"stream":%q}`, t.Stream)
 			}
 		case "reload":
-			add(t, `{"set":{"write_deadline":"%dms"}}`, 10_001+n)
+			// Just above nats-server's default of 10s, so that the reload changes a setting with little effect.
+			add(t, `{"set":{"write_deadline":"%dms"}}`, 10_001+variant)
 		case "rollout":
 			add(t, `{"keep_address":%t}`, !s.Topology.DNS)
 		default:
@@ -113,10 +125,10 @@ func (s Space) candidateTargets(d faults.Definition, seed uint64) (all []Object)
 	case d.Name == "add-node":
 		for _, n := range s.Topology.Nodes() {
 			if n.Spare {
-				all = append(all, Object{Target: on(n.ID)})
+				all = append(all, Object{Target: onNodes(n.ID)})
 			}
 		}
-	case d.On == faults.OnStream || prerequisites[d.Name] != "":
+	case d.On == faults.OnStream || prerequisites[d.Name] != "": // the remaining prerequisites are all streams
 		return objects(func(o Object) bool { return o.Consumer == "" })
 	case d.On == faults.OnApp:
 		for _, name := range s.Apps {
@@ -125,7 +137,8 @@ func (s Space) candidateTargets(d faults.Definition, seed uint64) (all []Object)
 	case d.On == faults.OnConsumer:
 		return objects(func(o Object) bool { return o.Consumer != "" })
 	case d.On == faults.OnGroup:
-		if all = objects(func(o Object) bool { return o.Replicas > 1 }); len(s.hubs()) > 1 {
+		all = objects(func(o Object) bool { return o.Replicas > 1 })
+		if len(s.hubs()) > 1 {
 			all = append(all, Object{}) // the meta group
 		}
 	case d.On == faults.OnNodes:
@@ -144,8 +157,10 @@ func (s Space) nodeTargets(d faults.Definition, seed uint64) (all []faults.Targe
 	if len(sites) == 0 {
 		return nil
 	}
+	// The second seed keeps these numbers apart from those of randomNodes and of an episode's variations.
 	rng := rand.New(rand.NewPCG(seed, 2))
-	site, pool := pick(rng, sites), slices.Concat(sites...)
+	site := pick(rng, sites)
+	pool := slices.Concat(sites...)
 	var object Object
 	if len(s.Objects) > 0 {
 		object = pick(rng, s.Objects)
@@ -155,7 +170,11 @@ func (s Space) nodeTargets(d faults.Definition, seed uint64) (all []faults.Targe
 			all = append(all, t)
 		}
 	}
-	role := func(r faults.Role) faults.Target { t := object.Target; t.Role = r; return t }
+	role := func(r faults.Role) faults.Target {
+		t := object.Target
+		t.Role = r
+		return t
+	}
 	if d.MinVictims > 1 {
 		add(d.MinVictims == 2 && object.Replicas > 1, role(faults.RoleLeaderAndFollower))
 		return append(all, randomNodes(seed, site, d.MinVictims))
@@ -163,12 +182,12 @@ func (s Space) nodeTargets(d faults.Definition, seed uint64) (all []faults.Targe
 	// A role may resolve to any member, so use roles only if the fault can hit every member.
 	byRole := len(s.hubs()) > 1 && len(pool) == len(s.Topology.Members())
 	add(byRole && object.Stream != "", role(faults.RoleLeader))
-	add(byRole, faults.Target{Role: faults.RoleLeader})
+	add(byRole, faults.Target{Role: faults.RoleLeader}) // the meta leader
 	add(byRole && object.Replicas > 1, role(faults.RoleFollower))
 	add(true, randomNodes(seed, pool, 1))
 	if minority := (len(site) - 1) / 2; s.QuorumLoss && !d.Has(faults.LosesData) {
-		add(true, randomNodes(seed, site, len(site)/2+1))
-		add(true, on(site...))
+		add(true, randomNodes(seed, site, len(site)/2+1)) // a majority
+		add(true, onNodes(site...))
 		add(minority > 1, randomNodes(seed, site, minority))
 	}
 	return all
@@ -179,8 +198,9 @@ func (s Space) nodeTargets(d faults.Definition, seed uint64) (all []faults.Targe
 func (s Space) victims(d faults.Definition) (sites [][]cluster.NodeID) {
 	for _, c := range s.Topology.Clusters {
 		ids := c.Members()
+		// Only a fault that can hit a single node can be validated node by node.
 		if d.MinVictims <= 1 && d.Group != operatorGroup {
-			ids = slices.DeleteFunc(ids, func(id cluster.NodeID) bool { return d.Check(on(id), nil, s.Topology) != nil })
+			ids = slices.DeleteFunc(ids, func(id cluster.NodeID) bool { return d.Check(onNodes(id), nil, s.Topology) != nil })
 		}
 		if len(ids) >= max(1, d.MinVictims) {
 			sites = append(sites, ids)
@@ -206,9 +226,9 @@ func (s Space) largestHub() (most int) {
 	return most
 }
 
-// after returns the space that remains once step has run: without a deleted stream or consumer, and
+// afterStep returns the space that remains once step has run: without a deleted stream or consumer, and
 // without add-node once a node has been added.
-func (s Space) after(step engine.StepSpec) Space {
+func (s Space) afterStep(step engine.StepSpec) Space {
 	t := step.Target
 	switch step.Verb {
 	case "delete-stream", "delete-consumer":
@@ -225,18 +245,20 @@ func (s Space) after(step engine.StepSpec) Space {
 // backupFor reports whether step needs a backup, and returns the step that would take it.
 func backupFor(step engine.StepSpec) (backup engine.StepSpec, needed bool) {
 	d, _ := faults.Lookup(step.Verb)
-	return engine.StepSpec{Verb: "backup-stream", Target: step.Target}, d.Make != nil &&
-		d.Requires(step.Target, step.Args).Backup
+	isFaultOrAction := d.Make != nil // false for a verb that Lookup does not know
+	needed = isFaultOrAction && d.Requires(step.Target, step.Args).Backup
+	return engine.StepSpec{Verb: "backup-stream", Target: step.Target}, needed
 }
 
-func on(ids ...cluster.NodeID) faults.Target { return faults.Target{Nodes: ids} }
+// onNodes returns a target that names the given nodes.
+func onNodes(ids ...cluster.NodeID) faults.Target { return faults.Target{Nodes: ids} }
 
 // randomNodes returns a target with n of the nodes, chosen by seed and kept in their original
 // order.
 func randomNodes(seed uint64, ids []cluster.NodeID, n int) faults.Target {
 	order := slices.Clone(ids)
 	rand.New(rand.NewPCG(seed, 0)).Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
-	return on(slices.DeleteFunc(slices.Clone(ids), func(id cluster.NodeID) bool {
+	return onNodes(slices.DeleteFunc(slices.Clone(ids), func(id cluster.NodeID) bool {
 		return !slices.Contains(order[:n], id)
 	})...)
 }

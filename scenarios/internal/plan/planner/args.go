@@ -13,24 +13,28 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 )
 
+// This file picks the parameters of the faults in a timeline, which is a random schedule whose faults may overlap. A
+// verb is the name of a fault. A timeline is reproduced from its seed, so adding, removing or reordering a random call
+// here changes what every stored seed replays.
+
 // Args is the union of the fault parameters that timelines set. Each verb uses only some of them.
 // Package faults documents their meaning.
 type Args struct {
-	Link      string          `json:"link,omitempty"`
+	Link      string          `json:"link,omitempty"` // the connections that a network fault affects
 	Direction string          `json:"direction,omitempty"`
 	Delay     faults.Duration `json:"delay,omitempty"`
 	Jitter    faults.Duration `json:"jitter,omitempty"`
-	Loss      float64         `json:"loss,omitempty"`
-	Offset    faults.Duration `json:"offset,omitempty"`
+	Loss      float64         `json:"loss,omitempty"`   // packet loss in percent
+	Offset    faults.Duration `json:"offset,omitempty"` // how far the clock jumps
 	Restart   bool            `json:"restart,omitempty"`
 
-	File         string           `json:"file,omitempty"`
-	Pick         *int             `json:"pick,omitempty"`
+	File         string           `json:"file,omitempty"` // a path pattern
+	Pick         *int             `json:"pick,omitempty"` // chooses the file to damage, and the place in it
 	Graceful     bool             `json:"graceful,omitempty"`
-	Write        int              `json:"write,omitempty"`
+	Write        int              `json:"write,omitempty"` // the number of the write at which to crash
 	Within       *faults.Duration `json:"within,omitempty"`
 	PowerFailure bool             `json:"power_failure,omitempty"`
-	Keep         *int             `json:"keep,omitempty"`
+	Keep         *int             `json:"keep,omitempty"` // percent of unsynced data that survives
 }
 
 // AllLinks is the Args.Link value that makes a network fault affect client connections too.
@@ -51,9 +55,9 @@ func ArgsOf(step engine.StepSpec) (a Args) {
 	return a
 }
 
-// Usual returns the parameters that a timeline starts from for a verb. They are harsher than the
+// BaseArgs returns the parameters that a timeline starts from for a verb. They are harsher than the
 // verb's defaults, because a timeline is short.
-func Usual(verb string) Args {
+func BaseArgs(verb string) Args {
 	const ms = faults.Duration(time.Millisecond)
 	switch verb {
 	case "crash":
@@ -80,13 +84,15 @@ func needsRestart(verb string) bool {
 // writes related files one after another, such as meta.inf and meta.sum, and a crash in between
 // leaves them inconsistent.
 //
+// tav.idx holds a Raft node's term and vote, peers.idx its peers, and o.dat a consumer's state.
+//
 // The patterns with a star match the Raft logs of streams, of consumers and of the meta group, and
 // the message blocks of streams. "msgs__" matches the directories that a purge renames. The empty
 // pattern matches any file.
 var crashFiles = []string{"meta.inf", "meta.sum", "index.db", ".blk", "snap", "tav.idx", "peers.idx", "o.dat",
 	"/S-R*.blk", "/C-R*.blk", "/_meta_/*.blk", "/streams/*.blk", "/streams/", "msgs__", ""}
 
-// clientStreamBlocks matches the message blocks of the streams in the account BUS.
+// clientStreamBlocks matches the message blocks of the streams in BUS, the clients' account.
 const clientStreamBlocks = "/BUS/streams/*.blk"
 
 // checksummedFiles are path patterns of files that have checksums. Several patterns match message
@@ -97,13 +103,17 @@ var checksummedFiles = []string{".blk", "/streams/*.blk", clientStreamBlocks, "/
 // drawArgs picks random parameters for a fault. A crash may include a power failure only if
 // allowPowerFailure is set.
 func drawArgs(rng *rand.Rand, verb string, allowPowerFailure bool) Args {
-	a, keep := Usual(verb), pick(rng, []int{0, 50, 100})
+	a := BaseArgs(verb)
+	// keep is the percentage of unsynced data that survives a power failure. Moving this call into the cases that use
+	// it would change what stored seeds replay.
+	keep := pick(rng, []int{0, 50, 100})
 	switch verb {
 	case "power-failure":
 		a.Keep = &keep
 	case "crash":
-		a.File, a.Write = pick(rng, crashFiles), 1+rng.IntN(1+rng.IntN(20))
-		if a.File == "msgs__" { // a purge makes only a few writes
+		a.File = pick(rng, crashFiles)
+		a.Write = 1 + rng.IntN(1+rng.IntN(20)) // crash at this write, more often an early one
+		if a.File == "msgs__" {                // a purge makes only a few writes
 			a.Write = 1 + a.Write%4
 		}
 		if allowPowerFailure && rng.IntN(2) == 0 {
@@ -112,8 +122,10 @@ func drawArgs(rng *rand.Rand, verb string, allowPowerFailure bool) Args {
 	case "clock-forward", "clock-back":
 		a.Offset = faults.Duration(10*time.Second + upTo(rng, 2*time.Hour).Truncate(time.Second))
 	case "damage":
-		a.File, a.Pick, a.Graceful = pick(rng, checksummedFiles), new(rng.IntN(1<<30)), rng.IntN(2) == 0
-		if a.Graceful && rng.IntN(2) == 0 { // a fast start postpones verifying these blocks
+		a.File = pick(rng, checksummedFiles)
+		a.Pick = new(rng.IntN(1 << 30))
+		a.Graceful = rng.IntN(2) == 0
+		if a.Graceful && rng.IntN(2) == 0 { // after a graceful stop, membershipd verifies these blocks late
 			a.File = clientStreamBlocks
 		}
 	case "isolate":

@@ -42,22 +42,22 @@ type Space struct {
 	Objects  []Object // the streams and consumers that operator actions and roles may target
 	Apps     []string // the instance names of the user's applications
 
-	QuorumLoss bool // faults may hit several nodes at once
-	Converge   bool // a sequence waits for convergence after every fault, not just after some
-	NoSystem   bool // no system account user is available
+	QuorumLoss      bool // faults may hit several nodes at once
+	Converge        bool // a sequence waits for convergence after every fault, not just after some
+	NoSystemAccount bool // no system account user is available
 
 	// The remaining fields apply to timelines.
 
-	Forming     bool            // the timeline runs while the nodes start for the first time
-	MaxAge      time.Duration   // the shortest remaining lifetime of any message; 0 if none expires
-	TimelyAging bool            // a claim requires that messages do not expire late
-	Threats     [][]string      // for each workload, the verbs that are most likely to break its claims
-	Fixed       map[string]Args // by verb, parameters to use instead of random ones
-	Few         []string        // if set, timelines use these verbs instead of a random subset of Verbs
-	Gap         time.Duration   // the mean time between faults; if 0, each timeline picks its own
-	Unlisted    bool            // clients create streams and consumers that are not in Objects
-	Retires     bool            // peer-remove may remove a node from a cluster of five or more
-	Corrupts    bool            // files may be damaged, truncated or removed, whatever the server promises
+	Forming            bool            // the timeline runs while the nodes start for the first time
+	MaxAge             time.Duration   // the shortest remaining lifetime of any message; 0 if none expires
+	NeedsTimelyExpiry  bool            // a claim requires that messages do not expire late
+	VerbsByWorkload    [][]string      // for each workload, the verbs that are most likely to break its claims
+	FixedArgs          map[string]Args // by verb, parameters to use instead of random ones
+	OnlyVerbs          []string        // if set, timelines use these verbs instead of a random subset of Verbs
+	Gap                time.Duration   // the mean time between faults; if 0, each timeline picks its own
+	HasUnlistedObjects bool            // clients create streams and consumers that are not in Objects
+	MayRemoveNodes     bool            // peer-remove may remove a node from a cluster of five or more
+	MayCorruptFiles    bool            // files may be damaged, truncated or removed, whatever the server promises
 }
 
 // An Object is a stream or a consumer of the plan.
@@ -66,16 +66,16 @@ type Object struct {
 	Replicas int // the lowest replica count that it has during the run; 0 if unknown
 }
 
-// neverDrawn maps the verbs that cannot be picked at random to the reason.
-var neverDrawn = map[string]string{
+// neverPicked maps the verbs that cannot be picked at random to the reason.
+var neverPicked = map[string]string{
 	"upgrade":      "only you know the build to upgrade to",
 	"push-account": "only you have a JWT to push",
 }
 
-// Drawable returns the verbs that can be picked at random, given a suitable Space.
-func Drawable() (verbs []string) {
+// PickableVerbs returns the verbs that can be picked at random, given a suitable Space.
+func PickableVerbs() (verbs []string) {
 	for _, d := range faults.Definitions() {
-		if neverDrawn[d.Name] == "" {
+		if neverPicked[d.Name] == "" {
 			verbs = append(verbs, d.Name)
 		}
 	}
@@ -89,7 +89,7 @@ func CheckVerbs(verbs []string) error {
 		if !ok {
 			return fmt.Errorf("no fault or operator action is called %q; 'chaos list --faults' names them", verb)
 		}
-		if why := neverDrawn[d.Name]; why != "" {
+		if why := neverPicked[d.Name]; why != "" {
 			return fmt.Errorf("%s cannot be drawn at random: %s; write it as a step of an experiment", d.Name, why)
 		}
 	}
@@ -115,10 +115,11 @@ func (s Space) whyUnusable(d faults.Definition) string {
 	if s.Forming && d.Group == operatorGroup {
 		return "the cluster has not formed yet"
 	}
-	if why := neverDrawn[d.Name]; why != "" || len(s.choices(d, 0)) > 0 {
+	// Whether a verb is usable is decided with the fixed seed 0. A usable verb returns here with an empty reason.
+	if why := neverPicked[d.Name]; why != "" || len(s.validSteps(d, 0)) > 0 {
 		return why
 	}
-	if proposed := s.proposals(d, 0); len(proposed) > 0 {
+	if proposed := s.candidateSteps(d, 0); len(proposed) > 0 {
 		return s.validate(d, proposed[0]).Error()
 	}
 	if d.On == faults.OnNodes && prerequisites[d.Name] == "" {
@@ -126,12 +127,13 @@ func (s Space) whyUnusable(d faults.Definition) string {
 			return err.Error()
 		}
 	}
+	// Name the most specific thing that the verb lacks.
 	return "the plan has no " + cmp.Or(prerequisites[d.Name], string(d.On),
 		fmt.Sprintf("cluster of %d nodes", d.MinVictims))
 }
 
-// Possible returns the subset of s.Verbs that can be used in this space.
-func (s Space) Possible() (verbs []string) {
+// UsableVerbs returns the subset of s.Verbs that can be used in this space.
+func (s Space) UsableVerbs() (verbs []string) {
 	for _, d := range s.definitions() {
 		verbs = append(verbs, d.Name)
 	}

@@ -22,7 +22,7 @@ func everything() cluster.Topology {
 
 func roomy(t cluster.Topology) Space {
 	replicas := min(3, len(t.Members()))
-	return Space{Topology: t, Server: cluster.NATSServer, Verbs: Drawable(), QuorumLoss: true,
+	return Space{Topology: t, Server: cluster.NATSServer, Verbs: PickableVerbs(), QuorumLoss: true,
 		Apps: []string{"shop"}, Objects: []Object{
 			{faults.Target{Stream: "ORDERS"}, replicas}, {faults.Target{Stream: "ORDERS", Consumer: "ship"}, replicas}}}
 }
@@ -51,7 +51,7 @@ func TestEveryDefinitionIsDrawnOrLeftOut(t *testing.T) {
 			s.Server = cluster.Membershipd
 		}
 		err := s.Check()
-		if why := neverDrawn[d.Name]; why != "" {
+		if why := neverPicked[d.Name]; why != "" {
 			if err == nil || !strings.Contains(err.Error(), why) {
 				t.Errorf("%s is left out, and the error is %v", d.Name, err)
 			}
@@ -125,7 +125,7 @@ func TestCheckSaysWhatIsMissing(t *testing.T) {
 		"flood": "no fault or operator action", "purge": "no stream", "add-node": "no spare node",
 		"cut-gateways": "gateway", "step-down": "system account",
 	} {
-		err := Space{Topology: cluster.Single(3, 0), Verbs: []string{verb}, NoSystem: true}.Check()
+		err := Space{Topology: cluster.Single(3, 0), Verbs: []string{verb}, NoSystemAccount: true}.Check()
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", verb, err, want)
 		}
@@ -135,12 +135,13 @@ func TestCheckSaysWhatIsMissing(t *testing.T) {
 func TestSurvives(t *testing.T) {
 	type steps = []engine.StepSpec
 	at := func(verb string, node cluster.NodeID, at faults.Duration) engine.StepSpec {
-		return engine.StepSpec{Verb: verb, Target: on(node), At: &at, Args: Args{Offset: faults.Duration(time.Hour)}.JSON()}
+		return engine.StepSpec{Verb: verb, Target: onNodes(node), At: &at,
+			Args: Args{Offset: faults.Duration(time.Hour)}.JSON()}
 	}
 	first, second := at("damage", "n1", 0), at("damage", "n2", 0)
 	onTwo := func(verb string) engine.StepSpec {
 		step := at(verb, "n1", 0)
-		step.Target = on("n1", "n2")
+		step.Target = onNodes("n1", "n2")
 		return step
 	}
 	slow := second
@@ -155,11 +156,11 @@ func TestSurvives(t *testing.T) {
 		"and another the third":         {nil, steps{onTwo("damage"), at("damage", "n3", 0)}, false},
 		"one step wipes two":            {nil, steps{onTwo("wipe")}, false},
 		"one step moves two clocks":     {nil, steps{onTwo("clock-back")}, false},
-		"a kill while the second stops": {nil, steps{first, slow, at("kill", "n3", inFlight)}, false},
+		"a kill while the second stops": {nil, steps{first, slow, at("kill", "n3", maxPacketDelay)}, false},
 		"damage and a wipe":             {nil, steps{first, at("wipe", "n2", 0)}, false},
 		"the third was paused":          {nil, steps{first, at("pause", "n3", 0), second}, false},
 		"the third is killed at once":   {nil, steps{first, second, at("kill", "n3", 0)}, false},
-		"the third is killed later":     {nil, steps{first, second, at("kill", "n3", inFlight)}, true},
+		"the third is killed later":     {nil, steps{first, second, at("kill", "n3", maxPacketDelay)}, true},
 		"a server that repairs nothing": {func(s *Space) { s.Server = cluster.NATSServer }, steps{first}, false},
 		"a stream with one replica":     {func(s *Space) { s.Objects[0].Replicas = 1 }, steps{first}, false},
 		"a wipe at the first start":     {func(s *Space) { s.Forming = true }, steps{at("wipe", "n1", 0)}, false},

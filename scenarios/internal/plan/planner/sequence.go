@@ -11,6 +11,10 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/base/verb"
 )
 
+// This file generates sequences: random schedules in which one fault ends before the next begins. A [Space] describes
+// the cluster and the verbs (names of faults and operator actions) to pick from. To converge is to wait until all nodes
+// are healthy and their replicas agree.
+
 // Parameters of a sequence. A fault's hold is how long it stays active. Short holds overlap with
 // elections and catch-up, where published bugs were found. Long holds let nats-server notice a lost
 // quorum, which takes 10s. A constant named xOneIn gives x a probability of 1/xOneIn.
@@ -61,7 +65,8 @@ type Episode struct {
 // Reports identify a sequence by its seed, so a change here must preserve the order in which random
 // numbers are consumed.
 func (s Space) Sequence(seed uint64, length time.Duration) (seq Sequence) {
-	rng, usable := rand.New(rand.NewPCG(seed, 0x6e656d65736973)), s.definitions()
+	rng := rand.New(rand.NewPCG(seed, 0x6e656d65736973)) // "nemesis" in ASCII; an arbitrary constant
+	usable := s.definitions()
 	// Clients are paused during a fault that loses data. Avoid such a fault in the first episode, so
 	// that they get to write something first.
 	candidates := slices.DeleteFunc(slices.Clone(usable),
@@ -69,18 +74,21 @@ func (s Space) Sequence(seed uint64, length time.Duration) (seq Sequence) {
 	if len(candidates) == 0 {
 		candidates = usable
 	}
-	for spent := time.Duration(0); len(candidates) > 0 && (spent < length || len(seq) < minEpisodes); candidates = usable {
+	var spent time.Duration
+	for len(candidates) > 0 && (spent < length || len(seq) < minEpisodes) {
 		d := pick(rng, candidates)
 		e := s.episode(rng, d)
 		e.Number = len(seq) + 1
-		if seq = append(seq, e); d.Group == operatorGroup {
-			s = s.after(e.step)
+		seq = append(seq, e)
+		if d.Group == operatorGroup { // it may have deleted a stream that later episodes could target
+			s = s.afterStep(e.step)
 			usable = s.definitions()
 		}
 		spent += time.Duration(max(1, e.repeat)) * (time.Duration(e.step.For) + e.gap)
 		if e.converge {
 			spent += convergeCost
 		}
+		candidates = usable
 	}
 	return seq
 }
@@ -89,7 +97,7 @@ func (s Space) Sequence(seed uint64, length time.Duration) (seq Sequence) {
 func (s Space) episode(rng *rand.Rand, d faults.Definition) Episode {
 	const precision = 10 * time.Millisecond
 	seed := rng.Uint64()
-	e := Episode{step: pick(rng, s.choices(d, seed))}
+	e := Episode{step: pick(rng, s.validSteps(d, seed))}
 	hold := minHold + upTo(rng, maxHold-minHold)
 	if rng.IntN(longOneIn) == 0 {
 		hold = longHold
@@ -99,16 +107,19 @@ func (s Space) episode(rng *rand.Rand, d faults.Definition) Episode {
 
 	// Variations use a separate generator, so they consume no numbers from rng.
 	variationRNG := rand.New(rand.NewPCG(seed, 1))
-	repeats, coincides := variationRNG.IntN(variedOneIn) == 0, variationRNG.IntN(variedOneIn) == 0
+	repeats := variationRNG.IntN(variedOneIn) == 0
+	coincides := variationRNG.IntN(variedOneIn) == 0
 	switch with := intersect(companions, s.Verbs); {
 	case repeats && slices.Contains(flapping, d.Name):
 		e.repeat = minRepeats + variationRNG.IntN(maxRepeats-minRepeats+1)
-		hold, e.gap = minHold+upTo(variationRNG, repeatPause), upTo(variationRNG, repeatPause)
+		hold = minHold + upTo(variationRNG, repeatPause)
+		e.gap = upTo(variationRNG, repeatPause)
 	case coincides && slices.Contains(accompanied, d.Name) && len(with) > 0:
 		e.companion = engine.StepSpec{Verb: pick(variationRNG, with),
 			Target: randomNodes(variationRNG.Uint64(), s.Topology.Members(), 1)}
 	}
-	if e.gap = e.gap.Round(precision); !d.Has(faults.Instant) {
+	e.gap = e.gap.Round(precision)
+	if !d.Has(faults.Instant) {
 		e.step.For = faults.Duration(hold.Round(precision))
 	}
 	return e

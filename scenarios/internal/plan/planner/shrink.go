@@ -10,6 +10,10 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file reduces a failing fault schedule, so that the report shows only the faults that matter. A schedule is a
+// list of steps: faults, operator actions and engine commands such as waits. A step's Label names it, and Of refers to
+// an earlier step's label, as a heal does to its fault. A fault's victims are the nodes that it hits.
+
 // Shrink looks for a smaller schedule that still fails. It first removes as many faults and
 // operator actions as it can, then simplifies each remaining one, without reducing a duration below
 // shortest.
@@ -47,24 +51,28 @@ func IsFault(step engine.StepSpec) bool {
 // redundant, because a schedule without it could fail for an unrelated reason.
 func keepFaults(steps []engine.StepSpec, keep []int) (kept []engine.StepSpec) {
 	// removing is true from a removed fault until the next step that is kept.
-	removedLabels, removing := map[string]bool{}, false
+	removing := false
+	removedLabels := map[string]bool{}
 	for i, step := range steps {
 		backup, needsBackup := backupFor(step)
 		switch {
-		case step.Of != "" && removedLabels[step.Of]:
+		case step.Of != "" && removedLabels[step.Of]: // it refers to a removed step
 			removing = removing || IsFault(step)
 			removedLabels[step.Label] = true
 			continue
 		case IsFault(step):
-			removing = !slices.Contains(keep, i) || needsBackup && !slices.ContainsFunc(kept, func(o engine.StepSpec) bool {
+			lacksBackup := needsBackup && !slices.ContainsFunc(kept, func(o engine.StepSpec) bool {
 				return o.Verb == backup.Verb && o.Target.String() == backup.Target.String()
 			})
+			removing = !slices.Contains(keep, i) || lacksBackup
 		case step.Verb == verb.Converge:
-			removing = removing && (len(kept) == 0 || kept[len(kept)-1].Verb == verb.Converge)
+			redundant := len(kept) == 0 || kept[len(kept)-1].Verb == verb.Converge
+			removing = removing && redundant
 		case step.Verb != verb.Wait:
 			removing = false
 		}
-		if removedLabels[step.Label] = removing; !removing {
+		removedLabels[step.Label] = removing
+		if !removing {
 			kept = append(kept, step)
 		}
 	}
@@ -76,10 +84,17 @@ func keepFaults(steps []engine.StepSpec, keep []int) (kept []engine.StepSpec) {
 // simplification modifies the step, and reports whether the result is worth trying.
 func simplify(steps []engine.StepSpec, i int, shortest faults.Duration, fails func([]engine.StepSpec) (bool, error)) (
 	[]engine.StepSpec, error) {
-	for _, simpler := range slices.Concat(victimRemovers(steps[i].Target.Nodes), []func(*engine.StepSpec) bool{
-		dropPowerFailure,
-		func(step *engine.StepSpec) bool { step.For /= 2; return step.For >= shortest }}) {
-		for next := slices.Clone(steps); IsFault(next[i]) && simpler(&next[i]); next = slices.Clone(steps) {
+	halveDuration := func(step *engine.StepSpec) bool {
+		step.For /= 2
+		return step.For >= shortest
+	}
+	simplifications := append(victimRemovers(steps[i].Target.Nodes), dropPowerFailure, halveDuration)
+	for _, apply := range simplifications {
+		for IsFault(steps[i]) { // skips other steps; for a fault, only a break ends the loop
+			next := slices.Clone(steps)
+			if !apply(&next[i]) {
+				break
+			}
 			stillFails, err := fails(next)
 			if err != nil {
 				return steps, err
@@ -112,7 +127,7 @@ func victimRemovers(nodes []cluster.NodeID) (all []func(*engine.StepSpec) bool) 
 func dropPowerFailure(step *engine.StepSpec) bool {
 	a := ArgsOf(*step)
 	had := a.PowerFailure
-	a.PowerFailure, a.Keep = false, nil
+	a.PowerFailure, a.Keep = false, nil // Keep applies only to a power failure
 	step.Args = a.JSON()
 	return had
 }
@@ -130,7 +145,8 @@ func Reduce[T any](list []T, fails func([]T) (bool, error)) ([]T, error) {
 			case err != nil:
 				return list, err
 			case stillFails:
-				list, removed = rest, true
+				list = rest
+				removed = true
 			default:
 				from += size
 			}

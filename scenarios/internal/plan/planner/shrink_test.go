@@ -89,7 +89,7 @@ func TestShrinkSimplifies(t *testing.T) {
 	const s = faults.Duration(time.Second)
 	steps := []engine.StepSpec{
 		{Verb: "pause", For: s}, {Verb: "wait", For: s}, {Verb: "converge"},
-		{Verb: "crash", Target: on("n1", "n2", "n3"), For: 16 * s, Args: Args{Write: 2, PowerFailure: true}.JSON()},
+		{Verb: "crash", Target: onNodes("n1", "n2", "n3"), For: 16 * s, Args: Args{Write: 2, PowerFailure: true}.JSON()},
 		{Verb: "wait", For: s}, {Verb: "kill", For: s}, {Verb: "wait", For: 2 * s}, {Verb: "converge"},
 	}
 	got, err := Shrink(steps, time.Second, func(try []engine.StepSpec) (bool, error) {

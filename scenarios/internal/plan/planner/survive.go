@@ -16,11 +16,13 @@ import (
 // would be a false positive, so the planner omits a step unless the server promises to survive it
 // together with the earlier steps.
 //
-// The steps must have a start time (At).
+// A timeline is a random schedule whose faults may overlap. Each of its steps must have a start time (At), and is
+// active from then for the duration For. A server's promises are the guarantees of its kind, such as membershipd's
+// repair of a lost store from the other replicas.
 
 const (
-	// inFlight is the longest that a packet takes between two nodes when no fault is active.
-	inFlight = faults.Duration(60 * time.Millisecond)
+	// maxPacketDelay is the longest that a packet takes between two nodes when no fault is active.
+	maxPacketDelay = faults.Duration(60 * time.Millisecond)
 	// recoveryTime is how long a node needs after a fault before it is useful again.
 	recoveryTime = faults.Duration(4 * time.Second)
 	// minToOutvote is the smallest cluster that can outvote a node with a bad store or clock.
@@ -48,7 +50,7 @@ func splitByVictim(steps ...engine.StepSpec) (all []engine.StepSpec) {
 			continue
 		}
 		for _, id := range step.Target.Nodes {
-			step.Target = on(id)
+			step.Target = onNodes(id)
 			all = append(all, step)
 		}
 	}
@@ -57,28 +59,38 @@ func splitByVictim(steps ...engine.StepSpec) (all []engine.StepSpec) {
 
 // survivesOne is Survives for steps that have been split by victim.
 func (s Space) survivesOne(before []engine.StepSpec, next engine.StepSpec) bool {
-	keepsData := s.Corrupts || s.canRecoverDisk(next) && s.keepsACopy(append(slices.Clone(before), next))
-	return keepsData && s.keepsTime(before, next) &&
-		!slices.ContainsFunc(before, func(o engine.StepSpec) bool { return mixUpDisks(o, next) || mixUpDisks(next, o) })
+	if !s.MayCorruptFiles { // if set, files may be damaged whatever the server promises
+		if !s.canRecoverDisk(next) || !s.keepsACopy(append(slices.Clone(before), next)) {
+			return false
+		}
+	}
+	conflicts := func(o engine.StepSpec) bool {
+		return conflictsWithWrongDisk(o, next) || conflictsWithWrongDisk(next, o)
+	}
+	return s.keepsTime(before, next) && !slices.ContainsFunc(before, conflicts)
 }
 
 // canRecoverDisk reports whether the server promises to recover from what step does to a node's
 // disk. It is true for steps that lose no data.
 func (s Space) canRecoverDisk(step engine.StepSpec) bool {
 	server := s.Server.Server()
-	if step.Verb == "wrong-disk" { // while the cluster forms, an empty disk belongs to no node yet
+	// "wrong-disk" starts a node on another node's data. While the nodes start for the first time (Forming), an empty
+	// disk belongs to no node yet, so the server cannot refuse it.
+	if step.Verb == "wrong-disk" {
 		return server.Promises(cluster.RefusesForeignStore) && !s.Forming
 	}
 	if !hasTrait(step, faults.LosesData) {
 		return true
 	}
 	// The first meta leader adds its peers one by one. If it loses its disk meanwhile, the other
-	// nodes may never elect a leader.
+	// nodes may never elect a leader. "damage" only corrupts a file of a stopped node.
 	if s.Forming && step.Verb != "damage" {
 		return false
 	}
-	return server.Promises(cluster.RepairsStore) && len(s.hubs()) >= minToOutvote &&
-		!slices.ContainsFunc(s.Objects, func(o Object) bool { return o.Replicas == 1 })
+	// A repair needs other replicas to copy from, and enough nodes to outvote the damaged one.
+	metaGroupSize := len(s.hubs())
+	hasUnreplicated := slices.ContainsFunc(s.Objects, func(o Object) bool { return o.Replicas == 1 })
+	return server.Promises(cluster.RepairsStore) && metaGroupSize >= minToOutvote && !hasUnreplicated
 }
 
 // keepsACopy reports whether some node is certain to still have all the data after these steps.
@@ -92,15 +104,22 @@ func (s Space) keepsACopy(all []engine.StepSpec) bool {
 	if len(lost) < 2 {
 		return true
 	}
-	stopped := max(stoppedBy(lost[0]), stoppedBy(lost[1]))
-	return len(lost) == 2 && !s.Forming && !slices.ContainsFunc(all, func(x engine.StepSpec) bool {
-		return x.Verb != "damage" && (x.Verb != "kill" || *x.At < stopped+inFlight)
-	})
+	if len(lost) > 2 || s.Forming {
+		return false
+	}
+	bothStoppedAt := max(stoppedBy(lost[0]), stoppedBy(lost[1]))
+	for _, step := range all {
+		lateKill := step.Verb == "kill" && *step.At >= bothStoppedAt+maxPacketDelay
+		if step.Verb != "damage" && !lateKill {
+			return false
+		}
+	}
+	return true
 }
 
 // stoppedBy returns the time by which the step's victim has certainly stopped storing messages.
 func stoppedBy(step engine.StepSpec) faults.Duration {
-	if ArgsOf(step).Graceful {
+	if ArgsOf(step).Graceful { // a node keeps working while it shuts down
 		return *step.At + step.For
 	}
 	return *step.At
@@ -108,8 +127,8 @@ func stoppedBy(step engine.StepSpec) faults.Duration {
 
 // keepsTime reports whether the correct clocks still outvote the wrong ones if next is added.
 func (s Space) keepsTime(before []engine.StepSpec, next engine.StepSpec) bool {
-	// A node whose clock was behind may remove expired messages late.
-	if s.TimelyAging && hasTrait(next, faults.MovesClock) && next.Verb != "clock-forward" {
+	// A node whose clock was behind may remove expired messages late, which NeedsTimelyExpiry forbids.
+	if s.NeedsTimelyExpiry && hasTrait(next, faults.MovesClock) && next.Verb != "clock-forward" {
 		return false
 	}
 	// A clock that jumps past MaxAge would expire messages. It takes both other nodes to outvote that
@@ -126,13 +145,13 @@ func (s Space) keepsTime(before []engine.StepSpec, next engine.StepSpec) bool {
 	})
 }
 
-// mixUpDisks reports whether a is a wrong-disk fault that conflicts with b. Either b loses data, so
-// a might copy a disk that b has emptied, or b is an overlapping disk fault, which might begin on
-// one disk and end on another.
-func mixUpDisks(a, b engine.StepSpec) bool {
-	d, _ := faults.Lookup(b.Verb)
-	failing := d.Group == "disk" && !d.Has(faults.EndsProcess)
-	return a.Verb == "wrong-disk" && (d.Has(faults.LosesData) || failing && Overlap(a, b))
+// conflictsWithWrongDisk reports whether a is a wrong-disk fault that conflicts with b. Either b
+// loses data, so a might copy a disk that b has emptied, or b is an overlapping disk fault, which
+// might begin on one disk and end on another.
+func conflictsWithWrongDisk(a, b engine.StepSpec) bool {
+	definition, _ := faults.Lookup(b.Verb)
+	failsRunningDisk := definition.Group == "disk" && !definition.Has(faults.EndsProcess)
+	return a.Verb == "wrong-disk" && (definition.Has(faults.LosesData) || failsRunningDisk && Overlap(a, b))
 }
 
 // Overlap reports whether two timeline steps are active at the same time, counting the time that a

@@ -12,13 +12,16 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// This file generates timelines. Each timeline first picks a mix, which is a random subset of the
-// verbs and a fault rate. It then draws faults from the mix at random intervals, and drops those
-// that the server does not promise to survive.
+// This file generates timelines, the random fault schedules that exploration runs. Each step of a timeline has a start
+// time and a duration, so faults can overlap. Each timeline first picks a mix, which is a fault rate and a random
+// subset of the verbs (the names of faults and operator actions) that the [Space] allows. It then picks faults from
+// the mix at random intervals, and drops those that the server does not promise to survive.
+//
+// Stored seeds depend on the order of the random calls here, including those that a condition skips.
 
-// shortestJump is the minimum duration of a clock fault. It is long enough for membershipd, which
-// checks its clock ten times a second, to notice.
-const shortestJump = faults.Duration(250 * time.Millisecond)
+// minClockFaultDuration is the minimum duration of a clock fault. It is long enough for membershipd,
+// which checks its clock ten times a second, to notice.
+const minClockFaultDuration = faults.Duration(250 * time.Millisecond)
 
 // A mix is the set of faults that one timeline uses, and their rate. Each timeline has a different
 // mix, because frequent faults would otherwise hide the bugs that rare faults expose.
@@ -35,15 +38,15 @@ var provenWeights = map[string]int{
 	"cut-links": 1, "reset-connections": 1, "latency": 1, "damage": 1, "wipe": 1, "wrong-disk": 1,
 }
 
-// family returns the name of d's family. A mix picks among families rather than verbs. Each proven
+// family returns the name of a fault's family. A mix picks among families rather than verbs. Each proven
 // fault and each application fault is a family by itself, while the other verbs share a few
 // families, so adding a verb barely makes the proven faults rarer.
-func family(d faults.Definition) string {
+func family(fault faults.Definition) string {
 	switch {
-	case provenWeights[d.Name] > 0, d.On == faults.OnApp:
-		return d.Name
-	case d.Has(faults.MovesClock), d.Group == "disk", d.Group == operatorGroup:
-		return "group " + d.Group
+	case provenWeights[fault.Name] > 0, fault.On == faults.OnApp:
+		return fault.Name
+	case fault.Has(faults.MovesClock), fault.Group == "disk", fault.Group == operatorGroup:
+		return "group " + fault.Group
 	}
 	return otherFamily
 }
@@ -55,20 +58,22 @@ const otherFamily = "others"
 // times as its weight.
 func (s Space) families() (names []string, families map[string][]faults.Definition) {
 	families = map[string][]faults.Definition{}
-	for _, d := range s.definitions() {
-		name := family(d)
-		if families[name] = append(families[name], d); len(families[name]) == 1 {
+	for _, fault := range s.definitions() {
+		name := family(fault)
+		families[name] = append(families[name], fault)
+		if len(families[name]) == 1 {
 			names = append(names, slices.Repeat([]string{name}, max(1, provenWeights[name]))...)
 		}
-		if d.Name == "clock-forward" { // listed twice, because it can expire messages
-			families[name] = append(families[name], d)
+		if fault.Name == "clock-forward" { // listed twice, because it can expire messages
+			families[name] = append(families[name], fault)
 		}
 	}
 	return names, families
 }
 
-// Some picks up to n verbs at random, for use as [Space.Few].
-func (s Space) Some(rng *rand.Rand, n int) (verbs []string) {
+// PickVerbs picks up to n verbs at random. A caller can put them in [Space.OnlyVerbs], so that timelines use only
+// those.
+func (s Space) PickVerbs(rng *rand.Rand, n int) (verbs []string) {
 	names, families := s.families()
 	for range min(n, len(names)) {
 		verbs = append(verbs, pick(rng, families[pick(rng, names)]).Name)
@@ -76,15 +81,16 @@ func (s Space) Some(rng *rand.Rand, n int) (verbs []string) {
 	return intersect(s.Verbs, verbs)
 }
 
-// drawMix picks a timeline's mix. Unless s.Few fixes the verbs, each family has a one-in-two chance
+// drawMix picks a timeline's mix. Unless s.OnlyVerbs fixes the verbs, each family has a one-in-two chance
 // per unit of weight to contribute a verb.
 func (s Space) drawMix(rng *rand.Rand) mix {
-	s = s.focus(rng)
+	s = s.narrowToThreats(rng)
 	names, families := s.families()
+	// The random gap is drawn even if s.Gap overrides it.
 	m := mix{gap: cmp.Or(s.Gap, 500*time.Millisecond+upTo(rng, 4*time.Second)),
 		majority: s.QuorumLoss && rng.IntN(2) == 0, lasting: rng.IntN(4) == 0}
-	if len(s.Few) > 0 {
-		s.Verbs = s.Few
+	if len(s.OnlyVerbs) > 0 {
+		s.Verbs = s.OnlyVerbs
 		m.verbs = s.definitions()
 		return m
 	}
@@ -99,12 +105,13 @@ func (s Space) drawMix(rng *rand.Rand) mix {
 	return m
 }
 
-// focus sometimes narrows the verbs to one entry of s.Threats. It tries the entries in order, and
-// takes each with a probability of one in three.
-func (s Space) focus(rng *rand.Rand) Space {
-	for _, threats := range s.Threats {
+// narrowToThreats sometimes narrows the verbs to one entry of s.VerbsByWorkload, which lists for each workload the
+// verbs that are most likely to break it. It tries the entries in order, and takes each with a probability of one in
+// three.
+func (s Space) narrowToThreats(rng *rand.Rand) Space {
+	for _, threats := range s.VerbsByWorkload {
 		if few := intersect(threats, s.Verbs); len(few) > 0 && rng.IntN(3) == 0 {
-			s.Verbs, s.Few = few, nil
+			s.Verbs, s.OnlyVerbs = few, nil
 			break
 		}
 	}
@@ -115,15 +122,19 @@ func (s Space) focus(rng *rand.Rand) Space {
 // steps. They may overlap with each other and with the steps in before. A step is included only if
 // [Space.Survives] allows it.
 func (s Space) Timeline(rng *rand.Rand, before []engine.StepSpec, from, until time.Duration) []engine.StepSpec {
-	m, all := s.drawMix(rng), slices.Clone(before)
+	m := s.drawMix(rng)
+	all := slices.Clone(before)
 	for at := from + upTo(rng, m.gap); at < until && len(m.verbs) > 0; at += upTo(rng, 2*m.gap) {
-		d := pick(rng, m.verbs)
-		step := s.timed(rng, d, at, until)
-		if m.lasting && !d.Has(faults.Instant) {
+		fault := pick(rng, m.verbs)
+		step := s.randomTimedStep(rng, fault, at, until)
+		if m.lasting && !fault.Has(faults.Instant) {
 			step.For = faults.Duration(until) - *step.At
 		}
-		if d.Has(faults.MovesClock) && step.For < shortestJump ||
-			!m.majority && slices.ContainsFunc(all, func(o engine.StepSpec) bool { return overlapElsewhere(o, step) }) {
+		if fault.Has(faults.MovesClock) && step.For < minClockFaultDuration {
+			continue
+		}
+		// Keep the quorum: no two faults at once on different nodes.
+		if !m.majority && slices.ContainsFunc(all, func(o engine.StepSpec) bool { return overlapElsewhere(o, step) }) {
 			continue
 		}
 		for _, next := range s.withRelated(rng, m, step, until) {
@@ -136,44 +147,48 @@ func (s Space) Timeline(rng *rand.Rand, before []engine.StepSpec, from, until ti
 	return all[len(before):]
 }
 
-// Alone generates a timeline with a single fault that starts within the first second and lasts to
+// SingleFaultTimeline generates a timeline with a single fault that starts within the first second and lasts to
 // until. It returns nil if no verb is usable or the server would not survive the fault.
-func (s Space) Alone(rng *rand.Rand, until time.Duration) []engine.StepSpec {
+func (s Space) SingleFaultTimeline(rng *rand.Rand, until time.Duration) []engine.StepSpec {
 	all := s.definitions()
 	if len(all) == 0 {
 		return nil
 	}
-	step := s.timed(rng, pick(rng, all), upTo(rng, time.Second), until)
-	if step.For = faults.Duration(until) - *step.At; !s.Survives(nil, step) {
+	step := s.randomTimedStep(rng, pick(rng, all), upTo(rng, time.Second), until)
+	step.For = faults.Duration(until) - *step.At
+	if !s.Survives(nil, step) {
 		return nil
 	}
 	return []engine.StepSpec{step}
 }
 
-// timed returns a step for d with a random target, arguments and duration. The step starts at the
+// randomTimedStep returns a step for a fault, with a random target, arguments and duration. The step starts at the
 // given time and ends by until.
-func (s Space) timed(rng *rand.Rand, d faults.Definition, at, until time.Duration) engine.StepSpec {
-	step := engine.StepSpec{Verb: d.Name}
-	if d.Group == operatorGroup || d.On == faults.OnApp {
-		steps := s.choices(d, rng.Uint64())
-		if step = pick(rng, steps); d.On == faults.OnNodes && prerequisites[d.Name] == "" {
-			step.Target = s.drawNodes(rng, d) // by name rather than role, so that other faults can avoid the node
+func (s Space) randomTimedStep(rng *rand.Rand, fault faults.Definition, at, until time.Duration) engine.StepSpec {
+	step := engine.StepSpec{Verb: fault.Name}
+	if fault.Group == operatorGroup || fault.On == faults.OnApp {
+		steps := s.validSteps(fault, rng.Uint64())
+		step = pick(rng, steps)
+		// An action with a prerequisite, such as a spare node, cannot hit just any node, and keeps its target.
+		if fault.On == faults.OnNodes && prerequisites[fault.Name] == "" {
+			step.Target = s.drawNodes(rng, fault) // by name rather than role, so that other faults can avoid the node
 		}
-		if d.Name == "reload" {
+		if fault.Name == "reload" {
 			step.Args = nil // a stored finding omits settings, so its replay would differ
 		}
 	} else {
-		args, fixed := s.Fixed[d.Name]
+		args, fixed := s.FixedArgs[fault.Name]
 		if !fixed {
-			args = drawArgs(rng, d.Name, slices.Contains(s.Verbs, "power-failure"))
+			args = drawArgs(rng, fault.Name, slices.Contains(s.Verbs, "power-failure"))
 		}
-		step.Target, step.Args = s.drawNodes(rng, d), args.JSON()
-		if s.Corrupts && d.Name == "damage" {
+		step.Target = s.drawNodes(rng, fault)
+		step.Args = args.JSON()
+		if s.MayCorruptFiles && fault.Name == "damage" { // also damage that the server does not promise to survive
 			step.Args = drawCorruption(rng)
 		}
 	}
 	step.At = new(faults.Duration(at.Truncate(time.Microsecond)))
-	if !d.Has(faults.Instant) {
+	if !fault.Has(faults.Instant) {
 		hold := (100*time.Millisecond + upTo(rng, until)).Round(time.Microsecond)
 		step.For = min(faults.Duration(hold), faults.Duration(until)-*step.At)
 	}
@@ -182,19 +197,19 @@ func (s Space) timed(rng *rand.Rand, d faults.Definition, at, until time.Duratio
 
 // drawNodes picks the minimum number of victims for a fault, as consecutive members of one cluster.
 // With QuorumLoss, a partition may get up to half of the cluster.
-func (s Space) drawNodes(rng *rand.Rand, d faults.Definition) faults.Target {
-	sites := s.victims(d)
+func (s Space) drawNodes(rng *rand.Rand, fault faults.Definition) faults.Target {
+	sites := s.victims(fault)
 	first := pick(rng, slices.Concat(sites...))
 	site := sites[slices.IndexFunc(sites, func(ids []cluster.NodeID) bool { return slices.Contains(ids, first) })]
-	n := max(1, d.MinVictims)
-	if d.Name == "partition" && s.QuorumLoss {
+	n := max(1, fault.MinVictims)
+	if fault.Name == "partition" && s.QuorumLoss {
 		n += rng.IntN(max(1, len(site)/2))
 	}
 	ids := []cluster.NodeID{first}
 	for len(ids) < n {
 		ids = append(ids, s.Next(ids[len(ids)-1]))
 	}
-	return on(ids...)
+	return onNodes(ids...)
 }
 
 // Next returns the member after id in its cluster, wrapping around at the end.
@@ -207,18 +222,20 @@ func (s Space) Next(id cluster.NodeID) cluster.NodeID {
 // withRelated returns step together with the steps that accompany it: the backup that it needs, the
 // isolation of a node whose clock is wrong, or the same fault on further nodes.
 func (s Space) withRelated(rng *rand.Rand, m mix, step engine.StepSpec, until time.Duration) []engine.StepSpec {
-	d, _ := faults.Lookup(step.Verb)
+	fault, _ := faults.Lookup(step.Verb)
 	all := []engine.StepSpec{step}
 	if backup, needed := backupFor(step); needed {
-		backup.At, all[0].At = step.At, new((*step.At+faults.Duration(until))/2)
+		backup.At = step.At
+		all[0].At = new((*step.At + faults.Duration(until)) / 2) // halfway to the end, to follow the backup
 		return []engine.StepSpec{backup, all[0]}
 	}
-	if d.Has(faults.MovesClock) && slices.Contains(s.Verbs, "isolate") && rng.IntN(2) == 0 {
+	if fault.Has(faults.MovesClock) && slices.Contains(s.Verbs, "isolate") && rng.IntN(2) == 0 {
 		// A host without a network has no time source, and no peer tells it that its clock is wrong.
 		all = append(all, engine.StepSpec{Verb: "isolate", Target: step.Target, Args: Args{Link: AllLinks}.JSON(),
 			At: step.At, For: step.For})
 	}
-	if !m.majority || d.Group == operatorGroup || d.On == faults.OnApp || family(d) == otherFamily || rng.IntN(2) == 0 {
+	canSpread := m.majority && fault.Group != operatorGroup && fault.On != faults.OnApp && family(fault) != otherFamily
+	if !canSpread || rng.IntN(2) == 0 {
 		return all
 	}
 	// Model a correlated failure: nodes share a power supply, or crash at the same point of the same
@@ -229,12 +246,12 @@ func (s Space) withRelated(rng *rand.Rand, m mix, step engine.StepSpec, until ti
 		for i := range ids {
 			ids[i] = s.Next(ids[i])
 		}
-		step.Target = on(ids...)
-		left := faults.Duration(until) - *step.At - inFlight
+		step.Target = onNodes(ids...)
+		left := faults.Duration(until) - *step.At - maxPacketDelay
 		if step.Verb == "damage" && n > 0 && left > 0 && slices.Contains(s.Verbs, "kill") {
 			// Two nodes are damaged already. Kill the next one instead and keep it down until the end, so
 			// that the only intact replica is the last to return.
-			step = engine.StepSpec{Verb: "kill", Target: step.Target, At: new(*step.At + inFlight), For: left}
+			step = engine.StepSpec{Verb: "kill", Target: step.Target, At: new(*step.At + maxPacketDelay), For: left}
 		}
 		all = append(all, step)
 	}

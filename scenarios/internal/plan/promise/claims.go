@@ -18,13 +18,22 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file selects the claims about a plan's streams and consumers after a run. A claim is a statement that a checker
+// from package check decides from the recorded history. Which claims are fair depends on the configuration: a stream
+// with max_msgs, for example, may drop old messages, and must do so.
+//
+// The configuration that counts is the last one that observers recorded during the run, which
+// [claimBuilder.finalDescription] returns. A stream's Target is its name in the history. A copy is a mirror or a stream
+// with sources, and its origins are the streams that it copies from.
+
 // Claims returns the workloads' claims, adapted to their streams' configuration, followed by the
 // claims about the plan's streams and consumers. It reports to r whatever cannot be checked. Claim
-// IDs are not necessarily unique; see [load.Numbered].
+// IDs are not necessarily unique; see [load.NumberDuplicateIDs].
 func (p Promises) Claims(r *engine.Run, workloadClaims []reports.Claim) []reports.Claim {
 	c := &claimBuilder{Promises: p, all: p.streams()}
 	r.Rec.Last(func(h *history.History) {
-		c.h, c.appStreams = h, app.Streams(h)
+		c.h = h
+		c.appStreams = app.Streams(h)
 		for _, claim := range workloadClaims {
 			c.addWorkloadClaim(claim)
 		}
@@ -40,13 +49,13 @@ func (p Promises) Claims(r *engine.Run, workloadClaims []reports.Claim) []report
 	})
 	for _, o := range p.Objects {
 		if _, left := o.PlacedIn(p.layout()); left != "" {
-			c.skip("The placement of %s: the test leaves out %s, for lack of such nodes.", o.Stream, left)
+			c.noteNotChecked("The placement of %s: the test leaves out %s, for lack of such nodes.", o.Stream, left)
 		}
 	}
 	for _, sentence := range c.notChecked {
 		r.NotExamined(sentence)
 	}
-	return c.made
+	return c.claims
 }
 
 // A claimBuilder collects the claims about one run.
@@ -56,12 +65,12 @@ type claimBuilder struct {
 	h          *history.History
 	appStreams []app.Stream // the streams that the user's application used
 
-	made       []reports.Claim
+	claims     []reports.Claim
 	notChecked []string // sentences for the report, on what was not checked and why
 }
 
-// skip notes for the report that something was not checked.
-func (c *claimBuilder) skip(sentence string, args ...any) {
+// noteNotChecked notes for the report that something was not checked.
+func (c *claimBuilder) noteNotChecked(sentence string, args ...any) {
 	c.notChecked = append(c.notChecked, fmt.Sprintf(sentence, args...))
 }
 
@@ -80,11 +89,11 @@ func (c *claimBuilder) addIfPromised(id, text string, checkers ...check.Checker)
 	for i, checker := range checkers {
 		r := check.Judge(checker, c.h)
 		if r.Code != check.CodeNotPromised {
-			c.made = append(c.made, engine.Claim(id, text, checker))
+			c.claims = append(c.claims, engine.Claim(id, text, checker))
 			return
 		}
 		if i == 0 {
-			c.skip("%s", r.Reason)
+			c.noteNotChecked("%s", r.Reason)
 			text += " That is judged as far as it got."
 		}
 	}
@@ -95,7 +104,7 @@ func (c *claimBuilder) addIfPromised(id, text string, checkers ...check.Checker)
 func (c *claimBuilder) addCopyClaim(target, name string) {
 	text := target + " catches up: it gets every message that it selects from its origins, once and in order."
 	if slices.Contains(c.CopiesComplete, name) {
-		c.made = append(c.made, engine.Claim(claimID("copy", target), text, check.CatchUp{Target: target}))
+		c.claims = append(c.claims, engine.Claim(claimID("copy", target), text, check.CatchUp{Target: target}))
 	} else {
 		c.addIfPromised(claimID("copy", target), text,
 			check.CatchUp{Target: target}, check.CatchUp{Target: target, Partly: true})
@@ -111,19 +120,19 @@ func (c *claimBuilder) addWorkloadClaim(claim reports.Claim) {
 	_ = json.Unmarshal(claim.Spec.Params, &params) // for other checkers, only Target is used
 	s := c.all.first(func(s *stream) bool { return s.Target == params.Target })
 	switch checker := claim.Spec.Checker; {
-	case s == nil:
+	case s == nil: // not about an observed stream
 	case checker == check.StreamMetadata{}.Name():
 		return
-	case checker == params.Name() && s.published:
+	case checker == params.Name() && s.published: // an accounting claim, and a workload publishes to the stream
 		if c.AllowLoss {
 			return
 		}
 		configured := intactClaim(params)
 		claim.Spec, claim.Text = configured.Spec, configured.Text
 	default:
-		s.claimed = true
+		s.hasWorkloadClaim = true // addMessageClaims need not add an accounting claim
 	}
-	c.made = append(c.made, claim)
+	c.claims = append(c.claims, claim)
 }
 
 // intactClaim returns the claim that a stream keeps its acknowledged messages, except those that
@@ -147,25 +156,27 @@ func (c *claimBuilder) addMessageClaims(s *stream) {
 	isCopy := len(s.origins) > 0
 	switch {
 	case c.AllowLoss && (s.published || isCopy):
-		c.skip("The messages of %s: %s.", s.Target, lossAllowed)
+		c.noteNotChecked("The messages of %s: %s.", s.Target, lossAllowed)
 		return
 	case !s.written && !isCopy && c.appStream(s).Acked == 0:
-		c.skip("The messages of %s: no test client writes to it, so a lost one is not noticed.", s.Target)
+		c.noteNotChecked("The messages of %s: no test client writes to it, so a lost one is not noticed.", s.Target)
 	}
 	// If limits or operator actions have left the stream without a workload's claim, at least account
 	// for the publishes.
-	if s.publishOnly && !s.claimed && !c.AllowLoss {
-		c.made = append(c.made, intactClaim(check.StreamAccounting{Target: s.Target}))
+	if s.publishOnly && !s.hasWorkloadClaim && !c.AllowLoss {
+		c.claims = append(c.claims, intactClaim(check.StreamAccounting{Target: s.Target}))
 	}
 	if isCopy {
 		c.addCopyClaim(s.Target, s.Use.Name)
 	}
-	switch d := c.describe(s); {
+	switch d := c.finalDescription(s); {
 	case s.published || isCopy:
 		if c.wasEmptied(s) || d.removesMessages() {
 			c.addRetentionClaim(s.Target, s.Target)
 		}
-	case s.Use.Bucket != "" && d.Age > 0 && !s.deletes && !c.AllowLoss && inventory.IsRecorded(c.h, s.Target):
+	// A bucket whose keys expire. The checker needs an observer's inventory of its messages, and cannot account for
+	// keys that a workload deletes.
+	case s.Use.Bucket != "" && d.MaxAge > 0 && !s.deletes && !c.AllowLoss && inventory.IsRecorded(c.h, s.Target):
 		c.addRetentionClaim(s.Target, s.Target)
 	}
 }
@@ -182,11 +193,11 @@ func (c *claimBuilder) addConsumerClaims(s *stream) {
 	for _, name := range s.consumers {
 		switch {
 		case c.AllowLoss:
-			c.skip("The deliveries of the consumer %s/%s: %s.", s.Target, name, lossAllowed)
+			c.noteNotChecked("The deliveries of the consumer %s/%s: %s.", s.Target, name, lossAllowed)
 		// addApplicationClaims covers the consumers that the application reads.
 		case !slices.Contains(s.Use.Read, name) && slices.Contains(c.appStream(s).Readers, name):
-		case !slices.Contains(s.Use.Read, name):
-			c.skip("The deliveries of the consumer %s/%s: it is left to your application. The workload consume would "+
+		case !slices.Contains(s.Use.Read, name): // no test client reads it either
+			c.noteNotChecked("The deliveries of the consumer %s/%s: it is left to your application. The workload consume would "+
 				"read and judge it.", s.Target, name)
 		default:
 			c.addIfPromised(claimID("consumer", s.Target, name), fmt.Sprintf("The consumer %s/%s delivers every message of its "+
@@ -199,14 +210,15 @@ func (c *claimBuilder) addConsumerClaims(s *stream) {
 // addStreamClaims adds the claims that a stream accepts publishes on its subjects and keeps its
 // configuration.
 func (c *claimBuilder) addStreamClaims(s *stream) {
-	if d := c.describe(s); !s.DescribeOnly && !d.gone && len(d.Subjects) > 0 {
+	if d := c.finalDescription(s); !s.DescribeOnly && !d.gone && len(d.Subjects) > 0 {
 		c.addIfPromised(claimID("subjects", s.Target), "Every subject of "+s.Target+" takes a publish.",
 			check.Subjects{Target: s.Target})
 	}
-	kept := traffic.Kept(s.Target, false)
-	kept.ID, kept.Text = claimID("kept", s.Target),
-		s.Target+" exists with its configuration, except for what operators changed."
-	c.made = append(c.made, kept)
+	const keepsStart = false // its oldest messages may be removed
+	kept := traffic.Kept(s.Target, keepsStart)
+	kept.ID = claimID("kept", s.Target)
+	kept.Text = s.Target + " exists with its configuration, except for what operators changed."
+	c.claims = append(c.claims, kept)
 }
 
 // addReplicaClaims adds the claims that each stream's replicas agree. It compares the replicas'
@@ -216,33 +228,34 @@ func (c *claimBuilder) addReplicaClaims(encrypted bool) {
 	which := "streams that are in memory, or that remove messages by age or ack."
 	if encrypted {
 		which = "every stream."
-		c.skip("The files of replicas: the configuration has encryption. What the nodes report is compared.")
+		c.noteNotChecked("The files of replicas: the configuration has encryption. What the nodes report is compared.")
 	}
-	// The gate derives the claims of a stored run again, and must get the claims that the run made.
-	// Histories without AllFiles therefore follow the older rules in compat.go.
+	// The release gate derives the claims of a stored run again, and must get the claims that the run made.
+	// Histories up to release 0.4.0, which lack the flag AllFiles, therefore follow the older rules in compat.go.
 	allFiles := slices.ContainsFunc(c.all, func(s *stream) bool {
-		use := c.describe(s).last.Use
+		use := c.finalDescription(s).last.Use
 		return use != nil && use.AllFiles
 	})
-	var files, reported []string
+	var files, reported []string // the streams to compare by their files, and by the state that the nodes report
 	for _, s := range c.all {
-		d := c.describe(s)
-		filesMayLag := d.removesOnAck() || d.TTL || d.Age > 0 || d.Mirror != nil
+		d := c.finalDescription(s)
+		filesMayLag := d.removesOnAck() || d.TTL || d.MaxAge > 0 || d.Mirror != nil
 		switch {
-		case d.gone:
+		case d.gone: // the stream no longer exists
 		case !allFiles && c.expiredDuringRead(s, d):
-			c.skip("Whether the replicas of %s agree: its messages still expired while they were read.", s.Target)
+			c.noteNotChecked("Whether the replicas of %s agree: its messages still expired while they were read.", s.Target)
 		case encrypted || d.Storage == "memory", !allFiles && d.wasOnlyReported(c.h):
 			reported = append(reported, d.group)
 		case allFiles && filesMayLag:
-			files, reported = append(files, d.group), append(reported, d.group)
+			files = append(files, d.group)
+			reported = append(reported, d.group)
 		default:
 			files = append(files, d.group)
 		}
 	}
 	compare := func(targets []string, source, text string) {
 		if len(targets) > 0 {
-			c.made = append(c.made, engine.Claim("replicas-agree", text,
+			c.claims = append(c.claims, engine.Claim("replicas-agree", text,
 				check.ReplicaAgreement{Targets: targets, Source: source, Configured: true, AllowDeleted: true,
 					Running: allFiles}))
 		}
@@ -259,10 +272,11 @@ func (c *claimBuilder) addFailedPublishClaim() {
 	}
 	claim := engine.Claim("failed-publishes", "Publishes without an acknowledgement are counted; the plan sets no bound.",
 		check.FailedPublishes{Max: c.FailedPublishes})
-	if claim.Information = c.FailedPublishes == nil; !claim.Information {
+	claim.Information = c.FailedPublishes == nil
+	if !claim.Information {
 		claim.Text = fmt.Sprintf("At most %d publishes get no acknowledgement.", *c.FailedPublishes)
 	}
-	c.made = append(c.made, claim)
+	c.claims = append(c.claims, claim)
 }
 
 // addDeliveryGapClaim adds the claim on how long a consumer that is being read may go without a
@@ -270,10 +284,10 @@ func (c *claimBuilder) addFailedPublishClaim() {
 func (c *claimBuilder) addDeliveryGapClaim() {
 	gap := check.DeliveryGap{Consumers: map[string][]string{}, MaxSeconds: c.DeliveryGap.Seconds()}
 	for _, s := range c.all {
-		if c.describe(s).last.Status == "" { // the run ended before the stream was described
+		if c.finalDescription(s).last.Status == "" { // the run ended before the stream was described
 			continue
 		}
-		gap.Consumers[s.Target] = slices.Clone(s.consumed)
+		gap.Consumers[s.Target] = slices.Clone(s.readConsumers)
 		if s.published {
 			gap.Consumers[s.Target] = append(gap.Consumers[s.Target], c.appStream(s).Readers...)
 		}
@@ -282,16 +296,17 @@ func (c *claimBuilder) addDeliveryGapClaim() {
 		gap.Consumers[s.Target] = s.Readers
 		planned := c.all.first(func(planned *stream) bool { return planned.Target == s.Name })
 		if planned != nil && s.Status != "" && inventory.IsRecorded(c.h, s.Target) { // test clients wait for its messages too
-			gap.Consumers[s.Target] = slices.Concat(s.Readers, planned.consumed)
+			gap.Consumers[s.Target] = slices.Concat(s.Readers, planned.readConsumers)
 		}
 	}
 	maps.DeleteFunc(gap.Consumers, func(_ string, names []string) bool { return len(names) == 0 })
 	claim := engine.Claim("delivery-gap",
 		fmt.Sprintf("While messages wait, no consumer is without a delivery for more than %v.", c.DeliveryGap), gap)
 	if c.DeliveryGap == 0 {
-		claim.Information, claim.Text = true, "The longest time without a delivery is measured; the plan sets no bound."
+		claim.Information = true
+		claim.Text = "The longest time without a delivery is measured; the plan sets no bound."
 	}
 	if len(gap.Consumers) > 0 || !claim.Information {
-		c.made = append(c.made, claim)
+		c.claims = append(c.claims, claim)
 	}
 }

@@ -10,11 +10,15 @@ import (
 
 // Releases up to 0.4.0 compared the replicas' files for fewer kinds of stream. This file keeps their
 // rules, so that a run stored by one of those releases still yields the claims that it made.
+//
+// A node reports a replica's state through its monitoring endpoint (history.SourceJsz), and the harness reads the
+// replica's message block files (history.SourceBlocks). A description is a stream's final configuration, and its group
+// is the stream's name in those records. Times and ages are in nanoseconds.
 
 // wasOnlyReported reports whether those releases compared only the state that the nodes reported
 // for the stream, and not its files.
 func (d description) wasOnlyReported(h *history.History) bool {
-	agesOut := d.Age > 0 && d.Age < h.End()
+	agesOut := d.MaxAge > 0 && d.MaxAge < h.End()
 	buffers := d.Mirror != nil && d.filesEndEarly(h.Replicas)
 	return d.removesOnAck() || d.TTL || agesOut || buffers
 }
@@ -46,7 +50,7 @@ func (c *claimBuilder) expiredDuringRead(s *stream, d description) bool {
 	}
 	return readAt > 0 && slices.ContainsFunc(c.h.Ops, func(op history.Op) bool {
 		published := op.Target == s.Target && op.Kind == history.Publish
-		lifetime := cmp.Or(op.TTL, d.Age)
+		lifetime := cmp.Or(op.TTL, d.MaxAge)
 		expired := lifetime > 0 && time.Duration(op.Invoke+lifetime-readAt).Abs() < readingTime
 		return expired && (published || len(s.origins) > 0)
 	})

@@ -31,7 +31,7 @@ func TestOldRunsKeepTheirClaimsAboutReplicas(t *testing.T) {
 				{Target: "A/S", Source: history.SourceBlocks, Last: c.filesEnd}}}}
 		run.addReplicaClaims(false)
 		said := run.notChecked
-		for _, claim := range run.made {
+		for _, claim := range run.claims {
 			said = append(said, claim.Text)
 		}
 		if len(said) != 1 || !strings.HasPrefix(said[0], c.want) {

@@ -75,7 +75,7 @@ func (p Promises) Check() error {
 	if p.FailedPublishes != nil && !slices.ContainsFunc(all, func(s *stream) bool { return s.published }) {
 		errs = append(errs, errors.New("failed_publishes has nothing to count; add the workload publish"))
 	}
-	if p.DeliveryGap > 0 && !p.App && !slices.ContainsFunc(all, func(s *stream) bool { return len(s.consumed) > 0 }) {
+	if p.DeliveryGap > 0 && !p.App && !slices.ContainsFunc(all, func(s *stream) bool { return len(s.readConsumers) > 0 }) {
 		errs = append(errs, errors.New("longest_delivery_gap has nothing to measure; add the workload consume"))
 	}
 	return errors.Join(errs...)

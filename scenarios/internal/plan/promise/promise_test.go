@@ -139,7 +139,7 @@ func TestOnlyAFullStreamMayRefusePublishes(t *testing.T) {
 		rec.Event(history.MetadataEvent("last", history.Metadata{Target: "A", Status: history.StreamFound, Msgs: c.msgs,
 			Bytes: 100 * c.msgs, Use: &history.Use{}}))
 		p := Promises{Objects: []workload.Object{streamIn(t, "", "", `{"name":"A",`+c.config+`}`), consumerOf(t, "A", "c")}}
-		if why := p.Refuses(&engine.Run{Rec: rec}, "A"); (why != "") != c.want {
+		if why := p.WhyRefusesPublishes(&engine.Run{Rec: rec}, "A"); (why != "") != c.want {
 			t.Errorf("%s with %d messages: the reason is %q", c.config, c.msgs, why)
 		}
 	}

@@ -15,23 +15,28 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// This file works out, from the plan alone, which streams are observed and how each one is used:
-// who writes to it, which consumers it has, and which streams it copies from.
+// This file works out, from the plan alone, which streams a run observes and how each one is used: who writes to it,
+// which consumers it has, and which streams it copies from. [Promises.streams] is the entry point. Its result decides
+// which claims can be made about a stream, since a checker can account for messages only if the run's history has all
+// of the stream's writes.
+//
+// To observe a stream, a client records its configuration and, unless DescribeOnly is set, its messages. The plan's
+// objects are the streams and consumers that the user declares; workloads create further streams.
 
 // A stream holds what the plan says about one observed stream.
 type stream struct {
-	workload.Observed
+	workload.Observed // Target is the stream's name in the history; Use tells the checkers where it is and who uses it
 
-	object      *workload.Object  // the user's definition; nil if a workload creates the stream
-	consumers   []string          // the consumers that the plan declares or that its steps create
-	consumed    []string          // the consumers that workloads read during the run
-	origins     []workload.Origin // the streams that it mirrors or sources
-	bareName    bool              // a workload records it without account or domain
-	written     bool              // test clients write to it
-	published   bool              // the publish or fill workload writes to it
-	publishOnly bool              // one of publishOnlyWorkloads writes to it
-	deletes     bool              // a workload deletes keys, which the checkers' ledger does not track
-	claimed     bool              // a workload's claim about it was kept unchanged
+	object           *workload.Object  // the user's definition; nil if a workload creates the stream
+	consumers        []string          // the consumers that the plan declares or that its steps create
+	readConsumers    []string          // the consumers that workloads read during the run
+	origins          []workload.Origin // the streams that it mirrors or sources
+	bareName         bool              // a workload records it without account or domain
+	written          bool              // test clients write to it
+	published        bool              // the publish or fill workload writes to it
+	publishOnly      bool              // one of publishOnlyWorkloads writes to it
+	deletes          bool              // a workload deletes keys, which the checkers' message accounting does not track
+	hasWorkloadClaim bool              // a workload's claim about it was kept unchanged
 }
 
 type streams []*stream
@@ -55,10 +60,10 @@ func (all streams) first(matches func(*stream) bool) *stream {
 
 func (p Promises) layout() cluster.Topology { return cluster.Spec{Topology: p.Topology}.Layout() }
 
-// streamID identifies the stream that clients connected to the cluster or node at reach under the
-// given name.
+// streamID identifies the stream that a client finds under the given name and account. at is the
+// cluster or node that the client is connected to.
 func (p Promises) streamID(name, account, at string) streamID {
-	return streamID{name, cmp.Or(account, p.Account), load.Home(p.layout(), at).Domain}
+	return streamID{name, cmp.Or(account, p.Account), load.HomeCluster(p.layout(), at).Domain}
 }
 
 // homes returns, for each workload, the cluster or node at which its stream is created.
@@ -76,7 +81,8 @@ func (p Promises) objects() []workload.Object {
 	}
 	for i, o := range objects {
 		parents := slices.DeleteFunc(slices.Clone(objects), func(s workload.Object) bool {
-			return s.StreamConfig == nil || s.Stream != o.Stream || o.Account != "" && cmp.Or(s.Account, p.Account) != o.Account
+			otherAccount := o.Account != "" && cmp.Or(s.Account, p.Account) != o.Account
+			return s.StreamConfig == nil || s.Stream != o.Stream || otherAccount
 		})
 		if o.ConsumerConfig != nil && len(parents) == 1 {
 			objects[i].Account, objects[i].Cluster = parents[0].Account, cmp.Or(o.Cluster, parents[0].Cluster)
@@ -90,44 +96,55 @@ func (p Promises) objects() []workload.Object {
 // another stream copies it, or if the workload only writes to it and a step acts on it.
 func (p Promises) streams() (all streams) {
 	add := func(name, account, at string) *stream {
-		where := p.streamID(name, account, at)
-		if all.find(where) == nil {
-			all = append(all, &stream{Observed: workload.Observed{Scope: workload.Scope{Account: account, At: at},
-				DescribeOnly: true, Use: history.Use{Name: name, Account: where.account, Domain: where.domain,
-					Usual: where.account == p.Account, OnLeaf: load.Home(p.layout(), at).LeafOf != "", Shared: p.App}}})
+		id := p.streamID(name, account, at)
+		if s := all.find(id); s != nil {
+			return s
 		}
-		return all.find(where)
+		s := &stream{Observed: workload.Observed{
+			Scope:        workload.Scope{Account: account, At: at},
+			DescribeOnly: true,
+			// Usual marks the default account. Shared says that the history lacks some writers or readers, which is
+			// assumed whenever the user's application runs (p.App).
+			Use: history.Use{Name: name, Account: id.account, Domain: id.domain, Usual: id.account == p.Account,
+				OnLeaf: load.HomeCluster(p.layout(), at).LeafOf != "", Shared: p.App},
+		}}
+		all = append(all, s)
+		return s
 	}
-	for _, o := range p.objects() {
-		s := add(o.Stream, o.Account, o.Cluster)
+	for _, object := range p.objects() {
+		s := add(object.Stream, object.Account, object.Cluster)
 		s.DescribeOnly = false
-		if o.StreamConfig != nil {
-			s.object, s.origins = &o, o.Origins()
+		if object.StreamConfig != nil {
+			s.object, s.origins = &object, object.Origins()
 		} else {
-			s.consumers = append(s.consumers, load.ConsumerName(o))
+			s.consumers = append(s.consumers, load.ConsumerName(object))
 		}
 	}
 	for i, home := range p.homes() {
-		w := p.Workloads[i]
-		d, _ := load.Lookup(w.Do)
-		if mirror := load.MirrorOf(w.Stream()); d.Name == load.Mirror &&
-			(p.isStepTarget(w.Stream()) || p.isStepTarget(mirror)) {
-			s := add(mirror, w.Account, home) // the workload's own claim does not allow for operator actions
-			s.origins, s.bareName, s.DescribeOnly = []workload.Origin{{Name: w.Stream()}}, true, false
+		spec := p.Workloads[i]
+		def, _ := load.Lookup(spec.Do)
+		// The mirror workload's own claim does not allow for operator actions. If a step acts on the origin or the
+		// mirror, observe the mirror like a declared stream.
+		if mirror := load.MirrorOf(spec.Stream()); def.Name == load.Mirror &&
+			(p.isStepTarget(spec.Stream()) || p.isStepTarget(mirror)) {
+			s := add(mirror, spec.Account, home)
+			s.origins = []workload.Origin{{Name: spec.Stream()}}
+			s.bareName = true
+			s.DescribeOnly = false
 		}
-		listed := all.find(p.streamID(w.Stream(), w.Account, home)) != nil
-		onlyWrites := slices.Contains(publishOnlyWorkloads, d.Name) || d.To == load.ToStore || d.To == load.ToBucket
-		writesToTarget := onlyWrites && p.isStepTarget(w.Stream())
-		if listed || slices.Contains(steadyWriters, d.Name) || all.isOrigin(w.Stream()) || writesToTarget {
-			add(w.Stream(), w.Account, home).addWorkload(d, w)
+		listed := all.find(p.streamID(spec.Stream(), spec.Account, home)) != nil
+		onlyWrites := slices.Contains(publishOnlyWorkloads, def.Name) || def.To == load.ToStore || def.To == load.ToBucket
+		writesToTarget := onlyWrites && p.isStepTarget(spec.Stream())
+		if listed || slices.Contains(steadyWriters, def.Name) || all.isOrigin(spec.Stream()) || writesToTarget {
+			add(spec.Stream(), spec.Account, home).addWorkload(def, spec)
 		}
 	}
 	for _, s := range all {
 		s.applySteps(p.Steps, all)
 		s.Operated = p.isStepTarget(s.Use.Name)
-		s.DescribeOnly = s.DescribeOnly && !s.Operated
+		s.DescribeOnly = s.DescribeOnly && !s.Operated // a step may remove messages, so they must be recorded
 		s.Use.Shared = s.Use.Shared || p.hasIndirectWriters(s, all)
-		if !p.App {
+		if !p.App { // Use.Read lists the consumers that only test clients read; without an application, that is all
 			s.Use.Read = slices.Clone(s.consumers)
 		}
 	}
@@ -155,30 +172,34 @@ var publishOnlyWorkloads = []string{load.Append, load.WorkQueue, load.Refusals, 
 
 // isOrigin reports whether any stream mirrors or sources a stream of that name.
 func (all streams) isOrigin(name string) bool {
-	return nil != all.first(func(s *stream) bool {
+	return slices.ContainsFunc(all, func(s *stream) bool {
 		return slices.ContainsFunc(s.origins, func(o workload.Origin) bool { return o.Name == name })
 	})
 }
 
 // addWorkload records how a workload uses the stream.
-func (s *stream) addWorkload(d load.Definition, w load.Spec) {
-	s.bareName = s.bareName || d.Name != load.Consume
+func (s *stream) addWorkload(def load.Definition, spec load.Spec) {
+	s.bareName = s.bareName || def.Name != load.Consume
 	switch {
-	case d.Name == load.Consume:
-		_, consumer, _ := strings.Cut(w.To, "/")
-		s.Use.Read, s.consumed = append(s.Use.Read, consumer), append(s.consumed, consumer)
-	case d.Name == load.Publish || d.Name == load.Fill:
-		s.written, s.published, s.DescribeOnly = true, true, false
-	case !d.Has(load.Reads):
-		s.written, s.Use.Shared = true, true // the checkers' ledger does not see all of this workload's writes
-		if d.To == load.ToBucket || d.To == load.ToStore {
-			s.Use.Bucket = cmp.Or(w.To, d.Default)
+	case def.Name == load.Consume:
+		_, consumer, _ := strings.Cut(spec.To, "/") // To is "STREAM/consumer"
+		s.Use.Read = append(s.Use.Read, consumer)
+		s.readConsumers = append(s.readConsumers, consumer)
+	case def.Name == load.Publish || def.Name == load.Fill:
+		s.written = true
+		s.published = true
+		s.DescribeOnly = false
+	case !def.Has(load.ReadOnly): // any other workload that writes
+		s.written = true
+		s.Use.Shared = true // the accounting of messages does not see all of this workload's writes
+		if def.To == load.ToBucket || def.To == load.ToStore {
+			s.Use.Bucket = cmp.Or(spec.To, def.Default)
 		}
-		s.deletes = s.deletes || d.Name == load.KeyRemoval
-		s.publishOnly = slices.Contains(publishOnlyWorkloads, d.Name)
-		s.DescribeOnly = s.DescribeOnly && d.Name != "expiry" // expiry only counts its messages
-		if d.Name == load.WorkQueue {
-			s.consumed = append(s.consumed, workload.Durable)
+		s.deletes = s.deletes || def.Name == load.KeyRemoval
+		s.publishOnly = slices.Contains(publishOnlyWorkloads, def.Name)
+		s.DescribeOnly = s.DescribeOnly && def.Name != "expiry" // expiry only counts its messages
+		if def.Name == load.WorkQueue {
+			s.readConsumers = append(s.readConsumers, workload.Durable)
 		}
 	}
 }
@@ -191,7 +212,8 @@ func (s *stream) applySteps(steps []engine.StepSpec, all streams) {
 			continue
 		}
 		if step.Verb == "create-consumer" && !slices.Contains(s.consumers, t.Consumer) {
-			s.consumers, s.DescribeOnly = append(s.consumers, t.Consumer), false
+			s.consumers = append(s.consumers, t.Consumer)
+			s.DescribeOnly = false
 		}
 		if t.Consumer == "" {
 			s.origins = append(s.origins, originsSetBy(step)...)
@@ -234,7 +256,7 @@ func (p Promises) hasIndirectWriters(s *stream, all streams) bool {
 	for _, o := range p.Objects {
 		if o.StreamConfig != nil && o.StreamConfig.RePublish != nil {
 			fixed, _, mapped := strings.Cut(o.StreamConfig.RePublish.Destination, "{{")
-			if mapped {
+			if mapped { // a mapping function such as {{wildcard(1)}} can produce any token
 				fixed += ">"
 			}
 			sent = append(sent, fixed)
@@ -255,12 +277,14 @@ func (p Promises) hasIndirectWriters(s *stream, all streams) bool {
 func (all streams) assignTargets() {
 	for _, s := range all {
 		same := slices.DeleteFunc(slices.Clone(all), func(o *stream) bool { return o.Use.Name != s.Use.Name })
-		bareName := cmp.Or(same.first(func(o *stream) bool { return o.bareName }), same[0])
-		switch s.Target = s.Use.Name; {
-		case s == bareName:
-		case s.Use.Domain != bareName.Use.Domain && s.Use.Account == bareName.Use.Account:
+		keepsName := cmp.Or(same.first(func(o *stream) bool { return o.bareName }), same[0])
+		s.Target = s.Use.Name
+		switch {
+		case s == keepsName: // Target stays the bare name
+		case s.Use.Domain != keepsName.Use.Domain && s.Use.Account == keepsName.Use.Account:
 			s.Target += " in " + cmp.Or(s.Use.Domain, "the hub")
 		default:
+			// "ACCOUNT/ORDERS in leaf", or "ACCOUNT/ORDERS" if there is no domain.
 			s.Target = strings.TrimSuffix(s.Use.Account+"/"+s.Target+" in "+s.Use.Domain, " in ")
 		}
 	}
@@ -273,7 +297,8 @@ func (all streams) resolveOrigins() {
 		s.Use.Origins = map[string]string{}
 		for _, o := range s.origins {
 			if from := all.originOf(s, o); from != nil {
-				s.Use.Origins[history.OriginKey(o.Name, o.API)], from.DescribeOnly = from.Target, false
+				s.Use.Origins[history.OriginKey(o.Name, o.API)] = from.Target
+				from.DescribeOnly = false
 			}
 		}
 	}
@@ -289,12 +314,14 @@ func (all streams) originOf(s *stream, o workload.Origin) *stream {
 		return all.find(at)
 	}
 	if domain, ok := strings.CutPrefix(strings.TrimSuffix(o.API, ".API"), "$JS."); ok {
-		if at.domain = domain; all.find(at) != nil {
-			return all.find(at)
+		at.domain = domain
+		if origin := all.find(at); origin != nil {
+			return origin
 		}
 	}
 	others := slices.DeleteFunc(slices.Clone(all), func(c *stream) bool {
-		return c.Use.Name != o.Name || c.Use.Account == s.Use.Account && c.Use.Domain == s.Use.Domain
+		samePlace := c.Use.Account == s.Use.Account && c.Use.Domain == s.Use.Domain
+		return c.Use.Name != o.Name || samePlace
 	})
 	if len(others) != 1 {
 		return nil

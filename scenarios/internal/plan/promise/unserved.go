@@ -11,20 +11,23 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 )
 
-// UnlessRefused adjusts the claims of a run in which the server refused an API call that the test
+// A claim is a statement about a run that a checker tests against the recorded history. This file keeps claims from
+// blaming the cluster for calls that the server was configured to refuse.
+
+// AdjustForRefusals adjusts the claims of a run in which the server refused an API call that the test
 // clients need. Other runs keep their claims.
 //
 // If the server refuses a consumer's pulls, for example, a claim that messages are delivered would
-// fail and blame the wrong thing. UnlessRefused reports such claims as not checked, and adds a
+// fail and blame the wrong thing. AdjustForRefusals reports such claims as not checked, and adds a
 // "calls-accepted" claim that cannot pass. Failures that a refusal does not explain, such as a lost
 // message, are kept.
-func UnlessRefused(r *engine.Run, claims []reports.Claim) []reports.Claim {
+func AdjustForRefusals(r *engine.Run, claims []reports.Claim) []reports.Claim {
 	var kept, unserved []reports.Claim
-	r.Rec.Last(func(h *history.History) {
+	r.Rec.Last(func(h *history.History) { // h is the history so far
 		refusals := history.Refusals(h)
 		if len(refusals) > 0 {
 			kept = append(kept, engine.Claim("calls-accepted", "The server accepts the calls that the test clients need.",
-				check.Preconditions{MinOps: -1, Accepted: true}))
+				check.Preconditions{MinOps: -1, Accepted: true})) // -1 requires no operations
 		}
 		for _, c := range claims {
 			if mayDependOnRefused(c.Spec, refusals) && failsForLackOfService(c.Spec, h) {

@@ -34,7 +34,7 @@ func TestARefusalExplainsOnlyWhatItsClientsLack(t *testing.T) {
 			rec.Event(history.Refusal{Client: "c", Call: "pull", Target: refusedOn, Answer: "no"}.Event())
 		}
 		var codes []string
-		for _, c := range UnlessRefused(&engine.Run{Rec: rec}, []reports.Claim{
+		for _, c := range AdjustForRefusals(&engine.Run{Rec: rec}, []reports.Claim{
 			engine.Claim("ordered", "", check.Followed{Target: "S", MinClients: 1}),
 			engine.Claim("intact", "", check.StreamAccounting{Target: "S"}),
 		}) {

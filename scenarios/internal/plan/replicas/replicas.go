@@ -1,5 +1,5 @@
-// Package replicas provides the steps and the claim that compare a stream's replicas at the end of
-// a run.
+// Package replicas provides the steps and the claim that compare a stream's replicas at the end of a run. A claim is a
+// statement that a checker verifies from the history, the run's record.
 //
 // The history describes each replica from two sources: the state that its node reports
 // ([history.SourceJsz]) and the contents of its message block files ([history.SourceBlocks]).
@@ -9,7 +9,6 @@
 package replicas
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -36,33 +35,35 @@ type Files struct {
 // Claims returns the claim that the replicas' files agree. It returns nil if there is only one
 // node, if the cluster has not converged, or if no stream is left to compare.
 func (f Files) Claims(r *engine.Run) []reports.Claim {
-	c := check.ReplicaAgreement{Source: history.SourceBlocks, AllowDeleted: true, Configured: f.Generated,
+	// Each target must have Nodes replicas or, with Configured, as many as its own configuration asks for. AllowDeleted
+	// accepts gaps in the sequences, as in a bucket.
+	checker := check.ReplicaAgreement{Source: history.SourceBlocks, AllowDeleted: true, Configured: f.Generated,
 		Targets: slices.Clone(f.Targets), Nodes: min(len(r.Plan.Nodes()), cluster.DefaultSize)}
 	if f.Generated {
-		r.Rec.Last(func(h *history.History) { c.Targets = append(c.Targets, generatedFiles(h)...) })
+		r.Rec.Last(func(h *history.History) { checker.Targets = append(checker.Targets, generatedFiles(h)...) })
 	}
-	if c.Nodes == 1 {
+	if checker.Nodes == 1 {
 		return nil
 	}
 	if !lastWaitConverged(r) {
 		r.NotExamined("The files of replicas, because the cluster has not converged.")
 		return nil
 	}
-	targetCount := len(c.Targets)
+	targetCount := len(checker.Targets)
 	r.Rec.Last(func(h *history.History) {
-		c.Targets = slices.DeleteFunc(c.Targets, func(target string) bool {
+		checker.Targets = slices.DeleteFunc(checker.Targets, func(target string) bool {
 			return (f.Generated || slices.Contains(f.MayLag, target)) && filesLag(h, target)
 		})
 	})
-	if len(c.Targets) < targetCount {
+	if len(checker.Targets) < targetCount {
 		r.NotExamined("The files of streams that are encrypted, or behind the memory of their node. What the nodes " +
 			"report about them is compared.")
 	}
-	if len(c.Targets) == 0 {
+	if len(checker.Targets) == 0 {
 		return nil
 	}
 	return []reports.Claim{engine.Claim("replicas-agree",
-		"The files of all replicas hold the same messages, every checksum verified.", c)}
+		"The files of all replicas hold the same messages, every checksum verified.", checker)}
 }
 
 // Converge is like [engine.Converge]. If consumed is set, meaning that acks remove messages from a
@@ -115,38 +116,45 @@ func lastWaitConverged(r *engine.Run) (ok bool) {
 //   - Replaying the Raft log truncates the tombstones of expired messages.
 //   - index.db refers to blocks that the node has since removed.
 //
-// Files that could not be read also count as lagging. A bad checksum, or a message missing from the
-// middle of the stream, makes filesLag return false, so that the files are compared.
+// Encrypted files also count as lagging, because the harness does not read them. A bad checksum, or
+// a message missing from the middle of the stream, makes filesLag return false, so that the files
+// are compared.
 func filesLag(h *history.History, target string) bool {
 	type size struct{ messages, first, last uint64 }
 	reported, onDisk := map[string]size{}, map[string]size{}
-	for _, r := range h.Replicas {
+	for _, replica := range h.Replicas {
 		switch {
-		case r.Target != target:
-		case r.BadRecords > 0: // no lag explains a wrong checksum
+		case replica.Target != target:
+		case replica.BadRecords > 0: // no lag explains a wrong checksum
 			return false
-		case r.Source == history.SourceJsz:
-			reported[r.Node] = size{r.Msgs, r.First, r.Last}
-		case r.Source == history.SourceBlocks && r.Err == "" && !strings.Contains(r.Damage, "index.db"):
-			onDisk[r.Node] = size{r.Msgs, r.First, r.Last}
+		case replica.Source == history.SourceJsz:
+			reported[replica.Node] = size{replica.Msgs, replica.First, replica.Last}
+		case replica.Source == history.SourceBlocks && replica.Err == "" && !strings.Contains(replica.Damage, "index.db"):
+			onDisk[replica.Node] = size{replica.Msgs, replica.First, replica.Last}
 		}
 	}
 	for node, files := range onDisk {
 		state := reported[node]
-		unflushed := state.last - min(state.last, files.last)
-		if files.first <= state.first && files.last <= state.last && files.messages+unflushed < state.messages {
+		if files.first > state.first || files.last > state.last {
+			continue // the files cover another range, so their count says nothing about the middle
+		}
+		unflushed := state.last - files.last
+		if files.messages+unflushed < state.messages {
 			return false // the unflushed tail does not explain all the missing messages
 		}
 	}
+	// A node whose files are unreadable, or have a stale index.db, is missing from onDisk, which counts as lag.
 	return !maps.EqualFunc(reported, onDisk, func(a, b size) bool { return a.messages == b.messages && a.last == b.last })
 }
 
 // generatedFiles returns the streams created by package generate that end the run with file storage
 // and more than one replica.
 func generatedFiles(h *history.History) (targets []string) {
-	created, replicated := map[string]bool{}, map[string]bool{}
+	created := map[string]bool{}
+	replicated := map[string]bool{}
 	for i := range h.Ops {
-		if _, name, ok := strings.Cut(h.Ops[i].Key, ".API.STREAM.CREATE."); ok && h.Ops[i].Target == generate.Target {
+		subject := h.Ops[i].Key
+		if _, name, ok := strings.Cut(subject, ".API.STREAM.CREATE."); ok && h.Ops[i].Target == generate.Target {
 			created[name] = true
 		}
 	}
@@ -164,15 +172,17 @@ func generatedFiles(h *history.History) (targets []string) {
 	return targets
 }
 
-// OrElse wraps step so that, if it fails with [engine.ErrClusterFailed], the scenario's Finally
-// steps and then lastSteps still run. A cluster that does not converge may also have lost messages,
+// WithFinalSteps wraps step so that, if it fails with [engine.ErrClusterFailed], the scenario's Finally
+// steps and then the steps in last still run. A cluster that does not converge may also have lost messages,
 // which the run would miss if it stopped there. An error from these steps takes precedence.
-func OrElse(step engine.Step, last []engine.Step) engine.Step {
+func WithFinalSteps(step engine.Step, last []engine.Step) engine.Step {
 	do := step.Do
 	step.Do = func(ctx context.Context, r *engine.Run) error {
 		err := do(ctx, r)
 		if errors.Is(err, engine.ErrClusterFailed) {
-			return cmp.Or(r.Play(ctx, slices.Concat(r.Scenario.Finally, last)...), err)
+			if finalErr := r.Play(ctx, slices.Concat(r.Scenario.Finally, last)...); finalErr != nil {
+				return finalErr
+			}
 		}
 		return err
 	}

@@ -17,8 +17,8 @@ func (a Answers) To(s Step) Reply {
 	return ReplyTo(s.Subject, a)
 }
 
-// Arrived returns the reply with [Reply.After] set.
-func (r Reply) Arrived(after time.Duration) Reply {
+// WithElapsed returns the reply with [Reply.After] set.
+func (r Reply) WithElapsed(after time.Duration) Reply {
 	r.After = after
 	return r
 }

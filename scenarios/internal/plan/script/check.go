@@ -10,6 +10,10 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file validates a script, a fixed list of requests, waits and faults, before it runs. A step may state the
+// answer that it must get, its want, in two forms: [Step.Want] is a one-line summary of the answer, and [Step.Expect]
+// tests single fields or the error. A label names a fault, so that a later Heal step can end it.
+
 // A StepError explains why a step is invalid. Number counts from 1, and Line is [Step.Line].
 type StepError struct {
 	Number, Line int
@@ -17,7 +21,7 @@ type StepError struct {
 }
 
 func (e *StepError) Error() string {
-	return fmt.Sprintf("%s of the script: %v", Step{Line: e.Line}.Place(e.Number), e.Err)
+	return fmt.Sprintf("%s of the script: %v", Step{Line: e.Line}.Position(e.Number), e.Err)
 }
 
 func (e *StepError) Unwrap() error { return e.Err }
@@ -28,12 +32,13 @@ func (s Script) Check(t cluster.Topology) error {
 		return fmt.Errorf("a script has 1 to %d steps", MaxSteps)
 	}
 	active := map[string]bool{}
+	// s.Audit documents the requests of a failed run's final audit. They are not run, but must be valid too.
 	for i, step := range slices.Concat(s.Steps, s.Audit) {
 		if err := step.check(t, active); err != nil {
-			return &StepError{i + 1, step.Line, err}
+			return &StepError{Number: i + 1, Line: step.Line, Err: err}
 		}
 		if err := s.checkSubscribed(i, step); err != nil {
-			return &StepError{i + 1, step.Line, err}
+			return &StepError{Number: i + 1, Line: step.Line, Err: err}
 		}
 	}
 	return nil
@@ -48,7 +53,9 @@ func (s Step) check(t cluster.Topology, active map[string]bool) error {
 	label := s.Fault.Label
 	switch s.Do {
 	case Request, Send, Subscribe, Unsubscribe, Received:
-		if within, _ := Awaits(Message(s.Subject, nil, s.Data, 0)); s.Line > 0 && within > time.Duration(maxWait) {
+		timeout, _ := Awaits(Message(s.Subject, nil, s.Data, 0)) // includes a pull's expiry
+		// The limit is for steps that a person wrote, not for those that were recorded from a run.
+		if s.IsHandwritten() && timeout > time.Duration(maxWait) {
 			return fmt.Errorf("a request waits less than %v", maxWait)
 		}
 		if _, exists := t.Node(cluster.NodeID(s.Node)); s.Node != "" && !exists {
@@ -68,12 +75,13 @@ func (s Step) check(t cluster.Topology, active map[string]bool) error {
 	case Fault:
 		d, known := faults.Lookup(s.Fault.Verb)
 		if _, taken := active[label]; !known || taken || label == "" {
-			return fmt.Errorf("%q must be a fault of the catalogue, and have a label of its own", s.Fault.Verb)
+			return fmt.Errorf("%q must be a fault of the catalogue, and have a label of its own",
+				s.Fault.Verb)
 		}
 		if s.Fault.At != nil || s.Fault.For != 0 || s.Fault.Of != "" {
 			return errors.New("a fault in a script has no 'at', 'for' or 'of': use the steps wait and heal")
 		}
-		active[label] = !d.Has(faults.Instant)
+		active[label] = !d.Has(faults.Instant) // a one-time action cannot be healed
 		return d.Check(s.Fault.Target, s.Fault.Args, t)
 	case Heal:
 		if !active[label] {
@@ -92,14 +100,16 @@ var wantedTypes = []ValueType{TypeAbsent, TypeBool, TypeNumber, TypeDuration, Ty
 
 // checkWant validates the step's Want and Expect.
 func (s Step) checkWant() error {
+	// A snapshot, a restore and a message of a fast batch, which has its own Reply subject, are exchanges of several
+	// messages, with no single answer to compare.
 	transfers := s.Call().API == Snapshot || s.Call().API == Restore
 	hasAnswer := s.Do == Request && s.Reply == "" && !transfers
 	switch {
 	case s.Do == Received && s.Expect == nil:
 		return errors.New("'received' needs a 'want'")
-	case s.Wants() && !hasAnswer && s.Do != Received:
+	case s.HasWant() && !hasAnswer && s.Do != Received:
 		return errors.New("'want' is for a request with a plain answer, and this step has none")
-	case s.Wants() && s.Async && s.Reads():
+	case s.HasWant() && s.Async && s.IsReadOnly():
 		return errors.New("a read with 'want' cannot be async")
 	case s.Expect == nil:
 		return nil
@@ -112,6 +122,7 @@ func (s Step) checkWant() error {
 		if slices.ContainsFunc(f.Want, func(v Value) bool { return !slices.Contains(wantedTypes, v.Type) }) {
 			return fmt.Errorf("%s wants a value of an unknown type; the types are %q", f.Path, wantedTypes)
 		}
+		// Rat is nil for a value that cannot be compared as a number.
 		isLimit := (f.Test == AtLeast || f.Test == AtMost) && len(f.Want) == 1 && f.Want[0].Rat() != nil
 		if f.Test != "" && f.Test != Not && !isLimit {
 			return fmt.Errorf("%s cannot be %s %s: at_least and at_most take a number", f.Path, f.Test, f.Want)

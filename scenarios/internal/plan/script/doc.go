@@ -3,7 +3,7 @@
 // A failure found by random exploration can be reproduced from its seed only while the harness stays the same. A
 // script needs no seed, so it runs on every backend and survives changes to the harness. It can also be minimized:
 //
-//	history ── Lift ──> hundreds of steps ── Shrink ──> a few steps ──> a plan, or an exported Go test
+//	history ── FromHistory ──> hundreds of steps ── Shrink ──> a few steps ──> a plan, or an exported Go test
 //
 // This package defines, validates and transforms scripts, and compares answers with expectations. Package plan runs
 // scripts, using the clients of generate.Player, which comments here call the player.

@@ -20,6 +20,9 @@ import (
 //
 // Removing a publish lowers the stream sequence of every later message. For example, if the publish of sequence 2 is
 // removed, an ack of sequence 2 must be removed too, and an ack of sequence 3 must become an ack of sequence 2.
+//
+// [Step.Call] parses a step's subject into the API call, stream and consumer. Step.Seq is the stream sequence that a
+// publish got in the recorded run, or that an ack refers to.
 
 // A jsonObject is a request body or a configuration, with its values left undecoded.
 type jsonObject map[string]json.RawMessage
@@ -116,6 +119,7 @@ func mapSteps(steps []Step, change func(*Step)) []Step {
 func removeSteps(steps []Step, drop func(i int) bool) (kept []Step) {
 	removed := map[string][]uint64{} // the sequences of removed publishes, by stream
 	type asset struct{ stream, consumer string }
+	// An asset is missing while every step so far that creates it has been dropped.
 	created, missing := map[asset]bool{}, map[asset]bool{}
 	for i, s := range steps {
 		call := s.Call()
@@ -129,9 +133,9 @@ func removeSteps(steps []Step, drop func(i int) bool) (kept []Step) {
 			if api == Publish && s.Seq > 0 {
 				removed[s.Stream] = append(removed[s.Stream], s.Seq)
 			}
-		case slices.Contains(removed[s.Stream], s.removedSeq()):
+		case slices.Contains(removed[s.Stream], s.ackedOrDeletedSeq()): // it acks or deletes a removed message
 		case api == DeleteStream:
-			delete(removed, s.Stream)
+			delete(removed, s.Stream) // a new stream of that name starts its sequences again
 			kept = append(kept, s)
 		default:
 			kept = append(kept, s.renumbered(removed[s.Stream]))
@@ -140,8 +144,8 @@ func removeSteps(steps []Step, drop func(i int) bool) (kept []Step) {
 	return kept
 }
 
-// removedSeq returns the stream sequence that the step acks or deletes, or 0.
-func (s Step) removedSeq() (seq uint64) {
+// ackedOrDeletedSeq returns the stream sequence that the step acks or deletes, or 0.
+func (s Step) ackedOrDeletedSeq() (seq uint64) {
 	switch s.Call().API {
 	case Ack:
 		seq = s.Seq
@@ -161,7 +165,13 @@ func (s Step) renumbered(removed []uint64) Step {
 	// A reference to a removed message becomes a reference to the next remaining message. The expected-last-sequence
 	// headers below are the exception: they move back to the previous remaining message.
 	renumber := func(seq uint64) uint64 {
-		return seq - min(seq, uint64(len(slices.DeleteFunc(slices.Clone(removed), func(r uint64) bool { return r >= seq }))))
+		var removedBefore uint64
+		for _, r := range removed {
+			if r < seq {
+				removedBefore++
+			}
+		}
+		return seq - min(seq, removedBefore)
 	}
 	s.Seq = renumber(s.Seq)
 	s.Data = sequenceField.ReplaceAllStringFunc(s.Data, func(field string) string {
@@ -171,10 +181,12 @@ func (s Step) renumbered(removed []uint64) Step {
 	})
 	s.Header = mapHeader(s.Header, func(key, value string) string {
 		seq, err := strconv.ParseUint(value, 10, 63)
-		if err != nil || key != nats.ExpectedLastSeqHdr && key != nats.ExpectedLastSubjSeqHdr {
+		expectsSequence := key == nats.ExpectedLastSeqHdr || key == nats.ExpectedLastSubjSeqHdr
+		if err != nil || !expectsSequence {
 			return value
 		}
-		return fmt.Sprint(max(1, renumber(seq+1)) - 1)
+		next := max(1, renumber(seq+1)) // the first remaining message after seq
+		return fmt.Sprint(next - 1)
 	})
 	return s
 }
@@ -184,25 +196,27 @@ func (s Step) renumbered(removed []uint64) Step {
 func tidy(steps []Step) (kept []Step) {
 	injected := map[string]bool{}
 	for _, s := range steps {
-		last := &Step{Do: Converge}
+		last := &Step{Do: Converge} // a script starts on a converged cluster
 		if len(kept) > 0 {
 			last = &kept[len(kept)-1]
 		}
 		switch {
 		case s.Do == Wait && last.Do == Wait:
 			last.For += s.For
-		case s.Do == Wait && (s.For == 0 || len(kept) == 0), s.Do == Converge && last.Do == Converge,
-			s.Do == Heal && !injected[s.Fault.Label]:
+		case s.Do == Wait && (s.For == 0 || len(kept) == 0): // an empty or leading wait
+		case s.Do == Converge && last.Do == Converge: // nothing has happened since the last convergence
+		case s.Do == Heal && !injected[s.Fault.Label]: // its fault was removed
 		default:
-			kept, injected[s.Fault.Label] = append(kept, s), true
+			kept = append(kept, s)
+			injected[s.Fault.Label] = true
 		}
 	}
 	return kept
 }
 
-// On returns the script's steps adapted to t, a topology with fewer nodes. It removes references to missing nodes, caps
-// replica counts at the cluster size, and drops faults that are invalid on t.
-func (s Script) On(t cluster.Topology) []Step {
+// StepsForTopology returns the script's steps adapted to t, a topology with fewer nodes. It removes references to
+// missing nodes, caps replica counts at the cluster size, and drops faults that are invalid on t.
+func (s Script) StepsForTopology(t cluster.Topology) []Step {
 	size := len(t.Members())
 	lacks := func(id cluster.NodeID) bool { _, exists := t.Node(id); return !exists }
 	steps := mapSteps(s.Steps, func(step *Step) {

@@ -16,6 +16,11 @@ import (
 // third makes a run inconclusive, because a mistake in the script must neither pass nor fail a build.
 //
 // The file is copied into exported tests, so it imports only the standard library.
+//
+// A want is the answer that a step must get, such as {state.messages: 3}. A read is a request that changes nothing and
+// can therefore be retried. A [Reply] is the parsed answer. Its After field is the time since a read's first attempt,
+// and is 0 for a request that is sent only once. Its Lasting field says that a leader election cannot explain its
+// error.
 
 // An Expectation describes the answer that one step must get.
 type Expectation struct {
@@ -99,7 +104,8 @@ func (e Expectation) matchesError(r Reply) bool {
 	case e.Error == ClusterUnavailable:
 		return r.Unavailable()
 	case e.Error == AnyError:
-		return r.failed() && (!e.MayBeElection(r) || r.Lasting || r.After >= LeaderWithin)
+		outlastsElection := r.Lasting || r.After >= LeaderWithin
+		return r.failed() && (!e.MayBeElection(r) || outlastsElection)
 	case r.Error == NoAnswer:
 		return e.Error == NoAnswer
 	case parseErr == nil:
@@ -118,6 +124,7 @@ func (e Expectation) MayBeElection(r Reply) bool {
 }
 
 func (e Expectation) compareFields(r Reply) (difference string, _ error) {
+	// "No message" is an error only if no field is wanted. Otherwise the fields decide, as in {found: false}.
 	if r.Refused() || r.failed() && len(e.Fields) == 0 {
 		return e.otherOutcome(r), nil
 	}
@@ -158,7 +165,7 @@ func (f Field) valuesIn(r Reply) (Values, error) {
 	if parent, _ := r.body.find(f.In); parent.fields != nil {
 		return Values{*f.Default}, nil
 	}
-	return Values{{}}, nil
+	return Values{{}}, nil // absent, like the object that would hold it
 }
 
 // checkTypes returns an error if a wanted value has a type that none of the answer's values has. Such a want would
@@ -220,16 +227,17 @@ func (f Field) print(values Values) string {
 	return values.String()
 }
 
-// Settled reports whether a read needs no further attempt. asked is the time from the read's first attempt until
+// Settled reports whether a read needs no further attempt. sentAfter is the time from the read's first attempt until
 // the attempt that got r was sent.
-func (e Expectation) Settled(r Reply, asked time.Duration) bool {
+func (e Expectation) Settled(r Reply, sentAfter time.Duration) bool {
 	if difference, err := e.Compare(r); difference == "" && err == nil {
 		return true
 	}
 	if e.Within > 0 {
-		return r.After+shortestPause > e.Within
+		return r.After+shortestPause > e.Within // another attempt would be too late
 	}
-	return !r.Unavailable() || asked >= LeaderWithin
+	// Without a deadline, only an outage is worth another attempt.
+	return !r.Unavailable() || sentAfter >= LeaderWithin
 }
 
 // Pauses between the attempts of a read.

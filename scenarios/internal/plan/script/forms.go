@@ -7,9 +7,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// A Form describes the request and response bodies of a JetStream API call as Go types, so that a misspelt field in an
-// experiment file can be rejected before the run. A type is nil if it is unknown.
-type Form struct{ Request, Answer reflect.Type }
+// An APITypes describes the request and response bodies of a JetStream API call as Go types, so that a misspelt field
+// in an experiment file can be rejected before the run. A type is nil if it is unknown.
+type APITypes struct{ Request, Answer reflect.Type }
 
 type (
 	// StreamConfig is an alias for use by packages that must not import the NATS client.
@@ -20,8 +20,8 @@ type (
 	PubAck = jetstream.PubAck
 )
 
-// FormOf returns the Form of a JetStream API call such as [StreamInfo], or the zero Form for an unknown call.
-func FormOf(api string) Form {
+// APITypesOf returns the APITypes of a JetStream API call such as [StreamInfo], or the zero value for an unknown call.
+func APITypesOf(api string) APITypes {
 	switch api {
 	case CreateStream, UpdateStream:
 		return form(jetstream.StreamConfig{}, jetstream.StreamInfo{})
@@ -48,13 +48,13 @@ func FormOf(api string) Form {
 	case "INFO":
 		return form(struct{}{}, jetstream.AccountInfo{})
 	case Ack:
-		return Form{Answer: reflect.TypeFor[struct{}]()}
+		return APITypes{Answer: reflect.TypeFor[struct{}]()}
 	}
-	return Form{}
+	return APITypes{}
 }
 
-func form[Request, Answer any](Request, Answer) Form {
-	return Form{reflect.TypeFor[Request](), reflect.TypeFor[Answer]()}
+func form[Request, Answer any](Request, Answer) APITypes {
+	return APITypes{reflect.TypeFor[Request](), reflect.TypeFor[Answer]()}
 }
 
 // MessageFields lists the fields of a [Reply] that [Messages] builds.

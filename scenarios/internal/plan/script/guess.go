@@ -9,35 +9,45 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 )
 
-// This file proposes drastic simplifications of a failing script, to be tried before [Shrink]. Every candidate costs a
-// cluster run, so a guess that still fails saves many smaller steps.
+// This file proposes drastic simplifications of a failing script, which is a fixed list of requests and faults. The
+// explorer tries them before [Shrink], which simplifies in small steps. Every candidate costs a cluster run, so a
+// guess that still fails saves many runs.
 
-// Rounds is the number of rounds of [Script.Guesses].
-const Rounds = 6
+// SimplifyRounds is the number of rounds of [Script.Simplifications]: one with the original waits, and five with short
+// waits that keep from five fifths down to one fifth of the steps.
+const SimplifyRounds = 6
 
-// Guesses returns candidate scripts that may fail in the same way as s, simplest first; the last candidate is s itself.
-// stream is the stream in which the failure showed, or "" if that is unknown.
+// Simplifications returns candidate scripts that may fail in the same way as s, simplest first; the last candidate is s
+// itself. stream is the stream in which the failure showed, or "" if that is unknown.
 //
 // Most failures need only that stream, and many need no fault other than a restart. Later requests or a snapshot may
-// hide the damage, so higher values of round, which is less than [Rounds], put the restart at earlier points.
-func (s Script) Guesses(stream string, round int) [][]Step {
+// hide the damage, so higher values of round, which is less than [SimplifyRounds], put the restart at earlier points.
+func (s Script) Simplifications(stream string, round int) [][]Step {
 	relevant := s.onlyStream(stream)
 	// Drop the requests that had no effect in the original run. Without the faults they would take effect.
 	effective := tidy(removeSteps(relevant, func(i int) bool {
-		return relevant[i].Got == NoAnswer && !relevant[i].creates() || relevant[i].refused() && !relevant[i].Reads()
+		step := relevant[i]
+		recordedAnswer := step.Got
+		unanswered := recordedAnswer == NoAnswer && !step.creates() // later steps may depend on a creation
+		refusedWrite := step.refused() && !step.IsReadOnly()
+		return unanswered || refusedWrite
 	}))
 	faultFree := tidy(removeSteps(effective,
 		func(i int) bool { return effective[i].Do == Fault || effective[i].Do == Converge }))
 	if round > 0 {
-		faultFree = capWaits(faultFree[:len(faultFree)*(Rounds-round)/(Rounds-1)])
+		// Round 1 keeps all steps, and each later round drops another fifth from the end.
+		faultFree = capWaits(faultFree[:len(faultFree)*(SimplifyRounds-round)/(SimplifyRounds-1)])
 	}
 	victims := []faults.Target{{Role: faults.RoleAll}, {Role: faults.RoleFollower, Stream: stream},
 		{Role: faults.RoleLeader, Stream: stream}}
+	// A fault without a Heal step is healed at once, so this kill is a restart. Its label is arbitrary, because
+	// faultFree has no other fault.
 	thenKill := func(t faults.Target) []Step {
 		return append(slices.Clip(faultFree), Step{Do: Fault, Fault: engine.StepSpec{Verb: "kill", Label: "f1", Target: t}})
 	}
-	return [][]Step{thenKill(victims[0]), thenKill(victims[1]),
-		withRestartsOnly(effective, victims[round%len(victims)]), relevant, s.Steps}
+	allNodes, follower := victims[0], victims[1]
+	victimOfRound := victims[round%len(victims)] // successive rounds try each role
+	return [][]Step{thenKill(allNodes), thenKill(follower), withRestartsOnly(effective, victimOfRound), relevant, s.Steps}
 }
 
 // onlyStream returns the steps that concern stream, a stream that it mirrors or sources, or no stream at all. If stream
@@ -64,6 +74,7 @@ func withRestartsOnly(steps []Step, victims faults.Target) (kept []Step) {
 	for _, step := range steps {
 		switch f := &step.Fault; {
 		case step.Do == Fault && endsProcess(*f):
+			// A graceful stop and a power failure leave other data on disk than a kill does, so they keep their verb.
 			if f.Verb != "stop" && f.Verb != "power-failure" {
 				f.Verb, f.Args = "kill", nil
 			}

@@ -18,14 +18,14 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// This file converts a recorded history into a script ([Lift]), and annotates a script with the answers that it got in
-// a run ([Script.Answered]).
+// This file converts the recorded history of a failed run into a script ([FromHistory]), a list of steps that can be
+// replayed and shortened. It also annotates a script with the answers that it got in a run ([Script.WithAnswers]).
 //
 // A history has concurrent operations with start and end times, whereas a script is sequential. Operations are
 // therefore sorted by start time, the gaps between them become Wait steps, and a request that overlapped the next step
 // becomes Async.
 
-// auditMark is the mark in a history at which the final audit begins.
+// auditMark is the mark in a history at which the audit, the read-back at the end of a run, begins.
 const auditMark = "audit"
 
 // A timedStep is a step with its start and end times, in nanoseconds on the history's clock.
@@ -35,10 +35,10 @@ type timedStep struct {
 	From, To int64
 }
 
-// Lift builds a script from the requests in h, the harness's own restarts and waits for convergence, and the injected
-// faults. Each injected fault must have At set, relative to the history time since. The script has no steps if h has no
-// recorded request.
-func Lift(h *history.History, injected []engine.StepSpec, since int64) Script {
+// FromHistory builds a script from the requests in h, the harness's own restarts and waits for convergence, and the
+// injected faults. Each injected fault must have At set, relative to the history time since. The script has no steps if
+// h has no recorded request.
+func FromHistory(h *history.History, injected []engine.StepSpec, since int64) Script {
 	all := requestSteps(h, nil, func(*history.Op) bool { return true })
 	if len(all) == 0 {
 		return Script{}
@@ -46,10 +46,13 @@ func Lift(h *history.History, injected []engine.StepSpec, since int64) Script {
 	first := all[0].From
 	for i, f := range slices.Concat(trimOverlaps(injected), harnessRestarts(h, since)) {
 		from, to := since+int64(*f.At), since+int64(*f.At+f.For)
-		f.Label, f.At, f.For, first = fmt.Sprint("f", i+1), nil, 0, min(first, from)
-		d, _ := faults.Lookup(f.Verb)
-		all = append(all, timedStep{Step{Do: Fault, Fault: f, Async: d.Has(faults.Instant)}, from, from})
-		if !d.Has(faults.Instant) {
+		first = min(first, from)
+		f.Label = fmt.Sprint("f", i+1)
+		f.At, f.For = nil, 0
+		definition, _ := faults.Lookup(f.Verb)
+		all = append(all, timedStep{Step{Do: Fault, Fault: f, Async: definition.Has(faults.Instant)}, from, from})
+		// An instant fault is a one-time action, which has no duration and needs no Heal step.
+		if !definition.Has(faults.Instant) {
 			all = append(all, timedStep{Step{Do: Heal, Fault: engine.StepSpec{Label: f.Label}}, to, to})
 		}
 	}
@@ -94,7 +97,8 @@ func sequence(all []timedStep) (steps []Step) {
 			next = all[i+1].From
 		}
 		if next < t.To || t.Got == NoAnswer {
-			t.Async, t.To = t.Do == Request, t.From
+			t.Async = t.Do == Request
+			t.To = t.From
 		}
 		steps = append(steps, t.Step)
 		if pause := time.Duration(next - t.To).Round(time.Microsecond); pause > 0 {
@@ -108,9 +112,10 @@ func sequence(all []timedStep) (steps []Step) {
 // node start. Times are relative to since.
 func harnessRestarts(h *history.History, since int64) (all []engine.StepSpec) {
 	verbs := map[string]string{"stopped with SIGKILL": "kill", "stopped with SIGTERM": "stop"}
-	var down *engine.StepSpec
+	var down *engine.StepSpec // the restart in progress; nodes that stop before the next start join it
 	for _, e := range h.Events {
-		at, verb := faults.Duration(e.At-since), verbs[e.Name]
+		at := faults.Duration(e.At - since)
+		verb := verbs[e.Name]
 		if e.Data[history.DataUnprobed] == "power-failure" && e.Stage == history.StageInForce {
 			verb = "power-failure" // not an injected power failure, which has parameters
 		}
@@ -122,18 +127,21 @@ func harnessRestarts(h *history.History, since int64) (all []engine.StepSpec) {
 			}
 		case down != nil && e.Kind == "node" && e.Name == "started":
 			down.For = at - *down.At
-			all, down = append(all, *down), nil
+			all = append(all, *down)
+			down = nil
 		}
 	}
 	return all
 }
 
-// requestSteps converts the selected operations of h into steps, and marks those whose ID is in witnesses. It skips
-// requests that cannot have reached a server, unless they are witnesses.
+// requestSteps converts the selected operations of h into steps, and marks the witnesses: the operations that a
+// checker cited as evidence of the failure. It skips requests that cannot have reached a server, unless they are
+// witnesses.
 func requestSteps(h *history.History, witnesses []int64, selected func(*history.Op) bool) (all []timedStep) {
 	streamBySubject := map[string]string{} // stream names, by configured subject
 	for i := range h.Ops {
 		op := &h.Ops[i]
+		// Wire holds a request's message and its answers. Without it, the request cannot be replayed.
 		if op.Wire == nil || op.Kind == history.Received || !selected(op) {
 			continue
 		}
@@ -144,6 +152,7 @@ func requestSteps(h *history.History, witnesses []int64, selected func(*history.
 		if api := s.Call().API; unsent || api == "FC" || api == "SNAPSHOT.RESTORE" {
 			continue
 		}
+		// A publish does not name its stream, so learn each stream's subjects from the steps that configure it.
 		var subjects []string
 		_ = json.Unmarshal(s.config()["subjects"], &subjects) // most steps have none
 		for _, subject := range subjects {
@@ -154,7 +163,8 @@ func requestSteps(h *history.History, witnesses []int64, selected func(*history.
 				s.Stream = streamBySubject[subject]
 			}
 		}
-		all = append(all, timedStep{s, op.Invoke, max(op.Invoke, op.Complete)})
+		sentAt, completedAt := op.Invoke, op.Complete
+		all = append(all, timedStep{s, sentAt, max(sentAt, completedAt)})
 	}
 	return all
 }
@@ -175,25 +185,26 @@ func stepOf(op *history.Op, start time.Time) Step {
 			return strings.Replace("{now+"+d.String()+"}", "+-", "-", 1)
 		})
 	}
-	w := op.Wire
-	s := Step{Do: Request, Client: Client{op.Node, w.Account}, Subject: op.Key, Reply: w.Reply, Data: relative(w.Data),
-		Padding: w.Padding}
+	w, subject := op.Wire, op.Key
+	s := Step{Do: Request, Client: Client{Node: op.Node, Account: w.Account}, Subject: subject, Reply: w.Reply,
+		Data: relative(w.Data), Padding: w.Padding}
 	s.Header = mapHeader(w.Header, func(_, value string) string { return relative(value) })
 	switch {
 	case op.Kind == history.Subscribe:
 		s.Do, s.Queue = Subscribe, op.Value
 	case op.Kind == history.Unsubscribe:
 		s.Do = Unsubscribe
-	case op.Outcome == history.OK && len(w.Answers) == 0:
+	case op.Outcome == history.OK && len(w.Answers) == 0: // succeeded without an answer, so it expected none
 		s.Do = Send
 	}
-	if d := ParseDelivery(op.Key); d.Seq > 0 {
+	if d := ParseDelivery(subject); d.Seq > 0 { // an ack
 		s.Subject, s.Seq = d.Consumer, d.Seq
 	}
-	switch s.Stream = s.Call().Stream; s.Call().API {
-	case Snapshot:
+	s.Stream = s.Call().Stream
+	switch s.Call().API {
+	case Snapshot: // the recorded inbox belongs to the original run's client
 		s.Data = parseObject(s.Data).without("deliver_subject").String()
-	case Restore:
+	case Restore: // a replay restores the stream's latest snapshot, not the recorded one
 		s.Data = ""
 	}
 	return s.WithoutDefaults().withAnswer(op)
@@ -220,22 +231,24 @@ func answersOf(op *history.Op) (answers []*nats.Msg) {
 	return answers
 }
 
-// Answered returns a copy of the script annotated with the results of h, which must be a run of this script: it sets
-// each step's Got and Witness, and the script's Audit and Unseen. witnesses are the IDs of the operations that a
-// checker cited as evidence.
+// WithAnswers returns a copy of the script annotated with the results of h, which must be a run of this script: it sets
+// each step's Got and Witness, and the script's Audit and FailedInDelivery. witnesses are the IDs of the operations
+// that a checker cited as evidence.
 //
 // In such a run, a request's [history.Op.Prev] is the number of its step.
-func (s Script) Answered(h *history.History, witnesses []int64) Script {
+func (s Script) WithAnswers(h *history.History, witnesses []int64) Script {
 	steps := slices.Clone(s.Steps)
 	for i := range steps {
 		steps[i].Got, steps[i].Witness = "", false
 	}
-	lastWitnessAt, unseen := int64(0), false
+	var lastWitnessAt int64
+	unseen := false // a witness is a delivery to a subscription, which no step shows
 	for i := range h.Ops {
 		op := &h.Ops[i]
 		isWitness := slices.Contains(witnesses, op.ID)
 		if isWitness {
-			lastWitnessAt, unseen = max(lastWitnessAt, op.Invoke), unseen || op.Kind == history.Received
+			lastWitnessAt = max(lastWitnessAt, op.Invoke)
+			unseen = unseen || op.Kind == history.Received
 		}
 		if n := int(op.Prev); op.Kind == history.Sent && n > 0 && n <= len(steps) {
 			steps[n-1] = steps[n-1].withAnswer(op)
@@ -246,18 +259,20 @@ func (s Script) Answered(h *history.History, witnesses []int64) Script {
 	audit := requestSteps(h, witnesses, func(op *history.Op) bool {
 		return audited && op.Invoke >= began && op.Invoke <= lastWitnessAt
 	})
-	audit = slices.DeleteFunc(audit, func(t timedStep) bool { return t.Reads() && !t.Witness })
+	// Of the audit, keep the witnesses and the requests that may have changed something before them.
+	audit = slices.DeleteFunc(audit, func(t timedStep) bool { return t.IsReadOnly() && !t.Witness })
 	for i := range audit {
 		audit[i].Node = ""
 	}
-	return Script{Steps: steps, Unseen: unseen, Audit: mapSteps(sequence(audit), func(s *Step) { s.Async = false })}
+	return Script{Steps: steps, FailedInDelivery: unseen,
+		Audit: mapSteps(sequence(audit), func(s *Step) { s.Async = false })}
 }
 
-// Unanswered returns a script with only the steps of s, without the annotations that [Script.Answered] adds.
+// Unanswered returns a script with only the steps of s, without the annotations that [Script.WithAnswers] adds.
 func (s Script) Unanswered() Script {
 	return Script{Steps: mapSteps(s.Steps, func(step *Step) {
 		step.Got, step.Witness = "", false
-		if step.Call().API != Ack {
+		if step.Call().API != Ack { // an ack's Seq says which message to ack, so it is no annotation
 			step.Seq = 0
 		}
 	})}

@@ -20,6 +20,9 @@ import (
 // The history has the evidence for each step. A request is an operation whose Prev is the step's number. Code that
 // cannot carry out a step for a reason that no operation shows, such as a fault that never took effect, adds a
 // [MissEvent].
+//
+// A written step comes from a user's experiment file, and may have a want: the answer that it must get. A recorded step
+// comes from an earlier run. Its answers are compared with a model of JetStream's rules.
 
 // dataMissedStep is the key of the step's number in the data of a [MissEvent].
 const dataMissedStep = "missed_step"
@@ -37,8 +40,8 @@ func MissEvent(n int, why error) history.Event {
 		Data: map[string]any{dataMissedStep: float64(n)}}
 }
 
-// Missed describes each step that has been missed so far, except for the steps that the script allows to fail.
-func (s Script) Missed(h *history.History) []string {
+// MissedSteps describes each step that has been missed so far, except for the steps that the script allows to fail.
+func (s Script) MissedSteps(h *history.History) []string {
 	problems := s.missReasons(h, func(n int) bool { return !s.Steps[n-1].mayFail() })
 	denials := history.Refusals(h)
 	for i, step := range s.Steps {
@@ -49,8 +52,8 @@ func (s Script) Missed(h *history.History) []string {
 	var lines []string
 	for _, n := range slices.Sorted(maps.Keys(problems)) {
 		step := s.Steps[n-1]
-		step.Got, step.Expect = "", nil
-		lines = append(lines, fmt.Sprintf("%s, %s: %s", step.Place(n), s.Describe(step), problems[n]))
+		step.Got, step.Expect = "", nil // describe the request without its recorded or wanted answer
+		lines = append(lines, fmt.Sprintf("%s, %s: %s", step.Position(n), s.Describe(step), problems[n]))
 	}
 	return lines
 }
@@ -60,13 +63,13 @@ func (s Script) WasMissed(h *history.History, n int) bool {
 	return len(s.missReasons(h, func(other int) bool { return other == n && !s.Steps[n-1].mayFail() })) > 0
 }
 
-// Unsent returns the positions ([Step.Place]) of the optional written steps that the client never sent. Such steps do
-// not make a run inconclusive, but the report must not suggest that they were tested.
-func (s Script) Unsent(h *history.History) (places []string) {
+// UnsentSteps returns the positions ([Step.Position]) of the optional written steps that the client never sent. Such
+// steps do not make a run inconclusive, but the report must not suggest that they were tested.
+func (s Script) UnsentSteps(h *history.History) (places []string) {
 	for i := range h.Ops {
 		op := &h.Ops[i]
-		if n := s.numberOf(op); n > 0 && s.Steps[n-1].Optional && s.Steps[n-1].Written() && neverSent(op) {
-			places = append(places, s.Steps[n-1].Place(n))
+		if n := s.numberOf(op); n > 0 && s.Steps[n-1].Optional && s.Steps[n-1].IsHandwritten() && neverSent(op) {
+			places = append(places, s.Steps[n-1].Position(n))
 		}
 	}
 	return slices.Compact(places)
@@ -78,7 +81,7 @@ func (s Script) missReasons(h *history.History, selected func(n int) bool) map[i
 	for i := range h.Ops {
 		op := &h.Ops[i]
 		// For a retried read the last attempt counts. For any other step the first problem does.
-		if n := s.numberOf(op); n > 0 && selected(n) && (problems[n] == "" || s.Steps[n-1].Reads()) {
+		if n := s.numberOf(op); n > 0 && selected(n) && (problems[n] == "" || s.Steps[n-1].IsReadOnly()) {
 			problems[n] = s.Steps[n-1].missReason(op)
 		}
 	}
@@ -94,8 +97,10 @@ func (s Script) missReasons(h *history.History, selected func(n int) bool) map[i
 
 // numberOf returns the number of the step that a completed request or subscription belongs to, or 0.
 func (s Script) numberOf(op *history.Op) int {
-	n := int(op.Prev) //nolint:gosec // the number of a step
-	if op.Kind != history.Sent && op.Kind != history.Subscribe || op.Complete == 0 || n > len(s.Steps) {
+	n := int(op.Prev)                                                 //nolint:gosec // the number of a step
+	isStep := op.Kind == history.Sent || op.Kind == history.Subscribe // other kinds use Prev differently
+	inFlight := op.Complete == 0
+	if !isStep || inFlight || n > len(s.Steps) {
 		return 0
 	}
 	return n
@@ -110,9 +115,9 @@ func neverSent(op *history.Op) bool {
 // missReason returns why op, one of the step's operations, makes the step count as missed, or "" if it does not. An
 // error from the server is no reason if the step has a want, because the want decides about that error.
 func (s Step) missReason(op *history.Op) string {
-	checkedByWant := s.Wants() && !s.isAutoAck(op)
+	checkedByWant := s.HasWant() && !s.isAutoAck(op)
 	switch {
-	case !checkedByWant && !s.Written() && op.Outcome == history.Unknown:
+	case !checkedByWant && !s.IsHandwritten() && op.Outcome == history.Unknown:
 		return "" // the model allows for a recorded request that may have taken effect
 	case neverSent(op):
 		return "the client could not send it (" + op.Err + ")"
@@ -123,8 +128,10 @@ func (s Step) missReason(op *history.Op) string {
 	case len(op.Wire.Answers) == 0:
 		return op.Err
 	}
-	if r := ReplyTo(op.Key, answersOf(op)); r.Refused() || r.Code == noMessage && !s.Written() {
-		return r.Problem()
+	// Refused does not count "no message". For a recorded step that error is a miss too.
+	subject := op.Key
+	if reply := ReplyTo(subject, answersOf(op)); reply.Refused() || reply.Code == noMessage && !s.IsHandwritten() {
+		return reply.Problem()
 	}
 	return ""
 }
@@ -135,17 +142,19 @@ func (s Step) wantsSilence(op *history.Op) bool {
 	if len(op.Wire.Answers) > 0 || s.isAutoAck(op) {
 		return false
 	}
+	// A want is either a one-line summary of the answer (Want), or assertions about its fields (Expect).
 	if s.Expect == nil {
 		return s.Want == NoAnswer
 	}
-	difference, err := s.Expect.Compare(ReplyTo(op.Key, nil))
+	subject := op.Key
+	difference, err := s.Expect.Compare(ReplyTo(subject, nil))
 	return difference == "" && err == nil
 }
 
 // denialIn returns the server's permission or subscription-limit error that blocked this written step, or "". The
 // server sends these errors asynchronously and not as a reply, so they can be matched at best by subject.
 func (s Step) denialIn(all []history.Refusal) string {
-	if !s.Written() || s.Subject == "" || s.Wants() || s.mayFail() {
+	if !s.IsHandwritten() || s.Subject == "" || s.HasWant() || s.mayFail() {
 		return ""
 	}
 	for _, r := range all {
@@ -158,11 +167,14 @@ func (s Step) denialIn(all []history.Refusal) string {
 }
 
 // isAutoAck reports whether op is an ack sent because of [Step.Ack], as opposed to the step's own request.
+// It recognizes an ack by its subject (op.Key), which is the reply subject of a delivery.
 func (s Step) isAutoAck(op *history.Op) bool { return s.Ack != "" && ParseDelivery(op.Key).Seq > 0 }
 
 // mayFail reports whether the step is allowed to fail: it is optional, it also failed in the recorded run, or it is a
 // read whose recorded answer showed the bug, so that a correct server answers differently.
 func (s Step) mayFail() bool {
+	// Got summarizes the recorded answer, and begins with onlyStatus if that answer was a status message.
 	failedBefore := s.refused() || s.Got == NoAnswer || strings.HasPrefix(s.Got, onlyStatus)
-	return s.Optional || failedBefore || s.Witness && s.Reads()
+	showedBug := s.Witness
+	return s.Optional || failedBefore || showedBug && s.IsReadOnly()
 }

@@ -54,11 +54,11 @@ func TestMissedSteps(t *testing.T) {
 			h.Ops = append(h.Ops, op)
 		}
 		s := script.Script{Steps: []script.Step{c.step}}
-		got := strings.Join(s.Missed(h), "; ")
+		got := strings.Join(s.MissedSteps(h), "; ")
 		if !strings.Contains(got, c.problem) || (got == "") != (c.problem == "") || s.WasMissed(h, 1) != (got != "") {
 			t.Errorf("%s: %q, and WasMissed is %t; want %q", name, got, s.WasMissed(h, 1), c.problem)
 		}
-		if unsent := s.Unsent(h); (len(unsent) > 0) != c.step.Optional {
+		if unsent := s.UnsentSteps(h); (len(unsent) > 0) != c.step.Optional {
 			t.Errorf("%s: the unsent optional steps are %q", name, unsent)
 		}
 	}
@@ -66,7 +66,7 @@ func TestMissedSteps(t *testing.T) {
 
 func TestAMissEventNamesItsStep(t *testing.T) {
 	s := script.Script{Steps: []script.Step{{Do: script.Wait, Line: 4}, {Do: script.Converge, Line: 5}}}
-	got := s.Missed(&history.History{Events: []history.Event{script.MissEvent(2, errors.New("why"))}})
+	got := s.MissedSteps(&history.History{Events: []history.Event{script.MissEvent(2, errors.New("why"))}})
 	if !slices.Equal(got, []string{"line 5, converge: why"}) {
 		t.Errorf("missed: %q", got)
 	}

@@ -15,13 +15,15 @@ import (
 )
 
 // This file mutates a script. A neighbour is a copy of a script with a few random changes, such as another stream
-// setting, an added mirror or a leader stepdown. The explorer runs neighbours of known scripts to find related bugs.
+// setting, an added mirror or a leader stepdown. The explorer, which searches for failures in simulated runs, runs
+// neighbours of known scripts to find related bugs.
 
 // neighboursPerRun is the number of neighbours that share one cluster and its faults. A restart costs far more than a
 // few extra streams.
 const neighboursPerRun = 16
 
 // Settings that a mutation may add to a configuration. The limits are low, because a script has few messages.
+// Durations are in nanoseconds, as in the JetStream API.
 var (
 	streamSettings = []string{
 		`{"max_msgs":3}`, `{"max_bytes":200}`, `{"max_msgs_per_subject":1}`, `{"max_age":8000000000}`,
@@ -36,10 +38,10 @@ var (
 	retentions = []string{`{"retention":"workqueue"}`, `{"retention":"interest"}`, `{"retention":"limits"}`}
 )
 
-// Neighbours returns a script that runs several randomly mutated copies of s in parallel. The copies use separate
+// Mutations returns a script that runs several randomly mutated copies of s in parallel. The copies use separate
 // streams but share their faults, whose victims are picked from nodes. Each subject in s must begin with the name of
 // its stream.
-func (s Script) Neighbours(rng *rand.Rand, nodes []cluster.NodeID) Script {
+func (s Script) Mutations(rng *rand.Rand, nodes []cluster.NodeID) Script {
 	shared := &neighbour{rng: rng, nodes: nodes}
 	// After a mutation, other answers may be correct and a resync may be legitimate, so drop Want and the Intact steps.
 	shared.Steps = mapSteps(s.Unanswered().Steps, func(step *Step) {
@@ -56,10 +58,11 @@ func (s Script) Neighbours(rng *rand.Rand, nodes []cluster.NodeID) Script {
 		n.mutate(1+rng.IntN(3), n.addStreamSetting, n.addStreamUpdate, n.changeRetention, n.changeConsumer,
 			n.addMirrorOrSource, n.addStepdown, n.addPublishes)
 		n.leadAfterHeal()
+		// Name each step's stream explicitly before the streams are renamed.
 		n.Steps = mapSteps(n.Steps, func(step *Step) { step.Stream = step.streamName() })
-		copies = append(copies, n.Prefixed(string(rune('A'+i))))
+		copies = append(copies, n.Prefixed(string(rune('A'+i)))) // stream S becomes AS, BS and so on
 	}
-	return Together(copies...)
+	return Merge(copies...)
 }
 
 // A neighbour is a script that is being mutated.
@@ -82,23 +85,27 @@ func (n *neighbour) mutate(times int, mutations ...func()) {
 func (n *neighbour) addOutage() {
 	from := n.randomIndexAfter(0)
 	rest := Script{Steps: n.Steps[from:]}
-	if slices.ContainsFunc(n.Steps[:from], func(s Step) bool { return s.Do == Fault && rest.Lasts(s.Fault.Label) }) {
+	// A fault is still active if its Heal step is in the rest of the script.
+	if slices.ContainsFunc(n.Steps[:from], func(s Step) bool { return s.Do == Fault && rest.HasHealStep(s.Fault.Label) }) {
 		return // a second fault could cost the quorum, and every request would time out
 	}
 	until := n.randomIndexAfter(from - 1)
+	// For the same reason, end the outage before the next fault.
 	if next := slices.IndexFunc(n.Steps[from:until], func(s Step) bool { return s.Do == Fault }); next >= 0 {
 		until = from + next
 	}
 	away := n.fault(oneOf(n.rng, "stop", "kill", "pause", "isolate"), n.randomNode())
+	// Insert at the later index first, so that from stays valid.
 	n.insert(until, n.randomWait(), Step{Do: Heal, Fault: engine.StepSpec{Label: away.Fault.Label}}, Step{Do: Converge})
 	n.insert(from, away, wait(2*time.Second)) // leave time for elections
 }
 
-// addRestart inserts a restart, or replaces a fault that has no Heal step with a restart.
+// addRestart inserts a restart, or replaces a fault that has no Heal step with a restart. A restart is a fault without
+// a Heal step, because such a fault ends at once.
 func (n *neighbour) addRestart() {
 	step := n.fault(oneOf(n.rng, "stop", "kill", "power-failure"),
 		oneOf(n.rng, n.randomNode(), faults.Target{Role: faults.RoleAll}))
-	old := slices.IndexFunc(n.Steps, func(s Step) bool { return s.Do == Fault && !n.Lasts(s.Fault.Label) })
+	old := slices.IndexFunc(n.Steps, func(s Step) bool { return s.Do == Fault && !n.HasHealStep(s.Fault.Label) })
 	if old >= 0 && n.rng.IntN(2) == 0 {
 		step.Fault.Label = n.Steps[old].Fault.Label
 		n.Steps[old] = step
@@ -117,13 +124,15 @@ func (n *neighbour) addStreamSetting() {
 // the configurations before the update.
 func (n *neighbour) addStreamUpdate() {
 	name, created := n.randomStream()
-	at, config := n.randomIndexAfter(created), ""
+	at := n.randomIndexAfter(created)
+	config := ""
 	for _, s := range n.Steps[:at] {
 		if s.configures(name, "") {
 			config = s.Data
 		}
 	}
 	n.insert(at, apiRequest(UpdateStream, name, config))
+	// A setting that only the earlier steps have is removed by the update. Otherwise the update adds it.
 	mergeSettings(oneOf(n.rng, n.Steps[:at], n.Steps[at:]), name, "", oneOf(n.rng, streamSettings...))
 }
 
@@ -148,7 +157,8 @@ func (n *neighbour) changeConsumer() {
 
 // addMirrorOrSource adds a stream that mirrors or sources the script's first stream.
 func (n *neighbour) addMirrorOrSource() {
-	origin, name := n.Streams()[0], n.uniqueName("M") // the model does not support chains of mirrors or sources
+	origin := n.Streams()[0]
+	name := n.uniqueName("M") // always copy the first stream: the checkers cannot follow chains of copies
 	from := fmt.Sprintf(oneOf(n.rng, `"mirror":{"name":%q}`, `"sources":[{"name":%q}]`), origin)
 	n.insert(n.randomIndexAfter(n.creationIndex(origin)), apiRequest(CreateStream, name,
 		fmt.Sprintf(`{"name":%q,"storage":"file","num_replicas":3,%s}`, name, from)))
@@ -179,7 +189,8 @@ func (n *neighbour) addPublishes() {
 // from the consumer. The node thus delivers messages before a replica comparison can resync its replica.
 func (n *neighbour) leadAfterHeal() {
 	var steps []Step
-	away, consumer := map[string][]cluster.NodeID{}, ""
+	away := map[string][]cluster.NodeID{}
+	consumer := ""
 	for _, s := range n.Steps {
 		steps = append(steps, s)
 		switch call, nodes := s.Call(), away[s.Fault.Label]; {
@@ -190,6 +201,7 @@ func (n *neighbour) leadAfterHeal() {
 		case s.Do == Heal && consumer != "" && len(nodes) > 0:
 			lead := apiRequest("CONSUMER.LEADER.STEPDOWN", consumer, fmt.Sprintf(`{"placement":{"preferred":%q}}`, nodes[0]))
 			take := pull(consumer)
+			// Do not wait for the answers.
 			lead.Async, take.Async = true, true
 			steps = append(steps, wait(time.Second), lead, wait(time.Second/2), take, wait(time.Second/2))
 		}
@@ -240,7 +252,7 @@ func (n *neighbour) randomNode() faults.Target {
 }
 
 // randomWait returns a wait that is sometimes long enough for messages to expire, and occasionally long enough for the
-// server's periodic syncs and snapshots.
+// server's periodic syncs and snapshots. Values are repeated to make them more likely.
 func (n *neighbour) randomWait() Step {
 	return wait(time.Second * oneOf[time.Duration](n.rng, 0, 0, 0, 1, 1, 10, 10, 10, 10, 150))
 }

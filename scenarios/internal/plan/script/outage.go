@@ -10,7 +10,8 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// This file distinguishes a brief outage during a leader election from a lasting error.
+// A script is a list of requests with the answers that they must get. When a request fails, this file tells a brief
+// outage during a leader election from a lasting error.
 //
 // A timeout or "no responders" may only mean that a leader was being elected, so it does not show that the server
 // refuses a request. The request cannot be sent again, because it may change something. Instead we ask the cluster
@@ -31,21 +32,21 @@ type Recipient struct {
 type recipientState int
 
 const (
-	recipientServes recipientState = iota
-	recipientAbsent
-	recipientUnavailable
+	recipientServes      recipientState = iota // it exists and has a leader
+	recipientAbsent                            // a leader answered that it does not exist
+	recipientUnavailable                       // no leader answered in time
 )
 
-// Absent reports whether r is "no responders" because the recipient does not exist.
-func (to Recipient) Absent(r Reply) bool {
-	return r.Code == noResponders && to.state(AnswerWithin) == recipientAbsent
+// Absent reports whether reply is "no responders" because the recipient does not exist.
+func (to Recipient) Absent(reply Reply) bool {
+	return reply.Code == noResponders && to.state(AnswerWithin) == recipientAbsent
 }
 
-// ErrorLasts reports whether the cause of r outlasts a leader election. r must be an error that an election can also
-// cause. Unless the recipient does not exist, ErrorLasts blocks for [LeaderWithin] and then asks about the recipient
-// again.
-func (to Recipient) ErrorLasts(ctx context.Context, r Reply) bool {
-	if to.Absent(r) {
+// ErrorLasts reports whether the cause of an error reply outlasts a leader election. reply must be an error that an
+// election can also cause. Unless the recipient does not exist, ErrorLasts blocks for [LeaderWithin] and then asks
+// about the recipient again.
+func (to Recipient) ErrorLasts(ctx context.Context, reply Reply) bool {
+	if to.Absent(reply) {
 		return true
 	}
 	select {
@@ -55,12 +56,13 @@ func (to Recipient) ErrorLasts(ctx context.Context, r Reply) bool {
 	}
 	const timeout = 10 * time.Second // generous, so that a slow recipient is not taken for an unavailable one
 	state := to.state(timeout)
-	return state == recipientUnavailable || state == recipientAbsent && r.Code == noResponders
+	// A missing recipient explains "no responders", but not a timeout.
+	return state == recipientUnavailable || state == recipientAbsent && reply.Code == noResponders
 }
 
 // state asks the cluster whether the recipient exists and has a leader. timeout applies to each request.
 func (to Recipient) state(timeout time.Duration) recipientState {
-	prefix, call := splitAPISubject(to.Subject)
+	prefix, call := splitAPISubject(to.Subject) // such as "$JS.API." and "STREAM.INFO.ORDERS"
 	q := inquiry{nc: to.Conn, prefix: prefix, timeout: timeout}
 	if prefix == "" {
 		q.prefix = "$JS.API."
@@ -71,17 +73,18 @@ func (to Recipient) state(timeout time.Duration) recipientState {
 		return q.stateOf(stream, consumer)
 	}
 	switch {
-	case call == "":
+	case call == "": // not an API request, but a publish
 		return q.stateOfSubject(to.Subject, to.Stream)
 	case strings.HasPrefix(call, pullCall):
 		return q.stateOf(stream, consumer)
 	case strings.HasPrefix(call, directGetCall):
 		info, state := q.ask("STREAM.INFO."+stream, nil)
-		if state == recipientServes && !info.Config.AllowDirect {
+		if state == recipientServes && !info.Config.AllowDirect { // nothing subscribes to its direct gets
 			return recipientAbsent
 		}
 		return state
 	}
+	// Any other API call needs the meta leader. Only the meta leader answers STREAM.NAMES, so that serves as a probe.
 	if _, meta := q.ask("STREAM.NAMES", nil); meta != recipientServes || stream == "" {
 		return meta
 	}
@@ -95,7 +98,7 @@ func (to Recipient) state(timeout time.Duration) recipientState {
 // namesInCall returns the stream and the consumer that a call such as "CONSUMER.MSG.NEXT.ORDERS.worker" names.
 func namesInCall(call string) (stream, consumer string) {
 	tokens := strings.Split(call, ".")
-	verbs := 2
+	verbs := 2 // the tokens before the names: two in STREAM.INFO, three in STREAM.MSG.GET
 	if len(tokens) > 1 && slices.Contains([]string{"MSG", "LEADER", "PEER", "DURABLE"}, tokens[1]) {
 		verbs++
 	}
@@ -130,13 +133,14 @@ type inquiryAnswer struct {
 	}
 }
 
-// stateOfSubject returns the state of the stream that stores a subject. See [Recipient.Stream] for created.
-func (q inquiry) stateOfSubject(subject, created string) recipientState {
+// stateOfSubject returns the state of the stream that stores a subject. createdStream is the stream that the script
+// has created for the subject, or ""; it is asked if there is no meta leader to look the subject up.
+func (q inquiry) stateOfSubject(subject, createdStream string) recipientState {
 	filter, _ := json.Marshal(map[string]string{"subject": subject}) //nolint:errchkjson // strings always encode
 	names, meta := q.ask("STREAM.NAMES", filter)
 	switch {
-	case meta == recipientUnavailable && created != "":
-		return q.stateOf(created, "")
+	case meta == recipientUnavailable && createdStream != "":
+		return q.stateOf(createdStream, "")
 	case meta == recipientUnavailable:
 		return recipientUnavailable
 	case len(names.Streams) == 0:
@@ -172,7 +176,7 @@ func (q inquiry) ask(call string, body []byte) (inquiryAnswer, recipientState) {
 		var answer inquiryAnswer
 		_ = json.Unmarshal(m.Data, &answer) // ReplyTo reads the errors
 		switch r := ReplyTo(q.prefix+call, []*nats.Msg{m}); {
-		case r.Unavailable(), answer.Cluster != nil && answer.Cluster.Leader == "":
+		case r.Unavailable(), answer.Cluster != nil && answer.Cluster.Leader == "": // wait for a better answer
 		case r.Error != "":
 			return answer, recipientAbsent
 		default:

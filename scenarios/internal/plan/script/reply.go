@@ -15,8 +15,12 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// This file turns the messages that answer a request into a Reply: an error, or a tree of typed values.
-// It is copied into exported tests, so it imports only nats.go and the standard library.
+// A script is a fixed list of requests and faults, with the expected results. This file turns the messages that answer
+// a request into a Reply: an error, or a tree of typed values. It is copied into exported tests, so it imports only
+// nats.go and the standard library.
+//
+// A script's step can then test a value by its path, such as "state.messages" in a stream's info or "data" in fetched
+// messages.
 
 // A Reply is the parsed result of one request.
 type Reply struct {
@@ -44,7 +48,7 @@ type replyNode struct {
 // Values of [Reply.Code].
 const (
 	notFound, expired, conflict, noResponders = 404, 408, 409, 503
-	noMessage                                 = 10037
+	noMessage                                 = 10037 // JetStream's err_code; the others are status codes
 )
 
 // Refused reports whether the request failed, including by timeout. An error that only means "no message" does not
@@ -108,8 +112,8 @@ func serverStatusCode(m *nats.Msg) int {
 	return code
 }
 
-// sentToInbox reports whether m was addressed to an inbox. An empty subject counts, because the history omits inbox
-// subjects.
+// sentToInbox reports whether m was addressed to an inbox. An empty subject counts, because a run's record of its
+// requests and answers omits inbox subjects.
 func sentToInbox(m *nats.Msg) bool {
 	return m.Subject == "" || strings.HasPrefix(m.Subject, nats.InboxPrefix)
 }
@@ -120,7 +124,7 @@ func ReplyTo(subject string, answers []*nats.Msg) Reply {
 	const heartbeat = 100
 	switch {
 	case !slices.ContainsFunc(answers, func(m *nats.Msg) bool { return serverStatusCode(m) != heartbeat }):
-		return Reply{Error: NoAnswer}
+		return Reply{Error: NoAnswer} // nothing arrived, or only heartbeats
 	case calls(subject, pullCall):
 		r := Messages(answers)
 		r.emptyFetch = r.Code == notFound || r.Code == expired
@@ -138,12 +142,13 @@ func ReplyTo(subject string, answers []*nats.Msg) Reply {
 	}
 	_ = json.Unmarshal(answers[0].Data, &body) // an ack's answer is empty
 	if e := body.Error; e != nil {
+		// Start from an empty list of messages, so that a step can still test the fields "messages" and "found".
 		r := Messages(nil)
 		r.Code, r.Error = cmp.Or(int(e.ErrorCode), e.Code), cmp.Or(e.Description, "refused")
 		r.status = e.Code
 		return r
 	}
-	if m := body.Message; m != nil && m.Seq > 0 {
+	if m := body.Message; m != nil && m.Seq > 0 { // convert a STREAM.MSG.GET answer to the form of a direct get
 		header := nats.Header{}
 		stored, _ := nats.DecodeHeadersMsg(m.Hdrs) // it may have none
 		maps.Copy(header, stored)
@@ -166,9 +171,11 @@ func Messages(all []*nats.Msg) (r Reply) {
 	fields := map[string]replyNode{}
 	var headers []nats.Header
 	add := func(name string, v Value) { fields[name] = fields[name].with(v) }
-	count, found := uint64(0), false
+	count := uint64(0)
+	found := false
 	for _, m := range all {
 		if code := serverStatusCode(m); code != 0 {
+			// Lower codes, such as heartbeats, are not errors. The status 503 comes without a description.
 			if code >= 400 {
 				r.Code, r.Error = code, cmp.Or(m.Header.Get("Description"), "no responders")
 			}
@@ -176,6 +183,7 @@ func Messages(all []*nats.Msg) (r Reply) {
 		}
 		subject := m.Subject
 		seq, _ := strconv.ParseUint(m.Header.Get(nats.JSSequence), 10, 64) // 0 for a message that no stream has
+		// Metadata parses a consumer's ack subject, but only for a message that has a subscription.
 		if meta, err := (&nats.Msg{Reply: m.Reply, Sub: &nats.Subscription{}}).Metadata(); err == nil {
 			seq = meta.Sequence.Stream
 			add("delivered", wholeNumber(meta.NumDelivered))
@@ -188,8 +196,10 @@ func Messages(all []*nats.Msg) (r Reply) {
 		add("data", TextValue(string(m.Data)))
 		headers = append(headers, m.Header)
 		count++
-		found = m.Header.Get("KV-Operation")+m.Header.Get("Nats-Marker-Reason") == ""
+		isDeleteMarker := m.Header.Get("KV-Operation") != "" || m.Header.Get("Nats-Marker-Reason") != ""
+		found = !isDeleteMarker // the last message decides
 	}
+	// Drop the error: a status that follows messages only marks the end of the batch.
 	if count > 0 {
 		r = Reply{}
 	}
@@ -250,7 +260,9 @@ func (n replyNode) find(path string) (_ replyNode, ok bool) {
 	if path == "" {
 		return n, true
 	}
-	if n.value.Type == TypeNested && n.items != nil { // a JSON list; in Messages, "headers.X.0" names a header
+	// Only a JSON list takes an index or "count". The lists that Messages builds do not, so that "headers.X.0"
+	// names the header "X.0".
+	if n.value.Type == TypeNested && n.items != nil {
 		if path == "count" {
 			return replyNode{value: wholeNumber(uint64(len(n.items)))}, true
 		}

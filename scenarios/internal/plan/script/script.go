@@ -13,6 +13,10 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/base/subject"
 )
 
+// This file defines scripts: exact lists of NATS requests, waits and faults. A script is either written by a user in an
+// experiment file, or recorded from a failed run so that the failure can be replayed. A step's answer is summarized in
+// one line, its [Gist], such as "stored as 3".
+
 // Limits that Check enforces, since users may edit scripts.
 const (
 	// MaxSteps is the maximum number of steps in a script, including its Audit.
@@ -28,11 +32,11 @@ type Script struct {
 	// Audit holds the requests that the final audit sent, up to the point at which the failure showed. It only
 	// documents the failure; the harness does not run these steps.
 	Audit []Step `json:"audit,omitempty"`
-	// Unseen is true if the failure showed in messages delivered to a subscription, which no step's Got records.
-	Unseen bool `json:"unseen,omitempty"`
-	// Prompt disables the extra time to converge that a script normally gets if [Script.Consumed] is true. That time
-	// lets a replica that has missed an ack catch up, so set Prompt only if no replica can miss an ack.
-	Prompt bool `json:"prompt,omitempty"`
+	// FailedInDelivery is true if the failure showed in messages delivered to a subscription, which no step's Got records.
+	FailedInDelivery bool `json:"unseen,omitempty"`
+	// NoLateRemoval disables the extra time to converge that a script normally gets if [Script.RemovesOnAck] is true. That
+	// time lets a replica that has missed an ack catch up, so set NoLateRemoval only if no replica can miss an ack.
+	NoLateRemoval bool `json:"prompt,omitempty"`
 }
 
 // A Kind is what a step does.
@@ -74,8 +78,8 @@ type Step struct {
 	Queue   string              `json:"queue,omitempty"`
 	Reply   string              `json:"reply,omitempty"` // in a fast batch, the reply subject after the inbox
 	Header  map[string][]string `json:"header,omitempty"`
-	Data    string              `json:"data,omitempty"`    // the payload; see [Message] for "{now+2s}"
-	Padding int                 `json:"padding,omitempty"` // the number of dots to put before Data
+	Data    string              `json:"data,omitempty"`    // the payload; may hold a time such as "{now+2s}"
+	Padding int                 `json:"padding,omitempty"` // dots to put before Data, to make a large payload
 	Stream  string              `json:"stream,omitempty"`  // the stream that the step concerns
 	Seq     uint64              `json:"seq,omitempty"`     // the stream sequence to ack, or that a publish got
 	Ack     string              `json:"ack,omitempty"`     // the response to each message that is delivered
@@ -83,8 +87,8 @@ type Step struct {
 	Timeout  faults.Duration `json:"timeout,omitempty"`  // overrides [AnswerWithin]
 	Optional bool            `json:"optional,omitempty"` // later steps do not depend on its success
 
-	// Want is the [Gist] that the request's answer must have, even if the model would allow other answers. A read is
-	// retried until it gets this answer or times out.
+	// Want is the [Gist] that the request's answer must have, even if JetStream's rules would allow other answers. A
+	// read is retried until it gets this answer or times out.
 	Want string `json:"want,omitempty"`
 	// Expect is an alternative to Want that tests individual fields or the error.
 	Expect *Expectation `json:"expect,omitempty"`
@@ -129,34 +133,34 @@ func (s Step) Call() history.APICall {
 	return history.ParseAPICall(s.Subject)
 }
 
-// Reads reports whether the step is read-only, and therefore safe to retry.
-func (s Step) Reads() bool {
+// IsReadOnly reports whether the step is read-only, and therefore safe to retry.
+func (s Step) IsReadOnly() bool {
 	return s.Do == Received || slices.Contains([]string{"INFO", StreamInfo, "STREAM.NAMES", "STREAM.LIST", Get, DirectGet,
 		ConsumerInfo, "CONSUMER.NAMES", "CONSUMER.LIST"}, s.Call().API)
 }
 
-// Wants reports whether the script says which answer the step must get.
-func (s Step) Wants() bool { return s.Want != "" || s.Expect != nil }
+// HasWant reports whether the script says which answer the step must get.
+func (s Step) HasWant() bool { return s.Want != "" || s.Expect != nil }
 
-// Written reports whether a person wrote the step in an experiment file. Other steps were recorded from a run, and are
-// replayed at their recorded pace.
-func (s Step) Written() bool { return s.Line > 0 }
+// IsHandwritten reports whether a person wrote the step in an experiment file. Other steps were recorded from a run,
+// and are replayed at their recorded pace.
+func (s Step) IsHandwritten() bool { return s.Line > 0 }
 
 // Pinned reports whether the step's client may connect only to its Node. A recorded client only starts there.
-func (s Step) Pinned() bool { return s.Written() && s.Node != "" }
+func (s Step) Pinned() bool { return s.IsHandwritten() && s.Node != "" }
 
-// Spreads returns how long to wait after a Subscribe step, so that the subscription can propagate to the other nodes.
-// It is 0 for a recorded step, whose script already contains the recorded waits.
-func (s Step) Spreads() time.Duration {
-	if !s.Written() {
+// PropagationWait returns how long to wait after a Subscribe step, so that the subscription can propagate to the other
+// nodes. It is 0 for a recorded step, whose script already contains the recorded waits.
+func (s Step) PropagationWait() time.Duration {
+	if !s.IsHandwritten() {
 		return 0
 	}
 	return 200 * time.Millisecond
 }
 
-// Place describes the step's position for use in messages, such as "line 7" or "step 3". n is the step's number,
+// Position describes the step's position for use in messages, such as "line 7" or "step 3". n is the step's number,
 // counted from 1.
-func (s Step) Place(n int) string {
+func (s Step) Position(n int) string {
 	if s.Entry > 0 {
 		return fmt.Sprintf("line %d, entry %d", s.Line, s.Entry+1)
 	}
@@ -174,8 +178,8 @@ func (s Step) creates() bool {
 	return slices.Contains([]string{CreateStream, CreateConsumer, Restore}, s.Call().API)
 }
 
-// Places reports whether the step may cause the meta leader to choose nodes for a stream.
-func (s Step) Places() bool {
+// PlacesStream reports whether the step may cause the meta leader to choose nodes for a stream.
+func (s Step) PlacesStream() bool {
 	return slices.Contains([]string{CreateStream, UpdateStream, Restore}, s.Call().API)
 }
 
@@ -184,9 +188,10 @@ func (s Step) Places() bool {
 func (s Script) StreamFor(step Step) (stream string) {
 	for _, earlier := range s.Steps {
 		if earlier.Line == step.Line && earlier.Subject == step.Subject {
-			break
+			break // this is step itself
 		}
-		if !earlier.Places() || earlier.Account != step.Account {
+		// The steps that place a stream are also the ones that carry its configuration.
+		if !earlier.PlacesStream() || earlier.Account != step.Account {
 			continue
 		}
 		filters := []string{earlier.Call().Stream}                 // the server's default
@@ -198,8 +203,8 @@ func (s Script) StreamFor(step Step) (stream string) {
 	return stream
 }
 
-// Lasts reports whether the script has a Heal step for the fault with the given label.
-func (s Script) Lasts(label string) bool {
+// HasHealStep reports whether the script has a Heal step for the fault with the given label.
+func (s Script) HasHealStep(label string) bool {
 	return slices.ContainsFunc(s.Steps, func(o Step) bool { return o.Do == Heal && o.Fault.Label == label })
 }
 
@@ -213,9 +218,9 @@ func (s Script) Faults() (all []engine.StepSpec) {
 	return all
 }
 
-// Consumed reports whether the script configures a stream with interest or work-queue retention, in which acks remove
-// messages.
-func (s Script) Consumed() bool {
+// RemovesOnAck reports whether the script configures a stream with interest or work-queue retention, in which acks
+// remove messages.
+func (s Script) RemovesOnAck() bool {
 	return slices.ContainsFunc(s.Steps, func(step Step) bool {
 		retention, set := step.config()["retention"]
 		return set && string(retention) != `"limits"`

@@ -52,7 +52,7 @@ func TestLift(t *testing.T) {
 	for _, name := range []string{"stopped with SIGTERM", "started"} {
 		h.Events = append(h.Events, history.Event{At: h.Ops[2].Invoke, Kind: "node", Name: name, Nodes: []string{"n1"}})
 	}
-	s := script.Lift(h, pause(0), int64(time.Second))
+	s := script.FromHistory(h, pause(0), int64(time.Second))
 	wantLines(t, s, "STREAM.CREATE S (subjects: [s.>])", "pause on n2", "wait 1s",
 		"DIRECT.GET S (start_time: {now-1.5s}) &", "heal pause on n2", "wait 1s", "-NAK S/C message 7", "stop on n1",
 		"heal stop on n1")
@@ -64,17 +64,18 @@ func TestLift(t *testing.T) {
 func TestLiftEndsAPauseBeforeAStop(t *testing.T) {
 	both := append(pause(0), pause(time.Second/4)...)
 	both[1].Verb = "stop"
-	wantLines(t, script.Lift(record("s", "", ""), both, int64(time.Second)), "publish s", "pause on n2", "wait 250ms",
+	wantLines(t, script.FromHistory(record("s", "", ""), both, int64(time.Second)),
+		"publish s", "pause on n2", "wait 250ms",
 		"heal pause on n2", "stop on n2", "wait 1s", "heal stop on n2")
 }
 
 func TestGuessesKeepOriginsAndDropRefusals(t *testing.T) {
 	const create = "$JS.API.STREAM.CREATE."
-	s := script.Lift(record(create+"OTHER", `{}`, `{}`, create+"A", `{}`, `{}`,
+	s := script.FromHistory(record(create+"OTHER", `{}`, `{}`, create+"A", `{}`, `{}`,
 		create+"B", `{"sources":[{"name":"A"}]}`, `{}`,
 		create+"C", `{"mirror":{"name":"B","opt_start_time":"2026-01-01T00:00:05Z"}}`, `{}`,
 		"$JS.API.STREAM.PURGE.C", ``, `{"error":{"err_code":10008}}`), nil, 0)
-	wantLines(t, script.Script{Steps: s.Guesses("C", 0)[0]}, "STREAM.CREATE A", "wait 1s",
+	wantLines(t, script.Script{Steps: s.Simplifications("C", 0)[0]}, "STREAM.CREATE A", "wait 1s",
 		"STREAM.CREATE B (sources: [{name:A}])", "wait 1s", "STREAM.CREATE C (mirror: {name:B,opt_start_time:{now+1s}})",
 		"wait 1s", "kill on all and recover")
 }
@@ -87,7 +88,7 @@ func TestShrinkFollowsSequences(t *testing.T) {
 		ack := fmt.Sprintf(`{"seq":%d}`, seq)
 		words = append(words, "t", "other", ack, "s", fmt.Sprint("m", seq), ack, "$JS.API.STREAM.MSG.DELETE.S", ack, `{}`)
 	}
-	small, err := script.Shrink(script.Lift(record(words...), pause(time.Minute), 0).Steps, 1,
+	small, err := script.Shrink(script.FromHistory(record(words...), pause(time.Minute), 0).Steps, 1,
 		func(steps []script.Step, _ ...[]script.Step) ([]script.Step, error) {
 			var stored []string
 			compressed := false
@@ -113,7 +114,7 @@ func TestShrinkFollowsSequences(t *testing.T) {
 func TestShrinkLowersALimit(t *testing.T) {
 	words := append([]string{"$JS.API.STREAM.CREATE.S", `{"subjects":["s"],"max_msgs":20}`, `{}`},
 		slices.Repeat([]string{"s", "", ""}, 30)...)
-	small, err := script.Shrink(script.Lift(record(words...), nil, 0).Steps, 1,
+	small, err := script.Shrink(script.FromHistory(record(words...), nil, 0).Steps, 1,
 		func(steps []script.Step, _ ...[]script.Step) ([]script.Step, error) {
 			var stream struct {
 				Limit int `json:"max_msgs"`
@@ -133,7 +134,7 @@ func TestShrinkLowersALimit(t *testing.T) {
 
 func TestShapeIgnoresNamesAndValues(t *testing.T) {
 	shape := func(stream, config string) string {
-		return script.Lift(record("$JS.API.STREAM.CREATE."+stream, config, `{}`), pause(time.Minute), 0).Shape()
+		return script.FromHistory(record("$JS.API.STREAM.CREATE."+stream, config, `{}`), pause(time.Minute), 0).Fingerprint()
 	}
 	if one := shape("S1", `{"max_msgs":1}`); one != shape("S2", `{"max_msgs":3}`) || one == shape("S1", `{"max_age":1}`) {
 		t.Errorf("the shape is %q", one)

@@ -17,35 +17,37 @@ import (
 // Each candidate costs a cluster run, so the coarse changes come first: whole streams, faults and consumers, then
 // ranges of requests. Single steps and options are tried only once the script is short.
 
-// Ahead is the maximum number of candidates to run speculatively, in parallel with the current candidate. Each run
-// needs memory, and is wasted if the current candidate is accepted.
-const Ahead = 3
+// MaxSpeculativeRuns is the maximum number of candidates to run speculatively, in parallel with the current candidate.
+// Each run needs memory, and is wasted if the current candidate is accepted.
+const MaxSpeculativeRuns = 3
 
-// A Try runs a candidate. If the candidate reproduces the failure, Try returns its steps annotated as by
-// [Script.Answered]; otherwise it returns nil. next lists the candidates that will probably follow if this one is
-// rejected, which Try may start early.
-type Try func(steps []Step, next ...[]Step) ([]Step, error)
+// A TryFunc runs a candidate. If the candidate reproduces the failure, the function returns its steps annotated as by
+// [Script.WithAnswers]; otherwise it returns nil. next lists the candidates that will probably follow if this one is
+// rejected, which the function may start early.
+type TryFunc func(steps []Step, next ...[]Step) ([]Step, error)
 
 // Shrink makes one pass over a failing script, and returns the smallest steps that still fail. It removes streams,
 // kinds of requests, single steps and options, and simplifies what remains. effort is at least 1; a higher effort tries
 // to remove smaller parts of a long script. If try returns an error, Shrink returns it together with the best result so
 // far.
-func Shrink(steps []Step, effort int, try Try) ([]Step, error) {
+func Shrink(steps []Step, effort int, try TryFunc) ([]Step, error) {
 	const chunksPerEffort, shortScriptSteps = 8, 40
 	s := &shrinker{steps: steps, try: try, maxChunks: chunksPerEffort * effort}
 	s.removeGroups(func(_ int, step Step) string { return step.noEffectReason() })
 	s.removeGroups(func(_ int, step Step) string { return step.Stream })
 	s.removeGroups(func(_ int, step Step) string { return step.Fault.Label })
 	s.removeGroups(func(_ int, step Step) string { return step.Call().Consumer })
+	// Ranges of requests, except those that create the streams and consumers which the others need.
 	s.removeEach(func(step Step) bool { return step.Subject != "" && !step.creates() })
 	s.simplifyTiming()
 	s.removeGroups(func(_ int, step Step) string { return stringIf(!step.creates(), step.Call().API) })
 	s.simplifyFaults()
 	s.lowerLimits()
+	// The remaining changes take about one run for each step, which is too slow for a long script.
 	if len(s.steps) > shortScriptSteps*effort {
 		return s.steps, s.err
 	}
-	s.maxChunks = MaxSteps
+	s.maxChunks = MaxSteps // no limit, so that single steps are tried
 	s.removeEach(func(step Step) bool { return step.Do != Wait })
 	s.simplifyTiming()
 	s.removeEach(func(step Step) bool { return step.Do == Wait })
@@ -55,13 +57,13 @@ func Shrink(steps []Step, effort int, try Try) ([]Step, error) {
 	return s.steps, s.err
 }
 
-// noEffectReason returns why the step has probably not changed any stream, or "" if it may have or is a witness. Steps
-// with the same reason are removed together.
+// noEffectReason returns why the step has probably not changed any stream. It returns "" if it may have, or if it is
+// a witness, which a checker cited as evidence of the failure. Steps with the same reason are removed together.
 func (s Step) noEffectReason() string {
 	switch {
 	case s.Witness || s.Do != Request && s.Do != Send:
 		return ""
-	case s.Reads():
+	case s.IsReadOnly():
 		return "reads"
 	case s.refused():
 		return "is refused"
@@ -72,7 +74,7 @@ func (s Step) noEffectReason() string {
 // A shrinker holds the state of one [Shrink] pass. steps is the smallest failing script so far.
 type shrinker struct {
 	steps     []Step
-	try       Try
+	try       TryFunc
 	maxChunks int   // the maximum number of chunks into which reduce splits a list
 	err       error // the first error from try; no candidate runs after it
 }
@@ -86,9 +88,9 @@ func stringIf(condition bool, label string) string {
 }
 
 // attempt runs a candidate and, if it reproduces the failure, makes it the current script. It reports whether it did
-// so. See [Try] for next.
+// so. See [TryFunc] for next.
 func (s *shrinker) attempt(steps []Step, next ...[]Step) bool {
-	steps = tidy(steps)
+	steps = tidy(steps) // drops waits and heals that have lost their purpose
 	if s.err != nil || len(steps) == 0 || reflect.DeepEqual(steps, s.steps) {
 		return false
 	}
@@ -107,7 +109,8 @@ func (s *shrinker) reduce(names []string, build func(kept map[string]bool) []Ste
 	var distinct []string
 	for _, name := range slices.Backward(names) { // remove late steps first, since they depend on early steps
 		if !seen[name] {
-			distinct, seen[name] = append(distinct, name), true
+			distinct = append(distinct, name)
+			seen[name] = true
 		}
 	}
 	withoutChunk := func(from, size int) []Step {
@@ -117,10 +120,11 @@ func (s *shrinker) reduce(names []string, build func(kept map[string]bool) []Ste
 		}
 		return tidy(build(kept))
 	}
+	// The size halves, rounding up, and goes from 1 to 0, which ends the loop.
 	for size := len(distinct); size > 0 && len(distinct) <= size*s.maxChunks; size = min(size-1, (size+1)/2) {
 		for from := 0; from < len(distinct) && s.err == nil; {
 			var next [][]Step
-			for at := from + size; at < len(distinct) && len(next) < Ahead; at += size {
+			for at := from + size; at < len(distinct) && len(next) < MaxSpeculativeRuns; at += size {
 				next = append(next, withoutChunk(at, size))
 			}
 			if s.attempt(withoutChunk(from, size), next...) {
@@ -139,11 +143,13 @@ func (s *shrinker) removeEach(removable func(Step) bool) {
 
 // removeGroups tries to remove groups of steps. group returns a step's group, or "" if the step must stay.
 func (s *shrinker) removeGroups(group func(int, Step) string) {
-	all, groups := s.steps, make([]string, len(s.steps))
+	all := s.steps
+	groups := make([]string, len(s.steps))
 	for i, step := range all {
 		groups[i] = group(i, step)
 	}
 	s.reduce(groups, func(kept map[string]bool) []Step {
+		// removeSteps also renumbers the stream sequences to which the remaining steps refer.
 		return removeSteps(all, func(i int) bool { return !kept[groups[i]] })
 	})
 }
@@ -155,10 +161,11 @@ var essentialOptions = []string{"name", "durable_name", "description", "subjects
 
 // removeOptions tries to remove each configuration option and header, from all steps at once.
 func (s *shrinker) removeOptions() {
-	all, names := s.steps, []string{}
+	all := s.steps
+	names := []string{}
 	for _, step := range all {
-		names = slices.AppendSeq(slices.AppendSeq(names, maps.Keys(step.config().without(essentialOptions...))),
-			maps.Keys(step.Header))
+		names = slices.AppendSeq(names, maps.Keys(step.config().without(essentialOptions...)))
+		names = slices.AppendSeq(names, maps.Keys(step.Header))
 	}
 	slices.Sort(names)
 	s.reduce(names, func(kept map[string]bool) []Step {
@@ -200,15 +207,16 @@ func (s *shrinker) foldUpdates() {
 
 // simplifyTiming tries to make the script a sequence of synchronous requests from one client, with few and short waits.
 func (s *shrinker) simplifyTiming() {
-	s.attempt(mapSteps(s.steps, func(step *Step) { step.Node = "" }))
+	s.attempt(mapSteps(s.steps, func(step *Step) { step.Node = "" })) // no particular node
 	s.attempt(mapSteps(s.steps, func(step *Step) { step.Async = false }))
+	// Remove all waits or, if the failure needs some, only those below a limit.
 	for _, limit := range []faults.Duration{maxWait, faults.Duration(time.Second), faults.Duration(time.Second / 10)} {
-		if s.attempt(removeSteps(s.steps,
-			func(i int) bool { return s.steps[i].Do == Wait && s.steps[i].For < limit })) {
+		isShortWait := func(i int) bool { return s.steps[i].Do == Wait && s.steps[i].For < limit }
+		if s.attempt(removeSteps(s.steps, isShortWait)) {
 			break
 		}
 	}
-	s.attempt(capWaits(s.steps))
+	s.attempt(capWaits(s.steps)) // shortens the long waits that remain
 }
 
 // simplifyFaults tries to heal each fault immediately, to replace it with a signal that any test can send, and to
@@ -227,14 +235,18 @@ func (s *shrinker) simplifyFaults() {
 		s.attempt(removeSteps(s.steps,
 			func(i int) bool { return s.steps[i].Do == Heal && s.steps[i].Fault.Label == f.Label }))
 		signals := []string{"kill", "stop", "pause"}
-		for _, verb := range signals {
-			if slices.Contains(signals, f.Verb) || change(func(f *engine.StepSpec) { f.Verb, f.Args = verb, nil }) {
-				break
+		if !slices.Contains(signals, f.Verb) {
+			for _, verb := range signals {
+				if change(func(f *engine.StepSpec) { f.Verb, f.Args = verb, nil }) {
+					break
+				}
 			}
 		}
-		for _, t := range s.roles() {
-			if len(f.Target.Nodes) == 0 || change(func(f *engine.StepSpec) { f.Target = t }) {
-				break
+		if len(f.Target.Nodes) > 0 {
+			for _, t := range s.roles() {
+				if change(func(f *engine.StepSpec) { f.Target = t }) {
+					break
+				}
 			}
 		}
 	}
@@ -263,10 +275,14 @@ func (s *shrinker) simplifyEach() {
 			return s.attempt(steps)
 		}
 		change(func(step *Step) { step.Async = false })
+		// Try round durations from the shortest, up to the first that is longer than the wait.
 		for _, ms := range []time.Duration{100, 1000, 3000, 15_000} {
 			round := faults.Duration(ms * time.Millisecond)
-			if s.steps[i].Do != Wait || s.steps[i].For == round || change(func(step *Step) { step.For = round }) ||
-				round > s.steps[i].For {
+			if s.steps[i].Do != Wait || s.steps[i].For == round {
+				break
+			}
+			accepted := change(func(step *Step) { step.For = round })
+			if accepted || round > s.steps[i].For {
 				break
 			}
 		}

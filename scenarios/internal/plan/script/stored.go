@@ -11,6 +11,8 @@ import (
 
 // This file implements the JSON encoding of a script where it differs from the in-memory form: binary payloads, and the
 // text form of wanted values.
+//
+// A wanted value is what a [Field] of a step's answer is compared with, such as the 3 in {state.messages: 3}.
 
 // MarshalJSON writes a payload that is not UTF-8 in base64, under the key "binary". As a JSON string the payload
 // would have its invalid bytes replaced.

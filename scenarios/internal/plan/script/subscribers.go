@@ -5,6 +5,9 @@ import (
 	"slices"
 )
 
+// A written step comes from a user's experiment file, and a recorded step from an earlier run. A [Client] identifies a
+// connection by its node and account.
+
 // Subscribers returns the clients whose subscriptions a Received or Unsubscribe step refers to, given the steps
 // before it.
 //
@@ -18,9 +21,9 @@ func (s Step) Subscribers(earlier []Step) (clients []Client) {
 		}
 		fits := (s.Node == "" || s.Node == o.Node) && (s.Account == "" || s.Account == o.Account)
 		switch {
-		case s.Written() && o.Client == s.Client:
+		case s.IsHandwritten() && o.Client == s.Client:
 			return []Client{s.Client}
-		case (fits || !s.Written()) && !slices.Contains(clients, o.Client):
+		case (fits || !s.IsHandwritten()) && !slices.Contains(clients, o.Client):
 			clients = append(clients, o.Client)
 		}
 	}
@@ -31,7 +34,7 @@ func (s Step) Subscribers(earlier []Step) (clients []Client) {
 // earlier subscription.
 func (s Script) checkSubscribed(i int, step Step) error {
 	refers := step.Do == Received || step.Do == Unsubscribe
-	if !refers || !step.Written() || i >= len(s.Steps) || len(step.Subscribers(s.Steps[:i])) > 0 {
+	if !refers || !step.IsHandwritten() || i >= len(s.Steps) || len(step.Subscribers(s.Steps[:i])) > 0 {
 		return nil
 	}
 	return fmt.Errorf("this client has not subscribed to %s: give the step the 'from' and 'account' of its 'subscribe'",

@@ -7,7 +7,9 @@ import (
 	"strings"
 )
 
-// This file classifies how a want fails, so that shrinking does not replace one failure by another.
+// This file classifies how a script's step fails its want, the answer that the step must get. Shrinking removes steps
+// from a failing script for as long as this classification, the symptom, stays the same. That keeps it from replacing
+// one failure by another.
 //
 // For example, a publish after a restart wants {seq: 2} and gets seq 1, because a message was lost. Without the wait
 // before it, the publish gets "no responders". The want still fails, but no longer shows the loss.
@@ -23,7 +25,7 @@ func (e Expectation) Symptom(r Reply) string {
 		// One code can have several descriptions, and a description can contain a sequence or a node's name.
 		return fmt.Sprintf("error %d (%s)", r.Code, digits.ReplaceAllString(r.Error, "N"))
 	}
-	if e.Error != "" {
+	if e.Error != "" { // an error was wanted
 		return "no error"
 	}
 	var wrong []string
@@ -32,13 +34,14 @@ func (e Expectation) Symptom(r Reply) string {
 			wrong = append(wrong, f.Path+" "+f.deviation(values))
 		}
 	}
+	// The reply is known to have failed, so if every field is right, only its timing can be wrong.
 	return cmp.Or(strings.Join(wrong, ", "), "too late")
 }
 
 // deviation describes the direction in which values fail the field's test. The direction distinguishes a lost message
 // from a duplicate.
 func (f Field) deviation(values Values) string {
-	want := f.Want.orAbsent()
+	want := f.Want.orAbsent() // never empty: an empty list becomes one absent value
 	switch {
 	case values.orAbsent()[0].Type == TypeAbsent:
 		return "is absent"
@@ -52,7 +55,7 @@ func (f Field) deviation(values Values) string {
 		return "has too few items"
 	case len(values) > len(f.Want):
 		return "has too many items"
-	case len(want) > 1 || want[0].Rat() == nil || values[0].Rat() == nil:
+	case len(want) > 1 || want[0].Rat() == nil || values[0].Rat() == nil: // a list, or not a number
 		return "differs"
 	case values[0].Rat().Cmp(want[0].Rat()) < 0:
 		return "is too low"
@@ -60,8 +63,9 @@ func (f Field) deviation(values Values) string {
 	return "is too high"
 }
 
-// SymptomOfGist is the equivalent of [Expectation.Symptom] for a step whose [Step.Want] failed. got is the actual
-// [Gist].
+// SymptomOfGist is the equivalent of [Expectation.Symptom] for a step whose [Step.Want] failed. got is the [Gist], a
+// one-line summary, of the actual answer. A missing answer, a JetStream error and a status message are symptoms of
+// their own. All other answers count as one symptom, because they contain values.
 func SymptomOfGist(got string) string {
 	if got == NoAnswer || strings.HasPrefix(got, refusal) || strings.HasPrefix(got, onlyStatus) {
 		return got

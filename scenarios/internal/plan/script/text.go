@@ -9,15 +9,19 @@ import (
 	"strings"
 )
 
-// Wire is the source of [Message], [Awaits] and [Gist], for exported tests.
+// This file turns a script, a fixed list of requests and faults that reproduces a failure, into text: readable lines
+// for a report, a fingerprint, and Go source for exported tests, which are standalone Go tests generated from a
+// script.
+
+// WireSource is the source of [Message], [Awaits] and [Gist], for exported tests.
 //
 //go:embed wire.go
-var Wire string
+var WireSource string
 
-// Expecting holds the source files of [Expectation], for exported tests.
+// ExpectationSources holds the source files of [Expectation], for exported tests.
 //
 //go:embed expect.go outage.go reply.go value.go
-var Expecting embed.FS
+var ExpectationSources embed.FS
 
 // GoString returns the field as a Go literal for an exported test, without the name of its type.
 func (f Field) GoString() string {
@@ -45,13 +49,13 @@ func (f Field) GoString() string {
 func (s Script) Lines() (lines []string) {
 	for i, step := range s.Steps {
 		place := fmt.Sprintf("%4d", i+1)
-		if step.Line > 0 {
+		if step.Line > 0 { // the step was written in an experiment file, not recorded
 			place = fmt.Sprintf("  line %-3d", step.Line)
 		}
 		lines = append(lines, place+"  "+s.Describe(step))
 	}
 	for _, step := range s.Audit {
-		if step.Witness {
+		if step.Witness { // a checker cited this request as evidence
 			lines = append(lines, "then  "+s.Describe(step))
 		}
 	}
@@ -69,26 +73,29 @@ func (s Script) Describe(step Step) string {
 	case Intact:
 		words = append(words, step.Stream)
 	case Fault:
+		// A fault that no later step heals is healed at once, unless it is async.
 		words = []string{f.Verb, parseObject(string(f.Args)).summary(), "on", cmp.Or(f.Target.String(), "meta"),
-			stringIf(!s.Lasts(f.Label) && !step.Async, "and recover")}
+			stringIf(!s.HasHealStep(f.Label) && !step.Async, "and recover")}
 	case Heal:
 		for _, fault := range s.Faults() {
 			words = append(words, stringIf(fault.Label == f.Label, fault.String()))
 		}
 	case Request, Send:
 		words = step.requestWords()
-	case Converge, Subscribe, Unsubscribe, Received:
+	case Converge, Subscribe, Unsubscribe, Received: // the default words suffice
 	}
 	words = append(words, stringIf(step.Ack != "", "and "+step.Ack))
 	words = append(words, stringIf(step.Account != "", "in "+step.Account), stringIf(step.Node != "", "at "+step.Node),
 		stringIf(step.Async, "&"))
-	if routineConfig := step.config() != nil && !step.Witness; step.Got != "" && step.Got != "ok" &&
-		(!routineConfig || step.refused()) {
+	// The answer to an accepted creation or update is noise, unless it is evidence.
+	routineConfig := step.config() != nil && !step.Witness && !step.refused()
+	if step.Got != "" && step.Got != "ok" && !routineConfig {
 		words = append(words, "->", step.Got)
 	}
 	if step.Expect != nil {
 		words = append(words, "[want "+step.Expect.String()+"]")
 	}
+	// stringIf yields "" if its condition is false. Fields drops these empty words.
 	return strings.Join(strings.Fields(strings.Join(words, " ")), " ")
 }
 
@@ -104,6 +111,7 @@ func (s Step) requestWords() []string {
 	case call.API != Publish:
 		return []string{call.API, name, call.Rest, cmp.Or(parseObject(s.Data).summary(), strings.TrimPrefix(s.Data, "{}"))}
 	}
+	// The payload is shown only if a user wrote the step. Only a fast batch publish has a fixed reply subject.
 	words := []string{"publish", s.Subject, stringIf(s.Padding > 0, fmt.Sprint(s.Padding+len(s.Data), " bytes")),
 		stringIf(s.Line > 0, fmt.Sprintf("%.40q", s.Data)), stringIf(s.Reply != "", "in a fast batch")}
 	for _, key := range slices.Sorted(maps.Keys(s.Header)) {
@@ -121,15 +129,16 @@ func (o jsonObject) summary() string {
 	return stringIf(len(o) > 0, "("+strings.Join(parts, ", ")+")")
 }
 
-// Shape returns a fingerprint that is equal for scripts that differ only in names, numbers and waits. The explorer uses
-// it to recognize duplicate findings.
-func (s Script) Shape() string {
+// Fingerprint returns a string that is equal for scripts that differ only in names, numbers and waits. The
+// explorer uses it to recognize duplicate findings.
+func (s Script) Fingerprint() string {
 	var shape strings.Builder
 	for _, step := range s.Steps {
 		body := step.config()
 		if body == nil {
 			body = parseObject(step.Data)
 		}
+		// Of all settings, only these count with their values. For the others, only their presence counts.
 		for _, key := range []string{"storage", "retention", "ack_policy", "deliver_policy"} {
 			shape.Write(body[key])
 		}

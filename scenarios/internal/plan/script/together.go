@@ -11,7 +11,9 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 )
 
-// This file combines several scripts into one, so that they can share a cluster and its slow restarts.
+// This file combines several scripts into one, so that they can share a cluster and its slow restarts. A script is
+// a list of steps: requests, waits, and steps that inject a fault, heal (end) it, or wait for the cluster to
+// converge.
 
 // Streams returns the names of the streams that the script creates, in order.
 func (s Script) Streams() (names []string) {
@@ -39,22 +41,25 @@ func (s Script) Prefixed(prefix string) Script {
 		if step.Call().API == Publish && step.Data != "" {
 			step.Data = prefix + step.Data // the model identifies a message by its payload
 		}
-		step.Subject, step.Data, step.Stream = rename(step.Subject), rename(step.Data), rename(step.Stream)
+		step.Subject = rename(step.Subject)
+		step.Data = rename(step.Data)
+		step.Stream = rename(step.Stream)
 		step.Header = mapHeader(step.Header, func(key, value string) string {
 			return stringIf(key == "Nats-Batch-Id", prefix) + rename(value) // and a batch by its ID
 		})
-		step.Fault.Target.Stream, step.Want = rename(step.Fault.Target.Stream), rename(step.Want)
+		step.Fault.Target.Stream = rename(step.Fault.Target.Stream)
+		step.Want = rename(step.Want)
 	})}
 }
 
-// Together merges scripts that use disjoint streams. Scripts with the same faults run in parallel and reach each fault
+// Merge merges scripts that use disjoint streams. Scripts with the same faults run in parallel and reach each fault
 // at the same moment. Scripts with different faults run one after another. No wait gets shorter. Here a and b share a
 // kill, and c follows:
 //
 //	a:  create ── wait 5s ── publish ─┐      ┌─ get
 //	b:             create ── wait 1s ─┴ kill ┘
 //	c:                                              create ── stop
-func Together(scripts ...Script) (joined Script) {
+func Merge(scripts ...Script) (joined Script) {
 	var groups []group
 	for _, s := range scripts {
 		g := groupOf(s)
@@ -68,8 +73,11 @@ func Together(scripts ...Script) (joined Script) {
 	}
 	for i, g := range groups {
 		for n, shared := range g.shared {
+			// A label pairs a fault with its Heal step. Every group numbers its labels from f1, so make them
+			// unique.
 			shared.Fault.Label += stringIf(shared.Do != Converge, fmt.Sprint("-of-", i+1))
-			joined.Steps = append(append(joined.Steps, interleave(g.phases[n])...), shared)
+			joined.Steps = append(joined.Steps, interleave(g.phases[n])...)
+			joined.Steps = append(joined.Steps, shared)
 		}
 		joined.Steps = append(joined.Steps, interleave(g.phases[len(g.shared)])...)
 	}
@@ -92,7 +100,9 @@ func groupOf(s Script) (g group) {
 		}
 		first := slices.IndexFunc(s.Faults(), func(f engine.StepSpec) bool { return f.Label == step.Fault.Label })
 		step.Fault.Label = stringIf(first >= 0, fmt.Sprint("f", first+1))
-		g.shared, g.phases, begin = append(g.shared, step), append(g.phases, [][]Step{s.Steps[begin:i]}), i+1
+		g.shared = append(g.shared, step)
+		g.phases = append(g.phases, [][]Step{s.Steps[begin:i]})
+		begin = i + 1
 	}
 	g.phases = append(g.phases, [][]Step{s.Steps[begin:]})
 	return g
@@ -114,7 +124,8 @@ func interleave(lists [][]Step) (merged []Step) {
 			remaining += step.For
 		}
 		for _, step := range steps {
-			all, remaining = append(all, scheduled{step, remaining}), remaining-step.For
+			all = append(all, scheduled{step, remaining})
+			remaining -= step.For
 		}
 	}
 	slices.SortStableFunc(all, func(a, b scheduled) int { return cmp.Compare(b.remaining, a.remaining) })
@@ -122,6 +133,7 @@ func interleave(lists [][]Step) (merged []Step) {
 		if d.step.Do != Wait {
 			merged = append(merged, d.step)
 		}
+		// Wait until the next step of any list is due or, after the last step, until the end.
 		if i+1 < len(all) {
 			d.remaining -= all[i+1].remaining
 		}

@@ -25,7 +25,7 @@ func TestTogether(t *testing.T) {
 		create := script.Step{Do: script.Request, Subject: "$JS.API.STREAM.CREATE.S", Data: `{"subjects":["S.>"]}`}
 		return script.Script{Steps: append([]script.Step{create}, steps...)}.Prefixed(prefix)
 	}
-	joined := script.Together(
+	joined := script.Merge(
 		entry("a", wait(5), publish, onAll(script.Fault, "kill", "x"), wait(2)),
 		entry("c", onAll(script.Fault, "stop", "x"), publish, onAll(script.Heal, "", "x")),
 		entry("b", wait(1), onAll(script.Fault, "kill", "y"), publish))
@@ -46,7 +46,7 @@ func TestRefused(t *testing.T) {
 		h.Ops[i].Prev = uint64(i + 1)
 		s.Steps = append(s.Steps, script.Step{Do: script.Request, Subject: h.Ops[i].Key, Got: got})
 	}
-	if got := s.Missed(h); !slices.Equal(got, []string{"step 3, publish needed: error 10005 (no peers)"}) {
+	if got := s.MissedSteps(h); !slices.Equal(got, []string{"step 3, publish needed: error 10005 (no peers)"}) {
 		t.Errorf("refused: %q", got)
 	}
 }
@@ -55,7 +55,7 @@ func TestADeniedSubscriptionIsRefused(t *testing.T) {
 	denial := history.Refusal{Answer: `Permissions Violation for Subscription to "secret"`}
 	s := script.Script{Steps: []script.Step{{Do: script.Subscribe, Subject: "open", Line: 1},
 		{Do: script.Subscribe, Subject: "secret", Line: 2}}}
-	got := s.Missed(&history.History{Events: []history.Event{denial.Event()}})
+	got := s.MissedSteps(&history.History{Events: []history.Event{denial.Event()}})
 	if !slices.Equal(got, []string{"line 2, subscribe secret: " + denial.Answer}) {
 		t.Errorf("refused: %q", got)
 	}

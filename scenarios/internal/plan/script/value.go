@@ -14,6 +14,9 @@ import (
 
 // This file defines the typed values that expectations and replies are made of, and how they are compared.
 // It is copied into exported tests, so it imports only the standard library.
+//
+// An expectation is the answer that a script's step wants, such as {config.max_age: 1h}, and a reply is the answer that
+// it got. An exported test is a standalone Go test that is generated from a script.
 
 // A ValueType says how to read [Value.Text]. The zero ValueType means that the value is absent.
 type ValueType string
@@ -94,6 +97,7 @@ func (v Value) Rat() *big.Rat {
 // not equal any value of got's type.
 func (v Value) matches(got Value) (equal, sameType bool) {
 	untyped := v.Type == TypeUntyped
+	// The unquoted word none means absent, except where the answer has text, which could be that word.
 	if untyped && v.Text == None && got.Type != TypeText {
 		v = Value{}
 	}
@@ -144,7 +148,9 @@ func (v Value) String() string {
 			return time.Duration(nanoseconds).String()
 		}
 	case TypeText:
-		if v.Text == None || JSONValue([]byte(v.Text)).Type != TypeNested || !plainText.MatchString(v.Text) {
+		// JSONValue returns TypeNested for any text that is not a JSON scalar.
+		spellsScalar := JSONValue([]byte(v.Text)).Type != TypeNested
+		if v.Text == None || spellsScalar || !plainText.MatchString(v.Text) {
 			return strconv.Quote(v.Text)
 		}
 	default:

@@ -14,6 +14,8 @@ import (
 
 // This file builds a step's request, decides how many answers to wait for, and summarizes the answers.
 // It is copied into exported tests, so it imports only nats.go and the standard library.
+//
+// A step is one request of a script, and an exported test is a standalone Go test that is generated from a script.
 
 // AnswerWithin is the default request timeout. A pull request's expiry is added to it.
 const AnswerWithin = 2 * time.Second
@@ -101,6 +103,7 @@ type Delivery struct {
 
 // ParseDelivery parses the reply subject of a consumer's message. It returns the zero value for any other subject.
 func ParseDelivery(reply string) Delivery {
+	// Metadata works only for a message that has a subscription.
 	meta, err := (&nats.Msg{Reply: reply, Sub: &nats.Subscription{}}).Metadata()
 	if err != nil {
 		return Delivery{}
@@ -164,17 +167,17 @@ func gistOfJSON(data []byte) string {
 		return fmt.Sprint(refusal, a.Error.ErrorCode)
 	case a.Message != nil:
 		return fmt.Sprintf("message %d on %s: %.40q", a.Message.Seq, a.Message.Subject, bytes.TrimLeft(a.Message.Data, "."))
-	case s != nil && !a.Created:
+	case s != nil && !a.Created: // stream info
 		return fmt.Sprintf("%d messages from %d to %d, %d deleted, %d subjects", s.Msgs, s.FirstSeq, s.LastSeq,
 			s.NumDeleted, s.NumSubjects)
-	case a.Delivered != nil:
+	case a.Delivered != nil: // consumer info
 		return fmt.Sprintf("delivered %d, ack floor %d, %d unacked, %d redelivered, %d pending", a.Delivered.Seq,
 			a.Floor.Seq, a.Unacked, a.Redelivered, a.Pending)
 	case a.Duplicate:
 		return fmt.Sprint("duplicate of ", a.Sequence)
 	case a.Sequence > 0:
 		return strings.TrimSuffix(fmt.Sprint("stored as ", a.Sequence, ", value ", a.Value), ", value ")
-	case a.Total != nil && s == nil:
+	case a.Total != nil && s == nil: // a list of streams or consumers
 		return fmt.Sprint(*a.Total, " in all")
 	}
 	return "ok"

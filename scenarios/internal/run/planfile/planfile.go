@@ -75,7 +75,7 @@ func WithServer(p plan.Plan, server string) (plan.Plan, error) {
 		p.Mutant = ""
 		return p, nil
 	}
-	if p.Config != nil && !reflect.DeepEqual(p.Config, plan.Unconfigured()) {
+	if p.Config != nil && !reflect.DeepEqual(p.Config, plan.DefaultServerConfig()) {
 		return p, fmt.Errorf("--server: %s writes its own configuration, and cannot take that of the experiment", p.Kind)
 	}
 	p.Config = nil

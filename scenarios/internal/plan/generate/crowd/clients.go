@@ -18,6 +18,10 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
+// This file has the clients that load a stream until its node crashes: publishers, readers, a worker that acknowledges
+// every delivery, and for some streams a consumer that acknowledges nothing. Each client notes what it sees
+// in s.ledger, which [Stream.Verify] compares with the stream after the restart.
+
 // Publishers is the number of concurrent publishers on a stream.
 const Publishers = 16
 
@@ -47,8 +51,10 @@ func (s *Stream) Work(ctx context.Context) {
 			}
 		})
 	}
-	if s.holder != nil {
-		defer s.consume(s.holder, func(seq uint64, m jetstream.Msg) { s.ledger.saw(seq, m.Subject(), m.Data()) })()
+	if s.nonAckingConsumer != nil {
+		stop := s.consume(s.nonAckingConsumer,
+			func(seq uint64, m jetstream.Msg) { s.ledger.saw(seq, m.Subject(), m.Data()) })
+		defer stop()
 	}
 	s.consumeWhile(ctx, func() {
 		for wave := range waves {
@@ -65,6 +71,7 @@ func (s *Stream) duringWave(ctx context.Context, wave int) {
 	if s.batches {
 		s.publishBatch(ctx, wave)
 	}
+	// Scale up during the first wave, and back down during the second.
 	if replicas := []int{3, 1}; s.scales && wave < len(replicas) {
 		_ = s.env.SetReplicas(ctx, s.Name, replicas[wave])
 	}
@@ -86,6 +93,8 @@ func (s *Stream) publishAll(ctx context.Context, each, size int) error {
 	return all.Wait()
 }
 
+// newMessage returns a message on the publisher's subject. Its body is about size bytes of filler, followed by a number
+// that makes it unique.
 func (s *Stream) newMessage(publisher, size int) *nats.Msg {
 	return &nats.Msg{Subject: fmt.Sprintf("%s.%d", s.Name, publisher),
 		Data: strconv.AppendUint(bytes.Repeat([]byte(filler), size/len(filler)), s.ledger.sent.Add(1), 10)}
@@ -94,7 +103,7 @@ func (s *Stream) newMessage(publisher, size int) *nats.Msg {
 func (s *Stream) publishBatch(ctx context.Context, id int) {
 	var batch []*nats.Msg
 	for i := range batchSize {
-		m := s.newMessage(Publishers, padding)
+		m := s.newMessage(Publishers, padding) // the other publishers are numbered from 0 to Publishers-1
 		m.Header = nats.Header{"Nats-Batch-Id": {strconv.Itoa(id)}, "Nats-Batch-Sequence": {strconv.Itoa(i + 1)}}
 		batch = append(batch, m)
 	}
@@ -107,22 +116,24 @@ func (s *Stream) publishBatch(ctx context.Context, id int) {
 func (s *Stream) publish(ctx context.Context, msgs ...*nats.Msg) error {
 	return s.record(ctx, "publish", func(ctx context.Context, op *history.Op) error {
 		for _, m := range msgs[:len(msgs)-1] {
-			_ = s.client.JS.Conn().PublishMsg(m) // the commit then fails
+			_ = s.client.JS.Conn().PublishMsg(m) // if this fails, the server rejects the commit for the gap
 		}
 		ack, err := s.client.JS.PublishMsg(ctx, msgs[len(msgs)-1])
 		if err != nil {
 			return err
 		}
 		for i, m := range msgs {
-			s.saw(op, ack.Sequence+1-uint64(len(msgs[i:])), m.Subject, m.Data)
+			// msgs[i:] end at ack.Sequence, and have consecutive sequences.
+			s.recordSeen(op, ack.Sequence+1-uint64(len(msgs[i:])), m.Subject, m.Data)
 		}
 		return nil
 	})
 }
 
-// saw notes a message in both op and the ledger.
-func (s *Stream) saw(op *history.Op, seq uint64, subject string, body []byte) {
-	op.Seq, op.Value = seq, string(bytes.TrimLeft(body, filler))
+// recordSeen notes a message in both op and the ledger.
+func (s *Stream) recordSeen(op *history.Op, seq uint64, subject string, body []byte) {
+	op.Seq = seq
+	op.Value = string(bytes.TrimLeft(body, filler))
 	s.ledger.saw(seq, subject, body)
 }
 
@@ -132,7 +143,7 @@ func (s *Stream) consumeWhile(ctx context.Context, f func()) {
 	var acks sync.WaitGroup
 	defer acks.Wait()
 	defer cancel()
-	defer s.consume(s.consumer, func(seq uint64, m jetstream.Msg) {
+	stop := s.consume(s.consumer, func(seq uint64, m jetstream.Msg) {
 		s.ledger.delivered(seq, m.Subject(), m.Data())
 		acks.Go(func() {
 			err := s.record(ctx, "ack", func(ctx context.Context, op *history.Op) error {
@@ -143,7 +154,8 @@ func (s *Stream) consumeWhile(ctx context.Context, f func()) {
 				s.ledger.ackConfirmed(m.Data())
 			}
 		})
-	})()
+	})
+	defer stop()
 	f()
 }
 
@@ -151,7 +163,7 @@ func (s *Stream) consumeWhile(ctx context.Context, f func()) {
 func (s *Stream) consume(from jetstream.Consumer, handle func(seq uint64, m jetstream.Msg)) (stop func()) {
 	pulls, err := from.Consume(func(m jetstream.Msg) {
 		if meta, err := m.Metadata(); err == nil {
-			_ = s.env.Received(m) // the metadata was parsed above
+			_ = s.env.Received(m) // adds the delivery to the history; the metadata is known to parse
 			handle(meta.Sequence.Stream, m)
 		}
 	}, jetstream.PullExpiry(time.Second))
@@ -168,11 +180,12 @@ func (s *Stream) consume(from jetstream.Consumer, handle func(seq uint64, m jets
 func (s *Stream) getDirectly(ctx context.Context, op *history.Op) error {
 	m, err := s.stream.GetLastMsgForSubject(ctx, s.Name+".0")
 	if err == nil {
-		s.saw(op, m.Sequence, m.Subject, m.Data)
+		s.recordSeen(op, m.Sequence, m.Subject, m.Data)
 	}
 	return err
 }
 
+// getFromLeader sends its request by hand, because nats.go would use a direct get on this stream.
 func (s *Stream) getFromLeader(ctx context.Context, op *history.Op) error {
 	var answer struct {
 		Message struct {
@@ -187,7 +200,7 @@ func (s *Stream) getFromLeader(ctx context.Context, op *history.Op) error {
 		err = json.Unmarshal(reply.Data, &answer)
 	}
 	if m := answer.Message; err == nil && m.Seq > 0 {
-		s.saw(op, m.Seq, m.Subject, m.Data)
+		s.recordSeen(op, m.Seq, m.Subject, m.Data)
 	}
 	return err
 }

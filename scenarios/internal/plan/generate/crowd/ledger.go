@@ -9,16 +9,20 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
+// The ledger finds messages that a crash lost. Whatever a client has seen, in an ack, a read or a delivery, must still
+// be in the stream after the restart, unless a limit or the retention policy removed it. The worker is the client that
+// consumes the stream and acknowledges every delivery.
+
 // A ledger notes what the clients of one stream have seen. Message bodies are unique, so a body identifies a message
 // even if the server reuses its sequence after a crash.
 type ledger struct {
-	sent atomic.Uint64
+	sent atomic.Uint64 // counts the messages, to make each body unique
 
 	mu              sync.Mutex
-	last            uint64 // the highest sequence in any answer
-	messages        map[uint64]message
-	deliveredBodies map[string]bool // messages that the worker received
-	ackedBodies     map[string]bool // the server has confirmed the worker's ack
+	last            uint64             // the highest sequence in any answer
+	messages        map[uint64]message // by stream sequence
+	deliveredBodies map[string]bool    // messages that the worker received
+	ackedBodies     map[string]bool    // the server has confirmed the worker's ack
 }
 
 type message struct{ subject, body string }
@@ -42,7 +46,8 @@ func (l *ledger) sawSequence(seq uint64) {
 func (l *ledger) saw(seq uint64, subject string, body []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.last, l.messages[seq] = max(l.last, seq), message{subject, string(body)}
+	l.last = max(l.last, seq)
+	l.messages[seq] = message{subject, string(body)}
 }
 
 func (l *ledger) delivered(seq uint64, subject string, body []byte) {
@@ -65,9 +70,11 @@ func (l *ledger) compare(c contents, config jetstream.StreamConfig) (saw int, lo
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	queue := config.Retention == jetstream.WorkQueuePolicy
-	has, latest := map[uint64]string{}, map[string]uint64{}
+	has := map[uint64]string{}
+	latest := map[string]uint64{}
 	for _, m := range c.messages {
-		has[m.Sequence], latest[m.Subject] = string(m.Data), m.Sequence
+		has[m.Sequence] = string(m.Data)
+		latest[m.Subject] = m.Sequence
 		if queue && l.ackedBodies[string(m.Data)] {
 			returned = append(returned, m.Sequence)
 		}
@@ -77,9 +84,9 @@ func (l *ledger) compare(c contents, config jetstream.StreamConfig) (saw int, lo
 		case has[seq] == m.body, seq > c.last: // intact, or past the end and reported by the next loop
 		case has[seq] != "": // another message has its sequence
 			lost = append(lost, seq)
-		case config.MaxMsgs > 0 && seq+uint64(config.MaxMsgs) <= c.last:
-		case config.MaxMsgsPerSubject == 1 && latest[m.subject] > seq:
-		case queue && l.deliveredBodies[m.body]:
+		case config.MaxMsgs > 0 && seq+uint64(config.MaxMsgs) <= c.last: // evicted by max_msgs
+		case config.MaxMsgsPerSubject == 1 && latest[m.subject] > seq: // replaced by a newer message
+		case queue && l.deliveredBodies[m.body]: // the worker's ack may have removed it, even if unconfirmed
 		default:
 			lost = append(lost, seq)
 		}

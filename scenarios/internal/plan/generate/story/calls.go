@@ -15,6 +15,9 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
+// This file makes the calls of a [Story], a fixed sequence of publishes, purges and updates on one stream. Nodes may
+// crash meanwhile, so each call is retried until it succeeds. Every attempt is recorded in the run's history.
+
 const (
 	callTimeout = 40 * time.Second // long enough for a leader election or two
 	retryEvery  = 250 * time.Millisecond
@@ -37,7 +40,9 @@ func payload(seq uint64) string { return fmt.Sprint("value-", seq) }
 // Create creates the stream.
 func (s *Stream) Create(ctx context.Context) error {
 	cfg := s.config
-	cfg.Name, cfg.Subjects, cfg.Replicas = s.Name, []string{s.Name + ".>"}, 3
+	cfg.Name = s.Name
+	cfg.Subjects = []string{s.Name + ".>"}
+	cfg.Replicas = 3
 	return s.record(ctx, "create", func(ctx context.Context) error {
 		_, err := s.Client.JS.CreateStream(ctx, cfg)
 		return err
@@ -82,7 +87,7 @@ func (s *Stream) withStream(ctx context.Context, what string, f func(context.Con
 // last sequence.
 func (s *Stream) publish(ctx context.Context, subject string, h nats.Header) error {
 	s.last++
-	var retryOpts []jetstream.PublishOpt
+	var retryOpts []jetstream.PublishOpt // nil until the first publish; every later publish has the expected sequence
 	return s.withStream(ctx, "publish "+payload(s.last), func(ctx context.Context, stream jetstream.Stream) error {
 		if retryOpts != nil && stream.CachedInfo().State.LastSeq == s.last {
 			return nil // only the ack was lost
@@ -94,6 +99,7 @@ func (s *Stream) publish(ctx context.Context, subject string, h nats.Header) err
 	})
 }
 
+// put returns a call that publishes n messages on subject.
 func put(subject string, n int) call {
 	return func(ctx context.Context, s *Stream) (err error) {
 		for i := 0; i < n && err == nil; i++ {

@@ -13,11 +13,16 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file describes the messages that a stream should hold and those that one replica does hold, in the same text
+// format, so that a scenario can compare the two. A [Story] is a fixed sequence of JetStream calls with a known result,
+// and a [Stream] is the client that performs them.
+
+// describe formats one message, as in "3:S.a=payload".
 func describe(seq uint64, subject, data string) string {
 	return fmt.Sprintf("%d:%s=%s", seq, subject, data)
 }
 
-// Want returns the messages that the stream must hold after the story, in the format of [Stream.ReadAt].
+// Want returns the messages that the stream must hold after the story, in the format of [Stream.ReadReplica].
 func (s Story) Want() string {
 	var msgs []string
 	for _, seq := range slices.Sorted(maps.Keys(s.wantSubjects)) {
@@ -26,13 +31,14 @@ func (s Story) Want() string {
 	return fmt.Sprint(msgs)
 }
 
-// ReadAt returns a description of the messages in node's replica. It first makes node the stream leader, because a
+// ReadReplica returns a description of the messages in node's replica. It first makes node the stream leader, because a
 // client cannot choose which replica answers.
-func (s *Stream) ReadAt(ctx context.Context, e *workload.Env, node cluster.NodeID) (got string, err error) {
+func (s *Stream) ReadReplica(ctx context.Context, e *workload.Env, node cluster.NodeID) (got string, err error) {
 	lead := func() error { return e.LeadFrom(ctx, s.Name, node, callTimeout) }
 	if err := lead(); err != nil {
 		return "", err
 	}
+	// withStream retries the function until it succeeds or times out.
 	err = s.withStream(ctx, "read at "+string(node), func(ctx context.Context, stream jetstream.Stream) error {
 		msgs, err := list(ctx, stream)
 		if err != nil {
@@ -42,6 +48,7 @@ func (s *Stream) ReadAt(ctx context.Context, e *workload.Env, node cluster.NodeI
 		if err != nil {
 			return err
 		}
+		// Another replica may have answered some of the reads. Move the leadership back, and fail this attempt.
 		if after.Cluster == nil || after.Cluster.Leader != string(node) {
 			return errors.Join(fmt.Errorf("%s has lost the leadership", node), lead())
 		}
@@ -51,6 +58,7 @@ func (s *Stream) ReadAt(ctx context.Context, e *workload.Env, node cluster.NodeI
 	return got, err
 }
 
+// list describes all messages in the stream, in order. It skips deleted sequences.
 func list(ctx context.Context, s jetstream.Stream) (msgs []string, _ error) {
 	for seq := range s.CachedInfo().State.LastSeq {
 		if m, err := s.GetMsg(ctx, seq+1); err == nil {

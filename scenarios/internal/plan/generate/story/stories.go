@@ -5,7 +5,7 @@
 // up with the wrong contents. For example, "limit-change" publishes two messages to keep and four to purge, purges
 // those, and then sets max_msgs to 3. A replay under that limit evicts the two messages that should stay.
 //
-// Callers restart nodes during or after a story, and compare [Stream.ReadAt] for each node with [Story.Want].
+// Callers restart nodes during or after a story, and compare [Stream.ReadReplica] for each node with [Story.Want].
 package story
 
 import (
@@ -19,7 +19,7 @@ type config = jetstream.StreamConfig
 // A Story is a sequence of calls to one stream, with the messages that the stream must hold afterwards.
 type Story struct {
 	Name         string // the stream's name, and the first token of its subjects
-	Claim        string
+	Claim        string // what the story shows, as a sentence for the report
 	config       config
 	calls        []call
 	wantSubjects map[uint64]string // the final messages' subjects without the first token, by sequence
