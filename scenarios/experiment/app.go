@@ -61,18 +61,18 @@ func (f *File) applications(p *Problems, top cluster.Topology) *app.Config {
 	for i, r := range f.Follows {
 		switch err := tap.CheckRule(r.rule()); {
 		case none:
-			p.at(r.Line, "follows is about an application, and the file has no 'app'")
+			p.addAtLine(r.Line, "follows is about an application, and the file has no 'app'")
 		case i == maxRules:
-			p.at(r.Line, "follows has %d rules, and the limit is %d", len(f.Follows), maxRules)
+			p.addAtLine(r.Line, "follows has %d rules, and the limit is %d", len(f.Follows), maxRules)
 		case err != nil:
-			p.at(r.Line, "%v", err)
+			p.addAtLine(r.Line, "%v", err)
 		}
 		c.Follows = append(c.Follows, r.rule())
 	}
 	for _, a := range all {
 		c.Specs = append(c.Specs, f.spec(p, a))
 		if err := c.Check(top); err != nil {
-			p.at(a.Line, "%v", err)
+			p.addAtLine(a.Line, "%v", err)
 			return c
 		}
 	}
@@ -91,7 +91,7 @@ func (f *File) spec(p *Problems, a App) app.Spec {
 	}
 	for _, dir := range slices.Compact([]string{s.Dir, cmp.Or(s.Go, s.Dir)}) {
 		if info, err := os.Stat(dir); err != nil || !info.IsDir() {
-			p.at(a.Line, "%s is not a folder", dir)
+			p.addAtLine(a.Line, "%s is not a folder", dir)
 		}
 	}
 	return s

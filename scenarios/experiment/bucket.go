@@ -9,13 +9,16 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file converts the buckets of an experiment file to streams. JetStream stores a key-value bucket or an object
+// store in a backing stream, so the rest of the package handles only streams.
+
 // Kinds of buckets.
 const (
 	kindKeyValue    = "key-value"
 	kindObjectStore = "object-store"
 )
 
-var bucketSettings = reflect.TypeFor[workload.BucketConfig]()
+var bucketConfigType = reflect.TypeFor[workload.BucketConfig]()
 
 // bucket is an entry of 'buckets': a key-value bucket or an object store, given as settings or as a file name.
 type bucket struct {
@@ -26,15 +29,18 @@ type bucket struct {
 	Replicas int    `yaml:"replicas" words:"replicas" doc:"copies of each value: 1 to 5; default: 3"`
 	Account  string `yaml:"account" doc:"default: cluster.account"`
 	Cluster  string `yaml:"cluster" doc:"the cluster, or the leaf with a domain, that has it; default: the first"`
-	arguments
+
+	arguments // provides args, the keys that this struct does not declare, such as history
 }
 
-func (*bucket) variants() (string, []variant) { return "", []variant{{keys: bucketSettings}} }
+// variants tells the decoder that an entry also accepts the keys of bucketConfigType; see keys.go.
+func (*bucket) variants() (string, []variant) { return "", []variant{{keysType: bucketConfigType}} }
 
 // bucketAsStream converts an entry of 'buckets' to an entry of 'streams' for the bucket's backing stream.
 func (f *File) bucketAsStream(b bucket) (s Stream, err error) {
 	s = Stream{Line: b.Line, File: b.File, Replicas: b.Replicas, Account: b.Account, Cluster: b.Cluster}
 	if b.File == "" {
+		// The default replica count must fit the cluster. overlay then applies the user's keys, and the name.
 		settings := object{"num_replicas": min(cluster.DefaultSize, f.initialClusterSize(b.Cluster))}
 		overlay(settings, b.args, object{"bucket": b.Name})
 		s.args, err = bucketStreamSettings(b.Kind, settings)
@@ -44,9 +50,10 @@ func (f *File) bucketAsStream(b bucket) (s Stream, err error) {
 	return s, err
 }
 
-// addBucket adds the backing stream of a bucket that the file defines.
+// addBucket adds the backing stream of a bucket that a file of definitions contains. d translates that file's
+// spelling of the settings, such as NACK's.
 func (o *objectFile) addBucket(kind string, settings object, d dialect) error {
-	settings, err := d.translate(settings, bucketSettings)
+	settings, err := d.translate(settings, bucketConfigType)
 	if err != nil {
 		return err
 	}
@@ -57,7 +64,7 @@ func (o *objectFile) addBucket(kind string, settings object, d dialect) error {
 
 // bucketStreamSettings converts a bucket's settings to the settings of its backing stream.
 func bucketStreamSettings(kind string, settings object) (object, error) {
-	expandDomains(settings)
+	expandDomains(settings) // turns 'domain' in a mirror or source into an external API prefix
 	var config workload.BucketConfig
 	b, _ := json.Marshal(settings) // cannot fail: decoded values
 	if err := json.Unmarshal(b, &config); err != nil {

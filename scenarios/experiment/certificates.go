@@ -27,7 +27,8 @@ func (c certificate) read(dir string) (loaded app.Certificate, err error) {
 		err = errors.Join(err, readErr)
 		return content
 	}
-	loaded.Cert, loaded.Key = read(c.Cert), read(c.Key)
+	loaded.Cert = read(c.Cert)
+	loaded.Key = read(c.Key)
 	loaded.CA = loaded.Cert // without ca_file, assume that it is self-signed
 	if c.CA != "" {
 		loaded.CA = read(c.CA)
@@ -45,10 +46,12 @@ func (f *File) readCertificates(p *Problems) {
 	for _, c := range f.Cluster.Certificates {
 		loaded, err := c.read(f.Dir)
 		if err != nil {
-			p.at(c.Line, "certificates: %v", err)
+			p.addAtLine(c.Line, "certificates: %v", err)
 		}
 		f.certificates = append(f.certificates, loaded)
 	}
+	// f.Settings is the server configuration as adapted for the test. Parse the user's file again for the original
+	// paths.
 	n := f.defaultNode()
 	if n.Config == "" || f.Settings == nil || !f.Settings.TLS() {
 		return
@@ -59,6 +62,7 @@ func (f *File) readCertificates(p *Problems) {
 	f.mapsUsers = tlsBlock["verify_and_map"] == true
 	c := certificate{Cert: configString(original, "tls", "cert_file"), Key: configString(original, "tls", "key_file"),
 		CA: configString(original, "tls", "ca_file")}
+	// The paths may be relative to the experiment file or to the server configuration.
 	for _, dir := range []string{f.Dir, filepath.Dir(f.path(n.Config))} {
 		if loaded, err := c.read(dir); err == nil && len(f.certificates) == 0 {
 			f.certificates = append(f.certificates, loaded)

@@ -18,19 +18,34 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
+// This file reads the user's nats-server configurations and credentials, as named under 'cluster' in an experiment
+// file, and adapts them to the test. Its results are fields of [File]:
+//   - f.Settings is the default server configuration. It is nil for membershipd, which writes its own.
+//   - f.configs holds the configurations of the nodes that have their own.
+//   - f.Account is the account that test clients use by default.
+//   - f.LeftOut holds sentences that tell the user which settings the test ignores or replaces.
+//
+// A node holds the settings (server, config, env, args) at one level of the file: the cluster, a gateway or leaf, or
+// a single node. A [cluster.Site] is one cluster of the topology. p collects the user's mistakes, and p.addAtLine
+// records one at a line of the file. A throwaway &Problems{} discards mistakes that another call reports.
+
 // readCluster applies the defaults of 'cluster', validates the server names, and reads the server
 // configurations and credentials.
 func (f *File) readCluster(p *Problems) {
 	c := &f.Cluster
-	c.Size, c.Server = cmp.Or(c.Size, cluster.DefaultSize), cmp.Or(c.Server, program.LatestServer)
+	c.Size = cmp.Or(c.Size, cluster.DefaultSize)
+	c.Server = cmp.Or(c.Server, program.LatestServer)
 	f.checkServer(p, c.Line, c.Server)
-	switch isNATSServer, defaults := serverKind(f.Server()) == cluster.NATSServer, f.defaultNode(); {
-	case !isNATSServer && defaults.configured():
-		p.at(c.Line, "%s writes its own configuration: remove 'config', 'env' and 'args', or test nats-server", c.Server)
-	case defaults.configured():
+	isNATSServer := serverKind(f.Server()) == cluster.NATSServer
+	defaults := f.defaultNode()
+	switch {
+	case !isNATSServer && defaults.hasOwnConfig():
+		p.addAtLine(c.Line, "%s writes its own configuration: remove 'config', 'env' and 'args', or test nats-server",
+			c.Server)
+	case defaults.hasOwnConfig():
 		f.Settings = f.readConfig(p, defaults, cmp.Or(defaults.Account, c.Account))
 	case isNATSServer:
-		f.Settings = plan.DefaultServerConfig()
+		f.Settings = plan.DefaultServerConfig() // the user gave no configuration
 	}
 	if len(p.List) > 0 {
 		return
@@ -42,14 +57,15 @@ func (f *File) readCluster(p *Problems) {
 	}
 	for _, n := range f.nodeOverrides() {
 		f.checkServer(p, n.Line, n.Server)
-		if !n.configured() && n.Account != "" {
-			p.at(n.Line, "'account' chooses one of the accounts of a 'config' beside it, and there is none")
+		if !n.hasOwnConfig() && n.Account != "" {
+			p.addAtLine(n.Line,
+				"'account' chooses one of the accounts of a 'config' beside it, and there is none")
 		}
 	}
 	f.configs = map[cluster.NodeID]*cluster.ServerConfig{}
 	top, nodes := f.layout(&Problems{})
 	for _, spec := range top.Nodes() {
-		if n := nodes[spec.ID]; n.own && len(p.List) == 0 {
+		if n := nodes[spec.ID]; n.own && len(p.List) == 0 { // own: its configuration differs from the cluster's
 			f.configs[spec.ID] = f.readNodeConfig(p, n)
 		}
 	}
@@ -80,6 +96,7 @@ func (f *File) noteOverrides(s cluster.Site) {
 		if domain := configString(c, "jetstream", "domain"); domain != "" && s.Domain != "" && domain != s.Domain {
 			f.noteLeftOut("jetstream.domain of " + clusterName + " is " + s.Domain + " instead of " + domain)
 		}
+		// A single node runs without a cluster block, unless it takes part in a supercluster.
 		if len(s.Nodes) == 1 && c.Settings["cluster"] != nil && (s.LeafOf != "" || len(f.Cluster.Gateways) == 0) {
 			f.noteLeftOut("cluster is left out on " + string(n.ID) + ": it is a single node")
 		} else if name := configString(c, "cluster", "name"); name != "" && s.Name != "" && name != s.Name {
@@ -94,7 +111,7 @@ func (f *File) noteOverrides(s cluster.Site) {
 func (f *File) defaultNode() node {
 	c := f.Cluster
 	nodes := cluster.Numbered(1, c.Size)
-	if slices.ContainsFunc(nodes, func(n cluster.NodeSpec) bool { return !c.Nodes[string(n.ID)].configured() }) {
+	if slices.ContainsFunc(nodes, func(n cluster.NodeSpec) bool { return !c.Nodes[string(n.ID)].hasOwnConfig() }) {
 		return c.inheritedSettings()
 	}
 	return c.inheritedSettings().overriddenBy(c.Nodes["n1"])
@@ -127,7 +144,7 @@ func (f *File) readConfig(p *Problems, n node, account string) *cluster.ServerCo
 	}
 	c, notes, err := source.Read()
 	if err != nil {
-		p.at(n.Line, "%v", err)
+		p.addAtLine(n.Line, "%v", err)
 	}
 	for _, note := range notes {
 		f.noteLeftOut(note)
@@ -147,7 +164,7 @@ func (f *File) readNodeConfig(p *Problems, n node) *cluster.ServerConfig {
 		c = f.readConfig(p, n, n.Account)
 	}
 	if c != nil && c.Credentials != "" && f.Settings != nil {
-		c.Logins = f.Settings.Logins
+		c.Logins = f.Settings.Logins // in operator mode, all nodes share the credentials files
 	}
 	return c
 }
@@ -156,20 +173,21 @@ func (f *File) readNodeConfig(p *Problems, n node) *cluster.ServerConfig {
 // belongs to. These keys apply only in operator mode, where servers identify an account by its public key.
 func (f *File) readLogins(p *Problems) {
 	c := f.Cluster
-	if f.Settings == nil || f.Settings.Credentials == "" {
+	if f.Settings == nil || f.Settings.Credentials == "" { // not in operator mode
 		if c.SystemCredentials != "" || len(c.Accounts) > 0 {
-			p.at(c.Line, "'accounts' and 'system_credentials' need a 'config' with an operator; "+
+			p.addAtLine(c.Line, "'accounts' and 'system_credentials' need a 'config' with an operator; "+
 				"without one the test adds its own users")
 		} else if c.Credentials != "" {
 			f.LeftOut = append(f.LeftOut, "the credentials are left out: the configuration has no operator")
 		}
 		return
 	}
-	f.accounts, f.Settings.Logins = map[string]string{}, map[string]string{}
+	f.accounts = map[string]string{}
+	f.Settings.Logins = map[string]string{}
 	addLogin := func(file string) string {
 		account, err := natsconf.AccountOf(f.path(file))
 		if err != nil {
-			p.at(c.Line, "%v", err)
+			p.addAtLine(c.Line, "%v", err)
 		}
 		f.Settings.Logins[account] = f.path(file)
 		return account
@@ -177,6 +195,7 @@ func (f *File) readLogins(p *Problems) {
 	for _, name := range slices.Sorted(maps.Keys(c.Accounts)) {
 		f.accounts[name] = addLogin(c.Accounts[name])
 	}
+	// Let the name in 'cluster.account' stand for the default account's public key.
 	if c.Account != "" && f.accounts[c.Account] == "" {
 		f.accounts[c.Account] = f.Account
 	}
@@ -184,7 +203,8 @@ func (f *File) readLogins(p *Problems) {
 		return
 	}
 	if account := addLogin(c.SystemCredentials); account != "" && account != f.Settings.System {
-		p.at(c.Line, "%s is a user of %s, which is not the system account", c.SystemCredentials, account)
+		p.addAtLine(c.Line, "%s is a user of %s, which is not the system account",
+			c.SystemCredentials, account)
 	}
 }
 
@@ -217,12 +237,14 @@ func (f *File) checkServer(p *Problems, line int, name string) {
 	_, _, programErr := program.Parse(name)
 	_, _, releaseErr := program.Parse(string(cluster.NATSServer) + "@" + name)
 	_, pathErr := os.Stat(f.resolveServer(name))
+	isCommit := matches(`^[0-9a-f]{7,40}$`, name)
 	switch {
-	case name == "" || programErr == nil || releaseErr == nil || pathErr == nil || matches(`^[0-9a-f]{7,40}$`, name):
+	case name == "" || programErr == nil || releaseErr == nil || pathErr == nil || isCommit:
 	case matches(`^[0-9]+\.[0-9]+\.[0-9]+`, name):
-		p.at(line, "there is no server %q; did you mean %q?", name, "v"+name)
+		p.addAtLine(line, "there is no server %q; did you mean %q?", name, "v"+name)
 	default:
-		p.at(line, "the server %q is neither a release such as %s, nor a commit, nor a program or a folder that exists",
+		p.addAtLine(line,
+			"the server %q is neither a release such as %s, nor a commit, nor a program or a folder that exists",
 			name, program.LatestServer)
 	}
 }
@@ -247,11 +269,11 @@ func (f *File) checkStorage(p *Problems) {
 	}
 	for i, o := range f.Objects {
 		switch rules := f.Settings.Streams[cmp.Or(o.Account, f.Account)]; {
-		case o.StreamConfig == nil:
+		case o.StreamConfig == nil: // a consumer
 		case rules.MemoryOnly && !o.InMemory():
-			p.at(f.lines[i], "the configuration has no file storage: give %s 'storage: memory'", o.Stream)
-		case rules.MaxBytes > 0 && o.StreamConfig.MaxBytes <= 0:
-			p.at(f.lines[i], "the configuration has max_bytes_required: give %s a 'max_bytes'", o.Stream)
+			p.addAtLine(f.lines[i], "the configuration has no file storage: give %s 'storage: memory'", o.Stream)
+		case rules.MaxBytes > 0 && o.StreamConfig.MaxBytes <= 0: // the account requires max_bytes
+			p.addAtLine(f.lines[i], "the configuration has max_bytes_required: give %s a 'max_bytes'", o.Stream)
 		}
 	}
 }
@@ -266,16 +288,20 @@ func (f *File) readReloads(p *Problems) {
 	_, nodes := f.layout(&Problems{})
 	for _, fault := range f.Faults {
 		for key, value := range fault.args {
-			if path, ok := value.(configFile); ok {
-				n, ok := nodes[cluster.NodeID(fault.Target)]
-				if !ok {
-					n = f.defaultNode()
-				}
-				c := cmp.Or(f.readNodeConfig(p, n.overriddenBy(node{Line: fault.Line, Config: string(path)})), plan.DefaultServerConfig())
-				if fault.args[key] = c.Settings; !f.anyNodeStartsWithLinksOf(c) {
-					f.LeftOut = append(f.LeftOut, "the changes of gateway and leafnodes in "+string(path)+
-						" are left out: a reload takes those with 'set'")
-				}
+			path, ok := value.(configFile)
+			if !ok {
+				continue
+			}
+			n, ok := nodes[cluster.NodeID(fault.Target)]
+			if !ok {
+				n = f.defaultNode()
+			}
+			reloaded := n.overriddenBy(node{Line: fault.Line, Config: string(path)})
+			c := cmp.Or(f.readNodeConfig(p, reloaded), plan.DefaultServerConfig())
+			fault.args[key] = c.Settings
+			if !f.anyNodeStartsWithLinksOf(c) {
+				f.LeftOut = append(f.LeftOut, "the changes of gateway and leafnodes in "+string(path)+
+					" are left out: a reload takes those with 'set'")
 			}
 		}
 	}

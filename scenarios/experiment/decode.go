@@ -32,7 +32,7 @@ func (p *Problems) decode(n *yaml.Node, v reflect.Value, f field) any {
 		return nil
 	case n.Tag == "!!null" || len(p.List) >= maxProblems:
 		return nil
-	case f.file != "" && n.Kind == yaml.ScalarNode:
+	case f.fileUse != "" && n.Kind == yaml.ScalarNode:
 		return p.decodeFile(n, f)
 	case kind == reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
@@ -50,7 +50,7 @@ func (p *Problems) decode(n *yaml.Node, v reflect.Value, f field) any {
 	case kind == reflect.Map && f.name == "nodes" && n.Kind == yaml.ScalarNode:
 		p.add(n, "nodes says what differs on single nodes; for their number write 'size: %s'", n.Value)
 		return nil
-	case kind == reflect.Map && f.settings != nil:
+	case kind == reflect.Map && f.settingsType != nil:
 		return p.decodeSet(n, f)
 	case kind == reflect.Map:
 		return p.decodeMap(n, v, f)
@@ -68,7 +68,7 @@ func scalarType(t reflect.Type) reflect.Type {
 		t = t.Elem()
 	}
 	if t.Kind() == reflect.Struct {
-		if own := fields(t); len(own) > 0 && own[0].scalar {
+		if own := fieldsOf(t); len(own) > 0 && own[0].scalarShorthand {
 			return scalarType(own[0].typ)
 		}
 	}
@@ -99,9 +99,9 @@ func (p *Problems) decodeFile(n *yaml.Node, f field) any {
 	var value any = string(content)
 	switch {
 	case err != nil:
-	case f.file == "path":
+	case f.fileUse == "path":
 		value = path
-	case f.file == "config":
+	case f.fileUse == "config":
 		value = configFile(path)
 	}
 	if err != nil {
@@ -111,7 +111,7 @@ func (p *Problems) decodeFile(n *yaml.Node, f field) any {
 }
 
 func (p *Problems) decodeList(n *yaml.Node, v reflect.Value, f field) any {
-	if count, err := strconv.Atoi(n.Value); f.count && err == nil {
+	if count, err := strconv.Atoi(n.Value); f.acceptsCount && err == nil {
 		if count < 0 || count >= cluster.MaxNodes {
 			p.add(n, "%s cannot be %d: all clusters together have up to %d nodes", f.name, count, cluster.MaxNodes)
 			return nil
@@ -119,11 +119,11 @@ func (p *Problems) decodeList(n *yaml.Node, v reflect.Value, f field) any {
 		v.Set(reflect.MakeSlice(v.Type(), count, count))
 		return nil
 	}
-	if f.single && n.Kind != yaml.SequenceNode {
+	if f.acceptsSingle && n.Kind != yaml.SequenceNode {
 		n = &yaml.Node{Kind: yaml.SequenceNode, Content: []*yaml.Node{n}}
 	}
 	if n.Kind != yaml.SequenceNode {
-		p.add(n, "%s must be a list%s", f.name, map[bool]string{true: " or a number"}[f.count])
+		p.add(n, "%s must be a list%s", f.name, map[bool]string{true: " or a number"}[f.acceptsCount])
 		return nil
 	}
 	v.Set(reflect.MakeSlice(v.Type(), len(n.Content), len(n.Content)))
@@ -142,7 +142,7 @@ func (p *Problems) decodeMap(n *yaml.Node, v reflect.Value, f field) any {
 		if p.hasScript && f.name == "headers" && value.Tag == "!!null" && value.Value != "" {
 			p.add(value, `the header %s is null: write "" for an empty header, or put text in quotes`, key.Value)
 		}
-		values[key.Value] = p.decode(value, item, field{name: key.Value, foreign: f.foreign})
+		values[key.Value] = p.decode(value, item, field{name: key.Value, hasJSONTag: f.hasJSONTag})
 		v.SetMapIndex(reflect.ValueOf(key.Value).Convert(v.Type().Key()), item)
 	})
 	return values
@@ -166,11 +166,11 @@ func (p *Problems) pairs(n *yaml.Node, name string, do func(key, value *yaml.Nod
 }
 
 func (p *Problems) decodeStruct(n *yaml.Node, v reflect.Value, name string) any {
-	own := fields(v.Type())
+	own := fieldsOf(v.Type())
 	if line := v.FieldByName("Line"); line.IsValid() {
 		line.SetInt(int64(n.Line))
 	}
-	if n.Kind == yaml.ScalarNode && len(own) > 0 && own[0].scalar {
+	if n.Kind == yaml.ScalarNode && len(own) > 0 && own[0].scalarShorthand {
 		return p.decode(n, v.FieldByIndex(own[0].index), own[0])
 	}
 	values, others := object{}, &yaml.Node{Kind: yaml.MappingNode, Line: n.Line}
@@ -198,7 +198,7 @@ func (p *Problems) decodeStruct(n *yaml.Node, v reflect.Value, name string) any 
 // demand names the needed keys that have no value.
 func (p *Problems) demand(n *yaml.Node, name string, keys []field, values object) {
 	for _, f := range keys {
-		if _, given := values[f.name]; f.need && (!given || values[f.name] == nil && !p.has(n.Line)) {
+		if _, given := values[f.name]; f.required && (!given || values[f.name] == nil && !p.has(n.Line)) {
 			p.add(n, "%s needs the key %q: %s", name, f.name, f.doc)
 		}
 	}
@@ -217,11 +217,11 @@ func (p *Problems) decodeArguments(n *yaml.Node, e extensible, name string, give
 	if at < 0 {
 		return // that word is the mistake
 	}
-	own, added, args := fields(reflect.TypeOf(e).Elem()), fields(all[at].keys), object{}
+	own, added, args := fieldsOf(reflect.TypeOf(e).Elem()), fieldsOf(all[at].keysType), object{}
 	p.pairs(n, name, func(key, value *yaml.Node) {
 		f, ok := findField(added, key.Value)
 		if f.name == "set" {
-			f.settings = all[at].settings
+			f.settingsType = all[at].settingsType
 		}
 		if !ok {
 			p.add(key, "%s has no key %q%s", cmp.Or(word, name), key.Value, elsewhere(key.Value, all, own, added))
@@ -240,7 +240,7 @@ func (p *Problems) decodeArguments(n *yaml.Node, e extensible, name string, give
 func elsewhere(key string, all []variant, own, added []field) string {
 	var owners []string
 	for _, v := range all {
-		if _, ok := findField(fields(v.keys), key); ok {
+		if _, ok := findField(fieldsOf(v.keysType), key); ok {
 			owners = append(owners, v.name)
 		}
 	}
@@ -249,7 +249,7 @@ func elsewhere(key string, all []variant, own, added []field) string {
 	}
 	s := ": it belongs to " + strings.Join(owners[:min(len(owners), maxListedWords)], ", ")
 	if len(added) > 0 {
-		s += "; this one takes " + strings.Join(names(added), ", ")
+		s += "; this one takes " + strings.Join(fieldNames(added), ", ")
 	}
 	return s
 }
@@ -261,12 +261,12 @@ func readsItself(t reflect.Type) bool {
 }
 
 func (p *Problems) decodeScalar(n *yaml.Node, v reflect.Value, f field) any {
-	p.replaceOldName(n, f.words)
-	if vocabulary, ok := vocabularyOf(f.words); ok && !vocabulary.accepts(n.Value) {
+	p.replaceOldName(n, f.vocabularyName)
+	if vocabulary, ok := vocabularyOf(f.vocabularyName); ok && !vocabulary.accepts(n.Value) {
 		p.add(n, "%s cannot be %q%s", f.name, n.Value, vocabulary.hint(n.Value))
 		return nil
 	}
-	value, want := scalar(n.Value, v.Type(), f.foreign)
+	value, want := scalar(n.Value, v.Type(), f.hasJSONTag)
 	if hasUnit(f.name, n.Value) {
 		size, err := spelling.ParseSize(n.Value)
 		if err != nil {

@@ -14,6 +14,9 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file chooses the test clients for an experiment file that has no 'load' section. Each [Load] is one workload,
+// and f.Load[0] is the one that publishes to defaultStream.
+
 const (
 	defaultStream      = "CHAOS" // the stream that test clients write to if the file has no 'load'
 	maxFullRateStreams = 10      // with more streams, each added client makes one operation per second
@@ -33,6 +36,7 @@ func (f *File) addDefaultLoad(*Problems) {
 		return
 	}
 	hasWriter := map[string]bool{}
+	// f.Objects holds the user's streams and consumers, with buckets as their backing streams.
 	for i, o := range f.Objects {
 		if o.StreamConfig == nil || o.Stream == defaultStream || len(o.Origins()) > 0 && len(o.Subjects) == 0 {
 			continue // not a stream that needs writers; mirrors and sources are fed by their origins
@@ -45,16 +49,19 @@ func (f *File) addDefaultLoad(*Problems) {
 		case len(f.Load) == plan.MaxWorkloads:
 			f.noteNoWriter(o.Stream, errors.New("the run has as many workloads as it can take"))
 		default:
-			l.Line, hasWriter[o.Stream] = f.lines[i], true
+			l.Line = f.lines[i] // errors then point at the stream's line in the file
+			hasWriter[o.Stream] = true
 			f.Load = append(f.Load, l)
 		}
 	}
-	for i := 1; i < len(f.Load) && len(hasWriter) > maxFullRateStreams; i++ {
-		f.Load[i].Rate = 1
+	if len(hasWriter) > maxFullRateStreams {
+		for i := 1; i < len(f.Load); i++ { // the publishers of defaultStream keep their rate
+			f.Load[i].Rate = 1
+		}
 	}
 	f.dropInvalidWriters()
 	if len(f.Load) > 1 && slices.ContainsFunc(f.Objects, f.conflictsWithDefaultStream) {
-		f.Load = f.Load[1:]
+		f.Load = f.Load[1:] // do without defaultStream, since the user's streams have writers
 	}
 }
 
@@ -82,9 +89,10 @@ func defaultWriters(o workload.Object) (Load, error) {
 	case slices.ContainsFunc(o.Subjects, func(s string) bool { return strings.HasPrefix(s, "$") }):
 		return l, errors.New("NATS reserves subjects that begin with $")
 	case limit > 0 && limit < minMessageBytes+traffic.PayloadBytes:
-		l.Size = 1
+		l.Size = 1 // the default payload would not fit
 	}
-	return l, o.Refuses(nil, l.Size, false)
+	// Refuses returns an error if the stream's settings rule out test messages of this size.
+	return l, o.Refuses(nil /* subjects */, l.Size, false /* ttl */)
 }
 
 // dropInvalidWriters removes the added writers that fail the plan's validation. The user did not ask for them,
@@ -93,6 +101,7 @@ func defaultWriters(o workload.Object) (Load, error) {
 func (f *File) dropInvalidWriters() {
 	mistakes, _ := errors.AsType[plan.Mistakes](f.Plan().Check())
 	for _, m := range slices.Backward(mistakes) {
+		// For an error in a workload, m.Index is its index in f.Load. The first workload is never dropped here.
 		if loadErr, ok := errors.AsType[*load.Error](m.Err); ok && 0 < m.Index && m.Index < len(f.Load) {
 			f.noteNoWriter(loadErr.Spec.Stream(), loadErr.Err)
 			f.Load = slices.Delete(f.Load, m.Index, m.Index+1)

@@ -15,6 +15,9 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
+// This file implements the 'env_file' key of an experiment file, which lets the application's 'env' and 'args' refer
+// to variables from .env files. Mistakes are collected in [Problems], so that the user sees all of them at once.
+
 var (
 	variableRef = regexp.MustCompile(`\$\{(\w+)\}`)
 	// bareName matches a line with a name but no value, which tells Compose to take the variable from the
@@ -32,9 +35,11 @@ func (p *Problems) applyEnvFiles(doc *yaml.Node) {
 		return
 	}
 	for pair := range slices.Chunk(doc.Content, 2) {
-		if pair[0].Value == "env_file" {
-			if err := substituteVariables(doc, p.readEnvFiles(pair[1]), false, new(spelling.Expansion)); err != nil {
-				p.add(pair[1], "env_file: %v", err)
+		key, value := pair[0], pair[1]
+		if key.Value == "env_file" {
+			variables := p.readEnvFiles(value)
+			if err := substituteVariables(doc, variables, false /* inEnvOrArgs */, new(spelling.Expansion)); err != nil {
+				p.add(value, "env_file: %v", err)
 			}
 		}
 	}
@@ -45,8 +50,9 @@ func (p *Problems) readEnvFiles(list *yaml.Node) map[string]string {
 	var files []string
 	p.decode(list, reflect.ValueOf(&files).Elem(), field{name: "env_file"})
 	merged := map[string]string{}
+	experimentDir := p.dir
 	for _, name := range files {
-		text, err := spelling.ReadEnvFile(relative(p.dir, name), nil)
+		text, err := spelling.ReadEnvFile(relative(experimentDir, name), nil)
 		if errors.Is(err, fs.ErrNotExist) {
 			p.add(list, "env_file: %s is missing: create it", name)
 		} else if err != nil {
@@ -83,7 +89,7 @@ func substituteVariables(n *yaml.Node, variables map[string]string, inEnvOrArgs 
 	}
 	for i, child := range n.Content {
 		key := ""
-		if n.Kind == yaml.MappingNode && i%2 == 1 {
+		if n.Kind == yaml.MappingNode && i%2 == 1 { // a mapping's Content alternates between keys and values
 			key = n.Content[i-1].Value
 		}
 		if err := substituteVariables(child, variables, inEnvOrArgs || key == "env" || key == "args", budget); err != nil {

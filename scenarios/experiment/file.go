@@ -168,7 +168,7 @@ type Fault struct {
 	Repeat int            `yaml:"repeat" doc:"how often it happens"`
 	Label  string         `yaml:"label" words:"name" doc:"a later target with this name is the same nodes"`
 
-	Between *time.Duration `yaml:"between" doc:"from one node of the target 'each' to the next; default: until converged"`
+	Between *time.Duration `yaml:"between" doc:"the wait between nodes for target 'each'; default: until converged"`
 	arguments
 }
 

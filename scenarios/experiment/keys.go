@@ -11,22 +11,29 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
+// This file derives the keys that an experiment file (YAML) may have from Go struct tags. The decoder and the JSON
+// schema both use the result, so they cannot disagree. Some mappings have further keys that depend on one of their
+// values: {fault: kill} accepts the parameters of the kill fault.
+
 // A field describes one key of a YAML mapping. It is derived from the tags of a struct field.
 type field struct {
-	name, doc, words    string // the key, its description, and the name of its vocabulary
-	need, scalar, count bool   // tags and options that [File] explains
-	single              bool   // see [File]
-	file                string // if the value names a file, what to take from it: text, path or config
-	account             bool   // the value names an account
-	foreign             bool   // the key has a "json" tag: it belongs to a fault, a workload or the JetStream API
-	index               []int  // for reflect.Value.FieldByIndex
-	typ                 reflect.Type
-	settings            reflect.Type // for a 'set' key, the JetStream configuration that it changes; otherwise nil
+	name, doc, vocabularyName string // the key, its description, and the name of its vocabulary
+	required                  bool
+	scalarShorthand           bool   // a scalar in place of the mapping is this key's value: "streams: [orders.json]"
+	acceptsCount              bool   // a number may stand for a list of that many entries, as in "leafs: 2"
+	acceptsSingle             bool   // one entry may stand for a list of one
+	fileUse                   string // if the value names a file, what to take from it: text, path or config
+	namesAccount              bool   // the value names an account
+	hasJSONTag                bool   // the key has a "json" tag: it belongs to a fault, a workload or the JetStream API
+	index                     []int  // for reflect.Value.FieldByIndex
+	typ                       reflect.Type
+	settingsType              reflect.Type // for a 'set' key, the JetStream configuration that it changes; otherwise nil
 }
 
-// fields returns the keys of struct type t, which may be nil. A key's name comes from its "yaml" tag, which
-// this package's types have, or else from its "json" tag.
-func fields(t reflect.Type) (all []field) {
+// fieldsOf returns the keys of struct type t, which may be nil. A key's name comes from its "yaml" tag, which this
+// package's types have, or else from its "json" tag. For example, `yaml:"file,scalar" doc:"a file"` gives the key
+// "file", with scalarShorthand set.
+func fieldsOf(t reflect.Type) (all []field) {
 	if t == nil {
 		return nil
 	}
@@ -36,15 +43,28 @@ func fields(t reflect.Type) (all []field) {
 			tag = f.Tag.Get("json")
 		}
 		name, option, _ := strings.Cut(tag, ",")
-		if name == "-" && f.Name == "Domain" { // a mirror's or source's domain; see [expandDomains]
+		// nats.go hides a mirror's or source's Domain from JSON, because the JetStream API has no such setting.
+		// An experiment may use it all the same: [expandDomains] turns it into an external API prefix.
+		if name == "-" && f.Name == "Domain" {
 			name = "domain"
 		}
-		if name != "" && name != "-" {
-			all = append(all, field{name: name, doc: f.Tag.Get("doc"), words: f.Tag.Get("words"),
-				need: f.Tag.Get("need") != "", scalar: option == "scalar", count: option == "count",
-				single: option == "single",
-				file:   f.Tag.Get("file"), account: f.Tag.Get("account") != "", foreign: !hasYAMLTag, index: f.Index, typ: f.Type})
+		if name == "" || name == "-" {
+			continue
 		}
+		all = append(all, field{
+			name:            name,
+			doc:             f.Tag.Get("doc"),
+			vocabularyName:  f.Tag.Get("words"),
+			required:        f.Tag.Get("need") != "",
+			scalarShorthand: option == "scalar",
+			acceptsCount:    option == "count",
+			acceptsSingle:   option == "single",
+			fileUse:         f.Tag.Get("file"),
+			namesAccount:    f.Tag.Get("account") != "",
+			hasJSONTag:      !hasYAMLTag,
+			index:           f.Index,
+			typ:             f.Type,
+		})
 	}
 	return all
 }
@@ -56,7 +76,7 @@ func findField(all []field, name string) (field, bool) {
 	return field{}, false
 }
 
-func names(all []field) (names []string) {
+func fieldNames(all []field) (names []string) {
 	for _, f := range all {
 		names = append(names, f.name)
 	}
@@ -69,37 +89,41 @@ type extensible interface {
 	// variants returns the key that selects the variant, and all variants. If there is only one variant, both the
 	// key and the variant's name are "".
 	variants() (by string, all []variant)
-	// set stores the decoded values; see [arguments].
+	// set stores the decoded values of the variant's keys (args) and of the struct's own keys (own).
 	set(args, own object)
 }
 
 // A variant is one form of an extensible mapping, such as a particular fault or workload.
 type variant struct {
-	name, doc string
-	keys      reflect.Type // the struct that defines the further keys; nil if there are none
-	settings  reflect.Type // the JetStream configuration that a 'set' key changes, or nil
+	name, doc    string
+	keysType     reflect.Type // the struct that defines the further keys; nil if there are none
+	settingsType reflect.Type // the JetStream configuration that a 'set' key changes, or nil
 }
 
 // arguments is embedded in each extensible type, and holds the decoded values in their JSON form.
 type arguments struct {
-	args object // the keys that the variant adds
-	own  object // the struct's own keys, so that an explicit zero can be told from an omitted key
+	args      object // the keys that the variant adds
+	ownValues object // the struct's own keys, so that an explicit zero can be told from an omitted key
 }
 
-func (a *arguments) set(args, own object) { a.args, a.own = args, own }
+func (a *arguments) set(args, own object) { a.args, a.ownValues = args, own }
 
 // The struct types of the JetStream API's stream and consumer configurations.
 var (
-	streamSettings   = reflect.TypeOf(workload.Object{}.StreamConfig).Elem()
-	consumerSettings = reflect.TypeOf(workload.Object{}.ConsumerConfig).Elem()
+	streamConfigType   = reflect.TypeOf(workload.Object{}.StreamConfig).Elem()
+	consumerConfigType = reflect.TypeOf(workload.Object{}.ConsumerConfig).Elem()
 )
 
-func (*Stream) variants() (string, []variant)   { return "", []variant{{keys: streamSettings}} }
-func (*Exported) variants() (string, []variant) { return "", []variant{{keys: consumerSettings}} }
+// variants lets an entry of 'streams' have any setting of a JetStream stream.
+func (*Stream) variants() (string, []variant) { return "", []variant{{keysType: streamConfigType}} }
 
+// variants lets an entry of 'consumers', whose type is Exported, have any setting of a JetStream consumer.
+func (*Exported) variants() (string, []variant) { return "", []variant{{keysType: consumerConfigType}} }
+
+// variants returns a variant for each workload. The key 'do' selects it.
 func (*Load) variants() (by string, all []variant) {
 	for _, d := range load.All() {
-		all = append(all, variant{name: d.Name, doc: d.Doc, keys: d.Params})
+		all = append(all, variant{name: d.Name, doc: d.Doc, keysType: d.Params})
 	}
 	return "do", all
 }
@@ -110,12 +134,12 @@ func (*Fault) variants() (string, []variant) {
 
 func faultVariants() (all []variant) {
 	for _, d := range faults.Definitions() {
-		v := variant{name: d.Name, doc: d.Doc, keys: d.Params}
-		switch d.On {
+		v := variant{name: d.Name, doc: d.Doc, keysType: d.Params}
+		switch d.On { // the kind of target that the fault acts on
 		case faults.OnStream:
-			v.settings = streamSettings
+			v.settingsType = streamConfigType
 		case faults.OnConsumer:
-			v.settings = consumerSettings
+			v.settingsType = consumerConfigType
 		default:
 		}
 		all = append(all, v)
@@ -129,7 +153,7 @@ func engineVariants() []variant {
 	return []variant{
 		{name: verb.Wait, doc: "does nothing for a time"},
 		{name: verb.WaitOps, doc: "waits for more operations, or for more writes to a stream",
-			keys: reflect.TypeFor[verb.Count]()},
+			keysType: reflect.TypeFor[verb.Count]()},
 		{name: verb.WaitHealthy, doc: "waits until every /healthz is 200"},
 		{name: verb.Converge, doc: "waits until all replicas agree"},
 		{name: verb.Settle, doc: "waits up to a time until all replicas agree, and goes on either way"},

@@ -7,6 +7,10 @@ import (
 	"strings"
 )
 
+// This file reads streams, consumers and buckets from the Kubernetes resources of NACK, the JetStream controller, so
+// that users can test the definitions that they deploy. NACK spells many keys differently from the JetStream API, and
+// has other defaults. The user gets a note wherever the test may differ from what they expect.
+
 // nackGroup is the API group of NACK, the JetStream controller for Kubernetes.
 const nackGroup = "jetstream.nats.io/"
 
@@ -66,6 +70,7 @@ func (o *objectFile) addResource(doc object) (err error) {
 		}
 		delete(spec, key)
 	}
+	// The dialect translates NACK's key names to the JetStream API's, with nackName.
 	switch d := (dialect{file: o, nack: true}); doc["kind"] {
 	case "Stream":
 		o.applyNACKDefault(spec, "storage", "memory")
@@ -88,13 +93,14 @@ func (o *objectFile) addResource(doc object) (err error) {
 func (o *objectFile) addConsumerResource(spec object, d dialect) error {
 	stream, _ := spec["streamName"].(string)
 	delete(spec, "streamName")
-	if o.applyNACKDefault(spec, "ackPolicy", "none"); spec["ackPolicy"] != "none" && spec["ackWait"] == nil {
+	o.applyNACKDefault(spec, "ackPolicy", "none")
+	if spec["ackPolicy"] != "none" && spec["ackWait"] == nil {
 		o.note("without ackWait a consumer has the server's default here, and not NACK's of 1ns")
 	}
 	if policy, ok := nackDeliverPolicies[fmt.Sprint(spec["deliverPolicy"])]; ok {
 		spec["deliverPolicy"] = policy
 	}
-	if spec["priorityPolicy"] == "none" {
+	if spec["priorityPolicy"] == "none" { // nats.go spells this default as "", and cannot decode "none"
 		delete(spec, "priorityPolicy")
 	}
 	return o.addConsumer(stream, spec, d)

@@ -10,6 +10,11 @@ import (
 	"strings"
 )
 
+// This file parses the files of stream, consumer and bucket definitions that an experiment can name. This lets users
+// test the definitions that they already have: output of the nats command, or resources of NACK, the JetStream
+// controller for Kubernetes. A dialect (dialect.go) translates a file's spelling of the settings to the JetStream
+// API's, and checks them.
+
 var errNoObjects = errors.New("it has no stream, consumer or bucket: use the JSON of 'nats stream info --json' or " +
 	"'nats consumer info --json', or NACK resources")
 
@@ -52,7 +57,8 @@ func parseObjectFile(path string, content []byte, expectConsumers bool) (*object
 // digits.
 func jsonValues(content []byte) (values []any, err error) {
 	d := json.NewDecoder(bytes.NewReader(content))
-	for d.UseNumber(); ; {
+	d.UseNumber()
+	for {
 		var value any
 		start := d.InputOffset()
 		err := d.Decode(&value)
@@ -60,6 +66,7 @@ func jsonValues(content []byte) (values []any, err error) {
 			return values, nil
 		}
 		if err != nil {
+			// Parse the failing value again by itself, to get the error's offset from start.
 			if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(content[start:], &value)); ok {
 				start += syntax.Offset
 			}
@@ -72,12 +79,13 @@ func jsonValues(content []byte) (values []any, err error) {
 // yamlValues returns one value for each YAML document in content.
 func yamlValues(content []byte) ([]any, error) {
 	docs, err := parseDocuments(content)
-	values, p := []any{}, &Problems{}
+	values := []any{}
+	problems := &Problems{}
 	for _, doc := range docs {
-		values = append(values, p.decodeAny(doc.Content[0], field{}))
+		values = append(values, problems.decodeAny(doc.Content[0], field{})) // Content[0] is the document's root
 	}
-	if len(p.List) > 0 {
-		return nil, fmt.Errorf("line %d: %s", p.List[0].Line, p.List[0].Text)
+	if len(problems.List) > 0 {
+		return nil, fmt.Errorf("line %d: %s", problems.List[0].Line, problems.List[0].Text)
 	}
 	return values, err
 }
@@ -97,11 +105,11 @@ func (o *objectFile) add(value any, expectConsumers bool) error {
 		return errNoObjects
 	case len(o.streams)+len(o.consumers) >= maxEntries:
 		return fmt.Errorf("it exceeds the limit of %d streams and consumers", maxEntries)
-	case doc["apiVersion"] == nil:
+	case doc["apiVersion"] == nil: // not a Kubernetes resource
 		return o.addExport(doc, expectConsumers)
 	case doc["items"] != nil: // a list, as 'kubectl get' prints it
 		return o.add(doc["items"], expectConsumers)
-	default:
+	default: // a Kubernetes resource, as NACK uses
 		return o.addResource(doc)
 	}
 }
@@ -110,13 +118,16 @@ func (o *objectFile) add(value any, expectConsumers bool) error {
 // format does not state the kind of object, so that is inferred from characteristic keys.
 func (o *objectFile) addExport(doc object, expectConsumers bool) (err error) {
 	stream, _ := doc["stream_name"].(string)
+	// The name is not a setting, and doc itself becomes the settings if it has no "config".
 	delete(doc, "stream_name")
-	settings, d := doc, dialect{file: o, fromServer: doc["created"] != nil}
+	settings := doc
+	d := dialect{file: o, fromServer: doc["created"] != nil} // only a server's response has a creation time
 	for key, value := range doc {
 		if config, ok := value.(object); ok && strings.EqualFold(key, "config") {
 			settings = config
 		}
 	}
+	// Only consumers have a stream name or a durable name, and only streams have a retention policy.
 	switch {
 	case settings["bucket"] != nil:
 		return o.addBucket(kindKeyValue, settings, d)
@@ -127,13 +138,13 @@ func (o *objectFile) addExport(doc object, expectConsumers bool) (err error) {
 }
 
 func (o *objectFile) addStream(settings object, d dialect) error {
-	settings, err := d.translate(settings, streamSettings)
+	settings, err := d.translate(settings, streamConfigType)
 	o.streams = append(o.streams, settings)
 	return err
 }
 
 func (o *objectFile) addConsumer(stream string, settings object, d dialect) error {
-	settings, err := d.translate(settings, consumerSettings)
+	settings, err := d.translate(settings, consumerConfigType)
 	o.consumers = append(o.consumers, consumerDefinition{stream, settings})
 	return err
 }

@@ -16,19 +16,26 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
+// This file turns the entries of 'streams', 'buckets' and 'consumers' into the objects that a run creates.
+//
+// Each entry is a [Stream] or, for a consumer, an [Exported]. It gives settings, names a file of definitions, or
+// both; its args hold the JetStream settings that its struct does not declare. The result is a [workload.Object] for
+// each stream (StreamConfig is set) and each consumer. The lower-case type object is just a JSON object.
+
 // readObjects fills f.Objects with the file's streams, buckets and consumers, and f.lines with their line
 // numbers. Exact duplicates are dropped. A consumer's account and cluster default to its stream's.
-func (f *File) readObjects(p *Problems) {
+func (f *File) readObjects(problems *Problems) {
 	add := func(line int, o workload.Object, err error) {
 		if err != nil {
-			p.at(line, "%v", err)
+			problems.addAtLine(line, "%v", err)
 			return
 		}
 		if !slices.ContainsFunc(f.Objects, func(x workload.Object) bool { return reflect.DeepEqual(x, o) }) {
-			f.Objects, f.lines = append(f.Objects, o), append(f.lines, line)
+			f.Objects = append(f.Objects, o)
+			f.lines = append(f.lines, line)
 		}
 	}
-	streams, consumers := f.expandEntries(p)
+	streams, consumers := f.expandEntries(problems)
 	for _, s := range streams {
 		o, err := f.streamObject(s)
 		o.Account, o.Cluster = f.resolveAccount(s.Account), s.Cluster
@@ -42,7 +49,8 @@ func (f *File) readObjects(p *Problems) {
 			add(s.Line, stream, err)
 		}
 		parent := f.streamNamed(o.Stream, f.resolveAccount(c.Account), c.Cluster)
-		o.Account, o.Cluster = cmp.Or(f.resolveAccount(c.Account), parent.Account), cmp.Or(c.Cluster, parent.Cluster)
+		o.Account = cmp.Or(f.resolveAccount(c.Account), parent.Account)
+		o.Cluster = cmp.Or(c.Cluster, parent.Cluster)
 		add(c.Line, o, err)
 	}
 }
@@ -56,7 +64,7 @@ func (f *File) impliedStream(name string) (Stream, bool) {
 	if at < 0 || f.streamNamed(name, "", "").StreamConfig != nil {
 		return Stream{}, false
 	}
-	l := f.Load[at]
+	l := f.Load[at] // the first workload that publishes to the stream
 	args := object{"subjects": []string{strings.ToLower(name) + ".>"}, "allow_msg_ttl": l.args["ttl"] != nil}
 	if subjects, ok := l.args["subjects"]; ok {
 		args["subjects"] = subjects
@@ -64,14 +72,15 @@ func (f *File) impliedStream(name string) (Stream, bool) {
 	return Stream{Line: l.Line, Name: name, Account: l.Account, arguments: arguments{args: args}}, true
 }
 
-// streamNamed returns the stream with the given name, or the zero Object. An empty account or site matches any.
-// If several streams match, the stream in the default account is preferred.
+// streamNamed returns the stream with the given name, or the zero Object. site is the name of a cluster. An empty
+// account or site matches any. If several streams match, the stream in the default account is preferred.
 func (f *File) streamNamed(name, account, site string) (found workload.Object) {
 	for _, o := range f.Objects {
-		streamAccount := cmp.Or(o.Account, f.Account)
+		streamAccount := cmp.Or(o.Account, f.Account) // f.Account is the default account
+		inAccount := account == "" || account == streamAccount
+		inSite := site == "" || site == o.Cluster
 		switch {
-		case o.StreamConfig == nil || o.Stream != name || cmp.Or(account, streamAccount) != streamAccount ||
-			cmp.Or(site, o.Cluster) != o.Cluster:
+		case o.StreamConfig == nil || o.Stream != name || !inAccount || !inSite:
 		case streamAccount == f.Account:
 			return o
 		case found.StreamConfig == nil:
@@ -84,7 +93,7 @@ func (f *File) streamNamed(name, account, site string) (found workload.Object) {
 // streamObject converts an entry of 'streams' to an Object. The caller sets the account and cluster.
 func (f *File) streamObject(s Stream) (workload.Object, error) {
 	settings := object{}
-	if s.File == "" {
+	if s.File == "" { // a definition from a file keeps its own number of replicas
 		settings["num_replicas"] = min(cluster.DefaultSize, f.initialClusterSize(s.Cluster))
 	}
 	overlay(settings, s.args, object{"name": s.Name, "subjects": s.Subjects, "num_replicas": s.Replicas,
@@ -116,14 +125,17 @@ func (f *File) consumerObject(c Exported, i int) (workload.Object, error) {
 	settings := maps.Clone(c.args)
 	name, _ := settings["name"].(string)
 	durable, hasDurableKey := settings["durable_name"].(string)
-	if durable == "" && (hasDurableKey || c.Name == "") {
+	ephemeral := durable == "" && (hasDurableKey || c.Name == "")
+	if ephemeral {
 		settings["name"] = cmp.Or(c.Name, name, fmt.Sprint("ephemeral-", i+1))
 		f.remark("the consumer %s/%s is ephemeral: it has no durable name", c.Stream, settings["name"])
 	} else {
+		// The settings look like those of an ephemeral consumer, so the user may not expect a durable one.
 		if !hasDurableKey && (c.File != "" || settings["inactive_threshold"] != nil) {
 			f.remark(`'name' makes the consumer %s/%s durable; for an ephemeral one add durable_name: ""`, c.Stream, c.Name)
 		}
-		settings["name"], settings["durable_name"] = "", cmp.Or(c.Name, durable)
+		settings["name"] = ""
+		settings["durable_name"] = cmp.Or(c.Name, durable)
 	}
 	b, _ := json.Marshal(object{"stream_name": c.Stream, "config": settings}) // cannot fail: decoded values
 	return workload.ReadConsumer(b)
@@ -164,11 +176,11 @@ func (f *File) initialClusterSize(name string) int {
 // expandEntries returns one entry for each stream, bucket and consumer, replacing an entry that names a file
 // with the definitions in that file. A file that defines both streams and consumers needs to be listed only
 // once.
-func (f *File) expandEntries(p *Problems) (streams []Stream, consumers []Exported) {
+func (f *File) expandEntries(problems *Problems) (streams []Stream, consumers []Exported) {
 	listed := slices.Clone(f.Streams)
 	for _, b := range f.Buckets {
 		if s, err := f.bucketAsStream(b); err != nil {
-			p.at(b.Line, "%v", err)
+			problems.addAtLine(b.Line, "%v", err)
 		} else {
 			listed = append(listed, s)
 		}
@@ -176,8 +188,9 @@ func (f *File) expandEntries(p *Problems) (streams []Stream, consumers []Exporte
 	full := func() bool { return len(streams)+len(consumers) > maxEntries } // too many for a plan
 	for i := 0; i < len(listed) && !full(); i++ {
 		s := listed[i]
-		file := f.readObjectFile(p, s.Line, s.File, false)
+		file := f.readObjectFile(problems, s.Line, s.File, false /* expectConsumers */)
 		streams = append(streams, s.expand(file)...)
+		// Take the file's consumers too, unless 'consumers' lists the file. The next loop does the reverse.
 		if !slices.ContainsFunc(f.Consumers, func(c Exported) bool { return c.File == s.File }) {
 			implicit := Exported{Line: s.Line, File: s.File, Account: s.Account, Cluster: s.Cluster}
 			consumers = append(consumers, implicit.expand(file)...)
@@ -185,7 +198,7 @@ func (f *File) expandEntries(p *Problems) (streams []Stream, consumers []Exporte
 	}
 	for i := 0; i < len(f.Consumers) && !full(); i++ {
 		c := f.Consumers[i]
-		file := f.readObjectFile(p, c.Line, c.File, true)
+		file := f.readObjectFile(problems, c.Line, c.File, true /* expectConsumers */)
 		consumers = append(consumers, c.expand(file)...)
 		if !slices.ContainsFunc(listed, func(s Stream) bool { return s.File == c.File }) {
 			implicit := Stream{Line: c.Line, File: c.File, Account: c.Account, Cluster: c.Cluster}
@@ -197,7 +210,7 @@ func (f *File) expandEntries(p *Problems) (streams []Stream, consumers []Exporte
 
 // readObjectFile reads the file that an entry names. If name is empty, it returns a single empty definition, so
 // that the entry expands to itself. After a problem it returns no definitions.
-func (f *File) readObjectFile(p *Problems, line int, name string, expectConsumers bool) *objectFile {
+func (f *File) readObjectFile(problems *Problems, line int, name string, expectConsumers bool) *objectFile {
 	switch {
 	case name == "" && expectConsumers:
 		return &objectFile{consumers: []consumerDefinition{{settings: object{}}}}
@@ -206,13 +219,13 @@ func (f *File) readObjectFile(p *Problems, line int, name string, expectConsumer
 	}
 	content, err := spelling.ReadFile(f.path(name), maxFileBytes)
 	if err != nil {
-		p.at(line, "%v", err)
+		problems.addAtLine(line, "%v", err)
 		return &objectFile{}
 	}
 	file, err := parseObjectFile(name, content, expectConsumers)
 	if err != nil {
 		for mistake := range strings.SplitSeq(err.Error(), "\n") {
-			p.at(line, "%s: %s", name, mistake)
+			problems.addAtLine(line, "%s: %s", name, mistake)
 		}
 		return &objectFile{}
 	}
@@ -240,7 +253,8 @@ func (c Exported) expand(file *objectFile) (entries []Exported) {
 	for _, definition := range file.consumers {
 		maps.Copy(definition.settings, c.args)
 		entry := c
-		entry.args, entry.Stream = definition.settings, cmp.Or(c.Stream, definition.stream)
+		entry.args = definition.settings
+		entry.Stream = cmp.Or(c.Stream, definition.stream)
 		entries = append(entries, entry)
 	}
 	return entries
@@ -255,14 +269,20 @@ func ParseObjects(name string, text []byte) (objects []workload.Object, err erro
 	}
 	for _, s := range (Stream{File: name}).expand(file) {
 		o, objectErr := new(File).streamObject(s)
-		objects, err = append(objects, o), cmp.Or(err, objectErr)
+		objects = append(objects, o)
+		if err == nil {
+			err = objectErr
+		}
 	}
 	for i, c := range (Exported{File: name}).expand(file) {
 		streamName := c.Stream
-		c.Stream = cmp.Or(streamName, "unknown")
+		c.Stream = cmp.Or(streamName, "unknown") // consumerObject requires a stream
 		o, objectErr := new(File).consumerObject(c, i)
 		o.Stream = streamName
-		objects, err = append(objects, o), cmp.Or(err, objectErr)
+		objects = append(objects, o)
+		if err == nil {
+			err = objectErr
+		}
 	}
 	return objects, err
 }

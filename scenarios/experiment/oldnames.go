@@ -30,8 +30,8 @@ func (p *Problems) replaceOldFaultName(n *yaml.Node) {
 	if !ok || d.Name == n.Value {
 		return
 	}
-	if note := fmt.Sprintf("the fault %s is now called %s", n.Value, d.Name); !slices.Contains(p.renamed, note) {
-		p.renamed = append(p.renamed, note)
+	if note := fmt.Sprintf("the fault %s is now called %s", n.Value, d.Name); !slices.Contains(p.renameNotes, note) {
+		p.renameNotes = append(p.renameNotes, note)
 	}
 	n.Value = d.Name
 }

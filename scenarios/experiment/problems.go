@@ -24,8 +24,8 @@ type Problems struct {
 	File string
 	List []Problem
 
-	dir     string   // file names in the experiment are relative to this directory
-	renamed []string // notes about former fault names, which are still accepted
+	dir         string   // file names in the experiment are relative to this directory
+	renameNotes []string // notes about former fault names, which are still accepted
 
 	hasScript bool // if set, ambiguous values are rejected; see script_values.go
 }
@@ -40,10 +40,12 @@ func (p *Problems) Error() string {
 }
 
 // add records a problem at n's line.
-func (p *Problems) add(n *yaml.Node, format string, args ...any) { p.at(n.Line, format, args...) }
+func (p *Problems) add(n *yaml.Node, format string, args ...any) {
+	p.addAtLine(n.Line, format, args...)
+}
 
-// at records a problem at a line, unless it is a duplicate or the list is full.
-func (p *Problems) at(line int, format string, args ...any) {
+// addAtLine records a problem at a line, unless it is a duplicate or the list is full.
+func (p *Problems) addAtLine(line int, format string, args ...any) {
 	problem := Problem{max(line, 1), fmt.Sprintf(format, args...)}
 	if len(p.List) < maxProblems && !slices.Contains(p.List, problem) {
 		p.List = append(p.List, problem)

@@ -10,6 +10,11 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file defines the keys of an experiment file that describe a Compose project and the work for the
+// application, and converts them to an [app.Config]. The struct tags define the format: "scalar" marks the key that
+// a plain string stands for, "need" a required key, "words" names the set of allowed values, and "doc" is the help
+// text.
+
 // project is the user's Compose project.
 type project struct {
 	Line     int      // in the file
@@ -64,8 +69,9 @@ type verifier struct {
 	Name   string `yaml:"name" words:"name" doc:"in reports"`
 }
 
-// composeConfig converts 'compose' and checks that its files exist. It returns nil if the key is absent.
-func (f *File) composeConfig(p *Problems) *app.Compose {
+// composeConfig converts 'compose', and adds to problems if its files do not exist. It returns nil if the key is
+// absent.
+func (f *File) composeConfig(problems *Problems) *app.Compose {
 	entry := f.Compose
 	if entry == nil {
 		return nil
@@ -73,13 +79,14 @@ func (f *File) composeConfig(p *Problems) *app.Compose {
 	c := &app.Compose{Profiles: entry.Profiles, NATS: entry.NATS, Without: entry.Without, Allow: entry.Allow,
 		Outside: entry.Outside}
 	names := entry.Files
+	// Names are relative to the experiment's directory, so the empty default stands for that directory.
 	if entry.File != "" || len(names) == 0 {
 		names = append([]string{entry.File}, names...)
 	}
 	for _, name := range names {
 		c.Files = append(c.Files, f.path(name))
 		if _, err := os.Stat(f.path(name)); err != nil {
-			p.at(entry.Line, "compose: %v", err)
+			problems.addAtLine(entry.Line, "compose: %v", err)
 		}
 	}
 	return c
@@ -87,16 +94,16 @@ func (f *File) composeConfig(p *Problems) *app.Compose {
 
 // addSetupDriveVerify adds the entries of 'setup', 'drive' and 'verify' to c. It validates c after each entry,
 // so that an error can be attributed to that entry's line, and stops at the first error.
-func (f *File) addSetupDriveVerify(p *Problems, c *app.Config, top cluster.Topology) {
+func (f *File) addSetupDriveVerify(problems *Problems, c *app.Config, topology cluster.Topology) {
 	valid := func(line int) bool {
-		err := c.Check(top)
+		err := c.Check(topology)
 		if err != nil {
-			p.at(line, "%v", err)
+			problems.addAtLine(line, "%v", err)
 		}
 		return err == nil
 	}
 	for i, s := range f.Setup {
-		c.Dir = f.path("")
+		c.Dir = f.path("") // commands run in the experiment's directory
 		c.SetupSteps = append(c.SetupSteps, drive.Spec{Name: cmp.Or(s.Name, fmt.Sprint("setup-step-", i+1)), HTTP: s.HTTP,
 			Publish: s.Publish, Request: s.Request, Run: s.Run, In: s.In, Body: s.Body, Headers: s.Headers, Save: s.Save,
 			Outside: s.Outside})

@@ -40,7 +40,7 @@ func (f *File) plan(p *Problems) (plan.Plan, []int) {
 	}
 	if err := made.Topology.Check(); err != nil {
 		if len(p.List) == 0 {
-			p.at(f.Cluster.Line, "%v", err)
+			p.addAtLine(f.Cluster.Line, "%v", err)
 		}
 		return made, nil
 	}
@@ -86,7 +86,7 @@ func (l Load) commonOptions() object {
 func (f *File) workload(l Load) load.Spec {
 	d, _ := load.Lookup(l.Do)
 	args := l.commonOptions()
-	maps.DeleteFunc(args, func(key string, _ any) bool { return !slices.Contains(names(fields(d.Params)), key) })
+	maps.DeleteFunc(args, func(key string, _ any) bool { return !slices.Contains(fieldNames(fieldsOf(d.Params)), key) })
 	maps.Copy(args, l.args)
 	s := load.Spec{Do: l.Do, To: l.To, Account: f.resolveAccount(l.Account), From: l.From,
 		Args: f.encodeArgs(args, d.Params)}
@@ -106,12 +106,12 @@ func (f *File) noteUnusedOptions(p *Problems) {
 	for _, l := range f.Load {
 		d, _ := load.Lookup(l.Do)
 		for _, key := range slices.Sorted(maps.Keys(l.commonOptions())) {
-			switch has := names(fields(d.Params)); {
+			switch has := fieldNames(fieldsOf(d.Params)); {
 			case slices.Contains(has, key):
 			case slices.Contains(lenientWorkloads, l.Do):
 				f.LeftOut = append(f.LeftOut, fmt.Sprintf("'%s' of %s to %s is left out: it has no such option", key, l.Do, l.To))
 			default:
-				p.at(l.Line, "%s has no key %q; it takes %s", l.Do, key, cmp.Or(strings.Join(has, ", "), "none"))
+				p.addAtLine(l.Line, "%s has no key %q; it takes %s", l.Do, key, cmp.Or(strings.Join(has, ", "), "none"))
 			}
 		}
 	}
@@ -131,9 +131,9 @@ func (f *File) Locate(err error) error {
 func (f *File) locate(p *Problems, err error) {
 	var mistakes plan.Mistakes
 	if ofStep, ok := errors.AsType[*script.StepError](err); ok {
-		p.at(ofStep.Line, "%v", ofStep.Err)
+		p.addAtLine(ofStep.Line, "%v", ofStep.Err)
 	} else if !errors.As(err, &mistakes) && err != nil {
-		p.at(1, "%v", err)
+		p.addAtLine(1, "%v", err)
 	}
 	_, steps := f.plan(&Problems{})
 	for _, m := range mistakes {
@@ -152,7 +152,7 @@ func (f *File) locate(p *Problems, err error) {
 		case plan.InChecks:
 			line = f.Checks.Line
 		}
-		p.at(line, "%v", m.Err)
+		p.addAtLine(line, "%v", m.Err)
 	}
 }
 

@@ -20,6 +20,10 @@ import (
 // This file defines the calls of a script that publish and read messages. Each call is a struct whose tags define
 // its keys, and whose compile method translates it to NATS protocol operations. For example, "put: colour" becomes
 // a request to $KV.BUCKET.colour. The calls that manage streams and consumers are in script_objects.go.
+//
+// A script is an experiment's fixed list of client calls and faults. In the struct tags, "scalar" marks the key that
+// a plain string stands for ("- publish: orders.new"), "single" a list that may be written as one value, "need" a
+// required key, and "words" names the set of allowed values.
 
 // A call holds the arguments of a script entry that a client performs. Its compile method adds at least one
 // step to the compiler's output, or returns an error.
@@ -56,8 +60,10 @@ var callTypes = map[string]reflect.Type{
 // apiRequest returns a step that calls the named JetStream API endpoint for target, which is STREAM or
 // STREAM/consumer. Zero values are omitted from the body.
 func apiRequest(name, target string, body object) script.Step {
-	s, given := script.Step{Subject: "$JS.API." + name + "." + strings.Replace(target, "/", ".", 1)}, object{}
-	if overlay(given, nil, body); len(given) > 0 {
+	s := script.Step{Subject: "$JS.API." + name + "." + strings.Replace(target, "/", ".", 1)}
+	given := object{}
+	overlay(given, nil, body) // copies the non-zero values
+	if len(given) > 0 {
 		text, _ := json.Marshal(given) // cannot fail: decoded values
 		s.Data = string(text)
 	}
@@ -76,8 +82,9 @@ type messageOptions struct {
 	Headers map[string]string `yaml:"headers" doc:"further headers"`
 }
 
-// maxPayloadBytes limits the payloads of a script, without their padding. The history has a payload once for each time
-// that it is sent or read, and no proof can be written if the history exceeds 512 MiB.
+// maxPayloadBytes limits the payloads of a script, without their padding. The run's history has a payload once for
+// each time that it is sent or read, and no proof (the run's result file) can be written if the history exceeds 512
+// MiB.
 const maxPayloadBytes = 64 << 20
 
 // send adds one step for each of the m.Count messages, replacing ${N} with the message's number. If data is
@@ -87,7 +94,7 @@ func (m messageOptions) send(c *compiler, kind script.Kind, subject string, data
 	headers map[string]string) error {
 	count := *cmp.Or(m.Count, new(1))
 	if count < 1 || count > script.MaxSteps {
-		return fmt.Errorf("count is 1 to %d", script.MaxSteps)
+		return fmt.Errorf("count cannot be %d: use 1 to %d", count, script.MaxSteps)
 	}
 	headers["Nats-TTL"] = m.TTL
 	maps.DeleteFunc(headers, func(_, value string) bool { return value == "" })
@@ -100,12 +107,16 @@ func (m messageOptions) send(c *compiler, kind script.Kind, subject string, data
 	maps.Copy(headers, m.Headers)
 	for n := range count {
 		expandCounter := strings.NewReplacer("${N}", strconv.Itoa(n+1)).Replace
-		s := script.Step{Do: kind, Subject: expandCounter(subject), Header: map[string][]string{},
-			Data: expandCounter(string(*cmp.Or(data, new(payload(fmt.Sprint("m-", len(c.out)+1))))))}
+		text := fmt.Sprint("m-", len(c.compiledSteps)+1) // c.compiledSteps has the steps so far
+		if data != nil {
+			text = string(*data)
+		}
+		s := script.Step{Do: kind, Subject: expandCounter(subject), Header: map[string][]string{}, Data: expandCounter(text)}
 		for name, value := range headers {
 			s.Header[expandCounter(name)] = []string{expandCounter(value)}
 		}
-		if c.payloadBytes += len(s.Data); c.payloadBytes > maxPayloadBytes {
+		c.payloadBytes += len(s.Data)
+		if c.payloadBytes > maxPayloadBytes {
 			return fmt.Errorf("the payloads of a script have up to %d MiB in all, because the proof records them: make "+
 				"large messages with 'size', whose padding is not recorded", maxPayloadBytes>>20)
 		}
@@ -121,6 +132,7 @@ func (m messageOptions) send(c *compiler, kind script.Kind, subject string, data
 	return nil
 }
 
+// publish is the call that sends messages to a subject.
 type publish struct {
 	Subject string   `yaml:"subject,scalar" need:"true" doc:"of the message"`
 	Data    *payload `yaml:"data" doc:"the payload; default: one that no other message has"`
@@ -178,6 +190,7 @@ func (d *deleteKey) compile(c *compiler) error {
 	return d.write(c, new(payload("")), map[string]string{"KV-Operation": "DEL"})
 }
 
+// get is the call that reads one stored message, by key from a bucket, or by sequence or subject from a stream.
 type get struct {
 	Key     string `yaml:"key,scalar" doc:"its last value"`
 	Bucket  string `yaml:"bucket" doc:"default: the only one"`
@@ -188,32 +201,37 @@ type get struct {
 }
 
 func (g *get) compile(c *compiler) error {
-	stream, subject, name := g.Stream, g.Subject, script.Get
+	stream, subject := g.Stream, g.Subject
 	switch {
 	case isExplicitZero(g.Seq):
 		return errors.New("seq cannot be 0: sequences begin at 1; for the last message, leave 'seq' out")
-	case g.Key != "" && g.Stream+g.Subject == "":
+	case g.Key != "" && g.Stream == "" && g.Subject == "":
 		bucket, err := c.bucketNamed(g.Bucket)
 		if err != nil {
 			return err
 		}
 		stream, subject = bucketPrefix+bucket, keySubject(bucket, g.Key)
-	case g.Key+g.Bucket != "", g.Stream == "", g.Seq == nil && g.Subject == "":
+	case g.Key != "", g.Bucket != "", g.Stream == "", g.Seq == nil && g.Subject == "": // a mix of both forms, or neither
 		return errors.New("get takes a 'key', or a 'stream' with 'seq' or 'subject'")
 	}
+	endpoint := script.Get
 	if g.Direct {
-		name = script.DirectGet
+		endpoint = script.DirectGet
 	}
 	if g.Seq != nil {
-		return c.sendStreamRequest(name, stream, object{"seq": *g.Seq, "next_by_subj": subject})
+		return c.sendStreamRequest(endpoint, stream, object{"seq": *g.Seq, "next_by_subj": subject})
 	}
-	return c.sendStreamRequest(name, stream, object{"last_by_subj": subject})
+	return c.sendStreamRequest(endpoint, stream, object{"last_by_subj": subject})
 }
 
 // ackPayloads maps each value of the key 'ack' to the payload of the acknowledgement. "" means that none is
 // sent.
 var ackPayloads = map[string]string{"false": "", "true": "+ACK", "nak": "-NAK", "term": "+TERM", "progress": "+WPI"}
 
+// defaultFetchExpiry is how long a fetch waits for messages if it has neither 'expires' nor 'no_wait'.
+const defaultFetchExpiry = 2 * time.Second
+
+// fetch is the call that sends one pull request to a consumer.
 type fetch struct {
 	Consumer string         `yaml:"consumer,scalar" need:"true" doc:"its name, or STREAM/name"`
 	Batch    *int           `yaml:"batch" doc:"the most messages; default: 1"`
@@ -237,7 +255,7 @@ func (f *fetch) compile(c *compiler) error {
 	if f.Expires != nil {
 		expires = *f.Expires
 	} else if !f.NoWait {
-		expires = 2 * time.Second
+		expires = defaultFetchExpiry
 	}
 	s := apiRequest(script.Pull, target, object{"batch": *cmp.Or(f.Batch, new(1)), "max_bytes": f.MaxBytes,
 		"expires": expires, "no_wait": f.NoWait, "group": f.Group})
@@ -246,6 +264,7 @@ func (f *fetch) compile(c *compiler) error {
 	return err
 }
 
+// ack is the call that responds to messages that a consumer has delivered earlier.
 type ack struct {
 	Consumer string        `yaml:"consumer" need:"true" doc:"its name, or STREAM/name"`
 	Seq      []uint64      `yaml:"seq,single" need:"true" doc:"the stream sequences of delivered messages"`
@@ -265,11 +284,13 @@ func (a *ack) compile(c *compiler) error {
 	}
 	target, err := c.consumerNamed(a.Consumer)
 	for _, seq := range a.Seq {
+		// The real ack subject is known only at run time, so the step names the consumer and the stream sequence.
 		c.send(script.Step{Subject: "$JS.ACK." + strings.Replace(target, "/", ".", 1), Seq: seq, Data: data})
 	}
 	return err
 }
 
+// subscription holds the key that subscribe, received and unsubscribe share.
 type subscription struct {
 	Subject string `yaml:"subject,scalar" need:"true" doc:"such as the deliver_subject of a push consumer"`
 }
@@ -296,7 +317,7 @@ func (u *unsubscribe) compile(c *compiler) error { return u.addStep(c, script.Un
 // addStep adds a step that refers to the subscription, which an earlier step must have created.
 func (s subscription) addStep(c *compiler, kind script.Kind) error {
 	subscribes := func(o script.Step) bool { return o.Do == script.Subscribe && o.Subject == s.Subject }
-	if !slices.ContainsFunc(c.out, subscribes) {
+	if !slices.ContainsFunc(c.compiledSteps, subscribes) {
 		return fmt.Errorf("no earlier step subscribes to %s", s.Subject)
 	}
 	c.send(script.Step{Do: kind, Subject: s.Subject})
@@ -319,6 +340,7 @@ func (r *request) compile(c *compiler) error {
 		if r.Data != "" {
 			return errors.New("a request has 'body' or 'data', not both")
 		}
+		// Decode the body as the request type of its JetStream API endpoint, or as any JSON object if there is none.
 		form := cmp.Or(script.APITypesOf(s.Call().API).Request, reflect.TypeFor[object]())
 		text, _ := json.Marshal(c.problems.decode(r.body, reflect.New(form).Elem(), field{name: "body"})) // cannot fail
 		s.Data = string(text)

@@ -15,6 +15,12 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file compiles the 'script' of an experiment file: a fixed list of client calls and faults, in which 'want'
+// states the expected reply. An entry is one item of that list, and a [script.Step] is one operation of the result.
+//
+// The entries for faults and for wait, heal and converge are stored in File.Faults, and are converted by the code for
+// ordinary experiments in steps.go. A heal ends a fault. An instant fault has no duration and needs no heal.
+
 // requestTimeout is the default timeout of a script's requests. It matches the JetStream default of nats.go.
 const requestTimeout = 5 * time.Second
 
@@ -24,39 +30,40 @@ const requestTimeout = 5 * time.Second
 type compiler struct {
 	*File
 
-	problems      *Problems
-	top           cluster.Topology
-	out           []script.Step     // the steps so far
-	entry         scriptStep        // the entry that is being compiled
-	lastSent      map[string]object // the settings last sent for each STREAM or STREAM/consumer, even if deleted since
-	tracked       tracker           // the settings that the servers have; see script_settings.go
-	payloadBytes  int               // of all messages so far; see maxPayloadBytes
-	entriesInLine map[int]int       // how many entries have begun in each line so far
+	problems        *Problems
+	clusterTopology cluster.Topology
+	compiledSteps   []script.Step     // the steps so far
+	entry           scriptStep        // the entry that is being compiled
+	lastSent        map[string]object // the settings last sent for each STREAM or STREAM/consumer, even if deleted since
+	tracked         tracker           // the settings that the servers have; see script_settings.go
+	payloadBytes    int               // of all messages so far; see maxPayloadBytes
+	entriesInLine   map[int]int       // how many entries have begun in each line so far
 }
 
 // compileScript compiles the file's script, preceded by requests that create its streams, buckets and
 // consumers.
 func (f *File) compileScript(p *Problems, top cluster.Topology) *script.Script {
-	c := &compiler{File: f, problems: p, top: top, lastSent: map[string]object{}, tracked: newTracker(),
+	c := &compiler{File: f, problems: p, clusterTopology: top, lastSent: map[string]object{}, tracked: newTracker(),
 		entriesInLine: map[int]int{}}
-	for i, o := range f.Objects {
+	for i, o := range f.Objects { // the declared streams and consumers
 		c.entry = scriptStep{Line: f.lines[i]}
 		c.entriesInLine[c.entry.Line]++
-		c.report(c.create(o, f.inlineSettings(o)))
+		c.reportProblem(c.create(o, f.inlineSettings(o)))
 	}
-	for _, c.entry = range f.Script {
+	for _, entry := range f.Script {
+		c.entry = entry
 		c.entriesInLine[c.entry.Line]++
 		if c.entry.call == nil {
-			c.report(c.compileFault(c.entry.faultIndex))
+			c.reportProblem(c.compileFault(c.entry.faultIndex))
 		} else {
-			c.report(c.compileCall())
+			c.reportProblem(c.compileCall())
 		}
-		if len(c.out) > script.MaxSteps {
-			c.report(errTooLong)
+		if len(c.compiledSteps) > script.MaxSteps {
+			c.reportProblem(errTooLong)
 			break
 		}
 	}
-	return &script.Script{Steps: c.out}
+	return &script.Script{Steps: c.compiledSteps}
 }
 
 // linesOfFaults returns the line number of each fault in s, in order.
@@ -71,89 +78,98 @@ func linesOfFaults(s *script.Script) (lines []int) {
 
 var errTooLong = fmt.Errorf("a script has up to %d requests and faults", script.MaxSteps)
 
-// report records a non-nil err as a problem of the current entry.
-func (c *compiler) report(err error) {
+// reportProblem records a non-nil err as a problem of the current entry.
+func (c *compiler) reportProblem(err error) {
 	if err != nil {
-		c.problems.at(c.entry.Line, "%v", err)
+		c.problems.addAtLine(c.entry.Line, "%v", err)
 	}
 }
 
 // compileCall compiles the current entry's call, and attaches its 'want' to the last resulting step. If the
 // entry wants an error, its earlier steps become optional, because they may already fail with that error.
 func (c *compiler) compileCall() error {
-	first := len(c.out)
+	first := len(c.compiledSteps)
 	if err := c.entry.call.compile(c); err != nil || c.entry.want == nil {
 		return err
 	}
 	if c.entry.Optional {
 		return errors.New("a step with 'want' cannot be optional")
 	}
-	for i := first; i < len(c.out)-1; i++ {
-		c.out[i].Optional = wantsError(c.entry.want)
+	for i := first; i < len(c.compiledSteps)-1; i++ {
+		c.compiledSteps[i].Optional = wantsError(c.entry.want)
 	}
-	last := &c.out[len(c.out)-1]
+	last := &c.compiledSteps[len(c.compiledSteps)-1]
 	last.Expect = c.problems.decodeWant(c.entry.want, responseType(c.entry.call, *last))
 	switch within := last.Expect.Within; {
-	case within == 0 || last.IsReadOnly():
+	case within == 0 || last.IsReadOnly(): // a read-only step is retried for that long instead
 	case last.Call().API == script.Pull:
 		return errors.New("a fetch is sent once: say how long it waits with 'expires', not with 'within'")
 	default:
-		last.Timeout = faults.Duration(within)
+		last.Timeout = faults.Duration(within) // a write is sent once, and may take that long
 	}
 	return nil
 }
 
 // add appends a step, labelled with the position of the current entry, and tracks its effect on configurations.
 func (c *compiler) add(s script.Step) {
+	// Several entries can share a line, so Entry says which of them this is.
 	s.Line, s.Entry = c.entry.Line, c.entriesInLine[c.entry.Line]-1
-	c.out = append(c.out, s)
+	c.compiledSteps = append(c.compiledSteps, s)
 	c.track(s)
 }
 
 // send adds a step that the current entry's client performs. The step is a request unless s.Do says otherwise.
 func (c *compiler) send(s script.Step) {
-	e := c.entry
-	s.Do, s.Async, s.Optional, s.Timeout = cmp.Or(s.Do, script.Request), e.Async, e.Optional,
-		faults.Duration(requestTimeout)
-	s.Node, s.Account, s.Stream = e.From, c.resolveAccount(e.Account), s.Call().Stream
+	s.Do = cmp.Or(s.Do, script.Request)
+	s.Async = c.entry.Async
+	s.Optional = c.entry.Optional
+	s.Timeout = faults.Duration(requestTimeout)
+	s.Node = c.entry.From
+	s.Stream = s.Call().Stream
+	s.Account = c.resolveAccount(c.entry.Account)
 	if s.Account == c.Account {
-		s.Account = ""
+		s.Account = "" // the default account
 	}
 	c.add(s)
 }
 
 // compileFault compiles c.Faults[i], with its repetitions and the steps that follow each.
 func (c *compiler) compileFault(i int) error {
-	x := c.Faults[i]
-	spec, err := c.step(i, c.top)
+	fault := c.Faults[i]
+	spec, err := c.step(i, c.clusterTopology)
 	switch {
 	case err != nil:
 		return err
-	case x.At != nil || x.Between != nil:
+	case fault.At != nil || fault.Between != nil:
 		return errors.New("the steps of a script follow one another: use 'label', 'wait' and 'heal' for 'at' and 'between'")
-	case x.Label != "" && c.healedAt(i) == 0:
-		return fmt.Errorf("no later step heals this fault: add '- heal: %s'", x.Label)
-	case isFault(x) && spec.Of != "":
+	case fault.Label != "" && c.healIndex(i) == 0:
+		return fmt.Errorf("no later step heals this fault: add '- heal: %s'", fault.Label)
+	case isFault(fault) && spec.Of != "": // Of is set if the target is a label
 		return errors.New("in a script only 'heal' takes a label as its target")
 	}
 	if t := &spec.Target; t.Stream != "" {
+		// Resolve the target against the streams and consumers that the file knows.
 		name, err := c.objectNamed(strings.TrimSuffix(t.Stream+"/"+t.Consumer, "/"))
-		c.report(err)
+		c.reportProblem(err)
 		t.Stream, t.Consumer, _ = strings.Cut(name, "/")
 	}
 	targets := []faults.Target{spec.Target}
-	if d, _ := faults.Lookup(x.Fault); spec.Target.Role == faults.RoleEach && !d.Has(faults.Instant) {
+	// A fault with a duration is injected and healed on one node after the other.
+	if d, _ := faults.Lookup(fault.Fault); spec.Target.Role == faults.RoleEach && !d.Has(faults.Instant) {
 		if targets, err = c.expandEach(spec.Target); err != nil {
 			return err
 		}
 	}
-	for _, spec.Target = range slices.Repeat(targets, max(1, x.Repeat)) {
-		if spec.Label = x.Label; c.healedAt(i) == 0 {
-			spec.Label = fmt.Sprintf("step-%d", len(c.out)+1)
+	healedLater := c.healIndex(i) > 0 // the index of the entry that heals this fault, or 0
+	for _, target := range slices.Repeat(targets, max(1, fault.Repeat)) {
+		spec.Target = target
+		spec.Label = fault.Label
+		if !healedLater { // each repetition gets its own label, by which its own heal finds it
+			spec.Label = fmt.Sprintf("step-%d", len(c.compiledSteps)+1)
 		}
-		c.addEngineStep(spec, c.healedAt(i) > 0)
+		c.addEngineStep(spec, healedLater)
 		for _, next := range c.stepsAfter(i, "") {
-			c.addEngineStep(next, false)
+			c.addEngineStep(next, false) // waits, which nothing heals
 		}
 	}
 	return nil
@@ -164,7 +180,7 @@ func (c *compiler) expandEach(t faults.Target) (targets []faults.Target, _ error
 	if t.Stream != "" || t.Cluster != "" {
 		return nil, errors.New("in a script 'each' is every node; for some of them, give each a step")
 	}
-	for _, id := range c.top.Members() {
+	for _, id := range c.clusterTopology.Members() {
 		targets = append(targets, faults.Target{Nodes: []cluster.NodeID{id}})
 	}
 	return targets, nil

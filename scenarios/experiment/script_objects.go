@@ -16,11 +16,17 @@ import (
 )
 
 // This file defines the calls of a script that create, describe, update and delete streams and consumers.
+//
+// A script is an experiment's fixed list of client calls and faults. Each call is a struct with a compile method, which
+// appends the requests for that call to the compiler. A target is "STREAM" or "STREAM/consumer".
+//
+// A [workload.Object] is a finished stream or consumer definition, while the lower-case object is just a JSON object.
 
 const bucketPrefix = "KV_"
 
 var errFileInStep = errors.New("a step takes settings, as in {name: ORDERS}; name a file above the script")
 
+// compile adds the request that creates the stream. s.args are the JetStream settings that the user wrote.
 func (s *Stream) compile(c *compiler) error {
 	if s.File != "" {
 		return errFileInStep
@@ -41,12 +47,14 @@ func (b *bucket) compile(c *compiler) error {
 	return s.compile(c)
 }
 
+// compile adds the request that creates a consumer. Exported is a consumer's entry in an experiment file.
 func (e *Exported) compile(c *compiler) error {
 	if e.File != "" {
 		return errFileInStep
 	}
 	// Use a scratch File: the plan is built several times, and each build would add the same notes again.
-	o, err := new(File).consumerObject(*e, len(c.out))
+	// The number of steps so far serves to name an ephemeral consumer that has no name.
+	o, err := new(File).consumerObject(*e, len(c.compiledSteps))
 	if err != nil {
 		return err
 	}
@@ -71,13 +79,13 @@ func (f *File) inlineSettings(o workload.Object) object {
 
 // create adds the request that creates o. The metadata comes from args, because an Object has none.
 func (c *compiler) create(o workload.Object, args object) error {
-	c.entry.Account = cmp.Or(o.Account, c.entry.Account)
+	c.entry.Account = cmp.Or(o.Account, c.entry.Account) // c.entry is the script entry being compiled
 	if o.Cluster != "" {
-		site, ok := c.top.Site(o.Cluster)
+		site, ok := c.clusterTopology.Site(o.Cluster)
 		if !ok || site.LeafOf != "" {
 			return fmt.Errorf("%s is neither the cluster nor a gateway; a script has no streams on leafs", o.Cluster)
 		}
-		c.entry.From = cmp.Or(c.entry.From, string(site.Nodes[0].ID))
+		c.entry.From = cmp.Or(c.entry.From, string(site.Nodes[0].ID)) // connect to a node of that cluster
 	}
 	target, settings := o.Stream, asObject(o.StreamConfig)
 	if o.ConsumerConfig != nil {
@@ -87,13 +95,13 @@ func (c *compiler) create(o workload.Object, args object) error {
 		settings["metadata"] = metadata
 	}
 	c.trackConfiguration(target, &configuration{settings: settings})
-	c.configure(script.CreateStream, target, settings)
+	c.sendConfig(script.CreateStream, target, settings)
 	return nil
 }
 
-// configure adds a request that sends the complete settings of a stream or consumer. streamAPI is the endpoint
+// sendConfig adds a request that sends the complete settings of a stream or consumer. streamAPI is the endpoint
 // to use if target is a stream; a consumer is created and updated through the same endpoint.
-func (c *compiler) configure(streamAPI, target string, settings object) {
+func (c *compiler) sendConfig(streamAPI, target string, settings object) {
 	c.lastSent[target] = settings
 	s := apiRequest(streamAPI, target, settings)
 	if stream, _, isConsumer := strings.Cut(target, "/"); isConsumer {
@@ -109,7 +117,7 @@ func (c *compiler) trackRawRequest(call history.APICall) {
 	if slices.Contains([]string{script.CreateStream, script.UpdateStream, script.CreateConsumer, script.CreateDurable},
 		call.API) {
 		target := strings.TrimSuffix(call.Stream+"/"+call.Consumer, "/")
-		c.lastSent[target] = nil
+		c.lastSent[target] = nil // the key alone makes the target known
 		c.trackConfiguration(target, &configuration{})
 	}
 }
@@ -148,9 +156,12 @@ func (c *compiler) consumerNamed(name string) (string, error) {
 	case ok:
 		return target, nil
 	case target != "":
-		return "", fmt.Errorf("several streams have that consumer: write STREAM/%s", name)
+		return "", fmt.Errorf("several streams have a consumer named %s: write STREAM/%[1]s", name)
 	}
-	return "", cmp.Or(c.checkKnown(name), fmt.Errorf("%s is a stream, not a consumer", name))
+	if err := c.checkKnown(name); err != nil {
+		return "", err
+	}
+	return "", fmt.Errorf("%s is a stream, not a consumer", name)
 }
 
 // bucketNamed checks that the named key-value bucket is known. An empty name resolves to the only bucket.
@@ -244,6 +255,7 @@ type pauseConsumer struct {
 }
 
 func (p *pauseConsumer) compile(c *compiler) error {
+	// The placeholder {now+5s} is replaced with a timestamp when the request is sent.
 	return c.sendConsumerRequest(script.PauseConsumer, p.Target, object{"pause_until": fmt.Sprintf("{now+%v}", p.Pause)})
 }
 
@@ -254,18 +266,21 @@ type edit[Settings script.StreamConfig | script.ConsumerConfig] struct {
 	arguments
 }
 
+// variants is the hook by which an entry accepts further keys (keys.go). An edit has none, but having the hook makes
+// the decoder keep the keys that the user wrote in e.ownValues, so that apply sees only the changed settings.
 func (*edit[Settings]) variants() (string, []variant) { return "", []variant{{}} }
 
 func (e *edit[Settings]) apply(c *compiler, target string) error {
-	changes, _ := e.own["set"].(object)
+	changes, _ := e.ownValues["set"].(object)
 	settings, err := c.settingsForEdit(target, changes)
 	if err != nil {
 		return err
 	}
+	// An edit of something that does not exist is refused by the server, and changes nothing.
 	if stream, consumer := c.splitTarget(target); c.tracked.streams[stream][consumer] != nil {
 		c.trackConfiguration(target, &configuration{settings: settings})
 	}
-	c.configure(script.UpdateStream, target, settings)
+	c.sendConfig(script.UpdateStream, target, settings)
 	return nil
 }
 

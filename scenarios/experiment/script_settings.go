@@ -12,7 +12,8 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan/script"
 )
 
-// This file tracks the settings that each stream and consumer has at each step of a script.
+// This file tracks the settings that each stream and consumer has at each step of a script, which is an experiment's
+// fixed list of client calls and faults. The script's compiler uses that to translate the step 'edit'.
 //
 // The JetStream API has no partial update, so an edit sends all settings. To change only what its 'set' names, it must
 // send the current value of every other setting. The requests are fixed before the run, so these values must follow
@@ -24,7 +25,7 @@ import (
 // A configuration is what the compiler knows about the settings of a stream or consumer. A nil *configuration
 // means that the object does not exist. Configurations are immutable, so that backups can share them.
 type configuration struct {
-	settings  object         // nil if the step 'request' has chosen them
+	settings  object         // as JSON; nil if unknown, because a raw 'request' step has chosen them
 	uncertain map[string]int // for each uncertain setting, the line that made it uncertain
 }
 
@@ -52,11 +53,11 @@ func mergeAlternatives(a, b *configuration, line int) *configuration {
 	}
 	maps.Copy(uncertain, a.uncertain)
 	maps.Copy(uncertain, b.uncertain)
-	return &configuration{a.settings, uncertain}
+	return &configuration{settings: a.settings, uncertain: uncertain}
 }
 
-// edited returns all settings that an edit must send to apply changes.
-func (c *configuration) edited(target string, changes object) (object, error) {
+// settingsAfterEdit returns all settings that an edit must send to apply changes.
+func (c *configuration) settingsAfterEdit(target string, changes object) (object, error) {
 	if c.settings == nil {
 		return nil, fmt.Errorf("a 'request' has configured %s: edit it with another", target)
 	}
@@ -73,7 +74,7 @@ func (c *configuration) edited(target string, changes object) (object, error) {
 	}
 	settings := maps.Clone(c.settings)
 	maps.Copy(settings, changes)
-	maps.DeleteFunc(settings, func(key string, _ any) bool { return settings[key] == nil })
+	maps.DeleteFunc(settings, func(key string, _ any) bool { return settings[key] == nil }) // null removes a setting
 	expandDomains(settings)
 	return settings, nil
 }
@@ -96,35 +97,36 @@ func newTracker() tracker { return tracker{map[streamKey]streamState{}, map[stri
 type effect int
 
 const (
-	applied effect = iota
-	refused
-	perhapsApplied
+	effectApplied effect = iota
+	effectRefused
+	effectUncertain
 )
 
-// effect returns the effect of the current entry's request.
-func (c *compiler) effect() effect {
+// entryEffect returns the effect of the request in the script entry that is being compiled. An optional entry may fail,
+// and any other must get the reply that its 'want' states.
+func (c *compiler) entryEffect() effect {
 	if c.entry.Optional {
-		return perhapsApplied
+		return effectUncertain
 	}
 	if !wantsError(c.entry.want) {
-		return applied
+		return effectApplied
 	}
 	_, wanted := cutKey(c.entry.want, "error")
 	switch strings.ToLower(strings.TrimSpace(wanted.Value)) {
 	case script.NoAnswer, script.ClusterUnavailable: // a request that times out can still take effect
-		return perhapsApplied
+		return effectUncertain
 	case script.AnyError:
 		if c.duringFault() { // a persistent timeout also satisfies {error: true}
-			return perhapsApplied
+			return effectUncertain
 		}
 	}
-	return refused
+	return effectRefused
 }
 
 // duringFault reports whether the steps so far have injected a fault that a later step heals.
 func (c *compiler) duringFault() bool {
 	active := map[string]bool{}
-	for _, s := range c.out {
+	for _, s := range c.compiledSteps { // the steps compiled so far
 		switch d, _ := faults.Lookup(s.Fault.Verb); {
 		case s.Do == script.Heal:
 			delete(active, s.Fault.Label)
@@ -137,10 +139,10 @@ func (c *compiler) duringFault() bool {
 
 // stateAfter returns the state after the current entry, whose request replaces before by after if it takes effect.
 func (c *compiler) stateAfter(before, after streamState) streamState {
-	switch c.effect() {
-	case applied:
+	switch c.entryEffect() {
+	case effectApplied:
 		return after
-	case refused:
+	case effectRefused:
 		return before
 	default:
 		merged := streamState{}
@@ -159,7 +161,7 @@ func (c *compiler) stateAfter(before, after streamState) streamState {
 func (c *compiler) splitTarget(target string) (stream streamKey, consumer string) {
 	name, consumer, _ := strings.Cut(target, "/")
 	account := c.resolveAccount(c.entry.Account)
-	if account == c.Account {
+	if account == c.Account { // the default account has one key, whether or not the entry names it
 		account = ""
 	}
 	return streamKey{account, name}, consumer
@@ -169,7 +171,8 @@ func (c *compiler) splitTarget(target string) (stream streamKey, consumer string
 // deletion.
 func (c *compiler) trackConfiguration(target string, config *configuration) {
 	stream, consumer := c.splitTarget(target)
-	before, after := c.tracked.streams[stream], streamState{}
+	before := c.tracked.streams[stream]
+	after := streamState{}
 	if config != nil || consumer != "" { // a deleted stream loses its consumers too
 		maps.Copy(after, before)
 		after[consumer] = config
@@ -206,7 +209,7 @@ func (c *compiler) trackMove(name string) {
 	}
 	uncertain := map[string]int{"placement": c.entry.Line}
 	maps.Copy(uncertain, before.uncertain)
-	c.trackConfiguration(name, &configuration{before.settings, uncertain})
+	c.trackConfiguration(name, &configuration{settings: before.settings, uncertain: uncertain})
 }
 
 // settingsForEdit returns all settings that an edit of STREAM or STREAM/consumer must send to apply changes.
@@ -217,12 +220,12 @@ func (c *compiler) settingsForEdit(target string, changes object) (object, error
 	stream, consumer := c.splitTarget(target)
 	state := c.tracked.streams[stream]
 	if config := state[consumer]; config != nil {
-		return config.edited(target, changes)
+		return config.settingsAfterEdit(target, changes)
 	}
 	if consumer != "" && state[""] != nil {
 		return nil, fmt.Errorf("%s does not exist at this step, so an edit would create it: use the step 'consumer'",
 			target)
 	}
-	// The stream does not exist, so the server refuses the edit whatever it sends.
-	return (&configuration{settings: c.lastSent[target]}).edited(target, changes)
+	// The stream does not exist, so the server refuses the edit whatever it sends. Use the settings last sent.
+	return (&configuration{settings: c.lastSent[target]}).settingsAfterEdit(target, changes)
 }

@@ -21,6 +21,9 @@ import (
 //
 // The type of the field decides how a word is read, not YAML's guess: "data: 007" is three characters, and
 // "max_age: 1h" is a duration. A spelling that a reader could understand in two ways is refused.
+//
+// A script is an experiment's fixed list of client calls and faults. Mistakes are collected in [Problems], so that the
+// user sees all of them at once.
 
 // A payload is the data of a message. Unlike other text, it may be written as !!binary.
 type payload string
@@ -37,6 +40,7 @@ func isQuoted(n *yaml.Node) bool {
 // of type t. t is nil if the type is unknown.
 func (p *Problems) rejectAmbiguous(n *yaml.Node, t reflect.Type, name string) bool {
 	isText := t != nil && t.Kind() == reflect.String
+	// The two readings differ only for a leading zero: 010 is 10 or 8.
 	decimal, decimalErr := strconv.ParseInt(n.Value, 10, 64)
 	octal, octalErr := strconv.ParseInt(n.Value, 0, 64)
 	switch {
@@ -66,17 +70,18 @@ func (p *Problems) decodeBinary(n *yaml.Node, name string) string {
 	return string(data)
 }
 
-// rejectCounter reports each "${N}" in a part of a step where it would not be replaced. n may be nil.
-func (p *Problems) rejectCounter(n *yaml.Node) {
+// rejectNumberVar reports each "${N}", the placeholder for a message's number, in a part of a step where it would not
+// be replaced. n may be nil.
+func (p *Problems) rejectNumberVar(n *yaml.Node) {
 	if n == nil {
 		return
 	}
 	if strings.Contains(n.Value, "${N}") {
 		p.add(n, "${N} is replaced only in the messages of publish, put and delete: in %.40q, write the number", n.Value)
 	}
-	p.rejectCounter(n.Alias)
+	p.rejectNumberVar(n.Alias)
 	for _, child := range n.Content {
-		p.rejectCounter(child)
+		p.rejectNumberVar(child)
 	}
 }
 
@@ -92,35 +97,36 @@ func (p *Problems) decodeBinaryPayload(n *yaml.Node, name string) string {
 	return data
 }
 
-// decodeWantedValue decodes the expected value of a field or list item. t is its type, or nil if the type is
-// unknown.
-func (p *Problems) decodeWantedValue(n *yaml.Node, t reflect.Type, at responseField) script.Value {
+// decodeWantedValue decodes the expected value of target, a field or list item of a reply, into the form that a run
+// compares. t is its type, or nil if the type is unknown.
+func (p *Problems) decodeWantedValue(n *yaml.Node, t reflect.Type, target responseField) script.Value {
 	if t != nil && t.Kind() == reflect.Pointer {
 		t = t.Elem()
 	}
-	if at.ofMessages && at.path == "data" {
+	if target.ofMessages && target.path == "data" { // the payload of a received message
 		t = payloadType
 	}
 	switch {
 	case n.Kind != yaml.ScalarNode || n.Tag == "!!null":
-		p.add(n, "%s needs a single value", at.name)
+		p.add(n, "%s needs a single value", target.name)
 		return script.Value{}
-	case p.rejectAmbiguous(n, t, at.name):
+	case p.rejectAmbiguous(n, t, target.name):
 		return script.Value{}
 	case n.Tag == "!!binary":
-		return script.TextValue(p.decodeBinary(n, at.name))
+		return script.TextValue(p.decodeBinary(n, target.name))
 	case t == nil:
-		return p.untypedValue(n, at.name)
+		return p.untypedValue(n, target.name)
 	case t.Kind() == reflect.Map, t.Kind() == reflect.Struct && t != timeType:
 		p.add(n, "%s is an object: name one of its keys, or write null if it must be absent; put a key called not, "+
-			"at_least or at_most in quotes", at.path)
+			"at_least or at_most in quotes", target.path)
 		return script.Value{}
 	}
 	if number, err := strconv.ParseUint(n.Value, 10, 64); err == nil && t.Kind() == reflect.Uint64 {
-		return typedValue(reflect.ValueOf(number)) // decode stops at the largest int64
+		return typedValue(reflect.ValueOf(number)) // p.decode stops at the largest int64
 	}
 	value := reflect.New(t).Elem()
-	p.decode(n, value, field{name: at.name, foreign: true})
+	// hasJSONTag marks a key of the JetStream API, as opposed to one of the experiment file itself.
+	p.decode(n, value, field{name: target.name, hasJSONTag: true})
 	return typedValue(value)
 }
 
@@ -156,6 +162,7 @@ func (p *Problems) untypedValue(n *yaml.Node, name string) script.Value {
 // numberOf returns the numeric value of word in decimal, or "" if it has none. A duration is converted to
 // nanoseconds and a size to bytes. If name is the key of a size, word is never read as a duration.
 func numberOf(word, name string) string {
+	// Rat is nil unless word is a decimal number already.
 	if (script.Value{Type: script.TypeNumber, Text: word}).Rat() != nil {
 		return word
 	}

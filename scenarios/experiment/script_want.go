@@ -23,15 +23,18 @@ import (
 // Each path is resolved against the Go type of the response. That catches a misspelled field before the run, and
 // determines how the expected value is parsed. The JetStream API omits many fields that are zero, so an assertion
 // also carries the value that an omitted field stands for.
+//
+// The decoding methods do not return errors. They add each of the user's mistakes to [Problems], and continue.
 
-var messageFields = reflect.TypeFor[script.MessageFields]()
+var messageFieldsType = reflect.TypeFor[script.MessageFields]()
 
 // responseType returns the type that describes the response to step s, or nil if its fields are unknown before
 // the run.
 func responseType(c call, s script.Step) reflect.Type {
 	switch _, raw := c.(*request); {
 	case s.Do == script.Received:
-		return messageFields
+		return messageFieldsType
+	// A 'request' step may go to any responder, so its reply need not be a publish ack.
 	case s.Call().API == script.Publish && !raw:
 		return reflect.TypeFor[script.PubAck]()
 	}
@@ -43,25 +46,28 @@ func wantsError(want *yaml.Node) bool {
 	if want == nil {
 		return false
 	}
-	_, e := cutKey(want, "error")
-	return e != nil && !strings.EqualFold(e.Value, "false")
+	_, value := cutKey(want, "error")
+	return value != nil && !strings.EqualFold(value.Value, "false")
 }
 
 // decodeWant decodes a 'want'. response is the type of the step's response, or nil if that is unknown.
 func (p *Problems) decodeWant(n *yaml.Node, response reflect.Type) *script.Expectation {
-	e, problemsBefore := &script.Expectation{}, len(p.List)
-	rest, within := cutKey(n, "within")
-	if within != nil && p.decode(within, reflect.ValueOf(&e.Within).Elem(), field{name: "within"}) == nil &&
-		!p.has(within.Line) {
-		p.add(within, "within needs a duration such as 10s")
+	e := &script.Expectation{}
+	problemsBefore := len(p.List)
+	rest, within := cutKey(n, "within") // the mapping without this key, and the key's value
+	if within != nil {
+		decoded := p.decode(within, reflect.ValueOf(&e.Within).Elem(), field{name: "within"})
+		if decoded == nil && !p.has(within.Line) { // unless this line already has a problem
+			p.add(within, "within needs a duration such as 10s")
+		}
 	}
 	rest, errorNode := cutKey(rest, "error")
 	if wantsError(n) {
 		e.Error = p.decodeWantedError(errorNode)
 	}
-	e.Fields = p.decodeAssertions(rest, responseField{typ: response, ofMessages: response == messageFields})
+	e.Fields = p.decodeAssertions(rest, responseField{typ: response, ofMessages: response == messageFieldsType})
 	switch {
-	case len(p.List) > problemsBefore:
+	case len(p.List) > problemsBefore: // the checks below would only repeat that mistake
 	case errorNode == nil && len(e.Fields) == 0:
 		p.add(n, "want names no field; for any answer but an error, write {error: false}")
 	case e.Error != "" && len(e.Fields) > 0:
@@ -72,7 +78,7 @@ func (p *Problems) decodeWant(n *yaml.Node, response reflect.Type) *script.Expec
 
 var (
 	errorCode = regexp.MustCompile(`^([1-5]\d\d|[1-9]\d{4})$`) // a status, or an err_code
-	errorText = regexp.MustCompile(`\pL{3}`)
+	errorText = regexp.MustCompile(`\pL{3}`)                   // three letters in a row
 
 	// yesOrNo lists words that say whether an error is wanted. Read as a part of a description, they could match by
 	// accident: "not" occurs in "stream not found".
@@ -95,11 +101,11 @@ func (p *Problems) decodeWantedError(n *yaml.Node) string {
 // A responseField is a position within a response: the whole response if path is empty, and otherwise a field.
 type responseField struct {
 	path, name string       // such as "state.messages" and "messages"
-	in         string       // see [script.Field.In]
+	parentPath string       // path of the enclosing object or list item
 	typ        reflect.Type // nil if it is unknown
 	ofMessages bool         // the response is a list of messages
 	inOptional bool         // the field is inside an object or list that a response may lack
-	isEntry    bool         // the field is an entry of a map, such as a header
+	isMapEntry bool         // the field is an entry of a map, such as a header
 }
 
 // decodeAssertions decodes a mapping whose keys are paths below at, or the comparisons at_least, at_most and
@@ -117,7 +123,7 @@ func (p *Problems) decodeAssertions(n *yaml.Node, at responseField) (assertions 
 		switch next, err := at.follow(key.Value); {
 		case err != nil:
 			p.add(key, "%v", err)
-		case next.isEntry && next.name == "count" && !isName:
+		case next.isMapEntry && next.name == "count" && !isName:
 			p.add(key, `%s may mean a number of entries, or the entry called count: for the entry write {%s: {"count": `+
 				`...}}; the number of a stream's subjects is num_subjects`, next.path, strings.TrimSuffix(next.path, ".count"))
 		case value.Kind == yaml.MappingNode && len(value.Content) > 0:
@@ -131,14 +137,16 @@ func (p *Problems) decodeAssertions(n *yaml.Node, at responseField) (assertions 
 
 // decodeAssertion decodes one assertion about a field. test is the comparison, or "" for equality.
 func (p *Problems) decodeAssertion(n *yaml.Node, at responseField, test string) script.Field {
-	f := script.Field{Path: at.path, Test: test, In: at.in, Default: at.valueIfOmitted(), Want: script.Values{}}
+	// Default applies if the reply has the enclosing object (In) but lacks the field. An empty Want means "absent".
+	f := script.Field{Path: at.path, Test: test, In: at.parentPath, Default: at.valueIfOmitted(), Want: script.Values{}}
 	if at.name == "bytes" {
 		at.name = "size" // so that it may have a unit
 	}
 	if p.wantsAbsent(n, at) {
 		return f
 	}
-	items, itemType := []*yaml.Node{n}, at.typ
+	items := []*yaml.Node{n}
+	itemType := at.typ
 	if at.is(reflect.Slice) {
 		itemType = at.typ.Elem()
 	}
@@ -156,7 +164,7 @@ func (p *Problems) decodeAssertion(n *yaml.Node, at responseField, test string) 
 func (p *Problems) wantsAbsent(n *yaml.Node, at responseField) bool {
 	omitted := at.valueIfOmitted()
 	mayBeAbsent := omitted == nil || omitted.Type == script.TypeAbsent || at.inOptional
-	if n.Tag == "!!null" && n.Value != "" {
+	if n.Tag == "!!null" && n.Value != "" { // null or ~, but not a forgotten value
 		if !mayBeAbsent {
 			p.add(n, "%s is never absent: if the server omits it, its value is %v", at.path, omitted)
 		}
@@ -166,6 +174,7 @@ func (p *Problems) wantsAbsent(n *yaml.Node, at responseField) bool {
 		return false
 	}
 	isTextList := at.typ == reflect.TypeFor[[]string]()
+	// The value is the word none. In quotes it means absent only for a field that cannot hold that text.
 	if isQuoted(n) {
 		return !isTextList && at.absentIfOmitted()
 	}
@@ -190,7 +199,7 @@ func (at responseField) valueIfOmitted() *script.Value {
 	switch {
 	case at.typ == nil:
 		return nil
-	case at.absentIfOmitted(), at.isEntry && at.is(reflect.String): // the server does not omit empty metadata
+	case at.absentIfOmitted(), at.isMapEntry && at.is(reflect.String): // the server does not omit empty metadata
 		return &script.Value{}
 	}
 	return new(typedValue(reflect.Zero(at.typ)))
@@ -201,36 +210,44 @@ func (at responseField) valueIfOmitted() *script.Value {
 func (at responseField) follow(path string) (responseField, error) {
 	t := at.typ
 	if at.is(reflect.Pointer) {
-		t, at.inOptional = t.Elem(), true
+		t = t.Elem()
+		at.inOptional = true
 	}
 	name, rest, _ := strings.Cut(path, ".")
-	_, indexErr := strconv.ParseUint(name, 10, 16)
+	_, indexErr := strconv.ParseUint(name, 10, 16) // nil if name is a list index
 	switch isList := at.is(reflect.Slice) && !at.ofMessages; {
 	case path == "" || strings.HasSuffix(path, "."):
 		return at, fmt.Errorf("%q lacks the name of a field", path)
-	case t == nil:
+	case t == nil: // without a type, the path cannot be checked
 		name, rest = path, ""
 	case at.path == "state.subjects" && slices.ContainsFunc(strings.Split(path, "."), isWildcard):
-		return at, fmt.Errorf("subjects has an entry for each stored subject, and none for %s: name one subject", path)
+		return at, fmt.Errorf("subjects has an entry for each stored subject, and none for %s: name one subject",
+			path)
 	case t.Kind() == reflect.Map:
 		name, rest = path, ""
-		at.typ, at.isEntry = t.Elem(), true
+		at.typ = t.Elem()
+		at.isMapEntry = true
 	case isList && name == "count":
 		at.typ = reflect.TypeFor[int]()
 	case isList && indexErr == nil:
-		at.typ, at.in, at.inOptional = t.Elem(), joinPath(at.path, name), true
+		at.typ = t.Elem()
+		at.parentPath = joinPath(at.path, name)
+		at.inOptional = true
 	case isList:
 		return at, fmt.Errorf("%s is a list: write %[1]s.0.%s for its first item, or %[1]s.count", at.path, path)
 	case t.Kind() != reflect.Struct:
 		return at, fmt.Errorf("%s takes a value, or at_least, at_most or not; it has no field %q", at.path, name)
 	default:
-		f, ok := findField(fields(t), name)
+		f, ok := findField(fieldsOf(t), name)
 		if !ok {
 			return at.followShorthand(t, name, path)
 		}
-		at.typ, at.in = f.typ, at.path
+		at.typ = f.typ
+		at.parentPath = at.path
 	}
-	if at.path, at.name = joinPath(at.path, name), name; rest == "" {
+	at.path = joinPath(at.path, name)
+	at.name = name
+	if rest == "" {
 		return at, nil
 	}
 	return at.follow(rest)
@@ -243,19 +260,20 @@ func joinPath(object, field string) string { return strings.TrimPrefix(object+".
 // followShorthand resolves a name that is not a field of t. "value" and "revision" are key-value terms for
 // "data" and "seq", and the prefix "state." may be omitted. Any other name is an error.
 func (at responseField) followShorthand(t reflect.Type, name, path string) (responseField, error) {
-	keys := fields(t)
+	keys := fieldsOf(t)
 	if f, ok := findField(keys, map[string]string{"value": "data", "revision": "seq"}[path]); ok {
 		return at.follow(f.name)
 	}
 	if state, ok := findField(keys, "state"); ok {
-		if keys = append(keys, fields(state.typ)...); slices.Contains(names(keys), name) {
+		keys = append(keys, fieldsOf(state.typ)...)
+		if slices.Contains(fieldNames(keys), name) {
 			return at.follow("state." + path)
 		}
 	}
-	known := names(keys)
+	known := fieldNames(keys)
 	if at.path == "" {
 		known = append(known, "error", "within")
 	}
 	return at, fmt.Errorf("%s has no field %q%s", cmp.Or(at.path, "the answer"), name,
-		cmp.Or(suggest(name, known), "; use "+strings.Join(known, ", ")))
+		cmp.Or(didYouMean(name, known), "; use "+strings.Join(known, ", ")))
 }

@@ -9,14 +9,22 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// decodeSet decodes the 'set' of a step that updates a stream or consumer. Lists, mappings and sizes with a
-// unit are decoded as in 'streams' and 'consumers'. Other scalars and unknown keys are passed on for the step
-// to validate.
+// This file converts the JetStream settings in an experiment file from YAML to the JSON that the JetStream API
+// expects. The file may use two shorthands that the API lacks: sizes with a unit, and the 'domain' of a mirror or
+// source.
+
+// decodeSet decodes the 'set' of a step that updates a stream or consumer, and returns it as a JSON object. It
+// records any mistakes in p. Lists, mappings and sizes with a unit are decoded by their type, as where the file
+// defines a stream or consumer. Other scalars and unknown keys are passed on for the step to validate.
 func (p *Problems) decodeSet(n *yaml.Node, set field) any {
+	configType := set.settingsType // the struct type of the stream or consumer configuration
 	values := object{}
 	p.pairs(n, set.name, func(key, value *yaml.Node) {
-		f, known := findField(fields(set.settings), key.Value)
-		if value.Tag == "!!str" && hasUnit(f.name, value.Value) || known && value.Kind != yaml.ScalarNode {
+		// For an unknown key, f is the zero field, whose empty name is not that of a size.
+		f, known := findField(fieldsOf(configType), key.Value)
+		isSizeWithUnit := value.Tag == "!!str" && hasUnit(f.name, value.Value)
+		isListOrMapping := known && value.Kind != yaml.ScalarNode
+		if isSizeWithUnit || isListOrMapping {
 			values[key.Value] = p.decode(value, reflect.New(f.typ).Elem(), f)
 		} else {
 			values[key.Value] = p.decode(value, reflect.New(reflect.TypeFor[any]()).Elem(), field{name: key.Value})

@@ -17,6 +17,13 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
+// This file converts the entries of 'faults' in an experiment file to steps for the engine, which executes them.
+//
+// An entry ([Fault]) is a fault such as kill, an operator action, or an engine step such as wait or heal; its field
+// Fault holds that verb. A fault lasts for its 'for', or until a later heal entry names its label as the target. An
+// instant fault has no duration and is never healed. 'then' says what follows the entry: a pause, or a wait until the
+// cluster has converged (all replicas agree). 'at' schedules an entry at a fixed time.
+
 const (
 	defaultFaultDuration = 5 * time.Second
 	maxRepeat            = maxFaults
@@ -25,30 +32,35 @@ const (
 
 // steps converts the entries of 'faults' to engine steps, and returns the line number of each step. A fault
 // without a label gets a generated one. If a labelled fault repeats, its last repetition carries the label.
-func (f *File) steps(p *Problems, top cluster.Topology) (steps []engine.StepSpec, lines []int) {
-	total, number := 0, 0
+func (f *File) steps(problems *Problems, top cluster.Topology) (steps []engine.StepSpec, lines []int) {
+	total, number := 0, 0 // both count repetitions
 	for _, entry := range f.Faults {
-		if total += min(max(1, entry.Repeat), maxRepeat); total > maxFaults {
-			p.at(entry.Line, "with their repetitions the faults exceed the limit of %d", maxFaults)
+		total += min(max(1, entry.Repeat), maxRepeat)
+		if total > maxFaults {
+			problems.addAtLine(entry.Line, "with their repetitions the faults exceed the limit of %d", maxFaults)
 			return nil, nil
 		}
 	}
 	for i, entry := range f.Faults {
 		step, err := f.step(i, top)
 		if err != nil {
-			p.at(entry.Line, "%v", err)
+			problems.addAtLine(entry.Line, "%v", err)
 			continue
 		}
 		for remaining := max(1, entry.Repeat); remaining > 0; remaining-- {
 			name := "fault"
-			if number++; total > 1 {
+			number++
+			if total > 1 {
 				name = fmt.Sprintf("fault-%d", number)
 			}
-			if step.Label = entry.Label; isFault(entry) && (entry.Label == "" || remaining > 1) {
-				step.Label = name + "-" + entry.Fault
+			step.Label = entry.Label
+			if isFault(entry) && (entry.Label == "" || remaining > 1) {
+				step.Label = name + "-" + step.Verb
 			}
-			steps = append(append(steps, step), f.stepsAfter(i, name)...)
+			steps = append(steps, step)
+			steps = append(steps, f.stepsAfter(i, name)...)
 		}
+		// Every step that this entry has added gets the entry's line number.
 		lines = append(lines, slices.Repeat([]int{entry.Line}, len(steps)-len(lines))...)
 	}
 	return steps, lines
@@ -61,14 +73,16 @@ func isFault(entry Fault) bool {
 }
 
 // hasExplicitZeroDuration reports whether the entry says 'for: 0s', as opposed to omitting 'for'.
-func (x Fault) hasExplicitZeroDuration() bool { return x.For == 0 && x.own["for"] != nil }
+// x.ownValues holds the keys as the user wrote them.
+func (x Fault) hasExplicitZeroDuration() bool { return x.For == 0 && x.ownValues["for"] != nil }
 
 // noteIdleRestart adds a note if a restart has a timed 'then' but no 'for'. A restart seems to be over once the
 // node runs again, so it is easy to miss that the default 'for' elapses first.
+// It ignores its parameter, because the note is advice and not a mistake in the file.
 func (f *File) noteIdleRestart(*Problems) {
 	for i, entry := range f.Faults {
-		timed := entry.Then != "" && entry.Then != converged
-		if entry.Fault == "restart" && timed && entry.own["for"] == nil && f.healedAt(i) == 0 {
+		timed := entry.Then != "" && entry.Then != thenConverged
+		if entry.Fault == "restart" && timed && entry.ownValues["for"] == nil && f.healIndex(i) == 0 {
 			f.remark("the restart in line %d idles for %v before its 'then' begins; 'for: 0s' leaves that out",
 				entry.Line, defaultFaultDuration)
 			return
@@ -78,65 +92,76 @@ func (f *File) noteIdleRestart(*Problems) {
 
 // step converts f.Faults[i] to an engine step. The caller sets the label.
 func (f *File) step(i int, top cluster.Topology) (s engine.StepSpec, err error) {
-	x := f.Faults[i]
-	d, _ := faults.Lookup(x.Fault)
-	s = engine.StepSpec{Verb: x.Fault, At: (*faults.Duration)(x.At), For: faults.Duration(x.For),
-		Between: (*faults.Duration)(x.Between), Args: f.encodeArgs(x.args, d.Params)}
+	entry := f.Faults[i]
+	definition, _ := faults.Lookup(entry.Fault)
+	s = engine.StepSpec{Verb: entry.Fault, At: (*faults.Duration)(entry.At), For: faults.Duration(entry.For),
+		Between: (*faults.Duration)(entry.Between), Args: f.encodeArgs(entry.args, definition.Params)}
 	switch {
-	case x.At != nil && (x.Then != "" || x.Repeat > 1):
+	case entry.At != nil && (entry.Then != "" || entry.Repeat > 1):
 		return s, errors.New("a fault with 'at' cannot have 'then' or 'repeat'")
-	case x.Repeat > maxRepeat:
-		return s, fmt.Errorf("repeat is %d, and the limit is %d", x.Repeat, maxRepeat)
-	case x.Repeat > 1 && f.healedAt(i) > 0:
+	case entry.Repeat > maxRepeat:
+		return s, fmt.Errorf("repeat is %d, and the limit is %d", entry.Repeat, maxRepeat)
+	case entry.Repeat > 1 && f.healIndex(i) > 0:
 		return s, errors.New("a fault that a later step heals cannot have 'repeat'")
-	case x.hasExplicitZeroDuration() && slices.Contains([]string{verb.Settle, verb.WaitHealthy, verb.WaitOps}, x.Fault):
+	case entry.hasExplicitZeroDuration() &&
+		slices.Contains([]string{verb.Settle, verb.WaitHealthy, verb.WaitOps}, entry.Fault):
+		// For these steps 'for' is a timeout, so 0s means not to wait at all.
 		return engine.StepSpec{Verb: verb.Wait, At: s.At, Between: s.Between}, nil
-	case x.hasExplicitZeroDuration():
-	case x.For == 0 && (x.Fault == verb.Wait || x.Fault == verb.Settle):
-		return s, fmt.Errorf("%s needs the key \"for\": a duration such as 30s", x.Fault)
-	case isFault(x) && !d.Has(faults.Instant) && f.healedAt(i) == 0:
+	case entry.hasExplicitZeroDuration(): // keep the 0, and apply no default
+	case entry.For == 0 && (entry.Fault == verb.Wait || entry.Fault == verb.Settle):
+		return s, fmt.Errorf("%s needs the key \"for\": a duration such as 30s", entry.Fault)
+	case isFault(entry) && !definition.Has(faults.Instant) && f.healIndex(i) == 0:
 		s.For = cmp.Or(s.For, faults.Duration(defaultFaultDuration))
 	}
-	if x.Fault == verb.Heal || slices.ContainsFunc(f.Faults[:i], func(other Fault) bool {
-		return other.Label != "" && other.Label == x.Target
-	}) {
-		s.Of = x.Target
+	targetIsLabel := slices.ContainsFunc(f.Faults[:i], func(other Fault) bool {
+		return other.Label != "" && other.Label == entry.Target
+	})
+	if entry.Fault == verb.Heal || targetIsLabel {
+		s.Of = entry.Target // the label of the earlier step to heal, or whose nodes to hit again
 		return s, nil
 	}
-	if s.Target, err = f.target(x, top); err != nil || !isFault(x) {
+	if s.Target, err = f.target(entry, top); err != nil || !isFault(entry) {
 		return s, err
 	}
-	s.Args = f.encodeArgs(f.resolveBuildPaths(x.args, d.Requires(s.Target, s.Args).Builds), d.Params)
+	// Only with the target known can the fault say which server builds its arguments name, as an upgrade's do.
+	builds := definition.Requires(s.Target, s.Args).Builds
+	s.Args = f.encodeArgs(f.resolveBuildPaths(entry.args, builds), definition.Params)
 	return s, nil
 }
 
-// target resolves the target of entry x. It returns the fault's default target if x names none.
-func (f *File) target(x Fault, top cluster.Topology) (t faults.Target, err error) {
-	d, _ := faults.Lookup(x.Fault)
-	if t, ok := x.joiningNodes(); ok {
+// target resolves the target of an entry. It returns the fault's default target if the entry names none.
+func (f *File) target(entry Fault, top cluster.Topology) (t faults.Target, err error) {
+	definition, _ := faults.Lookup(entry.Fault)
+	if t, ok := entry.joiningNodes(); ok {
 		return t, nil
 	}
 	switch {
-	case x.Target == "" && isFault(x):
-		return d.DefaultTarget(), nil
-	case x.Target == "":
+	case entry.Target == "" && isFault(entry):
+		return definition.DefaultTarget(), nil
+	case entry.Target == "":
 		return t, nil
-	case x.Fault == verb.WaitOps:
-		d.On = faults.OnStream
-	case !isFault(x) && x.Fault != verb.Choose && x.Fault != verb.Start:
-		return t, fmt.Errorf("%s has no target", x.Fault)
+	case entry.Fault == verb.WaitOps:
+		definition.On = faults.OnStream // its target is the stream whose writes it counts
+	case !isFault(entry) && entry.Fault != verb.Choose && entry.Fault != verb.Start:
+		return t, fmt.Errorf("%s has no target", entry.Fault)
 	}
-	singleNode := len(top.Nodes()) == 1 && d.On == faults.OnNodes // every role resolves to the only node
-	if singleNode && x.Target == string(faults.RoleMinority) {
-		x.Target = string(faults.RoleAll)
+	singleNode := len(top.Nodes()) == 1 && definition.On == faults.OnNodes // every role resolves to the only node
+	// One node has no minority, so the fault hits that node.
+	if singleNode && entry.Target == string(faults.RoleMinority) {
+		entry.Target = string(faults.RoleAll)
 	}
-	if t, err = faults.ParseTarget(x.Target, d.On, top); err != nil {
-		return t, cmp.Or(f.aimsAtApp(x, top), err)
+	if t, err = faults.ParseTarget(entry.Target, definition.On, top); err != nil {
+		// Give a more helpful error if the target names an application.
+		if appErr := f.aimsAtApp(entry, top); appErr != nil {
+			return t, appErr
+		}
+		return t, err
 	}
-	if x.Fault == verb.Start && len(t.Nodes) == 0 && t.Role != faults.RoleAll {
+	if entry.Fault == verb.Start && len(t.Nodes) == 0 && t.Role != faults.RoleAll {
 		return t, errors.New("start takes names of nodes as its target, or none")
 	}
-	if t.Account = f.resolveAccount(t.Account); singleNode && t.Role != "" {
+	t.Account = f.resolveAccount(t.Account)
+	if singleNode && t.Role != "" {
 		t.Role, t.Nodes = "", top.Members()
 	}
 	return t, nil
@@ -160,8 +185,8 @@ func (f *File) encodeArgs(args object, params reflect.Type) json.RawMessage {
 		return nil
 	}
 	args = maps.Clone(args)
-	for _, key := range fields(params) {
-		if name, ok := args[key.name].(string); ok && key.account {
+	for _, key := range fieldsOf(params) {
+		if name, ok := args[key.name].(string); ok && key.namesAccount {
 			args[key.name] = f.resolveAccount(name)
 		}
 	}
@@ -169,8 +194,8 @@ func (f *File) encodeArgs(args object, params reflect.Type) json.RawMessage {
 	return b
 }
 
-// healedAt returns the index of the later entry that heals f.Faults[i], or 0 if there is none.
-func (f *File) healedAt(i int) int {
+// healIndex returns the index of the later entry that heals f.Faults[i], or 0 if there is none.
+func (f *File) healIndex(i int) int {
 	label := f.Faults[i].Label
 	if label == "" {
 		return 0
@@ -186,18 +211,18 @@ func (f *File) healedAt(i int) int {
 // the cluster to converge after a fault, a heal or a start. It does not wait while the cluster cannot converge,
 // nor after an entry with 'at' that is the last entry or is followed by another entry with 'at'.
 func (f *File) stepsAfter(i int, name string) []engine.StepSpec {
-	x := f.Faults[i]
+	entry := f.Faults[i]
 	converge := []engine.StepSpec{{Verb: verb.Converge, Label: "after " + name}}
-	switch gap, _ := spelling.ParseDuration(x.Then); { // validated during decoding
+	switch gap, _ := spelling.ParseDuration(entry.Then); { // validated during decoding
 	case gap > 0:
 		return []engine.StepSpec{{Verb: verb.Wait, Label: "no fault", For: faults.Duration(gap)}}
-	case x.Then == converged:
+	case entry.Then == thenConverged:
 		return converge
-	case x.Then != "" || f.cannotConvergeAfter(i):
+	case entry.Then != "" || f.cannotConvergeAfter(i):
 		return nil
-	case x.At != nil && (i+1 == len(f.Faults) || f.Faults[i+1].At != nil):
+	case entry.At != nil && (i+1 == len(f.Faults) || f.Faults[i+1].At != nil):
 		return nil
-	case x.At != nil || isFault(x) || x.Fault == verb.Heal || x.Fault == verb.Start:
+	case entry.At != nil || isFault(entry) || entry.Fault == verb.Heal || entry.Fault == verb.Start:
 		return converge
 	}
 	return nil

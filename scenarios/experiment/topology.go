@@ -11,6 +11,13 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file builds the cluster topology from the 'cluster' section of an experiment file, the YAML file in which a user
+// describes a test. The section describes a first cluster, further clusters joined by gateways, and leafs that connect
+// to a hub cluster. Each of them becomes a [cluster.Site].
+//
+// Mistakes are added to a [Problems] list with their line numbers, and building continues, so that the user sees them
+// all at once.
+
 // defaultHub is the default name of the first cluster if there are gateways or leafs.
 const defaultHub = "hub"
 
@@ -19,12 +26,13 @@ const defaultHub = "hub"
 //
 // The nodes of the first cluster and its gateways are named n1, n2 and so on. A single leaf node is named after
 // its leaf, and the nodes of a leaf cluster are NAME-1, NAME-2 and so on.
-func (f *File) topology(p *Problems) cluster.Topology {
-	top, nodes := f.layout(p)
+func (f *File) topology(problems *Problems) cluster.Topology {
+	top, nodes := f.layout(problems)
 	for _, s := range top.Clusters {
 		for i, spec := range s.Nodes {
 			n := nodes[spec.ID]
-			s.Nodes[i].Config, s.Nodes[i].Tags = f.configs[spec.ID], n.Tags
+			s.Nodes[i].Config = f.configs[spec.ID] // nil if the node uses the default configuration
+			s.Nodes[i].Tags = n.Tags
 			if server := f.resolveServer(n.Server); server != f.Server() {
 				s.Nodes[i].Build = server
 			}
@@ -35,17 +43,19 @@ func (f *File) topology(p *Problems) cluster.Topology {
 
 // layout returns the topology without configurations, tags and builds, and the effective settings of each node.
 // A node inherits from 'cluster', then from its entry in 'gateways' or 'leafs', then from its entry in 'nodes'.
-func (f *File) layout(p *Problems) (cluster.Topology, map[cluster.NodeID]node) {
+func (f *File) layout(problems *Problems) (cluster.Topology, map[cluster.NodeID]node) {
 	c := f.Cluster
 	if len(c.Gateways)+len(c.Leafs) > 0 {
+		// Other clusters refer to this one by name. f.Settings is the user's default server configuration.
 		c.Name = cmp.Or(c.Name, configString(f.Settings, "cluster", "name"), defaultHub)
 		c.Domain = cmp.Or(c.Domain, configString(f.Settings, "jetstream", "domain"))
 	}
 	first := site{Name: c.Name, Size: c.Size, node: node{Line: c.Line, Tags: c.Tags}}
-	top, settings := cluster.Topology{DNS: c.DNS}, []node(nil) // settings[i] is for top.Clusters[i]
+	top := cluster.Topology{DNS: c.DNS}
+	var settings []node // settings[i] is for top.Clusters[i]
 	for _, s := range append([]site{first}, c.Gateways...) {
 		if s.Name == "" && len(c.Gateways) > 0 {
-			p.at(s.Line, "a cluster in 'gateways' needs a name")
+			problems.addAtLine(s.Line, "a cluster in 'gateways' needs a name")
 		}
 		nodes := cluster.Numbered(len(top.Nodes())+1, cmp.Or(s.Size, c.Size, cluster.DefaultSize))
 		top.Clusters = append(top.Clusters, cluster.Site{Name: s.Name, Nodes: nodes, Domain: c.Domain})
@@ -53,6 +63,7 @@ func (f *File) layout(p *Problems) (cluster.Topology, map[cluster.NodeID]node) {
 	}
 	for i, l := range c.Leafs {
 		s := l.toSite(i, first.Name)
+		// A leaf without 'domain' takes the domain from its own server configuration, unless that is the hub's domain.
 		if configuredDomain := configString(f.configs[s.Nodes[0].ID], "jetstream", "domain"); configuredDomain != c.Domain {
 			s.Domain = cmp.Or(s.Domain, configuredDomain)
 		}
@@ -60,7 +71,7 @@ func (f *File) layout(p *Problems) (cluster.Topology, map[cluster.NodeID]node) {
 		settings = append(settings, l.node)
 	}
 	for _, x := range f.Faults {
-		addSpares(p, &top, x)
+		addSpares(problems, &top, x)
 	}
 	nodes := map[cluster.NodeID]node{}
 	for i, s := range top.Clusters {
@@ -73,7 +84,7 @@ func (f *File) layout(p *Problems) (cluster.Topology, map[cluster.NodeID]node) {
 	for _, name := range slices.Sorted(maps.Keys(c.Nodes)) {
 		if _, ok := top.Node(cluster.NodeID(name)); !ok {
 			all := cluster.Names(cluster.Site{Nodes: top.Nodes()}.IDs())
-			p.at(c.Nodes[name].Line, "there is no node %s; the nodes are %s", name, strings.Join(all, ", "))
+			problems.addAtLine(c.Nodes[name].Line, "there is no node %s; the nodes are %s", name, strings.Join(all, ", "))
 		}
 	}
 	return top, nodes
@@ -107,14 +118,16 @@ func (c Cluster) inheritedSettings() node {
 	return node{Line: c.Line, Server: c.Server, Config: c.Config, Env: c.Env, Args: c.Args}
 }
 
-// configured reports whether n has a configuration file, environment variables or command-line arguments.
-func (n node) configured() bool { return n.Config != "" || len(n.Env) > 0 || n.Args != nil }
+// hasOwnConfig reports whether n has a configuration file, environment variables or command-line arguments.
+func (n node) hasOwnConfig() bool { return n.Config != "" || len(n.Env) > 0 || n.Args != nil }
 
-// overriddenBy returns n with more specific settings applied. Tags and environment variables are merged; other
-// values are replaced. A new configuration file resets the account.
+// overriddenBy returns the server settings n with more specific settings applied. Tags and environment variables are
+// merged; other values are replaced. A new configuration file resets the account, which it may not define.
 func (n node) overriddenBy(override node) node {
-	n.Server, n.Config = cmp.Or(override.Server, n.Server), cmp.Or(override.Config, n.Config)
-	n.Tags, n.Env = slices.Concat(n.Tags, override.Tags), maps.Collect(maps.All(n.Env))
+	n.Server = cmp.Or(override.Server, n.Server)
+	n.Config = cmp.Or(override.Config, n.Config)
+	n.Tags = slices.Concat(n.Tags, override.Tags)
+	n.Env = maps.Collect(maps.All(n.Env)) // a copy that is never nil
 	maps.Copy(n.Env, override.Env)
 	if override.Args != nil {
 		n.Args = override.Args
@@ -122,8 +135,9 @@ func (n node) overriddenBy(override node) node {
 	if override.Config != "" || override.Account != "" {
 		n.Account = override.Account
 	}
-	if override.configured() {
-		n.Line, n.own = override.Line, true
+	if override.hasOwnConfig() {
+		n.Line = override.Line
+		n.own = true // the node needs a configuration of its own
 	}
 	return n
 }
@@ -137,26 +151,28 @@ func (x Fault) joiningNodes() (t faults.Target, ok bool) {
 	}
 	t.Cluster = strings.TrimSpace(site)
 	d, ok := faults.Lookup(x.Fault)
+	// A step that adds nodes declares them as required spare nodes.
 	return t, ok && len(d.Requires(t, nil).Nodes) > 0
 }
 
-// addSpares adds the nodes that step x will add to top, as spare nodes.
-func addSpares(p *Problems, top *cluster.Topology, x Fault) {
-	t, ok := x.joiningNodes()
+// addSpares adds the nodes that step will add to top, as spare nodes. They join the first cluster unless the step
+// names another.
+func addSpares(problems *Problems, top *cluster.Topology, step Fault) {
+	target, ok := step.joiningNodes()
 	if !ok {
 		return
 	}
-	at := 0
-	if t.Cluster != "" {
-		at = slices.IndexFunc(top.Clusters, func(c cluster.Site) bool { return c.Name == t.Cluster })
+	siteIndex := 0
+	if target.Cluster != "" {
+		siteIndex = slices.IndexFunc(top.Clusters, func(c cluster.Site) bool { return c.Name == target.Cluster })
 	}
-	for _, id := range t.Nodes {
-		if _, known := top.Node(id); known || at < 0 {
+	for _, id := range target.Nodes {
+		if _, known := top.Node(id); known || siteIndex < 0 {
 			continue // an invalid target is reported when the step is validated
 		}
-		top.Clusters[at].Nodes = append(top.Clusters[at].Nodes, cluster.NodeSpec{ID: id, Spare: true})
-		if len(top.Clusters[at].Nodes) > cluster.MaxClusterSize {
-			p.at(x.Line, "%s would be one node too many: a cluster has up to %d", id, cluster.MaxClusterSize)
+		top.Clusters[siteIndex].Nodes = append(top.Clusters[siteIndex].Nodes, cluster.NodeSpec{ID: id, Spare: true})
+		if len(top.Clusters[siteIndex].Nodes) > cluster.MaxClusterSize {
+			problems.addAtLine(step.Line, "%s would be one node too many: a cluster has up to %d", id, cluster.MaxClusterSize)
 		}
 	}
 }

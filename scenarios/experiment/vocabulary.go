@@ -13,9 +13,13 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
+// This file defines the values that keys of an experiment file accept, and the hints for a misspelled key or value. A
+// variant is one kind of workload or fault (see keys.go), so those vocabularies follow the packages that define the
+// workloads and faults.
+
 const (
 	durationPattern = spelling.DurationPattern
-	converged       = "converged"
+	thenConverged   = "converged"
 	anyLoss         = "any"
 	maxListedWords  = 9  // the most alternatives that an error message lists
 	maxListedKeys   = 24 // the most keys that an error message lists; only streams and consumers have more
@@ -49,7 +53,7 @@ func vocabularyOf(tag string) (v vocabulary, ok bool) {
 		"storage":   {words: []string{"file", "memory"}},
 		"disk":      {words: []string{string(cluster.Journaled), string(cluster.POSIX)}},
 		"restart":   {words: []string{"always", "on-failure", "never"}},
-		"then":      {words: []string{converged}, pattern: durationPattern},
+		"then":      {words: []string{thenConverged}, pattern: durationPattern},
 		"wait":      {words: []string{app.CheckDisabled}, pattern: durationPattern},
 		"traffic":   {words: app.TrafficClaimIDs()},
 		"expect":    {words: []string{app.ExpectOnce, app.ExpectAtLeastOnce, app.ExpectExitZero}},
@@ -87,12 +91,12 @@ func matches(pattern, s string) bool { return regexp.MustCompile(pattern).MatchS
 // hint returns the end of an error message that tells the user what to write in place of word.
 func (v vocabulary) hint(word string) string {
 	switch {
-	case len(v.words) == 0:
+	case len(v.words) == 0: // only the vocabulary "name" has no words
 		return ": use a-z, 0-9 and -"
-	case v.words[0] == "1":
+	case v.words[0] == "1": // made by numbersUpTo
 		return "; use 1 to " + v.words[len(v.words)-1]
-	case suggest(word, v.words) != "":
-		return suggest(word, v.words)
+	case didYouMean(word, v.words) != "":
+		return didYouMean(word, v.words)
 	case v.pattern == durationPattern:
 		return "; use a duration such as 10s, or " + strings.Join(v.words, ", ")
 	case len(v.words) > maxListedWords:
@@ -128,21 +132,22 @@ var synonyms = map[string]string{
 	"peer-remove":  "remove-node remove-peer",
 }
 
-// suggest returns a "did you mean" suffix for an error message, or "" if none of words is close to word.
-func suggest(word string, words []string) string {
-	if like := closest(word, words); like != "" {
+// didYouMean returns a "did you mean" suffix for an error message, or "" if none of words is close to word.
+func didYouMean(word string, words []string) string {
+	if like := closestWord(word, words); like != "" {
 		return fmt.Sprintf("; did you mean %q?", like)
 	}
 	return ""
 }
 
-// closest returns the element of words that has word as a synonym, or else the most similarly spelled one, or
+// closestWord returns the element of words that has word as a synonym, or else the most similarly spelled one, or
 // "".
-func closest(word string, words []string) string {
+func closestWord(word string, words []string) string {
 	candidates := slices.DeleteFunc(slices.Clone(words), func(w string) bool {
 		return !slices.Contains(strings.Fields(synonyms[w]), word)
 	})
-	if candidates = append(candidates, spelling.Similar(word, words)...); len(candidates) > 0 {
+	candidates = append(candidates, spelling.Similar(word, words)...)
+	if len(candidates) > 0 {
 		return candidates[0]
 	}
 	return ""
@@ -150,10 +155,10 @@ func closest(word string, words []string) string {
 
 // unknownKeyHint returns the end of the error message for an unknown key: a suggestion, or the valid keys.
 func unknownKeyHint(key string, keys []field) string {
-	if like := suggest(key, names(keys)); like != "" {
+	if like := didYouMean(key, fieldNames(keys)); like != "" {
 		return like
 	}
-	known := slices.Compact(slices.Sorted(slices.Values(names(keys))))
+	known := slices.Compact(slices.Sorted(slices.Values(fieldNames(keys))))
 	if len(known) > maxListedKeys {
 		return "; it takes the settings of the JetStream API, which 'chaos init --schema' lists"
 	}

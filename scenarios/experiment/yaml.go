@@ -28,7 +28,8 @@ func parseDocuments(content []byte) (docs []*yaml.Node, err error) {
 		}
 	}
 	e := aliasWalker{ancestors: map[*yaml.Node]bool{}}
-	for d := yaml.NewDecoder(bytes.NewReader(content)); ; {
+	d := yaml.NewDecoder(bytes.NewReader(content))
+	for {
 		doc := &yaml.Node{}
 		switch err := d.Decode(doc); {
 		case errors.Is(err, io.EOF):
@@ -61,13 +62,16 @@ func (e *aliasWalker) visit(n *yaml.Node) error {
 	if n.Kind == yaml.MappingNode {
 		entries /= 2
 	}
-	switch e.values++; {
+	e.values++
+	switch {
 	case e.ancestors[n]:
 		return fmt.Errorf("yaml: line %d: the anchor %q contains itself", n.Line, n.Anchor)
 	case entries > maxEntries:
-		return fmt.Errorf("yaml: line %d: %d entries begin here, and the limit is %d", n.Line, entries, maxEntries)
+		return fmt.Errorf("yaml: line %d: %d entries begin here, and the limit is %d", n.Line, entries,
+			maxEntries)
 	case e.values > maxValues:
-		return fmt.Errorf("yaml: line %d: with its aliases the file exceeds the limit of %d values", n.Line, maxValues)
+		return fmt.Errorf("yaml: line %d: with its aliases the file exceeds the limit of %d values", n.Line,
+			maxValues)
 	}
 	e.ancestors[n] = true
 	defer delete(e.ancestors, n)
@@ -90,7 +94,8 @@ func resolveMergeKeys(n *yaml.Node) error {
 	for pair := range slices.Chunk(n.Content, 2) {
 		switch {
 		case pair[0].Tag != "!!merge":
-			pairs, has[pair[0].Value] = append(pairs, pair...), true
+			pairs = append(pairs, pair...)
+			has[pair[0].Value] = true
 		case pair[1].Kind == yaml.SequenceNode:
 			sources = append(sources, pair[1].Content...)
 		default:
@@ -104,7 +109,8 @@ func resolveMergeKeys(n *yaml.Node) error {
 		}
 		for pair := range slices.Chunk(mapping.Content, 2) {
 			if !has[pair[0].Value] {
-				pairs, has[pair[0].Value] = append(pairs, pair...), true
+				pairs = append(pairs, pair...)
+				has[pair[0].Value] = true
 			}
 		}
 	}

@@ -73,6 +73,8 @@ func run(ctx context.Context, role string) error {
 }
 
 func (s shop) migrate(ctx context.Context) error {
+	// Both columns hold the order's ID. Only "once" is unique, so the bug row-twice, which leaves it NULL, can insert
+	// duplicates into the same table.
 	if _, err := s.db.ExecContext(ctx, "create table if not exists orders (id uuid, once uuid unique)"); err != nil {
 		return err
 	}

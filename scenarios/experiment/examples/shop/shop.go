@@ -12,6 +12,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
+// This file has the services of the example shop, an application for the harness to test. The shop uses NATS correctly
+// unless s.bug, from the environment variable SHOP_BUG, names a typical mistake. Each branch on s.bug makes one such
+// mistake on purpose, to show how the harness reports it.
+
 // checkout publishes up to four orders per second.
 func (s *shop) checkout(ctx context.Context) {
 	for sleep(ctx, time.Second/4) {
@@ -19,9 +23,9 @@ func (s *shop) checkout(ctx context.Context) {
 		order := fmt.Appendf(nil, `{"order": %q, "cents": 1999}`, id)
 		_ = s.nc.Publish("views.page", []byte("checkout")) // a lost page view does no harm
 		switch s.bug {
-		case "publish-lost":
+		case "publish-lost": // never looks at the ack
 			_, _ = s.js.PublishAsync("orders.new", order, jetstream.WithMsgID(id))
-		case "retry-without-id":
+		case "retry-without-id": // a retry after a lost ack stores the order twice
 			s.store(ctx, "orders.new", order)
 		default:
 			s.store(ctx, "orders.new", order, jetstream.WithMsgID(id))
@@ -45,7 +49,7 @@ func (s *shop) billing(ctx context.Context, orders jetstream.Consumer) {
 		case err == nil:
 			began = true
 			go s.bill(ctx, m)
-		case s.bug == "stays-silent" && began:
+		case s.bug == "stays-silent" && began: // gives up at the first error, such as a leader election
 			log.Print("billing ends: ", err)
 			return
 		default:
@@ -59,16 +63,16 @@ func (s *shop) billing(ctx context.Context, orders jetstream.Consumer) {
 func (s *shop) bill(ctx context.Context, m jetstream.Msg) {
 	var order struct{ Order string }
 	if json.Unmarshal(m.Data(), &order) != nil {
-		_ = m.Term()
+		_ = m.Term() // a malformed order can never be billed
 		return
 	}
 	id := "invoice-" + order.Order
 	switch s.bug {
-	case "acked-without-work":
+	case "acked-without-work": // a crash before the invoice is stored loses the order
 		_ = m.Ack()
-	case "repeated-effect":
+	case "repeated-effect": // a redelivered order gets a second invoice
 		id = rand.Text()
-	case "ack-wait-exceeded":
+	case "ack-wait-exceeded": // the server redelivers the order meanwhile
 		sleep(ctx, ackWait+time.Second)
 	}
 	if s.store(ctx, "invoices.new", fmt.Appendf(nil, `{"order": %q}`, order.Order), jetstream.WithMsgID(id)) {
