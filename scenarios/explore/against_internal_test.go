@@ -10,12 +10,13 @@ import (
 
 func TestComparison(t *testing.T) {
 	for want, all := range map[string][][3]int{
-		baselinePasses: {{8, 0}, {12, 1}, {40, 15, 15}},
-		baselineFails:  {{0, 1}, {3, 2}, {40, 40, 40}},
-		undecided:      {{0, 0}, {7, 0}, {8, 1}, {6, 3}},
+		baselinePasses:    {{8, 0}, {12, 1}, {40, 15, 15}},
+		baselineFails:     {{0, 1}, {3, 2}, {40, 40, 40}},
+		baselineUndecided: {{0, 0}, {7, 0}, {8, 1}, {6, 3}},
 	} {
 		for _, failed := range all {
-			if got := (comparison{own: failed[0], baseline: failed[1], both: failed[2]}).decide(); got != want {
+			if got := (comparison{testedFailures: failed[0], baselineFailures: failed[1],
+				bothFailures: failed[2]}).decide(); got != want {
 				t.Errorf("%v: %s, want %s", failed, got, want)
 			}
 		}
@@ -30,7 +31,7 @@ func TestEqualBuildsAreSeldomBlamed(t *testing.T) {
 		for range trials {
 			var c comparison
 			for !c.settled() {
-				c = c.with(rng.IntN(oneIn) == 0, rng.IntN(oneIn) == 0)
+				c = c.withVariation(rng.IntN(oneIn) == 0, rng.IntN(oneIn) == 0)
 			}
 			if c.verdict == baselinePasses {
 				blamed++
@@ -51,17 +52,17 @@ func TestNeitherASignatureNorAnotherRunExcusesAFailure(t *testing.T) {
 	}
 	count("limit-change", baselinePasses)
 	count("", baselineFails)
-	count("", undecided)
-	count("limit-change", undecided)
+	count("", baselineUndecided)
+	count("limit-change", baselineUndecided)
 	if s.Findings() != 1 || s.Undecided() != 2 || len(s.Known) != 1 {
 		t.Errorf("%v, %d undecided", s, s.Undecided())
 	}
 }
 
 func TestOneFailureOfTheBaselineDoesNotExcuseMany(t *testing.T) {
-	c, vary := new(rates).begin(Finding{}, true)
+	c, vary := new(causeStats).startComparison(Finding{}, true)
 	for vary && !c.settled() {
-		c = c.with(true, false)
+		c = c.withVariation(true, false)
 	}
 	if c.verdict != baselinePasses {
 		t.Errorf("%s: %v", c.verdict, c)
@@ -69,10 +70,10 @@ func TestOneFailureOfTheBaselineDoesNotExcuseMany(t *testing.T) {
 }
 
 func TestRatesAddUpOverASearch(t *testing.T) {
-	r, known := rates{oneSided: 4}, Finding{Known: "limit-change"}
-	for _, want := range []string{undecided, baselinePasses} {
-		added := r.add(comparison{verdict: undecided, runs: maxVariations, own: 7})
-		if next, vary := r.begin(known, false); added.verdict != want || next.verdict != want || vary {
+	r, known := causeStats{oneSided: 4}, Finding{Known: "limit-change"}
+	for _, want := range []string{baselineUndecided, baselinePasses} {
+		added := r.add(comparison{verdict: baselineUndecided, runs: maxVariations, testedFailures: 7})
+		if next, vary := r.startComparison(known, false); added.verdict != want || next.verdict != want || vary {
 			t.Errorf("%s, and %s for the next run; want %s", added.verdict, next.verdict, want)
 		}
 	}

@@ -19,9 +19,11 @@ import (
 //
 // An aim describes one such fault, for example "200 µs after a node is elected, kill that node". A tactic is a
 // sequence of aims; tactics.go generates tactics. During a run, the Raft monitor passes each event to
-// [tactic.see]. When an event triggers an aim, the player interrupts the simulation and calls [tactic.resolve],
-// which adds an ordinary step with a fixed time and fixed nodes to the run. A finding therefore contains no
-// aims, and is replayed and shrunk like any other.
+// [tactic.observeEvent]. When an event triggers an aim, the player interrupts the simulation and calls
+// [tactic.scheduleTriggered], which adds an ordinary step with a fixed time and fixed nodes to the run. A finding
+// therefore contains no aims, and is replayed and shrunk like any other.
+//
+// Times of type Offset count from the start of the run's fault phase.
 
 const (
 	// minAimedFault is the minimum duration of an aimed fault.
@@ -30,70 +32,76 @@ const (
 	// accepts any group.
 	groupTimeout = Offset(1500 * time.Millisecond)
 	// triggerTimeout is how long a tactic waits for its next trigger before it is replaced.
-	triggerTimeout = Offset(election + 2*time.Second)
+	triggerTimeout = Offset(maxElectionTimeout + 2*time.Second)
 )
 
 // An aim is a fault or an operator action that waits for a Raft event, and targets the nodes that have a given
 // role in that event.
 type aim struct {
-	at           []raft.Kind // the kinds of event that trigger the aim
-	skip         int         // number of matching events to ignore first
-	role         role
-	verb         string
-	delay, hold  time.Duration // time from the event to the fault, and the fault's duration
-	endsPrevious bool          // ignore events of the previous aim's victims, and end their fault early
-	inAnyGroup   bool          // accept an event from any Raft group
-	optional     bool          // later aims may trigger before this one
+	triggerKinds         []raft.Kind // the kinds of event that trigger the aim
+	skipEvents           int         // number of matching events to ignore first
+	role                 role
+	verb                 string        // the name of the fault or operator action
+	delay, faultDuration time.Duration // time from the event to the fault, and the fault's duration
+	endsPrevious         bool          // ignore events of the previous aim's victims, and end their fault early
+	inAnyGroup           bool          // accept an event from any Raft group
+	optional             bool          // later aims may trigger before this one
 }
 
 // A role selects an aim's victims relative to the triggering event.
 type role uint8
 
 const (
-	actor        role = iota // the node that caused the event; see [raft.Kind]
-	peer                     // the actor's counterpart in the event, or else a random other member
-	actorAndPeer             // the actor and its peer
-	bystander                // a random member other than the actor
-	minority                 // the actor and as many other members as still leave a quorum
-	survivors                // all members except the previous aim's victims
+	roleActor        role = iota // the node that caused the event; see [raft.Kind]
+	rolePeer                     // the actor's counterpart in the event, or else a random other member
+	roleActorAndPeer             // the actor and its peer
+	roleBystander                // a random member other than the actor
+	roleMinority                 // the actor and as many other members as still leave a quorum
+	roleSurvivors                // all members except the previous aim's victims
 )
 
 // A tactic is a sequence of aims, with the state of its execution in one run.
 type tactic struct {
-	aims  []aim  // not yet triggered
-	from  Offset // earlier events trigger nothing
-	group string // prefix of the Raft group's name, narrowed to one group by the first fault; "" for any
-	space planner.Space
-	rng   *rand.Rand
-	next  func(now Offset) // replaces the aims with new random aims; nil if there are no more
+	aims        []aim         // not yet triggered
+	notBefore   Offset        // earlier events trigger nothing
+	groupPrefix string        // prefix of the Raft group's name, narrowed to one group by the first fault; "" for any
+	space       planner.Space // the steps that the cluster allows and must survive
+	rng         *rand.Rand
+	redrawAims  func(now Offset) // replaces the aims with new random aims; nil if there are no more
 
-	details []string        // log lines and file changes seen in this run, sorted
-	trigger *raft.Moment    // the event that has triggered an aim and awaits resolve
-	aimed   int             // index in aims of the triggered aim
-	last    engine.StepSpec // the step that the previous aim produced
+	seenDetails    []string        // log lines and file changes seen in this run, sorted
+	trigger        *raft.Moment    // the event that has triggered an aim and awaits resolve
+	triggeredIndex int             // index in aims of the triggered aim
+	previousStep   engine.StepSpec // the step that the previous aim produced
 }
 
-// due reports whether an aim has triggered and [tactic.resolve] must be called. t may be nil.
-func (t *tactic) due() bool { return t != nil && t.trigger != nil }
+// hasTriggered reports whether an aim has triggered and [tactic.scheduleTriggered] must be called. t may be nil.
+func (t *tactic) hasTriggered() bool { return t != nil && t.trigger != nil }
 
-// see checks whether event m triggers the next aim. It also replaces a tactic that has finished or timed out.
-func (t *tactic) see(m raft.Moment, now Offset) {
+// observeEvent checks whether event m triggers the next aim. It also replaces a tactic that has finished or timed
+// out.
+func (t *tactic) observeEvent(m raft.Moment, now Offset) {
 	if t.trigger != nil {
 		return
 	}
 	routine := t.remember(m)
-	if routine || now < t.from {
+	if routine || now < t.notBefore {
 		return
 	}
-	if t.next != nil && (len(t.aims) == 0 && now > end(t.last) || now > t.from+triggerTimeout) {
-		t.next(now)
-		return
+	if t.redrawAims != nil { // once next is nil, there may be neither aims nor a previous step
+		timedOut := now > t.notBefore+triggerTimeout
+		finished := len(t.aims) == 0 && now > stepEnd(t.previousStep)
+		if finished || timedOut {
+			t.redrawAims(now)
+			return
+		}
 	}
 	for i := range t.aims {
 		a := &t.aims[i]
-		if t.suits(*a, m, now) {
-			if a.skip--; a.skip < 0 {
-				t.trigger, t.aimed = &m, i
+		if t.matchesTrigger(*a, m, now) {
+			if a.skipEvents--; a.skipEvents < 0 {
+				t.trigger = &m
+				t.triggeredIndex = i
 			}
 		}
 		if t.trigger != nil || !a.optional {
@@ -109,61 +117,73 @@ func (t *tactic) remember(m raft.Moment) (routine bool) {
 		return false
 	}
 	if m.Kind == raft.LogLine {
-		m.Detail = particulars.ReplaceAllString(m.Detail, "")
+		m.Detail = particulars.ReplaceAllString(m.Detail, "") // drop names and numbers
 	}
-	i, seen := slices.BinarySearch(t.details, m.Detail)
+	i, seen := slices.BinarySearch(t.seenDetails, m.Detail)
 	if !seen {
-		t.details = slices.Insert(t.details, i, m.Detail)
+		t.seenDetails = slices.Insert(t.seenDetails, i, m.Detail)
 	}
 	return seen
 }
 
-// suits reports whether event m matches the trigger of a.
-func (t *tactic) suits(a aim, m raft.Moment, now Offset) bool {
-	if !slices.Contains(a.at, m.Kind) {
+// matchesTrigger reports whether event m matches the trigger of a.
+func (t *tactic) matchesTrigger(a aim, m raft.Moment, now Offset) bool {
+	if !slices.Contains(a.triggerKinds, m.Kind) {
 		return false
 	}
-	anyGroup := a.inAnyGroup || t.last.At == nil && now > t.from+groupTimeout
-	if !anyGroup && !strings.HasPrefix(m.Group, t.group) {
+	isFirstAim := t.previousStep.At == nil
+	anyGroup := a.inAnyGroup || isFirstAim && now > t.notBefore+groupTimeout
+	if !anyGroup && !strings.HasPrefix(m.Group, t.groupPrefix) {
 		return false
 	}
-	spared := a.endsPrevious && t.hit(m.Node)
+	spared := a.endsPrevious && t.isPreviousVictim(m.Node)
 	return !spared
 }
 
-func (t *tactic) id(node int) cluster.NodeID { return t.space.Topology.Nodes()[node].ID }
+func (t *tactic) nodeID(node int) cluster.NodeID { return t.space.Topology.Nodes()[node].ID }
 
-// hit reports whether node is a victim of the previous aim.
-func (t *tactic) hit(node int) bool { return slices.Contains(t.last.Target.Nodes, t.id(node)) }
+// isPreviousVictim reports whether node is a victim of the previous aim.
+func (t *tactic) isPreviousVictim(node int) bool {
+	return slices.Contains(t.previousStep.Target.Nodes, t.nodeID(node))
+}
 
-// resolve turns the triggered aim into a step, and adds the step to the run and its injector. If the step is
+// scheduleTriggered turns the triggered aim into a step, and adds the step to the run and its injector. If the step is
 // invalid, comes too late, conflicts with another step or is more than the server promises to survive, the aim
 // stays in the list and waits for its next trigger.
-func (t *tactic) resolve(run *Run, in *injector, now Offset, running func(node int) bool) {
-	a, m := t.aims[t.aimed], *t.trigger
+func (t *tactic) scheduleTriggered(run *Run, inj *injector, now Offset, running func(node int) bool) {
+	a := t.aims[t.triggeredIndex]
+	m := *t.trigger
 	t.trigger = nil
+	// Start at the next whole microsecond after the delay.
 	at := faults.Duration((time.Duration(now) + a.delay).Truncate(time.Microsecond) + time.Microsecond)
 	left := faults.Duration(run.FaultsFor) - at
 	step, ok := t.step(a, m, running)
-	if step.At = &at; !isAction(a.verb) {
-		step.For = min(left, max(minAimedFault, faults.Duration(a.hold)))
+	step.At = &at
+	if !isAction(a.verb) {
+		step.For = min(left, max(minAimedFault, faults.Duration(a.faultDuration)))
 	}
-	if !ok || left < minAimedFault || run.checkStep(step, t.space.Topology) != nil ||
-		!t.space.Survives(run.Steps, step) || len(fitting(run.Steps, []engine.StepSpec{step})) == 0 {
+	if !ok || left < minAimedFault || run.checkStep(step, t.space.Topology) != nil {
+		return
+	}
+	// nonConflicting drops the step if it conflicts with one that the run already has.
+	if !t.space.Survives(run.Steps, step) || len(nonConflicting(run.Steps, []engine.StepSpec{step})) == 0 {
 		return
 	}
 	run.Steps = slices.Clone(run.Steps)
 	if a.endsPrevious {
-		t.relieve(run, in, at)
+		t.endPrevious(run, inj, at)
 	}
 	i := slices.IndexFunc(run.Steps, func(o engine.StepSpec) bool { return *o.At > at })
 	if i < 0 {
 		i = len(run.Steps)
 	}
 	run.Steps = slices.Insert(run.Steps, i, step)
-	in.add([]engine.StepSpec{step})
-	if t.aims, t.last, t.from = slices.Delete(t.aims, t.aimed, t.aimed+1), step, Offset(at); t.group != "" {
-		t.group = m.Group
+	inj.add([]engine.StepSpec{step})
+	t.aims = slices.Delete(t.aims, t.triggeredIndex, t.triggeredIndex+1)
+	t.previousStep = step
+	t.notBefore = Offset(at)
+	if t.groupPrefix != "" {
+		t.groupPrefix = m.Group
 	}
 }
 
@@ -177,8 +197,8 @@ func isAction(verb string) bool {
 func (t *tactic) step(a aim, m raft.Moment, running func(node int) bool) (step engine.StepSpec, ok bool) {
 	var nodes []cluster.NodeID
 	for _, n := range t.victims(a, m) {
-		if n != raft.Nobody && running(n) && !slices.Contains(nodes, t.id(n)) {
-			nodes = append(nodes, t.id(n))
+		if n != raft.UnknownNode && running(n) && !slices.Contains(nodes, t.nodeID(n)) {
+			nodes = append(nodes, t.nodeID(n))
 		}
 	}
 	if !isAction(a.verb) {
@@ -193,50 +213,59 @@ func (t *tactic) step(a aim, m raft.Moment, running func(node int) bool) (step e
 	return step, ok && (m.Asset.Stream != "" || m.Group == raft.MetaGroup)
 }
 
-// relieve ends the previous aim's fault early, at the given time. It finds the step in the run and in the
+// endPrevious ends the previous aim's fault early, at the given time. It finds the step in the run and in the
 // injector by its At pointer, which all copies of a step share.
-func (t *tactic) relieve(run *Run, in *injector, at faults.Duration) {
-	i := slices.IndexFunc(run.Steps, func(o engine.StepSpec) bool { return o.At == t.last.At })
-	if i < 0 || !isDirect(t.last) || at < *t.last.At+minAimedFault || Offset(at) >= end(t.last) {
+func (t *tactic) endPrevious(run *Run, inj *injector, at faults.Duration) {
+	i := slices.IndexFunc(run.Steps, func(o engine.StepSpec) bool { return o.At == t.previousStep.At })
+	// Only a fault that the injector applies itself has an end that can be moved here. The harness runs the others.
+	if i < 0 || !isDirect(t.previousStep) {
 		return
 	}
-	run.Steps[i].For = at - *t.last.At
-	for j, c := range in.changes {
-		if c.end && c.fault.At == t.last.At {
-			in.changes[j].at = Offset(at)
+	tooEarly := at < *t.previousStep.At+minAimedFault
+	alreadyEnded := Offset(at) >= stepEnd(t.previousStep)
+	if tooEarly || alreadyEnded {
+		return
+	}
+	run.Steps[i].For = at - *t.previousStep.At
+	for j, c := range inj.changes { // the scheduled beginnings and ends of faults
+		if c.end && c.fault.At == t.previousStep.At {
+			inj.changes[j].at = Offset(at)
 		}
 	}
 }
 
-// victims returns the indexes of the nodes that a targets at event m. They may include raft.Nobody.
+// victims returns the indexes of the nodes that a targets at event m. They may include raft.UnknownNode.
 func (t *tactic) victims(a aim, m raft.Moment) []int {
 	others := slices.DeleteFunc(shuffled(t.rng, m.Members), func(n int) bool { return n == m.Node })
 	switch {
-	case a.verb == "cut-links" && m.Peer != raft.Nobody && m.Peer != m.Node:
+	// cut-links needs two nodes, whatever the role.
+	case a.verb == "cut-links" && m.Peer != raft.UnknownNode && m.Peer != m.Node:
 		return []int{m.Node, m.Peer}
 	case a.verb == "cut-links":
 		return append([]int{m.Node}, others[:min(1, len(others))]...)
-	case a.role == peer && m.Peer != raft.Nobody:
+	case a.role == rolePeer && m.Peer != raft.UnknownNode:
 		return []int{m.Peer}
-	case a.role == actorAndPeer:
+	case a.role == roleActorAndPeer:
 		return []int{m.Node, m.Peer}
-	case a.role == peer, a.role == bystander:
+	case a.role == rolePeer, a.role == roleBystander:
 		return others[:min(1, len(others))]
-	case a.role == minority && a.verb != "isolate":
+	// isolate also cuts its victims off from each other, so they would not form a minority. It hits only the actor.
+	case a.role == roleMinority && a.verb != "isolate":
 		return append([]int{m.Node}, others[:max(0, len(others)/2-1)]...)
-	case a.role == survivors:
-		return slices.DeleteFunc(slices.Clone(m.Members), t.hit)
+	case a.role == roleSurvivors:
+		return slices.DeleteFunc(slices.Clone(m.Members), t.isPreviousVictim)
 	}
 	return []int{m.Node}
 }
 
+// args returns the parameters for a verb: those that the space fixes, or else the planner's usual ones.
 func (t *tactic) args(verb string) planner.Args {
 	if fixed, ok := t.space.FixedArgs[verb]; ok {
 		return fixed
 	}
 	args := planner.BaseArgs(verb)
 	if verb == "power-failure" {
-		args.Keep = new(pick(t.rng, []int{0, halfKept}))
+		args.Keep = new(pick(t.rng, []int{0, halfKept})) // percent of the unsynced data that survives
 	}
 	return args
 }

@@ -13,12 +13,12 @@ import (
 
 func TestAimsBecomeSteps(t *testing.T) {
 	elected := []raft.Kind{raft.Elected}
-	tc := &tactic{group: "S-", rng: rand.New(rand.NewPCG(1, 1)),
+	tc := &tactic{groupPrefix: "S-", rng: rand.New(rand.NewPCG(1, 1)),
 		space: planner.Space{Topology: three, Server: cluster.NATSServer}, aims: []aim{
-			{at: elected, verb: "partition", hold: untilEnd},
-			{at: elected, verb: "kill", hold: time.Second, delay: 2 * time.Millisecond, endsPrevious: true},
-			{at: []raft.Kind{raft.CatchUp}, skip: 1, role: peer, verb: "pause", hold: untilEnd},
-			{at: elected, verb: "wipe", hold: time.Second},
+			{triggerKinds: elected, verb: "partition", faultDuration: untilEnd},
+			{triggerKinds: elected, verb: "kill", faultDuration: time.Second, delay: 2 * time.Millisecond, endsPrevious: true},
+			{triggerKinds: []raft.Kind{raft.CatchUp}, skipEvents: 1, role: rolePeer, verb: "pause", faultDuration: untilEnd},
+			{triggerKinds: elected, verb: "wipe", faultDuration: time.Second},
 		}}
 	run, in := tc.play([]raft.Moment{
 		{Kind: raft.Elected, Group: "_meta_", Node: 2},
@@ -46,8 +46,8 @@ func (tc *tactic) play(moments ...raft.Moment) (Run, *injector) {
 	run, in := Run{Start: Start{FaultsFor: 30 * second}}, newInjector(tc.space.Topology, nil)
 	for i, m := range moments {
 		now := Offset(i) * second
-		if tc.see(m, now); tc.due() {
-			tc.resolve(&run, in, now, func(int) bool { return true })
+		if tc.observeEvent(m, now); tc.hasTriggered() {
+			tc.scheduleTriggered(&run, in, now, func(int) bool { return true })
 		}
 	}
 	return run, in
@@ -68,29 +68,33 @@ func TestWhatATacticWaitsFor(t *testing.T) {
 		want       []string
 	}{
 		"a new kind of log line": {
-			aims:    aims{{at: at(raft.LogLine), skip: 1, verb: "kill"}},
+			aims:    aims{{triggerKinds: at(raft.LogLine), skipEvents: 1, verb: "kill"}},
 			moments: moments{line(0, "Stream 'A' has 1"), line(1, "Stream 'B' has 2"), line(2, "Resetting WAL")},
 			want:    []string{"  2.000s  kill on n3, for 100ms"}},
 		"an optional aim that is overtaken": {
-			aims: aims{{at: at(raft.Truncation), verb: "kill", optional: true}, {at: at(raft.Heartbeat), verb: "pause"},
-				{at: at(raft.Vote), verb: "stop"}},
+			aims: aims{{triggerKinds: at(raft.Truncation), verb: "kill", optional: true},
+				{triggerKinds: at(raft.Heartbeat), verb: "pause"},
+				{triggerKinds: at(raft.Vote), verb: "stop"}},
 			moments: moments{{Kind: raft.Vote}, beat, {Kind: raft.Truncation}},
 			want:    []string{"  1.000s  pause on n3, for 100ms", "  2.000s  kill on n1, for 100ms"}},
 		"a moment that never comes": {
-			aims: aims{{at: at(raft.Truncation), verb: "kill"}}, next: aims{{at: at(raft.Heartbeat), verb: "pause"}},
+			aims:    aims{{triggerKinds: at(raft.Truncation), verb: "kill"}},
+			next:    aims{{triggerKinds: at(raft.Heartbeat), verb: "pause"}},
 			moments: slices.Repeat(moments{beat}, 14),
 			want:    []string{" 13.000s  pause on n3, for 100ms"}},
 		"actions on the moment's group": {
-			aims: aims{{at: at(raft.Heartbeat), verb: "step-down"}, {at: at(raft.Heartbeat), verb: "peer-remove"},
-				{at: at(raft.MembershipChange), verb: "partition", role: actorAndPeer}},
+			aims: aims{{triggerKinds: at(raft.Heartbeat), verb: "step-down"},
+				{triggerKinds: at(raft.Heartbeat), verb: "peer-remove"},
+				{triggerKinds: at(raft.MembershipChange), verb: "partition", role: roleActorAndPeer}},
 			moments: moments{orders, orders, beat, {Kind: raft.MembershipChange, Node: 1, Peer: 4}},
 			want: []string{"  0.000s  step-down on ORDERS", "  2.000s  peer-remove on n3",
 				"  3.000s  partition on n2 n5, for 100ms"}},
 	} {
 		tc := &tactic{aims: c.aims, rng: rand.New(rand.NewPCG(1, 1)),
-			space: planner.Space{Topology: cluster.Single(5, 0), Server: cluster.NATSServer, HasUnlistedObjects: true, MayRemoveNodes: true}}
+			space: planner.Space{Topology: cluster.Single(5, 0), Server: cluster.NATSServer, HasUnlistedObjects: true,
+				MayRemoveNodes: true}}
 		if c.next != nil {
-			tc.next = func(now Offset) { tc.aims, tc.from = c.next, now }
+			tc.redrawAims = func(now Offset) { tc.aims, tc.notBefore = c.next, now }
 		}
 		if run, _ := tc.play(c.moments...); !slices.Equal(run.Lines(), c.want) {
 			t.Errorf("%s: the steps are %q, want %q", name, run.Lines(), c.want)

@@ -16,6 +16,10 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
+// Exploration runs random faults against a cluster, and groups the failures that it finds. This file has what differs
+// when the experiment includes a user's own application: building it, the faults that apply, and how its failures are
+// described.
+
 func (s Setup) hasApp() bool { return s.file.App != nil }
 
 // buildApps builds the applications of the experiment, if it has any.
@@ -26,6 +30,7 @@ func (s *Setup) buildApps(ctx context.Context, opts program.Options) (err error)
 	if s.file.App, s.job.Apps, err = s.file.App.Build(ctx, opts); err != nil {
 		return err
 	}
+	// Findings store this digest, so that AppChange can tell when the application has changed.
 	b, err := json.Marshal(s.file.App)
 	s.appDigest = fmt.Sprintf("%.4x", sha256.Sum256(b))
 	return err
@@ -40,22 +45,23 @@ func (s Setup) AppChange(f Finding) string {
 		"inherits, or the Go that compiles it"
 }
 
-// forApps restricts the options to the only stage that applications support. The notes tell the user which
-// faults are omitted by default.
+// forApps restricts the options to the only stage (state of the cluster when the faults begin) that applications
+// support. The notes tell the user which faults are omitted by default.
 func (o Options) forApps() (_ Options, notes []string, _ error) {
 	if len(without(o.Stages, Running)) > 0 {
 		return o, nil, fmt.Errorf("faults begin when the application is up: its only stage is %s", Running)
 	}
-	if o.Stages = []string{Running}; len(o.Verbs)+len(o.Kinds) == 0 {
+	o.Stages = []string{Running}
+	if len(o.Verbs)+len(o.Kinds) == 0 { // the user has not chosen any faults
 		notes = []string{"with an application, faults of disks, clocks and memory are drawn only if --faults names them"}
 	}
 	return o, notes, nil
 }
 
-// usualVerbs returns the faults to use when the options name none. With an application they exclude disk, clock
+// defaultVerbs returns the faults to use when the options name none. With an application they exclude disk, clock
 // and resource faults: no application can compensate for a server that loses acknowledged messages, or forgets
 // their IDs because its clock jumps.
-func (s Setup) usualVerbs() []string {
+func (s Setup) defaultVerbs() []string {
 	usual, _ := Verbs()
 	if !s.hasApp() {
 		return usual
@@ -80,8 +86,8 @@ func conflictsOnApp(a, b engine.StepSpec) bool {
 	if a.Target.App != b.Target.App || !planner.Overlap(a, b) {
 		return false
 	}
-	bothLast := a.For > 0 && b.For > 0
-	return a.Verb == b.Verb || bothLast
+	bothHaveDuration := a.For > 0 && b.For > 0
+	return a.Verb == b.Verb || bothHaveDuration
 }
 
 func isAppClaim(id string) bool { return strings.HasPrefix(id, "app-") }
@@ -95,20 +101,20 @@ func appSymptom(c reports.Claim, res check.Result) symptom {
 	return s
 }
 
-// firstCase separates a warning from its example, which differs from run to run. The summary keeps one example
-// of each warning.
-const firstCase = " First: "
-
-func warning(c reports.Claim, w check.Warning) string {
-	text := fmt.Sprintf("warning of %s (%s): %s. %s", c.ID, w.Code, withoutCount(w.Reason), w.Fix)
-	if len(w.Witnesses) > 0 {
-		text += firstCase + w.Witnesses[0].Text
-	}
-	return text
-}
-
 // withoutCount returns a [check.Application] reason up to its first colon, which drops the number of cases.
 func withoutCount(reason string) string {
 	what, _, _ := strings.Cut(reason, ": ")
 	return general(what)
+}
+
+// exampleSeparator separates a warning from its example, which differs from run to run. The summary keeps one example
+// of each warning.
+const exampleSeparator = " First: "
+
+func warning(c reports.Claim, w check.Warning) string {
+	text := fmt.Sprintf("warning of %s (%s): %s. %s", c.ID, w.Code, general(w.Reason), w.Fix)
+	if len(w.Witnesses) > 0 {
+		text += exampleSeparator + w.Witnesses[0].Text
+	}
+	return text
 }

@@ -23,14 +23,17 @@ import (
 // variations (the same faults with new random events), and a sequential test decides whether the build under
 // test fails more often. For example, 8 failures against 0 blame the build under test, 3 against 3 count as a
 // shared bug, and 2 against 0 in 40 variations are undecided.
+//
+// Failures are matched by their cause, which is their description without the details that vary between runs. A loss,
+// in which membershipd lost or altered data, counts against the build even if the baseline shares it.
 
 // The values of [Finding.Baseline].
 const (
-	baselinePasses = "passes"    // the failure is a regression
-	baselineFails  = "fails too" // the baseline fails about as often
-	undecided      = "undecided" // the failure is too rare to tell
+	baselinePasses    = "passes"    // the failure is a regression
+	baselineFails     = "fails too" // the baseline fails about as often
+	baselineUndecided = "undecided" // the failure is too rare to tell
 
-	accepted = "undecided, but accepted" // bugs.Accepted lists the failure
+	baselineAccepted = "undecided, but accepted" // bugs.Accepted lists the failure
 )
 
 const (
@@ -64,15 +67,19 @@ func (s Setup) Against(ctx context.Context, build string, log io.Writer) (Setup,
 	s.FailoverAfter = cmp.Or(Offset(failover.CommonTimeout(s.job.Build, b)), s.FailoverAfter)
 	failover.LogOverrides(log, s.job.Build, b)
 	base := s
-	base.Build, base.Mutant, b.Source = b.Name(), "", ""
-	base.job.Build, base.job.NATSServer = b, b
-	s.baseline, s.comparisons = &base, log
+	base.Build = b.Name()
+	base.Mutant = "" // a deliberately planted bug belongs only in the build under test
+	b.Source = ""
+	base.job.Build = b
+	base.job.NATSServer = b
+	s.baseline = &base
+	s.comparisons = log
 	return s, s.runner.Add(ctx, b)
 }
 
-// release returns the server version that limits the features and settings of clusters. It is the older of the
+// oldestRelease returns the server version that limits the features and settings of clusters. It is the older of the
 // two builds' versions, because the baseline must be able to repeat every run.
-func (s Setup) release() string {
+func (s Setup) oldestRelease() string {
 	own := s.job.Build.Version
 	if s.baseline != nil && spelling.ReleaseBefore(s.baseline.job.Build.Version, own) {
 		return s.baseline.job.Build.Version
@@ -80,30 +87,32 @@ func (s Setup) release() string {
 	return own
 }
 
-// A comparison counts the variations of a run and their failures. own counts failures on the build under test
-// and baseline counts failures on the baseline. Each includes the variations that failed on both builds.
+// A comparison counts the variations of a run and their failures. testedFailures counts failures on the build under
+// test and baselineFailures counts failures on the baseline. Each includes the variations that failed on both builds.
 type comparison struct {
-	verdict                   string
-	runs, own, baseline, both int
+	verdict                                              string
+	runs, testedFailures, baselineFailures, bothFailures int
 }
 
 func (c comparison) String() string {
 	if c.runs == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%d of %d, and %d on the baseline", c.own, c.runs, c.baseline)
+	return fmt.Sprintf("%d of %d, and %d on the baseline", c.testedFailures, c.runs, c.baselineFailures)
 }
 
-// with returns c with one more variation, given whether it failed on each build, and an updated verdict.
-func (c comparison) with(own, baseline bool) comparison {
+// withVariation returns c with one more variation, given whether it failed on each build, and an updated verdict.
+func (c comparison) withVariation(testedFailed, baselineFailed bool) comparison {
 	c.runs++
 	switch {
-	case own && baseline:
-		c.own, c.baseline, c.both = c.own+1, c.baseline+1, c.both+1
-	case own:
-		c.own++
-	case baseline:
-		c.baseline++
+	case testedFailed && baselineFailed:
+		c.testedFailures++
+		c.baselineFailures++
+		c.bothFailures++
+	case testedFailed:
+		c.testedFailures++
+	case baselineFailed:
+		c.baselineFailures++
 	}
 	c.verdict = c.decide()
 	return c
@@ -113,62 +122,67 @@ func (c comparison) with(own, baseline bool) comparison {
 // positive rate holds even though it is evaluated after every variation. Only variations that fail on exactly
 // one build enter the likelihood ratio. Eight against none are enough, since 1.9^8 > 128.
 func (c comparison) decide() string {
-	ratio := math.Pow(2*regressionShare, float64(c.own-c.both)) *
-		math.Pow(2*(1-regressionShare), float64(c.baseline-c.both))
+	// Each such variation multiplies the ratio by its probability under a regression, divided by one half.
+	ratio := math.Pow(2*regressionShare, float64(c.testedFailures-c.bothFailures)) *
+		math.Pow(2*(1-regressionShare), float64(c.baselineFailures-c.bothFailures))
 	switch {
 	case ratio*falsePositiveRate >= 1:
 		return baselinePasses
-	case c.baseline > 0 && float64(c.own) <= maxRateRatio*float64(c.baseline):
+	case c.baselineFailures > 0 && float64(c.testedFailures) <= maxRateRatio*float64(c.baselineFailures):
 		return baselineFails
 	}
-	return undecided
+	return baselineUndecided
 }
 
 // settled reports whether more variations are unlikely to change the verdict.
 func (c comparison) settled() bool {
-	noWorse := c.own <= c.baseline && (c.baseline > 2 || c.runs >= maxVariations/2)
+	// No worse is convincing once the baseline has failed three times, or half of the variations have run.
+	noWorse := c.testedFailures <= c.baselineFailures && (c.baselineFailures > 2 || c.runs >= maxVariations/2)
 	return c.verdict == baselinePasses || noWorse || c.runs == maxVariations
 }
 
-// rates accumulates the comparisons of one cause over a whole exploration.
-type rates struct {
+// causeStats accumulates the comparisons of one cause over a whole exploration.
+type causeStats struct {
 	sum              comparison
 	shared, oneSided uint // failing runs whose replay on the baseline did and did not fail
 }
 
-// begin counts a failing run; shared says whether its replay on the baseline failed too. It returns the
+// startComparison counts a failing run; shared says whether its replay on the baseline failed too. It returns the
 // comparison to start from, and whether the caller should run variations.
 //
 // Variations are expensive. They always run for a failure that is not shared, not a known bug and not a loss.
 // For other failures they run only on the 1st, 2nd, 4th, 8th... occurrence, and never once the cause has been
 // shown to be a regression.
-func (t *rates) begin(f Finding, shared bool) (_ comparison, vary bool) {
+func (t *causeStats) startComparison(f Finding, shared bool) (_ comparison, vary bool) {
 	switch {
 	case t.sum.verdict == baselinePasses:
 		return t.sum, false
 	case shared: // the baseline's failure says nothing about other runs with this cause
 		t.shared++
-		return comparison{}.with(true, true), bits.OnesCount(t.shared) == 1
+		return comparison{}.withVariation(true, true), isPowerOfTwo(t.shared) // one run, which failed on both builds
 	}
 	t.oneSided++
-	if f.Known == "" && !f.Loss || bits.OnesCount(t.oneSided) == 1 {
+	alwaysVary := f.Known == "" && !f.Loss // Known names the known bug that f matches
+	if alwaysVary || isPowerOfTwo(t.oneSided) {
 		return comparison{}, true // the run was selected for failing, so counting it would bias the test
 	}
 	t.sum.verdict = t.sum.decide()
 	return t.sum, false
 }
 
+func isPowerOfTwo(n uint) bool { return bits.OnesCount(n) == 1 }
+
 // add adds one run's comparison to the sum, and returns the comparison that decides the run. That is the sum if
 // the sum shows a regression, and otherwise c. The sum never clears a run, because a new bug may have the same
 // cause as an old bug.
-func (t *rates) add(c comparison) comparison {
-	switch s := t.sum; baselinePasses {
-	case s.verdict: // the sum already shows a regression
-	case c.verdict:
+func (t *causeStats) add(c comparison) comparison {
+	switch s := t.sum; {
+	case s.verdict == baselinePasses: // the sum already shows a regression
+	case c.verdict == baselinePasses:
 		t.sum = c
 	default:
-		t.sum = comparison{runs: s.runs + c.runs, own: s.own + c.own, baseline: s.baseline + c.baseline,
-			both: s.both + c.both}
+		t.sum = comparison{runs: s.runs + c.runs, testedFailures: s.testedFailures + c.testedFailures,
+			baselineFailures: s.baselineFailures + c.baselineFailures, bothFailures: s.bothFailures + c.bothFailures}
 		if t.sum.verdict = t.sum.decide(); t.sum.verdict != baselinePasses {
 			return c
 		}
@@ -176,35 +190,37 @@ func (t *rates) add(c comparison) comparison {
 	return t.sum
 }
 
-// compare compares each failure of r with the baseline, if there is one, and stores the results in r.compared.
-// Failures that match a known bug are compared too, because a new bug can match an old signature.
-func (e *explorer) compare(ctx context.Context, r *Result) error {
+// compareWithBaseline compares each failure of r with the baseline, if there is one, and stores the results in
+// r.compared. Failures that match a known bug are compared too, because a new bug can match an old signature.
+func (e *explorer) compareWithBaseline(ctx context.Context, r *Result) error {
 	if e.baseline == nil || len(r.Failed) == 0 {
 		return nil
 	}
-	there, err := Replay(ctx, *e.baseline, e.Finding(*r, r.Failed[0]), Output{})
+	onBaseline, err := Replay(ctx, *e.baseline, e.Finding(*r, r.Failed[0]), Output{})
 	if err != nil && !errors.Is(err, ErrPasses) {
 		return fmt.Errorf("repeat a run on the baseline: %w", err)
 	}
-	compared, varied := map[Failure]comparison{}, &pairs{run: r.Run}
+	compared := map[Failure]comparison{}
+	varied := &variationCache{run: r.Run}
 	for _, f := range r.Failed {
 		found := e.Finding(*r, f)
 		cause := Cause{Name: f.Name(), Text: found.Cause, Bug: found.Known}
 		e.mu.Lock()
-		t := cmp.Or(e.rates[cause], &rates{})
-		e.rates[cause] = t
-		c, vary := t.begin(found, there.resembling(found) != nil)
+		causeRates := cmp.Or(e.rates[cause], &causeStats{})
+		e.rates[cause] = causeRates
+		// resembling returns the baseline's failure with a similar cause, or nil.
+		c, vary := causeRates.startComparison(found, onBaseline.resembling(found) != nil)
 		e.mu.Unlock()
 		if vary {
-			if c, err = e.confirm(ctx, *r, f, varied, c); err != nil {
+			if c, err = e.compareVariations(ctx, *r, f, varied, c); err != nil {
 				return fmt.Errorf("compare a run with the baseline: %w", err)
 			}
 			e.mu.Lock()
-			c = t.add(c)
+			c = causeRates.add(c)
 			e.mu.Unlock()
 		}
-		if c.verdict == undecided && r.symptoms[f].accepted {
-			c.verdict = accepted
+		if c.verdict == baselineUndecided && r.symptoms[f].accepted {
+			c.verdict = baselineAccepted
 		}
 		compared[f] = c
 	}
@@ -212,29 +228,31 @@ func (e *explorer) compare(ctx context.Context, r *Result) error {
 	return nil
 }
 
-// aside returns the value of [Cause.Baseline]: "" if the failure counts as a finding, and otherwise the verdict
-// that sets it aside.
-func aside(verdict string, loss bool) string {
+// setAsideVerdict returns the value of [Cause.Baseline]: "" if the failure counts as a finding, and otherwise the
+// verdict that sets it aside.
+func setAsideVerdict(verdict string, loss bool) string {
 	if verdict == baselinePasses || loss {
 		return ""
 	}
 	return verdict
 }
 
-// pairs caches the results of a run's variations, so that all failures of the run can share them.
-type pairs struct {
-	run  Run
-	done [][]Result // by variation: the results of the build under test and of the baseline
+// variationCache caches the results of a run's variations, so that all failures of the run can share them.
+type variationCache struct {
+	run     Run
+	results [][]Result // by variation: the results of the build under test and of the baseline
 }
 
-// pair returns the results of variation n on the build under test and on the baseline, running it if it is not
-// cached. n must not exceed len(p.done).
-func (s Setup) pair(ctx context.Context, p *pairs, n int) (both []Result, _ error) {
-	if n < len(p.done) {
-		return p.done[n], nil
+// runOnBothBuilds returns the results of variation n on the build under test and on the baseline, running it if it is
+// not cached. n must not exceed len(p.results).
+func (s Setup) runOnBothBuilds(ctx context.Context, p *variationCache, n int) (both []Result, _ error) {
+	if n < len(p.results) {
+		return p.results[n], nil
 	}
 	run := p.run
-	run.Seed += uint64(clusters + n) // skip the seeds on which a script was selected for failing
+	// A script was selected for failing on one of its first seeds, so skip those. The constant clusters is their
+	// number.
+	run.Seed += uint64(clustersPerScript + n)
 	for _, build := range []Setup{s, *s.baseline} {
 		for res, err := range Variations(ctx, build, run, 1) {
 			if err != nil {
@@ -243,33 +261,37 @@ func (s Setup) pair(ctx context.Context, p *pairs, n int) (both []Result, _ erro
 			both = append(both, Result{Failed: res.Failed, symptoms: res.symptoms})
 		}
 	}
-	p.done = append(p.done, both)
+	p.results = append(p.results, both)
 	return both, nil
 }
 
-// confirm adds variations to c until its verdict is settled. If the failure can be reproduced as a script,
-// confirm varies the script, because variations of the original run would send different random requests.
-func (e *explorer) confirm(ctx context.Context, r Result, f Failure, varied *pairs, c comparison) (comparison, error) {
-	e.comparing(f, "this can take minutes")
+// compareVariations adds variations to c until its verdict is settled. If the failure can be reproduced as a script,
+// compareVariations varies the script, because variations of the original run would send different random requests.
+func (e *explorer) compareVariations(ctx context.Context, r Result, f Failure, varied *variationCache,
+	c comparison) (comparison, error) {
+	e.logComparison(f, "this can take minutes")
+	// The shrinker is used only for switchToScript, which tries to convert the run to a script: a fixed list of requests
+	// and faults. switchToScript leaves the result in found.best.
 	found := &shrinker{player: &player{Setup: e.Setup}, best: e.Finding(r, f), shown: r, report: func(int, Run) {}}
-	if _, err := found.lift(ctx); err != nil {
+	if _, err := found.switchToScript(ctx); err != nil {
 		return c, err
 	}
 	if found.best.IsScript() {
-		varied = &pairs{run: found.best.Run}
+		varied = &variationCache{run: found.best.Run}
 	}
 	for n := 0; !c.settled(); n++ {
-		both, err := e.pair(ctx, varied, n)
+		both, err := e.runOnBothBuilds(ctx, varied, n)
 		if err != nil {
 			return c, err
 		}
-		c = c.with(both[0].resembling(found.best) != nil, both[1].resembling(found.best) != nil)
-		e.comparing(f, "it repeats in "+c.String())
+		tested, baseline := both[0], both[1]
+		c = c.withVariation(tested.resembling(found.best) != nil, baseline.resembling(found.best) != nil)
+		e.logComparison(f, "it repeats in "+c.String())
 	}
 	return c, nil
 }
 
-func (e *explorer) comparing(f Failure, progress string) {
+func (e *explorer) logComparison(f Failure, progress string) {
 	e.mu.Lock() // Options.Report runs under this lock, and may write to the same writer
 	defer e.mu.Unlock()
 	if e.comparisons != nil {
@@ -280,14 +302,14 @@ func (e *explorer) comparing(f Failure, progress string) {
 // SetAside reports whether the finding does not count against the build: it matches a known bug, or it is not a
 // loss and the comparison with the baseline did not show a regression.
 func (f Finding) SetAside() bool {
-	return f.Known != "" || aside(f.Baseline, f.Loss) != ""
+	return f.Known != "" || setAsideVerdict(f.Baseline, f.Loss) != ""
 }
 
 // Undecided returns the number of causes, including known bugs, that were too rare to compare with the
 // baseline.
 func (s Summary) Undecided() (n int) {
 	for _, c := range slices.Concat(s.Aside, s.Known) {
-		if c.Baseline == undecided {
+		if c.Baseline == baselineUndecided {
 			n++
 		}
 	}

@@ -50,7 +50,7 @@ func symptoms(res check.Result, logs nodeLogs) []symptom {
 		return perWitness(res, "An assertion in the server's code failed: ", general)
 	case res.Code == check.CodeNotConverged:
 		s = s.stalled(first, logs)
-	case strings.HasPrefix(first.Text, leak.Teardown):
+	case strings.HasPrefix(first.Text, leak.TeardownStepName):
 		_, s.detail, _ = strings.Cut(first.Text, ": ")
 		s.cause, s.promise = general(s.detail), "A server gives back what it held for clients and streams that are gone."
 	case res.Code == check.CodeOutOfBounds: // a client was not served
@@ -88,7 +88,7 @@ func sameCause(a, b string) bool {
 	a, errorsOfA, _ := strings.Cut(drawnName.ReplaceAllString(a, "${1}N"), lastErrors)
 	b, errorsOfB, _ := strings.Cut(drawnName.ReplaceAllString(b, "${1}N"), lastErrors)
 	return a == b && (errorsOfA == "" || errorsOfB == "" ||
-		len(among(strings.Split(errorsOfA, "; "), strings.Split(errorsOfB, "; "))) > 0)
+		len(intersectNames(strings.Split(errorsOfA, "; "), strings.Split(errorsOfB, "; "))) > 0)
 }
 
 // with adds to the cause what the nodes have logged. A stall looks the same from outside, whatever

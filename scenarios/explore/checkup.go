@@ -16,17 +16,21 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
-// This file uses exploration to test 'chaos check' itself (see [Target.Checkup]). The claims of a run say
+// This file uses exploration to test 'chaos check' itself (see [Target.Checkup]). A run's claims (checks) say
 // whether the cluster ended healthy, so they serve as an oracle: 'chaos check' must report nothing critical
 // after a run that passed, and something critical after a run that ended diverged or stuck. The checks run in a
 // copy of the simulated world, so they cannot affect the run.
+//
+// An alarm after a run that passed may be correct, because no claim checks states such as an account over its
+// limit. 'chaos check' is known to miss streams that are gone, damaged files, stalled push consumers, differing
+// redelivery counts, and a meta group that counts too few members.
 
 // CheckerPackage is the command that runs the checks of 'chaos check' in the simulation.
 const CheckerPackage = "./scenarios/explore/checker"
 
 const (
-	// checkClaim fails if 'chaos check' and the other claims disagree about the end of a run.
-	checkClaim     = "check-agrees"
+	// checkupClaimID fails if 'chaos check' and the other claims disagree about the end of a run.
+	checkupClaimID = "check-agrees"
 	reportFile     = "/checkup.json"
 	checkerTimeout = 5 * time.Minute
 )
@@ -41,7 +45,8 @@ type Checkups struct {
 }
 
 func (c Checkups) plus(o Checkups) Checkups {
-	return Checkups{c.Well + o.Well, c.Alarms + o.Alarms, c.Broken + o.Broken, c.Missed + o.Missed}
+	return Checkups{Well: c.Well + o.Well, Alarms: c.Alarms + o.Alarms, Broken: c.Broken + o.Broken,
+		Missed: c.Missed + o.Missed}
 }
 
 func (c Checkups) String() string {
@@ -57,17 +62,21 @@ func loadChecker(ctx context.Context, opts program.Options) (*simulation.Program
 	return simulation.LoadFile(ctx, file)
 }
 
-// lastState captures a snapshot of the world when the harness reaches guest.CheckPhase.
-type lastState struct {
+// finalSnapshot captures a snapshot of the whole simulation when the harness, the simulated machine that runs the
+// clients, reaches guest.CheckPhase.
+type finalSnapshot struct {
 	reached  bool
 	snapshot *simulation.Snapshot
 }
 
-func (l *lastState) see(at engine.Progress) { l.reached = l.reached || at.Phase == guest.CheckPhase }
+// observeProgress notes whether the harness has reached the phase.
+func (l *finalSnapshot) observeProgress(at engine.Progress) {
+	l.reached = l.reached || at.Phase == guest.CheckPhase
+}
 
-// keep takes the snapshot once the phase has been reached. see cannot take it: the harness reports its progress
-// during a simulation event, and a snapshot must be taken between events.
-func (l *lastState) keep(w *simulation.World) {
+// captureIfReached takes the snapshot once the phase has been reached. observeProgress cannot take it: the harness
+// reports its progress during a simulation event, and a snapshot must be taken between events.
+func (l *finalSnapshot) captureIfReached(w *simulation.World) {
 	if l.reached && l.snapshot == nil {
 		l.snapshot = w.Snapshot()
 	}
@@ -80,23 +89,27 @@ func (p *player) runChecker(ctx context.Context, end *simulation.Snapshot) (*che
 		return nil, err
 	}
 	defer w.Close()
-	if w.OnSend, w.OnSegment = nil, nil; p.out.Traffic {
+	w.OnSend, w.OnSegment = nil, nil // the run's Raft monitor must not see the copy's traffic
+	if p.out.Traffic {
 		w.OnSegment = p.out.logSegment
 	}
-	m, output := simulated.HarnessOf(w), &simulated.Output{}
-	m.Kill()
-	m.Name, m.Program, m.OnLine = "checker", p.checker, output.Line
-	m.Args = []string{"checker", guest.LoginsFile, reportFile}
-	if err := m.Start(); err != nil {
+	machine := simulated.HarnessOf(w)
+	output := &simulated.Output{}
+	machine.Kill()
+	machine.Name = "checker"
+	machine.Program = p.checker
+	machine.OnLine = output.Line
+	machine.Args = []string{"checker", guest.LoginsFile, reportFile}
+	if err := machine.Start(); err != nil {
 		return nil, err
 	}
-	for limit := w.Now() + checkerTimeout; m.Running() && w.Now() < limit && ctx.Err() == nil; {
-		w.RunUntil(slice, func() bool { return !m.Running() })
+	for limit := w.Now() + checkerTimeout; machine.Running() && w.Now() < limit && ctx.Err() == nil; {
+		w.RunUntil(slice, func() bool { return !machine.Running() }) // slice is a short step of simulated time
 	}
-	if m.Running() {
+	if machine.Running() {
 		return nil, fmt.Errorf("it has not ended after %v", checkerTimeout)
 	}
-	b, err := m.Root.Read(reportFile)
+	b, err := machine.Root.Read(reportFile)
 	if err != nil {
 		return nil, fmt.Errorf("it failed: %s", strings.TrimSpace(output.Text()))
 	}
@@ -107,7 +120,7 @@ func (p *player) runChecker(ctx context.Context, end *simulation.Snapshot) (*che
 // divergedOrStuck reports whether f is visible in the cluster's final state, where 'chaos check' could detect
 // it. Most other failures show only in the clients' history.
 func (f Failure) divergedOrStuck() bool {
-	if f.Claim == raftClaim {
+	if f.Claim == raftClaimID { // the Raft monitor reports violations whether or not they have left a trace
 		return false
 	}
 	if f.Claim == "converged" || f.Claim == "replicas-agree" || strings.HasSuffix(f.Claim, "-recovers") {
@@ -116,15 +129,19 @@ func (f Failure) divergedOrStuck() bool {
 	return strings.HasSuffix(f.Code, "-stalled") || strings.HasSuffix(f.Code, "-diverged")
 }
 
-// judgeCheckup adds a failure if the result of runChecker disagrees with the other claims, which must already
+// checkCheckupReport adds a failure if the result of runChecker disagrees with the other claims, which must already
 // have been checked.
-func (r *Result) judgeCheckup(report *checkup.Report, err error) {
-	r.Checkup, r.Claims = report, append(r.Claims, checkClaim)
+func (r *Result) checkCheckupReport(report *checkup.Report, err error) {
+	r.Checkup = report
+	r.Claims = append(r.Claims, checkupClaimID)
 	broken := slices.IndexFunc(r.Failed, Failure.divergedOrStuck)
-	well := len(r.Failed) == 0 && len(r.Open) == 0 && !r.Run.Corrupts
+	inconclusive := r.Open
+	damagedOnPurpose := r.Run.Corrupts
+	well := len(r.Failed) == 0 && len(inconclusive) == 0 && !damagedOnPurpose
 	switch {
 	case err != nil && well:
-		r.disagree("no-report", general(err.Error()), "chaos check has no report, because "+err.Error()+".")
+		// general strips numbers and node names, so that the same error has the same cause in every run.
+		r.failCheckup("no-report", general(err.Error()), "chaos check has no report, because "+err.Error()+".")
 	case err != nil:
 		r.notExamined = append(r.notExamined, "What chaos check says of a run, because "+general(err.Error())+".")
 	case well:
@@ -132,7 +149,7 @@ func (r *Result) judgeCheckup(report *checkup.Report, err error) {
 		for _, f := range report.Findings {
 			if f.Severity == checkup.Critical {
 				r.checkups.Alarms = 1
-				r.disagree("alarm", f.ID, fmt.Sprintf("All other claims hold, but chaos check finds %s: %s %s",
+				r.failCheckup("alarm", f.ID, fmt.Sprintf("All other claims hold, but chaos check finds %s: %s %s",
 					f.ID, f.Problem, strings.Join(f.Evidence, "; ")))
 			}
 		}
@@ -140,17 +157,18 @@ func (r *Result) judgeCheckup(report *checkup.Report, err error) {
 		r.checkups = Checkups{Broken: 1}
 		if f := r.Failed[broken]; !report.Worst(checkup.Critical) {
 			r.checkups.Missed = 1
-			r.disagree("missed", r.Cause(f), fmt.Sprintf("chaos check finds nothing critical, but %s fails: %s",
+			r.failCheckup("missed", r.Cause(f), fmt.Sprintf("chaos check finds nothing critical, but %s fails: %s",
 				f.Claim, f.Detail))
 		}
 	}
 }
 
-// disagree adds a failure of checkClaim. Unlike [Result.fail], it does not look for a matching known bug.
-func (r *Result) disagree(code, cause, detail string) {
+// failCheckup adds a failure of checkupClaimID. Unlike [Result.fail], it does not look for a matching known bug.
+func (r *Result) failCheckup(code, cause, detail string) {
 	if r.symptoms == nil {
 		r.symptoms = map[Failure]symptom{}
 	}
-	f := Failure{checkClaim, code, detail}
-	r.Failed, r.symptoms[f] = append(r.Failed, f), symptom{detail: detail, cause: cause}
+	f := Failure{Claim: checkupClaimID, Code: code, Detail: detail}
+	r.Failed = append(r.Failed, f)
+	r.symptoms[f] = symptom{detail: detail, cause: cause}
 }

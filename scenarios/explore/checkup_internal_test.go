@@ -26,9 +26,9 @@ func TestDisagreementsAreFindings(t *testing.T) {
 		{Result{Open: []string{"converged"}}, checkup.Critical, nil, nil},
 	} {
 		r, codes := c.run, []string(nil)
-		r.judgeCheckup(&checkup.Report{Findings: []checkup.Finding{{Severity: c.worst}}}, c.err)
+		r.checkCheckupReport(&checkup.Report{Findings: []checkup.Finding{{Severity: c.worst}}}, c.err)
 		for _, f := range shard.Count(r) {
-			if f.Claim == checkClaim {
+			if f.Claim == checkupClaimID {
 				codes = append(codes, f.Code)
 			}
 		}

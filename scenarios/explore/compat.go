@@ -14,10 +14,12 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// This file keeps old findings and the older exported API working. Up to format 3, a finding listed [Fault]
-// values with their own kind names. Runs now consist of steps from the fault catalogue. Run.Steps is
-// authoritative and Run.Faults is a view of it: [Run.withFaults] fills in the view, and [Run.withSteps] applies
-// a caller's changes to the view back to the steps.
+// This file keeps old findings and the older exported API working. A finding is the saved plan of a failed run, from
+// which the explorer can replay the failure.
+//
+// Up to format 3, a finding listed [Fault] values with their own kind names. Runs now consist of steps, each with a
+// verb from the catalogue in package faults. Run.Steps is authoritative and Run.Faults is a view of it:
+// [Run.withFaults] fills in the view, and [Run.withSteps] applies a caller's changes to the view back to the steps.
 
 // earlierFormats has the values that formats 1 and 2 implied instead of storing a [Start]: the length of the
 // fault phase, the workloads for any server, and the additional workloads for membershipd.
@@ -30,11 +32,13 @@ var earlierFormats = map[string]struct {
 		[]string{"settings", "permissions"}},
 }
 
+// earlierKinds maps the fault kinds of formats 1 and 2 to their later names.
 var earlierKinds = map[string]string{"power-off": PowerOff, "clock": ClockJump}
 
 // translate upgrades f to the current format. A finding of format 1 or 2 keeps its faults, which
 // [Run.withSteps] later converts to steps, but no longer replays exactly.
 func (f *Finding) translate() {
+	// These two formats decode into the current fields as they are.
 	if f.Format == "unibus-finding/3" || f.Format == scriptFormat {
 		f.Format = FindingFormat
 	}
@@ -42,14 +46,15 @@ func (f *Finding) translate() {
 	if !ok {
 		return
 	}
-	f.Format, f.FaultsFor = FindingFormat, Offset(old.faultsFor)
+	f.Format = FindingFormat
+	f.FaultsFor = Offset(old.faultsFor)
 	if len(f.Reseeds) > 0 {
 		f.Seed = f.Reseeds[0].Seed
 	}
-	if f.Claim == "acl-enforced" {
+	if f.Claim == "acl-enforced" { // the claim was renamed
 		f.Claim = "changes-enforced"
 	}
-	if f.Experiment == "" {
+	if f.Experiment == "" { // an experiment file brings its own workloads
 		f.Workloads = slices.Clone(old.plain)
 		if !strings.HasPrefix(f.Build, string(cluster.NATSServer)) {
 			f.Workloads = append(f.Workloads, old.daemonOnly...)
@@ -118,7 +123,8 @@ func (o Options) withVerbs() Options {
 		o.fixed = map[string]planner.Args{Isolate: {Link: planner.AllLinks}}
 	}
 	named := slices.Concat(o.Verbs, o.Kinds)
-	o.Verbs, o.Kinds = nil, nil
+	o.Verbs = nil
+	o.Kinds = nil
 	for _, name := range named {
 		d, _ := faults.Lookup(cmp.Or(renamed[name], name))
 		if name = cmp.Or(d.Name, name); !slices.Contains(o.Verbs, name) {
@@ -170,41 +176,46 @@ func (f Fault) describe() string {
 
 // step converts f to the equivalent step in a cluster with the given nodes.
 func (f Fault) step(ids []cluster.NodeID) engine.StepSpec {
-	verb, on := cmp.Or(renamed[f.Kind], f.Kind), []cluster.NodeID{ids[f.Node-1]}
-	a := planner.BaseArgs(verb)
+	verb := cmp.Or(renamed[f.Kind], f.Kind)
+	victims := []cluster.NodeID{ids[f.Node-1]}
+	args := planner.BaseArgs(verb) // the explorer's default parameters
 	switch f.Kind {
 	case Isolate:
-		a.Link = planner.AllLinks
+		args.Link = planner.AllLinks
 	case Partition:
 		verb = "isolate"
 	case CutLink:
-		on = append(on, ids[f.Node%len(ids)])
+		victims = append(victims, ids[f.Node%len(ids)]) // the next node, because f.Node counts from 1
 	case PowerOff:
-		a.Keep = &f.Keep
+		args.Keep = &f.Keep
 	case Crash:
-		if a.File, a.Write = f.File, max(1, f.Step); f.Keep >= 0 {
-			a.PowerFailure, a.Keep = true, new(min(f.Keep, 1)*halfKept)
+		if args.File, args.Write = f.File, max(1, f.Step); f.Keep >= 0 {
+			args.PowerFailure = true
+			// The simulation's crash keeps either none or half of the unsynced pages, so any positive Keep means half.
+			args.Keep = new(min(f.Keep, 1) * halfKept)
 		}
 	case Damage:
-		a.File, a.Pick = cmp.Or(f.File, "*"), &f.Step
+		args.File = cmp.Or(f.File, "*")
+		args.Pick = &f.Step // which bit to flip
 	case ClockJump, ClockBack:
 		if verb = ClockJump; f.Ahead < 0 {
 			verb = ClockBack
 		}
-		a.Offset = faults.Duration(max(time.Second, time.Duration(f.Ahead).Abs().Truncate(time.Second)))
+		args.Offset = faults.Duration(max(time.Second, time.Duration(f.Ahead).Abs().Truncate(time.Second)))
 	}
-	return engine.StepSpec{Verb: verb, Target: faults.Target{Nodes: on}, Args: a.JSON(), At: new(faults.Duration(f.At)),
-		For: faults.Duration(f.For)}
+	return engine.StepSpec{Verb: verb, Target: faults.Target{Nodes: victims}, Args: args.JSON(),
+		At: new(faults.Duration(f.At)), For: faults.Duration(f.For)}
 }
 
 // faultOf is the inverse of [Fault.step]. It finds the kind by converting each candidate back to a step, and
 // returns false if no Fault is equivalent.
 func faultOf(step engine.StepSpec, ids []cluster.NodeID) (Fault, bool) {
+	// isDirect accepts only the verbs and parameters that a Fault can express.
 	if step.At == nil || !isDirect(step) || !slices.Contains(ids, step.Target.Nodes[0]) {
 		return Fault{}, false
 	}
 	a := planner.ArgsOf(step)
-	f := Fault{Node: 1 + slices.Index(ids, step.Target.Nodes[0]), At: begin(step), For: Offset(step.For), File: a.File,
+	f := Fault{Node: 1 + slices.Index(ids, step.Target.Nodes[0]), At: stepStart(step), For: Offset(step.For), File: a.File,
 		Step: *cmp.Or(a.Pick, &a.Write), Keep: *cmp.Or(a.Keep, new(0)), Ahead: Offset(a.Offset)}
 	switch {
 	case step.Verb == Crash && !a.PowerFailure:
@@ -230,19 +241,19 @@ func faultOf(step engine.StepSpec, ids []cluster.NodeID) (Fault, bool) {
 // withFaults returns r with Faults set to the steps that a [Fault] can describe.
 func (r Run) withFaults(t cluster.Topology) Run {
 	r.Faults = nil
-	for _, step := range oneByOne(r.Steps) {
+	for _, step := range oneByOne(r.Steps) { // splits a step on several nodes into one step per node
 		if f, ok := faultOf(step, t.Members()); ok {
 			r.Faults = append(r.Faults, f)
 		}
 	}
-	r.shown = slices.Clone(r.Faults)
+	r.returnedFaults = slices.Clone(r.Faults)
 	return r
 }
 
 // withSteps returns r with any changes to r.Faults applied to its steps. Steps that no [Fault] can describe are
 // kept.
 func (r Run) withSteps(t cluster.Topology) (Run, error) {
-	if slices.Equal(r.Faults, r.shown) {
+	if slices.Equal(r.Faults, r.returnedFaults) { // shown is the view as the caller received it
 		return r, nil
 	}
 	ids := t.Members()
@@ -251,13 +262,14 @@ func (r Run) withSteps(t cluster.Topology) (Run, error) {
 		return replaced
 	})
 	for _, f := range r.Faults {
-		if f.Node < 1 || f.Node > len(ids) || f.Step < 0 || !slices.Contains(Kinds(), f.Kind) {
+		unknownNode := f.Node < 1 || f.Node > len(ids)
+		if unknownNode || f.Step < 0 || !slices.Contains(Kinds(), f.Kind) {
 			return r, fmt.Errorf("this fault is not possible: %v", f)
 		}
 		if len(ids) > 1 || f.Kind != Partition && f.Kind != CutLink { // a single node has no links to cut
 			r.Steps = append(r.Steps, f.step(ids))
 		}
 	}
-	r.shown = slices.Clone(r.Faults)
+	r.returnedFaults = slices.Clone(r.Faults)
 	return r, nil
 }

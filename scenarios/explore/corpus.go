@@ -40,33 +40,36 @@ type corpus struct {
 	Seeds  uint64 `json:"seeds"` // number of seeds used, counted from Options.Seed
 	// First and Later are the mean gains of a cluster's first run and of its later runs. They are separate
 	// because the first run also gets credit for the cluster's start.
-	First   usual    `json:"first"`
-	Later   usual    `json:"later"`
+	First   meanGain `json:"first"`
+	Later   meanGain `json:"later"`
 	Samples []sample `json:"samples"`
-	Themes  []string `json:"themes,omitempty"` // themes not yet used in the current round
-	reached
+	Themes  []string `json:"themes,omitempty"` // workload features that await their turn as a cluster's focus
+	reached          // the coverage counts (Blocks, States) and the mutex; see novelty.go
 }
 
-// A sample is the best-scoring run of a cluster, with the recipe of that cluster.
+// A sample is the best-scoring run of a cluster, with that cluster's recipe: its randomly chosen topology, workloads
+// and kinds of faults.
 type sample struct {
 	recipe
-	Reseeds []Reseed          `json:"reseeds"`
+	Reseeds []Reseed          `json:"reseeds"` // the times at which the run switched to a new random seed
 	Steps   []engine.StepSpec `json:"steps,omitempty"`
 	Score   float64           `json:"score"`
 }
 
-// usual is an exponential moving average of the gain of runs.
-type usual float64
+// meanGain is an exponential moving average of the gain of runs.
+type meanGain float64
 
 // score returns gain as a multiple of the average, capped at maxScore, and updates the average.
-func (u *usual) score(gain float64) float64 {
+func (avg *meanGain) score(gain float64) float64 {
 	const least = 1 // lower limit of the divisor: late in a search most runs gain nothing
-	if *u <= 0 {    // everything is new to the first run, so it only initializes the average
-		*u = usual(max(least, gain/4))
+	// Everything is new to the first run, so its gain is untypically high. A fraction of it initializes the average.
+	if *avg <= 0 {
+		*avg = meanGain(max(least, gain/4))
 		return 0
 	}
-	mean := max(float64(*u), least)
-	*u += (usual(min(gain, maxScore*mean)) - *u) / gainWindow
+	mean := max(float64(*avg), least)
+	// Cap the gain here too, so that one outlier does not depress the scores of the following runs.
+	*avg += (meanGain(min(gain, maxScore*mean)) - *avg) / gainWindow
 	return min(gain/mean, maxScore)
 }
 
@@ -84,7 +87,8 @@ func (c *corpus) take(rng *rand.Rand, fits func(sample) bool) (sample, bool) {
 	var total float64
 	for i := range c.Samples {
 		if s := &c.Samples[i]; fits(*s) {
-			fitting, total = append(fitting, s), total+s.Score
+			fitting = append(fitting, s)
+			total = total + s.Score
 		}
 	}
 	left := rng.Float64() * max(total, maxScore)
@@ -116,10 +120,14 @@ func readCorpus(file string) (*corpus, error) {
 		c.add() // sort and prune the samples
 		return c, nil
 	}
+	// The file is unusable. Unless its name or content shows that it was a corpus, it may be another file of the
+	// user.
 	if filepath.Base(file) != CorpusFile && !bytes.Contains(b, []byte(`"unibus-corpus/`)) {
 		err = errNoCorpus
+	} else if err == nil {
+		err = fmt.Errorf("its format is not %s", corpusFormat)
 	}
-	return &corpus{}, fmt.Errorf("read %s: %w", file, cmp.Or(err, fmt.Errorf("its format is not %s", corpusFormat)))
+	return &corpus{}, fmt.Errorf("read %s: %w", file, err)
 }
 
 // write replaces the file atomically, so that a killed exploration never leaves a partial corpus.
@@ -128,14 +136,17 @@ func (c *corpus) write(file string) error {
 	c.Format = corpusFormat
 	b, err := json.Marshal(c)
 	c.mu.Unlock()
-	next := fmt.Sprintf("%s.%d", file, os.Getpid())
-	if err = cmp.Or(err, os.MkdirAll(filepath.Dir(file), 0o755)); err == nil {
-		err = os.WriteFile(next, b, 0o644)
-	}
-	if err == nil {
-		err = os.Rename(next, file)
-	}
 	if err != nil {
+		return fmt.Errorf("encode the corpus: %w", err)
+	}
+	temp := fmt.Sprintf("%s.%d", file, os.Getpid())
+	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+		return fmt.Errorf("save the corpus: %w", err)
+	}
+	if err := os.WriteFile(temp, b, 0o644); err != nil {
+		return fmt.Errorf("save the corpus: %w", err)
+	}
+	if err := os.Rename(temp, file); err != nil {
 		return fmt.Errorf("save the corpus: %w", err)
 	}
 	return nil
@@ -150,16 +161,18 @@ func MergeCorpora(dirs []string, out string) (notes []string, err error) {
 		if err != nil {
 			notes = append(notes, fmt.Sprintf("a corpus is left out: %v", err))
 		}
-		if c.Format == "" {
+		if c.Format == "" { // the file is missing or unusable
 			continue
 		}
 		if whole.Format != "" {
-			c.Themes = among(c.Themes, whole.Themes)
+			c.Themes = intersectNames(c.Themes, whole.Themes) // keep the themes that no shard has used
 		}
 		whole.Themes = c.Themes
-		whole.useNumbering(c.Numbering)
-		whole.Format, whole.Seeds = c.Format, max(whole.Seeds, c.Seeds)
-		whole.First, whole.Later = max(whole.First, c.First), max(whole.Later, c.Later)
+		whole.useNumbering(c.Numbering) // forgets the block coverage so far if it is from another build
+		whole.Format = c.Format
+		whole.Seeds = max(whole.Seeds, c.Seeds)
+		whole.First = max(whole.First, c.First)
+		whole.Later = max(whole.Later, c.Later)
 		whole.Blocks, whole.States = whole.Blocks.merged(c.Blocks), whole.States.merged(c.States)
 		whole.add(slices.DeleteFunc(c.Samples, func(s sample) bool { // shards may begin with the same corpus
 			return slices.ContainsFunc(whole.Samples, func(o sample) bool {

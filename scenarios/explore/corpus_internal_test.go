@@ -85,16 +85,16 @@ func TestMutationsKeepToTheOptions(t *testing.T) {
 	t.Parallel()
 	wide := swarmOf(t, cluster.NATSServer, program.LatestServer, Options{Workloads: []string{"publish"}})
 	narrow := swarmOf(t, cluster.NATSServer, program.LatestServer, Options{Workloads: []string{"publish"},
-		Topologies: []string{variant.UsualTopology}, Verbs: []string{"kill"}})
+		Topologies: []string{variant.DefaultTopology}, Verbs: []string{"kill"}})
 	var c corpus
 	for seed := range uint64(20) {
 		s := sample{recipe: wide.draw(seed), Reseeds: []Reseed{{0, seed}}, Score: maxScore}
-		s.Steps = draw(wide.spaceOf(s.recipe), moment{run: s.run()}, seed)
+		s.Steps = drawSteps(wide.spaceOf(s.recipe), moment{run: s.run()}, seed)
 		c.add(s)
 	}
 	for seed := range uint64(40) {
 		s := narrow.next(&c, seed)
-		if s.Topology != "" || len(s.Steps) > 0 && !narrow.admitsRun(s) ||
+		if s.Topology != "" || len(s.Steps) > 0 && !narrow.couldGenerateRun(s) ||
 			!slices.Equal(narrow.spaceOf(s.recipe).UsableVerbs(), []string{"kill"}) {
 			t.Errorf("the next cluster is %+v", s)
 		}
@@ -109,11 +109,12 @@ func TestAForkKeepsTheBeginningOfARun(t *testing.T) {
 	for seed := range uint64(10) {
 		r := s.draw(seed)
 		sp, old := s.spaceOf(r), Run{Start: r.Start, Reseeds: []Reseed{{0, 7}}}
-		old.Steps = draw(sp, moment{run: old}, seed)
-		run := forked(sp, old, 99)
+		old.Steps = drawSteps(sp, moment{run: old}, seed)
+		run := forkRun(sp, old, 99)
 		at := run.Reseeds[1].At
 		if err := run.check(sp.Topology); err != nil || at <= 0 || at >= r.FaultsFor || run.Reseeds[0] != old.Reseeds[0] ||
-			!slices.Equal(Run{Steps: between(run.Steps, 0, at)}.Lines(), Run{Steps: between(old.Steps, 0, at)}.Lines()) {
+			!slices.Equal(Run{Steps: stepsBetween(run.Steps, 0, at)}.Lines(),
+				Run{Steps: stepsBetween(old.Steps, 0, at)}.Lines()) {
 			t.Errorf("%+v is no fork of %+v (%v)", run, old, err)
 		}
 	}

@@ -15,9 +15,14 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file exports a finding, which is a saved failing run, for the nats-server maintainers ('chaos export'). A
+// finding that was reduced to a script, a fixed list of requests and faults, can also become a Go test.
+
 // Defect returns the finding as a bug report for the nats-server maintainers. Local paths of the build and the
 // experiment are reduced to their base names. For membershipd it returns [export.ErrNotServer].
 func (f Finding) Defect() (export.Defect, error) {
+	// Server is the version that the build reported, if recorded, and Build is the user's name for the build. Only
+	// membershipd has mutants (seeded bugs) and a control API.
 	if f.Mutant != "" || cluster.Kind(cmp.Or(f.Server, f.Build)).Server().HasControlAPI() {
 		return export.Defect{}, export.ErrNotServer
 	}
@@ -46,18 +51,22 @@ func (f Finding) Test() (t export.ScriptTest, err error) {
 	if t.Defect, err = f.Defect(); err != nil {
 		return t, err
 	}
-	_, t.Release, _ = strings.Cut(cmp.Or(f.Server, f.Build), "@")
+	_, t.Release, _ = strings.Cut(cmp.Or(f.Server, f.Build), "@") // as in "nats-server@VERSION"
+	// Consumers makes the test require that the consumers' replicas agree. Stalls says that the expected failure is a
+	// cluster that does not converge, or a node that exits.
 	t.Consumers = f.Code == "consumer-diverged"
 	t.Stalls = t.Consumers || f.Code == check.CodeNotConverged || f.Claim == engine.ExitsClaim
 	t.Plan, err = f.Plan()
 	return t, err
 }
 
+// configuration returns the lines of the report that describe how the cluster was set up.
 func (f Finding) configuration() []string {
 	if f.Experiment != "" {
 		return []string{"as in " + filepath.Base(f.Experiment) + ", which is not part of this report"}
 	}
 	lines := []string{strings.Join(f.Circumstances(), ", ")}
+	// A variant is a set of changes to the server's configuration. One that sets sync_interval is listed below.
 	if !variant.HasGroup(f.Variant, variant.PeriodicSync) {
 		lines = append(lines, "sync_interval: "+cmp.Or(f.Sync, "always"))
 	}

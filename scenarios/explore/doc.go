@@ -1,5 +1,5 @@
 // Package explore searches for unknown bugs by injecting random faults into simulated clusters and checking what
-// the clients observed. It implements 'chaos explore'. README.md and SEARCH.md describe it for users.
+// the clients observed. It implements 'chaos explore'. docs/explore.md describes it for users.
 //
 // # Approach
 //
@@ -14,6 +14,19 @@
 // The harness, which contains the clients, runs [Scenario] on a simulated machine. The rest of this package runs
 // outside the simulation. Its injector applies the "direct" faults, which need exact timing or may overlap, and
 // passes all other steps to the harness.
+//
+// # A run
+//
+//  1. A cluster gets a random topology, settings, workloads and kinds of faults, and runs until its stage (see
+//     [Stages]). Two runs branch from that state, or up to six if they keep reaching new behaviour.
+//  2. Faults are injected for a few seconds. In half of the clusters, goroutines also pause at locks.
+//  3. Every workload must be served again, in some clusters with a node down. In every second run, all nodes then
+//     restart.
+//  4. All data is read back, through the API and from the nodes' files, and the claims are checked.
+//
+// Direct faults begin at an exact microsecond and have no probe, which is the measurement that confirms a fault's
+// effect. The harness's steps have probes, and begin within 50 ms of their time. If another fault prevents or hides
+// such a step, the summary counts it as not taken.
 //
 // # Terms
 //
@@ -35,6 +48,7 @@
 // on how the explorer generates them.
 //
 // By default the explorer generates only faults that the build promises to survive, so that a failure indicates a bug.
+// Setup.promisesToSurvive decides that for each kind of fault, and the planner decides it for combinations of faults.
 //
 // # Files
 //

@@ -15,6 +15,10 @@ import (
 
 // This file generates the random fault timeline of a run. The planner picks the steps from a [planner.Space].
 // The code here builds that space for a cluster, and drops steps that would interfere with each other.
+//
+// A step is a fault or an operator action, and its verb is its name. The injector applies "direct" steps from outside
+// the simulation. The harness, inside it, runs the others and confirms each with a probe. The generator is the
+// workload that creates streams and sends requests at random.
 
 // favouredFaults lists, by workload, the faults that are most likely to break the workload's claims.
 var favouredFaults = map[string][]string{
@@ -22,31 +26,41 @@ var favouredFaults = map[string][]string{
 	load.WorkQueue: {"clock-forward", "kill"},
 }
 
-// space returns the faults, targets and constraints from which the planner builds runs that begin at start.
-func (s Setup) space(start Start, opts Options) planner.Space {
+// plannerSpace returns the faults, targets and constraints from which the planner builds runs that begin at start.
+func (s Setup) plannerSpace(start Start, opts Options) planner.Space {
 	p := s.plan(start)
 	sp := planner.Space{Topology: p.Topology, Server: s.job.Build.Kind, Verbs: opts.Verbs, FixedArgs: opts.fixed,
-		QuorumLoss: true, Forming: start.Stage == FirstStart, NoSystemAccount: !guest.HasSystem(p),
+		QuorumLoss: true, Forming: start.Stage == FirstStart, NoSystemAccount: !guest.HasSystemLogin(p),
 		Objects: p.Targets(s.job.Build.Kind)}
-	sp.Verbs = slices.DeleteFunc(slices.Clone(sp.Verbs), func(verb string) bool { return !s.survives(start, verb) })
+	sp.Verbs = slices.DeleteFunc(slices.Clone(sp.Verbs),
+		func(verb string) bool { return !s.promisesToSurvive(start, verb) })
 	if s.hasApp() {
-		sp.Apps, sp.VerbsByWorkload = p.Instances(), [][]string{AppVerbs()}
+		sp.Apps = p.Instances()
+		sp.VerbsByWorkload = [][]string{AppVerbs()} // VerbsByWorkload lists the verbs that the planner favours
 	}
-	sp.MayRemoveNodes, sp.MayCorruptFiles = s.Experiment == "" && !start.hasSingleReplicas(), start.Corrupts
-	// membershipd manages stream moves itself.
+	// A node may be removed for good only if no data depends on that node alone.
+	sp.MayRemoveNodes = s.Experiment == "" && !start.hasSingleReplicas()
+	// MayCorruptFiles allows file damage that the server does not promise to survive.
+	sp.MayCorruptFiles = start.Corrupts
+	// HasUnlistedObjects says that the generator's streams are not in sp.Objects. It is left unset for membershipd, which
+	// manages stream moves itself.
 	sp.HasUnlistedObjects = start.usesGenerator() && !sp.Server.Server().HasControlAPI()
-	for _, d := range start.definitions() {
-		sp.MayRemoveNodes = sp.MayRemoveNodes && !d.Has(load.Unreplicated) && d.RunsOn(cluster.NATSServer)
-		if d.Has(load.ExpiresMessages) && sp.Server.Server().Promises(cluster.GuardsClock) {
+	// Adapt the space to each workload. Unreplicated means that its stream sometimes has a single replica, and
+	// ExpiresMessages that its messages expire after load.MaxAge, so no clock may jump that far.
+	for _, workload := range start.definitions() {
+		sp.MayRemoveNodes = sp.MayRemoveNodes && !workload.Has(load.Unreplicated) && workload.RunsOn(cluster.NATSServer)
+		if workload.Has(load.ExpiresMessages) && sp.Server.Server().Promises(cluster.GuardsClock) {
+			// The shortest lifetime that a message can have left, even at the end of the longest run.
 			sp.MaxAge = load.MaxAge - maxRun
 		}
 		for i, o := range sp.Objects {
-			if d.Has(load.Unreplicated) && o.Stream == d.ExplorationSpecs()[0].Stream() {
+			if workload.Has(load.Unreplicated) && o.Stream == workload.ExplorationSpecs()[0].Stream() {
 				sp.Objects[i].Replicas = 1
 			}
 		}
-		sp.NeedsTimelyExpiry = sp.NeedsTimelyExpiry || d.Name == "expiry"
-		sp.VerbsByWorkload = append(sp.VerbsByWorkload, favouredFaults[d.Name])
+		// The expiry workload claims that messages do not expire late.
+		sp.NeedsTimelyExpiry = sp.NeedsTimelyExpiry || workload.Name == "expiry"
+		sp.VerbsByWorkload = append(sp.VerbsByWorkload, favouredFaults[workload.Name])
 	}
 	for _, o := range p.Objects {
 		if c := o.StreamConfig; c != nil && (c.MaxAge > 0 || c.AllowMsgTTL) {
@@ -56,26 +70,31 @@ func (s Setup) space(start Start, opts Options) planner.Space {
 	return sp
 }
 
-// draw returns random steps for a run that continues from m. With the health workload, half of the runs instead
-// get isolated faults whose effect on the nodes' health can be checked; see [Run.reactions].
-func draw(sp planner.Space, m moment, seed uint64) []engine.StepSpec {
-	rng, until := rand.New(rand.NewPCG(seed, 0)), time.Duration(m.run.FaultsFor)
-	if known := among(verbsWith(hasReactions), sp.Verbs); len(known) > 0 && m.at == 0 &&
-		slices.Contains(m.run.Workloads, load.Health) && rng.IntN(2) == 0 {
-		sp.Verbs, sp.QuorumLoss = known, false
+// drawSteps returns random steps for a run that continues from the time from.at, after the steps in from.run. With the
+// health workload, half of the runs instead get a single fault whose effect on the nodes' health can be checked; see
+// [Run.reactions].
+func drawSteps(sp planner.Space, from moment, seed uint64) []engine.StepSpec {
+	rng := rand.New(rand.NewPCG(seed, 0))
+	until := time.Duration(from.run.FaultsFor)
+	known := intersectNames(verbsWith(affectsHealth), sp.Verbs)
+	canCheckHealth := len(known) > 0 && from.at == 0 && slices.Contains(from.run.Workloads, load.Health)
+	if canCheckHealth && rng.IntN(2) == 0 {
+		sp.Verbs = known
+		sp.QuorumLoss = false
 		return sp.SingleFaultTimeline(rng, until)
 	}
+	earlier := from.run.Steps
 	const tries = 8 // a timeline may be empty, and a run without a fault shows little
 	for range tries {
-		if steps := fitting(m.run.Steps, sp.Timeline(rng, m.run.Steps, time.Duration(m.at), until)); len(steps) > 0 {
+		if steps := nonConflicting(earlier, sp.Timeline(rng, earlier, time.Duration(from.at), until)); len(steps) > 0 {
 			return steps
 		}
 	}
 	return nil
 }
 
-// fitting returns the steps of next that conflict with no step of before and no earlier kept step of next.
-func fitting(before, next []engine.StepSpec) []engine.StepSpec {
+// nonConflicting returns the steps of next that conflict with no step of before and no earlier kept step of next.
+func nonConflicting(before, next []engine.StepSpec) []engine.StepSpec {
 	all := slices.Clone(before)
 	for _, step := range next {
 		if !slices.ContainsFunc(all, func(o engine.StepSpec) bool { return conflicts(o, step) || conflicts(step, o) }) {
@@ -102,12 +121,12 @@ func conflicts(a, b engine.StepSpec) bool {
 	if (a.Verb == "add-node" || a.Verb == "peer-remove") && b.Verb == a.Verb {
 		return true // a cluster has one spare node, and two removals can destroy a majority
 	}
-	d, _ := faults.Lookup(b.Verb)
-	if a.Verb == "peer-remove" && d.Has(faults.LosesData) {
+	faultB, _ := faults.Lookup(b.Verb)
+	if a.Verb == "peer-remove" && faultB.Has(faults.LosesData) {
 		return true // a removal together with a lost disk can also destroy a majority
 	}
 	if removesNode(a) { // healing b would restart the removed node
-		return b.Verb == "wrong-disk" || d.Group != "network" && slices.Contains(b.Target.Nodes, a.Target.Nodes[0])
+		return b.Verb == "wrong-disk" || faultB.Group != "network" && slices.Contains(b.Target.Nodes, a.Target.Nodes[0])
 	}
 	if isDirect(a) || len(a.Target.Nodes) == 0 || !planner.Overlap(a, b) {
 		return false
@@ -127,7 +146,7 @@ func endsDaemon(step engine.StepSpec) bool {
 	return faults.EndsDaemon(step.Verb) || planner.BaseArgs(step.Verb).Restart
 }
 
-// among returns the names that are also in allowed, in their original order.
-func among(names, allowed []string) []string {
+// intersectNames returns the names that are also in allowed, in their original order.
+func intersectNames(names, allowed []string) []string {
 	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !slices.Contains(allowed, name) })
 }

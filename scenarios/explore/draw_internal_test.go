@@ -14,7 +14,7 @@ func TestARemovedReplicaLeavesTheOtherDisksAlone(t *testing.T) {
 			{"verb":"`+verb+`","at":"5s","for":"1s"}]`), &steps); err != nil {
 			t.Fatal(err)
 		}
-		if got := len(fitting(steps[:1], steps[1:])) == 1; got != fits {
+		if got := len(nonConflicting(steps[:1], steps[1:])) == 1; got != fits {
 			t.Errorf("%s fits: %t", verb, got)
 		}
 	}

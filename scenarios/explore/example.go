@@ -5,6 +5,10 @@ import (
 	"strings"
 )
 
+// Exploration makes many random runs, and the same failure recurs in many of them. A failure's cause is its description
+// without the details that vary between runs. The first run with each cause is saved as a finding. This file decides
+// which later runs with that cause are saved too, as examples.
+
 // maxExamples is the maximum number of runs saved for one cause.
 const maxExamples = 8
 
@@ -12,19 +16,22 @@ const maxExamples = 8
 // but usually need different stream options. Saving runs with different options keeps one bug from hiding
 // another.
 type examples struct {
-	clusters []uint64 // seeds of the saved runs' clusters
-	options  []string // stream options that the saved runs cover
+	clusterSeeds []uint64 // seeds of the saved runs; a seed identifies the simulated cluster that a run used
+	options      []string // stream options that the saved runs cover
 }
 
 // add records f and returns true if it is worth saving: it comes from a new cluster, its stream has an option
 // that no saved run has, and the limit has not been reached.
 func (x *examples) add(r Result, f Failure) bool {
-	drawn, _, _ := strings.Cut(r.options[r.symptoms[f].stream], ";") // the stream's history follows the semicolon
-	news := without(strings.Split(drawn, ", "), x.options...)
-	if len(news) == 0 || len(x.clusters) == maxExamples || slices.Contains(x.clusters, r.Run.Seed) {
+	// A stream's description has its options and then its past events, as in "R3, memory; after purge, restart".
+	failedStream := r.symptoms[f].stream
+	options, _, _ := strings.Cut(r.options[failedStream], ";")
+	newOptions := without(strings.Split(options, ", "), x.options...)
+	if len(newOptions) == 0 || len(x.clusterSeeds) == maxExamples || slices.Contains(x.clusterSeeds, r.Run.Seed) {
 		return false
 	}
-	x.clusters, x.options = append(x.clusters, r.Run.Seed), append(x.options, news...)
+	x.clusterSeeds = append(x.clusterSeeds, r.Run.Seed)
+	x.options = append(x.options, newOptions...)
 	return true
 }
 
@@ -32,20 +39,24 @@ func (x *examples) add(r Result, f Failure) bool {
 // other failures of r that are worth saving to Options.Example. The caller holds e.mu.
 func (e *explorer) reportFindings(r Result, first []Failure) error {
 	for _, f := range r.Failed {
-		var to func(Finding) error
+		var report func(Finding) error
 		found := e.Finding(r, f)
 		cause := f.Name() + " " + found.Cause
 		kept := e.examples[cause]
+		// A known bug, or a failure that is no regression, is set aside and needs no examples. A first failure is added
+		// too, so that later examples must differ from it.
 		if !found.SetAside() && kept.add(r, f) {
-			e.examples[cause], to = kept, e.opts.Example
+			e.examples[cause] = kept
+			report = e.opts.Example
 		}
-		if found.example = !slices.Contains(first, f); !found.example {
-			to = e.opts.Found
+		found.example = !slices.Contains(first, f)
+		if !found.example {
+			report = e.opts.Found
 		}
-		if to == nil {
+		if report == nil { // not worth saving, or the caller has set no callback
 			continue
 		}
-		if err := to(found); err != nil {
+		if err := report(found); err != nil {
 			return err
 		}
 	}

@@ -17,27 +17,32 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation/control"
 )
 
-// failExits adds one failure for each cause of unplanned server exits.
-func (r *Result) failExits(c check.Exits, h *history.History) {
+// This file makes the explorer report servers that exited in a simulated run although no fault ended them, for
+// example after a panic. check.Exits finds such exits in the history, the harness's record of the run.
+
+// failExits adds one failure for each cause of unplanned server exits. A failure's detail is the checker's full
+// text for that cause, and its cause is the text without the details of this run.
+func (r *Result) failExits(checker check.Exits, h *history.History) {
 	// The checker's reason has one part for each cause, which begins with the cause's sentence. Split it there.
-	causes, reason := c.Causes(h), check.Judge(c, h).Reason
+	causes := checker.Causes(h)
+	reason := check.Judge(checker, h).Reason
 	for i, cause := range causes {
-		said := reason
+		part := reason
 		if i+1 < len(causes) {
-			said, _, _ = strings.Cut(reason, causes[i+1].Sentence)
+			part, _, _ = strings.Cut(reason, causes[i+1].Sentence)
 		}
-		reason = reason[len(said):]
+		reason = reason[len(part):]
 		r.fail(engine.ExitsClaim, cause.Code,
-			symptom{detail: strings.TrimSpace(said), cause: strings.TrimSuffix(cause.Sentence, ".")})
+			symptom{detail: strings.TrimSpace(part), cause: strings.TrimSuffix(cause.Sentence, ".")})
 	}
 }
 
 // exitsSoFar builds a history of the faults and server exits of a run that was aborted before the harness wrote
-// its history.
+// its history. The faults come from j, the explorer's own record of what it injected.
 func exitsSoFar(ctx context.Context, w *simulation.World, j journal) (*history.History, error) {
 	h := &history.History{Start: simulation.Epoch, Events: j.events()}
 	for i := range h.Events {
-		h.Events[i].At -= h.Start.UnixNano()
+		h.Events[i].At -= h.Start.UnixNano() // a history's times count from its start
 	}
 	for _, m := range simulated.NodesOf(w) {
 		events, err := exits.Events(ctx, machineNode{m: m}, h.Start)
@@ -52,8 +57,8 @@ func exitsSoFar(ctx context.Context, w *simulation.World, j journal) (*history.H
 // machineNode adapts a simulated machine to cluster.Node. It implements only the methods that [exits.Events]
 // calls.
 type machineNode struct {
-	cluster.Node
-	m *simulation.Machine
+	cluster.Node // nil; any other method panics
+	m            *simulation.Machine
 }
 
 func (n machineNode) ID() cluster.NodeID { return cluster.NodeID(n.m.Name) }

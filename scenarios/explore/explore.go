@@ -76,12 +76,12 @@ func (o Options) Check() error {
 	}
 	verbs := o.withVerbs().Verbs
 	errs := []error{allKnown("fault", o.Kinds, Kinds()), planner.CheckVerbs(verbs),
-		allKnown("stage", o.Stages, append(Stages(), guest.Scripted)),
+		allKnown("stage", o.Stages, append(Stages(), guest.StageScript)),
 		allKnown("topology", o.Topologies, Topologies()), allKnown("feature", o.Features, Features()),
 		allKnown("setting", o.Settings, append(Settings(), NoSettings))}
 	for _, verb := range verbs {
 		if d, ok := faults.Lookup(verb); ok {
-			errs = append(errs, simulable(d))
+			errs = append(errs, checkSimulable(d))
 		}
 	}
 	var names []string
@@ -130,8 +130,8 @@ type explorer struct {
 	stale   int
 	summary Summary
 
-	rates    map[Cause]*rates    // of the comparisons with the baseline
-	examples map[string]examples // by name and cause
+	rates    map[Cause]*causeStats // of the comparisons with the baseline
+	examples map[string]examples   // by name and cause
 }
 
 // Explore runs random plans of faults until a limit is reached or ctx ends. Each run is exact: see
@@ -151,12 +151,13 @@ func Explore(ctx context.Context, s Setup, opts Options) (Summary, error) {
 		notes = append(notes, fmt.Sprintf("the exploration went on from its corpus, with the seed %d", opts.Seed+c.Seeds))
 	}
 	e := &explorer{Setup: s, opts: opts, began: time.Now(), next: opts.Seed + c.Seeds + uint64(opts.Shard-1),
-		swarm: swarm{Setup: s, opts: opts, themes: shuffled(rand.New(rand.NewPCG(opts.Seed, uint64(opts.Shard))),
-			among(c.Themes, s.features(opts)))}, corpus: c,
-		rates: map[Cause]*rates{}, examples: map[string]examples{},
+		swarm: swarm{Setup: s, opts: opts, unusedThemes: shuffled(rand.New(rand.NewPCG(opts.Seed, uint64(opts.Shard))),
+			intersectNames(c.Themes, s.features(opts)))}, corpus: c,
+		rates: map[Cause]*causeStats{}, examples: map[string]examples{},
 		summary: Summary{Target: s.Target, Digest: s.job.Build.Digest, Seed: opts.Seed, Shard: opts.Shard,
 			Shards: opts.Shards, Failed: map[string]int{}, NotJudged: map[string]int{}, Version: s.job.Build.Version,
-			Notes: slices.Concat(s.notes, notes), NotTried: append(tried(opts.Verbs, opts.Workloads), s.variety(opts)...)}}
+			Notes:    slices.Concat(s.notes, notes),
+			NotTried: append(tried(opts.Verbs, opts.Workloads), s.possibleVariety(opts)...)}}
 	if s.baseline != nil {
 		e.summary.Against = s.baseline.Build
 	}
@@ -210,7 +211,7 @@ func (s Setup) complete(opts Options) (_ Options, notes []string, err error) {
 	notes, opts = append(notes, opts.Notes()...), opts.withVerbs()
 	verbs, named := opts.Verbs, len(opts.Verbs) > 0
 	if opts.namesVerbs = named; !named {
-		verbs = s.usualVerbs()
+		verbs = s.defaultVerbs()
 	}
 	opts.Verbs = slices.DeleteFunc(verbs, func(verb string) bool {
 		why := s.whyNever(verb, opts)
@@ -234,7 +235,7 @@ func (s Setup) checkVariety(opts Options) error {
 	for _, name := range opts.Topologies {
 		asked = append(asked, "topology "+name)
 	}
-	if missing := without(asked, s.variety(opts)...); len(missing) > 0 {
+	if missing := without(asked, s.possibleVariety(opts)...); len(missing) > 0 {
 		return fmt.Errorf("%s cannot have the %s with these options", s.Build, strings.Join(missing, ", "))
 	}
 	return nil
@@ -247,17 +248,17 @@ func (s Setup) whyNever(verb string, opts Options) (why error) {
 		start.Workloads = opts.Workloads
 	}
 	start.Settings, start.Features, start.Corrupts = opts.Settings, opts.Features, s.corruptible()
-	if !s.survives(start, verb) {
+	if !s.promisesToSurvive(start, verb) {
 		return fmt.Errorf("%s cannot be drawn: %s does not promise to survive it with these options", verb, s.Build)
 	}
 	opts.Verbs = []string{verb}
 	all := s.topologies(opts)
 	if len(all) == 0 {
-		all = []variant.Shape{{}}
+		all = []variant.NamedTopology{{}}
 	}
 	for _, t := range all {
 		start.Topology = t.Name
-		if why = s.space(start, opts).Check(); why == nil {
+		if why = s.plannerSpace(start, opts).Check(); why == nil {
 			break
 		}
 	}
@@ -288,7 +289,7 @@ func (e *explorer) seed() uint64 {
 // exploreCluster forms a cluster, and does runs on copies of it for as long as they gain something.
 func (e *explorer) exploreCluster(ctx context.Context) error {
 	seed := e.seed()
-	if draws(rand.New(rand.NewPCG(seed, 4)), e.opts.neighbours) {
+	if withChance(rand.New(rand.NewPCG(seed, 4)), e.opts.neighbours) {
 		return e.exploreNeighbours(ctx, seed)
 	}
 	e.mu.Lock()
@@ -377,9 +378,9 @@ func (e *explorer) run(ctx context.Context, c *search) (score float64, err error
 		return 0, err
 	}
 	if e.opts.AllNew {
-		res.forgetKnown()
+		res.clearKnownBugs()
 	}
-	if err := e.compare(ctx, &res); err != nil {
+	if err := e.compareWithBaseline(ctx, &res); err != nil {
 		return 0, err
 	}
 	for _, state := range res.states {
@@ -411,7 +412,7 @@ func (c *search) next(ctx context.Context, seed uint64, obs observer) (_ Result,
 	if len(c.todo) > 0 {
 		m, c.todo = c.todo[0], c.todo[1:]
 	} else if len(c.best.Reseeds) > 0 && c.best.Score == 0 {
-		res, err := c.repeat(ctx, forked(c.space, c.best.run(), seed), obs)
+		res, err := c.repeat(ctx, forkRun(c.space, c.best.run(), seed), obs)
 		return res, 0, err
 	}
 	var steps []engine.StepSpec
@@ -425,7 +426,7 @@ func (e *explorer) save() error {
 	if e.opts.Corpus == "" || e.summary.Runs == 0 {
 		return nil
 	}
-	e.corpus.Seeds, e.corpus.Themes = e.next-e.opts.Seed, e.swarm.themes
+	e.corpus.Seeds, e.corpus.Themes = e.next-e.opts.Seed, e.swarm.unusedThemes
 	return e.corpus.write(e.opts.Corpus)
 }
 

@@ -15,8 +15,9 @@ func TestFindingKeepsItsFailover(t *testing.T) {
 		hasFlag bool
 		want    time.Duration // on the command line of a replay
 	}{
-		"the default":        {Target{Build: daemon}, true, 0},
-		"against 0.6.0":      {Target{Build: daemon, FailoverAfter: Offset(failover.ShortTimeout)}, true, failover.ShortTimeout},
+		"the default": {Target{Build: daemon}, true, 0},
+		"against 0.6.0": {Target{Build: daemon, FailoverAfter: Offset(failover.ShortTimeout)},
+			true, failover.ShortTimeout},
 		"an earlier release": {Target{Build: daemon}, false, failover.ShortTimeout},
 		"nats-server":        {Target{Build: "nats-server@v2.15.3"}, false, 0},
 	} {
@@ -46,11 +47,11 @@ func rewritten(t *testing.T, s Setup) (Finding, error) {
 
 func TestShortFaultsOutlastAFailover(t *testing.T) {
 	var s Setup
-	without := s.shortFaults()
+	without := s.shortFaultPhase()
 	s.job.Build.TakesFailoverAfter = true
-	byDefault := s.shortFaults()
+	byDefault := s.shortFaultPhase()
 	s.FailoverAfter = Offset(failover.ShortTimeout)
-	if byDefault != without+Offset(failover.ExtraDelay) || s.shortFaults() != without {
-		t.Errorf("%v without the flag, %v by default, %v with the shortest setting", without, byDefault, s.shortFaults())
+	if byDefault != without+Offset(failover.ExtraDelay) || s.shortFaultPhase() != without {
+		t.Errorf("%v without the flag, %v by default, %v with the shortest setting", without, byDefault, s.shortFaultPhase())
 	}
 }

@@ -217,7 +217,7 @@ func (s stored) decode() (f Finding, err error) {
 	}
 	if s.Plan != nil {
 		f.script = s.Plan.Script
-		for _, step := range oneByOne(renameDamageKey(s.Plan.Steps, inPlan, inRun)) {
+		for _, step := range oneByOne(renameDamageKey(s.Plan.Steps, damageKeyInPlan, damageKeyInRun)) {
 			if step.At == nil && (!planner.IsFault(step) || isPrepared(step)) {
 				continue
 			}

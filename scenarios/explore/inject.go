@@ -108,7 +108,7 @@ func (in *injector) add(steps []engine.StepSpec) {
 		for _, id := range step.Target.Nodes {
 			f.nodes = append(f.nodes, slices.Index(in.ids, id))
 		}
-		in.changes = append(in.changes, change{begin(step), f, false}, change{end(step), f, true})
+		in.changes = append(in.changes, change{stepStart(step), f, false}, change{stepEnd(step), f, true})
 	}
 	slices.SortStableFunc(in.changes, func(a, b change) int {
 		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(*a.fault.At, *b.fault.At))
@@ -122,7 +122,7 @@ func (in *injector) clone(at Offset, more []engine.StepSpec) *injector {
 	out.raft = in.raft.Clone()
 	out.active, out.traps, out.journal = slices.Clone(in.active), maps.Clone(in.traps), slices.Clone(in.journal)
 	out.next, out.changes = 0, slices.DeleteFunc(slices.Clone(in.changes[in.next:]), func(c change) bool {
-		return !c.end || begin(c.fault.StepSpec) >= at
+		return !c.end || stepStart(c.fault.StepSpec) >= at
 	})
 	out.add(more)
 	return &out
@@ -277,7 +277,7 @@ func (in *injector) bringUp(m *simulation.Machine, f *fault) error {
 		m.Kill()
 	}
 	if f.args.Graceful && len(m.Disk.Faults()) == 0 {
-		if err := rot(m.Disk, f.args.File, *f.args.Pick); err != nil {
+		if err := injectBitRot(m.Disk, f.args.File, *f.args.Pick); err != nil {
 			return err
 		}
 	}
@@ -347,7 +347,7 @@ func (in *injector) watch(w *simulation.World) {
 	for i := range in.ids {
 		w.Machines[i].OnDisk = func(s simulation.DiskStep) simulation.Crash {
 			in.now = w.Now()
-			in.raft.Changed(i, s.Op, s.Path)
+			in.raft.OnFileChange(i, s.Op, s.Path)
 			return in.onDisk(i, s.Path)
 		}
 	}

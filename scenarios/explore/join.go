@@ -9,6 +9,10 @@ import (
 	"strings"
 )
 
+// Exploration groups failures with the same description into a Cause, and saves one failing run of each in a finding
+// file. Different causes can be one bug, which shows once their findings have been shrunk to the same script (a fixed
+// list of requests and faults). This file merges such causes after shrinking.
+
 // SmallFile returns the path of the shrunk version of the given finding file.
 func SmallFile(finding string) string {
 	if ext := filepath.Ext(finding); strings.EqualFold(ext, ".json") {
@@ -17,6 +21,7 @@ func SmallFile(finding string) string {
 	return finding + ".small.json"
 }
 
+// path returns the path of the cause's finding file in dir.
 func (c Cause) path(dir string) string {
 	return FindingFile(dir, cmp.Or(strings.TrimSuffix(c.File, ".json"), c.Name))
 }
@@ -31,13 +36,16 @@ func (s *Summary) JoinScripts(dir string) error {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		i := slices.IndexFunc(scripts, small.SameScript)
+		i := slices.IndexFunc(scripts, small.SameScript) // a zero Finding matches nothing
 		if i < 0 {
-			joined, scripts = append(joined, c), append(scripts, small)
+			joined = append(joined, c)
+			scripts = append(scripts, small)
 			continue
 		}
+		// Examples is a space-separated list of file names.
 		examples := strings.Fields(joined[i].Examples + " " + filepath.Base(c.path(dir)) + " " + c.Examples)
-		joined[i].Runs, joined[i].Examples = joined[i].Runs+c.Runs, strings.Join(examples, " ")
+		joined[i].Runs = joined[i].Runs + c.Runs
+		joined[i].Examples = strings.Join(examples, " ")
 	}
 	s.Causes = joined
 	return nil

@@ -30,7 +30,7 @@ func (j journal) events() (events []history.Event) {
 	for _, x := range j {
 		f := x.fault
 		e := history.Event{At: simulation.Epoch.Add(x.at).UnixNano(), Nodes: cluster.Names(f.Target.Nodes),
-			Data: map[string]any{history.DataUnprobed: describe(f.StepSpec)}}.OfFault(f.Verb, f.traits)
+			Data: map[string]any{history.DataUnprobed: describeStep(f.StepSpec)}}.OfFault(f.Verb, f.traits)
 		if f.args.Offset != 0 {
 			e.Data[history.DataSkew] = time.Duration(f.args.Offset).Abs().Seconds()
 		}
@@ -42,7 +42,7 @@ func (j journal) events() (events []history.Event) {
 			open[f] = append(open[f], e.Name)
 		case len(open[f]) == 0:
 			events = append(events, history.Event{At: e.At, Kind: "note", Name: "a planned crash did not happen",
-				Nodes: e.Nodes, Detail: "the node made too few changes for a " + describe(f.StepSpec)})
+				Nodes: e.Nodes, Detail: "the node made too few changes for a " + describeStep(f.StepSpec)})
 			continue
 		default:
 			e.Name, open[f] = open[f][0], open[f][1:]

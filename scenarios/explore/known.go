@@ -14,6 +14,10 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file recognises known nats-server bugs (package bugs) in the failures of a run, so that a search for bugs
+// reports only what is new. Two kinds of failure are never written off as known: a regression against the baseline,
+// which is an earlier build, and data loss on membershipd that is not explicitly accepted.
+
 // Known returns the name of the known bug that explains failure f, or "". A known bug that has damaged a stream
 // also explains that stream's stalls and wrong counts in the same run, but not a loss. Known returns "" for a
 // failure that the baseline was shown to lack, and for a [Finding.Loss].
@@ -21,13 +25,14 @@ func (r Result) Known(f Failure) string {
 	if r.compared[f].verdict == baselinePasses || r.symptoms[f].loss {
 		return ""
 	}
-	s := r.symptoms[f]
+	own := r.symptoms[f]
 	for _, other := range r.Failed {
-		if o := r.symptoms[other]; s.stream != "" && o.stream == s.stream && bugs.Entails(o.known, f.Name()) {
-			s.known = cmp.Or(s.known, o.known)
+		cause := r.symptoms[other]
+		if own.stream != "" && cause.stream == own.stream && bugs.ExplainsFailure(cause.known, f.Name()) {
+			own.known = cmp.Or(own.known, cause.known)
 		}
 	}
-	return s.known
+	return own.known
 }
 
 // DescribeBug returns a one-line description of a known bug, with a link to its documentation.
@@ -40,18 +45,22 @@ func DescribeBug(name string) string {
 	return name // the name comes from another release of chaos
 }
 
-// recognise matches a symptom against the known bugs and, on membershipd, the accepted failures. If membershipd
+// matchKnownBug matches a symptom against the known bugs and, on membershipd, the accepted failures. If membershipd
 // has lost or altered data, a matching signature is ignored, unless the failure is accepted or
-// [bugs.SharedLoss] allows that bug.
-func (r Result) recognise(f Failure, s symptom) symptom {
+// [bugs.MayExcuseLoss] allows that bug.
+func (r Result) matchKnownBug(f Failure, s symptom) symptom {
+	// Build a temporary Finding only to get its marks. r.logs.text has one log for each node.
 	found := Finding{Target: Target{Nodes: len(r.logs.text)}, Failure: f, Errors: s.errors, Run: r.Run}
 	marks := found.Marks()
-	marks.Stream, marks.Logs = s.stream, slices.Collect(maps.Values(r.logs.text))
+	marks.Stream = s.stream
+	marks.Logs = slices.Collect(maps.Values(r.logs.text))
 	known := bugs.Recognise(r.build, marks)
-	if r.build == string(engine.DefaultKind) {
-		s.accepted = bugs.Accepted(marks, r.options[s.stream])
+	if r.build == string(engine.DefaultKind) { // membershipd
+		streamOptions := r.options[s.stream] // such as "R3, memory; after purge, restart"
+		s.accepted = bugs.Accepted(marks, streamOptions)
+		// If the symptom does not state its harm, the failure's code implies it.
 		harm := cmp.Or(s.harm, check.Spec{}.Harm(check.Result{Code: f.Code}))
-		s.loss = harm.ToData() && !s.accepted && !bugs.SharedLoss(known)
+		s.loss = harm.ToData() && !s.accepted && !bugs.MayExcuseLoss(known)
 	}
 	if !s.loss {
 		s.known = known
@@ -67,8 +76,8 @@ func withHarm(harm check.Harm, all []symptom) []symptom {
 	return all
 }
 
-// forgetKnown clears the known bug of every failure; see Options.AllNew.
-func (r *Result) forgetKnown() {
+// clearKnownBugs clears the known bug of every failure, so that all are reported as new (Options.AllNew).
+func (r *Result) clearKnownBugs() {
 	for f, s := range r.symptoms {
 		s.known = ""
 		r.symptoms[f] = s

@@ -49,7 +49,7 @@ func TestAFindingExplainsItself(t *testing.T) {
 // The runs have one cause, and only two of them show the known bug.
 func TestAKnownBugHidesNoOther(t *testing.T) {
 	forgotten := limitChanged(t, "v2.15.3", "limits")
-	forgotten.forgetKnown()
+	forgotten.clearKnownBugs()
 	dir, s := t.TempDir(), Summary{Shard: 1, Shards: 1}
 	for i, r := range []Result{limitChanged(t, "v2.15.3", "limits"), limitChanged(t, "v2.15.4-dev", "limits"),
 		limitChanged(t, "v2.15.3", "publish"), limitChanged(t, "v2.12.1", "limits"), forgotten} {

@@ -8,45 +8,54 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan/planner"
 )
 
-// This file derives new clusters and runs from the samples in the corpus (see corpus.go).
+// This file is the mutation step of exploration, a coverage-guided search for bugs in simulated clusters. It derives
+// new clusters and runs from the samples in the corpus (corpus.go).
+//
+// A recipe is a cluster's random configuration, and the swarm (swarm.go) picks recipes. A sample is a recipe with the
+// run that gained the most coverage. The generator is the workload that sends random requests, and features are the
+// options that it may use. The order of random calls determines what a seed produces.
 
 // mutatedPercent is the share of clusters that are derived from a sample, if the corpus has good samples.
 const mutatedPercent = 25
 
 // next returns the recipe for the next cluster: a new random recipe, or a mutation of a sample's recipe. It may
-// also return a sample unchanged and with its steps, for the caller to fork; see [forked].
+// also return a sample unchanged and with its steps, for the caller to fork; see [forkRun].
 func (s *swarm) next(c *corpus, seed uint64) sample {
-	rng, deck, themes := rand.New(rand.NewPCG(seed, 2)), s.deck, s.themes
+	rng := rand.New(rand.NewPCG(seed, 2)) // 2 selects another random sequence than that of s.draw
+	// draw consumes workloads and themes that have not had their turn yet. Save both lists to undo that.
+	deck := s.unusedWorkloads
+	themes := s.unusedThemes
 	fresh := s.draw(seed)
-	if !draws(rng, mutatedPercent) {
+	if !withChance(rng, mutatedPercent) {
 		return sample{recipe: fresh}
 	}
 	old, ok := c.take(rng, func(o sample) bool {
 		if o.usesGenerator() != fresh.usesGenerator() { // the generator keeps its share of the clusters
 			return false
 		}
-		return s.admits(o.Start)
+		return s.couldGenerate(o.Start)
 	})
 	if !ok {
 		return sample{recipe: fresh}
 	}
 	// The fresh recipe is discarded, so its workloads and theme have not had their turn.
-	s.deck, s.themes = deck, themes
+	s.unusedWorkloads, s.unusedThemes = deck, themes
 	r := old.recipe
-	switch r.Seed = seed; rng.IntN(4) {
-	case 0:
-		if s.admitsRun(old) {
+	r.Seed = seed
+	switch rng.IntN(4) {
+	case 0: // fork the same run or, if it is no longer allowed, only change the seed
+		if s.couldGenerateRun(old) {
 			return old
 		}
-	case 1:
+	case 1: // a new cluster, and new faults
 		s.drawTopology(rng, &r)
 		s.drawSettings(rng, &r)
 		fallthrough
-	case 2:
+	case 2: // new faults
 		s.drawStage(rng, &r)
 		drawRate(rng, &r)
 		s.drawFaults(rng, &r)
-	case 3:
+	case 3: // other features
 		s.crossFeatures(rng, &r, fresh.Features)
 		drawLockPauses(rng, &r)
 	}
@@ -56,35 +65,41 @@ func (s *swarm) next(c *corpus, seed uint64) sample {
 // crossFeatures keeps most features of a recipe, and adds some of the others.
 func (s *swarm) crossFeatures(rng *rand.Rand, r *recipe, others []string) {
 	some := func(names []string, percent int) []string {
-		return slices.DeleteFunc(slices.Clone(names), func(string) bool { return !draws(rng, percent) })
+		return slices.DeleteFunc(slices.Clone(names), func(string) bool { return !withChance(rng, percent) })
 	}
+	// A recipe with a theme keeps about half of its features, and gets new ones that suit the theme.
 	if slices.Contains(r.Features, r.Theme) && len(s.opts.Features) == 0 {
-		r.Features = among(s.features(s.opts), append(some(r.Features, 50), generate.PickRelatedFeatures(rng, r.Theme, s.release())...))
+		r.Features = intersectNames(s.features(s.opts),
+			append(some(r.Features, 50), generate.PickRelatedFeatures(rng, r.Theme, s.oldestRelease())...))
 		return
 	}
-	crossed := among(s.features(s.opts), append(some(r.Features, 70), some(others, 30)...))
+	// intersectNames keeps the allowed features that were picked. Features that the user has fixed are never changed.
+	crossed := intersectNames(s.features(s.opts), append(some(r.Features, 70), some(others, 30)...))
 	if len(crossed) > 0 && len(s.opts.Features) == 0 {
 		r.Features = crossed
 	}
 }
 
-// admits reports whether the swarm could have generated start. The corpus may come from an exploration with
+// couldGenerate reports whether the swarm could have generated start. The corpus may come from an exploration with
 // other options or another build.
-func (s *swarm) admits(start Start) bool {
-	o, names := s.opts, varietyOf(start.Variant)
+func (s *swarm) couldGenerate(start Start) bool {
+	o := s.opts
+	names := varietyOf(start.Variant)
 	if start.Topology == "" && len(s.topologies(o)) == 0 { // the target fixes the topology
-		names = names[1:]
+		names = names[1:] // drop the topology
 	}
 	if s.drawable == nil {
-		s.drawable = slices.Concat(s.variety(o), o.Workloads, o.Stages)
+		s.drawable = slices.Concat(s.possibleVariety(o), o.Workloads, o.Stages)
 	}
 	if !containsAll(s.drawable, slices.Concat(names, start.Workloads, []string{start.Stage})) {
 		return false
 	}
+	// A start without workloads comes from exploring an experiment file, which brings its own.
 	if ofExperiment := len(start.Workloads) == 0; ofExperiment != (s.Experiment != "") {
 		return false
 	}
-	if start.FaultsFor <= 0 || o.FaultsFor != 0 && Offset(o.FaultsFor) != start.FaultsFor {
+	otherLengthWanted := o.FaultsFor != 0 && Offset(o.FaultsFor) != start.FaultsFor
+	if start.FaultsFor <= 0 || otherLengthWanted {
 		return false
 	}
 	if !containsAll(start.Features, o.Features) || !containsAll(start.Settings, without(o.Settings, NoSettings)) {
@@ -98,15 +113,15 @@ func (s *swarm) admits(start Start) bool {
 
 func containsAll(names, wanted []string) bool { return len(without(wanted, names...)) == 0 }
 
-// admitsRun reports whether the swarm could have generated the steps of a sample.
-func (s *swarm) admitsRun(old sample) bool {
-	sp := s.spaceOf(old.recipe)
-	if old.run().check(sp.Topology) != nil {
+// couldGenerateRun reports whether the swarm could have generated the steps of a sample.
+func (s *swarm) couldGenerateRun(old sample) bool {
+	space := s.spaceOf(old.recipe)
+	if old.run().check(space.Topology) != nil {
 		return false
 	}
-	possible := sp.UsableVerbs()
+	possible := space.UsableVerbs()
 	for i, step := range old.Steps {
-		if !slices.Contains(possible, step.Verb) || !sp.Survives(old.Steps[:i], step) {
+		if !slices.Contains(possible, step.Verb) || !space.Survives(old.Steps[:i], step) {
 			return false
 		}
 	}
@@ -115,14 +130,17 @@ func (s *swarm) admitsRun(old sample) bool {
 
 func (s sample) run() Run { return Run{Start: s.Start, Reseeds: s.Reseeds, Steps: s.Steps} }
 
-// forked returns a run that equals old up to a random slice boundary, and then continues with new faults and
+// forkRun returns a run that equals old up to a random slice boundary, and then continues with new faults and
 // new random events.
-func forked(sp planner.Space, old Run, seed uint64) Run {
+//
+// A slice is the fixed interval of virtual time by which the simulation is advanced.
+func forkRun(sp planner.Space, old Run, seed uint64) Run {
 	slicesOfFaults := uint64(old.FaultsFor / Offset(slice))
+	// Pick a boundary strictly inside the fault phase. 3 selects a separate random sequence for the seed.
 	at := Offset(1+rand.New(rand.NewPCG(seed, 3)).Uint64N(slicesOfFaults-1)) * Offset(slice)
-	run := Run{Start: old.Start, Steps: between(old.Steps, 0, at)}
+	run := Run{Start: old.Start, Steps: stepsBetween(old.Steps, 0, at)}
 	run.Reseeds = append(slices.DeleteFunc(slices.Clone(old.Reseeds), func(r Reseed) bool { return r.At >= at }),
-		Reseed{at, seed})
-	run.Steps = slices.Concat(run.Steps, draw(sp, moment{at: at, run: run}, seed))
+		Reseed{At: at, Seed: seed})
+	run.Steps = slices.Concat(run.Steps, drawSteps(sp, moment{at: at, run: run}, seed))
 	return run
 }

@@ -12,6 +12,9 @@ import (
 
 // This file searches near fixed bugs, because a new loss is often an old one with one thing changed. A
 // neighbour is the regression script of a fixed membershipd bug with a few random changes.
+//
+// A script is a fixed list of requests and faults. The explorer forms many simulated clusters, each in one stage:
+// its state when the faults begin. The stage guest.StageScript is an empty cluster that runs a script.
 
 // neighboursPercent is the share of clusters that run neighbours when other stages are enabled too.
 const neighboursPercent = 15
@@ -20,16 +23,19 @@ const neighboursPercent = 15
 // The scripts are written for membershipd and bring their own nodes, requests and faults, so options that
 // choose any of these disable neighbours.
 func (s Setup) withNeighbours(o Options) (Options, error) {
-	suits := s.job.Build.Kind.Server().HasControlAPI() && s.Experiment == "" && s.Nodes == 0 && o.FaultsFor == 0 &&
-		len(slices.Concat(o.Verbs, o.Kinds, o.Workloads, o.Features, o.Topologies)) == 0
-	named, others := slices.Contains(o.Stages, guest.Scripted), without(o.Stages, guest.Scripted)
+	defaultCluster := s.Experiment == "" && s.Nodes == 0
+	defaultOptions := o.FaultsFor == 0 && len(slices.Concat(o.Verbs, o.Kinds, o.Workloads, o.Features, o.Topologies)) == 0
+	isMembershipd := s.job.Build.Kind.Server().HasControlAPI()
+	suits := isMembershipd && defaultCluster && defaultOptions
+	named := slices.Contains(o.Stages, guest.StageScript) // the user asked for the script stage
+	others := without(o.Stages, guest.StageScript)
 	switch {
 	case named && !suits:
 		return o, fmt.Errorf("the stage %s is for membershipd, and chooses its own nodes, workloads and faults",
-			guest.Scripted)
+			guest.StageScript)
 	case named && len(others) == 0:
-		o.neighbours = 100
-	case named, suits && len(others) == 0:
+		o.neighbours = 100 // percent
+	case named, suits && len(others) == 0: // named along with other stages, or no stage was named at all
 		o.neighbours = neighboursPercent
 	}
 	o.Stages = others
@@ -42,22 +48,24 @@ func (e *explorer) exploreNeighbours(ctx context.Context, seed uint64) error {
 	if err != nil {
 		return err
 	}
-	start := Start{Seed: seed, Stage: guest.Scripted, FaultsFor: Offset(maxFaultsFor)}
-	p, err := newPlayer(ctx, e.Setup, start, Output{})
+	start := Start{Seed: seed, Stage: guest.StageScript, FaultsFor: Offset(maxFaultsFor)}
+	p, err := newPlayer(ctx, e.Setup, start, Output{}) // forms the cluster, and keeps a snapshot of it as its root
 	if err != nil {
 		return err
 	}
 	c := &search{player: p, visit: visit{all: &e.corpus.reached}, scripts: known}
-	if !p.loaded {
-		c.scripts, c.best.Start = nil, start
+	if !p.loaded { // the harness ended before the cluster was ready
+		c.scripts = nil
+		c.best.Start = start
 		return e.search(ctx, c, 1) // one run, whose claims report why the cluster did not start
 	}
 	return e.search(ctx, c, maxRuns)
 }
 
-// nextNeighbours runs the neighbours of one randomly picked script.
+// nextNeighbours runs the neighbours of one randomly picked script, in one run that branches from the snapshot.
 func (c *search) nextNeighbours(ctx context.Context, seed uint64, obs observer) (Result, error) {
-	rng, start := rand.New(rand.NewPCG(seed, 5)), c.root.run.Start
+	rng := rand.New(rand.NewPCG(seed, 5)) // 5 is arbitrary, but differs from the other uses of this seed
+	start := c.root.run.Start
 	near := pick(rng, c.scripts).Mutations(rng, c.layout(start).Members())
-	return c.repeat(ctx, Run{Start: start, Reseeds: []Reseed{{0, seed}}, script: &near}, obs)
+	return c.repeat(ctx, Run{Start: start, Reseeds: []Reseed{{At: 0, Seed: seed}}, script: &near}, obs)
 }

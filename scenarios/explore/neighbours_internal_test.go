@@ -10,7 +10,7 @@ import (
 
 func TestNeighboursLeaveANarrowedSearchAlone(t *testing.T) {
 	const refused = -1
-	scripts := []string{guest.Scripted}
+	scripts := []string{guest.StageScript}
 	for name, c := range map[string]struct {
 		kind    cluster.Kind
 		opts    Options
@@ -18,7 +18,7 @@ func TestNeighboursLeaveANarrowedSearchAlone(t *testing.T) {
 	}{
 		"by default":     {cluster.Membershipd, Options{}, neighboursPercent},
 		"alone":          {cluster.Membershipd, Options{Stages: scripts}, 100},
-		"among others":   {cluster.Membershipd, Options{Stages: []string{Running, guest.Scripted}}, neighboursPercent},
+		"among others":   {cluster.Membershipd, Options{Stages: []string{Running, guest.StageScript}}, neighboursPercent},
 		"other stages":   {cluster.Membershipd, Options{Stages: []string{Running}}, 0},
 		"named faults":   {cluster.Membershipd, Options{Verbs: []string{"kill"}}, 0},
 		"plain server":   {cluster.NATSServer, Options{}, 0},
@@ -29,7 +29,7 @@ func TestNeighboursLeaveANarrowedSearchAlone(t *testing.T) {
 		s.job.Build.Kind = c.kind
 		got, err := s.withNeighbours(c.opts)
 		if (err != nil) != (c.percent == refused) ||
-			err == nil && (got.neighbours != c.percent || slices.Contains(got.Stages, guest.Scripted)) {
+			err == nil && (got.neighbours != c.percent || slices.Contains(got.Stages, guest.StageScript)) {
 			t.Errorf("%s: %d %%, with the stages %v (%v)", name, got.neighbours, got.Stages, err)
 		}
 	}

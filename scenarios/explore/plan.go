@@ -63,7 +63,7 @@ func (f Finding) planOn(p plan.Plan) plan.Plan {
 	}
 	p.Workloads = slices.Concat(p.Workloads, guest.LightSpecs(f.Workloads, f.Variant, p.ServerKind()))
 	p.Checks.LongestWriteGap = faults.Duration(time.Duration(f.FaultsFor) + writesReturn)
-	work := engine.StepSpec{Verb: verb.Wait, Label: "no fault", For: faults.Duration(guest.TrafficFor)}
+	work := engine.StepSpec{Verb: verb.Wait, Label: "no fault", For: faults.Duration(guest.TrafficDuration)}
 	down := func(label string, d faults.Duration) engine.StepSpec {
 		last := variant.LastNode(cluster.Spec{Topology: p.Topology}.Layout())
 		return engine.StepSpec{Verb: "kill", Label: label, Target: faults.Target{Nodes: []cluster.NodeID{last}}, For: d}
@@ -72,9 +72,9 @@ func (f Finding) planOn(p plan.Plan) plan.Plan {
 	case Restarted:
 		p.Steps = []engine.StepSpec{work, {Verb: verb.StopAll}, {Verb: verb.Start}, {Verb: verb.WaitHealthy}, work}
 	case Lagging:
-		p.Steps = []engine.StepSpec{work, down(Lagging, faults.Duration(guest.TrafficFor+guest.CompactedAfter))}
+		p.Steps = []engine.StepSpec{work, down(Lagging, faults.Duration(guest.TrafficDuration+guest.CompactionDelay))}
 	}
-	if p.Steps = append(p.Steps, renameDamageKey(joined(f.Steps), inRun, inPlan)...); f.OneDown {
+	if p.Steps = append(p.Steps, renameDamageKey(joined(f.Steps), damageKeyInRun, damageKeyInPlan)...); f.OneDown {
 		p.Steps = append(p.Steps, down(oneDown, p.Checks.LongestWriteGap+work.For))
 	}
 	if p.App != nil {

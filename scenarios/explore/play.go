@@ -61,8 +61,8 @@ func newPlayer(ctx context.Context, s Setup, start Start, out Output) (*player, 
 	}
 	defer w.Close()
 	in := newInjector(p.job.Topology, nil)
-	w.Log, in.synced = out.Log, s.syncs(start)
-	p.watch(w, in, nil)
+	w.Log, in.synced = out.Log, s.syncsEveryWrite(start)
+	p.attachRaftMonitor(w, in, nil)
 	begun := false
 	output := &simulated.Output{Progress: func(at engine.Progress) {
 		begun = begun || at.Label == guest.FaultsPhase
@@ -133,18 +133,18 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 	obs observer) (Result, error) {
 	defer func() { w.Close() }()
 	var harness *simulation.Machine
-	var end lastState
+	var end finalSnapshot
 	inspect := sync.OnceFunc(func() { inspectRaft(w, in.raft) })
 	output := &simulated.Output{Progress: func(at engine.Progress) {
-		end.see(at)
-		if at.Phase == leak.Teardown { // it deletes the logs
+		end.observeProgress(at)
+		if at.Phase == leak.TeardownStepName { // it deletes the logs
 			inspect()
 		}
 	}}
 	hooks := func() {
 		harness = simulated.HarnessOf(w)
 		harness.OnLine = output.Line
-		p.watch(w, in, obs.line)
+		p.attachRaftMonitor(w, in, obs.line)
 	}
 	hooks()
 	if err := writeScript(harness, run.script); err != nil {
@@ -152,12 +152,12 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 	}
 	now := func() Offset { return Offset(w.Now() - p.begin) }
 	if obs.tactic != nil {
-		in.raft.OnMoment = func(m raft.Moment) { obs.tactic.see(m, now()) }
+		in.raft.OnMoment = func(m raft.Moment) { obs.tactic.observeEvent(m, now()) }
 	}
 	known := -1 // entries of the journal that the harness was told
 	interrupted := func() bool {
-		end.keep(w)
-		return !harness.Running() || obs.tactic.due()
+		end.captureIfReached(w)
+		return !harness.Running() || obs.tactic.hasTriggered()
 	}
 	for harness.Running() && now() < Offset(maxRun) {
 		if err := ctx.Err(); err != nil {
@@ -183,7 +183,7 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 		}
 		until := now().next(slice)
 		for w.RunUntil(time.Duration(in.dueBy(until)-now()), interrupted) && harness.Running() {
-			obs.tactic.resolve(&run, in, now(), func(node int) bool { return w.Machines[node].Running() })
+			obs.tactic.scheduleTriggered(&run, in, now(), func(node int) bool { return w.Machines[node].Running() })
 		}
 		if err := simulated.CheckLoad(w, p.job); err != nil {
 			return p.cutShort(ctx, w, in, run, Failure{"app-goes-idle", "busy-loop", err.Error() + "."})
@@ -208,13 +208,13 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 	inspect()
 	err := res.judge(w, p.job)
 	if run.script == nil { // the monitor knows nothing of a script's faults
-		res.judgeRaft(in.raft)
+		res.checkRaft(in.raft)
 	}
 	if run.Corrupts {
 		res.keepPanicsAndHangs()
 	}
 	if err == nil && end.snapshot != nil {
-		res.judgeCheckup(p.runChecker(ctx, end.snapshot))
+		res.checkCheckupReport(p.runChecker(ctx, end.snapshot))
 		err = ctx.Err()
 	}
 	return res, err
@@ -250,7 +250,7 @@ func busyLoop(w *simulation.World) []Failure {
 }
 
 func momentOf(w *simulation.World, in *injector, run Run, at Offset) moment {
-	run = Run{Start: run.Start, Reseeds: run.Reseeds, Steps: between(run.Steps, 0, at), script: run.script}
+	run = Run{Start: run.Start, Reseeds: run.Reseeds, Steps: stepsBetween(run.Steps, 0, at), script: run.script}
 	return moment{w.Snapshot(), at, run, in.clone(at, nil)}
 }
 

@@ -25,11 +25,11 @@ func (r Run) reactions(t cluster.Topology) (all []guest.Reaction) {
 		return nil
 	}
 	f := r.Steps[0]
-	from, to, args := time.Duration(begin(f)), time.Duration(end(f)), planner.ArgsOf(f)
+	from, to, args := time.Duration(stepStart(f)), time.Duration(stepEnd(f)), planner.ArgsOf(f)
 	for _, next := range r.Steps[1:] {
-		to = min(to, time.Duration(begin(next)))
+		to = min(to, time.Duration(stepStart(next)))
 	}
-	known := treats(f.Verb, hasReactions) || f.Verb == "isolate" && args.Link == ""
+	known := hasTreatment(f.Verb, affectsHealth) || f.Verb == "isolate" && args.Link == ""
 	to -= slice
 	if f.Verb == "pause" {
 		to -= probeWaits // the node answers these probes after its pause

@@ -8,10 +8,13 @@ import (
 	"iter"
 )
 
-// Renew returns a finding that reproduces the failure of f with the current binaries, which is f itself if its
-// replay still fails in the same way. A different harness, build or Go release turns the same seeds into a
-// different run. In that case Renew tries up to runs [Variations], and reports its progress to log. If none
-// reproduces the failure, it returns f and an error that wraps ErrPasses.
+// A finding is a failed simulated run that was saved with its seeds, so that it can be replayed exactly. This file lets
+// 'chaos replay' reproduce a finding's failure even after the binaries have changed.
+
+// Renew returns a finding that reproduces the failure of f with the current binaries, which is f itself if its replay
+// still fails in the same way. A different harness, build or Go release turns the same seeds into a different run. In
+// that case Renew tries the same faults with other random events ([Variations]), at most runs times, and reports its
+// progress to log. If no such run reproduces the failure, it returns f and an error that wraps ErrPasses.
 func Renew(ctx context.Context, s Setup, f Finding, runs int, log io.Writer) (Finding, error) {
 	res, err := Replay(ctx, s, f, Output{})
 	if err != nil && !errors.Is(err, ErrPasses) {
@@ -20,8 +23,10 @@ func Renew(ctx context.Context, s Setup, f Finding, runs int, log io.Writer) (Fi
 	return s.renew(f, res, Variations(ctx, s, f.Run, runs), log)
 }
 
-func (s Setup) renew(f Finding, recorded Result, others iter.Seq2[Result, error], log io.Writer) (Finding, error) {
-	if recorded.Same(f) != nil {
+// renew implements [Renew], given the results of the replay and of the variations. A result's Same method finds a
+// failure with the finding's claim, code and cause, whereas Like ignores the cause.
+func (s Setup) renew(f Finding, replayed Result, variations iter.Seq2[Result, error], log io.Writer) (Finding, error) {
+	if replayed.Same(f) != nil {
 		return f, nil
 	}
 	changed := "chaos or Go has changed since"
@@ -32,11 +37,12 @@ func (s Setup) renew(f Finding, recorded Result, others iter.Seq2[Result, error]
 	}
 	_, _ = fmt.Fprintf(log, "the recorded run does not fail in the same way (%s): trying its faults with other "+
 		"random events\n", changed)
-	runs, otherCause := 0, 0
-	if recorded.Like(f.Failure) != nil {
+	runs := 0
+	otherCause := 0 // runs that fail the same claim with another cause
+	if replayed.Like(f.Failure) != nil {
 		otherCause++
 	}
-	for res, err := range others {
+	for res, err := range variations {
 		if err != nil {
 			return f, err
 		}

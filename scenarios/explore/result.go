@@ -108,7 +108,7 @@ func (r *Result) fail(claim, code string, all ...symptom) {
 		f := Failure{claim, code, s.detail}
 		if !isAppClaim(claim) {
 			s.errors = r.logs.recent(s.at)
-			s = r.recognise(f, s)
+			s = r.matchKnownBug(f, s)
 		}
 		if !slices.ContainsFunc(r.Failed, func(o Failure) bool {
 			if s.loss && !r.symptoms[o].loss { // the other failure may be excused

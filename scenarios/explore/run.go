@@ -21,10 +21,13 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
+// This file defines the plan of one simulated run of 'chaos explore', and validates it. The plan of a failed run is
+// saved as a finding, which a user can edit and replay.
+
 // Limits of a run that a person has edited.
 const (
-	maxSteps = 20_000
-	latest   = Offset(24 * time.Hour)
+	maxSteps  = 20_000
+	maxOffset = Offset(24 * time.Hour) // no step or reseed may be later
 )
 
 // A Run determines everything that happens in a simulated run. With the same builds, equal Run values produce
@@ -40,15 +43,15 @@ type Run struct {
 	// steps. New code should use Steps.
 	Faults []Fault `json:"faults,omitempty"`
 
-	shown  []Fault        // Faults as returned to the caller, to detect changes
-	script *script.Script // replaces the workloads and steps; nil for none
+	returnedFaults []Fault        // Faults as returned to the caller, to detect changes
+	script         *script.Script // replaces the workloads and steps; nil for none
 }
 
 // A Start describes a cluster and its workloads at the time when the faults begin.
 type Start struct {
 	Seed      uint64   `json:"seed"` // determines all earlier events, and the clients' choices
 	Workloads []string `json:"workloads,omitempty"`
-	Stage     string   `json:"stage,omitempty"` // "" means Running
+	Stage     string   `json:"stage,omitempty"` // the state in which the faults find the cluster; "" means Running
 	FaultsFor Offset   `json:"faults_for"`      // length of the fault phase, after which the cluster must recover
 	// LockPauses delays the nodes' goroutines at locks during the fault phase. Each reseed picks different call
 	// sites.
@@ -81,14 +84,14 @@ func (o *Offset) UnmarshalText(b []byte) error {
 
 func (o Offset) String() string { return time.Duration(o).String() }
 
-func begin(step engine.StepSpec) Offset { return Offset(*step.At) }
+func stepStart(step engine.StepSpec) Offset { return Offset(*step.At) }
 
-func end(step engine.StepSpec) Offset { return Offset(*step.At + step.For) }
+func stepEnd(step engine.StepSpec) Offset { return Offset(*step.At + step.For) }
 
-// between returns the steps that begin in [from, until).
-func between(steps []engine.StepSpec, from, until Offset) []engine.StepSpec {
+// stepsBetween returns the steps that begin in [from, until).
+func stepsBetween(steps []engine.StepSpec, from, until Offset) []engine.StepSpec {
 	return slices.DeleteFunc(slices.Clone(steps), func(s engine.StepSpec) bool {
-		return begin(s) < from || begin(s) >= until
+		return stepStart(s) < from || stepStart(s) >= until
 	})
 }
 
@@ -98,7 +101,7 @@ func (r Run) Lines() (lines []string) {
 		return r.script.Lines()
 	}
 	for _, step := range r.Steps {
-		line := fmt.Sprintf("%7.3fs  %s on %s", time.Duration(*step.At).Seconds(), describe(step),
+		line := fmt.Sprintf("%7.3fs  %s on %s", time.Duration(*step.At).Seconds(), describeStep(step),
 			cmp.Or(step.Target.String(), "meta"))
 		if step.For > 0 {
 			line += fmt.Sprintf(", for %v", time.Duration(step.For).Round(time.Millisecond))
@@ -108,8 +111,8 @@ func (r Run) Lines() (lines []string) {
 	return lines
 }
 
-// describe formats a step's verb and parameters, as in "crash (file: meta.sum, write: 1)".
-func describe(step engine.StepSpec) string {
+// describeStep formats a step's verb and parameters, as in "crash (file: meta.sum, write: 1)".
+func describeStep(step engine.StepSpec) string {
 	var args map[string]json.RawMessage
 	if json.Unmarshal(step.Args, &args) != nil || len(args) == 0 {
 		return step.Verb
@@ -126,9 +129,9 @@ func (r Run) check(t cluster.Topology) error {
 	if len(r.Reseeds) == 0 || r.Reseeds[0].At != 0 {
 		return errors.New("the run has no seed for its beginning")
 	}
-	late := func(at Reseed) bool { return at.At > latest }
+	late := func(at Reseed) bool { return at.At > maxOffset }
 	if max(len(r.Steps), len(r.Reseeds)) > maxSteps || slices.ContainsFunc(r.Reseeds, late) {
-		return fmt.Errorf("a run has up to %d steps and as many reseeds, within %v", maxSteps, latest)
+		return fmt.Errorf("a run has up to %d steps and as many reseeds, within %v", maxSteps, maxOffset)
 	}
 	for i, step := range r.Steps {
 		if err := r.checkStep(step, t); err != nil {
@@ -136,33 +139,55 @@ func (r Run) check(t cluster.Topology) error {
 		}
 	}
 	if r.script == nil {
-		return cmp.Or(allKnown("stage", []string{cmp.Or(r.Stage, Running)}, Stages()), r.Start.check())
+		if err := allKnown("stage", []string{cmp.Or(r.Stage, Running)}, Stages()); err != nil {
+			return err
+		}
+		return r.Start.check()
 	}
-	if r.Stage != guest.Scripted || len(r.Steps)+len(r.Workloads) > 0 {
-		return fmt.Errorf("a run with a script has the stage %q, and no other steps or workloads", guest.Scripted)
+	if r.Stage != guest.StageScript || len(r.Steps)+len(r.Workloads) > 0 {
+		return fmt.Errorf("a run with a script has the stage %q, and no other steps or workloads", guest.StageScript)
 	}
-	return cmp.Or(r.script.Check(t), r.Start.check())
+	if err := r.script.Check(t); err != nil {
+		return err
+	}
+	return r.Start.check()
 }
 
 func (s Start) check() error {
-	return cmp.Or(simulation.Pauses{Strategy: s.LockPauses}.Check(), Options{Workloads: s.Workloads,
-		FaultsFor: time.Duration(s.FaultsFor), Features: s.Features, Settings: s.Settings,
-		Topologies: []string{cmp.Or(s.Topology, variant.UsualTopology)}, Stages: []string{cmp.Or(s.Stage, Running)}}.Check())
+	pauses := simulation.Pauses{Strategy: s.LockPauses}
+	if err := pauses.Check(); err != nil {
+		return err
+	}
+	return Options{
+		Workloads:  s.Workloads,
+		FaultsFor:  time.Duration(s.FaultsFor),
+		Features:   s.Features,
+		Settings:   s.Settings,
+		Topologies: []string{cmp.Or(s.Topology, variant.DefaultTopology)},
+		Stages:     []string{cmp.Or(s.Stage, Running)},
+	}.Check()
 }
 
-func (r Run) checkStep(step engine.StepSpec, t cluster.Topology) error {
-	d, ok := faults.Lookup(step.Verb)
+// checkStep validates one step. There are two ways to run a step. The injector, which controls the simulation from
+// outside, applies a direct step at an exact time. The harness inside the simulation runs all other steps, with probes
+// that measure their effect, and accepts them only during the fault phase.
+func (r Run) checkStep(step engine.StepSpec, topology cluster.Topology) error {
+	definition, ok := faults.Lookup(step.Verb)
 	switch {
 	case !ok:
 		return errors.New("it is no fault and no operator action")
 	case step.At == nil || *step.At < 0 || step.For < 0:
 		return errors.New("it needs a time that is not negative")
-	case max(begin(step), Offset(step.For), end(step)) > latest:
-		return fmt.Errorf("it must end within %v", latest)
-	case !isDirect(step) && begin(step) >= r.FaultsFor:
+	case max(stepStart(step), Offset(step.For), stepEnd(step)) > maxOffset:
+		return fmt.Errorf("it must end within %v", maxOffset)
+	case !isDirect(step) && stepStart(step) >= r.FaultsFor:
 		return fmt.Errorf("it begins after the faults have ended, at %v", r.FaultsFor)
-	case isDirect(step) && d.Has(faults.MovesClock):
-		step.Args = nil // the injector also makes jumps that are too small for a probe
+	case isDirect(step) && definition.Has(faults.MovesClock):
+		// Skip the check of the arguments: the injector also makes clock jumps that are too small for a probe to see.
+		step.Args = nil
 	}
-	return cmp.Or(simulable(d), d.Check(step.Target, step.Args, t))
+	if err := checkSimulable(definition); err != nil {
+		return err
+	}
+	return definition.Check(step.Target, step.Args, topology)
 }

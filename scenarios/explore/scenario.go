@@ -16,14 +16,14 @@ const ScenarioName = guest.ScenarioName
 
 // Stages in the life of a cluster at which the faults begin.
 const (
-	FirstStart = guest.FirstStart // the nodes have empty disks; the clients come after the faults
-	Running    = guest.Running    // the clients have just begun
+	FirstStart = guest.StageFirstStart // the nodes have empty disks; the clients come after the faults
+	Running    = guest.StageRunning    // the clients have just begun
 	// Restarted is after some traffic and a clean stop, which compacts the Raft logs. A complete log
 	// repairs much that goes wrong in a stream's files.
-	Restarted = guest.Restarted
+	Restarted = guest.StageRestarted
 	// Lagging is when a node returns that was down while the others went on and compacted their Raft
 	// logs. It must catch up from snapshots.
-	Lagging = guest.Lagging
+	Lagging = guest.StageLagging
 )
 
 // Stages lists the stages.
@@ -34,7 +34,7 @@ func Workloads(kind cluster.Kind) (usual, optional []string) { return load.Names
 
 // Topologies names those that clusters draw, the smallest first.
 func Topologies() (names []string) {
-	for _, t := range variant.Shapes() {
+	for _, t := range variant.Topologies() {
 		names = append(names, t.Name)
 	}
 	return names
@@ -58,4 +58,4 @@ func Experiment(f *experiment.File, x simulated.Exploration) engine.Scenario {
 }
 
 // OfPlan is [Experiment] for the plan of a file.
-func OfPlan(p plan.Plan, x simulated.Exploration) engine.Scenario { return guest.OfPlan(p, x) }
+func OfPlan(p plan.Plan, x simulated.Exploration) engine.Scenario { return guest.ScenarioOfPlan(p, x) }

@@ -1,7 +1,6 @@
 package explore
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 
@@ -10,6 +9,10 @@ import (
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
+
+// This file converts a failed random run to a script: a fixed list of requests and faults that can be shrunk and run
+// on a real cluster. The conversion is called lifting. It reads the history that the harness, the simulated machine
+// that runs the clients, has recorded.
 
 // IsScript reports whether the run is a fixed list of requests and faults, without random workloads.
 func (r Run) IsScript() bool { return r.script != nil }
@@ -36,19 +39,29 @@ func writeScript(harness *simulation.Machine, s *script.Script) error {
 		return nil
 	}
 	b, err := json.Marshal(s.Unanswered())
-	return cmp.Or(err, harness.Root.Write(guest.ScriptFile, b))
+	if err != nil {
+		return err
+	}
+	return harness.Root.Write(guest.ScriptFile, b)
 }
 
-// lifted converts the run of r to a script of its recorded requests and faults, and reports whether that is
+// convertToScript converts the run of r to a script of its recorded requests and faults, and reports whether that is
 // possible. Only the jetstream workload records its requests, and the Raft claim is not checked for scripts.
-func (s Setup) lifted(r Result, f Failure) (Run, bool) {
+func (s Setup) convertToScript(r Result, f Failure) (Run, bool) {
 	run := r.Run
-	if run.script != nil || r.history == nil || s.Experiment != "" || f.Claim == raftClaim {
-		return run, run.script != nil
+	if run.script != nil || r.history == nil || s.Experiment != "" || f.Claim == raftClaimID {
+		return run, run.script != nil // a run that is a script already needs no conversion
 	}
-	lifted := script.FromHistory(r.history, renameDamageKey(joined(run.Steps), inRun, inPlan),
+	// FromHistory needs the steps in a plan's form: simultaneous faults on several nodes are joined into one step, and the
+	// argument of a damage step has its key in a plan. It also needs the start of the fault phase on the history's
+	// clock.
+	lifted := script.FromHistory(r.history, renameDamageKey(joined(run.Steps), damageKeyInRun, damageKeyInPlan),
 		int64(r.began.Sub(r.history.Start)))
-	run.Workloads, run.Theme, run.Stage, run.FaultsFor = nil, "", guest.Scripted, Offset(maxFaultsFor)
+	// The script replaces everything that was random. Keep only the topology and the server settings.
+	run.Workloads = nil
+	run.Theme = ""
+	run.Stage = guest.StageScript
+	run.FaultsFor = Offset(maxFaultsFor)
 	run.Variant = simulated.Variant{Topology: run.Topology, Settings: run.Settings}
 	return Run{Start: run.Start, script: &lifted}, lifted.Check(s.layout(run.Start)) == nil
 }

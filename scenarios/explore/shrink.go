@@ -58,7 +58,7 @@ func Shrink(ctx context.Context, setup Setup, f Finding, report func(tries int, 
 
 // failures counts those of n variations that fail as a finding does. Each has a cluster of its own.
 func (s Setup) failures(ctx context.Context, f Finding, n int) (failed int, _ error) {
-	f.Seed += clusters // the shrinker has chosen the finding for failing on these
+	f.Seed += clustersPerScript // the shrinker has chosen the finding for failing on these
 	for res, err := range s.variations(ctx, f.Run, n, 1) {
 		if err != nil {
 			return failed, err
@@ -157,7 +157,7 @@ func onFewerNodes(r *Run, topology string) bool {
 // fits reports whether the target can have the topology of a run.
 func (s *shrinker) fits(run Run) bool {
 	return run.Topology == s.best.Topology ||
-		len(s.topologies(Options{Topologies: []string{cmp.Or(run.Topology, variant.UsualTopology)}})) > 0
+		len(s.topologies(Options{Topologies: []string{cmp.Or(run.Topology, variant.DefaultTopology)}})) > 0
 }
 
 // vary keeps a run with another start, if one of its variations fails in the same way.

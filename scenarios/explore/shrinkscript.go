@@ -16,47 +16,52 @@ import (
 // was needed. A candidate therefore gets several attempts with different seeds; their number is the effort. The
 // effort starts at 1 and grows when a pass removes little. Conversely, if the script fails reliably, a
 // candidate must fail twice, so that shrinking does not trade a reliable script for a flaky one.
+//
+// A script is a fixed list of requests and faults. An attempt is a run of its steps with a number n, which selects the
+// seeds and one of a few differently seeded clusters.
 
 const (
-	// scriptTries limits the total number of attempts, so that shrinking ends even if the failure is rare.
-	scriptTries = 1200
-	// shortScript is the number of steps at or below which the effort is no longer raised.
-	shortScript = 12
-	maxEffort   = 4
+	// maxScriptAttempts limits the total number of attempts, so that shrinking ends even if the failure is rare.
+	maxScriptAttempts = 1200
+	// shortScriptSteps is the number of steps at or below which the effort is no longer raised.
+	shortScriptSteps = 12
+	maxEffort        = 4
 )
 
-var errEnoughTries = errors.New("enough tries")
+var errAttemptLimit = errors.New("enough tries")
 
 // A scriptShrinker is a shrinker whose best run is a script.
 type scriptShrinker struct {
-	*shrinker
+	*shrinker // best is the smallest failing run so far, and shown is its result
 
-	trial       *trial
-	bestAttempt int  // number of the attempt in which the best script failed
-	effort      int  // attempts for each candidate
-	reliable    bool // the best script failed on all clusters, so a candidate must fail on two
+	trial             *scriptRunner // runs attempts, and caches their outcomes
+	bestAttempt       int           // number of the attempt in which the best script failed
+	triesPerCandidate int           // attempts for each candidate
+	failsReliably     bool          // the best script failed on all clusters, so a candidate must fail on two
 }
 
 // shrinkScript converts the best run to a script and shrinks it. If no such script reproduces the failure, the
 // best run is unchanged.
 func (s *shrinker) shrinkScript(ctx context.Context) error {
-	scripts, err := s.lift(ctx)
+	scripts, err := s.switchToScript(ctx)
 	if scripts != nil && err == nil {
 		err = scripts.shrink(ctx)
 	}
-	if errors.Is(err, errEnoughTries) {
+	if errors.Is(err, errAttemptLimit) {
 		return nil
 	}
 	return err
 }
 
-// lift replaces the best run with a script that reproduces its failure, and returns a shrinker for the script.
-// It returns nil if it finds no such script.
-func (s *shrinker) lift(ctx context.Context) (*scriptShrinker, error) {
-	run, ok := s.lifted(s.shown, s.best.Failure)
+// switchToScript replaces the best run with a script that reproduces its failure, and returns a shrinker for the
+// script. It returns nil if it finds no such script.
+func (s *shrinker) switchToScript(ctx context.Context) (*scriptShrinker, error) {
+	run, ok := s.convertToScript(s.shown, s.best.Failure)
 	if !ok {
 		return nil, nil //nolint:nilnil // no script
 	}
+	// Most failures need only the affected stream and a restart. Simplifications cuts the recording down accordingly, and
+	// puts the restart earlier in later rounds.
 	var attempts []attempt
 	for n := range script.SimplifyRounds {
 		guesses := [][]script.Step{run.script.Steps}
@@ -64,11 +69,11 @@ func (s *shrinker) lift(ctx context.Context) (*scriptShrinker, error) {
 			guesses = run.script.Simplifications(s.shown.symptoms[s.best.Failure].stream, n)
 		}
 		for _, steps := range guesses {
-			attempts = append(attempts, attempt{steps, n})
+			attempts = append(attempts, attempt{steps: steps, n: n})
 		}
 	}
-	scripts := &scriptShrinker{shrinker: s, trial: newTrial(ctx, s.Setup, run.Start, s.best), effort: 1}
-	if failed, err := scripts.keepFirst(ctx, attempts, nil); !failed {
+	scripts := &scriptShrinker{shrinker: s, trial: newScriptRunner(ctx, s.Setup, run.Start, s.best), triesPerCandidate: 1}
+	if failed, err := scripts.keepFirstFailing(ctx, attempts, nil); !failed {
 		return nil, err
 	}
 	return scripts, nil
@@ -77,14 +82,14 @@ func (s *shrinker) lift(ctx context.Context) (*scriptShrinker, error) {
 // shrink repeats passes until a short script stops shrinking or the effort is exhausted. It raises the effort
 // after a pass that removes less than a quarter of a long script.
 func (s *scriptShrinker) shrink(ctx context.Context) error {
-	for s.effort <= maxEffort {
+	for s.triesPerCandidate <= maxEffort {
 		before := len(s.best.script.Steps)
 		if err := s.pass(ctx); err != nil {
 			return err
 		}
 		switch left := len(s.best.script.Steps); {
-		case left > shortScript && left > before*3/4:
-			s.effort++
+		case left > shortScriptSteps && left > before*3/4:
+			s.triesPerCandidate++
 		case left == before:
 			return nil
 		}
@@ -92,23 +97,27 @@ func (s *scriptShrinker) shrink(ctx context.Context) error {
 	return nil
 }
 
+// pass measures whether the best script fails reliably, simplifies its cluster, and then removes steps. For each
+// candidate, script.Shrink also names the candidates that it may propose next.
 func (s *scriptShrinker) pass(ctx context.Context) (err error) {
-	s.reliable = false
-	if s.effort < maxEffort { // at the last level, prefer a short flaky script to a long reliable one
-		if s.reliable, err = s.failsAlways(ctx, s.attempts(s.best.script.Steps, clusters+1)[1:]); err != nil {
+	s.failsReliably = false
+	if s.triesPerCandidate < maxEffort { // at the last level, prefer a short flaky script to a long reliable one
+		// Try one new attempt on each cluster; the constant clusters is their number. [1:] skips the attempt that is
+		// already known to fail.
+		if s.failsReliably, err = s.failsAlways(ctx, s.attempts(s.best.script.Steps, clustersPerScript+1)[1:]); err != nil {
 			return err
 		}
 	}
 	if err := s.simplifyStart(ctx); err != nil {
 		return err
 	}
-	_, err = script.Shrink(s.best.script.Steps, s.effort, func(steps []script.Step, next ...[]script.Step) (
+	_, err = script.Shrink(s.best.script.Steps, s.triesPerCandidate, func(steps []script.Step, next ...[]script.Step) (
 		[]script.Step, error) {
 		var ahead []attempt
 		for _, steps := range next {
-			ahead = append(ahead, attempt{steps, s.bestAttempt})
+			ahead = append(ahead, attempt{steps: steps, n: s.bestAttempt})
 		}
-		if failed, err := s.keepFirst(ctx, s.attempts(steps, s.effort), ahead); !failed {
+		if failed, err := s.keepFirstFailing(ctx, s.attempts(steps, s.triesPerCandidate), ahead); !failed {
 			return nil, err
 		}
 		return s.best.script.Steps, nil
@@ -118,6 +127,7 @@ func (s *scriptShrinker) pass(ctx context.Context) (err error) {
 
 // simplifyStart leaves out the settings and the nodes that the script does not need.
 func (s *scriptShrinker) simplifyStart(ctx context.Context) error {
+	// Each change reports whether it changed anything. "one" is a single node, and "" the default topology.
 	changes := []func(*Start) bool{
 		func(s *Start) bool { return replace(&s.Topology, "one") },
 		func(s *Start) bool { return s.Topology != "one" && replace(&s.Topology, "") },
@@ -127,12 +137,15 @@ func (s *scriptShrinker) simplifyStart(ctx context.Context) error {
 		changes = append(changes, func(s *Start) bool { s.Settings = without(s.Settings, name); return true })
 	}
 	for _, change := range changes {
-		start, other := s.trial.start, *s
+		start := s.trial.start
+		other := *s // a copy, which replaces s only if the script still fails
 		if !change(&start) || !s.fits(Run{Start: start}) {
 			continue
 		}
-		other.trial = newTrial(ctx, s.Setup, start, s.trial.wanted)
-		failed, err := other.keepFirst(ctx, s.attempts(s.best.script.StepsForTopology(s.layout(start)), s.effort+1), nil)
+		other.trial = newScriptRunner(ctx, s.Setup, start, s.trial.wanted)
+		// StepsForTopology adapts the steps to the nodes of the simpler cluster.
+		failed, err := other.keepFirstFailing(ctx,
+			s.attempts(s.best.script.StepsForTopology(s.layout(start)), s.triesPerCandidate+1), nil)
 		if err != nil {
 			return err
 		}
@@ -146,35 +159,37 @@ func (s *scriptShrinker) simplifyStart(ctx context.Context) error {
 // attempts returns n attempts for steps, or only one if the script must fail reliably. They begin with the
 // attempt in which the best script failed, where the same nodes are likely to lead.
 func (s *scriptShrinker) attempts(steps []script.Step, n int) (all []attempt) {
-	if s.reliable {
+	if s.failsReliably {
 		n = 1
 	}
 	for i := range n {
-		all = append(all, attempt{steps, s.bestAttempt + i})
+		all = append(all, attempt{steps: steps, n: s.bestAttempt + i})
 	}
 	return all
 }
 
-// keepFirst makes the first attempt that reproduces the failure the best run, and reports whether there was
+// keepFirstFailing makes the first attempt that reproduces the failure the best run, and reports whether there was
 // one. ahead lists attempts that are likely to be needed next, and may be run speculatively.
-func (s *scriptShrinker) keepFirst(ctx context.Context, attempts, ahead []attempt) (bool, error) {
+func (s *scriptShrinker) keepFirstFailing(ctx context.Context, attempts, ahead []attempt) (bool, error) {
 	for i, a := range attempts {
 		found, err := s.try(ctx, a, append(attempts[i+1:], ahead...))
 		failed := found != nil
-		if failed && s.reliable {
-			failed, err = s.failsAlways(ctx, []attempt{{a.steps, a.n + 1}})
+		if failed && s.failsReliably {
+			failed, err = s.failsAlways(ctx, []attempt{{steps: a.steps, n: a.n + 1}})
 		}
 		if err != nil {
 			return false, err
 		}
 		if failed {
-			s.best, s.bestAttempt = *found, a.n
+			s.best = *found
+			s.bestAttempt = a.n
 			return true, nil
 		}
 	}
 	return false, nil
 }
 
+// failsAlways reports whether every attempt reproduces the failure.
 func (s *scriptShrinker) failsAlways(ctx context.Context, attempts []attempt) (bool, error) {
 	for i, a := range attempts {
 		if found, err := s.try(ctx, a, attempts[i+1:]); found == nil {
@@ -187,17 +202,18 @@ func (s *scriptShrinker) failsAlways(ctx context.Context, attempts []attempt) (b
 // try runs attempt a, and returns its finding if it reproduces the failure. Meanwhile, spare CPUs run the first
 // attempts of ahead.
 func (s *scriptShrinker) try(ctx context.Context, a attempt, ahead []attempt) (*Finding, error) {
-	if s.tries >= scriptTries {
-		return nil, errEnoughTries
+	if s.tries >= maxScriptAttempts {
+		return nil, errAttemptLimit
 	}
 	s.tries++
 	s.report(s.tries, s.best.Run)
-	own, fresh := s.trial.outcome(ctx, a)
+	// fresh is false if the outcome is cached. There is then no wait to fill with other attempts.
+	wait, fresh := s.trial.outcome(ctx, a)
 	var running sync.WaitGroup
 	defer running.Wait()
 	for i := 0; fresh && i < min(len(ahead), script.MaxSpeculativeRuns, runtime.GOMAXPROCS(0)-1); i++ {
 		early, _ := s.trial.outcome(ctx, ahead[i])
-		running.Go(func() { _, _ = early() }) // the trial caches the result
+		running.Go(func() { _, _ = early() }) // the scriptRunner caches the result
 	}
-	return own()
+	return wait()
 }

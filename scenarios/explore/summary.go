@@ -85,7 +85,7 @@ func (s *Summary) Count(r Result) (found []Failure) {
 	counted := map[string]bool{}
 	for _, f := range r.Failed {
 		c := Cause{Name: f.Name(), Text: r.Cause(f), Runs: 1, Bug: r.Known(f),
-			Baseline: aside(r.compared[f].verdict, r.symptoms[f].loss)}
+			Baseline: setAsideVerdict(r.compared[f].verdict, r.symptoms[f].loss)}
 		if c.Bug == "" && c.Baseline == "" && !counted[f.Name()] {
 			counted[f.Name()] = true
 			s.Failed[f.Name()]++
@@ -155,7 +155,7 @@ func (s *Summary) addNotes(notes []string) {
 	for _, note := range notes {
 		// A run repeats the notes on the configuration, in sentences of its own.
 		if !slices.ContainsFunc(s.Notes, func(have string) bool {
-			have, _, _ = strings.Cut(have, firstCase)
+			have, _, _ = strings.Cut(have, exampleSeparator)
 			return strings.Contains(note, have)
 		}) {
 			s.Notes = append(s.Notes, note)
@@ -182,7 +182,7 @@ func (s *Summary) addCause(c Cause) bool {
 // Saved notes the file of a finding that the summary has counted, or that of an [Options.Example].
 func (s Summary) Saved(f Finding, file string) {
 	name := filepath.Base(file)
-	c := s.cause(Cause{Name: f.Name(), Text: f.Cause, Bug: f.Known, Baseline: aside(f.Baseline, f.Loss)})
+	c := s.cause(Cause{Name: f.Name(), Text: f.Cause, Bug: f.Known, Baseline: setAsideVerdict(f.Baseline, f.Loss)})
 	switch {
 	case c == nil:
 	case f.example:
@@ -245,7 +245,7 @@ func Merge(dirs []string) (Summary, []Finding, error) {
 			if err != nil {
 				return Summary{}, nil, err
 			}
-			name := f.Name() + " " + f.Cause + " " + f.Known + " " + aside(f.Baseline, f.Loss)
+			name := f.Name() + " " + f.Cause + " " + f.Known + " " + setAsideVerdict(f.Baseline, f.Loss)
 			if have, ok := smallest[name]; !ok || len(f.Steps) < len(have.Steps) {
 				smallest[name] = f
 			}
@@ -342,7 +342,7 @@ func (s *Summary) add(shard Summary) {
 	}
 	s.addNotes(shard.Notes)
 	s.Inconclusive += shard.Inconclusive
-	s.NotTried = among(s.NotTried, shard.NotTried)
+	s.NotTried = intersectNames(s.NotTried, shard.NotTried)
 	for why, n := range shard.NotJudged {
 		s.NotJudged[why] += n
 	}

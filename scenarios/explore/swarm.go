@@ -28,6 +28,9 @@ import (
 //
 // The order and number of calls to the random source determine which cluster a seed produces. That includes
 // calls in conditions that short-circuit.
+//
+// "The generator" is the jetstream workload, which sends random requests; its features are the stream options and
+// operations that it may use. All other workloads are "fixed". A verb is the name of a fault or an operator action.
 
 const (
 	// generatedPercent is the share of clusters that run the jetstream workload (the "generator" of random
@@ -35,29 +38,29 @@ const (
 	// is a third of this.
 	generatedPercent = 80
 
-	// longPercent is the share of the generator's clusters that get a long fault phase. For other workloads the
+	// longPhasePercent is the share of the generator's clusters that get a long fault phase. For other workloads the
 	// share is half of this, because their clients do not slow down in a long run.
-	longPercent = 50
+	longPhasePercent = 50
 
-	oneDownPercent = 40 // share of eligible clusters that get [simulated.Variant.OneDown]
-	fewPercent     = 60 // share of clusters that are limited to a few kinds of faults
-	// calmPercent is the share of the generator's clusters that get no faults. The model is strictest there.
-	calmPercent     = 8
+	oneDownPercent   = 40 // share of eligible clusters that get [simulated.Variant.OneDown]
+	fewFaultsPercent = 60 // share of clusters that are limited to a few kinds of faults
+	// noFaultsPercent is the share of the generator's clusters that get no faults. The model is strictest there.
+	noFaultsPercent = 8
 	corruptsPercent = 5 // share of eligible clusters that get [Start.Corrupts]
 
 	lockPausesPercent = 50 // share of clusters that get [Start.LockPauses]
 	themePercent      = 60 // share of the generator's clusters that get a [Start.Theme]
 
-	// workloadsAtOnce limits the fixed workloads of a cluster. With few workloads, runs are faster, and a crash
+	// maxFixedWorkloads limits the fixed workloads of a cluster. With few workloads, runs are faster, and a crash
 	// at the n-th write hits each workload more often.
-	workloadsAtOnce = 2
+	maxFixedWorkloads = 2
 
 	// NoSettings is the name in Options.Settings that leaves the configuration as it is.
 	NoSettings = "none"
 )
 
-// membership are the actions that change the peers of Raft groups.
-var membership = []string{"peer-remove", "add-node", "move-stream"}
+// membershipVerbs are the actions that change the peers of Raft groups.
+var membershipVerbs = []string{"peer-remove", "add-node", "move-stream"}
 
 // singleReplicaFeatures are the generator's features with streams or consumers that have one replica.
 var singleReplicaFeatures = []string{"replicas", "scale", "persist_async", "consumer_replicas", "consumer_scale",
@@ -73,25 +76,25 @@ type recipe struct {
 
 // A swarm generates recipes.
 type swarm struct {
-	Setup
-	opts   Options
-	deck   []string // workloads not yet used in the current round
-	themes []string // themes not yet used in the current round
+	Setup                    // the build or experiment under test
+	opts            Options  // the user's restrictions; an empty list allows everything
+	unusedWorkloads []string // workloads not yet used in the current round
+	unusedThemes    []string // themes not yet used in the current round
 
-	drawable []string // cache for [swarm.admits]
+	drawable []string // cache for [swarm.couldGenerate]
 }
 
 func (s *swarm) draw(seed uint64) recipe {
-	rng := rand.New(rand.NewPCG(seed, 1))
+	rng := rand.New(rand.NewPCG(seed, 1)) // other uses of the seed have other second arguments
 	r := recipe{Start: Start{Seed: seed, Workloads: s.drawWorkloads(rng)}}
-	for _, part := range s.parts() {
+	for _, part := range s.recipeDrawers() {
 		part(rng, &r)
 	}
 	return r
 }
 
-// parts returns the functions that each fill in one part of a recipe. A part may depend on earlier parts.
-func (s *swarm) parts() []func(*rand.Rand, *recipe) {
+// recipeDrawers returns the functions that each fill in one part of a recipe. A part may depend on earlier parts.
+func (s *swarm) recipeDrawers() []func(*rand.Rand, *recipe) {
 	return []func(*rand.Rand, *recipe){s.drawTopology, s.drawSettings, s.drawStage, s.drawFeatures, drawRate,
 		s.drawFaults, drawLockPauses}
 }
@@ -99,77 +102,90 @@ func (s *swarm) parts() []func(*rand.Rand, *recipe) {
 // drawWorkloads picks either the generator or a few fixed workloads. It takes the fixed workloads from a
 // shuffled deck, so that all are used before any repeats.
 func (s *swarm) drawWorkloads(rng *rand.Rand) (names []string) {
-	written, percent := without(s.opts.Workloads, load.JetStream), generatedPercent
-	if s.job.Build.Kind.Server().HasControlAPI() {
+	fixed := without(s.opts.Workloads, load.JetStream)
+	percent := generatedPercent
+	if s.job.Build.Kind.Server().HasControlAPI() { // membershipd
 		percent /= 3
 	}
-	if len(written) < len(s.opts.Workloads) && (len(written) == 0 || draws(rng, percent)) {
+	generatorEnabled := len(fixed) < len(s.opts.Workloads)
+	if generatorEnabled && (len(fixed) == 0 || withChance(rng, percent)) {
 		return []string{load.JetStream}
 	}
-	if len(s.deck) == 0 {
-		s.deck = shuffled(rng, written)
+	if len(s.unusedWorkloads) == 0 {
+		s.unusedWorkloads = shuffled(rng, fixed)
 	}
-	n := min(workloadsAtOnce, len(s.deck))
-	names, s.deck = slices.Clone(s.deck[:n]), s.deck[n:]
+	n := min(maxFixedWorkloads, len(s.unusedWorkloads))
+	names, s.unusedWorkloads = slices.Clone(s.unusedWorkloads[:n]), s.unusedWorkloads[n:]
 	return names
 }
 
 // topologies returns the topologies that the target supports and opts allows, or nil if the target fixes its
 // own.
-func (s Setup) topologies(opts Options) []variant.Shape {
+func (s Setup) topologies(opts Options) []variant.NamedTopology {
 	if s.Nodes != 0 || s.Experiment != "" {
 		return nil
 	}
 	kind := s.job.Build.Kind
-	return slices.DeleteFunc(variant.Shapes(), func(t variant.Shape) bool {
-		return len(t.Members()) < kind.Server().MinNodes() || launch.Supports(kind, t.Topology) != nil ||
-			len(opts.Topologies) > 0 && !slices.Contains(opts.Topologies, t.Name)
+	return slices.DeleteFunc(variant.Topologies(), func(t variant.NamedTopology) bool {
+		unsupported := len(t.Members()) < kind.Server().MinNodes() || launch.Supports(kind, t.Topology) != nil
+		excluded := len(opts.Topologies) > 0 && !slices.Contains(opts.Topologies, t.Name)
+		return unsupported || excluded
 	})
 }
 
+// drawTopology picks a topology by weight, among those that suit the workloads and allow some fault.
 func (s *swarm) drawTopology(rng *rand.Rand, r *recipe) {
 	var deck []string
 	for _, t := range s.topologies(s.opts) {
 		// Only the generator has clients in all clusters, and streams of any size.
 		suits := r.usesGenerator() || len(t.Clusters) == 1 && len(t.Members()) > 1
-		if r.Topology = t.Name; (suits || len(s.opts.Topologies) > 0) && s.hasFaults(r.Start) {
+		r.Topology = t.Name // tentatively, for hasFaults
+		if (suits || len(s.opts.Topologies) > 0) && s.hasFaults(r.Start) {
 			deck = append(deck, slices.Repeat([]string{t.Name}, t.Weight)...)
 		}
 	}
-	if r.Topology = ""; len(deck) == 0 {
+	r.Topology = ""
+	if len(deck) == 0 {
 		deck = s.opts.Topologies
 	}
 	if len(deck) > 0 {
 		r.Topology = pick(rng, deck)
 	}
-	if r.Topology == variant.UsualTopology {
+	// A recipe spells the default topology as "".
+	if r.Topology == variant.DefaultTopology {
 		r.Topology = ""
 	}
 }
 
 // settings returns the server settings that the target supports and opts allows.
 func (s Setup) settings(opts Options) []variant.Setting {
+	// Only plain nats-server gets random settings; membershipd is the server with a control API.
 	if s.Experiment != "" || s.job.Build.Kind.Server().HasControlAPI() {
 		return nil
 	}
 	return slices.DeleteFunc(variant.Settings(), func(x variant.Setting) bool {
-		inRelease := generate.Feature{Since: x.Since}.SupportedBy(s.release())
+		inRelease := generate.Feature{Since: x.Since}.SupportedBy(s.oldestRelease())
 		overridesSync := x.Group == variant.PeriodicSync && s.Sync != ""
 		allowed := len(opts.Settings) == 0 || slices.Contains(opts.Settings, x.Name)
 		return !inRelease || overridesSync || !allowed
 	})
 }
 
+// drawSettings picks server settings, at most one of each group. Settings that the user named are not left to
+// chance. A random setting is taken back if it would leave no possible fault.
 func (s *swarm) drawSettings(rng *rand.Rand, r *recipe) {
 	r.Settings = nil
 	has := map[variant.Need]bool{variant.Nothing: true, variant.Routes: len(s.layout(r.Start).Members()) > 1,
-		variant.Generator: r.usesGenerator()}
+		variant.NeedsGenerator: r.usesGenerator()}
 	for _, x := range s.settings(s.opts) {
-		wanted := len(s.opts.Settings) > 0 || draws(rng, x.Percent)
-		if before := r.Settings; wanted && has[x.Needs] && !variant.HasGroup(r.Variant, x.Group) {
-			if r.Settings = append(r.Settings, x.Name); len(s.opts.Settings) == 0 && !s.hasFaults(r.Start) {
-				r.Settings = before
-			}
+		wanted := len(s.opts.Settings) > 0 || withChance(rng, x.Percent)
+		if !wanted || !has[x.Needs] || variant.HasGroup(r.Variant, x.Group) {
+			continue
+		}
+		before := r.Settings
+		r.Settings = append(r.Settings, x.Name)
+		if len(s.opts.Settings) == 0 && !s.hasFaults(r.Start) {
+			r.Settings = before
 		}
 	}
 }
@@ -177,39 +193,45 @@ func (s *swarm) drawSettings(rng *rand.Rand, r *recipe) {
 // features returns the generator features that the target supports and opts allows.
 func (s Setup) features(opts Options) (names []string) {
 	for _, f := range generate.Features() {
-		if f.SupportedBy(s.release()) && (len(opts.Features) == 0 || slices.Contains(opts.Features, f.Name)) {
+		if f.SupportedBy(s.oldestRelease()) && (len(opts.Features) == 0 || slices.Contains(opts.Features, f.Name)) {
 			names = append(names, f.Name)
 		}
 	}
 	return names
 }
 
+// drawFeatures picks the generator's clients, streams and features. Some clusters get a theme: one feature, taken
+// in turn, together with features that suit it.
 func (s *swarm) drawFeatures(rng *rand.Rand, r *recipe) {
 	if !r.usesGenerator() {
 		return
 	}
-	r.Clients, r.Streams = 2+rng.IntN(5), 1+rng.IntN(3)
+	r.Clients = 2 + rng.IntN(5)
+	r.Streams = 1 + rng.IntN(3)
 	all := s.features(s.opts)
-	if r.Features = all; len(s.opts.Features) > 0 || len(all) == 0 {
+	r.Features = all
+	if len(s.opts.Features) > 0 || len(all) == 0 {
 		return
 	}
-	drawn := generate.PickFeatures(rng, s.release())
-	if draws(rng, themePercent) {
-		if len(s.themes) == 0 {
-			s.themes = shuffled(rng, all)
+	drawn := generate.PickFeatures(rng, s.oldestRelease())
+	if withChance(rng, themePercent) {
+		if len(s.unusedThemes) == 0 {
+			s.unusedThemes = shuffled(rng, all)
 		}
-		r.Theme, s.themes, r.Streams = s.themes[0], s.themes[1:], 1+rng.IntN(2)
-		drawn = generate.PickRelatedFeatures(rng, r.Theme, s.release())
+		r.Theme = s.unusedThemes[0]
+		s.unusedThemes = s.unusedThemes[1:]
+		r.Streams = 1 + rng.IntN(2)
+		drawn = generate.PickRelatedFeatures(rng, r.Theme, s.oldestRelease())
 	}
 	if t := s.layout(r.Start); len(t.Clusters) > 1 {
 		drawn = append(drawn, "core", "queue_groups")
-	} else if len(t.Members()) > cluster.DefaultSize && r.Theme == "" && draws(rng, 50) {
+	} else if len(t.Members()) > cluster.DefaultSize && r.Theme == "" && withChance(rng, 50) {
 		drawn = without(drawn, singleReplicaFeatures...) // so that a node can be removed
 	}
 	if slices.Contains(r.Settings, variant.SecondAccount) {
 		drawn = append(drawn, "imports")
 	}
-	if r.Features = among(all, drawn); len(r.Features) == 0 { // given none, the generator would pick its own
+	if r.Features = intersectNames(all, drawn); len(r.Features) == 0 { // given none, the generator would pick its own
 		r.Features = []string{pick(rng, all)}
 	}
 }
@@ -219,11 +241,13 @@ func (s *swarm) drawFeatures(rng *rand.Rand, r *recipe) {
 func drawRate(rng *rand.Rand, r *recipe) {
 	if r.usesGenerator() {
 		operations := pick(rng, []float64{100, 200, 200, 400})
-		seconds := (time.Duration(r.FaultsFor) + guest.TrafficFor).Seconds()
+		seconds := (time.Duration(r.FaultsFor) + guest.TrafficDuration).Seconds()
 		r.Rate = math.Round(operations / float64(max(1, r.Clients)) / seconds / simulated.Density)
 	}
 }
 
+// drawStage picks the stage (the cluster's state when the faults begin), the length of the fault phase, and whether
+// the recovery is tested with one node down.
 func (s *swarm) drawStage(rng *rand.Rand, r *recipe) {
 	stages := s.opts.Stages
 	// A node can stay down outside the fault phase only if a majority remains. The membershipd-only
@@ -233,44 +257,53 @@ func (s *swarm) drawStage(rng *rand.Rand, r *recipe) {
 	if others := without(stages, Lagging); !canSpareNode && len(others) > 0 {
 		stages = others
 	}
-	r.Stage, r.FaultsFor = pick(rng, stages), s.shortFaults()
-	r.OneDown = canSpareNode && r.Stage != FirstStart && len(among(r.Workloads, guest.Steady)) > 0 &&
-		draws(rng, oneDownPercent)
-	if len(s.layout(r.Start).Members()) > 1 && draws(rng, longPercent) && (r.usesGenerator() || draws(rng, 50)) {
-		r.FaultsFor = Offset(guest.LongFaults)
-		if r.usesGenerator() && draws(rng, 50) { // time for a chain of elections, at the same number of operations
+	r.Stage = pick(rng, stages)
+	r.FaultsFor = s.shortFaultPhase()
+	r.OneDown = canSpareNode && r.Stage != FirstStart && len(intersectNames(r.Workloads, guest.SteadyWorkloads)) > 0 &&
+		withChance(rng, oneDownPercent)
+	if len(s.layout(r.Start).Members()) > 1 && withChance(rng, longPhasePercent) &&
+		(r.usesGenerator() || withChance(rng, 50)) {
+		r.FaultsFor = Offset(guest.LongFaultPhase)
+		if r.usesGenerator() && withChance(rng, 50) { // time for a chain of elections, at the same number of operations
 			r.FaultsFor = Offset(maxFaultsFor)
 		}
 	}
 	if s.hasApp() { // a client gives up only in a long outage
-		r.FaultsFor = Offset(pick(rng, []time.Duration{guest.ShortFaults, guest.LongFaults, guest.LongFaults, maxFaultsFor}))
+		r.FaultsFor = Offset(pick(rng,
+			[]time.Duration{guest.ShortFaultPhase, guest.LongFaultPhase, guest.LongFaultPhase, maxFaultsFor}))
 	}
 	for _, d := range r.definitions() {
-		r.FaultsFor = max(r.FaultsFor, Offset(d.Outage))
+		r.FaultsFor = max(r.FaultsFor, Offset(d.Outage)) // a workload may need a longer fault phase
 	}
 	r.FaultsFor = cmp.Or(Offset(s.opts.FaultsFor), r.FaultsFor)
 }
 
+// drawFaults picks the kinds of faults for the cluster's runs: none, only file damage, a few, or all.
 func (s *swarm) drawFaults(rng *rand.Rand, r *recipe) {
-	r.Verbs, r.Gap, r.Calm, r.Corrupts = nil, 0, false, false
+	r.Verbs = nil
+	r.Gap = 0
+	r.Calm = false
+	r.Corrupts = false
+	// If the user has named the faults (namesVerbs), every run must have some of them.
 	if r.usesGenerator() && !s.opts.namesVerbs && r.Stage != FirstStart {
-		r.Calm = draws(rng, calmPercent)
+		r.Calm = withChance(rng, noFaultsPercent)
 	}
 	if r.Calm {
 		return
 	}
 	if s.mayCorrupt() {
-		drawn := draws(rng, corruptsPercent)
-		r.Corrupts = drawn && r.Stage != FirstStart || !s.hasFaults(r.Start)
+		drawn := withChance(rng, corruptsPercent)
+		r.Corrupts = (drawn && r.Stage != FirstStart) || !s.hasFaults(r.Start) // or damage is the only fault left
 	}
 	if r.Corrupts {
-		r.Verbs, r.Gap = []string{"damage"}, Offset(time.Second)
+		r.Verbs = []string{"damage"}
+		r.Gap = Offset(time.Second)
 		return
 	}
-	sp := s.space(r.Start, s.opts)
-	changes := among(membership, sp.UsableVerbs())
-	if len(changes) == 0 && !draws(rng, fewPercent) {
-		return
+	sp := s.plannerSpace(r.Start, s.opts)
+	changes := intersectNames(membershipVerbs, sp.UsableVerbs()) // the intersection
+	if len(changes) == 0 && !withChance(rng, fewFaultsPercent) {
+		return // nil Verbs allows all faults
 	}
 	r.Verbs = sp.PickVerbs(rng, 2+rng.IntN(4))
 	if len(changes) > 0 { // clusters that allow membership changes exist to test them
@@ -284,7 +317,7 @@ func (s *swarm) drawFaults(rng *rand.Rand, r *recipe) {
 // because some of their claims have deadlines that only a fault extends.
 func drawLockPauses(rng *rand.Rand, r *recipe) {
 	switch {
-	case !draws(rng, lockPausesPercent):
+	case !withChance(rng, lockPausesPercent):
 		r.LockPauses = ""
 	case slices.Equal(r.Workloads, []string{load.JetStream}):
 		r.LockPauses = pick(rng, simulation.PauseStrategies())
@@ -295,7 +328,7 @@ func drawLockPauses(rng *rand.Rand, r *recipe) {
 
 // hasFaults reports whether at least one of the enabled faults is possible in a cluster with this start.
 func (s *swarm) hasFaults(start Start) bool {
-	sp := s.space(start, s.opts)
+	sp := s.plannerSpace(start, s.opts)
 	return slices.ContainsFunc(sp.Verbs, func(verb string) bool {
 		sp.Verbs = []string{verb}
 		return sp.Check() == nil
@@ -304,17 +337,18 @@ func (s *swarm) hasFaults(start Start) bool {
 
 // spaceOf returns the planner's space for the runs of r.
 func (s *swarm) spaceOf(r recipe) planner.Space {
-	sp := s.space(r.Start, s.opts)
+	sp := s.plannerSpace(r.Start, s.opts)
 	if r.Calm && !s.opts.namesVerbs {
 		sp.Verbs = nil
 	}
-	sp.OnlyVerbs, sp.Gap = among(r.Verbs, sp.UsableVerbs()), time.Duration(r.Gap)
+	sp.OnlyVerbs = intersectNames(r.Verbs, sp.UsableVerbs())
+	sp.Gap = time.Duration(r.Gap)
 	return sp
 }
 
-// survives reports whether the server promises to survive one kind of fault in a cluster with this start. The
+// promisesToSurvive reports whether the server promises to survive one kind of fault in a cluster with this start. The
 // planner decides which combinations of faults are survivable.
-func (s Setup) survives(start Start, verb string) bool {
+func (s Setup) promisesToSurvive(start Start, verb string) bool {
 	d, _ := faults.Lookup(verb)
 	server := s.job.Build.Kind.Server()
 	// A node with lost data or a wrong clock is harmless only if healthy replicas can outvote it. They may not:
@@ -329,9 +363,9 @@ func (s Setup) survives(start Start, verb string) bool {
 		return canOutvote && server.Promises(cluster.RepairsStore) && !start.OneDown
 	case d.Has(faults.MovesClock):
 		return canOutvote
-	case treats(verb, needsSync), planner.Traits(engine.StepSpec{Verb: verb}).Has(history.FaultLosesUnsynced):
+	case hasTreatment(verb, needsSync), planner.Traits(engine.StepSpec{Verb: verb}).Has(history.FaultLosesUnsynced):
 		return !variant.HasGroup(start.Variant, variant.PeriodicSync)
-	case slices.Contains(membership, verb):
+	case slices.Contains(membershipVerbs, verb):
 		return !start.OneDown // a group that is changing may need all its peers
 	}
 	return true
@@ -349,15 +383,17 @@ func (s *swarm) mayCorrupt() bool { return s.corruptible() && slices.Contains(s.
 // promises nothing else.
 func (r *Result) keepPanicsAndHangs() {
 	r.Failed = slices.DeleteFunc(r.Failed, func(f Failure) bool {
+		// An ordinary exit with an error is an acceptable response to damaged files.
 		return f.Claim != engine.ExitsClaim || f.Code == check.CodeExited
 	})
-	r.Claims, r.Open = []string{engine.ExitsClaim}, nil
+	r.Claims = []string{engine.ExitsClaim}
+	r.Open = nil
 	r.notExamined = []string{"After damage to the files of plain nats-server: all but panics and hangs."}
 }
 
 // hasSingleReplicas reports whether the generator may create a stream or consumer with only one replica.
 func (s Start) hasSingleReplicas() bool {
-	return s.usesGenerator() && (len(s.Features) == 0 || len(among(s.Features, singleReplicaFeatures)) > 0)
+	return s.usesGenerator() && (len(s.Features) == 0 || len(intersectNames(s.Features, singleReplicaFeatures)) > 0)
 }
 
 // usesGenerator reports whether the cluster runs the generator, which is the jetstream workload.
@@ -371,9 +407,9 @@ func (s Start) definitions() (all []load.Definition) {
 	return all
 }
 
-// variety lists the topologies, themes, settings and features that clusters can get, in the format of
+// possibleVariety lists the topologies, themes, settings and features that clusters can get, in the format of
 // [Summary.NotTried].
-func (s Setup) variety(opts Options) (names []string) {
+func (s Setup) possibleVariety(opts Options) (names []string) {
 	for _, t := range s.topologies(opts) {
 		names = append(names, "topology "+t.Name)
 	}
@@ -387,12 +423,12 @@ func (s Setup) variety(opts Options) (names []string) {
 			names = append(names, "theme "+v.Features[i])
 		}
 	}
-	return append(names, varietyOf(v)[1:]...)
+	return append(names, varietyOf(v)[1:]...) // [0] is the topology, which is listed above
 }
 
 // varietyOf lists a variant's topology, settings and features. The topology is always the first element.
 func varietyOf(v simulated.Variant) []string {
-	names := []string{"topology " + cmp.Or(v.Topology, variant.UsualTopology)}
+	names := []string{"topology " + cmp.Or(v.Topology, variant.DefaultTopology)}
 	for _, name := range v.Settings {
 		names = append(names, "setting "+name)
 	}
@@ -402,8 +438,8 @@ func varietyOf(v simulated.Variant) []string {
 	return names
 }
 
-// draws returns true in the given percentage of calls.
-func draws(rng *rand.Rand, percent int) bool { return rng.IntN(100) < percent }
+// withChance returns true in the given percentage of calls.
+func withChance(rng *rand.Rand, percent int) bool { return rng.IntN(100) < percent }
 
 func pick[T any](rng *rand.Rand, from []T) T { return from[rng.IntN(len(from))] }
 

@@ -32,13 +32,14 @@ func TestTheSwarmDrawsEverything(t *testing.T) {
 	for _, kind := range []cluster.Kind{cluster.NATSServer, cluster.Membershipd} {
 		opts := Options{Workloads: []string{load.JetStream, load.Publish, load.Append}}
 		s, file := swarmOf(t, kind, program.LatestServer, opts), t.TempDir()+"/f.json"
-		left := slices.Concat(Stages(), s.opts.Workloads, slices.DeleteFunc(s.variety(s.opts), func(name string) bool {
-			return strings.HasPrefix(name, "feature ") || strings.HasPrefix(name, "theme ") // other tests draw these
-		}))
+		left := slices.Concat(Stages(), s.opts.Workloads,
+			slices.DeleteFunc(s.possibleVariety(s.opts), func(name string) bool {
+				return strings.HasPrefix(name, "feature ") || strings.HasPrefix(name, "theme ") // other tests draw these
+			}))
 		for seed := uint64(0); len(left) > 0 && seed < 1000; seed++ {
 			r := s.draw(seed)
 			run := Run{Start: r.Start, Reseeds: []Reseed{{}}}
-			run.Steps = draw(s.spaceOf(r), moment{run: run}, seed)
+			run.Steps = drawSteps(s.spaceOf(r), moment{run: run}, seed)
 			if calm := len(run.Steps) == 0; calm != r.Calm {
 				t.Errorf("seed %d: Calm is %t, but the run has the faults %v", seed, r.Calm, run.Steps)
 			}
@@ -88,7 +89,8 @@ func TestTheSwarmDrawsOnlyWhatIsPromised(t *testing.T) {
 		s := swarmOf(t, c.kind, c.version, c.opts)
 		for seed := range uint64(20) {
 			r := s.draw(seed)
-			if had := among(c.never, slices.Concat(s.spaceOf(r).UsableVerbs(), r.Settings, []string{r.Topology})); len(had) > 0 {
+			if had := intersectNames(c.never,
+				slices.Concat(s.spaceOf(r).UsableVerbs(), r.Settings, []string{r.Topology})); len(had) > 0 {
 				t.Errorf("%s: a cluster has %v", name, had)
 			}
 		}
@@ -109,7 +111,7 @@ func TestImpossibleVarietyIsRefused(t *testing.T) {
 func TestDamageToPlainServersHasAWeakerPromise(t *testing.T) {
 	s := swarmOf(t, cluster.NATSServer, program.LatestServer, Options{Verbs: []string{"damage"}})
 	r := s.draw(1)
-	if steps := draw(s.spaceOf(r), moment{run: Run{Start: r.Start}}, 1); !r.Corrupts || len(steps) == 0 {
+	if steps := drawSteps(s.spaceOf(r), moment{run: Run{Start: r.Start}}, 1); !r.Corrupts || len(steps) == 0 {
 		t.Errorf("%+v has the steps %v", r, steps)
 	}
 	panicked := Failure{Claim: engine.ExitsClaim, Code: check.CodePanicked}

@@ -15,11 +15,17 @@ import (
 // This file generates random tactics; aim.go defines and executes them. Most tactics first provoke a situation
 // that is hard for Raft, such as an election or a catch-up, and then inject faults into it. The order and
 // number of calls to the random source determine which run a seed produces.
+//
+// A tactic is a sequence of aims. An aim is a fault that waits for a Raft event and hits nodes by their role in
+// it: the actor that caused the event, its peer, a bystander, a minority, or the survivors of the previous aim.
+// For example, d.aim(leaderEvents, actor, handoverFaults, hold) means "at a leader's next append, commit or heartbeat,
+// stop it or make it step down", where a stop lasts for hold. All percentages and repeated list entries are weights,
+// which affect only how often a situation is tried.
 
 const (
 	aimedPercent = 70 // share of runs that have a tactic
-	// election is nats-server's maximum election timeout.
-	election = 9 * time.Second
+	// maxElectionTimeout is nats-server's maximum election timeout.
+	maxElectionTimeout = 9 * time.Second
 	// untilEnd is a duration that keeps a fault active until the fault phase ends or a later aim ends it.
 	untilEnd = maxFaultsFor
 )
@@ -46,28 +52,41 @@ var (
 	membershipEvents = []raft.Kind{raft.MembershipChange, raft.Assignment, raft.Join, raft.Transfer}
 )
 
-// drawAimed returns random steps like [draw] and, for some runs, a tactic. If the tactic provokes its own
+// drawAimed returns random steps like [drawSteps] and, for some runs, a tactic. If the tactic provokes its own
 // events, the random steps are often dropped, because they would disturb it.
-func drawAimed(sp planner.Space, m moment, seed uint64) ([]engine.StepSpec, *tactic) {
-	steps, rng := draw(sp, m, seed), rand.New(rand.NewPCG(seed, 2))
-	d := aimDrawer{rng: rng, verbs: sp.UsableVerbs(), nodes: len(sp.Topology.Members())}
-	if sp.HasUnlistedObjects && !sp.Forming && d.nodes > cluster.DefaultSize {
-		d.verbs = append(d.verbs, among([]string{"move-stream"}, sp.Verbs)...)
+//
+// space has the faults, operator actions (together, "verbs") and targets that the cluster allows. from is the point
+// from which the run continues.
+func drawAimed(space planner.Space, from moment, seed uint64) ([]engine.StepSpec, *tactic) {
+	steps := drawSteps(space, from, seed)
+	rng := rand.New(rand.NewPCG(seed, 2)) // 2: a different sequence from that of draw
+	d := aimDrawer{rng: rng, verbs: space.UsableVerbs(), nodes: len(space.Topology.Members())}
+	// Streams that clients create are not in the space (HasUnlistedObjects), so the planner cannot move them. An aim can,
+	// because it takes the stream from the event.
+	if space.HasUnlistedObjects && !space.Forming && d.nodes > cluster.DefaultSize {
+		d.verbs = append(d.verbs, intersectNames([]string{"move-stream"}, space.Verbs)...)
 	}
-	if m.run.FaultsFor-m.at < Offset(time.Second) || !draws(rng, aimedPercent) {
+	faultsEndAt := from.run.FaultsFor
+	if faultsEndAt-from.at < Offset(time.Second) || !withChance(rng, aimedPercent) {
 		return steps, nil
 	}
-	t := &tactic{space: sp, rng: rng}
-	t.next = func(now Offset) {
-		d.left = max(time.Second, time.Duration(m.run.FaultsFor-now))
-		t.aims, t.last, t.from = d.tactic(), engine.StepSpec{}, now+Offset(d.upTo(d.left/5))
-		// nats-server names the Raft groups of streams "S-..." and those of consumers "C-...".
-		t.group = pick(rng, []string{raft.MetaGroup, raft.MetaGroup, "S-", "S-", "S-", "C-", ""})
-		if len(t.aims) == 0 || now >= m.run.FaultsFor {
-			t.aims, t.next = nil, nil
+	t := &tactic{space: space, rng: rng}
+	// redrawAims generates a fresh sequence of aims. It clears itself once there is no time or no possible aim left.
+	t.redrawAims = func(now Offset) {
+		d.timeLeft = max(time.Second, time.Duration(faultsEndAt-now))
+		t.aims = d.tactic()
+		t.previousStep = engine.StepSpec{}
+		t.notBefore = now + Offset(d.randomDuration(d.timeLeft/5))
+		// nats-server names the Raft groups of streams "S-..." and those of consumers "C-...". "" is any group.
+		t.groupPrefix = pick(rng, []string{raft.MetaGroup, raft.MetaGroup, "S-", "S-", "S-", "C-", ""})
+		if len(t.aims) == 0 || now >= faultsEndAt {
+			t.aims = nil
+			t.redrawAims = nil
 		}
 	}
-	if t.next(m.at); len(t.aims) > 0 && !t.aims[0].optional && draws(rng, 60) {
+	t.redrawAims(from.at)
+	provokes := len(t.aims) > 0 && !t.aims[0].optional // only follow-ups are optional
+	if provokes && withChance(rng, 60) {               // in 60% of these runs
 		steps = nil
 	}
 	return steps, t
@@ -76,36 +95,39 @@ func drawAimed(sp planner.Space, m moment, seed uint64) ([]engine.StepSpec, *tac
 // An aimDrawer generates the aims of tactics. If none of an aim's candidate faults is allowed, the aim gets no
 // verb and [aimDrawer.tactic] drops it.
 type aimDrawer struct {
-	rng   *rand.Rand
-	verbs []string // the faults and operator actions that are allowed
-	nodes int
-	left  time.Duration // time until the fault phase ends
+	rng      *rand.Rand
+	verbs    []string // the faults and operator actions that are allowed
+	nodes    int
+	timeLeft time.Duration // time until the fault phase ends
 }
 
 // tactic returns the aims of a random tactic that is possible with the cluster's size and the remaining time.
 func (d aimDrawer) tactic() []aim {
-	deck := []func() []aim{d.surprise}
+	deck := []func() []aim{d.onNewLogOrFile}
 	if d.nodes >= cluster.DefaultSize {
-		deck = append(deck, d.ambush, d.election, d.catchUp, d.snapshot, d.snapshot)
-		if d.left > election {
-			deck = append(deck, d.chain, d.chain, d.chain, d.outage, d.staleLeader, d.staleLeader)
+		deck = append(deck, d.onClusterChange, d.election, d.catchUp, d.snapshot, d.snapshot)
+		if d.timeLeft > maxElectionTimeout {
+			deck = append(deck, d.successiveLeaders, d.successiveLeaders, d.successiveLeaders,
+				d.outage, d.staleLeader, d.staleLeader)
 		}
 	}
-	if len(among(membership, d.verbs)) > 0 {
+	if len(intersectNames(membershipVerbs, d.verbs)) > 0 { // if membership changes are allowed, they get half of the deck
 		deck = append(deck, slices.Repeat([]func() []aim{d.reconfigure}, len(deck))...)
 	}
 	return slices.DeleteFunc(pick(d.rng, deck)(), func(a aim) bool { return a.verb == "" })
 }
 
-func (d aimDrawer) upTo(most time.Duration) time.Duration {
+// randomDuration returns a random duration below most.
+func (d aimDrawer) randomDuration(most time.Duration) time.Duration {
 	return time.Duration(d.rng.Int64N(int64(most)))
 }
 
 // aim returns an aim with one of verbs. Its delay is log-uniform between 1 µs and 30 ms; for comparison, a
 // packet takes about 1 ms.
 func (d aimDrawer) aim(at []raft.Kind, r role, verbs []string, hold time.Duration) aim {
-	a := aim{at: at, role: r, hold: hold, delay: time.Duration(math.Pow(30_000, d.rng.Float64())) * time.Microsecond}
-	if verbs = among(verbs, d.verbs); len(verbs) > 0 {
+	a := aim{triggerKinds: at, role: r, faultDuration: hold,
+		delay: time.Duration(math.Pow(30_000, d.rng.Float64())) * time.Microsecond}
+	if verbs = intersectNames(verbs, d.verbs); len(verbs) > 0 {
 		a.verb = pick(d.rng, verbs)
 	}
 	return a
@@ -116,10 +138,11 @@ func (d aimDrawer) aim(at []raft.Kind, r role, verbs []string, hold time.Duratio
 func (d aimDrawer) followUps(at []raft.Kind) (all []aim) {
 	for range 1 + d.rng.IntN(3) {
 		a := d.aim(shuffled(d.rng, at)[:1+d.rng.IntN(2)],
-			pick(d.rng, []role{actor, actor, peer, peer, actorAndPeer, bystander}),
-			followUpFaults, d.upTo(pick(d.rng, []time.Duration{time.Second, election, d.left})))
-		if slices.Contains(a.at, raft.CatchUpEntry) || slices.Contains(a.at, raft.StreamCatchUp) {
-			a.skip = d.rng.IntN(1 + d.rng.IntN(20))
+			pick(d.rng, []role{roleActor, roleActor, rolePeer, rolePeer, roleActorAndPeer, roleBystander}),
+			followUpFaults, d.randomDuration(pick(d.rng, []time.Duration{time.Second, maxElectionTimeout, d.timeLeft})))
+		if slices.Contains(a.triggerKinds, raft.CatchUpEntry) || slices.Contains(a.triggerKinds, raft.StreamCatchUp) {
+			// These events repeat during one catch-up, so skip some to hit its middle too.
+			a.skipEvents = d.rng.IntN(1 + d.rng.IntN(20))
 		}
 		a.optional = true
 		all = append(all, a)
@@ -137,12 +160,13 @@ func forAnyGroup(aims ...aim) []aim {
 
 // election deposes a leader, and disturbs the elections that follow.
 func (d aimDrawer) election() []aim {
-	return append([]aim{d.aim(leaderEvents, actor, handoverFaults, d.upTo(d.left/2))}, d.followUps(electionEvents)...)
+	return append([]aim{d.aim(leaderEvents, roleActor, handoverFaults, d.randomDuration(d.timeLeft/2))},
+		d.followUps(electionEvents)...)
 }
 
 // catchUp makes a follower fall behind, and disturbs its catch-up.
 func (d aimDrawer) catchUp() []aim {
-	return append([]aim{d.aim(leaderEvents, bystander, disconnectingFaults, d.upTo(d.left/2))},
+	return append([]aim{d.aim(leaderEvents, roleBystander, disconnectingFaults, d.randomDuration(d.timeLeft/2))},
 		d.followUps(catchUpEvents)...)
 }
 
@@ -150,34 +174,36 @@ func (d aimDrawer) catchUp() []aim {
 // logs when they stop, so the follower must catch up from snapshots, which may include changes to streams and
 // consumers.
 func (d aimDrawer) snapshot() []aim {
-	restart := d.aim(leaderEvents, survivors, []string{"stop"}, time.Second/4)
-	restart.delay, restart.endsPrevious = time.Second/2+d.upTo(d.left/2), true
-	return append([]aim{d.aim(leaderEvents, bystander, disconnectingFaults, untilEnd), restart},
+	restart := d.aim(leaderEvents, roleSurvivors, []string{"stop"}, time.Second/4)
+	restart.delay = time.Second/2 + d.randomDuration(d.timeLeft/2)
+	restart.endsPrevious = true
+	return append([]aim{d.aim(leaderEvents, roleBystander, disconnectingFaults, untilEnd), restart},
 		forAnyGroup(d.followUps(slices.Concat(snapshotEvents, snapshotEvents, catchUpEvents))...)...)
 }
 
-// chain cuts off each new leader while it may have unreplicated entries, and lets the previous leader return,
-// so that the logs diverge over several terms.
-func (d aimDrawer) chain() []aim {
-	return slices.Concat([]aim{d.aim(leaderEvents, minority, silencingFaults, untilEnd)}, d.links(1+d.rng.IntN(4)),
-		d.followUps(catchUpEvents))
+// successiveLeaders cuts off each new leader while it may have unreplicated entries, and lets the previous leader
+// return, so that the logs diverge over several terms.
+func (d aimDrawer) successiveLeaders() []aim {
+	return slices.Concat([]aim{d.aim(leaderEvents, roleMinority, silencingFaults, untilEnd)},
+		d.leaderCuts(1+d.rng.IntN(4)), d.followUps(catchUpEvents))
 }
 
 // staleLeader partitions a leader just after an append, and restarts it during the partition. The node returns
 // with uncommitted entries after its snapshot.
 func (d aimDrawer) staleLeader() []aim {
-	restart := d.aim(leaderEvents, actor, []string{"stop", "stop", "kill"}, time.Second/4)
-	restart.delay = d.upTo(election / 2)
-	cut := d.aim([]raft.Kind{raft.Append}, actor, []string{"partition"}, election+d.upTo(election/2))
+	restart := d.aim(leaderEvents, roleActor, []string{"stop", "stop", "kill"}, time.Second/4)
+	restart.delay = d.randomDuration(maxElectionTimeout / 2)
+	cut := d.aim([]raft.Kind{raft.Append}, roleActor, []string{"partition"},
+		maxElectionTimeout+d.randomDuration(maxElectionTimeout/2))
 	cut.delay = time.Microsecond
 	return append([]aim{cut, restart}, d.followUps(catchUpEvents)...)
 }
 
-// links returns n aims that each disable the current leader and end the previous aim's fault.
-func (d aimDrawer) links(n int) (all []aim) {
+// leaderCuts returns n aims that each disable the current leader and end the previous aim's fault.
+func (d aimDrawer) leaderCuts(n int) (all []aim) {
 	for range n {
 		a := d.aim(pick(d.rng, [][]raft.Kind{{raft.Elected}, {raft.Append, raft.Heartbeat}, {raft.Commit}}),
-			pick(d.rng, []role{actor, minority}), slices.Concat(silencingFaults, disconnectingFaults), untilEnd)
+			pick(d.rng, []role{roleActor, roleMinority}), slices.Concat(silencingFaults, disconnectingFaults), untilEnd)
 		a.endsPrevious = true
 		all = append(all, a)
 	}
@@ -187,41 +213,42 @@ func (d aimDrawer) links(n int) (all []aim) {
 // reconfigure changes a group's membership, sometimes while a node is unavailable. Before the change has been
 // replicated, it cuts off or stops the leader, the node that joins or leaves, or both.
 func (d aimDrawer) reconfigure() (all []aim) {
-	if draws(d.rng, 25) {
+	if withChance(d.rng, 25) {
 		all = append(all,
-			d.aim(leaderEvents, bystander, slices.Concat(silencingFaults, disconnectingFaults), d.upTo(d.left)))
+			d.aim(leaderEvents, roleBystander, slices.Concat(silencingFaults, disconnectingFaults),
+				d.randomDuration(d.timeLeft)))
 	}
-	change := d.aim(leaderEvents, pick(d.rng, []role{actor, bystander}), membership, 0)
+	change := d.aim(leaderEvents, pick(d.rng, []role{roleActor, roleBystander}), membershipVerbs, 0)
 	cut := d.aim([]raft.Kind{raft.MembershipChange},
-		pick(d.rng, []role{actor, actor, actorAndPeer, actorAndPeer, minority, peer}),
+		pick(d.rng, []role{roleActor, roleActor, roleActorAndPeer, roleActorAndPeer, roleMinority, rolePeer}),
 		slices.Concat(silencingFaults, silencingFaults, disconnectingFaults),
-		pick(d.rng, []time.Duration{d.upTo(election), untilEnd}))
-	cut.skip = d.rng.IntN(2) // a move adds a node, and then removes one
-	return slices.Concat(all, forAnyGroup(change, cut), d.links(d.rng.IntN(3)),
+		pick(d.rng, []time.Duration{d.randomDuration(maxElectionTimeout), untilEnd}))
+	cut.skipEvents = d.rng.IntN(2) // a move adds a node, and then removes one
+	return slices.Concat(all, forAnyGroup(change, cut), d.leaderCuts(d.rng.IntN(3)),
 		d.followUps(slices.Concat(membershipEvents, electionEvents)))
 }
 
 // outage removes a minority that includes the leader for the rest of the fault phase, and briefly disturbs the
 // following election. The remaining nodes must recover without the minority.
 func (d aimDrawer) outage() []aim {
-	return []aim{d.aim(leaderEvents, minority, []string{"kill", "partition"}, untilEnd),
-		d.aim([]raft.Kind{pick(d.rng, electionEvents)}, pick(d.rng, []role{actor, peer}),
-			disconnectingFaults, d.upTo(time.Second))}
+	return []aim{d.aim(leaderEvents, roleMinority, []string{"kill", "partition"}, untilEnd),
+		d.aim([]raft.Kind{pick(d.rng, electionEvents)}, pick(d.rng, []role{roleActor, rolePeer}),
+			disconnectingFaults, d.randomDuration(time.Second))}
 }
 
-// ambush provokes nothing. It waits for membership changes, assignments and snapshots that clients, operator
+// onClusterChange provokes nothing. It waits for membership changes, assignments and snapshots that clients, operator
 // actions or other faults cause.
-func (d aimDrawer) ambush() []aim {
+func (d aimDrawer) onClusterChange() []aim {
 	all := forAnyGroup(d.followUps(slices.Concat(membershipEvents, membershipEvents, snapshotEvents))...)
-	all[0].skip = d.rng.IntN(3)
+	all[0].skipEvents = d.rng.IntN(3)
 	return all
 }
 
-// surprise waits for a log line or a file change of a kind that is new in this run.
-func (d aimDrawer) surprise() []aim {
+// onNewLogOrFile waits for a log line or a file change of a kind that is new in this run.
+func (d aimDrawer) onNewLogOrFile() []aim {
 	all := forAnyGroup(d.followUps([]raft.Kind{raft.LogLine, raft.FileChange})...)
 	for i := range all {
-		all[i].skip = d.rng.IntN(1 + d.rng.IntN(30))
+		all[i].skipEvents = d.rng.IntN(1 + d.rng.IntN(30))
 	}
 	return all
 }

@@ -8,6 +8,11 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
+// Exploration searches for bugs with many simulated runs of random faults. A verb is the name of a fault or an operator
+// action in the catalogue of package faults. This file says which verbs exploration uses by default, and what its
+// checks may assume about each. A fault's victims are the nodes that it hits. Row order and flags affect which runs a
+// seed generates.
+
 // A treatment is a set of flags with what exploration must know about a fault or an operator action, in
 // addition to its traits in the catalogue.
 type treatment uint
@@ -17,12 +22,12 @@ const (
 	// checkers of all workloads must handle it. Adding such a verb changes the runs that each seed generates,
 	// but not stored findings, which list their steps.
 	byDefault treatment = 1 << iota
-	// hasReactions: its victim must report itself unhealthy, and the others stay ready. See [Run.reactions].
-	hasReactions
+	// affectsHealth: its victim must report itself unhealthy, and the others stay ready. See [Run.reactions].
+	affectsHealth
 	// expectsLeaders: it silences its victims cleanly, so a majority of other nodes must elect leaders.
 	expectsLeaders
-	// distrustsDisk: its victim may forget what it has told its Raft peers. [faults.LosesData] implies this.
-	distrustsDisk
+	// mayLoseRaftState: its victim may forget what it has told its Raft peers. [faults.LosesData] implies this.
+	mayLoseRaftState
 	// needsSync: it loses acknowledged writes unless each is synced. A fault that cuts the power implies this.
 	needsSync
 
@@ -30,20 +35,20 @@ const (
 	whenNamed treatment = 0
 )
 
-// treatments has a row for each of [Verbs]. The rows with hasReactions are picked by position, so reordering
+// verbTreatments has a row for each of [Verbs]. The rows with affectsHealth are picked by position, so reordering
 // them changes the runs that each seed generates.
-var treatments = []struct {
+var verbTreatments = []struct {
 	verb string
 	treatment
 }{
-	{"partition", byDefault | hasReactions | expectsLeaders},
-	{"kill", byDefault | hasReactions},
-	{"pause", byDefault | hasReactions | expectsLeaders},
-	{"clock-forward", byDefault | hasReactions},
-	{"clock-back", byDefault | hasReactions},
-	{"disk-full", byDefault | hasReactions},
-	{"write-error", byDefault | hasReactions},
-	{"fsync-error", byDefault | hasReactions | needsSync},
+	{"partition", byDefault | affectsHealth | expectsLeaders},
+	{"kill", byDefault | affectsHealth},
+	{"pause", byDefault | affectsHealth | expectsLeaders},
+	{"clock-forward", byDefault | affectsHealth},
+	{"clock-back", byDefault | affectsHealth},
+	{"disk-full", byDefault | affectsHealth},
+	{"write-error", byDefault | affectsHealth},
+	{"fsync-error", byDefault | affectsHealth | needsSync},
 
 	// Processes, clocks and resources.
 	{"stop", byDefault},
@@ -60,10 +65,10 @@ var treatments = []struct {
 	{"crash", byDefault},
 	{"damage", byDefault},
 	{"wipe", byDefault},
-	{"wrong-disk", byDefault | distrustsDisk},
+	{"wrong-disk", byDefault | mayLoseRaftState},
 	{"slow-fsync", byDefault},
-	{"read-error", whenNamed | distrustsDisk},
-	{"lying-fsync", whenNamed | distrustsDisk},
+	{"read-error", whenNamed | mayLoseRaftState},
+	{"lying-fsync", whenNamed | mayLoseRaftState},
 	{"slow-read", whenNamed},
 	{"kill-and-wipe", whenNamed},
 
@@ -108,9 +113,9 @@ var treatments = []struct {
 	{"delete-consumer", whenNamed},
 }
 
-// treats reports whether the row of a verb has a treatment.
-func treats(verb string, t treatment) bool {
-	for _, row := range treatments {
+// hasTreatment reports whether the row of a verb has a treatment.
+func hasTreatment(verb string, t treatment) bool {
+	for _, row := range verbTreatments {
 		if row.verb == verb {
 			return row.treatment&t != 0
 		}
@@ -120,7 +125,7 @@ func treats(verb string, t treatment) bool {
 
 // verbsWith lists the verbs with a treatment, in the order of their rows.
 func verbsWith(t treatment) (verbs []string) {
-	for _, row := range treatments {
+	for _, row := range verbTreatments {
 		if row.treatment&t != 0 {
 			verbs = append(verbs, row.verb)
 		}
@@ -131,10 +136,10 @@ func verbsWith(t treatment) (verbs []string) {
 // Verbs returns the names of the faults and operator actions that exploration can inject. The usual verbs are
 // used by default, and the optional verbs only when the options name them.
 func Verbs() (usual, optional []string) {
-	for _, verb := range planner.PickableVerbs() {
+	for _, verb := range planner.PickableVerbs() { // the verbs that can be picked at random
 		switch d, _ := faults.Lookup(verb); {
-		case simulable(d) != nil, d.On == faults.OnApp:
-		case treats(verb, byDefault):
+		case checkSimulable(d) != nil, d.On == faults.OnApp: // not offered: it cannot be simulated, or hits the application
+		case hasTreatment(verb, byDefault):
 			usual = append(usual, verb)
 		default:
 			optional = append(optional, verb)
@@ -143,9 +148,10 @@ func Verbs() (usual, optional []string) {
 	return usual, optional
 }
 
-// simulable returns an error if the simulation lacks a capability that d needs.
-func simulable(d faults.Definition) error {
+// checkSimulable returns an error if the simulation lacks a capability that d needs.
+func checkSimulable(d faults.Definition) error {
 	for _, c := range d.Needs() {
+		// inside.Missing lists what the simulation lacks, and its method gives the reason for one capability.
 		if why := inside.Missing().Missing(c); why != "" {
 			return fmt.Errorf("the simulation cannot play %s: %s", d.Name, why)
 		}

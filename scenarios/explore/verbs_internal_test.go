@@ -15,7 +15,7 @@ var update = flag.Bool("update", false, "rewrite the table of faults in SEARCH.m
 
 func TestEveryFaultHasATreatment(t *testing.T) {
 	rows := map[string]int{}
-	for _, row := range treatments {
+	for _, row := range verbTreatments {
 		rows[row.verb]++
 	}
 	for _, verb := range slices.Concat(Verbs()) {

@@ -54,7 +54,7 @@ func Why(ctx context.Context, s Setup, f Finding, moments, branches int, report 
 			return err
 		}
 		if i > 0 {
-			c.Since = Run{Steps: between(f.Steps, taken[i-1].at, m.at)}.Lines()
+			c.Since = Run{Steps: stepsBetween(f.Steps, taken[i-1].at, m.at)}.Lines()
 		}
 		report(c)
 	}
@@ -96,7 +96,7 @@ func (s Setup) variations(ctx context.Context, run Run, n int, sameCluster uint6
 func (p *player) chance(ctx context.Context, f Finding, m moment, runs int) (Chance, error) {
 	c := Chance{At: m.at, Runs: runs}
 	for i := range runs {
-		res, err := p.continueFrom(ctx, m, uint64(i)+1, between(f.Steps, m.at, Offset(maxRun)), observer{})
+		res, err := p.continueFrom(ctx, m, uint64(i)+1, stepsBetween(f.Steps, m.at, Offset(maxRun)), observer{})
 		if err != nil {
 			return c, fmt.Errorf("run %d from %v: %w", i+1, m.at, err)
 		}

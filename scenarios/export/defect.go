@@ -13,23 +13,23 @@ import (
 //go:embed defect.md.tmpl
 var defectTemplate string
 
-// A Defect is a finding in the form of nats-server's issue template. A finding may come from anyone,
-// so each field is shown as plain text.
+// Defect is a bug report in the format of nats-server's issue template. It is made from a finding (the saved plan of a
+// failed run), which is untrusted input, so every field is rendered as plain text.
 type Defect struct {
 	Observed, Expected string
 	Versions           []string // of the server, the client and this program
 	Configuration      []string
 	Steps              []string
-	Script             bool     // the steps have all requests too
-	Errors             []string // the nodes' last ones
-	Known              string   // the known bug that it shows; "" for none
-	Finding            string   // the content of its file
+	Script             bool     // Steps lists every request, not only the faults
+	Errors             []string // the nodes' last warnings and errors
+	Known              string   // the known bug that the finding matches, or ""
+	Finding            string   // the content of the finding's file
 }
 
 // Write writes the report in Markdown.
 func (d Defect) Write(w io.Writer) error {
-	t, err := template.New("").Funcs(template.FuncMap{"text": fenced, "lines": func(lines []string) string {
-		return fenced(strings.Join(lines, "\n"))
+	t, err := template.New("").Funcs(template.FuncMap{"text": codeBlock, "lines": func(lines []string) string {
+		return codeBlock(strings.Join(lines, "\n"))
 	}}).Parse(defectTemplate)
 	if err != nil {
 		return fmt.Errorf("parse the template: %w", err)
@@ -37,8 +37,8 @@ func (d Defect) Write(w io.Writer) error {
 	return t.Execute(w, d)
 }
 
-// fenced makes a block of code that the text cannot end.
-func fenced(text string) string {
+// codeBlock wraps text in a Markdown code block, with a fence long enough that the text cannot close it.
+func codeBlock(text string) string {
 	fence := "```"
 	for strings.Contains(text, fence) {
 		fence += "`"

@@ -136,7 +136,7 @@ func (r *Reproduction) config(i int) config {
 
 // render executes one of the templates.
 func render[T any](name string, data T) ([]byte, error) {
-	funcs := template.FuncMap{"add": func(a, b int) int { return a + b }, "text": markdown}
+	funcs := template.FuncMap{"add": func(a, b int) int { return a + b }, "text": escapeMarkdown}
 	t, err := template.New("").Funcs(funcs).Parse(files)
 	if err != nil {
 		return nil, fmt.Errorf("parse the templates: %w", err)

@@ -10,8 +10,13 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// signals are what the script does to inject and to heal a fault on some nodes.
-var signals = map[string][2]string{
+// This file translates the faults of a recorded run into Go code for a standalone test. The test reproduces the run
+// without the harness. In the generated code, c is the test's cluster. A fault that the test cannot inject is noted in
+// it as missing.
+
+// faultCode has the generated code for each fault that a plain test can inject. Each string is a format that takes
+// the affected nodes. heal is empty if the fault ends by itself.
+var faultCode = map[string]struct{ inject, heal string }{
 	"kill":          {"c.kill(%s)", "c.start(%s)"},
 	"stop":          {"c.terminate(%s)", "c.start(%s)"},
 	"lame-duck":     {"c.lameDuck(%s)", "c.start(%s)"},
@@ -21,8 +26,10 @@ var signals = map[string][2]string{
 	"kill-and-wipe": {"c.kill(%[1]s)\nc.wipe(%[1]s)", "c.start(%s)"},
 }
 
-// inForce returns the event that the fault or action of a step took effect.
-func inForce(h *history.History, st step) (e history.Event, index int, ok bool) {
+// activationEvent returns the event at which a step's fault or operator action took effect, and its index in h.Events.
+// ok is false if it never did.
+func activationEvent(h *history.History, st step) (e history.Event, index int, ok bool) {
+	// Search from the step's own event. A fault's name begins with the label of its step.
 	for i, e := range h.Events[st.event:] {
 		if e.Kind == "fault" && e.Stage == history.StageInForce && strings.HasPrefix(e.Name, st.Label+" ") {
 			return e, st.event + i, true
@@ -31,28 +38,28 @@ func inForce(h *history.History, st step) (e history.Event, index int, ok bool) 
 	return history.Event{}, 0, false
 }
 
-// fault translates a fault or an operator action, and reports whether the step is one that took
-// effect.
-func (s *script) fault(st step) bool {
-	if st.Target.Role == faults.RoleEach { // a step for each node follows
+// translateFault emits the code for a fault or an operator action, or notes it as missing. It returns false if the
+// step is neither, or never took effect.
+func (s *script) translateFault(st step) bool {
+	if st.Target.Role == faults.RoleEach { // the history has a separate step for each node
 		return true
 	}
-	e, end, ok := inForce(s.h, st)
+	e, eventIndex, ok := activationEvent(s.h, st)
 	if !ok || st.Verb == "" {
 		return false
 	}
-	if code, ok := signals[st.Verb]; ok {
-		s.choose(st, e.Nodes)
-		s.add(code[0], s.nodesOf(st.Label))
-		if code[1] != "" {
-			s.heals[st.Label] = fmt.Sprintf(code[1], s.nodesOf(st.Label))
+	if code, ok := faultCode[st.Verb]; ok {
+		s.choose(st, e.Nodes) // decides how the test finds the nodes; nodesOf is then their Go expression
+		s.add(code.inject, s.nodesOf(st.Label))
+		if code.heal != "" { // kept for the later step that ends the fault
+			s.heals[st.Label] = fmt.Sprintf(code.heal, s.nodesOf(st.Label))
 		}
 		return true
 	}
-	if s.damage(st, e) {
+	if s.translateDamage(st, e) {
 		return true
 	}
-	if s.operate(st, e, end) {
+	if s.translateAction(st, e, eventIndex) {
 		return true
 	}
 	what := st.String()
@@ -63,32 +70,38 @@ func (s *script) fault(st step) bool {
 	return true
 }
 
-// damaged is how the probe describes one damaged file of one node: its path below the account, the
-// offset, the first byte there now and before, and the two sizes. Bundles have no other record of it.
-var damaged = regexp.MustCompile(
+// damageDetail matches the description of a damaged file in the event of a file corruption fault. Bundles have no
+// other record of the damage. The groups are the path below the account's directory, the offset, the byte at that
+// offset after and before, and the file size after and before.
+var damageDetail = regexp.MustCompile(
 	`(?:^|; )[^:;]+: jetstream/[^/]+/(.+) at (\d+): (\w\w)\w*, before (\w\w)\w*; (\d+) bytes, before (\d+) \(`)
 
-// ownNames are parts of a path that differ from run to run: those of Raft groups and snapshots.
-var ownNames = regexp.MustCompile(`(^_js_/[SC]-R\d+[FM]-|/snapshots/snap\.)[^/]+`)
+// generatedNames matches the path elements that differ from run to run: the names of Raft groups and snapshots.
+var generatedNames = regexp.MustCompile(`(^_js_/[SC]-R\d+[FM]-|/snapshots/snap\.)[^/]+`)
 
-// damage repeats a flipped bit or a truncation, as the probe has measured it.
-func (s *script) damage(st step, e history.Event) bool {
-	m := damaged.FindStringSubmatch(e.Detail)
-	if m == nil || len(e.Nodes) != 1 || st.Verb == "torn-write" {
+// translateDamage emits code that repeats the bit flip or truncation described by e. It returns false if e is not such
+// a fault on a single node.
+func (s *script) translateDamage(st step, e history.Event) bool {
+	match := damageDetail.FindStringSubmatch(e.Detail)
+	// A torn write also edits files, but it cuts the power and appends zeros, which is neither of the two.
+	if match == nil || len(e.Nodes) != 1 || st.Verb == "torn-write" {
 		return false
 	}
-	path, offset, size, sizeBefore := "jetstream/*/"+ownNames.ReplaceAllString(m[1], "$1*"), m[2], m[5], m[6]
-	now, _ := strconv.ParseUint(m[3], 16, 8) // 0 after a truncation
-	before, _ := strconv.ParseUint(m[4], 16, 8)
+	path := "jetstream/*/" + generatedNames.ReplaceAllString(match[1], "$1*")
+	offset := match[2]
+	size, sizeBefore := match[5], match[6]
+	after, _ := strconv.ParseUint(match[3], 16, 8) // 0 after a truncation
+	before, _ := strconv.ParseUint(match[4], 16, 8)
 	s.choose(st, e.Nodes)
 	node := s.nodesOf(st.Label)
+	// Stop the node with SIGTERM before the file is edited, if the fault did.
 	if argsOf[struct{ Graceful bool }](st).Graceful {
 		s.add("c.halt(%s, c.terminate)", node)
 	}
 	if size != sizeBefore {
 		s.add("c.truncate(%s, %q, %s)", node, path, size)
 	} else {
-		s.add("c.flipBit(%s, %q, %s, %#02x)", node, path, offset, now^before)
+		s.add("c.flipBit(%s, %q, %s, %#02x)", node, path, offset, after^before)
 	}
 	s.heals[st.Label] = "c.revive(" + node + ")"
 	return true

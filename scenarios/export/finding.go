@@ -18,6 +18,17 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file exports a plan with a script (a fixed list of requests and faults) as a standalone Go test. Each step
+// becomes a call of a helper in the embedded *_test.go.txt files, which are written next to the test.
+//
+// The generated test reports a bug if a step does not get the answer that the script expects, if all answers are the
+// same as in the failed run, or if the cluster stalls as it did in that run.
+//
+// A step was either written by a person in an experiment file, and then has a Line and may state the answer that it
+// wants, or it was recorded from the failed run, with the answer that it got. The audit is the series of reads with
+// which the harness checked the cluster after the last step. To converge means that all nodes are ready and all
+// replicas agree.
+
 var (
 	//go:embed script_test.go.txt
 	scriptHelpers []byte
@@ -29,28 +40,31 @@ var (
 	backupHelpers []byte
 )
 
-// A ScriptTest is a finding whose plan has a script, as a Go test that needs only nats.go.
+// ScriptTest is a plan with a script, to be written as a Go test that depends only on nats.go.
 type ScriptTest struct {
 	Defect    Defect
 	Plan      plan.Plan
 	Release   string // of nats-server
-	Stalls    bool   // the failure is that the cluster does not converge, or that a node ends
-	Consumers bool   // to converge, the replicas of consumers must agree too
+	Stalls    bool   // the failure is that the cluster does not converge, or that a node exits
+	Consumers bool   // convergence also requires the consumers' replicas to agree
 
 	// caveats are what the test lacks besides steps and configuration, such as the check of a claim. A caveat keeps
 	// the test from passing, but a failure still shows a bug.
 	caveats []string
 }
 
-// Write writes the test into a new folder. It returns what the test lacks. Such a test never passes. If it lacks a
-// step or a part of the configuration, it reports no bug either, because a wanted answer may depend on what is missing.
+// Write writes the test into dir, which must not exist yet. It returns the parts of the plan that could not be
+// exported.
+//
+// A test with missing parts never passes. If a step or a part of the configuration is missing, it does not report a
+// bug either, because an expected answer may depend on the missing part.
 func (t ScriptTest) Write(dir string) (missing []string, err error) {
-	top := t.Plan.Layout()
-	if err := t.Plan.Script.Check(top); err != nil {
+	topology := t.Plan.Layout()
+	if err := t.Plan.Script.Check(topology); err != nil {
 		return nil, err
 	}
 	w := &testWriter{ScriptTest: t, script: script{heals: map[string]string{}}}
-	w.lay(top)
+	w.lay(topology) // emits each node's build, and sets spare nodes aside
 	for _, what := range t.Plan.RedactedParts {
 		w.lack(what)
 	}
@@ -64,38 +78,43 @@ func (t ScriptTest) Write(dir string) (missing []string, err error) {
 		readme.WriteString("**The test cannot report a bug until you add these parts by hand, and remove `c.omitted` and " +
 			"`t.Skip` from\n`reproduce_test.go`:**\n\n")
 		for _, what := range w.omitted {
-			_, _ = fmt.Fprintf(&readme, "- %s\n", markdown(what))
+			_, _ = fmt.Fprintf(&readme, "- %s\n", escapeMarkdown(what))
 		}
 		readme.WriteString("\n")
 	}
-	nodes := cluster.Site{Nodes: top.Nodes()}.IDs()
+	nodes := cluster.Site{Nodes: topology.Nodes()}.IDs()
 	code, err := format.Source(fmt.Appendf(nil, "package reproduce\n\nimport (\n\"testing\"\n\"time\"\n)\n\n"+
 		"const violation = %q\n\nfunc Test(t *testing.T) {\nc := &clients{cluster: newCluster(t, %q, %s)}\n%s\n}\n",
-		t.Defect.Observed+"\nExpected: "+t.Defect.Expected, t.Release, literals(nodes), strings.Join(w.lines, "\n")))
-	if err := cmp.Or(err, t.Defect.Write(&readme)); err != nil {
+		t.Defect.Observed+"\nExpected: "+t.Defect.Expected, t.Release, nodeLiterals(nodes), strings.Join(w.lines, "\n")))
+	if err != nil {
 		return nil, err
 	}
-	all := map[string][]byte{"README.md": readme.Bytes(), "reproduce_test.go": code, "cluster_test.go": helpers,
+	if err := t.Defect.Write(&readme); err != nil {
+		return nil, err
+	}
+	output := map[string][]byte{"README.md": readme.Bytes(), "reproduce_test.go": code, "cluster_test.go": helpers,
 		"clients_test.go": scriptHelpers, "ports_test.go": portHelpers, "connections_test.go": connectionHelpers,
 		"subscriptions_test.go": subscriptionHelpers, "backups_test.go": backupHelpers,
 		"wire_test.go": []byte(strings.Replace(steps.WireSource, "package script", "package reproduce", 1))}
-	if err := addExpecting(all); err != nil {
+	if err := addExpectSources(output); err != nil {
 		return nil, err
 	}
-	if all["go.mod"], err = render("go.mod", t); err != nil {
+	if output["go.mod"], err = render("go.mod", t); err != nil {
 		return nil, err
 	}
 	for i, id := range nodes {
-		if all[string(id)+".conf"], err = json.MarshalIndent(t.config(id, i, len(top.Members())), "", "  "); err != nil {
+		conf, err := json.MarshalIndent(t.config(id, i, len(topology.Members())), "", "  ")
+		if err != nil {
 			return nil, err
 		}
-		all[string(id)+".conf"] = bytes.ReplaceAll(all[string(id)+".conf"], []byte(`\u003e`), []byte(">"))
+		// encoding/json escapes >, the subject wildcard. Undo that for nats-server's configuration parser.
+		output[string(id)+".conf"] = bytes.ReplaceAll(conf, []byte(`\u003e`), []byte(">"))
 	}
-	return w.missing, writeAll(dir, all)
+	return w.missing, writeAll(dir, output)
 }
 
-// addExpecting adds the source files that compare answers with what a script wants.
-func addExpecting(files map[string][]byte) error {
+// addExpectSources adds the script package's source files that compare actual with expected answers, as test files.
+func addExpectSources(files map[string][]byte) error {
 	entries, err := steps.ExpectationSources.ReadDir(".")
 	if err != nil {
 		return err
@@ -111,43 +130,56 @@ func addExpecting(files map[string][]byte) error {
 	return nil
 }
 
-// config gives each account one user, whose name and password are the account's name.
+// config returns the nats-server configuration of node id, which is the i-th node. members is the cluster's initial
+// size. Each account that the script uses gets one user, whose name and password are the account's name.
 func (t ScriptTest) config(id cluster.NodeID, i, members int) cluster.Settings {
-	type s = cluster.Settings
+	const firstClientPort, firstRoutePort, firstMonitorPort = 14221, 16221, 18221
+	type object = cluster.Settings
 	address := func(base, i int) string { return fmt.Sprint("127.0.0.1:", base+i) }
-	accounts := s{}
-	for _, step := range append([]steps.Step{{}}, t.Plan.Script.Steps...) {
+	accounts := object{}
+	for _, step := range append([]steps.Step{{}}, t.Plan.Script.Steps...) { // the zero step adds the default account
 		name := cmp.Or(step.Account, cluster.DefaultAccount)
-		accounts[name] = s{"users": []s{{"user": name, "password": name}}}
+		accounts[name] = object{"users": []object{{"user": name, "password": name}}}
 	}
-	c := s{"server_name": id, "listen": address(14221, i), "http": address(18221, i), "accounts": accounts,
-		"no_auth_user": cluster.DefaultAccount, "jetstream": s{"sync_interval": cmp.Or(t.Plan.Sync, "always")}}
-	c = cluster.Merged(c, s{"accounts": s{cluster.DefaultAccount: s{"jetstream": "enabled"}}})
+	c := object{
+		"server_name":  id,
+		"listen":       address(firstClientPort, i),
+		"http":         address(firstMonitorPort, i),
+		"accounts":     accounts,
+		"no_auth_user": cluster.DefaultAccount,
+		"jetstream":    object{"sync_interval": cmp.Or(t.Plan.Sync, "always")},
+	}
+	c = cluster.Merged(c, object{"accounts": object{cluster.DefaultAccount: object{"jetstream": "enabled"}}})
 	if node, _ := t.Plan.Layout().Node(id); len(node.Tags) > 0 {
 		c["server_tags"] = node.Tags
 	}
 	if members > 1 {
 		var routes []string
 		for k := range members {
-			routes = append(routes, "nats://"+address(16221, k))
+			routes = append(routes, "nats://"+address(firstRoutePort, k))
 		}
-		c["cluster"] = s{"name": "reproduce", "listen": address(16221, i), "routes": routes}
+		c["cluster"] = object{"name": "reproduce", "listen": address(firstRoutePort, i), "routes": routes}
 	}
 	return cluster.Merged(c, t.Plan.Settings)
 }
 
-// A testWriter makes the body of the test. All text of a finding goes into it quoted.
+// testWriter generates the body of the test function. The plan is untrusted input, so its text must always be quoted
+// in the generated code.
 type testWriter struct {
 	ScriptTest
+	// script collects the output. Its add appends a line of code, in which c is the generated test's clients and cluster.
+	// Its lack adds to missing something that the test cannot reproduce, and heals has the code that ends each active
+	// fault, by label.
 	script
 
-	omitted []string // the steps and configuration among script.missing
-	faults  int      // written so far
+	omitted    []string // the steps and configuration among script.missing
+	faultCount int      // number of faults emitted so far
 
-	earlier       []steps.Step // the steps before the present step
-	justConverged bool         // and no step has placed a stream since
+	earlierSteps  []steps.Step // the steps before the current step
+	justConverged bool         // the cluster has converged, and no step has placed a stream since
 }
 
+// translate emits the script's steps, the requests of the final audit, and the check that decides the test.
 func (w *testWriter) translate() {
 	s := w.Plan.Script
 	w.add("c.begin()")
@@ -157,7 +189,7 @@ func (w *testWriter) translate() {
 		if step.Line > 0 && (i == 0 || step.Line != s.Steps[i-1].Line) {
 			w.add("// line %d", step.Line)
 		}
-		w.earlier = s.Steps[:i]
+		w.earlierSteps = s.Steps[:i]
 		w.step(step)
 	}
 	if slices.ContainsFunc(s.Steps, func(step steps.Step) bool { return step.Async && step.IsHandwritten() }) {
@@ -171,23 +203,23 @@ func (w *testWriter) translate() {
 		w.lack(what)
 	}
 	w.add("")
-	w.recover()
+	w.awaitConvergence()
 	w.add("c.rest(time.Second)")
 	for _, step := range s.Audit {
 		w.step(step)
 	}
-	judged := slices.ContainsFunc(slices.Concat(s.Steps, s.Audit), func(step steps.Step) bool {
-		return step.Witness && step.Do == steps.Request
+	hasWitness := slices.ContainsFunc(slices.Concat(s.Steps, s.Audit), func(step steps.Step) bool {
+		return step.Witness && step.Do == steps.Request // the checker cited this request as evidence
 	})
 	switch {
 	case w.Stalls:
 		if w.Consumers {
 			w.add("c.compareConsumers = true")
 		}
-		w.recover()
-	case judged && !s.FailedInDelivery:
+		w.awaitConvergence()
+	case hasWitness && !s.FailedInDelivery:
 		w.add("c.judge(violation)")
-	case slices.ContainsFunc(s.Steps, steps.Step.HasWant):
+	case slices.ContainsFunc(s.Steps, steps.Step.HasWant): // the steps check their own answers
 	default:
 		w.lack("the check: the failure shows in no answer to a request")
 	}
@@ -196,7 +228,7 @@ func (w *testWriter) translate() {
 	}
 }
 
-// connect opens the connections of the written steps.
+// connect emits code that opens the connections for the steps that a person wrote, as opposed to recorded steps.
 func (w *testWriter) connect() {
 	var clients []steps.Client
 	for _, s := range w.Plan.Script.Steps {
@@ -210,17 +242,20 @@ func (w *testWriter) connect() {
 	w.add("\n")
 }
 
-func (w *testWriter) recover() {
+// awaitConvergence emits a wait for the cluster to converge, unless a fault is active.
+func (w *testWriter) awaitConvergence() {
 	w.justConverged = len(w.heals) == 0
 	switch {
-	case len(w.heals) > 0:
+	case len(w.heals) > 0: // a fault is active
 	case w.Stalls:
+		// The bug is a stall, so a failure to converge reproduces it.
 		w.add("c.recover(violation)")
 	default:
 		w.add(`c.recover("")`)
 	}
 }
 
+// step emits the code for one step.
 func (w *testWriter) step(s steps.Step) {
 	switch s.Do {
 	case steps.Wait:
@@ -229,23 +264,23 @@ func (w *testWriter) step(s steps.Step) {
 		}
 	case steps.Converge:
 		// A fault's line also ends with a Converge step, which is meant to be skipped during other faults.
-		if s.IsHandwritten() && len(w.heals) > 0 && !s.SameEntry(w.earlier[len(w.earlier)-1]) {
+		if s.IsHandwritten() && len(w.heals) > 0 && !s.SameEntry(w.earlierSteps[len(w.earlierSteps)-1]) {
 			w.add("c.spoil(%q)", fmt.Sprintf("line %d: the cluster cannot converge while a fault is active; heal the "+
 				"fault first", s.Line))
 		}
-		w.recover()
-	case steps.Intact: // plain nats-server heals nothing
+		w.awaitConvergence()
+	case steps.Intact: // nothing to check: plain nats-server never resyncs a replica
 	case steps.Fault:
 		w.inject(s)
 	case steps.Heal:
 		w.add("%s", w.heals[s.Fault.Label])
 		delete(w.heals, s.Fault.Label)
 	case steps.Subscribe:
-		w.add("c.subscribe(request{%s})", fieldsOf(s)+field("queue: %q", s.Queue)+field("ack: %q", s.Ack))
+		w.add("c.subscribe(request{%s})", commonFields(s)+formatField("queue: %q", s.Queue)+formatField("ack: %q", s.Ack))
 	case steps.Received:
-		w.add("c.expectReceived(request{%s})", fieldsOf(s)+w.subscribers(s)+wantOf(s))
+		w.add("c.expectReceived(request{%s})", commonFields(s)+w.subscribers(s)+expectationFields(s))
 	case steps.Unsubscribe:
-		w.add("c.unsubscribe(request{%s})", fieldsOf(s)+w.subscribers(s))
+		w.add("c.unsubscribe(request{%s})", commonFields(s)+w.subscribers(s))
 	case steps.Request, steps.Send:
 		w.request(s)
 	}
@@ -253,46 +288,49 @@ func (w *testWriter) step(s steps.Step) {
 
 // subscribers returns the field that lists the clients whose subscriptions a step refers to.
 func (w *testWriter) subscribers(s steps.Step) string {
-	return fmt.Sprintf("subscribers: []client{%s}, ", clientLiterals(s.Subscribers(w.earlier)...))
+	return fmt.Sprintf("subscribers: []client{%s}, ", clientLiterals(s.Subscribers(w.earlierSteps)...))
 }
 
+// inject emits the code for a fault, or notes the fault as missing. If the script has no step that heals the fault, it
+// is healed immediately.
 func (w *testWriter) inject(s steps.Step) {
-	w.faults++
+	w.faultCount++
 	w.justConverged = false
-	f, victims := s.Fault, fmt.Sprint("victims", w.faults)
-	code, plain := signals[f.Verb]
+	f := s.Fault
+	victims := fmt.Sprint("victims", w.faultCount)
+	code, supported := faultCode[f.Verb] // format strings for the code that injects and heals the fault
 	group := strings.TrimSuffix(f.Target.Stream+"/"+f.Target.Consumer, "/")
 	switch role := f.Target.Role; {
 	case f.Target.Account != "" && f.Target.Account != cluster.DefaultAccount: // the helpers know one account
-		w.lackFault(s)
+		w.noteMissingFault(s)
 		return
 	case f.Verb == "step-down" && group != "" && len(f.Args) == 0:
 		w.add("c.stepDown(%q, %d)", group, s.Line)
-		w.recover()
+		w.awaitConvergence()
 		return
-	case plain && len(f.Target.Nodes) > 0:
-		victims = literals(f.Target.Nodes)
-	case plain && role == faults.RoleAll:
+	case supported && len(f.Target.Nodes) > 0:
+		victims = nodeLiterals(f.Target.Nodes)
+	case supported && role == faults.RoleAll:
 		victims = "c.nodes..."
-	case plain && (role == faults.RoleLeader || role == faults.RoleFollower):
+	case supported && (role == faults.RoleLeader || role == faults.RoleFollower):
 		w.add("%s := c.%s(%q)", victims, role, group)
 	default:
-		w.lackFault(s)
+		w.noteMissingFault(s)
 		return
 	}
 	if s.IsHandwritten() && f.Verb != "wipe" { // only a wipe needs no running daemon
 		w.add("c.checkVictims(%d, %q, %s)", s.Line, f.Verb, victims)
 	}
-	w.add(code[0], victims)
-	w.heals[f.Label] = strings.ReplaceAll(code[1], "%s", victims)
+	w.add(code.inject, victims)
+	w.heals[f.Label] = strings.ReplaceAll(code.heal, "%s", victims)
 	if !w.Plan.Script.HasHealStep(f.Label) {
 		w.step(steps.Step{Do: steps.Heal, Fault: f})
-		w.recover()
+		w.awaitConvergence()
 	}
 }
 
-// lackFault leaves a fault that a plain test cannot inject to the reader.
-func (w *testWriter) lackFault(s steps.Step) {
+// noteMissingFault notes a fault that the generated test cannot inject.
+func (w *testWriter) noteMissingFault(s steps.Step) {
 	what := w.Plan.Script.Describe(s)
 	if s.Line > 0 {
 		what += fmt.Sprintf(" (line %d)", s.Line)
@@ -300,21 +338,25 @@ func (w *testWriter) lackFault(s steps.Step) {
 	w.lack(what)
 }
 
+// request emits the code for a Request or Send step.
 func (w *testWriter) request(s steps.Step) {
+	// The request may make the meta leader choose nodes for a stream. In a cluster that has only just converged, wait
+	// until it can.
 	if w.justConverged && s.IsHandwritten() && s.PlacesStream() && len(w.Plan.Layout().Members()) > 1 {
 		w.justConverged = false
 		w.add("c.awaitPlacement(%s)", clientLiterals(s.Client))
 	}
 	switch call := s.Call(); call.API {
 	case steps.Snapshot:
-		w.add("c.snapshot(%q, request{%s})", call.Stream, transferOf(s)+field("data: %#q", s.Data))
+		w.add("c.snapshot(%q, request{%s})", call.Stream, transferFields(s)+formatField("data: %#q", s.Data))
 		return
 	case steps.Restore:
-		w.add("c.restore(%q, request{%s})", call.Stream, transferOf(s))
+		w.add("c.restore(%q, request{%s})", call.Stream, transferFields(s))
 		return
 	case steps.Publish:
-		s.Seq = 0
+		s.Seq = 0 // it is the sequence that the publish got, but the generated test takes seq as a message to ack
 	}
+	// A recorded request without an answer got none in the failed run.
 	if s.Do == steps.Request && s.Line == 0 {
 		s.Got = cmp.Or(s.Got, steps.NoAnswer)
 	}
@@ -325,33 +367,35 @@ func (w *testWriter) request(s steps.Step) {
 	if len(s.Header) > 0 {
 		header = strings.ReplaceAll(fmt.Sprintf("header: %#v, ", s.Header), ":[]string{", ":{")
 	}
-	w.add("c.do(request{%s})", fieldsOf(s)+field("seq: %d", s.Seq)+header+field("data: %#q", s.Data)+
-		field("padding: %d", s.Padding)+field("reply: %q", s.Reply)+field("noReply: %t", s.Do == steps.Send)+
-		field("async: %t", s.Async)+field("\ngot: %#q", s.Got)+field("witness: %t", s.Witness)+field("ack: %q", s.Ack)+
-		field("stream: %q", stream)+wantOf(s))
+	w.add("c.do(request{%s})", commonFields(s)+formatField("seq: %d", s.Seq)+header+formatField("data: %#q", s.Data)+
+		formatField("padding: %d", s.Padding)+formatField("reply: %q", s.Reply)+
+		formatField("noReply: %t", s.Do == steps.Send)+
+		formatField("async: %t", s.Async)+formatField("\ngot: %#q", s.Got)+
+		formatField("witness: %t", s.Witness)+formatField("ack: %q", s.Ack)+
+		formatField("stream: %q", stream)+expectationFields(s))
 }
 
-// fieldsOf returns the fields that every step of a client has.
-func fieldsOf(s steps.Step) string {
-	return field("line: %d", s.Line) + field("subject: %q", s.Subject) + field("node: %q", s.Node) +
-		field("account: %q", s.Account) + field("optional: %t", s.Optional)
+// commonFields returns the source code of the request fields that all client steps have.
+func commonFields(s steps.Step) string {
+	return formatField("line: %d", s.Line) + formatField("subject: %q", s.Subject) + formatField("node: %q", s.Node) +
+		formatField("account: %q", s.Account) + formatField("optional: %t", s.Optional)
 }
 
-// transferOf returns the fields of a backup or a restore. The default client takes a recorded transfer, and the next
-// step waits for it.
-func transferOf(s steps.Step) string {
+// transferFields returns the source code of the request fields for a backup or a restore. A recorded transfer always
+// uses the default client, and is synchronous.
+func transferFields(s steps.Step) string {
 	if !s.IsHandwritten() {
-		return field("subject: %q", s.Subject)
+		return formatField("subject: %q", s.Subject)
 	}
-	return fieldsOf(s) + field("async: %t", s.Async)
+	return commonFields(s) + formatField("async: %t", s.Async)
 }
 
-// wantOf returns the fields of a request that say what its author expects.
-func wantOf(s steps.Step) string {
+// expectationFields returns the source code of the request fields that describe the expected answer, or "".
+func expectationFields(s steps.Step) string {
 	if !s.HasWant() {
 		return ""
 	}
-	code := field("reads: %t", s.IsReadOnly()) + field("gist: %q", s.Want)
+	code := formatField("reads: %t", s.IsReadOnly()) + formatField("gist: %q", s.Want)
 	if s.Expect == nil {
 		return code
 	}
@@ -359,30 +403,33 @@ func wantOf(s steps.Step) string {
 	for _, f := range s.Expect.Fields {
 		fields += f.GoString() + ", "
 	}
-	return code + "\nwant: &Expectation{" + field("Fields: []Field{%s}", fields) + field("Error: %q", s.Expect.Error) +
-		field("Within: %d * time.Millisecond", s.Expect.Within.Milliseconds()) + "}"
+	return code + "\nwant: &Expectation{" + formatField("Fields: []Field{%s}", fields) +
+		formatField("Error: %q", s.Expect.Error) +
+		formatField("Within: %d * time.Millisecond", s.Expect.Within.Milliseconds()) + "}"
 }
 
-// field returns "" for a zero value.
-func field[T comparable](format string, value T) string {
+// formatField formats one field of a struct literal, with a trailing comma. It returns "" if value is zero.
+func formatField[T comparable](format string, value T) string {
 	if value == *new(T) {
 		return ""
 	}
 	return fmt.Sprintf(format+", ", value)
 }
 
+// clientLiterals returns the clients as comma-separated Go literals.
 func clientLiterals(clients ...steps.Client) string {
-	var all []string
+	var items []string
 	for _, c := range clients {
-		all = append(all, "client{"+field("node: %q", c.Node)+field("account: %q", c.Account)+"}")
+		items = append(items, "client{"+formatField("node: %q", c.Node)+formatField("account: %q", c.Account)+"}")
 	}
-	return strings.Join(all, ", ")
+	return strings.Join(items, ", ")
 }
 
-func literals(ids []cluster.NodeID) string {
-	var all []string
+// nodeLiterals returns the node IDs as comma-separated Go string literals.
+func nodeLiterals(ids []cluster.NodeID) string {
+	var quoted []string
 	for _, id := range ids {
-		all = append(all, strconv.Quote(string(id)))
+		quoted = append(quoted, strconv.Quote(string(id)))
 	}
-	return strings.Join(all, ", ")
+	return strings.Join(quoted, ", ")
 }

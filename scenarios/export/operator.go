@@ -15,7 +15,11 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// actionArgs are the parameters of all operator actions that the script needs.
+// This file translates the operator actions of a recorded run, such as a purge or an upgrade, into Go code for a
+// standalone test. The generated lines call helpers in operator_test.go.txt on c, the test's cluster. Whatever the test
+// cannot reproduce is noted in it as missing.
+
+// actionArgs is the union of the parameters of all operator actions that can be exported.
 type actionArgs struct {
 	Subject, Preferred, From, Stream, To, Probe string
 
@@ -31,35 +35,37 @@ type actionArgs struct {
 	Delay     *faults.Duration
 }
 
-// Defaults of package faults.
+// These must match the defaults in package faults.
 const (
 	defaultPause = 10 * time.Second // of pause-consumer
 	defaultDelay = 10 * time.Second // of rollout
 )
 
-// operate translates an operator action that had taken effect at the event end. It reports whether
-// the script can do it: reload and push-account need files that no bundle has.
-func (s *script) operate(st step, e history.Event, end int) bool {
+// translateAction emits the code for an operator action that took effect at event e, whose index is end. It returns
+// false if the action cannot be exported. For example, reload and push-account need files that are not in a bundle.
+func (s *script) translateAction(st step, e history.Event, end int) bool {
 	args := argsOf[actionArgs](st)
-	ok := s.operateOnStream(st, args, s.changes(st, end))
+	ok := s.translateStreamAction(st, args, s.changes(st, end))
 	if !ok {
-		ok = s.operateOnNodes(st, args, e.Nodes)
+		ok = s.translateNodeAction(st, args, e.Nodes)
 	}
-	s.operates = s.operates || ok
+	s.operates = s.operates || ok // the test then needs operator_test.go.txt
 	return ok
 }
 
-// changes lists what an action did to its stream, in the words of the JetStream API.
+// changes returns the changes to the step's stream and its consumers that were recorded between the start of the step
+// and the event with index end.
 func (s *script) changes(st step, end int) []history.Change {
 	return slices.DeleteFunc(history.Changes(&history.History{Events: s.h.Events[st.event:end]}),
 		func(c history.Change) bool { return c.Stream != st.Target.Stream })
 }
 
-func (s *script) operateOnStream(st step, args actionArgs, changes []history.Change) bool {
+// translateStreamAction emits the code for an action on a stream or consumer, and reports whether it could.
+func (s *script) translateStreamAction(st step, args actionArgs, changes []history.Change) bool {
 	stream := st.Target.Stream
 	switch st.Verb {
 	case "edit-stream", "edit-consumer", "create-consumer", "delete-consumer", "delete-stream", "recreate-stream":
-		s.repeat(changes)
+		s.replayChanges(changes)
 		return len(changes) > 0
 	case "pause-consumer":
 		s.add("c.pauseConsumer(%q, %d*time.Millisecond)", group(st.Target),
@@ -71,7 +77,7 @@ func (s *script) operateOnStream(st step, args actionArgs, changes []history.Cha
 	case "step-down":
 		s.add("c.stepDown(%q, %q)", group(st.Target), args.Preferred)
 	case "move-stream":
-		if args.Cluster != "" {
+		if args.Cluster != "" { // the helper takes no destination cluster
 			return false
 		}
 		s.add("c.move(%q, %q, %#v)", stream, args.From, args.Tags)
@@ -81,6 +87,7 @@ func (s *script) operateOnStream(st step, args actionArgs, changes []history.Cha
 		if len(changes) == 0 {
 			return false
 		}
+		// After is the stream's configuration after the change, as JSON.
 		s.add("c.restore(%q, %#q)", stream, changes[len(changes)-1].After)
 	default:
 		return false
@@ -88,17 +95,18 @@ func (s *script) operateOnStream(st step, args actionArgs, changes []history.Cha
 	return true
 }
 
-// repeat makes the same changes.
-func (s *script) repeat(changes []history.Change) {
+// replayChanges emits code that makes the recorded changes to streams and consumers.
+func (s *script) replayChanges(changes []history.Change) {
 	for i, c := range changes {
-		name := group(faults.Target{Stream: c.Stream, Consumer: c.Consumer})
+		name := group(faults.Target{Stream: c.Stream, Consumer: c.Consumer}) // STREAM or STREAM/CONSUMER
 		switch c.Kind {
 		case history.ChangeEdited:
-			s.add("c.update(%q, %#q)", name, difference(c.Before, c.After))
+			s.add("c.update(%q, %#q)", name, configDiff(c.Before, c.After))
 		case history.ChangeDeleted:
 			s.add("c.remove(%q)", name)
 		case history.ChangeCreated:
 			if i > 0 && changes[i-1].Kind == history.ChangeDeleted {
+				// Keep the time between the end of the deletion and the start of the creation.
 				s.sleep(time.Duration(c.From-changes[i-1].To), name+" is missing")
 			}
 			s.add("c.declare(%q, %#q)", name, c.After)
@@ -108,35 +116,38 @@ func (s *script) repeat(changes []history.Change) {
 	}
 }
 
-// difference returns the settings that differ in a configuration, with null for those that it
-// lacks.
-func difference(before, after string) string {
+// configDiff returns a JSON object with the settings that differ between two configurations. A removed setting is
+// null. If either configuration is not a JSON object, it returns after.
+func configDiff(before, after string) string {
 	var old map[string]json.RawMessage
-	now := map[string]json.RawMessage{}
-	if json.Unmarshal([]byte(before), &old) != nil || json.Unmarshal([]byte(after), &now) != nil || now == nil {
+	diff := map[string]json.RawMessage{}
+	if json.Unmarshal([]byte(before), &old) != nil || json.Unmarshal([]byte(after), &diff) != nil || diff == nil {
 		return after
 	}
 	for key := range old {
-		if _, kept := now[key]; !kept {
-			now[key] = nil
+		if _, kept := diff[key]; !kept {
+			diff[key] = nil
 		}
 	}
-	maps.DeleteFunc(now, func(key string, v json.RawMessage) bool { return bytes.Equal(v, old[key]) })
-	return readable(now)
+	maps.DeleteFunc(diff, func(key string, v json.RawMessage) bool { return bytes.Equal(v, old[key]) })
+	return readableJSON(diff)
 }
 
-// readable encodes JSON that was decoded before, and leaves the wildcard '>' as it is.
-func readable(v any) string {
+// readableJSON encodes v, which must have come from JSON, without escaping the wildcard '>'.
+func readableJSON(v any) string {
 	b, _ := json.Marshal(v)
 	return strings.ReplaceAll(string(b), `\u003e`, ">")
 }
 
-func (s *script) operateOnNodes(st step, args actionArgs, recorded []string) bool {
+// translateNodeAction emits the code for an action on nodes, and reports whether it could. recorded are the nodes that
+// the action affected in the run.
+func (s *script) translateNodeAction(st step, args actionArgs, recorded []string) bool {
+	// nodes decides how the test finds the step's nodes, and returns their Go expression.
 	nodes := func() string {
 		s.choose(st, recorded)
 		return s.nodesOf(st.Label)
 	}
-	if args.To != "" && !semver.IsValid(args.To) { // a build of the user's own
+	if args.To != "" && !semver.IsValid(args.To) { // a custom build, which the test cannot install
 		return false
 	}
 	switch st.Verb {

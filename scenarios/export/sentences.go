@@ -13,9 +13,16 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// sentences are how the releases up to a09a63c have recorded steps. The list is closed: later
-// bundles have steps as data. The verb of a fault is in the record of its probes.
-var sentences = [][2]string{
+// Bundles written up to commit a09a63c record each step only as an English sentence. This file parses those sentences
+// back into steps, so that old bundles can still be exported.
+//
+// For example, "inject kill-1 on leader of BUS/ORDERS" becomes a step with the label "kill-1" whose target is the
+// leader of the stream ORDERS.
+
+// sentencePatterns pairs each verb with a pattern for its sentence; the first match wins. The list needs no additions,
+// because later bundles record steps as data. A fault's sentence does not have its verb, which comes from the event at
+// which the fault took effect.
+var sentencePatterns = [][2]string{
 	{verb.Start, `start all nodes`},
 	{verb.Form, `start the nodes in turn until they form a cluster`},
 	{verb.StartClients, `start clients: (?P<clients>.*)`},
@@ -36,21 +43,21 @@ var sentences = [][2]string{
 	{verb.Inspect, `(?:mark|inspect|record who leads|(?:stop the clients and )?read everything back).*`},
 }
 
-// fromSentence returns the step that an event of an old bundle names. Its verb is "" if it is
-// unknown.
+// fromSentence parses the step at the given index of h.Events. The result's Verb is "" if the sentence is unknown.
 func fromSentence(h *history.History, event int) engine.StepSpec {
-	for _, sentence := range sentences {
-		pattern := regexp.MustCompile("^" + sentence[1] + "$")
+	for _, sentence := range sentencePatterns {
+		verbName, expr := sentence[0], sentence[1]
+		pattern := regexp.MustCompile("^" + expr + "$")
 		m := pattern.FindStringSubmatch(h.Events[event].Name)
 		if m == nil {
 			continue
 		}
-		words := map[string]string{}
+		groups := map[string]string{}
 		for i, name := range pattern.SubexpNames() {
-			words[name] = m[i]
+			groups[name] = m[i]
 		}
-		spec := fromWords(sentence[0], words)
-		if e, _, ok := inForce(h, step{spec, event}); ok && spec.Verb == "" {
+		spec := stepFromGroups(verbName, groups)
+		if e, _, ok := activationEvent(h, step{spec, event}); ok && spec.Verb == "" {
 			spec.Verb, _ = e.Fault()
 		}
 		return spec
@@ -58,19 +65,20 @@ func fromSentence(h *history.History, event int) engine.StepSpec {
 	return engine.StepSpec{}
 }
 
-func fromWords(name string, words map[string]string) engine.StepSpec {
-	list := func(key string) []string { return strings.Split(words[key], ", ") }
-	number := func(key string) int { n, _ := strconv.Atoi(words[key]); return n }
-	d, _ := time.ParseDuration(words["for"]) // 0 if the step has none
-	s := engine.StepSpec{Verb: name, Label: words["label"], Of: words["of"], For: faults.Duration(d)}
-	s.Target.Stream = words["stream"]
-	switch role, of, _ := strings.Cut(words["on"], " of "); {
-	case role == "the nodes":
+// stepFromGroups builds a step with the verb name from the named groups that its sentence matched.
+func stepFromGroups(name string, groups map[string]string) engine.StepSpec {
+	list := func(key string) []string { return strings.Split(groups[key], ", ") }
+	number := func(key string) int { n, _ := strconv.Atoi(groups[key]); return n }
+	d, _ := time.ParseDuration(groups["for"]) // 0 if the step has none
+	s := engine.StepSpec{Verb: name, Label: groups["label"], Of: groups["of"], For: faults.Duration(d)}
+	s.Target.Stream = groups["stream"]
+	switch role, of, _ := strings.Cut(groups["on"], " of "); {
+	case role == "the nodes": // "the nodes of LABEL": those of an earlier step, which Of names
 		s.Of = of
 	case role == "leader" || role == "follower":
 		_, s.Target.Stream, _ = strings.Cut(of, "/") // "" for the meta group
 		s.Target.Role = faults.Role(role)
-	case words["nodes"] != "":
+	case groups["nodes"] != "":
 		for _, n := range list("nodes") {
 			s.Target.Nodes = append(s.Target.Nodes, cluster.NodeID(n))
 		}
@@ -81,7 +89,8 @@ func fromWords(name string, words map[string]string) engine.StepSpec {
 	case verb.Scale:
 		return s.WithArgs(verb.Scaling{From: number("from"), To: number("to")})
 	case verb.Lead:
-		words["streams"] = strings.Replace(words["streams"], "the orders", "ORDERS", 1)
+		// Old sentences call the stream ORDERS "the orders".
+		groups["streams"] = strings.Replace(groups["streams"], "the orders", "ORDERS", 1)
 		return s.WithArgs(verb.Streams{Streams: list("streams")})
 	case verb.StartClients:
 		return s.WithArgs(clientsOf(list("clients")))
@@ -89,11 +98,12 @@ func fromWords(name string, words map[string]string) engine.StepSpec {
 	return s
 }
 
+// clientsOf converts the client list of a "start clients" sentence.
 func clientsOf(names []string) (c verb.Clients) {
 	for _, name := range names {
 		if stream, ok := strings.CutPrefix(name, "publishers to "); ok {
 			c.Publishers = append(c.Publishers, stream)
-		} else if name != "descriptions of streams" {
+		} else if name != "descriptions of streams" { // workload.Described, which only inspects streams
 			c.Others = append(c.Others, name)
 		}
 	}

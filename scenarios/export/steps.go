@@ -73,7 +73,7 @@ func (s *script) translate() {
 		if st.At != nil {
 			s.sleep(s.idleBefore(st.event), "until "+st.At.String())
 		}
-		if !s.own(st) && !s.fault(st) {
+		if !s.own(st) && !s.translateFault(st) {
 			s.lack(s.h.Events[st.event].Name)
 		}
 	}

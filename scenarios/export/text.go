@@ -7,16 +7,19 @@ import (
 	"github.com/unibus/unibus/reports"
 )
 
-// oneLine makes text fit for a comment in Go, which must have no byte-order mark.
+// oneLine reduces s to one line of printable text that is safe in a Go comment. It also removes byte-order marks,
+// which Go source must not contain.
 func oneLine(s string) string {
 	return strings.Join(strings.Fields(reports.Printable(strings.ReplaceAll(s, "\ufeff", ""))), " ")
 }
 
-// markup matches what Markdown reads within a line, and at its start. There "::" is also a command to a
-// GitHub workflow that prints the file.
+// markup matches the characters that are Markdown syntax anywhere in a line, or at its start. A leading ':' is
+// included because a GitHub Actions job that prints the file would take a line starting with "::" for a command.
 var markup = regexp.MustCompile("[][\\\\|`*_~!$]|^[-+#=:]")
 
-var entities = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
+var htmlEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
-// markdown makes text stay text, anywhere on a line.
-func markdown(s string) string { return entities.Replace(markup.ReplaceAllString(oneLine(s), `\$0`)) }
+// escapeMarkdown escapes s so that it renders as plain text at any position in a Markdown line.
+func escapeMarkdown(s string) string {
+	return htmlEscaper.Replace(markup.ReplaceAllString(oneLine(s), `\$0`))
+}

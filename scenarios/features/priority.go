@@ -20,7 +20,7 @@ const (
 
 // PriorityGroups kills one node after the other, and so every leader of the consumers.
 func PriorityGroups() engine.Scenario {
-	tasks := listed{{Do: load.PriorityGroups, To: tasksStream}}
+	tasks := workloadList{{Do: load.PriorityGroups, To: tasksStream}}
 	return engine.Scenario{
 		Name: "priority-groups", Family: "priority-groups", Seconds: 50, Nightly: true,
 		Doc: "each node is killed while one consumer pins a client and clients of another one help when much is pending: " +
@@ -37,8 +37,8 @@ func PriorityGroups() engine.Scenario {
 			return tasks.steps(p, func(load.Set) []engine.Step { return steps })
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
-			return append(tasks.claims(r), engine.ConsumersAgree(tasks.created(r, true)...),
-				engine.Converged(r), nodesAgree(tasks.created(r, false)...), engine.FaultsInForce(r),
+			return append(tasks.claims(r), engine.ConsumersAgree(tasks.createdNames(r, true)...),
+				engine.Converged(r), nodesAgree(tasks.createdNames(r, false)...), engine.FaultsInForce(r),
 				engine.EnoughTraffic(check.Preconditions{MinOps: 200, MinBefore: 50, MinDuring: 10, MinAfter: 20,
 					Drained: []string{tasksStream}}))
 		},

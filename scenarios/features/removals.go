@@ -38,7 +38,7 @@ var formerIDs = map[string]string{"large-objects-intact": "objects-stay-removed"
 
 // Removals kills the leaders of a bucket whose keys are removed, and of streams whose messages are.
 func Removals() engine.Scenario {
-	clients := listed{
+	clients := workloadList{
 		load.NewSpec(load.Interest, noticesStream, load.InterestOptions{MaxMsgs: noticesKept}),
 		{Do: load.KeyRemoval, To: sessionsBucket}, {Do: load.Refusals, To: traffic.JobsStream},
 		load.NewSpec(load.Limits, recentStream, load.TrimOptions{Rate: 10, MaxMsgs: recentMessages}),
@@ -63,8 +63,8 @@ func Removals() engine.Scenario {
 			return append(cs,
 				engine.Claim("pause-kept", "A paused consumer delivers nothing, also after its leader was killed.",
 					check.DeliveryTimes{Target: noticesStream, MinPauses: 1}),
-				engine.ConsumersAgree(clients.created(r, true)...), engine.Converged(r), nodesAgree(clients.created(r, false)...),
-				engine.FaultsInForce(r),
+				engine.ConsumersAgree(clients.createdNames(r, true)...), engine.Converged(r),
+				nodesAgree(clients.createdNames(r, false)...), engine.FaultsInForce(r),
 				engine.EnoughTraffic(check.Preconditions{MinOps: 300, MinBefore: 100, MinDuring: 20, MinAfter: 20,
 					Drained: []string{sessionsBucket, traffic.JobsStream, noticesStream, recentStream, filesStore}}))
 		},

@@ -18,38 +18,44 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// listed is workloads of the list in a scenario.
-type listed []load.Spec
+// This file lets a scenario run workloads (test clients with the claims that they check) from package load, and defines
+// the scenario that runs all of them at once.
 
-func (l listed) make(p *engine.Plan) (load.Set, error) {
+// A workloadList is the set of workloads that a scenario runs, in the form in which package load specifies them.
+type workloadList []load.Spec
+
+func (l workloadList) make(p *engine.Plan) (load.Set, error) {
 	return load.Make(l, load.Context{Kind: p.Kind, Topology: p.Topology})
 }
 
-// steps runs the workloads around some steps.
-func (l listed) steps(p *engine.Plan, during func(load.Set) []engine.Step) []engine.Step {
+// steps returns steps that start the workloads, run the steps that during returns, and read the data back.
+func (l workloadList) steps(p *engine.Plan, during func(load.Set) []engine.Step) []engine.Step {
 	set, err := l.make(p)
 	if err != nil {
-		return failing(err)
+		return failingSteps(err)
 	}
+	// BeforeFaults runs once the clients have started, Before just before they stop, and After follows the read-back.
 	steps := traffic.UnderLoad(set.Clients(), slices.Concat(set.BeforeFaults(), during(set), set.Before())...)
 	return append(steps, set.After()...)
 }
 
-func failing(err error) []engine.Step {
+// failingSteps returns a single step that fails with err, because Scenario.Steps cannot return an error.
+func failingSteps(err error) []engine.Step {
 	return []engine.Step{engine.Do("choose the workloads", func(context.Context, *engine.Run) error { return err })}
 }
 
-func (l listed) claims(r *engine.Run) []reports.Claim {
-	set, _ := l.make(r.Plan) // the steps report it
+func (l workloadList) claims(r *engine.Run) []reports.Claim {
+	set, _ := l.make(r.Plan) // steps has reported any error
 	return set.Claims(r)
 }
 
-// created names the workloads' streams, or their durable consumers, as nodes do.
-func (l listed) created(r *engine.Run, consumers bool) (names []string) {
-	set, _ := l.make(r.Plan)
+// createdNames returns the account-qualified names of the streams that the workloads create or, if consumers is true,
+// of their durable consumers.
+func (l workloadList) createdNames(r *engine.Run, consumers bool) (names []string) {
+	set, _ := l.make(r.Plan) // steps has reported any error
 	for _, x := range set {
 		for _, name := range x.Creates {
-			if strings.Contains(name, "/") == consumers {
+			if strings.Contains(name, "/") == consumers { // a consumer is listed as STREAM/consumer
 				names = append(names, cluster.DefaultAccount+"/"+name)
 			}
 		}
@@ -57,8 +63,8 @@ func (l listed) created(r *engine.Run, consumers bool) (names []string) {
 	return names
 }
 
-// everyWorkload is one of each that runs on a server.
-func everyWorkload(kind cluster.Kind) (all listed) {
+// everyWorkload returns an example of every workload that this kind of server supports.
+func everyWorkload(kind cluster.Kind) (all workloadList) {
 	for _, d := range load.All() {
 		if d.RunsOn(kind) {
 			all = append(all, d.Example()...)
@@ -67,39 +73,44 @@ func everyWorkload(kind cluster.Kind) (all listed) {
 	return all
 }
 
-// ownConsumer is a stream with a consumer, as a user's file has them, and the workloads that use them.
-func ownConsumer(p *engine.Plan) (promise.Promises, load.Set, error) {
+// userConsumer returns a stream and a consumer defined as in a user's experiment file, and workloads that use them. The
+// Promises derive further clients and claims from their configuration.
+func userConsumer(p *engine.Plan) (promise.Promises, load.Set, error) {
 	stream, errStream := workload.ReadStream([]byte(`{"name": "PARCELS", "subjects": ["parcel.*"], "num_replicas": 3}`))
 	consumer, errConsumer := workload.ReadConsumer([]byte(`{"stream_name": "PARCELS",
 		"config": {"durable_name": "tracker", "ack_policy": "explicit", "filter_subject": "parcel.sent"}}`))
-	own := promise.Promises{Objects: []workload.Object{stream, consumer}, Topology: p.Topology,
+	promises := promise.Promises{Objects: []workload.Object{stream, consumer}, Topology: p.Topology,
 		Account:   cluster.DefaultAccount,
 		Workloads: []load.Spec{{Do: load.Publish, To: "PARCELS"}, {Do: load.Consume, To: "PARCELS/tracker"}}}
-	set, err := load.Make(own.Workloads, load.Context{Kind: p.Kind, Topology: p.Topology, Objects: own.Objects})
-	return own, set, errors.Join(errStream, errConsumer, err)
+	set, err := load.Make(promises.Workloads,
+		load.Context{Kind: p.Kind, Topology: p.Topology, Objects: promises.Objects})
+	return promises, set, errors.Join(errStream, errConsumer, err)
 }
 
-// EveryWorkload runs the whole list of workloads together, while a node stops and starts again.
+// EveryWorkload returns a scenario that runs all workloads together while a node is stopped and restarted.
 func EveryWorkload() engine.Scenario {
-	const phase = 15 * time.Second // before and after the fault; some keys and repeated jobs take that long
+	const phase = 15 * time.Second // before and after the fault; some keys and republished jobs need that long
 	return engine.Scenario{
+		// Alone reserves the machine for this cluster, and MinDensity keeps a run from thinning out the traffic.
 		Name: "every-workload", Family: "every-workload", Seconds: 120, Nightly: true, Alone: true, MinDensity: 1,
 		Doc:   "all workloads run together while a node is stopped and started again: the claims of each one hold",
 		Needs: []cluster.Capability{cluster.CapLifecycle}, FirstAdmins: load.Admins(),
 		Steps: func(p *engine.Plan) []engine.Step {
-			own, set, err := ownConsumer(p)
+			user, set, err := userConsumer(p)
 			if err != nil {
-				return failing(err)
+				return failingSteps(err)
 			}
 			return everyWorkload(p.Kind).steps(p, func(load.Set) []engine.Step {
-				return []engine.Step{engine.StartLoad(own.Clients(set.Clients())...), engine.Hold("all nodes are healthy", phase),
+				return []engine.Step{engine.StartLoad(user.Clients(set.Clients())...),
+					engine.Hold("all nodes are healthy", phase),
 					engine.Inject("stop", faults.Stop(), faults.MetaFollower()), engine.Hold("one node down", removalDown),
 					engine.Heal("stop"), engine.Converge("after the stop"), engine.Hold("all nodes are healthy", phase)}
 			})
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
-			own, set, _ := ownConsumer(r.Plan) // the steps report it
-			cs := append(everyWorkload(r.Plan.Kind).claims(r), own.Claims(r, set.Claims(r))...)
+			user, set, _ := userConsumer(r.Plan) // Steps has reported any error
+			cs := append(everyWorkload(r.Plan.Kind).claims(r), user.Claims(r, set.Claims(r))...)
+			// NumberDuplicateIDs makes the IDs unique where several workloads have the same claim.
 			return append(load.NumberDuplicateIDs(cs), engine.Converged(r), engine.FaultsInForce(r),
 				engine.EnoughTraffic(check.Preconditions{MinOps: 1000, MinBefore: 100, MinDuring: 20, MinAfter: 100}))
 		},

@@ -47,7 +47,7 @@ func TestPowerFailsAtEveryWriteOfAGroup(t *testing.T) {
 			t.Parallel()
 			experiment, err := json.Marshal(map[string]groups.Sweep{"sweep": sweep})
 			must(t, err)
-			t.Logf("the power failed up to write %d", cs.prove(t, sweep.Scenario(), experiment, groups.Write))
+			t.Logf("the power failed up to write %d", cs.prove(t, sweep.Scenario(), experiment, groups.WriteFigure))
 		})
 	}
 }
@@ -101,7 +101,7 @@ func (cs crashes) run(t *testing.T, c restart.Crash) (writes int) {
 	must(t, err)
 	experiment, err := json.Marshal(map[string]restart.Crash{"crash": c})
 	must(t, err)
-	return cs.prove(t, s, experiment, restart.Writes)
+	return cs.prove(t, s, experiment, restart.WriteCountFigure)
 }
 
 // prove runs a scenario that must pass, and returns the last count of writes that has this name.

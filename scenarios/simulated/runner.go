@@ -213,7 +213,7 @@ func (r *Runner) start(ctx context.Context, s engine.Scenario, job Job) (*simula
 			if err != nil {
 				return nil, nil, err
 			}
-			w.Programs = r.added()
+			w.Programs = r.addedPrograms()
 			harness := w.Machines[len(job.Nodes())]
 			return w, harness, writeJob(harness, job)
 		}

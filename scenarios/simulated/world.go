@@ -18,18 +18,25 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
+// This file builds the simulated machines for a job. A world's machines are always in this order: the cluster's
+// nodes, the harness, an optional workstation, and the user's applications.
+//
+// A world is one deterministic simulation, and a Job says which scenario it runs with which builds. The harness is the
+// program that runs the scenario's steps inside the world. It controls the other machines through their file systems,
+// which are mounted under inside.Machines.
+
 const tmpDir = "/tmp"
 
-// World makes the machines for a job, and returns the one with the harness, which starts the others.
-// The job's builds must have been added.
+// World creates the simulated machines for a job. It also returns the harness's machine, which starts the programs
+// on the others. The job's builds must already have been added to the runner.
 func (r *Runner) World(job Job) (*simulation.World, *simulation.Machine, error) {
-	return r.world(job, 0)
+	return r.world(job, 0) // no extra machine
 }
 
-// worldWithWorkstation is World with one more machine, for the commands of an administrator. It
+// worldWithWorkstation is like World, but adds a machine on which an administrator's commands run. That machine
 // shares /tmp with the harness.
 func (r *Runner) worldWithWorkstation(job Job) (*simulation.World, *simulation.Machine, error) {
-	w, harness, err := r.world(job, 1)
+	w, harness, err := r.world(job, 1) // one extra machine, right after the harness
 	if err != nil {
 		return nil, nil, err
 	}
@@ -39,16 +46,19 @@ func (r *Runner) worldWithWorkstation(job Job) (*simulation.World, *simulation.M
 	return w, harness, errors.Join(mount(harness, i, m), harness.Root.Mount(tmpDir, m.Disk), m.Root.Mount(tmpDir, m.Disk))
 }
 
-func (r *Runner) world(job Job, further int) (*simulation.World, *simulation.Machine, error) {
+// world implements World. It leaves extra unconfigured machines between the harness and the applications.
+func (r *Runner) world(job Job, extra int) (*simulation.World, *simulation.Machine, error) {
 	nodes := job.Nodes()
 	if len(nodes) > cluster.MaxNodes {
 		return nil, nil, fmt.Errorf("the topology has %d nodes, and the limit is %d", len(nodes), cluster.MaxNodes)
 	}
-	firstApp := len(nodes) + 1 + further
+	firstApp := len(nodes) + 1 + extra
 	w := simulation.New(nil, job.Seed, firstApp+len(job.Apps), simulation.LAN)
-	w.Programs = r.added()
+	w.Programs = r.addedPrograms()
 	harness := w.Machines[len(nodes)]
-	harness.Name, harness.Program, harness.Args = inside.Harness, r.harness, []string{"harness"}
+	harness.Name = inside.Harness
+	harness.Program = r.harness
+	harness.Args = []string{"harness"}
 	harness.Env = []string{inside.FewCollections}
 	errs := []error{writeJob(harness, job), harness.Root.MakeDir(tmpDir), harness.Root.MakeDir(OutDir)}
 	for i, m := range w.Machines[:len(nodes)] {
@@ -57,24 +67,26 @@ func (r *Runner) world(job Job, further int) (*simulation.World, *simulation.Mac
 	}
 	for i, a := range job.Apps {
 		m := w.Machines[firstApp+i]
-		m.Name, m.FatalSignals = a.Name, true
+		m.Name = a.Name
+		m.FatalSignals = true
 		errs = append(errs, mount(harness, firstApp+i, m), m.Root.MakeDir(tmpDir), WorkIn(m, a.Dir, a.Module))
 	}
 	return w, harness, errors.Join(errs...)
 }
 
-// mount shows the harness the files of machine i.
+// mount makes the file system of m, the i-th machine, visible to the harness.
 func mount(harness *simulation.Machine, i int, m *simulation.Machine) error {
 	return harness.Root.Mount(path.Join(inside.Machines, strconv.Itoa(i)), m.Root)
 }
 
-// HarnessOf returns the harness's machine in a world of [Runner.World], or in a branch of one.
+// HarnessOf returns the harness's machine in a world created by [Runner.World], or in a branch of such a world.
 func HarnessOf(w *simulation.World) *simulation.Machine { return w.Machines[harnessIndex(w)] }
 
-// NodesOf returns those of the nodes, in the order of [Job.Nodes]. Each has the name of its node.
+// NodesOf returns the machines of the cluster's nodes, in the order of [Job.Nodes]. Each is named after its node.
 func NodesOf(w *simulation.World) []*simulation.Machine { return w.Machines[:harnessIndex(w)] }
 
-// harnessIndex is that of the last machine, unless another has the harness's name.
+// harnessIndex returns the index of the machine with the harness's name, or of the last machine if none has that
+// name.
 func harnessIndex(w *simulation.World) int {
 	if i := w.Find(inside.Harness); i >= 0 {
 		return i
@@ -82,14 +94,14 @@ func harnessIndex(w *simulation.World) int {
 	return len(w.Machines) - 1
 }
 
-// added returns the programs that have been added so far.
-func (r *Runner) added() map[string]*simulation.Program {
+// addedPrograms returns the programs that have been added so far.
+func (r *Runner) addedPrograms() map[string]*simulation.Program {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return maps.Clone(r.programs)
 }
 
-// writeJob writes a job where the harness reads it.
+// writeJob writes the masked job to JobFile on the harness's machine.
 func writeJob(harness *simulation.Machine, job Job) error {
 	job, _ = job.masked()
 	b, err := json.Marshal(job)
@@ -99,27 +111,29 @@ func writeJob(harness *simulation.Machine, job Job) error {
 	return harness.Root.Write(JobFile, b)
 }
 
-// WorkIn makes a folder of the host the working directory of a machine. Its programs can read that
-// folder, and the Go module around it. The host's own path would change the run.
+// WorkIn makes the host folder dir the working directory of a machine. The machine's programs can read that folder
+// and, if it is inside module, the whole Go module. The files appear under /app, because the host's own path would
+// make the run depend on the host.
 func WorkIn(m *simulation.Machine, dir, module string) error {
 	const at = "/app"
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return err
 	}
-	below, err := filepath.Rel(module, dir)
-	if err != nil || !filepath.IsLocal(below) {
-		module, below = dir, "."
+	relative, err := filepath.Rel(module, dir)
+	if err != nil || !filepath.IsLocal(relative) {
+		module, relative = dir, "."
 	}
-	m.Dir = path.Join(at, filepath.ToSlash(below))
+	m.Dir = path.Join(at, filepath.ToSlash(relative))
 	return m.Share(at, os.DirFS(module))
 }
 
-// CheckLoad returns an error if an application computes so much that a run would hardly end.
+// CheckLoad returns an error if an application has used so much CPU time that the simulation would take too long.
+// An application may use 250 ms plus 2% of the virtual time that has passed.
 func CheckLoad(w *simulation.World, job Job) error {
-	const burst, oneIn = 250 * time.Millisecond, 50
+	const burst, cpuShareDivisor = 250 * time.Millisecond, 50
 	for _, m := range w.Machines[len(w.Machines)-len(job.Apps):] {
-		if m.CPUTime > burst+w.Now()/oneIn {
+		if m.CPUTime > burst+w.Now()/cpuShareDivisor {
 			return fmt.Errorf("%s is in a busy loop, or does too much for the simulation: it has computed for %v. "+
 				"Let it wait after an error, lower its rate, or use chaos run --backend process",
 				m.Name, m.CPUTime.Round(time.Millisecond))

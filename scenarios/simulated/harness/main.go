@@ -104,7 +104,7 @@ func scenario(job simulated.Job) (engine.Scenario, error) {
 		return engine.Scenario{}, err
 	}
 	if job.Explore != nil {
-		return guest.OfPlan(p, *job.Explore), nil
+		return guest.ScenarioOfPlan(p, *job.Explore), nil
 	}
 	return thinned(p.Scenario(), job, p.ThrottledWorkloads()), nil
 }

@@ -18,12 +18,12 @@ import (
 
 // Figures of a round with a power failure.
 const (
-	Write    = "write"
-	seen     = "seen"
-	lost     = "lost"
-	skipped  = "skipped"
-	returned = "returned"
-	reported = "reported_losses"
+	WriteFigure = "write"
+	seen        = "seen"
+	lost        = "lost"
+	skipped     = "skipped"
+	returned    = "returned"
+	reported    = "reported_losses"
 )
 
 // latestCut is the last write that a sample draws.

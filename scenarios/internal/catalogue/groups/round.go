@@ -136,7 +136,7 @@ func judge(ctx context.Context, r *engine.Run, s *crowd.Stream, write int) error
 		return engine.ClusterFailed(err)
 	}
 	r.Measure(s.Name, fmt.Sprintf("lost %v, skipped %v, returned %v", found.Lost, found.Skipped, found.Returned),
-		map[string]any{Write: write, seen: found.Seen, lost: len(found.Lost), skipped: len(found.Skipped),
+		map[string]any{WriteFigure: write, seen: found.Seen, lost: len(found.Lost), skipped: len(found.Skipped),
 			returned: len(found.Returned), reported: len(status.Store.Lost)})
 	return nil
 }

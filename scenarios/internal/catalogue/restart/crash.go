@@ -15,7 +15,7 @@ import (
 
 const (
 	// Writes names the measurement and the figure of a [Crash] that only counts.
-	Writes = "writes"
+	WriteCountFigure = "writes"
 
 	unreached = 1_000_000 // a write
 )
@@ -87,7 +87,7 @@ func (v *victim) count(ctx context.Context, r *engine.Run) error {
 	}
 	traps, err := disk.DiskFaults(ctx)
 	for _, trap := range traps {
-		r.Measure(Writes, "", map[string]any{Writes: float64(trap.Seen)}, v.Node)
+		r.Measure(WriteCountFigure, "", map[string]any{WriteCountFigure: float64(trap.Seen)}, v.Node)
 	}
 	return err
 }

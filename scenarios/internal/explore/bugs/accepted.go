@@ -5,10 +5,15 @@ import (
 	"strings"
 )
 
+// Exploration can compare membershipd with an earlier build, the baseline. A failure may be too rare for that
+// comparison to decide, or may lose data, and would then count against the build. This file lists the few such
+// failures that have been investigated and accepted. "The model" is the checker that knows which responses NATS
+// may give.
+
 // An acceptance allows membershipd to pass with a failure whose cause has been traced. It never covers a
 // failure that the baseline is shown to lack.
 type acceptance struct {
-	finding string   // its row in scenarios/regress/OPEN.md
+	finding string   // the name of an open finding in scenarios/regress/testdata/findings.yaml
 	name    string   // "CLAIM-CODE"
 	stream  []string // options and past events that the stream must all have
 	reason  string
@@ -30,9 +35,9 @@ func Accepted(f Failure, options string) bool {
 	})
 }
 
-// SharedLoss reports whether the known bug id may excuse a loss on membershipd. These two bugs occur without
+// MayExcuseLoss reports whether the known bug id may excuse a loss on membershipd. These two bugs occur without
 // any fault, and are no more frequent on membershipd than on nats-server.
-func SharedLoss(id string) bool { return id == "expected-wildcard" || id == "mirror-shifted" }
+func MayExcuseLoss(id string) bool { return id == "expected-wildcard" || id == "mirror-shifted" }
 
 func hasAll(have, wanted []string) bool {
 	return !slices.ContainsFunc(wanted, func(w string) bool { return !slices.Contains(have, w) })

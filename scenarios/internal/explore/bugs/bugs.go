@@ -4,7 +4,7 @@
 // Each [Bug] has signatures: sets of regular expressions over a [Failure]. A signature that is too broad hides
 // new bugs, so it must require more than the symptom, such as a log line or the fault that triggers the bug. A
 // matching signature does not excuse data loss on membershipd, apart from the exceptions in [Accepted] and
-// [SharedLoss].
+// [MayExcuseLoss].
 package bugs
 
 import (
@@ -20,7 +20,7 @@ import (
 type Bug struct {
 	ID          string      // key in the table of known bugs; see [Bug.Facts]
 	Membershipd bool        // membershipd has the bug too
-	Damages     bool        // the bug also explains the [consequences] on the same stream
+	Damages     bool        // the bug also explains the [followOnFailures] on the same stream
 	Signatures  []Signature // alternatives: one match is enough
 }
 
@@ -69,14 +69,17 @@ func (s Signature) Matches(f Failure) bool {
 
 var nodeName = regexp.MustCompile(`\bn\d+\b`)
 
+// inTurn reports whether the steps of f match s.InTurn in order, on one of the nodes that f.Text names.
 func (s Signature) inTurn(f Failure) bool {
 	steps := strings.Join(slices.Sorted(slices.Values(f.Steps)), "\n") // each begins with its time
 	return slices.ContainsFunc(nodeName.FindAllString(f.Text, -1), func(node string) bool {
+		// For InTurn {A, B} and node n1, the pattern is in effect "(A).* on .*n1", any lines, "(B).* on .*n1".
 		on := `).* on .*\b` + node + `\b`
 		return allMatch([]string{"(" + strings.Join(s.InTurn, on+`(?s:.*)(`) + on}, steps)
 	})
 }
 
+// allMatch reports whether every pattern matches at least one of the lines.
 func allMatch(patterns []string, lines ...string) bool {
 	for _, p := range patterns {
 		if re, err := regexp.Compile(p); err != nil || !slices.ContainsFunc(lines, re.MatchString) {
@@ -101,9 +104,9 @@ func AnyMatches(all []Signature, f Failure) bool {
 	return slices.ContainsFunc(all, func(s Signature) bool { return s.Matches(f) })
 }
 
-// In reports whether a build has the bug: "membershipd", or "nats-server@v2.15.3". A version such
+// AffectsBuild reports whether a build has the bug: "membershipd", or "nats-server@v2.15.3". A version such
 // as v2.15.4-dev lies between two releases.
-func (b Bug) In(build string) bool {
+func (b Bug) AffectsBuild(build string) bool {
 	_, version, ok := strings.Cut(build, "@")
 	if !ok {
 		return b.Membershipd && build != ""
@@ -114,16 +117,16 @@ func (b Bug) In(build string) bool {
 // Recognise returns the ID of the first known bug of build that matches f, or "".
 func Recognise(build string, f Failure) string {
 	for _, b := range Known() {
-		if b.In(build) && AnyMatches(b.Signatures, f) {
+		if b.AffectsBuild(build) && AnyMatches(b.Signatures, f) {
 			return b.ID
 		}
 	}
 	return ""
 }
 
-// Entails reports whether the known bug id also explains a failure with the given name ("CLAIM-CODE") on a
+// ExplainsFailure reports whether the known bug id also explains a failure with the given name ("CLAIM-CODE") on a
 // stream that the bug has damaged.
-func Entails(id, name string) bool {
+func ExplainsFailure(id, name string) bool {
 	return slices.ContainsFunc(Known(), func(b Bug) bool { return b.ID == id && b.Damages }) &&
-		Signature{Name: consequences + `|assertions-hold-.*|.*-hung-at-stop`}.Matches(Failure{Name: name})
+		Signature{Name: followOnFailures + `|assertions-hold-.*|.*-hung-at-stop`}.Matches(Failure{Name: name})
 }

@@ -48,11 +48,11 @@ func TestBugsKeepToTheirReleases(t *testing.T) {
 		"nats-server@v2.10.29": false, "nats-server@v2.11.0": true, "nats-server@v2.11.2-dev": true,
 		"nats-server@v2.11.2": false, "nats-server@v2.16.0-dev": false, "nats-server@": false, "membershipd": false,
 	} {
-		if b.In(build) != want {
+		if b.AffectsBuild(build) != want {
 			t.Errorf("%s: want %t", build, want)
 		}
 	}
-	if b.Membershipd = true; !b.In("membershipd") {
+	if b.Membershipd = true; !b.AffectsBuild("membershipd") {
 		t.Error("membershipd has the bug")
 	}
 }
@@ -80,7 +80,7 @@ func TestALossIsKnownOnlyByItsTrigger(t *testing.T) {
 			}
 		}
 	}
-	if bugs.Entails("mirror-start", "model-allows-acked-missing") {
+	if bugs.ExplainsFailure("mirror-start", "model-allows-acked-missing") {
 		t.Error("a bug that damages a stream explains any loss")
 	}
 }

@@ -1,19 +1,30 @@
 package bugs
 
-// ofConsumers returns the consumer and subscription bugs that the jetstream workload finds.
-func ofConsumers() []Bug {
-	const consumer = `^Consumer \w+ \[` + then
+// This file lists signatures of known nats-server bugs, so that exploration can tell a known failure from a new one. A
+// bug matches a failure if one of its signatures does, and a signature matches if all its regular expressions do: Name
+// against the failure's claim and code, Text against its description, Features against the run's workload options, and
+// Errors against the nodes' logs. program.KnownBug(ID) says what each bug does, and Membershipd is set if membershipd
+// has the bug too.
+//
+// The names model-allows-* come from the model, the checker that knows which responses NATS may give. Its descriptions
+// put options and history in brackets, as in "S1 [R3, file; after restart]".
+
+// consumerBugs returns the consumer and subscription bugs that the jetstream workload finds.
+func consumerBugs() []Bug {
+	// The pattern "then" skips ahead within the brackets, so consumer + `x` matches a consumer with the option x.
+	const consumer = `^Consumer \w+ \[` + laterInBrackets
 	return []Bug{{
 		ID: "filter-ignored", Membershipd: true,
 		Signatures: []Signature{
 			{Name: `model-allows-(not-selected|consumer-miscounted)`, Text: []string{
-				consumer + `deliver_last_per_subject` + then + `filter_subject`, `, file` + then + `(sources|subject_transform)`}},
+				consumer + `deliver_last_per_subject` + laterInBrackets + `filter_subject`,
+				`, file` + laterInBrackets + `(sources|subject_transform)`}},
 		},
 	}, {
 		ID: "last-deleted", Membershipd: true,
 		Signatures: []Signature{
 			{Name: `model-allows-(not-selected|consumer-miscounted)`,
-				Text:     []string{consumer + `deliver_last, ` + then + `filter_subject`, `, file`},
+				Text:     []string{consumer + `deliver_last, ` + laterInBrackets + `filter_subject`, `, file`},
 				Features: []string{`^(blocks|compression|bulk)$`}},
 		},
 	}, {
@@ -25,7 +36,8 @@ func ofConsumers() []Bug {
 		ID: "pending-replayed", Membershipd: true,
 		Signatures: []Signature{
 			{Name: `model-allows-consumer-miscounted`,
-				Text: []string{consumer + `fault`, `stream \w+ ` + replicated, `num_pending of \d+, but at most`}},
+				// replicatedStream matches the start of the brackets if there are several replicas.
+				Text: []string{consumer + `fault`, `stream \w+ ` + replicatedStream, `num_pending of \d+, but at most`}},
 		},
 	}, {
 		ID: "pending-refiltered",
@@ -48,7 +60,7 @@ func ofConsumers() []Bug {
 		ID: "paced-skip", Membershipd: true,
 		Signatures: []Signature{
 			{Name: `model-allows-consumer-skipped`,
-				Text: []string{consumer + `replay_original` + then + `fault`, `delivered 0 times`}},
+				Text: []string{consumer + `replay_original` + laterInBrackets + `fault`, `delivered 0 times`}},
 		},
 	}, {
 		ID: "paced-redelivery", Membershipd: true,
@@ -58,14 +70,14 @@ func ofConsumers() []Bug {
 	}, {
 		ID: "recreated-consumer",
 		Signatures: []Signature{
-			{Name: stall, Text: []string{`nodes are ready`}, Features: []string{`^consumer_recreate$`},
+			{Name: stallFailures, Text: []string{`nodes are ready`}, Features: []string{`^consumer_recreate$`},
 				Errors: []string{`Consumer create failed during update .* can not be updated`}},
 		},
 	}, {
 		ID: "purge-floor",
 		Signatures: []Signature{
 			{Name: `model-allows-consumer-skipped`, Text: []string{`filtered purge.*is done with sequence`}},
-			{Name: `model-allows-acked-redelivered`, Text: []string{`filtered purge` + then + `restart`}},
+			{Name: `model-allows-acked-redelivered`, Text: []string{`filtered purge` + laterInBrackets + `restart`}},
 		},
 	}, {
 		ID: "redelivered-stays", Membershipd: true,

@@ -2,40 +2,51 @@ package bugs
 
 import "slices"
 
+// This file lists the signatures by which a search recognises known nats-server bugs, so that it reports only new
+// failures. program.KnownBug(ID) says what each bug does.
+//
+// A bug matches a failure if one of its signatures does, and a signature matches if all its regular expressions do.
+// For example, "update-crash" matches if the cluster stalled (Name, the failure's "CLAIM-CODE"), a node logged a
+// checksum error (Errors), and one of the run's faults was a crash at a stream's metadata file (Steps). Text matches
+// the failure's description, and Features the run's workloads and their options.
+
 // Names of failures.
 const (
-	stall  = `converged-not-converged|.*-recovers-out-of-bounds`      // a client or a replica never recovers
-	differ = `converged-not-converged|replicas-agree-replicas-differ` // replicas differ in their reported state or files
-	// consequences are the failures that follow from a replica that is stuck or has kept too much. Data loss is
+	stallFailures      = `converged-not-converged|.*-recovers-out-of-bounds`      // a client or a replica never recovers
+	divergenceFailures = `converged-not-converged|replicas-agree-replicas-differ` // replicas' states or files differ
+	// followOnFailures are the failures that follow from a replica that is stuck or has kept too much. Data loss is
 	// not among them: it always needs its own signature.
-	consequences = stall + `|replicas-agree-.*|model-allows-(.*-stalled|not-removed|over-limit|` +
+	followOnFailures = stallFailures + `|replicas-agree-.*|model-allows-(.*-stalled|not-removed|over-limit|` +
 		`wrong-state|wrong-refusal|condition-ignored|consumer-miscounted|consumer-diverged)`
-	lost = `model-allows-acked-missing`
+	lossFailure = `model-allows-acked-missing`
 )
 
 // Known returns the bugs that exploration recognises. A signature must require more than a symptom, such as a
 // line that the server logs or the fault that triggers the bug; otherwise it would hide new bugs. A bug without
 // such evidence is not listed, and neither is a release in which the bug has not been seen.
-func Known() []Bug { return slices.Concat(ofFixedWorkloads(), ofReplay(), ofStreams(), ofConsumers()) }
+func Known() []Bug {
+	return slices.Concat(fixedWorkloadBugs(), replayBugs(), streamBugs(), consumerBugs())
+}
 
-// ofFixedWorkloads returns the bugs found by the fixed workloads, which are all except jetstream.
-func ofFixedWorkloads() []Bug {
+// fixedWorkloadBugs returns the bugs found by workloads with a fixed pattern of requests, as opposed to the
+// "jetstream" workload, which sends random requests.
+func fixedWorkloadBugs() []Bug {
 	metaCrash := []string{`crash \(.*file: meta\.(sum|inf)`}
 	return []Bug{{
 		ID: "update-crash",
 		Signatures: []Signature{
-			{Name: stall, Errors: []string{`Stream metafile .*checksums do not match`}, Steps: metaCrash},
+			{Name: stallFailures, Errors: []string{`Stream metafile .*checksums do not match`}, Steps: metaCrash},
 		},
 	}, {
 		ID: "create-crash",
 		Signatures: []Signature{
-			{Name: stall, Errors: []string{`stream '.*' could not be recovered`, `Missing stream (checksum|metafile)`},
+			{Name: stallFailures, Errors: []string{`stream '.*' could not be recovered`, `Missing stream (checksum|metafile)`},
 				Steps: metaCrash},
 		},
 	}, {
 		ID: "consumer-vanishes",
 		Signatures: []Signature{
-			{Name: stall, Text: []string{`consumer not found`}, Errors: []string{`Missing consumer checksum`},
+			{Name: stallFailures, Text: []string{`consumer not found`}, Errors: []string{`Missing consumer checksum`},
 				Steps: metaCrash},
 		},
 	}, {
@@ -52,7 +63,7 @@ func ofFixedWorkloads() []Bug {
 	}, {
 		ID: "clock-redelivery",
 		Signatures: []Signature{
-			{Name: stall, Text: []string{`: 0 messages to deliver, [1-9]\d* to ack`}, Steps: []string{`clock-forward`}},
+			{Name: stallFailures, Text: []string{`: 0 messages to deliver, [1-9]\d* to ack`}, Steps: []string{`clock-forward`}},
 			{Name: `work-queue-not-redelivered`, Steps: []string{`clock-forward`}},
 		},
 	}, {
@@ -64,7 +75,7 @@ func ofFixedWorkloads() []Bug {
 	}, {
 		ID: "member-refused",
 		Signatures: []Signature{
-			{Name: stall, Text: []string{`3 nodes follow the meta leader \w+, but its group has 2 members`},
+			{Name: stallFailures, Text: []string{`3 nodes follow the meta leader \w+, but its group has 2 members`},
 				Steps: []string{`crash|kill|power-failure`}, Features: []string{`^first-start$`}},
 		},
 	}, {
@@ -74,11 +85,12 @@ func ofFixedWorkloads() []Bug {
 				Errors: []string{`(?i)no space left`}, Steps: []string{`disk-full`}},
 		},
 	}, {
-		ID: "filter-not-unique", Damages: true,
+		ID: "filter-not-unique", Damages: true, // also explains the followOnFailures on the same stream
 		Signatures: []Signature{
 			{Name: `converged-not-converged`, Text: []string{`nodes are ready`},
 				Errors: []string{`assignment error: .* on workqueue stream`}},
 			{Name: `converged-not-converged|model-allows-work-queue-shared`, Text: []string{`assignment error|shares`},
+				// STREAM stands for the name of the affected stream.
 				Logs: []string{`> STREAM > \w+' rejected by assigned member: .* on workqueue`}},
 			{Name: `converged-not-converged`, Text: []string{`nodes are ready`}, // it was created on only some of its nodes
 				Errors: []string{`filter subject that overlaps`, `not unique on workqueue stream`}},
@@ -92,6 +104,7 @@ func ofFixedWorkloads() []Bug {
 	}, {
 		ID: "fsync-restart",
 		Signatures: []Signature{
+			// The faults of InTurn must hit one node, in this order.
 			{Name: `raft-rules-commit-lost`, InTurn: []string{`fsync-error`, `power|torn-write`}},
 		},
 	}, {

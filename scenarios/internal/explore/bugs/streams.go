@@ -1,39 +1,52 @@
 package bugs
 
+// This file lists signatures of known nats-server bugs; bugs.go defines how they are matched. A bug matches a
+// failure if one of its signatures does, and a signature matches if all its regular expressions do. Name is
+// matched against the failure's "CLAIM-CODE", Text against its description, Steps against the run's faults,
+// Features against its workloads and their options, and Errors and Logs against the nodes' logs, with STREAM
+// standing for the affected stream. program.KnownBug(ID) says what each bug does.
+//
+// Membershipd means that membershipd has the bug too. Damages means that the bug also explains other failures of
+// the same stream, such as stalls. The patterns stallFailures, divergenceFailures, lossFailure and followOnFailures are
+// failure names from known.go.
+
 // Patterns for failure texts. The model puts a stream's options and history in brackets:
 // "S1 [R3, file, max_msgs; after edit of max_msgs, restart]".
 const (
-	replicated = `\[R[2-5], [^\]]*`
-	then       = `[^\]]*` // later in the same brackets
-	// touched matches the start of a lost message's history: "[the message; after deletion ahead, restart]".
-	touched = `\[the message; ` + then
+	replicatedStream = `\[R[2-5], [^\]]*`
+	laterInBrackets  = `[^\]]*`
+	// messageHistory matches the start of a lost message's history: "[the message; after deletion ahead, restart]".
+	messageHistory = `\[the message; ` + laterInBrackets
 	// removedElsewhere matches replicas that stored the same sequences but now hold different messages.
 	removedElsewhere = `lacks (old messages|messages in the middle|bytes)|has other messages`
 	// cameBack matches a message that a client read after it had been removed.
 	cameBack = `later had it again|after it was gone`
 )
 
-// ofReplay returns the bugs in which replicas apply the same Raft log in different ways.
-func ofReplay() []Bug {
+// replayBugs returns the bugs in which replicas apply the same Raft log in different ways.
+func replayBugs() []Bug {
 	const limit = `(max_msgs|max_bytes|max_msgs_per_subject|max_age|subject_delete_marker_ttl|discard_new|` +
 		`sealed|allow_rollup_hdrs)`
-	const edited, transformed = replicated + `edit of ` + limit + `\b`, replicated + `edit of subject_transform`
+	const edited, transformed = replicatedStream + `edit of ` + limit + `\b`,
+		replicatedStream + `edit of subject_transform`
 	return []Bug{{
 		ID: "limit-change", Damages: true,
 		Signatures: []Signature{
-			{Name: stall, Text: []string{`LIMITED: the replica on \w+ lacks old messages`}, Features: []string{`^limits$`}},
-			{Name: differ, Text: []string{edited, removedElsewhere}},
-			{Name: lost, Text: []string{replicated, touched + `edit of max_(msgs|bytes|age)` + then + `restart`}},
+			{Name: stallFailures, Text: []string{`LIMITED: the replica on \w+ lacks old messages`},
+				Features: []string{`^limits$`}},
+			{Name: divergenceFailures, Text: []string{edited, removedElsewhere}},
+			{Name: lossFailure,
+				Text: []string{replicatedStream, messageHistory + `edit of max_(msgs|bytes|age)` + laterInBrackets + `restart`}},
 			{Name: `model-allows-not-removed`,
-				Text: []string{edited + then + `restart`, `after ` + limit + `|expiry|` + cameBack}},
-			{Name: `model-allows-consumer-skipped`, Text: []string{edited + then + `restart`, `never delivered`}},
+				Text: []string{edited + laterInBrackets + `restart`, `after ` + limit + `|expiry|` + cameBack}},
+			{Name: `model-allows-consumer-skipped`, Text: []string{edited + laterInBrackets + `restart`, `never delivered`}},
 		},
 	}, {
 		ID: "transform-change", Damages: true,
 		Signatures: []Signature{
-			{Name: differ, Text: []string{transformed, `has other messages`}},
-			{Name: differ,
-				Text: []string{transformed, replicated + `(max_msgs_per_subject|allow_rollup|interest|workqueue|filtered)`,
+			{Name: divergenceFailures, Text: []string{transformed, `has other messages`}},
+			{Name: divergenceFailures,
+				Text: []string{transformed, replicatedStream + `(max_msgs_per_subject|allow_rollup|interest|workqueue|filtered)`,
 					removedElsewhere}},
 			{Name: `model-allows-content-changed`, Text: []string{transformed, `under the subject`}},
 			{Name: `model-allows-(sequence-reused|wrong-state)`,
@@ -42,73 +55,83 @@ func ofReplay() []Bug {
 	}, {
 		ID: "delete-ahead", Damages: true,
 		Signatures: []Signature{
-			{Name: differ, Text: []string{replicated + `deletion ahead` + then + `restart`, removedElsewhere}},
-			{Name: lost, Text: []string{replicated, touched + `deletion ahead` + then + `restart`}},
+			{Name: divergenceFailures,
+				Text: []string{replicatedStream + `deletion ahead` + laterInBrackets + `restart`, removedElsewhere}},
+			{Name: lossFailure,
+				Text: []string{replicatedStream, messageHistory + `deletion ahead` + laterInBrackets + `restart`}},
 		},
 	}, {
 		ID: "expired-replayed", Damages: true,
 		Signatures: []Signature{
-			{Name: `model-allows-not-removed`, Text: []string{replicated + `max_age` + then + `restart`, `expiry|` + cameBack}},
+			{Name: `model-allows-not-removed`,
+				Text: []string{replicatedStream + `max_age` + laterInBrackets + `restart`, `expiry|` + cameBack}},
 			{Name: `model-allows-consumer-skipped`,
-				Text: []string{replicated + `max_age` + then + `restart`, `has outlived its expiry`}},
+				Text: []string{replicatedStream + `max_age` + laterInBrackets + `restart`, `has outlived its expiry`}},
 		},
 	}, {
 		ID: "scaled", Damages: true,
 		Signatures: []Signature{
-			{Name: stall + `|.*-stalled`,
+			{Name: stallFailures + `|.*-stalled`,
 				Logs: []string{`remapping for '\w+ > STREAM' from "S-R1`, `> STREAM': catchup aborted, no leader`}},
 		},
 	}, {
 		ID: "purge-keep", Damages: true,
 		Signatures: []Signature{
-			{Name: differ, Text: []string{replicated + `purge with keep` + then + `restart`, removedElsewhere}},
+			{Name: divergenceFailures,
+				Text: []string{replicatedStream + `purge with keep` + laterInBrackets + `restart`, removedElsewhere}},
 			{Name: `model-allows-not-removed`,
-				Text: []string{replicated + `purge with keep` + then + `restart`, `after a purge with keep|` + cameBack}},
+				Text: []string{replicatedStream + `purge with keep` + laterInBrackets + `restart`,
+					`after a purge with keep|` + cameBack}},
 		},
 	}, {
 		ID: "sealed-purge",
 		Signatures: []Signature{
-			{Name: `model-allows-not-removed`, Text: []string{replicated + `edit of sealed` + then + `restart`, `after a purge`},
+			{Name: `model-allows-not-removed`,
+				Text: []string{replicatedStream + `edit of sealed` + laterInBrackets + `restart`, `after a purge`},
 				Logs: []string{`failed to purge stream "STREAM" .*: sealed stream`}},
 		},
 	}, {
 		ID: "interest-race", Damages: true,
 		Signatures: []Signature{
-			{Name: differ, Text: []string{replicated + `interest` + then + `change of consumers`, removedElsewhere}},
-			{Name: differ, Text: []string{replicated + `edit of retention`, removedElsewhere}},
+			{Name: divergenceFailures,
+				Text: []string{replicatedStream + `interest` + laterInBrackets + `change of consumers`, removedElsewhere}},
+			{Name: divergenceFailures, Text: []string{replicatedStream + `edit of retention`, removedElsewhere}},
 		},
 	}, {
 		ID: "interest-moved", Damages: true,
 		Signatures: []Signature{
-			{Name: differ, Text: []string{`interest.* lacks`}, Logs: []string{`All consumers not online for .*> STREAM'`}},
+			{Name: divergenceFailures, Text: []string{`interest.* lacks`},
+				Logs: []string{`All consumers not online for .*> STREAM'`}},
 		},
 	}}
 }
 
-// ofStreams returns the other stream bugs that the jetstream workload finds.
-func ofStreams() []Bug {
-	const mirror, stalled = replicated + `mirror\b`, stall + `|model-allows-.*-stalled`
+// streamBugs returns the other stream bugs that the jetstream workload finds.
+func streamBugs() []Bug {
+	const mirror, stalled = replicatedStream + `mirror\b`, stallFailures + `|model-allows-.*-stalled`
 	powerLoss := []string{`power|torn-write`}
 	hole := []string{`Filestore \[STREAM\] indexCacheBuf corrupt record state .* rl 0 `}
 	unreadable := []string{`STREAM['\]].*error reading compression reader`}
 	full := []string{`resource limits exceeded for server`}
-	const immortal = `\[R\d, file` + then + `TTL never` + then + `restart`
+	const immortal = `\[R\d, file` + laterInBrackets + `TTL never` + laterInBrackets + `restart`
 	return []Bug{{
 		ID: "limit-forgotten", Damages: true,
 		Signatures: []Signature{
 			{Name: `model-allows-(not-removed|condition-ignored)`, Text: []string{`, file.*has room for it again`}},
-			{Name: differ, Text: []string{`, file` + then + `room under a limit` + then + `restart`, removedElsewhere}},
+			{Name: divergenceFailures,
+				Text: []string{`, file` + laterInBrackets + `room under a limit` + laterInBrackets + `restart`, removedElsewhere}},
 		},
 	}, {
 		ID: "deleted-twice", Membershipd: true,
 		Signatures: []Signature{
-			{Name: `model-allows-wrong-state`, Text: []string{`, file` + then + `restart.*lists a deleted sequence twice`}},
+			{Name: `model-allows-wrong-state`,
+				Text: []string{`, file` + laterInBrackets + `restart.*lists a deleted sequence twice`}},
 		},
 	}, {
 		ID: "never-expires", Damages: true,
 		Signatures: []Signature{
-			{Name: differ, Text: []string{immortal, `lacks old messages`}},
-			{Name: lost, Text: []string{immortal, `with the TTL never`}},
+			{Name: divergenceFailures, Text: []string{immortal, `lacks old messages`}},
+			{Name: lossFailure, Text: []string{immortal, `with the TTL never`}},
 		},
 	}, {
 		ID: "schedule-crash",
@@ -124,26 +147,27 @@ func ofStreams() []Bug {
 	}, {
 		ID: "expected-wildcard", Membershipd: true,
 		Signatures: []Signature{
-			{Name: `model-allows-condition-ignored`, Text: []string{replicated + `.* its wildcard filter was at`}},
+			{Name: `model-allows-condition-ignored`, Text: []string{replicatedStream + `.* its wildcard filter was at`}},
 		},
 	}, {
 		ID: "mirror-start", Damages: true,
 		Signatures: []Signature{
-			{Name: stalled + `|` + differ,
+			{Name: stalled + `|` + divergenceFailures,
 				Logs: []string{`failed to apply delete range .*> STREAM': expected sequence does not match store`}},
-			{Name: differ, Text: []string{mirror + `.* lacks the last`, `(has 0 messages.*){2}`}},
+			{Name: divergenceFailures, Text: []string{mirror + `.* lacks the last`, `(has 0 messages.*){2}`}},
 			{Name: `assertions-hold-assertion-failed`, Text: []string{`last sequence mismatch.*` + mirror}},
 		},
 	}, {
 		ID: "mirror-unlimited", Membershipd: true,
 		Signatures: []Signature{
-			{Name: `model-allows-over-limit`, Text: []string{replicated + `discard_new` + then + `mirror`}},
+			{Name: `model-allows-over-limit`, Text: []string{replicatedStream + `discard_new` + laterInBrackets + `mirror`}},
 		},
 	}, {
 		ID: "mirror-shifted", Membershipd: true,
 		Signatures: []Signature{
 			{Name: `model-allows-copy-differs`,
-				Text: []string{`^Stream \w+ \[R1` + then + `discard_new` + then + `mirror`, `has another message there`}},
+				Text: []string{`^Stream \w+ \[R1` + laterInBrackets + `discard_new` + laterInBrackets + `mirror`,
+					`has another message there`}},
 		},
 	}, {
 		ID: "emptied-store", Damages: true,
@@ -155,20 +179,20 @@ func ofStreams() []Bug {
 	}, {
 		ID: "power-hole", Damages: true,
 		Signatures: []Signature{
-			{Name: consequences, Text: []string{replicated}, Steps: powerLoss, Logs: hole},
-			{Name: lost, Text: []string{replicated, touched + `power failure`}, Logs: hole},
+			{Name: followOnFailures, Text: []string{replicatedStream}, Steps: powerLoss, Logs: hole},
+			{Name: lossFailure, Text: []string{replicatedStream, messageHistory + `power failure`}, Logs: hole},
 		},
 	}, {
 		ID: "memory-leaderless", Damages: true,
 		Signatures: []Signature{
-			{Name: stalled, Text: []string{replicated + `memory` + then + `restart`},
+			{Name: stalled, Text: []string{replicatedStream + `memory` + laterInBrackets + `restart`},
 				Logs: []string{`(?s)(> STREAM': catchup aborted, no leader.*){5}`}},
 		},
 	}, {
 		ID: "compressed-block", Damages: true,
 		Signatures: []Signature{
-			{Name: consequences + `|no-unplanned-exit-exited`, Logs: unreadable},
-			{Name: lost, Text: []string{touched + `restart`}, Logs: unreadable},
+			{Name: followOnFailures + `|no-unplanned-exit-exited`, Logs: unreadable},
+			{Name: lossFailure, Text: []string{messageHistory + `restart`}, Logs: unreadable},
 			{Name: `model-allows-(stream|consumer)-lost`,
 				Logs: []string{`Error recreating stream "STREAM": error reading compression reader`}},
 		},
@@ -184,8 +208,9 @@ func ofStreams() []Bug {
 	}, {
 		ID: "batch-at-limit", Membershipd: true, Damages: true,
 		Signatures: []Signature{
-			{Name: `model-allows-(batch-.*|sequence-reused)`, Text: []string{`\[R1, ` + then + `allow_atomic`}, Logs: full},
-			{Name: lost, Text: []string{`\[R1, `, touched + `batch`}, Logs: full},
+			{Name: `model-allows-(batch-.*|sequence-reused)`,
+				Text: []string{`\[R1, ` + laterInBrackets + `allow_atomic`}, Logs: full},
+			{Name: lossFailure, Text: []string{`\[R1, `, messageHistory + `batch`}, Logs: full},
 		},
 	}, {
 		ID: "async-metadata", Damages: true,
@@ -202,7 +227,7 @@ func ofStreams() []Bug {
 	}, {
 		ID: "restored-peer", Damages: true,
 		Signatures: []Signature{
-			{Name: stall, Text: []string{replicated + `restore.*a replica is missing`}},
+			{Name: stallFailures, Text: []string{replicatedStream + `restore.*a replica is missing`}},
 		},
 	}}
 }

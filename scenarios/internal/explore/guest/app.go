@@ -13,41 +13,55 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
+// This file builds the scenario in which the explorer, which searches for failures by injecting random faults into a
+// simulated cluster, tests a user's own application. The application's claims, the properties that are checked
+// afterwards, cover the time between two marks in the run's history: faultsMark and recoveredMark.
+
 const (
 	// recoveredMark marks the end of the applications' recovery period in the history.
 	recoveredMark = "recovered"
-	// appRecovery is the recovery period after the faults. It exceeds app.Patience, before which the checkers
+	// appRecovery is the recovery period after the faults. It exceeds app.ReactionTimeout, before which the checkers
 	// report nothing against an application.
 	appRecovery = app.ReactionTimeout + 3*time.Second
 )
 
-// forExploration adapts an application's configuration to exploration. It disables the application's aimed faults,
-// because the explorer aims its own, and the outage limits, because the faults may stop all work while they
-// last.
+// forExploration adapts an application's configuration to exploration. It disables the default faults against the
+// application (Aim), because the explorer injects its own, and the outage limits, because the faults may stop all work
+// while they last.
 func forExploration(c app.Config) *app.Config {
-	c.Aim, c.Checks.LongestGap, c.Checks.LongestUnhealthy = false, 0, 0
+	c.Aim = false
+	c.Checks.LongestGap = 0
+	c.Checks.LongestUnhealthy = 0
 	return &c
 }
 
-// appSteps is [steps] for a user's applications, which run continuously from before the faults until they have
-// recovered.
-func appSteps(guest *app.Runner, load part, x simulated.Exploration) []engine.Step {
+// appSteps returns the steps of the scenario. The application runs continuously from before the faults until it has
+// recovered. load holds the test clients that run next to it.
+func appSteps(guest *app.Runner, load workloadPart, x simulated.Exploration) []engine.Step {
 	type steps = []engine.Step
-	clients, served, after := load.steps()
-	connected, watch, recovered := guest.Steps()
-	recovered = append(recovered, guest.VerifySteps()...)
-	record := recordFaults()
+	clients, awaitClients, afterReadBack := load.steps()
+	awaitConnected, watchRecovery, awaitRecovered := guest.Steps()
+	awaitRecovered = append(awaitRecovered, guest.VerifySteps()...)
+	record := recordFaults() // copies the faults that the explorer injected into the history
 	return slices.Concat(
+		// Start the cluster, and after a random idle time the application and the test clients.
 		steps{engine.StartAll(), engine.Supervise(), engine.Converge("first start"), idle(),
-			engine.StartLoad(slices.Insert(clients, 0, workload.Workload(guest))...)}, load.loads.BeforeFaults(), connected,
+			engine.StartLoad(slices.Insert(clients, 0, workload.Workload(guest))...)}, load.loads.BeforeFaults(), awaitConnected,
+		// Let the explorer inject faults.
 		steps{engine.Mark(faultsMark), faultPhase(x.FaultsFor, justWait), record, engine.Converge("after the faults")},
-		watch, steps{engine.Hold("the application recovers", appRecovery), record}, recovered, served,
-		steps{engine.Mark(recoveredMark), engine.PauseLoad(), engine.ReadBackWithin(plan.ReadBackTimeout)}, after,
+		// Give the application time to recover. The second record adds only what has happened since the first.
+		watchRecovery, steps{engine.Hold("the application recovers", appRecovery), record},
+		awaitRecovered, awaitClients,
+		// Stop the traffic, and read the streams back for the checkers.
+		steps{engine.Mark(recoveredMark), engine.PauseLoad(), engine.ReadBackWithin(plan.ReadBackTimeout)}, afterReadBack,
 		steps{engine.Converge("at the end")})
 }
 
+// justWait ends the fault phase by waiting for the faults that are still running. Unlike [pauseIfLong], it never
+// pauses the clients.
 func justWait(_ context.Context, _ *engine.Run, wait func()) { wait() }
 
+// appClaims returns the application's claims, with unique IDs.
 func appClaims(p plan.Plan, r *engine.Run) []reports.Claim {
 	return plan.FinalizeClaims(p.AppClaims(r, engine.Window(faultsMark, recoveredMark)))
 }

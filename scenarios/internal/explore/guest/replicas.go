@@ -11,11 +11,14 @@ import (
 
 // replicasAgree returns the claims that the replicas of the workloads' streams have equal files.
 // [engine.Converged] separately compares the state that the nodes report, for all streams.
-func replicasAgree(r *engine.Run, parts []part, x simulated.Exploration) []reports.Claim {
+//
+// A part is one workload. For the streams in mayLag, a replica's files may be behind the state that its node
+// reports. generated says that the jetstream workload, which creates streams at random, is among the parts.
+func replicasAgree(r *engine.Run, parts []workloadPart, x simulated.Exploration) []reports.Claim {
 	var targets, mayLag []string
 	generated := false
 	for _, p := range parts {
-		if p.deleted(r) {
+		if p.mayBeDeleted(r) {
 			r.NotExamined("The files of the streams of " + p.name + ": a step has deleted one, or a consumer.")
 			continue
 		}
@@ -27,7 +30,7 @@ func replicasAgree(r *engine.Run, parts []part, x simulated.Exploration) []repor
 		}
 		generated = generated || p.name == load.JetStream
 	}
-	if x.Stage == Lagging || variant.HasGroup(x.Variant, variant.PeriodicSync) ||
+	if x.Stage == StageLagging || variant.HasGroup(x.Variant, variant.PeriodicSync) ||
 		variant.HasGroup(x.Variant, variant.Encryption) {
 		mayLag = targets
 	}

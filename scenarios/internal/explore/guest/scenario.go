@@ -35,25 +35,30 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file assembles the scenario: a list of steps for package engine to run, and the claims (properties of the
+// recorded history) to check afterwards. A [simulated.Exploration] is the explorer's choice of workloads, topology and
+// stage, which is the state of the cluster when the faults begin. A part (workloads.go) is one workload with its
+// clients. The read-back reads all stored data at the end, so that it can be compared with what was acknowledged.
+
 const (
 	// ScenarioName is the scenario that the harness runs while an explorer injects the faults.
 	ScenarioName = "explore"
 	// FaultsPhase is the label of the step during which the explorer injects faults.
 	FaultsPhase = "random faults"
-	// ShortFaults is the length of the fault phase in most clusters.
-	ShortFaults = 5 * time.Second
-	// LongFaults is a fault phase that outlasts an election, which can take 9 s. Some bugs need that.
-	LongFaults = 15 * time.Second
+	// ShortFaultPhase is the length of the fault phase in most clusters.
+	ShortFaultPhase = 5 * time.Second
+	// LongFaultPhase is a fault phase that outlasts an election, which can take 9 s. Some bugs need that.
+	LongFaultPhase = 15 * time.Second
 	// One in restartOneIn runs restarts all nodes after the faults.
 	restartOneIn = 2
 	// After these times an idle file store has dropped its cached messages and its subject indexes,
 	// respectively.
 	cachesExpire, indexesExpire = 11 * time.Second, 135 * time.Second
-	// TrafficFor is the length of a period of fault-free traffic, in the stages that have one.
-	TrafficFor = 4 * time.Second
-	// CompactedAfter is the time after which every nats-server Raft group has taken a snapshot, however short
+	// TrafficDuration is the length of a period of fault-free traffic, in the stages that have one.
+	TrafficDuration = 4 * time.Second
+	// CompactionDelay is the time after which every nats-server Raft group has taken a snapshot, however short
 	// its log.
-	CompactedAfter = 2*time.Minute + time.Second
+	CompactionDelay = 2*time.Minute + time.Second
 	// maxIdle is the period of the servers' slow timers. A cluster idles for a random part of it, so that
 	// faults do not always begin at the same phase of these timers.
 	maxIdle = 10 * time.Second
@@ -61,15 +66,15 @@ const (
 
 // The values of [simulated.Exploration.Stage], which package explore describes.
 const (
-	FirstStart = "first-start"
-	Running    = "running"
-	Restarted  = "restarted"
-	Lagging    = "lagging"
+	StageFirstStart = "first-start" // the nodes are starting for the first time
+	StageRunning    = "running"     // the cluster has formed, and the clients have just started
+	StageRestarted  = "restarted"   // all nodes have been stopped and started under traffic
+	StageLagging    = "lagging"     // one node returns after the others have compacted their logs
 )
 
 // Scenario returns the scenario that runs the workloads of x while the explorer injects faults.
 func Scenario(x simulated.Exploration) engine.Scenario {
-	var parts []part
+	var parts []workloadPart // set by s.Steps, and read later by s.Claims
 	health, leaks := &reactions{}, &leak.Check{}
 	s := engine.Scenario{
 		Name: ScenarioName, Family: ScenarioName, Nightly: true, Seconds: 60, Unsampled: true, DiskFaults: true,
@@ -77,70 +82,77 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 		PowerFS: true,
 		Needs:   []cluster.Capability{cluster.CapLifecycle}, Size: x.Nodes, Replicas: min(x.Nodes, cluster.DefaultSize),
 		Accounts: []string{workload.SystemAccount}, ServerSettings: variant.SettingsOf(x.Variant),
-		Finally: writeLogins(x, true), Teardown: []engine.Step{leaks.Teardown()},
+		Finally:  writeLogins(x, true), // true: with a login for the system account
+		Teardown: []engine.Step{leaks.Teardown()},
 	}
-	top := variant.LayoutOf(x.Variant, x.Nodes)
+	topology := variant.LayoutOf(x.Variant, x.Nodes)
 	if x.Topology != "" {
-		s.Topology, s.Size = top, len(top.Members())
+		s.Topology, s.Size = topology, len(topology.Members())
 	}
-	if x.Stage == Scripted {
+	if x.Stage == StageScript {
 		if slices.Contains(x.Settings, variant.SecondAccount) {
 			s.Accounts = append(s.Accounts, "PEER")
 		}
-		return scripted(s)
+		return scripted(s) // a fixed script replaces the workloads
 	}
-	all, _ := makeParts(x, engine.DefaultKind, top) // s.Steps reports the error
+	// The cluster needs its administrators and accounts before Steps learns the kind of build, so assume the default.
+	all, _ := makeParts(x, engine.DefaultKind, topology) // s.Steps reports the error
 	for _, p := range all {
 		for _, l := range p.loads {
-			s.FirstAdmins, s.Accounts = append(s.FirstAdmins, l.Admins...), append(s.Accounts, l.Accounts...)
+			s.FirstAdmins = append(s.FirstAdmins, l.Admins...)
+			s.Accounts = append(s.Accounts, l.Accounts...)
 		}
 	}
 	s.Steps = func(p *engine.Plan) []engine.Step {
 		var err error
-		if parts, err = makeParts(x, p.Kind, top); err != nil {
+		if parts, err = makeParts(x, p.Kind, topology); err != nil {
 			return []engine.Step{engine.Do("make the workloads", func(context.Context, *engine.Run) error { return err })}
 		}
-		if slices.ContainsFunc(parts, func(p part) bool { return p.name == load.Health }) {
-			return steps(parts, x, []engine.Step{leaks.Level()}, health.read())
+		if slices.ContainsFunc(parts, func(p workloadPart) bool { return p.name == load.Health }) {
+			return steps(parts, x, []engine.Step{leaks.MeasureBaseline()}, health.read())
 		}
-		return steps(parts, x, []engine.Step{leaks.Level()})
+		return steps(parts, x, []engine.Step{leaks.MeasureBaseline()})
 	}
 	s.Claims = func(r *engine.Run) []reports.Claim {
 		cs := []reports.Claim{engine.NoUnplannedExit(r), engine.Converged(r)}
 		for _, p := range parts {
-			cs = slices.Concat(cs, p.claims(r), p.recovers(r))
+			cs = slices.Concat(cs, p.claims(r), p.recoveryClaims(r))
 		}
 		return slices.Concat(cs, replicasAgree(r, parts, x), health.claims, leaks.Claims(r))
 	}
 	return s
 }
 
-// OfPlan is [Scenario] with the cluster, streams and clients of a plan. Its faults are not used.
-func OfPlan(p plan.Plan, x simulated.Exploration) engine.Scenario {
+// ScenarioOfPlan is [Scenario] with the cluster, streams and clients of a plan. Its faults are not used.
+func ScenarioOfPlan(p plan.Plan, x simulated.Exploration) engine.Scenario {
 	p = WithoutSteps(p)
-	s, own := p.Scenario(), part{name: "load"}
-	s.PowerFS = true // the explorer may inject power failures
-	s.Name, s.Unsampled, s.DiskFaults, s.Recovery = ScenarioName, true, true, 0
-	s.Finally = writeLogins(x, HasSystem(p))
-	if HasSystem(p) {
+	s, planPart := p.Scenario(), workloadPart{name: "load"}
+	s.PowerFS = true // a file system that can lose unsynced data, because the explorer may cut the power
+	s.Name = ScenarioName
+	s.Unsampled = true // no claim needs polls of the health endpoints
+	s.DiskFaults = true
+	s.Recovery = 0 // end the run if the cluster does not converge in the default time
+	s.Finally = writeLogins(x, HasSystemLogin(p))
+	if HasSystemLogin(p) {
 		s.Accounts = append(s.Accounts, workload.SystemAccount)
 	}
 	s.Steps = func(run *engine.Plan) []engine.Step {
-		own.clients, own.loads = p.Work(run.Kind)
+		planPart.clients, planPart.loads = p.Work(run.Kind)
 		if p.App != nil {
-			return appSteps(p.App.NewRunner(), own, x)
+			return appSteps(p.App.NewRunner(), planPart, x)
 		}
-		return steps([]part{own}, x, nil)
+		return steps([]workloadPart{planPart}, x, nil)
 	}
 	s.Claims = func(r *engine.Run) []reports.Claim {
 		return slices.Concat([]reports.Claim{engine.NoUnplannedExit(r)}, appClaims(p, r), p.DataClaims(r),
-			[]reports.Claim{engine.Converged(r)}, own.recovers(r))
+			[]reports.Claim{engine.Converged(r)}, planPart.recoveryClaims(r))
 	}
 	return s
 }
 
 // WithoutSteps returns p without its faults and without the limits that the explorer's faults would break.
 func WithoutSteps(p plan.Plan) plan.Plan {
+	// Doc goes too, because it describes the steps.
 	p.Steps, p.Random, p.Doc, p.Checks.FailedPublishes = nil, nil, "", nil
 	if p.App != nil {
 		p.App = forExploration(*p.App)
@@ -149,27 +161,31 @@ func WithoutSteps(p plan.Plan) plan.Plan {
 	return p
 }
 
-// HasSystem reports whether the harness can log in to the system account.
-func HasSystem(p plan.Plan) bool {
+// HasSystemLogin reports whether the harness can log in to the system account.
+func HasSystemLogin(p plan.Plan) bool {
 	c := p.Config
+	// A token allows only one login. With credentials files, the user must have given one for the system account.
 	return c == nil || c.Token == "" && (c.Credentials == "" || c.Logins[c.System] != "")
 }
 
 // steps returns the steps of a run: start the clients, wait while faults are injected, wait for recovery, and
 // read everything back. first runs before the clients start, and last runs after the read-back.
-func steps(parts []part, x simulated.Exploration, first []engine.Step, last ...engine.Step) []engine.Step {
+func steps(parts []workloadPart, x simulated.Exploration, first []engine.Step, last ...engine.Step) []engine.Step {
 	var clients, observers []workload.Workload
-	var begin, before, after []engine.Step
+	var begin, before, after []engine.Step // once the clients have started; before and after the read-back
 	for _, p := range parts {
-		c, b, a := p.steps()
-		clients, begin = append(clients, c...), append(begin, p.loads.BeforeFaults()...)
-		before, after = append(before, b...), append(after, a...)
+		partClients, recovery, afterReadBack := p.steps()
+		clients = append(clients, partClients...)
+		begin = append(begin, p.loads.BeforeFaults()...)
+		before = append(before, recovery...)
+		after = append(after, afterReadBack...)
 		if observers == nil { // all plain publishers share one stream
 			observers = p.promises.Clients(nil)
 		}
 	}
 	clients = append(clients, observers...)
-	record, start := recordFaults(), slices.Concat(first, []engine.Step{engine.StartLoad(clients...)}, begin)
+	record := recordFaults() // copies the faults that the explorer injected into the history
+	start := slices.Concat(first, []engine.Step{engine.StartLoad(clients...)}, begin)
 	// salvage collects evidence if the cluster does not converge. It records the replicas first, because the
 	// read-back writes, which can make them equal again. The read timeout is divided because every client may
 	// time out.
@@ -178,7 +194,7 @@ func steps(parts []part, x simulated.Exploration, first []engine.Step, last ...e
 	if x.OneDown {
 		before = append(withOneDown(parts), before...)
 	}
-	return slices.Concat(untilHealed(x, start, record), before, []engine.Step{
+	return slices.Concat(stepsUntilHealed(x, start, record), before, []engine.Step{
 		engine.PauseLoad(), replicas.WithFinalSteps(converge(x, "after the faults"), salvage), record, idleSometimes(),
 		replicas.WithFinalSteps(restartSometimes(x, parts), salvage), engine.ReadBackWithin(plan.ReadBackTimeout),
 	}, after, last, []engine.Step{
@@ -186,38 +202,43 @@ func steps(parts []part, x simulated.Exploration, first []engine.Step, last ...e
 	})
 }
 
+// converge returns the step that waits until all replicas agree. It tells [replicas.Converge] whether x has a feature
+// with which acks remove messages from a stream.
 func converge(x simulated.Exploration, when string) engine.Step {
 	return replicas.Converge(when, slices.ContainsFunc(x.Features, func(name string) bool {
 		return name == "interest" || name == "workqueue" || name == "consumed_origin"
 	}))
 }
 
-// untilHealed returns the steps of x's stage, up to the point where the faults have ended and the clients are
+// stepsUntilHealed returns the steps of x's stage, up to the point where the faults have ended and the clients are
 // running.
-func untilHealed(x simulated.Exploration, startLoad []engine.Step, record engine.Step) []engine.Step {
+func stepsUntilHealed(x simulated.Exploration, startLoad []engine.Step, record engine.Step) []engine.Step {
 	type steps = []engine.Step
 	start := steps{engine.StartAll(), engine.Supervise()} // a node whose clock is wrong exits by design
-	formed, work := engine.Converge("first start"), engine.Hold("no fault", TrafficFor)
-	hit := steps{engine.Mark(faultsMark), faultPhase(x.FaultsFor, pauseIfLong), record}
+	formed, work := engine.Converge("first start"), engine.Hold("no fault", TrafficDuration)
+	faultSteps := steps{engine.Mark(faultsMark), faultPhase(x.FaultsFor, pauseIfLong), record}
 	switch x.Stage {
-	case FirstStart:
-		return slices.Concat(start, hit[1:], steps{formed}, startLoad, steps{work})
-	case Restarted:
+	case StageFirstStart:
+		// The faults come before the cluster has formed. [1:] leaves out the mark.
+		return slices.Concat(start, faultSteps[1:], steps{formed}, startLoad, steps{work})
+	case StageRestarted:
 		return slices.Concat(start, steps{formed}, startLoad,
-			steps{work, engine.StopAll(syscall.SIGTERM), engine.StartAll(), engine.WaitHealthy(), work}, hit)
-	case Lagging:
-		return slices.Concat(start, steps{formed}, startLoad, steps{engine.Hold("no fault", rand.N(TrafficFor)), killLast(),
-			work, engine.PauseLoad(), engine.Hold("the logs are compacted", CompactedAfter), engine.ResumeLoad(),
-			engine.Hold("the logs grow again", rand.N(time.Second)), startLast()}, hit)
+			steps{work, engine.StopAll(syscall.SIGTERM), engine.StartAll(), engine.WaitHealthy(), work}, faultSteps)
+	case StageLagging:
+		return slices.Concat(start, steps{formed}, startLoad,
+			steps{engine.Hold("no fault", rand.N(TrafficDuration)), killLast(),
+				work, engine.PauseLoad(), engine.Hold("the logs are compacted", CompactionDelay), engine.ResumeLoad(),
+				engine.Hold("the logs grow again", rand.N(time.Second)), startLast()}, faultSteps)
 	}
-	return slices.Concat(start, steps{formed, idle()}, startLoad, hit)
+	return slices.Concat(start, steps{formed, idle()}, startLoad, faultSteps)
 }
 
+// idle returns a step that waits for a random time of up to maxIdle.
 func idle() engine.Step { return engine.Hold("idle", rand.N(maxIdle)) }
 
 // withOneDown returns steps that kill one node and require the remaining majority to accept writes, whatever
 // the faults have left in its logs.
-func withOneDown(parts []part) []engine.Step {
+func withOneDown(parts []workloadPart) []engine.Step {
 	repaired := engine.Do("wait for repairs", func(ctx context.Context, r *engine.Run) error {
 		if !r.Plan.Server().Promises(cluster.RepairsStore) {
 			return nil
@@ -226,10 +247,10 @@ func withOneDown(parts []part) []engine.Step {
 	})
 	steps := []engine.Step{repaired, killLast()}
 	for _, p := range parts {
-		if slices.Contains(Steady, p.name) {
+		if slices.Contains(SteadyWorkloads, p.name) {
 			writes := engine.MoreWrites(p.loads[0].WriteTarget, 1)
 			writes.Name += " while one node is down"
-			steps = append(steps, engine.Hold("answers in flight arrive", time.Second), p.measured(writes))
+			steps = append(steps, engine.Hold("answers in flight arrive", time.Second), p.recordingFailure(writes))
 		}
 	}
 	return append(steps, startLast())
@@ -267,7 +288,7 @@ func idleSometimes() engine.Step {
 // restartSometimes restarts all nodes in some runs, because some damage shows only after a restart. The nodes
 // are killed, are stopped cleanly or, if the server promises to survive it, lose power. The run's seed decides
 // which, and which node starts first.
-func restartSometimes(x simulated.Exploration, parts []part) engine.Step {
+func restartSometimes(x simulated.Exploration, parts []workloadPart) engine.Step {
 	return engine.Do("start all nodes once more, in some runs", func(ctx context.Context, r *engine.Run) error {
 		if rand.IntN(restartOneIn) > 0 {
 			return nil
@@ -278,10 +299,12 @@ func restartSometimes(x simulated.Exploration, parts []part) engine.Step {
 		if rand.IntN(3) == 0 {
 			end = engine.StopAll(syscall.SIGTERM) // the nodes then start from their indexes and snapshots
 		}
+		// The promise holds only if every write is synced, which is the default.
 		if r.Plan.Server().Promises(cluster.SurvivesPowerFailure) && cmp.Or(r.Settings.Sync, "always") == "always" &&
 			rand.IntN(2) == 0 {
 			end = engine.Do("cut the power", func(ctx context.Context, r *engine.Run) error {
 				f := faults.PowerFailure(cluster.PowerLoss{})(ids...)
+				// The injector is bypassed here, so record the stages of the fault for the checkers.
 				for _, stage := range []history.Stage{history.StageDecided, history.StageInForce, history.StageHealing,
 					history.StageHealed} {
 					r.Rec.Event(history.Event{Name: f.Name(), Stage: stage, Nodes: cluster.Names(ids),
@@ -290,9 +313,10 @@ func restartSometimes(x simulated.Exploration, parts []part) engine.Step {
 				return f.Inject(ctx, r.Cluster)
 			})
 		}
-		steps := []engine.Step{end, engine.Start(0, ids[0])}
+		steps := []engine.Step{end, engine.Start(0, ids[0])} // 0: no pause between nodes
 		for _, p := range parts {
 			for _, l := range p.loads {
+				// Alone is what a workload does while only the first node is running.
 				if l.WhileOneNodeUp != nil {
 					steps = append(steps, engine.Do(p.name, func(ctx context.Context, _ *engine.Run) error {
 						return l.WhileOneNodeUp(ctx, ids[0])

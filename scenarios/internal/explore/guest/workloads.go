@@ -18,15 +18,20 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// Steady lists the workloads that keep one stream with three replicas, which must accept writes with one node
-// down.
-var Steady = []string{load.Publish, load.KeyValue, load.Append}
+// This file turns the explorer's list of workload names into parts: clients with their recovery steps and claims.
+// A claim is a property that is checked against the run's history. Package load defines the workloads. The read-back
+// reads all stored data at the end of the run.
 
-// light returns the low-traffic specs of workload d. The jetstream workload takes its options from v.
-func light(d load.Definition, v simulated.Variant) []load.Spec {
-	specs := d.ExplorationSpecs()
-	if d.Name == load.JetStream {
-		options := load.JetStreamOptions{Features: v.Features, Clients: v.Clients, Streams: v.Streams, Rate: v.Rate}
+// SteadyWorkloads lists the workloads that keep one stream with three replicas, which must accept writes with one node
+// down.
+var SteadyWorkloads = []string{load.Publish, load.KeyValue, load.Append}
+
+// light returns the low-traffic specs of a workload. The jetstream workload takes its options from the variant.
+func light(definition load.Definition, variant simulated.Variant) []load.Spec {
+	specs := definition.ExplorationSpecs()
+	if definition.Name == load.JetStream {
+		options := load.JetStreamOptions{Features: variant.Features, Clients: variant.Clients,
+			Streams: variant.Streams, Rate: variant.Rate}
 		if args, err := json.Marshal(options); err == nil && string(args) != "{}" { // these types cannot fail
 			specs[0].Args = args
 		}
@@ -45,34 +50,36 @@ func LightSpecs(names []string, v simulated.Variant, kind cluster.Kind) (specs [
 	return specs
 }
 
-// A part is one workload's clients, which must recover together. Their claims must hold under any faults. A run
+// A workloadPart is one workload's clients, which must recover together. Their claims must hold under any faults. A run
 // scales their rates by [simulated.Density].
-type part struct {
+type workloadPart struct {
 	name     string
 	loads    load.Set
 	clients  []workload.Workload
-	promises promise.Promises // about the stream of plain publishers; empty for other parts
+	promises promise.Promises // what the plain publishers' stream must keep; empty for other parts
 }
 
-// makeParts creates a part for each workload of x that runs on this kind of build. A part keeps the name that x
-// uses, even if it is a former name, so that the claim IDs in old findings still match.
-func makeParts(x simulated.Exploration, kind cluster.Kind, t cluster.Topology) (parts []part, err error) {
-	names := x.Workloads
+// makeParts creates a part for each workload of the exploration that runs on this kind of build. A part keeps the name
+// that the exploration uses, even if it is a former name, so that the claim IDs in old findings still match.
+func makeParts(explored simulated.Exploration, kind cluster.Kind,
+	topology cluster.Topology) (parts []workloadPart, err error) {
+	names := explored.Workloads
 	for _, d := range load.All() {
 		i := slices.IndexFunc(names, func(name string) bool { return name == d.Name || name == d.Former })
 		if i < 0 || !d.RunsOn(kind) {
 			continue
 		}
-		loads, err := load.Make(light(d, x.Variant), load.Context{Kind: kind, Topology: t, Exploring: true})
+		loads, err := load.Make(light(d, explored.Variant), load.Context{Kind: kind, Topology: topology, Exploring: true})
 		if err != nil {
 			return nil, err
 		}
-		p := part{name: names[i], loads: loads, clients: loads.Clients()}
+		p := workloadPart{name: names[i], loads: loads, clients: loads.Clients()}
+		// These two are the plain publishers. The promises cover all workloads that write to their stream.
 		if d.Name == load.Publish || d.Name == load.Fill {
-			specs := slices.DeleteFunc(LightSpecs(names, x.Variant, kind), func(s load.Spec) bool {
+			specs := slices.DeleteFunc(LightSpecs(names, explored.Variant, kind), func(s load.Spec) bool {
 				return s.Stream() != loads[0].Stream()
 			})
-			p.promises = promise.Promises{Workloads: specs, Topology: t, Account: cluster.DefaultAccount}
+			p.promises = promise.Promises{Workloads: specs, Topology: topology, Account: cluster.DefaultAccount}
 		}
 		parts = append(parts, p)
 	}
@@ -81,22 +88,23 @@ func makeParts(x simulated.Exploration, kind cluster.Kind, t cluster.Topology) (
 
 // steps returns the part's clients, the recovery steps that precede the read-back, and the steps that follow
 // it.
-func (p part) steps() (clients []workload.Workload, before, after []engine.Step) {
-	var unread error
+func (p workloadPart) steps() (clients []workload.Workload, before, after []engine.Step) {
+	var readBackErr error
 	for _, c := range p.clients {
-		clients = append(clients, readBack{c, &unread})
+		clients = append(clients, readBack{Workload: c, err: &readBackErr})
 	}
 	var written []string
 	for _, l := range p.loads {
 		if l.WriteTarget != "" && !slices.Contains(written, l.WriteTarget) {
-			written, before = append(written, l.WriteTarget), append(before, p.measured(engine.MoreWrites(l.WriteTarget, 1)))
+			written = append(written, l.WriteTarget)
+			before = append(before, p.recordingFailure(engine.MoreWrites(l.WriteTarget, 1))) // wait for one more write
 		}
 	}
 	for _, s := range p.loads.Before() {
-		before = append(before, p.measured(s))
+		before = append(before, p.recordingFailure(s))
 	}
-	read := engine.Do("read back", func(context.Context, *engine.Run) error { return engine.ClusterFailed(unread) })
-	return clients, before, append([]engine.Step{p.measured(read)}, p.loads.After()...)
+	read := engine.Do("read back", func(context.Context, *engine.Run) error { return engine.ClusterFailed(readBackErr) })
+	return clients, before, append([]engine.Step{p.recordingFailure(read)}, p.loads.After()...)
 }
 
 // readBack wraps a workload to record the error of its read-back.
@@ -111,11 +119,12 @@ func (w readBack) Drain(ctx context.Context, e *workload.Env) error {
 	return err
 }
 
-// measured wraps s so that a cluster failure is recorded for the claim of [part.recovers] and does not end the
-// run.
-func (p part) measured(s engine.Step) engine.Step {
+// recordingFailure wraps s so that a cluster failure is recorded for the claim of [workloadPart.recoveryClaims] and
+// does not end the run.
+func (p workloadPart) recordingFailure(s engine.Step) engine.Step {
 	return engine.Do(s.Name, func(ctx context.Context, r *engine.Run) error {
-		err, why := s.Do(ctx, r), ""
+		err := s.Do(ctx, r)
+		why := ""
 		if errors.Is(err, engine.ErrClusterFailed) {
 			why = strings.TrimPrefix(err.Error(), engine.ErrClusterFailed.Error()+": ")
 		} else if err != nil {
@@ -127,7 +136,7 @@ func (p part) measured(s engine.Step) engine.Step {
 }
 
 // changes returns the changes that operator actions have made to the part's streams and their consumers.
-func (p part) changes(r *engine.Run) (all []history.Change) {
+func (p workloadPart) changes(r *engine.Run) (all []history.Change) {
 	r.Rec.Last(func(h *history.History) { all = history.Changes(h) })
 	return slices.DeleteFunc(all, func(c history.Change) bool {
 		return !slices.ContainsFunc(p.loads, func(l load.Load) bool {
@@ -138,18 +147,18 @@ func (p part) changes(r *engine.Run) (all []history.Change) {
 
 // claims returns the workload's claims, adapted by package promise if operator actions have changed its
 // streams.
-func (p part) claims(r *engine.Run) []reports.Claim {
+func (p workloadPart) claims(r *engine.Run) []reports.Claim {
 	if len(p.changes(r)) == 0 {
 		return p.loads.Claims(r)
 	}
 	return slices.DeleteFunc(p.promises.Claims(r, p.loads.Claims(r)), func(c reports.Claim) bool {
-		return c.Spec.Checker == check.ReplicaAgreement{}.Name() // see replicasAgree
+		return c.Spec.Checker == check.ReplicaAgreement{}.Name() // replicasAgree (replicas.go) compares the replicas
 	})
 }
 
-// recovers returns the part's liveness claim. Without it, a cluster that serves no client would pass.
-func (p part) recovers(r *engine.Run) []reports.Claim {
-	if p.deleted(r) {
+// recoveryClaims returns the part's liveness claim. Without it, a cluster that serves no client would pass.
+func (p workloadPart) recoveryClaims(r *engine.Run) []reports.Claim {
+	if p.mayBeDeleted(r) {
 		r.NotExamined("Whether the clients of " + p.name + " recover: a step has deleted their stream or consumer.")
 		return nil
 	}
@@ -158,14 +167,15 @@ func (p part) recovers(r *engine.Run) []reports.Claim {
 		check.Measured{Names: []string{p.name + ": "}, Bounds: []check.Bound{check.AtMost(check.FigureFailed, 0)}})}
 }
 
-// deleted reports whether an operator action may have permanently deleted one of the part's streams or
+// mayBeDeleted reports whether an operator action may have permanently deleted one of the part's streams or
 // consumers.
-func (p part) deleted(r *engine.Run) bool {
+func (p workloadPart) mayBeDeleted(r *engine.Run) bool {
 	gone := map[[4]string]bool{}
 	for _, c := range p.changes(r) {
 		switch key := [4]string{c.Account, c.Domain, c.Stream, c.Consumer}; {
 		case c.Kind == history.ChangeDeleted:
 			gone[key] = true
+		// Only a confirmed (Seen) re-creation undoes a deletion, whereas an unconfirmed deletion may have happened.
 		case c.Seen && (c.Kind == history.ChangeCreated || c.Kind == history.ChangeRestored):
 			delete(gone, key)
 		}

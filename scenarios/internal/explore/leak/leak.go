@@ -1,10 +1,10 @@
 // Package leak checks that servers release their goroutines and memory after the clients have disconnected and
 // their streams have been deleted.
 //
-// [Check.Level] measures the idle cluster before the clients start. After the run, [Check.Teardown] deletes the
-// clients' streams and waits for every node to return to that level. Goroutines are counted by their "job", the
-// function that they were started to run, so that a failure names what leaked. The comparison is meaningful
-// only if the cluster again has the same nodes and streams; otherwise the claim is reported as not checked.
+// [Check.MeasureBaseline] measures the idle cluster before the clients start. After the run, [Check.Teardown] deletes
+// the clients' streams and waits for every node to return to that baseline. Goroutines are counted by their "job", the
+// function that they were started to run, so that a failure names what leaked. The comparison is meaningful only if the
+// cluster again has the same nodes and streams; otherwise the claim is reported as not checked.
 package leak
 
 import (
@@ -28,8 +28,8 @@ import (
 const (
 	// Claim is the id of the claim.
 	Claim = "no-leak"
-	// Teardown names the step that deletes the streams, and its measurement.
-	Teardown = "release goroutines and memory"
+	// TeardownStepName names the step that deletes the streams, and its measurement.
+	TeardownStepName = "release goroutines and memory"
 
 	// The interval between polls doubles from firstPause to lastPause. The total exceeds the timeouts of
 	// catch-ups and sources.
@@ -38,57 +38,61 @@ const (
 
 // A Check holds the leak check's state for one run. The zero value is ready to use.
 type Check struct {
-	level    *usage // the maximum over all nodes, because leadership moves; nil if unknown
-	nodes    []cluster.NodeID
-	own      placement // the streams that existed before the clients started
-	measured bool      // Teardown completed its comparison
+	baseline       *usage // the maximum over all nodes, because leadership moves; nil if unknown
+	nodes          []cluster.NodeID
+	initialStreams placement // the streams that existed before the clients started
+	measured       bool      // Teardown completed its comparison
 }
 
-// Level returns the step that measures the nodes' goroutines and memory before the clients start.
-func (c *Check) Level() engine.Step {
+// MeasureBaseline returns the step that measures the nodes' goroutines and memory before the clients start.
+func (c *Check) MeasureBaseline() engine.Step {
 	return engine.Do("count goroutines and memory", func(ctx context.Context, r *engine.Run) error {
 		level := usage{goroutines: map[string]int{}}
 		for _, n := range r.Cluster.Nodes() {
 			u, ok := goroutines(ctx, n)
 			if !ok {
-				return ctx.Err()
+				return ctx.Err() // nil unless the run is over: without a baseline, the run continues unchecked
 			}
 			u.heap = heap(ctx, n)
-			level.raise(u)
+			level.raiseTo(u)
 		}
-		c.level, c.nodes, c.own = &level, cluster.IDs(r.Cluster), placementOf(ctx, r.Cluster)
+		c.baseline, c.nodes, c.initialStreams = &level, cluster.IDs(r.Cluster), placementOf(ctx, r.Cluster)
 		return nil
 	})
 }
 
-// Teardown returns the step that deletes the clients' streams, and waits until the nodes are back at the level.
+// Teardown returns the step that deletes the clients' streams, and waits until the nodes are back at the baseline.
+//
+// It records a measurement, which the claim of [Check.Claims] later checks. If no comparison is possible, it
+// records nothing and the run continues.
 func (c *Check) Teardown() engine.Step {
-	return engine.Do(Teardown, func(ctx context.Context, r *engine.Run) error {
-		if c.level == nil || !slices.Equal(c.nodes, cluster.IDs(r.Cluster)) || !c.deleteStreams(ctx, r) {
+	return engine.Do(TeardownStepName, func(ctx context.Context, r *engine.Run) error {
+		if c.baseline == nil || !slices.Equal(c.nodes, cluster.IDs(r.Cluster)) || !c.deleteStreams(ctx, r) {
 			return ctx.Err()
 		}
-		why, left := "", slices.Clone(r.Cluster.Nodes())
-		for pause := firstPause; len(left) > 0 && pause <= lastPause && await.Sleep(ctx, pause); pause *= 2 {
-			left = slices.DeleteFunc(left, func(n cluster.Node) bool {
-				holds := c.excess(ctx, n)
-				if holds != "" {
-					why = fmt.Sprintf("Without clients and their streams, %s has %s.", n.ID(), holds)
+		leaked, aboveLevel := "", slices.Clone(r.Cluster.Nodes())
+		for pause := firstPause; len(aboveLevel) > 0 && pause <= lastPause && await.Sleep(ctx, pause); pause *= 2 {
+			aboveLevel = slices.DeleteFunc(aboveLevel, func(n cluster.Node) bool {
+				excess := c.excess(ctx, n)
+				if excess != "" {
+					leaked = fmt.Sprintf("Without clients and their streams, %s has %s.", n.ID(), excess)
 				}
-				return holds == ""
+				return excess == ""
 			})
 		}
-		if !allRun(ctx, r.Cluster) { // the others keep dialling a dead node, whose exit another claim checks
+		if !allRunning(ctx, r.Cluster) { // the others keep dialling a dead node, whose exit another claim checks
 			return ctx.Err()
 		}
-		if c.measured = true; len(left) == 0 {
-			why = ""
+		c.measured = true
+		if len(aboveLevel) == 0 {
+			leaked = ""
 		}
-		r.Measure(Teardown, why, map[string]any{check.FigureFailed: why != ""})
+		r.Measure(TeardownStepName, leaked, map[string]any{check.FigureFailed: leaked != ""})
 		return ctx.Err()
 	})
 }
 
-func allRun(ctx context.Context, c cluster.Cluster) bool {
+func allRunning(ctx context.Context, c cluster.Cluster) bool {
 	return !slices.ContainsFunc(c.Nodes(), func(n cluster.Node) bool {
 		s, err := n.State(ctx)
 		return err == nil && !s.Running
@@ -104,10 +108,10 @@ func (c *Check) Claims(r *engine.Run) []reports.Claim {
 		return nil
 	}
 	return []reports.Claim{engine.Claim(Claim, "Goroutines and memory return to their level from before the clients.",
-		check.Measured{Names: []string{Teardown}, Bounds: []check.Bound{check.AtMost(check.FigureFailed, 0)}})}
+		check.Measured{Names: []string{TeardownStepName}, Bounds: []check.Bound{check.AtMost(check.FigureFailed, 0)}})}
 }
 
-// placement maps each stream to the nodes that host it.
+// placement maps each stream to the nodes that host it. Its keys have the form "ACCOUNT/STREAM".
 type placement map[string][]cluster.NodeID
 
 func placementOf(ctx context.Context, c cluster.Cluster) placement {
@@ -121,36 +125,39 @@ func placementOf(ctx context.Context, c cluster.Cluster) placement {
 }
 
 // deleteStreams deletes the clients' streams, and reports whether the remaining streams are placed as they were
-// when the level was measured.
+// when the baseline was measured.
 func (c *Check) deleteStreams(ctx context.Context, r *engine.Run) bool {
 	now := placementOf(ctx, r.Cluster)
 	err := r.Env.With(ctx, "teardown", func(client *workload.Client) error {
 		for _, target := range slices.Sorted(maps.Keys(now)) {
-			if c.own[target] == nil && client.JS.DeleteStream(ctx, path.Base(target)) == nil {
+			if c.initialStreams[target] == nil && client.JS.DeleteStream(ctx, path.Base(target)) == nil {
 				delete(now, target)
 			}
 		}
 		return nil
 	})
-	return err == nil && maps.EqualFunc(now, c.own, slices.Equal)
+	return err == nil && maps.EqualFunc(now, c.initialStreams, slices.Equal)
 }
 
-// excess describes what n holds above the level, or returns "". Measuring the heap needs an expensive garbage
-// collection, so it is done only once the goroutines are back at the level.
+// excess describes what n holds above the baseline, or returns "". Measuring the heap needs an expensive garbage
+// collection, so it is done only once the goroutines are back at the baseline.
 func (c *Check) excess(ctx context.Context, n cluster.Node) string {
 	u, ok := goroutines(ctx, n)
 	if !ok {
 		return "stopped answering"
 	}
-	if len(c.own) > 0 {
+	// A server that keeps streams of its own, as membershipd does, runs a varying number of goroutines for their
+	// consumers and blocks. Counting those would report false leaks.
+	if len(c.initialStreams) > 0 {
 		maps.DeleteFunc(u.goroutines, func(job string, _ int) bool { return transientJobs.MatchString(job) })
 	}
-	if u.excess(*c.level) == "" {
+	if u.excess(*c.baseline) == "" {
 		u.heap = heap(ctx, n)
 	}
-	return u.excess(*c.level)
+	return u.excess(*c.baseline)
 }
 
+// goroutines counts the node's goroutines by job, from the stack dump on its monitoring port.
 func goroutines(ctx context.Context, n cluster.Node) (_ usage, answered bool) {
 	status, dump, err := observe.Get(ctx, n.Endpoints().Monitor+"/stacksz")
 	return usage{goroutines: jobs(string(dump))}, err == nil && status == http.StatusOK
@@ -161,6 +168,7 @@ type collector interface {
 	LiveHeap(context.Context) (bytes uint64, err error)
 }
 
+// heap returns the size of the node's live heap, or 0 if its backend cannot measure it.
 func heap(ctx context.Context, n cluster.Node) (bytes uint64) {
 	if c, ok := n.(collector); ok {
 		bytes, _ = c.LiveHeap(ctx) // it fails only with ctx, which ends the run

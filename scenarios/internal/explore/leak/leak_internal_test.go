@@ -26,7 +26,7 @@ func TestAServerIsAboveItsLevelUntilItsStreamsAreDeleted(t *testing.T) {
 	r, err := engine.Begin(ctx, engine.Scenario{Name: "leak", Size: 1}, engine.Settings{Backend: backend, Build: server,
 		RunID: "test", PlainText: true, Log: slog.New(slog.DiscardHandler)})
 	must(err)
-	must(r.Play(ctx, engine.StartAll(), engine.Converge("first start"), c.Level()))
+	must(r.Play(ctx, engine.StartAll(), engine.Converge("first start"), c.MeasureBaseline()))
 	must(r.Env.CreateBucket(ctx, "B", 1, false))
 	if got := c.excess(ctx, r.Node("n1")); !strings.Contains(got, "in server.(*stream).internalLoop") {
 		t.Errorf("with a stream the excess is %q", got)
@@ -36,7 +36,7 @@ func TestAServerIsAboveItsLevelUntilItsStreamsAreDeleted(t *testing.T) {
 		t.Errorf("after the teardown the excess is %q, and the claims are %v", got, c.Claims(r))
 	}
 	must(r.Play(ctx, engine.StopAll(syscall.SIGKILL)))
-	if allRun(ctx, r.Cluster) {
+	if allRunning(ctx, r.Cluster) {
 		t.Error("a killed node counts as running")
 	}
 }

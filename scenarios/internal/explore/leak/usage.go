@@ -9,6 +9,10 @@ import (
 	"strings"
 )
 
+// This file measures a server's goroutines and heap, and compares them with the level of the idle server before the
+// run, to find leaks. Goroutines are counted by job, the function that they were started to run, so that a failure
+// names what leaked.
+
 // heapSlack is the heap growth that is tolerated, because maps, queues and caches keep their capacity.
 const heapSlack = 8 << 20
 
@@ -20,7 +24,7 @@ type usage struct {
 
 var (
 	// connectionJobs matches the goroutines that serve connections. They are not counted, because servers open some
-	// connections only on first use.
+	// connections only on first use. A stack dump escapes the dot in the package path nats.go as %2e.
 	connectionJobs = regexp.MustCompile(`^(http|nats%2ego)\.|^server\.\(\*(client|sendq)\)`)
 	// transientJobs matches the goroutines whose number varies while a server uses streams of its own. membershipd's
 	// watchers have tickers only while they have a consumer. membershipd also keeps a raw read pending on each
@@ -40,18 +44,20 @@ func jobs(dump string) map[string]int {
 
 // jobOf returns the outermost function of a stack that is not a closure, such as "server.(*raft).run".
 func jobOf(stack string) (job string) {
+	// A stack lists the innermost call first, so the last match wins. Each call is a line "path/pkg.function(args)". A
+	// closure (".func1") is used only if nothing better has been seen.
 	for line := range strings.SplitSeq(stack, "\n") {
-		arguments := strings.LastIndexByte(line, '(')
-		call := arguments > 0 && strings.HasSuffix(line, ")") && !strings.HasPrefix(line, "runtime.")
-		if call && (job == "" || !strings.Contains(line, ".func")) {
-			job = path.Base(line[:arguments])
+		argsStart := strings.LastIndexByte(line, '(')
+		isCall := argsStart > 0 && strings.HasSuffix(line, ")") && !strings.HasPrefix(line, "runtime.")
+		if isCall && (job == "" || !strings.Contains(line, ".func")) {
+			job = path.Base(line[:argsStart])
 		}
 	}
 	return job
 }
 
-// raise sets each value of u to the maximum of u and o.
-func (u *usage) raise(o usage) {
+// raiseTo sets each value of u to the maximum of u and o.
+func (u *usage) raiseTo(o usage) {
 	u.heap = max(u.heap, o.heap)
 	for job, n := range o.goroutines {
 		u.goroutines[job] = max(u.goroutines[job], n)

@@ -26,7 +26,7 @@ func TestALeakedGoroutineIsNamedByItsJob(t *testing.T) {
 
 func TestTheLevelIsThatOfTheBusiestNode(t *testing.T) {
 	level := usage{goroutines: map[string]int{"follow": 2}, heap: 1 << 20}
-	level.raise(usage{goroutines: map[string]int{"follow": 1, "lead": 1}})
+	level.raiseTo(usage{goroutines: map[string]int{"follow": 1, "lead": 1}})
 	for want, u := range map[string]usage{
 		"":                          {map[string]int{"follow": 2, "lead": 1}, 1<<20 + heapSlack},
 		"2 more goroutines in lead": {map[string]int{"lead": 3}, 0},

@@ -9,29 +9,36 @@ import (
 	"unicode"
 )
 
-// This file follows the nodes' disks. During a run, file changes reveal when a node deliberately discards its
-// Raft state, which releases it from its earlier votes and acks. At the end, the files are compared with what
-// the node acked.
+// This file is the part of the Raft safety monitor that follows the nodes' disks. During a run, file changes reveal
+// when a node deliberately discards its Raft state, which releases it from its earlier votes and acks. At the end, the
+// files are compared with what the node acked.
+//
+// A group's directory, .../_js_/GROUP, contains peers.idx (the members), tav.idx (the term and vote),
+// snapshots/snap.TERM.INDEX and, for a log on disk, meta.inf and *.blk files. meta.key marks an encrypted log.
 
 // groupsDir has a directory for each of a node's groups.
 const groupsDir = "/_js_/"
 
-// Changed processes a change that a node makes to its disk. op is an operation such as "mkdir" or "truncate".
-func (m *Monitor) Changed(node int, op, file string) {
+// OnFileChange processes a change that a node makes to its disk. op is an operation such as "mkdir" or "truncate".
+func (m *Monitor) OnFileChange(node int, op, file string) {
 	_, below, ok := strings.Cut(file, groupsDir)
 	name, below, _ := strings.Cut(below, "/")
-	g := m.group(node, cmp.Or(name, MetaGroup))
+	g := m.group(node, cmp.Or(name, MetaGroup)) // other files count as the meta group's
 	if m.OnMoment != nil {
 		g.emitDetail(FileChange, node, g.leader(), op+" "+kindOfFile(file))
 	}
+	// r.term is the highest term in which the node voted or led, and r.lastAcked the highest entry that it acked. When the
+	// node discards them, they move to termAtVoteLoss and ackedAtLogLoss.
 	switch r := &g.replicas[node]; {
-	case !ok:
+	case !ok: // not a Raft file
 	case op == "mkdir" && below == "": // the node is new to the group, or had left it
-		*r = replica{lostTerm: max(r.term, r.lostTerm), lostLog: later(r.held, r.lostLog)}
+		*r = replica{termAtVoteLoss: max(r.term, r.termAtVoteLoss), ackedAtLogLoss: later(r.lastAcked, r.ackedAtLogLoss)}
 		g.emit(Join, node, g.leader())
 	case op == "mkdir" && below == "snapshots", // an in-memory log starts empty
 		op == "unlink" && below == "meta.inf": // the node deletes the group, and may crash halfway
-		*r = replica{term: r.term, termAt: r.termAt, lostTerm: r.lostTerm, lostLog: later(r.held, r.lostLog)}
+		// Only the log is forgotten here. The node is still held to its term.
+		*r = replica{term: r.term, termStamp: r.termStamp, termAtVoteLoss: r.termAtVoteLoss,
+			ackedAtLogLoss: later(r.lastAcked, r.ackedAtLogLoss)}
 	case op == "create" && path.Dir(below) == "snapshots":
 		g.emit(SnapshotWrite, node, g.leader())
 	case op == "truncate" && path.Ext(below) == ".blk":
@@ -42,6 +49,7 @@ func (m *Monitor) Changed(node int, op, file string) {
 // kindOfFile returns a label that is shared by files with the same purpose, such as "S- tav.idx", "obs o.dat"
 // or "streams .blk".
 func kindOfFile(file string) string {
+	// S- and C- begin the names of stream and consumer groups, and obs holds consumers' files. "" matches the rest.
 	owners := []string{MetaGroup, "/S-", "/C-", "/obs/", "/streams/", ""}
 	owner := owners[slices.IndexFunc(owners, func(part string) bool { return strings.Contains(file, part) })]
 	name := path.Base(file)
@@ -56,6 +64,7 @@ func kindOfFile(file string) string {
 	}, name)
 }
 
+// later returns the more up-to-date of two log positions, by Raft's comparison of term and index.
 func later(a, b position) position {
 	if a.Covers(b) {
 		return a
@@ -63,16 +72,16 @@ func later(a, b position) position {
 	return b
 }
 
-// A Disk has the files of a node.
+// A Disk gives access to a node's files.
 type Disk interface {
 	Files(dir string) []string // all files below dir, recursively
 	Read(file string) ([]byte, error)
 }
 
-// Inspect checks at the end of a run that a node's files contain the membership and the entries that it has
+// InspectDisk checks at the end of a run that a node's files contain the membership and the entries that it has
 // acked.
-func (m *Monitor) Inspect(node int, d Disk) {
-	if m.undecodable != "" || m.distrusted.has(node) {
+func (m *Monitor) InspectDisk(node int, d Disk) {
+	if m.whyUndecodable != "" || m.mayLoseState.has(node) { // unreadable traffic, or a fault may have destroyed its data
 		return
 	}
 	files := map[string][]string{}
@@ -83,17 +92,18 @@ func (m *Monitor) Inspect(node int, d Disk) {
 		}
 	}
 	for _, g := range m.sortedGroups() {
-		own := files[g.name]
-		peers := find(own, "peers.idx")
+		groupFiles := files[g.name]
+		peers := find(groupFiles, "peers.idx")
 		if peers != "" && g.domain == m.nodes[node].domain && g.config().members.has(node) {
 			g.inspectMembers(node, d, peers)
-			if find(own, "meta.inf") != "" && find(own, "meta.key") == "" { // neither in memory nor encrypted
-				g.inspectLog(node, d, own)
+			if find(groupFiles, "meta.inf") != "" && find(groupFiles, "meta.key") == "" { // neither in memory nor encrypted
+				g.inspectLog(node, d, groupFiles)
 			}
 		}
 	}
 }
 
+// find returns the first of files whose base name is name, or "".
 func find(files []string, name string) string {
 	if i := slices.IndexFunc(files, func(file string) bool { return path.Base(file) == name }); i >= 0 {
 		return files[i]
@@ -105,19 +115,21 @@ func find(files []string, name string) string {
 // the newest leader's whole log and all of it is committed.
 func (g *group) inspectMembers(node int, d Disk, file string) {
 	b, err := d.Read(file)
-	if last := g.leaderTerms[g.newest].last; err != nil || g.m.before215 ||
-		g.replicas[node].held != last || g.committed != last {
+	if err != nil || g.m.hasPre215Server { // older servers also change the membership outside the log
+		return
+	}
+	if last := g.leaderTerms[g.newestTerm].last; g.replicas[node].lastAcked != last || g.committed != last {
 		return
 	}
 	peers, _ := decodeMembers(b)
 	if stored, c := g.members(peers...), g.config(); c.complete() && stored != c.members {
-		g.blame(node, MembersDiffer, "ends with the members %s, but by its log they are %s", g.m.list(stored),
-			g.m.list(c.members))
+		g.reportNodeViolation(node, MembersDiffer, "ends with the members %s, but by its log they are %s",
+			g.m.formatNodes(stored), g.m.formatNodes(c.members))
 	}
 }
 
-// inspectLog checks that the node's block files contain every entry after its snapshot, up to its safe
-// position.
+// inspectLog checks that the node's block files contain every entry after its snapshot, up to mustKeep: the
+// highest committed entry that it has held.
 func (g *group) inspectLog(node int, d Disk, files []string) {
 	var snapshot uint64
 	stored := map[uint64]appendEntry{}
@@ -133,15 +145,16 @@ func (g *group) inspectLog(node int, d Disk, files []string) {
 			readBlock(block, stored)
 		}
 	}
-	for p := g.replicas[node].safe; p.Index > snapshot; p.Index-- {
+	// Walk back through the entries that the monitor saw in the traffic, as far as it has seen them.
+	for p := g.replicas[node].mustKeep; p.Index > snapshot; p.Index-- {
 		want, known := g.entries[p]
 		switch got, ok := stored[p.Index]; {
 		case !known:
 			return
 		case !ok:
-			g.blame(node, CommitLost, "ends without the committed %s in its files", describe(p))
+			g.reportNodeViolation(node, CommitLost, "ends without the committed %s in its files", describe(p))
 		case got.last() != p || got.sum != want.sum:
-			g.blame(node, EntriesDiffer, "ends with another entry in its files than the committed %s", describe(p))
+			g.reportNodeViolation(node, EntriesDiffer, "ends with another entry in its files than the committed %s", describe(p))
 		}
 		p.Term = want.previousTerm
 	}
@@ -151,7 +164,7 @@ func (g *group) inspectLog(node int, d Disk, files []string) {
 //
 //	length(4) sequence(8) timestamp(8) 0(2) entry checksum(8)
 func readBlock(b []byte, into map[uint64]appendEntry) {
-	const head, sum = 22, 8
+	const head, sum = 22, 8 // bytes before and after the entry
 	for len(b) >= head+sum {
 		size := int(le.Uint32(b))
 		if size < head+sum || size > len(b) {

@@ -2,161 +2,192 @@ package raft
 
 // This file checks elections: a node votes once per term and never goes back to an earlier term, a leader has a
 // quorum of votes and every committed entry, and a healthy quorum eventually elects a leader.
+//
+// The monitor (monitor.go) decodes the Raft traffic of a simulated cluster, and calls these methods. Nodes are
+// indexes, a set is a bit set of nodes, and a position is a term with a log index.
+//
+// Raft's guarantees assume that nodes keep their data. A node is distrusted once a fault may have destroyed its data.
+// It is forgetful if it is distrusted, or has deleted its log and not yet caught up again. If that can explain a
+// violation, the monitor gives up on the group, after which reportViolation reports nothing. reportNodeViolation is
+// reportViolation for one node's mistake, and gives up first if that node is distrusted.
 
 import "slices"
 
 // maxFailedElections returns how many consecutive elections a healthy quorum may fail to decide. An election
 // can legitimately fail because the candidate's log is stale or the vote is split, and both are more likely in
-// a large group.
+// a large group. The limit is 5 for three members, and 11 for five.
 func maxFailedElections(members int) int { return max(5, 3*members-4) }
 
 // A ballot is one candidate's election in one term, with the responses that have reached the candidate.
 type ballot struct {
 	last              position // the end of the candidate's log
-	answered, granted set
-	empty             set // voters with an empty log
+	answered, granted nodeSet
+	emptyLog          nodeSet // voters with an empty log
 }
 
-// checkTerm checks that the term of a node's message is not below the node's earlier terms. binds says whether
+// checkTerm checks that the term of a node's message is not below the node's earlier terms. persisted says whether
 // the node must have persisted the term before sending, as for a granted vote but not a refusal. A node that
 // lost its stored vote may vote again in an old term, so the monitor then gives up on the group.
-func (g *group) checkTerm(node int, term uint64, binds bool, at stamp) {
+func (g *group) checkTerm(node int, term uint64, persisted bool, at sendStamp) {
 	r := &g.replicas[node]
 	switch {
-	case binds && term <= r.lostTerm:
-		g.giveUp(lostState)
-	case term < r.term && at.after(r.termAt):
-		g.blame(node, TermWentBack, "went back to term %d after it had voted in term %d", term, r.term)
-	case binds && term > r.term:
-		r.term, r.termAt = term, at
+	// termAtVoteLoss is the node's term when its stored vote was deleted.
+	case persisted && term <= r.termAtVoteLoss:
+		g.stopChecking(reasonLostState)
+	// A message with an older term may merely have been overtaken, so it must provably have been created later.
+	case term < r.term && at.after(r.termStamp):
+		g.reportNodeViolation(node, TermWentBack, "went back to term %d after it had voted in term %d", term, r.term)
+	case persisted && term > r.term:
+		r.term, r.termStamp = term, at
 	}
 }
 
-// cast records a vote, and reports whether it is new.
-func (g *group) cast(voter, candidate int, term uint64) bool {
-	earlier, voted := g.votes[inTerm{term, voter}]
+// recordVote records a vote, and reports whether it is new.
+func (g *group) recordVote(voter, candidate int, term uint64) bool {
+	earlier, voted := g.votes[termAndNode{term, voter}]
 	if voted && earlier != candidate {
-		g.blame(voter, TwoVotes, "voted for both %s and %s in term %d", g.node(earlier), g.node(candidate), term)
+		g.reportNodeViolation(voter, TwoVotes, "voted for both %s and %s in term %d",
+			g.nodeName(earlier), g.nodeName(candidate), term)
 	}
-	g.votes[inTerm{term, voter}] = candidate
+	g.votes[termAndNode{term, voter}] = candidate
 	return !voted
 }
 
-// campaigned processes a vote request, which includes the candidate's vote for itself.
-func (g *group) campaigned(candidate int, v voteRequest, at stamp) {
+// onVoteRequest processes a vote request, which includes the candidate's vote for itself.
+func (g *group) onVoteRequest(candidate int, v voteRequest, at sendStamp) {
 	g.checkTerm(candidate, v.term, true, at)
-	if r := g.replicas[candidate]; v.term > r.held.Term {
+	// lastAcked is the highest entry that the node has acked. If it is of this term or a later one, it may be newer than
+	// the request, and proves nothing about the log that the request describes.
+	if r := g.replicas[candidate]; v.term > r.lastAcked.Term {
 		g.checkLogLength(candidate, v.last)
 	}
-	if g.cast(candidate, candidate, v.term) {
-		self := set(0).with(candidate)
+	if g.recordVote(candidate, candidate, v.term) {
+		self := nodeSet(0).with(candidate)
 		b := ballot{last: v.last, answered: self, granted: self}
-		if v.last.Index == 0 && g.forgetful().has(candidate) {
-			b.empty = self
+		if v.last.Index == 0 && g.mayLackEntries().has(candidate) {
+			b.emptyLog = self
 		}
-		g.ballots[inTerm{v.term, candidate}] = b
+		g.ballots[termAndNode{v.term, candidate}] = b
 		g.emit(Campaign, candidate, g.leader())
 	}
 }
 
-// voted processes a vote response when it is sent.
-func (g *group) voted(voter, candidate int, v vote, at stamp) receipt {
+// onVoteSent processes a vote response when it is sent.
+func (g *group) onVoteSent(voter, candidate int, v vote, at sendStamp) inFlightReply {
 	g.checkTerm(voter, v.term, v.granted, at)
-	sent := receipt{kind: forVotes, group: g.name, from: voter, to: candidate, vote: v}
+	sent := inFlightReply{kind: voteInbox, group: g.name, from: voter, to: candidate, vote: v}
 	if !v.granted {
 		return sent
 	}
-	if g.cast(voter, candidate, v.term) {
-		b, known := g.ballots[inTerm{v.term, candidate}]
-		if r := g.replicas[voter]; known && v.term > r.held.Term && !b.last.Covers(r.safe) {
-			g.blame(voter, StaleVote, "had acknowledged the committed %s, and voted for %s, whose log ends with %s",
-				describe(r.safe), g.node(candidate), describe(b.last))
+	if g.recordVote(voter, candidate, v.term) {
+		b, known := g.ballots[termAndNode{v.term, candidate}]
+		// A voter must refuse a candidate whose log is less up to date than mustKeep, the highest committed entry that the
+		// voter has held. The check is skipped if the voter has since acked an entry of this term or a later one: mustKeep
+		// may then be newer than the vote.
+		if r := g.replicas[voter]; known && v.term > r.lastAcked.Term && !b.last.Covers(r.mustKeep) {
+			g.reportNodeViolation(voter, StaleVote,
+				"had acknowledged the committed %s, and voted for %s, whose log ends with %s",
+				describe(r.mustKeep), g.nodeName(candidate), describe(b.last))
 		}
 		g.emit(Vote, voter, candidate)
 	}
 	return sent
 }
 
-// count adds a vote that has arrived to its ballot, and checks that elections make progress. In a healthy group
-// with stable membership, an election counts as failed once a quorum has responded; elected resets the count.
-func (g *group) count(voter, candidate int, v vote) {
-	key := inTerm{v.term, candidate}
-	b, known := g.ballots[key]
+// countVote adds a vote that has arrived to its ballot, and checks that elections make progress. In a healthy group
+// with stable membership, an election counts as failed once a quorum has responded; onElected resets the count.
+func (g *group) countVote(voter, candidate int, v vote) {
+	key := termAndNode{v.term, candidate}
+	election, known := g.ballots[key]
 	if !known {
 		return
 	}
-	c, before := g.config(), b.answered&^b.empty
-	if b.answered = b.answered.with(voter); v.granted {
-		b.granted = b.granted.with(voter)
+	membership := g.config()
+	answeredBefore := election.answered &^ election.emptyLog // voters with an empty log do not count towards a quorum
+	election.answered = election.answered.with(voter)
+	if v.granted {
+		election.granted = election.granted.with(voter)
 	}
 	if v.empty {
-		b.empty = b.empty.with(voter)
+		election.emptyLog = election.emptyLog.with(voter)
 	}
-	g.ballots[key] = b
-	settled := c.complete() && c.changedAt <= g.committed.Index && g.forgetful() == 0
+	g.ballots[key] = election
+	// All members are known, the last membership change is committed, and no node may have lost entries.
+	stableMembers := membership.complete() && membership.changeIndex <= g.committed.Index && g.mayLackEntries() == 0
 	late := v.term < g.replicas[candidate].term // a healed link delivers the requests of many terms at once
-	if !g.m.expectLeaders || !settled || late || v.term <= g.newest || c.quorum(before) || !c.quorum(b.answered&^b.empty) {
+	needsLeader := g.m.expectLeaders && stableMembers && v.term > g.newestTerm
+	completesQuorum := !membership.isQuorum(answeredBefore) && membership.isQuorum(election.answered&^election.emptyLog)
+	if !needsLeader || late || !completesQuorum {
 		return
 	}
-	if g.failedElections++; g.failedElections > maxFailedElections(c.members.size()) {
-		g.violate(ElectionStalled, "%d elections in a row had no winner, although a quorum took part in each",
-			maxFailedElections(c.members.size()))
+	g.failedElections++
+	if g.failedElections > maxFailedElections(membership.members.size()) {
+		g.reportViolation(ElectionStalled, "%d elections in a row had no winner, although a quorum took part in each",
+			maxFailedElections(membership.members.size()))
 	}
 }
 
-// elected checks the election behind a leader's first message in a term, and returns the new leaderTerm.
-func (g *group) elected(leader int, a appendEntry) leaderTerm {
-	b, seen := g.ballots[inTerm{a.term, leader}]
-	r := leaderTerm{leader: leader, base: a.previous, forgetful: !seen || b.granted&g.forgetful() != 0}
+// onElected checks the election behind a leader's first message in a term, and returns the new leaderTerm.
+func (g *group) onElected(leader int, first appendEntry) leaderTerm {
+	election, sawBallot := g.ballots[termAndNode{first.term, leader}]
+	hasForgetfulVoter := election.granted&g.mayLackEntries() != 0
+	tenure := leaderTerm{leader: leader, lastAtElection: first.previous, mayLackCommits: !sawBallot || hasForgetfulVoter}
 	// The membership is the one in the candidate's log if that can be trusted, and otherwise the one that the
 	// leader's first entry announces.
-	logged, announced := g.entries[b.last].config, config{}
-	if len(a.parts) > 0 && a.previous == b.last {
-		announced = g.entries[a.last()].config
+	logged, announced := g.entries[election.last].config, config{}
+	if len(first.parts) > 0 && first.previous == election.last { // the message has the term's first entries
+		announced = g.entries[first.last()].config
 	}
-	c := announced
-	if seen && !g.m.before215 && logged.complete() && logged.members.has(leader) {
-		if c = logged; announced.known() && announced.members != logged.members {
-			g.blame(leader, MembersDiffer, "took %s for the members when it was elected, but by its log they are %s",
-				g.m.list(announced.members), g.m.list(logged.members))
+	membership := announced
+	// Servers before 2.15 also change the membership outside the log.
+	if sawBallot && !g.m.hasPre215Server && logged.complete() && logged.members.has(leader) {
+		membership = logged
+		if announced.known() && announced.members != logged.members {
+			g.reportNodeViolation(leader, MembersDiffer,
+				"took %s for the members when it was elected, but by its log they are %s",
+				g.m.formatNodes(announced.members), g.m.formatNodes(logged.members))
 		}
 	}
-	if seen && c.known() && !c.elects(b.granted) {
-		g.blame(leader, NoMajority, "became the leader of term %d with the votes of %s; the members are %s", a.term,
-			g.m.list(b.granted), g.m.list(c.members))
+	if sawBallot && membership.known() && !membership.winsElection(election.granted) {
+		g.reportNodeViolation(leader, NoMajority, "became the leader of term %d with the votes of %s; the members are %s",
+			first.term, g.m.formatNodes(election.granted), g.m.formatNodes(membership.members))
 	}
-	// Since 2.15 a node without a log helps to win only if all members agree.
-	if seen && !g.m.before215 && c.complete() && !c.quorum(b.granted&^b.empty) && c.members&^b.granted != 0 {
-		r.forgetful = g.m.distrusted != 0
+	// Since 2.15, the vote of a node with an empty log counts only if all members grant their votes. If the leader
+	// needed such a vote and won without unanimity, only a fault that destroyed data excuses missing entries.
+	neededEmptyVoter := !membership.isQuorum(election.granted &^ election.emptyLog)
+	unanimous := membership.members&^election.granted == 0
+	if sawBallot && !g.m.hasPre215Server && membership.complete() && neededEmptyVoter && !unanimous {
+		tenure.mayLackCommits = g.m.mayLoseState != 0
 	}
-	holds := func(x replica) bool { return x.held.Index > 0 }
-	if r.forgetful && r.base.Index == 0 && !slices.ContainsFunc(g.replicas, holds) {
-		g.committed, g.committedIn = position{}, 0 // every member has lost its log, so the log starts over
+	hasEntries := func(x replica) bool { return x.lastAcked.Index > 0 }
+	if tenure.mayLackCommits && tenure.lastAtElection.Index == 0 && !slices.ContainsFunc(g.replicas, hasEntries) {
+		g.committed, g.committedInTerm = position{}, 0 // every member has lost its log, so the log starts over
 	}
-	if a.term > g.committedIn {
-		g.checkComplete(a.term, r, g.committed)
+	if first.term > g.committedInTerm {
+		g.checkComplete(first.term, tenure, g.committed)
 	}
-	g.newest, g.failedElections = max(g.newest, a.term), 0
-	return r
+	g.newestTerm = max(g.newestTerm, first.term)
+	g.failedElections = 0
+	return tenure
 }
 
 // checkComplete checks Raft's leader completeness: the leader of term must have been elected with the entry
 // that an earlier leader committed.
-func (g *group) checkComplete(term uint64, r leaderTerm, committed position) {
-	if !g.lacks(r.base, committed) {
+func (g *group) checkComplete(term uint64, tenure leaderTerm, committed position) {
+	if !g.logLacks(tenure.lastAtElection, committed) {
 		return
 	}
-	if r.forgetful {
-		g.giveUp(lostState)
+	if tenure.mayLackCommits { // a voter may have lost the entry; giving up silences the violation below
+		g.stopChecking(reasonLostState)
 	}
-	g.violate(StaleLeader, "%s became the leader of term %d without the committed %s; its log ended with %s",
-		g.node(r.leader), term, describe(committed), describe(r.base))
+	g.reportViolation(StaleLeader, "%s became the leader of term %d without the committed %s; its log ended with %s",
+		g.nodeName(tenure.leader), term, describe(committed), describe(tenure.lastAtElection))
 }
 
-// leader returns the leader of the highest term that had one, or [Nobody].
+// leader returns the leader of the highest term that had one, or [UnknownNode].
 func (g *group) leader() int {
-	if r, ok := g.leaderTerms[g.newest]; ok {
+	if r, ok := g.leaderTerms[g.newestTerm]; ok {
 		return r.leader
 	}
-	return Nobody
+	return UnknownNode
 }

@@ -3,6 +3,8 @@ package raft
 // This file reconstructs the Raft logs and the membership from the entries that leaders send. A term and an
 // index identify an entry, and each entry links to its predecessor. All logs of a group therefore form one
 // tree, in which a log is the path back from its last entry, and diverged logs are branches.
+//
+// The monitor in this package uses the tree to check Raft's invariants from outside the servers.
 
 import "slices"
 
@@ -15,44 +17,47 @@ type entry struct {
 
 // A config is the membership of a group. The zero value means that the membership is unknown.
 type config struct {
-	members   set
-	size      int    // the cluster size for quorums; exceeds the members while the meta group forms
-	forming   int    // the configured size until the group first has that many members, then 0
-	before    set    // the members before the last change
-	changedAt uint64 // index of the last entry that added or removed a member
+	members         nodeSet // a bit set of node indexes
+	size            int     // the cluster size for quorums; exceeds the members while the meta group forms
+	formingSize     int     // the configured size until the group first has that many members, then 0
+	previousMembers nodeSet // the members before the last change
+	changeIndex     uint64  // index of the last entry that added or removed a member
 }
 
-func (c config) known() bool    { return c.size > 0 }
+func (c config) known() bool { return c.size > 0 }
+
+// complete reports whether all members that count towards the size are known.
 func (c config) complete() bool { return c.known() && c.size == c.members.size() }
 
-// quorum reports whether s is a majority. While some members are still unknown, any node counts.
-func (c config) quorum(s set) bool {
+// isQuorum reports whether s is a majority. While some members are still unknown, any node counts.
+func (c config) isQuorum(s nodeSet) bool {
 	if c.complete() {
 		s &= c.members
 	}
 	return s.size() > c.size/2
 }
 
-// elects reports whether the votes win an election. Adding a member to a forming group resets its size to the
-// number of known members, but a candidate that has not applied that entry still uses the configured size.
-func (c config) elects(votes set) bool {
-	return c.quorum(votes) || c.forming > 0 && votes.size() > c.forming/2
+// winsElection reports whether the votes win an election. Adding a member to a forming group resets its size to the
+// number of known members (nats-server's adjustClusterSizeAndQuorum), but a candidate that has not applied that entry
+// still uses the configured size.
+func (c config) winsElection(votes nodeSet) bool {
+	return c.isQuorum(votes) || c.formingSize > 0 && votes.size() > c.formingSize/2
 }
 
 // config returns the membership at the end of the newest leader's log.
-func (g *group) config() config { return g.entries[g.leaderTerms[g.newest].last].config }
+func (g *group) config() config { return g.entries[g.leaderTerms[g.newestTerm].last].config }
 
-// nodeOf returns the node with a peer ID, or [Nobody].
+// nodeOf returns the node with a peer ID, or [UnknownNode].
 func (g *group) nodeOf(peer string) int {
 	return slices.IndexFunc(g.m.nodes, func(n node) bool { return n.peer == peer && n.domain == g.domain })
 }
 
-// members returns the nodes with the given peer IDs. It gives up on the group if an ID is unknown.
-func (g *group) members(peers ...string) (s set) {
+// members returns the nodes with the given peer IDs. It stops checking the group if an ID is unknown.
+func (g *group) members(peers ...string) (s nodeSet) {
 	for _, peer := range peers {
 		n := g.nodeOf(peer)
-		if n == Nobody {
-			g.giveUp("it got a member behind a leaf connection, or one with an unknown name")
+		if n == UnknownNode {
+			g.stopChecking("it got a member behind a leaf connection, or one with an unknown name")
 			continue
 		}
 		s = s.with(n)
@@ -60,69 +65,77 @@ func (g *group) members(peers ...string) (s set) {
 	return s
 }
 
-// record adds an entry to the tree, and reports whether it is new.
-func (g *group) record(sender int, a appendEntry) bool {
-	old, known := g.entries[a.last()]
-	if known && (old.sum != a.sum || old.previousTerm != a.previous.Term) {
-		g.blame(sender, EntriesDiffer, "sent an %s that differs from the one that was sent before", describe(a.last()))
+// recordEntry adds the entry in a leader's message to the tree, and reports whether it is new. An entry consists of
+// parts, the operations that were batched in it.
+func (g *group) recordEntry(sender int, sent appendEntry) bool {
+	old, known := g.entries[sent.last()]
+	if known && (old.sum != sent.sum || old.previousTerm != sent.previous.Term) {
+		g.reportNodeViolation(sender, EntriesDiffer, "sent an %s that differs from the one that was sent before",
+			describe(sent.last()))
 	}
 	if old.config.known() {
-		return false
+		return false // otherwise process the entry again: its predecessor may have become known since
 	}
-	c := g.entries[a.previous].config
-	for _, p := range a.parts {
+	membership := g.entries[sent.previous].config
+	for _, p := range sent.parts {
 		switch p.kind {
 		case partMembers:
 			peers, size := decodeMembers(p.data)
-			c.members, c.size, c.forming = g.members(peers...), size, max(c.forming, size)
+			membership.members = g.members(peers...)
+			membership.size = size
+			membership.formingSize = max(membership.formingSize, size)
 		case partAdd, partRemove:
-			c = g.change(sender, c, p, a)
+			membership = g.changeMembership(sender, membership, p, sent)
 		case partNormal:
 			if g.name == MetaGroup && !known {
-				g.assign(sender, p.data)
+				g.recordAssignment(sender, p.data)
 			}
 		}
-		if c.members.size() >= c.forming {
-			c.forming = 0
+		if membership.members.size() >= membership.formingSize {
+			membership.formingSize = 0
 		}
 	}
-	g.entries[a.last()] = entry{a.sum, a.previous.Term, c}
+	g.entries[sent.last()] = entry{sum: sent.sum, previousTerm: sent.previous.Term, config: membership}
 	return !known
 }
 
-// assign records the stream or consumer assignment in a meta group entry, if data is one.
-func (g *group) assign(leader int, data []byte) {
-	a, ok := decodeAssignment(data)
+// recordAssignment records the stream or consumer assignment in a meta group entry, if data is one.
+func (g *group) recordAssignment(leader int, data []byte) {
+	assignment, ok := decodeAssignment(data)
 	if !ok {
 		return
 	}
-	if g.m.assets[a.group] = a.Asset; a.sync != "" {
-		g.m.syncs[a.sync] = a.group
+	g.m.assets[assignment.group] = assignment.Asset
+	if assignment.sync != "" {
+		g.m.groupBySyncSubject[assignment.sync] = assignment.group // sync is the subject of the stream's catch-up requests
 	}
-	g.emit(Assignment, leader, g.m.group(leader, a.group).leader())
+	g.emit(Assignment, leader, g.m.group(leader, assignment.group).leader())
 }
 
-// change returns c after the addition or removal in p. Raft allows only one uncommitted membership change at a
-// time.
-func (g *group) change(sender int, c config, p part, a appendEntry) config {
-	if c.changedAt > a.commit && !g.m.before215 {
-		g.blame(sender, TwoChanges, "changed the members in %s before the change in entry %d was committed",
-			describe(a.last()), c.changedAt)
+// changeMembership returns the membership after the addition or removal in p. Raft allows only one uncommitted
+// membership change at a time.
+func (g *group) changeMembership(sender int, current config, p entryPart, sent appendEntry) config {
+	// Servers before 2.15 also change the membership outside the log, so the rule cannot be checked for them.
+	if current.changeIndex > sent.commit && !g.m.hasPre215Server {
+		g.reportNodeViolation(sender, TwoChanges, "changed the members in %s before the change in entry %d was committed",
+			describe(sent.last()), current.changeIndex)
 	}
-	if !c.known() {
-		return c
+	if !current.known() {
+		return current
 	}
-	next := config{members: c.members | g.members(string(p.data)), before: c.members, changedAt: a.last().Index}
+	next := config{members: current.members | g.members(string(p.data)), previousMembers: current.members,
+		changeIndex: sent.last().Index}
 	if p.kind == partRemove {
 		next.members &^= g.members(string(p.data))
 	}
-	next.size, next.forming = next.members.size(), c.forming
+	next.size = next.members.size()
+	next.formingSize = current.formingSize
 	return next
 }
 
-// at returns the position of the entry at index in the log that ends with last. It returns false if the monitor
-// has not seen all entries from there to last.
-func (g *group) at(last position, index uint64) (position, bool) {
+// positionInLog returns the position of the entry at index in the log that ends with last. It returns false if the
+// monitor has not seen all entries from there to last.
+func (g *group) positionInLog(last position, index uint64) (position, bool) {
 	for {
 		e, known := g.entries[last]
 		if !known || last.Index <= index {
@@ -132,9 +145,9 @@ func (g *group) at(last position, index uint64) (position, bool) {
 	}
 }
 
-// lacks reports whether the log that ends with last definitely does not contain p. It returns false if a gap
+// logLacks reports whether the log that ends with last definitely does not contain p. It returns false if a gap
 // prevents the monitor from knowing.
-func (g *group) lacks(last, p position) bool {
-	found, known := g.at(last, p.Index)
+func (g *group) logLacks(last, p position) bool {
+	found, known := g.positionInLog(last, p.Index)
 	return last.Index < p.Index || known && found != p
 }

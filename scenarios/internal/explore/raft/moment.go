@@ -2,6 +2,10 @@ package raft
 
 import "fmt"
 
+// This file has what the Raft monitor tells the explorer, which searches for bugs with many simulated runs: protocol
+// events at which to inject a fault, and abstract group states by which to recognize a run that reached something
+// new.
+
 // A Kind is a kind of Raft protocol event.
 type Kind string
 
@@ -28,15 +32,15 @@ const (
 	FileChange       Kind = "file change"       // a node that changes any file; the leader of the file's group
 )
 
-// Nobody stands for a node that is not known.
-const Nobody = -1
+// UnknownNode stands for a node that is not known.
+const UnknownNode = -1
 
 // A Moment is a protocol event in a group. The explorer uses moments as triggers for faults.
 type Moment struct {
 	Kind       Kind
 	Group      string // [MetaGroup], or it begins with "S-" for a stream and "C-" for a consumer
-	Node, Peer int
-	Members    []int // nil if they are not known
+	Node, Peer int    // indexes in the topology, or UnknownNode; see the kinds
+	Members    []int  // nil if they are not known
 	Asset      Asset
 	// Detail is the text of a LogLine, or the operation and the kind of file of a FileChange.
 	Detail string
@@ -45,11 +49,13 @@ type Moment struct {
 // An Asset is the stream or the consumer that a group replicates. The meta group has the zero value.
 type Asset struct{ Account, Stream, Consumer string }
 
+// emit passes an event of the group to [Monitor.OnMoment].
 func (g *group) emit(kind Kind, node, peer int) { g.emitDetail(kind, node, peer, "") }
 
 func (g *group) emitDetail(kind Kind, node, peer int, detail string) {
 	if g.m.OnMoment != nil {
-		g.m.OnMoment(Moment{kind, g.name, node, peer, g.config().members.nodes(), g.m.assets[g.name], detail})
+		g.m.OnMoment(Moment{Kind: kind, Group: g.name, Node: node, Peer: peer, Members: g.config().members.nodes(),
+			Asset: g.m.assets[g.name], Detail: detail})
 	}
 }
 
@@ -64,26 +70,34 @@ func (m *Monitor) States() (states []string) {
 	return states
 }
 
+// state describes the group for [Monitor.States]. It compares each member's last acked entry with the
+// newest leader's term, and counts the members that are:
+//
+//   - deposed: former leaders that have not yet acked an entry of the newest term;
+//   - diverged: their log goes beyond the log with which the newest leader was elected (lastAtElection);
+//   - forgetful: they may have lost entries that they had acked.
 func (g *group) state() string {
-	const many = 3
-	c, r := g.config(), g.leaderTerms[g.newest]
-	var highest uint64
+	const many = 3                                       // caps the counts of terms
+	c, newest := g.config(), g.leaderTerms[g.newestTerm] // the membership, and the newest term that had a leader
+	var highestTerm uint64
 	var deposed, diverged, catchingUp int
 	for _, n := range c.members.nodes() {
-		x := g.replicas[n]
-		highest = max(highest, x.term)
-		if old, led := g.leaderTerms[x.term]; led && old.leader == n && x.held.Term < g.newest {
+		member := g.replicas[n]
+		highestTerm = max(highestTerm, member.term)
+		if old, led := g.leaderTerms[member.term]; led && old.leader == n && member.lastAcked.Term < g.newestTerm {
 			deposed++
 		}
-		if x.held.Term < g.newest && !r.base.Covers(x.held) {
+		if member.lastAcked.Term < g.newestTerm && !newest.lastAtElection.Covers(member.lastAcked) {
 			diverged++
 		}
-		if x.catchingUp {
+		if member.catchingUp {
 			catchingUp++
 		}
 	}
+	leaderlessTerms := highestTerm - min(highestTerm, g.newestTerm)
+	termsWithoutCommit := g.newestTerm - g.committed.Term
 	return fmt.Sprintf("%s: %d members, changing %t, %d terms without a leader, %d without a commit, "+
-		"%d deposed, %d diverged, %d catching up, %d forgetful", g.kind(), c.size, c.changedAt > g.committed.Index,
-		min(many, highest-min(highest, g.newest)), min(many, g.newest-g.committed.Term), deposed, diverged, catchingUp,
-		(g.forgetful() & c.members).size())
+		"%d deposed, %d diverged, %d catching up, %d forgetful", g.kind(), c.size, c.changeIndex > g.committed.Index,
+		min(many, leaderlessTerms), min(many, termsWithoutCommit), deposed, diverged, catchingUp,
+		(g.mayLackEntries() & c.members).size())
 }

@@ -1,16 +1,18 @@
 // Package raft checks Raft's invariants on nats-server from the outside. It reconstructs the state of every Raft
 // group from a simulated cluster's traffic, logs and files. A violation is a bug even if no client has noticed it.
 //
-//	routes and gateways ── Sent, Arrived ──┐           ┌── Violations, NotExamined
-//	logs and disks ── Logged, Changed ─────┼─ Monitor ─┼── OnMoment: when to inject a fault
-//	files at the end ── Inspect ───────────┘           └── States: what is new to a search
+//	routes and gateways ── Sent, OnBytesArrived ──┐           ┌── Violations, NotExamined
+//	logs and disks ── OnLogLine, OnFileChange ────┼─ Monitor ─┼── OnMoment: when to inject a fault
+//	files at the end ── InspectDisk ──────────────┘           └── States: what is new to a search
 //
 // A vote or an ack is a promise from the time it is sent, even if the network drops it. It counts towards a quorum
 // only once it has arrived.
 //
 // The monitor reports only what it can be sure of. It skips a check when it has not seen the entries involved. It
 // stops checking a group when Raft's assumptions no longer hold, for example because a fault has destroyed a
-// node's log, and says so in [Monitor.NotExamined].
+// node's log, and says so in [Monitor.NotExamined]. It cannot check encrypted or compressed routes, members behind a
+// leaf connection, or membership before nats-server 2.15. It does not compare the files of a stream's replicas if
+// they are encrypted, or behind the state that their node reports.
 package raft
 
 import (
@@ -53,17 +55,17 @@ type Monitor struct {
 
 	nodes []node // never changes
 
-	clock         int // logical time: advances with each message and each new connection
-	conns         map[[2]string]*conn
-	inboxes       map[string]inbox
-	groups        map[groupID]*group
-	assets        map[string]Asset  // by group name
-	syncs         map[string]string // group names, by the subject of their stream's catch-up requests
-	distrusted    set               // see [Monitor.Distrust]
-	expectLeaders bool              // see [Monitor.ExpectLeaders]
-	before215     bool              // a server is older than 2.15, and also changes membership outside the log
-	undecodable   string            // why the traffic cannot be decoded; "" if it can
-	violations    []Violation
+	clock              int                 // logical time: advances with each message and each new connection
+	conns              map[[2]string]*conn // by source and destination address
+	inboxes            map[string]inbox    // by subject
+	groups             map[groupID]*group
+	assets             map[string]Asset  // by group name
+	groupBySyncSubject map[string]string // group names, by the subject of their stream's catch-up requests
+	mayLoseState       nodeSet           // see [Monitor.AllowStateLoss]
+	expectLeaders      bool              // see [Monitor.ExpectLeaders]
+	hasPre215Server    bool              // a server is older than 2.15, and also changes membership outside the log
+	whyUndecodable     string            // why the traffic cannot be decoded; "" if it can
+	violations         []Violation
 }
 
 type node struct {
@@ -78,22 +80,22 @@ type groupID struct{ domain, name string }
 type inbox struct {
 	kind  inboxKind
 	group string
-	owner int
+	owner int // the node that sent the request
 }
 
 type inboxKind uint8
 
 const (
-	forVotes inboxKind = iota + 1
-	forAcks
-	forEntries  // entries of a Raft catch-up
-	forMessages // messages of a stream catch-up, which happens outside Raft
+	voteInbox inboxKind = iota + 1
+	ackInbox
+	raftCatchUpInbox   // entries of a Raft catch-up
+	streamCatchUpInbox // messages of a stream catch-up, which happens outside Raft
 )
 
 // New returns a monitor for nodes that have not started yet. It numbers them as the topology does.
 func New(t cluster.Topology) *Monitor {
 	m := &Monitor{conns: map[[2]string]*conn{}, inboxes: map[string]inbox{}, groups: map[groupID]*group{},
-		assets: map[string]Asset{}, syncs: map[string]string{}}
+		assets: map[string]Asset{}, groupBySyncSubject: map[string]string{}}
 	for _, site := range t.Clusters {
 		for _, id := range site.IDs() {
 			n := node{name: string(id), peer: store.PeerID(string(id))}
@@ -110,7 +112,8 @@ func New(t cluster.Topology) *Monitor {
 func (m *Monitor) Clone() *Monitor {
 	c := *m
 	c.OnMoment, c.violations = nil, slices.Clone(m.violations)
-	c.inboxes, c.assets, c.syncs = maps.Clone(m.inboxes), maps.Clone(m.assets), maps.Clone(m.syncs)
+	c.inboxes, c.assets, c.groupBySyncSubject = maps.Clone(m.inboxes), maps.Clone(m.assets),
+		maps.Clone(m.groupBySyncSubject)
 	c.conns, c.groups = maps.Clone(m.conns), maps.Clone(m.groups)
 	for key, old := range c.conns {
 		c.conns[key] = old.clone()
@@ -121,9 +124,9 @@ func (m *Monitor) Clone() *Monitor {
 	return &c
 }
 
-// Distrust records that a fault may destroy the node's stored state. From then on, the node is not blamed for
+// AllowStateLoss records that a fault may destroy the node's stored state. From then on, the node is not blamed for
 // forgetting a vote or an entry.
-func (m *Monitor) Distrust(node int) { m.distrusted = m.distrusted.with(node) }
+func (m *Monitor) AllowStateLoss(node int) { m.mayLoseState = m.mayLoseState.with(node) }
 
 // ExpectLeaders sets whether the nodes that can reach each other are free of faults from now on. If so, a
 // quorum of them must elect a leader, whatever has happened to the other nodes.
@@ -134,9 +137,9 @@ func (m *Monitor) ExpectLeaders(expectLeaders bool) {
 	}
 }
 
-// Logged processes a line of a node's log. Only the log reveals that an operator has overridden a group's
+// OnLogLine processes a line of a node's log. Only the log reveals that an operator has overridden a group's
 // quorum, after which Raft's guarantees no longer apply to that group.
-func (m *Monitor) Logged(node int, line string) {
+func (m *Monitor) OnLogLine(node int, line string) {
 	meta := m.group(node, MetaGroup)
 	meta.emitDetail(LogLine, node, meta.leader(), line)
 	if !strings.Contains(line, "] Evicted peers") && !strings.Contains(line, "] Unsafe quorum rescue") {
@@ -144,7 +147,7 @@ func (m *Monitor) Logged(node int, line string) {
 	}
 	for id, g := range m.groups {
 		if strings.Contains(line, " - "+id.name+"]") {
-			g.giveUp("an operator overrode its quorum")
+			g.stopChecking("an operator overrode its quorum")
 		}
 	}
 }
@@ -154,10 +157,10 @@ func (m *Monitor) Violations() []Violation { return m.violations }
 
 // NotExamined describes what the monitor could not check.
 func (m *Monitor) NotExamined() (notes []string) {
-	if m.undecodable != "" {
-		return []string{"Raft's rules: " + m.undecodable}
+	if m.whyUndecodable != "" {
+		return []string{"Raft's rules: " + m.whyUndecodable}
 	}
-	if m.before215 {
+	if m.hasPre215Server {
 		notes = append(notes, "Raft's rules for changes of membership: a server is older than 2.15")
 	}
 	for _, g := range m.groups {
@@ -185,53 +188,57 @@ func (m *Monitor) sortedGroups() []*group {
 	})
 }
 
-// handle processes a message at the time when it is sent. For a vote or an ack it returns a receipt, which the
+// handle processes a message at the time when it is sent. For a vote or an ack it returns an inFlightReply, which the
 // caller applies when the message arrives. Nodes also forward messages between clusters, so handle ignores a
 // Raft message whose sender is not the peer that it names.
-func (m *Monitor) handle(from, to int, msg message, at stamp) (r receipt) {
-	own := func(peer string) bool { return peer == m.nodes[from].peer }
+//
+// Requests are recognised by subject: $NRG.AE.GROUP is AppendEntries, $NRG.V.GROUP is a vote request, and
+// m.groupBySyncSubject has the subjects of stream catch-ups. Responses are recognised by the inbox that their request
+// registered.
+func (m *Monitor) handle(from, to int, msg message, at sendStamp) (r inFlightReply) {
+	isSender := func(peer string) bool { return peer == m.nodes[from].peer }
 	box := m.inboxes[msg.subject]
 	if name, ok := strings.CutPrefix(msg.subject, "$NRG.AE."); ok {
-		if a, ok := decodeAppend(msg.data); ok && own(a.leader) {
-			m.inboxes[msg.reply] = inbox{forAcks, name, from}
-			m.group(from, name).appended(from, a, at)
+		if a, ok := decodeAppend(msg.data); ok && isSender(a.leader) {
+			m.inboxes[msg.reply] = inbox{kind: ackInbox, group: name, owner: from}
+			m.group(from, name).onAppendEntries(from, a, at)
 		}
 	} else if name, ok := strings.CutPrefix(msg.subject, "$NRG.V."); ok {
-		if v, ok := decodeVoteRequest(msg.data); ok && own(v.candidate) {
-			m.inboxes[msg.reply] = inbox{forVotes, name, from}
-			m.group(from, name).campaigned(from, v, at)
+		if v, ok := decodeVoteRequest(msg.data); ok && isSender(v.candidate) {
+			m.inboxes[msg.reply] = inbox{kind: voteInbox, group: name, owner: from}
+			m.group(from, name).onVoteRequest(from, v, at)
 		}
-	} else if name := m.syncs[msg.subject]; name != "" {
-		m.inboxes[msg.reply] = inbox{forMessages, name, from}
+	} else if name := m.groupBySyncSubject[msg.subject]; name != "" {
+		m.inboxes[msg.reply] = inbox{kind: streamCatchUpInbox, group: name, owner: from}
 		m.group(from, name).emit(StreamCatchUp, from, to)
 	}
-	if box.kind == 0 {
+	if box.kind == 0 { // not a response
 		return r
 	}
 	switch g := m.group(box.owner, box.group); box.kind {
-	case forVotes:
-		if v, ok := decodeVote(msg.data); ok && own(v.peer) {
-			return g.voted(from, box.owner, v, at)
+	case voteInbox:
+		if v, ok := decodeVote(msg.data); ok && isSender(v.peer) {
+			return g.onVoteSent(from, box.owner, v, at)
 		}
-	case forAcks:
-		if a, ok := decodeAck(msg.data); ok && own(a.peer) && a.success {
-			return g.acknowledged(from, box.owner, a.last, at)
-		} else if ok && own(a.peer) && msg.reply != "" {
-			m.inboxes[msg.reply] = inbox{forEntries, box.group, from}
+	case ackInbox:
+		if a, ok := decodeAck(msg.data); ok && isSender(a.peer) && a.success {
+			return g.onAckSent(from, box.owner, a.last, at)
+		} else if ok && isSender(a.peer) && msg.reply != "" { // a rejection with a reply subject asks for a catch-up
+			m.inboxes[msg.reply] = inbox{kind: raftCatchUpInbox, group: box.group, owner: from}
 			g.catchUpRequested(from, box.owner, a.last, at)
 		}
-	case forEntries:
+	case raftCatchUpInbox:
 		if a, ok := decodeAppend(msg.data); ok {
 			g.catchUpSent(box.owner, from, a)
 		}
-	case forMessages:
+	case streamCatchUpInbox:
 		g.emit(StreamCatchUp, box.owner, from)
 	}
 	return r
 }
 
-// list formats a set of nodes, as in "n1, n3".
-func (m *Monitor) list(s set) string {
+// formatNodes formats a set of nodes, as in "n1, n3".
+func (m *Monitor) formatNodes(s nodeSet) string {
 	var names []string
 	for _, n := range s.nodes() {
 		names = append(names, m.nodes[n].name)

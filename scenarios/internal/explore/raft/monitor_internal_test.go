@@ -27,11 +27,11 @@ var traces = []struct {
 		t.campaign(n2, 1, pos(1, 2))
 	}},
 	{"a second vote with a new disk", excused, func(t *trace) {
-		t.Changed(n2, "mkdir", t.dir())
+		t.OnFileChange(n2, "mkdir", t.dir())
 		t.campaign(n2, 1, pos(0, 0))
 	}},
 	{"a second vote with a damaged disk", excused, func(t *trace) {
-		t.Distrust(n2)
+		t.AllowStateLoss(n2)
 		t.campaign(n2, 1, pos(1, 2))
 	}},
 	{"a lower term after a restart", TermWentBack, func(t *trace) {
@@ -49,7 +49,7 @@ var traces = []struct {
 	}},
 	{"the vote of a stranger", NoMajority, func(t *trace) { t.elect(n2, n4, 2, pos(1, 2)) }},
 	{"a quorum that an operator has lowered", excused, func(t *trace) {
-		t.Logged(n2, "[WRN] RAFT [abc - "+stream+"] Evicted peers [x y], cluster size is now 1")
+		t.OnLogLine(n2, "[WRN] RAFT [abc - "+stream+"] Evicted peers [x y], cluster size is now 1")
 		t.elect(n2, n4, 2, pos(1, 2))
 	}},
 	{"a vote for an old log", StaleVote, func(t *trace) { t.elect(n3, n2, 2, pos(1, 1)) }},
@@ -104,12 +104,12 @@ var traces = []struct {
 		t.append(n1, 1, 3, pos(1, 3))
 	}},
 	{"a commit with the quorum of fewer members", NoQuorum, func(t *trace) {
-		t.append(n1, 1, 2, pos(1, 2), part{partAdd, []byte(peerOf(n4))})
+		t.append(n1, 1, 2, pos(1, 2), entryPart{partAdd, []byte(peerOf(n4))})
 		t.ack(n2, n1, pos(1, 3))
 		t.append(n1, 1, 3, pos(1, 3))
 	}},
 	{"a removed leader that counts itself", NoQuorum, func(t *trace) {
-		t.append(n1, 1, 2, pos(1, 2), part{partRemove, []byte(peerOf(n1))})
+		t.append(n1, 1, 2, pos(1, 2), entryPart{partRemove, []byte(peerOf(n1))})
 		t.ack(n2, n1, pos(1, 3))
 		t.append(n1, 1, 3, pos(1, 3))
 	}},
@@ -120,8 +120,8 @@ var traces = []struct {
 		t.append(n1, 2, 3, pos(2, 4))
 	}},
 	{"two changes at once", TwoChanges, func(t *trace) {
-		t.append(n1, 1, 2, pos(1, 2), part{partAdd, []byte(peerOf(n4))})
-		t.append(n1, 1, 2, pos(1, 3), part{partRemove, []byte(peerOf(n3))})
+		t.append(n1, 1, 2, pos(1, 2), entryPart{partAdd, []byte(peerOf(n4))})
+		t.append(n1, 1, 2, pos(1, 3), entryPart{partRemove, []byte(peerOf(n3))})
 	}},
 	{"a leader with other members than its log", MembersDiffer, func(t *trace) {
 		t.campaign(n2, 2, pos(1, 2))
@@ -151,18 +151,18 @@ var traces = []struct {
 			t.campaign(n3, 2+term, pos(1, 1))
 		}
 	}},
-	{"sound files", "", func(t *trace) { t.Inspect(n2, t.disk(members(n1, n2, n3), "a")) }},
-	{"files with other members", MembersDiffer, func(t *trace) { t.Inspect(n2, t.disk(members(n1, n2), "a")) }},
-	{"files with another entry", EntriesDiffer, func(t *trace) { t.Inspect(n2, t.disk(members(n1, n2, n3), "x")) }},
-	{"files without an entry", CommitLost, func(t *trace) { t.Inspect(n2, t.disk(members(n1, n2, n3), "")) }},
+	{"sound files", "", func(t *trace) { t.InspectDisk(n2, t.disk(members(n1, n2, n3), "a")) }},
+	{"files with other members", MembersDiffer, func(t *trace) { t.InspectDisk(n2, t.disk(members(n1, n2), "a")) }},
+	{"files with another entry", EntriesDiffer, func(t *trace) { t.InspectDisk(n2, t.disk(members(n1, n2, n3), "x")) }},
+	{"files without an entry", CommitLost, func(t *trace) { t.InspectDisk(n2, t.disk(members(n1, n2, n3), "")) }},
 	{"files that were being deleted", "", func(t *trace) {
-		t.Changed(n2, "unlink", t.dir()+"/meta.inf")
-		t.Inspect(n2, t.disk(members(n1, n2, n3), ""))
+		t.OnFileChange(n2, "unlink", t.dir()+"/meta.inf")
+		t.InspectDisk(n2, t.disk(members(n1, n2, n3), ""))
 	}},
 	{"files with a snapshot", "", func(t *trace) {
 		d := t.disk(members(n1, n2, n3), "")
 		d[t.dir()+"/snapshots/snap.1.2"] = nil
-		t.Inspect(n2, d)
+		t.InspectDisk(n2, d)
 	}},
 	{"the probe of a half-open connection", "", func(t *trace) { t.write(n1, n3, "\n\n") }},
 	{"TLS", excused, func(t *trace) { t.write(n1, n3, "\x16\x03\x01") }},
@@ -218,8 +218,9 @@ func TestMomentsAndStates(t *testing.T) {
 	tr.append(n1, 1, 2, pos(1, 2), normal("never committed"))
 	tr.elect(n2, n3, 2, pos(1, 2))
 	tr.askForEntries(n3, n2, pos(1, 1))
-	tr.send(n2, n3, tr.inbox("c", n3), encodeAppend(n2, 2, 2, pos(1, 2), part{partSnapshot, nil}, members(n1, n2, n3)))
-	tr.Changed(n3, "create", tr.dir()+"/snapshots/snap.1.2.tmp")
+	tr.send(n2, n3, tr.inbox("c", n3),
+		encodeAppend(n2, 2, 2, pos(1, 2), entryPart{partSnapshot, nil}, members(n1, n2, n3)))
+	tr.OnFileChange(n3, "create", tr.dir()+"/snapshots/snap.1.2.tmp")
 	want := []Kind{Campaign, Vote, Elected, Append, Commit, Append, Campaign, Vote, Elected, CatchUp, SnapshotSent,
 		FileChange, SnapshotWrite}
 	if !slices.Equal(got, want) {
@@ -238,7 +239,7 @@ func TestAGroupThatFormsElectsByItsConfiguredSize(t *testing.T) {
 		tr.campaign(n1, 1, pos(0, 0))
 		tr.vote(n2, n1, 1, granted)
 		tr.append(n1, 1, 0, pos(0, 0), first)
-		tr.append(n1, 1, 0, pos(1, 1), part{partAdd, []byte(peerOf(n2))})
+		tr.append(n1, 1, 0, pos(1, 1), entryPart{partAdd, []byte(peerOf(n2))})
 		tr.campaign(n2, 2, pos(1, 2))
 		tr.vote(n3, n2, 2, granted)
 		tr.append(n2, 2, 0, pos(1, 2))
@@ -258,14 +259,14 @@ func TestAMomentSaysWhatItIsAbout(t *testing.T) {
 	tr.append(n3, 1, 0, pos(1, 1),
 		normal("\x00"+`{"client":{"acc":"A"},"stream":{"name":"ORDERS"},"group":{"name":"`+stream+`"}}`))
 	tr.group = stream
-	tr.append(n1, 1, 2, pos(1, 2), part{partRemove, []byte(peerOf(n2))})
-	tr.Changed(n2, "rename", tr.dir()+"/snapshots/snap.1.20")
-	tr.Changed(n2, "write", "jetstream/A/streams/ORDERS/obs/C1/o.dat")
-	tr.Logged(n2, "hello")
+	tr.append(n1, 1, 2, pos(1, 2), entryPart{partRemove, []byte(peerOf(n2))})
+	tr.OnFileChange(n2, "rename", tr.dir()+"/snapshots/snap.1.20")
+	tr.OnFileChange(n2, "write", "jetstream/A/streams/ORDERS/obs/C1/o.dat")
+	tr.OnLogLine(n2, "hello")
 	all, rest, orders := []int{n1, n2, n3}, []int{n1, n3}, Asset{Account: "A", Stream: "ORDERS"}
 	want := []Moment{
 		{Assignment, MetaGroup, n3, n1, all, Asset{}, ""},
-		{Append, MetaGroup, n3, Nobody, all, Asset{}, ""},
+		{Append, MetaGroup, n3, UnknownNode, all, Asset{}, ""},
 		{MembershipChange, stream, n1, n2, rest, orders, ""},
 		{FileChange, stream, n2, n1, rest, orders, "rename S- snap.."},
 		{FileChange, MetaGroup, n2, n3, all, Asset{}, "write obs o.dat"},

@@ -7,92 +7,108 @@ import (
 
 // This file checks log replication: a term has one leader, a leader commits only entries that a quorum has
 // acked, and a node keeps the committed entries that it has acked.
+//
+// The monitor (monitor.go) calls these methods as it decodes the traffic between the nodes. For each node it tracks
+// two log positions: lastAcked is the highest entry that the node has acked, and mustKeep is the highest committed
+// entry that it has held, and so must keep. Only a group's first violation is reported. Each method also emits the
+// protocol event that it saw, at which the explorer may inject a fault.
 
-// appended processes a leader's AppendEntries message, which is an entry or a heartbeat.
-func (g *group) appended(leader int, a appendEntry, at stamp) {
-	g.checkTerm(leader, a.term, true, at)
+// onAppendEntries processes a leader's AppendEntries message, which is an entry or a heartbeat.
+func (g *group) onAppendEntries(leader int, a appendEntry, at sendStamp) {
+	g.checkTerm(leader, a.term, true /* persisted */, at)
 	r, hasLeader := g.leaderTerms[a.term]
 	if hasLeader && r.leader != leader {
-		if g.m.distrusted != 0 {
-			g.giveUp(lostState)
+		// A distrusted node is one whose data a fault may have destroyed. If it lost its stored vote, it may have
+		// voted twice. After stopChecking, reportViolation does nothing.
+		if g.m.mayLoseState != 0 {
+			g.stopChecking(reasonLostState)
 		}
-		g.violate(TwoLeaders, "both %s and %s were the leader of term %d", g.node(r.leader), g.node(leader), a.term)
+		g.reportViolation(TwoLeaders, "both %s and %s were the leader of term %d",
+			g.nodeName(r.leader), g.nodeName(leader), a.term)
 		return
 	}
-	fresh := false
+	isNewEntry := false
 	if len(a.parts) > 0 {
-		fresh = g.record(leader, a)
+		isNewEntry = g.recordEntry(leader, a)
 	}
 	if !hasLeader {
-		r = g.elected(leader, a)
+		r = g.onElected(leader, a)
 	}
-	if a.last().Covers(r.last) {
+	if a.last().Covers(r.last) { // Covers is Raft's "at least as up to date as"
 		r.last = a.last()
 	}
-	commits := a.commit > r.commit
+	advancesCommit := a.commit > r.commit
 	r.commit = max(r.commit, a.commit)
 	g.leaderTerms[a.term] = r
-	g.hold(leader, a.last(), at)
-	if commits {
-		g.commit(a)
+	g.advanceLastAcked(leader, a.last(), at)
+	if advancesCommit {
+		g.checkCommit(a)
 	}
-	kind, peer := momentOf(a, !hasLeader, fresh, commits), Nobody
-	if kind == MembershipChange {
+	kind, peer := eventKindOf(a, !hasLeader, isNewEntry, advancesCommit), UnknownNode
+	if kind == MembershipChange { // the entry's data is the ID of the added or removed peer
 		peer = g.nodeOf(string(a.parts[0].data))
 	}
 	g.emit(kind, leader, peer)
 }
 
-// momentOf classifies an AppendEntries message, given whether it is the first of its term, carries a new entry,
+// eventKindOf classifies an AppendEntries message, given whether it is the first of its term, carries a new entry,
 // and advances the commit index.
-func momentOf(a appendEntry, first, fresh, commits bool) Kind {
+func eventKindOf(a appendEntry, first, isNewEntry, advancesCommit bool) Kind {
 	switch {
 	case first:
 		return Elected
-	case fresh && (a.parts[0].kind == partAdd || a.parts[0].kind == partRemove):
+	case isNewEntry && (a.parts[0].kind == partAdd || a.parts[0].kind == partRemove):
 		return MembershipChange
-	case fresh && a.parts[0].kind == partTransfer:
+	case isNewEntry && a.parts[0].kind == partTransfer:
 		return Transfer
-	case fresh:
+	case isNewEntry:
 		return Append
-	case commits:
+	case advancesCommit:
 		return Commit
 	}
 	return Heartbeat
 }
 
-// commit checks the commit index that a leader announces in a.
-func (g *group) commit(a appendEntry) {
-	p, known := g.at(a.previous, a.commit)
-	if !known || p.Index <= g.committed.Index && !g.lacks(g.committed, p) {
-		return
+// checkCommit checks the commit index that a leader announces in a.
+func (g *group) checkCommit(a appendEntry) {
+	committed, known := g.positionInLog(a.previous, a.commit)
+	if !known {
+		return // the monitor has not seen the entry
+	}
+	if committed.Index <= g.committed.Index && !g.logLacks(g.committed, committed) {
+		return // nothing new: the entry is in the log that is known to be committed
 	}
 	terms := slices.Sorted(maps.Keys(g.leaderTerms))
 	// The quorum may have formed under an earlier leader, which was deposed before it could announce the
 	// commit.
-	if !slices.ContainsFunc(terms, func(t uint64) bool { return p.Term <= t && t <= a.term && g.hadQuorum(t, p) }) {
+	if !slices.ContainsFunc(terms, func(t uint64) bool {
+		return committed.Term <= t && t <= a.term && g.hadQuorum(t, committed)
+	}) {
 		r := g.leaderTerms[a.term]
-		g.blame(r.leader, NoQuorum, "committed %s when it knew only %s to have it; the members are %s", describe(p),
-			g.m.list(g.holders(a.term, p.Index)), g.m.list(g.entries[r.last].config.members))
+		// Unlike reportViolation, reportNodeViolation stops checking instead if a fault may have destroyed the node's data.
+		g.reportNodeViolation(r.leader, NoQuorum, "committed %s when it knew only %s to have it; the members are %s",
+			describe(committed), g.m.formatNodes(g.holders(a.term, committed.Index)),
+			g.m.formatNodes(g.entries[r.last].config.members))
 	}
+	// Leaders of later terms may have been elected before this announcement was seen. They must have the entry too.
 	for _, t := range terms {
 		if t > a.term {
-			g.checkComplete(t, g.leaderTerms[t], p)
+			g.checkComplete(t, g.leaderTerms[t], committed)
 		}
 	}
-	if p.Index > g.committed.Index {
-		g.committed, g.committedIn = p, a.term
+	if committed.Index > g.committed.Index {
+		g.committed, g.committedInTerm = committed, a.term
 		for n := range g.replicas {
-			g.advanceSafe(n)
+			g.advanceMustKeep(n)
 		}
 	}
 }
 
 // holders returns the leader of term, and the nodes whose ack of index or later has reached that leader.
-func (g *group) holders(term, index uint64) set {
-	s := set(0).with(g.leaderTerms[term].leader)
+func (g *group) holders(term, index uint64) nodeSet {
+	s := nodeSet(0).with(g.leaderTerms[term].leader)
 	for n := range g.replicas {
-		if g.acked[inTerm{term, n}] >= index {
+		if g.acked[termAndNode{term, n}] >= index {
 			s = s.with(n)
 		}
 	}
@@ -105,58 +121,67 @@ func (g *group) hadQuorum(term uint64, p position) bool {
 	holders := g.holders(term, p.Index)
 	for last := g.leaderTerms[term].last; last.Index >= p.Index; last.Index-- {
 		e := g.entries[last]
-		old := config{members: e.config.before, size: e.config.before.size()}
-		byOldMembers := g.m.before215 && old.known() && old.quorum(holders)
-		if !e.config.known() || e.config.quorum(holders) || byOldMembers {
+		old := config{members: e.config.previousMembers, size: e.config.previousMembers.size()}
+		// A server older than 2.15 may still count by the members from before the last change.
+		byOldMembers := g.m.hasPre215Server && old.known() && old.isQuorum(holders)
+		if !e.config.known() || e.config.isQuorum(holders) || byOldMembers {
 			return true
 		}
-		last.Term = e.previousTerm
+		last.Term = e.previousTerm // with the decrement of the index, this steps back to the previous entry
 	}
 	return false
 }
 
-// acknowledged processes a follower's ack of its log up to last, when the ack is sent. The ack is ignored if
+// onAckSent processes a follower's ack of its log up to last, when the ack is sent. The ack is ignored if
 // the follower had already voted in a later term.
-func (g *group) acknowledged(follower, leader int, last position, at stamp) receipt {
+func (g *group) onAckSent(follower, leader int, last position, at sendStamp) inFlightReply {
 	r := &g.replicas[follower]
-	if t, ok := g.leaderTerms[last.Term]; !ok || t.leader != leader || last.Term < r.term && at.after(r.termAt) {
-		return receipt{}
+	if t, ok := g.leaderTerms[last.Term]; !ok || t.leader != leader {
+		return inFlightReply{} // the ack does not go to the leader of the entry's term
 	}
-	if g.hold(follower, last, at); r.catchingUp {
+	// Messages can overtake each other, so after is true only if the ack was certainly created later than the vote.
+	if last.Term < r.term && at.after(r.termStamp) {
+		return inFlightReply{}
+	}
+	g.advanceLastAcked(follower, last, at)
+	if r.catchingUp {
 		r.catchingUp = false
 		g.emit(CaughtUp, follower, leader)
 	}
-	return receipt{kind: forAcks, group: g.name, from: follower, to: leader, acked: last}
+	return inFlightReply{kind: ackInbox, group: g.name, from: follower, to: leader, acked: last}
 }
 
-// hold records that the node's log reaches at least last.
-func (g *group) hold(node int, last position, at stamp) {
-	if r := &g.replicas[node]; !r.held.Covers(last) {
-		r.held, r.heldAt = last, at
-		g.advanceSafe(node)
+// advanceLastAcked records that the node's log reaches at least last.
+func (g *group) advanceLastAcked(node int, last position, at sendStamp) {
+	if r := &g.replicas[node]; !r.lastAcked.Covers(last) {
+		r.lastAcked, r.lastAckedStamp = last, at
+		g.advanceMustKeep(node)
 	}
 }
 
-// advanceSafe advances the node's safe position if the node holds all committed entries. The node must keep them
-// from then on.
-func (g *group) advanceSafe(node int) {
+// advanceMustKeep advances the node's mustKeep position if the node holds all committed entries. The node must keep
+// them from then on.
+func (g *group) advanceMustKeep(node int) {
 	r := &g.replicas[node]
-	if r.held.Index >= g.committed.Index && (r.held.Term == g.committed.Term || r.held.Term >= g.committedIn) {
-		r.safe = g.committed
+	// A long enough log could still be a diverged branch. It cannot be if it comes from the leader that wrote the
+	// committed entry, from the leader that committed it, or from a later leader.
+	onCommittedBranch := r.lastAcked.Term == g.committed.Term || r.lastAcked.Term >= g.committedInTerm
+	if r.lastAcked.Index >= g.committed.Index && onCommittedBranch {
+		r.mustKeep = g.committed
 	}
 }
 
-// checkLogLength checks that a log ending with last is long enough to have the node's safe position.
+// checkLogLength checks that a log ending with last is long enough to have the node's mustKeep position.
 func (g *group) checkLogLength(node int, last position) {
-	if safe := g.replicas[node].safe; last.Index < safe.Index {
-		g.blame(node, CommitLost, "lost the committed %s, which it had acknowledged; its log ends with %s",
+	if safe := g.replicas[node].mustKeep; last.Index < safe.Index {
+		g.reportNodeViolation(node, CommitLost, "lost the committed %s, which it had acknowledged; its log ends with %s",
 			describe(safe), describe(last))
 	}
 }
 
 // catchUpRequested processes a follower's catch-up request for the entries after last.
-func (g *group) catchUpRequested(follower, leader int, last position, at stamp) {
-	if at.after(g.replicas[follower].heldAt) {
+func (g *group) catchUpRequested(follower, leader int, last position, at sendStamp) {
+	if at.after(g.replicas[follower].lastAckedStamp) { // otherwise the request may predate the ack
 		g.checkLogLength(follower, last)
 	}
 	g.replicas[follower].catchingUp = true
@@ -168,7 +193,7 @@ func (g *group) catchUpSent(follower, leader int, a appendEntry) {
 	if a.isSnapshot() {
 		g.emit(SnapshotSent, follower, leader)
 	} else if len(a.parts) > 0 {
-		g.record(leader, a)
+		g.recordEntry(leader, a)
 		g.emit(CatchUpEntry, follower, leader)
 	}
 }

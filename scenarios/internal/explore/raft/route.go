@@ -10,16 +10,20 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// This file extracts Raft messages from the raw bytes of route and gateway connections, and tracks which of
-// them have arrived.
+// The Monitor checks Raft's safety rules from outside the servers, by watching a simulated network. This file extracts
+// Raft messages from the raw bytes of route and gateway connections, and tracks which of them have arrived.
+//
+// The simulation calls Sent when a machine writes bytes, and OnBytesArrived when the network delivers them. Sent passes
+// each Raft message to [Monitor.handle]. For a vote or an ack, that returns an inFlightReply, which waits in the
+// connection until its last byte has arrived, because only then can it count towards a quorum.
 
 // A conn is one direction of a route or a gateway.
 type conn struct {
-	opened        int // logical time; see Monitor.clock
-	from, to      int
-	unread        []byte    // the beginning of an incomplete message
-	sent, arrived int       // bytes
-	inFlight      []receipt // sent but not yet arrived, oldest first
+	opened        int             // logical time; see Monitor.clock
+	from, to      int             // node indexes
+	unread        []byte          // the beginning of an incomplete message
+	sent, arrived int             // bytes
+	inFlight      []inFlightReply // sent but not yet arrived, oldest first
 }
 
 func (c *conn) clone() *conn {
@@ -31,14 +35,14 @@ func (c *conn) clone() *conn {
 	return &d
 }
 
-// A stamp is the logical time at which a message was sent, and the time at which its connection was opened,
+// A sendStamp is the logical time at which a message was sent, and the time at which its connection was opened,
 // which also identifies the connection.
-type stamp struct{ at, opened int }
+type sendStamp struct{ at, opened int }
 
 // after reports whether s, which was sent later than o, was also definitely created later. Messages can
 // overtake each other on different connections, so that is certain only if both used the same connection, or if
 // the connection of s was opened after o was sent.
-func (s stamp) after(o stamp) bool { return s.opened == o.opened || s.opened > o.at }
+func (s sendStamp) after(o sendStamp) bool { return s.opened == o.opened || s.opened > o.at }
 
 // A message is a NATS protocol message. subject and reply are empty unless [nextSubject] recognises them.
 type message struct {
@@ -50,7 +54,7 @@ type message struct {
 // "n1:6222".
 func (m *Monitor) Sent(from, to string, data []byte) {
 	c := m.conn(from, to)
-	if c == nil || m.undecodable != "" {
+	if c == nil || m.whyUndecodable != "" {
 		return
 	}
 	c.sent += len(data)
@@ -60,11 +64,12 @@ func (m *Monitor) Sent(from, to string, data []byte) {
 		if n == 0 {
 			break
 		}
-		if rest = rest[n:]; msg.subject == "" {
+		rest = rest[n:]
+		if msg.subject == "" {
 			continue
 		}
 		m.clock++
-		if r := m.handle(c.from, c.to, msg, stamp{m.clock, c.opened}); r.kind != 0 {
+		if r := m.handle(c.from, c.to, msg, sendStamp{at: m.clock, opened: c.opened}); r.kind != 0 { // a vote or an ack
 			r.end = c.sent - len(rest)
 			c.inFlight = append(c.inFlight, r)
 		}
@@ -72,16 +77,18 @@ func (m *Monitor) Sent(from, to string, data []byte) {
 	c.unread = append(c.unread[:0], rest...)
 }
 
-// Arrived records that the next size bytes of a connection have reached the receiver, and counts the votes and
+// OnBytesArrived records that the next size bytes of a connection have reached the receiver, and counts the votes and
 // acks that they complete.
-func (m *Monitor) Arrived(from, to string, size int) {
+func (m *Monitor) OnBytesArrived(from, to string, size int) {
 	c := m.conns[[2]string{from, to}]
 	if c == nil {
 		return
 	}
-	for c.arrived += size; len(c.inFlight) > 0 && c.inFlight[0].end <= c.arrived; c.inFlight = c.inFlight[1:] {
+	c.arrived += size
+	for len(c.inFlight) > 0 && c.inFlight[0].end <= c.arrived {
 		r := c.inFlight[0]
-		m.group(r.from, r.group).received(r)
+		c.inFlight = c.inFlight[1:]
+		m.group(r.from, r.group).onReplyArrived(r)
 	}
 }
 
@@ -91,18 +98,18 @@ func (m *Monitor) conn(from, to string) *conn {
 	if known {
 		return c
 	}
-	a, fromServer := m.end(from)
-	b, toServer := m.end(to)
-	if a >= 0 && b >= 0 && (fromServer || toServer) {
+	fromNode, fromListens := m.parseAddress(from)
+	toNode, toListens := m.parseAddress(to)
+	if fromNode >= 0 && toNode >= 0 && (fromListens || toListens) {
 		m.clock++
-		c = &conn{opened: m.clock, from: a, to: b}
+		c = &conn{opened: m.clock, from: fromNode, to: toNode}
 	}
 	m.conns[[2]string{from, to}] = c
 	return c
 }
 
-// end returns the node of an address, or -1, and whether the port is the route or gateway port.
-func (m *Monitor) end(address string) (n int, listens bool) {
+// parseAddress returns the node of an address, or -1, and whether the port is the route or gateway port.
+func (m *Monitor) parseAddress(address string) (n int, listens bool) {
 	name, number, _ := strings.Cut(address, ":")
 	port, _ := strconv.Atoi(number) // 0 is no such port
 	return slices.IndexFunc(m.nodes, func(n node) bool { return n.name == name }),
@@ -111,18 +118,19 @@ func (m *Monitor) end(address string) (n int, listens bool) {
 
 var (
 	crlf = []byte("\r\n")
-	// before215Version is in the INFO of a release before 2.15.
+	// before215Version matches the INFO of a release before 2.15. Such a release also changes a group's membership
+	// outside the Raft log, so the monitor must relax its membership rules.
 	before215Version = regexp.MustCompile(`"version":"2\.(\d|1[0-4])\.`)
 )
 
 // parse returns the first protocol message in b and its length. The length is 0 if the message is incomplete,
 // or if the traffic cannot be decoded, which parse then records in the monitor.
 func (m *Monitor) parse(b []byte) (msg message, n int) {
-	if len(b) > 0 && b[0] == '\n' { // the probe of a half-open fault
+	if len(b) > 0 && b[0] == '\n' { // a stray byte, which the probe of the half-open fault writes
 		return msg, 1
 	}
-	if len(b) > 0 && (b[0] < '+' || b[0] > 'Z') {
-		m.undecodable = "routes or gateways are encrypted or compressed"
+	if len(b) > 0 && (b[0] < '+' || b[0] > 'Z') { // every operation starts with "+", "-" or a capital letter
+		m.whyUndecodable = "routes or gateways are encrypted or compressed"
 		return msg, 0
 	}
 	line, rest, complete := bytes.Cut(b, crlf)
@@ -132,12 +140,13 @@ func (m *Monitor) parse(b []byte) (msg message, n int) {
 	n = len(line) + len(crlf)
 	op, args, _ := bytes.Cut(line, []byte(" "))
 	if !bytes.HasSuffix(op, []byte("MSG")) {
-		m.before215 = m.before215 || string(op) == "INFO" && before215Version.Match(args)
+		m.hasPre215Server = m.hasPre215Server || string(op) == "INFO" && before215Version.Match(args)
 		return msg, n
 	}
+	// The last argument of RMSG, HMSG and the like is the size of the payload.
 	size, err := strconv.Atoi(string(line[bytes.LastIndexByte(line, ' ')+1:]))
 	if err != nil || size < 0 {
-		m.undecodable = "a route or a gateway has an unknown protocol"
+		m.whyUndecodable = "a route or a gateway has an unknown protocol"
 		return msg, 0
 	}
 	if len(rest) < size+len(crlf) {

@@ -45,7 +45,7 @@ func (t *trace) write(from, to int, data string) {
 	a, b := fmt.Sprintf("n%d:%d", from+1, 30000+t.starts[from]), fmt.Sprintf("n%d:6222", to+1)
 	for _, segment := range []string{data[:len(data)/2], data[len(data)/2:]} {
 		if t.Sent(a, b, []byte(segment)); !t.lost {
-			t.Arrived(a, b, len(segment))
+			t.OnBytesArrived(a, b, len(segment))
 		}
 	}
 }
@@ -67,7 +67,7 @@ func (t *trace) vote(n, candidate int, term uint64, flags byte) {
 	t.send(n, candidate, t.inbox("v", candidate), append(append(numbers(nil, term), peerOf(n)...), flags))
 }
 
-func encodeAppend(n int, term, commit uint64, previous position, parts ...part) []byte {
+func encodeAppend(n int, term, commit uint64, previous position, parts ...entryPart) []byte {
 	b := le.AppendUint16(numbers([]byte(peerOf(n)), term, commit, previous.Term, previous.Index), uint16(len(parts)))
 	for _, p := range parts {
 		b = append(append(le.AppendUint32(b, uint32(1+len(p.data))), p.kind), p.data...)
@@ -75,7 +75,7 @@ func encodeAppend(n int, term, commit uint64, previous position, parts ...part) 
 	return append(b, 0)
 }
 
-func (t *trace) append(n int, term, commit uint64, previous position, parts ...part) {
+func (t *trace) append(n int, term, commit uint64, previous position, parts ...entryPart) {
 	t.send(n, (n+1)%3, "$NRG.AE."+t.group+" "+t.inbox("a", n), encodeAppend(n, term, commit, previous, parts...))
 }
 
@@ -89,15 +89,15 @@ func (t *trace) askForEntries(n, leader int, last position) {
 		append(append(numbers(nil, last.Term, last.Index), peerOf(n)...), 0))
 }
 
-func members(nodes ...int) part {
+func members(nodes ...int) entryPart {
 	b := le.AppendUint32(le.AppendUint32(nil, uint32(len(nodes))), uint32(len(nodes)))
 	for _, n := range nodes {
 		b = append(b, peerOf(n)...)
 	}
-	return part{partMembers, b}
+	return entryPart{partMembers, b}
 }
 
-func normal(text string) part { return part{partNormal, []byte(text)} }
+func normal(text string) entryPart { return entryPart{partNormal, []byte(text)} }
 
 // elect makes a node the leader with one more vote.
 func (t *trace) elect(n, voter int, term uint64, last position) {
@@ -120,7 +120,7 @@ func (t *trace) dir() string { return "jetstream/$SYS/_js_/" + t.group }
 // restartInMemory starts a node again with its votes and without its log.
 func (t *trace) restartInMemory(n int) {
 	t.starts[n]++
-	t.Changed(n, "mkdir", t.dir()+"/snapshots")
+	t.OnFileChange(n, "mkdir", t.dir()+"/snapshots")
 }
 
 type disk map[string][]byte
@@ -135,9 +135,9 @@ func (d disk) Read(file string) ([]byte, error) {
 }
 
 // disk has a log with the members and then normal entries, all of term 1.
-func (t *trace) disk(peers part, texts string) disk {
+func (t *trace) disk(peers entryPart, texts string) disk {
 	var block []byte
-	parts := []part{members(n1, n2, n3)}
+	parts := []entryPart{members(n1, n2, n3)}
 	for text := range strings.FieldsSeq(texts) {
 		parts = append(parts, normal(text))
 	}

@@ -13,13 +13,15 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
-// This file decodes nats-server's Raft messages. The layouts mirror its server/raft.go, with field sizes in
-// bytes in parentheses. A position is term(8) index(8).
+// This file decodes the Raft messages that the monitor sees on the simulated network and in the nodes' logs. The
+// decoders mirror decodeAppendEntry, decodeAppendEntryResponse, decodeVoteRequest, decodeVoteResponse and
+// decodePeerState in nats-server's server/raft.go. Layouts give field sizes in bytes in parentheses. A position is
+// term(8) index(8).
 
 // All numbers are little endian.
 var le = binary.LittleEndian
 
-const peerLen = 8
+const peerLen = 8 // the length of a peer ID
 
 type position = store.Position
 
@@ -32,19 +34,20 @@ type appendEntry struct {
 	leader       string
 	term, commit uint64
 	previous     position
-	parts        []part
+	parts        []entryPart
 	sum          uint32 // of the parts
 }
 
-type part struct {
+// An entryPart is one of the operations that a log entry batches. nats-server calls it an Entry.
+type entryPart struct {
 	kind byte
 	data []byte
 }
 
-// Types of parts.
+// Types of parts. They are the values of nats-server's EntryType.
 const (
 	partNormal   = 0
-	partMembers  = 2
+	partMembers  = 2 // EntryPeerState
 	partAdd      = 3
 	partRemove   = 4
 	partTransfer = 5
@@ -52,7 +55,7 @@ const (
 )
 
 func decodeAppend(b []byte) (a appendEntry, ok bool) {
-	const head = 42
+	const head = 42 // the fields up to and including count
 	if len(b) < head {
 		return a, false
 	}
@@ -67,7 +70,8 @@ func decodeAppend(b []byte) (a appendEntry, ok bool) {
 		if rest = rest[4:]; size <= 0 || size > len(rest) {
 			return a, false
 		}
-		a.parts, rest = append(a.parts, part{rest[0], rest[1:size]}), rest[size:]
+		a.parts = append(a.parts, entryPart{kind: rest[0], data: rest[1:size]})
+		rest = rest[size:]
 	}
 	a.sum = crc32.ChecksumIEEE(b[head : len(b)-len(rest)])
 	return a, true
@@ -82,6 +86,7 @@ func (a appendEntry) last() position {
 }
 
 // isSnapshot reports whether a is a catch-up snapshot, which replaces the entries up to a.previous.
+// nats-server's sendSnapshotToFollower sends the snapshot and the members together.
 func (a appendEntry) isSnapshot() bool {
 	return len(a.parts) == 2 && a.parts[0].kind == partSnapshot && a.parts[1].kind == partMembers
 }
@@ -97,7 +102,7 @@ func decodeAck(b []byte) (ack, bool) {
 	if len(b) != 25 {
 		return ack{}, false
 	}
-	return ack{positionAt(b), string(b[16:24]), b[24] == 1}, true
+	return ack{last: positionAt(b), peer: string(b[16:24]), success: b[24] == 1}, true
 }
 
 // A voteRequest is term(8) last(16) candidate(8).
@@ -111,7 +116,7 @@ func decodeVoteRequest(b []byte) (voteRequest, bool) {
 	if len(b) != 32 {
 		return voteRequest{}, false
 	}
-	return voteRequest{le.Uint64(b), positionAt(b[8:]), string(b[24:])}, true
+	return voteRequest{term: le.Uint64(b), last: positionAt(b[8:]), candidate: string(b[24:])}, true
 }
 
 // A vote is term(8) peer(8) flags(1).
@@ -125,7 +130,7 @@ func decodeVote(b []byte) (vote, bool) {
 	if len(b) != 17 {
 		return vote{}, false
 	}
-	return vote{le.Uint64(b), string(b[8:16]), b[16]&1 != 0, b[16]&2 != 0}, true
+	return vote{term: le.Uint64(b), peer: string(b[8:16]), granted: b[16]&1 != 0, empty: b[16]&2 != 0}, true
 }
 
 // decodeMembers reads size(4) count(4) [peer(8)]... The size is larger than the count while the
@@ -144,7 +149,7 @@ func decodeMembers(b []byte) (peers []string, size int) {
 // An assignment is a meta group entry that assigns a stream or a consumer to a Raft group, or deletes it.
 type assignment struct {
 	Asset
-	group, sync string
+	group, sync string // the Raft group's name, and the subject of the stream's catch-up requests
 }
 
 // decodeAssignment decodes an operation byte followed by JSON, which may be compressed with S2.
@@ -167,5 +172,7 @@ func decodeAssignment(data []byte) (assignment, bool) {
 	}
 	var stream struct{ Name string }
 	ok := json.Unmarshal(raw.Stream, &stream.Name) == nil || json.Unmarshal(raw.Stream, &stream) == nil
-	return assignment{Asset{cmp.Or(raw.Client.Svc, raw.Client.Acc), stream.Name, raw.Name}, raw.Group.Name, raw.Sync}, ok
+	// As in the server's ClientInfo.serviceAccount, the service account takes precedence over the client's own.
+	asset := Asset{Account: cmp.Or(raw.Client.Svc, raw.Client.Acc), Stream: stream.Name, Consumer: raw.Name}
+	return assignment{Asset: asset, group: raw.Group.Name, sync: raw.Sync}, ok
 }

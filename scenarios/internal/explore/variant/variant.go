@@ -1,6 +1,6 @@
-// Package variant defines the topologies and server settings from which exploration picks at random. A
-// [simulated.Variant] refers to them by name. Findings store only these names, so the meaning of a name must
-// not change.
+// Package variant defines the topologies and server settings from which 'chaos explore' picks at random when it
+// searches simulated clusters for failures. A [simulated.Variant] refers to them by name. A finding, the saved plan of
+// a failed run, stores only these names, so the meaning of a name must not change.
 package variant
 
 import (
@@ -11,40 +11,41 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// A Shape is a named topology.
-type Shape struct {
+// A NamedTopology is a topology that a variant can select by name.
+type NamedTopology struct {
 	Name   string
 	Weight int // relative frequency; large topologies are rare because each node costs CPU time
 	cluster.Topology
 }
 
-// UsualTopology is the topology of a [simulated.Variant] that names none.
-const UsualTopology = "three"
+// DefaultTopology is the topology of a [simulated.Variant] that names none.
+const DefaultTopology = "three"
 
-// Shapes returns all topologies, starting with the smallest.
-func Shapes() []Shape {
-	site := func(name string, first, count int) cluster.Site {
-		return cluster.Site{Name: name, Nodes: cluster.Numbered(first, count)}
+// Topologies returns all topologies, starting with the smallest.
+func Topologies() []NamedTopology {
+	site := func(name string, firstNode, count int) cluster.Site {
+		return cluster.Site{Name: name, Nodes: cluster.Numbered(firstNode, count)}
 	}
 	of := func(sites ...cluster.Site) cluster.Topology { return cluster.Topology{Clusters: sites} }
 	leaf := cluster.Site{Name: "leaf", Nodes: cluster.Numbered(4, 1), LeafOf: "hub"}
 	hub, edge := site("hub", 1, 3), leaf
 	hub.Domain, edge.Domain = "hub", "edge"
-	return []Shape{
-		{"one", 4, cluster.Single(1, 0)},
-		{UsualTopology, 12, cluster.Single(3, 0)},
-		{"spare", 2, cluster.Single(3, 1)},
-		{"five", 4, cluster.Single(5, 0)},
-		{"leaf", 1, of(site("hub", 1, 3), leaf)},
-		{"leaf-domain", 1, of(hub, edge)},
-		{"gateways", 1, of(site("east", 1, 3), site("west", 4, 3))},
+	// cluster.Single takes the number of members and of spare nodes, which can join later.
+	return []NamedTopology{
+		{Name: "one", Weight: 4, Topology: cluster.Single(1, 0)},
+		{Name: DefaultTopology, Weight: 12, Topology: cluster.Single(3, 0)},
+		{Name: "spare", Weight: 2, Topology: cluster.Single(3, 1)},
+		{Name: "five", Weight: 4, Topology: cluster.Single(5, 0)},
+		{Name: "leaf", Weight: 1, Topology: of(site("hub", 1, 3), leaf)},
+		{Name: "leaf-domain", Weight: 1, Topology: of(hub, edge)},
+		{Name: "gateways", Weight: 1, Topology: of(site("east", 1, 3), site("west", 4, 3))},
 	}
 }
 
 // LayoutOf returns the topology that v names or, if it names none, a single cluster with the given number of
 // nodes.
 func LayoutOf(v simulated.Variant, nodes int) cluster.Topology {
-	for _, t := range Shapes() {
+	for _, t := range Topologies() {
 		if t.Name == v.Topology {
 			return t.Topology
 		}
@@ -52,8 +53,8 @@ func LayoutOf(v simulated.Variant, nodes int) cluster.Topology {
 	return cluster.Spec{Size: nodes}.Layout()
 }
 
-// LastNode returns the node that is down in the stage "lagging" and for [simulated.Variant.OneDown]. Which
-// groups it leads depends on the seed.
+// LastNode returns the last member of the first cluster. It is the node that is down when a run starts from the stage
+// "lagging", and with [simulated.Variant.OneDown]. Which Raft groups it leads depends on the seed.
 func LastNode(t cluster.Topology) cluster.NodeID {
 	ids := t.Clusters[0].Members()
 	return ids[len(ids)-1]
@@ -75,15 +76,15 @@ type Need int
 
 // The needs of settings.
 const (
-	Nothing   Need = iota
-	Routes         // more than one node
-	Generator      // the jetstream workload; the others use one account and expect no rejections
+	Nothing        Need = iota
+	Routes              // more than one node
+	NeedsGenerator      // the workload "jetstream"; other workloads use one account and expect no rejections
 )
 
 // Settings that other code asks for.
 const (
-	Encryption    = "encryption"    // a group
-	PeriodicSync  = "periodic-sync" // also a group
+	Encryption    = "encryption"    // the name of a Group
+	PeriodicSync  = "periodic-sync" // the name of a Setting, and of its Group
 	SecondAccount = "second-account"
 )
 
@@ -96,27 +97,42 @@ func Settings() []Setting {
 	account := func(limits s) s { return s{"accounts": s{cluster.DefaultAccount: js(limits)}} }
 	from := func(subject string) s { return s{"account": cluster.DefaultAccount, "subject": subject} }
 	return []Setting{
-		{"aes", Encryption, "", 6, Nothing, js(s{"key": key, "cipher": "aes"})},
-		{"chacha", Encryption, "", 6, Nothing, js(s{"key": key, "cipher": "chacha"})},
-		{PeriodicSync, PeriodicSync, "v2.10.0", 20, Nothing, js(s{"sync_interval": "2m"})},
+		{Name: "aes", Group: Encryption, Percent: 6, Needs: Nothing,
+			values: js(s{"key": key, "cipher": "chacha"})},
+		{Name: "chacha", Group: Encryption, Percent: 6, Needs: Nothing,
+			values: js(s{"key": key, "cipher": "chacha"})},
+		{Name: PeriodicSync, Group: PeriodicSync, Since: "v2.10.0", Percent: 20, Needs: Nothing,
+			values: js(s{"sync_interval": "2m"})},
 		// Each periodic sync also compacts blocks, and drops tombstones.
-		{"frequent-sync", PeriodicSync, "v2.10.0", 25, Nothing, js(s{"sync_interval": "1s"})},
-		{"meta-compact", "", "v2.12.2", 20, Routes, js(s{"meta_compact": 4})},
-		{"meta-compact-sync", "", "v2.15.0", 10, Routes, js(s{"meta_compact_sync": true})},
-		{"slow-catchup", "", "v2.10.0", 15, Routes, js(s{"max_outstanding_catchup": kiB})},
-		{"no-route-pool", "pool", "v2.10.0", 10, Routes, s{"cluster": s{"pool_size": -1}}},
-		{"small-route-pool", "pool", "v2.10.0", 10, Routes, s{"cluster": s{"pool_size": 1}}},
-		{"account-traffic", "", "v2.11.0", 8, Routes, account(s{"cluster_traffic": "owner"})},
-		{"account-storage", "storage", "", 10, Generator, account(s{"max_file": 256 * kiB, "max_mem": 128 * kiB})},
-		{"server-storage", "storage", "", 5, Generator, js(s{"max_file": 512 * kiB, "max_mem": 128 * kiB})},
-		{"account-assets", "", "", 10, Generator, account(s{"max_streams": 3, "max_consumers": 3})},
-		{"max-ha-assets", "", "", 4, Generator, js(s{"limits": s{"max_ha_assets": 4}})},
-		{SecondAccount, "", "", 10, Generator, s{"accounts": s{
-			cluster.DefaultAccount: s{"exports": []any{s{"stream": "core.a.>"}, s{"service": "core.b.*"}}},
-			"PEER": s{"imports": []any{
-				s{"stream": from("core.a.>"), "prefix": "peer"}, s{"service": from("core.b.*"), "to": "peer.core.b.*"},
-			}},
-		}}},
+		{Name: "frequent-sync", Group: PeriodicSync, Since: "v2.10.0", Percent: 25, Needs: Nothing,
+			values: js(s{"sync_interval": "1s"})},
+		{Name: "meta-compact", Since: "v2.12.2", Percent: 20, Needs: Routes,
+			values: js(s{"meta_compact": 4})},
+		{Name: "meta-compact-sync", Since: "v2.15.0", Percent: 10, Needs: Routes,
+			values: js(s{"meta_compact_sync": true})},
+		{Name: "slow-catchup", Since: "v2.10.0", Percent: 15, Needs: Routes,
+			values: js(s{"max_outstanding_catchup": kiB})},
+		{Name: "no-route-pool", Group: "pool", Since: "v2.10.0", Percent: 10, Needs: Routes,
+			values: s{"cluster": s{"pool_size": -1}}},
+		{Name: "small-route-pool", Group: "pool", Since: "v2.10.0", Percent: 10, Needs: Routes,
+			values: s{"cluster": s{"pool_size": 1}}},
+		{Name: "account-traffic", Since: "v2.11.0", Percent: 8, Needs: Routes,
+			values: account(s{"cluster_traffic": "owner"})},
+		{Name: "account-storage", Group: "storage", Percent: 10, Needs: NeedsGenerator,
+			values: account(s{"max_file": 256 * kiB, "max_mem": 128 * kiB})},
+		{Name: "server-storage", Group: "storage", Percent: 5, Needs: NeedsGenerator,
+			values: js(s{"max_file": 512 * kiB, "max_mem": 128 * kiB})},
+		{Name: "account-assets", Percent: 10, Needs: NeedsGenerator,
+			values: account(s{"max_streams": 3, "max_consumers": 3})},
+		{Name: "max-ha-assets", Percent: 4, Needs: NeedsGenerator,
+			values: js(s{"limits": s{"max_ha_assets": 4}})},
+		{Name: SecondAccount, Percent: 10, Needs: NeedsGenerator,
+			values: s{"accounts": s{
+				cluster.DefaultAccount: s{"exports": []any{s{"stream": "core.a.>"}, s{"service": "core.b.*"}}},
+				"PEER": s{"imports": []any{
+					s{"stream": from("core.a.>"), "prefix": "peer"}, s{"service": from("core.b.*"), "to": "peer.core.b.*"},
+				}},
+			}}},
 	}
 }
 
