@@ -71,8 +71,8 @@ func failoverAfter(d time.Duration) string {
 
 // Builds with fast failover have tighter bounds. Only those that include a silence follow the setting.
 func TestBoundsFollowTheRecordedFailover(t *testing.T) {
-	inputs := []string{`{}`, `{"fast_failover":true}`, failoverAfter(failover.ShortTimeout), failoverAfter(failover.DefaultTimeout),
-		failoverAfter(failover.MaxTimeout)}
+	inputs := []string{`{}`, `{"fast_failover":true}`, failoverAfter(failover.ShortTimeout),
+		failoverAfter(failover.DefaultTimeout), failoverAfter(failover.MaxTimeout)}
 	for _, c := range []struct {
 		scenario, id string
 		bounds       []float64
@@ -98,7 +98,9 @@ func TestBoundsFollowTheRecordedFailover(t *testing.T) {
 }
 
 func TestEditedFailoverBuysNoBound(t *testing.T) {
-	for _, after := range []time.Duration{-time.Second, failover.ShortTimeout - 1, failover.MaxTimeout + 1, math.MaxInt64} {
+	for _, after := range []time.Duration{
+		-time.Second, failover.ShortTimeout - 1, failover.MaxTimeout + 1, math.MaxInt64,
+	} {
 		if _, err := derived("partition", failoverAfter(after)); err == nil {
 			t.Errorf("the gate derives claims from a failover after %v", after)
 		}

@@ -33,7 +33,7 @@ import (
 )
 
 // RequiredFamilies must run before a default run can show anything.
-var RequiredFamilies = slices.Concat(label.FoundingFamilies, []string{"noop-faults"})
+var RequiredFamilies = slices.Concat(label.CoreFamilies, []string{"noop-faults"})
 
 // All lists every scenario.
 func All() []engine.Scenario {

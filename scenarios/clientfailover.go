@@ -52,7 +52,7 @@ func gapsOfKill(*engine.Run) (core, jetstream float64) {
 }
 
 func gapsOfFreeze(r *engine.Run) (core, jetstream float64) {
-	return catalogue.FastSilenceGap, catalogue.AfterSilence(r, catalogue.FastSilenceGap)
+	return catalogue.FastSilenceGap, catalogue.AdjustForFailover(r, catalogue.FastSilenceGap)
 }
 
 func dataplaneFailover(name, what string, fault faults.Constructor, fast fastGaps) engine.Scenario {
@@ -68,8 +68,8 @@ func dataplaneFailover(name, what string, fault faults.Constructor, fast fastGap
 		MinDensity: 1,
 		Steps: func(p *engine.Plan) []engine.Step {
 			return catalogue.UnderLoad(failingOverQuickly(p, dataplaneClients()), slices.Concat(
-				follower.StepsFromInjection(catalogue.LastAnswers()),
-				leader.StepsFromInjection(catalogue.LastAnswers()),
+				follower.StepsFromInjection(catalogue.AwaitInFlightReplies()),
+				leader.StepsFromInjection(catalogue.AwaitInFlightReplies()),
 				[]engine.Step{engine.Hold("last deliveries", 2*time.Second)})...)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
@@ -107,7 +107,7 @@ func dataplaneClients() []workload.Workload {
 	}
 }
 
-// failingOverQuickly sets clients of membershipd up as sut/client/README.md recommends. Those of plain
+// failingOverQuickly sets clients of membershipd up as docs/clients.md recommends. Those of plain
 // nats-server would gain nothing: its elections take seconds.
 func failingOverQuickly(p *engine.Plan, clients []workload.Workload) []workload.Workload {
 	if !p.Server().Promises(cluster.ServesDuringElections) {
@@ -130,8 +130,8 @@ func failingOverQuickly(p *engine.Plan, clients []workload.Workload) []workload.
 // failoverClaims are about all clients, and about those that were connected to the lost node.
 func failoverClaims(r *engine.Run, p catalogue.FaultPhase, fast fastGaps, usualGap float64) []reports.Claim {
 	fastCore, fastGap := fast(r)
-	maxGap, maxCore, maxMoved := catalogue.Bound(r, fastGap, usualGap), catalogue.Bound(r, fastCore, coreGap),
-		catalogue.Bound(r, fastGap, leaderLostGap)
+	maxGap, maxCore, maxMoved := catalogue.LimitForBuild(r, fastGap, usualGap),
+		catalogue.LimitForBuild(r, fastCore, coreGap), catalogue.LimitForBuild(r, fastGap, leaderLostGap)
 	core, jetstream := clientsOn(r, p.Name)
 	gaps := func(id, text string, maxGap float64, clients []string) reports.Claim {
 		c := check.ClientGaps{Window: p.Window(), Clients: clients, MaxGapSeconds: maxGap, EndSeconds: dataplaneStranded}

@@ -92,7 +92,7 @@ func wipedMajority() engine.Scenario {
 			ids := p.ShuffledNodes()
 			steps := []engine.Step{engine.StartAll(), engine.Converge("first start"),
 				engine.StartLoad(traffic.Writers(p)...), engine.MoreOps(4 * traffic.OpsBefore)}
-			steps = append(steps, catalogue.WhileClientsRest("before the disks are lost", engine.StopAll(syscall.SIGTERM),
+			steps = append(steps, catalogue.WithClientsPaused("before the disks are lost", engine.StopAll(syscall.SIGTERM),
 				engine.Do("wipe the disks of "+engine.JoinIDs(ids[:2]), func(ctx context.Context, r *engine.Run) error {
 					return errors.Join(catalogue.WipeNode(ctx, r, ids[0]), catalogue.WipeNode(ctx, r, ids[1]))
 				}),
@@ -132,7 +132,7 @@ func startCases(rng *rand.Rand, full bool) (empty, later []startCase) {
 func startMark(n int) string { return fmt.Sprintf("start-%d", n) }
 
 func (c startCase) start(n int) []engine.Step {
-	return catalogue.Starting(engine.Mark(startMark(n)), engine.Start(c.pause, c.order...),
+	return catalogue.WithStartTurn(engine.Mark(startMark(n)), engine.Start(c.pause, c.order...),
 		engine.Converge(fmt.Sprintf("start %d, %v", n, c)))
 }
 
@@ -146,7 +146,7 @@ func (c startCase) stop() []engine.Step {
 		return []engine.Step{engine.StopAll(syscall.SIGKILL)}
 	}
 	node := c.order[len(c.order)-1]
-	return catalogue.WhileClientsRest("before the wipe", engine.StopAll(syscall.SIGTERM),
+	return catalogue.WithClientsPaused("before the wipe", engine.StopAll(syscall.SIGTERM),
 		engine.Do("wipe the disk of "+string(node), func(ctx context.Context, r *engine.Run) error {
 			return catalogue.WipeNode(ctx, r, node)
 		}))

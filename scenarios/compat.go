@@ -67,12 +67,12 @@ func NewPlan(s Scenario, kind cluster.Kind, seed uint64, full bool, n Nemesis) *
 	return engine.NewPlan(s, kind, seed, full, n)
 }
 
-// UnderFaults is a plan in which these steps inject faults while clients use the cluster. The marks
-// "faults" and "faults-end" enclose the faults and the time after them, in which every client must
-// be served again.
+// UnderFaults returns steps that run the given fault steps while clients use the cluster. The marks "faults" and
+// "faults-end" enclose the faults and the recovery period after them, within which every client must be served
+// again.
 func UnderFaults(clients []workload.Workload, faults ...engine.Step) []engine.Step {
 	return traffic.UnderLoad(clients, slices.Concat([]engine.Step{engine.Mark("faults")}, faults, []engine.Step{
 		engine.Converge("after the last fault"), engine.MoreOps(traffic.OpsBetween),
-		engine.Hold("every client recovers", (catalogue.SequenceGap+1)*time.Second), engine.Mark("faults-end"),
+		engine.Hold("every client recovers", (catalogue.MaxMultiFaultGap+1)*time.Second), engine.Mark("faults-end"),
 	})...)
 }

@@ -56,7 +56,7 @@ func loneNode(id cluster.NodeID) engine.Scenario {
 func loneNodeSteps(id, second, third cluster.NodeID) []engine.Step {
 	type steps = []engine.Step
 	start := func(mark string, id cluster.NodeID, until engine.Step) steps {
-		return catalogue.Starting(engine.Mark(mark), engine.Start(0, id), until)
+		return catalogue.WithStartTurn(engine.Mark(mark), engine.Start(0, id), until)
 	}
 	settings := &workload.Control{Clients: traffic.ControlClients, Keys: traffic.ControlKeys, Rate: 4}
 	return slices.Concat(
@@ -71,7 +71,7 @@ func loneNodeSteps(id, second, third cluster.NodeID) []engine.Step {
 		steps{engine.StopAll(syscall.SIGTERM)},
 		start("ran-alone", id, untilLive(id, "ran-alone")),
 		steps{engine.Hold("alone after the cluster had run", startedFor), waitfor.Evidence("ran-second")},
-		catalogue.Starting(engine.Mark("ran-second"), engine.Start(0, second), waitfor.Evidence("ran-third"),
+		catalogue.WithStartTurn(engine.Mark("ran-second"), engine.Start(0, second), waitfor.Evidence("ran-third"),
 			engine.Mark("ran-third"), engine.Start(0, third), engine.Converge("third node after the cluster had run")),
 
 		leftAlone(faults.Nodes(second, third)),
@@ -83,7 +83,7 @@ func leftAlone(peers faults.Selector) []engine.Step {
 	return slices.Concat(
 		[]engine.Step{engine.Inject("peers-killed", faults.Kill(), peers),
 			engine.Mark("left"), engine.Hold("alone after both peers were killed", loneFor), engine.Mark("left-end")},
-		catalogue.Starting(engine.Heal("peers-killed"), engine.Converge("the peers are back")),
+		catalogue.WithStartTurn(engine.Heal("peers-killed"), engine.Converge("the peers are back")),
 		[]engine.Step{engine.MoreOps(60), waitfor.Traffic(), engine.StopLoad(), engine.Converge("at the end")},
 	)
 }
@@ -121,7 +121,7 @@ func loneNodeClaims(r *engine.Run, node, second string) []reports.Claim {
 	cs := []reports.Claim{
 		catalogue.NeverReady("never-ready-empty",
 			"Alone on an empty store the node is never ready, and names the missing quorum.",
-			check.HealthCheck{Nodes: []string{node}, Window: empty, ReasonContains: catalogue.NoQuorum}),
+			check.HealthCheck{Nodes: []string{node}, Window: empty, ReasonContains: catalogue.NoQuorumReasons}),
 		alive("live-empty", empty),
 		refusesWrites("no-ack-empty", "Alone on an empty store the node acknowledges no write.",
 			engine.Window("empty-alone", "empty-third")),
@@ -131,20 +131,21 @@ func loneNodeClaims(r *engine.Run, node, second string) []reports.Claim {
 				Window: engine.Window("empty-second", "empty-third"), ReasonContains: []string{"first start"}}),
 		catalogue.NeverReady("never-ready-after-run",
 			"Alone after the cluster had run the node is never ready, and names the "+
-				"missing quorum.", check.HealthCheck{Nodes: []string{node}, Window: ran, ReasonContains: catalogue.NoQuorum}),
+				"missing quorum.",
+			check.HealthCheck{Nodes: []string{node}, Window: ran, ReasonContains: catalogue.NoQuorumReasons}),
 		alive("live-after-run", ran),
 		refusesWrites("no-ack-after-run", "Alone after the cluster had run the node acknowledges no write.", ran),
 		engine.Claim("writes-return", "With the second node, writes to the orders succeed again.",
 			check.Availability{Window: engine.Window("ran-second", "ran-third"), Targets: []string{traffic.OrdersStream},
-				WithinSeconds: catalogue.Bound(r, catalogue.FastReturn, catalogue.WritesReturn), MinOK: 10}),
+				WithinSeconds: catalogue.LimitForBuild(r, catalogue.FastWriteRecovery, catalogue.MaxWriteRecovery), MinOK: 10}),
 		engine.Claim("two-ready", "With the second node, both are ready.",
 			check.HealthCheck{Probe: "ready", Nodes: []string{node, second}, Window: engine.Window("ran-second", "ran-third"),
 				Want: check.WantEnds200, MinHz: catalogue.MinPollHz}),
 		catalogue.NeverReady("never-ready-left", "After its peers were killed the node is not ready, from 5 s on.",
-			check.HealthCheck{Nodes: []string{node}, Window: left, GraceSeconds: catalogue.QuorumGrace,
-				ReasonContains: catalogue.NoQuorum}),
+			check.HealthCheck{Nodes: []string{node}, Window: left, GraceSeconds: catalogue.QuorumGraceSeconds,
+				ReasonContains: catalogue.NoQuorumReasons}),
 		engine.Claim("out-of-rotation", "After its peers were killed load balancers are told to avoid the node, from 5 s on.",
-			check.HealthCheck{Probe: "traffic", Nodes: []string{node}, Window: left, GraceSeconds: catalogue.QuorumGrace,
+			check.HealthCheck{Probe: "traffic", Nodes: []string{node}, Window: left, GraceSeconds: catalogue.QuorumGraceSeconds,
 				Want: check.WantNever200, MinHz: catalogue.MinPollHz}),
 		alive("live-left", left),
 		refusesWrites("no-ack-left", "After its peers were killed the node acknowledges no new write.", left),
@@ -161,7 +162,7 @@ func loneNodeClaims(r *engine.Run, node, second string) []reports.Claim {
 // instead of silence.
 func refusesWrites(id, text string, w check.Window) reports.Claim {
 	return engine.Claim(id, text+" Clients get errors.",
-		check.NoAck{Window: w, MinAttempts: 30, MaxSilenceSeconds: catalogue.LongestSilence})
+		check.NoAck{Window: w, MinAttempts: 30, MaxSilenceSeconds: catalogue.MaxResponseWait})
 }
 
 // LoneLeader kills the two nodes that do not lead the meta group.
@@ -180,13 +181,13 @@ func LoneLeader() engine.Scenario {
 		Claims: func(r *engine.Run) []reports.Claim {
 			var reason []string
 			if r.Plan.Server().Promises(cluster.ReadyNeedsQuorum) {
-				reason = catalogue.NoQuorum
+				reason = catalogue.NoQuorumReasons
 			}
 			left := engine.Window("left", "left-end")
 			return []reports.Claim{
 				catalogue.NeverReady("never-ready-alone", "The meta leader alone is not ready, from 5 s on.",
-					check.HealthCheck{Nodes: cluster.Names(r.Chosen["survivor"]), Window: left, GraceSeconds: catalogue.QuorumGrace,
-						ReasonContains: reason}),
+					check.HealthCheck{Nodes: cluster.Names(r.Chosen["survivor"]), Window: left,
+						GraceSeconds: catalogue.QuorumGraceSeconds, ReasonContains: reason}),
 				refusesWrites("no-ack-left", "No new write is acknowledged.", left),
 				traffic.StreamIntact(80), engine.Converged(r), engine.ReplicasAgree(traffic.OrdersReplicas),
 				engine.FaultsInForce(r),
@@ -238,7 +239,8 @@ func frozenPeers() engine.Scenario {
 			left := engine.Window("left", "left-end")
 			return append(traffic.SettingsClaims(r),
 				catalogue.NeverReady("never-ready-alone", "The meta leader alone is not ready, from 5 s on.",
-					check.HealthCheck{Nodes: cluster.Names(r.Chosen["survivor"]), Window: left, GraceSeconds: catalogue.QuorumGrace}),
+					check.HealthCheck{Nodes: cluster.Names(r.Chosen["survivor"]), Window: left,
+						GraceSeconds: catalogue.QuorumGraceSeconds}),
 				engine.Claim("no-ack-left", "No new write is acknowledged.", check.NoAck{Window: left, MinAttempts: 3}),
 				engine.Converged(r), engine.ReplicasAgree(traffic.SettingsReplicas), engine.FaultsInForce(r),
 				engine.EnoughTraffic(check.Preconditions{MinOps: 100, MinBefore: 30, MinDuring: 3, MinAfter: 20,

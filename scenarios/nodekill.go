@@ -33,11 +33,11 @@ func nodeKill() engine.Scenario {
 			p.Rand.Shuffle(len(victims), func(i, j int) { victims[i], victims[j] = victims[j], victims[i] })
 			steps := []engine.Step{engine.Mark("kills")}
 			for i := range patientKills {
-				kill := catalogue.Phase(catalogue.KillName(i), faults.Kill(), victims[i%len(victims)])
-				steps = append(steps, kill.Steps(catalogue.LastAnswers(), waitfor.Evidence("kills-end"))...)
+				kill := catalogue.Phase(catalogue.KillLabel(i), faults.Kill(), victims[i%len(victims)])
+				steps = append(steps, kill.Steps(catalogue.AwaitInFlightReplies(), waitfor.Evidence("kills-end"))...)
 			}
 			for i := range hastyKills {
-				name := catalogue.KillName(patientKills + i)
+				name := catalogue.KillLabel(patientKills + i)
 				steps = append(steps, engine.Inject(name, faults.Kill(), victims[i%len(victims)]),
 					engine.Hold("one node down", catalogue.NodeDownFor), engine.Heal(name), catalogue.UntilRejoined(name))
 			}
@@ -59,12 +59,12 @@ func nodeKill() engine.Scenario {
 // killGaps bounds a fast failover apart from the catch-up that follows a hasty kill.
 func killGaps(r *engine.Run, kills check.Window) []reports.Claim {
 	if !r.FastFailover() {
-		return []reports.Claim{catalogue.WritesGoOn("write-gap", kills, killGap, 100)}
+		return []reports.Claim{catalogue.WritesContinue("write-gap", kills, killGap, 100)}
 	}
-	patient := engine.Window(kills.From, catalogue.KillName(patientKills-1)+"-end")
+	patient := engine.Window(kills.From, catalogue.KillLabel(patientKills-1)+"-end")
 	return []reports.Claim{
-		catalogue.WritesGoOn("write-gap", patient, catalogue.FastKillGap, 20),
-		catalogue.WritesGoOn("write-gap-with-catch-up", kills, fastHastyGap, 100),
+		catalogue.WritesContinue("write-gap", patient, catalogue.FastKillGap, 20),
+		catalogue.WritesContinue("write-gap-with-catch-up", kills, fastHastyGap, 100),
 	}
 }
 
@@ -75,7 +75,7 @@ func survivorsInRotation(r *engine.Run) (cs []reports.Claim) {
 		return nil
 	}
 	for i := range patientKills {
-		name := catalogue.KillName(i)
+		name := catalogue.KillLabel(i)
 		survivors := cluster.Names(r.Plan.Others(r.Chosen[name]...))
 		cs = append(cs, engine.Claim("in-rotation-"+name,
 			"While one node is down load balancers may use the others, also during elections.",

@@ -56,7 +56,7 @@ func losePair(n int, pair [2]cluster.NodeID) []engine.Step {
 		engine.Inject(first, faults.Kill(), faults.Nodes(pair[0])),
 		engine.Inject(second, faults.Kill(), faults.Nodes(pair[1])),
 		engine.Mark(lostMark(n)), engine.Hold("no quorum", noQuorumFor),
-	}, catalogue.Starting(
+	}, catalogue.WithStartTurn(
 		engine.Mark(firstMark(n)), engine.Heal(first), waitfor.Evidence(secondMark(n)),
 		engine.Mark(secondMark(n)), engine.Heal(second),
 		engine.Converge(fmt.Sprintf("after the loss of %s and %s", pair[0], pair[1])),
@@ -68,17 +68,17 @@ func lostPairClaims(r *engine.Run, n int, pair [2]cluster.NodeID) []reports.Clai
 	survivor := string(r.Plan.Others(pair[:]...)[0])
 	var reason []string
 	if r.Plan.Server().Promises(cluster.ReadyNeedsQuorum) {
-		reason = catalogue.NoQuorum
+		reason = catalogue.NoQuorumReasons
 	}
 	return []reports.Claim{
 		refusesWrites(fmt.Sprintf("no-ack-%d", n), fmt.Sprintf("With %s and %s killed no new write is acknowledged.", pair[0],
 			pair[1]), lost),
 		catalogue.NeverReady(fmt.Sprintf("survivor-not-ready-%d", n), survivor+", left alone, is not ready, from 5 s on.",
-			check.HealthCheck{Nodes: []string{survivor}, Window: lost, GraceSeconds: catalogue.QuorumGrace,
+			check.HealthCheck{Nodes: []string{survivor}, Window: lost, GraceSeconds: catalogue.QuorumGraceSeconds,
 				ReasonContains: reason}),
 		engine.Claim(fmt.Sprintf("writes-return-%d", n), fmt.Sprintf("With %s back, writes to the orders succeed again.",
 			pair[0]),
 			check.Availability{Window: engine.Window(firstMark(n), secondMark(n)), Targets: []string{traffic.OrdersStream},
-				WithinSeconds: catalogue.Bound(r, catalogue.FastReturn, catalogue.WritesReturn), MinOK: 10}),
+				WithinSeconds: catalogue.LimitForBuild(r, catalogue.FastWriteRecovery, catalogue.MaxWriteRecovery), MinOK: 10}),
 	}
 }

@@ -35,7 +35,7 @@ func short() engine.Scenario {
 			return append(traffic.ConsumerClaims(),
 				traffic.StreamIntact(20), engine.Converged(r), traffic.ReplicasAgree(r), traffic.NoFalseReady(),
 				engine.FaultsInForce(r),
-				traffic.KVLinearizable(r, 10), catalogue.WritesGoOn("write-gap", engine.Window("kill", "kill-end"), 0, 10),
+				traffic.KVLinearizable(r, 10), catalogue.WritesContinue("write-gap", engine.Window("kill", "kill-end"), 0, 10),
 				engine.Claim("kv-durable", "Each key ends with its last acknowledged value.",
 					check.KVDurable{Target: traffic.OrdersBucket, MinKeys: 2}),
 				engine.Claim("control-durable", "Each setting ends with its last acknowledged value.",

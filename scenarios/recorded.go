@@ -23,7 +23,7 @@ func Expected(ev reports.Evidence, h *history.History) (gate.Expected, error) {
 		claims, err := engine.RecordedClaims(s, ev, h)
 		return gate.Expected{Family: s.Family, Claims: claims}, err
 	}
-	if ev.Family == regressions.OwnFamily {
+	if ev.Family == regressions.UserFamily {
 		return gate.Expected{Family: ev.Family, Claims: ev.Claims}, nil
 	}
 	return gate.Expected{}, fmt.Errorf("this version has no scenario %s", ev.Name())

@@ -9,20 +9,25 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// beforeDefault is a write gap in seconds that no daemon keeps which waits for [failover.Default].
-const beforeDefault = 2.7
+// shortFailoverGap is the longest allowed write gap, in seconds. It is below [failover.DefaultTimeout], so a daemon
+// that waits for the default timeout cannot meet it.
+const shortFailoverGap = 2.7
 
-// shortFailover is dataplane-pause with the shortest --failover-after. Its bounds do not follow what the daemon
-// states, so it fails if the flag has no effect.
+// shortFailover returns the dataplane-pause scenario with the shortest --failover-after. Its limits are fixed
+// instead of being derived from the timeout that the daemon reports, so it fails if the flag has no effect.
 func shortFailover() engine.Scenario {
 	s := dataplaneFailover("pause", "freezes", faults.Pause(), func(*engine.Run) (core, jetstream float64) {
 		return catalogue.FastSilenceGap, catalogue.FastSilenceGap
 	})
-	s.Name, s.Family, s.Nightly, s.Only = "short-failover", "short-failover", true, cluster.Membershipd
-	s.FailoverAfter, s.Doc = failover.ShortTimeout, "with --failover-after "+failover.ShortTimeout.String()+", "+s.Doc
-	claims, frozen := s.Claims, engine.Window("pause-leader", "pause-leader-end")
+	s.Name, s.Family = "short-failover", "short-failover"
+	s.Nightly = true
+	s.Only = cluster.Membershipd
+	s.FailoverAfter = failover.ShortTimeout
+	s.Doc = "with --failover-after " + failover.ShortTimeout.String() + ", " + s.Doc
+	claims := s.Claims
+	frozen := engine.Window("pause-leader", "pause-leader-end")
 	s.Claims = func(r *engine.Run) []reports.Claim {
-		return append(claims(r), catalogue.WritesGoOn("write-gap", frozen, beforeDefault, 20))
+		return append(claims(r), catalogue.WritesContinue("write-gap", frozen, shortFailoverGap, 20))
 	}
 	return s
 }

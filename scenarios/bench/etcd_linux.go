@@ -23,37 +23,43 @@ import (
 	"github.com/unibus/unibus/sut/loopback"
 )
 
-// etcdSystem is the etcd in PATH, with its default settings and without TLS.
+// This file runs etcd for the failover benchmark, as a reference for how fast another Raft system recovers. A system
+// (failover.go) is a program to measure, and a raftCluster (failover_outage.go) is the interface through which the
+// benchmark kills, freezes and writes to its three nodes.
+
+// etcdSystem returns the etcd in PATH as a system to compare with. It runs with default settings and without TLS.
 func etcdSystem(ctx context.Context) system {
 	version, err := exec.CommandContext(ctx, "etcd", "--version").Output()
 	if err != nil {
-		return system{name: "etcd", missing: fmt.Sprintf("%v; Debian's package is etcd-server", err)}
+		return system{name: "etcd", unavailable: fmt.Sprintf("%v; Debian's package is etcd-server", err)}
 	}
-	return system{name: "etcd@v" + string(regexp.MustCompile(`\d\S*`).Find(version)), with: withEtcd}
+	return system{name: "etcd@v" + string(regexp.MustCompile(`\d\S*`).Find(version)), withCluster: withEtcd}
 }
 
-// etcd is a cluster of child processes. Clients use its JSON gateway.
+// etcd is a raftCluster of etcd child processes. Requests go through etcd's JSON gateway.
 type etcd struct {
 	dir            string
 	clients, peers []loopback.Port
-	running        [members]*exec.Cmd
+	running        [clusterSize]*exec.Cmd
 	http           http.Client
 }
 
-func withEtcd(ctx context.Context, f func(replicated) error) (err error) {
-	runtime.LockOSThread() // the kernel kills a child when the thread that started it ends
+// withEtcd starts a temporary etcd cluster, calls f with it, and removes the cluster.
+func withEtcd(ctx context.Context, f func(raftCluster) error) (err error) {
+	// Pdeathsig kills a child when the thread that started it exits, so keep this thread alive.
+	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	ports, err := loopback.ReserveAll(2 * members)
+	ports, err := loopback.ReserveAll(2 * clusterSize)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, loopback.ReleaseAll(ports)) }()
-	e := &etcd{clients: ports[:members], peers: ports[members:], http: http.Client{Transport: &http.Transport{}}}
+	e := &etcd{clients: ports[:clusterSize], peers: ports[clusterSize:], http: http.Client{Transport: &http.Transport{}}}
 	if e.dir, err = os.MkdirTemp("", "bench-etcd-"); err != nil {
 		return fmt.Errorf("create a folder for etcd: %w", err)
 	}
 	defer func() { err = errors.Join(err, e.close(ctx)) }()
-	for node := range members {
+	for node := range clusterSize {
 		if err := e.start(ctx, node); err != nil {
 			return err
 		}
@@ -73,9 +79,9 @@ func (e *etcd) close(ctx context.Context) (err error) {
 func (e *etcd) logFile(node int) string { return filepath.Join(e.dir, fmt.Sprint(node, ".log")) }
 
 func (e *etcd) start(_ context.Context, node int) error {
-	var all []string
+	var initialCluster []string
 	for i, p := range e.peers {
-		all = append(all, fmt.Sprintf("%d=http://%s", i, p.Addr))
+		initialCluster = append(initialCluster, fmt.Sprintf("%d=http://%s", i, p.Addr))
 	}
 	log, err := os.Create(e.logFile(node))
 	if err != nil {
@@ -83,11 +89,12 @@ func (e *etcd) start(_ context.Context, node int) error {
 	}
 	defer log.Close() //nolint:errcheck // only the child writes
 	client, peer := "http://"+e.clients[node].Addr, "http://"+e.peers[node].Addr
-	cmd := exec.Command("etcd", "--name", fmt.Sprint(node), "--initial-cluster", strings.Join(all, ","),
+	cmd := exec.Command("etcd", "--name", fmt.Sprint(node), "--initial-cluster", strings.Join(initialCluster, ","),
 		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
 		"--listen-client-urls", client, "--advertise-client-urls", client)
-	cmd.Dir, cmd.Stderr = e.dir, log
-	cmd.Env = []string{} // the user's ETCD_DATA_DIR may name real data
+	cmd.Dir = e.dir
+	cmd.Stderr = log
+	cmd.Env = []string{} // an inherited ETCD_DATA_DIR could point to the user's real data
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start etcd: %w", err)
@@ -104,19 +111,21 @@ func (e *etcd) signal(_ context.Context, node int, sig syscall.Signal) error {
 	switch sig {
 	case syscall.SIGKILL:
 		e.running[node] = nil
-		_ = cmd.Wait() // it reports the kill
+		_ = cmd.Wait() // the error only reports the kill
 	case syscall.SIGSTOP:
+		// Wait until the process has stopped. WNOWAIT leaves an exit status for cmd.Wait to collect.
 		return unix.Waitid(unix.P_PID, cmd.Process.Pid, nil, unix.WSTOPPED|unix.WEXITED|unix.WNOWAIT, nil)
 	}
 	return nil
 }
 
-// waitHealthy writes through each node. A node answers when it has applied the write itself.
+// waitHealthy retries a write through each node until it succeeds. A node responds only after it has applied the
+// write itself, so a success shows that the node has caught up.
 func (e *etcd) waitHealthy(ctx context.Context) error {
-	return await.Each(members, func(node int) error {
+	return await.Each(clusterSize, func(node int) error {
 		err := pace.Until(ctx, startTimeout, healthEvery, func(ctx context.Context) error { return e.write(ctx, node) })
 		if err != nil {
-			log, _ := os.ReadFile(e.logFile(node)) // it only adds to the error
+			log, _ := os.ReadFile(e.logFile(node)) // best effort: the log only adds detail to the error
 			log = bytes.TrimSpace(log)
 			return fmt.Errorf("%w; its log ends with: %s", err, log[bytes.LastIndexByte(log, '\n')+1:])
 		}
@@ -125,7 +134,7 @@ func (e *etcd) waitHealthy(ctx context.Context) error {
 }
 
 func (e *etcd) leader(ctx context.Context) (int, error) {
-	for node := range members {
+	for node := range clusterSize {
 		status, err := e.call(ctx, node, "maintenance/status", "{}")
 		if err != nil || status.Leader == status.Header.Member {
 			return node, err
@@ -141,27 +150,28 @@ func (e *etcd) write(ctx context.Context, node int) error {
 	return err
 }
 
-type etcdAnswer struct {
+type etcdResponse struct {
 	Header struct {
 		Member string `json:"member_id"`
 	} `json:"header"`
 	Leader string `json:"leader"`
 }
 
-func (e *etcd) call(ctx context.Context, node int, method, body string) (answer etcdAnswer, err error) {
+// call posts a JSON request to a node's v3 API.
+func (e *etcd) call(ctx context.Context, node int, method, body string) (response etcdResponse, err error) {
 	url := "http://" + e.clients[node].Addr + "/v3/" + method
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, strings.NewReader(body))
 	if err != nil {
-		return answer, err
+		return response, err
 	}
 	resp, err := e.http.Do(req)
 	if err != nil {
-		return answer, err
+		return response, err
 	}
 	defer resp.Body.Close() //nolint:errcheck // only read
 	if resp.StatusCode != http.StatusOK {
-		return answer, fmt.Errorf("post %s: %s", url, resp.Status)
+		return response, fmt.Errorf("post %s: %s", url, resp.Status)
 	}
-	err = json.NewDecoder(resp.Body).Decode(&answer)
-	return answer, err
+	err = json.NewDecoder(resp.Body).Decode(&response)
+	return response, err
 }

@@ -4,4 +4,4 @@ package bench
 
 import "context"
 
-func etcdSystem(context.Context) system { return system{name: "etcd", missing: "it needs Linux"} }
+func etcdSystem(context.Context) system { return system{name: "etcd", unavailable: "it needs Linux"} }

@@ -13,7 +13,10 @@ import (
 	"github.com/unibus/unibus/sut/cluster/natsconf"
 )
 
-// A Speed is how fast 'chaos explore' is on a server. It includes forming the clusters, and not
+// This file measures the speed of 'chaos explore', which runs simulated clusters with random workloads and faults
+// inside this process. A mix is the set of topologies, settings and workloads from which those runs are picked.
+
+// Speed is the throughput of 'chaos explore' on one server. The time includes forming the clusters, but not
 // building the programs.
 type Speed struct {
 	Server    string  `json:"server"`
@@ -23,12 +26,12 @@ type Speed struct {
 	PerMinute float64 `json:"runs_per_processor_minute"`
 }
 
-// Exploration explores nats-server and membershipd for some runs each, always with the same seed. It
-// writes to log what it builds.
+// Exploration measures the speed of 'chaos explore' on nats-server and on membershipd, with the given number of
+// runs for each mix and a fixed seed. Build progress is written to log.
 func Exploration(ctx context.Context, runs int, log io.Writer) (speeds []Speed, err error) {
 	for _, server := range []cluster.Build{{Kind: cluster.NATSServer, Version: natsconf.Release},
 		{Kind: cluster.Membershipd}} {
-		s, err := explorationOf(ctx, server, runs, log)
+		s, err := measureExploration(ctx, server, runs, log)
 		if err != nil {
 			return nil, err
 		}
@@ -37,26 +40,30 @@ func Exploration(ctx context.Context, runs int, log io.Writer) (speeds []Speed, 
 	return speeds, nil
 }
 
-// fixedMix has three nodes, short faults and no generator. It is close to all that release a09a63c
-// explored, so its speed can be compared across releases.
+// fixedMix returns options with three nodes, short faults, and the default workloads except the generated
+// JetStream workload. That is close to everything that release a09a63c explored, so the speed can be compared
+// across releases.
 func fixedMix(kind cluster.Kind) explore.Options {
-	usual, _ := explore.Workloads(kind)
+	defaults, _ := explore.Workloads(kind)
 	return explore.Options{Topologies: []string{"three"}, Settings: []string{explore.NoSettings},
-		Workloads: slices.DeleteFunc(usual, func(name string) bool { return name == workloads.JetStream }),
+		Workloads: slices.DeleteFunc(defaults, func(name string) bool { return name == workloads.JetStream }),
 		Stages:    []string{explore.FirstStart, explore.Running, explore.Restarted}, FaultsFor: 5 * time.Second}
 }
 
-func explorationOf(ctx context.Context, server cluster.Build, runs int, log io.Writer) (speeds []Speed, err error) {
+// measureExploration measures the speed of the fixed mix and the default mix on one server.
+func measureExploration(ctx context.Context, server cluster.Build, runs int,
+	log io.Writer) (speeds []Speed, err error) {
 	setup, err := explore.Prepare(ctx, explore.Target{Build: server.String()}, log)
 	if err != nil {
 		return nil, err
 	}
 	measure := func(mix string, opts explore.Options) error {
 		opts.Seed, opts.Runs = 1, runs
-		before := processorTime()
+		before := cpuTime()
 		sum, err := explore.Explore(ctx, setup, opts)
-		took := max(processorTime()-before, time.Millisecond)
-		speeds = append(speeds, Speed{server.String(), mix, sum.Runs, took.Seconds(), float64(sum.Runs) / took.Minutes()})
+		took := max(cpuTime()-before, time.Millisecond) // never 0, because it is a divisor
+		speeds = append(speeds, Speed{Server: server.String(), Mix: mix, Runs: sum.Runs, Seconds: took.Seconds(),
+			PerMinute: float64(sum.Runs) / took.Minutes()})
 		return err
 	}
 	err = errors.Join(measure("fixed", fixedMix(server.Kind)), measure("default", explore.Options{}))

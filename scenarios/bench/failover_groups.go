@@ -14,15 +14,21 @@ import (
 	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
+// This file measures the "groups" row of the failover benchmark. Each replicated stream is a Raft group, so killing
+// one node starts an election in every group that it led. The row reports the time until all groups have leaders
+// again, and the number of Raft terms per lost leader, which is 1 if every election succeeds at once. A session is a
+// test cluster with a connection to each node.
+
 const (
-	groupRounds = 3 // at most: each has hundreds of elections, and a slow restart
-	// raftzEvery is long because an answer is costly. The result does not depend on it: leaders
-	// report since when they lead.
+	// groupRounds caps the number of rounds, because each round has hundreds of elections and a slow restart.
+	groupRounds = 3
+	// raftzEvery is the polling interval for /raftz. It is long because a response is expensive. It does not limit the
+	// precision of the result, because each leader reports when it took over.
 	raftzEvery = 2 * time.Second
 )
 
-// manyGroups kills the node that leads the most streams. The programs take turns, because so many
-// elections keep the machine busy.
+// manyGroups measures the "groups" row: the recovery of many streams after the node that leads the most of them is
+// killed. The two servers are measured one after the other, because so many elections keep the machine busy.
 func (o Options) manyGroups(ctx context.Context, groups int) (rows []FailoverRow, err error) {
 	rounds := min(o.Rounds, groupRounds)
 	for _, b := range []cluster.Build{o.Membershipd, o.NATSServer} {
@@ -30,7 +36,7 @@ func (o Options) manyGroups(ctx context.Context, groups int) (rows []FailoverRow
 		terms := FailoverRow{Name: groupsRow + "-terms", System: b.String(), Unit: "terms per lost leader"}
 		o.Note("creating %d streams on %s", groups, b)
 		err := o.withCluster(ctx, cluster.Spec{Build: b}, func(s *session) error {
-			if err := s.addStreams(ctx, groups-1); err != nil { // it has one
+			if err := s.addStreams(ctx, groups-1); err != nil { // the session already has one stream
 				return err
 			}
 			for round := range rounds {
@@ -39,9 +45,9 @@ func (o Options) manyGroups(ctx context.Context, groups int) (rows []FailoverRow
 					return err
 				}
 				seconds.add(e.took.Seconds())
-				terms.add(float64(e.terms) / float64(e.lost))
+				terms.add(float64(e.terms) / float64(e.lostLeaders))
 				o.Note("round %d of %d, %d groups, %s: %.3f s, %d terms for %d lost leaders", round+1, rounds, groups,
-					b, e.took.Seconds(), e.terms, e.lost)
+					b, e.took.Seconds(), e.terms, e.lostLeaders)
 			}
 			return nil
 		})
@@ -53,18 +59,19 @@ func (o Options) manyGroups(ctx context.Context, groups int) (rows []FailoverRow
 	return rows, nil
 }
 
-// elections are those that follow one kill.
+// elections summarizes the leader elections that followed one kill.
 type elections struct {
-	lost  int           // groups that the killed node led
-	terms int           // that began, in all groups
-	took  time.Duration // until the last group had its leader
+	lostLeaders int           // number of groups that the killed node led
+	terms       int           // number of new Raft terms, summed over all groups
+	took        time.Duration // from the kill until every group had a leader
 }
 
+// killBusiest kills the node that leads the most groups, measures the elections, and restarts the node.
 func killBusiest(ctx context.Context, c cluster.Cluster, groups int) (elections, error) {
 	if err := testbed.Converge(ctx, c); err != nil {
 		return elections{}, err
 	}
-	await.Sleep(ctx, steadyFor)
+	await.Sleep(ctx, settleBeforeFault)
 	nodes := slices.Clone(c.Nodes())
 	before, err := waitForLeaders(ctx, nodes, groups)
 	if err != nil {
@@ -74,8 +81,9 @@ func killBusiest(ctx context.Context, c cluster.Cluster, groups int) (elections,
 	for _, g := range before {
 		led[g.node]++
 	}
-	slices.SortFunc(nodes, func(a, b cluster.Node) int { return led[b.ID()] - led[a.ID()] })
-	victim, killed := nodes[0], time.Now()
+	slices.SortFunc(nodes, func(a, b cluster.Node) int { return led[b.ID()] - led[a.ID()] }) // most groups first
+	victim := nodes[0]
+	killedAt := time.Now()
 	if err := victim.Signal(ctx, syscall.SIGKILL); err != nil {
 		return elections{}, err
 	}
@@ -84,22 +92,23 @@ func killBusiest(ctx context.Context, c cluster.Cluster, groups int) (elections,
 	if err != nil {
 		return elections{}, err
 	}
-	e := elections{lost: led[victim.ID()]}
+	e := elections{lostLeaders: led[victim.ID()]}
 	for name, g := range after {
 		e.terms += g.Term - before[name].Term
-		e.took = max(e.took, g.LeaderSince.Sub(killed))
+		e.took = max(e.took, g.LeaderSince.Sub(killedAt))
 	}
 	return e, victim.Start(ctx)
 }
 
-// raftGroup is a group in a node's /raftz.
+// raftGroup is a Raft group as reported by a node's /raftz endpoint.
 type raftGroup struct {
 	Term        int       `json:"term"`
-	LeaderSince time.Time `json:"leader_since"` // zero unless this node leads, and has applied its log
+	LeaderSince time.Time `json:"leader_since"` // zero unless the node is the leader and has applied its log
 	node        cluster.NodeID
 }
 
-// waitForLeaders waits until the nodes lead all groups, and returns each as its leader sees it.
+// waitForLeaders waits until every group has a leader among nodes, and returns each leader's view of its group, by
+// group name. If two nodes claim to lead a group, the higher term wins.
 func waitForLeaders(ctx context.Context, nodes []cluster.Node, groups int) (map[string]raftGroup, error) {
 	leaders := map[string]raftGroup{}
 	err := pace.Until(ctx, startTimeout, raftzEvery, func(ctx context.Context) error {

@@ -15,7 +15,7 @@ func TestFailoverOfRealClusters(t *testing.T) {
 	o, ctx := options(t), t.Context()
 	const groups = 4
 	parts := []func() error{func() error {
-		_, err := o.sideBySide(ctx, Failovers{Rows: []string{"killed"}}, o.natsSystem(o.Membershipd), etcdSystem(ctx))
+		_, err := o.measureOutages(ctx, Failovers{Rows: []string{"killed"}}, o.natsSystem(o.Membershipd), etcdSystem(ctx))
 		return err
 	}, func() error {
 		return o.withCluster(ctx, cluster.Spec{Build: o.Membershipd}, func(s *session) error {
@@ -23,7 +23,7 @@ func TestFailoverOfRealClusters(t *testing.T) {
 				return err
 			}
 			e, err := killBusiest(ctx, s.cluster, groups)
-			if e.lost < 2 || e.terms < e.lost || e.took <= 0 {
+			if e.lostLeaders < 2 || e.terms < e.lostLeaders || e.took <= 0 {
 				t.Errorf("got %+v, want a new term for each of at least two lost leaders", e)
 			}
 			return err

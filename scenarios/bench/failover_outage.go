@@ -14,83 +14,88 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file measures how long a single Raft group is unavailable after a fault. The same code drives NATS and etcd
+// through the raftCluster interface, so that their results are comparable.
+
 const (
-	members       = 3
-	writeEvery    = 5 * time.Millisecond // at first; later every hundredth of the time that has passed
-	writeTimeout  = 2 * time.Second
-	longestOutage = time.Minute
-	healthEvery   = 200 * time.Millisecond
-	steadyFor     = 3 * time.Second  // before each fault
-	heartbeat     = time.Second      // the longest of all systems
-	noQuorumFor   = 10 * time.Second // longer than the election timeouts of all systems
+	clusterSize       = 3
+	writeEvery        = 5 * time.Millisecond // minimum interval between writes; see timeToFirstAck
+	writeTimeout      = 2 * time.Second
+	outageTimeout     = time.Minute
+	healthEvery       = 200 * time.Millisecond
+	settleBeforeFault = 3 * time.Second  // minimum quiet time before each fault
+	maxHeartbeat      = time.Second      // the longest heartbeat interval of the compared systems
+	noQuorumDuration  = 10 * time.Second // longer than every system's election timeout
 )
 
 var errNoLeader = errors.New("no node is the leader")
 
-// replicated is one Raft group on three processes, which have the numbers 0 to 2.
-type replicated interface {
-	// signal returns when SIGKILL, SIGSTOP or SIGCONT has taken effect.
+// raftCluster is one Raft group on three processes, numbered 0 to 2.
+type raftCluster interface {
+	// signal sends SIGKILL, SIGSTOP or SIGCONT to a node, and returns once the signal has taken effect.
 	signal(ctx context.Context, node int, sig syscall.Signal) error
 	start(ctx context.Context, node int) error
 	waitHealthy(ctx context.Context) error
 	leader(ctx context.Context) (node int, err error)
-	// write makes one attempt, as a client of that node.
+	// write attempts one write through node, without retries.
 	write(ctx context.Context, node int) error
 }
 
-// outage makes a fault, measures the time until a write is acknowledged, and heals the fault.
+// outage is a kind of fault. Its measure function injects the fault, returns the time until a write is acked, and
+// heals the fault.
 type outage struct {
 	name    string
-	measure func(ctx context.Context, c replicated, leader int) (time.Duration, error)
+	measure func(ctx context.Context, c raftCluster, leader int) (time.Duration, error)
 }
 
 var outages = []outage{{"killed", leaderKilled}, {"frozen", leaderFrozen}, {"quorum", quorumReturns}}
 
-func next(node int) int { return (node + 1) % members }
+func nextNode(node int) int { return (node + 1) % clusterSize }
 
-func leaderKilled(ctx context.Context, c replicated, leader int) (time.Duration, error) {
-	took, err := firstAck(ctx, c, next(leader), func() error { return c.signal(ctx, leader, syscall.SIGKILL) })
+func leaderKilled(ctx context.Context, c raftCluster, leader int) (time.Duration, error) {
+	took, err := timeToFirstAck(ctx, c, nextNode(leader), func() error { return c.signal(ctx, leader, syscall.SIGKILL) })
 	if err != nil {
 		return 0, err
 	}
 	return took, c.start(ctx, leader)
 }
 
-func leaderFrozen(ctx context.Context, c replicated, leader int) (time.Duration, error) {
-	took, err := firstAck(ctx, c, next(leader), func() error { return c.signal(ctx, leader, cluster.SIGSTOP) })
+func leaderFrozen(ctx context.Context, c raftCluster, leader int) (time.Duration, error) {
+	took, err := timeToFirstAck(ctx, c, nextNode(leader), func() error { return c.signal(ctx, leader, cluster.SIGSTOP) })
 	if err != nil {
 		return 0, err
 	}
 	return took, c.signal(ctx, leader, cluster.SIGCONT)
 }
 
-// quorumReturns kills a follower and the leader. It measures from the start of the follower's process.
-func quorumReturns(ctx context.Context, c replicated, leader int) (time.Duration, error) {
-	follower, survivor := next(leader), next(next(leader))
+// quorumReturns kills a follower and the leader, waits, and restarts the follower. It measures the time from that
+// restart until a write is acked.
+func quorumReturns(ctx context.Context, c raftCluster, leader int) (time.Duration, error) {
+	follower, survivor := nextNode(leader), nextNode(nextNode(leader))
 	if err := errors.Join(c.signal(ctx, follower, syscall.SIGKILL), c.signal(ctx, leader, syscall.SIGKILL)); err != nil {
 		return 0, err
 	}
-	if !await.Sleep(ctx, noQuorumFor+rand.N(heartbeat)) {
+	if !await.Sleep(ctx, noQuorumDuration+rand.N(maxHeartbeat)) {
 		return 0, ctx.Err()
 	}
-	took, err := firstAck(ctx, c, survivor, func() error { return c.start(ctx, follower) })
+	took, err := timeToFirstAck(ctx, c, survivor, func() error { return c.start(ctx, follower) })
 	if err != nil {
 		return 0, err
 	}
 	return took, c.start(ctx, leader)
 }
 
-// steadyLeader returns the leader of a healthy cluster that has just taken a write through each node.
-// Its pause has a random part, so that faults do not keep step with heartbeats.
-func steadyLeader(ctx context.Context, c replicated) (leader int, err error) {
+// steadyLeader waits until the cluster is healthy and has accepted a write through each node, and returns the
+// leader. It pauses for a partly random time, so that faults do not always hit the same phase of the heartbeat.
+func steadyLeader(ctx context.Context, c raftCluster) (leader int, err error) {
 	if err := c.waitHealthy(ctx); err != nil {
 		return 0, err
 	}
-	await.Sleep(ctx, steadyFor+rand.N(heartbeat))
+	await.Sleep(ctx, settleBeforeFault+rand.N(maxHeartbeat))
 	err = pace.Until(ctx, startTimeout, healthEvery, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, writeTimeout)
 		defer cancel()
-		err := await.Each(members, func(node int) error { return c.write(ctx, node) })
+		err := await.Each(clusterSize, func(node int) error { return c.write(ctx, node) })
 		if err == nil {
 			leader, err = c.leader(ctx)
 		}
@@ -102,12 +107,15 @@ func steadyLeader(ctx context.Context, c replicated) (leader int, err error) {
 	return leader, nil
 }
 
-// firstAck returns the time from the call of event until a write is acknowledged. Writes begin when
-// event returns. None waits for an earlier one, so no timeout of a client is part of the result.
-func firstAck(ctx context.Context, c replicated, node int, event func() error) (time.Duration, error) {
+// timeToFirstAck calls event and returns the time from that call until node acks a write.
+//
+// Writes start when event returns and are sent concurrently, without waiting for earlier writes, so that no client
+// timeout inflates the result. The interval between writes grows to 1% of the elapsed time, which limits both the
+// number of pending writes and the relative error.
+func timeToFirstAck(ctx context.Context, c raftCluster, node int, event func() error) (time.Duration, error) {
 	var writes sync.WaitGroup
 	defer writes.Wait()
-	ctx, stop := context.WithTimeout(ctx, longestOutage)
+	ctx, stop := context.WithTimeout(ctx, outageTimeout)
 	defer stop()
 	began := time.Now()
 	if err := event(); err != nil {

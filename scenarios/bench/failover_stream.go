@@ -9,7 +9,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/bench/testbed"
 )
 
-// benchStream is the Raft group of a session's stream.
+// benchStream implements raftCluster for the Raft group of the session's BENCH stream.
 type benchStream struct{ *session }
 
 func (s benchStream) signal(ctx context.Context, node int, sig syscall.Signal) error {

@@ -26,7 +26,7 @@ func (g *fakeGroup) signal(ctx context.Context, node int, sig syscall.Signal) er
 	}
 	g.down[node] = true
 	if node == g.leads {
-		g.leads, g.from = next(node), time.Now().Add(g.election)
+		g.leads, g.from = nextNode(node), time.Now().Add(g.election)
 	}
 	return nil
 }
@@ -50,7 +50,7 @@ func (g *fakeGroup) write(ctx context.Context, node int) error {
 }
 
 func electsIn(d time.Duration) system {
-	return system{name: d.String(), with: func(_ context.Context, f func(replicated) error) error {
+	return system{name: d.String(), withCluster: func(_ context.Context, f func(raftCluster) error) error {
 		return f(&fakeGroup{election: d, down: map[int]bool{}})
 	}}
 }
@@ -58,7 +58,7 @@ func electsIn(d time.Duration) system {
 func TestOutagesAreMeasuredPrecisely(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o := Options{Rounds: 3, Note: t.Logf}
-		rows, err := o.sideBySide(t.Context(), Failovers{}, electsIn(42*time.Millisecond), electsIn(5*time.Second))
+		rows, err := o.measureOutages(t.Context(), Failovers{}, electsIn(42*time.Millisecond), electsIn(5*time.Second))
 		if err != nil || len(rows) != 2*len(outages) {
 			t.Fatalf("%d rows: %v", len(rows), err)
 		}
@@ -75,7 +75,7 @@ func TestOutageWithoutEndIsAnError(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	absent := etcdSystem(t.Context())
 	synctest.Test(t, func(t *testing.T) {
-		rows, err := Options{Rounds: 1, Note: t.Logf}.sideBySide(t.Context(), Failovers{Rows: []string{"killed"}},
+		rows, err := Options{Rounds: 1, Note: t.Logf}.measureOutages(t.Context(), Failovers{Rows: []string{"killed"}},
 			electsIn(time.Hour), electsIn(time.Second), absent)
 		if !errors.Is(err, context.DeadlineExceeded) || len(rows) != 3 || rows[0].Spread.N != 0 ||
 			rows[1].Spread.N != 1 || rows[2].NotMeasured == "" {

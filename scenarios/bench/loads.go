@@ -25,7 +25,7 @@ const (
 	ahead        = 4   // batches that a publisher may be ahead of its subscribers
 	clients      = 6   // requesters, and publishers that wait for each ack
 	unacked      = 256 // publishes in flight of one asynchronous publisher
-	answerIn     = testbed.AnswerIn
+	answerIn     = testbed.OpTimeout
 	settleIn     = 20 * time.Second // for all nodes to know a subscription, for a stream to have a leader
 	settleEvery  = 20 * time.Millisecond
 )
@@ -112,7 +112,7 @@ func (s *session) close() {
 // loop runs work in closed loops of several workers for d. It returns how often it ran a second.
 func (s *session) loop(ctx context.Context, workers int, d time.Duration,
 	work func(ctx context.Context, worker int) error) (float64, error) {
-	done, took, err := testbed.Loop(ctx, workers, d, work)
+	done, took, err := testbed.RunWorkers(ctx, workers, d, work)
 	for _, c := range s.conns {
 		err = errors.Join(err, c.LastError()) // such as a refused message, which has no answer of its own
 	}

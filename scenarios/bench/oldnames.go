@@ -13,31 +13,40 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file keeps the fault latency benchmark of release 5da7d72 working, for users who still ask for its rows.
+
+// timedFaults lists the faults that have a row in that benchmark.
 const timedFaults = `clock-back clock-drift clock-forward clock-strobe corrupt cut-clients cut-routes deafen
 	dns-failure duplicate half-open isolate kill lossy mute oom-kill out-of-descriptors out-of-threads
 	pause reorder reset restart ring sever slow split starve stop throttle`
 
-// FaultTime is the time from the decision for a fault until it is in force, as release 5da7d72 printed it.
+// maxTimePerFault is how long FaultTimes keeps repeating one fault.
+const maxTimePerFault = 20 * time.Second
+
+// FaultTime reports how long a fault takes from the decision to inject it until it is active, in the format of
+// release 5da7d72.
 type FaultTime struct {
 	Name    string       `json:"name"`
 	What    string       `json:"what"`
-	Figure  string       `json:"figure"`
+	Figure  string       `json:"figure"` // the result as text, or why the fault was not run
 	Spread  stats.Spread `json:"spread,omitzero"`
-	Value   float64      `json:"value"`
+	Value   float64      `json:"value"` // the 99th percentile
 	Unit    string       `json:"unit"`
-	Wanted  string       `json:"wanted,omitempty"`
-	Met     bool         `json:"met"`
-	Certain bool         `json:"certain"`
+	Wanted  string       `json:"wanted,omitempty"` // the target as text; "" if there is none
+	Met     bool         `json:"met"`              // the result meets the target
+	Certain bool         `json:"certain"`          // true for every measured row
 }
 
-// TimedFaults returns the faults that rows such as "fault-kill" stand for. "faults" is all of them.
+// TimedFaults returns the names of the faults that rows select. The row "fault-kill" selects the fault "kill", and
+// "faults" selects all faults.
 func TimedFaults(rows ...string) []string {
 	return slices.DeleteFunc(strings.Fields(timedFaults), func(name string) bool {
 		return !slices.Contains(rows, "faults") && !slices.Contains(rows, "fault-"+name)
 	})
 }
 
-// FaultTimes injects each fault of Options.Only so many times, or for 20 s.
+// FaultTimes measures each fault that o.Only selects. It injects a fault repeats times, or for 20 s if that is
+// shorter.
 func FaultTimes(ctx context.Context, o Options, repeats int) (rows []FaultTime, err error) {
 	err = o.withCluster(ctx, cluster.Spec{Build: o.NATSServer, Partition: true}, func(s *session) error {
 		for _, name := range TimedFaults(o.Only...) {
@@ -55,6 +64,7 @@ func FaultTimes(ctx context.Context, o Options, repeats int) (rows []FaultTime, 
 	return rows, err
 }
 
+// measure injects and heals the fault d repeatedly, and fills in r with the times until it was confirmed to be active.
 func (r *FaultTime) measure(ctx context.Context, c cluster.Cluster, d faults.Definition, repeats int) error {
 	var ms []float64
 	injector := &faults.Injector{Cluster: c}
@@ -63,20 +73,26 @@ func (r *FaultTime) measure(ctx context.Context, c cluster.Cluster, d faults.Def
 			ms = append(ms, took.Seconds()*1000)
 		}
 	}
-	for i, began := 0, time.Now(); i < repeats && time.Since(began) < 20*time.Second; i++ {
-		victims := slices.Repeat(cluster.IDs(c), 2)[i%len(c.Nodes()):][:max(1, d.MinVictims)] // in turn
+	for i, began := 0, time.Now(); i < repeats && time.Since(began) < maxTimePerFault; i++ {
+		// Rotate through the nodes. The list is doubled so that several victims can wrap around its end.
+		victims := slices.Repeat(cluster.IDs(c), 2)[i%len(c.Nodes()):][:max(1, d.MinVictims)]
 		if err := injector.Run(ctx, d.New(victims...), func(context.Context) error { return nil }); err != nil {
 			return err
 		}
 	}
-	x, p99 := stats.SpreadOf(ms), 100.0
+	spread := stats.SpreadOf(ms)
+	maxP99 := 100.0
 	if d.Group == "clock" {
-		p99 = 300
+		maxP99 = 300
 	}
-	r.Spread, r.Value, r.Certain = x, x.P99, true
-	r.Figure = fmt.Sprintf("median %.1f ms, p99 %.1f ms, max %.1f ms (n=%d)", x.Median, x.P99, x.Max, x.N)
-	if !slices.Contains([]string{"stop", "restart", "oom-kill"}, d.Name) { // these wait for the victim
-		r.Wanted, r.Met = fmt.Sprintf("median < 20 ms, p99 < %.0f ms", p99), x.Median < 20 && x.P99 < p99
+	r.Spread = spread
+	r.Value = spread.P99
+	r.Certain = true
+	r.Figure = fmt.Sprintf("median %.1f ms, p99 %.1f ms, max %.1f ms (n=%d)",
+		spread.Median, spread.P99, spread.Max, spread.N)
+	if !slices.Contains([]string{"stop", "restart", "oom-kill"}, d.Name) { // no limit: these wait for the node
+		r.Wanted = fmt.Sprintf("median < 20 ms, p99 < %.0f ms", maxP99)
+		r.Met = spread.Median < 20 && spread.P99 < maxP99
 	}
 	return nil
 }

@@ -14,11 +14,12 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// recordingWindow keeps the fastest load below the limit of a record.
+// recordingWindow caps the length of a measurement, so that the fastest load does not reach the limit on recorded
+// traffic.
 const recordingWindow = 500 * time.Millisecond
 
-// RecordingRow compares one load through the recording proxy with a direct connection, in operations a
-// second.
+// RecordingRow compares a load's throughput through the recording proxy with its throughput on direct connections,
+// in operations per second.
 type RecordingRow struct {
 	Load     string       `json:"load"`
 	Recorded stats.Spread `json:"recorded"`
@@ -26,13 +27,13 @@ type RecordingRow struct {
 	Ratio    stats.Ratio  `json:"ratio"`
 }
 
-// Added is the time that recording adds to one operation.
+// Added returns the time that recording adds to one operation.
 func (r RecordingRow) Added() time.Duration {
 	return time.Duration((1/r.Recorded.Median - 1/r.Direct.Median) * float64(time.Second))
 }
 
-// Recording measures what it costs to record an application, on one cluster of nats-server with TLS.
-// Senders and receivers both pass the proxy.
+// Recording measures the overhead of the proxy that records an application's traffic, on one nats-server cluster
+// with TLS. Both publishers and subscribers connect through the proxy.
 func Recording(ctx context.Context, o Options) (rows []RecordingRow, err error) {
 	o.Window = min(o.Window, recordingWindow)
 	err = o.withCluster(ctx, cluster.Spec{Build: o.NATSServer, Sync: "2m"}, func(s *session) error {
@@ -40,32 +41,35 @@ func Recording(ctx context.Context, o Options) (rows []RecordingRow, err error) 
 			{name: "js-publish-async", run: streamAsync}} {
 			var recorded, direct []float64
 			for round := range o.Rounds {
-				with, failed := s.recorded(ctx, l, o.Window)
-				without, err := l.run(ctx, s, o.Window)
-				if err := errors.Join(failed, err); err != nil {
+				recordedRate, err := s.runRecorded(ctx, l, o.Window)
+				if err != nil {
 					return fmt.Errorf("%s: %w", l.name, err)
 				}
-				recorded, direct = append(recorded, with), append(direct, without)
-				o.Note("round %d of %d, %-16s %.0f/s recorded, %.0f/s direct", round+1, o.Rounds, l.name, with, without)
+				directRate, err := l.run(ctx, s, o.Window)
+				if err != nil {
+					return fmt.Errorf("%s: %w", l.name, err)
+				}
+				recorded, direct = append(recorded, recordedRate), append(direct, directRate)
+				o.Note("round %d of %d, %-16s %.0f/s recorded, %.0f/s direct", round+1, o.Rounds, l.name, recordedRate, directRate)
 			}
-			rows = append(rows, RecordingRow{l.name, stats.SpreadOf(recorded), stats.SpreadOf(direct),
-				stats.Paired(recorded, direct, stats.Confidence)})
+			rows = append(rows, RecordingRow{Load: l.name, Recorded: stats.SpreadOf(recorded), Direct: stats.SpreadOf(direct),
+				Ratio: stats.Paired(recorded, direct, stats.Confidence)})
 		}
 		return nil
 	})
 	return rows, err
 }
 
-// recorded runs a load on new connections through a tap.
-func (s *session) recorded(ctx context.Context, l load, d time.Duration) (rate float64, err error) {
-	rec, _ := history.NewRecorder(io.Discard) // it takes every write
+// runRecorded runs l for d on new connections through the recording proxy (package tap), and returns the rate.
+func (s *session) runRecorded(ctx context.Context, l load, d time.Duration) (rate float64, err error) {
+	rec, _ := history.NewRecorder(io.Discard) // writing to io.Discard cannot fail
 	opts := tap.Options{Recorder: rec, Host: "127.0.0.1"}
 	if opts.TLS, err = tap.TLS(s.cluster.(cluster.Secured).Trust(), opts.Host); err != nil {
 		return 0, err
 	}
-	t, _ := tap.New(opts) // it has no rules
+	t, _ := tap.New(opts) // only invalid rules cause an error, and there are none
 	defer t.Close()
-	through, err := connect(ctx, s.cluster, s.key, func(n cluster.Node) (string, error) {
+	proxied, err := connect(ctx, s.cluster, s.key, func(n cluster.Node) (string, error) {
 		in, err := t.Instance(string(n.ID()), func() []tap.Node { return tap.Nodes([]cluster.Node{n}) })
 		if err != nil {
 			return "", err
@@ -75,8 +79,9 @@ func (s *session) recorded(ctx context.Context, l load, d time.Duration) (rate f
 	if err != nil {
 		return 0, err
 	}
-	defer through.close()
-	rate, err = l.run(ctx, through, d)
+	defer proxied.close()
+	rate, err = l.run(ctx, proxied, d)
+	// The proxy records an AppFull entry when it reaches its limit, after which the rate would be too high.
 	rec.Last(func(h *history.History) {
 		if slices.ContainsFunc(h.Traffic, func(x *history.Traffic) bool { return x.Kind == history.AppFull }) {
 			err = errors.New("the record is full, so a part was not recorded: use a shorter --window")

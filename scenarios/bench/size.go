@@ -13,37 +13,39 @@ import (
 	"strings"
 	"time"
 
-	"github.com/dustin/go-humanize"
-
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// The usual size, which is scale 1.
+// This file runs the benchmark of large installations ('chaos bench --at-size'). Each row measures an operation,
+// such as a restart or a backup, and yields figures that compare membershipd with a baseline, usually plain
+// nats-server. The size_*.go files implement the rows.
+
+// The base constants are the sizes at scale 1.
 const (
-	usualBytes   = 2e9
-	usualUsers   = 10_000
-	usualStreams = 30
-	usedStreams  = 100 // of the row "streams"
+	baseBytes       = 2e9
+	baseUsers       = 10_000
+	baseIdleStreams = 30  // for the "idle" row
+	baseUsedStreams = 100 // for the "streams" row
 
 	minScale, maxScale = 0.001, 100
-	spareBytes         = 1 << 30 // of the disk and of a node's limit, for Raft logs and the control plane
+	spareBytes         = 1 << 30 // headroom on disk and in the storage limit, for Raft logs and the control plane
 )
 
-// SizeRows lists what [AtSize] measures.
+// SizeRows returns the names of the rows that [AtSize] can measure.
 func SizeRows() []string {
 	return []string{"start", "scrub", "compare", "backup", "verify", "access", "audit", "idle", "jobs", "pending",
 		"streams"}
 }
 
-// Sizes choose what [AtSize] measures.
+// Sizes selects what [AtSize] measures.
 type Sizes struct {
-	Rows     []string      // of [SizeRows]; empty means all
+	Rows     []string      // any of [SizeRows]; empty means all
 	Scales   []float64     // 1 is a store of 2 GB, 10,000 users and 30 streams
-	Replicas int           // of the large stream: 1 or 3
-	IdleFor  time.Duration // over which idle nodes are measured
+	Replicas int           // replica count of the large stream: 1 or 3
+	IdleFor  time.Duration // how long idle nodes are measured
 }
 
-// Figure compares one cost of membershipd with a baseline. Less is better.
+// Figure compares one cost of membershipd with a baseline. Lower is better.
 type Figure struct {
 	Name        string  `json:"name"`
 	Scale       float64 `json:"scale"`
@@ -51,9 +53,9 @@ type Figure struct {
 	Unit        string  `json:"unit"`
 	Membershipd float64 `json:"membershipd"`
 	Baseline    float64 `json:"baseline"`
-	Against     string  `json:"against"` // what the baseline is
+	Against     string  `json:"against"` // describes the baseline
 	Ratio       float64 `json:"ratio"`
-	Aim         float64 `json:"aim,omitempty"` // the highest ratio that is wanted
+	Aim         float64 `json:"aim,omitempty"` // the highest acceptable Ratio, if there is a goal
 }
 
 // wants reports whether any of the rows was chosen.
@@ -63,7 +65,7 @@ func (s Sizes) wants(rows ...string) bool {
 
 func (s Sizes) wantsStore() bool { return s.wants("start", "backup", "verify") }
 
-// Check returns why the sizes cannot be measured on this machine.
+// Check returns an error if s is invalid or cannot be measured on this machine.
 func (s Sizes) Check() error {
 	if runtime.GOOS != "linux" {
 		return errors.New("--at-size needs Linux: it reads the costs of processes in /proc")
@@ -96,23 +98,24 @@ func (s Sizes) check(free uint64) error {
 	return nil
 }
 
-// diskBytes is the most that is on disk at a time.
+// diskBytes estimates the peak disk usage of the selected rows at the largest scale.
 func (s Sizes) diskBytes() uint64 {
+	// stores is the space needed, as a multiple of the large stream's size.
 	var stores float64
 	if s.wantsStore() || s.wants("compare") {
-		stores = 1.05 * float64(s.Replicas) // records have headers
+		stores = 1.05 * float64(s.Replicas) // allow 5% for record headers
 	}
 	if s.wants("backup", "verify") {
-		stores += 0.6 // half of each message can be compressed
+		stores += 0.6 // the backup; half of each message is compressible
 	}
 	if s.wants("scrub") {
-		stores = max(stores, 0.5) // a tenth each: three replicas, the damaged copy and Raft logs
+		stores = max(stores, 0.5) // a tenth each for three replicas, the damaged replica and the Raft logs
 	}
-	return uint64(stores*usualBytes*slices.Max(s.Scales)) + spareBytes
+	return uint64(stores*baseBytes*slices.Max(s.Scales)) + spareBytes
 }
 
-// AtSize measures the operations of membershipd with much data, many users and many streams. The
-// backend must run child processes. After an error it also returns the figures that are complete.
+// AtSize measures membershipd's operations with large stores, many users and many streams. o.Backend must run the
+// nodes as child processes. On error, AtSize also returns the figures that it completed.
 func AtSize(ctx context.Context, o Options, s Sizes) (figures []Figure, err error) {
 	if err := s.Check(); err != nil {
 		return nil, err
@@ -122,54 +125,59 @@ func AtSize(ctx context.Context, o Options, s Sizes) (figures []Figure, err erro
 		return nil, fmt.Errorf("create a folder for backups: %w", err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	t := &trial{Options: o, Sizes: s, dir: dir}
+	t := &sizeRun{Options: o, Sizes: s, dir: dir}
 	for _, t.scale = range slices.Compact(slices.Sorted(slices.Values(s.Scales))) {
 		for _, measure := range []func(context.Context) error{t.store, t.scrub, t.compare, t.users, t.idle, t.jobs,
 			t.pending, t.manyStreams} {
 			if err := measure(ctx); err != nil {
-				return t.complete(), fmt.Errorf("scale %v: %w", t.scale, cmp.Or(ctx.Err(), err))
+				return t.completeFigures(), fmt.Errorf("scale %v: %w", t.scale, cmp.Or(ctx.Err(), err))
 			}
 		}
 	}
-	return t.complete(), nil
+	return t.completeFigures(), nil
 }
 
-// trial is one run of [AtSize].
-type trial struct {
+// sizeRun holds the state of one call to [AtSize].
+type sizeRun struct {
 	Options
 	Sizes
-	dir     string
-	scale   float64 // that is being measured
+	dir     string  // temporary directory for backups and other files
+	scale   float64 // the scale that is being measured
 	figures []Figure
 }
 
-func (t *trial) scaled(usual float64) int { return int(math.Ceil(usual * t.scale)) }
+func (t *sizeRun) scaled(base float64) int { return int(math.Ceil(base * t.scale)) }
 
-// spec has room for the store.
-func (t *trial) spec(b cluster.Build) cluster.Spec {
-	limit := 2*t.scaled(usualBytes) + spareBytes
+// spec returns a cluster spec for b whose storage limit is large enough for the current scale.
+func (t *sizeRun) spec(b cluster.Build) cluster.Spec {
+	limit := 2*t.scaled(baseBytes) + spareBytes
 	if b.Kind.Server().HasControlAPI() {
 		return cluster.Spec{Build: b, Flags: []string{"--max-store", strconv.Itoa(limit)}}
 	}
 	return cluster.Spec{Build: b, Settings: cluster.Settings{"jetstream": map[string]any{"max_file": limit}}}
 }
 
-// record notes one side of a figure.
-func (t *trial) record(f Figure, of cluster.Kind, value float64) {
-	t.Note("%s, %s: %s %.4g %s", f.Name, f.Size, of, value, f.Unit)
+// record stores value as membershipd's side or the baseline's side of figure f, depending on kind. The first call
+// for a name and scale creates the figure.
+func (t *sizeRun) record(f Figure, kind cluster.Kind, value float64) {
+	t.Note("%s, %s: %s %.4g %s", f.Name, f.Size, kind, value, f.Unit)
 	i := slices.IndexFunc(t.figures, func(g Figure) bool { return g.Name == f.Name && g.Scale == t.scale })
 	if i < 0 {
-		f.Scale, f.Against = t.scale, cmp.Or(f.Against, string(cluster.NATSServer))
-		i, t.figures = len(t.figures), append(t.figures, f)
+		f.Scale = t.scale
+		f.Against = cmp.Or(f.Against, string(cluster.NATSServer))
+		i = len(t.figures)
+		t.figures = append(t.figures, f)
 	}
+	// A row whose baseline is not a measurement of nats-server sets f.Baseline itself.
 	sides := map[cluster.Kind]*float64{
 		cluster.Membershipd: &t.figures[i].Membershipd, cluster.NATSServer: &t.figures[i].Baseline,
 	}
-	*sides[of] = value
+	*sides[kind] = value
 }
 
-// complete returns the figures that have both sides. The sizes of each are next to each other.
-func (t *trial) complete() []Figure {
+// completeFigures returns the figures that have both sides, with Ratio set. Figures with the same name are
+// adjacent.
+func (t *sizeRun) completeFigures() []Figure {
 	figures := []Figure{}
 	for _, f := range t.figures {
 		if f.Membershipd > 0 && f.Baseline > 0 {

@@ -16,39 +16,47 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file measures the rows "jobs" and "pending" of 'chaos bench --at-size': the CPU time and memory that consumers
+// cost on membershipd and on plain nats-server.
+
 const (
-	usualJobs = 10_000
-	jobBatch  = 500
-	// afterDelivery belongs to the cost of messages that stay pending: the daemon then replicates their ack waits.
-	afterDelivery = 3 * time.Second
+	baseJobs = 10_000
+	jobBatch = 500
+	// pendingHoldTime is how long the measurement continues after unacked deliveries. membershipd replicates their ack
+	// waits in that time, which is part of their cost.
+	pendingHoldTime = 3 * time.Second
 )
 
-// A phase is one step in the life of a queue. Without a name it is not measured.
+// phase is one step of a queue benchmark. A phase without a name is setup, and is not reported.
 type phase struct {
 	name string
 	run  func(queue, context.Context) error
 }
 
-// jobs measures a work queue that is filled, and then emptied.
-func (t *trial) jobs(ctx context.Context) error {
+// jobs measures filling a work queue and then draining it.
+func (t *sizeRun) jobs(ctx context.Context) error {
 	return t.phases(ctx, "jobs", jetstream.WorkQueuePolicy, phase{"publish", queue.publish}, phase{"ack", queue.ack})
 }
 
-// pending measures deliveries that get no ack.
-func (t *trial) pending(ctx context.Context) error {
+// pending measures deliveries that are never acked.
+func (t *sizeRun) pending(ctx context.Context) error {
 	return t.phases(ctx, "pending", jetstream.LimitsPolicy, phase{run: queue.publish}, phase{"deliver", queue.hold})
 }
 
-// phases records the medians of all rounds. The programs take turns, each time on a new cluster.
-func (t *trial) phases(ctx context.Context, row string, retention jetstream.RetentionPolicy, phases ...phase) error {
+// phases runs the phases in each round, and records the median CPU time and memory of each named phase. The two
+// servers alternate, each time on a new cluster.
+func (t *sizeRun) phases(ctx context.Context, row string, retention jetstream.RetentionPolicy, phases ...phase) error {
 	if !t.wants(row) {
 		return nil
 	}
-	builds, jobs := []cluster.Build{t.NATSServer, t.Membershipd}, t.scaled(usualJobs)
-	rounds := map[cluster.Kind][][]usage{}
+	builds := []cluster.Build{t.NATSServer, t.Membershipd}
+	jobs := t.scaled(baseJobs)
+	rounds := map[cluster.Kind][][]usage{} // by server, round and phase
 	for i, b := range slices.Repeat(builds, t.Rounds) {
 		t.Note("%s, round %d of %d: %s", row, i/len(builds)+1, t.Rounds, b.Kind)
-		err := t.withCluster(ctx, cluster.Spec{Build: b, Sync: fillSync}, func(s *session) error {
+		// fillSyncInterval is the default sync_interval of nats-server. Syncing each message would make filling the queue too
+		// slow.
+		err := t.withCluster(ctx, cluster.Spec{Build: b, Sync: fillSyncInterval}, func(s *session) error {
 			q, err := s.newQueue(ctx, retention, jobs)
 			if err != nil {
 				return err
@@ -68,6 +76,7 @@ func (t *trial) phases(ctx context.Context, row string, retention jetstream.Rete
 		}
 		for _, b := range builds {
 			seconds, megabytes := medians(rounds[b.Kind], i)
+			// Aim is the highest acceptable ratio of membershipd to nats-server.
 			t.record(Figure{Name: p.name + "-cpu", Size: size, Unit: "s", Aim: 1.05}, b.Kind, seconds)
 			t.record(Figure{Name: p.name + "-memory", Size: size, Unit: "MB"}, b.Kind, megabytes)
 		}
@@ -78,13 +87,13 @@ func (t *trial) phases(ctx context.Context, row string, retention jetstream.Rete
 func medians(rounds [][]usage, phase int) (seconds, megabytes float64) {
 	var times, peaks []float64
 	for _, r := range rounds {
-		times, peaks = append(times, r[phase].processor.Seconds()), append(peaks, r[phase].peakMB)
+		times, peaks = append(times, r[phase].cpu.Seconds()), append(peaks, r[phase].peakMB)
 	}
 	return stats.SpreadOf(times).Median, stats.SpreadOf(peaks).Median
 }
 
-// A queue is a stream with three replicas and one consumer. Its clients are at the leaders, because the extra hop of
-// a random node would cost more than what is being compared.
+// queue is a stream with three replicas and one consumer. The clients connect to the stream leader and the
+// consumer leader, because an extra hop through another node would cost more than the difference being measured.
 type queue struct {
 	*session
 
@@ -98,22 +107,23 @@ func (s *session) newQueue(ctx context.Context, retention jetstream.RetentionPol
 	if err := s.create(ctx, jetstream.StreamConfig{Name: largeStream, Replicas: 3, Retention: retention}); err != nil {
 		return q, err
 	}
-	leader, _, err := s.large(ctx)
+	leader, _, err := s.largeStreamState(ctx)
 	if err != nil {
 		return q, err
 	}
-	q.publisher = s.streams[leader]
+	q.publisher = s.streams[leader] // s.streams has a JetStream client for each node
 	err = pace.Until(ctx, settleIn, settleEvery, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, settleIn/4) // a request may be lost
 		defer cancel()
+		// The long ack wait and the unlimited MaxAckPending let hold fetch every job exactly once without acking any.
 		c, err := q.publisher.CreateOrUpdateConsumer(ctx, largeStream,
 			jetstream.ConsumerConfig{Durable: "worker", AckWait: time.Hour, MaxAckPending: -1})
 		if err != nil {
 			return err
 		}
-		i, err := s.leaderOf(c.CachedInfo().Cluster)
+		consumerLeader, err := s.leaderOf(c.CachedInfo().Cluster)
 		if err == nil {
-			q.consumer, err = s.streams[i].Consumer(ctx, largeStream, c.CachedInfo().Name)
+			q.consumer, err = s.streams[consumerLeader].Consumer(ctx, largeStream, c.CachedInfo().Name)
 		}
 		return err
 	})
@@ -123,9 +133,9 @@ func (s *session) newQueue(ctx context.Context, retention jetstream.RetentionPol
 	return q, testbed.Converge(ctx, s.cluster)
 }
 
-// measure returns the processor time of each phase, and the peak memory until its end.
+// measure runs the phases. For each phase, it returns the CPU time used and the peak memory up to the phase's end.
 func (q queue) measure(ctx context.Context, phases []phase) (costs []usage, err error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, longTimeout)
 	defer cancel()
 	before, err := q.usage(ctx)
 	if err != nil {
@@ -139,11 +149,13 @@ func (q queue) measure(ctx context.Context, phases []phase) (costs []usage, err 
 		if err != nil {
 			return nil, err
 		}
-		costs, before = append(costs, usage{processor: after.processor - before.processor, peakMB: after.peakMB}), after
+		costs = append(costs, usage{cpu: after.cpu - before.cpu, peakMB: after.peakMB})
+		before = after
 	}
 	return costs, nil
 }
 
+// publish publishes all jobs, in batches of unacked, the number of publishes that a client may have in flight.
 func (q queue) publish(ctx context.Context) error {
 	body := make([]byte, payloadBytes)
 	for sent := 0; sent < q.jobs; sent += unacked {
@@ -157,13 +169,13 @@ func (q queue) publish(ctx context.Context) error {
 	return nil
 }
 
-// ack ends when the work queue is empty.
+// ack fetches and acks all jobs, and waits until the work queue is empty.
 func (q queue) ack(ctx context.Context) error {
 	if err := q.fetch(ctx, jetstream.Msg.Ack); err != nil {
 		return err
 	}
 	return pace.Until(ctx, startTimeout, settleEvery, func(ctx context.Context) error {
-		_, left, err := q.large(ctx)
+		_, left, err := q.largeStreamState(ctx)
 		if left > 0 {
 			return fmt.Errorf("%d acknowledged jobs are still in the queue", left)
 		}
@@ -171,22 +183,23 @@ func (q queue) ack(ctx context.Context) error {
 	})
 }
 
+// hold fetches all jobs without acking them, and waits for pendingHoldTime.
 func (q queue) hold(ctx context.Context) error {
 	if err := q.fetch(ctx, func(jetstream.Msg) error { return nil }); err != nil {
 		return err
 	}
-	await.Sleep(ctx, afterDelivery)
+	await.Sleep(ctx, pendingHoldTime)
 	return ctx.Err()
 }
 
-func (q queue) fetch(ctx context.Context, each func(jetstream.Msg) error) error {
+func (q queue) fetch(ctx context.Context, handle func(jetstream.Msg) error) error {
 	for left := q.jobs; left > 0 && ctx.Err() == nil; {
 		fetched, err := q.consumer.Fetch(min(left, jobBatch), jetstream.FetchMaxWait(answerIn))
 		if err != nil {
 			return fmt.Errorf("fetch: %w", err)
 		}
 		for m := range fetched.Messages() {
-			if err := each(m); err != nil {
+			if err := handle(m); err != nil {
 				return err
 			}
 			left--

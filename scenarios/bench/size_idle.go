@@ -1,7 +1,6 @@
 package bench
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -15,32 +14,40 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// idle measures the processor time of a node with empty streams.
-func (t *trial) idle(ctx context.Context) error {
+// This file measures what an idle node costs when it has many streams, for the rows "idle" and "streams" of 'chaos
+// bench --at-size'. Each measurement compares membershipd with plain nats-server. A figure's Aim is the highest
+// acceptable ratio between the two.
+
+// idle measures the CPU usage of an idle node with empty streams.
+func (t *sizeRun) idle(ctx context.Context) error {
 	if !t.wants("idle") {
 		return nil
 	}
-	streams := t.scaled(usualStreams)
+	streams := t.scaled(baseIdleStreams)
 	t.Note("creating %d streams on each cluster", streams)
-	all, err := t.idleTogether(ctx, "", func(s *session) error { return s.addStreams(ctx, streams-1) }) // it has one
-	for _, c := range all {
+	// The session already has one stream.
+	costs, err := t.measureIdle(ctx, "", func(s *session) error { return s.addStreams(ctx, streams-1) })
+	for _, c := range costs {
 		t.record(Figure{Name: "idle", Size: english.Plural(streams, "stream", ""), Unit: "% CPU", Aim: 1.3}, c.kind,
-			100*c.share)
+			100*c.cpuShare)
 	}
 	return err
 }
 
-// manyStreams measures an idle node whose streams have a message each.
-func (t *trial) manyStreams(ctx context.Context) error {
+// manyStreams measures the CPU usage, memory and memory growth of an idle node whose streams hold one message
+// each.
+func (t *sizeRun) manyStreams(ctx context.Context) error {
 	if !t.wants("streams") {
 		return nil
 	}
-	streams := t.scaled(usedStreams)
+	streams := t.scaled(baseUsedStreams)
 	t.Note("creating %d streams on each cluster", streams)
-	all, err := t.idleTogether(ctx, fillSync, func(s *session) error {
-		err := s.addStreams(ctx, streams-1)
+	// fillSyncInterval is nats-server's default sync interval; syncing each message would make the setup too slow.
+	costs, err := t.measureIdle(ctx, fillSyncInterval, func(s *session) error {
+		err := s.addStreams(ctx, streams-1) // the session already has one stream
+		js := s.streams[0]                  // the JetStream client of the first node
 		for i := 0; i < streams-1 && err == nil; i++ {
-			_, err = s.streams[0].Publish(ctx, idleStream(i), nil)
+			_, err = js.Publish(ctx, idleStream(i), nil)
 		}
 		return err
 	})
@@ -48,37 +55,38 @@ func (t *trial) manyStreams(ctx context.Context) error {
 		return err
 	}
 	size := english.Plural(streams, "stream", "")
-	for _, c := range all {
-		t.record(Figure{Name: "streams-cpu", Size: size, Unit: "% CPU", Aim: 1}, c.kind, 100*c.share)
+	for _, c := range costs {
+		t.record(Figure{Name: "streams-cpu", Size: size, Unit: "% CPU", Aim: 1}, c.kind, 100*c.cpuShare)
 		t.record(Figure{Name: "streams-memory", Size: size, Unit: "MB", Aim: 1.3}, c.kind, c.peakMB)
 	}
-	ours := all[1]
+	ours := costs[1] // membershipd
 	t.record(Figure{Name: "streams-growth", Size: size, Unit: "MB", Baseline: ours.halfwayMB,
 		Against: "its own peak memory after half the time"}, ours.kind, ours.peakMB)
 	return nil
 }
 
-// idleCost is that of one node.
+// idleCost is the resource usage of an idle node.
 type idleCost struct {
 	kind              cluster.Kind
-	share             float64 // of a core, as the mean of all nodes
-	halfwayMB, peakMB float64
+	cpuShare          float64 // fraction of one core, averaged over the nodes
+	halfwayMB, peakMB float64 // highest peak memory of any node, halfway through and at the end
 }
 
-// idleTogether returns the costs of nats-server, then of membershipd. Both clusters run at the same time, so that
-// other load on the machine affects them alike.
-func (t *trial) idleTogether(ctx context.Context, sync string, prepare func(*session) error) ([]idleCost, error) {
+// measureIdle calls prepare on a nats-server cluster and a membershipd cluster, and returns their idle costs in
+// that order. Both clusters run at the same time, so that other load on the machine affects them equally.
+// sync is the servers' sync interval, or "" for the harness's default.
+func (t *sizeRun) measureIdle(ctx context.Context, sync string, prepare func(*session) error) ([]idleCost, error) {
 	plainSpec, ourSpec := t.spec(t.NATSServer), t.spec(t.Membershipd)
 	plainSpec.Sync, ourSpec.Sync = sync, sync
-	all := make([]idleCost, 2)
+	costs := make([]idleCost, 2)
 	measure := func(sessions ...*session) error {
 		if err := await.Each(len(sessions), func(i int) error { return prepare(sessions[i]) }); err != nil {
 			return err
 		}
 		t.Note("idling for %v", t.IdleFor/4+t.IdleFor)
-		await.Sleep(ctx, t.IdleFor/4) // for the work that new streams cause
+		await.Sleep(ctx, t.IdleFor/4) // let the work caused by the new streams finish
 		return await.Each(len(sessions), func(i int) (err error) {
-			all[i], err = sessions[i].idleFor(ctx, t.IdleFor)
+			costs[i], err = sessions[i].idleFor(ctx, t.IdleFor)
 			return err
 		})
 	}
@@ -88,23 +96,37 @@ func (t *trial) idleTogether(ctx context.Context, sync string, prepare func(*ses
 	if err != nil {
 		return nil, err
 	}
-	return all, nil
+	return costs, nil
 }
 
 func (s *session) idleFor(ctx context.Context, d time.Duration) (idleCost, error) {
 	began := time.Now()
-	before, errBefore := s.usage(ctx)
-	await.Sleep(ctx, d/2)
-	halfway, errHalfway := s.usage(ctx)
-	await.Sleep(ctx, d/2)
-	after, errAfter := s.usage(ctx)
-	share := (after.processor - before.processor).Seconds() / time.Since(began).Seconds() / float64(len(s.conns))
-	return idleCost{s.kind(), share, halfway.peakMB, after.peakMB}, cmp.Or(ctx.Err(), errBefore, errHalfway, errAfter)
+	before, err := s.usage(ctx)
+	if err != nil {
+		return idleCost{}, err
+	}
+	if !await.Sleep(ctx, d/2) {
+		return idleCost{}, ctx.Err()
+	}
+	halfway, err := s.usage(ctx)
+	if err != nil {
+		return idleCost{}, err
+	}
+	if !await.Sleep(ctx, d/2) {
+		return idleCost{}, ctx.Err()
+	}
+	after, err := s.usage(ctx)
+	if err != nil {
+		return idleCost{}, err
+	}
+	nodes := len(s.conns) // one connection for each node
+	cpuShare := (after.cpu - before.cpu).Seconds() / time.Since(began).Seconds() / float64(nodes)
+	return idleCost{kind: s.kind(), cpuShare: cpuShare, halfwayMB: halfway.peakMB, peakMB: after.peakMB}, nil
 }
 
 func idleStream(i int) string { return fmt.Sprint("IDLE", i) }
 
-// addStreams creates empty streams with three replicas.
+// addStreams creates n empty streams with three replicas each, and waits for the cluster to converge.
 func (s *session) addStreams(ctx context.Context, n int) error {
 	g, creating := errgroup.WithContext(ctx)
 	g.SetLimit(clients)

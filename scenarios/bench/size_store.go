@@ -21,35 +21,45 @@ import (
 	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
+// This file is part of 'chaos bench --at-size', which compares membershipd with plain nats-server on large amounts of
+// data, and prints one row for each figure. It fills the large stream that several rows use, and measures the row
+// "start": how long a node with that stream takes to restart.
+
 const (
-	largeStream   = "LARGE"
-	largeMessage  = 64_000 // bytes
-	fillSync      = "2m"   // nats-server's default; a sync of each message would make filling the longest part
-	largeSubjects = 1000
-	progressEvery = 10 * time.Second
-	patience      = 15 * time.Minute // for a node to be ready, for a record to appear
+	largeStream       = "LARGE"
+	largeMessageBytes = 64_000
+	fillSyncInterval  = "2m" // nats-server's default sync_interval; syncing each message would make filling too slow
+	largeSubjects     = 1000
+	progressEvery     = 10 * time.Second
+	longTimeout       = 15 * time.Minute // for waits that grow with the scale, such as a node's start
 )
 
-func (t *trial) messages() int     { return t.scaled(usualBytes / largeMessage) }
-func (t *trial) storeSize() string { return humanize.Bytes(uint64(t.scaled(usualBytes))) }
+func (t *sizeRun) messages() int     { return t.scaled(baseBytes / largeMessageBytes) }
+func (t *sizeRun) storeSize() string { return humanize.Bytes(uint64(t.scaled(baseBytes))) }
 
-// store measures the rows that need a large stream. The programs take turns, which halves the disk.
-func (t *trial) store(ctx context.Context) error {
+// store measures the rows that need a large stream: start, backup and verify. The two servers run one after the
+// other, which halves the disk space needed.
+func (t *sizeRun) store(ctx context.Context) error {
 	if !t.wantsStore() {
 		return nil
 	}
 	for _, b := range []cluster.Build{t.NATSServer, t.Membershipd} {
 		spec := t.spec(b)
-		spec.Sync = fillSync
+		spec.Sync = fillSyncInterval
 		err := t.withCluster(ctx, spec, func(s *session) error {
 			holder, err := t.fill(ctx, s)
-			if err == nil && t.wants("start") {
-				err = t.start(ctx, s, holder)
+			if err != nil {
+				return err
 			}
-			if err == nil && t.wants("backup", "verify") {
-				err = t.backup(ctx, s)
+			if t.wants("start") {
+				if err := t.start(ctx, s, holder); err != nil {
+					return err
+				}
 			}
-			return err
+			if t.wants("backup", "verify") {
+				return t.backup(ctx, s)
+			}
+			return nil
 		})
 		if err != nil {
 			return fmt.Errorf("%s: %w", b, err)
@@ -58,26 +68,31 @@ func (t *trial) store(ctx context.Context) error {
 	return t.verify(ctx)
 }
 
-// fill writes the large stream, always with the same messages. It returns the node that leads it.
-func (t *trial) fill(ctx context.Context, s *session) (cluster.Node, error) {
-	// At a start nats-server reads the messages of the duplicate window. By default that would be all.
+// fill creates the large stream, fills it with reproducible messages, and returns the stream leader. The first
+// half of each message is random and the second half is zeros.
+func (t *sizeRun) fill(ctx context.Context, s *session) (cluster.Node, error) {
+	// On startup, nats-server reads the messages in the duplicate window. With the default window, that would be the
+	// whole stream.
 	err := s.create(ctx, jetstream.StreamConfig{Name: largeStream, Subjects: []string{"large.*"}, Replicas: t.Replicas,
 		Duplicates: 100 * time.Millisecond})
 	if err != nil {
 		return nil, err
 	}
-	leader, _, err := s.large(ctx)
+	leader, _, err := s.largeStreamState(ctx)
 	if err != nil {
 		return nil, err
 	}
-	random, progress := rand.NewChaCha8([32]byte{}), rate.Sometimes{Interval: progressEvery}
-	bodies := make([]byte, unacked*largeMessage)
+	random := rand.NewChaCha8([32]byte{})
+	progress := rate.Sometimes{Interval: progressEvery}
+	// Publish in batches of unacked messages, the number that a client may have in flight.
+	bodies := make([]byte, unacked*largeMessageBytes)
 	for sent := 0; sent < t.messages(); sent += unacked {
 		progress.Do(func() { t.Note("filling %s with %s: %d %%", s.kind(), t.storeSize(), 100*sent/t.messages()) })
 		limited, cancel := context.WithTimeout(ctx, startTimeout)
+		// s.streams has a JetStream client for each node.
 		err := publishAll(limited, s.streams[leader], min(unacked, t.messages()-sent), func(i int) (string, []byte) {
-			body := bodies[i*largeMessage:][:largeMessage]
-			_, _ = random.Read(body[:largeMessage/2]) // it never fails
+			body := bodies[i*largeMessageBytes:][:largeMessageBytes]
+			_, _ = random.Read(body[:largeMessageBytes/2]) // it never fails
 			return fmt.Sprintf("large.%d", (sent+i)%largeSubjects), body
 		})
 		cancel()
@@ -88,8 +103,8 @@ func (t *trial) fill(ctx context.Context, s *session) (cluster.Node, error) {
 	return s.cluster.Nodes()[leader], testbed.Converge(ctx, s.cluster)
 }
 
-// large returns the index of the node that leads the large stream, and the number of its messages.
-func (s *session) large(ctx context.Context) (leader, messages int, err error) {
+// largeStreamState returns the node index of the large stream's leader, and the stream's message count.
+func (s *session) largeStreamState(ctx context.Context) (leader, messages int, err error) {
 	err = pace.Until(ctx, settleIn, settleEvery, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, time.Second) // a request may be lost
 		defer cancel()
@@ -105,7 +120,8 @@ func (s *session) large(ctx context.Context) (leader, messages int, err error) {
 	return leader, messages, err
 }
 
-// leaderOf returns the index of a node.
+// leaderOf returns the node index of a stream or consumer leader. It fails if the session is not connected to that
+// node.
 func (s *session) leaderOf(group *jetstream.ClusterInfo) (int, error) {
 	for i, n := range s.cluster.Nodes() {
 		if group != nil && group.Leader == string(n.ID()) && s.conns[i].IsConnected() {
@@ -115,14 +131,15 @@ func (s *session) leaderOf(group *jetstream.ClusterInfo) (int, error) {
 	return 0, errors.New("the stream or consumer has no leader")
 }
 
-// start measures the median time from a start until /healthz answers 200, after a clean stop.
-func (t *trial) start(ctx context.Context, s *session, n cluster.Node) error {
+// start restarts n cleanly in each round. It records the median time until /healthz returns 200, and the median
+// amount of data that the node has read by then.
+func (t *sizeRun) start(ctx context.Context, s *session, n cluster.Node) error {
 	var seconds, megabytes []float64
 	for round := range t.Rounds {
 		if err := n.Signal(ctx, syscall.SIGTERM); err != nil {
 			return err
 		}
-		took, err := startAgain(ctx, n)
+		took, err := startAfterExit(ctx, n)
 		if err != nil {
 			return err
 		}
@@ -132,30 +149,32 @@ func (t *trial) start(ctx context.Context, s *session, n cluster.Node) error {
 		}
 		t.Note("start %d of %d: %.2f s", round+1, t.Rounds, took.Seconds())
 		seconds, megabytes = append(seconds, took.Seconds()), append(megabytes, used.readMB)
-		if err := t.whole(ctx, s); err != nil {
+		if err := t.checkMessageCount(ctx, s); err != nil {
 			return err
 		}
 	}
+	// Aim is the highest acceptable ratio between the two servers.
 	t.record(Figure{Name: "start", Size: t.storeSize(), Unit: "s", Aim: 2}, s.kind(), stats.SpreadOf(seconds).Median)
 	t.record(Figure{Name: "start-reads", Size: t.storeSize(), Unit: "MB"}, s.kind(), stats.SpreadOf(megabytes).Median)
 	return nil
 }
 
-// whole fails unless all replicas of the large stream have as many messages as were written.
-func (t *trial) whole(ctx context.Context, s *session) error {
+// checkMessageCount waits for the replicas to converge, and returns an error unless the large stream has all the
+// messages that fill wrote.
+func (t *sizeRun) checkMessageCount(ctx context.Context, s *session) error {
 	if err := testbed.Converge(ctx, s.cluster); err != nil {
 		return err
 	}
-	_, messages, err := s.large(ctx)
+	_, messages, err := s.largeStreamState(ctx)
 	if err == nil && messages != t.messages() {
 		err = fmt.Errorf("the large stream has %d of %d messages", messages, t.messages())
 	}
 	return err
 }
 
-// startAgain waits for the exit of a node, starts it, and returns how long it took to be healthy.
-func startAgain(ctx context.Context, n cluster.Node) (took time.Duration, err error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+// startAfterExit waits for n to exit, starts it, and returns how long it took to become healthy.
+func startAfterExit(ctx context.Context, n cluster.Node) (took time.Duration, err error) {
+	ctx, cancel := context.WithTimeout(ctx, longTimeout)
 	defer cancel()
 	if err := n.WaitExit(ctx); err != nil {
 		return 0, err
@@ -167,9 +186,10 @@ func startAgain(ctx context.Context, n cluster.Node) (took time.Duration, err er
 	var code int
 	var answer []byte
 	await.Until(ctx, settleEvery, func() bool {
-		code, answer, _ = observe.Get(ctx, n.Endpoints().Ready) // it does not listen at first
+		code, answer, _ = observe.Get(ctx, n.Endpoints().Ready) // fails until the node listens
 		state, err := n.State(ctx)
-		return code == http.StatusOK || err == nil && !state.Running
+		exited := err == nil && !state.Running
+		return code == http.StatusOK || exited
 	})
 	if code != http.StatusOK {
 		return 0, fmt.Errorf("%s has exited or is not healthy %v after its start: %s", n.ID(),

@@ -10,22 +10,24 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/bench/syncbench"
 )
 
-// Syncs measures what it costs to sync every write, beside nats-server with and without that.
+// Syncs selects the benchmark that measures the cost of syncing every write. It compares membershipd with
+// nats-server, both with sync_interval "always" and with the default interval.
 type Syncs struct {
 	Rows   []string        // empty means all
-	Delays []time.Duration // added to each sync; each makes one table
+	Delays []time.Duration // latencies to add to each fsync; each delay yields one table
 }
 
-// Help describes each row in a line.
+// Help returns a one-line description of each row.
 func (Syncs) Help() string { return syncbench.Help() }
 
-// Check returns why this cannot be measured.
-func (s Syncs) Check() error { return syncbench.Choice(s).Check() }
+// Check returns an error if s is invalid or cannot be measured on this machine.
+func (s Syncs) Check() error { return syncbench.Selection(s).Check() }
 
-// Run needs the process backend. It prints Markdown or JSON, also after an error or the end of ctx.
+// Run runs the benchmark and writes the results to out as Markdown or JSON. It writes partial results after an
+// error or cancellation. o.Backend must be the process backend.
 func (s Syncs) Run(ctx context.Context, o Options, out io.Writer, asJSON bool) error {
 	results, err := syncbench.Run(ctx, syncbench.Options{Backend: o.Backend, RunID: o.RunID, Membershipd: o.Membershipd,
-		NATSServer: o.NATSServer, Rounds: o.Rounds, Window: o.Window, Note: o.Note}, syncbench.Choice(s))
+		NATSServer: o.NATSServer, Rounds: o.Rounds, Window: o.Window, Note: o.Note}, syncbench.Selection(s))
 	if len(results) == 0 {
 		return err
 	}
@@ -36,6 +38,6 @@ func (s Syncs) Run(ctx context.Context, o Options, out io.Writer, asJSON bool) e
 	for _, r := range results {
 		text += "\n" + r.Markdown()
 	}
-	_, unwritten := io.WriteString(out, text)
-	return errors.Join(err, unwritten)
+	_, writeErr := io.WriteString(out, text)
+	return errors.Join(err, writeErr)
 }

@@ -13,11 +13,13 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// usage is what a process has used since its start.
+// This file measures the CPU time and memory of nodes and of one-off commands, for 'chaos bench --at-size'.
+
+// usage is the resources that a process has used since it started.
 type usage struct {
-	processor time.Duration
-	peakMB    float64 // resident
-	readMB    float64 // from files and sockets
+	cpu    time.Duration
+	peakMB float64 // peak resident memory
+	readMB float64 // data read from files and sockets
 }
 
 func usageOfNode(ctx context.Context, n cluster.Node) (usage, error) {
@@ -31,49 +33,53 @@ func usageOfNode(ctx context.Context, n cluster.Node) (usage, error) {
 	return usageOf(state.PID)
 }
 
-// usage has the processor time of all nodes, and the peak memory of the largest.
-func (s *session) usage(ctx context.Context) (all usage, err error) {
+// usage returns the total CPU time of all nodes, and the highest peak memory of any node.
+func (s *session) usage(ctx context.Context) (total usage, err error) {
 	for _, n := range s.cluster.Nodes() {
 		used, err := usageOfNode(ctx, n)
 		if err != nil {
 			return usage{}, err
 		}
-		all.processor, all.peakMB = all.processor+used.processor, max(all.peakMB, used.peakMB)
+		total.cpu += used.cpu
+		total.peakMB = max(total.peakMB, used.peakMB)
 	}
-	return all, nil
+	return total, nil
 }
 
-// command runs a program to its end. It samples the peak memory, because the figure that Linux
-// reports at the exit includes the memory of the parent.
-func (t *trial) command(ctx context.Context, b cluster.Build, args ...string) (used usage, err error) {
-	var complaint bytes.Buffer
+// runCommand runs b's program to completion and returns its CPU time and peak memory. It polls for the peak
+// memory, because the value that Linux reports at exit includes the parent's memory.
+func (t *sizeRun) runCommand(ctx context.Context, b cluster.Build, args ...string) (used usage, err error) {
+	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, b.Path, args...)
-	cmd.Env, cmd.Stderr = []string{"TMPDIR=" + t.dir}, &complaint
+	cmd.Env = []string{"TMPDIR=" + t.dir}
+	cmd.Stderr = &stderr
 	if err := cmd.Start(); err != nil {
 		return used, err
 	}
 	done := make(chan error, 1)
 	go func() { done <- cmd.Wait() }()
-	began, progress := time.Now(), time.Tick(progressEvery)
+	began := time.Now()
+	progress := time.Tick(progressEvery)
 	for {
-		now, _ := usageOf(cmd.Process.Pid) // fails once it has exited
+		now, _ := usageOf(cmd.Process.Pid) // fails once the process has exited
 		used.peakMB = max(used.peakMB, now.peakMB)
 		select {
-		case <-time.After(settleEvery):
+		case <-time.After(settleEvery): // the poll interval
 		case <-progress:
 			t.Note("still running after %v", time.Since(began).Round(time.Second))
 		case err := <-done:
 			if err != nil {
-				return used, fmt.Errorf("%s %s: %w: %s", b.Kind, args[0], err, bytes.TrimSpace(complaint.Bytes()))
+				return used, fmt.Errorf("%s %s: %w: %s", b.Kind, args[0], err, bytes.TrimSpace(stderr.Bytes()))
 			}
-			used.processor = cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+			used.cpu = cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
 			return used, nil
 		}
 	}
 }
 
-// administer runs a command of membershipd that connects to n as the session's user.
-func (t *trial) administer(ctx context.Context, s *session, n cluster.Node, args ...string) (usage, error) {
+// runAdminCommand runs a membershipd subcommand that connects to n as the session's user, the cluster's
+// administrator.
+func (t *sizeRun) runAdminCommand(ctx context.Context, s *session, n cluster.Node, args ...string) (usage, error) {
 	key, ca := filepath.Join(t.dir, "admin.nk"), filepath.Join(t.dir, "ca.crt")
 	seed, err := s.key.Seed()
 	err = errors.Join(err, os.WriteFile(key, seed, 0o600),
@@ -82,5 +88,5 @@ func (t *trial) administer(ctx context.Context, s *session, n cluster.Node, args
 		return usage{}, fmt.Errorf("write the credentials: %w", err)
 	}
 	args = append(args, "--server", n.Endpoints().Client, "--nkey-file", key, "--ca", ca)
-	return t.command(ctx, t.Membershipd, args...)
+	return t.runCommand(ctx, t.Membershipd, args...)
 }

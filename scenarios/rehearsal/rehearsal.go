@@ -57,8 +57,8 @@ func Scenario() engine.Scenario {
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
 		Steps: func(p *engine.Plan) []engine.Step {
 			w, second := &workstation{}, &workstation{site: secondSite}
-			return slices.Concat(w.install(), w.oldLayout(), w.firstStart(), w.users(), w.scaleUp(p),
-				w.beforeMigration(), w.upgrade(), w.migrated(), w.certificates(),
+			return slices.Concat(w.install(), w.installOldLayout(), w.firstStart(), w.users(), w.scaleUp(p),
+				w.beforeMigration(), w.upgrade(), w.checkMigrated(), w.certificates(),
 				w.prepareSites(second), w.deadHost(), w.signOn(), w.newSecrets(), w.fourthNode(),
 				w.mirror(p.Nodes(), second),
 				[]engine.Step{engine.StopLoad(), engine.Converge("without clients")}, w.siteLost(p.Nodes(), second),

@@ -68,7 +68,7 @@ func newDisplay(w io.Writer, asJSON bool, start time.Time, list []engine.Scenari
 		estimate: &estimate{}, doubtful: map[string]bool{}, founding: map[string]engine.Scenario{}, printed: time.Now()}
 	for _, s := range list {
 		d.expected[s.Name] = true
-		if label.IsFounding(s) {
+		if label.IsCore(s) {
 			d.founding[s.Name] = s
 		}
 	}

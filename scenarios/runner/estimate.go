@@ -42,7 +42,7 @@ func newEstimate(list []engine.Scenario, procs, cores int, simulated bool) *esti
 	e := &estimate{simulated: simulated, usual: min(float64(procs), defaultPacePerCore*float64(cores)),
 		left: map[string]*workLeft{}}
 	for _, s := range list {
-		alone := s.Alone || label.IsTimed(s)
+		alone := s.Alone || label.MeasuresFailover(s)
 		e.left[s.Name] = &workLeft{time: time.Duration(s.Seconds) * time.Second, alone: alone && !simulated}
 	}
 	return e

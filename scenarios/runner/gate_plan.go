@@ -91,7 +91,7 @@ func (s *session) whyNoGoTests(ctx context.Context) error {
 		return nil // the tests will not run, so skip the build that compares the binaries
 	}
 	if s.builtFromOtherSource(ctx) {
-		return fmt.Errorf("%w; the Go tests count only for that of 'make build'", regressions.ErrOtherSource)
+		return fmt.Errorf("%w; the Go tests count only for that of 'make build'", regressions.ErrSourceMismatch)
 	}
 	return nil
 }

@@ -108,10 +108,10 @@ func TestAUsersRegressions(t *testing.T) {
 	}
 	own := s.own["own-a"].Scenario
 	want, err := scenarios.Expected(reports.Evidence{Scenario: own.Name, Family: own.Family}, nil)
-	if want.Family != regressions.OwnFamily || own.Only != s.kind {
+	if want.Family != regressions.UserFamily || own.Only != s.kind {
 		t.Errorf("it runs on %s, and the gate expects %+v (%v)", own.Only, want, err)
 	}
-	for words, want := range map[string][]string{regressions.OwnFamily: {"own-a", "own-b"}, "own-b": {"own-b"}} {
+	for words, want := range map[string][]string{regressions.UserFamily: {"own-a", "own-b"}, "own-b": {"own-b"}} {
 		named := o
 		named.Scenarios = words
 		s, err := withRegressions(t, named, map[string]string{"a.json": finding, "b.json": finding})

@@ -130,9 +130,9 @@ func daily(t *testing.T) []engine.Scenario {
 
 func TestFoundingAndThenLongestFirst(t *testing.T) {
 	list := sessionOf(t, "").list
-	n := slices.IndexFunc(list, func(s engine.Scenario) bool { return !label.IsFounding(s) })
+	n := slices.IndexFunc(list, func(s engine.Scenario) bool { return !label.IsCore(s) })
 	longer := func(a, b engine.Scenario) int { return b.Seconds - a.Seconds }
-	if n < 1 || slices.ContainsFunc(list[n:], label.IsFounding) ||
+	if n < 1 || slices.ContainsFunc(list[n:], label.IsCore) ||
 		!slices.IsSortedFunc(list[n:], longer) || len(list) != len(daily(t)) {
 		t.Errorf("%d scenarios, of which %d founding ones are first, or not the longest first", len(list), n)
 	}

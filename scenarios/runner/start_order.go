@@ -14,7 +14,7 @@ import (
 // countFounding returns the number of core scenarios in list.
 func countFounding(list []engine.Scenario) (n int) {
 	for _, s := range list {
-		if label.IsFounding(s) {
+		if label.IsCore(s) {
 			n++
 		}
 	}
@@ -32,11 +32,11 @@ func countFounding(list []engine.Scenario) (n int) {
 func sortByStart(list []engine.Scenario) {
 	rank := func(s engine.Scenario) int {
 		switch {
-		case label.IsTimed(s):
+		case label.MeasuresFailover(s):
 			return 0
-		case label.IsFounding(s):
+		case label.IsCore(s):
 			return 1
-		case label.IsEarly(s):
+		case label.StartsEarly(s):
 			return 2
 		}
 		return 3

@@ -37,7 +37,7 @@ func TestFoundingFamiliesRunAndReportFirst(t *testing.T) {
 
 func TestFoundingScenariosNeedOnlyTheBuildUnderTest(t *testing.T) {
 	for _, s := range scenarios.All() {
-		if label.IsFounding(s) && (s.Control || s.PowerFS || s.Upgrade) {
+		if label.IsCore(s) && (s.Control || s.PowerFS || s.Upgrade) {
 			t.Errorf("%s needs a program that a run of the founding families does not build", s.Name)
 		}
 	}

@@ -25,7 +25,7 @@ import (
 // maxUserRegressions limits the number of files in the folder, because each one starts a cluster.
 const maxUserRegressions = 200
 
-func isUserRegression(sc engine.Scenario) bool { return sc.Family == regressions.OwnFamily }
+func isUserRegression(sc engine.Scenario) bool { return sc.Family == regressions.UserFamily }
 
 // selected returns the scenarios to run. If Options.Scenarios selects only built-in scenarios, all user regressions are
 // added. If it also names user regressions, only the named ones are included.
@@ -88,7 +88,7 @@ func (s *session) addUserRegression(ctx context.Context, path string) error {
 	}
 	p := f.plan
 	p.Name, p.Mutant = "own-"+strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)), ""
-	p.Family = regressions.OwnFamily
+	p.Family = regressions.UserFamily
 	if _, taken := s.own[p.Name]; taken {
 		return fmt.Errorf("%s: another file has that name before its extension; rename one", path)
 	}

@@ -17,7 +17,7 @@ import (
 
 var _ = Describe("The rest of the catalogue", func() {
 	for _, s := range scenarios.All() {
-		if !label.IsFounding(s) && s.Family != regressions.Family {
+		if !label.IsCore(s) && s.Family != regressions.Family {
 			Describe(s.Name+": "+s.Doc, scenario(s.Name), func() { run() })
 		}
 	}

@@ -1,5 +1,9 @@
-// Package catalogue has the phases, bounds and claims that scenarios share. The packages below it have
-// the families beside the six of package scenarios, which lists them all.
+// Package catalogue contains the steps, limits and claims that scenarios share. A scenario is a list of steps that
+// are run against a cluster, and a claim is a statement about the run that a checker verifies from the recorded
+// history.
+//
+// The subpackages define the scenario families other than the six core families. Those are in package scenarios,
+// which also lists all scenarios.
 package catalogue
 
 import (
@@ -19,64 +23,71 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
-// Bounds that many claims share, in seconds.
+// Limits that many claims share. All but MinPollHz are in seconds.
 const (
-	QuorumGrace     = 5.0  // a node's time to notice that it lost its quorum
-	WritesReturn    = 30.0 // from a quorum's return to the next write: an election or two
-	LongestSilence  = 8.0  // until a client gets an answer, be it an error
-	strandedSeconds = 10   // a client without a success in the last seconds of a window is stranded
-	LimitGap        = 15   // without a write, while a node lacks a resource
-	SequenceGap     = 25   // the same after faults in a row: a split vote repeats an election of up to 9 s
-	MinPollHz       = 10.0 // polls of a health endpoint
+	QuorumGraceSeconds = 5.0  // for a node to notice that it has lost its quorum
+	MaxWriteRecovery   = 30.0 // from regaining a quorum to the next write; allows an election or two
+	MaxResponseWait    = 8.0  // until a client gets a response, even if it is an error
+	strandedSeconds    = 10   // a client with no success this close to a window's end is stranded
+	MaxShortageGap     = 15   // longest write gap while a node is short of a resource
+	MaxMultiFaultGap   = 25   // longest write gap after consecutive faults; a split vote repeats an election of up to 9 s
+	MinPollHz          = 10.0 // minimum polls per second of a health endpoint
 )
 
-// CoreRate is the messages a second of each client of core NATS.
+// CoreRate is the number of messages per second that each core NATS client sends.
 const CoreRate = 10
 
-// ChartHz is for scenarios in which only the report reads the polls of the health endpoints.
+// ChartHz is the health polling rate for scenarios in which only the report uses the polls.
 const ChartHz = 3
 
-// Bounds of builds with fast failover, in seconds. An election that waits for nats-server's own
-// timeout takes 4 to 9 s.
+// Limits for builds with fast failover, in seconds. For comparison, an election that waits for nats-server's
+// election timeout takes 4 to 9 s.
 const (
-	FastKillGap    = 3.0  // without a success, after a node was killed or stopped
-	FastSilenceGap = 3.8  // the same after it froze or was cut off, with [failover.Short]; see [AfterSilence]
-	FastReturn     = 10.0 // as WritesReturn; most of it is for the start of a daemon on a busy machine
+	FastKillGap = 3.0 // longest time without a success after a node is killed or stopped
+	// FastSilenceGap is the limit after a node is frozen or cut off, with [failover.ShortTimeout]; see
+	// [AdjustForFailover].
+	FastSilenceGap    = 3.8
+	FastWriteRecovery = 10.0 // replaces MaxWriteRecovery; most of it allows for a daemon's start on a busy machine
 )
 
-// Bound is fast for a build with fast failover, and usual for any other.
-func Bound(r *engine.Run, fast, usual float64) float64 {
+// LimitForBuild returns fast if the run's build has fast failover, and usual otherwise.
+func LimitForBuild(r *engine.Run, fast, usual float64) float64 {
 	if r.FastFailover() {
 		return fast
 	}
 	return usual
 }
 
-// AfterSilence adapts a bound in seconds that holds with [failover.Short] to the setting of a run.
-func AfterSilence(r *engine.Run, seconds float64) float64 {
+// AdjustForFailover adjusts a limit in seconds, given for [failover.ShortTimeout], to the run's --failover-after
+// setting. That setting is how long a leader may be silent before it is replaced, so the limit grows by the same
+// amount.
+func AdjustForFailover(r *engine.Run, seconds float64) float64 {
+	// Add durations rather than floats, whose rounding errors would show when the limit is printed.
 	short := time.Duration(math.Round(seconds * float64(time.Second)))
-	return float64(short+r.FailoverAfter()-failover.ShortTimeout) / float64(time.Second) // a sum of floats prints badly
+	return float64(short+r.FailoverAfter()-failover.ShortTimeout) / float64(time.Second)
 }
 
-// UnderLoad is [traffic.UnderLoad] with as much traffic as the claims need.
+// UnderLoad is like [traffic.UnderLoad], but keeps the clients running until the claims have enough traffic to
+// check.
 func UnderLoad(clients []workload.Workload, steps ...engine.Step) []engine.Step {
 	return traffic.UnderLoad(clients, append(slices.Clip(steps), waitfor.Traffic())...)
 }
 
-// LastAnswers lets the answers arrive that a node sent before a fault hit it. They are no evidence
-// of a failover.
-func LastAnswers() engine.Step { return engine.Hold("answers in flight arrive", time.Second) }
+// AwaitInFlightReplies returns a step that waits for responses that a node sent before a fault hit it. Those responses
+// must not be mistaken for evidence of a failover.
+func AwaitInFlightReplies() engine.Step { return engine.Hold("answers in flight arrive", time.Second) }
 
-// NoQuorum is what a node must say when it is not ready because it has no quorum.
-var NoQuorum = []string{"no quorum"}
+// NoQuorumReasons is the reason that a node must report when it is not ready because it has no quorum.
+var NoQuorumReasons = []string{"no quorum"}
 
-// OrdersLeader selects the node that leads the orders.
+// OrdersLeader selects the leader of the orders stream, to which the standard workload publishes.
 func OrdersLeader() faults.Selector { return faults.Leader(traffic.OrdersReplicas) }
 
-// OrdersFollower selects another replica of the orders.
+// OrdersFollower selects a follower of the orders stream.
 func OrdersFollower() faults.Selector { return faults.Follower(traffic.OrdersReplicas) }
 
-// FaultPhase is a time in which one fault is in force. The marks NAME and NAME-end enclose it.
+// FaultPhase is a part of a scenario during which one fault is active. It is delimited by two marks (named points
+// in the history): Name and Name + "-end".
 type FaultPhase struct {
 	Name  string
 	Fault faults.Constructor
@@ -85,20 +96,20 @@ type FaultPhase struct {
 
 // Phase returns a [FaultPhase].
 func Phase(name string, fault faults.Constructor, on faults.Selector) FaultPhase {
-	return FaultPhase{name, fault, on}
+	return FaultPhase{Name: name, Fault: fault, On: on}
 }
 
-// Window is the time between the marks.
+// Window returns the time between the phase's marks.
 func (p FaultPhase) Window() check.Window { return engine.Window(p.Name, p.Name+"-end") }
 
-// Steps injects the fault, does something while it is in force, heals it once the claims about
-// the phase have their evidence, and waits for a steady state.
+// Steps returns the steps of the phase. They inject the fault, run the steps in during, wait until the claims about
+// the phase have their evidence, heal the fault, and wait for the cluster to converge and serve more operations.
 func (p FaultPhase) Steps(during ...engine.Step) []engine.Step {
 	return slices.Concat([]engine.Step{engine.Inject(p.Name, p.Fault, p.On), engine.Mark(p.Name)}, during, p.end())
 }
 
-// StepsFromInjection is Steps with a window that begins before the injection. Use it for faults
-// that hit at once, like a kill.
+// StepsFromInjection is like Steps, but the window begins before the injection. Use it for faults that take effect
+// immediately, such as a kill.
 func (p FaultPhase) StepsFromInjection(during ...engine.Step) []engine.Step {
 	return slices.Concat([]engine.Step{engine.Mark(p.Name), engine.Inject(p.Name, p.Fault, p.On)}, during, p.end())
 }
@@ -110,9 +121,9 @@ func (p FaultPhase) end() []engine.Step {
 	}
 }
 
-// WritesGoOn claims that publishes to the orders succeed in a window, with no gap longer than
+// WritesContinue claims that at least minOK publishes to the orders stream succeed in a window, with no gap longer than
 // maxGap seconds.
-func WritesGoOn(id string, w check.Window, maxGap float64, minOK int) reports.Claim {
+func WritesContinue(id string, w check.Window, maxGap float64, minOK int) reports.Claim {
 	return engine.Claim(id, fmt.Sprintf("Writes go on: the longest time without an acknowledged publish is below %g s.",
 		maxGap),
 		check.Availability{Window: w, Kinds: []string{string(history.Publish)}, Targets: []string{traffic.OrdersStream},
@@ -126,8 +137,10 @@ func WritersRecover(w check.Window) reports.Claim {
 			EndSeconds: strandedSeconds})
 }
 
-// NeverReady claims that c.Nodes are not ready for the whole c.Window.
+// NeverReady claims that c.Nodes never report ready during c.Window.
 func NeverReady(id, text string, c check.HealthCheck) reports.Claim {
-	c.Probe, c.Want, c.MinHz = "ready", check.WantNever200, MinPollHz
+	c.Probe = "ready"
+	c.Want = check.WantNever200
+	c.MinHz = MinPollHz
 	return engine.Claim(id, text, c)
 }

@@ -11,32 +11,41 @@ import (
 )
 
 const (
-	grayFor = 20 * time.Second
-	grayGap = 15 // seconds
+	grayFaultDuration = 20 * time.Second
+	grayMaxWriteGap   = 15 // the longest allowed pause in writes, in seconds
+	grayMinWrites     = 20 // acknowledged publishes in each phase
 )
 
-// Gray degrades a node in one way after the other, and records who leads meanwhile.
-func Gray(name, what string, needs cluster.Capability, phases ...FaultPhase) engine.Scenario {
+// GrayScenario returns a gray failure scenario, in which a node is degraded but not down. It runs the phases in order
+// and records leader changes during each. It claims that writes continue and that no acknowledged write is lost. what
+// describes the faults for the scenario's description, and needs is the backend capability that they require.
+func GrayScenario(name, what string, needs cluster.Capability, phases ...FaultPhase) engine.Scenario {
 	return engine.Scenario{
+		// Seconds is the expected duration, by which the longest scenarios are started first.
 		Name: name, Family: "gray-failure", Seconds: 25 + 28*len(phases), Nightly: true,
 		Doc:   what + ": no acknowledged write is lost, and writes go on",
 		Needs: []cluster.Capability{cluster.CapLifecycle, needs},
 		Steps: func(p *engine.Plan) []engine.Step {
 			var steps []engine.Step
-			if needs == cluster.CapClock { // a node whose clock is wrong exits by design
+			if needs == cluster.CapClock { // a node with a wrong clock exits by design, and must be restarted
 				steps = append(steps, engine.Supervise())
 			}
 			for _, ph := range phases {
-				steps = append(steps, ph.Steps(watchLeader(ph, grayFor))...)
+				steps = append(steps, ph.Steps(watchLeader(ph, grayFaultDuration))...)
 			}
 			return UnderLoad(traffic.Writers(p), steps...)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			var cs []reports.Claim
 			for _, ph := range phases {
-				cs = append(cs, WritesGoOn(ph.Name+"-write-gap", ph.Window(), grayGap, 20), leaderWatched(ph, grayFor))
+				cs = append(cs, WritesContinue(ph.Name+"-write-gap", ph.Window(), grayMaxWriteGap, grayMinWrites),
+					leaderWatched(ph, grayFaultDuration))
 			}
-			return append(append(cs, traffic.NoFalseReady()), traffic.WriterClaims(r, 300, 100,
+			// These minimums, and the operation counts before, during and after the faults, keep a run with too little
+			// traffic from passing.
+			const minAcked, minKVOps = 300, 100
+			cs = append(cs, traffic.NoFalseReady()) // no node reports that it is ready while clients cannot write
+			return append(cs, traffic.WriterClaims(r, minAcked, minKVOps,
 				check.Preconditions{MinOps: 500, MinBefore: 100, MinDuring: 100, MinAfter: 20})...)
 		},
 	}

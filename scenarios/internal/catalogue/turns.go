@@ -8,9 +8,10 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/base/queue"
 )
 
-// Starting is for steps that start daemons. They wait for their turn with other clusters on the machine, so
-// include the mark from which a claim counts the time.
-func Starting(steps ...engine.Step) []engine.Step {
+// WithStartTurn wraps steps that start daemons, so that they take turns with the other clusters on the machine (see
+// [queue.TakeTurn]). The wait for the turn comes before the first step. If a claim measures time from a mark,
+// include that mark in steps, or the wait would be counted.
+func WithStartTurn(steps ...engine.Step) []engine.Step {
 	steps = slices.Clone(steps)
 	first := steps[0].Do
 	steps[0].Do = func(ctx context.Context, r *engine.Run) error {

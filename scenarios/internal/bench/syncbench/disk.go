@@ -1,7 +1,6 @@
 package syncbench
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,37 +11,41 @@ import (
 	"strings"
 	"time"
 
+	"github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios/internal/bench/testbed"
 )
 
-const probeFor = 200 * time.Millisecond
+const probeDuration = 200 * time.Millisecond
 
-// A disk is that of dir, with a delay after each fsync of a server.
+// disk simulates a slower disk: the file system of dir, with a delay added to each of a server's fsyncs.
 //
-// strace adds the delay. The fault slow-fsync would distort the rates, because its file system also sends every
-// write, open and rename through FUSE.
+// strace injects the delay. The slow-fsync fault would distort the rates, because it also sends every write, open
+// and rename through FUSE.
 type disk struct {
 	dir   string
 	delay time.Duration
 }
 
-// straceFlags also trace gettid, which each thread of a Go program calls first. Until a thread has made a traced call,
-// strace stops it at all of them.
+// straceFlags returns the strace flags that inject the delay.
+//
+// They also trace gettid, which every thread of a Go program calls first. Until a thread has made a traced system
+// call, strace stops it at every system call.
 func (d disk) straceFlags() []string {
 	return []string{"-f", "-qq", "--seccomp-bpf", "-o", os.DevNull, "-e", "signal=none",
 		"-e", "trace=fsync,fdatasync,gettid",
 		"-e", fmt.Sprint("inject=fsync,fdatasync:delay_exit=", d.delay.Microseconds())}
 }
 
-// check returns why this machine cannot add the delay.
+// check returns an error if strace cannot inject the delay on this machine.
 func (d disk) check(ctx context.Context) error {
 	if d.delay == 0 {
 		return nil
 	}
-	// Without seccomp, strace only warns, and then slows every system call down.
-	said, err := exec.CommandContext(ctx, "strace", append(d.straceFlags(), "true")...).CombinedOutput()
-	if len(said) > 0 {
-		first, _, _ := strings.Cut(string(said), "\n")
+	// Treat any output as an error. Without seccomp, strace only prints a warning and then slows down every system
+	// call.
+	output, err := exec.CommandContext(ctx, "strace", append(d.straceFlags(), "true")...).CombinedOutput()
+	if len(output) > 0 {
+		first, _, _ := strings.Cut(string(output), "\n")
 		err = errors.New(first)
 	}
 	if err != nil {
@@ -51,33 +54,36 @@ func (d disk) check(ctx context.Context) error {
 	return nil
 }
 
-// program returns what to start in place of a server's binary.
+// program returns the executable to start in place of a server's binary: a script that runs the binary under
+// strace, or the binary itself if there is no delay.
 func (d disk) program(name, binary string) (string, error) {
 	if d.delay == 0 {
 		return binary, nil
 	}
-	strace, err := exec.LookPath("strace") // nodes have another PATH
+	strace, err := exec.LookPath("strace") // resolve it here, because nodes have a different PATH
 	if err != nil {
 		return "", err
 	}
-	// With -D the server keeps the id of the process, and strace ends with it.
+	// With -D, the server keeps the script's process ID, and strace exits when the server does.
 	words := slices.Concat([]string{strace, "-D"}, d.straceFlags(), []string{binary})
 	for i, word := range words {
-		words[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+		words[i] = text.ShellWord(word)
 	}
 	script := filepath.Join(d.dir, name)
 	return script, os.WriteFile(script, fmt.Appendf(nil, "#!/bin/sh\nexec %s \"$@\"\n", strings.Join(words, " ")), 0o700)
 }
 
-// syncTime measures how long it takes to append one message to a file and to sync that, and adds the delay.
+// syncTime returns the mean time to append one message to a file and sync the file, plus the delay.
 func (d disk) syncTime(ctx context.Context) (time.Duration, error) {
 	f, err := os.Create(filepath.Join(d.dir, "probe"))
 	if err != nil {
 		return 0, err
 	}
-	syncs, took, err := testbed.Loop(ctx, 1, probeFor, func(context.Context, int) error {
-		_, err := f.Write(payload)
-		return cmp.Or(err, f.Sync())
+	syncs, took, err := testbed.RunWorkers(ctx, 1, probeDuration, func(context.Context, int) error {
+		if _, err := f.Write(payload); err != nil {
+			return err
+		}
+		return f.Sync()
 	})
 	return took/time.Duration(max(syncs, 1)) + d.delay, errors.Join(err, f.Close())
 }

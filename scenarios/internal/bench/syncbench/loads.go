@@ -12,46 +12,62 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
+// This file defines the workloads of the sync benchmark, which measures how syncing writes to disk affects JetStream's
+// speed. Each runs against a target: a three-node cluster of one of the compared servers, with a JetStream client for
+// each node.
+
 const (
 	manyClients = 64
-	capacity    = 1000 // messages of a full stream, and keys of a bucket
-	warmUpOps   = 6    // of each client
+	capacity    = 1000 // message limit of the "full" stream, and number of keys in a bucket
+	warmUpOps   = 6    // per client
 )
 
 var payload = make([]byte, 256)
 
-// An operation returns when the cluster has confirmed it. n is its serial number.
+// operation performs one operation and returns when the cluster has confirmed it. n is a serial number.
 type operation func(ctx context.Context, js jetstream.JetStream, n int) error
 
-// A load is one row. Each of its clients waits for one operation before it begins the next.
+// load is the workload for one row of the results. Each client waits for its operation before starting the next.
 type load struct {
 	name, doc        string
 	clients, streams int
-	syncs            int // for which a durable operation must wait, one after the other
+	syncs            int // number of consecutive syncs that a durable operation must wait for
 	config           config
-	begin            func(load, context.Context, *target) (operation, error) // lasts until the context ends
+	// setUp sets up the load and returns its operation. Background work stops when the context ends.
+	setUp func(load, context.Context, *target) (operation, error)
 }
 
 type config = jetstream.StreamConfig
 
 var loads = []load{
-	{"publish", "publish to a stream", manyClients, 1, 1, config{Replicas: 3}, load.publishers},
-	{"one-client", "the same with one client", 1, 1, 1, config{Replicas: 3}, load.publishers},
-	{"full", "publish to a stream at its limit of 1,000 messages", manyClients, 1, 1,
-		config{Replicas: 3, MaxMsgs: capacity}, load.publishers},
-	{"kv", "overwrite one of 1,000 keys, as in a bucket", manyClients, 1, 1,
-		config{Replicas: 3, MaxMsgsPerSubject: 1}, load.publishers},
-	{"queue", "publish, deliver and ack a job of a work queue", manyClients, 1, 2,
-		config{Replicas: 3, Retention: jetstream.WorkQueuePolicy}, load.workers},
-	{"streams", "publish to one of 32 streams", manyClients, 32, 1, config{Replicas: 3}, load.publishers},
-	{"watch", "create and delete the consumer of a watcher, with 8 clients", 8, 1, 2, config{Replicas: 3}, load.watchers},
-	{"r1", "publish, with one replica", manyClients, 1, 1, config{}, load.publishers},
-	{"r1-one-client", "one-client, with one replica", 1, 1, 1, config{}, load.publishers},
-	{"r1-kv", "kv, with one replica", manyClients, 1, 1, config{MaxMsgsPerSubject: 1}, load.publishers},
-	{"r1-queue", "queue, with one replica", manyClients, 1, 2, config{Retention: jetstream.WorkQueuePolicy}, load.workers},
+	{name: "publish", doc: "publish to a stream",
+		clients: manyClients, streams: 1, syncs: 1, config: config{Replicas: 3}, setUp: load.publishers},
+	{name: "one-client", doc: "the same with one client",
+		clients: 1, streams: 1, syncs: 1, config: config{Replicas: 3}, setUp: load.publishers},
+	{name: "full", doc: "publish to a stream at its limit of 1,000 messages",
+		clients: manyClients, streams: 1, syncs: 1, config: config{Replicas: 3, MaxMsgs: capacity}, setUp: load.publishers},
+	{name: "kv", doc: "overwrite one of 1,000 keys, as in a bucket",
+		clients: manyClients, streams: 1, syncs: 1, config: config{Replicas: 3, MaxMsgsPerSubject: 1},
+		setUp: load.publishers},
+	{name: "queue", doc: "publish, deliver and ack a job of a work queue",
+		clients: manyClients, streams: 1, syncs: 2, config: config{Replicas: 3, Retention: jetstream.WorkQueuePolicy},
+		setUp: load.workers},
+	{name: "streams", doc: "publish to one of 32 streams",
+		clients: manyClients, streams: 32, syncs: 1, config: config{Replicas: 3}, setUp: load.publishers},
+	{name: "watch", doc: "create and delete the consumer of a watcher, with 8 clients",
+		clients: 8, streams: 1, syncs: 2, config: config{Replicas: 3}, setUp: load.watchers},
+	{name: "r1", doc: "publish, with one replica",
+		clients: manyClients, streams: 1, syncs: 1, config: config{}, setUp: load.publishers},
+	{name: "r1-one-client", doc: "one-client, with one replica",
+		clients: 1, streams: 1, syncs: 1, config: config{}, setUp: load.publishers},
+	{name: "r1-kv", doc: "kv, with one replica",
+		clients: manyClients, streams: 1, syncs: 1, config: config{MaxMsgsPerSubject: 1}, setUp: load.publishers},
+	{name: "r1-queue", doc: "queue, with one replica",
+		clients: manyClients, streams: 1, syncs: 2, config: config{Retention: jetstream.WorkQueuePolicy},
+		setUp: load.workers},
 }
 
-// Help describes each load in a line.
+// Help returns a one-line description of each load.
 func Help() string {
 	var lines []string
 	for _, l := range loads {
@@ -62,7 +78,8 @@ func Help() string {
 
 func (l load) stream(n int) string { return fmt.Sprint(l.name, "-", n%l.streams) }
 
-// prepare creates the streams, and warms them up. That fills those with a limit, so that each later write evicts.
+// prepare creates the load's streams, warms them up, and returns the operation to measure. The warm-up fills
+// streams that have a limit, so that every measured write evicts a message.
 func (l load) prepare(ctx context.Context, t *target) (operation, error) {
 	err := await.Each(l.streams, func(i int) error {
 		c := l.config
@@ -72,23 +89,23 @@ func (l load) prepare(ctx context.Context, t *target) (operation, error) {
 	if err != nil {
 		return nil, err
 	}
-	op, err := l.begin(l, ctx, t)
+	op, err := l.setUp(l, ctx, t)
 	if err != nil {
 		return nil, err
 	}
-	each := warmUpOps
+	opsPerClient := warmUpOps
 	if l.config.MaxMsgs > 0 || l.config.MaxMsgsPerSubject > 0 {
-		each = capacity/l.clients + 1
+		opsPerClient = capacity/l.clients + 1
 	}
 	return op, await.Each(l.clients, func(int) (err error) {
-		for i := 0; i < each && err == nil; i++ {
+		for i := 0; i < opsPerClient && err == nil; i++ {
 			err = testbed.Retry(ctx, func(ctx context.Context) error { return t.do(ctx, op) })
 		}
 		return err
 	})
 }
 
-// remove deletes the streams, whose upkeep would count towards the next load.
+// remove deletes the load's streams, so that their background work does not count towards the next load.
 func (l load) remove(ctx context.Context, t *target) error {
 	return await.Each(l.streams, func(i int) error {
 		return testbed.Retry(ctx, func(ctx context.Context) error {
@@ -111,7 +128,8 @@ func (l load) publish(ctx context.Context, js jetstream.JetStream, n int) error 
 	return err
 }
 
-// workers publish a job, take any job, and wait for the answer to its ack.
+// workers starts consuming on each node. Its operation publishes a job, takes any delivered job, and acks that
+// job, waiting for the server's confirmation.
 func (l load) workers(ctx context.Context, t *target) (operation, error) {
 	jobs := make(chan jetstream.Msg, l.clients)
 	for _, js := range t.conns {
@@ -132,6 +150,7 @@ func (l load) workers(ctx context.Context, t *target) (operation, error) {
 	}, nil
 }
 
+// consume sends the messages of the shared durable consumer to jobs until ctx ends.
 func (l load) consume(ctx context.Context, js jetstream.JetStream, jobs chan<- jetstream.Msg) error {
 	var consumer jetstream.Consumer
 	err := testbed.Retry(ctx, func(ctx context.Context) (err error) {
@@ -153,6 +172,7 @@ func (l load) consume(ctx context.Context, js jetstream.JetStream, jobs chan<- j
 	return err
 }
 
+// watchers returns an operation that creates and deletes an ephemeral consumer, as a key-value watcher does.
 func (l load) watchers(context.Context, *target) (operation, error) {
 	return func(ctx context.Context, js jetstream.JetStream, n int) error {
 		c, err := js.CreateConsumer(ctx, l.stream(n),

@@ -6,15 +6,17 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/dustin/go-humanize"
-
 	"github.com/unibus/unibus/reports/stats"
 )
 
-// Result has the medians of all rounds on one disk.
+// This file summarizes and prints the sync benchmark, which measures what it costs to fsync every write. The benchmark
+// compares membershipd with nats-server, once with sync_interval "always" and once with its default of two minutes. It
+// repeats each load for several rounds, and can delay each sync to imitate a slower disk.
+
+// Result holds the medians of all rounds with one sync delay.
 type Result struct {
 	DelayMS     float64 `json:"delay_ms"`          // added to each sync
-	SyncMS      float64 `json:"sync_ms,omitempty"` // of a small write and its sync, with the delay
+	SyncMS      float64 `json:"sync_ms,omitempty"` // time for a small write and its sync, including the delay
 	Rows        []Row   `json:"rows"`
 	NotMeasured string  `json:"not_measured,omitempty"` // why there are no rows
 }
@@ -26,27 +28,29 @@ type Row struct {
 	Membershipd Cost   `json:"membershipd"`
 	NATSAlways  Cost   `json:"nats_server_always"`
 	NATSDefault Cost   `json:"nats_server_default"`
-	// DiskLimit is the rate if all clients shared each sync, and nothing else took time.
+	// DiskLimit is the theoretical maximum rate: all clients share each sync, and nothing else takes time.
 	DiskLimit      float64     `json:"disk_limit"`
-	ProcessorRatio stats.Ratio `json:"processor_ratio"` // of Membershipd to NATSAlways, paired by round
+	ProcessorRatio stats.Ratio `json:"processor_ratio"` // Membershipd's CPU time over NATSAlways's, paired by round
 }
 
-// Cost is that of one server under one load.
+// Cost is one server's performance under one load.
 type Cost struct {
-	Rate        float64 `json:"rate"`         // operations a second
-	ProcessorUS float64 `json:"processor_us"` // of all nodes, for each operation
+	Rate        float64 `json:"rate"`         // operations per second
+	ProcessorUS float64 `json:"processor_us"` // CPU microseconds per operation, summed over all nodes
 }
 
+// rowOf summarizes one load. samples has one element per round, with the Cost of each server.
 func rowOf(l load, samples []sample, syncMS float64) Row {
-	var rates, times [servers][]float64
+	var rates, times [numServers][]float64
 	for _, s := range samples {
-		for i, c := range s {
-			rates[i], times[i] = append(rates[i], c.Rate), append(times[i], c.ProcessorUS)
+		for server, cost := range s {
+			rates[server], times[server] = append(rates[server], cost.Rate), append(times[server], cost.ProcessorUS)
 		}
 	}
 	median := func(i int) Cost { return Cost{stats.SpreadOf(rates[i]).Median, stats.SpreadOf(times[i]).Median} }
 	return Row{Load: l.name, Clients: l.clients,
 		Membershipd: median(membershipd), NATSAlways: median(natsAlways), NATSDefault: median(natsDefault),
+		// Each client finishes one operation in l.syncs syncs, and a second has 1000 ms.
 		DiskLimit:      float64(l.clients) * 1000 / (float64(l.syncs) * syncMS),
 		ProcessorRatio: stats.Paired(times[membershipd], times[natsAlways], stats.Confidence)}
 }
@@ -72,13 +76,15 @@ func (r Result) Markdown() string {
 	line("row", "membershipd", "nats, always", "nats, 2m", "disk's limit", "CPU ratio")
 	line("---", "---", "---", "---", "---", "---")
 	for _, row := range r.Rows {
-		line(row.Load, row.Membershipd.cell(), row.NATSAlways.cell(), row.NATSDefault.cell(), whole(row.DiskLimit),
+		line(row.Load, row.Membershipd.cell(), row.NATSAlways.cell(), row.NATSDefault.cell(), formatCount(row.DiskLimit),
 			fmt.Sprintf("%.2f", row.ProcessorRatio.Estimate))
 	}
 	_ = t.Flush() // a Builder cannot fail
 	return fmt.Sprintf("%s, a synced write takes %.2f ms:\n\n%s", disk, r.SyncMS, &text)
 }
 
-func (c Cost) cell() string { return fmt.Sprintf("%s (%s µs)", whole(c.Rate), whole(c.ProcessorUS)) }
+func (c Cost) cell() string {
+	return fmt.Sprintf("%s (%s µs)", formatCount(c.Rate), formatCount(c.ProcessorUS))
+}
 
-func whole(x float64) string { return humanize.Comma(int64(math.Round(x))) }
+func formatCount(x float64) string { return humanize.Comma(int64(math.Round(x))) }

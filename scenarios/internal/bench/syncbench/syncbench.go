@@ -1,7 +1,8 @@
-// Package syncbench measures what it costs to sync every write: 'chaos bench --sync'.
+// Package syncbench measures the cost of syncing every write. It implements 'chaos bench --sync'.
 //
-// A user who moves in goes from nats-server's default, a sync every two minutes, to membershipd's, a sync before each
-// ack. nats-server with the same sync tells the disk's share of the difference from the daemon's.
+// A user who migrates to membershipd goes from nats-server's default, a sync every two minutes, to a sync before
+// each ack. The benchmark also measures nats-server with sync_interval "always", which separates the cost of the
+// disk from the cost of the daemon.
 package syncbench
 
 import (
@@ -20,24 +21,26 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-const maxDelay = 20 * time.Millisecond // beyond that, clients time out on a server that syncs for one at a time
+// maxDelay is the largest delay that can be added. Beyond it, clients time out on a server that syncs their writes
+// one at a time.
+const maxDelay = 20 * time.Millisecond
 
-// The servers that are compared.
+// Indexes of the servers that are compared.
 const (
 	membershipd = iota
 	natsAlways
 	natsDefault
-	servers
+	numServers
 )
 
-// Options are those of package bench.
+// Options configures [Run]. The fields correspond to those of bench.Options.
 type Options struct {
 	Backend                 cluster.Backend
 	RunID                   string
 	Membershipd, NATSServer cluster.Build
-	Rounds                  int
-	Window                  time.Duration
-	Note                    func(format string, args ...any)
+	Rounds                  int                              // how often each load is measured
+	Window                  time.Duration                    // the length of one measurement
+	Note                    func(format string, args ...any) // reports progress
 }
 
 func specs(o Options) []cluster.Spec {
@@ -48,14 +51,14 @@ func specs(o Options) []cluster.Spec {
 	}
 }
 
-// Choice says what [Run] measures.
-type Choice struct {
+// Selection selects what [Run] measures.
+type Selection struct {
 	Rows   []string        // names of loads; empty means all
-	Delays []time.Duration // added to each sync; each makes one disk
+	Delays []time.Duration // latencies to add to each fsync; each delay yields one Result
 }
 
-// Check returns why the choice cannot be measured.
-func (c Choice) Check() error {
+// Check returns an error if c is invalid or cannot be measured on this machine.
+func (c Selection) Check() error {
 	var names []string
 	for _, l := range loads {
 		names = append(names, l.name)
@@ -76,15 +79,15 @@ func (c Choice) Check() error {
 	return nil
 }
 
-func (c Choice) loads() []load {
+func (c Selection) loads() []load {
 	return slices.DeleteFunc(slices.Clone(loads), func(l load) bool {
 		return len(c.Rows) > 0 && !slices.Contains(c.Rows, l.name)
 	})
 }
 
-// Run measures each load on each disk. The backend must run child processes in TMPDIR. After an error Run also
-// returns what it has measured until then.
-func Run(ctx context.Context, o Options, c Choice) (results []Result, err error) {
+// Run measures each selected load with each delay. o.Backend must run the nodes as child processes with their data
+// in TMPDIR, which is where Run measures the disk. On error, Run also returns the results so far.
+func Run(ctx context.Context, o Options, c Selection) (results []Result, err error) {
 	dir, err := os.MkdirTemp("", "bench-")
 	if err != nil {
 		return nil, fmt.Errorf("create a temporary folder: %w", err)
@@ -92,8 +95,9 @@ func Run(ctx context.Context, o Options, c Choice) (results []Result, err error)
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	for _, delay := range c.Delays {
 		t := trial{Options: o, disk: disk{dir, delay}, loads: c.loads(), samples: map[string][]sample{}}
-		if why := t.disk.check(ctx); why != nil && ctx.Err() == nil {
-			results = append(results, Result{DelayMS: milliseconds(delay), NotMeasured: why.Error(), Rows: []Row{}})
+		// If this delay cannot be set up, say so in its result, and go on with the others.
+		if checkErr := t.disk.check(ctx); checkErr != nil && ctx.Err() == nil {
+			results = append(results, Result{DelayMS: milliseconds(delay), NotMeasured: checkErr.Error(), Rows: []Row{}})
 			continue
 		}
 		for round := 0; round < o.Rounds && err == nil; round++ {
@@ -109,7 +113,7 @@ func Run(ctx context.Context, o Options, c Choice) (results []Result, err error)
 	return results, nil
 }
 
-// A trial is all rounds on one disk.
+// trial collects the measurements of all rounds with one delay.
 type trial struct {
 	Options
 
@@ -119,24 +123,26 @@ type trial struct {
 	samples map[string][]sample // by load and round
 }
 
-// A sample is one round of one load.
-type sample [servers]Cost
+// sample holds each server's cost for one load in one round.
+type sample [numServers]Cost
 
-// round starts a cluster of each server. They take turns at each load, so that a drift of the machine affects all.
+// round starts a new cluster for each server and measures every load. The servers take turns at each load, so that
+// a drift in the machine's speed affects all of them.
 func (t *trial) round(ctx context.Context, round int) error {
 	took, err := t.disk.syncTime(ctx)
 	if err != nil {
 		return fmt.Errorf("measure the disk: %w", err)
 	}
 	t.syncMS = append(t.syncMS, milliseconds(took))
-	all := specs(t.Options)
-	for i, spec := range all {
-		if all[i].Build.Path, err = t.disk.program(spec.Name, spec.Build.Path); err != nil {
+	clusterSpecs := specs(t.Options)
+	for i, spec := range clusterSpecs {
+		// Run each server through a program that adds the delay to its syncs.
+		if clusterSpecs[i].Build.Path, err = t.disk.program(spec.Name, spec.Build.Path); err != nil {
 			return err
 		}
 	}
 	t.Note("round %d of %d with %v added to each sync", round+1, t.Rounds, t.disk.delay)
-	return withTargets(ctx, t.Backend, all, func(targets []*target) error {
+	return withTargets(ctx, t.Backend, clusterSpecs, func(targets []*target) error {
 		for _, l := range t.loads {
 			if err := t.measure(ctx, l, targets, round); err != nil {
 				return fmt.Errorf("%s: %w", l.name, err)
@@ -146,27 +152,28 @@ func (t *trial) round(ctx context.Context, round int) error {
 	})
 }
 
+// measure measures one load on each target, one target at a time. The order rotates with the round.
 func (t *trial) measure(ctx context.Context, l load, targets []*target, round int) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var ops [servers]operation
-	err := await.Each(servers, func(i int) (err error) {
+	var ops [numServers]operation
+	err := await.Each(numServers, func(i int) (err error) {
 		ops[i], err = l.prepare(ctx, targets[i])
-		return targets[i].blame(err)
+		return targets[i].wrapErr(err)
 	})
 	if err != nil {
 		return err
 	}
 	var s sample
-	for turn := range servers {
-		i := (round + turn) % servers
+	for turn := range numServers {
+		i := (round + turn) % numServers
 		if s[i], err = targets[i].measure(ctx, l.clients, t.Window, ops[i]); err != nil {
-			return targets[i].blame(err)
+			return targets[i].wrapErr(err)
 		}
 		t.Note("  %-13s %-11s %6.0f/s %5.0f µs", l.name, targets[i].Spec().Name, s[i].Rate, s[i].ProcessorUS)
 	}
 	t.samples[l.name] = append(t.samples[l.name], s)
-	return await.Each(servers, func(i int) error { return targets[i].blame(l.remove(ctx, targets[i])) })
+	return await.Each(numServers, func(i int) error { return targets[i].wrapErr(l.remove(ctx, targets[i])) })
 }
 
 func (t *trial) result() Result {

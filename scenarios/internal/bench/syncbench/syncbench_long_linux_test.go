@@ -20,7 +20,7 @@ func run(t *testing.T, delay time.Duration, rows ...string) []Row {
 	}
 	backend := process.New(process.Options{Dir: t.TempDir()})
 	results, err := Run(t.Context(), Options{Backend: backend, RunID: "test", Membershipd: ours, NATSServer: plain,
-		Rounds: 1, Window: 200 * time.Millisecond, Note: t.Logf}, Choice{rows, []time.Duration{delay}})
+		Rounds: 1, Window: 200 * time.Millisecond, Note: t.Logf}, Selection{rows, []time.Duration{delay}})
 	if err := errors.Join(err, backend.Close()); err != nil {
 		t.Fatal(err)
 	}

@@ -26,7 +26,7 @@ func TestTableHasTheMediansOfMeasuredLoads(t *testing.T) {
 
 func TestSlowDiskIsNotMeasuredWithoutStrace(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
-	results, err := Run(t.Context(), Options{Rounds: 1}, Choice{Delays: []time.Duration{time.Millisecond}})
+	results, err := Run(t.Context(), Options{Rounds: 1}, Selection{Delays: []time.Duration{time.Millisecond}})
 	if err != nil || len(results) != 1 || !strings.Contains(results[0].Markdown(), `not measured: exec: "strace"`) {
 		t.Errorf("got %+v, %v", results, err)
 	}

@@ -1,4 +1,5 @@
-// Package testbed has what the benchmarks share: a temporary cluster, and clients in closed loops.
+// Package testbed provides what the benchmarks share: a temporary cluster, retries for setup steps, and
+// closed-loop clients.
 package testbed
 
 import (
@@ -17,15 +18,16 @@ import (
 	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
-// Time limits.
+// Timeouts.
 const (
 	StartTimeout = 90 * time.Second // for a cluster to converge
-	AnswerIn     = 10 * time.Second // for one operation
+	OpTimeout    = 10 * time.Second // for one operation
 )
 
-const retryEvery = 20 * time.Millisecond
+const retryInterval = 20 * time.Millisecond
 
-// WithCluster calls f with a new cluster that has converged, and the key of its administrator.
+// WithCluster starts a cluster, waits for it to converge, and calls f with the cluster and its administrator's
+// key. It removes the cluster when f returns.
 func WithCluster(ctx context.Context, backend cluster.Backend, spec cluster.Spec,
 	f func(cluster.Cluster, nkeys.KeyPair) error) (err error) {
 	key, err := nkeys.CreateUser()
@@ -64,16 +66,17 @@ func Converge(ctx context.Context, c cluster.Cluster) error {
 	return nil
 }
 
-// Retry repeats a step of a set-up until it succeeds. A new cluster or Raft group may lose a request.
+// Retry calls a setup step until it succeeds or StartTimeout expires. Each attempt has a separate timeout, because
+// a new cluster or Raft group may drop a request.
 func Retry(ctx context.Context, step func(context.Context) error) error {
-	return pace.Until(ctx, StartTimeout, retryEvery, func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, AnswerIn)
+	return pace.Until(ctx, StartTimeout, retryInterval, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, OpTimeout)
 		defer cancel()
 		return step(ctx)
 	})
 }
 
-// CreateStream tries until the stream exists.
+// CreateStream creates a stream, retrying as [Retry] does.
 func CreateStream(ctx context.Context, js jetstream.JetStream, config jetstream.StreamConfig) error {
 	err := Retry(ctx, func(ctx context.Context) error {
 		_, err := js.CreateStream(ctx, config)
@@ -85,8 +88,9 @@ func CreateStream(ctx context.Context, js jetstream.JetStream, config jetstream.
 	return nil
 }
 
-// Loop runs work in closed loops of several workers for d. It returns how often work succeeded, and in what time.
-func Loop(ctx context.Context, workers int, d time.Duration,
+// RunWorkers runs closed-loop workers for d: each worker calls work again as soon as the previous call returns. It
+// returns the number of successful calls and the elapsed time. The first error cancels the other workers' context.
+func RunWorkers(ctx context.Context, workers int, d time.Duration,
 	work func(ctx context.Context, worker int) error) (int64, time.Duration, error) {
 	var done atomic.Int64
 	began := time.Now()
@@ -94,7 +98,7 @@ func Loop(ctx context.Context, workers int, d time.Duration,
 	for w := range workers {
 		g.Go(func() error {
 			for time.Since(began) < d {
-				limited, cancel := context.WithTimeout(ctx, AnswerIn)
+				limited, cancel := context.WithTimeout(ctx, OpTimeout)
 				err := work(limited, w)
 				cancel()
 				if err != nil {

@@ -41,14 +41,14 @@ const (
 func Scenarios() []engine.Scenario {
 	leader := catalogue.OrdersLeader()
 	list := []engine.Scenario{
-		catalogue.Gray("clock-jump", "the leader's clock jumps an hour ahead, then another leader's an hour back",
+		catalogue.GrayScenario("clock-jump", "the leader's clock jumps an hour ahead, then another leader's an hour back",
 			cluster.CapClock,
 			catalogue.Phase("ahead", faults.ClockJump(faults.DefaultJump), leader),
 			catalogue.Phase("back", faults.ClockJump(-faults.DefaultJump), leader)),
-		catalogue.Gray("clock-strobe", "the leader's clock jumps back and forth by 30 s, four times a second",
+		catalogue.GrayScenario("clock-strobe", "the leader's clock jumps back and forth by 30 s, four times a second",
 			cluster.CapClock,
 			catalogue.Phase("strobe", faults.ClockStrobe(faults.DefaultSwing, faults.DefaultPeriod), leader)),
-		catalogue.Gray("clock-drift", "the leader's clock runs 10 % too fast", cluster.CapClock,
+		catalogue.GrayScenario("clock-drift", "the leader's clock runs 10 % too fast", cluster.CapClock,
 			catalogue.Phase("drift", faults.ClockDrift(faults.DefaultDrift), leader)),
 	}
 	for i := range list {
@@ -197,7 +197,7 @@ func clockClaims(r *engine.Run, replicas ...string) []reports.Claim {
 	return []reports.Claim{
 		engine.Claim("days-intact", fmt.Sprintf("No acknowledged message of %s is lost.", daysStream),
 			check.StreamAccounting{Target: daysStream, MinAcked: agedMessages}),
-		catalogue.WritesGoOn("write-gap", engine.Window("wrong", "wrong-end"), clockGap, 50),
+		catalogue.WritesContinue("write-gap", engine.Window("wrong", "wrong-end"), clockGap, 50),
 		traffic.StreamIntact(200), engine.Converged(r), engine.FaultsInForce(r),
 		engine.ReplicasAgree(append([]string{traffic.OrdersReplicas}, replicas...)...),
 		engine.EnoughTraffic(check.Preconditions{MinOps: 300, MinBefore: 100, MinDuring: 50, MinAfter: 20,

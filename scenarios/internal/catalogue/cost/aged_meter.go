@@ -12,40 +12,63 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// The figures of an aged store.
+// This file takes the measurements of the scenario "aged-store", which checks that a store with a long history stays
+// cheap to keep and to catch up. The cluster holds two datasets: fleet, a heavily overwritten KV bucket, and backlog,
+// a stream of unconsumed messages. Each measurement returns named figures, which aged.go checks against budgets.
+
+// Names of the figures of the scenario "aged-store".
 const (
-	readMB     = "read_mb" // by all nodes during restFor
-	backlogMB  = "backlog_mb"
-	filesMB    = "files_mb" // the blocks of the fleet's largest replica
-	liveMB     = "live_mb"  // its messages
-	processorS = "processor_s"
-	peakMB     = "peak_mb"
+	readMB     = "read_mb"     // read by all nodes during idleWindow
+	backlogMB  = "backlog_mb"  // size of the backlog's messages
+	filesMB    = "files_mb"    // size of the block files of the fleet bucket's largest replica
+	liveMB     = "live_mb"     // size of the fleet bucket's messages
+	cpuSeconds = "processor_s" // CPU time of a node that catches up
+	peakMB     = "peak_mb"     // that node's peak resident memory
 )
 
 const (
-	megabyte = 1e6
-	blockMB  = 4 << 20 / megabyte // of a bucket
-	restFor  = 10 * time.Second
+	megabyte   = 1e6
+	blockMB    = 4 << 20 / megabyte // size of one message block of a bucket
+	idleWindow = 10 * time.Second
 )
 
-var errNotCounted = errors.New("the backend cannot count what a node uses")
+var errCannotListFiles = errors.New("the backend cannot count what a node uses")
 
-// rest measures what the nodes read without clients, and the files that they have afterwards.
-func (s *agedSite) rest(ctx context.Context) (figures, error) {
-	before, errBefore := s.megabytesRead(ctx)
-	await.Sleep(ctx, restFor) // the next look fails if ctx has ended
-	after, errAfter := s.megabytesRead(ctx)
-	files, errFiles := s.largestReplica(ctx, fleet)
-	live, errLive := s.state(ctx, fleet)
-	waiting, errWaiting := s.state(ctx, backlog)
+// measureIdle measures how much the nodes read without load, and then the sizes of the fleet bucket and the
+// backlog.
+func (s *agedCluster) measureIdle(ctx context.Context) (figures, error) {
+	before, err := s.megabytesRead(ctx)
+	if err != nil {
+		return nil, err
+	}
+	await.Sleep(ctx, idleWindow) // if ctx is cancelled, the next call fails
+	after, err := s.megabytesRead(ctx)
+	if err != nil {
+		return nil, err
+	}
+	files, err := s.largestReplica(ctx, fleet)
+	if err != nil {
+		return nil, err
+	}
+	fleetState, err := s.state(ctx, fleet)
+	if err != nil {
+		return nil, err
+	}
+	backlogState, err := s.state(ctx, backlog)
+	if err != nil {
+		return nil, err
+	}
 	return figures{
-		readMB: after - before, backlogMB: float64(waiting.Bytes) / megabyte,
-		filesMB: files, liveMB: float64(live.Bytes) / megabyte,
-	}, errors.Join(errBefore, errAfter, errFiles, errLive, errWaiting)
+		readMB:    after - before,
+		backlogMB: float64(backlogState.Bytes) / megabyte,
+		filesMB:   files,
+		liveMB:    float64(fleetState.Bytes) / megabyte,
+	}, nil
 }
 
-// restart lets a node miss writes. It measures the new process until the cluster has converged.
-func (s *agedSite) restart(ctx context.Context) (figures, error) {
+// measureCatchUp stops a node, writes while it is down and starts it again. It returns the CPU time and peak memory
+// that the new process has used by the time the cluster has converged.
+func (s *agedCluster) measureCatchUp(ctx context.Context) (figures, error) {
 	n := s.Nodes()[1]
 	if err := terminate(ctx, n); err != nil {
 		return nil, fmt.Errorf("stop %s: %w", n.ID(), err)
@@ -56,11 +79,11 @@ func (s *agedSite) restart(ctx context.Context) (figures, error) {
 	if err := n.Start(ctx); err != nil {
 		return nil, fmt.Errorf("start %s: %w", n.ID(), err)
 	}
-	if err := s.converge(ctx, agedTimeout, lookEvery); err != nil {
+	if err := s.converge(ctx, agedTimeout, pollInterval); err != nil {
 		return nil, err
 	}
 	used, err := counters(ctx, n)
-	return figures{processorS: used.Processor.Seconds(), peakMB: float64(used.PeakRSS) / megabyte}, err
+	return figures{cpuSeconds: used.Processor.Seconds(), peakMB: float64(used.PeakRSS) / megabyte}, err
 }
 
 func terminate(ctx context.Context, n cluster.Node) error {
@@ -72,7 +95,7 @@ func terminate(ctx context.Context, n cluster.Node) error {
 	return n.WaitExit(ctx)
 }
 
-func (s *agedSite) megabytesRead(ctx context.Context) (sum float64, _ error) {
+func (s *agedCluster) megabytesRead(ctx context.Context) (sum float64, _ error) {
 	for _, n := range s.Nodes() {
 		used, err := counters(ctx, n)
 		if err != nil {
@@ -83,11 +106,12 @@ func (s *agedSite) megabytesRead(ctx context.Context) (sum float64, _ error) {
 	return sum, nil
 }
 
-func (s *agedSite) largestReplica(ctx context.Context, d dataset) (megabytes float64, _ error) {
+// largestReplica returns the total size of a dataset's block files on the node where that size is largest.
+func (s *agedCluster) largestReplica(ctx context.Context, d dataset) (megabytes float64, _ error) {
 	for _, n := range s.Nodes() {
-		disk, ok := n.(cluster.Editable)
+		disk, ok := n.(cluster.Editable) // the backend gives access to the node's files
 		if !ok {
-			return 0, errNotCounted
+			return 0, errCannotListFiles
 		}
 		files, err := disk.Files(ctx)
 		if err != nil {

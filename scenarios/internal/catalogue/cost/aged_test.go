@@ -24,7 +24,7 @@ func TestBudgetHoldsAtEachSize(t *testing.T) {
 		"a size is missing":   {[]float64{6}, check.Inconclusive},
 	} {
 		r, n := planned(t), 0
-		for _, size := range sizes {
+		for _, size := range storeSizes {
 			_ = s.record(r, size, func() (figures, error) { // the verdict shows it
 				if n++; n > len(c.tries) {
 					return nil, errors.New("no answer")

@@ -11,160 +11,198 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// A cluster does most of its own work once a second. Passes are much shorter, so the median pass has none of it.
-const (
-	leastPasses, mostPasses = 5, 25
-	passLimit               = time.Second // ends the pass of a very slow build
+// This file compares the cost of each work on the build under test and on the reference build.
+//
+// A pass reads the usage counters of both clusters, runs the operation a number of times, reads the counters again
+// and divides the difference by the number of operations. Two things keep noise out of the result. The operations
+// alternate between the clusters, so a busy machine slows both equally. And passes are usually much shorter than
+// the one-second period of most of a cluster's background work, so the median pass contains none of it.
+//
+// A work (work.go) is one kind of operation, such as a publish, and a figure (meter.go) is one measured quantity, such
+// as syncs per operation. The reference build is the previous release. Without it, t.reference is nil and recorded
+// counts take its place. A figure passes if it is at most Ratio times the reference value plus Margin: with 1 sync per
+// publish on the reference, a ratio of 1.2 and a margin of 2/25, the limit is 1.28.
 
-	mostIdlePasses = 3
-	idleFor        = 5 * time.Second
+const (
+	minPasses, maxPasses = 5, 25
+	maxPassDuration      = time.Second // cuts short the pass of a very slow build
+
+	maxIdlePasses = 3
+	idleDuration  = 5 * time.Second
 )
 
-// limits are wider where batching or elections move the counts. The margins cover what a cluster does by itself
-// during a pass.
+// limits returns how far each figure may exceed the reference build's. The ratios are wider where batching or
+// elections affect the counts. The margins cover the cluster's background work during a pass, so they are divided
+// by the number of operations.
 func (w work) limits() check.Cost {
-	steady, loose, timed, batches := 1.2, 1.5, 2.0, 1.0
+	var (
+		stableRatio  = 1.2
+		noisyRatio   = 1.5
+		timeRatio    = 2.0
+		marginFactor = 1.0
+	)
 	switch {
-	case w.idle(): // both clusters rest during the same seconds
-		steady, timed, batches = 1.3, 1.6, 2
-	case w.varies:
-		steady, loose, batches = 1.6, 2, 4
+	case w.isIdle(): // both clusters are measured during the same seconds
+		stableRatio = 1.3
+		timeRatio = 1.6
+		marginFactor = 2
+	case w.hasVariableCost:
+		stableRatio = 1.6
+		noisyRatio = 2
+		marginFactor = 4
 	}
+	// Each margin is an allowance for a whole pass, in the figure's unit: a count, bytes, or microseconds for times.
+	// Only the margin for latency applies to a single operation.
 	n := float64(w.count)
 	c := check.Cost{Work: w.name, Limits: []check.CostLimit{
-		{Figure: syncs, Ratio: steady, Margin: 2 * batches / n},
-		{Figure: fileCalls, Ratio: steady, Margin: 40 * batches / n},
-		{Figure: diskBytes, Ratio: steady, Margin: 2e3 / n},
-		{Figure: syscalls, Ratio: loose, Margin: 50 / n},
-		{Figure: writtenBytes, Ratio: steady, Margin: 5e3 / n},
-		{Figure: allocations, Ratio: steady, Margin: 1800 / n},
-		{Figure: allocatedBytes, Ratio: loose, Margin: 300e3 / n},
+		{Figure: syncs, Ratio: stableRatio, Margin: 2 * marginFactor / n},
+		{Figure: fileCalls, Ratio: stableRatio, Margin: 40 * marginFactor / n},
+		{Figure: diskBytes, Ratio: stableRatio, Margin: 2e3 / n},
+		{Figure: syscalls, Ratio: noisyRatio, Margin: 50 / n},
+		{Figure: writtenBytes, Ratio: stableRatio, Margin: 5e3 / n},
+		{Figure: allocations, Ratio: stableRatio, Margin: 1800 / n},
+		{Figure: allocatedBytes, Ratio: noisyRatio, Margin: 300e3 / n},
 	}}
-	if w.needsUsers { // it is not timed
+	if w.needsUsers { // creating and deleting users has no limits on CPU time and latency
 		return c
 	}
-	c.Limits = append(c.Limits, check.CostLimit{Figure: processor, Ratio: timed, Margin: 3e3 / n})
-	if !w.idle() {
-		c.Limits = append(c.Limits, check.CostLimit{Figure: latency, Ratio: timed, Margin: 100})
+	c.Limits = append(c.Limits, check.CostLimit{Figure: cpuTime, Ratio: timeRatio, Margin: 3e3 / n})
+	if !w.isIdle() {
+		c.Limits = append(c.Limits, check.CostLimit{Figure: latency, Ratio: timeRatio, Margin: 100})
 	}
 	return c
 }
 
-func (t *trial) prepareBoth(ctx context.Context, r *engine.Run) error {
-	t.build = &site{Cluster: r.Cluster}
-	for _, s := range t.sites() {
+// prepareBoth prepares both clusters, and notes the figures that this machine cannot measure.
+func (t *comparison) prepareBoth(ctx context.Context, r *engine.Run) error {
+	t.build = &testCluster{Cluster: r.Cluster}
+	for _, s := range t.clusters() {
 		if err := s.prepare(ctx, r); err != nil {
-			return s.blame(err)
+			return s.wrapError(err)
 		}
 	}
-	used, err := t.build.used(ctx)
-	if err == nil {
-		noteMissing(r, used, syncs, fileCalls, diskBytes, syscalls, writtenBytes, processor)
+	used, err := t.build.readUsage(ctx)
+	if err != nil {
+		return err
 	}
-	return err
+	noteMissing(r, used, syncs, fileCalls, diskBytes, syscalls, writtenBytes, cpuTime)
+	return nil
 }
 
-func (t *trial) compare(w work) engine.Step {
+// compare returns a step that measures w on both clusters. If the reference build cannot run w, the step notes that
+// and measures nothing.
+func (t *comparison) compare(w work) engine.Step {
 	return engine.Do("measure "+w.unit, func(ctx context.Context, r *engine.Run) error {
+		// Try the operation once. If that fails, the note makes withoutMissing drop the limits of this work.
 		if w.needsUsers && t.reference != nil {
-			if err := w.do.once(ctx, t.reference); err != nil { // 0.1.0 deletes none
-				r.Note(notCounted, w.name)
-				r.NotExamined("The cost of " + w.unit + ": " + t.reference.blame(err).Error())
+			if err := w.do.once(ctx, t.reference); err != nil { // release 0.1.0 cannot delete users
+				r.Note(notCountedNote, w.name)
+				r.NotExamined("The cost of " + w.unit + ": " + t.reference.wrapError(err).Error())
 			}
 		}
-		if len(counted(r, w.limits()).Limits) == 0 {
+		if len(withoutMissing(r, w.limits()).Limits) == 0 { // nothing about w can be compared in this run
 			return nil
 		}
-		least, most := leastPasses, mostPasses
-		if w.idle() {
-			least, most = 1, mostIdlePasses
+		minCount, maxCount := minPasses, maxPasses
+		if w.isIdle() {
+			minCount, maxCount = 1, maxIdlePasses
 		}
-		return repeat(r, w.limits(), least, most, func() (before, now figures, _ error) {
-			switch each, err := w.pass(ctx, t.sites()); {
-			case err != nil:
+		return measureRepeatedly(r, w.limits(), minCount, maxCount, func() (before, now figures, _ error) {
+			usage, err := w.pass(ctx, t.clusters())
+			if err != nil {
 				return nil, nil, err
-			case t.reference == nil:
-				return t.recorded.expected(w.name, t.build.idle, each[0][elapsed]), each[0], nil
-			default:
-				return each[1], each[0], nil
 			}
+			now = usage[0] // the build under test comes first, and then the reference
+			if t.reference == nil {
+				return t.recorded.expected(w.name, t.build.idleUsage, now[elapsed]), now, nil
+			}
+			return usage[1], now, nil
 		})
 	})
 }
 
-// pass returns what each site uses for one operation.
-func (w work) pass(ctx context.Context, sites []*site) (each []figures, err error) {
-	for _, s := range sites {
+// pass runs one pass of w and returns each cluster's usage per operation. For the idle work it returns the usage
+// per second, which it also stores in the cluster's idle field.
+func (w work) pass(ctx context.Context, clusters []*testCluster) (each []figures, err error) {
+	for _, s := range clusters {
+		// Move the leaders to a fixed node, so that the layout is the same in every pass and on both clusters.
 		if err := s.gatherLeaders(ctx); err != nil {
-			return nil, s.blame(err)
+			return nil, s.wrapError(err)
 		}
 	}
-	first, err := usedBy(ctx, sites)
+	first, err := usageOf(ctx, clusters)
 	if err != nil {
 		return nil, err
 	}
 	began := time.Now()
-	waits, err := w.inTurn(ctx, sites)
+	latencies, err := w.runInterleaved(ctx, clusters)
 	if err != nil {
 		return nil, err
 	}
-	last, err := usedBy(ctx, sites)
+	last, err := usageOf(ctx, clusters)
 	if err != nil {
 		return nil, err
 	}
 	seconds := time.Since(began).Seconds()
-	for i, s := range sites {
-		last[i].add(first[i], -1)
-		if w.idle() {
-			s.idle = figures{}
-			s.idle.add(last[i], 1/seconds)
-			each = append(each, s.idle)
+	for i, s := range clusters {
+		used := last[i]
+		used.add(first[i], -1) // subtract the counters from before the pass
+		if w.isIdle() {
+			s.idleUsage = figures{}
+			s.idleUsage.add(used, 1/seconds)
+			each = append(each, s.idleUsage)
 		} else {
-			each = append(each, perOperation(last[i], seconds, waits[i]))
+			each = append(each, perOperation(used, seconds, latencies[i]))
 		}
 	}
 	return each, nil
 }
 
-func usedBy(ctx context.Context, sites []*site) ([]figures, error) {
-	each := make([]figures, len(sites))
-	return each, await.Each(len(sites), func(i int) (err error) {
-		each[i], err = sites[i].used(ctx)
-		return sites[i].blame(err)
+// usageOf reads the usage of all clusters in parallel.
+func usageOf(ctx context.Context, clusters []*testCluster) ([]figures, error) {
+	each := make([]figures, len(clusters))
+	return each, await.Each(len(clusters), func(i int) (err error) {
+		each[i], err = clusters[i].readUsage(ctx)
+		return clusters[i].wrapError(err)
 	})
 }
 
-// inTurn changes the site after every operation, so that a busy machine slows all alike.
-func (w work) inTurn(ctx context.Context, sites []*site) ([][]time.Duration, error) {
-	if w.idle() {
-		await.Sleep(ctx, idleFor)
+// runInterleaved runs the operations of one pass and returns their latencies for each cluster. It switches clusters
+// after every operation, so that a busy machine slows all of them equally.
+func (w work) runInterleaved(ctx context.Context, clusters []*testCluster) ([][]time.Duration, error) {
+	if w.isIdle() {
+		await.Sleep(ctx, idleDuration)
 		return nil, ctx.Err()
 	}
-	waits := make([][]time.Duration, len(sites))
-	for n, began := 0, time.Now(); n < w.count && time.Since(began) < passLimit; n++ {
-		for i, s := range sites {
-			asked := time.Now()
+	latencies := make([][]time.Duration, len(clusters))
+	began := time.Now()
+	for n := 0; n < w.count && time.Since(began) < maxPassDuration; n++ {
+		for i, s := range clusters {
+			sentAt := time.Now()
 			if err := w.do.once(ctx, s); err != nil {
-				return nil, s.blame(err)
+				return nil, s.wrapError(err)
 			}
-			waits[i] = append(waits[i], time.Since(asked))
+			latencies[i] = append(latencies[i], time.Since(sentAt))
 		}
 	}
-	return waits, nil
+	return latencies, nil
 }
 
-// perOperation takes the lower quartile as the latency: those operations did not wait for a processor.
-func perOperation(used figures, seconds float64, waits []time.Duration) figures {
-	timed := waits[min(1, len(waits)-1):] // the first site begins after a rest, and the second does not
-	slices.Sort(timed)
-	each := figures{latency: float64(timed[len(timed)/4].Microseconds())}
-	each.add(used, 1/float64(len(waits)))
-	each[elapsed] = seconds / float64(len(waits))
+// perOperation divides the usage and duration of a pass by its number of operations, and adds the latency. It
+// reports the lower quartile of the latencies, because the fastest operations are those that did not wait for a
+// CPU.
+func perOperation(used figures, seconds float64, latencies []time.Duration) figures {
+	// Skip the first operation: on the first cluster it follows a pause, and on the second it does not.
+	sorted := latencies[min(1, len(latencies)-1):]
+	slices.Sort(sorted)
+	each := figures{latency: float64(sorted[len(sorted)/4].Microseconds())}
+	each.add(used, 1/float64(len(latencies)))
+	each[elapsed] = seconds / float64(len(latencies))
 	return each
 }
 
-// blame names the build in an error; nil stays nil.
-func (s *site) blame(err error) error {
+// wrapError prefixes err with the kind and version of the cluster's build. It returns nil if err is nil.
+func (s *testCluster) wrapError(err error) error {
 	if err == nil {
 		return nil
 	}

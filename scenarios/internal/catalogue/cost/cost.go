@@ -1,10 +1,16 @@
-// Package cost has the scenarios that measure what a build uses. scenarios/COST.md has the method.
+// Package cost contains the scenarios that measure the resources a build uses, such as syncs, allocations, CPU time
+// and memory. They catch builds that lose no data but are still unfit, because they sync twice as often or keep a
+// goroutine for each closed connection. docs/ci.md explains how users accept an increase.
 //
-//	work.go ── in turn ─┬─> the build under test ─┬─ meter.go ─> compare.go ─> check.Cost
-//	   │                └─> the reference ────────┘
-//	   └────── in rounds ─> the build under test ─── level.go ─> leaks.go ───> check.Cost
+// The scenario "cost" has three parts. It runs the same operations (work.go) on the build under test and on a
+// reference build, and compares their usage (meter.go, compare.go). It creates and removes many objects on a third
+// cluster to find leaks (leaks.go, retained.go). And it checks that no flag's default has changed unnoticed
+// (defaults.go).
 //
-//	aged_data.go ─> the build under test, and nats-server ─ aged_meter.go ─> aged.go ─> check.Measured
+// The scenario "aged-store" compares the build with plain nats-server on a store that has seen many writes
+// (aged.go).
+//
+// Throughout the package, a "work" is one kind of operation, and a "figure" is one measured quantity.
 package cost
 
 import (
@@ -20,48 +26,57 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// Scenario compares the build with the previous release, or with the recorded counts.
+// Scenario returns the scenario "cost", which compares the build under test with the previous release or, if that
+// is not available, with the counts in recorded.json.
 func Scenario() engine.Scenario { return scenario(readRecord) }
 
-// A trial gives the same work to two clusters.
-type trial struct {
-	build, reference *site
-	recorded         record // if there is no reference
+// A comparison runs the same operations on the build under test and on the reference build.
+type comparison struct {
+	build, reference *testCluster
+	recorded         recordedCosts // used instead if reference is nil
 }
 
-func (t *trial) sites() []*site {
+// clusters returns the cluster of the build under test, followed by the reference cluster if there is one.
+func (t *comparison) clusters() []*testCluster {
 	if t.reference == nil {
-		return []*site{t.build}
+		return []*testCluster{t.build}
 	}
-	return []*site{t.build, t.reference}
+	return []*testCluster{t.build, t.reference}
 }
 
-func scenario(recorded func() (record, error)) engine.Scenario {
+// scenario builds the scenario "cost". It calls recorded for the expected counts if there is no reference build.
+func scenario(recorded func() (recordedCosts, error)) engine.Scenario {
 	return engine.Scenario{
 		Name: "cost", Family: "cost", Only: cluster.Membershipd, Seconds: 70,
 		Doc: "the build and the previous release do the same work in turn: the build uses no more, leaks nothing, and " +
 			"has the recorded defaults",
-		Needs:   []cluster.Capability{cluster.CapLifecycle},
+		Needs: []cluster.Capability{cluster.CapLifecycle},
+		// The scenario measures real processes (Metered), so no other cluster may share the machine (Alone). No claim
+		// needs polls of the health endpoints (Unsampled).
 		Metered: true, Alone: true, Unsampled: true, PowerFS: true, TLS: true, Sync: "always",
 		Accounts: []string{workload.SystemAccount},
 		Steps: func(*engine.Plan) []engine.Step {
-			t, l := &trial{}, &leakSearch{}
+			both := &comparison{}
+			leaks := &leakSearch{}
 			steps := []engine.Step{
 				engine.StartAll(),
-				together("start the reference, and a cluster for the rounds", l.start,
-					func(ctx context.Context, r *engine.Run) error { return t.startReference(ctx, r, recorded) }),
+				inParallel("start the reference, and a cluster for the rounds", leaks.start,
+					func(ctx context.Context, r *engine.Run) error { return both.startReference(ctx, r, recorded) }),
 				engine.Do("read the defaults of the flags", checkDefaults),
 				engine.Converge("first start"),
-				together("create streams and a role, and warm up", l.warmUp, t.prepareBoth),
+				inParallel("create streams and a role, and warm up", leaks.warmUp, both.prepareBoth),
 			}
-			// The other clusters work while what a round has removed still lingers.
-			for i, some := range slices.Collect(slices.Chunk(works, len(works)/(len(churns)+1))) {
+			// A node keeps removed objects for a few seconds (lingerTime). To use that time, each leak round is followed by
+			// a group of comparisons, which run on the other clusters, and is measured only afterwards.
+			// A churn is one kind of object to create and remove. The first group, which has the idle work, gets no round.
+			groupSize := len(works) / (len(churns) + 1)
+			for i, group := range slices.Collect(slices.Chunk(works, groupSize)) {
 				var compared []engine.Step
-				for _, w := range some {
-					compared = append(compared, t.compare(w))
+				for _, w := range group {
+					compared = append(compared, both.compare(w))
 				}
 				if i > 0 && i <= len(churns) {
-					compared = l.around(churns[i-1], compared)
+					compared = leaks.wrapSteps(churns[i-1], compared)
 				}
 				steps = append(steps, compared...)
 			}
@@ -71,7 +86,8 @@ func scenario(recorded func() (record, error)) engine.Scenario {
 	}
 }
 
-func together(name string, parts ...func(context.Context, *engine.Run) error) engine.Step {
+// inParallel returns a step that runs all parts concurrently.
+func inParallel(name string, parts ...func(context.Context, *engine.Run) error) engine.Step {
 	return engine.Do(name, func(ctx context.Context, r *engine.Run) error {
 		return await.Each(len(parts), func(i int) error { return parts[i](ctx, r) })
 	})
@@ -80,35 +96,37 @@ func together(name string, parts ...func(context.Context, *engine.Run) error) en
 func claims(r *engine.Run) []reports.Claim {
 	cs := []reports.Claim{engine.Converged(r), defaultsClaim()}
 	for _, w := range works {
-		if c := counted(r, w.limits()); len(c.Limits) > 0 {
+		if c := withoutMissing(r, w.limits()); len(c.Limits) > 0 {
 			cs = append(cs, engine.Claim(w.name, "The cluster uses no more than before for "+w.unit+".", c))
 		}
 	}
 	for _, c := range churns {
 		cs = append(cs, engine.Claim(c.name, "Goroutines, descriptors and the live heap return to their level after "+
-			c.what+" are removed.", counted(r, c.asRecorded(r).limits())))
+			c.what+" are removed.", withoutMissing(r, c.forRun(r).limits())))
 	}
 	return cs
 }
 
-// notCounted names the note with a figure or a work that the run cannot count, or cannot compare.
-const notCounted = "not counted"
+// notCountedNote is the name of a note in the history. Its detail is a figure or a work that the run cannot measure or
+// cannot compare. The claims leave those out; a figure that is missing without such a note makes its claim
+// inconclusive.
+const notCountedNote = "not counted"
 
-// noteMissing tells the reader and the claims which of the figures a first reading lacks.
+// noteMissing records a [notCountedNote] note, and a remark in the report, for each wanted figure that have lacks.
 func noteMissing(r *engine.Run, have figures, want ...string) {
 	for _, figure := range want {
 		if _, ok := have[figure]; !ok {
-			r.Note(notCounted, figure)
+			r.Note(notCountedNote, figure)
 			r.NotExamined("The figure " + figure + ": this machine cannot count it.")
 		}
 	}
 }
 
-// counted leaves out the limits of the figures and works that the run has declared missing.
-func counted(r *engine.Run, c check.Cost) check.Cost {
+// withoutMissing returns c without the limits on figures and works for which the run has a [notCountedNote] note.
+func withoutMissing(r *engine.Run, c check.Cost) check.Cost {
 	r.Rec.Last(func(h *history.History) {
 		for _, e := range h.Events {
-			if e.Name == notCounted {
+			if e.Name == notCountedNote {
 				c.Limits = slices.DeleteFunc(c.Limits, func(l check.CostLimit) bool {
 					return e.Detail == l.Figure || e.Detail == c.Work
 				})
@@ -118,16 +136,22 @@ func counted(r *engine.Run, c check.Cost) check.Cost {
 	return c
 }
 
-// repeat measures at least so many times. While a median is above its limit it goes on, up to most times: a
-// disturbance passes, and a cost stays. A measurement may fail twice, because a busy machine moves leaders.
-func repeat(r *engine.Run, c check.Cost, least, most int, measure func() (before, now figures, _ error)) error {
+// measureRepeatedly calls measure at least minCount times and records the figures that c limits. measure returns
+// the figures of the reference build (before) and of the build under test (now).
+//
+// The checker uses the median. While a median is above its limit, measuring continues up to maxCount times: noise
+// from a busy machine then drops out of the median, but a real regression does not. Two failed measurements are
+// tolerated, because a busy machine can cause leader changes.
+func measureRepeatedly(r *engine.Run, c check.Cost, minCount, maxCount int,
+	measure func() (before, now figures, _ error)) error {
 	const maxFailures = 2
-	c = counted(r, c)
-	var own history.History
-	for done, failures := 0, 0; done < most; {
+	c = withoutMissing(r, c)
+	var samples history.History
+	for done, failures := 0, 0; done < maxCount; {
 		before, now, err := measure()
 		if err != nil {
-			if failures++; failures > maxFailures {
+			failures++
+			if failures > maxFailures {
 				return err
 			}
 			r.Note("a measurement of "+c.Work+" failed", err.Error())
@@ -136,21 +160,25 @@ func repeat(r *engine.Run, c check.Cost, least, most int, measure func() (before
 		for _, l := range c.Limits {
 			if v, ok := now[l.Figure]; ok {
 				e := c.Event(l.Figure, before[l.Figure], v)
-				own.Events = append(own.Events, e)
+				samples.Events = append(samples.Events, e)
 				r.Rec.Event(e)
 			}
 		}
-		if done++; done >= least && isDecided(c, &own, done) {
+		done++
+		if done >= minCount && isDecided(c, &samples, done) {
 			break
 		}
 	}
 	return nil
 }
 
-// isDecided ends the measurements early for a figure far above its limit: a very slow build takes long for each.
+// isDecided reports whether measuring can stop: either all figures are within their limits, or one is far above its
+// limit. The second case saves time, because each measurement of a very slow build takes long.
 func isDecided(c check.Cost, h *history.History, measurements int) bool {
-	const farAbove, enough = 5, 3
+	const farAboveFactor, minMeasurements = 5, 3
 	result := check.Judge(c, h)
-	isFar := slices.ContainsFunc(c.Rows(result), func(row check.CostRow) bool { return row.Now > farAbove*row.Limit })
-	return result.Verdict == check.Pass || isFar && measurements >= enough
+	isFarAbove := slices.ContainsFunc(c.Rows(result), func(row check.CostRow) bool {
+		return row.Now > farAboveFactor*row.Limit
+	})
+	return result.Verdict == check.Pass || (isFarAbove && measurements >= minMeasurements)
 }

@@ -22,7 +22,7 @@ func planned(t *testing.T) *engine.Run {
 }
 
 func verdict(r *engine.Run, c check.Cost) (v check.Verdict) {
-	c = counted(r, c)
+	c = withoutMissing(r, c)
 	r.Rec.Last(func(h *history.History) { v = check.Judge(c, h).Verdict })
 	return v
 }
@@ -42,7 +42,7 @@ func TestRepeatOutlastsOnlyADisturbance(t *testing.T) {
 		"only errors":    {[]float64{fails, fails, fails}, check.Inconclusive},
 	} {
 		r, n := planned(t), 0
-		err := repeat(r, claim, 3, 5, func() (before, now figures, err error) {
+		err := measureRepeatedly(r, claim, 3, 5, func() (before, now figures, err error) {
 			if n++; c.passes[n-1] == fails {
 				err = errors.New("no answer")
 			}
@@ -71,16 +71,16 @@ func TestOnlyAColdRunMayFillCaches(t *testing.T) {
 	for _, l := range consumers.limits().Limits {
 		r.Rec.Event(consumers.limits().Event(l.Figure, 0, figures{smallHeap: 4400}[l.Figure]))
 	}
-	cold := verdict(r, consumers.asRecorded(r).limits())
-	r.Note(cachesFilled, "")
-	if warm := verdict(r, consumers.asRecorded(r).limits()); cold != check.Pass || warm != check.Fail {
+	cold := verdict(r, consumers.forRun(r).limits())
+	r.Note(cachesFilledNote, "")
+	if warm := verdict(r, consumers.forRun(r).limits()); cold != check.Pass || warm != check.Fail {
 		t.Errorf("without the warm-up: %s, with it: %s", cold, warm)
 	}
 }
 
 func TestStallsAddNoLatency(t *testing.T) {
-	waits := []time.Duration{time.Second, time.Millisecond, time.Second, time.Millisecond}
-	got := perOperation(figures{syncs: 12}, 2, waits)
+	latencies := []time.Duration{time.Second, time.Millisecond, time.Second, time.Millisecond}
+	got := perOperation(figures{syncs: 12}, 2, latencies)
 	if want := (figures{syncs: 3, latency: 1000, elapsed: 0.5}); !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}

@@ -33,9 +33,9 @@ func TestChangedDefaultMustBeRecorded(t *testing.T) {
 		{released: `memory = "256M"`, listed: serve + `memory = "256M" -> "64M"`, want: `"128M"`},
 		{released: `memory = "256M"`, listed: "# " + serve + `memory = "256M" -> "128M"`, want: `"128M"`},
 	} {
-		changes, compared, err := unrecorded(flags.FlagUsages(), fstest.MapFS{
-			strings.Replace(releasedDefaults, "*", "release", 1): {Data: []byte(serve + c.released + "\n")},
-			changedDefaults: {Data: []byte(c.listed)},
+		changes, compared, err := unrecordedChanges(flags.FlagUsages(), fstest.MapFS{
+			strings.Replace(releasedDefaultsGlob, "*", "release", 1): {Data: []byte(serve + c.released + "\n")},
+			changedDefaultsFile: {Data: []byte(c.listed)},
 		})
 		if _, got, _ := strings.Cut(strings.Join(changes, ""), " -> "); got != c.want || compared != 1 || err != nil {
 			t.Errorf("%+v: changes %q among %d flags, %v", c, changes, compared, err)

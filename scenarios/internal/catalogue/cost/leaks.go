@@ -11,137 +11,154 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-const (
-	mostRounds = 5
+// This file looks for leaks. A round creates and removes many objects of one kind, such as consumers. What the
+// nodes retain (goroutines, file descriptors and live heap; see retained.go) is measured before and after the
+// round, and the rise per object must stay within a limit. A warm-up comes first, because pools and caches that
+// fill once would otherwise look like a leak.
+//
+// For example, if 96 consumers come and go and the nodes then have 96 more goroutines, the rise is 1 per object,
+// which exceeds the limit of 0.25.
 
-	// lingers is how long a node may keep what was removed. It sweeps closed connections every 5 s.
-	lingers   = 7 * time.Second
-	lookEvery = 500 * time.Millisecond
+const (
+	maxRounds = 5
+
+	// lingerTime is how long a node may keep an object after its removal. A node sweeps closed connections every 5 s.
+	lingerTime   = 7 * time.Second
+	pollInterval = 500 * time.Millisecond
 )
 
-// A churn creates and removes one kind of object.
+// A churn describes how to create and remove one kind of object, and how much heap each object may leave behind.
 type churn struct {
-	name, what string
-	count      int         // objects in a round; a multiple of clients
-	warmUp     int         // objects before the first round; a multiple too
-	clients    int         // at once
-	do         []operation // in turn
-	heap       float64     // bytes that the cluster may keep of each
-	caches     float64     // more bytes, for a run without the note cachesFilled
+	name, what     string
+	count          int         // objects per round; a multiple of clients
+	warmUp         int         // objects before the first round; also a multiple of clients
+	clients        int         // concurrent clients
+	do             []operation // each client cycles through these
+	maxHeapBytes   float64     // bytes that the cluster may retain per object
+	cacheAllowance float64     // added to maxHeapBytes for a run without the cachesFilledNote note
 }
 
 var churns = []churn{
 	{name: "leak-consumers", what: "consumers", count: 96, warmUp: 192, clients: 8,
-		do: []operation{consumer, ephemeral}, heap: 2500, caches: 2000},
+		do: []operation{consumer, ephemeralConsumer}, maxHeapBytes: 2500, cacheAllowance: 2000},
 	{name: "leak-streams", what: "streams", count: 96, warmUp: 96, clients: 8,
-		do: []operation{stream(replicated), stream(1)}, heap: 4500},
-	{name: "leak-users", what: "users", count: 128, warmUp: 16, clients: 2, do: []operation{user}, heap: 4500},
+		do: []operation{stream(numReplicas), stream(1)}, maxHeapBytes: 4500},
+	{name: "leak-users", what: "users", count: 128, warmUp: 16, clients: 2, do: []operation{user}, maxHeapBytes: 4500},
 	{name: "leak-connections", what: "connections", count: 480, warmUp: 16, clients: 4, do: []operation{connection},
-		heap: 1500},
+		maxHeapBytes: 1500},
 }
 
-// cachesFilled names a note. Runs up to 0.6.0 lack it: their first round also fills the caches.
-const cachesFilled = "the warm-up has filled the caches"
+// cachesFilledNote is the name of the note that ends the warm-up. Runs of releases up to 0.6.0 do not have it; their
+// first round also filled the caches.
+const cachesFilledNote = "the warm-up has filled the caches"
 
-// asRecorded returns the churn by which a run is judged.
-func (c churn) asRecorded(r *engine.Run) churn {
-	r.Rec.Last(func(h *history.History) {
-		if !slices.ContainsFunc(h.Events, func(e history.Event) bool { return e.Name == cachesFilled }) {
-			c.heap += c.caches
+// forRun returns c with the heap limit that applies to the run, which is higher without the [cachesFilledNote]
+// note.
+func (c churn) forRun(r *engine.Run) churn {
+	r.Rec.Last(func(h *history.History) { // the history as recorded so far
+		if !slices.ContainsFunc(h.Events, func(e history.Event) bool { return e.Name == cachesFilledNote }) {
+			c.maxHeapBytes += c.cacheAllowance
 		}
 	})
 	return c
 }
 
-// limits have no ratio: an earlier build's leak excuses none.
+// limits returns the allowed rise per object. Other cost limits also allow a ratio to the reference build, the
+// build that a run is compared with. These do not, because a leak in that build does not make a leak acceptable.
 func (c churn) limits() check.Cost {
+	const bufferBytes = 6e6 // per round, for the server's transient buffers
 	return check.Cost{Work: c.name, Limits: []check.CostLimit{
 		{Figure: goroutines, Margin: 0.25},
 		{Figure: descriptors, Margin: 0.25},
-		{Figure: smallHeap, Margin: c.heap},
-		{Figure: wholeHeap, Margin: c.heap + 6e6/float64(c.count)},
+		{Figure: smallHeap, Margin: c.maxHeapBytes},
+		{Figure: wholeHeap, Margin: c.maxHeapBytes + bufferBytes/float64(c.count)},
 	}}
 }
 
-// A leakSearch has a cluster of its own. The messages of the other work would leave its heap at any time, and the file
-// system that counts syncs takes long to create a stream.
+// A leakSearch runs the rounds on a separate cluster. On the main cluster, messages from the other cost
+// measurements could be freed at any time and distort the heap, and the file system that counts syncs is slow to
+// create streams.
 type leakSearch struct {
-	*site
+	*testCluster
 
-	settled time.Time // when the objects of the last round are gone
-	last    figures   // the level after the last round; nil if it is unknown
+	lingerEndsAt time.Time // when the last round's objects must be gone
+	lastRetained figures   // retained after the last round; nil if unknown
 }
 
 func (l *leakSearch) start(ctx context.Context, r *engine.Run) (err error) {
 	spec := r.Cluster.Spec()
-	spec.PowerFS, spec.FileSystem = false, ""
-	l.site, err = startSite(ctx, r, "rounds", spec)
+	spec.PowerFS, spec.FileSystem = false, "" // use an ordinary file system; see leakSearch
+	l.testCluster, err = startCluster(ctx, r, "rounds", spec)
 	return err
 }
 
-// warmUp fills the pools and tables that a node keeps once it has seen such objects. Those of JetStream take about
-// two rounds.
+// warmUp fills the pools and tables that a node keeps once it has seen each kind of object. JetStream's take about
+// two rounds to fill.
 func (l *leakSearch) warmUp(ctx context.Context, r *engine.Run) error {
 	if err := l.prepare(ctx, r); err != nil {
 		return err
 	}
 	for _, c := range churns {
-		if err := l.churn(ctx, c, c.warmUp); err != nil {
-			r.Note("the warm-up with "+c.what+" failed", err.Error()) // a lasting error ends the rounds
+		if err := l.createAndRemove(ctx, c, c.warmUp); err != nil {
+			r.Note("the warm-up with "+c.what+" failed", err.Error()) // a persistent error also fails the rounds
 		}
 	}
-	r.Note(cachesFilled, "")
-	held, err := l.level(ctx)
-	if err == nil {
-		noteMissing(r, held, descriptors)
+	r.Note(cachesFilledNote, "")
+	held, err := l.readRetained(ctx)
+	if err != nil {
+		return err
 	}
-	return err
+	noteMissing(r, held, descriptors) // tell the user if file descriptors cannot be counted
+	return nil
 }
 
-// around makes a round before some steps. After them it records how much the level has risen, for each object.
-func (l *leakSearch) around(c churn, steps []engine.Step) []engine.Step {
-	var before figures // nil unless a round waits for its measurement
-	first := engine.Do("create and remove "+c.what, func(ctx context.Context, r *engine.Run) (err error) {
+// wrapSteps surrounds steps with a leak measurement. One round runs before the steps, and its rise per object is
+// recorded after them. Further rounds follow while the rise is above a limit.
+func (l *leakSearch) wrapSteps(c churn, steps []engine.Step) []engine.Step {
+	var before figures // retained before a round that is not measured yet; otherwise nil
+	firstRound := engine.Do("create and remove "+c.what, func(ctx context.Context, r *engine.Run) (err error) {
 		if before, err = l.round(ctx, c); err != nil {
 			r.Note("the first round with "+c.what+" failed", err.Error())
 		}
 		return nil
 	})
-	more := engine.Do("measure what is left of the "+c.what, func(ctx context.Context, r *engine.Run) error {
-		return repeat(r, c.limits(), 1, mostRounds, func() (_, rise figures, err error) {
+	measure := engine.Do("measure what is left of the "+c.what, func(ctx context.Context, r *engine.Run) error {
+		// The first result of the callback would be the reference build's figures, which these limits do not use.
+		return measureRepeatedly(r, c.limits(), 1, maxRounds, func() (_, rise figures, err error) {
 			if before == nil {
 				if before, err = l.round(ctx, c); err != nil {
 					return nil, nil, err
 				}
 			}
-			rise, err = l.settle(ctx, c, before)
+			rise, err = l.measureRise(ctx, c, before)
 			before = nil
 			return nil, rise, err
 		})
 	})
-	return slices.Concat([]engine.Step{first}, steps, []engine.Step{more})
+	return slices.Concat([]engine.Step{firstRound}, steps, []engine.Step{measure})
 }
 
-// round returns the level before it.
+// round runs one round, and returns what the nodes retained before it.
 func (l *leakSearch) round(ctx context.Context, c churn) (before figures, err error) {
-	before, l.last = l.last, nil
+	before, l.lastRetained = l.lastRetained, nil
 	if before == nil {
-		await.Sleep(ctx, time.Until(l.settled))
-		if before, err = l.level(ctx); err != nil {
+		await.Sleep(ctx, time.Until(l.lingerEndsAt))
+		if before, err = l.readRetained(ctx); err != nil {
 			return nil, err
 		}
 	}
-	if err := l.churn(ctx, c, c.count); err != nil {
+	if err := l.createAndRemove(ctx, c, c.count); err != nil {
 		return nil, err
 	}
 	return before, nil
 }
 
-func (l *leakSearch) churn(ctx context.Context, c churn, objects int) error {
-	defer func() { l.settled = time.Now().Add(lingers) }()
+// createAndRemove creates and removes the given number of objects, spread over c's clients.
+func (l *leakSearch) createAndRemove(ctx context.Context, c churn, objects int) error {
+	defer func() { l.lingerEndsAt = time.Now().Add(lingerTime) }()
 	return await.Each(c.clients, func(int) error {
 		for i := range objects / c.clients {
-			if err := c.do[i%len(c.do)].once(ctx, l.site); err != nil {
+			if err := c.do[i%len(c.do)].once(ctx, l.testCluster); err != nil {
 				return err
 			}
 		}
@@ -149,20 +166,22 @@ func (l *leakSearch) churn(ctx context.Context, c churn, objects int) error {
 	})
 }
 
-// settle waits until the rise of the level is within half of the limits, or nothing may linger any more.
-func (l *leakSearch) settle(ctx context.Context, c churn, before figures) (rise figures, err error) {
+// measureRise returns how much more the nodes retain than before, per object. It polls until the rise is within
+// half of the limits, or until lingerTime has passed since the round.
+func (l *leakSearch) measureRise(ctx context.Context, c churn, before figures) (rise figures, err error) {
 	above := func(limit check.CostLimit) bool { return rise[limit.Figure] > limit.Margin/2 }
 	for {
-		isFinal := time.Now().After(l.settled)
-		if l.last, err = l.level(ctx); err != nil {
+		isFinal := time.Now().After(l.lingerEndsAt)
+		if l.lastRetained, err = l.readRetained(ctx); err != nil {
 			return nil, err
 		}
+		// rise = (last - before) / count, for each figure.
 		rise = figures{}
-		rise.add(l.last, 1/float64(c.count))
+		rise.add(l.lastRetained, 1/float64(c.count))
 		rise.add(before, -1/float64(c.count))
 		if isFinal || !slices.ContainsFunc(c.limits().Limits, above) {
 			return rise, nil
 		}
-		await.Sleep(ctx, lookEvery) // the next look fails if ctx has ended
+		await.Sleep(ctx, pollInterval) // if ctx is cancelled, the next read fails
 	}
 }

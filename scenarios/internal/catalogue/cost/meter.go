@@ -9,7 +9,13 @@ import (
 	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
-// The figures of work. Policies name them.
+// This file reads the nodes' resource counters for the scenario "cost". A work is one kind of operation, and a pass is
+// one measured series of it. Allocations come from the Go runtime. CPU time and system calls come from the kernel,
+// through the agent, a helper process that runs next to each node. Syncs and other file operations are counted by
+// PowerFS, the harness's file system for simulating power failures.
+
+// Names of the figures that are measured for each work. Gate policies refer to these names, so they must not
+// change.
 const (
 	syncs          = "syncs"
 	fileCalls      = "file_calls"
@@ -18,23 +24,24 @@ const (
 	writtenBytes   = "written_bytes"
 	allocations    = "allocations"
 	allocatedBytes = "allocated_bytes"
-	processor      = "processor_us"
+	cpuTime        = "processor_us"
 	latency        = "latency_us"
 
-	elapsed = "elapsed_s" // of the whole pass; it has no limit
+	elapsed = "elapsed_s" // duration of the pass divided by its operations; has no limit
 )
 
-// figures lack what the machine cannot count.
+// figures maps figure names to values. A figure that this machine cannot measure is absent, not zero.
 type figures map[string]float64
 
+// add adds each value of other, multiplied by factor, to f.
 func (f figures) add(other figures, factor float64) {
 	for name, v := range other {
 		f[name] += v * factor
 	}
 }
 
-// used returns what all nodes have used since their start.
-func (s *site) used(ctx context.Context) (figures, error) {
+// readUsage returns the resources that the nodes have used since they started, summed over all nodes.
+func (s *testCluster) readUsage(ctx context.Context) (figures, error) {
 	sum := figures{}
 	for _, n := range s.Nodes() {
 		mem, err := memStats(ctx, n)
@@ -46,8 +53,9 @@ func (s *site) used(ctx context.Context) (figures, error) {
 		if err != nil {
 			return nil, err
 		}
+		// A zero counter could not be measured, so its figure must stay absent.
 		if kernel.Processor > 0 {
-			sum[processor] += float64(kernel.Processor.Microseconds())
+			sum[cpuTime] += float64(kernel.Processor.Microseconds())
 		}
 		if kernel.Syscalls > 0 {
 			sum.add(figures{syscalls: float64(kernel.Syscalls), writtenBytes: float64(kernel.Written)}, 1)
@@ -70,6 +78,7 @@ func memStats(ctx context.Context, n cluster.Node) (*runtime.MemStats, error) {
 	return &vars.Mem, observe.GetJSON(ctx, n.Endpoints().Monitor+"/debug/vars", &vars)
 }
 
+// counters returns the kernel's counters for a node's process. They are zero if the node has no agent to read them.
 func counters(ctx context.Context, n cluster.Node) (agent.Counters, error) {
 	if a, ok := n.(cluster.Agented); ok {
 		return agent.ReadCounters.Call(ctx, a.Agent(), agent.None{})

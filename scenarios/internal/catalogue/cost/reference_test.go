@@ -23,7 +23,7 @@ var recordAgain = flag.Bool("record", false, "measure this source, and write rec
 
 func TestRecordHasEveryFigure(t *testing.T) {
 	r := planned(t)
-	noteLimitsOfRecord(r)
+	noteUnrecordedFigures(r)
 	rec, err := readRecord()
 	if *recordAgain {
 		rec, err = measure(t), nil
@@ -32,7 +32,7 @@ func TestRecordHasEveryFigure(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, w := range works {
-		limits := counted(r, w.limits()).Limits
+		limits := withoutMissing(r, w.limits()).Limits
 		if len(limits) < len(rec[w.name]) {
 			t.Errorf("of %s only %v is judged, but the record has %v", w.name, limits, rec[w.name])
 		}
@@ -51,19 +51,19 @@ func TestRecordHasEveryFigure(t *testing.T) {
 }
 
 // measure runs the scenario with an empty record. Each work then gets all its passes.
-func measure(t *testing.T) record {
+func measure(t *testing.T) recordedCosts {
 	build, noBuild := program.Resolve(t.Context(), string(cluster.Membershipd), program.Options{})
 	disks, noDisks := program.PowerFS(t.Context(), program.Options{})
 	if err := errors.Join(noBuild, noDisks); err != nil {
 		t.Fatal(err)
 	}
 	b := process.New(process.Options{PowerFS: disks})
-	p, _, err := engine.Execute(t.Context(), scenario(func() (record, error) { return record{}, nil }), engine.Settings{
-		Backend: b, Build: build, RunID: "record", OutDir: t.TempDir(), Source: root})
+	p, _, err := engine.Execute(t.Context(), scenario(func() (recordedCosts, error) { return recordedCosts{}, nil }),
+		engine.Settings{Backend: b, Build: build, RunID: "record", OutDir: t.TempDir(), Source: root})
 	if err := errors.Join(err, b.Close()); err != nil || p.Status == reports.StatusInconclusive {
 		t.Fatal(err, p.Why)
 	}
-	rec := record{}
+	rec := recordedCosts{}
 	for _, w := range works {
 		i := slices.IndexFunc(p.Claims, func(c reports.ClaimResult) bool { return c.Claim.ID == w.name })
 		if i < 0 {
@@ -78,7 +78,7 @@ func measure(t *testing.T) record {
 }
 
 func TestTheRecordAllowsForASlowMachine(t *testing.T) {
-	got := record{"a": {syncs: 3}}.expected("a", figures{syncs: 2}, 0.25)
+	got := recordedCosts{"a": {syncs: 3}}.expected("a", figures{syncs: 2}, 0.25)
 	if want := (figures{syncs: 3.5}); !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}

@@ -12,59 +12,71 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
+// This file defines the client operations whose cost is measured. Each runs on a testCluster (cluster.go), which
+// already has the streams, the bucket and the connected clients, so that their setup is not measured.
+
 const (
-	burst     = 64
-	coreBurst = 500
-	keys      = 16
+	burstSize     = 64
+	coreBurstSize = 500
+	bucketKeys    = 16
 )
 
 var payload = make([]byte, 256)
 
-// A work is one kind of operation, which one client repeats.
+// A work is one kind of operation, which a single client repeats. A pass is one measured series of those
+// operations.
 type work struct {
-	name, unit string
-	count      int       // operations in a pass
-	do         operation // nil for none
-	varies     bool      // its counts depend on batching, timers or elections
-	needsUsers bool
+	name, unit      string    // unit describes one operation, for claims and step names
+	count           int       // operations per pass
+	do              operation // nil for the idle work
+	hasVariableCost bool      // the counts depend on batching, timers or elections, so the limits are wider
+	needsUsers      bool      // creates and deletes users, which the reference build may not support
 }
 
-// idle reports whether the work is to do nothing. Its figures are by the second, not by the operation.
-func (w work) idle() bool { return w.do == nil }
+// isIdle reports whether w measures a cluster without load. Its figures are per second instead of per operation.
+func (w work) isIdle() bool { return w.do == nil }
 
-// works begins with the idle cluster, whose use the others allow for. Reads follow the writes.
+// works lists the works in the order in which they run. The idle work must come first, because [recordedCosts.expected]
+// needs its result, and the bucket must be written before it is read.
 var works = []work{
 	{name: "idle", unit: "a second without work", count: 1},
 	{name: "publish-r1", unit: "a publish to one replica", count: 120, do: publish(ordersR1, 1)},
 	{name: "publish-r3", unit: "a publish to three replicas", count: 25, do: publish(ordersR3, 1)},
-	{name: "burst-r1", unit: "64 publishes at once to one replica", count: 2, do: publish(ordersR1, burst), varies: true},
-	{name: "burst-r3", unit: "64 publishes at once to three replicas", count: 2, do: publish(ordersR3, burst),
-		varies: true},
-	{name: "job-r1", unit: "a publish, a pull and an ack on one replica", count: 12, do: job(jobsR1), varies: true},
-	{name: "job-r3", unit: "a publish, a pull and an ack on three replicas", count: 3, do: job(jobsR3), varies: true},
+	{name: "burst-r1", unit: "64 publishes at once to one replica", count: 2, do: publish(ordersR1, burstSize),
+		hasVariableCost: true},
+	{name: "burst-r3", unit: "64 publishes at once to three replicas", count: 2, do: publish(ordersR3, burstSize),
+		hasVariableCost: true},
+	{name: "job-r1", unit: "a publish, a pull and an ack on one replica", count: 12, do: job(jobsR1),
+		hasVariableCost: true},
+	{name: "job-r3", unit: "a publish, a pull and an ack on three replicas", count: 3, do: job(jobsR3),
+		hasVariableCost: true},
 	{name: "kv-put", unit: "a put to a bucket", count: 20, do: put},
 	{name: "kv-get", unit: "a get from a bucket", count: 120, do: get},
-	{name: "kv-watch", unit: "a watcher that reads a bucket", count: 3, do: watch, varies: true},
-	{name: "core", unit: "a core message to another node", count: 120, do: broadcast(1)},
-	{name: "core-burst", unit: "500 core messages at once", count: 5, do: broadcast(coreBurst), varies: true},
+	{name: "kv-watch", unit: "a watcher that reads a bucket", count: 3, do: watch, hasVariableCost: true},
+	{name: "core", unit: "a core message to another node", count: 120, do: corePublish(1)},
+	{name: "core-burst", unit: "500 core messages at once", count: 5, do: corePublish(coreBurstSize),
+		hasVariableCost: true},
 	{name: "connection", unit: "a connection that comes and goes", count: 8, do: connection},
-	{name: "consumer", unit: "a consumer that comes and goes", count: 1, do: consumer, varies: true},
-	{name: "user", unit: "a user who comes and goes", count: 2, do: user, varies: true, needsUsers: true},
+	{name: "consumer", unit: "a consumer that comes and goes", count: 1, do: consumer, hasVariableCost: true},
+	{name: "user", unit: "a user who comes and goes", count: 2, do: user, hasVariableCost: true, needsUsers: true},
 }
 
-type operation func(context.Context, *site) error
+type operation func(context.Context, *testCluster) error
 
-func (do operation) once(ctx context.Context, s *site) error {
+// once runs the operation one time, with a timeout.
+func (do operation) once(ctx context.Context, s *testCluster) error {
 	ctx, cancel := context.WithTimeout(ctx, opTimeout)
 	defer cancel()
 	return do(ctx, s)
 }
 
-func publish(stream string, atOnce int) operation {
-	return func(ctx context.Context, s *site) (err error) {
-		acks := make([]jetstream.PubAckFuture, atOnce)
+// publish returns an operation that publishes batchSize messages asynchronously and waits for all their acks. The
+// stream's name is also its subject.
+func publish(stream string, batchSize int) operation {
+	return func(ctx context.Context, s *testCluster) (err error) {
+		acks := make([]jetstream.PubAckFuture, batchSize)
 		for i := range acks {
-			if acks[i], err = s.at[stream].PublishAsync(stream, payload, jetstream.WithMsgID(s.newName())); err != nil {
+			if acks[i], err = s.clientFor[stream].PublishAsync(stream, payload, jetstream.WithMsgID(s.newName())); err != nil {
 				return err
 			}
 		}
@@ -81,9 +93,10 @@ func publish(stream string, atOnce int) operation {
 	}
 }
 
+// job returns an operation that publishes a message to a work queue, pulls it and acks it.
 func job(stream string) operation {
-	return func(ctx context.Context, s *site) error {
-		if _, err := s.at[stream].Publish(ctx, stream, payload); err != nil {
+	return func(ctx context.Context, s *testCluster) error {
+		if _, err := s.clientFor[stream].Publish(ctx, stream, payload); err != nil {
 			return err
 		}
 		m, err := s.workers[stream].Next(jetstream.FetchContext(ctx))
@@ -94,39 +107,41 @@ func job(stream string) operation {
 	}
 }
 
-func put(ctx context.Context, s *site) error {
+func put(ctx context.Context, s *testCluster) error {
 	_, err := s.bucket.Put(ctx, s.nextKey(), payload)
 	return err
 }
 
-func get(ctx context.Context, s *site) error {
+func get(ctx context.Context, s *testCluster) error {
 	_, err := s.bucket.Get(ctx, s.nextKey())
 	return err
 }
 
-func (s *site) nextKey() string { return fmt.Sprint(s.names.Add(1) % keys) }
+func (s *testCluster) nextKey() string { return fmt.Sprint(s.nameCounter.Add(1) % bucketKeys) }
 
-func watch(ctx context.Context, s *site) error {
+// watch starts a watcher on the bucket, reads the current values and stops the watcher.
+func watch(ctx context.Context, s *testCluster) error {
 	w, err := s.bucket.WatchAll(ctx)
 	if err != nil {
 		return err
 	}
 	for entry := range w.Updates() {
-		if entry == nil { // follows the present values
+		if entry == nil { // marks the end of the current values
 			break
 		}
 	}
 	return errors.Join(ctx.Err(), w.Stop())
 }
 
-func broadcast(atOnce int) operation {
-	return func(ctx context.Context, s *site) error {
-		for range atOnce {
-			if err := s.at[ordersR3].Conn().Publish(events, payload); err != nil {
+// corePublish returns an operation that publishes batchSize core NATS messages and receives them on another node.
+func corePublish(batchSize int) operation {
+	return func(ctx context.Context, s *testCluster) error {
+		for range batchSize {
+			if err := s.clientFor[ordersR3].Conn().Publish(events, payload); err != nil {
 				return err
 			}
 		}
-		for range atOnce {
+		for range batchSize {
 			if _, err := s.events.NextMsgWithContext(ctx); err != nil {
 				return err
 			}
@@ -135,11 +150,11 @@ func broadcast(atOnce int) operation {
 	}
 }
 
-func connection(ctx context.Context, s *site) error { return s.visit(ctx, app, s.user) }
+func connection(ctx context.Context, s *testCluster) error { return s.connectOnce(ctx, app, s.user) }
 
-// visit logs in, subscribes, and leaves.
-func (s *site) visit(ctx context.Context, name string, key workload.Identity) error {
-	nc, err := s.dial(s.home, client.InboxPrefix(name), key)
+// connectOnce connects as the given user, subscribes to an inbox and disconnects.
+func (s *testCluster) connectOnce(ctx context.Context, name string, key workload.Identity) error {
+	nc, err := s.dial(s.leaderNode, client.InboxPrefix(name), key)
 	if err != nil {
 		return err
 	}
@@ -150,25 +165,26 @@ func (s *site) visit(ctx context.Context, name string, key workload.Identity) er
 	return nc.FlushWithContext(ctx)
 }
 
-func consumer(ctx context.Context, s *site) error {
-	return s.addAndDelete(ctx, jetstream.ConsumerConfig{Durable: s.newName()})
+func consumer(ctx context.Context, s *testCluster) error {
+	return s.createAndDeleteConsumer(ctx, jetstream.ConsumerConfig{Durable: s.newName()})
 }
 
-// ephemeral is the consumer of a watcher.
-func ephemeral(ctx context.Context, s *site) error {
-	return s.addAndDelete(ctx, jetstream.ConsumerConfig{Name: s.newName(), Replicas: 1, MemoryStorage: true})
+// ephemeralConsumer creates and deletes a consumer like a watcher's: in memory, with one replica.
+func ephemeralConsumer(ctx context.Context, s *testCluster) error {
+	return s.createAndDeleteConsumer(ctx, jetstream.ConsumerConfig{Name: s.newName(), Replicas: 1, MemoryStorage: true})
 }
 
-func (s *site) addAndDelete(ctx context.Context, config jetstream.ConsumerConfig) error {
-	c, err := s.at[watched].CreateConsumer(ctx, watched, config)
+func (s *testCluster) createAndDeleteConsumer(ctx context.Context, config jetstream.ConsumerConfig) error {
+	c, err := s.clientFor[watchedStream].CreateConsumer(ctx, watchedStream, config)
 	if err != nil {
 		return err
 	}
-	return s.at[watched].DeleteConsumer(ctx, watched, c.CachedInfo().Name)
+	return s.clientFor[watchedStream].DeleteConsumer(ctx, watchedStream, c.CachedInfo().Name)
 }
 
+// stream returns an operation that creates a stream, publishes one message and deletes the stream.
 func stream(replicas int) operation {
-	return func(ctx context.Context, s *site) error {
+	return func(ctx context.Context, s *testCluster) error {
 		name := s.newName()
 		if _, err := s.admin.CreateStream(ctx, jetstream.StreamConfig{Name: name, Replicas: replicas}); err != nil {
 			return err
@@ -178,16 +194,18 @@ func stream(replicas int) operation {
 	}
 }
 
-func user(ctx context.Context, s *site) error {
+// user adds a user, connects as that user and deletes the user.
+func user(ctx context.Context, s *testCluster) error {
 	key, err := workload.NewIdentity()
 	if err != nil {
 		return err
 	}
-	name, api := s.newName(), control.New(s.admin.Conn())
+	name := s.newName()
+	api := control.New(s.admin.Conn())
 	if _, err := api.AddUser(ctx, control.UserAddRequest{Name: name, Key: key.Public(), Role: app}); err != nil {
 		return err
 	}
-	refused := s.visit(ctx, name, key)
+	connectErr := s.connectOnce(ctx, name, key)
 	_, err = api.DeleteUser(ctx, name)
-	return errors.Join(refused, err)
+	return errors.Join(connectErr, err)
 }

@@ -116,7 +116,7 @@ func greedyClaims(r *engine.Run) []reports.Claim {
 			measured("greedy-connections", 0, check.Exactly("accepted", 3*greedyAccepted))),
 		engine.Claim("member-memory", fmt.Sprintf("The member makes no node grow by more than %g MiB.", greedyMiB),
 			measured("greedy-memory", 3, check.AtMost("mib", greedyMiB))),
-		catalogue.WritesGoOn("writes-go-on", window, catalogue.LimitGap, traffic.OpsBetween),
+		catalogue.WritesContinue("writes-go-on", window, catalogue.MaxShortageGap, traffic.OpsBetween),
 		traffic.NoFalseReady(),
 	}, traffic.WriterClaims(r, 300, 100, check.Preconditions{MinOps: 1000, Marks: []string{"flood", "flood-end"}}))
 }

@@ -78,7 +78,7 @@ func aloneClaims(mark, node string) []reports.Claim {
 			check.ACL{Window: w, Nodes: []string{node}, Actions: access.LoginActions(), MinAllowed: minLogins,
 				MinRefused: minLogins, MaxUnsettled: 0.9}),
 		catalogue.NeverReady(mark+"-not-ready", node+" without a quorum is not ready.",
-			check.HealthCheck{Nodes: []string{node}, Window: w, ReasonContains: catalogue.NoQuorum}),
+			check.HealthCheck{Nodes: []string{node}, Window: w, ReasonContains: catalogue.NoQuorumReasons}),
 	}
 }
 

@@ -32,9 +32,9 @@ func UserAdds() []engine.Scenario {
 	leader := faults.Leader(traffic.UsersReplicas)
 	power := userAdd("user-add-power", "the power of all nodes fails, unsynced data is lost",
 		[]cluster.Capability{cluster.CapPowerFail}, catalogue.PowerOffFor,
-		catalogue.Phase("all-lost", faults.PowerFailure(cluster.PowerLoss{Seed: 1, KeepPercent: catalogue.AllLost}),
+		catalogue.Phase("all-lost", faults.PowerFailure(cluster.PowerLoss{Seed: 1, KeepPercent: catalogue.KeepNoPages}),
 			faults.All()),
-		catalogue.Phase("half-lost", faults.PowerFailure(cluster.PowerLoss{Seed: 2, KeepPercent: catalogue.HalfLost}),
+		catalogue.Phase("half-lost", faults.PowerFailure(cluster.PowerLoss{Seed: 2, KeepPercent: catalogue.KeepHalfOfPages}),
 			faults.All()))
 	power.Nightly, power.PowerFS, power.Sync = true, true, "always"
 	return []engine.Scenario{
@@ -100,7 +100,7 @@ func userAddClaims(r *engine.Run) []reports.Claim {
 				MaxSilenceSeconds: addSilence, UnchangedAllowed: true}),
 		engine.Claim("adds-return", "Users can be added again when the quorum is back.",
 			check.Availability{Window: engine.Window("back", "logins"), Kinds: adds, Targets: users, MinOK: 10,
-				WithinSeconds: catalogue.WritesReturn}),
+				WithinSeconds: catalogue.MaxWriteRecovery}),
 		acl.WrongModel("wrong-model-no-access", "in which no user has access", check.CodeForbidden,
 			check.ACL{Users: []string{access.AddPrefix}, Window: engine.Window("logins", "")}, check.WrongNoLogins),
 		engine.ReplicasAgree(traffic.UsersReplicas), engine.Converged(r), engine.FaultsInForce(r),

@@ -17,38 +17,55 @@ import (
 	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
-const repairedWithin = 2 * time.Minute
+// This file contains the bit rot scenarios. They flip one bit in a message block on two nodes, and expect both
+// nodes to detect the damage and repair their replicas.
+//
+// A scenario is a list of steps, and claims that are checked against the recorded history afterwards. engine.Mark
+// names a moment in that history. engine.Converge waits until all nodes are ready and all replicas agree, and the
+// final read-back reads the whole stream, so that the claims can look for lost messages.
 
-// silentDamage runs without the scrub, which could find the damage before the server reads it. The
-// server does so when it starts, for the stream's duplicate window.
+const repairTimeout = 2 * time.Minute
+
+// Values for the parameter "running", which says whether the node is up while its file is edited.
+const whileRunning, whileStopped = true, false
+
+// silentDamage returns the scenario in which the bit flips while the nodes are stopped, and no modification time
+// reveals it. The scrub (the daemon's background check of its files) is disabled, because it could find the damage
+// before the server reads the block. The server reads it at startup, to rebuild the stream's duplicate window.
 func silentDamage() engine.Scenario {
 	return bitRot("damaged-silent", "all nodes stop cleanly, and a bit rots on two of them, which no file's time shows",
 		[]string{"--scrub-rate", "0"}, func(nodes []cluster.NodeID) []engine.Step {
 			return []engine.Step{
-				engine.StopAll(syscall.SIGTERM), rot(nodes[0], false), rot(nodes[1], false),
+				engine.StopAll(syscall.SIGTERM),
+				corruptFirstBlock(nodes[0], whileStopped), corruptFirstBlock(nodes[1], whileStopped),
+				// File times are coarse. Without a pause, the marker of hideChanges might not be newer than the block.
 				engine.Hold("the clock of the file system moves on", 100*time.Millisecond),
 				hideChanges(nodes[0]), hideChanges(nodes[1]), mayExit(nodes[0]), mayExit(nodes[1]),
-				engine.Start(0, nodes...), engine.Supervise(),
+				engine.Start(0, nodes...), engine.Supervise(), // start without pauses, and restart daemons that exit
 			}
 		})
 }
 
+// runningDamage returns the scenario in which the bit flips on running nodes, and their scrubs must find it.
 func runningDamage() engine.Scenario {
 	return bitRot("damaged-running", "a bit rots on two running nodes, whose scrubs find it",
 		[]string{"--scrub-interval", "5s"}, func(nodes []cluster.NodeID) (steps []engine.Step) {
 			for _, id := range nodes[:2] {
-				steps = append(steps, mayExit(id), rot(id, true))
+				steps = append(steps, mayExit(id), corruptFirstBlock(id, whileRunning))
 			}
 			return append(steps, engine.Supervise())
 		})
 }
 
-// mayExit is for a simulated daemon, which cannot restart itself.
+// mayExit allows a node to exit because of the damage. A simulated daemon does so, because it cannot restart
+// itself.
 func mayExit(id cluster.NodeID) engine.Step { return engine.ExpectExit(id, 1, "the store is damaged") }
 
-// bitRot expects damage to hit the first two of the nodes.
+// bitRot returns a scenario that fills two message blocks and then runs the steps that damage returns. Those steps
+// must damage the first two of the nodes that damage is given.
 func bitRot(name, what string, flags []string, damage func([]cluster.NodeID) []engine.Step) engine.Scenario {
 	return engine.Scenario{
+		// Seconds is the expected duration. MinDensity keeps the traffic from being reduced, since it must fill blocks.
 		Name: name, Family: "damaged-data", Only: cluster.Membershipd, Seconds: 30, MinDensity: 1, Flags: flags,
 		HealthHz: catalogue.ChartHz,
 		Doc:      what + ": both repair themselves, and no acknowledged message is lost",
@@ -73,21 +90,26 @@ func bitRot(name, what string, flags []string, damage func([]cluster.NodeID) []e
 	}
 }
 
-// rot flips the last bit of the first block, which belongs to a checksum.
-func rot(id cluster.NodeID, running bool) engine.Step {
+// corruptFirstBlock flips a bit in the last byte of the stream's first block. That byte is part of a checksum.
+func corruptFirstBlock(id cluster.NodeID, running bool) engine.Step {
 	return engine.Do("flip a bit in the first block of "+string(id), func(ctx context.Context, r *engine.Run) error {
 		return flipLastBit(ctx, r.Node(id), "/"+traffic.OrdersStream+"/msgs/1.blk", running)
 	})
 }
 
-// hideChanges writes the note of the clean stop again, so that no file seems to have changed since.
+// hideChanges makes the daemon's clean-stop marker newer than the damaged block, so that no file appears to have
+// changed since the stop. It flips a bit in the marker twice, which leaves the content unchanged.
 func hideChanges(id cluster.NodeID) engine.Step {
 	return engine.Do("hide the change from "+string(id), func(ctx context.Context, r *engine.Run) error {
-		flip := func() error { return flipLastBit(ctx, r.Node(id), "clean-stop.json", false) }
-		return errors.Join(flip(), flip())
+		flip := func() error { return flipLastBit(ctx, r.Node(id), "clean-stop.json", whileStopped) }
+		if err := flip(); err != nil {
+			return err
+		}
+		return flip()
 	})
 }
 
+// flipLastBit flips the lowest bit of the last byte of the first non-empty file whose path ends in suffix.
 func flipLastBit(ctx context.Context, n cluster.Node, suffix string, running bool) error {
 	disk, ok := n.(cluster.Editable)
 	if !ok {
@@ -107,10 +129,10 @@ func flipLastBit(ctx context.Context, n cluster.Node, suffix string, running boo
 	return err
 }
 
-// untilRepaired also proves that the damage was done.
+// untilRepaired waits until a node reports a repair, which also proves that the damage took effect.
 func untilRepaired(id cluster.NodeID) engine.Step {
 	return engine.Do("wait until "+string(id)+" reports a repair", func(ctx context.Context, r *engine.Run) error {
-		return r.Until(ctx, repairedWithin, "repair on "+string(id), func(ctx context.Context) bool {
+		return r.Until(ctx, repairTimeout, "repair on "+string(id), func(ctx context.Context) bool {
 			var status struct {
 				Store struct {
 					Repaired []string `json:"repaired"`

@@ -1,4 +1,6 @@
-// Package disk has the scenarios with power failures, failing disks and damaged files.
+// Package disk contains the scenarios with power failures, failing disks and damaged files. They check that
+// acknowledged writes survive and that the affected nodes recover. Negative controls, which must lose messages,
+// show that the harness would notice a loss.
 package disk
 
 import (
@@ -16,23 +18,30 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// A scenario is a list of steps, and claims that are checked against the recorded history afterwards. The scenarios
+// here are built in layers. diskScenario runs one catalogue.FaultPhase (inject, hold, heal) under load. diskFault adds
+// claims about write gaps and readiness, and diskFull and diskShort add more by wrapping its Steps and Claims
+// functions. r.Chosen maps a step's label to the nodes that the step hit or chose.
+
 const (
-	diskFor = 15 * time.Second // diskReadyGrace, and some restarts of a daemon that gives up
+	diskFaultDuration = 15 * time.Second // covers diskReadyGrace and a few restarts of a daemon that exits
 	// diskReadyGrace is how long a node whose disk fails may still report that it is ready, in
 	// seconds.
 	diskReadyGrace = 8
-	// diskGap is in seconds: until the node gives up, and two elections of up to 9 s, because a vote
-	// may be split.
-	diskGap    = 25
-	slowSync   = 250 * time.Millisecond
-	slowJitter = 100 * time.Millisecond
-	slowAck    = time.Minute // longer than the fault, also if it waits for evidence
+	// diskMaxWriteGap is the longest allowed write gap, in seconds. It covers the time until the failing node exits,
+	// and two elections of up to 9 s each, because the first vote may be split.
+	diskMaxWriteGap = 25
+	// diskMinWrites is the number of publishes that must succeed during a fault.
+	diskMinWrites  = 20
+	slowSyncDelay  = 250 * time.Millisecond
+	slowJitter     = 100 * time.Millisecond
+	slowAckTimeout = time.Minute // outlasts the fault, including its wait for evidence
 
-	hastyPublishers = 3 // one at each node
-	hastyRate       = 1 // low, because each repetition adds to the leader's backlog
+	impatientPublishers = 3 // one per node
+	impatientRate       = 1 // low, because each retry adds to the leader's backlog
 )
 
-// Faults are disks that fail, are slow, or lie.
+// Faults returns the scenarios in which a disk is full, fails, is slow, or acknowledges fsync without writing.
 func Faults() []engine.Scenario {
 	return []engine.Scenario{
 		diskFull(), diskShort(), diskFault("disk-eio", "every fsync of the leader fails", faults.FsyncError()),
@@ -40,14 +49,14 @@ func Faults() []engine.Scenario {
 	}
 }
 
-// diskFault lets the disk of the stream leader fail. A daemon that gives up is restarted, as on
-// hosts.
+// diskFault returns a scenario that injects fault into the stream leader's disk. A daemon that exits is restarted,
+// as a service manager would do.
 func diskFault(name, what string, fault faults.Constructor) engine.Scenario {
 	phase := catalogue.Phase(name, fault, catalogue.OrdersLeader())
-	s := onDisk(phase, what+": no acknowledged write is lost, the node is not ready, and it recovers with its disk")
+	s := diskScenario(phase, what+": no acknowledged write is lost, the node is not ready, and it recovers with its disk")
 	claims := s.Claims
 	s.Claims = func(r *engine.Run) []reports.Claim {
-		cs := append(claims(r), catalogue.WritesGoOn("write-gap", phase.Window(), diskGap, 20))
+		cs := append(claims(r), catalogue.WritesContinue("write-gap", phase.Window(), diskMaxWriteGap, diskMinWrites))
 		for _, id := range r.Chosen[name] {
 			cs = append(cs, catalogue.NeverReady("failing-node-not-ready",
 				string(id)+", whose disk fails, is not ready, from 8 s on.",
@@ -58,9 +67,11 @@ func diskFault(name, what string, fault faults.Constructor) engine.Scenario {
 	return s
 }
 
-// diskFull leaves the node no time to step out. With fast failover, the others soon go on.
+// diskFull returns the scenario in which the leader's disk fills at once, so the node has no time to step out (stop
+// its server while space remains). With fast failover, the other nodes must soon accept writes again.
 func diskFull() engine.Scenario {
-	const survivors = "with-room" // the evidence of earlier releases lacks them, and the claim
+	// Runs of earlier releases did not record this choice of nodes, and do not get the claim "quorum-writes".
+	const survivors = "with-room"
 	phase := catalogue.Phase("disk-full", faults.DiskFull(), catalogue.OrdersLeader())
 	s := diskFault(phase.Name, "the leader's disk is full", phase.Fault)
 	steps, claims := s.Steps, s.Claims
@@ -77,84 +88,97 @@ func diskFull() engine.Scenario {
 	return s
 }
 
-// diskShort leaves the node less than half of its reserve, so that it steps out.
+// diskShort returns the scenario in which the leader is left with less than half of its disk reserve, so that it
+// steps out.
 func diskShort() engine.Scenario {
 	phase := catalogue.Phase("disk-short", almostFull, catalogue.OrdersLeader())
 	s := diskFault(phase.Name, "the leader's disk is almost full", phase.Fault)
 	claims := s.Claims
 	s.Only = cluster.Membershipd
 	s.Claims = func(r *engine.Run) []reports.Claim {
-		if r.Settings.Env.Simulated() { // the daemon cannot measure its disk there
-			return append(onDisk(phase, "").Claims(r), quorumWrites(r, phase))
+		if r.Settings.Env.Simulated() { // a simulated daemon cannot measure its free space
+			return append(diskScenario(phase, "").Claims(r), quorumWrites(r, phase))
 		}
 		return append(claims(r), quorumWrites(r, phase))
 	}
 	return s
 }
 
+// almostFull is a [faults.Constructor] that leaves 24 MiB free on the victims' disks.
 func almostFull(victims ...cluster.NodeID) faults.Fault {
 	d, _ := faults.Lookup("disk-full")
 	f, _ := d.Make(faults.Call{Victims: victims, Args: []byte(`{"free": "24MiB"}`)}) // the parameter is valid
 	return f
 }
 
-// quorumWrites does not follow --failover-after: a node that gives up closes its routes.
+// quorumWrites claims that the remaining nodes accept writes during the phase. Its limit does not depend on
+// --failover-after, because a node that gives up closes its routes instead of going silent.
 func quorumWrites(r *engine.Run, phase catalogue.FaultPhase) reports.Claim {
-	return catalogue.WritesGoOn("quorum-writes", phase.Window(), catalogue.Bound(r, catalogue.FastSilenceGap, diskGap), 20)
+	return catalogue.WritesContinue("quorum-writes", phase.Window(),
+		catalogue.LimitForBuild(r, catalogue.FastSilenceGap, diskMaxWriteGap), diskMinWrites)
 }
 
-// slowDisk bounds no gap: nats-server keeps a leader whose disk is slow.
+// slowDisk returns the scenario in which the leader's fsyncs are slow. It sets no limit on write gaps, because
+// nats-server does not replace a leader whose disk is slow.
 func slowDisk() engine.Scenario {
-	phase := catalogue.Phase("slow-disk", faults.SlowFsync(slowSync, slowJitter, 1), catalogue.OrdersLeader())
-	s := onDisk(phase, "every fsync of the leader takes 250 +- 100 ms longer: no acknowledged write is lost")
+	const jitterSeed = 1
+	phase := catalogue.Phase("slow-disk", faults.SlowFsync(slowSyncDelay, slowJitter, jitterSeed),
+		catalogue.OrdersLeader())
+	s := diskScenario(phase, "every fsync of the leader takes 250 +- 100 ms longer: no acknowledged write is lost")
 	claims := s.Claims
 	s.Steps = func(p *engine.Plan) []engine.Step { return diskSteps(phase, slowDiskWriters(p)) }
 	s.Claims = func(r *engine.Run) []reports.Claim {
 		return append(claims(r), engine.Claim("some-writes", "Some writes succeed. The longest gap is reported.",
 			check.Availability{Window: phase.Window(), Kinds: []string{string(history.Publish)},
-				Targets: []string{traffic.OrdersStream}, MinOK: 20}))
+				Targets: []string{traffic.OrdersStream}, MinOK: diskMinWrites}))
 	}
 	return s
 }
 
-// slowDiskWriters wait for late acks. A leader with a slow disk falls ever further behind, so with the usual timeout
-// no publish of that time would be acknowledged, and none could show a loss. A few publishers keep that timeout,
-// so that repetitions of messages which are still on their way are tested too.
+// slowDiskWriters returns the standard writers with a long ack timeout. A leader with a slow disk falls further and
+// further behind, so with the usual timeout no publish during the fault would be acknowledged, and none could
+// reveal a loss. A few extra publishers keep the usual timeout, to also test retries of messages that are still in
+// flight.
 func slowDiskWriters(p *engine.Plan) []workload.Workload {
 	writers := traffic.Writers(p)
 	for _, w := range writers {
 		if publishers, ok := w.(*workload.Streams); ok {
-			publishers.Timeout = slowAck
+			publishers.Timeout = slowAckTimeout
 		}
 	}
-	hasty := traffic.Orders()
-	hasty.Label, hasty.Publishers, hasty.Rate = "hasty", hastyPublishers, hastyRate
-	return append(writers, publishOnly{hasty})
+	impatient := traffic.Orders()
+	impatient.Label = "hasty"
+	impatient.Publishers = impatientPublishers
+	impatient.Rate = impatientRate
+	return append(writers, publishOnly{impatient})
 }
 
-// publishOnly shares a stream with other publishers, which read it back.
+// publishOnly is a workload that skips the final read-back, because other publishers read the same stream back.
 type publishOnly struct{ *workload.Streams }
 
 func (publishOnly) Drain(context.Context, *workload.Env) error { return nil }
 
 func diskSteps(phase catalogue.FaultPhase, clients []workload.Workload) []engine.Step {
 	return catalogue.UnderLoad(clients, append([]engine.Step{engine.Supervise()},
-		phase.Steps(engine.Hold("the disk fails", diskFor))...)...)
+		phase.Steps(engine.Hold("the disk fails", diskFaultDuration))...)...)
 }
 
-func onDisk(phase catalogue.FaultPhase, doc string) engine.Scenario {
+// diskScenario returns a scenario that runs phase under load, with the claims that all single-disk faults share.
+func diskScenario(phase catalogue.FaultPhase, doc string) engine.Scenario {
 	return engine.Scenario{
 		Name: phase.Name, Family: "disk-fault", Nightly: true, Seconds: 30, PowerFS: true, Doc: doc,
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapDiskFaults},
 		Steps: func(p *engine.Plan) []engine.Step { return diskSteps(phase, traffic.Writers(p)) },
 		Claims: func(r *engine.Run) []reports.Claim {
-			return append(traffic.WriterClaims(r, 200, 60,
+			const minAcked, minKVOps = 200, 60
+			return append(traffic.WriterClaims(r, minAcked, minKVOps,
 				check.Preconditions{MinOps: 400, MinBefore: 100, MinDuring: 50, MinAfter: 20}), traffic.NoFalseReady())
 		},
 	}
 }
 
-// lyingFsync shows what sync=always is worth on disks that only report that they have written.
+// lyingFsync returns a negative control: on disks that acknowledge fsync without writing, a power failure must lose
+// messages even with sync=always.
 func lyingFsync() engine.Scenario {
 	return engine.Scenario{
 		Name: "lying-fsync", Family: "disk-fault", Only: cluster.Membershipd, Nightly: true, Seconds: 60, PowerFS: true,
@@ -166,9 +190,9 @@ func lyingFsync() engine.Scenario {
 				engine.StartAll(), engine.Supervise(), engine.Converge("first start"), engine.StartLoad(traffic.Orders()),
 				engine.MoreOps(traffic.OpsBefore), engine.Inject("lying-fsync", faults.LyingFsync(), faults.All()),
 				engine.MoreOps(traffic.OpsBefore),
-				engine.PowerFail("power", faults.All(), catalogue.AllLost), engine.Heal("lying-fsync"),
+				engine.PowerFail("power", faults.All(), catalogue.KeepNoPages), engine.Heal("lying-fsync"),
 				engine.Hold("no power", catalogue.PowerOffFor),
-				// the replicas may never agree again
+				// Do not wait for convergence, because the replicas may never agree again.
 				engine.Heal("power"), engine.MoreOpsWithin(traffic.OpsBetween, restoreWithin), engine.StopLoad(),
 			}
 		},

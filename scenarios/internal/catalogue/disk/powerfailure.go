@@ -50,7 +50,7 @@ func powerFailure() engine.Scenario {
 				}
 			}
 			return catalogue.UnderLoad(traffic.Standard(p),
-				slices.Concat(cut("all-lost", catalogue.AllLost), cut("half-lost", catalogue.HalfLost))...)
+				slices.Concat(cut("all-lost", catalogue.KeepNoPages), cut("half-lost", catalogue.KeepHalfOfPages))...)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			return append(traffic.StandardClaims(r, 200, kvOps,
@@ -81,7 +81,7 @@ func powerFailureControl() engine.Scenario {
 				engine.MoreOps(traffic.OpsBefore),
 			}, untilAllHaveSynced(), []engine.Step{
 				engine.MoreOps(traffic.OpsBefore),
-				engine.PowerFail("power", faults.All(), catalogue.AllLost), engine.Hold("no power", catalogue.PowerOffFor),
+				engine.PowerFail("power", faults.All(), catalogue.KeepNoPages), engine.Hold("no power", catalogue.PowerOffFor),
 				engine.Heal("power"),
 				engine.MoreOpsWithin(traffic.OpsBetween, restoreWithin), engine.StopLoad(), // the replicas may never agree again
 			})
@@ -158,7 +158,7 @@ func (v victims) steps(wait ...engine.Step) []engine.Step {
 		engine.MoreOps(traffic.OpsBefore),
 	}, wait, []engine.Step{
 		engine.Inject("first-killed", faults.Kill(), v.first), engine.MoreOps(traffic.OpsBefore),
-		engine.PowerFail("power", v.power, catalogue.AllLost),
+		engine.PowerFail("power", v.power, catalogue.KeepNoPages),
 		engine.Inject("third-killed", faults.Kill(), v.third),
 		engine.Heal("first-killed"), engine.Heal("power"), engine.MoreOps(traffic.OpsBefore),
 		engine.Heal("third-killed"), engine.MoreOps(traffic.OpsBetween), engine.StopLoad(),

@@ -13,14 +13,14 @@ import (
 
 const leadersTimeout = 40 * time.Second
 
-// accounts have Raft groups. "" is the system account, with the meta group.
+// accounts lists the accounts that have Raft groups. "" stands for the system account, which has the meta group.
 var accounts = []string{"", cluster.DefaultAccount, "CONTROL"}
 
-// terms has the term of each Raft group's leader; 0 for a group without one. Unlike polls of who
-// leads, terms also show a leader that was deposed and elected again.
+// terms maps each Raft group to its leader's term, or to 0 if it has no leader. Unlike polling for the leader's
+// name, comparing terms also detects a leader that was deposed and re-elected.
 type terms map[string]int
 
-// leaderTerms waits until every group has a leader.
+// leaderTerms waits until every Raft group has a leader, and returns the leaders' terms.
 func leaderTerms(ctx context.Context, r *engine.Run) (t terms, err error) {
 	err = r.Until(ctx, leadersTimeout, "leader of every Raft group", func(ctx context.Context) bool {
 		t = terms{}
@@ -38,7 +38,7 @@ func leaderTerms(ctx context.Context, r *engine.Run) (t terms, err error) {
 	return t, err
 }
 
-// add adds the groups of one node.
+// add merges the Raft groups that one node reports at its monitoring URL into t.
 func (t terms) add(ctx context.Context, monitor string) error {
 	for _, account := range accounts {
 		var raftz map[string]map[string]struct {
@@ -60,17 +60,18 @@ func (t terms) add(ctx context.Context, monitor string) error {
 	return nil
 }
 
-// since counts the groups that existed before, those whose leader was deposed, their new terms, and the most new
-// terms of one group.
-func (t terms) since(before terms) (groups, deposed, added, most int) {
+// since compares t with an earlier reading. It returns the number of groups in both readings, the number of those
+// whose term changed, the total increase of their terms, and the largest increase in one group.
+func (t terms) since(before terms) (groups, deposed, added, maxAdded int) {
 	for name, term := range t {
-		if was, ok := before[name]; ok {
+		if termBefore, ok := before[name]; ok {
 			groups++
-			if term != was {
+			if term != termBefore {
 				deposed++
-				added, most = added+term-was, max(most, term-was)
+				added += term - termBefore
+				maxAdded = max(maxAdded, term-termBefore)
 			}
 		}
 	}
-	return groups, deposed, added, most
+	return groups, deposed, added, maxAdded
 }

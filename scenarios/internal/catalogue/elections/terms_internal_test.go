@@ -25,8 +25,8 @@ func TestOnlyTermsOfLeadersCount(t *testing.T) {
 	if want := (terms{"kept": 2, "lost": 4, "new": 0}); !maps.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
-	groups, deposed, added, most := got.since(terms{"kept": 2, "lost": 1})
-	if groups != 2 || deposed != 1 || added != 3 || most != 3 {
-		t.Errorf("%d groups, %d deposed, %d terms, at most %d; want 2, 1, 3 and 3", groups, deposed, added, most)
+	groups, deposed, added, maxAdded := got.since(terms{"kept": 2, "lost": 1})
+	if groups != 2 || deposed != 1 || added != 3 || maxAdded != 3 {
+		t.Errorf("%d groups, %d deposed, %d terms, at most %d; want 2, 1, 3 and 3", groups, deposed, added, maxAdded)
 	}
 }

@@ -7,25 +7,40 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
-// stallSeconds is far above a short pause, and far below the 30 s in which a worker misses two heartbeats.
-const stallSeconds = 15
+// Bystanders are clients that are connected to nodes other than the one that a fault hits. There are two kinds:
+// work queue clients that never retry a publish (they "ask once"), and pipelines of asynchronous publishes. They
+// reveal disruption that retries would hide.
+//
+// A phase (phases.go) is one fault and the recovery from it. check.Disruption counts the failed calls, disconnects and
+// waits of the clients during a phase.
 
-// hasBystanders is false for a run of 0.6.0, which recorded no choice of a leader.
-func hasBystanders(r *engine.Run) bool { return len(r.Chosen[leader]) > 0 }
+// maxWaitSeconds is the longest wait allowed for a bystander. It is far above a short pause, and far below the 30 s
+// after which a worker has missed two heartbeats.
+const maxWaitSeconds = 15
 
-// bystanders measures the clients that ask once, and the pipelines. The keys begin the names of their figures.
+// hasBystanders reports whether the run had bystanders. Runs of release 0.6.0 had none, and are recognized by the
+// missing [leaderLabel].
+func hasBystanders(r *engine.Run) bool { return len(r.Chosen[leaderLabel]) > 0 }
+
+// bystanders returns a checker for each kind of bystander. The keys become the prefixes of the checkers' figures.
 func (ph phase) bystanders() map[string]check.Disruption {
+	// Bystanders share the main application's limits: each client must succeed again during Settled, the end of the
+	// phase, and with None, no call may fail and no connection may end.
 	app := ph.disruption()
 	once := check.Disruption{Window: app.Window, Settled: app.Settled, None: app.None}
-	if ph.riddenOut {
-		once.None, once.MaxWaitSeconds = true, stallSeconds
+	if ph.keepsLeaders { // the fault is too short to justify a leader change
+		once.None = true
+		once.MaxWaitSeconds = maxWaitSeconds
 	}
 	pipeline := once
 	once.Clients = []string{workload.OncePrefix}
-	pipeline.Clients, pipeline.OrderOf = []string{workload.PipelinePrefix}, events
+	pipeline.Clients = []string{workload.PipelinePrefix}
+	pipeline.OrderOf = events // the publishes to this stream must also stay in order
 	return map[string]check.Disruption{"once": once, "pipeline": pipeline}
 }
 
+// bystandersLoseNothing returns the claims about the bystanders' streams. With fewer operations than the minimums, a
+// claim is inconclusive.
 func bystandersLoseNothing() []reports.Claim {
 	return []reports.Claim{
 		engine.Claim("tasks-intact", "No job of the clients that ask once is lost, and none is delivered after its ack.",

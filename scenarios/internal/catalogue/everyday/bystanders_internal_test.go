@@ -13,7 +13,7 @@ import (
 func TestEveryScenarioBoundsItsBystanders(t *testing.T) {
 	for _, s := range Scenarios() {
 		r := enginetest.DryRun(t, s, cluster.Membershipd, 1, false)
-		r.Chosen[leader] = r.Plan.Nodes()[:1]
+		r.Chosen[leaderLabel] = r.Plan.Nodes()[:1]
 		demanded := map[string]json.RawMessage{}
 		for _, c := range s.Claims(r) {
 			if !c.Information {

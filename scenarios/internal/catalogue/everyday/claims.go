@@ -10,25 +10,35 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
+// The everyday scenarios run typical clients through a series of phases, each of which is one fault and the recovery
+// from it (phases.go). This file lists their claims: statements that are checked against the recorded history after the
+// run. Minimums such as MinAcked keep a claim from passing on too little traffic.
+
+// claim returns the claim about the disruption that clients saw during the phase. For a server that does not
+// promise to recover by itself, the result of a phase with a fault is only reported.
 func (ph phase) claim(r *engine.Run) reports.Claim {
-	text, checker := "Without a fault no call fails, and no client is disconnected.", ph.disruption()
+	checker := ph.disruption()
+	text := "Without a fault no call fails, and no client is disconnected."
 	if ph.name != noFault {
 		text = "Every client is served again after " + ph.what + "."
 	}
 	if ph.maxFailed > 0 {
 		text += fmt.Sprintf(" At most %d calls fail.", ph.maxFailed)
 	}
+	// Bystanders are extra clients on the nodes that the fault does not hit.
 	if hasBystanders(r) {
-		checker.Apart = ph.bystanders()
-		if ph.riddenOut {
+		checker.Apart = ph.bystanders() // checked separately, with their own limits
+		if ph.keepsLeaders {            // the fault is not expected to cause an election
 			text += " Bystanders on the other nodes only wait: no call fails, no worker stalls, and pipelines keep their order."
 		}
 	}
 	c := engine.Claim(ph.name, text, checker)
-	c.Information = ph.name != noFault && !selfHealing(r.Plan)
+	c.Information = ph.name != noFault && !selfHealing(r.Plan) // reported, but cannot fail the run
 	return c
 }
 
+// claims returns one claim for each phase, followed by the claims about the whole run. jobs, backlog, settings, leases
+// and files name the clients' streams and buckets.
 func claims(r *engine.Run, phases []phase) (cs []reports.Claim) {
 	for _, ph := range phases {
 		cs = append(cs, ph.claim(r))
@@ -37,12 +47,13 @@ func claims(r *engine.Run, phases []phase) (cs []reports.Claim) {
 		cs = append(cs, bystandersLoseNothing()...)
 	}
 	nodes := len(r.Plan.Nodes())
+	// Only membershipd repairs replicas. countRepairs (repairs.go) records these figures for each node and phase.
 	if selfHealing(r.Plan) {
-		cs = append(cs, engine.Converged(r), engine.ReplicasAgree(account+"KV_"+settings, account+"OBJ_"+files),
+		cs = append(cs, engine.Converged(r), engine.ReplicasAgree(accountPrefix+"KV_"+settings, accountPrefix+"OBJ_"+files),
 			engine.Claim("no-healing", "Without a fault no node heals a replica.", check.Measured{
-				Names: []string{choresAfter + noFault}, Nodes: nodes, Bounds: []check.Bound{check.AtMost("healings", 0)}}),
+				Names: []string{repairsPrefix + noFault}, Nodes: nodes, Bounds: []check.Bound{check.AtMost("healings", 0)}}),
 			engine.Claim("no-operator", "With a fault or without, no replica stays damaged, and no file is left to review.",
-				check.Measured{Names: []string{choresAfter}, Min: nodes * len(phases),
+				check.Measured{Names: []string{repairsPrefix}, Min: nodes * len(phases),
 					Bounds: []check.Bound{check.AtMost("unhealed", 0), check.AtMost("to_review", 0)}}))
 	}
 	return append(cs, engine.FaultsInForce(r), traffic.Queued(jobs), traffic.Durable(settings),

@@ -1,5 +1,10 @@
-// Package everyday has the scenarios in which an ordinary application meets ordinary faults, one at a time. The night
-// compares what each fault costs on membershipd and on plain nats-server.
+// Package everyday contains the scenarios in which a typical application, using nats.go's defaults, meets common
+// faults one at a time. The nightly run compares the disruption that each fault causes on membershipd and on plain
+// nats-server.
+//
+// A scenario is a series of phases (phases.go), the first of which has no fault. Before each fault, the leaders are
+// moved to one node, so that the result does not depend on where they happened to be. Each phase has a claim about
+// failed calls and waiting times, and further claims check that no data was lost (claims.go).
 package everyday
 
 import (
@@ -24,32 +29,38 @@ const (
 	events   = "EVENTS"
 
 	presenceStream = "KV_" + presence
-	account        = "BUS/" // begins the names of replicas
+	accountPrefix  = "BUS/" // prefix that qualifies a stream name with its account
 )
 
-// Scenarios are a short part for every run, and the whole on three and five nodes.
+// Scenarios returns a short scenario for every run, and nightly scenarios with all phases on three and on five
+// nodes.
 func Scenarios() []engine.Scenario {
 	short := scenario("everyday-short", "no fault, and a pause of 2 s", shortPhases)
 	short.Seconds = 35
-	return []engine.Scenario{short, whole("everyday-three", 3), whole("everyday-five", 5)}
+	return []engine.Scenario{short, fullScenario("everyday-three", 3), fullScenario("everyday-five", 5)}
 }
 
-func whole(name string, nodes int) engine.Scenario {
+func fullScenario(name string, nodes int) engine.Scenario {
 	s := scenario(name, "no fault, pauses, a broken link, a kill, a rolling restart and a full disk", allPhases)
-	s.Size, s.Seconds, s.Nightly, s.PowerFS = nodes, 330, true, true
+	s.Size = nodes
+	s.Seconds = 330
+	s.Nightly = true
+	s.PowerFS = true // the file system that injects disk faults, for the full disk
 	s.Needs = append(s.Needs, cluster.CapPartition, cluster.CapDiskFaults)
 	return s
 }
 
-func scenario(name, meets string, phases func(nodes []cluster.NodeID) []phase) engine.Scenario {
+func scenario(name, faultList string, phases func(nodes []cluster.NodeID) []phase) engine.Scenario {
 	return engine.Scenario{
-		Name: name, Family: "everyday", HealthHz: catalogue.ChartHz, Recovery: recoverWithin,
-		Doc: "an application with the defaults of nats.go meets " + meets + ": nothing fails without a fault, and no " +
+		Name: name, Family: "everyday", HealthHz: catalogue.ChartHz, Recovery: recoveryTimeout,
+		Doc: "an application with the defaults of nats.go meets " + faultList + ": nothing fails without a fault, and no " +
 			"fault needs an operator",
-		Needs:          []cluster.Capability{cluster.CapLifecycle},
-		Uneven:         account + presenceStream, // each replica expires messages by its own timer, and then evicts others
-		Alone:          true,                     // the load of another cluster would count as the cost of a fault
-		ServerSettings: stockTimeouts(),
+		Needs: []cluster.Capability{cluster.CapLifecycle},
+		// The replicas of this bucket may differ: each expires messages by its own timer and then evicts different ones.
+		Uneven: accountPrefix + presenceStream,
+		// Run no other scenario at the same time. Its load would be measured as disruption caused by the fault.
+		Alone:          true,
+		ServerSettings: defaultTimeouts(),
 		Steps: func(p *engine.Plan) []engine.Step {
 			app := &workload.Everyday{Jobs: jobs, Backlog: backlog, Settings: settings, Presence: presence, Leases: leases,
 				Files: files, Tasks: tasks, Events: events}
@@ -63,9 +74,9 @@ func scenario(name, meets string, phases func(nodes []cluster.NodeID) []phase) e
 	}
 }
 
-// stockTimeouts removes the short ones that other scenarios give to plain nats-server. With those, a pause would
-// close its routes, and cost more than it costs its users.
-func stockTimeouts() cluster.Settings {
+// defaultTimeouts returns settings that unset the short timeouts which other scenarios configure for plain
+// nats-server. With those, a pause would close its routes and cause more disruption than real users see.
+func defaultTimeouts() cluster.Settings {
 	unset := cluster.Settings{"write_deadline": nil, "ping_interval": nil, "ping_max": nil}
 	all := maps.Clone(unset)
 	all["cluster"] = unset

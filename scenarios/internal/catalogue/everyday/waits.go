@@ -12,32 +12,36 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// until waits for something in the record. The steps go on without it: a claim judges that.
-func until(what string, within time.Duration, has func(h *history.History, waited check.Span) bool) engine.Step {
+// until returns a step that polls the history until reached returns true or within has passed. A timeout is not an
+// error; the claims report whatever is missing.
+func until(what string, within time.Duration, reached func(h *history.History, waited check.Span) bool) engine.Step {
 	return engine.Do("wait until "+what, func(ctx context.Context, r *engine.Run) error {
 		ctx, cancel := context.WithTimeout(ctx, within)
 		defer cancel()
 		began := r.Rec.Now()
-		for done := false; !done && await.Sleep(ctx, lookEvery); {
+		for done := false; !done && await.Sleep(ctx, pollInterval); {
 			waited := check.Span{From: began, To: r.Rec.Now()}
-			r.Rec.Last(func(h *history.History) { done = has(h, waited) })
+			r.Rec.Last(func(h *history.History) { done = reached(h, waited) })
 		}
 		return nil
 	})
 }
 
-// untilServed waits until each client has had another success. So no wait reaches into the next phase.
+// untilServed returns a step that waits until every client has had another success, so that no client's wait
+// extends into the next phase.
 func untilServed() engine.Step {
 	all := check.ClientGaps{Clients: []string{workload.StockPrefix, workload.OncePrefix, workload.PipelinePrefix}}
-	return until("every client is served", recoverWithin, func(h *history.History, waited check.Span) bool {
+	return until("every client is served", recoveryTimeout, func(h *history.History, waited check.Span) bool {
 		clients := all.Activity(h, waited)
+		// Gap is a client's longest time without a success. If it spans the whole wait, the client has not been served.
 		return !slices.ContainsFunc(clients, func(a *check.ClientActivity) bool { return a.Gap == waited })
 	})
 }
 
-// untilObjectDeleted is for the claim about objects: in a short run, the seed may have drawn no deletion yet.
+// untilObjectDeleted returns a step that waits for a successful object deletion, which the claim "objects-intact"
+// needs. The workload picks operations at random, so a short run may not have had one yet.
 func untilObjectDeleted() engine.Step {
-	const within = 5 * time.Minute // a simulation draws one in about a minute
+	const within = 5 * time.Minute // a simulated run deletes an object about once a minute
 	return until("an object is deleted", within, func(h *history.History, _ check.Span) bool {
 		return slices.ContainsFunc(h.Ops, func(op history.Op) bool {
 			return op.Target == files && op.Kind == history.Delete && op.Outcome == history.OK

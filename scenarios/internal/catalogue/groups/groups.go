@@ -1,7 +1,9 @@
-// Package groups cuts the power of a node while its streams with one replica commit in groups.
+// Package groups tests group commit, in which a stream with one replica covers many writes with a single sync,
+// against power failures.
 //
-// A round gives a new stream many publishers, a worker and readers. The power fails before the n-th change to that
-// stream's files, or amid a sync. After the restart, the stream must have all that a client has seen.
+// Each round creates a new stream with many publishers, a worker and readers (see package crowd). The node loses
+// power either before the n-th write to that stream's files or during a sync. After the restart, the stream must
+// still have every message that a client has seen.
 package groups
 
 import (
@@ -16,86 +18,96 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// Figures of a round with a power failure.
+// Names of the figures that are recorded for each round in which the power failed.
 const (
-	WriteFigure = "write"
-	seen        = "seen"
-	lost        = "lost"
-	skipped     = "skipped"
-	returned    = "returned"
-	reported    = "reported_losses"
+	WriteFigure = "write"           // the write before which the power failed; 0 if it failed during a sync
+	seen        = "seen"            // messages that clients had seen
+	lost        = "lost"            // seen messages that are missing
+	skipped     = "skipped"         // stored messages that a consumer did not deliver
+	returned    = "returned"        // work queue messages that are back after a confirmed ack
+	reported    = "reported_losses" // losses that the node itself reports
 )
 
-// latestCut is the last write that a sample draws.
-const latestCut = 60
+// maxSampledWrite is the highest write number that [sampleRounds] picks.
+const maxSampledWrite = 60
 
-// Scenario cuts the power at a few writes of each kind of stream, which the seed draws.
-func Scenario() engine.Scenario { return scenario(crowd.Kinds(), sample) }
+// Scenario returns the scenario "power-failure-groups", which cuts the power at a few randomly picked writes for
+// each kind of stream.
+func Scenario() engine.Scenario { return scenario(crowd.Kinds(), sampleRounds) }
 
-// A Sweep cuts the power at every write of one kind of stream, which takes too long for the catalogue.
+// A Sweep cuts the power at every write of one kind of stream. Sweeps take too long to be part of the catalogue.
 type Sweep struct {
 	Kind  string `json:"kind"`
-	Every int    `json:"every"` // or at every so many
+	Every int    `json:"every"` // distance between the writes that are tried; 1 tries all
 }
 
-// Sweeps returns one for each kind.
-func Sweeps(every int) (all []Sweep) {
+// Sweeps returns a Sweep for each kind of stream.
+func Sweeps(every int) (sweeps []Sweep) {
 	for _, k := range crowd.Kinds() {
-		all = append(all, Sweep{k.Name, every})
+		sweeps = append(sweeps, Sweep{Kind: k.Name, Every: every})
 	}
-	return all
+	return sweeps
 }
 
-// Scenario ends with the first round that has too few writes.
+// Scenario returns the sweep as a scenario. It ends with the first round whose clients finish before the chosen
+// write is reached.
 func (s Sweep) Scenario() engine.Scenario {
 	only := slices.DeleteFunc(crowd.Kinds(), func(k crowd.Kind) bool { return k.Name != s.Kind })
 	return scenario(only, func(ctx context.Context, r *engine.Run, k crowd.Kind) error {
 		for write := s.Every; ; write += s.Every {
-			if crashed, err := play(ctx, r, k, beforeWrite(write)); err != nil || !crashed {
+			if crashed, err := runRound(ctx, r, k, beforeWrite(write)); err != nil || !crashed {
 				return err
 			}
 		}
 	})
 }
 
-func sample(ctx context.Context, r *engine.Run, k crowd.Kind) error {
-	left, latest := 3, latestCut
+// sampleRounds runs rounds that cut the power at random writes. A round that ends before its write is reached does
+// not count, and lowers the range for the following picks.
+func sampleRounds(ctx context.Context, r *engine.Run, k crowd.Kind) error {
+	maxWrite := maxSampledWrite
+	remaining := 3 // rounds in which the power must fail
 	if r.Plan.Full {
-		left = 10
+		remaining = 10
 	}
-	for left > 0 && latest > 0 {
-		write := 1 + r.Plan.Rand.IntN(latest)
-		switch crashed, err := play(ctx, r, k, beforeWrite(write)); {
+	for remaining > 0 && maxWrite > 0 {
+		write := 1 + r.Plan.Rand.IntN(maxWrite)
+		switch crashed, err := runRound(ctx, r, k, beforeWrite(write)); {
 		case err != nil:
 			return err
 		case crashed:
-			left--
+			remaining--
 		default:
-			latest = write - 1
+			maxWrite = write - 1
 		}
 	}
-	return undoEvictions(ctx, r, k)
+	return evictionRounds(ctx, r, k)
 }
 
-// undoEvictions aims at what a drawn write hardly ever meets. A group is lost whole after a consumer has saved its
-// evictions. Or it loses pages inside a value, and keeps the tombstone of the former one.
-func undoEvictions(ctx context.Context, r *engine.Run, k crowd.Kind) error {
-	if !k.EvictsOnPublish() {
+// evictionRounds runs rounds for two cases that a random write hardly ever hits, on streams in which a publish
+// evicts the subject's previous message. In the first, a whole group of writes is lost after a consumer has saved
+// the group's evictions. In the second, pages inside a new value are lost, while the tombstone of the old value
+// survives.
+func evictionRounds(ctx context.Context, r *engine.Run, k crowd.Kind) error {
+	if !k.EvictsOnPublish() { // a publish evicts nothing in this kind of stream
 		return nil
 	}
-	for _, keep := range []int{0, 90, 90} {
-		if _, err := play(ctx, r, k.WithLargeMessages(), amidSync(keep)); err != nil {
+	for _, keepPercent := range []int{0, 90, 90} { // share of the unsynced pages that survive
+		if _, err := runRound(ctx, r, k.WithLargeMessages(), duringSync(keepPercent)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
+// scenario returns a scenario that calls rounds for each kind of stream, and claims that each kind stayed intact.
 func scenario(kinds []crowd.Kind, rounds func(context.Context, *engine.Run, crowd.Kind) error) engine.Scenario {
 	return engine.Scenario{
 		Name: "power-failure-groups", Family: "power-failure", Only: cluster.Membershipd, Seconds: 90,
 		Doc: "the power fails while streams with one replica sync many messages at once: none is lost that was " +
 			"acknowledged, delivered or read",
+		// PowerFS puts the data on a file system that can lose unsynced writes. Unsampled turns off the health
+		// polls, which no claim here needs.
 		PowerFS: true, Sync: "always", Unsampled: true,
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPowerFail, cluster.CapDiskFaults},
 		Steps: func(*engine.Plan) []engine.Step {
@@ -108,17 +120,18 @@ func scenario(kinds []crowd.Kind, rounds func(context.Context, *engine.Run, crow
 		},
 		Claims: func(r *engine.Run) (claims []reports.Claim) {
 			for _, k := range kinds {
-				claims = append(claims, intact(k))
+				claims = append(claims, intactClaim(k))
 			}
 			return append(claims, engine.Converged(r))
 		},
 	}
 }
 
-func intact(k crowd.Kind) reports.Claim {
+func intactClaim(k crowd.Kind) reports.Claim {
 	text := fmt.Sprintf("After a power failure, %s has all that clients have seen, and no job that they have "+
 		"finished. Its consumer skips nothing, and its node reports no loss.", k.What)
 	return engine.Claim(k.Name+"-intact", text, check.Measured{Names: []string{k.Name},
+		// If the clients saw too few messages, a pass would mean nothing, so the claim is inconclusive.
 		Needs: []check.Bound{check.AtLeast(seen, crowd.Publishers)},
 		Bounds: []check.Bound{check.AtMost(lost, 0), check.AtMost(skipped, 0), check.AtMost(returned, 0),
 			check.AtMost(reported, 0)}})

@@ -1,4 +1,4 @@
-// Package label has the Ginkgo labels of scenarios. Each of them also selects scenarios in 'chaos run'.
+// Package label defines the Ginkgo labels of scenarios. The same labels select scenarios in 'chaos run'.
 package label
 
 import (
@@ -7,13 +7,13 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 )
 
-// The labels besides names and families.
+// Labels other than scenario names and family names.
 const (
-	Founding       = "founding"
-	Nightly        = "nightly"
-	ClientFailover = "client-failover"
-	Scenario       = "scenario:" // the name follows
-	Verdict        = "verdict"   // of the one spec in each scenario that passes if the whole proof does
+	Founding       = "founding"        // the core scenarios; see CoreFamilies
+	Nightly        = "nightly"         // runs only when it is named, and in full runs
+	ClientFailover = "client-failover" // another label for the family dataplane-failover
+	Scenario       = "scenario:"       // prefix, followed by the scenario's name
+	Verdict        = "verdict"         // the Ginkgo spec that passes only if the whole scenario passes
 )
 
 const (
@@ -21,17 +21,20 @@ const (
 	failoverFamily = "dataplane-failover"
 )
 
-// FoundingFamilies are the six that sum up a run.
-var FoundingFamilies = []string{"lone-node", "quorum-loss", killFamily, "r1-spof", failoverFamily, "cold-start"}
+// CoreFamilies are the six core scenario families, which summarize a run.
+var CoreFamilies = []string{"lone-node", "quorum-loss", killFamily, "r1-spof", failoverFamily, "cold-start"}
 
-// IsFounding reports whether a scenario is of one of the [FoundingFamilies].
-func IsFounding(s engine.Scenario) bool { return slices.Contains(FoundingFamilies, s.Family) }
+// IsCore reports whether a scenario belongs to one of the [CoreFamilies].
+func IsCore(s engine.Scenario) bool { return slices.Contains(CoreFamilies, s.Family) }
 
-// IsTimed reports whether a scenario is of a founding family that measures a failover.
-func IsTimed(s engine.Scenario) bool { return s.Family == killFamily || s.Family == failoverFamily }
+// MeasuresFailover reports whether a scenario belongs to a core family that measures failover times.
+func MeasuresFailover(s engine.Scenario) bool {
+	return s.Family == killFamily || s.Family == failoverFamily
+}
 
-// IsEarly reports whether a scenario follows the founding ones at once. The Go tests stop most bad builds.
-func IsEarly(s engine.Scenario) bool { return s.NoCluster }
+// StartsEarly reports whether a scenario starts right after the core scenarios. That applies to scenarios without a
+// cluster, which run Go tests, because those tests catch most bad builds.
+func StartsEarly(s engine.Scenario) bool { return s.NoCluster }
 
 // Of returns the labels that all specs of a scenario have.
 func Of(s engine.Scenario) []string {
@@ -39,7 +42,7 @@ func Of(s engine.Scenario) []string {
 	if s.Nightly {
 		labels = append(labels, Nightly)
 	}
-	if IsFounding(s) {
+	if IsCore(s) {
 		labels = append(labels, Founding)
 	}
 	if s.Family == failoverFamily {

@@ -1,4 +1,6 @@
-// Package move has the scenario that moves in from plain nats-server, and out again.
+// Package move contains the scenario that tests "membershipd move". Under load, streams are moved in from plain
+// nats-server and then out again. During each move the stream leader on membershipd is killed, and the first
+// attempt to move out is itself killed after it has fenced the stream (blocked writes to it).
 package move
 
 import (
@@ -15,15 +17,16 @@ import (
 )
 
 const (
-	writes  = 200 // acknowledged orders at each of the three stays
-	repeats = 0.1 // share of them that are published again
-	downFor = 3 * time.Second
+	writesPerStage = 200 // acknowledged orders before, between and after the moves
+	duplicateShare = 0.1 // fraction of the orders that are published again
+	downFor        = 3 * time.Second
 
-	in, out = "in", "out"
-	rewound = "rewound-" // begins the mark of a move that has set the pull consumer back
+	directionIn, directionOut = "in", "out"
+	rewoundPrefix             = "rewound-" // prefix of the mark for a move that rewound the pull consumer
 )
 
-// Scenario lets the same clients work at nats-server, at membershipd, and at nats-server again.
+// Scenario returns the scenario "move", in which the same clients use nats-server, then membershipd, then
+// nats-server again.
 func Scenario() engine.Scenario {
 	return engine.Scenario{
 		Name: "move", Family: "move", Only: cluster.Membershipd, Nightly: true, Seconds: 70,
@@ -31,48 +34,55 @@ func Scenario() engine.Scenario {
 			"no acknowledged write is lost, and consumers go on where they were",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapCommands},
 		Steps: func(*engine.Plan) []engine.Step {
-			s, orders := &sites{}, traffic.Orders()
-			orders.Repeat = repeats
-			work := engine.MoreWrites(traffic.OrdersStream, writes)
+			s := &migration{}
+			orders := traffic.Orders()
+			orders.Repeat = duplicateShare
+			moreOrders := engine.MoreWrites(traffic.OrdersStream, writesPerStage)
 			return slices.Concat([]engine.Step{
 				engine.StartAll(), engine.Do("start plain nats-server", s.start), engine.Converge("first start"),
-				engine.StartLoad(s.with(orders, traffic.KV(), traffic.PullConsumer(),
-					&workload.WorkQueue{Target: traffic.JobsStream})...), work,
-			}, s.move(in, traffic.OrdersStream+" copied"), []engine.Step{
-				work, engine.Do("kill a move out after its fence", s.killAt(out, traffic.OrdersStream+" fenced")),
-			}, s.move(out, traffic.OrdersStream+" fenced"), []engine.Step{
-				work, engine.StopLoad(), engine.Converge("at the end"),
+				engine.StartLoad(s.redirectable(orders, traffic.KV(), traffic.PullConsumer(),
+					&workload.WorkQueue{Target: traffic.JobsStream})...), moreOrders,
+			}, s.move(directionIn, traffic.OrdersStream+" copied"), []engine.Step{
+				moreOrders, engine.Do("kill a move out after its fence", s.killAt(directionOut, traffic.OrdersStream+" fenced")),
+			}, s.move(directionOut, traffic.OrdersStream+" fenced"), []engine.Step{
+				moreOrders, engine.StopLoad(), engine.Converge("at the end"),
 			})
 		},
 		Claims: claims,
 	}
 }
 
-// move kills the leader of the orders at membershipd when the command has printed a line.
-func (s *sites) move(direction, line string) []engine.Step {
+// move returns the steps of one move. When the command prints a line that ends in lineEnd, they freeze the command,
+// kill the leader of the orders stream on membershipd, and let the command continue. After the move they redirect the
+// clients to the target cluster.
+func (s *migration) move(direction, lineEnd string) []engine.Step {
 	kill := "kill-" + direction
 	return []engine.Step{
-		engine.Do("membershipd move "+direction+", up to \""+line+"\"", s.freezeAt(direction, line)),
+		engine.Do("membershipd move "+direction+", up to \""+lineEnd+"\"", s.freezeAt(direction, lineEnd)),
 		engine.Inject(kill, faults.Kill(), faults.Leader(traffic.OrdersReplicas)),
-		engine.Do("let the move go on", s.thaw), engine.Hold("one node down", downFor), engine.Heal(kill),
-		engine.Do("wait for the move", s.await(direction)), engine.Do("point the clients to the target", s.turn(direction)),
+		engine.Do("let the move go on", s.resume), engine.Hold("one node down", downFor), engine.Heal(kill),
+		engine.Do("wait for the move", s.waitForMove(direction)),
+		engine.Do("point the clients to the target", s.redirectClients(direction)),
 		engine.Converge("after the move " + direction),
 	}
 }
 
+// claims returns what must hold after both moves. The three streams are the orders, the bucket and the work queue. The
+// clients write in three stages: before, between and after the moves.
 func claims(r *engine.Run) []reports.Claim {
 	return []reports.Claim{
 		engine.Claim("moved", "Both moves take all three streams, although a node is killed meanwhile.",
-			check.Measured{Names: []string{"move " + in, "move " + out}, Min: 2,
+			check.Measured{Names: []string{"move " + directionIn, "move " + directionOut}, Min: 2,
 				Bounds: []check.Bound{check.Exactly("streams", 3)}}),
-		traffic.StreamIntact(3 * writes), traffic.Deduplicated(traffic.OrdersStream), traffic.KVLinearizable(r, writes),
-		traffic.KVDurable(), traffic.Queued(traffic.JobsStream),
+		traffic.StreamIntact(3 * writesPerStage), traffic.Deduplicated(traffic.OrdersStream),
+		traffic.KVLinearizable(r, writesPerStage), traffic.KVDurable(), traffic.Queued(traffic.JobsStream),
 		engine.Claim("pull-consumer", "The pull consumer skips no message, and none is delivered again after its ack was "+
 			"confirmed, unless a move has said so.", check.Consumers{Target: traffic.OrdersStream, Kinds: []string{"pull"},
-			Rewinds:    []string{rewound + in, rewound + out},
-			MinClients: traffic.PullClients, MinDeliveries: 3 * writes, Complete: true}),
+			// A move that had to set the consumer back leaves one of these marks, which allows redeliveries.
+			Rewinds:    []string{rewoundPrefix + directionIn, rewoundPrefix + directionOut},
+			MinClients: traffic.PullClients, MinDeliveries: 3 * writesPerStage, Complete: true}),
 		engine.Converged(r), engine.FaultsInForce(r),
-		engine.EnoughTraffic(check.Preconditions{MinOps: 3 * writes,
+		engine.EnoughTraffic(check.Preconditions{MinOps: 3 * writesPerStage,
 			Drained: []string{traffic.OrdersStream, traffic.OrdersBucket}}),
 	}
 }

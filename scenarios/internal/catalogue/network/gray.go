@@ -11,37 +11,41 @@ import (
 )
 
 const (
-	heavyLoss  = 200 // packets in a thousand: TCP still works, slowly
-	farDelay   = 200 * time.Millisecond
-	farJitter  = 50 * time.Millisecond
-	nearbyMS   = 20
-	shaperSeed = 1
+	heavyLossPerMille = 200 // packets per thousand; TCP still works, but slowly
+	farDelay          = 200 * time.Millisecond
+	farJitter         = 50 * time.Millisecond
+	garbledDelayMS    = 20 // packet delay of the "garbled" phase
+	shaperSeed        = 1  // for the random choices of the packet impairments
 )
 
-// GrayFailures are nodes that are neither healthy nor down.
+// GrayFailures returns the scenarios in which a node's network or CPU is degraded, so that it is neither healthy
+// nor down.
+// Each catalogue.Phase is one fault on the leader or a follower of the test stream, and catalogue.GrayScenario runs its
+// phases in order under load.
 func GrayFailures() []engine.Scenario {
 	leader, follower := catalogue.OrdersLeader(), catalogue.OrdersFollower()
 	garbled := agent.Impairment{Corrupt: faults.DefaultCorrupt, Duplicate: faults.DefaultDuplicate,
-		Reorder: faults.DefaultReorder, DelayMS: nearbyMS, Seed: shaperSeed}
+		Reorder: faults.DefaultReorder, DelayMS: garbledDelayMS, Seed: shaperSeed}
 	farLossy := agent.Impairment{DelayMS: float64(farDelay.Milliseconds()), JitterMS: float64(farJitter.Milliseconds()),
 		Loss: faults.DefaultLoss, Seed: shaperSeed}
-	lossy := agent.Impairment{Loss: heavyLoss, Seed: shaperSeed}
+	lossy := agent.Impairment{Loss: heavyLossPerMille, Seed: shaperSeed}
 	return []engine.Scenario{
-		catalogue.Gray("gray-network", "the leader loses 5 %, then 20 % of its packets, then is 200 +- 50 ms away",
+		catalogue.GrayScenario("gray-network", "the leader loses 5 %, then 20 % of its packets, then is 200 +- 50 ms away",
 			cluster.CapNetwork,
 			catalogue.Phase("some-loss", faults.PacketLoss(faults.DefaultLoss), leader),
-			catalogue.Phase("heavy-loss", faults.PacketLoss(heavyLoss), leader),
+			catalogue.Phase("heavy-loss", faults.PacketLoss(heavyLossPerMille), leader),
 			catalogue.Phase("far-away", faults.Latency(farDelay, farJitter, shaperSeed), leader)),
-		catalogue.Gray("gray-cpu", "the leader gets a twentieth of a processor", cluster.CapResources,
+		catalogue.GrayScenario("gray-cpu", "the leader gets a twentieth of a processor", cluster.CapResources,
 			catalogue.Phase("little-cpu", faults.LimitCPU(faults.DefaultCPU), leader)),
-		catalogue.Gray("gray-connections", "the leader's connections become half-open, then its name server does not answer",
+		catalogue.GrayScenario("gray-connections",
+			"the leader's connections become half-open, then its name server does not answer",
 			cluster.CapNetwork, catalogue.Phase("half-open", faults.HalfOpen(), leader),
 			catalogue.Phase("no-dns", faults.DNSFailure(), leader)),
-		catalogue.Gray("gray-follower",
+		catalogue.GrayScenario("gray-follower",
 			"packets to a follower are corrupted, duplicated and reordered, then it gets 2 Mbit/s",
 			cluster.CapNetwork, catalogue.Phase("garbled", faults.Impair("garbled", garbled, faults.Inbound), follower),
 			catalogue.Phase("throttled", faults.LimitBandwidth(faults.DefaultBandwidth), follower)),
-		catalogue.Gray("gray-one-way",
+		catalogue.GrayScenario("gray-one-way",
 			"the leader is far away with 5 % loss in one direction, then loses 20 % of its outbound, then "+
 				"of its inbound packets", cluster.CapNetwork,
 			catalogue.Phase("far-lossy", faults.Impair("far-lossy", farLossy, faults.Outbound), leader),

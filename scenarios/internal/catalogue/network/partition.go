@@ -121,10 +121,10 @@ func (p partitionPhase) claims(r *engine.Run) []reports.Claim {
 	var cs []reports.Claim
 	gap := float64(partitionGap)
 	if p.minority != none { // a quorum agrees that the node is gone
-		gap = catalogue.Bound(r, catalogue.AfterSilence(r, catalogue.FastSilenceGap), gap)
+		gap = catalogue.LimitForBuild(r, catalogue.AdjustForFailover(r, catalogue.FastSilenceGap), gap)
 	}
 	if p.minority != all {
-		cs = append(cs, catalogue.WritesGoOn(p.Name+"-majority-serves", p.Window(), gap, 20))
+		cs = append(cs, catalogue.WritesContinue(p.Name+"-majority-serves", p.Window(), gap, 20))
 	}
 	if p.minority == none {
 		return cs
@@ -132,7 +132,7 @@ func (p partitionPhase) claims(r *engine.Run) []reports.Claim {
 	nodes := cluster.Names(p.minority.nodes(r.Plan, r.Chosen[p.Name]))
 	return append(cs,
 		catalogue.NeverReady(p.Name+"-minority-not-ready", "A node without a quorum is not ready, from 5 s on.",
-			check.HealthCheck{Nodes: nodes, Window: p.Window(), GraceSeconds: catalogue.QuorumGrace}),
+			check.HealthCheck{Nodes: nodes, Window: p.Window(), GraceSeconds: catalogue.QuorumGraceSeconds}),
 		engine.Claim(p.Name+"-minority-refuses", "A node without a quorum acknowledges no write, from 5 s on.",
 			check.NoAck{Window: p.Window(), GraceSeconds: partitionGrace, Nodes: nodes, MinAttempts: 5}))
 }

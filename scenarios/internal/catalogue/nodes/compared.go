@@ -75,7 +75,7 @@ func Failover() engine.Scenario {
 			steps := []engine.Step{engine.Start(0, p.Nodes()...), engine.Converge("first start"),
 				engine.StartLoad(orders), engine.MoreOps(traffic.OpsBetween), engine.Mark("kills")}
 			for i := range failoverKills {
-				name := catalogue.KillName(i)
+				name := catalogue.KillLabel(i)
 				steps = append(steps, engine.Inject(name, faults.Kill(), catalogue.OrdersLeader()),
 					engine.Hold("one node down", failoverDown), engine.Heal(name), engine.Converge("after "+name),
 					engine.MoreOps(traffic.OpsBetween))

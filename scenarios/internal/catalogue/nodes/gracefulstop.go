@@ -35,7 +35,7 @@ func GracefulStop() engine.Scenario {
 			for _, id := range p.ShuffledNodes() {
 				ph := catalogue.Phase("stop-"+string(id), faults.Stop(), faults.Nodes(id))
 				phases = append(phases, ph)
-				steps = append(steps, ph.StepsFromInjection(catalogue.LastAnswers())...)
+				steps = append(steps, ph.StepsFromInjection(catalogue.AwaitInFlightReplies())...)
 			}
 			return catalogue.UnderLoad([]workload.Workload{
 				traffic.Orders(), &workload.Subscribers{Clients: eventClients},
@@ -50,8 +50,8 @@ func GracefulStop() engine.Scenario {
 					Drained: []string{traffic.OrdersStream}}),
 			}
 			for _, ph := range phases {
-				cs = append(cs, catalogue.WritesGoOn(ph.Name+"-write-gap", ph.Window(),
-					catalogue.Bound(r, catalogue.FastKillGap, stopGap), 20),
+				cs = append(cs, catalogue.WritesContinue(ph.Name+"-write-gap", ph.Window(),
+					catalogue.LimitForBuild(r, catalogue.FastKillGap, stopGap), 20),
 					engine.Claim(ph.Name+"-core-delivered", fmt.Sprintf("During %s every core NATS message that a server accepted "+
 						"reaches every subscriber that stays connected.", ph.Name),
 						check.CoreDelivered{Window: ph.Window(), Target: workload.EventSubject, MinPairs: eventPairs,

@@ -45,7 +45,7 @@ func limit(name, what string, fault faults.Constructor, needs cluster.Capability
 		Claims: func(r *engine.Run) []reports.Claim {
 			var cs []reports.Claim
 			for _, ph := range phases {
-				cs = append(cs, catalogue.WritesGoOn(ph.Name+"-write-gap", ph.Window(), catalogue.LimitGap, 20))
+				cs = append(cs, catalogue.WritesContinue(ph.Name+"-write-gap", ph.Window(), catalogue.MaxShortageGap, 20))
 			}
 			return append(append(cs, traffic.NoFalseReady()), traffic.StandardClaims(r, 200, 60,
 				check.Preconditions{MinOps: 400, MinBefore: 100, MinDuring: 20, MinAfter: 20})...)

@@ -133,7 +133,7 @@ func (f faultSequence) scenario() engine.Scenario {
 			w := engine.Window("faults", "faults-end")
 			return append(traffic.StandardClaims(r, 200, 100,
 				check.Preconditions{MinOps: 400, MinBefore: 100, MinDuring: 20, MinAfter: 20}),
-				catalogue.WritesGoOn("write-gap", w, catalogue.SequenceGap, 50), catalogue.WritersRecover(w),
+				catalogue.WritesContinue("write-gap", w, catalogue.MaxMultiFaultGap, 50), catalogue.WritersRecover(w),
 				traffic.NoFalseReady())
 		},
 	}

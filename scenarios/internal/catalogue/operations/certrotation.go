@@ -105,8 +105,8 @@ func rotationClaims(r *engine.Run) []reports.Claim {
 			check.Measured{Names: []string{"reconnected-"}, Min: len(rounds),
 				Needs:  []check.Bound{check.AtLeast("clients", traffic.Publishers)},
 				Bounds: []check.Bound{check.Exactly("stranded", 0)}}),
-		catalogue.WritesGoOn("write-gap", rotated, rotateGap, 100),
-		catalogue.WritesGoOn("write-gap-restarts", restarted, restartGap, 50),
+		catalogue.WritesContinue("write-gap", rotated, rotateGap, 100),
+		catalogue.WritesContinue("write-gap-restarts", restarted, restartGap, 50),
 		catalogue.WritersRecover(engine.Window("rotate", "restarted")),
 		traffic.NoFalseReady(),
 	}

@@ -79,7 +79,7 @@ func Replacement() engine.Scenario {
 				engine.Claim("members", "Afterwards every node counts three members and needs two, and no Raft group has the "+
 					"removed node.", check.Measured{Names: []string{membersKnown}, Min: 3, Bounds: []check.Bound{
 					check.Exactly("size", 3), check.Exactly("need", 2), check.Exactly("removed", 0)}}),
-				catalogue.WritesGoOn("write-gap", replaces, replaceGap, 100), catalogue.WritersRecover(replaces),
+				catalogue.WritesContinue("write-gap", replaces, replaceGap, 100), catalogue.WritersRecover(replaces),
 				traffic.NoFalseReady())
 		},
 	}

@@ -10,40 +10,50 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// Topologies have more than one cluster. membershipd has no gateways, and second-site tests its leaves.
+// This file has the nightly scenarios for superclusters and leaf nodes. Each is a plan, which describes a run as data:
+// the clusters, their streams, the clients' workloads, the faults, and what must hold at the end.
+
+// Topologies returns the scenarios with more than one cluster. They run only on plain nats-server: membershipd has
+// no gateways, and the scenario "second-site" covers its leaf nodes.
 func Topologies() []engine.Scenario {
 	return []engine.Scenario{nightlyPlan("topologies", lostCluster()), nightlyPlan("topologies", leafCutOff())}
 }
 
-// streamIn is a stream in a cluster, from its settings in the JetStream API.
+// streamIn returns a stream that is placed in the named cluster. settings is its configuration as JetStream API
+// JSON.
 func streamIn(site, settings string) workload.Object {
-	o, _ := workload.ReadStream([]byte(settings)) // a test checks each plan
+	o, _ := workload.ReadStream([]byte(settings)) // the settings are constants, and a test validates each plan
 	o.Cluster = site
 	return o
 }
 
-// lostCluster has three clusters, so that the meta group keeps its quorum without one.
+// lostCluster returns a plan in which a supercluster loses one cluster. It has three clusters, so that the meta
+// group keeps its quorum.
 func lostCluster() plan.Plan {
 	west := faults.Target{Cluster: "west"}
 	return plan.Plan{
 		Name: "lost-cluster", Kind: cluster.NATSServer,
 		Doc: "a supercluster loses a cluster, first its gateways and then all its nodes: writes go on in the others, " +
 			"and its mirror catches up",
+		// The nodes are n1 to n3, n4 to n6, and n7. Without west, four of the seven remain.
 		Topology: cluster.Topology{Clusters: []cluster.Site{{Name: "east", Nodes: cluster.Numbered(1, 3)},
 			{Name: "west", Nodes: cluster.Numbered(4, 3)}, {Name: "south", Nodes: cluster.Numbered(7, 1)}}},
 		Objects: []workload.Object{
 			streamIn("east", `{"name": "ORDERS", "subjects": ["orders.>"], "num_replicas": 3}`),
 			streamIn("west", `{"name": "STANDBY", "mirror": {"name": "ORDERS"}, "num_replicas": 3}`),
 		},
+		// From is the cluster that the clients connect to.
 		Workloads: []load.Spec{{Do: load.Publish, To: "ORDERS", From: "south"}, {Do: "request", From: "west"}},
 		Steps: []engine.StepSpec{
 			{Verb: "cut-gateways", Target: west, For: outlastsElection}, converge,
 			{Verb: "kill", Target: west, For: outlastsElection},
 		},
-		Checks: plan.Checks{CopiesComplete: []string{"STANDBY"}},
+		Checks: plan.Checks{CopiesComplete: []string{"STANDBY"}}, // the mirror must end up with every message
 	}
 }
 
+// leafCutOff returns a plan in which a leaf node keeps storing messages while it cannot reach the hub that sources
+// them.
 func leafCutOff() plan.Plan {
 	shop := faults.Target{Cluster: "shop"}
 	return plan.Plan{
@@ -60,7 +70,7 @@ func leafCutOff() plan.Plan {
 		Workloads: []load.Spec{{Do: load.Publish, To: "SALES", From: "shop"}},
 		Steps: []engine.StepSpec{
 			{Verb: "cut-leafs", Target: shop, For: 2 * outlastsElection}, converge, // longer than a write may wait
-			{Verb: "cut-leafs", Target: shop, Label: "cut-again"},
+			{Verb: "cut-leafs", Target: shop, Label: "cut-again"}, // without For, it lasts until the heal step
 			{Verb: "kill", Target: shop, For: faults.Duration(catalogue.NodeDownFor)},
 			{Verb: "heal", Of: "cut-again"},
 		},

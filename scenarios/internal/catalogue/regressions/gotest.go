@@ -18,14 +18,17 @@ import (
 	"github.com/unibus/unibus/sut/proc"
 )
 
+// This file runs 'go test -json' and parses its output, so that a scenario can run Go tests of this repository and
+// report their outcomes.
+
 const module = "github.com/unibus/unibus/"
 
-// A test is a Go test or subtest.
+// A test identifies a Go test or subtest by its package directory and name.
 type test struct{ dir, name string }
 
 func (t test) String() string { return path.Base(t.dir) + "." + t.name }
 
-// An outcome is an action of 'go test -json'.
+// An outcome is the Action field of a 'go test -json' event.
 type outcome string
 
 const (
@@ -33,18 +36,19 @@ const (
 	fail outcome = "fail"
 	skip outcome = "skip"
 
-	started outcome = "start" // a package
+	started outcome = "start" // a package has started
 	running outcome = "run"
-	resumed outcome = "cont" // a parallel test has its turn
+	resumed outcome = "cont" // a parallel test continues
 )
 
+// packageResult is the result of one package's tests.
 type packageResult struct {
-	dir     string
-	outcome outcome
-	tests   map[string]outcome
-	output  []byte
-	times   map[string]span // by test; "" is the package
-	orderly bool            // the program has reported its failure itself, and has not crashed
+	dir             string
+	outcome         outcome
+	tests           map[string]outcome
+	output          []byte
+	times           map[string]span // by test name; "" is the whole package
+	reportedFailure bool            // the test binary printed its final FAIL line, so it did not crash or time out
 }
 
 // goCommand runs the go command in a source tree.
@@ -53,18 +57,21 @@ type goCommand struct {
 	env  []string
 }
 
-// command withholds the variables that configure a daemon, and the suite's limit of cores. The end of ctx also ends
-// the nodes that a test has started.
+// command returns a go command that runs in g.tree. It removes the UNIBUS_ variables, which would configure the
+// daemons under test, and the suite's CPU and memory limits. Cancelling ctx kills the whole process group,
+// including any nodes that a test has started.
 func (g goCommand) command(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, "go", args...)
-	cmd.Dir, cmd.SysProcAttr, cmd.WaitDelay = g.tree, proc.OwnGroup(), time.Second
+	cmd.Dir = g.tree
+	cmd.SysProcAttr = proc.OwnGroup()
+	cmd.WaitDelay = time.Second
 	inherited := slices.DeleteFunc(cmd.Environ(), func(v string) bool { return strings.HasPrefix(v, "UNIBUS_") })
 	cmd.Env = slices.Concat(inherited, g.env, []string{"GOMAXPROCS=", "GOMEMLIMIT="})
 	cmd.Cancel = func() error { return proc.SignalGroup(cmd.Process.Pid, syscall.SIGKILL) }
 	return cmd
 }
 
-// packagesOf lists the packages of the module that a program consists of.
+// packagesOf returns the main module's packages that program is built from, dependencies first.
 func (g goCommand) packagesOf(ctx context.Context, program string) ([]string, error) {
 	out, err := g.command(ctx, "list", "-deps", "-f", "{{with .Module}}{{if .Main}}{{$.ImportPath}}{{end}}{{end}}",
 		program).Output()
@@ -74,8 +81,10 @@ func (g goCommand) packagesOf(ctx context.Context, program string) ([]string, er
 	return strings.Fields(string(out)), nil
 }
 
-// test calls done for each package that has tests. A test that fails is no error; one that does not compile is.
-func (g goCommand) test(ctx context.Context, args []string, done func(packageResult) error) error {
+// test runs 'go test' with args, and calls onPackage as each package with tests finishes. A failed test is not an
+// error, but a test that does not compile is.
+func (g goCommand) test(ctx context.Context, args []string, onPackage func(packageResult) error) error {
+	// The tests get a TMPDIR of their own, so that everything they leave behind can be removed.
 	scratch, err := os.MkdirTemp("", "t")
 	if err != nil {
 		return fmt.Errorf("make a folder for the tests: %w", err)
@@ -85,7 +94,8 @@ func (g goCommand) test(ctx context.Context, args []string, done func(packageRes
 	defer cancel()
 	var stderr bytes.Buffer
 	cmd := g.command(ctx, append([]string{"test", "-json", "-count=1", "-vet=off"}, args...)...)
-	cmd.Env, cmd.Stderr = append(cmd.Env, "TMPDIR="+scratch), &stderr
+	cmd.Env = append(cmd.Env, "TMPDIR="+scratch)
+	cmd.Stderr = &stderr
 	events, err := cmd.StdoutPipe()
 	if err == nil {
 		err = cmd.Start()
@@ -96,46 +106,50 @@ func (g goCommand) test(ctx context.Context, args []string, done func(packageRes
 	failed := false
 	err = readResults(events, func(p packageResult) error {
 		failed = failed || p.outcome == fail
-		return done(p)
+		return onPackage(p)
 	})
 	if err != nil {
 		cancel()
 	}
+	// go test also exits with an error when a test fails, so report the exit only if nothing else explains it.
 	if exit := cmd.Wait(); exit != nil && err == nil && !failed {
 		return fmt.Errorf("go test: %w: %s", exit, bytes.TrimSpace(stderr.Bytes()))
 	}
 	return err
 }
 
-func readResults(events io.Reader, done func(packageResult) error) error {
-	packages := map[string]*packageResult{"": {}} // the compiler's output names none
+// readResults parses 'go test -json' events, and calls onPackage for each package that passes or fails.
+func readResults(events io.Reader, onPackage func(packageResult) error) error {
+	packages := map[string]*packageResult{"": {}} // compiler output has no package name
 	for decoder := json.NewDecoder(events); decoder.More(); {
-		var e struct {
+		var event struct {
 			Action                             outcome
 			Time                               time.Time
 			Package, Test, Output, FailedBuild string
 		}
-		if err := decoder.Decode(&e); err != nil {
+		if err := decoder.Decode(&event); err != nil {
 			return fmt.Errorf("read the results of go test: %w", err)
 		}
-		if packages[e.Package] == nil {
-			packages[e.Package] = &packageResult{dir: strings.TrimPrefix(e.Package, module), tests: map[string]outcome{},
-				times: map[string]span{}}
+		if packages[event.Package] == nil {
+			packages[event.Package] = &packageResult{dir: strings.TrimPrefix(event.Package, module),
+				tests: map[string]outcome{}, times: map[string]span{}}
 		}
-		p := packages[e.Package]
-		p.output = append(p.output, e.Output...)
-		switch ended := e.Action == pass || e.Action == fail; {
-		case e.FailedBuild != "":
+		p := packages[event.Package]
+		p.output = append(p.output, event.Output...)
+		switch ended := event.Action == pass || event.Action == fail; {
+		case event.FailedBuild != "":
 			return fmt.Errorf("the tests of %s do not compile: %.600s", p.dir, packages[""].output)
-		case e.Action == started, e.Action == running, e.Action == resumed:
-			p.times[e.Test] = span{from: e.Time}
-		case e.Test == "" && e.Output == "FAIL\n": // a line of the protocol that has no action
-			p.orderly = true
-		case e.Test != "" && (ended || e.Action == skip):
-			p.tests[e.Test], p.times[e.Test] = e.Action, span{p.times[e.Test].from, e.Time}
-		case ended:
-			p.outcome, p.times[""] = e.Action, span{p.times[""].from, e.Time}
-			if err := done(*p); err != nil {
+		case event.Action == started, event.Action == running, event.Action == resumed:
+			p.times[event.Test] = span{from: event.Time}
+		case event.Test == "" && event.Output == "FAIL\n": // the test binary's final line, which arrives as plain output
+			p.reportedFailure = true
+		case event.Test != "" && (ended || event.Action == skip):
+			p.tests[event.Test] = event.Action
+			p.times[event.Test] = span{from: p.times[event.Test].from, to: event.Time}
+		case ended: // the whole package
+			p.outcome = event.Action
+			p.times[""] = span{from: p.times[""].from, to: event.Time}
+			if err := onPackage(*p); err != nil {
 				return err
 			}
 		}

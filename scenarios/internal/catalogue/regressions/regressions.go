@@ -1,9 +1,11 @@
-// Package regressions has the scenarios that try the daemon's fixed bugs again.
+// Package regressions contains the scenarios that check that the daemon's fixed bugs stay fixed.
+// Most of those bugs need a rare combination of settings, calls and faults, which general scenarios do not reach.
+// CONTRIBUTING.md shows how to add one.
 //
-//	scripts/*.json ── script.Together ──> three clusters of the binary under test ──> the model
-//	table.go ──────── go test ──────────> the source that gives this binary ────────> passed or failed
-//
-// Each entry has a claim of its name.
+// Each fixed bug is an entry, and has a claim with the entry's name. There are two kinds of entries. A script
+// (scripts/*.json) is a fixed list of requests and faults. It runs against the binary under test, and a model of
+// JetStream checks the responses (scripts.go). A Go test (table.go) runs on the source tree from which that binary
+// was built (tests.go).
 package regressions
 
 import (
@@ -19,10 +21,10 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 )
 
-// The families.
+// Scenario family names.
 const (
-	Family    = "regressions"
-	OwnFamily = "own-regressions" // a user's findings and experiments
+	Family     = "regressions"
+	UserFamily = "own-regressions" // a user's findings and experiments
 )
 
 // An Entry is one fixed bug.
@@ -31,7 +33,7 @@ type Entry struct {
 	Doc  string // what must hold
 }
 
-// Scenarios returns the family.
+// Scenarios returns the scenarios of the family "regressions".
 func Scenarios() (all []engine.Scenario) {
 	for _, c := range clusters {
 		all = append(all, c.scenario())
@@ -39,25 +41,26 @@ func Scenarios() (all []engine.Scenario) {
 	return append(all, testRun{entries: tests}.scenario())
 }
 
-// Entries yields those that a scenario of the family has, with the ids of their claims.
+// Entries yields the entries of the named scenario, each with the IDs of its claims. For any name other than a
+// script scenario's, it yields the Go test entries.
 func Entries(scenario string) iter.Seq2[Entry, []string] {
 	for _, c := range clusters {
 		if c.name == scenario {
 			return withClaims(c.scripts())
 		}
 	}
-	return withClaims(existOn(runtime.GOOS, tests))
+	return withClaims(availableOn(runtime.GOOS, tests))
 }
 
-// evidence is a script or a test.
-type evidence interface {
+// anyEntry is a [scriptEntry] or a [testEntry].
+type anyEntry interface {
 	entry() Entry
 	claims() []string
 }
 
 func (e Entry) entry() Entry { return e }
 
-func withClaims[E evidence](all []E) iter.Seq2[Entry, []string] {
+func withClaims[E anyEntry](all []E) iter.Seq2[Entry, []string] {
 	return func(yield func(Entry, []string) bool) {
 		for _, e := range all {
 			if !yield(e.entry(), e.claims()) {
@@ -69,8 +72,9 @@ func withClaims[E evidence](all []E) iter.Seq2[Entry, []string] {
 
 const entriesNote = "entries"
 
-// listing records the claims of a run's entries. A later release has more, and must not miss them in a stored bundle.
-func listing[E evidence](all []E) engine.Step {
+// recordEntries returns a step that records the claim IDs of the run's entries. A later release has more entries,
+// and must not expect them when it checks this run's stored bundle.
+func recordEntries[E anyEntry](all []E) engine.Step {
 	var ids []string
 	for _, e := range all {
 		ids = append(ids, e.claims()...)
@@ -81,8 +85,9 @@ func listing[E evidence](all []E) engine.Step {
 	})
 }
 
-// listed keeps the claims of a run's [listing], if it has one.
-func listed(r *engine.Run, all []reports.Claim) []reports.Claim {
+// keepRecorded returns the claims whose IDs [recordEntries] recorded in the run, or all claims if the run has no
+// such record.
+func keepRecorded(r *engine.Run, all []reports.Claim) []reports.Claim {
 	r.Rec.Last(func(h *history.History) {
 		if i := slices.IndexFunc(h.Events, func(e history.Event) bool { return e.Name == entriesNote }); i >= 0 {
 			ids := strings.Fields(h.Events[i].Detail)

@@ -41,8 +41,9 @@ func TestEachWorkaroundAgainstALossOrAnOutageHasAnEntry(t *testing.T) {
 			t.Errorf("%s needs a script or a test that fails without it, and a line in entryOf", w.Name)
 		}
 	}
-	if grave != len(entryOf) {
-		t.Errorf("entryOf has %d workarounds, and the daemon %d against a loss or an outage", len(entryOf), grave)
+	if grave != len(workaroundEntries) {
+		t.Errorf("entryOf has %d workarounds, and the daemon %d against a loss or an outage",
+			len(workaroundEntries), grave)
 	}
 }
 
@@ -78,7 +79,7 @@ func TestTheTestsOfEntriesExist(t *testing.T) {
 			source, err := os.ReadFile(file)
 			return err == nil && bytes.Contains(source, []byte("func "+name+"("))
 		})
-		if slices.Contains(leftOut, name) || i < 0 {
+		if slices.Contains(excludedTests, name) || i < 0 {
 			t.Errorf("%s: the scenario runs no test %s", e.Name, e.test)
 			continue
 		}
@@ -87,7 +88,7 @@ func TestTheTestsOfEntriesExist(t *testing.T) {
 			on.GOOS, on.GOARCH, _ = strings.Cut(platform, "/")
 			compiled, err := on.MatchFile(filepath.Split(files[i]))
 			must(t, err)
-			if claimed := slices.Contains(existOn(on.GOOS, tests), e); claimed != compiled {
+			if claimed := slices.Contains(availableOn(on.GOOS, tests), e); claimed != compiled {
 				t.Errorf("%s on %s: claimed is %t, and compiled %t; see needLinux", e.Name, platform, claimed, compiled)
 			}
 		}
@@ -96,9 +97,9 @@ func TestTheTestsOfEntriesExist(t *testing.T) {
 
 func TestAStoredRunNeedsNoLaterEntry(t *testing.T) {
 	r := enginetest.DryRun(t, testRun{entries: tests}.scenario(), cluster.Membershipd, 1, false)
-	must(t, listing(tests[:2]).Do(t.Context(), r))
-	later := []reports.Claim{{ID: tests[0].Name + answers}, {ID: tests[1].Name}, {ID: tests[2].Name}}
-	if got := listed(r, later); len(got) != 1 || got[0].ID != tests[1].Name {
+	must(t, recordEntries(tests[:2]).Do(t.Context(), r))
+	later := []reports.Claim{{ID: tests[0].Name + answersSuffix}, {ID: tests[1].Name}, {ID: tests[2].Name}}
+	if got := keepRecorded(r, later); len(got) != 1 || got[0].ID != tests[1].Name {
 		t.Errorf("the run has the claims %v", got)
 	}
 }
@@ -134,15 +135,16 @@ func TestOnlyATestThatPassesOnTheBinarysSourceCounts(t *testing.T) {
 	var run testRun
 	for entry, name := range map[string]string{"good": "TestGood", "good-once": "TestBad/one_case",
 		"skipped": "TestSkipped", "deleted": "TestGone", "long": "TestLong"} {
-		run.entries = append(run.entries, tested{Entry{entry, "It holds."}, test{"cmd/membershipd", name}})
+		run.entries = append(run.entries, testEntry{Entry{entry, "It holds."}, test{"cmd/membershipd", name}})
 	}
 	execute := func() enginetest.Result {
 		return enginetest.Execute(t.Context(), t, run.scenario(), &enginetest.Backend{T: t},
 			func(set *engine.Settings) { set.Build = build })
 	}
 	result := execute()
-	for claim, want := range map[string]check.Verdict{"good": check.Pass, "good-once": check.Fail, allTests: check.Fail,
-		"skipped": check.Inconclusive, "deleted": check.Inconclusive, "same-source": check.Pass, "long": check.Pass} {
+	for claim, want := range map[string]check.Verdict{"good": check.Pass, "good-once": check.Fail,
+		allTestsClaim: check.Fail,
+		"skipped":     check.Inconclusive, "deleted": check.Inconclusive, "same-source": check.Pass, "long": check.Pass} {
 		if !slices.ContainsFunc(result.Claims, func(c reports.ClaimResult) bool {
 			return c.Claim.ID == claim && c.Result.Verdict == want
 		}) {
@@ -158,7 +160,7 @@ func TestOnlyATestThatPassesOnTheBinarysSourceCounts(t *testing.T) {
 		t.Errorf("%s, with the log %q (%v)", result.Status, log, err)
 	}
 
-	run = testRun{[]tested{{Entry{"long", "It holds."}, test{"cmd/membershipd", "TestLong"}}}, "any"}
+	run = testRun{[]testEntry{{Entry{"long", "It holds."}, test{"cmd/membershipd", "TestLong"}}}, "any"}
 	if off := execute(); off.Status != reports.StatusPass {
 		t.Errorf("with a workaround off, a long test is %s: %s", off.Status, off.Why)
 	}
@@ -171,7 +173,7 @@ func TestOnlyATestThatPassesOnTheBinarysSourceCounts(t *testing.T) {
 	if edited := execute(); edited.Status != reports.StatusInconclusive || !strings.Contains(edited.Why, "same-source") {
 		t.Errorf("with an edit during the tests, the run is %s: %s", edited.Status, edited.Why)
 	}
-	execute().WantInconclusive(t, ErrOtherSource.Error())
+	execute().WantInconclusive(t, ErrSourceMismatch.Error())
 }
 
 func TestNeighboursOfEachScriptCanRun(t *testing.T) {

@@ -21,31 +21,37 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file turns the scripts of fixed bugs into scenarios, so that a run notices if a bug returns. An entry is the
+// check for one fixed bug, and a script is a fixed list of requests and faults that once showed it. Many scripts share
+// one cluster, each on its own streams. An entry passes if check.JetStream, a model of which responses JetStream may
+// give, accepts all that happened on those streams, and if the script got the responses that it expects.
+
 //go:embed scripts/*.json
 var files embed.FS
 
-// A scripted entry has the name of its file. The names of its streams begin with that.
-type scripted struct {
+// A scriptEntry is an entry that is checked by running a script. It is named after the script's file.
+type scriptEntry struct {
 	Entry
 
-	script script.Script
-	alone  script.Script // with the names that its file has
+	script   script.Script // stream names prefixed with the entry's name, so that scripts can share a cluster
+	original script.Script // stream names as in the file
 }
 
 const (
-	separator = "_"
-	answers   = "-answers" // ends the id of a script's second claim
+	separator     = "_"        // between an entry's name and the names of its streams
+	answersSuffix = "-answers" // suffix of the ID of the claim about a script's expected responses
 )
 
-func (e scripted) claims() []string {
+// claims returns the IDs of the entry's claims, the statements that a run checks.
+func (e scriptEntry) claims() []string {
 	ids := []string{e.Name}
-	for _, c := range plan.WantedAnswerClaims(e.Name+answers, e.script) {
+	for _, c := range plan.WantedAnswerClaims(e.Name+answersSuffix, e.script) {
 		ids = append(ids, c.ID)
 	}
 	return ids
 }
 
-var readScripts = sync.OnceValues(func() (all []scripted, _ error) {
+var readScripts = sync.OnceValues(func() (all []scriptEntry, _ error) {
 	list, err := files.ReadDir("scripts")
 	for _, f := range list {
 		e, err := readScript(f.Name())
@@ -57,67 +63,87 @@ var readScripts = sync.OnceValues(func() (all []scripted, _ error) {
 	return all, err
 })
 
-// Scripts returns those of the fixed bugs, as their files have them.
+// Scripts returns the scripts of the fixed bugs, with the stream names that their files use.
 func Scripts() (all []script.Script, _ error) {
 	entries, err := readScripts()
 	for _, e := range entries {
-		all = append(all, e.alone)
+		all = append(all, e.original)
 	}
 	return all, err
 }
 
-// readScript reads a plan, or that of a finding.
-func readScript(file string) (e scripted, _ error) {
+// readScript reads an embedded script file. The file holds either a plan, or a finding of 'chaos explore' that
+// contains a plan.
+func readScript(file string) (e scriptEntry, _ error) {
 	content, err := files.ReadFile("scripts/" + file)
+	if err != nil {
+		return e, err
+	}
 	var finding struct {
 		Promise string          `json:"promise"`
 		Plan    json.RawMessage `json:"plan"`
 	}
-	if err := cmp.Or(err, json.Unmarshal(content, &finding)); err != nil {
+	if err := json.Unmarshal(content, &finding); err != nil {
 		return e, err
 	}
 	if finding.Plan != nil {
 		content = finding.Plan
 	}
 	p, err := plan.Parse(content)
-	if err != nil || p.Script == nil {
-		return e, cmp.Or(err, errors.New("it has no script; 'chaos shrink' makes one"))
+	if err != nil {
+		return e, err
+	}
+	if p.Script == nil {
+		return e, errors.New("the plan has no script; run 'chaos shrink' on the finding to create one")
 	}
 	name := strings.TrimSuffix(file, ".json")
-	return scripted{Entry{name, cmp.Or(p.Doc, finding.Promise)}, p.Script.Prefixed(name + separator), *p.Script}, nil
+	return scriptEntry{
+		Entry:    Entry{Name: name, Doc: cmp.Or(p.Doc, finding.Promise)},
+		script:   p.Script.Prefixed(name + separator),
+		original: *p.Script,
+	}, nil
 }
 
-// A shared cluster plays all scripts with faults, or all without: a restart hides the bugs that live in memory.
-type shared struct {
+// A scriptCluster is a scenario that runs many scripts on one cluster. It runs either all scripts with faults or
+// all scripts without, because a restart would hide bugs that exist only in a node's memory.
+type scriptCluster struct {
 	name, doc    string
 	faults       bool
-	syncInterval time.Duration // 0 syncs each write
+	syncInterval time.Duration // 0 means sync after every write
 }
 
-var clusters = []shared{
+var clusters = []scriptCluster{
 	{name: "regressions-calls", doc: "that need no fault"},
 	{name: "regressions-restarts", doc: "that restart nodes", faults: true},
 	{name: "regressions-periodic-sync", doc: "that restart nodes, with --sync 2m", faults: true,
 		syncInterval: 2 * time.Minute},
 }
 
-func (c shared) scripts() []scripted {
-	all, _ := readScripts() // the first step reports it
-	return slices.DeleteFunc(slices.Clone(all), func(e scripted) bool { return len(e.script.Faults()) > 0 != c.faults })
+func (c scriptCluster) scripts() []scriptEntry {
+	all, _ := readScripts() // steps reports the error
+	return slices.DeleteFunc(slices.Clone(all), func(e scriptEntry) bool {
+		hasFaults := len(e.script.Faults()) > 0
+		return hasFaults != c.faults
+	})
 }
 
-func (c shared) script() script.Script {
+// script merges the cluster's scripts into one.
+func (c scriptCluster) script() script.Script {
 	var all []script.Script
 	for _, e := range c.scripts() {
 		all = append(all, e.script)
 	}
 	joined := script.Merge(all...)
-	joined.NoLateRemoval = true // or the comparison of replicas would end an outage before it counts
+	// Allow no extra time to converge. In that time the daemon's comparison of replicas could repair what a returned
+	// bug has broken, and no claim would fail.
+	joined.NoLateRemoval = true
 	return joined
 }
 
-func (c shared) scenario() engine.Scenario {
+func (c scriptCluster) scenario() engine.Scenario {
 	s := engine.Scenario{
+		// Seconds is the expected duration. Unsampled turns off the polling of health endpoints, which no claim needs.
+		// MostlyIdle lets more clusters run in parallel.
 		Name: c.name, Family: Family, Only: cluster.Membershipd, Seconds: 60, Unsampled: true, MostlyIdle: true,
 		Doc:   "the binary plays the scripts of fixed bugs " + c.doc + ": none of them is back",
 		Needs: []cluster.Capability{cluster.CapLifecycle}, Sync: "always", Steps: c.steps, Claims: c.claims,
@@ -128,29 +154,33 @@ func (c shared) scenario() engine.Scenario {
 	return s
 }
 
-func (c shared) steps(p *engine.Plan) []engine.Step {
+func (c scriptCluster) steps(p *engine.Plan) []engine.Step {
 	if _, err := readScripts(); err != nil {
 		return []engine.Step{engine.Do("read the scripts", func(context.Context, *engine.Run) error { return err })}
 	}
 	joined := c.script()
-	return plan.ScriptScenario(engine.Scenario{}, &joined, listing(c.scripts())).Steps(p)
+	return plan.ScriptScenario(engine.Scenario{}, &joined, recordEntries(c.scripts())).Steps(p)
 }
 
-func (c shared) claims(r *engine.Run) (cs []reports.Claim) {
+func (c scriptCluster) claims(r *engine.Run) (cs []reports.Claim) {
 	if c.faults {
 		r.NotExamined(plan.Unprobed)
 	}
+	// Tests is the scenario for the remaining entries (tests.go). Say so if the run could not plan it.
 	if run := r.Settings.Plan; !slices.Contains(run.Regressions, Tests) || run.LeftOut[Tests] != "" {
 		r.NotExamined("The fixed bugs that only a Go test shows: " + Tests + " needs a real binary and its source.")
 	}
 	model := check.JetStream{Unsynced: c.syncInterval > 0, SyncSeconds: c.syncInterval.Seconds()}
 	for _, e := range c.scripts() {
-		own := model
-		own.StreamPrefix = e.Name + separator
-		cs = append(cs, engine.Claim(e.Name, e.Doc+" Evidence: a script, played by the binary.", own))
-		cs = append(cs, plan.WantedAnswerClaims(e.Name+answers, e.script)...)
+		entryModel := model
+		entryModel.StreamPrefix = e.Name + separator
+		cs = append(cs, engine.Claim(e.Name, e.Doc+" Evidence: a script, played by the binary.", entryModel))
+		cs = append(cs, plan.WantedAnswerClaims(e.Name+answersSuffix, e.script)...)
 	}
-	return append(append(listed(r, cs),
+	// A stored run may predate some entries, so keep only the claims of the entries that it recorded.
+	cs = append(keepRecorded(r, cs),
 		engine.Claim("model-allows", "A model of JetStream and core NATS allows all that the scripts saw.", model),
-		plan.NoMissedStepsClaim(), engine.Converged(r)), replicas.Files{Generated: true}.Claims(r)...)
+		plan.NoMissedStepsClaim(), engine.Converged(r))
+	// Also compare the replicas' files, for all streams that the scripts have created.
+	return append(cs, replicas.Files{Generated: true}.Claims(r)...)
 }

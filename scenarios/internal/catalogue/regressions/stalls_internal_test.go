@@ -15,14 +15,14 @@ import (
 )
 
 // eventsOf makes the output of 'go test -json' from a list of "TIME ACTION [TEST]".
-func eventsOf(t *testing.T, zero time.Time, list string) *strings.Reader {
+func eventsOf(t *testing.T, origin time.Time, list string) *strings.Reader {
 	var out string
 	for event := range strings.SplitSeq(list, ", ") {
 		words := append(strings.Fields(event), "")
 		after, err := time.ParseDuration(words[0])
 		must(t, err)
 		out += fmt.Sprintf(`{"Time":%q,"Package":"p","Action":%q,"Test":%q,"Output":%q}`,
-			zero.Add(after).Format(time.RFC3339Nano), words[1], words[2], map[string]string{"output": "FAIL\n"}[words[1]])
+			origin.Add(after).Format(time.RFC3339Nano), words[1], words[2], map[string]string{"output": "FAIL\n"}[words[1]])
 	}
 	return strings.NewReader(out)
 }
@@ -47,11 +47,11 @@ func TestAStallExplainsOnlyTestsThatMayHaveRunOutOfTime(t *testing.T) {
 		"a slow package":    {"5m start, 5m run A, 6m pass A, 6m run B, 20m fail", true},
 		"a package hangs":   {"0s start, 5m run A, 6m pass A, 6m run B, 15m fail", false},
 	} {
-		run := testRun{entries: []tested{{Entry{"a", "It holds."}, test{"p", "A"}}}}
+		run := testRun{entries: []testEntry{{Entry{"a", "It holds."}, test{"p", "A"}}}}
 		s := run.scenario()
 		s.Steps = func(*engine.Plan) []engine.Step {
 			return []engine.Step{engine.Do("read", func(_ context.Context, r *engine.Run) error {
-				r.Measure(ofSource+r.Build.Digest, "", map[string]any{changed: false})
+				r.Measure(sourcePrefix+r.Build.Digest, "", map[string]any{changed: false})
 				r.Rec.Event(stalls.Events()[0])
 				return readResults(eventsOf(t, time.Now(), c.events), func(p packageResult) error { return run.record(r, p) })
 			})}

@@ -1,6 +1,11 @@
 package regressions
 
-// Folders of tests.
+// This file lists the fixed bugs of membershipd (the daemon) that a Go test guards. The scenario [Tests] runs these
+// tests and reports one claim, a checked statement, for each entry. To add a bug, add an entry in alphabetical order:
+// the claim's ID, a sentence that says what must hold, the test's package directory, and the test or subtest. The
+// sentences are stored with every run; GLOSSARY.md explains the project terms in them.
+
+// Package directories, relative to the repository root.
 const (
 	daemon   = "sut/membershipd"
 	backup   = daemon + "/backup"
@@ -9,8 +14,8 @@ const (
 	calls    = internal + "calls"
 )
 
-// tests are the entries that are no scripts.
-var tests = []tested{
+// tests lists the entries that are checked by a Go test. Their descriptions become claim texts.
+var tests = []testEntry{
 	{Entry{"async-metadata", "A consumer of an unsynced stream starts after a power failure."},
 		test{repair, "TestTornStateOfAnUnsyncedConsumer"}},
 	{Entry{"backlog-fits", "A worker's backlog fits the default limits."},
@@ -169,19 +174,21 @@ var tests = []tested{
 		test{internal + "embedded", "TestStreamThatTakesNoMoreWritesStopsTheNode"}},
 }
 
-// needLinux are the entries whose tests exist only there. A run elsewhere has no claim about them.
-var needLinux = []string{"bad-record", "failed-sync-eviction"}
+// linuxOnlyEntries lists the entries whose tests exist only on Linux. A run on another system has no claims for them.
+var linuxOnlyEntries = []string{"bad-record", "failed-sync-eviction"}
 
-// leftOut are the daemon's tests that the scenario does not run.
-var leftOut = []string{
+// excludedTests lists the daemon's tests that the scenario [Tests] does not run.
+var excludedTests = []string{
 	"TestReleaseHasNone", // builds the daemon twice
-	"TestManual",         // is about a page
-	// These need a quiet machine. The scenarios flood and user-add ask the same of the binary.
+	"TestManual",         // tests documentation
+	// These need an idle machine. The scenarios "flood" and "user-add" check the same on the binary.
 	"TestFlood", "TestUsersRace",
 }
 
-// entryOf has the workarounds against a loss or an outage, each with the entry that fails without it.
-var entryOf = map[string]string{
+// workaroundEntries maps each of the daemon's workarounds for a nats-server bug that causes data loss or an outage to
+// the entry that fails when the workaround is disabled. Not all of those entries are Go tests, so some are not in this
+// file.
+var workaroundEntries = map[string]string{
 	"ack-all-removed":      "ack-all-removed",
 	"async-metadata":       "async-metadata",
 	"bad-record":           "bad-record",

@@ -1,7 +1,6 @@
 package regressions
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,52 +20,67 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// Tests is the scenario that runs the Go tests of each package of the daemon. A fix with a test thus needs no entry
-// to be remembered. An entry gives it a claim, and keeps its test from vanishing.
+// This file implements the scenario that runs the daemon's Go tests. The tests say something about the binary under
+// test only if they run on its source. So the source tree is built before and after the tests, and must give a
+// binary with the same digest both times.
+//
+// An entry (table.go) ties one fixed bug to one test. The scenario records each test's result in the run's history
+// with r.Measure, and each claim checks such a measurement with check.Measured. A failed test also records when it ran
+// (check.FigureWaits; see stalls.go), so that a timeout on a stalled machine is not blamed on the daemon.
+
+// Tests is the name of the scenario that runs the Go tests of every package in the daemon. A fix with a Go test is
+// therefore covered even without an entry. An entry adds a claim for the test, so that deleting or skipping the
+// test is noticed.
 const Tests = "regressions-tests"
 
-// A tested entry needs exact timing, or files that no request can make.
-type tested struct {
+// A testEntry is an entry that is checked by a Go test, because the bug needs exact timing, or files that no
+// request can produce.
+type testEntry struct {
 	Entry
 
 	test
 }
 
-func (e tested) claims() []string { return []string{e.Name} }
+func (e testEntry) claims() []string { return []string{e.Name} }
 
-// existOn returns the entries whose tests an operating system has.
-func existOn(goos string, all []tested) []tested {
-	return slices.DeleteFunc(slices.Clone(all), func(e tested) bool {
-		return goos != "linux" && slices.Contains(needLinux, e.Name)
+// availableOn returns the entries whose tests exist on the operating system goos.
+func availableOn(goos string, all []testEntry) []testEntry {
+	return slices.DeleteFunc(slices.Clone(all), func(e testEntry) bool {
+		return goos != "linux" && slices.Contains(linuxOnlyEntries, e.Name)
 	})
 }
 
-// allTests is the claim about the tests without an entry too.
-const allTests = "all-tests"
+// allTestsClaim is the ID of the claim that all tests pass, including those without an entry.
+const allTestsClaim = "all-tests"
 
-// Measurements, and their figures.
+// Prefixes of measurement names, and names of figures.
 const (
-	ofPackage = "package "
-	ofSource  = "source of "
-	passed    = "passed"
-	skipped   = "skipped"
-	changed   = "changed"
+	packagePrefix = "package "
+	sourcePrefix  = "source of "
+	passed        = "passed"
+	skipped       = "skipped"
+	changed       = "changed"
 )
 
-func (e tested) measurement() string { return "the test [" + e.Name + "]" } // no other name begins with it
+// measurement returns the name of the entry's measurement. Names are matched by prefix, so the brackets keep one
+// entry's name from matching another's.
+func (e testEntry) measurement() string { return "the test [" + e.Name + "]" }
 
-// A testRun is the scenario [Tests].
+// A testRun holds the parameters of the scenario [Tests].
 type testRun struct {
-	entries []tested
-	without string // a workaround to switch off; only the first entry runs then
+	entries []testEntry
+	// disabledWorkaround names one of the daemon's fixes for a nats-server bug. If it is set, only the first entry's
+	// test runs, with that fix turned off.
+	disabledWorkaround string
 }
 
 func (t testRun) scenario() engine.Scenario {
 	return engine.Scenario{
-		Name: Tests, Family: Family, Only: cluster.Membershipd, Seconds: 210, NoCluster: true, Alone: t.without == "",
-		Doc: "the Go tests of the daemon run on the source that gives this binary: no fixed bug is back",
+		Name: Tests, Family: Family, Only: cluster.Membershipd, Seconds: 210, NoCluster: true,
+		Alone: t.disabledWorkaround == "", // the full set of tests runs without other scenarios in parallel
+		Doc:   "the Go tests of the daemon run on the source that gives this binary: no fixed bug is back",
 		Steps: func(*engine.Plan) []engine.Step {
-			return []engine.Step{listing(existOn(runtime.GOOS, t.entries)), engine.Do("compile the tests", t.run)}
+			return []engine.Step{recordEntries(availableOn(runtime.GOOS, t.entries)), engine.Do("compile the tests", t.run)}
 		},
 		Claims: t.claims,
 	}
@@ -80,20 +94,25 @@ func (t testRun) claims(r *engine.Run) (cs []reports.Claim) {
 		cs = append(cs, engine.Claim(e.Name, fmt.Sprintf("%s Evidence: the Go test %s, on the binary's source.", e.Doc,
 			e.test), passes(e.measurement())))
 	}
-	return append(listed(r, cs),
-		engine.Claim(allTests, "The Go tests of each package in the binary pass.", passes(ofPackage)),
+	// keepRecorded drops the entries that the run did not list, so that a later release can check a stored run.
+	return append(keepRecorded(r, cs),
+		engine.Claim(allTestsClaim, "The Go tests of each package in the binary pass.", passes(packagePrefix)),
 		engine.Claim("same-source", "Before and after the tests, their source gave a binary with the digest of this one.",
-			check.Measured{Names: []string{ofSource + r.Build.Digest}, Needs: []check.Bound{check.Exactly(changed, 0)}}))
+			check.Measured{Names: []string{sourcePrefix + r.Build.Digest}, Needs: []check.Bound{check.Exactly(changed, 0)}}))
 }
 
-// ErrOtherSource means that the Go tests at hand can say nothing about a binary.
-var ErrOtherSource = errors.New("the source tree gives another binary")
+// ErrSourceMismatch means that the source tree does not build the binary under test, so its Go tests say nothing about
+// that binary.
+var ErrSourceMismatch = errors.New("the source tree gives another binary")
 
 func (t testRun) run(ctx context.Context, r *engine.Run) error {
 	source := program.Options{Source: r.Settings.Source}
-	before, env, err := program.SourceOf(ctx, r.Build, source)
-	if err != nil || before.Digest != r.Build.Digest {
-		return cmp.Or(err, ErrOtherSource)
+	before, env, err := program.SourceOf(ctx, r.Build, source) // rebuilds the binary from the source tree
+	if err != nil {
+		return err
+	}
+	if before.Digest != r.Build.Digest {
+		return ErrSourceMismatch
 	}
 	g := goCommand{tree: before.Source, env: env}
 	args, err := t.arguments(ctx, &g)
@@ -101,6 +120,7 @@ func (t testRun) run(ctx context.Context, r *engine.Run) error {
 		return err
 	}
 	err = g.test(ctx, args, func(p packageResult) error {
+		// Each finished package becomes a step of the run.
 		return r.Play(ctx, engine.Do("tested "+p.dir, func(context.Context, *engine.Run) error { return t.record(r, p) }))
 	})
 	if err != nil {
@@ -110,59 +130,63 @@ func (t testRun) run(ctx context.Context, r *engine.Run) error {
 	if err != nil {
 		return err
 	}
-	r.Measure(ofSource+before.Digest, "afterwards it gave "+after.Digest,
+	r.Measure(sourcePrefix+before.Digest, "afterwards it gave "+after.Digest,
 		map[string]any{changed: after.Digest != before.Digest})
 	return nil
 }
 
-// limit is the time that the tests of one package may take.
+// limit returns the timeout for one package's tests.
 func (t testRun) limit() time.Duration {
-	if t.without != "" {
-		return 5 * time.Minute // many bugs show as a wait that ends after two
+	if t.disabledWorkaround != "" {
+		return 5 * time.Minute // many bugs show as a wait that times out after two minutes
 	}
 	return 15 * time.Minute
 }
 
-// arguments returns those of 'go test'. Most tests wait more than they compute.
+// arguments returns the arguments for 'go test', and adds the disabled workaround, if any, to g's environment.
+// Packages and tests run in parallel, because most tests spend more time waiting than computing.
 func (t testRun) arguments(ctx context.Context, g *goCommand) ([]string, error) {
 	timeout := "-timeout=" + t.limit().String()
-	if t.without != "" {
+	if t.disabledWorkaround != "" {
 		only := t.entries[0].test
-		g.env = append(g.env, "WORKAROUND_OFF="+t.without)
+		g.env = append(g.env, "WORKAROUND_OFF="+t.disabledWorkaround)
+		// The daemon reads WORKAROUND_OFF only with the tag "trial". -run needs anchors around each level of a
+		// subtest.
 		return []string{"-tags=long,trial", timeout, "./" + only.dir,
 			"-run=^" + strings.ReplaceAll(regexp.QuoteMeta(only.name), "/", "$/^") + "$"}, nil
 	}
 	packages, err := g.packagesOf(ctx, "./cmd/membershipd")
-	slices.Reverse(packages) // those that import the most start clusters, and take longest
+	slices.Reverse(packages) // top-level packages first: their tests start clusters and take longest
 	return append([]string{"-tags=long", timeout, "-p=4", "-parallel=4",
-		"-skip=^(" + strings.Join(leftOut, "|") + ")$"}, packages...), err
+		"-skip=^(" + strings.Join(excludedTests, "|") + ")$"}, packages...), err
 }
 
-// record keeps the output of a package that has failed. A test that did not run gets no measurement.
+// record records the measurements for a package and its entries, and saves the output of a failed package. A test
+// that did not run gets no measurement, which makes its claim inconclusive.
 func (t testRun) record(r *engine.Run, p packageResult) error {
 	log := strings.ReplaceAll(p.dir, "/", "-") + ".log"
-	see := ""
+	logHint := ""
 	if p.outcome == fail {
-		see = "; see " + filepath.Join(filepath.Base(r.LogDir()), log)
+		logHint = "; see " + filepath.Join(filepath.Base(r.LogDir()), log)
 		if err := os.WriteFile(filepath.Join(r.LogDir(), log), p.output, 0o644); err != nil { //nolint:gosec // a report
 			return fmt.Errorf("keep the output of the tests: %w", err)
 		}
 	}
-	zero := time.Now().Add(-time.Duration(r.Rec.Now()))
+	origin := time.Now().Add(-time.Duration(r.Rec.Now())) // when the history's clock started
 	for _, e := range t.entries {
 		if o := p.tests[e.name]; e.dir == p.dir && (o == pass || o == fail) {
-			r.Measure(e.measurement(), e.name+see, map[string]any{check.FigureFailed: o == fail,
-				check.FigureWaits: p.failedWaits(e.name, t.limit(), zero)})
+			r.Measure(e.measurement(), e.name+logHint, map[string]any{check.FigureFailed: o == fail,
+				check.FigureWaits: p.failedWaits(e.name, t.limit(), origin)})
 		}
 	}
-	by := map[outcome][]string{}
+	testsByOutcome := map[outcome][]string{}
 	for _, name := range slices.Sorted(maps.Keys(p.tests)) {
-		if !strings.Contains(name, "/") { // a subtest that fails takes its test along
-			by[p.tests[name]] = append(by[p.tests[name]], name)
+		if !strings.Contains(name, "/") { // a failed subtest also fails its parent
+			testsByOutcome[p.tests[name]] = append(testsByOutcome[p.tests[name]], name)
 		}
 	}
-	r.Measure(ofPackage+p.dir, strings.TrimPrefix(strings.Join(by[fail], ", ")+see, "; "),
-		map[string]any{check.FigureFailed: p.outcome == fail, passed: len(by[pass]), skipped: len(by[skip]),
-			check.FigureWaits: p.failedWaits("", t.limit(), zero)})
+	r.Measure(packagePrefix+p.dir, strings.TrimPrefix(strings.Join(testsByOutcome[fail], ", ")+logHint, "; "),
+		map[string]any{check.FigureFailed: p.outcome == fail, passed: len(testsByOutcome[pass]),
+			skipped: len(testsByOutcome[skip]), check.FigureWaits: p.failedWaits("", t.limit(), origin)})
 	return nil
 }

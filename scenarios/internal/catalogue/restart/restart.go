@@ -1,5 +1,8 @@
-// Package restart has the scenarios in which nodes restart after edits, purges and expiry. Every
-// replica must then hold what the acknowledged calls had left.
+// Package restart contains the scenarios that check that a restart does not change a stream's content.
+//
+// They run stories: fixed series of publishes, configuration updates, purges and expiries, each on its own stream
+// (see package story). Nodes are killed, stopped or lose power during or right after the stories. Every replica
+// must then hold exactly what the acknowledged calls left in the stream.
 package restart
 
 import (
@@ -21,42 +24,51 @@ import (
 )
 
 const (
-	fault = "restart"
-	// absentHealed is the time in which the comparison of replicas heals a node that has missed an edit.
-	absentHealed = 3 * time.Minute
-	rereadEvery  = 5 * time.Second
+	faultLabel = "restart"
+	// absentHealTimeout is how long the daemon's replica comparison may take to resync a node that missed a
+	// configuration update.
+	absentHealTimeout = 3 * time.Minute
+	rereadEvery       = 5 * time.Second
+
+	// noResync gives a replica no time to be resynced: it must be correct when it is first read.
+	noResync time.Duration = 0
 )
 
-// Figures of a measurement of one replica.
+// Names of the figures recorded for each replica: its expected content and its actual content.
 const (
-	acknowledged = "acknowledged"
-	held         = "held"
+	figureAcknowledged = "acknowledged"
+	figureHeld         = "held"
 )
 
 type streams = []*story.Stream
 
-// Scenarios returns the family "restart".
+// Scenarios returns the scenarios of the family "restart".
 func Scenarios() []engine.Scenario {
-	killAll := []engine.Step{tell(), engine.Inject(fault, faults.Kill(), faults.All()), engine.Heal(fault)}
-	kill := scenario("restart-kill", "all nodes are killed right after", 0, killAll...)
+	killAll := []engine.Step{runStories(), engine.Inject(faultLabel, faults.Kill(), faults.All()), engine.Heal(faultLabel)}
+	kill := scenario("restart-kill", "all nodes are killed right after", noResync, killAll...)
 	kill.Nightly = false
 
-	periodic := scenario("restart-periodic-sync", "all nodes, with --sync 2m, are killed right after", 0, killAll...)
+	periodic := scenario("restart-periodic-sync", "all nodes, with --sync 2m, are killed right after", noResync,
+		killAll...)
 	periodic.Sync = "2m"
 
-	power := scenario("restart-power", "all nodes lose power right after", 0,
-		tell(), engine.PowerFail(fault, faults.All(), 0), engine.Heal(fault))
-	power.Sync, power.PowerFS, power.Needs = "always", true, append(power.Needs, cluster.CapPowerFail)
+	power := scenario("restart-power", "all nodes lose power right after", noResync,
+		runStories(), engine.PowerFail(faultLabel, faults.All(), 0), engine.Heal(faultLabel)) // no unsynced page survives
+	power.Sync = "always"
+	power.PowerFS = true // a file system that can lose unsynced writes
+	power.Needs = append(power.Needs, cluster.CapPowerFail)
 
-	stop := scenario("restart-stop", "all nodes get SIGTERM right after", 0,
-		tell(), engine.Inject(fault, faults.Stop(), faults.All()), engine.Heal(fault))
+	stop := scenario("restart-stop", "all nodes get SIGTERM right after", noResync,
+		runStories(), engine.Inject(faultLabel, faults.Stop(), faults.All()), engine.Heal(faultLabel))
 
-	absent := scenario("restart-absent", "a node is down during", absentHealed,
-		engine.Inject(fault, faults.Kill(), faults.Follower(faults.MetaGroup)), tell(), engine.Heal(fault))
+	absent := scenario("restart-absent", "a node is down during", absentHealTimeout,
+		engine.Inject(faultLabel, faults.Kill(), faults.Follower(faults.MetaGroup)), runStories(), engine.Heal(faultLabel))
 	absent.Seconds = 60
 	return []engine.Scenario{kill, periodic, power, stop, absent}
 }
 
+// scenario returns a scenario that creates the streams, runs steps and then reads every replica. when is the
+// beginning of its description. A replica that differs gets healWithin to be resynced.
 func scenario(name, when string, healWithin time.Duration, steps ...engine.Step) engine.Scenario {
 	return engine.Scenario{
 		Name: name, Family: "restart", Only: cluster.Membershipd, Nightly: true, Seconds: 15, Unsampled: true,
@@ -64,54 +76,64 @@ func scenario(name, when string, healWithin time.Duration, steps ...engine.Step)
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(*engine.Plan) []engine.Step {
 			return slices.Concat(
-				[]engine.Step{engine.StartAll(), engine.Converge("first start"), create(), engine.Converge("with the streams")},
+				[]engine.Step{engine.StartAll(), engine.Converge("first start"), createStreams(),
+					engine.Converge("with the streams")},
 				steps, []engine.Step{engine.WaitHealthy(), readReplicas(healWithin), engine.Converge("at the end")})
 		},
 		Claims: claims,
 	}
 }
 
+// claims requires, for each story and on every node, that the content which readReplicas recorded as figureHeld equals
+// the acknowledged content.
 func claims(r *engine.Run) (cs []reports.Claim) {
 	var targets []string
 	for _, s := range story.All() {
-		targets = append(targets, "BUS/"+s.Name)
+		targets = append(targets, "BUS/"+s.Name) // ACCOUNT/STREAM
 		cs = append(cs, engine.Claim(s.Name, s.Claim+", on every replica.",
-			check.Measured{Names: []string{s.Name}, Nodes: len(r.Plan.Nodes()), Same: [][2]string{{acknowledged, held}}}))
+			check.Measured{Names: []string{s.Name}, Nodes: len(r.Plan.Nodes()),
+				Same: [][2]string{{figureAcknowledged, figureHeld}}}))
 	}
 	return append(cs, engine.ReplicasAgree(targets...), engine.Converged(r), engine.FaultsInForce(r))
 }
 
-func create() engine.Step {
+func createStreams() engine.Step {
 	return withStreams("create a stream for each story", func(ctx context.Context, _ *engine.Run, all streams) error {
-		return each(all, func(s *story.Stream) error { return s.Create(ctx) })
+		return forEachStream(all, func(s *story.Stream) error { return s.Create(ctx) })
 	})
 }
 
-// tell makes the calls in rounds, so that all stories end at the same moment. The steps follow each round.
-func tell(between ...engine.Step) engine.Step {
+// runStories returns a step that runs all stories in rounds of one call each. Shorter stories start later, so that
+// all end in the same round. The steps in between run after every round.
+func runStories(between ...engine.Step) engine.Step {
 	return withStreams("publish, edit, purge and expire", func(ctx context.Context, r *engine.Run, all streams) error {
 		longest := slices.MaxFunc(all, func(a, b *story.Stream) int { return a.Left() - b.Left() })
-		var err error
-		for left := longest.Left(); left > 0 && err == nil; left-- {
-			err = each(all, func(s *story.Stream) error {
-				if left > s.Left() {
+		for left := longest.Left(); left > 0; left-- {
+			err := forEachStream(all, func(s *story.Stream) error {
+				if left > s.Left() { // this story has fewer calls left than there are rounds, so it has not begun
 					return nil
 				}
 				return s.Next(ctx)
 			})
-			for i := 0; i < len(between) && err == nil; i++ {
-				err = between[i].Do(ctx, r)
+			if err != nil {
+				return err
+			}
+			for _, step := range between {
+				if err := step.Do(ctx, r); err != nil {
+					return err
+				}
 			}
 		}
-		return err
+		return nil
 	})
 }
 
-// readReplicas records what each replica holds. One that differs is read again until healWithin is over.
+// readReplicas returns a step that records the content of each replica. A replica that differs from the expected
+// content is read again until healWithin has passed.
 func readReplicas(healWithin time.Duration) engine.Step {
 	return withStreams("read every replica", func(ctx context.Context, r *engine.Run, all streams) error {
 		deadline := time.Now().Add(healWithin)
-		return each(all, func(s *story.Stream) error {
+		return forEachStream(all, func(s *story.Stream) error {
 			for _, node := range r.Plan.Nodes() {
 				got, err := s.ReadReplica(ctx, r.Env, node)
 				for got != s.Want() && time.Now().Before(deadline) && await.Sleep(ctx, rereadEvery) {
@@ -121,13 +143,14 @@ func readReplicas(healWithin time.Duration) engine.Step {
 				if err != nil {
 					return err
 				}
-				r.Measure(s.Name, "", map[string]any{acknowledged: s.Want(), held: got}, node)
+				r.Measure(s.Name, "", map[string]any{figureAcknowledged: s.Want(), figureHeld: got}, node)
 			}
 			return nil
 		})
 	})
 }
 
+// withStreams returns a step that connects a client and calls do with the stream of every story.
 func withStreams(name string, do func(context.Context, *engine.Run, streams) error) engine.Step {
 	return engine.Do(name, func(ctx context.Context, r *engine.Run) error {
 		return r.Env.With(ctx, "stories", func(c *workload.Client) error {
@@ -140,8 +163,8 @@ func withStreams(name string, do func(context.Context, *engine.Run, streams) err
 	})
 }
 
-// each calls f for all streams at once.
-func each(all streams, f func(*story.Stream) error) error {
+// forEachStream calls f for all streams in parallel.
+func forEachStream(all streams, f func(*story.Stream) error) error {
 	var g errgroup.Group
 	for _, s := range all {
 		g.Go(func() error {

@@ -67,9 +67,9 @@ func oneFault(d faults.Definition, on faults.Selector) []engine.Step {
 	}
 	switch d.Name {
 	case "kill-and-wipe":
-		return catalogue.WhileClientsRest("before "+d.Name, steps...)
+		return catalogue.WithClientsPaused("before "+d.Name, steps...)
 	case "wipe": // it needs a stopped node
-		return catalogue.WhileClientsRest("before "+d.Name, engine.Inject("stop-for-wipe", faults.Stop(), on),
+		return catalogue.WithClientsPaused("before "+d.Name, engine.Inject("stop-for-wipe", faults.Stop(), on),
 			engine.Inject(d.Name, d.New, on), engine.Heal(d.Name), engine.Heal("stop-for-wipe"),
 			engine.Converge("after "+d.Name))
 	}

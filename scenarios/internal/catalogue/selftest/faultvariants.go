@@ -15,14 +15,24 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file contains the scenario "fault-variants". It tests the faults and fault parameters that the scenario
+// "every-fault" does not reach.
+//
+// A stored run can be checked again by a later release, which may know more faults. The claims must then cover only
+// the variants that the run had. So one list of variants is frozen (firstVariants), and a run records a note for
+// each variant beyond that list (laterVariants).
+//
+// These scenarios test the harness, not the server. Each fault has probes that measure whether it is active. A variant
+// passes if the probes see the fault only while it is injected. Faults that the backend cannot inject are left out.
+
 // A variant is a fault with its victims and parameters.
 type variant struct {
 	label, fault string
 	victims      []cluster.NodeID
-	args         string
+	args         string // the fault's parameters as JSON; "" for the defaults
 }
 
-// variantTopology has each kind of link, and nodes that have no link to each other.
+// variantTopology returns a topology with every kind of link, and with nodes that have no link to each other.
 func variantTopology() cluster.Topology {
 	return cluster.Topology{Clusters: []cluster.Site{
 		{Name: "east", Nodes: cluster.Numbered(1, 3)},
@@ -31,8 +41,8 @@ func variantTopology() cluster.Topology {
 	}}
 }
 
-// firstVariants are those that every stored run has, so the list does not change. They are the mechanisms
-// that only a parameter reaches, and then faults that every-fault does not have.
+// firstVariants returns the variants that every stored run has, so this list must not change. It has the mechanisms
+// that only a parameter selects, followed by faults that "every-fault" does not cover.
 func firstVariants() []variant {
 	n2, west, leaf := []cluster.NodeID{"n2"}, []cluster.NodeID{"n4", "n5"}, []cluster.NodeID{"leaf1"}
 	return []variant{
@@ -56,10 +66,10 @@ func firstVariants() []variant {
 	}
 }
 
-// laterVariants has each fault on nodes that neither every-fault nor [firstVariants] has.
-func laterVariants() (all []variant) {
+// laterVariants returns a variant for each node fault that neither "every-fault" nor [firstVariants] covers.
+func laterVariants() (variants []variant) {
 	covered := map[string]bool{}
-	for _, d := range faults.Catalogue() {
+	for _, d := range faults.Catalogue() { // the faults of "every-fault"
 		covered[d.Name] = true
 	}
 	for _, v := range firstVariants() {
@@ -67,16 +77,17 @@ func laterVariants() (all []variant) {
 	}
 	for _, d := range faults.Definitions() {
 		if !covered[d.Name] && d.Group != faults.GroupOperator && d.On != faults.OnApp {
-			all = append(all, variant{d.Name, d.Name, []cluster.NodeID{"n2", "n3", "n1"}[:d.MinVictims], ""})
+			// Take as few victims as the fault needs, starting with n2 as most of the first variants do.
+			victims := []cluster.NodeID{"n2", "n3", "n1"}[:d.MinVictims]
+			variants = append(variants, variant{label: d.Name, fault: d.Name, victims: victims})
 		}
 	}
-	return all
+	return variants
 }
 
 const plannedNote = "planned variant"
 
-// note records that a run has a later variant. The next release may have more, and must not miss them in a
-// stored bundle.
+// note returns a step that records that the run includes v. See [plannedVariants].
 func (v variant) note() engine.Step {
 	return engine.Do("note the variant "+v.label, func(_ context.Context, r *engine.Run) error {
 		r.Note(plannedNote, v.label)
@@ -84,20 +95,21 @@ func (v variant) note() engine.Step {
 	})
 }
 
-// noted returns those of the later variants that a run has.
-func noted(r *engine.Run, later []variant) (all []variant) {
+// plannedVariants returns the variants in later for which the run has a note.
+func plannedVariants(r *engine.Run, later []variant) (variants []variant) {
 	r.Rec.Last(func(h *history.History) {
 		for _, v := range later {
 			isNote := func(e history.Event) bool { return e.Name == plannedNote && e.Detail == v.label }
 			if slices.ContainsFunc(h.Events, isNote) {
-				all = append(all, v)
+				variants = append(variants, v)
 			}
 		}
 	})
-	return all
+	return variants
 }
 
-// definition is the fault under the variant's label, with a New that has its parameters.
+// definition returns the fault's definition, renamed to the variant's label and with a New function that applies
+// the variant's victims and parameters.
 func (v variant) definition(seed uint64) (faults.Definition, error) {
 	d, _ := faults.Lookup(v.fault)
 	call := faults.Call{Target: faults.Target{Nodes: v.victims}, Victims: v.victims, Args: []byte(v.args), Seed: seed}
@@ -105,19 +117,20 @@ func (v variant) definition(seed uint64) (faults.Definition, error) {
 		return d, fmt.Errorf("plan %s: %w", v.label, err)
 	}
 	d.Name, d.New = v.label, func(...cluster.NodeID) faults.Fault {
-		f, _ := d.Make(call) // Check has made it once
+		f, _ := d.Make(call) // Check has validated the call
 		return f
 	}
 	return d, nil
 }
 
-// FaultVariants takes each variant through its stages twice: not injected, and then injected. Faults
-// that edit files come after the clients have read everything back: nats-server does not promise to
-// survive them.
+// FaultVariants returns the scenario "fault-variants". It runs each variant twice: once without injecting the
+// fault, as a negative control, and once for real. Faults that edit files run after the clients have read
+// everything back, because nats-server does not promise to survive them.
 func FaultVariants() engine.Scenario { return faultVariants(laterVariants()) }
 
 func faultVariants(later []variant) engine.Scenario {
 	return engine.Scenario{
+		// Control runs the scenario against plain nats-server.
 		Name: "fault-variants", Family: "faults", Seconds: 160, Nightly: true, Control: true, PowerFS: true,
 		Doc: "faults on gateways, leaf links, clients and files are measured in force and gone, and as not in force " +
 			"if they are not injected",
@@ -136,21 +149,23 @@ func faultVariants(later []variant) engine.Scenario {
 			}
 			for _, v := range later {
 				notes = append(notes, v.note())
-				add(v, p.Seed) // a draw would shift those that follow
+				add(v, p.Seed) // drawing from p.Rand would change all later random choices
 			}
 			return slices.Concat(notes, traffic.UnderLoad(traffic.Writers(p), underLoad...), afterwards)
 		},
 		Claims: func(r *engine.Run) (cs []reports.Claim) {
-			for _, v := range slices.Concat(firstVariants(), noted(r, later)) {
-				if d, err := v.definition(0); err == nil && possible(r, d) {
+			for _, v := range slices.Concat(firstVariants(), plannedVariants(r, later)) {
+				if d, err := v.definition(0); err == nil && possible(r, d) { // claims do not depend on the seed
 					cs = append(cs, measuredClaim(d), noopClaim(d))
 				}
 			}
-			return append(cs, traffic.StreamIntact(100), traffic.KVLinearizable(r, 60), traffic.KVDurable())
+			const minAcked, minKVOps = 100, 60
+			return append(cs, traffic.StreamIntact(minAcked), traffic.KVLinearizable(r, minKVOps), traffic.KVDurable())
 		},
 	}
 }
 
+// steps returns the steps for one variant, and reports whether its fault edits a node's files.
 func (v variant) steps(seed uint64) (steps []engine.Step, editsFiles bool) {
 	d, err := v.definition(seed)
 	if err != nil {
@@ -164,7 +179,7 @@ func (v variant) steps(seed uint64) (steps []engine.Step, editsFiles bool) {
 		engine.Settle("after "+d.Name, variantRecovery),
 	}
 	for i, s := range steps {
-		steps[i] = ifPossible(d, s)
+		steps[i] = ifPossible(d, s) // skips the step if the backend cannot inject the fault
 	}
 	return steps, slices.Contains(d.Needs(), cluster.CapStorage)
 }
@@ -173,11 +188,14 @@ func (v variant) steps(seed uint64) (steps []engine.Step, editsFiles bool) {
 // anyway.
 const variantRecovery = 30 * time.Second
 
+// measuredClaim claims that the fault's probes found it absent before the injection, active during it, and gone
+// afterwards. The space after the name keeps it from matching faults with longer names.
 func measuredClaim(d faults.Definition) reports.Claim {
 	return engine.Claim("fault-"+d.Name, d.Name+" was measured absent, then in force, then gone.",
 		check.Faults{Min: 1, Names: []string{d.Name + " "}})
 }
 
+// noopClaim returns a negative control: the probes must not find a fault active that was never injected.
 func noopClaim(d faults.Definition) reports.Claim {
 	return engine.NegativeControl("noop-"+d.Name, d.Name+" was in force. (Must fail: it was not injected.)",
 		check.CodeNotInForce, check.Faults{Min: 1, Noop: true, Names: []string{"noop-" + d.Name + " "}})

@@ -1,4 +1,5 @@
-// Package uploads has a bucket's leader fail while clients replace its objects.
+// Package uploads contains the scenario in which an object store's leader fails while clients replace objects.
+// Afterwards, either the old or the new version of each object must be completely readable.
 package uploads
 
 import (
@@ -13,10 +14,13 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// Scenario is for membershipd alone: nats-server does not look at what a Put has stored.
+// Scenario returns the scenario "object-failover". It runs only on membershipd, because nats-server does not verify
+// what a Put has stored.
 func Scenario() engine.Scenario {
 	return engine.Scenario{
-		Name: "object-failover", Family: "object-failover", Only: cluster.Membershipd, Seconds: 25, Unsampled: true,
+		Name: "object-failover", Family: "object-failover", Only: cluster.Membershipd,
+		Seconds:   25,   // the expected duration
+		Unsampled: true, // no claim needs polls of the health endpoints
 		Doc: "a bucket's leader is killed, stopped and frozen while clients replace objects: the old or the new " +
 			"version of each is readable",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
@@ -26,23 +30,27 @@ func Scenario() engine.Scenario {
 				loseLeader("kill", faults.Kill(), time.Second),
 				loseLeader("stop", faults.Stop(), time.Second),
 				loseLeader("pause", faults.Pause(), catalogue.LeaderSilentFor),
-				[]engine.Step{engine.MoreOps(2 * clients), engine.PauseLoad(), engine.Converge("at the end"),
+				[]engine.Step{engine.MoreOps(2 * clientCount), engine.PauseLoad(), engine.Converge("at the end"),
 					engine.ReadBackWithin(time.Minute)})
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			return []reports.Claim{
 				engine.Claim("objects-readable", "Each object can be read whole, in its last acknowledged version or a "+
-					"later one.", check.KVDurable{Target: bucket, MinKeys: 2 * clients}),
+					"later one.", check.KVDurable{Target: bucket, MinKeys: 2 * clientCount}),
 				engine.Converged(r), engine.FaultsInForce(r),
-				engine.EnoughTraffic(check.Preconditions{MinOps: 8 * clients, MinBefore: clients, MinAfter: clients,
+				// The run proves nothing unless clients succeeded before and after the faults, and the bucket was read
+				// back completely (Drained).
+				engine.EnoughTraffic(check.Preconditions{MinOps: 8 * clientCount, MinBefore: clientCount, MinAfter: clientCount,
 					Drained: []string{bucket}}),
 			}
 		},
 	}
 }
 
-// loseLeader takes a time that is longer than the election.
-func loseLeader(name string, fault faults.Constructor, lasts time.Duration) []engine.Step {
-	return []engine.Step{engine.MoreOps(2 * clients), engine.Inject(name, fault, faults.Leader("BUS/"+stream)),
-		engine.Hold("the leader is away", lasts), engine.Heal(name), engine.Converge("after the " + name)}
+// loseLeader returns steps that wait for two more successful operations per client on average, and then inject fault
+// into the object store's leader. duration must be longer than an election.
+func loseLeader(name string, fault faults.Constructor, duration time.Duration) []engine.Step {
+	// BUS is membershipd's account for application streams.
+	return []engine.Step{engine.MoreOps(2 * clientCount), engine.Inject(name, fault, faults.Leader("BUS/"+stream)),
+		engine.Hold("the leader is away", duration), engine.Heal(name), engine.Converge("after the " + name)}
 }

@@ -1,6 +1,9 @@
-// Package waitfor has steps that wait until the claims of a scenario have their evidence. The steps read
-// what is needed from the claims, so a wait cannot be shorter than its bound. They judge nothing:
-// the run goes on after the limit, and the claim then fails with its figure.
+// Package waitfor provides steps that wait until a scenario's claims have enough evidence to be checked.
+//
+// A fixed wait is either too short on a slow machine or wastes time on a fast one. These steps instead poll the
+// history recorded so far. They derive their timeouts from the claims' parameters, so a wait is never cut off
+// before the claim's limit. A timeout is not an error: the run continues, and the claim later reports what was
+// measured.
 package waitfor
 
 import (
@@ -17,15 +20,19 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
+// A claim is a statement about the run that a checker verifies from the history, with the verdict pass, fail or
+// inconclusive. A mark is a named moment in the history, and a claim's window is the time between two marks.
+
 const (
-	poll = 200 * time.Millisecond
-	// overtime follows a bound, so that a failure shows how long one more election took.
+	pollInterval = 200 * time.Millisecond
+	// overtime is added to a claim's limit, so that a failed claim shows how long one more election took.
 	overtime = 10 * time.Second
-	// unbounded is the limit for a claim without a bound: an election or two, on a busy machine.
-	unbounded = 40 * time.Second
+	// defaultTimeout applies to a claim without a time limit. It allows an election or two on a busy machine.
+	defaultTimeout = 40 * time.Second
 )
 
-// claim is a claim that must hold, with the parameters that say what it needs.
+// claim is a claim that must hold, with the checker parameters that determine what to wait for. The exported fields
+// are decoded from spec.Params, and are zero if the checker has no such parameter.
 type claim struct {
 	id   string
 	spec check.Spec
@@ -37,64 +44,74 @@ type claim struct {
 	minimums
 }
 
-func (c claim) by(checkers ...check.Checker) bool {
+func (c claim) usesChecker(checkers ...check.Checker) bool {
 	return slices.ContainsFunc(checkers, func(x check.Checker) bool { return x.Name() == c.spec.Checker })
 }
 
-// Evidence waits for the claims whose window ends at a mark. A claim that clients are served must
-// hold for the time since this step began: earlier successes may precede the effect of a fault. Any
-// other claim must no longer be inconclusive.
+// Evidence returns a step that waits for the claims whose window ends at mark. It checks them as if the mark were
+// set now.
 //
-// Put an [engine.Hold] first if the fault needs time to take effect, or if a claim says that
-// something never happens.
+// A claim that clients are served must pass for the time since this step began, because earlier successes may
+// predate the fault's effect. Any other claim only needs to be no longer inconclusive.
+//
+// Put an [engine.Hold] before this step if the fault needs time to take effect, or if a claim says that something
+// never happens.
 func Evidence(mark string) engine.Step {
 	return engine.Do("wait for the evidence up to "+mark, func(ctx context.Context, r *engine.Run) error {
 		began := r.Rec.Now()
 		return wait(ctx, r, func(c claim) bool { return c.Window.To == mark }, func(c claim, h history.History) bool {
 			h = withMark(h, mark, r.Rec.Now())
-			if c.by(check.Availability{}, check.ClientGaps{}) || c.Want == check.WantEnds200 {
-				return c.judge(withMark(h, c.Window.From, began)).Verdict == check.Pass
+			// WantEnds200 asks that a health endpoint returns 200 at the end of the window.
+			isAboutService := c.usesChecker(check.Availability{}, check.ClientGaps{}) || c.Want == check.WantEnds200
+			if isAboutService {
+				return c.evaluate(withMark(h, c.Window.From, began)).Verdict == check.Pass
 			}
-			return c.judge(h).Verdict != check.Inconclusive
+			return c.evaluate(h).Verdict != check.Inconclusive
 		})
 	}).As(engine.StepSpec{Verb: verb.WaitEvidence, Label: mark})
 }
 
-// withMark sets a mark in a copy of the history. Checkers see the first mark of a name.
+// withMark returns a copy of the history with a mark prepended. Checkers use the first mark with a given name, so
+// it overrides any existing mark.
 func withMark(h history.History, name string, at int64) history.History {
 	h.Events = append([]history.Event{{Kind: "mark", Name: name, At: at}}, h.Events...)
 	return h
 }
 
-func (c claim) judge(h history.History) check.Result {
-	res, _ := c.spec.Run(&h) // inconclusive after an error, which the proof reports
+func (c claim) evaluate(h history.History) check.Result {
+	res, _ := c.spec.Run(&h) // an error makes the result inconclusive, and the proof reports it later
 	return res
 }
 
-func (c claim) limit() time.Duration {
+func (c claim) timeout() time.Duration {
 	if bound := max(c.MaxGap, c.Within); bound > 0 {
 		return time.Duration(bound*float64(time.Second)) + overtime
 	}
-	return unbounded
+	return defaultTimeout
 }
 
-// wait returns when each selected claim has its evidence, or is past its limit.
-func wait(ctx context.Context, r *engine.Run, selected func(claim) bool, has func(claim, history.History) bool) error {
+// wait blocks until each selected claim has its evidence or has timed out. It ignores negative controls, which are
+// claims that must fail.
+func wait(ctx context.Context, r *engine.Run, selected func(claim) bool,
+	hasEvidence func(claim, history.History) bool) error {
 	var claims []claim
-	for _, made := range r.Scenario.Claims(r) {
-		c := claim{id: made.ID, spec: made.Spec.Sparser(r.Settings.Density)}
+	for _, original := range r.Scenario.Claims(r) {
+		// Sparser lowers the minimum counts for a run that sends only a fraction (Density) of the usual traffic.
+		c := claim{id: original.ID, spec: original.Spec.Sparser(r.Settings.Density)}
 		if err := json.Unmarshal(c.spec.Params, &c); err != nil {
 			return fmt.Errorf("read the parameters of %s: %w", c.id, err)
 		}
-		if !made.NegativeControl() && selected(c) {
+		if !original.NegativeControl() && selected(c) {
 			claims = append(claims, c)
 		}
 	}
 	began := time.Now()
-	await.Until(ctx, poll, func() bool {
-		var h history.History // the recorder only appends, so clients need not wait for the checkers
+	await.Until(ctx, pollInterval, func() bool {
+		// The recorder only appends, so a shallow copy is safe to read without blocking the clients.
+		var h history.History
 		r.Rec.Last(func(now *history.History) { h = *now })
-		return !slices.ContainsFunc(claims, func(c claim) bool { return time.Since(began) < c.limit() && !has(c, h) })
+		isPending := func(c claim) bool { return time.Since(began) < c.timeout() && !hasEvidence(c, h) }
+		return !slices.ContainsFunc(claims, isPending)
 	})
 	return ctx.Err()
 }

@@ -47,7 +47,7 @@ func FirstTurn(ctx context.Context, s engine.Scenario, progress func(engine.Prog
 	if err != nil {
 		return ctx, func() {} // Enter has already reported the error
 	}
-	return queue.TakeFirstTurn(ctx, machine.Dir, s.Name, label.IsTimed(s), reporter(s, Queued, progress))
+	return queue.TakeFirstTurn(ctx, machine.Dir, s.Name, label.MeasuresFailover(s), reporter(s, Queued, progress))
 }
 
 // reporter returns a function that reports why s is waiting, at most once per reportEvery.
