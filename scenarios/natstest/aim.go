@@ -8,55 +8,62 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/app/tap"
 )
 
-// DropPublishAck lets each stream in use store the program's next publish, and drops the ack. A retry
-// without Nats-Msg-Id is then stored twice.
+// The faults in this file hit single messages instead of nodes. The proxy between the program and the servers (the
+// tap) is armed with a fault, and applies it when a matching message passes.
+
+// DropPublishAck lets each stream in use store the program's next publish, but drops the publish ack. If the program
+// retries without a Nats-Msg-Id header, the message is stored twice.
 //
-// Like the other faults that wait for a message, it returns at once. [Cluster.Verify] fails if it has
-// hit nothing.
-func (c *Cluster) DropPublishAck() { c.aim(tap.DropPublishAck) }
+// Like the other faults that wait for a message, DropPublishAck returns immediately. [Cluster.Verify] fails the test
+// if no message has triggered the fault.
+func (c *Cluster) DropPublishAck() { c.arm(tap.DropPublishAck) }
 
-// DropPublish drops the next publish to each stream that has acknowledged one before.
-func (c *Cluster) DropPublish() { c.aim(tap.DropPublish) }
+// DropPublish drops the next publish to each stream that has already acknowledged a publish.
+func (c *Cluster) DropPublish() { c.arm(tap.DropPublish) }
 
-// DeliverTwice loses the next ack to each consumer in use. The message comes again at once.
-func (c *Cluster) DeliverTwice() { c.aim(tap.DeliverTwice) }
+// DeliverTwice drops the program's next ack to each consumer in use, and has the message redelivered immediately.
+func (c *Cluster) DeliverTwice() { c.arm(tap.DeliverTwice) }
 
-// CutBeforeAck breaks the connection in place of the next ack to each consumer in use. The message
-// comes again after AckWait.
-func (c *Cluster) CutBeforeAck() { c.aim(tap.CutBeforeAck) }
+// CutBeforeAck closes the connection instead of forwarding the program's next ack to each consumer in use. The message
+// is redelivered after AckWait.
+func (c *Cluster) CutBeforeAck() { c.arm(tap.CutBeforeAck) }
 
-// aimedFaults are those that [Cluster.Do] knows by name.
-var aimedFaults = []string{tap.DropPublishAck, tap.DropPublish, tap.DeliverTwice, tap.CutBeforeAck}
+// messageFaults are the names under which [Cluster.Do] accepts the faults in this file.
+var messageFaults = []string{tap.DropPublishAck, tap.DropPublish, tap.DeliverTwice, tap.CutBeforeAck}
 
-// aimed is a fault that waits for a message.
-type aimed struct {
-	fault  string
-	hits   <-chan tap.Hit
-	struck bool
-	disarm context.CancelFunc
+// armedFault is a fault that waits for a message.
+type armedFault struct {
+	fault     string
+	hits      <-chan tap.Hit
+	triggered bool
+	disarm    context.CancelFunc
 }
 
-func (c *Cluster) aim(fault string) {
+// arm arms the proxy with a fault.
+func (c *Cluster) arm(fault string) {
 	p := &c.program
 	ctx, cancel := context.WithCancel(c.t.Context())
-	p.aimed = append(p.aimed, &aimed{fault: fault, hits: p.tap.ArmFault(ctx, fault, p.instance), disarm: cancel})
+	p.armed = append(p.armed, &armedFault{fault: fault, hits: p.tap.ArmFault(ctx, fault, p.instance), disarm: cancel})
 }
 
-// recordHits puts what aimed faults have struck into the history, and names those that still wait.
+// recordHits adds the messages that armed faults have hit to the history. It returns a problem for each fault that has
+// not hit a message yet.
 func (c *Cluster) recordHits() (waiting []problem) {
 	c.t.Helper()
-	for _, a := range c.program.aimed {
+	for _, a := range c.program.armed {
 		for range len(a.hits) {
-			hit, label := <-a.hits, c.label()
-			a.struck = true
+			hit := <-a.hits
+			label := c.nextLabel()
+			a.triggered = true
 			c.t.Logf("%s: %s", label, hit.Text)
+			// The fault is instantaneous, so it becomes active and is healed at the same time.
 			for _, stage := range []history.Stage{history.StageInForce, history.StageHealing, history.StageHealed} {
 				c.env.Recorder.Event(history.Event{At: hit.At, Name: label + " " + a.fault, Stage: stage,
 					Detail: hit.Text}.OfFault(a.fault, 0))
 			}
 		}
-		if !a.struck {
-			waiting = append(waiting, problem{mayPass: true,
+		if !a.triggered {
+			waiting = append(waiting, problem{mayPass: true, // Verify waits, because the message may still come
 				text: fmt.Sprintf("%s has hit no message: call it before the program publishes or acknowledges", a.fault)})
 		}
 	}
@@ -64,8 +71,8 @@ func (c *Cluster) recordHits() (waiting []problem) {
 }
 
 func (c *Cluster) disarm() {
-	for _, a := range c.program.aimed {
+	for _, a := range c.program.armed {
 		a.disarm()
 	}
-	c.program.aimed = nil
+	c.program.armed = nil
 }

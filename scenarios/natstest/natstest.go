@@ -83,7 +83,7 @@ type Cluster struct {
 	active  []string // the labels of the faults in force
 	steps   int
 
-	program  tapped
+	program  programState
 	patience time.Duration
 }
 

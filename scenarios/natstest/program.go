@@ -13,22 +13,26 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
+// This file connects the program under test to the test cluster. The program connects through a proxy that records its
+// traffic, from which [Cluster.Verify] later checks its behaviour.
+
 const (
 	programName   = "program"
 	connectWithin = 5 * time.Second
 )
 
-// tapped is the program under test, as the proxy between it and the servers sees it.
-type tapped struct {
+// programState is the state of the program under test and of the tap, the proxy that records its traffic.
+type programState struct {
 	tap      *tap.Tap
 	instance *tap.Instance
 	url      string
 	excerpts excerpts
-	rules    []history.Rule
-	allowed  []string
-	aimed    []*aimed
+	rules    []history.Rule // from Follows
+	allowed  []string       // failure codes, from Allow
+	armed    []*armedFault
 }
 
+// startTap starts the proxy, which runs until the test ends.
 func (c *Cluster) startTap() (err error) {
 	p := &c.program
 	if p.tap, err = tap.New(tap.Options{Recorder: c.env.Recorder, Inspect: p.excerpts.inspect}); err != nil {
@@ -42,11 +46,12 @@ func (c *Cluster) startTap() (err error) {
 	return err
 }
 
-// URL lists an address for each node, for nats.Connect or for a program in any language. All traffic
-// through them is recorded for [Cluster.Verify].
+// URL returns a comma-separated list with one address for each node, for nats.Connect or for a program in any
+// language. The addresses belong to a proxy that records all traffic for [Cluster.Verify].
 func (c *Cluster) URL() string { return c.program.url }
 
-// JetStream returns a client that is connected to [Cluster.URL], and reconnects for ever.
+// JetStream returns a new client that is connected to [Cluster.URL] and never stops reconnecting. It is closed when
+// the test ends.
 func (c *Cluster) JetStream() jetstream.JetStream {
 	c.t.Helper()
 	nc, err := c.env.Dial(c.t.Context(), programName, strings.Split(c.URL(), ","))
@@ -69,19 +74,22 @@ func (c *Cluster) JetStream() jetstream.JetStream {
 // Deprecated: every connection to [Cluster.URL] is recorded.
 func (c *Cluster) Record(js jetstream.JetStream) jetstream.JetStream { return c.env.Record(js) }
 
-// Received remembers that the program under test has received a message. [Cluster.Verify] then also
-// fails if a stored message was never received. Any goroutine may call it.
+// Received records that the program under test has received m. Once it has been called for a stream, [Cluster.Verify]
+// also fails if any message stored in that stream was never received, unless the stream is a work queue. Received is
+// safe to call from any goroutine.
 func (c *Cluster) Received(m jetstream.Msg) {
 	if err := c.env.Received(m); err != nil {
 		c.t.Error(err)
 	}
 }
 
-// Rule says what follows what in a program.
+// Rule states that each message of one kind (a cause) must lead to a message of another kind (its effect). See
+// [Cluster.Follows].
 type Rule = history.Rule
 
-// Follows lets [Cluster.Verify] fail if the program acknowledges a message without its effect, repeats
-// the effect, or stops reading. Call it before the program connects.
+// Follows declares a rule that the program must obey. [Cluster.Verify] then fails if the program acknowledges a cause
+// without publishing its effect, publishes the effect twice, or stops consuming. Call Follows before the program
+// connects.
 //
 //	c.Follows(natstest.Rule{Each: "orders.*", LeadsTo: "invoices.*", By: "order"})
 func (c *Cluster) Follows(r Rule) {
@@ -92,11 +100,11 @@ func (c *Cluster) Follows(r Rule) {
 	c.program.rules = append(c.program.rules, r)
 }
 
-// Allow turns failures of the program into warnings, by the codes that [Cluster.Verify] prints. A
-// test that expects a publish to fail allows "publish-lost".
+// Allow downgrades the program's failures with the given codes to warnings. [Cluster.Verify] prints the code of each
+// failure. For example, a test that expects a publish to fail allows "publish-lost".
 func (c *Cluster) Allow(codes ...string) { c.program.allowed = append(c.program.allowed, codes...) }
 
-// history returns what was recorded so far.
+// history returns a snapshot of the events, traffic and deliveries recorded so far.
 func (c *Cluster) history() (h *history.History) {
 	c.env.Recorder.Last(func(all *history.History) {
 		h = &history.History{Start: all.Start, Events: slices.Clone(all.Events), Traffic: slices.Clone(all.Traffic),

@@ -13,21 +13,23 @@ import "testing"
 //		c.Verify()
 //	})
 //
-// The seed decides the delay of each packet, the order of goroutines, and all random numbers. Simulate
-// stops at the first seed that fails, and prints the command that repeats its run exactly.
+// The seed determines the delay of each packet, the scheduling of goroutines, and all random numbers. Simulate stops
+// at the first seed that fails, and prints a command that reproduces that run exactly.
 //
-// The package's tests are built again, for a simulated machine. There each seed runs TestMain and
-// this test from its beginning, without the host's environment, network and child processes. The
-// module's files can be read. What body does to variables and files stays there, so check results
-// inside it.
+// Simulate recompiles the package's tests to WebAssembly, to run on a simulated machine. For each seed, TestMain and
+// the calling test run there from the beginning. They can read the module's files, but have no access to the host's
+// environment or network, and cannot start processes. Changes that body makes to variables and files are not visible
+// on the host, so check all results inside body.
 func Simulate(t *testing.T, o Options, body func(t *testing.T, c *Cluster)) {
 	t.Helper()
-	// The name of the subtest tells several calls apart, on the host and in the simulation alike.
+	// Package testing numbers subtests of the same name, which identifies each call of Simulate in a test both on the
+	// host and in the simulation.
 	t.Run("simulated", func(t *testing.T) {
 		t.Helper()
 		simulate(t, o, body)
 	})
 }
 
-// The simulated test writes one of these files when it ends. Its exit code is 0 even if body never ran.
+// The simulated test reports its result by creating one of these files. The exit code is not enough, because it is
+// also 0 if body never ran.
 const passedFile, skippedFile = "/passed", "/skipped"

@@ -11,7 +11,8 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
-// simulate runs body once: this test is the harness of a world.
+// simulate is the half of [Simulate] that runs inside a simulated world. It starts the cluster that the host's job
+// describes, and calls body once. See simulate_host.go for the other half.
 func simulate(t *testing.T, o Options, body func(*testing.T, *Cluster)) {
 	t.Helper()
 	var config *cluster.ServerConfig
@@ -22,13 +23,14 @@ func simulate(t *testing.T, o Options, body func(*testing.T, *Cluster)) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { tellHost(t) })
+	t.Cleanup(func() { writeResultFile(t) })
 	job.Build.Path = simulated.Program(job.Build)
 	set := engine.Settings{Backend: inside.Backend{Nodes: len(job.Nodes())}, Build: job.Build, Seed: job.Seed}
 	body(t, start(t, o, config, set))
 }
 
-func tellHost(t *testing.T) {
+// writeResultFile tells the host that the test passed or was skipped. A failed test writes no file.
+func writeResultFile(t *testing.T) {
 	file := passedFile
 	switch {
 	case t.Failed():

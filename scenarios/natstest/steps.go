@@ -12,10 +12,14 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file has the methods with which a test injects faults. Each becomes a step of the scenario engine, which c.play
+// runs at once, failing the test on an error. Every step has a unique label, and c.active holds the labels of the
+// faults that have not been healed (ended) yet.
+
 // Kill ends nodes with SIGKILL.
 func (c *Cluster) Kill(nodes ...cluster.NodeID) { c.t.Helper(); c.Inject(faults.Kill(), nodes...) }
 
-// Pause freezes nodes. Their connections stay open and do not answer.
+// Pause freezes nodes. Their connections stay open, but the nodes do not respond.
 func (c *Cluster) Pause(nodes ...cluster.NodeID) { c.t.Helper(); c.Inject(faults.Pause(), nodes...) }
 
 // Partition cuts nodes off from all others. Their clients stay connected, but JetStream does not
@@ -25,34 +29,37 @@ func (c *Cluster) Partition(nodes ...cluster.NodeID) {
 	c.Inject(faults.Partition(), nodes...)
 }
 
-// Inject injects a fault of package faults, and returns when it is in force. [Cluster.Heal] ends it.
+// Inject injects a fault from package faults, and returns once the fault is active. [Cluster.Heal] ends it.
 func (c *Cluster) Inject(fault faults.Constructor, nodes ...cluster.NodeID) {
 	c.t.Helper()
-	c.begin(engine.Inject(c.label(), fault, faults.Nodes(nodes...)), true)
+	const needsHeal = true
+	c.runStep(engine.Inject(c.nextLabel(), fault, faults.Nodes(nodes...)), needsHeal)
 }
 
-// Do does a fault or an operator action as an experiment file names it, and returns when a probe has
-// seen it. params is a JSON object, or "" for the defaults. [Cluster.Heal] ends a fault.
+// Do injects a fault or performs an operator action, and returns once its effect has been observed. action and target
+// are written as in an experiment file. params is a JSON object, or "" for the defaults. [Cluster.Heal] ends a fault.
 //
 //	c.Do("step-down", "leader of ORDERS/billing", "")
 //	c.Do("edit-stream", "ORDERS", `{"set": {"max_age": "1h"}}`)
 func (c *Cluster) Do(action, target, params string) {
 	c.t.Helper()
-	if slices.Contains(aimedFaults, action) {
+	if slices.Contains(messageFaults, action) {
 		if target+params != "" {
 			c.t.Fatalf("%s waits for a message of the program, and takes no target and no parameters", action)
 		}
-		c.aim(action)
+		c.arm(action)
 		return
 	}
-	step, lasts, err := c.compile(action, target, json.RawMessage(params))
+	step, needsHeal, err := c.compile(action, target, json.RawMessage(params))
 	if err != nil {
 		c.t.Fatalf("%s %s: %v", action, target, err)
 	}
-	c.begin(step, lasts)
+	c.runStep(step, needsHeal)
 }
 
-func (c *Cluster) compile(action, target string, params json.RawMessage) (_ engine.Step, lasts bool, err error) {
+// compile validates the arguments of [Cluster.Do] and turns them into a step. needsHeal reports whether the step is a
+// fault that stays active until it is healed.
+func (c *Cluster) compile(action, target string, params json.RawMessage) (_ engine.Step, needsHeal bool, err error) {
 	d, ok := faults.Lookup(action)
 	if !ok {
 		return engine.Step{}, false, errors.New("no fault or action has this name; see 'chaos list --faults'")
@@ -60,26 +67,30 @@ func (c *Cluster) compile(action, target string, params json.RawMessage) (_ engi
 	if d.On == faults.OnApp {
 		return engine.Step{}, false, errors.New("it needs the application as a process of its own; see 'chaos init'")
 	}
-	s := engine.StepSpec{Verb: d.Name, Label: c.label(), Args: params}
+	s := engine.StepSpec{Verb: d.Name, Label: c.nextLabel(), Args: params}
 	if s.Target, err = faults.ParseTarget(target, d.On, c.run.Plan.Topology); err != nil {
 		return engine.Step{}, false, err
 	}
-	if err := errors.Join(d.Check(s.Target, params, c.run.Plan.Topology), c.canPlay(d, s)); err != nil {
+	if err := errors.Join(d.Check(s.Target, params, c.run.Plan.Topology), c.checkRequirements(d, s)); err != nil {
 		return engine.Step{}, false, err
 	}
 	specs := []engine.StepSpec{s}
-	if lasts = !d.Has(faults.Instant) && s.Target.Role != faults.RoleEach; lasts {
+	// An instant action has nothing to end, and a step on each node in turn heals one node before it goes on.
+	needsHeal = !d.Has(faults.Instant) && s.Target.Role != faults.RoleEach
+	// Compile the step together with its heal step, so that the fault lasts. Only the first step is returned.
+	if needsHeal {
 		specs = append(specs, engine.StepSpec{Verb: verb.Heal, Of: s.Label})
 	}
 	steps, err := engine.Compile(specs)
 	if err != nil {
 		return engine.Step{}, false, err
 	}
-	return steps[0], lasts, nil
+	return steps[0], needsHeal, nil
 }
 
-// canPlay returns what the cluster lacks for a step. It was made before its steps were known.
-func (c *Cluster) canPlay(d faults.Definition, s engine.StepSpec) error {
+// checkRequirements returns an error if the cluster lacks something that the step needs. Unlike a scenario's cluster,
+// it was created before its steps were known.
+func (c *Cluster) checkRequirements(d faults.Definition, s engine.StepSpec) error {
 	if why := c.run.Settings.Backend.Capabilities().Missing(d.NeedsFor(s.Target, s.Args)...); why != "" {
 		return errors.New(why)
 	}
@@ -92,16 +103,18 @@ func (c *Cluster) canPlay(d faults.Definition, s engine.StepSpec) error {
 	return nil
 }
 
-func (c *Cluster) label() string {
+// nextLabel returns a new, unique label for a step.
+func (c *Cluster) nextLabel() string {
 	c.steps++
 	return fmt.Sprintf("step-%d", c.steps)
 }
 
-func (c *Cluster) begin(step engine.Step, lasts bool) {
+// runStep runs a step. If needsHeal is set, it remembers the step for [Cluster.Heal].
+func (c *Cluster) runStep(step engine.Step, needsHeal bool) {
 	c.t.Helper()
 	c.play(step)
 	c.t.Logf("%s: %s on %s", step.Spec.Label, step.Spec.Verb, step.Spec.Target)
-	if lasts {
+	if needsHeal {
 		c.active = append(c.active, step.Spec.Label)
 	}
 }
@@ -117,8 +130,8 @@ func (c *Cluster) Heal() {
 	c.wait()
 }
 
-// Restart ends all faults, and restarts nodes one after the other, as a rolling upgrade does. None
-// means all.
+// Restart heals all faults, and then restarts the nodes one at a time, as a rolling upgrade does. Without arguments it
+// restarts all nodes.
 func (c *Cluster) Restart(nodes ...cluster.NodeID) {
 	c.t.Helper()
 	c.Heal()

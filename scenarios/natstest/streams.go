@@ -12,63 +12,78 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
-// judgeStreams reports whether there was a stream to verify. No names means all.
-func (c *Cluster) judgeStreams(v *verdict, read *history.History, names []string) bool {
-	own := *v.history
-	own.Deliveries, own.Traffic = nil, slices.DeleteFunc(slices.Clone(own.Traffic), removesFromStream)
-	h := app.MergeHistories(&own, read)
+// This file is the part of [Cluster.Verify] that checks stored data. It compares the program's traffic, which a proxy
+// recorded, with what the streams hold when they are read back.
+//
+// A verdict collects the problems of one attempt to verify. A problem that is marked mayPass can go away with time, so
+// Verify tries again before it fails the test.
+
+// checkStreams checks the named streams, or all streams if names is empty, and adds the problems to v. read is what
+// was read back from the streams. It returns false if there was no stream to check and v has no definite failure.
+func (c *Cluster) checkStreams(v *verdict, read *history.History, names []string) bool {
+	recorded := *v.history
+	// The deliveries are the program's calls of Cluster.Received, which checkReceived examines separately.
+	recorded.Deliveries = nil
+	recorded.Traffic = slices.DeleteFunc(slices.Clone(recorded.Traffic), removesFromStream)
+	h := app.MergeHistories(&recorded, read)
 	var claims []check.Spec
-	judge := func(claim string, checker check.Checker, kind problem) {
+	// runChecker adds a failure to v as a problem with the flags of kind.
+	runChecker := func(claim string, checker check.Checker, kind problem) {
 		claims = append(claims, check.Of(checker))
 		if r := check.Judge(checker, h); r.Code == check.CodeNotPromised {
 			v.add(notExamined("%s", r.Reason))
 		} else {
-			v.report(claim, c.program.excerpts.quote(r), kind)
+			v.report(claim, c.program.excerpts.annotate(r), kind)
 		}
 	}
-	all := v.choose(h, names)
-	for _, s := range all {
-		if s.Copies {
-			judge("copy "+s.Name, check.CatchUp{Target: s.Name}, problem{mayPass: true})
+	streams := v.selectStreams(h, names)
+	for _, s := range streams {
+		if s.Copies { // a mirror, or a stream with sources
+			runChecker("copy "+s.Name, check.CatchUp{Target: s.Name}, problem{mayPass: true})
 		}
-		if s.Acked > 0 {
-			judge("stream "+s.Name, check.StreamAccounting{Target: s.Name, AsConfigured: true}, problem{})
+		if s.Acked > 0 { // it has acknowledged publishes of the program
+			runChecker("stream "+s.Name, check.StreamAccounting{Target: s.Name, AsConfigured: true}, problem{})
 		}
-		v.judgeReceived(s, read)
+		v.checkReceived(s, read)
 		for _, r := range c.program.rules {
-			v.awaitConsumers(s, r)
+			v.checkConsumersDrained(s, r)
 		}
 	}
+	// TestObjects removes a message from a copy of the history and reruns the checkers. If they do not notice, a real
+	// loss in that stream would go unnoticed too.
 	for _, t := range check.TestObjects(claims, h) {
-		if !t.Judged && slices.ContainsFunc(all, func(s app.Stream) bool { return s.Name == t.Object }) {
+		if !t.Judged && slices.ContainsFunc(streams, func(s app.Stream) bool { return s.Name == t.Object }) {
 			v.add(problem{text: fmt.Sprintf("cannot verify %s: %s; name the other streams in Verify", t.Object, t.Note)})
 		}
 	}
-	return len(all) > 0 || v.failed()
+	return len(streams) > 0 || v.failed()
 }
 
-// removesFromStream selects the program's purges and deletions, which are no excuse. Those of buckets
-// are: the client library makes them.
+// removesFromStream reports whether x is a purge or deletion that the program made on a stream. These are hidden from
+// the checkers, so the removed messages count as lost. KV and object store buckets are exempt, because the client
+// library purges them in normal use.
 func removesFromStream(x *history.Traffic) bool {
-	return x.Change != nil && x.Change.Consumer == "" && x.Change.Kind != history.ChangeEdited &&
+	changesStream := x.Change != nil && x.Change.Consumer == ""
+	return changesStream && x.Change.Kind != history.ChangeEdited &&
 		!strings.HasPrefix(x.Stream, "KV_") && !strings.HasPrefix(x.Stream, "OBJ_")
 }
 
-// choose returns the streams to verify, and fails the test for those that it cannot.
-func (v *verdict) choose(h *history.History, names []string) (chosen []app.Stream) {
-	all := app.Streams(h)
+// selectStreams returns the streams to check. It adds a problem for each named stream that there is nothing to check
+// in, and for each stream that has disappeared although the program did not delete it.
+func (v *verdict) selectStreams(h *history.History, names []string) (chosen []app.Stream) {
+	streams := app.Streams(h)
 	for _, name := range names {
-		if !slices.ContainsFunc(all, func(s app.Stream) bool { return s.Name == name && (s.Acked > 0 || s.Copies) }) {
+		if !slices.ContainsFunc(streams, func(s app.Stream) bool { return s.Name == name && (s.Acked > 0 || s.Copies) }) {
 			v.add(problem{text: "cannot verify " + name + ": it has acknowledged no publish of the program"})
 		}
 	}
-	for _, s := range all {
+	for _, s := range streams {
 		deletes := func(x *history.Traffic) bool {
 			return x.Change != nil && x.Stream == s.Name && x.Change.Consumer == "" && x.Change.Kind == history.ChangeDeleted
 		}
 		switch {
-		case len(names) > 0 && !slices.Contains(names, s.Name):
-		case s.Status != "":
+		case len(names) > 0 && !slices.Contains(names, s.Name): // not selected
+		case s.Status != "": // it was read back
 			chosen = append(chosen, s)
 		case !slices.ContainsFunc(h.Traffic, deletes):
 			v.add(problem{text: fmt.Sprintf("the stream %s is gone, with %d acknowledged messages; if it was deleted on "+
@@ -78,9 +93,9 @@ func (v *verdict) choose(h *history.History, names []string) (chosen []app.Strea
 	return chosen
 }
 
-// judgeReceived demands every stored message, if the program reports what it receives. The rest of
-// a work queue may wait.
-func (v *verdict) judgeReceived(s app.Stream, read *history.History) {
+// checkReceived adds a problem if a stored message of s was never passed to [Cluster.Received]. It applies only if the
+// program has reported at least one message of s, and not to work queues, where messages may still be waiting.
+func (v *verdict) checkReceived(s app.Stream, read *history.History) {
 	received := map[uint64]bool{}
 	for _, d := range v.history.Deliveries {
 		if d.Target == s.Name {
@@ -90,15 +105,20 @@ func (v *verdict) judgeReceived(s app.Stream, read *history.History) {
 	missing := slices.DeleteFunc(slices.Clone(read.Items), func(it history.Item) bool {
 		return it.Target != s.Name || received[it.Seq]
 	})
-	own, err := workload.ReadStream([]byte(s.Config))
-	if err == nil && len(received) > 0 && len(missing) > 0 && own.StreamConfig.Retention != workload.WorkQueuePolicy {
+	config, err := workload.ReadStream([]byte(s.Config))
+	if err != nil || config.StreamConfig.Retention == workload.WorkQueuePolicy {
+		return
+	}
+	if len(received) > 0 && len(missing) > 0 {
 		v.add(problem{mayPass: true, text: fmt.Sprintf("%d of %d messages of %s were never received; the first is #%d on %s",
 			len(missing), s.Msgs, s.Name, missing[0].Seq, missing[0].Key)})
 	}
 }
 
-// awaitConsumers waits for those that the program reads, and that have causes of a rule left.
-func (v *verdict) awaitConsumers(s app.Stream, rule Rule) {
+// checkConsumersDrained adds a problem for each consumer of s that has delivered a message which matches rule.Each, and
+// still has pending or unacknowledged messages. The program must react to such messages, and may not have finished. The
+// problem may pass with time, so Verify waits for the consumer.
+func (v *verdict) checkConsumersDrained(s app.Stream, rule Rule) {
 	for _, c := range s.Consumers {
 		left := c.Pending + uint64(c.AckPending)
 		if left > 0 && slices.ContainsFunc(v.history.Traffic, func(x *history.Traffic) bool {

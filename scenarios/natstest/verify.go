@@ -100,8 +100,8 @@ func (c *Cluster) examine(ctx context.Context, reader *workload.Client, names []
 		return v
 	}
 	v.history = c.history() // last, so that it has the ack of each message that was consumed meanwhile
-	judged := c.judgeTraffic(v)
-	if !c.judgeStreams(v, read, names) && !judged {
+	judged := c.checkTraffic(v)
+	if !c.checkStreams(v, read, names) && !judged {
 		v.add(problem{text: "nothing to verify: connect the program to URL, or give it the client of JetStream"})
 	}
 	return v

@@ -16,11 +16,19 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan"
 )
 
+// This file lists the known nats-server bugs that an ordinary experiment file reproduces, and loads those files as
+// scenarios. Reproducing them shows that the harness can detect such bugs.
+
 //go:embed experiments
 var experiments embed.FS
 
-// asExperiments are the bugs that experiments/ID.yaml reproduces. One with a ControlNote also has
-// ID-control.yaml. Each file names the release that has the bug.
+// asExperiments returns the bugs that are reproduced by an experiment file, experiments/ID.yaml, which also names
+// the affected release. A bug with a ControlNote also has ID-control.yaml, a variant that lacks the cause and must
+// pass.
+//
+// An ID is usually the number of the upstream issue or pull request. A signature names a claim (a checked statement
+// about the run), and the failure codes of that claim that count as a reproduction. Seeds is how many seeds to try for
+// a bug that is a race.
 func asExperiments() []PublishedBug {
 	return []PublishedBug{{
 		ID:         "6766",
@@ -69,14 +77,14 @@ func asExperiments() []PublishedBug {
 	}}
 }
 
-// WithAll calls do with [PublishedBugs], and with the bugs that are written as experiment files.
-// The plans of those need files that exist only until do returns.
+// WithAll calls do with [PublishedBugs] plus the bugs that are reproduced by experiment files. The experiments'
+// plans refer to temporary files, so they are valid only until do returns.
 func WithAll(do func([]PublishedBug) error) error {
 	dir, err := os.MkdirTemp("", "unibus-experiments-")
 	if err != nil {
 		return fmt.Errorf("write the experiments: %w", err)
 	}
-	defer func() { _ = os.RemoveAll(dir) }() // its keys open only the test's own clusters
+	defer func() { _ = os.RemoveAll(dir) }() // a leftover is harmless: its keys only open the test's own clusters
 	if err := unpack(dir); err != nil {
 		return fmt.Errorf("write the experiments: %w", err)
 	}
@@ -90,11 +98,14 @@ func WithAll(do func([]PublishedBug) error) error {
 	return do(bugs)
 }
 
-// unpack writes the experiments, and below them a new operator.
+// unpack writes the embedded experiments to dir, and the files of a new NATS operator to dir/operator.
 func unpack(dir string) error {
-	files, noFiles := fs.Sub(experiments, "experiments")
-	keys, noKeys := operatorFiles()
-	if err := errors.Join(noFiles, noKeys); err != nil {
+	files, err := fs.Sub(experiments, "experiments")
+	if err != nil {
+		return err
+	}
+	keys, err := operatorFiles()
+	if err != nil {
 		return err
 	}
 	errs := []error{os.CopyFS(dir, files), os.Mkdir(filepath.Join(dir, "operator"), 0o700)}
@@ -104,9 +115,9 @@ func unpack(dir string) error {
 	return errors.Join(errs...)
 }
 
-// read completes a bug from its files.
+// read sets the bug's scenario, and its control if it has one, from the experiment files in dir.
 func (b *PublishedBug) read(dir string) (err error) {
-	b.describe()
+	b.describe() // fills in the title and the affected releases from the table of known bugs
 	b.plans = map[string]plan.Plan{}
 	if b.Scenario, err = b.scenario(dir, b.ID); err != nil {
 		return err
@@ -118,6 +129,7 @@ func (b *PublishedBug) read(dir string) (err error) {
 	return err
 }
 
+// scenario reads the experiment dir/name.yaml, stores its plan in b.plans, and returns its scenario.
 func (b *PublishedBug) scenario(dir, name string) (engine.Scenario, error) {
 	f, err := experiment.Read(filepath.Join(dir, name+".yaml"))
 	if err != nil {
@@ -126,5 +138,5 @@ func (b *PublishedBug) scenario(dir, name string) (engine.Scenario, error) {
 	p := f.Plan()
 	p.Name = prefix + name
 	b.plans[p.Name] = p
-	return reuse(p.Scenario(), name), nil
+	return reuse(p.Scenario(), name), nil // reuse sets the name and family of a published bug's scenario
 }

@@ -10,14 +10,14 @@ import (
 	"github.com/nats-io/nkeys"
 )
 
-// Connections that the tenant may have before and after its JWT is pushed.
+// The tenant's connection limit before and after its updated JWT is pushed.
 const (
 	plentyConnections = 100
 	fewConnections    = 2
 )
 
-// operatorFiles makes a new operator with a system account and a tenant. It returns nats.conf, the
-// credentials of both accounts, and a JWT that lowers the tenant's limit of connections.
+// operatorFiles generates a NATS operator with a system account and a tenant account. It returns, by file name, the
+// server configuration, credentials for both accounts, and a JWT that lowers the tenant's connection limit.
 func operatorFiles() (map[string][]byte, error) {
 	var s signer
 	operator, system, tenant := s.key(nkeys.CreateOperator), s.key(nkeys.CreateAccount), s.key(nkeys.CreateAccount)
@@ -41,7 +41,7 @@ func operatorFiles() (map[string][]byte, error) {
 	return files, nil
 }
 
-// signer makes keys and JWTs, and keeps the errors.
+// A signer creates keys and JWTs. It accumulates errors in err, so that the caller needs to check only once.
 type signer struct{ err error }
 
 type key struct {
@@ -65,7 +65,7 @@ func (s *signer) sign(claims jwt.Claims, by key) (token string) {
 	return token
 }
 
-// credentials are those of a new user.
+// credentials creates a user in the account, and returns the contents of the user's credentials file.
 func (s *signer) credentials(account key) (file []byte) {
 	user := s.key(nkeys.CreateUser)
 	token := s.sign(jwt.NewUserClaims(user.public), account)

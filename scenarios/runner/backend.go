@@ -73,7 +73,7 @@ func (s *session) chooseBackend(ctx context.Context, otherwise backend.Backend) 
 		return err
 	}
 	if name == backend.Auto && s.experiment.plan != nil && Cannot(otherwise.Name, s.list[0]) == "" {
-		if lacks := Cannot(b.Name, s.list[0]); lacks != "" && otherwise.Available(ctx) == nil {
+		if lacks := Cannot(b.Name, s.list[0]); lacks != "" && otherwise.CheckAvailable(ctx) == nil {
 			b, why = otherwise, lacks
 		}
 	}
@@ -85,7 +85,7 @@ func (s *session) chooseBackend(ctx context.Context, otherwise backend.Backend) 
 			s.note("%s", advice)
 		}
 	}
-	s.fitProcs(b.Size(ctx))
+	s.limitProcs(b.Size(ctx))
 	if b.Simulated && (program.IsFile(s.opts.SUT) && !program.IsModule(s.opts.SUT) || s.opts.Previous != "") {
 		return errNotSimulated
 	}
@@ -104,7 +104,7 @@ func (s *session) chooseBackend(ctx context.Context, otherwise backend.Backend) 
 // returns "" if this machine cannot run child processes.
 func GateWithoutEngine(ctx context.Context) string {
 	processes := backend.Processes()
-	if processes.Available(ctx) != nil {
+	if processes.CheckAvailable(ctx) != nil {
 		return ""
 	}
 	command := "chaos run --backend " + processes.Name
@@ -165,8 +165,8 @@ func Cannot(name string, sc engine.Scenario) string {
 		return errNotMetered.Error()
 	case sc.Hosts && b.OpenHosts == nil:
 		return "needs hosts with systemd, which run in containers"
-	case sc.Hosts && b.NoHosts() != "":
-		return b.NoHosts()
+	case sc.Hosts && b.WhyNoHosts() != "":
+		return b.WhyNoHosts()
 	}
 	return sc.Applies(cmp.Or(sc.Only, engine.DefaultKind), b.Missing())
 }
@@ -174,14 +174,14 @@ func Cannot(name string, sc engine.Scenario) string {
 // ProcessesStandIn reports whether child processes can play a scenario that the containers of a backend cannot.
 func ProcessesStandIn(name string, sc engine.Scenario) bool {
 	b := backend.Named(name)
-	return b.NoHosts != nil && b.GOOS == runtime.GOOS && Cannot(backend.Processes().Name, sc) == ""
+	return b.WhyNoHosts != nil && b.GOOS == runtime.GOOS && Cannot(backend.Processes().Name, sc) == ""
 }
 
 // meetNeeds says before anything is built what containers lack on this host. Unless they were asked for, a
 // scenario that child processes can play runs on those.
 func (s *session) meetNeeds() {
 	b, processes := s.backend(), backend.Processes()
-	if b.NoHosts == nil {
+	if b.WhyNoHosts == nil {
 		return // see leftOut
 	}
 	byNote := map[string][]string{}

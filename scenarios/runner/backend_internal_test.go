@@ -11,7 +11,7 @@ import (
 func TestWithoutAnEngineTheRunNamesTheWayToTheGate(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	t.Setenv("DOCKER_HOST", "unix://"+filepath.Join(t.TempDir(), "none"))
-	if err := backend.Simulation().Available(t.Context()); err != nil {
+	if err := backend.Simulation().CheckAvailable(t.Context()); err != nil {
 		t.Skip(err)
 	}
 	for asked, advises := range map[string]bool{backend.Auto: true, backend.Simulation().Name: false} {

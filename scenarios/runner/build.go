@@ -56,7 +56,7 @@ func (s *session) build(ctx context.Context) error {
 		return err
 	}
 	// The founding scenarios need neither plain nats-server nor disks that fail.
-	plain, more := sub, !s.quickStart || countFounding(s.list) < len(s.list)
+	plain, more := sub, !s.quickStart || countCoreScenarios(s.list) < len(s.list)
 	if more {
 		release := program.LatestServer
 		if sub.Selected {

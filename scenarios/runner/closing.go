@@ -17,37 +17,41 @@ const maxClosingField, maxClosingFix = 240, 600
 // maxClosingLines limits both the application output lines and the consequences in the closing summary.
 const maxClosingLines = 3
 
-// printClosing ends the output with a summary of the run's most severe failure, because the full diagnosis may have
-// scrolled off the screen.
-func (s *session) printClosing(proofs []reports.Proof) {
+// printFinalSummary ends the output with a summary of the run's most severe failure, because the full diagnosis may
+// have scrolled off the screen.
+//
+// A proof holds the verdicts of one scenario's claims (checks). Its Failures are diagnoses of the failed claims, and
+// the summary describes the first.
+func (s *session) printFinalSummary(proofs []reports.Proof) {
 	p, failed := reports.Gravest(proofs)
 	if !failed {
 		return
 	}
 	failures := p.Failures()
-	d := failures[0]
+	diagnosis := failures[0]
 	printUpTo := func(length int, label, value string) {
 		if value != "" {
-			say(s.out, fmt.Sprintf("  %-10s", label), format.Ellipsis(reports.OneLine(value), length))
+			printWrapped(s.out, fmt.Sprintf("  %-10s", label), format.Ellipsis(reports.OneLine(value), length))
 		}
 	}
 	printField := func(label, value string) { printUpTo(maxClosingField, label, value) }
 	_, _ = fmt.Fprintln(s.out)
-	say(s.out, "", reports.OneLine("In short, "+p.Evidence.Name()+" failed "+d.Claim+":"))
-	printField("What", d.Observed)
-	if len(d.Evidence) > 0 && !strings.Contains(d.Observed, d.Evidence[0].Text) {
-		printField("Where", d.Evidence[0].Text)
+	printWrapped(s.out, "", reports.OneLine("In short, "+p.Evidence.Name()+" failed "+diagnosis.Claim+":"))
+	printField("What", diagnosis.Observed)
+	if len(diagnosis.Evidence) > 0 && !strings.Contains(diagnosis.Observed, diagnosis.Evidence[0].Text) {
+		printField("Where", diagnosis.Evidence[0].Text)
 	}
-	for _, line := range d.Output[max(0, len(d.Output)-maxClosingLines):] {
+	for _, line := range diagnosis.Output[max(0, len(diagnosis.Output)-maxClosingLines):] {
 		printField("Output", line)
 	}
-	printField("Fault", d.Fault)
+	printField("Fault", diagnosis.Fault)
 	for _, next := range failures[1:min(len(failures), 1+maxClosingLines)] {
-		if next.Follows != "" && next.Follows == d.Claim {
+		// Follows names the failed claim of which this failure is a consequence.
+		if next.Follows != "" && next.Follows == diagnosis.Claim {
 			printField("Led to", next.Claim+": "+next.Observed)
 		}
 	}
-	printUpTo(maxClosingFix, "Fix", d.Fix)
+	printUpTo(maxClosingFix, "Fix", diagnosis.Fix)
 	if next := s.nextCommand(p); next != "" {
 		_, _ = fmt.Fprintf(s.out, "  %-10s%s\n", "Next", reports.Printable(next)) // not wrapped, so it can be copied
 	}
@@ -61,7 +65,7 @@ func (s *session) nextCommand(p reports.Proof) string {
 	o := *s.opts
 	o.Backend = p.Evidence.Env.Backend
 	switch {
-	case p.Failures()[0].Fix != "" || len(p.Faults) == 0:
+	case p.Failures()[0].Fix != "" || len(p.Faults) == 0: // shrinking would not help
 	case o.file.path != "":
 		return fmt.Sprintf("chaos shrink %s --seed %d%s", o.file, o.Seed, o.backendFlag())
 	case p.Evidence.Scenario == scenarios.RandomFaults:

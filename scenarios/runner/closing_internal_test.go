@@ -18,7 +18,7 @@ func TestAFailedRunEndsWithItsLossAndACommand(t *testing.T) {
 		s := &session{out: &out, opts: &Options{Seed: 7, file: fileArguments{"my file.yaml", "membershipd"}}}
 		lost := check.Result{Verdict: check.Fail, Code: check.CodeAckedMissing, Reason: "3 messages are missing from S.",
 			Fix: fix, Suspects: []string{"wipe[n2]"}}
-		s.printClosing([]reports.Proof{{Status: reports.StatusFail,
+		s.printFinalSummary([]reports.Proof{{Status: reports.StatusFail,
 			Evidence: reports.Evidence{Command: "chaos run again", Env: reports.Environment{Backend: "simulation"}},
 			Faults:   []history.FaultRun{{Name: "pause[n1]"}, {Name: "wipe[n2]"}},
 			Claims:   []reports.ClaimResult{{Claim: reports.Claim{Expect: check.Pass}, Result: lost}}}})
@@ -38,7 +38,7 @@ func TestAFailedRunEndsWithItsGravestScenario(t *testing.T) {
 			Claims: []reports.ClaimResult{{Claim: reports.Claim{Expect: check.Pass}, Result: result}}})
 	}
 	var out strings.Builder
-	(&session{out: &out, opts: &Options{}}).printClosing(proofs)
+	(&session{out: &out, opts: &Options{}}).printFinalSummary(proofs)
 	if !strings.Contains(out.String(), check.CodeAckedMissing) {
 		t.Errorf("the loss is not in:%s", &out)
 	}
@@ -53,7 +53,7 @@ func TestAFailedRunEndsWithTheCauseAndItsConsequences(t *testing.T) {
 			Result: check.Result{Verdict: check.Fail}})
 	}
 	var out strings.Builder
-	(&session{out: &out, opts: &Options{}}).printClosing([]reports.Proof{p})
+	(&session{out: &out, opts: &Options{}}).printFinalSummary([]reports.Proof{p})
 	const want = "In short, failed exit: What It ended. Output timeout Led to loss: An order is lost."
 	if got := strings.Join(strings.Fields(out.String()), " "); got != want {
 		t.Errorf("got %q, want %q", got, want)

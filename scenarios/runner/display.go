@@ -169,7 +169,7 @@ func (d *display) logWait(p engine.Progress) {
 
 func (d *display) print(format string, a ...any) {
 	d.printed = time.Now()
-	d.draw(wrapped(d.w, since(d.start)+"  ", reports.OneLine(fmt.Sprintf(format, a...))))
+	d.draw(wrapText(d.w, since(d.start)+"  ", reports.OneLine(fmt.Sprintf(format, a...))))
 }
 
 // update reports whether the phase, its wait or the faults in force have changed.

@@ -15,36 +15,40 @@ import (
 // execute runs the scenarios in this process, and then reruns those during which the machine stalled. A failed scenario
 // is not an error; the failure is in its proof.
 func (s *session) execute(ctx context.Context) error {
-	began, procs := time.Now(), s.opts.Procs
+	began := time.Now()
+	procs := s.opts.Procs
 	simulator, err := executor.Simulator(ctx, s.cfg, noteWriter(s.note))
 	if err != nil {
 		return err
 	}
-	if simulator != nil {
+	if simulator != nil { // nil on backends with real clusters
 		s.note("the simulation is ready (%v)", time.Since(began).Round(100*time.Millisecond))
-		procs = min(procs, runtime.GOMAXPROCS(0))
+		procs = min(procs, runtime.GOMAXPROCS(0)) // simulated runs are CPU-bound
 	}
 	display := s.display()
 	defer display.close()
 	x := s.executor(simulator)
-	x.Command = s.commandWithoutMake
+	x.Command = s.commandWithoutMake // the rerun command to print in each proof
 	runErr := Parallel(ctx, procs, s.list, func(sc engine.Scenario) error {
 		scenarioExecutor := x
-		if regression, ok := s.own[sc.Name]; ok {
-			scenarioExecutor.Experiment = regression.job()
+		// A scenario from the --regressions folder has its own plan, files and applications.
+		if regression, ok := s.userRegressions[sc.Name]; ok {
+			scenarioExecutor.Experiment = regression.simulationJob()
 		}
 		_, err := scenarioExecutor.Run(ctx, sc, display.show)
 		return err
 	})
-	_, err = x.RepeatStalled(ctx, display.show)
+	_, err = x.RerunAllStalled(ctx, display.show)
 	return errors.Join(runErr, err)
 }
 
 func (s *session) executor(simulator *simulated.Runner) executor.Executor {
-	return executor.Executor{Config: s.cfg, Simulator: simulator, Experiment: s.experiment.job()}
+	return executor.Executor{Config: s.cfg, Simulator: simulator, Experiment: s.experiment.simulationJob()}
 }
 
-func (x Experiment) job() simulated.Job {
+// simulationJob returns what the harness inside the simulation needs to run x: the plan as JSON, the files that the
+// plan names, and a machine for each application instance. They are empty for built-in scenarios.
+func (x Experiment) simulationJob() simulated.Job {
 	return simulated.Job{Experiment: x.File, Files: x.Files, Apps: x.machines}
 }
 

@@ -50,7 +50,7 @@ func runExperiment(ctx context.Context, o *Options, out io.Writer, x Experiment)
 		return nil, err
 	}
 	if o.Backend != backend.Auto {
-		if err := x.playable(o.Backend); err != nil {
+		if err := x.checkStepsSupported(o.Backend); err != nil {
 			return nil, err
 		}
 	}
@@ -96,7 +96,7 @@ func (s *session) prepareExperiment(ctx context.Context, x Experiment) error {
 	if err := s.chooseBackend(ctx, otherwise); err != nil {
 		return err
 	}
-	if err := x.playable(s.cfg.Backend); err != nil {
+	if err := x.checkStepsSupported(s.cfg.Backend); err != nil {
 		return err
 	}
 	for _, note := range x.Notes {
@@ -105,7 +105,7 @@ func (s *session) prepareExperiment(ctx context.Context, x Experiment) error {
 	if err := s.buildExperiment(ctx, x); err != nil {
 		return err
 	}
-	return s.begin()
+	return s.recordRunStart()
 }
 
 // buildExperiment makes the server, and the harness's helpers that the backend needs.

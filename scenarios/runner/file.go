@@ -19,16 +19,23 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// This file runs a test that comes from a file instead of the built-in catalogue.
+//
+// Every kind of file is first loaded as a plan ([plan.Plan]), which describes a test as data. newExperiment wraps the
+// plan in an [Experiment], together with the scenario that the engine executes. The result of a run is a proof: the
+// verdicts of all its checks.
+
 // RunFile runs the file at path, which holds an experiment, a JSON plan, or a finding saved by exploration. A non-empty
-// Options.SUT overrides the server named in the file. Mistakes in an experiment are returned as an
+// Options.SUT overrides the server under test that the file names. Mistakes in an experiment are returned as an
 // [*experiment.Problems].
 func RunFile(ctx context.Context, o *Options, out io.Writer, path string) error {
-	o.file = fileArguments{path, o.SUT}
+	o.file = fileArguments{path: path, server: o.SUT}
 	defer func() { o.file = fileArguments{} }()
 	f, err := readPlanFile(ctx, path, o.SUT)
 	if err == nil {
 		err = f.run(ctx, o, out)
 	}
+	// plan.Mistakes lists validation errors, one per line. Put the file's path before each.
 	if errors.As(err, new(plan.Mistakes)) {
 		return fmt.Errorf("%s: %s", path, strings.ReplaceAll(err.Error(), "\n", "\n"+path+": "))
 	}
@@ -40,9 +47,9 @@ func (f planFile) run(ctx context.Context, o *Options, out io.Writer) error {
 	proofs, err := runPlan(ctx, o, out, f.plan, f.notes)
 	if f.finding != nil && len(proofs) > 0 && !o.JSON {
 		bundle := os.DirFS(filepath.Join(o.Out, proofs[0].Evidence.Scenario))
-		say(out, "", reproductionVerdict(*f.finding, proofs[0], bundle, f.path))
+		printWrapped(out, "", reproductionVerdict(*f.finding, proofs[0], bundle, f.path))
 	}
-	return f.locate(err)
+	return f.addLineNumber(err)
 }
 
 // RunPlan is like [RunFile] for a plan in memory, and also returns the proof.
@@ -58,23 +65,30 @@ func runPlan(ctx context.Context, o *Options, out io.Writer, p plan.Plan, notes 
 	}
 	runOpts := *o
 	if !runOpts.Seeded && p.Seed != nil {
-		runOpts.Seed, runOpts.Seeded = *p.Seed, true
+		runOpts.Seed = *p.Seed
+		runOpts.Seeded = true
 	}
 	proofs, err := runExperiment(ctx, &runOpts, out, x)
-	o.Seed, o.Seeded = runOpts.Seed, runOpts.Seeded
+	o.Seed = runOpts.Seed
+	o.Seeded = runOpts.Seeded
 	return proofs, err
 }
 
 // newExperiment validates p and adapts it to the server and backend in o.
 func newExperiment(ctx context.Context, o *Options, p plan.Plan, notes []string) (Experiment, error) {
 	p, err := planfile.WithServer(p, cmp.Or(o.SUT, p.Server, string(engine.DefaultKind)))
-	if err := cmp.Or(err, p.Check()); err != nil {
+	if err != nil {
+		return Experiment{}, err
+	}
+	if err := p.Check(); err != nil {
 		return Experiment{}, err
 	}
 	if Simulated(o.Backend) {
-
-		if bare := p.WithoutComposeApp(); bare.LacksApp && bare.Check() == nil { // or its steps need the project
-			p, notes = bare, append(notes, app.NoComposeInSimNote)
+		// The simulation cannot start a Compose project, so test the cluster alone. LacksApp says that a project was
+		// removed. If the plan is invalid without the project, keep it: Packed below then explains the problem.
+		if clusterOnly := p.WithoutComposeApp(); clusterOnly.LacksApp && clusterOnly.Check() == nil {
+			p = clusterOnly
+			notes = append(notes, app.NoComposeInSimNote)
 		}
 	}
 	p, project, err := withComposeServices(ctx, p)
@@ -82,28 +96,34 @@ func newExperiment(ctx context.Context, o *Options, p plan.Plan, notes []string)
 		return Experiment{}, err
 	}
 	if project != nil {
-		notes = append(notes, p.App.HostNotes()...)
+		notes = append(notes, p.App.HostNotes()...) // warns about commands that run outside the project
 	}
 	if o.SUT != "" && p.Command != "" {
-		p.Command += " --server " + plan.ShellQuote(o.SUT)
+		p.Command += " --server " + plan.ShellQuote(o.SUT) // p.Command is the command line that reruns the test
 	}
 	x := Experiment{Scenario: p.Scenario(), Server: p.Server, Notes: notes, plan: &p, project: project}
+	// Packed encodes the plan (x.File) and reads the files that it names (x.Files), for use inside the simulation. It
+	// fails for many applications that real backends can run. That is then no error, and x.File stays nil.
 	if x.File, x.Files, err = p.JSONAndFiles(); err != nil && (Simulated(o.Backend) || p.App == nil) {
 		return Experiment{}, err
 	}
 	return x, nil
 }
 
-// playable returns an error that lists the experiment's steps which the named backend cannot run, and suggests other
-// backends. It returns nil if the backend can run all steps.
-func (x Experiment) playable(name string) error {
+// checkStepsSupported returns an error that lists the experiment's steps which the named backend cannot run, and
+// suggests other backends. It returns nil if the backend can run all steps.
+func (x Experiment) checkStepsSupported(name string) error {
 	if x.plan == nil {
 		return nil
 	}
 	return x.plan.CheckBackend(name, backend.Named(name).Missing(), func(needs []cluster.Capability) string {
 		var capable []string
 		for _, other := range backend.All() {
-			if other.Missing().Missing(needs...) == "" && (!other.Simulated || x.File != nil) {
+			lacking := other.Missing()
+			whyUnable := lacking.Missing(needs...)
+			hasCapabilities := whyUnable == ""
+			canLoadPlan := !other.Simulated || x.File != nil // the simulation needs the packed plan
+			if hasCapabilities && canLoadPlan {
 				capable = append(capable, other.Name)
 			}
 		}

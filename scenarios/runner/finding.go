@@ -23,6 +23,10 @@ func readFinding(path string) (explore.Finding, plan.Plan, error) {
 
 // reproductionVerdict returns a message that says whether the run with proof p reproduced finding f. bundle is that
 // run's bundle, and path is the finding's file.
+//
+// A proof holds the verdicts of a run's claims (checks), and a bundle is the folder with its logs. ShownBy returns
+// the failed claims that match the finding. LoggedIn reports whether the logs also have the finding's error, if it
+// needs one.
 func reproductionVerdict(f explore.Finding, p reports.Proof, bundle fs.FS, path string) string {
 	what := fmt.Sprintf("The finding %s, on the backend %s:", f.Name(), p.Evidence.Env.Backend)
 	switch claims := f.ShownBy(p); {

@@ -17,6 +17,13 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
+// This file records what a run was supposed to contain. The gate ('chaos gate') later decides from the run's proofs
+// whether a build may be deployed, and it needs this record to notice a required scenario that is missing. The record
+// is a [reports.Plan]: lists of scenario names, unrelated to the test plans of package plan.
+//
+// One scenario is special: [regressions.Tests], "the Go tests", runs the Go tests of fixed bugs, and so needs the
+// source of the build under test.
+
 // planForGate returns the plan that is stored in each proof: the run's scenarios, and the default and regression
 // scenarios that a gate policy can require.
 //
@@ -24,17 +31,17 @@ import (
 // the source of the build under test is not available.
 func (s *session) planForGate(ctx context.Context) (reports.Plan, error) {
 	p := reports.Plan{Run: cmp.Or(s.opts.RunID, s.cfg.RunID), Scenarios: s.planned,
-		Regressions: slices.Collect(maps.Keys(s.own)), LeftOut: map[string]string{}}
+		Regressions: slices.Collect(maps.Keys(s.userRegressions)), LeftOut: map[string]string{}}
 	for _, sc := range scenarios.All() {
 		switch {
-		case !scenarios.AppliesTo(s.kind, sc):
-		case sc.Metered && s.backend().Simulated:
-			if err := s.leaveOut(&p, sc.Name, "", errNotMetered); err != nil {
+		case !scenarios.AppliesTo(s.kind, sc): // it is for another kind of server
+		case sc.Metered && s.backend().Simulated: // it measures what real processes use
+			if err := s.excludeScenario(&p, sc.Name, "", errNotMetered); err != nil {
 				return p, err
 			}
 		case sc.Family == regressions.Family:
 			p.Regressions = append(p.Regressions, sc.Name)
-		case !sc.Nightly:
+		case !sc.Nightly: // nightly scenarios run only by name or in full runs
 			p.Defaults = append(p.Defaults, sc.Name)
 		}
 	}
@@ -51,15 +58,17 @@ func (s *session) planForGate(ctx context.Context) (reports.Plan, error) {
 	effect := ", so the built-in gate will not pass"
 	// The gate keeps requiring the Go tests, unless they could not run here with any build.
 	if s.cfg.Source == "" || s.backend().Simulated {
-		p.Regressions, effect = slices.DeleteFunc(p.Regressions, isTests), ""
+		p.Regressions = slices.DeleteFunc(p.Regressions, isTests)
+		effect = ""
 	}
-	err := s.leaveOut(&p, regressions.Tests, effect, why)
+	err := s.excludeScenario(&p, regressions.Tests, effect, why)
 	return p, err
 }
 
-// leaveOut removes the named scenario from the run and records why in p. It fails if no scenario is left. effect is
-// added to the note that tells the user.
-func (s *session) leaveOut(p *reports.Plan, name, effect string, why error) error {
+// excludeScenario removes the named scenario from the run and records why in p. It fails if no scenario is left. effect
+// is added to the note that tells the user.
+func (s *session) excludeScenario(p *reports.Plan, name, effect string, why error) error {
+	// s.list has the scenarios that this process runs, and s.planned those of all shards.
 	s.list = slices.DeleteFunc(s.list, func(sc engine.Scenario) bool { return sc.Name == name })
 	if len(s.list) == 0 {
 		return fmt.Errorf("cannot run %s: %w", name, why)
@@ -68,7 +77,8 @@ func (s *session) leaveOut(p *reports.Plan, name, effect string, why error) erro
 		s.note("%s is left out%s: %v", name, effect, why)
 	}
 	s.planned = slices.DeleteFunc(s.planned, func(planned string) bool { return planned == name })
-	p.Scenarios, p.LeftOut[name] = s.planned, why.Error()
+	p.Scenarios = s.planned
+	p.LeftOut[name] = why.Error()
 	return nil
 }
 
@@ -78,20 +88,25 @@ func (s *session) whyNoGoTests(ctx context.Context) error {
 	if s.backend().Simulated {
 		return errNoGoTests
 	}
-	if strings.HasPrefix(s.opts.SUT, string(s.kind)+"@") {
+	build := s.opts.SUT        // a kind, KIND@VERSION, a binary or a source folder
+	sourceTree := s.cfg.Source // "" if there is none
+	if strings.HasPrefix(build, string(s.kind)+"@") {
 		return errors.New("the Go tests need a folder with the source of that version")
 	}
-	if !program.IsFile(s.opts.SUT) && (s.cfg.Source != "" || exists(filepath.Join(s.opts.SUT, "go.mod"))) {
+	givenAsBinary := program.IsFile(build)
+	hasSource := sourceTree != "" || exists(filepath.Join(build, "go.mod"))
+	if !givenAsBinary && hasSource {
 		return nil // the run builds the binary from that source
 	}
-	if s.cfg.Source == "" {
+	if sourceTree == "" {
 		return fmt.Errorf("no Go test can run: %w", program.ErrNoSource)
 	}
 	if !slices.Contains(s.planned, regressions.Tests) {
 		return nil // the tests will not run, so skip the build that compares the binaries
 	}
 	if s.builtFromOtherSource(ctx) {
-		return fmt.Errorf("%w; the Go tests count only for that of 'make build'", regressions.ErrSourceMismatch)
+		return fmt.Errorf("%w; the Go tests count only for that of 'make build'",
+			regressions.ErrSourceMismatch)
 	}
 	return nil
 }
@@ -104,7 +119,7 @@ func (s *session) builtFromOtherSource(ctx context.Context) bool {
 	if err != nil {
 		return false
 	}
-	if given.Embeds == "" { // such as a script that starts the daemon
+	if given.Embeds == "" { // no embedded nats-server was found, as in a script that starts the daemon
 		return true
 	}
 	rebuilt, _, err := program.SourceOf(ctx, given, s.buildOptions())

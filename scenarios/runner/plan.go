@@ -68,12 +68,12 @@ const waitKeys = "in an entry of 'faults', 'for' sets the time in force (default
 func (s *session) printPlans() error {
 	o, w := s.opts, s.out
 	if !o.JSON {
-		say(w, "", fmt.Sprintf("seed %d on %s; targets that depend on who leads are picked when the step is reached",
+		printWrapped(w, "", fmt.Sprintf("seed %d on %s; targets that depend on who leads are picked when the step is reached",
 			o.Seed, o.SUT))
 	}
 	for _, note := range s.experiment.Notes {
 		if !o.JSON {
-			say(w, "note: ", reports.OneLine(note))
+			printWrapped(w, "note: ", reports.OneLine(note))
 		}
 	}
 	var errs []error
@@ -99,7 +99,7 @@ func (s *session) printPlans() error {
 		}
 	}
 	if own := s.experiment.plan; own != nil && len(own.Steps) > 0 && !o.JSON {
-		say(w, "waits: ", waitKeys)
+		printWrapped(w, "waits: ", waitKeys)
 	}
 	return errors.Join(errs...)
 }
@@ -107,7 +107,7 @@ func (s *session) printPlans() error {
 // publicPlan is one run of a scenario as data, without secrets.
 func (s *session) publicPlan(sc engine.Scenario, run *engine.Plan) plan.Plan {
 	var p plan.Plan
-	if own := cmp.Or(s.experiment.plan, s.own[sc.Name].plan); own != nil {
+	if own := cmp.Or(s.experiment.plan, s.userRegressions[sc.Name].plan); own != nil {
 		p = own.ForRun(run)
 	} else {
 		p = plan.FromScenario(sc, run)
@@ -120,11 +120,11 @@ func (p planned) print(w io.Writer, asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(w).Encode(p)
 	}
-	_, err := io.WriteString(w, wrapped(w, "", "\n"+p.Scenario+": "+reports.OneLine(p.Doc)))
+	_, err := io.WriteString(w, wrapText(w, "", "\n"+p.Scenario+": "+reports.OneLine(p.Doc)))
 	for i, st := range p.Steps {
-		say(w, fmt.Sprintf("  %3d ", i+1), reports.OneLine(st))
+		printWrapped(w, fmt.Sprintf("  %3d ", i+1), reports.OneLine(st))
 		for _, wait := range p.Waits[i+1] {
-			say(w, "        ", reports.OneLine(wait))
+			printWrapped(w, "        ", reports.OneLine(wait))
 		}
 	}
 	return err

@@ -34,8 +34,8 @@ func procsWithin(size backend.Size) (procs int, engineSize string) {
 	return min(MachineProcs(), size.Clusters(idleClustersPerCPU)), engineSize
 }
 
-// fitProcs lowers --procs to what the container engine can run, but only if --procs has its default value.
-func (s *session) fitProcs(size backend.Size) {
+// limitProcs lowers --procs to what the container engine can run, but only if --procs has its default value.
+func (s *session) limitProcs(size backend.Size) {
 	if procs, engineSize := procsWithin(size); s.opts.Procs == MachineProcs() && procs < s.opts.Procs {
 		s.note("the container engine has only %s, so fewer clusters run in parallel", engineSize)
 		s.opts.Procs = procs

@@ -23,7 +23,7 @@ func TestDefaultProcsFitTheEngine(t *testing.T) {
 		"the user's choice": {backend.Size{CPUs: 2, Memory: 2 * gib}, 10, 10},
 	} {
 		s := newSession(&Options{Procs: c.given}, io.Discard)
-		if s.fitProcs(c.engine); s.opts.Procs != c.want {
+		if s.limitProcs(c.engine); s.opts.Procs != c.want {
 			t.Errorf("%s: %d clusters at once, want %d", name, s.opts.Procs, c.want)
 		}
 	}

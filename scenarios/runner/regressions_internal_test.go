@@ -106,7 +106,7 @@ func TestAUsersRegressions(t *testing.T) {
 	if !slices.Equal(s.planned, []string{"node-kill", "own-B", "own-a"}) || !slices.Contains(asked.Regressions, "own-a") {
 		t.Errorf("the run has %v, and the gate asks for %v (%v)", s.planned, asked, err)
 	}
-	own := s.own["own-a"].Scenario
+	own := s.userRegressions["own-a"].Scenario
 	want, err := scenarios.Expected(reports.Evidence{Scenario: own.Name, Family: own.Family}, nil)
 	if want.Family != regressions.UserFamily || own.Only != s.kind {
 		t.Errorf("it runs on %s, and the gate expects %+v (%v)", own.Only, want, err)

@@ -47,13 +47,13 @@ func (s *session) report(ctx context.Context, runErr error, took time.Duration) 
 		}
 		_, _ = fmt.Fprintln(s.out)
 		for _, p := range s.stalledProofs() {
-			say(s.out, "", fmt.Sprintf("%s ran twice. Its first run is inconclusive, and kept in %s: %s", p.Evidence.Scenario,
-				filepath.Join(s.opts.Out, p.Evidence.Scenario+reports.StalledSuffix), reports.OneLine(p.Why)))
+			printWrapped(s.out, "", fmt.Sprintf("%s ran twice. Its first run is inconclusive, and kept in %s: %s",
+				p.Evidence.Scenario, filepath.Join(s.opts.Out, p.Evidence.Scenario+reports.StalledSuffix), reports.OneLine(p.Why)))
 			_, _ = fmt.Fprintln(s.out)
 		}
 		_ = reports.PrintHeadline(s.out, s.withMissing(proofs))
-		s.printClosing(proofs)
-		say(s.out, "", fmt.Sprintf("%s in %v; report: %s", countScenarios(len(proofs)), took.Round(time.Second),
+		s.printFinalSummary(proofs)
+		printWrapped(s.out, "", fmt.Sprintf("%s in %v; report: %s", countScenarios(len(proofs)), took.Round(time.Second),
 			filepath.Join(s.opts.Out, page)))
 		_ = reports.PrintFamilies(s.out, s.withMissing(proofs))
 		if resume != "" {

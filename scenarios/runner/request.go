@@ -14,13 +14,17 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
+// This file records how a run was started, so that an interrupted run can be resumed with --resume. A run executes a
+// list of scenarios, and each of them leaves a bundle (a directory of evidence) in the output folder. A session is one
+// invocation of chaos, so a resumed run has several sessions.
+
 // A request holds a run's options and the digests of its inputs. It is stored in [reports.Run.Request], so that
 // --resume can restore the options and detect changed inputs.
 type request struct {
 	Scenarios   string              `json:"scenarios,omitempty"`
-	File        string              `json:"file,omitempty"` // set if a file runs instead of Scenarios
-	SUT         string              `json:"sut"`
-	Previous    string              `json:"previous,omitempty"`
+	File        string              `json:"file,omitempty"`     // set if a file runs instead of Scenarios
+	SUT         string              `json:"sut"`                // the build under test
+	Previous    string              `json:"previous,omitempty"` // the build that upgrades start from
 	Backend     string              `json:"backend"`
 	Sync        string              `json:"sync,omitempty"`
 	FileSystem  cluster.FileSystem  `json:"file_system,omitempty"`
@@ -28,7 +32,7 @@ type request struct {
 	Race        bool                `json:"race,omitempty"`
 	Random      engine.RandomFaults `json:"random"`
 	Regressions string              `json:"regressions,omitempty"`
-	Procs       int                 `json:"procs"`
+	Procs       int                 `json:"procs"`          // clusters in parallel
 	NATS        string              `json:"nats,omitempty"` // nats-server version, if chosen with make's NATS=
 
 	Harness string            `json:"harness"`          // digest of the chaos program
@@ -38,39 +42,43 @@ type request struct {
 
 func (s *session) request() request {
 	o := s.opts
-	r := request{Scenarios: o.Scenarios, SUT: o.SUT, Previous: absolute(o.Previous), Backend: s.usedBackend(),
+	r := request{Scenarios: o.Scenarios, SUT: o.SUT, Previous: absIfExists(o.Previous), Backend: s.usedBackend(),
 		Sync: o.Sync, FileSystem: o.FileSystem, Full: o.Full, Race: o.Race, Random: o.Random,
-		Regressions: absolute(o.Regressions), Procs: o.Procs,
+		Regressions: absIfExists(o.Regressions), Procs: o.Procs,
 		Harness: s.cfg.Harness.Digest, Build: s.cfg.Build.Digest, Inputs: map[string]string{}}
+	// Record the nats-server release only if it was chosen explicitly (Selected), and the build under test is named by
+	// its kind alone, such as "membershipd", which does not identify the release.
 	if s.cfg.Build.Selected && o.SUT == string(s.kind) {
 		r.NATS = s.cfg.Build.Embeds
 	}
 	if o.file.path != "" {
-		r.File, r.SUT = absolute(o.file.path), o.file.server
+		r.File = absIfExists(o.file.path)
+		r.SUT = o.file.server
 	}
+	// SUT may be a name or a path. A path must still work if the run is resumed from another directory.
 	if strings.ContainsRune(r.SUT, filepath.Separator) {
-		r.SUT = absolute(r.SUT)
+		r.SUT = absIfExists(r.SUT)
 	}
 	for _, path := range append([]string{r.File, r.Previous}, s.regressionFiles...) {
 		if program.IsFile(path) {
-			r.Inputs[absolute(path)], _ = program.Digest(path) // the run has already read this file
+			r.Inputs[absIfExists(path)], _ = program.Digest(path) // the run has already read this file
 		}
 	}
 	return r
 }
 
-// absolute returns the absolute form of path if the path exists. It returns anything else unchanged.
-func absolute(path string) string {
+// absIfExists returns the absolute form of path if the path exists. It returns anything else unchanged.
+func absIfExists(path string) string {
 	if abs, err := filepath.Abs(path); err == nil && exists(path) {
 		return abs
 	}
 	return path
 }
 
-// begin records the run in the output folder, and moves away earlier bundles that the run would overwrite (see
+// recordRunStart records the run in the output folder, and moves away earlier bundles that the run would overwrite (see
 // [reports.Run]). For a resumed run it reopens the existing record instead.
-func (s *session) begin() (err error) {
-	if err := s.checkOut(); err != nil { // check again, because the builds can take minutes
+func (s *session) recordRunStart() (err error) {
+	if err := s.checkOut(); err != nil { // validate the output folder again: the builds can take minutes
 		return err
 	}
 	if s.opts.resumed != nil {
@@ -80,11 +88,14 @@ func (s *session) begin() (err error) {
 	for _, sc := range s.list {
 		run.Scenarios = append(run.Scenarios, sc.Name)
 	}
+	// Collect the families (groups of related scenarios) of all shards, not only of this session's s.list.
+	// Shards are parts of one plan that run separately.
 	for _, sc := range slices.Concat(scenarios.All(), s.list) {
 		if slices.Contains(run.Plan.Scenarios, sc.Name) && !slices.Contains(run.Families, sc.Family) {
 			run.Families = append(run.Families, sc.Family)
 		}
 	}
+	// An experiment that has no file cannot be loaded again, so such a run is not resumable and stores no request.
 	if onlyInMemory := s.experiment.Scenario.Name != "" && s.opts.file.path == ""; !onlyInMemory {
 		if run.Request, err = json.Marshal(s.request()); err != nil {
 			return err
@@ -102,9 +113,11 @@ func (s *session) begin() (err error) {
 // whose duration is unknown.
 func (s *session) info() reports.RunInfo {
 	info := reports.RunInfo{ID: s.cfg.Plan.Run, Seed: s.cfg.Seed, Started: s.began.UTC(), Backend: s.cfg.Backend,
+		// Missing lists the capabilities that the backend lacks.
 		Missing: s.missing(), Command: s.command(), Shard: s.shard.String()}
 	if r := s.opts.resumed; r != nil {
-		info.Started, info.Seconds = r.run.Info.Started, r.run.Info.Seconds
+		info.Started = r.run.Info.Started
+		info.Seconds = r.run.Info.Seconds
 	}
 	info.Seconds += time.Since(s.began).Seconds()
 	return info

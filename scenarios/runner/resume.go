@@ -21,12 +21,16 @@ import (
 // This file implements 'chaos run --resume'. The gate treats a resumed run as one run, so the remaining scenarios must
 // run under the original conditions. The options are restored from the stored [request]. Resuming is refused if the
 // harness, the binary under test, an input file or the list of planned scenarios has changed.
+//
+// The gate ('chaos gate') decides from a run's results whether a build may be deployed. A session is one invocation
+// of the runner, and s.list its scenarios. A bundle is the result folder of one finished scenario. A shard, written
+// as "2/4", is one part of a run whose scenarios are split between several invocations.
 
 // A resumption identifies the earlier run that a session continues.
 type resumption struct {
-	run   reports.Run
-	asked request  // the options with which the run began
-	lock  *os.File // the output folder's lock
+	run      reports.Run
+	original request  // the options with which the run began
+	lock     *os.File // the output folder's lock
 	// allShards means that the user named no shard. The session then resumes every shard that shares the folder.
 	allShards bool
 }
@@ -46,15 +50,15 @@ func Resume(ctx context.Context, o *Options, out io.Writer) (_ []reports.Proof, 
 		return nil, err
 	}
 	defer func() { _ = r.lock.Close() }() // the session may already have closed it
-	if err := r.find(o); err != nil {
+	if err := r.loadRun(o); err != nil {
 		return nil, err
 	}
 	restored := *o
 	if err := r.restore(&restored); err != nil {
 		return nil, err
 	}
-	if r.asked.File != "" {
-		return nil, RunFile(ctx, &restored, out, r.asked.File)
+	if r.original.File != "" {
+		return nil, RunFile(ctx, &restored, out, r.original.File)
 	}
 	return Run(ctx, &restored, out)
 }
@@ -63,8 +67,8 @@ func errNoRun(dir string) error {
 	return fmt.Errorf("--resume: %s has no such run to go on with; start one without --resume", dir)
 }
 
-// find loads the run to resume, and checks that the same chaos program began it.
-func (r *resumption) find(o *Options) error {
+// loadRun loads the run to resume, and checks that the same chaos program began it.
+func (r *resumption) loadRun(o *Options) error {
 	runs, err := reports.Runs(o.Out)
 	if err != nil {
 		return err
@@ -74,14 +78,14 @@ func (r *resumption) find(o *Options) error {
 		return errNoRun(o.Out)
 	}
 	r.run = runs[i]
-	if err := json.Unmarshal(r.run.Request, &r.asked); err != nil {
+	if err := json.Unmarshal(r.run.Request, &r.original); err != nil {
 		return fmt.Errorf("read the run in %s: %w", r.run.Dir(), err)
 	}
-	return sameDigest("chaos", r.asked.Harness, Harness(o.Version).Digest)
+	return checkDigest("chaos", r.original.Harness, Harness(o.Version).Digest)
 }
 
-// sameDigest returns an error if the digest of what has changed since the run began.
-func sameDigest(what, recorded, current string) error {
+// checkDigest returns an error if the digest of what has changed since the run began.
+func checkDigest(what, recorded, current string) error {
 	if recorded == current {
 		return nil
 	}
@@ -91,7 +95,8 @@ func sameDigest(what, recorded, current string) error {
 
 // restore sets o to the options of the stored run. It fails if the user gave a conflicting option.
 func (r *resumption) restore(o *Options) error {
-	was, info := r.asked, r.run.Info
+	was := r.original
+	info := r.run.Info
 	shard, err := ParseShard(o.Shard, os.Getenv)
 	if err != nil {
 		return err
@@ -99,35 +104,53 @@ func (r *resumption) restore(o *Options) error {
 	if o.Backend == backend.Auto {
 		o.Backend = ""
 	}
-	seed, random := "", o.Random.Flags()
+	// Keep the user's seed and random faults as text, in which "" means not given, before o is overwritten below.
+	seed := ""
+	random := o.Random.Flags()
 	if o.Seeded { // 0 is a valid seed
 		seed = fmt.Sprint(o.Seed)
 	}
 	r.allShards = shard.Count == 0
-	if strings.HasSuffix(info.Shard, fmt.Sprint("/", shard.Count)) { // only the shard that began last is stored
+	if strings.HasSuffix(info.Shard, fmt.Sprint("/", shard.Count)) {
+		// Only the shard that began last is stored, so accept any shard of the same split: 1/4 if 3/4 is stored.
 		info.Shard = shard.String()
 	}
-	o.Shard, o.Previous, o.Regressions = shard.String(), absolute(o.Previous), absolute(o.Regressions)
-	o.SUT, o.Procs, o.Random = cmp.Or(o.SUT, was.SUT), cmp.Or(o.Procs, was.Procs), was.Random
-	o.RunID, o.Seed, o.Seeded, o.resumed = info.ID, info.Seed, true, r
-	return cmp.Or(
-		inherit("the scenarios", &o.Scenarios, was.Scenarios),
-		inherit("--seed", &seed, fmt.Sprint(info.Seed)),
-		inherit("--shard", &o.Shard, info.Shard),
-		inherit("--backend", &o.Backend, was.Backend),
-		inherit("--previous", &o.Previous, was.Previous),
-		inherit("--sync", &o.Sync, was.Sync),
-		inherit("--file-system", &o.FileSystem, was.FileSystem),
-		inherit("--full", &o.Full, was.Full),
-		inherit("--race", &o.Race, was.Race),
-		inherit("--regressions", &o.Regressions, was.Regressions),
-		inherit("the random faults", &random, was.Random.Flags()),
-	)
+	o.Shard = shard.String()
+	o.Previous = absIfExists(o.Previous)
+	o.Regressions = absIfExists(o.Regressions)
+	o.SUT = cmp.Or(o.SUT, was.SUT)
+	o.Procs = cmp.Or(o.Procs, was.Procs)
+	o.Random = was.Random
+	o.RunID = info.ID
+	o.Seed = info.Seed
+	o.Seeded = true
+	o.resumed = r
+	// The options are independent of each other. Report the first conflict.
+	conflicts := []error{
+		restoreOption("the scenarios", &o.Scenarios, was.Scenarios),
+		restoreOption("--seed", &seed, fmt.Sprint(info.Seed)),
+		restoreOption("--shard", &o.Shard, info.Shard),
+		restoreOption("--backend", &o.Backend, was.Backend),
+		restoreOption("--previous", &o.Previous, was.Previous),
+		restoreOption("--sync", &o.Sync, was.Sync),
+		restoreOption("--file-system", &o.FileSystem, was.FileSystem),
+		restoreOption("--full", &o.Full, was.Full),
+		restoreOption("--race", &o.Race, was.Race),
+		restoreOption("--regressions", &o.Regressions, was.Regressions),
+		restoreOption("the random faults", &random, was.Random.Flags()),
+	}
+	for _, err := range conflicts {
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-// inherit sets *given to the stored value was. It fails if *given is neither zero nor equal to was.
-func inherit[T comparable](what string, given *T, was T) error {
-	if cmp.Or(*given, was) != was {
+// restoreOption sets *given to the stored value was. It fails if *given is neither zero nor equal to was.
+func restoreOption[T comparable](what string, given *T, was T) error {
+	var zero T
+	if *given != zero && *given != was {
 		return fmt.Errorf(`--resume: the run has %s "%v", not "%v"; leave that out, or start a new run`, what, was, *given)
 	}
 	*given = was
@@ -137,13 +160,15 @@ func inherit[T comparable](what string, given *T, was T) error {
 // reopen prepares the output folder for the resumed run. It changes nothing unless the binary, the input files and the
 // planned scenarios still match the stored run.
 func (s *session) reopen() error {
-	r, now := s.opts.resumed, s.request()
-	err := sameDigest("binary under test", r.asked.Build, now.Build)
-	for _, path := range slices.Sorted(maps.Keys(r.asked.Inputs)) {
-		err = cmp.Or(err, sameDigest(path, r.asked.Inputs[path], now.Inputs[path]))
-	}
-	if err != nil {
+	r := s.opts.resumed
+	now := s.request()
+	if err := checkDigest("binary under test", r.original.Build, now.Build); err != nil {
 		return err
+	}
+	for _, path := range slices.Sorted(maps.Keys(r.original.Inputs)) {
+		if err := checkDigest(path, r.original.Inputs[path], now.Inputs[path]); err != nil {
+			return err
+		}
 	}
 	if !slices.Equal(s.cfg.Plan.Scenarios, r.run.Plan.Scenarios) {
 		return errors.New("--resume: the run has planned other scenarios than it would now; resume it where it began")
@@ -165,8 +190,9 @@ func (s *session) reopen() error {
 	return nil
 }
 
-// pending returns the scenarios that have no bundle yet. A resumed run keeps the bundles of finished scenarios.
-func (s *session) pending() []engine.Scenario {
+// pendingScenarios returns the scenarios that have no bundle yet. A resumed run keeps the bundles of finished
+// scenarios.
+func (s *session) pendingScenarios() []engine.Scenario {
 	return slices.DeleteFunc(slices.Clone(s.list), func(sc engine.Scenario) bool {
 		return reports.IsBundle(filepath.Join(s.cfg.OutDir, sc.Name))
 	})
@@ -174,8 +200,8 @@ func (s *session) pending() []engine.Scenario {
 
 // resumeHint returns the command that resumes the run, or "" if there is nothing to resume.
 func (s *session) resumeHint() string {
-
-	if runs, _ := reports.Runs(s.cfg.OutDir); len(runs) > 0 && runs[0].Resumable() { // the index reports an error
+	// runs[0] is the newest run. An error is ignored here, because writing the index reports it.
+	if runs, _ := reports.Runs(s.cfg.OutDir); len(runs) > 0 && runs[0].Resumable() {
 		return ResumeCommand(runs[0], s.opts.Out)
 	}
 	return ""

@@ -38,8 +38,8 @@ type session struct {
 	lock    *os.File // of the output folder; nil before it is locked
 	// experiment is what runs instead of scenarios of the catalogue.
 	experiment Experiment
-	// own are the files of Options.Regressions, by the names of their scenarios.
-	own             map[string]Experiment
+	// userRegressions are the files of Options.Regressions, by the names of their scenarios.
+	userRegressions map[string]Experiment
 	regressionFiles []string
 	// interrupt ends the scenarios; nil where there is only one.
 	interrupt context.CancelCauseFunc
@@ -57,7 +57,7 @@ func newSession(o *Options, out io.Writer) *session {
 func Notes(out io.Writer) func(format string, a ...any) {
 	began := time.Now()
 	return func(format string, a ...any) {
-		say(out, since(began)+"  ", fmt.Sprintf(format, a...))
+		printWrapped(out, since(began)+"  ", fmt.Sprintf(format, a...))
 	}
 }
 
@@ -124,7 +124,7 @@ func (s *session) run(ctx context.Context) ([]reports.Proof, error) {
 	if s.opts.DryRun {
 		return nil, s.printPlans()
 	}
-	s.quickStart = countFounding(s.list) > 0
+	s.quickStart = countCoreScenarios(s.list) > 0
 	if err := s.prepare(ctx); err != nil {
 		return nil, err
 	}
@@ -136,7 +136,7 @@ func (s *session) run(ctx context.Context) ([]reports.Proof, error) {
 // check validates the options before anything is built.
 func (s *session) check() error {
 	o := s.opts
-	list, err := s.selected()
+	list, err := s.selectScenarios()
 	if err != nil {
 		return err
 	}
@@ -230,7 +230,7 @@ func (s *session) prepare(ctx context.Context) error {
 	if err := s.buildUserRegressions(ctx); err != nil {
 		return err
 	}
-	if err := s.begin(); err != nil {
+	if err := s.recordRunStart(); err != nil {
 		return err
 	}
 	for _, sc := range slices.DeleteFunc(slices.Clone(s.list), isUserRegression) {

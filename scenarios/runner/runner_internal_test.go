@@ -151,7 +151,7 @@ func TestOutKeepsWhatIsNotOurs(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.opts.Out, s.cfg.Backend = out, "process"
-	if err := s.begin(); err != nil {
+	if err := s.recordRunStart(); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"node-kill", "cold-start", "partition"} {
@@ -163,7 +163,7 @@ func TestOutKeepsWhatIsNotOurs(t *testing.T) {
 		t.Errorf("what is not replaced: a bundle is there: %t, notes.txt: %t", exists(other), exists(mine))
 	}
 	write(t, "mine", out, "partition", "map.png")
-	if err := s.begin(); err == nil || !exists(filepath.Join(out, "partition", "map.png")) {
+	if err := s.recordRunStart(); err == nil || !exists(filepath.Join(out, "partition", "map.png")) {
 		t.Errorf("a folder that holds something else: %v", err)
 	}
 }

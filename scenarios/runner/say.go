@@ -8,11 +8,13 @@ import (
 	format "github.com/unibus/unibus/reports/text"
 )
 
-// say prints lines after prefix, wrapped to the width of w.
-func say(w io.Writer, prefix, lines string) { _, _ = io.WriteString(w, wrapped(w, prefix, lines)) }
+// printWrapped prints lines after prefix, wrapped to the width of w.
+func printWrapped(w io.Writer, prefix, lines string) {
+	_, _ = io.WriteString(w, wrapText(w, prefix, lines))
+}
 
-// wrapped returns the text that [say] prints. Lines after the first are indented by the width of prefix.
-func wrapped(w io.Writer, prefix, lines string) (s string) {
+// wrapText returns the text that [printWrapped] prints. Lines after the first are indented by the width of prefix.
+func wrapText(w io.Writer, prefix, lines string) (s string) {
 	columns, _ := format.Columns(w)
 	for line := range strings.SplitSeq(reports.Printable(lines), "\n") {
 		if format.Width(prefix+line) <= columns { // keep the spacing: the line may be a table row

@@ -25,6 +25,11 @@ import (
 // Failures depend on timing, so each candidate plan gets several tries. A candidate counts as failing only if it fails
 // a claim that the original plan failed; otherwise the search could drift to an unrelated bug. Plans with a script are
 // handled in shrink_script.go.
+//
+// A plan describes a test as data, and its steps include the faults. A claim is one check of a run, such as "no
+// acknowledged message is lost", and a proof holds the verdicts of all claims. The search itself is in package
+// planner: Reduce removes ever smaller chunks of a list while the callback still reports a failure, and Shrink also
+// shortens faults.
 
 // shortestFault is the duration below which faults are not shortened. Each try takes about a minute, and the probes
 // that confirm a fault need time too.
@@ -76,7 +81,8 @@ func (s *shrinker) randomFaults(ctx context.Context) error {
 			return Run(ctx, tryOpts, io.Discard)
 		})
 	}
-	all, small := scenarios.PlanRandomFaults(kind, o.Seed, o.Random).Numbers(), *o
+	all := scenarios.PlanRandomFaults(kind, o.Seed, o.Random).Numbers() // as --only-faults counts them
+	small := *o
 	return WithLock(o.Out, func() error {
 		if failed, err := fails(all); !failed {
 			return s.errNotFailing(len(all), err)
@@ -84,7 +90,7 @@ func (s *shrinker) randomFaults(ctx context.Context) error {
 		if small.Random.OnlyFaults, err = planner.Reduce(all, fails); err != nil {
 			return err
 		}
-		small.Backend = o.Backend
+		small.Backend = o.Backend // the tries have replaced "auto" with the backend that they used
 		return s.report(len(all), scenarios.PlanRandomFaults(kind, o.Seed, small.Random).Lines(), small.randomCommand())
 	})
 }
@@ -133,15 +139,18 @@ func (s *shrinker) file(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-
-	rerunCommand := "chaos shrink " + fileArguments{path, s.opts.SUT}.String() // no file has the plan of a try
-	if p = s.opts.pinRandomChoices(p); p.Script != nil {
+	// No file holds a candidate plan, so the reports of the tries name this command as the way to rerun them.
+	rerunCommand := "chaos shrink " + fileArguments{path: path, server: s.opts.SUT}.String()
+	p = s.opts.pinRandomChoices(p)
+	if p.Script != nil {
 		p.Command = rerunCommand
 		return WithLock(s.opts.Out, func() error { return s.script(ctx, p, path) })
 	}
 	fails := func(steps []engine.StepSpec) (bool, error) {
 		next := p
-		if next.Steps, next.Command = steps, rerunCommand; next.Check() != nil {
+		next.Steps = steps
+		next.Command = rerunCommand
+		if next.Check() != nil {
 			return false, nil //nolint:nilerr // a step needs one that was removed
 		}
 		return s.fails(ctx, next.StepsSummary(), func(tryOpts *Options) ([]reports.Proof, error) {
@@ -188,8 +197,14 @@ func (o *Options) pinRandomChoices(p plan.Plan) plan.Plan {
 	default:
 		o.Seed = newSeed()
 	}
-	o.Seeded, o.SUT, p.Seed, p.Doc, p.Command = true, "", &o.Seed, "", ""
-	p = p.ForRun(engine.NewPlan(p.Scenario(), p.ServerKind(), o.Seed, false, engine.RandomFaults{}))
+	o.Seeded = true
+	o.SUT = "" // the plan already names this server
+	p.Seed = &o.Seed
+	p.Doc = "" // each candidate gets a generated description of its own steps
+	p.Command = ""
+	// ForRun picks the random steps as a run with this seed would. An engine.Plan holds such a run's seed and options.
+	const fullRun = false
+	p = p.ForRun(engine.NewPlan(p.Scenario(), p.ServerKind(), o.Seed, fullRun, engine.RandomFaults{}))
 	for i, step := range p.Steps {
 		if planner.IsFault(step) && step.Label == "" {
 			p.Steps[i].Label = fmt.Sprintf("fault-%d-%s", i+1, step.Verb) // the engine's default label
@@ -269,7 +284,8 @@ func (s *shrinker) errNotFailing(faults int, err error) error {
 		"reduce", faults, s.unit, s.runs)
 }
 
-// report prints the minimized plan. total is the original number of faults or steps.
+// report prints the minimized plan. total is the original number of faults or steps, left has a line for each
+// remaining one, and again tells the user how to run the result.
 func (s *shrinker) report(total int, left []string, again string) error {
 	if _, err := fmt.Fprintf(s.out, "\nsmallest failing plan: %d of %d %s, after %d runs; failing: %s\n%s\n\n"+
 		"run it again: %s\n", len(left), total, s.unit, s.runs, strings.Join(s.claims, ", "), strings.Join(left, "\n"),

@@ -16,8 +16,12 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// This file shrinks a script by removing entries. An entry is the group of steps that one item of the experiment file
-// expands to. A want is an assertion about the reply to a step.
+// This file shrinks a failing script, to give its author the shortest reproduction. A script is a fixed list of
+// client requests and faults. Shrinking removes entries, each of which is the group of steps that one item of the
+// experiment file expands to.
+//
+// A want is an assertion about the reply to a step. A claim is one check of a run, and a heal is the step that ends a
+// fault.
 //
 // The shorter script must still show the failure that its author cares about. If a want fails, that is the first
 // failing want, even if other claims fail too: an old release often has unrelated bugs that need fewer steps. The want
@@ -84,7 +88,9 @@ func (s *shrinker) script(ctx context.Context, p plan.Plan, path string) error {
 	var lines []string
 	for i, index := range left {
 		entry := r.entries[index]
-		lines = append(lines, reports.Printable(fmt.Sprintf("  %-9s %s", entry[0].Position(i+1), small.Script.Summarize(entry))))
+		// One line per entry: its position, and a summary of its steps.
+		lines = append(lines,
+			reports.Printable(fmt.Sprintf("  %-9s %s", entry[0].Position(i+1), small.Script.Summarize(entry))))
 	}
 	s.claims = r.claims
 	return s.report(len(r.entries), lines, run)
@@ -154,7 +160,7 @@ func (r *scriptReducer) chooseFailure() (fails bool, _ error) {
 			r.claims = result.failedClaims
 		}
 		if len(r.claims) > 0 && !slices.ContainsFunc(r.whole.Script.Steps, script.Step.HasWant) {
-			break
+			break // the script has no want that a further try could fail
 		}
 	}
 	return len(r.claims) > 0, nil
@@ -178,6 +184,7 @@ func (r *scriptReducer) reduce() ([]int, error) {
 		if c, err = r.findControl(); err != nil {
 			return nil, err
 		}
+		// Without a control, a trivial failure cannot be detected, so keep everything that can affect the reply.
 		if c == nil {
 			keepUntil = r.entriesAffectingWant()
 			_, _ = fmt.Fprintln(r.out, "the wants hold under no control, so only steps after the wanted answer are removed")
@@ -193,6 +200,7 @@ func (r *scriptReducer) reduce() ([]int, error) {
 			removable = append(removable, i)
 		}
 	}
+	// Reduce removes ever smaller chunks of the list for as long as the callback still reports the failure.
 	left, err := planner.Reduce(removable, func(kept []int) (bool, error) {
 		return r.stillFails(r.withHeals(slices.Concat(fixed, kept)), c)
 	})
@@ -257,6 +265,7 @@ func (r *scriptReducer) planOf(kept []int) (p plan.Plan, want int) {
 // must also hold under c.
 func (r *scriptReducer) stillFails(kept []int, c *control) (bool, error) {
 	p, want := r.planOf(kept)
+	// Lacks reports whether a kept step depends on a removed one, such as the step that creates its stream.
 	if p.Check() != nil || p.Script.LacksDependency(*r.whole.Script) {
 		return false, nil //nolint:nilerr // a step needs one that was removed
 	}

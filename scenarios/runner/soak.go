@@ -17,6 +17,10 @@ import (
 	"github.com/unibus/unibus/scenarios"
 )
 
+// This file implements 'chaos soak', which repeats a run with many seeds to find rare failures. A round passes,
+// fails, or has no verdict because it was inconclusive or could not run. Round.Why holds the reason for a round that
+// did not pass, and for a passing round what it did not check. A bundle is the result folder of one scenario.
+
 const (
 	soakInconclusiveLimit = 0.02 // a soak passes only if a smaller fraction of its rounds is inconclusive
 	maxSoakProblems       = 5    // how many rounds that did not pass are listed in the summary
@@ -24,10 +28,10 @@ const (
 
 // A soak collects the results of its rounds. A round is one run with one seed.
 type soak struct {
-	flags *Options
-	out   io.Writer
-	note  func(format string, a ...any)
-	began time.Time
+	flags     *Options
+	out       io.Writer
+	note      func(format string, a ...any)
+	startedAt time.Time
 
 	mu    sync.Mutex
 	done  []Round
@@ -47,12 +51,13 @@ func Soak(ctx context.Context, f *Options, rounds int, out io.Writer) error {
 	if err := f.Check(); err != nil {
 		return err
 	}
-	s := &soak{flags: f, out: out, note: Notes(out), began: time.Now(), total: rounds}
+	s := &soak{flags: f, out: out, note: Notes(out), startedAt: time.Now(), total: rounds}
 	return WithLock(f.Out, func() error {
 		var seeds []uint64
 		for i := range rounds {
 			seeds = append(seeds, f.Seed+uint64(i))
 		}
+		// A round reports its problems in its status, and verdict notices an interrupt, so the error adds nothing.
 		_ = Parallel(ctx, f.Procs, seeds, func(seed uint64) error { s.add(runRound(ctx, *f, seed)); return nil })
 		return s.verdict(ctx)
 	})
@@ -79,17 +84,17 @@ func (s *soak) verdict(ctx context.Context) error {
 		count[r.Status]++
 		ops += r.Ops
 	}
-	n := len(s.done) - count[Interrupted]
+	finished := len(s.done) - count[Interrupted]
 	fails := count[reports.StatusFail]
-	noVerdict := n - fails - count[reports.StatusPass]
+	noVerdict := finished - fails - count[reports.StatusPass]
 	if !s.flags.JSON {
 		s.printProblems()
 		if i := count[Interrupted]; i > 0 {
 			_, _ = fmt.Fprintf(s.out, "\n%d more rounds were interrupted, and count for nothing.", i)
 		}
 		_, _ = fmt.Fprintf(s.out, "\n%d rounds in %v, %d operations: %d pass, %d fail, %d inconclusive or not run.",
-			n, time.Since(s.began).Round(time.Second), ops, count[reports.StatusPass], fails, noVerdict)
-		if decided := n - noVerdict; decided > fails { // if all failed, the upper bound is 100 %
+			finished, time.Since(s.startedAt).Round(time.Second), ops, count[reports.StatusPass], fails, noVerdict)
+		if decided := finished - noVerdict; decided > fails { // if all failed, the upper bound is 100 %
 			_, _ = fmt.Fprintf(s.out, " At 95 %% confidence fewer than %.1f %% of rounds fail, by the %d with a verdict.",
 				100*stats.UpperBound(fails, decided, stats.Confidence), decided)
 		}
@@ -98,12 +103,12 @@ func (s *soak) verdict(ctx context.Context) error {
 	}
 	switch {
 	case fails > 0:
-		return reports.StatusFail.Errorf("%d of %d rounds failed", fails, n)
+		return reports.StatusFail.Errorf("%d of %d rounds failed", fails, finished)
 	case ctx.Err() != nil:
-		return reports.StatusInconclusive.Errorf("interrupted after %d of %d rounds", n, s.total)
-	case float64(noVerdict) >= soakInconclusiveLimit*float64(n) && noVerdict > 0:
+		return reports.StatusInconclusive.Errorf("interrupted after %d of %d rounds", finished, s.total)
+	case float64(noVerdict) >= soakInconclusiveLimit*float64(finished) && noVerdict > 0:
 		return reports.StatusInconclusive.Errorf("%d of %d rounds are inconclusive; fewer than %.0f %% may be",
-			noVerdict, n, 100*soakInconclusiveLimit)
+			noVerdict, finished, 100*soakInconclusiveLimit)
 	}
 	return nil
 }
@@ -134,7 +139,8 @@ func (s *soak) printNotChecked() {
 
 // runRound runs one seed in a separate folder. It deletes the bundles of a round that passed.
 func runRound(ctx context.Context, o Options, seed uint64) Round {
-	o.Seed, o.Out = seed, filepath.Join(o.Out, fmt.Sprintf("round-%d", seed))
+	o.Seed = seed
+	o.Out = filepath.Join(o.Out, fmt.Sprintf("round-%d", seed))
 	r := RunChild(ctx, o)
 	if r.Status == reports.StatusPass {
 		if err := KeepIndex(o.Out); err != nil {

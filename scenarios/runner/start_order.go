@@ -11,8 +11,12 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/catalogue/label"
 )
 
-// countFounding returns the number of core scenarios in list.
-func countFounding(list []engine.Scenario) (n int) {
+// This file decides the order in which scenarios start, and sets up the progress display. The core scenarios are the
+// six basic scenario families; identifiers call them "founding". Timed scenarios are the core scenarios that measure
+// failover times, which load on the machine would distort.
+
+// countCoreScenarios returns the number of core scenarios in list.
+func countCoreScenarios(list []engine.Scenario) (n int) {
 	for _, s := range list {
 		if label.IsCore(s) {
 			n++
@@ -36,7 +40,7 @@ func sortByStart(list []engine.Scenario) {
 			return 0
 		case label.IsCore(s):
 			return 1
-		case label.StartsEarly(s):
+		case label.StartsEarly(s): // runs Go tests, and no cluster
 			return 2
 		}
 		return 3
@@ -47,7 +51,7 @@ func sortByStart(list []engine.Scenario) {
 // display returns the run's progress display. The display prints a summary of the core scenarios as soon as they have
 // finished, and interrupts the run at the first failure if --fail-fast is set.
 func (s *session) display() *display {
-	pending := s.pending()
+	pending := s.pendingScenarios()
 	d := newDisplay(s.out, s.opts.JSON, s.began, pending)
 	d.estimate = newEstimate(pending, s.opts.Procs, runtime.GOMAXPROCS(0), s.backend().Simulated)
 	d.failed = func(scenario string) string {

@@ -21,20 +21,24 @@ import (
 // This file runs user regressions: the experiments and plans in the folder given by --regressions. Each file becomes a
 // scenario named "own-" plus the file name without its extension. It is part of the same run as the built-in scenarios,
 // and uses that run's build and seed.
+//
+// A session is one invocation of the runner. It loads every file of the folder, even if only some are selected to
+// run.
 
 // maxUserRegressions limits the number of files in the folder, because each one starts a cluster.
 const maxUserRegressions = 200
 
 func isUserRegression(sc engine.Scenario) bool { return sc.Family == regressions.UserFamily }
 
-// selected returns the scenarios to run. If Options.Scenarios selects only built-in scenarios, all user regressions are
-// added. If it also names user regressions, only the named ones are included.
-func (s *session) selected() ([]engine.Scenario, error) {
+// selectScenarios returns the scenarios to run. If Options.Scenarios selects only built-in scenarios, all user
+// regressions are added. If it also names user regressions, only the named ones are included.
+func (s *session) selectScenarios() ([]engine.Scenario, error) {
 	var user []engine.Scenario
-	for _, name := range slices.Sorted(maps.Keys(s.own)) {
-		user = append(user, s.own[name].Scenario)
+	for _, name := range slices.Sorted(maps.Keys(s.userRegressions)) {
+		user = append(user, s.userRegressions[name].Scenario)
 	}
 	o := s.opts
+	// This fails if a name is not built in, in which case it may be a user regression.
 	if list, err := scenarios.Select(scenarios.All(), o.Scenarios, o.Full); err == nil {
 		return slices.Concat(list, user), nil
 	}
@@ -64,7 +68,7 @@ func (s *session) readUserRegressions(ctx context.Context) error {
 	if len(files) == 0 || len(files) > maxUserRegressions {
 		return fmt.Errorf("%s has %d files of JSON or YAML; it must have 1 to %d", dir, len(files), maxUserRegressions)
 	}
-	s.own = map[string]Experiment{}
+	s.userRegressions = map[string]Experiment{}
 	for _, file := range files {
 		if err := s.addUserRegression(ctx, filepath.Join(dir, file)); err != nil {
 			return err
@@ -87,16 +91,18 @@ func (s *session) addUserRegression(ctx context.Context, path string) error {
 		return fmt.Errorf("%s has no cluster, stream, load, application or fault, so it can show no bug", path)
 	}
 	p := f.plan
-	p.Name, p.Mutant = "own-"+strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)), ""
+	p.Name = "own-" + strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
+	p.Mutant = "" // test the run's build, not one with a deliberate bug
 	p.Family = regressions.UserFamily
-	if _, taken := s.own[p.Name]; taken {
+	if _, taken := s.userRegressions[p.Name]; taken {
 		return fmt.Errorf("%s: another file has that name before its extension; rename one", path)
 	}
 	x, err := newExperiment(ctx, s.opts, p, f.notes)
 	if err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
-	s.own[p.Name], s.regressionFiles = x, append(s.regressionFiles, path)
+	s.userRegressions[p.Name] = x
+	s.regressionFiles = append(s.regressionFiles, path)
 	return nil
 }
 
@@ -115,17 +121,18 @@ func (s *session) buildUserRegressions(ctx context.Context) error {
 		if !isUserRegression(sc) {
 			continue
 		}
-		x := s.own[sc.Name]
+		x := s.userRegressions[sc.Name]
 		for _, note := range x.Notes {
 			s.note("%s: %s", sc.Name, note)
 		}
-		if err := x.playable(s.cfg.Backend); err != nil && !slices.Contains(s.cfg.OnProcesses, sc.Name) {
+		// Scenarios in OnProcesses run on child processes instead of this backend.
+		if err := x.checkStepsSupported(s.cfg.Backend); err != nil && !slices.Contains(s.cfg.OnProcesses, sc.Name) {
 			return fmt.Errorf("%s: %w", sc.Name, err)
 		}
 		if err := s.buildApps(ctx, &x, &s.list[i]); err != nil {
 			return fmt.Errorf("%s: %w", sc.Name, err)
 		}
-		s.own[sc.Name] = x
+		s.userRegressions[sc.Name] = x
 	}
 	return nil
 }
@@ -135,9 +142,11 @@ func (s *session) buildUserRegressions(ctx context.Context) error {
 func (s *session) runAllScenarios(ctx context.Context) (err error) {
 	ctx, s.interrupt = context.WithCancelCause(ctx)
 	defer s.interrupt(nil)
+	// Split the session into two copies, each with its part of the scenarios.
 	catalogue, user := *s, *s
 	catalogue.list = slices.DeleteFunc(slices.Clone(s.list), isUserRegression)
 	user.list = slices.DeleteFunc(slices.Clone(s.list), func(sc engine.Scenario) bool { return !isUserRegression(sc) })
+	// execute reruns the scenarios during which the machine stalled, and must not rerun built-in ones.
 	user.cfg.Scenarios = nil
 	if len(catalogue.list) > 0 {
 		err = catalogue.suite(ctx)

@@ -30,7 +30,7 @@ var _ = Describe("a cluster of three", func() {
 			runtime.SetDefaultGOMAXPROCS() // the other processes have ended
 			ctx, stop := until(spec, gone)
 			defer stop()
-			repeats, err := harness.RepeatStalled(ctx, progress)
+			repeats, err := harness.RerunAllStalled(ctx, progress)
 			for _, p := range repeats {
 				AddReportEntry(p.Evidence.Scenario, string(p.Status)+": "+p.Why)
 			}

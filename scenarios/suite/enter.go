@@ -8,7 +8,7 @@ import (
 )
 
 // Queued begins the phase of a scenario that waits for CPU.
-const Queued = admit.Queued
+const Queued = admit.QueuedPrefix
 
 // Enter waits until the machine has enough CPU for one more cluster. Without a folder for the queue
 // it does not wait. Its only error is that ctx ended.

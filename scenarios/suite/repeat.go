@@ -10,8 +10,9 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 )
 
-// Repeat runs a scenario once more, alone, if its bundle says that the machine stalled. It keeps that
-// bundle, see [reports.StalledSuffix]. The proof is nil if there was nothing to repeat.
+// Repeat reruns a scenario, with no other cluster running, if its proof says that the machine stalled. It keeps the
+// first bundle under a name ending in [reports.StalledSuffix]. A rerun is never repeated. The returned proof is nil
+// if no rerun was needed.
 func Repeat(ctx context.Context, s engine.Scenario, set engine.Settings) (*reports.Proof, error) {
 	dir := filepath.Join(set.OutDir, s.Name)
 	first, err := reports.ReadProof(dir)
@@ -26,7 +27,8 @@ func Repeat(ctx context.Context, s engine.Scenario, set engine.Settings) (*repor
 	if err := os.Rename(dir, dir+reports.StalledSuffix); err != nil {
 		return nil, fmt.Errorf("keep the stalled bundle: %w", err)
 	}
-	set.Repeats, set.Env.Clusters = first.EvidenceDigest, 1
+	set.Repeats = first.EvidenceDigest
+	set.Env.Clusters = 1
 	p, _, err := engine.Execute(ctx, s, set)
 	return &p, err
 }

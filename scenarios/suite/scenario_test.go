@@ -109,7 +109,7 @@ func play(ctx context.Context, s engine.Scenario) (reports.Proof, error) {
 	defer cancel()
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
 	runtime.SetDefaultGOMAXPROCS()
-	repeat, err := harness.Repeat(second, s, narrate(ctx))
+	repeat, err := harness.RerunIfStalled(second, s, narrate(ctx))
 	if repeat == nil {
 		return proof, err
 	}

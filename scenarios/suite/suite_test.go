@@ -122,7 +122,7 @@ func prepare(ctx context.Context) suite.Config {
 	cfg, finish, err := runner.Prepare(ctx, o, os.Stdout)
 	Expect(err).NotTo(HaveOccurred())
 	DeferCleanup(func(ctx context.Context) {
-		_, err := harness.RepeatStalled(ctx, nil) // a filter leaves the spec for that out
+		_, err := harness.RerunAllStalled(ctx, nil) // a filter leaves the spec for that out
 		Expect(errors.Join(err, finish(ctx))).To(Succeed())
 	}, GracePeriod(gracePeriod))
 	return cfg

@@ -66,7 +66,7 @@ func Mutants(ctx context.Context, f *runner.Options, all []regress.SeededBug, ou
 		f.Backend, _ = runner.AutoBackend(ctx)
 	}
 	m.opts.GOOS = backend.Named(f.Backend).GOOS
-	if m.bugs, err = m.possible(ctx, all); err != nil {
+	if m.bugs, err = m.applicableBugs(ctx, all); err != nil {
 		return err
 	}
 	if len(m.bugs) == 0 && len(all) > 0 {
@@ -100,8 +100,8 @@ func (m *mutantRun) one(ctx context.Context, job regress.SeededBug) error {
 		return err
 	}
 	row.Finding, row.Seconds = job.Signatures.Judge(p), p.Evidence.Seconds
-	if without, is := switchedOff(job.Name); is {
-		row.Finding = judgeWithout(without, p)
+	if without, is := workaroundMutant(job.Name); is {
+		row.Finding = checkWorkaroundMutant(without, p)
 	}
 	row.Showing, row.Caught = row.Outcome, row.Outcome == regress.Reproduced
 	if job.Name == cleanBuild {
@@ -139,8 +139,8 @@ func (m *mutantRun) run(ctx context.Context, job regress.SeededBug, row *mutantR
 	one := *m.flags
 	one.SUT, one.Scenarios, one.Out = string(cluster.Membershipd), job.Scenario, dir
 	run := func() error { return errors.New(runner.RunChild(ctx, one).Why) }
-	if without, is := switchedOff(job.Name); is {
-		run = func() error { return runWithout(ctx, one, without) }
+	if without, is := workaroundMutant(job.Name); is {
+		run = func() error { return runWorkaroundMutant(ctx, one, without) }
 	} else if job.Name != cleanBuild {
 		sub, err := program.Mutant(ctx, job.Name, m.opts)
 		if err != nil {

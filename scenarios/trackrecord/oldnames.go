@@ -11,7 +11,11 @@ import (
 	"github.com/unibus/unibus/scenarios/regress"
 )
 
-// fillBothNames gives each outcome its present and its former name. Older tables have only one.
+// The track record shows which bugs the harness catches. This file keeps its output compatible with earlier releases: a
+// field's former name, and the separate table of seeded bugs (mutants), which are put into the daemon on purpose.
+
+// fillBothNames sets Outcome and its former name, Showing, to the same value in every row and control. Older tables
+// have only one of the two.
 func (t trackTable) fillBothNames() {
 	fill := func(outcome, showing *regress.Outcome) {
 		*outcome = cmp.Or(*outcome, *showing)
@@ -26,7 +30,7 @@ func (t trackTable) fillBothNames() {
 	}
 }
 
-// writeMutants writes the table of one run of seeded bugs.
+// writeMutants writes the results of one run of the seeded bugs to mutants.json and mutants.md in dir.
 func writeMutants(dir string, rows []mutantRow) error {
 	b, err := json.MarshalIndent(rows, "", "  ")
 	if err != nil {
@@ -36,12 +40,14 @@ func writeMutants(dir string, rows []mutantRow) error {
 		replaceFile(filepath.Join(dir, "mutants.md"), []byte(mutantTable(rows))))
 }
 
+// mutantTable formats the results as a Markdown table.
 func mutantTable(rows []mutantRow) string {
 	var b strings.Builder
 	b.WriteString("| seeded bug | scenario | caught by | in | witness |\n|---|---|---|---|---|\n")
 	for _, r := range rows {
 		what, by := r.Bug+": "+r.Mistake, fmt.Sprintf("`%s` (%s)", r.Claim, r.Code)
 		switch {
+		// The clean build is the control without a bug. For that row, Caught means that the scenario passed.
 		case r.Bug == cleanBuild && r.Caught:
 			what, by = "none: the clean build", "passes"
 		case r.Bug == cleanBuild:

@@ -14,7 +14,7 @@ import (
 
 // Its messages name no bug, because some are held out.
 func TestBenchmarkIsWellFormed(t *testing.T) {
-	all, err := drawnBugs()
+	all, err := sampledBugs()
 	parts, pulls := map[string]int{}, map[int]bool{}
 	for i, b := range all {
 		parts[b.part]++
@@ -56,9 +56,9 @@ func TestScore(t *testing.T) {
 	b := Benchmark{Dir: t.TempDir()}
 	explored(t, b.Dir, "v1.0.0", "lost", "stalled", "crashed twice", "forked")
 	repeats := map[string]int{"lost v1.0.0": 5, "stalled v1.0.0": 5, "stalled v1.0.1": 1, "crashed twice v1.0.0": 5,
-		"forked v1.0.0": leastRepeats - 1}
+		"forked v1.0.0": minReproductions - 1}
 	try := func(t trial) (int, error) { return repeats[t.finding.Detail+" "+t.release], nil }
-	var all []drawnBug
+	var all []sampledBug
 	var want []Outcome
 	for i, c := range []struct {
 		text, has, fixed string
@@ -71,11 +71,11 @@ func TestScore(t *testing.T) {
 		{"forked", "v1.0.0", "v1.0.2", Ambiguous},
 		{"lost", "v0.9.0", "v1.0.1", NotExplored},
 	} {
-		all = append(all, drawnBug{Pull: i, Has: c.has, Fixed: c.fixed, part: openPart,
+		all = append(all, sampledBug{Pull: i, Has: c.has, Fixed: c.fixed, part: openPart,
 			Signatures: []bugs.Signature{{Name: "a-b", Text: []string{c.text}}}})
 		want = append(want, c.want)
 	}
-	all = append(all, drawnBug{Pull: 9, What: "a secret", Has: "v1.0.0", part: heldOutPart,
+	all = append(all, sampledBug{Pull: 9, What: "a secret", Has: "v1.0.0", part: heldOutPart,
 		Signatures: []bugs.Signature{{Name: "a-b", Text: []string{"twice"}}}})
 	score, err := b.score(all, try)
 	var got []Outcome

@@ -1,7 +1,6 @@
 package trackrecord
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -21,23 +20,33 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// Workarounds returns more bugs for [Mutants]: each is the daemon without one workaround against a loss or an
-// outage. Their signatures have no codes, because any failure of those claims counts.
-func Workarounds() (all []regress.SeededBug) {
+// membershipd has workarounds for bugs in nats-server. This file treats the daemon with one workaround switched off as
+// a seeded bug (a mutant), to show that the regression scenarios would notice if the workaround stopped working.
+//
+// A mutant is caught if its scenario fails with one of its signatures. A signature names a claim (a checked statement
+// about the run) and failure codes. A proof holds the verdicts of all claims of one run, and a mutantRun (mutants.go)
+// is the state of one invocation of 'chaos mutants'.
+
+// Workarounds returns additional seeded bugs for [Mutants]. Each is the daemon with one of its workarounds against
+// data loss or an outage switched off. Their signatures list claims but no failure codes, because any failure of these
+// claims counts as catching the bug.
+func Workarounds() (seeded []regress.SeededBug) {
 	for _, m := range regressions.Mutants() {
 		bug := regress.SeededBug{Name: bugName(m.Workaround), Mistake: "the workaround " + m.Workaround + " is off",
 			Scenario: m.Scenario.Name}
 		for _, claim := range m.Claims {
 			bug.Signatures = append(bug.Signatures, regress.Signature{Claim: claim, Codes: []string{}})
 		}
-		all = append(all, bug)
+		seeded = append(seeded, bug)
 	}
-	return all
+	return seeded
 }
 
+// bugName returns the name of the seeded bug that switches a workaround off.
 func bugName(workaround string) string { return "without-" + workaround }
 
-func switchedOff(bug string) (regressions.Mutant, bool) {
+// workaroundMutant returns the mutant for the named seeded bug, and false if the bug is not a switched-off workaround.
+func workaroundMutant(bug string) (regressions.Mutant, bool) {
 	for _, m := range regressions.Mutants() {
 		if bugName(m.Workaround) == bug {
 			return m, true
@@ -46,18 +55,19 @@ func switchedOff(bug string) (regressions.Mutant, bool) {
 	return regressions.Mutant{}, false
 }
 
-// possible leaves out the workarounds whose switch can show nothing in this run.
-func (m *mutantRun) possible(ctx context.Context, all []regress.SeededBug) ([]regress.SeededBug, error) {
-	isWorkaround := func(b regress.SeededBug) bool { _, is := switchedOff(b.Name); return is }
-	if !slices.ContainsFunc(all, isWorkaround) {
-		return all, nil
+// applicableBugs returns candidates without the workaround mutants that this run could not catch: all of them on the
+// simulated backend, and otherwise the ones whose bug is fixed in the embedded nats-server.
+func (m *mutantRun) applicableBugs(ctx context.Context, candidates []regress.SeededBug) ([]regress.SeededBug, error) {
+	isWorkaround := func(b regress.SeededBug) bool { _, ok := workaroundMutant(b.Name); return ok }
+	if !slices.ContainsFunc(candidates, isWorkaround) {
+		return candidates, nil
 	}
 	if backend.Named(m.flags.Backend).Simulated {
 		m.note("not tried: the workarounds, which need --backend docker or process")
-		return slices.DeleteFunc(slices.Clone(all), isWorkaround), nil
+		return slices.DeleteFunc(slices.Clone(candidates), isWorkaround), nil
 	}
 	fixed, err := fixedUpstream(ctx, m.opts.Source)
-	return slices.DeleteFunc(slices.Clone(all), func(b regress.SeededBug) bool {
+	return slices.DeleteFunc(slices.Clone(candidates), func(b regress.SeededBug) bool {
 		if fixed[b.Name] {
 			m.note("not tried: %s, because the embedded nats-server has the fix", b.Name)
 		}
@@ -65,6 +75,8 @@ func (m *mutantRun) possible(ctx context.Context, all []regress.SeededBug) ([]re
 	}), err
 }
 
+// fixedUpstream reports, by seeded bug name, whether the nats-server embedded in the daemon already has the fix that
+// makes the workaround unnecessary. source is the daemon's source directory.
 func fixedUpstream(ctx context.Context, source string) (bugs map[string]bool, _ error) {
 	daemon, err := program.Resolve(ctx, string(cluster.Membershipd), program.Options{Source: source})
 	if err != nil {
@@ -77,7 +89,10 @@ func fixedUpstream(ctx context.Context, source string) (bugs map[string]bool, _ 
 		} `json:"workarounds"`
 	}
 	out, err := exec.CommandContext(ctx, daemon.Path, "workarounds", "--json").Output()
-	if err := cmp.Or(err, json.Unmarshal(out, &list)); err != nil {
+	if err == nil {
+		err = json.Unmarshal(out, &list)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("list the daemon's workarounds: %w", err)
 	}
 	bugs = map[string]bool{}
@@ -87,8 +102,9 @@ func fixedUpstream(ctx context.Context, source string) (bugs map[string]bool, _ 
 	return bugs, nil
 }
 
-// runWithout writes the bundle of a scenario with its workaround off. Its error includes the wanted failure.
-func runWithout(ctx context.Context, o runner.Options, m regressions.Mutant) error {
+// runWorkaroundMutant runs the mutant's scenario and writes its bundle. It also returns an error if the scenario fails
+// as expected.
+func runWorkaroundMutant(ctx context.Context, o runner.Options, m regressions.Mutant) error {
 	o.Seeded = true
 	m.Scenario.Doc = reports.WithoutWorkaround + m.Workaround + ", " + m.Scenario.Doc
 	m.Scenario.Command = func(set engine.Settings) string {
@@ -97,12 +113,13 @@ func runWithout(ctx context.Context, o runner.Options, m regressions.Mutant) err
 	return runner.RunExperiment(ctx, &o, io.Discard, runner.Experiment{Scenario: m.Scenario, Server: o.SUT})
 }
 
-// judgeWithout accepts any failure of the mutant's claims. A cluster that never served shows nothing: the daemon may
-// have refused the switch.
-func judgeWithout(m regressions.Mutant, p reports.Proof) regress.Finding {
+// checkWorkaroundMutant counts any failure of the mutant's claims as catching it. A cluster that served no operation
+// does not count, because the daemon may simply have refused to start with the workaround off.
+func checkWorkaroundMutant(m regressions.Mutant, p reports.Proof) regress.Finding {
 	if p.Ops == 0 && !m.Scenario.NoCluster {
 		return regress.Finding{Outcome: regress.NotReproduced, Reason: p.Why}
 	}
+	// Take the codes from the proof itself, so that whichever code a claim failed with matches.
 	var signatures regress.Signatures
 	for _, c := range p.Claims {
 		if slices.Contains(m.Claims, c.Claim.ID) {
@@ -112,13 +129,14 @@ func judgeWithout(m regressions.Mutant, p reports.Proof) regress.Finding {
 	return signatures.Judge(p)
 }
 
-// workaroundScore is a line of the summary, or "". A run without a result counts as missed.
+// workaroundScore returns the summary line about workaround mutants, or "" if none was tried. A mutant without a
+// result counts as missed.
 func workaroundScore(tried []regress.SeededBug, rows []mutantRow) string {
 	var missed []string
 	var byScript, byTest int
 	for _, bug := range tried {
-		switch m, is := switchedOff(bug.Name); {
-		case !is:
+		switch m, ok := workaroundMutant(bug.Name); {
+		case !ok: // an ordinary seeded bug
 		case !slices.ContainsFunc(rows, func(r mutantRow) bool { return r.Bug == bug.Name && r.Caught }):
 			missed = append(missed, m.Workaround)
 		case m.Scenario.NoCluster:
@@ -127,10 +145,10 @@ func workaroundScore(tried []regress.SeededBug, rows []mutantRow) string {
 			byScript++
 		}
 	}
-	all := byScript + byTest + len(missed)
-	if all == 0 {
+	total := byScript + byTest + len(missed)
+	if total == 0 {
 		return ""
 	}
 	return fmt.Sprintf("The gate notices the lack of %d of %d workarounds: %d by a script, %d by a Go test. Missed: %s\n",
-		byScript+byTest, all, byScript, byTest, orNone(missed))
+		byScript+byTest, total, byScript, byTest, orNone(missed))
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/catalogue/label"
 )
 
-// Queued is the prefix of [engine.Progress.Phase] while a scenario is waiting.
-const Queued = "queued: "
+// QueuedPrefix is the prefix of [engine.Progress.Phase] while a scenario is waiting.
+const QueuedPrefix = "queued: "
 
 const reportEvery = 5 * time.Second
 
@@ -25,15 +25,21 @@ func Enter(ctx context.Context, s engine.Scenario, progress func(engine.Progress
 }
 
 // EnterWithin is like [Enter] for a cluster that must also fit on another machine, such as a container engine's virtual
-// machine. See [admission.Queue.Fits].
+// machine. fits returns how many clusters that machine can hold if each of its CPUs carries perCPU clusters. It may be
+// nil.
 func EnterWithin(ctx context.Context, s engine.Scenario, fits func(perCPU int) int, progress func(engine.Progress)) (
 	leave func(), err error) {
+	// Machine returns a private handle on the shared queue, so its fields can describe this scenario's cluster. The
+	// queue samples the CPU pressure, and those samples are too short to need ctx.
 	machine, err := admission.Machine() //nolint:contextcheck // its samples of the pressure are short
 	if err == nil {
-		machine.Name, machine.Alone, machine.MostlyIdle = s.Name, s.Alone, s.MostlyIdle
+		machine.Name = s.Name
+		machine.Alone = s.Alone           // no other cluster may run at the same time
+		machine.MostlyIdle = s.MostlyIdle // it counts as a fraction of a cluster
 		machine.Fits = fits
-		leave, err = machine.Enter(ctx, reporter(s, Queued, progress))
+		leave, err = machine.Enter(ctx, reporter(s, QueuedPrefix, progress))
 	}
+	// The queue is unusable. Run the scenario without it.
 	if err != nil && ctx.Err() == nil {
 		reporter(s, "not queued: ", progress)(err.Error())
 		return func() {}, nil
@@ -41,13 +47,15 @@ func EnterWithin(ctx context.Context, s engine.Scenario, fits func(perCPU int) i
 	return leave, err
 }
 
-// FirstTurn calls [queue.FirstTurn] for a scenario that [Enter] has admitted.
+// FirstTurn waits until a scenario that [Enter] has admitted may create its cluster. Admitted clusters take turns at
+// CPU-heavy phases, so that they do not distort a timed scenario, which measures a failover. See [queue.TakeFirstTurn]
+// for the returned context. The caller must call end when the cluster is gone.
 func FirstTurn(ctx context.Context, s engine.Scenario, progress func(engine.Progress)) (_ context.Context, end func()) {
 	machine, err := admission.Machine()
 	if err != nil {
 		return ctx, func() {} // Enter has already reported the error
 	}
-	return queue.TakeFirstTurn(ctx, machine.Dir, s.Name, label.MeasuresFailover(s), reporter(s, Queued, progress))
+	return queue.TakeFirstTurn(ctx, machine.Dir, s.Name, label.MeasuresFailover(s), reporter(s, QueuedPrefix, progress))
 }
 
 // reporter returns a function that reports why s is waiting, at most once per reportEvery.

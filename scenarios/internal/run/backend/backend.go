@@ -19,7 +19,7 @@ import (
 // Auto is the value of --backend that leaves the choice to [Choose].
 const Auto = "auto"
 
-// Backend describes one environment for clusters. Only Name, Nodes, Available and Missing are required.
+// Backend describes one environment for clusters. Only Name, Nodes, CheckAvailable and Missing are required.
 type Backend struct {
 	Name  string
 	Nodes string // what the nodes are, for messages
@@ -28,8 +28,8 @@ type Backend struct {
 	Simulated bool
 	HasAgent  bool // each node needs Helpers.Agent and Helpers.Pause
 
-	// Available returns an error if this machine cannot use the backend.
-	Available func(context.Context) error
+	// CheckAvailable returns an error if this machine cannot use the backend.
+	CheckAvailable func(context.Context) error
 	// CheckMachine returns an error if the machine currently lacks the resources for a cluster.
 	CheckMachine func() error
 	// Missing returns the capabilities that the backend lacks, each with a reason.
@@ -39,8 +39,8 @@ type Backend struct {
 	Open    func(context.Context, Helpers) (cluster.Backend, error)
 	// OpenHosts is like Open, but each node is a host that runs systemd.
 	OpenHosts func(context.Context) (cluster.Backend, error)
-	// NoHosts returns why OpenHosts cannot work on this machine, or "" if it can.
-	NoHosts func() string
+	// WhyNoHosts returns why OpenHosts cannot work on this machine, or "" if it can.
+	WhyNoHosts func() string
 	// Sweep removes the resources that a run left behind, or those of all dead runs if runID is "". It returns a
 	// description of what it removed, or "" if there was nothing.
 	Sweep func(ctx context.Context, runID string) (string, error)
@@ -49,7 +49,11 @@ type Backend struct {
 }
 
 // Helpers holds the paths of the helper programs that run alongside the nodes.
-type Helpers struct{ Agent, Pause, PowerFS string }
+type Helpers struct {
+	Agent   string // controls a node from inside its pod
+	Pause   string // the program of a pod's pause container
+	PowerFS string // the file system for power failures and disk faults
+}
 
 // Prepared holds the container engine and images that a backend uses, which are recorded in proofs.
 type Prepared struct {
@@ -63,14 +67,14 @@ func All() []Backend { return []Backend{Containers(), Simulation(), Processes()}
 // Simulation returns the backend that runs nodes on simulated machines in this process.
 func Simulation() Backend {
 	return Backend{Name: inside.Name, Nodes: "simulated machines", GOOS: program.Simulated, Simulated: true,
-		Available: program.CheckSimulation, Missing: inside.Missing}
+		CheckAvailable: program.CheckSimulation, Missing: inside.Missing}
 }
 
 // Processes returns the backend that runs nodes as child processes.
 func Processes() Backend {
 	return Backend{
 		Name: process.Name, Nodes: "child processes on 127.0.0.1", Missing: process.Missing,
-		Available: func(context.Context) error {
+		CheckAvailable: func(context.Context) error {
 			if runtime.GOOS == "windows" {
 				return process.ErrWindows
 			}
@@ -103,19 +107,20 @@ func Named(name string) Backend {
 // then fallback, then [Processes]. why explains why the most realistic backend is not used, and is "" if it is.
 func Choose(ctx context.Context, name string, fallback Backend) (b Backend, why string, err error) {
 	best := All()[0]
-	if b, why = Named(name), "as asked"; name == Auto {
-		if err = best.Available(ctx); err == nil {
+	b, why = Named(name), "as asked"
+	if name == Auto {
+		if err = best.CheckAvailable(ctx); err == nil {
 			return best, "", nil
 		}
 		b, why = fallback, err.Error()
-		if err := b.Available(ctx); err != nil && Processes().Available(ctx) == nil {
+		if err := b.CheckAvailable(ctx); err != nil && Processes().CheckAvailable(ctx) == nil {
 			b, why = Processes(), why+"; "+err.Error()
 		}
 	}
 	if b.Name == "" {
 		return b, "", fmt.Errorf("no backend is called %q", name)
 	}
-	if err := b.Available(ctx); err != nil {
+	if err := b.CheckAvailable(ctx); err != nil {
 		return b, "", fmt.Errorf("--backend %s: %w", b.Name, err)
 	}
 	if b.Name == best.Name {

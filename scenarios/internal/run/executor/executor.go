@@ -4,6 +4,10 @@
 // The Ginkgo suite, user experiments and the track record (runs against old nats-server releases) all go through
 // [Executor.Run]. The result is a bundle: a folder with the scenario's evidence and its proof, which holds the
 // verdicts.
+//
+// An attempt is one execution of a scenario. The journal logs all attempts, so that 'chaos gate' knows what was run
+// before it approves a build. If an attempt is inconclusive only because the machine stalled, its bundle is set aside
+// under a name with [reports.StalledSuffix], and the scenario is rerun once.
 package executor
 
 import (
@@ -33,7 +37,8 @@ import (
 // same moment, and be admitted in random order.
 const stagger = 100 * time.Millisecond
 
-// An Executor runs scenarios. Config is required, and so is Simulator if the backend is simulated.
+// An Executor runs scenarios. Config is required, and so is Simulator if the backend is simulated. The methods take a
+// copy of the Executor, so what they set for one scenario does not affect the next.
 type Executor struct {
 	Config    suite.Config
 	Simulator *simulated.Runner
@@ -47,7 +52,7 @@ type Executor struct {
 	// with the full health check.
 	OldRelease bool
 
-	repeats string // evidence digest of the attempt being rerun; see [reports.Evidence]
+	rerunOfDigest string // evidence digest of the attempt being rerun; see [reports.Evidence]
 }
 
 // Simulator compiles a run's programs for the simulation. It returns nil if the run uses real clusters.
@@ -76,8 +81,9 @@ func (x Executor) Run(ctx context.Context, s engine.Scenario, progress func(engi
 	if reports.IsBundle(dir) {
 		return x.existingProof(dir)
 	}
-	if first, err := reports.ReadProof(dir + reports.StalledSuffix); err == nil && !x.OldRelease {
-		x.repeats, s.Alone = first.EvidenceDigest, true
+	if stalledAttempt, err := reports.ReadProof(dir + reports.StalledSuffix); err == nil && !x.OldRelease {
+		x.rerunOfDigest = stalledAttempt.EvidenceDigest
+		s.Alone = true // no other cluster runs at the same time
 	}
 	if backend.Named(x.Config.Backend).Simulated {
 		return x.record(s, func() (reports.Proof, error) {
@@ -87,6 +93,7 @@ func (x Executor) Run(ctx context.Context, s engine.Scenario, progress func(engi
 	if x.OldRelease {
 		return x.execute(ctx, s, progress)
 	}
+	// Env.Clusters is the number of scenarios that run in parallel, and so the number that start together.
 	if position := slices.Index(x.Config.Scenarios, s.Name); position < x.Config.Env.Clusters {
 		await.Sleep(ctx, time.Duration(position)*stagger)
 	}
@@ -95,6 +102,8 @@ func (x Executor) Run(ctx context.Context, s engine.Scenario, progress func(engi
 		return reports.Proof{}, err
 	}
 	defer leave()
+	// Admitted scenarios also take turns at some phases, so that they do not disturb failover measurements. The first
+	// turn is for creating the cluster.
 	ctx, end := admit.FirstTurn(ctx, s, progress)
 	defer end()
 	if ctx.Err() != nil {
@@ -129,30 +138,32 @@ func (x Executor) execute(ctx context.Context, s engine.Scenario, progress func(
 // record calls run as one attempt in the output folder's journal. Every scenario that any command runs passes through
 // here, so the gate knows of all of them.
 func (x Executor) record(s engine.Scenario, run func() (reports.Proof, error)) (reports.Proof, error) {
-	c := x.Config
-	build := c.Build
-	if s.Control {
-		build = c.NATSServer
+	cfg := x.Config
+	build := cfg.Build
+	if s.Control { // a negative control runs against plain nats-server
+		build = cfg.NATSServer
 	}
-	return reports.RecordAttempt(c.OutDir, reports.Evidence{
-		Plan:     reports.Plan{Run: cmp.Or(c.Plan.Run, c.RunID)},
+	return reports.RecordAttempt(cfg.OutDir, reports.Evidence{
+		Plan:     reports.Plan{Run: cmp.Or(cfg.Plan.Run, cfg.RunID)},
 		Scenario: s.Name,
 		Family:   s.Family,
 		Doc:      s.Doc,
 		Variant:  s.Variant(),
-		Seed:     c.Seed,
-		Build:    reports.Build{Digest: build.Digest, Sync: cmp.Or(s.Sync, c.Sync), FileSystem: string(c.FileSystem)},
-		Harness:  c.Harness,
-		Env:      c.Env,
+		Seed:     cfg.Seed,
+		Build: reports.Build{Digest: build.Digest, Sync: cmp.Or(s.Sync, cfg.Sync),
+			FileSystem: string(cfg.FileSystem)},
+		Harness: cfg.Harness,
+		Env:     cfg.Env,
 	}, run)
 }
 
-// Repeat reruns a scenario with the machine to itself, if the first attempt was inconclusive only because the machine
-// stalled. Otherwise it returns a nil proof. A rerun is never rerun.
-func (x Executor) Repeat(ctx context.Context, s engine.Scenario, progress func(engine.Progress)) (*reports.Proof,
-	error) {
+// RerunIfStalled reruns a scenario with the machine to itself, if the first attempt was inconclusive only because the
+// machine stalled. Otherwise it returns a nil proof. A rerun is never rerun.
+func (x Executor) RerunIfStalled(ctx context.Context, s engine.Scenario,
+	progress func(engine.Progress)) (*reports.Proof, error) {
 	first, err := reports.ReadProof(filepath.Join(x.Config.OutDir, s.Name))
-	if err != nil || !first.Stalled() || first.Evidence.Repeats != "" || ctx.Err() != nil {
+	isRerun := first.Evidence.Repeats != ""
+	if err != nil || !first.Stalled() || isRerun || ctx.Err() != nil {
 		return nil, nil //nolint:nilerr // the report names a missing proof, and an interrupt
 	}
 	settings, err := x.open(ctx, &s, progress)
@@ -170,12 +181,13 @@ func (x Executor) Repeat(ctx context.Context, s engine.Scenario, progress func(e
 	return repeated, errors.Join(err, settings.Backend.Close())
 }
 
-// RepeatStalled calls [Executor.Repeat] for each built-in scenario of the run. Experiments are not rerun, so that the
-// user's programs and commands run only once.
-func (x Executor) RepeatStalled(ctx context.Context, progress func(engine.Progress)) (proofs []reports.Proof, _ error) {
+// RerunAllStalled calls [Executor.RerunIfStalled] for each built-in scenario of the run. Experiments are not rerun, so
+// that the user's programs and commands run only once.
+func (x Executor) RerunAllStalled(ctx context.Context,
+	progress func(engine.Progress)) (proofs []reports.Proof, _ error) {
 	list, errs := x.Config.Select()
 	for _, s := range list {
-		p, err := x.Repeat(ctx, s, progress)
+		p, err := x.RerunIfStalled(ctx, s, progress)
 		if p != nil && err == nil {
 			proofs = append(proofs, *p)
 		}
@@ -195,38 +207,47 @@ func (x Executor) open(ctx context.Context, s *engine.Scenario, progress func(en
 	if err != nil {
 		return engine.Settings{}, err
 	}
-	if slices.Contains(cfg.OnProcesses, s.Name) {
+	if slices.Contains(cfg.OnProcesses, s.Name) { // the run's backend cannot run this scenario here
 		cfg.Backend = backend.Processes().Name
-		cfg.Env.Backend, cfg.Env.Engine, cfg.Env.Images = cfg.Backend, "", nil
+		cfg.Env.Backend = cfg.Backend
+		cfg.Env.Engine = "" // the evidence must not name a container engine or images that were not used
+		cfg.Env.Images = nil
 	}
 	settings, err := cfg.Open(ctx, slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})))
-	settings.Progress, settings.PlainText, settings.FullHealth = progress, x.OldRelease, x.OldRelease
-	settings.Repeats = x.repeats
+	settings.Progress = progress
+	settings.PlainText = x.OldRelease
+	settings.FullHealth = x.OldRelease
+	settings.Repeats = x.rerunOfDigest
 	return settings, err
 }
 
 // job describes s to the harness inside the simulation.
 func (x Executor) job(s engine.Scenario) simulated.Job {
-	c := x.Config
+	cfg := x.Config
+	// Density is the fraction of the usual client operations that a simulated run performs. PlainText turns TLS off.
 	job := simulated.Job{
-		Scenario: s.Name, RunID: c.RunID, Seed: c.Seed, Full: c.Full, Random: c.Random, Sync: c.Sync,
-		FileSystem: c.FileSystem, Density: max(simulated.Density, s.MinDensity), PlainText: true, FullHealth: x.OldRelease,
-		Build: c.Build.Resolve(), NATSServer: c.NATSServer.Resolve(), NoPrevious: c.NoPrevious,
-		Harness: c.Harness, Plan: c.Plan, Env: c.Env, Repeats: x.repeats,
+		Scenario: s.Name, RunID: cfg.RunID, Seed: cfg.Seed, Full: cfg.Full, Random: cfg.Random, Sync: cfg.Sync,
+		FileSystem: cfg.FileSystem, Density: max(simulated.Density, s.MinDensity),
+		PlainText: true, FullHealth: x.OldRelease,
+		Build: cfg.Build.Resolve(), NATSServer: cfg.NATSServer.Resolve(), NoPrevious: cfg.NoPrevious,
+		Harness: cfg.Harness, Plan: cfg.Plan, Env: cfg.Env, Repeats: x.rerunOfDigest,
 	}
 	if experiment := x.Experiment; experiment.Experiment != nil {
-		job.Experiment, job.Files, job.Apps = experiment.Experiment, experiment.Files, experiment.Apps
+		job.Experiment = experiment.Experiment
+		job.Files = experiment.Files
+		job.Apps = experiment.Apps
 		job.PlainText = s.Config == nil // a user's configuration decides about TLS itself
 	}
+	// Pass on the further server builds that the scenario names, such as "v2.14.3".
 	for _, name := range s.Builds {
 		if job.Builds == nil {
 			job.Builds = map[string]cluster.Build{}
 		}
-		if b, ok := c.Builds[name]; ok {
+		if b, ok := cfg.Builds[name]; ok {
 			job.Builds[name] = b.Resolve()
 		}
 	}
-	for _, b := range c.Previous {
+	for _, b := range cfg.Previous {
 		job.Previous = append(job.Previous, b.Resolve())
 	}
 	return job

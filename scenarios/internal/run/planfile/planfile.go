@@ -71,10 +71,12 @@ func WithServer(p plan.Plan, server string) (plan.Plan, error) {
 	if server == p.Server {
 		return p, nil
 	}
-	if p.Server, p.Kind = server, kindOf(server); p.Kind == cluster.NATSServer {
-		p.Mutant = ""
+	p.Server, p.Kind = server, kindOf(server)
+	if p.Kind == cluster.NATSServer {
+		p.Mutant = "" // a mutant is a deliberate bug, and exists only for membershipd
 		return p, nil
 	}
+	// Unconfigured is the placeholder for an experiment without a configuration, so dropping it loses nothing.
 	if p.Config != nil && !reflect.DeepEqual(p.Config, plan.DefaultServerConfig()) {
 		return p, fmt.Errorf("--server: %s writes its own configuration, and cannot take that of the experiment", p.Kind)
 	}
