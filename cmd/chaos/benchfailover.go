@@ -14,6 +14,10 @@ import (
 	"github.com/unibus/unibus/sut/cluster/process"
 )
 
+// This file implements 'chaos bench --failover', and the validation of the flags that all modes of 'chaos bench'
+// share.
+
+// failoverRounds is the default of --rounds with --failover.
 const failoverRounds = 9
 
 const failoverHelp = `With --failover it measures the time until the next acknowledged write, on three processes, beside
@@ -35,29 +39,31 @@ func (f *benchFlags) addFailoverFlags(cmd *cobra.Command) {
 	}
 }
 
-// check refuses bad flags before anything is built.
+// check validates the flags before anything is built, and applies the defaults of the selected mode.
 func (f *benchFlags) check(cmd *cobra.Command) error {
-	given := cmd.Flags().Changed
+	changed := cmd.Flags().Changed
 	switch {
-	case !f.failover && given("groups"):
+	case !f.failover && changed("groups"):
 		return errors.New("--groups needs --failover")
 	case f.sync:
 		return f.checkSync(cmd)
-	case given("sync-delay"):
+	case changed("sync-delay"):
 		return errors.New("--sync-delay needs --sync")
-	case !f.failover && !f.atSize && given("rows"):
+	case !f.failover && !f.atSize && changed("rows"):
 		return errors.New("--rows needs --at-size, --failover or --sync")
-	case !f.failover:
+	case !f.failover: // --at-size, or the default mode
 		return f.checkSizes(cmd)
 	}
-	if !given("rounds") {
+	// The rest applies only to --failover, whose settings are in f.failovers.
+	if !changed("rounds") {
 		f.opts.Rounds = failoverRounds
 	}
-	f.run.Backend, f.failovers.Rows = process.Name, f.sizes.Rows
+	f.run.Backend = process.Name    // bench.Failover needs the nodes to be child processes
+	f.failovers.Rows = f.sizes.Rows // all modes share --rows, which is parsed into the settings of --at-size
 	return f.failovers.Check()
 }
 
-// benchFailover prints what was measured, also after an error or Ctrl-C.
+// benchFailover runs 'chaos bench --failover'. After an error or Ctrl-C it still prints the rows measured so far.
 func benchFailover(ctx context.Context, f *benchFlags, out io.Writer) error {
 	rows, err := bench.Failover(ctx, f.opts, f.failovers)
 	if len(rows) == 0 {
@@ -67,7 +73,7 @@ func benchFailover(ctx context.Context, f *benchFlags, out io.Writer) error {
 		return errors.Join(err, json.NewEncoder(out).Encode(rows))
 	}
 	t := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	// Flush returns the first error
+	// Write errors are reported by Flush.
 	_, _ = fmt.Fprint(t, "\nROW\tSYSTEM\tROUNDS\tMEDIAN\tP99\tMAX\tUNIT\n")
 	for _, r := range rows {
 		figures := fmt.Sprintf("%.3f\t%.3f\t%.3f\t%s", r.Spread.Median, r.Spread.P99, r.Spread.Max, r.Unit)

@@ -17,13 +17,18 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
+// This file implements 'chaos bench --at-size', which compares membershipd with a baseline, usually plain nats-server,
+// on large installations. A row is one benchmark, and a figure is one line of the resulting table.
+
+// addSizeFlags defines --at-size and its settings. It also defines --rows, which --sync and --failover share.
 func (f *benchFlags) addSizeFlags(cmd *cobra.Command) {
 	fl := cmd.Flags()
 	fl.BoolVar(&f.atSize, "at-size", false, "measure operations with much data, many users and many streams")
 	fl.StringSliceVar(&f.sizes.Rows, "rows", nil,
-		"of --sync, of --failover, or of --at-size: "+strings.Join(bench.SizeRows(), ", ")+" (default all)")
+		"of --sync, of --failover, or of --at-size: "+
+			strings.Join(bench.SizeRows(), ", ")+" (default all)")
 	fl.Float64SliceVar(&f.sizes.Scales, "scale", []float64{1, 10}, "`factors` of the usual size, from 0.001 to 100")
-	fl.Lookup("scale").DefValue = "1,10"
+	fl.Lookup("scale").DefValue = "1,10" // --help would otherwise show [1.000000,10.000000]
 	fl.IntVar(&f.sizes.Replicas, "replicas", 1, "of the large stream of --at-size: 1 or 3")
 	fl.Var(spelling.Flag(&f.sizes.IdleFor, 20*time.Second), "idle-for", "how long --at-size measures idle nodes")
 	for _, other := range []string{"only", "list", "window", "backend", "simulation", "explore", "recording"} {
@@ -31,7 +36,8 @@ func (f *benchFlags) addSizeFlags(cmd *cobra.Command) {
 	}
 }
 
-// checkSizes refuses bad flags and a small disk before anything is built.
+// checkSizes validates the flags of --at-size, and checks that there is enough disk space. With --at-size it also
+// selects the backend that runs the nodes as local processes.
 func (f *benchFlags) checkSizes(cmd *cobra.Command) error {
 	if !f.atSize {
 		for _, name := range []string{"scale", "replicas", "idle-for"} {
@@ -41,11 +47,11 @@ func (f *benchFlags) checkSizes(cmd *cobra.Command) error {
 		}
 		return nil
 	}
-	f.run.Backend = process.Name // costs are read from /proc
+	f.run.Backend = process.Name // resource usage is read from /proc
 	return f.sizes.Check()
 }
 
-// benchAtSize prints what was measured, also after an error or Ctrl-C.
+// benchAtSize runs 'chaos bench --at-size'. After an error or Ctrl-C it still prints the figures measured so far.
 func benchAtSize(ctx context.Context, f *benchFlags, out io.Writer) error {
 	figures, err := bench.AtSize(ctx, f.opts, f.sizes)
 	if len(figures) == 0 {
@@ -54,19 +60,21 @@ func benchAtSize(ctx context.Context, f *benchFlags, out io.Writer) error {
 	if f.run.JSON {
 		return errors.Join(err, json.NewEncoder(out).Encode(figures))
 	}
-	t := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	// Flush returns the first error
-	_, _ = fmt.Fprint(t, "\nROW\tSIZE\tUNIT\tMEMBERSHIPD\tBASELINE\tRATIO\tAIM\tTHE BASELINE IS\n")
+	table := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	// Write errors are reported by Flush.
+	_, _ = fmt.Fprint(table, "\nROW\tSIZE\tUNIT\tMEMBERSHIPD\tBASELINE\tRATIO\tAIM\tTHE BASELINE IS\n")
 	for _, r := range figures {
-		_, _ = fmt.Fprintf(t, "%s\t%s\t%s\t%.2f\t%.2f\t%.2f\t%s\t%s\n", r.Name, r.Size, r.Unit, r.Membershipd, r.Baseline,
-			r.Ratio, aimOf(r), r.Against)
+		_, _ = fmt.Fprintf(table, "%s\t%s\t%s\t%.2f\t%.2f\t%.2f\t%s\t%s\n", r.Name, r.Size, r.Unit, r.Membershipd,
+			r.Baseline, r.Ratio, formatAim(r), r.Against)
 	}
-	return errors.Join(err, t.Flush())
+	return errors.Join(err, table.Flush())
 }
 
-func aimOf(f bench.Figure) string {
+// formatAim returns the AIM column of a figure: the highest acceptable ratio to the baseline, and whether it was
+// met.
+func formatAim(f bench.Figure) string {
 	switch {
-	case f.Aim == 0:
+	case f.Aim == 0: // the figure has no goal
 		return "-"
 	case f.Ratio > f.Aim:
 		return fmt.Sprint(f.Aim, " MISSED")

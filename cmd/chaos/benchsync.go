@@ -8,6 +8,7 @@ import (
 	"github.com/unibus/unibus/sut/cluster/process"
 )
 
+// syncRounds is the default of --rounds with --sync.
 const syncRounds = 3
 
 const syncHelp = `With --sync it compares membershipd with nats-server at sync always and at its default of 2m, and with
@@ -28,10 +29,12 @@ func (f *benchFlags) addSyncFlags(cmd *cobra.Command) {
 	}
 }
 
+// checkSync applies the defaults of --sync and validates its flags.
 func (f *benchFlags) checkSync(cmd *cobra.Command) error {
 	if !cmd.Flags().Changed("rounds") {
 		f.opts.Rounds = syncRounds
 	}
-	f.run.Backend, f.syncs.Rows = process.Name, f.sizes.Rows
+	f.run.Backend = process.Name
+	f.syncs.Rows = f.sizes.Rows // all modes share --rows
 	return f.syncs.Check()
 }

@@ -87,12 +87,12 @@ func (f *checkFlags) run(cmd *cobra.Command, url string) error {
 	case ctx.Err() != nil:
 		return context.Cause(ctx) // the last report stays in --outfile
 	case f.output.format == "nagios" && (errors.Is(err, fs.ErrNotExist) || slices.ContainsFunc(f.ignore, isNoCheck)):
-		_ = f.output.failed(io.Discard, io.Discard, err) // for --outfile
+		_ = f.output.reportCheckError(io.Discard, io.Discard, err) // for --outfile
 		return err
 	case err != nil:
-		return f.output.failed(cmd.OutOrStdout(), cmd.ErrOrStderr(), err)
+		return f.output.reportCheckError(cmd.OutOrStdout(), cmd.ErrOrStderr(), err)
 	}
-	return cmp.Or(f.output.write(cmd.OutOrStdout(), report), f.output.verdict(report))
+	return cmp.Or(f.output.write(cmd.OutOrStdout(), report), f.output.exitError(report))
 }
 
 func (f *checkFlags) examine(ctx context.Context, url string) (*checkup.Report, error) {
@@ -125,7 +125,7 @@ func (f *checkFlags) examine(ctx context.Context, url string) (*checkup.Report, 
 // logins returns the main login, if it is needed, and then those of accounts.
 func (f *checkFlags) logins(url string) (all []checkup.Login, err error) {
 	if len(f.monitors) == 0 || url != "" || f.loginGiven || len(f.accountCreds) > 0 {
-		first, err := f.complete(url)
+		first, err := f.resolveLogin(url)
 		if err != nil {
 			return nil, err
 		}

@@ -76,7 +76,7 @@ func TestCheck(t *testing.T) {
 func TestIncompleteCheckIsNoPass(t *testing.T) {
 	r := &checkup.Report{Missing: []string{"ORDERS"}, Findings: []checkup.Finding{{Severity: checkup.Warning}}}
 	for failOn, want := range map[checkup.Severity]int{checkup.Critical: exitInconclusive, checkup.Warning: exitFail} {
-		if got := exitCode((&checkOutput{format: "text", failOn: failOn}).verdict(r)); got != want {
+		if got := exitCode((&checkOutput{format: "text", failOn: failOn}).exitError(r)); got != want {
 			t.Errorf("--fail-on %s ends with %d, want %d", failOn, got, want)
 		}
 	}

@@ -23,9 +23,14 @@ import (
 	"github.com/unibus/unibus/sut/pki"
 )
 
+// This file writes the report of 'chaos check', which examines a running cluster, and chooses the exit code. A report
+// lists findings, which are problems with a severity. The exit code depends on the format: nagios uses the Nagios
+// plugin codes, prometheus exits with 0 because the status is a metric, and the other formats use the usual codes of
+// chaos.
+
 var checkFormats = []string{"text", "json", "nagios", "prometheus", "html"}
 
-// checkOutput says how 'chaos check' reports.
+// checkOutput holds the flags that control how 'chaos check' reports its result.
 type checkOutput struct {
 	format, file, namespace, name string
 	failOn                        checkup.Severity
@@ -43,6 +48,7 @@ func (o *checkOutput) addTo(fl *pflag.FlagSet) {
 	fl.StringVar(&o.name, "name", "", "call the cluster by this `name`, also when it does not answer")
 }
 
+// parse validates the flags, and turns --json into --format json.
 func (o *checkOutput) parse(fl *pflag.FlagSet) error {
 	switch _, err := checkup.ParseSeverity(string(o.failOn)); {
 	case err != nil:
@@ -59,11 +65,13 @@ func (o *checkOutput) parse(fl *pflag.FlagSet) error {
 	return nil
 }
 
-// failed reports a check that could not be made. Monitoring must hear of it, and no earlier report
-// may stay in the file.
-func (o *checkOutput) failed(stdout, stderr io.Writer, cause error) error {
+// reportCheckError reports that the check could not run, and returns the command's error. For the monitoring formats,
+// HTML and --outfile it writes a report with a single critical finding. Otherwise monitoring would not notice the
+// failure, and the file would keep showing an earlier result.
+func (o *checkOutput) reportCheckError(stdout, stderr io.Writer, cause error) error {
 	monitored := o.format == "nagios" || o.format == "prometheus"
-	if !monitored && o.file == "" && o.format != "html" {
+	needsReport := monitored || o.file != "" || o.format == "html"
+	if !needsReport {
 		return cause
 	}
 	report := &checkup.Report{Servers: []checkup.Server{}, Findings: []checkup.Finding{{
@@ -71,30 +79,36 @@ func (o *checkOutput) failed(stdout, stderr io.Writer, cause error) error {
 		Evidence: []string{oneLine(cause.Error())}, Fix: "start the servers, or correct the command line",
 	}}}
 	if o.format == "prometheus" {
-		report.Cluster = checkformat.ItemIn(o.file, o.namespace)
+		// The cluster's name is unknown, so reuse the label from the previous file to stay in the same time series.
+		report.Cluster = checkformat.ReadItemLabel(o.file, o.namespace)
 	}
 	if err := o.write(stdout, report); err != nil || !monitored {
 		return errors.Join(cause, err)
 	}
-	if o.format == "prometheus" { // metrics have no place for the cause
+	if o.format == "prometheus" { // the metrics cannot carry the error text
 		printErrors(stderr, "chaos: ", oneLine(cause.Error()))
 	}
-	return o.verdict(report)
+	return o.exitError(report)
 }
 
-// forNagios makes a wrong command line UNKNOWN: Nagios takes its usual exit code for CRITICAL. It reads
-// the arguments itself, because the parser stops at the first wrong flag.
-func forNagios(stdout io.Writer, args []string, err error) error {
-	_, reported := errors.AsType[exitWith](err)
-	if err == nil || reported || !strings.Contains(strings.Join(args, "=")+"=", "=--format=nagios=") {
+// nagiosUsageError reports err as UNKNOWN if args contain --format nagios, because Nagios would read the usual
+// exit code of a usage error as CRITICAL. It searches the raw arguments, since flag parsing stops at the first
+// invalid flag and may not have reached --format.
+func nagiosUsageError(stdout io.Writer, args []string, err error) error {
+	_, reported := errors.AsType[exitWith](err) // a bare exit code means that a report was written
+	// Joining with "=" matches both "--format nagios" and "--format=nagios".
+	wantsNagios := strings.Contains(strings.Join(args, "=")+"=", "=--format=nagios=")
+	if err == nil || reported || !wantsNagios {
 		return err
 	}
 	_, _ = fmt.Fprintln(stdout, checkformat.Unknown, reports.OneLine(err.Error()))
 	return exitWith(checkformat.Unknown)
 }
 
-// verdict returns the exit code as an error without a message: the report has said it.
-func (o *checkOutput) verdict(r *checkup.Report) error {
+// exitError returns an error that carries only the exit code for the report, or nil for exit code 0. The error has
+// no message, because the report already describes the problems. main exits with the number in an exitWith, or with
+// the code of a reports.Status.
+func (o *checkOutput) exitError(r *checkup.Report) error {
 	switch status := checkformat.StatusOf(r, o.failOn); {
 	case status == checkformat.OK, o.format == "prometheus":
 		return nil
@@ -147,12 +161,14 @@ func (o *checkOutput) render(w io.Writer, r *checkup.Report) error {
 	return r.Write(w, colour)
 }
 
-// showProgress keeps one line of a terminal up to date, until erase is called.
+// showProgress returns a context that makes the check show its current step on one line of w, and a function that
+// erases the line. It shows nothing unless w is a terminal.
 func showProgress(ctx context.Context, w io.Writer) (_ context.Context, erase func()) {
 	columns, terminal := text.Columns(w)
 	if !terminal || os.Getenv("TERM") == "dumb" {
 		return ctx, func() {}
 	}
+	// "\r\x1b[K" returns to the start of the line and clears it.
 	show := func(doing string) { _, _ = fmt.Fprint(w, "\r\x1b[K", text.Ellipsis(reports.OneLine(doing), columns-4)) }
 	return checkup.WithProgress(ctx, show), func() { show("") }
 }

@@ -1,7 +1,5 @@
 package main
 
-// This file keeps the command lines of earlier releases working.
-
 import (
 	"context"
 	"encoding/json"
@@ -27,104 +25,113 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// addFormerNames adds the hidden flags, and translates former names among the arguments.
+// This file keeps the command lines of earlier releases working. Former flags are registered as hidden flags, and
+// pre-run hooks translate them to the current flags and print a notice. The commands themselves therefore see only
+// current names.
+
+// addFormerNames adds the former flags, and the translation of former scenario names, to the subcommands of root.
 func addFormerNames(root *cobra.Command) {
+	const withScenarioArgs, withoutScenarioArgs = true, false
 	for _, cmd := range root.Commands() {
 		switch cmd.Name() {
 		case "run":
-			formerRunFlags(cmd, true)
-			binaryFlag(cmd)
+			addFormerRunFlags(cmd, withScenarioArgs)
+			addBinaryFlag(cmd)
 		case "soak", "matrix":
-			formerRunFlags(cmd, true)
+			addFormerRunFlags(cmd, withScenarioArgs)
 		case "shrink", "faults":
-			formerRunFlags(cmd, false)
+			addFormerRunFlags(cmd, withoutScenarioArgs)
 		case "bisect":
-			formerScenarios(cmd, 0)
+			translateScenarioNames(cmd, 0)
 		case "compare":
-			formerScenarios(cmd, 2) // after the two builds
+			translateScenarioNames(cmd, 2) // after the two builds
 		case "gate", "admit":
 			aliasFlag(cmd, "subject", "build")
 		case "bench":
-			formerMeasurements(cmd)
+			translateBenchFlags(cmd)
 		case "mutants":
 			copyMutantTable(cmd)
 		}
 	}
 }
 
-// translate lets f change flags and arguments before the command looks at them.
-func translate(cmd *cobra.Command, f func(args []string) ([]string, error)) {
-	next, last := cmd.PreRunE, cmd.PreRun
+// addPreRun makes cmd call f before its existing pre-run hook, so the hook that is added last runs first. f may
+// change flags and modify args in place. The slice that f returns is passed to the remaining hooks, but not to
+// RunE.
+func addPreRun(cmd *cobra.Command, f func(args []string) ([]string, error)) {
+	preRunE, preRun := cmd.PreRunE, cmd.PreRun
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
 		args, err := f(args)
 		switch {
 		case err != nil:
 			return err
-		case next != nil:
-			return next(cmd, args)
-		case last != nil:
-			last(cmd, args)
+		case preRunE != nil:
+			return preRunE(cmd, args)
+		case preRun != nil:
+			preRun(cmd, args)
 		}
 		return nil
 	}
 }
 
-func tell(cmd *cobra.Command, format string, a ...any) {
+func printNotice(cmd *cobra.Command, format string, a ...any) {
 	cmd.PrintErrln("chaos: " + fmt.Sprintf(format, a...))
 }
 
-// hide keeps a flag out of the help.
-func hide(cmd *cobra.Command, name string) *pflag.Flag {
+// hideFlag hides the named flag from the help, and returns the flag.
+func hideFlag(cmd *cobra.Command, name string) *pflag.Flag {
 	f := cmd.Flags().Lookup(name)
 	f.Hidden = true
 	return f
 }
 
-// aliasFlag makes old a second name of a flag.
+// aliasFlag adds old as a hidden alias of the flag with the given name. Using both is an error.
 func aliasFlag(cmd *cobra.Command, old, name string) {
-	now := cmd.Flags().Lookup(name)
-	was := &pflag.Flag{Name: old, Value: now.Value, DefValue: now.DefValue, NoOptDefVal: now.NoOptDefVal, Hidden: true}
-	cmd.Flags().AddFlag(was)
-	translate(cmd, func(args []string) ([]string, error) {
-		if !was.Changed {
+	current := cmd.Flags().Lookup(name)
+	alias := &pflag.Flag{Name: old, Value: current.Value, DefValue: current.DefValue,
+		NoOptDefVal: current.NoOptDefVal, Hidden: true}
+	cmd.Flags().AddFlag(alias)
+	addPreRun(cmd, func(args []string) ([]string, error) {
+		if !alias.Changed {
 			return args, nil
 		}
-		if now.Changed {
+		if current.Changed {
 			return nil, fmt.Errorf("--%s is the former name of --%s: give only one", old, name)
 		}
-		now.Changed = true // for the flags that exclude it
-		tell(cmd, "--%s is now called --%s", old, name)
+		current.Changed = true // so that checks for mutually exclusive flags see it
+		printNotice(cmd, "--%s is now called --%s", old, name)
 		return args, nil
 	})
 }
 
-// formerRunFlags adds the former flags of a command that runs scenarios. chooses is whether users
-// name the scenarios.
-func formerRunFlags(cmd *cobra.Command, chooses bool) {
+// addFormerRunFlags adds the former flags of a command that runs scenarios. takesScenarios reports whether the
+// command accepts scenario names as arguments.
+func addFormerRunFlags(cmd *cobra.Command, takesScenarios bool) {
 	aliasFlag(cmd, "any", "allow-quorum-loss")
 	aliasFlag(cmd, "keep", "only-faults")
-	if chooses {
-		formerScenarios(cmd, 0)
+	if takesScenarios {
+		translateScenarioNames(cmd, 0)
 	}
 	names := cmd.Flags().String("scenario", "", "")
-	hide(cmd, "scenario")
-	translate(cmd, func(args []string) ([]string, error) {
+	hideFlag(cmd, "scenario")
+	addPreRun(cmd, func(args []string) ([]string, error) {
 		switch {
 		case *names == "":
-		case chooses:
-			tell(cmd, "--scenario is now an argument: %s SCENARIO...", cmd.CommandPath())
+		case takesScenarios:
+			printNotice(cmd, "--scenario is now an argument: %s SCENARIO...", cmd.CommandPath())
 			args = append(slices.Clone(args), *names)
 		default:
-			tell(cmd, "--scenario has no effect: '%s' has scenarios of its own", cmd.CommandPath())
+			printNotice(cmd, "--scenario has no effect: '%s' has scenarios of its own", cmd.CommandPath())
 		}
 		return args, nil
 	})
 }
 
-// formerScenarios replaces, in place, former names of scenarios in the arguments from the first on.
-func formerScenarios(cmd *cobra.Command, first int) {
-	translate(cmd, func(args []string) ([]string, error) {
-		told := map[string]bool{}
+// translateScenarioNames makes cmd replace former scenario names in args[first:], in place. Each argument may be a
+// comma-separated list.
+func translateScenarioNames(cmd *cobra.Command, first int) {
+	addPreRun(cmd, func(args []string) ([]string, error) {
+		noticed := map[string]bool{}
 		for i := first; i < len(args); i++ {
 			words := strings.Split(args[i], ",")
 			for j, word := range words {
@@ -133,10 +140,11 @@ func formerScenarios(cmd *cobra.Command, first int) {
 				if name == old {
 					continue
 				}
-				if !told[old] {
-					tell(cmd, "%s is now called %s", old, name)
+				if !noticed[old] {
+					printNotice(cmd, "%s is now called %s", old, name)
 				}
-				words[j], told[old] = name, true
+				words[j] = name
+				noticed[old] = true
 			}
 			args[i] = strings.Join(words, ",")
 		}
@@ -144,12 +152,13 @@ func formerScenarios(cmd *cobra.Command, first int) {
 	})
 }
 
-// binaryFlag adds --binary, which is --sut with the file of a membershipd.
-func binaryFlag(cmd *cobra.Command) {
+// addBinaryFlag adds --binary, the former way to pass the path of a membershipd binary to --sut.
+// --sut names the system under test: a kind of server, a version or a path.
+func addBinaryFlag(cmd *cobra.Command) {
 	fl := cmd.Flags()
 	file := fl.String("binary", "", "")
-	hide(cmd, "binary")
-	translate(cmd, func(args []string) ([]string, error) {
+	hideFlag(cmd, "binary")
+	addPreRun(cmd, func(args []string) ([]string, error) {
 		if *file == "" {
 			return args, nil
 		}
@@ -159,14 +168,15 @@ func binaryFlag(cmd *cobra.Command) {
 		if !program.IsFile(*file) || filepath.Base(*file) != string(cluster.Membershipd) {
 			return nil, fmt.Errorf("--binary %q is not a file that is called %s", *file, cluster.Membershipd)
 		}
-		path, err := filepath.Abs(*file) // to --sut, the bare name means a build of this tree
+		path, err := filepath.Abs(*file) // --sut would take a bare "membershipd" for a build of this tree
 		if err != nil {
 			return nil, fmt.Errorf("--binary: %w", err)
 		}
-		tell(cmd, "--binary is now called --sut")
-		// The simulation cannot run a program of this machine.
+		printNotice(cmd, "--binary is now called --sut")
+		// The simulation cannot run a native binary, so without Docker use the process backend.
+		// A module is a WebAssembly build, which the simulation can run.
 		if fl.Lookup("backend").Value.String() == "auto" && !program.IsModule(path) && !fl.Changed("dry-run") {
-			if noEngine := docker.Available(cmd.Context()); noEngine != nil {
+			if dockerErr := docker.Available(cmd.Context()); dockerErr != nil {
 				err = fl.Set("backend", process.Name)
 			}
 		}
@@ -174,7 +184,7 @@ func binaryFlag(cmd *cobra.Command) {
 	})
 }
 
-// listFormerFaults adds a row for each former name to the list of faults.
+// listFormerFaults writes a row of 'chaos list --faults' for each former fault name.
 func listFormerFaults(w io.Writer) {
 	for _, d := range faults.Catalogue() {
 		for _, old := range d.FormerNames() {
@@ -183,8 +193,9 @@ func listFormerFaults(w io.Writer) {
 	}
 }
 
-// insteadOf says what replaces a measurement that bench no longer makes, or "" for any other word.
-func insteadOf(measurement string) string {
+// measurementReplacement describes what replaces a measurement that 'chaos bench' no longer makes. It returns ""
+// for any other name.
+func measurementReplacement(measurement string) string {
 	switch measurement {
 	case "start", "up", "up-and-down", "restart":
 		return "'chaos run starts' times starts and restarts, and 'chaos compare' compares them between builds"
@@ -196,42 +207,45 @@ func insteadOf(measurement string) string {
 	return ""
 }
 
-// formerMeasurements keeps the group "traffic" of bench, and explains measurements that are gone.
-func formerMeasurements(cmd *cobra.Command) {
+// translateBenchFlags keeps former command lines of 'chaos bench' working. It expands "--only traffic" to all
+// loads, and rejects removed measurements with a pointer to their replacement.
+func translateBenchFlags(cmd *cobra.Command) {
 	fl := cmd.Flags()
 	fl.Int("users", 0, "")
-	hide(cmd, "users")
-	hide(cmd, "repeats")
-	translate(cmd, func(args []string) ([]string, error) {
+	hideFlag(cmd, "users")
+	hideFlag(cmd, "repeats")
+	addPreRun(cmd, func(args []string) ([]string, error) {
 		only, ok := fl.Lookup("only").Value.(pflag.SliceValue)
 		if !ok {
 			panic("--only is a list")
 		}
 		names := slices.Clone(only.GetSlice())
 		for _, name := range names {
-			if instead := insteadOf(name); instead != "" {
+			if instead := measurementReplacement(name); instead != "" {
 				return nil, fmt.Errorf("bench no longer measures %q: %s", name, instead)
 			}
+			// TimedFaults keeps the names that select fault timings. They cannot be mixed with loads.
 			if len(bench.TimedFaults(names...)) > 0 && len(bench.TimedFaults(name)) == 0 {
 				return nil, fmt.Errorf("%q is no fault: measure faults and loads in two runs", name)
 			}
 		}
 		if fl.Changed("users") {
-			tell(cmd, "--users has no effect, because bench no longer measures users: %s", insteadOf("users"))
+			printNotice(cmd, "--users has no effect, because bench no longer measures users: %s",
+				measurementReplacement("users"))
 		}
 		if !slices.Contains(names, "traffic") {
 			return args, nil
 		}
-		tell(cmd, "--only traffic is now the default: all loads")
+		printNotice(cmd, "--only traffic is now the default: all loads")
 		for _, load := range bench.Names() {
-			names = append(names, load[0])
+			names = append(names, load[0]) // the load's name
 		}
 		slices.Sort(names)
 		return args, only.Replace(slices.DeleteFunc(slices.Compact(names), func(n string) bool { return n == "traffic" }))
 	})
 }
 
-// benchFaults prints the times of faults as release 5da7d72 did.
+// benchFaults measures and prints the timing of faults, in the output format of release 5da7d72.
 func benchFaults(ctx context.Context, f *benchFlags, out io.Writer) error {
 	rows, err := bench.FaultTimes(ctx, f.opts, max(1, f.repeats))
 	if f.run.JSON {
@@ -245,26 +259,33 @@ func benchFaults(ctx context.Context, f *benchFlags, out io.Writer) error {
 			f.opts.Membershipd.Version, f.opts.NATSServer.String(), rows}))
 	}
 	for _, r := range rows {
-		if r.Wanted != "" {
-			r.Wanted += map[bool]string{true: "  met", false: "  MISSED"}[r.Met]
+		switch {
+		case r.Wanted == "": // no target
+		case r.Met:
+			r.Wanted += "  met"
+		default:
+			r.Wanted += "  MISSED"
 		}
 		_, _ = fmt.Fprintf(out, "%-24s  %s  %s\n", r.Name, r.Figure, r.Wanted)
 	}
 	return err
 }
 
-// copyMutantTable also puts the table of a run of mutants where the default of --out once was.
+// copyMutantTable makes 'chaos mutants' also copy its result table to proofs/mutants, the former default of --out.
+// If --out is given, the table is copied only when --copy-table-to is given too.
 func copyMutantTable(cmd *cobra.Command) {
 	to := cmd.Flags().String("copy-table-to", filepath.Join("proofs", "mutants"), "")
-	asked, out, run := hide(cmd, "copy-table-to"), cmd.Flags().Lookup("out"), cmd.RunE
+	copyFlag := hideFlag(cmd, "copy-table-to")
+	out := cmd.Flags().Lookup("out")
+	run := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if out.Changed && !asked.Changed {
+		if out.Changed && !copyFlag.Changed {
 			return run(cmd, args)
 		}
 		from := out.Value.String()
 		before, _ := os.Stat(filepath.Join(from, "mutants.json")) // nil before the first run
 		err := run(cmd, args)
-		if now, missing := os.Stat(filepath.Join(from, "mutants.json")); missing != nil || os.SameFile(before, now) {
+		if after, statErr := os.Stat(filepath.Join(from, "mutants.json")); statErr != nil || os.SameFile(before, after) {
 			return err // no table was written
 		}
 		return errors.Join(err, copyInto(*to, filepath.Join(from, "mutants.json"), filepath.Join(from, "mutants.md")))
@@ -294,10 +315,10 @@ type listedMutant struct {
 	Signs regress.Signatures `json:"signs"` // the former name of signatures
 }
 
-func withSigns(all []regress.SeededBug) []listedMutant {
+func toListedMutants(bugs []regress.SeededBug) []listedMutant {
 	var out []listedMutant
-	for _, b := range all {
-		out = append(out, listedMutant{b, b.Signatures})
+	for _, b := range bugs {
+		out = append(out, listedMutant{SeededBug: b, Signs: b.Signatures})
 	}
 	return out
 }

@@ -60,7 +60,7 @@ func doctorCmd() *cobra.Command {
 			case all:
 				return x.printAll(out)
 			default:
-				return x.printAnswer(out)
+				return x.printSummary(out)
 			}
 		},
 	}

@@ -32,7 +32,7 @@ NO  no cgroups
 'chaos doctor --all' lists each fault and scenario.
 `
 	var got strings.Builder
-	if err := x.printAnswer(&got); err != nil || got.String() != want {
+	if err := x.printSummary(&got); err != nil || got.String() != want {
 		t.Errorf("got %v and:\n%s", err, &got)
 	}
 }

@@ -175,13 +175,13 @@ func (f *exploreFlags) explore(ctx context.Context, stdout io.Writer) error {
 			_, _ = fmt.Fprintln(out, s)
 		}
 	}
-	saved := &findings{dir: f.out, out: out}
+	saved := &findingWriter{dir: f.out, out: out}
 	f.opts.Found, f.opts.Example = saved.save, saved.saveExample
 	s, err := explore.Explore(ctx, setup, f.opts)
 	if f.againstSource != "" {
 		s.Against = f.against // each shard has another folder
 	}
-	saved.nameFiles(s)
+	saved.addFilesTo(s)
 	if err == nil && f.json {
 		err = printJSON(stdout, s)
 	}

@@ -26,14 +26,14 @@ func TestExploreRefusesACommandLine(t *testing.T) {
 
 func TestExploreNamesEachCauseWithItsFile(t *testing.T) {
 	var out strings.Builder
-	saved, s := &findings{dir: t.TempDir(), out: &out}, explore.Summary{Runs: 9, Failed: map[string]int{"a-b": 5}}
+	saved, s := &findingWriter{dir: t.TempDir(), out: &out}, explore.Summary{Runs: 9, Failed: map[string]int{"a-b": 5}}
 	for i, cause := range []string{"no leader", "copies differ"} {
 		if err := saved.save(explore.Finding{Failure: explore.Failure{Claim: "a", Code: "b"}, Cause: cause}); err != nil {
 			t.Fatal(err)
 		}
 		s.Causes = append(s.Causes, explore.Cause{Name: "a-b", Text: cause, Runs: 2 + i})
 	}
-	saved.nameFiles(s)
+	saved.addFilesTo(s)
 	if err := saveSummary(&out, saved.dir, s); err == nil || !strings.Contains(err.Error(), "2 findings") {
 		t.Errorf("the verdict is %v", err)
 	}
@@ -48,7 +48,7 @@ func TestExploreAbridgesALongFinding(t *testing.T) {
 	var out strings.Builder
 	f := explore.Finding{Failure: explore.Failure{Claim: "a", Code: "b"}}
 	f.Steps = slices.Repeat([]engine.StepSpec{{Verb: "kill", At: new(faults.Duration)}}, 193)
-	saved := &findings{dir: t.TempDir(), out: &out}
+	saved := &findingWriter{dir: t.TempDir(), out: &out}
 	if err := saved.save(f); err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +85,7 @@ func TestExportDoesNotClearTheDaemon(t *testing.T) {
 		"membershipd@abcdef0 passes": {Baseline: "passes", Against: "membershipd@abcdef0"},
 		"seeded bug cas-ignored":     {Target: explore.Target{Mutant: "cas-ignored"}},
 	} {
-		if got := whoseBug(f); !strings.Contains(got, want) {
+		if got := attributeBug(f); !strings.Contains(got, want) {
 			t.Errorf("%q lacks %q", got, want)
 		}
 	}

@@ -17,7 +17,13 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// exportFinding writes the report to out unless args name a place for it, and all else to log.
+// This file implements 'chaos export' for a finding, the saved plan of a run of 'chaos explore' that failed. The
+// result is a bug report for the nats-server project. A finding of membershipd must therefore first be reproduced on
+// plain nats-server; until then, Finding.Defect returns export.ErrNotServer.
+
+// exportFinding exports the finding in the file args[0] as a bug report for nats-server, with a test that
+// reproduces it. The report goes to the file args[1], or to out if there is no such argument. If args[1] ends in a
+// slash, only the test is written, to that directory. Progress and notes go to log.
 func exportFinding(ctx context.Context, out, log io.Writer, args []string) error {
 	f, err := explore.ReadFinding(args[0])
 	if err != nil {
@@ -25,31 +31,33 @@ func exportFinding(ctx context.Context, out, log io.Writer, args []string) error
 	}
 	defect, err := f.Defect()
 	if errors.Is(err, export.ErrNotServer) {
-		if f, err = onPlainServer(ctx, f, log); err == nil {
-			defect, err = f.Defect()
+		if f, err = reproduceOnPlainServer(ctx, f, log); err != nil {
+			return err
 		}
+		defect, err = f.Defect()
 	}
 	if err != nil {
 		return err
 	}
-	to := cmp.Or(args[1:]...)
-	if strings.HasSuffix(to, "/") {
-		return exportTest(f, to, log)
+	destination := cmp.Or(args[1:]...) // "" if there is no second argument
+	if strings.HasSuffix(destination, "/") {
+		return exportTest(f, destination, log)
 	}
-	if err := writeDefect(defect, to, out); err != nil {
+	if err := writeDefect(defect, destination, out); err != nil {
 		return err
 	}
 	name := filepath.Base(args[0])
 	if hasExtension(name, ".json") {
 		name = strings.TrimSuffix(name, filepath.Ext(name))
 	}
-	name = notInFolder.ReplaceAllString(name, "-")
-	if err := exportTest(f, filepath.Join(filepath.Dir(to), "reproduce-"+name), log); err != nil {
+	name = notInFolder.ReplaceAllString(name, "-") // replaces path separators and shell metacharacters
+	if err := exportTest(f, filepath.Join(filepath.Dir(destination), "reproduce-"+name), log); err != nil {
 		_, _ = fmt.Fprintln(printable(log), "note: the report has no test:", err)
 	}
 	return nil
 }
 
+// writeDefect writes the bug report to a new file at path, or to out if path is empty.
 func writeDefect(d export.Defect, path string, out io.Writer) error {
 	if path == "" {
 		return d.Write(out)
@@ -61,6 +69,7 @@ func writeDefect(d export.Defect, path string, out io.Writer) error {
 	return errors.Join(d.Write(file), file.Close())
 }
 
+// exportTest writes a test that reproduces the finding to dir.
 func exportTest(f explore.Finding, dir string, log io.Writer) error {
 	test, err := f.Test()
 	if err != nil {
@@ -73,22 +82,29 @@ func exportTest(f explore.Finding, dir string, log io.Writer) error {
 	return printExported(log, dir, missing)
 }
 
-// onPlainServer returns a finding of membershipd as one of nats-server, if that fails in the same way.
-func onPlainServer(ctx context.Context, f explore.Finding, log io.Writer) (explore.Finding, error) {
+// reproduceOnPlainServer reruns a finding of membershipd on the latest plain nats-server, and returns the finding
+// of the first run that fails in the same way. The error wraps [export.ErrNotServer] if no run does, or if the
+// finding cannot run on nats-server.
+func reproduceOnPlainServer(ctx context.Context, f explore.Finding, log io.Writer) (explore.Finding, error) {
 	usual, optional := explore.Workloads(cluster.NATSServer)
-	if f.Experiment != "" || !f.IsScript() && !slices.ContainsFunc(f.Workloads, func(name string) bool {
+	hasServerWorkload := slices.ContainsFunc(f.Workloads, func(name string) bool {
 		return slices.Contains(usual, name) || slices.Contains(optional, name)
-	}) {
+	})
+	// An experiment file names its own server. A finding that is not a script (a fixed list of requests) needs at least
+	// one workload that runs on nats-server.
+	if f.Experiment != "" || (!f.IsScript() && !hasServerWorkload) {
 		return f, export.ErrNotServer
 	}
-	blame := whoseBug(f)
-	f.Build, f.Server, f.Mutant = string(cluster.NATSServer)+"@"+program.LatestServer, "", ""
+	blame := attributeBug(f)
+	f.Build = string(cluster.NATSServer) + "@" + program.LatestServer
+	f.Server, f.Mutant = "", "" // both describe the membershipd build
 	_, _ = fmt.Fprintf(log, "the finding is of membershipd: trying it on %s\n", f.Build)
 	setup, err := prepare(ctx, f.Target, log)
 	if err != nil {
 		return f, err
 	}
-	for res, err := range explore.Variations(ctx, setup, f.Run, renewRuns) {
+	// Timing differs on another server, so try up to maxVariations runs with the same steps and other seeds.
+	for res, err := range explore.Variations(ctx, setup, f.Run, maxVariations) {
 		if err != nil {
 			return f, err
 		}
@@ -98,12 +114,13 @@ func onPlainServer(ctx context.Context, f explore.Finding, log io.Writer) (explo
 			return setup.Finding(res, *same), nil
 		}
 	}
-	return f, fmt.Errorf("none of %d runs fails so there, so the bug is likely membershipd's: %w", renewRuns,
-		export.ErrNotServer)
+	return f, fmt.Errorf("none of %d runs fails so there, so the bug is likely membershipd's: %w",
+		maxVariations, export.ErrNotServer)
 }
 
-// whoseBug says what a finding means for the daemon, given that plain nats-server fails too.
-func whoseBug(f explore.Finding) string {
+// attributeBug explains what a finding means for membershipd, given that plain nats-server fails too.
+// f.Baseline is the result of the same run on f.Against, the earlier build that the search compared with.
+func attributeBug(f explore.Finding) string {
 	switch {
 	case f.Mutant != "":
 		return "this membershipd has the seeded bug " + f.Mutant + ", which may be what lets it fail"

@@ -12,8 +12,14 @@ import (
 	"github.com/unibus/unibus/scenarios/explore"
 )
 
-// findings saves and prints findings, each in a file of its own.
-type findings struct {
+// This file prints the results of 'chaos explore' and related commands. A finding is a failed run, saved in a file
+// from which the run can be replayed.
+//
+// A search may rerun a failure on a baseline, an earlier build. A finding is set aside, and does not fail the
+// search, if it matches a known bug, or if it loses no data and the baseline shows no regression.
+
+// findingWriter saves each finding of a search to a separate file in dir, and prints it to out.
+type findingWriter struct {
 	dir   string
 	out   io.Writer
 	saved []savedFinding
@@ -25,18 +31,19 @@ type savedFinding struct {
 	file string
 }
 
-func (fs *findings) save(f explore.Finding) error {
+// save saves and prints a finding. It prints the finding even if saving fails.
+func (fs *findingWriter) save(f explore.Finding) error {
 	path, err := f.Save(fs.dir)
-	out := printable(fs.out)
+	out := printable(fs.out) // strips terminal escape sequences
 	switch {
 	case f.Known != "":
-		_, _ = fmt.Fprintf(out, "known   %s%s: %s\n", f.Known, onBaseline(f.Baseline), f.Detail)
+		_, _ = fmt.Fprintf(out, "known   %s%s: %s\n", f.Known, baselineSuffix(f.Baseline), f.Detail)
 	case f.SetAside():
 		_, _ = fmt.Fprintf(out, "aside   baseline %s: %s\n", f.Baseline, f.Detail)
 	default:
 		_, _ = fmt.Fprintf(out, "FOUND   %s (%s): %s\n", f.Claim, f.Code, f.Detail)
 		lines := f.Explanation()
-		if err == nil {
+		if err == nil { // without a file to refer to, print every step
 			lines = abridged(lines, path)
 		}
 		printIndented(out, lines...)
@@ -51,18 +58,19 @@ func (fs *findings) save(f explore.Finding) error {
 	return nil
 }
 
-// abridged leaves out the middle of a long explanation, where its steps are.
+// abridged replaces the middle of a long explanation, which lists the steps, with a reference to file. It may
+// modify lines.
 func abridged(lines []string, file string) []string {
 	const head, tail = 10, 20
 	hidden := len(lines) - head - tail
-	if hidden < 2 {
+	if hidden < 2 { // the reference takes a line itself
 		return lines
 	}
 	return slices.Replace(lines, head, head+hidden, fmt.Sprintf("         ... %d more steps; %s has all", hidden, file))
 }
 
-// saveExample prints nothing: the totals name the file.
-func (fs *findings) saveExample(f explore.Finding) error {
+// saveExample saves a finding without printing it. The summary at the end names the file.
+func (fs *findingWriter) saveExample(f explore.Finding) error {
 	path, err := f.Save(fs.dir)
 	fs.saved = append(fs.saved, savedFinding{f, path})
 	return err
@@ -74,14 +82,15 @@ func printIndented(out io.Writer, lines ...string) {
 	}
 }
 
-// nameFiles tells the summary where its findings are.
-func (fs *findings) nameFiles(s explore.Summary) {
+// addFilesTo records the file of each saved finding in the summary.
+func (fs *findingWriter) addFilesTo(s explore.Summary) {
 	for _, f := range fs.saved {
 		s.Saved(f.Finding, f.file)
 	}
 }
 
-// saveSummary also prints it, and returns the verdict.
+// saveSummary prints the summary of a search and writes it to dir. It returns an error with the matching exit
+// status if the search found failures or was inconclusive.
 func saveSummary(out io.Writer, dir string, s explore.Summary) error {
 	if s.Runs == 0 {
 		return reports.StatusInconclusive.Errorf("no run has ended")
@@ -100,34 +109,37 @@ func saveSummary(out io.Writer, dir string, s explore.Summary) error {
 		return reports.StatusFail.Errorf("%d findings; see %s", s.Findings(), dir)
 	case s.Interrupted:
 		return reports.StatusInconclusive.Errorf("the search was interrupted before its limit, after %d runs", s.Runs)
-	case s.Undecided() > 0:
+	case s.Undecided() > 0: // s.Against is the baseline
 		return reports.StatusInconclusive.Errorf("%d failures are too rare to tell whether %s has them too; see %s",
 			s.Undecided(), s.Against, dir)
-	case 2*s.Inconclusive > s.Runs:
+	case 2*s.Inconclusive > s.Runs: // more than half of the runs
 		return reports.StatusInconclusive.Errorf("%d of %d runs had too little evidence for some claim", s.Inconclusive,
 			s.Runs)
 	}
 	return nil
 }
 
-// printNotTried names a few of each kind. The summary's file has all.
-func printNotTried(out io.Writer, all []string) {
+// printNotTried prints what no run exercised, limited to a few names of each kind. Each item has the form "kind
+// name". The summary file has the full list.
+func printNotTried(out io.Writer, notTried []string) {
 	const shown = 3
 	byKind := map[string][]string{}
-	for _, one := range all {
-		kind, name, _ := strings.Cut(one, " ")
+	for _, item := range notTried {
+		kind, name, _ := strings.Cut(item, " ")
 		byKind[kind] = append(byKind[kind], name)
 	}
 	for _, kind := range slices.Sorted(maps.Keys(byKind)) {
 		names, more := byKind[kind], ""
 		if len(names) > shown {
-			names, more = names[:shown], fmt.Sprintf(", and %d more in %s", len(names)-shown, explore.SummaryFile)
+			more = fmt.Sprintf(", and %d more in %s", len(names)-shown, explore.SummaryFile)
+			names = names[:shown]
 		}
 		_, _ = fmt.Fprintf(out, "in no run: %s %s%s\n", kind, strings.Join(names, ", "), more)
 	}
 }
 
-// printCounts says how often claims were not judged, and how often they failed for each cause.
+// printCounts prints how often steps had no effect, how often claims were not checked, and how often claims failed
+// for each cause.
 func printCounts(out io.Writer, s explore.Summary) {
 	var skipped []string
 	for _, verb := range slices.Sorted(maps.Keys(s.NotTaken)) {
@@ -142,10 +154,11 @@ func printCounts(out io.Writer, s explore.Summary) {
 	for _, name := range slices.Sorted(maps.Keys(s.Failed)) {
 		_, _ = fmt.Fprintf(out, "failed in %d of %d runs: %s\n", s.Failed[name], s.Runs, name)
 		for _, c := range s.Causes {
-			if c.Name == name {
-				_, _ = fmt.Fprintf(out, "  %4d  %s\n", c.Runs, strings.TrimPrefix(c.File+": "+c.Text, ": "))
+			if c.Name != name {
+				continue
 			}
-			if c.Name == name && c.Examples != "" {
+			_, _ = fmt.Fprintf(out, "  %4d  %s\n", c.Runs, strings.TrimPrefix(c.File+": "+c.Text, ": "))
+			if c.Examples != "" {
 				printIndented(out, "also: "+c.Examples)
 			}
 		}
@@ -159,7 +172,7 @@ func printCounts(out io.Writer, s explore.Summary) {
 	}
 }
 
-// printKnown lists the known bugs that runs have shown, each with its findings.
+// printKnown lists the known bugs that the runs hit, each with its findings.
 func printKnown(out io.Writer, known []explore.Cause) {
 	last := ""
 	for _, c := range slices.SortedStableFunc(slices.Values(known), func(a, b explore.Cause) int {
@@ -169,18 +182,19 @@ func printKnown(out io.Writer, known []explore.Cause) {
 			_, _ = fmt.Fprintln(out, "known bug", explore.DescribeBug(c.Bug))
 		}
 		last = c.Bug
-		_, _ = fmt.Fprintf(out, "  %4d  %s%s\n", c.Runs, cmp.Or(c.File, c.Name), onBaseline(c.Baseline))
+		_, _ = fmt.Fprintf(out, "  %4d  %s%s\n", c.Runs, cmp.Or(c.File, c.Name), baselineSuffix(c.Baseline))
 	}
 }
 
-func onBaseline(verdict string) string {
+// baselineSuffix formats the result of the rerun on the baseline, such as "passes" or "fails too".
+func baselineSuffix(verdict string) string {
 	if verdict == "" {
 		return ""
 	}
 	return " (baseline " + verdict + ")"
 }
 
-// printOutcome says what was expected of a finding's run, and what came.
+// printOutcome prints the expected and the actual result of a finding's run.
 func printOutcome(out io.Writer, f explore.Finding) {
 	for _, line := range [][2]string{{"expected:", f.Promise}, {"came:", f.Detail}, {"known:", f.Known},
 		{"repeats:", f.Repeats}} {
@@ -190,6 +204,7 @@ func printOutcome(out io.Writer, f explore.Finding) {
 	}
 }
 
+// printFinding prints a finding's claim, build and steps.
 func printFinding(out io.Writer, f explore.Finding) {
 	out = printable(out)
 	size := fmt.Sprintf("%d faults", len(f.Steps))
@@ -202,7 +217,7 @@ func printFinding(out io.Writer, f explore.Finding) {
 	}
 }
 
-// printFailures prints what a replay has shown.
+// printFailures prints the failed claims of a replay, and the result of 'chaos check' if it ran.
 func printFailures(out io.Writer, s explore.Setup, res explore.Result) {
 	out = printable(out)
 	for _, failure := range res.Failed {

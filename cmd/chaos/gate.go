@@ -166,7 +166,7 @@ func (f gateFlags) loadPolicy() (gate.Policy, []byte, error) {
 	text := gate.DefaultYAML()
 	if f.policy != "" {
 		var err error
-		if text, err = readExactly(f.policy); err != nil {
+		if text, err = readRawFile(f.policy); err != nil {
 			return gate.Policy{}, nil, fmt.Errorf("read policy: %w", err)
 		}
 	}

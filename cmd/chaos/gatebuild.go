@@ -13,8 +13,13 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// resolveBuild turns --build-of into --build. 'make gate' names the daemon by default, which says nothing about
-// a policy for plain nats-server.
+// This file implements 'chaos gate --build-of'. The gate decides from proofs, the stored results of scenario runs,
+// whether a build may be deployed. With --build-of it compiles that build itself, and demands that the proofs were
+// made with a binary that has the same digest.
+
+// resolveBuild builds the program that --build-of names, and sets --build to its digest. It does nothing if
+// --build-of is membershipd but the policy is for another program, because 'make gate' passes membershipd by
+// default.
 func (f *gateFlags) resolveBuild(ctx context.Context, args []string) error {
 	if f.buildOf == "" {
 		return nil
@@ -32,7 +37,7 @@ func (f *gateFlags) resolveBuild(ctx context.Context, args []string) error {
 		return err
 	}
 	_, _ = fmt.Fprintf(f.progress, "building %s, to compare it with the proofs\n", f.buildOf)
-	b, err := program.Resolve(ctx, f.buildOf, targetOf(chosen.Dirs))
+	b, err := program.Resolve(ctx, f.buildOf, buildOptionsOf(chosen.Dirs))
 	if err != nil {
 		return fmt.Errorf("--build-of: %w", err)
 	}
@@ -40,10 +45,11 @@ func (f *gateFlags) resolveBuild(ctx context.Context, args []string) error {
 	return nil
 }
 
-// targetOf returns the operating system of a run's nodes.
-func targetOf(dirs []string) program.Options {
+// buildOptionsOf returns the build options for the operating system that the nodes ran on, according to the first
+// readable proof in dirs.
+func buildOptionsOf(dirs []string) program.Options {
 	for _, dir := range dirs {
-		if p, err := reports.ReadProof(dir); err == nil { // or the gate reports it
+		if p, err := reports.ReadProof(dir); err == nil { // the gate reports unreadable proofs later
 			env := p.Evidence.Env
 			return program.Options{GOOS: cmp.Or(runner.GOOS(env.Backend), env.OS)}
 		}

@@ -9,7 +9,8 @@ import (
 	"github.com/unibus/unibus/reports/text"
 )
 
-// changedCosts lists the figures that have moved by half of what their limit allows, up or down. Less is noise.
+// changedCosts formats the cost figures that exceed their limit, or that moved in either direction by more than
+// half of the allowed increase. Smaller changes are treated as noise.
 func changedCosts(rows []check.CostRow) string {
 	if len(rows) == 0 {
 		return ""
@@ -17,7 +18,7 @@ func changedCosts(rows []check.CostRow) string {
 	var b strings.Builder
 	changed := 0
 	for _, r := range rows {
-		moved := r.Before != 0 && math.Abs(r.Now-r.Before) > (r.Limit-r.Before)/2 // a leak has no earlier figure
+		moved := r.Before != 0 && math.Abs(r.Now-r.Before) > (r.Limit-r.Before)/2 // rows for leaks have no Before
 		if moved || r.Now > r.Limit {
 			changed++
 			fmt.Fprintf(&b, "%-13s %s %s: %s, was %s, may be %s\n", "cost", r.Work, r.Figure, text.Number(r.Now),

@@ -12,62 +12,68 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// group is commands that the help lists together.
+// group is a set of commands that the help lists under one title.
 type group struct {
 	title    string
-	brief    bool // the first page has their names only
+	brief    bool // 'chaos --help' lists only the names of the commands
 	commands []*cobra.Command
 }
 
 func groups() []group {
 	return []group{
-		{"Test your deployment", false, []*cobra.Command{checkCmd(), initCmd(), runCmd(), listCmd(), upgradeCmd()}},
-		{"Search for unknown faults", false, []*cobra.Command{exploreCmd(), replayCmd(), shrinkCmd()}},
-		{"Use proofs", false, []*cobra.Command{verifyCmd(), gateCmd(scenarios.Expected)}},
-		{"More runs", true, []*cobra.Command{matrixCmd(), nightlyCmd(), soakCmd(), bisectCmd(), compareCmd(), whyCmd()}},
-		{"More for proofs", true, []*cobra.Command{reportCmd(), exportCmd(), mergeCmd(), keygenCmd(), signCmd(), admitCmd()}},
-		{"This machine", true, []*cobra.Command{doctorCmd(), sweepCmd(), storeCmd()}},
-		{"Upkeep of unibus", true, []*cobra.Command{trackRecordCmd(), mutantsCmd(), faultsCmd(), coverageCmd(), benchCmd()}},
+		{title: "Test your deployment", commands: []*cobra.Command{checkCmd(), initCmd(), runCmd(), listCmd(), upgradeCmd()}},
+		{title: "Search for unknown bugs", commands: []*cobra.Command{exploreCmd(), replayCmd(), shrinkCmd()}},
+		{title: "Use proofs", commands: []*cobra.Command{verifyCmd(), gateCmd(scenarios.Expected)}},
+		{title: "More runs", brief: true,
+			commands: []*cobra.Command{matrixCmd(), nightlyCmd(), soakCmd(), bisectCmd(), compareCmd(), whyCmd()}},
+		{title: "Proof tools", brief: true,
+			commands: []*cobra.Command{reportCmd(), exportCmd(), mergeCmd(), keygenCmd(), signCmd(), admitCmd()}},
+		{title: "This machine", brief: true, commands: []*cobra.Command{doctorCmd(), sweepCmd(), storeCmd()}},
+		{title: "Develop unibus", brief: true,
+			commands: []*cobra.Command{trackRecordCmd(), mutantsCmd(), faultsCmd(), coverageCmd(), benchCmd()}},
 	}
 }
 
-// addCommands adds all commands. The first page of the help explains those that most users need, and
-// the topic "commands" explains all.
+// addCommands adds all subcommands to root and sets up the help. 'chaos --help' describes the commands that most
+// users need, and 'chaos help commands' describes all of them.
 func addCommands(root *cobra.Command) {
-	var first, names, all strings.Builder
+	var detailed, brief, all strings.Builder
 	for _, g := range groups() {
 		root.AddCommand(g.commands...)
 		var lines string
-		var words []string
+		var names []string
 		for _, c := range g.commands {
-			lines, words = lines+fmt.Sprintf("  %-13s%s\n", c.Name(), c.Short), append(words, c.Name())
+			lines += fmt.Sprintf("  %-13s%s\n", c.Name(), c.Short)
+			names = append(names, c.Name())
 		}
 		all.WriteString(g.title + ":\n" + lines + "\n")
 		if g.brief {
-			fmt.Fprintf(&names, "  %-18s%s\n", g.title, strings.Join(words, ", "))
+			fmt.Fprintf(&brief, "  %-18s%s\n", g.title, strings.Join(names, ", "))
 		} else {
-			first.WriteString(g.title + ":\n" + lines + "\n")
+			detailed.WriteString(g.title + ":\n" + lines + "\n")
 		}
 	}
 	root.AddCommand(&cobra.Command{Use: "commands", Short: "All commands", Long: all.String()})
-	usual := root.UsageFunc()
+	defaultUsage := root.UsageFunc()
 	root.SetUsageFunc(func(c *cobra.Command) error {
 		if c != root {
-			return usual(c)
+			return defaultUsage(c)
 		}
-		_, err := fmt.Fprintf(c.OutOrStderr(), "Examples:\n%s\n\n%s'chaos help commands' explains these too:\n%s\n"+
-			"'chaos COMMAND --help' has flags and examples. See also 'chaos version' and 'chaos completion'.\n",
-			c.Example, first.String(), names.String())
+		_, err := fmt.Fprintf(c.OutOrStderr(), "Examples:\n%s\n\n%sOther commands (described by 'chaos help "+
+			"commands'):\n%s\n'chaos COMMAND --help' shows flags and examples. See also 'chaos version' and 'chaos "+
+			"completion'.\n",
+			c.Example, detailed.String(), brief.String())
 		return err
 	})
 }
 
-// unknownCommand returns an error with a suggestion if the first argument is no command.
+// unknownCommand returns an error with a suggestion if the first argument is not a command.
 func unknownCommand(root *cobra.Command, args []string) error {
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
+	// Find succeeds if args is empty, so args[0] exists wherever it is used.
 	if _, _, err := root.Find(args); err == nil || strings.HasPrefix(args[0], "-") || strings.HasPrefix(args[0], "__") {
-		return nil //nolint:nilerr // cobra reports flags, and knows the commands of its completion
+		return nil //nolint:nilerr // cobra handles bad flags and its hidden completion commands
 	}
 	word, hint := args[0], "see 'chaos --help'"
 	isScenario := func(s engine.Scenario) bool { return s.Name == word || s.Family == word }
@@ -79,7 +85,8 @@ func unknownCommand(root *cobra.Command, args []string) error {
 	return fmt.Errorf("unknown command %q: %s", word, hint)
 }
 
-// nearestCommands prefers commands with the same letters in another order, which count as two typos.
+// nearestCommands returns the commands that word may be a misspelling of. An anagram is preferred, because the
+// edit distance counts two swapped letters as two typos.
 func nearestCommands(root *cobra.Command, word string) []string {
 	letters := func(s string) []byte { return slices.Sorted(slices.Values([]byte(s))) }
 	var names []string

@@ -13,25 +13,29 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
+// This file rejects unreasonable input before a command starts its work: flag values that are too large or empty, and
+// oversized files. The root command runs checkFlagLimits before every subcommand.
+
 // maxSmallFile limits policies, keys and signed statements, in bytes.
 const maxSmallFile = 16 << 20
 
-// Limits of flags, in every command that has them.
+// Upper limits of numeric flags by name. They apply to every command that has the flag.
 var (
 	maxCounts = map[string]int{
 		"branches": 10_000, "moments": 10_000, "repeat": 10_000, "tries": 10_000, "rounds": 100_000,
 		"explore": 10_000_000, "runs": 10_000_000, "procs": 1024,
 	}
-	maxHours = map[string]time.Duration{"for": 7 * 24, "faults-for": 24, "window": 1}
+	maxHours = map[string]time.Duration{"for": 7 * 24, "faults-for": 24, "window": 1} // in hours
 )
 
-// guards are the flags without which a command checks less. A variable that is not set must not pass for their
-// absence.
-var guards = []string{"against", "baseline", "binary", "build", "build-of", "explore", "max-age", "plan", "policy",
-	"previous", "regressions", "sign", "statement", "subject"}
+// nonEmptyFlags are the flags without which a command checks less. An empty value is an error, because otherwise
+// --policy "$UNSET" in a script would silently skip a check.
+var nonEmptyFlags = []string{"against", "baseline", "binary", "build", "build-of", "explore", "max-age", "plan",
+	"policy", "previous", "regressions", "sign", "statement", "subject"}
 
-func checkGuards(flags *pflag.FlagSet) error {
-	for _, name := range guards {
+// checkNonEmptyFlags rejects an empty value or a negative duration for any of nonEmptyFlags.
+func checkNonEmptyFlags(flags *pflag.FlagSet) error {
+	for _, name := range nonEmptyFlags {
 		if flags.Changed(name) && flags.Lookup(name).Value.String() == "" {
 			return fmt.Errorf("--%s is empty: give it a value, or leave the flag out", name)
 		}
@@ -42,6 +46,8 @@ func checkGuards(flags *pflag.FlagSet) error {
 	return nil
 }
 
+// checkFlagLimits applies maxCounts, maxHours and nonEmptyFlags to cmd. GetInt and GetDuration fail for a flag that cmd
+// lacks or that has another type, and such a flag is skipped.
 func checkFlagLimits(cmd *cobra.Command, _ []string) error {
 	for name, limit := range maxCounts {
 		if n, err := cmd.Flags().GetInt(name); err == nil && n > limit {
@@ -53,11 +59,12 @@ func checkFlagLimits(cmd *cobra.Command, _ []string) error {
 			return fmt.Errorf("--%s is %v, and the limit is %dh", name, d, limit)
 		}
 	}
-	return checkGuards(cmd.Flags())
+	return checkNonEmptyFlags(cmd.Flags())
 }
 
-// readExactly returns a small file byte for byte, as its digest needs it.
-func readExactly(path string) ([]byte, error) {
+// readRawFile returns the unmodified bytes of a small text file, as needed for its digest. It uses spelling.Read
+// only to validate the file, since that function normalizes the encoding and line endings.
+func readRawFile(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err

@@ -23,16 +23,16 @@ type listedFault struct {
 }
 
 func listFaults(out io.Writer, asJSON bool) error {
-	var all []listedFault
+	var rows []listedFault
 	for _, d := range faults.Definitions() {
-		all = append(all, listedFault{Name: d.Name, Group: d.Group, Doc: d.Doc, Target: cmp.Or(d.On, "nodes"),
+		rows = append(rows, listedFault{Name: d.Name, Group: d.Group, Doc: d.Doc, Target: cmp.Or(d.On, "nodes"),
 			Parameters: d.Parameters(), Needs: d.Needs(), FormerNames: d.FormerNames()})
 	}
 	if asJSON {
-		return json.NewEncoder(out).Encode(all)
+		return json.NewEncoder(out).Encode(rows)
 	}
 	tw := tabwriter.NewWriter(out, 0, 2, 2, ' ', 0)
-	for _, f := range all {
+	for _, f := range rows {
 		_, _ = fmt.Fprintf(tw, "%s\t%s\t%s\n", f.Name, f.Group, f.Doc) // Flush returns the first error
 		for _, p := range f.Parameters {
 			_, _ = fmt.Fprintf(tw, "\t\t  %s\n", p)

@@ -12,7 +12,7 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// loginFlags say how to reach a running cluster. They are those of the nats command.
+// loginFlags holds the flags for connecting to a running cluster. They match the flags of the nats CLI.
 type loginFlags struct {
 	login   checkup.Login
 	context string
@@ -38,16 +38,16 @@ func (f *loginFlags) addTo(fl *pflag.FlagSet) {
 }
 
 func (f *loginFlags) connect(url string) (checkup.Connection, error) {
-	login, err := f.complete(url)
+	login, err := f.resolveLogin(url)
 	if err != nil {
 		return checkup.Connection{}, err
 	}
 	return checkup.Connect(login, f.timeout)
 }
 
-// complete adds the settings that the command line leaves out. The selected context counts only if
-// no server is named: its password is for its own servers.
-func (f *loginFlags) complete(url string) (checkup.Login, error) {
+// resolveLogin returns the login from the flags, filled in from the environment and from a nats CLI context. The CLI's
+// selected context is used only if no server URL is given, so that its credentials are not sent to other servers.
+func (f *loginFlags) resolveLogin(url string) (checkup.Login, error) {
 	l := f.login
 	l.URL = cmp.Or(url, os.Getenv("NATS_URL"))
 	l.Password, l.Token = os.Getenv("NATS_PASSWORD"), os.Getenv("NATS_TOKEN")
@@ -57,7 +57,7 @@ func (f *loginFlags) complete(url string) (checkup.Login, error) {
 		if err != nil {
 			return l, err
 		}
-		l = l.Or(saved)
+		l = l.Or(saved) // flags and environment variables take precedence
 	}
 	l.URL = cmp.Or(l.URL, "nats://127.0.0.1:4222")
 	return l, nil

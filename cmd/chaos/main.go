@@ -47,7 +47,7 @@ func run(ctx context.Context, args []string) int {
 	root.SetArgs(args)
 	err := unknownCommand(root, args)
 	if err == nil {
-		err = forNagios(os.Stdout, args, root.ExecuteContext(ctx))
+		err = nagiosUsageError(os.Stdout, args, root.ExecuteContext(ctx))
 	}
 	if err != nil && err.Error() != "" {
 		printErrors(os.Stderr, "chaos: ", oneLine(err.Error()))

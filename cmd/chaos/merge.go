@@ -120,7 +120,7 @@ func mergeFindings(w io.Writer, out string, shards []string) error {
 	if err := cmp.Or(err, checkEmpty(out)); err != nil {
 		return err
 	}
-	saved := &findings{dir: out, out: w}
+	saved := &findingWriter{dir: out, out: w}
 	for _, f := range found {
 		if err := saved.save(f); err != nil {
 			return err
@@ -131,7 +131,7 @@ func mergeFindings(w io.Writer, out string, shards []string) error {
 		return err
 	}
 	whole.Notes = append(whole.Notes, notes...)
-	saved.nameFiles(whole)
+	saved.addFilesTo(whole)
 	return saveSummary(w, out, whole)
 }
 

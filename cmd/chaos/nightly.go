@@ -19,40 +19,53 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
+// This file and the other nightly*.go files implement 'chaos nightly'.
+//
+// The nightly run fills a matrix of scenarios and builds. Its plan has one column for each build, with the scenarios to
+// run and their expected results. The work can be split into shards, each of which writes to OUT/shards/I-of-N. A shard
+// runs its part of every column, then compares failover times with the baseline (first shard only), then optionally
+// searches for new failures. The report merges the shards and checks the results against the plan.
+//
+// The baseline is the earlier build that the current build is compared with. A nightly run that passes with
+// --explore admits the current build as the next baseline.
+//
+// Each run of a scenario leaves a bundle, a directory of evidence whose proof holds the verdicts. The deploy gate
+// decides from a column's bundles, by the rules of a policy, whether the build may be deployed.
+
 const (
 	shardsFolder = "shards"
 	maxPlanBytes = 1 << 20
 )
 
-// night is one call of 'chaos nightly'.
-type night struct {
+// nightlyRun holds the flags and the state of one invocation of 'chaos nightly'.
+type nightlyRun struct {
 	opts     *runner.Options
 	planFile string
 	plan     []nightly.Column
 	out      io.Writer
 
 	shard    runner.Shard
-	dir      string // of the shard
+	dir      string // output directory of the shard
 	resume   bool
-	progress nightly.Progress
+	progress nightly.Progress // what --resume needs; saved in dir
 
 	policyFile string
 	policy     gate.Policy
 
-	exploreFor     time.Duration
-	baseline       string // of the exploration, and of failover
-	baselineSource string // its folder, if it does not come from git
+	exploreDuration time.Duration // --explore; 0 means no search
+	baseline        string        // build that the search and the failover times are compared with
+	baselineSource  string        // directory with the baseline's source; "" if it comes from git
 }
 
 func nightlyCmd() *cobra.Command {
-	n := night{opts: newOptions()}
+	n := nightlyRun{opts: newOptions()}
 	var report, printPlan bool
 	cmd := &cobra.Command{
 		Use: "nightly", Short: "Run the nightly matrix, and compare it with the expected results", Args: cobra.NoArgs,
 		Long: `nightly runs every scenario on membershipd, and the default ones on membershipd with its oldest
 server and on releases of nats-server. Then it verifies all bundles, applies the deploy gate, and
 draws OUT/` + reports.MatrixHTML + `. Keep OUT/` +
-			nightly.NightsFile + ` from night to night: the page then shows what is new.
+			nightly.HistoryFile + ` from night to night: the page then shows what is new.
 The first shard also runs 'chaos compare': failover must not be slower than that of the baseline.
 
 With --explore it also searches for failures of membershipd that the baseline lacks. A green night then
@@ -71,17 +84,18 @@ plan does not skip it.`,
   chaos nightly --report                  with all three in proofs-nightly/shards
   chaos nightly --print-plan > plan.yaml  edit it, and give it to --plan`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := n.locate(); err != nil {
+			if err := n.resolveShardDir(); err != nil { // sets n.shard and n.dir
 				return err
 			}
 			if n.resume {
-				if err := n.restore(cmd.Flags()); err != nil {
+				if err := n.restoreProgress(cmd.Flags()); err != nil {
 					return fmt.Errorf("--resume: %w", err)
 				}
 			}
-			n.out, n.opts.Seeded = cmd.OutOrStdout(), cmd.Flags().Changed("seed")
+			n.out = cmd.OutOrStdout()
+			n.opts.Seeded = cmd.Flags().Changed("seed")
 			if printPlan {
-				_, err := n.out.Write(nightly.BuiltIn)
+				_, err := n.out.Write(nightly.DefaultPlan)
 				return err
 			}
 			if err := n.readPlan(); err != nil {
@@ -90,7 +104,7 @@ plan does not skip it.`,
 			if err := n.readPolicy(); err != nil {
 				return fmt.Errorf("--policy: %w", err)
 			}
-			record, err := nightly.ReadNights(filepath.Join(n.opts.Out, nightly.NightsFile))
+			record, err := nightly.ReadHistory(filepath.Join(n.opts.Out, nightly.HistoryFile))
 			if err != nil {
 				return err
 			}
@@ -112,7 +126,7 @@ plan does not skip it.`,
 	fl.StringVar(&n.policyFile, "policy", "", "`file` with the policy of the gate (default: the built-in one)")
 	fl.BoolVar(&printPlan, "print-plan", false, "print the built-in plan and exit")
 	fl.BoolVar(&report, "report", false, "run nothing: join the shards in OUT/shards, and judge them")
-	fl.Var(spelling.Flag(&n.exploreFor, 0), "explore", "`duration` of the search against the baseline, in each shard")
+	fl.Var(spelling.Flag(&n.exploreDuration, 0), "explore", "`duration` of the search against the baseline, in each shard")
 	fl.BoolVar(&n.resume, "resume", false, "go on with the night in --out, by its plan and seed; a failure stays")
 	cmd.MarkFlagsMutuallyExclusive("report", "resume")
 	cmd.MarkFlagsMutuallyExclusive("report", "explore")
@@ -121,8 +135,9 @@ plan does not skip it.`,
 	return cmd
 }
 
-func (n *night) readPlan() (err error) {
-	text := nightly.BuiltIn
+// readPlan loads the plan: the saved plan when resuming, otherwise --plan or the built-in plan.
+func (n *nightlyRun) readPlan() (err error) {
+	text := nightly.DefaultPlan
 	if n.resume {
 		text = []byte(n.progress.Plan)
 	} else if n.planFile != "" {
@@ -138,7 +153,8 @@ func (n *night) readPlan() (err error) {
 	return err
 }
 
-func (n *night) readPolicy() (err error) {
+// readPolicy loads the deploy gate's policy, and sets its file in every column of the plan.
+func (n *nightlyRun) readPolicy() (err error) {
 	for i := range n.plan {
 		n.plan[i].Policy = n.policyFile
 	}
@@ -146,13 +162,13 @@ func (n *night) readPolicy() (err error) {
 	return err
 }
 
-// run runs one shard. A night without shards is one of one, and gets its report at once.
-func (n *night) run(ctx context.Context) error {
-	runs, err := n.runs(n.dir)
+// run runs one shard while holding the lock on its directory. Without --shard the whole run is shard 1 of 1.
+func (n *nightlyRun) run(ctx context.Context) error {
+	runs, err := n.columnOptions(n.dir)
 	if err != nil {
 		return err
 	}
-	if err := n.checkHistory(ctx); err != nil {
+	if err := n.checkHistory(ctx); err != nil { // a shallow git clone may lack commits that the run needs
 		return err
 	}
 	scratch, err := os.MkdirTemp("", "unibus-baseline-")
@@ -163,80 +179,91 @@ func (n *night) run(ctx context.Context) error {
 	if err := n.chooseBaseline(ctx, scratch); err != nil {
 		return err
 	}
-	n.announce(ctx)
+	n.printWillNotRun(ctx)
 	return runner.WithLock(n.dir, func() error {
 		if err := n.begin(runs); err != nil {
 			return err
 		}
-		err := n.play(ctx, runs)
+		err := n.runShard(ctx, runs)
 		if ctx.Err() != nil || exitCode(err) == exitInconclusive {
-			n.sayHowToResume()
+			n.printResumeCommand()
 		}
 		return err
 	})
 }
 
-func (n *night) play(ctx context.Context, runs []runner.Options) error {
-	var surprises, troubles []error
+// runShard runs the columns, the failover comparison and the search. Without --shard it also writes the report. A
+// failed step does not stop the later steps, except for a usage error in the first column.
+func (n *nightlyRun) runShard(ctx context.Context, runs []runner.Options) error {
+	var unexpected []error // results that differ from the plan
+	var runErrs []error    // steps that could not be completed
 	for i, c := range n.plan {
-		_, _ = fmt.Fprintf(n.text(), "\n%s\n", c.Build)
+		_, _ = fmt.Fprintf(n.textOutput(), "\n%s\n", c.Build)
 		proofs, err := n.runColumn(ctx, &runs[i])
-		if ctx.Err() != nil || i == 0 && exitCode(err) == exitUsage {
+		if ctx.Err() != nil || (i == 0 && exitCode(err) == exitUsage) {
 			return cmp.Or(err, ctx.Err())
 		}
-		own := judgeColumn(c, proofs)
-		if err != nil && exitCode(err) != exitFail && len(own) == 0 { // no proof tells of it
-			troubles = append(troubles, fmt.Errorf("%s: %w", c.Build, err))
+		columnErrs := checkColumn(c, proofs)
+		if err != nil && exitCode(err) != exitFail && len(columnErrs) == 0 { // no proof reports this error
+			runErrs = append(runErrs, fmt.Errorf("%s: %w", c.Build, err))
 		}
-		surprises = append(surprises, own...)
+		unexpected = append(unexpected, columnErrs...)
 	}
-	seed := runs[0].Seed
+	seed := runs[0].Seed // all columns have the same seed
+	// n.runStepOnce skips a step that an interrupted run has already completed.
 	if n.shard.Index == 1 {
-		compare := func() error { return worstOf(n.timeFailover(ctx, n.dir, seed)) }
-		if err := n.once(ctx, &n.progress.Compared, compare); err != nil {
-			troubles = append(troubles, err)
+		compare := func() error { return worstOf(n.measureFailover(ctx, n.dir, seed)) }
+		if err := n.runStepOnce(ctx, &n.progress.Compared, compare); err != nil {
+			runErrs = append(runErrs, err)
 		}
 	}
-	if err := n.once(ctx, &n.progress.Explored, func() error { return n.explore(ctx, n.dir, seed) }); ctx.Err() != nil {
+	err := n.runStepOnce(ctx, &n.progress.Explored, func() error { return n.explore(ctx, n.dir, seed) })
+	if ctx.Err() != nil {
 		return cmp.Or(err, ctx.Err())
-	} else if err != nil {
-		troubles = append(troubles, fmt.Errorf("explore against %s: %w", n.baseline, err))
 	}
-	if n.opts.Shard != "" {
-		return worstOf(append(troubles, surprises...))
+	if err != nil {
+		runErrs = append(runErrs, fmt.Errorf("explore against %s: %w", n.baseline, err))
 	}
-	return n.report([]string{n.dir}, troubles)
+	if n.opts.Shard != "" { // a later --report merges the shards
+		return worstOf(append(runErrs, unexpected...)) // joins the errors, and keeps the most serious exit code
+	}
+	return n.report([]string{n.dir}, runErrs)
 }
 
-// runs returns the options for each column. It finds bad input before the first one takes its hours.
-func (n *night) runs(dir string) (all []runner.Options, err error) {
+// columnOptions returns the runner options for each column. It validates all columns up front, so that bad input
+// is not found hours into the run.
+func (n *nightlyRun) columnOptions(dir string) (runs []runner.Options, err error) {
 	o := *n.opts
 	for _, c := range n.plan {
-		run, _ := c.On(thisPlatform)
-		if len(run) == 0 {
+		scenarios, _ := c.SplitByPlatform(thisPlatform)
+		if len(scenarios) == 0 {
 			return nil, fmt.Errorf("%s: the plan skips all its scenarios on %s", c.Build, thisPlatform)
 		}
-		o.SUT, o.Full, o.Scenarios, o.RunID = c.Build, c.Full, strings.Join(nightly.Names(run), ","), ""
+		o.SUT = c.Build
+		o.Full = c.Full
+		o.Scenarios = strings.Join(nightly.Names(scenarios), ",")
+		o.RunID = "" // do not inherit the ID of the previous column
 		o.Out = filepath.Join(dir, columnFolder.Replace(c.Build))
-		if err := o.Check(); err != nil { // it draws the seed of all
+		if err := o.Check(); err != nil { // the first call picks the seed, which the later columns inherit through o
 			return nil, fmt.Errorf("%s: %w", c.Build, err)
 		}
-		all = append(all, o)
+		runs = append(runs, o)
 	}
-	return all, nil
+	return runs, nil
 }
 
-func judgeColumn(c nightly.Column, proofs []reports.Proof) (surprises []error) {
+// checkColumn returns an error for each proof whose result is not the one that the plan expects.
+func checkColumn(c nightly.Column, proofs []reports.Proof) (unexpected []error) {
 	for _, p := range proofs {
-		if err := c.Judge(reports.OutcomeOf(c.Build, p)); err != nil {
-			surprises = append(surprises, err)
+		if err := c.CheckOutcome(reports.OutcomeOf(c.Build, p)); err != nil {
+			unexpected = append(unexpected, err)
 		}
 	}
-	return surprises
+	return unexpected
 }
 
-// text is where lines for people go.
-func (n *night) text() io.Writer {
+// textOutput returns the writer for human-readable output, which is discarded with --json.
+func (n *nightlyRun) textOutput() io.Writer {
 	if n.opts.JSON {
 		return io.Discard
 	}

@@ -31,14 +31,14 @@ func TestOnlyAWholeGreenNightMovesTheBaseline(t *testing.T) {
 		"another build": {proved: other},
 	} {
 		shard := t.TempDir()
-		n := night{opts: &runner.Options{Out: t.TempDir()}, out: io.Discard,
+		n := nightlyRun{opts: &runner.Options{Out: t.TempDir()}, out: io.Discard,
 			plan: []nightly.Column{{Build: "membershipd", Gate: !c.ungated}}}
 		s := explore.Summary{Version: cmp.Or(c.explored, clean), Runs: 3, Inconclusive: c.inconclusive, Shard: 1,
 			Shards: 1 + c.lostShards}
 		if err := s.Write(filepath.Join(shard, explorationFolder)); err != nil {
 			t.Fatal(err)
 		}
-		explored, searchErr := n.joinExploration([]string{shard})
+		explored, searchErr := n.mergeExplorations([]string{shard})
 		proof := reports.Proof{Evidence: reports.Evidence{Build: reports.Build{Version: cmp.Or(c.proved, clean),
 			Commit: cmp.Or(c.commit, "abcdef0")}}}
 		m := reports.Matrix{Night: &reports.Night{Problems: c.problems},
@@ -46,7 +46,7 @@ func TestOnlyAWholeGreenNightMovesTheBaseline(t *testing.T) {
 		if err := n.publish(m, nightly.Night{}, explored); err != nil {
 			t.Fatal(err)
 		}
-		record, err := nightly.ReadNights(filepath.Join(n.opts.Out, nightly.NightsFile))
+		record, err := nightly.ReadHistory(filepath.Join(n.opts.Out, nightly.HistoryFile))
 		if got := record.Baseline(); err != nil || got != cmp.Or(c.admitted, "membershipd@last-release") {
 			t.Errorf("%s: the baseline is %s (%v, %v)", name, got, searchErr, err)
 		}

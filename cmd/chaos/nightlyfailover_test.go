@@ -22,7 +22,8 @@ func TestNightJudgesFailover(t *testing.T) {
 		"no baseline": {nil, exitOK, "NO BASELINE"},
 	} {
 		var out strings.Builder
-		n := &night{opts: &runner.Options{}, out: &out, plan: []nightly.Column{{Build: "membershipd", FailoverRounds: 8}}}
+		n := &nightlyRun{opts: &runner.Options{}, out: &out,
+			plan: []nightly.Column{{Build: "membershipd", FailoverRounds: 8}}}
 		shards := []string{t.TempDir(), t.TempDir()}
 		for i, seconds := range c.seconds {
 			dir := filepath.Join(failoverFolder(shards[1], n.plan[0]), sideFolders[i])
@@ -30,7 +31,7 @@ func TestNightJudgesFailover(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if err := worstOf(n.judgeFailover(shards)); exitCode(err) != c.code || !strings.Contains(out.String(), c.says) {
+		if err := worstOf(n.checkFailover(shards)); exitCode(err) != c.code || !strings.Contains(out.String(), c.says) {
 			t.Errorf("%s: %v\n%s", name, err, &out)
 		}
 	}
@@ -43,7 +44,7 @@ func TestAnUndecidedNightNamesTheKeyOfItsPlan(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	n := &night{opts: &runner.Options{}, out: &strings.Builder{}}
+	n := &nightlyRun{opts: &runner.Options{}, out: &strings.Builder{}}
 	err := n.printFailover(dir)
 	if exitCode(err) != exitInconclusive || !strings.Contains(err.Error(), "failover_rounds") {
 		t.Errorf("got %v", err)

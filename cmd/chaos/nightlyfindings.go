@@ -9,9 +9,9 @@ import (
 	"github.com/unibus/unibus/scenarios/explore"
 )
 
-// removeExploration first saves the findings of a search beside the earlier runs. They are small, and the next search
-// may not meet them again. It leaves out those of known bugs, and of the baseline.
-func (n *night) removeExploration(dir string) error {
+// removeExploration removes the directory of an earlier search. It first saves the findings, because they are
+// small and the next search may not hit the same failures.
+func (n *nightlyRun) removeExploration(dir string) error {
 	entries, _ := os.ReadDir(dir) // the folder may not exist yet
 	for _, entry := range entries {
 		if file := filepath.Join(dir, entry.Name()); hasExtension(file, ".json") && explore.IsFinding(file) {
@@ -23,14 +23,16 @@ func (n *night) removeExploration(dir string) error {
 	return os.RemoveAll(dir)
 }
 
-func (n *night) keepFinding(file string) error {
+// keepFinding copies a finding to the directory of earlier runs, unless it is a known bug or does not count
+// against the build.
+func (n *nightlyRun) keepFinding(file string) error {
 	f, err := explore.ReadFinding(file)
 	if err != nil || f.Known != "" || f.SetAside() {
 		return err
 	}
 	kept, err := f.Save(filepath.Join(n.opts.Out, reports.RunsFolder, "findings"))
 	if err == nil {
-		_, _ = fmt.Fprintln(printable(n.text()), "an earlier finding is kept as", kept)
+		_, _ = fmt.Fprintln(printable(n.textOutput()), "an earlier finding is kept as", kept)
 	}
 	return err
 }

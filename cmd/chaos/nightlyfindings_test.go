@@ -17,7 +17,7 @@ func TestANewNightKeepsTheFindingsOfTheLast(t *testing.T) {
 	}
 	found.Known, found.Baseline = "", ""
 	out := t.TempDir()
-	n := night{opts: &runner.Options{Out: out}, out: io.Discard, dir: t.TempDir()}
+	n := nightlyRun{opts: &runner.Options{Out: out}, out: io.Discard, dir: t.TempDir()}
 	for range 2 {
 		_, err := found.Save(filepath.Join(n.dir, explorationFolder))
 		if err := errors.Join(err, n.begin([]runner.Options{{Out: filepath.Join(n.dir, "column")}})); err != nil {

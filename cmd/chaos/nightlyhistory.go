@@ -13,22 +13,31 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-const withoutBaseline = "The search compares the build with itself, so only losses are findings."
+// This file finds the earlier builds that 'chaos nightly' needs. The main one is the baseline: the last build that
+// passed a whole nightly run. The random search for failures (--explore) and the failover times are compared with it.
+//
+// Earlier builds are compiled from git, and a CI checkout often lacks their commits. The policy of the deploy gate,
+// which decides whether a build may be released, says whether the run may go on without them.
+
+const noBaselineWarning = "The search compares the build with itself, so only losses are findings."
 
 var errBaselineRequired = reports.StatusInconclusive.Errorf(
 	"the policy has require_night_baseline, so the night must --explore against an earlier build")
 
-// checkHistory stops a night before its first scenario if the plan or the policy needs a commit that git lacks.
-func (n *night) checkHistory(ctx context.Context) error {
+// checkHistory returns an error if the plan or the policy needs a commit that is missing from the git history, as
+// in a shallow clone. It runs before the first scenario, so that the run fails early.
+func (n *nightlyRun) checkHistory(ctx context.Context) error {
 	for _, c := range n.plan {
 		if err := program.CheckHistory(ctx, c.Build, program.Options{}); err != nil {
 			return err
 		}
 	}
+	// The policy's upgrade rule matters only if the plan applies the deploy gate to a build of membershipd.
 	gatesDaemon := slices.ContainsFunc(n.plan, func(c nightly.Column) bool {
-		kind, _, _ := program.Parse(c.Build) // the plan is checked
+		kind, _, _ := program.Parse(c.Build) // nightly.Parse has validated the build
 		return c.Gate && kind == engine.DefaultKind
 	})
+	// RequireRealUpgrade demands an upgrade from the last release, which must then be built too.
 	if !gatesDaemon || !n.policy.RequireRealUpgrade {
 		return nil
 	}
@@ -38,59 +47,66 @@ func (n *night) checkHistory(ctx context.Context) error {
 	return nil
 }
 
-// chooseBaseline takes the first that it can build: the admitted build from git, its kept source, the last release,
-// or the build under test. It may unpack a source into the empty folder scratch.
-func (n *night) chooseBaseline(ctx context.Context, scratch string) error {
-	if n.exploreFor == 0 {
+// chooseBaseline makes sure that n.baseline, initially the last build that passed, can be built. It uses the first of
+// these that is available: that build from git, its saved source, the last release, or the build under test. Saved
+// source is unpacked into scratch, which must be an empty directory.
+func (n *nightlyRun) chooseBaseline(ctx context.Context, scratch string) error {
+	if n.exploreDuration == 0 {
 		compares := slices.ContainsFunc(n.plan, func(c nightly.Column) bool { return c.FailoverRounds > 0 })
-		if err := n.lackOfBaseline(); err != nil || !compares {
+		// The policy asks for a search against the baseline, so a failover comparison alone does not satisfy it.
+		if err := n.requireBaseline(); err != nil {
 			return err
 		}
+		if !compares {
+			return nil // without a search or a failover comparison, nothing uses the baseline
+		}
 	}
-	missing := program.CheckHistory(ctx, n.baseline, program.Options{})
-	if missing == nil {
+	historyErr := program.CheckHistory(ctx, n.baseline, program.Options{})
+	if historyErr == nil {
+		// CheckHistory also accepts any name that is not a git revision, so validate the name, which comes from a file.
 		_, _, err := program.Parse(n.baseline)
 		if err != nil {
-			return fmt.Errorf("the baseline in %s: %w", nightly.NightsFile, err)
+			return fmt.Errorf("the baseline in %s: %w", nightly.HistoryFile, err)
 		}
 		return nil
 	}
-	kept := filepath.Join(n.opts.Out, nightly.SourceFile)
-	switch found, err := nightly.UnpackSource(kept, n.baseline, scratch); {
+	sourceFile := filepath.Join(n.opts.Out, nightly.SourceFile)
+	switch found, err := nightly.UnpackSource(sourceFile, n.baseline, scratch); {
 	case err != nil:
-		return fmt.Errorf("read %s: %w; move it away to go on without it", kept, err)
+		return fmt.Errorf("read %s: %w; move it away to go on without it", sourceFile, err)
 	case found:
 		n.baselineSource = scratch
 		return nil
 	}
-	n.warn(fmt.Sprintf("NO BASELINE  %v", missing))
+	n.warn(fmt.Sprintf("NO BASELINE  %v", historyErr))
 	if program.CheckHistory(ctx, program.LastRelease, program.Options{}) == nil {
 		n.baseline = program.LastRelease
 		n.warn("The last release takes its place.")
 		return nil
 	}
-	if err := n.lackOfBaseline(); err != nil {
+	if err := n.requireBaseline(); err != nil {
 		return err
 	}
-	n.baseline = string(engine.DefaultKind)
-	if n.exploreFor == 0 {
+	n.baseline = string(engine.DefaultKind) // the build under test
+	if n.exploreDuration == 0 {
 		return nil
 	}
-	n.warn(withoutBaseline + " A green night makes it the baseline: keep " + nightly.NightsFile + " and " +
+	n.warn(noBaselineWarning + " A green night makes it the baseline: keep " + nightly.HistoryFile + " and " +
 		nightly.SourceFile + ".")
 	return nil
 }
 
-// lackOfBaseline is the error of a night that compares with no earlier build, or nil if the policy allows that.
-func (n *night) lackOfBaseline() error {
+// requireBaseline is called when the run will not search against an earlier build. It returns an error if the policy
+// requires such a search.
+func (n *nightlyRun) requireBaseline() error {
 	if n.policy.RequireNightBaseline {
 		return errBaselineRequired
 	}
 	return nil
 }
 
-// warn prints a line that --json must not hide.
-func (n *night) warn(line string) {
+// warn prints a line that must be visible even with --json, in which case it goes to standard error.
+func (n *nightlyRun) warn(line string) {
 	w := n.out
 	if n.opts.JSON {
 		w = os.Stderr

@@ -35,10 +35,10 @@ func withoutHistory(t *testing.T) {
 func TestANightWithoutHistoryGetsABaseline(t *testing.T) {
 	withoutHistory(t)
 	var out strings.Builder
-	record := nightly.Nights{Admitted: "membershipd@abcdef0"}
-	begin := func() *night {
+	record := nightly.History{Admitted: "membershipd@abcdef0"}
+	begin := func() *nightlyRun {
 		out.Reset()
-		n := &night{opts: &runner.Options{Out: "."}, out: &out, exploreFor: time.Hour, baseline: record.Baseline(),
+		n := &nightlyRun{opts: &runner.Options{Out: "."}, out: &out, exploreDuration: time.Hour, baseline: record.Baseline(),
 			plan: []nightly.Column{{Build: "membershipd", Gate: true}}}
 		if err := n.chooseBaseline(t.Context(), t.TempDir()); err != nil {
 			t.Fatal(err)
@@ -99,9 +99,9 @@ func TestAReportJudgesTheSearchOfItsShards(t *testing.T) {
 		if err := s.Write(shard + "/" + explorationFolder); err != nil {
 			t.Fatal(err)
 		}
-		n := night{opts: &runner.Options{Out: t.TempDir()}, out: io.Discard}
+		n := nightlyRun{opts: &runner.Options{Out: t.TempDir()}, out: io.Discard}
 		n.policy.RequireNightBaseline = true
-		if _, err := n.joinExploration([]string{shard}); exitCode(err) != c.code {
+		if _, err := n.mergeExplorations([]string{shard}); exitCode(err) != c.code {
 			t.Errorf("%+v: %v", c, err)
 		}
 	}
@@ -109,7 +109,7 @@ func TestAReportJudgesTheSearchOfItsShards(t *testing.T) {
 
 func TestANightRefusesHugeFiles(t *testing.T) {
 	for file, args := range map[string]string{
-		nightly.NightsFile: "--report", nightly.SourceFile: "--explore 1h", "a.yaml": "--plan a.yaml",
+		nightly.HistoryFile: "--report", nightly.SourceFile: "--explore 1h", "a.yaml": "--plan a.yaml",
 		"b.yaml": "--policy b.yaml",
 	} {
 		withoutHistory(t)

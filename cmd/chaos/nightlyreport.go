@@ -14,9 +14,16 @@ import (
 	"github.com/unibus/unibus/scenarios"
 )
 
-func (n *night) reportShards() error {
+// This file writes the report of a nightly run. The run consists of shards, one for each machine, and its plan has a
+// column for each build. Each scenario leaves a bundle (a directory of evidence) with a proof (its verdicts). The
+// report merges the shards' bundles column by column, checks each proof against the plan's expectation, and publishes
+// the matrix of builds and scenarios. It also updates the record of recent runs, which names the baseline: the build
+// that the next run is compared with.
+
+// reportShards implements --report: it writes the report for all shards in OUT/shards.
+func (n *nightlyRun) reportShards() error {
 	dir := filepath.Join(n.opts.Out, shardsFolder)
-	entries, _ := os.ReadDir(dir) // then there is none
+	entries, _ := os.ReadDir(dir) // an unreadable directory is reported as having no shards
 	var shards []string
 	for _, e := range entries {
 		if e.IsDir() {
@@ -29,40 +36,48 @@ func (n *night) reportShards() error {
 	return n.report(shards, nil)
 }
 
-// report judges the whole night. A red one gets its page too, with all that did run.
-func (n *night) report(shards []string, problems []error) error {
+// report merges the shards, checks all results and publishes the report. problems are the errors found so far. A
+// failed run also gets a report, with all the results that exist.
+func (n *nightlyRun) report(shards []string, problems []error) error {
+	// All clusters are gone, so a signal can end the program at once.
 	stopOnSignal()
-	var m reports.Matrix
+	var matrix reports.Matrix
 	var tonight nightly.Night
 	for _, c := range n.plan {
-		proofs, errs := n.join(c, shards)
-		problems = slices.Concat(problems, judgeColumn(c, proofs), errs)
+		proofs, errs := n.mergeColumn(c, shards)
+		problems = slices.Concat(problems, checkColumn(c, proofs), errs)
+		// Fill the gaps in the matrix with "not run" placeholders.
 		proofs = append(proofs, skippedCells(c, proofs)...)
-		m.Columns = append(m.Columns, reports.MatrixColumn{Build: c.Build, Proofs: proofs})
+		matrix.Columns = append(matrix.Columns, reports.MatrixColumn{Build: c.Build, Proofs: proofs})
 		for _, p := range proofs {
-			tonight.Seed, tonight.Outcomes = p.Evidence.Seed, append(tonight.Outcomes, reports.OutcomeOf(c.Build, p))
+			tonight.Seed = p.Evidence.Seed
+			tonight.Outcomes = append(tonight.Outcomes, reports.OutcomeOf(c.Build, p))
 		}
 	}
-	explored, err := n.joinExploration(shards)
+	explored, err := n.mergeExplorations(shards)
 	if err != nil {
 		problems = append(problems, fmt.Errorf("exploration: %w", err))
 	}
-	beside, worse := n.compareColumns(m)
-	problems = slices.Concat(problems, worse, n.judgeFailover(shards))
-	m.Night = &reports.Night{Problems: []string{}, Beside: beside, Expected: func(o reports.Outcome) bool {
-		return slices.ContainsFunc(n.plan, func(c nightly.Column) bool { return c.Build == o.Build && c.Judge(o) == nil })
+	comparisons, regressions := n.compareColumns(matrix)
+	problems = slices.Concat(problems, regressions, n.checkFailover(shards))
+	// Column.CheckOutcome returns nil if an outcome is the expected one, which may be a known failure.
+	matrix.Night = &reports.Night{Problems: []string{}, Beside: comparisons, Expected: func(o reports.Outcome) bool {
+		return slices.ContainsFunc(n.plan, func(c nightly.Column) bool {
+			return c.Build == o.Build && c.CheckOutcome(o) == nil
+		})
 	}}
 	for _, err := range problems {
-		m.Night.Problems = append(m.Night.Problems, err.Error())
+		matrix.Night.Problems = append(matrix.Night.Problems, err.Error())
 	}
-	if err := n.publish(m, tonight, explored); err != nil {
+	if err := n.publish(matrix, tonight, explored); err != nil {
 		return err
 	}
 	return worstOf(problems)
 }
 
-// join verifies and merges the shards of a column, and applies the gate.
-func (n *night) join(c nightly.Column, shards []string) (proofs []reports.Proof, errs []error) {
+// mergeColumn verifies and merges the shards' bundles for one column. If the plan asks for it, it also applies the
+// deploy gate, the policy that decides whether the build may be released.
+func (n *nightlyRun) mergeColumn(c nightly.Column, shards []string) (proofs []reports.Proof, errs []error) {
 	folder := columnFolder.Replace(c.Build)
 	var parts []string
 	for _, shard := range shards {
@@ -70,6 +85,7 @@ func (n *night) join(c nightly.Column, shards []string) (proofs []reports.Proof,
 	}
 	names, _ := c.Scenarios() // Parse has checked them
 	for _, name := range names {
+		// Find the shard that ran the scenario. An unreadable proof counts as missing below.
 		for _, part := range parts {
 			if p, err := reports.ReadProof(filepath.Join(part, name)); err == nil {
 				proofs = append(proofs, p)
@@ -78,18 +94,19 @@ func (n *night) join(c nightly.Column, shards []string) (proofs []reports.Proof,
 		}
 	}
 	platform := platformOf(proofs)
-	if due := len(names) - len(skippedCells(c, proofs)); len(proofs) < due {
+	// Every scenario that the run did not leave out on purpose must have a proof.
+	if wanted := len(names) - len(skippedCells(c, proofs)); len(proofs) < wanted {
 		errs = append(errs, reports.StatusInconclusive.Errorf("%s: %d of %d proofs are missing", c.Build,
-			due-len(proofs), due))
+			wanted-len(proofs), wanted))
 	}
-	_, _ = fmt.Fprintf(n.text(), "\n%s: verifying %d bundles\n", c.Build, len(proofs))
-	whole := filepath.Join(n.opts.Out, folder)
-	err := n.putAway(whole)
+	_, _ = fmt.Fprintf(n.textOutput(), "\n%s: verifying %d bundles\n", c.Build, len(proofs))
+	mergedDir := filepath.Join(n.opts.Out, folder)
+	err := n.archiveBundles(mergedDir) // moves an earlier report's bundles out of the way
 	if err == nil {
-		err = mergeRun(printable(n.text()), whole, parts)
+		err = mergeRun(printable(n.textOutput()), mergedDir, parts)
 	}
-	if err == nil && c.Gate && withoutGate(c, platform) == "" {
-		err = runGate(printable(n.text()), gateFlags{policy: c.Policy}, scenarios.Expected, []string{whole})
+	if err == nil && c.Gate && gateSkipReason(c, platform) == "" {
+		err = runGate(printable(n.textOutput()), gateFlags{policy: c.Policy}, scenarios.Expected, []string{mergedDir})
 	}
 	if err != nil {
 		errs = append(errs, fmt.Errorf("%s: %w", c.Build, err))
@@ -97,26 +114,29 @@ func (n *night) join(c nightly.Column, shards []string) (proofs []reports.Proof,
 	return proofs, errs
 }
 
-// publish writes the page and the record of nights, and prints the result.
-func (n *night) publish(m reports.Matrix, tonight nightly.Night, explored string) error {
-	recordFile, pageFile := filepath.Join(n.opts.Out, nightly.NightsFile), filepath.Join(n.opts.Out, reports.MatrixHTML)
-	record, err := nightly.ReadNights(recordFile)
+// publish writes the HTML report and the record of nightly runs, and prints the result. explored is the version that
+// passed the random search for failures (--explore), or "".
+func (n *nightlyRun) publish(matrix reports.Matrix, tonight nightly.Night, explored string) error {
+	recordFile := filepath.Join(n.opts.Out, nightly.HistoryFile)
+	pageFile := filepath.Join(n.opts.Out, reports.MatrixHTML)
+	record, err := nightly.ReadHistory(recordFile)
 	if err != nil {
 		return err
 	}
-	m.Night.Earlier, m.Command = record.Add(tonight), fmt.Sprintf("chaos nightly --seed %d", tonight.Seed)
-	m.Command += " --backend " + n.opts.Backend
+	matrix.Night.Earlier = record.Add(tonight)
+	matrix.Command = fmt.Sprintf("chaos nightly --seed %d --backend %s", tonight.Seed, n.opts.Backend)
 	if n.planFile != "" {
-		m.Command += " --plan " + text.ShellWord(n.planFile)
+		matrix.Command += " --plan " + text.ShellWord(n.planFile)
 	}
 	if n.policyFile != "" {
-		m.Command += " --policy " + text.ShellWord(n.policyFile)
+		matrix.Command += " --policy " + text.ShellWord(n.policyFile)
 	}
-	admission, err := n.admit(&record, m, explored)
+	// If the run has passed, admit makes the explored version the next baseline. It returns a line for the user.
+	admission, err := n.admit(&record, matrix, explored)
 	if err != nil {
 		return err
 	}
-	page, err := m.HTML()
+	page, err := matrix.HTML()
 	if err != nil {
 		return err
 	}
@@ -128,24 +148,24 @@ func (n *night) publish(m reports.Matrix, tonight nightly.Night, explored string
 			nightly.Night
 
 			Problems []string `json:"problems"`
-			Baseline string   `json:"baseline"` // of the next night
+			Baseline string   `json:"baseline"` // for the next nightly run
 
-			Beside []reports.Beside `json:"beside,omitempty"`
-		}{tonight, m.Night.Problems, record.Baseline(), m.Night.Beside})
+			Beside []reports.Beside `json:"beside,omitempty"` // comparisons with a reference build
+		}{tonight, matrix.Night.Problems, record.Baseline(), matrix.Night.Beside})
 	}
 	w := printable(n.out)
-	drawMatrix(w, m)
-	for _, table := range m.Night.Beside {
-		drawBeside(w, table)
+	drawMatrix(w, matrix)
+	for _, table := range matrix.Night.Beside {
+		printComparison(w, table)
 	}
 	_, _ = fmt.Fprintln(w)
 	for i, c := range n.plan {
-		n.saySkips(c, platformOf(m.Columns[i].Proofs))
+		n.printSkips(c, platformOf(matrix.Columns[i].Proofs))
 	}
-	for _, problem := range m.Night.Problems {
+	for _, problem := range matrix.Night.Problems {
 		_, _ = fmt.Fprintln(w, "NOT AS EXPECTED ", problem)
 	}
-	if len(m.Night.Problems) == 0 {
+	if len(matrix.Night.Problems) == 0 {
 		_, _ = fmt.Fprintf(w, "PASS  all %d results are the expected ones\n", len(tonight.Outcomes))
 	}
 	_, _ = fmt.Fprintln(w, admission)

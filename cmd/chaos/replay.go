@@ -14,10 +14,16 @@ import (
 	"github.com/unibus/unibus/scenarios/explore"
 )
 
+// This file implements 'chaos replay' and 'chaos why'. Both take a finding: the saved plan of a simulated run in which
+// a claim (a checked statement about the run) failed. The simulation is deterministic, so the same programs repeat the
+// run exactly. After any change to them the run differs, and the commands look for a variation that still fails: a run
+// with the same workloads and faults, but other random events. "In the same way" means with the same claim and cause.
+
 func replayCmd() *cobra.Command {
 	var log, sut string
 	var out explore.Output
-	runs, check := 0, false
+	var runs int
+	var check bool
 	cmd := &cobra.Command{
 		Use: "replay FINDING", Short: "Repeat the run of a finding exactly, with logs and a report", Args: cobra.ExactArgs(1),
 		Long: `replay repeats the run of a finding of 'chaos explore'. Another chaos, build or Go release
@@ -40,9 +46,9 @@ Exit codes: 0 it fails again with the same cause, 3 it does not.`,
 				if f.Experiment != "" {
 					return fmt.Errorf("--sut: the build of this finding is the 'server' in %s; change it there", f.Experiment)
 				}
-				f.Build, f.Mutant = sut, ""
+				f.Build, f.Mutant = sut, "" // a mutant is a bug that was planted in the finding's own build
 			}
-			f.Checkup = f.Checkup || check
+			f.Checkup = f.Checkup || check // also run the checks of 'chaos check' at the end
 			setup, err := prepareFor(cmd.Context(), f, cmd.OutOrStdout())
 			if err != nil {
 				return err
@@ -51,13 +57,15 @@ Exit codes: 0 it fails again with the same cause, 3 it does not.`,
 				if log != "" || out.Dir != "" {
 					cmd.PrintErrln("--runs only counts: --log and --out are not written; leave it out to get them")
 				}
-				return replayOften(cmd.Context(), setup, f, runs, cmd.OutOrStdout())
+				return replayVariations(cmd.Context(), setup, f, runs, cmd.OutOrStdout())
 			}
 			recorded := f
-			f, gone := renew(cmd.Context(), setup, f, cmd.OutOrStdout())
-			// A run that no longer fails still has a log and a report.
-			if gone != nil && (!errors.Is(gone, explore.ErrPasses) || log == "" && out.Dir == "") {
-				return gone
+			f, renewErr := findFailingVariation(cmd.Context(), setup, f, cmd.OutOrStdout())
+			// ErrPasses means that no run failed in the same way. Such a run still has a log and a report.
+			wantsOutput := log != "" || out.Dir != ""
+			replayAnyway := wantsOutput && errors.Is(renewErr, explore.ErrPasses)
+			if renewErr != nil && !replayAnyway {
+				return renewErr
 			}
 			if log != "" {
 				file, err := os.Create(log)
@@ -73,10 +81,10 @@ Exit codes: 0 it fails again with the same cause, 3 it does not.`,
 				return err
 			}
 			printFailures(cmd.OutOrStdout(), setup, res)
-			if gone != nil {
-				return gone
+			if renewErr != nil {
+				return renewErr
 			}
-			return replayed(cmd.OutOrStdout(), recorded, res)
+			return reportReplay(cmd.OutOrStdout(), recorded, res)
 		},
 	}
 	cmd.Flags().StringVar(&out.Dir, "out", "", "`directory` for a bundle with a report")
@@ -89,7 +97,9 @@ Exit codes: 0 it fails again with the same cause, 3 it does not.`,
 	return cmd
 }
 
-func replayOften(ctx context.Context, s explore.Setup, f explore.Finding, runs int, out io.Writer) error {
+// replayVariations implements --runs: it runs the finding's faults with different random events, and prints the
+// failure counts. It returns nil if at least one run fails in the same way as the finding.
+func replayVariations(ctx context.Context, s explore.Setup, f explore.Finding, runs int, out io.Writer) error {
 	printFinding(out, f)
 	sum := explore.Summary{Target: s.Target}
 	same := false
@@ -98,32 +108,36 @@ func replayOften(ctx context.Context, s explore.Setup, f explore.Finding, runs i
 			return err
 		}
 		sum.Count(res)
-		same = same || res.Same(f) != nil
+		same = same || res.Same(f) != nil // Same returns the matching failure, if any
 	}
 	printCounts(out, sum)
-	switch others := sum.Failed[f.Name()]; {
+	switch sameClaim := sum.Failed[f.Name()]; {
 	case same:
 		return nil
-	case others > 0:
+	case sameClaim > 0:
 		return reports.StatusInconclusive.Errorf("none of %d runs fails in the same way, but %d fail the same claim "+
-			"with another cause", runs, others)
+			"with another cause", runs, sameClaim)
 	}
 	return reports.StatusInconclusive.Errorf("none of %d runs fails in the same way", runs)
 }
 
-// renewRuns is how many runs may show the failure of a finding whose own run does not.
-const renewRuns = 40
+// maxVariations is the maximum number of variations to try when a finding's recorded run no longer fails.
+const maxVariations = 40
 
-// renew replaces the run of such a finding, and says so.
-func renew(ctx context.Context, s explore.Setup, f explore.Finding, out io.Writer) (explore.Finding, error) {
-	f, err := explore.Renew(ctx, s, f, renewRuns, out)
+// findFailingVariation returns f if it still reproduces, and otherwise a variation that fails in the same way. If there
+// is none, the error is inconclusive and wraps [explore.ErrPasses].
+func findFailingVariation(ctx context.Context, s explore.Setup, f explore.Finding,
+	out io.Writer) (explore.Finding, error) {
+	f, err := explore.Renew(ctx, s, f, maxVariations, out)
 	if errors.Is(err, explore.ErrPasses) {
 		err = reports.StatusInconclusive.Errorf("%w", err)
 	}
 	return f, err
 }
 
-func replayed(out io.Writer, f explore.Finding, res explore.Result) error {
+// reportReplay prints whether the replay was identical to the recorded run f. It returns an error if the replay
+// did not fail in the same way.
+func reportReplay(out io.Writer, f explore.Finding, res explore.Result) error {
 	if res.Same(f) == nil {
 		return reports.StatusInconclusive.Errorf("%w when it is repeated", explore.ErrPasses)
 	}
@@ -156,7 +170,7 @@ made the failure likely.`,
 			if err != nil {
 				return err
 			}
-			if f, err = renew(cmd.Context(), setup, f, out); err != nil {
+			if f, err = findFailingVariation(cmd.Context(), setup, f, out); err != nil {
 				return err
 			}
 			err = explore.Why(cmd.Context(), setup, f, moments, branches, func(c explore.Chance) {

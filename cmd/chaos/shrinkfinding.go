@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,49 +12,60 @@ import (
 	"github.com/unibus/unibus/scenarios/explore"
 )
 
+// This file implements 'chaos shrink' for findings, the saved plans of failed runs of 'chaos explore'. Shrinking
+// removes parts of the run for as long as it fails in the same way. The best result is a script, a fixed list of
+// requests and faults that needs no random workload. The result is saved next to the finding.
+
+// isExploration reports whether dir contains the summary of a search.
 func isExploration(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, explore.SummaryFile))
 	return err == nil
 }
 
-// shrinkExploration shrinks the findings in a folder that are not shrunk yet, and joins those with the same script.
-// After Ctrl-C the finding at hand stays as it was, so that the next call takes it again.
+// shrinkExploration shrinks each finding in dir that has no shrunk file yet, and merges findings that shrink to
+// the same script. After Ctrl-C it writes nothing for the current finding, so that the next call shrinks it again.
 func shrinkExploration(ctx context.Context, dir string, out io.Writer) error {
-	s, _, err := explore.ReadExploration(dir)
+	summary, _, err := explore.ReadExploration(dir)
 	if err != nil {
 		return err
 	}
-	files := s.Files(dir)
-	var passing []error
+	files := summary.Files(dir)
+	var notReproduced []error
 	for i, file := range files {
-		if explore.IsFinding(explore.SmallFile(file)) {
+		if explore.IsFinding(explore.SmallFile(file)) { // already shrunk
 			continue
 		}
 		_, _ = fmt.Fprintf(printable(out), "finding %d of %d: %s\n", i+1, len(files), file)
-		small, err := shrunk(ctx, file, out)
+		small, err := shrinkFile(ctx, file, out)
 		if err == nil {
-			err = writeSmall(file, small, out)
+			err = writeShrunk(file, small, out)
 		}
 		switch {
-		case errors.Is(err, explore.ErrPasses):
-			passing = append(passing, fmt.Errorf("%s: %w", file, err))
+		case errors.Is(err, explore.ErrPasses): // the finding no longer fails; go on with the others
+			notReproduced = append(notReproduced, fmt.Errorf("%s: %w", file, err))
 		case err != nil:
 			return err
 		}
 	}
-	if err := s.JoinScripts(dir); err != nil {
+	if err := summary.JoinScripts(dir); err != nil {
 		return err
 	}
-	printCounts(printable(out), s)
-	_, _ = fmt.Fprintf(out, "%d findings, %d before those with the same script were joined\n", s.Findings(), len(files))
-	return cmp.Or(s.Write(dir), errors.Join(passing...))
+	printCounts(printable(out), summary)
+	_, _ = fmt.Fprintf(out, "%d findings (%d before merging findings with the same script)\n",
+		summary.Findings(), len(files))
+	if err := summary.Write(dir); err != nil {
+		return err
+	}
+	return errors.Join(notReproduced...)
 }
 
-// shrinkFinding writes the smallest run beside the finding; after Ctrl-C, the smallest so far.
+// shrinkFinding shrinks the finding at path, and writes the result next to it. After Ctrl-C it writes the smallest
+// run so far. It also names other findings in the directory that have the same script.
 func shrinkFinding(ctx context.Context, path string, out io.Writer) error {
-	small, err := shrunk(ctx, path, out)
-	if err != nil && (ctx.Err() == nil || small.Claim == "") {
-		return err
+	small, shrinkErr := shrinkFile(ctx, path, out)
+	interruptedWithResult := ctx.Err() != nil && small.Claim != "" // a result names the claim that fails
+	if shrinkErr != nil && !interruptedWithResult {
+		return shrinkErr
 	}
 	others, _ := os.ReadDir(filepath.Dir(path)) // the finding was read from there
 	for _, entry := range others {
@@ -67,16 +77,20 @@ func shrinkFinding(ctx context.Context, path string, out io.Writer) error {
 			_, _ = fmt.Fprintln(printable(out), "it is the same finding as "+file)
 		}
 	}
-	return cmp.Or(writeSmall(path, small, out), err)
+	if err := writeShrunk(path, small, out); err != nil {
+		return err
+	}
+	return shrinkErr
 }
 
-func writeSmall(path string, small explore.Finding, out io.Writer) error {
+func writeShrunk(path string, small explore.Finding, out io.Writer) error {
 	_, _ = fmt.Fprintln(printable(out), "written to "+explore.SmallFile(path))
 	return small.Write(explore.SmallFile(path))
 }
 
-// shrunk returns and prints the smallest run of a finding. After Ctrl-C it may return one beside its error.
-func shrunk(ctx context.Context, path string, out io.Writer) (small explore.Finding, err error) {
+// shrinkFile shrinks the finding at path, and prints and returns the smallest run that still fails. After Ctrl-C
+// it may return the smallest run so far together with the error.
+func shrinkFile(ctx context.Context, path string, out io.Writer) (small explore.Finding, err error) {
 	f, err := explore.ReadFinding(path)
 	if err != nil {
 		return small, err
@@ -85,13 +99,15 @@ func shrunk(ctx context.Context, path string, out io.Writer) (small explore.Find
 	if err != nil {
 		return small, err
 	}
-	if f, err = renew(ctx, setup, f, out); err != nil {
+	// If the finding no longer reproduces, renew looks for a variation of it that fails in the same way.
+	if f, err = findFailingVariation(ctx, setup, f, out); err != nil {
 		return small, err
 	}
-	var last string
-	small, err = explore.Shrink(ctx, setup, f, func(tries int, left explore.Run) {
-		if size := left.Size(); size != last || tries%100 == 0 {
-			last = size
+	var lastSize string
+	small, err = explore.Shrink(ctx, setup, f, func(tries int, remaining explore.Run) {
+		// Report each change of size, and every 100th try as a sign of life.
+		if size := remaining.Size(); size != lastSize || tries%100 == 0 {
+			lastSize = size
 			_, _ = fmt.Fprintf(out, "try %d: %s are left\n", tries, size)
 		}
 	})

@@ -63,7 +63,7 @@ func TestTheGateBuildsForTheNodesOfTheRun(t *testing.T) {
 	for backend, want := range map[string]string{"docker": "linux", "process": "darwin", "simulation": program.Simulated} {
 		dir := filepath.Join(t.TempDir(), "good")
 		writeBundleOf(t, dir, false, func(ev *reports.Evidence) { ev.Env.Backend, ev.Env.OS = backend, "darwin" })
-		if got := targetOf([]string{dir}).GOOS; got != want {
+		if got := buildOptionsOf([]string{dir}).GOOS; got != want {
 			t.Errorf("%s on macOS: it builds for %s, want %s", backend, got, want)
 		}
 	}

@@ -5,5 +5,5 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// An installed chaos builds what it starts from the source that it contains.
+// Register the embedded source, so that an installed chaos can build the programs it runs without a checkout.
 func init() { program.UseSource(unibus.Source) }

@@ -11,12 +11,12 @@ import (
 	"github.com/unibus/unibus/reports/text"
 )
 
-// verifyProgress says which bundle is being verified. A log gets a line for each of several. A terminal has
-// one line, which is erased before any result is printed.
+// verifyProgress shows which bundle is being verified. On a terminal it uses a single line, which is erased before
+// a result is printed. Otherwise it prints a line for each bundle, unless there is only one.
 type verifyProgress struct {
 	w            io.Writer
 	columns      int
-	erase        bool
+	erase        bool // w is a terminal on which a line can be overwritten
 	begun, total int
 }
 
@@ -25,7 +25,8 @@ func newVerifyProgress(w io.Writer, total int) *verifyProgress {
 	return &verifyProgress{w: w, columns: columns, erase: terminal && os.Getenv("TERM") != "dumb", total: total}
 }
 
-// begin announces the next bundle. Progress that cannot be written changes no result.
+// begin announces the bundle in dir, and returns a function to call before printing its result. Write errors are
+// ignored, since they do not affect the result.
 func (p *verifyProgress) begin(dir string) (done func()) {
 	p.begun++
 	line := fmt.Sprintf("verifying %d of %d: %s", p.begun, p.total, reports.OneLine(filepath.Base(dir)))

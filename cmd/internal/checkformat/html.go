@@ -18,7 +18,7 @@ var pageTemplate string
 // visibleLines is the number of lines of a list that are shown before the reader expands it.
 const visibleLines = 8
 
-// CSS classes from [reports.Stylesheet].
+// CSS classes from [reports.Stylesheet], which names them after the results of a test run.
 var (
 	statusClasses   = map[Status]string{OK: "pass", Warning: "open", Critical: "fail", Unknown: "open"}
 	severityClasses = map[checkup.Severity]string{checkup.Critical: "fail", checkup.Warning: "open", checkup.Note: "skip"}
@@ -31,17 +31,19 @@ func HTML(w io.Writer, r *checkup.Report, now time.Time) error {
 	page, err := template.New("").Funcs(template.FuncMap{
 		"style": reports.Stylesheet, "line": reports.OneLine, "number": text.Thousands, "parts": coverageRows,
 		"class":    func(s checkup.Severity) string { return severityClasses[s] },
-		"unfolded": func(lines []string) int { return min(len(lines), visibleLines) },
+		"unfolded": func(lines []string) int { return min(len(lines), visibleLines) }, // number of visible lines
 		"command":  func(s string) string { return text.WrapCommand("", reports.OneLine(s), 100) },
-		"split":    strings.Split,
-		"odd":      func(i int) bool { return i%2 == 1 },
+		// Advice has commands in backquotes. The template splits it there, and shows the odd parts as code.
+		"split": strings.Split,
+		"odd":   func(i int) bool { return i%2 == 1 },
 	}).Parse(pageTemplate)
 	if err != nil {
 		return err
 	}
+	const failOn = checkup.Warning // notes do not affect the overall status
 	return page.Execute(w, struct {
 		*checkup.Report
 		Name, Class string
 		Now         time.Time
-	}{r, itemName(r), statusClasses[StatusOf(r, checkup.Warning)], now.UTC()})
+	}{Report: r, Name: itemName(r), Class: statusClasses[StatusOf(r, failOn)], Now: now.UTC()})
 }

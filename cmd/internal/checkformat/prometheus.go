@@ -13,9 +13,11 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// Prometheus writes the report as gauges in the Prometheus text format. namespace is the prefix of
-// the metric names, and must be valid as such. There are no per-stream series, so the number of
-// series does not grow with the cluster.
+// This file writes the result of 'chaos check' as Prometheus metrics. The label "item" names the checked cluster.
+
+// Prometheus writes the report as gauges in the Prometheus text format. failOn is the lowest severity that counts as a
+// failure. namespace is the prefix of the metric names, and must be valid as such. There are no per-stream series, so
+// the number of series does not grow with the cluster.
 func Prometheus(w io.Writer, r *checkup.Report, failOn checkup.Severity, namespace string) error {
 	registry := prometheus.NewRegistry()
 	gauge := func(name, help string, labels ...string) *prometheus.GaugeVec {
@@ -46,15 +48,16 @@ func Prometheus(w io.Writer, r *checkup.Report, failOn checkup.Severity, namespa
 	return nil
 }
 
-// ItemIn returns the value of the "item" label in a file that [Prometheus] wrote earlier, or "" if
+// ReadItemLabel returns the value of the "item" label in a file that [Prometheus] wrote earlier, or "" if
 // there is none. When a cluster does not respond, its name is unknown; reusing the earlier label
 // keeps its metrics in the same series.
-func ItemIn(file, namespace string) (item string) {
-	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
+func ReadItemLabel(file, namespace string) (item string) {
+	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() { // reading a pipe or terminal could block
 		return ""
 	}
 	text, _ := spelling.ReadFile(file, 1<<20) // an unreadable file has no label
 	_, labels, _ := strings.Cut(string(text), namespace+"_check_status_code{")
+	// Labels are written in sorted order, so item precedes status. On a mismatch, item stays empty.
 	_, _ = fmt.Sscanf(labels, "item=%q", &item)
 	return item
 }

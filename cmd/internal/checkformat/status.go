@@ -26,6 +26,7 @@ func (s Status) String() string { return [...]string{"OK", "WARNING", "CRITICAL"
 // StatusOf returns the overall status of a report. Findings that are less serious than failOn are
 // ignored. An incomplete report is Unknown unless a finding makes it Warning or Critical.
 func StatusOf(r *checkup.Report, failOn checkup.Severity) Status {
+	// Worst reports whether any finding has at least the given severity. Missing lists what could not be checked.
 	switch {
 	case r.Worst(checkup.Critical):
 		return Critical

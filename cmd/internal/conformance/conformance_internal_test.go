@@ -14,18 +14,18 @@ var known = differences{"s/T/a": {regexp.MustCompile("known"), "a reason"}}
 
 // scripted gives the subtest s/T/a an outcome for each letter, and then repeats the last one. The letters
 // after a space are for the test as written.
-func scripted(daemon, control string) trier {
+func scripted(daemon, control string) attemptFunc {
 	outcomes := map[byte]outcome{'p': {pass, nil}, 'c': {pass, nil}, 's': {skip, nil}, '-': {}, 'h': {fail, nil},
 		'f': {fail, []string{"other"}}, 'k': {fail, []string{"known"}}, 'b': {fail, []string{"known", "other"}}}
 	tries := map[bool]int{}
-	return func(replicate bool) (try, try, error) {
-		next := func(script string) try {
+	return func(replicate bool) (attempt, attempt, error) {
+		next := func(script string) attempt {
 			letters, asWritten, found := strings.Cut(script, " ")
 			if found && !replicate {
 				letters = asWritten
 			}
 			letter := letters[min(tries[replicate], len(letters)-1)]
-			return try{map[string]outcome{"s/T": {pass, nil}, "s/T/a": outcomes[letter]},
+			return attempt{map[string]outcome{"s/T": {pass, nil}, "s/T/a": outcomes[letter]},
 				map[byte]string{'c': "n1 exited"}[letter]}
 		}
 		defer func() { tries[replicate]++ }()
@@ -85,7 +85,7 @@ func TestNoTryExcusesACrash(t *testing.T) {
 
 func TestAnExpectedDifferenceHidesNoOther(t *testing.T) {
 	t.Parallel()
-	read := func(script string, failed bool) []try {
+	read := func(script string, failed bool) []attempt {
 		var events []byte
 		for event := range strings.SplitSeq(script, ", ") {
 			action, name, _ := strings.Cut(event, " ")
@@ -96,7 +96,7 @@ func TestAnExpectedDifferenceHidesNoOther(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return []try{{outcomes: outcomes}}
+		return []attempt{{outcomes: outcomes}}
 	}
 	control := read("pass T/a, pass T/b, pass T", false)
 	for rest, want := range map[string][]verdict{
@@ -107,7 +107,7 @@ func TestAnExpectedDifferenceHidesNoOther(t *testing.T) {
 		"run T/b":                      {differs, expected, differs},
 		"fail T":                       {passed, expected, differs},
 	} {
-		got := judge("s/T", read("run T, output T/a, fail T/a, "+rest, true), control, known)
+		got := compareAttempts("s/T", read("run T, output T/a, fail T/a, "+rest, true), control, known)
 		if !slices.EqualFunc(got, want, func(r result, v verdict) bool { return r.Verdict == v }) {
 			t.Errorf("%s: got %+v, want %v", rest, got, want)
 		}
@@ -127,15 +127,15 @@ func TestExitCodes(t *testing.T) {
 		listed differences
 		want   int
 	}{
-		"some races":            {report{Results: with(ceilings[flaky], flaky)}, nil, exitGreen},
-		"too many races":        {report{Results: with(ceilings[flaky]+1, flaky)}, nil, exitError},
-		"a difference":          {report{Results: with(1, differs)}, nil, exitRed},
-		"a crash":               {report{Results: with(1, crashed)}, nil, exitRed},
-		"a listed test is gone": {report{Results: with(1, passed)}, known, exitRed},
+		"some races":            {report{Results: with(maxPerVerdict[flaky], flaky)}, nil, exitPass},
+		"too many races":        {report{Results: with(maxPerVerdict[flaky]+1, flaky)}, nil, exitError},
+		"a difference":          {report{Results: with(1, differs)}, nil, exitFail},
+		"a crash":               {report{Results: with(1, crashed)}, nil, exitFail},
+		"a listed test is gone": {report{Results: with(1, passed)}, known, exitFail},
 		"too few passes":        {report{Results: passes(minPassed-1, true)}, nil, exitError},
 		"no replicas":           {report{Results: passes(minPassed, false)}, nil, exitError},
 		"incomplete":            {report{Results: with(1, passed), Errors: []string{"no port"}}, nil, exitError},
-		"a selection":           {report{Run: "T", Results: passes(1, true)}, known, exitGreen},
+		"a selection":           {report{Run: "T", Results: passes(1, true)}, known, exitPass},
 		"a selection of skips":  {report{Run: "T", Results: []result{{Verdict: skipped}}}, nil, exitError},
 	} {
 		c.report.conclude(c.listed)
@@ -147,7 +147,7 @@ func TestExitCodes(t *testing.T) {
 
 func TestManual(t *testing.T) {
 	t.Parallel()
-	content, err := os.ReadFile(filepath.Join("../../..", manual))
+	content, err := os.ReadFile(filepath.Join("../../..", differencesPage))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -157,7 +157,7 @@ func TestManual(t *testing.T) {
 	}
 	bounds := map[verdict]string{passed: fmt.Sprintf("at least %d; %d with three replicas", minPassed, minReplicated)}
 	for _, v := range verdicts {
-		if most, bounded := ceilings[v]; bounded {
+		if most, bounded := maxPerVerdict[v]; bounded {
 			bounds[v] = fmt.Sprint(most)
 		}
 		if !regexp.MustCompile(fmt.Sprintf("(?m)^\\| `%s` .*\\| %s.* ?\\|$", v, bounds[v])).MatchString(page) {

@@ -1,5 +1,30 @@
-// Command conformance runs the JetStream, key-value and object-store tests of nats.go on three daemons,
-// and on three plain nats-servers as the control. See sut/membershipd/CONFORMANCE.md.
+// Command conformance runs the JetStream, key-value and object store tests of nats.go against a three-node
+// membershipd cluster, and against three plain nats-servers as the control.
+//
+// It patches a copy of nats.go so that the tests use these clusters (suite.go), runs each test on both (run.go,
+// side.go), and compares the outcomes (verdict.go). It reads the expected differences from the table in
+// docs/clients.md, so that the manual cannot omit one. 'make conformance' builds and runs it.
+//
+// # Results
+//
+// Each test and subtest gets a [verdict]. The output folder receives report.json, and the logs of the test and the
+// nodes for each failure. The exit code is 1 if any verdict is "differs", "stale" or "crashed". It is 2 if the run
+// could not be made, if too few tests passed or if too many were inconclusive (report.go), and 130 after Ctrl-C.
+// A rare bug in membershipd can appear as "flaky", so read that list too.
+//
+// # How the tests are changed
+//
+// Both sides run the same test binaries, built from the nats.go release in go.mod with these changes:
+//
+//   - Each server that a test asks for is an empty cluster of three processes on loopback. Stopping the server stops
+//     all three. The client can dial no other address.
+//   - Streams get three replicas, because most workarounds concern replication. A test that the control never passes
+//     that way uses the replica counts that it asks for. So do the paging tests, which create up to 1,025 streams or
+//     consumers. Their ephemeral consumers last an hour, so that the first does not expire before the last exists.
+//   - The client waits 30 ms after it creates a stream or consumer, and between a write and an API call.
+//   - The check that is expected to fail in legacy/TestJetStreamPublish does not end the test, so its later checks run.
+//
+// The client is an administrator, so roles are not tested. The nodes use no TLS, and sync every two minutes.
 package main
 
 import (
@@ -53,13 +78,14 @@ func main() {
 	os.Exit(code)
 }
 
+// execute runs the tests, prints and saves the report, and returns the exit code.
 func (o *options) execute(ctx context.Context) (code int, err error) {
 	w, err := newWorkspace(o.out)
 	defer func() { err = errors.Join(err, os.RemoveAll(w.scratch)) }()
 	if err != nil {
 		return 0, err
 	}
-	r, err := o.measure(ctx, w)
+	r, err := o.buildAndRunTests(ctx, w)
 	if err != nil {
 		return 0, err
 	}
@@ -72,12 +98,13 @@ func (o *options) execute(ctx context.Context) (code int, err error) {
 		text = string(encoded)
 	}
 	_, err = fmt.Fprintln(os.Stdout, text)
-	return r.ExitCode, errors.Join(err, writeFile(w.report(), encoded))
+	return r.ExitCode, errors.Join(err, writeFile(w.reportPath(), encoded))
 }
 
-// newWorkspace also removes the results of an earlier run.
+// newWorkspace creates the scratch directory, and removes an earlier run's results from out. The caller must
+// remove w.scratch even after an error.
 func newWorkspace(out string) (w workspace, err error) {
-	if w.tree, err = program.FindSource("."); err != nil {
+	if w.sourceDir, err = program.FindSource("."); err != nil {
 		return w, err
 	}
 	if w.out, err = filepath.Abs(out); err != nil {
@@ -87,14 +114,15 @@ func newWorkspace(out string) (w workspace, err error) {
 		return w, err
 	}
 	for _, s := range suites {
-		err = errors.Join(err, os.RemoveAll(filepath.Join(w.logs(), s.name)))
+		err = errors.Join(err, os.RemoveAll(filepath.Join(w.logDir(), s.name)))
 	}
-	return w, errors.Join(err, os.RemoveAll(w.report()), os.Mkdir(w.temp(), 0o700))
+	return w, errors.Join(err, os.RemoveAll(w.reportPath()), os.Mkdir(w.tempDir(), 0o700))
 }
 
-// measure returns an error if no test could begin. Later errors are part of the report.
-func (o *options) measure(ctx context.Context, w workspace) (*report, error) {
-	page, err := os.ReadFile(filepath.Join(w.tree, manual))
+// buildAndRunTests builds and runs the selected tests. It returns an error only if the setup fails; errors while
+// running tests are recorded in the report.
+func (o *options) buildAndRunTests(ctx context.Context, w workspace) (*report, error) {
+	page, err := os.ReadFile(filepath.Join(w.sourceDir, differencesPage))
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +144,7 @@ func (o *options) measure(ctx context.Context, w workspace) (*report, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &report{Client: client, Server: builds[1].Version, Run: o.run.String()}
+	r := &report{Client: client, Server: builds[controlSide].Version, Run: o.run.String()}
 	if r.Results, err = w.runTests(ctx, builds, tests, o.procs, listed); err != nil {
 		r.Errors = []string{"the run is incomplete: " + cmp.Or(context.Cause(ctx), err).Error()}
 	}

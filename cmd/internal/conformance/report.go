@@ -7,20 +7,23 @@ import (
 	"strings"
 )
 
-// A whole run with fewer passes proves too little. Tests and subtests count alike.
+// This file sums up a conformance run, which shows whether clients can tell membershipd from plain nats-server. Each
+// nats.go test has run on membershipd (the daemon) and on nats-server (the control), and has a verdict (verdict.go).
+
+// A full run fails with fewer passes than these, since it would prove too little. Subtests count as tests.
 const (
 	minPassed     = 900
-	minReplicated = 850 // of those
+	minReplicated = 850 // passed with three replicas
 )
 
-// ceilings bound the verdicts that say nothing against the daemon, and nothing for it.
-var ceilings = map[verdict]int{skipped: 50, flaky: 20, bothFail: 15, controlFails: 5}
+// maxPerVerdict limits the number of tests with inconclusive verdicts, so that they cannot hide a regression.
+var maxPerVerdict = map[verdict]int{skipped: 50, flaky: 20, bothFail: 15, controlFails: 5}
 
 // Exit codes.
 const (
-	exitGreen       = 0
-	exitRed         = 1
-	exitError       = 2
+	exitPass        = 0
+	exitFail        = 1 // a test's verdict fails the run
+	exitError       = 2 // the run is incomplete, or proves too little
 	exitInterrupted = 130
 )
 
@@ -35,11 +38,12 @@ type report struct {
 	Results    []result        `json:"results"`
 }
 
-// conclude counts the results, and judges the run.
+// conclude sorts and counts the results, checks the limits, and sets the exit code. listed holds the tests that are
+// documented to differ. An entry for a test that no longer exists is reported as stale.
 func (r *report) conclude(listed differences) {
-	whole := r.Run == "" && len(r.Errors) == 0
+	fullRun := r.Run == "" && len(r.Errors) == 0
 	for name := range listed {
-		if whole && !slices.ContainsFunc(r.Results, func(r result) bool { return r.Test == name }) {
+		if fullRun && !slices.ContainsFunc(r.Results, func(r result) bool { return r.Test == name }) {
 			r.Results = append(r.Results, result{Test: name, Verdict: stale, Reason: "nats.go has no such test"})
 		}
 	}
@@ -50,11 +54,11 @@ func (r *report) conclude(listed differences) {
 		if result.Verdict == passed && result.Replicated {
 			r.Replicated++
 		}
-		if result.Verdict.red() {
-			r.ExitCode = exitRed
+		if result.Verdict.failsRun() {
+			r.ExitCode = exitFail
 		}
 	}
-	if whole && (r.Counts[passed] < minPassed || r.Replicated < minReplicated) {
+	if fullRun && (r.Counts[passed] < minPassed || r.Replicated < minReplicated) {
 		r.Errors = append(r.Errors, fmt.Sprintf("too few tests passed: a whole run needs %d, and %d with three replicas",
 			minPassed, minReplicated))
 	}
@@ -62,16 +66,16 @@ func (r *report) conclude(listed differences) {
 		r.Errors = append(r.Errors, "no test passed on the control, so nothing was compared")
 	}
 	for _, v := range verdicts {
-		if most, bounded := ceilings[v]; bounded && r.Counts[v] > most {
-			r.Errors = append(r.Errors, fmt.Sprintf("%d tests are %s, and at most %d may be", r.Counts[v], v, most))
+		if limit, bounded := maxPerVerdict[v]; bounded && r.Counts[v] > limit {
+			r.Errors = append(r.Errors, fmt.Sprintf("%d tests are %s, and at most %d may be", r.Counts[v], v, limit))
 		}
 	}
-	if len(r.Errors) > 0 && r.ExitCode == exitGreen {
+	if len(r.Errors) > 0 && r.ExitCode == exitPass {
 		r.ExitCode = exitError
 	}
 }
 
-// String lists all but the passed tests, the red ones last.
+// String lists every test that did not pass, ending with those that fail the run, followed by the totals.
 func (r *report) String() string {
 	var b strings.Builder
 	for _, v := range verdicts {
@@ -93,10 +97,11 @@ func (r result) details() (text string) {
 	if r.Reason != "" {
 		text = indent + r.Reason + "\n"
 	}
+	// cmp.Or picks the first message, here and below.
 	if r.Verdict == skipped {
 		return indent + cmp.Or(cmp.Or(r.Control.Messages...), "upstream skips it without a reason") + "\n"
 	}
-	if r.Verdict == expected {
+	if r.Verdict == expected { // a documented difference, which its reason explains
 		return text
 	}
 	side := func(name string, t tally) string {
@@ -106,7 +111,7 @@ func (r result) details() (text string) {
 	return text + side("daemon", r.Daemon) + side("control", r.Control)
 }
 
-// summary is a text like "12 passed, 1 flaky".
+// summary returns the verdict counts, such as "12 passed, 1 flaky".
 func summary(results []result) string {
 	var parts []string
 	for _, v := range verdicts {

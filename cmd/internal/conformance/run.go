@@ -20,53 +20,72 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// A workspace has the folders of a run: the source tree, one for results, and a temporary one.
-type workspace struct{ tree, out, scratch string }
+// This file runs nats.go's own test suite to show that clients see no difference between membershipd and nats-server.
+// It builds the servers and distributes the tests over workers. Each test runs on two sides, each a three-node
+// cluster: membershipd, and plain nats-server as the control.
 
-// program is not temporary, so that the next run need not link it again.
-func (w workspace) program(name string) string { return filepath.Join(w.out, "programs", name) }
-func (w workspace) logs() string               { return filepath.Join(w.out, "logs") }
-func (w workspace) report() string             { return filepath.Join(w.out, "report.json") }
-func (w workspace) keyFile() string            { return filepath.Join(w.scratch, "admin.nk") }
-func (w workspace) temp() string               { return filepath.Join(w.scratch, "tmp") }
-func (w workspace) goEnv() []string            { return []string{"CGO_ENABLED=0", "GOTMPDIR=" + w.temp()} }
+// Indexes into the arrays that have an element for each side.
+const (
+	daemonSide  = 0
+	controlSide = 1
+)
 
-// buildServers returns the daemon and the control. One command builds both with the caller's GOFLAGS and
-// GOTOOLCHAIN, so they have the same nats-server, even one that a -modfile replaces.
+// workspace holds the directories of a run: the source tree, the output directory and a temporary directory.
+type workspace struct{ sourceDir, out, scratch string }
+
+// programPath returns the path of a built binary. It is in the output directory, so that the next run need not link it
+// again.
+func (w workspace) programPath(name string) string { return filepath.Join(w.out, "programs", name) }
+func (w workspace) logDir() string                 { return filepath.Join(w.out, "logs") }
+func (w workspace) reportPath() string             { return filepath.Join(w.out, "report.json") }
+func (w workspace) keyFile() string                { return filepath.Join(w.scratch, "admin.nk") }
+func (w workspace) tempDir() string                { return filepath.Join(w.scratch, "tmp") }
+func (w workspace) goEnv() []string                { return []string{"CGO_ENABLED=0", "GOTMPDIR=" + w.tempDir()} }
+
+// buildServers builds membershipd, nats-server and test2json, and returns the first two. A single go command with
+// the caller's GOFLAGS and GOTOOLCHAIN builds them, so both use the same nats-server version even with -modfile.
 func (w workspace) buildServers(ctx context.Context) (builds [2]cluster.Build, err error) {
-	if _, err := output(ctx, w.tree, w.goEnv(), "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w",
-		"-o", w.program("")+"/", "./cmd/membershipd", "github.com/nats-io/nats-server/v2", "cmd/test2json"); err != nil {
+	if _, err := output(ctx, w.sourceDir, w.goEnv(), "go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-s -w",
+		// With the trailing slash, go build writes all three binaries into that directory.
+		"-o", w.programPath("")+"/", "./cmd/membershipd", "github.com/nats-io/nats-server/v2", "cmd/test2json"); err != nil {
 		return builds, err
 	}
-	for i, kind := range []cluster.Kind{cluster.Membershipd, cluster.NATSServer} {
-		if builds[i], err = program.File(ctx, kind, w.program(string(kind))); err != nil {
+	for i, kind := range []cluster.Kind{daemonSide: cluster.Membershipd, controlSide: cluster.NATSServer} {
+		if builds[i], err = program.File(ctx, kind, w.programPath(string(kind))); err != nil {
 			break
 		}
 	}
 	return builds, err
 }
 
-// newAdmin writes the key with which the tests log in, and returns its public part.
+// newAdmin writes the seed that the tests log in with, and returns its public key.
 func (w workspace) newAdmin() (string, error) {
 	key, err := nkeys.CreateUser()
 	if err != nil {
 		return "", err
 	}
-	seed, errSeed := key.Seed()
-	public, errPublic := key.PublicKey()
-	return public, errors.Join(errSeed, errPublic, os.WriteFile(w.keyFile(), seed, 0o600))
+	seed, err := key.Seed()
+	if err != nil {
+		return "", err
+	}
+	if err := os.WriteFile(w.keyFile(), seed, 0o600); err != nil {
+		return "", err
+	}
+	return key.PublicKey()
 }
 
-// runTests compares procs tests at a time, each on a pair of clusters. With an error it returns the
-// results so far.
+// runTests runs the tests with procs workers, each of which has its own pair of clusters. documented holds the tests
+// that are known to differ between the sides. On error it also returns the results so far.
 func (w workspace) runTests(ctx context.Context, builds [2]cluster.Build, tests []test, procs int,
-	listed differences) ([]result, error) {
+	documented differences) ([]result, error) {
 	admin, err := w.newAdmin()
 	if err != nil {
 		return nil, err
 	}
+	// The paging tests create up to 1,025 streams or consumers, which can overload a small machine, so run them last.
+	// Index is -1 for all other tests.
 	slices.SortStableFunc(tests, func(a, b test) int {
-		return slices.Index(paging, a.function) - slices.Index(paging, b.function)
+		return slices.Index(pagingTests, a.function) - slices.Index(pagingTests, b.function)
 	})
 	queue := make(chan test, len(tests))
 	for _, t := range tests {
@@ -81,7 +100,7 @@ func (w workspace) runTests(ctx context.Context, builds [2]cluster.Build, tests 
 	for range procs {
 		group.Go(func() (err error) {
 			backend := process.New(process.Options{})
-			defer func() { err = errors.Join(err, backend.Close()) }() //nolint:contextcheck // it outlasts ctx
+			defer func() { err = errors.Join(err, backend.Close()) }() //nolint:contextcheck // must run after ctx ends
 			var sides [2]*side
 			for i, b := range builds {
 				// The deadlines in the tests assume nats-server's default: no fsync for each message.
@@ -90,7 +109,10 @@ func (w workspace) runTests(ctx context.Context, builds [2]cluster.Build, tests 
 			}
 			for t := range queue {
 				began := time.Now()
-				results, err := compare(t.name(), w.trier(ctx, sides, t), !slices.Contains(paging, t.function), listed)
+				// Tests normally run with their streams raised to three replicas. For a paging test that would be too
+				// many Raft groups. compare repeats the test until it has a verdict.
+				replicate := !slices.Contains(pagingTests, t.function)
+				results, err := compare(t.name(), w.attemptFunc(ctx, sides, t), replicate, documented)
 				if err != nil {
 					return fmt.Errorf("%s: %w", t.name(), err)
 				}
@@ -107,17 +129,17 @@ func (w workspace) runTests(ctx context.Context, builds [2]cluster.Build, tests 
 	return slices.Concat(done...), err
 }
 
-// trier runs both sides at once, so that a busy machine slows them alike.
-func (w workspace) trier(ctx context.Context, sides [2]*side, t test) trier {
+// attemptFunc returns a function that runs t on both sides in parallel, so that a busy machine slows them equally.
+func (w workspace) attemptFunc(ctx context.Context, sides [2]*side, t test) attemptFunc {
 	number := 0
-	return func(replicate bool) (daemon, control try, err error) {
+	return func(replicate bool) (daemon, control attempt, err error) {
 		number++
-		var tries [2]try
+		var tries [2]attempt
 		err = await.Each(len(sides), func(i int) (err error) {
-			logs := filepath.Join(w.logs(), t.name(), fmt.Sprint(sides[i].spec.Name, "-", number))
-			tries[i], err = sides[i].try(ctx, t, replicate, logs)
+			logs := filepath.Join(w.logDir(), t.name(), fmt.Sprint(sides[i].spec.Name, "-", number))
+			tries[i], err = sides[i].attempt(ctx, t, replicate, logs)
 			return err
 		})
-		return tries[0], tries[1], err
+		return tries[daemonSide], tries[controlSide], err
 	}
 }

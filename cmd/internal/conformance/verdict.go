@@ -6,38 +6,46 @@ import (
 	"strings"
 )
 
-// After a failure, both sides get at least minTries. They get up to maxTries while a verdict is red.
+// This file decides each test's verdict. Most nats.go tests were written for a single server, and some are racy on
+// any cluster, so one failure proves little. After a failure the test is rerun on both sides, and membershipd's
+// failure count is compared with the control's.
+//
+// The two sides are membershipd (the daemon) and plain nats-server (the control). An attempt is one run of a top-level
+// test on one side, with an outcome for the test and each subtest. A test is "listed" if a documentation page
+// (differencesPage) says that it fails on membershipd with a certain message.
+
+// After an unexpected failure, a test runs at least minTries times, and up to maxTries while a verdict is "differs".
 const (
 	minTries = 3
 	maxTries = 8
 )
 
-// A verdict compares the two sides for one test or subtest. CONFORMANCE.md explains each.
+// verdict is the result of comparing the two sides for one test or subtest.
 type verdict string
 
 const (
-	passed       verdict = "passed"
-	skipped      verdict = "skipped"
-	expected     verdict = "expected"
-	flaky        verdict = "flaky"
-	bothFail     verdict = "both-fail"
-	controlFails verdict = "control-fails"
-	differs      verdict = "differs"
-	stale        verdict = "stale"
-	crashed      verdict = "crashed"
+	passed       verdict = "passed"        // passes on both sides
+	skipped      verdict = "skipped"       // needs a setup that the clusters lack, or nats.go skips it
+	expected     verdict = "expected"      // fails on membershipd as differencesPage says
+	flaky        verdict = "flaky"         // passes on both sides, but not in every attempt
+	bothFail     verdict = "both-fail"     // passes on neither side
+	controlFails verdict = "control-fails" // passes only on membershipd
+	differs      verdict = "differs"       // passes only on the control, or fails too often on membershipd
+	stale        verdict = "stale"         // is listed in differencesPage, but does not differ
+	crashed      verdict = "crashed"       // a daemon exited by itself or with an error, in any attempt
 )
 
 var verdicts = []verdict{passed, skipped, expected, flaky, bothFail, controlFails, differs, stale, crashed}
 
-func (v verdict) red() bool { return v == differs || v == stale || v == crashed }
+func (v verdict) failsRun() bool { return v == differs || v == stale || v == crashed }
 
-// A tally counts the outcomes of a test on one side. In the remaining tries, its parent did not reach it.
+// tally counts a test's outcomes on one side. Attempts in which a subtest was never reached are not counted.
 type tally struct {
 	Passed   int      `json:"passed"`
 	Failed   int      `json:"failed"`
 	Skipped  int      `json:"skipped"`
 	Expected int      `json:"failed_as_expected"` // not counted in Failed
-	Messages []string `json:"messages,omitempty"` // of the other failures, and of skips
+	Messages []string `json:"messages,omitempty"` // from unexpected failures and skips
 }
 
 type result struct {
@@ -47,37 +55,44 @@ type result struct {
 	Tries      int     `json:"tries"`
 	Daemon     tally   `json:"daemon"`
 	Control    tally   `json:"control"`
-	Reason     string  `json:"reason,omitempty"` // from the manual, or of a crash
+	Reason     string  `json:"reason,omitempty"` // from differencesPage, or a description of the crash
 }
 
-func count(name string, tries []try, d difference) (t tally) {
-	for _, try := range tries {
-		switch o := try.outcomes[name]; {
+// count tallies the named test's outcomes. Failures that d explains count as expected.
+func count(name string, tries []attempt, d difference) (t tally) {
+	for _, attempt := range tries {
+		switch o := attempt.outcomes[name]; {
 		case o.status == pass:
 			t.Passed++
 		case o.status == fail && d.explains(o.messages):
 			t.Expected++
 		case o.status == fail:
-			t.Failed, t.Messages = t.Failed+1, append(t.Messages, o.messages...)
+			t.Failed++
+			t.Messages = append(t.Messages, o.messages...)
 		case o.status == skip:
-			t.Skipped, t.Messages = t.Skipped+1, append(t.Messages, o.messages...)
+			t.Skipped++
+			t.Messages = append(t.Messages, o.messages...)
 		}
 	}
 	t.Messages = slices.Compact(t.Messages)
 	return t
 }
 
-// decide holds the rules. listed says that the manual expects a difference.
+// decide returns the verdict for a test's tallies. listed reports whether the test is listed as an expected
+// difference.
 func decide(daemon, control tally, listed bool) verdict {
+	// tolerated is how many unexpected failures membershipd may have: one if the control never failed, and otherwise two
+	// more than the control. With 3 failures on the control, 5 are "flaky" and 6 are "differs".
 	tolerated := 1 // a rare race need not show on the control
 	if control.Failed > 0 {
 		tolerated = control.Failed + 2
 	}
+	passesOnlyOnControl := control.Passed > 0 && daemon.Passed+daemon.Expected == 0
+	failsWhereControlSkips := daemon.Failed > 0 && control.Skipped > 0
 	switch {
 	case listed && (daemon.Passed > 0 || control.Passed == 0):
 		return stale
-	case control.Passed > 0 && daemon.Passed+daemon.Expected == 0, daemon.Failed > tolerated,
-		daemon.Failed > 0 && control.Skipped > 0:
+	case passesOnlyOnControl, failsWhereControlSkips, daemon.Failed > tolerated:
 		return differs
 	case daemon.Passed == 0 && control.Passed == 0 && daemon.Failed+control.Failed == 0:
 		return skipped
@@ -93,11 +108,11 @@ func decide(daemon, control tally, listed bool) verdict {
 	return passed
 }
 
-// judge compares the tries of the top-level test with that name. Its own result comes first.
-func judge(top string, daemon, control []try, listed differences) (results []result) {
+// compareAttempts returns a result for the top-level test named top, followed by one for each of its subtests.
+func compareAttempts(top string, daemon, control []attempt, listed differences) (results []result) {
 	names := map[string]bool{top: true}
-	for _, try := range slices.Concat(daemon, control) {
-		for name := range try.outcomes {
+	for _, attempt := range slices.Concat(daemon, control) {
+		for name := range attempt.outcomes {
 			names[name] = true
 		}
 	}
@@ -113,56 +128,58 @@ func judge(top string, daemon, control []try, listed differences) (results []res
 		r.Verdict = decide(r.Daemon, r.Control, isListed)
 		results = append(results, r)
 	}
-	for _, try := range daemon {
-		if try.crash != "" {
-			results[0].Verdict, results[0].Reason = crashed, try.crash
+	// A crash is charged to the top-level test, whose name sorts first.
+	for _, attempt := range daemon {
+		if attempt.crash != "" {
+			results[0].Verdict, results[0].Reason = crashed, attempt.crash
 		}
 	}
 	return results
 }
 
-// A trier runs a top-level test once on both sides.
-type trier func(replicate bool) (daemon, control try, err error)
+// attemptFunc runs a top-level test once on both sides. With replicate, streams get three replicas.
+type attemptFunc func(replicate bool) (daemon, control attempt, err error)
 
-// repeat tries a test until its verdicts stand.
-func repeat(top string, run trier, replicate bool, listed differences) ([]result, error) {
-	var daemon, control []try
+// runUntilDecided runs a test once, and reruns it after failures as minTries and maxTries require.
+func runUntilDecided(top string, run attemptFunc, replicate bool, listed differences) ([]result, error) {
+	var daemon, control []attempt
 	for {
 		d, c, err := run(replicate)
 		if err != nil {
 			return nil, err
 		}
 		daemon, control = append(daemon, d), append(control, c)
-		results := judge(top, daemon, control, listed)
-		wanted := 1
+		results := compareAttempts(top, daemon, control, listed)
+		wantedTries := 1
 		for i, r := range results {
 			results[i].Replicated = replicate
 			if r.Verdict == differs {
-				wanted = maxTries
+				wantedTries = maxTries
 			} else if r.Daemon.Failed+r.Control.Failed > 0 {
-				wanted = max(wanted, minTries)
+				wantedTries = max(wantedTries, minTries)
 			}
 		}
-		if len(daemon) >= wanted {
+		if len(daemon) >= wantedTries {
 			return results, nil
 		}
 	}
 }
 
-// compare runs and judges a test. Subtests that the control never passes with three replicas may expect
-// one, so they are judged as they were written.
-func compare(top string, run trier, replicate bool, listed differences) ([]result, error) {
-	unfit := func(r result) bool { return r.Control.Passed+r.Control.Skipped == 0 && r.Verdict != crashed }
-	results, err := repeat(top, run, replicate, listed)
-	if err != nil || !replicate || !slices.ContainsFunc(results, unfit) {
+// compare runs a test and returns its results. A subtest that never passes on the control with three replicas may
+// assume a single replica. In that case the test is rerun with the replica counts it asks for, and the new result
+// replaces that subtest's. A new result that fails the run replaces the earlier one for any subtest.
+func compare(top string, run attemptFunc, replicate bool, listed differences) ([]result, error) {
+	controlNeverPassed := func(r result) bool { return r.Control.Passed+r.Control.Skipped == 0 && r.Verdict != crashed }
+	results, err := runUntilDecided(top, run, replicate, listed)
+	if err != nil || !replicate || !slices.ContainsFunc(results, controlNeverPassed) {
 		return results, err
 	}
-	asWritten, err := repeat(top, run, false, listed)
+	asWritten, err := runUntilDecided(top, run, false, listed) // without added replicas
 	for _, r := range asWritten {
 		switch i := slices.IndexFunc(results, func(first result) bool { return first.Test == r.Test }); {
 		case i < 0:
 			results = append(results, r)
-		case unfit(results[i]), r.Verdict.red():
+		case controlNeverPassed(results[i]), r.Verdict.failsRun():
 			results[i] = r
 		}
 	}

@@ -13,6 +13,10 @@ import (
 
 // This file detects whether one Compose service is configured with the address of another. An address may be a
 // single value (nats://nats:4222) or be split in two (NATS_HOST=nats and NATS_PORT=4222).
+//
+// 'chaos init' uses this to find the NATS clients in a project, which is a loaded set of Compose files.
+// p.servers are the services that run nats-server, and p.otherServices the rest. A service's hosts are the names under
+// which others reach it.
 
 // protocol is a protocol that nats-server listens for.
 type protocol string
@@ -29,11 +33,11 @@ var protocols = map[string]protocol{"nats": overNATS, "4222": overNATS, "ws": ov
 	"mqtt": overMQTT, "mqtts": overMQTT, "1883": overMQTT, "8883": overMQTT,
 	"http": overHTTP, "https": overHTTP, "8222": overHTTP}
 
-// settings returns the values of the service's environment variables and arguments. For --flag=value, it
+// envAndArgValues returns the values of the service's environment variables and arguments. For --flag=value, it
 // returns only the value.
-func (s service) settings() []string {
+func (s service) envAndArgValues() []string {
 	values := slices.Collect(maps.Values(s.env))
-	for _, arg := range s.command[min(1, len(s.command)):] {
+	for _, arg := range s.command[min(1, len(s.command)):] { // without the program's name
 		values = append(values, arg[strings.Index(arg, "=")+1:])
 	}
 	return values
@@ -53,14 +57,16 @@ func (s service) addressTexts() []string {
 	return texts
 }
 
-// addressesIn searches texts for addresses of s, written as SCHEME://HOST or HOST:PORT, and returns the
+// protocolsIn searches texts for addresses of s, written as SCHEME://HOST or HOST:PORT, and returns the
 // protocol of each. An unknown scheme and port count as NATS. If s is not a server, only the presence of a
 // result is meaningful.
-func (s service) addressesIn(texts ...string) (found []protocol) {
+func (s service) protocolsIn(texts ...string) (found []protocol) {
 	for _, host := range s.hosts {
 		if host == "" || !slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(text, host) }) {
 			continue
 		}
+		// The host follows either "SCHEME://" with an optional login, or a delimiter. Group 1 is the scheme and group 2
+		// the port. The delimiters keep "nats" from matching inside "my-nats" or "nats.example".
 		address := regexp.MustCompile(`(?:(\w+)://(?:[^\s/@]*@)?|^|[^\w./-])` + regexp.QuoteMeta(host) +
 			`(?::(\d+))?(?:$|[^\w.:@-])`)
 		for _, text := range texts {
@@ -84,20 +90,22 @@ func (s service) addressesIn(texts ...string) (found []protocol) {
 // hasHost reports whether the whole value of one of the service's variables or arguments is a host name of
 // other.
 func (s service) hasHost(other service) bool {
-	return slices.ContainsFunc(s.settings(), func(v string) bool { return v != "" && slices.Contains(other.hosts, v) })
+	return slices.ContainsFunc(s.envAndArgValues(), func(v string) bool {
+		return v != "" && slices.Contains(other.hosts, v)
+	})
 }
 
 // protocolsOf returns the protocols for which s has a server's address. If s has a bare host name, a separate
 // numeric setting counts as the port if it is a default port or also appears in the server's settings.
 func (p *project) protocolsOf(s service) (found []protocol) {
 	for _, server := range p.servers {
-		found = append(found, server.addressesIn(s.addressTexts()...)...)
+		found = append(found, server.protocolsIn(s.addressTexts()...)...)
 		if !s.hasHost(server) {
 			continue
 		}
-		for _, value := range s.settings() {
+		for _, value := range s.envAndArgValues() {
 			_, err := strconv.ParseUint(value, 10, 16)
-			if err == nil && (protocols[value] != "" || slices.Contains(server.settings(), value)) {
+			if err == nil && (protocols[value] != "" || slices.Contains(server.envAndArgValues(), value)) {
 				found = append(found, cmp.Or(protocols[value], overNATS))
 			}
 		}
@@ -105,15 +113,15 @@ func (p *project) protocolsOf(s service) (found []protocol) {
 	return found
 }
 
-// needs reports whether s lists other in depends_on, or has its address in its settings or its source code.
-func (s service) needs(other service) bool {
+// dependsOn reports whether s lists other in depends_on, or has its address in its settings or its source code.
+func (s service) dependsOn(other service) bool {
 	if _, dependsOn := s.spec.DependsOn[other.name]; dependsOn || s.hasHost(other) ||
-		other.addressesIn(s.addressTexts()...) != nil {
+		other.protocolsIn(s.addressTexts()...) != nil {
 		return true
 	}
 	if s.spec.Build != nil {
 		for _, text := range sourceFiles(s.spec.Build.Context) {
-			if other.addressesIn(string(text)) != nil {
+			if other.protocolsIn(string(text)) != nil {
 				return true
 			}
 		}
@@ -123,7 +131,7 @@ func (s service) needs(other service) bool {
 
 // noteProtocols reports the services that connect over MQTT or WebSocket, which a run does not forward.
 func (d *Draft) noteProtocols(p *project) {
-	for _, s := range p.others {
+	for _, s := range p.otherServices {
 		for _, used := range []protocol{overMQTT, overWebSocket} {
 			if slices.Contains(s.protocols, used) {
 				d.note(LeftOut, "a connection: %s uses %s, which the test does not carry", s.name, used)

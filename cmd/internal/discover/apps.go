@@ -9,13 +9,17 @@ import (
 	"strings"
 )
 
+// This file is the part of 'chaos init' that finds the application, meaning the user's NATS clients, in a Docker
+// Compose project, and describes it in the experiment file that is being drafted. A run is a later 'chaos run' of
+// that experiment. Each decision is also noted in the report that 'chaos init' prints.
+
 // applicationSection holds the experiment's keys that describe the application.
 type applicationSection struct {
 	Compose *composeKeys `yaml:"compose,omitempty"`
 	Apps    []app        `yaml:"apps,omitempty"`
 
-	drafts    string   // commented-out suggestions for 'drive' and 'verify'
-	unchecked []string // quoted service names for 'checks.unjudged'
+	suggestions       string   // commented-out suggestions for 'drive' and 'verify'
+	uncheckedServices []string // quoted service names for 'checks.unjudged'
 }
 
 // composeKeys is the experiment's 'compose' key.
@@ -37,16 +41,18 @@ type app struct {
 // addApplications decides what the application is and fills in d.application. It prefers the project's client
 // services. If no service is convincing, it looks for Go programs in the source tree.
 func (d *Draft) addApplications(p *project) {
-	var targets []workTarget
-	var names, guessed []string
+	var targets []workTarget // the services or programs to which a run could send requests
+	var names []string
+	var guessed []string // count as clients only because of their image's name or port
 	services := p.applications()
 	for _, s := range services {
 		targets = append(targets, p.workTargetOf(s))
-		if slices.Contains(p.guessed, s.name) {
+		if slices.Contains(p.guessedClients, s.name) {
 			guessed = append(guessed, s.name)
 		}
 		names = append(names, s.name)
 	}
+	// A project that was piped in has no files that the 'compose' key could name.
 	switch {
 	case p.doc.path == standardInput && len(targets) > 0:
 		d.note(ToDo, "name the files of %s in 'compose': a run cannot read the standard input again", listNames(names))
@@ -55,7 +61,9 @@ func (d *Draft) addApplications(p *project) {
 		return
 	}
 	var programs []workTarget
-	isFirstParty := func(s service) bool { return s.isSurelyClient() || s.spec.Build != nil || p.codeOf(s).usesNATS }
+	isFirstParty := func(s service) bool {
+		return s.isSurelyClient() || s.spec.Build != nil || p.codeEvidenceOf(s).usesNATS
+	}
 	if guessed == nil && !slices.ContainsFunc(services, isFirstParty) {
 		programs = d.addPrograms(p)
 	}
@@ -71,13 +79,14 @@ func (d *Draft) addApplications(p *project) {
 		d.noteUnknownApplication(p)
 		return
 	}
-	hasServices := slices.ContainsFunc(p.others, func(s service) bool { return !s.isUntested() })
+	// An untested service is a NATS server outside the tested cluster, or a client that uses only such servers.
+	hasServices := slices.ContainsFunc(p.otherServices, func(s service) bool { return !s.isUntested() })
 	// The 'compose' key is omitted only if there is no service to start and every program reads NATS_URL.
 	if hasServices || slices.ContainsFunc(targets, func(s workTarget) bool { return !s.readsURL }) {
 		d.application.Compose = d.composeKeys(p)
 	}
 	targets = append(targets, p.otherWorkTargets(d.application.Compose)...)
-	d.application.drafts = d.draftDrive(targets) + draftVerify(p.others)
+	d.application.suggestions = d.suggestDriveKey(targets) + suggestVerifyKey(p.otherServices)
 }
 
 // projectKeys returns a 'compose' key with the project's files, profiles and servers. A server is written as
@@ -88,8 +97,9 @@ func (d *Draft) projectKeys(p *project) *composeKeys {
 		keys.Files = append(keys.Files, d.rel(path))
 	}
 	for _, s := range d.servers() {
-		address := fmt.Sprintf("%s:%s:%s", s.name, cmp.Or(s.port, "4222"), cmp.Or(s.monitor, "8222"))
-		keys.NATS = slices.Compact(append(keys.NATS, strings.TrimSuffix(strings.TrimSuffix(address, ":8222"), ":4222")))
+		address := fmt.Sprintf("%s:%s:%s", s.name, cmp.Or(s.port, "4222"), cmp.Or(s.monitorPort, "8222"))
+		address = strings.TrimSuffix(strings.TrimSuffix(address, ":8222"), ":4222")
+		keys.NATS = slices.Compact(append(keys.NATS, address)) // the replicas of a service share one entry
 	}
 	return keys
 }
@@ -98,15 +108,16 @@ func (d *Draft) projectKeys(p *project) *composeKeys {
 // It also records which services a run starts but should not check.
 func (d *Draft) composeKeys(p *project) *composeKeys {
 	keys := d.projectKeys(p)
-	keys.Without = d.leaveOut(p)
+	keys.Without = d.omittedServices(p)
 	var unchecked, doubtful []string
-	for _, s := range p.started(keys) {
+	for _, s := range p.startedServices(keys) {
 		// A run expects a connection from each service that has a server address. Infrastructure may have the
 		// address and never use it, so such a service must be exempted.
 		expected := slices.ContainsFunc(p.servers, func(server service) bool { return p.source.Uses(s.name, server.name) })
-		if toolImage.MatchString(s.image) || s.role == notClient && expected {
-			unchecked, d.application.unchecked = append(unchecked, s.name),
-				append(d.application.unchecked, strconv.Quote(s.name))
+		// toolImage matches command-line tools such as nats-box and curl.
+		if toolImage.MatchString(s.image) || s.likelihood == notClient && expected {
+			unchecked = append(unchecked, s.name)
+			d.application.uncheckedServices = append(d.application.uncheckedServices, strconv.Quote(s.name))
 		} else if expected && !s.isClient() {
 			doubtful = append(doubtful, s.name)
 		}
@@ -126,9 +137,9 @@ func (d *Draft) composeKeys(p *project) *composeKeys {
 	return keys
 }
 
-// started returns the services that a run starts, excluding the tested servers. It returns none if keys is nil.
-func (p *project) started(keys *composeKeys) []service {
-	return slices.DeleteFunc(slices.Clone(p.others), func(s service) bool {
+// startedServices returns the services that a run starts, excluding the tested servers. It returns none if keys is nil.
+func (p *project) startedServices(keys *composeKeys) []service {
+	return slices.DeleteFunc(slices.Clone(p.otherServices), func(s service) bool {
 		return keys == nil || slices.Contains(keys.Without, s.name)
 	})
 }

@@ -12,13 +12,16 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// This file handles awaited variables and files: those that a deployment needs but a fresh clone lacks, such as
-// .env or a certificate. The experiment refers to them anyway, and the report tells the user how to supply
-// them.
+// This file is the part of 'chaos init' that handles awaited variables and files: those that a deployment needs but a
+// fresh clone lacks, such as .env or a certificate. The experiment refers to them anyway, and the report tells the user
+// how to supply them.
 //
 // To load such a project at all, the Compose reader assumes a value for each missing variable. An assumed
 // password must not end up in the experiment. For example, if NATS_PASSWORD is unset, "--pass ${NATS_PASSWORD}"
 // keeps its reference, whereas "--port ${PORT}" takes the assumed value.
+//
+// A provisional draft of the experiment may be replaced by the next 'chaos init'. A blocked draft cannot be loaded
+// until the user acts, so it is not validated.
 
 var (
 	reference = regexp.MustCompile(`\$\{(\w+)\}`)
@@ -28,44 +31,46 @@ var (
 	loginFlag      = regexp.MustCompile(`^--?(user|pass|auth)$`)
 )
 
-// awaited describes the variables of a server's container that have no value yet. The zero value awaits
-// nothing.
-type awaited struct {
-	env     map[string]string // the environment, with ${NAME} kept for each awaited variable
-	files   []string          // the container's env_files that do not exist
-	assumed func(name string) (value string, lacking bool)
+// unsetVariables describes the variables of a server's container that have no value yet. The zero value has none.
+type unsetVariables struct {
+	env   map[string]string // the environment, with ${NAME} kept for each awaited variable
+	files []string          // the container's env_files that do not exist
+	// assumedValue returns the value that the Compose reader assumed for a variable, and whether a real value is lacking.
+	assumedValue func(name string) (value string, lacking bool)
 }
 
 // lacks reports whether the project has no real value for the variable.
-func (a awaited) lacks(name string) bool {
-	if a.assumed == nil {
+func (a unsetVariables) lacks(name string) bool {
+	if a.assumedValue == nil {
 		return false
 	}
-	_, lacking := a.assumed(name)
+	_, lacking := a.assumedValue(name)
 	return lacking
 }
 
 // restoreReferences gives the server s the command of spec, in which awaited variables still appear as ${NAME},
-// and records spec's environment in s.awaited.
+// and records spec's environment in s.unsetVars.
 func (p *project) restoreReferences(s *service, spec types.ServiceConfig) error {
 	image, err := imageOf(spec)
 	if err != nil {
 		return err
 	}
 	written := newService(p.Project, spec, image)
-	s.command, s.awaited = written.command, awaited{env: written.env, assumed: p.source.Assumed}
-	s.awaited.files = slices.DeleteFunc(envFilesOf(spec), exists)
+	s.command = written.command
+	s.unsetVars = unsetVariables{env: written.env, assumedValue: p.source.Assumed}
+	s.unsetVars.files = slices.DeleteFunc(envFilesOf(spec), exists)
+	// A value that is empty only because its variable is awaited counts as not set.
 	maps.DeleteFunc(s.env, func(name, value string) bool { return value == "" && written.env[name] != "" })
 	return nil
 }
 
-// variable returns what the container's shell would substitute for $name. The result is ${name} if the variable
+// expandVariable returns what the container's shell would substitute for $name. The result is ${name} if the variable
 // is awaited or could come from a missing env_file.
-func (c container) variable(name string) string {
-	if value, ok := c.awaited.env[name]; ok {
+func (c container) expandVariable(name string) string {
+	if value, ok := c.unsetVars.env[name]; ok {
 		return value
 	}
-	if c.awaited.lacks(name) || len(c.awaited.files) > 0 {
+	if c.unsetVars.lacks(name) || len(c.unsetVars.files) > 0 {
 		return "${" + name + "}"
 	}
 	return c.env[name]
@@ -75,7 +80,7 @@ func (c container) variable(name string) string {
 // The other flags shape the experiment, so they need values now. A variable that expands to flags is split into
 // words.
 func (c container) substituteAssumed(args []string) (known []string) {
-	if c.awaited.assumed == nil {
+	if c.unsetVars.assumedValue == nil {
 		return args
 	}
 	for i, word := range args {
@@ -86,7 +91,7 @@ func (c container) substituteAssumed(args []string) (known []string) {
 		}
 		value := reference.ReplaceAllStringFunc(word, func(ref string) string {
 			name := strings.Trim(ref, "${}")
-			if value, lacking := c.awaited.assumed(name); lacking {
+			if value, lacking := c.unsetVars.assumedValue(name); lacking {
 				return value
 			}
 			return c.env[name]
@@ -111,25 +116,27 @@ func withoutEmpty(args []string) (kept []string) {
 	return kept
 }
 
-// referToAwaited replaces the assumed values in the environment of s with references, and records which file
+// referToUnsetVars replaces the assumed values in the environment of s with references, and records which file
 // must define each referenced variable. c is the service that s came from.
-func (d *Draft) referToAwaited(p *project, s *server, c service) {
+func (d *Draft) referToUnsetVars(p *project, s *server, c service) {
 	for _, name := range slices.AppendSeq(s.configVariables(), maps.Keys(s.env)) {
-		if value, given := c.awaited.env[name]; given {
+		if value, given := c.unsetVars.env[name]; given {
 			s.env[name] = value
-		} else if len(c.awaited.files) > 0 {
+		} else if len(c.unsetVars.files) > 0 {
 			s.env[name] = "${" + name + "}"
 		}
 	}
 	text := strings.Join(slices.AppendSeq(slices.Clone(s.args), maps.Values(s.env)), " ")
 	for _, m := range reference.FindAllStringSubmatch(text, -1) {
-		name, files := m[1], c.awaited.files
-		if c.awaited.lacks(name) || c.awaited.env[name] == m[0] {
+		name := m[1]
+		files := c.unsetVars.files
+		// Compose itself substitutes such a variable, so it must be in .env and not in an env_file.
+		if c.unsetVars.lacks(name) || c.unsetVars.env[name] == m[0] {
 			files = []string{p.dotEnv}
 		}
 		for _, file := range files {
-			d.secrets.await(name, file)
-			d.blocked = true
+			d.secrets.addUnsetVariable(name, file)
+			d.unloadable = true
 		}
 	}
 }
@@ -150,51 +157,54 @@ func (s *server) configVariables() (names []string) {
 	return names
 }
 
-// awaitVariables adds one to-do note for each env file that the test needs and that is missing or incomplete.
+// noteMissingVariables adds one to-do note for each env file that the test needs and that is missing or incomplete.
 // If a missing value does not affect the test, the draft only becomes provisional.
-func (d *Draft) awaitVariables(p *project) {
-	keys := d.application.Compose
-	wanted := maps.Clone(d.secrets.awaited) // variable names, keyed by the file that must define them
+func (d *Draft) noteMissingVariables(p *project) {
+	keys := d.application.Compose                   // nil unless the experiment starts services of the Compose project
+	wanted := maps.Clone(d.secrets.unsetVarsByFile) // variable names, keyed by the file that must define them
 	want := func(file string, names ...string) { wanted[file] = append(wanted[file], names...) }
-	for _, s := range p.started(keys) {
+	for _, s := range p.startedServices(keys) {
 		for _, file := range envFilesOf(s.spec) {
-			if slices.Contains(p.missing, file) {
+			if slices.Contains(p.missingEnvFiles, file) {
 				want(file)
 			}
 		}
 	}
 	if keys != nil && p.needsValues {
-		want(p.dotEnv, p.madeUp...)
-		d.blocked = true
+		want(p.dotEnv, p.assumedVars...) // the required variables that got an assumed value
+		d.unloadable = true
 	}
-	if keys != nil && len(p.unset) > 0 && p.source.Sample(p.dotEnv) != "" {
+	// The variables in p.unsetVars have neither a value nor a default. Sample returns the project's template for a missing
+	// env file, or "".
+	if keys != nil && len(p.unsetVars) > 0 && p.source.Sample(p.dotEnv) != "" {
 		want(p.dotEnv)
 	}
 	_, wantsDotEnv := wanted[p.dotEnv]
-	if len(p.unset) > 0 && !wantsDotEnv {
+	if len(p.unsetVars) > 0 && !wantsDotEnv {
 		d.note(NotFound, "values for %s in %s: they are empty; if you set them, run 'chaos init' again",
-			listNames(p.unset), p.dotEnv)
+			listNames(p.unsetVars), p.dotEnv)
 		d.provisional = true
 	} else if p.source.Sample(p.dotEnv) != "" && !wantsDotEnv {
 		d.note(NotFound, "%s: the defaults apply; if you create it, run 'chaos init' again", p.dotEnv)
 		d.provisional = true
 	}
 	for _, file := range slices.Sorted(maps.Keys(wanted)) {
-		d.await("%s", p.source.Advice(file, slices.Compact(slices.Sorted(slices.Values(wanted[file])))))
+		d.noteMissingInput("%s", p.source.Advice(file, slices.Compact(slices.Sorted(slices.Values(wanted[file])))))
 	}
 }
 
-// awaitFile asks the user to create a file that the experiment refers to, unless the file exists.
-func (d *Draft) awaitFile(file string) {
+// noteMissingFile asks the user to create a file that the experiment refers to, unless the file exists.
+func (d *Draft) noteMissingFile(file string) {
 	if isFile(file) {
 		return
 	}
-	d.await("%s is missing: create it, as you do before you start the server", file)
-	d.blocked = true
+	d.noteMissingInput("%s is missing: create it, as you do before you start the server", file)
+	d.unloadable = true
 }
 
-// await records something that the user must add to the sources. The addition may change what is discovered, so
-// the draft becomes provisional.
-func (d *Draft) await(format string, args ...any) {
-	d.awaited, d.provisional = withNote(d.awaited, ToDo, fmt.Sprintf(format, args...)), true
+// noteMissingInput records something that the user must add to the sources. The addition may change what is discovered,
+// so the draft becomes provisional.
+func (d *Draft) noteMissingInput(format string, args ...any) {
+	d.missingInputs = withNote(d.missingInputs, ToDo, fmt.Sprintf(format, args...))
+	d.provisional = true
 }

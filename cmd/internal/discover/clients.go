@@ -8,17 +8,18 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// This file decides which Compose services are NATS clients, and therefore form the application.
+// This file decides for 'chaos init' which Compose services are NATS clients, and therefore form the application. In a
+// project, servers are the services that run nats-server, and others are the candidates.
 //
 // No single piece of evidence is reliable. A shared env_file gives NATS_URL to services that never connect, and
-// a migration job may be built from the same code as a worker. roleOf therefore combines the image name, the
+// a migration job may be built from the same code as a worker. likelihoodOf therefore combines the image name, the
 // configured addresses, depends_on and a scan of the source code.
 
-// role is how likely a service is to be a NATS client.
-type role int
+// clientLikelihood is how likely a service is to be a NATS client.
+type clientLikelihood int
 
 const (
-	notClient role = iota // known not to be part of the application, even if it has a server's address
+	notClient clientLikelihood = iota // known not to be part of the application, even if it has a server's address
 	noEvidence
 	likelyClient
 	sureClient
@@ -47,16 +48,16 @@ func imageNamed(names string) *regexp.Regexp {
 func (s service) isMonitor() bool      { return monitorImage.MatchString(s.image) }
 func (s service) isTool() bool         { return s.isMonitor() || toolImage.MatchString(s.image) }
 func (s service) isDatabase() bool     { return databaseImage.MatchString(s.image) }
-func (s service) isClient() bool       { return s.role >= likelyClient }
-func (s service) isSurelyClient() bool { return s.role == sureClient }
+func (s service) isClient() bool       { return s.likelihood >= likelyClient }
+func (s service) isSurelyClient() bool { return s.likelihood == sureClient }
 
 // applications returns the services that appear to be NATS clients. Only a run can confirm that they are.
 func (p *project) applications() []service {
-	return slices.DeleteFunc(slices.Clone(p.others), func(s service) bool { return !s.isClient() })
+	return slices.DeleteFunc(slices.Clone(p.otherServices), func(s service) bool { return !s.isClient() })
 }
 
-// roleOf classifies a service, considering the strongest evidence first.
-func (p *project) roleOf(s service) role {
+// likelihoodOf classifies a service, considering the strongest evidence first.
+func (p *project) likelihoodOf(s service) clientLikelihood {
 	switch {
 	case s.isTool() || s.isDatabase():
 		return notClient
@@ -67,25 +68,27 @@ func (p *project) roleOf(s service) role {
 	case infrastructureImage.MatchString(s.image) || proxyImage.MatchString(s.image):
 		return notClient
 	}
+	// s.protocols lists the protocols for which s has a server's address, even if only from a shared env_file.
 	hasAddress := slices.Contains(s.protocols, overNATS)
 	if !hasAddress && (slices.Contains(s.protocols, overMQTT) || slices.Contains(s.protocols, overWebSocket)) {
 		return noEvidence // MQTT or WebSocket use would explain a depends_on
 	}
-	code, dependsOn := p.codeOf(s), p.dependsOnServer(s)
-	namesHost := slices.ContainsFunc(p.servers, s.hasHost)
+	code := p.codeEvidenceOf(s)
+	dependsOn := p.dependsOnServer(s)
+	namesHost := slices.ContainsFunc(p.servers, s.hasHost) // s has a server's bare host name
 	switch {
 	case dependsOn && (hasAddress || namesHost || code.usesNATS):
 		return sureClient
 	// The code was found and does not mention NATS, and no missing env_file could hold an address.
-	case dependsOn && code.found && !p.copiesNATSCode(s) && !overlap(envFilesOf(s.spec), p.missing):
+	case dependsOn && code.hasSource && !p.copiesNATSCode(s) && !shareAny(envFilesOf(s.spec), p.missingEnvFiles):
 		return noEvidence
 	case dependsOn || namesHost && !hasAddress:
 		return likelyClient
-	case code.found && !code.usesNATS, p.isSideJob(s):
+	case code.hasSource && !code.usesNATS, p.isSideJob(s):
 		return noEvidence
 	case hasAddress, p.hasServerAddress(code):
 		return sureClient
-	case code.hasClient:
+	case code.importsNATS:
 		return likelyClient
 	}
 	return noEvidence
@@ -94,8 +97,8 @@ func (p *project) roleOf(s service) role {
 // hasOwnAddress reports whether s has a server's NATS address. If s shares an env_file with another service,
 // variables from its env files do not count.
 func (p *project) hasOwnAddress(s service) bool {
-	sharesFile := slices.ContainsFunc(p.others, func(other service) bool {
-		return other.name != s.name && overlap(envFilesOf(s.spec), envFilesOf(other.spec))
+	sharesFile := slices.ContainsFunc(p.otherServices, func(other service) bool {
+		return other.name != s.name && shareAny(envFilesOf(s.spec), envFilesOf(other.spec))
 	})
 	if sharesFile {
 		s.env = p.source.OwnEnvironment(s.name)
@@ -121,14 +124,14 @@ func (p *project) dependsOnServer(s service) bool {
 // NATS address and depends on a client is not a side job.
 func (p *project) isSideJob(s service) bool {
 	var sharesCode bool
-	for _, other := range p.others {
+	for _, other := range p.otherServices {
 		if !p.dependsOnServer(other) && !p.hasOwnAddress(other) {
 			continue
 		}
 		if _, dependsOn := s.spec.DependsOn[other.name]; dependsOn && slices.Contains(s.protocols, overNATS) {
 			return false
 		}
-		sharesCode = sharesCode || overlap(p.codePaths(s), p.codePaths(other))
+		sharesCode = sharesCode || shareAny(p.codePaths(s), p.codePaths(other))
 	}
 	return sharesCode
 }
@@ -136,44 +139,46 @@ func (p *project) isSideJob(s service) bool {
 // hasServerAddress reports whether the scanned code contains the NATS address of one of the project's servers.
 func (p *project) hasServerAddress(c codeEvidence) bool {
 	return slices.ContainsFunc(p.servers, func(server service) bool {
-		return slices.Contains(server.addressesIn(c.addresses...), overNATS)
+		return slices.Contains(server.protocolsIn(c.addresses...), overNATS)
 	})
 }
 
 // codePaths returns the files and directories that hold a service's code, judging by its Dockerfile and bind
 // mounts.
 func (p *project) codePaths(s service) (paths []string) {
-	for _, other := range p.others { // another service may build the image that s runs
+	for _, other := range p.otherServices { // another service may build the image that s runs
 		if s.spec.Build == nil && other.spec.Build != nil && other.spec.Image == s.spec.Image {
 			s = other
 		}
 	}
 	if b := s.spec.Build; b != nil {
-		if own := filepath.Dir(dockerfileOf(b)); own != b.Context && p.code.at(own).found {
+		if own := filepath.Dir(dockerfileOf(b)); own != b.Context && p.codeIndex.scan(own).hasSource {
 			return []string{own} // one of several programs in the context
 		}
-		paths = slices.Clone(s.copied)
-		if !slices.ContainsFunc(paths, func(path string) bool { return p.code.at(path).found }) && s.copiesUnbuilt {
+		paths = slices.Clone(s.copiedPaths) // what the Dockerfile copies into the image
+		// If the image copies only something that is built beforehand, the source may be anywhere in the context.
+		if !slices.ContainsFunc(paths, func(path string) bool { return p.codeIndex.scan(path).hasSource }) &&
+			s.copiesUnbuilt {
 			paths = append(paths, b.Context)
 		}
 	}
 	for _, v := range s.spec.Volumes {
-		if v.Type == types.VolumeTypeBind && (isBelow(p.WorkingDir, v.Source) || isBelow(p.code.root, v.Source)) {
+		if v.Type == types.VolumeTypeBind && (isBelow(p.WorkingDir, v.Source) || isBelow(p.codeIndex.root, v.Source)) {
 			paths = append(paths, v.Source)
 		}
 	}
 	return paths
 }
 
-func (p *project) codeOf(s service) (all codeEvidence) {
+func (p *project) codeEvidenceOf(s service) (all codeEvidence) {
 	for _, path := range p.codePaths(s) {
-		all.add(p.code.at(path))
+		all.add(p.codeIndex.scan(path))
 	}
 	return all
 }
 
-// copiesNATSCode reports whether anything that the service's Dockerfile copies mentions NATS. Unlike codeOf, it
+// copiesNATSCode reports whether anything that the service's Dockerfile copies mentions NATS. Unlike codeEvidenceOf, it
 // always includes libraries shared with other services.
 func (p *project) copiesNATSCode(s service) bool {
-	return slices.ContainsFunc(s.copied, func(path string) bool { return p.code.at(path).usesNATS })
+	return slices.ContainsFunc(s.copiedPaths, func(path string) bool { return p.codeIndex.scan(path).usesNATS })
 }

@@ -10,6 +10,10 @@ import (
 	"github.com/unibus/unibus/sut/cluster/natsconf"
 )
 
+// This file turns the servers that 'chaos init' has discovered in a user's project into the 'cluster' key of the
+// experiment file that it writes (the Draft). A site is one cluster or standalone server. The first site is the
+// main one, and the others are joined to it by gateways or leaf node connections.
+
 // clusterSection is the experiment's 'cluster' key.
 type clusterSection struct {
 	Main              siteKeys            `yaml:",inline"`
@@ -49,19 +53,24 @@ type nodeKeys struct {
 // clusterSection builds the 'cluster' key. Settings common to all nodes appear once, and the differences go
 // under 'nodes'.
 func (d *Draft) clusterSection() clusterSection {
-	main, servers := d.sites[0], d.servers()
+	main := d.sites[0]
+	servers := d.servers()
 	var nodes []nodeKeys
 	for _, s := range servers {
-		nodes = append(nodes, nodeKeys{s.release, d.rel(s.config), d.secrets.hideArgs(s.args), d.hideEnv(s.env), s.tags})
+		// Paths become relative to the experiment, and secrets are replaced with references to variables.
+		nodes = append(nodes, nodeKeys{Server: s.release, Config: d.rel(s.config), Args: d.secrets.hideArgs(s.args),
+			Env: d.hideEnv(s.env), Tags: s.tags})
 	}
 	c := clusterSection{Nodes: map[string]nodeKeys{}}
 	c.Main = siteKeys{Name: main.name, Size: len(main.servers), Domain: servers[0].domain, Shared: commonKeys(nodes)}
 	for _, s := range servers {
-		c.Volatile = c.Volatile || s.volatile
-		if own := s.certificate; d.hasApps() && own.Cert != "" && own.Key != "" && !slices.Contains(c.Certificates, own) {
+		c.Volatile = c.Volatile || s.storeOnTmpfs // a store on a tmpfs
+		own := s.certificate
+		hasKeyPair := own.Cert != "" && own.Key != ""
+		if d.hasApps() && hasKeyPair && !slices.Contains(c.Certificates, own) {
 			c.Certificates = append(c.Certificates, own)
 			for _, file := range []string{own.Cert, own.Key, cmp.Or(own.CA, own.Cert)} {
-				d.awaitFile(filepath.Join(filepath.Dir(d.path), file))
+				d.noteMissingFile(filepath.Join(filepath.Dir(d.path), file)) // asks the user for the file if it is missing
 			}
 		}
 	}
@@ -76,12 +85,14 @@ func (d *Draft) clusterSection() clusterSection {
 			c.Gateways = append(c.Gateways, keys)
 			continue
 		}
-		if keys.Hub = d.hubOf(s); s.servers[0].domain != c.Main.Domain {
+		keys.Hub = d.hubOf(s)
+		if s.servers[0].domain != c.Main.Domain {
 			keys.Domain = s.servers[0].domain
 		}
 		c.Leafs = append(c.Leafs, keys)
 	}
-	if servers[0].value("operator") != "" {
+	// In operator mode, test clients can log in only with the user's .creds files.
+	if servers[0].configValue("operator") != "" {
 		d.chooseCredentials(&c, servers[0])
 	}
 	return c
@@ -91,7 +102,8 @@ func (d *Draft) clusterSection() clusterSection {
 // share.
 func commonKeys(nodes []nodeKeys) nodeKeys {
 	common := nodes[0]
-	common.Env, common.Tags = maps.Clone(common.Env), nil
+	common.Env = maps.Clone(common.Env)
+	common.Tags = nil
 	for _, n := range nodes {
 		if n.Config != common.Config {
 			common.Config = ""
@@ -130,7 +142,7 @@ func (d *Draft) chooseCredentials(c *clusterSection, s *server) {
 	for _, file := range d.credentials {
 		config, _, err := natsconf.Source{File: s.config, Env: s.env, Credentials: file}.Read()
 		switch {
-		case err != nil:
+		case err != nil: // not valid for this configuration
 		case config.Account == config.System:
 			c.SystemCredentials = cmp.Or(c.SystemCredentials, d.rel(file))
 		case c.Credentials == "":

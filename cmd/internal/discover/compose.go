@@ -13,6 +13,10 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
+// This file lets 'chaos init' derive an experiment from the user's Compose files. It loads the files as a project,
+// separates the nats-server services from the rest, and adds the servers and their clients to the Draft, which is the
+// experiment being written. "A run" is a later 'chaos run' of that experiment.
+
 // service is a Compose service, combined with what its Dockerfile says about the image.
 type service struct {
 	container
@@ -20,25 +24,34 @@ type service struct {
 	// hosts lists the names and addresses by which other services reach this one. Some may be empty.
 	hosts []string
 
-	protocols []protocol // the protocols for which the service has a server's address
-	role      role
-	// untested is set for a service outside the tested cluster. For a client, it lists the servers that the
-	// client uses. For a server, it lists the members of the server's site.
-	untested []string
+	protocols  []protocol       // the protocols for which the service has a server's address
+	likelihood clientLikelihood // how likely the service is to be a NATS client
+	// untestedServers is set for a service outside the tested cluster. For a client, it lists the servers that the
+	// client uses. For a server, it lists the members of the server's own cluster.
+	untestedServers []string
 	buildInputs
 }
 
 // composeSource is the part of a run's Compose reader that this package uses. Sharing that code keeps the draft
 // consistent with what a run expects and refuses.
 type composeSource interface {
+	// Uses reports whether the Compose files suggest that the service connects to the server.
 	Uses(service, server string) bool
+	// OwnEnvironment returns the service's variables without those from env files.
 	OwnEnvironment(service string) types.Mapping
+	// WithReferences loads the project again, with ${NAME} left in place of the variables that have no value yet.
 	WithReferences(context.Context) (*types.Project, error)
+	// Assumed returns the value that stands in for a variable, and whether the variable has no real value.
 	Assumed(name string) (value string, ok bool)
+	// Sample returns the template for a missing env file, or "".
 	Sample(file string) string
+	// Advice tells the user how to supply the named variables in an env file.
 	Advice(file string, names []string) string
+	// Restart returns the service's restart policy in the experiment's terms.
 	Restart(types.ServiceConfig) string
+	// HostRisk says how the service could act on the host, or returns "".
 	HostRisk(service string) string
+	// Override returns a Compose file that removes the settings that a run refuses, and describes the changes.
 	Override(services, servers []string) (file string, open, settled []string)
 }
 
@@ -48,19 +61,19 @@ type project struct {
 	doc             document
 	paths, profiles []string
 	// envFiles lists the env files that were read, and missing the required ones that do not exist.
-	envFiles, missing []string
-	servers, others   []service
-	guessed           []string // services whose prebuilt image is guessed to be the application
-	source            composeSource
-	code              codeIndex
-	files             []string // all Compose files, including those from 'include' and 'extends'
+	envFiles, missingEnvFiles []string
+	servers, otherServices    []service // the services that run nats-server, and the rest
+	guessedClients            []string  // services whose prebuilt image is guessed to be the application
+	source                    composeSource
+	codeIndex                 codeIndex
+	files                     []string // all Compose files, including those from 'include' and 'extends'
 
 	// dotEnv is the path of the project's .env file, which may not exist.
 	dotEnv string
-	// unset lists the variables with neither a value nor a default. madeUp lists the required variables for
+	// unsetVars lists the variables with neither a value nor a default. assumedVars lists the required variables for
 	// which the reader had to invent a value.
-	unset, madeUp []string
-	needsValues   bool // Compose cannot load the project until the user supplies values
+	unsetVars, assumedVars []string
+	needsValues            bool // Compose cannot load the project until the user supplies values
 }
 
 // readProject loads the Compose files at paths with the given profiles, and classifies the services. doc is the
@@ -74,9 +87,9 @@ func (x codeIndex) readProject(ctx context.Context, doc document, paths, profile
 	if err != nil {
 		return nil, err
 	}
-	p := &project{Project: source.Project, doc: doc, paths: paths, envFiles: source.EnvFiles, missing: source.Missing,
-		source: source, code: x, files: source.Files, dotEnv: source.DotEnv, unset: source.Unset,
-		madeUp: source.StoodIn, needsValues: source.NeedsValues}
+	p := &project{Project: source.Project, doc: doc, paths: paths, envFiles: source.EnvFiles,
+		missingEnvFiles: source.Missing, source: source, codeIndex: x, files: source.Files, dotEnv: source.DotEnv,
+		unsetVars: source.Unset, assumedVars: source.StoodIn, needsValues: source.NeedsValues}
 	p.profiles = slices.DeleteFunc(slices.Clone(p.Profiles), func(name string) bool { return name == "" })
 	for _, name := range p.ServiceNames() {
 		image, err := imageOf(p.Services[name])
@@ -84,52 +97,58 @@ func (x codeIndex) readProject(ctx context.Context, doc document, paths, profile
 			return nil, err
 		}
 		switch s := newService(p.Project, p.Services[name], image); {
-		case s.spec.GetScale() == 0:
+		case s.spec.GetScale() == 0: // Compose starts no container for it
 		case s.isServer():
 			p.servers = append(p.servers, s)
 		default:
-			p.others = append(p.others, s)
+			p.otherServices = append(p.otherServices, s)
 		}
 	}
-	for i, s := range p.others {
-		p.others[i].protocols = p.protocolsOf(s)
+	for i, s := range p.otherServices {
+		p.otherServices[i].protocols = p.protocolsOf(s)
 	}
-	for i, s := range p.others {
-		p.others[i].role = p.roleOf(s)
+	for i, s := range p.otherServices {
+		// This needs the protocols, which the previous loop has set.
+		p.otherServices[i].likelihood = p.likelihoodOf(s)
 	}
 	return p, nil
 }
 
 // addProject adds the chosen project's servers and application to the draft.
 func (d *Draft) addProject(ctx context.Context, p *project) error {
-	written, err := p.source.WithReferences(ctx)
+	// A variable without a value was loaded as a stand-in or as empty. The experiment must refer to the variable
+	// instead, so the servers' commands and environments are taken from a second load that keeps ${NAME}.
+	withRefs, err := p.source.WithReferences(ctx)
 	if err != nil {
 		return err
 	}
 	for _, file := range p.envFiles {
 		text, _ := spelling.ReadFile(file, maxFileBytes) // the Compose reader has already read this file
-		d.secrets.offer(file, text)
+		d.secrets.addUserEnvFile(file, text)
 	}
 	d.noteProtocols(p)
 	if len(p.DisabledServices) > 0 {
 		d.note(LeftOut, "%s: their profiles are not active", listNames(p.DisabledServiceNames()))
 	}
 	var servers []*server
-	services := map[*server]service{}
+	serviceOf := map[*server]service{}
 	for _, s := range p.servers {
-		if err := p.restoreReferences(&s, written.Services[s.name]); err != nil {
+		if err := p.restoreReferences(&s, withRefs.Services[s.name]); err != nil {
 			return err
 		}
 		for range min(s.spec.GetScale(), maxReplicas) {
 			found := d.serverIn(s.container, s.hosts...)
-			servers, services[found] = append(servers, found), s
+			servers = append(servers, found)
+			serviceOf[found] = s
 		}
 	}
-	unlinked := d.adoptLinked(strings.Join(p.ComposeFiles, ", ")+": ",
+	// Only the main cluster, and the leaf nodes and gateways linked to it, are tested. The main cluster is the
+	// largest; the order by client count breaks ties.
+	unlinked := d.addLinkedSites(strings.Join(p.ComposeFiles, ", ")+": ",
 		p.sortByClientCount(groupSites(servers, joinedByRoutes)))
 	for _, s := range d.servers() {
-		d.referToAwaited(p, s, services[s])
-		d.checkStore(p.Project, services[s], s)
+		d.referToUnsetVars(p, s, serviceOf[s])
+		d.checkStore(p.Project, serviceOf[s], s)
 	}
 	p.separateUntested(d.servers(), unlinked)
 	if d.App == "" {
@@ -137,7 +156,7 @@ func (d *Draft) addProject(ctx context.Context, p *project) error {
 	}
 	d.restarts = p.clientPolicies()
 	d.noteUntested(p, unlinked)
-	d.awaitVariables(p)
+	d.noteMissingVariables(p)
 	return nil
 }
 
@@ -145,14 +164,18 @@ func (d *Draft) addProject(ctx context.Context, p *project) error {
 // also discards the image's command.
 func newService(p *types.Project, spec types.ServiceConfig, image stage) service {
 	if spec.Entrypoint != nil {
-		image.entrypoint, image.command = spec.Entrypoint, nil
+		image.entrypoint = spec.Entrypoint
+		image.command = nil
 	}
 	if spec.Command != nil {
 		image.command = spec.Command
 	}
 	s := service{container: image.container, spec: spec, hosts: []string{spec.Name, spec.ContainerName, spec.Hostname}}
-	s.name, s.buildInputs, s.workdir = spec.Name, image.buildInputs, cmp.Or(spec.WorkingDir, s.workdir)
-	s.command, s.mounts = slices.Concat(image.entrypoint, image.command), append(s.mounts, mountsOf(p, spec)...)
+	s.name = spec.Name
+	s.buildInputs = image.buildInputs
+	s.workdir = cmp.Or(spec.WorkingDir, s.workdir)
+	s.command = slices.Concat(image.entrypoint, image.command)
+	s.mounts = append(s.mounts, mountsOf(p, spec)...)
 	maps.Copy(s.env, spec.Environment.ToMapping())
 	for _, network := range spec.Networks {
 		if network != nil {
@@ -172,8 +195,11 @@ func mountsOf(p *types.Project, spec types.ServiceConfig) (mounts []mount) {
 	}
 	add := func(dir string, ref types.FileReferenceConfig, file types.FileObjectConfig) {
 		if !file.External {
-			mounts = append(mounts, mount{container{workdir: dir}.abs(cmp.Or(ref.Target, ref.Source)), file.File,
-				cmp.Or(file.Content, p.Environment[file.Environment])})
+			mounts = append(mounts, mount{
+				target:  container{workdir: dir}.abs(cmp.Or(ref.Target, ref.Source)),
+				source:  file.File,
+				content: cmp.Or(file.Content, p.Environment[file.Environment]),
+			})
 		}
 	}
 	for _, ref := range spec.Configs {

@@ -13,7 +13,8 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// This file chooses the Compose files and profiles that start the servers and their clients.
+// 'chaos init' drafts an experiment from the user's repository. This file chooses the Compose files and profiles,
+// together called a project, that start the NATS servers and their clients (the application).
 //
 // A repository often has several Compose files: a base, overlays, and alternatives for other environments. Each
 // file is first loaded alone. A file with servers is then extended greedily with the profiles and files that
@@ -50,7 +51,7 @@ func (p *project) completeness() int {
 // isFragment reports whether some service has no image, build or provider, which means that the project's files
 // are overlays that need a base file.
 func (p *project) isFragment() bool {
-	return slices.ContainsFunc(p.others, func(s service) bool {
+	return slices.ContainsFunc(p.otherServices, func(s service) bool {
 		return s.spec.Image == "" && s.spec.Build == nil && s.spec.Provider == nil
 	})
 }
@@ -77,11 +78,11 @@ func (d *Draft) readCandidate(ctx context.Context, doc document) candidate {
 	if doc.isDefault() {
 		path = filepath.Dir(path) // so that Compose also applies the override file or COMPOSE_FILE
 	}
-	p, err := d.code.readProject(ctx, doc, []string{path}, nil)
+	p, err := d.code.readProject(ctx, doc, []string{path}, nil) // no profiles yet
 	if err == nil {
 		p = p.withProfiles(ctx)
 	}
-	return candidate{doc, p, err}
+	return candidate{document: doc, alone: p, err: err}
 }
 
 // addComposeFiles chooses the most complete project that docs can form, and adds it to the draft. A file that
@@ -96,13 +97,16 @@ func (d *Draft) addComposeFiles(ctx context.Context, docs []document) error {
 	var best *project
 	var broken error
 	for _, c := range candidates {
+		// Stop if another source has already supplied the servers, or if no project can be better.
 		if len(d.sites) > 0 || best.completeness() == hasApplication {
 			break
 		}
 		mayHaveServers := c.mentionsNATS() || includePattern.Match(c.text)
-		if c.err != nil && best == nil && mayHaveServers && strings.Contains(filepath.Base(c.path), "compose") {
-			broken = cmp.Or(broken, fmt.Errorf("read %s: %w. Mend that, or name another source with --from",
-				c.path, c.err))
+		isBrokenCompose := c.err != nil && strings.Contains(filepath.Base(c.path), "compose")
+		if best == nil && isBrokenCompose && mayHaveServers {
+			if broken == nil {
+				broken = fmt.Errorf("read %s: %w. Fix the file, or choose another source with --from", c.path, c.err)
+			}
 			// Do not fall back to a later file if the default file is broken.
 			if c.isDefault() {
 				break
@@ -118,7 +122,7 @@ func (d *Draft) addComposeFiles(ctx context.Context, docs []document) error {
 	if best == nil && broken != nil {
 		return broken
 	}
-	if best != nil && d.App == "" {
+	if best != nil && d.App == "" { // the user has not named the application with --app
 		best = d.withNeighbours(ctx, best, candidates)
 	}
 	d.noteUnused(candidates, best)
@@ -150,7 +154,7 @@ func (d *Draft) noteUnused(candidates []candidate, chosen *project) {
 			withServers = append(withServers, c.path)
 		case chosen == nil:
 			without = append(without, c.path)
-			d.awaitVariables(c.alone)
+			d.noteMissingVariables(c.alone)
 		case len(c.alone.newClients(chosen)) > 0:
 			withClients = append(withClients, c.path)
 		}
@@ -172,6 +176,7 @@ func (p *project) withOverlays(ctx context.Context, candidates []candidate) *pro
 		sameDir := filepath.Dir(c.path) == p.WorkingDir
 		// Two self-contained projects that both have servers are alternatives, and must not be merged.
 		isAlternative := c.alone.completeness() > hasNothing && !c.alone.isFragment() && !p.isFragment()
+		// A file from another directory is tried only while the application is still missing.
 		if p.loads(c.path) || isAlternative || !sameDir && p.completeness() == hasApplication {
 			continue
 		}
@@ -183,7 +188,7 @@ func (p *project) withOverlays(ctx context.Context, candidates []candidate) *pro
 		if sameDir && (c.isDefault() || p.isFragment()) {
 			paths = append([]string{c.path}, p.ComposeFiles...)
 		}
-		next, err := p.code.readProject(ctx, p.doc, paths, p.profiles)
+		next, err := p.codeIndex.readProject(ctx, p.doc, paths, p.profiles)
 		if err != nil || next.isFragment() {
 			continue
 		}
@@ -251,9 +256,11 @@ func (p *project) withProfiles(ctx context.Context) *project {
 	best := p
 	for _, profile := range profiles[:min(len(profiles), maxProfiles)] {
 		next := p.withProfile(ctx, profile)
-		if next.improves(p) && cmp.Or(next.completeness()-best.completeness(),
+		preference := cmp.Or( // the first difference decides; positive if next is better
+			next.completeness()-best.completeness(),
 			len(next.applications())-len(best.applications()),
-			len(best.Services)-len(next.Services)) > 0 {
+			len(best.Services)-len(next.Services))
+		if next.improves(p) && preference > 0 {
 			best = next
 		}
 	}
@@ -270,13 +277,14 @@ func (p *project) withProfile(ctx context.Context, profile string) *project {
 		return p
 	}
 	profiles := slices.Sorted(slices.Values(append(slices.Clip(p.profiles), profile)))
-	next, err := p.code.readProject(ctx, p.doc, p.paths, profiles)
+	next, err := p.codeIndex.readProject(ctx, p.doc, p.paths, profiles)
 	if err != nil {
 		return p
 	}
 	for _, name := range next.DisabledServiceNames() {
-		if slices.ContainsFunc(next.others, func(s service) bool { return s.spec.DependsOn[name].Required }) {
-			return next.withProfile(ctx, cmp.Or(next.DisabledServices[name].Profiles...))
+		if slices.ContainsFunc(next.otherServices, func(s service) bool { return s.spec.DependsOn[name].Required }) {
+			firstProfile := cmp.Or(next.DisabledServices[name].Profiles...)
+			return next.withProfile(ctx, firstProfile)
 		}
 	}
 	return next
@@ -289,7 +297,9 @@ func (p *project) improves(old *project) bool {
 		return p.completeness() > hasNothing
 	}
 	added := p.newClients(old)
-	if slices.ContainsFunc(added, func(s service) bool { return slices.ContainsFunc(old.others, s.conflictsWith) }) {
+	if slices.ContainsFunc(added, func(s service) bool {
+		return slices.ContainsFunc(old.otherServices, s.conflictsWith)
+	}) {
 		return false
 	}
 	if len(added) > 0 && !slices.ContainsFunc(added, p.reachesServer) {
@@ -308,13 +318,13 @@ func (p *project) newClients(old *project) []service {
 // connection.
 func (p *project) reachesServer(s service) bool {
 	return s.spec.NetworkMode != "" || slices.ContainsFunc(p.servers, func(server service) bool {
-		return server.spec.NetworkMode != "" || overlap(s.spec.NetworksByPriority(), server.spec.NetworksByPriority())
+		return server.spec.NetworkMode != "" || shareAny(s.spec.NetworksByPriority(), server.spec.NetworksByPriority())
 	})
 }
 
 // conflictsWith reports whether two services cannot run at the same time.
 func (s service) conflictsWith(other service) bool {
-	return overlap(s.exclusiveResources(), other.exclusiveResources())
+	return shareAny(s.exclusiveResources(), other.exclusiveResources())
 }
 
 // exclusiveResources returns the container name and the published ports, which no two containers can share.
@@ -326,7 +336,7 @@ func (s service) exclusiveResources() []string {
 	return exclusive
 }
 
-// overlap reports whether a and b have a non-empty string in common.
-func overlap(a, b []string) bool {
+// shareAny reports whether a and b have a non-empty string in common.
+func shareAny(a, b []string) bool {
 	return slices.ContainsFunc(a, func(item string) bool { return item != "" && slices.Contains(b, item) })
 }

@@ -11,6 +11,9 @@ import (
 
 // This file infers a cluster from plain nats-server configuration files. A folder may hold one file per node,
 // one file for all nodes, included fragments, alternatives, and the configurations of unrelated programs.
+//
+// The files are grouped into sites, each a cluster or a standalone server. The sites are added to the Draft, which is
+// the experiment that 'chaos init' is writing, and each guess is noted in the report for the user.
 
 var (
 	// natsPattern recognises a nats-server configuration by its keys or file name, even if it does not parse.
@@ -28,14 +31,14 @@ func (d *Draft) addConfigs(docs []document) {
 		return
 	}
 	sites := groupSites(servers, sameClusterConfigs)
-	given := map[*site]int{}
+	filesIn := map[*site]int{}
 	for _, c := range sites {
-		given[c] = len(c.servers)
+		filesIn[c] = len(c.servers)
 		c.growTo(c.size())
 	}
-	d.adopt("", sites)
+	d.addSites("" /* no prefix for the notes */, sites) // keeps the largest site, and the leaf and gateway sites
 	for _, c := range d.sites {
-		if len(c.servers) > given[c] {
+		if len(c.servers) > filesIn[c] {
 			d.note(Guessed, "%s for %s, by its routes; 'size' changes that", plural(len(c.servers), "node"), c.names())
 		}
 	}
@@ -48,10 +51,11 @@ func (d *Draft) addConfigs(docs []document) {
 // parseConfigs returns a server for each nats-server configuration that is neither included by another nor used
 // by a known server. Broken configurations are dropped unless all are broken.
 func (d *Draft) parseConfigs(docs []document) (servers []*server) {
-	broken, used := map[*server]error{}, map[string]bool{}
+	broken := map[*server]error{}
+	used := map[string]bool{}
 	use := func(files []string) {
 		for _, file := range files {
-			used[resolved(file)] = true
+			used[resolveSymlinks(file)] = true
 		}
 	}
 	for _, s := range d.servers() {
@@ -60,12 +64,13 @@ func (d *Draft) parseConfigs(docs []document) (servers []*server) {
 	for _, doc := range docs {
 		s := &server{name: doc.path, config: doc.path}
 		broken[s] = s.parse()
-		if s.parsed.Plausible || natsPattern.Match(doc.text) || natsPattern.MatchString(filepath.Base(doc.path)) {
+		hasNATSKeys := s.parsed.Plausible // most top-level keys are nats-server settings
+		if hasNATSKeys || natsPattern.Match(doc.text) || natsPattern.MatchString(filepath.Base(doc.path)) {
 			servers = append(servers, s)
 			use(s.parsed.Includes)
 		}
 	}
-	servers = slices.DeleteFunc(servers, func(s *server) bool { return used[resolved(s.config)] })
+	servers = slices.DeleteFunc(servers, func(s *server) bool { return used[resolveSymlinks(s.config)] })
 	if !slices.ContainsFunc(servers, func(s *server) bool { return broken[s] == nil }) {
 		return servers // keep them, so that the experiment is rejected instead of passing with default settings
 	}
@@ -77,7 +82,8 @@ func (d *Draft) parseConfigs(docs []document) (servers []*server) {
 	})
 }
 
-func resolved(path string) string {
+// resolveSymlinks follows the symbolic links in path, so that a file is recognised under any of its names.
+func resolveSymlinks(path string) string {
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		return target
 	}
@@ -94,14 +100,14 @@ func sameClusterConfigs(a, b *server) bool {
 	clustered := a.parsed.Settings["cluster"] != nil && b.parsed.Settings["cluster"] != nil
 	identity := func(s *server) [3]string {
 		return [3]string{
-			cmp.Or(s.setting("server_name")...), cmp.Or(s.setting("listen")...), cmp.Or(s.setting("port")...)}
+			cmp.Or(s.configValues("server_name")...), cmp.Or(s.configValues("listen")...), cmp.Or(s.configValues("port")...)}
 	}
 	distinct := identity(a) != identity(b) || !slices.Equal(a.routes, b.routes)
 	switch {
-	case a.cluster != b.cluster || a.leaf != b.leaf:
+	case a.cluster != b.cluster || a.isLeaf != b.isLeaf:
 		return false
-	case !clustered:
-		return numbered && !a.leaf
+	case !clustered: // without cluster settings, only numbered file names suggest a cluster
+		return numbered && !a.isLeaf
 	}
 	return numbered || near && distinct
 }
@@ -113,12 +119,12 @@ func (c *site) size() int {
 	if len(c.servers) > 1 || len(s.routes) == 0 {
 		return max(len(c.servers), len(s.routes))
 	}
-	return max(cluster.DefaultSize, len(s.routes)|1)
+	return max(cluster.DefaultSize, len(s.routes)|1) // |1 rounds up to an odd number
 }
 
 // growTo appends copies of the first server until the site has size servers.
 func (c *site) growTo(size int) {
-	for len(c.servers) < min(size, maxReplicas) {
+	for len(c.servers) < min(size, maxReplicas) { // maxReplicas only guards against absurd sizes
 		c.servers = append(c.servers, new(*c.servers[0]))
 	}
 }

@@ -21,6 +21,10 @@ import (
 // This file works out how nats-server runs in a container (its release, flags, environment and configuration
 // files) and translates the container's paths into paths on this machine. Compose and Kubernetes share this
 // code.
+//
+// The result goes into a Draft: the experiment file that 'chaos init' is writing, with a report of notes on what
+// was guessed or left out. A variable or file is awaited if the deployment needs it and the user has yet to supply
+// it.
 
 const (
 	maxReplicas = 100 // the most replicas read from one service; a test allows fewer
@@ -45,8 +49,8 @@ type container struct {
 	name, image, workdir string
 	command              []string // includes the entrypoint, if it is known
 	env                  map[string]string
-	mounts               []mount // later mounts shadow earlier ones
-	awaited              awaited
+	mounts               []mount        // later mounts shadow earlier ones
+	unsetVars            unsetVariables // the variables that have no value yet
 }
 
 // mount is a file or directory at target in a container. It is backed by the path source on this machine or, if
@@ -63,8 +67,8 @@ func (c container) abs(name string) string {
 	return path.Join("/", c.workdir, name)
 }
 
-// file returns the source or content of the file that the container sees at the path name.
-func (c container) file(name string) (mount, bool) {
+// lookupFile returns the source or content of the file that the container sees at the path name.
+func (c container) lookupFile(name string) (mount, bool) {
 	for _, m := range slices.Backward(c.mounts) {
 		below := relativeTo(m.target, c.abs(name))
 		if m.source == "" && below == "." {
@@ -77,13 +81,13 @@ func (c container) file(name string) (mount, bool) {
 	return mount{}, false
 }
 
-// expectedFile is like [container.file], but for a missing file under a mount it returns the path at which the
+// expectedFile is like [container.lookupFile], but for a missing file under a mount it returns the path at which the
 // user must create the file.
 func (c container) expectedFile(name string) (mount, bool) {
 	if name == "" {
 		return mount{}, false
 	}
-	if m, ok := c.file(name); ok {
+	if m, ok := c.lookupFile(name); ok {
 		return m, ok
 	}
 	for _, m := range slices.Backward(c.mounts) {
@@ -112,18 +116,21 @@ var serverCall = regexp.MustCompile(`(?m)(?:^|[\s/;&])nats-server(?:[ \t]+(.*))?
 // serverArgs returns the arguments that nats-server receives in c. It strips the entrypoint and any wrappers,
 // and extracts the arguments from a shell script if there is one.
 func (d *Draft) serverArgs(c container) []string {
-	parser := shellwords.Parser{ParseEnv: true, Getenv: c.variable}
-	words, line := c.substituteAssumed(c.command), cmp.Or(c.awaited.env[extraArgs], c.env[extraArgs])
+	parser := shellwords.Parser{ParseEnv: true, Getenv: c.expandVariable}
+	// Flags shape the experiment, so awaited variables in them get assumed values now.
+	words := c.substituteAssumed(c.command)
+	line := cmp.Or(c.unsetVars.env[extraArgs], c.env[extraArgs])
 	if call := serverCall.FindStringSubmatch(strings.ReplaceAll(shellScript(c.command), "\\\n", " ")); call != nil {
 		d.note(Guessed, "the flags of %s, from its shell script; the rest of the script is not run", c.name)
 		words, line = nil, call[1]
 	}
+	// Drop the words before the first flag: the program and its wrappers.
 	for ; len(words) > 0 && !strings.HasPrefix(words[0], "-"); words = words[1:] {
 		if name := path.Base(words[0]); name != "nats-server" && name != "docker-entrypoint.sh" {
 			d.note(LeftOut, "what %s does in %s before nats-server starts", c.command[0], c.name)
 		}
 		if shellScript(words) != "" {
-			return nil
+			return nil // what follows belongs to a shell, not to nats-server
 		}
 	}
 	more, err := parser.Parse(line)
@@ -138,10 +145,10 @@ func (d *Draft) serverArgs(c container) []string {
 func (d *Draft) serverIn(c container, hosts ...string) *server {
 	s := &server{name: c.name, hosts: hosts, args: d.serverArgs(c), env: maps.Clone(c.env)}
 	s.release = d.releaseOf(c.image)
-	config := s.cutFlag("c", "config")
+	config := s.cutFlag("c", "config") // removes the flag from s.args, and returns its value
 	for _, name := range imageConfigs {
-		switch _, ok := c.file(name); {
-		case !ok || config != "":
+		switch _, ok := c.lookupFile(name); {
+		case !ok || config != "": // nothing is mounted there, or the configuration is already known
 		case len(c.command) == 0 && c.readsConfig(name):
 			config = name
 		default:
@@ -150,13 +157,14 @@ func (d *Draft) serverIn(c container, hosts ...string) *server {
 		}
 	}
 	s.cluster = s.cutFlag("cluster_name")
-	given := len(s.args)
-	s.store = s.cutFlag("sd", "store_dir")
-	s.port, s.monitor = s.cutFlag("p", "port"), s.cutFlag("m", "http_port")
+	argsBefore := len(s.args)
+	s.storeDir = s.cutFlag("sd", "store_dir")
+	s.port, s.monitorPort = s.cutFlag("p", "port"), s.cutFlag("m", "http_port")
 	if routes := s.cutFlag("routes"); routes != "" {
 		s.routes = hostsOf(strings.Split(routes, ","))
 	}
-	if s.cutFlag(placementFlags...); len(s.args) < given {
+	s.cutFlag(placementFlags...)
+	if len(s.args) < argsBefore {
 		d.note(LeftOut, "flags for addresses, routes, server names and the store: the test chooses them")
 	}
 	s.args = withoutEmpty(s.args)
@@ -164,17 +172,21 @@ func (d *Draft) serverIn(c container, hosts ...string) *server {
 		d.findConfig(s, c, c.abs(config))
 	}
 	d.dropUnusedVariables(s)
-	s.port = cmp.Or(s.port, s.value("port"), portOf(s.value("listen")))
-	s.monitor = cmp.Or(s.monitor, s.value("http_port"), s.value("monitor_port"), portOf(s.value("http")))
+	// Flags take precedence over the configuration file, which s.configValue reads.
+	s.port = cmp.Or(s.port, s.configValue("port"), portOf(s.configValue("listen")))
+	s.monitorPort = cmp.Or(s.monitorPort, s.configValue("http_port"), s.configValue("monitor_port"),
+		portOf(s.configValue("http")))
 	// Read the TLS flags from a copy, so that they stay in s.args.
 	flags := *s
 	file := func(flag, key string) string {
-		if m, _ := c.expectedFile(cmp.Or(flags.cutFlag(flag), s.value("tls", key))); m.source != "" {
+		if m, _ := c.expectedFile(cmp.Or(flags.cutFlag(flag), s.configValue("tls", key))); m.source != "" {
 			return d.rel(m.source)
 		}
 		return ""
 	}
-	s.certificate = certificate{file("tlscert", "cert_file"), file("tlskey", "key_file"), file("tlscacert", "ca_file")}
+	s.certificate = certificate{
+		Cert: file("tlscert", "cert_file"), Key: file("tlskey", "key_file"), CA: file("tlscacert", "ca_file"),
+	}
 	return s
 }
 
@@ -201,13 +213,14 @@ func (d *Draft) findConfig(s *server, c container, config string) {
 	case !slices.Contains(imageConfigs, config):
 		s.config = strings.TrimSuffix(d.path, filepath.Ext(d.path)) + "." + path.Base(c.name) + ".conf"
 		if err := s.parse(); err != nil && !isFile(s.config) {
-			d.await("%s is only in the container of %s: copy it to %s", config, c.name, s.config)
-			d.blocked = true
+			d.noteMissingInput("%s is only in the container of %s: copy it to %s", config, c.name, s.config)
+			d.unloadable = true // the experiment cannot be loaded until then
 		}
 	}
-	if s.unreadable = s.config != "" && s.parsed.Settings == nil; s.unreadable {
+	s.configUnreadable = s.config != "" && s.parsed.Settings == nil
+	if s.configUnreadable {
 		d.note(Guessed, "one cluster and the usual ports for servers whose configuration cannot be read")
-		d.provisional = true
+		d.provisional = true // the next 'chaos init' may replace this draft
 	}
 }
 
@@ -216,6 +229,7 @@ func (d *Draft) findConfig(s *server, c container, config string) {
 // time linking or writing the file that the parser failed to open.
 func (d *Draft) readMounted(s *server, c container, config string) {
 	m, _ := c.expectedFile(config)
+	// mountedFromElsewhere reports whether the container sees another file at the place of a local include.
 	mountedFromElsewhere := func(file string) bool {
 		inside, ok := c.expectedFile(path.Join(path.Dir(config), relativeTo(filepath.Dir(m.source), file)))
 		return ok && inside.source != file
@@ -224,14 +238,14 @@ func (d *Draft) readMounted(s *server, c container, config string) {
 		s.config = m.source
 		missing, lacks := errors.AsType[*fs.PathError](s.parse())
 		if lacks && (missing.Path == m.source || !mountedFromElsewhere(missing.Path)) {
-			d.awaitFile(missing.Path)
+			d.noteMissingFile(missing.Path)
 			return
 		}
 		if !lacks && !slices.ContainsFunc(s.parsed.Includes, mountedFromElsewhere) {
 			return
 		}
 	}
-	root := d.support.path(c.name)
+	root := d.supportDir.path(c.name) // in a directory of generated files next to the experiment
 	s.config = filepath.Join(root, config)
 	for tried := map[string]bool{}; ; {
 		missing, ok := errors.AsType[*fs.PathError](s.parse())
@@ -243,12 +257,12 @@ func (d *Draft) readMounted(s *server, c container, config string) {
 		switch m, ok := c.expectedFile(name); {
 		case !ok:
 		case m.source != "":
-			d.support.link(c.name+name, m.source)
-			d.awaitFile(m.source)
+			d.supportDir.link(c.name+name, m.source)
+			d.noteMissingFile(m.source)
 		case secretWord.MatchString(m.content) || urlSecret.MatchString(m.content):
-			d.support.writeSecret(c.name+name, m.content)
+			d.supportDir.writeSecret(c.name+name, m.content)
 		default:
-			d.support.write(c.name+name, m.content)
+			d.supportDir.write(c.name+name, m.content)
 		}
 	}
 }
@@ -269,6 +283,7 @@ func (d *Draft) dropUnusedVariables(s *server) {
 			unused = append(unused, name)
 		}
 	}
+	// Two are not worth a note: POD_NAME is routine in Kubernetes, and extraArgs has become flags.
 	unused = slices.DeleteFunc(unused, func(name string) bool { return name == "POD_NAME" || name == extraArgs })
 	if len(unused) > 0 {
 		d.note(LeftOut, "variables that no configuration uses: %s", listNames(unused))
@@ -277,6 +292,7 @@ func (d *Draft) dropUnusedVariables(s *server) {
 
 // releaseOf returns the nats-server release for an image, guessing if the tag is not a full version.
 func (d *Draft) releaseOf(image string) string {
+	// For the tag 2.10.22, version[1] is "2.10" and version[2] is ".22". For the tag 2.10, version[2] is "".
 	var version []string
 	if m := serverImage.FindStringSubmatch(image); m != nil {
 		version = versionTag.FindStringSubmatch(m[1])

@@ -95,7 +95,7 @@ type Draft struct {
 
 	path        string // absolute path of the experiment file
 	written     bool   // this draft created the file at path
-	support     supportDir
+	supportDir  supportDir
 	secrets     secrets
 	sites       []*site // the first is the main cluster
 	objects     []objectFile
@@ -105,9 +105,9 @@ type Draft struct {
 	notes       []Note
 	code        codeIndex
 
-	provisional bool   // the sources lack something, so the next draft may replace this one
-	awaited     []Note // what the user must add to the sources
-	blocked     bool   // the experiment cannot be loaded until the user acts on the report
+	provisional   bool   // the sources lack something, so the next draft may replace this one
+	missingInputs []Note // what the user must add to the sources
+	unloadable    bool   // the experiment cannot be loaded until the user acts on the report
 }
 
 // New starts a draft of the experiment at path. If the file exists, New removes it if it is provisional and
@@ -119,8 +119,9 @@ func New(path string) (*Draft, error) {
 		}
 	}
 	path, err := filepath.Abs(path)
-	return &Draft{path: path, support: newSupportDir(path), code: codeIndex{filepath.Dir(path), map[string]codeEvidence{}},
-		secrets: secrets{values: map[string]string{}, awaited: map[string][]string{}}}, err
+	return &Draft{path: path, supportDir: newSupportDir(path),
+		code:    codeIndex{root: filepath.Dir(path), byPath: map[string]codeEvidence{}},
+		secrets: secrets{values: map[string]string{}, unsetVarsByFile: map[string][]string{}}}, err
 }
 
 // Discard removes what the draft has written.
@@ -128,7 +129,7 @@ func (d *Draft) Discard() {
 	if d.written {
 		_ = os.Remove(d.path) // if this fails, the next 'chaos init' reports the leftover file
 	}
-	d.support.remove()
+	d.supportDir.remove()
 }
 
 func (d *Draft) note(o Outcome, format string, args ...any) {

@@ -17,11 +17,12 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// This file approximates what a Dockerfile builds, without running Docker. It follows FROM, ARG, ENV, WORKDIR,
-// COPY, ADD, CMD and ENTRYPOINT, which is enough to find a server's command and configuration and a client's
-// source code.
+// This file helps 'chaos init' to understand a Compose project. It approximates what a service's Dockerfile builds,
+// without running Docker. It follows FROM, ARG, ENV, WORKDIR, COPY, ADD, CMD and ENTRYPOINT, which is enough to find a
+// server's command and configuration and a client's source code.
 
-// stage is what a Dockerfile reveals about one build stage. Copied files are represented as mounts.
+// stage is what a Dockerfile reveals about one build stage. Copied files are represented as the container's mounts,
+// which map a path in the container to a local file.
 type stage struct {
 	container
 	entrypoint []string
@@ -30,7 +31,7 @@ type stage struct {
 
 // buildInputs lists what a stage copies from the build context, directly or through other stages.
 type buildInputs struct {
-	copied        []string
+	copiedPaths   []string
 	copiesUnbuilt bool // it copies something that is not in the context, such as a compiled program
 }
 
@@ -61,7 +62,9 @@ func imageOf(spec types.ServiceConfig) (stage, error) {
 // expansion, which can grow exponentially. file is used only in errors.
 func readDockerfile(b *types.BuildConfig, file, text string) (stage, error) {
 	var budget spelling.Expansion
-	s, name, earlier := stage{container: container{env: map[string]string{}}}, "", map[string]stage{}
+	s := stage{container: container{env: map[string]string{}}}
+	stageName := "" // from "FROM image AS name", or else the image
+	earlier := map[string]stage{}
 	args := b.Args.ToMapping()
 	lookUp := func(name string) (string, bool) {
 		if value, ok := args[name]; ok {
@@ -77,7 +80,7 @@ func readDockerfile(b *types.BuildConfig, file, text string) (stage, error) {
 		expanded, _ := template.SubstituteWithOptions(rest, lookUp, template.WithoutLogging)
 		if len(expanded) > max(maxLine, len(rest)) {
 			return s, fmt.Errorf("%s: variables expand a line to more than the limit of %d KiB", file, maxLine>>10)
-		} else if len(expanded) > maxLine {
+		} else if len(expanded) > maxLine { // it was written that long, which is no error, but too slow to split
 			continue
 		}
 		words, _ := shellwords.Parse(expanded) // a line that only a shell can parse yields no words
@@ -87,18 +90,19 @@ func readDockerfile(b *types.BuildConfig, file, text string) (stage, error) {
 			s.command = execForm(rest)
 		case verb == "ENTRYPOINT":
 			s.entrypoint = execForm(rest)
-		case len(operands) == 0:
-		case copyFromStage.MatchString(rest):
+		case len(operands) == 0: // nothing to interpret
+		case copyFromStage.MatchString(rest): // inherit what that stage took from the build context
 			from := earlier[copyFromStage.FindStringSubmatch(rest)[1]]
-			s.copied = slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.copied, from.copied))))
-			s.copiesUnbuilt = s.copiesUnbuilt || from.copiesUnbuilt || from.copied == nil
+			s.copiedPaths = slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.copiedPaths, from.copiedPaths))))
+			s.copiesUnbuilt = s.copiesUnbuilt || from.copiesUnbuilt || from.copiedPaths == nil // its content is unknown
 		case verb == "ARG":
-			args.Merge(types.NewMapping(operands))
-		case verb == "FROM" && b.Target != "" && name == b.Target:
+			args.Merge(types.NewMapping(operands)) // keeps existing values, so the service's build arguments win
+		case verb == "FROM" && b.Target != "" && stageName == b.Target: // the target stage has just ended
 			return s, nil
 		case verb == "FROM":
-			earlier[name] = s
-			s, name = nextStage(operands[0], earlier), operands[len(operands)-1]
+			earlier[stageName] = s
+			s = nextStage(operands[0], earlier)
+			stageName = operands[len(operands)-1]
 		default:
 			s.apply(verb, operands, b.Context)
 		}
@@ -117,7 +121,8 @@ func nextStage(image string, earlier map[string]stage) stage {
 	if !ok {
 		next.container = container{image: image, env: map[string]string{}}
 	}
-	next.env, next.mounts = maps.Clone(next.env), slices.Clone(next.mounts)
+	next.env = maps.Clone(next.env)
+	next.mounts = slices.Clone(next.mounts)
 	return next
 }
 
@@ -134,10 +139,11 @@ func (s *stage) apply(verb string, operands []string, context string) {
 	case verb == "COPY" || verb == "ADD":
 		for _, pattern := range operands[:last] {
 			sources, _ := filepath.Glob(filepath.Join(context, pattern)) // an invalid pattern matches nothing
-			s.copied, s.copiesUnbuilt = slices.Concat(s.copied, sources), s.copiesUnbuilt || sources == nil
+			s.copiedPaths = slices.Concat(s.copiedPaths, sources)
+			s.copiesUnbuilt = s.copiesUnbuilt || sources == nil
 			for _, source := range sources {
 				m := mount{target: s.abs(operands[last]), source: source}
-				if isFile(source) { // the target may be a folder
+				if isFile(source) { // the target may be a folder or the file's new name, so record both
 					s.mounts = append(s.mounts, mount{target: path.Join(m.target, path.Base(source)), source: source})
 				}
 				s.mounts = append(s.mounts, m)

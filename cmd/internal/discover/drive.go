@@ -14,9 +14,10 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// This file suggests the experiment's 'drive' key, which sends work to the application, and its 'verify' key,
-// which lists the work that arrived. Only the user knows what a valid request is, so both are written as YAML
-// comments.
+// 'chaos init' drafts an experiment file for the user's application, that is, their NATS clients. This file suggests
+// the experiment's 'drive' key, which sends work to the application, and its 'verify' key, which lists the work that
+// arrived. The suggestions come from heuristic text searches, and only the user knows what a valid request is, so both
+// are written as YAML comments.
 
 // workTarget describes how a service or program might be given work, based on a text search of its code.
 type workTarget struct {
@@ -47,7 +48,7 @@ func sourceFiles(paths ...string) iter.Seq2[string, []byte] {
 		var files []string
 		for _, path := range paths {
 			below, _ := filesBelow(path, codeDepth)
-			if files = append(files, below...); isFile(path) {
+			if files = append(files, below...); isFile(path) { // a path may itself be a file
 				files = append(files, path)
 			}
 		}
@@ -90,13 +91,18 @@ func (p *project) workTargetOf(s service) workTarget {
 // as an API that writes to an outbox table.
 func (p *project) otherWorkTargets(keys *composeKeys) (targets []workTarget) {
 	clients := p.applications()
-	for _, s := range p.started(keys) {
-		if s.role != noEvidence || !p.isFirstParty(s) {
+	for _, s := range p.startedServices(keys) {
+		// Consider only the services for which nothing shows that they are NATS clients.
+		if s.likelihood != noEvidence || !p.isFirstParty(s) {
 			continue
 		}
 		found := p.workTargetOf(s)
-		found.subject, found.selfDriven = "", false // not a NATS client, so these matches came from another library
-		isCalled := slices.ContainsFunc(clients, func(c service) bool { return s.addressesIn(c.addressTexts()...) != nil })
+		// The service is not a NATS client, so these matches came from another library.
+		found.subject = ""
+		found.selfDriven = false
+		// A service that the clients call is downstream of them, so work does not enter there. A shared database
+		// overrides that, because it may be an outbox.
+		isCalled := slices.ContainsFunc(clients, func(c service) bool { return s.protocolsIn(c.addressTexts()...) != nil })
 		found.unrelated = (isCalled || found.route == "") && !p.sharesDatabase(s, clients)
 		if found.takesRequests() {
 			targets = append(targets, found)
@@ -108,7 +114,7 @@ func (p *project) otherWorkTargets(keys *composeKeys) (targets []workTarget) {
 // isFirstParty reports whether s appears to be the user's own software: the project has its code, or its image
 // has the same registry and namespace as a client's image.
 func (p *project) isFirstParty(s service) bool {
-	if s.spec.Build != nil || p.codeOf(s).found {
+	if s.spec.Build != nil || p.codeEvidenceOf(s).hasSource {
 		return true
 	}
 	owner := path.Dir(s.spec.Image)
@@ -118,8 +124,9 @@ func (p *project) isFirstParty(s service) bool {
 }
 
 func (p *project) sharesDatabase(s service, clients []service) bool {
-	return slices.ContainsFunc(p.others, func(db service) bool {
-		return db.isDatabase() && s.needs(db) && slices.ContainsFunc(clients, func(c service) bool { return c.needs(db) })
+	return slices.ContainsFunc(p.otherServices, func(db service) bool {
+		return db.isDatabase() && s.dependsOn(db) &&
+			slices.ContainsFunc(clients, func(c service) bool { return c.dependsOn(db) })
 	})
 }
 
@@ -136,9 +143,12 @@ func (s workTarget) rank() int {
 	if s.unrelated {
 		return -1
 	}
-	n := 8*min(len(s.route), 1) + 4*min(len(s.port), 1) + 2*min(len(s.subject), 1)
-	if s.sure {
-		n++
+	n := 0
+	for _, has := range []bool{s.route != "", s.port != "", s.subject != "", s.sure} {
+		n *= 2 // each sign outweighs all later ones together
+		if has {
+			n++
+		}
 	}
 	return n
 }
@@ -149,20 +159,27 @@ func scanWorkTarget(host string, paths ...string) workTarget {
 	s := workTarget{host: host}
 	for _, text := range sourceFiles(paths...) {
 		text = loginRoute.ReplaceAll(sendsPost.ReplaceAll(text, nil), nil)
-		first := func(pattern *regexp.Regexp) string { return string(append(pattern.FindSubmatch(text), nil, nil)[1]) }
-		s.route, s.subject = cmp.Or(s.route, first(postRoute)), cmp.Or(s.subject, first(subscribes))
+		first := func(pattern *regexp.Regexp) string {
+			if m := pattern.FindSubmatch(text); m != nil {
+				return string(m[1])
+			}
+			return ""
+		}
+		s.route = cmp.Or(s.route, first(postRoute))
+		s.subject = cmp.Or(s.subject, first(subscribes))
 		s.selfDriven = s.selfDriven || publishes.Match(text) && usesTimer.Match(text)
 		s.readsURL = s.readsURL || bytes.Contains(text, []byte("NATS_URL"))
 	}
 	return s
 }
 
-// draftDrive suggests 'drive' for the highest-ranked target, and lists the other targets that accept requests.
+// suggestDriveKey suggests 'drive' for the highest-ranked target, and lists the other targets that accept requests.
 // targets must not be empty.
-func (d *Draft) draftDrive(targets []workTarget) string {
+func (d *Draft) suggestDriveKey(targets []workTarget) string {
 	slices.SortStableFunc(targets, func(a, b workTarget) int { return b.rank() - a.rank() })
-	draft := d.draftDriver(targets[0], slices.ContainsFunc(targets, func(s workTarget) bool { return s.selfDriven }))
+	draft := d.suggestDriver(targets[0], slices.ContainsFunc(targets, func(s workTarget) bool { return s.selfDriven }))
 	for _, s := range targets[1:] {
+		// A service with the same route but no published port is probably a worker built from the same code.
 		onlySharesCode := s.port == "" && targets[0].port != "" && s.route == targets[0].route
 		if s.takesRequests() && !onlySharesCode {
 			draft += "\n# Work may also enter with: " + s.request()
@@ -171,8 +188,8 @@ func (d *Draft) draftDrive(targets []workTarget) string {
 	return draft
 }
 
-// draftDriver suggests an HTTP request if s accepts any, and a publish otherwise.
-func (d *Draft) draftDriver(s workTarget, selfDriven bool) string {
+// suggestDriver suggests an HTTP request if s accepts any, and a publish otherwise.
+func (d *Draft) suggestDriver(s workTarget, selfDriven bool) string {
 	const draft = "\n# Give it work. ${ID} is a UUID of each request's own, and ${NUMBER} the same as a number:\n" +
 		`# drive: {%s: %q, body: '{"id": "${ID}"}'}`
 	if s.takesRequests() {
@@ -195,8 +212,8 @@ var queries = []struct{ image, command string }{
 	{"redis", `redis-cli --scan`},
 }
 
-// draftVerify suggests 'verify' for the first kind of database in queries that the project runs.
-func draftVerify(services []service) string {
+// suggestVerifyKey suggests 'verify' for the first kind of database in queries that the project runs.
+func suggestVerifyKey(services []service) string {
 	const draft = "\n# Print the values that have arrived, and each accepted request must be there once:\n# verify: "
 	for _, q := range queries {
 		for _, s := range services {

@@ -18,7 +18,11 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// This file searches a folder, classifies its files by content, and passes each kind to its reader.
+// This file finds a project's NATS setup for 'chaos init'. It searches a folder, classifies the files by content, and
+// passes each kind to its reader, which adds what it finds to the Draft of the experiment.
+//
+// Objects are streams and consumers, defined by NACK resources (the JetStream controller for Kubernetes) or by JSON
+// that the nats command has exported.
 
 // Limits of the search.
 const (
@@ -92,10 +96,13 @@ func (d *Draft) addDocument(ctx context.Context, doc document) error {
 	if known := inv.classify(doc); !known && doc.path != standardInput {
 		inv.configs = []document{doc}
 	}
-	before, objects := len(d.notes), len(d.objects)
+	before := len(d.notes)
+	objects := len(d.objects)
 	if err := d.addInventory(ctx, inv); err != nil || len(d.objects) > objects {
 		return err
 	}
+	// It added no objects. A new note with the outcome Found shows that it added something else. Any other notes
+	// explain the error.
 	err := fmt.Errorf("%s has no servers or streams to add", doc.path)
 	for _, n := range d.notes[before:] {
 		if n.Outcome == Found {
@@ -123,8 +130,10 @@ func (inv *inventory) classify(doc document) (known bool) {
 		inv.manifests = append(inv.manifests, doc)
 	}
 	if nackPattern.Match(doc.text) || !known && exportPattern.Match(doc.text) {
-		inv.objects, known = append(inv.objects, doc), true
+		inv.objects = append(inv.objects, doc)
+		known = true
 	}
+	// A file that is named like a server configuration stays unknown even with a Helm note, so it is still tried as one.
 	return known || note != "" && !isConfig(doc.path)
 }
 
@@ -162,7 +171,8 @@ func (d *Draft) search(ctx context.Context, dir string) (inv inventory) {
 // filesBelow lists the regular, non-hidden files below root breadth-first, with Compose's default file names
 // first in each directory. complete is false if it stopped at maxFiles.
 func filesBelow(root string, depth int) (paths []string, complete bool) {
-	level, seen := []string{root}, 0
+	level := []string{root}
+	seen := 0
 	for range depth + 1 {
 		var next []string
 		for _, dir := range level {
@@ -195,9 +205,11 @@ func composeNameRank(e fs.DirEntry) int {
 	return len(cli.DefaultFileNames)
 }
 
+// isSkipped reports whether the search ignores a folder. Folders such as chaos.d hold the output of 'chaos init'.
 func isSkipped(folder string) bool {
-	own, _ := filepath.Match("chaos*.d", folder) // the pattern is valid; it matches support directories
-	return own || slices.Contains(skippedDirs, folder) || strings.HasPrefix(folder, ".") && folder != ".docker"
+	isSupportDir, _ := filepath.Match("chaos*.d", folder) // the pattern is valid
+	isHidden := strings.HasPrefix(folder, ".") && folder != ".docker"
+	return isSupportDir || isHidden || slices.Contains(skippedDirs, folder)
 }
 
 // addInventory adds the classified files. The order matters, because the first source with servers wins.

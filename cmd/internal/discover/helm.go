@@ -25,11 +25,14 @@ const (
 )
 
 var (
-	helmWord  = regexp.MustCompile(`HelmRelease|OCIRepository|helmCharts|\bchart["']? *:`)
+	// helmWord is a cheap test for files that are worth decoding.
+	helmWord = regexp.MustCompile(`HelmRelease|OCIRepository|helmCharts|\bchart["']? *:`)
+	// natsChart matches a reference to the NATS chart or image, such as nats/nats, nats-1.2.3.tgz or nats:2.11.
 	natsChart = regexp.MustCompile(`(^|/)nats(-[\d.]+\.tgz|[:@][^/]*)?/?$`)
 	// chartPattern is a textual fallback for templates, Terraform, and tools that [installers] does not list.
 	chartPattern = regexp.MustCompile(
 		`(?m)^[ \t-]*(chart|chart_ref|remoteChart)[ \t]*[:=][ \t]*["']?(\S*/)?nats["']?[ \t]*(#.*)?$`)
+	// valuesPattern matches what looks like the chart's values: a jetstream key below a top-level config or nats.
 	valuesPattern = regexp.MustCompile(`(?m)^(config|nats):\n(?:(?:[ #].*)?\n)*? +jetstream:`)
 )
 
@@ -60,23 +63,24 @@ func helmNote(doc document) string {
 	}
 	places := strings.NewReplacer("FILE", doc.path, "FOLDER", filepath.Dir(doc.path))
 	var trees []cluster.Settings
-	var broken error
+	var parseErr error
 	if helmWord.Match(doc.text) || filepath.Base(doc.path) == "Chart.yaml" { // unrelated files may be large
-		trees, broken = treesOf(doc.text)
+		trees, parseErr = decodeDocuments(doc.text)
 	}
 	for _, tree := range trees {
-		for _, i := range installers {
-			if (i.kind == "" || tree["kind"] == i.kind) && namesNATS(tree, i.keys) {
-				return fmt.Sprintf(noteFormat, doc.path, i.what, places.Replace(i.advice))
+		for _, installer := range installers {
+			if (installer.kind == "" || tree["kind"] == installer.kind) && namesNATS(tree, installer.keys) {
+				return fmt.Sprintf(noteFormat, doc.path, installer.what, places.Replace(installer.advice))
 			}
 		}
 	}
 	switch {
-	case workloadPattern.Match(doc.text), composePattern.Match(doc.text): // a label may name a chart
+	// Kubernetes manifests and Compose files have their own readers, and may name a chart in a label.
+	case workloadPattern.Match(doc.text), composePattern.Match(doc.text):
 	case chartPattern.Match(doc.text):
 		return fmt.Sprintf(noteFormat, doc.path, "a Helm release", renderValues)
-	case broken != nil && !bytes.Contains(doc.text, []byte("{{")):
-		return fmt.Sprintf("%s, which may install NATS with Helm: %v", doc.path, broken)
+	case parseErr != nil && !bytes.Contains(doc.text, []byte("{{")): // a template need not be valid YAML
+		return fmt.Sprintf("%s, which may install NATS with Helm: %v", doc.path, parseErr)
 	case valuesPattern.Match(doc.text):
 		return fmt.Sprintf("%s, if it has values for Helm: run 'helm template nats nats/nats -f %[1]s%s", doc.path, thenInit)
 	}
@@ -99,7 +103,7 @@ func chartAround(file string) (dir, what string) {
 			return false
 		}
 		text, _ := spelling.ReadFile(path, maxFileBytes) // an unreadable file names no chart
-		trees, _ := treesOf(text)                        // helmNote reports a broken Chart.yaml
+		trees, _ := decodeDocuments(text)                // helmNote reports a broken Chart.yaml
 		return slices.ContainsFunc(trees, func(tree cluster.Settings) bool { return namesNATS(tree, keys) })
 	}
 	switch {
@@ -112,9 +116,9 @@ func chartAround(file string) (dir, what string) {
 	return "", ""
 }
 
-// treesOf decodes the YAML or JSON documents in text, including the items of a Kubernetes List. On an error,
+// decodeDocuments decodes the YAML or JSON documents in text, including the items of a Kubernetes List. On an error,
 // such as a document that is not a mapping, it also returns the documents decoded so far.
-func treesOf(text []byte) (trees []cluster.Settings, err error) {
+func decodeDocuments(text []byte) (trees []cluster.Settings, err error) {
 	for decoder := yaml.NewDecoder(bytes.NewReader(text)); ; {
 		var doc struct {
 			Items []cluster.Settings

@@ -15,10 +15,10 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// This file handles services that run a prebuilt image, which nothing links to the source code in the
-// repository. It guesses that a service is a client if its name, image name or port matches a directory with
-// NATS client code. For example, if worker/main.py imports nats, a service with the image acme/worker is
-// probably a client.
+// This file helps 'chaos init' with Compose services that run a prebuilt image, which nothing links to the source code
+// in the repository. It guesses that a service is a NATS client if its name, image name or port matches a directory
+// with NATS client code. For example, if worker/main.py imports nats, a service with the image acme/worker is probably
+// a client.
 
 var exposes = regexp.MustCompile(`(?im)^\s*EXPOSE\s+(\d+)`)
 
@@ -31,12 +31,14 @@ type clientCode struct {
 	inNetwork    bool // some code has a server address that only containers can resolve
 }
 
+// readClientCode scans the Compose project's source tree for files that import a NATS client library.
 func (p *project) readClientCode() (c clientCode) {
 	for file, text := range sourceFiles(p.codeRoot()) {
+		// p.servers are the services that run nats-server. overNATS excludes their MQTT and WebSocket addresses.
 		c.inNetwork = c.inNetwork || slices.ContainsFunc(p.servers, func(server service) bool {
-			return slices.Contains(server.addressesIn(string(text)), overNATS)
+			return slices.Contains(server.protocolsIn(string(text)), overNATS)
 		})
-		inGo := bytes.Contains(text, []byte(`"`+goClient))
+		inGo := bytes.Contains(text, []byte(`"`+goClient)) // the start of a quoted import path of nats.go
 		if !inGo && !importsClient.Match(text) {
 			continue
 		}
@@ -90,9 +92,10 @@ func (p *project) withGuessedImages(ctx context.Context) *project {
 			p = p.withProfile(ctx, spec.Profiles[0])
 		}
 	}
-	for i, s := range p.others {
+	for i, s := range p.otherServices { // the services that are not servers
 		if code.mayBeInImageOf(s.spec) {
-			p.guessed, p.others[i].role = append(p.guessed, s.name), max(s.role, likelyClient)
+			p.guessedClients = append(p.guessedClients, s.name)
+			p.otherServices[i].likelihood = max(s.likelihood, likelyClient) // never lower a likelihood
 		}
 	}
 	return p

@@ -15,6 +15,10 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
+// This file finds nats-server in Kubernetes manifests, for the experiment that 'chaos init' writes (the Draft). It
+// rebuilds each pod's container from its workload and the ConfigMaps and Secrets that it refers to, derives a server
+// from that container, and groups the servers into clusters.
+
 // resource holds the relevant fields of a StatefulSet, Deployment, ConfigMap, Secret or List.
 type resource struct {
 	Kind       string
@@ -26,7 +30,7 @@ type resource struct {
 		Replicas *int
 		Template struct{ Spec pod }
 	}
-	source string
+	file string // the path of the manifest
 }
 
 type pod struct {
@@ -75,12 +79,13 @@ func (d *Draft) addManifests(docs []document) {
 	var all manifests
 	for _, doc := range docs {
 		err := all.read(doc)
+		// Report only files that may be about NATS, and no unrendered Helm templates, which are not valid YAML.
 		if err != nil && bytes.Contains(doc.text, []byte("nats")) && !bytes.Contains(doc.text, []byte("{{")) {
 			d.note(LeftOut, "%s: %v", doc.path, err)
 		}
 	}
 	var servers []*server
-	source := ""
+	serverFile := "" // the first file that has a server
 	for _, r := range all {
 		at := slices.IndexFunc(r.Spec.Template.Spec.Containers, func(c podContainer) bool {
 			return container{image: c.Image, command: c.Command}.isServer()
@@ -88,18 +93,24 @@ func (d *Draft) addManifests(docs []document) {
 		if at < 0 || r.Kind != "StatefulSet" && r.Kind != "Deployment" {
 			continue
 		}
-		if source = cmp.Or(source, r.source); len(d.sites) > 0 || r.source != source {
-			d.noteIgnoredServers(r.source)
+		serverFile = cmp.Or(serverFile, r.file)
+		hasServersFromElsewhere := len(d.sites) > 0
+		if hasServersFromElsewhere || r.file != serverFile {
+			d.noteIgnoredServers(r.file)
 			continue
 		}
-		for i := range min(*cmp.Or(r.Spec.Replicas, new(1)), maxReplicas) {
+		replicas := 1 // the default in Kubernetes
+		if r.Spec.Replicas != nil {
+			replicas = *r.Spec.Replicas
+		}
+		for i := range min(replicas, maxReplicas) {
 			name := fmt.Sprintf("%s-%d", r.Metadata.Name, i)
 			servers = append(servers, d.serverIn(all.container(r, at, name), name, r.Metadata.Name))
 		}
 	}
 	if len(servers) > 0 {
-		d.adopt(source+": ", groupSites(servers, sameCluster))
-		d.restarts = all.clientPolicies(d.servers())
+		d.addSites(serverFile+": ", groupSites(servers, sameCluster))
+		d.restarts = all.clientPolicies(d.servers()) // the restart policies of the servers' clients
 	}
 }
 
@@ -116,22 +127,22 @@ func (all *manifests) read(doc document) error {
 			return err
 		}
 		for _, item := range append(r.Items, r) {
-			item.source = doc.path
+			item.file = doc.path
 			*all = append(*all, item)
 		}
 	}
 }
 
 // data returns the decoded content of the referenced ConfigMap or Secret. If several have the same name, one
-// from the file source takes precedence.
-func (all manifests) data(source string, configMap, secret dataRef) (data map[string]string) {
+// from preferredFile takes precedence.
+func (all manifests) data(preferredFile string, configMap, secret dataRef) (data map[string]string) {
 	for _, r := range all {
 		isSecret := r.Kind == "Secret" && r.Metadata.Name == cmp.Or(secret.Name, secret.SecretName)
 		isConfigMap := r.Kind == "ConfigMap" && r.Metadata.Name == configMap.Name
 		if !isSecret && !isConfigMap {
 			continue
 		}
-		if data != nil && r.source != source {
+		if data != nil && r.file != preferredFile {
 			continue
 		}
 		data = map[string]string{}
@@ -152,14 +163,15 @@ func (all manifests) container(r resource, index int, podName string) container 
 	spec := r.Spec.Template.Spec.Containers[index]
 	c := container{name: r.Metadata.Name, image: spec.Image, env: map[string]string{}, mounts: all.mounts(r, spec)}
 	for _, from := range spec.EnvFrom {
-		maps.Copy(c.env, all.data(r.source, from.ConfigMap, from.Secret))
+		maps.Copy(c.env, all.data(r.file, from.ConfigMap, from.Secret))
 	}
 	for _, v := range spec.Env {
+		// A reference is to either a ConfigMap or a Secret, so joining the two keys yields the one that is set.
 		if from := v.ValueFrom; from == nil {
 			c.env[v.Name] = expandPodVariables(v.Value, c.env)
 		} else if from.Field != nil {
 			c.env[v.Name] = podName
-		} else if value, ok := all.data(r.source, from.ConfigMap, from.Secret)[from.ConfigMap.Key+from.Secret.Key]; ok {
+		} else if value, ok := all.data(r.file, from.ConfigMap, from.Secret)[from.ConfigMap.Key+from.Secret.Key]; ok {
 			c.env[v.Name] = value
 		}
 	}
@@ -173,10 +185,10 @@ func (all manifests) container(r resource, index int, podName string) container 
 func (all manifests) mounts(r resource, c podContainer) (mounts []mount) {
 	volumes := map[string]map[string]string{}
 	for _, v := range r.Spec.Template.Spec.Volumes {
-		files := all.data(r.source, v.ConfigMap, v.Secret)
+		files := all.data(r.file, v.ConfigMap, v.Secret)
 		for _, item := range slices.Concat(v.ConfigMap.Items, v.Secret.Items) {
 			if content, ok := files[item.Key]; ok {
-				files[item.Path] = content
+				files[item.Path] = content // "items" gives a key another file name
 			}
 		}
 		volumes[v.Name] = files
@@ -184,6 +196,7 @@ func (all manifests) mounts(r resource, c podContainer) (mounts []mount) {
 	for _, m := range c.VolumeMounts {
 		for name, content := range volumes[m.Name] {
 			if m.SubPath == "" || m.SubPath == name {
+				// With a subPath, MountPath is the file itself, and the slice of name is empty.
 				mounts = append(mounts, mount{target: path.Join(m.MountPath, name[len(m.SubPath):]), content: content})
 			}
 		}

@@ -16,27 +16,31 @@ import (
 	"github.com/unibus/unibus/sut/checkup"
 )
 
-// This file builds a draft from a snapshot of a running cluster. No files exist for such a source, so server
-// configurations and stream definitions are generated in the support directory.
+// This file lets 'chaos init' write an experiment that resembles a running cluster. It adds a snapshot of the cluster
+// to the Draft, the experiment that is being written, and notes for the user what it found, guessed or left out.
+//
+// Other sources, such as a Compose file, come with configuration files. A running cluster has none, so they are
+// generated in the support directory next to the experiment.
 
 const runningCluster = "the running cluster"
 
 // AddRunning adds the servers and streams of a running cluster. If an earlier source defined the servers, the
 // running cluster supplies only their release, where that is unknown.
-func (d *Draft) AddRunning(r checkup.Deployment) {
-	if len(d.sites) > 0 {
-		d.note(LeftOut, "the %s of %s: an earlier source gives the shape", plural(len(r.Nodes), "node"), runningCluster)
+func (d *Draft) AddRunning(running checkup.Deployment) {
+	if len(d.sites) > 0 { // a site is a cluster or standalone server that the draft has already
+		d.note(LeftOut, "the %s of %s: an earlier source gives the shape", plural(len(running.Nodes), "node"),
+			runningCluster)
 		for _, s := range d.servers() {
-			s.release = cmp.Or(s.release, d.runningRelease(r.Nodes[0]))
+			s.release = cmp.Or(s.release, d.runningRelease(running.Nodes[0]))
 		}
 	} else {
-		d.addRunningServers(r)
+		d.addRunningServers(running)
 	}
-	for _, what := range r.Unknown {
+	for _, what := range running.Unknown {
 		d.note(NotFound, "%s", what)
 	}
 	var all []workload.Object
-	for _, s := range r.Streams {
+	for _, s := range running.Streams {
 		objects, err := d.addRunningStream(s)
 		if all = append(all, objects...); err != nil {
 			d.note(LeftOut, "the stream %s: %v", s.Name, err)
@@ -47,21 +51,22 @@ func (d *Draft) AddRunning(r checkup.Deployment) {
 	}
 }
 
-func (d *Draft) addRunningServers(r checkup.Deployment) {
+func (d *Draft) addRunningServers(running checkup.Deployment) {
 	var servers []*server
 	configs := map[string]string{} // paths by content
-	for _, n := range r.Nodes {
-		s := &server{name: n.Name, cluster: n.Cluster, domain: n.Domain, tags: n.Tags, leaf: n.Leaf, gateway: !n.Leaf}
+	for _, n := range running.Nodes {
+		// Mark every node that is not a leaf as a gateway, so that adopt keeps all clusters and not only the largest.
+		s := &server{name: n.Name, cluster: n.Cluster, domain: n.Domain, tags: n.Tags, isLeaf: n.Leaf, hasGateway: !n.Leaf}
 		s.release = d.runningRelease(n)
-		if content := runningConfig(n, r.Streams); content != "" {
+		if content := runningConfig(n, running.Streams); content != "" {
 			if configs[content] == "" {
-				configs[content] = d.support.write(fmt.Sprintf("nats-%d.conf", len(configs)+1), content)
+				configs[content] = d.supportDir.write(fmt.Sprintf("nats-%d.conf", len(configs)+1), content)
 			}
 			s.config = configs[content]
 		}
 		servers = append(servers, s)
 	}
-	d.adopt(runningCluster+": ", groupSites(servers, sameCluster))
+	d.addSites(runningCluster+": ", groupSites(servers, sameCluster))
 	if len(configs) == 0 {
 		d.note(NotFound, "the servers' settings and other accounts: only a user of the system account sees them")
 	} else {
@@ -72,6 +77,7 @@ func (d *Draft) addRunningServers(r checkup.Deployment) {
 // runningRelease returns the release to test for a node, or "" if its version cannot be parsed.
 func (d *Draft) runningRelease(n checkup.DeployedNode) string {
 	d.note(Found, "%s: nats-server %s", runningCluster, n.Version)
+	// m[0] is the recognised part of the version, m[1] its major and minor number, and m[2] the rest.
 	m := versionTag.FindStringSubmatch(n.Version)
 	if m == nil {
 		return ""
@@ -85,7 +91,7 @@ func (d *Draft) runningRelease(n checkup.DeployedNode) string {
 // runningConfig returns a configuration file with the settings that the node reported, or "" if it reported
 // none.
 func runningConfig(n checkup.DeployedNode, streams []checkup.DeployedStream) string {
-	if n.MaxPayload == 0 {
+	if n.MaxPayload == 0 { // only a user of the system account sees the settings
 		return ""
 	}
 	config := fmt.Sprintf("max_payload: %d\n", n.MaxPayload)
@@ -118,7 +124,7 @@ func (d *Draft) addRunningStream(s checkup.DeployedStream) ([]workload.Object, e
 	for i, info := range append([]json.RawMessage{s.Info}, s.Consumers...) {
 		var e export
 		decoder := json.NewDecoder(bytes.NewReader(info))
-		decoder.UseNumber()
+		decoder.UseNumber() // a float64 would round large values, such as a max_age in nanoseconds
 		if err := decoder.Decode(&e); err != nil {
 			return nil, err
 		}
@@ -126,7 +132,7 @@ func (d *Draft) addRunningStream(s checkup.DeployedStream) ([]workload.Object, e
 		switch {
 		case e.Config["sealed"] == true:
 			return nil, errors.New("a sealed stream cannot be created")
-		case i > 0 && e.Config["durable_name"] == nil:
+		case i > 0 && e.Config["durable_name"] == nil: // index 0 is the stream
 			d.note(LeftOut, "the consumers of %s that are not durable", s.Name)
 		default:
 			exports = append(exports, e)
@@ -135,22 +141,26 @@ func (d *Draft) addRunningStream(s checkup.DeployedStream) ([]workload.Object, e
 	text := marshalExports(exports)
 	name := path.Join("streams", url.PathEscape(s.Account), url.PathEscape(s.Name)+".json")
 	objects, err := experiment.ParseObjects(name, text)
-	f := objectFile{Account: s.Account, objects: objects}
-	if err != nil || d.hasAnyObject(f) {
-		return nil, cmp.Or(err, errors.New("an earlier source has it"))
+	if err != nil {
+		return nil, err
 	}
+	f := objectFile{Account: s.Account, objects: objects}
+	if d.hasAnyObject(f) {
+		return nil, errors.New("an earlier source already defines the stream or one of its consumers")
+	}
+	// Name the cluster of the stream's leader, unless that is the main site, d.sites[0], which is the default.
 	for _, c := range d.sites[1:] {
 		if c.any(func(x *server) bool { return x.name == s.Node }) {
 			f.Cluster = c.name
 		}
 	}
-	f.File = d.rel(d.support.write(name, string(text)))
+	f.File = d.rel(d.supportDir.write(name, string(text)))
 	d.objects = append(d.objects, f)
 	return objects, nil
 }
 
-// marshalExports returns indented JSON in which the wildcard > is not escaped, as it is in the server's
-// replies.
+// marshalExports returns indented JSON. The server's replies escape the wildcard >, but this file is for people to
+// read, so it does not.
 func marshalExports(exports []export) []byte {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)

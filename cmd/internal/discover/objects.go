@@ -11,7 +11,9 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
-// This file collects objects, meaning streams and consumers, and chooses the test load for them.
+// This file adds the user's objects, meaning streams and consumers, to the experiment that 'chaos init' is drafting,
+// and chooses the load: the traffic that test clients will send to them. Whatever is found, guessed or left out is
+// noted in the report that the command prints.
 
 // objectFile is an entry of the experiment's 'streams' or 'consumers' key.
 type objectFile struct {
@@ -27,7 +29,7 @@ type objectFile struct {
 
 // MarshalYAML writes the entry as a plain file name if no other key is set.
 func (f objectFile) MarshalYAML() (any, error) {
-	type keys objectFile
+	type keys objectFile // has no MarshalYAML method, which would recurse
 	if f.Stream+f.Account+f.Cluster == "" && f.Replicas == 0 {
 		return f.File, nil
 	}
@@ -54,9 +56,10 @@ func (d *Draft) addObjectFile(doc document) {
 	source := doc.path
 	if doc.path == standardInput { // save only the definitions: other documents may contain secrets
 		docs := slices.DeleteFunc(documentStart.Split(string(doc.text), -1), func(text string) bool {
+			// Keep the Kubernetes resources of NACK, the JetStream controller, and exported JetStream definitions.
 			return !nackPattern.MatchString(text) && !exportPattern.MatchString(text)
 		})
-		doc.path = d.support.write("streams.yaml", strings.Join(docs, "---\n"))
+		doc.path = d.supportDir.write("streams.yaml", strings.Join(docs, "---\n"))
 	}
 	d.objects = append(d.objects, objectFile{File: d.rel(doc.path), objects: objects, source: source})
 }
@@ -69,8 +72,8 @@ func (d *Draft) hasAnyObject(file objectFile) bool {
 		names[keyOf(o)] = true
 	}
 	return slices.ContainsFunc(d.objects, func(f objectFile) bool {
-		return (f.Account == file.Account || f.Account == "" || file.Account == "") &&
-			slices.ContainsFunc(f.objects, func(o workload.Object) bool { return names[keyOf(o)] })
+		mayShareAccount := f.Account == file.Account || f.Account == "" || file.Account == ""
+		return mayShareAccount && slices.ContainsFunc(f.objects, func(o workload.Object) bool { return names[keyOf(o)] })
 	})
 }
 
@@ -122,10 +125,12 @@ type objectsSection struct {
 // a consumer without a stream to the only stream, and drops consumers whose stream is unknown.
 func (d *Draft) objectsSection() (section objectsSection) {
 	var streams []string
-	size := len(d.sites[0].servers)
+	mainCluster := d.sites[0]
+	size := len(mainCluster.servers)
 	for _, f := range d.objects {
 		for _, o := range f.streams() {
-			if streams = append(streams, o.Stream); o.Replicas > size {
+			streams = append(streams, o.Stream)
+			if o.Replicas > size {
 				f.Replicas = size
 				d.note(Guessed, "%s for the streams of %s: the cluster is too small for more", plural(size, "replica"), f.File)
 			}
@@ -136,7 +141,7 @@ func (d *Draft) objectsSection() (section objectsSection) {
 	}
 	for _, f := range d.objects {
 		switch stream := f.objects[0].Stream; {
-		case len(f.streams()) > 0:
+		case len(f.streams()) > 0: // listed under 'streams' above
 			continue
 		case stream == "" && len(streams) == 1:
 			f.Stream = streams[0]
@@ -163,6 +168,9 @@ type load struct {
 	Rate    int    `yaml:"rate"`
 }
 
+// newLoad returns a light load of the kind do on a stream or bucket.
+func newLoad(do, to string) load { return load{Do: do, To: to, Clients: 3, Rate: 10} }
+
 // maxLoads is how many of the user's streams get test clients.
 const maxLoads = 5
 
@@ -173,25 +181,27 @@ func (d *Draft) loads() (loads []load) {
 		return nil
 	}
 	var idle []string
-	uses := map[string]int{}
+	definitions := map[string]int{} // by name; several accounts may have a stream of the same name
 	var streams []workload.Object
 	for _, f := range d.objects {
 		for _, o := range f.streams() {
 			streams = append(streams, o)
-			uses[o.Stream]++
+			definitions[o.Stream]++
 		}
 	}
 	for _, o := range streams {
 		switch {
 		case len(o.Origins()) > 0: // a mirror or sourcing stream is checked against its origins
-		case len(loads) == maxLoads || uses[o.Stream] > 1 || o.Refuses(nil, traffic.PayloadBytes, false) != nil:
+		// A load names its stream, so the name must be unique. Refuses reports settings, such as no_ack, that rule out
+		// test messages; nil and false mean any subject and no TTL.
+		case len(loads) == maxLoads || definitions[o.Stream] > 1 || o.Refuses(nil, traffic.PayloadBytes, false) != nil:
 			idle = append(idle, o.Stream)
 		case strings.HasPrefix(o.Stream, "KV_"):
-			loads = append(loads, load{"key-value", strings.TrimPrefix(o.Stream, "KV_"), 3, 10})
-		case strings.HasPrefix(cmp.Or(o.Subjects...), "$"):
+			loads = append(loads, newLoad("key-value", strings.TrimPrefix(o.Stream, "KV_")))
+		case strings.HasPrefix(cmp.Or(o.Subjects...), "$"): // a reserved subject, as in an object store
 			idle = append(idle, o.Stream)
 		default:
-			loads = append(loads, load{"publish", o.Stream, 3, 10})
+			loads = append(loads, newLoad("publish", o.Stream))
 		}
 	}
 	if len(idle) > 0 {

@@ -15,9 +15,9 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// This file looks for the application in the source tree when no Compose service is a client, as when Compose
-// starts only NATS and a database. Go programs are added to the experiment; for other languages the user must
-// supply a command.
+// This file lets 'chaos init' find the user's application in the source tree when no Compose service is a client, as
+// when Compose starts only NATS and a database. Go programs are added to the experiment that it is writing (the
+// Draft); for other languages the report asks the user for a command.
 
 const goClient = "github.com/nats-io/nats.go"
 
@@ -31,21 +31,24 @@ var (
 // codeRoot returns the directory to search for client code. It is the project's directory, unless that lies
 // below the experiment's directory and has no client code, as is typical of deploy/.
 func (p *project) codeRoot() string {
-	if isBelow(p.code.root, p.WorkingDir) && !p.code.at(p.WorkingDir).hasClient {
-		return p.code.root
+	experimentDir := p.codeIndex.root
+	if isBelow(experimentDir, p.WorkingDir) && !p.codeIndex.scan(p.WorkingDir).importsNATS {
+		return experimentDir
 	}
 	return p.WorkingDir
 }
 
-// addPrograms adds each Go program that uses NATS to the experiment's 'apps'.
+// addPrograms adds each Go program that uses NATS to the experiment's 'apps'. It returns, for each, how a test could
+// send work to it.
 func (d *Draft) addPrograms(p *project) (targets []workTarget) {
 	plain := func(name string) string {
 		return strings.Trim(notInName.ReplaceAllString(strings.ToLower(name), "-"), "-")
 	}
 	for i, main := range goClients(p.codeRoot()) {
 		name := plain(filepath.Base(main))
+		// Fall back to a numbered name if the directory's name is taken by another program or by a Compose service.
 		if name == "" || slices.ContainsFunc(d.application.Apps, func(a app) bool { return a.Name == name }) ||
-			slices.ContainsFunc(p.others, func(s service) bool { return plain(s.name) == name }) {
+			slices.ContainsFunc(p.otherServices, func(s service) bool { return plain(s.name) == name }) {
 			name = fmt.Sprint("app", i+1)
 		}
 		d.note(Guessed, "the application %s: the Go package %s, on this machine", name, d.rel(main))
@@ -64,7 +67,7 @@ func (d *Draft) addPrograms(p *project) (targets []workTarget) {
 func (d *Draft) noteUnknownApplication(p *project) {
 	var files []string
 	for file := range sourceFiles(p.codeRoot()) {
-		if p.code.at(file).hasClient && filepath.Ext(file) != ".go" {
+		if p.codeIndex.scan(file).importsNATS && filepath.Ext(file) != ".go" {
 			files = append(files, d.rel(file))
 		}
 	}
@@ -73,8 +76,8 @@ func (d *Draft) noteUnknownApplication(p *project) {
 			"'%s' for its database and ports", listNames(files), d.composeLine(p))
 	}
 	var built []string
-	for _, s := range p.others {
-		if s.spec.Build != nil && s.role == noEvidence {
+	for _, s := range p.otherServices { // the services other than nats-server
+		if s.spec.Build != nil && s.likelihood == noEvidence {
 			built = append(built, s.name)
 		}
 	}
@@ -94,14 +97,17 @@ func (d *Draft) noteUnknownApplication(p *project) {
 // composeLine returns a one-line 'compose' key that the user can paste to start the project.
 func (d *Draft) composeLine(p *project) string {
 	keys := d.projectKeys(p)
-	usual := len(p.servers) == 1 && serverImage.MatchString(p.servers[0].spec.Image) && keys.NATS[0] == p.servers[0].name
+	// The short form, which is only a file name, is enough for a single server with a standard image and ports.
+	fitsShortForm := len(p.servers) == 1 && serverImage.MatchString(p.servers[0].spec.Image) &&
+		keys.NATS[0] == p.servers[0].name
+	// Leave out the servers outside the tested cluster, and their clients, unless another service needs them.
 	for _, s := range p.omittable() {
 		if s.isUntested() {
 			keys.Without = append(keys.Without, s.name)
 		}
 	}
-	usual = usual && !slices.ContainsFunc(p.others, service.isUntested)
-	if usual && len(keys.Files) == 1 && len(keys.Profiles) == 0 {
+	fitsShortForm = fitsShortForm && !slices.ContainsFunc(p.otherServices, service.isUntested)
+	if fitsShortForm && len(keys.Files) == 1 && len(keys.Profiles) == 0 {
 		return encodeKey("compose", keys.Files[0])
 	}
 	return encode(struct {
@@ -123,12 +129,13 @@ func goClients(root string) (mains []string) {
 		}
 		for _, spec := range parsed.Imports {
 			imported := strings.Trim(spec.Path.Value, `"`)
-			if path.Dir(imported) == goClient {
+			if path.Dir(imported) == goClient { // such as nats.go/jetstream
 				imported = goClient
 			}
 			importers[imported] = append(importers[imported], filepath.Dir(file))
 		}
 	}
+	// Walk the import graph backwards from nats.go.
 	clients := map[string]bool{}
 	for queue := importers[goClient]; len(queue) > 0; queue = queue[1:] {
 		if !clients[queue[0]] {

@@ -15,7 +15,8 @@ import (
 // This file lets the user rerun 'chaos init' after supplying missing files, without the risk of losing edits.
 //
 // An experiment written from incomplete sources is provisional: its last line holds a digest of its text and of
-// the support directory. The next draft deletes both only if the digest still matches.
+// the support directory, in which 'chaos init' puts the files that the experiment refers to. The next 'chaos init'
+// deletes both only if the digest still matches.
 
 // provisionalMark precedes the digest on the last line of a provisional experiment.
 const provisionalMark = "\n# The sources were incomplete. 'chaos init' replaces this file until you edit it: "
@@ -29,7 +30,7 @@ func withProvisionalMark(text []byte, support string) []byte {
 		if err != nil {
 			return err
 		}
-		target, _ := os.Readlink(path)
+		target, _ := os.Readlink(path) // "" unless it is a symbolic link
 		digestInput = fmt.Appendf(digestInput, "%q%q", relativeTo(filepath.Dir(support), path), target)
 		if info, err := e.Info(); err == nil && e.Type().IsRegular() { // omit the content, which may be secret
 			digestInput = fmt.Appendf(digestInput, "%d %d", info.Size(), info.ModTime().UnixNano())
@@ -52,7 +53,7 @@ func removeProvisional(path string) error {
 		return errExists
 	}
 	// The mark does not name the support directory, so try no directory and then each existing one.
-	names := supportDirNames(path)
+	names := supportDirNames(path) // the last one is the first unused name
 	for _, support := range append([]string{""}, names[:len(names)-1]...) {
 		if bytes.Equal(old, withProvisionalMark(text, support)) {
 			return errors.Join(os.Remove(path), os.RemoveAll(support))

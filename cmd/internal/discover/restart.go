@@ -10,9 +10,10 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// This file carries over the deployment's restart policies. A run reads the policies of Compose services
-// itself, so those are only reported. A program that runs in place of a service gets the policy as its
-// 'restart' key.
+// This file is part of 'chaos init', which drafts an experiment file from the user's deployment. It carries over the
+// restart policies, so that 'chaos run' restarts an application that exits as the deployment would. 'chaos run' reads
+// the policies of Compose services itself, so those are only reported to the user. A program that runs in place of a
+// service gets the policy as its 'restart' key.
 
 // restartPolicies maps a value of 'restart' to the services or workloads that have it.
 type restartPolicies map[string][]string
@@ -70,7 +71,8 @@ func (d *Draft) noteRestarts(p *project) {
 	}
 }
 
-// clientPolicies returns the policies that the application's services state explicitly.
+// clientPolicies returns the policies that the services which appear to be NATS clients state explicitly, translated to
+// values of 'restart'.
 func (p *project) clientPolicies() restartPolicies {
 	all := restartPolicies{}
 	for _, s := range p.applications() {
@@ -81,13 +83,13 @@ func (p *project) clientPolicies() restartPolicies {
 	return all
 }
 
-// programPolicies returns the policies of the services, active or not, whose name or image matches the
-// directory name of the Go package main.
-func (p *project) programPolicies(main string) restartPolicies {
+// programPolicies returns the policies of the services, active or not, whose name or image matches the directory name
+// of a Go main package.
+func (p *project) programPolicies(mainDir string) restartPolicies {
 	all := restartPolicies{}
 	for name, s := range p.AllServices() {
 		image, _, _ := strings.Cut(path.Base(s.Image), ":")
-		if statesPolicy(s) && slices.Contains([]string{name, image}, filepath.Base(main)) {
+		if statesPolicy(s) && slices.Contains([]string{name, image}, filepath.Base(mainDir)) {
 			all.add(p.source.Restart(s), name)
 		}
 	}
@@ -105,7 +107,9 @@ func (all manifests) clientPolicies(servers []*server) restartPolicies {
 		}
 		for i := range r.Spec.Template.Spec.Containers {
 			c := service{container: all.container(r, i, r.Metadata.Name)}
-			hosts := hostsOf(strings.Split(strings.Join(c.settings(), ","), ","))
+			// Look for a server address in the environment values and arguments. A value may be a comma-separated list.
+			hosts := hostsOf(strings.Split(strings.Join(c.envAndArgValues(), ","), ","))
+			// Monitors and tools such as nats-box also have a server's address, but are not the application.
 			if !c.isTool() && slices.ContainsFunc(servers, func(s *server) bool { return s.matchesHost(hosts...) }) {
 				found.add("always", r.Metadata.Name)
 				break

@@ -11,8 +11,8 @@ import (
 	"github.com/joho/godotenv"
 )
 
-// This file keeps secrets out of the experiment, so that the user can commit it. Secrets are recognised
-// heuristically, by name or by their position in a URL, and replaced with ${NAME}.
+// This file keeps secrets out of the experiment, the file that 'chaos init' writes, so that the user can commit it.
+// Secrets are recognised heuristically, by name or by their position in a URL, and replaced with ${NAME}.
 //
 // For example, "--pass s3cret" becomes "--pass ${NATS_PASSWORD}" if the user's .env defines NATS_PASSWORD with
 // that value. Otherwise it becomes "--pass ${CHAOS_PASS}", and the value is copied to secrets.env in the
@@ -29,11 +29,11 @@ var (
 
 // secrets tracks the env files and variables that the experiment refers to.
 type secrets struct {
-	offered    []envFile
-	used       []string            // paths of the files that the experiment loads; earlier ones take precedence
-	values     map[string]string   // every variable that the experiment can refer to
-	awaited    map[string][]string // variables without a value yet, keyed by the file that must define them
-	newEnvFile string              // the content of secrets.env
+	userFiles       []envFile           // the user's env files, whose variables the experiment may refer to
+	usedFiles       []string            // paths of the files that the experiment loads; earlier ones take precedence
+	values          map[string]string   // every variable that the experiment can refer to
+	unsetVarsByFile map[string][]string // variables without a value yet, keyed by the file that must define them
+	newEnvFile      string              // the content of secrets.env
 }
 
 type envFile struct {
@@ -41,50 +41,52 @@ type envFile struct {
 	values map[string]string
 }
 
-// offer makes one of the user's env files available for references, unless the file cannot be parsed.
-func (s *secrets) offer(path string, text []byte) {
+// addUserEnvFile makes one of the user's env files available for references, unless the file cannot be parsed.
+func (s *secrets) addUserEnvFile(path string, text []byte) {
 	values, err := godotenv.UnmarshalBytes(text)
 	if err != nil {
 		values, err = godotenv.UnmarshalBytes(bareName.ReplaceAll(text, nil))
 	}
 	if err == nil {
-		s.offered = append(s.offered, envFile{path, values})
+		s.userFiles = append(s.userFiles, envFile{path, values})
 	}
 }
 
-// await lets the experiment refer to a variable that a file does not have yet.
-func (s *secrets) await(name, path string) {
-	s.awaited[path] = append(s.awaited[path], name)
+// addUnsetVariable lets the experiment refer to a variable that a file does not have yet.
+func (s *secrets) addUnsetVariable(name, path string) {
+	s.unsetVarsByFile[path] = append(s.unsetVarsByFile[path], name)
 	file := envFile{path: path, values: map[string]string{}}
-	if at := slices.IndexFunc(s.offered, func(f envFile) bool { return f.path == path }); at >= 0 {
-		file = s.offered[at]
+	if at := slices.IndexFunc(s.userFiles, func(f envFile) bool { return f.path == path }); at >= 0 {
+		file = s.userFiles[at]
 	}
 	s.use(file)
 }
 
-// awaits reports whether value contains a reference to an awaited variable.
-func (s *secrets) awaits(value string) bool {
-	names := slices.Concat(slices.Collect(maps.Values(s.awaited))...)
+// refersToUnset reports whether value contains a reference to an awaited variable.
+func (s *secrets) refersToUnset(value string) bool {
+	names := slices.Concat(slices.Collect(maps.Values(s.unsetVarsByFile))...)
 	return slices.ContainsFunc(names, func(name string) bool { return strings.Contains(value, "${"+name+"}") })
 }
 
-// hide returns the value of the variable or flag name with its secrets replaced by references. The whole value
-// is replaced if it looks secret or comes from an env file; otherwise only credentials in URLs are.
-func (s *secrets) hide(name, value string) string {
+// replaceSecrets returns the value of the variable or flag name with its secrets replaced by references. The whole
+// value is replaced if it looks secret or comes from an env file; otherwise only credentials in URLs are.
+func (s *secrets) replaceSecrets(name, value string) string {
 	switch {
 	case value == "" || value == "true" || value == "false":
 		return value
-	case s.awaits(value):
+	case s.refersToUnset(value): // keep the reference, and hide only credentials in URLs
+	// The name suggests a secret, or the value has a part such as "password=x", or the user keeps the value in an
+	// env file.
 	case secretWord.MatchString(name) || secretWord.MatchString(value) && strings.Contains(value, "="),
-		slices.ContainsFunc(s.offered, func(f envFile) bool { return f.values[name] == value }):
-		return s.refer(name, value)
+		slices.ContainsFunc(s.userFiles, func(f envFile) bool { return f.values[name] == value }):
+		return s.referenceFor(name, value)
 	}
 	return urlSecret.ReplaceAllStringFunc(value, func(login string) string {
 		m := urlSecret.FindStringSubmatch(login)
-		if s.awaits(m[2]) {
+		if s.refersToUnset(m[2]) {
 			return login
 		}
-		return m[1] + s.refer("password", m[2]) + "@"
+		return m[1] + s.referenceFor("password", m[2]) + "@"
 	})
 }
 
@@ -94,9 +96,9 @@ func (s *secrets) hideArgs(args []string) (hidden []string) {
 	for _, word := range args {
 		switch name, value, joined := strings.Cut(word, "="); {
 		case !strings.HasPrefix(word, "-"):
-			word, flag = s.hide(flag, word), ""
+			word, flag = s.replaceSecrets(flag, word), ""
 		case joined:
-			word, flag = name+"="+s.hide(name, value), ""
+			word, flag = name+"="+s.replaceSecrets(name, value), ""
 		case word != "--tlskey": // its value is a path, although the name contains "key"
 			flag = word
 		}
@@ -105,13 +107,15 @@ func (s *secrets) hideArgs(args []string) (hidden []string) {
 	return hidden
 }
 
-// refer returns a ${NAME} reference that expands to value. It prefers a variable from the user's env files that
+// referenceFor returns a ${NAME} reference that expands to value. It prefers a variable from the user's env files that
 // no file in use shadows with another value, and otherwise defines a new variable in secrets.env.
-func (s *secrets) refer(name, value string) string {
-	for _, f := range s.offered {
+func (s *secrets) referenceFor(name, value string) string {
+	for _, f := range s.userFiles {
+		// Try the variable of the same name first, and then any variable that has the value.
 		for _, key := range append([]string{name}, slices.Sorted(maps.Keys(f.values))...) {
-			if known, taken := s.values[key]; f.values[key] == value && (!taken || known == value) &&
-				!notWord.MatchString(key) {
+			known, taken := s.values[key]
+			shadowed := taken && known != value
+			if f.values[key] == value && !shadowed && !notWord.MatchString(key) {
 				s.use(f)
 				return "${" + key + "}"
 			}
@@ -123,17 +127,19 @@ func (s *secrets) refer(name, value string) string {
 		key = fmt.Sprintf("%s_%d", stem, i)
 	}
 	if s.values[key] == "" {
-		s.values[key], s.newEnvFile = value, s.newEnvFile+envLine(key, value)
+		s.values[key] = value
+		s.newEnvFile = s.newEnvFile + envLine(key, value)
 	}
 	return "${" + key + "}"
 }
 
 // use makes the experiment load f. Variables that are already defined keep their values.
 func (s *secrets) use(f envFile) {
-	if !slices.Contains(s.used, f.path) {
+	if !slices.Contains(s.usedFiles, f.path) {
 		values := maps.Clone(f.values)
 		maps.Copy(values, s.values)
-		s.used, s.values = append(s.used, f.path), values
+		s.usedFiles = append(s.usedFiles, f.path)
+		s.values = values
 	}
 }
 
@@ -158,7 +164,7 @@ func (d *Draft) hideEnv(env map[string]string) map[string]string {
 		if value := env[name]; value != "" && value == os.Getenv(name) && secretWord.MatchString(name) {
 			d.note(LeftOut, "the value of %s: a run takes it from your environment", name)
 		} else {
-			hidden[name] = d.secrets.hide(name, value)
+			hidden[name] = d.secrets.replaceSecrets(name, value)
 		}
 	}
 	return hidden

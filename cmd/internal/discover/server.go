@@ -12,27 +12,31 @@ import (
 	"github.com/unibus/unibus/sut/cluster/natsconf"
 )
 
+// This file holds what 'chaos init' knows about one nats-server, whichever source described it: a Compose
+// service, a Kubernetes workload, a configuration file or a running cluster. The experiment is the file that
+// 'chaos init' writes.
+
 // server is one nats-server of the deployment.
 type server struct {
-	name    string   // its name in the source
-	hosts   []string // host names by which others reach it
-	node    string   // its name in the experiment; "" if it is left out
-	release string
-	config  string // path of the configuration file
-	args    []string
-	env     map[string]string
-	tags    []string
-	store   string // the store directory from its flags
+	name     string   // its name in the source
+	hosts    []string // host names by which others reach it
+	node     string   // its name in the experiment; "" if it is left out
+	release  string   // of nats-server
+	config   string   // path of the configuration file
+	args     []string
+	env      map[string]string
+	tags     []string
+	storeDir string // the store directory from its flags
 
-	port, monitor string // client and monitoring ports; "" for the defaults
-	volatile      bool   // its store is on a tmpfs
-	certificate   certificate
+	port, monitorPort string // client and monitoring ports; "" for the defaults
+	storeOnTmpfs      bool
+	certificate       certificate
 
-	cluster, domain string
-	routes, remotes []string // host names of its routes and leaf node remotes
-	gateway, leaf   bool
-	unreadable      bool // its configuration is missing or broken
-	parsed          natsconf.Parsed
+	cluster, domain    string
+	routes, remotes    []string // host names of its routes and leaf node remotes
+	hasGateway, isLeaf bool     // it has a gateway; it has leaf node remotes
+	configUnreadable   bool     // its configuration is missing or broken
+	parsed             natsconf.Parsed
 }
 
 // parse reads the server's configuration and derives its place in the topology. A cluster name or routes that
@@ -41,22 +45,24 @@ func (s *server) parse() (err error) {
 	if s.parsed, err = (natsconf.Source{File: s.config, Env: s.env}).Parse(); err != nil {
 		return err
 	}
-	s.cluster = cmp.Or(s.cluster, s.value("cluster", "name"), s.value("gateway", "name"))
-	s.domain, s.gateway = s.value("jetstream", "domain"), s.value("gateway", "name") != ""
+	s.cluster = cmp.Or(s.cluster, s.configValue("cluster", "name"), s.configValue("gateway", "name"))
+	s.domain = s.configValue("jetstream", "domain")
+	s.hasGateway = s.configValue("gateway", "name") != ""
 	if s.routes == nil {
-		s.routes = hostsOf(s.setting("cluster", "routes"))
+		s.routes = hostsOf(s.configValues("cluster", "routes"))
 	}
-	s.remotes = hostsOf(s.setting("leafnodes", "remotes", "urls"))
-	s.leaf = len(s.remotes) > 0
+	s.remotes = hostsOf(s.configValues("leafnodes", "remotes", "urls"))
+	s.isLeaf = len(s.remotes) > 0
 	return nil
 }
 
-// setting returns all values at a path of keys in the configuration, descending into lists.
-func (s *server) setting(path ...string) []string { return valuesAt(s.parsed.Settings, path) }
+// configValues returns all values at a path of keys in the configuration, descending into lists.
+func (s *server) configValues(path ...string) []string { return valuesAt(s.parsed.Settings, path) }
 
-// value returns the first non-empty value at a path of keys, or "" if that value is an unresolved variable.
-func (s *server) value(path ...string) string {
-	word := cmp.Or(s.setting(path...)...)
+// configValue returns the first non-empty value at a path of keys, or "" if that value is an unresolved variable.
+func (s *server) configValue(path ...string) string {
+	word := cmp.Or(s.configValues(path...)...)
+	// CheckVariables takes a block of settings, so wrap the value in one. The key does not matter.
 	if natsconf.CheckVariables(cluster.Settings{"word": word}) != nil {
 		return ""
 	}

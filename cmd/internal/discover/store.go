@@ -11,35 +11,38 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// checkStore reports a JetStream store that does not outlive its container. There are two cases:
+// checkStore is the part of 'chaos init' that reports a JetStream store that does not outlive its container. c is the
+// user's Compose service, and s is the server that the experiment derives from it. There are two cases:
 //
 //   - A store on a tmpfs is lost whenever the container stops. The server is marked volatile, so that faults
 //     empty its store too.
 //   - A store on no volume survives a restart, but not the replacement of the container. The server gets "-sd
 //     /tmp", so that the run's verdict also warns about a temporary store.
 func (d *Draft) checkStore(p *types.Project, c service, s *server) {
-	if s.unreadable || !s.hasJetStream() {
+	if s.configUnreadable || !s.hasJetStream() {
 		return
 	}
-	dir := c.abs(cmp.Or(s.store, s.value("jetstream", "store_dir"), s.value("store_dir"),
+	// The flag takes precedence over the configuration. Without either, nats-server uses a temporary directory.
+	dir := c.abs(cmp.Or(s.storeDir, s.configValue("jetstream", "store_dir"), s.configValue("store_dir"),
 		path.Join(cmp.Or(c.env["TMPDIR"], "/tmp"), "nats")))
 	volumes := slices.Clone(c.spec.Volumes)
 	for _, tmpfs := range c.spec.Tmpfs {
 		target, _, _ := strings.Cut(tmpfs, ":")
 		volumes = append(volumes, types.ServiceVolumeConfig{Type: types.VolumeTypeTmpfs, Target: target})
 	}
-	// Find the innermost volume that contains the store.
-	var on types.ServiceVolumeConfig
+	// Find the innermost volume that contains the store, which nats-server puts in the subdirectory "jetstream".
+	var volume types.ServiceVolumeConfig
 	for _, v := range volumes {
-		if len(v.Target) > len(on.Target) && filepath.IsLocal(relativeTo(v.Target, path.Join(dir, "jetstream"))) {
-			on = v
+		if len(v.Target) > len(volume.Target) && filepath.IsLocal(relativeTo(v.Target, path.Join(dir, "jetstream"))) {
+			volume = v
 		}
 	}
-	if on.Type == types.VolumeTypeTmpfs || p.Volumes[on.Source].DriverOpts["type"] == types.VolumeTypeTmpfs {
+	if volume.Type == types.VolumeTypeTmpfs || p.Volumes[volume.Source].DriverOpts["type"] == types.VolumeTypeTmpfs {
 		d.note(Found, "a store that does not outlive its container: %s is on a tmpfs, so the faults empty it too", dir)
-		s.volatile = true
+		s.storeOnTmpfs = true
 	}
-	if on.Target != "" || len(c.spec.VolumesFrom) > 0 {
+	// The volumes that volumes_from adds are not inspected, and one of them may hold the store.
+	if volume.Target != "" || len(c.spec.VolumesFrom) > 0 {
 		return
 	}
 	d.note(Found, "a store that does not outlive its container: %s is on no volume. Point -sd at a volume, "+
@@ -48,7 +51,9 @@ func (d *Draft) checkStore(p *types.Project, c service, s *server) {
 }
 
 func (s *server) hasJetStream() bool {
-	off := slices.Contains([]string{"false", "disable", "disabled"}, s.value("jetstream")+s.value("jetstream", "enabled"))
+	// "jetstream" is either a scalar or a block with "enabled", so at most one of the two values is set.
+	off := slices.Contains([]string{"false", "disable", "disabled"},
+		s.configValue("jetstream")+s.configValue("jetstream", "enabled"))
 	return s.parsed.Settings["jetstream"] != nil && !off || slices.ContainsFunc(s.args, jetStreamFlag.MatchString)
 }
 

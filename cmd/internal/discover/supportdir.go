@@ -1,7 +1,6 @@
 package discover
 
 import (
-	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -28,7 +27,8 @@ func newSupportDir(experiment string) supportDir {
 func supportDirNames(experiment string) (names []string) {
 	stem := strings.TrimSuffix(experiment, filepath.Ext(experiment))
 	for i, dir := 2, stem+".d"; ; i, dir = i+1, fmt.Sprintf("%s-%d.d", stem, i) {
-		if names = append(names, dir); !exists(dir) && dir != experiment {
+		names = append(names, dir)
+		if !exists(dir) && dir != experiment {
 			return names
 		}
 	}
@@ -37,17 +37,26 @@ func supportDirNames(experiment string) (names []string) {
 // path returns the path of name in the directory. A name that contains ".." cannot escape it.
 func (s *supportDir) path(name string) string { return filepath.Join(s.dir, filepath.Join("/", name)) }
 
+// recordError stores err unless an earlier error is already stored.
+func (s *supportDir) recordError(err error) {
+	if s.err == nil {
+		s.err = err
+	}
+}
+
 // prepare creates the parent directories of name and returns its path. It removes any existing file, because
 // writing through a symlink would overwrite one of the user's files.
 func (s *supportDir) prepare(name string) string {
 	path := s.path(name)
-	s.created, s.err = true, cmp.Or(s.err, os.MkdirAll(filepath.Dir(path), 0o755), os.RemoveAll(path))
+	s.created = true
+	s.recordError(os.MkdirAll(filepath.Dir(path), 0o755))
+	s.recordError(os.RemoveAll(path))
 	return path
 }
 
 func (s *supportDir) write(name, content string) string {
 	path := s.prepare(name)
-	s.err = cmp.Or(s.err, os.WriteFile(path, []byte(content), 0o644))
+	s.recordError(os.WriteFile(path, []byte(content), 0o644))
 	return path
 }
 
@@ -56,20 +65,20 @@ func (s *supportDir) writeSecret(name, content string) string {
 	s.ignored += filepath.Join("/", name) + "\n"
 	s.write(".gitignore", s.ignored)
 	path := s.prepare(name)
-	s.err = cmp.Or(s.err, os.WriteFile(path, []byte(content), 0o600))
+	s.recordError(os.WriteFile(path, []byte(content), 0o600))
 	return path
 }
 
 // link creates name as a relative symlink to the path to.
 func (s *supportDir) link(name, to string) {
 	path := s.prepare(name)
-	s.err = cmp.Or(s.err, os.Symlink(relativeTo(filepath.Dir(path), to), path))
+	s.recordError(os.Symlink(relativeTo(filepath.Dir(path), to), path))
 }
 
-// drop removes a file if it exists, and then the directory if it is empty.
-func (s *supportDir) drop(name string) {
+// removeFile removes a file if it exists, and then the directory if it is empty.
+func (s *supportDir) removeFile(name string) {
 	if s.created {
-		s.err = cmp.Or(s.err, os.RemoveAll(s.path(name)))
+		s.recordError(os.RemoveAll(s.path(name)))
 		s.created = os.Remove(s.dir) != nil
 	}
 }

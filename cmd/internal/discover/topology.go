@@ -7,7 +7,9 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// This file groups servers into sites, chooses the sites to test, and assigns the experiment's node names.
+// This file turns the servers that 'chaos init' has found into the topology of the experiment that it drafts. It groups
+// the servers into sites, chooses the sites to test, and assigns the experiment's node names. The first of Draft.sites
+// is the main site. Every decision is reported to the user in a note.
 
 // site is a cluster or a standalone server.
 type site struct {
@@ -16,8 +18,8 @@ type site struct {
 }
 
 func (c *site) any(is func(*server) bool) bool { return slices.ContainsFunc(c.servers, is) }
-func (c *site) isLeaf() bool                   { return c.any(func(s *server) bool { return s.leaf }) }
-func (c *site) hasGateway() bool               { return c.any(func(s *server) bool { return s.gateway }) }
+func (c *site) isLeaf() bool                   { return c.any(func(s *server) bool { return s.isLeaf }) }
+func (c *site) hasGateway() bool               { return c.any(func(s *server) bool { return s.hasGateway }) }
 
 func (c *site) names() string { return listNames(c.members()) }
 
@@ -34,13 +36,13 @@ func sameCluster(a, b *server) bool {
 	if a.cluster != "" && b.cluster != "" {
 		return a.cluster == b.cluster
 	}
-	return a.matchesHost(b.routes...) || b.matchesHost(a.routes...) || a.unreadable && b.unreadable
+	return a.matchesHost(b.routes...) || b.matchesHost(a.routes...) || a.configUnreadable && b.configUnreadable
 }
 
 // joinedByRoutes is a stricter [sameCluster] for sources that show all routes: two servers with the same
 // cluster name but no routes are not a cluster.
 func joinedByRoutes(a, b *server) bool {
-	return sameCluster(a, b) && (len(a.routes)+len(b.routes) > 0 || a.unreadable || b.unreadable)
+	return sameCluster(a, b) && (len(a.routes)+len(b.routes) > 0 || a.configUnreadable || b.configUnreadable)
 }
 
 // groupSites partitions servers into the connected components of joined, preserving their order.
@@ -55,7 +57,8 @@ func groupSites(servers []*server, joined func(a, b *server) bool) (sites []*sit
 		for i := 0; i < len(members); i++ {
 			for _, s := range servers {
 				if !placed[s] && joined(members[i], s) {
-					members, placed[s] = append(members, s), true
+					members = append(members, s)
+					placed[s] = true
 				}
 			}
 		}
@@ -65,16 +68,18 @@ func groupSites(servers []*server, joined func(a, b *server) bool) (sites []*sit
 	return sites
 }
 
-// adopt adds to the draft the largest site that is not a leaf, along with the leaf and gateway sites, and
+// addSites adds to the draft the largest site that is not a leaf, along with the leaf and gateway sites, and
 // reports the remaining sites as left out. source is a prefix for the notes.
-func (d *Draft) adopt(source string, sites []*site) { d.noteUnlinked(d.adoptLinked(source, sites)) }
+func (d *Draft) addSites(source string, sites []*site) {
+	d.noteUnlinked(d.addLinkedSites(source, sites))
+}
 
-// adoptLinked is like [Draft.adopt], but returns the remaining sites instead of reporting them. Among sites of
+// addLinkedSites is like [Draft.addSites], but returns the remaining sites instead of reporting them. Among sites of
 // equal size, the first becomes the main site.
-func (d *Draft) adoptLinked(source string, sites []*site) (unlinked []*site) {
+func (d *Draft) addLinkedSites(source string, sites []*site) (unlinked []*site) {
 	weight := func(c *site) int {
 		if c.isLeaf() {
-			return 0
+			return 0 // a leaf becomes the main site only if there is no other kind of site
 		}
 		return len(c.servers)
 	}
@@ -113,22 +118,27 @@ func (d *Draft) noteUnlinked(sites []*site) {
 // run uses: n1, n2 and so on, leaf1 for a single leaf node, and leaf1-1, leaf1-2 for a leaf cluster.
 func (d *Draft) addSite(source, what string, c *site) {
 	d.note(Found, "%s%s (%s)", source, what, c.names())
-	before := len(d.servers())
-	if room := min(cluster.MaxClusterSize, cluster.MaxNodes-before); len(c.servers) > room {
+	nodesBefore := len(d.servers())
+	if room := min(cluster.MaxClusterSize, cluster.MaxNodes-nodesBefore); len(c.servers) > room {
 		d.note(LeftOut, "%s of %s: a test has up to %d in a cluster, and %d in all", plural(len(c.servers)-room, "node"),
 			c.names(), cluster.MaxClusterSize, cluster.MaxNodes)
-		if c.servers = c.servers[:room]; room == 0 {
+		c.servers = c.servers[:room]
+		if room == 0 {
 			return
 		}
 	}
-	isLeaf := c.isLeaf() && before > 0
-	if c.name = c.servers[0].cluster; isLeaf {
-		c.name = fmt.Sprintf("leaf%d", len(d.sites)-slices.IndexFunc(append(d.sites[1:], c), (*site).isLeaf))
+	isLeaf := c.isLeaf() && nodesBefore > 0 // a leaf that is the main site is tested as an ordinary cluster
+	c.name = c.servers[0].cluster
+	if isLeaf {
+		// addLinkedSites sorts leaf sites last, so the distance from the first one gives their numbers, from 1.
+		linked := append(d.sites[1:], c)
+		firstLeaf := slices.IndexFunc(linked, (*site).isLeaf)
+		c.name = fmt.Sprintf("leaf%d", len(linked)-firstLeaf)
 	}
 	for i, s := range c.servers {
 		switch {
 		case !isLeaf:
-			s.node = fmt.Sprintf("n%d", before+i+1)
+			s.node = fmt.Sprintf("n%d", nodesBefore+i+1)
 		case len(c.servers) == 1:
 			s.node = c.name
 		default:
@@ -148,6 +158,7 @@ func (d *Draft) servers() (all []*server) {
 // hubOf returns the name of the site that a leaf links to, or "" for the main cluster.
 func (d *Draft) hubOf(leaf *site) string {
 	for _, c := range d.sites[1:] {
+		// remotes holds the hosts that a leaf node dials.
 		if c != leaf && c.any(func(s *server) bool { return s.matchesHost(leaf.servers[0].remotes...) }) {
 			return c.name
 		}

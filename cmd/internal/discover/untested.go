@@ -2,30 +2,31 @@ package discover
 
 import "slices"
 
-// This file handles untested servers. A project may have several unconnected NATS clusters, and the test
-// replaces only the main one and the sites linked to it. The test cannot observe the traffic of the other
-// servers, so those servers, and the clients that use only them, are treated as ordinary services and not as
-// the application.
+// This file is part of 'chaos init', which drafts an experiment from the user's Compose project. A project may have
+// several unconnected NATS clusters, and the test replaces only the main one and the sites (clusters or standalone
+// servers) linked to it. The test cannot observe the traffic of the other servers, so those servers, and the clients
+// that use only them, are treated as ordinary services and not as the application, the NATS clients under test.
 
 // serversOf returns the names of the servers that s uses. Weak evidence (depends_on alone, or an address that
 // appears only in the source code) counts only if there is no strong evidence for any server.
 func (p *project) serversOf(s service) []string {
-	var sure, likely []string
-	texts, code := s.addressTexts(), p.codeOf(s)
+	var strong, weak []string
+	texts := s.addressTexts()
+	code := p.codeEvidenceOf(s)
 	for _, server := range p.servers {
 		_, dependsOn := s.spec.DependsOn[server.name]
-		inCode := slices.Contains(server.addressesIn(code.addresses...), overNATS)
+		inCode := slices.Contains(server.protocolsIn(code.addresses...), overNATS)
 		switch {
-		case slices.Contains(server.addressesIn(texts...), overNATS), s.hasHost(server), inCode && dependsOn:
-			sure = append(sure, server.name)
+		case slices.Contains(server.protocolsIn(texts...), overNATS), s.hasHost(server), inCode && dependsOn:
+			strong = append(strong, server.name)
 		case inCode, dependsOn:
-			likely = append(likely, server.name)
+			weak = append(weak, server.name)
 		}
 	}
-	if sure == nil {
-		return likely
+	if strong == nil {
+		return weak
 	}
-	return sure
+	return strong
 }
 
 // sortByClientCount returns the sites in descending order of the number of application services that use them.
@@ -34,7 +35,7 @@ func (p *project) sortByClientCount(sites []*site) []*site {
 	for _, s := range p.applications() {
 		used := p.serversOf(s)
 		for _, c := range sites {
-			if overlap(c.members(), used) {
+			if shareAny(c.members(), used) {
 				clients[c]++
 			}
 		}
@@ -42,18 +43,21 @@ func (p *project) sortByClientCount(sites []*site) []*site {
 	return slices.SortedStableFunc(slices.Values(sites), func(a, b *site) int { return clients[b] - clients[a] })
 }
 
-// separateUntested moves the servers that are not in tested from p.servers to p.others. It marks those servers,
-// and the clients that use no tested server, as untested. unlinked lists the sites that are outside the test.
+// separateUntested moves the servers that are not in tested from p.servers to p.otherServices.
+// It marks those servers, and the clients that use no tested server, as untested. unlinked lists the sites that are
+// outside the test.
 func (p *project) separateUntested(tested []*server, unlinked []*site) {
 	isTested := func(name string) bool {
 		return slices.ContainsFunc(tested, func(s *server) bool { return s.name == name })
 	}
-	for i, s := range p.others {
+	for i, s := range p.otherServices {
+		// Only clients, and tools such as nats-box, use a server.
 		if !s.isClient() && !toolImage.MatchString(s.image) {
 			continue
 		}
 		if used := p.serversOf(s); used != nil && !slices.ContainsFunc(used, isTested) {
-			p.others[i].role, p.others[i].untested = notClient, used
+			p.otherServices[i].likelihood = notClient
+			p.otherServices[i].untestedServers = used
 		}
 	}
 	all := p.servers
@@ -62,32 +66,36 @@ func (p *project) separateUntested(tested []*server, unlinked []*site) {
 		if isTested(s.name) {
 			p.servers = append(p.servers, s)
 		} else {
-			s.role, s.untested = notClient, []string{s.name}
+			s.likelihood = notClient
+			// For a server, the field lists the members of its site. For a client, it lists the servers that the client
+			// uses.
+			s.untestedServers = []string{s.name}
 			for _, c := range unlinked {
 				if slices.Contains(c.members(), s.name) {
-					s.untested = c.members()
+					s.untestedServers = c.members()
 				}
 			}
-			p.others = append(p.others, s)
+			p.otherServices = append(p.otherServices, s)
 		}
 	}
 }
 
-func (s service) isUntested() bool { return len(s.untested) > 0 }
+func (s service) isUntested() bool { return len(s.untestedServers) > 0 }
 
 // noteUntested reports the untested servers and clients. A run either omits them, or starts them because
 // another service needs them.
 func (d *Draft) noteUntested(p *project, unlinked []*site) {
 	var running []string
-	for _, s := range p.started(d.application.Compose) {
+	for _, s := range p.startedServices(d.application.Compose) {
 		if s.isUntested() {
 			running = append(running, s.name)
 		}
 	}
-	d.noteUnlinked(slices.DeleteFunc(unlinked, func(c *site) bool { return overlap(c.members(), running) }))
-	for _, s := range p.others {
+	// A site with a server that is started anyway is covered by the last note instead.
+	d.noteUnlinked(slices.DeleteFunc(unlinked, func(c *site) bool { return shareAny(c.members(), running) }))
+	for _, s := range p.otherServices {
 		if s.isUntested() && !s.isServer() && !slices.Contains(running, s.name) {
-			d.note(LeftOut, "%s: it uses only %s", s.name, listNames(s.untested))
+			d.note(LeftOut, "%s: it uses only %s", s.name, listNames(s.untestedServers))
 		}
 	}
 	if len(running) > 0 {

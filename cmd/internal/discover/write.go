@@ -16,13 +16,18 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
+// This file is the last stage of 'chaos init'. It takes the Draft, which holds what was discovered about the user's
+// setup, and fills in defaults, writes the experiment's YAML file, and builds the report that tells the user what was
+// found, guessed or is left to do.
+
 // Write writes the experiment file, validates it as a run would, and returns the report. Validation problems
 // become to-do notes, not errors.
 func (d *Draft) Write() (Report, error) {
-	d.noteMissing()
+	d.applyDefaults()
 	yours := d.sections()
-	if d.support.err != nil {
-		return Report{}, fmt.Errorf("write the files of the experiment: %w", d.support.err)
+	// d.supportDir keeps its write errors for this check.
+	if d.supportDir.err != nil {
+		return Report{}, fmt.Errorf("write the files of the experiment: %w", d.supportDir.err)
 	}
 	if err := d.create(yours); err != nil {
 		return Report{}, fmt.Errorf("write the experiment: %w", err)
@@ -32,17 +37,20 @@ func (d *Draft) Write() (Report, error) {
 			d.note(ToDo, "%s", line)
 		}
 	}
-	if len(d.awaited) > 0 { // list these first: once the user edits the draft, 'chaos init' no longer replaces it
+	// d.missingInputs lists what the user must add to the discovered files, such as a missing .env. It comes first,
+	// because once the user edits the draft for another to-do, 'chaos init' no longer replaces it.
+	if len(d.missingInputs) > 0 {
 		again := Note{ToDo, "then run the same 'chaos init' again: it replaces this draft until you edit it"}
-		d.notes = slices.Concat(d.awaited, []Note{again}, d.notes)
+		d.notes = slices.Concat(d.missingInputs, []Note{again}, d.notes)
 	}
 	slices.SortStableFunc(d.notes, func(a, b Note) int {
 		return slices.Index(outcomes, a.Outcome) - slices.Index(outcomes, b.Outcome)
 	})
 	wd, _ := os.Getwd() // without it the paths stay absolute
+	// To-do notes sort last, so the last note tells whether there are any.
 	r := Report{Notes: d.notes, Wrote: []string{relativeTo(wd, d.path)}, Ready: d.notes[len(d.notes)-1].Outcome != ToDo}
-	if d.support.created {
-		r.Wrote = append(r.Wrote, relativeTo(wd, d.support.dir))
+	if d.supportDir.created {
+		r.Wrote = append(r.Wrote, relativeTo(wd, d.supportDir.dir))
 	}
 	return r, nil
 }
@@ -54,8 +62,8 @@ func (d *Draft) create(yours experiment.Yours) error {
 		return err
 	}
 	text := b.Bytes()
-	if d.provisional {
-		text = withProvisionalMark(text, d.support.dir)
+	if d.provisional { // the sources lack something, so the next 'chaos init' may replace this file
+		text = withProvisionalMark(text, d.supportDir.dir)
 	}
 	f, err := os.OpenFile(d.path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -66,25 +74,25 @@ func (d *Draft) create(yours experiment.Yours) error {
 	return errors.Join(err, f.Close())
 }
 
-// check returns the reasons why a run would reject the experiment. It skips a blocked draft, whose errors would
-// only repeat the report.
+// check returns the reasons why a run would reject the experiment. It skips a blocked draft, which cannot be loaded
+// until the user acts on the report, so that its errors would only repeat the report.
 func (d *Draft) check() error {
-	if d.blocked {
+	if d.unloadable {
 		return nil
 	}
 	f, err := experiment.Read(d.path)
 	if err != nil || d.application.Compose == nil || d.Check == nil {
 		return err
 	}
-	return d.Check(f)
+	return d.Check(f) // the caller's further validation, for an experiment with Compose services
 }
 
-// noteMissing fills in defaults for the cluster and the release, and reports what no source provided.
-func (d *Draft) noteMissing() {
+// applyDefaults fills in defaults for the cluster and the release, and reports what no source provided.
+func (d *Draft) applyDefaults() {
 	if len(d.sites) == 0 {
 		d.note(NotFound, "a configuration of nats-server, a Compose file or manifests with one: "+
 			"the test has %d nodes with the server's defaults", cluster.DefaultSize)
-		d.sites = []*site{{servers: []*server{{}}}}
+		d.sites = []*site{{servers: []*server{{}}}} // one cluster, of servers without any settings
 		d.sites[0].growTo(cluster.DefaultSize)
 	}
 	for _, s := range d.servers() {
@@ -107,39 +115,42 @@ func (d *Draft) hasApps() bool {
 
 // sections renders the YAML fragments for the experiment template.
 func (d *Draft) sections() experiment.Yours {
-	y := experiment.Yours{App: d.App, Cluster: encodeKey("cluster", d.clusterSection())}
-	if d.App == "" && d.hasApps() {
-		y.Apps, y.Unjudged = encode(d.application)+d.application.drafts, strings.Join(d.application.unchecked, ", ")
+	yours := experiment.Yours{App: d.App, Cluster: encodeKey("cluster", d.clusterSection())}
+	if d.App == "" && d.hasApps() { // d.App is the command line from --app, which overrides discovered applications
+		yours.Apps = encode(d.application) + d.application.suggestions
+		yours.Unjudged = strings.Join(d.application.uncheckedServices, ", ")
 	}
 	if d.App != "" {
 		if policy := d.inheritPolicy("the application", d.restarts); policy != "" {
-			y.Apps = encodeKey("app", app{Run: d.App, Restart: policy})
+			yours.Apps = encodeKey("app", app{Run: d.App, Restart: policy})
 		}
 	}
 	if objects := d.objectsSection(); len(objects.Streams) > 0 {
-		y.Objects = encode(objects)
+		yours.Objects = encode(objects)
 	}
 	loads := d.loads()
 	if at := slices.IndexFunc(loads, func(l load) bool { return l.Do == "publish" }); at >= 0 {
-		y.Load, y.Stream = encodeKey("load", loads), loads[at].To
+		yours.Load = encodeKey("load", loads)
+		yours.Stream = loads[at].To
 	} else if len(loads) > 0 {
-		y.Load = encodeKey("load", append(loads, load{"publish", "CHAOS", 3, 10}))
+		// There are only buckets. The template's faults need a stream with traffic, which is CHAOS by default.
+		yours.Load = encodeKey("load", append(loads, newLoad("publish", "CHAOS")))
 	}
 	var files []string
-	// In 'env_file' later files take precedence, which is the reverse of the order in used.
-	for _, file := range slices.Backward(d.secrets.used) {
+	// In 'env_file' later files take precedence, which is the reverse of the order in usedFiles.
+	for _, file := range slices.Backward(d.secrets.usedFiles) {
 		files = append(files, d.rel(file))
 	}
 	if d.secrets.newEnvFile != "" {
-		files = append(files, d.rel(d.support.writeSecret("secrets.env", d.secrets.newEnvFile)))
+		files = append(files, d.rel(d.supportDir.writeSecret("secrets.env", d.secrets.newEnvFile)))
 	}
 	if len(files) > 0 {
-		y.Cluster = encodeKey("env_file", files) + "\n\n" + y.Cluster
+		yours.Cluster = encodeKey("env_file", files) + "\n\n" + yours.Cluster
 	}
-	if d.support.ignored != "" {
-		d.note(Found, "secrets that the test needs: their copies in %s are hidden from git and other users", d.support.dir)
+	if d.supportDir.ignored != "" { // git was told to ignore some generated file
+		d.note(Found, "secrets that the test needs: their copies in %s are hidden from git and other users", d.supportDir.dir)
 	}
-	return y
+	return yours
 }
 
 // encodeKey returns the YAML for "key: value".

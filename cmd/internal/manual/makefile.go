@@ -8,7 +8,7 @@ import (
 
 var include = regexp.MustCompile(`(?m)^include (.*)`)
 
-// Makefile returns that of a repository with the files that it includes, and without comments.
+// Makefile returns the repository's Makefile followed by the files that it includes, with comments removed.
 func Makefile(repo fs.FS) (string, error) {
 	text, err := fs.ReadFile(repo, "Makefile")
 	if err != nil {

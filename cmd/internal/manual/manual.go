@@ -1,5 +1,5 @@
-// Package manual reads the repository's pages, so that tests can compare the command lines in them
-// with the programs. Its own tests check the links and the calls of make.
+// Package manual reads the repository's Markdown documentation, so that tests can check that the commands and
+// flags in it exist. The package's own tests check the links and the make invocations.
 package manual
 
 import (
@@ -16,7 +16,8 @@ import (
 // Pages maps the path of each page to its Markdown.
 type Pages map[string]string
 
-// Read returns the pages at the top and in the folders of the source, but not what runs have written.
+// Read returns the Markdown pages in the repository root and in the source directories. It skips testdata and
+// other top-level directories, which may hold the output of runs.
 func Read(repo fs.FS) (Pages, error) {
 	pages := Pages{}
 	err := fs.WalkDir(repo, ".", func(name string, d fs.DirEntry, err error) error {
@@ -28,8 +29,9 @@ func Read(repo fs.FS) (Pages, error) {
 		if d.IsDir() && (!source || d.Name() == "testdata") {
 			return fs.SkipDir
 		}
-		// Names in capitals: a release's notes or a summary that a tool left are no pages.
-		if stem, ok := strings.CutSuffix(d.Name(), ".md"); !ok || stem != strings.ToUpper(stem) {
+		// Pages have upper-case names. This excludes generated release notes and summaries.
+		stem, isMarkdown := strings.CutSuffix(d.Name(), ".md")
+		if !isMarkdown || stem != strings.ToUpper(stem) {
 			return nil
 		}
 		b, err := fs.ReadFile(repo, name)
@@ -43,21 +45,23 @@ func Read(repo fs.FS) (Pages, error) {
 }
 
 var (
-	block   = regexp.MustCompile("(?s)```(\\w*)(.*?)```")
-	span    = regexp.MustCompile("`([^`]+)`")
+	block   = regexp.MustCompile("(?s)```(\\w*)(.*?)```") // a fenced code block: its language and its content
+	span    = regexp.MustCompile("`([^`]+)`")             // inline code
 	prompt  = regexp.MustCompile(`(?m)^ *\$ .*`)
 	literal = regexp.MustCompile(`'[^'\n]*'|"[^"\n]*"`)
 	comment = regexp.MustCompile(`(?m)(^| )#.*`)
 	word    = regexp.MustCompile(`^[a-z][a-z-]*$`) // unlike a placeholder, such as COMMAND
 )
 
-// beforeProgram matches a command line up to the name of its program.
+// beforeProgram matches a command line up to the name of its program: the start of a line or a shell operator, then
+// any prefixes such as a prompt, a CI step's "- run:", VAR=value or sudo, and then the program's directory.
 const beforeProgram = `(?m)(?:^|[|;&(]) *` +
 	`(?:(?:\$|-|run:|\w+=\S*|sudo(?: -u \S+)?|ssh \S+|env|exec|time|do|then|go run) +)*(?:\S*/)?`
 
-// shell returns the code of a page. It leaves out Go, and output: blocks marked "text", and the lines
-// between prompts.
-func shell(page string) string {
+// shellCode returns the shell code in a page's code blocks and inline code. It omits blocks marked "go" or "text",
+// and keeps only the prompt lines of a block that has prompts. Quoted strings become TEXT and comments are
+// removed, so that their content is not mistaken for commands or flags.
+func shellCode(page string) string {
 	var lines []string
 	for _, m := range block.FindAllStringSubmatch(strings.ReplaceAll(page, "\\\n", " "), -1) {
 		if typed := prompt.FindAllString(m[2], -1); typed != nil {
@@ -72,12 +76,13 @@ func shell(page string) string {
 	return comment.ReplaceAllString(literal.ReplaceAllString(strings.Join(lines, "\n"), "TEXT"), "")
 }
 
-// calls gives check the arguments of each call of a program, and joins its errors.
-func (p Pages) calls(program string, check func(args []string) error) error {
+// checkCalls calls check with the arguments of each invocation of program in the pages, and joins the errors.
+func (p Pages) checkCalls(program string, check func(args []string) error) error {
 	call := regexp.MustCompile(beforeProgram + program + ` ([^|;&()\n]*)`)
 	var errs []error
 	for path, page := range p {
-		for _, m := range call.FindAllStringSubmatch(shell(page), -1) {
+		for _, m := range call.FindAllStringSubmatch(shellCode(page), -1) {
+			// Brackets and braces are the notation of a synopsis, as in 'chaos run [--full]'.
 			args := strings.FieldsFunc(m[1], func(r rune) bool { return strings.ContainsRune(" \t[]{}\\", r) })
 			if err := check(args); err != nil {
 				errs = append(errs, fmt.Errorf("%s: %s %s: %w", path, program, strings.Join(args, " "), err))
@@ -89,14 +94,17 @@ func (p Pages) calls(program string, check func(args []string) error) error {
 
 var errUnknown = errors.New("unknown")
 
-// CheckCommands reports each call of root with a command or a flag that does not exist.
+// CheckCommands returns an error for each invocation of root in the pages that uses an unknown subcommand or flag.
 func (p Pages) CheckCommands(root *cobra.Command) error {
+	// Cobra adds these only when a command is executed.
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
 	root.InitDefaultVersionFlag()
-	return p.calls(root.Name(), func(args []string) error {
+	return p.checkCalls(root.Name(), func(args []string) error {
 		cmd, rest, err := root.Find(args)
 		namesSubcommand := len(rest) > 0 && word.MatchString(rest[0]) && cmd.HasSubCommands()
+		// The word is no subcommand, or Find would have consumed it. It is still valid as an argument that cmd
+		// accepts.
 		if namesSubcommand && (err != nil || cmd.ValidateArgs(rest[:1]) != nil) {
 			return fmt.Errorf("%w command %s", errUnknown, rest[0])
 		}
@@ -108,7 +116,9 @@ func (p Pages) CheckCommands(root *cobra.Command) error {
 			if flag == "--" {
 				break
 			}
-			if isLong && cmd.Flag(long) == nil || isShort && cmd.Flags().ShorthandLookup(flag[1:2]) == nil {
+			unknownLong := isLong && cmd.Flag(long) == nil
+			unknownShort := isShort && cmd.Flags().ShorthandLookup(flag[1:2]) == nil
+			if unknownLong || unknownShort {
 				return fmt.Errorf("%w flag %s", errUnknown, flag)
 			}
 		}

@@ -16,6 +16,9 @@ import (
 // figure plus a margin. The factor allows for elections, which take nats-server 4 to 9 s, and the margin allows
 // for random variation in small figures. For example, with 10 failed calls on the reference build and a margin
 // of 20, up to 40 failed calls pass.
+//
+// The figures come from proofs, the results of scenario runs. A Column is one build of the nightly plan, and its Beside
+// field names the reference build.
 
 // A cost is a figure (a named measurement) of [check.Disruption], with its column title and its margin.
 type cost struct {
@@ -55,10 +58,10 @@ func costsIn(proofs []reports.Proof) []cost {
 }
 
 // limit returns the highest acceptable value, given the reference build's value.
-func (c cost) limit(other float64) float64 { return 2*other + c.margin }
+func (c cost) limit(reference float64) float64 { return 2*reference + c.margin }
 
-// A Trade is an accepted regression: for one fault, one figure may exceed the usual limit and reach UpTo.
-type Trade struct {
+// An AcceptedRegression lets one figure of one fault exceed the usual limit and reach UpTo.
+type AcceptedRegression struct {
 	Fault  string  `yaml:"fault"`  // the claim ID of the fault; applies in every scenario
 	Figure string  `yaml:"figure"` // the name of a cost's figure, such as failed_calls
 	UpTo   float64 `yaml:"up_to"`
@@ -88,16 +91,16 @@ func (c Column) checkComparison(plan []Column) error {
 	return nil
 }
 
-// Compare compares the column's proofs, own, with the reference build's proofs, others, and returns a table
+// Compare compares the column's proofs, own, with the reference build's proofs, and returns a table
 // with one row for each fault. Each problem is a [reports.StatusError]: a failure for a figure that is clearly
 // worse, or an inconclusive status for a fault that lacks figures to compare.
-func (c Column) Compare(own, others []reports.Proof) (table reports.Beside, problems []error) {
+func (c Column) Compare(own, reference []reports.Proof) (table reports.Beside, problems []error) {
 	table = reports.Beside{Build: c.Build, Other: c.Beside}
-	costs := costsIn(slices.Concat(own, others))
+	costs := costsIn(slices.Concat(own, reference))
 	var margins []string
 	for _, metric := range costs {
-		table.Figures, margins = append(table.Figures, metric.title),
-			append(margins, fmt.Sprintf("%s %g", metric.title, metric.margin))
+		table.Figures = append(table.Figures, metric.title)
+		margins = append(margins, fmt.Sprintf("%s %g", metric.title, metric.margin))
 	}
 	table.Rule = "WORSE is above twice the other figure plus a margin: " + strings.Join(margins, ", ") + "."
 	if len(costs) > len(applicationCosts) {
@@ -106,11 +109,12 @@ func (c Column) Compare(own, others []reports.Proof) (table reports.Beside, prob
 	}
 	for _, p := range own {
 		for _, r := range p.Claims {
+			// A proof has one Disruption claim for each fault, and the claim's ID names the fault.
 			if r.Claim.Spec.Checker != (check.Disruption{}).Name() {
 				continue
 			}
 			where := fmt.Sprintf("%s, %s on %s", p.Evidence.Scenario, r.Claim.ID, c.Build)
-			row, measured := c.row(costs, p.Evidence.Scenario, r, counterpart(others, p.Evidence, r.Claim.ID))
+			row, measured := c.row(costs, p.Evidence.Scenario, r, counterpart(reference, p.Evidence, r.Claim.ID))
 			if !measured {
 				problems = append(problems, reports.StatusInconclusive.Errorf(
 					"%s: no figures to compare with %s at the same seed and sync", where, c.Beside))
@@ -151,11 +155,12 @@ func (c Column) row(costs []cost, scenario string, own reports.ClaimResult,
 	row := reports.BesideRow{Scenario: scenario, Fault: own.Claim.ID}
 	for _, metric := range costs {
 		ownValue, hasOwn := own.Result.Figure(metric.figure)
-		otherValue, hasOther := other.Figure(metric.figure)
+		referenceValue, hasOther := other.Figure(metric.figure)
 		if !hasOwn || !hasOther {
 			return row, false
 		}
-		pair := reports.BesidePair{Own: math.Round(ownValue*10) / 10, Other: math.Round(otherValue*10) / 10}
+		// Round before comparing, so that the verdict agrees with the values in the table.
+		pair := reports.BesidePair{Own: math.Round(ownValue*10) / 10, Other: math.Round(referenceValue*10) / 10}
 		pair.Worse = pair.Own > metric.limit(pair.Other)
 		for _, t := range c.Trades {
 			if t.Fault != row.Fault || t.Figure != metric.figure {
@@ -163,7 +168,8 @@ func (c Column) row(costs []cost, scenario string, own reports.ClaimResult,
 			}
 			row.Trades = append(row.Trades, fmt.Sprintf("%s up to %g: %s", metric.title, t.UpTo, t.Why))
 			if pair.Worse && pair.Own <= t.UpTo {
-				pair.Worse, pair.Traded = false, true
+				pair.Worse = false
+				pair.Traded = true
 			}
 		}
 		row.Pairs = append(row.Pairs, pair)

@@ -19,7 +19,8 @@ func costing(fault string, failed, disconnects, wait float64) []reports.Proof {
 }
 
 func TestOnlyAClearlyWorseFigureIsRed(t *testing.T) {
-	c := nightly.Column{Trades: []nightly.Trade{{Fault: "pause", Figure: "failed_calls", UpTo: 90, Why: "it fails over"}}}
+	c := nightly.Column{Trades: []nightly.AcceptedRegression{
+		{Fault: "pause", Figure: "failed_calls", UpTo: 90, Why: "it fails over"}}}
 	otherSeed, otherSync := costing("kill", 0, 0, 0), costing("kill", 0, 0, 0)
 	otherSeed[0].Evidence.Seed, otherSync[0].Evidence.Build.Sync = 2, "2m"
 	const green, red, open = reports.StatusPass, reports.StatusFail, reports.StatusInconclusive
@@ -65,7 +66,7 @@ func bystanding(onceFailed, onceWait, pipelineFailed, outOfOrder float64) []repo
 }
 
 func TestBuiltInPlanTradesNothingAtAShortPause(t *testing.T) {
-	plan, err := nightly.Parse(nightly.BuiltIn)
+	plan, err := nightly.Parse(nightly.DefaultPlan)
 	if err != nil {
 		t.Fatal(err)
 	}

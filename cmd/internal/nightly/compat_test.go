@@ -12,7 +12,7 @@ import (
 )
 
 func TestStoredNightsOpen(t *testing.T) {
-	n, err := nightly.ReadNights("testdata/f3fc52bb/nights.json")
+	n, err := nightly.ReadHistory("testdata/f3fc52bb/nights.json")
 	if err != nil || len(n.Nights) != 1 || n.Nights[0].Seed != 7 || len(n.Nights[0].Outcomes) != 1 {
 		t.Fatalf("%+v, %v", n, err)
 	}
@@ -23,7 +23,7 @@ func TestStoredNightsOpen(t *testing.T) {
 }
 
 func TestStoredNightsKeepTheirBaseline(t *testing.T) {
-	n, err := nightly.ReadNights("testdata/cb3bef2b/nights.json")
+	n, err := nightly.ReadHistory("testdata/cb3bef2b/nights.json")
 	if err != nil || len(n.Nights) != 1 || len(n.Nights[0].Outcomes) != 1 {
 		t.Fatalf("%+v, %v", n, err)
 	}

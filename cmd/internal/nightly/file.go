@@ -12,7 +12,7 @@ import (
 )
 
 // readJSON decodes the file at path, and rejects it if its "format" field differs from format.
-func readJSON[T Nights | Progress](path, format string, into *T) error {
+func readJSON[T History | Progress](path, format string, into *T) error {
 	text, err := spelling.ReadFile(path, maxJSONBytes)
 	if err != nil {
 		return err
@@ -26,7 +26,7 @@ func readJSON[T Nights | Progress](path, format string, into *T) error {
 	return json.Unmarshal(text, into)
 }
 
-func writeJSON[T Nights | Progress](path string, content T) error {
+func writeJSON[T History | Progress](path string, content T) error {
 	text, err := json.Marshal(content)
 	if err != nil {
 		return err

@@ -15,7 +15,7 @@ import (
 )
 
 func TestBuiltInPlanRunsEveryScenario(t *testing.T) {
-	plan, err := nightly.Parse(nightly.BuiltIn)
+	plan, err := nightly.Parse(nightly.DefaultPlan)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,7 +79,7 @@ func TestOnlyTheExpectedOutcomeIsGreen(t *testing.T) {
 		{"weak", reports.StatusFail, "gap", "", "ready-* held"},
 		{"weak", reports.StatusPass, "", "", "ready-* held"},
 	} {
-		err := c.Judge(reports.Outcome{Scenario: x.scenario, Status: x.status, Failed: strings.Fields(x.failed),
+		err := c.CheckOutcome(reports.Outcome{Scenario: x.scenario, Status: x.status, Failed: strings.Fields(x.failed),
 			Unjudged: strings.Fields(x.unjudged)})
 		if !strings.Contains(fmt.Sprint(err), x.want) {
 			t.Errorf("%+v: %v", x, err)
@@ -88,10 +88,10 @@ func TestOnlyTheExpectedOutcomeIsGreen(t *testing.T) {
 }
 
 func TestRecordKeepsTheLastNights(t *testing.T) {
-	path := filepath.Join(t.TempDir(), nightly.NightsFile)
+	path := filepath.Join(t.TempDir(), nightly.HistoryFile)
 	var earlier []reports.Outcome
 	for attempt := range uint64(40) { // two for each night
-		record, err := nightly.ReadNights(path)
+		record, err := nightly.ReadHistory(path)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -106,7 +106,7 @@ func TestRecordKeepsTheLastNights(t *testing.T) {
 	if err := os.WriteFile(path, []byte(`{"format":"unibus-nights/2"}`), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := nightly.ReadNights(path); err == nil {
+	if _, err := nightly.ReadHistory(path); err == nil {
 		t.Error("a record of a later release would be overwritten")
 	}
 }

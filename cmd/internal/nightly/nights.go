@@ -11,9 +11,12 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
+// This file keeps the outcomes of recent nightly runs in the output folder, so that a run can be compared with earlier
+// ones and with the last build that passed.
+
 const (
-	// NightsFile is the name of the file that stores [Nights] in the output folder.
-	NightsFile = "nights.json"
+	// HistoryFile is the name of the file that stores [History] in the output folder.
+	HistoryFile = "nights.json"
 
 	nightsFormat = "unibus-nights/1"
 	keptNights   = 14
@@ -21,8 +24,8 @@ const (
 	maxJSONBytes = 32 << 20
 )
 
-// Nights is the history of recent nightly runs.
-type Nights struct {
+// History holds the outcomes of recent nightly runs.
+type History struct {
 	Format string  `json:"format"`
 	Nights []Night `json:"nights"` // the latest first
 	// Admitted is the last build that passed a whole nightly run, as "membershipd@COMMIT". It is kept after
@@ -38,11 +41,11 @@ type Night struct {
 	Outcomes []reports.Outcome `json:"outcomes"`
 }
 
-// ReadNights reads the history at path. It returns an empty history if the file does not exist.
-func ReadNights(path string) (n Nights, err error) {
+// ReadHistory reads the history at path. It returns an empty history if the file does not exist.
+func ReadHistory(path string) (n History, err error) {
 	err = readJSON(path, nightsFormat, &n)
 	if errors.Is(err, fs.ErrNotExist) {
-		return Nights{Format: nightsFormat}, nil
+		return History{Format: nightsFormat}, nil
 	}
 	if err != nil {
 		return n, fmt.Errorf("read %s: %w; move it away to begin a new record", path, err)
@@ -51,7 +54,7 @@ func ReadNights(path string) (n Nights, err error) {
 }
 
 // Add records a run, keeps the most recent keptNights other runs, and returns their outcomes.
-func (n *Nights) Add(tonight Night) (earlier []reports.Outcome) {
+func (n *History) Add(tonight Night) (earlier []reports.Outcome) {
 	others := slices.DeleteFunc(n.Nights, func(other Night) bool { return other.Seed == tonight.Seed })
 	others = others[:min(len(others), keptNights)]
 	for _, other := range others {
@@ -62,7 +65,7 @@ func (n *Nights) Add(tonight Night) (earlier []reports.Outcome) {
 }
 
 // Baseline returns the build that the next run is compared with: the admitted build, or else the last release.
-func (n *Nights) Baseline() string { return cmp.Or(n.Admitted, program.LastRelease) }
+func (n *History) Baseline() string { return cmp.Or(n.Admitted, program.LastRelease) }
 
 // Write atomically replaces the file at path.
-func (n *Nights) Write(path string) error { return writeJSON(path, *n) }
+func (n *History) Write(path string) error { return writeJSON(path, *n) }

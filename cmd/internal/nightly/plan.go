@@ -10,7 +10,7 @@
 // each atomically:
 //
 //   - [ProgressFile] lets an interrupted shard resume.
-//   - [NightsFile] holds the outcomes of recent runs and names the baseline, the last build that passed a whole
+//   - [HistoryFile] holds the outcomes of recent runs and names the baseline, the last build that passed a whole
 //     run.
 //   - [SourceFile] holds the baseline's source code, in case git does not have it.
 package nightly
@@ -31,10 +31,10 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// BuiltIn is the text of the default plan.
+// DefaultPlan is the text of the default plan.
 //
 //go:embed plan.yaml
-var BuiltIn []byte
+var DefaultPlan []byte
 
 // A Column is one build in the matrix, with its scenarios and their expected results.
 type Column struct {
@@ -49,8 +49,8 @@ type Column struct {
 
 	// Beside names the reference build, which must be another build of the plan. No fault may disrupt clients
 	// clearly more than on the reference build, except as Trades allow.
-	Beside string  `yaml:"beside"`
-	Trades []Trade `yaml:"trades"`
+	Beside string               `yaml:"beside"`
+	Trades []AcceptedRegression `yaml:"trades"`
 
 	// Policy is the file given with --policy, or "" for the built-in policy.
 	Policy string `yaml:"-"`
@@ -107,6 +107,7 @@ func (c Column) Scenarios() (names []string, err error) {
 	if err != nil {
 		return nil, err
 	}
+	// Select takes a comma-separated list. An empty list, as from an empty Only, selects the defaults.
 	for _, words := range append([]string{strings.Join(c.Only, ",")}, c.Also...) {
 		list, err := scenarios.Select(scenarios.All(), words, c.Full)
 		if err != nil {
@@ -124,9 +125,9 @@ func (c Column) Scenarios() (names []string, err error) {
 	return names, nil
 }
 
-// Judge returns nil if a scenario's outcome is what the plan expects, and a [reports.StatusError] otherwise. A
-// known failure allows only the claims that the plan lists: any other claim must still hold.
-func (c Column) Judge(o reports.Outcome) error {
+// CheckOutcome returns nil if a scenario's outcome is what the plan expects, and a [reports.StatusError] otherwise.
+// A known failure allows only the claims that the plan lists: any other claim must still hold.
+func (c Column) CheckOutcome(o reports.Outcome) error {
 	unexpectedFailures := withoutMatches(o.Failed, slices.Concat(c.Fails[o.Scenario], c.MayFail[o.Scenario]))
 	unjudged := withoutMatches(o.Unjudged, c.Unjudged[o.Scenario])
 	missingFailures := slices.DeleteFunc(slices.Clone(c.Fails[o.Scenario]), func(pattern string) bool {
@@ -136,6 +137,7 @@ func (c Column) Judge(o reports.Outcome) error {
 	switch {
 	case len(unexpectedFailures) > 0:
 		return reports.StatusFail.Errorf("%s: %s failed", where, strings.Join(unexpectedFailures, ", "))
+	// No claim failed, but the scenario did not pass either: it was inconclusive or did not run, for example.
 	case len(o.Failed) == 0 && o.Status != reports.StatusPass:
 		return o.Status.Errorf("%s: %s", where, o.Status.Word())
 	case len(unjudged) > 0:

@@ -10,7 +10,7 @@ import (
 )
 
 func TestBuiltInPlanSkipsExactlyWhatAPlatformLacks(t *testing.T) {
-	plan, err := nightly.Parse(nightly.BuiltIn)
+	plan, err := nightly.Parse(nightly.DefaultPlan)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,17 +30,17 @@ func TestBuiltInPlanSkipsExactlyWhatAPlatformLacks(t *testing.T) {
 			cluster.CapDiskFaults: mac, cluster.CapMemory: mac, cluster.CapCounts: mac, cluster.CapThreads: mac}
 		for _, c := range plan {
 			var want []string
-			all, _ := c.On("")
+			all, _ := c.SplitByPlatform("")
 			for _, s := range all {
 				if s.Hosts && mac || slices.ContainsFunc(s.Needs, func(c cluster.Capability) bool { return lacks[c] }) {
 					want = append(want, s.Name)
 				}
 			}
-			if _, skipped := c.On(platform.name); !slices.Equal(nightly.Names(skipped), want) {
+			if _, skipped := c.SplitByPlatform(platform.name); !slices.Equal(nightly.Names(skipped), want) {
 				t.Errorf("%s on %s skips %v, want %v", c.Build, platform.name, nightly.Names(skipped), want)
 			}
 		}
-		if required := plan[0].SkippedOf(platform.name, policy.Require); (len(required) > 0) != mac {
+		if required := plan[0].SkippedSelectors(platform.name, policy.Require); (len(required) > 0) != mac {
 			t.Errorf("on %s the gate lacks %v", platform.name, required)
 		}
 	}

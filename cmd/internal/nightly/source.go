@@ -10,15 +10,15 @@ import (
 )
 
 const (
-	// SourceFile is the name of a zip archive next to [NightsFile]. It holds the admitted build's source code,
+	// SourceFile is the name of a zip archive next to [HistoryFile]. It holds the admitted build's source code,
 	// for runs whose git repository lacks that build.
 	SourceFile = "baseline.zip"
 
 	maxSourceBytes = 128 << 20 // limits both the archive and its unpacked content
 )
 
-// KeepSource writes tree to a zip archive at path, with the build's name as the archive comment.
-func KeepSource(path, build string, tree fs.FS) error {
+// SaveSource writes tree to a zip archive at path, with the build's name as the archive comment.
+func SaveSource(path, build string, tree fs.FS) error {
 	var archive bytes.Buffer
 	w := zip.NewWriter(&archive)
 	if err := errors.Join(w.SetComment(build), w.AddFS(tree), w.Close()); err != nil {
@@ -30,7 +30,8 @@ func KeepSource(path, build string, tree fs.FS) error {
 // UnpackSource extracts the archive at path into the empty directory dir. It reports false if the archive is
 // missing or holds a different build.
 func UnpackSource(path, build, dir string) (found bool, _ error) {
-	errTooLarge := fmt.Errorf("it is not an archive of up to %d MiB", maxSourceBytes>>20)
+	errTooLarge := fmt.Errorf("it is not an archive of up to %d MiB",
+		maxSourceBytes>>20)
 	switch info, err := os.Stat(path); {
 	case errors.Is(err, fs.ErrNotExist):
 		return false, nil

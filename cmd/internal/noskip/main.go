@@ -1,8 +1,9 @@
-// Noskip runs "go test -json", prints what "go test" would, and ends with the reasons for which tests skipped.
+// Noskip runs "go test -json", prints the usual "go test" output, and then summarizes why tests were skipped.
 //
 //	noskip [-allowed FILE] go test -json ./...
 //
-// With -allowed, a test that skips fails, unless its message contains a line of FILE. A # starts a comment there.
+// With -allowed, a skipped test counts as a failure unless its output contains one of the lines of FILE. This keeps
+// a missing tool from silently disabling tests. In FILE, # starts a comment.
 package main
 
 import (
@@ -50,7 +51,7 @@ func run(allowedFile string, args []string) error {
 		return err
 	}
 	err = report(os.Stdout, events, maySkip)
-	_, _ = io.Copy(os.Stdout, events) // what is left after a line that is no event
+	_, _ = io.Copy(os.Stdout, events) // report stops at the first line that is not an event
 	return errors.Join(err, cmd.Wait())
 }
 
@@ -59,10 +60,12 @@ type event struct{ Action, Package, Test, Output string }
 
 var errSkipped = errors.New("tests skipped, although this machine should have what they need")
 
-// report prints each package's result, the output of tests that failed or must not skip, and why others skipped.
+// report reads test events, and prints each package's result, the output of failed tests and forbidden skips, and
+// the reasons for the other skips. It returns an error if maySkip rejected a skip.
 func report(w io.Writer, events io.Reader, maySkip func(output string) bool) error {
 	running := map[string]map[string][]string{} // output by package and test
-	ended, refused := map[string]int{}, 0
+	ended := map[string]int{}                   // number of tests by final action
+	refused := 0                                // number of forbidden skips
 	var recap []string
 	skipped := skips{}
 	show := func(lines ...string) { _, _ = io.WriteString(w, strings.Join(lines, "")) }
@@ -75,8 +78,9 @@ func report(w io.Writer, events io.Reader, maySkip func(output string) bool) err
 			running[e.Package] = map[string][]string{}
 		}
 		tests := running[e.Package]
+		// An event without a test name is about the whole package.
 		switch {
-		case e.Test == "" && e.Action == "fail": // a panic or a timeout leaves tests without an end
+		case e.Test == "" && e.Action == "fail": // after a panic or timeout, running tests get no final event
 			for _, name := range slices.Sorted(maps.Keys(tests)) {
 				show(tests[name]...)
 			}
@@ -93,7 +97,7 @@ func report(w io.Writer, events io.Reader, maySkip func(output string) bool) err
 			}
 			if forbidden || e.Action == "fail" {
 				show(tests[e.Test]...)
-				recap = append(recap, messages(e.Test, tests[e.Test])...)
+				recap = append(recap, lastMessages(e.Test, tests[e.Test])...)
 			}
 			ended[e.Action]++
 			delete(tests, e.Test)
@@ -108,20 +112,22 @@ func report(w io.Writer, events io.Reader, maySkip func(output string) bool) err
 	return nil
 }
 
-// message matches the first line of what a test says.
+// message matches the "file.go:line: " prefix of a test's log message.
 var message = regexp.MustCompile(`^ +\w+\.go:\d+: `)
 
-// messages returns the last ones of a test, for the end of the report: long logs often bury them.
-func messages(test string, output []string) (lines []string) {
-	const most = 5
+// lastMessages returns the first lines of a test's last few log messages. They are repeated at the end of the
+// report, because long logs often bury them.
+func lastMessages(test string, output []string) (lines []string) {
+	const limit = 5
 	for _, line := range output {
 		if message.MatchString(line) {
 			lines = append(lines, test+": "+strings.TrimSpace(line)+"\n")
 		}
 	}
-	return lines[max(0, len(lines)-most):]
+	return lines[max(0, len(lines)-limit):]
 }
 
+// allows reports whether output contains one of the lines in allowed, ignoring comments and blank lines.
 func allows(allowed, output string) bool {
 	for line := range strings.Lines(allowed) {
 		line, _, _ = strings.Cut(line, "#")

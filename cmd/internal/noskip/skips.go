@@ -8,12 +8,13 @@ import (
 	"strings"
 )
 
-// skips holds the skipped tests by their reason, up to its first colon. The error behind that differs between tests.
+// skips groups skipped tests by their reason up to the first colon. The rest is usually an error that differs
+// between tests.
 type skips map[string][]skip
 
 type skip struct{ test, reason string }
 
-// add takes the last message of a test as its reason.
+// add records a skipped test, using its last log message as the reason.
 func (s skips) add(e event, output []string) {
 	reason := "no reason given"
 	for _, line := range output {

@@ -14,19 +14,24 @@ import (
 	"github.com/spf13/pflag"
 )
 
+// This file keeps flag defaults from changing by accident, which would alter the behaviour of users' scripts. Each
+// release records its defaults in a file. Tests compare the current defaults with those files, and accept only the
+// changes that are listed as intended.
+
 const (
-	defaultsFile = "defaults.txt"         // in the folder of a release: FLAG = "VALUE"
-	changesFile  = "changed-defaults.txt" // beside those folders: FLAG = "VALUE" -> "VALUE"
+	defaultsFile = "defaults.txt"         // in each release's directory: FLAG = "VALUE"
+	changesFile  = "changed-defaults.txt" // in their parent directory: FLAG = "VALUE" -> "VALUE"
 )
 
-// Defaults has the quoted default of each flag, by a name such as "chaos run --seed".
+// Defaults maps flag names, such as "chaos run --seed", to their quoted default values.
 type Defaults map[string]string
 
-// DefaultsOf includes hidden and inherited flags.
+// DefaultsOf returns the defaults of root and all its subcommands, including hidden and inherited flags.
 func DefaultsOf(root *cobra.Command) Defaults {
 	d := Defaults{}
 	add := func(f *pflag.Flag) {
-		d[root.CommandPath()+" --"+f.Name] = strings.ReplaceAll(strconv.Quote(f.DefValue), "#", `\x23`) // no comment
+		// Escape #, which readLines would take for the start of a comment.
+		d[root.CommandPath()+" --"+f.Name] = strings.ReplaceAll(strconv.Quote(f.DefValue), "#", `\x23`)
 	}
 	root.LocalFlags().VisitAll(add)
 	root.InheritedFlags().VisitAll(add)
@@ -36,7 +41,7 @@ func DefaultsOf(root *cobra.Command) Defaults {
 	return d
 }
 
-// Record stores the defaults as those of a release in dir. It never replaces a record.
+// Record writes the defaults to dir/release/defaults.txt. It fails if that file exists.
 func (d Defaults) Record(dir, release string) error {
 	var text []byte
 	for _, flag := range slices.Sorted(maps.Keys(d)) {
@@ -53,7 +58,8 @@ func (d Defaults) Record(dir, release string) error {
 	return errors.Join(err, f.Close())
 }
 
-// Check fails unless the differences from all releases in dir are exactly the changes that dir lists.
+// Check compares d with every release recorded in dir. It returns an error unless the differences are exactly
+// those listed in changed-defaults.txt.
 func (d Defaults) Check(dir string) error {
 	changes, err := d.changes(dir)
 	if err != nil {
@@ -78,7 +84,8 @@ func (d Defaults) Check(dir string) error {
 	return errors.Join(errs...)
 }
 
-// changes leaves out flags that are gone: [Missing] finds those.
+// changes returns a line for each default that differs from a release recorded in dir. It ignores removed flags,
+// which [Missing] finds.
 func (d Defaults) changes(dir string) (changes []string, err error) {
 	records, _ := filepath.Glob(filepath.Join(dir, "*", defaultsFile)) // a bad pattern finds none
 	if len(records) == 0 {
@@ -90,9 +97,9 @@ func (d Defaults) changes(dir string) (changes []string, err error) {
 			return nil, err
 		}
 		for _, line := range lines {
-			flag, was, _ := strings.Cut(line, " = ")
-			if is, ok := d[flag]; ok && is != was {
-				changes = append(changes, line+" -> "+is)
+			flag, recorded, _ := strings.Cut(line, " = ")
+			if current, ok := d[flag]; ok && current != recorded {
+				changes = append(changes, line+" -> "+current)
 			}
 		}
 	}

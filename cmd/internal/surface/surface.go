@@ -1,5 +1,5 @@
-// Package surface lists what a program offers to scripts, so that tests can compare it with what a
-// release offered.
+// Package surface lists a program's command-line interface: its commands, flags and flag defaults. Tests compare
+// these lists with the ones recorded for earlier releases, to catch changes that would break users' scripts.
 package surface
 
 import (
@@ -13,9 +13,9 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// Commands lists all commands and their flags, also hidden and inherited ones, in sorted lines such
-// as "command chaos run" and "flag chaos run --seed uint". The type is the word that the help shows;
-// a switch has none.
+// Commands returns a sorted line for each command and flag, including hidden and inherited ones, such as "command
+// chaos run" and "flag chaos run --seed uint". The last word is the value name that the help shows; boolean flags
+// have none.
 func Commands(root *cobra.Command) []string {
 	lines := []string{"command " + root.CommandPath()}
 	for _, alias := range root.Aliases {
@@ -48,7 +48,7 @@ func Missing(file string, have []string) ([]string, error) {
 	return slices.DeleteFunc(listed, func(line string) bool { return slices.Contains(have, line) }), nil
 }
 
-// readLines leaves out comments and empty lines.
+// readLines returns the trimmed lines of a file, without comments and empty lines.
 func readLines(file string) (lines []string, err error) {
 	b, err := os.ReadFile(file)
 	for line := range strings.Lines(string(b)) {

@@ -32,10 +32,10 @@ func main() {
 	}
 }
 
-// check returns the errors of the packages below dir on a platform, which is GOOS/GOARCH.
+// check type-checks the packages below dir for a platform, given as GOOS/GOARCH.
 func check(dir, platform string) error {
 	goos, goarch, _ := strings.Cut(platform, "/")
-	own, err := packages.Load(&packages.Config{
+	roots, err := packages.Load(&packages.Config{
 		// With NeedDeps and NeedSyntax, the types of dependencies come from their source too.
 		Mode: packages.NeedName | packages.NeedImports | packages.NeedDeps | packages.NeedTypes | packages.NeedSyntax,
 		Dir:  dir, Tests: true, Env: append(os.Environ(), "GOOS="+goos, "GOARCH="+goarch, "CGO_ENABLED=0"),
@@ -50,13 +50,14 @@ func check(dir, platform string) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", platform, err)
 	}
-	if len(own) == 0 {
+	if len(roots) == 0 {
 		return fmt.Errorf("%s: no package is below %s", platform, dir)
 	}
 	var lines []string
-	for p := range packages.Postorder(own) {
+	for p := range packages.Postorder(roots) {
 		for _, e := range p.Errors {
-			if e.Kind != packages.TypeError || slices.Contains(own, p) { // dropBodies leaves unused imports
+			// Ignore type errors in dependencies, where dropBodies leaves unused imports.
+			if e.Kind != packages.TypeError || slices.Contains(roots, p) {
 				lines = append(lines, platform+": "+e.Error())
 			}
 		}
@@ -68,7 +69,8 @@ func check(dir, platform string) error {
 	return errors.New(strings.Join(slices.Compact(lines), "\n"))
 }
 
-// dropBodies leaves the declarations of a dependency's file. Importers need no more.
+// dropBodies removes the function bodies from a dependency's file. Importers need only the declarations, and
+// skipping the bodies saves type-checking time.
 func dropBodies(file *ast.File) {
 	for _, d := range file.Decls {
 		if f, ok := d.(*ast.FuncDecl); ok {
