@@ -52,14 +52,14 @@ func newApply(getenv func(string) string) *cobra.Command {
 	var path string
 	var dryRun, prune bool
 	c := &cobra.Command{
-		Use: "apply --file FILE", Short: "Make users, roles, rooms and members as a file says", Args: cobra.NoArgs,
-		Long: `Make users, roles, rooms and members as a file says. "membershipd export" prints such a
-file, which can live in git. Applying it again changes nothing. Several YAML documents,
-separated by "---", count as one file. It may be UTF-8 or UTF-16, and have 128 MiB.
+		Use: "apply --file FILE", Short: "Create or update users, roles, rooms and members from a file", Args: cobra.NoArgs,
+		Long: `Create or update users, roles, rooms and members from a file. "membershipd export" prints such a
+file, which can live in git. Applying it again changes nothing. Several YAML documents, separated by
+"---", count as one file. It may be UTF-8 or UTF-16, and have 128 MiB.
 
-Every role, user and room in the file gets exactly what the file says, members included.
-Others stay as they are, unless --prune deletes them. A user without "sso" in the file
-keeps the account of single sign-on that it is bound to.
+Every role, user and room in the file is set to match the file exactly, including room members.
+Anything that is not in the file is left unchanged, unless --prune deletes it. A user without "sso"
+in the file stays bound to the same single sign-on account.
 
 All changes are checked before the first is made: if the cluster would refuse one, none is
 made. --dry-run makes the same checks, and needs only the right to read.`,

@@ -23,13 +23,13 @@ func newBackup(getenv func(string) string) *cobra.Command {
 	var all bool
 	var keep int
 	c := &cobra.Command{
-		Use: "backup FILE", Short: "Copy access and streams of the running cluster into a file", Args: exactly(1),
-		Long: `Copy access and streams of the running cluster into a file. Access is users, roles, rooms,
-members and settings. Clients can publish meanwhile: a stream is copied as it was when its
-copy began. Consumers are included.
+		Use: "backup FILE", Short: "Back up streams, users and permissions to a file", Args: exactly(1),
+		Long: `Back up the running cluster's streams and access data to a file. Access data is users, roles, rooms,
+members and settings. Clients can keep publishing: a stream is copied as it was when its copy began.
+Consumers are included.
 
-The file is read again before it gets its name, and replaces an older one. It holds messages in
-plain text, unless --recipient encrypts it. "age-keygen -o backup.key" makes a key and prints its
+The backup is read back before it is renamed into place, replacing any older file. It holds messages
+in plain text, unless --recipient encrypts it. "age-keygen -o backup.key" makes a key and prints its
 recipient. Keep the key on another host: without it the backup is lost.
 
 A stream or consumer that cannot be copied for 30 seconds does not stop the backup. The rest is
@@ -234,8 +234,8 @@ func newRestore(getenv func(string) string) *cobra.Command {
 	var choice backup.Choice
 	var identity string
 	c := &cobra.Command{
-		Use: "restore FILE", Short: "Bring access and streams back from a backup", Args: exactly(1),
-		Long: `Bring access and streams back from a backup, into a running cluster. Without --stream and
+		Use: "restore FILE", Short: "Restore streams, users and permissions from a backup", Args: exactly(1),
+		Long: `Restore streams, users and permissions from a backup into a running cluster. Without --stream and
 --access, everything in the file is restored.
 
 The file is checked first. A stream accepts publishes only once it has been read back, and from

@@ -22,10 +22,10 @@ func newDev(getenv func(string) string) *cobra.Command {
 	var cfg dev.Config
 	var asJSON bool
 	c := &cobra.Command{
-		Use: "dev", Short: "Run three nodes on this machine, to try them out", Args: cobra.NoArgs,
+		Use: "dev", Short: "Run a local three-node cluster for experiments", Args: cobra.NoArgs,
 		Long: `Run three ordinary nodes on 127.0.0.1, with an administrator and without TLS. When they are
-ready, the command prints the lines for a first message and for killing a node. It goes on when
-a node ends, and SIGUSR1 starts that node again. UNIBUS_ variables have no effect on the nodes.
+ready, the command prints the lines for a first message and for killing a node. It keeps running
+when a node exits, and SIGUSR1 restarts that node. UNIBUS_ variables have no effect on the nodes.
 
 Ctrl-C, SIGTERM or SIGHUP stops the nodes and removes their data, unless you gave --data-dir.
 

@@ -45,7 +45,7 @@ func hintFor(err error) string {
 	case errors.Is(err, context.Canceled):
 		return "interrupted before the end"
 	case errors.As(err, &unknownAuthority):
-		return "pass the authority of the nodes' certificates with --ca"
+		return "pass the CA of the nodes' certificates with --ca"
 	case errors.As(err, &wrongHost):
 		return "use a name or address in --server that the nodes' certificates contain"
 	case errors.Is(err, nats.ErrSecureConnWanted):

@@ -74,7 +74,7 @@ site with "nats stream add --config FILE". That can also be a plain nats-server 
 	}
 	c.Flags().StringSliceVar(&to.servers, "to-server", nil, "`URL`s of nodes of the second site")
 	c.Flags().StringVar(&to.keyFile, "to-nkey-file", "", "`file` with the nkey seed of an administrator there")
-	c.Flags().StringVar(&to.ca, "to-ca", "", "`file` with the authorities of the certificates there")
+	c.Flags().StringVar(&to.ca, "to-ca", "", "`file` with the CA certificates of the second site")
 	c.Flags().IntVar(&replicas, "replicas", 0, "`number` of replicas at the second site, if it differs")
 	return c
 }
@@ -127,9 +127,9 @@ messages that the first site has not sent yet.`,
 
 func newMirrorPromote(t *target, getenv func(string) string) *cobra.Command {
 	return &cobra.Command{
-		Use: "promote STREAM", Short: "Let a mirror take the place of its stream, when the first site is lost",
+		Use: "promote STREAM", Short: "Promote a mirror to a writable stream after the first site is lost",
 		Args: exactly(1),
-		Long: `Let a mirror take the place of its stream, when the first site is lost. Clients can then publish to it.
+		Long: `Promote a mirror to a writable stream after the first site is lost. Clients can then publish to it.
 It does not follow the first site any more, not even if that comes back.`,
 		Example: "  membershipd mirror promote ORDERS --nkey-file east/admin.nk --server tls://e1.example.com:4222",
 		RunE: func(c *cobra.Command, args []string) error {

@@ -28,8 +28,8 @@ the target. The source keeps its data, fenced. TMPDIR needs three times the size
 An error or Ctrl-C lifts the fence again. After a kill, run the same command again, or add --undo.
 A stream that serves at the target, or has taken new messages there, is never deleted.
 
---dry-run reads every stream, and lets the target judge empty ones of the same kind, which exist
-for a moment. It changes nothing else.`
+--dry-run reads every stream, and briefly creates empty streams of the same kind at the target to
+check that it accepts them. It changes nothing else.`
 
 // mover implements "move in" and "move out".
 //
@@ -47,17 +47,17 @@ type mover struct {
 
 func newMove(getenv func(string) string) *cobra.Command {
 	c := &cobra.Command{
-		Use: "move", Short: "Move streams and users in from nats-server, or out again", Args: cobra.NoArgs,
+		Use: "move", Short: "Migrate streams and users from or to nats-server", Args: cobra.NoArgs,
 		Example: "  membershipd move in --nats-context prod --dry-run --nkey-file admin.nk",
 		RunE:    func(*cobra.Command, []string) error { return errors.New(`a command is missing: "in" or "out"`) },
 	}
 	c.AddCommand((&mover{toMembershipd: true, getenv: getenv}).command(&cobra.Command{
-		Use: "in", Short: "Take streams, consumers and users from a running nats-server",
+		Use: "in", Short: "Import streams, consumers and users from a running nats-server",
 		Example: "  membershipd move in --nats-context prod --config nats.conf --users access.yaml --users-only\n" +
 			"  membershipd move in --nats-context prod --dry-run --nkey-file admin.nk\n" +
 			"  membershipd move in --nats-server 192.0.2.9 --nats-creds app.creds --stream ORDERS --nkey-file admin.nk",
 	}), (&mover{getenv: getenv}).command(&cobra.Command{
-		Use: "out", Short: "Give streams, consumers and users to a running nats-server",
+		Use: "out", Short: "Export streams, consumers and users to a running nats-server",
 		Example: "  membershipd move out --users users.conf --users-only --nkey-file admin.nk\n" +
 			"  membershipd move out --nats-context prod --replace --nkey-file admin.nk",
 	}))
@@ -81,7 +81,7 @@ func (m *mover) command(c *cobra.Command) *cobra.Command {
 	fl.BoolVar(&m.move.NoPlacement, "no-placement", false, "drop the cluster and tags that streams are placed by")
 	fl.Var(spelling.Flag(&m.move.AckWait, time.Second), "ack-wait", "how long to wait for pending acks after the fence")
 	fl.BoolVar(&m.undo, "undo", false, "lift the fence of an unfinished move, and delete its copies")
-	fl.BoolVar(&m.force, "force", false, "with --undo: lift every fence, without a look at the target")
+	fl.BoolVar(&m.force, "force", false, "with --undo: lift every fence, without checking the target")
 	return c
 }
 

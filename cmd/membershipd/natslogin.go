@@ -37,10 +37,10 @@ func (l *natsLogin) settings() []natsFlag {
 		{&l.creds, "creds", "NATS_CREDS", "`file` with the user's credentials"},
 		{&l.nkey, "nkey", "NATS_NKEY", "`file` with the user's nkey seed"},
 		{&l.user, "user", "NATS_USER", "user `name`; the password is in NATS_PASSWORD, a token in NATS_TOKEN"},
-		{&l.ca, "tlsca", "NATS_CA", "`file` with the authorities of the servers' certificates"},
+		{&l.ca, "tlsca", "NATS_CA", "`file` with the CA certificates that verify the servers"},
 		{&l.cert, "tlscert", "NATS_CERT", "`file` with the client's certificate"},
 		{&l.key, "tlskey", "NATS_KEY", "`file` with the key of --nats-tlscert"},
-		{&l.inbox, "inbox-prefix", "NATS_INBOX_PREFIX", "`subject` below which the user may receive answers"},
+		{&l.inbox, "inbox-prefix", "NATS_INBOX_PREFIX", "`subject` prefix for reply inboxes"},
 	}
 }
 
@@ -48,7 +48,7 @@ func (l *natsLogin) flags(fl *pflag.FlagSet) {
 	for _, s := range l.settings() {
 		fl.StringVar(s.value, "nats-"+s.flag, "", s.usage+" ("+s.variable+")")
 	}
-	fl.BoolVar(&l.tlsFirst, "nats-tlsfirst", false, "begin TLS before the server's greeting")
+	fl.BoolVar(&l.tlsFirst, "nats-tlsfirst", false, "do the TLS handshake before the server's INFO")
 }
 
 // dial connects to nats-server. It does not wrap connection errors: hintFor, which adds advice to errors that it
@@ -85,7 +85,7 @@ func checkDomain(ctx context.Context, nc *nats.Conn, domain string) error {
 		return err
 	}
 	if info, err := js.AccountInfo(ctx); err != nil || info.Domain != domain {
-		return errors.Join(fmt.Errorf("the context names the JetStream domain %q: connect to a server of it", domain), err)
+		return errors.Join(fmt.Errorf("the context names JetStream domain %q: connect to a server in it", domain), err)
 	}
 	return nil
 }

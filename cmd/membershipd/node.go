@@ -166,10 +166,10 @@ func nodeRow(s health.Status, leader string) string {
 func newNodeRemove(t *target, getenv func(string) string) *cobra.Command {
 	r := removal{}
 	c := &cobra.Command{
-		Use: "remove NAME", Short: "Take a node out of the cluster for good", Args: exactly(1),
-		Long: `Take a node out of the cluster for good. If the node runs, the other nodes first copy its
-streams. It stops when all other nodes are healthy, and does not start again with its present
-data. At least three nodes must stay.
+		Use: "remove NAME", Short: "Remove a node from the cluster permanently", Args: exactly(1),
+		Long: `Remove a node from the cluster permanently. If the node runs, the other nodes first copy its
+streams. It stops when all other nodes are healthy, and does not start again with its present data.
+At least three nodes must stay.
 
 The command can be interrupted and repeated.`,
 		Example: "  membershipd node remove n4 --nkey-file admin.nk",

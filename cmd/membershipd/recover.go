@@ -20,9 +20,9 @@ func newRecover(getenv func(string) string) *cobra.Command {
 	var routes, config string
 	var yes, asJSON bool
 	c := &cobra.Command{
-		Use: "recover", Short: "Go on with one node after the others are lost for good", Args: cobra.NoArgs,
-		Long: `Go on with one node after the others are lost for good. Run this on the surviving host, with
-its daemon stopped. The node becomes a cluster of one, which can grow again.
+		Use: "recover", Short: "Recover from one surviving node after the others are permanently lost", Args: cobra.NoArgs,
+		Long: `Recover from one surviving node after the others are permanently lost. Run this on the surviving
+host, with its daemon stopped. The node becomes a cluster of one, which can grow again.
 
 Without --yes the command only shows which messages the node has and which streams are lost. It
 refuses while another node answers. It never changes the present store: it works on a copy in the

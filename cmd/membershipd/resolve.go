@@ -18,13 +18,13 @@ func newResolve(getenv func(string) string) *cobra.Command {
 	var t target // the flags for reaching the cluster and for the output format
 	var req control.ResolveRequest
 	c := &cobra.Command{
-		Use: "resolve STREAM --keep NODE", Short: "Say which replica of a stream is right", Args: exactly(1),
-		Long: `Say which replica of a stream is right, when "membershipd status" asks for that. The nodes ask if a
+		Use: "resolve STREAM --keep NODE", Short: "Choose which replica of a stream to keep", Args: exactly(1),
+		Long: `Choose which replica of a stream to keep, when "membershipd status" asks for that. The nodes ask if a
 stream has two histories, or if they cannot tell whether messages were deleted or lost. The node
 that reports it has written the messages in question to diverged/ in its data directory.
 
-The other replicas become copies of the one on NODE. Each first writes what it gives up to
-diverged/. "membershipd status" shows when they are healed.`,
+The other replicas become copies of the one on NODE. Each first saves the messages it discards to
+diverged/. "membershipd status" shows when they have resynced.`,
 		Example: "  membershipd resolve BUS/ORDERS --keep n2 --nkey-file admin.nk",
 		RunE: func(c *cobra.Command, args []string) error {
 			if req.Keep == "" {

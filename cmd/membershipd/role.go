@@ -21,8 +21,8 @@ func newRole(getenv func(string) string) *cobra.Command {
 	t := &target{}
 	return newGroup("role", "Define what users may do",
 		`Define what users may do. A role lists subjects; whatever it does not allow is denied. A change
-is in force at once, on open connections too. The roles admin, member, monitor and service are
-built in.`, t,
+is in force at once, on open connections too. The roles admin, member, monitor, service and
+site are built in.`, t,
 		newRolePut(t, getenv), newRoleList(t, getenv), newRoleShow(t, getenv), newRoleDelete(t, getenv))
 }
 

@@ -16,9 +16,9 @@ func newRoot(getenv func(string) string) *cobra.Command {
 		Use:   "membershipd",
 		Short: "A node of a unibus cluster, and the tool that administers one",
 		Long: `membershipd is the daemon of the unibus message bus: nats-server with JetStream
-and a replicated control plane in one process. "serve" runs a node, and "dev"
-three of them to try out. The other commands administer a running cluster
-through any of its nodes.
+and a replicated control plane in one process. "serve" runs one node, and "dev"
+runs a local three-node cluster for experiments. The other commands administer a
+running cluster through any of its nodes.
 
 Exit codes: 0 success, 1 refused or failed, 2 wrong usage or settings.`,
 		SilenceErrors: true, SilenceUsage: true,

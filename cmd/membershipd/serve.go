@@ -40,15 +40,15 @@ func newServe(getenv func(string) string) *cobra.Command {
 	var f serveFlags
 	c := &cobra.Command{
 		Use: "serve", Short: "Run a node", Args: cobra.NoArgs, Example: serveExample,
-		Long: `Run a node until SIGTERM or SIGINT, which move leaders and clients to the other nodes first; a
-second signal ends it at once. SIGHUP reads certificates, keys and authorities again, which also
-happens by itself when the files change. Every flag can also be given in the environment:
---data-dir as UNIBUS_DATA_DIR. The flag wins. An unknown UNIBUS_ variable is an error, except
-for UNIBUS_CHAOS_* and names with the word TEST. Secrets are given as files only.
+		Long: `Run a node. On SIGTERM or SIGINT the node moves its leaders and clients to the other nodes and then
+exits; a second signal stops it immediately. SIGHUP reloads certificates, keys and CAs. They are
+also reloaded automatically when the files change. Every flag can also be given in the environment:
+--data-dir as UNIBUS_DATA_DIR. A flag takes precedence. An unknown UNIBUS_ variable is an error,
+except for UNIBUS_CHAOS_* and names with the word TEST. Secrets are given as files only.
 
 --config adds a file in nats-server's syntax, of at most 4 MiB: websockets, max_payload, encryption
-at rest, tags, JetStream's limits and more. The node refuses by name each setting that would undo
-one of its guarantees or that contradicts a flag. It reads the file only when it starts.`,
+at rest, tags, JetStream's limits and more. The node rejects, and names, any setting that would
+break one of its guarantees or that contradicts a flag. It reads the file only when it starts.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := fillServeFromEnv(c.Flags(), getenv); err != nil {
 				return err
@@ -132,9 +132,11 @@ func addServeFlags(c *cobra.Command, cfg *membershipd.Config, f *serveFlags) {
 	fl.StringVar(&cfg.ClusterName, "cluster-name", cfg.ClusterName, "name of the cluster")
 	fl.StringVar(&cfg.DataDir, "data-dir", "", "directory for all persistent data")
 	fl.StringVar(&cfg.ClientListen, "client-listen", cfg.ClientListen, "`host:port` for NATS clients")
-	fl.StringVar(&cfg.ClientAdvertise, "client-advertise", "", "`host:port` that clients are told, if different")
+	fl.StringVar(&cfg.ClientAdvertise, "client-advertise", "", "`host:port` to advertise to clients, if different "+
+		"from the listen address")
 	fl.StringVar(&cfg.ClusterListen, "cluster-listen", cfg.ClusterListen, "`host:port` for routes")
-	fl.StringVar(&cfg.ClusterAdvertise, "cluster-advertise", "", "`host:port` that other nodes are told, if different")
+	fl.StringVar(&cfg.ClusterAdvertise, "cluster-advertise", "", "`host:port` to advertise to other nodes, if "+
+		"different from the listen address")
 	fl.StringVar(&cfg.HTTPListen, "http-listen", cfg.HTTPListen,
 		"`host:port` for /livez /readyz /healthz /statusz /metrics")
 	fl.StringVar(&cfg.MonitorListen, "monitor-listen", "",
@@ -156,23 +158,24 @@ func addServeFlags(c *cobra.Command, cfg *membershipd.Config, f *serveFlags) {
 	fl.StringVar(&cfg.TLSCert, "tls-cert", "", "`file` with the certificate for clients; empty for plain text")
 	fl.StringVar(&cfg.TLSKey, "tls-key", "", "`file` with its key, mode 0600 or 0400")
 	fl.StringVar(&cfg.TLSCA, "tls-ca", "",
-		"`file` with the authorities that sign clients' certificates, for --tls-client-auth verify")
+		"`file` with the CAs that sign client certificates, for --tls-client-auth verify")
 	fl.StringVar(&cfg.TLSClientAuth, "tls-client-auth", cfg.TLSClientAuth,
 		"whether clients need a certificate: none or verify")
 	fl.StringVar(&cfg.ClusterTLSCert, "cluster-tls-cert", "",
 		"`file` with this node's certificate for both sides of routes; empty for plain text")
 	fl.StringVar(&cfg.ClusterTLSKey, "cluster-tls-key", "", "`file` with its key, mode 0600 or 0400")
 	fl.StringVar(&cfg.ClusterTLSCA, "cluster-tls-ca", "",
-		"`file` with the authorities that sign route certificates; must differ from those of clients")
+		"`file` with the CAs that sign route certificates; must differ from the client CAs")
 	fl.StringVar(&cfg.OIDCIssuer, "oidc-issuer", "",
 		"`URL` of the OpenID Connect issuer whose tokens let users in; empty for none")
 	fl.StringVar(&cfg.OIDCAudience, "oidc-audience", "", "`name` by which the issuer knows this cluster: the client ID")
 	fl.StringSliceVar(&cfg.OIDCClients, "oidc-clients", nil,
-		"client `IDs` beside the audience that may ask for tokens: the claim azp")
+		"client `IDs` other than the audience that may request tokens (the azp claim)")
 	fl.StringVar(&cfg.OIDCClaim, "oidc-claim", cfg.OIDCClaim,
 		"`claim` that names the user; people must not be able to change it")
 	fl.StringSliceVar(&cfg.OIDCRoles, "oidc-roles", nil,
-		"`GROUP:ROLE,...` gives people users by their groups at the issuer; the first group that fits counts")
+		"`GROUP:ROLE,...` assigns roles to single sign-on users by their groups at the issuer; the first matching group "+
+			"applies")
 	fl.StringVar(&cfg.OIDCGroups, "oidc-groups", cfg.OIDCGroups, "`claim` with the groups, for --oidc-roles")
 	fl.StringVar(&cfg.LeafnodeListen, "leafnode-listen", "",
 		"`host:port` for other sites, which mirror streams of this cluster; empty for none")
@@ -181,7 +184,7 @@ func addServeFlags(c *cobra.Command, cfg *membershipd.Config, f *serveFlags) {
 	fl.StringVar(&cfg.LeafnodeNkeyFile, "leafnode-nkey-file", "",
 		"`file` with the nkey seed of this site's user at the first site, mode 0600 or 0400")
 	fl.StringVar(&cfg.LeafnodeCA, "leafnode-ca", "",
-		"`file` with the authorities of the first site's certificates; requires encrypted connections")
+		"`file` with the CAs that sign the first site's certificates; requires encrypted connections")
 	fl.BoolVar(&cfg.Enforce, "enforce", cfg.Enforce, "limit every user to the permissions of its role and rooms")
 	fl.Var(spelling.Flag(&cfg.AuthMaxStaleness, 0), "auth-max-staleness",
 		"let users log in for this `duration` after their records were last known to be current; 0 for ever")
@@ -195,7 +198,7 @@ func addServeFlags(c *cobra.Command, cfg *membershipd.Config, f *serveFlags) {
 			"publishes time out, and stalls workers in JavaScript and Java for 30 to 90 s")
 	fl.StringVar(&cfg.OnCorruption, "on-corruption", cfg.OnCorruption,
 		"when the store is damaged: repair it from other nodes, salvage without waiting for them, halt, or ignore, which "+
-			"does not verify it; halt does not heal replicas that differ, and ignore does not compare them")
+			"does not verify it; halt does not resync replicas that differ, and ignore does not compare them")
 	fl.StringVar(&f.scrubRate, "scrub-rate", "16M",
 		"`bytes` a second that the scrub verifies, and that replicas compare, with K, M or G; 0 for neither")
 	fl.Var(spelling.Flag(&cfg.ScrubInterval, cfg.ScrubInterval), "scrub-interval",

@@ -30,13 +30,13 @@ const (
 func newStatus(getenv func(string) string) *cobra.Command {
 	var t target
 	c := &cobra.Command{
-		Use: "status", Short: "Show whether the cluster serves, and what needs attention", Args: cobra.NoArgs,
-		Long: `Show whether the cluster serves, and what needs attention. All nodes are asked. "Any node can
-fail" means that every stream and consumer has three or more replicas, and that each node has found
-its own to be current.
+		Use: "status", Short: "Show the cluster's health and what needs attention", Args: cobra.NoArgs,
+		Long: `Show whether the cluster is serving clients, and what needs attention. The command queries every
+node. "Any node can fail" means that every stream and consumer has at least three replicas, and that
+every node reports its replicas as current.
 
---json prints everything that the answering node knows, and in "cluster" the verdict on data and
-space from all nodes. The exit code is 1 if the answering node is not ready.`,
+--json prints the full status of the node that answers. Its "cluster" field summarizes replication
+and storage across all nodes. The exit code is 1 if the answering node is not ready.`,
 		Example: "  membershipd status --nkey-file admin.nk\n" +
 			"  membershipd status --nkey-file admin.nk --server nats://192.0.2.1:4222,nats://192.0.2.2:4222 --json",
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -101,7 +101,7 @@ func statusRows(s health.Status, peers map[string]health.Status) []string {
 		case n.Ready:
 			ready++
 		case n.Serves && n.Data.Examined:
-			waiting = append(waiting, name+" serves, but not all of its replicas are current")
+			waiting = append(waiting, name+" is serving, but not all of its replicas are current")
 		default:
 			waiting = append(waiting, name+" is not ready: "+firstReasons(n.Reasons))
 		}
@@ -152,7 +152,7 @@ func statusRows(s health.Status, peers map[string]health.Status) []string {
 
 func firstReasons(all []string) string {
 	if len(all) > reasonsShown {
-		return strings.Join(all[:reasonsShown], "; ") + "; more in its /healthz"
+		return strings.Join(all[:reasonsShown], "; ") + "; see the node's /healthz for more"
 	}
 	return strings.Join(all, "; ")
 }
@@ -196,7 +196,8 @@ func fullBuckets(s health.Status) (out []string) {
 
 func quarantined(a health.Access) (out []string) {
 	for _, q := range a.Quarantined {
-		out = append(out, fmt.Sprintf("the record %s of the %s grants nothing: %s", q.Key, q.Bucket, q.Why))
+		out = append(out, fmt.Sprintf("the record %s in %s is quarantined and grants no permissions: "+
+			"%s", q.Key, q.Bucket, q.Why))
 	}
 	return out
 }
@@ -206,7 +207,7 @@ func certificates(names []string, nodes map[string]health.Status) (until string,
 	var first time.Time
 	note := func(end time.Time, whose string) {
 		if first.IsZero() || end.Before(first) {
-			first, until = end, fmt.Sprintf("valid until %s, when that of %s ends", end.Format(time.DateOnly), whose)
+			first, until = end, fmt.Sprintf("valid until %s; first to expire: %s", end.Format(time.DateOnly), whose)
 		}
 	}
 	for _, name := range names {
@@ -222,7 +223,7 @@ func certificates(names []string, nodes map[string]health.Status) (until string,
 			}
 			note(l.NotAfter, whose)
 			if l.AuthorityNotAfter != nil {
-				note(*l.AuthorityNotAfter, "the authority of "+whose)
+				note(*l.AuthorityNotAfter, "the CA of "+whose)
 			}
 			if l.ReloadError != "" {
 				warnings = append(warnings, whose+": the new files are not in use: "+l.ReloadError)

@@ -115,10 +115,11 @@ func (v *safety) judgeSpace(nodes []health.Status) {
 func limitWords(node, limit string) (what, remedy string) {
 	switch limit {
 	case health.LimitStreams:
-		return "the store for all replicas of the users' streams", "delete messages, or raise --max-store on all nodes"
+		return "the storage for user streams (all replicas)", "delete messages, or raise --max-store on all nodes"
 	case health.LimitDisk:
 		return "the disk of " + node,
-			"below its reserve writes can stop, and below half of that the node steps out; free space, or enlarge it"
+			"writes can stop once free space falls below the reserve, and below half the reserve the node steps out " +
+				"(stops its server) unless it is needed; free some space or enlarge the disk"
 	}
 	return "the " + limit + " of " + node, "delete messages, or raise --max-" + limit
 }
@@ -135,7 +136,7 @@ func (v safety) dataRow(s health.Status) (verdict string, more []string) {
 	examined := fmt.Sprintf("%d streams and %d consumers are current on all their nodes", s.Data.Streams,
 		s.Data.Consumers)
 	if s.Data.Ephemeral > 0 {
-		examined += fmt.Sprintf("; %d ephemeral consumers end with their node", s.Data.Ephemeral)
+		examined += fmt.Sprintf("; %d ephemeral consumers are lost if their node fails", s.Data.Ephemeral)
 	}
 	return fmt.Sprintf("replicated: any node can fail; sync is %q", s.Posture.Sync), append([]string{examined}, more...)
 }
@@ -150,7 +151,7 @@ func (v safety) spaceWord(s health.Status) string {
 	}
 	for _, l := range s.Limits {
 		if l.Name == health.LimitStreams {
-			return fmt.Sprintf("the users' streams take %s of %s, with all replicas", health.Size(l.Bytes),
+			return fmt.Sprintf("user streams use %s of %s, counting all replicas", health.Size(l.Bytes),
 				health.Size(l.MaxBytes))
 		}
 	}

@@ -10,10 +10,10 @@ import (
 // describeScrub describes the state of a node's scrub, the background verification of its store, for "status".
 func describeScrub(store health.Store) string {
 	s := store.Scrub
-	last := "the whole store was last read " + s.LastPass.UTC().Format("2006-01-02 15:04 UTC")
+	last := "last full scan: " + s.LastPass.UTC().Format("2006-01-02 15:04 UTC")
 	switch {
 	case s.Waits != "":
-		return "found DAMAGE, and waits to restart: " + s.Waits
+		return "found DAMAGE and is waiting to restart: " + s.Waits
 	case len(store.Damaged) > 0:
 		return "found DAMAGE"
 	case s.LastPass.IsZero():

@@ -41,7 +41,7 @@ func (t *target) flags(c *cobra.Command) {
 	fl.StringSliceVar(&t.servers, "server", []string{"nats://127.0.0.1:4222"},
 		"`URL`s of nodes; any of them may answer")
 	fl.StringVar(&t.keyFile, "nkey-file", "", "`file` with the nkey seed to log in with, mode 0600 or 0400")
-	fl.StringVar(&t.ca, "ca", "", "`file` with the authorities of the nodes' certificates; requires encrypted "+
+	fl.StringVar(&t.ca, "ca", "", "`file` with the CAs that sign the nodes' certificates; requires encrypted "+
 		"connections")
 	fl.StringVar(&t.cert, "cert", "", "`file` with this client's certificate, if the nodes require one")
 	fl.StringVar(&t.key, "key", "", "`file` with the key of --cert, mode 0600 or 0400")

@@ -67,8 +67,8 @@ func newUserAdd(t *target, getenv func(string) string) *cobra.Command {
 	var store, seedFile, expires string
 	c := &cobra.Command{
 		Use: "add NAME --nkey PUBLIC-KEY --role ROLE", Short: "Add a user", Args: exactly(1),
-		Long: `Add a user. The same name and key again succeeds and changes nothing. The same
-name with another key is refused (use "user rotate").
+		Long: `Add a user. Repeating the command with the same name and key succeeds and
+changes nothing. The same name with another key is refused (use "user rotate").
 
 --store kv adds the user to the running cluster, which needs a quorum.
 --store seed uses no cluster: it writes the user to a file, which "membershipd
@@ -115,7 +115,7 @@ first administrator gets in.`,
 		},
 	}
 	c.Flags().StringVar(&req.Key, "nkey", "", "the user's public `key` (U...)")
-	c.Flags().StringVar(&req.Role, "role", "", "the user's `role`: admin, member, monitor, service, or one of "+
+	c.Flags().StringVar(&req.Role, "role", "", "the user's `role`: admin, member, monitor, service, site, or one of "+
 		"\"role list\"")
 	c.Flags().StringVar(&expires, "expires", "", "`when` the user may not log in any more: a day such as 2027-01-31 "+
 		"(UTC), a time, or 90d or 12h from now")
@@ -258,7 +258,7 @@ func newUserChange(t *target, getenv func(string) string, verb, short, done stri
 func newUserRotate(t *target, getenv func(string) string) *cobra.Command {
 	var key string
 	c := &cobra.Command{
-		Use: "rotate NAME --nkey PUBLIC-KEY", Short: "Give a user another key; the old one stops working",
+		Use: "rotate NAME --nkey PUBLIC-KEY", Short: "Replace a user's key; the old key stops working",
 		Args: exactly(1),
 		Example: "  membershipd key new alice-2.nk\n  membershipd user rotate alice --nkey UDEF... --nkey-file " +
 			"admin.nk",
@@ -281,9 +281,9 @@ func newUserRotate(t *target, getenv func(string) string) *cobra.Command {
 
 func newUserSetExpiry(t *target, getenv func(string) string) *cobra.Command {
 	return &cobra.Command{
-		Use: "set-expiry NAME WHEN", Short: "Set when a user may not log in any more", Args: exactly(2),
-		Long: `Set when a user may not log in any more: a day (UTC), a time, a duration from now, or
-"never". The user's connections end within seconds of that time.`,
+		Use: "set-expiry NAME WHEN", Short: "Set when a user's access expires", Args: exactly(2),
+		Long: `Set when a user's access expires: a day (UTC), a time, a duration from now, or "never". The user's
+connections end within seconds of that time.`,
 		Example: "  membershipd user set-expiry alice 2027-01-31 --nkey-file admin.nk\n" +
 			"  membershipd user set-expiry alice 90d --nkey-file admin.nk\n" +
 			"  membershipd user set-expiry alice never --nkey-file admin.nk",
@@ -309,7 +309,7 @@ func newUserSetExpiry(t *target, getenv func(string) string) *cobra.Command {
 
 func newUserSetRole(t *target, getenv func(string) string) *cobra.Command {
 	return &cobra.Command{
-		Use: "set-role NAME ROLE", Short: "Give a user another role", Args: exactly(2),
+		Use: "set-role NAME ROLE", Short: "Change a user's role", Args: exactly(2),
 		Example: "  membershipd user set-role alice service --nkey-file admin.nk",
 		RunE: func(c *cobra.Command, args []string) error {
 			return t.call(c, getenv, func(ctx context.Context, client *control.Client) error {

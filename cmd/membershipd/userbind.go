@@ -13,10 +13,10 @@ import (
 func newUserBind(t *target, getenv func(string) string) *cobra.Command {
 	req := control.UserBindRequest{Replace: true}
 	c := &cobra.Command{
-		Use: "bind NAME --issuer URL --sub SUB", Short: "Bind a user to one account of single sign-on",
+		Use: "bind NAME --issuer URL --sub SUB", Short: "Bind a user to one single sign-on account",
 		Args: exactly(1),
-		Long: `Bind a user to one account of single sign-on. Tokens with another issuer or "sub" are
-refused, even with the same email address, and their connections are closed.
+		Long: `Bind a user to one single sign-on account. Tokens with another issuer or "sub" are refused, even
+with the same email address, and their connections are closed.
 
 The first login binds a user by itself. Use this command before that login, or when
 the person has a new account. A node logs the issuer and the sub of a token that it
@@ -44,10 +44,12 @@ refuses. "user unbind" leaves the choice to the next login instead.`,
 func newUserUnbind(t *target, getenv func(string) string) *cobra.Command {
 	var issuer string
 	c := &cobra.Command{
-		Use: "unbind {NAME | --issuer URL}", Short: "Let the next login with single sign-on bind a user anew",
+		Use: "unbind {NAME | --issuer URL}", Short: "Unbind a user, so that the next single sign-on login binds the " +
+			"user again",
 		Args: cobra.MaximumNArgs(1),
-		Long: `Let the next login with single sign-on bind a user anew. The first valid token with
-the user's email address wins. "user bind" names the account instead.
+		Long: `Unbind a user, so that the next single sign-on login binds the user again. The
+first valid token with the user's email address wins. "user bind" names the
+account instead.
 
 When the issuer changes, configure the new one on all nodes first. Then --issuer
 resets every user who is bound to the former one.`,

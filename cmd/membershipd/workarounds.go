@@ -19,8 +19,8 @@ const serverUpgradeHint = `install a release package, or run "make build NATS=v%
 func newWorkarounds() *cobra.Command {
 	var out target // used only for its output methods; the command does not connect
 	c := &cobra.Command{
-		Use: "workarounds", Short: "List what this binary does against bugs of nats-server", Args: cobra.NoArgs,
-		Long: `List what this binary does against bugs of the nats-server that it embeds, and the bugs that only
+		Use: "workarounds", Short: "List this binary's workarounds for nats-server bugs", Args: cobra.NoArgs,
+		Long: `List this binary's workarounds for bugs in the nats-server that it embeds, and the bugs that only
 a newer server fixes. The command needs no cluster.
 
 A workaround is "on", or "not needed" if the embedded server has the fix. "serve" turns one off

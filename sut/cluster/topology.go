@@ -216,7 +216,7 @@ var validName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$`)
 func (t Topology) Check() error {
 	hubs := t.Hubs()
 	if len(hubs) == 0 {
-		return errors.New("the topology needs a cluster that is no leaf")
+		return errors.New("the topology needs a cluster that is not a leaf of another cluster")
 	}
 	if n := len(t.Nodes()); n > MaxNodes {
 		return fmt.Errorf("the topology has %d nodes, and the limit is %d", n, MaxNodes)
@@ -257,7 +257,7 @@ func (t Topology) checkSite(c Site) error {
 	case len(c.Nodes) < 1 || len(c.Nodes) > MaxClusterSize:
 		return fmt.Errorf("%s has %d nodes: a cluster has 1 to %d", label, len(c.Nodes), MaxClusterSize)
 	case c.Name == "" && len(t.Clusters) > 1:
-		return errors.New("each of several clusters needs a name")
+		return errors.New("each cluster needs a name if the topology has more than one")
 	case c.Name != "" && !validName.MatchString(c.Name):
 		return invalidName("cluster", c.Name)
 	case c.Domain != "" && !validName.MatchString(c.Domain):

@@ -19,20 +19,20 @@ func leaf(name string, first int, hub, domain string) cluster.Site {
 func TestTopologyCheck(t *testing.T) {
 	east := site("east", 1, 3)
 	for want, clusters := range map[string][]cluster.Site{
-		"":                            {east, site("west", 4, 9), leaf("a", 13, "west", "a"), leaf("b", 14, "a", "")},
-		"a cluster that is no leaf":   {leaf("a", 1, "b", ""), leaf("b", 2, "a", "")},
-		"form a loop":                 {east, leaf("a", 4, "b", ""), leaf("b", 5, "a", "")},
-		"no cluster has that name":    {east, leaf("a", 4, "north", "")},
-		"a cluster has 1 to 9":        {site("", 1, 10)},
-		"the limit is 24":             {site("a", 1, 9), site("b", 10, 9), site("c", 19, 9)},
-		"needs a name":                {east, site("", 4, 3)},
-		"two clusters are called":     {east, site("east", 4, 3)},
-		"two nodes are called n3":     {east, site("west", 3, 3)},
-		"need the same domain":        {east, {Name: "west", Nodes: cluster.Numbered(4, 3), Domain: "w"}},
-		"is in use already":           {east, leaf("a", 4, "east", "edge"), leaf("b", 5, "east", "edge")},
-		`"../x" cannot name a node`:   {{Nodes: []cluster.NodeSpec{{ID: "../x"}}}},
-		`"a.b" cannot name a domain`:  {east, leaf("a", 4, "east", "a.b")},
-		`"a b" cannot name a cluster`: {site("a b", 1, 1)},
+		"":                             {east, site("west", 4, 9), leaf("a", 13, "west", "a"), leaf("b", 14, "a", "")},
+		"a cluster that is not a leaf": {leaf("a", 1, "b", ""), leaf("b", 2, "a", "")},
+		"form a loop":                  {east, leaf("a", 4, "b", ""), leaf("b", 5, "a", "")},
+		"no cluster has that name":     {east, leaf("a", 4, "north", "")},
+		"a cluster has 1 to 9":         {site("", 1, 10)},
+		"the limit is 24":              {site("a", 1, 9), site("b", 10, 9), site("c", 19, 9)},
+		"needs a name":                 {east, site("", 4, 3)},
+		"two clusters are called":      {east, site("east", 4, 3)},
+		"two nodes are called n3":      {east, site("west", 3, 3)},
+		"need the same domain":         {east, {Name: "west", Nodes: cluster.Numbered(4, 3), Domain: "w"}},
+		"is in use already":            {east, leaf("a", 4, "east", "edge"), leaf("b", 5, "east", "edge")},
+		`"../x" cannot name a node`:    {{Nodes: []cluster.NodeSpec{{ID: "../x"}}}},
+		`"a.b" cannot name a domain`:   {east, leaf("a", 4, "east", "a.b")},
+		`"a b" cannot name a cluster`:  {site("a b", 1, 1)},
 	} {
 		err := cluster.Topology{Clusters: clusters}.Check()
 		if (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {

@@ -34,7 +34,7 @@ func ParseDuration(text string) (time.Duration, error) {
 		return d, nil
 	}
 	if !durationRegexp.MatchString(text) {
-		return 0, fmt.Errorf("%q is no duration: write 10s, 1m30s or 14d", text)
+		return 0, fmt.Errorf("%q is not a duration: write 10s, 1m30s or 14d", text)
 	}
 	var sum time.Duration
 	for _, m := range termRegexp.FindAllStringSubmatch(text, -1) {

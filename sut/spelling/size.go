@@ -19,7 +19,7 @@ var sizeRegexp = regexp.MustCompile(SizePattern)
 func ParseSize(text string) (int64, error) {
 	m := sizeRegexp.FindStringSubmatch(strings.TrimSpace(text))
 	if m == nil {
-		return 0, fmt.Errorf("%q is no size: write 4096, 64KiB or 1.5GB", text)
+		return 0, fmt.Errorf("%q is not a size: write 4096, 64KiB or 1.5GB", text)
 	}
 	number, unit := m[1], m[2]
 	shift := 10 * strings.Index("BKMGTP", strings.ToUpper(unit)) // an empty unit has index 0, like B

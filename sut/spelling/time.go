@@ -21,5 +21,5 @@ func ParseTime(text string) (time.Time, error) {
 			return t, nil
 		}
 	}
-	return time.Time{}, fmt.Errorf("%q is no time: write 2030-01-31T18:00:00Z or 2030-01-31 19:00:00+01:00", text)
+	return time.Time{}, fmt.Errorf("%q is not a time: write 2030-01-31T18:00:00Z or 2030-01-31 19:00:00+01:00", text)
 }

@@ -54,7 +54,7 @@ const (
 
 var (
 	errKeyMissing = errors.New("it is missing")
-	errKeyTorn    = errors.New("it has no key in it")
+	errKeyTorn    = errors.New("it has the wrong size or contains only zeros")
 	// errKeyMismatch means that a key file is either damaged or encrypted with another key. The file alone cannot show
 	// which; see keyCheck.
 	errKeyMismatch = errors.New("it does not decrypt")

@@ -35,7 +35,7 @@ func Unpack(r io.Reader, name, dir string) (Stream, error) {
 		case err != nil:
 			return Stream{}, err
 		case h.Typeflag != tar.TypeReg || !filepath.IsLocal(h.Name):
-			return Stream{}, fmt.Errorf("%q is no file of a stream", h.Name)
+			return Stream{}, fmt.Errorf("archive entry %q is not a regular file within the stream's directory", h.Name)
 		}
 		if err := unpackFile(filepath.Join(dir, h.Name), in); err != nil {
 			return Stream{}, err

@@ -98,7 +98,7 @@ func (k Keys) Check(root string) error {
 		}
 		for f := range s.keyFiles {
 			if _, err := f.read(); errors.Is(err, errKeyMismatch) {
-				return fmt.Errorf("%w with another key in part, or this file is damaged: %s", ErrEncrypted, f.path)
+				return fmt.Errorf("%w with another key, at least in part, or this key file is damaged: %s", ErrEncrypted, f.path)
 			}
 		}
 	}

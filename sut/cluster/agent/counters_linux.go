@@ -30,7 +30,7 @@ func CountersOf(pid int) (Counters, error) {
 	clockID := int32(^pid<<3 | cpuClockSched)
 	var cpuTime unix.Timespec
 	if err := unix.ClockGettime(clockID, &cpuTime); err != nil {
-		return Counters{}, fmt.Errorf("read the processor time of process %d: %w", pid, err)
+		return Counters{}, fmt.Errorf("read the CPU time of process %d: %w", pid, err)
 	}
 	return Counters{Processor: time.Duration(cpuTime.Nano()), Syscalls: io.SyscR + io.SyscW, Written: io.WChar,
 		Read: io.RChar, PeakRSS: status.VmHWM}, nil

@@ -49,7 +49,7 @@ func (r *reader) chooseAccountAndLogin(c *cluster.ServerConfig) error {
 		r.note("authorization.token is left out: the test clients cannot use its hash; " +
 			"'args: [--auth, TOKEN]' gives them the token")
 	case c.Token != "" && c.Account != "":
-		return errors.New("a token logs in to the global account, which has no JetStream beside other accounts: " +
+		return errors.New("a token logs in to the global account, which has no JetStream if other accounts exist: " +
 			"give an account a user")
 	case c.Token != "":
 		return nil

@@ -41,7 +41,7 @@ func CheckChanges(changes cluster.Settings) error {
 		}
 	}
 	if len(others) > 0 {
-		return fmt.Errorf("%s cannot be changed: the test sets it, leaves it out, or does not know it", others[0])
+		return fmt.Errorf("%s cannot be changed: the test sets it itself, leaves it out, or does not recognize it", others[0])
 	}
 	return nil
 }

@@ -48,11 +48,11 @@ func (r *reader) readFlags() (changes cluster.Settings, err error) {
 	flags.Visit(func(f *flag.Flag) {
 		switch name := withDashes(f.Name); {
 		case slices.Contains(commandFlags, f.Name):
-			err = fmt.Errorf("nats-server does not serve with the argument %s: remove it", name)
+			err = fmt.Errorf("nats-server does not run a server with the argument %s: remove it", name)
 		case (name == "-c" || name == "--config") && r.File == "":
 			r.File = r.find(r.Dir, f.Value.String())
 		case (name == "-sd" || name == "--store_dir") && strings.HasPrefix(f.Value.String()+"/", "/tmp/"):
-			r.note("your store is temporary, and does not outlive its container; that of the test outlives a restart")
+			r.note("your store is temporary, and does not outlive its container; the test's store survives a restart")
 		case name == "--tls":
 			noTLS = f.Value.String() == "false"
 		case flagSettings[f.Name] != "":

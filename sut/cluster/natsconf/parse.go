@@ -104,7 +104,7 @@ func (r *reader) mergeAliases(first, second any, path string) any {
 		return a
 	}
 	if first != nil && !reflect.DeepEqual(first, second) {
-		r.note("%s is set twice, and nats-server may take either: the test takes that of %s", path, r.position(path))
+		r.note("%s is set twice, and nats-server may use either value: the test uses the value at %s", path, r.position(path))
 	}
 	return second
 }

@@ -135,7 +135,7 @@ func TestFlags(t *testing.T) {
 		t.Errorf("%v, with the notes\n%s", c.Settings, notes)
 	}
 	for args, want := range map[string]string{
-		"--jetsream": "not defined: -jetsream", "-js true": "unrecognized command", "-t": "does not serve",
+		"--jetsream": "not defined: -jetsream", "-js true": "unrecognized command", "-t": "does not run a server",
 		"--user a --auth b": "Cannot have a user/pass and token",
 	} {
 		if _, _, err := (natsconf.Source{Args: strings.Fields(args)}).Read(); !strings.Contains(fmt.Sprint(err), want) {

@@ -26,7 +26,7 @@ func (o Options) raceSuffix() string {
 // checkRace returns an error if the go command cannot build with the race detector in dir.
 func (b *builder) checkRace(ctx context.Context, dir string) error {
 	if b.goos() != runtime.GOOS || b.goarch() != runtime.GOARCH {
-		return fmt.Errorf("%w for %s/%s: it needs child processes of this host", ErrNoRace, b.goos(), b.goarch())
+		return fmt.Errorf("%w for %s/%s: only builds for this host can use it", ErrNoRace, b.goos(), b.goarch())
 	}
 	cc, err := b.run(ctx, dir, "env", "CC")
 	if err != nil {

@@ -39,7 +39,7 @@ func Source() (string, error) {
 		warnIfStaleOnce.Do(func() {
 			if file := firstDifferingFile(tree); file != "" {
 				_, _ = fmt.Fprintf(os.Stderr, "warning: this chaos was built from other source than the clone %s "+
-					"(%s differs), from which it builds its harness and membershipd: build or install it again\n", tree, file)
+					"(%s differs), and builds its harness and membershipd from that clone: rebuild or reinstall chaos\n", tree, file)
 			}
 		})
 	}

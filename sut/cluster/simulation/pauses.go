@@ -67,7 +67,7 @@ type Pauses struct {
 // Check returns an error for an unknown strategy.
 func (p Pauses) Check() error {
 	if _, ok := pauseRules[p.Strategy]; !ok && p.Strategy != "" {
-		return fmt.Errorf("%q is no strategy for pauses at locks: use one of %v", p.Strategy, PauseStrategies())
+		return fmt.Errorf("%q is not a strategy for pauses at locks: use one of %v", p.Strategy, PauseStrategies())
 	}
 	return nil
 }

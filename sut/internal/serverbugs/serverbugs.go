@@ -46,7 +46,7 @@ func (s *Span) UnmarshalText(text []byte) error {
 	var ok bool
 	s.From, s.Until, ok = strings.Cut(string(text), "..")
 	if !ok || !semver.IsValid(s.From) || !s.contains(s.From) {
-		return fmt.Errorf("%q is no range of releases", text)
+		return fmt.Errorf("%q is not a range of releases: write v2.12.5..v2.12.6, or v2.15.3.. if there is no fix", text)
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ func Record(tree fs.FS, number string) ([]byte, error) {
 		return nil, err
 	}
 	if preRelease.ReplaceAllString(number, "") != next {
-		return nil, fmt.Errorf("cannot release %q: %s has %s", number, nextReleaseFile, next)
+		return nil, fmt.Errorf("cannot release %q: %s says that the next release is %s", number, nextReleaseFile, next)
 	}
 	return []byte(number + " " + sum + "\n"), nil
 }

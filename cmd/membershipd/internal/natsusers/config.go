@@ -111,7 +111,7 @@ func readUsers(path, account string, n *notes) ([]user, error) {
 	case account == "" && len(selectable) == 1:
 		account = selectable[0]
 	case account == "" && len(selectable) == 0:
-		n.add("the configuration has no users, and membershipd wants an nkey of every client")
+		n.add("the configuration has no users, and membershipd requires an nkey for every client")
 	case !slices.Contains(selectable, account):
 		return nil, fmt.Errorf("membershipd has one account: choose one of %q with --account", selectable)
 	}
@@ -128,13 +128,13 @@ func readUsers(path, account string, n *notes) ([]user, error) {
 func (n *notes) addSettings(o *server.Options, raw map[string]any, account string) {
 	for what, set := range map[string]bool{
 		"the token": o.Authorization != "", "no_auth_user": o.NoAuthUser != "", "verify_and_map": o.TLSMap,
-		"mappings":               setting(raw, "mappings") != nil,
-		"leafnodes":              o.LeafNode.Port != 0 || len(o.LeafNode.Remotes) > 0,
-		"the login of websocket": o.Websocket.Username+o.Websocket.Token+o.Websocket.NoAuthUser != "",
-		"the login of mqtt":      o.MQTT.Username+o.MQTT.Token+o.MQTT.NoAuthUser != "",
+		"mappings":                 setting(raw, "mappings") != nil,
+		"leafnodes":                o.LeafNode.Port != 0 || len(o.LeafNode.Remotes) > 0,
+		"websocket authentication": o.Websocket.Username+o.Websocket.Token+o.Websocket.NoAuthUser != "",
+		"mqtt authentication":      o.MQTT.Username+o.MQTT.Token+o.MQTT.NoAuthUser != "",
 	} {
 		if set {
-			n.add("%s: an access file has nothing like it", what)
+			n.add("%s: an access file has no equivalent", what)
 		}
 	}
 	accounts, _ := setting(raw, "accounts").(map[string]any)
@@ -145,6 +145,6 @@ func (n *notes) addSettings(o *server.Options, raw map[string]any, account strin
 		}
 	}
 	if _, limited := setting(block, "jetstream").(map[string]any); limited {
-		n.add("account %s: its limits of JetStream are left out", account)
+		n.add("account %s: its JetStream limits are left out", account)
 	}
 }

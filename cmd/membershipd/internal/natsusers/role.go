@@ -85,7 +85,7 @@ func (known *inventory) translate(name string, p *server.Permissions) role {
 		narrowsPublishing := overlaps(r.Publish, d) && !covers(publish.deny, d)
 		narrowsReading := (overlaps(r.Subscribe, d) || len(r.Streams) > 0) && !covers(subscribe.deny, d)
 		if narrowsPublishing || narrowsReading {
-			r.notes.add("deny %q now holds for publishing and for reading", d)
+			r.notes.add("deny %q now applies to both publishing and reading", d)
 		}
 	}
 	if publish.permits(">") && subscribe.permits(">") {
@@ -125,7 +125,7 @@ func (r *role) translateSubjects(verb string, from permissionRule, known []strin
 			if r.addDenials(from.deny, c) {
 				kept = append(kept, c)
 			} else {
-				r.notes.add("%s %q is left out: a role cannot have what it denies there", verb, c)
+				r.notes.add("%s %q is left out: a role cannot express the deny rules that overlap it", verb, c)
 			}
 		}
 	}

@@ -60,7 +60,7 @@ func (l *funcCompiler) compileNumeric(in instruction) {
 	case floatOps[op].calculate != nil: // floating point is not compiled; the host computes the one result
 		l.emitHostRequest(floatRequestBase+int(op), signature{floatOps[op].operands, 1})
 	default:
-		l.fail("Go's compiler does not use it", in)
+		l.fail("unsupported instruction", in)
 	}
 }
 

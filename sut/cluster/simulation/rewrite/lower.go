@@ -137,7 +137,7 @@ func (l *funcCompiler) placeLocals(f *function) {
 		}
 	}
 	if placed > localSlots || len(l.saved) > len(localRegisters) {
-		l.err = fmt.Errorf("it has %d variables", placed)
+		l.err = fmt.Errorf("the function has too many local variables (%d)", placed)
 	}
 }
 
@@ -304,7 +304,7 @@ func (l *funcCompiler) emitReturn() {
 	case l.stack[0] == constantValue(1): // the goroutine unwinds
 		l.Unary(amd64.Jump, amd64.Unwind.Operand())
 	default:
-		l.fail("the result is not known", instruction{opReturn, 0})
+		l.fail("a Go function must return the constant 0 or 1", instruction{opReturn, 0})
 	}
 	l.stack = nil
 }

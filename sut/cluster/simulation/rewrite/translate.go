@@ -232,7 +232,7 @@ func parseAsOneBlock(body []byte) (*function, error) {
 		c = append(c, r.instruction())
 	}
 	if !c.hasSuffix(code{{opEnd, 0}}) {
-		return nil, cmp.Or(r.err, errors.New("it has no end"))
+		return nil, cmp.Or(r.err, errors.New("the function body has no end instruction"))
 	}
 	c[len(c)-1].op = opReturn
 	f.blocks = []block{{code: c}}

@@ -58,13 +58,13 @@ func stackPlace(i int) amd64.Operand {
 func (l *funcCompiler) push(v value) {
 	l.stack = append(l.stack, v)
 	if localSlots+len(l.stack) >= amd64.NumSlots {
-		l.err = errors.New("its stack is too deep")
+		l.err = errors.New("the operand stack is too deep")
 	}
 }
 
 func (l *funcCompiler) pop() (v value) {
 	if len(l.stack) == 0 {
-		l.err = errors.New("it takes a value from an empty stack")
+		l.err = errors.New("operand stack underflow")
 		return v
 	}
 	v, l.stack = l.stack[len(l.stack)-1], l.stack[:len(l.stack)-1]

@@ -19,8 +19,8 @@ import (
 )
 
 var (
-	unpinned = flag.Bool("unpinned", false, "also take any release, and latest")
-	folder   = flag.Bool("folder", false, "also take a folder with the source of nats-server")
+	unpinned = flag.Bool("unpinned", false, "also accept an unpinned release, or latest")
+	folder   = flag.Bool("folder", false, "also accept a folder with nats-server's source")
 	save     = flag.Bool("save", false, "add the pin to the source tree, and print nothing")
 )
 
@@ -68,7 +68,7 @@ func find(ctx context.Context, name string) (pins.Pin, error) {
 	}
 	p, err := pins.Find(".", name)
 	if errors.Is(err, pins.ErrNotPinned) {
-		err = fmt.Errorf("%w. Only 'make seam' takes other servers; with PIN=1 it pins a release that passes", err)
+		err = fmt.Errorf("%w. Only 'make seam' accepts unpinned servers; add PIN=1 to pin a release that passes", err)
 	}
 	return p, err
 }

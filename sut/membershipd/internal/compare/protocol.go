@@ -85,8 +85,8 @@ type response struct {
 	KnowsAcks      bool            `json:"knows_acks,omitempty"`  // it is migrating, but has all consumers' acks
 	Chosen         bool            `json:"chosen,omitempty"`      // the operator has chosen this replica
 	Differs        bool            `json:"differs,omitempty"`     // it has a confirmed or suspected difference
-	AwaitsDecision bool            `json:"forked,omitempty"`      // the operator must choose a replica
-	Forked         bool            `json:"evicts,omitempty"`      // its Raft log has forked
+	AwaitsDecision bool            `json:"doubts,omitempty"`      // the operator must choose a replica
+	Forked         bool            `json:"forked,omitempty"`      // its Raft log has forked
 
 	MayHaveEvictions bool              `json:"evicts,omitempty"` // it may have something to report for verbEvictions
 	Evictions        absence.Evictions `json:"evictions,omitzero"`

@@ -11,19 +11,19 @@ import (
 
 var (
 	descServes = gauge("serves",
-		"1 if the node is ready, or lacks only copies of streams and consumers.")
-	descExamined  = gauge("data_examined", "1 if this node has just examined all streams and consumers.")
+		"1 if the node is healthy, or lacks only disk space or current replicas.")
+	descExamined  = gauge("data_examined", "1 if this node's check of all streams and consumers is up to date.")
 	descStreams   = gauge("data_streams", "Streams of all accounts in the cluster.")
 	descConsumers = gauge("data_consumers",
-		"Consumers of all accounts in the cluster, without ephemeral ones.")
+		"Consumers of all accounts in the cluster, excluding ephemeral consumers.")
 	descUnreplicated = gauge("data_unreplicated", "Streams and consumers in the cluster with fewer than 3 replicas.")
-	descNoQuorum     = gauge("data_no_quorum", "Streams and consumers in the cluster with too many nodes down.")
+	descNoQuorum     = gauge("data_no_quorum", "Streams and consumers in the cluster that have lost their quorum.")
 	descLeaderless   = gauge("data_leaderless", "Streams and consumers on this node with a quorum but no leader.")
 	descBehind       = gauge("data_behind", "Streams and consumers that are missing or behind on this node.")
 	descLimitBytes   = gauge("limit_bytes",
-		"Use of a limit: streams (in the cluster), store, memory or disk.", "limit")
+		"Bytes used of a storage limit: streams (cluster-wide), store, memory or disk.", "limit")
 	descLimitMax = gauge("limit_max_bytes",
-		"The use at which publishes fail.", "limit")
+		"Size of a storage limit. Publishes fail when it is reached.", "limit")
 	descLimitState = gauge("limit_state", "0 if there is room, 1 if the limit is near, 2 if it is reached.", "limit")
 )
 
@@ -52,13 +52,13 @@ func collectData(s health.Status, set func(d *prometheus.Desc, v float64, labels
 var (
 	descDiffer          = gauge("replicas_differ", "Streams and consumers on this node that differ from other replicas.")
 	descQuarantineFiles = gauge("replicas_kept_files",
-		"Files with messages that a healed replica had and its leader lacked.")
+		"Files of quarantined messages, which a replica had and its leader lacked.")
 	descUncompared = gauge("replicas_uncompared",
-		"Sequences whose contents this node is due to compare.")
+		"Messages whose contents this node has yet to compare with other replicas.")
 	descHealed = prometheus.NewDesc("unibus_replicas_healed_total",
-		"Replicas that this node has healed.", nil, nil)
+		"Replicas that this node has resynced.", nil, nil)
 	descCompared = prometheus.NewDesc("unibus_replicas_read_bytes_total",
-		"Bytes read for comparisons.", nil, nil)
+		"Bytes read to compare replicas.", nil, nil)
 )
 
 // collectReplicas reports on the comparison of this node's replicas with their peers.

@@ -40,7 +40,7 @@ func New() *Counters {
 			Buckets: []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5}}, []string{"endpoint"}),
 		logins: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "unibus_logins_total",
-			Help: "Clients that proved a key, by outcome. Clients without a valid signature are not counted."},
+			Help: "Logins, by outcome. Attempts without a valid signature are not counted."},
 			[]string{"outcome"}),
 		Snapshots: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "unibus_catchup_snapshots_total",

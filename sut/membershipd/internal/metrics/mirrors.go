@@ -7,10 +7,9 @@ import (
 
 var (
 	descMirrorBehind = gauge("mirror_behind",
-		"Messages that a mirror has not received yet, as it last heard. Only its "+
-			"leader reports it.", "stream")
+		"Last known lag of a mirror, in messages. Only the mirror's leader reports it.", "stream")
 	descMirrorSeen = gauge("mirror_seen_seconds",
-		"Time since a mirror last heard of its stream; -1 for never.", "stream")
+		"Time since a mirror last heard from its origin stream; -1 for never.", "stream")
 )
 
 // mirrorCollector reports the lag and the last activity of each mirror that this node leads.

@@ -8,11 +8,11 @@ import (
 
 var (
 	leaderMoves = prometheus.NewDesc("unibus_leader_moves_total",
-		"Step-downs of leaders and campaigns that this node's daemon caused, by reason.", []string{"reason"}, nil)
+		"Leader step-downs and elections that this node's daemon caused, by reason.", []string{"reason"}, nil)
 	failoverCampaigns = prometheus.NewDesc("unibus_failover_campaigns_total",
-		"Elections that this node began early, because a quorum of a Raft group had no leader.", nil, nil)
+		"Elections that this node started early because a Raft group had a quorum but no leader.", nil, nil)
 	failoverStepDowns = prometheus.NewDesc("unibus_failover_stepdowns_total",
-		"Raft groups that this node stopped leading, because it had lost a quorum or a link.", nil, nil)
+		"Times that this node stepped down as a Raft leader because it lost its quorum or a link.", nil, nil)
 )
 
 // movesCollector reports the step-downs and campaigns that package leadership has counted.

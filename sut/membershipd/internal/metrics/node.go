@@ -27,53 +27,53 @@ type nodeCollector struct {
 }
 
 var (
-	descInfo     = gauge("info", "Always 1; the labels tell the node's name and version.", "node", "version")
-	descReady    = gauge("ready", "1 if the node is ready.")
-	descHave     = gauge("quorum_have", "Nodes that take part, including this one.")
-	descNeed     = gauge("quorum_need", "Nodes that must take part.")
-	descSize     = gauge("cluster_size", "Configured nodes.")
+	descInfo     = gauge("info", "Always 1. The labels give the node's name and version.", "node", "version")
+	descReady    = gauge("ready", "1 if the node is healthy, as /healthz reports it.")
+	descHave     = gauge("quorum_have", "Nodes that count towards the quorum, including this node.")
+	descNeed     = gauge("quorum_need", "Nodes that a quorum requires.")
+	descSize     = gauge("cluster_size", "Number of nodes in the cluster.")
 	descLeader   = gauge("meta_leader", "1 for the node that this one considers the meta leader.", "leader")
 	descIsLeader = gauge("is_meta_leader", "1 if this node leads the meta group.")
 	descReplicas = gauge("bucket_replicas", "Replicas of a control-plane stream.", "bucket")
-	descWant     = gauge("bucket_want_replicas", "Wanted replicas of every control-plane stream.")
+	descWant     = gauge("bucket_want_replicas", "Configured number of replicas for control-plane streams.")
 	descCurrent  = gauge("bucket_current", "1 if the stream can be written and this node's replica is current.",
 		"bucket")
 	descLag = gauge("bucket_lag",
-		"Entries that this node's replica is behind; on the leader, the slowest replica.", "bucket")
+		"Entries by which this node's replica lags. The leader reports its slowest replica.", "bucket")
 	descBytes    = gauge("bucket_bytes", "Size of a control-plane stream, including history.", "bucket")
 	descMaxBytes = gauge("bucket_max_bytes", "Maximum size of a control-plane stream.", "bucket")
-	descPeer     = gauge("peer_seen_seconds", "Time since the last sign of another node; -1 for never.", "peer")
+	descPeer     = gauge("peer_seen_seconds", "Time since this node last heard from a peer; -1 for never.", "peer")
 	descClock    = gauge("clock_ahead_seconds",
-		"How far this node's clock is ahead of another one's, within a second.",
+		"How far this node's clock is ahead of a peer's clock, accurate to a second.",
 		"peer")
-	descProbe       = gauge("probe_age_seconds", "Time since the start of the last successful write through a quorum; -1 for never.")
-	descAge         = gauge("judgement_age_seconds", "Time since the last judgement of readiness.")
+	descProbe       = gauge("probe_age_seconds", "Time since the last successful test write began; -1 for never.")
+	descAge         = gauge("judgement_age_seconds", "Time since the node last checked its own health.")
 	descDegraded    = gauge("posture_degraded", "1 if the loss of one more node may stop the control plane.")
 	descRoutes      = gauge("routes", "Open routes.")
 	descConnections = gauge("connections", "Open client connections, including the node's own.")
 	descUsers       = gauge("users", "Users that this node knows, including disabled ones.")
 	descQuarantined = gauge("quarantined_records",
-		"Stored records of users, roles, rooms and members that this build does not understand. They grant nothing.")
+		"User, role, room and member records that this build cannot read. They grant no permissions.")
 	descUsersAge = gauge("users_age_seconds",
-		"Time since the users were last known to be current; -1 for never.")
-	descUsersLoaded = gauge("users_loaded", "1 if all records about users were read since the process started.")
+		"Time since the node last confirmed that its user records are current; -1 for never.")
+	descUsersLoaded = gauge("users_loaded", "1 if the node has loaded all user records since the process started.")
 	descApplied     = gauge("users_applied_revision", "Last revision of a bucket that this node has applied.", "bucket")
 	descSessions    = gauge("user_sessions", "Open connections of users.")
 	descEnforce     = gauge("enforce", "1 if users are limited to the permissions of their roles and rooms.")
 	descKicked      = prometheus.NewDesc("unibus_sessions_closed_total",
-		"Connections that were closed because their user's rights changed.", nil, nil)
+		"Connections that were closed because their user's permissions changed.", nil, nil)
 	descRewinds = prometheus.NewDesc("unibus_users_rewinds_total",
-		"Buckets that were read again because they went backwards.", nil, nil)
-	descAuditBytes = gauge("store_audit_bytes", "Bytes of the store that the audit before this start verified.")
-	descAuditTook  = gauge("store_audit_seconds", "Duration of that audit.")
+		"Times that the node reloaded a control-plane bucket because its revision went backwards.", nil, nil)
+	descAuditBytes = gauge("store_audit_bytes", "Bytes of the store that the node verified at startup.")
+	descAuditTook  = gauge("store_audit_seconds", "Time that the verification of the store took at startup.")
 	descDamaged    = gauge("store_damaged", "1 while the store has damage that is not repaired yet.")
-	descRepaired   = gauge("store_repaired", "Streams and Raft logs that were damaged and that this node repaired before it started.")
+	descRepaired   = gauge("store_repaired", "Damaged streams and Raft logs that this node repaired at startup.")
 	descLost       = gauge("store_lost",
-		"Streams that lost acknowledged messages, until a person removes the reports.")
+		"Streams that lost acknowledged messages. A stream counts until an operator removes its report.")
 	descBackup = gauge("last_backup_timestamp_seconds",
-		"When all streams were last backed up, or else the cluster first started, in Unix time.")
+		"Unix time of the last backup of all streams, or of the cluster's first start if there is none.")
 	descProbeFailed = prometheus.NewDesc("unibus_probe_failures_total",
-		"Failed writes of the probe.", nil, nil)
+		"Test writes of the health check that failed.", nil, nil)
 )
 
 // Describe implements prometheus.Collector.
@@ -159,4 +159,4 @@ func (c *nodeCollector) Collect(ch chan<- prometheus.Metric) {
 	ch <- prometheus.MustNewConstMetric(descProbeFailed, prometheus.CounterValue, float64(counts.ProbeFailures))
 }
 
-var descRebuilt = gauge("store_rebuilt", "The former name of unibus_store_repaired.")
+var descRebuilt = gauge("store_rebuilt", "Deprecated alias of unibus_store_repaired.")

@@ -8,13 +8,13 @@ import (
 
 var (
 	descScrubProgress = gauge("scrub_progress_ratio",
-		"The part of the scrub's current or last pass that is done.")
+		"Completed fraction of the current or last pass of the scrub (the background checksum check).")
 	descScrubLast = gauge("scrub_last_pass_timestamp_seconds",
-		"When the whole store was last verified.")
+		"Unix time at which the whole store was last verified.")
 	descScrubInterval = gauge("scrub_interval_seconds",
-		"The pause between two passes; 0 if the scrub is off.")
+		"Pause between two passes of the scrub; 0 if the scrub is off.")
 	descUnverified = gauge("store_unverified_bytes",
-		"Blocks that the node verifies before the server reads them.")
+		"Bytes that the node skipped at startup and has not verified yet.")
 	descScrubBytes = prometheus.NewDesc("unibus_scrub_bytes_total", "Bytes that the scrub has read.", nil, nil)
 )
 

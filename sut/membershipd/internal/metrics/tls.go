@@ -11,11 +11,9 @@ import (
 var (
 	descTLS         = gauge("tls_enabled", "1 if the listener is encrypted.", "listener")
 	descTLSNotAfter = gauge("tls_not_after_seconds",
-		"Expiry of the certificate or authority in use, in Unix time; "+
-			"the earliest of all authorities.", "listener", "kind")
+		"Unix time at which the certificate in use, or the first of the CAs, expires.", "listener", "kind")
 	descTLSStale = gauge("tls_reload_failed",
-		"1 if the files cannot be used and the previous certificates stay "+
-			"in use.", "listener")
+		"1 if the certificate files are unusable, so that the previous certificates stay in use.", "listener")
 	descTLSReloads = prometheus.NewDesc("unibus_tls_reloads_total", "Reloads of changed certificates.",
 		[]string{"listener"}, nil)
 	descTLSRefusals = prometheus.NewDesc("unibus_tls_reload_failures_total",

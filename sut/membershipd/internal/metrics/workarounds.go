@@ -9,7 +9,7 @@ import (
 var (
 	descWorkaround = gauge("workaround_enabled",
 		"1 if a workaround for a bug of nats-server is on, 0 if it is disabled. Absent if the server has the fix.", "name")
-	descActions = prometheus.NewDesc("unibus_workaround_actions_total", "Times that a workaround has stepped in.",
+	descActions = prometheus.NewDesc("unibus_workaround_actions_total", "Times that a workaround has intervened.",
 		[]string{"name"}, nil)
 )
 

@@ -101,7 +101,7 @@ func address[T byte | uintptr](p *T) uintptr { return uintptr(unsafe.Pointer(p))
 func reserve(size int) ([]byte, error) {
 	b, err := unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON|unix.MAP_NORESERVE)
 	if err != nil {
-		return nil, fmt.Errorf("reserve %d MiB of addresses: %w", size>>20, err)
+		return nil, fmt.Errorf("reserve %d MiB of address space: %w", size>>20, err)
 	}
 	return b, nil
 }
