@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/client"
+	"github.com/testcontainers/testcontainers-go"
 
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -48,7 +49,7 @@ func (c *dockerCluster) addressOf(ctx context.Context, id string) (*container.Ne
 	}
 	ns := r.Container.NetworkSettings
 	if ns == nil || len(ns.Networks) != 1 {
-		return nil, "", errors.New("inspect pause container: it is not on the cluster's network alone")
+		return nil, "", errors.New("inspect pause container: it must be on the cluster's network and no other")
 	}
 	for _, n := range ns.Networks { // the key is a name or an ID, depending on the engine
 		if n != nil && n.IPAddress.IsValid() {
@@ -75,7 +76,7 @@ func (p *pod) Relocate(ctx context.Context) (string, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if addr == p.addr {
-		return "", fmt.Errorf("move %s: the engine gave it %s again", p.id, addr)
+		return "", fmt.Errorf("move %s: the engine reassigned its old address %s", p.id, addr)
 	}
 	p.addr = addr
 	return addr, nil

@@ -111,7 +111,7 @@ func readContext(dir, name string) (variables, error) {
 		return v, nil
 	}
 	if file := missingTLSFile(certs); file != "" {
-		return nil, fmt.Errorf("it uses TLS and has no %s; give it ca, cert and key with 'docker context update'", file)
+		return nil, fmt.Errorf("it uses TLS but has no %s; set ca, cert and key with 'docker context update'", file)
 	}
 	v[client.EnvOverrideCertPath] = certs
 	v[envTLS] = "1"

@@ -104,7 +104,7 @@ func TestStepsThatCannotBePlayed(t *testing.T) {
 		{three, "half-open", "", `{"link": "client"}`, "link cannot be"},
 		{three, "packet-loss", "", `{"percent": 100}`, "use 0.5 to 90"},
 		{three, "limit-bandwidth", "", `{"bandwidth": "2MB"}`, "write 500kbit or 2Mbit"},
-		{three, "disk-full", "", `{"free": -1}`, "no size"},
+		{three, "disk-full", "", `{"free": -1}`, "not a size"},
 		{three, "write-error", "", `{"under": "../x"}`, "within the store"},
 		{three, "clock-back", "", `{"offset": "-1h"}`, "use 7s"},
 		{three, "crash", "", `{"keep": 50}`, "needs 'power_failure: true'"},

@@ -38,7 +38,7 @@ func applicationFaults() []Definition {
 	}
 }
 
-var errOnApp = errors.New("only the engine can make a fault on an application: a cluster has none")
+var errOnApp = errors.New("an application fault cannot be applied to a cluster: only the scenario engine can inject it")
 
 // appStub stands in for an application fault, so that its step can be validated like any
 // other. It cannot be injected: the client that runs the application carries out the real fault.

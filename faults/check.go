@@ -21,7 +21,7 @@ func (d Definition) Check(target Target, args json.RawMessage, top cluster.Topol
 		return fmt.Errorf("%s on %q: %w", d.Name, target, err)
 	}
 	if n := target.maxVictims(top); d.On == OnNodes && n < d.MinVictims {
-		return fmt.Errorf("%s needs %d nodes, and its target is %d: use 'all', or names such as 'n1 n2'", d.Name,
+		return fmt.Errorf("%s needs %d nodes, but its target selects %d: use 'all', or names such as 'n1 n2'", d.Name,
 			d.MinVictims, n)
 	}
 	if err := d.checkStore(target, top); err != nil {
@@ -47,7 +47,7 @@ func (d Definition) checkStore(target Target, top cluster.Topology) error {
 	}
 	for _, id := range target.candidates(top) {
 		if site, _ := top.SiteOf(id); !site.HasJetStream() {
-			return fmt.Errorf("%s needs a store, and %s has none: it is a leaf without a domain", d.Name, id)
+			return fmt.Errorf("%s needs a JetStream store, but %s has none: it is a leaf node without a domain", d.Name, id)
 		}
 	}
 	return nil
@@ -66,15 +66,15 @@ func (t Target) check(on Object, top cluster.Topology) error {
 	}
 	switch {
 	case on == OnStream && (t.Stream == "" || t.Consumer != ""):
-		return errors.New("it needs a stream as its target, such as ORDERS")
+		return errors.New("the step needs a stream as its target, such as ORDERS")
 	case on == OnConsumer && (t.Stream == "" || t.Consumer == ""):
-		return errors.New("it needs a consumer as its target, such as ORDERS/ship")
+		return errors.New("the step needs a consumer as its target, such as ORDERS/ship")
 	case (on == OnStream || on == OnConsumer) && t.Role != "":
-		return fmt.Errorf("it takes no role: write %s", t.objectName())
+		return fmt.Errorf("the step takes no role: write %s", t.objectName())
 	case on == OnGroup && (len(t.Nodes) > 0 || t.Role != "" && t.Role != RoleLeader):
-		return errors.New("it needs a Raft group as its target: meta, STREAM or STREAM/consumer")
+		return errors.New("the step needs a Raft group as its target: meta, STREAM or STREAM/consumer")
 	case on == OnNodes && t.Stream != "" && t.Role == "" && len(t.Nodes) == 0:
-		return fmt.Errorf("it needs nodes as its target, such as 'leader of %s'", t.objectName())
+		return fmt.Errorf("the step needs nodes as its target, such as 'leader of %s'", t.objectName())
 	case on == OnNodes && t.maxVictims(top) == 0 && t.Role == RoleMinority:
 		return errors.New("fewer than three nodes have no minority")
 	}
@@ -88,7 +88,7 @@ func (t Target) checkNames(top cluster.Topology) error {
 			return fmt.Errorf("there is no node %s%s", id, suggestionSuffix(string(id), nodeNames(top), "the nodes are"))
 		}
 		if slices.Contains(t.Nodes[:i], id) {
-			return fmt.Errorf("it names %s twice", id)
+			return fmt.Errorf("the target names %s twice", id)
 		}
 	}
 	switch clusters, domains := siteNames(top), domainNames(top); {
@@ -97,9 +97,9 @@ func (t Target) checkNames(top cluster.Topology) error {
 	case t.Domain != "" && !slices.Contains(domains, t.Domain):
 		return fmt.Errorf("there is no domain %s%s", t.Domain, suggestionSuffix(t.Domain, domains, "the domains are"))
 	case t.Cluster != "" && t.Domain != "" && t.Domain != leafDomain(top, t.Cluster):
-		return fmt.Errorf("name either the cluster %s or the domain %s", t.Cluster, t.Domain)
+		return fmt.Errorf("name either the cluster %s or the domain %s, not both", t.Cluster, t.Domain)
 	case t.Role != "" && !slices.Contains(roles(), t.Role):
-		return fmt.Errorf("%q is no role%s", t.Role, suggestionSuffix(string(t.Role), roleNames(), "the roles are"))
+		return fmt.Errorf("unknown role %q%s", t.Role, suggestionSuffix(string(t.Role), roleNames(), "the roles are"))
 	}
 	return nil
 }

@@ -61,7 +61,7 @@ func damageStep(name string, p damageParams, c Call) (Constructor, error) {
 	if p.Bit != nil {
 		hasOtherParams := p.How != howBitFlip || p.Stream != "" || p.Position != nil || p.Pick != 0
 		if p.File == "" || *p.Bit < 0 || hasOtherParams {
-			return nil, errors.New("bit must be 0 or more; it needs 'file', and takes no other parameter but 'graceful'")
+			return nil, errors.New("'bit' must be 0 or more, requires 'file', and allows no other parameter but 'graceful'")
 		}
 		fault = flipChosenBit(name, p.File, *p.Bit)
 	}
@@ -78,7 +78,7 @@ func damageStep(name string, p damageParams, c Call) (Constructor, error) {
 func (p damageParams) damage(pick int) (Damage, error) {
 	if p.Position != nil {
 		if p.How == howRemove {
-			return Damage{}, errors.New("a file that is removed needs no position")
+			return Damage{}, errors.New("'position' has no effect when the file is removed: omit it")
 		}
 		if err := checkRange("position", *p.Position, 0, 99); err != nil {
 			return Damage{}, err

@@ -131,7 +131,7 @@ func (f *networkFault) fits(t Target, top cluster.Topology) error {
 	candidates := t.candidates(top)
 	blocksDNS := slices.Contains(f.params.PeerPorts, dnsPort)
 	if blocksDNS && len(all) == 1 {
-		return errors.New("a single node has no names to look up")
+		return errors.New("a single node has no names to look up in DNS: use two or more nodes")
 	}
 	hits := func(victims ...cluster.NodeID) bool { return len(f.rulesIn(top, all, victims)) > 0 }
 	misses := func(id cluster.NodeID) bool { return !hits(id) }

@@ -47,7 +47,7 @@ func (a *addNode) fits(t cluster.Topology) error {
 	}
 	for _, id := range a.Target.Nodes {
 		if site, ok := t.SiteOf(id); ok && len(site.Members()) < 2 {
-			return fmt.Errorf("%s cannot join a single node, which runs without a cluster: begin with two or more", id)
+			return fmt.Errorf("%s cannot join a single node, which is not clustered: start with two or more nodes", id)
 		}
 	}
 	return nil

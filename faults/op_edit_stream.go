@@ -35,7 +35,7 @@ type edit struct {
 func newConfigUpdate(s schema) func(editParams, *console) (operation, error) {
 	return func(p editParams, c *console) (operation, error) {
 		if len(p.Set) == 0 {
-			return nil, errors.New("set is needed: the settings that change, such as {num_replicas: 3}")
+			return nil, errors.New("'set' is required: give the settings to change, such as {num_replicas: 3}")
 		}
 		c.alwaysSend = true // even if the settings already have these values
 		set, err := s.read(p.Set)

@@ -32,7 +32,7 @@ func defineMoveStream() Definition {
 	}, moveParams{}, func(p moveParams, c *console) (operation, error) {
 		switch {
 		case p.Cluster == "" && len(p.Tags) == 0 && p.From == "":
-			return nil, errors.New("cluster, tags or from is needed")
+			return nil, errors.New("a destination is needed: give 'cluster', 'tags' or 'from'")
 		case p.Cluster != "" && p.From != "":
 			return nil, errors.New("give cluster or from, not both: the replicas of a stream stay in one cluster")
 		}

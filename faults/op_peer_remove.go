@@ -48,7 +48,7 @@ func (r *removeReplica) fits(t cluster.Topology) error { return checkHasPeers(t)
 
 func checkHasPeers(t cluster.Topology) error {
 	if len(t.Nodes()) == 1 {
-		return errors.New("a single node has no peers")
+		return errors.New("a single node has no peers to remove")
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ func definePurge() Definition {
 		case p.Seq == 1:
 			return nil, errors.New("seq 1 purges nothing: the message with that sequence is kept")
 		case strings.ContainsAny(p.Subject, " \t\r\n"):
-			return nil, errors.New("a subject has no spaces")
+			return nil, errors.New("subject must not contain spaces")
 		}
 		return &purge{console: c, purgeParams: p}, nil
 	})

@@ -34,7 +34,7 @@ func definePushAccount() Definition {
 			return nil, err
 		}
 		if a := c.Target.Account; a != "" && a != push.account && a != push.name {
-			return nil, fmt.Errorf("the target is %s, but the JWT is that of %s (%s)", a, push.name, push.account)
+			return nil, fmt.Errorf("the target is %s, but the JWT belongs to %s (%s)", a, push.name, push.account)
 		}
 		c.Target.Account = cmp.Or(push.name, push.account)
 		c.requires.System = p.Credentials == "" // the plan must then provide a user of the system account

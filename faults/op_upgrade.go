@@ -29,7 +29,7 @@ func defineUpgrade() Definition {
 		Mechanism: "SIGTERM, then the backend starts the other binary; the node must be ready and report that release",
 	}, upgradeParams{Timeout: Duration(copyTimeout)}, func(p upgradeParams, c *console) (operation, error) {
 		if p.To == "" {
-			return nil, errors.New("to is needed: a release such as v2.12.4")
+			return nil, errors.New("'to' is required: give a release such as v2.12.4")
 		}
 		return &upgrade{restarts: newRollingRestart(c, p.To), upgradeParams: p}, checkPositive("timeout", p.Timeout)
 	})

@@ -75,7 +75,7 @@ func (t *Target) cutScopes(words []string) ([]string, error) {
 			return words, nil
 		}
 		if *into != "" {
-			return nil, fmt.Errorf("it cannot be both in %s and in %s", words[n-1], *into)
+			return nil, fmt.Errorf("cannot be in both %s and %s: remove one 'in'", words[n-1], *into)
 		}
 		*into, words = words[n-1], words[:n-length]
 	}
@@ -90,7 +90,7 @@ func (t *Target) parseSelection(words []string, on Object, top cluster.Topology)
 	switch {
 	case ofObject: // "leader of ORDERS", "leader of meta"
 		if t.Role = Role(role); !slices.Contains(roles(), t.Role) {
-			return fmt.Errorf("%q is no role%s", role, suggestionSuffix(role, roleNames(), "the roles are"))
+			return fmt.Errorf("unknown role %q%s", role, suggestionSuffix(role, roleNames(), "the roles are"))
 		}
 		if object == MetaGroup && t.Role.isRaftRole() { // a Raft role without a stream refers to the meta group
 			return nil

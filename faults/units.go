@@ -25,7 +25,7 @@ func (b bandwidth) String() string {
 func (b *bandwidth) UnmarshalText(text []byte) error {
 	m := bandwidthForm.FindStringSubmatch(strings.ToLower(string(text)))
 	if m == nil {
-		return fmt.Errorf("%q is no bandwidth: write 500kbit or 2Mbit", text)
+		return fmt.Errorf("invalid bandwidth %q: write 500kbit or 2Mbit", text)
 	}
 	n, _ := strconv.ParseFloat(m[1], 64)                                     // the pattern admits only valid numbers
 	*b = bandwidth(math.Round(n * math.Pow10(3*strings.Index("kmg", m[2])))) // k: 1, m: 1000, g: 1000000

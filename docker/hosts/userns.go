@@ -27,7 +27,8 @@ var userNamespaceProblem = sync.OnceValue(func() string {
 		return ""
 	}
 	firstLine, _, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
-	return fmt.Sprintf("mmdebstrap gets no user namespace to build the system of a host (%v: %s); to allow it: %s", err, firstLine, namespaceFix(os.DirFS("/proc/sys")))
+	return fmt.Sprintf("mmdebstrap cannot create the user namespace that it needs to build a host's root file system "+
+		"(%v: %s); to allow it: %s", err, firstLine, namespaceFix(os.DirFS("/proc/sys")))
 })
 
 // namespaceFix returns a shell command that should let the user create user namespaces. sysctl is the tree at

@@ -38,7 +38,7 @@ func TestStarvedClustersLowerTheCapacity(t *testing.T) {
 	leave()
 	var reason string
 	_, err := q.Enter(ctx, func(why string) { reason = why; cancel() })
-	if !errors.Is(err, context.Canceled) || !strings.Contains(reason, "starved") {
+	if !errors.Is(err, context.Canceled) || !strings.Contains(reason, "short of CPU") {
 		t.Errorf("a fourth cluster in a calm moment: %v, %q", err, reason)
 	}
 	if n, _ := q.capacity(time.Now().Add(regainInterval + time.Second)); n != 4 {

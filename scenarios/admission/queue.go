@@ -190,9 +190,9 @@ func (q Queue) full(running []queue.Entry) string {
 	case chosen > 0:
 		return fmt.Sprintf("%s allows %d at a time", queue.EnvVar, chosen)
 	case lowered && len(running) >= most:
-		return fmt.Sprintf("clusters have starved on this machine, so at most %d run at a time", most)
+		return fmt.Sprintf("earlier clusters were short of CPU, so the limit is now %d at a time", most)
 	case q.room > 0 && load > q.room:
-		return "all cores are taken"
+		return "all CPU cores are in use"
 	case q.Fits != nil && load > float64(q.Fits(perCore)):
 		return "the container engine has no CPU or memory left"
 	}
@@ -200,7 +200,7 @@ func (q Queue) full(running []queue.Entry) string {
 	case err != nil: // without a figure no cluster waits
 	case q.MostlyIdle && p < starvedPressure: // it adds little, and its starts take turns with those of the others
 	case p >= q.Limit:
-		return fmt.Sprintf("the machine stalls %.0f %% of the time", p)
+		return fmt.Sprintf("the machine is overloaded (CPU pressure %.0f %%)", p)
 	case time.Since(newest.AdmittedAt) < time.Duration(p/q.Limit*float64(q.Spacing)):
 		return "another cluster is starting"
 	}

@@ -65,9 +65,9 @@ func TestPressureQueues(t *testing.T) {
 	first, second := enter(t, q), enter(t, q)
 	defer second()
 	p.Store(80)
-	full(t, q, "stalls 80 % of the time; waiting for a cluster")
+	full(t, q, "(CPU pressure 80 %); waiting for a cluster")
 	first()
-	full(t, q, "stalls 80 %")
+	full(t, q, "CPU pressure 80 %")
 	done := make(chan func())
 	go func() {
 		leave, err := q.Enter(context.Background(), func(string) { p.Store(10) })
@@ -219,7 +219,7 @@ func TestIdleClustersShareAPlace(t *testing.T) {
 	idle := q
 	idle.MostlyIdle = true
 	defer enter(t, idle)()
-	full(t, q, "all cores are taken")
+	full(t, q, "all CPU cores are in use")
 	defer enter(t, idle)()
 }
 
@@ -235,7 +235,7 @@ func TestTheSetting(t *testing.T) {
 		return q
 	}
 	defer enter(t, machine("auto"))()
-	full(t, machine(""), "the machine stalls")
+	full(t, machine(""), "the machine is overloaded")
 	defer enter(t, machine("off"))()
 	defer enter(t, machine("2"))()
 	full(t, machine("2"), "UNIBUS_CHAOS_QUEUE allows 2")

@@ -56,7 +56,7 @@ func (f Failovers) Check() error {
 	known = append(known, groupsRow)
 	for _, row := range f.Rows {
 		if !slices.Contains(known, row) {
-			return fmt.Errorf("--rows %q: want some of %s", row, strings.Join(known, ", "))
+			return fmt.Errorf("--rows %q: want any of %s", row, strings.Join(known, ", "))
 		}
 	}
 	if f.Groups < 1 || f.Groups > maxGroups {

@@ -84,7 +84,7 @@ func (s *session) runRecorded(ctx context.Context, l load, d time.Duration) (rat
 	// The proxy records an AppFull entry when it reaches its limit, after which the rate would be too high.
 	rec.Last(func(h *history.History) {
 		if slices.ContainsFunc(h.Traffic, func(x *history.Traffic) bool { return x.Kind == history.AppFull }) {
-			err = errors.New("the record is full, so a part was not recorded: use a shorter --window")
+			err = errors.New("the recording hit its size limit and is incomplete: use a shorter --window")
 		}
 	})
 	return rate, err

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -68,7 +70,7 @@ func (s Sizes) wantsStore() bool { return s.wants("start", "backup", "verify") }
 // Check returns an error if s is invalid or cannot be measured on this machine.
 func (s Sizes) Check() error {
 	if runtime.GOOS != "linux" {
-		return errors.New("--at-size needs Linux: it reads the costs of processes in /proc")
+		return errors.New("--at-size needs Linux: it reads the resource usage of processes from /proc")
 	}
 	free, err := freeBytes(os.TempDir())
 	if err != nil {
@@ -80,7 +82,7 @@ func (s Sizes) Check() error {
 func (s Sizes) check(free uint64) error {
 	for _, row := range s.Rows {
 		if !slices.Contains(SizeRows(), row) {
-			return fmt.Errorf("--rows %q: want some of %s", row, strings.Join(SizeRows(), ", "))
+			return fmt.Errorf("--rows %q: want any of %s", row, strings.Join(SizeRows(), ", "))
 		}
 	}
 	inRange := len(s.Scales) > 0 && slices.Min(s.Scales) >= minScale && slices.Max(s.Scales) <= maxScale
@@ -90,7 +92,7 @@ func (s Sizes) check(free uint64) error {
 	case s.Replicas != 1 && s.Replicas != 3:
 		return fmt.Errorf("--replicas %d: want 1 or 3", s.Replicas)
 	case s.IdleFor <= 0:
-		return fmt.Errorf("--idle-for %v: want a time above zero", s.IdleFor)
+		return fmt.Errorf("--idle-for %v: want a positive duration", s.IdleFor)
 	case s.diskBytes() > free:
 		return fmt.Errorf("scale %v needs %s in %s, and %s are free: lower --scale, or set TMPDIR to a larger disk",
 			slices.Max(s.Scales), humanize.Bytes(s.diskBytes()), os.TempDir(), humanize.Bytes(free))

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/unibus/unibus/scenarios/workload/pace"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
@@ -46,7 +48,7 @@ func (t *sizeRun) scrub(ctx context.Context) error {
 		if err := flipBit(ctx, n.(cluster.Editable)); err != nil {
 			return fmt.Errorf("damage the store: %w", err)
 		}
-		t.Note("flipped a bit on %s, waiting until it has healed", n.ID())
+		t.Note("flipped a bit on %s, waiting for the repair", n.ID())
 		began := time.Now()
 		err = pace.Until(ctx, longTimeout, scrubPoll, func(ctx context.Context) error { return checkRepaired(ctx, n) })
 		if err != nil {
@@ -88,7 +90,7 @@ func checkRepaired(ctx context.Context, n cluster.Node) error {
 		return err
 	}
 	if len(status.Store.Repaired) == 0 || len(status.Store.Damaged) > 0 {
-		return fmt.Errorf("%s has not repaired the damage; it knows of %q", n.ID(), status.Store.Damaged)
+		return fmt.Errorf("%s has not repaired the damage; it reports as damaged: %q", n.ID(), status.Store.Damaged)
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	"github.com/nats-io/nkeys"
 
 	"github.com/unibus/unibus/sut/await"
@@ -96,7 +97,7 @@ func (t *sizeRun) audit(ctx context.Context, s *session, accessPath string) erro
 	for i := range revocations {
 		began := time.Now()
 		if err := disableAudited(ctx, client, userName(i)); err != nil {
-			return fmt.Errorf("disable a user and find that in the audit trail: %w", err)
+			return fmt.Errorf("disable a user and wait for the audit record: %w", err)
 		}
 		longest = max(longest, time.Since(began))
 	}

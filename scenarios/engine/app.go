@@ -24,7 +24,7 @@ func (c *compiler) appFault(s StepSpec, healedLater bool) ([]Step, error) {
 				return app.Strike(ctx, s)
 			}
 		}
-		return errors.New("no application runs")
+		return errors.New("cannot inject the fault: no application is running")
 	})
 	return []Step{step.As(s)}, c.define(s.Label, labelInfo{})
 }

@@ -83,7 +83,7 @@ func (c *compiler) compile(i int, s StepSpec) ([]Step, error) {
 	case s.Of != "" && !c.labels[s.Of].hasNodes:
 		return nil, fmt.Errorf("no earlier step with the label %q has hit or chosen nodes", s.Of)
 	case s.Of != "" && (s.Target.Role != "" || len(s.Target.Nodes) > 0):
-		return nil, fmt.Errorf("%s aims both at %s and at the nodes of %s: choose one", s.Verb, s.Target, s.Of)
+		return nil, fmt.Errorf("%s targets both %s and the nodes of %s: choose one", s.Verb, s.Target, s.Of)
 	}
 	if d, ok := faults.Lookup(s.Verb); ok {
 		s.Label = cmp.Or(s.Label, c.newLabel(i, s.Verb))
@@ -132,7 +132,7 @@ func checkUsed(given, made StepSpec) error {
 	case target.String() != made.Target.String():
 		return fmt.Errorf("%s cannot have the target %s", given.Verb, given.Target)
 	case given.Of != made.Of:
-		return fmt.Errorf("%s cannot aim at the nodes of %s", given.Verb, given.Of)
+		return fmt.Errorf("%s cannot target the nodes of %s", given.Verb, given.Of)
 	case given.For != made.For:
 		return fmt.Errorf("%s has no duration", given.Verb)
 	case len(given.Args) > 0 && len(made.Args) == 0:
@@ -178,7 +178,7 @@ func (c *compiler) fault(d faults.Definition, s StepSpec, later []StepSpec) ([]S
 	case healedLater && (s.For > 0 || each):
 		return nil, fmt.Errorf("%s heals by itself, and a later step heals it too: choose one", s.Label)
 	case s.Of != "" && d.On != faults.OnNodes:
-		return nil, fmt.Errorf("%s does not aim at nodes, so it cannot take those of %s", d.Name, s.Of)
+		return nil, fmt.Errorf("%s does not act on nodes, so it cannot target the nodes of %s", d.Name, s.Of)
 	}
 	if _, err := d.Make(faults.Call{Target: s.Target, Args: s.Args}); err != nil { // only to validate the parameters
 		return nil, err

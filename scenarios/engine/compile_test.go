@@ -71,7 +71,7 @@ func TestCompileRefuses(t *testing.T) {
 		`{"verb":"kill-all","target":{"cluster":"west"}}`:                 "cannot have the target west",
 		`{"verb":"start","target":{"role":"all","cluster":"west"}}`:       "cannot have the target all in west",
 		`{"verb":"wait","args":{"count":1}}`:                              "has no parameters",
-		kill + `{"verb":"start","of":"a"}`:                                "cannot aim at the nodes of a",
+		kill + `{"verb":"start","of":"a"}`:                                "cannot target the nodes of a",
 		`{"verb":"wait-ops"}`:                                             "needs a count",
 		`{"verb":"heal"}`:                                                 "is in force",
 		kill + `{"verb":"stop","label":"a"}`:                              "step 2: two steps have the label a",

@@ -40,7 +40,7 @@ func (r *Run) hideSecrets(ev reports.Evidence) (_ reports.Evidence, err error) {
 	r.bundle = reports.Recorded(dir) // an aborted bundle cannot be sealed, so open the directory anew
 	r.Rec.Last(func(h *history.History) { ev, err = redact.Bundle(dir, ev, h, secrets) })
 	if err != nil {
-		return ev, errors.Join(fmt.Errorf("hide secrets, so the bundle is removed: %w", err), os.RemoveAll(dir))
+		return ev, errors.Join(fmt.Errorf("cannot redact secrets, so the bundle is deleted: %w", err), os.RemoveAll(dir))
 	}
 	return ev, nil
 }

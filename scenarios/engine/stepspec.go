@@ -126,7 +126,7 @@ func (s StepSpec) Public() (public StepSpec, withheld []string) {
 	}
 	for _, f := range reflect.VisibleFields(d.Params) {
 		key, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-		sensitive := f.Tag.Get("secret") != "" || f.Tag.Get("secret") != ""
+		sensitive := f.Tag.Get("file") != "" || f.Tag.Get("secret") != ""
 		if args[key] != nil && sensitive {
 			delete(args, key)
 			withheld = append(withheld, key)

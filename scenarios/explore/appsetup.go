@@ -49,7 +49,7 @@ func (s Setup) AppChange(f Finding) string {
 // support. The notes tell the user which faults are omitted by default.
 func (o Options) forApps() (_ Options, notes []string, _ error) {
 	if len(without(o.Stages, Running)) > 0 {
-		return o, nil, fmt.Errorf("faults begin when the application is up: its only stage is %s", Running)
+		return o, nil, fmt.Errorf("an application supports only the stage %s, because faults begin once it is up", Running)
 	}
 	o.Stages = []string{Running}
 	if len(o.Verbs)+len(o.Kinds) == 0 { // the user has not chosen any faults

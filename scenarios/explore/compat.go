@@ -264,7 +264,7 @@ func (r Run) withSteps(t cluster.Topology) (Run, error) {
 	for _, f := range r.Faults {
 		unknownNode := f.Node < 1 || f.Node > len(ids)
 		if unknownNode || f.Step < 0 || !slices.Contains(Kinds(), f.Kind) {
-			return r, fmt.Errorf("this fault is not possible: %v", f)
+			return r, fmt.Errorf("invalid node, step or kind in the fault %v", f)
 		}
 		if len(ids) > 1 || f.Kind != Partition && f.Kind != CutLink { // a single node has no links to cut
 			r.Steps = append(r.Steps, f.step(ids))

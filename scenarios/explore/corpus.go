@@ -102,7 +102,7 @@ func (c *corpus) take(rng *rand.Rand, fits func(sample) bool) (sample, bool) {
 }
 
 // errNoCorpus means that a file does not look like a corpus, so an exploration must not overwrite it.
-var errNoCorpus = errors.New("it is no corpus; name another file")
+var errNoCorpus = errors.New("not a corpus file; choose another path")
 
 // readCorpus reads a corpus file. It never returns nil: the corpus is empty if the file does not exist or on
 // error.

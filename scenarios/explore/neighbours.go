@@ -31,7 +31,7 @@ func (s Setup) withNeighbours(o Options) (Options, error) {
 	others := without(o.Stages, guest.StageScript)
 	switch {
 	case named && !suits:
-		return o, fmt.Errorf("the stage %s is for membershipd, and chooses its own nodes, workloads and faults",
+		return o, fmt.Errorf("the stage %s requires membershipd, and allows no options for nodes, workloads or faults",
 			guest.StageScript)
 	case named && len(others) == 0:
 		o.neighbours = 100 // percent

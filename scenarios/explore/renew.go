@@ -57,7 +57,7 @@ func (s Setup) renew(f Finding, replayed Result, variations iter.Seq2[Result, er
 	}
 	err := fmt.Errorf("%w, nor do %d runs with its faults and other random events", ErrPasses, runs)
 	if otherCause > 0 {
-		err = fmt.Errorf("%w; %d fail the same claim with another cause than %q", err, otherCause, f.Cause)
+		err = fmt.Errorf("%w; %d fail the same claim with a cause other than %q", err, otherCause, f.Cause)
 	}
 	return f, err
 }

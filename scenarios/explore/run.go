@@ -127,11 +127,11 @@ func describeStep(step engine.StepSpec) string {
 // check validates a run, which may come from a finding that a user has edited.
 func (r Run) check(t cluster.Topology) error {
 	if len(r.Reseeds) == 0 || r.Reseeds[0].At != 0 {
-		return errors.New("the run has no seed for its beginning")
+		return errors.New("the run has no initial seed: its first reseed must be at time 0")
 	}
 	late := func(at Reseed) bool { return at.At > maxOffset }
 	if max(len(r.Steps), len(r.Reseeds)) > maxSteps || slices.ContainsFunc(r.Reseeds, late) {
-		return fmt.Errorf("a run has up to %d steps and as many reseeds, within %v", maxSteps, maxOffset)
+		return fmt.Errorf("a run may have at most %d steps and as many reseeds, all within %v", maxSteps, maxOffset)
 	}
 	for i, step := range r.Steps {
 		if err := r.checkStep(step, t); err != nil {
@@ -145,7 +145,7 @@ func (r Run) check(t cluster.Topology) error {
 		return r.Start.check()
 	}
 	if r.Stage != guest.StageScript || len(r.Steps)+len(r.Workloads) > 0 {
-		return fmt.Errorf("a run with a script has the stage %q, and no other steps or workloads", guest.StageScript)
+		return fmt.Errorf("a run with a script must have the stage %q and no other steps or workloads", guest.StageScript)
 	}
 	if err := r.script.Check(t); err != nil {
 		return err
@@ -175,13 +175,13 @@ func (r Run) checkStep(step engine.StepSpec, topology cluster.Topology) error {
 	definition, ok := faults.Lookup(step.Verb)
 	switch {
 	case !ok:
-		return errors.New("it is no fault and no operator action")
+		return errors.New("unknown fault or operator action")
 	case step.At == nil || *step.At < 0 || step.For < 0:
-		return errors.New("it needs a time that is not negative")
+		return errors.New("the step needs a start time, and its start time and duration must not be negative")
 	case max(stepStart(step), Offset(step.For), stepEnd(step)) > maxOffset:
-		return fmt.Errorf("it must end within %v", maxOffset)
+		return fmt.Errorf("the step must end within %v", maxOffset)
 	case !isDirect(step) && stepStart(step) >= r.FaultsFor:
-		return fmt.Errorf("it begins after the faults have ended, at %v", r.FaultsFor)
+		return fmt.Errorf("the step must begin before the fault phase ends at %v", r.FaultsFor)
 	case isDirect(step) && definition.Has(faults.MovesClock):
 		// Skip the check of the arguments: the injector also makes clock jumps that are too small for a probe to see.
 		step.Args = nil

@@ -28,7 +28,7 @@ const (
 	maxEffort        = 4
 )
 
-var errAttemptLimit = errors.New("enough tries")
+var errAttemptLimit = errors.New("the limit on shrink attempts was reached")
 
 // A scriptShrinker is a shrinker whose best run is a script.
 type scriptShrinker struct {

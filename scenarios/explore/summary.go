@@ -216,7 +216,7 @@ func (s Summary) String() string {
 		line += fmt.Sprintf(" and %d of known bugs", len(s.Known))
 	}
 	if len(s.Aside) > 0 {
-		line += fmt.Sprintf(", %d set aside", len(s.Aside))
+		line += fmt.Sprintf(", %d not counted after comparison with the baseline", len(s.Aside))
 	}
 	if s.Inconclusive > 0 {
 		line += fmt.Sprintf(", %d runs inconclusive", s.Inconclusive)

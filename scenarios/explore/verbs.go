@@ -153,7 +153,7 @@ func checkSimulable(d faults.Definition) error {
 	for _, c := range d.Needs() {
 		// inside.Missing lists what the simulation lacks, and its method gives the reason for one capability.
 		if why := inside.Missing().Missing(c); why != "" {
-			return fmt.Errorf("the simulation cannot play %s: %s", d.Name, why)
+			return fmt.Errorf("the simulation does not support %s: %s", d.Name, why)
 		}
 	}
 	return nil

@@ -63,7 +63,7 @@ func tableOfVerbs() string {
 	usual, optional := Verbs()
 	always, named := byGroup(usual), byGroup(optional)
 	var b strings.Builder
-	b.WriteString("\n| group | drawn by default | only when `--faults` names them |\n|---|---|---|\n")
+	b.WriteString("\n| Group | Used by default | Used only if `--faults` names them |\n|---|---|---|\n")
 	for _, g := range groups {
 		_, _ = fmt.Fprintf(&b, "| %s | %s | %s |\n", g, strings.Join(always[g], ", "), strings.Join(named[g], ", "))
 	}

@@ -158,7 +158,8 @@ func (s *simulatedTest) run(t *testing.T, seed uint64) {
 	case wrote(skippedFile):
 		t.SkipNow()
 	case machine.ExitCode() == 0:
-		t.Error("the simulated test ended without calling Simulate; it has neither the environment nor the flags of this one")
+		t.Error("the simulated test ended without calling Simulate; " +
+			"check whether it depends on environment variables or flags, which the simulation does not get")
 	}
 	// An obstacle is an import that does not work in the simulation.
 	if s.Obstacle != nil {

@@ -65,7 +65,7 @@ func (c *Cluster) compile(action, target string, params json.RawMessage) (_ engi
 		return engine.Step{}, false, errors.New("no fault or action has this name; see 'chaos list --faults'")
 	}
 	if d.On == faults.OnApp {
-		return engine.Step{}, false, errors.New("it needs the application as a process of its own; see 'chaos init'")
+		return engine.Step{}, false, errors.New("it needs the application to run as a separate process; see 'chaos init'")
 	}
 	s := engine.StepSpec{Verb: d.Name, Label: c.nextLabel(), Args: params}
 	if s.Target, err = faults.ParseTarget(target, d.On, c.run.Plan.Topology); err != nil {

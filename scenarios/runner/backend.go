@@ -148,7 +148,7 @@ func (s *session) sweepFolders(ctx context.Context) error {
 		return err
 	}
 	if rep.Directories > 0 {
-		s.note("removed what a dead run had left: %d folders", rep.Directories)
+		s.note("removed %d folders left by a killed run", rep.Directories)
 	}
 	return nil
 }

@@ -97,7 +97,7 @@ func (d *display) show(p engine.Progress) {
 		delete(d.doubtful, p.Scenario)
 		d.expected[p.Scenario] = true
 		if !d.asJSON {
-			d.print("%-19s runs once more, alone: the machine stalled", p.Scenario)
+			d.print("%-19s runs again, alone this time, because the machine stalled", p.Scenario)
 		}
 	}
 	changed := true
@@ -140,7 +140,7 @@ func (d *display) show(p engine.Progress) {
 		_, _ = io.WriteString(d.w, d.erase())
 		d.printFounding()
 		d.draw("\n")
-		d.print("that is the first verdict; %s to go", countScenarios(len(d.expected)))
+		d.print("the core scenarios have finished; %s to go", countScenarios(len(d.expected)))
 	}
 }
 
@@ -252,15 +252,15 @@ func (r *runningScenario) activity() string {
 	}
 	limit := fmt.Sprintf("%.0f s", r.LimitSeconds)
 	if r.WaitedSeconds > r.LimitSeconds+1 {
-		limit += ", plus the time that this machine stalls,"
+		limit += ", extended while the machine stalls"
 	}
-	return fmt.Sprintf("waiting %.0f s of at most %s for %s (%s)", r.WaitedSeconds, limit, r.WaitsFor, r.Phase)
+	return fmt.Sprintf("waiting %.0f s (timeout %s) for %s (%s)", r.WaitedSeconds, limit, r.WaitsFor, r.Phase)
 }
 
 func (r *runningScenario) line() string {
 	s := fmt.Sprintf("  %-19s %s", r.Scenario, r.activity())
 	if r.Fault != "" {
-		s += "  [in force: " + r.Fault + "]"
+		s += "  [active: " + r.Fault + "]"
 	}
 	if r.Ops > 0 {
 		s += fmt.Sprintf("  %d ops, %d ok", r.Ops, r.OK)

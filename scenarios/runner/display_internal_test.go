@@ -61,7 +61,7 @@ func TestLogNamesEachLongWaitOnce(t *testing.T) {
 		}
 	}
 	got := out.String()
-	if strings.Count(got, "waiting 5 s of at most 60 s for a leader") != 2 || strings.Count(got, "\n") != 2 {
+	if strings.Count(got, "waiting 5 s (timeout 60 s) for a leader") != 2 || strings.Count(got, "\n") != 2 {
 		t.Errorf("got %q", got)
 	}
 }
@@ -88,8 +88,8 @@ func TestDisplayOnTerminal(t *testing.T) {
 	d.size = func() (int, int) { return 45, 24 }
 	want := []string{
 		"0 of 2 finished\n  node-kill           load\n",
-		"0 of 2 finished\n  node-kill           hold  [in force: kill-\n", // as wide as the terminal
-		"0 of 2 finished\n  node-kill           hold  [in force: kill-\n  cold-start          load\n",
+		"0 of 2 finished\n  node-kill           hold  [active: kill-1]\n", // as wide as the terminal
+		"0 of 2 finished\n  node-kill           hold  [active: kill-1]\n  cold-start          load\n",
 		"   0:00  node-kill           PASS  All is well.\n1 of 2 finished\n  cold-start          load\n",
 		"   0:00  node-kill           PASS  All is well.\n   0:00  cold-start          INCONCLUSIVE  It did too little.\n",
 	}

@@ -36,12 +36,12 @@ func TestPrintedPlanGivesTheSameSteps(t *testing.T) {
 func TestFileIsRefusedBeforeItRuns(t *testing.T) {
 	const plan = `{"format": "unibus-plan/1", "name": "a", "workloads": [{"do": "publish"}], `
 	for _, c := range []struct{ backend, name, content, want string }{
-		{"process", "a.yaml", "\nfaults: [{fault: latency}]", "a.yaml:2: the backend process cannot play latency"},
+		{"process", "a.yaml", "\nfaults: [{fault: latency}]", "a.yaml:2: the backend process cannot run latency"},
 		{"process", "a.yaml", "random: {for: 1s, faults: [latency]}", "simulation"},
 		{"simulation", "a.yaml", "\napp: {run: a}", "a.yaml:2: the simulation cannot run your application"},
 		{"auto", "a.json", plan + `"steps": [{"verb": "kil"}]}`, `a.json: steps[0]: "kil" is no fault`},
 		{"auto", "a.json", plan + `"stepz": []}`, `a.json: read the plan: json: unknown field "stepz"`},
-		{"auto", "a.json", plan, "a.json is not one value of JSON"},
+		{"auto", "a.json", plan, "a.json is not a single JSON value"},
 	} {
 		_, err := dryRun(t, Options{Backend: c.backend}, c.name, c.content)
 		if err == nil || !strings.Contains(err.Error(), c.want) {

@@ -105,7 +105,7 @@ func (s *session) whyNoGoTests(ctx context.Context) error {
 		return nil // the tests will not run, so skip the build that compares the binaries
 	}
 	if s.builtFromOtherSource(ctx) {
-		return fmt.Errorf("%w; the Go tests count only for that of 'make build'",
+		return fmt.Errorf("%w; the Go tests apply only to the binary that 'make build' produces",
 			regressions.ErrSourceMismatch)
 	}
 	return nil

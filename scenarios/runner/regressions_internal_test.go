@@ -124,9 +124,9 @@ func TestAUsersRegressions(t *testing.T) {
 		}
 	}
 	for says, files := range map[string]map[string]string{
-		"has 0 files":      {"notes.md": ""},
-		"torn.json":        {"a.json": finding, "torn.json": finding[:100]},
-		"another file has": {"a.json": finding, "a.yaml": finding},
+		"has 0 JSON or YAML files": {"notes.md": ""},
+		"torn.json":                {"a.json": finding, "torn.json": finding[:100]},
+		"another file has":         {"a.json": finding, "a.yaml": finding},
 	} {
 		if _, err := withRegressions(t, o, files); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("%v, want %q", err, says)

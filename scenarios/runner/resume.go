@@ -64,7 +64,7 @@ func Resume(ctx context.Context, o *Options, out io.Writer) (_ []reports.Proof, 
 }
 
 func errNoRun(dir string) error {
-	return fmt.Errorf("--resume: %s has no such run to go on with; start one without --resume", dir)
+	return fmt.Errorf("--resume: %s has no such run to resume; start a new run without --resume", dir)
 }
 
 // loadRun loads the run to resume, and checks that the same chaos program began it.
@@ -171,7 +171,7 @@ func (s *session) reopen() error {
 		}
 	}
 	if !slices.Equal(s.cfg.Plan.Scenarios, r.run.Plan.Scenarios) {
-		return errors.New("--resume: the run has planned other scenarios than it would now; resume it where it began")
+		return errors.New("--resume: the planned scenarios have changed since the run began; resume it where it began")
 	}
 	if slices.ContainsFunc(s.list, func(sc engine.Scenario) bool { return !slices.Contains(r.run.Scenarios, sc.Name) }) {
 		return fmt.Errorf("--resume: shard %s has not begun in %s; leave out --shard, or start it without --resume",
@@ -185,7 +185,7 @@ func (s *session) reopen() error {
 	s.note("resuming run %s: %d of %s to go", r.run.Info.ID, len(pending), countScenarios(len(s.list)))
 	kept, _ := s.readProofs()
 	if p, failed := reports.Gravest(kept); failed {
-		s.note("%s has failed, and that stays: %s", p.Evidence.Scenario, s.reportOf(p.Evidence.Scenario))
+		s.note("%s has already failed and is not rerun: %s", p.Evidence.Scenario, s.reportOf(p.Evidence.Scenario))
 	}
 	return nil
 }

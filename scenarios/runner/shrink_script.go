@@ -113,11 +113,11 @@ func (s *shrinker) runScript(ctx context.Context, what string, p plan.Plan) (res
 	if slices.ContainsFunc(result.failedClaims, plan.IsWantClaim) {
 		h, err := reports.ReadHistory(filepath.Join(out, proof.Evidence.Scenario))
 		if err != nil {
-			return result, fmt.Errorf("find the want that failed: %w", err)
+			return result, fmt.Errorf("read the history to find the failed 'want': %w", err)
 		}
 		result.failedWants = plan.FailedWants(*p.Script, h)
 		if len(result.failedWants) == 0 {
-			return result, fmt.Errorf("a want has failed, but the history in %s does not say which", out)
+			return result, fmt.Errorf("a step's 'want' failed, but the history in %s does not say which", out)
 		}
 	}
 	return result, nil

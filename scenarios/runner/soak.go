@@ -107,7 +107,7 @@ func (s *soak) verdict(ctx context.Context) error {
 	case ctx.Err() != nil:
 		return reports.StatusInconclusive.Errorf("interrupted after %d of %d rounds", finished, s.total)
 	case float64(noVerdict) >= soakInconclusiveLimit*float64(finished) && noVerdict > 0:
-		return reports.StatusInconclusive.Errorf("%d of %d rounds are inconclusive; fewer than %.0f %% may be",
+		return reports.StatusInconclusive.Errorf("%d of %d rounds are inconclusive; the share must be below %.0f %%",
 			noVerdict, finished, 100*soakInconclusiveLimit)
 	}
 	return nil

@@ -56,7 +56,7 @@ func (s *session) display() *display {
 	d.estimate = newEstimate(pending, s.opts.Procs, runtime.GOMAXPROCS(0), s.backend().Simulated)
 	d.failed = func(scenario string) string {
 		if s.opts.FailFast && s.interrupt != nil {
-			s.interrupt(fmt.Errorf("%s has failed, and the run has --fail-fast", scenario))
+			s.interrupt(fmt.Errorf("%s failed and --fail-fast is set", scenario))
 		}
 		return s.reportOf(scenario)
 	}

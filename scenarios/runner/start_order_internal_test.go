@@ -29,7 +29,7 @@ func TestFoundingFamiliesRunAndReportFirst(t *testing.T) {
 	for line := range strings.Lines(strings.ReplaceAll(out.String(), "\n         ", " ")) {
 		got = append(got, strings.Join(strings.Fields(line)[1:], " "))
 	}
-	want := "kill PASS|cold FAIL|families|that is the first verdict; 2 scenarios to go|long PASS|short PASS"
+	want := "kill PASS|cold FAIL|families|the core scenarios have finished; 2 scenarios to go|long PASS|short PASS"
 	if strings.Join(got, "|") != want {
 		t.Errorf("got\n%s\nwant %s", &out, want)
 	}

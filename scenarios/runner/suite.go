@@ -78,7 +78,7 @@ func (s *session) ginkgo(ctx context.Context, dir *Scratch, cfg, socket string) 
 	// lives
 	cmd.ExtraFiles = []*os.File{dir.Lock, s.lock}
 	interruptOnce(cmd, childGrace) // Ginkgo's own grace period is shorter
-	s.note("starting the suite (its own output: %s)", filepath.Join(s.opts.Out, "ginkgo.log"))
+	s.note("starting the test suite (log: %s)", filepath.Join(s.opts.Out, "ginkgo.log"))
 	runErr := cmd.Run()
 	if err := log.Close(); err != nil {
 		return fmt.Errorf("write the suite's log: %w", err)

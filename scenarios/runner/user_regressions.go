@@ -66,7 +66,7 @@ func (s *session) readUserRegressions(ctx context.Context) error {
 		}
 	}
 	if len(files) == 0 || len(files) > maxUserRegressions {
-		return fmt.Errorf("%s has %d files of JSON or YAML; it must have 1 to %d", dir, len(files), maxUserRegressions)
+		return fmt.Errorf("%s has %d JSON or YAML files; it must have 1 to %d", dir, len(files), maxUserRegressions)
 	}
 	s.userRegressions = map[string]Experiment{}
 	for _, file := range files {
@@ -88,14 +88,14 @@ func (s *session) addUserRegression(ctx context.Context, path string) error {
 		return err
 	}
 	if f.experiment != nil && isBlank(f.experiment) {
-		return fmt.Errorf("%s has no cluster, stream, load, application or fault, so it can show no bug", path)
+		return fmt.Errorf("%s has no cluster, stream, load, application or fault, so it cannot reproduce a bug", path)
 	}
 	p := f.plan
 	p.Name = "own-" + strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
 	p.Mutant = "" // test the run's build, not one with a deliberate bug
 	p.Family = regressions.UserFamily
 	if _, taken := s.userRegressions[p.Name]; taken {
-		return fmt.Errorf("%s: another file has that name before its extension; rename one", path)
+		return fmt.Errorf("%s: another file has the same name apart from its extension; rename one", path)
 	}
 	x, err := newExperiment(ctx, s.opts, p, f.notes)
 	if err != nil {

@@ -33,9 +33,9 @@ var remedies = []remedy{
 	{"few-reconnects", correct, "Let the client reconnect for ever...Python"},
 	{"few-reconnects", "few-reconnects exit-on-close", "exit with an error when the connection closes...again"},
 	{"one-server +three-nodes", "+three-nodes", "Give the client all addresses...advertises"},
-	{"few-reconnects exit-on-close +never", "+never", "Do not end at a lost connection...meanwhile"},
+	{"few-reconnects exit-on-close +never", "+never", "Do not exit when the connection is lost...meanwhile"},
 	{"few-reconnects exit-on-close +never", "few-reconnects exit-on-close +always", "give it the policy...always'"},
-	{"exit-on-publish +never", "+never", "Do not end at a publish...Nats-Msg-Id"},
+	{"exit-on-publish +never", "+never", "Do not exit when a publish...Nats-Msg-Id"},
 	{"exit-on-publish +never", "exit-on-publish +always", "give it the policy...always'"},
 	{"exit-on-publish +always", "exit-on-publish +always", "Keep the restart policy...runs"},
 	{"ends-often +no-faults", "ends-often +no-faults +failures", "If a restart is intended, raise checks.app_failures"},
@@ -44,7 +44,7 @@ var remedies = []remedy{
 	{"bad-claim", "claim", `Print each claim as one line of JSON: {"claim": "...", "ok": true}`},
 
 	// Publishes.
-	{"own-orders no-retry +undriven", "own-orders +undriven", "Wait for the ack...one. Repeat it...comes"},
+	{"own-orders no-retry +undriven", "own-orders +undriven", "Wait for the ack...one. Retry it...comes"},
 	{"own-orders no-retry +undriven", "no-retry", "If the application passes the error on...that caller"},
 	{unplayed, "no-retry", "Only 'drive' can tell...answers"},
 	{"outbox remove-first no-clerk", "no-clerk", "An accepted request must also outlive a crash...after the ack"},
@@ -60,12 +60,12 @@ var remedies = []remedy{
 	{"+short-window", correct, "Make the stream's duplicate_window longer...take"},
 	{"counter-id", correct, "Make the Nats-Msg-Id unique...counter"},
 	{"random-bill-id +follows", "+follows", "Derive the Nats-Msg-Id of the result...number"},
-	{"random-bill-id dated-bills", "dated-bills +follows", "To have it judged...both have"},
+	{"random-bill-id dated-bills", "dated-bills +follows", "To have it checked...both have"},
 	{unplayed, "rows no-id +verify", "A server that restarts forgets...messages. Let consumers recognise...seen"},
 
 	// Readers.
-	{"give-up", correct, "Treat errors of Fetch...try again"},
-	{"ephemeral", "ephemeral create-again", "create the consumer again if it is gone"},
+	{"give-up", correct, "Treat errors of Fetch...retry"},
+	{"ephemeral", "ephemeral create-again", "recreate the consumer if it is gone"},
 	{"rows own-connections", "rows own-connections subscribe-again", "Subscribe again...yourself"},
 	{"push +stop", "push bind +stop", "Create the durable consumer first...created"},
 	{"rows subscriber slow", "rows subscriber slow concurrent", "Move slow work out of the message handler"},

@@ -138,7 +138,8 @@ load: [{do: key-value, to: busy, rate: 10}]`, reports.StatusPass, ""},
 streams: [{name: EVENTS, subjects: [events.>], max_age: 20s}]
 load: [{do: publish, to: EVENTS}]
 faults: [{fault: clock-forward, target: all, for: 5s}]`, reports.StatusPass, ""},
-		"a stream without a claim":     {purged, reports.StatusInconclusive, "A loss in RECENT would not have shown"},
+		"a stream without a claim": {purged, reports.StatusInconclusive, "A loss in RECENT would not have been " +
+			"detected"},
 		"the file accepts it":          {purged + "checks: {unjudged: [RECENT]}", reports.StatusPass, "plan accepts"},
 		"a consumer that stands still": {stuck, reports.StatusPass, "its ack_wait was not over"},
 		"the file bounds it":           {stuck + "checks: {longest_delivery_gap: 30s}", reports.StatusFail, "delivery-gap"},

@@ -134,7 +134,7 @@ func nextChunk(ctx context.Context, sub *nats.Subscription) (*nats.Msg, error) {
 	}
 	// A chunk has no status, and the empty message at the end of a complete snapshot has the status 204.
 	if status := cmp.Or(m.Header.Get("Status"), "204"); status != "204" {
-		return nil, fmt.Errorf("the server ended it: %s %s", status, m.Header.Get("Description"))
+		return nil, fmt.Errorf("the server aborted the transfer: %s %s", status, m.Header.Get("Description"))
 	}
 	if m.Reply != "" {
 		err = m.Respond(nil)

@@ -59,7 +59,8 @@ func (b BucketConfig) ObjectStore() (jetstream.StreamConfig, error) {
 	hasValueOptions := b.History != 0 || b.MaxValueSize != 0 || b.LimitMarkerTTL != 0
 	hasCopyOptions := b.RePublish != nil || b.Mirror != nil || len(b.Sources) > 0
 	if hasValueOptions || hasCopyOptions {
-		return c, fmt.Errorf("%s is an object store: it has no history, value size, markers, republish, mirror or sources", b.Bucket)
+		return c, fmt.Errorf("%s is an object store: it has no history, value size, markers, republish, mirror or sources; "+
+			"remove these settings", b.Bucket)
 	}
 	// An object's chunks are stored under C, and its metadata under M.
 	c.Subjects = []string{"$O." + b.Bucket + ".C.>", "$O." + b.Bucket + ".M.>"}

@@ -57,7 +57,7 @@ func (e *Env) moveClientsOff(ctx context.Context, node cluster.NodeID) error {
 		}
 	}
 	if len(urls) == 0 {
-		return fmt.Errorf("the clients have no other node than %s", node)
+		return fmt.Errorf("cannot move the clients away from %s: it is their only node", node)
 	}
 	// openClients lists the clients of the whole run, so keep only those of e.
 	for i, c := range slices.DeleteFunc(e.openClients(), func(c *Client) bool { return c.env != e }) {

@@ -66,7 +66,7 @@ func (o *observer) awaitLinks(ctx context.Context) {
 			return pace.Permanent(err)
 		}
 		if _, alive, _ := o.linkStatus(info); !alive {
-			return errors.New("it is not connected")
+			return errors.New("a mirror or source is not connected to its origin")
 		}
 		return nil
 	})

@@ -129,7 +129,7 @@ func (o Object) Refuses(subjects []string, size int, ttl bool) error {
 	c := o.StreamConfig
 	switch {
 	case c.Mirror != nil, len(c.Sources) > 0 && len(c.Subjects) == 0:
-		return errors.New("the stream copies others, and has no subjects: publish to its origin")
+		return errors.New("the stream mirrors or sources other streams and has no subjects: publish to its origin")
 	case c.NoAck:
 		return errors.New("the stream has no_ack, so no client can know what it has stored")
 	case c.AllowMsgCounter:

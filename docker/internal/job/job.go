@@ -122,7 +122,7 @@ func (c Container) HostPath(path string) (string, error) {
 		}
 	}
 	if deepest.Source == "" {
-		return "", fmt.Errorf("the engine cannot mount %s: only the container that chaos runs in has it; "+
+		return "", fmt.Errorf("the engine cannot mount %s: it exists only in the container that chaos runs in; "+
 			"put it on a volume or a bind mount of that container", path)
 	}
 	return filepath.Join(deepest.Source, pathInMount), nil

@@ -55,7 +55,7 @@ func UntilRejoined(kill string) engine.Step {
 func WipeNode(ctx context.Context, r *engine.Run, id cluster.NodeID) error {
 	storage, ok := r.Node(id).(cluster.Storage)
 	if !ok {
-		return fmt.Errorf("the disk of %s cannot be wiped", id)
+		return fmt.Errorf("cannot wipe the disk of %s: the backend has no access to node storage", id)
 	}
 	wiped, err := storage.Wipe(ctx)
 	if err != nil {

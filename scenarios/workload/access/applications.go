@@ -83,5 +83,5 @@ func (s *session) checkStreamListed(stream string) error {
 		slices.ContainsFunc(list.Streams, func(i jetstream.StreamInfo) bool { return i.Config.Name == stream }) {
 		return nil
 	}
-	return &denial{"the list does not have it"}
+	return &denial{"the stream is not in the response to STREAM.LIST"}
 }

@@ -219,7 +219,7 @@ func readWithTimeout(ctx context.Context, path string, read func() ([]byte, erro
 	case err := <-done:
 		return text, err
 	case <-ctx.Done():
-		return nil, fmt.Errorf("%s is a pipe or a device, and did not end within the limit of %v",
+		return nil, fmt.Errorf("%s is a pipe or a device, and reading it timed out after %v; use a regular file",
 			path, pipeReadTimeout)
 	}
 }

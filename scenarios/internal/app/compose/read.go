@@ -85,7 +85,7 @@ func (r request) read(ctx context.Context) (*Source, error) {
 	paths, profiles := r.paths, r.profiles
 	logrus.SetOutput(io.Discard) // compose-go logs its warnings through logrus
 	if len(paths) == 0 {
-		return s, errors.New("no file is named")
+		return s, errors.New("no Compose file was given")
 	}
 	env := types.NewMapping(os.Environ())
 	dir := paths[0]

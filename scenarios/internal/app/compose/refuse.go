@@ -161,7 +161,7 @@ func serviceRisks(s types.ServiceConfig) (risks []refusal) {
 	for _, v := range s.Volumes {
 		if exposesHost(v) {
 			risks = append(risks,
-				refusal{key: "volumes", target: v.Target, why: "mounts " + v.Source + ", which is or has a socket or a device"})
+				refusal{key: "volumes", target: v.Target, why: "mounts " + v.Source + ", which exposes a socket or a device"})
 		}
 	}
 	for _, from := range s.VolumesFrom {

@@ -145,7 +145,7 @@ func (s *stack) findContainers(ctx context.Context) error {
 	for _, spec := range s.specs {
 		ids := s.containerIDs[spec.Service]
 		if len(ids) != spec.Instances {
-			return fmt.Errorf("%s has %d containers, and should have %d", spec.Service, len(ids), spec.Instances)
+			return fmt.Errorf("the service %s has %d containers, but its scale is %d", spec.Service, len(ids), spec.Instances)
 		}
 		for i, name := range spec.Names() {
 			s.instanceIDs[name] = ids[i]

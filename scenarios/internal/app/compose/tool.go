@@ -24,7 +24,7 @@ func findCompose(ctx context.Context) ([]string, error) {
 		return []string{"docker", "compose"}, nil
 	}
 	if _, err := exec.LookPath("docker-compose"); err != nil {
-		return nil, errors.New("the experiment has 'compose', and neither 'docker compose' nor docker-compose is installed")
+		return nil, errors.New("the experiment uses 'compose', but neither 'docker compose' nor docker-compose is installed")
 	}
 	return []string{"docker-compose"}, nil
 }
@@ -59,7 +59,7 @@ func (p *Project) Build(ctx context.Context, pause string) (err error) {
 	}
 	engine, err := docker.New(ctx, docker.Options{Pause: pause})
 	if err != nil {
-		return fmt.Errorf("the experiment has 'compose': %w", err)
+		return fmt.Errorf("the experiment uses 'compose', which needs Docker: %w", err)
 	}
 	defer func() { _ = engine.Close() }() // all requests have ended
 	// Check again for settings that could touch the user's own data (refuse.go). Only after docker.New does DOCKER_HOST

@@ -87,7 +87,7 @@ func writeScript(path, text string) error {
 		return err
 	}
 	if _, err := exec.LookPath(path); err != nil {
-		return fmt.Errorf("%w; set TMPDIR to a folder that allows programs", err)
+		return fmt.Errorf("cannot execute a wrapper script: %w; set TMPDIR to a directory that is not mounted noexec", err)
 	}
 	return nil
 }
@@ -95,7 +95,7 @@ func writeScript(path, text string) error {
 // shellWords quotes words for sh, and puts a space before each word.
 func shellWords(words ...string) (line string) {
 	for _, word := range words {
-		line += " '" + text.ShellWord(word)
+		line += " " + text.ShellWord(word)
 	}
 	return line
 }

@@ -107,9 +107,9 @@ func (t *turns) waitReason(ahead []Entry) string {
 	allTurnsTaken := len(ahead) >= max(2, runtime.NumCPU())
 	switch {
 	case timed >= 0:
-		return ahead[timed].String() + " times a failover"
+		return ahead[timed].String() + " is measuring a failover"
 	case allTurnsTaken, len(ahead) > 0 && t.entry.Exclusive:
-		return ahead[0].String() + " starts or removes nodes"
+		return ahead[0].String() + " is starting or removing nodes"
 	}
 	return ""
 }

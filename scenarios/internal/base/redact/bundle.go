@@ -18,8 +18,8 @@ import (
 // before and after redaction. pieceIndex (redact.go) does the replacing.
 
 // verdictChanged is the error that is added to the evidence if redaction changes a verdict.
-const verdictChanged = "a value that 'setup' saves is also a word of the record, and hiding it changes the verdict: " +
-	"write that value into the file, and do not save it"
+const verdictChanged = "a value that 'setup' saves also occurs as ordinary text in the history, and redacting it " +
+	"changes the verdict: write the value directly into the experiment file instead of saving it"
 
 // Bundle redacts secrets from all files in the bundle directory dir, and returns a redacted copy of ev. h is the
 // bundle's history, whose file must be closed already.

@@ -49,7 +49,7 @@ func (d disk) check(ctx context.Context) error {
 		err = errors.New(first)
 	}
 	if err != nil {
-		return fmt.Errorf("%w; the delay needs an strace with --seccomp-bpf, and the right to trace", err)
+		return fmt.Errorf("%w; adding a delay needs strace with --seccomp-bpf, and permission to use ptrace", err)
 	}
 	return nil
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"github.com/dustin/go-humanize"
+
 	"github.com/unibus/unibus/reports/stats"
 )
 
@@ -57,8 +59,8 @@ func rowOf(l load, samples []sample, syncMS float64) Row {
 
 // Legend explains the tables.
 const Legend = `
-Cells have operations a second, and the processor time of all nodes for each operation.
-The CPU ratio is membershipd to nats-server with sync always.
+Each cell shows operations per second and, in parentheses, the CPU time per operation over all nodes.
+The CPU ratio is membershipd's CPU time divided by nats-server's with sync always.
 `
 
 // Markdown returns a sentence about the disk, and a table whose columns also line up in a terminal.

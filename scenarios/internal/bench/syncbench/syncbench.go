@@ -65,7 +65,7 @@ func (c Selection) Check() error {
 	}
 	for _, row := range c.Rows {
 		if !slices.Contains(names, row) {
-			return fmt.Errorf("--rows %q: want some of %s", row, strings.Join(names, ", "))
+			return fmt.Errorf("--rows %q: want any of %s", row, strings.Join(names, ", "))
 		}
 	}
 	for _, delay := range c.Delays {
@@ -74,7 +74,7 @@ func (c Selection) Check() error {
 		}
 	}
 	if runtime.GOOS != "linux" {
-		return errors.New("--sync needs Linux: it reads the processor time of other processes")
+		return errors.New("--sync needs Linux: it reads the CPU time of other processes")
 	}
 	return nil
 }

@@ -99,7 +99,7 @@ func (t *target) cpuTime() (total time.Duration, _ error) {
 	for _, pid := range t.pids {
 		used, err := agent.CountersOf(pid)
 		if err != nil {
-			return 0, fmt.Errorf("read the processor time of a node: %w", err)
+			return 0, fmt.Errorf("read a node's CPU time: %w", err)
 		}
 		total += used.Processor
 	}

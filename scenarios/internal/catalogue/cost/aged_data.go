@@ -190,7 +190,7 @@ func (s *agedCluster) state(ctx context.Context, d dataset) (state jetstream.Str
 	err = retryCall(ctx, func(ctx context.Context) error {
 		stream, err := s.admin.Stream(ctx, d.stream)
 		if err != nil {
-			return fmt.Errorf("look at %s: %w", d.stream, err)
+			return fmt.Errorf("get the state of stream %s: %w", d.stream, err)
 		}
 		state = stream.CachedInfo().State
 		return nil

@@ -32,7 +32,7 @@ const (
 	idleWindow = 10 * time.Second
 )
 
-var errCannotListFiles = errors.New("the backend cannot count what a node uses")
+var errCannotListFiles = errors.New("cannot measure the store: the backend cannot list a node's files")
 
 // measureIdle measures how much the nodes read without load, and then the sizes of the fleet bucket and the
 // backlog.

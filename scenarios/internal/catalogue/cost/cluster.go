@@ -255,7 +255,7 @@ func (s *testCluster) requestStepDown(ctx context.Context, kind, name string, gr
 	}
 	_, err := s.admin.Conn().RequestWithContext(ctx, "$JS.API."+kind+".LEADER.STEPDOWN."+name,
 		fmt.Appendf(nil, `{"placement":{"preferred":%q}}`, s.leaderNode))
-	return errors.Join(fmt.Errorf("%s does not lead %s", s.leaderNode, name), err)
+	return errors.Join(fmt.Errorf("%s is not the leader of %s yet", s.leaderNode, name), err)
 }
 
 // newName returns a name that has not been used before. With reused names, a map in the server that never deletes

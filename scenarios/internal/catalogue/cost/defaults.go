@@ -54,7 +54,7 @@ func defaultsClaim() reports.Claim {
 func checkDefaults(ctx context.Context, r *engine.Run) error {
 	node, ok := r.Cluster.Nodes()[0].(cluster.Commanded)
 	if !ok {
-		return errors.New("the backend runs no commands")
+		return errors.New("cannot read the flag defaults: the backend cannot run commands on a node")
 	}
 	help, _, err := node.Command(ctx, "serve", "--help") // if the command fails, too few flags are compared
 	if err != nil {

@@ -105,7 +105,7 @@ func (s *migration) redirectClients(direction string) action {
 		}
 		_, stranded, err := s.env.Reconnect(ctx)
 		if len(stranded) > 0 {
-			return engine.ClusterFailed(fmt.Errorf("the clients %v do not reach the target", stranded))
+			return engine.ClusterFailed(fmt.Errorf("clients %v could not connect to the target cluster", stranded))
 		}
 		return err
 	}

@@ -87,7 +87,7 @@ func (g goCommand) test(ctx context.Context, args []string, onPackage func(packa
 	// The tests get a TMPDIR of their own, so that everything they leave behind can be removed.
 	scratch, err := os.MkdirTemp("", "t")
 	if err != nil {
-		return fmt.Errorf("make a folder for the tests: %w", err)
+		return fmt.Errorf("create a temporary directory for the tests: %w", err)
 	}
 	defer func() { _ = host.RemoveAll(scratch) }() // an interrupted test leaves its files and mounts
 	ctx, cancel := context.WithCancel(ctx)

@@ -38,11 +38,11 @@ func TestEachWorkaroundAgainstALossOrAnOutageHasAnEntry(t *testing.T) {
 		}
 		grave++
 		if _, ok := mutantOf(w.Name, "linux"); !ok {
-			t.Errorf("%s needs a script or a test that fails without it, and a line in entryOf", w.Name)
+			t.Errorf("%s needs a script or a test that fails without it, and a line in workaroundEntries", w.Name)
 		}
 	}
 	if grave != len(workaroundEntries) {
-		t.Errorf("entryOf has %d workarounds, and the daemon %d against a loss or an outage",
+		t.Errorf("workaroundEntries has %d workarounds, and the daemon %d against a loss or an outage",
 			len(workaroundEntries), grave)
 	}
 }

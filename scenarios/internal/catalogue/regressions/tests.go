@@ -103,7 +103,7 @@ func (t testRun) claims(r *engine.Run) (cs []reports.Claim) {
 
 // ErrSourceMismatch means that the source tree does not build the binary under test, so its Go tests say nothing about
 // that binary.
-var ErrSourceMismatch = errors.New("the source tree gives another binary")
+var ErrSourceMismatch = errors.New("the source tree does not build the binary under test")
 
 func (t testRun) run(ctx context.Context, r *engine.Run) error {
 	source := program.Options{Source: r.Settings.Source}
@@ -169,7 +169,7 @@ func (t testRun) record(r *engine.Run, p packageResult) error {
 	if p.outcome == fail {
 		logHint = "; see " + filepath.Join(filepath.Base(r.LogDir()), log)
 		if err := os.WriteFile(filepath.Join(r.LogDir(), log), p.output, 0o644); err != nil { //nolint:gosec // a report
-			return fmt.Errorf("keep the output of the tests: %w", err)
+			return fmt.Errorf("save the test output: %w", err)
 		}
 	}
 	origin := time.Now().Add(-time.Duration(r.Rec.Now())) // when the history's clock started

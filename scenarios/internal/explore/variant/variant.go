@@ -98,7 +98,7 @@ func Settings() []Setting {
 	from := func(subject string) s { return s{"account": cluster.DefaultAccount, "subject": subject} }
 	return []Setting{
 		{Name: "aes", Group: Encryption, Percent: 6, Needs: Nothing,
-			values: js(s{"key": key, "cipher": "chacha"})},
+			values: js(s{"key": key, "cipher": "aes"})},
 		{Name: "chacha", Group: Encryption, Percent: 6, Needs: Nothing,
 			values: js(s{"key": key, "cipher": "chacha"})},
 		{Name: PeriodicSync, Group: PeriodicSync, Since: "v2.10.0", Percent: 20, Needs: Nothing,

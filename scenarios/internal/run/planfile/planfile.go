@@ -49,7 +49,7 @@ func ReadJSON(path string) (p plan.Plan, isPlan bool, err error) {
 		Plan   json.RawMessage `json:"plan"` // as --dry-run --json prints it
 	}
 	if err := json.Unmarshal(content, &head); err != nil && isJSON {
-		return p, true, fmt.Errorf("%s is not one value of JSON: %w", path, err)
+		return p, true, fmt.Errorf("%s is not a single JSON value: %w", path, err)
 	}
 	switch {
 	case head.Format != "":
@@ -78,7 +78,7 @@ func WithServer(p plan.Plan, server string) (plan.Plan, error) {
 	}
 	// Unconfigured is the placeholder for an experiment without a configuration, so dropping it loses nothing.
 	if p.Config != nil && !reflect.DeepEqual(p.Config, plan.DefaultServerConfig()) {
-		return p, fmt.Errorf("--server: %s writes its own configuration, and cannot take that of the experiment", p.Kind)
+		return p, fmt.Errorf("--server: %s writes its own configuration and cannot use the experiment's", p.Kind)
 	}
 	p.Config = nil
 	return p, nil
