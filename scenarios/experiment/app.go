@@ -20,26 +20,26 @@ const maxRules = 50
 type App struct {
 	Line    int               // in the file
 	Run     string            `yaml:"run" doc:"a command line for sh"`
-	Env     map[string]string `yaml:"env" doc:"further variables; it also inherits yours"`
-	Restart string            `yaml:"restart" words:"restart" doc:"when it is started again after its exit"`
+	Env     map[string]string `yaml:"env" doc:"environment variables, added to your own"`
+	Restart string            `yaml:"restart" words:"restart" doc:"the restart policy; default: on-failure"`
 	Health  string            `yaml:"health" doc:"a URL that must answer 2xx"`
 
-	Name      string   `yaml:"name" words:"name" doc:"in reports, and as the target of faults"`
-	Go        string   `yaml:"go" doc:"instead of run: the folder of a main package, which can also be simulated"`
-	Args      []string `yaml:"args" doc:"the arguments of that package"`
-	Dir       string   `yaml:"dir" doc:"where it runs; default: the folder of this file"`
-	Instances int      `yaml:"instances" doc:"how many run at once; default: 1"`
-	From      string   `yaml:"from" doc:"the cluster or node that it connects to; default: all but leafs"`
+	Name      string   `yaml:"name" words:"name" doc:"the name for reports and fault targets; default: application"`
+	Go        string   `yaml:"go" doc:"instead of 'run': the folder of a Go main package, which can also be simulated"`
+	Args      []string `yaml:"args" doc:"the arguments of the Go program"`
+	Dir       string   `yaml:"dir" doc:"the working directory; default: the folder of this file"`
+	Instances int      `yaml:"instances" doc:"the number of instances; default: 1"`
+	From      string   `yaml:"from" doc:"the cluster or node to connect to; default: all nodes except leafs"`
 }
 
 // rule says what follows what in the applications.
 type rule struct {
 	Line    int    // in the file
-	Each    string `yaml:"each" need:"true" doc:"the subject of messages that it consumes"`
-	LeadsTo string `yaml:"leads_to" need:"true" doc:"the subject of the one message that each must lead to"`
-	By      string `yaml:"by" need:"true" doc:"what both have: a field of JSON, header NAME, token N or payload"`
-	As      string `yaml:"as" doc:"where the second one has that value, if it differs"`
-	OrMore  bool   `yaml:"or_more" doc:"each may lead to several"`
+	Each    string `yaml:"each" need:"true" doc:"the subject of the causes: messages that the application consumes"`
+	LeadsTo string `yaml:"leads_to" need:"true" doc:"the subject of the effect that each cause must have"`
+	By      string `yaml:"by" need:"true" doc:"the value that both share: a JSON field, header NAME, token N or payload"`
+	As      string `yaml:"as" doc:"where the effect has the shared value; default: the same place as the cause"`
+	OrMore  bool   `yaml:"or_more" doc:"a cause may have several effects"`
 }
 
 func (r rule) rule() history.Rule {

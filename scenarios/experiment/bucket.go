@@ -23,12 +23,12 @@ var bucketConfigType = reflect.TypeFor[workload.BucketConfig]()
 // bucket is an entry of 'buckets': a key-value bucket or an object store, given as settings or as a file name.
 type bucket struct {
 	Line     int    // in the file
-	File     string `yaml:"file,scalar" doc:"NACK resources, or from 'nats stream info KV_NAME --json'"`
+	File     string `yaml:"file,scalar" doc:"NACK resources, or the output of 'nats stream info KV_NAME --json'"`
 	Name     string `yaml:"name" doc:"the name of the bucket"`
-	Kind     string `yaml:"kind" words:"bucket" doc:"default: key-value"`
-	Replicas int    `yaml:"replicas" words:"replicas" doc:"copies of each value: 1 to 5; default: 3"`
-	Account  string `yaml:"account" doc:"default: cluster.account"`
-	Cluster  string `yaml:"cluster" doc:"the cluster, or the leaf with a domain, that has it; default: the first"`
+	Kind     string `yaml:"kind" words:"bucket" doc:"the kind of bucket; default: key-value"`
+	Replicas int    `yaml:"replicas" words:"replicas" doc:"the number of replicas: 1 to 5; default: 3"`
+	Account  string `yaml:"account" doc:"the bucket's account; default: cluster.account"`
+	Cluster  string `yaml:"cluster" doc:"the cluster, or leaf with a domain, to create it in; default: the first"`
 
 	arguments // provides args, the keys that this struct does not declare, such as history
 }
@@ -45,7 +45,7 @@ func (f *File) bucketAsStream(b bucket) (s Stream, err error) {
 		overlay(settings, b.args, object{"bucket": b.Name})
 		s.args, err = bucketStreamSettings(b.Kind, settings)
 	} else if b.Name != "" || b.Kind != "" || len(b.args) > 0 {
-		err = errors.New("a bucket from a file takes only 'replicas', 'account' and 'cluster'")
+		err = errors.New("a bucket from a file takes only 'replicas', 'account' and 'cluster': remove its other keys")
 	}
 	return s, err
 }

@@ -15,9 +15,9 @@ import (
 // production, and that the application therefore expects.
 type certificate struct {
 	Line int    // in the file
-	Cert string `yaml:"cert_file" need:"true" doc:"as PEM"`
-	Key  string `yaml:"key_file" need:"true" doc:"as PEM"`
-	CA   string `yaml:"ca_file" doc:"its authority"`
+	Cert string `yaml:"cert_file" need:"true" doc:"the certificate, as a PEM file"`
+	Key  string `yaml:"key_file" need:"true" doc:"the private key, as a PEM file"`
+	CA   string `yaml:"ca_file" doc:"the CA's certificate, as a PEM file"`
 }
 
 // read loads the PEM files, whose names are relative to dir, and checks that the key matches the certificate.

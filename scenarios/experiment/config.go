@@ -59,7 +59,7 @@ func (f *File) readCluster(p *Problems) {
 		f.checkServer(p, n.Line, n.Server)
 		if !n.hasOwnConfig() && n.Account != "" {
 			p.addAtLine(n.Line,
-				"'account' chooses one of the accounts of a 'config' beside it, and there is none")
+				"'account' selects an account from the 'config' of the same entry: add a 'config', or remove 'account'")
 		}
 	}
 	f.configs = map[cluster.NodeID]*cluster.ServerConfig{}
@@ -203,7 +203,7 @@ func (f *File) readLogins(p *Problems) {
 		return
 	}
 	if account := addLogin(c.SystemCredentials); account != "" && account != f.Settings.System {
-		p.addAtLine(c.Line, "%s is a user of %s, which is not the system account",
+		p.addAtLine(c.Line, "system_credentials: %s is a user of %s, which is not the system account",
 			c.SystemCredentials, account)
 	}
 }
@@ -244,7 +244,7 @@ func (f *File) checkServer(p *Problems, line int, name string) {
 		p.addAtLine(line, "there is no server %q; did you mean %q?", name, "v"+name)
 	default:
 		p.addAtLine(line,
-			"the server %q is neither a release such as %s, nor a commit, nor a program or a folder that exists",
+			"cannot find the server %q: use a release such as %s, a commit, or the path of a program or source folder",
 			name, program.LatestServer)
 	}
 }

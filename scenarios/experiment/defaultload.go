@@ -45,9 +45,9 @@ func (f *File) addDefaultLoad(*Problems) {
 		case err != nil:
 			f.noteNoWriter(o.Stream, err)
 		case hasWriter[o.Stream]:
-			f.noteNoWriter("a second "+o.Stream, errors.New("the record could not tell them apart: rename one"))
+			f.noteNoWriter("a second "+o.Stream, errors.New("the history identifies streams by name: rename one of them"))
 		case len(f.Load) == plan.MaxWorkloads:
-			f.noteNoWriter(o.Stream, errors.New("the run has as many workloads as it can take"))
+			f.noteNoWriter(o.Stream, errors.New("the run already has the maximum number of workloads"))
 		default:
 			l.Line = f.lines[i] // errors then point at the stream's line in the file
 			hasWriter[o.Stream] = true
@@ -78,7 +78,7 @@ func defaultWriters(o workload.Object) (Load, error) {
 	case o.StreamConfig.Sealed:
 		return l, errors.New("it is sealed")
 	case limit > 0 && limit < minMessageBytes:
-		return l, errors.New("a test message would exceed its limit of size")
+		return l, errors.New("a test message would exceed its max_msg_size")
 	case o.Stream == "KV_"+bucket && slices.Contains(o.Subjects, "$KV."+bucket+".>"):
 		if len(o.Origins()) > 0 {
 			return l, errors.New("its sources write the same keys")

@@ -71,7 +71,7 @@ func (d dialect) spellKey(key string, structType reflect.Type) string {
 // unknown keys. Otherwise the key is ignored, with a note unless its value is zero or empty.
 func (d dialect) handleUnknownKey(key string, value any, t reflect.Type) error {
 	if len(d.file.notes) >= maxProblems {
-		return fmt.Errorf("it has more than %d unknown settings, such as %q", maxProblems, key)
+		return fmt.Errorf("the file has more than %d unknown settings, such as %q", maxProblems, key)
 	}
 	if meant := intendedKey(key, t); meant != "" && !d.fromServer {
 		return fmt.Errorf("there is no setting %q; did you mean %q?", key, d.spellKey(meant, t))
@@ -136,11 +136,11 @@ func describeExpected(t reflect.Type, decodeErr error) string {
 	case readsItself(t):
 		return decodeErr.Error()
 	case kind == reflect.Slice:
-		return "it is a list"
+		return "expected a list"
 	case kind == reflect.Struct || kind == reflect.Map:
-		return "it has keys with values"
+		return "expected keys with values"
 	}
 	// Only scalar's second result is needed, which describes the values of t.
 	_, want := scalar("", t, true /* foreign: a JetStream API type */)
-	return "it is " + cmp.Or(want, "a string")
+	return "expected " + cmp.Or(want, "a string")
 }

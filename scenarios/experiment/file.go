@@ -13,26 +13,26 @@ import (
 // whole mapping, and a list with the option "count" can be written as its length. One with the
 // option "single" can be written as its only item.
 type File struct {
-	Name      string     `yaml:"name" words:"name" doc:"the name of the report's folder; default: that of the file"`
-	Seed      *int       `yaml:"seed" doc:"repeats targets and times, as --seed does; default: a new one"`
+	Name      string     `yaml:"name" words:"name" doc:"the name of the report's folder; default: the file's name"`
+	Seed      *int       `yaml:"seed" doc:"the seed for random targets and times; default: a new seed"`
 	Cluster   Cluster    `yaml:"cluster" doc:"the cluster under test"`
 	Streams   []Stream   `yaml:"streams" doc:"streams to create: settings, or files from 'nats stream info --json'"`
 	Consumers []Exported `yaml:"consumers" doc:"consumers to create: settings, or files from 'nats consumer info --json'"`
 	Buckets   []bucket   `yaml:"buckets" doc:"key-value buckets and object stores to create: settings, or files"`
 	Load      []Load     `yaml:"load" doc:"test clients; default: writers to each stream and bucket, and to CHAOS"`
 	App       *App       `yaml:"app" doc:"your application, started beside the cluster with NATS_URL set"`
-	Faults    []Fault    `yaml:"faults" doc:"faults and operator actions: in this order, or each at its time"`
-	Random    *Random    `yaml:"random" doc:"faults that the seed draws, after the others"`
-	Checks    Checks     `yaml:"checks" doc:"bounds; streams and consumers are judged without them"`
+	Faults    []Fault    `yaml:"faults" doc:"faults and operator actions, in the order in which they run"`
+	Random    *Random    `yaml:"random" doc:"faults picked at random, which run after 'faults'"`
+	Checks    Checks     `yaml:"checks" doc:"optional limits that the run must stay within"`
 	EnvFile   []string   `yaml:"env_file" doc:"files with NAME=value, for ${NAME} in env and args"`
 
 	Apps    []App  `yaml:"apps" doc:"several applications, each with a name"`
-	Follows []rule `yaml:"follows" doc:"what follows what in them: each order leads to one invoice"`
-	Aim     *bool  `yaml:"aim" doc:"try their weak moments before the faults; default: true"`
+	Follows []rule `yaml:"follows" doc:"rules that say which message must lead to which other message"`
+	Aim     *bool  `yaml:"aim" doc:"run the default application faults before 'faults'; default: true"`
 
 	Compose *project   `yaml:"compose" doc:"your Compose project, in which only NATS is replaced"`
 	Drive   []driver   `yaml:"drive,single" doc:"work for the application: HTTP requests, messages or a command"`
-	Verify  []verifier `yaml:"verify,single" doc:"commands that look at its effects at the end"`
+	Verify  []verifier `yaml:"verify,single" doc:"commands that check the application's effects at the end"`
 
 	Setup []setupStep `yaml:"setup,single" doc:"steps that run once before the drivers, such as a login"`
 
@@ -63,41 +63,41 @@ type found struct {
 type Cluster struct {
 	Line   int      // in the file
 	Server string   `yaml:"server" doc:"a release (v2.15.3), a commit, a program, a folder with a fork, or membershipd"`
-	Size   int      `yaml:"size" words:"size" doc:"nodes: 1 to 9; default: 3"`
+	Size   int      `yaml:"size" words:"size" doc:"the number of nodes: 1 to 9; default: 3"`
 	Config string   `yaml:"config" doc:"your nats-server configuration, adapted to the test"`
-	Name   string   `yaml:"name" doc:"of the cluster; default with gateways or leafs: hub"`
+	Name   string   `yaml:"name" doc:"the cluster's name; default: hub, if there are gateways or leafs"`
 	Domain string   `yaml:"domain" doc:"the JetStream domain of this cluster and its gateways"`
-	Tags   []string `yaml:"tags" doc:"server_tags of its nodes"`
-	DNS    bool     `yaml:"dns" doc:"nodes dial each other by name"`
+	Tags   []string `yaml:"tags" doc:"the server_tags of the cluster's nodes"`
+	DNS    bool     `yaml:"dns" doc:"nodes dial each other by DNS name"`
 
 	Env  map[string]string `yaml:"env" doc:"environment variables that the configuration sees"`
 	Args []string          `yaml:"args" doc:"nats-server's command line, such as [-js, --user, app]"`
 
-	Gateways []site          `yaml:"gateways" doc:"further clusters, joined to this one and each other by gateways"`
+	Gateways []site          `yaml:"gateways" doc:"further clusters, all connected by gateways"`
 	Leafs    []leaf          `yaml:"leafs,count" doc:"leaf nodes: their number, or a list"`
-	Nodes    map[string]node `yaml:"nodes" doc:"what differs on single nodes, by their names"`
+	Nodes    map[string]node `yaml:"nodes" doc:"settings for individual nodes, by node name"`
 
-	Account           string            `yaml:"account" doc:"of streams and test clients, if there are several"`
-	Credentials       string            `yaml:"credentials" doc:"of the test clients, if accounts are in JWTs"`
-	SystemCredentials string            `yaml:"system_credentials" doc:"the same for the system account"`
-	Accounts          map[string]string `yaml:"accounts" doc:"the same for further accounts, by names that you choose"`
+	Account           string            `yaml:"account" doc:"the default account for streams and test clients"`
+	Credentials       string            `yaml:"credentials" doc:"the default account's creds file, in operator mode"`
+	SystemCredentials string            `yaml:"system_credentials" doc:"the system account's creds file"`
+	Accounts          map[string]string `yaml:"accounts" doc:"creds files of further accounts, by names that you choose"`
 
-	FileSystem string `yaml:"file_system" words:"disk" doc:"what a power failure takes; default: journaled"`
+	FileSystem string `yaml:"file_system" words:"disk" doc:"posix: a power cut loses unsynced names; default: journaled"`
 
-	Volatile     bool          `yaml:"volatile" doc:"the store is on a tmpfs: kill, stop and restart empty it"`
-	Certificates []certificate `yaml:"certificates" doc:"that your application expects; default: that of config"`
+	Volatile     bool          `yaml:"volatile" doc:"the store is on a tmpfs, so kill, stop and restart empty it"`
+	Certificates []certificate `yaml:"certificates" doc:"certificates that your app expects; default: from config"`
 }
 
 // node is what can differ between nodes. Empty values are those of its cluster.
 type node struct {
 	Line    int      // in the file
-	Server  string   `yaml:"server" doc:"default: that of the cluster"`
-	Config  string   `yaml:"config" doc:"a configuration of its own; default: that of the cluster"`
-	Account string   `yaml:"account" doc:"of the test clients in that configuration, if it lacks the usual one"`
-	Tags    []string `yaml:"tags" doc:"server_tags"`
+	Server  string   `yaml:"server" doc:"the nats-server to run; default: cluster.server"`
+	Config  string   `yaml:"config" doc:"the nats-server configuration; default: cluster.config"`
+	Account string   `yaml:"account" doc:"the test clients' account, if 'config' lacks the default account"`
+	Tags    []string `yaml:"tags" doc:"further server_tags"`
 
-	Env  map[string]string `yaml:"env" doc:"environment variables, added to those of the cluster"`
-	Args []string          `yaml:"args" doc:"nats-server's command line; default: that of the cluster"`
+	Env  map[string]string `yaml:"env" doc:"environment variables, added to cluster.env"`
+	Args []string          `yaml:"args" doc:"nats-server's command line; default: cluster.args"`
 
 	own  bool // its configuration is not that of the cluster
 	leaf bool
@@ -105,68 +105,68 @@ type node struct {
 
 // site is a further cluster.
 type site struct {
-	Name string `yaml:"name,scalar" doc:"of the cluster; default for leafs: leaf1, leaf2, ..."`
-	Size int    `yaml:"size" words:"size" doc:"nodes; default: that of the first cluster, and 1 for a leaf"`
+	Name string `yaml:"name,scalar" doc:"the name of the cluster or leaf; default: leaf1, leaf2, ... for leafs"`
+	Size int    `yaml:"size" words:"size" doc:"the number of nodes; default: cluster.size, or 1 for a leaf"`
 	node
 }
 
 // leaf is a leaf node, or a cluster of them.
 type leaf struct {
 	site
-	Domain string `yaml:"domain" doc:"gives it JetStream of its own; default: it uses that of the hub"`
-	Hub    string `yaml:"hub" doc:"the cluster or leaf that it connects to; default: the first cluster"`
+	Domain string `yaml:"domain" doc:"the leaf's own JetStream domain; default: the leaf uses the hub's JetStream"`
+	Hub    string `yaml:"hub" doc:"the cluster or leaf to connect to; default: the first cluster"`
 }
 
 // Exported is a consumer: a file that the nats command wrote, settings of the JetStream API, or
 // both.
 type Exported struct {
 	Line    int    // in the file
-	File    string `yaml:"file,scalar" doc:"from 'nats consumer info STREAM NAME --json'"`
-	Stream  string `yaml:"stream" doc:"the name of its stream"`
-	Name    string `yaml:"name" doc:"makes it durable, unless durable_name is empty; default: it is ephemeral"`
-	Account string `yaml:"account" doc:"default: that of its stream"`
-	Cluster string `yaml:"cluster" doc:"default: that of its stream"`
+	File    string `yaml:"file,scalar" doc:"a file from 'nats consumer info STREAM NAME --json'"`
+	Stream  string `yaml:"stream" doc:"the consumer's stream"`
+	Name    string `yaml:"name" doc:"the name; makes the consumer durable unless durable_name is empty"`
+	Account string `yaml:"account" doc:"the consumer's account; default: the stream's account"`
+	Cluster string `yaml:"cluster" doc:"the consumer's cluster; default: the stream's cluster"`
 	arguments
 }
 
 // Stream is a file from 'nats stream info --json', settings of the JetStream API, or both.
 type Stream struct {
 	Line      int      // in the file
-	File      string   `yaml:"file,scalar" doc:"from 'nats stream info NAME --json'"`
+	File      string   `yaml:"file,scalar" doc:"a file from 'nats stream info NAME --json'"`
 	Name      string   `yaml:"name" doc:"the name of the stream"`
-	Subjects  []string `yaml:"subjects" doc:"the subjects that it stores"`
-	Replicas  int      `yaml:"replicas" words:"replicas" doc:"copies of each message: 1 to 5; default: 3"`
-	Retention string   `yaml:"retention" words:"retention" doc:"when messages are deleted"`
-	Storage   string   `yaml:"storage" words:"storage" doc:"where messages are kept"`
-	Account   string   `yaml:"account" doc:"default: cluster.account"`
-	Cluster   string   `yaml:"cluster" doc:"the cluster, or the leaf with a domain, that has it; default: the first"`
+	Subjects  []string `yaml:"subjects" doc:"the subjects that the stream stores"`
+	Replicas  int      `yaml:"replicas" words:"replicas" doc:"the number of replicas: 1 to 5; default: 3"`
+	Retention string   `yaml:"retention" words:"retention" doc:"the retention policy"`
+	Storage   string   `yaml:"storage" words:"storage" doc:"the storage type"`
+	Account   string   `yaml:"account" doc:"the stream's account; default: cluster.account"`
+	Cluster   string   `yaml:"cluster" doc:"the cluster, or leaf with a domain, to create it in; default: the first"`
 	arguments
 }
 
 // Load is some test clients. Its other keys are the options of the workload.
 type Load struct {
 	Line    int     // in the file
-	Do      string  `yaml:"do" need:"true" words:"load" doc:"what the clients do"`
+	Do      string  `yaml:"do" need:"true" words:"load" doc:"the workload; 'chaos list --workloads' explains each"`
 	To      string  `yaml:"to" doc:"the stream, STREAM/consumer, bucket or subject"`
-	Account string  `yaml:"account" doc:"of the clients; default: that of the stream"`
-	From    string  `yaml:"from" doc:"the cluster or node that they connect to; default: all but leafs"`
-	Rate    float64 `yaml:"rate" doc:"operations a second and client"`
+	Account string  `yaml:"account" doc:"the clients' account; default: the stream's account"`
+	From    string  `yaml:"from" doc:"the cluster or node to connect to; default: all nodes except leafs"`
+	Rate    float64 `yaml:"rate" doc:"operations per second for each client"`
 	Clients int     `yaml:"clients" doc:"the number of clients"`
-	Size    int     `yaml:"size" doc:"bytes of a message"`
-	Repeat  float64 `yaml:"repeat" doc:"the share of messages that are published again"`
+	Size    int     `yaml:"size" doc:"the message size in bytes"`
+	Repeat  float64 `yaml:"repeat" doc:"the fraction of messages that are published again"`
 	arguments
 }
 
 // Fault is a fault or an operator action, or several equal ones. Its other keys are its parameters.
 type Fault struct {
 	Line   int            // in the file
-	At     *time.Duration `yaml:"at" doc:"the time from the start of the faults"`
-	Fault  string         `yaml:"fault" need:"true" words:"step" doc:"the fault; 'chaos list --faults' explains them"`
-	Target string         `yaml:"target" doc:"n1, leader of S, followers of S, meta leader, each, S/consumer, a label ..."`
-	For    time.Duration  `yaml:"for" doc:"how long it is in force before 'then', also 0s; default: 5s"`
-	Then   string         `yaml:"then" words:"then" doc:"until the next fault: converged, or a duration"`
-	Repeat int            `yaml:"repeat" doc:"how often it happens"`
-	Label  string         `yaml:"label" words:"name" doc:"a later target with this name is the same nodes"`
+	At     *time.Duration `yaml:"at" doc:"the start time, counted from the last entry without 'at'"`
+	Fault  string         `yaml:"fault" need:"true" words:"step" doc:"the fault; 'chaos list --faults' explains each"`
+	Target string         `yaml:"target" doc:"what the fault hits, such as n1, leader of S, each, S/consumer or a label"`
+	For    time.Duration  `yaml:"for" doc:"how long the fault is active; default: 5s"`
+	Then   string         `yaml:"then" words:"then" doc:"the wait before the next entry; default: converged"`
+	Repeat int            `yaml:"repeat" doc:"how many times the entry runs; default: 1"`
+	Label  string         `yaml:"label" words:"name" doc:"a name by which later entries can target the same nodes"`
 
 	Between *time.Duration `yaml:"between" doc:"the wait between nodes for target 'each'; default: until converged"`
 	arguments
@@ -175,25 +175,25 @@ type Fault struct {
 // Random draws faults.
 type Random struct {
 	Line   int           // in the file
-	For    time.Duration `yaml:"for" need:"true" doc:"about how long faults are injected"`
-	Faults []string      `yaml:"faults" words:"fault" doc:"also operator actions; default: kill, stop, pause, restart"`
+	For    time.Duration `yaml:"for" need:"true" doc:"roughly how long random faults are injected"`
+	Faults []string      `yaml:"faults" words:"fault" doc:"the faults to pick from; default: kill, stop, pause, restart"`
 }
 
 // Checks are bounds. A zero value means the default.
 type Checks struct {
 	Line             int           // in the file
-	LostMessages     string        `yaml:"lost_messages" words:"lost" doc:"acknowledged messages that may be lost"`
-	LongestWriteGap  time.Duration `yaml:"longest_write_gap" doc:"without an acknowledged publish; default: 25s"`
-	Recovery         time.Duration `yaml:"recovery" doc:"until all replicas agree again; default: 60s"`
-	FailedPublishes  *int          `yaml:"failed_publishes" doc:"the most that may fail; default: they are counted"`
-	CopiesComplete   []string      `yaml:"copies_complete" doc:"mirrors and streams with sources that must be judged"`
-	AppFailures      int           `yaml:"app_failures" doc:"exits with an error; default: 0"`
-	AppStart         string        `yaml:"app_start" words:"wait" doc:"until it connects, or any; default: 60s"`
-	AppRecovery      string        `yaml:"app_recovery" words:"wait" doc:"until it works again, or any; default: 60s"`
-	LongestAppGap    time.Duration `yaml:"longest_app_gap" doc:"without a success that the application reports"`
-	LongestUnhealthy time.Duration `yaml:"longest_unhealthy" doc:"without a 2xx from the health URL"`
-	AppSkip          []string      `yaml:"app_skip" words:"traffic" doc:"claims about its traffic that are not made"`
+	LostMessages     string        `yaml:"lost_messages" words:"lost" doc:"acked messages that may be lost; default: 0"`
+	LongestWriteGap  time.Duration `yaml:"longest_write_gap" doc:"longest time without a publish ack; default: 25s"`
+	Recovery         time.Duration `yaml:"recovery" doc:"time limit for replicas to agree again; default: 60s"`
+	FailedPublishes  *int          `yaml:"failed_publishes" doc:"how many publishes may fail; default: no limit"`
+	CopiesComplete   []string      `yaml:"copies_complete" doc:"mirrors and sourcing streams that must be checked"`
+	AppFailures      int           `yaml:"app_failures" doc:"how often an instance may exit with an error; default: 0"`
+	AppStart         string        `yaml:"app_start" words:"wait" doc:"time limit to connect, or any; default: 60s"`
+	AppRecovery      string        `yaml:"app_recovery" words:"wait" doc:"time limit to work again, or any; default: 60s"`
+	LongestAppGap    time.Duration `yaml:"longest_app_gap" doc:"longest time without a reported success"`
+	LongestUnhealthy time.Duration `yaml:"longest_unhealthy" doc:"longest time without a 2xx from the health URL"`
+	AppSkip          []string      `yaml:"app_skip" words:"traffic" doc:"application claims to turn off"`
 
-	LongestDeliveryGap time.Duration `yaml:"longest_delivery_gap" doc:"while messages wait; default: it is measured"`
-	Unjudged           []string      `yaml:"unjudged" doc:"streams, buckets, STREAM/consumer or idle applications"`
+	LongestDeliveryGap time.Duration `yaml:"longest_delivery_gap" doc:"longest wait for a delivery; default: no limit"`
+	Unjudged           []string      `yaml:"unjudged" doc:"streams, consumers or apps that may go unchecked"`
 }

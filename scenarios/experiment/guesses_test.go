@@ -31,9 +31,9 @@ func TestGuessLeadsToTheRightWord(t *testing.T) {
 func TestActionThatCannotWorkIsRefused(t *testing.T) {
 	const edit, deleted = "{fault: edit-stream, target: CHAOS, set: ", "{fault: delete-stream, target: CHAOS}, "
 	for steps, want := range map[string]string{
-		edit + "{replicas: 4}}": "asks for 4 replicas, and the cluster has 3 nodes",
+		edit + "{replicas: 4}}": "asks for 4 replicas, but the cluster has only 3 nodes",
 		"{fault: add-node, target: n4}, " + edit + "{replicas: 4}}": "",
-		edit + "{num_replicas: 99999999999}}":                       "nats-server takes up to 5",
+		edit + "{num_replicas: 99999999999}}":                       "nats-server allows at most 5",
 		edit + "{placement: {tags: [hdd]}}}":                        "no node has the tag hdd",
 		edit + "{sources: [{name: A, filter: a}]}}":                 `did you mean "filter_subject"?`,
 		"{fault: move-stream, target: CHAOS, tags: [hdd]}":          "no node has the tag hdd",

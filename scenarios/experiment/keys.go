@@ -151,19 +151,19 @@ func faultVariants() (all []variant) {
 // heal.
 func engineVariants() []variant {
 	return []variant{
-		{name: verb.Wait, doc: "does nothing for a time"},
+		{name: verb.Wait, doc: "waits for the time in 'for'"},
 		{name: verb.WaitOps, doc: "waits for more operations, or for more writes to a stream",
 			keysType: reflect.TypeFor[verb.Count]()},
 		{name: verb.WaitHealthy, doc: "waits until every /healthz is 200"},
 		{name: verb.Converge, doc: "waits until all replicas agree"},
-		{name: verb.Settle, doc: "waits up to a time until all replicas agree, and goes on either way"},
+		{name: verb.Settle, doc: "waits until all replicas agree, but continues after the time in 'for'"},
 		{name: verb.Choose, doc: "gives the nodes of its target a label"},
 		{name: verb.Heal, doc: "ends the fault whose label is its target"},
-		{name: verb.Mark, doc: "puts its label into the history"},
+		{name: verb.Mark, doc: "records its label in the history"},
 		{name: verb.KillAll, doc: "kills all nodes; they stay down until start"},
 		{name: verb.StopAll, doc: "stops all nodes; they stay down until start"},
 		{name: verb.Start, doc: "starts all nodes, or those of its target one after the other"},
-		{name: verb.PauseClients, doc: "stops the test clients"},
-		{name: verb.ResumeClients, doc: "lets them go on"},
+		{name: verb.PauseClients, doc: "pauses the test clients"},
+		{name: verb.ResumeClients, doc: "resumes the test clients"},
 	}
 }

@@ -15,8 +15,8 @@ import (
 // controller for Kubernetes. A dialect (dialect.go) translates a file's spelling of the settings to the JetStream
 // API's, and checks them.
 
-var errNoObjects = errors.New("it has no stream, consumer or bucket: use the JSON of 'nats stream info --json' or " +
-	"'nats consumer info --json', or NACK resources")
+var errNoObjects = errors.New("the file has no stream, consumer or bucket: use the output of " +
+	"'nats stream info --json' or 'nats consumer info --json', or NACK resources")
 
 // An objectFile holds the definitions in a file that an entry of 'streams', 'consumers' or 'buckets' names:
 // output of the nats command, plain settings, or NACK resources. A bucket is represented by its backing stream.
@@ -104,7 +104,7 @@ func (o *objectFile) add(value any, expectConsumers bool) error {
 	case !ok:
 		return errNoObjects
 	case len(o.streams)+len(o.consumers) >= maxEntries:
-		return fmt.Errorf("it exceeds the limit of %d streams and consumers", maxEntries)
+		return fmt.Errorf("the file exceeds the limit of %d streams and consumers", maxEntries)
 	case doc["apiVersion"] == nil: // not a Kubernetes resource
 		return o.addExport(doc, expectConsumers)
 	case doc["items"] != nil: // a list, as 'kubectl get' prints it

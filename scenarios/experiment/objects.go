@@ -117,7 +117,7 @@ func (f *File) streamObject(s Stream) (workload.Object, error) {
 func (f *File) consumerObject(c Exported, i int) (workload.Object, error) {
 	switch {
 	case c.Stream == "" && c.File != "":
-		return workload.Object{}, fmt.Errorf(`%s lacks the stream of a consumer: add "stream" to its entry in consumers`,
+		return workload.Object{}, fmt.Errorf(`%s does not name a consumer's stream: add "stream" to its entry in consumers`,
 			c.File)
 	case c.Stream == "":
 		return workload.Object{}, errors.New(`consumers needs the key "stream" or "file"`)

@@ -160,7 +160,7 @@ func TestMistakesOfMeaning(t *testing.T) {
 		head + "{fault: kill, target: leader of CHAOZ}":               `5: there is no stream CHAOZ; did you mean "CHAOS"?`,
 		head + "{fault: step-down, target: CHAOS/shop}":               `5: there is no consumer CHAOS/shop; did you mean`,
 		head + "{fault: purge, target: CHAOS in account SHIP}":        `5: there is no account SHIP; did you mean "SHOP"?`,
-		head + "{fault: purge, target: CHAOS in account BANK}":        "5: the stream is not there",
+		head + "{fault: purge, target: CHAOS in account BANK}":        "5: the stream CHAOS is in another account",
 		head + "{fault: kill, target: all in west}":                   "there is no cluster west",
 		head + "{fault: restore-stream, target: CHAOS}":               "5: restore-stream needs an earlier backup-stream",
 		head + "{fault: purge, target: CHAOS, for: 1s}":               "5: purge is done once",
@@ -168,19 +168,19 @@ func TestMistakesOfMeaning(t *testing.T) {
 		head + "{fault: heal, target: down}":                          `5: no earlier step with the label "down"`,
 		head + "{fault: reload, set: {port: 1}}":                      "5: port cannot be changed",
 		head + "{fault: reload, config: new.conf}":                    "5: config: open ",
-		head + "{fault: upgrade, to: 2.15}":                           `5: the server "2.15" is neither`,
+		head + "{fault: upgrade, to: 2.15}":                           `5: cannot find the server "2.15"`,
 		head + "{fault: push-account, jwt: nats.conf}":                "5: push-account: jwt must name a file",
 		"cluster: {size: 1}\nfaults: [{fault: add-node, target: n2}]": "n2 cannot join a single node",
 		"cluster: {server: membershipd, leafs: 1}":                    "1: membershipd forms one cluster",
 		"cluster: {server: membershipd}\nfaults: [{fault: reload}]":   "2: reload needs nats-server",
 		"cluster:\n  nodes:\n    n7: {tags: [a]}":                     "3: there is no node n7",
 		"cluster: {leafs: 1}\nstreams: [{name: A, cluster: leaf1}]":   "2: leaf1 has no JetStream",
-		"streams:\n  - {name: A}\n  - {name: A, replicas: 1}":         "3: A is there twice",
+		"streams:\n  - {name: A}\n  - {name: A, replicas: 1}":         "3: A is defined twice",
 		"streams: [{subjects: [a]}]":                                  `1: streams needs the key "name" or "file"`,
 		"\nconsumers: [{stream: A, name: c}]":                         "2: there is no stream A",
 		"\nload: [{do: publish, to: A, from: n9}]":                    "2: publish to A: from is n9",
 		"\nchecks: {copies_complete: [CHAOS]}":                        "chaos.yaml:2: ",
-		"\nrandom: {for: 1m, faults: [edit-consumer]}":                "2: edit-consumer cannot be drawn",
+		"\nrandom: {for: 1m, faults: [edit-consumer]}":                "2: edit-consumer cannot be picked at random",
 
 		head + "{fault: kill, target: n4}\n  - {fault: add-node, target: n4}": "5: n4 is not in the cluster yet",
 		head + "{fault: mark, label: faults-end}":                             "5: the run sets the mark",
@@ -227,7 +227,7 @@ func TestPlanSurvivesJSON(t *testing.T) {
 		t.Fatalf("%v\n%+v, want\n%+v", err, again, p)
 	}
 	again.Config.Settings["leafnodes"] = cluster.Settings{"remotes": []any{cluster.Settings{"url": "nats://192.0.2.1"}}}
-	if err := again.Check(); err == nil || !strings.Contains(err.Error(), "leafnodes has addresses") {
+	if err := again.Check(); err == nil || !strings.Contains(err.Error(), "leafnodes is unknown, or has addresses") {
 		t.Errorf("a plan that leads out of the test: %v", err)
 	}
 }
@@ -254,7 +254,7 @@ func TestBackendThatCannotPlay(t *testing.T) {
 	}
 	err = f.Locate(f.Plan().CheckBackend("x", cluster.Capabilities{cluster.CapNetwork: "it has no network"},
 		func([]cluster.Capability) string { return "use y" }))
-	if want := ":3: the backend x cannot play latency: it has no network; use y"; err == nil ||
+	if want := ":3: the backend x cannot run latency: it has no network; use y"; err == nil ||
 		!strings.HasSuffix(err.Error(), want) {
 		t.Errorf("%v, want %s", err, want)
 	}

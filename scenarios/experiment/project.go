@@ -19,11 +19,11 @@ import (
 type project struct {
 	Line     int      // in the file
 	File     string   `yaml:"file,scalar" doc:"a Compose file, or the folder in which you run Compose; default: ."`
-	Files    []string `yaml:"files" doc:"several files, as for -f"`
-	Profiles []string `yaml:"profiles" doc:"default: COMPOSE_PROFILES"`
-	NATS     []string `yaml:"nats" doc:"the servers in the order of the nodes, as SERVICE[:PORT]; default: by their image"`
+	Files    []string `yaml:"files" doc:"several Compose files, as for -f"`
+	Profiles []string `yaml:"profiles" doc:"the active profiles; default: COMPOSE_PROFILES"`
+	NATS     []string `yaml:"nats" doc:"NATS services in node order, as SERVICE[:PORT[:MONITOR]]; default: by image"`
 	Without  []string `yaml:"without" doc:"services that are not started"`
-	Allow    []string `yaml:"allow" doc:"services, volumes and networks that may reach beyond the test's copy"`
+	Allow    []string `yaml:"allow" doc:"services, volumes and networks that may reach outside the test"`
 	Outside  bool     `yaml:"outside" doc:"the services may reach this machine and the internet"`
 }
 
@@ -31,15 +31,15 @@ type project struct {
 type driver struct {
 	Line    int               // in the file
 	Run     string            `yaml:"run,scalar" doc:"a program such as k6, or with ${ID} a command for each request"`
-	HTTP    string            `yaml:"http" doc:"such as POST http://api:8080/orders"`
-	Publish string            `yaml:"publish" doc:"a subject"`
+	HTTP    string            `yaml:"http" doc:"an HTTP request, such as POST http://api:8080/orders"`
+	Publish string            `yaml:"publish" doc:"the subject to publish to"`
 	Request string            `yaml:"request" doc:"a subject on which the application answers"`
-	Body    string            `yaml:"body" doc:"with ${ID} or ${NUMBER} for a unique value"`
-	Headers map[string]string `yaml:"headers" doc:"of HTTP or NATS; ${NAME} comes from your environment"`
-	Rate    float64           `yaml:"rate" doc:"requests a second; default: 5"`
+	Body    string            `yaml:"body" doc:"the request body; ${ID} or ${NUMBER} inserts a unique value"`
+	Headers map[string]string `yaml:"headers" doc:"HTTP or NATS headers; ${NAME} comes from your environment"`
+	Rate    float64           `yaml:"rate" doc:"requests per second; default: 5"`
 	In      string            `yaml:"in" doc:"the service in which 'run' runs; default: this machine"`
 	Outside bool              `yaml:"outside" doc:"'http' is sent from this machine, even if it reaches your own stack"`
-	Name    string            `yaml:"name" words:"name" doc:"in reports"`
+	Name    string            `yaml:"name" words:"name" doc:"the name to show in reports"`
 }
 
 // setupStep is an entry of 'setup': a request or command that runs once before the drivers start, such as a
@@ -47,15 +47,15 @@ type driver struct {
 type setupStep struct {
 	Line    int               // in the file
 	Run     string            `yaml:"run,scalar" doc:"a command line for sh"`
-	HTTP    string            `yaml:"http" doc:"such as POST http://api:8080/login"`
-	Publish string            `yaml:"publish" doc:"a subject"`
+	HTTP    string            `yaml:"http" doc:"an HTTP request, such as POST http://api:8080/login"`
+	Publish string            `yaml:"publish" doc:"the subject to publish to"`
 	Request string            `yaml:"request" doc:"a subject on which the application answers"`
-	Body    string            `yaml:"body" doc:"${NAME} comes from an earlier step, or from your environment"`
-	Headers map[string]string `yaml:"headers" doc:"of HTTP or NATS"`
+	Body    string            `yaml:"body" doc:"the request body; ${NAME} is a saved value or your variable"`
+	Headers map[string]string `yaml:"headers" doc:"HTTP or NATS headers"`
 	Save    map[string]string `yaml:"save" doc:"values for ${NAME}: field PATH, header NAME, cookie NAME or output"`
 	In      string            `yaml:"in" doc:"the service in which 'run' runs; default: this machine"`
 	Outside bool              `yaml:"outside" doc:"'http' is sent from this machine, even if it reaches your own stack"`
-	Name    string            `yaml:"name" words:"name" doc:"in reports"`
+	Name    string            `yaml:"name" words:"name" doc:"the name to show in reports"`
 }
 
 // verifier is an entry of 'verify': a command that inspects the effects of the drivers' requests at the end of
@@ -63,10 +63,10 @@ type setupStep struct {
 type verifier struct {
 	Line   int    // in the file
 	Run    string `yaml:"run,scalar" need:"true" doc:"a command line for sh that prints the unique values"`
-	In     string `yaml:"in" doc:"the service in which it runs; default: this machine"`
-	Of     string `yaml:"of" doc:"the driver whose values it prints; default: all"`
-	Expect string `yaml:"expect" words:"expect" doc:"of each accepted request; default: once"`
-	Name   string `yaml:"name" words:"name" doc:"in reports"`
+	In     string `yaml:"in" doc:"the service in which the command runs; default: this machine"`
+	Of     string `yaml:"of" doc:"the driver whose values the command prints; default: all drivers"`
+	Expect string `yaml:"expect" words:"expect" doc:"how often each accepted request must appear; default: once"`
+	Name   string `yaml:"name" words:"name" doc:"the name to show in reports"`
 }
 
 // composeConfig converts 'compose', and adds to problems if its files do not exist. It returns nil if the key is

@@ -76,8 +76,8 @@ func isExplicitZero[T int | time.Duration](value *T) bool { return value != nil 
 
 // messageOptions holds the keys that publish, put and delete share.
 type messageOptions struct {
-	Count   *int              `yaml:"count" doc:"so many, one after the other; ${N} is the number of each, from 1"`
-	Size    *int              `yaml:"size" doc:"bytes of each; dots come before the data"`
+	Count   *int              `yaml:"count" doc:"the number of messages; ${N} is each message's number, from 1"`
+	Size    *int              `yaml:"size" doc:"the payload size in bytes; dots are put before the data as padding"`
 	TTL     string            `yaml:"ttl" doc:"the header Nats-TTL"`
 	Headers map[string]string `yaml:"headers" doc:"further headers"`
 }
@@ -117,7 +117,7 @@ func (m messageOptions) send(c *compiler, kind script.Kind, subject string, data
 		}
 		c.payloadBytes += len(s.Data)
 		if c.payloadBytes > maxPayloadBytes {
-			return fmt.Errorf("the payloads of a script have up to %d MiB in all, because the proof records them: make "+
+			return fmt.Errorf("the script's payloads exceed the %d MiB that the proof can record: make "+
 				"large messages with 'size', whose padding is not recorded", maxPayloadBytes>>20)
 		}
 		if m.Size != nil {
@@ -134,10 +134,10 @@ func (m messageOptions) send(c *compiler, kind script.Kind, subject string, data
 
 // publish is the call that sends messages to a subject.
 type publish struct {
-	Subject string   `yaml:"subject,scalar" need:"true" doc:"of the message"`
-	Data    *payload `yaml:"data" doc:"the payload; default: one that no other message has"`
+	Subject string   `yaml:"subject,scalar" need:"true" doc:"the subject to publish to"`
+	Data    *payload `yaml:"data" doc:"the payload; default: a unique payload"`
 	ID      string   `yaml:"id" doc:"the header Nats-Msg-Id"`
-	Core    bool     `yaml:"core" doc:"ask for no ack"`
+	Core    bool     `yaml:"core" doc:"publish with core NATS, without waiting for an ack"`
 	messageOptions
 }
 
@@ -151,9 +151,9 @@ func (p *publish) compile(c *compiler) error {
 
 // keyWrite holds the keys that put and delete share.
 type keyWrite struct {
-	Key      string `yaml:"key,scalar" need:"true" doc:"in the bucket"`
-	Bucket   string `yaml:"bucket" doc:"default: the only one"`
-	Revision *int   `yaml:"revision" doc:"that the key must have; 0 for none"`
+	Key      string `yaml:"key,scalar" need:"true" doc:"the key's name"`
+	Bucket   string `yaml:"bucket" doc:"the key's bucket; default: the only bucket"`
+	Revision *int   `yaml:"revision" doc:"the revision that the key must have; 0 if it must not exist"`
 	messageOptions
 }
 
@@ -173,14 +173,14 @@ func keySubject(bucket, key string) string { return "$KV." + bucket + "." + key 
 
 type put struct {
 	keyWrite
-	Value *payload `yaml:"value" doc:"default: one that no other put has"`
+	Value *payload `yaml:"value" doc:"the value; default: a unique value"`
 }
 
 func (p *put) compile(c *compiler) error { return p.write(c, p.Value, map[string]string{}) }
 
 type deleteKey struct {
 	keyWrite
-	Purge bool `yaml:"purge" doc:"also remove its history"`
+	Purge bool `yaml:"purge" doc:"also remove the key's history"`
 }
 
 func (d *deleteKey) compile(c *compiler) error {
@@ -192,12 +192,12 @@ func (d *deleteKey) compile(c *compiler) error {
 
 // get is the call that reads one stored message, by key from a bucket, or by sequence or subject from a stream.
 type get struct {
-	Key     string `yaml:"key,scalar" doc:"its last value"`
-	Bucket  string `yaml:"bucket" doc:"default: the only one"`
-	Stream  string `yaml:"stream" doc:"in the place of a bucket"`
+	Key     string `yaml:"key,scalar" doc:"the key whose last value is read"`
+	Bucket  string `yaml:"bucket" doc:"the key's bucket; default: the only bucket"`
+	Stream  string `yaml:"stream" doc:"the stream to read, instead of a bucket"`
 	Seq     *int   `yaml:"seq" doc:"the message with this sequence"`
-	Subject string `yaml:"subject" doc:"the last message on it; with seq, the first from there on"`
-	Direct  bool   `yaml:"direct" doc:"any replica may answer"`
+	Subject string `yaml:"subject" doc:"the last message on this subject; with seq, the first at or after seq"`
+	Direct  bool   `yaml:"direct" doc:"use a direct get, which any replica may answer"`
 }
 
 func (g *get) compile(c *compiler) error {
@@ -233,13 +233,13 @@ const defaultFetchExpiry = 2 * time.Second
 
 // fetch is the call that sends one pull request to a consumer.
 type fetch struct {
-	Consumer string         `yaml:"consumer,scalar" need:"true" doc:"its name, or STREAM/name"`
-	Batch    *int           `yaml:"batch" doc:"the most messages; default: 1"`
-	MaxBytes int            `yaml:"max_bytes" doc:"the most bytes"`
-	Expires  *time.Duration `yaml:"expires" doc:"how long it waits for them; default: 2s"`
-	NoWait   bool           `yaml:"no_wait" doc:"take only those that are there"`
+	Consumer string         `yaml:"consumer,scalar" need:"true" doc:"the consumer's name, or STREAM/name"`
+	Batch    *int           `yaml:"batch" doc:"the maximum number of messages; default: 1"`
+	MaxBytes int            `yaml:"max_bytes" doc:"the maximum number of bytes"`
+	Expires  *time.Duration `yaml:"expires" doc:"how long to wait for messages; default: 2s"`
+	NoWait   bool           `yaml:"no_wait" doc:"take only the messages that are available now"`
 	Group    string         `yaml:"group" doc:"a priority group"`
-	Ack      string         `yaml:"ack" words:"ack" doc:"the answer to each; default: false"`
+	Ack      string         `yaml:"ack" words:"ack" doc:"how to ack each message; default: false"`
 }
 
 func (f *fetch) compile(c *compiler) error {
@@ -266,17 +266,17 @@ func (f *fetch) compile(c *compiler) error {
 
 // ack is the call that responds to messages that a consumer has delivered earlier.
 type ack struct {
-	Consumer string        `yaml:"consumer" need:"true" doc:"its name, or STREAM/name"`
+	Consumer string        `yaml:"consumer" need:"true" doc:"the consumer's name, or STREAM/name"`
 	Seq      []uint64      `yaml:"seq,single" need:"true" doc:"the stream sequences of delivered messages"`
 	As       string        `yaml:"as" words:"ack" doc:"nak, term or progress; default: a plain ack"`
-	Delay    time.Duration `yaml:"delay" doc:"of a nak"`
+	Delay    time.Duration `yaml:"delay" doc:"the redelivery delay of a nak"`
 }
 
 func (a *ack) compile(c *compiler) error {
 	data := ackPayloads[cmp.Or(a.As, "true")]
 	switch {
 	case len(a.Seq) == 0 || data == "":
-		return errors.New("this step would send nothing")
+		return errors.New("this step would send nothing: 'seq' must not be empty, and 'as' must not be false")
 	case a.Delay > 0 && a.As != "nak":
 		return errors.New("'delay' needs 'as: nak'")
 	case a.Delay > 0:
@@ -292,13 +292,13 @@ func (a *ack) compile(c *compiler) error {
 
 // subscription holds the key that subscribe, received and unsubscribe share.
 type subscription struct {
-	Subject string `yaml:"subject,scalar" need:"true" doc:"such as the deliver_subject of a push consumer"`
+	Subject string `yaml:"subject,scalar" need:"true" doc:"a subject, such as a push consumer's deliver_subject"`
 }
 
 type subscribe struct {
 	subscription
 	Queue string `yaml:"queue" doc:"a queue group"`
-	Ack   string `yaml:"ack" words:"ack" doc:"the answer to each delivery; default: false"`
+	Ack   string `yaml:"ack" words:"ack" doc:"how to ack each delivery; default: false"`
 }
 
 func (s *subscribe) compile(c *compiler) error {
@@ -326,10 +326,10 @@ func (s subscription) addStep(c *compiler, kind script.Kind) error {
 
 // request is the call that sends an arbitrary request.
 type request struct {
-	Subject string            `yaml:"subject,scalar" need:"true" doc:"such as $JS.API.STREAM.NAMES"`
-	Body    object            `yaml:"body" doc:"sent as JSON"`
-	Data    payload           `yaml:"data" doc:"sent as it is"`
-	Headers map[string]string `yaml:"headers" doc:"of the request"`
+	Subject string            `yaml:"subject,scalar" need:"true" doc:"a subject, such as $JS.API.STREAM.NAMES"`
+	Body    object            `yaml:"body" doc:"the payload, sent as JSON"`
+	Data    payload           `yaml:"data" doc:"the payload, sent unchanged"`
+	Headers map[string]string `yaml:"headers" doc:"the request's headers"`
 
 	body *yaml.Node // decoded in compile because its keys depend on the subject; Body serves only the schema
 }

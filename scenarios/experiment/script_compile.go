@@ -76,7 +76,7 @@ func linesOfFaults(s *script.Script) (lines []int) {
 	return lines
 }
 
-var errTooLong = fmt.Errorf("a script has up to %d requests and faults", script.MaxSteps)
+var errTooLong = fmt.Errorf("the script exceeds the limit of %d requests and faults", script.MaxSteps)
 
 // reportProblem records a non-nil err as a problem of the current entry.
 func (c *compiler) reportProblem(err error) {
@@ -141,7 +141,8 @@ func (c *compiler) compileFault(i int) error {
 	case err != nil:
 		return err
 	case fault.At != nil || fault.Between != nil:
-		return errors.New("the steps of a script follow one another: use 'label', 'wait' and 'heal' for 'at' and 'between'")
+		return errors.New("a script does not support 'at' or 'between', because its steps run in order: use 'label', " +
+			"'wait' and 'heal' instead")
 	case fault.Label != "" && c.healIndex(i) == 0:
 		return fmt.Errorf("no later step heals this fault: add '- heal: %s'", fault.Label)
 	case isFault(fault) && spec.Of != "": // Of is set if the target is a label
@@ -178,7 +179,7 @@ func (c *compiler) compileFault(i int) error {
 // expandEach expands the target 'each' to one target per node.
 func (c *compiler) expandEach(t faults.Target) (targets []faults.Target, _ error) {
 	if t.Stream != "" || t.Cluster != "" {
-		return nil, errors.New("in a script 'each' is every node; for some of them, give each a step")
+		return nil, errors.New("in a script, 'each' cannot be limited to a stream or cluster: write one step per node")
 	}
 	for _, id := range c.clusterTopology.Members() {
 		targets = append(targets, faults.Target{Nodes: []cluster.NodeID{id}})

@@ -24,7 +24,8 @@ import (
 
 const bucketPrefix = "KV_"
 
-var errFileInStep = errors.New("a step takes settings, as in {name: ORDERS}; name a file above the script")
+var errFileInStep = errors.New("a step cannot read a file: write the settings, as in {name: ORDERS}, " +
+	"or list the file under 'streams', 'consumers' or 'buckets'")
 
 // compile adds the request that creates the stream. s.args are the JetStream settings that the user wrote.
 func (s *Stream) compile(c *compiler) error {
@@ -83,7 +84,7 @@ func (c *compiler) create(o workload.Object, args object) error {
 	if o.Cluster != "" {
 		site, ok := c.clusterTopology.Site(o.Cluster)
 		if !ok || site.LeafOf != "" {
-			return fmt.Errorf("%s is neither the cluster nor a gateway; a script has no streams on leafs", o.Cluster)
+			return fmt.Errorf("%s is neither the cluster nor a gateway; a script cannot create streams on leafs", o.Cluster)
 		}
 		c.entry.From = cmp.Or(c.entry.From, string(site.Nodes[0].ID)) // connect to a node of that cluster
 	}
@@ -128,7 +129,7 @@ func (c *compiler) checkKnown(target string) error {
 	if _, ok := c.lastSent[target]; ok {
 		return nil
 	}
-	return fmt.Errorf("the file has not created %q so far, only: %s", target,
+	return fmt.Errorf("%q has not been created before this step; created so far: %s", target,
 		cmp.Or(strings.Join(slices.Sorted(maps.Keys(c.lastSent)), ", "), script.None))
 }
 
@@ -173,7 +174,8 @@ func (c *compiler) bucketNamed(name string) (string, error) {
 		return strings.HasPrefix(t, bucketPrefix) && !strings.Contains(t, "/")
 	})
 	if !ok {
-		return "", errors.New("the file has created no bucket so far, or several: name one with 'bucket'")
+		return "", errors.New("cannot tell which bucket to use, because none or several have been created " +
+			"before this step: create one, or name one with 'bucket'")
 	}
 	return strings.TrimPrefix(stream, bucketPrefix), nil
 }
@@ -228,7 +230,7 @@ func (d *deleteConsumer) compile(c *compiler) error {
 type purge struct {
 	targetArg
 	Subject string `yaml:"subject" doc:"purge only this subject, which may have wildcards"`
-	Keep    int    `yaml:"keep" doc:"keep so many of the newest messages"`
+	Keep    int    `yaml:"keep" doc:"keep this many of the newest messages"`
 	Seq     *int   `yaml:"seq" doc:"purge up to this sequence, and keep that message"`
 }
 
@@ -251,7 +253,7 @@ func (d *deleteMessage) compile(c *compiler) error {
 
 type pauseConsumer struct {
 	targetArg
-	Pause time.Duration `yaml:"pause" need:"true" doc:"until the server resumes the consumer"`
+	Pause time.Duration `yaml:"pause" need:"true" doc:"the time until the server resumes the consumer"`
 }
 
 func (p *pauseConsumer) compile(c *compiler) error {

@@ -59,7 +59,8 @@ func mergeAlternatives(a, b *configuration, line int) *configuration {
 // settingsAfterEdit returns all settings that an edit must send to apply changes.
 func (c *configuration) settingsAfterEdit(target string, changes object) (object, error) {
 	if c.settings == nil {
-		return nil, fmt.Errorf("a 'request' has configured %s: edit it with another", target)
+		return nil, fmt.Errorf("cannot edit %s, because a 'request' step chose its settings: "+
+			"update it with another 'request'", target)
 	}
 	var unnamed []string
 	for _, key := range slices.Sorted(maps.Keys(c.uncertain)) {
@@ -69,7 +70,7 @@ func (c *configuration) settingsAfterEdit(target string, changes object) (object
 	}
 	if len(unnamed) > 0 {
 		return nil, fmt.Errorf("an edit sends all settings of %s, but an earlier step may or may not have changed %s: "+
-			"add each of these settings to 'set', with the value that it shall have",
+			"add each of these settings to 'set', with the value that it should have",
 			target, strings.Join(unnamed, ", "))
 	}
 	settings := maps.Clone(c.settings)

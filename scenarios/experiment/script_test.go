@@ -33,9 +33,9 @@ func TestASlipInAScriptIsRefusedWithItsLine(t *testing.T) {
 		"pubish: s":                                               `did you mean "publish"`,
 		"publish":                                                 `needs the key "subject"`,
 		"publish: {subject: s, cont: 2}":                          `did you mean "count"`,
-		"publish: {subject: s, count: 0}":                         "count is 1 to",
-		"publish: {subject: s, count: 20000}":                     "up to 20000",
-		"{publish: s, count: 2}":                                  "put it inside",
+		"publish: {subject: s, count: 0}":                         "count cannot be 0",
+		"publish: {subject: s, count: 20000}":                     "limit of 20000",
+		"{publish: s, count: 2}":                                  "move it inside",
 		"{publish: s, from: n9}":                                  "no node",
 		"{publish: s, account: X}":                                "no account",
 		"{info: S, wants: {messages: 0}}":                         `did you mean "want"`,
@@ -47,13 +47,13 @@ func TestASlipInAScriptIsRefusedWithItsLine(t *testing.T) {
 		"{info: S, want: {messages: }}":                           "needs a single value",
 		"{info: S, want: {within: 5s}}":                           "names no field",
 		"{info: S, want: }":                                       "keys with values",
-		"{info: T, want: {error: true}}":                          `not created "T"`,
+		"{info: T, want: {error: true}}":                          `"T" has not been created`,
 		"{fetch: c, want: {data: {at_most: x}}}":                  "take a number",
 		"{fetch: c, want: {seq: 1, within: 9s}}":                  "sent once",
-		"{kill: n1, want: {messages: 0}}":                         "no answer",
-		"{subscribe: s, want: {messages: 0}}":                     "has none",
-		"kill: leader of T":                                       `not created "T"`,
-		"kill: {target: n1, at: 1s}":                              "follow one another",
+		"{kill: n1, want: {messages: 0}}":                         "not a client call",
+		"{subscribe: s, want: {messages: 0}}":                     "no plain answer",
+		"kill: leader of T":                                       `"T" has not been created`,
+		"kill: {target: n1, at: 1s}":                              "steps run in order",
 		"stop: {label: x}":                                        "no later step heals",
 		"heal: never":                                             "no fault with the label",
 		"fetch: {consumer: c, batch: 0}":                          "batch cannot be 0",
@@ -65,7 +65,7 @@ func TestASlipInAScriptIsRefusedWithItsLine(t *testing.T) {
 		`{fetch: c, want: {data: {not: "m-${N}"}}}`:               "write the number",
 		"publish: {subject: s, size: 0}":                          "raise 'size'",
 		"publish: {subject: s, id: a, headers: {Nats-Msg-Id: b}}": "remove that header",
-		"put: key":       "no bucket",
+		"put: key":       "which bucket",
 		"received: s":    "no earlier step",
 		"edit-stream: S": `needs the key "set"`,
 		"edit-stream: {target: S, set: {max_mgs: 1}}":                `did you mean "max_msgs"`,
@@ -147,7 +147,7 @@ func TestATimeWithASpaceInABodyAndInAPlan(t *testing.T) {
 
 func TestPayloadsThatNoProofCouldHoldAreRefused(t *testing.T) {
 	_, err := readScript(t, "publish: {subject: s, count: 100, data: "+strings.Repeat("x", 1<<20)+"}")
-	if !strings.Contains(fmt.Sprint(err), "up to 64 MiB") {
+	if !strings.Contains(fmt.Sprint(err), "exceed the 64 MiB") {
 		t.Error(err)
 	}
 }

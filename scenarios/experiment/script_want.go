@@ -69,9 +69,9 @@ func (p *Problems) decodeWant(n *yaml.Node, response reflect.Type) *script.Expec
 	switch {
 	case len(p.List) > problemsBefore: // the checks below would only repeat that mistake
 	case errorNode == nil && len(e.Fields) == 0:
-		p.add(n, "want names no field; for any answer but an error, write {error: false}")
+		p.add(n, "'want' names no field: to accept any successful answer, write {error: false}")
 	case e.Error != "" && len(e.Fields) > 0:
-		p.add(n, "an answer with an error has no other fields")
+		p.add(n, "'want' cannot combine an error with other fields: remove one or the other")
 	}
 	return e
 }
@@ -217,11 +217,11 @@ func (at responseField) follow(path string) (responseField, error) {
 	_, indexErr := strconv.ParseUint(name, 10, 16) // nil if name is a list index
 	switch isList := at.is(reflect.Slice) && !at.ofMessages; {
 	case path == "" || strings.HasSuffix(path, "."):
-		return at, fmt.Errorf("%q lacks the name of a field", path)
+		return at, fmt.Errorf("the path %q must end with a field name", path)
 	case t == nil: // without a type, the path cannot be checked
 		name, rest = path, ""
 	case at.path == "state.subjects" && slices.ContainsFunc(strings.Split(path, "."), isWildcard):
-		return at, fmt.Errorf("subjects has an entry for each stored subject, and none for %s: name one subject",
+		return at, fmt.Errorf("subjects has one entry per stored subject, so the wildcard %s cannot match: name one subject",
 			path)
 	case t.Kind() == reflect.Map:
 		name, rest = path, ""

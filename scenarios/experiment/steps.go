@@ -37,7 +37,7 @@ func (f *File) steps(problems *Problems, top cluster.Topology) (steps []engine.S
 	for _, entry := range f.Faults {
 		total += min(max(1, entry.Repeat), maxRepeat)
 		if total > maxFaults {
-			problems.addAtLine(entry.Line, "with their repetitions the faults exceed the limit of %d", maxFaults)
+			problems.addAtLine(entry.Line, "the faults exceed the limit of %d, counting repetitions", maxFaults)
 			return nil, nil
 		}
 	}
@@ -83,7 +83,7 @@ func (f *File) noteIdleRestart(*Problems) {
 	for i, entry := range f.Faults {
 		timed := entry.Then != "" && entry.Then != thenConverged
 		if entry.Fault == "restart" && timed && entry.ownValues["for"] == nil && f.healIndex(i) == 0 {
-			f.remark("the restart in line %d idles for %v before its 'then' begins; 'for: 0s' leaves that out",
+			f.remark("the restart in line %d idles for %v before its 'then' begins; write 'for: 0s' to skip that wait",
 				entry.Line, defaultFaultDuration)
 			return
 		}
@@ -143,7 +143,7 @@ func (f *File) target(entry Fault, top cluster.Topology) (t faults.Target, err e
 	case entry.Fault == verb.WaitOps:
 		definition.On = faults.OnStream // its target is the stream whose writes it counts
 	case !isFault(entry) && entry.Fault != verb.Choose && entry.Fault != verb.Start:
-		return t, fmt.Errorf("%s has no target", entry.Fault)
+		return t, fmt.Errorf("%s takes no target: remove it", entry.Fault)
 	}
 	singleNode := len(top.Nodes()) == 1 && definition.On == faults.OnNodes // every role resolves to the only node
 	// One node has no minority, so the fault hits that node.
@@ -158,7 +158,7 @@ func (f *File) target(entry Fault, top cluster.Topology) (t faults.Target, err e
 		return t, err
 	}
 	if entry.Fault == verb.Start && len(t.Nodes) == 0 && t.Role != faults.RoleAll {
-		return t, errors.New("start takes names of nodes as its target, or none")
+		return t, errors.New("start takes node names as its target: name the nodes, or omit the target to start all")
 	}
 	t.Account = f.resolveAccount(t.Account)
 	if singleNode && t.Role != "" {

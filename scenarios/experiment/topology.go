@@ -172,7 +172,7 @@ func addSpares(problems *Problems, top *cluster.Topology, step Fault) {
 		}
 		top.Clusters[siteIndex].Nodes = append(top.Clusters[siteIndex].Nodes, cluster.NodeSpec{ID: id, Spare: true})
 		if len(top.Clusters[siteIndex].Nodes) > cluster.MaxClusterSize {
-			problems.addAtLine(step.Line, "%s would be one node too many: a cluster has up to %d", id, cluster.MaxClusterSize)
+			problems.addAtLine(step.Line, "cannot add %s: a cluster can have at most %d nodes", id, cluster.MaxClusterSize)
 		}
 	}
 }

@@ -67,10 +67,10 @@ func (e *aliasWalker) visit(n *yaml.Node) error {
 	case e.ancestors[n]:
 		return fmt.Errorf("yaml: line %d: the anchor %q contains itself", n.Line, n.Anchor)
 	case entries > maxEntries:
-		return fmt.Errorf("yaml: line %d: %d entries begin here, and the limit is %d", n.Line, entries,
+		return fmt.Errorf("yaml: line %d: this list or mapping has %d entries, and the limit is %d", n.Line, entries,
 			maxEntries)
 	case e.values > maxValues:
-		return fmt.Errorf("yaml: line %d: with its aliases the file exceeds the limit of %d values", n.Line,
+		return fmt.Errorf("yaml: line %d: the file exceeds the limit of %d values once its aliases are expanded", n.Line,
 			maxValues)
 	}
 	e.ancestors[n] = true

@@ -112,7 +112,8 @@ func (p Plan) Check() error {
 	}
 	var ms Mistakes
 	if !validName.MatchString(p.Name) {
-		ms.add(InName, 0, fmt.Errorf("%q cannot name the folder of a report", p.Name))
+		ms.add(InName, 0, fmt.Errorf("%q cannot name a report's folder: use a name without slashes, "+
+			"control characters or a leading dot", p.Name))
 	}
 	ms.add(InTopology, 0, p.FileSystem.Check())
 	ms.add(InTopology, 0, failover.Check(time.Duration(p.FailoverAfter)))
@@ -134,7 +135,7 @@ func (p Plan) Check() error {
 		ms.add(InWorkloads, i, p.checkAccount(s.Account))
 	}
 	if len(p.Workloads) == 0 {
-		ms.add(InWorkloads, 0, errors.New("the plan has no workload, so nothing would be judged"))
+		ms.add(InWorkloads, 0, errors.New("the plan has no workload, so nothing would be checked"))
 	}
 	// Building the workloads validates them, and shows which accounts and streams they use.
 	loads, err := p.loads(p.ServerKind())
@@ -204,7 +205,7 @@ func checkConfined(settings cluster.Settings) error {
 		}
 	}
 	if len(others) > 0 {
-		return fmt.Errorf("the setting %s has addresses or paths, which the test chooses, or is unknown: remove it",
+		return fmt.Errorf("the setting %s is unknown, or has addresses or paths that the test must choose itself: remove it",
 			slices.Min(others))
 	}
 	return nil
@@ -251,7 +252,7 @@ func (p Plan) checkObject(i int, objects []planner.Object) error {
 	_, size := jetStreamHome(top, o.Cluster) // the number of nodes that can hold its replicas
 	switch {
 	case (o.StreamConfig == nil) == (o.ConsumerConfig == nil):
-		return errors.New("it needs the configuration of either a stream or a consumer")
+		return errors.New("an object needs either a stream configuration or a consumer configuration")
 	case o.Cluster != "" && !ok:
 		var names []string
 		for _, c := range top.Clusters {
@@ -261,9 +262,9 @@ func (p Plan) checkObject(i int, objects []planner.Object) error {
 	case o.Cluster != "" && !site.HasJetStream():
 		return fmt.Errorf("%s has no JetStream: give the leaf a domain", o.Cluster)
 	case o.Replicas > maxReplicas:
-		return fmt.Errorf("%s has %d replicas, and nats-server takes up to %d", o.Stream, o.Replicas, maxReplicas)
+		return fmt.Errorf("%s has %d replicas, but nats-server allows at most %d", o.Stream, o.Replicas, maxReplicas)
 	case o.Replicas > size:
-		return fmt.Errorf("%s has %d replicas, and the cluster %d nodes: change 'size'", o.Stream, o.Replicas, size)
+		return fmt.Errorf("%s has %d replicas, but the cluster has only %d nodes: change 'size'", o.Stream, o.Replicas, size)
 	case slices.ContainsFunc(p.Objects[:i], func(x workload.Object) bool { return p.identity(x) == p.identity(o) }):
 		return fmt.Errorf("%s is defined twice", objectPath(o))
 	}
@@ -316,7 +317,7 @@ func checkStream(t faults.Target, objects []planner.Object) error {
 
 func (p Plan) checkRandom(loads load.Set) error {
 	if p.Random.For <= 0 {
-		return errors.New("random faults need a time in 'for', such as 2m")
+		return errors.New("random faults need a duration in 'for', such as 2m")
 	}
 	for _, verb := range p.Random.verbs() {
 		if err := p.checkRequired(engine.StepSpec{Verb: verb}); err != nil {
@@ -344,7 +345,7 @@ func (p Plan) CheckBackend(backend string, have cluster.Capabilities, advise fun
 			if have.Missing(cluster.CapAddresses) == why {
 				advice += ", or set 'keep_address: true'"
 			}
-			ms.add(part, i, fmt.Errorf("the backend %s cannot play %s: %s; %s", backend, s.Verb, why, advice))
+			ms.add(part, i, fmt.Errorf("the backend %s cannot run %s: %s; %s", backend, s.Verb, why, advice))
 		}
 	}
 	if len(ms) == 0 && (reports.Environment{Backend: backend}).Simulated() {

@@ -44,9 +44,9 @@ func (p Plan) checkPlacement(s engine.StepSpec) error {
 	}
 	switch {
 	case replicas > maxReplicas:
-		return fmt.Errorf("%s asks for %d replicas, and nats-server takes up to %d", s.Verb, replicas, maxReplicas)
+		return fmt.Errorf("%s asks for %d replicas, but nats-server allows at most %d", s.Verb, replicas, maxReplicas)
 	case replicas > largest:
-		return fmt.Errorf("%s asks for %d replicas, and the cluster has %d nodes: change 'size', or use add-node",
+		return fmt.Errorf("%s asks for %d replicas, but the cluster has only %d nodes: change 'size', or use add-node",
 			s.Verb, replicas, largest)
 	}
 	return p.checkTags(slices.Concat(args.Tags, args.Set.Placement.Tags))
@@ -110,7 +110,7 @@ func (p Plan) checkNotDeleted(i int) error {
 	}
 	needsStream := !requirementsOf(s).Backup && s.Verb != deleteStream && s.Verb != deleteConsumer
 	if deleted && needsStream && p.App == nil {
-		return fmt.Errorf("an earlier step deletes %s: use recreate-stream in its place", s.Target.Stream)
+		return fmt.Errorf("an earlier step deletes %s: replace that step with recreate-stream", s.Target.Stream)
 	}
 	return nil
 }

@@ -48,7 +48,7 @@ func (p Plan) checkStep(i int, objects []planner.Object, top cluster.Topology) e
 	s := p.Steps[i]
 	switch d, ok := faults.Lookup(s.Verb); {
 	case d.On == faults.OnApp && p.App == nil:
-		return fmt.Errorf("%s is a fault on an application, and the file has no 'app'", s.Verb)
+		return fmt.Errorf("%s is a fault on an application, but the file has no 'app'", s.Verb)
 	case d.On == faults.OnApp:
 		_, err := p.App.SelectInstances(s.Target.App)
 		return err
@@ -178,14 +178,14 @@ func (p Plan) checkRequired(s engine.StepSpec) error {
 	kind := p.ServerKind()
 	switch {
 	case needs.Only != "" && kind != "" && needs.Only != kind:
-		return fmt.Errorf("%s needs %s, and the server is %s", s.Verb, needs.Only, kind)
+		return fmt.Errorf("%s needs %s, but the server is %s", s.Verb, needs.Only, kind)
 	case !needs.System || config == nil: // only the user's own configuration can lack a system account user
 	case config.Token != "":
-		return fmt.Errorf("%s needs a user of the system account, and a server with a token has no users",
+		return fmt.Errorf("%s needs a user of the system account, but a server with token authentication has no users",
 			s.Verb)
 	// With credentials files, the configuration must name a system account and come with a login for it.
 	case config.Credentials != "" && config.System == "":
-		return fmt.Errorf("%s needs a system account, and the configuration has none", s.Verb)
+		return fmt.Errorf("%s needs a system account, but the configuration has none", s.Verb)
 	case config.Credentials != "" && config.Logins[config.System] == "":
 		return fmt.Errorf("%s needs a user of the system account: add cluster.system_credentials", s.Verb)
 	}

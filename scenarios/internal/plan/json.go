@@ -40,7 +40,7 @@ func Parse(content []byte) (p Plan, err error) {
 		return p, fmt.Errorf("read the plan: %w", err)
 	}
 	if head.Format != Format {
-		return p, fmt.Errorf("read the plan: its format is %q, and this version reads %q", head.Format, Format)
+		return p, fmt.Errorf("read the plan: its format is %q, but this version reads %q", head.Format, Format)
 	}
 	d := json.NewDecoder(bytes.NewReader(withStrictTimes(content)))
 	d.DisallowUnknownFields()

@@ -62,7 +62,8 @@ func checkWellFormed(o workload.Object) error {
 	}
 	for _, name := range names {
 		if !objectName.MatchString(name) {
-			return fmt.Errorf(`%.60q cannot name a stream or consumer: use up to 255 characters, and no space . * > / \`, name)
+			return fmt.Errorf(`%.60q cannot name a stream or consumer: use 1 to 255 characters, `+
+				`without whitespace or any of . * > / \`, name)
 		}
 	}
 	if o.StreamConfig != nil && slices.Contains(o.StreamConfig.Sources, nil) {

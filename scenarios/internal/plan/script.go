@@ -37,7 +37,7 @@ const ReadBackTimeout = 2*time.Minute + check.LateRemoval
 
 // Unprobed is the note on what was not checked, for a script with recorded faults. Unlike written faults, they get no
 // probe to confirm that they have taken effect.
-const Unprobed = "Whether the faults were in force: a script has no time for probes."
+const Unprobed = "Whether the faults took effect: faults in a recorded script are injected without probes."
 
 // ScriptScenario returns s with its steps and claims replaced by those that run sc. The steps in first run after the
 // cluster has started and before the script, and may still fill in *sc.
@@ -85,7 +85,7 @@ func modelClaims(r *engine.Run, sc script.Script) []reports.Claim {
 
 func (p Plan) checkScript() error {
 	if len(p.Objects)+len(p.Workloads)+len(p.Steps) > 0 || p.Random != nil || p.App != nil {
-		return errors.New("a plan with a script has no objects, workloads, steps or application besides it")
+		return errors.New("a script cannot be combined with objects, workloads, steps, random faults or an application")
 	}
 	for i, s := range p.Script.Steps {
 		if s.Line == 0 { // a recorded step uses the accounts of the variant that was explored

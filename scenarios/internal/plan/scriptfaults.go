@@ -81,7 +81,7 @@ func (p *scriptRun) runAction(ctx context.Context, s script.Step) error {
 		})
 	})
 	if changedNothing {
-		return errors.New("it changed nothing, because its goal held already")
+		return errors.New("the action changed nothing, because the cluster was already in the requested state")
 	}
 	return nil
 }
@@ -154,12 +154,12 @@ func (p *scriptRun) probe(ctx context.Context, s script.Step, f faults.Fault, aw
 	})
 	switch {
 	case err != nil:
-		err = fmt.Errorf("cannot tell whether it struck: %w", err)
+		err = fmt.Errorf("cannot tell whether the fault took effect: %w", err)
 	case seen.InForce:
 		p.record(s, f, history.StageInForce, seen.Detail)
 		return nil
 	default:
-		err = fmt.Errorf("it did not strike: %s", seen.Detail)
+		err = fmt.Errorf("the fault did not take effect: %s", seen.Detail)
 	}
 	p.record(s, f, history.StageNotSeen, err.Error())
 	return err

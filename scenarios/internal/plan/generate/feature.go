@@ -49,7 +49,7 @@ func Check(names []string, version string) error {
 			return fmt.Errorf("no feature is called %q; choose from %s", name, strings.Join(known, ", "))
 		}
 		if !all[i].SupportedBy(version) {
-			return fmt.Errorf("the feature %s needs nats-server %s or later, and this is %s", name, all[i].Since, version)
+			return fmt.Errorf("the feature %s needs nats-server %s or later, but the server is %s", name, all[i].Since, version)
 		}
 	}
 	return nil

@@ -45,7 +45,7 @@ func consume() Definition {
 	}, ConsumeOptions{Clients: 3}, func(o ConsumeOptions, c *specBuilder) (Load, error) {
 		// Rounding to float32 keeps shares that add up to 1 from exceeding it by a rounding error.
 		if sum := o.Nak + o.Term + o.Ignore; float32(sum) > 1 {
-			return Load{}, fmt.Errorf("nak, term and ignore are shares of the same messages, and add up to %.3g", sum)
+			return Load{}, fmt.Errorf("nak, term and ignore add up to %.3g, but together must not exceed 1", sum)
 		}
 		if err := c.checkPulls(o); err != nil {
 			return Load{}, err
@@ -81,11 +81,11 @@ func (c *specBuilder) checkPulls(o ConsumeOptions) error {
 	}
 	for _, s := range all {
 		if s.DeliverSubject != "" && (o.Batch > 0 || o.NoWait) {
-			return errors.New("batch and no_wait are for pulls, and this is a push consumer: remove them, or its " +
-				"deliver_subject")
+			return errors.New("batch and no_wait do not apply to a push consumer: remove them, or remove the " +
+				"consumer's deliver_subject")
 		}
 		if s.MaxBatch > 0 && o.Batch > s.MaxBatch {
-			return fmt.Errorf("batch is %d, and the server refuses more than the consumer's max_batch of %d: lower 'batch'",
+			return fmt.Errorf("batch is %d, but the server refuses more than the consumer's max_batch of %d: lower 'batch'",
 				o.Batch, s.MaxBatch)
 		}
 	}

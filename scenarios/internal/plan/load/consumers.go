@@ -55,15 +55,15 @@ func (o OrderedOptions) check() error {
 	case !slices.Contains(deliverPolicies, cmp.Or(o.Policy, "all")):
 		return fmt.Errorf("deliver_policy cannot be %q: use %s", o.Policy, strings.Join(deliverPolicies, ", "))
 	case (o.Policy == "by_start_sequence") != (o.Seq > 0):
-		return errors.New("opt_start_seq and 'deliver_policy: by_start_sequence' need each other")
+		return errors.New("opt_start_seq and 'deliver_policy: by_start_sequence' must be set together")
 	case (o.Policy == "by_start_time") == o.Time.IsZero():
-		return errors.New("opt_start_time and 'deliver_policy: by_start_time' need each other")
+		return errors.New("opt_start_time and 'deliver_policy: by_start_time' must be set together")
 	case o.Filter != "" && len(o.Filters) > 0:
-		return errors.New("filter_subject and filter_subjects say the same: remove one")
+		return errors.New("filter_subject and filter_subjects cannot be combined: remove one")
 	}
 	for i, f := range o.filters() {
 		if !subject.Valid(f) || subject.Overlap(o.filters()[:i], []string{f}) {
-			return fmt.Errorf("the filter %q is no valid subject, or overlaps another", f)
+			return fmt.Errorf("the filter %q is not a valid subject, or overlaps another filter", f)
 		}
 	}
 	return nil
@@ -101,7 +101,7 @@ func orderedConsumer() Definition {
 	}, OrderedOptions{Clients: traffic.Followers}, func(o OrderedOptions, c *specBuilder) (Load, error) {
 		// c.To names the stream to read. userStream returns nil unless the user has declared that stream.
 		if stream := c.userStream(c.To); stream != nil && stream.StreamConfig.Retention == workload.WorkQueuePolicy {
-			return Load{}, errors.New("a work queue takes no ordered consumer: use 'consume', or read a copy of it")
+			return Load{}, errors.New("a work queue does not allow ordered consumers: use 'consume', or read a mirror")
 		}
 		w := &workload.OrderedConsumer{Target: c.To, Clients: o.Clients, Config: o.config()}
 		// Record these deliveries under their own kind, so that the claim checks only them against this configuration.

@@ -187,16 +187,16 @@ func (c *specBuilder) checkSharing(d Definition) error {
 	}
 	worksOnUserStream := d.acceptsUserStream
 	if !worksOnUserStream && c.userStream(c.Stream()) != nil {
-		return fmt.Errorf("it creates its %s with settings of its own: choose a name that the file does not have",
+		return fmt.Errorf("the workload creates its %s with its own settings: choose a name that the file does not declare",
 			d.To)
 	}
 	again := slices.ContainsFunc(c.all[:c.index], func(s Spec) bool { return s.Do == c.Do && s.To == c.To })
 	if again && (d.To == ToNothing || d.To == ToPrefix) {
-		return errors.New("it is in the list twice")
+		return errors.New("the workload is in the list twice: remove one entry")
 	}
 	for _, i := range writers {
 		if other := c.all[i]; !d.Has(ReadOnly) && i < c.index && !canShareStream(other.Do, c.Do) {
-			return fmt.Errorf("%s writes there too, and would not know these messages: give each its own target",
+			return fmt.Errorf("%s writes there too, and would not recognize these messages: give each workload its own target",
 				other.Do)
 		}
 	}

@@ -138,7 +138,7 @@ func (w agingClient) Drain(ctx context.Context, e *workload.Env) error {
 	e.Recorder.Event(history.Event{Kind: check.KindMeasured, Name: w.measurement(),
 		Data: map[string]any{"left": float64(left), "age_s": time.Duration(e.Recorder.Now()).Seconds()}})
 	if left != w.Messages {
-		return fmt.Errorf("%d of %d messages are left, and none was old enough to expire", left, w.Messages)
+		return fmt.Errorf("%d of %d messages are left, although none was old enough to expire", left, w.Messages)
 	}
 	return nil
 }

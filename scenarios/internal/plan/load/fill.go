@@ -79,7 +79,7 @@ func (c *specBuilder) checkFill(o FillOptions) error {
 	}
 	if records > maxFillRecords {
 		return fmt.Errorf("publishing and reading these messages takes %d records, and the limit is %d: lower "+
-			"'messages', or have fewer copies and consumers of the stream", records, maxFillRecords)
+			"'messages', or give the stream fewer mirrors, sources and consumers", records, maxFillRecords)
 	}
 	return nil
 }

@@ -155,10 +155,10 @@ func (c *specBuilder) checkSpec(d Definition) error {
 func (c *specBuilder) load() (Load, error) {
 	d, ok := Lookup(c.Do)
 	if !ok {
-		return Load{}, errors.New("no workload has that name; 'chaos list --workloads' has them")
+		return Load{}, errors.New("no workload has that name; run 'chaos list --workloads' to see the names")
 	}
 	if !d.RunsOn(c.Context.Kind) {
-		return Load{}, errors.New("it tests membershipd, and does not run on plain nats-server")
+		return Load{}, errors.New("the workload tests membershipd, and does not run on plain nats-server")
 	}
 	if err := c.checkSpec(d); err != nil {
 		return Load{}, err
@@ -191,7 +191,7 @@ func (d Definition) checkTarget(to string) error {
 	switch d.To {
 	case ToNothing:
 		if to != "" {
-			return errors.New("it has no target: remove 'to'")
+			return errors.New("the workload takes no target: remove 'to'")
 		}
 		return nil
 	case ToConsumer:
@@ -206,7 +206,7 @@ func (d Definition) checkTarget(to string) error {
 	case to == "":
 		return fmt.Errorf("'to' is missing: name the %s", d.To)
 	case !valid:
-		return fmt.Errorf("%q is no valid %s", to, d.To)
+		return fmt.Errorf("%q is not a valid %s", to, d.To)
 	}
 	return nil
 }

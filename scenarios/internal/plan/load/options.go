@@ -106,7 +106,7 @@ func (o Option) check(v reflect.Value) error {
 	}
 	switch {
 	case n < 0:
-		return fmt.Errorf("%s is %v, and cannot be negative", o.Key, v)
+		return fmt.Errorf("%s is %v, but cannot be negative", o.Key, v)
 	case err == nil && n > limit: // err is set if the option has no maximum
 		return fmt.Errorf("%s is %v, and the limit is %s", o.Key, v, o.Max)
 	}

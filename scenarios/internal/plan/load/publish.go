@@ -197,24 +197,24 @@ var validHeader = regexp.MustCompile(`^[!-9;-~]+$`)
 func (c *specBuilder) checkMessages(p PublishOptions) error {
 	for _, s := range p.Subjects {
 		if !subject.Valid(s) {
-			return fmt.Errorf("%q is no valid subject", s)
+			return fmt.Errorf("%q is not a valid subject", s)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.Headers)) {
 		switch {
 		case !validHeader.MatchString(name) || strings.ContainsAny(p.Headers[name], "\r\n"):
-			return fmt.Errorf("the header %q is not valid: a name has no blank or colon, and a value is one line", name)
+			return fmt.Errorf("invalid header %q: the name must have no space or colon, and the value must be one line", name)
 		case strings.EqualFold(name, "Nats-Msg-Id"):
 			return errors.New("the clients set Nats-Msg-Id themselves: use 'repeat' to publish an id again")
 		case name == "Nats-TTL" && p.TTL > 0:
-			return errors.New("'ttl' and the header Nats-TTL say the same: remove one")
+			return errors.New("'ttl' and the header Nats-TTL cannot be combined: remove one")
 		}
 	}
 	if p.NoID && p.Repeat > 0 {
-		return errors.New("'repeat' tests that an id is stored once, and 'no_id' leaves the ids out: remove one")
+		return errors.New("'repeat' tests deduplication by message ID, but 'no_id' omits the IDs: remove one")
 	}
 	if p.TTL > 0 && time.Duration(p.TTL) < time.Second {
-		return fmt.Errorf("ttl is %v, and nats-server takes 1s or more", p.TTL)
+		return fmt.Errorf("ttl is %v, but nats-server requires at least 1s", p.TTL)
 	}
 	if declared := c.userStream(c.To); declared != nil && !c.isUpdatedByStep() { // an update may make them acceptable
 		return declared.Refuses(p.Subjects, p.Size, p.TTL > 0 || p.Headers["Nats-TTL"] != "")

@@ -72,11 +72,11 @@ func (c *specBuilder) adoptableQueue(w *workload.WorkQueue, cs ...reports.Claim)
 	case stream == nil: // the workload creates the stream
 		return l, nil
 	case stream.StreamConfig.Retention == workload.LimitsPolicy:
-		return l, errors.New("the stream keeps jobs that are done: use 'publish', or the retention workqueue")
+		return l, errors.New("a limits stream keeps jobs that are done: use 'publish', or set 'retention: workqueue'")
 	case len(c.copyingStreams()) > 0 || slices.ContainsFunc(c.Context.Objects, func(x workload.Object) bool {
 		return x.Stream == c.To && x.ConsumerConfig != nil
 	}):
-		return l, errors.New("the workers need the stream for themselves: use 'publish' and 'consume'")
+		return l, errors.New("the stream must not be mirrored, sourced or have other consumers: use 'publish' and 'consume'")
 	}
 	w.Subjects = c.subjects()
 	l.whyRemoves = stream.Trims() // why its limits may remove jobs, or ""

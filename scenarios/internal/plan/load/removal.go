@@ -52,7 +52,7 @@ func keyRemoval() Definition {
 		func(o RemovalOptions, c *specBuilder) (Load, error) {
 			ttl := time.Duration(o.TTL)
 			if ttl%time.Second != 0 {
-				return Load{}, fmt.Errorf("ttl is %v, and nats-server counts whole seconds", ttl)
+				return Load{}, fmt.Errorf("ttl is %v, but nats-server supports only whole seconds", ttl)
 			}
 			// c is the workload's entry in the plan, and c.To names its bucket.
 			w := &workload.Sessions{Target: c.To, Clients: o.Clients, Rate: o.Rate, TTL: ttl}
@@ -76,12 +76,12 @@ func keyRemoval() Definition {
 func (c *specBuilder) checkRemovable(bucket workload.Object) error {
 	switch config := bucket.StreamConfig; {
 	case config.Sealed:
-		return errors.New("the bucket is sealed, and takes no key: choose another one")
+		return errors.New("the bucket is sealed and rejects writes: choose another bucket")
 	case config.DiscardNewPerSubject && config.MaxMsgsPerSubject == 1:
 		return errors.New("with discard_new_per_subject and a history of 1, the bucket refuses every delete: choose " +
 			"another one")
 	case config.MaxMsgSize > 0 && config.MaxMsgSize < keyBytes:
-		return fmt.Errorf("a test value needs up to %d bytes with its headers, and max_value_size is %d: choose "+
+		return fmt.Errorf("a test value needs up to %d bytes with its headers, but max_value_size is %d: choose "+
 			"another bucket", keyBytes, config.MaxMsgSize)
 	}
 	const size, withTTL = 0, false // the size was checked above, and adaptToBucket deals with TTLs

@@ -66,11 +66,11 @@ func request() Definition {
 func (c *specBuilder) checkRequest(o RequestOptions) error {
 	switch {
 	case o.ListensOn != "" && !subject.Valid(o.ListensOn):
-		return fmt.Errorf("listens_on is %q, which is no valid subject", o.ListensOn)
+		return fmt.Errorf("listens_on is %q, which is not a valid subject", o.ListensOn)
 	case o.NewInbox && o.AnswersAt != "":
-		return errors.New("give new_inbox or answers_at, not both: a new inbox is on the connection that asks")
+		return errors.New("give new_inbox or answers_at, not both: a new inbox is on the requester's connection")
 	case strings.ContainsAny(o.Queue, " \t\r\n"):
-		return fmt.Errorf("queue is %q, and a name has no blanks", o.Queue)
+		return fmt.Errorf("queue is %q, but a queue group name must not contain spaces", o.Queue)
 	}
 	for _, object := range c.Context.Objects {
 		for _, stored := range object.Subjects {

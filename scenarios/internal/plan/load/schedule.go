@@ -123,14 +123,14 @@ func (c *specBuilder) scheduleSubjects(o ScheduleOptions) (publishOn, target str
 	case !subject.Valid(publishOn) || !subject.HasWildcard(publishOn):
 		err = errors.New("each schedule needs a subject of its own: the stream and 'subject' must have a wildcard")
 	case o.Within < faults.Duration(time.Second):
-		err = fmt.Errorf("within is %v, and must be 1s or more", o.Within)
+		err = fmt.Errorf("within is %v, but must be at least 1s", o.Within)
 	case !subject.Valid(target):
-		err = fmt.Errorf("target is %q, which is no valid subject", target)
+		err = fmt.Errorf("target is %q, which is not a valid subject", target)
 	case stream == nil:
 	case !stream.StreamConfig.AllowMsgSchedules:
-		err = errors.New("the stream takes no schedules: set allow_msg_schedules")
+		err = errors.New("the stream does not allow message schedules: set allow_msg_schedules")
 	case stream.StreamConfig.SubjectTransform != nil:
-		err = errors.New("the stream transforms subjects, so the clients would not know the fired messages")
+		err = errors.New("the stream transforms subjects, so the clients would not recognize the fired messages")
 	default:
 		const size, withTTL = 0, false
 		err = stream.Refuses([]string{publishOn, target}, size, withTTL)

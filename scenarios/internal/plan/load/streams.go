@@ -65,8 +65,8 @@ func appends() Definition {
 			return l, nil
 		}
 		if len(declared.Origins()) > 0 || declared.StreamConfig.SubjectTransform != nil {
-			return l, errors.New("the clients could not tell how the stream ends: its messages come from other streams, " +
-				"or get other subjects")
+			return l, errors.New("the clients cannot predict the stream's last message: the stream mirrors or sources " +
+				"other streams, or transforms subjects")
 		}
 		w.Subject = subject.FillWildcards(c.subjects()[0], "ledger")
 		l.whyRemoves = declared.Deletes() // why the stream may remove messages, or ""
@@ -106,7 +106,7 @@ func defineTrimmed(d Definition, sameLimit bool) Definition {
 	d.To = ToStream
 	return define(d, TrimOptions{Rate: 15, MaxMsgs: 8}, func(o TrimOptions, c *specBuilder) (Load, error) {
 		if o.MaxMsgs < 4 { // an update may quarter the limit, and 0 would mean no limit
-			return Load{}, fmt.Errorf("max_msgs is %d, and must be at least 4", o.MaxMsgs)
+			return Load{}, fmt.Errorf("max_msgs is %d, but must be at least 4", o.MaxMsgs)
 		}
 		w := &workload.Recent{Target: c.To, Rate: o.Rate, MaxMsgs: o.MaxMsgs, SameLimit: sameLimit}
 		// The steps in Before run after the faults, before the clients stop. With fewer than MinAcked acks, the claim is

@@ -57,7 +57,7 @@ func (s Space) Action(rng *rand.Rand, verb string, o Object) (engine.StepSpec, b
 func (s Space) validate(d faults.Definition, step engine.StepSpec) error {
 	switch needs := d.Requires(step.Target, step.Args); {
 	case needs.Only != "" && needs.Only != s.Server:
-		return fmt.Errorf("only %s takes it", needs.Only)
+		return fmt.Errorf("only %s supports it", needs.Only)
 	case needs.System && s.NoSystemAccount:
 		return errors.New("it needs a user of the system account")
 	}

@@ -68,8 +68,8 @@ type Object struct {
 
 // neverPicked maps the verbs that cannot be picked at random to the reason.
 var neverPicked = map[string]string{
-	"upgrade":      "only you know the build to upgrade to",
-	"push-account": "only you have a JWT to push",
+	"upgrade":      "it needs a build to upgrade to",
+	"push-account": "it needs a JWT to push",
 }
 
 // PickableVerbs returns the verbs that can be picked at random, given a suitable Space.
@@ -90,7 +90,7 @@ func CheckVerbs(verbs []string) error {
 			return fmt.Errorf("no fault or operator action is called %q; 'chaos list --faults' names them", verb)
 		}
 		if why := neverPicked[d.Name]; why != "" {
-			return fmt.Errorf("%s cannot be drawn at random: %s; write it as a step of an experiment", d.Name, why)
+			return fmt.Errorf("%s cannot be picked at random: %s; write it as a step of an experiment", d.Name, why)
 		}
 	}
 	return nil
@@ -104,7 +104,7 @@ func (s Space) Check() error {
 	for _, verb := range s.Verbs {
 		d, _ := faults.Lookup(verb)
 		if why := s.whyUnusable(d); why != "" {
-			return fmt.Errorf("%s cannot be drawn: %s", d.Name, why)
+			return fmt.Errorf("%s cannot be picked at random: %s", d.Name, why)
 		}
 	}
 	return nil

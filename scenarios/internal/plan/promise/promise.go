@@ -94,7 +94,7 @@ func (all streams) whyCopyUncheckable(name string, allowLoss bool) string {
 		}
 	}
 	if allowLoss {
-		return "it cannot be judged: " + lossAllowed
+		return "it cannot be checked: " + lossAllowed
 	}
 	return ""
 }

@@ -29,7 +29,7 @@ func (e *StepError) Unwrap() error { return e.Err }
 // Check returns an error if the script cannot run on topology t. An error in a step is a [*StepError].
 func (s Script) Check(t cluster.Topology) error {
 	if n := len(s.Steps); n == 0 || n+len(s.Audit) > MaxSteps {
-		return fmt.Errorf("a script has 1 to %d steps", MaxSteps)
+		return fmt.Errorf("a script must have 1 to %d steps", MaxSteps)
 	}
 	active := map[string]bool{}
 	// s.Audit documents the requests of a failed run's final audit. They are not run, but must be valid too.
@@ -56,40 +56,40 @@ func (s Step) check(t cluster.Topology, active map[string]bool) error {
 		timeout, _ := Awaits(Message(s.Subject, nil, s.Data, 0)) // includes a pull's expiry
 		// The limit is for steps that a person wrote, not for those that were recorded from a run.
 		if s.IsHandwritten() && timeout > time.Duration(maxWait) {
-			return fmt.Errorf("a request waits less than %v", maxWait)
+			return fmt.Errorf("the request would wait for more than the limit of %v: lower 'expires'", maxWait)
 		}
 		if _, exists := t.Node(cluster.NodeID(s.Node)); s.Node != "" && !exists {
 			return fmt.Errorf("no node is called %q", s.Node)
 		}
 		if s.Subject == "" || s.Padding < 0 || s.Padding > maxPadding {
-			return fmt.Errorf("it needs a subject, and at most %d bytes of padding", maxPadding)
+			return fmt.Errorf("the step needs a subject, and at most %d bytes of padding", maxPadding)
 		}
 	case Wait, Converge:
 		if s.For < 0 || s.For > maxWait {
-			return fmt.Errorf("a wait lasts up to %v", maxWait)
+			return fmt.Errorf("a wait must be between 0s and %v", maxWait)
 		}
 	case Intact:
 		if s.Stream == "" {
-			return errors.New("it needs a stream")
+			return errors.New("the step needs a stream")
 		}
 	case Fault:
 		d, known := faults.Lookup(s.Fault.Verb)
 		if _, taken := active[label]; !known || taken || label == "" {
-			return fmt.Errorf("%q must be a fault of the catalogue, and have a label of its own",
+			return fmt.Errorf("%q must be a known fault with a unique label; 'chaos list --faults' names the faults",
 				s.Fault.Verb)
 		}
 		if s.Fault.At != nil || s.Fault.For != 0 || s.Fault.Of != "" {
-			return errors.New("a fault in a script has no 'at', 'for' or 'of': use the steps wait and heal")
+			return errors.New("a fault in a script cannot have 'at', 'for' or 'of': use the steps wait and heal")
 		}
 		active[label] = !d.Has(faults.Instant) // a one-time action cannot be healed
 		return d.Check(s.Fault.Target, s.Fault.Args, t)
 	case Heal:
 		if !active[label] {
-			return fmt.Errorf("no fault with the label %q is in force", label)
+			return fmt.Errorf("no fault with the label %q is active", label)
 		}
 		active[label] = false
 	default:
-		return fmt.Errorf("%q is no kind of step", s.Do)
+		return fmt.Errorf("unknown kind of step %q", s.Do)
 	}
 	return nil
 }
@@ -108,7 +108,7 @@ func (s Step) checkWant() error {
 	case s.Do == Received && s.Expect == nil:
 		return errors.New("'received' needs a 'want'")
 	case s.HasWant() && !hasAnswer && s.Do != Received:
-		return errors.New("'want' is for a request with a plain answer, and this step has none")
+		return errors.New("this step has no plain answer to compare with 'want': remove 'want'")
 	case s.HasWant() && s.Async && s.IsReadOnly():
 		return errors.New("a read with 'want' cannot be async")
 	case s.Expect == nil:
@@ -116,7 +116,7 @@ func (s Step) checkWant() error {
 	case s.Want != "":
 		return errors.New("a step has 'want' or 'expect', not both")
 	case s.Expect.Within > time.Duration(maxWait):
-		return fmt.Errorf("'within' is up to %v", maxWait)
+		return fmt.Errorf("'within' exceeds the limit of %v", maxWait)
 	}
 	for _, f := range s.Expect.Fields {
 		if slices.ContainsFunc(f.Want, func(v Value) bool { return !slices.Contains(wantedTypes, v.Type) }) {

@@ -144,13 +144,13 @@ func TestShapeIgnoresNamesAndValues(t *testing.T) {
 func TestCheck(t *testing.T) {
 	for want, text := range map[string]string{
 		"1 to 20000 steps": `[]`,
-		"no kind of step":  `[{"do":"sing"}]`,
+		"unknown kind":     `[{"do":"sing"}]`,
 		"no node":          `[{"do":"request","subject":"s","node":"n7"}]`,
 		"padding":          `[{"do":"request","subject":"s","padding":-1}]`,
-		"a wait lasts":     `[{"do":"wait","for":"24h"}]`,
-		"the catalogue":    `[{"do":"fault","fault":{"verb":"sing","label":"a"}}]`,
+		"a wait must be":   `[{"do":"wait","for":"24h"}]`,
+		"a known fault":    `[{"do":"fault","fault":{"verb":"sing","label":"a"}}]`,
 		"wait and heal":    `[{"do":"fault","fault":{"verb":"kill","label":"a","for":"1s"}}]`,
-		"is in force":      `[{"do":"heal","fault":{"label":"a"}}]`,
+		"is active":        `[{"do":"heal","fault":{"label":"a"}}]`,
 	} {
 		var s script.Script
 		if err := json.Unmarshal([]byte(text), &s.Steps); err != nil {
