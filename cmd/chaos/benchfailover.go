@@ -20,10 +20,11 @@ import (
 // failoverRounds is the default of --rounds with --failover.
 const failoverRounds = 9
 
-const failoverHelp = `With --failover it measures the time until the next acknowledged write, on three processes, beside
-nats-server and the etcd in PATH. The daemon runs twice: by default, and with the shortest
-failover. A Go client of a survivor begins a write every 5 ms, and after half a second every
-hundredth of the time so far. It makes nine rounds unless --rounds is given. Rows:
+const failoverHelp = `With --failover it measures the time from a failure to the next acknowledged write on three
+processes, and compares membershipd with nats-server and the etcd in PATH. membershipd runs twice:
+with its defaults, and with the shortest failover. A Go client connected to a surviving node starts
+a write every 5 ms; after half a second the interval is 1% of the elapsed time. It runs nine rounds
+unless --rounds is given. Rows:
   killed  from the kill of the leader
   frozen  from SIGSTOP of the leader
   quorum  from the start of a second node, after ten seconds with one
@@ -32,7 +33,7 @@ hundredth of the time so far. It makes nine rounds unless --rounds is given. Row
 
 func (f *benchFlags) addFailoverFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.failover, "failover", false, "measure the time from the loss of a leader to the next write")
-	cmd.Flags().IntVar(&f.failovers.Groups, "groups", 1000, "streams in the row groups of --failover")
+	cmd.Flags().IntVar(&f.failovers.Groups, "groups", 1000, "number of streams in the \"groups\" row of --failover")
 	for _, other := range []string{"only", "list", "window", "backend", "simulation", "explore", "runs", "recording",
 		"at-size", "scale", "replicas", "idle-for"} {
 		cmd.MarkFlagsMutuallyExclusive("failover", other)

@@ -25,11 +25,11 @@ func (f *benchFlags) addSizeFlags(cmd *cobra.Command) {
 	fl := cmd.Flags()
 	fl.BoolVar(&f.atSize, "at-size", false, "measure operations with much data, many users and many streams")
 	fl.StringSliceVar(&f.sizes.Rows, "rows", nil,
-		"of --sync, of --failover, or of --at-size: "+
+		"rows to measure with --sync, --failover or --at-size; --at-size has "+
 			strings.Join(bench.SizeRows(), ", ")+" (default all)")
 	fl.Float64SliceVar(&f.sizes.Scales, "scale", []float64{1, 10}, "`factors` of the usual size, from 0.001 to 100")
 	fl.Lookup("scale").DefValue = "1,10" // --help would otherwise show [1.000000,10.000000]
-	fl.IntVar(&f.sizes.Replicas, "replicas", 1, "of the large stream of --at-size: 1 or 3")
+	fl.IntVar(&f.sizes.Replicas, "replicas", 1, "replicas of the large stream in --at-size: 1 or 3")
 	fl.Var(spelling.Flag(&f.sizes.IdleFor, 20*time.Second), "idle-for", "how long --at-size measures idle nodes")
 	for _, other := range []string{"only", "list", "window", "backend", "simulation", "explore", "recording"} {
 		cmd.MarkFlagsMutuallyExclusive("at-size", other)

@@ -29,17 +29,18 @@ type checkFlags struct {
 func checkCmd() *cobra.Command {
 	f := &checkFlags{}
 	cmd := &cobra.Command{
-		Use: "check [URL]", Short: "Look at a running NATS cluster, and list what will hurt", Args: cobra.MaximumNArgs(1),
-		Long: `check looks at a running cluster of nats-server and lists what will hurt, the worst first. Each
-finding has its evidence and the command or setting that mends it. Some have a proof: a command
-that shows the problem on a copy. check only reads, and changes nothing.
+		Use: "check [URL]", Short: "Inspect a running NATS cluster and list its problems and " +
+			"risks", Args: cobra.MaximumNArgs(1),
+		Long: `check inspects a running nats-server cluster and lists its problems and risks, the most severe
+first. Each finding comes with evidence and with the command or setting that fixes it. Some also
+come with a command that reproduces the problem on a copy. check is read-only.
 
 With a user of the system account, or with --monitor for each server, it sees every server and
-stream. Any other user sees the streams of one account, and samples of their messages. For both,
-add --account-creds or --account-context. check says what it could not look at.
+stream. Any other user sees the streams of one account, and samples of their messages. For both, add
+--account-creds or --account-context. check reports what it could not inspect.
 
-URL is that of any server. Without one, $NATS_URL counts, then the selected context of the nats
-command, then nats://127.0.0.1:4222. Flags and variables are those of the nats command. The
+URL is the address of any server. It defaults to $NATS_URL, then to the selected context of the nats
+CLI, then to nats://127.0.0.1:4222. Flags and variables are the same as in the nats CLI. The
 password comes from $NATS_PASSWORD.
 
 Checks, for --ignore:

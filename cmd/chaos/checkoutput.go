@@ -39,10 +39,10 @@ type checkOutput struct {
 
 func (o *checkOutput) addTo(fl *pflag.FlagSet) {
 	fl.StringVar((*string)(&o.failOn), "fail-on", string(checkup.Warning),
-		"fail from this `severity` on: critical, warning or note")
+		"fail at this `severity` or higher: critical, warning or note")
 	fl.StringVar(&o.format, "format", "text", "one of "+strings.Join(checkFormats, ", "))
 	fl.BoolVar(&o.json, "json", false, "print JSON, as --format json does")
-	fl.BoolVar(&o.all, "all", false, "do not cut long lists in the text short")
+	fl.BoolVar(&o.all, "all", false, "do not shorten long lists in the text output")
 	fl.StringVar(&o.file, "outfile", "", "write to this `file`, which is replaced atomically")
 	fl.StringVar(&o.namespace, "namespace", "chaos", "`prefix` of the metrics for Prometheus")
 	fl.StringVar(&o.name, "name", "", "call the cluster by this `name`, also when it does not answer")
@@ -56,7 +56,7 @@ func (o *checkOutput) parse(fl *pflag.FlagSet) error {
 	case !slices.Contains(checkFormats, o.format):
 		return fmt.Errorf("--format %q is not one of %s", o.format, strings.Join(checkFormats, ", "))
 	case !model.LegacyValidation.IsValidMetricName(o.namespace):
-		return fmt.Errorf("--namespace %q cannot begin the name of a metric: use letters, digits and _", o.namespace)
+		return fmt.Errorf("--namespace %q is not a valid metric name prefix: use letters, digits and _", o.namespace)
 	case o.json && o.format != "json" && fl.Changed("format"):
 		return errors.New("--json and --format " + o.format + " contradict each other")
 	case o.json:

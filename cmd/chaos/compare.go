@@ -31,7 +31,7 @@ func compareCmd() *cobra.Command {
 	f.SUT = string(cluster.Membershipd) // for the checks; arguments replace it
 	rounds := 0
 	cmd := &cobra.Command{
-		Use: "compare BEFORE AFTER [SCENARIO...]", Short: "Tell whether a build recovers more slowly than another one",
+		Use: "compare BEFORE AFTER [SCENARIO...]", Short: "Compare the recovery times of two builds",
 		Args: cobra.MinimumNArgs(2),
 		Long: `compare runs two builds in turn, --rounds times each, and compares how long clusters need to start
 and to recover from faults. For each time it prints the ratio of AFTER to BEFORE with its 95 %
@@ -72,7 +72,8 @@ Exit codes: 0 not slower, 1 slower, 2 bad input, 3 not enough data.`,
 	fl.IntVar(&rounds, "rounds", compareRounds, "runs of each build")
 	fl.Uint64Var(&f.Seed, "seed", 0, "seed of the first round; the next ones follow (default a new one)")
 	fl.StringVar(&f.Backend, "backend", inside.Name, "simulation, docker or process")
-	fl.IntVar(&f.Procs, "procs", runner.DefaultProcs, "most simulated clusters at once; others run one by one")
+	fl.IntVar(&f.Procs, "procs", runner.DefaultProcs, "maximum number of simulated clusters to run in parallel; real "+
+		"clusters run one at a time")
 	fl.StringVar(&f.Sync, "sync", "", "sync policy of JetStream: always (default) or an interval such as 2m")
 	fl.StringVar(&f.Out, "out", "proofs/compared", "folder for the timings, and for the proofs of runs that do not pass")
 	fl.BoolVar(&f.JSON, "json", false, "result as JSON")

@@ -166,7 +166,7 @@ func addBinaryFlag(cmd *cobra.Command) {
 			return nil, fmt.Errorf("--binary is a membershipd, and --sut is %s", sut)
 		}
 		if !program.IsFile(*file) || filepath.Base(*file) != string(cluster.Membershipd) {
-			return nil, fmt.Errorf("--binary %q is not a file that is called %s", *file, cluster.Membershipd)
+			return nil, fmt.Errorf("--binary %q is not a file named %s", *file, cluster.Membershipd)
 		}
 		path, err := filepath.Abs(*file) // --sut would take a bare "membershipd" for a build of this tree
 		if err != nil {
@@ -226,7 +226,7 @@ func translateBenchFlags(cmd *cobra.Command) {
 			}
 			// TimedFaults keeps the names that select fault timings. They cannot be mixed with loads.
 			if len(bench.TimedFaults(names...)) > 0 && len(bench.TimedFaults(name)) == 0 {
-				return nil, fmt.Errorf("%q is no fault: measure faults and loads in two runs", name)
+				return nil, fmt.Errorf("%q is not a fault: measure faults and loads in two runs", name)
 			}
 		}
 		if fl.Changed("users") {

@@ -49,7 +49,7 @@ type examination struct {
 func doctorCmd() *cobra.Command {
 	var asJSON, all bool
 	cmd := &cobra.Command{
-		Use: "doctor", Short: "Say what this machine can do, what it lacks, and how to get that",
+		Use: "doctor", Short: "Check which scenarios this machine can run, and what to install",
 		Args:    cobra.NoArgs,
 		Example: "  chaos doctor\n  chaos doctor --all\n  chaos doctor --json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -114,7 +114,7 @@ func examineMachine(ctx context.Context, backend string) []finding {
 		fs = append(fs, line("gate", false, advice))
 	}
 	fs = append(fs, line("processors", runtime.NumCPU() >= 2,
-		fmt.Sprintf("%d; a cluster of three wants 2 or more", runtime.NumCPU())))
+		fmt.Sprintf("%d; a three-node cluster needs at least 2", runtime.NumCPU())))
 	if procs, size := runner.BackendProcs(ctx, backend); size != "" {
 		fs = append(fs, engineSize(size, procs, runner.MachineProcs()))
 	}
@@ -162,7 +162,7 @@ func line(what string, ok bool, note string) finding { return finding{What: what
 func toolchain() finding {
 	path, err := exec.LookPath("go")
 	if err != nil {
-		return line("Go toolchain", false, "'go' is not on PATH; it builds other versions of nats-server; "+
+		return line("Go toolchain", false, "'go' is not on PATH; it is needed to build other versions of nats-server; "+
 			"to install it, see https://go.dev/doc/install")
 	}
 	return line("Go toolchain", true, path)
@@ -170,14 +170,15 @@ func toolchain() finding {
 
 func tree() finding {
 	if program.Packed() {
-		return line("source tree", true, "not needed: this release contains what it starts")
+		return line("source tree", true, "not needed: this release includes the programs that it runs")
 	}
 	if err := program.Available(); err != nil {
-		return line("source tree", false, err.Error()+"; until then a given nats-server is tested, as child processes")
+		return line("source tree", false, err.Error()+"; without Go, chaos can only test a nats-server binary that you "+
+			"supply, as child processes")
 	}
 	dir, err := program.Source()
 	if err != nil {
-		dir = "not needed: this program contains its source, and builds what it starts with Go"
+		dir = "not needed: this program contains its source, and uses Go to build the programs that it runs"
 	}
 	return line("source tree", true, dir)
 }
@@ -185,15 +186,15 @@ func tree() finding {
 // owned reports whether the kernel removes nftables tables when their owner dies. Linux 5.12 and
 // later do.
 func owned() finding {
-	const what = "kernel heals partitions (owned nftables tables, Linux 5.12)"
+	const what = "automatic partition cleanup (needs Linux 5.12 for owned nftables tables)"
 	release := runner.Environment(0).Kernel
 	major, rest, _ := strings.Cut(release, ".")
 	minor, _, _ := strings.Cut(rest, ".")
 	a, errA := strconv.Atoi(major)
 	b, errB := strconv.Atoi(minor)
 	if errA != nil || errB != nil {
-		return line(what, false, "this is not Linux, or its release cannot be read: the engine's own kernel decides, and "+
-			"the agent refuses where it cannot")
+		return line(what, false, "unknown, because this is not Linux or its version cannot be read; the fault agent "+
+			"refuses partitions if the Docker engine's kernel is too old")
 	}
 	return line(what, a > 5 || a == 5 && b >= 12, "Linux "+release)
 }

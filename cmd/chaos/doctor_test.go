@@ -15,7 +15,8 @@ func TestDoctorAnswersFirstAndNamesEachLackOnce(t *testing.T) {
 		scenarios: []ability{works, {name: "threads", lack: "no cgroups"}, {name: "disk-eio", lack: noFUSE},
 			{name: "torn-writes", lack: noFUSE, onProcesses: true}},
 	}
-	const want = `This machine can run 2 of 4 scenarios and 1 of 3 faults. Its backend is docker.
+	const want = `This machine can run 2 of 4 scenarios and 1 of 3 faults. The default backend is
+docker.
 
 ok  Go toolchain: /usr/bin/go
 NO  processors: 1

@@ -45,7 +45,7 @@ func (x examination) printAll(w io.Writer) error {
 // with the faults and scenarios that it affects.
 func (x examination) printSummary(w io.Writer) error {
 	columns, _ := text.Columns(w)
-	page := text.Wrap("", fmt.Sprintf("This machine can run %s scenarios and %s faults. Its backend is %s.",
+	page := text.Wrap("", fmt.Sprintf("This machine can run %s scenarios and %s faults. The default backend is %s.",
 		countRunnable(x.scenarios), countRunnable(x.faults), x.backend), columns) + "\n"
 	for _, passed := range []bool{true, false} { // passed checks first
 		for _, f := range x.machine {

@@ -45,7 +45,7 @@ func exploreCmd() *cobra.Command {
 	all = slices.DeleteFunc(all, func(name string) bool { return slices.Contains(plain, name) })
 	verbs, named := explore.Verbs()
 	cmd := &cobra.Command{
-		Use: "explore", Short: "Search for unknown faults: random faults on simulated clusters, each run exact",
+		Use: "explore", Short: "Search for bugs with reproducible random faults on simulated clusters",
 		Args: cobra.NoArgs,
 		Long: `explore runs random faults on simulated clusters, each with its own topology, settings, workloads
 and features. It continues from clusters and moments at which a run reached something new.

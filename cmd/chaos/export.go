@@ -15,7 +15,7 @@ import (
 func exportCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "export BUNDLE|SCRIPT [DIR] | FINDING [FILE | DIR/]",
-		Short: "Make a reproduction for people without this program",
+		Short: "Export a failure as a reproduction that does not need chaos",
 		Args:  cobra.RangeArgs(1, 2),
 		Long: `export turns a recorded run on nats-server into a folder (default reproduce-SCENARIO) that needs
 nothing but Go: the servers' configuration, a test that starts the release and repeats the steps,

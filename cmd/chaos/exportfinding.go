@@ -98,7 +98,7 @@ func reproduceOnPlainServer(ctx context.Context, f explore.Finding, log io.Write
 	blame := attributeBug(f)
 	f.Build = string(cluster.NATSServer) + "@" + program.LatestServer
 	f.Server, f.Mutant = "", "" // both describe the membershipd build
-	_, _ = fmt.Fprintf(log, "the finding is of membershipd: trying it on %s\n", f.Build)
+	_, _ = fmt.Fprintf(log, "the finding is from membershipd: trying to reproduce it on %s\n", f.Build)
 	setup, err := prepare(ctx, f.Target, log)
 	if err != nil {
 		return f, err
@@ -114,7 +114,7 @@ func reproduceOnPlainServer(ctx context.Context, f explore.Finding, log io.Write
 			return setup.Finding(res, *same), nil
 		}
 	}
-	return f, fmt.Errorf("none of %d runs fails so there, so the bug is likely membershipd's: %w",
+	return f, fmt.Errorf("none of %d runs on nats-server fails in the same way, so the bug is likely in membershipd: %w",
 		maxVariations, export.ErrNotServer)
 }
 

@@ -14,7 +14,7 @@ func TestExtensionsMatchInAnyCase(t *testing.T) {
 	for _, c := range []struct{ name, content, want string }{
 		{"chaos.YAML", script, "the script:"},
 		{"chaos.Yml", script, "the script:"},
-		{"plan.JSON", "{", "is not one value of JSON"},
+		{"plan.JSON", "{", "is not a single JSON value"},
 	} {
 		path := filepath.Join(t.TempDir(), c.name)
 		if err := os.WriteFile(path, []byte(c.content), 0o600); err != nil {

@@ -44,8 +44,8 @@ type faultRow struct {
 func faultsCmd() *cobra.Command {
 	f := newOptions()
 	cmd := &cobra.Command{
-		Use: "faults", Short: "Go through the whole catalogue of faults on a real cluster, and print what was measured of " +
-			"each", Args: cobra.NoArgs,
+		Use: "faults", Short: "Inject every kind of fault into a real cluster and print its measured " +
+			"effect", Args: cobra.NoArgs,
 		Long: `faults runs the scenarios every-fault, noop-faults and fault-variants, the last on plain nats-server.
 It prints one row per fault from their record: was it measured in force, were other nodes affected,
 was it gone after healing, was the same fault caught when it was not injected, and how long injecting

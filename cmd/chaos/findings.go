@@ -134,7 +134,7 @@ func printNotTried(out io.Writer, notTried []string) {
 			more = fmt.Sprintf(", and %d more in %s", len(names)-shown, explore.SummaryFile)
 			names = names[:shown]
 		}
-		_, _ = fmt.Fprintf(out, "in no run: %s %s%s\n", kind, strings.Join(names, ", "), more)
+		_, _ = fmt.Fprintf(out, "not tried in any run: %s %s%s\n", kind, strings.Join(names, ", "), more)
 	}
 }
 
@@ -146,10 +146,10 @@ func printCounts(out io.Writer, s explore.Summary) {
 		skipped = append(skipped, fmt.Sprintf("%d %s", s.NotTaken[verb], verb))
 	}
 	if len(skipped) > 0 {
-		_, _ = fmt.Fprintln(out, "steps that were refused, or that no probe saw:", strings.Join(skipped, ", "))
+		_, _ = fmt.Fprintln(out, "steps that were refused or had no observed effect:", strings.Join(skipped, ", "))
 	}
 	for _, why := range slices.Sorted(maps.Keys(s.NotJudged)) {
-		_, _ = fmt.Fprintf(out, "not judged in %d runs: %s\n", s.NotJudged[why], why)
+		_, _ = fmt.Fprintf(out, "not checked in %d runs: %s\n", s.NotJudged[why], why)
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Failed)) {
 		_, _ = fmt.Fprintf(out, "failed in %d of %d runs: %s\n", s.Failed[name], s.Runs, name)
@@ -164,7 +164,8 @@ func printCounts(out io.Writer, s explore.Summary) {
 		}
 	}
 	for _, c := range s.Aside {
-		_, _ = fmt.Fprintf(out, "set aside in %d runs (baseline %s): %s\n", c.Runs, c.Baseline, cmp.Or(c.File, c.Name))
+		_, _ = fmt.Fprintf(out, "seen in %d runs but not counted as a finding (baseline %s): "+
+			"%s\n", c.Runs, c.Baseline, cmp.Or(c.File, c.Name))
 	}
 	printKnown(out, s.Known)
 	if s.Checkup {
@@ -196,7 +197,7 @@ func baselineSuffix(verdict string) string {
 
 // printOutcome prints the expected and the actual result of a finding's run.
 func printOutcome(out io.Writer, f explore.Finding) {
-	for _, line := range [][2]string{{"expected:", f.Promise}, {"came:", f.Detail}, {"known:", f.Known},
+	for _, line := range [][2]string{{"expected:", f.Promise}, {"actual:", f.Detail}, {"known:", f.Known},
 		{"repeats:", f.Repeats}} {
 		if line[1] != "" {
 			_, _ = fmt.Fprintf(printable(out), "%-9s %s\n", line[0], line[1])
@@ -237,7 +238,7 @@ func printFailures(out io.Writer, s explore.Setup, res explore.Result) {
 			printIndented(out, f.Evidence...)
 		}
 		for _, what := range res.Checkup.Missing {
-			_, _ = fmt.Fprintln(out, "check   not examined:", what)
+			_, _ = fmt.Fprintln(out, "check   not checked:", what)
 		}
 	}
 }

@@ -34,26 +34,27 @@ func gateCmd(claims gate.Catalogue) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "gate [--policy FILE] [--build FILE|DIGEST] DIR...",
 		Short: "Decide from proof bundles whether a build may be deployed",
-		Long: `Verifies the bundles of one run and applies a policy. The gate passes when every scenario that
-the run planned has passed, and the run included what the policy requires. It judges the
-recorded evidence again, by the claims of this program, not by those in the bundles. It also
-prints the costs that have changed, as the scenario cost has measured them.
+		Long: `Verifies the bundles of one run and applies a policy. The gate passes when every scenario that the
+run planned has passed, and the run included what the policy requires. It checks the recorded
+evidence again, using the claims built into this program instead of the claims in the bundles. It
+also prints any changes that the 'cost' scenario measured.
 
-Of a folder with several runs it judges the newest that planned what the policy requires. Any
-failure of the same binary in the folder's journal stops the gate, unless the judged run started
-later and passed that scenario, or the failure had another --sync, --file-system or --previous.
+If a folder has several runs, the gate checks the newest run that planned every required scenario.
+Any failure of the same binary in the folder's journal fails the gate, unless the checked run
+started later and passed that scenario, or the failed run used a different --sync, --file-system or
+--previous.
 
 With --key only bundles that one of the keys signed ('chaos sign') are accepted. With --sign and
 --statement a gate that passes writes a signed statement about the build. Hosts check it with
 'chaos admit' and need no proofs. --sign needs --key, because anyone can write an unsigned
 bundle.
 
-A bundle in an earlier format is judged by its own claims, and the gate names those of this
-program that it does not show. A verdict that this version cannot confirm counts only with --key.
+A bundle in an earlier format is checked against the claims that it contains, and the gate lists the
+current claims that it lacks. A verdict that this version cannot confirm counts only with --key.
 
 Exit code 0: the gate passes. 1: a scenario failed. 2: a bundle or the policy is invalid. 3:
 inconclusive: something that was planned or is required is missing, was not run, or could not be
-judged.`,
+checked.`,
 		Example: `  chaos gate proofs
   chaos gate --policy release.yaml --build bin/membershipd proofs
   chaos gate --baseline last-release proofs
@@ -75,8 +76,9 @@ judged.`,
 	fl.StringVar(&f.policy, "policy", "", "policy file, YAML or JSON (default: the built-in one)")
 	fl.StringVar(&f.build, "build", "", "binary that must have been tested, or its sha256:<hex>")
 	fl.StringVar(&f.buildOf, "build-of", "", "like --build, but builds this `system` now, as 'chaos run --sut' would")
-	fl.StringVar(&f.baseline, "baseline", "", "folder with earlier runs: a build that is slower does not pass")
-	fl.StringArrayVar(&f.keys, "key", nil, "public key that must have signed each bundle; more than once: any of them")
+	fl.StringVar(&f.baseline, "baseline", "", "folder with earlier runs; a build that is slower than those runs fails")
+	fl.StringArrayVar(&f.keys, "key", nil, "public key that must have signed each bundle; if repeated, any one of the "+
+		"keys is enough")
 	fl.StringVar(&f.sign, "sign", "", "secret key that signs a statement when the gate passes; needs --statement and "+
 		"--key")
 	fl.StringVar(&f.statement, "statement", "", "file for that statement")
@@ -207,7 +209,8 @@ func printDecision(w io.Writer, d gate.Decision, policy gate.Policy) error {
 		b.WriteString("\nto go on: " + reports.OneLine(command))
 	}
 	if policy.Build == "" && d.Outcome == gate.Passed {
-		b.WriteString("\nnote: this is about the binary below; --build compares it with the one you deploy")
+		b.WriteString("\nnote: this decision applies only to the binary below; use --build to check that it is the " +
+			"binary you deploy")
 	}
 	fmt.Fprintf(&b, "\ngate %s: policy %q, run %s, %d bundles, %s %s %s",
 		d.Outcome, d.Policy, d.Run, len(d.Bundles), d.Build.Kind, d.Build.Version, d.Build.Digest)

@@ -21,11 +21,12 @@ func changedCosts(rows []check.CostRow) string {
 		moved := r.Before != 0 && math.Abs(r.Now-r.Before) > (r.Limit-r.Before)/2 // rows for leaks have no Before
 		if moved || r.Now > r.Limit {
 			changed++
-			fmt.Fprintf(&b, "%-13s %s %s: %s, was %s, may be %s\n", "cost", r.Work, r.Figure, text.Number(r.Now),
+			fmt.Fprintf(&b, "%-13s %s %s: %s (was %s, limit %s)\n", "cost", r.Work, r.Figure, text.Number(r.Now),
 				text.Number(r.Before), text.Number(r.Limit))
 		}
 	}
-	fmt.Fprintf(&b, "%-13s %d of %d figures have changed; the report of the scenario cost has all\n", "cost", changed,
+	fmt.Fprintf(&b, "%-13s %d of %d measurements changed; the report of the 'cost' scenario lists them "+
+		"all\n", "cost", changed,
 		len(rows))
 	return b.String()
 }

@@ -19,9 +19,9 @@ func TestTheGateLeadsWithWhatDecides(t *testing.T) {
 			{Work: "leak", Figure: "goroutines", Now: 0.2, Limit: 0.25},
 		}}, gate.Policy{})
 	const want = `fail          b: lost
-cost          put syncs: 6, was 3, may be 4
-cost          put latency_us: 90, was 200, may be 400
-cost          2 of 4 figures have changed; the report of the scenario cost has all
+cost          put syncs: 6 (was 3, limit 4)
+cost          put latency_us: 90 (was 200, limit 400)
+cost          2 of 4 measurements changed; the report of the 'cost' scenario lists them all
 pass          a:`
 	if !strings.HasPrefix(out.String(), want) || err != nil {
 		t.Error(&out, err)

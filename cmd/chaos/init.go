@@ -33,13 +33,13 @@ func initCmd() *cobra.Command {
 	f := &initFlags{}
 	cmd := &cobra.Command{
 		Use: "init [FILE]", Short: "Write an experiment for your deployment and application", Args: cobra.MaximumNArgs(1),
-		Long: `init writes a file (default chaos.yaml) for 'chaos run', and says what it found and what not. It
-searches this folder for a Compose file with its applications, manifests of Kubernetes,
-configurations of nats-server, and files with streams, consumers and buckets.
+		Long: `init writes a file (default chaos.yaml) for 'chaos run', and reports what it did and did not find.
+It searches this folder for a Compose file with its applications, Kubernetes manifests, nats-server
+configurations, and files with streams, consumers and buckets.
 
 --from names another source: a folder, a file, - for standard input, or the URL of a running
-cluster, which is only read. Of several sources, the first with servers gives the cluster. The
-login is that of 'chaos check'; a password comes from $NATS_PASSWORD.
+cluster, which is only read. With several sources, the first one that has servers defines the
+cluster. The login flags are the same as for 'chaos check'; a password comes from $NATS_PASSWORD.
 
 Exit codes: 0 the file is written, 2 it is not.`,
 		Example: `  chaos init; chaos run chaos.yaml

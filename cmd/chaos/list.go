@@ -54,12 +54,12 @@ func listCmd() *cobra.Command {
 	var asJSON, steps, all, workloads bool
 	var seed uint64
 	cmd := &cobra.Command{
-		Use: "list", Short: "List scenarios, with --steps their plans; or list --faults or --workloads", Args: cobra.NoArgs,
-		Long: `list prints each scenario with its family, the runs that include it, the builds that it tests,
-about how long it takes, and which backends cannot run it. "default" scenarios are in every
-'chaos run' that names none. "nightly" ones need --full, or their name. A run on plain nats-server
-leaves out negative controls, and scenarios that test membershipd only. One on membershipd leaves
-out those that test nats-server only.`,
+		Use: "list", Short: "List the scenarios, faults or workloads", Args: cobra.NoArgs,
+		Long: `list prints each scenario with its family, the runs that include it, the builds that it tests, about
+how long it takes, and which backends cannot run it. "default" scenarios are in every 'chaos run'
+that names none. "nightly" scenarios run only with --full, or if you name them. A run on plain
+nats-server leaves out negative controls, and scenarios that test membershipd only. A run on
+membershipd leaves out scenarios that test nats-server only.`,
 		Example: "  chaos list\n  chaos list --steps --seed 7\n  chaos list --faults\n  chaos list --workloads",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if workloads {

@@ -100,17 +100,18 @@ func flagError(_ *cobra.Command, err error) error {
 func rootCmd() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "chaos",
-		Short: "Test NATS under faults and operations, and prove what it survives",
-		Long: `chaos starts NATS clusters in containers or on simulated machines, and breaks them on purpose.
-It records what every client saw, and writes a proof that anyone can check from that record.
+		Short: "Chaos-test NATS clusters and write verifiable proofs of the results",
+		Long: `chaos starts NATS clusters in containers or on simulated machines and injects faults into them. It
+records what every client saw, checks claims such as "no acknowledged write is lost", and writes a
+proof: a folder with the recording and the verdicts, which anyone can verify.
 
 Exit codes: 0 pass, 1 fail, 2 bad input or an invalid proof, 3 inconclusive or not run.`,
-		Example: `  chaos check nats://192.0.2.1:4222       what will hurt your own cluster; changes nothing
-  chaos init; chaos run chaos.yaml        what your configuration and streams survive
-  chaos run founding                      the main scenarios, on membershipd
-  chaos run node-kill --seed 7            one scenario, see 'chaos list'
-  chaos run --sut nats-server@v2.15.3     the default scenarios on plain nats-server
-  chaos verify proofs/node-kill           check a proof again`,
+		Example: `  chaos check nats://192.0.2.1:4222       find problems in your cluster (read-only)
+  chaos init; chaos run chaos.yaml        test your own configuration and streams
+  chaos run founding                      run the core scenarios on membershipd
+  chaos run node-kill --seed 7            run one scenario (see 'chaos list')
+  chaos run --sut nats-server@v2.15.3     run the default scenarios on nats-server
+  chaos verify proofs/node-kill           verify a proof`,
 		SilenceUsage: true, SilenceErrors: true, DisableSuggestions: true,
 		PersistentPreRunE: checkFlagLimits,
 	}

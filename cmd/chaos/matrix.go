@@ -32,7 +32,7 @@ func matrixCmd() *cobra.Command {
 	var suts string
 	var list bool
 	cmd := &cobra.Command{
-		Use: "matrix [SCENARIO...]", Short: "Run scenarios on several systems under test and draw the table",
+		Use: "matrix [SCENARIO...]", Short: "Run scenarios on several builds and show the results as a table",
 		ValidArgsFunction: completeScenarios,
 		Long: `matrix runs the chosen scenarios on each system under test, one after the other, with proofs in
 OUT/SUT/, and draws scenarios against systems. OUT/` + reports.MatrixHTML + ` is the same as a page to publish.

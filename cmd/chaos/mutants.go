@@ -58,8 +58,8 @@ Exit codes: 0 all caught and the clean build passes, 1 a bug was missed or the c
 	fl.Uint64Var(&f.Seed, "seed", 1, "seed of victims, orders and times")
 	fl.StringVar(&f.Out, "out", "proofs/track-record", "folder for the table and the bundles")
 	fl.IntVar(&f.Procs, "procs", 3, "clusters at once")
-	fl.StringVar(&f.Backend, "backend", "auto", "docker, simulation, process, or auto: docker where an "+
-		"engine answers, else simulation")
+	fl.StringVar(&f.Backend, "backend", "auto", "docker, simulation, process, or auto: docker if it is available, "+
+		"otherwise simulation")
 	fl.BoolVar(&f.JSON, "json", false, "print JSON lines")
 	fl.IntVar(&runs, "explore", 0, "search with up to this `number` of random simulated runs instead of the scenarios")
 	cmd.MarkFlagsMutuallyExclusive("explore", "backend")

@@ -62,15 +62,16 @@ func nightlyCmd() *cobra.Command {
 	var report, printPlan bool
 	cmd := &cobra.Command{
 		Use: "nightly", Short: "Run the nightly matrix, and compare it with the expected results", Args: cobra.NoArgs,
-		Long: `nightly runs every scenario on membershipd, and the default ones on membershipd with its oldest
-server and on releases of nats-server. Then it verifies all bundles, applies the deploy gate, and
-draws OUT/` + reports.MatrixHTML + `. Keep OUT/` +
-			nightly.HistoryFile + ` from night to night: the page then shows what is new.
+		Long: `nightly runs every scenario on membershipd, and the default scenarios on membershipd with its oldest
+supported server and on releases of nats-server. Then it verifies all bundles, applies the deploy
+gate, and draws OUT/` + reports.MatrixHTML + `. Keep OUT/` +
+			nightly.HistoryFile + ` between runs: the page then shows what is new.
 The first shard also runs 'chaos compare': failover must not be slower than that of the baseline.
 
-With --explore it also searches for failures of membershipd that the baseline lacks. A green night then
-admits the build as the next baseline. The first baseline is the last release. Where git lacks
-the baseline, the night takes it from OUT/` + nightly.SourceFile + `, or says in its first lines what stands in.
+With --explore it also searches for failures of membershipd that the baseline does not have. If the
+run passes, the build becomes the next baseline. The first baseline is the last release. If the
+baseline is not in git, it is built from OUT/` + nightly.SourceFile + `; failing that, the first lines
+of output name its replacement.
 
 With --shard it runs one part, into OUT/shards. --report does the rest when all parts are there.
 
@@ -78,8 +79,8 @@ Exit code 0: every result is the expected one. 1: one is not. 2: bad input, or s
 one run. 3: a scenario or the exploration is inconclusive, or a scenario was not run although the
 plan does not skip it.`,
 		Example: `  chaos nightly
-  chaos nightly --explore 1h              compare with the last build that a night admitted
-  chaos nightly --resume                  go on after Ctrl-C or a kill
+  chaos nightly --explore 1h              compare with the last admitted build
+  chaos nightly --resume                  continue after Ctrl-C or a kill
   chaos nightly --seed 7 --shard 2/3      on one of three machines
   chaos nightly --report                  with all three in proofs-nightly/shards
   chaos nightly --print-plan > plan.yaml  edit it, and give it to --plan`,
@@ -116,18 +117,18 @@ plan does not skip it.`,
 		},
 	}
 	fl := cmd.Flags()
-	fl.StringVar(&n.opts.Out, "out", "proofs-nightly", "folder of the night; it keeps the bundles of earlier ones")
+	fl.StringVar(&n.opts.Out, "out", "proofs-nightly", "output folder; it keeps the bundles of earlier runs")
 	fl.Uint64Var(&n.opts.Seed, "seed", 0, "seed of all runs, the same for all shards (default a new one)")
 	fl.StringVar(&n.opts.Shard, "shard", "", "run only this part, such as 2/3")
-	fl.IntVar(&n.opts.Procs, "procs", runner.MachineProcs(), "most clusters at once")
+	fl.IntVar(&n.opts.Procs, "procs", runner.MachineProcs(), "maximum number of clusters to run in parallel")
 	fl.StringVar(&n.opts.Backend, "backend", "docker", "where the clusters run, as for 'chaos run'")
 	fl.BoolVar(&n.opts.JSON, "json", false, "print progress and the result as JSON lines")
 	fl.StringVar(&n.planFile, "plan", "", "`file` with builds and their expected results, up to 1 MiB")
 	fl.StringVar(&n.policyFile, "policy", "", "`file` with the policy of the gate (default: the built-in one)")
 	fl.BoolVar(&printPlan, "print-plan", false, "print the built-in plan and exit")
-	fl.BoolVar(&report, "report", false, "run nothing: join the shards in OUT/shards, and judge them")
+	fl.BoolVar(&report, "report", false, "run nothing: merge the shards in OUT/shards, and check the results")
 	fl.Var(spelling.Flag(&n.exploreDuration, 0), "explore", "`duration` of the search against the baseline, in each shard")
-	fl.BoolVar(&n.resume, "resume", false, "go on with the night in --out, by its plan and seed; a failure stays")
+	fl.BoolVar(&n.resume, "resume", false, "continue the run in --out with its plan and seed; failures are kept")
 	cmd.MarkFlagsMutuallyExclusive("report", "resume")
 	cmd.MarkFlagsMutuallyExclusive("report", "explore")
 	cmd.MarkFlagsMutuallyExclusive("report", "shard")

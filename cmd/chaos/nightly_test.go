@@ -46,7 +46,7 @@ func TestNights(t *testing.T) {
 	night(known, "--report", exitUsage)
 	night(known, "--shard 1/2", exitUsage)
 	night(plan, "--seed 1 --shard 1/2", exitFail)
-	night(known, "--report", exitUsage, "1 of 2 proofs are missing", "no earlier night")
+	night(known, "--report", exitUsage, "1 of 2 proofs are missing", "no earlier nightly run")
 
 	more := known + "  also: [threads, disk-full]\n"
 	skips := more + "  gate: true\n  skip_on: {" + thisPlatform + ": [threads, disk-full]}\n"
@@ -65,7 +65,7 @@ func TestNights(t *testing.T) {
 	}
 	night(skips, "--report", exitOK, "NOT RUN", "plan skips it on "+thisPlatform, "gate is not applied")
 	night(more+"  skip_on: {plan9/*: [threads, disk-full]}\n", "--report", exitInconclusive, "2 of 4 proofs are missing")
-	night(known, "--report", exitOK, "FAIL, known", "1 earlier night", ">NEW<",
+	night(known, "--report", exitOK, "FAIL, known", "1 earlier run", ">NEW<",
 		"dataplane-kill on nats-server 2.15.3: PASS; was not in the matrix")
 	night(plan, "--report", exitFail, "never-ready-alone failed")
 	night(known+"  gate: true\n", "--report", exitInconclusive, "gate: inconclusive") // it takes no simulation

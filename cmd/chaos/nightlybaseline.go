@@ -101,9 +101,9 @@ func (n *nightlyRun) admit(record *nightly.History, m reports.Matrix, explored s
 	stays := "the baseline stays " + record.Baseline() + ": "
 	switch {
 	case len(m.Night.Problems) > 0:
-		return stays + "the night is red", nil
+		return stays + "the nightly run failed", nil
 	case explored == "":
-		return stays + "the night ran without --explore", nil
+		return stays + "the nightly run did not use --explore", nil
 	case !gated:
 		return stays + "the deploy gate was not applied to " + explored, nil
 	case strings.HasSuffix(build.Commit, "-dirty"):

@@ -35,7 +35,7 @@ func (n *nightlyRun) compareColumns(results reports.Matrix) (tables []reports.Be
 
 // printComparison prints a table from compareColumns. It marks the regressions that the plan accepts.
 func printComparison(w io.Writer, table reports.Beside) {
-	_, _ = fmt.Fprintf(w, "\nWhat each fault costs an application: %s / %s\n", table.Build, table.Other)
+	_, _ = fmt.Fprintf(w, "\nImpact of each fault on an application: %s / %s\n", table.Build, table.Other)
 	tw := tabwriter.NewWriter(w, 0, 2, 2, ' ', 0)
 	_, _ = fmt.Fprintln(tw, "scenario\tfault\t"+strings.Join(table.Figures, "\t"))
 	notes := []string{table.Rule} // Rule says when a figure counts as worse
@@ -47,12 +47,12 @@ func printComparison(w io.Writer, table reports.Beside) {
 			case pair.Worse:
 				_, _ = fmt.Fprint(tw, " WORSE")
 			case pair.Traded: // a regression that the plan accepts
-				_, _ = fmt.Fprint(tw, " trade")
+				_, _ = fmt.Fprint(tw, " accepted")
 			}
 		}
 		_, _ = fmt.Fprintln(tw)
 		for _, trade := range row.Trades {
-			if note := "Trade at " + row.Fault + ", " + trade; !slices.Contains(notes, note) {
+			if note := "Accepted regression at " + row.Fault + ", " + trade; !slices.Contains(notes, note) {
 				notes = append(notes, note)
 			}
 		}

@@ -16,7 +16,7 @@ func (n *nightlyRun) removeExploration(dir string) error {
 	for _, entry := range entries {
 		if file := filepath.Join(dir, entry.Name()); hasExtension(file, ".json") && explore.IsFinding(file) {
 			if err := n.keepFinding(file); err != nil {
-				return fmt.Errorf("keep an earlier finding: %w; move it away to go on", err)
+				return fmt.Errorf("keep an earlier finding: %w; move the file elsewhere to continue", err)
 			}
 		}
 	}

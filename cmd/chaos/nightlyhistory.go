@@ -19,10 +19,10 @@ import (
 // Earlier builds are compiled from git, and a CI checkout often lacks their commits. The policy of the deploy gate,
 // which decides whether a build may be released, says whether the run may go on without them.
 
-const noBaselineWarning = "The search compares the build with itself, so only losses are findings."
+const noBaselineWarning = "The search compares the build with itself, so only data loss counts as a finding."
 
 var errBaselineRequired = reports.StatusInconclusive.Errorf(
-	"the policy has require_night_baseline, so the night must --explore against an earlier build")
+	"the policy has require_night_baseline, so the nightly run must use --explore against an earlier build")
 
 // checkHistory returns an error if the plan or the policy needs a commit that is missing from the git history, as
 // in a shallow clone. It runs before the first scenario, so that the run fails early.
@@ -73,7 +73,7 @@ func (n *nightlyRun) chooseBaseline(ctx context.Context, scratch string) error {
 	sourceFile := filepath.Join(n.opts.Out, nightly.SourceFile)
 	switch found, err := nightly.UnpackSource(sourceFile, n.baseline, scratch); {
 	case err != nil:
-		return fmt.Errorf("read %s: %w; move it away to go on without it", sourceFile, err)
+		return fmt.Errorf("read %s: %w; move the file elsewhere to continue without it", sourceFile, err)
 	case found:
 		n.baselineSource = scratch
 		return nil
@@ -81,7 +81,7 @@ func (n *nightlyRun) chooseBaseline(ctx context.Context, scratch string) error {
 	n.warn(fmt.Sprintf("NO BASELINE  %v", historyErr))
 	if program.CheckHistory(ctx, program.LastRelease, program.Options{}) == nil {
 		n.baseline = program.LastRelease
-		n.warn("The last release takes its place.")
+		n.warn("The last release is used as the baseline instead.")
 		return nil
 	}
 	if err := n.requireBaseline(); err != nil {
@@ -91,7 +91,8 @@ func (n *nightlyRun) chooseBaseline(ctx context.Context, scratch string) error {
 	if n.exploreDuration == 0 {
 		return nil
 	}
-	n.warn(noBaselineWarning + " A green night makes it the baseline: keep " + nightly.HistoryFile + " and " +
+	n.warn(noBaselineWarning + " If this nightly run passes, the build becomes the baseline. For that, " +
+		"keep " + nightly.HistoryFile + " and " +
 		nightly.SourceFile + ".")
 	return nil
 }

@@ -43,7 +43,8 @@ func (n *nightlyRun) printWillNotRun(ctx context.Context) {
 		_, _ = fmt.Fprintf(n.textOutput(), "CANNOT RUN  %s: %s\n", strings.Join(cannotRun[why], ", "), why)
 	}
 	if len(cannotRun) > 0 {
-		_, _ = fmt.Fprintln(n.textOutput(), "That makes the night red. Set this machine up, or list them in the plan's skip_on.")
+		_, _ = fmt.Fprintln(n.textOutput(), "The nightly run cannot pass. Install what these scenarios need, or list them "+
+			"under skip_on in the plan.")
 	}
 }
 

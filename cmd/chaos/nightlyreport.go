@@ -141,7 +141,7 @@ func (n *nightlyRun) publish(matrix reports.Matrix, tonight nightly.Night, explo
 		return err
 	}
 	if err := errors.Join(os.WriteFile(pageFile, page, 0o644), record.Write(recordFile)); err != nil {
-		return fmt.Errorf("write the report of the night: %w", err)
+		return fmt.Errorf("write the nightly report: %w", err)
 	}
 	if n.opts.JSON {
 		return json.NewEncoder(n.out).Encode(struct {

@@ -37,16 +37,16 @@ func (n *nightlyRun) resolveShardDir() (err error) {
 func (n *nightlyRun) restoreProgress(flags *pflag.FlagSet) (err error) {
 	switch n.progress, err = nightly.ReadProgress(n.dir); {
 	case errors.Is(err, fs.ErrNotExist):
-		return fmt.Errorf("%s has no night to go on with; start one without --resume, or name its --shard", n.dir)
+		return fmt.Errorf("%s has no nightly run to resume; start one without --resume, or name its --shard", n.dir)
 	case err != nil:
 		return err
 	case n.progress.Harness != runner.Harness(n.opts.Version).Digest:
-		return errors.New("the night began with another chaos; start a new night without --resume")
+		return errors.New("the nightly run was started by a different build of chaos; start a new run without --resume")
 	}
 	for name, given := range n.resumeFlagValues(n.opts.Seed) {
 		saved := n.progress.Flags[name]
 		if flags.Changed(name) && given != saved {
-			return fmt.Errorf("the night has --%s %q, not %q; leave that out, or start a new night", name, saved, given)
+			return fmt.Errorf("the run started with --%s %q, not %q; omit the flag, or start a new run", name, saved, given)
 		}
 		if err := flags.Set(name, saved); err != nil {
 			return err
@@ -131,5 +131,5 @@ func (n *nightlyRun) printResumeCommand() {
 	if n.opts.Shard != "" {
 		command += " --shard " + n.shard.String()
 	}
-	n.warn("to go on with the night, add RESUME=1 to 'make nightly', or else: " + command)
+	n.warn("to resume, add RESUME=1 to 'make nightly', or run: " + command)
 }

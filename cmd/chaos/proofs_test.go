@@ -132,7 +132,7 @@ func TestProofCommands(t *testing.T) {
 		"gate empty folder": {gateCmd(testClaims), []string{"--policy", policy("good"), t.TempDir()}, exitUsage,
 			"no proof bundle"},
 		"gate other build": {gateCmd(testClaims), []string{"--policy", policy("good"), "--build",
-			filepath.Join(good, "proof.json"), good}, exitInconclusive, "It tested the binary"},
+			filepath.Join(good, "proof.json"), good}, exitInconclusive, "The run tested the binary"},
 		"gate no build": {gateCmd(testClaims), []string{"--policy", policy("good"), "--build", filepath.Join(out, "none"),
 			good}, exitUsage, "read the build"},
 		"print policy":   {gateCmd(testClaims), []string{"--print-policy"}, exitOK, "noop-faults"},

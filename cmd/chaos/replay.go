@@ -25,10 +25,12 @@ func replayCmd() *cobra.Command {
 	var runs int
 	var check bool
 	cmd := &cobra.Command{
-		Use: "replay FINDING", Short: "Repeat the run of a finding exactly, with logs and a report", Args: cobra.ExactArgs(1),
-		Long: `replay repeats the run of a finding of 'chaos explore'. Another chaos, build or Go release
-makes another run. If that does not fail in the same way, replay tries the same faults with other
-random events, up to 40 times, and says which run it shows. --runs counts how many such runs fail.
+		Use: "replay FINDING", Short: "Reproduce a finding of 'chaos explore', with logs and a " +
+			"report", Args: cobra.ExactArgs(1),
+		Long: `replay repeats the run of a finding of 'chaos explore'. With a different version of chaos, of the
+build or of Go, the run differs. If it does not fail in the same way, replay tries the same faults
+with other random events, up to 40 times, and says which run it shows. --runs counts how many such
+runs fail.
 
 Exit codes: 0 it fails again with the same cause, 3 it does not.`,
 		Example: `  chaos replay findings/stream-intact-acked-missing.json --log nodes.log --out proofs

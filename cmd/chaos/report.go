@@ -12,12 +12,12 @@ import (
 func reportCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "report DIR",
-		Short: "Draw the HTML report of a proof bundle again, and print its path",
-		Long: `Draws report.html again from the bundle's own evidence, in the layout of this version. The
-bundle must be valid. No verdict changes. If a new report would void the signature of the
-bundle, it is written beside the bundle, as DIR.report.html.
+		Short: "Regenerate a proof bundle's HTML report and print its path",
+		Long: `Regenerates report.html from the bundle's own evidence, in the layout of this version. The bundle
+must be valid. No verdict changes. If a new report would void the signature of the bundle, it is
+written beside the bundle, as DIR.report.html.
 
-Exit code 0: drawn. 2: the bundle is not valid, or is missing.`,
+Exit code 0: the report was written. 2: the bundle is not valid, or is missing.`,
 		Example: "  chaos report proofs/node-kill",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			stopOnSignal()

@@ -16,27 +16,29 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-const fileSystemUsage = "of disks that can fail: journaled (default), or posix, where a name lasts only after an " +
-	"fsync of its directory"
+const fileSystemUsage = "of the file system model for disk faults: journaled (default), or posix, where a " +
+	"directory entry is durable only after an fsync of the directory"
 
 func runCmd() *cobra.Command {
 	f, file, server, resume := newOptions(), "", "", false
 	cmd := &cobra.Command{
 		Use: "run [SCENARIO... | FILE]", Short: "Run scenarios on fresh clusters and write their proofs",
 		ValidArgsFunction: completeScenarios,
-		Long: `run builds the system under test, starts a cluster of three for each scenario,
-breaks it, records, judges, and writes one proof bundle per scenario and an
-index over them. It exits 0 only when every claim passed and every negative
-control fired. While it runs no other run may write to --out.
+		Long: `run builds the system under test, starts a three-node cluster for each scenario,
+injects faults, and checks the claims against what the clients saw. It writes
+one proof bundle per scenario, and an index page. It exits 0 only if every claim
+passed and every negative control failed as expected. Only one run at a time may
+write to --out.
 
-Where Docker answers, a node is a pod of three containers. Elsewhere it is a
-simulated machine: everything runs in this process, in virtual time, and one
-seed gives one run. --backend chooses otherwise; child processes on 127.0.0.1
-are the third choice. The first line says which it is, and what is left out.
+If Docker is available, each node is a pod of three containers. Otherwise the
+nodes are simulated: they run in this process, in virtual time, and the same
+seed always gives the same run. --backend overrides that choice, and can also
+select child processes on 127.0.0.1. The first line of output names the backend
+and what it cannot run.
 
-A scenario is named by its own name or by its family, see 'chaos list'. Any
-other label of the Ginkgo suite works too: "founding" is the six families that
-make a quick first run, and "nightly" is what a run without a name leaves out.
+Select scenarios by name or by family (see 'chaos list'), or by any other label
+of the Ginkgo suite. "founding" selects the core scenarios, which make a quick
+first run. "nightly" selects the scenarios that a default run skips.
 
 A FILE that ends in .yaml or .json is an experiment (see 'chaos init'), a plan
 as --dry-run --json prints it, or a finding of 'chaos explore'. --server
@@ -45,7 +47,7 @@ replaces its server.`,
   chaos run
   chaos run node-kill --seed 7
   chaos run --fail-fast
-  chaos run --resume                      go on after Ctrl-C or a kill
+  chaos run --resume                      resume after Ctrl-C or a kill
   chaos run lone-node quorum-loss --procs 2
   chaos run --sut nats-server@v2.15.3 --out proofs-plain
   chaos run regressions --regressions ours  the fixed bugs, and your own
@@ -88,7 +90,7 @@ replaces its server.`,
 	cmd.Flags().StringVar(&f.Regressions, "regressions", "",
 		"`folder` of your own findings and experiments; they run after the scenarios, on the same build")
 	cmd.Flags().BoolVar(&resume, "resume", false,
-		"go on with the newest run in --out, or with that of --run-id; a failure stays")
+		"resume the newest run in --out, or the run given by --run-id; failures are kept")
 	cmd.Flags().BoolVar(&f.FailFast, "fail-fast", false, "interrupt the run when a scenario fails")
 	cmd.Flags().StringVarP(&file, "file", "f", "", "run this experiment, plan or finding, whatever the name of its file")
 	cmd.Flags().StringVar(&server, "server", "", "run the file on this server instead of its own, such as v2.15.3")
@@ -133,17 +135,18 @@ func addRunFlags(cmd *cobra.Command, f *runner.Options) {
 			"a program of that name, or a folder with the source of one")
 	fl.Uint64Var(&f.Seed, "seed", 0, "seed of targets, schedules and payloads (default a new one, which is printed)")
 	fl.StringVar(&f.Out, "out", "proofs",
-		"folder for the bundles, of one run at a time; those that it replaces move to .runs below it")
+		"folder for the proof bundles; bundles of earlier runs move to its subfolder .runs")
 	fl.IntVar(&f.Procs, "procs", runner.MachineProcs(),
-		"most clusters at once; they also queue for the cores, unless UNIBUS_CHAOS_QUEUE is off or a number of clusters")
+		"maximum number of clusters to run in parallel; clusters also wait for free CPU, unless UNIBUS_CHAOS_QUEUE is "+
+			"off or a number of clusters")
 	fl.BoolVar(&f.Full, "full", false,
-		"the whole product of cases where the default is a sample, and the nightly scenarios where none is named")
+		"run every combination of cases instead of a sample; if no scenario is named, also run the nightly scenarios")
 	fl.StringVar(&f.Backend, "backend", "auto",
-		"docker, simulation, process, or auto: docker where an engine answers, else simulation")
+		"docker, simulation, process, or auto: docker if it is available, otherwise simulation")
 	fl.StringVar(&f.Sync, "sync", "", "sync policy of JetStream: always (default) or an interval such as 2m")
 	fl.Var(&f.FileSystem, "file-system", fileSystemUsage)
 	fl.BoolVar(&f.Claims, "claims", false,
-		"print every claim, also where many scenarios were run")
+		"print every claim, even if many scenarios ran")
 	fl.BoolVar(&f.JSON, "json", false, "progress and result as JSON lines on standard output")
 	addRandomFaults(fl, f)
 	fl.StringVar(&f.Previous, "previous", "",

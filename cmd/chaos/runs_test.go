@@ -150,7 +150,7 @@ func TestTheGateChoosesARun(t *testing.T) {
 		code int
 		says string
 	}{
-		"ab b":    {exitOK, "The run r1 is judged"},
+		"ab b":    {exitOK, "The gate checked run r1"},
 		"ab a b":  {exitOK, "run r1, 2 bundles"},
 		"a b":     {exitInconclusive, "require a"},
 		"aB b":    {exitFail, "run r1"},
@@ -158,8 +158,8 @@ func TestTheGateChoosesARun(t *testing.T) {
 		"ab B b":  {exitFail, "This binary has failed b"},
 		"aB ab":   {exitOK, "failed b in an earlier run"},
 		"ab B ab": {exitOK, "failed b in an earlier run"},
-		"ab C":    {exitFail, "The judged run lacks that scenario"},
-		"C ab":    {exitFail, "The judged run lacks that scenario"},
+		"ab C":    {exitFail, "The checked run does not include that scenario"},
+		"C ab":    {exitFail, "The checked run does not include that scenario"},
 		"C abc":   {exitOK, "failed c in an earlier run"},
 	} {
 		for _, withoutJournal := range []bool{false, true} {
@@ -194,7 +194,7 @@ func TestTheGateNeverFallsBack(t *testing.T) {
 	f := newProofsFolder(t)
 	f.run("ab")
 	f.begin("") // a night
-	f.gate(exitInconclusive, "No bundle")
+	f.gate(exitInconclusive, "no valid bundle")
 	killed, _ := f.begin("ab")
 	f.play(killed, "a")
 	write(t, "", f.dir, "b", reports.HistoryFile)
@@ -223,7 +223,7 @@ func TestResumingIsNoRetry(t *testing.T) {
 	f.play(run, "c", inconclusive, func(ev *reports.Evidence) { ev.Repeats = first.EvidenceDigest })
 	f.play(run, "e", interrupted)
 	f.reopen(0, "eg")
-	f.gate(exitFail, "The repeat of c counts")
+	f.gate(exitFail, "The rerun of c counts")
 }
 
 func TestAFolderWithoutRecordsKeepsItsRun(t *testing.T) {
@@ -294,7 +294,7 @@ func TestARemovedRunStillHidesOlderOnes(t *testing.T) {
 	for range 22 {
 		f.run("b")
 	}
-	f.gate(exitInconclusive, "The run r2 is judged")
+	f.gate(exitInconclusive, "The gate checked run r2")
 }
 
 func TestLargeRunsAreRemovedSooner(t *testing.T) {
@@ -319,7 +319,7 @@ func TestALaterLossCannotHide(t *testing.T) {
 	write(t, "{", f.dir, ".runs", "2", "b", reports.EvidenceFile)
 	f.gate(exitFail, "This binary has failed b")
 	f.must(os.Remove(filepath.Join(f.dir, reports.JournalFile)))
-	f.gate(exitUsage, "may hold a failure")
+	f.gate(exitUsage, "may contain a failure")
 }
 
 func TestTheGateJudgesEvidenceThatAKillLeftSealed(t *testing.T) {

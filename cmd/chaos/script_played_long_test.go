@@ -47,7 +47,7 @@ func TestAStepHappensAsWrittenOrTheRunIsInconclusive(t *testing.T) {
 		"the probe does not see a fault": {single + killFirst + "- clock-forward: {target: n1, for: 0s}" + heal,
 			exitInconclusive, "line 5, clock-forward"},
 		"an action has nothing to do": {onThird + "- move-stream: {target: S, tags: [safe]}",
-			exitInconclusive, "its goal held already"},
+			exitInconclusive, "already in the requested state"},
 		"no convergence during a fault": {single + killFirst + "- converge" + heal, exitInconclusive, "cannot converge"},
 		"each restore is complete": {"streams: [{name: S, subjects: [s]}]\nscript:\n- publish: s\n- backup-stream: S\n" +
 			restore + restore + restore + restore + "- {info: S, want: {messages: 1, within: 10s}}", exitOK, "PASS as-wanted"},

@@ -18,7 +18,7 @@ func shrinkCmd() *cobra.Command {
 	f := newOptions()
 	var tries int
 	cmd := &cobra.Command{
-		Use: "shrink [FILE | FOLDER]", Short: "Make a failing finding, experiment or random plan smaller",
+		Use: "shrink [FILE | FOLDER]", Short: "Reduce a failing run to the steps that cause the failure",
 		Args: cobra.MaximumNArgs(1),
 		Long: `shrink repeats a failing plan with fewer and simpler steps, until every step that is left is
 needed for the failure.
@@ -55,6 +55,6 @@ Exit codes: 0 a smallest plan was found, 3 the whole plan passed, so there is no
 		},
 	}
 	addRunFlags(cmd, f)
-	cmd.Flags().IntVar(&tries, "tries", 2, "runs of a plan that all must pass before it counts as not failing")
+	cmd.Flags().IntVar(&tries, "tries", 2, "number of runs that a plan must pass to count as passing")
 	return cmd
 }

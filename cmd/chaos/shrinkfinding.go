@@ -120,7 +120,7 @@ func shrinkFile(ctx context.Context, path string, out io.Writer) (small explore.
 	printFinding(out, small)
 	printOutcome(out, small)
 	if !small.IsScript() && err == nil {
-		_, _ = fmt.Fprintln(out, "it is no script: recorded requests alone do not repeat it, so it keeps its seeds")
+		_, _ = fmt.Fprintln(out, "not reduced to a script: the recorded requests do not reproduce it, so it keeps its seeds")
 	}
 	return small, err
 }

@@ -12,7 +12,7 @@ func soakCmd() *cobra.Command {
 	f := newOptions()
 	rounds := 0
 	cmd := &cobra.Command{
-		Use: "soak [SCENARIO...]", Short: "Run random faults on new clusters, again and again: every failure is a bug",
+		Use: "soak [SCENARIO...]", Short: "Run many rounds of random faults, each on a new cluster",
 		ValidArgsFunction: completeScenarios,
 		Long: `soak runs random faults (or the given scenarios) with one seed after the other, --procs rounds
 at a time, each in a process of its own. It keeps the bundles of rounds that do not pass, and

@@ -15,7 +15,7 @@ func sweepCmd() *cobra.Command {
 	var opts docker.SweepOptions
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "sweep", Short: "Remove containers, networks, volumes and folders that dead runs left", Args: cobra.NoArgs,
+		Use: "sweep", Short: "Remove containers, networks, volumes and folders left by killed runs", Args: cobra.NoArgs,
 		Long: `sweep removes what carries this project's label and whose harness process is dead. What a living
 run uses is never touched. Every run does this by itself before it starts.`,
 		Example: "  chaos sweep\n  chaos sweep --images      the cached images too",

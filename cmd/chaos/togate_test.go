@@ -41,6 +41,6 @@ func TestAScenarioOnContainersPassesTheGate(t *testing.T) {
 		t.Fatal(err)
 	}
 	chaos(exitOK, "gate pass", "gate", "--policy", policy, "--build", daemon.Path, proofs)
-	chaos(exitInconclusive, "It tested the binary", "gate", "--policy", policy, "--build", binary(t), proofs)
+	chaos(exitInconclusive, "The run tested the binary", "gate", "--policy", policy, "--build", binary(t), proofs)
 	chaos(exitInconclusive, "require cold-start", "gate", proofs)
 }

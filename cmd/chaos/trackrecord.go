@@ -20,7 +20,7 @@ func trackRecordCmd() *cobra.Command {
 	f := &trackrecord.Options{Options: *newOptions()}
 	list, bench := false, benchmarkFlags{}
 	cmd := &cobra.Command{
-		Use: "track-record", Short: "Catch published bugs of nats-server again, and show that the fixed releases are clean",
+		Use: "track-record", Short: "Reproduce published nats-server bugs, and check that the fixed releases pass",
 		Args: cobra.NoArgs,
 		Long: `track-record runs, for each bug, a scenario against the release that has it and the same against
 one that has not. It writes the results to OUT/track-record.md and OUT/track-record.json. Rows

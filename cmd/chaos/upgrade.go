@@ -30,7 +30,7 @@ func upgradeCmd() *cobra.Command {
 	f := &upgradeFlags{Options: *newOptions()}
 	cmd := &cobra.Command{
 		Use: "upgrade --from VERSION --to VERSION", Args: cobra.NoArgs,
-		Short: "Test a rolling upgrade of nats-server and the way back, on a copy of your store",
+		Short: "Test a rolling upgrade and downgrade of nats-server on a copy of your store",
 		Long: `upgrade starts a cluster of nats-server as child processes, upgrades node after node while clients
 use it, and then downgrades node after node. No acknowledged write may be lost, writes must go on,
 and all replicas must agree.
@@ -39,8 +39,8 @@ With --store the cluster begins with a copy of your own store, and everything in
 there. Your files are only read. Give the store of one server, or of each, stopped or from a
 backup. --servers names the servers that wrote it, because Raft knows them by name.
 
-nats-server supports a downgrade by one patch release. What happens in any other one is reported
-and does not change the result.
+nats-server supports a downgrade by one patch release. The outcome of any other downgrade is
+reported, but does not affect the result.
 
 Exit codes: 0 pass, 1 fail, 2 bad input, 3 inconclusive.`,
 		Example: `  chaos upgrade --from v2.10.26 --to v2.15.3

@@ -21,15 +21,16 @@ func verifyCmd() *cobra.Command {
 	var keys []string
 	cmd := &cobra.Command{
 		Use:   "verify DIR...",
-		Short: "Verify proof bundles: check every digest and judge the recorded history again",
+		Short: "Verify proof bundles against their digests and recorded histories",
 		Long: `Verifies each bundle, or each bundle directly below DIR: no file is missing, extra or changed, and
-judging the recorded history again gives the same verdicts. With --key one of the keys must have
+checking the recorded history again gives the same verdicts. With --key one of the keys must have
 signed each bundle ('chaos sign').
 
 Bundles in the formats of earlier versions are read too. Where this version cannot confirm the
 verdict of a claim, it shows the recorded one, and says so.
 
-A valid proof may be the proof of a failure. 'chaos gate' decides whether it is good enough.
+A proof of a failed run can be valid too. Use 'chaos gate' to decide whether a build may be
+deployed.
 
 Exit code 0: all are valid. 2: at least one is not, or is missing.`,
 		Example: "  chaos verify proofs/node-kill\n  chaos verify --json proofs\n  chaos verify --key proof.key.pub " +
@@ -50,8 +51,8 @@ Exit code 0: all are valid. 2: at least one is not, or is missing.`,
 		},
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON document")
-	cmd.Flags().StringArrayVar(&keys, "key", nil, "public key that must have signed each bundle; more than once: any "+
-		"of them")
+	cmd.Flags().StringArrayVar(&keys, "key", nil, "public key that must have signed each bundle; if repeated, any one "+
+		"of the keys is enough")
 	return cmd
 }
 

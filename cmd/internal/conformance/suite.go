@@ -97,7 +97,7 @@ func (w workspace) buildTests(ctx context.Context) (version string, tests []test
 	}
 	version, source, _ := strings.Cut(found, " ")
 	if err := w.writeModule(source); err != nil {
-		return "", nil, fmt.Errorf("the wiring does not fit nats.go %s: %w", version, err)
+		return "", nil, fmt.Errorf("cannot patch nats.go %s: %w", version, err)
 	}
 	for _, s := range suites {
 		program := w.programPath(s.name + ".test")
@@ -184,7 +184,7 @@ func keepOnly(dir string, patterns []string) error {
 	for _, pattern := range patterns {
 		kept, _ := fs.Glob(os.DirFS(dir), pattern+"_test.go")
 		if len(kept) == 0 {
-			return fmt.Errorf("%s_test.go is gone", pattern)
+			return fmt.Errorf("no file matches %s_test.go", pattern)
 		}
 		others = slices.DeleteFunc(others, func(file string) bool { return slices.Contains(kept, file) })
 	}

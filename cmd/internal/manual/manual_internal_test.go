@@ -34,7 +34,6 @@ func TestManual(t *testing.T) {
 func TestManualWithMistakes(t *testing.T) {
 	for _, c := range []struct{ page, right, wrong, want string }{
 		{"`chaos %s`", "COMMAND --help", "rnu", "unknown command rnu"},
-		{"`chaos user %s alice`", "add", "rnu", "unknown command rnu"},
 		{"`chaos user %s alice`", "add", "ad", "unknown command ad"},
 		{"`chaos run\n%s=7`", "--seed", "--sed", "unknown flag --sed"},
 		{"`chaos user add [%s]`", "--json", "--seed", "unknown flag --seed"},
@@ -42,11 +41,12 @@ func TestManualWithMistakes(t *testing.T) {
 		{"`cat f \\| chaos %s \\| jq -r`", "run", "rnu", "unknown command rnu"},
 		{"```\nA=1 sudo bin/chaos run 'a --b' \\\n  %s # --c\n```", "--json", "--jsn", "unknown flag --jsn"},
 		{"```\n$ chaos run; chaos %s\nchaos says\n```", "run", "rnu", "unknown command rnu"},
-		{"`make %s`", "text", "sh", "unknown command says"},
+		{"```%s\nchaos says\n```", "text", "sh", "unknown command says"},
 		{"`make %s`", "chaos", "haos", "unknown target haos"},
-		{"[a](%s)", "SEED", "OLD", "file does not exist"},
-		{"[a](%s)", "sut/", "gone", "unknown heading #gate"},
+		{"`make chaos %s=7`", "SEED", "OLD", "unknown variable OLD"},
+		{"[a](%s)", "sut/", "gone", "file does not exist"},
 		{"[a](sut/A.md#%s)", "the-gate", "gate", "unknown heading #gate"},
+		{"[a](sut/A.md#%s)", "the-gate-1", "comment", "unknown heading #comment"},
 		{"# Top\n[a](#%s)", "top", "the-gate", "unknown heading #the-gate"},
 	} {
 		if err := checkPage(fmt.Sprintf(c.page, c.right)); err != nil {

@@ -74,7 +74,7 @@ func (c Column) checkComparison(plan []Column) error {
 		return nil
 	}
 	if c.Beside == c.Build || !slices.ContainsFunc(plan, func(other Column) bool { return other.Build == c.Beside }) {
-		return fmt.Errorf("beside is %q, and must be another build of the plan", c.Beside)
+		return fmt.Errorf("'beside' must name another build of the plan, not %q", c.Beside)
 	}
 	var figures []string
 	for _, metric := range allCosts {
@@ -82,10 +82,10 @@ func (c Column) checkComparison(plan []Column) error {
 	}
 	for _, t := range c.Trades {
 		if !slices.Contains(figures, t.Figure) {
-			return fmt.Errorf("a trade has the figure %q: use one of %s", t.Figure, strings.Join(figures, ", "))
+			return fmt.Errorf("unknown figure %q in 'trades': use one of %s", t.Figure, strings.Join(figures, ", "))
 		}
 		if t.Fault == "" || t.UpTo <= 0 || t.Why == "" {
-			return fmt.Errorf("a trade of %s needs fault, up_to and why", t.Figure)
+			return fmt.Errorf("the entry for %s in 'trades' needs 'fault', 'why' and a positive 'up_to'", t.Figure)
 		}
 	}
 	return nil
@@ -102,10 +102,11 @@ func (c Column) Compare(own, reference []reports.Proof) (table reports.Beside, p
 		table.Figures = append(table.Figures, metric.title)
 		margins = append(margins, fmt.Sprintf("%s %g", metric.title, metric.margin))
 	}
-	table.Rule = "WORSE is above twice the other figure plus a margin: " + strings.Join(margins, ", ") + "."
+	table.Rule = "WORSE marks a value above twice the reference build's value plus a " +
+		"margin: " + strings.Join(margins, ", ") + "."
 	if len(costs) > len(applicationCosts) {
-		table.Rule += " The clients of 'once' repeat no publish and ignore a bare 409. Those of 'pipeline' publish " +
-			"asynchronously. The other columns leave both out."
+		table.Rule += " The 'once' clients never retry a publish, and ignore a bare 409 status. The 'pipeline' clients " +
+			"publish asynchronously. The other columns exclude both kinds of client."
 	}
 	for _, p := range own {
 		for _, r := range p.Claims {
@@ -117,7 +118,7 @@ func (c Column) Compare(own, reference []reports.Proof) (table reports.Beside, p
 			row, measured := c.row(costs, p.Evidence.Scenario, r, counterpart(reference, p.Evidence, r.Claim.ID))
 			if !measured {
 				problems = append(problems, reports.StatusInconclusive.Errorf(
-					"%s: no figures to compare with %s at the same seed and sync", where, c.Beside))
+					"%s: no measurements to compare with %s at the same seed and sync policy", where, c.Beside))
 				continue
 			}
 			table.Rows = append(table.Rows, row)

@@ -21,7 +21,7 @@ func readJSON[T History | Progress](path, format string, into *T) error {
 		Format string `json:"format"`
 	}
 	if json.Unmarshal(text, &head) == nil && head.Format != format {
-		return fmt.Errorf("%s has the format %q, and this version reads %s", filepath.Base(path), head.Format, format)
+		return fmt.Errorf("%s has the format %q, but this version reads only %s", filepath.Base(path), head.Format, format)
 	}
 	return json.Unmarshal(text, into)
 }

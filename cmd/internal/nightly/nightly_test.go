@@ -43,7 +43,7 @@ func TestBadPlans(t *testing.T) {
 		`[{build: membershipd, beside: membershipd}]`:         "another build",
 		`[{build: membershipd, trades: [{fault: kill}]}]`:     "another build",
 		`[{build: membershipd, skip_on: {arm64: [acl]}}]`:     "want a platform",
-		`[{build: membershipd, skip_on: {a/b: [lone-node]}}]`: "none of its scenarios",
+		`[{build: membershipd, skip_on: {a/b: [lone-node]}}]`: "not one of this build's scenarios",
 		`[{build: membershipd}, {build: membershipd}]`:        "twice",
 		`[{build: membershipd, fail: {}}]`:                    "fail not found",
 		`[{build: membershipd, also: [node-kil]}]`:            "did you mean",

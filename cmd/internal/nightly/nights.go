@@ -48,7 +48,7 @@ func ReadHistory(path string) (n History, err error) {
 		return History{Format: nightsFormat}, nil
 	}
 	if err != nil {
-		return n, fmt.Errorf("read %s: %w; move it away to begin a new record", path, err)
+		return n, fmt.Errorf("read %s: %w; move the file elsewhere to start a new record", path, err)
 	}
 	return n, nil
 }

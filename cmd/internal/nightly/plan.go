@@ -73,11 +73,11 @@ func Parse(text []byte) (plan []Column, err error) {
 		return nil, err
 	}
 	if len(plan) == 0 {
-		return nil, errors.New("it names no build")
+		return nil, errors.New("the plan lists no builds")
 	}
 	for i, c := range plan {
 		if slices.ContainsFunc(plan[:i], func(other Column) bool { return other.Build == c.Build }) {
-			return nil, fmt.Errorf("it names %s twice", c.Build)
+			return nil, fmt.Errorf("the plan lists the build %s twice", c.Build)
 		}
 		if err := errors.Join(c.check(), c.checkComparison(plan)); err != nil {
 			return nil, fmt.Errorf("%s: %w", c.Build, err)
@@ -94,7 +94,7 @@ func (c Column) check() error {
 	for _, listed := range []map[string][]string{c.Fails, c.MayFail, c.Unjudged} {
 		for name := range listed {
 			if !slices.Contains(names, name) {
-				return fmt.Errorf("it has expected failures of %s, which it does not run", name)
+				return fmt.Errorf("the plan lists expected failures for %s, but this build does not run that scenario", name)
 			}
 		}
 	}
@@ -120,7 +120,7 @@ func (c Column) Scenarios() (names []string, err error) {
 		}
 	}
 	if len(names) == 0 {
-		return nil, errors.New("none of its scenarios applies to it")
+		return nil, errors.New("none of the selected scenarios applies to this build")
 	}
 	return names, nil
 }
@@ -143,7 +143,7 @@ func (c Column) CheckOutcome(o reports.Outcome) error {
 	case len(unjudged) > 0:
 		return reports.StatusInconclusive.Errorf("%s: no verdict on %s", where, strings.Join(unjudged, ", "))
 	case len(missingFailures) > 0:
-		return reports.StatusFail.Errorf("%s: %s held, and the plan expects a failure", where,
+		return reports.StatusFail.Errorf("%s: %s held, but the plan expects a failure", where,
 			strings.Join(missingFailures, ", "))
 	}
 	return nil

@@ -49,7 +49,7 @@ func (c Column) checkSkips(names []string) error {
 		}
 		for _, name := range listed {
 			if !slices.Contains(names, name) {
-				return fmt.Errorf("skip_on has %s, which is none of its scenarios", name)
+				return fmt.Errorf("skip_on lists %s, which is not one of this build's scenarios", name)
 			}
 		}
 	}

@@ -30,7 +30,7 @@ func SaveSource(path, build string, tree fs.FS) error {
 // UnpackSource extracts the archive at path into the empty directory dir. It reports false if the archive is
 // missing or holds a different build.
 func UnpackSource(path, build, dir string) (found bool, _ error) {
-	errTooLarge := fmt.Errorf("it is not an archive of up to %d MiB",
+	errTooLarge := fmt.Errorf("the source archive must be a regular file of at most %d MiB, packed or unpacked",
 		maxSourceBytes>>20)
 	switch info, err := os.Stat(path); {
 	case errors.Is(err, fs.ErrNotExist):
