@@ -40,7 +40,7 @@ func (c Appends) judge(h *history.History) (judgement, error) {
 		return judgement{}, err
 	}
 	same := newViolation(CodeCASViolation, promiseExpect,
-		"acked publishes to %s expected the same as an earlier acked one", c.Target)
+		"acked publishes to %s had the same expectation as an earlier acked publish", c.Target)
 	ignored := newViolation(CodeExpectation, promiseExpect,
 		"messages were stored although %s did not end as they expected", c.Target)
 	stored := map[string]uint64{}

@@ -59,7 +59,7 @@ func (c CatchUp) judge(h *history.History) (judgement, error) {
 			"Whether %s catches up: the record shows no message of %s that it had to copy.", c.Target, orDash(origins)))
 	}
 	skipped, behind := judgeMissing(s, origins, copied)
-	holes := newViolation(CodeSequenceGap, promiseLog, "gaps are among the sequences of %s", c.Target)
+	holes := newViolation(CodeSequenceGap, promiseLog, "gaps were found in the sequences of %s", c.Target)
 	for seq, at := range s.Holes {
 		holes.add(atTime(at), "sequence %d is missing", seq)
 	}
@@ -142,10 +142,13 @@ func judgeRecopies(s *ledger.Stream) (twice, afterCrash *violation) {
 // duplicate. A mirror must keep the origin's sequences, whereas a source must only keep their order.
 func judgeCopiedItems(s *ledger.Stream, twice *violation) []*violation {
 	never := newViolation(CodeNeverSent, promiseCopy, "messages of %s are in no origin, or outside its filters", s.Target)
-	subject := newViolation(CodeWrongSubject, promiseCopy, "messages of %s have another subject than it must give them",
+	subject := newViolation(CodeWrongSubject, promiseCopy, "messages of %s do not have the subject that its "+
+		"configuration requires",
 		s.Target)
-	order := newViolation(CodeReordered, promiseCopy, "messages of %s are in another order than their origin", s.Target)
-	sequence := newViolation(CodeWrongSequence, promiseCopy, "messages of %s have another sequence than their origin",
+	order := newViolation(CodeReordered, promiseCopy, "messages of %s are in a different order than in their "+
+		"origin", s.Target)
+	sequence := newViolation(CodeWrongSequence, promiseCopy, "messages of %s have a different sequence than in their "+
+		"origin",
 		s.Target)
 	at := atTime(s.Drain.At)
 	mirror := s.Configs.Always(semantics.Since(0), func(c *semantics.StreamConfig) bool { return c.Mirror != nil })

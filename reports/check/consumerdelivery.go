@@ -229,10 +229,10 @@ func judgeDeliveries(c *ledger.Consumer, name string) []*violation {
 	outside := newViolation(CodeOutsideFilter, promiseFilter, "deliveries of %s were outside its filters, or before its "+
 		"start", name)
 	differs := newViolation(CodeDelivDiffers, promiseFilter, "deliveries of %s differ from what was published", name)
-	tooOften := newViolation(CodeTooOften, promiseLimit, "deliveries of %s were more than its max_deliver", name)
+	tooOften := newViolation(CodeTooOften, promiseLimit, "deliveries of %s exceeded its max_deliver", name)
 	again := newViolation(CodeRedelivered, promiseConsumer, "messages were delivered by %s after their confirmed ack",
 		name)
-	early := newViolation(CodeTooEarly, promiseBackOff, "messages of %s came again before their time", name)
+	early := newViolation(CodeTooEarly, promiseBackOff, "messages of %s were redelivered too early", name)
 	for _, d := range c.Deliveries {
 		// A delivery that matches no entry gets an empty one, so all configurations since time 0 count.
 		e := cmp.Or(d.Entry, &ledger.Entry{})

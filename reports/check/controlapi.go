@@ -32,7 +32,7 @@ func (c ControlAPI) judge(h *history.History) (judgement, error) {
 	if err != nil {
 		return judgement{}, err
 	}
-	wrong := newViolation(CodeNotLinear, promiseAPI, "sets of records had an answer that no order of the calls explains")
+	wrong := newViolation(CodeNotLinear, promiseAPI, "sets of records had calls that are not linearizable")
 	wrong.of = len(byPrefix)
 	var doubt error
 	outcomes := map[history.Outcome]int{}

@@ -56,12 +56,14 @@ func (c StreamCopy) judge(h *history.History) (judgement, error) {
 	}
 
 	never := newViolation(CodeNeverSent, promiseCopy, "messages of %s are in no origin", c.Target)
-	subject := newViolation(CodeWrongSubject, promiseCopy, "messages of %s have another subject than their origin",
+	subject := newViolation(CodeWrongSubject, promiseCopy, "messages of %s have a different subject than in their origin",
 		c.Target)
-	sequence := newViolation(CodeWrongSequence, promiseCopy, "messages of %s have another sequence than their origin",
+	sequence := newViolation(CodeWrongSequence, promiseCopy, "messages of %s have a different sequence than in their "+
+		"origin",
 		c.Target)
 	twice := newViolation(CodeDuplicated, promiseCopy, "messages are in %s twice", c.Target)
-	order := newViolation(CodeReordered, promiseCopy, "messages of %s are in another order than their origin", c.Target)
+	order := newViolation(CodeReordered, promiseCopy, "messages of %s are in a different order than in their "+
+		"origin", c.Target)
 	skipped := newViolation(CodeSkipped, promiseCopy, "messages were skipped by %s", c.Target)
 	behind := newViolation(CodeBehind, promiseCopy, "messages have not arrived in %s yet", c.Target)
 	at := atTime(rb.drain.At)

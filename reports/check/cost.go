@@ -111,7 +111,7 @@ func (c Cost) judge(h *history.History) (judgement, error) {
 	if len(c.Limits) == 0 {
 		return judgement{}, inconclusive(CodeBadParams, "The claim has no limit.")
 	}
-	overLimit := newViolation(codeCostsMore, promiseCost, "figures are above their limits")
+	overLimit := newViolation(codeCostsMore, promiseCost, "measurements are above their limits")
 	overLimit.fix = "If you mean the increase, accept it with accept_costs in the policy of the gate."
 	j := judgement{broken: []*violation{overLimit},
 		pass: fmt.Sprintf("All figures (%d) are within their limits.", len(c.Limits))}

@@ -52,9 +52,9 @@ func (Faults) Name() string { return "faults" }
 func (c Faults) judge(h *history.History) (judgement, error) {
 	all := faultRuns(h)
 	runs := slices.DeleteFunc(slices.Clone(all), func(f *faultRun) bool { return !hasPrefix(f.name, c.Names) })
-	before := newViolation(CodeWasThere, promiseFault, "faults were in force before they were injected")
-	absent := newViolation(CodeNotInForce, promiseFault, "faults were not in force")
-	heal := newViolation(CodeNotHealed, promiseFault, "faults were not gone after healing")
+	before := newViolation(CodeWasThere, promiseFault, "faults were active before they were injected")
+	absent := newViolation(CodeNotInForce, promiseFault, "faults did not take effect")
+	heal := newViolation(CodeNotHealed, promiseFault, "faults were still active after healing")
 	others := newViolation(CodeOthersAffected, promiseFault, "faults affected another node")
 	var unprobed error
 	for _, f := range runs {

@@ -49,7 +49,7 @@ func (c ClientGaps) judge(h *history.History) (judgement, error) {
 	end := nanos(c.endSeconds())
 	stranded := newViolation(CodeStranded, promiseMoved,
 		"clients were stranded: they had no success in the last %g s, or their connection closed", seconds(end))
-	long := newViolation(CodeGapTooLong, promiseMoved, "clients were without success for longer than %g s",
+	long := newViolation(CodeGapTooLong, promiseMoved, "clients had no successful operation for longer than %g s",
 		c.MaxGapSeconds)
 	clients, pauses := c.Activity(h, w), semantics.Pauses(h)
 	stranded.of, long.of = len(clients), len(clients)

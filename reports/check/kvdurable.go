@@ -57,7 +57,7 @@ func (c KVDurable) judge(h *history.History) (judgement, error) {
 	b := &bucketState{
 		keys: map[string]*keyWrites{}, byRev: map[uint64]*history.Op{},
 		missing: newViolation(CodeAckedMissing, promiseAck, "keys of %s lost acked writes", c.Target),
-		wrong:   newViolation(CodeWrongValue, promiseLog, "keys of %s hold another value than was acked", c.Target),
+		wrong:   newViolation(CodeWrongValue, promiseLog, "keys of %s hold a value other than the acked value", c.Target),
 		never:   newViolation(CodeNeverSent, promiseLog, "keys of %s hold a value that was never sent", c.Target),
 		failed: newViolation(CodeFailedPresent, promiseOutcome, "keys of %s hold a write that had certainly failed",
 			c.Target),

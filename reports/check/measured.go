@@ -108,7 +108,7 @@ func (c Measured) judge(h *history.History) (judgement, error) {
 	if len(c.Names) == 0 || len(c.Needs)+len(c.Bounds)+len(c.Same)+len(c.Differ) == 0 {
 		return judgement{}, inconclusive(CodeBadParams, "The claim names no measurement, or no bound.")
 	}
-	beyond := newViolation(CodeOutOfBounds, promiseMeasured, "measured figures are out of their bounds")
+	beyond := newViolation(CodeOutOfBounds, promiseMeasured, "measurements are outside their limits")
 	differ := newViolation(CodeNotSame, promiseMeasured, "times two values differ that must be equal")
 	equal := newViolation(CodeStillSame, promiseMeasured, "times two values are equal that must differ")
 	j := judgement{broken: []*violation{equal, differ, beyond}}

@@ -46,7 +46,7 @@ const Reconnection = time.Duration(semantics.Reconnection)
 func (Replies) Name() string { return "replies" }
 
 func (c Replies) judge(h *history.History) (judgement, error) {
-	none := newViolation(CodeNoAnswer, promiseRequest, "requests to %s got no answer while no fault was in force",
+	none := newViolation(CodeNoAnswer, promiseRequest, "requests to %s got no answer while no fault was active",
 		c.Target)
 	twice := newViolation(CodeTooOften, promiseRequest, "requests to %s got two answers", c.Target)
 	wrong := newViolation(CodeWrongAnswer, promiseReply, "answers from %s belong to another request", c.Target)
@@ -88,7 +88,7 @@ func (c Replies) judge(h *history.History) (judgement, error) {
 	return judgement{
 		figures: []Figure{count("requests", sent), count("judged", none.of), count("unanswered", unanswered)},
 		broken:  []*violation{wrong, none, twice},
-		doubt: tooFew(CodeTooFewOps, none.of, max(c.MinOps, 1), "requests to %s were sent while no fault was in force",
+		doubt: tooFew(CodeTooFewOps, none.of, max(c.MinOps, 1), "requests to %s were sent while no fault was active",
 			c.Target),
 		pass: fmt.Sprintf("All %d requests to %s outside the faults got their own answer, once. Of the other %d, %d "+
 			"got none.", none.of, c.Target, sent-none.of, unanswered),
@@ -158,7 +158,7 @@ func startsOrStops(e *history.Event) bool {
 // corruptions returns the self-tests, which damage a passing history to show that the checker notices. copies
 // replaces one reply with 0, 2 or 1 copies of it, and applies the edit unless that is nil.
 func (c Replies) corruptions() []Corruption {
-	const needs = "an answer while no fault was in force"
+	const needs = "an answer while no fault was active"
 	return []Corruption{
 		{"drop-answer", Fail, CodeNoAnswer, needs, copies(c.judged, 0, nil)},
 		{"answer-twice", Fail, CodeTooOften, needs, copies(c.judged, 2, nil)},

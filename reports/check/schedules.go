@@ -108,7 +108,7 @@ func (c Schedules) judge(h *history.History) (judgement, error) {
 		figures: []Figure{count("acked", acks), count("fired", fired), count("not_judged", unchecked)},
 		broken:  []*violation{t.lost, t.twice, t.early, t.subject, t.failed},
 		doubt:   tooFew(CodeTooFewAcked, fired, max(c.MinFired, 1), "acked schedules of %s were seen to fire", c.Target),
-		pass: fmt.Sprintf("%d of %d acked schedules of %s fired once and not early; %d could not be judged.", fired, acks,
+		pass: fmt.Sprintf("%d of %d acked schedules of %s fired once and not early; %d could not be checked.", fired, acks,
 			c.Target, unchecked),
 	}, nil
 }
@@ -117,7 +117,7 @@ func (c Schedules) timetable(h *history.History) *timetable {
 	t := &timetable{
 		Schedules: c, byID: map[string]*schedule{},
 		lost:    newViolation(CodeNeverFired, promiseSchedule, "acked schedules of %s never fired", c.Target),
-		early:   newViolation(CodeFiredEarly, promiseSchedule, "schedules of %s fired before their time", c.Target),
+		early:   newViolation(CodeFiredEarly, promiseSchedule, "schedules of %s fired too early", c.Target),
 		twice:   newViolation(CodeFiredTwice, promiseSchedule, "schedules of %s fired twice", c.Target),
 		subject: newViolation(CodeWrongSubject, promiseSchedule, "schedules of %s fired to another subject", c.Target),
 		failed: newViolation(CodeFailedPresent, promiseOutcome,

@@ -25,7 +25,7 @@ func (c Consumers) withRemovedRevisions(s *ledger.Stream, j judgement) judgement
 		return j
 	}
 	skipped := newViolation(CodeSkipped, promiseConsumer, "revisions were skipped while %s held them", c.Target)
-	stalled := newViolation(CodeBehind, promiseConsumer, "watchers of %s stopped receiving for good", c.Target)
+	stalled := newViolation(CodeBehind, promiseConsumer, "watchers of %s stopped receiving updates permanently", c.Target)
 	// Keep the acknowledged client writes that were removed legitimately. The plain check covers those that are still
 	// present, and a loss is not the watcher's failure. A bucket that was recreated or rolled back (Epoch > 0) reuses
 	// revision numbers. Reserved keys are the daemon's own.

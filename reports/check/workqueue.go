@@ -173,7 +173,7 @@ func (c WorkQueue) queue(h *history.History) *queue {
 		jobs:    map[string]*job{},
 		missing: newViolation(CodeAckedMissing, promiseQueue, "acked jobs are not in %s and were never delivered", c.Target),
 		unacked: newViolation(CodeUnackedMissing, promiseQueue,
-			"jobs are not in %s although no worker's ack can have been taken", c.Target),
+			"jobs are not in %s although the server cannot have accepted a worker's ack", c.Target),
 		subject: newViolation(CodeWrongSubject, promiseLog,
 			"jobs of %s have another subject than they were published to", c.Target),
 		kept: newViolation(CodeNotRemoved, promiseQueue,

@@ -77,13 +77,14 @@ func (f Failure) explainOutage(s *stream) string {
 	fitsElection := ended && f.Release != "" && minElection <= gap && gap <= electionTimeout
 	switch {
 	case noQuorum && s.Replicas < 3:
-		return fmt.Sprintf("%s needs %s, so one node stopped it. Give it three replicas.",
+		return fmt.Sprintf("%s needs %s, so losing one node made it unavailable. Give it three replicas.",
 			s.name, s.describeQuorum())
 	case noQuorum:
 		return fmt.Sprintf("%s needs %s, and fewer were up. Take fewer nodes down at once, or allow for that time.",
 			s.name, s.describeQuorum())
 	case lostNode && fitsElection:
-		return fmt.Sprintf("%s lost a node, and an election of nats-server takes 4 to 9 s. Allow for that time.",
+		return fmt.Sprintf("%s lost a node, and a leader election in nats-server takes 4 to 9 s. Allow for that delay "+
+			"in your timeouts and limits.",
 			s.name)
 	}
 	return ""

@@ -68,7 +68,7 @@ func TestAdviceNeedsItsFacts(t *testing.T) {
 		{lost, one + memory, "sync 2m", ""},
 		{lost, memory, "kill n1", ""},
 		{lost, memory, "kill n1, stop n2", "Give it file storage"},
-		{lost, one, "wipe n1", "the only copy"},
+		{lost, one, "wipe n1", "damaged the only replica"},
 		{lost, one, "wipe n2", ""},
 		{lost, one, "wipe n1, later", ""},
 		{lost, one, "kill n1, sync 2m", ""},
@@ -159,10 +159,10 @@ func TestALossIsTiedToItsFault(t *testing.T) {
 		want     string
 		suspects int
 	}{
-		{"damage n1", map[string]any{"n1.size_before": 9.0, "n1.files_of.S": 1.0}, 20, "the only copy", 1},
+		{"damage n1", map[string]any{"n1.size_before": 9.0, "n1.files_of.S": 1.0}, 20, "damaged the only replica", 1},
 		{"damage n1", map[string]any{"n1.size_before": 9.0, "n1.files_of.LOGS": 1.0}, 20, "", 0},
 		{"damage n1, power-failure n1", map[string]any{"n1.files_of.LOGS": 1.0}, 20, "sync_interval", 1},
-		{"damage n1", map[string]any{"n1.size_before": 9.0}, 20, "the only copy", 1}, // as 0.4.0 recorded it
+		{"damage n1", map[string]any{"n1.size_before": 9.0}, 20, "damaged the only replica", 1}, // as 0.4.0 recorded it
 		{"power-failure n1", map[string]any{"n1.dropped_pages": 3.0}, 20, "sync_interval", 1},
 		{"power-failure n1", map[string]any{"n1.dropped_pages": 0.0}, 20, "", 0},
 		{"wipe n1, power-failure n1", nil, 20, "", 2},

@@ -104,11 +104,11 @@ func (f Failure) lossCauses(s *stream) (causes []string) {
 	add(!fileStorage, history.FaultEndsProcess,
 		fmt.Sprintf("%s is in memory, so it cannot survive a stop of %s. Give it file storage.", s.name, s.describeQuorum()))
 	add(fileStorage && s.Replicas == 1, history.FaultLosesData,
-		fmt.Sprintf("A step damaged the only copy of %s. Give it three replicas.", s.name))
+		fmt.Sprintf("A step damaged the only replica of %s. Give it three replicas.", s.name))
 	add(fileStorage && s.Replicas > 1, history.FaultLosesData,
 		fmt.Sprintf("%s cannot survive damage to %s. Keep a backup or a mirror.", s.name, s.describeQuorum()))
 	add(s.PersistMode == "async", history.FaultKills,
-		fmt.Sprintf("%s has 'persist_mode: async', and its server was killed. Create it without that.", s.name))
+		fmt.Sprintf("%s has 'persist_mode: async', and its server was killed. Create it without that setting.", s.name))
 	add(fileStorage && f.Sync != "" && f.Sync != "always", history.FaultLosesUnsynced,
 		"The power failed, and the servers acknowledge writes before they sync them. Set 'sync_interval: always'.")
 	return causes

@@ -23,6 +23,6 @@ func TestGetByTimeIsNotFirm(t *testing.T) {
 	ask("$JS.API.STREAM.MSG.GET.S", `{"start_time":"2020-01-01T00:00:00Z"}`, message)
 	determined := slices.Concat(Check(&s.History, Options{}).DeterminedGets...)
 	if !slices.Equal(determined, []int64{bySequence}) {
-		t.Errorf("the firm gets are %v", determined)
+		t.Errorf("the determined gets are %v", determined)
 	}
 }
