@@ -383,7 +383,7 @@ func TestEveryReportLeadsWithTheExit(t *testing.T) {
 	delete(all, "matrix")
 	wantInOrder(t, all, "till ended by itself at 22.00 s (exit status 1)", "the ack was lost")
 	delete(all, "why")
-	wantInOrder(t, all, "drop-publish-ack[till] at +10.000s", "timeout in <img src=x>", "Led to", "repeat it")
+	wantInOrder(t, all, "drop-publish-ack[till] at +10.000s", "timeout in <img src=x>", "Led to", "retry it")
 }
 
 func TestARequestThatWasNeverSentBlamesNoConsumer(t *testing.T) {

@@ -175,8 +175,8 @@ func (d Diagnosis) firstWitnessAt() int64 {
 
 // Values of [Diagnosis.Fault] when no fault can be named.
 const (
-	noFaultBefore = "none before it"
-	noFaultTied   = "none: the record ties no fault to it"
+	noFaultBefore = "none before the failure"
+	noFaultTied   = "none that the history links to this failure"
 )
 
 // faultsNear describes the last fault injected before the time at, any earlier faults that were still active then, and
@@ -206,7 +206,7 @@ func faultsNear(faults []history.FaultRun, at int64, ahead time.Duration) string
 		if last := i+1 == len(faults) || faults[i+1].Decided > at; last { // the last one before at
 			name(f, text.Duration(at-f.Decided)+" earlier")
 		} else if !f.Action && (f.Healing == 0 || f.Healing > at) {
-			name(f, "still in force")
+			name(f, "still active")
 		}
 	}
 	if len(near) == 0 {

@@ -172,7 +172,7 @@ func excusedIn(p Proof) ledger.ReasonCounts {
 // Gone counts the messages that are missing but not lost, such as "564 by max_msgs". It returns "" if there are none.
 func (h highlights) Gone() string {
 	if reasons := h.Excused.String(); reasons != "" {
-		return "messages gone for a reason: " + reasons
+		return "messages removed as expected, not lost: " + reasons
 	}
 	return ""
 }
@@ -240,7 +240,7 @@ func (h highlights) Rest() string {
 		parts = append(parts, "longest delivery gap "+h.DeliveryGap.formatSeconds())
 	}
 	if h.AppGap > 0 {
-		parts = append(parts, "application without success for "+text.Number(h.AppGap)+" s")
+		parts = append(parts, "longest application outage "+text.Number(h.AppGap)+" s")
 	}
 	if h.Faults > 0 {
 		parts = append(parts, plural(h.Faults, "fault"))
@@ -255,7 +255,7 @@ func (h highlights) Rest() string {
 func (h highlights) Times() string {
 	parts := []string{h.Rest()}
 	if h.ClientGap.Value > 0 {
-		parts = append(parts, joinSome(" ", "clients", h.ClientGap.scope, "waited up to", text.Number(h.ClientGap.Value), "s"))
+		parts = append(parts, "longest client wait "+h.ClientGap.formatSeconds())
 	}
 	if h.Recovery > 0 {
 		parts = append(parts, "converged within "+text.Number(h.Recovery)+" s")

@@ -165,7 +165,7 @@ func reportHTML(p Proof, s *Sealed) ([]byte, error) {
 	r.diagnoses(h)
 	r.Instances, r.Costs = instancesOf(h), costTables(p.Claims)
 	t := count(p)
-	r.Reason, r.Tally = p.lead(), "none judged"
+	r.Reason, r.Tally = p.lead(), "none checked"
 	if t.corrupted > 0 {
 		r.Tally = fmt.Sprintf("%d of %d detected", t.detected, t.corrupted)
 	}

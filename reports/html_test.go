@@ -170,7 +170,7 @@ func TestSamplingIsBoundedAndSaid(t *testing.T) {
 		t.Errorf("%d acked dots", n)
 	}
 	if !strings.Contains(page, "of 50,000 operations are drawn") ||
-		!strings.Contains(page, "Every failed and unknown one is drawn.") {
+		!strings.Contains(page, "Every failed or unknown operation is drawn.") {
 		t.Error("the report does not say how it sampled")
 	}
 	if len(page) > 400_000 {

@@ -156,7 +156,7 @@ func (x Index) proofs() (all []Proof) {
 	for _, name := range planned {
 		if !slices.ContainsFunc(x.Bundles, func(e IndexEntry) bool { return path.Base(e.Dir) == name }) {
 			all = append(all, IndexEntry{Name: name, Status: StatusInconclusive,
-				Why: "The scenario was planned, and left no proof."}.proof())
+				Why: "The scenario was planned, but wrote no proof."}.proof())
 		}
 	}
 	return all

@@ -257,7 +257,7 @@ func whyNotPassed(p Proof, t tally) string {
 	}
 	switch {
 	case failed == "":
-		open := p.explain(slices.DeleteFunc(t.open, p.cutOff), "could not be judged")
+		open := p.explain(slices.DeleteFunc(t.open, p.cutOff), "could not be checked")
 		return joinSome(" ", p.Stopped, foldedText(folded), open)
 	case p.gravity() < check.HarmOutage:
 		return joinSome(" ", failed, p.Stopped, foldedText(folded))
@@ -350,7 +350,7 @@ func whyPassed(t tally) string {
 	case t.corrupted > 0:
 		parts = append(parts, selfTestText(t)+".")
 	case t.claims > 0:
-		parts = append(parts, "Self-test: this history has nothing that the checkers know how to corrupt.")
+		parts = append(parts, "Self-test: none of the checkers' corruptions applies to this history.")
 	}
 	return strings.Join(parts, " ")
 }

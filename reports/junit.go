@@ -90,7 +90,7 @@ func junitCases(p Proof) []junitCase {
 		c := junitClaim(p, r)
 		switch {
 		case p.cutOff(r):
-			c.Error, c.Skipped = nil, &junitProblem{Message: "Not judged: the run stopped early."}
+			c.Error, c.Skipped = nil, &junitProblem{Message: "Not checked: the run stopped early."}
 			rest = append(rest, c)
 		case gravityOf(r) < check.HarmOutage:
 			grave = append(grave, c)

@@ -151,7 +151,7 @@ func TestEarlyEndGivesItsReason(t *testing.T) {
 			h, ev := smallHistory(), sampleEvidence("node-kill", claims...)
 			end(h, &ev)
 			p, all := outputs(t, h, ev)
-			wantInOrder(t, all, why, "2 claims without a verdict: first, second.")
+			wantInOrder(t, all, why, "2 claims could be checked: first, second.")
 			if p.Status != reports.StatusInconclusive || !strings.Contains(all["junit"], `failures="0" errors="1"`) {
 				t.Errorf("%s\n%s", p.Status, all["junit"])
 			}
@@ -191,7 +191,7 @@ func TestPanicLeadsTheStepThatItBroke(t *testing.T) {
 		history.Event{At: 9 * second, Kind: "note", Name: "harness error", Detail: "stop n1: it does not run"})
 	_, all := outputs(t, h, sampleEvidence("node-kill", needsMark("open"), tooSlow(),
 		positive("no-unplanned-exit", "No server exits.", check.Exits{})))
-	wantInOrder(t, all, "panic: nil map", "it does not run", "1 claim without a verdict")
+	wantInOrder(t, all, "panic: nil map", "it does not run", "1 claim could be checked")
 	wantNowhere(t, all, "has no mark|harness failed")
 }
 

@@ -89,7 +89,7 @@ func readRuns(out string) (runs []Run, _ error) {
 		switch err := r.read(); {
 		case errors.Is(err, ErrIncomplete): // the run was pruned, and only a user's files remain
 		case err != nil:
-			return nil, fmt.Errorf("read the run in %s: %w; move that folder away to go on without it", r.Dir(), err)
+			return nil, fmt.Errorf("read the run in %s: %w; move that folder elsewhere to ignore the run", r.Dir(), err)
 		default:
 			runs = append(runs, r)
 			taken = slices.Concat(taken, r.Scenarios)
@@ -124,7 +124,7 @@ func (r *Run) read() error {
 		return err
 	}
 	if record.Format != runFormat {
-		return fmt.Errorf("%s is %q, this version reads %q", runFile, record.Format, runFormat)
+		return fmt.Errorf("%s has unsupported format %q (this version reads %q)", runFile, record.Format, runFormat)
 	}
 	for _, name := range record.Scenarios {
 		if name != filepath.Base(name) || slices.Contains([]string{".", "..", "/", RunsFolder}, name) {

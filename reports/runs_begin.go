@@ -27,7 +27,7 @@ var suiteFiles = []string{JUnitFile, suiteLog}
 // be mistaken for a result of the announced run.
 func (r Run) Begin(out string) (notes []string, err error) {
 	if notes, err = r.begin(out); err != nil {
-		return notes, fmt.Errorf("keep the earlier runs: %w", err)
+		return notes, fmt.Errorf("prepare the output folder for a new run: %w", err)
 	}
 	return notes, nil
 }

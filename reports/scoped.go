@@ -1,6 +1,7 @@
 package reports
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -16,13 +17,12 @@ import (
 // streams or clients, and a headline must not present their result as if it covered all.
 type scopedValue struct {
 	Value float64 // 0 if it was not measured
-	scope string  // "ORDERS", or "pub*, kv*"; "" for all
+	scope string  // "ORDERS", or "publishers, KV clients"; "" for all
 }
 
 // newScopedValue returns value with the scope given by the claim's parameters.
 func newScopedValue(claim Claim, value float64) scopedValue {
 	var names []string
-	pattern := func(prefix string) string { return prefix + "*" }
 	// paramsOf succeeds only if the claim uses that checker, so at most one of these applies.
 	if c, ok := paramsOf[check.Availability](claim); ok {
 		names = c.Targets
@@ -31,13 +31,25 @@ func newScopedValue(claim Claim, value float64) scopedValue {
 		names = slices.Sorted(maps.Keys(c.Consumers))
 	}
 	if c, ok := paramsOf[check.ClientGaps](claim); ok {
-		names = mapSlice(c.Clients, pattern)
+		names = mapSlice(c.Clients, clientKind)
 	}
 	if c, ok := paramsOf[check.Disruption](claim); ok {
-		names = mapSlice(c.Clients, pattern)
+		names = mapSlice(c.Clients, clientKind)
 	}
-	const maxLength = 80
+	const maxLength = 120
 	return scopedValue{value, text.Ellipsis(strings.Join(names, ", "), maxLength)}
+}
+
+// clientKinds describes the test clients by the prefixes of their names.
+var clientKinds = map[string]string{
+	"pub": "publishers", "kv": "KV clients", "pull": "pull consumers", "ordered": "ordered consumers",
+	"watch": "watchers", "sub": "subscribers", "send": "core publishers", "req": "requesters",
+	"app": "clients with default settings",
+}
+
+// clientKind describes the clients whose names start with prefix.
+func clientKind(prefix string) string {
+	return cmp.Or(clientKinds[strings.TrimSuffix(prefix, "-")], "clients named "+prefix+"*")
 }
 
 // largest returns the measurement with the highest value, or the first of several equal ones.

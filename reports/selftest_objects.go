@@ -59,8 +59,8 @@ func undetectedLossReason(tests []SelfTest) string {
 	}
 	why := tests[0].Note
 	if len(tests) > 1 {
-		why = "no claim objected to a planted one"
+		why = "no claim failed when a loss was planted"
 	}
-	return fmt.Sprintf("A loss in %s would not have shown: %s. To accept that, write 'checks: {unjudged: [%s]}'.",
+	return fmt.Sprintf("A loss in %s would not have been detected: %s. To accept that, write 'checks: {unjudged: [%s]}'.",
 		someOf(names), why, strings.Join(slices.Compact(names), ", "))
 }

@@ -73,7 +73,7 @@ func foldedText(ids []string) string {
 	if len(ids) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("The early end left %s without a verdict: %s.", plural(len(ids), "claim"), someOf(ids))
+	return fmt.Sprintf("The run stopped before %s could be checked: %s.", plural(len(ids), "claim"), someOf(ids))
 }
 
 // refusedPrefix begins what package faults records for an operator action that the server refused.

@@ -173,7 +173,7 @@ func claimRows(p Proof, d Detail) (rows []row) {
 	}
 	if len(folded) > 0 {
 		rows = append(rows, row{word: StatusInconclusive.Word(), tone: toneOpen,
-			name: "(" + plural(len(folded), "claim") + ")", lines: []string{"not judged: the run stopped early"}})
+			name: "(" + plural(len(folded), "claim") + ")", lines: []string{"not checked: the run stopped early"}})
 	}
 	if t := count(p); t.corrupted > 0 && d == Claims {
 		r := row{word: "PASS", tone: toneGood, name: "(self-test)",

@@ -96,7 +96,7 @@ func verify(dir string, v *Verification) error {
 		return err
 	}
 	if !j.sameJudge {
-		v.Notes = append(v.Notes, "another version of chaos judged this bundle; only its verdicts were compared")
+		v.Notes = append(v.Notes, "another version of chaos checked this bundle; only its verdicts were compared")
 		return errors.Join(err, sameEvents(dir, m, j.sealed))
 	}
 	return errors.Join(err, sameEvents(dir, m, j.sealed), compareDrawn(j, v))

@@ -188,7 +188,7 @@ func faultBands(a axis, fs []history.FaultRun, end int64) []band {
 			bs = append(bs, span(a, f.Decided, f.InForce, "healing", f.Name))
 			continue
 		}
-		bs = append(bs, span(a, f.InForce, cmp.Or(f.Healing, end), "inforce", f.Name+" in force"))
+		bs = append(bs, span(a, f.InForce, cmp.Or(f.Healing, end), "inforce", f.Name+" active"))
 		if f.Healing > 0 {
 			bs = append(bs, span(a, f.Healing, cmp.Or(f.Healed, end), "healing", f.Name+" healing"))
 		}
@@ -238,10 +238,10 @@ func faultBars(a axis, f history.FaultRun, end int64, y float64) []bar {
 	case f.InForce > 0 && f.Action:
 		title = fmt.Sprintf("%s: begun %s, done after %s", f.Name, text.Stamp(f.Decided), text.Duration(f.InForce-f.Decided))
 	case f.InForce > 0:
-		title += fmt.Sprintf(", in force after %s", text.Duration(f.InForce-f.Decided))
+		title += fmt.Sprintf(", active after %s", text.Duration(f.InForce-f.Decided))
 	}
 	if f.Healed > 0 {
-		title += ", gone " + text.Stamp(f.Healed)
+		title += ", cleared " + text.Stamp(f.Healed)
 	}
 	if f.NotSeen != "" {
 		title += ". Not seen: " + f.NotSeen

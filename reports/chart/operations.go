@@ -43,7 +43,7 @@ func (c *Chart) latency(a axis, h *history.History, expected []bool, y float64) 
 	c.sample(&all)
 	lo, hi := decades(all)
 	c.LatLow, c.LatHigh = lo, hi
-	c.Lat = panel{Title: "Latency of operations at the time of their invocation (log scale)", Y: y, H: latencyTall,
+	c.Lat = panel{Title: "Operation latency by start time (log scale)", Y: y, H: latencyTall,
 		Lines: decadeLines(lo, hi, y, latencyTall)}
 	place := func(d dot) (float64, float64) {
 		if d.never {
@@ -79,11 +79,11 @@ func (c *Chart) sample(all *[3][]dot) {
 		c.Sampling = fmt.Sprintf("All %s operations are drawn.", text.Thousands(total))
 		return
 	}
-	c.Sampling = fmt.Sprintf("%s of %s operations are drawn. The %s ones are thinned: of each short slice of time "+
-		"the fastest and the slowest are kept, and an even choice of the rest.",
+	c.Sampling = fmt.Sprintf("%s of %s operations are drawn. The %s operations are sampled: each short interval shows "+
+		"its fastest and slowest operation, and an even sample of the rest.",
 		text.Thousands(drawn), text.Thousands(total), strings.Join(thinned, " and the "))
 	if bad <= maxBadDots {
-		c.Sampling += " Every failed and unknown one is drawn."
+		c.Sampling += " Every failed or unknown operation is drawn."
 	}
 }
 

@@ -97,9 +97,9 @@ func (g Gate) checkAttempts(d *Decision, c Choice, run judgedRun) {
 		case !thisBinary && earlier: // the past of another build
 		case a.Unreadable != nil && (passedSince || otherBinary): // even a failure would not count
 		case a.Unreadable != nil:
-			d.add(a.Dir, BadProof, "This bundle may hold a failure, and cannot be read: %v", a.Unreadable)
+			d.add(a.Dir, BadProof, "This bundle cannot be read, and it may contain a failure: %v", a.Unreadable)
 		case a.Outcome == journal.Unfinished:
-			d.note("An attempt at %s is unfinished, so a failure in it may not have shown %s", a)
+			d.note("An attempt at %s is unfinished, so a failure may have gone unrecorded %s", a)
 		case a.Outcome != journal.Failed || a.Control: // no failure of the build
 		case !thisBinary:
 			d.note("Another binary has failed %s since %s", a)
@@ -139,10 +139,10 @@ func whenAndWhere(a reports.Attempt) string {
 // howToPass tells the user how to get past a recorded failure.
 func howToPass(judgedRunHasIt bool) string {
 	if judgedRunHasIt {
-		return "The gate passes only on a whole new run. Shards form a new run only with another seed or --run-id."
+		return "The gate passes only after a whole new run. If you use shards, give that run a different seed or --run-id."
 	}
-	return "The judged run lacks that scenario. Include it in a whole new run (a file with --regressions). If the " +
-		"failure was no fault of the build, use a new output folder."
+	return "The checked run does not include that scenario. Include it in a whole new run (pass a scenario file with " +
+		"--regressions). If the build did not cause the failure, use a new output folder."
 }
 
 // accepts reports whether the bundle in dir passes when the gate checks it. A bundle that was recorded as failed can
@@ -200,5 +200,5 @@ func (c Choice) whyMissing(runID, scenario string) string {
 		}
 		break
 	}
-	return "It was planned, and no bundle of it can be judged."
+	return "The scenario was planned, but it has no valid bundle."
 }

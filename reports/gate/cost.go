@@ -80,7 +80,7 @@ func (d *Decision) checkCosts(policy Policy, proofs map[string]*reports.Proof) {
 		i := slices.IndexFunc(d.Costs, func(r check.CostRow) bool { return r.Work == a.Work && r.Figure == a.Figure })
 		switch {
 		case i < 0:
-			d.add(what, Passed, "The run has no such figure, so this entry accepts nothing.")
+			d.add(what, Passed, "The run has no such measurement, so this entry has no effect.")
 		case d.Costs[i].Now <= d.Costs[i].Limit:
 			d.add(what, Passed, "%.2f, at most %.2f: %s", d.Costs[i].Now, d.Costs[i].Limit, a.Why)
 		}

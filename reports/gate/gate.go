@@ -162,10 +162,10 @@ func (g Gate) DecideOn(c Choice) Decision {
 			continue
 		}
 		if b.lacksFirstAttempt(all) {
-			d.add(dir, Inconclusive, "It repeats an inconclusive run, and no bundle shows that run.")
+			d.add(dir, Inconclusive, "This bundle is the rerun of an inconclusive run whose bundle is missing.")
 		}
 		if replaced {
-			d.add(dir, Passed, "The repeat of %s counts instead of this inconclusive run: %s", name, p.Why)
+			d.add(dir, Passed, "The rerun of %s counts instead of this inconclusive run: %s", name, p.Why)
 		} else {
 			proofs[name] = p
 		}
@@ -218,7 +218,7 @@ func (g Gate) verify(dir string) (p *reports.Proof, manifest string, err error) 
 	}
 	ev := v.Proof.Evidence
 	if ev.NotRun != "" && !v.Sealed.History.Empty() {
-		return nil, "", fmt.Errorf("it says that %s was not run, and has a history", ev.Scenario)
+		return nil, "", fmt.Errorf("the bundle says that %s was not run, but it contains a history", ev.Scenario)
 	}
 	if ev.Format != reports.EvidenceFormat {
 		p, err = g.judgeLegacy(v)
@@ -226,7 +226,7 @@ func (g Gate) verify(dir string) (p *reports.Proof, manifest string, err error) 
 	}
 	want, err := g.Catalogue(ev, v.Sealed.History)
 	if err != nil {
-		return nil, "", fmt.Errorf("it cannot be judged: %w", err)
+		return nil, "", fmt.Errorf("the bundle cannot be checked: %w", err)
 	}
 	want.Claims = g.Policy.withAcceptedCosts(want.Claims)
 	// Verify has just judged the history by the bundle's claims. They are usually those of the catalogue.
@@ -258,16 +258,16 @@ func (g Gate) rejected(ev reports.Evidence) string {
 	p, age := g.Policy, g.Now.Sub(ev.Started)
 	switch {
 	case len(p.AllowBackends) > 0 && !slices.Contains(p.AllowBackends, ev.Env.Backend):
-		return fmt.Sprintf("It ran on the backend %q; the policy allows %s.", ev.Env.Backend,
+		return fmt.Sprintf("The scenario ran on the backend %q; the policy allows %s.", ev.Env.Backend,
 			strings.Join(p.AllowBackends, ", "))
 	case age < -clockSlack:
-		return fmt.Sprintf("It started in the future, at %s.", ev.Started.UTC().Format(time.RFC3339))
+		return fmt.Sprintf("The bundle's start time is in the future: %s.", ev.Started.UTC().Format(time.RFC3339))
 	case p.MaxAge > 0 && age > p.MaxAge:
-		return fmt.Sprintf("It is %s old; the policy allows %s.", age.Round(time.Minute), p.MaxAge)
+		return fmt.Sprintf("The bundle is %s old; the policy allows %s.", age.Round(time.Minute), p.MaxAge)
 	case ev.Variant == "" && p.BuildKind != "" && ev.Build.Kind != p.BuildKind:
-		return fmt.Sprintf("It tested %s, not %s.", cmp.Or(ev.Build.Kind, "(nothing)"), p.BuildKind)
+		return fmt.Sprintf("The run tested %s, not %s.", cmp.Or(ev.Build.Kind, "(nothing)"), p.BuildKind)
 	case ev.Variant == "" && p.Build != "" && ev.Build.Digest != p.Build:
-		return fmt.Sprintf("It tested the binary %s, not %s.", cmp.Or(ev.Build.Digest, "(none)"), p.Build)
+		return fmt.Sprintf("The run tested the binary %s, not %s.", cmp.Or(ev.Build.Digest, "(none)"), p.Build)
 	}
 	return ""
 }
@@ -275,7 +275,7 @@ func (g Gate) rejected(ev reports.Evidence) string {
 // planned demands that everything that the run planned has passed.
 func (d *Decision) planned(policy Policy, plan reports.Plan, proofs map[string]*reports.Proof, c Choice) {
 	if len(plan.Scenarios) == 0 {
-		d.add("run", Inconclusive, "No bundle can be judged.")
+		d.add("run", Inconclusive, "There is no valid bundle to check.")
 	}
 	for _, name := range plan.Scenarios {
 		p := proofs[name]
@@ -326,7 +326,7 @@ func (d *Decision) required(policy Policy, plan reports.Plan, proofs map[string]
 		switch {
 		case passed > 0:
 		case plan.LeftOut[name] != "":
-			d.add("require "+name, Inconclusive, "The run left it out: %s.", plan.LeftOut[name])
+			d.add("require "+name, Inconclusive, "The run skipped this scenario: %s.", plan.LeftOut[name])
 		default:
 			d.add("require "+name, Inconclusive, "No scenario of that name or family has passed in this run.")
 		}
@@ -340,7 +340,8 @@ func (d *Decision) defaults(plan reports.Plan) {
 		return slices.Contains(plan.Scenarios, name)
 	})
 	if len(missing) > 0 {
-		d.add("require_defaults", Inconclusive, "The run lacks %s. A run that names no scenario has them all.",
+		d.add("require_defaults", Inconclusive, "The run lacks %s. To run all default scenarios, name none on the "+
+			"command line.",
 			strings.Join(missing, ", "))
 	}
 }
@@ -380,7 +381,7 @@ func (d *Decision) selfTests(policy Policy, proofs map[string]*reports.Proof) {
 		}
 	}
 	if detected < policy.MinSelfTests {
-		d.add("self-tests", Inconclusive, "The checkers detected %d corrupted histories; the policy wants %d.",
+		d.add("self-tests", Inconclusive, "The checkers detected %d corrupted histories; the policy requires %d.",
 			detected, policy.MinSelfTests)
 	}
 }
@@ -390,7 +391,7 @@ func (d *Decision) bounds(policy Policy, proofs map[string]*reports.Proof) {
 		what := fmt.Sprintf("bound %s %s %s <= %g", b.Scenario, b.Claim, b.Figure, *b.Max)
 		p := proofs[b.Scenario]
 		if p == nil {
-			d.add(what, Inconclusive, "The scenario has no bundle that can be judged.")
+			d.add(what, Inconclusive, "The scenario has no valid bundle.")
 			continue
 		}
 		o, why := within(b, p)
@@ -417,7 +418,7 @@ func within(b Bound, p *reports.Proof) (Outcome, string) {
 		}
 		return Failed, text
 	}
-	return Inconclusive, "The claim has no such figure."
+	return Inconclusive, "The claim has no such measurement."
 }
 
 // pace compares the run with earlier ones. A single run says little about a single scenario, so

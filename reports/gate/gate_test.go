@@ -150,13 +150,13 @@ func TestAttacks(t *testing.T) {
 			bundle(t, out, plan("b"), "b", 0, func(ev *reports.Evidence) { ev.Family = "a" })
 		}, gate.Inconclusive, "No scenario of that name"},
 		"the failed scenario is said not to have run": {lossy(func(ev *reports.Evidence) { ev.NotRun = "no Docker" }),
-			gate.BadProof, "and has a history"},
+			gate.BadProof, "but it contains a history"},
 		"the failed scenario is said not to have run, which is allowed": {func(t testing.TB, out string) {
 			bundle(t, out, plan("a", "lax"), "a", 0, nil)
 			bundle(t, out, plan("a", "lax"), "lax", 2, func(ev *reports.Evidence) { ev.NotRun = "no Docker" })
-		}, gate.BadProof, "and has a history"},
+		}, gate.BadProof, "but it contains a history"},
 		"the failed bundle is removed": {func(t testing.TB, out string) { bundle(t, out, plan("a", "b"), "a", 0, nil) },
-			gate.Inconclusive, "b\",\"outcome\":\"inconclusive\",\"reason\":\"It was planned"},
+			gate.Inconclusive, "b\",\"outcome\":\"inconclusive\",\"reason\":\"The scenario was planned"},
 		"the failed bundle is removed from the plan too": {func(t testing.TB, out string) {
 			bundle(t, out, plan("a"), "a", 0, nil)
 			bundle(t, out, plan("a", "b", "c"), "c", 0, nil)
@@ -238,10 +238,10 @@ func TestDecide(t *testing.T) {
 				func(ev *reports.Evidence) { ev.Variant = "nats-server" })
 		}, gate.Inconclusive, "cannot be trusted"},
 		"self-tests":         {need + "min_self_tests: 3\n", good, gate.Passed, "verified"},
-		"too few self-tests": {need + "min_self_tests: 3000\n", good, gate.Inconclusive, "the policy wants 3000"},
+		"too few self-tests": {need + "min_self_tests: 3000\n", good, gate.Inconclusive, "the policy requires 3000"},
 		"build":              {need + "build: " + digest + "\n", good, gate.Passed, "verified"},
-		"another build":      {need + "build: " + other + "\n", good, gate.Inconclusive, "It tested the binary"},
-		"another kind":       {need + "build_kind: nats-server\n", good, gate.Inconclusive, "It tested membershipd"},
+		"another build":      {need + "build: " + other + "\n", good, gate.Inconclusive, "The run tested the binary"},
+		"another kind":       {need + "build_kind: nats-server\n", good, gate.Inconclusive, "The run tested membershipd"},
 		"young enough":       {need + "max_age: 2h\n", good, gate.Passed, "verified"},
 		"too old in days":    {need + "max_age: 0.02d\n", good, gate.Inconclusive, "old; the policy allows"},
 		"too old":            {need + "max_age: 30m\n", good, gate.Inconclusive, "old; the policy allows"},
@@ -254,12 +254,12 @@ func TestDecide(t *testing.T) {
 			gate.Passed, "10"},
 		"over bound": {need + "bounds: [{scenario: a, claim: intact, figure: acked, max: 9}]\n", good,
 			gate.Failed, "10"},
-		"no such figure": {need + "bounds: [{scenario: a, claim: intact, figure: speed, max: 9}]\n", good,
-			gate.Inconclusive, "no such figure"},
+		"no such measurement": {need + "bounds: [{scenario: a, claim: intact, figure: speed, max: 9}]\n", good,
+			gate.Inconclusive, "no such measurement"},
 		"no such claim": {need + "bounds: [{scenario: a, claim: x, figure: acked, max: 9}]\n", good,
 			gate.Inconclusive, "no such claim"},
 		"bound on no bundle": {need + "bounds: [{scenario: q, claim: x, figure: acked, max: 9}]\n", good,
-			gate.Inconclusive, "no bundle"},
+			gate.Inconclusive, "no valid bundle"},
 		"invalid beats fail": {need, func(t testing.TB, out string) {
 			bundle(t, out, plan("a", "b"), "a", 1, nil)
 			must(t, os.Remove(filepath.Join(bundle(t, out, plan("a", "b"), "b", 0, nil), "proof.json")))

@@ -71,7 +71,7 @@ func (g Gate) judgeLegacy(v reports.Verification) (*reports.Proof, error) {
 		}
 	}
 	if len(notShown) > 0 {
-		p.Why += " Not demanded of a bundle of an earlier format, and not shown by it: this version's claims " +
+		p.Why += " A bundle in an earlier format is not required to show, and does not show, this version's claims " +
 			strings.Join(notShown, ", ") + "."
 	}
 	if !signed {
@@ -116,7 +116,7 @@ func (g Gate) judgeByCatalogue(s *reports.Sealed) (p reports.Proof, err error) {
 	defer func() {
 		if x := recover(); x != nil { // a scenario may rely on events that only its current steps record
 			p = reports.Proof{}
-			err = fmt.Errorf("the record lacks what they are derived from: %v", x)
+			err = fmt.Errorf("the history lacks the data needed to derive the claims: %v", x)
 		}
 	}()
 	ev := s.Evidence

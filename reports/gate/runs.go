@@ -84,7 +84,8 @@ func (g Gate) chooseRecorded(c *Choice, folder string, runs []reports.Run) {
 		c.notBefore = run.Info.Started
 	}
 	if chosen > 0 {
-		c.notes = append(c.notes, fmt.Sprintf("The run %s is judged, see %s. No later run planned what the policy requires.",
+		c.notes = append(c.notes, fmt.Sprintf("The gate checked run %s, see %s. It is the newest run that planned every "+
+			"scenario that the policy requires.",
 			run.Info.ID, filepath.Join(run.Dir(), reports.IndexHTML)))
 	}
 	if !hasJournal(folder) {
@@ -129,7 +130,8 @@ func (g Gate) chooseFromJournal(c *Choice, folder string, dirs []string) error {
 	c.runID = runs[chosen].Info.ID
 	c.Dirs = append(c.Dirs, slices.Sorted(slices.Values(bundles[c.runID]))...)
 	if chosen > 0 {
-		c.notes = append(c.notes, fmt.Sprintf("The run %s is judged. No later run planned what the policy requires.",
+		c.notes = append(c.notes, fmt.Sprintf("The gate checked run %s. It is the newest run that planned every scenario "+
+			"that the policy requires.",
 			c.runID))
 	}
 	return nil

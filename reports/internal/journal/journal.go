@@ -113,7 +113,7 @@ func Append(folder string, attempts ...Attempt) error {
 	var text bytes.Buffer
 	for _, a := range attempts {
 		if err := json.NewEncoder(&text).Encode(line{format, a}); err != nil {
-			return fmt.Errorf("encode an attempt at %s: %w", a.Scenario, err)
+			return fmt.Errorf("encode the journal entry for scenario %s: %w", a.Scenario, err)
 		}
 	}
 	if err := appendLines(filepath.Join(folder, File), text.Bytes()); err != nil {
@@ -166,7 +166,7 @@ func Read(folder string) ([]Attempt, error) {
 	case err != nil:
 		return nil, fmt.Errorf("read the journal: %w", err)
 	case !info.Mode().IsRegular() || info.Size() > maxFileBytes:
-		return nil, fmt.Errorf("%s is not a file of up to %d GiB; use a new output folder",
+		return nil, fmt.Errorf("journal %s is not a regular file or is larger than %d GiB; use a new output folder",
 			path, maxFileBytes>>30)
 	}
 	f, err := os.Open(path)
@@ -207,15 +207,15 @@ func parseLine(text []byte) (Attempt, error) {
 	}
 	switch {
 	case decoder.More():
-		return Attempt{}, errors.New("more text follows the attempt")
+		return Attempt{}, errors.New("unexpected text after the JSON object")
 	case l.Format != format:
-		return Attempt{}, fmt.Errorf("its format is %q, and this version reads %q", l.Format, format)
+		return Attempt{}, fmt.Errorf("unsupported format %q (this version reads %q)", l.Format, format)
 	case l.ID == "" || l.Scenario == "":
-		return Attempt{}, errors.New("it names no attempt or no scenario")
+		return Attempt{}, errors.New("missing attempt ID or scenario name")
 	}
 	switch l.Outcome {
 	case Unfinished, Passed, Failed, Inconclusive, NotRun:
 		return l.Attempt, nil
 	}
-	return Attempt{}, fmt.Errorf("%q is not an outcome", l.Outcome)
+	return Attempt{}, fmt.Errorf("unknown outcome %q", l.Outcome)
 }

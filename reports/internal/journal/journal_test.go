@@ -55,11 +55,11 @@ func TestATornWriteLosesOnlyItsOwnLine(t *testing.T) {
 func TestOtherDamageIsAnError(t *testing.T) {
 	good := lineOf(t, attempt("good"))
 	for want, bad := range map[string]string{
-		"invalid character":     "<<<<<<< HEAD\n",
-		"unibus-journal/2":      strings.Replace(good, "unibus-journal/1", "unibus-journal/2", 1),
-		`"Fail" is not an`:      strings.Replace(good, `"fail"`, `"Fail"`, 1),
-		"more text follows":     strings.TrimSuffix(good, "\n") + good,
-		"names no attempt or n": strings.Replace(good, "node-kill", "", 1),
+		"invalid character":              "<<<<<<< HEAD\n",
+		"unibus-journal/2":               strings.Replace(good, "unibus-journal/1", "unibus-journal/2", 1),
+		`unknown outcome "Fail"`:         strings.Replace(good, `"fail"`, `"Fail"`, 1),
+		"unexpected text after":          strings.TrimSuffix(good, "\n") + good,
+		"missing attempt ID or scenario": strings.Replace(good, "node-kill", "", 1),
 	} {
 		_, err := journal.Read(journalWith(t, good+bad))
 		if err == nil || !strings.Contains(err.Error(), "line 2: ") || !strings.Contains(err.Error(), want) {
