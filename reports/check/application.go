@@ -1,7 +1,6 @@
 package check
 
 import (
-	"fmt"
 	"strings"
 	"time"
 
@@ -91,7 +90,7 @@ func (c Application) judge(h *history.History) (judgement, error) {
 	}
 	for _, f := range report.Findings {
 		v := &violation{code: f.Code, promise: appPromises[c.Aspect], fix: f.Fix, count: f.Count,
-			reason: fmt.Sprintf("%s: %d.", f.What, f.Count), seen: witnessesOf(f.Evidence)}
+			reason: f.Sentence(), seen: witnessesOf(f.Evidence)}
 		if f.Proven {
 			j.broken = append(j.broken, v) // fails the claim
 		} else {

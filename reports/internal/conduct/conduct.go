@@ -3,6 +3,7 @@ package conduct
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"time"
 
@@ -30,10 +31,22 @@ type Report struct {
 type Finding struct {
 	Code     string // identifies the kind of mistake
 	Proven   bool   // an occurrence fails the check; otherwise it is only a warning
-	What     string
+	What     string // the words after the count, with {singular|plural} forms: "{message was|messages were} lost"
 	Fix      string // advice for the application's developer
 	Count    int
 	Evidence []Evidence // one per occurrence
+}
+
+// numberForms matches a pair of singular and plural forms in [Finding.What].
+var numberForms = regexp.MustCompile(`\{([^|}]*)\|([^}]*)\}`)
+
+// Sentence describes the finding with its count, such as "2 messages were lost."
+func (f *Finding) Sentence() string {
+	form := "$2"
+	if f.Count == 1 {
+		form = "$1"
+	}
+	return fmt.Sprintf("%d %s.", f.Count, numberForms.ReplaceAllString(f.What, form))
 }
 
 // Evidence describes one occurrence of a mistake.

@@ -62,9 +62,11 @@ func (l *connections) add(x *traffic) {
 func (r *Run) Connections(servers int) (rep Report) {
 	// A finding that is registered with proof fails the check, whereas a hint is only a warning. Braces hold the
 	// singular and the plural of the text.
-	gone := rep.proof("never-reconnected", "Connections that never came back", fixReconnect)
-	single := rep.proof("one-server", "Instances that know only one server", fixAllServers)
-	refused := rep.hint("server-error", "Errors that a server sent to the application", lookAtPermissions)
+	gone := rep.proof("never-reconnected", "{connection|connections} {was|were} lost and never "+
+		"re-established", fixReconnect)
+	single := rep.proof("one-server", "{instance|instances} tried to reconnect to only one server", fixAllServers)
+	refused := rep.hint("server-error", "{error|errors} {was|were} sent to the application by a "+
+		"server", lookAtPermissions)
 	var all orderedMap[*process, connections]
 	broken := 0
 	for _, x := range r.records(history.AppDisconnect, history.AppDial, history.AppConnect) {
@@ -85,7 +87,8 @@ func (r *Run) Connections(servers int) (rep Report) {
 		}
 		if servers > 1 && len(conns.nodes.keys) == 1 && len(conns.longestDials) >= minFailedDials {
 			x := conns.longestDials[0]
-			single.addAt(placeOf(x), "%s dialled %s %d times in vain from %s on, and never one of the other %d servers.",
+			single.addAt(placeOf(x), "%s dialled %s %d times without success from %s on, and never tried any of the other "+
+				"%d servers.",
 				x.Instance, x.Node, len(conns.longestDials), seconds(x.At), servers-1)
 		}
 	}
@@ -119,9 +122,11 @@ func isSlowConsumer(x *traffic) bool { return strings.HasPrefix(x.Text, "Slow Co
 // connection, so only the application's log shows those drops. Errors during and shortly after a pause
 // of the instance are ignored.
 func (r *Run) SlowConsumers() (rep Report) {
-	dropped := rep.proof("slow-consumer", "Times that messages were dropped, because the application was too slow",
+	dropped := rep.proof("slow-consumer", "slow-consumer {event|events} dropped messages because the application "+
+		"could not keep up",
 		fixSlowConsumer)
-	behind := rep.hint("falls-behind", "Signs that the application does not keep up", fixBacklog)
+	behind := rep.hint("falls-behind", "{observation suggests|observations suggest} that the application cannot keep "+
+		"up", fixBacklog)
 	paused := r.pauseSpans(semantics.AppAftermath)
 	for _, x := range r.records(history.AppError, history.AppLog) {
 		switch {
@@ -144,7 +149,7 @@ func (r *Run) SlowConsumers() (rep Report) {
 		}
 	}
 	rep.Examined = len(r.records(history.AppDeliver))
-	rep.Summary = fmt.Sprintf("%d messages were delivered. Neither a server nor the log tells of a slow consumer.",
+	rep.Summary = fmt.Sprintf("%d messages were delivered. Neither a server nor the log reports a slow consumer.",
 		rep.Examined)
 	return rep
 }

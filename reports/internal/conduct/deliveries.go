@@ -105,10 +105,11 @@ func (r *Run) ackWait(c consumer) int64 {
 // nearly all of the consumer's deliveries are slow. It must also have been redelivered before its ack.
 // A delivery that overlaps an unstable period, and is too slow even without that time, is a warning.
 func (r *Run) AckWait() (rep Report) {
-	// A proof fails the check, and a hint is only a warning.
-	redelivered := rep.proof("ack-wait-exceeded", "Messages delivered again because their work took longer than AckWait",
+	// A proof fails the check, and a hint is only a warning. {a|b} chooses the singular or the plural.
+	redelivered := rep.proof("ack-wait-exceeded", "{message|messages} {was|were} redelivered because processing took "+
+		"longer than AckWait",
 		fixAckWait)
-	late := rep.hint("ack-late", "Messages acknowledged after AckWait had passed", fixAckWait)
+	late := rep.hint("ack-late", "{message|messages} {was|were} acknowledged after AckWait had passed", fixAckWait)
 	var byConsumer orderedMap[consumer, struct {
 		acked int
 		slow  []*delivery
@@ -128,7 +129,8 @@ func (r *Run) AckWait() (rep Report) {
 		always := len(c.slow) > 1 && nearlyAll(len(c.slow), c.acked) // too regular for faults to explain
 		wait := r.ackWait(name)
 		for _, d := range c.slow {
-			text := fmt.Sprintf("%s held %s for %s without a word; the AckWait of %s is %s.", d.Instance, d,
+			text := fmt.Sprintf("%s held %s for %s without an ack or a progress report; the AckWait of %s is "+
+				"%s.", d.Instance, d,
 				seconds(d.longestSilence.To-d.longestSilence.From), name, seconds(wait))
 			switch {
 			case !always && publishWaits[d.Instance].Overlap(d.longestSilence): // the handler may have been waiting for NATS
@@ -143,7 +145,8 @@ func (r *Run) AckWait() (rep Report) {
 			}
 		}
 	}
-	rep.Summary = fmt.Sprintf("Slow work made the server repeat none of %d acknowledged deliveries, except around faults.",
+	rep.Summary = fmt.Sprintf("None of %d acknowledged deliveries was redelivered because of slow processing, except "+
+		"around faults.",
 		rep.Examined)
 	return rep
 }

@@ -69,16 +69,21 @@ type effects struct {
 // Effects checks a rule: each cause that the application acks has one effect, and the application skips
 // no cause that a stream has stored.
 func (r *Run) Effects(rule history.Rule, readBack ReadBack) (rep Report) {
-	// Register the kinds of mistakes. A proof fails the check, and a hint is only a warning.
-	forgotten := rep.proof("acked-without-work", "Messages acknowledged although their work was not done",
+	// Register the kinds of mistakes. A proof fails the check, and a hint is only a warning. In the texts, {a|b} is the
+	// singular and the plural.
+	forgotten := rep.proof("acked-without-work", "{message|messages} {was|were} acknowledged although the work was "+
+		"not done",
 		fixAckAfterResult)
-	skipped := rep.proof("message-skipped", "Stored messages that the application skipped", fixKeepConsumer)
-	repeated := rep.proof("repeated-effect", "Messages whose effect happened twice", fixRedelivery)
-	stopped := rep.proof("stays-silent", "Consumers or watchers that were stopped although a rule needs them",
+	skipped := rep.proof("message-skipped", "stored {message|messages} {was|were} skipped by the "+
+		"application", fixKeepConsumer)
+	repeated := rep.proof("repeated-effect", "{message|messages} took effect twice", fixRedelivery)
+	stopped := rep.proof("stays-silent", "{consumer or watcher|consumers or watchers} that a rule needs {was|were} "+
+		"stopped",
 		fixReadAgain)
-	early := rep.hint("ack-before-work", "Messages acknowledged before their work was done", fixAckAfterResult)
-	undone := rep.hint("no-effect", "Messages without an ack that led to nothing", lookAtGivenUp)
-	unread := rep.hint("maybe-skipped", "Stored messages that no worker finished", lookAtRemoved)
+	early := rep.hint("ack-before-work", "{message|messages} {was|were} acknowledged before the work was "+
+		"done", fixAckAfterResult)
+	undone := rep.hint("no-effect", "{message|messages} {was|were} never acknowledged and had no effect", lookAtGivenUp)
+	unread := rep.hint("maybe-skipped", "stored {message|messages} {was|were} not finished by any worker", lookAtRemoved)
 
 	e := &effects{Run: r, rule: rule, unfinished: map[string]bool{}}
 	e.findCauses()
@@ -134,7 +139,7 @@ func (r *Run) Effects(rule history.Rule, readBack ReadBack) (rep Report) {
 	rep.Summary = fmt.Sprintf("%d of %d messages had led to their effect by the end. None was acknowledged and forgotten.",
 		done, rep.Examined)
 	if e.keylessCauses > 0 {
-		rep.Summary += fmt.Sprintf(" %d deliveries have no %s, and are not judged.", e.keylessCauses, rule.By)
+		rep.Summary += fmt.Sprintf(" %d deliveries have no %s, and are not checked.", e.keylessCauses, rule.By)
 	}
 	if undelivered > 0 {
 		rep.Summary += fmt.Sprintf(" %d stored messages were not delivered, and are not checked: they were still "+

@@ -21,18 +21,18 @@ const (
 		"message that they have seen."
 	fixUniqueID = "Make the Nats-Msg-Id unique across restarts and instances: derive it from the order, not " +
 		"from a counter."
-	fixAddRule          = "To have it judged, name a field that both have:"
+	fixAddRule          = "To have it checked, name a field that both have:"
 	fixAckAfterResult   = "Acknowledge a message only after the stream has acknowledged its result."
-	fixExitAtPublish    = "Do not end at a publish that fails or times out: repeat it with the same Nats-Msg-Id."
-	fixExitAtDisconnect = "Do not end at a lost connection: reconnect for ever, and repeat the calls that failed " +
+	fixExitAtPublish    = "Do not exit when a publish fails or times out: retry it with the same Nats-Msg-Id."
+	fixExitAtDisconnect = "Do not exit when the connection is lost: keep reconnecting, and retry the calls that failed " +
 		"meanwhile."
 	fixRestart        = "Or give it the policy 'restart: always'."
 	fixKeepRestarting = "Keep the restart policy wherever the application runs."
-	fixTimeout        = "Give each publish a timeout of a few seconds, and repeat it with the same Nats-Msg-Id."
+	fixTimeout        = "Give each publish a timeout of a few seconds, and retry it with the same Nats-Msg-Id."
 	fixBind           = "Create the durable consumer first, and bind to it: Drain and Unsubscribe delete one that " +
 		"Subscribe has created."
 	fixAddVerify = "If the work writes to a database, let 'drive' send unique values and 'verify' print them."
-	fixRepeat    = "Wait for the ack of every publish, also of an asynchronous one. Repeat it with the same " +
+	fixRepeat    = "Wait for the ack of every publish, also of an asynchronous one. Retry it with the same " +
 		"Nats-Msg-Id until the ack comes."
 	fixOutliveCrash = "An accepted request must also outlive a crash: answer it only after the ack, or keep it " +
 		"in an outbox until the ack."
@@ -40,8 +40,8 @@ const (
 	fixAskForAck     = "Publish through the JetStream API if the message must not be lost."
 	fixDriveAsCaller = "If the application passes the error on to a caller, let 'drive' be that caller."
 	fixAnswerLast    = "Answer a request only after the stream has acknowledged its message."
-	fixReadAgain     = "Treat errors of Fetch, Next and watchers as passing: try again, and create the consumer " +
-		"again if it is gone. Subscribe again on each new connection that you open yourself."
+	fixReadAgain     = "Treat errors of Fetch, Next and watchers as temporary: retry, and recreate the consumer if it " +
+		"is gone. Subscribe again on each new connection that you open yourself."
 	fixIdempotent = "Make the write idempotent, for example with a unique key and ON CONFLICT DO NOTHING."
 	fixAcceptLast = "Accept a request only after the stream has acknowledged it."
 	fixDurable    = "Read the stream with a durable consumer: the server deletes an ephemeral one whose client " +
@@ -56,10 +56,10 @@ const (
 // Where to look, if the history does not show what to change.
 const (
 	lookAtPermissions = "Look at the permissions and limits of the application's user."
-	lookAtGivenUp     = "Look at max_deliver, and at what the application gives up with Term. Core NATS repeats " +
-		"nothing."
+	lookAtGivenUp     = "Look at max_deliver, and at what the application gives up with Term. Core NATS does not " +
+		"redeliver."
 	lookAtRemoved = "Look at the stream's limits, and at the claims about the stream and its consumers."
-	lookAtStop    = "Look in the log for why it was stopped. If the reason was an error, treat that error as passing."
+	lookAtStop    = "Look in the log for why it was stopped. If the reason was an error, treat that error as temporary."
 	lookAtExit    = "Look in its output for why it ended."
 	lookAtHandler = "Look in the log for why the handler refuses its messages, or forgets their ack."
 	lookAtVerify  = "Its output is in the report's logs."

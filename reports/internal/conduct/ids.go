@@ -21,9 +21,11 @@ import (
 // request value or key, or by a process that reuses a series of another process's IDs. Both series must
 // span two seconds, which a burst of retries after a restart would not.
 func (df duplicateFinder) findIDCollisions(rep *Report, messages []*message) {
-	// A proof fails the check, and a hint is only a warning.
-	proven := rep.proof("id-collision", "New messages discarded, because an earlier one had their id", fixUniqueID)
-	likely := rep.hint("id-with-other-content", "Messages discarded as duplicates, although their content differs",
+	// A proof fails the check, and a hint is only a warning. In their texts, {a|b} is singular or plural.
+	proven := rep.proof("id-collision", "new {message|messages} {was|were} discarded because an earlier message had "+
+		"the same id", fixUniqueID)
+	likely := rep.hint("id-with-other-content", "{message|messages} {was|were} discarded as {a duplicate|duplicates} "+
+		"despite having different content",
 		fixUniqueID)
 	type collision struct{ first, later *traffic }
 	var byProcess orderedMap[*process, []collision]
@@ -116,7 +118,7 @@ func (df duplicateFinder) findSurplusResults(rep *Report, messages []*message) {
 				!nearlyAll(countPublishing(*deliveries, *stored), len(*deliveries)) {
 				continue
 			}
-			finding := rep.hint("result-for-each-delivery", "Messages that stored a new result with each delivery",
+			finding := rep.hint("result-for-each-delivery", "{message|messages} produced a new result on each delivery",
 				fmt.Sprintf("%s %s follows: [{each: %q, leads_to: %q, by: FIELD}]",
 					fixRedelivery, fixAddRule, redeliveries[0].Family(), family))
 			for _, d := range redeliveries {

@@ -56,8 +56,9 @@ func (r *Run) Progress(instances []string) (rep Report) {
 // them expire. If a consumer has acked anything, its redeliveries do not count, so that one poison
 // message does not look like a stall.
 func (r *Run) findStalledConsumers(rep *Report, isChecked func(*traffic) bool) {
-	// proof registers a kind of mistake that fails the check once addAt gives it evidence.
-	finding := rep.proof("finishes-nothing", "Consumers that finish no message", lookAtHandler)
+	// proof registers a kind of mistake that fails the check once addAt gives it evidence. {a|b} is singular or
+	// plural.
+	finding := rep.proof("finishes-nothing", "{consumer|consumers} stopped acknowledging messages", lookAtHandler)
 	for consumer, deliveries := range byConsumer(r.deliveries).all {
 		if r.ackWait(consumer) == 0 {
 			continue
@@ -86,7 +87,7 @@ func (r *Run) findStalledConsumers(rep *Report, isChecked func(*traffic) bool) {
 // although the process keeps running. That is how a publish without a timeout looks. A family is a
 // subject with its IDs replaced by "*".
 func (r *Run) findHungPublishers(rep *Report, isChecked func(*traffic) bool) {
-	finding := rep.proof("publisher-hangs", "Publishers that stop at a lost ack", fixTimeout)
+	finding := rep.proof("publisher-hangs", "{publisher|publishers} stopped publishing after a lost ack", fixTimeout)
 	var families orderedMap[string, []*traffic]
 	for _, x := range r.records(history.AppPublish) {
 		if isChecked(x) {
@@ -112,9 +113,11 @@ func (r *Run) findHungPublishers(rep *Report, isChecked func(*traffic) bool) {
 // deleted, or they were acked twice and the history does not show their effects.
 func (r *Run) findHandledTwice(rep *Report, isChecked func(*traffic) bool) {
 	// Unlike a proof, a hint is only a warning.
-	replayed := rep.hint("consumer-deleted", "Acknowledged messages that came again, because their consumer was deleted",
+	replayed := rep.hint("consumer-deleted", "acknowledged {message|messages} {was|were} delivered again because the "+
+		"consumer was deleted",
 		fixBind)
-	unseen := rep.hint("handled-twice", "Messages handled twice, whose effects were not seen", fixAddVerify)
+	unseen := rep.hint("handled-twice", "{message|messages} {was|were} handled twice, with effects that the test "+
+		"cannot see", fixAddVerify)
 	deleted := r.consumerDeletions()
 	for c, deliveries := range byConsumer(r.deliveries).all {
 		deletions := deleted[c]

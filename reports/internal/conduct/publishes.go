@@ -23,11 +23,14 @@ import (
 // Publishes finds stream publishes that got no ack and were not retried, and accepted requests whose
 // message was never sent.
 func (r *Run) Publishes() (rep Report) {
-	// proof registers a kind of mistake that fails the check, and hint a kind that is only a warning.
-	lost := rep.proof("publish-lost", "Messages lost, because their publish got no ack and was not repeated", fixRepeat)
-	uncertain := rep.hint("publish-not-repeated", "Publishes that got no ack and were not repeated", fixRepeat)
-	unseen := rep.hint("caller-unseen", "Lost publishes whose caller may have got the error", fixDriveRequests)
-	noAck := rep.hint("publish-without-ack", "Publishes to a stream that ask for no ack", fixAskForAck)
+	// proof registers a kind of mistake that fails the check, and hint a kind that is only a warning. {a|b} is a
+	// singular and a plural.
+	lost := rep.proof("publish-lost", "{message|messages} {was|were} lost because the publish got no ack and was not "+
+		"retried", fixRepeat)
+	uncertain := rep.hint("publish-not-repeated", "{publish|publishes} got no ack and {was|were} not retried", fixRepeat)
+	unseen := rep.hint("caller-unseen", "{publish|publishes} {was|were} lost, but the caller may have received the "+
+		"error", fixDriveRequests)
+	noAck := rep.hint("publish-without-ack", "{publish|publishes} to a stream did not ask for an ack", fixAskForAck)
 
 	messages := r.messages()
 	delegated := r.delegations(messages)
@@ -80,16 +83,17 @@ func (r *Run) Publishes() (rep Report) {
 	if len(delegated.requests.pending) == 0 {
 		lost.Fix += " " + fixDriveAsCaller
 	}
-	r.findUnsent(rep.proof("accepted-not-sent", "Requests that were accepted, although their message was never sent",
+	r.findUnsent(rep.proof("accepted-not-sent", "{request|requests} {was|were} accepted although the message was "+
+		"never sent",
 		fixAnswerLast), delegated.requests)
 	rep.Examined = len(messages)
-	rep.Summary = fmt.Sprintf("None of %d messages is proven lost. %d got no ack at first, and were repeated.",
+	rep.Summary = fmt.Sprintf("None of %d messages is proven lost. %d got no ack at first, and were retried.",
 		len(messages), repeated)
 	if callerTold > 0 {
 		rep.Summary += fmt.Sprintf(" %d failed, and so did their requests.", callerTold)
 	}
 	if unchecked > 0 {
-		rep.Summary += fmt.Sprintf(" %d are not judged: their instance was stopped soon after.", unchecked)
+		rep.Summary += fmt.Sprintf(" %d are not checked: their instance was stopped soon after.", unchecked)
 	}
 	return rep
 }

@@ -178,11 +178,15 @@ func (rd *reader) findMissed(writes []*traffic) {
 // counts as checked only if it received a message after the last fault.
 func (r *Run) Readers(mustReceive bool) (rep Report) {
 	// proof registers a kind of mistake that fails the check, and hint one that is only a warning. In their texts,
-	silent := rep.proof("stays-silent", "Subscriptions, consumers or watchers that stay silent after a fault",
+	// {a|b} is the singular and the plural.
+	silent := rep.proof("stays-silent", "{subscription, consumer or watcher|subscriptions, consumers or watchers} "+
+		"stopped receiving messages after a fault",
 		fixReadAgain)
-	ended := rep.hint("stopped-reading", "Subscriptions, consumers or watchers that fell silent without a fault",
+	ended := rep.hint("stopped-reading", "{subscription, consumer or watcher|subscriptions, consumers or watchers} "+
+		"stopped receiving messages without a fault",
 		fixReadAgain)
-	stopped := rep.hint("stopped-under-fault", "Consumers or watchers that the application stopped during a fault",
+	stopped := rep.hint("stopped-under-fault", "{consumer or watcher|consumers or watchers} {was|were} stopped by the "+
+		"application during a fault",
 		lookAtStop)
 	if r.truncated { // the recording stopped early, so every reader would look silent
 		return rep

@@ -223,7 +223,7 @@ const (
 // end. In both, Subject is the command's name.
 func (r *Run) Verified(command, driver string, expect Expect) (rep Report) {
 	// rep.proof registers a kind of finding that fails the check.
-	failed := rep.proof("verify-failed", "Commands of 'verify' that failed", lookAtVerify)
+	failed := rep.proof("verify-failed", "'verify' {command|commands} failed", lookAtVerify)
 	var end *traffic
 	printed := map[string]uint64{}
 	for _, x := range r.records(history.AppEffect, history.AppVerified) {
@@ -256,8 +256,8 @@ func (r *Run) Verified(command, driver string, expect Expect) (rep Report) {
 // compareEffects reports missing and repeated effects. printed is how often the command printed each
 // value.
 func (r *Run) compareEffects(rep *Report, printed map[string]uint64, driver string, expect Expect) {
-	missing := rep.proof("effect-missing", "Accepted requests without their effect", "")
-	twice := rep.proof("effect-repeated", "Requests whose effect happened twice", fixIdempotent)
+	missing := rep.proof("effect-missing", "accepted {request|requests} had no effect", "")
+	twice := rep.proof("effect-repeated", "{request|requests} took effect twice", fixIdempotent)
 	all := r.requests()
 	carriers := r.recordsByValue()
 	refused := 0

@@ -20,8 +20,11 @@ const longestTimeout = 60 * second
 // a fault explains it and the instance worked again afterwards.
 func (r *Run) Restarts(allowed int) (rep Report) {
 	// proof registers a kind of finding that fails the check, and hint one that is only a warning. In their texts,
-	failed := rep.proof("out-of-bounds", "Exits with an error that had no fault before them, or no work after them", "")
-	restarted := rep.hint("exited-under-fault", "Exits under a fault, after which the instance worked again",
+	// {a|b} gives the singular and the plural.
+	failed := rep.proof("out-of-bounds", "{exit|exits} with an error had no preceding fault, or {was|were} not "+
+		"followed by new work", "")
+	restarted := rep.hint("exited-under-fault", "{exit|exits} happened during a fault, and the instance worked again "+
+		"afterwards",
 		fixKeepRestarting)
 	var exits orderedMap[string, []*traffic]
 	for _, x := range r.records(history.AppExit) {
