@@ -92,19 +92,18 @@ func conflictsOnApp(a, b engine.StepSpec) bool {
 
 func isAppClaim(id string) bool { return strings.HasPrefix(id, "app-") }
 
-// appSymptom describes a failed claim about an application. The cause does not include the nodes' logs.
+// appCausePrefix precedes the claim's text in the cause of an application's failure.
+const appCausePrefix = "not true: "
+
+// appSymptom describes a failed claim about an application. Failures are grouped by the symptom's cause, so the cause
+// omits run-specific details. It does not include the nodes' logs.
 func appSymptom(c reports.Claim, res check.Result) symptom {
-	s := symptom{detail: detail(res), promise: c.Text, cause: "not true: " + strings.TrimSuffix(c.Text, "."), fix: res.Fix}
+	s := symptom{detail: detail(res), promise: c.Text, fix: res.Fix}
+	s.cause = appCausePrefix + strings.TrimSuffix(c.Text, ".")
 	if c.Spec.Checker == (check.Application{}).Name() {
-		s.promise, s.cause = res.Promise, withoutCount(res.Reason)
+		s.promise = res.Promise
 	}
 	return s
-}
-
-// withoutCount returns a [check.Application] reason up to its first colon, which drops the number of cases.
-func withoutCount(reason string) string {
-	what, _, _ := strings.Cut(reason, ": ")
-	return general(what)
 }
 
 // exampleSeparator separates a warning from its example, which differs from run to run. The summary keeps one example

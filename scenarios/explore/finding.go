@@ -207,6 +207,7 @@ func ReadFinding(file string) (Finding, error) {
 
 func (s stored) decode() (f Finding, err error) {
 	f = s.Finding
+	f.Cause = currentCause(f)
 	f.withoutApp = f.Experiment != "" && f.App == ""
 	if err := f.checkNodes(); err != nil {
 		return f, err
