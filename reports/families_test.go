@@ -27,8 +27,10 @@ func TestFamiliesShowTheFigureThatCounts(t *testing.T) {
 	must(t, reports.PrintFamilies(&b, proofs))
 	const want = `
 FAIL  lone node        lone-node: acked without quorum 1 (at most 0)
-PASS  node kill        Writes of tuned Go clients paused up to 18 s.
+PASS  node kill        Writes paused for at most 18 s.
 FAIL  client failover  dataplane-failover: stranded for 18 s (at most 5 s)
+
+Measured with tuned nats.go clients; others may wait longer.
 `
 	if b.String() != want {
 		t.Errorf("got %s\nwant %s", &b, want)
@@ -37,7 +39,7 @@ FAIL  client failover  dataplane-failover: stranded for 18 s (at most 5 s)
 	freeze := proof("dataplane-failover", check.ClientGaps{EndSeconds: 30})
 	freeze.Evidence.Scenario = "dataplane-pause"
 	must(t, reports.PrintFamilies(&b, []reports.Proof{freeze}))
-	if b.String() != "\nPASS  client failover  After a freeze, tuned Go clients waited up to 18 s.\n" {
+	if !strings.HasPrefix(b.String(), "\nPASS  client failover  Clients waited at most 18 s after a node froze.\n\n") {
 		t.Errorf("a freeze without a kill: %s", &b)
 	}
 	table := reports.Table(proofs, reports.Claims)
@@ -54,12 +56,26 @@ func TestHeadlinesSayWhoseTimeTheyGive(t *testing.T) {
 	p := reports.JudgeEvidence(sampleEvidence("node-kill",
 		positive("writes", "It holds.", check.Availability{Targets: []string{"ORDERS"}}),
 		positive("clients", "It holds.", check.ClientGaps{Clients: []string{"pub"}})), h)
-	if got := reports.HeadlineTimes(p); got != "longest write gap 2 s (ORDERS), clients pub* waited up to 2 s" {
+	if got := reports.HeadlineTimes(p); got != "longest write gap 2 s (ORDERS), longest client wait 2 s (publishers)" {
 		t.Errorf("the report says %q", got)
 	}
 	var b strings.Builder
 	must(t, reports.PrintFamilies(&b, []reports.Proof{p}))
-	if !strings.Contains(b.String(), "ORDERS writes of tuned Go clients paused up to 2 s.") {
+	if !strings.Contains(b.String(), "at most 2 s.\n\nMeasured with tuned nats.go clients (writes to ORDERS);") {
 		t.Errorf("the family says %q", &b)
+	}
+}
+
+func TestSummaryRoundsTimesUp(t *testing.T) {
+	for ms, want := range map[int64]string{70: "0.07", 181: "0.19", 1001: "1.01"} {
+		h := &history.History{Ops: []history.Op{
+			{ID: 1, Client: "pub-0", Kind: history.Publish, Complete: ms * second / 1000, Outcome: history.OK},
+		}}
+		p := reports.JudgeEvidence(sampleEvidence("node-kill", positive("writes", "It holds.", check.Availability{})), h)
+		var b strings.Builder
+		must(t, reports.PrintFamilies(&b, []reports.Proof{p}))
+		if !strings.Contains(b.String(), "at most "+want+" s.") {
+			t.Errorf("a gap of %d ms: want %s s in %q", ms, want, &b)
+		}
 	}
 }

@@ -311,6 +311,7 @@ type indexPage struct {
 	page
 	Index
 	Families    []familyLine
+	Clients     string          // says which clients the Families measured
 	Rows        []indexRow      // about the build under test
 	Controls    []indexRow      // scenarios that run on another program, as negative controls
 	Overall     string          // the class of the worst bundle
@@ -334,6 +335,7 @@ func newIndexPage(x Index) (indexPage, error) {
 	ip := indexPage{page: base, Index: x, Overall: overall(proofs), Highlights: highlightsOfAll(proofs),
 		NotExamined: notExamined(proofs), Warnings: mapSlice(warningsOf(proofs), viewWarning)}
 	ip.Families = familyLines(proofs)
+	ip.Clients = measuredClientsNote(ip.Families)
 	if x.Info.Shard != "" {
 		ip.NotExamined = append(ip.NotExamined, "The scenarios of the other shards; this is shard "+x.Info.Shard+".")
 	}

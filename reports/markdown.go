@@ -18,6 +18,9 @@ func indexMarkdown(p indexPage) []byte {
 	for _, f := range p.Families {
 		_, _ = fmt.Fprintf(&b, "- %s **%s**: %s\n\n", markdownText(f.Word), f.Title, markdownText(f.Figure))
 	}
+	if p.Clients != "" {
+		b.WriteString(markdownText(p.Clients) + "\n\n")
+	}
 	for _, s := range []string{p.Lead, p.Highlights.String()} {
 		if s != "" {
 			_, _ = fmt.Fprintf(&b, "**%s**\n\n", markdownText(s))
