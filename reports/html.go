@@ -10,6 +10,7 @@ import (
 	"go/version"
 	"html/template"
 	"maps"
+	"math"
 	"runtime"
 	"slices"
 	"strings"
@@ -63,8 +64,20 @@ func parse(name string) (*template.Template, error) {
 		"undated": text.Undated,
 		"number":  text.Number, "word": Status.Word,
 		"time": func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") },
-		"secs": func(s float64) string { return text.Number(s) + " s" },
+		"secs": runTime,
 	}).ParseFS(sources, "assets/"+name, "assets/parts.tmpl")
+}
+
+// runTime formats the duration of a run, such as "42.5 s", "19 min 20 s" or "2 h 5 min".
+func runTime(seconds float64) string {
+	switch s := int64(math.Round(seconds)); {
+	case s < 60:
+		return text.Number(seconds) + " s"
+	case s < 3600:
+		return fmt.Sprintf("%d min %d s", s/60, s%60)
+	default:
+		return fmt.Sprintf("%d h %d min", s/3600, s%3600/60)
+	}
 }
 
 // unfolded is how many of n entries a list shows before its fold. It never folds a single one.
@@ -312,8 +325,9 @@ type indexPage struct {
 	Index
 	Families    []familyLine
 	Clients     string          // says which clients the Families measured
-	Rows        []indexRow      // about the build under test
-	Controls    []indexRow      // scenarios that run on another program, as negative controls
+	Groups      []indexGroup    // all scenarios except for the Controls
+	Rows        []indexRow      // the rows of all Groups, in order
+	Controls    []indexRow      // negative controls that run on another program, unless they show a problem
 	Overall     string          // the class of the worst bundle
 	Lead        string          // the gravest problem
 	Failures    []diagnosisView // of its scenario
@@ -344,7 +358,7 @@ func newIndexPage(x Index) (indexPage, error) {
 		ip.Lead = fmt.Sprintf("%s %s: %s", p.Status.Word(), p.Evidence.Name(), p.lead())
 		ip.Failures = mapSlice(p.Failures(), viewFailure)
 	}
-	// Readers look for problems first.
+	var rows []indexRow // the most severe problem first
 	for _, e := range slices.SortedStableFunc(slices.Values(x.Bundles),
 		func(a, b IndexEntry) int { return worseProof(a.proof(), b.proof()) }) {
 		r := reportPage{Proof: e.proof()}
@@ -352,14 +366,18 @@ func newIndexPage(x Index) (indexPage, error) {
 		row := indexRow{IndexEntry: e, Word: e.Status.Word(), Class: statusClass(e.Status), Doc: r.Evidence.Doc,
 			Reason: r.reason(), Claims: slices.Concat(r.App, r.Open, r.Passed, r.Negative), Folded: r.Folded,
 			Warnings: r.Proof.Warnings(), Highlights: highlightsOf(r.Proof)}
-		if r.Evidence.Variant != "" {
+		if r.Evidence.Variant != "" && !r.doubtful() {
 			ip.Controls = append(ip.Controls, row)
 			continue
 		}
-		if e.Proof != nil {
+		if e.Proof != nil && r.Evidence.Variant == "" {
 			ip.Build = r.Evidence.Build
 		}
-		ip.Rows = append(ip.Rows, row)
+		rows = append(rows, row)
+	}
+	ip.Groups = groupRows(rows)
+	for _, g := range ip.Groups {
+		ip.Rows = append(ip.Rows, g.Rows...)
 	}
 	return ip, nil
 }

@@ -71,6 +71,7 @@ func TestPagesInChromium(t *testing.T) {
 		const shown = `$$(".scenario a").filter(e => e.checkVisibility()).map(e => e.innerText)`
 		b.open(t, out+"/index.html#verdict=pass", desktop)
 		b.want(t, shown, "cold-start")
+		b.want(t, `$$(".group h3").filter(e => e.checkVisibility()).map(e => e.innerText)`, "Core scenarios")
 		b.eval(t, `$("[value=fail]").click(), $("#search").focus()`)
 		b.want(t, shown, "shop,long")
 		b.call(t, "Input.insertText", params{"text": "INVOICE order"})

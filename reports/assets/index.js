@@ -14,6 +14,9 @@
       row.hidden = !has(row, verdict) || !words.every(function (w) { return text.includes(w); });
       if (!row.hidden) found++;
     });
+    document.querySelectorAll(".group").forEach(function (group) {
+      group.hidden = !group.querySelector(".scenario:not([hidden])");
+    });
     buttons.forEach(function (b) { b.setAttribute("aria-pressed", b.value === verdict); });
     document.getElementById("found").textContent = found ? found + " of " + rows.length : "No scenario matches.";
   }
