@@ -2,22 +2,22 @@
 
 ##@ Begin here
 
-chaos: bin/chaos ## break clusters in containers, and write proofs to OUT (default proofs/)
+chaos: bin/chaos ## run the chaos scenarios and write proofs to OUT (default proofs/)
 	@$(CHAOS) run $(RUN_FLAGS)
 
-test: ## the quick tests of every package; with CI=true, a skip for lack of Docker, root or a tool fails
+test: ## run the quick tests; with CI=true, a test that lacks Docker, root or a tool fails instead of skipping
 	@echo "testing every package; the first results take a minute or two"
 	@$(TIER) -p 6 $(SLOWEST) ./...
 ifeq ($(filter test-all,$(MAKECMDGOALS)),)
 	@echo "left to 'make test-all': $(words $(LONG_TESTS)) long tests (simulated clusters, other programs, slow faults)"
 endif
 
-gate: bin/chaos ## pass or stop a deploy on the proofs in OUT, which must be of today's source (SUT and NATS as for the run)
+gate: bin/chaos ## decide from the proofs in OUT whether the current source may be deployed (use the run's SUT and NATS)
 	@$(CHAOS) gate $(POLICY_FLAG) $(if $(NATS),--build "$(DAEMON)",--build-of "$(SUT)") $(OUT)
 
-# Each build of the night gets its own Go: that of its pin, the installed one, or the one that it asks for.
+# Each build in the nightly run selects its Go toolchain: the pinned one, the installed one, or the one in its go.mod.
 nightly nightly-report: OUT = proofs-nightly
-nightly: bin/chaos ## every scenario on containers, nats-server beside it, the gate and the matrix page (SHARD=1/3 SEED=7)
+nightly: bin/chaos ## run every scenario, compare with nats-server, apply the gate and write the matrix page (SHARD=1/3 SEED=7)
 	@GOTOOLCHAIN=auto GOFLAGS= $(CHAOS) nightly --out $(OUT) $(PROCS_FLAG) $(if $(SEED),--seed $(SEED)) $(if $(SHARD),--shard $(SHARD)) \
 		$(call guards,EXPLORE)$(if $(EXPLORE),--explore $(EXPLORE)) $(POLICY_FLAG) $(RESUME_FLAG)
 	@$(if $(filter-out 1/%,$(SHARD)),,GOFLAGS= $(PAIRS))

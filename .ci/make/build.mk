@@ -10,7 +10,7 @@ bin/chaos:
 # With NATS, the gate compares the proofs with that daemon.
 gate: $(if $(NATS),daemon)
 
-build: daemon ## static binaries in bin/
+build: daemon ## build static binaries in bin/
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags "-s -w" -o bin/ ./cmd/chaos ./cmd/faultd
 
 # With the flags of chaos and of the packages, so that the binary has the digest that its proofs name.
@@ -23,14 +23,14 @@ release-tools: ## install what 'make packages' needs
 	$(GO) install github.com/goreleaser/goreleaser/v2@v2.17.0
 	$(GO) install github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0
 
-packages: ## archives, deb and rpm packages of this commit in dist/, and container images; publishes nothing
+packages: ## build container images, and archives, deb and rpm packages in dist/; publishes nothing
 	goreleaser release --snapshot --clean
 
-release: ## build the same for a tagged commit, and publish it
+release: ## build and publish the packages of a tagged commit
 	goreleaser release --clean
 
 test-packages: ## install the deb packages of dist/ on Debian hosts in containers
 	UNIBUS_TEST_PACKAGES=$(CURDIR)/dist $(GO) test -count=1 -v ./sut/deploy/packages
 
-clean: ## binaries, packages and proofs
+clean: ## delete binaries, packages and proofs
 	rm -rf bin dist proofs proofs-simulated proofs-suite

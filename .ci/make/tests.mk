@@ -30,9 +30,9 @@ TIER = CGO_ENABLED=0 $(GO_TEST) -trimpath -json
 test test-long: NO_SKIP = $(GO) run -trimpath ./cmd/internal/noskip $(if $(call on,$(CI)),-allowed .ci/skips)
 
 .NOTPARALLEL:
-test-all: test test-long ## the quick and the long tests
+test-all: test test-long ## run the quick and the long tests
 
-test-long: ## only the long tests
+test-long: ## run only the long tests
 	@$(LONG_TIER) $(ALONE)
 	@$(LONG_TIER) -p 4 $(LONGEST) $(filter-out $(ALONE) $(SIMULATING),$(LONG_PACKAGES))
 	@$(LONG_TIER) -p 3 $(SIMULATING)
@@ -42,7 +42,7 @@ test-long: ## only the long tests
 # cores with them.
 RACE_ALONE = ./sut/membershipd $(ALONE)
 race: export GORACE = atexit_sleep_ms=0
-race: ## all tests with the race detector, in about three times as long as test-all
+race: ## run all tests with the race detector; takes about three times as long as test-all
 	$(GO_TEST) -tags long -race -p 1 -parallel 2 -timeout 90m $(RACE_ALONE); alone=$$?; \
 	$(GO_TEST) -tags long -race -p 4 -timeout 90m \
 		$$($(GO) list $(SLOWEST) ./... | grep -vxF "$$($(GO) list $(RACE_ALONE))") && exit $$alone
@@ -56,15 +56,15 @@ CACHE_FIRST = GOPROXY="file://$$($(GO) env GOMODCACHE)/cache/download,$$($(GO) e
 # With the flags of the tests, so that no package is compiled twice.
 lint: export CGO_ENABLED = 0
 lint: override GOFLAGS += -trimpath -tags=long
-lint: ## go vet, a type check for macOS and arm64, and golangci-lint; the first call builds the linter
+lint: ## run go vet, a type check for macOS and arm64, and golangci-lint; the first call builds the linter
 	$(GO) vet ./...
 	$(GO) run ./cmd/internal/typecheck darwin/arm64 linux/arm64
 	$(CACHE_FIRST) $(GO) run $(LINTER) run $(if $(LINT_SINCE),--new-from-rev $(LINT_SINCE)) ./...
 
-fmt: ## gofmt
+fmt: ## format the code with gofmt
 	gofmt -l -w .
 
-fuzz: ## every fuzz target, FUZZTIME each (default 10s)
+fuzz: ## run every fuzz target for FUZZTIME (default 10s)
 	@set -e; for file in $$(grep -rlE '^func Fuzz' --include='*_test.go' . | sort); do \
 		for target in $$(sed -nE 's/^func (Fuzz[A-Za-z0-9_]*).*/\1/p' $$file); do \
 			echo "$$(dirname $$file) $$target"; \
@@ -73,10 +73,10 @@ fuzz: ## every fuzz target, FUZZTIME each (default 10s)
 	done
 
 conformance: OUT = proofs-conformance
-conformance: ## nats.go's own JetStream tests on three daemons, beside plain nats-server (RUN=KeyValue PROCS=2 JSON=1)
+conformance: ## run nats.go's JetStream tests on three daemons, and compare with nats-server (RUN=KeyValue PROCS=2 JSON=1)
 	@CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./cmd/internal/conformance
 	@exec bin/conformance --out "$(OUT)" $(if $(RUN),--run '$(value RUN)') $(PROCS_FLAG) $(if $(call on,$(JSON)),--json)
 
-seam: ## which workarounds a server needs (NATS=v2.15.4, latest or a folder; ONLY=NAME; PIN=1 pins a release that passes)
+seam: ## find out which workarounds a nats-server version needs (NATS=v2.15.4, latest or a folder; ONLY=NAME; PIN=1 pins a release that passes)
 	$(GO) run ./sut/membershipd/internal/workaround/trial $(if $(call on,$(PIN)),-record) $(ONLY)
 	@$(if $(and $(call on,$(PIN)),$(NATS)),$(CHOOSE) -save "$$EMBEDDED_NATS")
