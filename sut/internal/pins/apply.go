@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+
+	"github.com/unibus/unibus/sut/internal/atomicfile"
 )
 
 // A pin holds the changes to go.mod and go.sum that select another nats-server version (pins.go). This file writes the
@@ -54,18 +56,16 @@ func (p Pin) WriteModFiles(cache string) (string, error) {
 	return dir, err
 }
 
-// writeIfChanged never shows a part of the file to a build that runs at the same time.
+// writeIfChanged replaces a file atomically, so that a concurrent build never reads a partial file. It does nothing
+// if the file already has that content.
 func writeIfChanged(path string, content []byte) error {
 	if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, content) {
 		return nil
 	}
-	f, err := os.CreateTemp(filepath.Dir(path), ".partial-")
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(content)
-	if err := errors.Join(err, f.Chmod(0o644), f.Close()); err != nil {
-		return errors.Join(err, os.Remove(f.Name()))
-	}
-	return os.Rename(f.Name(), path)
+	return atomicfile.Replace(path, func(f *os.File) error {
+		if _, err := f.Write(content); err != nil {
+			return err
+		}
+		return f.Chmod(0o644)
+	})
 }

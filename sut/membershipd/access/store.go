@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/unibus/unibus/sut/internal/atomicfile"
 	"github.com/unibus/unibus/sut/membershipd/durable"
 )
 
@@ -110,7 +111,7 @@ func (s *Store) Append(records []Record) error {
 		if err != nil {
 			return fmt.Errorf("open the journal: %w", err)
 		}
-		if err := syncPath(s.dir); err != nil {
+		if err := atomicfile.SyncDir(s.dir); err != nil {
 			return errors.Join(fmt.Errorf("open the journal: %w", err), f.Close())
 		}
 		s.journal = f
@@ -220,24 +221,8 @@ func (s *Store) Confirmed() time.Time {
 
 // replaceFile writes a whole file or nothing.
 func replaceFile(path string, write func(*os.File) error) error {
-	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*") // mode 0600
-	if err != nil {
+	if err := atomicfile.Replace(path, write); err != nil {
 		return err
 	}
-	defer os.Remove(f.Name()) //nolint:errcheck // gone after the rename
-	if err := errors.Join(write(f), f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(f.Name(), path); err != nil {
-		return err
-	}
-	return syncPath(filepath.Dir(path))
-}
-
-func syncPath(path string) error {
-	d, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return atomicfile.SyncDir(filepath.Dir(path))
 }

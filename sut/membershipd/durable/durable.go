@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/unibus/unibus/sut/internal/atomicfile"
 )
 
 // Modes of everything below the data directory.
@@ -40,16 +42,7 @@ func Create(path string, content []byte) error {
 
 // Replace writes a file in the place of the one that may be there.
 func Replace(path string, content []byte) error {
-	tmp, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*") // mode 0600
-	if err != nil {
-		return err
-	}
-	defer os.Remove(tmp.Name()) //nolint:errcheck // gone after the rename
-	_, err = tmp.Write(content)
-	if err := errors.Join(err, tmp.Sync(), tmp.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(tmp.Name(), path); err != nil {
+	if err := atomicfile.WriteFile(path, content); err != nil {
 		return err
 	}
 	return SyncDir(filepath.Dir(path))
@@ -76,13 +69,7 @@ func MkdirAll(path string) error {
 }
 
 // SyncDir makes what was created, renamed or removed in a directory survive a crash.
-func SyncDir(path string) error {
-	d, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
-}
+func SyncDir(path string) error { return atomicfile.SyncDir(path) }
 
 // Rewrite writes each file below dir onto itself and syncs it, if it has changed since a time. A crash
 // in between changes nothing. A dir that does not exist has no files.
