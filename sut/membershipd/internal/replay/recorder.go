@@ -301,12 +301,15 @@ func (r *recorder) updateMark(sync bool) error {
 			return err
 		}
 	}
+	if err := r.writeMark(next, sync); err != nil {
+		return err // the flags stay set, so that the next deletion retries
+	}
 	r.markNeedsWrite = false
 	if sync {
 		r.evictedSinceSync = false
 		r.trimmedSinceSync = false
 	}
-	return r.writeMark(next, sync)
+	return nil
 }
 
 // writeMark writes the mark's file. A mark that moves backwards is always synced: losing a step forwards leaves
