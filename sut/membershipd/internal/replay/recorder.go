@@ -261,13 +261,20 @@ func (r *recorder) writeTombstone(seq uint64) error {
 // backfillTombstones writes tombstones, once, for the gaps in the stream, which may stem from evictions before
 // this recorder existed. The server derives those evictions from the limits at every startup, but that works
 // only until a deletion makes room.
+//
+// The backfill blocks the deletion that triggers it, so it is postponed while the stream has more than
+// maxEagerTombstones gaps. Until it has succeeded, a crash after a deletion can undo such an eviction.
 func (r *recorder) backfillTombstones() error {
 	if r.backfilled {
 		return nil
 	}
-	r.backfilled = true
 	var state server.StreamState
-	if r.store.FastState(&state); state.NumDeleted == 0 || state.NumDeleted > maxEagerTombstones {
+	r.store.FastState(&state)
+	if state.NumDeleted == 0 {
+		r.backfilled = true
+		return nil
+	}
+	if state.NumDeleted > maxEagerTombstones {
 		return nil
 	}
 	for _, seq := range r.store.State().Deleted {
@@ -275,7 +282,9 @@ func (r *recorder) backfillTombstones() error {
 			return err
 		}
 	}
-	return r.appender.Flush()
+	err := r.appender.Flush()
+	r.backfilled = err == nil
+	return err
 }
 
 // tracksSyncedBlocks reports whether the mark's Block should follow the store's last block. That is useful only
