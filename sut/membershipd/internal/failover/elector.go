@@ -215,12 +215,19 @@ func (e *elector) tally(el *election, v peerView, answers map[string]ballots) (p
 		p.ballots[id] = b
 		complete = complete && answer != nil
 	}
-	// Look for an outsider. A member with an empty log also waits for a node that has not replied.
-	for id, answer := range answers {
-		if !isMember(id, el.status) && mayHaveUnknownMembers(p.group, el.status) {
-			p.yieldToOutsider = p.yieldToOutsider || p.outsiderPrecedes(id, answer[p.group], e.self) ||
-				answer == nil && el.status.LastIndex == 0
+	if !mayHaveUnknownMembers(p.group, el.status) {
+		return p, complete
+	}
+	// Look for an outsider: a node that runs the group but is missing from this member's list of members. Search the
+	// whole view, because silent nodes are not polled. A member with an empty log waits for every node that has not
+	// replied until that node is lost: it may only be paused, and have the only complete log.
+	for id := range v {
+		if isMember(id, el.status) {
+			continue
 		}
+		answer := answers[id]
+		mayBeOutsider := answer == nil && el.status.LastIndex == 0
+		p.yieldToOutsider = p.yieldToOutsider || mayBeOutsider || p.outsiderPrecedes(id, answer[p.group], e.self)
 	}
 	return p, complete
 }

@@ -33,7 +33,27 @@ func TestAMemberThatCatchesUpWaitsForANewerLog(t *testing.T) {
 	} {
 		el := &election{node: groupS{}, status: seam.RaftStatus{Size: 2, Quorum: 2, Members: []string{"a", "b"},
 			InMemory: c.inMemory, LastTerm: 1, LastIndex: c.index, Eligible: true}}
-		p, _ := (&elector{self: "a"}).tally(el, peerView{}, map[string]ballots{"b": {"S": {Eligible: true}}, "x": c.x})
+		p, _ := (&elector{self: "a"}).tally(el, peerView{"b": {}, "x": {}},
+			map[string]ballots{"b": {"S": {Eligible: true}}, "x": c.x})
+		o, _ := p.decide("a")
+		if waits := el.yields(time.Now(), p, o); o != wouldWin || waits != c.waits {
+			t.Errorf("%s: a would win: %t; it waits: %t", name, o == wouldWin, waits)
+		}
+	}
+}
+
+// A paused node is not polled once it is silent, but it is not lost yet.
+func TestEmptyMembersWaitForAPausedNodeUntilItIsLost(t *testing.T) {
+	for name, c := range map[string]struct {
+		view  peerView
+		waits bool
+	}{
+		"x is silent": {peerView{"b": {}, "x": {silent: true}}, true},
+		"x is lost":   {peerView{"b": {}}, false},
+	} {
+		el := &election{node: groupS{}, status: seam.RaftStatus{Size: 2, Quorum: 2, Members: []string{"a", "b"},
+			InMemory: true, Eligible: true}}
+		p, _ := (&elector{self: "a"}).tally(el, c.view, map[string]ballots{"b": {"S": {Eligible: true}}})
 		o, _ := p.decide("a")
 		if waits := el.yields(time.Now(), p, o); o != wouldWin || waits != c.waits {
 			t.Errorf("%s: a would win: %t; it waits: %t", name, o == wouldWin, waits)
