@@ -176,6 +176,28 @@ func TestTheOperatorDecides(t *testing.T) {
 	c.ready(0, 1, 2)
 }
 
+// TestAFenceOutlastsAPeer stops one of the two replicas that have outvoted the third. The remaining two are tied, and
+// the tie must not move the fence to the replica that was in the majority.
+func TestAFenceOutlastsAPeer(t *testing.T) {
+	c := startedCluster(t, nil)
+	s := newComparedStream(t, c, jetstream.StreamConfig{Name: "tied"})
+	s.lead(1, "")
+	s.absences(2).AddGaps(seqset.Range(5, 5), nil) // an ambiguity keeps n1 from being resynced
+	s.deleteOn(5, 1, 2)
+	s.checkSoon()
+	s.awaitDoubt("cannot tell")
+	c.stop(2)
+	var outvoted, inMajority string
+	untilTrue(t, "two replicas are compared", func() bool {
+		outvoted = s.in(s.status(0).Differ)
+		inMajority = s.in(s.status(1).Differ)
+		return outvoted == "" || strings.Contains(outvoted, "2 of 3 replicas answer")
+	})
+	if outvoted == "" || inMajority != "" {
+		t.Errorf("only n1 should differ, but n1 reports %q and n2 reports %q", outvoted, inMajority)
+	}
+}
+
 // smallBlocks is a max_bytes that gives a stream blocks of 32 KB.
 const smallBlocks = 127_000
 

@@ -247,6 +247,9 @@ func (c *Comparer) setFinding(r *replica, f *finding) {
 // stops suspecting the examined sequences.
 func (c *Comparer) clearFinding(r *replica, rd *round, examined seqset.Set) {
 	// Too few replicas responded. The difference may be with a replica that did not.
+	//
+	// An undecided round with disputes does lift the fence. The local replica has won them all, despite
+	// tally.losesTies, so the other responders get fenced, and otherwise no replica would be left to serve.
 	if !rd.decided() && len(rd.disputes) == 0 {
 		return
 	}

@@ -55,6 +55,7 @@ func (c *Comparer) handle(ctx context.Context, req request) (resp response, err 
 		c.withLock(func() {
 			resp.Chosen = r.chosenByOperator
 			resp.Differs = r.finding != nil || len(r.suspectSeqs) > 0
+			resp.Outvoted = r.finding != nil && r.finding.fenceConfirmed
 		})
 	case verbRead:
 		// Tell the requester whether a message here may merely await an ack that other replicas have applied.

@@ -85,6 +85,7 @@ type response struct {
 	KnowsAcks      bool            `json:"knows_acks,omitempty"`  // it is migrating, but has all consumers' acks
 	Chosen         bool            `json:"chosen,omitempty"`      // the operator has chosen this replica
 	Differs        bool            `json:"differs,omitempty"`     // it has a confirmed or suspected difference
+	Outvoted       bool            `json:"outvoted,omitempty"`    // it lost a final vote, and may not lead
 	AwaitsDecision bool            `json:"doubts,omitempty"`      // the operator must choose a replica
 	Forked         bool            `json:"forked,omitempty"`      // its Raft log has forked
 

@@ -120,6 +120,11 @@ func (c *Comparer) beginRound(ctx context.Context, r *replica, brief bool) (*rou
 		if resp.Chosen { // by the operator, so it wins every vote
 			rd.chosen = &i
 		}
+		// A replica that an earlier round outvoted must not win a tie just because one of its opponents is now
+		// absent.
+		if resp.Outvoted && rd.responders < rd.groupSize {
+			rd.losesTies = append(rd.losesTies, i)
+		}
 		if resp.End != rd.surveys[0].End && !mirror {
 			rd.requiredEnd = max(rd.requiredEnd, resp.End, rd.surveys[0].End)
 		}

@@ -2,6 +2,7 @@ package compare
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/absence"
@@ -37,6 +38,12 @@ type tally struct {
 	responders int
 	chosen     *int // the replica that the operator has declared right, or nil
 	disputes   []*dispute
+
+	// losesTies holds the replicas that an earlier, decided round has fenced. It is empty if all replicas responded.
+	//
+	// Suppose that B and C have outvoted A, which has a message that they removed, and then C stops responding. The
+	// tie between A and B would go to the message, and so move the fence from A to B.
+	losesTies []int
 }
 
 // A dispute holds all sequences at which the replicas split in the same way, with the same result.
@@ -97,7 +104,7 @@ func (t *tally) vote(seq uint64, digests []uint64, ev evidenceList) {
 			d.sides[i] = byte(slices.Index(digests, digest) + 1)
 		}
 	}
-	d.winner = plurality(d.sides)
+	d.winner = plurality(d.sides, t.losesTies)
 	switch {
 	case t.chosen != nil:
 		d.winner = d.sides[*t.chosen]
@@ -114,11 +121,20 @@ func (t *tally) vote(seq uint64, digests []uint64, ev evidenceList) {
 	t.disputes[i].seqs.Add(seq, seq)
 }
 
-// plurality returns the side with the most replicas. In a tie, a message beats its absence, and then the side of the
-// first replica, which is the leader, wins.
-func plurality(sides []byte) byte {
-	weight := func(side byte) int { return 2*bytes.Count(sides, []byte{side}) + int(min(side, 1)) }
-	return slices.MaxFunc(sides, func(a, b byte) int { return weight(a) - weight(b) })
+// plurality returns the side with the most replicas. A tie goes to the side with fewer replicas in losesTies, then to
+// a message over its absence, and then to the side of the first replica, which is the leader.
+func plurality(sides []byte, losesTies []int) byte {
+	var tieLosers []byte
+	for _, i := range losesTies {
+		tieLosers = append(tieLosers, sides[i])
+	}
+	// MaxFunc returns the first of several equal elements.
+	return slices.MaxFunc(sides, func(a, b byte) int {
+		moreReplicas := bytes.Count(sides, []byte{a}) - bytes.Count(sides, []byte{b})
+		fewerTieLosers := bytes.Count(tieLosers, []byte{b}) - bytes.Count(tieLosers, []byte{a})
+		hasMessage := cmp.Compare(min(a, 1), min(b, 1)) // 0 for sideAbsent, and 1 for any message
+		return cmp.Or(moreReplicas, fewerTieLosers, hasMessage)
+	})
 }
 
 // applyEvidence corrects the plurality's result. A message may lose only to a removal that some replica has applied,
@@ -148,7 +164,7 @@ func (d *dispute) applyEvidence(ev evidenceList) {
 	case removed && lackers.hasReason(absence.Lost), !removed && lackers.hasReason(absence.Unknown):
 		d.ambiguity = unexplainedRemoval
 	case !removed: // the absence has won, but no replica has removed the message
-		d.winner = plurality(holders)
+		d.winner = plurality(holders, nil)
 	}
 }
 

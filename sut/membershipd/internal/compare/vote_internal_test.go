@@ -43,6 +43,32 @@ func TestVerdict(t *testing.T) {
 	}
 }
 
+func TestAFencedReplicaLosesTies(t *testing.T) {
+	// Two of three replicas respond. a and b are two forms of one message, R has removed it, and L has lost it.
+	words := map[rune]evidence{'a': {Time: 1}, 'b': {Time: 1}, 'R': {Absent: absence.Removed},
+		'L': {Absent: absence.Lost}}
+	for _, c := range []struct {
+		replicas string
+		fenced   []int
+		best     int
+	}{
+		{"Ra", nil, 1}, {"Ra", []int{1}, 0}, {"Ra", []int{0, 1}, 1}, {"ab", []int{0}, 1},
+		{"La", []int{1}, 1}, // a message loses only to a removal
+	} {
+		digests, ev := make([]uint64, 2), make(evidenceList, 2)
+		for i, r := range c.replicas {
+			if ev[i] = words[r]; ev[i].Time != 0 {
+				digests[i] = uint64(r)
+			}
+		}
+		v := tally{groupSize: 3, responders: 2, losesTies: c.fenced}
+		v.vote(1, digests, ev)
+		if !slices.Equal(v.bestReplicas(), []int{c.best}) || v.decided() {
+			t.Errorf("%+v: the best are %v, decided %t", c, v.bestReplicas(), v.decided())
+		}
+	}
+}
+
 func TestAnEvictionExcusesNoNeededMessage(t *testing.T) {
 	at := seqset.Range(1, 1)
 	// h and n have the message, and n has a consumer that needs it. The rest lack it: K knows of the eviction,
