@@ -160,7 +160,7 @@ func (c *Comparer) checkOnce(ctx context.Context, r *replica) (*round, error) {
 				status: r.resolveHint(awaitingReplica)})
 		case previous != nil && previous.fenced && !r.resyncUnconfirmed && len(rd.unprovenSeqs.Intersect(suspected)) > 0:
 			// Keep the fence. The difference is still there, but the round could not vote on it ("unproven"). It
-			// counts again once the migration has ended.
+			// counts again once the migration has ended and all replicas have applied the acks.
 		default:
 			c.clearFinding(r, rd, suspected)
 		}

@@ -51,7 +51,7 @@ type round struct {
 	missingEvidence bool // some node runs a release that sends no evidence
 	mayLackAcks     bool // some replica may not have applied all acks, so only proven losses count
 
-	unprovenSeqs seqset.Set // the differences that did not count because of lossesOnly
+	unprovenSeqs seqset.Set // the differences that did not count because of mayLackAcks or lossesOnly
 
 	// Leftovers are acknowledged or expired messages that a replica has missed the removal of.
 	missedRemovals     seqset.Set   // of the local replica
@@ -244,6 +244,7 @@ func (rd *round) classify(seq uint64, digests []uint64, ev evidenceList) {
 	case rd.lossesOnly:
 		rd.classifyMigrating(seq, digests, ev)
 	case rd.mayLackAcks && !lost: // an ack may explain the difference
+		rd.unprovenSeqs.Add(seq, seq)
 	case live && rd.evictedSeqs.Has(seq): // the stream's limits explain it
 	case live:
 		rd.vote(seq, digests, ev)
