@@ -75,7 +75,7 @@ func (rd *round) classifyMigrating(seq uint64, digests []uint64, ev evidenceList
 	someReplicaLacks := slices.Contains(digests, digestAbsent)
 	// Healthy replicas expire and evict messages at their own pace (evictions.go), so neither proves a loss.
 	if !lost || expiring || rd.evictedSeqs.Has(seq) || !someReplicaLacks {
-		rd.unprovenSeqs.Add(seq, seq)
+		rd.addUnproven(seq, digests, ev)
 		return
 	}
 	// A replica of an interest stream without its consumers reports every message as acked, and sends no checksum.

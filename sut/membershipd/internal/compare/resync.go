@@ -108,19 +108,26 @@ func (c *Comparer) resync(ctx context.Context, r *replica) error {
 	case r.isStream() && len(withoutEndMarker(rd.outvotedSeqs(leader))) > 0: // even the best replica is incomplete
 		return c.merge(ctx, r, rd)
 	default:
-		return c.copyLeader(ctx, r, rd, rd.nodes[leader])
+		return c.copyLeader(ctx, r, rd, leader)
 	}
 }
 
+// droppedByCopying returns the messages that must be quarantined before the local replica copies replica i: the
+// messages that the vote takes from it, and the messages that replica i lacks but on which there was no vote.
+func (rd *round) droppedByCopying(i int) seqset.Set {
+	return seqset.Union(rd.surplusSeqs(rd.self), rd.unprovenGaps[i])
+}
+
 // copyLeader quarantines the messages that the leader lacks, and replaces the replica's contents with the leader's.
-func (c *Comparer) copyLeader(ctx context.Context, r *replica, rd *round, leader string) error {
-	quarantined, err := c.quarantine(r, rd.surplusSeqs(rd.self))
+// leader is an index in rd.nodes.
+func (c *Comparer) copyLeader(ctx context.Context, r *replica, rd *round, leader int) error {
+	quarantined, err := c.quarantine(r, rd.droppedByCopying(leader))
 	if err != nil {
 		return err
 	}
 	r.resyncing.Store(true)
 	defer r.resyncing.Store(false)
-	s, err := c.adoptSnapshot(ctx, r, leader)
+	s, err := c.adoptSnapshot(ctx, r, rd.nodes[leader])
 	if err != nil {
 		return errors.Join(err, quarantined.Remove()) // the replica still has the messages
 	}

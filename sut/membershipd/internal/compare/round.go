@@ -52,6 +52,9 @@ type round struct {
 	mayLackAcks     bool // some replica may not have applied all acks, so only proven losses count
 
 	unprovenSeqs seqset.Set // the differences that did not count because of mayLackAcks or lossesOnly
+	// unprovenGaps holds, by replica, the unproven sequences that it lacks although the local replica has a live
+	// message there, and no removal or eviction explains the gap.
+	unprovenGaps map[int]seqset.Set
 
 	// Leftovers are acknowledged or expired messages that a replica has missed the removal of.
 	missedRemovals     seqset.Set   // of the local replica
@@ -244,7 +247,7 @@ func (rd *round) classify(seq uint64, digests []uint64, ev evidenceList) {
 	case rd.lossesOnly:
 		rd.classifyMigrating(seq, digests, ev)
 	case rd.mayLackAcks && !lost: // an ack may explain the difference
-		rd.unprovenSeqs.Add(seq, seq)
+		rd.addUnproven(seq, digests, ev)
 	case live && rd.evictedSeqs.Has(seq): // the stream's limits explain it
 	case live:
 		rd.vote(seq, digests, ev)
@@ -259,6 +262,26 @@ func (rd *round) classify(seq uint64, digests []uint64, ev evidenceList) {
 	case digests[rd.self] == digestAbsent && rd.c.AutoResync:
 		for i, digest := range digests {
 			rd.peersWithLeftovers[i] = rd.peersWithLeftovers[i] || digest == digestAcked
+		}
+	}
+}
+
+// addUnproven records a difference on which the round cannot vote.
+func (rd *round) addUnproven(seq uint64, digests []uint64, ev evidenceList) {
+	rd.unprovenSeqs.Add(seq, seq)
+	// Note the gaps only if the local replica has a live message whose absence elsewhere is unexplained. A resync
+	// quarantines such messages; see droppedByCopying. Digests below digestPresent are markers, not checksums.
+	if digests[rd.self] < digestPresent || ev.hasReason(absence.Removed) || rd.evictedSeqs.Has(seq) {
+		return
+	}
+	if rd.unprovenGaps == nil {
+		rd.unprovenGaps = map[int]seqset.Set{}
+	}
+	for i, digest := range digests {
+		if digest == digestAbsent {
+			gaps := rd.unprovenGaps[i]
+			gaps.Add(seq, seq)
+			rd.unprovenGaps[i] = gaps
 		}
 	}
 }
