@@ -113,6 +113,7 @@ func (n *node) load(context.Context) (err error) {
 	if n.tls, err = certs.New(n.cfg.Files, n.cfg.Routes, n.log); err != nil {
 		return err
 	}
+	n.cluster.founder.TLS = n.tls.Of(certs.Routes).TLSConfig()
 	return n.access.load(n.secrets)
 }
 

@@ -11,9 +11,13 @@
 package founding
 
 import (
+	"bufio"
 	"context"
+	"crypto/tls"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"maps"
 	"net"
@@ -42,14 +46,17 @@ const (
 	surveyTimeout  = 2 * time.Second // for a connection or a response; allows for one lost packet
 	// expectInterval is well below the 100 ms after which a new meta group campaigns at the earliest.
 	expectInterval = 20 * time.Millisecond
+
+	maxInfoLine = 64 << 10 // bytes
 )
 
 // A Founder manages one node's part in the cluster's first election.
 type Founder struct {
 	Name       string
-	Routes     []string // the route addresses of all nodes, including this one
-	Advertise  string   // this node's entry in Routes, if it listens on another address
-	NewCluster bool     // --new-cluster is set
+	Routes     []string    // the route addresses of all nodes, including this one
+	Advertise  string      // this node's entry in Routes, if it listens on another address
+	NewCluster bool        // --new-cluster is set
+	TLS        *tls.Config // for dialing a route address; nil if routes are not encrypted
 	Log        *slog.Logger
 
 	state atomic.Value // a string, see State
@@ -147,12 +154,17 @@ type storeSurvey struct {
 	open     []string // route addresses that accept connections
 	empty    []string // nodes without streams and without entries in the meta group's log
 	withData string   // a node that has streams or log entries, or "" if none was found
+
+	// The server IDs for open and empty. An ID in openIDs is "" if the node at that address did not identify itself.
+	openIDs, emptyIDs []string
 }
 
 // founders returns the Raft peer IDs of the nodes that may found a cluster of the given size. If the cluster cannot be
 // founded yet, ids is nil and obstacle says why. obstacle is "" if there are merely too few nodes.
 func (s storeSurvey) founders(size int) (ids []string, obstacle string) {
-	if len(s.open) != len(s.empty) {
+	// Equal numbers are not enough. An empty node whose own address is unreachable can still connect to this node,
+	// and would make up for a frozen node that has data.
+	if !slices.Equal(slices.Sorted(slices.Values(s.openIDs)), slices.Sorted(slices.Values(s.emptyIDs))) {
 		return nil, fmt.Sprintf("--new-cluster waits until each open route address (%s) has a node that is known to "+
 			"be empty (%s)", strings.Join(s.open, ", "), strings.Join(s.empty, ", "))
 	}
@@ -171,7 +183,8 @@ func (f *Founder) survey(ctx context.Context, srv *server.Server, meta server.Ra
 	if last, _, _ := meta.Progress(); last > 0 {
 		return storeSurvey{withData: f.Name}
 	}
-	s := storeSurvey{open: f.openRoutes(ctx)}
+	var s storeSurvey
+	s.open, s.openIDs = f.reachableRoutes(ctx, srv.ID())
 	ids := map[string]string{f.Name: srv.ID()}
 	for name, route := range streams.NewestRoutes(streams.Routes(srv)) {
 		ids[name] = route.RemoteID
@@ -184,6 +197,7 @@ func (f *Founder) survey(ctx context.Context, srv *server.Server, meta server.Ra
 			f.Log.Debug("cannot tell whether a node has data", "peer", name, "error", err)
 		default:
 			s.empty = append(s.empty, name)
+			s.emptyIDs = append(s.emptyIDs, ids[name])
 		}
 	}
 	return s
@@ -205,24 +219,60 @@ func hasData(ctx context.Context, sys *nats.Conn, serverID string) (bool, error)
 	return meta.PIndex > 0 || hasStreams, err // PIndex is the last index of the Raft log
 }
 
-// openRoutes returns the route addresses that accept TCP connections. Unlike the server's list of routes, this
-// includes nodes that are frozen, or that reject this node's password or certificate.
-func (f *Founder) openRoutes(ctx context.Context) []string {
-	open := slices.Clone(f.Routes)
+// reachableRoutes returns the route addresses that accept TCP connections. Unlike the server's list of routes, this
+// includes nodes that are frozen, or that reject this node's password or certificate. serverIDs has the ID of the
+// server at each of those addresses, or "" if the server did not identify itself.
+func (f *Founder) reachableRoutes(ctx context.Context, ownID string) (open, serverIDs []string) {
+	accepts := make([]bool, len(f.Routes))
+	ids := make([]string, len(f.Routes))
 	var dials sync.WaitGroup
 	for i, route := range f.Routes {
 		if route == f.Advertise { // behind NAT, a node may not reach itself
+			accepts[i] = true
+			ids[i] = ownID
 			continue
 		}
 		dials.Go(func() {
 			conn, err := (&net.Dialer{Timeout: surveyTimeout}).DialContext(ctx, "tcp", route)
 			if err != nil {
-				open[i] = ""
 				return
 			}
-			_ = conn.Close() // nothing was written
+			defer conn.Close() //nolint:errcheck // no data was written
+			accepts[i] = true
+			if ids[i], err = f.readServerID(ctx, conn, route); err != nil {
+				f.Log.Debug("cannot tell which node has a route address", "address", route, "error", err)
+			}
 		})
 	}
 	dials.Wait()
-	return slices.DeleteFunc(open, func(route string) bool { return route == "" })
+	for i, route := range f.Routes {
+		if accepts[i] {
+			open = append(open, route)
+			serverIDs = append(serverIDs, ids[i])
+		}
+	}
+	return open, serverIDs
+}
+
+// readServerID reads the INFO line with which a server greets a new route connection, and returns the server's ID.
+func (f *Founder) readServerID(ctx context.Context, conn net.Conn, route string) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
+	defer cancel()
+	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) }) // fails only if conn is closed
+	defer stop()
+	var greeting io.Reader = conn
+	if f.TLS != nil { // on a route, the handshake precedes INFO
+		config := f.TLS.Clone()
+		config.ServerName, _, _ = net.SplitHostPort(route) // the address was just dialed
+		greeting = tls.Client(conn, config)
+	}
+	line, err := bufio.NewReader(io.LimitReader(greeting, maxInfoLine)).ReadString('\n')
+	if err != nil {
+		return "", err
+	}
+	var info server.Info
+	if err := json.Unmarshal([]byte(strings.TrimPrefix(line, "INFO ")), &info); err != nil {
+		return "", fmt.Errorf("parse the server's INFO: %w", err)
+	}
+	return info.ID, nil
 }
