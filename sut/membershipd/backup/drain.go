@@ -29,7 +29,7 @@ import (
 //
 // The feed on an origin in another account or domain is not paused. A restore only checks a stream
 // with such an origin for new messages, like a stream whose feed the client has no permission to
-// pause.
+// pause. A move refuses the stream; see [moveRun.checkExternalOrigins].
 
 // drainPauseUntil is the pause_until with which feeds are paused. The distinctive date tells this
 // pause from a user's or a move's.

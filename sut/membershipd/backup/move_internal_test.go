@@ -412,3 +412,58 @@ func TestMoveBackKeepsMessageUnderRemovedSequence(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+// TestMoveWithExternalOrigin moves a stream that copies Q of another account. A move that succeeds
+// must not let the stream at the source take a later message out of Q.
+func TestMoveWithExternalOrigin(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		retention       jetstream.RetentionPolicy
+		apis            string
+		mirror, refused bool
+	}{
+		"work queue":          {retention: jetstream.WorkQueuePolicy, apis: ">", refused: true},
+		"mirrored work queue": {retention: jetstream.WorkQueuePolicy, apis: ">", mirror: true, refused: true},
+		"hidden work queue":   {retention: jetstream.WorkQueuePolicy, apis: "CONSUMER.>", refused: true},
+		"interest":            {retention: jetstream.InterestPolicy, apis: ">", refused: true},
+		"limits":              {retention: jetstream.LimitsPolicy, apis: ">"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ctx, a, b := t.Context(), startPlain(t, externalOrigin(c.apis)), startPlain(t, "")
+			other := a.login("o")
+			sure(other.CreateStream(ctx, jetstream.StreamConfig{Name: "Q", Retention: c.retention}))
+			queue := &jetstream.StreamSource{Name: "Q",
+				External: &jetstream.ExternalStream{APIPrefix: "other.API", DeliverPrefix: "deliver"}}
+			settings := jetstream.StreamConfig{Name: "A", Sources: []*jetstream.StreamSource{queue}}
+			if c.mirror {
+				settings = jetstream.StreamConfig{Name: "A", Mirror: queue}
+			}
+			sure(a.CreateStream(ctx, settings))
+			if c.retention == jetstream.InterestPolicy { // Q keeps no message before it has a consumer
+				servertest.WaitUntil(t, "A reads Q", func() bool { return len(sure(consumerNames(ctx, other.c, "Q"))) == 1 })
+			}
+			sure(other.Publish(ctx, "Q", []byte("early")))
+			a.reaches("A", 1)
+
+			move := Move{From: a.c, To: b.c}
+			_, err := move.Run(ctx)
+			if c.refused {
+				if err == nil {
+					sure(other.Publish(ctx, "Q", []byte("late")))
+					a.reaches("A", 2)
+					servertest.WaitUntil(t, "Q is empty", func() bool { return len(other.messages("Q")) == 0 })
+					t.Fatal("only the stream that the move left behind has the new message")
+				}
+				if !strings.Contains(err.Error(), "would keep taking messages out of Q") || len(b.names()) > 0 {
+					t.Fatalf("the target has %v: %v", b.names(), err)
+				}
+				sure(a.UpdateStream(ctx, jetstream.StreamConfig{Name: "A"})) // as the error advises
+				_, err = move.Run(ctx)
+			}
+			if err != nil || b.lost("A", []string{"early"}) > 0 {
+				t.Errorf("the stream has not moved: %v", err)
+			}
+		})
+	}
+}

@@ -87,7 +87,7 @@ func (r *moveRun) plan(ctx context.Context) error {
 	const traversals = 1 // for the progress display: checkContent reads each stream once
 	r.beginPass(ctx, "reading", traversals)
 	if err := errors.Join(err, eachTransfer(ctx, r.toCopy, r.checkPermissions, r.checkSubjects, r.checkOrigins,
-		r.checkFenceAccepted, r.checkReplaced, r.checkContent, r.noteDifferences)); err != nil {
+		r.checkFenceAccepted, r.checkReplaced, r.checkContent, r.checkExternalOrigins, r.noteDifferences)); err != nil {
 		return err
 	}
 	if len(r.unselected) > 0 {
@@ -231,6 +231,37 @@ func (r *moveRun) checkOrigins(ctx context.Context, t *transfer) error {
 		}
 	}
 	return nil
+}
+
+// checkExternalOrigins fails if the stream drains an origin in another account or domain, that is, if the origin drops
+// each message once it is copied (see drain.go).
+//
+// The move would not fence that origin, and the fenced stream stays at the source and keeps copying.
+// Each message that it took out of the origin from then on would never reach the target. The move
+// cannot stop the copying either: it does not pause a feed in another account or domain, and it could
+// not give a mirror its origin back in a rollback.
+func (r *moveRun) checkExternalOrigins(ctx context.Context, t *transfer) error {
+	c := t.source.config
+	if c.Sealed || !slices.ContainsFunc(c.allOrigins(), origin.isExternal) {
+		return nil
+	}
+	var drained []origin
+	err := insistFor(ctx, silence, func() (err error) {
+		drained, err = c.drainedOrigins(ctx, r.From)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(drained, origin.isExternal)
+	if i < 0 {
+		return nil
+	}
+	return fmt.Errorf("at the source it would keep taking messages out of %s, which is in another account or domain "+
+		"and may be a work queue or an interest stream: stop the publishers of %[1]s, remove that source or mirror "+
+		"setting, and add %[1]s as a source at the target after the move; if %[1]s has limits retention, let this login "+
+		"request %s.STREAM.INFO.%[1]s instead; or leave the stream out with --skip", drained[i].Name,
+		strings.TrimSuffix(drained[i].External.ApiPrefix, "."))
 }
 
 // checkFenceAccepted checks that the source would accept the fenced configuration, without applying
