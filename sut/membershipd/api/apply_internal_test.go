@@ -1,8 +1,10 @@
 package api
 
 import (
+	"context"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -30,8 +32,15 @@ func (r signedRequest) Headers() micro.Headers {
 
 func (c *cluster) client(a *Server, key string) *control.Client {
 	c.t.Helper()
+	return c.observedClient(a, key, func() {})
+}
+
+// observedClient is like client, but calls beforeRequest before the server handles each request.
+func (c *cluster) observedClient(a *Server, key string, beforeRequest func()) *control.Client {
+	c.t.Helper()
 	for _, e := range a.endpoints() {
 		if _, err := c.js.NC.Subscribe(e.subject, func(m *nats.Msg) {
+			beforeRequest()
 			a.dispatch(c.t.Context(), signedRequest{m: m, key: key}, e.subject, e)
 		}); err != nil {
 			c.t.Fatal(err)
@@ -96,6 +105,89 @@ func TestApplyRefusesBeforeItWrites(t *testing.T) {
 				t.Errorf("%s, dry run %t: revisions %v, then %v", tc.file, dry, before, after)
 			}
 		}
+	}
+}
+
+// TestApplyShowsNoHalfChangedUser looks at a user between the requests of an apply, where a failure would leave the
+// record. The user must be disabled, or be exactly as before or as in the file.
+func TestApplyShowsNoHalfChangedUser(t *testing.T) {
+	t.Parallel()
+	const expires = ", expires: 2999-01-01T00:00:00Z"
+	for name, tc := range map[string]struct {
+		role, change string
+		isCaller     bool // the user applies the file, so it must not be disabled
+		staysEnabled bool
+	}{
+		"new key, lower role":  {role: "admin", change: "nkey: NEW, role: member"},
+		"new key, higher role": {role: "member", change: "nkey: NEW, role: admin"},
+		"new key that expires": {role: "member", change: "nkey: NEW, role: member" + expires},
+		"role and expiry":      {role: "member", change: "nkey: OLD, role: admin" + expires},
+		"only the role":        {role: "member", change: "nkey: OLD, role: admin", staysEnabled: true},
+		"the caller": {role: "admin", change: "nkey: OLD, role: monitor" + expires, isCaller: true,
+			staysEnabled: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t, 0)
+			a := c.node("n1")
+			a.status = func() health.Status { return health.Status{} }
+			caller, oldKey := c.add(a, "rosa", "admin"), c.add(a, "ann", tc.role)
+			if tc.isCaller {
+				caller = oldKey
+			}
+			text := strings.NewReplacer("OLD", oldKey, "NEW", userKey(t)).Replace("users: {ann: {" + tc.change + "}}")
+			f, err := control.ParseFile([]byte(text))
+			if err != nil {
+				t.Fatal(err)
+			}
+			client := c.observedClient(a, caller, func() {
+				u, _ := a.users.Index().UserRecord("ann")
+				want := f.Users["ann"]
+				unchanged := u.Key == oldKey && u.Role == tc.role && u.Expires.IsZero()
+				changed := u.Key == want.Key && u.Role == want.Role && u.Expires.Equal(want.Expires)
+				switch {
+				case u.Disabled && tc.staysEnabled:
+					t.Error("the user is disabled")
+				case !u.Disabled && !unchanged && !changed && !tc.isCaller:
+					t.Errorf("the user can log in as %+v", u.User)
+				}
+			})
+			if err := client.ApplyFile(t.Context(), f, control.ApplyOptions{}, func(control.Step) {}); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+// TestInterruptedApplyWarnsOfDisabledUser cancels an apply during each call of a change that disables the user.
+func TestInterruptedApplyWarnsOfDisabledUser(t *testing.T) {
+	t.Parallel()
+	for i, call := range []string{"disable", "rotate", "set role", "enable"} {
+		t.Run(call, func(t *testing.T) {
+			t.Parallel()
+			c := newCluster(t, 0)
+			a := c.node("n1")
+			caller := c.add(a, "rosa", "admin")
+			c.add(a, "ann", "member")
+			var callsLeft atomic.Int64
+			a.status = func() health.Status { // the last request before the changes
+				callsLeft.Store(int64(i + 1))
+				return health.Status{}
+			}
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			client := c.observedClient(a, caller, func() {
+				if callsLeft.Add(-1) == 0 {
+					cancel()
+					<-t.Context().Done() // withhold the answer
+				}
+			})
+			f := control.File{Users: map[string]control.FileUser{"ann": {Key: userKey(t), Role: "monitor"}}}
+			err := client.ApplyFile(ctx, f, control.ApplyOptions{}, func(control.Step) {})
+			if err == nil || !strings.Contains(err.Error(), "may stay disabled") {
+				t.Errorf("the error does not warn of the disabled user: %v", err)
+			}
+		})
 	}
 }
 

@@ -69,14 +69,53 @@ func Diff(have, want File, prune bool) []Step {
 	return all
 }
 
-// changeUser updates a user with one API call per changed field. It disables first and enables last, so that a user
-// who is being disabled or enabled cannot log in with a half-applied change.
+// changeUser updates a user with one API call per changed field. It disables first and enables last, so that nobody
+// can log in with a half-applied change, even if a call fails.
+//
+// For the same reason it disables an enabled user for the duration of a change that is unsafe in steps. It never does
+// that to the caller, who could not make the remaining calls.
 func (c *Client) changeUser(ctx context.Context, name string, old, next FileUser) error {
+	isCaller := old.Key == c.nc.Opts.Nkey
+	disabled := old.Disabled || next.Disabled || unsafeInSteps(old, next) && !isCaller // while the fields change
 	var err error
-	if next.Disabled && !old.Disabled {
+	if disabled && !old.Disabled {
 		_, err = c.DisableUser(ctx, name)
 	}
-	if err == nil && next.SSO != old.SSO {
+	if err == nil {
+		err = c.changeUserFields(ctx, name, old, next)
+	}
+	if !disabled || next.Disabled { // there is no need to enable the user
+		return err
+	}
+	if err == nil {
+		_, err = c.EnableUser(ctx, name)
+	}
+	if err != nil { // a call that timed out or was cancelled may have taken effect, so the user's state is unknown
+		return fmt.Errorf("%w; the user may stay disabled until the file is applied again", err)
+	}
+	return nil
+}
+
+// unsafeInSteps reports whether a change affects more than one of a user's credentials, role and expiry. No order of
+// the calls is safe then. For example, if the key changes first, the new key has the old role, and if the role changes
+// first, the old key has the new role.
+//
+// The key and the SSO binding count as one, so an unsafe change always affects the role or the expiry. It therefore
+// cannot be a valid change to the last administrator, whom the cluster would refuse to disable.
+func unsafeInSteps(old, next FileUser) bool {
+	credentials := next.Key != old.Key || next.SSO != old.SSO
+	role := next.Role != old.Role
+	expiry := !next.Expires.Equal(old.Expires)
+	if credentials {
+		return role || expiry
+	}
+	return role && expiry
+}
+
+// changeUserFields updates the fields of a user that differ, except Disabled. It stops at the first error.
+func (c *Client) changeUserFields(ctx context.Context, name string, old, next FileUser) error {
+	var err error
+	if next.SSO != old.SSO {
 		_, err = c.BindUser(ctx, UserBindRequest{Name: name, SSO: next.SSO, Replace: true})
 	}
 	if err == nil && next.Key != old.Key {
@@ -87,9 +126,6 @@ func (c *Client) changeUser(ctx context.Context, name string, old, next FileUser
 	}
 	if err == nil && next.Role != old.Role {
 		_, err = c.SetUserRole(ctx, name, next.Role)
-	}
-	if err == nil && !next.Disabled && old.Disabled {
-		_, err = c.EnableUser(ctx, name)
 	}
 	return err
 }
