@@ -159,6 +159,28 @@ func TestApplyShowsNoHalfChangedUser(t *testing.T) {
 	}
 }
 
+// TestApplyReplacesAdministrator demotes boss and adds a successor, whose name sorts before or after "boss".
+func TestApplyReplacesAdministrator(t *testing.T) {
+	t.Parallel()
+	for _, users := range []string{
+		"boss: {nkey: BOSS, role: member}, abe: {nkey: K1, role: admin}",
+		"boss: {nkey: BOSS, role: member}, zed: {nkey: K1, role: admin}",
+		"boss: {nkey: K2, role: member}, abe: {nkey: K1, role: admin}, zed: {nkey: BOSS, role: member}",
+	} {
+		c := newCluster(t, 0)
+		a := c.node("n1")
+		a.status = func() health.Status { return health.Status{} }
+		keys := strings.NewReplacer("BOSS", c.add(a, "boss", "admin"), "K1", userKey(t), "K2", userKey(t))
+		f, err := control.ParseFile([]byte(keys.Replace("users: {" + users + "}")))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := c.client(a, a.node).ApplyFile(t.Context(), f, control.ApplyOptions{}, func(control.Step) {}); err != nil {
+			t.Errorf("%s: %v", users, err)
+		}
+	}
+}
+
 // TestInterruptedApplyWarnsOfDisabledUser cancels an apply during each call of a change that disables the user.
 func TestInterruptedApplyWarnsOfDisabledUser(t *testing.T) {
 	t.Parallel()

@@ -43,7 +43,7 @@ func Diff(have, want File, prune bool) []Step {
 			return err
 		}, func(r *rehearsal) error { return r.putRole(want.Roles[name].role(name), !exists) })...)
 	}
-	for _, name := range slices.Sorted(maps.Keys(want.Users)) {
+	for _, name := range userOrder(have, want) {
 		old, exists := have.Users[name]
 		next := want.Users[name]
 		// A file without an SSO binding keeps the existing binding. The times are normalized for the comparison.
@@ -67,6 +67,25 @@ func Diff(have, want File, prune bool) []Step {
 		all = append(all, deletions("role", access.Roles, have.Roles, want.Roles, (*Client).DeleteRole)...)
 	}
 	return all
+}
+
+// userOrder returns the names of the users in want, in the order in which to write them. Users who stop being
+// administrators come last, because the cluster refuses to lose its last administrator before a successor exists. A
+// user whose key passes to another user is not moved, because the key must be free before the other user is written.
+func userOrder(have, want File) []string {
+	names := slices.Sorted(maps.Keys(want.Users))
+	var first, last []string
+	for _, name := range names {
+		old := have.Users[name]
+		demoted := old.user(name).Administers() && !want.Users[name].user(name).Administers()
+		takesKey := func(other string) bool { return other != name && want.Users[other].Key == old.Key }
+		if demoted && !slices.ContainsFunc(names, takesKey) {
+			last = append(last, name)
+		} else {
+			first = append(first, name)
+		}
+	}
+	return append(first, last...)
 }
 
 // changeUser updates a user with one API call per changed field. It disables first and enables last, so that nobody
