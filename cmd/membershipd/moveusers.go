@@ -77,7 +77,8 @@ func (m movedUsers) lines() (lines []string) {
 // write translates the users and writes them to u.file. It never replaces an existing file, which the operator may
 // have edited; a file with identical content is accepted. source may be nil for "move in".
 func (u *userMove) write(ctx context.Context, source *control.Client, dryRun bool) (*movedUsers, error) {
-	text, notes, err := u.translate(ctx, source, dryRun)
+	keys := newKeys{}
+	text, notes, err := u.translate(ctx, source, keys)
 	if err != nil {
 		return nil, err
 	}
@@ -85,19 +86,39 @@ func (u *userMove) write(ctx context.Context, source *control.Client, dryRun boo
 	old, err := spelling.ReadFile(u.file, max(int64(len(text)), minReadLimit))
 	switch missing := errors.Is(err, fs.ErrNotExist); {
 	case missing && dryRun:
-		_, err = os.Stat(filepath.Dir(u.file))
+		err = nil // the directory may be missing too, because create makes it
 	case missing:
-		err = durable.Create(u.file, text)
+		err = u.create(text, keys)
 	case err == nil && !bytes.Equal(old, text):
 		err = fmt.Errorf("%s exists with other content: choose another file for --users", u.file)
 	}
 	return &movedUsers{File: u.file, Written: !dryRun, Notes: notes}, err
 }
 
-// translate returns the content of the users file, and notes on what could not be carried over.
-// Only "move in" has a configuration file, so its presence selects the direction.
+// create saves the new keys and then the users file, so that the file never names a key whose seed is lost, even after
+// a crash. If it fails before the file exists, it removes the seeds that it has saved.
+func (u *userMove) create(text []byte, keys newKeys) error {
+	saved, err := keys.save()
+	if err == nil {
+		err = durable.Create(u.file, text)
+	}
+	if err == nil {
+		return nil
+	}
+	if _, statErr := os.Stat(u.file); statErr == nil { // durable.Create can fail after it has created the file
+		return err
+	}
+	for _, path := range saved {
+		err = errors.Join(err, os.Remove(path))
+	}
+	return err
+}
+
+// translate returns the content of the users file, and notes on what could not be carried over. It writes nothing, and
+// adds the keys that it generates to keys. Only "move in" has a configuration file, so its presence selects the
+// direction.
 func (u *userMove) translate(ctx context.Context, source *control.Client,
-	dryRun bool) (_ []byte, _ []string, err error) {
+	keys newKeys) (_ []byte, _ []string, err error) {
 	if u.from.Config == "" {
 		f, err := source.Export(ctx)
 		if err != nil {
@@ -111,7 +132,7 @@ func (u *userMove) translate(ctx context.Context, source *control.Client,
 		}
 	}
 	if u.keyDir != "" {
-		u.from.Key = func(name string) (string, error) { return keyAt(filepath.Join(u.keyDir, name+".nk"), dryRun) }
+		u.from.Key = func(name string) (string, error) { return keys.loadOrGenerate(filepath.Join(u.keyDir, name+".nk")) }
 	}
 	f, notes, err := u.from.File()
 	if err != nil {
@@ -124,8 +145,12 @@ func (u *userMove) translate(ctx context.Context, source *control.Client,
 	return text, notes, err
 }
 
-// keyAt returns the public key of a seed file, which it creates if there is none.
-func keyAt(path string, dryRun bool) (string, error) {
+// newKeys holds generated keys that are not saved yet, by the path of their seed file.
+type newKeys map[string]nkeys.KeyPair
+
+// loadOrGenerate returns the public key of the seed file at path. If the file does not exist, it generates a key and
+// adds it to k.
+func (k newKeys) loadOrGenerate(path string) (string, error) {
 	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
 		key, err := client.LoadSeed(path)
 		if err != nil {
@@ -134,11 +159,23 @@ func keyAt(path string, dryRun bool) (string, error) {
 		return key.PublicKey()
 	}
 	key, err := nkeys.CreateUser()
-	if err == nil && !dryRun {
-		err = errors.Join(durable.MkdirAll(filepath.Dir(path)), writeSeed(path, key))
-	}
 	if err != nil {
 		return "", err
 	}
+	k[path] = key
 	return key.PublicKey()
+}
+
+// save writes the seed files. It returns the paths that it has written, even after an error.
+func (k newKeys) save() (saved []string, _ error) {
+	for path, key := range k {
+		if err := durable.MkdirAll(filepath.Dir(path)); err != nil {
+			return saved, err
+		}
+		if err := writeSeed(path, key); err != nil {
+			return saved, err
+		}
+		saved = append(saved, path)
+	}
+	return saved, nil
 }
