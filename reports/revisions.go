@@ -88,6 +88,10 @@ var revisions = []revision{{
 	checkers: []check.Checker{check.Application{}},
 	changed: "A rule fails if its reader was stopped or paused, or if a fault used up a message's max_deliver. " +
 		"A watcher need not get the revisions that were replaced before it started.",
+}, {
+	number:   13,
+	checkers: []check.Checker{check.JetStream{}, check.ConsumerDelivery{}},
+	changed:  "A sourced counter without a message has the value 0.",
 }}
 
 // rulesRevision is the value of [Evidence.Rules] that this version writes.

@@ -3,6 +3,7 @@ package model
 import (
 	"cmp"
 	"encoding/json"
+	"maps"
 	"slices"
 	"strconv"
 )
@@ -104,7 +105,7 @@ func canSum(sum int64, terms []int64, n int64) bool {
 }
 
 // checkSourcedCounters checks that each counter in a stream that is fed only by sources equals the
-// sum of the sources' values in the audit.
+// sum of the sources' values in the audit. A counter without a message has the value 0.
 func (s *stream) checkSourcedCounters() {
 	final := s.auditInventory() // the stream's state in the audit; final.call is nil if it was not read
 	config := s.configs.at(forever)
@@ -131,7 +132,10 @@ func (s *stream) checkSourcedCounters() {
 			if c.Invoke < s.auditStart {
 				return // only an increment of the audit is sure to show the final value
 			}
-			subject, _ := l.Selects(originSubject) // applies the source's filter and subject transform
+			subject, selected := l.Selects(originSubject) // applies the source's filter and subject transform
+			if !selected {
+				continue
+			}
 			want[subject] += parseInt(c.ack.Value)
 			for _, e := range l.origins[0].entries {
 				if e.seq > c.ack.Seq && e.Subject == originSubject {
@@ -159,4 +163,23 @@ func (s *stream) checkSourcedCounters() {
 			delete(want, e.Subject)
 		}
 	}
+	// Every message of the stream is known, so it has none for the subjects that are left.
+	endIsKnown := final.Last == 0 || s.entry(final.Last) != nil
+	if !endIsKnown || s.mayLackSourcedCounter(final.call.window()) {
+		return
+	}
+	for _, subject := range slices.Sorted(maps.Keys(want)) {
+		s.require(counterSum, canSum(-want[subject], unknown[subject], late[subject]), ops(final.call),
+			"%v has no value at %s after the faults, and its sources add up to %d.", s, subject, want[subject])
+	}
+}
+
+// mayLackSourcedCounter reports whether the stream may legitimately have no message under a subject
+// that a source selects: it may have removed the message, stored it under another subject, or not
+// have been required to copy it by now. Each link must have exactly one origin.
+func (s *stream) mayLackSourcedCounter(now Span) bool {
+	transforms := s.configs.ever(wholeRun, func(c *streamConfig) bool { return c.Transform != nil })
+	return transforms || s.mayResetCounters() || slices.ContainsFunc(s.links(), func(l *link) bool {
+		return l.StartSeq > 1 || l.StartTime != "" || !l.mustHaveCaughtUp(l.origins[0], now)
+	})
 }
