@@ -91,7 +91,8 @@ var revisions = []revision{{
 }, {
 	number:   13,
 	checkers: []check.Checker{check.JetStream{}, check.ConsumerDelivery{}},
-	changed:  "A sourced counter without a message has the value 0.",
+	changed: "A sourced counter without a message has the value 0. A claim with a stream prefix includes every check " +
+		"of its streams.",
 }}
 
 // rulesRevision is the value of [Evidence.Rules] that this version writes.

@@ -170,10 +170,10 @@ func (c *call) listedStreams() (names []string, complete bool) {
 // checkListedStream checks that a stream named in the response to c may have existed at that time.
 func (m *model) checkListedStream(c *call, name string) {
 	if earlier := m.incarnations(c.account, name, span(0, c.answeredAt)); len(earlier) > 0 {
-		m.require(streamCameBack, len(m.incarnations(c.account, name, c.window())) > 0, ops(c),
+		m.requireForStream(name, streamCameBack, len(m.incarnations(c.account, name, c.window())) > 0, ops(c),
 			"%v exists although it was deleted.", earlier[len(earlier)-1])
 	} else if slices.ContainsFunc(m.calls, func(o *call) bool { return o.api == apiCreate && o.stream == name }) {
-		m.require(streamCameBack, false, ops(c), "Stream %s exists although its creation was refused.", name)
+		m.requireForStream(name, streamCameBack, false, ops(c), "Stream %s exists although its creation was refused.", name)
 	}
 }
 

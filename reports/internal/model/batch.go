@@ -105,7 +105,7 @@ func (m *model) resolveAtomicBatch(b *batch) {
 		ack := outcome.ack
 		acksWholeBatch := b.sentCompletely() && ack.Count == uint64(len(stored)) && ack.Seq >= ack.Count
 		// If the ack is wrong, report that, and assume nothing about what was stored.
-		if !m.require(batchVoid, acksWholeBatch, ops(b.commit),
+		if !m.requireForStream(ack.Stream, batchVoid, acksWholeBatch, ops(b.commit),
 			"Stream %s acknowledged %d messages of the batch %s, of which the client had sent %d.", ack.Stream, ack.Count,
 			b.id, len(stored)) {
 			outcome.tookEffect = maybe

@@ -78,10 +78,9 @@ type model struct {
 	faults             semantics.Instability
 	unstablePeriods    semantics.Spans // merged; see stability.go
 	outages            []outage
-	fakeSyncSince      int64  // when a disk may first have ignored syncs; forever if none did
-	clockFaultSpan     Span   // starts at the first clock fault and never ends; never if there was none
-	auditStart         int64  // forever if the history has no audit
-	currentStream      string // name of the stream that forEachStream is visiting, or ""
+	fakeSyncSince      int64 // when a disk may first have ignored syncs; forever if none did
+	clockFaultSpan     Span  // starts at the first clock fault and never ends; never if there was none
+	auditStart         int64 // forever if the history has no audit
 }
 
 // Check checks the operations of h that have a [history.Wire] against all rules. The order of its
@@ -156,35 +155,56 @@ func (m *model) reportUnchecked() {
 	slices.Sort(m.report.NotExamined)
 }
 
-// forEachStream runs step on every incarnation. It sets currentStream, so that
-// [Options.StreamPrefix] can filter what the step reports.
+// forEachStream runs step on every incarnation.
 func (m *model) forEachStream(step func(*stream)) {
 	for _, s := range m.streams {
-		m.currentStream = s.name
 		step(s)
 	}
-	m.currentStream = ""
 }
 
-// inScope reports whether results for the current stream belong in the report. Checks that run
-// outside forEachStream are in scope only if there is no prefix.
-func (m *model) inScope() bool { return strings.HasPrefix(m.currentStream, m.StreamPrefix) }
+// noStream is the stream name of the checks of core NATS. They are in scope only if there is no
+// [Options.StreamPrefix].
+const noStream = ""
 
-// countCheck records that rule r was checked once.
-func (m *model) countCheck(r *Rule) {
-	if m.inScope() {
-		m.report.Examined[r]++
+// inScope reports whether results for the named stream belong in the report.
+func (m *model) inScope(streamName string) bool { return strings.HasPrefix(streamName, m.StreamPrefix) }
+
+// countCheck records that rule r was checked once for the stream.
+func (s *stream) countCheck(r *Rule) {
+	if s.inScope(s.name) {
+		s.report.Examined[r]++
 	}
 }
 
-// require counts one check of rule r, and reports a violation if holds is false. It returns holds.
+// require is [model.requireForStream] for the stream.
+func (s *stream) require(r *Rule, holds bool, evidence []*history.Op, format string, args ...any) bool {
+	return s.requireForStream(s.name, r, holds, evidence, format, args...)
+}
+
+// require is [model.requireForStream] for the consumer's stream.
+func (c *consumer) require(r *Rule, holds bool, evidence []*history.Op, format string, args ...any) bool {
+	return c.stream.require(r, holds, evidence, format, args...)
+}
+
+// require is [model.requireForStream] for core NATS.
+func (c *coreTraffic) require(r *Rule, holds bool, evidence []*history.Op, format string, args ...any) bool {
+	return c.requireForStream(noStream, r, holds, evidence, format, args...)
+}
+
+// requireForStream counts one check of rule r for the named stream, and reports a violation if holds is
+// false. It returns holds.
 //
 // Streams and consumers among args are formatted as they were at the time of the violation, so that
 // later configuration updates and faults do not appear in the text.
-func (m *model) require(r *Rule, holds bool, evidence []*history.Op, format string, args ...any) bool {
-	m.countCheck(r)
-	if holds || !m.inScope() {
+func (m *model) requireForStream(streamName string, r *Rule, holds bool, evidence []*history.Op, format string,
+	args ...any,
+) bool {
+	if !m.inScope(streamName) {
 		return holds
+	}
+	m.report.Examined[r]++
+	if holds {
+		return true
 	}
 	v := Violation{Rule: r}
 	for _, op := range evidence {

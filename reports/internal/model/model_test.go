@@ -55,11 +55,18 @@ func TestAPrefixSelectsStreams(t *testing.T) {
 	for _, x := range examples() {
 		var bad script
 		x.write(&bad, true)
-		if r := Check(&bad.History, Options{StreamPrefix: "other"}); len(r.Violations)+len(r.Examined)+len(r.DeterminedGets) > 0 {
+		r := Check(&bad.History, Options{StreamPrefix: "other"})
+		if len(r.Violations)+len(r.Examined)+len(r.DeterminedGets) > 0 {
 			t.Errorf("%s counts for another stream: %+v", x.name, r)
 		}
-		if x.rule == ackedMissing && len(Check(&bad.History, Options{StreamPrefix: "S"}).Violations) == 0 {
-			t.Errorf("%s does not count for its own stream", x.name)
+		// Every stream in the examples has a name of one letter. Core NATS belongs to no stream.
+		found := 0
+		for letter := 'A'; letter <= 'Z'; letter++ {
+			found += len(Check(&bad.History, Options{StreamPrefix: string(letter)}).Violations)
+		}
+		want := len(Check(&bad.History, Options{}).Violations)
+		if found != want && !slices.Contains(coreRules(), x.rule) {
+			t.Errorf("%s/%s: %d of %d violations count for a stream", x.rule.Code, x.name, found, want)
 		}
 	}
 }
