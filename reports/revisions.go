@@ -92,7 +92,7 @@ var revisions = []revision{{
 	number:   13,
 	checkers: []check.Checker{check.JetStream{}, check.ConsumerDelivery{}},
 	changed: "A sourced counter without a message has the value 0. A claim with a stream prefix includes every check " +
-		"of its streams.",
+		"of its streams. An unset ack_wait is 30 s when checking for an early redelivery.",
 }}
 
 // rulesRevision is the value of [Evidence.Rules] that this version writes.

@@ -276,6 +276,11 @@ func deliveryExamples() []example {
 			s.wait(time.Minute)
 			s.pullsWith(metadata{streamSeq: 1, consumerSeq: 2, redeliveries: 1})
 		}),
+		consumed("default ack_wait", deliveredTooSoon, "", `,"ack_wait":0`, func(s story, broken bool) {
+			s.pulls(1)
+			s.wait(ifElse(broken, 20*time.Second, 30*time.Second))
+			s.pullsWith(metadata{streamSeq: 1, consumerSeq: 2, redeliveries: 1})
+		}),
 		consumed("delayed nak", deliveredTooSoon, "", "", func(s story, broken bool) {
 			s.answers(s.pulls(1), `-NAK {"delay":500000000}`)
 			s.wait(ifElse(broken, 0, 500*time.Millisecond))

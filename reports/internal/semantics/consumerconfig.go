@@ -54,7 +54,7 @@ func (c *ConsumerConfig) AckWaitRange() (least, most int64) {
 	if len(c.BackOff) > 0 {
 		return max(1, slices.Min(c.BackOff)), slices.Max(c.BackOff)
 	}
-	wait := cmp.Or(c.AckWait, int64(30*time.Second))
+	wait := c.Wait(1)
 	return wait, wait
 }
 
@@ -113,11 +113,12 @@ func (c *ConsumerConfig) ReplaysOriginal() bool { return c.ReplayPolicy == "orig
 // IsPush reports whether the consumer is a push consumer.
 func (c *ConsumerConfig) IsPush() bool { return c.DeliverSubject != "" }
 
-// Wait returns the ack wait of the nth delivery of a message, counting from 1. Unlike
-// [ConsumerConfig.Waits], it returns 0 if neither ack_wait nor backoff is set.
+// Wait returns the ack wait of the nth delivery of a message, counting from 1. An unset ack_wait
+// counts as the server's default.
 func (c *ConsumerConfig) Wait(n uint64) int64 {
 	if len(c.BackOff) == 0 {
-		return c.AckWait
+		const defaultAckWait = 30 * time.Second
+		return cmp.Or(c.AckWait, int64(defaultAckWait))
 	}
 	return c.BackOff[min(int(n), len(c.BackOff))-1]
 }
