@@ -93,6 +93,11 @@ var revisions = []revision{{
 	checkers: []check.Checker{check.JetStream{}, check.ConsumerDelivery{}},
 	changed: "A sourced counter without a message has the value 0. A claim with a stream prefix includes every check " +
 		"of its streams. An unset ack_wait is 30 s when checking for an early redelivery.",
+}, {
+	number:    14,
+	checkers:  []check.Checker{check.Trimmed{}, check.CatchUp{}, check.StreamAccounting{}, check.Retention{}},
+	changed:   "Removals explain a lack of evidence only if the unmodified history has enough.",
+	appliesTo: mayExcuseRemovals,
 }}
 
 // rulesRevision is the value of [Evidence.Rules] that this version writes.

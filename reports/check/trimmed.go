@@ -61,16 +61,13 @@ func (c Trimmed) judge(h *history.History) (judgement, error) {
 	}
 	j.figures = withExcused(j.figures, s, view)
 	// doubt is the reason why a judgement is inconclusive.
-	if tooFewCode(j.doubt) == "" {
+	if !isTooFew(j.doubt) {
 		return j, nil
 	}
-	// The view has too little evidence, which removals may have caused. The result stays inconclusive
-	// only if the unmodified history has too few acks, keys or operations as well.
+	// The view has too little evidence, possibly only because it hides the removed writes. That is the case if the
+	// unmodified history has enough. Evidence that the run never produced, such as deliveries, is missing from both.
 	unmodified, err := inner.judge(h)
-	j.doubt = nil
-	if slices.Contains([]string{CodeTooFewAcked, CodeTooFewKeys, CodeTooFewOps}, tooFewCode(unmodified.doubt)) {
-		j.doubt = unmodified.doubt
-	}
+	j.doubt = unmodified.doubt
 	return j, err
 }
 
@@ -121,12 +118,10 @@ func withExcused(figures []Figure, s *ledger.Stream, view *history.History) []Fi
 	return append(figures, excusedFigures(s.CountAbsences(func(e *ledger.Entry) bool { return all[e.Value] }))...)
 }
 
-// tooFewCode returns the code of doubt if it was created by [tooFew], and "" otherwise.
-func tooFewCode(doubt error) string {
-	if few, ok := errors.AsType[*insufficient](doubt); ok && few.short > 0 {
-		return few.code
-	}
-	return ""
+// isTooFew reports whether doubt was created by [tooFew].
+func isTooFew(doubt error) bool {
+	few, ok := errors.AsType[*insufficient](doubt)
+	return ok && few.short > 0
 }
 
 // corruptions returns the inner checker's self-tests. [RunSelfTests] applies them to the view.
