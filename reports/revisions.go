@@ -94,9 +94,10 @@ var revisions = []revision{{
 	changed: "A sourced counter without a message has the value 0. A claim with a stream prefix includes every check " +
 		"of its streams. An unset ack_wait is 30 s when checking for an early redelivery.",
 }, {
-	number:    14,
-	checkers:  []check.Checker{check.Trimmed{}, check.CatchUp{}, check.StreamAccounting{}, check.Retention{}},
-	changed:   "Removals explain a lack of evidence only if the unmodified history has enough.",
+	number:   14,
+	checkers: []check.Checker{check.Trimmed{}, check.CatchUp{}, check.StreamAccounting{}, check.Retention{}},
+	changed: "Removals explain a lack of evidence only if the unmodified history has enough. A message that a " +
+		"vanished mirror or source lacked is checked at the time of the lookup that missed it.",
 	appliesTo: mayExcuseRemovals,
 }}
 

@@ -48,6 +48,26 @@ func TestAnAbsenceIsJudgedWhenItWasSeen(t *testing.T) {
 	})
 }
 
+// The mirror C is gone at the end. Its messages would have expired by then, but it lacked three of them much earlier.
+func TestAVanishedCopyKeepsItsEarlierAbsences(t *testing.T) {
+	t.Parallel()
+	first := history.Op{Kind: history.Lookup, Prev: 1}
+	vanishes := func(s *story) history.History {
+		h := s.readsCopy(first, 5500*ms, 4).end()
+		s.streams[1].Status = history.StreamAbsent
+		gone := history.MetadataEvent("last", *s.streams[1])
+		gone.At = storyEnd
+		h.Events[len(h.Events)-1] = gone
+		return h
+	}
+	mirrored := func() *story { return newStory("").holds(upTo(10)...).stream("C", `"mirror":{"name":"S"},`+maxAge40s) }
+	c := check.CatchUp{Target: "C"}
+	runTable(t, []tableCase{
+		{"one lookup", c, vanishes(mirrored()), fail(check.CodeBehind)},
+		{"an earlier lookup found it empty", c, vanishes(mirrored().readsCopy(first, sec/2, 0)), fail(check.CodeBehind)},
+	})
+}
+
 func TestExcusesAreCountedByReason(t *testing.T) {
 	t.Parallel()
 	durable, _ := example{}.Trimmed()

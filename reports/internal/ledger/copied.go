@@ -168,12 +168,15 @@ func (s *Stream) findMissedCopies() {
 		for op := range s.Lookups {
 			first, end := s.passedOver(op, open)
 			mayCome := without(open[first:end], func(e *Entry) bool {
+				// e.missedAt may already hold the later time at which the whole copy vanished, so it does
+				// not show whether a lookup has missed e.
 				foundLater := op.Seq != 0
 				longGoneFromOrigin := cmp.Or(e.Origin.missedAt, forever) < op.Invoke-semantics.CopyLag
-				if foundLater || longGoneFromOrigin {
-					e.missedAt = min(op.Complete, s.Drain.At)
+				missed := foundLater || longGoneFromOrigin
+				if missed {
+					e.markMissing(min(op.Complete, s.Drain.At))
 				}
-				return e.missedAt > 0
+				return missed
 			})
 			open = slices.Replace(open, first, end, mayCome...)
 		}
