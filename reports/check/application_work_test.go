@@ -277,6 +277,16 @@ func TestDuplicateThatVerifyShowsHarmless(t *testing.T) {
 		{"the copy still waits", fails, twice("", []int{1}, 1)},
 		{"one command for two consumers", fails, twice("", []int{2, 2}, 1)},
 		{"one for each", warns, twice("", []int{2, 2}, 1, 1)},
+		{"the command started after the last ack", warns, func(s *shopRun) {
+			twice("", []int{2}, 1)(s)
+			verified := s.Traffic[len(s.Traffic)-1]
+			verified.Since = verified.At - 1
+		}},
+		{"the copy was acked while the command ran", fails, func(s *shopRun) {
+			twice("", []int{2}, 1)(s)
+			lastAck, verified := s.Traffic[len(s.Traffic)-3], s.Traffic[len(s.Traffic)-1]
+			verified.Since = lastAck.At - 1
+		}},
 		{"the command fails", fails, func(s *shopRun) {
 			twice("", []int{2}, 1)(s)
 			s.Traffic[len(s.Traffic)-1].Outcome = history.Failed

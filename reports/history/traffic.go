@@ -59,7 +59,7 @@ const (
 	// Results of a user's verification command, which looks outside NATS. Subject names the command.
 
 	AppEffect   TrafficKind = "effect"   // the command printed the single element of Values, Count times
-	AppVerified TrafficKind = "verified" // the command ended: Outcome, and Text on failure
+	AppVerified TrafficKind = "verified" // the command, started at Since, ended: Outcome, and Text on failure
 
 	AppDriven TrafficKind = "driven" // like AppPublish, but by a driver; never Failed
 	// AppCalled records that the instance published to the [Traffic.Family] in Subject before and

@@ -83,6 +83,7 @@ func (v Verify) claim(h *history.History) reports.Claim {
 type verifyResult struct {
 	outcome        history.Outcome // Unknown if the command could not give a usable answer
 	why            string
+	startedAt      int64             // on the recorder's clock
 	printed        map[string]uint64 // request value -> number of rows
 	missing        int               // accepted requests without a row
 	stdout, stderr outputBuffer
@@ -101,7 +102,8 @@ func (g *Runner) verify(ctx context.Context) error {
 			rec.Traffic(history.Traffic{Kind: history.AppEffect, Subject: v.Name, Values: []string{value},
 				Count: result.printed[value]})
 		}
-		rec.Traffic(history.Traffic{Kind: history.AppVerified, Subject: v.Name, Outcome: result.outcome, Text: result.why})
+		rec.Traffic(history.Traffic{Kind: history.AppVerified, Subject: v.Name, Since: result.startedAt,
+			Outcome: result.outcome, Text: result.why})
 		output := append(result.stdout.text, result.stderr.text...)
 		err := os.WriteFile(filepath.Join(g.env.LogDir, logName(v.Name)), output, 0o644)
 		if err != nil {
@@ -139,7 +141,7 @@ func (g *Runner) verifyUntilSettled(ctx context.Context, v Verify, requests map[
 func (g *Runner) verifyOnce(ctx context.Context, v Verify, requests map[string]bool) verifyResult {
 	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
 	defer cancel()
-	result := verifyResult{outcome: history.Unknown}
+	result := verifyResult{outcome: history.Unknown, startedAt: g.env.Recorder.Now()}
 	code, err := g.execute(ctx, v.In, v.Run, &result.stdout, &result.stderr)
 	result.why = fmt.Sprintf("exit status %d: %s", code,
 		cmp.Or(result.stderr.lastLine(), result.stdout.lastLine(), "no output"))
