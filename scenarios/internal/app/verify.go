@@ -114,8 +114,8 @@ func (g *Runner) verify(ctx context.Context) error {
 }
 
 // verifyUntilSettled reruns the command, because the application may still be working off a
-// backlog. It stops when the command succeeds and finds every accepted request, when the
-// outcome is unknown, or when no new effect has appeared within
+// backlog. It stops when the command succeeds and finds every accepted request while the application
+// is not working on a request, when the outcome is unknown, or when no new effect has appeared within
 // the recovery limit. If effects still appear after maxBacklogTime, the outcome is unknown.
 func (g *Runner) verifyUntilSettled(ctx context.Context, v Verify, requests map[string]bool) (result verifyResult) {
 	timeout, _ := parseLimit(g.Checks.Recovery)
@@ -125,9 +125,10 @@ func (g *Runner) verifyUntilSettled(ctx context.Context, v Verify, requests map[
 		if len(result.printed) > mostFound {
 			lastProgress, mostFound = time.Now(), len(result.printed)
 		}
+		complete := result.outcome == history.OK && result.missing == 0 &&
+			!workedOnRequestSince(snapshot(g.env.Recorder), result.startedAt)
 		switch {
-		case result.outcome == history.Unknown, result.outcome == history.OK && result.missing == 0,
-			time.Since(lastProgress) >= timeout:
+		case result.outcome == history.Unknown, complete, time.Since(lastProgress) >= timeout:
 			return result
 		case lastProgress.Sub(began) > maxBacklogTime:
 			result.outcome, result.why = history.Unknown, "the application is still behind with its work; lower the rate"
@@ -135,6 +136,28 @@ func (g *Runner) verifyUntilSettled(ctx context.Context, v Verify, requests map[
 		}
 	}
 	return result
+}
+
+// workedOnRequestSince reports whether, at or after the given time, the application received or acked
+// a stream message that carries a driver's request. The effect of such a message may be missing from
+// the output of a command that started at that time.
+func workedOnRequestSince(h *history.History, since int64) bool {
+	type message struct {
+		stream string
+		seq    uint64
+	}
+	carriesRequest := map[message]bool{}
+	for _, x := range h.Traffic {
+		m := message{x.Stream, x.Seq}
+		if x.Kind == history.AppDeliver && x.Stream != "" && len(x.Values) > 0 {
+			carriesRequest[m] = true
+		}
+		isWork := x.Kind == history.AppDeliver || x.Kind == history.AppAck
+		if isWork && x.At >= since && carriesRequest[m] {
+			return true
+		}
+	}
+	return false
 }
 
 // verifyOnce executes the command once and counts the rows in its output.
