@@ -16,6 +16,24 @@ func TestValuesAreFoundInBothForms(t *testing.T) {
 	}
 }
 
+func TestValuesAreNotFoundInTimestamps(t *testing.T) {
+	vs := &Values{prefix: []byte("1234")}
+	vs.next(false)
+	for text, want := range map[string]int{
+		`{"ns":1799075651234000000}`:     0,
+		"1799071234000000":               0, // microseconds
+		"1791234000000":                  0, // milliseconds
+		"1799075651234000000,1234000000": 1,
+		"1234000000000":                  1,
+		"id=%221234000000%22":            1,
+		"202701041234000000":             1,
+	} {
+		if got := vs.FindAll([]byte(text)); len(got) != want {
+			t.Errorf("%s: found %q, want %d values", text, got, want)
+		}
+	}
+}
+
 func TestMistakesOfADriver(t *testing.T) {
 	for want, s := range map[string]Spec{
 		"needs one of":            {HTTP: "http://api", Publish: "a"},

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strconv"
 	"sync"
@@ -58,23 +59,40 @@ func (vs *Values) next(asID bool) (v value, name string) {
 }
 
 // FindAll returns the name of every issued value in text, once per occurrence.
+//
+// A value may touch other digits: a template can put them there, as can an escape such as "%22" or
+// the next field's tag in a protobuf message. Only timestamps are excluded. A coarse clock pads
+// them with zeros, so that 1799075651234000000 would otherwise contain 1234000000, the first value
+// of a run.
 func (vs *Values) FindAll(text []byte) (names []string) {
 	vs.mu.Lock()
 	defer vs.mu.Unlock()
-	for len(vs.issued) > 0 {
-		at := bytes.Index(text, vs.prefix)
+	for from := 0; len(vs.issued) > 0; {
+		offset := bytes.Index(text[from:], vs.prefix)
+		at := from + offset
 		end := at + len(vs.prefix) + serialDigits
-		if at < 0 || end > len(text) {
+		if offset < 0 || end > len(text) {
 			break
 		}
 		serial, err := strconv.ParseUint(string(text[end-serialDigits:end]), 10, 32)
-		if err != nil || int(serial) >= len(vs.issued) {
-			text = text[at+1:]
+		if err != nil || int(serial) >= len(vs.issued) || inTimestamp(text, at) {
+			from = at + 1
 			continue
 		}
-		names, text = append(names, vs.issued[serial]), text[end:]
+		names = append(names, vs.issued[serial])
+		from = end
 	}
 	return names
+}
+
+// unixTime matches a number at the start of a text if it is a Unix time from 2020 to 2039, in
+// milliseconds, microseconds or nanoseconds.
+var unixTime = regexp.MustCompile(`^(1[6-9]|2[01])\d{8}(\d{3}){1,3}(\D|$)`)
+
+// inTimestamp reports whether the digit at text[at] is part of a number that unixTime matches.
+func inTimestamp(text []byte, at int) bool {
+	start := len(bytes.TrimRight(text[:at], "0123456789"))
+	return unixTime.Match(text[start:])
 }
 
 // FindDistinct returns the sorted, distinct names of the issued values in the parts of a message.
