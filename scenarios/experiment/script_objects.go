@@ -65,13 +65,18 @@ func (e *Exported) compile(c *compiler) error {
 
 // inlineSettings returns the JetStream settings that the experiment file itself states for o, or nil.
 func (f *File) inlineSettings(o workload.Object) object {
+	inAccount := func(account string) bool { return cmp.Or(account, f.Account) == cmp.Or(o.Account, f.Account) }
 	for _, s := range f.Streams {
-		if o.StreamConfig != nil && s.Name == o.Stream {
+		if o.StreamConfig != nil && s.Name == o.Stream && inAccount(f.resolveAccount(s.Account)) {
 			return s.args
 		}
 	}
 	for _, c := range f.Consumers {
-		if o.ConsumerConfig != nil && c.Stream == o.Stream && c.Name == load.ConsumerName(o) {
+		if o.ConsumerConfig == nil || c.Stream != o.Stream || c.Name != load.ConsumerName(o) {
+			continue
+		}
+		// As in readObjects, a consumer's account defaults to its stream's.
+		if inAccount(cmp.Or(f.resolveAccount(c.Account), f.streamNamed(c.Stream, "", c.Cluster).Account)) {
 			return c.args
 		}
 	}
