@@ -170,6 +170,8 @@ type Fault struct {
 
 	Between *time.Duration `yaml:"between" doc:"the wait between nodes for target 'each'; default: until converged"`
 	arguments
+
+	repeatsAs string // if set, replaces Fault after the first repetition; see wipeOnce
 }
 
 // Random draws faults.

@@ -169,6 +169,7 @@ func (c *compiler) compileFault(i int) error {
 			spec.Label = fmt.Sprintf("step-%d", len(c.compiledSteps)+1)
 		}
 		c.addEngineStep(spec, healedLater)
+		spec.Verb = cmp.Or(fault.repeatsAs, spec.Verb)
 		for _, next := range c.stepsAfter(i, "") {
 			c.addEngineStep(next, false) // waits, which nothing heals
 		}

@@ -59,6 +59,7 @@ func (f *File) steps(problems *Problems, top cluster.Topology) (steps []engine.S
 			}
 			steps = append(steps, step)
 			steps = append(steps, f.stepsAfter(i, name)...)
+			step.Verb = cmp.Or(entry.repeatsAs, step.Verb)
 		}
 		// Every step that this entry has added gets the entry's line number.
 		lines = append(lines, slices.Repeat([]int{entry.Line}, len(steps)-len(lines))...)
@@ -247,24 +248,27 @@ func (f *File) cannotConvergeAfter(i int) bool {
 }
 
 // applyVolatileStore implements 'cluster.volatile'. A store on a tmpfs is lost when its container ends, so
-// kill, stop and restart are replaced with kill-and-wipe. The replacement ends after the first such fault that
-// has the target 'all' or hits a single-node cluster.
+// kill, stop and restart are replaced with kill-and-wipe.
+//
+// A wipe is confirmed only if it removes files. A cluster node writes its Raft state again at every start, even
+// after all nodes were wiped. A single server has no Raft state and may stay empty, so there the replacement
+// ends after the first such fault, and the report says so.
 func (f *File) applyVolatileStore(*Problems) {
 	if !f.Cluster.Volatile {
 		return
 	}
 	f.noteLeftOut(
 		"your store does not outlive its container: kill, stop and restart run as kill-and-wipe; other faults keep it")
+	if f.Cluster.Size == 1 && f.wipeOnce() {
+		return
+	}
 	replace := func(name *string) {
-		if slices.Contains([]string{"kill", "stop", "restart"}, *name) {
-			*name = "kill-and-wipe"
+		if endsContainer(*name) {
+			*name = killAndWipe
 		}
 	}
-	for i, x := range f.Faults {
+	for i := range f.Faults {
 		replace(&f.Faults[i].Fault)
-		if f.Faults[i].Fault != x.Fault && (f.Cluster.Size == 1 || x.Target == string(faults.RoleAll)) {
-			return // all data is lost, so a later wipe would have no effect to confirm
-		}
 	}
 	if f.Random == nil {
 		return
@@ -275,4 +279,32 @@ func (f *File) applyVolatileStore(*Problems) {
 	for i := range f.Random.Faults {
 		replace(&f.Random.Faults[i])
 	}
+}
+
+const killAndWipe = "kill-and-wipe"
+
+func endsContainer(fault string) bool {
+	return fault == "kill" || fault == "stop" || fault == "restart"
+}
+
+// wipeOnce replaces the earliest kill, stop or restart in f.Faults with kill-and-wipe, for its first repetition only.
+// It reports whether there is such a fault.
+func (f *File) wipeOnce() bool {
+	first := slices.IndexFunc(f.Faults, func(x Fault) bool { return endsContainer(x.Fault) })
+	if first < 0 {
+		return false
+	}
+	// Consecutive entries with 'at' run in the order of their times. An entry without 'at' waits for all of them.
+	earliest := &f.Faults[first]
+	for i := first; i < len(f.Faults) && f.Faults[i].At != nil; i++ {
+		if x := &f.Faults[i]; endsContainer(x.Fault) && *x.At < *earliest.At {
+			earliest = x
+		}
+	}
+	earliest.repeatsAs = earliest.Fault
+	earliest.Fault = killAndWipe
+	if first+1 < len(f.Faults) || earliest.Repeat > 1 || f.Random != nil {
+		f.noteLeftOut("on a single node, only the first kill, stop or restart empties the store; later ones keep it")
+	}
+	return true
 }
