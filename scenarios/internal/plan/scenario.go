@@ -101,10 +101,17 @@ func (p Plan) estimatedSeconds() int {
 	if p.Random != nil {
 		length += time.Duration(p.Random.For)
 	}
+	timelineStart := length // a step with an At time counts from the end of the last step without one
 	for _, s := range p.Steps {
-		length += time.Duration(s.For)
+		takes := time.Duration(s.For)
 		if s.Between != nil {
-			length += time.Duration(*s.Between) * time.Duration(len(p.Layout().Members())-1)
+			takes += time.Duration(*s.Between) * time.Duration(len(p.Layout().Members())-1)
+		}
+		if s.At != nil {
+			length = max(length, timelineStart+time.Duration(*s.At)+takes)
+		} else {
+			length += takes
+			timelineStart = length
 		}
 	}
 	return baseSeconds + int(length.Seconds()) + faultSeconds*len(p.actions())
