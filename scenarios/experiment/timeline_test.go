@@ -2,6 +2,7 @@ package experiment_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 )
 
@@ -23,6 +24,24 @@ func TestEstimateFollowsTheTimeline(t *testing.T) {
 	} {
 		if got := seconds(c.first, c.second) - inTurn; got != c.longer {
 			t.Errorf("%q and %q: the estimate changes by %d s, want %d s", c.first, c.second, got, c.longer)
+		}
+	}
+}
+
+func TestDeletionAndRestoreCountInTimeOrder(t *testing.T) {
+	const text = `faults:
+- {fault: backup-stream, target: CHAOS}
+- {fault: restore-stream, target: CHAOS, at: %s}
+- {fault: delete-stream, target: CHAOS, at: %s}
+- {fault: purge, target: CHAOS%s}`
+	for _, purgeAt := range []string{"", ", at: 30s"} {
+		if _, err := read(t, fmt.Sprintf(text, "20s", "10s", purgeAt)); err != nil {
+			t.Errorf("a purge%s of the restored stream: %v", purgeAt, err)
+		}
+		swapped := strings.NewReplacer("restore-", "delete-", "delete-", "restore-").Replace(text)
+		_, err := read(t, fmt.Sprintf(swapped, "20s", "10s", purgeAt))
+		if err == nil || !strings.Contains(err.Error(), "an earlier step deletes CHAOS") {
+			t.Errorf("a purge%s of the deleted stream: %v", purgeAt, err)
 		}
 	}
 }

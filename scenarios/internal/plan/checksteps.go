@@ -120,21 +120,36 @@ func (p Plan) targetOf(i int) faults.Target {
 	return p.targetOf(at)
 }
 
-// stepsBefore returns the steps that start before step i. Steps normally run in list order, but consecutive steps that
-// have an At time form a timeline, within which they start in order of At.
-func (p Plan) stepsBefore(i int) (steps []engine.StepSpec) {
+// stepsBefore returns the steps that start before step i, in the order in which they start. Steps normally run in list
+// order, but consecutive steps that have an At time form a timeline, within which they start in order of At.
+func (p Plan) stepsBefore(i int) []engine.StepSpec {
 	first, last := i, i // the bounds of the timeline that contains step i
-	for at := p.Steps[i].At; at != nil && first > 0 && p.Steps[first-1].At != nil; {
-		first--
-	}
-	for at := p.Steps[i].At; at != nil && last+1 < len(p.Steps) && p.Steps[last+1].At != nil; {
-		last++
-	}
-	steps = slices.Clip(p.Steps[:first])
-	for _, s := range p.Steps[first : last+1] {
-		if s.At != nil && *s.At < *p.Steps[i].At {
-			steps = append(steps, s)
+	if p.Steps[i].At != nil {
+		for first > 0 && p.Steps[first-1].At != nil {
+			first--
 		}
+		for last+1 < len(p.Steps) && p.Steps[last+1].At != nil {
+			last++
+		}
+	}
+	inOrder := inStartOrder(p.Steps[:last+1])
+	// Advance first past the steps of the timeline that start earlier than step i.
+	for first < last && *inOrder[first].At < *p.Steps[i].At {
+		first++
+	}
+	return inOrder[:first]
+}
+
+// inStartOrder returns a copy of steps in which each timeline is sorted by At.
+func inStartOrder(steps []engine.StepSpec) []engine.StepSpec {
+	steps = slices.Clone(steps)
+	for first := 0; first < len(steps); {
+		end := first
+		for end < len(steps) && steps[end].At != nil {
+			end++
+		}
+		slices.SortStableFunc(steps[first:end], func(a, b engine.StepSpec) int { return cmp.Compare(*a.At, *b.At) })
+		first = end + 1
 	}
 	return steps
 }
