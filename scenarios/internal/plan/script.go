@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -86,6 +87,9 @@ func modelClaims(r *engine.Run, sc script.Script) []reports.Claim {
 func (p Plan) checkScript() error {
 	if len(p.Objects)+len(p.Workloads)+len(p.Steps) > 0 || p.Random != nil || p.App != nil {
 		return errors.New("a script cannot be combined with objects, workloads, steps, random faults or an application")
+	}
+	if !reflect.ValueOf(p.Checks).IsZero() {
+		return errors.New("a script cannot be combined with checks, which apply only to workloads: remove 'checks'")
 	}
 	for i, s := range p.Script.Steps {
 		if s.Line == 0 { // a recorded step uses the accounts of the variant that was explored
