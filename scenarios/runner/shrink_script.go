@@ -115,7 +115,7 @@ func (s *shrinker) runScript(ctx context.Context, what string, p plan.Plan) (res
 		if err != nil {
 			return result, fmt.Errorf("read the history to find the failed 'want': %w", err)
 		}
-		result.failedWants = plan.FailedWants(*p.Script, h)
+		result.failedWants = plan.FailedWants(h)
 		if len(result.failedWants) == 0 {
 			return result, fmt.Errorf("a step's 'want' failed, but the history in %s does not say which", out)
 		}

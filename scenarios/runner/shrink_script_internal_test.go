@@ -131,13 +131,22 @@ func TestShrinkKeepsTheSymptomOfAWant(t *testing.T) {
 }
 
 func TestFailedWantsAreReadFromTheHistory(t *testing.T) {
-	p := planWithScript(t, "{info: S, want: {messages: 0}}", "{info: S, want: {messages: 1}}")
+	expectation := func(step, failed float64) history.Event {
+		return history.Event{Kind: check.KindMeasured, Name: "the step in line 3",
+			Data: map[string]any{"script_step": step, check.FigureFailed: failed, "symptom": "too late"}}
+	}
+	// All of these steps want the same answer from the same subject.
+	read := func(step float64, got string) history.Event {
+		return history.Event{Kind: check.KindMeasured, Name: "[$JS.API.STREAM.INFO.S]",
+			Data: map[string]any{"script_step": step, "the answer": got, "the wanted one": "1 message"}}
+	}
 	h := &history.History{Events: []history.Event{
-		{Kind: check.KindMeasured, Name: "the step in line 3", Data: map[string]any{check.FigureFailed: 0.0}},
-		{Kind: check.KindMeasured, Name: "the step in line 4", Data: map[string]any{check.FigureFailed: 1.0,
-			"symptom": "too late"}},
+		expectation(1, 0), read(3, "1 message"), read(4, script.NoAnswer), read(5, "2 messages"), expectation(2, 1),
 	}}
-	if got := plan.FailedWants(*p.Script, h); !slices.Equal(got, []plan.FailedWant{{Step: 2, Symptom: "too late"}}) {
-		t.Errorf("the steps %v have failed, want only step 2", got)
+	want := []plan.FailedWant{
+		{Step: 1, Symptom: "too late"}, {Step: 3, Symptom: script.NoAnswer}, {Step: 4, Symptom: "another answer"},
+	}
+	if got := plan.FailedWants(h); !slices.Equal(got, want) {
+		t.Errorf("the steps %v have failed, want %v", got, want)
 	}
 }

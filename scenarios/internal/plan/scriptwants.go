@@ -120,7 +120,7 @@ func (p *scriptRun) checkAnswer(ctx context.Context, n int, beganAt int64, answe
 	case s.Expect != nil:
 		p.checkExpectation(n, beganAt, reply)
 	case s.Want != "" && (answers.Gist() == s.Want || !p.anyMissed()):
-		p.r.Measure(wantMeasurement(s), "", map[string]any{figureGot: answers.Gist(), figureWant: s.Want})
+		p.r.Measure(wantMeasurement(s), "", map[string]any{figureStep: n, figureGot: answers.Gist(), figureWant: s.Want})
 	}
 }
 
@@ -138,6 +138,7 @@ func (p *scriptRun) checkExpectation(n int, beganAt int64, r script.Reply) {
 		difference += ", but that may follow from a step that did not happen as written"
 	}
 	figures := map[string]any{check.FigureFailed: difference != "" && !inconclusive, figureConclusive: !inconclusive}
+	figures[figureStep] = n
 	if difference != "" {
 		figures[figureSymptom] = s.Expect.Symptom(r)
 	}
@@ -175,7 +176,7 @@ func (p *scriptRun) checkIntact(ctx context.Context, n int, s script.Step) {
 	}
 	if complete || len(resyncs) > 0 {
 		p.r.Measure(wantMeasurement(s), "",
-			map[string]any{figureGot: cmp.Or(strings.Join(resyncs, "; "), none), figureWant: none})
+			map[string]any{figureStep: n, figureGot: cmp.Or(strings.Join(resyncs, "; "), none), figureWant: none})
 	}
 }
 
