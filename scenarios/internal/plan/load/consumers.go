@@ -121,7 +121,7 @@ func orderedConsumer() Definition {
 // makes none if a step replaced the stream.
 func (c *specBuilder) orderedClaims(r *engine.Run, w *workload.OrderedConsumer) []reports.Claim {
 	// changed describes an operator action that may have removed messages, and is "" if there was none.
-	changed, replaced := operatorChange(r, []string{c.To})
+	changed, replaced := operatorChange(r, c.inScope, []string{c.To})
 	switch {
 	case replaced:
 		r.NotExamined(fmt.Sprintf("The ordered consumers of %s: %s.", c.To, changed))

@@ -14,6 +14,9 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/base/inventory"
+	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
 // This file adapts a workload's claims to removals that its clients did not cause.
@@ -48,10 +51,10 @@ func (l Load) Claims(r *engine.Run) (kept []reports.Claim) {
 	}
 	// Operator actions on the workload's own stream are treated separately from those on its consumers and other
 	// streams.
-	changed, replaced := operatorChange(r, []string{l.Stream()})
+	changed, replaced := operatorChange(r, l.inScope, []string{l.Stream()})
 	otherObjects := slices.DeleteFunc(slices.Clone(l.Creates), func(s string) bool { return s == l.Stream() })
 	for _, c := range l.claims(r) {
-		otherChanged, _ := operatorChange(r, otherObjects, trackedSettings[c.Spec.Checker]...)
+		otherChanged, _ := operatorChange(r, l.inScope, otherObjects, trackedSettings[c.Spec.Checker]...)
 		// why is the first reason that the claim cannot stay as it is, or "".
 		why := cmp.Or(l.whyUnchecked, otherChanged, changed, l.whyRemoves, l.whyLossHidden(r, c))
 		if why == "" || l.staysValid != nil && l.staysValid(c) {
@@ -87,11 +90,29 @@ func (l Load) whyLossHidden(r *engine.Run, c reports.Claim) (why string) {
 	return why
 }
 
+// inScope reports whether a change was made in the workload's account and JetStream domain. A stream
+// of the same name elsewhere is a different stream, and its changes must not relax the workload's
+// claims.
+//
+// A step need not name its stream's domain. The domain therefore rules a change out only if the plan declares another
+// stream of that name there. c is the workload's entry in the plan, and a home is the cluster that stores a stream.
+func (c *specBuilder) inScope(change history.Change) bool {
+	inChangedDomain := func(home cluster.Site) bool {
+		return observe.Domain(c.topology(), home.Nodes[0].ID) == change.Domain
+	}
+	if c.accountName(change.Account) != c.account() {
+		return false
+	}
+	return inChangedDomain(c.homeCluster()) || !slices.ContainsFunc(c.userStreamsNamed(change.Stream),
+		func(o workload.Object) bool { return inChangedDomain(HomeCluster(c.topology(), c.placeOf(o))) })
+}
+
 // operatorChange describes an operator action that may have removed or redirected messages of the
 // named streams or consumers (STREAM/consumer). It returns "" if there was none. replaced reports
 // that a stream's sequence numbers restarted or went back. Updates to harmless or ignored settings
-// do not count.
-func operatorChange(r *engine.Run, names []string, ignored ...string) (what string, replaced bool) {
+// do not count, and neither do the changes that inScope rejects.
+func operatorChange(r *engine.Run, inScope func(history.Change) bool, names []string,
+	ignored ...string) (what string, replaced bool) {
 	var changes []history.Change
 	r.Rec.Last(func(h *history.History) { changes = history.Changes(h) })
 	for _, c := range changes {
@@ -100,7 +121,7 @@ func operatorChange(r *engine.Run, names []string, ignored ...string) (what stri
 			return strings.HasPrefix(n, c.Stream+"/") // messages now wait for one more consumer
 		})
 		switch keys := changedSettings(c, slices.Concat(harmlessSettings, ignored)); {
-		case !slices.Contains(names, name) && !consumerAdded, c.Kind == history.ChangeMoved:
+		case !inScope(c), !slices.Contains(names, name) && !consumerAdded, c.Kind == history.ChangeMoved:
 			// The change concerns another object, or only moved replicas, which removes no message.
 		case c.Kind == history.ChangeEdited && len(keys) == 0: // only harmless or ignored settings changed
 		case c.Kind == history.ChangeEdited:

@@ -228,3 +228,26 @@ func TestClaimsKnowWhatElseChangesTheStream(t *testing.T) {
 		}
 	}
 }
+
+func TestChangeToAnotherStreamOfTheSameNameRelaxesNoClaim(t *testing.T) {
+	ctx := with(t, timers, `{"name": "A", "subjects": ["b.>"]}`, `{"name": "A", "subjects": ["c.>"]}`)
+	ctx.Topology = cluster.Topology{Clusters: []cluster.Site{{Name: "hub", Nodes: cluster.Numbered(1, 3)},
+		{Name: "edge", LeafOf: "hub", Domain: "far", Nodes: cluster.Numbered(4, 1)}}}
+	ctx.Objects[0].StreamConfig.Retention = workload.LimitsPolicy
+	ctx.Objects[1].Account = "OTHER"
+	ctx.Objects[2].Cluster = "edge"
+	for _, spec := range []string{`publish A {"repeat": 0.1}`, "ordered-consumer A", "schedule A"} {
+		set := mustMake(t, ctx, spec)
+		undisturbed, _ := judged(t, set)
+		for _, c := range []struct {
+			account, domain string
+			relaxes         bool
+		}{{"", "", true}, {cluster.DefaultAccount, "", true}, {"OTHER", "", false}, {"", "far", false}} {
+			deleted := history.Change{Kind: history.ChangeDeleted, Stream: "A", Account: c.account, Domain: c.domain}
+			if checkers, _ := judged(t, set, deleted); (checkers != undisturbed) != c.relaxes {
+				t.Errorf("%s after a deletion in account %q and domain %q: checkers %q, and %q without it",
+					spec, c.account, c.domain, checkers, undisturbed)
+			}
+		}
+	}
+}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/base/subject"
 	"github.com/unibus/unibus/scenarios/workload"
@@ -75,6 +76,8 @@ type Load struct {
 	// staysValid, if not nil, selects the claims that [Load.Claims] must keep unchanged even if there
 	// is a reason to adapt or withdraw them.
 	staysValid func(reports.Claim) bool
+	// inScope reports whether an operator's change was made in the workload's account and domain.
+	inScope func(history.Change) bool
 }
 
 // A Set holds the workloads of one run.
@@ -166,6 +169,7 @@ func (c *specBuilder) load() (Load, error) {
 	l, err := d.make(c)
 	l.Spec = c.Spec
 	l.Scope = c.scope()
+	l.inScope = c.inScope
 	// A writer's stream exists once the clients have started, so steps may target it.
 	if d.To != ToConsumer && !d.Has(ReadOnly) && c.Stream() != "" {
 		l.Creates = append([]string{c.Stream()}, l.Creates...)

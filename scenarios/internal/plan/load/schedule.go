@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/base/subject"
 	"github.com/unibus/unibus/scenarios/workload"
@@ -63,7 +64,16 @@ func schedule() Definition {
 // disappear without a trace, and makes none if a step replaced the stream.
 func (c *specBuilder) scheduleClaims(r *engine.Run, checker check.Schedules) []reports.Claim {
 	text := "Every acknowledged schedule fires once, and not before its time."
-	changed, replaced := operatorChange(r, append([]string{c.To}, checker.Copies...))
+	inScope := func(change history.Change) bool {
+		if change.Stream == c.To {
+			return c.inScope(change)
+		}
+		// A mirror or sourcing stream can be in another account or domain than its origin.
+		return slices.ContainsFunc(c.copyingStreams(), func(o workload.Object) bool {
+			return o.Stream == change.Stream && c.accountName(o.Account) == c.accountName(change.Account)
+		})
+	}
+	changed, replaced := operatorChange(r, inScope, append([]string{c.To}, checker.Copies...))
 	if replaced {
 		r.NotExamined(fmt.Sprintf("The schedules of %s: %s.", c.To, changed))
 		return nil
