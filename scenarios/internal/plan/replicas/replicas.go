@@ -23,6 +23,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan/generate"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
+	"github.com/unibus/unibus/sut/store"
 )
 
 // Files selects the streams whose replicas must have the same messages on disk.
@@ -119,9 +120,13 @@ func lastWaitConverged(r *engine.Run) (ok bool) {
 // Encrypted files also count as lagging, because the harness does not read them. A bad checksum, or
 // a message missing from the middle of the stream, makes filesLag return false, so that the files
 // are compared.
+//
+// Files that are unreadable for another reason may be damaged, so they do not count as lagging.
+// Unless another replica lags, the checker gets the stream and reports the claim as inconclusive.
 func filesLag(h *history.History, target string) bool {
 	type size struct{ messages, first, last uint64 }
 	reported, onDisk := map[string]size{}, map[string]size{}
+	unreadable := map[string]bool{}
 	for _, replica := range h.Replicas {
 		switch {
 		case replica.Target != target:
@@ -129,9 +134,16 @@ func filesLag(h *history.History, target string) bool {
 			return false
 		case replica.Source == history.SourceJsz:
 			reported[replica.Node] = size{replica.Msgs, replica.First, replica.Last}
-		case replica.Source == history.SourceBlocks && replica.Err == "" && !strings.Contains(replica.Damage, "index.db"):
+		case replica.Source != history.SourceBlocks: // neither reported state nor files
+		case replica.Err != "":
+			unreadable[replica.Node] = !strings.Contains(replica.Err, store.ErrEncrypted.Error())
+		case !strings.Contains(replica.Damage, "index.db"): // readable, and without a stale index.db
 			onDisk[replica.Node] = size{replica.Msgs, replica.First, replica.Last}
+			unreadable[replica.Node] = false
 		}
+	}
+	for _, sizes := range []map[string]size{reported, onDisk} {
+		maps.DeleteFunc(sizes, func(node string, _ size) bool { return unreadable[node] })
 	}
 	for node, files := range onDisk {
 		state := reported[node]
@@ -143,7 +155,7 @@ func filesLag(h *history.History, target string) bool {
 			return false // the unflushed tail does not explain all the missing messages
 		}
 	}
-	// A node whose files are unreadable, or have a stale index.db, is missing from onDisk, which counts as lag.
+	// A node whose files are encrypted, or have a stale index.db, is missing from onDisk, which counts as lag.
 	return !maps.EqualFunc(reported, onDisk, func(a, b size) bool { return a.messages == b.messages && a.last == b.last })
 }
 
