@@ -91,14 +91,18 @@ func isDown(ctx context.Context, r *engine.Run, s *crowd.Stream) bool {
 // queued up behind the first. keep is the percentage of unsynced pages that survive.
 func duringSync(keep int) outage {
 	return outage{syncDelay: longSyncDelay,
-		runUntilCut: func(ctx context.Context, r *engine.Run, s *crowd.Stream) error {
+		runUntilCut: func(ctx context.Context, r *engine.Run, s *crowd.Stream) (err error) {
 			var clients sync.WaitGroup
-			defer clients.Wait()
+			var workErr error
+			defer func() {
+				clients.Wait()
+				err = errors.Join(err, workErr)
+			}()
 			working, stop := context.WithCancel(ctx)
 			defer stop()
 			before := s.HighestSeenSeq() // the highest sequence that a client has seen
 			clients.Go(func() {
-				s.Work(working)
+				workErr = s.Work(working)
 				stop()
 			})
 			// A client sees its first message when the first sync ends, which is when the second begins.
@@ -122,8 +126,7 @@ func beforeWrite(n int) outage {
 				await.Until(powered, pollInterval, func() bool { return isDown(ctx, r, s) })
 				stop()
 			}()
-			s.Work(powered)
-			return nil
+			return s.Work(powered)
 		}}
 }
 

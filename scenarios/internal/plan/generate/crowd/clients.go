@@ -38,8 +38,9 @@ const (
 )
 
 // Work publishes in waves while the consumers and readers run. It returns when the publishers are done or ctx ends.
-// It ignores failed requests, because the node is expected to crash.
-func (s *Stream) Work(ctx context.Context) {
+// It ignores failed requests, because the node is expected to crash. It returns an error only if a consumer cannot
+// be started, which does not involve the node.
+func (s *Stream) Work(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var readers sync.WaitGroup
 	defer readers.Wait()
@@ -52,11 +53,14 @@ func (s *Stream) Work(ctx context.Context) {
 		})
 	}
 	if s.nonAckingConsumer != nil {
-		stop := s.consume(s.nonAckingConsumer,
+		stop, err := s.consume(s.nonAckingConsumer,
 			func(seq uint64, m jetstream.Msg) { s.ledger.saw(seq, m.Subject(), m.Data()) })
+		if err != nil {
+			return err
+		}
 		defer stop()
 	}
-	s.consumeWhile(ctx, func() {
+	return s.consumeWhile(ctx, func() {
 		for wave := range waves {
 			var background sync.WaitGroup
 			background.Go(func() { s.duringWave(ctx, wave) })
@@ -138,12 +142,12 @@ func (s *Stream) recordSeen(op *history.Op, seq uint64, subject string, body []b
 }
 
 // consumeWhile runs the worker, which acknowledges every delivery, until f returns.
-func (s *Stream) consumeWhile(ctx context.Context, f func()) {
+func (s *Stream) consumeWhile(ctx context.Context, f func()) error {
 	ctx, cancel := context.WithCancel(ctx)
 	var acks sync.WaitGroup
 	defer acks.Wait()
 	defer cancel()
-	stop := s.consume(s.consumer, func(seq uint64, m jetstream.Msg) {
+	stop, err := s.consume(s.consumer, func(seq uint64, m jetstream.Msg) {
 		s.ledger.delivered(seq, m.Subject(), m.Data())
 		acks.Go(func() {
 			err := s.record(ctx, "ack", func(ctx context.Context, op *history.Op) error {
@@ -155,12 +159,16 @@ func (s *Stream) consumeWhile(ctx context.Context, f func()) {
 			}
 		})
 	})
+	if err != nil {
+		return err
+	}
 	defer stop()
 	f()
+	return nil
 }
 
 // consume passes each delivery to handle until stop is called. stop waits until the consumption has ended.
-func (s *Stream) consume(from jetstream.Consumer, handle func(seq uint64, m jetstream.Msg)) (stop func()) {
+func (s *Stream) consume(from jetstream.Consumer, handle func(seq uint64, m jetstream.Msg)) (stop func(), _ error) {
 	pulls, err := from.Consume(func(m jetstream.Msg) {
 		if meta, err := m.Metadata(); err == nil {
 			_ = s.env.Received(m) // adds the delivery to the history; the metadata is known to parse
@@ -168,13 +176,13 @@ func (s *Stream) consume(from jetstream.Consumer, handle func(seq uint64, m jets
 		}
 	}, jetstream.PullExpiry(time.Second))
 	if err != nil {
-		return func() {}
+		return nil, fmt.Errorf("stream %s: consume: %w", s.Name, err)
 	}
 	return func() {
 		closed := pulls.Closed()
 		pulls.Stop()
 		<-closed
-	}
+	}, nil
 }
 
 func (s *Stream) getDirectly(ctx context.Context, op *history.Op) error {

@@ -132,7 +132,9 @@ func (s *Stream) Verify(ctx context.Context) (r Result, _ error) {
 		return r, err
 	}
 	r.Seen, r.Lost, r.Returned = s.ledger.compare(afterRestart, s.config)
-	r.Skipped = s.notRedelivered(ctx, afterRestart)
+	if r.Skipped, err = s.notRedelivered(ctx, afterRestart); err != nil {
+		return r, err
+	}
 	if err := s.publishOneEach(ctx); err != nil {
 		return r, err
 	}
@@ -154,18 +156,21 @@ func (s *Stream) Verify(ctx context.Context) (r Result, _ error) {
 
 // notRedelivered returns the sequences in due that nonAckingConsumer does not deliver now, although it has no acks for
 // them.
-func (s *Stream) notRedelivered(ctx context.Context, due contents) []uint64 {
+func (s *Stream) notRedelivered(ctx context.Context, due contents) ([]uint64, error) {
 	if s.nonAckingConsumer == nil {
-		return nil
+		return nil, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, retryTimeout)
 	defer cancel()
 	again := newLedger()
-	stop := s.consume(s.nonAckingConsumer,
+	stop, err := s.consume(s.nonAckingConsumer,
 		func(seq uint64, m jetstream.Msg) { again.delivered(seq, m.Subject(), m.Data()) })
+	if err != nil {
+		return nil, err
+	}
 	defer stop()
 	await.Until(ctx, poll, func() bool { return len(again.undelivered(due)) == 0 })
-	return again.undelivered(due)
+	return again.undelivered(due), nil
 }
 
 // Delete removes the stream.
