@@ -78,8 +78,8 @@ func (c adminConn) Request(ctx context.Context, subject string, body []byte) ([]
 	m, err := c.nc.RequestWithContext(ctx, subject, body)
 	// The server does not respond to a request that the user may not send. It reports the violation on the
 	// connection.
-	switch denied := c.nc.LastError(); {
-	case err != nil && errors.Is(denied, nats.ErrPermissionViolation):
+	switch denied := permissionViolation(c.nc, subject); {
+	case err != nil && denied != nil:
 		return nil, fmt.Errorf("%w: %w", faults.ErrRefused, denied)
 	case errors.Is(err, nats.ErrNoResponders) && strings.HasPrefix(subject, "$SYS."):
 		return nil, fmt.Errorf("%w: %w; is the user in the system account?", faults.ErrRefused, err)

@@ -259,7 +259,7 @@ func (o *observer) sendProbe(ctx context.Context, to string) error {
 	m, err := o.c.nc.RequestMsgWithContext(ctx,
 		&nats.Msg{Subject: to, Header: nats.Header{jetstream.ExpectedStreamHeader: {probeToken}}})
 	if err != nil {
-		if denied := o.c.nc.LastError(); errors.Is(denied, nats.ErrPermissionViolation) {
+		if denied := permissionViolation(o.c.nc, to); denied != nil {
 			return denied
 		}
 		return err

@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -161,6 +162,24 @@ func (c *Client) allowDenial(subject string) {
 	if !slices.Contains(c.calls.optional, subject) {
 		c.calls.optional = append(c.calls.optional, subject)
 	}
+}
+
+// permissionViolation returns the permission violation that explains why a request to subject got no response, or
+// nil. The server reports a violation on the connection, and not in a response. nats.go keeps that error until another
+// replaces it, so the error may be left over from an earlier request. It counts only if it names subject, or the
+// subscription on which the connection receives all its responses.
+func permissionViolation(nc *nats.Conn, subject string) error {
+	err := nc.LastError()
+	if !errors.Is(err, nats.ErrPermissionViolation) {
+		return nil
+	}
+	text := err.Error()
+	inbox := cmp.Or(nc.Opts.InboxPrefix, "_INBOX")
+	inboxDenied := strings.Contains(text, `Subscription to "`+inbox+".") && strings.Contains(text, `.*"`)
+	if inboxDenied || strings.Contains(text, "Publish to "+strconv.Quote(subject)) {
+		return err
+	}
+	return nil
 }
 
 // onError handles asynchronous errors, such as permission violations. They count as refusals only with a user's
