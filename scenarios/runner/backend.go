@@ -187,10 +187,14 @@ func (s *session) meetNeeds() {
 	byNote := map[string][]string{}
 	for _, sc := range s.list {
 		why, fate := Cannot(b.Name, sc), "cannot run"
+		mayMove := s.opts.Backend == backend.Auto && ProcessesStandIn(b.Name, sc)
+		if why == "" && mayMove {
+			why = onlyProcessesCountSyncs(sc, b.Missing(), processes.Missing())
+		}
 		if why == "" {
 			continue
 		}
-		if s.opts.Backend == backend.Auto && ProcessesStandIn(b.Name, sc) {
+		if mayMove {
 			s.cfg.OnProcesses, fate = append(s.cfg.OnProcesses, sc.Name), "on "+processes.Nodes
 		}
 		note := fate + ", because " + cmp.Or(b.Missing().Missing(sc.Needs...), why)
@@ -203,6 +207,18 @@ func (s *session) meetNeeds() {
 			_, _ = fmt.Fprintln(s.out, "           sudo", command) // on one line, so that it can be pasted
 		}
 	}
+}
+
+// onlyProcessesCountSyncs returns why containers cannot count the syncs that sc measures, provided that child processes
+// can. Otherwise it returns "". The arguments are the capabilities that each backend lacks.
+//
+// The FUSE file system counts the syncs. A scenario that measures costs also runs without FUSE and leaves those figures
+// out, so in such containers a build that syncs twice as often would pass the gate.
+func onlyProcessesCountSyncs(sc engine.Scenario, containersLack, processesLack cluster.Capabilities) string {
+	if !sc.Metered || !sc.PowerFS || processesLack.Missing(cluster.CapPowerFail) != "" {
+		return ""
+	}
+	return containersLack.Missing(cluster.CapPowerFail)
 }
 
 // leftOut names the scenarios that the backend cannot run, if there are any.
