@@ -9,6 +9,7 @@ import (
 
 	"github.com/unibus/unibus/scenarios/internal/base/queue"
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/pki"
 )
 
 // This file adapts the number of test clusters that run at once on a machine. Queue, which all chaos processes
@@ -48,7 +49,8 @@ func (q Queue) watch(ctx context.Context) {
 // written, the queue's other limits still apply.
 func (q Queue) lowerCapacity() {
 	capacity := max(queue.CountAdmitted(q.Dir)*3/4, 1)
-	_ = os.WriteFile(filepath.Join(q.Dir, capacityFile), []byte(strconv.Itoa(capacity)), fileMode)
+	// Replace the file atomically. A process that read it empty would see no limit, and admit another cluster.
+	_ = pki.WriteFile(filepath.Join(q.Dir, capacityFile), []byte(strconv.Itoa(capacity)))
 }
 
 // capacity returns how many clusters may run concurrently. It returns false if the capacity has not been lowered.

@@ -3,6 +3,9 @@ package admission
 import (
 	"context"
 	"errors"
+	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -43,6 +46,27 @@ func TestStarvedClustersLowerTheCapacity(t *testing.T) {
 	}
 	if n, _ := q.capacity(time.Now().Add(regainInterval + time.Second)); n != 4 {
 		t.Errorf("the capacity is %d after a calm time, want 4", n)
+	}
+}
+
+// A file that is rewritten in place is empty for a moment, and a reader then sees no limit.
+func TestCapacityFileDoesNotChangeUnderAReader(t *testing.T) {
+	q := Queue{Dir: t.TempDir()}
+	path := filepath.Join(q.Dir, capacityFile)
+	if err := os.WriteFile(path, []byte("3"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	reader, err := os.Open(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	q.lowerCapacity()
+	text, err := io.ReadAll(reader)
+	if err := errors.Join(err, reader.Close()); err != nil || string(text) != "3" {
+		t.Errorf("the reader got %q and %v, want the old capacity 3", text, err)
+	}
+	if n, ok := q.capacity(time.Now()); n != 1 || !ok {
+		t.Errorf("the new capacity is %d, %t; want 1", n, ok)
 	}
 }
 

@@ -76,10 +76,7 @@ func Machine() (Queue, error) {
 		setting: setting, room: float64(perCore * cores), watchEvery: sampleInterval}, nil
 }
 
-const (
-	dirMode  = 0o700
-	fileMode = 0o600
-)
+const dirMode = 0o700
 
 // Enter waits until a cluster may start. It counts as running until leave is called or the process
 // ends. The only cluster never waits. queued, if not nil, is called while it waits. An error means
