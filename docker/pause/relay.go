@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -11,6 +12,8 @@ import (
 
 	"github.com/hashicorp/yamux"
 )
+
+const acceptRetryDelay = 100 * time.Millisecond
 
 // relay tunnels TCP connections between the container's networks and the harness. The harness is attached to the
 // container's stdin and stdout, so the container needs no route to the host. Each connection is a yamux stream that
@@ -47,12 +50,18 @@ func relay(ports []string) error {
 	}
 }
 
-// forwardToHarness opens a stream to the harness for each connection that l accepts.
+// forwardToHarness opens a stream to the harness for each connection that l accepts, until l is closed.
 func forwardToHarness(l net.Listener, port string, session *yamux.Session) {
 	for {
 		conn, err := l.Accept()
-		if err != nil {
+		if errors.Is(err, net.ErrClosed) {
 			return
+		}
+		if err != nil {
+			// The relay may be out of file descriptors until other connections end. If it gave up, the port would stay
+			// open but unserved, and the run would blame the application or the cluster.
+			<-time.After(acceptRetryDelay)
+			continue
 		}
 		stream, err := session.Open()
 		if err != nil {
