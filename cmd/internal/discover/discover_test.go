@@ -143,6 +143,34 @@ func copiesOfSecrets(t *testing.T, roots []string) (files []string) {
 	return files
 }
 
+func TestSecretThatLooksLikeAFlagIsHidden(t *testing.T) {
+	for _, flags := range []string{"--user u --pass -s3cret", "-auth --s3cret", "--user u --pass -s3cret=="} {
+		d := newDraft(t)
+		compose := "services: {nats: {image: nats, command: " + flags + " --connect_retries 3}}"
+		if err := d.AddText(t.Context(), strings.NewReader(compose)); err != nil {
+			t.Fatal(err)
+		}
+		compare(t, d, "{copies: [chaos.d/secrets.env], drafts: [--connect_retries]}")
+	}
+}
+
+func TestValueThatLooksLikeASecretFlagRevealsNoSecret(t *testing.T) {
+	for _, flags := range []string{
+		"--user -token-svc --pass s3cret", "--user -pass --pass s3cret", "--user -key --pass=s3cret",
+		"-n -key --auth -s3cret", "--user u --pass -key-s3cret -js",
+	} {
+		d := newDraft(t)
+		compose := "services: {nats: {image: nats, command: " + flags + " --connect_retries 3}}"
+		if err := d.AddText(t.Context(), strings.NewReader(compose)); err != nil {
+			t.Fatal(err)
+		}
+		compare(t, d, "{copies: [chaos.d/secrets.env], drafts: [--connect_retries]}")
+		if file := string(must(os.ReadFile("chaos.yaml"))); strings.Contains(strings.ToLower(file), "s3cret") {
+			t.Errorf("%s: the experiment reveals the secret:\n%s", flags, file)
+		}
+	}
+}
+
 func TestSourceWithoutUseIsRefused(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                                  "has no servers or streams",

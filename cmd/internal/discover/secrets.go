@@ -90,19 +90,37 @@ func (s *secrets) replaceSecrets(name, value string) string {
 	})
 }
 
-// hideArgs hides the secrets of a command line, as in --pass x or --pass=x.
+// hideArgs hides the secrets of a command line, as in --pass x or --pass=x. Every nats-server flag with a secret
+// takes a value, so the next word is the secret even if it begins with a dash.
+//
+// A value can look like a flag, as in "--user -token-svc --pass x", and only a list of every release's flags could tell
+// them apart. Therefore every word that looks like a secret flag hides the next word, even if it is hidden itself.
+// Hiding too much is harmless, because a reference expands to the same word.
 func (s *secrets) hideArgs(args []string) (hidden []string) {
+	// flag is the previous word if that may be a flag whose value follows.
 	flag := ""
 	for _, word := range args {
-		switch name, value, joined := strings.Cut(word, "="); {
-		case !strings.HasPrefix(word, "-"):
-			word, flag = s.replaceSecrets(flag, word), ""
+		name, value, joined := strings.Cut(word, "=")
+		dashed := strings.HasPrefix(word, "-")
+		mayBeSecret := secretWord.MatchString(flag)
+		switch {
+		case mayBeSecret || !dashed:
+			hidden = append(hidden, s.replaceSecrets(flag, word))
 		case joined:
-			word, flag = name+"="+s.replaceSecrets(name, value), ""
-		case word != "--tlskey": // its value is a path, although the name contains "key"
-			flag = word
+			hidden = append(hidden, name+"="+s.replaceSecrets(name, value))
+		default:
+			hidden = append(hidden, word)
 		}
-		hidden = append(hidden, word)
+		switch {
+		case !dashed || joined || word == "--tlskey": // the value of --tlskey is a path, although the name contains "key"
+			flag = ""
+		case !mayBeSecret:
+			flag = word
+		case secretWord.MatchString(word):
+			flag = "secret" // the flag becomes part of a variable's name, which must not reveal the word
+		default:
+			flag = ""
+		}
 	}
 	return hidden
 }
