@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -141,6 +142,29 @@ func TestFailedCheckKeepsItsSeries(t *testing.T) {
 	for _, got := range []string{string(written), printed} {
 		if !strings.Contains(got, `{item="east",status="CRITICAL"}`) {
 			t.Error(got)
+		}
+	}
+}
+
+func TestOutfileStaysASymlink(t *testing.T) {
+	for target, wantFile := range map[string]string{
+		"report": "a/b/report", "../report": "a/report", "next": "a/b/last", "out": "", "absent/report": "",
+	} {
+		t.Chdir(t.TempDir())
+		if err := errors.Join(os.MkdirAll("a/b", 0o700), os.Symlink("a/b", "dir"), os.Symlink("last", "dir/next"),
+			os.Symlink(target, "dir/out")); err != nil {
+			t.Fatal(err)
+		}
+		o := checkOutput{format: "json", file: "dir/out"}
+		for _, cluster := range []string{"east", "west"} { // the link dangles only the first time
+			err := o.write(nil, &checkup.Report{Cluster: cluster})
+			if written, _ := os.ReadFile(wantFile); (err == nil) != (wantFile != "") ||
+				err == nil && !strings.Contains(string(written), cluster) {
+				t.Errorf("link to %s: %q has %q: %v", target, wantFile, written, err)
+			}
+			if got, err := os.Readlink(o.file); got != target {
+				t.Errorf("the link to %s was replaced: %v", target, err)
+			}
 		}
 	}
 }

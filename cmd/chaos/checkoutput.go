@@ -120,6 +120,8 @@ func (o *checkOutput) exitError(r *checkup.Report) error {
 	return reports.StatusFail.Errorf("")
 }
 
+// write renders the report to stdout, or atomically replaces --outfile. An existing file keeps its mode, and a
+// symbolic link is followed, even if its target does not exist yet.
 func (o *checkOutput) write(stdout io.Writer, r *checkup.Report) error {
 	r.Cluster = cmp.Or(o.name, r.Cluster)
 	if o.file == "" {
@@ -129,17 +131,47 @@ func (o *checkOutput) write(stdout io.Writer, r *checkup.Report) error {
 	if err := o.render(&b, r); err != nil {
 		return err
 	}
-	mode := os.FileMode(0o644) // a collector of metrics runs as another user
-	if old, err := os.Stat(o.file); err == nil {
-		if mode = old.Mode(); !mode.IsRegular() {
-			return fmt.Errorf("--outfile %s is not a regular file", o.file)
-		}
+	mode := os.FileMode(0o644) // a metrics collector usually runs as another user
+	switch old, err := os.Stat(o.file); {
+	case errors.Is(err, os.ErrNotExist):
+	case err != nil:
+		return fmt.Errorf("--outfile: %w", err)
+	case !old.Mode().IsRegular():
+		return fmt.Errorf("--outfile %s is not a regular file", o.file)
+	default:
+		mode = old.Mode()
 	}
-	target, _ := filepath.EvalSymlinks(o.file) // "" for a new file
-	if err := pki.WriteFile(cmp.Or(target, o.file), b.Bytes()); err != nil {
+	target, err := followSymlinks(o.file)
+	if err != nil {
 		return fmt.Errorf("--outfile: %w", err)
 	}
-	return os.Chmod(o.file, mode)
+	// pki.WriteFile replaces the file atomically, but leaves it readable only by its owner, hence the Chmod.
+	if err := pki.WriteFile(target, b.Bytes()); err != nil {
+		return fmt.Errorf("--outfile: %w", err)
+	}
+	return os.Chmod(target, mode)
+}
+
+// followSymlinks is like [filepath.EvalSymlinks], but the file at the end of the links need not exist.
+func followSymlinks(path string) (string, error) {
+	const maxLinks = 255 // as in filepath.EvalSymlinks
+	for range maxLinks {
+		dir, name := filepath.Split(path)
+		dir, err := filepath.EvalSymlinks(cmp.Or(dir, "."))
+		if err != nil {
+			return "", err
+		}
+		path = filepath.Join(dir, name)
+		target, err := os.Readlink(path)
+		if err != nil {
+			return path, nil //nolint:nilerr // path is not a link, or does not exist
+		}
+		path = target
+		if !filepath.IsAbs(target) {
+			path = dir + string(filepath.Separator) + target // Join would remove a ".." that follows a link
+		}
+	}
+	return "", fmt.Errorf("%s: too many symbolic links", path)
 }
 
 func (o *checkOutput) render(w io.Writer, r *checkup.Report) error {
