@@ -115,12 +115,13 @@ func contentDiffers(ctx context.Context, v streamView) (out []violation, err err
 
 // distinctDirectGets repeats a direct get for the first message at or after seq, and returns a
 // description of each distinct result. It ignores responses from mirrors, which may also serve the
-// request, and "not found" responses, which do not say which stream sent them.
+// request, and "not found" responses, which do not say which stream sent them. If a request fails, it
+// returns the results so far along with the error.
 func (st *stream) distinctDirectGets(ctx context.Context, seq uint64, reads int) (answers []string, err error) {
 	for range reads {
 		msg, err := st.api.request(ctx, "DIRECT.GET."+st.Config.Name, getRequest{Seq: seq, Next: ">"}.String())
 		if err != nil {
-			return nil, err
+			return sortedUnique(answers), err
 		}
 		// A republished message already has these headers. The responding server's values come last.
 		lastHeader := func(key string) string {

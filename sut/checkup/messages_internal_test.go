@@ -1,9 +1,11 @@
 package checkup
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -92,6 +94,75 @@ func TestSamples(t *testing.T) {
 		noError(t, err)
 		expect(want, func(st *stream) { st.Config.Name, st.Config.AllowTTL, st.Consumers = "MOCK", false, nil })
 		noError(t, sub.Unsubscribe())
+	}
+}
+
+// TestDifferenceSurvivesAFailedRead mocks replicas that differ in every message, and leaves one read unanswered.
+// The checkup must end with the finding, or be incomplete.
+func TestDifferenceSurvivesAFailedRead(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		snapshots       int
+		failIn, failAt  int32 // the snapshot and the read in it that gets no answer, counted from 1
+		leaderless      bool  // in the second snapshot
+		repaired        bool  // in the second snapshot
+		found, complete bool
+	}{
+		"first snapshot, same sequence":  {snapshots: 2, failIn: 1, failAt: 5, found: true, complete: true},
+		"first snapshot, later sequence": {snapshots: 2, failIn: 1, failAt: 11, found: true, complete: true},
+		"second snapshot, at once":       {snapshots: 2, failIn: 2, failAt: 1},
+		"second snapshot, later":         {snapshots: 2, failIn: 2, failAt: 31, found: true, complete: true},
+		"second of three snapshots":      {snapshots: 3, failIn: 2, failAt: 1},
+		"third snapshot":                 {snapshots: 3, failIn: 3, failAt: 1, found: true, complete: true},
+		"election":                       {snapshots: 2, leaderless: true},
+		"repaired":                       {snapshots: 2, repaired: true, complete: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ctx, c := t.Context(), testCluster{startNode(t, "n1", "", testAccounts)}
+			js, conn := c.jetStream(t, "app"), c.connect(t, "app")
+			_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "ORDERS"})
+			noError(t, err)
+			for range 2 {
+				_, err = js.Publish(ctx, "ORDERS", nil)
+				noError(t, err)
+			}
+			var taken, reads atomic.Int32
+			var timeOut atomic.Pointer[context.CancelCauseFunc]
+			_, err = conn.Conn.Subscribe("$JS.API.DIRECT.GET.ORDERS", func(m *nats.Msg) {
+				n := reads.Add(1)
+				if taken.Load() == tc.failIn && n == tc.failAt {
+					(*timeOut.Load())(errTimeout)
+					return
+				}
+				answer := &nats.Msg{Header: nats.Header{nats.JSStream: {"ORDERS"}, nats.JSSequence: {"1"}}}
+				if !tc.repaired || taken.Load() == 1 {
+					answer.Data = fmt.Append(nil, n%2)
+				}
+				_ = m.RespondMsg(answer)
+			})
+			noError(t, err)
+			differs := messageChecks[slices.IndexFunc(messageChecks, func(c check) bool { return c.id == "content-differs" })]
+			var last *snapshot
+			for range tc.snapshots {
+				s, err := look(ctx, []Source{conn})
+				noError(t, err)
+				s.before, last = last, s
+				orders := s.stream("ORDERS")
+				orders.Config.Replicas, orders.Config.AllowDirect = 3, true
+				if taken.Add(1) == 2 && tc.leaderless {
+					orders.Group = &raftGroup{}
+				}
+				reads.Store(0)
+				probeCtx, cancel := context.WithCancelCause(ctx)
+				timeOut.Store(&cancel)
+				differs.probe(probeCtx, s)
+				cancel(nil)
+			}
+			if found := differs.judge(last); (len(found) > 0) != tc.found || (len(last.misses) == 0) != tc.complete {
+				t.Errorf("finds %v, and misses %q", found, last.misses)
+			}
+		})
 	}
 }
 

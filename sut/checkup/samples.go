@@ -21,7 +21,10 @@ const (
 	blockSize         = 8 << 20 // a server loads up to this many bytes to read one message
 )
 
-var errPartlyRead = errors.New("the stream needs more reads than a sample has")
+var (
+	errPartlyRead = errors.New("the stream needs more reads than a sample has")
+	errUnreadable = errors.New("the stream had no leader, or its account could not be reached")
+)
 
 // sampler is a check that reads stored messages, which requires a user in the stream's account.
 //
@@ -39,8 +42,20 @@ type sampler struct {
 
 // sample is a sampler's result for one stream.
 type sample struct {
-	violations []violation
-	err        error
+	violations  []violation
+	err         error
+	reread      bool        // this is the result of the second snapshot
+	unconfirmed []violation // the first snapshot's violations, if err kept the second from confirming any
+}
+
+// afterReread returns the sample that results if rereading the stream returns found and err.
+func (first sample) afterReread(found []violation, err error) sample {
+	// lasting keeps the violations that both reads found.
+	second := sample{violations: lasting(first.violations, found), err: err, reread: true}
+	if len(second.violations) == 0 && err != nil && !errors.Is(err, errPartlyRead) {
+		second.unconfirmed = first.violations
+	}
+	return second
 }
 
 // asCheck returns the sampler's entry in the table of checks. Its probe fetches the data, and its judge function turns
@@ -60,18 +75,21 @@ func (sm sampler) readSamples(ctx context.Context, s *snapshot) {
 	var toRead []streamView
 	for i := range s.Streams {
 		v, ok := s.streamView(&s.Streams[i])
-		// v.api is nil without a user in the stream's account.
-		if !ok || v.api == nil || !v.hadLeaderInBoth() || !sm.applies(v) {
-			continue
-		}
-		if sm.needsDirectGet && !v.Config.AllowDirect {
+		if !ok {
 			continue
 		}
 		// v.was is the stream in the previous snapshot, s.before, which is nil during the first.
-		if previous, ok := v.was.samples[sm.id]; s.before == nil || len(previous.violations) > 0 {
-			toRead = append(toRead, v)
-		} else if ok {
+		previous, sampled := v.was.samples[sm.id]
+		needsRead := s.before == nil || len(previous.violations) > 0 && !previous.reread
+		reachable := v.api != nil && v.hadLeaderInBoth() // v.api is nil without a user in the stream's account
+		switch {
+		case !needsRead && sampled:
 			v.storeSample(sm.id, previous)
+		case !needsRead: // never sampled, so there is nothing to carry over
+		case !reachable && s.before != nil: // the violations can be neither confirmed nor dropped
+			v.storeSample(sm.id, previous.afterReread(nil, errUnreadable))
+		case reachable && sm.applies(v) && (v.Config.AllowDirect || !sm.needsDirectGet):
+			toRead = append(toRead, v)
 		}
 	}
 	start := s.At.Nanosecond() / int(time.Microsecond) % max(len(toRead), 1)
@@ -91,10 +109,11 @@ func (sm sampler) readSamples(ctx context.Context, s *snapshot) {
 			}
 		}
 		found, err := sm.read(ctx, *v)
-		if s.before != nil {
-			found = lasting(v.was.samples[sm.id].violations, found)
+		if s.before == nil {
+			v.storeSample(sm.id, sample{violations: found, err: err})
+		} else {
+			v.storeSample(sm.id, v.was.samples[sm.id].afterReread(found, err))
 		}
-		v.storeSample(sm.id, sample{violations: found, err: err})
 	})
 }
 
@@ -106,12 +125,16 @@ func (st *stream) storeSample(checkID string, result sample) {
 }
 
 // findings turns the stored samples into findings, and records as skipped the streams that should have been sampled but
-// were not.
+// were not. It records unconfirmed violations as missing, which, unlike skipping, makes the report incomplete.
 func (sm sampler) findings(s *snapshot) []Finding {
 	unread := map[string][]string{} // stream labels, by what is needed to sample them
 	findings := forEachStream(func(v streamView) []violation {
 		var needs string
 		switch result, ok := v.samples[sm.id]; {
+		case len(result.unconfirmed) > 0:
+			s.recordMissing(fmt.Sprintf("a second sample of %s, to confirm %s (%s)", s.label(v.stream), sm.id,
+				result.unconfirmed[0].evidence), result.err.Error())
+			return nil
 		// The stream was sampled completely, or it was not meant to be sampled.
 		case ok && result.err == nil || !v.hadLeaderInBoth() || !sm.applies(v):
 			return result.violations
