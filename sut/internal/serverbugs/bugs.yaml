@@ -2373,7 +2373,7 @@ bugs:
   what: the server ignores a failed fsync, and a power failure then takes acknowledged messages
   loses: true
   link: scenarios/regress/testdata/fsync-ignored.json
-  releases: [v2.12.15..v2.13.0]
+  releases: [v2.12.15..v2.14.0]
 
 - id: ack-zero
   what: a repeated publish is acknowledged at sequence 0 while the first one is not stored
