@@ -68,6 +68,7 @@ type fakeNode struct {
 	idle        bool   // uses no CPU
 	deaf        bool   // signals and limits have no effect
 	stubborn    bool   // SIGTERM has no effect
+	onIgnored   func() // if set, called when a stubborn node gets SIGTERM
 	mute        int    // how many requests for the time fail first
 	exitCode    int    // after SIGKILL; 0 means 137
 	startErrs   int    // how many starts fail first
@@ -161,6 +162,8 @@ func (n *fakeNode) Signal(_ context.Context, sig syscall.Signal) error {
 		n.state = cluster.State{ExitCode: code}
 	case sig == syscall.SIGTERM && !n.stubborn:
 		n.state = cluster.State{}
+	case sig == syscall.SIGTERM && n.onIgnored != nil:
+		n.onIgnored()
 	case sig == cluster.SIGSTOP:
 		n.state.Paused = true
 	case sig == cluster.SIGCONT:

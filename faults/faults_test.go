@@ -536,10 +536,11 @@ func TestStopThatIsIgnoredIsHealed(t *testing.T) {
 	n := c.node("n2")
 	n.stubborn = true
 	before := n.state
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+	n.onIgnored = cancel
 	f := faults.Stop()("n2")
-	if err := f.Inject(ctx, c); !errors.Is(err, context.DeadlineExceeded) {
+	if err := f.Inject(ctx, c); !errors.Is(err, context.Canceled) {
 		t.Fatalf("inject: %v", err)
 	}
 	if err := f.Heal(t.Context(), c); err != nil {
