@@ -25,6 +25,7 @@ type claimInputs struct {
 	FastFailover  bool          `json:"fast_failover,omitempty"`  // see [Run.FastFailover]
 	FailoverAfter time.Duration `json:"failover_after,omitempty"` // see [Run.FailoverAfter]
 	SameServer    bool          `json:"same_server,omitempty"`    // see [Run.SameServer]
+	Revision      int           `json:"revision,omitempty"`       // see [Scenario.Revision]
 }
 
 // SameServer reports whether an upgrade is between two builds of the daemon that embed the same nats-server.
@@ -37,7 +38,8 @@ func (r *Run) SameServer() bool {
 func (r *Run) Claims() ([]reports.Claim, json.RawMessage, error) {
 	in := claimInputs{Full: r.Settings.Full, Random: r.Settings.Random, Missing: r.Settings.Backend.Capabilities(),
 		Chosen: r.Chosen, Density: r.Settings.Density, Exits: !r.unwatched, Race: r.Build.Race,
-		FastFailover: r.fastFailover, FailoverAfter: r.failoverAfter, SameServer: r.SameServer()}
+		FastFailover: r.fastFailover, FailoverAfter: r.failoverAfter, SameServer: r.SameServer(),
+		Revision: r.Scenario.Revision}
 	b, err := json.Marshal(in)
 	if err != nil {
 		return nil, nil, fmt.Errorf("encode the inputs of the claims: %w", err)
@@ -76,6 +78,10 @@ func RecordedClaims(s Scenario, ev reports.Evidence, h *history.History) ([]repo
 	if err := failover.Check(in.FailoverAfter); err != nil {
 		return nil, fmt.Errorf("read the inputs of the claims: %w", err)
 	}
+	if in.Revision > s.Revision {
+		return nil, fmt.Errorf("the run used revision %d of %s, which needs a newer chaos", in.Revision, s.Name)
+	}
+	s.Revision = in.Revision
 	build := cluster.Build{Kind: cluster.Kind(ev.Build.Kind), Version: ev.Build.Version, Digest: ev.Build.Digest,
 		Race: in.Race}
 	r, err := DryRun(s, Settings{

@@ -42,6 +42,9 @@ type Scenario struct {
 	Teardown []Step
 	// Claims is called after the last step, and by steps of the catalogue that wait for evidence.
 	Claims func(r *Run) []reports.Claim
+	// Revision is raised when a released scenario gets steps that change its claims. The evidence records it, so that
+	// the gate can still derive the claims of an older run. Steps and Claims read it from [Plan.Revision].
+	Revision int
 
 	Seconds int                  // expected duration: the longest scenarios start first
 	Needs   []cluster.Capability // without these the scenario is reported as not run
@@ -140,6 +143,7 @@ type Plan struct {
 	RandomFaults
 
 	Topology cluster.Topology // see [Scenario.Layout]
+	Revision int              // see [Scenario.Revision]; lower than the scenario's when an older run is checked
 }
 
 // Server describes the program under test.
@@ -203,7 +207,7 @@ func NewPlan(s Scenario, kind cluster.Kind, seed uint64, full bool, random Rando
 	_, _ = fmt.Fprintf(h, "%s/%s/%d", s.Name, s.Variant(), seed) // a hash accepts every write
 	own := h.Sum64()
 	return &Plan{Kind: kind, Seed: own, Rand: rand.New(rand.NewPCG(own, seed)), Full: full, RandomFaults: random,
-		Topology: s.Layout()}
+		Revision: s.Revision, Topology: s.Layout()}
 }
 
 // Applies returns why a scenario cannot run against this kind of build with these capabilities, or
