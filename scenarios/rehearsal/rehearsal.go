@@ -50,16 +50,16 @@ type hosts interface {
 func Scenario() engine.Scenario {
 	return engine.Scenario{
 		Name: "deploy-rehearsal", Family: "deploy-rehearsal", Only: cluster.Membershipd, Hosts: true, Nightly: true,
-		Replicas: 1, SecondSite: true, Seconds: 900,
+		Replicas: 1, SecondSite: true, Seconds: 900, Revision: diskRevision,
 		Doc: "the runbook of the deploy kit on hosts with systemd: installation, first start, users, scaling, upgrade, " +
-			"certificates, a dead host, single sign-on, new secrets, other nodes, a second site, backup and restore, and the " +
-			"loss of the quorum; every command does what the runbook says",
+			"certificates, a dead host, a dead disk, single sign-on, new secrets, other nodes, a second site, backup and " +
+			"restore, and the loss of the quorum; every command does what the runbook says",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
 		Steps: func(p *engine.Plan) []engine.Step {
 			w, second := &workstation{}, &workstation{site: secondSite}
 			return slices.Concat(w.install(), w.installOldLayout(), w.firstStart(), w.users(), w.scaleUp(p),
 				w.beforeMigration(), w.upgrade(), w.checkMigrated(), w.certificates(),
-				w.prepareSites(second), w.deadHost(), w.signOn(), w.newSecrets(), w.fourthNode(),
+				w.prepareSites(second), w.deadHost(), w.diskRepairs(p), w.signOn(), w.newSecrets(), w.fourthNode(),
 				w.mirror(p.Nodes(), second),
 				[]engine.Step{engine.StopLoad(), engine.Converge("without clients")}, w.siteLost(p.Nodes(), second),
 				w.restoreStream(), w.backup(), w.quorumGone())
@@ -130,9 +130,16 @@ func claims(r *engine.Run) []reports.Claim {
 				EndSeconds: strandedSeconds}),
 		traffic.NoFalseReady(),
 	}
-	return append(cs, traffic.WriterClaims(r, 300, 200, check.Preconditions{MinOps: 500,
-		Marks: []string{"upgrade", "upgraded", "certs", "certs-end", "dead", "replaced", "secrets", "secrets-end", "nodes",
-			"nodes-end"}})...)
+	marks := []string{"upgrade", "upgraded", "certs", "certs-end", "dead", "replaced", "secrets", "secrets-end", "nodes",
+		"nodes-end"}
+	if r.Plan.Revision >= diskRevision {
+		marks = append(marks, "disk", "disk-end")
+		cs = append(cs,
+			asWanted("disk-replaced", "A node starts on a new, empty disk, and keeps its store and its key there.",
+				"new disk", 2),
+			gap("dead-disk-write-gap", "while a dead disk is replaced and a node is rebuilt", "disk", "disk-end", deadGap))
+	}
+	return append(cs, traffic.WriterClaims(r, 300, 200, check.Preconditions{MinOps: 500, Marks: marks})...)
 }
 
 func countSteps(r *engine.Run, verb string) (n int) {
