@@ -67,7 +67,12 @@ jobs:
         with: { path: proofs-nightly/exploration/corpus.json, key: "corpus-${{ github.run_id }}" }
       - if: always()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
-        with: { name: findings, path: proofs-nightly/exploration, overwrite: true, retention-days: 90 }
+        with:
+          name: findings
+          path: proofs-nightly/exploration
+          include-hidden-files: true
+          overwrite: true
+          retention-days: 90
       - if: always()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:

@@ -57,6 +57,7 @@ jobs:
           path: |
             proofs-conformance/report.json
             proofs-conformance/logs
+          include-hidden-files: true
           overwrite: true
           retention-days: 30
   report:

@@ -15,6 +15,15 @@ type condition struct {
 	ContinueOnError string `yaml:"continue-on-error"`
 }
 
+type workflowStep struct {
+	condition `yaml:",inline"`
+
+	Uses, Run string
+	With, Env map[string]string
+}
+
+func (s workflowStep) isUpload() bool { return strings.HasPrefix(s.Uses, "actions/upload-artifact@") }
+
 type workflow struct {
 	On          map[string]yaml.Node
 	Permissions map[string]string
@@ -24,12 +33,7 @@ type workflow struct {
 		Uses        string
 		Needs       yaml.Node // a job, or a list
 		Permissions map[string]string
-		Steps       []struct {
-			condition `yaml:",inline"`
-
-			Uses, Run string
-			With, Env map[string]string
-		}
+		Steps       []workflowStep
 	}
 }
 
@@ -48,6 +52,37 @@ func workflows(t *testing.T) (files []string, all map[string]workflow) {
 		all["./"+file] = w
 	}
 	return files, all
+}
+
+// action is the part of action.yml that the tests check.
+type action struct {
+	Inputs map[string]yaml.Node
+	Runs   struct{ Steps []workflowStep }
+}
+
+func readAction(t *testing.T) (a action) {
+	t.Helper()
+	text, err := fs.ReadFile(checkout, "action.yml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := yaml.Unmarshal(text, &a); err != nil {
+		t.Fatal(err)
+	}
+	return a
+}
+
+// stepsByFile returns the steps of all jobs of each workflow.
+func stepsByFile(t *testing.T) map[string][]workflowStep {
+	t.Helper()
+	steps := map[string][]workflowStep{}
+	_, all := workflows(t)
+	for file, w := range all {
+		for _, job := range w.Jobs {
+			steps[file] = append(steps[file], job.Steps...)
+		}
+	}
+	return steps
 }
 
 // GitHub rejects a workflow before any job starts if one that it calls asks for more, even in a block that
@@ -84,7 +119,7 @@ func TestWorkflowsCanRunFailedJobsAgain(t *testing.T) {
 				if strings.Contains(step.Run, "run_attempt") {
 					t.Errorf("%s: a second attempt of job %s would not fit the other jobs", file, name)
 				}
-				if strings.HasPrefix(step.Uses, "actions/upload-artifact@") && step.With["overwrite"] != "true" {
+				if step.isUpload() && step.With["overwrite"] != "true" {
 					t.Errorf("%s: a second attempt of job %s would not replace its artifact", file, name)
 				}
 			}
@@ -93,16 +128,13 @@ func TestWorkflowsCanRunFailedJobsAgain(t *testing.T) {
 }
 
 // An output folder keeps the bundles of earlier runs in a hidden folder, and the gate may need them.
-func TestUploadedProofsIncludeHiddenFiles(t *testing.T) {
-	_, all := workflows(t)
-	for file, w := range all {
-		for name, job := range w.Jobs {
-			for _, step := range job.Steps {
-				upload := strings.HasPrefix(step.Uses, "actions/upload-artifact@")
-				ofProofs := strings.HasPrefix(step.With["name"], "proofs") || strings.HasPrefix(step.With["name"], "shard")
-				if upload && ofProofs && step.With["include-hidden-files"] != "true" {
-					t.Errorf("%s: job %s uploads proofs without include-hidden-files", file, name)
-				}
+func TestUploadsIncludeHiddenFiles(t *testing.T) {
+	all := stepsByFile(t)
+	all["action.yml"] = readAction(t).Runs.Steps
+	for file, steps := range all {
+		for _, step := range steps {
+			if step.isUpload() && step.With["include-hidden-files"] != "true" {
+				t.Errorf("%s uploads %s without include-hidden-files", file, step.With["path"])
 			}
 		}
 	}
