@@ -37,7 +37,7 @@ jobs:
           path: proofs-nightly/shards
           include-hidden-files: true
           overwrite: true
-          retention-days: 30
+          retention-days: 1 # the artifact 'proofs' has the same bundles, once the next job has joined them
   matrix:
     needs: shard
     if: always()
@@ -82,7 +82,7 @@ jobs:
             !proofs-nightly/shards
           include-hidden-files: true
           overwrite: true
-          retention-days: 30
+          retention-days: 7 # the gate rejects older runs
   # The night must have proved the very daemon that the packages of this commit contain.
   packaged:
     needs: matrix

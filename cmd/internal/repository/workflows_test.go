@@ -140,6 +140,18 @@ func TestUploadsIncludeHiddenFiles(t *testing.T) {
 	}
 }
 
+// Artifacts count towards the account's storage, by default for 90 days. Shards are a second copy of the joined run.
+func TestWorkflowsLimitTheirArtifacts(t *testing.T) {
+	for file, steps := range stepsByFile(t) {
+		for _, step := range steps {
+			name, days := step.With["name"], step.With["retention-days"]
+			if step.isUpload() && (days == "" || strings.HasPrefix(name, "shard") && days != "1") {
+				t.Errorf("%s: %s has retention-days %q; every upload needs a limit, and a shard one day", file, name, days)
+			}
+		}
+	}
+}
+
 // onlyForATag is the condition of the steps that publish.
 var onlyForATag = condition{If: "github.event_name == 'push'"}
 
