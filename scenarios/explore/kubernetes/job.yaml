@@ -1,31 +1,23 @@
-# Explores for an hour in eight pods. Needs Kubernetes 1.29, and a volume that all pods can write.
+# Runs 'chaos explore' for an hour in eight pods. It needs Kubernetes 1.29 and the volume of claim.yaml.
+# docs/explore.md has the commands, which replace the placeholders for the image and the seed.
 #
-#   sed s/VERSION/1.2.3/ job.yaml | kubectl apply -f -
-#   chaos merge --out findings VOLUME/shard-*     when all pods have ended
-#
-# A pod with findings fails, and the others go on. Change --seed for the next search.
-apiVersion: v1
-kind: PersistentVolumeClaim
-metadata:
-  name: chaos-findings
-spec:
-  accessModes: [ReadWriteMany]
-  resources:
-    requests: { storage: 1Gi }
----
+# The seed is part of the Job's name and of its output directory. Each search therefore gets a new Job, and two
+# searches never write to the same files.
 apiVersion: batch/v1
 kind: Job
 metadata:
-  name: chaos-explore
+  name: chaos-explore-SEED
 spec:
   completionMode: Indexed
-  completions: 8 # as in --shard
+  completions: 8 # must equal the number in --shard
   parallelism: 8
-  backoffLimitPerIndex: 0
-  podFailurePolicy: # a pod that is evicted exits with 3, and starts again
+  backoffLimitPerIndex: 0 # a shard that fails is not retried, and the other shards continue
+  podFailurePolicy:
     rules:
-      - action: FailIndex # unless it has findings: a second start would replace their list
+      # Exit code 1 means findings. Never restart such a shard: that would overwrite its list of findings.
+      - action: FailIndex
         onExitCodes: { operator: In, values: [1] }
+      # Restart a shard that was evicted before it found anything.
       - action: Ignore
         onPodConditions: [{ type: DisruptionTarget }]
   template:
@@ -38,14 +30,14 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: explore
-          image: ghcr.io/unibus/chaos:VERSION
+          image: IMAGE
           args:
             - explore
             - --for=1h
-            - --seed=1
+            - --seed=SEED
             - --procs=2
             - --shard=/8
-            - --out=/findings/shard-$(JOB_COMPLETION_INDEX)
+            - --out=/findings/SEED/shard-$(JOB_COMPLETION_INDEX)
           resources:
             requests: { cpu: "2", memory: 4Gi }
             limits: { memory: 4Gi }
