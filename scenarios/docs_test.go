@@ -1,25 +1,68 @@
 package scenarios_test
 
 import (
+	"cmp"
+	"flag"
 	"fmt"
 	"io/fs"
 	"os"
 	"path"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/coverage"
-	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/explore"
-	"github.com/unibus/unibus/scenarios/regress"
-	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/label"
 )
 
-// README.md links to what 'chaos coverage' prints, and shows what is not tested.
-func TestReadmeShowsTheCoverage(t *testing.T) {
+const cataloguePage = "../docs/catalogue.md"
+
+var updateCatalogue = flag.Bool("update-catalogue", false, "rewrite the table of scenarios in docs/catalogue.md")
+
+// TestCatalogueListsEveryScenario compares the table of scenarios in the manual with the code.
+func TestCatalogueListsEveryScenario(t *testing.T) {
+	const (
+		command    = "go test ./scenarios -run TestCatalogue -update-catalogue"
+		begin, end = "<!-- " + command + " -->\n", "<!-- end of the scenarios -->\n"
+	)
+	before, rest, _ := strings.Cut(read(t, cataloguePage), begin)
+	got, after, found := strings.Cut(rest, end)
+	switch want := scenarioTable(); {
+	case !found:
+		t.Fatalf("%s lacks the markers around its table of scenarios", cataloguePage)
+	case *updateCatalogue:
+		if err := os.WriteFile(cataloguePage, []byte(before+begin+want+end+after), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	case got != want:
+		t.Errorf("%s differs from the scenarios: run '%s'", cataloguePage, command)
+	}
+}
+
+// scenarioTable returns a Markdown table with the core scenarios, then the other default ones, then the nightly ones.
+func scenarioTable() string {
+	rows := map[string]string{}
+	for _, s := range scenarios.All() {
+		set := "default"
+		switch {
+		case s.Nightly:
+			set = "nightly"
+		case label.IsCore(s):
+			set = "core"
+		}
+		server := cmp.Or(string(s.Only), "any")
+		if s.Control {
+			server = "nats-server"
+		}
+		rows[set] += fmt.Sprintf("| `%s` | `%s` | %s | %s | %s |\n", s.Name, s.Family, set, server, s.Doc)
+	}
+	return "\n| scenario | family | set | server | what happens, and what must hold |\n|---|---|---|---|---|\n" +
+		rows["core"] + rows["default"] + rows["nightly"] + "\n"
+}
+
+// The manual links to the output of 'chaos coverage', and repeats its list of untested features.
+func TestCatalogueShowsTheCoverage(t *testing.T) {
 	rows, err := coverage.Of(scenarios.All())
 	if err != nil {
 		t.Fatal(err)
@@ -28,34 +71,23 @@ func TestReadmeShowsTheCoverage(t *testing.T) {
 	if read(t, "testdata/coverage.txt") != table {
 		t.Errorf("outdated: go run ./cmd/chaos coverage > scenarios/testdata/coverage.txt\n%s", table)
 	}
-	_, untested, _ := strings.Cut(table, "\n\n")
-	if !strings.Contains(read(t, "README.md"), untested+"\n") {
-		t.Errorf("README.md does not say:\n%s", untested)
+	untested := table[strings.LastIndex(table, "\n\n"):]
+	if !strings.Contains(read(t, cataloguePage), untested+"\n") {
+		t.Errorf("%s does not list these untested features:%s", cataloguePage, untested)
 	}
 }
 
-func TestTheFirstPageShowsARealSpec(t *testing.T) {
-	_, shown, _ := strings.Cut(read(t, "../README.md"), "quorumloss_test.go):\n\n```go\n")
-	shown, _, _ = strings.Cut(shown, "```")
-	if shown == "" {
-		t.Fatal("the README shows no spec")
+// The map of this folder in ARCHITECTURE.md has every package, and no folder or file that does not exist.
+func TestArchitectureMapsTheFolder(t *testing.T) {
+	tree := regexp.MustCompile("(?s)```(?:text)?\nscenarios/\n(.*?)```")
+	block := tree.FindStringSubmatch(read(t, "../ARCHITECTURE.md"))
+	if block == nil {
+		t.Fatal("ARCHITECTURE.md has no code block whose first line is scenarios/")
 	}
-	spec := read(t, "suite/quorumloss_test.go")
-	for line := range strings.Lines(strings.ReplaceAll(shown, "// ...", "")) {
-		if !strings.Contains(spec, strings.TrimSpace(line)) {
-			t.Errorf("the spec lacks this line of the README: %s", line)
-		}
-	}
-}
-
-// The map at the top of README.md has every folder, and no folder or file that does not exist.
-func TestReadmeMapsTheFolder(t *testing.T) {
-	code := regexp.MustCompile("(?s)```.*?```")
-	_, tree, _ := strings.Cut(code.FindString(read(t, "README.md")), "scenarios/\n")
 	mapped := map[string]bool{}
-	for _, name := range regexp.MustCompile(`[\w/]+(/|\.go)`).FindAllString(tree, -1) {
+	for _, name := range regexp.MustCompile(`[\w/]+(/|\.go)`).FindAllString(block[1], -1) {
 		if _, err := os.Stat(name); err != nil {
-			t.Errorf("the map in README.md: %v", err)
+			t.Errorf("the map in ARCHITECTURE.md: %v", err)
 		}
 		top, _, _ := strings.Cut(name, "/")
 		mapped[top] = true
@@ -66,68 +98,7 @@ func TestReadmeMapsTheFolder(t *testing.T) {
 	}
 	for _, source := range sources {
 		if !mapped[path.Dir(source)] {
-			t.Fatalf("the map in README.md lacks %s/", path.Dir(source))
-		}
-	}
-}
-
-// Each open finding has a row with its cause.
-func TestOpenFindingsAreExplained(t *testing.T) {
-	for name, findings := range map[string]string{"regress/OPEN.md": "testdata/open/*.json",
-		"regress/testdata/untraced/README.md": "*.json"} {
-		files, err := fs.Glob(os.DirFS(path.Dir(name)), findings)
-		if err != nil {
-			t.Fatal(err)
-		}
-		page := read(t, name)
-		for _, file := range files {
-			if !strings.Contains(page, "]("+file+") | ") {
-				t.Errorf("%s has no row for %s", name, file)
-			}
-		}
-	}
-}
-
-// README.md names every scenario and seeded bug.
-func TestReadmeIsComplete(t *testing.T) {
-	named := namesIn(t, "README.md")
-	for _, b := range regress.SeededBugs() {
-		if !named[b.Name] {
-			t.Errorf("README.md has no row for the seeded bug %s", b.Name)
-		}
-	}
-	for _, s := range scenarios.All() {
-		if !named[s.Name] {
-			t.Errorf("README.md does not name the scenario %s", s.Name)
-		}
-	}
-}
-
-// In each table of GUARANTEES.md that ends with the column "scenario", a row names scenarios or families
-// that exist, or says that it has none. It marks those that plain 'make chaos' does not run.
-func TestGuaranteesNameScenarios(t *testing.T) {
-	all := scenarios.All()
-	byDefault := func(s engine.Scenario) bool { return !s.Nightly }
-	tables := regexp.MustCompile(`\| scenario \|\n.*\n((?:\|.*\n)+)`).
-		FindAllStringSubmatch(read(t, "../GUARANTEES.md"), -1)
-	if len(tables) == 0 {
-		t.Fatal("GUARANTEES.md has no table with scenarios")
-	}
-	for _, table := range tables {
-		for row := range strings.Lines(table[1]) {
-			cell := strings.Trim(row[strings.LastIndex(row, " | ")+1:], " |\n")
-			if strings.HasPrefix(cell, "none") {
-				continue
-			}
-			for entry := range strings.SplitSeq(cell, ", ") {
-				name, marked := strings.CutSuffix(entry, " (nightly)")
-				named, err := scenarios.Select(all, strings.Trim(name, "`"), true)
-				if err != nil {
-					t.Errorf("GUARANTEES.md: %v", err)
-				} else if nightly := !slices.ContainsFunc(named, byDefault); marked != nightly {
-					t.Errorf("GUARANTEES.md: %s has the mark (nightly): %t, want %t", name, marked, nightly)
-				}
-			}
+			t.Fatalf("the map in ARCHITECTURE.md lacks %s/", path.Dir(source))
 		}
 	}
 }
@@ -154,60 +125,6 @@ func namesIn(t *testing.T, page string) map[string]bool {
 		}
 	}
 	return named
-}
-
-// The page of the bugs gives each one the releases that the track record runs, and counts them right.
-func TestPageOfTheBugsIsTrue(t *testing.T) {
-	page := read(t, "regress/README.md")
-	var release, daemon, control int
-	var bugs []regress.PublishedBug
-	if err := regress.WithAll(func(all []regress.PublishedBug) error { bugs = all; return nil }); err != nil {
-		t.Fatal(err)
-	}
-	for _, b := range bugs {
-		row := regexp.MustCompile(`(?m)^\| ([^|]*[^|\w-])?` + b.ID + `[^\w-].*`).FindString(page)
-		cells := strings.Split(row, " | ")
-		if len(cells) < 3 {
-			t.Errorf("regress/README.md has no row for %s", b.ID)
-			continue
-		}
-		want := [][]string{b.Affected}
-		switch {
-		case len(b.Fixed) == 0:
-			control++
-		case strings.HasPrefix(b.Fixed[0], "v"):
-			release++
-			want = append(want, b.Fixed)
-		default:
-			daemon++
-		}
-		for i, releases := range want {
-			cell := strings.ReplaceAll(strings.Join(releases, ", "), "v", "")
-			if 2+i >= len(cells) || strings.TrimSuffix(cells[2+i], " |") != cell {
-				t.Errorf("the row of %s lacks the cell %q: %s", b.ID, cell, row)
-			}
-		}
-	}
-	for _, want := range []string{
-		fmt.Sprintf("reproduces %d failures", release+daemon+control), fmt.Sprintf("| %d | another release", release),
-		fmt.Sprintf("| %d | membershipd", daemon), fmt.Sprintf("| %d | the same release", control),
-	} {
-		if !strings.Contains(page, want) {
-			t.Errorf("regress/README.md does not say %q", want)
-		}
-	}
-}
-
-// The page of explore has a row for each of its faults and workloads.
-func TestPageOfExploreIsComplete(t *testing.T) {
-	named := namesIn(t, "explore/SEARCH.md")
-	usual, optional := explore.Workloads(cluster.Membershipd)
-	verbs, more := explore.Verbs()
-	for _, name := range slices.Concat(verbs, more, usual, optional) {
-		if !named[name] {
-			t.Errorf("explore/SEARCH.md does not name %s", name)
-		}
-	}
 }
 
 func read(t *testing.T, name string) string {

@@ -16,7 +16,7 @@ import (
 const (
 	codeCostsMore = "costs-more"
 	promiseCost   = "A build uses no more for the same work than the last release, and gives back what it took " +
-		"(scenarios/COST.md)."
+		"(docs/ci.md)."
 
 	costNow, costBefore = "now", "before" // event data keys: current and reference build
 )

@@ -11,7 +11,7 @@ import (
 	"github.com/unibus/unibus/faults"
 )
 
-var update = flag.Bool("update", false, "rewrite the table of faults in SEARCH.md")
+var update = flag.Bool("update", false, "rewrite the table of faults in docs/explore.md")
 
 func TestEveryFaultHasATreatment(t *testing.T) {
 	rows := map[string]int{}
@@ -31,18 +31,19 @@ func TestEveryFaultHasATreatment(t *testing.T) {
 }
 
 func TestSearchPageListsEveryFault(t *testing.T) {
+	const page = "../../docs/explore.md"
 	const begin, end = "<!-- go test ./scenarios/explore -run EveryFault -update -->\n", "\n<!-- end of the table -->\n"
-	before, rest, _ := strings.Cut(string(must(os.ReadFile("SEARCH.md"))(t)), begin)
+	before, rest, _ := strings.Cut(string(must(os.ReadFile(page))(t)), begin)
 	got, after, found := strings.Cut(rest, end)
 	switch want := tableOfVerbs(); {
 	case !found:
-		t.Fatal("SEARCH.md lacks the marks around its table of faults")
+		t.Fatal("docs/explore.md lacks the marks around its table of faults")
 	case *update:
-		if err := os.WriteFile("SEARCH.md", []byte(before+begin+want+end+after), 0o644); err != nil {
+		if err := os.WriteFile(page, []byte(before+begin+want+end+after), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	case got != want:
-		t.Error("SEARCH.md differs from verbs.go: run 'go test ./scenarios/explore -run EveryFault -update'")
+		t.Error("docs/explore.md differs from verbs.go: run 'go test ./scenarios/explore -run EveryFault -update'")
 	}
 }
 

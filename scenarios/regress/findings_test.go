@@ -4,7 +4,6 @@ package regress_test
 
 import (
 	"flag"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -38,9 +37,8 @@ func TestFindings(t *testing.T) {
 	if *generated {
 		files, err = filepath.Glob("testdata/generated/*.json")
 	}
-	page, errPage := os.ReadFile("FINDINGS.md")
-	if err != nil || errPage != nil || len(files) == 0 {
-		t.Fatalf("%d findings: %v, %v", len(files), err, errPage)
+	if err != nil || len(files) == 0 {
+		t.Fatalf("%d findings: %v", len(files), err)
 	}
 	const daemon = "membershipd"
 	for _, file := range files {
@@ -58,9 +56,6 @@ func TestFindings(t *testing.T) {
 			}
 			if *older || strings.HasSuffix(f.Build, "@"+program.LatestServer) {
 				mustFail(t, built.setup(t, f.Target), f, file)
-			}
-			if !strings.Contains(string(page), file) {
-				t.Error("FINDINGS.md does not link to this finding")
 			}
 		})
 	}

@@ -95,13 +95,14 @@ func TestChecks(t *testing.T) {
 	}
 }
 
-func TestReadmeListsTheChecks(t *testing.T) {
-	b, err := os.ReadFile("CHECKS.md")
+func TestManualListsTheChecks(t *testing.T) {
+	b, err := os.ReadFile("../../docs/check.md")
 	if err != nil {
 		t.Fatal(err)
 	}
+	_, section, _ := strings.Cut(string(b), "\n## The checks\n")
 	var listed []string
-	for line := range strings.Lines(string(b)) {
+	for line := range strings.Lines(section) {
 		if rest, ok := strings.CutPrefix(line, "| `"); ok && !strings.HasPrefix(rest, "--") {
 			id, _, _ := strings.Cut(rest, "`")
 			listed = append(listed, id)
@@ -109,6 +110,6 @@ func TestReadmeListsTheChecks(t *testing.T) {
 	}
 	slices.Sort(listed)
 	if !slices.Equal(listed, slices.Sorted(slices.Values(IDs()))) {
-		t.Errorf("CHECKS.md lists\n%q, and the checks are\n%q", listed, IDs())
+		t.Errorf("docs/check.md lists\n%q, and the checks are\n%q", listed, IDs())
 	}
 }

@@ -27,7 +27,7 @@ const (
 )
 
 // controlDocument describes the control API, with a heading for each endpoint.
-const controlDocument = "../membershipd/control/README.md"
+const controlDocument = "../../docs/control-api.md"
 
 var endpointRow = regexp.MustCompile("(?m)^[|] `([a-z]+[.][a-z]+)` [|]")
 

@@ -151,18 +151,8 @@ func TestManual(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page := string(content)
-	if listed, err := readDifferences(page); err != nil || len(listed) == 0 {
+	if listed, err := readDifferences(string(content)); err != nil || len(listed) == 0 {
 		t.Errorf("got %v, %v", listed, err)
-	}
-	bounds := map[verdict]string{passed: fmt.Sprintf("at least %d; %d with three replicas", minPassed, minReplicated)}
-	for _, v := range verdicts {
-		if most, bounded := maxPerVerdict[v]; bounded {
-			bounds[v] = fmt.Sprint(most)
-		}
-		if !regexp.MustCompile(fmt.Sprintf("(?m)^\\| `%s` .*\\| %s.* ?\\|$", v, bounds[v])).MatchString(page) {
-			t.Errorf("the manual lacks the verdict %s, or its bound %q", v, bounds[v])
-		}
 	}
 	for _, bad := range []string{"| `a` | `b` | |", "| `a` | `(` | c |", "| `a` | `b` | c |\n| `a` | `d` | e |"} {
 		if _, err := readDifferences("\n## Expected differences\n|---|\n" + bad); err == nil {

@@ -11,7 +11,7 @@ import (
 // reads the list of tests whose results are known to differ.
 
 // differencesPage is the document whose table defines the expected differences.
-const differencesPage = "sut/membershipd/CONFORMANCE.md"
+const differencesPage = "docs/clients.md"
 
 // difference describes a test that is expected to pass on the control, and to fail on membershipd with a known
 // message.

@@ -29,9 +29,9 @@ func Read(repo fs.FS) (Pages, error) {
 		if d.IsDir() && (!source || d.Name() == "testdata") {
 			return fs.SkipDir
 		}
-		// Pages have upper-case names. This excludes generated release notes and summaries.
+		// Outside docs, pages have upper-case names. This excludes generated release notes and summaries.
 		stem, isMarkdown := strings.CutSuffix(d.Name(), ".md")
-		if !isMarkdown || stem != strings.ToUpper(stem) {
+		if !isMarkdown || top != "docs" && stem != strings.ToUpper(stem) {
 			return nil
 		}
 		b, err := fs.ReadFile(repo, name)

@@ -24,9 +24,15 @@ func TestManual(t *testing.T) {
 	if err := errors.Join(checkLinks(repo, pages), checkMake(repo, pages)); err != nil {
 		t.Error(err)
 	}
+	const index = "docs/README.md"
+	// The two stubs exist only because the systemd units of earlier releases link to them.
+	listed := map[string]bool{index: true, "sut/deploy/cluster/README.md": true, "sut/deploy/cluster/BACKUP.md": true}
+	for _, m := range link.FindAllStringSubmatch(pages[index], -1) {
+		listed[path.Join(path.Dir(index), m[1])] = true
+	}
 	for page := range pages {
-		if page != "MANUAL.md" && !strings.Contains(pages["MANUAL.md"], "]("+page+")") {
-			t.Errorf("MANUAL.md has no link to %s", page)
+		if !listed[page] {
+			t.Errorf("%s has no link to %s", index, page)
 		}
 	}
 }
@@ -47,6 +53,7 @@ func TestManualWithMistakes(t *testing.T) {
 		{"[a](%s)", "sut/", "gone", "file does not exist"},
 		{"[a](sut/A.md#%s)", "the-gate", "gate", "unknown heading #gate"},
 		{"[a](sut/A.md#%s)", "the-gate-1", "comment", "unknown heading #comment"},
+		{"[a](docs/ci.md#%s)", "shards", "shard", "unknown heading #shard"},
 		{"# Top\n[a](#%s)", "top", "the-gate", "unknown heading #the-gate"},
 	} {
 		if err := checkPage(fmt.Sprintf(c.page, c.right)); err != nil {
@@ -67,10 +74,11 @@ func checkPage(page string) error {
 	root.PersistentFlags().Bool("json", false, "")
 	run.Flags().IntP("seed", "s", 0, "")
 	repo := fstest.MapFS{
-		"README.md": {Data: []byte(page)},
-		"sut/A.md":  {Data: []byte("# The `gate`\n```\n# comment\n```\n## The gate\n[up](../README.md)")},
-		"Makefile":  {Data: []byte("# $(OLD)\nchaos:\ninclude more.mk\n")},
-		"more.mk":   {Data: []byte("FLAGS = $(SEED)\n")},
+		"README.md":  {Data: []byte(page)},
+		"sut/A.md":   {Data: []byte("# The `gate`\n```\n# comment\n```\n## The gate\n[up](../README.md)")},
+		"docs/ci.md": {Data: []byte("## Shards")},
+		"Makefile":   {Data: []byte("# $(OLD)\nchaos:\ninclude more.mk\n")},
+		"more.mk":    {Data: []byte("FLAGS = $(SEED)\n")},
 	}
 	pages, err := Read(repo)
 	return errors.Join(err, pages.CheckCommands(root), checkMake(repo, pages), checkLinks(repo, pages))

@@ -23,13 +23,22 @@ type recipeBlock struct{ file, language, text string }
 var fencedBlock = regexp.MustCompile("(?s)(?:`([^`\n]+)`:)?\n\n```(\\w*)\n(.*?)```")
 
 // TestRecipes follows CONTRIBUTING.md in a copy of the tree. All edits come first, so that each package
-// compiles once.
+// compiles once. The commands that regenerate the manual's tables come next, because one recipe's tests would
+// otherwise find the other recipe's table outdated.
 func TestRecipes(t *testing.T) {
 	if testing.Short() {
 		t.Skip("compiles the harness")
 	}
 	tree := copyCheckout(t)
+	var updates, checks []string
 	for _, command := range slices.Concat(applyRecipe(t, tree, "Add a fault"), applyRecipe(t, tree, "Add a scenario")) {
+		if strings.Contains(command, " -update") {
+			updates = append(updates, command)
+		} else {
+			checks = append(checks, command)
+		}
+	}
+	for _, command := range slices.Concat(updates, checks) {
 		cmd := exec.CommandContext(t.Context(), "sh", "-c", command)
 		// With these flags the copy shares the build cache with 'make test'.
 		cmd.Dir, cmd.Env = tree, append(os.Environ(), "CGO_ENABLED=0", "GOWORK=off",
@@ -141,7 +150,7 @@ func copyCheckout(t *testing.T) string {
 		}
 		return os.WriteFile(to, content, 0o644)
 	}
-	tops := []string{"go.mod", "go.sum", "source.go", "cmd", "docker", "faults", "reports", "scenarios", "sut"}
+	tops := []string{"go.mod", "go.sum", "source.go", "cmd", "docker", "docs", "faults", "reports", "scenarios", "sut"}
 	for _, top := range append(tops, glob(t, checkout, "*.md")...) {
 		if err := fs.WalkDir(checkout, top, copyFile); err != nil {
 			t.Fatal(err)

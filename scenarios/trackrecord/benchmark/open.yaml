@@ -1,4 +1,4 @@
-# The open part of the benchmark. README.md says how it was drawn.
+# The open part of the benchmark. ../benchmark.go says how the bugs were picked.
 
 - pull: 6727
   class: wrong quorum

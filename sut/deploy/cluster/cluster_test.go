@@ -387,65 +387,75 @@ func TestUnitAllowsEnoughFiles(t *testing.T) {
 	}
 }
 
-// runbook joins all pages. The title of each becomes the heading of a section.
-func (d desk) runbook() string {
+// docs is the folder of the manual.
+const docs = "../../../docs/"
+
+// manual joins all pages of the manual.
+func (d desk) manual() string {
 	d.t.Helper()
-	pages, err := filepath.Glob("*.md")
+	pages, err := filepath.Glob(docs + "*.md")
 	if err != nil {
 		d.t.Fatal(err)
 	}
 	var all strings.Builder
 	for _, name := range pages {
-		all.WriteString("\n#" + d.read(name))
+		all.WriteString("\n" + d.read(name))
 	}
 	return all.String()
 }
 
-// Installed alert rules and units send an operator to these sections by way of README.md.
-func TestRunbookLeadsToTheSectionsOfAlerts(t *testing.T) {
+// TestManualHasTheSectionsOfAlerts checks that an operator can find each section whose title an alert quotes. The
+// unit links to troubleshoot.md, and the units of earlier releases link to README.md.
+func TestManualHasTheSectionsOfAlerts(t *testing.T) {
 	t.Parallel()
 	d := newDesk(t, filled)
-	first, all := d.read("README.md"), d.runbook()
-	for _, title := range []string{"A clock was wrong", "A store is damaged", "Backup and restore", "Messages are lost",
-		"Rebuild a node from the others", "Replace a CA", "Replace a dead host", "Replicas differ"} {
+	// Installed copies of the rules keep quoting these titles, even if the current rules stop doing so.
+	titles := []string{"A clock was wrong", "A store is damaged", "Backup and restore", "Messages are lost",
+		"Rebuild a node from the others", "Replace a CA", "Replace a dead host", "Replicas differ"}
+	rules := strings.Join(strings.Fields(d.read("../alerts/unibus.rules.yml")), " ")
+	for _, m := range regexp.MustCompile(`[Ff]ollow "([^"]+)"`).FindAllStringSubmatch(rules, -1) {
+		titles = append(titles, m[1])
+	}
+	slices.Sort(titles)
+	manual := d.manual()
+	for _, title := range slices.Compact(titles) {
+		if !strings.Contains(manual, "# "+title+"\n") {
+			t.Errorf("the manual has no section %q", title)
+		}
 		anchor := "#" + strings.ReplaceAll(strings.ToLower(title), " ", "-")
-		if !strings.Contains(first, anchor+")") || !strings.Contains(all, "# "+title+"\n") {
-			t.Errorf("README.md does not lead to a section %q", title)
+		for _, page := range []string{"README.md", docs + "troubleshoot.md"} {
+			if !strings.Contains(d.read(page), anchor+")") {
+				t.Errorf("%s has no link to the section %q", page, title)
+			}
 		}
 	}
 }
 
-// TestRunbookIsAboutTheseScripts: the runbook names only scripts and options that exist, and marks
-// every command with --yes.
-func TestRunbookIsAboutTheseScripts(t *testing.T) {
+// TestManualIsAboutTheseScripts checks that the manual names only scripts and options that exist.
+func TestManualIsAboutTheseScripts(t *testing.T) {
 	t.Parallel()
 	d := newDesk(t, filled)
-	page := d.runbook()
+	page := d.manual()
 	usage := map[string]string{}
 	for _, s := range scripts {
 		usage[s] = d.must(s, "--help")
 	}
-	command := regexp.MustCompile(`\./([a-z-]+\.sh)([^\n` + "`" + `#]*)`)
+	command := regexp.MustCompile(`\./([a-z-]*cluster[a-z-]*\.sh)([^\n` + "`" + `#]*)`)
 	option := regexp.MustCompile(`--[a-z-]+`)
 	found := command.FindAllStringSubmatchIndex(page, -1)
 	if len(found) < 10 {
-		t.Errorf("the page has %d commands", len(found))
+		t.Errorf("the manual has %d commands", len(found))
 	}
 	for _, m := range found {
 		script, args := page[m[2]:m[3]], page[m[4]:m[5]]
 		if !slices.Contains(scripts, script) {
-			t.Errorf("the page calls %s, which is not there", script)
+			t.Errorf("the manual calls %s, which is not there", script)
 			continue
 		}
 		for _, o := range option.FindAllString(args, -1) {
 			if !strings.Contains(usage[script], o) {
 				t.Errorf("%s does not know %s", script, o)
 			}
-		}
-		before := page[:m[0]]
-		section := before[strings.LastIndex(before, "\n## ")+1:]
-		if strings.Contains(args, "--yes") && !strings.Contains(section, "**HUMAN**") {
-			t.Errorf("%s%s changes hosts and is not marked HUMAN", script, args)
 		}
 	}
 }

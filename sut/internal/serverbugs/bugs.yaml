@@ -1,5 +1,9 @@
-# The known bugs of nats-server. The type Bug explains the fields, and scenarios/regress/README.md
-# the sources. Severities, features and losses are model-labelled.
+# The known bugs of nats-server. The type Bug explains the fields, and docs/known-bugs.md lists the sources.
+# Severities, features and losses are model-labelled. After a change, regenerate that page:
+#
+#     go test ./scenarios/regress -run KnownBugsPage -update
+#
+# A bug that has neither an upstream report nor a finding file links to its own row, docs/known-bugs.md#ID.
 
 # The last release of each line that the table was compared with, and numbers that were left out.
 newest: [v2.10.29, v2.11.17, v2.12.15, v2.14.11, v2.15.4]
@@ -10,7 +14,7 @@ bugs:
 # The track record.
 
 - id: 6888
-  what: an R3 stream vanishes when all nodes are killed and started again
+  what: an R3 stream disappears when all nodes are killed and restarted
   loses: true
   link: https://github.com/nats-io/nats-server/issues/6888
   releases: [v2.10.17..v2.10.23]
@@ -32,7 +36,7 @@ bugs:
   clean: [v2.9.25]
 
 - id: forgotten
-  what: an R3 stream is forgotten when single nodes are killed faster than they catch up
+  what: an R3 stream is lost when nodes are killed one at a time, faster than they catch up
   loses: true
   link: https://github.com/nats-io/nats-server/issues/5644
   releases: [v2.10.17..v2.10.23]
@@ -43,7 +47,7 @@ bugs:
   clean: [v2.10.23]
 
 - id: 5644
-  what: replicas of a bucket diverge when its leader is killed under compare-and-set
+  what: a bucket's replicas diverge when its leader is killed during compare-and-set writes
   loses: true
   link: https://github.com/nats-io/nats-server/issues/5644
   releases: [v2.10.17..v2.12.0]
@@ -72,7 +76,7 @@ bugs:
   credit: Jepsen NATS 2.12.1
 
 - id: 7556
-  what: streams are deleted as orphans after one flipped bit in a snapshot of the meta group
+  what: streams are deleted as orphans after one flipped bit in a meta group snapshot
   loses: true
   link: https://github.com/nats-io/nats-server/issues/7556
   releases: [v2.9.0..v2.14.0]
@@ -125,7 +129,7 @@ bugs:
   clean: [v2.10.20]
 
 - id: edited
-  what: a new R3 stream that was edited is deleted when all nodes are killed and started again
+  what: a new R3 stream that was updated is deleted when all nodes are killed and restarted
   loses: true
   link: https://github.com/nats-io/nats-server/pull/7540
   releases: [v2.12.1..v2.12.3]
@@ -136,7 +140,7 @@ bugs:
   clean: [v2.12.3]
 
 - id: 6753
-  what: a stream with a first sequence of its own is empty after a clean restart
+  what: a stream with first_seq set is empty after a clean restart
   loses: true
   link: https://github.com/nats-io/nats-server/pull/6753
   releases: [v2.10.0..v2.10.28, v2.11.0..v2.11.2]
@@ -146,7 +150,7 @@ bugs:
   clean: [v2.11.2, v2.15.2]
 
 - id: 3272
-  what: a work queue accepts a job again that was done before the nodes were killed
+  what: a work queue accepts a duplicate of a job that was completed before the nodes were killed
   remedy: "set 'sync_interval: always'"
   link: https://github.com/nats-io/nats-server/issues/3272
   releases: [v2.15.2..]
@@ -154,7 +158,7 @@ bugs:
   shown: [v2.15.2]
 
 - id: 8036
-  what: messages whose ack was confirmed before the last sync are delivered again after a power failure
+  what: messages whose ack was confirmed before the last sync are redelivered after a power failure
   remedy: "set 'sync_interval: always'"
   link: https://github.com/nats-io/nats-server/issues/8036
   releases: [v2.15.2..]
@@ -162,8 +166,8 @@ bugs:
   shown: [v2.15.2]
 
 - id: catch-up
-  what: a leader that was isolated while clients reached it stays behind for minutes after the heal
-  link: scenarios/regress/README.md#clean-on-membershipd
+  what: a leader that took requests while it was isolated lags for minutes after the partition heals
+  link: docs/known-bugs.md#catch-up
   releases: [v2.15.2..]
   estimated: true
   shown: [v2.15.2]
@@ -171,9 +175,9 @@ bugs:
   credit: found with this harness
 
 - id: clock-age
-  what: a node whose clock is ahead expires messages too early, from its own replicas only
+  what: a node whose clock is ahead expires messages too early from its local replicas
   loses: true
-  link: scenarios/regress/README.md#clean-on-membershipd
+  link: docs/known-bugs.md#clock-age
   releases: [v2.15.2..]
   estimated: true
   shown: [v2.15.2]
@@ -181,8 +185,8 @@ bugs:
   credit: found with this harness
 
 - id: healthz-alone
-  what: /healthz of a leader stays 200 for 10 to 20 s without peers
-  link: scenarios/regress/README.md#clean-on-membershipd
+  what: a leader's /healthz still returns 200 for 10 to 20 s after it has lost its peers
+  link: docs/known-bugs.md#healthz-alone
   shown: [v2.15.2, v2.15.3]
   clean: [membershipd]
   credit: found with this harness
@@ -194,7 +198,7 @@ bugs:
 
 - id: mirror-reads
   what: default reads of a mirrored bucket miss acknowledged writes for 40 s
-  link: scenarios/regress/README.md#clean-on-membershipd
+  link: docs/known-bugs.md#mirror-reads
   shown: [v2.15.2]
   clean: [membershipd]
   credit: found with this harness
@@ -202,30 +206,30 @@ bugs:
 - id: rollup
   what: a client that may write one key deletes the whole bucket
   loses: true
-  link: scenarios/regress/README.md#clean-on-membershipd
+  link: docs/known-bugs.md#rollup
   shown: [v2.15.2]
   clean: [membershipd]
   credit: found with this harness
 
 - id: expected-id
-  what: one refused Nats-Expected-Last-Msg-Id stops a replicated stream, on all replicas
-  link: scenarios/regress/README.md#with-a-clean-release
+  what: one publish rejected for its Nats-Expected-Last-Msg-Id stops all replicas of a stream
+  link: docs/known-bugs.md#expected-id
   releases: [v2.15.2..]
   shown: [v2.15.2]
   clean: [v2.12.1]
   credit: found with this harness
 
 - id: placement
-  what: after connections between nodes broke, replicated streams are refused for up to ten seconds
-  link: scenarios/regress/README.md#clean-on-membershipd
+  what: creating a replicated stream fails for up to ten seconds after connections between nodes broke
+  link: docs/known-bugs.md#placement
   shown: [v2.15.2]
   clean: [membershipd]
   credit: found with this harness
 
 - id: scaled
-  what: a stream that got more replicas under load has no leader any more after all nodes were killed
+  what: a stream that was scaled up under load cannot elect a leader after all nodes were killed
   loses: true
-  link: scenarios/regress/README.md#clean-on-membershipd
+  link: docs/known-bugs.md#scaled
   releases: [v2.15.3..]
   shown: [v2.15.3]
   clean: [membershipd]
@@ -234,14 +238,14 @@ bugs:
 - id: fsync-restart
   what: a power failure loses messages that were acknowledged after a failed fsync
   loses: true
-  link: scenarios/regress/README.md#clean-on-membershipd
+  link: docs/known-bugs.md#fsync-restart
   releases: [v2.15.3..]
   shown: [v2.15.3]
   clean: [membershipd]
   credit: found with this harness
 
 - id: 6766
-  what: a JWT with a lower limit of connections leaves the account's streams without responders
+  what: a JWT update that lowers the connection limit leaves the account's streams without responders
   link: https://github.com/nats-io/nats-server/issues/6766
   releases: [v2.9.0..v2.10.28, v2.11.0..v2.11.2]
   estimated: true
@@ -262,7 +266,7 @@ bugs:
   clean: [v2.12.4]
 
 - id: 8316
-  what: the answer of an imported service does not reach another leaf node
+  what: a reply from an imported service does not reach another leaf node
   link: https://github.com/nats-io/nats-server/issues/8316
   releases: [v2.9.0..v2.12.12, v2.14.0..v2.14.3]
   estimated: true
@@ -272,7 +276,7 @@ bugs:
   clean: [v2.14.3]
 
 - id: 8346
-  what: a stream misses the first messages of a source that was created again
+  what: a stream misses the first messages of a source that was recreated
   loses: true
   link: https://github.com/nats-io/nats-server/issues/8346
   releases: [v2.10.16..v2.15.0]
@@ -283,7 +287,7 @@ bugs:
   clean: [v2.15.3]
 
 - id: 8423
-  what: schedules in a work queue vanish when an earlier one fires
+  what: schedules in a work queue disappear when an earlier schedule fires
   loses: true
   link: https://github.com/nats-io/nats-server/issues/8423
   releases: [v2.14.0..v2.14.6]
@@ -303,7 +307,7 @@ bugs:
   clean: [v2.12.3]
 
 - id: 6894
-  what: the answer of a leaf node with permissions does not reach another cluster
+  what: a reply from a leaf node with permissions does not reach another cluster
   link: https://github.com/nats-io/nats-server/issues/6894
   releases: [v2.9.0..v2.11.5]
   estimated: true
@@ -313,7 +317,7 @@ bugs:
   clean: [v2.12.3]
 
 - id: 8003
-  what: a stream that gets replicas and a subject in one edit takes no publish to that subject
+  what: a stream that gets more replicas and a new subject in one update accepts no publishes to that subject
   link: https://github.com/nats-io/nats-server/pull/8003
   releases: [v2.9.0..v2.12.7]
   estimated: true
@@ -323,7 +327,7 @@ bugs:
   clean: [v2.14.3]
 
 - id: 8431
-  what: a filtered source removes the other subjects of a work queue
+  what: a filtered source removes messages with other subjects from a work queue
   loses: true
   link: https://github.com/nats-io/nats-server/pull/8431
   releases: [v2.14.0..v2.14.6]
@@ -333,7 +337,7 @@ bugs:
   clean: [v2.15.3]
 
 - id: 6759
-  what: a mirror with one subject transform does not start if its account may copy only that subject
+  what: a mirror with one subject transform does not start if its account may read only that subject
   link: https://github.com/nats-io/nats-server/pull/6759
   releases: [v2.10.0..v2.11.2]
   estimated: true
@@ -351,12 +355,12 @@ bugs:
   shown: [v2.15.3]
 
 - id: 7481
-  what: a stream with two replicas takes no write while one is down, though other nodes have room
+  what: an R2 stream accepts no writes while one replica is down, although other nodes have room
   link: https://github.com/nats-io/nats-server/issues/7481
   shown: [v2.12.3]
 
 - id: lame-duck
-  what: publishes fail while one node after the other enters lame duck mode
+  what: publishes fail during a rolling restart with lame duck mode
   remedy: let clients repeat a failed publish
   link: https://github.com/nats-io/nats.py/issues/751
   releases: [v2.12.3..]
@@ -373,7 +377,7 @@ bugs:
   needs: [operator]
 
 - id: CVE-2020-26892
-  what: expired and revoked credentials are not refused as they should be
+  what: expired and revoked credentials are not always rejected
   link: https://advisories.nats.io/CVE/CVE-2020-26892.txt
   releases: [v2.0.0..v2.1.9]
   severity: critical
@@ -387,35 +391,35 @@ bugs:
   needs: [operator]
 
 - id: CVE-2021-3127
-  what: an account imports private subjects with the token of another
+  what: an account can import private subjects with another account's token
   link: https://advisories.nats.io/CVE/CVE-2021-3127.txt
   releases: [v2.0.0..v2.2.0]
   severity: critical
   needs: [operator]
 
 - id: CVE-2021-32026
-  what: TLS that is set up by flags allows all ciphers of Go
+  what: TLS that is configured with flags allows all of Go's cipher suites
   link: https://advisories.nats.io/CVE/CVE-2021-32026.txt
   releases: [v2.0.0..v2.2.3]
   severity: note
   needs: [tls]
 
 - id: CVE-2022-24450
-  what: any user can enter any account, also the system account
+  what: any user can enter any account, including the system account
   link: https://advisories.nats.io/CVE/CVE-2022-24450.txt
   releases: [v2.0.0..v2.7.2]
   severity: critical
   needs: [auth]
 
 - id: CVE-2022-26652
-  what: the restore of a crafted backup writes any file of the server
+  what: restoring a crafted backup can overwrite any file on the server
   link: https://advisories.nats.io/CVE/CVE-2022-26652.txt
   releases: [v2.2.0..v2.7.4]
   severity: critical
   needs: [jetstream]
 
 - id: CVE-2022-28357
-  what: a user of the system account can write any file of the server
+  what: a system account user can write any file on the server
   link: https://advisories.nats.io/CVE/CVE-2022-28357.txt
   releases: [v2.2.0..v2.8.0]
   severity: warning
@@ -443,14 +447,14 @@ bugs:
   needs: [operator]
 
 - id: CVE-2023-47090
-  what: anybody gets in if the system account is the only account that is declared
+  what: anybody can connect if the system account is the only declared account
   link: https://advisories.nats.io/CVE/secnote-2023-01.txt
   releases: [v2.2.0..v2.9.23, v2.10.0..v2.10.2]
   severity: critical
   needs: [authorization-block]
 
 - id: CVE-2023-46129
-  what: requests of an auth callout are encrypted with a key of zeros
+  what: auth callout requests are encrypted with an all-zero key
   link: https://advisories.nats.io/CVE/secnote-2023-02.txt
   releases: [v2.10.0..v2.10.4]
   severity: warning
@@ -464,7 +468,7 @@ bugs:
   needs: [jetstream, auth]
 
 - id: CVE-2025-68121
-  what: built with Go before 1.24.13 or 1.25.7, a port may trust the CA of another
+  what: if the server is built with Go before 1.24.13 or 1.25.7, one port may trust another port's CA
   link: https://advisories.nats.io/CVE/secnote-2026-01.txt
   releases: [v2.0.0..v2.11.14, v2.12.0..v2.12.5]
   estimated: true
@@ -472,21 +476,21 @@ bugs:
   needs: [client-certs]
 
 - id: CVE-2026-27571
-  what: a compressed websocket frame exhausts the server's memory before any login
+  what: a compressed websocket frame exhausts the server's memory before authentication
   link: https://advisories.nats.io/CVE/secnote-2026-02.txt
   releases: [v2.2.0..v2.11.12, v2.12.0..v2.12.3]
   severity: critical
   needs: [websocket]
 
 - id: CVE-2026-27889
-  what: a crafted websocket frame crashes the server before any login
+  what: a crafted websocket frame crashes the server before authentication
   link: https://advisories.nats.io/CVE/secnote-2026-03.txt
   releases: [v2.2.0..v2.11.14, v2.12.0..v2.12.5]
   severity: critical
   needs: [websocket]
 
 - id: CVE-2026-29785
-  what: compression on the port for leaf nodes lets anybody crash the server
+  what: compression on the leaf node port lets anybody crash the server
   link: https://advisories.nats.io/CVE/secnote-2026-04.txt
   releases: [v2.0.0..v2.11.14, v2.12.0..v2.12.5]
   estimated: true
@@ -502,7 +506,7 @@ bugs:
   needs: [mqtt]
 
 - id: CVE-2026-33215
-  what: an MQTT client takes over the session of another by its client ID
+  what: an MQTT client can take over another client's session by using its client ID
   link: https://advisories.nats.io/CVE/secnote-2026-06.txt
   releases: [v2.2.0..v2.11.15, v2.12.0..v2.12.6]
   estimated: true
@@ -534,7 +538,7 @@ bugs:
   needs: [auth]
 
 - id: CVE-2026-33218
-  what: a malformed message on the port for leaf nodes crashes the server before any login
+  what: a malformed message on the leaf node port crashes the server before authentication
   link: https://advisories.nats.io/CVE/secnote-2026-10.txt
   releases: [v2.0.0..v2.11.15, v2.12.0..v2.12.6]
   estimated: true
@@ -542,7 +546,7 @@ bugs:
   needs: [leaf-port]
 
 - id: CVE-2026-33219
-  what: a websocket client fills the server's memory with what it sends before any login
+  what: a websocket client can fill the server's memory before authentication
   link: https://advisories.nats.io/CVE/secnote-2026-11.txt
   releases: [v2.2.0..v2.11.15, v2.12.0..v2.12.6]
   estimated: true
@@ -558,7 +562,7 @@ bugs:
   needs: [jetstream, permissions]
 
 - id: CVE-2026-33248
-  what: verify_and_map takes some unusual certificate names for another user
+  what: verify_and_map maps some unusual certificate names to the wrong user
   link: https://advisories.nats.io/CVE/secnote-2026-13.txt
   releases: [v2.0.0..v2.11.15, v2.12.0..v2.12.6]
   estimated: true
@@ -566,7 +570,7 @@ bugs:
   needs: [client-certs]
 
 - id: CVE-2026-33247
-  what: the monitoring port shows credentials of the command line
+  what: the monitoring port shows credentials that were given on the command line
   link: https://advisories.nats.io/CVE/secnote-2026-14.txt
   releases: [v2.0.0..v2.11.15, v2.12.0..v2.12.6]
   estimated: true
@@ -574,7 +578,7 @@ bugs:
   needs: [secret-flags]
 
 - id: CVE-2026-33249
-  what: a client has traces sent to subjects that it may not publish to
+  what: a client can send message traces to subjects that it may not publish to
   link: https://advisories.nats.io/CVE/secnote-2026-15.txt
   releases: [v2.11.0..v2.11.15, v2.12.0..v2.12.6]
   estimated: true
@@ -590,7 +594,7 @@ bugs:
   needs: [no-auth-user]
 
 - id: secnote-2026-17
-  what: a wildcard that overlaps a denied one receives denied subjects
+  what: a wildcard subscription that overlaps a denied wildcard receives denied subjects
   link: https://advisories.nats.io/CVE/secnote-2026-17.txt
   releases: [v2.0.0..v2.11.16, v2.12.0..v2.12.7]
   estimated: true
@@ -598,7 +602,7 @@ bugs:
   needs: [permissions]
 
 - id: secnote-2026-18
-  what: a queue subscription gets around a denied subject
+  what: a queue subscription bypasses a denied subject
   link: https://advisories.nats.io/CVE/secnote-2026-18.txt
   releases: [v2.0.0..v2.11.16, v2.12.0..v2.12.7]
   estimated: true
@@ -606,7 +610,7 @@ bugs:
   needs: [permissions]
 
 - id: secnote-2026-19
-  what: a second INFO on the port for leaf nodes crashes the server before any login
+  what: a second INFO on the leaf node port crashes the server before authentication
   link: https://advisories.nats.io/CVE/secnote-2026-19.txt
   releases: [v2.0.0..v2.11.17, v2.12.0..v2.12.8]
   estimated: true
@@ -614,7 +618,7 @@ bugs:
   needs: [leaf-port]
 
 - id: secnote-2026-20
-  what: a leaf node has traces sent to subjects that it may not publish to
+  what: a leaf node can send message traces to subjects that it may not publish to
   link: https://advisories.nats.io/CVE/secnote-2026-20.txt
   releases: [v2.11.0..v2.12.12, v2.14.0..v2.14.3]
   estimated: true
@@ -638,7 +642,7 @@ bugs:
   needs: [mqtt]
 
 - id: secnote-2026-23
-  what: a JWT with a truncated issuer crashes the server before any login
+  what: a JWT with a truncated issuer crashes the server before authentication
   link: https://advisories.nats.io/CVE/secnote-2026-23.txt
   releases: [v2.0.0..v2.12.10, v2.14.0..v2.14.2]
   estimated: true
@@ -654,7 +658,7 @@ bugs:
   needs: [no-auth-user]
 
 - id: secnote-2026-25
-  what: unfinished MQTT packets fill the server's memory before any login
+  what: incomplete MQTT packets fill the server's memory before authentication
   link: https://advisories.nats.io/CVE/secnote-2026-25.txt
   releases: [v2.2.0..v2.12.12, v2.14.0..v2.14.3]
   estimated: true
@@ -670,7 +674,7 @@ bugs:
   needs: [mqtt]
 
 - id: secnote-2026-27
-  what: a websocket request for MQTT crashes a server without MQTT before any login
+  what: a websocket request for MQTT crashes a server that has MQTT disabled, before authentication
   link: https://advisories.nats.io/CVE/secnote-2026-27.txt
   releases: [v2.2.0..v2.12.12, v2.14.0..v2.14.3]
   estimated: true
@@ -678,7 +682,7 @@ bugs:
   needs: [websocket, no-mqtt]
 
 - id: secnote-2026-28
-  what: a client crashes the server with a huge offset in a request for connections
+  what: a client crashes the server with a huge offset in a request for the connection list
   link: https://advisories.nats.io/CVE/secnote-2026-28.txt
   releases: [v2.0.0..v2.12.12, v2.14.0..v2.14.3]
   estimated: true
@@ -695,7 +699,7 @@ bugs:
   needs: [sources]
 
 - id: 4631
-  what: a stream with one message a subject keeps too many under load
+  what: a stream limited to one message per subject keeps too many under load
   link: https://github.com/nats-io/nats-server/pull/4631
   releases: [v2.10.0..v2.10.2]
   estimated: true
@@ -703,7 +707,7 @@ bugs:
   needs: [file, per-subject]
 
 - id: 4656
-  what: keys are not found after the history of a bucket was shortened
+  what: keys are not found after a bucket's history was reduced
   loses: true
   link: https://github.com/nats-io/nats-server/pull/4656
   releases: [v2.9.0..v2.10.3]
@@ -736,7 +740,7 @@ bugs:
   needs: [memory]
 
 - id: 4950
-  what: the search for the start of a source can crash the server
+  what: searching for a source's start position can crash the server
   link: https://github.com/nats-io/nats-server/pull/4950
   releases: [v2.10.8..v2.10.9]
   severity: warning
@@ -801,7 +805,7 @@ bugs:
   needs: [workqueue]
 
 - id: 5256
-  what: a source refuses messages that have Nats-Expected headers
+  what: a source rejects messages that have Nats-Expected headers
   loses: true
   link: https://github.com/nats-io/nats-server/pull/5256
   releases: [v2.9.0..v2.10.14]
@@ -819,7 +823,7 @@ bugs:
   needs: [file, filters]
 
 - id: 5305
-  what: a failed redelivery repeats a message, and its count of deliveries falls
+  what: a failed redelivery repeats a message, and its delivery count decreases
   link: https://github.com/nats-io/nats-server/pull/5305
   releases: [v2.9.0..v2.10.14]
   estimated: true
@@ -827,7 +831,7 @@ bugs:
   needs: [consumers]
 
 - id: 5339
-  what: long subjects are not found after a similar one was removed
+  what: long subjects are not found after a similar subject was removed
   loses: true
   link: https://github.com/nats-io/nats-server/pull/5339
   releases: [v2.10.10..v2.10.16]
@@ -843,7 +847,7 @@ bugs:
   needs: [replicas]
 
 - id: 5419
-  what: acknowledged messages are delivered again during a rolling restart
+  what: acknowledged messages are redelivered during a rolling restart
   link: https://github.com/nats-io/nats-server/pull/5419
   releases: [v2.9.0..v2.10.16]
   estimated: true
@@ -859,7 +863,7 @@ bugs:
   needs: [file]
 
 - id: 5482
-  what: a new leader confirms a repeated ack, and delivers the message again
+  what: a new leader confirms a retried ack, and then redelivers the message
   link: https://github.com/nats-io/nats-server/pull/5482
   releases: [v2.9.0..v2.10.17]
   estimated: true
@@ -867,7 +871,7 @@ bugs:
   needs: [replicas, consumers]
 
 - id: 5497
-  what: the last sequence of an empty stream falls back at a restart
+  what: an empty stream's last sequence decreases at a restart
   loses: true
   link: https://github.com/nats-io/nats-server/pull/5497
   releases: [v2.9.0..v2.10.17]
@@ -876,7 +880,7 @@ bugs:
   needs: [file]
 
 - id: 5506
-  what: replicas in memory fail to catch up during a rolling restart
+  what: memory replicas fail to catch up during a rolling restart
   link: https://github.com/nats-io/nats-server/pull/5506
   releases: [v2.9.0..v2.10.17]
   estimated: true
@@ -945,7 +949,7 @@ bugs:
   needs: [file, per-subject]
 
 - id: 5912
-  what: removing the peer that leads deadlocks the server
+  what: removing the peer that is the leader deadlocks the server
   link: https://github.com/nats-io/nats-server/pull/5912
   releases: [v2.10.11..v2.10.23]
   estimated: true
@@ -962,7 +966,7 @@ bugs:
   needs: [replicas]
 
 - id: 5957
-  what: a killed leader keeps an entry that no quorum had
+  what: a killed leader keeps a Raft entry that never reached a quorum
   loses: true
   link: https://github.com/nats-io/nats-server/pull/5957
   releases: [v2.9.0..v2.10.23]
@@ -1040,7 +1044,7 @@ bugs:
   needs: [replicas, consumers]
 
 - id: 6140
-  what: each replica removes acknowledged messages by itself, so they diverge
+  what: each replica removes acknowledged messages independently, so the replicas diverge
   link: https://github.com/nats-io/nats-server/pull/6140
   releases: [v2.9.0..v2.11.0]
   estimated: true
@@ -1048,7 +1052,7 @@ bugs:
   needs: [replicas, acked]
 
 - id: 6213
-  what: a catch-up deletes messages beyond the range that was asked for
+  what: a catch-up deletes messages beyond the requested range
   loses: true
   link: https://github.com/nats-io/nats-server/pull/6213
   releases: [v2.10.16..v2.10.23]
@@ -1097,7 +1101,7 @@ bugs:
   needs: [replicas, consumers]
 
 - id: 6415
-  what: a publish that an election dropped counts as a duplicate when it is repeated
+  what: a retry of a publish that was dropped in an election counts as a duplicate
   loses: true
   link: https://github.com/nats-io/nats-server/pull/6415
   releases: [v2.9.0..v2.11.0]
@@ -1106,7 +1110,7 @@ bugs:
   needs: [replicas]
 
 - id: 6456
-  what: replicas skip the entries that come together with the removal of a peer
+  what: replicas skip the Raft entries that arrive together with a peer removal
   loses: true
   link: https://github.com/nats-io/nats-server/pull/6456
   releases: [v2.9.0..v2.10.26]
@@ -1140,7 +1144,7 @@ bugs:
   needs: [replicas, consumers]
 
 - id: 6485
-  what: a new leader answers before it has applied its log
+  what: a new leader answers requests before it has applied its log
   link: https://github.com/nats-io/nats-server/pull/6485
   releases: [v2.9.0..v2.11.0]
   estimated: true
@@ -1148,7 +1152,7 @@ bugs:
   needs: [replicas]
 
 - id: 6498
-  what: streams take no messages after the imports or exports of a JWT changed
+  what: streams accept no messages after a JWT's imports or exports changed
   link: https://github.com/nats-io/nats-server/pull/6498
   releases: [v2.9.0..v2.10.26]
   estimated: true
@@ -1156,7 +1160,7 @@ bugs:
   needs: [jetstream, operator]
 
 - id: 6507
-  what: a consumer that was created again while a server was down is dead there
+  what: a consumer that was recreated while a server was down does not run on that server
   link: https://github.com/nats-io/nats-server/pull/6507
   releases: [v2.9.0..v2.10.26]
   estimated: true
@@ -1172,7 +1176,7 @@ bugs:
   needs: [acked]
 
 - id: 6566
-  what: messages without an ack are not redelivered after the leader changed
+  what: unacknowledged messages are not redelivered after the leader changed
   link: https://github.com/nats-io/nats-server/pull/6566
   releases: [v2.9.0..v2.11.0]
   estimated: true
@@ -1189,7 +1193,7 @@ bugs:
   needs: [interest, max-deliver]
 
 - id: 6587
-  what: an ack of all earlier messages does not remove them
+  what: an ack with ack policy all does not remove the earlier messages
   link: https://github.com/nats-io/nats-server/pull/6587
   releases: [v2.9.0..v2.10.28]
   estimated: true
@@ -1213,7 +1217,7 @@ bugs:
   needs: [imports]
 
 - id: 6685
-  what: purged messages are back after a start without a valid index.db
+  what: purged messages reappear after a start without a valid index.db
   link: https://github.com/nats-io/nats-server/pull/6685
   releases: [v2.10.5..v2.10.28, v2.11.0..v2.11.2]
   estimated: true
@@ -1221,7 +1225,7 @@ bugs:
   needs: [file]
 
 - id: 6717
-  what: a publish that was refused for its TTL makes the next with its ID a duplicate
+  what: a publish that was rejected for its TTL makes the next publish with that message ID a duplicate
   loses: true
   link: https://github.com/nats-io/nats-server/pull/6717
   releases: [v2.11.0..v2.11.2]
@@ -1276,7 +1280,7 @@ bugs:
   needs: [ttl]
 
 - id: 6792
-  what: messages are delivered before a quorum knows, and their acks can be lost
+  what: messages are delivered before a quorum has recorded the delivery, and their acks can be lost
   link: https://github.com/nats-io/nats-server/pull/6792
   releases: [v2.9.0..v2.11.2]
   estimated: true
@@ -1284,7 +1288,7 @@ bugs:
   needs: [replicas, consumers]
 
 - id: 6796
-  what: a failed catch-up of a stream deletes the state of its consumers there
+  what: a stream's failed catch-up deletes the state of its consumers on that server
   loses: true
   link: https://github.com/nats-io/nats-server/pull/6796
   releases: [v2.9.0..v2.11.2]
@@ -1293,7 +1297,7 @@ bugs:
   needs: [replicas, consumers]
 
 - id: 6817
-  what: streams take no messages after their expired account was renewed
+  what: streams accept no messages after their expired account was renewed
   link: https://github.com/nats-io/nats-server/pull/6817
   releases: [v2.9.0..v2.10.28, v2.11.0..v2.11.2]
   estimated: true
@@ -1327,7 +1331,7 @@ bugs:
   needs: [file, workqueue]
 
 - id: 6899
-  what: a direct get of many subjects deadlocks with a write
+  what: a multi-subject direct get deadlocks with a write
   link: https://github.com/nats-io/nats-server/pull/6899
   releases: [v2.11.2..v2.11.4]
   estimated: true
@@ -1335,7 +1339,7 @@ bugs:
   needs: [direct]
 
 - id: 6943
-  what: a replica takes a partial catch-up from an old leader for complete, and diverges
+  what: a replica treats a partial catch-up from an old leader as complete, and diverges
   loses: true
   link: https://github.com/nats-io/nats-server/pull/6943
   releases: [v2.9.0..v2.11.5]
@@ -1344,7 +1348,7 @@ bugs:
   needs: [replicas]
 
 - id: 7005
-  what: a consumer of the last message of each subject misses messages and acks
+  what: a last_per_subject consumer misses messages and acks
   loses: true
   link: https://github.com/nats-io/nats-server/pull/7005
   releases: [v2.10.4..v2.11.5]
@@ -1379,7 +1383,7 @@ bugs:
   needs: [replicas]
 
 - id: 7040
-  what: a replica with an unfinished catch-up can lead, and messages are lost
+  what: a replica with an unfinished catch-up can become leader, and messages are lost
   loses: true
   link: https://github.com/nats-io/nats-server/pull/7040
   releases: [v2.9.0..v2.11.7]
@@ -1424,7 +1428,7 @@ bugs:
   needs: [file]
 
 - id: 7123
-  what: a removed block still counts after a kill
+  what: a removed block is still counted after a kill
   link: https://github.com/nats-io/nats-server/pull/7123
   releases: [v2.10.6..v2.11.7]
   estimated: true
@@ -1440,7 +1444,7 @@ bugs:
   needs: [cluster, consumers]
 
 - id: 7209
-  what: late entries of an old leader reset the log of a follower that catches up
+  what: late entries from an old leader reset the log of a follower that is catching up
   loses: true
   link: https://github.com/nats-io/nats-server/pull/7209
   releases: [v2.11.5..v2.11.9]
@@ -1449,7 +1453,7 @@ bugs:
   needs: [replicas]
 
 - id: 7258
-  what: streams stop taking messages when their account is at its limit of connections
+  what: streams stop accepting messages when their account is at its connection limit
   link: https://github.com/nats-io/nats-server/pull/7258
   releases: [v2.9.0..v2.11.9]
   estimated: true
@@ -1475,7 +1479,7 @@ bugs:
   needs: [cluster, consumers]
 
 - id: 7384
-  what: tombstones are lost, so deleted messages come back or sequences fall back
+  what: tombstones are lost, so deleted messages reappear or sequences decrease
   link: https://github.com/nats-io/nats-server/pull/7384
   releases: [v2.10.5..v2.11.11, v2.12.0..v2.12.1]
   estimated: true
@@ -1492,7 +1496,7 @@ bugs:
   needs: [replicas]
 
 - id: 7424
-  what: a server that catches up drops what the others have committed
+  what: a server that is catching up drops entries that the other servers have committed
   loses: true
   link: https://github.com/nats-io/nats-server/pull/7424
   releases: [v2.11.9..v2.11.11, v2.12.0..v2.12.1]
@@ -1500,7 +1504,7 @@ bugs:
   needs: [replicas]
 
 - id: 7440
-  what: replicas diverge when a consumer is created or edited
+  what: replicas diverge when a consumer is created or updated
   loses: true
   link: https://github.com/nats-io/nats-server/pull/7440
   releases: [v2.11.0..v2.11.11, v2.12.0..v2.12.2]
@@ -1516,7 +1520,7 @@ bugs:
   needs: [direct]
 
 - id: 7510
-  what: a stream that was created again runs in its old Raft group after a restart
+  what: a recreated stream runs in its old Raft group after a restart
   link: https://github.com/nats-io/nats-server/pull/7510
   releases: [v2.10.23..v2.11.11, v2.12.0..v2.12.2]
   estimated: true
@@ -1524,7 +1528,7 @@ bugs:
   needs: [replicas]
 
 - id: 7607
-  what: replicas disagree on which message a full subject refuses
+  what: replicas disagree on which message to reject when a subject is full
   loses: true
   link: https://github.com/nats-io/nats-server/pull/7607
   releases: [v2.10.0..v2.12.3]
@@ -1569,7 +1573,7 @@ bugs:
   needs: [file]
 
 - id: 7643
-  what: a subscription with QoS 2 gets nothing after it was resumed
+  what: a QoS 2 subscription receives nothing after it was resumed
   link: https://github.com/nats-io/nats-server/pull/7643
   releases: [v2.10.5..v2.11.12, v2.12.0..v2.12.3]
   estimated: true
@@ -1586,7 +1590,7 @@ bugs:
   needs: [replicas, file]
 
 - id: 7658
-  what: an unreplicated stream miscounts its last sequence after it met a limit
+  what: an unreplicated stream miscounts its last sequence after it reached a limit
   link: https://github.com/nats-io/nats-server/pull/7658
   releases: [v2.9.0..v2.11.12, v2.12.0..v2.12.4]
   estimated: true
@@ -1611,7 +1615,7 @@ bugs:
   needs: [file]
 
 - id: 7678
-  what: a kill and then a clean restart replace a stream's key, and it does not load
+  what: a kill followed by a clean restart replaces a stream's encryption key, and the stream does not load
   loses: true
   link: https://github.com/nats-io/nats-server/pull/7678
   releases: [v2.10.0..v2.11.12, v2.12.0..v2.12.4]
@@ -1637,7 +1641,7 @@ bugs:
   needs: [replicas, consumers]
 
 - id: 7704
-  what: a stream takes no publish after its only block was truncated
+  what: a stream accepts no publishes after its only block was truncated
   link: https://github.com/nats-io/nats-server/pull/7704
   releases: [v2.9.0..v2.11.12, v2.12.0..v2.12.4]
   estimated: true
@@ -1696,7 +1700,7 @@ bugs:
   needs: [workqueue, max-deliver]
 
 - id: 7850
-  what: a restarted server can take itself for the whole group, and be a second leader
+  what: a restarted server can consider itself the whole Raft group, and become a second leader
   loses: true
   link: https://github.com/nats-io/nats-server/pull/7850
   releases: [v2.9.0..v2.12.5]
@@ -1722,7 +1726,7 @@ bugs:
   needs: [cluster, consumers]
 
 - id: 7929
-  what: a mirror stalls for good if it is set up twice in quick succession
+  what: a mirror stalls permanently if it is set up twice in quick succession
   link: https://github.com/nats-io/nats-server/pull/7929
   releases: [v2.9.0..v2.12.6]
   estimated: true
@@ -1730,7 +1734,7 @@ bugs:
   needs: [mirror]
 
 - id: 7939
-  what: in a cluster, a stream that was edited loses its consumers at a restart
+  what: in a cluster, a stream that was updated loses its consumers at a restart
   loses: true
   link: https://github.com/nats-io/nats-server/pull/7939
   releases: [v2.12.5..v2.12.6]
@@ -1745,7 +1749,7 @@ bugs:
   needs: [replicas]
 
 - id: 7955
-  what: a new leader commits entries of earlier terms too soon, and they can be lost
+  what: a new leader commits entries from earlier terms too soon, and they can be lost
   loses: true
   link: https://github.com/nats-io/nats-server/pull/7955
   releases: [v2.9.0..v2.12.6]
@@ -1834,7 +1838,7 @@ bugs:
   needs: [max-deliver]
 
 - id: 8166
-  what: a change of the cipher corrupts blocks
+  what: changing the cipher corrupts blocks
   loses: true
   link: https://github.com/nats-io/nats-server/pull/8166
   releases: [v2.12.0..v2.12.9, v2.14.0..v2.14.1]
@@ -1843,7 +1847,7 @@ bugs:
   needs: [file, encryption]
 
 - id: 8187
-  what: the subject of a removed message is garbled before its consumers hear of it
+  what: a removed message's subject is garbled before its consumers are notified
   link: https://github.com/nats-io/nats-server/pull/8187
   releases: [v2.11.7..v2.12.9, v2.14.0..v2.14.1]
   estimated: true
@@ -1860,7 +1864,7 @@ bugs:
   needs: [cluster, consumers]
 
 - id: 8199
-  what: a passing error of JetStream deletes the server's meta log
+  what: a transient JetStream error deletes the server's meta log
   loses: true
   link: https://github.com/nats-io/nats-server/pull/8199
   releases: [v2.9.0..v2.12.9, v2.14.0..v2.14.1]
@@ -1976,7 +1980,7 @@ bugs:
   needs: [jetstream, cluster]
 
 - id: 8358
-  what: messages of one burst get the same packet identifier
+  what: MQTT messages in one burst get the same packet identifier
   link: https://github.com/nats-io/nats-server/pull/8358
   releases: [v2.10.0..v2.12.14, v2.14.0..v2.14.4]
   estimated: true
@@ -1984,7 +1988,7 @@ bugs:
   needs: [mqtt]
 
 - id: 8366
-  what: the key of a block is not synced, so a power failure makes it unreadable
+  what: a block's encryption key is not synced, so a power failure makes the block unreadable
   loses: true
   link: https://github.com/nats-io/nats-server/pull/8366
   releases: [v2.10.0..v2.12.14, v2.14.0..v2.14.4]
@@ -1993,7 +1997,7 @@ bugs:
   needs: [file, encryption]
 
 - id: 8370
-  what: a leader that is elected again proposes entries of its earlier term
+  what: a re-elected leader proposes entries from its earlier term
   link: https://github.com/nats-io/nats-server/pull/8370
   releases: [v2.10.16..v2.14.4]
   estimated: true
@@ -2001,7 +2005,7 @@ bugs:
   needs: [replicas]
 
 - id: 8378
-  what: a removal that races with the limit of a subject fails the stream's writes
+  what: a removal that races with the per-subject limit makes the stream's writes fail
   link: https://github.com/nats-io/nats-server/pull/8378
   releases: [v2.14.0..v2.14.4]
   severity: warning
@@ -2025,7 +2029,7 @@ bugs:
   needs: [replicas, file]
 
 - id: 8413
-  what: a stream that was created again while a replica was down keeps old messages there
+  what: a stream that was recreated while a replica was down keeps old messages on that replica
   link: https://github.com/nats-io/nats-server/pull/8413
   releases: [v2.10.26..v2.12.14, v2.14.0..v2.14.4]
   estimated: true
@@ -2040,7 +2044,7 @@ bugs:
   severity: critical
 
 - id: 8454
-  what: a route is not opened again after it broke
+  what: a broken route is not reconnected
   link: https://github.com/nats-io/nats-server/pull/8454
   releases: [v2.10.4..v2.12.15, v2.14.0..v2.14.5]
   estimated: true
@@ -2065,7 +2069,7 @@ bugs:
   needs: [replicas, flow-control]
 
 - id: 8491
-  what: a refused request to create a consumer destroys the state of the one with that name
+  what: a rejected request to create a consumer destroys the state of the existing consumer with that name
   loses: true
   link: https://github.com/nats-io/nats-server/pull/8491
   releases: [v2.9.0..v2.14.6]
@@ -2076,7 +2080,7 @@ bugs:
 # Fixes that are known from the tests that a release adds.
 
 - id: header-collision
-  what: a block whose first record looks like a header of compression is unreadable
+  what: a block whose first record looks like a compression header is unreadable
   loses: true
   link: https://github.com/nats-io/nats-server/releases/tag/v2.15.0
   releases: [v2.14.0..v2.14.7]
@@ -2086,7 +2090,7 @@ bugs:
   test: TestFileStoreCompressionHeaderCollision
 
 - id: purge-skips
-  what: a purge or roll-up of one subject makes a consumer skip its other subjects
+  what: a purge or rollup of one subject makes a consumer skip its other subjects
   loses: true
   link: https://github.com/nats-io/nats-server/releases/tag/v2.15.0
   releases: [v2.14.0..v2.14.7]
@@ -2134,7 +2138,7 @@ bugs:
   test: TestFileStoreCompactSync
 
 - id: mqtt-reload
-  what: a reload of the configuration stops deliveries with QoS 1
+  what: a configuration reload stops MQTT deliveries with QoS 1
   link: https://github.com/nats-io/nats-server/releases/tag/v2.15.1
   releases: [v2.14.0..v2.14.8, v2.15.0..v2.15.1]
   estimated: true
@@ -2163,7 +2167,7 @@ bugs:
   test: TestJetStreamClusterRaisedLimitSurvivesHardKill
 
 - id: restore-deletes
-  what: a failed restore deletes the stream that a second restore has made
+  what: a failed restore deletes the stream that a second restore has created
   loses: true
   link: https://github.com/nats-io/nats-server/releases/tag/v2.15.1
   releases: [v2.15.0..v2.15.1]
@@ -2173,7 +2177,7 @@ bugs:
   test: TestJetStreamClusterRestoreFailureDoesNotDeleteReplacement
 
 - id: scale-up-kill
-  what: new replicas lack messages if the only old one is killed while it is scaled
+  what: new replicas lack messages if the only old replica is killed during a scale-up
   loses: true
   link: https://github.com/nats-io/nats-server/releases/tag/v2.15.1
   releases: [v2.15.0..v2.15.1]
@@ -2183,7 +2187,7 @@ bugs:
   test: TestJetStreamClusterScaleUpFromOneSnapshotsStoreAfterRestart
 
 - id: callout-types
-  what: the types of connection that an auth callout allows are not enforced
+  what: the connection types that an auth callout allows are not enforced
   link: https://github.com/nats-io/nats-server/releases/tag/v2.15.2
   releases: [v2.10.0..v2.14.9, v2.15.0..v2.15.2]
   estimated: true
@@ -2192,7 +2196,7 @@ bugs:
   test: TestAuthCalloutAllowedConnectionTypes
 
 - id: scale-up-write
-  what: a write that races with scaling up from one replica misses the new ones
+  what: a write that races with a scale-up from one replica does not reach the new replicas
   loses: true
   link: https://github.com/nats-io/nats-server/releases/tag/v2.15.3
   releases: [v2.15.0..v2.15.3]
@@ -2211,7 +2215,7 @@ bugs:
   test: TestJetStreamInterestCheckZeroCheckFloorDoesNotPurge
 
 - id: reply-subject
-  what: a user can delete streams without permission, by the reply subject of a request
+  what: a user can delete streams without permission through the reply subject of a request
   link: https://github.com/nats-io/nats-server/releases/tag/v2.15.3
   releases: [v2.2.0..v2.14.10, v2.15.0..v2.15.3]
   estimated: true
@@ -2229,7 +2233,7 @@ bugs:
   test: TestJetStreamConsumerPauseResumeDelivers
 
 - id: rate-limit
-  what: a consumer with a rate limit stalls at a message of nearly the largest size
+  what: a consumer with a rate limit stalls at a message of nearly the maximum size
   link: https://github.com/nats-io/nats-server/releases/tag/v2.15.3
   releases: [v2.14.0..v2.14.10, v2.15.0..v2.15.3]
   estimated: true
@@ -2267,7 +2271,7 @@ bugs:
   test: TestFileStoreMessageScheduleRecoveredAfterFire
 
 - id: batch-account-limit
-  what: a part of an atomic batch is stored when the account reaches its limit
+  what: only part of an atomic batch is stored when the account reaches its limit
   loses: true
   link: https://github.com/nats-io/nats-server/releases/tag/v2.15.4
   releases: [v2.14.0..v2.14.11, v2.15.0..v2.15.4]
@@ -2286,7 +2290,7 @@ bugs:
   test: TestClientSubscribeWildcardNotCoveredByAllow
 
 - id: ack-all-removed
-  what: with the ack policy all, the removal of a delivered message acknowledges all before it
+  what: with ack policy all, removing a delivered message acknowledges all earlier messages
   loses: true
   link: https://github.com/nats-io/nats-server/releases/tag/v2.15.4
   releases: [v2.14.0..v2.14.11, v2.15.0..v2.15.4]
@@ -2298,30 +2302,30 @@ bugs:
 # Findings of exploration, with the releases on which they were seen.
 
 - id: update-crash
-  what: a stream is unknown after a crash between the writes of meta.inf and meta.sum
+  what: a stream is missing after a crash between the writes of meta.inf and meta.sum
   loses: true
   link: scenarios/regress/testdata/scripts/update-crash.json
   releases: [v2.15.3..v2.15.4]
 
 - id: create-crash
-  what: /healthz keeps failing after a crash before a new stream has its meta.sum
+  what: /healthz keeps failing after a crash before a new stream's meta.sum was written
   link: scenarios/regress/testdata/scripts/create-crash.json
   releases: [v2.15.3..]
 
 - id: consumer-vanishes
-  what: a consumer that is created again after a crash before its meta.sum is gone at the next start
+  what: a consumer that is recreated after a crash before its meta.sum was written is lost at the next restart
   loses: true
   link: scenarios/regress/testdata/scripts/consumer-vanishes.json
   releases: [v2.15.3..v2.15.4]
 
 - id: purged-return
-  what: messages that a limit or a purge removed are back after a crash while index.db is written
+  what: messages removed by a limit or a purge reappear after a crash while index.db is being written
   loses: true
   link: scenarios/regress/testdata/purged-return.json
   releases: [v2.15.3..]
 
 - id: ack-disk-full
-  what: an unreplicated consumer confirms acks while the disk is full, and forgets them at the next start
+  what: an unreplicated consumer confirms acks while the disk is full, and forgets them at the next restart
   link: scenarios/regress/testdata/ack-disk-full.json
   releases: [v2.15.3..]
 
@@ -2336,7 +2340,7 @@ bugs:
   releases: [v2.15.3..]
 
 - id: member-refused
-  what: the first meta leader crashes while it adds a node, and then refuses that node for five minutes
+  what: if the first meta leader crashes while adding a node, it rejects that node for five minutes
   link: scenarios/regress/testdata/member-refused.json
   releases: [v2.15.3..]
 
@@ -2347,75 +2351,75 @@ bugs:
   releases: [v2.15.3..]
 
 - id: filter-not-unique
-  what: "a refused consumer of a work queue keeps its assignment: it comes back, or its nodes stay unhealthy"
+  what: a rejected work queue consumer keeps its assignment, so it reappears or its nodes stay unhealthy
   link: scenarios/regress/testdata/scripts/filter-not-unique.json
   releases: [v2.15.3..v2.15.4]
 
 - id: condition-disk-full
-  what: a leader whose last write has failed lets a client create a key that exists
+  what: a leader whose last write failed lets a client create a key that already exists
   loses: true
   link: scenarios/regress/testdata/generated/condition-disk-full.json
   releases: [v2.15.3..]
 
 - id: kill-unsynced
-  what: a node that was killed before a sync acknowledges that Raft entry, and a power failure then takes it
+  what: a node that was killed before an fsync acknowledges the unsynced Raft entry, and a power failure then loses it
   loses: true
-  link: scenarios/regress/FINDINGS.md#findings-of-the-generator
+  link: docs/known-bugs.md#kill-unsynced
   releases: [v2.15.3..]
 
 - id: chunks-reordered
-  what: nats.go repeats the refused chunks of an object late and with other bytes, so that no read of it succeeds
+  what: nats.go retries an object's rejected chunks late and with different bytes, so the object is unreadable
   loses: true
-  link: sut/membershipd/CALLS.md#objects
+  link: docs/known-bugs.md#chunks-reordered
   releases: [v2.15.3..]
 
 - id: fsync-ignored
-  what: the server ignores a failed fsync, and a power failure then takes acknowledged messages
+  what: the server ignores a failed fsync, and a power failure then loses acknowledged messages
   loses: true
   link: scenarios/regress/testdata/fsync-ignored.json
   releases: [v2.12.15..v2.14.0]
 
 - id: ack-zero
-  what: a repeated publish is acknowledged at sequence 0 while the first one is not stored
+  what: a retried publish is acknowledged with sequence 0 while the first attempt is not yet stored
   loses: true
   link: scenarios/regress/testdata/ack-zero.json
   releases: [v2.10.22..v2.10.23]
 
 - id: deleted-return
-  what: a stream that is created again while a replica is down has messages of the deleted one
+  what: a stream that is recreated while a replica is down contains messages of the deleted stream
   link: scenarios/regress/testdata/deleted-return.json
   releases: [v2.10.22..v2.10.23]
 
 - id: limit-change
-  what: a replica applies its Raft log with the limits of now, not with those at the time of each entry
+  what: a replica replays its Raft log with the current limits instead of the limits at the time of each entry
   loses: true
   link: scenarios/regress/testdata/scripts/limit-change.json
   releases: [v2.15.3..]
 
 - id: transform-change
-  what: a replica applies its Raft log with the subject transform of now, and changes the subjects of messages
+  what: a replica replays its Raft log with the current subject transform, which changes message subjects
   loses: true
   link: scenarios/regress/testdata/scripts/transform-change.json
   releases: [v2.15.3..]
 
 - id: delete-ahead
-  what: a refused deletion of a future sequence removes that message when a replica replays its Raft log
+  what: a rejected deletion of a future sequence removes that message when a replica replays its Raft log
   loses: true
   link: scenarios/regress/testdata/scripts/delete-ahead.json
   releases: [v2.15.3..]
 
 - id: expired-replayed
-  what: a replica stores expired messages again from its Raft log, and keeps them for another max_age
+  what: a replica restores expired messages from its Raft log, and keeps them for another max_age
   link: scenarios/regress/testdata/scripts/expired-replayed.json
   releases: [v2.15.3..]
 
 - id: purge-keep
-  what: a replica that replays its Raft log skips a purge with keep, and keeps those messages
+  what: a replica that replays its Raft log skips a purge with keep, so the purged messages reappear
   link: scenarios/regress/testdata/scripts/purge-keep.json
   releases: [v2.15.3..]
 
 - id: interest-race
-  what: each replica of an interest stream decides by its consumers of the moment whether it stores a message
+  what: each replica of an interest stream checks interest against its own current consumers, so replicas can diverge
   loses: true
   link: scenarios/regress/testdata/scripts/interest-race.json
   releases: [v2.15.3..]
@@ -2427,61 +2431,61 @@ bugs:
   releases: [v2.15.3..]
 
 - id: limit-forgotten
-  what: a limit writes no tombstones, so its messages are back after a crash if there is room for them
+  what: limits write no tombstones, so evicted messages reappear after a crash if the stream has room
   link: scenarios/regress/testdata/scripts/limit-forgotten.json
   releases: [v2.15.3..]
 
 - id: listed-unacked
-  what: after an election, last_per_subject awaits no ack for the last of its first messages, and never sends it again
+  what: after an election, a last_per_subject consumer never redelivers the last of its initial messages
   loses: true
   link: scenarios/regress/testdata/scripts/listed-unacked.json
   releases: [v2.15.3..]
 
 - id: tombstone-dropped
-  what: a periodic sync drops the tombstone of a block's first message, which is back after a crash
+  what: a periodic sync drops the tombstone of a block's first message, which reappears after a crash
   link: scenarios/regress/testdata/scripts/tombstone-dropped.json
   releases: [v2.15.3..]
 
 - id: ttl-evicts
-  what: a replica stores expired messages again from its Raft log, and they push others out of a full subject
+  what: a replica restores expired messages from its Raft log, and they evict live messages from a full subject
   loses: true
   link: scenarios/regress/testdata/scripts/ttl-evicts.json
   releases: [v2.15.3..]
 
 - id: batch-evicts
-  what: with max_msgs or max_bytes, an atomic batch passes discard_new_per_subject, and evicts stored messages
+  what: with max_msgs or max_bytes, an atomic batch bypasses discard_new_per_subject and evicts stored messages
   loses: true
   link: scenarios/regress/testdata/scripts/batch-evicts.json
   releases: [v2.15.3..]
 
 - id: paced-redelivery
-  what: a consumer with the replay policy original redelivers a message that was acknowledged while it held it back
+  what: a consumer with replay policy original redelivers a message that was acknowledged while its redelivery was delayed
   link: scenarios/regress/testdata/scripts/paced-redelivery.json
   releases: [v2.15.3..]
 
 - id: sealed-purge
-  what: a replica replays its Raft log after a seal, refuses an earlier purge, and has those messages again
+  what: a replica that replays its Raft log after a seal rejects an earlier purge, so the purged messages reappear
   link: scenarios/regress/testdata/scripts/sealed-purge.json
   releases: [v2.15.3..]
 
 - id: purged-counted
-  what: a purge up to an erased message leaves a stream that counts purged messages again
+  what: after a purge up to an erased message, the stream counts the purged messages again
   link: scenarios/regress/testdata/scripts/purged-counted.json
   releases: [v2.15.3..v2.15.4]
 
 - id: rollup-crash
-  what: a single replica that crashes within a roll-up keeps the messages that it replaces
+  what: an unreplicated stream that crashes during a rollup keeps the messages that the rollup replaces
   link: scenarios/regress/testdata/scripts/rollup-crash.json
   releases: [v2.15.3..]
 
 - id: never-expires
-  what: a server that starts applies max_age to messages with the TTL never
+  what: at startup, the server applies max_age to messages whose TTL is never
   loses: true
   link: scenarios/regress/testdata/scripts/never-expires.json
   releases: [v2.15.3..]
 
 - id: schedule-crash
-  what: a single replica fires a schedule again if it crashes before it has removed the schedule
+  what: an unreplicated stream fires a schedule again if it crashes before removing the schedule
   link: scenarios/regress/testdata/generated/schedule-crash.json
   releases: [v2.15.3..]
 
@@ -2492,23 +2496,23 @@ bugs:
   releases: [v2.15.3..]
 
 - id: mirror-start
-  what: only the leader of an empty mirror moves its first sequence, and the next gap stops the followers
+  what: only the leader of an empty mirror advances its first sequence, so the followers stop at the next gap
   link: scenarios/regress/testdata/scripts/mirror-start.json
   releases: [v2.15.3..]
 
 - id: mirror-unlimited
-  what: a replicated mirror that discards new messages ignores its limits
+  what: a replicated mirror with discard policy new ignores its limits
   link: scenarios/regress/testdata/scripts/mirror-unlimited.json
   releases: [v2.15.3..]
 
 - id: mirror-shifted
-  what: after a mirror with one replica has refused a message at its limit, it stores later ones at lower sequences
+  what: an unreplicated mirror that has rejected a message at its limit stores later messages at lower sequences
   loses: true
   link: scenarios/regress/testdata/scripts/mirror-shifted.json
   releases: [v2.15.3..]
 
 - id: emptied-store
-  what: a power failure takes the last sequence of an emptied stream; a majority of such replicas elects no leader
+  what: a power failure loses an emptied stream's last sequence; a majority of such replicas cannot elect a leader
   loses: true
   link: scenarios/regress/testdata/generated/emptied-store.json
   releases: [v2.15.3..]
@@ -2516,11 +2520,11 @@ bugs:
 - id: power-hole
   what: a power failure leaves unwritten pages inside a block, and the replica does not refill them from its log
   loses: true
-  link: scenarios/regress/FINDINGS.md#findings-of-the-generator
+  link: docs/known-bugs.md#power-hole
   releases: [v2.15.3..]
 
 - id: memory-leaderless
-  what: a stream in memory elects no leader if its leader restarts while a replica catches up
+  what: a memory stream cannot elect a leader if its leader restarts while a replica is catching up
   link: scenarios/regress/testdata/generated/memory-leaderless.json
   releases: [v2.15.3..]
 
@@ -2534,18 +2538,18 @@ bugs:
   needs: [replicas, compression, sync-always]
 
 - id: sealed-invalid
-  what: "a sealed stream with schedules or delete markers does not start again: its configuration is invalid"
+  what: a sealed stream with schedules or delete markers cannot restart, because its configuration is invalid
   link: scenarios/regress/testdata/scripts/sealed-invalid.json
   releases: [v2.15.3..]
 
 - id: batch-at-limit
-  what: a single replica stores only a part of an atomic batch when the server's storage limit is reached
+  what: an unreplicated stream stores only part of an atomic batch when the server reaches its storage limit
   loses: true
   link: scenarios/regress/testdata/scripts/batch-at-limit.json
   releases: [v2.15.3..]
 
 - id: async-metadata
-  what: "persist_mode async syncs neither keys nor metadata: after a power failure the stream fails, or its server"
+  what: persist_mode async syncs neither keys nor metadata, so the stream or its server fails after a power failure
   loses: true
   link: scenarios/regress/testdata/generated/async-metadata.json
   releases: [v2.15.3..]
@@ -2561,17 +2565,17 @@ bugs:
   releases: [v2.15.3..]
 
 - id: filter-ignored
-  what: last_per_subject ignores a filter that covers the stream's subjects, although the stream holds others
+  what: last_per_subject ignores a filter that covers the stream's configured subjects, although messages with other subjects remain
   link: scenarios/regress/testdata/scripts/filter-ignored.json
   releases: [v2.15.3..]
 
 - id: last-deleted
-  what: the deliver policy last begins at the first message if the last block of its filter has lost all matches
-  link: scenarios/regress/FINDINGS.md#findings-of-the-generator
+  what: deliver policy last starts at the first message if all matches were removed from the filter's last block
+  link: docs/known-bugs.md#last-deleted
   releases: [v2.15.3..]
 
 - id: queue-refiltered
-  what: a cluster accepts an edit that makes the filters of two consumers of a work queue overlap
+  what: a cluster accepts an update that makes the filters of two work queue consumers overlap
   link: scenarios/regress/testdata/scripts/queue-refiltered.json
   releases: [v2.15.3..v2.15.4]
 
@@ -2581,61 +2585,61 @@ bugs:
   releases: [v2.15.3..]
 
 - id: pending-refiltered
-  what: after an edit has removed a consumer's filter, num_pending stands still, and an interest stream drops its messages
+  what: after an update removes a consumer's filter, num_pending stops changing and an interest stream drops the consumer's messages
   loses: true
   link: scenarios/regress/testdata/scripts/pending-refiltered.json
   releases: [v2.15.3..]
 
 - id: queue-bounce
-  what: a node whose queue subscriber has just left routes the message back, so it comes late or twice
-  link: scenarios/regress/FINDINGS.md#findings-of-the-generator
+  what: a node whose queue subscriber has just left routes the message back, so it arrives late or twice
+  link: docs/known-bugs.md#queue-bounce
   releases: [v2.15.3..]
 
 - id: paced-skip
-  what: a consumer with the replay policy original skips the message that it holds back when its leader changes
+  what: a consumer with replay policy original skips the message that it is delaying when its leader changes
   loses: true
   link: scenarios/regress/testdata/generated/paced-skip.json
   releases: [v2.15.3..]
 
 - id: recreated-consumer
-  what: a node that replays the deletion and a new creation of a consumer takes them for an edit, and stays unready
-  link: scenarios/regress/FINDINGS.md#findings-of-the-generator
+  what: a node that replays the deletion and recreation of a consumer treats them as an update, and stays unready
+  link: docs/known-bugs.md#recreated-consumer
   releases: [v2.15.3..]
 
 - id: purge-floor
-  what: a filtered purge moves the ack floor of a consumer past messages of other subjects
+  what: a filtered purge moves a consumer's ack floor past messages with other subjects
   loses: true
   link: scenarios/regress/testdata/scripts/purge-floor.json
   releases: [v2.15.3..v2.15.4]
 
 - id: redelivered-stays
-  what: with the ack policy all, a replica of a consumer goes on counting an acknowledged message as redelivered
-  link: scenarios/regress/FINDINGS.md#findings-of-the-generator
+  what: with ack policy all, a consumer replica keeps counting an acknowledged message as redelivered
+  link: docs/known-bugs.md#redelivered-stays
   releases: [v2.15.3..]
 
 - id: deleted-twice
-  what: after a crash, a stream's info lists and counts some deleted sequences twice
-  link: scenarios/regress/FINDINGS.md#findings-of-the-generator
+  what: after a crash, stream info lists and counts some deleted sequences twice
+  link: docs/known-bugs.md#deleted-twice
   releases: [v2.15.3..]
 
 - id: early-redelivery
-  what: a redelivery leaves before its entry is committed, so the next leader can use its consumer sequence again
-  link: sut/membershipd/CALLS.md#what-remains
+  what: a redelivery is sent before its Raft entry is committed, so the next leader can reuse its consumer sequence
+  link: docs/known-bugs.md#early-redelivery
   releases: [v2.15.3..]
 
 - id: orphan-consumers
-  what: a node that starts keeps a consumer for 30 s that was deleted while it was down
-  link: sut/membershipd/CALLS.md#what-remains
+  what: a restarted node keeps a consumer for 30 s although it was deleted while the node was down
+  link: docs/known-bugs.md#orphan-consumers
   releases: [v2.15.3..]
 
 - id: restore-first-chunk
   what: the first chunk of a restore can get no responders, because the upload subject has not reached the client's node
-  link: sut/membershipd/CALLS.md#what-remains
+  link: docs/known-bugs.md#restore-first-chunk
   releases: [v2.15.3..]
 
 - id: stream-loops
   what: deleting a stream with one replica just after its creation leaks two goroutines
-  link: sut/membershipd/CALLS.md#what-remains
+  link: docs/known-bugs.md#stream-loops
   releases: [v2.15.3..]
 
 # How bugs show in a run: the codes of a failed claim, and for each bug what the run must have beside

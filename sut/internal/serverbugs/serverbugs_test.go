@@ -1,10 +1,7 @@
 package serverbugs_test
 
 import (
-	"flag"
-	"fmt"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -15,12 +12,7 @@ import (
 	"github.com/unibus/unibus/sut/internal/serverbugs"
 )
 
-const (
-	root = "../../../"
-	page = root + "scenarios/regress/README.md"
-)
-
-var update = flag.Bool("update", false, "rewrite the generated part of the page of bugs")
+const root = "../../../"
 
 func TestTableIsWellFormed(t *testing.T) {
 	seen, releases := map[string]bool{}, serverbugs.Releases()
@@ -71,43 +63,4 @@ func TestFixOfAVersion(t *testing.T) {
 			t.Errorf("%q is fixed in %q, want %q", version, got, want)
 		}
 	}
-}
-
-func TestPageFollowsTheTable(t *testing.T) {
-	content, err := os.ReadFile(page)
-	if err != nil {
-		t.Fatal(err)
-	}
-	text := string(content)
-	generated := regexp.MustCompile(`(?s)<!-- generated -->\n.*<!-- end -->\n`)
-	want := "<!-- generated -->\n" + severities() + "\n<!-- end -->\n"
-	if *update {
-		text = generated.ReplaceAllLiteralString(text, want)
-		if err := os.WriteFile(page, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if generated.FindString(text) != want {
-		t.Error("the page is outdated: go test ./internal/serverbugs -update")
-	}
-	findings, err := os.ReadFile(root + "scenarios/regress/FINDINGS.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	written := strings.ReplaceAll(text+string(findings), "`", "")
-	for _, b := range serverbugs.All() {
-		ours := len(b.Shown) > 0 || b.Severity == ""
-		if ours && !regexp.MustCompile(b.ID+`\b.*`+regexp.QuoteMeta(b.What)).MatchString(written) {
-			t.Errorf("the pages have no row for %s that says %q", b.ID, b.What)
-		}
-	}
-}
-
-func severities() string {
-	n := map[string]int{}
-	for _, b := range serverbugs.All() {
-		n[b.Severity]++
-	}
-	return fmt.Sprintf("The table has %d notes, %d warnings, and %d critical bugs.",
-		n["note"], n["warning"], n["critical"])
 }

@@ -2,19 +2,26 @@ package bugs
 
 import (
 	"os"
-	"regexp"
+	"slices"
 	"testing"
+
+	"go.yaml.in/yaml/v3"
 )
 
 func TestAcceptedFailuresAreTracedAndNarrow(t *testing.T) {
-	open, err := os.ReadFile("../../../regress/OPEN.md")
+	source, err := os.ReadFile("../../../regress/testdata/findings.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
+	type finding struct{ Name, Cause string }
+	var findings struct{ Open []finding }
+	if err := yaml.Unmarshal(source, &findings); err != nil {
+		t.Fatal(err)
+	}
 	for _, a := range accepted {
-		traced := regexp.MustCompile(`\| \[` + a.finding + `\].*\| Traced`).Match(open)
+		traced := slices.Contains(findings.Open, finding{Name: a.finding, Cause: "traced"})
 		if !traced || a.reason == "" || len(a.stream) < 2 {
-			t.Errorf("%s needs a traced row in OPEN.md, a reason, and two conditions", a.finding)
+			t.Errorf("%s needs a traced open finding in findings.yaml, a reason, and two conditions", a.finding)
 		}
 	}
 }

@@ -83,54 +83,56 @@ var table = [...]Workaround{
 	SkipAppliedEntries: {
 		Name: "replay-applied", Harm: Loss, Needs: []ID{RecordRemovals},
 		BugIDs: []string{"limit-change", "transform-change", "delete-ahead", "purge-keep", "sealed-purge"},
-		Bug: "After a crash, a replica applies its Raft log again with today's settings, and leaves out a purge " +
-			"with `keep`.",
+		Bug: "After a crash, a replica replays its Raft log with the current configuration, and skips a purge with " +
+			"`keep`.",
 	},
 	ReplayExpiry: {
 		Name: "replay-expiry", Harm: Loss, BugIDs: []string{"expired-replayed", "ttl-evicts"}, Needs: []ID{Probation},
-		Bug: "A replica stores expired messages again from its Raft log, and they evict live ones.",
+		Bug: "A replica restores expired messages from its Raft log, and they evict live messages.",
 	},
 	ConfigUpdateBarrier: {
 		Name: "edit-barrier", Harm: Loss, BugIDs: []string{"limit-change", "interest-race"},
-		Bug: "Each replica applies an edit at another point among the writes.",
+		Bug: "Each replica applies a configuration update at a different point among the writes.",
 	},
 	Probation: {
 		Name: "probation", Harm: Loss,
-		Bug: "A replica that was away expires messages and answers reads before it knows of later edits and " +
-			"writes.",
+		Bug: "A replica that was offline expires messages and answers reads before it has caught up with later " +
+			"configuration updates and writes.",
 	},
 	LiftLimitsOnOpen: {
 		Name: "open-limits", Harm: Loss, BugIDs: []string{"never-expires", "rollup-crash"},
-		Bug: "Opening a store expires messages with `Nats-TTL: never`, applies limits in the wrong order, and leaves " +
-			"an interrupted roll-up unfinished.",
+		Bug: "Opening a store expires messages with `Nats-TTL: never`, applies limits in the wrong order, and " +
+			"leaves an interrupted rollup unfinished.",
 	},
 	KeepUnloggedMessages: {
 		Name: "sent-snapshot", Harm: Loss, BugIDs: []string{"scaled"},
-		Bug: "A crash after a scale-up cuts off messages that no Raft log has.",
+		Bug: "A crash after a scale-up truncates messages that are in no Raft log.",
 	},
 	CompressedBlock: {
 		Name: "compressed-block", Harm: Loss, FixedIn: "2.15.4",
 		BugIDs: []string{"compressed-block", "compressed-append"},
-		Bug:    "After a crash, a compressed block is cut or extended as if it were plain.",
+		Bug:    "After a crash, a compressed block is truncated or appended to as if it were uncompressed.",
 		Kept:   "An older server may have left the last block compressed, with a current index. 2.15.4 appends to it.",
 	},
 	FixMetaChecksum: {
 		Name: "update-crash", Harm: Loss, FixedIn: "2.15.4", BugIDs: []string{"update-crash"},
 		Bug:  "A crash between the writes of `meta.inf` and `meta.sum` hides the stream.",
-		Kept: "An older server may have left the store so. 2.15.4 would then hide a consumer too.",
+		Kept: "An older server may have left the store in this state. 2.15.4 would then also hide a consumer.",
 	},
 	FalseTombstone: {
 		Name: "false-tombstone", Harm: Loss, FixedIn: "2.15.4",
-		Bug:  "A sync can write a tombstone for a stream's last message, which a start after a crash then deletes.",
-		Kept: "An older server may have left the store so.",
+		Bug: "A sync can write a tombstone for a stream's last message. A restart after a crash then deletes that " +
+			"message.",
+		Kept: "An older server may have left the store in this state.",
 	},
 	IndexAhead: {
 		Name: "index-ahead", Harm: Loss,
-		Bug: "After a power failure, a replica takes messages for deleted that its index lists and its blocks lack.",
+		Bug: "After a power failure, a replica treats messages as deleted if they are in its index but not in its " +
+			"blocks.",
 	},
 	SyncAfterCrash: {
 		Name: "kill-unsynced", Harm: Loss, BugIDs: []string{"kill-unsynced", "fsync-restart"},
-		Bug: "After a kill or a failed fsync, records that are only in the page cache count as durable.",
+		Bug: "After a kill or a failed fsync, records that are only in the page cache are treated as durable.",
 	},
 	LogDeleted: {
 		Name: "log-deleted", Harm: Loss, BugIDs: []string{"log-deleted"},
@@ -138,17 +140,17 @@ var table = [...]Workaround{
 	},
 	BadRecord: {
 		Name: "bad-record", Harm: Loss,
-		Bug: "A running server cuts a damaged block off, and so hides the damage.",
+		Bug: "A running server truncates a corrupted block, which hides the corruption.",
 	},
 	UnstartedLog: {
 		Name: "unstarted-log", Harm: Loss, Needs: []ID{FailedAssignment},
-		Bug: "A replica that fails to start loses its Raft log. That hits a consumer whose node restarts during a " +
-			"scale-down.",
+		Bug: "A replica that fails to start loses its Raft log. This affects a consumer whose node restarts during " +
+			"a scale-down.",
 	},
 	RestoreCommit: {
 		Name: "restore-commit", Harm: Loss,
-		Bug: "A restore reports success while one node has the data. A crash leaves a part of the backup, or loses" +
-			" its consumers.",
+		Bug: "A restore reports success while only one node has the data. A crash then leaves a partial stream, or " +
+			"loses its consumers.",
 	},
 	InterestMoved: {
 		Name: "interest-moved", Harm: Loss, BugIDs: []string{"interest-moved"},
@@ -156,21 +158,22 @@ var table = [...]Workaround{
 	},
 	InterestFailedJobs: {
 		Name: "interest-failed-jobs", Harm: Loss,
-		Bug: "An interest stream deletes unacknowledged messages that have used up `max_deliver`.",
+		Bug: "An interest stream deletes unacknowledged messages that have reached `max_deliver`.",
 	},
 	PendingRefiltered: {
 		Name: "pending-refiltered", Harm: Loss, BugIDs: []string{"pending-refiltered"},
-		Bug: "A consumer whose filters are removed notices no new messages, and an interest stream drops them.",
+		Bug: "A consumer whose filters are removed does not notice new messages, and an interest stream drops " +
+			"them.",
 	},
 	AckAllRemoved: {
 		Name: "ack-all-removed", Harm: Loss, FixedIn: "2.15.4", BugIDs: []string{"ack-all-removed", "purge-floor"},
-		Bug:  "With the ack policy `all`, removing a pending message acknowledges all messages before it.",
+		Bug:  "With ack policy `all`, removing a pending message acknowledges all earlier messages.",
 		Kept: "2.15.3 misreads the fix's Raft entry in the same way, as a follower or after a rollback.",
 	},
 	PacedSkip: {
 		Name: "paced-skip", Harm: Loss, BugIDs: []string{"paced-skip"},
-		Bug: "A message that a rate limit or the replay policy `original` delays counts as delivered after a purge" +
-			" or another ack.",
+		Bug: "A message that is delayed by a rate limit or by replay policy `original` counts as delivered after a " +
+			"purge or another ack.",
 	},
 	ConsumerStart: {
 		Name: "consumer-start", Harm: Loss, BugIDs: []string{"listed-unacked"},
@@ -180,29 +183,29 @@ var table = [...]Workaround{
 	SourceSkip: {
 		Name: "source-skip", Harm: Loss,
 		Bug: "A source whose position is unknown starts at the time of the stream's last message, and skips older " +
-			"ones.",
+			"messages.",
 	},
 	TimerOrder: {
 		Name: "timer-order", Harm: Loss,
-		Bug: "A delete marker or a schedule removes a message that a client writes in the same moment.",
+		Bug: "A delete marker or a schedule removes a message that a client writes at the same moment.",
 	},
 	BatchEvicts: {
 		Name: "batch-evicts", Harm: Loss, BugIDs: []string{"batch-evicts"},
-		Bug: "An atomic batch passes `discard_new_per_subject`, and evicts stored messages.",
+		Bug: "An atomic batch bypasses `discard_new_per_subject`, and evicts stored messages.",
 	},
 	BatchAtLimit: {
 		Name: "batch-at-limit", Harm: Loss, BugIDs: []string{"batch-at-limit"},
-		Bug: "A stream with one replica keeps a part of an atomic batch that meets a storage limit.",
+		Bug: "A stream with one replica keeps part of an atomic batch that reaches a storage limit.",
 	},
 	ProtectObjects: {
 		Name: "object-destroyed", Harm: Loss, BugIDs: []string{"chunks-reordered"},
-		Bug: "A `Put` that meets an election, a limit or a lost answer leaves neither the old nor the new object " +
-			"readable.",
+		Bug: "An object `Put` that is interrupted by an election, a limit or a lost reply leaves neither the old " +
+			"nor the new object readable.",
 	},
 	PreferredLeader: {
 		Name: "preferred-leader", Harm: Loss,
-		Bug: "The node chosen to lead a new stream or consumer in memory hears of it late, and wins an election " +
-			"with no data.",
+		Bug: "The preferred leader of a new stream or consumer with memory storage gets its assignment late, and " +
+			"wins an election without any data.",
 	},
 	ClockAge: {
 		Name: "clock-age", Harm: Loss, BugIDs: []string{"clock-age"},
@@ -210,24 +213,25 @@ var table = [...]Workaround{
 	},
 	FailedAssignment: {
 		Name: "failed-assignment", Harm: Outage, BugIDs: []string{"restore-stalled", "restored-peer"},
-		Bug: "A replica that fails to start is never tried again.",
+		Bug: "A replica that fails to start is never retried.",
 	},
 	SealedInvalid: {
 		Name: "sealed-invalid", Harm: Outage, BugIDs: []string{"sealed-invalid"},
-		Bug: "The meta leader accepts a seal or a `max_msg_size` with which a stream cannot start again.",
+		Bug: "The meta leader accepts a seal or a `max_msg_size` that prevents the stream from restarting.",
 	},
 	SourceFilter: {
 		Name: "source-filter", Harm: Outage, FixedIn: "2.15.4",
-		Bug: "The meta leader accepts a source whose filter is not a subject. The stream cannot start again.",
+		Bug: "The meta leader accepts a source whose filter is not a valid subject. The stream then cannot " +
+			"restart.",
 	},
 	QueueRefiltered: {
 		Name: "queue-refiltered", Harm: Outage, FixedIn: "2.15.4",
 		BugIDs: []string{"queue-refiltered", "filter-not-unique"},
-		Bug:    "A cluster lets two consumers of a work queue share subjects.",
+		Bug:    "A cluster lets two consumers of a work queue have overlapping filters.",
 	},
 	DeletedDetails: {
 		Name: "deleted-details", Harm: Outage,
-		Bug: "Listing `deleted_details` of a huge gap exhausts the memory.",
+		Bug: "Requesting `deleted_details` for a stream with a huge gap exhausts the server's memory.",
 	},
 	ExpectedID: {
 		Name: "expected-id", Harm: Outage, BugIDs: []string{"expected-id"},
@@ -235,12 +239,12 @@ var table = [...]Workaround{
 	},
 	MirrorStart: {
 		Name: "mirror-start", Harm: Outage, BugIDs: []string{"mirror-start"},
-		Bug: "A replicated mirror starts in the middle of its origin, or has refused a message before a scale-up. " +
-			"Its followers stop at the next gap.",
+		Bug: "The followers of a mirror stop at the next gap if the mirror started in the middle of its origin, or " +
+			"rejected a message before a scale-up.",
 	},
 	RestoreReceiver: {
 		Name: "restore-receiver", Harm: Outage, Needs: []ID{FailedAssignment},
-		Bug: "The node that receives a restore hangs or panics if another node leads the stream first.",
+		Bug: "The node that receives a restore hangs or panics if another node becomes the stream leader first.",
 	},
 	StrayVoters: {
 		Name: "stray-voters", Harm: Outage, Needs: []ID{FailedAssignment},
@@ -248,8 +252,8 @@ var table = [...]Workaround{
 	},
 	ResetMemoryReplica: {
 		Name: "memory-afresh", Harm: Outage, BugIDs: []string{"memory-leaderless"},
-		Bug: "The last copy of a stream in memory can neither lead nor follow after the other replicas have " +
-			"restarted.",
+		Bug: "The last replica with a memory stream's data can neither lead nor follow after the other replicas " +
+			"have restarted.",
 	},
 	LeaderlessCatchUp: {
 		Name: "leaderless-catch-up", Harm: Outage,
@@ -265,7 +269,7 @@ var table = [...]Workaround{
 	},
 	WriteError: {
 		Name: "write-error", Harm: Outage,
-		Bug: "After a disk error, the server runs on without that stream or Raft group.",
+		Bug: "After a disk error, the server keeps running without the affected stream or Raft group.",
 	},
 	MemberRefused: {
 		Name: "member-refused", Harm: Outage, BugIDs: []string{"member-refused"},
@@ -277,63 +281,64 @@ var table = [...]Workaround{
 	},
 	SubjectLimitLoop: {
 		Name: "subject-spin", Harm: Outage, FixedIn: "2.15.4",
-		Bug: "With `max_msgs_per_subject`, deleting a subject's last message can make the server loop for ever.",
+		Bug: "With `max_msgs_per_subject`, deleting a subject's last message can make the server loop forever.",
 	},
 	WildcardAllowed: {
 		Name: "wildcard-allowed", Harm: Wrong, FixedIn: "2.15.4", BugIDs: []string{"wildcard-allowed"},
-		Bug:    "The right to subscribe to `a.*` also allows `a.>`.",
+		Bug:    "Permission to subscribe to `a.*` also allows `a.>`.",
 		Kept:   "Nodes with an older server enforce the same roles.",
 		Always: "Other nodes would quarantine such a role, and `apply` would refuse it.",
 	},
 	RecordRemovals: {
 		Name: "limit-forgotten", Harm: Wrong, BugIDs: []string{"limit-forgotten", "purged-return"},
-		Bug: "Limits write no tombstones, and neither does a purge or a deletion that empties a block. These " +
-			"messages can return after a crash.",
+		Bug: "Limits write no tombstones, and neither does a purge or a deletion that empties a block. The removed " +
+			"messages can reappear after a crash.",
 	},
 	CompactBlockHeads: {
 		Name: "tombstone-dropped", Harm: Wrong, BugIDs: []string{"tombstone-dropped"},
-		Bug: "A sync drops the tombstone of a block's first message, which returns after a crash.",
+		Bug: "A sync drops the tombstone of a block's first message, which reappears after a crash.",
 	},
 	AdoptEmptiedBlocks: {
 		Name: "block-forgotten", Harm: Wrong, FixedIn: "2.15.4",
-		Bug: "A start forgets an emptied block that holds tombstones, so deleted messages return after a later " +
-			"crash.",
+		Bug: "At startup, the server forgets an emptied block that holds tombstones, so deleted messages reappear " +
+			"after a later crash.",
 		Kept: "An older server may have left an index without that block.",
 	},
 	FinishFullPurge: {
 		Name: "purged-counted", Harm: Wrong, FixedIn: "2.15.4", BugIDs: []string{"purged-counted"},
-		Bug: "After a purge up to a deleted message, purged messages count again.",
+		Bug: "After a purge up to a deleted message, the purged messages are counted again.",
 	},
 	RebuildTTLIndex: {
 		Name: "ttl-forgotten", Harm: Wrong,
-		Bug: "A power failure brings back a message whose TTL had ended, and it never expires again.",
+		Bug: "A power failure brings back a message whose TTL had expired, and the message never expires again.",
 	},
 	SaveSourcePositions: {
 		Name: "source-forgotten", Harm: Wrong,
-		Bug: "After a crash, a stream copies those messages of a source again that it had removed.",
+		Bug: "After a crash, a stream copies messages from a source again although it had already removed them.",
 	},
 	StreamSuperseded: {
 		Name: "stream-superseded", Harm: Wrong,
-		Bug: "With another node's meta log, the files of a deleted stream pass for a new stream of that name.",
+		Bug: "When a node uses another node's meta log, it mistakes a deleted stream's files for a new stream with " +
+			"the same name.",
 	},
 	BlockTimes: {
 		Name: "block-times", Harm: Wrong,
-		Bug: "A read from a start time skips the blocks before one that has no messages left, or ends with an " +
-			"erased one.",
+		Bug: "A read from a start time skips all blocks before a block that is empty or ends with an erased " +
+			"message.",
 	},
 	AckAllStale: {
 		Name: "ack-all-stale", Harm: Wrong,
-		Bug: "With the ack policy `all`, an ack of a message that is no longer pending makes the server ignore " +
+		Bug: "With ack policy `all`, acknowledging a message that is no longer pending makes the server ignore " +
 			"later acks.",
 	},
 	SourceDuplicates: {
 		Name: "source-twice", Harm: Wrong,
-		Bug: "A new leader copies messages of a source twice.",
+		Bug: "A new stream leader copies messages from a source twice.",
 	},
 	DuplicateWindow: {
 		Name: "duplicate-window", Harm: Wrong,
-		Bug: "A retry is stored twice after a jump of the clock, or if its `Nats-Msg-Id` was also used before the " +
-			"window.",
+		Bug: "A retried publish is stored twice after a clock jump, or if its `Nats-Msg-Id` was also used before " +
+			"the duplicate window.",
 	},
 	MirrorReads: {
 		Name: "mirror-reads", Harm: Wrong, BugIDs: []string{"mirror-reads"},
@@ -345,11 +350,13 @@ var table = [...]Workaround{
 	},
 	GroupCommit: {
 		Name: "group-commit", Harm: Slow,
-		Bug: "With `--sync always`, a stream with one replica syncs once for each publish and each finished job.",
+		Bug: "With `--sync always`, a stream with one replica calls fsync once for each publish and each " +
+			"acknowledged job.",
 	},
 	AckWait: {
 		Name: "ack-wait", Harm: Minor,
-		Bug: "A new leader counts each ack wait from the publish, and redelivers a backlog at once.",
+		Bug: "A new consumer leader measures each ack wait from the time of the publish, and redelivers a backlog " +
+			"immediately.",
 	},
 	PendingCount: {
 		Name: "pending-count", Harm: Minor, BugIDs: []string{"pending-replayed"},

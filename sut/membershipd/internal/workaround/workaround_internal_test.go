@@ -12,7 +12,7 @@ import (
 	"github.com/unibus/unibus/sut/internal/serverbugs"
 )
 
-var update = flag.Bool("update", false, "rewrite the generated part of WORKAROUNDS.md")
+var update = flag.Bool("update", false, "rewrite the workaround tables in docs/known-bugs.md")
 
 // oldest is the server of go.mod.
 const oldest = "2.15.3"
@@ -71,47 +71,56 @@ func TestSwitchesAndCounters(t *testing.T) {
 	}
 }
 
-func TestPageHasTheTable(t *testing.T) {
+func TestKnownBugsPageHasTheWorkarounds(t *testing.T) {
 	t.Parallel()
-	const page = "../../WORKAROUNDS.md"
+	const page = "../../../../docs/known-bugs.md"
 	have, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
 	}
-	at := regexp.MustCompile(`<!-- generated .* -->\n`).FindIndex(have)
-	if at == nil {
-		t.Fatal("the page has no generated part")
+	want := have
+	for name, content := range map[string]string{"workarounds": workaroundTable(), "unguarded": unguardedList()} {
+		begin, end := "<!-- generated: "+name+" -->\n", "<!-- end -->"
+		part := regexp.MustCompile("(?s)" + begin + ".*?" + end)
+		if !part.Match(want) {
+			t.Fatalf("docs/known-bugs.md lacks the part %s", begin)
+		}
+		want = part.ReplaceAllLiteral(want, []byte(begin+"\n"+content+"\n"+end))
 	}
-	want := slices.Concat(have[:at[1]], []byte(generated()))
 	if *update {
 		if err := os.WriteFile(page, want, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	} else if !slices.Equal(have, want) {
-		t.Error("WORKAROUNDS.md is outdated; run go test ./sut/membershipd/internal/workaround -update")
+		t.Error("docs/known-bugs.md is outdated; run go test ./sut/membershipd/internal/workaround -update")
 	}
 }
 
-func generated() string {
+func workaroundTable() string {
 	var b strings.Builder
-	b.WriteString("\n| name | harm | on plain nats-server | fixed in |\n|---|---|---|---|\n")
+	b.WriteString("| Workaround | Harm | What happens without it | Bugs | Fixed in nats-server |\n")
+	b.WriteString("|---|---|---|---|---|\n")
 	for _, w := range table {
-		name, fixed := "`"+w.Name+"`", w.FixedIn
+		name, what, fixed := "`"+w.Name+"`", w.Bug, w.FixedIn
 		for _, needed := range w.Needs {
-			name += fmt.Sprintf(", needs `%s`", needed)
-		}
-		if w.Kept != "" {
-			fixed += ", but it stays on. " + w.Kept
+			name += fmt.Sprintf(" (needs `%s`)", needed)
 		}
 		if w.Always != "" {
-			w.Bug += " You cannot turn it off. " + w.Always
+			what += " You cannot disable this workaround. " + w.Always
 		}
-		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", name, w.Harm, w.Bug, fixed)
-	}
-	b.WriteString("\n## What an older server lacks\n")
-	for _, fixed := range unguarded {
-		fmt.Fprintf(&b, "\nnats-server %s fixes these bugs, for which the daemon has no workaround.\n\n- %s\n", fixed.fixedIn,
-			strings.Join(fixed.bugs, "\n- "))
+		if w.Kept != "" {
+			fixed += ", but the workaround stays on. " + w.Kept
+		}
+		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", name, w.Harm, what, strings.Join(w.BugIDs, ", "), fixed)
 	}
 	return b.String()
+}
+
+func unguardedList() string {
+	var lists []string
+	for _, fixed := range unguarded {
+		lists = append(lists, fmt.Sprintf("nats-server %s fixes these bugs:\n\n- %s\n", fixed.fixedIn,
+			strings.Join(fixed.bugs, "\n- ")))
+	}
+	return strings.Join(lists, "\n")
 }
