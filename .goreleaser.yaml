@@ -51,7 +51,8 @@ archives:
       - { src: "sut/deploy/cluster/*.sh", dst: cluster, strip_parent: true }
       - { src: sut/deploy/cluster/lib.bash, dst: cluster, strip_parent: true }
       - { src: sut/deploy/cluster/nodes.env, dst: cluster, strip_parent: true }
-      - { src: "sut/deploy/cluster/*.md", dst: cluster, strip_parent: true }
+      - { src: "docs/*", dst: docs, strip_parent: true }
+      - SECURITY.md
       - { src: sut/deploy/cluster/membershipd.service, dst: cluster, strip_parent: true }
       - { src: "sut/deploy/cluster/membershipd-backup.*", dst: cluster, strip_parent: true }
       - { src: sut/deploy/alerts/unibus.rules.yml, dst: monitoring, strip_parent: true }
@@ -64,6 +65,8 @@ archives:
     files:
       - LICENSE
       - { src: bin/licenses/chaos.txt, dst: THIRD-PARTY-LICENSES.txt }
+      - { src: "docs/*", dst: docs, strip_parent: true }
+      - SECURITY.md
 
 nfpms:
   - id: membershipd
@@ -88,7 +91,8 @@ nfpms:
       - { src: sut/deploy/packages/sysusers.conf, dst: /usr/lib/sysusers.d/membershipd.conf }
       - { src: sut/deploy/packages/membershipd.env, dst: /etc/unibus/membershipd.env, type: config|noreplace }
       - { src: sut/deploy/packages/backup.env, dst: /etc/unibus/backup.env, type: config|noreplace }
-      - { src: "sut/deploy/cluster/*.md", dst: /usr/share/doc/membershipd/ }
+      - { src: "docs/*", dst: /usr/share/doc/membershipd/docs/ }
+      - { src: SECURITY.md, dst: /usr/share/doc/membershipd/SECURITY.md }
       - { src: sut/deploy/alerts/unibus.rules.yml, dst: /usr/share/doc/membershipd/unibus.rules.yml }
       - src: sut/deploy/alerts/former-names/unibus.rules.yml
         dst: /usr/share/doc/membershipd/former-names/unibus.rules.yml
@@ -114,6 +118,8 @@ nfpms:
     section: net
     mtime: *date
     contents:
+      - { src: "docs/*", dst: /usr/share/doc/unibus-chaos/docs/ }
+      - { src: SECURITY.md, dst: /usr/share/doc/unibus-chaos/SECURITY.md }
       - { src: LICENSE, dst: /usr/share/doc/unibus-chaos/copyright }
       - { src: bin/licenses/chaos.txt, dst: /usr/share/doc/unibus-chaos/THIRD-PARTY-LICENSES.txt }
 

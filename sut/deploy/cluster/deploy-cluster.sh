@@ -252,7 +252,7 @@ check_secrets() {
 	done
 	if [[ -n ${SETTING[FIRST_SITE]:-} ]]; then
 		for f in site.nk first-site.crt; do
-			[[ -s $secrets/$f ]] || die "$secrets/$f is missing: FIRST_SITE needs it, see SITES.md"
+			[[ -s $secrets/$f ]] || die "$secrets/$f is missing: FIRST_SITE needs it, see docs/backup.md"
 		done
 	fi
 	for node in "${CHOSEN[@]}"; do
@@ -267,6 +267,19 @@ check_secrets() {
 
 # Files in the folder of secrets that not every cluster has.
 readonly optional='first-admins.json static.keys site.nk first-site.crt'
+
+# stage_manual DIR: copies the manual, and the page on security that it links to, into DIR. The manual
+# is next to this script's folder in a release archive, and at the root of a source tree.
+stage_manual() {
+	local root
+	for root in "$here/.." "$tree"; do
+		if [[ -f $root/docs/troubleshoot.md ]]; then
+			cp -R "$root/docs" "$root/SECURITY.md" "$1/"
+			return
+		fi
+	done
+	say "warning: cannot find the folder docs, so the manual is not installed" >&2
+}
 
 # stage NODE PART...: collects the files for a host in a folder, and prints its path.
 stage() {
@@ -283,8 +296,11 @@ stage() {
 			;;
 		config)
 			settings_of "$node" >"$dir/membershipd.env"
-			cp "$here"/{"$service",membershipd-backup.{service,timer}} "$secrets/cluster.pass" "$dir/"
-			cp "$here"/{README,SETUP,USERS,MAINTENANCE,KEYS,BACKUP,SITES,REPAIRS}.md "$dir/"
+			for f in "$service" membershipd-backup.{service,timer}; do
+				sed "/^Documentation=/ s#/usr/share/doc/membershipd/#$prefix/#" "$here/$f" >"$dir/$f"
+			done
+			cp "$secrets/cluster.pass" "$dir/"
+			stage_manual "$dir"
 			if [[ $node == "${SETTING[BACKUP_NODE]:-}" ]]; then backup_settings >"$dir/backup.env"; fi
 			for f in $optional; do
 				if [[ -e $secrets/$f ]]; then cp "$secrets/$f" "$dir/"; fi
@@ -355,7 +371,11 @@ place_config() {
 	cat <<EOF
 install -d -m 0755 $config
 install -m 0644 $prefix/incoming/membershipd.env $config/
-install -m 0644 $prefix/incoming/*.md $prefix/
+if test -d $prefix/incoming/docs; then # also removes the pages that earlier releases installed
+	rm -rf $prefix/docs $prefix/{README,SETUP,USERS,MAINTENANCE,KEYS,BACKUP,SITES,REPAIRS}.md
+	cp -R $prefix/incoming/docs $prefix/incoming/SECURITY.md $prefix/
+	chmod -R a+rX $prefix/docs $prefix/SECURITY.md
+fi
 install -d -o unibus -g unibus -m 0700 $config/secrets
 for f in cluster.pass $optional; do
 	if test -e $prefix/incoming/\$f; then
