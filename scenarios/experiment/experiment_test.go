@@ -222,6 +222,9 @@ func valid(s map[string]any, v any) bool {
 		properties, _ := s["properties"].(map[string]any)
 		for key, value := range v {
 			p, ok := properties[key].(map[string]any)
+			if !ok && s["additionalProperties"] == nil {
+				continue // JSON schema allows further keys by default
+			}
 			if !ok {
 				p, ok = s["additionalProperties"].(map[string]any)
 			}
