@@ -7,102 +7,37 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 
+	"github.com/unibus/unibus/sut/internal/guide"
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
-const (
-	natsCommand = "github.com/nats-io/natscli/nats"
-	natsVersion = "v0.5.1"
-)
-
-// controlDocument describes the control API, with a heading for each endpoint.
+// controlDocument describes the control API, with a table row for each endpoint.
 const controlDocument = "../../docs/control-api.md"
 
 var endpointRow = regexp.MustCompile("(?m)^[|] `([a-z]+[.][a-z]+)` [|]")
 
-// errNoModule means that the version can be neither found in a cache nor downloaded.
-var errNoModule = errors.New("the module cannot be had")
-
-// cli is the nats command, built once for this machine.
-var cli = sync.OnceValues(buildCLI)
-
-// afterBuild waits for the cluster, which that build may have starved.
+// afterBuild waits for the cluster, which the build of the nats command may have starved.
 var afterBuild sync.Once
 
-// buildCLI has the go command build a release in the user's cache.
-func buildCLI() (string, error) {
-	cache, err := os.UserCacheDir()
+// natsCommand returns the path of the nats command, or skips the test if the command cannot be downloaded.
+func natsCommand(t *testing.T) string {
+	t.Helper()
+	path, err := guide.NATSCommand()
+	if errors.Is(err, guide.ErrNoModule) {
+		t.Skip(err)
+	}
 	if err != nil {
-		return "", err
+		t.Fatal(err)
 	}
-	dir := filepath.Join(cache, "unibus", "tools", fmt.Sprintf("nats-%s-%s-%s", natsVersion, runtime.GOOS, runtime.GOARCH))
-	path := filepath.Join(dir, "nats")
-	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() && info.Size() > 0 {
-		return path, nil
-	}
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return "", err
-	}
-	tmp, err := os.MkdirTemp(dir, ".build-")
-	if err != nil {
-		return "", err
-	}
-	defer os.RemoveAll(tmp) //nolint:errcheck // empty by then, or not wanted
-	if err := build(tmp); err != nil {
-		return "", err
-	}
-	return path, os.Rename(filepath.Join(tmp, "nats"), path)
-}
-
-// build adds the command to a copy of this module's go.mod, and builds it from there. Most packages
-// are then the ones that this test is made of, and need not be compiled again.
-func build(dir string) error {
-	if _, err := exec.LookPath("go"); err != nil {
-		return fmt.Errorf("%w: %w", errNoModule, err)
-	}
-	for _, name := range []string{"go.mod", "go.sum"} {
-		b, err := os.ReadFile(filepath.Join("../..", name))
-		if err != nil {
-			return err
-		}
-		if err := os.WriteFile(filepath.Join(dir, name), b, 0o600); err != nil {
-			return err
-		}
-	}
-	mod := "-modfile=" + filepath.Join(dir, "go.mod")
-	if err := runGo("get", mod, natsCommand+"@"+natsVersion); err != nil {
-		return err
-	}
-	return runGo("build", mod, "-trimpath", "-ldflags=-s -w", "-o", filepath.Join(dir, "nats"), natsCommand)
-}
-
-func runGo(args ...string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), 5*bound)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, "go", args...)
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=-mod=mod", "GOWORK=off", "GOOS=", "GOARCH=")
-	out, err := cmd.CombinedOutput()
-	if err == nil {
-		return nil
-	}
-	for _, sign := range []string{"dial tcp", "module lookup disabled", "403 Forbidden", "404 Not Found", "not available",
-		"no such host"} {
-		if bytes.Contains(out, []byte(sign)) {
-			return fmt.Errorf("%w: %s", errNoModule, bytes.TrimSpace(out))
-		}
-	}
-	return fmt.Errorf("go %s: %w: %s", args[0], err, out)
+	return path
 }
 
 // tool is the nats command with an identity.
@@ -116,13 +51,7 @@ type tool struct {
 // nats returns the command for the owner of a seed file. It needs no other option.
 func (b *bus) nats(t *testing.T, seedFile string) tool {
 	t.Helper()
-	path, err := cli()
-	if errors.Is(err, errNoModule) {
-		t.Skipf("%s@%s: %v", natsCommand, natsVersion, err)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	path := natsCommand(t)
 	afterBuild.Do(func() { b.converge(t) })
 	login := []string{"--nkey", seedFile}
 	if b.caFile != "" {
