@@ -1,7 +1,9 @@
 package repository_test
 
 import (
+	"fmt"
 	"io/fs"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -37,19 +39,46 @@ type workflow struct {
 	}
 }
 
+// ciPage is the page of the manual that has workflows for users to copy.
+const ciPage = "docs/ci.md"
+
+// manualWorkflows returns the workflows in ciPage, which are the YAML blocks that begin with a name.
+func manualWorkflows(t *testing.T) (texts []string) {
+	t.Helper()
+	page, err := fs.ReadFile(checkout, ciPage)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, m := range regexp.MustCompile("(?s)```yaml\n(name: .*?)```").FindAllStringSubmatch(string(page), -1) {
+		texts = append(texts, m[1])
+	}
+	if len(texts) != 2 {
+		t.Fatalf("%s has %d workflows, want one for the gate and one for the action", ciPage, len(texts))
+	}
+	return texts
+}
+
+// workflows returns the paths of the repository's workflows, and the parsed form of those and of the manual's.
 func workflows(t *testing.T) (files []string, all map[string]workflow) {
-	files = glob(t, checkout, ".github/workflows/*.yml")
+	t.Helper()
 	all = map[string]workflow{}
-	for _, file := range files {
+	add := func(name string, text []byte) {
 		var w workflow
+		if err := yaml.Unmarshal(text, &w); err != nil || w.Permissions == nil {
+			t.Fatalf("%s must state its permissions: %v", name, err)
+		}
+		all[name] = w
+	}
+	files = glob(t, checkout, ".github/workflows/*.yml")
+	for _, file := range files {
 		text, err := fs.ReadFile(checkout, file)
-		if err == nil {
-			err = yaml.Unmarshal(text, &w)
+		if err != nil {
+			t.Fatal(err)
 		}
-		if err != nil || w.Permissions == nil {
-			t.Fatalf("%s must state its permissions: %v", file, err)
-		}
-		all["./"+file] = w
+		add("./"+file, text)
+	}
+	for i, text := range manualWorkflows(t) {
+		add(fmt.Sprintf("%s, workflow %d", ciPage, i+1), []byte(text))
 	}
 	return files, all
 }
@@ -147,6 +176,36 @@ func TestWorkflowsLimitTheirArtifacts(t *testing.T) {
 			name, days := step.With["name"], step.With["retention-days"]
 			if step.isUpload() && (days == "" || strings.HasPrefix(name, "shard") && days != "1") {
 				t.Errorf("%s: %s has retention-days %q; every upload needs a limit, and a shard one day", file, name, days)
+			}
+		}
+	}
+}
+
+// The manual's workflows must pin the same versions of actions as the repository's, and give this repository's action
+// only inputs that it has.
+func TestWorkflowsOfTheManualUseKnownActions(t *testing.T) {
+	all, inputs := stepsByFile(t), readAction(t).Inputs
+	pinned := map[string]bool{}
+	var shown []workflowStep
+	for file, steps := range all {
+		if strings.HasPrefix(file, ciPage) {
+			shown = append(shown, steps...)
+			continue
+		}
+		for _, step := range steps {
+			pinned[step.Uses] = true
+		}
+	}
+	for _, step := range shown {
+		if !strings.HasPrefix(step.Uses, "OWNER/unibus@") {
+			if step.Uses != "" && !pinned[step.Uses] {
+				t.Errorf("%s uses %s, which no workflow of the repository uses", ciPage, step.Uses)
+			}
+			continue
+		}
+		for key := range step.With {
+			if _, ok := inputs[key]; !ok {
+				t.Errorf("%s: action.yml has no input %q", ciPage, key)
 			}
 		}
 	}
