@@ -2,7 +2,7 @@
 #
 # Scrape /metrics of all nodes of a cluster with one job whose name begins with "unibus". A second
 # cluster needs a second job. The annotation "summary" says what is wrong, "runbook" what to do.
-# sut/deploy/cluster/README.md leads to the scripts and sections that the texts name.
+# The manual's page docs/troubleshoot.md has, or links to, each section that a runbook quotes.
 # If your routes and silences use the names of release 0.1.0, load the file in former-names/ instead.
 groups:
   - name: unibus-cluster
@@ -41,9 +41,9 @@ groups:
         annotations:
           summary: The nodes of {{ $labels.job }} name {{ $value }} different meta leaders.
           runbook: >-
-            Some nodes cannot reach each other. Run "deploy-cluster.sh status" and compare the table
-            of peers of each node. Repair the network. Change no users and no streams until all
-            nodes name the same leader.
+            Some nodes cannot reach each other. Run "membershipd status" against each node, and
+            compare the rows "leader" and "nodes". Repair the network. Change no users and no
+            streams until all nodes name the same leader.
 
       - alert: UnibusDegraded
         expr: max by (job) (unibus_posture_degraded) == 1
@@ -53,9 +53,9 @@ groups:
         annotations:
           summary: '{{ $labels.job }} works, but may stop if one more node fails.'
           runbook: >-
-            Run "deploy-cluster.sh status": the line "posture" names the cause. Start the missing
-            node, or replace its host. For "R1", run "membershipd scale --replicas 3". Do not
-            upgrade or restart nodes before this is resolved.
+            Run "deploy-cluster.sh status": the row "data" names the cause. Start the missing
+            node, or replace its host. If the row says "R1", run "membershipd scale --replicas 3".
+            Do not upgrade or restart nodes before this is resolved.
 
       - alert: UnibusMixedVersions
         expr: count by (job) (count by (job, version) (unibus_info)) > 1
@@ -167,9 +167,9 @@ groups:
             The last successful test write from {{ $labels.instance }} was {{ $value }} s ago (-1:
             never).
           runbook: >-
-            Run "deploy-cluster.sh status". Without a quorum, start the missing nodes. With a
-            quorum, look at the leader of UNIBUS_settings: "none", or a host whose disk is too slow
-            ("iostat -x 1").
+            Run "deploy-cluster.sh status". It lists the reasons below each unhealthy node. If they
+            say "no quorum", start the missing nodes. Otherwise look for a host whose disk is too
+            slow ("iostat -x 1").
 
       - alert: UnibusWritesUnstable
         expr: increase(unibus_probe_failures_total[10m]) > 5
@@ -243,8 +243,8 @@ groups:
             and repaired them.
           runbook: >-
             Nothing is lost. The usual cause is a failing disk: run "smartctl -a" and "dmesg" on that
-            host. If it happens again, replace the disk. "membershipd status" names what was
-            repaired.
+            host. If it happens again, follow "Replace a dead disk". "membershipd status" names what
+            was repaired.
 
       - alert: UnibusBackupOld
         expr: time() - max by (job) (unibus_last_backup_timestamp_seconds) > 2 * 86400
@@ -283,7 +283,7 @@ groups:
             has no leader.
           runbook: >-
             A node that was down catches up within seconds. If this one does not, run
-            "deploy-cluster.sh status" and look at the columns LEADER and LAG. If only this replica
+            "deploy-cluster.sh status" and read the reasons below the node. If only this replica
             stays behind, follow "Rebuild a node from the others".
 
       - alert: UnibusReplicasMissing
