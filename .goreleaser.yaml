@@ -3,9 +3,16 @@
 version: 2
 project_name: unibus
 
+# A release is published in the repository that GITHUB_REPOSITORY names as OWNER/NAME. GitHub Actions sets that
+# variable. Without it, the images are named localhost/chaos and localhost/membershipd.
+env:
+  - REGISTRY={{ with envOrDefault "GITHUB_REPOSITORY" "" }}ghcr.io/{{ tolower (dir .) }}{{ else }}localhost{{ end }}
+  - HOMEPAGE=https://{{ with envOrDefault "GITHUB_REPOSITORY" "" }}github.com/{{ . }}{{ else }}unibus.example{{ end }}
+
 before:
   hooks:
     - sh -c 'printenv EMBEDDED_NATS || { echo "run make packages or make release, which select nats-server"; exit 1; }'
+    - sh -c '{{ .IsSnapshot }} || printenv GITHUB_REPOSITORY || { echo "set GITHUB_REPOSITORY=OWNER/NAME"; exit 1; }'
     # Refuses a tag whose sources are not recorded as that release.
     - sh cmd/membershipd/version.sh {{ if not .IsSnapshot }}-tag {{ .Tag }}{{ end }}
     - go run ./cmd/pack amd64 arm64
@@ -79,7 +86,7 @@ nfpms:
       NATS server with JetStream, and users, roles and rooms that every node knows.
     maintainer: &maintainer "unibus maintainers <maintainers@unibus.example>"
     vendor: &vendor unibus
-    homepage: &homepage https://github.com/unibus/unibus
+    homepage: &homepage "{{ .Env.HOMEPAGE }}"
     license: &license MIT
     section: net
     mtime: &date "{{ .CommitDate }}"
@@ -128,33 +135,33 @@ dockers:
   - &image
     ids: [membershipd]
     goarch: amd64
-    image_templates: ["ghcr.io/unibus/membershipd:{{ .Version }}-amd64"]
+    image_templates: ["{{ .Env.REGISTRY }}/membershipd:{{ .Version }}-amd64"]
     dockerfile: sut/deploy/packages/Dockerfile
     extra_files: [bin/rootfs.tar]
     build_flag_templates: [--no-cache, --platform=linux/amd64, "--label=org.opencontainers.image.version={{ .Version }}"]
   - <<: *image
     goarch: arm64
-    image_templates: ["ghcr.io/unibus/membershipd:{{ .Version }}-arm64"]
+    image_templates: ["{{ .Env.REGISTRY }}/membershipd:{{ .Version }}-arm64"]
     build_flag_templates: [--no-cache, --platform=linux/arm64, "--label=org.opencontainers.image.version={{ .Version }}"]
   - &chaos-image
     <<: *image
     ids: [chaos]
-    image_templates: ["ghcr.io/unibus/chaos:{{ .Version }}-amd64"]
+    image_templates: ["{{ .Env.REGISTRY }}/chaos:{{ .Version }}-amd64"]
     dockerfile: sut/deploy/packages/chaos.Dockerfile
   - <<: *chaos-image
     goarch: arm64
-    image_templates: ["ghcr.io/unibus/chaos:{{ .Version }}-arm64"]
+    image_templates: ["{{ .Env.REGISTRY }}/chaos:{{ .Version }}-arm64"]
     build_flag_templates: [--no-cache, --platform=linux/arm64, "--label=org.opencontainers.image.version={{ .Version }}"]
 
 docker_manifests:
-  - name_template: "ghcr.io/unibus/chaos:{{ .Version }}"
+  - name_template: "{{ .Env.REGISTRY }}/chaos:{{ .Version }}"
     image_templates:
-      - "ghcr.io/unibus/chaos:{{ .Version }}-amd64"
-      - "ghcr.io/unibus/chaos:{{ .Version }}-arm64"
-  - name_template: "ghcr.io/unibus/membershipd:{{ .Version }}"
+      - "{{ .Env.REGISTRY }}/chaos:{{ .Version }}-amd64"
+      - "{{ .Env.REGISTRY }}/chaos:{{ .Version }}-arm64"
+  - name_template: "{{ .Env.REGISTRY }}/membershipd:{{ .Version }}"
     image_templates:
-      - "ghcr.io/unibus/membershipd:{{ .Version }}-amd64"
-      - "ghcr.io/unibus/membershipd:{{ .Version }}-arm64"
+      - "{{ .Env.REGISTRY }}/membershipd:{{ .Version }}-amd64"
+      - "{{ .Env.REGISTRY }}/membershipd:{{ .Version }}-arm64"
 
 # One for each binary. That of chaos lists all modules of go.mod, because chaos contains other
 # programs.
@@ -186,4 +193,6 @@ changelog:
   disable: true
 
 release:
-  github: { owner: unibus, name: unibus }
+  github:
+    owner: '{{ dir (envOrDefault "GITHUB_REPOSITORY" "OWNER/unibus") }}'
+    name: '{{ base (envOrDefault "GITHUB_REPOSITORY" "OWNER/unibus") }}'

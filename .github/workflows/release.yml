@@ -1,3 +1,5 @@
+# Publishes a release in the repository that runs this workflow, and its images under ghcr.io/OWNER.
+# .goreleaser.yaml takes both names from GITHUB_REPOSITORY.
 name: release
 on:
   push:
