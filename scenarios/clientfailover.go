@@ -61,8 +61,8 @@ func dataplaneFailover(name, what string, fault faults.Constructor, fast fastGap
 	return engine.Scenario{
 		Name: "dataplane-" + name, Family: "dataplane-failover", Seconds: 20,
 		HealthHz: catalogue.ChartHz,
-		Doc: fmt.Sprintf("the node of clients of eight kinds %s, at first a follower and then the leader of their stream: "+
-			"another node serves every client, and consumers skip nothing", what),
+		Doc: fmt.Sprintf("a stream follower %s, then the stream leader, with eight kinds of client connected: "+
+			"every client fails over to another node, and consumers skip no message", what),
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		// With fewer operations, the pauses between them are longer than a failover.
 		MinDensity: 1,

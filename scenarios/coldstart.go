@@ -51,8 +51,8 @@ func coldStart() engine.Scenario {
 	return engine.Scenario{
 		Name: "cold-start", Family: "cold-start", Seconds: 75,
 		HealthHz: catalogue.ChartHz,
-		Doc: "the cluster starts in different orders, with different pauses, after different kinds of stop: it converges " +
-			"by itself, with all data",
+		Doc: "the nodes start in different orders and with different delays, after clean stops, kills and a wiped disk: " +
+			"the cluster recovers by itself, with all its data",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
 		Steps: func(p *engine.Plan) []engine.Step {
 			empty, later = startCases(p.Rand, p.Full)
@@ -85,8 +85,8 @@ func coldStart() engine.Scenario {
 func wipedMajority() engine.Scenario {
 	return engine.Scenario{
 		Name: "wiped-majority", Family: "cold-start", Nightly: true, Seconds: 60,
-		Doc: "two of three disks are lost while the cluster is down, and their nodes start first: the third one has " +
-			"everything, and nothing is lost",
+		Doc: "two of three disks are wiped while the cluster is down, and the empty nodes start first: " +
+			"the cluster recovers all data from the third node",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
 		Steps: func(p *engine.Plan) []engine.Step {
 			ids := p.ShuffledNodes()

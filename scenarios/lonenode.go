@@ -41,8 +41,8 @@ func loneNode(id cluster.NodeID) engine.Scenario {
 	var peers []cluster.NodeID // in the order in which they start
 	return engine.Scenario{
 		Name: "lone-node-" + string(id), Family: "lone-node", Only: cluster.Membershipd, Seconds: 75, MostlyIdle: true,
-		Doc: fmt.Sprintf("%s is alone on an empty store, then after the cluster had run, then after its peers were killed: "+
-			"it is never ready and acknowledges no write", id),
+		Doc: fmt.Sprintf("%s runs without its peers, on its first start, after a cluster restart and after both peers are "+
+			"killed: it does not report ready or acknowledge writes while it is alone", id),
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(p *engine.Plan) []engine.Step {
 			peers = p.Others(id)
@@ -169,7 +169,8 @@ func refusesWrites(id, text string, w check.Window) reports.Claim {
 func LoneLeader() engine.Scenario {
 	return engine.Scenario{
 		Name: "lone-node-leader", Family: "lone-node", Seconds: 30, MostlyIdle: true,
-		Doc:   "both peers of the meta leader are killed: it is not ready until one of them is back",
+		Doc: "both peers of the meta leader are killed: the leader does not report ready or acknowledge writes " +
+			"while it is alone",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(*engine.Plan) []engine.Step {
 			return append([]engine.Step{
@@ -202,8 +203,8 @@ func LoneLeader() engine.Scenario {
 func loneNodeControl() engine.Scenario {
 	s := LoneLeader()
 	s.Name, s.Family, s.Control, s.Nightly = "lone-node-control", "lone-node-control", true, true
-	s.Doc = "negative control: both peers of the meta leader of plain nats-server are killed, and its /healthz " +
-		"must be caught saying 200"
+	s.Doc = "negative control: on plain nats-server, both peers of the meta leader are killed: " +
+		"the check must detect that its /healthz still returns 200"
 	others := s.Claims
 	s.Claims = func(r *engine.Run) []reports.Claim {
 		claims := others(r)
@@ -223,7 +224,8 @@ func loneNodeControl() engine.Scenario {
 func frozenPeers() engine.Scenario {
 	return engine.Scenario{
 		Name: "lone-node-frozen", Family: "lone-node", Only: cluster.Membershipd, Seconds: 30, Nightly: true,
-		Doc:   "both peers of the meta leader freeze: it is not ready until they run again",
+		Doc: "both peers of the meta leader are frozen: the leader does not report ready or acknowledge writes " +
+			"until they resume",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(*engine.Plan) []engine.Step {
 			return []engine.Step{

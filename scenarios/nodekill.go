@@ -25,8 +25,8 @@ const (
 func nodeKill() engine.Scenario {
 	return engine.Scenario{
 		Name: "node-kill", Family: "node-kill", Seconds: 40, MinDensity: 0.5,
-		Doc: "the stream leader, the meta leader and a follower are killed in turn, at first waiting for convergence and " +
-			"then not: no acknowledged write is lost, and writes go on",
+		Doc: "the stream leader, the meta leader and a follower are killed in turn, first with time to recover between " +
+			"kills and then without: no acknowledged write is lost, and writes continue",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(p *engine.Plan) []engine.Step {
 			victims := []faults.Selector{catalogue.OrdersLeader(), faults.MetaLeader(), catalogue.OrdersFollower()}

@@ -22,8 +22,8 @@ func quorumLoss() engine.Scenario {
 	var pairs [][2]cluster.NodeID // in the order in which they are killed
 	return engine.Scenario{
 		Name: "quorum-loss", Family: "quorum-loss", Seconds: 55, MostlyIdle: true,
-		Doc: "each pair of nodes is killed and returns node by node: no write is acknowledged without a quorum, writes " +
-			"return with one node, and no acknowledged write is lost",
+		Doc: "each pair of nodes is killed, then restarted one node at a time: " +
+			"no write is acknowledged without a quorum, writes resume once one node is back, and no acknowledged write is lost",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(p *engine.Plan) []engine.Step {
 			pairs = [][2]cluster.NodeID{{"n1", "n2"}, {"n1", "n3"}, {"n2", "n3"}}

@@ -35,8 +35,8 @@ func settingsHolder() faults.Selector { return faults.ReplicaOf(traffic.Settings
 func r1SPOF() engine.Scenario {
 	return engine.Scenario{
 		Name: "r1-spof", Family: "r1-spof", Only: cluster.Membershipd, Replicas: 1, Seconds: 45, MostlyIdle: true,
-		Doc: "negative control: with the buckets at R1, the loss of one node stops the control plane, and the loss of its " +
-			"disk loses the data",
+		Doc: "negative control: with membershipd's buckets at R1, losing one node must stop the control plane, and losing " +
+			"its disk must lose the data",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
 		Steps: func(*engine.Plan) []engine.Step {
 			writers := traffic.Control() // a read during an outage would occupy its client until it times out
@@ -84,8 +84,8 @@ func r1ToR3() engine.Scenario {
 	return engine.Scenario{
 		Name: "r1-to-r3", MinDensity: 0.25, Family: "r1-spof", Only: cluster.Membershipd, Replicas: 1, Seconds: 30,
 		MostlyIdle: true,
-		Doc: "the six buckets are scaled from R1 to R3 under load, and all nodes are killed: nothing is lost, and the kill " +
-			"that stops the control plane at R1 no longer does",
+		Doc: "membershipd's buckets are scaled from R1 to R3 under load, and all nodes are killed: " +
+			"no data is lost, and losing one node no longer stops the control plane",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(*engine.Plan) []engine.Step {
 			return []engine.Step{

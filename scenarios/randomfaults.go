@@ -30,8 +30,8 @@ var randomVerbs = []string{
 func randomFaults() engine.Scenario {
 	return engine.Scenario{
 		Name: RandomFaults, Family: RandomFaults, Seconds: 100, Nightly: true,
-		Doc: "faults that the seed draws, on at most one node at a time unless quorum loss is allowed: no acknowledged " +
-			"write is lost, and the cluster converges",
+		Doc: "random faults, determined by the seed, hit one node at a time unless quorum loss is allowed: " +
+			"no acknowledged write is lost, and the cluster recovers",
 		Needs:   []cluster.Capability{cluster.CapLifecycle, cluster.CapNetwork, cluster.CapStorage, cluster.CapResources},
 		Command: func(set engine.Settings) string { return set.Command(RandomFaults) + set.Random.Flags() },
 		Steps: func(p *engine.Plan) []engine.Step {

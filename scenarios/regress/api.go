@@ -36,7 +36,7 @@ func staleReads() PublishedBug {
 func readScenario(name string, read history.Kind, mix workload.Mix) engine.Scenario {
 	return engine.Scenario{
 		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 35, Needs: lifecycleOnly,
-		Doc: "clients write and read keys, without any fault: each reads its own acknowledged writes",
+		Doc: "clients write and read keys, without any fault: each client reads its own acknowledged writes",
 		Steps: func(*engine.Plan) []engine.Step {
 			clients := &workload.KV{Target: traffic.OrdersBucket, Clients: 8, Keys: 3, Rate: 300, Mix: mix}
 			return []engine.Step{
@@ -69,7 +69,8 @@ func rollup() PublishedBug {
 func rollupScenario(name string, allowed bool) engine.Scenario {
 	return engine.Scenario{
 		Name: prefix + name, Family: family, Seconds: 25, Needs: lifecycleOnly, MinDensity: 1,
-		Doc: "one key is written with the header Nats-Rollup: all. Every other key keeps its last acknowledged value",
+		Doc: "one key is written with the header 'Nats-Rollup: all', and every other key must keep its last " +
+			"acknowledged value",
 		Steps: func(p *engine.Plan) []engine.Step {
 			bucket, key, clients := traffic.SettingsBucket, "load-0", engine.StartLoad(traffic.Control())
 			steps := []engine.Step{engine.StartUntilFormed(), engine.Converge("first start")}
@@ -148,7 +149,8 @@ func expectedID() PublishedBug {
 func appendScenario(name string, byID float64) engine.Scenario {
 	return engine.Scenario{
 		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 40, Needs: lifecycleOnly,
-		Doc: "clients publish with an expected last message, without any fault: some publishes are refused, and others go on",
+		Doc: "clients publish with an expected last message ID or sequence, without any fault: " +
+			"publishes keep succeeding after some are rejected",
 		Steps: func(*engine.Plan) []engine.Step {
 			clients := &workload.Appends{Target: traffic.LedgerStream, Rate: 10, ByID: byID}
 			return []engine.Step{

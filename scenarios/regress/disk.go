@@ -42,7 +42,8 @@ func damagedBlock(id string, damage faults.Damage) PublishedBug {
 func blockScenario(name string, damage *faults.Damage) engine.Scenario {
 	return engine.Scenario{
 		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 70, Needs: needsStorage, MinDensity: 1,
-		Doc: "the first block of a stopped node is damaged, and the node starts and leads: no acknowledged message is lost",
+		Doc: "the first message block of a stopped node is corrupted, and the node restarts and becomes leader: " +
+			"no acknowledged message is lost",
 		Steps: func(*engine.Plan) []engine.Step {
 			steps := []engine.Step{
 				engine.StartAll(), engine.Converge("first start"), engine.SettleRoutes(),

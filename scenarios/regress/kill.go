@@ -77,7 +77,7 @@ func casNotSerialized() PublishedBug {
 		Signatures: Signatures{{"cas-serialized", []string{check.CodeCASViolation}}},
 		Scenario: engine.Scenario{
 			Name: prefix + "4320", Family: family, Only: cluster.NATSServer, Seconds: 40, Needs: lifecycleOnly,
-			Doc: "eight clients compare and set five keys, without any fault: each revision is replaced once",
+			Doc: "eight clients run compare-and-set on five keys, without any fault: at most one update succeeds per revision",
 			Steps: func(*engine.Plan) []engine.Step {
 				return []engine.Step{
 					engine.StartUntilFormed(), engine.Converge("first start"), engine.StartLoad(compareAndSet()),
@@ -118,7 +118,7 @@ func streamForgotten() PublishedBug {
 func forgottenScenario() engine.Scenario {
 	return engine.Scenario{
 		Name: prefix + "forgotten", Family: family, Only: cluster.NATSServer, Seconds: 40, Needs: lifecycleOnly,
-		Doc: "the meta leader is killed, then each node in turn before another one is elected: the stream still exists",
+		Doc: "the meta leader is killed, then each node in turn before a new leader is elected: the stream still exists",
 		Steps: func(p *engine.Plan) []engine.Step {
 			orders := traffic.Orders()
 			orders.Publishers = 8
@@ -162,7 +162,7 @@ func replicasDiverge() PublishedBug {
 		},
 		Scenario: engine.Scenario{
 			Name: prefix + "5644", Family: family, Only: cluster.NATSServer, Seconds: 45, Needs: lifecycleOnly, MinDensity: 1,
-			Doc: "the bucket's leader is killed under puts and conflicting updates: the replicas become identical",
+			Doc: "the bucket's leader is killed during puts and conflicting updates: the replicas become identical",
 			Steps: func(*engine.Plan) []engine.Step {
 				writers := compareAndSet()
 				writers.Mix.Put = writers.Mix.Update
@@ -250,7 +250,7 @@ func scaledUnderLoad() PublishedBug {
 func scaleScenario(name string, underLoad bool) engine.Scenario {
 	return engine.Scenario{
 		Name: prefix + name, Family: family, Seconds: 50, Needs: lifecycleOnly, MinDensity: 1,
-		Doc: "a stream gets three replicas instead of one, and all nodes are killed: no acknowledged message is lost",
+		Doc: "a stream is scaled from R1 to R3, and all nodes are killed: no acknowledged message is lost",
 		Steps: func(*engine.Plan) []engine.Step {
 			orders := traffic.Orders()
 			orders.Replicas, orders.Publishers = 1, 16 // a message must come during the change

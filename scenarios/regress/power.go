@@ -46,7 +46,7 @@ func powerLossEverywhere() PublishedBug {
 func powerLossScenario(name, sync string) engine.Scenario {
 	return engine.Scenario{
 		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 70, Sync: sync, PowerFS: true,
-		Needs: needsPower, Doc: "the power of all nodes fails under load: no acknowledged message is lost",
+		Needs: needsPower, Doc: "all nodes lose power under load: no acknowledged message is lost",
 		Steps: func(*engine.Plan) []engine.Step {
 			return []engine.Step{
 				engine.StartUntilFormed(), engine.Converge("first start"), engine.StartLoad(traffic.Orders()), engine.MoreOps(50),
@@ -82,8 +82,8 @@ func powerLossOfOneScenario(name, sync string) engine.Scenario {
 	return engine.Scenario{
 		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 90, Sync: sync, PowerFS: true,
 		Needs: needsPower,
-		Doc: "n1 is down while n2 and n3 acknowledge messages, n3 loses power, n2 is killed, n1 and n3 serve, n2 returns: " +
-			"no message is lost",
+		Doc: "n2 and n3 acknowledge messages while n1 is down; then n3 loses power, n2 is killed, and n1 and n3 restart " +
+			"before n2: no acknowledged message is lost",
 		Steps: func(*engine.Plan) []engine.Step {
 			return []engine.Step{
 				engine.StartUntilFormed(), engine.Converge("first start"), engine.StartLoad(traffic.Orders()), engine.MoreOps(50),
@@ -120,7 +120,8 @@ func catchUpScenario(name string, paused bool) engine.Scenario {
 	return engine.Scenario{
 		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 120, Sync: quickInterval, MinDensity: 1,
 		Needs: lifecycleOnly,
-		Doc:   "a follower is paused under load, catches up, is restarted and leads: no acknowledged message is lost",
+		Doc: "a follower is paused under load, catches up, is restarted and becomes leader: " +
+			"no acknowledged message is lost",
 		Steps: func(*engine.Plan) []engine.Step {
 			orders := traffic.Orders()
 			orders.Rate = 150
@@ -169,8 +170,7 @@ func acksScenario(name, sync string) engine.Scenario {
 	return engine.Scenario{
 		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 70, Sync: sync, PowerFS: true,
 		Needs: needsPower,
-		Doc: "the power of all nodes fails one sync interval after the last ack of an unreplicated consumer: nothing is " +
-			"delivered again",
+		Doc:   "all nodes lose power one sync interval after an R1 consumer's last ack: no acknowledged message is redelivered",
 		Steps: func(*engine.Plan) []engine.Step {
 			stream, consumer := traffic.Orders(), traffic.PullConsumer()
 			stream.Replicas = 1
@@ -208,8 +208,8 @@ func failedSyncScenario() engine.Scenario {
 	return engine.Scenario{
 		Name: prefix + "fsync-restart", Family: family, Seconds: 50, PowerFS: true, MinDensity: 0.5,
 		Needs: append(slices.Clone(needsPower), cluster.CapDiskFaults),
-		Doc: "fsync fails for a moment under a stream with one replica, the node restarts, and later loses power: no " +
-			"acknowledged message is lost",
+		Doc: "fsync fails briefly on the node of an R1 stream, which then restarts and later loses power: " +
+			"no acknowledged message is lost",
 		Steps: func(*engine.Plan) []engine.Step {
 			orders, holder := traffic.Orders(), engine.Chosen("eio")
 			orders.Replicas, orders.PayloadBytes = 1, 10_000 // the next message must not write the same pages again

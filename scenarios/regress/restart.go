@@ -67,7 +67,8 @@ func idsScenario(name, sync string) engine.Scenario {
 	return engine.Scenario{
 		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 50, Sync: sync, MinDensity: 1,
 		Needs: lifecycleOnly,
-		Doc:   "all nodes are killed, and clients publish jobs again that workers have done: none is accepted",
+		Doc: "all nodes are killed, and clients republish jobs that workers have already finished: " +
+			"every duplicate is detected",
 		Steps: func(*engine.Plan) []engine.Step {
 			return []engine.Step{
 				engine.StartUntilFormed(), engine.Converge("first start"),
@@ -96,8 +97,8 @@ func slowCatchUp() PublishedBug {
 		Scenario: engine.Scenario{
 			Name: prefix + "catch-up", Family: family, Seconds: 80, MinDensity: 1,
 			Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPartition},
-			Doc: "a stream's leader is isolated while clients publish to every node: 45 s after the heal the replicas are " +
-				"identical",
+			Doc: "a stream's leader is isolated while clients publish to every node: " +
+				"the replicas are identical within 45 s after the partition ends",
 			Steps: func(*engine.Plan) []engine.Step {
 				return []engine.Step{
 					engine.StartUntilFormed(), engine.Converge("first start"), engine.StartLoad(traffic.Orders()), engine.MoreOps(100),

@@ -23,7 +23,7 @@ func GrayScenario(name, what string, needs cluster.Capability, phases ...FaultPh
 	return engine.Scenario{
 		// Seconds is the expected duration, by which the longest scenarios are started first.
 		Name: name, Family: "gray-failure", Seconds: 25 + 28*len(phases), Nightly: true,
-		Doc:   what + ": no acknowledged write is lost, and writes go on",
+		Doc:   what + ": no acknowledged write is lost, and writes continue",
 		Needs: []cluster.Capability{cluster.CapLifecycle, needs},
 		Steps: func(p *engine.Plan) []engine.Step {
 			var steps []engine.Step

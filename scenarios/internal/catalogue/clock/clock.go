@@ -41,14 +41,15 @@ const (
 func Scenarios() []engine.Scenario {
 	leader := catalogue.OrdersLeader()
 	list := []engine.Scenario{
-		catalogue.GrayScenario("clock-jump", "the leader's clock jumps an hour ahead, then another leader's an hour back",
+		catalogue.GrayScenario("clock-jump",
+			"the leader's clock jumps an hour ahead, then the current leader's clock jumps an hour back",
 			cluster.CapClock,
 			catalogue.Phase("ahead", faults.ClockJump(faults.DefaultJump), leader),
 			catalogue.Phase("back", faults.ClockJump(-faults.DefaultJump), leader)),
 		catalogue.GrayScenario("clock-strobe", "the leader's clock jumps back and forth by 30 s, four times a second",
 			cluster.CapClock,
 			catalogue.Phase("strobe", faults.ClockStrobe(faults.DefaultSwing, faults.DefaultPeriod), leader)),
-		catalogue.GrayScenario("clock-drift", "the leader's clock runs 10 % too fast", cluster.CapClock,
+		catalogue.GrayScenario("clock-drift", "the leader's clock runs 10% too fast", cluster.CapClock,
 			catalogue.Phase("drift", faults.ClockDrift(faults.DefaultDrift), leader)),
 	}
 	for i := range list {
@@ -64,8 +65,8 @@ func Running() engine.Scenario {
 		{Name: minutesStream, MaxAge: 10 * time.Minute, ShortLived: true}}
 	return engine.Scenario{
 		Name: "clock-running", Family: "clock", Seconds: 90, Nightly: true,
-		Doc: "the clock of the node that leads streams with a maximum age jumps an hour ahead and is corrected, and the " +
-			"node leads again: no message expires too early",
+		Doc: "on the leader of streams with max_age, the clock jumps an hour ahead and is corrected, and that node becomes " +
+			"leader again: no message expires early",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapClock, cluster.CapPartition},
 		Steps: func(p *engine.Plan) []engine.Step {
 			w := aged.workload()
@@ -97,8 +98,8 @@ func clockAge() engine.Scenario {
 		{Name: windowStream, Window: 2 * time.Minute}}
 	return engine.Scenario{
 		Name: "clock-age", Family: "clock", Seconds: 90, Nightly: true,
-		Doc: "as clock-running, and the node is restarted while its clock is wrong: no message expires too early; what " +
-			"happens to message ids is reported",
+		Doc: "the leader of streams with max_age is restarted while its clock is an hour ahead: " +
+			"no message expires early; the effect on deduplication is only reported",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapClock},
 		Steps: func(p *engine.Plan) []engine.Step {
 			w := aged.workload()

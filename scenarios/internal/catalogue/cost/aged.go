@@ -86,8 +86,8 @@ func mean(values []float64) (m float64) {
 func AgedStore() engine.Scenario {
 	return engine.Scenario{
 		Name: "aged-store", Family: "aged-store", Nightly: true, Seconds: 120,
-		Doc: "the build and plain nats-server get overwritten buckets, a backlog and a restart, at one size and at ten " +
-			"times that: files, idle reads, processor time and memory stay within their budgets",
+		Doc: "this build and plain nats-server go through many bucket overwrites, a backlog and a restart, at two store " +
+			"sizes: disk usage, idle disk reads, CPU time and memory stay within their budgets",
 		Needs:   []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
 		Metered: true, Alone: true, Unsampled: true, TLS: true,
 		Sync:   "3s", // the server compacts blocks at this interval; with "always", only every two minutes

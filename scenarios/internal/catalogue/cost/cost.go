@@ -48,8 +48,8 @@ func (t *comparison) clusters() []*testCluster {
 func scenario(recorded func() (recordedCosts, error)) engine.Scenario {
 	return engine.Scenario{
 		Name: "cost", Family: "cost", Only: cluster.Membershipd, Seconds: 70,
-		Doc: "the build and the previous release do the same work in turn: the build uses no more, leaks nothing, and " +
-			"has the recorded defaults",
+		Doc: "this build and the previous release run the same operations: this build stays within the limits for extra " +
+			"resource use, has no leaks, and changes no flag default unless the change is recorded",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		// The scenario measures real processes (Metered), so no other cluster may share the machine (Alone). No claim
 		// needs polls of the health endpoints (Unsampled).

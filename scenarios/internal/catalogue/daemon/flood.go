@@ -40,8 +40,9 @@ const (
 func ConnectionFlood() engine.Scenario {
 	return engine.Scenario{
 		Name: "flood", Family: "flood", Seconds: 150, Nightly: true, Alone: true,
-		Doc: fmt.Sprintf("%d idle connections, %d bad logins per second and %d subscribers that do not read: other users "+
-			"are served, within a bound on latency", idleConnections, badLogins, slowSubscribers),
+		Doc: fmt.Sprintf("the cluster gets %d idle connections, %d invalid logins per second and %d subscribers that never "+
+			"read: other clients are still served, within a latency limit",
+			idleConnections, badLogins, slowSubscribers),
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(p *engine.Plan) []engine.Step {
 			f := &floodRun{idle: &flood.Idle{}, wanted: min(idleConnections, flood.MaxConnections())}

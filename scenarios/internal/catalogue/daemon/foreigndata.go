@@ -29,7 +29,8 @@ func ForeignData() engine.Scenario {
 	var node, owner cluster.NodeID
 	return engine.Scenario{
 		Name: "foreign-data", Family: "foreign-data", Only: cluster.Membershipd, Seconds: 20,
-		Doc:   "a node is started on the data directory of another node: it refuses to run, and the others serve",
+		Doc: "a node is started on another node's data directory: it refuses to run, and the other nodes keep " +
+			"accepting writes",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
 		Steps: func(p *engine.Plan) []engine.Step {
 			ids := p.ShuffledNodes()

@@ -34,9 +34,9 @@ const (
 func GreedyClients() engine.Scenario {
 	return engine.Scenario{
 		Name: "greedy-clients", Family: "flood", Only: cluster.Membershipd, Seconds: 100, Nightly: true,
-		Doc: fmt.Sprintf("%d connections never log in, some of them at the port for other nodes; one member takes "+
-			"all connections and subscriptions that it gets, and reads nothing: other users are served, and memory "+
-			"stays bounded", silentConnections),
+		Doc: fmt.Sprintf("%d client connections, and more on the route port, never log in; then one user opens all the "+
+			"connections and subscriptions it may, and never reads: other clients are still served, and memory use stays "+
+			"within a limit", silentConnections),
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(p *engine.Plan) []engine.Step {
 			f := &floodRun{idle: &flood.Idle{Silent: true}, wanted: min(silentConnections, flood.MaxConnections())}

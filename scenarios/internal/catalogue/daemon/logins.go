@@ -25,8 +25,8 @@ func AuthColdStart() engine.Scenario {
 	var alone []cluster.NodeID // in the order of the rounds
 	return engine.Scenario{
 		Name: "auth-cold-start", Family: "auth-cold-start", Only: cluster.Membershipd, Seconds: 40,
-		Doc: "after a cold start users log in, even at a node without a quorum: known users succeed; disabled users, " +
-			"replaced keys and strangers never do",
+		Doc: "users log in after a cold start, even on a node without a quorum: " +
+			"valid users are accepted, and disabled users, replaced keys and unknown keys are rejected",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(p *engine.Plan) []engine.Step {
 			alone = p.ShuffledNodes()

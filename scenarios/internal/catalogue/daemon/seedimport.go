@@ -29,8 +29,8 @@ func SeedImport() engine.Scenario {
 	return engine.Scenario{
 		Name: "seed-import", Family: "seed-import", Only: cluster.Membershipd, Seconds: 35, FirstAdmins: seedAdmins,
 		HealthHz: catalogue.ChartHz,
-		Doc: "every start uses the same seed file of first administrators, one of whom is disabled: the file is imported " +
-			"once",
+		Doc: "nodes restart with the same seed file of initial administrators, after one administrator was disabled: " +
+			"the file is imported only once",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(*engine.Plan) []engine.Step {
 			known := knownUsers{}

@@ -30,7 +30,7 @@ const (
 // UserAdds add users from many clients while faults hit the bucket of users.
 func UserAdds() []engine.Scenario {
 	leader := faults.Leader(traffic.UsersReplicas)
-	power := userAdd("user-add-power", "the power of all nodes fails, unsynced data is lost",
+	power := userAdd("user-add-power", "all nodes lose power and unsynced data",
 		[]cluster.Capability{cluster.CapPowerFail}, catalogue.PowerOffFor,
 		catalogue.Phase("all-lost", faults.PowerFailure(cluster.PowerLoss{Seed: 1, KeepPercent: catalogue.KeepNoPages}),
 			faults.All()),
@@ -41,7 +41,7 @@ func UserAdds() []engine.Scenario {
 		power,
 		userAdd("user-add", "nodes are killed", nil, 3*time.Second,
 			catalogue.Phase("kill-leader", faults.Kill(), leader), catalogue.Phase("kill-any", faults.Kill(), faults.Random(1))),
-		userAdd("user-add-partition", "nodes are isolated, with clients on both sides",
+		userAdd("user-add-partition", "nodes are partitioned with clients on both sides",
 			[]cluster.Capability{cluster.CapPartition}, 8*time.Second,
 			catalogue.Phase("isolate-leader", faults.Isolate(), leader),
 			catalogue.Phase("isolate-any", faults.Isolate(), faults.Random(1))),
@@ -53,8 +53,8 @@ func userAdd(name, what string, needs []cluster.Capability, d time.Duration,
 	return engine.Scenario{
 		Name: name, Family: "user-add", Only: cluster.Membershipd, Seconds: 45,
 		HealthHz: catalogue.ChartHz,
-		Doc: "clients add the same users at all nodes while " + what +
-			" and the quorum is lost: each confirmed user exists once, with one key, and logs in everywhere",
+		Doc: "clients add the same users through all nodes while " + what +
+			", and then without a quorum: each confirmed user exists once, has one key, and can log in on every node",
 		Needs: append([]cluster.Capability{cluster.CapLifecycle}, needs...),
 		Steps: func(*engine.Plan) []engine.Step {
 			adders := &access.Adders{}

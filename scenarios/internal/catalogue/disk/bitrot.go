@@ -33,7 +33,8 @@ const whileRunning, whileStopped = true, false
 // reveals it. The scrub (the daemon's background check of its files) is disabled, because it could find the damage
 // before the server reads the block. The server reads it at startup, to rebuild the stream's duplicate window.
 func silentDamage() engine.Scenario {
-	return bitRot("damaged-silent", "all nodes stop cleanly, and a bit rots on two of them, which no file's time shows",
+	return bitRot("damaged-silent",
+		"all nodes stop cleanly, and a stored bit is flipped on two of them with no trace in the file modification times",
 		[]string{"--scrub-rate", "0"}, func(nodes []cluster.NodeID) []engine.Step {
 			return []engine.Step{
 				engine.StopAll(syscall.SIGTERM),
@@ -48,7 +49,7 @@ func silentDamage() engine.Scenario {
 
 // runningDamage returns the scenario in which the bit flips on running nodes, and their scrubs must find it.
 func runningDamage() engine.Scenario {
-	return bitRot("damaged-running", "a bit rots on two running nodes, whose scrubs find it",
+	return bitRot("damaged-running", "a stored bit is flipped on two running nodes, for their background scrubs to find",
 		[]string{"--scrub-interval", "5s"}, func(nodes []cluster.NodeID) (steps []engine.Step) {
 			for _, id := range nodes[:2] {
 				steps = append(steps, mayExit(id), corruptFirstBlock(id, whileRunning))
@@ -68,7 +69,7 @@ func bitRot(name, what string, flags []string, damage func([]cluster.NodeID) []e
 		// Seconds is the expected duration. MinDensity keeps the traffic from being reduced, since it must fill blocks.
 		Name: name, Family: "damaged-data", Only: cluster.Membershipd, Seconds: 30, MinDensity: 1, Flags: flags,
 		HealthHz: catalogue.ChartHz,
-		Doc:      what + ": both repair themselves, and no acknowledged message is lost",
+		Doc:      what + ": both nodes repair their replicas, and no acknowledged message is lost",
 		Needs:    []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
 		Steps: func(p *engine.Plan) []engine.Step {
 			nodes := p.ShuffledNodes()

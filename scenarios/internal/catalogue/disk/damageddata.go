@@ -17,7 +17,7 @@ import (
 func DamagedData() []engine.Scenario {
 	return []engine.Scenario{
 		damagedNode("damaged-flip", "one bit is flipped in", faults.BitFlip(1.0/3)),
-		damagedNode("damaged-truncate", "the second half is cut off", faults.Truncate(0.5)),
+		damagedNode("damaged-truncate", "the second half is cut from", faults.Truncate(0.5)),
 		damagedPair(), silentDamage(), runningDamage(),
 	}
 }
@@ -29,8 +29,8 @@ func damagedNode(name, what string, damage faults.Damage) engine.Scenario {
 	return engine.Scenario{
 		Name: name, Family: "damaged-data", Only: cluster.Membershipd, Seconds: 30, MinDensity: 1,
 		HealthHz: catalogue.ChartHz,
-		Doc: what + " the first block of a stopped node, which then starts and leads: it gets its data back from the " +
-			"others, and no acknowledged message is lost",
+		Doc: what + " the first message block of a stopped node, which then restarts and becomes leader: " +
+			"the node resyncs from its peers, and no acknowledged message is lost",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
 		Steps: func(*engine.Plan) []engine.Step {
 			return append([]engine.Step{
@@ -70,8 +70,8 @@ func damagedPair() engine.Scenario {
 	return engine.Scenario{
 		Name: "damaged-two", Family: "damaged-data", Only: cluster.Membershipd, Seconds: 30, MinDensity: 1,
 		HealthHz: catalogue.ChartHz,
-		Doc: "all nodes are killed, and one bit is flipped on each of two nodes, in the first block of one stream and in " +
-			"the last one of another: all three replicas of both have every acknowledged message again",
+		Doc: "all nodes are killed, and a bit is flipped in one stream's first block on one node and in another stream's " +
+			"last block on a second node: all replicas of both streams end up with every acknowledged message",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
 		Steps: func(p *engine.Plan) []engine.Step {
 			nodes := p.ShuffledNodes()

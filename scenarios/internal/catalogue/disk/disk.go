@@ -44,7 +44,7 @@ const (
 // Faults returns the scenarios in which a disk is full, fails, is slow, or acknowledges fsync without writing.
 func Faults() []engine.Scenario {
 	return []engine.Scenario{
-		diskFull(), diskShort(), diskFault("disk-eio", "every fsync of the leader fails", faults.FsyncError()),
+		diskFull(), diskShort(), diskFault("disk-eio", "every fsync on the leader fails", faults.FsyncError()),
 		slowDisk(), lyingFsync(),
 	}
 }
@@ -53,7 +53,8 @@ func Faults() []engine.Scenario {
 // as a service manager would do.
 func diskFault(name, what string, fault faults.Constructor) engine.Scenario {
 	phase := catalogue.Phase(name, fault, catalogue.OrdersLeader())
-	s := diskScenario(phase, what+": no acknowledged write is lost, the node is not ready, and it recovers with its disk")
+	s := diskScenario(phase, what+": no acknowledged write is lost, the node does not report ready, and it recovers "+
+		"once its disk does")
 	claims := s.Claims
 	s.Claims = func(r *engine.Run) []reports.Claim {
 		cs := append(claims(r), catalogue.WritesContinue("write-gap", phase.Window(), diskMaxWriteGap, diskMinWrites))
@@ -124,7 +125,7 @@ func slowDisk() engine.Scenario {
 	const jitterSeed = 1
 	phase := catalogue.Phase("slow-disk", faults.SlowFsync(slowSyncDelay, slowJitter, jitterSeed),
 		catalogue.OrdersLeader())
-	s := diskScenario(phase, "every fsync of the leader takes 250 +- 100 ms longer: no acknowledged write is lost")
+	s := diskScenario(phase, "every fsync on the leader takes 250 +- 100 ms longer: no acknowledged write is lost")
 	claims := s.Claims
 	s.Steps = func(p *engine.Plan) []engine.Step { return diskSteps(phase, slowDiskWriters(p)) }
 	s.Claims = func(r *engine.Run) []reports.Claim {
@@ -182,8 +183,9 @@ func diskScenario(phase catalogue.FaultPhase, doc string) engine.Scenario {
 func lyingFsync() engine.Scenario {
 	return engine.Scenario{
 		Name: "lying-fsync", Family: "disk-fault", Only: cluster.Membershipd, Nightly: true, Seconds: 60, PowerFS: true,
-		Sync:  "always",
-		Doc:   "negative control of power-failure: on disks whose fsync does nothing, acknowledged messages must be lost",
+		Sync: "always",
+		Doc: "negative control: when fsync reports success but does nothing, a power failure must lose " +
+			"acknowledged messages",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPowerFail, cluster.CapDiskFaults},
 		Steps: func(*engine.Plan) []engine.Step {
 			return []engine.Step{

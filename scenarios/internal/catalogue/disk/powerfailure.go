@@ -38,7 +38,7 @@ func powerFailure() engine.Scenario {
 		Name: "power-failure", Family: "power-failure", Only: cluster.Membershipd, Seconds: 45, PowerFS: true,
 		HealthHz: catalogue.ChartHz,
 		Sync:     "always", MinDensity: 1,
-		Doc:   "the power of all nodes fails at the same moment, and unsynced data is lost: no acknowledged write is",
+		Doc:   "all nodes lose power at the same moment, and with it their unsynced data: no acknowledged write is lost",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPowerFail},
 		Steps: func(p *engine.Plan) []engine.Step {
 			cut := func(name string, keepPercent int) []engine.Step {
@@ -73,8 +73,9 @@ func powerFailureControl() engine.Scenario {
 		Name: "power-failure-control", Family: "power-failure", Control: true, Seconds: 65, PowerFS: true,
 		HealthHz: catalogue.ChartHz,
 		Sync:     longInterval,
-		Doc:      "negative control: plain nats-server, which syncs at an interval, must lose acknowledged messages",
-		Needs:    []cluster.Capability{cluster.CapLifecycle, cluster.CapPowerFail},
+		Doc: "negative control: when all nodes lose power, plain nats-server, which syncs only at an interval, must " +
+			"lose acknowledged messages",
+		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPowerFail},
 		Steps: func(*engine.Plan) []engine.Step {
 			return slices.Concat([]engine.Step{
 				engine.StartAll(), engine.Converge("first start"), engine.StartLoad(traffic.Orders()),
@@ -113,8 +114,7 @@ func powerFailureOne() engine.Scenario {
 	return engine.Scenario{
 		Name: "power-failure-one", Family: "power-failure", Only: cluster.Membershipd, Nightly: true, Seconds: 75,
 		PowerFS: true, Sync: "always",
-		Doc: "the power of one node fails while another one is down, then the third is killed: no acknowledged message " +
-			"is lost",
+		Doc:   "one node loses power while a second is down, then the third is killed: no acknowledged message is lost",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPowerFail},
 		Steps: func(p *engine.Plan) []engine.Step {
 			ids := p.ShuffledNodes()
@@ -133,7 +133,8 @@ func powerFailureOneControl() engine.Scenario {
 	s := powerFailureOne()
 	s.Name, s.Only, s.Control, s.Sync = "power-failure-one-control", "", true, longInterval
 	s.Seconds = 90
-	s.Doc = "negative control: the same on plain nats-server, which syncs at an interval, must lose acknowledged messages"
+	s.Doc = "negative control: under the faults of power-failure-one, plain nats-server, which syncs only at an " +
+		"interval, must lose acknowledged messages"
 	s.Steps = func(*engine.Plan) []engine.Step {
 		// The leader goes last, since a new one syncs a snapshot. If that node then lost its power, it would wait
 		// for the third one's messages: an outage in place of the loss.

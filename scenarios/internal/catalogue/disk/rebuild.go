@@ -32,8 +32,8 @@ func RebuildInTurn() engine.Scenario {
 	return engine.Scenario{
 		Name: "rebuild-in-turn", Family: "rebuild", Only: cluster.Membershipd, Seconds: 90, MinDensity: 1, PowerFS: true,
 		HealthHz: catalogue.ChartHz,
-		Doc: "each node is rebuilt from an empty disk as soon as every /healthz is 200, and a stream takes long to copy: " +
-			"no acknowledged message is lost",
+		Doc: "each node in turn is rebuilt from an empty disk as soon as every /healthz returns 200, with a stream that is " +
+			"slow to resync: no acknowledged message is lost",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage, cluster.CapDiskFaults},
 		Steps: func(p *engine.Plan) []engine.Step {
 			orders := traffic.FillBlocks()

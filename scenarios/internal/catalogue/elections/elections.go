@@ -90,8 +90,8 @@ func phases(seed uint64, backlog *workload.Fill) []phase {
 func Scenario() engine.Scenario {
 	return engine.Scenario{
 		Name: "needless-elections", Family: "needless-elections", Nightly: true, Seconds: 150,
-		Doc: "a link is cut, a link flaps, a node is busy, the nodes are 150 ms apart, and a node catches up: no leader " +
-			"is deposed, except for one handover at a broken link",
+		Doc: "a link is cut, a link flaps, a node is short of CPU, round trips take 150 ms, and a node catches up: " +
+			"no leader changes, except for one handover when a link breaks",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPartition, cluster.CapNetwork, cluster.CapResources},
 		Steps: func(p *engine.Plan) (steps []engine.Step) {
 			backlog := &workload.Fill{Messages: backlogMessages, Streams: workload.Streams{Target: backlogStream,

@@ -35,13 +35,13 @@ const (
 // Scenarios returns a short scenario for every run, and nightly scenarios with all phases on three and on five
 // nodes.
 func Scenarios() []engine.Scenario {
-	short := scenario("everyday-short", "no fault, and a pause of 2 s", shortPhases)
+	short := scenario("everyday-short", "a 2 s node pause", shortPhases)
 	short.Seconds = 35
 	return []engine.Scenario{short, fullScenario("everyday-three", 3), fullScenario("everyday-five", 5)}
 }
 
 func fullScenario(name string, nodes int) engine.Scenario {
-	s := scenario(name, "no fault, pauses, a broken link, a kill, a rolling restart and a full disk", allPhases)
+	s := scenario(name, "node pauses, a broken link, a kill, a rolling restart and a full disk", allPhases)
 	s.Size = nodes
 	s.Seconds = 330
 	s.Nightly = true
@@ -53,8 +53,8 @@ func fullScenario(name string, nodes int) engine.Scenario {
 func scenario(name, faultList string, phases func(nodes []cluster.NodeID) []phase) engine.Scenario {
 	return engine.Scenario{
 		Name: name, Family: "everyday", HealthHz: catalogue.ChartHz, Recovery: recoveryTimeout,
-		Doc: "an application with the defaults of nats.go meets " + faultList + ": nothing fails without a fault, and no " +
-			"fault needs an operator",
+		Doc: "an application with default nats.go settings runs without faults, " +
+			"then through " + faultList + ": no call fails without a fault, and recovery needs no operator",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		// The replicas of this bucket may differ: each expires messages by its own timer and then evicts different ones.
 		Uneven: accountPrefix + presenceStream,

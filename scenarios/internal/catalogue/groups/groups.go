@@ -104,8 +104,8 @@ func evictionRounds(ctx context.Context, r *engine.Run, k crowd.Kind) error {
 func scenario(kinds []crowd.Kind, rounds func(context.Context, *engine.Run, crowd.Kind) error) engine.Scenario {
 	return engine.Scenario{
 		Name: "power-failure-groups", Family: "power-failure", Only: cluster.Membershipd, Seconds: 90,
-		Doc: "the power fails while streams with one replica sync many messages at once: none is lost that was " +
-			"acknowledged, delivered or read",
+		Doc: "the power fails while R1 streams sync many messages at once (group commit): " +
+			"no message that was acknowledged, delivered or read is lost",
 		// PowerFS puts the data on a file system that can lose unsynced writes. Unsampled turns off the health
 		// polls, which no claim here needs.
 		PowerFS: true, Sync: "always", Unsampled: true,

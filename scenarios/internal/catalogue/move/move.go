@@ -30,8 +30,8 @@ const (
 func Scenario() engine.Scenario {
 	return engine.Scenario{
 		Name: "move", Family: "move", Only: cluster.Membershipd, Nightly: true, Seconds: 70,
-		Doc: "streams move in from plain nats-server and out again under load, while a node and the command are killed: " +
-			"no acknowledged write is lost, and consumers go on where they were",
+		Doc: "'membershipd move' migrates streams from plain nats-server and back under load, while a node and the command " +
+			"itself are killed: no acknowledged write is lost, and consumers keep their position",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapCommands},
 		Steps: func(*engine.Plan) []engine.Step {
 			s := &migration{}

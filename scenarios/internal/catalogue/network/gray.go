@@ -30,24 +30,25 @@ func GrayFailures() []engine.Scenario {
 		Loss: faults.DefaultLoss, Seed: shaperSeed}
 	lossy := agent.Impairment{Loss: heavyLossPerMille, Seed: shaperSeed}
 	return []engine.Scenario{
-		catalogue.GrayScenario("gray-network", "the leader loses 5 %, then 20 % of its packets, then is 200 +- 50 ms away",
+		catalogue.GrayScenario("gray-network",
+			"the leader has 5% packet loss, then 20% packet loss, then 200 +- 50 ms of latency",
 			cluster.CapNetwork,
 			catalogue.Phase("some-loss", faults.PacketLoss(faults.DefaultLoss), leader),
 			catalogue.Phase("heavy-loss", faults.PacketLoss(heavyLossPerMille), leader),
 			catalogue.Phase("far-away", faults.Latency(farDelay, farJitter, shaperSeed), leader)),
-		catalogue.GrayScenario("gray-cpu", "the leader gets a twentieth of a processor", cluster.CapResources,
+		catalogue.GrayScenario("gray-cpu", "the leader is limited to 5% of one CPU", cluster.CapResources,
 			catalogue.Phase("little-cpu", faults.LimitCPU(faults.DefaultCPU), leader)),
 		catalogue.GrayScenario("gray-connections",
-			"the leader's connections become half-open, then its name server does not answer",
+			"the leader's connections become half-open, then its DNS queries get no answer",
 			cluster.CapNetwork, catalogue.Phase("half-open", faults.HalfOpen(), leader),
 			catalogue.Phase("no-dns", faults.DNSFailure(), leader)),
 		catalogue.GrayScenario("gray-follower",
-			"packets to a follower are corrupted, duplicated and reordered, then it gets 2 Mbit/s",
+			"packets to a follower are corrupted, duplicated and reordered, then its bandwidth is limited to 2 Mbit/s",
 			cluster.CapNetwork, catalogue.Phase("garbled", faults.Impair("garbled", garbled, faults.Inbound), follower),
 			catalogue.Phase("throttled", faults.LimitBandwidth(faults.DefaultBandwidth), follower)),
 		catalogue.GrayScenario("gray-one-way",
-			"the leader is far away with 5 % loss in one direction, then loses 20 % of its outbound, then "+
-				"of its inbound packets", cluster.CapNetwork,
+			"the leader has high outbound latency with 5% packet loss, then 20% outbound loss, then 20% "+
+				"inbound loss", cluster.CapNetwork,
 			catalogue.Phase("far-lossy", faults.Impair("far-lossy", farLossy, faults.Outbound), leader),
 			catalogue.Phase("loses-outbound", faults.Impair("loses-outbound", lossy, faults.Outbound), leader),
 			catalogue.Phase("loses-inbound", faults.Impair("loses-inbound", lossy, faults.Inbound), leader)),

@@ -66,12 +66,13 @@ func Partitions() []engine.Scenario {
 	leader, follower, both := catalogue.OrdersLeader(), catalogue.OrdersFollower(),
 		faults.LeaderAndFollower(traffic.OrdersReplicas)
 	daily := []engine.Scenario{
-		partition("partition", "the leader, then a follower, loses both peers while clients still reach it",
+		partition("partition", "the leader, then a follower, is cut off from both peers while clients still reach it",
 			cut("leader-isolated", faults.Isolate(), leader, victims),
 			cutFollower("follower-isolated", faults.Isolate(), follower, victims)),
-		partition("partition-bridge", "the leader and a follower lose each other while the third node reaches both",
+		partition("partition-bridge",
+			"the link between the leader and a follower is cut, while the third node still reaches both",
 			cutFollower("bridge", faults.CutLinks(), both, none)),
-		partition("partition-one-way", "the leader's packets are lost, then the packets to the leader",
+		partition("partition-one-way", "the leader's outbound packets are dropped, then its inbound packets",
 			cut("outbound", faults.DropOutbound(), leader, victims), cut("inbound", faults.DropInbound(), leader, victims)),
 	}
 	nightly := []engine.Scenario{
@@ -79,11 +80,12 @@ func Partitions() []engine.Scenario {
 			"minority",
 			cut("leader-in-majority", faults.Partition(), both, others), cut("leader-in-minority", faults.Partition(), leader,
 				victims)),
-		partition("partition-ring", "each node receives packets from one peer only, so that no two can agree",
+		partition("partition-ring", "each node receives packets from one peer only, so that no two nodes can form a quorum",
 			cut("ring", faults.MajorityRing(), faults.All(), all)),
-		partition("partition-clients", "clients lose the leader while its peers still reach it",
+		partition("partition-clients", "clients are cut off from the leader while its peers still reach it",
 			cut("clients", faults.CutClients(), leader, none)),
-		partition("partition-routes", "the route port of the leader, then of a follower, is blocked; other ports work",
+		partition("partition-routes",
+			"the route port of the leader, then of a follower, is blocked while its other ports work",
 			cut("leader-routes", faults.CutRoutes(), leader, victims),
 			cutFollower("follower-routes", faults.CutRoutes(), follower, victims)),
 	}
@@ -96,7 +98,7 @@ func Partitions() []engine.Scenario {
 func partition(name, what string, phases ...partitionPhase) engine.Scenario {
 	return engine.Scenario{
 		Name: name, Family: "partition", Seconds: 5 + 22*len(phases),
-		Doc:   what + ": the majority serves, the minority refuses, and no acknowledged write is lost",
+		Doc:   what + ": a majority keeps accepting writes, a minority acknowledges none, and no acknowledged write is lost",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPartition},
 		Steps: func(p *engine.Plan) []engine.Step {
 			var steps []engine.Step

@@ -66,8 +66,8 @@ func waitMetaLeader() engine.Step {
 func Failover() engine.Scenario {
 	return engine.Scenario{
 		Name: failoverName, Family: failoverName, Seconds: 45, Nightly: true, HealthHz: failoverHz, Exact: true,
-		Doc: "the leader of the orders is killed three times under light traffic: no acknowledged message is lost, and " +
-			"writes go on",
+		Doc: "the stream leader is killed three times under light traffic: " +
+			"no acknowledged message is lost, and writes continue",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(p *engine.Plan) []engine.Step {
 			orders := traffic.Orders()

@@ -47,8 +47,8 @@ func moveCopies() engine.Step {
 func Copies() engine.Scenario {
 	return engine.Scenario{
 		Name: "copies", Family: "copies", Seconds: 100, Nightly: true,
-		Doc: "the node that leads streams and a bucket is killed while their mirrors and sources change their leader, then " +
-			"the leader of the copies: they get every message once and in order, and no read misses an old write",
+		Doc: "the leader of the origin streams is killed while their mirrors and a sourcing stream change leader, then " +
+			"that leader is killed: every message is copied once and in order, and stale reads stay within a limit",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(*engine.Plan) []engine.Step {
 			refunds, bucket := traffic.Orders(), traffic.KV()

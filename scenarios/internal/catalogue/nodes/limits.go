@@ -19,11 +19,11 @@ const (
 // Limits are resources that the kernel runs out of: memory, file descriptors, threads.
 func Limits() []engine.Scenario {
 	return []engine.Scenario{
-		limit("oom", "the kernel kills a follower, then the leader, because memory runs out", faults.OOMKill(),
+		limit("oom", "a follower, then the leader, runs out of memory and is killed by the kernel", faults.OOMKill(),
 			cluster.CapMemory),
-		limit("descriptors", "a follower, then the leader, can open no more files and connections", faults.OutOfDescriptors(),
+		limit("descriptors", "a follower, then the leader, runs out of file descriptors", faults.OutOfDescriptors(),
 			cluster.CapCounts),
-		limit("threads", "a follower, then the leader, can start no more threads", faults.OutOfThreads(),
+		limit("threads", "a follower, then the leader, runs out of threads", faults.OutOfThreads(),
 			cluster.CapThreads),
 	}
 }
@@ -33,7 +33,7 @@ func limit(name, what string, fault faults.Constructor, needs cluster.Capability
 		catalogue.Phase("leader-"+name, fault, catalogue.OrdersLeader())}
 	return engine.Scenario{
 		Name: name, Family: "limits", Nightly: true, Seconds: 85,
-		Doc:   what + ": no acknowledged write is lost, writes go on, and both nodes recover",
+		Doc:   what + ": no acknowledged write is lost, writes continue, and both nodes recover",
 		Needs: []cluster.Capability{cluster.CapLifecycle, needs},
 		Steps: func(p *engine.Plan) []engine.Step {
 			steps := []engine.Step{engine.Supervise()} // a daemon may exit when it can open no more files

@@ -34,8 +34,9 @@ const (
 func Placement() engine.Scenario {
 	return engine.Scenario{
 		Name: "placement", Family: "placement", Seconds: 65, Nightly: true,
-		Doc: fmt.Sprintf("all connections of a follower to its peers are reset, %d times: a replicated stream can be "+
-			"created within %d s after all nodes are ready", placementRounds, placementWithin),
+		Doc: fmt.Sprintf("a follower's routes are reset %d times: a replicated stream can be created within %d s of all "+
+			"nodes being ready",
+			placementRounds, placementWithin),
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapNetwork},
 		Steps: func(*engine.Plan) []engine.Step {
 			steps := []engine.Step{

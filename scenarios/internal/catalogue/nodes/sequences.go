@@ -50,7 +50,9 @@ func FaultSequences() []engine.Scenario {
 	leader, follower := catalogue.OrdersLeader(), catalogue.OrdersFollower()
 	return []engine.Scenario{
 		faultSequence{
-			name: "rolling-restart", what: "each node is restarted when the cluster has converged", seconds: 25, nightly: true,
+			name:    "rolling-restart",
+			what:    "each node is restarted in turn, once the cluster has recovered from the previous restart",
+			seconds: 25, nightly: true,
 			faults: func(p *engine.Plan) engine.FaultSequence {
 				var s engine.FaultSequence
 				for _, id := range p.ShuffledNodes() {
@@ -60,20 +62,21 @@ func FaultSequences() []engine.Scenario {
 			},
 		}.scenario(),
 		faultSequence{
-			name: "crash-loop", what: "a node is killed again and again, as soon as it is up", seconds: 20, nightly: true,
+			name: "crash-loop", what: "a node is killed repeatedly, right after each restart", seconds: 20, nightly: true,
 			faults: func(p *engine.Plan) engine.FaultSequence {
 				node := faults.Nodes(p.ShuffledNodes()[0])
 				return engine.Repeat(loopRounds, engine.Single("kill", faults.Kill(), node, loopDown, loopUp))
 			},
 		}.scenario(),
 		faultSequence{
-			name: "leader-hunt", what: "the leader of the orders is killed, again and again", seconds: 15, rejoin: true,
+			name: "leader-hunt", what: "each new stream leader is killed in turn", seconds: 15, rejoin: true,
 			faults: func(*engine.Plan) engine.FaultSequence {
 				return engine.Repeat(huntRounds, engine.Single("kill", faults.Kill(), leader, huntDown, 0))
 			},
 		}.scenario(),
 		faultSequence{
-			name: "pause-storm", what: "leaders and random nodes freeze in turn, for less and for more than an election",
+			name:    "pause-storm",
+			what:    "leaders and random nodes are frozen in turn, for shorter and for longer than an election takes",
 			seconds: 50, nightly: true,
 			faults: func(*engine.Plan) engine.FaultSequence {
 				return engine.Repeat(stormRounds,
@@ -83,7 +86,8 @@ func FaultSequences() []engine.Scenario {
 			},
 		}.scenario(),
 		faultSequence{
-			name: "flapping-link", what: "the link between two nodes fails and returns, faster than an election", seconds: 20,
+			name: "flapping-link",
+			what: "the link between two nodes flaps, going down and up faster than an election can complete", seconds: 20,
 			needs: cluster.CapPartition,
 			faults: func(p *engine.Plan) engine.FaultSequence {
 				link := faults.Nodes(p.ShuffledNodes()[:2]...)
@@ -91,7 +95,7 @@ func FaultSequences() []engine.Scenario {
 			},
 		}.scenario(),
 		faultSequence{
-			name: "two-faults", what: "the leader is killed, paused and restarted while a follower has a bad connection",
+			name: "two-faults", what: "the leader is killed, paused and restarted while a follower has a slow or lossy network",
 			seconds: 47, nightly: true, needs: cluster.CapNetwork,
 			faults: func(*engine.Plan) engine.FaultSequence {
 				pair := func(slow string, bad faults.Constructor, name string, fault faults.Constructor) engine.FaultPhase {
@@ -127,7 +131,7 @@ func (f faultSequence) scenario() engine.Scenario {
 	}
 	return engine.Scenario{
 		Name: f.name, Family: "sequence", Seconds: f.seconds, Nightly: f.nightly, Needs: needs,
-		Doc:   f.what + ": no acknowledged write is lost, and writes go on",
+		Doc:   f.what + ": no acknowledged write is lost, and writes continue",
 		Steps: f.steps,
 		Claims: func(r *engine.Run) []reports.Claim {
 			w := engine.Window("faults", "faults-end")

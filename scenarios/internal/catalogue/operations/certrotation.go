@@ -24,8 +24,8 @@ const (
 func CertRotation() engine.Scenario {
 	return engine.Scenario{
 		Name: "cert-rotation", Family: "cert-rotation", Seconds: 45,
-		Doc: "every certificate is replaced under load, by SIGHUP and by a change of the files, then both authorities: no " +
-			"connection is lost, and invalid certificates are refused",
+		Doc: "every certificate is replaced under load, with a reload by SIGHUP and by file change, and then both CAs are " +
+			"replaced: no client is disconnected, and invalid certificates are refused",
 		Needs: []cluster.Capability{cluster.CapLifecycle}, TLS: true,
 		Steps: func(p *engine.Plan) []engine.Step {
 			c := &certs.Rotation{}

@@ -61,8 +61,8 @@ func growth() plan.Plan {
 	const members, spares = 3, 2 // n4 and n5 join later
 	return plan.Plan{
 		Name: "growth", Topology: cluster.Single(members, spares), Workloads: writersAndReaders(),
-		Doc: "the cluster and a stream grow from three nodes to five and back, while nodes are killed and frozen: no " +
-			"acknowledged write is lost, and writes go on",
+		Doc: "the cluster and a stream scale from three nodes to five and back, while nodes are killed and frozen: " +
+			"no acknowledged write is lost, and writes continue",
 		Steps: []engine.StepSpec{
 			{Verb: "add-node", Target: nodeTarget("n4")},
 			{Verb: "kill", Target: faults.Target{Role: faults.RoleLeader}, For: down},
@@ -93,8 +93,8 @@ func growth() plan.Plan {
 func rollout() plan.Plan {
 	return plan.Plan{
 		Name: "rollout", Topology: cluster.Single(3, 0 /* spares */), Workloads: writersAndReaders(),
-		Doc: "each node in turn enters lame duck mode and returns with another address, as in Kubernetes: no " +
-			"acknowledged write is lost, and writes go on",
+		Doc: "each node in turn enters lame duck mode and restarts with a new address, as in Kubernetes: " +
+			"no acknowledged write is lost, and writes continue",
 		Steps: []engine.StepSpec{{Verb: "rollout"}},
 	}
 }

@@ -33,8 +33,8 @@ func Recovery() engine.Scenario {
 	const survivor, alone, grows = "survivor", "alone", "grows"
 	return engine.Scenario{
 		Name: "recovery", Family: "recovery", Only: cluster.Membershipd, Nightly: true, Seconds: 80,
-		Doc: "two of three nodes are killed and lose their disks: 'membershipd recover' lets the third one go on with all " +
-			"acknowledged writes, and two new nodes join it",
+		Doc: "two of three nodes are killed and lose their disks: 'membershipd recover' brings the third node back with " +
+			"all acknowledged writes, and two new nodes join it",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage, cluster.CapCommands},
 		Steps: func(*engine.Plan) []engine.Step {
 			return catalogue.UnderLoad([]workload.Workload{traffic.Orders(), traffic.KV()},

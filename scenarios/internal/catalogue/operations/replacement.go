@@ -36,8 +36,8 @@ func Replacement() engine.Scenario {
 	const kill = "kill"
 	return engine.Scenario{
 		Name: "replacement", Family: "replacement", Only: cluster.Membershipd, Nightly: true, Spare: 1, Seconds: 40,
-		Doc: "'membershipd node replace' moves everything from one node to another one with a new name, while one of the " +
-			"two or the meta leader is killed: no acknowledged write is lost, and writes go on",
+		Doc: "'membershipd node replace' replaces a node with a new one, while the old node, the new node or the meta " +
+			"leader is killed: no acknowledged write is lost, and writes continue",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapMembers},
 		Steps: func(p *engine.Plan) []engine.Step {
 			order := p.ShuffledNodes()

@@ -21,13 +21,14 @@ const restartedOnly = "restarted-only"
 func RollingUpgrade(plain bool) engine.Scenario {
 	s := engine.Scenario{
 		Name: "rolling-upgrade", Family: "rolling-upgrade", Upgrade: true, Seconds: 35,
-		Doc: "every node is upgraded from the previous build under load, the meta leader last: no acknowledged write is " +
-			"lost, and writes go on",
+		Doc: "every node is upgraded from the previous build under load, the meta leader last: " +
+			"no acknowledged write is lost, and writes continue",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 	}
 	if plain {
 		s.Name, s.Control, s.Nightly = "rolling-upgrade-plain", true, true
-		s.Doc = "as rolling-upgrade, with plain nats-server from one minor version to the next"
+		s.Doc = "plain nats-server is upgraded to the next minor version under load, one node at a time: " +
+			"no acknowledged write is lost, and writes continue"
 	}
 	s.Steps = func(p *engine.Plan) []engine.Step {
 		u := &upgrade.Rolling{}

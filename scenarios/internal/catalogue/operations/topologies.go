@@ -33,8 +33,8 @@ func lostCluster() plan.Plan {
 	west := faults.Target{Cluster: "west"}
 	return plan.Plan{
 		Name: "lost-cluster", Kind: cluster.NATSServer,
-		Doc: "a supercluster loses a cluster, first its gateways and then all its nodes: writes go on in the others, " +
-			"and its mirror catches up",
+		Doc: "one cluster of a supercluster loses its gateway connections, then all its nodes: " +
+			"writes continue in the other clusters, and the mirror in the lost cluster catches up",
 		// The nodes are n1 to n3, n4 to n6, and n7. Without west, four of the seven remain.
 		Topology: cluster.Topology{Clusters: []cluster.Site{{Name: "east", Nodes: cluster.Numbered(1, 3)},
 			{Name: "west", Nodes: cluster.Numbered(4, 3)}, {Name: "south", Nodes: cluster.Numbered(7, 1)}}},
@@ -58,8 +58,8 @@ func leafCutOff() plan.Plan {
 	shop := faults.Target{Cluster: "shop"}
 	return plan.Plan{
 		Name: "leaf-cut-off", Kind: cluster.NATSServer,
-		Doc: "a leaf node with a domain is cut off from its hub, and then killed while it is cut off: its clients " +
-			"write on, and the hub gets every message",
+		Doc: "a leaf node with its own JetStream domain is cut off from its hub, then killed while cut off: " +
+			"its clients keep writing, and the hub sources every message",
 		Topology: cluster.Topology{Clusters: []cluster.Site{{Name: "hub", Nodes: cluster.Numbered(1, 3), Domain: "hub"},
 			{Name: "shop", Nodes: []cluster.NodeSpec{{ID: "leaf1"}}, LeafOf: "hub", Domain: "shop"}}},
 		Objects: []workload.Object{

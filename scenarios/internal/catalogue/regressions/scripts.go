@@ -113,9 +113,9 @@ type scriptCluster struct {
 }
 
 var clusters = []scriptCluster{
-	{name: "regressions-calls", doc: "that need no fault"},
-	{name: "regressions-restarts", doc: "that restart nodes", faults: true},
-	{name: "regressions-periodic-sync", doc: "that restart nodes, with --sync 2m", faults: true,
+	{name: "regressions-calls", doc: "without faults"},
+	{name: "regressions-restarts", doc: "with node restarts", faults: true},
+	{name: "regressions-periodic-sync", doc: "with node restarts and --sync 2m", faults: true,
 		syncInterval: 2 * time.Minute},
 }
 
@@ -145,7 +145,7 @@ func (c scriptCluster) scenario() engine.Scenario {
 		// Seconds is the expected duration. Unsampled turns off the polling of health endpoints, which no claim needs.
 		// MostlyIdle lets more clusters run in parallel.
 		Name: c.name, Family: Family, Only: cluster.Membershipd, Seconds: 60, Unsampled: true, MostlyIdle: true,
-		Doc:   "the binary plays the scripts of fixed bugs " + c.doc + ": none of them is back",
+		Doc:   "scripts that reproduce fixed bugs run against the binary, " + c.doc + ": no fixed bug has returned",
 		Needs: []cluster.Capability{cluster.CapLifecycle}, Sync: "always", Steps: c.steps, Claims: c.claims,
 	}
 	if c.syncInterval > 0 {

@@ -78,7 +78,7 @@ func (t testRun) scenario() engine.Scenario {
 	return engine.Scenario{
 		Name: Tests, Family: Family, Only: cluster.Membershipd, Seconds: 210, NoCluster: true,
 		Alone: t.disabledWorkaround == "", // the full set of tests runs without other scenarios in parallel
-		Doc:   "the Go tests of the daemon run on the source that gives this binary: no fixed bug is back",
+		Doc:   "membershipd's Go tests run on the source that this binary was built from: no fixed bug has returned",
 		Steps: func(*engine.Plan) []engine.Step {
 			return []engine.Step{recordEntries(availableOn(runtime.GOOS, t.entries)), engine.Do("compile the tests", t.run)}
 		},

@@ -61,7 +61,7 @@ func Scenarios() []engine.Scenario {
 	stop := scenario("restart-stop", "all nodes get SIGTERM right after", noResync,
 		runStories(), engine.Inject(faultLabel, faults.Stop(), faults.All()), engine.Heal(faultLabel))
 
-	absent := scenario("restart-absent", "a node is down during", absentHealTimeout,
+	absent := scenario("restart-absent", "one node is down during", absentHealTimeout,
 		engine.Inject(faultLabel, faults.Kill(), faults.Follower(faults.MetaGroup)), runStories(), engine.Heal(faultLabel))
 	absent.Seconds = 60
 	return []engine.Scenario{kill, periodic, power, stop, absent}
@@ -72,7 +72,8 @@ func Scenarios() []engine.Scenario {
 func scenario(name, when string, healWithin time.Duration, steps ...engine.Step) engine.Scenario {
 	return engine.Scenario{
 		Name: name, Family: "restart", Only: cluster.Membershipd, Nightly: true, Seconds: 15, Unsampled: true,
-		Doc:   when + " edits, purges and expiry: every replica holds the same messages as before",
+		Doc: when + " stream updates, purges and message expiry: afterwards every replica holds exactly the " +
+			"expected messages",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(*engine.Plan) []engine.Step {
 			return slices.Concat(

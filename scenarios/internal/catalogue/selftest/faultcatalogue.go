@@ -29,7 +29,8 @@ const (
 func AllFaults() engine.Scenario {
 	return engine.Scenario{
 		Name: EveryFault, Family: "faults", Seconds: 310, Nightly: true, PowerFS: true,
-		Doc: "each fault of the catalogue under load: it is measured absent, in force and gone, and hits no other node",
+		Doc: "each basic fault is injected under load: probes confirm that it takes effect, ends when healed, and affects " +
+			"no other node",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapNetwork, cluster.CapStorage, cluster.CapResources,
 			cluster.CapMemory, cluster.CapCounts, cluster.CapClock, cluster.CapPowerFail, cluster.CapDiskFaults},
 		Steps: func(p *engine.Plan) []engine.Step {
@@ -81,8 +82,9 @@ func NoopFaults() engine.Scenario {
 	return engine.Scenario{
 		Name: "noop-faults", Family: "noop-faults", Seconds: 100, PowerFS: true,
 		HealthHz: catalogue.ChartHz,
-		Doc:      "negative control: each fault of the catalogue is not injected, and must be measured as not in force",
-		Needs:    []cluster.Capability{cluster.CapLifecycle, cluster.CapPartition},
+		Doc: "negative control: the probes of each basic fault run without the fault being injected, and must report " +
+			"it as not active",
+		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPartition},
 		Steps: func(*engine.Plan) []engine.Step {
 			steps := []engine.Step{engine.StartAll(), engine.Converge("first start")}
 			for _, d := range faults.Catalogue() {

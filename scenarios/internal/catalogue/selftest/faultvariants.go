@@ -132,8 +132,8 @@ func faultVariants(later []variant) engine.Scenario {
 	return engine.Scenario{
 		// Control runs the scenario against plain nats-server.
 		Name: "fault-variants", Family: "faults", Seconds: 160, Nightly: true, Control: true, PowerFS: true,
-		Doc: "faults on gateways, leaf links, clients and files are measured in force and gone, and as not in force " +
-			"if they are not injected",
+		Doc: "faults are injected into gateways, leaf node connections, client connections and files: " +
+			"probes detect each fault while it is injected, and only then",
 		Topology: variantTopology(), Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPartition},
 		Steps: func(p *engine.Plan) []engine.Step {
 			var notes, underLoad, afterwards []engine.Step

@@ -21,8 +21,8 @@ func Scenario() engine.Scenario {
 		Name: "object-failover", Family: "object-failover", Only: cluster.Membershipd,
 		Seconds:   25,   // the expected duration
 		Unsampled: true, // no claim needs polls of the health endpoints
-		Doc: "a bucket's leader is killed, stopped and frozen while clients replace objects: the old or the new " +
-			"version of each is readable",
+		Doc: "an object store's leader is killed, stopped and frozen while clients replace objects: " +
+			"each object stays readable, in its old or its new version",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(*engine.Plan) []engine.Step {
 			return slices.Concat(
