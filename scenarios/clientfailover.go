@@ -76,8 +76,8 @@ func dataplaneFailover(name, what string, fault faults.Constructor, fast fastGap
 			cs := slices.Concat(failoverClaims(r, follower, fast, nodeLostGap),
 				failoverClaims(r, leader, fast, leaderLostGap))
 			return append(cs, traffic.StreamIntact(300), traffic.KVLinearizable(r, 200), traffic.KVDurable(),
-				engine.Claim("pull-consumer", "The pull consumer skips no message, and none is delivered again after its ack was "+
-					"confirmed.",
+				engine.Claim("pull-consumer",
+					"The pull consumer skips no message, and no message is redelivered after its ack was confirmed.",
 					check.Consumers{Target: traffic.OrdersStream, Kinds: []string{"pull"}, MinClients: traffic.PullClients,
 						MinDeliveries: 200, Complete: true}),
 				engine.Claim("ordered-consumer", "The ordered consumers receive every message once and in order.",
@@ -149,9 +149,9 @@ func failoverClaims(r *engine.Run, p catalogue.FaultPhase, fast fastGaps, usualG
 		MinClients: len(prefixes) * eachKind, Clients: prefixes, Classes: clientKinds}
 	return []reports.Claim{
 		engine.Claim(p.Name+"-served", fmt.Sprintf("Every client is served again within %g s.", maxGap), all),
-		gaps("-core-moved", fmt.Sprintf("Core NATS clients of the lost node (%s) are served by another one within %g s.",
+		gaps("-core-moved", fmt.Sprintf("Core NATS clients of the lost node (%s) fail over to another node within %g s.",
 			strings.Join(core, ", "), maxCore), maxCore, core),
-		gaps("-jetstream-moved", fmt.Sprintf("JetStream clients of the lost node (%s) are served by another one within %g s.",
+		gaps("-jetstream-moved", fmt.Sprintf("JetStream clients of the lost node (%s) fail over to another node within %g s.",
 			strings.Join(jetstream, ", "), maxMoved), maxMoved, jetstream),
 	}
 }

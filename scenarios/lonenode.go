@@ -115,40 +115,40 @@ func loneNodeClaims(r *engine.Run, node, second string) []reports.Claim {
 				w.From, grace = liveMark(w.From), 0
 			}
 		})
-		return engine.Claim(id, "The node's /livez is always 200.", check.HealthCheck{Probe: "live", Nodes: []string{node},
-			Window: w, GraceSeconds: grace, Want: check.WantAlways200, MinHz: catalogue.MinPollHz})
+		return engine.Claim(id, "The node's /livez always returns 200.",
+			check.HealthCheck{Probe: "live", Nodes: []string{node},
+				Window: w, GraceSeconds: grace, Want: check.WantAlways200, MinHz: catalogue.MinPollHz})
 	}
 	cs := []reports.Claim{
 		catalogue.NeverReady("never-ready-empty",
-			"Alone on an empty store the node is never ready, and names the missing quorum.",
+			"When started alone with an empty store, the node never reports ready, and gives the missing quorum as the reason.",
 			check.HealthCheck{Nodes: []string{node}, Window: empty, ReasonContains: catalogue.NoQuorumReasons}),
 		alive("live-empty", empty),
-		refusesWrites("no-ack-empty", "Alone on an empty store the node acknowledges no write.",
+		refusesWrites("no-ack-empty", "When started alone with an empty store, the node acknowledges no write.",
 			engine.Window("empty-alone", "empty-third")),
 		catalogue.NeverReady("never-ready-two-empty",
-			"Two of three nodes on empty stores are not ready, and say that the first "+
-				"start needs all nodes.", check.HealthCheck{Nodes: []string{node, second},
+			"Two of three nodes with empty stores do not report ready, and explain that the first start needs all nodes.",
+			check.HealthCheck{Nodes: []string{node, second},
 				Window: engine.Window("empty-second", "empty-third"), ReasonContains: []string{"first start"}}),
 		catalogue.NeverReady("never-ready-after-run",
-			"Alone after the cluster had run the node is never ready, and names the "+
-				"missing quorum.",
+			"When restarted alone, the node never reports ready, and gives the missing quorum as the reason.",
 			check.HealthCheck{Nodes: []string{node}, Window: ran, ReasonContains: catalogue.NoQuorumReasons}),
 		alive("live-after-run", ran),
-		refusesWrites("no-ack-after-run", "Alone after the cluster had run the node acknowledges no write.", ran),
-		engine.Claim("writes-return", "With the second node, writes to the orders succeed again.",
+		refusesWrites("no-ack-after-run", "When restarted alone, the node acknowledges no write.", ran),
+		engine.Claim("writes-return", "Once a second node is up, writes to the stream succeed again.",
 			check.Availability{Window: engine.Window("ran-second", "ran-third"), Targets: []string{traffic.OrdersStream},
 				WithinSeconds: catalogue.LimitForBuild(r, catalogue.FastWriteRecovery, catalogue.MaxWriteRecovery), MinOK: 10}),
-		engine.Claim("two-ready", "With the second node, both are ready.",
+		engine.Claim("two-ready", "Once a second node is up, both nodes report ready.",
 			check.HealthCheck{Probe: "ready", Nodes: []string{node, second}, Window: engine.Window("ran-second", "ran-third"),
 				Want: check.WantEnds200, MinHz: catalogue.MinPollHz}),
-		catalogue.NeverReady("never-ready-left", "After its peers were killed the node is not ready, from 5 s on.",
+		catalogue.NeverReady("never-ready-left", "Within 5 s of losing its peers, the node stops reporting ready.",
 			check.HealthCheck{Nodes: []string{node}, Window: left, GraceSeconds: catalogue.QuorumGraceSeconds,
 				ReasonContains: catalogue.NoQuorumReasons}),
-		engine.Claim("out-of-rotation", "After its peers were killed load balancers are told to avoid the node, from 5 s on.",
+		engine.Claim("out-of-rotation", "Within 5 s of losing its peers, the node fails the health check for load balancers.",
 			check.HealthCheck{Probe: "traffic", Nodes: []string{node}, Window: left, GraceSeconds: catalogue.QuorumGraceSeconds,
 				Want: check.WantNever200, MinHz: catalogue.MinPollHz}),
 		alive("live-left", left),
-		refusesWrites("no-ack-left", "After its peers were killed the node acknowledges no new write.", left),
+		refusesWrites("no-ack-left", "After losing its peers, the node acknowledges no new write.", left),
 		traffic.StreamIntact(100), engine.Converged(r),
 		engine.ReplicasAgree(traffic.OrdersReplicas, traffic.SettingsReplicas),
 		engine.FaultsInForce(r),
@@ -186,10 +186,10 @@ func LoneLeader() engine.Scenario {
 			}
 			left := engine.Window("left", "left-end")
 			return []reports.Claim{
-				catalogue.NeverReady("never-ready-alone", "The meta leader alone is not ready, from 5 s on.",
+				catalogue.NeverReady("never-ready-alone", "Within 5 s of losing its peers, the meta leader stops reporting ready.",
 					check.HealthCheck{Nodes: cluster.Names(r.Chosen["survivor"]), Window: left,
 						GraceSeconds: catalogue.QuorumGraceSeconds, ReasonContains: reason}),
-				refusesWrites("no-ack-left", "No new write is acknowledged.", left),
+				refusesWrites("no-ack-left", "No new write is acknowledged without a quorum.", left),
 				traffic.StreamIntact(80), engine.Converged(r), engine.ReplicasAgree(traffic.OrdersReplicas),
 				engine.FaultsInForce(r),
 				engine.EnoughTraffic(check.Preconditions{MinOps: 150, MinBefore: 50, MinDuring: 30, MinAfter: 20,
@@ -240,10 +240,11 @@ func frozenPeers() engine.Scenario {
 		Claims: func(r *engine.Run) []reports.Claim {
 			left := engine.Window("left", "left-end")
 			return append(traffic.SettingsClaims(r),
-				catalogue.NeverReady("never-ready-alone", "The meta leader alone is not ready, from 5 s on.",
+				catalogue.NeverReady("never-ready-alone", "Within 5 s of losing its peers, the meta leader stops reporting ready.",
 					check.HealthCheck{Nodes: cluster.Names(r.Chosen["survivor"]), Window: left,
 						GraceSeconds: catalogue.QuorumGraceSeconds}),
-				engine.Claim("no-ack-left", "No new write is acknowledged.", check.NoAck{Window: left, MinAttempts: 3}),
+				engine.Claim("no-ack-left", "No new write is acknowledged without a quorum.",
+					check.NoAck{Window: left, MinAttempts: 3}),
 				engine.Converged(r), engine.ReplicasAgree(traffic.SettingsReplicas), engine.FaultsInForce(r),
 				engine.EnoughTraffic(check.Preconditions{MinOps: 100, MinBefore: 30, MinDuring: 3, MinAfter: 20,
 					Marks: []string{"left", "left-end"}, Drained: []string{traffic.Settings}}),

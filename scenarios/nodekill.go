@@ -78,7 +78,7 @@ func survivorsInRotation(r *engine.Run) (cs []reports.Claim) {
 		name := catalogue.KillLabel(i)
 		survivors := cluster.Names(r.Plan.Others(r.Chosen[name]...))
 		cs = append(cs, engine.Claim("in-rotation-"+name,
-			"While one node is down load balancers may use the others, also during elections.",
+			"While one node is down, the other nodes pass the health check for load balancers, even during elections.",
 			check.HealthCheck{Probe: "traffic", Nodes: survivors, Window: engine.Window(name, name+"-end"),
 				Want: check.WantAlways200, MinHz: catalogue.MinPollHz}))
 	}

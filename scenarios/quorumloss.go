@@ -71,12 +71,14 @@ func lostPairClaims(r *engine.Run, n int, pair [2]cluster.NodeID) []reports.Clai
 		reason = catalogue.NoQuorumReasons
 	}
 	return []reports.Claim{
-		refusesWrites(fmt.Sprintf("no-ack-%d", n), fmt.Sprintf("With %s and %s killed no new write is acknowledged.", pair[0],
-			pair[1]), lost),
-		catalogue.NeverReady(fmt.Sprintf("survivor-not-ready-%d", n), survivor+", left alone, is not ready, from 5 s on.",
+		refusesWrites(fmt.Sprintf("no-ack-%d", n),
+			fmt.Sprintf("While %s and %s are down, no new write is acknowledged.", pair[0],
+				pair[1]), lost),
+		catalogue.NeverReady(fmt.Sprintf("survivor-not-ready-%d", n), survivor+" stops reporting ready within 5 s of "+
+			"losing its peers.",
 			check.HealthCheck{Nodes: []string{survivor}, Window: lost, GraceSeconds: catalogue.QuorumGraceSeconds,
 				ReasonContains: reason}),
-		engine.Claim(fmt.Sprintf("writes-return-%d", n), fmt.Sprintf("With %s back, writes to the orders succeed again.",
+		engine.Claim(fmt.Sprintf("writes-return-%d", n), fmt.Sprintf("Once %s is back, writes to the stream succeed again.",
 			pair[0]),
 			check.Availability{Window: engine.Window(firstMark(n), secondMark(n)), Targets: []string{traffic.OrdersStream},
 				WithinSeconds: catalogue.LimitForBuild(r, catalogue.FastWriteRecovery, catalogue.MaxWriteRecovery), MinOK: 10}),

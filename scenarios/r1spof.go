@@ -56,19 +56,22 @@ func r1SPOF() engine.Scenario {
 		Claims: func(r *engine.Run) []reports.Claim {
 			down := engine.Window("down", "returns")
 			return []reports.Claim{
-				engine.NegativeControl("r1-available", "Settings can be written while their node is down. (Must fail: R1 is a "+
-					"single point of failure.)", check.CodeUnavailable,
+				engine.NegativeControl("r1-available",
+					"The settings bucket accepts writes while its only node is down. (Must fail: R1 is a single point of failure.)",
+					check.CodeUnavailable,
 					check.Availability{Window: down, Targets: []string{traffic.Settings}}),
-				engine.NegativeControl("r1-durable", "The settings survive the loss of one disk. (Must fail: there was one "+
-					"replica.)", check.CodeAckedMissing, check.KVDurable{Target: traffic.Settings, MinKeys: traffic.ControlKeys}),
-				engine.Claim("errors-not-timeouts", "While the node is down no write is acknowledged, and clients get errors.",
+				engine.NegativeControl("r1-durable",
+					"The settings bucket survives the loss of one disk. (Must fail: it has only one replica.)",
+					check.CodeAckedMissing, check.KVDurable{Target: traffic.Settings, MinKeys: traffic.ControlKeys}),
+				engine.Claim("errors-not-timeouts",
+					"While the bucket's only node is down, no write is acknowledged, and clients get errors.",
 					check.NoAck{Window: down, GraceSeconds: 1, Targets: []string{traffic.Settings}, MinAttempts: r1Attempts,
 						MaxSilenceSeconds: catalogue.MaxResponseWait}),
 				catalogue.NeverReady("not-ready-while-down",
-					"While the node is down the others are not ready, from 5 s on, and say why.",
+					"Within 5 s of losing the bucket's only node, the other nodes stop reporting ready, and give the reason.",
 					check.HealthCheck{Nodes: cluster.Names(r.Chosen["others"]), Window: down,
 						GraceSeconds: catalogue.QuorumGraceSeconds, ReasonContains: []string{"no route to its leader"}}),
-				engine.Claim("recovers-with-node", "Once the node is back, settings can be written again.",
+				engine.Claim("recovers-with-node", "Once the node is back, the settings bucket accepts writes again.",
 					check.Availability{Window: engine.Window("returns", "returned"), Targets: []string{traffic.Settings},
 						WithinSeconds: catalogue.MaxWriteRecovery, MinOK: 5}),
 				engine.FaultsInForce(r),
@@ -103,11 +106,11 @@ func r1ToR3() engine.Scenario {
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			cs := []reports.Claim{
-				engine.Claim("scales-under-load", "Writes go on while the buckets are scaled from R1 to R3.",
+				engine.Claim("scales-under-load", "Writes continue while the buckets are scaled from R1 to R3.",
 					check.Availability{Window: engine.Window("scale", "scaled"), Targets: []string{traffic.Settings},
 						MaxGapSeconds: 15, MinOK: 1}),
-				engine.Claim("available-without-holder", "With the node down that alone had the settings at R1, they can be "+
-					"written.",
+				engine.Claim("available-without-holder",
+					"The settings bucket accepts writes while the node that held its only replica at R1 is down.",
 					check.Availability{Window: engine.Window("down", "returns"), Targets: []string{traffic.Settings}, MinOK: 3}),
 				engine.Converged(r), engine.ReplicasAgree(traffic.SettingsReplicas), traffic.NoFalseReady(),
 				engine.FaultsInForce(r),

@@ -22,7 +22,8 @@ func Window(from, to string) check.Window { return check.Window{From: from, To: 
 
 // FaultsInForce claims that every fault of the plan was in force.
 func FaultsInForce(r *Run) reports.Claim {
-	return Claim("faults-in-force", "Every fault was measured absent, then in force, then gone.",
+	return Claim("faults-in-force",
+		"Every fault took effect: probes found it active while it was injected, and not before or after.",
 		check.Faults{Min: r.Count(KindInject)})
 }
 
@@ -30,14 +31,14 @@ func FaultsInForce(r *Run) reports.Claim {
 func Converged(r *Run) reports.Claim {
 	c := check.Converged{Min: r.Count(KindConverge), Buckets: r.Plan.Server().Buckets(),
 		Replicas: r.Scenario.Replicas, Nodes: r.Scenario.Size}
-	text := "The cluster converged every time: all nodes ready, six buckets with a leader and all replicas, " +
-		"every replica current and identical."
+	text := "The cluster recovered every time: all nodes were ready, membershipd's six buckets had a leader and all " +
+		"their replicas, and all replicas were current and identical."
 	if c.Buckets == 0 {
 		c.Buckets = -1
-		text = "The cluster converged every time: all nodes ready, every replica current and identical."
+		text = "The cluster recovered every time: all nodes were ready, and all replicas were current and identical."
 	}
 	if s := r.Scenario.Uneven; s != "" {
-		text += " Those of " + s + " need only end at the same sequence."
+		text += " The replicas of " + s + " need only end at the same sequence."
 	}
 	return Claim("converged", text, c)
 }
@@ -45,7 +46,7 @@ func Converged(r *Run) reports.Claim {
 // ReplicasAgree claims that the nodes' own files hold the same messages. A stream is named
 // ACCOUNT/STREAM.
 func ReplicasAgree(streams ...string) reports.Claim {
-	return Claim("replicas-agree", "The files of the three nodes hold the same messages, every checksum verified.",
+	return Claim("replicas-agree", "The files on all three nodes hold the same messages, with valid checksums.",
 		check.ReplicaAgreement{Targets: streams, Source: "blocks", Nodes: defaultReplicas, AllowDeleted: true})
 }
 
@@ -53,22 +54,23 @@ func ReplicasAgree(streams ...string) reports.Claim {
 // ACCOUNT/STREAM/CONSUMER, once the clients are gone. It does not hold after a leader was cut off
 // from its peers: nats-server 2.15.2 takes minutes to correct the consumers of such a node.
 func ConsumersAgree(consumers ...string) reports.Claim {
-	return Claim("consumers-agree", "All nodes agree on what the durable consumers have delivered, and on what was "+
-		"acknowledged.",
+	return Claim("consumers-agree",
+		"All nodes agree on which messages the durable consumers have delivered, and which were acknowledged.",
 		check.ReplicaAgreement{Targets: consumers, Source: history.SourceConsumers, Nodes: defaultReplicas})
 }
 
 // StreamKept claims that the cluster still has a stream, unchanged, when [Inspect] looks [After]
 // the faults.
 func StreamKept(stream string) reports.Claim {
-	return Claim("stream-kept", "The stream still exists, with the same configuration, when every /healthz is 200 again.",
+	return Claim("stream-kept",
+		"The stream still exists, with the same configuration, once every /healthz returns 200 again.",
 		check.StreamMetadata{Target: stream, Last: After})
 }
 
 // EnoughTraffic claims that the run did enough to be judged.
 func EnoughTraffic(p check.Preconditions) reports.Claim {
-	return Claim("enough-traffic", "Enough operations ran before, during and after the faults, and everything was read "+
-		"back.", p)
+	return Claim("enough-traffic",
+		"Enough operations ran before, during and after the faults, and all data was read back.", p)
 }
 
 // stepsDone is the mark after the last step.
@@ -83,5 +85,5 @@ func allStepsRan() reports.Claim {
 
 // answersMatch is a claim of every scenario in which clients got answers.
 func answersMatch() reports.Claim {
-	return Claim("answers-match", "Every answer belongs to its request.", check.Answers{})
+	return Claim("answers-match", "Every response that a client received matches its request.", check.Answers{})
 }

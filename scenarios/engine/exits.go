@@ -24,7 +24,8 @@ const exitSlack = 2 * time.Second
 // NoUnplannedExit claims that the plan caused every exit of a server. The engine adds it to every
 // scenario without [Scenario.OutsideFaults].
 func NoUnplannedExit(r *Run) reports.Claim {
-	return Claim(ExitsClaim, "No server panicked, hung at its stop, or exited without a cause in the plan.",
+	return Claim(ExitsClaim,
+		"No server panicked, hung during shutdown, or exited for a reason that the scenario's steps do not explain.",
 		r.exitChecker())
 }
 

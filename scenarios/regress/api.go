@@ -46,7 +46,8 @@ func readScenario(name string, read history.Kind, mix workload.Mix) engine.Scena
 		},
 		Claims: func(*engine.Run) []reports.Claim {
 			return []reports.Claim{
-				engine.Claim("read-own-writes", "No read is older than an acknowledged write of the same client to the same key.",
+				engine.Claim("read-own-writes",
+					"No client reads a value that is older than its own last acknowledged write to that key.",
 					check.StaleReads{Target: traffic.OrdersBucket, Kind: string(read), Forbid: true}),
 				engine.EnoughTraffic(check.Preconditions{MinOps: 500, Drained: []string{traffic.OrdersBucket}}),
 			}
@@ -162,7 +163,8 @@ func appendScenario(name string, byID float64) engine.Scenario {
 		},
 		Claims: func(*engine.Run) []reports.Claim {
 			return []reports.Claim{
-				engine.Claim("appends-go-on", "Publishes with an expected last message succeed until the end.",
+				engine.Claim("appends-go-on",
+					"Publishes with an expected last message ID or sequence keep succeeding until the end of the run.",
 					check.Availability{Window: engine.Window("later", "later-end"), Kinds: []string{"append"},
 						Targets: []string{traffic.LedgerStream}, MinOK: 10}),
 				engine.EnoughTraffic(check.Preconditions{MinOps: 30}),

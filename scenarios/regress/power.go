@@ -186,7 +186,7 @@ func acksScenario(name, sync string) engine.Scenario {
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			return []reports.Claim{
-				engine.Claim("acks-kept", "No message is delivered again after its ack was confirmed.",
+				engine.Claim("acks-kept", "No message is redelivered after its ack was confirmed.",
 					check.Consumers{Target: traffic.OrdersStream, Kinds: []string{"pull"}, MinDeliveries: 200}),
 				traffic.StreamIntact(100), engine.FaultsInForce(r),
 				engine.EnoughTraffic(check.Preconditions{MinOps: 300, Marks: []string{"power", "power-end"}, Drained: ordersRead}),

@@ -136,7 +136,7 @@ func selectByName[T any](all []T, words string, name func(T) string) ([]T, error
 
 // replicasIdentical claims that the nodes' files hold the same messages, none deleted.
 func replicasIdentical(stream string) reports.Claim {
-	return engine.Claim("replicas-agree", "The files of the three nodes hold the same messages, every checksum verified.",
+	return engine.Claim("replicas-agree", "The files on all three nodes hold the same messages, with valid checksums.",
 		check.ReplicaAgreement{Targets: []string{stream}, Source: "blocks", Nodes: 3})
 }
 

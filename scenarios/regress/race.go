@@ -37,6 +37,7 @@ func untilDiverged(n int, round func(i int) []engine.Step) (steps []engine.Step)
 
 // roundInForce is [engine.FaultsInForce] for [untilDiverged], whose first round has n faults.
 func roundInForce(n int) reports.Claim {
-	return engine.Claim("faults-in-force", "Every fault was measured absent, then in force, then gone.",
+	return engine.Claim("faults-in-force",
+		"Every fault took effect: probes found it active while it was injected, and not before or after.",
 		check.Faults{Min: n})
 }

@@ -41,8 +41,9 @@ func firstSequence() PublishedBug {
 			},
 			Claims: func(*engine.Run) []reports.Claim {
 				return []reports.Claim{
-					engine.Claim("stream-intact", "No acknowledged message is lost, and the stream begins where it was created to "+
-						"begin.", check.StreamAccounting{Target: traffic.OrdersStream, MinAcked: 100, First: startSequence}),
+					engine.Claim("stream-intact",
+						"No acknowledged message is lost, and the stream still starts at its configured first sequence.",
+						check.StreamAccounting{Target: traffic.OrdersStream, MinAcked: 100, First: startSequence}),
 					engine.StreamKept(traffic.OrdersStream),
 					engine.EnoughTraffic(check.Preconditions{MinOps: 100, Marks: []string{"restart", "restart-end"},
 						Drained: ordersRead}),
@@ -79,7 +80,7 @@ func idsScenario(name, sync string) engine.Scenario {
 		},
 		Claims: func(*engine.Run) []reports.Claim {
 			return []reports.Claim{
-				engine.Claim("work-queue", "Every job was delivered or is still queued, and none is accepted again.",
+				engine.Claim("work-queue", "Every job was delivered or is still queued, and no duplicate of a job is accepted.",
 					check.WorkQueue{Target: traffic.JobsStream, MinAcked: 100, MinHandled: 100, MinRepeats: 10, AfterRestarts: true}),
 				engine.EnoughTraffic(check.Preconditions{MinOps: 200, Marks: []string{"restart", "restart-end"},
 					Drained: []string{traffic.JobsStream}}),

@@ -124,7 +124,7 @@ func (p FaultPhase) end() []engine.Step {
 // WritesContinue claims that at least minOK publishes to the orders stream succeed in a window, with no gap longer than
 // maxGap seconds.
 func WritesContinue(id string, w check.Window, maxGap float64, minOK int) reports.Claim {
-	return engine.Claim(id, fmt.Sprintf("Writes go on: the longest time without an acknowledged publish is below %g s.",
+	return engine.Claim(id, fmt.Sprintf("Writes continue: the longest time without an acknowledged publish is below %g s.",
 		maxGap),
 		check.Availability{Window: w, Kinds: []string{string(history.Publish)}, Targets: []string{traffic.OrdersStream},
 			MaxGapSeconds: maxGap, MinOK: minOK})

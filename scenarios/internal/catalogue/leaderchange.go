@@ -72,8 +72,8 @@ func watchLeader(p FaultPhase, d time.Duration) engine.Step {
 // degraded one may stay.
 func leaderWatched(p FaultPhase, d time.Duration) reports.Claim {
 	polls := d.Seconds() / 5 // a degraded node may need seconds for each
-	return engine.Claim(p.Name+"-leader-change", "The stream had a leader during the fault. The figures show how often "+
-		"the leader changed, and after how many seconds for the first time.",
+	return engine.Claim(p.Name+"-leader-change", "The stream had a leader during the fault. "+
+		"The number of leader changes and the time until the first change are only reported.",
 		check.Measured{Names: []string{leaderChangePrefix + p.Name},
 			Needs:  []check.Bound{check.AtLeast("polls", polls), check.AtLeast("seconds", 0), check.AtLeast("changes", 0)},
 			Bounds: []check.Bound{check.AtLeast("polls_with_leader", 1)}})

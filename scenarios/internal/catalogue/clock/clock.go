@@ -122,9 +122,10 @@ func clockAge() engine.Scenario {
 			}
 			return slices.Concat([]reports.Claim{
 				nothingExpired(4),
-				ids("ids-known", "While the clocks are right, every message id of the last two minutes is known.", "before"),
-				ids("ids-wrong-clock", "A leader whose clock is an hour ahead knows these ids.", "wrong"),
-				ids("ids-corrected-clock", "It knows them once its clock is right again.", "corrected"),
+				ids("ids-known",
+					"While the clocks are correct, every message ID from the last two minutes is detected as a duplicate.", "before"),
+				ids("ids-wrong-clock", "A leader whose clock is an hour ahead still detects duplicate message IDs.", "wrong"),
+				ids("ids-corrected-clock", "The leader detects duplicate message IDs after its clock is corrected.", "corrected"),
 			}, clockClaims(r, daysReplicas, minutesReplicas, windowReplicas))
 		},
 	}
@@ -189,14 +190,14 @@ func countAged(w *workload.Aging, when string) engine.Step {
 
 // nothingExpired claims that every count found every message.
 func nothingExpired(counts int) reports.Claim {
-	return engine.Claim("nothing-expired", "No message expires before its time, by a clock that is right.",
+	return engine.Claim("nothing-expired", "No message expires before it has really reached max_age.",
 		check.Measured{Names: []string{agedPrefix}, Min: counts,
 			Bounds: []check.Bound{check.Exactly("days_left", agedMessages), check.Exactly("minutes_left", agedMessages)}})
 }
 
 func clockClaims(r *engine.Run, replicas ...string) []reports.Claim {
 	return []reports.Claim{
-		engine.Claim("days-intact", fmt.Sprintf("No acknowledged message of %s is lost.", daysStream),
+		engine.Claim("days-intact", fmt.Sprintf("No acknowledged message in %s is lost.", daysStream),
 			check.StreamAccounting{Target: daysStream, MinAcked: agedMessages}),
 		catalogue.WritesContinue("write-gap", engine.Window("wrong", "wrong-end"), clockGap, 50),
 		traffic.StreamIntact(200), engine.Converged(r), engine.FaultsInForce(r),

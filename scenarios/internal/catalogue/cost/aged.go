@@ -58,15 +58,15 @@ var surveys = []survey{
 	// Background jobs that run every minute or two also read the store. Taking the minimum excludes them.
 	{what: "the idle nodes", measure: (*agedCluster).measureIdle, tries: 8, combine: slices.Min[[]float64],
 		budgets: []budget{
-			{id: "idle-reads", claimText: "Idle nodes do not read their backlog again and again.",
+			{id: "idle-reads", claimText: "Idle nodes do not keep rereading their backlog from disk.",
 				figure: readMB, baseline: backlogMB, ratio: 0, margin: 2},
-			{id: "bucket-files", claimText: "A bucket's files take at most twice its live data and one block.",
+			{id: "bucket-files", claimText: "A bucket's files take at most twice the size of its live data, plus one block.",
 				figure: filesMB, baseline: liveMB, ratio: 2, margin: blockMB},
 		}},
 	{what: "a restart with a catch-up", measure: (*agedCluster).measureCatchUp, tries: 3, combine: mean,
 		budgets: []budget{
 			{id: "catch-up-processor",
-				claimText: "A node that catches up needs at most about 2.5 times the processor time of nats-server.",
+				claimText: "A node that catches up needs at most about 2.5 times the CPU time of nats-server.",
 				figure:    cpuSeconds, baseline: plainPrefix + cpuSeconds, ratio: 2.5, margin: 0.5},
 			{id: "catch-up-memory",
 				claimText: "A node that catches up needs at most about 2.5 times the memory of nats-server.",

@@ -97,12 +97,14 @@ func claims(r *engine.Run) []reports.Claim {
 	cs := []reports.Claim{engine.Converged(r), defaultsClaim()}
 	for _, w := range works {
 		if c := withoutMissing(r, w.limits()); len(c.Limits) > 0 {
-			cs = append(cs, engine.Claim(w.name, "The cluster uses no more than before for "+w.unit+".", c))
+			cs = append(cs, engine.Claim(w.name,
+				"Resource use stays within the limits, relative to the previous release, for "+w.unit+".", c))
 		}
 	}
 	for _, c := range churns {
-		cs = append(cs, engine.Claim(c.name, "Goroutines, descriptors and the live heap return to their level after "+
-			c.what+" are removed.", withoutMissing(r, c.forRun(r).limits())))
+		cs = append(cs, engine.Claim(c.name,
+			"Goroutines, file descriptors and the live heap return to their earlier levels after "+
+				c.what+" are removed.", withoutMissing(r, c.forRun(r).limits())))
 	}
 	return cs
 }

@@ -46,7 +46,8 @@ var (
 )
 
 func defaultsClaim() reports.Claim {
-	return engine.Claim("defaults", "Each flag of 'membershipd serve' has its released default, or a recorded change.",
+	return engine.Claim("defaults",
+		"Each flag of 'membershipd serve' has the same default as in earlier releases, unless the change is recorded.",
 		check.Measured{Names: []string{defaultsMeasured}, Needs: []check.Bound{check.AtLeast(flagsCompared, 20)},
 			Bounds: []check.Bound{check.Exactly(check.FigureFailed, 0)}})
 }

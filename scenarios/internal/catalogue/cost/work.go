@@ -39,26 +39,26 @@ func (w work) isIdle() bool { return w.do == nil }
 // works lists the works in the order in which they run. The idle work must come first, because [recordedCosts.expected]
 // needs its result, and the bucket must be written before it is read.
 var works = []work{
-	{name: "idle", unit: "a second without work", count: 1},
-	{name: "publish-r1", unit: "a publish to one replica", count: 120, do: publish(ordersR1, 1)},
-	{name: "publish-r3", unit: "a publish to three replicas", count: 25, do: publish(ordersR3, 1)},
-	{name: "burst-r1", unit: "64 publishes at once to one replica", count: 2, do: publish(ordersR1, burstSize),
+	{name: "idle", unit: "an idle second", count: 1},
+	{name: "publish-r1", unit: "a publish to an R1 stream", count: 120, do: publish(ordersR1, 1)},
+	{name: "publish-r3", unit: "a publish to an R3 stream", count: 25, do: publish(ordersR3, 1)},
+	{name: "burst-r1", unit: "a burst of 64 publishes to an R1 stream", count: 2, do: publish(ordersR1, burstSize),
 		hasVariableCost: true},
-	{name: "burst-r3", unit: "64 publishes at once to three replicas", count: 2, do: publish(ordersR3, burstSize),
+	{name: "burst-r3", unit: "a burst of 64 publishes to an R3 stream", count: 2, do: publish(ordersR3, burstSize),
 		hasVariableCost: true},
-	{name: "job-r1", unit: "a publish, a pull and an ack on one replica", count: 12, do: job(jobsR1),
+	{name: "job-r1", unit: "a publish, a pull and an ack on an R1 stream", count: 12, do: job(jobsR1),
 		hasVariableCost: true},
-	{name: "job-r3", unit: "a publish, a pull and an ack on three replicas", count: 3, do: job(jobsR3),
+	{name: "job-r3", unit: "a publish, a pull and an ack on an R3 stream", count: 3, do: job(jobsR3),
 		hasVariableCost: true},
 	{name: "kv-put", unit: "a put to a bucket", count: 20, do: put},
 	{name: "kv-get", unit: "a get from a bucket", count: 120, do: get},
 	{name: "kv-watch", unit: "a watcher that reads a bucket", count: 3, do: watch, hasVariableCost: true},
-	{name: "core", unit: "a core message to another node", count: 120, do: corePublish(1)},
-	{name: "core-burst", unit: "500 core messages at once", count: 5, do: corePublish(coreBurstSize),
+	{name: "core", unit: "a core NATS message to another node", count: 120, do: corePublish(1)},
+	{name: "core-burst", unit: "a burst of 500 core NATS messages", count: 5, do: corePublish(coreBurstSize),
 		hasVariableCost: true},
-	{name: "connection", unit: "a connection that comes and goes", count: 8, do: connection},
-	{name: "consumer", unit: "a consumer that comes and goes", count: 1, do: consumer, hasVariableCost: true},
-	{name: "user", unit: "a user who comes and goes", count: 2, do: user, hasVariableCost: true, needsUsers: true},
+	{name: "connection", unit: "opening and closing a connection", count: 8, do: connection},
+	{name: "consumer", unit: "creating and deleting a consumer", count: 1, do: consumer, hasVariableCost: true},
+	{name: "user", unit: "adding and removing a user", count: 2, do: user, hasVariableCost: true, needsUsers: true},
 }
 
 type operation func(context.Context, *testCluster) error

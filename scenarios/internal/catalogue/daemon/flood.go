@@ -167,35 +167,37 @@ func floodClaims(r *engine.Run) []reports.Claim {
 	}
 	window := engine.Window("flood", "flood-end")
 	cs := []reports.Claim{
-		engine.Claim("latency", fmt.Sprintf("For each kind of operation the 99th percentile in the flood is at most %g "+
-			"times the one before, or %g times %g ms. None fails.", latencyRatio, latencyRatio, latencyFloor),
+		engine.Claim("latency", fmt.Sprintf("During the flood no operation fails, and the p99 latency of each kind of "+
+			"operation is at most %g times its earlier value, or %g times %g ms if that is higher.",
+			latencyRatio, latencyRatio, latencyFloor),
 			check.Latency{Calm: engine.Window("baseline", "baseline-end"), Loaded: window, MaxRatio: latencyRatio,
 				FloorMs: latencyFloor, MinOps: latencyOps,
 				Kinds: []string{string(history.Publish), string(history.Put), string(history.Get), string(history.Request)}}),
 		engine.Claim("connections-kept", fmt.Sprintf("%d connections are accepted, or as many as this machine's limit on "+
-			"open files allows, and none is lost in the flood.", idleConnections),
+			"open files allows, and none is dropped during the flood.", idleConnections),
 			check.Measured{Names: []string{"connections-"}, Min: 2, Needs: bounds(check.AtLeast("connections", 1000)),
 				Bounds: bounds(check.Exactly("missing", 0), check.Exactly("lost", 0))}),
-		engine.Claim("bad-logins-refused", fmt.Sprintf("Of %d bad logins per second (unknown keys, forged signatures, no "+
-			"credentials, garbage, silence) none succeeds, and each gets an answer.", badLogins),
+		engine.Claim("bad-logins-refused", fmt.Sprintf("Of %d invalid logins per second (unknown keys, forged signatures, "+
+			"no credentials, garbage or silence), none succeeds, and each gets a response.", badLogins),
 			measured("logins-bad", bounds(check.AtLeast("per_second", badLogins*loginShare)),
 				bounds(check.Exactly("accepted", 0), check.Exactly("unanswered", 0)))),
-		engine.NegativeControl("good-login", "No login succeeds. (Must fail: this one had a right key.)",
+		engine.NegativeControl("good-login", "No login succeeds. (Must fail: these logins use a valid key.)",
 			check.CodeOutOfBounds,
 			measured("logins-good", bounds(check.AtLeast("tried", 1)), bounds(check.Exactly("accepted", 0)))),
 		engine.Claim("slow-disconnected", "Each subscriber that does not read is disconnected.",
 			measured("subscribers-slow", nil, bounds(check.Exactly("closed", slowSubscribers)))),
-		engine.Claim("slow-counted", "Each server counts its share of them as slow consumers.",
+		engine.Claim("slow-counted", "Each server counts its share of the subscribers that do not read as slow consumers.",
 			servers("servers-after", nil, bounds(check.AtLeast("slow_consumers", slowSubscribers/3)))),
-		engine.NegativeControl("reading-disconnected", "Each subscriber is disconnected. (Must fail: these read.)",
+		engine.NegativeControl("reading-disconnected",
+			"Each subscriber is disconnected. (Must fail: these subscribers do read.)",
 			check.CodeOutOfBounds,
 			measured("subscribers-reading", bounds(check.AtLeast("bytes", 1<<20)),
 				bounds(check.Exactly("closed", readSubscribers)))),
-		engine.Claim("stays-ready", fmt.Sprintf("Every node stays ready. At most %g %% of the polls get no answer within a "+
-			"second.",
-			100*silentShare), check.HealthCheck{Probe: "ready", Nodes: []string{"n1", "n2", "n3"}, Window: window,
-			Want: check.WantAlways200, MinHz: floodPollHz, SilentShare: silentShare}),
-		engine.Claim("memory", fmt.Sprintf("An idle connection takes at most %g KiB of its server's memory.", connectionKiB),
+		engine.Claim("stays-ready",
+			fmt.Sprintf("Every node stays ready. At most %g %% of the health checks get no response within a second.",
+				100*silentShare), check.HealthCheck{Probe: "ready", Nodes: []string{"n1", "n2", "n3"}, Window: window,
+				Want: check.WantAlways200, MinHz: floodPollHz, SilentShare: silentShare}),
+		engine.Claim("memory", fmt.Sprintf("An idle connection uses at most %g KiB of server memory.", connectionKiB),
 			servers("servers-with-connections", bounds(check.AtLeast("connections", 250)),
 				bounds(check.AtMost("kib_per_connection", connectionKiB)))),
 		traffic.NoFalseReady(),

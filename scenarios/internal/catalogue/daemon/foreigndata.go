@@ -45,11 +45,12 @@ func ForeignData() engine.Scenario {
 		Claims: func(r *engine.Run) []reports.Claim {
 			w := engine.Window("foreign", "own")
 			cs := []reports.Claim{
-				engine.Claim("refuses-to-run", fmt.Sprintf("%s does not run on the data directory of %s: its /livez is never 200.",
-					node, owner),
+				engine.Claim("refuses-to-run",
+					fmt.Sprintf("%s does not run on the data directory of %s: its /livez never returns 200.",
+						node, owner),
 					check.HealthCheck{Probe: "live", Nodes: []string{string(node)}, Window: w, Want: check.WantNever200,
 						MinHz: catalogue.MinPollHz}),
-				engine.Claim("others-serve", "The other two nodes serve.",
+				engine.Claim("others-serve", "The other two nodes keep accepting writes.",
 					check.Availability{Window: w, Kinds: []string{"publish"}, Targets: []string{traffic.OrdersStream}, MinOK: 20}),
 			}
 			return append(cs, traffic.WriterClaims(r, 200, 100,

@@ -111,10 +111,13 @@ func greedyClaims(r *engine.Run) []reports.Claim {
 	window := engine.Window("flood", "flood-end")
 	return slices.Concat([]reports.Claim{
 		engine.Claim("silent-closed", "The nodes close every connection that does not log in.", silent),
-		engine.Claim("strangers-closed", "They do so at the port for other nodes, too.", strangers),
-		engine.Claim("member-limited", fmt.Sprintf("Each node accepts %d connections of one member.", greedyAccepted),
+		engine.Claim("strangers-closed",
+			"The nodes close every connection to the route port that does not log in.", strangers),
+		engine.Claim("member-limited",
+			fmt.Sprintf("Each node accepts exactly %d connections from one user, the limit of the user's role.", greedyAccepted),
 			measured("greedy-connections", 0, check.Exactly("accepted", 3*greedyAccepted))),
-		engine.Claim("member-memory", fmt.Sprintf("The member makes no node grow by more than %g MiB.", greedyMiB),
+		engine.Claim("member-memory",
+			fmt.Sprintf("A user that never reads does not increase any node's memory use by more than %g MiB.", greedyMiB),
 			measured("greedy-memory", 3, check.AtMost("mib", greedyMiB))),
 		catalogue.WritesContinue("writes-go-on", window, catalogue.MaxShortageGap, traffic.OpsBetween),
 		traffic.NoFalseReady(),

@@ -54,10 +54,11 @@ func AuthColdStart() engine.Scenario {
 			confirmed := check.ACL{Window: engine.Window("confirmed", ""), Actions: access.LoginActions(),
 				Nodes: []string{"n1", "n2", "n3"}, MinCases: 2 * minLogins, MaxUnsettled: 0.05}
 			return append(cs,
-				engine.Claim("all-logins", "At every node, in every state, exactly the users with access log in.",
+				engine.Claim("all-logins",
+					"On every node, with or without a quorum, users can log in if and only if they have access.",
 					check.ACL{Actions: access.LoginActions(), MinCases: 300, MinAllowed: 150, MinRefused: 100, MinUsers: 15,
 						MinChanges: 20, MaxUnsettled: 0.9}),
-				engine.Claim("logins-at-the-end", "Once every node has confirmed every change, the same users log in everywhere.",
+				engine.Claim("logins-at-the-end", "Once every node has confirmed every change, all nodes accept the same users.",
 					confirmed),
 				acl.WrongModel("wrong-model-disable", "in which disabled users keep their access", check.CodeWronglyRefused,
 					confirmed,
@@ -74,10 +75,10 @@ func aloneMark(round int) string { return fmt.Sprintf("alone-%d", round+1) }
 func aloneClaims(mark, node string) []reports.Claim {
 	w := engine.Window(mark, mark+"-end")
 	return []reports.Claim{
-		engine.Claim(mark+"-logins", node+" without a quorum lets in exactly the users with access.",
+		engine.Claim(mark+"-logins", node+" accepts the users who have access, and no others, while it has no quorum.",
 			check.ACL{Window: w, Nodes: []string{node}, Actions: access.LoginActions(), MinAllowed: minLogins,
 				MinRefused: minLogins, MaxUnsettled: 0.9}),
-		catalogue.NeverReady(mark+"-not-ready", node+" without a quorum is not ready.",
+		catalogue.NeverReady(mark+"-not-ready", node+" does not report ready while it has no quorum.",
 			check.HealthCheck{Nodes: []string{node}, Window: w, ReasonContains: catalogue.NoQuorumReasons}),
 	}
 }

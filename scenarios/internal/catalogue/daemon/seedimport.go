@@ -56,10 +56,10 @@ func SeedImport() engine.Scenario {
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			cs := []reports.Claim{
-				engine.Claim("imported", "The administrators of the seed file exist, with their keys and the role admin.",
+				engine.Claim("imported", "The administrators in the seed file exist, with their keys and the admin role.",
 					check.Measured{Names: []string{seedPrefix + "imported"}, Min: len(seedAdmins),
 						Same: [][2]string{{"key", "key_wanted"}, {"role", "role_wanted"}}}),
-				engine.Claim("imported-once", "Later starts with the same file do not change their records.",
+				engine.Claim("imported-once", "Later starts with the same seed file do not change the administrators' records.",
 					check.Measured{Names: []string{seedPrefix + "after"}, Min: 2 * len(seedAdmins),
 						Same: [][2]string{{"key", "key_wanted"}, {"revision", "revision_wanted"}, {"disabled", "disabled_wanted"}}}),
 				engine.Converged(r), engine.FaultsInForce(r), engine.ReplicasAgree(traffic.UsersReplicas, traffic.SettingsReplicas),

@@ -90,12 +90,12 @@ func userAdd(name, what string, needs []cluster.Capability, d time.Duration,
 func userAddClaims(r *engine.Run) []reports.Claim {
 	adds, users := []string{string(history.Create)}, []string{check.TargetUsers}
 	return []reports.Claim{
-		engine.Claim("users-intact", "Every confirmed user exists with its one key and logs in at every node. Adding it "+
-			"again changes nothing, and no other key logs in.",
+		engine.Claim("users-intact", "Every confirmed user exists with exactly one key, and can log in on every node. "+
+			"Adding the user again changes nothing, and no other key is accepted.",
 			check.Users{Prefix: access.AddPrefix, Logins: engine.Window("logins", ""), Nodes: []string{"n1", "n2", "n3"},
 				MinConfirmed: 20, MinConflicts: 10, MinAgain: 20}),
-		engine.Claim("no-ack-without-quorum", "Without a quorum no new request creates a user, and each gets an error "+
-			"within 5 s.",
+		engine.Claim("no-ack-without-quorum",
+			"Without a quorum, no new request creates a user, and each request gets an error within 5 s.",
 			check.NoAck{Window: engine.Window("lost", "back"), Kinds: adds, Targets: users, MinAttempts: 10,
 				MaxSilenceSeconds: addSilence, UnchangedAllowed: true}),
 		engine.Claim("adds-return", "Users can be added again when the quorum is back.",

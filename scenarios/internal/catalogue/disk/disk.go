@@ -60,7 +60,7 @@ func diskFault(name, what string, fault faults.Constructor) engine.Scenario {
 		cs := append(claims(r), catalogue.WritesContinue("write-gap", phase.Window(), diskMaxWriteGap, diskMinWrites))
 		for _, id := range r.Chosen[name] {
 			cs = append(cs, catalogue.NeverReady("failing-node-not-ready",
-				string(id)+", whose disk fails, is not ready, from 8 s on.",
+				string(id)+" stops reporting ready within 8 s of its disk fault.",
 				check.HealthCheck{Nodes: []string{string(id)}, Window: phase.Window(), GraceSeconds: diskReadyGrace}))
 		}
 		return cs
@@ -129,7 +129,8 @@ func slowDisk() engine.Scenario {
 	claims := s.Claims
 	s.Steps = func(p *engine.Plan) []engine.Step { return diskSteps(phase, slowDiskWriters(p)) }
 	s.Claims = func(r *engine.Run) []reports.Claim {
-		return append(claims(r), engine.Claim("some-writes", "Some writes succeed. The longest gap is reported.",
+		return append(claims(r), engine.Claim("some-writes",
+			"Some writes succeed. The longest time without an acknowledged publish is only reported.",
 			check.Availability{Window: phase.Window(), Kinds: []string{string(history.Publish)},
 				Targets: []string{traffic.OrdersStream}, MinOK: diskMinWrites}))
 	}

@@ -56,7 +56,7 @@ func RebuildInTurn() engine.Scenario {
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			return []reports.Claim{
-				engine.Claim("healthy-means-copied", "When every /healthz is 200, the rebuilt node has every message.",
+				engine.Claim("healthy-means-copied", "As soon as every /healthz returns 200, the rebuilt node has every message.",
 					check.Measured{Names: []string{copyWhenHealthy}, Min: 3, Nodes: 3,
 						Bounds: []check.Bound{check.Exactly("messages_missing", 0)}}),
 				traffic.StreamIntact(traffic.TwoBlocks), engine.StreamKept(traffic.OrdersStream), engine.Converged(r),

@@ -71,7 +71,7 @@ func phases(seed uint64, backlog *workload.Fill) []phase {
 			prepare: []engine.Step{engine.Choose("link", link)},
 			steps:   engine.Repeat(flapRounds, flap).Steps("flap"),
 		},
-		heldFault("busy-machine", "a node has a tenth of a processor", faults.LimitCPU(busyCPU),
+		heldFault("busy-machine", "a node is limited to a tenth of a CPU", faults.LimitCPU(busyCPU),
 			faults.Leader(traffic.OrdersReplicas)),
 		heldFault("far-apart", "round trips take 150 ms, with jitter and 1 % loss",
 			faults.Impair("far-apart", far, faults.Outbound), faults.All()),
@@ -146,7 +146,7 @@ func claims(r *engine.Run) (cs []reports.Claim) {
 		cs = append(cs, c)
 	}
 	cs = append(cs, traffic.Queued(traffic.JobsStream), engine.Claim("backlog-intact",
-		"The backlog has every acknowledged message.",
+		"The backlog stream has every acknowledged message.",
 		check.StreamAccounting{Target: backlogStream, MinAcked: backlogMessages}))
 	const minAcked, minKVOps = 300, 100
 	return append(cs, traffic.WriterClaims(r, minAcked, minKVOps,

@@ -43,9 +43,10 @@ func (ph phase) bystanders() map[string]check.Disruption {
 // claim is inconclusive.
 func bystandersLoseNothing() []reports.Claim {
 	return []reports.Claim{
-		engine.Claim("tasks-intact", "No job of the clients that ask once is lost, and none is delivered after its ack.",
+		engine.Claim("tasks-intact",
+			"No acknowledged job from the clients that never retry is lost, and no job is redelivered after its ack.",
 			check.WorkQueue{Target: tasks, MinAcked: 100, MinHandled: 100}),
-		engine.Claim("pipeline-intact", "Every acknowledged asynchronous publish is stored once, at its sequence.",
+		engine.Claim("pipeline-intact", "Every acknowledged asynchronous publish is stored once, at the sequence in its ack.",
 			check.StreamAccounting{Target: events, MinAcked: 200}),
 	}
 }

@@ -18,7 +18,7 @@ import (
 // promise to recover by itself, the result of a phase with a fault is only reported.
 func (ph phase) claim(r *engine.Run) reports.Claim {
 	checker := ph.disruption()
-	text := "Without a fault no call fails, and no client is disconnected."
+	text := "Without a fault, no call fails and no client is disconnected."
 	if ph.name != noFault {
 		text = "Every client is served again after " + ph.what + "."
 	}
@@ -29,7 +29,8 @@ func (ph phase) claim(r *engine.Run) reports.Claim {
 	if hasBystanders(r) {
 		checker.Apart = ph.bystanders() // checked separately, with their own limits
 		if ph.keepsLeaders {            // the fault is not expected to cause an election
-			text += " Bystanders on the other nodes only wait: no call fails, no worker stalls, and pipelines keep their order."
+			text += " Clients of the other nodes are only delayed: no call fails, no worker stalls, and asynchronous " +
+				"publishes stay in order."
 		}
 	}
 	c := engine.Claim(ph.name, text, checker)
@@ -50,22 +51,24 @@ func claims(r *engine.Run, phases []phase) (cs []reports.Claim) {
 	// Only membershipd repairs replicas. countRepairs (repairs.go) records these figures for each node and phase.
 	if selfHealing(r.Plan) {
 		cs = append(cs, engine.Converged(r), engine.ReplicasAgree(accountPrefix+"KV_"+settings, accountPrefix+"OBJ_"+files),
-			engine.Claim("no-healing", "Without a fault no node heals a replica.", check.Measured{
+			engine.Claim("no-healing", "Without a fault, no node resyncs a replica.", check.Measured{
 				Names: []string{repairsPrefix + noFault}, Nodes: nodes, Bounds: []check.Bound{check.AtMost("healings", 0)}}),
-			engine.Claim("no-operator", "With a fault or without, no replica stays damaged, and no file is left to review.",
+			engine.Claim("no-operator", "No replica stays damaged, and no file is left for an operator to review.",
 				check.Measured{Names: []string{repairsPrefix}, Min: nodes * len(phases),
 					Bounds: []check.Bound{check.AtMost("unhealed", 0), check.AtMost("to_review", 0)}}))
 	}
 	return append(cs, engine.FaultsInForce(r), traffic.Queued(jobs), traffic.Durable(settings),
-		engine.Claim("backlog-intact", "No job of the backlog is lost, and none is delivered after its ack.",
+		engine.Claim("backlog-intact", "No job in the backlog is lost, and no job is redelivered after its ack.",
 			check.WorkQueue{Target: backlog, MinAcked: 450, MinHandled: 200}),
-		engine.Claim("kv-watcher", "The watchers of the settings receive the revisions in order, up to the last ones.",
+		engine.Claim("kv-watcher",
+			"The watchers of the settings bucket receive revisions in order, up to the last value of every key.",
 			check.Consumers{Target: settings, Kinds: []string{"watch"}, Clients: []string{workload.StockPrefix + "watch-"},
 				MinClients: nodes, MinDeliveries: 20, Complete: true}),
-		engine.Claim("presence-intact", "Only its TTL or the limit of its subject removes a message.",
+		engine.Claim("presence-intact",
+			"Messages in the presence bucket are removed only by their TTL or the per-subject limit.",
 			check.StreamAccounting{Target: presenceStream, MinAcked: 100, AsConfigured: true}),
-		engine.Claim("leases-serialized", "No two renewals of a lease succeed with the same revision.",
+		engine.Claim("leases-serialized", "No two renewals of a lease succeed with the same expected revision.",
 			check.CASSerialized{Target: leases}),
-		engine.Claim("objects-intact", "A deleted object is never found again, and every other one is read whole.",
+		engine.Claim("objects-intact", "A deleted object never reappears, and every other object is read back complete.",
 			check.KeyRemoval{Target: files}))
 }

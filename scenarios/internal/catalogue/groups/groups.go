@@ -128,8 +128,8 @@ func scenario(kinds []crowd.Kind, rounds func(context.Context, *engine.Run, crow
 }
 
 func intactClaim(k crowd.Kind) reports.Claim {
-	text := fmt.Sprintf("After a power failure, %s has all that clients have seen, and no job that they have "+
-		"finished. Its consumer skips nothing, and its node reports no loss.", k.What)
+	text := fmt.Sprintf("After a power failure, %s still has every message that clients saw, and no finished job "+
+		"reappears. Its consumer skips no message, and its node reports no data loss.", k.What)
 	return engine.Claim(k.Name+"-intact", text, check.Measured{Names: []string{k.Name},
 		// If the clients saw too few messages, a pass would mean nothing, so the claim is inconclusive.
 		Needs: []check.Bound{check.AtLeast(seen, crowd.Publishers)},

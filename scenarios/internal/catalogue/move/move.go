@@ -71,16 +71,17 @@ func (s *migration) move(direction, lineEnd string) []engine.Step {
 // clients write in three stages: before, between and after the moves.
 func claims(r *engine.Run) []reports.Claim {
 	return []reports.Claim{
-		engine.Claim("moved", "Both moves take all three streams, although a node is killed meanwhile.",
+		engine.Claim("moved", "Both moves transfer all three streams, even though a node is killed during each move.",
 			check.Measured{Names: []string{"move " + directionIn, "move " + directionOut}, Min: 2,
 				Bounds: []check.Bound{check.Exactly("streams", 3)}}),
 		traffic.StreamIntact(3 * writesPerStage), traffic.Deduplicated(traffic.OrdersStream),
 		traffic.KVLinearizable(r, writesPerStage), traffic.KVDurable(), traffic.Queued(traffic.JobsStream),
-		engine.Claim("pull-consumer", "The pull consumer skips no message, and none is delivered again after its ack was "+
-			"confirmed, unless a move has said so.", check.Consumers{Target: traffic.OrdersStream, Kinds: []string{"pull"},
-			// A move that had to set the consumer back leaves one of these marks, which allows redeliveries.
-			Rewinds:    []string{rewoundPrefix + directionIn, rewoundPrefix + directionOut},
-			MinClients: traffic.PullClients, MinDeliveries: 3 * writesPerStage, Complete: true}),
+		engine.Claim("pull-consumer", "The pull consumer skips no message, and no message is redelivered after its ack was "+
+			"confirmed, unless a move reported that it rewound the consumer.",
+			check.Consumers{Target: traffic.OrdersStream, Kinds: []string{"pull"},
+				// A move that had to set the consumer back leaves one of these marks, which allows redeliveries.
+				Rewinds:    []string{rewoundPrefix + directionIn, rewoundPrefix + directionOut},
+				MinClients: traffic.PullClients, MinDeliveries: 3 * writesPerStage, Complete: true}),
 		engine.Converged(r), engine.FaultsInForce(r),
 		engine.EnoughTraffic(check.Preconditions{MinOps: 3 * writesPerStage,
 			Drained: []string{traffic.OrdersStream, traffic.OrdersBucket}}),

@@ -133,8 +133,8 @@ func (p partitionPhase) claims(r *engine.Run) []reports.Claim {
 	}
 	nodes := cluster.Names(p.minority.nodes(r.Plan, r.Chosen[p.Name]))
 	return append(cs,
-		catalogue.NeverReady(p.Name+"-minority-not-ready", "A node without a quorum is not ready, from 5 s on.",
+		catalogue.NeverReady(p.Name+"-minority-not-ready", "Within 5 s of losing its quorum, a node stops reporting ready.",
 			check.HealthCheck{Nodes: nodes, Window: p.Window(), GraceSeconds: catalogue.QuorumGraceSeconds}),
-		engine.Claim(p.Name+"-minority-refuses", "A node without a quorum acknowledges no write, from 5 s on.",
+		engine.Claim(p.Name+"-minority-refuses", "Within 5 s of losing its quorum, a node stops acknowledging writes.",
 			check.NoAck{Window: p.Window(), GraceSeconds: partitionGrace, Nodes: nodes, MinAttempts: 5}))
 }

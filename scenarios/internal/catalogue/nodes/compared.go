@@ -86,10 +86,10 @@ func Failover() engine.Scenario {
 			w := engine.Window("kills", "kills-end")
 			return []reports.Claim{
 				traffic.StreamIntact(100), engine.Converged(r), engine.FaultsInForce(r),
-				engine.Claim("write-gap", "Writes go on. The longest time without one is reported.",
+				engine.Claim("write-gap", "Writes continue. The longest time without an acknowledged publish is only reported.",
 					check.Availability{Window: w, Kinds: []string{string(history.Publish)}, Targets: []string{traffic.OrdersStream},
 						MinOK: 50}),
-				engine.Claim("clients-served", "Every client is served at the end. The longest wait is reported.",
+				engine.Claim("clients-served", "Every client is served again after the kills. The longest wait is only reported.",
 					check.ClientGaps{Window: w, Clients: []string{"pub"}, MinClients: 3}),
 				engine.EnoughTraffic(check.Preconditions{MinOps: 200, MinBefore: 40, MinDuring: 5, MinAfter: 20,
 					Drained: []string{traffic.OrdersStream}}),

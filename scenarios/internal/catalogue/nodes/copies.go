@@ -77,17 +77,18 @@ func Copies() engine.Scenario {
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			return []reports.Claim{
-				engine.Claim("mirror-complete", "The mirror of a stream ends with the same messages at the same sequences.",
+				engine.Claim("mirror-complete",
+					"The mirror of a stream ends up with the same messages as its origin, at the same sequences.",
 					check.StreamCopy{Target: mirrorStream, Origins: []string{traffic.OrdersStream}, Mirror: true, MinMessages: 200}),
-				engine.Claim("sources-complete", "A stream with two sources ends with the messages of both: each once, and in "+
-					"the order of its source.",
+				engine.Claim("sources-complete",
+					"A stream with two sources ends up with every message from both, exactly once and in the order of its source.",
 					check.StreamCopy{Target: salesStream, Origins: []string{traffic.OrdersStream, refundsStream}, MinMessages: 50}),
-				engine.Claim("bucket-mirror-complete", "The mirror of a bucket ends with the same revisions.",
+				engine.Claim("bucket-mirror-complete", "The mirror of a bucket ends up with the same revisions as its origin.",
 					check.StreamCopy{Target: bucketMirror, Origins: []string{traffic.OrdersBucket}, Mirror: true, MinMessages: 20}),
-				engine.Claim("reads-are-fresh", fmt.Sprintf("No default read returns a value that was replaced more than %d s "+
-					"before, although the mirror answers reads too.", maxOldRead),
+				engine.Claim("reads-are-fresh", fmt.Sprintf("No direct get returns a value that was overwritten more than %d s "+
+					"earlier, even though the mirror also answers direct gets.", maxOldRead),
 					check.StaleReads{Target: traffic.OrdersBucket, MaxAgeSeconds: maxOldRead}),
-				engine.Claim("refunds-intact", "No acknowledged refund is lost.",
+				engine.Claim("refunds-intact", "No acknowledged message in REFUNDS is lost.",
 					check.StreamAccounting{Target: refundsStream, MinAcked: 50}),
 				traffic.StreamIntact(200), traffic.KVLinearizable(r, 50), traffic.KVDurable(), engine.Converged(r),
 				engine.ReplicasAgree(traffic.OrdersReplicas, traffic.BucketReplicas, "BUS/"+mirrorStream, "BUS/"+salesStream),

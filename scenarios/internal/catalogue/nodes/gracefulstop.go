@@ -52,7 +52,7 @@ func GracefulStop() engine.Scenario {
 			for _, ph := range phases {
 				cs = append(cs, catalogue.WritesContinue(ph.Name+"-write-gap", ph.Window(),
 					catalogue.LimitForBuild(r, catalogue.FastKillGap, stopGap), 20),
-					engine.Claim(ph.Name+"-core-delivered", fmt.Sprintf("During %s every core NATS message that a server accepted "+
+					engine.Claim(ph.Name+"-core-delivered", fmt.Sprintf("During %s, every core NATS message that a server accepted "+
 						"reaches every subscriber that stays connected.", ph.Name),
 						check.CoreDelivered{Window: ph.Window(), Target: workload.EventSubject, MinPairs: eventPairs,
 							Clients:    []string{"sub-"},

@@ -56,7 +56,7 @@ func Placement() engine.Scenario {
 			var cs []reports.Claim
 			for i := range placementRounds {
 				cs = append(cs, engine.Claim(fmt.Sprintf("placed-%d", i+1),
-					fmt.Sprintf("After reset %d, a replicated stream is created within %d s after all nodes are ready.", i+1,
+					fmt.Sprintf("After reset %d, a replicated stream is created within %d s of all nodes being ready.", i+1,
 						placementWithin),
 					check.Availability{Window: engine.Window(readyMark(i+1), readyMark(i+1)+"-end"), Kinds: []string{"make"},
 						WithinSeconds: placementWithin, MinOK: 5}))

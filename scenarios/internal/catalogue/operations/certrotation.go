@@ -83,24 +83,31 @@ func rotationClaims(r *engine.Run) []reports.Claim {
 	}
 	rotated, restarted := engine.Window("rotate", "rotated"), engine.Window("rotated", "restarted")
 	cs := []reports.Claim{
-		engine.Claim("rotated", fmt.Sprintf("Every listener shows its new certificate within %d s, in each round.",
+		engine.Claim("rotated", fmt.Sprintf("Every listener presents its new certificate within %d s, in each round.",
 			certs.Within),
 			check.Measured{Names: []string{"rotated-"}, Min: withCerts * each, Nodes: 3, Same: asWanted, Differ: asBefore,
 				Bounds: []check.Bound{check.AtMost("seconds", certs.Within)}}),
-		engine.NegativeControl("unchanged", "A node shows a new certificate after SIGHUP. (Must fail: its files did not "+
-			"change.)", check.CodeStillSame, check.Measured{Names: []string{"unchanged"}, Same: asWanted, Differ: asBefore}),
-		engine.Claim("kept", "Every listener keeps its certificate when authorities are added, and after a restart.",
+		engine.NegativeControl("unchanged",
+			"A node presents a new certificate after SIGHUP. (Must fail: its files did not change.)",
+			check.CodeStillSame, check.Measured{Names: []string{"unchanged"}, Same: asWanted, Differ: asBefore}),
+		engine.Claim("kept", "Every listener keeps its certificate when CAs are added, and after a restart.",
 			check.Measured{Names: []string{"kept-"}, Min: 2 * each, Nodes: 3, Same: asWanted}),
-		engine.Claim("old-authority-refused", "In the end no listener accepts or shows a certificate of the old authorities.",
+		engine.Claim("old-authority-refused",
+			"After the rotation, no listener accepts or presents a certificate from the old CAs.",
 			accepted("old-late", 0)),
-		engine.Claim("new-authority-accepted", "In the end every listener accepts and shows certificates of the new "+
-			"authorities.", accepted("new-late", 1)),
-		engine.Claim("route-password", "No node lets another one in that has a valid certificate and a wrong password.",
+		engine.Claim("new-authority-accepted",
+			"After the rotation, every listener accepts and presents certificates from the new CAs.",
+			accepted("new-late", 1)),
+		engine.Claim("route-password",
+			"Every node rejects a route connection with a valid certificate and the wrong password.",
 			routes("wrong-password", 0)),
-		engine.Claim("route-password-accepted", "With the right password every node does.", routes("right-password", 1)),
-		engine.NegativeControl("old-authority-early", "No listener accepts or shows a certificate of the old authorities. "+
-			"(Must fail: both are trusted at that time.)", check.CodeOutOfBounds, accepted("old-early", 0)),
-		engine.Claim("clients-reconnect", fmt.Sprintf("After each round every client connects again, within %v.",
+		engine.Claim("route-password-accepted",
+			"Every node accepts a route connection with a valid certificate and the correct password.",
+			routes("right-password", 1)),
+		engine.NegativeControl("old-authority-early", "No listener accepts or presents a certificate from the old CAs. "+
+			"(Must fail: the old and the new CAs are both trusted at that point.)",
+			check.CodeOutOfBounds, accepted("old-early", 0)),
+		engine.Claim("clients-reconnect", fmt.Sprintf("After each round, every client reconnects within %v.",
 			certs.ReconnectWithin),
 			check.Measured{Names: []string{"reconnected-"}, Min: len(rounds),
 				Needs:  []check.Bound{check.AtLeast("clients", traffic.Publishers)},
@@ -112,18 +119,19 @@ func rotationClaims(r *engine.Run) []reports.Claim {
 	}
 	for _, round := range rounds {
 		cs = append(cs, engine.Claim("connections-kept-"+round.Name,
-			"No client loses its connection while nodes use new files.",
+			"No client loses its connection while the nodes load new certificate files.",
 			check.Connections{Window: engine.Window(round.Name, round.Name+"-end"), MinClients: traffic.Publishers}))
 	}
 	if r.Plan.Server().Promises(cluster.ReloadsCertificates) {
 		reported := []check.Bound{check.Exactly("reported", 1)}
 		cs = append(cs,
-			engine.Claim("invalid-files-refused", "A node does not use invalid files (a wrong key, an expired certificate, "+
-				"one of the old authority, half of one, the clients' authority for routes). It reports them and keeps its "+
-				"certificate.",
+			engine.Claim("invalid-files-refused", "A node rejects and reports invalid certificate files, and keeps its "+
+				"current certificate. The cases are a wrong key, an expired or truncated certificate, a certificate from the old "+
+				"CA, and the client CA used for routes.",
 				check.Measured{Names: []string{"invalid"}, Min: len(certs.InvalidFiles), Same: asBefore, Bounds: reported}),
-			engine.NegativeControl("valid-files-reported", "A node reports that it cannot use its files. (Must fail: they are "+
-				"valid.)", check.CodeOutOfBounds, check.Measured{Names: []string{"valid"}, Bounds: reported}))
+			engine.NegativeControl("valid-files-reported",
+				"A node reports that it cannot use its certificate files. (Must fail: they are valid.)",
+				check.CodeOutOfBounds, check.Measured{Names: []string{"valid"}, Bounds: reported}))
 	}
 	return append(cs, traffic.WriterClaims(r, 300, 200,
 		check.Preconditions{MinOps: 800, Marks: []string{"rotate", "rotated", "restarted"}})...)

@@ -63,11 +63,11 @@ func Recovery() engine.Scenario {
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			return []reports.Claim{
-				commandWorks("refused", "The command refuses while another node answers.", recoverRefused,
+				commandWorks("refused", "'membershipd recover' refuses to run while another node is reachable.", recoverRefused,
 					check.AtLeast("exit", 1)),
-				commandWorks("recovered", "The command succeeds after a dry run that was killed.", recoverDone,
+				commandWorks("recovered", "'membershipd recover' succeeds, even after an earlier dry run was killed.", recoverDone,
 					check.Exactly("exit", 0)),
-				engine.Claim("serves-alone", "The survivor takes writes before the new nodes are there.",
+				engine.Claim("serves-alone", "The surviving node accepts writes before the new nodes join.",
 					check.Availability{Window: engine.Window(alone, grows), Targets: []string{traffic.OrdersStream},
 						WithinSeconds: catalogue.MaxWriteRecovery, MinOK: 10}),
 				traffic.StreamIntact(200), traffic.KVLinearizable(r, 100), traffic.KVDurable(), engine.Converged(r),

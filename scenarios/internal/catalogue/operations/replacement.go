@@ -74,11 +74,12 @@ func Replacement() engine.Scenario {
 			replaces := engine.Window("replaces", "replaced")
 			return append(traffic.StandardClaims(r, 300, 200,
 				check.Preconditions{MinOps: 500, MinBefore: 100, MinDuring: 50, MinAfter: 20}),
-				engine.Claim("replaced", "The command succeeds, although a node is killed meanwhile.",
+				engine.Claim("replaced", "'membershipd node replace' succeeds, even though a node is killed while it runs.",
 					check.Measured{Names: []string{nodeReplaced}, Min: 1, Bounds: []check.Bound{check.Exactly("exit", 0)}}),
-				engine.Claim("members", "Afterwards every node counts three members and needs two, and no Raft group has the "+
-					"removed node.", check.Measured{Names: []string{membersKnown}, Min: 3, Bounds: []check.Bound{
-					check.Exactly("size", 3), check.Exactly("need", 2), check.Exactly("removed", 0)}}),
+				engine.Claim("members",
+					"Afterwards every node reports a cluster of three with a quorum of two, and no Raft group lists the removed node.",
+					check.Measured{Names: []string{membersKnown}, Min: 3, Bounds: []check.Bound{
+						check.Exactly("size", 3), check.Exactly("need", 2), check.Exactly("removed", 0)}}),
 				catalogue.WritesContinue("write-gap", replaces, replaceGap, 100), catalogue.WritersRecover(replaces),
 				traffic.NoFalseReady())
 		},

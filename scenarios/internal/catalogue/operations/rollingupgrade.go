@@ -60,9 +60,9 @@ func upgradeClaims(r *engine.Run) []reports.Claim {
 	w := engine.Window("upgrade", "upgraded")
 	wanted := [][2]string{{"after", "wanted"}}
 	changed, servers := [][2]string{{"before", "after"}}, [2]string{"server_before", "server_after"}
-	sentence := "Each node reports the new build, with another nats-server in it than before."
+	sentence := "Each node reports the new build, with a different nats-server version than before."
 	if r.SameServer() {
-		sentence = "Each node reports the new build, with the same nats-server in it as before."
+		sentence = "Each node reports the new build, with the same nats-server version as before."
 		wanted = append(wanted, servers)
 	} else {
 		changed = append(changed, servers)
@@ -70,11 +70,11 @@ func upgradeClaims(r *engine.Run) []reports.Claim {
 	cs := []reports.Claim{
 		engine.Claim("upgraded", sentence,
 			check.Measured{Names: []string{upgrade.Upgraded}, Min: 3, Nodes: 3, Same: wanted, Differ: changed}),
-		engine.Claim("leader-last", "The nodes that do not lead the meta group are upgraded first.",
+		engine.Claim("leader-last", "The meta leader is upgraded last.",
 			check.Measured{Names: []string{upgrade.Upgraded + "1", upgrade.Upgraded + "2"}, Min: 2,
 				Bounds: []check.Bound{check.Exactly("led_meta", 0)}}),
-		engine.NegativeControl("restarted-only", "A node that was restarted reports the new build. (Must fail: its binary "+
-			"was not replaced.)",
+		engine.NegativeControl("restarted-only",
+			"A node that was only restarted reports the new build. (Must fail: its binary was not replaced.)",
 			check.CodeStillSame, check.Measured{Names: []string{restartedOnly}, Same: wanted, Differ: changed}),
 		catalogue.WritesContinue("write-gap", w, upgrade.MaxGap, 100), catalogue.WritersRecover(w),
 		traffic.NoFalseReady(),

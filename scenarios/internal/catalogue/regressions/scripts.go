@@ -174,12 +174,13 @@ func (c scriptCluster) claims(r *engine.Run) (cs []reports.Claim) {
 	for _, e := range c.scripts() {
 		entryModel := model
 		entryModel.StreamPrefix = e.Name + separator
-		cs = append(cs, engine.Claim(e.Name, e.Doc+" Evidence: a script, played by the binary.", entryModel))
+		cs = append(cs, engine.Claim(e.Name, e.Doc+" Checked by running a script against the binary.", entryModel))
 		cs = append(cs, plan.WantedAnswerClaims(e.Name+answersSuffix, e.script)...)
 	}
 	// A stored run may predate some entries, so keep only the claims of the entries that it recorded.
 	cs = append(keepRecorded(r, cs),
-		engine.Claim("model-allows", "A model of JetStream and core NATS allows all that the scripts saw.", model),
+		engine.Claim("model-allows",
+			"Everything that the scripts observed is consistent with a model of JetStream and core NATS.", model),
 		plan.NoMissedStepsClaim(), engine.Converged(r))
 	// Also compare the replicas' files, for all streams that the scripts have created.
 	return append(cs, replicas.Files{Generated: true}.Claims(r)...)

@@ -91,13 +91,14 @@ func (t testRun) claims(r *engine.Run) (cs []reports.Claim) {
 		return check.Measured{Names: []string{name}, Bounds: []check.Bound{check.Exactly(check.FigureFailed, 0)}}
 	}
 	for _, e := range t.entries {
-		cs = append(cs, engine.Claim(e.Name, fmt.Sprintf("%s Evidence: the Go test %s, on the binary's source.", e.Doc,
+		cs = append(cs, engine.Claim(e.Name, fmt.Sprintf("%s Checked by the Go test %s, run on the binary's source.", e.Doc,
 			e.test), passes(e.measurement())))
 	}
 	// keepRecorded drops the entries that the run did not list, so that a later release can check a stored run.
 	return append(keepRecorded(r, cs),
 		engine.Claim(allTestsClaim, "The Go tests of each package in the binary pass.", passes(packagePrefix)),
-		engine.Claim("same-source", "Before and after the tests, their source gave a binary with the digest of this one.",
+		engine.Claim("same-source",
+			"Before and after the tests, the source tree builds a binary with the same digest as the binary under test.",
 			check.Measured{Names: []string{sourcePrefix + r.Build.Digest}, Needs: []check.Bound{check.Exactly(changed, 0)}}))
 }
 

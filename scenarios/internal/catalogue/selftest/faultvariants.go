@@ -191,12 +191,13 @@ const variantRecovery = 30 * time.Second
 // measuredClaim claims that the fault's probes found it absent before the injection, active during it, and gone
 // afterwards. The space after the name keeps it from matching faults with longer names.
 func measuredClaim(d faults.Definition) reports.Claim {
-	return engine.Claim("fault-"+d.Name, d.Name+" was measured absent, then in force, then gone.",
+	return engine.Claim("fault-"+d.Name, d.Name+" took effect: probes found it active while it was injected, and not "+
+		"before or after.",
 		check.Faults{Min: 1, Names: []string{d.Name + " "}})
 }
 
 // noopClaim returns a negative control: the probes must not find a fault active that was never injected.
 func noopClaim(d faults.Definition) reports.Claim {
-	return engine.NegativeControl("noop-"+d.Name, d.Name+" was in force. (Must fail: it was not injected.)",
+	return engine.NegativeControl("noop-"+d.Name, d.Name+" took effect. (Must fail: it was not injected.)",
 		check.CodeNotInForce, check.Faults{Min: 1, Noop: true, Names: []string{"noop-" + d.Name + " "}})
 }

@@ -35,8 +35,9 @@ func Scenario() engine.Scenario {
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			return []reports.Claim{
-				engine.Claim("objects-readable", "Each object can be read whole, in its last acknowledged version or a "+
-					"later one.", check.KVDurable{Target: bucket, MinKeys: 2 * clientCount}),
+				engine.Claim("objects-readable",
+					"Each object can be read completely, in its last acknowledged version or a later one.",
+					check.KVDurable{Target: bucket, MinKeys: 2 * clientCount}),
 				engine.Converged(r), engine.FaultsInForce(r),
 				// The run proves nothing unless clients succeeded before and after the faults, and the bucket was read
 				// back completely (Drained).

@@ -52,8 +52,7 @@ func (c *claimBuilder) addApplicationClaims() {
 		}
 		for _, consumer := range s.Readers {
 			c.claims = append(c.claims, engine.Claim(claimID("ack-floor", s.Name, consumer),
-				fmt.Sprintf("The consumer %s/%s goes past no "+
-					"message without its ack.", s.Name, consumer),
+				fmt.Sprintf("The consumer %s/%s never moves its ack floor past an unacknowledged message.", s.Name, consumer),
 				check.ConsumerDelivery{Target: s.Target, Consumer: consumer}))
 		}
 	}

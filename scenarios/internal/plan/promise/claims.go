@@ -94,7 +94,7 @@ func (c *claimBuilder) addIfPromised(id, text string, checkers ...check.Checker)
 		}
 		if i == 0 {
 			c.noteNotChecked("%s", r.Reason)
-			text += " That is judged as far as it got."
+			text += " This could be checked only in part."
 		}
 	}
 }
@@ -102,7 +102,7 @@ func (c *claimBuilder) addIfPromised(id, text string, checkers ...check.Checker)
 // addCopyClaim adds the claim that a mirror or sourcing stream catches up with its origins. If name
 // is in CopiesComplete, there is no fallback to a partial check.
 func (c *claimBuilder) addCopyClaim(target, name string) {
-	text := target + " catches up: it gets every message that it selects from its origins, once and in order."
+	text := target + " catches up: it gets every matching message from its origin streams, once and in order."
 	if slices.Contains(c.CopiesComplete, name) {
 		c.claims = append(c.claims, engine.Claim(claimID("copy", target), text, check.CatchUp{Target: target}))
 	} else {
@@ -183,8 +183,9 @@ func (c *claimBuilder) addMessageClaims(s *stream) {
 
 // addRetentionClaim adds the claim that a stream does remove the messages that it should.
 func (c *claimBuilder) addRetentionClaim(target, name string) {
-	c.addIfPromised(claimID("retention", name), name+" removes what its limits, its consumers and operators tell it "+
-		"to remove. Its messages expire on time.", check.Retention{Target: target})
+	c.addIfPromised(claimID("retention", name), name+" removes messages as its limits, its retention policy and "+
+		"operator actions require, and expires messages on time.",
+		check.Retention{Target: target})
 }
 
 // addConsumerClaims adds a delivery claim for each of the stream's consumers that test clients
@@ -200,8 +201,9 @@ func (c *claimBuilder) addConsumerClaims(s *stream) {
 			c.noteNotChecked("The deliveries of the consumer %s/%s: it is left to your application. The workload consume would "+
 				"read and judge it.", s.Target, name)
 		default:
-			c.addIfPromised(claimID("consumer", s.Target, name), fmt.Sprintf("The consumer %s/%s delivers every message of its "+
-				"filters, and no others.", s.Target, name), check.ConsumerDelivery{Target: s.Target, Consumer: name},
+			c.addIfPromised(claimID("consumer", s.Target, name),
+				fmt.Sprintf("The consumer %s/%s delivers every message that matches its filters, and no others.",
+					s.Target, name), check.ConsumerDelivery{Target: s.Target, Consumer: name},
 				check.ConsumerDelivery{Target: s.Target, Consumer: name, Partly: true})
 		}
 	}
@@ -211,13 +213,13 @@ func (c *claimBuilder) addConsumerClaims(s *stream) {
 // configuration.
 func (c *claimBuilder) addStreamClaims(s *stream) {
 	if d := c.finalDescription(s); !s.DescribeOnly && !d.gone && len(d.Subjects) > 0 {
-		c.addIfPromised(claimID("subjects", s.Target), "Every subject of "+s.Target+" takes a publish.",
+		c.addIfPromised(claimID("subjects", s.Target), "Every subject of "+s.Target+" accepts publishes.",
 			check.Subjects{Target: s.Target})
 	}
 	const keepsStart = false // its oldest messages may be removed
 	kept := traffic.Kept(s.Target, keepsStart)
 	kept.ID = claimID("kept", s.Target)
-	kept.Text = s.Target + " exists with its configuration, except for what operators changed."
+	kept.Text = s.Target + " still exists, and only operator actions have changed its configuration."
 	c.claims = append(c.claims, kept)
 }
 
@@ -225,7 +227,7 @@ func (c *claimBuilder) addStreamClaims(s *stream) {
 // files where they can be read. For memory and encrypted streams it compares the state that the
 // nodes report. Where a removal may not have reached the files yet, it compares both.
 func (c *claimBuilder) addReplicaClaims(encrypted bool) {
-	which := "streams that are in memory, or that remove messages by age or ack."
+	which := "memory streams, and for streams that remove messages by age or on ack."
 	if encrypted {
 		which = "every stream."
 		c.noteNotChecked("The files of replicas: the configuration has encryption. What the nodes report is compared.")
@@ -260,8 +262,8 @@ func (c *claimBuilder) addReplicaClaims(encrypted bool) {
 					Running: allFiles}))
 		}
 	}
-	compare(files, history.SourceBlocks, "The files of all replicas hold the same messages, every checksum verified.")
-	compare(reported, history.SourceJsz, "The nodes report the same sequences and bytes for "+which)
+	compare(files, history.SourceBlocks, "The files of all replicas hold the same messages, with valid checksums.")
+	compare(reported, history.SourceJsz, "The nodes report the same sequences and byte counts for "+which)
 }
 
 // addFailedPublishClaim adds the claim on the number of failed publishes. If the plan sets no
@@ -270,7 +272,7 @@ func (c *claimBuilder) addFailedPublishClaim() {
 	if !slices.ContainsFunc(c.all, func(s *stream) bool { return s.published }) {
 		return
 	}
-	claim := engine.Claim("failed-publishes", "Publishes without an acknowledgement are counted; the plan sets no bound.",
+	claim := engine.Claim("failed-publishes", "Unacknowledged publishes are only counted, because no limit is set.",
 		check.FailedPublishes{Max: c.FailedPublishes})
 	claim.Information = c.FailedPublishes == nil
 	if !claim.Information {
@@ -301,10 +303,10 @@ func (c *claimBuilder) addDeliveryGapClaim() {
 	}
 	maps.DeleteFunc(gap.Consumers, func(_ string, names []string) bool { return len(names) == 0 })
 	claim := engine.Claim("delivery-gap",
-		fmt.Sprintf("While messages wait, no consumer is without a delivery for more than %v.", c.DeliveryGap), gap)
+		fmt.Sprintf("While messages are pending, no consumer goes without a delivery for more than %v.", c.DeliveryGap), gap)
 	if c.DeliveryGap == 0 {
 		claim.Information = true
-		claim.Text = "The longest time without a delivery is measured; the plan sets no bound."
+		claim.Text = "The longest time without a delivery is only reported, because no limit is set."
 	}
 	if len(gap.Consumers) > 0 || !claim.Information {
 		c.claims = append(c.claims, claim)
