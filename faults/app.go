@@ -25,16 +25,19 @@ func applicationFaults() []Definition {
 		return withParams(d, struct{}{}, func(struct{}, Call) (Fault, error) { return appStub{newTarget(name, nil)}, nil })
 	}
 	return []Definition{
-		define("drop-publish-ack", "lets a stream store a publish, and drops the ack", byProxy, Instant),
-		define("drop-publish", "drops a publish to a stream", byProxy, Instant),
+		define("drop-publish-ack", "lets a stream store a published message, but drops the publish ack", byProxy, Instant),
+		define("drop-publish", "drops a publish before it reaches the stream", byProxy, Instant),
 		define("cut-before-ack", "cuts the connection between a delivery and its ack", byProxy, Instant),
-		define("deliver-twice", "drops an ack, and lets the server deliver the message again at once", byProxy, Instant),
-		define("kill-after-ack", "kills the instance right after an ack, and starts it again", byProxy, Instant),
-		define("kill-at-publish", "drops a publish to a stream, kills the instance, and starts it again", byProxy, Instant),
-		define("cut-app", "closes its connections, and refuses new ones", byProxy, 0),
-		define("kill-app", "ends it with SIGKILL; healing starts it again", byGroup, 0),
-		define("stop-app", "ends it with SIGTERM; healing starts it again", byGroup, 0),
-		define("pause-app", "freezes it with SIGSTOP, sockets open; healing sends SIGCONT", byGroup, 0),
+		define("deliver-twice", "drops an ack, and makes the server redeliver the message immediately", byProxy, Instant),
+		define("kill-after-ack",
+			"kills the application instance right after it sends an ack, and restarts it", byProxy, Instant),
+		define("kill-at-publish",
+			"drops a publish to a stream, then kills and restarts the application instance", byProxy, Instant),
+		define("cut-app", "closes the application's connections, and refuses new ones", byProxy, 0),
+		define("kill-app", "kills the application with SIGKILL; healing restarts it", byGroup, 0),
+		define("stop-app", "stops the application with SIGTERM; healing restarts it", byGroup, 0),
+		define("pause-app",
+			"freezes the application with SIGSTOP, leaving its sockets open; healing sends SIGCONT", byGroup, 0),
 	}
 }
 

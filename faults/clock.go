@@ -97,7 +97,7 @@ func strobeParamSet() paramSet {
 }
 
 type driftParams struct {
-	Percent float64 `json:"percent" doc:"how much too fast the clock runs, 2 to 100; too slow with -2 to -90"`
+	Percent float64 `json:"percent" doc:"how much faster the clock runs, 2 to 100; -2 to -90 slows it down"`
 }
 
 func driftParamSet() paramSet {

@@ -24,7 +24,7 @@ const crashPollInterval = 10 * time.Millisecond
 
 type crashParams struct {
 	File         string `json:"file" doc:"a part of the path, with * for any text; default: any file"`
-	Write        int    `json:"write" doc:"the change that no longer happens: writes, syncs, renames and removals count"`
+	Write        int    `json:"write" doc:"crash before the Nth change; writes, syncs, renames and removals count"`
 	PowerFailure bool   `json:"power_failure" doc:"the power fails too, and unsynced data is lost"`
 	Keep         int    `json:"keep" doc:"percent of the unsynced data that survives the power failure"`
 
@@ -33,7 +33,7 @@ type crashParams struct {
 
 func defineCrash() Definition {
 	d := Definition{Name: "crash", Group: "disk", MinVictims: 1, Traits: EndsProcess | traitKills, Mechanism: byFUSE,
-		Doc: "kills the daemon at a certain write to a file, with or without its power; healing starts it again"}
+		Doc: "kills the server just before a chosen file write, optionally with a power failure; healing restarts it"}
 	return d.withParamSet(params(crashParams{Write: 1, Within: Duration(30 * time.Second)}, crashAt))
 }
 

@@ -26,17 +26,17 @@ const (
 
 type damageParams struct {
 	How      string   `json:"how" doc:"bit-flip, truncate or remove"`
-	Stream   string   `json:"stream" doc:"whose files are hit; default: the target's stream, else any"`
+	Stream   string   `json:"stream" doc:"the stream whose files are damaged; default: the target's stream, else any"`
 	File     string   `json:"file" doc:"a part of the path, with * for any text; default: a block of messages"`
-	Position *float64 `json:"position" doc:"where in the file, in percent from 0 to 99; default: by pick"`
-	Pick     int      `json:"pick" doc:"a number that chooses the file and the place in it; default: by the seed"`
-	Bit      *int     `json:"bit" doc:"in place of pick: chooses the file and the bit as 'chaos explore' does"`
-	Graceful bool     `json:"graceful" doc:"ends the daemon with SIGTERM, not with SIGKILL"`
+	Position *float64 `json:"position" doc:"where in the file, in percent from 0 to 99; default: chosen by pick"`
+	Pick     int      `json:"pick" doc:"a number that chooses the file and the position in it; default: from the seed"`
+	Bit      *int     `json:"bit" doc:"instead of pick: chooses the file and the bit as 'chaos explore' does"`
+	Graceful bool     `json:"graceful" doc:"stop the server with SIGTERM instead of SIGKILL"`
 }
 
 func defineDamage() Definition {
 	d := Definition{Name: "damage", Group: "disk", MinVictims: 1, Traits: EndsProcess | traitKills | LosesData,
-		Doc:       "ends the daemon and flips a bit in a file, truncates it or removes it; healing starts the daemon",
+		Doc:       "stops the server, then flips a bit in a file, or truncates or removes the file; healing restarts it",
 		Mechanism: "a signal, then the agent edits the file"}
 	return d.withParamSet(params(damageParams{How: howBitFlip}, damageStep))
 }

@@ -17,8 +17,8 @@ import (
 const maxDiskDelay = Duration(4 * time.Second)
 
 type fullDiskParams struct {
-	Free    byteSize `json:"free" doc:"space that is left at first, such as 1MiB"`
-	Restart bool     `json:"restart" doc:"healing also kills and starts the daemon"`
+	Free    byteSize `json:"free" doc:"space to leave free initially, such as 1MiB"`
+	Restart bool     `json:"restart" doc:"healing also kills and restarts the server"`
 }
 
 func fullDisk() paramSet {
@@ -29,9 +29,9 @@ func fullDisk() paramSet {
 }
 
 type failingDiskParams struct {
-	Percent float64 `json:"percent" doc:"of the operations, 5 to 100"`
+	Percent float64 `json:"percent" doc:"share of the operations that are affected, 5 to 100"`
 	Under   string  `json:"under" doc:"a directory of the store, such as jetstream/APP/streams/ORDERS; default: all"`
-	Restart bool    `json:"restart" doc:"healing also kills and starts the daemon"`
+	Restart bool    `json:"restart" doc:"healing also kills and restarts the server"`
 }
 
 func failingDisk(kind cluster.DiskFaultKind) paramSet {
@@ -41,9 +41,9 @@ func failingDisk(kind cluster.DiskFaultKind) paramSet {
 }
 
 type delayingDiskParams struct {
-	Delay   Duration  `json:"delay" doc:"of each operation, 1ms to 4s"`
+	Delay   Duration  `json:"delay" doc:"added to each operation, 1ms to 4s"`
 	Jitter  *Duration `json:"jitter" doc:"how much the delay varies, up to the delay; default: a fifth of it"`
-	Percent float64   `json:"percent" doc:"of the operations, 5 to 100"`
+	Percent float64   `json:"percent" doc:"share of the operations that are affected, 5 to 100"`
 	Under   string    `json:"under" doc:"a directory of the store, such as jetstream/APP/streams/ORDERS; default: all"`
 }
 

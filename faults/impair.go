@@ -140,7 +140,7 @@ const (
 )
 
 type chanceParams struct {
-	Percent float64      `json:"percent" doc:"of the packets, 0.5 to 90"`
+	Percent float64      `json:"percent" doc:"share of the packets that are affected, 0.5 to 90"`
 	Link    cluster.Link `json:"link" doc:"nodes, route, gateway, leaf, client, or all"`
 }
 
@@ -153,7 +153,7 @@ func byChance(permille int, impairment func(permille int) agent.Impairment) para
 }
 
 type latencyParams struct {
-	Delay     Duration     `json:"delay" doc:"of each packet, 5ms to 3s"`
+	Delay     Duration     `json:"delay" doc:"added to each packet, 5ms to 3s"`
 	Jitter    *Duration    `json:"jitter" doc:"how much the delay varies, up to the delay; default: a fifth of it"`
 	Loss      float64      `json:"loss" doc:"percent of the packets that are lost too, 0.5 to 90"`
 	Direction string       `json:"direction" doc:"outbound or both"`
@@ -186,7 +186,7 @@ func jitterOf(delay Duration, given *Duration) Duration {
 func (d Duration) ms() float64 { return agent.MS(time.Duration(d)) }
 
 type bandwidthParams struct {
-	Bandwidth bandwidth    `json:"bandwidth" doc:"100kbit to 50Mbit, a second"`
+	Bandwidth bandwidth    `json:"bandwidth" doc:"the limit per second, 100kbit to 50Mbit"`
 	Link      cluster.Link `json:"link" doc:"nodes, route, gateway, leaf, client, or all"`
 }
 

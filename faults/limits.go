@@ -53,7 +53,7 @@ func LimitCPU(processors float64) Constructor {
 }
 
 type cpuParams struct {
-	CPU float64 `json:"cpu" doc:"processors, 0.01 to 1; the daemon must want more, or the limit is not in force"`
+	CPU float64 `json:"cpu" doc:"CPUs, 0.01 to 1; the fault only takes effect if the server needs more"`
 }
 
 func cpuParamSet() paramSet {

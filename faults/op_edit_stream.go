@@ -17,7 +17,7 @@ type editParams struct {
 
 func defineEditStream() Definition {
 	return defineAction(Definition{
-		Name: "edit-stream", On: OnStream, Doc: "changes settings of a stream, and keeps all others",
+		Name: "edit-stream", On: OnStream, Doc: "updates the given settings of a stream, and leaves the rest unchanged",
 		Mechanism: jetStreamMechanism + "the stream's leader must show the new settings",
 	}, editParams{}, newConfigUpdate(streamSchema))
 }

@@ -16,13 +16,13 @@ import (
 const lameDuckTimeout = 2*time.Minute + exitBound
 
 type lameDuckParams struct {
-	Timeout Duration `json:"timeout" wait:"true" doc:"how long the daemon may take to exit"`
+	Timeout Duration `json:"timeout" wait:"true" doc:"how long the server may take to exit"`
 }
 
 func defineLameDuck() Definition {
 	return withParams(Definition{
 		Name: "lame-duck", Group: GroupOperator, MinVictims: 1, Traits: EndsProcess,
-		Doc:       "lets the daemon hand over its leaders and clients, and waits for its exit; healing starts it again",
+		Doc:       "puts the server in lame duck mode and waits for it to exit; healing restarts it",
 		Mechanism: "SIGUSR2; SIGTERM for membershipd, which begins every stop in lame duck mode",
 	}, lameDuckParams{Timeout: Duration(lameDuckTimeout)}, func(p lameDuckParams, c Call) (Fault, error) {
 		f := &lameDuck{timeout: time.Duration(p.Timeout)}

@@ -13,12 +13,12 @@ import (
 // (op_edit_stream.go), which checks that the consumer leader shows the settings in p.set.
 
 type pauseConsumerParams struct {
-	Pause Duration `json:"pause" wait:"true" doc:"until the server resumes the consumer; the next step does not wait"`
+	Pause Duration `json:"pause" wait:"true" doc:"how long the consumer stays paused; the next step does not wait"`
 }
 
 func definePauseConsumer() Definition {
 	return defineAction(Definition{
-		Name: "pause-consumer", On: OnConsumer, Doc: "pauses the deliveries of a consumer (nats-server 2.11 and later)",
+		Name: "pause-consumer", On: OnConsumer, Doc: "pauses a consumer (nats-server 2.11 and later)",
 		Mechanism: jetStreamMechanism + "the consumer's leader must show the end of the pause",
 	}, pauseConsumerParams{Pause: Duration(10 * time.Second)}, func(p pauseConsumerParams, c *console) (operation, error) {
 		if p.Pause <= 0 {

@@ -17,13 +17,13 @@ import (
 
 type purgeParams struct {
 	Subject string `json:"subject" doc:"purge only this subject, which may have wildcards"`
-	Keep    int    `json:"keep" doc:"keep so many of the newest messages"`
+	Keep    int    `json:"keep" doc:"keep this many of the newest messages"`
 	Seq     int    `json:"seq" doc:"purge up to this sequence, and keep that message"`
 }
 
 func definePurge() Definition {
 	return defineAction(Definition{
-		Name: "purge", On: OnStream, Doc: "removes the messages of a stream, or its oldest ones, or those of a subject",
+		Name: "purge", On: OnStream, Doc: "purges a stream: all messages, only the oldest, or only one subject",
 		Mechanism: jetStreamMechanism + "the oldest message that is left must be a newer one",
 	}, purgeParams{}, func(p purgeParams, c *console) (operation, error) {
 		switch {

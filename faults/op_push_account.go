@@ -21,12 +21,12 @@ import (
 
 type pushAccountParams struct {
 	JWT         string `json:"jwt" need:"true" file:"text" doc:"the file with the account's new JWT"`
-	Credentials string `json:"credentials" file:"path" doc:"the file of a user of the system account"`
+	Credentials string `json:"credentials" file:"path" doc:"the credentials file of a system account user"`
 }
 
 func definePushAccount() Definition {
 	return defineAction(Definition{
-		Name: "push-account", On: OnAccount, Doc: "gives the resolver an account's new JWT, as 'nsc push' does",
+		Name: "push-account", On: OnAccount, Doc: "sends an account's new JWT to the resolver, as 'nsc push' does",
 		Mechanism: "a request in the system account; every running node that has the account must show the new JWT",
 	}, pushAccountParams{}, func(p pushAccountParams, c *console) (operation, error) {
 		push := &pushAccount{console: c, credentials: p.Credentials}

@@ -32,7 +32,7 @@ type reloadParams struct {
 func defineReload() Definition {
 	return defineAction(Definition{
 		Name: "reload", Traits: traitWholeCluster,
-		Doc:       "changes the configuration of nats-server, and makes it read the file again",
+		Doc:       "changes nats-server's configuration file, and makes the server reload it",
 		Mechanism: "the backend rewrites the file and sends SIGHUP; /varz must show a new config_load_time",
 	}, reloadParams{}, func(p reloadParams, c *console) (operation, error) {
 		if p.Set != nil && p.Config != nil {

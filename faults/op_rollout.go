@@ -27,8 +27,8 @@ const (
 
 type rolloutParams struct {
 	To          string   `json:"to" doc:"a release or build for the new pods"`
-	Grace       Duration `json:"grace" wait:"true" doc:"from the start of lame duck mode until SIGKILL"`
-	Delay       Duration `json:"delay" wait:"true" doc:"from a node's start until its first probe"`
+	Grace       Duration `json:"grace" wait:"true" doc:"time from the start of lame duck mode until SIGKILL"`
+	Delay       Duration `json:"delay" wait:"true" doc:"time from a node's start until its first probe"`
 	Probe       string   `json:"probe" doc:"the one path that must answer 200, in place of the Helm chart's two probes"`
 	KeepAddress bool     `json:"keep_address" doc:"let the nodes keep their addresses"`
 	Timeout     Duration `json:"timeout" wait:"true" doc:"how long each probe may take to succeed"`
@@ -38,7 +38,7 @@ func defineRollout() Definition {
 	defaults := rolloutParams{Grace: Duration(helmGrace), Delay: Duration(helmDelay), Timeout: Duration(copyTimeout)}
 	return defineAction(Definition{
 		Name: "rollout", Traits: EndsProcess | traitWholeCluster,
-		Doc: "replaces one node after the other as Kubernetes does, the highest first",
+		Doc: "replaces the nodes one at a time, last node first, like a Kubernetes rolling update",
 		Mechanism: "lame duck mode, SIGKILL after the grace period, a new address, a start, then the Helm chart's startup " +
 			"and readiness probes",
 	}, defaults, func(p rolloutParams, c *console) (operation, error) {

@@ -25,7 +25,8 @@ type upgradeParams struct {
 func defineUpgrade() Definition {
 	// The default timeout is the long copyTimeout, because a node may have streams to recover before it is ready.
 	return defineAction(Definition{
-		Name: "upgrade", Traits: EndsProcess | traitWholeCluster, Doc: "restarts one node after the other with another build",
+		Name: "upgrade", Traits: EndsProcess | traitWholeCluster, Doc: "restarts the nodes one at a time with a " +
+			"different build",
 		Mechanism: "SIGTERM, then the backend starts the other binary; the node must be ready and report that release",
 	}, upgradeParams{Timeout: Duration(copyTimeout)}, func(p upgradeParams, c *console) (operation, error) {
 		if p.To == "" {

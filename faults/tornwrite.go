@@ -17,15 +17,15 @@ import (
 const raftLogPattern = "/_js_/"
 
 type tornParams struct {
-	File  string   `json:"file" doc:"a part of the path of the logs, with * for any text; /streams/ is for messages"`
-	Bytes byteSize `json:"bytes" doc:"how many zeros each log gains, 1 to 32KiB"`
+	File  string   `json:"file" doc:"a part of the path of the logs, with * for any text; /streams/ selects messages"`
+	Bytes byteSize `json:"bytes" doc:"how many zero bytes are appended to each log, 1 to 32KiB"`
 }
 
 // defineTornWrite defines a fault that simulates a power failure during an append, where the file
 // system persisted the file's new size but not the new data. The file then ends with zeros.
 func defineTornWrite() Definition {
 	d := Definition{Name: "torn-write", Group: "disk", MinVictims: 1, Traits: EndsProcess | traitKills | traitCutsPower,
-		Doc:       "cuts the power while the daemon appends to its Raft logs, so that they end with zeros",
+		Doc:       "cuts the power while the server appends to its Raft logs, so that the logs end with zeros",
 		Mechanism: byFUSE}
 	return d.withParamSet(params(tornParams{File: raftLogPattern, Bytes: 100}, tornWrite))
 }

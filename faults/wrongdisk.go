@@ -26,13 +26,13 @@ const (
 )
 
 type wrongDiskParams struct {
-	Of cluster.NodeID `json:"of" doc:"the node whose data is copied; default: the next one of the victim's cluster"`
+	Of cluster.NodeID `json:"of" doc:"the node whose data is copied; default: the next node in the target's cluster"`
 }
 
 func defineWrongDisk() Definition {
 	d := Definition{Name: "wrong-disk", Group: "disk", MinVictims: 1,
 		Traits:    EndsProcess | traitKills | traitDropsReplicas,
-		Doc:       "restarts the daemon on a copy of another node's data; healing restarts it on its own",
+		Doc:       "restarts the server on a copy of another node's data; healing restarts it on its own data",
 		Mechanism: "SIGKILL, then the agent replaces the files; each store may have 256 MiB"}
 	return d.withParamSet(params(wrongDiskParams{}, func(name string, p wrongDiskParams, _ Call) (Constructor, error) {
 		return func(victims ...cluster.NodeID) Fault {
