@@ -170,7 +170,8 @@ func acksScenario(name, sync string) engine.Scenario {
 	return engine.Scenario{
 		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 70, Sync: sync, PowerFS: true,
 		Needs: needsPower,
-		Doc:   "all nodes lose power one sync interval after an R1 consumer's last ack: no acknowledged message is redelivered",
+		Doc: "all nodes lose power one sync interval after an R1 consumer's last ack: " +
+			"no acknowledged message is redelivered",
 		Steps: func(*engine.Plan) []engine.Step {
 			stream, consumer := traffic.Orders(), traffic.PullConsumer()
 			stream.Replicas = 1
