@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -181,7 +183,7 @@ func compareAll(ctx context.Context, n cluster.Node, edits []cluster.Edited) (f 
 		f.figures[ownerOf(e.Path)]++
 	}
 	if len(edits) > 1 {
-		f.detail += fmt.Sprintf("; %d more files alike", len(edits)-1)
+		f.detail += "; the same for " + english.Plural(len(edits)-1, "more file", "")
 	}
 	return f, nil
 }

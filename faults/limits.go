@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/agent"
@@ -149,8 +151,8 @@ func (f *limitFault) judgeCPU(id cluster.NodeID, s agent.LimitState) finding {
 		fd.presence = partial
 	}
 	fd.figures["limit"] = float64(s.Limit) / 1000
-	fd.detail = fmt.Sprintf("limited to %.2f processors, throttled in %d periods of 100 ms since the last probe",
-		float64(s.Limit)/1000, hits)
+	fd.detail = fmt.Sprintf("limited to %.2f CPUs, throttled in %s of 100 ms since the last probe",
+		float64(s.Limit)/1000, english.Plural(int(hits), "period", ""))
 	return fd
 }
 

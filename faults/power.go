@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -95,8 +97,8 @@ func (p *powerFailure) InForce(ctx context.Context, c cluster.Cluster) (Observat
 	for _, id := range slices.Sorted(maps.Keys(dropped)) {
 		d := dropped[id]
 		o.Detail += fmt.Sprintf("; %s lost %d of %d unsynced pages (%d bytes), %d of %d unsynced directory operations, "+
-			"and %d files with them", id, d.DroppedPages, d.PendingPages, d.DroppedBytes, d.DroppedEntries, d.PendingEntries,
-			d.LostFiles)
+			"and %s with them", id, d.DroppedPages, d.PendingPages, d.DroppedBytes, d.DroppedEntries, d.PendingEntries,
+			english.Plural(d.LostFiles, "file", ""))
 		for name, v := range map[string]float64{
 			"dropped_pages": float64(d.DroppedPages), "dropped_bytes": float64(d.DroppedBytes),
 			"dropped_entries": float64(d.DroppedEntries), "kept_pages": float64(d.KeptPages),

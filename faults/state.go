@@ -10,6 +10,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -186,10 +188,10 @@ func (f *stateFault) ProbeOthers(ctx context.Context, c cluster.Cluster,
 func (s nodeState) describe() string {
 	text := describe(s.State)
 	if s.power != nil {
-		text += fmt.Sprintf(", %d power failures", s.power.Cuts)
+		text += ", " + english.Plural(s.power.Cuts, "power failure", "")
 	}
 	if s.data != nil {
-		text += fmt.Sprintf(", %d files, %d bytes", s.data.Files, s.data.Bytes)
+		text += fmt.Sprintf(", %s, %d bytes", english.Plural(s.data.Files, "file", ""), s.data.Bytes)
 	}
 	return text
 }

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -45,7 +47,7 @@ func StreamBlock(account, stream string, n int) StoreFile {
 			found := match(files, fmt.Sprintf(streamBlocks, account, stream))
 			slices.SortFunc(found, func(a, b cluster.FileInfo) int { return blockNumber(a) - blockNumber(b) })
 			if n > len(found) || len(found) == 0 {
-				return nil, fmt.Errorf("%w: the stream has %d blocks", ErrNoFile, len(found))
+				return nil, fmt.Errorf("%w: the stream has %s", ErrNoFile, english.Plural(len(found), "block", ""))
 			}
 			return found[cmp.Or(n, len(found))-1:][:1], nil
 		}}

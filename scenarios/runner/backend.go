@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/base/queue"
 	"github.com/unibus/unibus/scenarios/internal/run/backend"
@@ -148,7 +150,7 @@ func (s *session) sweepFolders(ctx context.Context) error {
 		return err
 	}
 	if rep.Directories > 0 {
-		s.note("removed %d folders left by a killed run", rep.Directories)
+		s.note("removed %s left by a killed run", english.Plural(rep.Directories, "folder", ""))
 	}
 	return nil
 }

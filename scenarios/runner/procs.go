@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"runtime"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/unibus/unibus/scenarios/internal/run/backend"
 )
 
@@ -29,7 +31,8 @@ func BackendProcs(ctx context.Context, name string) (procs int, engineSize strin
 
 func procsWithin(size backend.Size) (procs int, engineSize string) {
 	if size != (backend.Size{}) {
-		engineSize = fmt.Sprintf("%d CPUs and %.1f GiB of memory", size.CPUs, float64(size.Memory)/(1<<30))
+		engineSize = fmt.Sprintf("%s and %.1f GiB of memory", english.Plural(size.CPUs, "CPU", "CPUs"),
+			float64(size.Memory)/(1<<30))
 	}
 	return min(MachineProcs(), size.Clusters(idleClustersPerCPU)), engineSize
 }

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
@@ -175,7 +177,7 @@ func verdict(ctx context.Context, s *session, proofs []reports.Proof, missing []
 		by[p.Status] = append(by[p.Status], p.Evidence.Scenario)
 	}
 	some := func(status reports.Status, names []string, what string) error {
-		return status.Errorf("%d of %d scenarios %s: %s", len(names), len(s.list), what, strings.Join(names, ", "))
+		return status.Errorf("%d of %s %s: %s", len(names), countScenarios(len(s.list)), what, strings.Join(names, ", "))
 	}
 	notRun := s.required(by[reports.StatusNotRun])
 	switch refused := refusedConfig(proofs); {
@@ -193,9 +195,10 @@ func verdict(ctx context.Context, s *session, proofs []reports.Proof, missing []
 		return reports.StatusInconclusive.Errorf("%w",
 			errors.Join(fmt.Errorf("no proof was written for %s", strings.Join(missing, ", ")), err))
 	case len(by[reports.StatusInconclusive]) > 0:
-		return some(reports.StatusInconclusive, by[reports.StatusInconclusive], "are inconclusive")
+		names := by[reports.StatusInconclusive]
+		return some(reports.StatusInconclusive, names, english.PluralWord(len(names), "is", "are")+" inconclusive")
 	case len(notRun) > 0:
-		return some(reports.StatusInconclusive, notRun, "were NOT RUN here")
+		return some(reports.StatusInconclusive, notRun, english.PluralWord(len(notRun), "was", "were")+" NOT RUN here")
 	case err != nil: // every proof passed, but the suite or the index failed
 		return reports.StatusInconclusive.Errorf("%w", err)
 	}

@@ -13,6 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
@@ -279,9 +281,4 @@ func kernelRelease() string {
 	return strings.TrimSpace(string(b))
 }
 
-func countScenarios(n int) string {
-	if n == 1 {
-		return "1 scenario"
-	}
-	return fmt.Sprintf("%d scenarios", n)
-}
+func countScenarios(n int) string { return english.Plural(n, "scenario", "") }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios"
@@ -42,7 +44,7 @@ func Shrink(ctx context.Context, o *Options, file string, tries int, out io.Writ
 	if tries < 1 {
 		return fmt.Errorf("--tries is %d; it must be at least 1", tries)
 	}
-	s := &shrinker{opts: o, tries: tries, out: out, unit: "faults"}
+	s := &shrinker{opts: o, tries: tries, out: out, unit: "fault"}
 	if file == "" {
 		return s.randomFaults(ctx)
 	}
@@ -56,7 +58,7 @@ type shrinker struct {
 	out    io.Writer
 	claims []string // IDs of the claims that failed in the first failing run
 	runs   int      // tries so far, of all candidates
-	unit   string   // "faults" or "steps", for messages
+	unit   string   // "fault" or "step", for messages
 }
 
 // randomFaults minimizes the random-faults scenario. The result is a command with --only-faults, so faults can be
@@ -75,7 +77,7 @@ func (s *shrinker) randomFaults(ctx context.Context) error {
 		if len(keep) == 0 {
 			return false, nil // an empty OnlyFaults would select all faults
 		}
-		what := fmt.Sprintf("%d faults: %s", len(keep), commas(keep))
+		what := english.Plural(len(keep), "fault", "") + ": " + commas(keep)
 		return s.fails(ctx, what, func(tryOpts *Options) ([]reports.Proof, error) {
 			tryOpts.Random.OnlyFaults = keep
 			return Run(ctx, tryOpts, io.Discard)
@@ -254,7 +256,7 @@ func (s *shrinker) try(ctx context.Context, what string, run func(*Options) ([]r
 	_, _ = fmt.Fprintf(s.out, "try %d: %s\n", s.runs, reports.Printable(what))
 	proofs, err := run(&tryOpts)
 	if ctx.Err() != nil {
-		return p, reports.StatusInconclusive.Errorf("interrupted after %d runs", s.runs)
+		return p, reports.StatusInconclusive.Errorf("interrupted after %s", english.Plural(s.runs, "run", ""))
 	}
 	if len(proofs) == 0 {
 		return p, err
@@ -280,16 +282,16 @@ func (s *shrinker) errNotFailing(faults int, err error) error {
 	if err != nil {
 		return err
 	}
-	return reports.StatusInconclusive.Errorf("the whole plan of %d %s did not fail in %d runs: there is nothing to "+
-		"reduce", faults, s.unit, s.runs)
+	return reports.StatusInconclusive.Errorf("the whole plan of %s did not fail in %s: there is nothing to reduce",
+		english.Plural(faults, s.unit, ""), english.Plural(s.runs, "run", ""))
 }
 
 // report prints the minimized plan. total is the original number of faults or steps, left has a line for each
 // remaining one, and again tells the user how to run the result.
 func (s *shrinker) report(total int, left []string, again string) error {
-	if _, err := fmt.Fprintf(s.out, "\nsmallest failing plan: %d of %d %s, after %d runs; failing: %s\n%s\n\n"+
-		"run it again: %s\n", len(left), total, s.unit, s.runs, strings.Join(s.claims, ", "), strings.Join(left, "\n"),
-		again); err != nil {
+	if _, err := fmt.Fprintf(s.out, "\nsmallest failing plan: %d of %s, after %s; failing: %s\n%s\n\n"+
+		"run it again: %s\n", len(left), english.Plural(total, s.unit, ""), english.Plural(s.runs, "run", ""),
+		strings.Join(s.claims, ", "), strings.Join(left, "\n"), again); err != nil {
 		return fmt.Errorf("print result: %w", err)
 	}
 	return nil

@@ -70,7 +70,7 @@ type scriptResult struct {
 
 // script writes and prints the smallest script that fails like the script of p.
 func (s *shrinker) script(ctx context.Context, p plan.Plan, path string) error {
-	s.unit = "steps"
+	s.unit = "step"
 	r := &scriptReducer{whole: p, entries: p.Script.Entries(), tries: s.tries, out: s.out,
 		run: func(what string, p plan.Plan) (scriptResult, error) { return s.runScript(ctx, what, p) }}
 	if fails, err := r.chooseFailure(); !fails {

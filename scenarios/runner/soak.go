@@ -12,6 +12,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/stats"
 	"github.com/unibus/unibus/scenarios"
@@ -76,6 +78,8 @@ func (s *soak) add(r Round) {
 		roundDetails(r))
 }
 
+func countRounds(n int) string { return english.Plural(n, "round", "") }
+
 // verdict prints the summary and returns the error of [Soak]. Interrupted rounds are not counted.
 func (s *soak) verdict(ctx context.Context) error {
 	count := map[reports.Status]int{}
@@ -90,10 +94,12 @@ func (s *soak) verdict(ctx context.Context) error {
 	if !s.flags.JSON {
 		s.printProblems()
 		if i := count[Interrupted]; i > 0 {
-			_, _ = fmt.Fprintf(s.out, "\n%d more rounds were interrupted, and count for nothing.", i)
+			_, _ = fmt.Fprintf(s.out, "\n%s interrupted and not counted.",
+				english.Plural(i, "more round was", "more rounds were"))
 		}
-		_, _ = fmt.Fprintf(s.out, "\n%d rounds in %v, %d operations: %d pass, %d fail, %d inconclusive or not run.",
-			finished, time.Since(s.startedAt).Round(time.Second), ops, count[reports.StatusPass], fails, noVerdict)
+		_, _ = fmt.Fprintf(s.out, "\n%s in %v, %d operations: %d pass, %d fail, %d inconclusive or not run.",
+			countRounds(finished), time.Since(s.startedAt).Round(time.Second), ops,
+			count[reports.StatusPass], fails, noVerdict)
 		if decided := finished - noVerdict; decided > fails { // if all failed, the upper bound is 100 %
 			_, _ = fmt.Fprintf(s.out, " At 95 %% confidence fewer than %.1f %% of rounds fail, by the %d with a verdict.",
 				100*stats.UpperBound(fails, decided, stats.Confidence), decided)
@@ -103,12 +109,12 @@ func (s *soak) verdict(ctx context.Context) error {
 	}
 	switch {
 	case fails > 0:
-		return reports.StatusFail.Errorf("%d of %d rounds failed", fails, finished)
+		return reports.StatusFail.Errorf("%d of %s failed", fails, countRounds(finished))
 	case ctx.Err() != nil:
-		return reports.StatusInconclusive.Errorf("interrupted after %d of %d rounds", finished, s.total)
+		return reports.StatusInconclusive.Errorf("interrupted after %d of %s", finished, countRounds(s.total))
 	case float64(noVerdict) >= soakInconclusiveLimit*float64(finished) && noVerdict > 0:
-		return reports.StatusInconclusive.Errorf("%d of %d rounds are inconclusive; the share must be below %.0f %%",
-			noVerdict, finished, 100*soakInconclusiveLimit)
+		return reports.StatusInconclusive.Errorf("%d of %s %s inconclusive; the share must be below %.0f %%",
+			noVerdict, countRounds(finished), english.PluralWord(noVerdict, "is", "are"), 100*soakInconclusiveLimit)
 	}
 	return nil
 }

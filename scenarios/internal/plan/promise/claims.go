@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
@@ -276,7 +278,8 @@ func (c *claimBuilder) addFailedPublishClaim() {
 		check.FailedPublishes{Max: c.FailedPublishes})
 	claim.Information = c.FailedPublishes == nil
 	if !claim.Information {
-		claim.Text = fmt.Sprintf("At most %d publishes get no acknowledgement.", *c.FailedPublishes)
+		claim.Text = "At most " + english.Plural(*c.FailedPublishes, "publish gets", "publishes get") +
+			" no acknowledgement."
 	}
 	c.claims = append(c.claims, claim)
 }
