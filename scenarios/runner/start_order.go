@@ -60,9 +60,19 @@ func (s *session) display() *display {
 		}
 		return s.reportOf(scenario)
 	}
-	d.printFounding = func() {
-		proofs, _ := s.readProofs()
-		_ = reports.PrintFamilies(s.out, s.withMissing(proofs))
-	}
+	d.printFounding = func() { _ = reports.PrintFamilies(s.out, s.proofsSoFar()) }
 	return d
+}
+
+// proofsSoFar returns a proof for each scenario of a run that is still in progress. A stalled scenario's bundle is
+// renamed before its rerun, so the stalled attempt stands for that scenario until the rerun has written a proof.
+func (s *session) proofsSoFar() []reports.Proof {
+	proofs, _ := s.readProofs()
+	for _, stalled := range s.stalledProofs() {
+		isRerun := func(p reports.Proof) bool { return p.Evidence.Scenario == stalled.Evidence.Scenario }
+		if !slices.ContainsFunc(proofs, isRerun) {
+			proofs = append(proofs, stalled)
+		}
+	}
+	return s.withMissing(proofs)
 }

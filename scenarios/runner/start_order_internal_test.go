@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/engine/enginetest"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/label"
 )
 
@@ -33,6 +35,37 @@ func TestFoundingFamiliesRunAndReportFirst(t *testing.T) {
 	if strings.Join(got, "|") != want {
 		t.Errorf("got\n%s\nwant %s", &out, want)
 	}
+}
+
+func TestEarlySummaryShowsAStalledAttemptUntilItsRerunEnds(t *testing.T) {
+	sc := engine.Scenario{Name: "stalls", Family: "node-kill", NoCluster: true,
+		Steps:  func(*engine.Plan) []engine.Step { return nil },
+		Claims: func(*engine.Run) []reports.Claim { return nil }}
+	set := enginetest.Settings(t, &enginetest.Backend{T: t})
+	s := &session{list: []engine.Scenario{sc}}
+	s.cfg.OutDir = set.OutDir
+	wantOnly := func(want reports.Proof) {
+		t.Helper()
+		if got := s.proofsSoFar(); len(got) != 1 || got[0].EvidenceDigest != want.EvidenceDigest {
+			t.Errorf("got %+v, want only the proof of %s", got, want.EvidenceDigest)
+		}
+	}
+
+	first, dir, err := engine.Execute(t.Context(), sc, set)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.Rename(dir, dir+reports.StalledSuffix); err != nil {
+		t.Fatal(err)
+	}
+	wantOnly(first)
+
+	set.Repeats = first.EvidenceDigest
+	rerun, _, err := engine.Execute(t.Context(), sc, set)
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantOnly(rerun)
 }
 
 func TestFoundingScenariosNeedOnlyTheBuildUnderTest(t *testing.T) {
