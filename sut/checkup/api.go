@@ -83,7 +83,7 @@ func (a *accountAPI) request(ctx context.Context, call, body string) (*nats.Msg,
 	// There can be thousands of consumer lists to read. Once the meta leader has stopped responding,
 	// waiting for each would take very long and add to its load.
 	if a.timedOutLists.Load() >= maxInFlight {
-		return nil, errors.New("not asked, since the meta leader has stopped answering")
+		return nil, errors.New("request not sent, because the meta leader has stopped responding")
 	}
 	answer, err := a.conn.request(ctx, msg, listGatherTimeout)
 	if errors.Is(err, errTimeout) {

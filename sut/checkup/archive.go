@@ -45,8 +45,8 @@ func RunArchive(ctx context.Context, file string, ignore []string) (*Report, err
 		s.recordSkipped("clocks", needsLiveCluster) // the report lists what was skipped, and what it would need
 	}
 	if len(s.Streams) > 0 {
-		s.recordSkipped("samples of messages", needsLiveCluster)
-		s.recordSkipped("the limits of accounts, except on bytes without tiers", needsLiveCluster)
+		s.recordSkipped("message samples", needsLiveCluster)
+		s.recordSkipped("account limits other than untiered byte limits", needsLiveCluster)
 	}
 	findings, _ := judge(s, append(slices.Clone(ignore), clockCheck))
 	if s.before == nil && len(s.Streams) > 0 { // there is no earlier snapshot to compare with
@@ -63,7 +63,8 @@ const needsLiveCluster = "a connection to the cluster"
 // their evidence as missing data. The findings of clusterChecks are kept, because an archive never
 // has more than one record of routes, health and the meta group.
 func (s *snapshot) demoteUnconfirmed(findings []Finding) []Finding {
-	s.recordSkipped("whether replicas and consumers move on", "an archive of 'nats audit gather' with its default flags")
+	s.recordSkipped("whether replicas and consumers make progress",
+		"an archive made by 'nats audit gather' with its default flags")
 	return slices.DeleteFunc(findings, func(f Finding) bool {
 		// A check is marked "passes" if its problem may be transient.
 		needsConfirmation := func(c check) bool { return c.id == f.ID && c.passes }
@@ -71,7 +72,7 @@ func (s *snapshot) demoteUnconfirmed(findings []Finding) []Finding {
 			return false
 		}
 		for _, line := range f.Evidence {
-			s.recordMissing("suspected "+f.ID+", which one look cannot decide", line)
+			s.recordMissing("suspected "+f.ID+", which a single snapshot cannot confirm", line)
 		}
 		return true
 	})
@@ -109,7 +110,7 @@ func (src *archiveSource) look(ctx context.Context, s *snapshot) error {
 	// askedAll says that every server was asked, so that a server without a response counts as down.
 	s.askedAll = true
 	for _, name := range slices.Sorted(maps.Keys(src.servers)) {
-		reportProgress(ctx, "reading the answers of "+name)
+		reportProgress(ctx, "reading the responses of "+name)
 		r := serverRecording{endpoints: jsonObject{}, secondStreams: map[string][]json.RawMessage{}}
 		for _, art := range src.servers[name] {
 			if ctx.Err() != nil {

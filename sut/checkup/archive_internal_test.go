@@ -67,9 +67,9 @@ func TestArchive(t *testing.T) {
 		"bad checksum":  {damaged(func(h *zip.FileHeader) { h.CRC32++ }), "INCOMPLETE.*checksum", "server-down"},
 		"huge":          {damaged(func(h *zip.FileHeader) { h.UncompressedSize64 = 1 << 31 }), "than 256 MB", "server-down"},
 		"a lost file":   {damaged(func(h *zip.FileHeader) { h.Name += "~" }), "INCOMPLETE.*not exist", "server-down"},
-		"truncated":     {truncated, "truncated", "Examined"},
-		"no manifest":   {replaced(manifestName, ".*", "7"), "is this an archive", "Examined"},
-		"nothing in it": {replaced(manifestName, ".*", "{}"), "system account", "Examined"},
+		"truncated":     {truncated, "truncated", "Checked"},
+		"no manifest":   {replaced(manifestName, ".*", "7"), "is this an archive", "Checked"},
+		"nothing in it": {replaced(manifestName, ".*", "{}"), "system account", "Checked"},
 	} {
 		var b strings.Builder
 		if r, err := RunArchive(t.Context(), c.file, nil); err != nil {

@@ -90,7 +90,7 @@ func (a *archive) readManifest() error {
 			unpacked[server] += f.UncompressedSize64
 		}
 		if unpacked[server] > maxArchivedServer {
-			return fmt.Errorf("the answers of %s unpack to more than %s", server, size(maxArchivedServer))
+			return fmt.Errorf("the responses of %s unpack to more than %s", server, size(maxArchivedServer))
 		}
 		a.servers[server] = append(a.servers[server], artifact{file, kind, tags["account"]})
 		a.clusters[tags["cluster"]] = true

@@ -28,13 +28,15 @@ var assignmentChecks = []check{
 	{
 		id: "offline", about: "offline streams and consumers", needs: accountAccess,
 		judge: offlineAssets, probe: probeOfflineStreams,
-		severity: Critical, problem: "Servers refuse to run streams or consumers",
-		fix: "after a downgrade, go back to the release that created them",
+		severity: Critical,
+		problem:  "Streams or consumers are offline: their servers refuse to run them, so clients cannot use them",
+		fix:      "if you downgraded the servers, go back to the release that created these streams or consumers",
 	},
 	{
 		id: "orphan", about: "orphaned streams", needs: serversAccess, passes: true, judge: orphanedStreams,
-		severity: Critical, problem: "Servers run streams that the meta leader does not know: a restart may delete them",
-		fix: "copy their directories from the store before you restart these servers",
+		severity: Critical,
+		problem:  "Servers run streams that the meta leader does not know about: a restart may delete them",
+		fix:      "back up the directories of these streams from the store before you restart these servers",
 	},
 }
 
@@ -96,12 +98,14 @@ func probeOfflineStreams(ctx context.Context, s *snapshot) {
 			s.notRunning[k] = true
 			s.needsAnother = true                          // ask for a second snapshot
 			if s.before != nil && s.before.notRunning[k] { // if seen only once, it may just have been created
-				s.Offline = append(s.Offline, offlineAsset{a.asset(k.name, ""), "it is assigned, and no server runs it"})
+				s.Offline = append(s.Offline,
+					offlineAsset{a.asset(k.name, ""), "it is assigned to servers, but none of them runs it"})
 			}
 		})
 		if err != nil {
 			failed.Store(true)
-			s.recordSkipped("offline streams on "+shortName(n.Name), "an answer to subsz, or a user of their account")
+			s.recordSkipped("offline streams on "+shortName(n.Name),
+				"a response from the subsz endpoint, or a user in the account of those streams")
 		}
 	})
 	s.allRunning = len(s.notRunning) == 0 && !failed.Load()

@@ -80,7 +80,7 @@ func knownBugs(s *snapshot) []Finding {
 			finding.Fix = f.upgrade(v, threats)
 			out = append(out, finding)
 		} else if len(threats) > 0 {
-			s.recordSkipped(unseenBugs(name, threats), "a look at the configuration, or an "+f.upgrade(v, threats))
+			s.recordSkipped(unseenBugs(name, threats), "a manual check of the configuration, or an "+f.upgrade(v, threats))
 		}
 	}
 	return out
@@ -91,7 +91,7 @@ func unseenBugs(name string, threats []threat) string {
 	for _, t := range threats {
 		unseen = append(unseen, t.unobserved...)
 	}
-	return fmt.Sprintf("%s of %s concerning %s", count(len(threats), "known bug", "known bugs"), name,
+	return fmt.Sprintf("%s of %s related to %s", count(len(threats), "known bug", "known bugs"), name,
 		list(sortedUnique(unseen)))
 }
 
@@ -104,7 +104,7 @@ func (s *snapshot) skipUnknown(name string, v release.Version) {
 	case semver.Compare(v.Release, known[0]) < 0:
 		s.recordSkipped("all known bugs of "+name, "nats-server "+known[0][1:]+" or later")
 	case !slices.Contains(known, v.Release):
-		s.recordSkipped("known bugs of "+name, "a newer chaos")
+		s.recordSkipped("known bugs of "+name, "a newer version of chaos")
 	}
 }
 
@@ -129,13 +129,13 @@ func (s *snapshot) bugFinding(name string, v release.Version, threats []threat) 
 			}
 		}
 	}
-	f.Problem = fmt.Sprintf("nats-server %s has %s here", name,
+	f.Problem = fmt.Sprintf("nats-server %s has %s to this cluster", name,
 		count(certain, "known bug that applies", "known bugs that apply"))
 	if critical > 0 {
 		f.Problem += fmt.Sprintf(" (%d critical)", critical)
 	}
 	if more := len(threats) - certain; more > 0 {
-		f.Problem += fmt.Sprintf(", and %d that may", more)
+		f.Problem += fmt.Sprintf(", and %d more that may apply", more)
 	}
 	return f
 }
@@ -144,7 +144,7 @@ func (s *snapshot) bugLine(v release.Version, t threat) string {
 	const maxStreams = 3 // the finding's assets have all
 	line := t.Severity
 	if !t.certain() {
-		line += " if you use " + list(t.unobserved) + " (not visible)"
+		line += " if you use " + list(t.unobserved) + " (could not be detected)"
 	}
 	line += ": " + t.What
 	var streams []string
@@ -182,7 +182,8 @@ func (f *versionGroup) upgrade(v release.Version, threats []threat) string {
 	}
 	step := f.nearest(v, nil, func(t threat) bool { return urgent(t) || t.critical() && serverbugs.Fix(t.Bug, v) == "" })
 	if semver.MajorMinor(step) != semver.MajorMinor(all) {
-		advice += "; " + step[1:] + " already ends the critical bugs that apply, and brings no others"
+		advice += "; " + step[1:] +
+			" is a smaller step that fixes the critical bugs that apply, and adds no other critical bug"
 	}
 	return advice
 }

@@ -30,7 +30,7 @@ func TestKnownBugs(t *testing.T) {
 		severity      Severity // "" for no finding
 		says, omits   string
 	}{
-		{"lost consumers", "2.12.5", nil, Critical, "; 2.12.6 already ends", "track-record"},
+		{"lost consumers", "2.12.5", nil, Critical, "; 2.12.6 is a smaller step", "track-record"},
 		{"their fix", "2.12.6", nil, Warning, "upgrade to 2.14.10", "7939"},
 		{"a candidate of the fix", "2.12.6-RC.1", nil, Critical, "a released version", ""},
 		{"a vendor's build", "2.12.6-fips", nil, Warning, "", "a released version"},
@@ -53,11 +53,11 @@ func TestKnownBugs(t *testing.T) {
 		{"an advisory", "2.14.2", func(s *snapshot) { s.Nodes[0].Websocket.Port = 443 }, Critical, "2026-27", ""},
 		{"the next release is worse", "2.12.4", func(s *snapshot) {
 			s.Nodes[0].Leaf.Port, s.Streams[0].Config.MaxMsgsPer = 7422, 1
-		}, Critical, "; 2.12.11 already ends", ""},
+		}, Critical, "; 2.12.11 is a smaller step", ""},
 		{"no JetStream", "2.14.6", func(s *snapshot) { s.Streams, s.Nodes[0].JS = nil, nil }, "", "", "bug"},
-		{"only what cannot be seen", "2.15.3", greeting, "", "bugs of 2.15.3 concerning atomic batches, compression", ""},
+		{"only what cannot be seen", "2.15.3", greeting, "", "bugs of 2.15.3 related to atomic batches, compression", ""},
 		{"the newest of a line", "2.14.11", nil, "", "", "bug"},
-		{"beyond it", "2.14.12", nil, "", "a newer chaos", ""},
+		{"beyond it", "2.14.12", nil, "", "a newer version of chaos", ""},
 		{"before the table", "2.8.4", nil, Warning, "2.10.0 or later", ""},
 		{"no version", "main", nil, "", "a released version", ""},
 	} {

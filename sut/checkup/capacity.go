@@ -45,7 +45,7 @@ func storageFull(s *snapshot) []Finding {
 		}
 	}
 	if st := s.largestUnlimitedStream(); st != nil && len(f.Evidence) > 0 {
-		f.list(fmt.Sprintf("%s has %s, and no limit", s.label(st), size(st.State.Bytes)), st.asset())
+		f.list(fmt.Sprintf("%s holds %s and has no limit", s.label(st), size(st.State.Bytes)), st.asset())
 	}
 	return withEvidence(f)
 }
@@ -86,11 +86,11 @@ func (s *snapshot) addTierUsage(f *Finding, a account, tierName string, streams 
 		s.addLargestStream(f, streams, "memory")
 	}
 	if limit := t.Limits.Streams; limit > 0 && t.Streams >= limit {
-		f.list(fmt.Sprintf("%s has %d of %d streams", who, t.Streams, limit))
+		f.list(fmt.Sprintf("%s has %d of the %s that it is allowed", who, t.Streams, count(limit, "stream", "streams")))
 	}
 	for _, st := range streams { // max_consumers is a limit per stream
 		if limit := t.Limits.Consumers; limit > 0 && st.State.Consumers >= limit {
-			f.list(fmt.Sprintf("%s has all the consumers that %s allows: %d", s.label(st), who, limit), st.asset())
+			f.list(fmt.Sprintf("%s has reached the consumer limit of %s (%d)", s.label(st), who, limit), st.asset())
 		}
 	}
 }
@@ -121,7 +121,8 @@ func connectionsFull(s *snapshot) []Finding {
 	var lines []string
 	for _, n := range s.Nodes {
 		if n.MaxConn > 0 && float64(n.Connections) >= warningUsage*float64(n.MaxConn) {
-			lines = append(lines, fmt.Sprintf("%s has %d of %d connections", n.Name, n.Connections, n.MaxConn))
+			lines = append(lines, fmt.Sprintf("%s uses %d of its %s", n.Name, n.Connections,
+				count(n.MaxConn, "allowed connection", "allowed connections")))
 		}
 	}
 	return findingFrom(lines)

@@ -43,7 +43,7 @@ func Run(ctx context.Context, sources []Source, ignore []string) (*Report, error
 		if !again {
 			return s.report(findings, ignore), nil
 		}
-		reportProgress(ctx, "waiting for another look")
+		reportProgress(ctx, "waiting to take another snapshot")
 		if !await.Sleep(ctx, secondLook) {
 			return nil, context.Cause(ctx)
 		}
@@ -54,7 +54,7 @@ func Run(ctx context.Context, sources []Source, ignore []string) (*Report, error
 func knownChecks(ids []string) error {
 	for _, id := range ids {
 		if !slices.ContainsFunc(checks, func(c check) bool { return c.id == id }) {
-			return fmt.Errorf("no check is called %q; known checks: %s", id, strings.Join(IDs(), ", "))
+			return fmt.Errorf("unknown check %q; the checks are: %s", id, strings.Join(IDs(), ", "))
 		}
 	}
 	return nil

@@ -12,34 +12,37 @@ var clusterChecks = []check{
 	{
 		id: "no-meta-leader", about: "the meta leader", needs: serversAccess, passes: true, judge: noMetaLeader,
 		severity: Critical, problem: "JetStream has no meta leader: streams and consumers cannot be created or changed",
-		fix: "start the servers that are missing",
+		fix: "start the servers that are down",
 	},
 	{
 		id: "server-down", about: "stopped servers", needs: serversAccess, passes: true, judge: serverDown,
 	},
 	{
-		id: "not-a-member", about: "members of the meta group", needs: serversAccess, passes: true, judge: notAMember,
-		severity: Critical, problem: "The meta group is smaller than the cluster: some servers get no streams",
-		fix: "give all servers the same cluster name, routes and system account, and restart those that are missing",
+		id: "not-a-member", about: "meta group membership", needs: serversAccess, passes: true, judge: notAMember,
+		severity: Critical, problem: "Some servers are not in the meta group: no streams are placed on them",
+		fix: "give all servers the same cluster name, routes and system account, " +
+			"then restart the servers that are not in the meta group",
 	},
 	{
 		id: "missing-routes", about: "routes", needs: serversAccess, passes: true, judge: missingRoutes,
-		severity: Warning, problem: "Routes are missing: some accounts do not reach the other server",
-		fix: "check that both servers reach each other's cluster port, then restart one of them",
+		severity: Warning,
+		problem:  "Routes between servers are missing: messages in some accounts do not reach the other server",
+		fix:      "check that each of the two servers can reach the other's cluster port, then restart one of them",
 	},
 	{
 		id: "unhealthy", about: "health checks", needs: serversAccess, passes: true, judge: healthzFindings,
 		severity: Warning, problem: "Servers report that they are not healthy",
-		fix: "read /healthz?details=true on the monitoring port, and the server's log",
+		fix: "look for the cause in /healthz?details=true on the monitoring port, and in the server's log",
 	},
 	{
 		id: "clocks-apart", about: "clocks", needs: serversAccess, judge: clocksApart,
-		severity: Warning, problem: "The clocks differ: messages with a maximum age expire too early on some servers",
+		severity: Warning, problem: "Server clocks differ: messages with a maximum age expire too early on some servers",
 		fix: "run an NTP client, such as chrony, on every server",
 	},
 	{
 		id: "mixed-versions", about: "mixed versions", needs: serversAccess, judge: mixedVersions,
-		severity: Warning, problem: "The servers run different releases", fix: "finish the upgrade",
+		severity: Warning, problem: "The servers run different nats-server releases",
+		fix: "finish the upgrade, so that all servers run the same release",
 	},
 }
 
@@ -92,8 +95,8 @@ func noMetaLeader(s *snapshot) (out []Finding) {
 			continue
 		}
 		size := members[0].JS.Meta.Size
-		f := Finding{Evidence: []string{fmt.Sprintf("%d of %d members of the meta group answer (%s), and %d are needed",
-			len(members), size, names(members), size/2+1)}}
+		f := Finding{Evidence: []string{fmt.Sprintf("%d of %s answered (%s), and a quorum needs %d",
+			len(members), count(size, "meta group member", "meta group members"), names(members), size/2+1)}}
 		if len(members) > size/2 {
 			f.Severity, f.Problem, f.Fix = Warning, "JetStream is electing a meta leader", "check again in ten seconds"
 		}
@@ -125,7 +128,7 @@ func serverDown(s *snapshot) (out []Finding) {
 		return out
 	}
 	return []Finding{{Severity: Warning, Problem: count(len(silent), "server does", "servers do") + " not answer",
-		Evidence: silent, Fix: "start what is missing"}}
+		Evidence: silent, Fix: "start the servers that are down"}}
 }
 
 // missingMembers finds members of the meta group that are gone. A member without a name is one that
@@ -141,7 +144,7 @@ func (s *snapshot) missingMembers(meta *metaGroup, present map[string]bool) (out
 		default:
 			down = append(down, p.Name)
 			if p.Active >= time.Second { // a new leader does not know
-				heard = append(heard, "the meta leader heard of "+p.Name+" "+ago(p.Active))
+				heard = append(heard, "the meta leader last heard from "+p.Name+" "+ago(p.Active))
 			}
 		}
 	}
@@ -150,17 +153,20 @@ func (s *snapshot) missingMembers(meta *metaGroup, present map[string]bool) (out
 	if online <= need {
 		severity, effect = Critical, ": one more failure stops JetStream"
 	}
-	quorum := fmt.Sprintf("%d of %d members of the meta group are online, and %d are needed", online, meta.Size, need)
+	quorum := fmt.Sprintf("meta group members online: %d of %d, and a quorum needs %d", online, meta.Size, need)
 	if len(down) > 0 {
 		do := map[bool]string{true: " does", false: " do"}[len(down) == 1]
 		out = append(out, Finding{Severity: severity, Problem: list(down) + do + " not answer" + effect,
 			Evidence: append([]string{quorum}, heard...),
-			Fix:      "restart " + list(down) + "; if it never returns: `nats server cluster peer-remove " + down[0] + "`"})
+			Fix: "restart " + list(down) + "; if it is gone for good, remove it: `nats server cluster peer-remove " +
+				down[0] + "`"})
 	}
 	if len(unknown) > 0 {
-		out = append(out, Finding{Severity: severity, Evidence: []string{quorum, "without a name: peer " + list(unknown)},
-			Problem: "The meta group counts " + count(len(unknown), "server", "servers") + " that nobody has met" + effect,
-			Fix:     "start the missing server; if there is none: `nats server cluster peer-remove " + unknown[0] + "`"})
+		out = append(out, Finding{Severity: severity, Evidence: []string{quorum, "known only by peer ID: " + list(unknown)},
+			Problem: "The meta group's quorum counts " + count(len(unknown), "server", "servers") +
+				" that the meta leader has not heard from since it started" + effect,
+			Fix: "start the missing server; if it no longer exists, remove it: `nats server cluster peer-remove " +
+				unknown[0] + "`"})
 	}
 	return out
 }
@@ -175,12 +181,12 @@ func notAMember(s *snapshot) []Finding {
 		for _, n := range members {
 			known := slices.ContainsFunc(leader.JS.Meta.Peers, func(p peer) bool { return p.Name == n.Name })
 			if !known && n.ID != leader.ID {
-				lines = append(lines, "the meta leader "+leader.Name+" does not know "+n.Name)
+				lines = append(lines, "the meta leader "+leader.Name+" does not know about "+n.Name)
 			}
 		}
 		if meta := leader.JS.Meta; meta.Size < min(len(members), len(meta.Peers)+1) {
-			lines = append(lines, fmt.Sprintf("the meta leader %s has %d followers, and takes its quorum from %d members",
-				leader.Name, len(meta.Peers), meta.Size))
+			lines = append(lines, fmt.Sprintf("the meta leader %s has %s, but computes its quorum from %s",
+				leader.Name, count(len(meta.Peers), "follower", "followers"), count(meta.Size, "member", "members")))
 		}
 	}
 	return findingFrom(lines)
@@ -205,7 +211,8 @@ func missingRoutes(s *snapshot) []Finding {
 			// Releases before 2.10 have no pool, and a negative size turns it off.
 			want := max(1, min(a.Cluster.Pool, b.Cluster.Pool))
 			if have < want {
-				lines = append(lines, fmt.Sprintf("%s and %s have %d of %d routes", a.Name, b.Name, have, want))
+				lines = append(lines,
+					fmt.Sprintf("%s and %s have %d of %s between them", a.Name, b.Name, have, count(want, "route", "routes")))
 			}
 			if have == 0 {
 				severity = Critical

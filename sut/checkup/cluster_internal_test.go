@@ -12,7 +12,7 @@ func clusterCases() []checkCase {
 			finds: []string{"known-bugs", "one-replica", "one-replica", "sync-interval"}, says: "issues/6888"},
 		{name: "a stopped server", facts: "one-down-2.10.22", says: "n3 does not answer: one more failure stops JetStream",
 			finds: []string{"server-down", "known-bugs", "one-replica", "one-replica", "sync-interval"}},
-		{name: "two stopped servers", facts: "two-down-2.10.22", says: "1 of 3 members of the meta group answer (n1)",
+		{name: "two stopped servers", facts: "two-down-2.10.22", says: "1 of 3 meta group members answered (n1)",
 			finds: []string{"no-meta-leader", "no-leader", "known-bugs", "unhealthy", "sync-interval"}},
 
 		{name: "an election", change: func(s *snapshot) {
@@ -38,7 +38,7 @@ func clusterCases() []checkCase {
 		{name: "a server outside of the meta group", change: func(s *snapshot) {
 			meta := s.node("n1").JS.Meta
 			meta.Size, meta.Peers = 2, meta.Peers[:1]
-		}, finds: []string{"not-a-member"}, says: "does not know n3"},
+		}, finds: []string{"not-a-member"}, says: "does not know about n3"},
 		{name: "a route of a pool is missing", change: func(s *snapshot) {
 			n := s.node("n1")
 			n.Routes = slices.Delete(slices.Clone(n.Routes), 0, 1)
@@ -60,7 +60,7 @@ func clusterCases() []checkCase {
 			s.node("n3").JS.Meta.Leader, s.before = "n3", &snapshot{}
 		}},
 		{name: "a follower without a leader", change: func(s *snapshot) { s.node("n3").JS.Meta.Leader = "" },
-			finds: []string{"meta-behind"}, says: "n3 knows no meta leader"},
+			finds: []string{"meta-behind"}, says: "n3 sees no meta leader"},
 		{name: "a follower that is stuck", change: func(s *snapshot) {
 			p := &s.node("n1").JS.Meta.Peers[0]
 			p.Current, p.Lag = false, 5000
@@ -71,7 +71,7 @@ func clusterCases() []checkCase {
 		{name: "a remote without a connection", change: func(s *snapshot) {
 			l := &s.node("n1").Leaf
 			l.Remotes = slices.Grow(l.Remotes, 1)[:1]
-		}, finds: []string{"leaf-down"}, says: "0 of 1 remotes"},
+		}, finds: []string{"leaf-down"}, says: "0 of 1 remote "},
 		{name: "a stream of a later release", change: func(s *snapshot) {
 			s.Offline = []offlineAsset{{Asset{Stream: "NEW"}, "unsupported"}}
 		}, finds: []string{"offline"}, says: "stream NEW: unsupported"},

@@ -25,7 +25,7 @@ func (c Connection) look(ctx context.Context, s *snapshot) error {
 	nodes, err := c.discoverServers(ctx)
 	if c.Conn.IsClosed() {
 		err = cmp.Or(c.Conn.LastError(), nats.ErrConnectionClosed)
-		s.recordMissing("a connection has ended", err.Error())
+		s.recordMissing("the connection was closed", err.Error())
 		return err
 	}
 	s.conns = append(s.conns, c)

@@ -25,17 +25,17 @@ const (
 // "passes" marks a problem that may be transient, so that a second snapshot must confirm it.
 var consumerChecks = []check{
 	{
-		id: "consumer-ahead", about: "consumers against their streams", needs: accountAccess, passes: true,
+		id: "consumer-ahead", about: "consumer positions", needs: accountAccess, passes: true,
 		judge:    forEachConsumer(consumerAhead),
-		severity: Critical, problem: "Consumers are ahead of their stream: they skip the next messages",
+		severity: Critical, problem: "Consumers are ahead of their stream: they will skip the next messages",
 	},
 	{
 		id: "consumer-stalled", about: "stalled consumers", needs: accountAccess, passes: true,
 		judge:    forEachConsumer(notDelivering, notRedelivering),
-		severity: Critical, problem: "Consumers have messages and waiting clients, and deliver nothing",
+		severity: Critical, problem: "Consumers deliver nothing, although they have pending messages and waiting clients",
 	},
 	{
-		id: "ack-window-full", about: "ack windows", needs: accountAccess, passes: true,
+		id: "ack-window-full", about: "consumers at max_ack_pending", needs: accountAccess, passes: true,
 		judge:    forEachConsumer(ackWindowFull),
 		severity: Critical, problem: "Consumers are stuck at max_ack_pending: they deliver no new messages",
 	},
@@ -45,14 +45,14 @@ var consumerChecks = []check{
 		severity: Warning, problem: "Consumers have missed messages",
 	},
 	{
-		id: "consumer-miscounts", about: "the counters of consumers", needs: accountAccess, passes: true,
+		id: "consumer-miscounts", about: "consumer counters", needs: accountAccess, passes: true,
 		judge:    forEachConsumer(consumerMiscounts),
-		severity: Warning, problem: "The counters of consumers contradict their stream",
+		severity: Warning, problem: "Consumer counters do not match the state of their stream",
 	},
 	{
 		id: "consumer-idle", about: "paused and unused consumers", needs: accountAccess, passes: true,
 		judge:    forEachConsumer(consumerIdle),
-		severity: Note, problem: "Messages wait for consumers that are paused or have no client",
+		severity: Note, problem: "Messages are waiting for consumers that are paused or have no client",
 	},
 }
 
@@ -100,9 +100,9 @@ func (c consumerView) minUndelivered() uint64 {
 // reloadAdvice returns advice on how to make the consumer reload its state.
 func (c consumerView) reloadAdvice() string {
 	if c.Group != nil && len(c.Group.Peers) > 0 {
-		return "let another replica lead: `nats consumer cluster step-down STREAM CONSUMER`"
+		return "elect another consumer leader: `nats consumer cluster step-down STREAM CONSUMER`"
 	}
-	return "restart the server that `nats consumer info STREAM CONSUMER` names, unless it keeps streams in memory"
+	return "restart the server that `nats consumer info STREAM CONSUMER` shows, unless that server has memory streams"
 }
 
 // consumerAhead finds a consumer whose position was beyond the end of its stream in both snapshots.
@@ -121,8 +121,8 @@ func consumerAhead(c consumerView) []violation {
 		return nil
 	}
 	return newViolations(
-		"the stream has lost its end or began again; save its messages (`nats stream backup STREAM DIR`), "+
-			"then create CONSUMER again", "it is at sequence %d, and the stream ends at %d", reached, last)
+		"the stream lost its newest messages or its sequence was reset; back it up (`nats stream backup STREAM DIR`), "+
+			"then recreate CONSUMER", "it is at sequence %d, but the stream ends at %d", reached, last)
 }
 
 // clientsStarved reports whether clients were waiting in both snapshots and the consumer, although
@@ -141,14 +141,16 @@ func notDelivering(c consumerView) []violation {
 	}
 	// The server pauses a push consumer until its client answers flow control, so the client may be at fault.
 	if c.Config.FlowControl {
-		return demoteToWarningIf(true, newViolations("see that the client of CONSUMER reads, and may publish to $JS.FC.>",
-			"%d messages wait for an answer to flow control", pending))
+		return demoteToWarningIf(true,
+			newViolations("check that the client of CONSUMER is reading messages and is allowed to publish to $JS.FC.>",
+				"%s waiting for the client's flow control reply", count(pending, "message is", "messages are")))
 	}
 	// If the stream's state does not confirm that messages are waiting, as with a filter, the only
 	// fault may be the server's pending count.
 	countMayBeWrong := c.stream.State.Msgs == 0 || c.minUndelivered() == 0 && c.stream.State.removed() > 0
 	return demoteToWarningIf(countMayBeWrong,
-		newViolations(c.reloadAdvice(), "%d messages wait behind sequence %d", pending, c.Delivered.Stream))
+		newViolations(c.reloadAdvice(), "%s pending after sequence %d", count(pending, "message is", "messages are"),
+			c.Delivered.Stream))
 }
 
 // notRedelivering finds a consumer whose unacked messages are long overdue for redelivery. This is
@@ -160,9 +162,10 @@ func notRedelivering(c consumerView) []violation {
 	if c.AckPending == 0 || c.atMaxAckPending() || !c.clientsStarved() || idle < c.Config.maxAckWait()+maxPeerSilence {
 		return nil
 	}
-	return demoteToWarningIf(true, newViolations("unless clients have asked for this delay with a nak, "+c.reloadAdvice(),
-		"%d unacknowledged messages were not delivered again for %s; the ack wait is %s",
-		c.AckPending, short(idle), short(c.Config.maxAckWait())))
+	return demoteToWarningIf(true, newViolations("unless clients asked for this delay with a nak, "+c.reloadAdvice(),
+		"%s not been redelivered for %s; the ack wait is %s",
+		count(c.AckPending, "unacknowledged message has", "unacknowledged messages have"), short(idle),
+		short(c.Config.maxAckWait())))
 }
 
 // ackWindowFull finds a consumer that is stuck at max_ack_pending. A slow client also keeps its
@@ -187,9 +190,9 @@ func ackWindowFull(c consumerView) []violation {
 	// This is critical only if clients are present and have not acked for longer than the ack wait.
 	mayBeHarmless := withinAckWait || !inUse || sinceAck < ackWait+stallThreshold
 	return demoteToWarningIf(mayBeHarmless,
-		newViolations("find out why the clients do not acknowledge: `nats consumer info STREAM CONSUMER`; "+
-			"max_deliver ends the redelivery of messages that always fail",
-			"%d of %d unacknowledged, no ack for %s, ack floor at %d, %d more wait",
+		newViolations("find out why the clients do not acknowledge messages (`nats consumer info STREAM CONSUMER`); if "+
+			"some messages always fail, set max_deliver to stop redelivering them",
+			"%d of %d unacknowledged, no ack for %s, ack floor at %d, %d more pending",
 			c.AckPending, c.Config.MaxAckPending, short(sinceAck), c.AckFloor.Stream, c.Pending))
 }
 
@@ -205,8 +208,10 @@ func removedBeforeDelivery(c consumerView) []violation {
 	if missed == 0 || !limited || !started || replacesMessages || !cfg.coveredBy(c.Config.filters()) {
 		return nil
 	}
-	return newViolations("add clients to CONSUMER, or raise the limits: `nats stream edit STREAM`",
-		"the stream removed %d messages after sequence %d before they were delivered", missed, c.Delivered.Stream)
+	return newViolations("add clients to CONSUMER so that it keeps up, or raise the stream's limits: "+
+		"`nats stream edit STREAM`",
+		"the stream removed %s after sequence %d", count(missed, "undelivered message", "undelivered messages"),
+		c.Delivered.Stream)
 }
 
 // tooFewDeliveries finds an unfiltered consumer that has advanced past more stored messages than it
@@ -221,8 +226,9 @@ func tooFewDeliveries(c consumerView) []violation {
 		!c.stream.Config.coveredBy(c.Config.filters()) {
 		return nil
 	}
-	return newViolations("unless CONSUMER was reset or had another filter, read the messages with a new consumer: "+
-		"`nats consumer add STREAM`", "it has passed %d messages with %d deliveries", passed, c.Delivered.Consumer)
+	return newViolations("unless CONSUMER was reset or its filter was changed, read the missed messages with a new "+
+		"consumer: `nats consumer add STREAM`", "it has advanced past %s, but made only %s",
+		count(passed, "message", "messages"), count(c.Delivered.Consumer, "delivery", "deliveries"))
 }
 
 // consumerMiscounts finds an idle consumer whose counters contradict each other or the stream's
@@ -235,17 +241,20 @@ func consumerMiscounts(c consumerView) []violation {
 	maxPending := min(st.Msgs, st.Last-c.Delivered.Stream)
 	switch {
 	case c.AckFloor.Stream > c.Delivered.Stream || c.AckFloor.Consumer > c.Delivered.Consumer:
-		return newViolations(c.reloadAdvice(), "its ack floor is at delivery %d and sequence %d, after %s",
+		return newViolations(c.reloadAdvice(), "its ack floor (delivery %d, sequence %d) is ahead of its %s",
 			c.AckFloor.Consumer, c.AckFloor.Stream, c.describeProgress())
 	case !c.stream.unchanged() || c.Pending != c.was.Pending:
 		return nil // the cases below compare counters that were read at different moments
 	case c.Pending > maxPending:
-		return newViolations(c.reloadAdvice(), "it counts %d undelivered messages of at most %d", c.Pending, maxPending)
+		return newViolations(c.reloadAdvice(), "it reports %s, but the stream has at most %d for it",
+			count(c.Pending, "pending message", "pending messages"), maxPending)
 	case c.Pending < c.minUndelivered() && !c.throttled():
 		return newViolations(c.reloadAdvice(),
-			"it counts %d undelivered messages of at least %d", c.Pending, c.minUndelivered())
+			"it reports %s, but the stream has at least %d for it", count(c.Pending, "pending message", "pending messages"),
+			c.minUndelivered())
 	case c.AckPending > 0 && uint64(c.AckPending) > st.Msgs && c.timeSince(c.Delivered.ActiveAt) > c.Config.maxAckWait():
-		return newViolations(c.reloadAdvice(), "it waits for %d acks, and the stream has %d messages", c.AckPending, st.Msgs)
+		return newViolations(c.reloadAdvice(), "it is waiting for %s, but the stream has only %s",
+			count(c.AckPending, "ack", "acks"), count(st.Msgs, "message", "messages"))
 	}
 	return nil
 }
@@ -255,10 +264,11 @@ func consumerIdle(c consumerView) []violation {
 	switch idle := c.timeSince(c.lastActive()); {
 	case c.Pending == 0:
 	case c.Paused:
-		return newViolations("`nats consumer resume STREAM CONSUMER`", "paused until %v, %d messages wait",
-			c.Config.PauseUntil, c.Pending)
+		return newViolations("resume the consumer: `nats consumer resume STREAM CONSUMER`", "paused until %v, with %s",
+			c.Config.PauseUntil, count(c.Pending, "pending message", "pending messages"))
 	case !c.hasClient() && !c.was.hasClient() && c.was.Pending > 0 && c.sameProgress(c.was) && idle > maxPullInterval:
-		return newViolations("start or restart the clients of CONSUMER", "no client asks, %d messages wait", c.Pending)
+		return newViolations("start or restart the clients of CONSUMER", "no client is requesting messages, and %s pending",
+			count(c.Pending, "message is", "messages are"))
 	}
 	return nil
 }

@@ -69,7 +69,7 @@ func (s *snapshot) computeCoverage() Coverage {
 	for i := range s.Streams {
 		st := &s.Streams[i]
 		if isPlaceholderGroup(st.Group) {
-			s.recordMissing("the stream "+s.label(st), "none of its servers answers for it")
+			s.recordMissing("the stream "+s.label(st), "none of its servers responded")
 		} else {
 			c.Streams.Examined++
 		}
@@ -106,7 +106,7 @@ func (s *snapshot) countConsumers(st *stream, n *Count) {
 			n.Examined++
 		case isPlaceholderGroup(st.Group): // expected, but the whole stream is already recorded as missing
 		case known && isPlaceholderGroup(was.Consumers[at].Group):
-			s.recordMissing("the consumer "+c.Name+" of "+s.label(st), "none of its servers answers for it")
+			s.recordMissing("the consumer "+c.Name+" of "+s.label(st), "none of its servers responded")
 		default:
 			continue
 		}
@@ -161,7 +161,7 @@ func (s *snapshot) countServers() Count {
 		for _, l := range n.Leaves {
 			if !known[l.Remote] && !slices.Contains(s.Silent, l.Remote) {
 				s.recordSkipped("the server "+shortName(l.Remote),
-					"a leaf node connection of the system account, or --monitor for it")
+					"a leaf node connection in the system account, or that server's URL in --monitor")
 			}
 		}
 	}
@@ -193,12 +193,12 @@ func (s *snapshot) countReplicaHosts() (n int) {
 func (s *snapshot) countAbsentServers() int {
 	why := "no answer"
 	if !s.askedAll {
-		why = "no answer at any URL of --monitor"
+		why = "no answer at any --monitor URL"
 	}
 	absent, atLeast := s.absentMetaPeers()
 	if atLeast > 0 && slices.ContainsFunc(s.Accounts, func(a account) bool { return !a.listed }) {
-		s.recordMissing("streams and consumers that only the absent servers hold",
-			"only a user of their account can list them")
+		s.recordMissing("streams and consumers that exist only on the missing servers",
+			"only a user in their account can list them")
 	}
 	// Members that are known only from the group's size get a line, unless they may be among s.Silent, the servers that
 	// others are connected to but that did not respond.
@@ -257,7 +257,7 @@ func (s *snapshot) absentMetaPeers() (absent []string, total int) {
 			}
 			absentBySize-- // the server responded, but without JetStream data
 			if s.Nodes[at].Failed["jsz"] == nil {
-				s.recordMissing("the streams of "+name, "it is a member of the meta group, and its JetStream is off")
+				s.recordMissing("the streams of "+name, "the server is a meta group member, but has JetStream disabled")
 			}
 		}
 		// A leader names all of its peers. In older releases, a follower reports only the group's size.

@@ -82,7 +82,7 @@ func TestPermissions(t *testing.T) {
 	}{
 		{Login{User: "names"}, Count{1, 1}, ""},
 		{Login{User: "streams"}, Count{0, 1}, ""},
-		{Login{User: "nothing"}, Count{}, "may not publish to $JS.API.STREAM.LIST"},
+		{Login{User: "nothing"}, Count{}, "not allowed to publish to $JS.API.STREAM.LIST"},
 		{Login{User: "ping", InboxPrefix: "own"}, Count{1, 1}, ""},
 		{Login{User: "ping"}, Count{}, "--inbox-prefix"},
 		{Login{User: "app", JSDomain: "typo"}, Count{}, "$JS.typo.API"},

@@ -75,7 +75,7 @@ func (c Connection) Deployment(ctx context.Context) (d Deployment, err error) {
 		}
 	}
 	if len(answers) == 0 && c.Conn.ConnectedClusterName() != "" {
-		d.Unknown = append(d.Unknown, "servers without a replica: the user may not ask for them")
+		d.Unknown = append(d.Unknown, "servers that hold no replica: this user is not allowed to list them")
 	}
 	connected := DeployedNode{Name: c.Conn.ConnectedServerName(), Version: c.Conn.ConnectedServerVersion(),
 		Cluster: c.Conn.ConnectedClusterName(), Domain: answers[c.Conn.ConnectedServerId()].Domain}

@@ -23,7 +23,7 @@ func (s *snapshot) needs(a access) string {
 	if a == accountAccess {
 		return "the list of the account's streams (" + s.whyNoStreams + ")"
 	}
-	return "a user of the system account (--creds, --nkey), or --monitor http://HOST:8222 for each server"
+	return "a system account user (--creds, --nkey), or --monitor http://HOST:8222 for each server"
 }
 
 // snapshot is what a cluster said at one moment.

@@ -84,12 +84,12 @@ func (n *node) readReplicas(ctx context.Context, verbatim bool) error {
 		return err
 	}
 	if js.ID != "" && js.ID != n.ID {
-		return errors.New("another server has answered: was it restarted, or is this a load balancer?")
+		return errors.New("a different server responded; was the server restarted, or is this address a load balancer?")
 	}
 	accounts := min(n.JS.Accounts, js.Accounts) // an account may have been added or removed meanwhile
 	n.JS = &js
 	if len(js.details) < accounts {
-		return fmt.Errorf("the answer has %d of %d accounts", len(js.details), accounts)
+		return fmt.Errorf("the response has only %d of %s", len(js.details), count(accounts, "account", "accounts"))
 	}
 	return nil
 }

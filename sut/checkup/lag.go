@@ -15,7 +15,7 @@ import (
 const maxPeerSilence = 30 * time.Second
 
 // fixLaggingReplica is the advice for a lagging replica. withServer replaces SERVER with its server's name.
-const fixLaggingReplica = "look for a stopped server, or a slow disk or network, on SERVER"
+const fixLaggingReplica = "check whether SERVER is down, or has a slow disk or network"
 
 // replicaBehind finds replicas that still have not reached the last sequence that the leader had in
 // the previous snapshot.
@@ -25,8 +25,8 @@ func replicaBehind(v streamView) (out []violation) {
 		// fallen behind. replicasDiffer reports that.
 		differs := r.unchanged() && v.unchanged() && !v.Group.catchingUp(r.node)
 		if r.now.Last < v.was.State.Last && !differs {
-			out = append(out, withServer(r.node, newViolations(fixLaggingReplica, "%s is %d messages behind", r.node,
-				subOrZero(v.State.Last, r.now.Last)))...)
+			out = append(out, withServer(r.node, newViolations(fixLaggingReplica, "%s is %s behind", r.node,
+				count(subOrZero(v.State.Last, r.now.Last), "message", "messages")))...)
 		}
 	}
 	return out
@@ -66,9 +66,9 @@ func (s *snapshot) laggingPeers(now, was *raftGroup, idle bool) (out []violation
 		case p.Offline:
 			why = "is offline"
 		case sinceContact > maxPeerSilence:
-			why = "was last heard of " + ago(sinceContact)
+			why = "was last seen " + ago(sinceContact)
 		case !p.Current && lagPersists(old.Lag, p.Lag, idle):
-			why = fmt.Sprintf("is %d operations behind", p.Lag)
+			why = fmt.Sprintf("is %s behind", count(p.Lag, "operation", "operations"))
 		default:
 			continue
 		}

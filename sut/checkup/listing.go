@@ -52,7 +52,7 @@ func (a *accountAPI) list(ctx context.Context, kind, suffix string) (*listing, e
 		}
 	}
 	if err == nil && len(l.items) < l.total {
-		err = fmt.Errorf("the list has %d of %d", len(l.items), l.total)
+		err = fmt.Errorf("the list has only %d of %s", len(l.items), count(l.total, "entry", "entries"))
 	}
 	return l, err
 }

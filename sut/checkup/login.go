@@ -88,10 +88,10 @@ func (l Login) TLS() (*tls.Config, error) {
 	if l.CA != "" {
 		pem, err := os.ReadFile(l.CA)
 		if err != nil {
-			return nil, fmt.Errorf("read the authorities: %w", err)
+			return nil, fmt.Errorf("read the CA certificates: %w", err)
 		}
 		if c.RootCAs = x509.NewCertPool(); !c.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("read the authorities: %s has no certificate", l.CA)
+			return nil, fmt.Errorf("read the CA certificates: %s contains no certificate", l.CA)
 		}
 	}
 	if l.Cert != "" {
@@ -107,7 +107,8 @@ func (l Login) TLS() (*tls.Config, error) {
 // Connect connects once, and never again if the connection breaks.
 func Connect(l Login, timeout time.Duration) (Connection, error) {
 	if strings.ContainsAny(l.api(), "*> \t\r\n") || strings.Contains(l.JSDomain, ".") {
-		return Connection{}, fmt.Errorf("%q is no JetStream domain or API prefix", cmp.Or(l.JSDomain, l.JSAPIPrefix))
+		return Connection{},
+			fmt.Errorf("%q is not a valid JetStream domain or API prefix", cmp.Or(l.JSDomain, l.JSAPIPrefix))
 	}
 	options := []nats.Option{nats.Name("chaos check"), nats.Timeout(timeout), nats.NoReconnect()}
 	if l.CA != "" || l.Cert != "" {
@@ -122,7 +123,7 @@ func Connect(l Login, timeout time.Duration) (Connection, error) {
 	}
 	login, err := l.options()
 	if err != nil {
-		return Connection{}, fmt.Errorf("read the login: %w", err)
+		return Connection{}, fmt.Errorf("read the credentials: %w", err)
 	}
 	link := newWatchdog()
 	nc, err := nats.Connect(l.URL, append(append(options, login...), link.attach)...)

@@ -23,24 +23,26 @@ import (
 
 var messageChecks = []check{
 	sampler{applies: hasReplicatedMessages, needsDirectGet: true, read: contentDiffers, check: check{
-		id: "content-differs", about: "the content",
-		severity: Critical, problem: "Replicas answer the same read with different messages",
+		id: "content-differs", about: "the message contents",
+		severity: Critical, problem: "Replicas return different messages for the same read",
 	}}.asCheck(),
 	sampler{applies: hasUnexplainedHoles, read: messagesLost, check: check{
-		id: "messages-lost", about: "the cause of the holes",
+		id: "messages-lost", about: "the cause of the sequence gaps",
 		severity: Warning, problem: "Servers have dropped messages from damaged files",
 	}}.asCheck(),
 	sampler{applies: hasTimers, read: timersOverdue, check: check{
 		id: "timer-overdue", about: "the TTLs and schedules",
-		severity: Warning, problem: "Messages have outlived their TTL, or schedules have not fired",
+		severity: Warning, problem: "Messages have not expired after their TTL, or schedules have not fired",
 	}}.asCheck(),
 	sampler{applies: hasIdleFilteredConsumers, read: messagesOverlooked, check: check{
 		id: "messages-overlooked", about: "the filtered consumers",
-		severity: Warning, problem: "Consumers report nothing pending, and their stream has messages for them",
+		severity: Warning, problem: "Consumers report no pending messages, but their stream has undelivered messages " +
+			"that match their filter",
 	}}.asCheck(),
 	sampler{applies: hasOriginsToSample, read: newestNotCopied, check: check{
-		id: "source-stale", about: "the newest copies",
-		severity: Warning, problem: "Mirrors or sources report no lag, and lack the newest messages of their origin",
+		id: "source-stale", about: "the newest mirrored or sourced messages",
+		severity: Warning,
+		problem:  "Mirrors or sources report no lag, but are missing the newest messages of their origin stream",
 	}}.asCheck(),
 }
 
@@ -102,8 +104,8 @@ func contentDiffers(ctx context.Context, v streamView) (out []violation, err err
 		}
 		answers, err := v.distinctDirectGets(ctx, seq, reads)
 		if len(answers) > 1 {
-			out = append(out, newViolations("copy the stream's directory on each server; `nats stream get STREAM SEQUENCE` "+
-				"shows the leader's message, and a checkup with the system account compares the servers",
+			out = append(out, newViolations("back up the stream's directory on each server; then read the leader's message "+
+				"with `nats stream get STREAM SEQUENCE`, and run chaos check as a system account user to compare the servers",
 				"a read from sequence %d returns %s", seq, strings.Join(answers, " or "))...)
 		}
 		if err != nil {
@@ -158,8 +160,10 @@ func messagesLost(ctx context.Context, v streamView) ([]violation, error) {
 	err := v.api.call(ctx, "STREAM.INFO."+v.Config.Name, `{"deleted_details":true}`, &info)
 	if lost := info.State.Lost.Bytes; lost > 0 {
 		return newViolations(
-			"check the disk of the leader (`nats stream info STREAM`); another replica or a backup may have them",
-			"the leader found %s damaged, and lacks %d sequences", size(lost), v.State.interiorDeletes()), err
+			"check the disk of the stream leader (see `nats stream info STREAM`); another replica or a backup may still "+
+				"have the lost messages",
+			"the leader found %s of damaged data, and is missing %s", size(lost),
+			count(v.State.interiorDeletes(), "sequence", "sequences")), err
 	}
 	return nil, err
 }
@@ -178,7 +182,8 @@ func timersOverdue(ctx context.Context, v streamView) ([]violation, error) {
 			return nil, err
 		}
 		if what, due := v.Config.messageDeadline(m); due > 0 && v.now().since(due) > expiryGrace {
-			return newViolations("restart the servers of STREAM one at a time; failing that, publish the message again",
+			return newViolations("restart the servers of STREAM one at a time; if that does not help, "+
+				"publish the message again",
 				"message %d should have %s at %v", m.Seq, what, due), nil
 		}
 		from = m.Seq + 1
@@ -243,8 +248,9 @@ func messagesOverlooked(ctx context.Context, v streamView) (out []violation, err
 				return out, err
 			}
 			if m.Seq > 0 && m.Seq <= v.was.State.Last {
-				out = append(out, violation{consumer: c.Name, fix: "unless it had another filter then, " + c.reloadAdvice(),
-					evidence: fmt.Sprintf("message %d matches %s, and was not delivered", m.Seq, filter)})
+				out = append(out, violation{consumer: c.Name,
+					fix:      "unless the filter was changed after that message arrived, " + c.reloadAdvice(),
+					evidence: fmt.Sprintf("message %d matches %s, but was not delivered", m.Seq, filter)})
 			}
 		}
 	}
@@ -295,7 +301,8 @@ func newestNotCopied(ctx context.Context, v streamView) (out []violation, err er
 		afterStart := newest.Seq >= c.StartSeq && newest.Time >= c.StartTime
 		copyMayBeRemoved := copied.Seq == 0 && v.State.removed() > 0
 		if afterStart && !copyMayBeRemoved && newest.Time.since(copied.Time) > clockSkewGrace {
-			out = append(out, newViolations(c.stallAdvice(), "%s has newer messages on %s than its own last one (sequence %d)",
+			out = append(out, newViolations(c.stallAdvice(),
+				"%s has newer messages on %s than this stream's last message on that subject (sequence %d)",
 				c.Name, subject, copied.Seq)...)
 		}
 	}

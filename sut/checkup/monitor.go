@@ -87,7 +87,7 @@ func get(
 	defer func() { _ = resp.Body.Close() }() // read-only
 	explains := q.endpoint == "healthz" && resp.StatusCode >= http.StatusInternalServerError
 	if resp.StatusCode != http.StatusOK && !explains {
-		return fmt.Errorf("/%s answers %s", q.endpoint, resp.Status)
+		return fmt.Errorf("/%s returned %s", q.endpoint, resp.Status)
 	}
 	return read(json.NewDecoder(resp.Body))
 }

@@ -68,7 +68,7 @@ func readEach(d *json.Decoder, open json.Delim, read func() error) error {
 	if t, err := d.Token(); err != nil || t == nil {
 		return err
 	} else if t != open {
-		return errors.New("the answer has an unknown form")
+		return errors.New("the response has an unexpected format")
 	}
 	for d.More() {
 		if err := read(); err != nil {

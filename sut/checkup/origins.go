@@ -28,14 +28,15 @@ const (
 // "passes" marks a problem that may be transient, so that a second snapshot must confirm it.
 var originChecks = []check{
 	{
-		id: "source-incomplete", about: "copies against their origins", needs: accountAccess, passes: true,
+		id: "source-incomplete", about: "missing messages in mirrors and sources", needs: accountAccess, passes: true,
 		judge:    forEachOrigin(aheadOfOrigin, copyingStalled, originRecreated, fewerThanOrigin),
-		severity: Critical, problem: "Mirrors or sources lack messages of their origin, and do not fetch them",
+		severity: Critical,
+		problem:  "Mirrors or sources are missing messages from their origin stream, and are not fetching them",
 	},
 	{
-		id: "source-behind", about: "mirrors and sources", needs: accountAccess, passes: true,
+		id: "source-behind", about: "mirror and source lag", needs: accountAccess, passes: true,
 		judge:    forEachOrigin(sourceBehind),
-		severity: Warning, problem: "Mirrors or sources are behind their origin",
+		severity: Warning, problem: "Mirrors or sources are behind their origin stream",
 	},
 }
 
@@ -95,7 +96,8 @@ func forEachOrigin(invariants ...func(originView) []violation) func(*snapshot) [
 				if c.from.stream != nil {
 					name = s.label(c.from.stream)
 				} else if c.apiPrefix() != "" {
-					s.recordSkipped(s.label(v.stream)+" against its origin "+name, "access to the account or domain of the origin")
+					s.recordSkipped(s.label(v.stream)+" compared with its origin "+name,
+						"access to the origin stream's account or domain")
 				}
 				originGuessed := c.apiPrefix() != "" && !strings.HasPrefix(c.apiPrefix(), "$JS.")
 				reportsHealthy := c.Lag == 0 && c.Error == nil
@@ -219,8 +221,8 @@ func (c originView) predatesOrigin() bool {
 	return copyIsOlder && !originRestored
 }
 
-const fixRecreatedOrigin = "keep this stream, which may have the only copy of older messages " +
-	"(`nats stream backup STREAM DIR`), and copy the origin into a new one"
+const fixRecreatedOrigin = "keep this stream and back it up (`nats stream backup STREAM DIR`), because it may have " +
+	"the only copy of older messages; then mirror or source the origin into a new stream"
 
 // aheadOfOrigin finds a mirror or source whose position was beyond the end of its origin in both
 // snapshots, unless its configured start sequence explains that.
@@ -231,11 +233,11 @@ func aheadOfOrigin(c originView) []violation {
 	originEnd := c.from.State.Last
 	// Taking the lower of the two snapshots ignores a copy that only seems ahead because it was read later.
 	if seq := min(c.Seq, c.was.Seq); !c.mayBeResuming() && seq > max(originEnd, c.StartSeq) {
-		return newViolations(fixRecreatedOrigin, "the source is at sequence %d, and the origin ends at %d", seq, originEnd)
+		return newViolations(fixRecreatedOrigin, "the source is at sequence %d, but the origin ends at %d", seq, originEnd)
 	}
 	if last := min(c.dest.State.Last, c.dest.was.State.Last); c.dest.Mirror != nil && last > originEnd &&
 		last >= c.StartSeq {
-		return newViolations(fixRecreatedOrigin, "the mirror is at sequence %d, and the origin ends at %d", last, originEnd)
+		return newViolations(fixRecreatedOrigin, "the mirror is at sequence %d, but the origin ends at %d", last, originEnd)
 	}
 	return nil
 }
@@ -244,13 +246,14 @@ func aheadOfOrigin(c originView) []violation {
 func (c originView) stallAdvice() string {
 	switch {
 	case c.predatesOrigin():
-		return "the origin was created again; " + fixRecreatedOrigin
+		return "the origin stream was recreated; " + fixRecreatedOrigin
 	// The link is alive and crosses an account or domain, so it probably waits for a flow control reply.
 	case c.External != nil && c.SinceContact < secondLook:
-		return "let answers to flow control reach the origin: export and import the service $JS.FC.>, " +
-			"and allow it on leaf connections"
+		return "make sure that flow control replies reach the origin: export and import the service $JS.FC.>, and allow " +
+			"that subject on leaf node connections"
 	}
-	return "look for the cause in `nats stream info STREAM` and the log; a new leader starts the copy again"
+	return "look for the cause in `nats stream info STREAM` and in the server log; electing a new stream leader " +
+		"restarts the mirror or source"
 }
 
 // mayBeResuming reports whether the link has had no contact yet, or lost it only recently. Both are
@@ -291,8 +294,8 @@ func copyingStalled(c originView) []violation {
 	reportsHealthy := c.Lag == 0 && c.Error == nil
 	mayBeHarmless := copyIsFull || !shownBySequences && reportsHealthy
 	return demoteToWarningIf(mayBeHarmless,
-		newViolations(c.stallAdvice(), "it reports a lag of %d and stays at its sequence %d; "+
-			"the origin has newer messages up to %d", c.Lag, c.dest.State.Last, c.from.State.Last))
+		newViolations(c.stallAdvice(), "it reports a lag of %d and is stuck at its sequence %d; the origin has newer "+
+			"messages up to sequence %d", c.Lag, c.dest.State.Last, c.from.State.Last))
 }
 
 // originRecreated finds a mirror or source that continued at its old sequence after the origin was
@@ -308,8 +311,8 @@ func originRecreated(c originView) []violation {
 	sameEnd := c.dest.was.State.Last <= c.from.State.Last && c.dest.State.Last >= c.from.was.State.Last
 	certain := mirrorOverlaps || c.copiesEverything() && c.Lag == 0 && sameEnd
 	return demoteToWarningIf(!certain,
-		newViolations(fixRecreatedOrigin, "the origin was created again at %v; the copy has older messages, "+
-			"and skips new ones up to its old sequence", c.from.Created))
+		newViolations(fixRecreatedOrigin, "the origin was recreated at %v; this stream has older messages, and skips the "+
+			"new origin's messages up to the sequence that it had reached", c.from.Created))
 }
 
 // fewerThanOrigin finds a mirror or source that reports no lag but has fewer messages than it
@@ -336,30 +339,33 @@ func fewerThanOrigin(c originView) []violation {
 		return nil
 	}
 	// Always a warning, because the message lists legitimate causes that a snapshot cannot rule out.
-	return demoteToWarningIf(true, newViolations("unless they were deleted, duplicates or too large, "+fixRecreatedOrigin,
-		"it reports no lag, and lacks at least %d of the origin's %d messages", missing, from.Msgs))
+	return demoteToWarningIf(true,
+		newViolations("unless the missing messages were deleted, duplicates or too large, "+fixRecreatedOrigin,
+			"it reports no lag, but is missing at least %d of the origin's %s", missing,
+			count(from.Msgs, "message", "messages")))
 }
 
 // sourceBehind finds a mirror or source that reports an error, has lost contact or lags, or whose
 // filter matches none of the origin's subjects.
 func sourceBehind(c originView) []violation {
-	const fix = "check that the origin exists and can be reached: `nats stream info STREAM`"
+	const fix = "check that the origin stream exists and is reachable: `nats stream info STREAM`"
 	switch {
 	case c.Error != nil:
 		return newViolations(fix, "%s", c.Error.Description)
 	case c.originMissing():
-		return newViolations(fix, "no server that answered has this stream")
+		return newViolations(fix, "none of the servers that responded has this stream")
 	case c.SinceContact < 0 && c.was.SinceContact < 0:
 		return newViolations(fix, "no contact yet")
 	case c.SinceContact > maxPeerSilence:
 		return newViolations(fix, "last contact %s", ago(c.SinceContact))
 	case min(c.Lag, c.was.Lag) > maxLag:
-		return newViolations(fix, "%d messages behind", c.Lag)
+		return newViolations(fix, "%s behind", count(c.Lag, "message", "messages"))
 	// A stall that copyingStalled finds is reported there, and not a second time here.
 	case len(copyingStalled(c)) == 0 && c.was.Lag > 0 && c.Lag >= c.was.Lag && c.madeNoProgress():
-		return newViolations(c.stallAdvice(), "%d messages behind, and none arrives", c.Lag)
+		return newViolations(c.stallAdvice(), "%s behind, and not catching up", count(c.Lag, "message", "messages"))
 	case c.originKnown && len(c.from.Config.unmatchedFilters(c.filters())) > 0:
-		return newViolations("correct the filter: `nats stream edit STREAM`", "the origin does not take %s",
+		return newViolations("correct the filter: `nats stream edit STREAM`",
+			"no subject of the origin matches the filter %s",
 			list(c.from.Config.unmatchedFilters(c.filters())))
 	}
 	return nil

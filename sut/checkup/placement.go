@@ -34,9 +34,9 @@ func oneReplica(s *snapshot) []Finding {
 		}
 	}
 	streams.Problem = count(len(streams.Assets), "stream has", "streams have") +
-		" one replica: if its disk fails, the messages are gone"
+		" only one replica: a disk failure loses all messages"
 	consumers.Problem = count(len(consumers.Assets), "consumer has", "consumers have") +
-		" one replica: if its server fails, it stops"
+		" only one replica: a server failure stops delivery"
 	return withEvidence(streams, consumers)
 }
 
@@ -64,7 +64,8 @@ func (s *snapshot) addUnderReplicatedConsumer(f *Finding, st *stream, name strin
 func evenReplicas(s *snapshot) []Finding {
 	byReplicas := map[int]*Finding{
 		2: {Severity: Warning, Problem: "Streams or consumers have two replicas: they stop if either server fails"},
-		4: {Severity: Note, Problem: "Streams or consumers have four replicas: they survive one failure, as three do"},
+		4: {Severity: Note,
+			Problem: "Streams or consumers have four replicas: they survive only one server failure, the same as with three"},
 	}
 	for i := range s.Streams {
 		st := &s.Streams[i]
@@ -125,7 +126,8 @@ func oneZone(s *snapshot) []Finding {
 			s.recordSkipped("zones", "server_tags such as az:a on every server")
 		}
 		if replicas > 1 && 2*replicas >= st.Config.Replicas {
-			f.list(fmt.Sprintf("%s has %d of %d replicas in %s", s.label(st), replicas, st.Config.Replicas, zone), st.asset())
+			f.list(fmt.Sprintf("%s has %d of its %d replicas in %s", s.label(st), replicas, st.Config.Replicas, zone),
+				st.asset())
 			f.Fix = cmp.Or(f.Fix, "run servers in three zones, and set unique_tag in their jetstream blocks; then move "+
 				"one replica at a time: `nats stream cluster peer-remove "+quoted(st.Config.Name)+" SERVER`")
 		}

@@ -29,17 +29,18 @@ var replicaChecks = []check{
 	{
 		id: "replicas-differ", about: "differences between replicas", needs: serversAccess, passes: true,
 		judge:    forEachStream(replicasDiffer),
-		severity: Critical, problem: "Replicas differ: what clients read depends on the leader",
+		severity: Critical, problem: "Stream replicas differ: what clients read depends on which server is the leader",
 	},
 	{
-		id: "consumer-replicas-differ", about: "replicas of consumers", needs: serversAccess, passes: true,
+		id: "consumer-replicas-differ", about: "consumer replicas", needs: serversAccess, passes: true,
 		judge:    forEachConsumer(consumerReplicasDiffer),
-		severity: Critical, problem: "Replicas of consumers differ: the next leader repeats or skips messages",
+		severity: Critical,
+		problem:  "Consumer replicas differ: after a leader change, messages may be redelivered or skipped",
 	},
 	{
-		id: "replica-behind", about: "replicas that are behind", needs: accountAccess, passes: true,
+		id: "replica-behind", about: "replica lag", needs: accountAccess, passes: true,
 		judge:    forEachStream(replicaBehind, peerBehind),
-		severity: Warning, problem: "Replicas are behind or gone: they cannot take over",
+		severity: Warning, problem: "Replicas are lagging or offline: they cannot take over if the leader fails",
 	},
 }
 
@@ -253,7 +254,7 @@ func replicasDiffer(v streamView) []violation {
 	}
 	if undecided {
 		v.snap.recordSkipped("small differences between the replicas of "+v.snap.label(v.stream),
-			"a moment with fewer writes")
+			"another run of the check when there are fewer writes")
 	}
 	return nil
 }
@@ -281,11 +282,12 @@ func (v streamView) racedConsumerCreation(r replicaView) bool {
 
 const (
 	// withServer supplies the name for SERVER in these texts.
-	fixResyncReplica = "while the other servers are healthy, stop SERVER, move the stream's directory and that of " +
-		"its Raft group out of the store (`nats stream info STREAM` names the group), and start it: " +
-		"it copies the stream again"
-	fixCompareReplicas = "copy the stream's directory on each server, and find out which replica is right; " +
-		"SERVER has the most messages, and leads after `nats stream cluster step-down STREAM --preferred SERVER`"
+	fixResyncReplica = "while the other servers are healthy, stop SERVER, move the directories of the stream and its " +
+		"Raft group out of the store (`nats stream info STREAM` shows the group's name), and start the server again; it " +
+		"then resyncs the stream"
+	fixCompareReplicas = "back up the stream's directory on each server, then find out which replica is correct; " +
+		"SERVER has the most messages, and you can make it the leader with " +
+		"`nats stream cluster step-down STREAM --preferred SERVER`"
 )
 
 // divergenceViolation describes diverged replicas. conflicts maps each server to the number of
@@ -301,10 +303,12 @@ func (v streamView) divergenceViolation(replicas []replicaView, conflicts map[st
 	})
 	var states []string
 	for _, r := range replicas {
-		text := fmt.Sprintf("%s has %d (%d to %d)", r.node, r.now.Msgs, r.now.First, r.now.Last)
+		text := fmt.Sprintf("%s has %s (%d to %d)", r.node, count(r.now.Msgs, "message", "messages"), r.now.First,
+			r.now.Last)
 		// If all replicas have the same range, show the counters in which they may differ.
 		if !slices.ContainsFunc(replicas, func(other replicaView) bool { return !other.now.sameRange(r.now) }) {
-			text += fmt.Sprintf(" with %d bytes on %d subjects until %v", r.now.Bytes, r.now.Subjects, r.now.LastTime)
+			text += fmt.Sprintf(" with %s on %s, last written at %v", count(r.now.Bytes, "byte", "bytes"),
+				count(r.now.Subjects, "subject", "subjects"), r.now.LastTime)
 		}
 		states = append(states, text)
 	}
@@ -319,8 +323,8 @@ func (v streamView) divergenceViolation(replicas []replicaView, conflicts map[st
 // subjects at its own pace. Pending acks can differ harmlessly too: only the leader drops a
 // delivery that ends without an ack, because its message was removed or reached max_deliver.
 func consumerReplicasDiffer(c consumerView) (out []violation) {
-	const fix = "if it stays so, restart SERVER while the others are healthy; failing that, note the ack floor " +
-		"(`nats consumer info STREAM CONSUMER`) and create the consumer again from there"
+	const fix = "if the difference persists, restart SERVER while the other servers are healthy; if that does not " +
+		"help, note the ack floor (`nats consumer info STREAM CONSUMER`) and recreate the consumer from there"
 	for _, r := range c.stream.Copies {
 		now, was := r.consumer(c.Name), c.stream.was.replicaOn(r.Node).consumer(c.Name)
 		if now == nil || was == nil || c.Group.peer(r.Node) == nil || c.Delivered.Consumer < c.was.Delivered.Consumer {
@@ -341,7 +345,7 @@ func consumerReplicasDiffer(c consumerView) (out []violation) {
 			leaderMayHaveDropped := !stuck && !ahead && !nothingDropped
 			mayBeHarmless := c.Group.catchingUp(r.Node) || stuckBriefly || leaderMayHaveDropped
 			out = append(out, demoteToWarningIf(mayBeHarmless, withServer(r.Node,
-				newViolations(fix, "%s has %s, the leader %s has %s",
+				newViolations(fix, "%s has %s, but the leader %s has %s",
 					r.Node, now.describeProgress(), c.Group.Leader, c.describeProgress())))...)
 		}
 	}
@@ -356,6 +360,7 @@ func (c *consumerInfo) sameProgress(old *consumerInfo) bool {
 }
 
 func (c *consumerInfo) describeProgress() string {
-	return fmt.Sprintf("%d deliveries up to sequence %d (%d unacknowledged)", c.Delivered.Consumer, c.Delivered.Stream,
+	return fmt.Sprintf("%s up to sequence %d (%d unacknowledged)", count(c.Delivered.Consumer, "delivery", "deliveries"),
+		c.Delivered.Stream,
 		c.AckPending)
 }

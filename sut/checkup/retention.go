@@ -24,17 +24,17 @@ const expiryGrace = 10 * time.Second
 var retentionChecks = []check{
 	{
 		id: "stream-full", about: "full streams", needs: accountAccess, passes: true, judge: forEachStream(streamFull),
-		severity: Warning, problem: "Streams are at their limit and refuse new messages",
+		severity: Warning, problem: "Streams have reached a limit and reject new messages",
 	},
 	{
-		id: "over-limit", about: "the limits of streams", needs: accountAccess, passes: true,
+		id: "over-limit", about: "stream limits", needs: accountAccess, passes: true,
 		judge:    forEachStream(forEachReplicaState(overLimit)),
 		severity: Warning, problem: "Streams keep messages that their limits should have removed",
 	},
 	{
-		id: "stream-miscounts", about: "the counters of streams", needs: accountAccess, passes: true,
+		id: "stream-miscounts", about: "stream counters", needs: accountAccess, passes: true,
 		judge:    forEachStream(forEachReplicaState(impossibleState)),
-		severity: Warning, problem: "The counters of streams contradict each other",
+		severity: Warning, problem: "Stream counters contradict each other",
 	},
 	{
 		id: "messages-stranded", about: "work queues and interest streams", needs: accountAccess, passes: true,
@@ -44,7 +44,7 @@ var retentionChecks = []check{
 	{
 		id: "messages-dropped", about: "undelivered messages", needs: accountAccess, passes: true,
 		judge:    messagesDropped,
-		severity: Warning, problem: "Work queues or interest streams have removed messages without a delivery",
+		severity: Warning, problem: "Work queues or interest streams have removed messages that were never delivered",
 	},
 }
 
@@ -55,7 +55,8 @@ func exceeds(n uint64, limit int64) bool { return limit > 0 && n > uint64(limit)
 func streamFull(v streamView) []violation {
 	if limit := v.Config.rejectingLimit(v.State); limit != "" && v.Config.rejectingLimit(v.was.State) != "" {
 		return newViolations("consume messages, or raise the limit: `nats stream edit STREAM`",
-			"%d messages of %s, with %s and discard new", v.State.Msgs, size(v.State.Bytes), limit)
+			"%s (%s), with %s and the discard policy new", count(v.State.Msgs, "message", "messages"), size(v.State.Bytes),
+			limit)
 	}
 	return nil
 }
@@ -77,7 +78,7 @@ func (c *streamConfig) rejectingLimit(st streamState) string {
 // and finally to the state that the leader reported, which is all that an account user sees.
 // problem returns a description, or "" for a valid state. It must fail in both snapshots to count.
 func forEachReplicaState(problem func(streamView, streamState) string) func(streamView) []violation {
-	const fix = "save the stream (`nats stream backup STREAM DIR`), then restart its servers one at a time"
+	const fix = "back up the stream (`nats stream backup STREAM DIR`), then restart its servers one at a time"
 	return func(v streamView) []violation {
 		for _, r := range append(v.replicaViews(), replicaView{node: "the leader", was: v.was.State, now: v.State}) {
 			if why := problem(v, r.now); why != "" && problem(v, r.was) != "" {
@@ -93,14 +94,15 @@ func overLimit(v streamView, st streamState) string {
 	switch c, age := &v.Config, v.now().since(st.FirstTime); {
 	case st.Msgs == 0:
 	case exceeds(st.Msgs, c.MaxMsgs):
-		return fmt.Sprintf("%d messages, and max_msgs is %d", st.Msgs, c.MaxMsgs)
+		return fmt.Sprintf("%s, but max_msgs is %d", count(st.Msgs, "message", "messages"), c.MaxMsgs)
 	case exceeds(st.Bytes, c.MaxBytes):
-		return fmt.Sprintf("%d bytes, and max_bytes is %d", st.Bytes, c.MaxBytes)
+		return fmt.Sprintf("%d bytes, but max_bytes is %d", st.Bytes, c.MaxBytes)
 	// The fullest subject has at least the average number of messages, rounded up.
 	case st.Subjects > 0 && exceeds((st.Msgs-1)/st.Subjects+1, c.MaxMsgsPer):
-		return fmt.Sprintf("%d messages on %d subjects, and max_msgs_per_subject is %d", st.Msgs, st.Subjects, c.MaxMsgsPer)
+		return fmt.Sprintf("%s on %s, but max_msgs_per_subject is %d", count(st.Msgs, "message", "messages"),
+			count(st.Subjects, "subject", "subjects"), c.MaxMsgsPer)
 	case c.MaxAge > 0 && !c.AllowTTL && st.FirstTime > 0 && age-expiryGrace > c.MaxAge: // a TTL can be "never"
-		return fmt.Sprintf("a message from %s, and max_age is %s", ago(age), short(c.MaxAge))
+		return fmt.Sprintf("a message from %s, but max_age is %s", ago(age), short(c.MaxAge))
 	}
 	return ""
 }
@@ -109,11 +111,11 @@ func overLimit(v streamView, st streamState) string {
 func impossibleState(_ streamView, st streamState) string {
 	switch {
 	case st.Msgs > subOrZero(st.Last+1, st.First) || st.First > st.Last+1:
-		return fmt.Sprintf("%d messages from sequence %d to %d", st.Msgs, st.First, st.Last)
+		return fmt.Sprintf("%s from sequence %d to %d", count(st.Msgs, "message", "messages"), st.First, st.Last)
 	case st.Subjects > st.Msgs:
-		return fmt.Sprintf("%d messages on %d subjects", st.Msgs, st.Subjects)
+		return fmt.Sprintf("%s on %s", count(st.Msgs, "message", "messages"), count(st.Subjects, "subject", "subjects"))
 	case (st.Msgs == 0) != (st.Bytes == 0):
-		return fmt.Sprintf("%d messages of %d bytes", st.Msgs, st.Bytes)
+		return fmt.Sprintf("%s with a total of %s", count(st.Msgs, "message", "messages"), count(st.Bytes, "byte", "bytes"))
 	}
 	return ""
 }
@@ -156,8 +158,10 @@ func strandedMessages(v streamView) []violation {
 	if !allPastOldest && !hasSurplus {
 		return nil
 	}
-	return newViolations("look at them (`nats stream get STREAM SEQUENCE`), then publish them again or remove them",
-		"%d messages from sequence %d, of which consumers expect %d; the others %s", v.State.Msgs, v.State.First, outstanding,
+	return newViolations("inspect the messages (`nats stream get STREAM SEQUENCE`), "+
+		"then publish them again or remove them",
+		"it holds %s from sequence %d, but its consumers have %d pending or unacknowledged; the others %s",
+		count(v.State.Msgs, "message", "messages"), v.State.First, outstanding,
 		v.whyStranded(consumers))
 }
 
@@ -167,7 +171,7 @@ func (v streamView) whyStranded(consumers []consumerView) string {
 	unfiltered := false
 	for _, c := range consumers {
 		if c.Config.MaxDeliver > 0 && (c.Redelivered > 0 || c.Config.MaxDeliver == 1) {
-			return "may have reached the max_deliver of " + c.Name
+			return "may have reached the max_deliver limit of " + c.Name
 		}
 		filters = append(filters, c.Config.filters()...)
 		unfiltered = unfiltered || len(c.Config.filters()) == 0
@@ -223,8 +227,10 @@ func droppedFromWorkQueue(v streamView) []violation {
 		return nil
 	}
 	return []violation{{
-		severity: Note, evidence: fmt.Sprintf("%d messages are gone after %d deliveries", removed, deliveries),
-		fix: "unless limits, purges, cancelled schedules or former consumers of STREAM explain it, publish them again",
+		severity: Note, evidence: fmt.Sprintf("%s removed after only %s", count(removed, "message was", "messages were"),
+			count(deliveries, "delivery", "deliveries")),
+		fix: "unless limits, purges, cancelled schedules or deleted consumers of STREAM explain the difference, " +
+			"publish the messages again",
 	}}
 }
 
@@ -247,7 +253,8 @@ func droppedFromInterestStream(v streamView) []violation {
 	if !ok {
 		return nil
 	}
-	return newViolations("unless it was purged, see that a consumer selects each subject: `nats consumer report STREAM`; "+
-		"if one does, restart the stream's servers one at a time",
-		"sequence %d is gone, and reached none of its %s", was.Last, count(len(consumers), "consumer", "consumers"))
+	return newViolations("unless the stream was purged, check that every subject matches a consumer's filter: "+
+		"`nats consumer report STREAM`; if so, restart the stream's servers one at a time",
+		"sequence %d was removed without being delivered (the stream has %s)", was.Last,
+		count(len(consumers), "consumer", "consumers"))
 }

@@ -22,7 +22,7 @@ const (
 )
 
 var (
-	errPartlyRead = errors.New("the stream needs more reads than a sample has")
+	errPartlyRead = errors.New("the stream needs more reads than one sample allows")
 	errUnreadable = errors.New("the stream had no leader, or its account could not be reached")
 )
 
@@ -139,17 +139,17 @@ func (sm sampler) findings(s *snapshot) []Finding {
 		case ok && result.err == nil || !v.hadLeaderInBoth() || !sm.applies(v):
 			return result.violations
 		case sm.needsDirectGet && !v.Config.AllowDirect:
-			needs = "allow_direct, so that every replica answers reads"
+			needs = "allow_direct on the stream, so that every replica serves reads"
 		case v.api == nil:
-			needs = "a user of the stream's account"
+			needs = "a user in the stream's account"
 		case !ok:
-			needs = "more checkups: each reads samples of other streams"
+			needs = "more runs of the check, because each run samples only some of the streams"
 		case errors.Is(result.err, errDenied):
-			needs = "the permission to get messages"
+			needs = "permission to get messages from the stream"
 		case errors.Is(result.err, errPartlyRead):
-			needs = fmt.Sprintf("more than the %d reads that a stream gets", samplesPerStream)
+			needs = fmt.Sprintf("more than the limit of %d reads per stream", samplesPerStream)
 		default:
-			needs = "an answer to requests for messages"
+			needs = "a response to the requests for messages"
 		}
 		unread[needs] = append(unread[needs], s.label(v.stream))
 		return v.samples[sm.id].violations

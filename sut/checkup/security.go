@@ -135,9 +135,9 @@ func noAuthentication(s *snapshot) []Finding {
 		switch {
 		case isLoopback(n.Host), needsClientCert, refused: // the client port is protected
 		case !authRequired:
-			lines = append(lines, n.Name+" asks for no login")
+			lines = append(lines, n.Name+" does not require authentication")
 		case n.anonymous.accepted:
-			lines = append(lines, n.Name+" has users, and accepted a client without a login")
+			lines = append(lines, n.Name+" has users configured, but accepted a client without credentials")
 		default:
 			untried = append(untried, n)
 		}
@@ -145,11 +145,11 @@ func noAuthentication(s *snapshot) []Finding {
 			switch {
 			case !p.exposed():
 			case p.NoAuthUser != "":
-				lines = append(lines, n.Name+" has the no_auth_user "+p.NoAuthUser+" for "+p.clientKind)
+				lines = append(lines, n.Name+" sets no_auth_user to "+p.NoAuthUser+" for "+p.clientKind)
 			// Such a port may be as open as the client port, which is not known to refuse anonymous clients.
 			case p.sharesUsers && !p.Verify && !refused:
-				s.recordSkipped("logins for "+p.clientKind,
-					"a look at the configuration: without users, such a port lets everybody in")
+				s.recordSkipped("authentication for "+p.clientKind,
+					"a manual check of the configuration, because without users such a port accepts any client")
 			}
 		}
 	}
@@ -164,7 +164,7 @@ func noTLS(s *snapshot) []Finding {
 	var lines []string
 	for _, n := range s.Nodes {
 		if n.mqttTLSUnknown() && !isLoopback(n.MQTT.Host) {
-			s.recordSkipped("TLS for MQTT", "a look at the configuration, or nats-server 2.12.4 or later")
+			s.recordSkipped("TLS for MQTT", "a manual check of the configuration, or nats-server 2.12.4 or later")
 		}
 		for _, p := range n.ports() {
 			if p.exposed() && !p.TLS {
@@ -187,7 +187,7 @@ func expiringCertificates(s *snapshot) []Finding {
 			left := p.CertExpiry.Sub(n.Now)
 			if p.CertExpiry.IsZero() && p.enabled && p.TLS {
 				s.recordSkipped("certificates for "+p.clientKind,
-					"servers that tell when they end, as nats-server does from 2.12.4 on")
+					"nats-server 2.12.4 or later, which reports when certificates expire")
 			}
 			if p.CertExpiry.IsZero() || left > certRenewalMargin {
 				continue
@@ -195,7 +195,8 @@ func expiringCertificates(s *snapshot) []Finding {
 			if left <= 0 {
 				f.Severity = Critical
 			}
-			f.list("the certificate for " + p.clientKind + " of " + n.Name + " ends at " + p.CertExpiry.Format(time.DateTime))
+			f.list("the certificate for " + p.clientKind + " of " + n.Name + " expires at " +
+				p.CertExpiry.Format(time.DateTime))
 		}
 	}
 	return withEvidence(f)

@@ -12,35 +12,39 @@ import (
 var settingChecks = []check{
 	{
 		id: "storage-full", about: "disk and memory limits", needs: serversAccess, judge: storageFull,
-		severity: Warning, problem: "JetStream has little room left: when it is full, publishing fails",
+		severity: Warning, problem: "JetStream storage is nearly full: at the limit, publishes fail",
 		fix: "raise max_file_store or max_memory_store in the jetstream block, or limit a stream: " +
 			"`nats stream edit STREAM --max-bytes 1GB`",
 	},
 	{
-		id: "account-full", about: "limits of accounts", needs: accountAccess, judge: accountFull,
-		problem: "Accounts are at or near their JetStream limits: beyond them, publishing and creating fail",
-		fix:     "raise the limit in the account's jetstream block or JWT, or delete unused data: `nats stream report`",
+		id: "account-full", about: "account limits", needs: accountAccess, judge: accountFull,
+		problem: "Accounts are at or near their JetStream limits: at a limit, " +
+			"publishes or the creation of streams and consumers fail",
+		fix: "raise the limit in the account's jetstream block or JWT, or delete unused data: `nats stream report`",
 	},
 	{
-		id: "one-replica", about: "numbers of replicas", needs: accountAccess, judge: oneReplica,
+		id: "one-replica", about: "single replicas", needs: accountAccess, judge: oneReplica,
 		severity: Warning,
 	},
 	{
-		id: "even-replicas", about: "even numbers of replicas", needs: accountAccess, judge: evenReplicas,
+		id: "even-replicas", about: "even replica counts", needs: accountAccess, judge: evenReplicas,
 	},
 	{
 		id: "one-zone", about: "zones", needs: serversAccess, judge: oneZone,
-		severity: Warning, problem: "Streams stop if one zone fails",
+		severity: Warning, problem: "Streams lose their quorum if one zone fails",
 	},
 	{
 		id: "async-persist", about: "persist modes", needs: accountAccess, judge: asyncPersist,
-		severity: Warning, problem: "Streams acknowledge messages before they write them: a crash of the server loses them",
-		fix: "persist_mode cannot be edited: copy the messages into a new stream without it",
+		severity: Warning,
+		problem:  "Streams acknowledge messages before writing them: a server crash can lose acknowledged messages",
+		fix:      "persist_mode cannot be changed, so copy the messages into a new stream that does not set it",
 	},
 	{
-		id: "temporary-store", about: "folders of stores", needs: serversAccess, judge: temporaryStore,
-		severity: Warning, problem: "Streams are in a temporary folder: a reboot or a new container can lose them all",
-		fix: "on one server after the other: stop it, move the folder to a disk or volume that lasts, and set store_dir",
+		id: "temporary-store", about: "store directories", needs: serversAccess, judge: temporaryStore,
+		severity: Warning,
+		problem:  "Streams are stored in a temporary directory: a reboot or a new container can lose them all",
+		fix: "on one server at a time: stop the server, move the directory to a persistent disk or volume, " +
+			"and set store_dir",
 	},
 	{
 		id: "sync-interval", about: "sync interval", needs: serversAccess, judge: syncInterval,
@@ -50,18 +54,18 @@ var settingChecks = []check{
 	},
 	{
 		id: "certificate-ends", about: "certificates", needs: serversAccess, judge: expiringCertificates,
-		problem: "Certificates end soon: after that, new connections fail",
-		fix:     "replace them, then: `nats-server --signal reload`",
+		problem: "Certificates expire soon or have expired: new connections fail after the expiry",
+		fix:     "replace the certificates, then reload the servers: `nats-server --signal reload`",
 	},
 	{
 		id: "connections-full", about: "connection limits", needs: serversAccess, judge: connectionsFull,
-		severity: Warning, problem: "Servers will soon refuse clients",
-		fix: "raise max_connections, and the limit of open files (LimitNOFILE) above it",
+		severity: Warning, problem: "Servers are close to max_connections: at the limit, they refuse new clients",
+		fix: "raise max_connections, and keep the open file limit (LimitNOFILE) above it",
 	},
 	{
 		id: "no-authentication", about: "authentication", needs: greetingAccess, judge: noAuthentication,
 		probe:    probeAnonymousLogins,
-		severity: Warning, problem: "Everybody who reaches these ports gets in without a login",
+		severity: Warning, problem: "Anyone who can reach these ports can connect without credentials",
 		fix: "remove no_auth_user, and add users outside the system account: " +
 			"https://docs.nats.io/running-a-nats-service/configuration/securing_nats/auth_intro",
 	},
@@ -72,7 +76,7 @@ var settingChecks = []check{
 	},
 	{
 		id: "large-payload", about: "payload limit", needs: serversAccess, judge: largePayload,
-		severity: Note, problem: "Clients may send messages so large that they delay all others",
+		severity: Note, problem: "max_payload is very large: one large message can delay all other messages",
 		fix: "set max_payload to 8MB or less",
 	},
 }
@@ -114,7 +118,8 @@ func syncInterval(s *snapshot) []Finding {
 	for _, d := range intervals {
 		f.Evidence = append(f.Evidence, "sync_interval is "+short(d)+" on "+names(on[d]))
 	}
-	f.Problem = "A power failure can lose acknowledged messages of the last " + short(intervals[len(intervals)-1])
+	f.Problem = "A power failure can lose messages that were acknowledged in the last " +
+		short(intervals[len(intervals)-1])
 	return []Finding{f}
 }
 

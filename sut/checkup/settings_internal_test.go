@@ -28,7 +28,7 @@ func settingCases() []checkCase {
 		{name: "an open websocket", change: func(s *snapshot) {
 			ws := &s.node("n1").Websocket
 			ws.listener, ws.NoTLS = listener{Host: "0.0.0.0", Port: 8080, NoAuthUser: "guest"}, true
-		}, finds: []string{"no-authentication", "no-tls"}, says: "n1 has the no_auth_user guest for websockets"},
+		}, finds: []string{"no-authentication", "no-tls"}, says: "n1 sets no_auth_user to guest for websockets"},
 		{name: "a client's certificate is a login", change: func(s *snapshot) {
 			s.node("n1").listener, s.node("n1").Auth = listener{Host: "0.0.0.0", TLS: true, Verify: true}, false
 		}},
@@ -45,9 +45,9 @@ func settingCases() []checkCase {
 		{name: "tags that are no zones", change: tagged("disk:ssd", "disk:ssd", "disk:ssd")},
 		{name: "racks of the same name in three zones", change: tagged("rack:1 az:a", "rack:1 az:b", "rack:1 az:c")},
 		{name: "one zone", change: tagged("az:a", "az:a", "az:a"),
-			finds: []string{"one-zone"}, says: "ORDERS has 3 of 3 replicas in az:a"},
+			finds: []string{"one-zone"}, says: "ORDERS has 3 of its 3 replicas in az:a"},
 		{name: "a majority in one zone", change: tagged("zone=a", "zone=b", "zone=b"),
-			finds: []string{"one-zone"}, says: "ORDERS has 2 of 3 replicas in zone=b"},
+			finds: []string{"one-zone"}, says: "ORDERS has 2 of its 3 replicas in zone=b"},
 		{name: "a full account", change: using("", 1000), finds: []string{"account-full"}, says: "uses 100% of its disk"},
 		{name: "a tier counts one replica", change: using("R3", 1000)},
 		{name: "a full tier", change: using("R3", 2700), finds: []string{"account-full"}, says: "its largest stream is"},
@@ -102,11 +102,11 @@ func TestPortsBesideThatOfClients(t *testing.T) {
 	const mqtt = `"mqtt": {"host": "0.0.0.0", "port": 1883, "tls_timeout": 2`
 	for _, c := range []struct{ varz, says, omits string }{
 		{mqtt + `}`, "does not encrypt its port for MQTT", "certificates for MQTT"},
-		{mqtt + `, "tls_cert_not_after": "2099-01-01T00:00:00Z"}`, "logins for MQTT", "does not encrypt"},
+		{mqtt + `, "tls_cert_not_after": "2099-01-01T00:00:00Z"}`, "authentication for MQTT", "does not encrypt"},
 		{mqtt + `}, "version": "2.11.9"`, "TLS for MQTT", "does not encrypt"},
 		{mqtt + `, "host": "127.0.0.1"}`, "", "for MQTT"},
-		{`"websocket": {"host": "0.0.0.0", "port": 443}`, "logins for websockets", "does not encrypt"},
-		{`"leaf": {"host": "0.0.0.0", "port": 7422}`, "logins for leaf nodes", "for MQTT"},
+		{`"websocket": {"host": "0.0.0.0", "port": 443}`, "authentication for websockets", "does not encrypt"},
+		{`"leaf": {"host": "0.0.0.0", "port": 7422}`, "authentication for leaf nodes", "for MQTT"},
 	} {
 		s := recorded(t, healthy)
 		noError(t, json.Unmarshal([]byte("{"+c.varz+"}"), &s.node("n1").varz))

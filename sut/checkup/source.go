@@ -74,7 +74,7 @@ func (s *snapshot) add(n node) {
 func (s *snapshot) addRecorded(endpoints map[string]json.RawMessage) error {
 	replay := func(_ context.Context, q monitorRequest, _ requestCost, read func(*json.Decoder) error) error {
 		if len(endpoints[q.endpoint]) == 0 {
-			return errors.New("not recorded")
+			return errors.New("not in the archive")
 		}
 		return read(json.NewDecoder(bytes.NewReader(endpoints[q.endpoint])))
 	}

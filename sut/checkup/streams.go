@@ -17,21 +17,22 @@ var groupChecks = []check{
 	{
 		id: "no-leader", about: "leaders", needs: accountAccess, passes: true, judge: noLeader,
 		severity: Critical, problem: "Streams or consumers have no leader: clients cannot use them",
-		fix: "an election takes up to ten seconds; after that, start the servers that hold their replicas",
+		fix: "wait ten seconds for an election to finish; if there is still no leader, " +
+			"start the servers that hold the replicas",
 	},
 	{
-		id: "group-split", about: "agreement on leaders and members", needs: serversAccess, passes: true,
+		id: "group-split", about: "Raft group leaders and members", needs: serversAccess, passes: true,
 		judge:    ofGroups(twoLeaders, orphanedReplica, absentReplica, membersDiffer),
-		severity: Critical, problem: "Servers disagree on who holds or leads a stream or consumer",
+		severity: Critical, problem: "Servers disagree about the leader or the members of a stream or consumer",
 	},
 	{
 		id: "group-size", about: "the number of replicas", needs: accountAccess, passes: true, judge: ofGroups(wrongSize),
 		severity: Warning, problem: "Streams or consumers do not have the configured number of replicas",
 	},
 	{
-		id: "config-differs", about: "the configuration of replicas", needs: serversAccess, passes: true,
+		id: "config-differs", about: "replica configurations", needs: serversAccess, passes: true,
 		judge:    ofGroups(configsDiffer),
-		severity: Critical, problem: "Replicas have different configurations: the next leader behaves differently",
+		severity: Critical, problem: "Replicas have different configurations: behaviour can change when the leader changes",
 	},
 }
 
@@ -178,8 +179,8 @@ func (g *raftGroup) members(more ...string) []string {
 	return sortedUnique(append(more, g.Leader))
 }
 
-const fixRestart = "copy the store of SERVER, then restart that server while all others are healthy: " +
-	"it reads again what it should hold"
+const fixRestart = "back up the store of SERVER, then restart that server while all others are healthy, so that it " +
+	"reloads its stream and consumer assignments"
 
 func twoLeaders(m membership) []violation {
 	for _, h := range m.holders {
@@ -189,7 +190,7 @@ func twoLeaders(m membership) []violation {
 			if len(h.group.Peers) > len(m.group.Peers) {
 				odd = m.group.Leader
 			}
-			return withServer(odd, newViolations(fixRestart, "both %s and %s say that they lead it", h.node, m.group.Leader))
+			return withServer(odd, newViolations(fixRestart, "both %s and %s claim to be the leader", h.node, m.group.Leader))
 		}
 	}
 	return nil
@@ -203,7 +204,7 @@ func orphanedReplica(m membership) []violation {
 					h.node, list(m.group.members()))))
 		}
 		if h.group != nil && h.group.Raft != m.group.Raft && h.group.Raft != "" && m.group.Raft != "" {
-			return withServer(h.node, newViolations(fixRestart, "%s is in the Raft group %s, and the leader in %s",
+			return withServer(h.node, newViolations(fixRestart, "%s is in the Raft group %s, but the leader is in %s",
 				h.node, h.group.Raft, m.group.Raft))
 		}
 	}
@@ -214,7 +215,7 @@ func absentReplica(m membership) []violation {
 	for _, p := range m.group.Peers {
 		held := slices.ContainsFunc(m.holders, func(h holder) bool { return h.node == p.Name })
 		if !held && slices.Contains(m.told, p.Name) {
-			return withServer(p.Name, newViolations("unless it is still starting, "+fixRestart,
+			return withServer(p.Name, newViolations("unless the server is still starting, "+fixRestart,
 				"%s is a member, but has no replica", p.Name))
 		}
 	}
@@ -226,7 +227,7 @@ func membersDiffer(m membership) []violation {
 	for _, h := range m.holders {
 		if h.group != nil && h.group.Leader == m.group.Leader && len(h.group.Peers) != len(m.group.Peers) {
 			return demoteToWarningIf(true, withServer(h.node,
-				newViolations(fixRestart, "the members are %s for %s, and %s for the leader",
+				newViolations(fixRestart, "the members are %s according to %s, but %s according to the leader",
 					list(h.group.members(h.node)), h.node, list(m.group.members()))))
 		}
 	}
@@ -235,14 +236,15 @@ func membersDiffer(m membership) []violation {
 
 func wrongSize(m membership) []violation {
 	if d := m.group.Desired; d != nil {
-		return newViolations("see that the new replicas make progress: `nats stream info STREAM`",
-			"it is being scaled or moved since %v", d.Began)
+		return newViolations("check that the new replicas are catching up: `nats stream info STREAM`",
+			"scaling or moving has been in progress since %v", d.Began)
 	}
 	if m.replicas == 0 || len(m.group.Peers)+1 == m.replicas {
 		return nil
 	}
-	return newViolations("unless it is being moved, see that enough servers fit its placement: `nats stream info STREAM`",
-		"configured for %s, and runs on %s", count(m.replicas, "replica", "replicas"), list(m.group.members()))
+	return newViolations("unless it is being moved, check that enough servers match its placement: "+
+		"`nats stream info STREAM`",
+		"configured for %s, but runs on %s", count(m.replicas, "replica", "replicas"), list(m.group.members()))
 }
 
 func configsDiffer(m membership) []violation {

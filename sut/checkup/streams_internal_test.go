@@ -127,12 +127,12 @@ var groupCases = []twoLooks{
 	{"a member without the consumer", onOrders(func(st *stream) { st.Copies[2].Consumers = nil }), nil,
 		"group-split", "billing of ORDERS: n3 is a member, but has no replica"},
 	{"a removed member keeps its replica", onCopy(func(st *stream) { st.Group.Peers = st.Group.Peers[:1] }), nil,
-		"group-split group-size", "configured for 3 replicas, and runs on n1 and n2"},
+		"group-split group-size", "configured for 3 replicas, but runs on n1 and n2"},
 	{"a stream that is being scaled", onCopy(func(st *stream) {
 		st.Group.Peers, st.Group.Desired = st.Group.Peers[:1], &migration{st.Now}
 	}), nil, "", ""},
 	{"a move that does not end", onCopy(func(st *stream) { st.Group.Desired = &migration{st.Now - timestamp(time.Hour)} }),
-		nil, "group-size", "scaled or moved since"},
+		nil, "group-size", "has been in progress since"},
 	{"a replica has missed an edit", onOrders(func(st *stream) { billingOn(st, "n3").Config.Filter = "a.>" }), nil,
 		"config-differs", `filter_subject is "a.>" on n3 and unset on n1`},
 	{"an older release omits a default", onOrders(func(st *stream) {
@@ -143,7 +143,7 @@ var groupCases = []twoLooks{
 
 var replicaCases = []twoLooks{
 	{"idle replicas differ", edits(orders(1, 20, 20), orders(1, 20, 19, "n3")), nil,
-		"replicas-differ", "n2 has 20 (1 to 20), n3 has 19 (1 to 20)"},
+		"replicas-differ", "n2 has 20 messages (1 to 20), n3 has 19 messages (1 to 20)"},
 	{"other bytes at the same sequences", onOrders(func(st *stream) { st.Copies[0].State.Bytes++ }), nil,
 		"replicas-differ", "4761 bytes"},
 	{"the only complete replica is not replaced", edits(asLog, orders(1, 30, 25), orders(1, 30, 30, "n3")), nil,
@@ -164,11 +164,11 @@ var replicaCases = []twoLooks{
 	{"a busy work queue", edits(busyQueue, orders(90, 100, 5), orders(80, 100, 9, "n3")),
 		edits(orders(890, 900, 5), orders(880, 900, 9, "n3")), "", ""},
 	{"a busy work queue keeps a message on one node", edits(busyQueue, orders(90, 100, 5), orders(7, 100, 6, "n3")),
-		edits(orders(890, 900, 5), orders(7, 903, 9, "n3")), "replicas-differ", "n3 has 9 (7 to 903)"},
+		edits(orders(890, 900, 5), orders(7, 903, 9, "n3")), "replicas-differ", "n3 has 9 messages (7 to 903)"},
 	{"a replica that does not follow", edits(asLog, orders(1, 5, 5, "n3")), orders(1, 40, 40, "n1", "n2"),
 		"replica-behind", "ORDERS: n3 is 35 messages behind"},
 	{"a replica that catches up", edits(orders(1, 5, 5, "n3"), onOrders(func(st *stream) { st.Group.Peers[1].Lag = 15 })),
-		nil, "replica-behind", "on n3"},
+		nil, "replica-behind", "whether n3 is down"},
 	{"a consumer's replica stands still", edits(delivered(10, 0), followerAt(4)), edits(delivered(15, 0), followerAt(4)),
 		"consumer-replicas-differ", "n3 has 4 deliveries"},
 	{"a consumer's replica follows",
@@ -185,7 +185,7 @@ func followerAt(n uint64) edit {
 var smallWindow = onBilling(func(c *consumerInfo) { c.Config.MaxAckPending, c.Config.AckWait = 5, 10*time.Second })
 
 var consumerCases = []twoLooks{
-	{"a consumer beyond its stream", delivered(50, 0), nil, "consumer-ahead", "at sequence 50, and the stream ends at 20"},
+	{"a consumer beyond its stream", delivered(50, 0), nil, "consumer-ahead", "at sequence 50, but the stream ends at 20"},
 	{"a consumer that was read after its stream",
 		edits(asLog, delivered(22, 0)), edits(orders(1, 40, 40), delivered(42, 0)),
 		"", ""},
@@ -196,19 +196,19 @@ var consumerCases = []twoLooks{
 	{"pulls are served", edits(delivered(5, 0), pulling), delivered(6, 0), "", ""},
 	{"pulls wait for a paused consumer", edits(pulling, onBilling(func(c *consumerInfo) { c.Paused = true })), nil,
 		"consumer-idle", "resume ORDERS billing"},
-	{"no redelivery", edits(delivered(20, 2), smallWindow, pulling), nil, "consumer-stalled", "not delivered again"},
+	{"no redelivery", edits(delivered(20, 2), smallWindow, pulling), nil, "consumer-stalled", "not been redelivered"},
 	{"a full window", edits(delivered(8, 5), smallWindow, pulling), nil, "ack-window-full", "5 of 5 unacknowledged"},
 	{"a full window that moves", edits(delivered(8, 5), smallWindow, pulling), delivered(9, 5), "", ""},
 	{"a limit overtakes a consumer", edits(asRing, delivered(5, 0), orders(101, 1100, 1000)), orders(111, 1110, 1000),
-		"consumer-skipped", "removed 95 messages"},
+		"consumer-skipped", "removed 95 undelivered messages"},
 	{"a consumer has jumped",
 		edits(delivered(5, 0), onBilling(func(c *consumerInfo) { c.Delivered.Stream, c.Pending = 20, 0 })),
-		nil, "consumer-skipped", "passed 20 messages with 5 deliveries"},
+		nil, "consumer-skipped", "past 20 messages, but made only 5 deliveries"},
 	{"a consumer overlooks messages", edits(delivered(5, 0), onBilling(func(c *consumerInfo) { c.Pending = 0 })), nil,
-		"consumer-miscounts", "0 undelivered messages of at least 15"},
+		"consumer-miscounts", "0 pending messages, but the stream has at least 15"},
 	{"a filter without a subject", edits(configured(func(c *streamConfig) { c.Subjects = []string{"orders.*"} }),
 		onBilling(func(c *consumerInfo) { c.Config.Filters = []string{"*.new", "order.paid"} })), nil,
-		"filter-unmatched", "it selects order.paid, and"},
+		"filter-unmatched", "it filters on order.paid, but"},
 }
 
 var asInterest = configured(func(c *streamConfig) { c.Retention = "interest" })
@@ -227,7 +227,7 @@ var retentionCases = []twoLooks{
 	{"a message arrives in an empty queue",
 		edits(asQueue, delivered(20, 0), orders(21, 20, 0)), orders(21, 21, 1), "", ""},
 	{"work has vanished",
-		edits(asQueue, delivered(20, 0), orders(31, 30, 0)), nil, "messages-dropped", "30 messages are gone"},
+		edits(asQueue, delivered(20, 0), orders(31, 30, 0)), nil, "messages-dropped", "30 messages were removed"},
 	{"unacknowledged messages stay", edits(asQueue, delivered(15, 15)), nil, "", ""},
 	{"messages without interest", edits(asInterest, delivered(20, 0), orders(31, 30, 0),
 		onBilling(func(c *consumerInfo) { c.Created -= timestamp(time.Second) })), nil, "messages-dropped", "sequence 30"},
@@ -235,7 +235,7 @@ var retentionCases = []twoLooks{
 		onBilling(func(c *consumerInfo) { c.Created -= timestamp(time.Second) })), nil, "", ""},
 	{"two streams take a subject", edits(configured(func(c *streamConfig) { c.Subjects = []string{"a.*"} }),
 		onCopy(func(st *stream) { st.Config.Subjects, st.Copies = []string{"*.b"}, nil })), nil,
-		"subjects-overlap", "ORDERS: a.* also goes to COPY"},
+		"subjects-overlap", "ORDERS: a.* overlaps a subject of COPY"},
 }
 
 var recreated = onOrders(func(st *stream) {
@@ -246,19 +246,19 @@ var recreated = onOrders(func(st *stream) {
 var originCases = []twoLooks{
 	{"a mirror that lost its origin", onCopy(func(st *stream) { st.Mirror.SinceContact = time.Hour }), nil,
 		"source-behind", "COPY: from ORDERS: last contact 1h0m ago"},
-	{"a mirror ahead", holding("COPY", 1, 30, 30), nil, "source-incomplete", "at sequence 30, and the origin ends at 20"},
+	{"a mirror ahead", holding("COPY", 1, 30, 30), nil, "source-incomplete", "at sequence 30, but the origin ends at 20"},
 	{"a mirror stands still without lag", holding("COPY", 1, 10, 10), nil, "source-incomplete", "lag of 0"},
 	{"a mirror follows", holding("COPY", 1, 10, 10), holding("COPY", 1, 15, 15), "", ""},
 	{"a mirror with a filter", edits(holding("COPY", 1, 10, 10), onCopy(func(st *stream) { st.Mirror.Filter = "a" })), nil,
 		"", ""},
-	{"a mirror with holes", holding("COPY", 1, 20, 17), nil, "source-incomplete", "lacks at least 3"},
+	{"a mirror with holes", holding("COPY", 1, 20, 17), nil, "source-incomplete", "is missing at least 3"},
 	{"flow control does not reach another account", edits(asSource, holding("COPY", 1, 12, 12), onCopy(func(st *stream) {
 		st.AccountID, st.Sources[0].Lag, st.Sources[0].External = "OFFICE", 8, &external{API: "plant.API"}
 	})), nil, "source-incomplete", "$JS.FC.>"},
 	{"a complete source", asSource, nil, "", ""},
 	{"a source with too few messages",
 		edits(asSource, holding("COPY", 1, 12, 12)), nil, "source-incomplete", "at least 8"},
-	{"a source of an origin that began again", edits(asSource, recreated), nil, "source-incomplete", "created again"},
+	{"a source of an origin that began again", edits(asSource, recreated), nil, "source-incomplete", "recreated"},
 	{"a source of a restored origin",
 		edits(asSource, onOrders(func(st *stream) { st.Created += timestamp(time.Second) })), nil,
 		"", ""},

@@ -13,11 +13,11 @@ import (
 var subjectChecks = []check{
 	{
 		id: "subjects-overlap", about: "overlapping subjects", needs: accountAccess, passes: true, judge: subjectsOverlap,
-		severity: Warning, problem: "Subjects overlap that must not: a message is stored or processed twice",
+		severity: Warning, problem: "Subjects or filters overlap: a message is stored or processed twice",
 	},
 	{
 		id: "filter-unmatched", about: "filters", needs: accountAccess, judge: forEachConsumer(filterUnmatched),
-		severity: Warning, problem: "Consumers filter for subjects that their stream does not take",
+		severity: Warning, problem: "Consumers have filters that match none of their stream's subjects",
 	},
 }
 
@@ -134,7 +134,7 @@ func (c *streamConfig) unmatchedFilters(filters []string) []string {
 func filterUnmatched(c consumerView) []violation {
 	if filters := c.stream.Config.unmatchedFilters(c.Config.filters()); len(filters) > 0 {
 		return newViolations("correct the filter (`nats consumer edit STREAM CONSUMER`) or the stream's subjects",
-			"it selects %s, and the stream takes %s", list(filters), list(c.stream.Config.Subjects))
+			"it filters on %s, but the stream listens on %s", list(filters), list(c.stream.Config.Subjects))
 	}
 	return nil
 }
@@ -150,8 +150,8 @@ func subjectsOverlap(s *snapshot) []Finding {
 			accounts[k] = &subjectTree{}
 		}
 		if subject, other := accounts[k].addExclusive(v.Config.Name, v.Config.Subjects); other != "" {
-			return newViolations("leave the subject to one stream: `nats stream edit STREAM`",
-				"%s also goes to %s", subject, other)
+			return newViolations("remove the subject from all streams but one: `nats stream edit STREAM`",
+				"%s overlaps a subject of %s", subject, other)
 		}
 		return nil
 	}, workQueueFiltersOverlap)(s)
@@ -172,7 +172,7 @@ func workQueueFiltersOverlap(v streamView) []violation {
 		}
 		if subject, other := t.addExclusive(c.Name, filters); other != "" {
 			return newViolations("give the consumers of a work queue distinct filters: `nats consumer report STREAM`",
-				"its consumers %s and %s both select %s", other, c.Name, subject)
+				"its consumers %s and %s both match %s", other, c.Name, subject)
 		}
 	}
 	return nil

@@ -25,7 +25,7 @@ const maxSubscriptions = 50_000
 var subscriptionChecks = []check{{
 	id: "stream-not-subscribed", about: "the subscriptions of streams", needs: serversAccess, passes: true,
 	probe: probeSubscriptions, judge: forEachStream(notSubscribed), severity: Critical,
-	problem: "Streams do not listen on their subjects: what is published there is not stored",
+	problem: "Streams are not subscribed to their subjects: messages published there are not stored",
 }}
 
 // subscribingServer returns the server that must subscribe to the stream's subjects, or "" if no
@@ -69,7 +69,7 @@ func probeSubscriptions(ctx context.Context, s *snapshot) {
 			return
 		}
 		if len(subjects) >= maxSubscriptions {
-			s.recordSkipped(what, fmt.Sprintf("fewer than %d subscriptions of an account on one server", maxSubscriptions))
+			s.recordSkipped(what, fmt.Sprintf("fewer than %d subscriptions per account on each server", maxSubscriptions))
 			return
 		}
 		for _, st := range streamsLed[*at] {
@@ -115,7 +115,7 @@ func notSubscribed(v streamView) []violation {
 	// SERVER and STREAM are placeholders in the advice.
 	fix := "restart SERVER"
 	if v.Config.Replicas > 1 {
-		fix = "`nats stream cluster step-down STREAM`, then restart SERVER"
+		fix = "elect another leader with `nats stream cluster step-down STREAM`, then restart SERVER"
 	}
 	return withServer(leader, newViolations(fix, "%s has no subscription for %s",
 		leader, strings.Join(several(v.unsubscribed), ", ")))

@@ -108,7 +108,8 @@ func (sys *systemClient) sendTo(server DeployedNode) sendFunc {
 				m.Header = nats.Header{"Accept-Encoding": {"gzip"}}
 			}
 			if responseSize > sys.maxPending {
-				return fmt.Errorf("not asked, since about %s would exceed max_pending; use --monitor", size(uint64(responseSize)))
+				return fmt.Errorf("request not sent, because a response of about %s would exceed max_pending; use --monitor",
+					size(uint64(responseSize)))
 			}
 			if err := sys.pendingBytes.Acquire(ctx, responseSize); err != nil {
 				return err
@@ -166,7 +167,7 @@ func decodeEnvelope(m *nats.Msg, read func(*json.Decoder) error) (from DeployedN
 		Error  *apiError    `json:"error"`
 	}
 	d := json.NewDecoder(r)
-	errEmpty := errors.New("the answer is empty")
+	errEmpty := errors.New("the response is empty")
 	err = readObject(d, &envelope, "data", func() error {
 		errEmpty = nil
 		return read(d)

@@ -39,7 +39,7 @@ func (p *printer) write(w io.Writer, r *Report) error {
 		p.finding(f)
 	}
 	if len(r.Missing) > 0 {
-		p.line("\n" + p.paint(colours[Warning], "INCOMPLETE") + ": these could not be examined")
+		p.line("\n" + p.paint(colours[Warning], "INCOMPLETE") + ": the following could not be checked")
 		p.items(r.Missing)
 	}
 	if len(r.Findings)+len(r.Missing) > 0 {
@@ -84,10 +84,10 @@ func (p *printer) paint(code, s string) string {
 	return s
 }
 
-// String says in one sentence how much was examined.
+// String says in one sentence how much was checked.
 func (c Coverage) String() string {
 	parts := []string{c.Servers.of("server"), c.Accounts.of("account"), c.Streams.of("stream"), c.Consumers.of("consumer")}
-	return "Examined " + list(parts) + "."
+	return "Checked " + list(parts) + "."
 }
 
 func (c Count) of(thing string) string {

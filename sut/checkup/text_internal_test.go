@@ -22,7 +22,7 @@ func fullReport() *Report {
 }
 
 func TestText(t *testing.T) {
-	const want = `Examined 1 server, 2 accounts, 9 of 10 streams and 0 consumers.
+	const want = `Checked 1 server, 2 accounts, 9 of 10 streams and 0 consumers.
 Cluster shop: n1 with nats-server 2.15.3
 
 CRITICAL: Stuck [no-leader]
@@ -37,7 +37,7 @@ CRITICAL: Stuck [no-leader]
   fix: run mend A
   proof: chaos run a.yaml
 
-INCOMPLETE: these could not be examined
+INCOMPLETE: the following could not be checked
   - Z: no answer
 
 Found: 1 critical. The check is incomplete.

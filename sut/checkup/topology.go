@@ -20,30 +20,31 @@ var topologyChecks = []check{
 	{
 		id: "jetstream-unavailable", about: "the JetStream API", passes: true,
 		judge:    func(s *snapshot) []Finding { return findingFrom(s.Unavailable) },
-		severity: Critical, problem: "JetStream refuses requests: it has no meta leader",
-		fix: "start the servers that are missing",
+		severity: Critical, problem: "JetStream refuses requests, because it has no meta leader",
+		fix: "start the servers that are down",
 	},
 	{
 		id: "meta-split", about: "split meta groups", needs: serversAccess, passes: true, judge: inBothSnapshots(metaSplit),
-		severity: Critical, problem: "JetStream has several meta leaders: their streams and consumers drift apart",
-		fix: "back up the streams of each side before you join them: the side that loses drops what the other lacks",
+		severity: Critical, problem: "JetStream has several meta leaders: their streams and consumers diverge",
+		fix: "back up the streams on each side before you reconnect the sides, because the losing side drops whatever " +
+			"the other side does not have",
 	},
 	{
-		id: "meta-behind", about: "followers of the meta leader", needs: serversAccess, passes: true,
+		id: "meta-behind", about: "meta group followers", needs: serversAccess, passes: true,
 		judge: inBothSnapshots(metaBehind), severity: Warning,
-		problem: "Servers do not follow the meta leader: they miss new streams and consumers",
-		fix:     "read the log of these servers, and restart them one by one",
+		problem: "Servers are not keeping up with the meta leader: they miss new streams and consumers",
+		fix:     "look for the cause in the logs of these servers, and restart them one at a time",
 	},
 	{
 		id: "missing-gateways", about: "gateways", needs: serversAccess, passes: true,
 		judge:    inBothSnapshots(missingGateways),
 		severity: Critical, problem: "Gateways are missing: messages do not reach the other cluster",
-		fix: "check that the other cluster runs, and that its gateway port can be reached",
+		fix: "check that the other cluster is running and that its gateway port is reachable",
 	},
 	{
-		id: "leaf-down", about: "remotes of leaf nodes", needs: serversAccess, passes: true, judge: inBothSnapshots(leafDown),
+		id: "leaf-down", about: "leaf node remotes", needs: serversAccess, passes: true, judge: inBothSnapshots(leafDown),
 		severity: Warning, problem: "Leaf nodes are not connected: their accounts are cut off from the hub",
-		fix: "read the log of these servers; check the URLs and credentials of their remotes",
+		fix: "look for the cause in the logs of these servers, and check the URLs and credentials of their remotes",
 	},
 }
 
@@ -83,9 +84,9 @@ func metaBehind(s *snapshot) (lines []string) {
 			switch at := slices.IndexFunc(members, func(n node) bool { return n.Name == p.Name }); {
 			case at < 0: // it did not respond, which the server-down check reports
 			case members[at].JS.Meta.Leader == "":
-				lines = append(lines, p.Name+" knows no meta leader, although "+leader.Name+" leads")
+				lines = append(lines, p.Name+" sees no meta leader, although "+leader.Name+" leads")
 			case p.Active > maxPeerSilence: // Active is the time since the leader last heard from the peer
-				lines = append(lines, "the meta leader "+leader.Name+" does not hear of "+p.Name)
+				lines = append(lines, "the meta leader "+leader.Name+" has lost contact with "+p.Name)
 			case !p.Current && p.Lag > maxHealthyLag:
 				lines = append(lines, fmt.Sprintf("%s is more than %d entries behind %s", p.Name, maxHealthyLag, leader.Name))
 			}
@@ -126,8 +127,9 @@ func leafDown(s *snapshot) (lines []string) {
 		}
 		for _, account := range slices.Sorted(maps.Keys(want)) {
 			if have[account] < want[account] && n.Failed["leafz"] == nil {
-				lines = append(lines, fmt.Sprintf("%s has %d of %d remotes of the account %s (%s)", shortName(n.Name),
-					have[account], want[account], account, redact(strings.Join(sortedUnique(urls[account]), ","))))
+				lines = append(lines, fmt.Sprintf("%s is connected to %d of %s in the account %s (%s)", shortName(n.Name),
+					have[account], count(want[account], "remote", "remotes"), account,
+					redact(strings.Join(sortedUnique(urls[account]), ","))))
 			}
 		}
 	}

@@ -174,7 +174,7 @@ func TestStreamOnStoppedServer(t *testing.T) {
 	c = slices.Delete(c, stopped, stopped+1)
 	eventually(t, "the end of its routes", func() bool { return c[0].NumRemotes() == 1 && c[1].NumRemotes() == 1 })
 	sys, app := c.connect(t, "sys"), c.connect(t, "app")
-	if r := lookOnce(t, sys); r.Coverage.Servers != (Count{2, 3}) || !mentions(r.Missing, "only the absent servers") {
+	if r := lookOnce(t, sys); r.Coverage.Servers != (Count{2, 3}) || !mentions(r.Missing, "only on the missing servers") {
 		t.Errorf("the system account: %+v", r)
 	}
 	for _, sources := range [][]Source{{app}, {sys, app}} {

@@ -25,8 +25,8 @@ const (
 
 var (
 	errTimeout = errors.New("no answer")
-	errDenied  = errors.New("the user may not publish")
-	errNoInbox = errors.New("the user may not subscribe to answers; does it need --inbox-prefix?")
+	errDenied  = errors.New("the user is not allowed to publish")
+	errNoInbox = errors.New("the user is not allowed to subscribe to replies; does it need --inbox-prefix?")
 )
 
 // watchdog observes one connection and cancels the requests that will not get a response.

@@ -42,7 +42,7 @@ func list(words []string) string {
 	return strings.Join(words, "")
 }
 
-func count(n int, one, many string) string {
+func count[N int | uint64](n N, one, many string) string {
 	if n == 1 {
 		return "1 " + one
 	}

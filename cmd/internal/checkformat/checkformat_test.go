@@ -33,7 +33,7 @@ func TestNagios(t *testing.T) {
 		failOn checkup.Severity
 		begins string
 	}{
-		{report("shop", nil), checkup.Warning, "OK shop OK:Examined 0 servers, 0 accounts, 2 streams and 0 consumers. | "},
+		{report("shop", nil), checkup.Warning, "OK shop OK:Checked 0 servers, 0 accounts, 2 streams and 0 consumers. | "},
 		{report("shop", gap), checkup.Warning, "UNKNOWN shop Unknown:The check is incomplete (ORDERS: no answer) | " +
 			"criticals=0 warnings=0 notes=0 missing=1 skipped=0 servers=0 servers_expected=0 accounts=0 " +
 			"accounts_expected=0 streams=2 streams_expected=3 consumers=0 consumers_expected=0\n"},
