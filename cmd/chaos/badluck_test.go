@@ -336,7 +336,8 @@ func TestEverythingKilled(t *testing.T) {
 	c := leftovers(t, e)
 	sweep := execute(t, ".", binary(t), append(os.Environ(), "TMPDIR="+c.tmp), "sweep")
 	if sweep.code != exitOK ||
-		!regexp.MustCompile(`removed \d+ containers, \d+ networks, \d+ volumes, 0 images, 1 folders`).MatchString(sweep.out) {
+		!regexp.MustCompile(`removed \d+ containers?, \d+ networks?, \d+ volumes?, 0 images, 1 folder\b`).
+			MatchString(sweep.out) {
 		t.Errorf("sweep: exit %d, %q, %q", sweep.code, sweep.out, sweep.err)
 	}
 	c.nothingLeft()

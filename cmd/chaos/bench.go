@@ -38,23 +38,36 @@ type benchFlags struct {
 func benchCmd() *cobra.Command {
 	f := &benchFlags{run: *newOptions()}
 	cmd := &cobra.Command{
-		Use: "bench", Short: "Compare the throughput of membershipd with that of plain nats-server",
+		Use: "bench", Short: "Benchmark membershipd against plain nats-server",
 		Args: cobra.NoArgs,
-		Long: `bench measures membershipd and plain nats-server of the same version in turn, each on new clusters
-with TLS 1.3 and sync always. Each ratio has its 95 % interval. Rates depend on the machine and its
-load, so compare the ratios.
+		Long: `bench compares membershipd with plain nats-server of the same version. By default it measures the
+throughput of each load (see --list) on both servers in turn, on new clusters with TLS 1.3 and
+sync_interval always. It prints the ratio of the two rates with its 95% confidence interval. Compare
+the ratios, because the rates depend on the machine and on what else it is running.
 
-With --at-size it measures a start, the scrub, a backup and its verify, an access file, the audit
-trail, idle nodes, a work queue (jobs), unacknowledged deliveries (pending) and many used streams.
-Scale 1 is a store of 2 GB, 10,000 users or jobs, and 30 empty or 100 used streams. Scale 10 needs 34 GB
-in TMPDIR. Each row names its baseline, because nats-server lacks some of these. Starts, backups, jobs
-and pending are the median of --rounds. A missed aim does not change the exit code. Linux only.
+--at-size measures large installations (Linux only). Select its rows with --rows:
+  start    starting a node with a large store
+  scrub    the background verification of the store
+  compare  the background comparison of replicas
+  backup   making a backup
+  verify   verifying a backup
+  access   validating an access file with many users
+  audit    the delay until a change appears in the audit trail
+  idle     nodes with many empty streams
+  jobs     a work queue with many jobs
+  pending  many unacknowledged deliveries
+  streams  many streams that are in use
+At --scale 1 the store has 2 GB, and there are 10,000 users or jobs, and 30 empty or 100 used streams.
+Scale 10 needs 34 GB in TMPDIR. nats-server lacks some of these features, so each row says what it is
+compared with. The rows start, backup, jobs and pending show the median of --rounds measurements. The
+column AIM has the highest acceptable ratio; exceeding it does not change the exit code.
 
-With --simulation it compares how long scenarios take on real clusters and on simulated machines. The
-simulation does fewer operations. It then prints how many runs 'chaos explore' does in a processor
-minute. --explore measures only that, also as JSON.
+--simulation compares how long scenarios take on real clusters and in the simulation, where they
+perform fewer operations. It then prints how many runs 'chaos explore' completes per minute of CPU
+time. --explore measures only that rate, and can print it as JSON.
 
-With --recording it compares the proxy that records applications with a direct connection.
+--recording measures the overhead of the proxy that records an application's traffic, compared with
+a direct connection.
 
 ` + syncHelp + bench.Syncs{}.Help() + "\n\n" + failoverHelp,
 		Example: "  chaos bench\n  chaos bench --only request-reply,js-publish-sync --rounds 16\n" +
@@ -86,16 +99,17 @@ With --recording it compares the proxy that records applications with a direct c
 		},
 	}
 	fl := cmd.Flags()
-	fl.StringSliceVar(&f.opts.Only, "only", nil, "loads, comma separated (default all; see --list)")
-	fl.BoolVar(&f.list, "list", false, "print the loads")
-	fl.IntVar(&f.opts.Rounds, "rounds", 8, "pairs of measurements; six are needed for an interval of 95 %")
-	fl.Var(spelling.Flag(&f.opts.Window, time.Second), "window", "length of one measurement")
-	fl.BoolVar(&f.simulation, "simulation", false, "compare the time of scenarios with the simulation, and no loads")
-	fl.BoolVar(&f.explore, "explore", false, "measure only the runs of 'chaos explore' in a processor minute")
-	fl.BoolVar(&f.recording, "recording", false, "measure what it costs to record an application's traffic")
-	fl.IntVar(&f.runs, "runs", 200, "explored runs of each server, for --simulation and --explore")
-	fl.StringVar(&f.run.Backend, "backend", "auto", "docker, process or auto")
-	fl.IntVar(&f.repeats, "repeats", 30, "injections of each fault")
+	fl.StringSliceVar(&f.opts.Only, "only", nil, "loads to measure, comma separated (default all; see --list)")
+	fl.BoolVar(&f.list, "list", false, "list the loads and exit")
+	fl.IntVar(&f.opts.Rounds, "rounds", 8,
+		"number of measurements of each server; a 95% confidence interval needs at least six")
+	fl.Var(spelling.Flag(&f.opts.Window, time.Second), "window", "duration of one measurement")
+	fl.BoolVar(&f.simulation, "simulation", false, "compare the duration of scenarios on real and simulated clusters")
+	fl.BoolVar(&f.explore, "explore", false, "measure only how many runs 'chaos explore' completes per CPU minute")
+	fl.BoolVar(&f.recording, "recording", false, "measure the overhead of recording an application's traffic")
+	fl.IntVar(&f.runs, "runs", 200, "number of 'chaos explore' runs on each server, for --simulation and --explore")
+	fl.StringVar(&f.run.Backend, "backend", "auto", "where the clusters run: docker, process or auto")
+	fl.IntVar(&f.repeats, "repeats", 30, "how often to inject each fault")
 	fl.BoolVar(&f.run.JSON, "json", false, "print JSON")
 	for _, other := range []string{"only", "simulation", "explore"} {
 		cmd.MarkFlagsMutuallyExclusive("recording", other)
@@ -203,7 +217,7 @@ func benchExploration(ctx context.Context, f *benchFlags, out io.Writer) error {
 	}
 	t := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	// Flush returns the first error
-	_, _ = fmt.Fprint(t, "\nEXPLORED\tMIX\tRUNS\tPROCESSOR TIME\tRUNS A PROCESSOR MINUTE\n")
+	_, _ = fmt.Fprint(t, "\nEXPLORED\tMIX\tRUNS\tCPU TIME\tRUNS PER CPU MINUTE\n")
 	for _, r := range rows {
 		_, _ = fmt.Fprintf(t, "%s\t%s\t%d\t%.1f s\t%.0f\n", r.Server, r.Mix, r.Runs, r.Seconds, r.PerMinute)
 	}

@@ -20,16 +20,16 @@ import (
 // failoverRounds is the default of --rounds with --failover.
 const failoverRounds = 9
 
-const failoverHelp = `With --failover it measures the time from a failure to the next acknowledged write on three
-processes, and compares membershipd with nats-server and the etcd in PATH. membershipd runs twice:
-with its defaults, and with the shortest failover. A Go client connected to a surviving node starts
-a write every 5 ms; after half a second the interval is 1% of the elapsed time. It runs nine rounds
-unless --rounds is given. Rows:
-  killed  from the kill of the leader
-  frozen  from SIGSTOP of the leader
-  quorum  from the start of a second node, after ten seconds with one
-  groups  from the kill of a node until all of --groups streams have a leader, and the Raft terms
-          that this took; at most three rounds, without etcd and the shortest failover`
+const failoverHelp = `--failover measures the time from a failure to the next acknowledged write, in a cluster of three
+processes. It compares membershipd with nats-server and with the etcd in PATH. membershipd is measured
+twice: with its defaults, and with its shortest failover setting. A Go client on a surviving node
+starts a write every 5 ms; after half a second, the interval is 1% of the elapsed time. The default
+is nine rounds. The rows measure the time:
+  killed  after the leader is killed
+  frozen  after the leader is paused with SIGSTOP
+  quorum  after a second node starts, when only one node has run for ten seconds
+  groups  after a node is killed, until all --groups streams have a leader; also counts the Raft terms
+          (at most three rounds; not measured for etcd or the shortest failover setting)`
 
 func (f *benchFlags) addFailoverFlags(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.failover, "failover", false, "measure the time from the loss of a leader to the next write")

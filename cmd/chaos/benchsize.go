@@ -23,11 +23,12 @@ import (
 // addSizeFlags defines --at-size and its settings. It also defines --rows, which --sync and --failover share.
 func (f *benchFlags) addSizeFlags(cmd *cobra.Command) {
 	fl := cmd.Flags()
-	fl.BoolVar(&f.atSize, "at-size", false, "measure operations with much data, many users and many streams")
+	fl.BoolVar(&f.atSize, "at-size", false, "measure large installations: much data, many users and many streams")
 	fl.StringSliceVar(&f.sizes.Rows, "rows", nil,
 		"rows to measure with --sync, --failover or --at-size; --at-size has "+
 			strings.Join(bench.SizeRows(), ", ")+" (default all)")
-	fl.Float64SliceVar(&f.sizes.Scales, "scale", []float64{1, 10}, "`factors` of the usual size, from 0.001 to 100")
+	fl.Float64SliceVar(&f.sizes.Scales, "scale", []float64{1, 10},
+		"`factors` by which --at-size multiplies its sizes, from 0.001 to 100")
 	fl.Lookup("scale").DefValue = "1,10" // --help would otherwise show [1.000000,10.000000]
 	fl.IntVar(&f.sizes.Replicas, "replicas", 1, "replicas of the large stream in --at-size: 1 or 3")
 	fl.Var(spelling.Flag(&f.sizes.IdleFor, 20*time.Second), "idle-for", "how long --at-size measures idle nodes")

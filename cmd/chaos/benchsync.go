@@ -11,17 +11,17 @@ import (
 // syncRounds is the default of --rounds with --sync.
 const syncRounds = 3
 
-const syncHelp = `With --sync it compares membershipd with nats-server at sync always and at its default of 2m, and with
-the limit of the disk in TMPDIR. It does so once for each --sync-delay; a delay needs strace. It makes
-three rounds unless --rounds is given, and prints Markdown. Linux only. Unless they say otherwise,
-the rows have 64 clients and three replicas:
+const syncHelp = `--sync measures the cost of syncing every write (Linux only). It compares membershipd with nats-server
+at sync_interval always and at the default of 2m, and with the limit of the disk that holds TMPDIR.
+It prints a Markdown table for each --sync-delay; a delay other than 0 needs strace. The default is
+three rounds. The rows use 64 clients and three replicas, unless they say otherwise:
 `
 
 func (f *benchFlags) addSyncFlags(cmd *cobra.Command) {
 	fl := cmd.Flags()
-	fl.BoolVar(&f.sync, "sync", false, "measure what it costs to sync every write, on a fast and a slow disk")
+	fl.BoolVar(&f.sync, "sync", false, "measure the cost of syncing every write, on a fast and a slow disk")
 	fl.DurationSliceVar(&f.syncs.Delays, "sync-delay", []time.Duration{0, 2 * time.Millisecond},
-		"`times` that --sync adds to each fsync, a table for each")
+		"extra `times` that --sync adds to each fsync to imitate a slow disk; one table for each")
 	fl.Lookup("sync-delay").DefValue = "0,2ms"
 	for _, other := range []string{"only", "list", "backend", "simulation", "explore", "runs", "recording",
 		"at-size", "scale", "replicas", "idle-for", "failover"} {

@@ -33,11 +33,12 @@ func checkCmd() *cobra.Command {
 			"risks", Args: cobra.MaximumNArgs(1),
 		Long: `check inspects a running nats-server cluster and lists its problems and risks, the most severe
 first. Each finding comes with evidence and with the command or setting that fixes it. Some also
-come with a command that reproduces the problem on a copy. check is read-only.
+come with a command that reproduces the problem on a new test cluster. check is read-only.
 
-With a user of the system account, or with --monitor for each server, it sees every server and
-stream. Any other user sees the streams of one account, and samples of their messages. For both, add
---account-creds or --account-context. check reports what it could not inspect.
+With a system account user, or with --monitor for each server, check sees every server and stream,
+but no messages. With any other user, it sees the streams of that user's account and samples their
+messages. To get both, add --account-creds or --account-context to the system account login or to
+--monitor. The report lists what could not be checked.
 
 URL is the address of any server. It defaults to $NATS_URL, then to the selected context of the nats
 CLI, then to nats://127.0.0.1:4222. Flags and variables are the same as in the nats CLI. The
@@ -46,9 +47,9 @@ password comes from $NATS_PASSWORD.
 Checks, for --ignore:
 ` + checkNames() + `
 
-Exit codes: 0 nothing found, 1 findings as bad as --fail-on or worse, 2 bad input or no server
-could be asked, 3 a part of the cluster could not be examined. --format nagios exits with 0 ok,
-1 warning, 2 critical or 3 unknown. --format prometheus exits with 0 if the metrics are written.`,
+Exit codes: 0 no finding reaches --fail-on, 1 a finding does, 2 bad input or no server answered,
+3 part of the cluster could not be checked. --format nagios exits with 0 ok, 1 warning, 2 critical
+or 3 unknown. --format prometheus exits with 0 if the metrics were written.`,
 		Example: `  chaos check nats://192.0.2.1:4222 --creds sys.creds
   chaos check --context sys --account-context shop
   chaos check --monitor http://192.0.2.1:8222,http://192.0.2.2:8222
@@ -59,12 +60,13 @@ could be asked, 3 a part of the cluster could not be examined. --format nagios e
 	}
 	fl := cmd.Flags()
 	fl.StringSliceVar(&f.monitors, "monitor", nil, "`URL`s of monitoring ports, one for each server")
-	fl.StringVar(&f.archive, "archive", "", "read this `file` of 'nats audit gather', and connect to nothing")
+	fl.StringVar(&f.archive, "archive", "", "check this `file` made by 'nats audit gather' instead of a running cluster")
 	f.addTo(fl)
 	fl.StringArrayVar(&f.accountCreds, "account-creds", nil,
-		"`file` with the credentials of an account's user, to sample its messages; can be repeated")
-	fl.StringArrayVar(&f.accountContexts, "account-context", nil, "like --account-creds, with the context of this `name`")
-	fl.StringSliceVar(&f.ignore, "ignore", nil, "checks to leave out")
+		"credentials `file` of a user in an account whose messages to sample; can be repeated")
+	fl.StringArrayVar(&f.accountContexts, "account-context", nil,
+		"like --account-creds, but use the nats CLI context with this `name`")
+	fl.StringSliceVar(&f.ignore, "ignore", nil, "checks to skip, comma separated")
 	f.output.addTo(fl)
 	return cmd
 }
@@ -75,7 +77,7 @@ func (f *checkFlags) run(cmd *cobra.Command, url string) error {
 	}
 	f.loginGiven = slices.ContainsFunc([]string{"context", "creds", "nkey", "user"}, cmd.Flags().Changed)
 	if f.archive != "" && (url != "" || f.loginGiven || len(f.monitors)+len(f.accountCreds)+len(f.accountContexts) > 0) {
-		return errors.New("an archive is read alone: leave out the URL, --monitor and logins")
+		return errors.New("--archive cannot be combined with a URL, --monitor or login flags")
 	}
 	if err := f.output.parse(cmd.Flags()); err != nil {
 		return err

@@ -44,8 +44,8 @@ func (o *checkOutput) addTo(fl *pflag.FlagSet) {
 	fl.BoolVar(&o.json, "json", false, "print JSON, as --format json does")
 	fl.BoolVar(&o.all, "all", false, "do not shorten long lists in the text output")
 	fl.StringVar(&o.file, "outfile", "", "write to this `file`, which is replaced atomically")
-	fl.StringVar(&o.namespace, "namespace", "chaos", "`prefix` of the metrics for Prometheus")
-	fl.StringVar(&o.name, "name", "", "call the cluster by this `name`, also when it does not answer")
+	fl.StringVar(&o.namespace, "namespace", "chaos", "`prefix` of the Prometheus metric names")
+	fl.StringVar(&o.name, "name", "", "`name` of the cluster in the report; also used if the cluster does not answer")
 }
 
 // parse validates the flags, and turns --json into --format json.

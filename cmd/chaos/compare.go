@@ -33,23 +33,24 @@ func compareCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "compare BEFORE AFTER [SCENARIO...]", Short: "Compare the recovery times of two builds",
 		Args: cobra.MinimumNArgs(2),
-		Long: `compare runs two builds in turn, --rounds times each, and compares how long clusters need to start
-and to recover from faults. For each time it prints the ratio of AFTER to BEFORE with its 95 %
-interval. The last line has the verdict: slower, not slower, or not enough data.
+		Long: `compare runs two builds in turn, --rounds times each, and compares how long their clusters take to
+start and to recover from faults. For each of these times it prints the ratio of AFTER to BEFORE, with
+its 95% confidence interval. The last line has the verdict: slower, not slower, or not enough data.
 
-BEFORE and AFTER are
-  membershipd             the daemon of this source tree, with all changes
-  membershipd@COMMIT      the daemon of a commit, a branch or a tag
-  a source tree           the daemon in another folder
-  a program               a file called membershipd; needs --backend docker or process
+BEFORE and AFTER can each be:
+  membershipd             built from this source tree, including uncommitted changes
+  membershipd@COMMIT      built from a commit, a branch or a tag
+  a source tree           membershipd built from another folder
+  a binary                a file named membershipd; needs --backend docker or process
   nats-server@VERSION     a release of nats-server
-  a folder with runs      of 'chaos run --out', 'chaos soak --out' or an earlier comparison
+  a folder with runs      written by 'chaos run --out', 'chaos soak --out' or an earlier comparison
 
-If one build is a daemon up to 0.6.0, the other runs with --failover-after 700ms, which equals it.
-A folder with runs changes no setting.
+If one build is membershipd 0.6.0 or older, the other build runs with --failover-after 700ms to match
+it. No setting is changed for a comparison with a folder of runs.
 
-Clusters are simulated: other work on this machine changes no time, and neither does the speed of
-the code. --backend docker measures real time, and takes about ten times as long.
+By default the clusters are simulated and run in virtual time, so the results depend neither on the
+load of this machine nor on the speed of the code. --backend docker measures real time, and takes
+about ten times as long.
 
 Exit codes: 0 not slower, 1 slower, 2 bad input, 3 not enough data.`,
 		Example: `  chaos compare membershipd@main membershipd             is my change slower?
@@ -69,14 +70,14 @@ Exit codes: 0 not slower, 1 slower, 2 bad input, 3 not enough data.`,
 		},
 	}
 	fl := cmd.Flags()
-	fl.IntVar(&rounds, "rounds", compareRounds, "runs of each build")
-	fl.Uint64Var(&f.Seed, "seed", 0, "seed of the first round; the next ones follow (default a new one)")
-	fl.StringVar(&f.Backend, "backend", inside.Name, "simulation, docker or process")
+	fl.IntVar(&rounds, "rounds", compareRounds, "number of runs of each build")
+	fl.Uint64Var(&f.Seed, "seed", 0, "seed of the first round; later rounds count up from it (default a new one)")
+	fl.StringVar(&f.Backend, "backend", inside.Name, "where the clusters run: simulation, docker or process")
 	fl.IntVar(&f.Procs, "procs", runner.DefaultProcs, "maximum number of simulated clusters to run in parallel; real "+
 		"clusters run one at a time")
 	fl.StringVar(&f.Sync, "sync", "", "sync policy of JetStream: always (default) or an interval such as 2m")
 	fl.StringVar(&f.Out, "out", "proofs/compared", "folder for the timings, and for the proofs of runs that do not pass")
-	fl.BoolVar(&f.JSON, "json", false, "result as JSON")
+	fl.BoolVar(&f.JSON, "json", false, "print the result as JSON")
 	cmd.PreRun = func(*cobra.Command, []string) { f.Seeded = fl.Changed("seed") }
 	return cmd
 }
@@ -263,9 +264,9 @@ func (c comparison) print(rows []reports.Comparison) error {
 	}
 	switch verdict {
 	case reports.Slower:
-		return reports.StatusFail.Errorf("it takes longer than before")
+		return reports.StatusFail.Errorf("the second build is slower than the first")
 	case reports.NotEnoughData:
-		return reports.StatusInconclusive.Errorf("not enough data: compare more runs (--rounds, 'chaos soak')")
+		return reports.StatusInconclusive.Errorf("not enough data: raise --rounds, or collect more runs with 'chaos soak'")
 	}
 	return nil
 }

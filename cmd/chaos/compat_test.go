@@ -76,7 +76,7 @@ func TestFormerNamesAreNeverIgnored(t *testing.T) {
 	for line, want := range map[string]string{
 		"gate --subject a --build b":                  "give only one",
 		"run -f x.yaml --any":                         "allow-quorum-loss",
-		"run -f x.yaml --scenario node-kill":          "and no scenario",
+		"run -f x.yaml --scenario node-kill":          "with scenario names",
 		"run node-kill --any --dry-run":               "no selected scenario uses",
 		"run --binary none":                           "is not a file",
 		"run --binary x --sut nats-server@v2.15.3":    "--binary is a membershipd",

@@ -12,10 +12,10 @@ import (
 func coverageCmd() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "coverage", Short: "Show which features of NATS are tested, by what, and what is missing", Args: cobra.NoArgs,
-		Long: `coverage reads the plans and claims of all scenarios. For each feature of NATS it prints the
-clients that use it, the checkers that judge them, and the groups of faults that they are exposed
-to. With --json it also names the scenarios.`,
+		Use: "coverage", Short: "Show which NATS features the scenarios test, and which they do not", Args: cobra.NoArgs,
+		Long: `coverage reads the plans and claims of all scenarios. For each NATS feature, it prints the test
+clients that use the feature, the checkers that check their results, and the groups of faults that are
+injected meanwhile. With --json it also names the scenarios.`,
 		Example: "  chaos coverage\n  chaos coverage --json | jq '.[] | select(.scenarios == []).feature'",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			rows, err := coverage.Of(scenarios.All())

@@ -13,6 +13,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/docker"
@@ -123,7 +124,7 @@ func examineMachine(ctx context.Context, backend string) []finding {
 
 // engineSize says how many clusters run in parallel, and whether the engine is what limits them.
 func engineSize(size string, procs, hostProcs int) finding {
-	note := fmt.Sprintf("%s; up to %d clusters run at once", size, procs)
+	note := fmt.Sprintf("%s; up to %s can run at once", size, english.Plural(procs, "cluster", ""))
 	if procs < hostProcs {
 		note += fmt.Sprintf("; a larger engine would allow up to %d on this host", hostProcs)
 	}

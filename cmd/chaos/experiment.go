@@ -30,9 +30,9 @@ func fileArgument(cmd *cobra.Command, args []string, f *runner.Options) error {
 	case !slices.ContainsFunc(args, isFile):
 		return nil
 	case f.Scenarios != args[0] || cmd.Flags().Changed("file"):
-		return errors.New("a file runs alone: name one file, or scenarios of the catalogue")
+		return errors.New("a file cannot be combined with other files or scenarios: give one file, or only scenario names")
 	case cmd.Flags().Changed("sut"):
-		return errors.New("--sut is for scenarios of the catalogue: --server replaces the server of a file")
+		return errors.New("--sut applies only to built-in scenarios; use --server to replace the server of a file")
 	}
 	f.Scenarios = ""
 	return cmp.Or(cmd.Flags().Set("file", args[0]), cmd.ValidateFlagGroups())

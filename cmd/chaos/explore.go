@@ -36,7 +36,7 @@ type exploreFlags struct {
 	againstSource string // folder with the source of against; "" if the name is enough to build it
 }
 
-const checkUsage = "run 'chaos check' at the end of each run, and compare it with the claims"
+const checkUsage = "run 'chaos check' at the end of each run, and compare its findings with the results of the claims"
 
 func exploreCmd() *cobra.Command {
 	f := &exploreFlags{}
@@ -47,36 +47,48 @@ func exploreCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "explore", Short: "Search for bugs with reproducible random faults on simulated clusters",
 		Args: cobra.NoArgs,
-		Long: `explore runs random faults on simulated clusters, each with its own topology, settings, workloads
-and features. It continues from clusters and moments at which a run reached something new.
-For each cause of a failed claim it writes a finding: a small file that repeats the run exactly.
-OUT/exploration.json has the totals, and the functions that no run has reached.
+		Long: `explore searches for bugs by injecting random faults into simulated clusters. Each cluster gets a
+random topology, settings, workloads and JetStream features. When a run reaches new server code or a
+new state, later runs continue from that point. explore needs neither Docker nor privileges.
+
+Each run checks claims such as "no acknowledged write is lost". For each distinct cause of a failure,
+explore writes a finding: a small file from which 'chaos replay' reproduces the run exactly.
+OUT/exploration.json has the totals, and lists the server functions that no run has reached.
+
+These are the values of --workloads, --faults, --topologies, --settings and --features:
 
 ` + titled("Workloads:", plain) + titled("  with membershipd:", all) + titled("  only when named:", optional) +
 			titled("Faults and actions:", verbs) + titled("  only when named:", named) +
 			titled("  with an app:", explore.AppVerbs()) +
 			titled("Topologies:", explore.Topologies()) + titled("Settings:", explore.Settings()) +
 			titled("Features:", explore.Features()) + `
-It needs neither Docker nor privileges. Exit codes: 0 no finding or only known bugs, 1 findings,
-2 bad input, 3 no run has ended, most runs were inconclusive, --against could not decide, or the
-search was interrupted before its limit.`,
+Exit codes:
+  0  no findings, or only known bugs
+  1  findings
+  2  bad input
+  3  inconclusive: no run finished, most runs were inconclusive, a failure was too rare to compare
+     with --against, or the search was interrupted before its limit`,
 		Example: `  chaos explore --for 10m
   chaos explore --for 10m --sut nats-server@v2.10.22
-  chaos explore --for 10m --sut ../nats-server  your own clone, with its uncommitted changes
-  chaos explore --sut ../nats-server --against nats-server@v2.15.3   exit code 1 means your change
-  chaos explore --against membershipd@last-release   or membershipd@COMMIT
-  chaos explore -f chaos.yaml                   your configuration, streams and Go application
-  chaos explore --faults kill,pause,partition   leave out what you know to fail
-  chaos explore --faults kill,edit-stream,purge operator actions, too
-  chaos explore --features purge,max_msgs       only these features of JetStream
-  chaos explore --stages script                 only fixed bugs, with a few things changed
-  chaos explore --nodes 5                       a larger cluster
-  chaos explore --workloads key-value --faults-for 20s    one feature, with longer outages
-  chaos explore --for 1h --shard 2/4            one of four jobs; 'chaos merge' joins them
-  chaos replay findings/stream-intact-acked-missing.json   the same run again, with logs and a report
-  chaos run -f findings/stream-intact-acked-missing.json   the same plan on containers: is it real?
-  chaos shrink findings/stream-intact-acked-missing.json   the few requests and faults that it needs
-  chaos why findings/stream-intact-acked-missing.json      when the failure became likely`,
+  chaos explore --sut ../nats-server               test your clone, with its uncommitted changes
+  chaos explore -f chaos.yaml                      use your configuration, streams and Go application
+  chaos explore --faults kill,pause,partition      inject only these faults
+  chaos explore --faults kill,edit-stream,purge    mix faults with operator actions
+  chaos explore --features purge,max_msgs          use only these JetStream features
+  chaos explore --stages script                    run variations of membershipd's fixed bugs
+  chaos explore --nodes 5                          use five-node clusters
+  chaos explore --for 1h --shard 2/4               run one of four shards; see 'chaos merge'
+  chaos explore --workloads key-value --faults-for 20s
+
+  Report only the failures that your change introduced:
+  chaos explore --sut ../nats-server --against nats-server@v2.15.3
+  chaos explore --against membershipd@last-release
+
+  Investigate a finding:
+  chaos replay findings/stream-intact-acked-missing.json   rerun it, with logs and a report
+  chaos shrink findings/stream-intact-acked-missing.json   reduce it to the steps that it needs
+  chaos run -f findings/stream-intact-acked-missing.json   try the same plan on containers
+  chaos why findings/stream-intact-acked-missing.json      show when the failure became likely`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if f.opts.Runs > 0 && !cmd.Flags().Changed("for") {
 				f.opts.For = 0
@@ -86,45 +98,51 @@ search was interrupted before its limit.`,
 	}
 	fl := cmd.Flags()
 	fl.StringVar(&f.target.Build, "sut", string(engine.DefaultKind),
-		"`build` under test: membershipd, nats-server@VERSION, or a folder with the source of one")
+		"`build` under test: membershipd, nats-server@VERSION, or a folder with the source of either")
 	fl.StringVar(&f.against, "against", "",
-		"baseline `build`: findings are the failures that it lacks, and losses on membershipd; with -f it replaces "+
-			"the file's server")
-	fl.StringVar(&f.target.Sync, "sync", "", "when the nodes sync writes: always, or every `duration`")
+		"baseline `build`: report only failures that are significantly rarer on it, and data loss on membershipd; with "+
+			"-f, the baseline runs in place of the file's server")
+	fl.StringVar(&f.target.Sync, "sync", "", "when the nodes sync writes to disk: always, or once per `duration`")
 	fl.Var(&f.target.FileSystem, "file-system", fileSystemUsage)
 	fl.StringVarP(&f.target.Experiment, "file", "f", "",
-		"`experiment` whose cluster, streams, test clients and Go applications are used")
-	fl.IntVar(&f.target.Nodes, "nodes", 0, "`number` of nodes, 1 to 9, in place of --topologies; membershipd needs 3")
-	fl.StringSliceVar(&f.opts.Workloads, "workloads", nil, "`names` of workloads, comma separated; see above")
+		"use the cluster, streams, test clients and Go applications of this `experiment` file")
+	fl.IntVar(&f.target.Nodes, "nodes", 0,
+		"`number` of nodes, 1 to 9, instead of --topologies; membershipd needs at least 3")
+	fl.StringSliceVar(&f.opts.Workloads, "workloads", nil,
+		"`names` of the workloads to run, comma separated; see the list above")
 	fl.StringSliceVar(&f.opts.Features, "features", nil,
-		"`names` of the features that the workload jetstream uses (default: each cluster draws some)")
-	fl.StringSliceVar(&f.opts.Topologies, "topologies", nil, "`names` of those that clusters draw; see above")
+		"`names` of the features that the jetstream workload uses (default: a random set for each cluster)")
+	fl.StringSliceVar(&f.opts.Topologies, "topologies", nil, "`names` of the topologies to pick from; see the list above")
 	fl.StringSliceVar(&f.opts.Settings, "settings", nil,
-		"`names` of settings of nats-server, or "+explore.NoSettings+" (default: each cluster draws some)")
+		"`names` of the nats-server settings to apply, or "+explore.NoSettings+" (default: a random set for each cluster)")
 	for _, inFile := range []string{"sut", "sync", "file-system", "nodes", "workloads", "features", "topologies",
 		"settings"} {
 		cmd.MarkFlagsMutuallyExclusive("file", inFile)
 	}
 	cmd.MarkFlagsMutuallyExclusive("nodes", "topologies")
 	fl.Var(spelling.Flag(&f.opts.FaultsFor, 0), "faults-for",
-		"virtual `time` of the faults in each run (default 5s to 7.3s, and up to 30s in some clusters)")
+		"how long each run injects faults, in virtual `time` (default 5s to 7.3s, and up to 30s in some clusters)")
 	fl.StringSliceVar(&f.opts.Stages, "stages", nil,
 		"`when` the faults begin, comma separated: "+strings.Join(explore.Stages(), ", ")+
-			"; script varies the scripts of membershipd's fixed bugs (default all)")
-	fl.IntVar(&f.opts.Findings, "findings", 0, "end after this `number` of findings; 0 for no limit")
-	fl.BoolVar(&f.opts.AllNew, "all-new", false, "do not recognise known bugs: they are findings like any other")
+			"; or script, which varies the regression scripts of membershipd's fixed bugs (default all)")
+	fl.IntVar(&f.opts.Findings, "findings", 0, "stop after this `number` of findings; 0 for no limit")
+	fl.BoolVar(&f.opts.AllNew, "all-new", false, "report known bugs as findings too")
 	fl.BoolVar(&f.target.Checkup, "check", false, checkUsage)
 	fl.BoolVar(&f.json, "json", false, "print only the totals, as JSON")
-	fl.Uint64Var(&f.opts.Seed, "seed", 1, "seed of the first run; the next ones follow")
+	fl.Uint64Var(&f.opts.Seed, "seed", 1, "seed of the first run; later runs count up from it")
 	fl.Var(spelling.Flag(&f.opts.For, 10*time.Minute), "for", "`duration` of the search; 0 for no limit")
-	fl.IntVar(&f.opts.Runs, "runs", 0, "`number` of runs, in place of the default of --for; 0 for no limit")
-	fl.IntVar(&f.opts.Stale, "stale", 0, "end after this `number` of runs without anything new; 0 for no such limit")
-	fl.StringSliceVar(&f.opts.Verbs, "faults", nil, "`kinds` of faults and operator actions, comma separated; see above")
-	fl.StringVar(&f.shard, "shard", "", "only every n-th seed, such as 2/4; /4 takes the `part` from JOB_COMPLETION_INDEX")
-	fl.IntVar(&f.opts.Workers, "procs", runtime.GOMAXPROCS(0), "runs at the same time")
+	fl.IntVar(&f.opts.Runs, "runs", 0,
+		"stop after this `number` of runs, with no time limit unless --for is given; 0 for no limit")
+	fl.IntVar(&f.opts.Stale, "stale", 0,
+		"stop after this `number` of consecutive runs that reach nothing new; 0 for no limit")
+	fl.StringSliceVar(&f.opts.Verbs, "faults", nil,
+		"`kinds` of faults and operator actions to use, comma separated; see the list above")
+	fl.StringVar(&f.shard, "shard", "",
+		"run only this `part` of the seeds, such as 2/4; with /4, the part comes from JOB_COMPLETION_INDEX")
+	fl.IntVar(&f.opts.Workers, "procs", runtime.GOMAXPROCS(0), "number of runs in parallel")
 	fl.StringVar(&f.out, "out", "findings", "`directory` for findings")
 	fl.StringVar(&f.corpus, "corpus", "",
-		"`file` that lets the next exploration go on where this one ends, or none (default OUT/"+explore.CorpusFile+")")
+		"`file` that saves the search's progress for the next search, or none (default OUT/"+explore.CorpusFile+")")
 	return cmd
 }
 

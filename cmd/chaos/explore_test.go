@@ -81,7 +81,7 @@ func TestExploreListsKnownBugsApart(t *testing.T) {
 
 func TestExportDoesNotClearTheDaemon(t *testing.T) {
 	for want, f := range map[string]explore.Finding{
-		"does not clear":             {Baseline: "fails too"},
+		"may still be at fault":      {Baseline: "fails too"},
 		"membershipd@abcdef0 passes": {Baseline: "passes", Against: "membershipd@abcdef0"},
 		"seeded bug cas-ignored":     {Target: explore.Target{Mutant: "cas-ignored"}},
 	} {

@@ -17,18 +17,21 @@ func exportCmd() *cobra.Command {
 		Use:   "export BUNDLE|SCRIPT [DIR] | FINDING [FILE | DIR/]",
 		Short: "Export a failure as a reproduction that does not need chaos",
 		Args:  cobra.RangeArgs(1, 2),
-		Long: `export turns a recorded run on nats-server into a folder (default reproduce-SCENARIO) that needs
-nothing but Go: the servers' configuration, a test that starts the release and repeats the steps,
-and a README with the steps and what the run has shown. It fits into an issue.
+		Long: `export turns a recorded run on nats-server into a folder (default reproduce-SCENARIO) that you can
+attach to an issue, and that needs only Go. The folder has the servers' configuration, a Go test that
+starts the same release and repeats the steps, and a README with the steps and the results of the run.
 
-A plain test cannot make every fault, and no report contains your configuration. export lists what
-is missing. An experiment with a script needs no run first: its test checks each 'want'. If that
-test lacks a fault or the configuration, it reports no bug, and is skipped as undecided.
+A plain Go test cannot inject every fault, and a proof never contains your own configuration, so
+export lists what the reproduction is missing. An experiment with a script can be exported without
+running it first; its test checks each 'want'. If that test is missing a fault or the configuration,
+it is skipped as undecided instead of reporting a bug.
 
-A finding of 'chaos explore' becomes a report in the form of nats-server's issue template, in FILE or
-on standard output. Shrink it first. If that has made a script of it, export also writes a Go test
-with the report, to DIR/ or to reproduce-NAME. A finding of membershipd is first tried on plain
-nats-server, and exported if both fail. The daemon may still be to blame: it guards against such bugs.`,
+A finding of 'chaos explore' becomes a bug report that follows nats-server's issue template, written
+to FILE or to standard output. Run 'chaos shrink' on the finding first. If that reduces it to a script,
+export also writes a Go test with the report, to DIR/ or to reproduce-NAME.
+
+A finding on membershipd is first tried on plain nats-server, and is exported only if it fails there
+too. membershipd may still be at fault, because it is meant to guard against such server bugs.`,
 		Example: `  chaos export proofs/track-record/6888-v2.10.22/track-6888
   cd reproduce-track-6888 && go test -mod=mod -v -count=5 -failfast .
   chaos export findings/model-allows-acked-missing.small.json issue/`,
@@ -89,7 +92,7 @@ func printExported(out io.Writer, dir string, missing []string) (err error) {
 		_, _ = fmt.Fprintf(out, "missing: %s\n", m)
 	}
 	if len(missing) > 0 {
-		_, _ = fmt.Fprintln(out, "Steps that a plain test cannot do are marked in reproduce_test.go: '// by hand'")
+		_, _ = fmt.Fprintln(out, "Steps that a plain Go test cannot perform are marked '// by hand' in reproduce_test.go")
 	}
 	_, err = fmt.Fprintf(out, "wrote %s; now run: cd %s && go test -mod=mod -v -count=5 -failfast .\n", dir, dir)
 	return err

@@ -73,7 +73,7 @@ func writeDefect(d export.Defect, path string, out io.Writer) error {
 func exportTest(f explore.Finding, dir string, log io.Writer) error {
 	test, err := f.Test()
 	if err != nil {
-		return fmt.Errorf("%w; 'chaos shrink' makes one if it can", err)
+		return fmt.Errorf("%w; 'chaos shrink' tries to reduce it to one", err)
 	}
 	missing, err := test.Write(dir)
 	if err != nil {
@@ -123,10 +123,10 @@ func reproduceOnPlainServer(ctx context.Context, f explore.Finding, log io.Write
 func attributeBug(f explore.Finding) string {
 	switch {
 	case f.Mutant != "":
-		return "this membershipd has the seeded bug " + f.Mutant + ", which may be what lets it fail"
+		return "this membershipd has the seeded bug " + f.Mutant + ", which may be the cause of its failure"
 	case f.Baseline == "passes":
-		return fmt.Sprintf("the baseline %s passes, so a change of membershipd since then is to blame",
+		return fmt.Sprintf("the baseline %s passes, so a later change to membershipd causes the failure",
 			cmp.Or(f.Against, "of the search"))
 	}
-	return "that does not clear membershipd: its guard against this bug may be missing or broken"
+	return "membershipd may still be at fault: its guard against this bug may be missing or broken"
 }

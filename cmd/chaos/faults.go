@@ -46,10 +46,10 @@ func faultsCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "faults", Short: "Inject every kind of fault into a real cluster and print its measured " +
 			"effect", Args: cobra.NoArgs,
-		Long: `faults runs the scenarios every-fault, noop-faults and fault-variants, the last on plain nats-server.
-It prints one row per fault from their record: was it measured in force, were other nodes affected,
-was it gone after healing, was the same fault caught when it was not injected, and how long injecting
-and healing took.
+		Long: `faults runs the scenarios every-fault, noop-faults and fault-variants (the last on plain nats-server),
+and prints one row for each fault. The row says whether the fault was measured as active, whether it
+affected other nodes, and whether it was gone after healing. It also says whether the harness noticed
+when the fault was deliberately not injected (NO-OP CAUGHT), and how long injecting and healing took.
 
 Exit codes are those of 'chaos run'.`,
 		Example: "  chaos faults\n  chaos faults --json --seed 7",
@@ -152,7 +152,7 @@ func printRows(out io.Writer, list faultRows, asJSON bool) error {
 		return json.NewEncoder(out).Encode(list)
 	}
 	tw := tabwriter.NewWriter(out, 0, 2, 2, ' ', 0)
-	_, _ = fmt.Fprintln(tw, "\nFAULT\tGROUP\tINJECTED\tIN FORCE\tOTHER NODES\tHEALED\tNO-OP CAUGHT\tTO FORCE\tTO "+
+	_, _ = fmt.Fprintln(tw, "\nFAULT\tGROUP\tINJECTED\tACTIVE\tOTHER NODES\tHEALED\tNO-OP CAUGHT\tTO INJECT\tTO "+
 		"HEAL\tMEASURED")
 	for _, r := range list {
 		if !r.Inject && r.Seen == "" {

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/explore"
 )
@@ -66,7 +68,8 @@ func abridged(lines []string, file string) []string {
 	if hidden < 2 { // the reference takes a line itself
 		return lines
 	}
-	return slices.Replace(lines, head, head+hidden, fmt.Sprintf("         ... %d more steps; %s has all", hidden, file))
+	return slices.Replace(lines, head, head+hidden,
+		fmt.Sprintf("         ... %d more steps; see %s for all of them", hidden, file))
 }
 
 // saveExample saves a finding without printing it. The summary at the end names the file.
@@ -93,7 +96,7 @@ func (fs *findingWriter) addFilesTo(s explore.Summary) {
 // status if the search found failures or was inconclusive.
 func saveSummary(out io.Writer, dir string, s explore.Summary) error {
 	if s.Runs == 0 {
-		return reports.StatusInconclusive.Errorf("no run has ended")
+		return reports.StatusInconclusive.Errorf("no run finished")
 	}
 	_, _ = fmt.Fprintln(out, s)
 	for _, note := range s.Notes {
@@ -106,15 +109,16 @@ func saveSummary(out io.Writer, dir string, s explore.Summary) error {
 	}
 	switch {
 	case s.Findings() > 0:
-		return reports.StatusFail.Errorf("%d findings; see %s", s.Findings(), dir)
+		return reports.StatusFail.Errorf("%s; see %s", english.Plural(s.Findings(), "finding", ""), dir)
 	case s.Interrupted:
-		return reports.StatusInconclusive.Errorf("the search was interrupted before its limit, after %d runs", s.Runs)
+		return reports.StatusInconclusive.Errorf("the search was interrupted before its limit, after %s",
+			english.Plural(s.Runs, "run", ""))
 	case s.Undecided() > 0: // s.Against is the baseline
-		return reports.StatusInconclusive.Errorf("%d failures are too rare to tell whether %s has them too; see %s",
-			s.Undecided(), s.Against, dir)
+		return reports.StatusInconclusive.Errorf("%s too rare to compare with the baseline %s; see %s",
+			english.Plural(s.Undecided(), "failure is", "failures are"), s.Against, dir)
 	case 2*s.Inconclusive > s.Runs: // more than half of the runs
-		return reports.StatusInconclusive.Errorf("%d of %d runs had too little evidence for some claim", s.Inconclusive,
-			s.Runs)
+		return reports.StatusInconclusive.Errorf("%d of %s had too little evidence for some claim", s.Inconclusive,
+			english.Plural(s.Runs, "run", ""))
 	}
 	return nil
 }
@@ -149,10 +153,10 @@ func printCounts(out io.Writer, s explore.Summary) {
 		_, _ = fmt.Fprintln(out, "steps that were refused or had no observed effect:", strings.Join(skipped, ", "))
 	}
 	for _, why := range slices.Sorted(maps.Keys(s.NotJudged)) {
-		_, _ = fmt.Fprintf(out, "not checked in %d runs: %s\n", s.NotJudged[why], why)
+		_, _ = fmt.Fprintf(out, "not checked in %s: %s\n", english.Plural(s.NotJudged[why], "run", ""), why)
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.Failed)) {
-		_, _ = fmt.Fprintf(out, "failed in %d of %d runs: %s\n", s.Failed[name], s.Runs, name)
+		_, _ = fmt.Fprintf(out, "failed in %d of %s: %s\n", s.Failed[name], english.Plural(s.Runs, "run", ""), name)
 		for _, c := range s.Causes {
 			if c.Name != name {
 				continue
@@ -164,8 +168,8 @@ func printCounts(out io.Writer, s explore.Summary) {
 		}
 	}
 	for _, c := range s.Aside {
-		_, _ = fmt.Fprintf(out, "seen in %d runs but not counted as a finding (baseline %s): "+
-			"%s\n", c.Runs, c.Baseline, cmp.Or(c.File, c.Name))
+		_, _ = fmt.Fprintf(out, "seen in %s but not counted as a finding (baseline %s): %s\n",
+			english.Plural(c.Runs, "run", ""), c.Baseline, cmp.Or(c.File, c.Name))
 	}
 	printKnown(out, s.Known)
 	if s.Checkup {
@@ -208,7 +212,7 @@ func printOutcome(out io.Writer, f explore.Finding) {
 // printFinding prints a finding's claim, build and steps.
 func printFinding(out io.Writer, f explore.Finding) {
 	out = printable(out)
-	size := fmt.Sprintf("%d faults", len(f.Steps))
+	size := english.Plural(len(f.Steps), "fault", "")
 	if f.IsScript() {
 		size = f.Size()
 	}

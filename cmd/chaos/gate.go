@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/reports"
@@ -75,13 +76,13 @@ checked.`,
 	fl := cmd.Flags()
 	fl.StringVar(&f.policy, "policy", "", "policy file, YAML or JSON (default: the built-in one)")
 	fl.StringVar(&f.build, "build", "", "binary that must have been tested, or its sha256:<hex>")
-	fl.StringVar(&f.buildOf, "build-of", "", "like --build, but builds this `system` now, as 'chaos run --sut' would")
+	fl.StringVar(&f.buildOf, "build-of", "", "like --build, but first build this `system`, as 'chaos run --sut' would")
 	fl.StringVar(&f.baseline, "baseline", "", "folder with earlier runs; a build that is slower than those runs fails")
 	fl.StringArrayVar(&f.keys, "key", nil, "public key that must have signed each bundle; if repeated, any one of the "+
 		"keys is enough")
 	fl.StringVar(&f.sign, "sign", "", "secret key that signs a statement when the gate passes; needs --statement and "+
 		"--key")
-	fl.StringVar(&f.statement, "statement", "", "file for that statement")
+	fl.StringVar(&f.statement, "statement", "", "file to write the signed statement to")
 	fl.BoolVar(&f.asJSON, "json", false, "print one JSON document")
 	fl.BoolVar(&f.print, "print-policy", false, "print the built-in policy and exit")
 	cmd.MarkFlagsMutuallyExclusive("build", "build-of")
@@ -94,7 +95,7 @@ func runGate(w io.Writer, f gateFlags, claims gate.Catalogue, args []string) err
 	case len(args) == 0:
 		return fmt.Errorf("gate: name at least one bundle, or a folder of bundles")
 	case (f.sign == "") != (f.statement == ""):
-		return fmt.Errorf("gate: --sign and --statement go together")
+		return fmt.Errorf("gate: --sign and --statement must be given together")
 	case f.sign != "" && len(f.keys) == 0:
 		return fmt.Errorf("gate: --sign needs --key: anyone can write an unsigned bundle")
 	}
@@ -212,8 +213,9 @@ func printDecision(w io.Writer, d gate.Decision, policy gate.Policy) error {
 		b.WriteString("\nnote: this decision applies only to the binary below; use --build to check that it is the " +
 			"binary you deploy")
 	}
-	fmt.Fprintf(&b, "\ngate %s: policy %q, run %s, %d bundles, %s %s %s",
-		d.Outcome, d.Policy, d.Run, len(d.Bundles), d.Build.Kind, d.Build.Version, d.Build.Digest)
+	fmt.Fprintf(&b, "\ngate %s: policy %q, run %s, %s, %s %s %s",
+		d.Outcome, d.Policy, d.Run, english.Plural(len(d.Bundles), "bundle", ""), d.Build.Kind, d.Build.Version,
+		d.Build.Digest)
 	for _, name := range slices.Sorted(maps.Keys(d.NotTested)) {
 		b.WriteString(reports.OneLine(fmt.Sprintf(" - not tested: %s (%s)", name, d.NotTested[name])))
 	}

@@ -5,6 +5,8 @@ import (
 	"math"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/text"
 )
@@ -25,8 +27,7 @@ func changedCosts(rows []check.CostRow) string {
 				text.Number(r.Before), text.Number(r.Limit))
 		}
 	}
-	fmt.Fprintf(&b, "%-13s %d of %d measurements changed; the report of the 'cost' scenario lists them "+
-		"all\n", "cost", changed,
-		len(rows))
+	fmt.Fprintf(&b, "%-13s %d of %s changed; the report of the 'cost' scenario lists them all\n", "cost", changed,
+		english.Plural(len(rows), "measurement", ""))
 	return b.String()
 }

@@ -56,8 +56,9 @@ Exit codes: 0 the file is written, 2 it is not.`,
 		},
 	}
 	fl := cmd.Flags()
-	fl.StringArrayVar(&f.from, "from", nil, "`source` to read in place of this folder; can be repeated")
-	fl.StringVar(&f.app, "app", "", "command line of your application, which finds the cluster in NATS_URL")
+	fl.StringArrayVar(&f.from, "from", nil, "`source` to read instead of the current folder; can be repeated")
+	fl.StringVar(&f.app, "app", "",
+		"command that starts your application, which must read the cluster's address from NATS_URL")
 	fl.BoolVar(&f.schema, "schema", false, "print the JSON schema of the file, for editors")
 	fl.BoolVar(&f.json, "json", false, "print JSON")
 	f.addTo(fl)

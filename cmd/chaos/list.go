@@ -55,11 +55,13 @@ func listCmd() *cobra.Command {
 	var seed uint64
 	cmd := &cobra.Command{
 		Use: "list", Short: "List the scenarios, faults or workloads", Args: cobra.NoArgs,
-		Long: `list prints each scenario with its family, the runs that include it, the builds that it tests, about
-how long it takes, and which backends cannot run it. "default" scenarios are in every 'chaos run'
-that names none. "nightly" scenarios run only with --full, or if you name them. A run on plain
-nats-server leaves out negative controls, and scenarios that test membershipd only. A run on
-membershipd leaves out scenarios that test nats-server only.`,
+		Long: `list prints each scenario with its family, the runs that include it, the builds that it tests and its
+approximate duration. It then lists the scenarios that each backend cannot run.
+
+'chaos run' without arguments runs the "default" scenarios. The "nightly" scenarios run only with
+--full, or if you name them. A run on plain nats-server skips the scenarios that test only membershipd,
+and the negative controls (scenarios that must fail, to show that the checks work). A run on
+membershipd skips the scenarios that test only nats-server.`,
 		Example: "  chaos list\n  chaos list --steps --seed 7\n  chaos list --faults\n  chaos list --workloads",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if workloads {
@@ -73,13 +75,13 @@ membershipd leaves out scenarios that test nats-server only.`,
 		},
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
-	cmd.Flags().BoolVar(&steps, "steps", false, "the plan of each scenario for this seed; nothing is run")
+	cmd.Flags().BoolVar(&steps, "steps", false, "also print the steps of each scenario for --seed, without running them")
 	cmd.Flags().BoolVar(&all, "faults", false, "list the faults")
 	cmd.Flags().BoolVar(&workloads, "workloads", false, "list the workloads, with their options")
 	for _, other := range []string{"faults", "json", "steps"} {
 		cmd.MarkFlagsMutuallyExclusive("workloads", other)
 	}
-	cmd.Flags().Uint64Var(&seed, "seed", 1, "seed of the plan")
+	cmd.Flags().Uint64Var(&seed, "seed", 1, "seed of the plans that --steps prints")
 	return cmd
 }
 
@@ -134,7 +136,7 @@ func listScenarios(cmd *cobra.Command, asJSON, steps bool, seed uint64) error {
 func listNotOn(w io.Writer, all []listed) error {
 	tw := tabwriter.NewWriter(w, 0, 2, 2, ' ', 0)
 	for _, backend := range runner.Backends() {
-		title := "\nNot with --backend " + backend + ":\n"
+		title := "\nCannot run with --backend " + backend + ":\n"
 		for _, l := range all {
 			if why := l.NotOn[backend]; why != "" {
 				_, _ = fmt.Fprintf(tw, "%s%s\t%s\n", title, l.Name, why)

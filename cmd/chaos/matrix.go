@@ -34,9 +34,9 @@ func matrixCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "matrix [SCENARIO...]", Short: "Run scenarios on several builds and show the results as a table",
 		ValidArgsFunction: completeScenarios,
-		Long: `matrix runs the chosen scenarios on each system under test, one after the other, with proofs in
-OUT/SUT/, and draws scenarios against systems. OUT/` + reports.MatrixHTML + ` is the same as a page to publish.
-It exits with the worst result of all systems.`,
+		Long: `matrix runs the selected scenarios on each system in --suts, one system at a time, and writes the
+proofs to OUT/SUT/. It prints a table with a row for each scenario and a column for each system, and
+writes the same table to OUT/` + reports.MatrixHTML + `. The exit code is that of the worst result.`,
 		Example: `  chaos matrix --suts membershipd,nats-server@v2.15.3
   chaos matrix node-kill quorum-loss --suts nats-server@v2.12.1,nats-server@v2.15.3
   chaos matrix --list --json`,
@@ -50,7 +50,7 @@ It exits with the worst result of all systems.`,
 	}
 	addRunFlags(cmd, f)
 	cmd.Flags().StringVar(&suts, "suts", "membershipd,nats-server@v2.15.3", "systems under test, comma separated")
-	cmd.Flags().BoolVar(&list, "list", false, "list the cells with their expected seconds and run nothing")
+	cmd.Flags().BoolVar(&list, "list", false, "list each scenario and system with its expected duration, and run nothing")
 	if err := cmd.Flags().MarkHidden("sut"); err != nil {
 		panic(err) // the flag is defined above
 	}
@@ -154,7 +154,7 @@ func runCells(cmd *cobra.Command, f *runner.Options, suts []string) error {
 		return fmt.Errorf("write the page: %w", err)
 	}
 	drawMatrix(text, m)
-	_, _ = fmt.Fprintf(text, "\nto publish: %s\n", path)
+	_, _ = fmt.Fprintf(text, "\nHTML report: %s\n", path)
 	return worstOf(results)
 }
 
@@ -211,7 +211,7 @@ func matrixWord(p *reports.Proof) string {
 		w += ", stopped early"
 	}
 	if n := len(p.Evidence.NotExamined); n > 0 {
-		w += fmt.Sprintf(", %d not examined", n)
+		w += fmt.Sprintf(", %d not checked", n)
 	}
 	return w
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/reports"
@@ -21,24 +22,24 @@ func mergeCmd() *cobra.Command {
 	var out string
 	cmd := &cobra.Command{
 		Use:   "merge --out DIR SHARD...",
-		Short: "Join the shards of a run, or of an exploration, into one folder",
-		Long: `Verifies every bundle of every shard, copies them into DIR (new or empty), and writes one index.
-All bundles must be of one run: the same run id, plan, seed, harness, build and sync policy.
-Every planned scenario must have exactly one, or an inconclusive one and its repeat. The shards'
-journals are combined too, so the gate still knows of a failure in a shard that was retried.
+		Short: "Merge the shards of a run or of an exploration into one folder",
+		Long: `Verifies every bundle of every shard, copies the bundles into DIR (new or empty), and writes one index.
+All bundles must come from the same run, with the same run ID, plan, seed, harness, build and sync
+policy. Every planned scenario must have exactly one bundle, or an inconclusive bundle and its rerun.
+The shards' journals are merged too, so the gate still sees a failure in a shard that was retried.
 
-For the shards of 'chaos explore' it adds up the totals, joins the corpora, and keeps the smallest
-finding of each cause.
+For the shards of 'chaos explore', merge adds up the totals, merges the corpus files, and keeps the
+smallest finding of each cause.
 
-Exit code 0: joined. 1: joined, and an exploration has findings. 2: refused. 3: joined, and an
-exploration is inconclusive, for example because a shard was interrupted.`,
+Exit codes: 0 merged, 1 merged and the exploration has findings, 2 the shards cannot be merged,
+3 merged and the exploration is inconclusive, for example because a shard was interrupted.`,
 		Example: `  chaos run --seed 7 --run-id nightly-42 --shard 1/3 --out part-1      on one machine each
   chaos merge --out proofs part-1 part-2 part-3
   chaos gate proofs
   chaos merge --out findings shard-1 shard-2                           after 'chaos explore --shard'`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 || out == "" {
-				return fmt.Errorf("merge: name --out DIR and the shards")
+				return fmt.Errorf("merge: give --out DIR and the folders of the shards")
 			}
 			if err := merge(printable(cmd.OutOrStdout()), out, args); err != nil {
 				return fmt.Errorf("merge: %w", err)
@@ -46,7 +47,7 @@ exploration is inconclusive, for example because a shard was interrupted.`,
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&out, "out", "", "folder for the whole run; it must be new or empty")
+	cmd.Flags().StringVar(&out, "out", "", "folder for the merged run; it must be new or empty")
 	return cmd
 }
 
@@ -99,7 +100,8 @@ func mergeRun(w io.Writer, out string, shards []string) error {
 	if err := reports.WriteIndex(out, whole.Info); err != nil {
 		return err
 	}
-	_, err = fmt.Fprintf(w, "%s: %d bundles of %d shards; %s\n", out, len(whole.Bundles), len(shards),
+	_, err = fmt.Fprintf(w, "%s: %s from %s; %s\n", out, english.Plural(len(whole.Bundles), "bundle", ""),
+		english.Plural(len(shards), "shard", ""),
 		filepath.Join(out, reports.IndexHTML))
 	return err
 }

@@ -45,9 +45,9 @@ func TestMerge(t *testing.T) {
 		ev.Variant, ev.Build = "nats-server", reports.Build{Kind: "nats-server"}
 	})
 	whole := in("whole")
-	expect(t, exitOK, "3 bundles of 2 shards", "merge", "--out", whole, ab, c)
+	expect(t, exitOK, "3 bundles from 2 shards", "merge", "--out", whole, ab, c)
 	expect(t, exitOK, "valid", "verify", whole)
-	expect(t, exitOK, "3 bundles of 2 shards", append([]string{"merge", "--out", in("with a control")}, control...)...)
+	expect(t, exitOK, "3 bundles from 2 shards", append([]string{"merge", "--out", in("with a control")}, control...)...)
 	for name, bad := range map[string]struct {
 		shards []string
 		says   string
@@ -88,7 +88,7 @@ func TestMergeAcceptsAScenariosOwnSync(t *testing.T) {
 			ofRun(7, plan, func(ev *reports.Evidence) { ev.Build.Sync = sync }), name)
 	}
 	for i, order := range [][]string{{"node-kill", own}, {own, "node-kill"}} {
-		expect(t, exitOK, "2 bundles of 2 shards", "merge", "--out", filepath.Join(tmp, fmt.Sprint("whole-", i)),
+		expect(t, exitOK, "2 bundles from 2 shards", "merge", "--out", filepath.Join(tmp, fmt.Sprint("whole-", i)),
 			shards[order[0]], shards[order[1]])
 	}
 }

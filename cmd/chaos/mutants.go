@@ -20,21 +20,23 @@ func mutantsCmd() *cobra.Command {
 	var runs int
 	cmd := &cobra.Command{
 		Use: "mutants", Short: "Build membershipd with seeded bugs and show that the harness finds each", Args: cobra.NoArgs,
-		Long: `mutants builds membershipd once for each seeded bug (sut/membershipd/internal/mutant), runs the
-scenario that must see it, and prints which claim did. A bug is caught only if a claim that is
-named for it fails for a reason that is named for it; any other failure, one of the harness
-included, is not. Then the clean build must pass the same scenarios. The results join those of
-'chaos track-record' in OUT/track-record.md, which compares real with simulated clusters.
-OUT/mutants.md and OUT/mutants.json have this run alone.
+		Long: `mutants tests the harness itself. It builds membershipd once for each seeded (deliberate) bug in
+sut/membershipd/internal/mutant, runs the scenario that must detect the bug, and prints which claim
+failed. A bug counts as caught only if an expected claim fails for an expected reason. Other failures,
+including harness failures, do not count. The clean build must then pass the same scenarios.
 
-It also switches off each workaround against a loss or an outage, as the bug without-NAME. The
-workaround's entry in the scenarios 'regressions' must then fail. This needs real clusters.
+mutants also disables each workaround that prevents data loss or an outage, as a bug named
+without-NAME. The workaround's entry in the 'regressions' scenarios must then fail. This needs real
+clusters.
 
-With --explore no scenario runs. 'chaos explore' must find each bug by itself. Any claim counts
-that holds in the same run of the clean build.
+OUT/mutants.md and OUT/mutants.json have the results of this run. They are also added to the results
+of 'chaos track-record' in OUT/track-record.md, which compares real and simulated clusters.
 
-Exit codes: 0 all caught and the clean build passes, 1 a bug was missed or the clean build failed,
-2 bad input, 3 interrupted, or a run said nothing.`,
+With --explore, no scenario runs, and 'chaos explore' must find each bug by itself. Any failed claim
+counts, provided that the claim holds in the same run on the clean build.
+
+Exit codes: 0 all bugs were caught and the clean build passes, 1 a bug was missed or the clean build
+failed, 2 bad input, 3 interrupted, or a run was inconclusive.`,
 		Example: "  chaos mutants\n  chaos mutants --mutant healthz-cached,cas-ignored --seed 7\n" +
 			"  chaos mutants --mutant workarounds\n" +
 			"  chaos mutants --backend simulation\n  chaos mutants --explore 400\n  chaos mutants --list",
@@ -55,9 +57,9 @@ Exit codes: 0 all caught and the clean build passes, 1 a bug was missed or the c
 	fl := cmd.Flags()
 	fl.StringVar(&words, "mutant", "", "seeded bugs, comma separated, or \"workarounds\" (default all; see --list)")
 	fl.BoolVar(&list, "list", false, "list the bugs with the claims that must catch them, and run nothing")
-	fl.Uint64Var(&f.Seed, "seed", 1, "seed of victims, orders and times")
+	fl.Uint64Var(&f.Seed, "seed", 1, "seed that picks the targets, order and timing of faults")
 	fl.StringVar(&f.Out, "out", "proofs/track-record", "folder for the table and the bundles")
-	fl.IntVar(&f.Procs, "procs", 3, "clusters at once")
+	fl.IntVar(&f.Procs, "procs", 3, "maximum number of clusters to run in parallel")
 	fl.StringVar(&f.Backend, "backend", "auto", "docker, simulation, process, or auto: docker if it is available, "+
 		"otherwise simulation")
 	fl.BoolVar(&f.JSON, "json", false, "print JSON lines")

@@ -62,22 +62,25 @@ func nightlyCmd() *cobra.Command {
 	var report, printPlan bool
 	cmd := &cobra.Command{
 		Use: "nightly", Short: "Run the nightly matrix, and compare it with the expected results", Args: cobra.NoArgs,
-		Long: `nightly runs every scenario on membershipd, and the default scenarios on membershipd with its oldest
-supported server and on releases of nats-server. Then it verifies all bundles, applies the deploy
-gate, and draws OUT/` + reports.MatrixHTML + `. Keep OUT/` +
-			nightly.HistoryFile + ` between runs: the page then shows what is new.
-The first shard also runs 'chaos compare': failover must not be slower than that of the baseline.
+		Long: `nightly runs every scenario on membershipd. It also runs the default scenarios on membershipd with its
+oldest supported nats-server, and on several nats-server releases. It then verifies all bundles,
+applies the deploy gate, and writes the results to OUT/` + reports.MatrixHTML + `.
+Keep OUT/` +
+			nightly.HistoryFile + ` between runs, so that the report can show what has changed.
 
-With --explore it also searches for failures of membershipd that the baseline does not have. If the
-run passes, the build becomes the next baseline. The first baseline is the last release. If the
-baseline is not in git, it is built from OUT/` + nightly.SourceFile + `; failing that, the first lines
-of output name its replacement.
+The baseline is the earlier build that this build is compared with; at first it is the last release.
+The first shard runs 'chaos compare' to check that failover is not slower than on the baseline.
+With --explore, nightly also searches for membershipd failures that the baseline does not have, and if
+the whole run passes, this build becomes the next baseline. A baseline that is not in git is built
+from OUT/` + nightly.SourceFile + `. If that is not possible either, the first lines of output
+name the build that is used instead.
 
-With --shard it runs one part, into OUT/shards. --report does the rest when all parts are there.
+--shard runs one part of the work, and writes it to OUT/shards. When all parts are there, --report
+merges and checks them.
 
-Exit code 0: every result is the expected one. 1: one is not. 2: bad input, or shards that are not
-one run. 3: a scenario or the exploration is inconclusive, or a scenario was not run although the
-plan does not skip it.`,
+Exit codes: 0 all results are as expected, 1 a result is not, 2 bad input or shards from different
+runs, 3 a scenario or the exploration is inconclusive, or a scenario was not run although the plan
+does not skip it.`,
 		Example: `  chaos nightly
   chaos nightly --explore 1h              compare with the last admitted build
   chaos nightly --resume                  continue after Ctrl-C or a kill

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/unibus/unibus/cmd/internal/nightly"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/text"
@@ -31,7 +33,7 @@ func (n *nightlyRun) reportShards() error {
 		}
 	}
 	if len(shards) == 0 {
-		return fmt.Errorf("%s has no shard: copy there what 'chaos nightly --shard' has written on each machine", dir)
+		return fmt.Errorf("%s has no shard: copy the output of 'chaos nightly --shard' from each machine into it", dir)
 	}
 	return n.report(shards, nil)
 }
@@ -96,10 +98,10 @@ func (n *nightlyRun) mergeColumn(c nightly.Column, shards []string) (proofs []re
 	platform := platformOf(proofs)
 	// Every scenario that the run did not leave out on purpose must have a proof.
 	if wanted := len(names) - len(skippedCells(c, proofs)); len(proofs) < wanted {
-		errs = append(errs, reports.StatusInconclusive.Errorf("%s: %d of %d proofs are missing", c.Build,
-			wanted-len(proofs), wanted))
+		errs = append(errs, reports.StatusInconclusive.Errorf("%s: %d of %s missing", c.Build,
+			wanted-len(proofs), english.Plural(wanted, "proof is", "proofs are")))
 	}
-	_, _ = fmt.Fprintf(n.textOutput(), "\n%s: verifying %d bundles\n", c.Build, len(proofs))
+	_, _ = fmt.Fprintf(n.textOutput(), "\n%s: verifying %s\n", c.Build, english.Plural(len(proofs), "bundle", ""))
 	mergedDir := filepath.Join(n.opts.Out, folder)
 	err := n.archiveBundles(mergedDir) // moves an earlier report's bundles out of the way
 	if err == nil {
@@ -169,6 +171,6 @@ func (n *nightlyRun) publish(matrix reports.Matrix, tonight nightly.Night, explo
 		_, _ = fmt.Fprintf(w, "PASS  all %d results are the expected ones\n", len(tonight.Outcomes))
 	}
 	_, _ = fmt.Fprintln(w, admission)
-	_, err = fmt.Fprintln(w, "to publish:", pageFile)
+	_, err = fmt.Fprintln(w, "HTML report:", pageFile)
 	return err
 }

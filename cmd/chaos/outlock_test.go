@@ -139,9 +139,9 @@ func TestLockIsNoEvidence(t *testing.T) {
 	t.Cleanup(func() { _ = lock.Close() }) // nothing was written
 	writeShard(t, out, nil)
 	expect(t, exitOK, "valid", "verify", out)
-	expectGate(t, exitInconclusive, "1 bundles", out)
+	expectGate(t, exitInconclusive, "1 bundle,", out)
 	whole := filepath.Join(t.TempDir(), "whole")
-	expect(t, exitOK, "1 bundles of 1 shards", "merge", "--out", whole, out)
+	expect(t, exitOK, "1 bundle from 1 shard;", "merge", "--out", whole, out)
 	if err := os.RemoveAll(filepath.Join(whole, "a")); err != nil {
 		t.Fatal(err)
 	}
@@ -154,5 +154,5 @@ func TestLockIsNoEvidence(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	expect(t, exitOK, "1 bundles of 1 shards", "merge", "--out", whole, out) // the lock's file alone is nothing
+	expect(t, exitOK, "1 bundle from 1 shard;", "merge", "--out", whole, out) // the lock's file alone is nothing
 }

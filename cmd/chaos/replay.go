@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/reports"
@@ -27,12 +28,12 @@ func replayCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "replay FINDING", Short: "Reproduce a finding of 'chaos explore', with logs and a " +
 			"report", Args: cobra.ExactArgs(1),
-		Long: `replay repeats the run of a finding of 'chaos explore'. With a different version of chaos, of the
-build or of Go, the run differs. If it does not fail in the same way, replay tries the same faults
-with other random events, up to 40 times, and says which run it shows. --runs counts how many such
-runs fail.
+		Long: `replay reruns a finding of 'chaos explore'. The rerun is exact only with the same versions of chaos,
+the build under test and Go. If it does not fail in the same way, replay tries the same faults with
+different random timing, up to 40 times, and says which run it shows. With --runs, replay only counts
+how many such runs fail.
 
-Exit codes: 0 it fails again with the same cause, 3 it does not.`,
+Exit codes: 0 the run fails again with the same cause, 3 it does not.`,
 		Example: `  chaos replay findings/stream-intact-acked-missing.json --log nodes.log --out proofs
   chaos replay findings/stream-intact-acked-missing.json --log nodes.log --traffic
   chaos replay findings/stream-intact-acked-missing.json --runs 20 --sut ../nats-server`,
@@ -57,7 +58,7 @@ Exit codes: 0 it fails again with the same cause, 3 it does not.`,
 			}
 			if runs > 0 {
 				if log != "" || out.Dir != "" {
-					cmd.PrintErrln("--runs only counts: --log and --out are not written; leave it out to get them")
+					cmd.PrintErrln("--runs only counts failures, so --log and --out are not written; omit --runs to get them")
 				}
 				return replayVariations(cmd.Context(), setup, f, runs, cmd.OutOrStdout())
 			}
@@ -89,13 +90,13 @@ Exit codes: 0 it fails again with the same cause, 3 it does not.`,
 			return reportReplay(cmd.OutOrStdout(), recorded, res)
 		},
 	}
-	cmd.Flags().StringVar(&out.Dir, "out", "", "`directory` for a bundle with a report")
-	cmd.Flags().StringVar(&sut, "sut", "", "another `build` than that of the finding")
+	cmd.Flags().StringVar(&out.Dir, "out", "", "`directory` in which to write a proof bundle with a report")
+	cmd.Flags().StringVar(&sut, "sut", "", "replay on this `build` instead of the finding's build")
 	cmd.Flags().StringVar(&log, "log", "", "`file` for the output of all nodes and applications")
-	cmd.Flags().BoolVar(&out.Traffic, "traffic", false, "also write all that nodes and clients send each other to --log")
+	cmd.Flags().BoolVar(&out.Traffic, "traffic", false, "also write all traffic between nodes and clients to --log")
 	cmd.Flags().BoolVar(&check, "check", false, checkUsage)
 	cmd.Flags().IntVar(&runs, "runs", 0,
-		"`number` of runs with the same faults and other random events, instead of the same run")
+		"run the same faults this `number` of times with different random timing, and count the failures")
 	return cmd
 }
 
@@ -117,10 +118,10 @@ func replayVariations(ctx context.Context, s explore.Setup, f explore.Finding, r
 	case same:
 		return nil
 	case sameClaim > 0:
-		return reports.StatusInconclusive.Errorf("none of %d runs fails in the same way, but %d fail the same claim "+
-			"with another cause", runs, sameClaim)
+		return reports.StatusInconclusive.Errorf("none of %s fails in the same way, "+
+			"but the same claim fails with another cause in %d", english.Plural(runs, "run", ""), sameClaim)
 	}
-	return reports.StatusInconclusive.Errorf("none of %d runs fails in the same way", runs)
+	return reports.StatusInconclusive.Errorf("none of %s fails in the same way", english.Plural(runs, "run", ""))
 }
 
 // maxVariations is the maximum number of variations to try when a finding's recorded run no longer fails.
@@ -141,7 +142,7 @@ func findFailingVariation(ctx context.Context, s explore.Setup, f explore.Findin
 // did not fail in the same way.
 func reportReplay(out io.Writer, f explore.Finding, res explore.Result) error {
 	if res.Same(f) == nil {
-		return reports.StatusInconclusive.Errorf("%w when it is repeated", explore.ErrPasses)
+		return reports.StatusInconclusive.Errorf("%w when it is replayed", explore.ErrPasses)
 	}
 	same := "the run is the same, byte for byte"
 	if res.Hash != f.Hash {
@@ -155,9 +156,9 @@ func whyCmd() *cobra.Command {
 	moments, branches := 8, 8
 	cmd := &cobra.Command{
 		Use: "why FINDING", Short: "Show when the failure of a finding became likely", Args: cobra.ExactArgs(1),
-		Long: `why stops the failing run at several moments. From each it continues many times with the same
-faults and other random events. Where the share of failing runs jumps, something happened that
-made the failure likely.`,
+		Long: `why stops the run of a finding at several moments. From each moment it continues the run many times,
+with the same faults but different random timing, and prints the percentage of runs that fail. A jump
+in that percentage shows when something happened that made the failure likely.`,
 		Example: "  chaos why findings/stream-intact-acked-missing.json --moments 16 --branches 20",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			f, err := explore.ReadFinding(args[0])
@@ -184,7 +185,7 @@ made the failure likely.`,
 			return err
 		},
 	}
-	cmd.Flags().IntVar(&moments, "moments", moments, "`number` of moments")
-	cmd.Flags().IntVar(&branches, "branches", branches, "`number` of runs from each")
+	cmd.Flags().IntVar(&moments, "moments", moments, "`number` of moments at which to stop the run")
+	cmd.Flags().IntVar(&branches, "branches", branches, "`number` of runs to continue from each moment")
 	return cmd
 }

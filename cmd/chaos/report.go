@@ -13,9 +13,9 @@ func reportCmd() *cobra.Command {
 	return &cobra.Command{
 		Use:   "report DIR",
 		Short: "Regenerate a proof bundle's HTML report and print its path",
-		Long: `Regenerates report.html from the bundle's own evidence, in the layout of this version. The bundle
-must be valid. No verdict changes. If a new report would void the signature of the bundle, it is
-written beside the bundle, as DIR.report.html.
+		Long: `Regenerates report.html from the evidence in the bundle, in the layout of this version of chaos. The
+bundle must be valid, and its verdicts do not change. If a new report would invalidate the bundle's
+signature, the report is written next to the bundle instead, as DIR.report.html.
 
 Exit code 0: the report was written. 2: the bundle is not valid, or is missing.`,
 		Example: "  chaos report proofs/node-kill",

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
@@ -16,8 +17,8 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-const fileSystemUsage = "of the file system model for disk faults: journaled (default), or posix, where a " +
-	"directory entry is durable only after an fsync of the directory"
+const fileSystemUsage = "file system model for disk faults: journaled (default), or posix, where a directory entry " +
+	"is durable only after an fsync of the directory"
 
 func runCmd() *cobra.Command {
 	f, file, server, resume := newOptions(), "", "", false
@@ -65,12 +66,12 @@ replaces its server.`,
 			case resume:
 				return resumeRun(cmd, f)
 			case file != "" && f.Scenarios != "":
-				return errors.New("-f runs the experiment in a file, and no scenario")
+				return errors.New("-f cannot be combined with scenario names")
 			case file != "":
 				f.SUT = server
 				return runExperiment(cmd.Context(), file, f, cmd.OutOrStdout(), cmd.ErrOrStderr())
 			case server != "":
-				return errors.New("--server replaces the server of a file: for scenarios of the catalogue use --sut")
+				return errors.New("--server applies only to a file; for built-in scenarios, use --sut")
 			}
 			_, err := runner.Run(cmd.Context(), f, cmd.OutOrStdout())
 			return err
@@ -78,13 +79,13 @@ replaces its server.`,
 	}
 	cmd.SetUsageFunc(narrowUsage)
 	addRunFlags(cmd, f)
-	cmd.Flags().StringVar(&f.Shard, "shard", "", "only this part of the scenarios, such as 2/4; /4 takes the part from "+
-		"JOB_COMPLETION_INDEX or TEST_SHARD_INDEX; see 'chaos merge'")
+	cmd.Flags().StringVar(&f.Shard, "shard", "", "run only this part of the scenarios, such as 2/4; with /4, the part "+
+		"comes from JOB_COMPLETION_INDEX or TEST_SHARD_INDEX; see 'chaos merge'")
 	cmd.Flags().StringVar(&f.RunID, "run-id", "",
-		"id of the whole run, the same for all shards (default a new one; with --shard, one made from seed and plan)")
+		"ID of the whole run, the same for all shards (default a new ID; with --shard, derived from the seed and the plan)")
 	cmd.Flags().BoolVar(&f.DryRun, "dry-run", false,
-		"print the plan of each chosen scenario for this seed, with targets and times, with --json one line each; nothing "+
-			"is run")
+		"print the plan of each selected scenario for this seed, with targets and times, and run nothing; "+
+			"with --json, one line per scenario")
 	cmd.Flags().BoolVar(&f.Race, "race", false,
 		"build the servers with Go's race detector, and fail on its reports; needs child processes and a C compiler")
 	cmd.Flags().StringVar(&f.Regressions, "regressions", "",
@@ -131,14 +132,14 @@ func newOptions() *runner.Options { return &runner.Options{Version: buildinfo.Ve
 func addRunFlags(cmd *cobra.Command, f *runner.Options) {
 	fl := cmd.Flags()
 	fl.StringVar(&f.SUT, "sut", "membershipd",
-		"system under test: membershipd, membershipd+VERSION to embed that nats-server, nats-server@VERSION, "+
-			"a program of that name, or a folder with the source of one")
+		"system under test: membershipd, membershipd+VERSION to embed that nats-server version, nats-server@VERSION, or "+
+			"the path of a binary or source folder of either")
 	fl.Uint64Var(&f.Seed, "seed", 0, "seed of targets, schedules and payloads (default a new one, which is printed)")
 	fl.StringVar(&f.Out, "out", "proofs",
 		"folder for the proof bundles; bundles of earlier runs move to its subfolder .runs")
 	fl.IntVar(&f.Procs, "procs", runner.MachineProcs(),
 		"maximum number of clusters to run in parallel; clusters also wait for free CPU, unless UNIBUS_CHAOS_QUEUE is "+
-			"off or a number of clusters")
+			"set to off or to a number of clusters")
 	fl.BoolVar(&f.Full, "full", false,
 		"run every combination of cases instead of a sample; if no scenario is named, also run the nightly scenarios")
 	fl.StringVar(&f.Backend, "backend", "auto",
@@ -147,10 +148,11 @@ func addRunFlags(cmd *cobra.Command, f *runner.Options) {
 	fl.Var(&f.FileSystem, "file-system", fileSystemUsage)
 	fl.BoolVar(&f.Claims, "claims", false,
 		"print every claim, even if many scenarios ran")
-	fl.BoolVar(&f.JSON, "json", false, "progress and result as JSON lines on standard output")
+	fl.BoolVar(&f.JSON, "json", false, "print progress and the result as JSON lines on standard output")
 	addRandomFaults(fl, f)
 	fl.StringVar(&f.Previous, "previous", "",
-		"binary that upgrades begin with, such as the one in production (default: the last release, from git's history)")
+		"binary that upgrade scenarios start from, such as the one in production (default: the last release, "+
+			"built from git)")
 	cmd.PreRun = func(_ *cobra.Command, args []string) {
 		f.Seeded = fl.Changed("seed")
 		f.Scenarios = strings.Join(args, ",")
@@ -172,11 +174,11 @@ func completeScenarios(_ *cobra.Command, given []string, _ string) ([]cobra.Comp
 		if !slices.Contains(given, family) && !slices.ContainsFunc(scenarios.All(), func(s engine.Scenario) bool {
 			return s.Name == family
 		}) {
-			names = append(names, cobra.CompletionWithDesc(family, fmt.Sprintf("%d scenarios", n)))
+			names = append(names, cobra.CompletionWithDesc(family, english.Plural(n, "scenario", "")))
 		}
 	}
 	if !slices.Contains(given, "founding") {
-		names = append(names, cobra.CompletionWithDesc("founding", "the six families of a quick first run"))
+		names = append(names, cobra.CompletionWithDesc("founding", "the core scenarios, for a quick first run"))
 	}
 	slices.Sort(names)
 	return names, cobra.ShellCompDirectiveNoFileComp

@@ -20,18 +20,18 @@ func shrinkCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "shrink [FILE | FOLDER]", Short: "Reduce a failing run to the steps that cause the failure",
 		Args: cobra.MaximumNArgs(1),
-		Long: `shrink repeats a failing plan with fewer and simpler steps, until every step that is left is
-needed for the failure.
+		Long: `shrink reruns a failing plan with fewer and simpler steps, until every remaining step is needed for
+the failure. The result depends on the argument:
 
-  a finding of 'chaos explore'   becomes a script of a few requests and faults, in NAME.small.json
-  its folder                     does so for each finding; those with the same script become one
-  an experiment, or a plan       runs on --backend; writes NAME.small.json for 'chaos run -f'
-  no file                        the scenario random-faults with --seed; prints a command
+  a finding of 'chaos explore'   writes a short script of requests and faults to NAME.small.json
+  a folder of findings           shrinks each finding, and merges findings with the same script
+  an experiment or a plan        runs it on --backend, and writes NAME.small.json for 'chaos run -f'
+  no argument                    shrinks the scenario random-faults with --seed, and prints a command
 
-Outside the simulation a seed repeats the plan, but not the interleaving. There a plan counts as
-failing if one of the same claims fails in one of --tries runs.
+On real clusters, a seed reproduces the plan but not the timing. A plan then counts as failing if one
+of the originally failed claims fails in any of --tries runs.
 
-Exit codes: 0 a smallest plan was found, 3 the whole plan passed, so there is nothing to reduce.`,
+Exit codes: 0 a minimal plan was found, 3 the whole plan passed, so there is nothing to reduce.`,
 		Example: `  chaos shrink findings/stream-intact-acked-missing.json
   chaos shrink findings
   chaos shrink chaos.yaml --seed 7 --backend simulation --tries 1
@@ -46,7 +46,8 @@ Exit codes: 0 a smallest plan was found, 3 the whole plan passed, so there is no
 			}
 			changed := cmd.Flags().Changed
 			if i := slices.IndexFunc(onlyForSeeds, changed); i >= 0 && file != "" {
-				return fmt.Errorf("--%s is for random-faults, and %s says all about its run", onlyForSeeds[i], file)
+				return fmt.Errorf("--%s applies only to random-faults, and cannot be combined with the file %s",
+					onlyForSeeds[i], file)
 			}
 			if file != "" && !changed("sut") {
 				f.SUT = ""

@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/explore"
 )
@@ -51,8 +53,8 @@ func shrinkExploration(ctx context.Context, dir string, out io.Writer) error {
 		return err
 	}
 	printCounts(printable(out), summary)
-	_, _ = fmt.Fprintf(out, "%d findings (%d before merging findings with the same script)\n",
-		summary.Findings(), len(files))
+	_, _ = fmt.Fprintf(out, "%s (%d before merging findings with the same script)\n",
+		english.Plural(summary.Findings(), "finding", ""), len(files))
 	if err := summary.Write(dir); err != nil {
 		return err
 	}

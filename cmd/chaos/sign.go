@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/reports"
@@ -68,11 +69,12 @@ func signCmd() *cobra.Command {
 		Use:   "sign --key FILE DIR...",
 		Short: "Verify proof bundles and sign them",
 		Long: `Verifies each bundle, or each bundle directly below DIR, and writes ` + reports.AttestationFile + `
-into it. It also signs the bundles of each earlier run in DIR that the gate may still judge. The
-signature covers every file of the bundle, the binary under test, and the result. It tells who
-vouches for a bundle: the proof of a failure can be signed too.
+into it. It also signs the bundles of each earlier run in DIR that the gate may still check. The
+signature covers every file of the bundle, the binary under test, and the result. A signature shows
+who vouches for a bundle, not that the run passed: the proof of a failure can be signed too.
 
-'chaos verify --key FILE.pub DIR' checks it, and so does cosign:
+'chaos verify --key FILE.pub DIR' checks the signature, and so does cosign:
+
   cosign verify-blob-attestation --key FILE.pub --insecure-ignore-tlog \
     --type https://in-toto.io/attestation/test-result/v0.1 \
     --bundle DIR/` + reports.AttestationFile + ` DIR/MANIFEST
@@ -81,7 +83,7 @@ Exit code 0: all are signed. 2: a bundle is not valid, or the key cannot be used
 		Example: "  chaos keygen proof.key\n  chaos sign --key proof.key proofs",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 || key == "" {
-				return fmt.Errorf("sign: name --key FILE and at least one bundle, or a folder of bundles")
+				return fmt.Errorf("sign: give --key FILE and at least one bundle, or a folder of bundles")
 			}
 			k, err := privateKey(key)
 			if err != nil {
@@ -94,8 +96,8 @@ Exit code 0: all are signed. 2: a bundle is not valid, or the key cannot be used
 			return signBundles(printable(cmd.OutOrStdout()), dirs, k)
 		},
 	}
-	cmd.Flags().StringVar(&key, "key", "", "file of the secret key (chaos keygen); only its owner may be able to "+
-		"read it")
+	cmd.Flags().StringVar(&key, "key", "",
+		"file with the secret key from 'chaos keygen'; it must be readable only by its owner")
 	return cmd
 }
 
@@ -113,7 +115,7 @@ func signBundles(w io.Writer, dirs []string, k ed25519.PrivateKey) error {
 		}
 	}
 	if bad > 0 {
-		return fmt.Errorf("sign: %d of %d bundles are not valid", bad, len(dirs))
+		return fmt.Errorf("sign: %d of %s not valid", bad, english.Plural(len(dirs), "bundle is", "bundles are"))
 	}
 	return nil
 }
@@ -125,7 +127,8 @@ func signBundle(dir string, k ed25519.PrivateKey) (string, error) {
 	}
 	// A gate believes the recorded verdicts of such a bundle if it is signed.
 	if len(v.NotConfirmed) > 0 {
-		return "", fmt.Errorf("this version cannot confirm the verdicts of %s; sign it with the one that wrote it",
+		return "", fmt.Errorf("this version cannot confirm the verdicts of %s; "+
+			"sign the bundle with the version of chaos that wrote it",
 			strings.Join(v.NotConfirmed, ", "))
 	}
 	s, err := attest.Bundle(*v.Proof, v.Manifest)
@@ -197,8 +200,9 @@ func admitCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "admit --key FILE.pub --build FILE|DIGEST STATEMENT",
 		Short: "Check that a signed gate statement admits a binary; needs no proofs",
-		Long: `Checks a statement that 'chaos gate --sign' wrote elsewhere: one of the keys signed it, it is
-about this binary, and it is recent.
+		Long: `Checks a statement that 'chaos gate --sign' wrote, usually on another machine. The binary is admitted
+if one of the keys signed the statement, the statement is about this binary, and it is not older than
+--max-age.
 
 Exit code 0: admitted. 1: the statement is genuine, but does not admit this binary. 2: no
 trusted key signed it, or it cannot be read.`,
@@ -207,14 +211,14 @@ trusted key signed it, or it cannot be read.`,
 			"  chaos admit --key proof.key.pub --build bin/membershipd gate.json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) != 1 || len(keys) == 0 || build == "" {
-				return fmt.Errorf("admit: name --key, --build and one statement")
+				return fmt.Errorf("admit: give --key, --build and one statement")
 			}
 			return admit(printable(cmd.OutOrStdout()), args[0], build, keys, maxAge)
 		},
 	}
-	cmd.Flags().StringArrayVar(&keys, "key", nil, "public key whose signature counts; may be given more than once")
+	cmd.Flags().StringArrayVar(&keys, "key", nil, "trusted public key; can be repeated")
 	cmd.Flags().StringVar(&build, "build", "", "binary to install, or its sha256:<hex>")
-	cmd.Flags().Var(spelling.Flag(&maxAge, 7*24*time.Hour), "max-age", "how old the statement may be; 0 for any age")
+	cmd.Flags().Var(spelling.Flag(&maxAge, 7*24*time.Hour), "max-age", "maximum age of the statement; 0 for no limit")
 	return cmd
 }
 
@@ -238,7 +242,8 @@ func admit(w io.Writer, path, build string, keyPaths []string, maxAge time.Durat
 	case err != nil:
 		return fmt.Errorf("admit: %w", err)
 	}
-	_, err = fmt.Fprintf(w, "admitted: %s passed %s with %d bundles at %s\n", digest, sum.Policy.URI, len(sum.Inputs),
+	_, err = fmt.Fprintf(w, "admitted: %s passed %s with %s at %s\n", digest, sum.Policy.URI,
+		english.Plural(len(sum.Inputs), "bundle", ""),
 		sum.Time.UTC().Format(time.RFC3339))
 	return err
 }

@@ -14,13 +14,13 @@ func soakCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "soak [SCENARIO...]", Short: "Run many rounds of random faults, each on a new cluster",
 		ValidArgsFunction: completeScenarios,
-		Long: `soak runs random faults (or the given scenarios) with one seed after the other, --procs rounds
-at a time, each in a process of its own. It keeps the bundles of rounds that do not pass, and
-the timings of all for 'chaos compare'. It ends with the counts and the upper bound of the
-failure rate at 95 % confidence.
+		Long: `soak runs random faults (or the given scenarios) for many rounds with consecutive seeds. It runs
+--procs rounds in parallel, each in a separate process. It keeps the bundles of the rounds that do not
+pass, and the timings of all rounds for 'chaos compare'. At the end it prints the number of rounds
+with each result, and an upper bound on the failure rate at 95% confidence.
 
-Exit codes: 0 no fail and fewer than 2 % inconclusive, 1 a round failed, 3 too many were
-inconclusive, or it was interrupted.`,
+Exit codes: 0 no round failed and fewer than 2% were inconclusive, 1 a round failed, 3 too many
+rounds were inconclusive, or the run was interrupted.`,
 		Example: `  chaos soak --rounds 100 --for 20s
   chaos soak node-kill --rounds 12 --procs 2`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -28,6 +28,6 @@ inconclusive, or it was interrupted.`,
 		},
 	}
 	addRunFlags(cmd, f)
-	cmd.Flags().IntVar(&rounds, "rounds", soakRounds, "how many clusters")
+	cmd.Flags().IntVar(&rounds, "rounds", soakRounds, "number of rounds, each on a new cluster")
 	return cmd
 }

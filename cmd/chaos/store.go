@@ -9,6 +9,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/reports"
@@ -27,22 +28,22 @@ func storeCmd() *cobra.Command {
 	var keyFile, prevKeyFile string
 	cmd := &cobra.Command{
 		Use:   "store DIR...",
-		Short: "Read stopped nodes' JetStream files, and compare them",
-		Long: `store reads every stream from the files of a stopped node: what the server would find if it
-started now, and what is damaged. With two or more directories it compares their copies of each
-stream and says which sequences differ.
+		Short: "Check the JetStream files of stopped nodes for damage and differences",
+		Long: `store reads the JetStream files of a stopped node, and never writes to them. For each stream, it shows
+what the server would find if it started now, and which parts are damaged. Given two or more
+directories, it also compares their replicas of each stream, and lists the sequences that differ.
 
-A directory is a node's data directory (what --data-dir or store_dir says). Nothing is written.
-Ages are measured at the same moment for all directories.
+DIR is a node's data directory: --data-dir for membershipd, or store_dir for nats-server. Message ages
+are computed at the same moment for all directories, so expiry does not cause false differences.
 
-Stop the nodes with SIGTERM. The files of a killed node can still have messages that were removed:
-its Raft log removes them when it starts.
+Stop the nodes with SIGTERM. The files of a killed node can still hold deleted messages, which the
+node removes only when it replays its Raft log at the next start.
 
-An encrypted store needs --key-file, a file with the value of jetstream.key. The cipher is
-recognised. All directories must have that key or the one in --prev-key-file.
+For an encrypted store, pass --key-file, a file with the value of jetstream.key. The cipher is detected
+automatically. Every directory must be encrypted with that key or with the key in --prev-key-file.
 
-Exit codes: 0 no damage and no difference, 1 damage or differences, 2 a directory has no store
-or needs another key, 3 a stream could not be read.`,
+Exit codes: 0 no damage and no differences, 1 damage or differences, 2 a directory has no store or
+needs another key, 3 a stream could not be read.`,
 		Example: `  chaos store /var/lib/unibus
   chaos store --json n1/data n2/data n3/data
   chaos store --key-file <(printenv JS_KEY) /var/lib/nats`,
@@ -62,8 +63,8 @@ or needs another key, 3 a stream could not be read.`,
 			return storeVerdict(r)
 		},
 	}
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print everything as JSON")
-	cmd.Flags().StringVar(&keyFile, "key-file", "", "`file` with the key of encrypted stores")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON, without shortening long lists")
+	cmd.Flags().StringVar(&keyFile, "key-file", "", "`file` with the encryption key of the stores")
 	cmd.Flags().StringVar(&prevKeyFile, "prev-key-file", "", "`file` with a second key, such as jetstream.prev_key")
 	return cmd
 }
@@ -117,9 +118,10 @@ func storeVerdict(r *store.FolderReport) error {
 	}
 	switch {
 	case corrupt > 0 || len(r.Differences) > 0:
-		return reports.StatusFail.Errorf("%d damaged places, %d streams differ", corrupt, len(r.Differences))
+		return reports.StatusFail.Errorf("%s, %s", english.Plural(corrupt, "damaged part", ""),
+			english.Plural(len(r.Differences), "stream differs", "streams differ"))
 	case unread > 0:
-		return reports.StatusInconclusive.Errorf("%d copies could not be read%s", unread, hint)
+		return reports.StatusInconclusive.Errorf("%s could not be read%s", english.Plural(unread, "replica", ""), hint)
 	case len(r.Copies) == 0:
 		return reports.StatusInconclusive.Errorf("there are no streams")
 	}
@@ -137,7 +139,7 @@ func printStores(w io.Writer, r *store.FolderReport, asJSON bool) error {
 		printDifference(&b, d)
 	}
 	if r.Compared > 0 && len(r.Differences) == 0 {
-		fmt.Fprintf(&b, "%d streams compared: the copies are the same\n", r.Compared)
+		fmt.Fprintf(&b, "%s compared: the replicas are identical\n", english.Plural(r.Compared, "stream", ""))
 	}
 	_, err := io.WriteString(w, b.String())
 	return err
@@ -164,14 +166,14 @@ func printDamage(b *strings.Builder, r *store.FolderReport) {
 	for _, c := range r.Copies {
 		for i, d := range c.Damage {
 			if i == shownDamage {
-				fmt.Fprintf(b, "%s in %s: %d more places\n", c.Target, c.Dir, len(c.Damage)-i)
+				fmt.Fprintf(b, "%s in %s: %s\n", c.Target, c.Dir, english.Plural(len(c.Damage)-i, "more damaged part", ""))
 				break
 			}
 			note := ""
 			if d.Crash {
-				note = " (a crash may leave this)"
+				note = " (a crash can cause this)"
 			}
-			fmt.Fprintf(b, "%s in %s: %s: block %d offset %d, %d bytes, sequence about %d: %s%s\n",
+			fmt.Fprintf(b, "%s in %s: %s: block %d offset %d, %d bytes, near sequence %d: %s%s\n",
 				c.Target, c.Dir, d.Kind, d.Block, d.Offset, d.Length, d.Seq, d.Why, note)
 		}
 	}
@@ -179,14 +181,14 @@ func printDamage(b *strings.Builder, r *store.FolderReport) {
 
 func printDifference(b *strings.Builder, d store.FolderDifference) {
 	for _, dir := range d.Without {
-		fmt.Fprintf(b, "%s: %s has no copy\n", d.Target, dir)
+		fmt.Fprintf(b, "%s: %s has no replica\n", d.Target, dir)
 	}
 	if d.Sequences > 0 {
-		fmt.Fprintf(b, "%s: %d sequences differ\n", d.Target, d.Sequences)
+		fmt.Fprintf(b, "%s: %s\n", d.Target, english.Plural(int(d.Sequences), "sequence differs", "sequences differ"))
 	}
 	for i, x := range d.Differences {
 		if i == shownDifferences {
-			fmt.Fprintf(b, "  and %d more ranges\n", len(d.Differences)-i)
+			fmt.Fprintf(b, "  and %s\n", english.Plural(len(d.Differences)-i, "more range", ""))
 			return
 		}
 		where := fmt.Sprintf("%d", x.First)
@@ -199,11 +201,11 @@ func printDifference(b *strings.Builder, d store.FolderDifference) {
 		}
 		switch {
 		case len(lack) > 0 && x.Vary:
-			fmt.Fprintf(b, "  %s: not in %s, and not the same in the others\n", where, strings.Join(lack, ", "))
+			fmt.Fprintf(b, "  %s: missing in %s, and different in the others\n", where, strings.Join(lack, ", "))
 		case len(lack) > 0:
-			fmt.Fprintf(b, "  %s: not in %s\n", where, strings.Join(lack, ", "))
+			fmt.Fprintf(b, "  %s: missing in %s\n", where, strings.Join(lack, ", "))
 		default:
-			fmt.Fprintf(b, "  %s: not the same\n", where)
+			fmt.Fprintf(b, "  %s: the messages differ\n", where)
 		}
 	}
 }

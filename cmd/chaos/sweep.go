@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/docker"
@@ -16,9 +17,10 @@ func sweepCmd() *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "sweep", Short: "Remove containers, networks, volumes and folders left by killed runs", Args: cobra.NoArgs,
-		Long: `sweep removes what carries this project's label and whose harness process is dead. What a living
-run uses is never touched. Every run does this by itself before it starts.`,
-		Example: "  chaos sweep\n  chaos sweep --images      the cached images too",
+		Long: `sweep removes the containers, networks, volumes and folders that a chaos process left behind when it
+died. Unless you pass --run, it never touches the resources of a run that is still in progress. Every
+run also sweeps automatically before it starts.`,
+		Example: "  chaos sweep\n  chaos sweep --images      also remove the cached images",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			ctx := cmd.Context()
 			dirs, err := runner.SweepFolders(ctx)
@@ -39,16 +41,18 @@ run uses is never touched. Every run does this by itself before it starts.`,
 			if asJSON {
 				return json.NewEncoder(out).Encode(map[string]any{"docker": rep, "processes": dirs, "engine": engineErr == nil})
 			}
-			_, err = fmt.Fprintf(out, "removed %d containers, %d networks, %d volumes, %d images, %d folders\n", rep.Containers,
-				rep.Networks, rep.Volumes, rep.Images, dirs.Directories)
+			_, err = fmt.Fprintf(out, "removed %s, %s, %s, %s, %s\n", english.Plural(rep.Containers, "container", ""),
+				english.Plural(rep.Networks, "network", ""), english.Plural(rep.Volumes, "volume", ""),
+				english.Plural(rep.Images, "image", ""), english.Plural(dirs.Directories, "folder", ""))
 			if engineErr != nil {
-				_, _ = fmt.Fprintln(out, "only folders: "+engineErr.Error())
+				_, _ = fmt.Fprintln(out, "only folders were swept: "+engineErr.Error())
 			}
 			return err
 		},
 	}
-	cmd.Flags().BoolVar(&opts.Images, "images", false, "remove the images too, which are a cache otherwise")
-	cmd.Flags().StringVar(&opts.RunID, "run", "", "everything of this run, even if its harness lives")
+	cmd.Flags().BoolVar(&opts.Images, "images", false, "also remove the cached images")
+	cmd.Flags().StringVar(&opts.RunID, "run", "",
+		"remove everything that belongs to the run with this ID, even if it is still in progress")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return cmd
 }

@@ -22,19 +22,20 @@ func trackRecordCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "track-record", Short: "Reproduce published nats-server bugs, and check that the fixed releases pass",
 		Args: cobra.NoArgs,
-		Long: `track-record runs, for each bug, a scenario against the release that has it and the same against
-one that has not. It writes the results to OUT/track-record.md and OUT/track-record.json. Rows
-of bugs that were not run this time stay as they were.
+		Long: `track-record reproduces published nats-server bugs. For each bug, it runs a scenario on a release that
+has the bug, and as a control on a release that does not. It writes the results to
+OUT/track-record.md and OUT/track-record.json, and keeps the rows of bugs that it did not run.
 
-A bug counts as reproduced only if the named claim failed for the named reason. Any other
-failure, one of the harness included, is written down as "not reproduced".
+A bug counts as reproduced only if the expected claim fails for the expected reason. Any other
+failure, including a harness failure, is recorded as "not reproduced".
 
-Exit codes: 0 every bug showed and every control was clean, 1 a control was not clean, 2 bad
-input, 3 a bug did not show, or a run said nothing.
+Exit codes: 0 every bug was reproduced and every control was clean, 1 a control was not clean, 2 bad
+input, 3 a bug was not reproduced, or a run was inconclusive.
 
---explore runs a benchmark instead: how many serious bugs, drawn at random from the fixes of 2.11 to
-2.15, does plain 'chaos explore' find? --score judges folders of findings that exist, one for each
-release. Both exit 3 if a release that they need was not explored.`,
+--explore runs a benchmark instead. It counts how many serious bugs 'chaos explore' finds with its
+defaults, out of a random sample of the bugs fixed in 2.11 to 2.15. --score computes the same result
+from existing findings, in one folder for each release. Both exit with 3 if a release that they need
+was not explored.`,
 		Example: `  chaos track-record
   chaos track-record --bug 6888 --seed 7
   chaos track-record --bug 5644 --version v2.10.24 --repeat 5
@@ -54,19 +55,21 @@ release. Both exit 3 if a release that they need was not explored.`,
 		},
 	}
 	fl := cmd.Flags()
-	fl.StringVar(&f.Bugs, "bug", "", "bugs, comma separated (default all; see --list)")
-	fl.StringVar(&f.Release, "version", "", "run only this release of nats-server, bad or clean")
+	fl.StringVar(&f.Bugs, "bug", "", "bugs to reproduce, comma separated (default all; see --list)")
+	fl.StringVar(&f.Release, "version", "", "run only this nats-server release, whether or not it has the bug")
 	fl.Uint64Var(&f.Seed, "seed", 1,
-		"seed of victims, orders and times; a bug that is a race is tried with the next ones too")
+		"seed that picks the targets, order and timing of faults; a race is also tried with the following seeds")
 	fl.IntVar(&f.Repeat, "repeat", 0,
-		"runs on each release, to see how often the bug shows (default: until it shows, and once on a fixed release)")
-	fl.IntVar(&f.Procs, "procs", 3, "bugs at the same time, each with its own cluster")
+		"number of runs on each release, to see how often the bug reproduces (default: until it reproduces, "+
+			"and once on a fixed release)")
+	fl.IntVar(&f.Procs, "procs", 3, "number of bugs to run in parallel, each on its own cluster")
 	fl.StringVar(&f.Out, "out", "proofs/track-record", "folder for the table and the bundles")
-	fl.StringVar(&f.Backend, "backend", "auto", "docker, simulation, process, or auto: docker where an engine answers")
+	fl.StringVar(&f.Backend, "backend", "auto", "docker, simulation, process, or auto: docker if it is available")
 	fl.BoolVar(&list, "list", false, "list the bugs and run nothing")
-	fl.IntVar(&bench.Runs, "explore", 0, "run the benchmark of exploration, with this `number` of runs on each release")
-	fl.StringVar(&bench.Dir, "score", "", "score the benchmark on a `folder` with the findings of each release")
-	fl.BoolVar(&bench.HeldOut, "held-out", false, "also show the held-out part of the benchmark")
+	fl.IntVar(&bench.Runs, "explore", 0, "run the 'chaos explore' benchmark, with this `number` of runs on each release")
+	fl.StringVar(&bench.Dir, "score", "", "score the benchmark from a `folder` with the findings of each release")
+	fl.BoolVar(&bench.HeldOut, "held-out", false,
+		"also show the benchmark's held-out bugs, which must not be used to tune the search")
 	fl.BoolVar(&bench.json, "json", false, "print the score of the benchmark as JSON")
 	for _, other := range []string{"bug", "version", "repeat", "backend", "list"} {
 		cmd.MarkFlagsMutuallyExclusive("explore", "score", other)

@@ -31,13 +31,13 @@ func upgradeCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "upgrade --from VERSION --to VERSION", Args: cobra.NoArgs,
 		Short: "Test a rolling upgrade and downgrade of nats-server on a copy of your store",
-		Long: `upgrade starts a cluster of nats-server as child processes, upgrades node after node while clients
-use it, and then downgrades node after node. No acknowledged write may be lost, writes must go on,
-and all replicas must agree.
+		Long: `upgrade starts a nats-server cluster as child processes, and upgrades one node at a time while clients
+use the cluster. It then downgrades the nodes in the same way. The test passes if no acknowledged
+write is lost, writes continue, and all replicas agree.
 
-With --store the cluster begins with a copy of your own store, and everything in it must still be
-there. Your files are only read. Give the store of one server, or of each, stopped or from a
-backup. --servers names the servers that wrote it, because Raft knows them by name.
+With --store, the cluster starts from a copy of your own store, and none of that data may be lost.
+Your files are only read. Give the store of one server or of every server, taken from a stopped server
+or from a backup. Give the servers' names in --servers, because Raft identifies servers by name.
 
 nats-server supports a downgrade by one patch release. The outcome of any other downgrade is
 reported, but does not affect the result.
@@ -52,17 +52,18 @@ Exit codes: 0 pass, 1 fail, 2 bad input, 3 inconclusive.`,
 		},
 	}
 	fl := cmd.Flags()
-	fl.StringVar(&f.from, "from", "", "a release, a commit, a program, or a folder with a fork of nats-server")
-	fl.StringVar(&f.to, "to", "", "the same, to upgrade to")
-	fl.StringSliceVar(&f.stores, "store", nil, "store_dir of one server, or of each in the order of --servers")
+	fl.StringVar(&f.from, "from", "",
+		"nats-server to upgrade from: a release, a commit, a binary, or a folder with a fork")
+	fl.StringVar(&f.to, "to", "", "nats-server to upgrade to, in the same forms as --from")
+	fl.StringSliceVar(&f.stores, "store", nil, "store_dir of one server, or of every server in the order of --servers")
 	fl.StringSliceVar(&f.servers, "servers", nil, "names of the servers that wrote the stores (default n1,n2,n3)")
-	fl.StringVar(&f.config, "config", "", "your nats-server configuration, adapted to the test")
+	fl.StringVar(&f.config, "config", "", "your nats-server configuration file, which chaos adapts for the test")
 	fl.StringVar(&f.account, "account", "", "account of the test clients, if the configuration has several with JetStream")
 	fl.StringVar(&f.creds, "creds", "",
-		"credentials of the test clients, if the accounts of the configuration are in JWTs")
+		"credentials of the test clients, if the configuration uses JWT accounts")
 	fl.StringVar(&f.Out, "out", "proofs", "folder for the report")
 	fl.Uint64Var(&f.Seed, "seed", 0, "seed of payloads (default a new one)")
-	fl.BoolVar(&f.JSON, "json", false, "progress and result as JSON lines")
+	fl.BoolVar(&f.JSON, "json", false, "print progress and the result as JSON lines")
 	for _, name := range []string{"from", "to"} {
 		if err := cmd.MarkFlagRequired(name); err != nil {
 			panic(err) // the flags are defined above
@@ -90,8 +91,8 @@ func (f *upgradeFlags) run(ctx context.Context, out io.Writer) error {
 		}
 	}
 	if !o.Downgradable {
-		notes = append(notes, fmt.Sprintf("nats-server does not support the downgrade from %s to %s: it is reported, and "+
-			"does not count", f.to, f.from))
+		notes = append(notes, fmt.Sprintf("nats-server does not support the downgrade from %s to %s: its outcome is "+
+			"reported, but does not affect the result", f.to, f.from))
 	}
 	return runner.RunExperiment(ctx, &f.Options, out,
 		runner.Experiment{Scenario: o.Scenario(), Server: f.to, Previous: f.from, Notes: notes})

@@ -9,6 +9,7 @@ import (
 	"os/signal"
 	"syscall"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/reports"
@@ -97,7 +98,7 @@ func verifyBundles(w, stderr io.Writer, dirs []string, trusted []ed25519.PublicK
 		}
 	}
 	if bad > 0 {
-		return fmt.Errorf("verify: %d of %d bundles are not valid", bad, len(dirs))
+		return fmt.Errorf("verify: %d of %s not valid", bad, english.Plural(len(dirs), "bundle is", "bundles are"))
 	}
 	return nil
 }
