@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
@@ -39,7 +40,8 @@ before you try again.`,
 			})
 		},
 	}
-	c.Flags().Int64Var(&expect, "expect", 0, "write only if the setting has this `revision`; 0 if it must not exist")
+	c.Flags().Int64Var(&expect, "expect", 0,
+		"write only if the setting is at this `revision`; 0 to write only if it does not exist")
 	c.PreRunE = func(*cobra.Command, []string) error {
 		if expect < 0 {
 			return fmt.Errorf("--expect %d: want 0 or a revision", expect)
@@ -90,9 +92,9 @@ func newScale(getenv func(string) string) *cobra.Command {
 	var replicas int
 	c := &cobra.Command{
 		Use: "scale --replicas N", Short: "Add replicas to the control plane's buckets", Args: cobra.NoArgs,
-		Long: `Record how many replicas every control-plane bucket should have. The cluster then scales them up
-in place, with their data; "membershipd status" shows when they are current. Nothing is ever
-scaled down.`,
+		Long: `Set the number of replicas of the control plane's buckets, which hold users, roles, rooms and
+settings. The cluster then adds the replicas in place and keeps the data. "membershipd status" shows
+when the new replicas are current. The number of replicas is never reduced.`,
 		Example: "  membershipd scale --replicas 3 --nkey-file admin.nk",
 		RunE: func(c *cobra.Command, _ []string) error {
 			if !c.Flags().Changed("replicas") {
@@ -103,11 +105,12 @@ scaled down.`,
 				if err != nil {
 					return err
 				}
-				return t.print(c, control.ScaleRequest{Replicas: n}, fmt.Sprintf("%d replicas are wanted", n))
+				return t.print(c, control.ScaleRequest{Replicas: n},
+					fmt.Sprintf("the control plane's target is now %s", english.Plural(n, "replica", "")))
 			})
 		},
 	}
 	t.flags(c)
-	c.Flags().IntVar(&replicas, "replicas", 0, "wanted number of replicas: 1, 3 or 5")
+	c.Flags().IntVar(&replicas, "replicas", 0, "number of replicas: 1, 3 or 5")
 	return c
 }

@@ -134,9 +134,9 @@ func TestRolePutRequest(t *testing.T) {
 // A change is told with where it is in force; one that was not needed is told as such.
 func TestPrintChange(t *testing.T) {
 	for want, ch := range map[string]control.Change{
-		"x (revision 3), in force on n1, n2; not yet confirmed by n3\n": {Revision: 3, Changed: true,
+		"x (revision 3), applied on n1, n2; not yet confirmed by n3\n": {Revision: 3, Changed: true,
 			Applied: []string{"n1", "n2"}, Pending: []string{"n3"}},
-		"nothing to do: x already (revision 3), in force on n1\n": {Revision: 3, Applied: []string{"n1"}},
+		"nothing to do: x already (revision 3), applied on n1\n": {Revision: 3, Applied: []string{"n1"}},
 	} {
 		var out bytes.Buffer
 		c := &cobra.Command{}

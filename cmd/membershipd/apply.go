@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
@@ -54,15 +55,15 @@ func newApply(getenv func(string) string) *cobra.Command {
 	c := &cobra.Command{
 		Use: "apply --file FILE", Short: "Create or update users, roles, rooms and members from a file", Args: cobra.NoArgs,
 		Long: `Create or update users, roles, rooms and members from a file. "membershipd export" prints such a
-file, which can live in git. Applying it again changes nothing. Several YAML documents, separated by
-"---", count as one file. It may be UTF-8 or UTF-16, and have 128 MiB.
+file, which you can keep in git. Applying the same file again changes nothing. Several YAML documents,
+separated by "---", count as one file. The file may be UTF-8 or UTF-16, and up to 128 MiB in size.
 
 Every role, user and room in the file is set to match the file exactly, including room members.
 Anything that is not in the file is left unchanged, unless --prune deletes it. A user without "sso"
 in the file stays bound to the same single sign-on account.
 
 All changes are checked before the first is made: if the cluster would refuse one, none is
-made. --dry-run makes the same checks, and needs only the right to read.`,
+made. --dry-run makes the same checks, and needs only read permission.`,
 		Example: "  membershipd apply -f access.yaml --dry-run --nkey-file admin.nk   # only prints the difference\n" +
 			"  membershipd apply -f access.yaml --nkey-file admin.nk",
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -81,7 +82,7 @@ made. --dry-run makes the same checks, and needs only the right to read.`,
 				c.PrintErrf("warning: %s has no role, user or room\n", path)
 			}
 			if prune && !want.HasAdmin() {
-				return fmt.Errorf("%s names no administrator: --prune would delete those that exist", path)
+				return fmt.Errorf("%s names no administrator, so --prune would delete the existing administrators", path)
 			}
 			return t.callFor(c, getenv, importTimeout, func(ctx context.Context, client *control.Client) error {
 				return t.apply(ctx, c, client, want, dryRun, prune)
@@ -90,7 +91,7 @@ made. --dry-run makes the same checks, and needs only the right to read.`,
 	}
 	t.flags(c)
 	c.Flags().StringVarP(&path, "file", "f", "", "`file` in YAML or JSON; - for standard input")
-	c.Flags().BoolVar(&dryRun, "dry-run", false, "only check and print the difference")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "check the file and print the changes, without making them")
 	c.Flags().BoolVar(&prune, "prune", false, "delete roles, users and rooms that the file does not name")
 	return c
 }
@@ -116,16 +117,16 @@ func (t *target) printChanges(c *cobra.Command, dryRun bool, change func(done fu
 	})
 	switch {
 	case err != nil && len(res.Changes) > 0 && !dryRun:
-		return fmt.Errorf("stopped after %d changes: %w", len(res.Changes), err)
+		return fmt.Errorf("stopped after %s: %w", english.Plural(len(res.Changes), "change", ""), err)
 	case err != nil:
 		return err
 	case failure != nil:
 		return failure
 	}
-	line := fmt.Sprintf("%d changes", len(res.Changes))
+	line := english.Plural(len(res.Changes), "change", "")
 	switch {
 	case len(res.Changes) == 0:
-		line = "nothing to do: the cluster is as the file says"
+		line = "nothing to do: the cluster already matches the file"
 	case dryRun:
 		line += "; nothing was written"
 	}

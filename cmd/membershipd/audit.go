@@ -27,8 +27,8 @@ func newAudit(getenv func(string) string) *cobra.Command {
 	var follow bool
 	c := &cobra.Command{
 		Use: "audit", Short: "Show who changed what", Args: cobra.NoArgs,
-		Long: `Show who changed users, roles, rooms, members, settings, streams and durable consumers,
-and what nodes repaired. A new change takes about a second to appear. --json prints one object in each line.`,
+		Long: `Show who changed users, roles, rooms, members, settings, streams and durable consumers, and what
+the nodes have repaired. A new change takes about a second to appear. --json prints one object per line.`,
 		Example: "  membershipd audit --since 24h --user alice --nkey-file admin.nk\n" +
 			"  membershipd audit --follow --json --nkey-file admin.nk",
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -45,9 +45,9 @@ and what nodes repaired. A new change takes about a second to appear. --json pri
 		},
 	}
 	t.flags(c)
-	c.Flags().Var(spelling.Flag(&since, 0), "since", "only changes of the last `time`, such as 1h")
-	c.Flags().StringVar(&req.User, "user", "", "only changes by this `user`, or of it")
-	c.Flags().BoolVarP(&follow, "follow", "f", false, "continue with new changes until Ctrl-C")
+	c.Flags().Var(spelling.Flag(&since, 0), "since", "show only changes within this `duration`, such as 1h")
+	c.Flags().StringVar(&req.User, "user", "", "show only changes made by or to this `user`")
+	c.Flags().BoolVarP(&follow, "follow", "f", false, "keep printing new changes until Ctrl-C")
 	return c
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"filippo.io/age"
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/sut/membershipd/backup"
@@ -24,22 +25,22 @@ func newBackup(getenv func(string) string) *cobra.Command {
 	var keep int
 	c := &cobra.Command{
 		Use: "backup FILE", Short: "Back up streams, users and permissions to a file", Args: exactly(1),
-		Long: `Back up the running cluster's streams and access data to a file. Access data is users, roles, rooms,
-members and settings. Clients can keep publishing: a stream is copied as it was when its copy began.
-Consumers are included.
+		Long: `Back up the running cluster's streams, consumers and access data to a file. Access data is users,
+roles, rooms, members and settings. Clients can keep publishing: each stream is saved as it was when
+its copy began.
 
 The backup is read back before it is renamed into place, replacing any older file. It holds messages
-in plain text, unless --recipient encrypts it. "age-keygen -o backup.key" makes a key and prints its
-recipient. Keep the key on another host: without it the backup is lost.
+in plain text, unless you encrypt it with --recipient. "age-keygen -o backup.key" creates a key and
+prints its recipient. Keep the key on another host, because the backup cannot be restored without it.
 
-A stream or consumer that cannot be copied for 30 seconds does not stop the backup. The rest is
-saved, the file lists what it lacks, and the exit code is 1. Such a file does not replace an older
-one: it is written beside it, as NAME.incomplete.tar. The metrics do not count it. A full disk
-ends the backup at once, and leaves no file.
+If a stream or consumer cannot be copied for 30 seconds, the backup continues without it. The file then
+lists what is missing, and the exit code is 1. An incomplete backup does not replace an older file, but
+is written next to it as NAME.incomplete.tar, and the metrics do not count it. If the disk is full, the
+backup stops at once and leaves no file.
 
-With --keep, FILE is a directory. The new file in it is named after the time, and the oldest ones
-are deleted, but never the newest complete one.
-membershipd-backup.timer of the deploy kit does this every night.`,
+With --keep, FILE is a directory. The new backup is named after the current time, and the oldest
+backups are deleted. The newest complete backup is never deleted. The deploy kit's
+membershipd-backup.timer runs such a backup every night.`,
 		Example: "  membershipd backup monday.tar --all-streams --nkey-file admin.nk\n" +
 			"  membershipd backup orders.tar --stream ORDERS --stream INVOICES --nkey-file admin.nk\n" +
 			"  membershipd backup monday.tar.age --all-streams --recipient age1... --nkey-file admin.nk\n" +
@@ -82,7 +83,8 @@ membershipd-backup.timer of the deploy kit does this every night.`,
 	t.flags(c)
 	c.Flags().StringSliceVar(&streams, "stream", nil, "`name` of a stream to include; can be repeated")
 	c.Flags().BoolVar(&all, "all-streams", false, "include all streams")
-	c.Flags().StringSliceVar(&keys, "recipient", nil, "encrypt the file to this `key` of age (age1...); can be repeated")
+	c.Flags().StringSliceVar(&keys, "recipient", nil,
+		"encrypt the backup to this age public `key` (age1...); can be repeated")
 	c.Flags().IntVar(&keep, "keep", 0, "write into the directory FILE, and keep this `number` of backups there")
 	c.AddCommand(newBackupVerify(&t))
 	return c
@@ -125,18 +127,18 @@ func openBackup(ctx context.Context, path, identityFile string) (*backup.File, e
 }
 
 func identityFlag(c *cobra.Command, file *string) {
-	c.Flags().StringVar(file, "identity-file", "", "`file` with the key of age that decrypts the backup")
+	c.Flags().StringVar(file, "identity-file", "", "`file` with the age key that decrypts the backup")
 }
 
 func newBackupVerify(t *target) *cobra.Command {
 	var identity string
 	c := &cobra.Command{
 		Use: "verify FILE", Short: "Check that a backup can be restored", Args: exactly(1),
-		Long: `Check that a backup can be restored: compare all digests, and restore every stream into a server
-that exists only for this. This needs no cluster. The server gets 16 MB of a stream at a time, in
-TMPDIR, so a large backup needs no more memory than a small one.
+		Long: `Check that a backup can be restored: compare all digests, and restore every stream into a temporary
+server. This needs no cluster. Streams are restored 16 MB at a time, in TMPDIR, so a large backup
+needs no more memory than a small one.
 
-Messages that have expired since the backup are counted, and are no error. An incomplete backup is
+Messages that have expired since the backup are counted, but are not an error. An incomplete backup is
 an error, although its content can be restored.`,
 		Example: "  membershipd backup verify monday.tar",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -163,8 +165,9 @@ func (t *target) printBackup(c *cobra.Command, f *backup.File) error {
 		lines = append(lines, fmt.Sprintf("stream %s: %s", s.Name, s))
 	}
 	if f.HasAccess() {
-		lines = append(lines, fmt.Sprintf("access: %d users, %d roles, %d rooms, %d settings", len(f.Access.Users),
-			len(f.Access.Roles), len(f.Access.Rooms), len(f.Settings)))
+		lines = append(lines, fmt.Sprintf("access: %s, %s, %s, %s", english.Plural(len(f.Access.Users), "user", ""),
+			english.Plural(len(f.Access.Roles), "role", ""), english.Plural(len(f.Access.Rooms), "room", ""),
+			english.Plural(len(f.Settings), "setting", "")))
 	}
 	verdict := "complete and readable"
 	for _, m := range f.Missing {
@@ -238,23 +241,24 @@ func newRestore(getenv func(string) string) *cobra.Command {
 		Long: `Restore streams, users and permissions from a backup into a running cluster. Without --stream and
 --access, everything in the file is restored.
 
-The file is checked first. A stream accepts publishes only once it has been read back, and from
-then on it stays. After an error or Ctrl-C, the command names the streams that are restored and
-those that are not. Run the same command again to continue, also after a kill: it leaves the
-restored streams as they are. Until then, the directory FILE.restoring lists them.
+The file is checked first. Each restored stream is read back before it accepts publishes, and is kept
+from then on. After an error or Ctrl-C, the command lists which streams are restored and which are not.
+To continue, even after a kill, run the same command again: it skips the restored streams, which the
+directory FILE.restoring records until the restore is complete.
 
-If a stream exists, nothing is changed, unless --replace names the stream. It then stops accepting
-publishes, is saved beside the backup as replaced-TIME.tar, and is deleted. If its replacement
-fails, it is put back.
+If a stream already exists, nothing is changed, unless --replace names that stream. The existing stream
+then stops accepting publishes, is saved next to the backup as replaced-TIME.tar, and is deleted. If the
+restore of its replacement fails, the saved stream is put back.
 
-Before anything is deleted, both copies are restored in a trial, as by "backup verify". The cluster
-must also take an empty stream of the same kind, which exists for a moment. --dry-run makes the
-trial of the backup, and names what it cannot check.
+Before anything is deleted, both the backup and the saved stream are test-restored, as by "backup
+verify". The command also briefly creates an empty stream of the same kind, to check that the cluster
+accepts it. --dry-run test-restores the backup, and lists what it cannot check.
 
-An incomplete backup restores what it has, and names the rest. What it lacks stays as it is.
+With an incomplete backup, the command restores what the file has and lists what is missing. Streams
+and consumers that are missing from the file are left unchanged.
 
-Roles and rooms get what the file says. Deleted users stay deleted, unless --deleted-users is given.
-Users who exist stay as they are.`,
+Roles and rooms are set to match the file. Existing users are left unchanged. Deleted users stay
+deleted, unless --deleted-users is given.`,
 		Example: "  membershipd restore monday.tar --dry-run --nkey-file admin.nk   # only prints the difference\n" +
 			"  membershipd restore monday.tar --stream ORDERS --replace ORDERS --nkey-file admin.nk",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -280,7 +284,8 @@ Users who exist stay as they are.`,
 	c.Flags().BoolVar(&choice.Access, "access", false, "restore users, roles, rooms, members and settings")
 	c.Flags().StringSliceVar(&choice.Replace, "replace", nil, "delete this `stream` first, if it exists; can be "+
 		"repeated")
-	c.Flags().BoolVar(&choice.DeletedUsers, "deleted-users", false, "restore also users who were deleted since")
+	c.Flags().BoolVar(&choice.DeletedUsers, "deleted-users", false,
+		"also restore users who were deleted after the backup")
 	identityFlag(c, &identity)
 	c.Flags().BoolVar(&choice.DryRun, "dry-run", false, "only print what would change")
 	return c

@@ -23,12 +23,11 @@ func newDev(getenv func(string) string) *cobra.Command {
 	var asJSON bool
 	c := &cobra.Command{
 		Use: "dev", Short: "Run a local three-node cluster for experiments", Args: cobra.NoArgs,
-		Long: `Run three ordinary nodes on 127.0.0.1, with an administrator and without TLS. When they are
-ready, the command prints the lines for a first message and for killing a node. It keeps running
-when a node exits, and SIGUSR1 restarts that node. UNIBUS_ variables have no effect on the nodes.
+		Long: `Run three ordinary nodes on 127.0.0.1, with an administrator and without TLS. When the nodes are
+ready, the command prints example commands that publish a message and kill a node. It keeps running
+when a node exits, and restarts that node on SIGUSR1. UNIBUS_ variables have no effect on the nodes.
 
-Ctrl-C, SIGTERM or SIGHUP stops the nodes and removes their data, unless you gave --data-dir.
-
+Ctrl-C, SIGTERM or SIGHUP stops the nodes. Their data is removed, unless you gave --data-dir.
 Exit codes: 0 stopped by one of these signals, 1 failed, 2 wrong usage.`,
 		Example: `  membershipd dev
   membershipd dev --data-dir bus --port 4222   # the same data, key and URLs at each start
@@ -61,8 +60,9 @@ Exit codes: 0 stopped by one of these signals, 1 failed, 2 wrong usage.`,
 		},
 	}
 	c.Flags().StringVar(&cfg.DataDir, "data-dir", "",
-		"keep the cluster in this `directory`: a new or empty one, or that of an earlier start")
-	c.Flags().IntVar(&cfg.Port, "port", 0, "clients connect to this `port` and the next two (default any free ones)")
+		"keep the cluster's data in this `directory`, which must be new, empty, or from an earlier \"dev\"")
+	c.Flags().IntVar(&cfg.Port, "port", 0,
+		"client `port` of the first node; the other nodes use the next two (default any free ports)")
 	c.Flags().BoolVar(&asJSON, "json", false, "print each event as a line of JSON")
 	return c
 }

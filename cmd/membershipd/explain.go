@@ -40,10 +40,9 @@ func hintFor(err error) string {
 		return codeHints[answer.Code]
 	case errors.Is(err, nats.ErrAuthorization), errors.Is(err, nats.ErrAuthExpired),
 		errors.Is(err, nats.ErrAuthRevoked):
-		return "the node does not know this key, or its user is disabled (a node's own identity works only on that " +
-			"node)"
+		return "the node does not know this key, or its user is disabled (a node's internal key works only on that node)"
 	case errors.Is(err, context.Canceled):
-		return "interrupted before the end"
+		return "interrupted before the command finished"
 	case errors.As(err, &unknownAuthority):
 		return "pass the CA of the nodes' certificates with --ca"
 	case errors.As(err, &wrongHost):
@@ -55,13 +54,13 @@ func hintFor(err error) string {
 	case errors.Is(err, nats.ErrNoServers), errors.Is(err, nats.ErrTimeout), errors.Is(err, context.DeadlineExceeded),
 		errors.Is(err, syscall.ECONNREFUSED),
 		errors.Is(err, os.ErrDeadlineExceeded):
-		return "no node could be reached: are the addresses in --server right, and do the nodes run?"
+		return "no node could be reached: are the addresses in --server correct, and are the nodes running?"
 	}
 	return ""
 }
 
 var codeHints = map[control.Code]string{
 	control.Denied:      "log in as a user whose role allows this",
-	control.Unavailable: "nothing was changed; try again once \"membershipd status\" shows a quorum and space",
-	control.Unknown:     "it may have been done, or may still be: check before you try again",
+	control.Unavailable: "nothing was changed; try again once \"membershipd status\" shows a quorum and free space",
+	control.Unknown:     "the change may have been applied, or may still be: check before you try again",
 }

@@ -22,8 +22,8 @@ const seedMode = 0o600
 func newKey() *cobra.Command {
 	asJSON := false
 	c := newGroup("key", "Create and show nkeys",
-		`Create and show nkeys. The secret seed stays in its file. "user add" takes the
-public key. These commands use no network.`,
+		`Create and show nkeys. The secret seed stays in its file, and "user add" needs only
+the public key. These commands do not use the network.`,
 		nil, newKeyNew(&asJSON), newKeyShow(&asJSON), newKeySSO())
 	c.PersistentFlags().BoolVar(&asJSON, "json", false, "print JSON")
 	return c
@@ -65,8 +65,8 @@ func newKeyShow(asJSON *bool) *cobra.Command {
 func newKeySSO() *cobra.Command {
 	return &cobra.Command{
 		Use: "sso NAME", Short: "Print the key of a user who logs in with single sign-on", Args: exactly(1),
-		Long: `Print the key of a user who logs in with single sign-on. NAME is what the issuer calls the person:
-the value of --oidc-claim of "membershipd serve", such as an email address. The key has no seed.`,
+		Long: `Print the key of a user who logs in with single sign-on. NAME is the value of the token claim that
+"membershipd serve --oidc-claim" selects, such as an email address. The key has no seed.`,
 		Example: "  membershipd user add alice --role trader --nkey \"$(membershipd key sso alice@example.com)\" " +
 			"--nkey-file admin.nk",
 		RunE: func(c *cobra.Command, args []string) error {

@@ -12,6 +12,7 @@ import (
 	"os/signal"
 	"syscall"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/sut/membershipd"
@@ -80,7 +81,7 @@ func exactly(n int) cobra.PositionalArgs {
 		if len(args) == n {
 			return nil
 		}
-		return fmt.Errorf("want %d argument(s), got %d: %s", n, len(args), c.UseLine())
+		return fmt.Errorf("want %s, got %d: %s", english.Plural(n, "argument", ""), len(args), c.UseLine())
 	}
 }
 

@@ -15,11 +15,11 @@ import (
 
 func newMirror(getenv func(string) string) *cobra.Command {
 	t := &target{}
-	return newGroup("mirror", "Copy streams to a cluster at another site",
-		`Copy streams to a cluster at another site, which follows within milliseconds. If the first site
-is lost, the mirrors take its place.
+	return newGroup("mirror", "Mirror streams to a cluster at another site",
+		`Mirror streams to a cluster at a second site. The mirrors follow within milliseconds. If the first
+site is lost, promote the mirrors to take its place.
 
-The nodes of the second site connect to the first one: see --leafnode-listen and
+The nodes of the second site connect to the first site: see --leafnode-listen and
 --leafnode-remotes of "membershipd serve".`, t,
 		newMirrorAdd(t, getenv), newMirrorList(t, getenv), newMirrorPromote(t, getenv))
 }
@@ -73,9 +73,11 @@ site with "nats stream add --config FILE". That can also be a plain nats-server 
 		},
 	}
 	c.Flags().StringSliceVar(&to.servers, "to-server", nil, "`URL`s of nodes of the second site")
-	c.Flags().StringVar(&to.keyFile, "to-nkey-file", "", "`file` with the nkey seed of an administrator there")
+	c.Flags().StringVar(&to.keyFile, "to-nkey-file", "",
+		"`file` with the nkey seed of an administrator of the second site")
 	c.Flags().StringVar(&to.ca, "to-ca", "", "`file` with the CA certificates of the second site")
-	c.Flags().IntVar(&replicas, "replicas", 0, "`number` of replicas at the second site, if it differs")
+	c.Flags().IntVar(&replicas, "replicas", 0,
+		"`number` of replicas at the second site (default: as many as the stream has)")
 	return c
 }
 
@@ -143,8 +145,9 @@ It does not follow the first site any more, not even if that comes back.`,
 					return err
 				}
 				last := i.State.LastTime.UTC().Format("2006-01-02T15:04:05.000Z")
-				return t.print(c, i, fmt.Sprintf("%s takes messages for %s. Its last one is %d, of %s.", args[0],
-					strings.Join(i.Config.Subjects, ", "), i.State.LastSeq, last))
+				return t.print(c, i,
+					fmt.Sprintf("%s now accepts messages on %s. Its last message is sequence %d, from %s.", args[0],
+						strings.Join(i.Config.Subjects, ", "), i.State.LastSeq, last))
 			})
 		},
 	}

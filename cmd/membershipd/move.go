@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/sut/membershipd/backup"
@@ -19,14 +20,16 @@ import (
 // refuse publishes, so that it does not change while it is copied.
 
 const moveHelp = `
+Streams, buckets and object stores keep their sequences and timestamps, and consumers keep their
+positions.
 
-Streams, buckets and object stores keep their sequences and times, and consumers their positions.
-The command fences the streams at the source, copies them, reads them back, and opens them at the
-target. Publishes fail meanwhile, for a time that grows with the data. Then point the clients to
-the target. The source keeps its data, fenced. TMPDIR needs three times the size of the streams.
+The command first fences the streams at the source, which makes them reject publishes. It then copies
+the streams, reads them back, and opens them at the target. Publishes fail during the move, which takes
+longer with more data. Afterwards, point the clients to the target. The source keeps its data and stays
+fenced. TMPDIR needs three times the size of the streams.
 
-An error or Ctrl-C lifts the fence again. After a kill, run the same command again, or add --undo.
-A stream that serves at the target, or has taken new messages there, is never deleted.
+An error or Ctrl-C lifts the fence. After a kill, run the same command again to continue, or add --undo.
+A stream that is already open at the target, or has accepted new messages there, is never deleted.
 
 --dry-run reads every stream, and briefly creates empty streams of the same kind at the target to
 check that it accepts them. It changes nothing else.`
@@ -75,10 +78,11 @@ func (m *mover) command(c *cobra.Command) *cobra.Command {
 	m.users.flags(fl, m.toMembershipd)
 	fl.StringSliceVar(&m.move.Streams, "stream", nil, "move only this `stream`, such as KV_settings; can be repeated")
 	fl.StringSliceVar(&m.move.Skip, "skip", nil, "leave this `stream` out; can be repeated")
-	fl.BoolVar(&m.move.DryRun, "dry-run", false, "only check, and print what would move")
+	fl.BoolVar(&m.move.DryRun, "dry-run", false, "only check the move, and print what would be moved")
 	fl.BoolVar(&m.move.Replace, "replace", false, "delete the fenced copies that an earlier move left at the target")
 	fl.IntVar(&m.move.Replicas, "replicas", 0, "give every stream this `number` of replicas, 1 to 5")
-	fl.BoolVar(&m.move.NoPlacement, "no-placement", false, "drop the cluster and tags that streams are placed by")
+	fl.BoolVar(&m.move.NoPlacement, "no-placement", false,
+		"remove the placement (cluster and tags) from the moved streams")
 	fl.Var(spelling.Flag(&m.move.AckWait, time.Second), "ack-wait", "how long to wait for pending acks after the fence")
 	fl.BoolVar(&m.undo, "undo", false, "lift the fence of an unfinished move, and delete its copies")
 	fl.BoolVar(&m.force, "force", false, "with --undo: lift every fence, without checking the target")
@@ -96,7 +100,7 @@ func (m *mover) check() error {
 	case m.force && !m.undo:
 		return errors.New("--force needs --undo")
 	case m.undo && (m.move.DryRun || m.users.file != ""):
-		return errors.New("--undo excludes --dry-run and --users")
+		return errors.New("--undo cannot be combined with --dry-run or --users")
 	}
 	return m.users.check(m.toMembershipd)
 }
@@ -158,7 +162,7 @@ func (m *mover) execute(ctx context.Context, c *cobra.Command) (err error) {
 		}
 		// The append makes the JSON list [] instead of null.
 		return m.print(c, map[string][]string{"unfenced": append([]string{}, names...)},
-			fmt.Sprintf("%d streams serve at the source again", len(names)))
+			fmt.Sprintf("%s publishes at the source again", english.Plural(len(names), "stream accepts", "streams accept")))
 	}
 	var result moveResult
 	var lines []string
@@ -201,10 +205,12 @@ func movedLines(m backup.Moved) (lines []string) {
 	}
 	switch {
 	case m.DryRun:
-		return append(lines, fmt.Sprintf("%d streams can move; nothing was changed", len(m.Streams)))
+		return append(lines,
+			fmt.Sprintf("%s can be moved; nothing was changed", english.Plural(len(m.Streams), "stream", "")))
 	case m.Pause == 0: // the time from the first fence until the target opened; 0 if nothing was fenced
-		return append(lines, "nothing to do: the account of this login has no stream left to move")
+		return append(lines, "nothing to do: this user's account has no stream left to move")
 	}
-	return append(lines, fmt.Sprintf("moved and verified; the pause was %.1f s; point the clients to the target now",
-		m.Pause))
+	return append(lines,
+		fmt.Sprintf("moved and verified; publishes were paused for %.1f s; point the clients to the target now",
+			m.Pause))
 }

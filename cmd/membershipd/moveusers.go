@@ -36,10 +36,11 @@ type userMove struct {
 }
 
 func (u *userMove) flags(fl *pflag.FlagSet, inward bool) {
-	fl.BoolVar(&u.usersOnly, "users-only", false, "write --users, and move no stream")
+	fl.BoolVar(&u.usersOnly, "users-only", false, "only write the --users file, and move no streams")
 	if !inward {
 		fl.StringVar(&u.file, "users", "", "write the users into this new `file`, which nats-server can include")
-		fl.BoolVar(&u.sharedInbox, "shared-inbox", false, "let all users subscribe to _INBOX.>, and so read all replies")
+		fl.BoolVar(&u.sharedInbox, "shared-inbox", false,
+			"let all users subscribe to _INBOX.>, which lets them read each other's replies")
 		return
 	}
 	fl.StringVar(&u.file, "users", "", "write the users of --config into this new `file`, for \"membershipd apply\"")
@@ -71,7 +72,7 @@ func (m movedUsers) lines() (lines []string) {
 	if !m.Written {
 		return append(lines, "the users would be written to "+m.File)
 	}
-	return append(lines, "the users are in "+m.File+": read it, and give it to the target")
+	return append(lines, "the users are in "+m.File+": review the file, then apply it to the target")
 }
 
 // write translates the users and writes them to u.file. It never replaces an existing file, which the operator may

@@ -32,8 +32,8 @@ type natsFlag struct {
 
 func (l *natsLogin) settings() []natsFlag {
 	return []natsFlag{
-		{&l.url, "server", "NATS_URL", "`URL`s of nats-server, with commas between them"},
-		{&l.context, "context", "NATS_CONTEXT", "saved context of the nats command, by `name`"},
+		{&l.url, "server", "NATS_URL", "`URL`s of nats-server, comma separated"},
+		{&l.context, "context", "NATS_CONTEXT", "`name` of a nats CLI context"},
 		{&l.creds, "creds", "NATS_CREDS", "`file` with the user's credentials"},
 		{&l.nkey, "nkey", "NATS_NKEY", "`file` with the user's nkey seed"},
 		{&l.user, "user", "NATS_USER", "user `name`; the password is in NATS_PASSWORD, a token in NATS_TOKEN"},

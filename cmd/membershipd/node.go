@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/sut/await"
@@ -29,15 +30,15 @@ const (
 func newNode(getenv func(string) string) *cobra.Command {
 	t := &target{}
 	return newGroup("node", "Add, remove and replace nodes",
-		`Add, remove and replace the nodes of a cluster, while it serves clients. Run three or five nodes:
-four can lose no more than three can.`, t,
+		`Add, remove and replace the nodes of a cluster while it serves clients. Run three or five nodes:
+four nodes survive only one failure, the same as three.`, t,
 		newNodeList(t, getenv), newNodeAdd(t, getenv), newNodeReplace(t, getenv), newNodeRemove(t, getenv))
 }
 
 // howToJoin is for the commands that wait for a new node.
-const howToJoin = `Start the new node with "membershipd serve", a name that
-the cluster never had, and in --routes its own address and those of the other nodes. The others
-need no new settings.`
+const howToJoin = `Start the new node with "membershipd serve". Give it a name
+that the cluster has never used, and list its own address and those of the other nodes in --routes.
+The other nodes need no new settings.`
 
 func newNodeAdd(t *target, getenv func(string) string) *cobra.Command {
 	return &cobra.Command{
@@ -50,7 +51,8 @@ func newNodeAdd(t *target, getenv func(string) string) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return t.print(c, s, fmt.Sprintf("%s is ready. The cluster has %d nodes.", args[0], s.ClusterSize))
+				return t.print(c, s,
+					fmt.Sprintf("%s is ready. The cluster has %s.", args[0], english.Plural(s.ClusterSize, "node", "")))
 			})
 		},
 	}
@@ -62,8 +64,8 @@ func newNodeReplace(t *target, getenv func(string) string) *cobra.Command {
 		Use: "replace OLD NEW", Short: "Remove a node as soon as a new one is ready", Args: exactly(2),
 		Long: "Remove a node as soon as a new one with another name is ready. " + howToJoin + `
 
-To put a new host in the place of a dead one, under the same name, start it without data: then you
-do not need this command.`,
+To replace a dead host and keep its node name, you do not need this command: start the node on the
+new host with an empty data directory.`,
 		Example: "  membershipd node replace n2 n4 --nkey-file admin.nk",
 		RunE: func(c *cobra.Command, args []string) error {
 			return t.callFor(c, getenv, nodeTimeout, func(ctx context.Context, client *control.Client) error {
@@ -102,7 +104,7 @@ func awaitNode(ctx context.Context, client *control.Client, name string, tell fu
 			if len(late) == 0 {
 				return s, ctx.Err()
 			}
-			tell(name + " is ready, but not yet a member for " + strings.Join(late, ", "))
+			tell(name + " is ready, but is not yet seen as a member by " + strings.Join(late, ", "))
 		case err == nil:
 			tell(name + " is not ready: " + strings.Join(s.Reasons, "; "))
 		default:
@@ -167,11 +169,11 @@ func newNodeRemove(t *target, getenv func(string) string) *cobra.Command {
 	r := removal{}
 	c := &cobra.Command{
 		Use: "remove NAME", Short: "Remove a node from the cluster permanently", Args: exactly(1),
-		Long: `Remove a node from the cluster permanently. If the node runs, the other nodes first copy its
-streams. It stops when all other nodes are healthy, and does not start again with its present data.
-At least three nodes must stay.
+		Long: `Remove a node from the cluster permanently. If the node is running, the other nodes first copy its
+streams. The node stops once all other nodes are healthy, and cannot be started again with its current
+data. At least three nodes must remain.
 
-The command can be interrupted and repeated.`,
+You can interrupt the command and run it again.`,
 		Example: "  membershipd node remove n4 --nkey-file admin.nk",
 		RunE: func(c *cobra.Command, args []string) error {
 			return t.callFor(c, getenv, nodeTimeout, func(ctx context.Context, client *control.Client) error {
@@ -187,7 +189,8 @@ The command can be interrupted and repeated.`,
 type removal struct{ lose bool }
 
 func (r *removal) flags(c *cobra.Command) {
-	c.Flags().BoolVar(&r.lose, "lose-streams", false, "also if streams lose their only replica, and begin empty")
+	c.Flags().BoolVar(&r.lose, "lose-streams", false,
+		"remove the node even if streams lose their only replica and become empty")
 }
 
 func (r *removal) run(ctx context.Context, t *target, c *cobra.Command, client *control.Client, name string) error {
@@ -244,7 +247,7 @@ func (r *removal) step(ctx context.Context, client *control.Client, name string,
 	i := slices.IndexFunc(s.Peers, func(p health.Peer) bool { return p.Name == name })
 	down := s.Node != name && (i < 0 || !s.Peers[i].Current)
 	if down && i >= 0 && s.Peers[i].SeenSeconds >= 0 && s.Peers[i].SeenSeconds < patience.Seconds() {
-		resp.Waits = fmt.Sprintf("%s does not answer; it has %v to return", name, returnTime)
+		resp.Waits = fmt.Sprintf("%s does not answer; waiting up to %v for it to return", name, returnTime)
 		return resp, nil
 	}
 	if down && !r.lose {
@@ -289,7 +292,7 @@ func checkSpared(s health.Status, peers map[string]health.Status, name string) e
 	if len(why) == 0 {
 		return nil
 	}
-	return notSpared{why: fmt.Sprintf("the cluster cannot spare %s yet: %s", name, strings.Join(why, "; ")), down: down}
+	return notSpared{why: fmt.Sprintf("cannot remove %s yet: %s", name, strings.Join(why, "; ")), down: down}
 }
 
 // checkLoss refuses if a node that is down has the only copy of a stream.

@@ -9,6 +9,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/sut/membershipd"
@@ -22,14 +23,14 @@ func newRecover(getenv func(string) string) *cobra.Command {
 	c := &cobra.Command{
 		Use: "recover", Short: "Recover from one surviving node after the others are permanently lost", Args: cobra.NoArgs,
 		Long: `Recover from one surviving node after the others are permanently lost. Run this on the surviving
-host, with its daemon stopped. The node becomes a cluster of one, which can grow again.
+host, with its daemon stopped. The node becomes a single-node cluster, to which you can add nodes.
 
-Without --yes the command only shows which messages the node has and which streams are lost. It
-refuses while another node answers. It never changes the present store: it works on a copy in the
-data directory, which needs as much free space, and --yes exchanges the two. The data directory
-itself stays in its place, so it can be a mount point or a symlink.
+Without --yes, the command only shows which messages the node has and which streams are lost. It
+refuses to run while another node answers. It never modifies the current store. Instead it works on a
+copy in the data directory, which needs as much free space as the store, and --yes swaps the copy with
+the store. The data directory itself is not moved, so it can be a mount point or a symlink.
 
-Use a backup instead if it has more than the surviving node.`,
+If a backup has more data than the surviving node, restore the backup instead.`,
 		Example: "  systemctl stop membershipd\n" +
 			"  env $(grep ^UNIBUS_ /etc/unibus/membershipd.env) membershipd recover\n" +
 			"  membershipd recover --data-dir /var/lib/unibus/data --routes n1:6222,n2:6222,n3:6222 --yes",
@@ -44,7 +45,7 @@ Use a backup instead if it has more than the surviving node.`,
 				}
 			}
 			if cfg.DataDir == "" || len(cfg.Routes) == 0 {
-				return fmt.Errorf("--data-dir and --routes are required: those of the node's \"serve\"")
+				return fmt.Errorf("--data-dir and --routes are required: use the same values as for the node's \"serve\"")
 			}
 			embedded, err := membershipd.DescribeServer(cfg.DisableWorkaround)
 			if err != nil {
@@ -75,10 +76,10 @@ Use a backup instead if it has more than the surviving node.`,
 			return err
 		},
 	}
-	c.Flags().StringVar(&cfg.DataDir, "data-dir", "", "`directory` of the node's data")
-	c.Flags().StringVar(&routes, "routes", "", "`host:port,...` of the routes of all nodes")
-	c.Flags().StringVarP(&config, "config", "c", "", "`file` with the node's settings; an encrypted store needs it")
-	c.Flags().BoolVar(&yes, "yes", false, "do it")
+	c.Flags().StringVar(&cfg.DataDir, "data-dir", "", "the node's data `directory`")
+	c.Flags().StringVar(&routes, "routes", "", "route addresses of all nodes, as `host:port,...`")
+	c.Flags().StringVarP(&config, "config", "c", "", "`file` with the node's settings; required for an encrypted store")
+	c.Flags().BoolVar(&yes, "yes", false, "perform the recovery, instead of only showing what it would do")
 	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	addServerFlags(c.Flags(), &cfg)
 	return c
@@ -87,8 +88,8 @@ Use a backup instead if it has more than the surviving node.`,
 const recoveryPlan = "Nothing was changed. If the other nodes are gone for good, repeat the command with --yes.\n"
 
 const recoveryDone = `
-NODE is a cluster of one node now. Start its daemon, then add nodes. Never start the daemon of a lost
-node again with its old data. The store of before is kept in
+NODE is now a single-node cluster. Start its daemon, then add nodes. Never start a lost node again
+with its old data. The previous store is kept in
 KEPT
 `
 
@@ -108,13 +109,13 @@ func printRecovery(out io.Writer, r *membershipd.Recovery) error {
 			}
 		}
 	}
-	_, err := fmt.Fprintf(out, "%s was one of %d nodes. Its store has:\n\n", r.Node, r.Members)
+	_, err := fmt.Fprintf(out, "%s was one of %s. Its store has:\n\n", r.Node, english.Plural(r.Members, "node", ""))
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	for _, row := range append(rows, recoveredRow(access)) {
 		_, failed := fmt.Fprintln(w, row)
 		err = errors.Join(err, failed)
 	}
-	_, failed := fmt.Fprintln(w, "\nAll that only the other nodes had is lost, such as later messages.")
+	_, failed := fmt.Fprintln(w, "\nAnything that only the other nodes had, such as later messages, is lost.")
 	return errors.Join(err, failed, w.Flush())
 }
 

@@ -19,12 +19,12 @@ func newResolve(getenv func(string) string) *cobra.Command {
 	var req control.ResolveRequest
 	c := &cobra.Command{
 		Use: "resolve STREAM --keep NODE", Short: "Choose which replica of a stream to keep", Args: exactly(1),
-		Long: `Choose which replica of a stream to keep, when "membershipd status" asks for that. The nodes ask if a
-stream has two histories, or if they cannot tell whether messages were deleted or lost. The node
-that reports it has written the messages in question to diverged/ in its data directory.
+		Long: `Choose which replica of a stream to keep, when "membershipd status" asks you to. The nodes ask if a
+stream's replicas have diverged, or if they cannot tell whether messages were deleted or lost. The node
+that reports the conflict has written the affected messages to diverged/ in its data directory.
 
-The other replicas become copies of the one on NODE. Each first saves the messages it discards to
-diverged/. "membershipd status" shows when they have resynced.`,
+The other replicas are resynced from the replica on NODE. Each first saves the messages that it discards
+to diverged/. "membershipd status" shows when they have resynced.`,
 		Example: "  membershipd resolve BUS/ORDERS --keep n2 --nkey-file admin.nk",
 		RunE: func(c *cobra.Command, args []string) error {
 			if req.Keep == "" {
@@ -38,11 +38,11 @@ diverged/. "membershipd status" shows when they have resynced.`,
 				if err := client.Resolve(ctx, req); err != nil {
 					return err
 				}
-				return t.print(c, req, fmt.Sprintf("the other replicas of %s become copies of the one on %s", req.Stream, req.Keep))
+				return t.print(c, req, fmt.Sprintf("the other replicas of %s will be resynced from %s", req.Stream, req.Keep))
 			})
 		},
 	}
 	t.flags(c)
-	c.Flags().StringVar(&req.Keep, "keep", "", "the node whose replica is right")
+	c.Flags().StringVar(&req.Keep, "keep", "", "the node whose replica to keep")
 	return c
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/sut/membershipd"
@@ -21,7 +22,7 @@ func newRole(getenv func(string) string) *cobra.Command {
 	t := &target{}
 	return newGroup("role", "Define what users may do",
 		`Define what users may do. A role lists subjects; whatever it does not allow is denied. A change
-is in force at once, on open connections too. The roles admin, member, monitor, service and
+applies at once, also to open connections. The roles admin, member, monitor, service and
 site are built in.`, t,
 		newRolePut(t, getenv), newRoleList(t, getenv), newRoleShow(t, getenv), newRoleDelete(t, getenv))
 }
@@ -39,11 +40,13 @@ type roleFlags struct {
 func newRolePut(t *target, getenv func(string) string) *cobra.Command {
 	var f roleFlags
 	c := &cobra.Command{
-		Use: "put NAME", Short: "Create a role or replace all of it", Args: exactly(1),
-		Long: `Create a role, or replace it as a whole, from flags or from a JSON file as "role show --json"
-prints it. The first token of every subject is literal. Whoever may write one key of a bucket
-can erase the bucket, so access to buckets is per bucket. The same holds for object stores.
-Only administrators create, edit and delete streams, buckets and object stores.`,
+		Use: "put NAME", Short: "Create or replace a role", Args: exactly(1),
+		Long: `Create a role, or replace it completely. The role comes from flags, or from a JSON file in the format
+of "role show --json". A subject cannot begin with a wildcard.
+
+Access is granted to a whole bucket, not to single keys, because a user who may write one key can erase
+the bucket. The same applies to object stores. Only administrators can create, edit and delete streams,
+buckets and object stores.`,
 		Example: "  membershipd role put trader --publish 'orders.>' --subscribe 'prices.>' --deny orders.admin --bucket " +
 			"limits=read --stream ORDERS=consume --nkey-file admin.nk\n" +
 			"  membershipd role put shop --service shop --subscribe 'shop.>' --object-store images=write --stream " +
@@ -72,30 +75,32 @@ func addRoleFlags(c *cobra.Command, f *roleFlags) {
 	fl.StringVar(&f.file, "file", "", "`file` with the role as JSON, instead of the flags below; - for standard input")
 	fl.StringSliceVar(&f.role.Publish, "publish", nil, "`subjects` that users may publish to")
 	fl.StringSliceVar(&f.role.Subscribe, "subscribe", nil, "`subjects` that users may subscribe to")
-	fl.StringSliceVar(&f.role.Deny, "deny", nil, "`subjects` that are always denied, also when a stream holds them")
-	fl.BoolVar(&f.role.Respond, "respond", false, "may reply to requests that it receives")
+	fl.StringSliceVar(&f.role.Deny, "deny", nil, "`subjects` that are always denied, even when read from a stream")
+	fl.BoolVar(&f.role.Respond, "respond", false, "allow replies to received requests")
 	fl.StringSliceVar(&f.streams, "stream", nil,
-		"`STREAM=consume` to fetch from existing consumers, STREAM=read for all ways to read it, STREAM=manage "+
-			"to also purge it, delete messages and pause any consumer")
+		"`STREAM=consume` to fetch from existing consumers, STREAM=read to read the stream in any way, STREAM=manage to "+
+			"also purge it, delete messages and pause any consumer")
 	fl.StringSliceVar(&f.buckets, "bucket", nil, "`BUCKET=read`, BUCKET=write, or BUCKET=manage to also compact it")
 	fl.StringSliceVar(&f.objectStores, "object-store", nil, "`STORE=read`, or STORE=write to put and delete objects")
 	fl.StringSliceVar(&f.role.Consumers, "consumer", nil,
-		"`STREAM/NAME` or STREAM/* that users may pause, resume, reset and unpin; needs --stream")
-	fl.BoolVar(&f.role.ListStreams, "list-streams", false, "may list the role's own streams, buckets and object stores")
+		"consumers that users may pause, resume, reset and unpin, as `STREAM/NAME` or STREAM/*; needs --stream")
+	fl.BoolVar(&f.role.ListStreams, "list-streams", false, "allow listing the role's streams, buckets and object stores")
 	fl.StringSliceVar(&f.role.Services, "service", nil,
 		"`names` of micro services that users may run, or *; implies --respond, and endpoints need --subscribe")
-	fl.BoolVar(&f.role.Discover, "discover", false, "may list all micro services, with their endpoints and statistics")
-	fl.StringVar(&f.role.Control, "control", "", "`read` to see users, roles, rooms and settings")
-	fl.StringVar(&f.role.Description, "description", "", "`text` for people")
+	fl.BoolVar(&f.role.Discover, "discover", false,
+		"allow listing all micro services, with their endpoints and statistics")
+	fl.StringVar(&f.role.Control, "control", "", "set to `read` to let users see users, roles, rooms and settings")
+	fl.StringVar(&f.role.Description, "description", "", "`text` that describes the role")
 	fl.IntVar(&f.role.Limits.Connections, "max-connections", 0,
-		"`number` of connections of each user to one node (default 10000)")
+		"maximum `number` of connections per user on each node (default 10000)")
 	fl.IntVar(&f.role.Limits.Subscriptions, "max-subscriptions", 0,
-		"`number` of subscriptions of one connection (default 1000000)")
+		"maximum `number` of subscriptions per connection (default 1000000)")
 	fl.StringVar(&f.pending, "max-pending", "",
-		"`size` of what waits for a client that does not read, with K or M; then it is disconnected (default 64M)")
+		"maximum `size` of the data buffered for a slow client before it is disconnected, with K or M (default 64M)")
 	fl.StringVar(&f.payload, "max-payload", "",
-		"`size` of a message that the user publishes, with K or M (default and at most: the node's max_payload, 1M)")
-	fl.Int64Var(&f.expect, "expect", 0, "write only if the role has this `revision`; 0 if it must not exist")
+		"maximum `size` of a published message, with K or M (default and upper limit: the node's max_payload, 1M)")
+	fl.Int64Var(&f.expect, "expect", 0,
+		"write only if the role is at this `revision`; 0 to write only if it does not exist")
 }
 
 // request builds the request from the file or from the flags, but not from both.
@@ -253,9 +258,10 @@ func roleRows(r control.Role) []string {
 		rows = append(rows, "control\t"+r.Control)
 	}
 	l := r.Limits.OrDefaults()
-	return append(rows, fmt.Sprintf("limits\t%d connections to a node, %d subscriptions each, %d KiB pending, %d KiB "+
-		"payload, unless a node's --config changes them",
-		l.Connections, l.Subscriptions, l.Pending>>10, l.Payload>>10))
+	return append(rows,
+		fmt.Sprintf("limits\t%s per node, %s each, %d KiB pending, %d KiB payload, unless a node's --config changes them",
+			english.Plural(l.Connections, "connection", ""), english.Plural(l.Subscriptions, "subscription", ""), l.Pending>>10,
+			l.Payload>>10))
 }
 
 func newRoleDelete(t *target, getenv func(string) string) *cobra.Command {

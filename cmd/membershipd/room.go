@@ -14,8 +14,8 @@ import (
 func newRoom(getenv func(string) string) *cobra.Command {
 	t := &target{}
 	return newGroup("room", "Share subjects among users",
-		`Share subjects among users, whatever their roles. Members publish and subscribe,
-observers only subscribe, and owners also grant and revoke. Only administrators may
+		`A room shares subjects among users, regardless of their roles. Members can publish and subscribe,
+observers can only subscribe, and owners can also grant and revoke access. Only administrators can
 create rooms.`, t,
 		newRoomCreate(t, getenv), newRoomEdit(t, getenv), newRoomTransfer(t, getenv), newRoomDelete(t, getenv),
 		newRoomList(t, getenv), newRoomShow(t, getenv), newRoomGrant(t, getenv), newRoomRevoke(t, getenv))
@@ -43,10 +43,10 @@ func newRoomCreate(t *target, getenv func(string) string) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&req.Owner, "owner", "", "`user` who owns it")
-	c.Flags().StringSliceVar(&req.Subjects, "subject", nil, "`subjects` that its members share; the first token of "+
-		"each is literal")
-	c.Flags().StringVar(&req.Description, "description", "", "`text` for people")
+	c.Flags().StringVar(&req.Owner, "owner", "", "`user` who owns the room")
+	c.Flags().StringSliceVar(&req.Subjects, "subject", nil,
+		"`subjects` that the members share; a subject cannot begin with a wildcard")
+	c.Flags().StringVar(&req.Description, "description", "", "`text` that describes the room")
 	return c
 }
 
@@ -55,8 +55,8 @@ func newRoomEdit(t *target, getenv func(string) string) *cobra.Command {
 	var description string
 	c := &cobra.Command{
 		Use: "edit NAME", Short: "Change the subjects or the description of a room", Args: exactly(1),
-		Long: "Change the subjects or the description of a room. Its members have the new subjects at once, and lose " +
-			"those that are not listed any more.",
+		Long: "Change the subjects or the description of a room. Its members get the new subjects at once, and lose " +
+			"access to subjects that are no longer listed.",
 		Example: "  membershipd room edit desk --subject 'desk.>','prices.>' --nkey-file admin.nk",
 		RunE: func(c *cobra.Command, args []string) error {
 			req.Name = args[0]
@@ -69,16 +69,17 @@ func newRoomEdit(t *target, getenv func(string) string) *cobra.Command {
 			return t.updateRoom(c, getenv, req, "room "+req.Name+" is changed")
 		},
 	}
-	c.Flags().StringSliceVar(&req.Subjects, "subject", nil, "all `subjects` that its members share from now on")
-	c.Flags().StringVar(&description, "description", "", "`text` for people")
+	c.Flags().StringSliceVar(&req.Subjects, "subject", nil,
+		"`subjects` that the members share; replaces the current list")
+	c.Flags().StringVar(&description, "description", "", "`text` that describes the room")
 	return c
 }
 
 func newRoomTransfer(t *target, getenv func(string) string) *cobra.Command {
 	return &cobra.Command{
-		Use: "transfer NAME USER", Short: "Give a room to another owner; the former one leaves it", Args: exactly(2),
-		Long: "Give a room to another owner. The former owner leaves the room, unless it was also granted a level with " +
-			"\"room grant\".",
+		Use: "transfer NAME USER", Short: "Transfer a room to another owner; the former owner leaves it", Args: exactly(2),
+		Long: "Transfer a room to another owner. The former owner leaves the room, unless \"room grant\" has also given " +
+			"that user a level in it.",
 		Example: "  membershipd room transfer desk bob --nkey-file admin.nk",
 		RunE: func(c *cobra.Command, args []string) error {
 			return t.updateRoom(c, getenv, control.RoomUpdateRequest{Name: args[0], Owner: args[1]},
@@ -159,7 +160,7 @@ func newRoomShow(t *target, getenv func(string) string) *cobra.Command {
 func newRoomGrant(t *target, getenv func(string) string) *cobra.Command {
 	var level string
 	c := &cobra.Command{
-		Use: "grant ROOM USER --level LEVEL", Short: "Add a user to a room, or change its level", Args: exactly(2),
+		Use: "grant ROOM USER --level LEVEL", Short: "Add a user to a room, or change the user's level", Args: exactly(2),
 		Example: "  membershipd room grant desk bob --level observer --nkey-file alice.nk",
 		RunE: func(c *cobra.Command, args []string) error {
 			if level == "" {
@@ -174,7 +175,7 @@ func newRoomGrant(t *target, getenv func(string) string) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&level, "level", "", "`member`, observer or owner")
+	c.Flags().StringVar(&level, "level", "", "access `level`: member, observer or owner")
 	return c
 }
 

@@ -85,7 +85,8 @@ break one of its guarantees or that contradicts a flag. It reads the file only w
 // replaces, it checks all that a start checks before it touches the disk.
 func checkSettings(out io.Writer, cfg membershipd.Config, hasFile bool) error {
 	names, warnings := cfg.Settings()
-	verdict := "The file is valid. Give the node's flags or variables to check it together with them."
+	verdict := "The file is valid. To check it together with the node's other settings, " +
+		"also give the node's flags or variables."
 	if cfg.ClusterPassFile != "" || !hasFile {
 		if err := cfg.Check(); err != nil {
 			return err
@@ -127,7 +128,7 @@ func onHangup(f func()) (stop func()) {
 func addServeFlags(c *cobra.Command, cfg *membershipd.Config, f *serveFlags) {
 	fl := c.Flags()
 	fl.StringVarP(&f.config, "config", "c", "", "`file` with settings in nats-server's syntax; empty for none")
-	fl.BoolVarP(&f.check, "check", "t", false, "check the settings, start nothing; --config alone checks that file")
+	fl.BoolVarP(&f.check, "check", "t", false, "check the settings and exit; with only --config, check only that file")
 	fl.StringVar(&cfg.Name, "name", "", "name of this node; must never change")
 	fl.StringVar(&cfg.ClusterName, "cluster-name", cfg.ClusterName, "name of the cluster")
 	fl.StringVar(&cfg.DataDir, "data-dir", "", "directory for all persistent data")
@@ -142,73 +143,80 @@ func addServeFlags(c *cobra.Command, cfg *membershipd.Config, f *serveFlags) {
 	fl.StringVar(&cfg.MonitorListen, "monitor-listen", "",
 		"`host:port` for nats-server's own monitoring, which has no authentication; empty for none")
 	fl.StringVar(&f.routes, "routes", "",
-		"`host:port,...` of the routes of all nodes, including this one; a new cluster needs 3 to 7")
+		"route addresses of all nodes, including this one, as `host:port,...`; a new cluster needs 3 to 7")
 	fl.BoolVar(&cfg.NewCluster, "new-cluster", false,
-		"no node has ever held data: let a majority start the cluster; give it for the first start only")
-	fl.StringVar(&cfg.Store, "store", cfg.Store, "store of the control plane: kv")
-	fl.IntVar(&cfg.Replicas, "replicas", cfg.Replicas, "replicas of the control plane's buckets; never reduced")
-	fl.StringVar(&cfg.Sync, "sync", cfg.Sync, "when writes are synced to disk: always, or every `duration`")
+		"let a majority of the nodes form the cluster without waiting for the rest; use it only for the first start, "+
+			"when no node has ever held data")
+	fl.StringVar(&cfg.Store, "store", cfg.Store, "where the control plane stores its data; the only value is kv")
+	fl.IntVar(&cfg.Replicas, "replicas", cfg.Replicas, "number of replicas of the control plane's buckets; never reduced")
+	fl.StringVar(&cfg.Sync, "sync", cfg.Sync, "when writes are synced to disk: always, or once per `duration`")
 	fl.StringVar(&cfg.ClusterPassFile, "cluster-pass-file", "",
-		"`file` with the password of the routes, mode 0600 or 0400; on a second line another one that is accepted")
+		"`file` with the route password, mode 0600 or 0400; a second line may hold another password that is also accepted")
 	fl.StringVar(&cfg.InternalIDFile, "internal-id-file", "",
 		"`file` with the nkey seed of this node; the first start creates it (default DATA-DIR/internal.nk)")
 	fl.StringVar(&cfg.StaticKeysFile, "static-keys-file", "",
-		"`file` with lines \"PUBLIC-USER-NKEY [admin|system]\" of clients without a user record; system is for NATS tools "+
-			"in account SYS")
-	fl.StringVar(&cfg.TLSCert, "tls-cert", "", "`file` with the certificate for clients; empty for plain text")
-	fl.StringVar(&cfg.TLSKey, "tls-key", "", "`file` with its key, mode 0600 or 0400")
+		"`file` that lists clients without a user record, one \"PUBLIC-USER-NKEY [admin|system]\" per line; system is "+
+			"for NATS tools in account SYS")
+	fl.StringVar(&cfg.TLSCert, "tls-cert", "", "`file` with the TLS certificate for client connections; empty for no TLS")
+	fl.StringVar(&cfg.TLSKey, "tls-key", "", "`file` with the key of --tls-cert, mode 0600 or 0400")
 	fl.StringVar(&cfg.TLSCA, "tls-ca", "",
 		"`file` with the CAs that sign client certificates, for --tls-client-auth verify")
 	fl.StringVar(&cfg.TLSClientAuth, "tls-client-auth", cfg.TLSClientAuth,
 		"whether clients need a certificate: none or verify")
 	fl.StringVar(&cfg.ClusterTLSCert, "cluster-tls-cert", "",
-		"`file` with this node's certificate for both sides of routes; empty for plain text")
-	fl.StringVar(&cfg.ClusterTLSKey, "cluster-tls-key", "", "`file` with its key, mode 0600 or 0400")
+		"`file` with this node's TLS certificate for incoming and outgoing routes; empty for no TLS")
+	fl.StringVar(&cfg.ClusterTLSKey, "cluster-tls-key", "",
+		"`file` with the key of --cluster-tls-cert, mode 0600 or 0400")
 	fl.StringVar(&cfg.ClusterTLSCA, "cluster-tls-ca", "",
 		"`file` with the CAs that sign route certificates; must differ from the client CAs")
 	fl.StringVar(&cfg.OIDCIssuer, "oidc-issuer", "",
-		"`URL` of the OpenID Connect issuer whose tokens let users in; empty for none")
-	fl.StringVar(&cfg.OIDCAudience, "oidc-audience", "", "`name` by which the issuer knows this cluster: the client ID")
+		"`URL` of the OpenID Connect issuer for single sign-on; empty for none")
+	fl.StringVar(&cfg.OIDCAudience, "oidc-audience", "",
+		"this cluster's client `ID` at the issuer, which tokens must have as their audience")
 	fl.StringSliceVar(&cfg.OIDCClients, "oidc-clients", nil,
 		"client `IDs` other than the audience that may request tokens (the azp claim)")
 	fl.StringVar(&cfg.OIDCClaim, "oidc-claim", cfg.OIDCClaim,
-		"`claim` that names the user; people must not be able to change it")
+		"token `claim` that identifies the user; users must not be able to change it")
 	fl.StringSliceVar(&cfg.OIDCRoles, "oidc-roles", nil,
 		"`GROUP:ROLE,...` assigns roles to single sign-on users by their groups at the issuer; the first matching group "+
 			"applies")
-	fl.StringVar(&cfg.OIDCGroups, "oidc-groups", cfg.OIDCGroups, "`claim` with the groups, for --oidc-roles")
+	fl.StringVar(&cfg.OIDCGroups, "oidc-groups", cfg.OIDCGroups,
+		"token `claim` that lists the user's groups, for --oidc-roles")
 	fl.StringVar(&cfg.LeafnodeListen, "leafnode-listen", "",
 		"`host:port` for other sites, which mirror streams of this cluster; empty for none")
 	fl.StringVar(&f.remotes, "leafnode-remotes", "",
-		"`host:port,...` where the nodes of the first site listen, if this cluster mirrors its streams")
+		"leaf node addresses of the first site, as `host:port,...`, if this cluster mirrors its streams")
 	fl.StringVar(&cfg.LeafnodeNkeyFile, "leafnode-nkey-file", "",
 		"`file` with the nkey seed of this site's user at the first site, mode 0600 or 0400")
 	fl.StringVar(&cfg.LeafnodeCA, "leafnode-ca", "",
 		"`file` with the CAs that sign the first site's certificates; requires encrypted connections")
 	fl.BoolVar(&cfg.Enforce, "enforce", cfg.Enforce, "limit every user to the permissions of its role and rooms")
 	fl.Var(spelling.Flag(&cfg.AuthMaxStaleness, 0), "auth-max-staleness",
-		"let users log in for this `duration` after their records were last known to be current; 0 for ever")
+		"refuse logins when this node has not been able to confirm its user records for this `duration`; 0 for no limit")
 	fl.StringVar(&cfg.SeedFile, "seed-file", "",
 		"`file` with the first administrators, from \"user add --store seed\"; imported once, when the cluster forms")
-	fl.Var(spelling.Flag(&cfg.LameDuck, cfg.LameDuck), "lame-duck", "time to move clients to other nodes after SIGTERM")
+	fl.Var(spelling.Flag(&cfg.LameDuck, cfg.LameDuck), "lame-duck",
+		"time allowed for moving clients to other nodes after SIGTERM")
 	fl.BoolVar(&cfg.FastFailover, "fast-failover", cfg.FastFailover,
-		"elect new leaders as soon as a quorum has lost the old ones; with =false, after nats-server's 4 to 9 s")
+		"elect new leaders as soon as a quorum has lost contact with the old ones; if false, wait for nats-server's "+
+			"election timeout of 4 to 9 s")
 	fl.Var(spelling.Flag(&cfg.FailoverAfter, cfg.FailoverAfter), "failover-after",
-		"replace a leader that is silent for this `duration`, 700ms to 5s; below the default, a short pause makes "+
-			"publishes time out, and stalls workers in JavaScript and Java for 30 to 90 s")
+		"replace a leader that is silent for this `duration`, 700ms to 5s; with less than the default, a short pause "+
+			"makes publishes time out, and stalls JavaScript and Java workers for 30 to 90 s")
 	fl.StringVar(&cfg.OnCorruption, "on-corruption", cfg.OnCorruption,
-		"when the store is damaged: repair it from other nodes, salvage without waiting for them, halt, or ignore, which "+
-			"does not verify it; halt does not resync replicas that differ, and ignore does not compare them")
+		"what to do with a damaged store: repair (from other nodes), salvage (without waiting for other nodes), halt, or "+
+			"ignore (do not verify the store); halt does not resync replicas that differ, and ignore does not compare them")
 	fl.StringVar(&f.scrubRate, "scrub-rate", "16M",
-		"`bytes` a second that the scrub verifies, and that replicas compare, with K, M or G; 0 for neither")
+		"`bytes` per second for the scrub (the background verification of the store) and for comparing replicas, with K, "+
+			"M or G; 0 disables both")
 	fl.Var(spelling.Flag(&cfg.ScrubInterval, cfg.ScrubInterval), "scrub-interval",
-		"pause between two passes of the scrub, and of the comparison of replicas")
+		"pause between two scrub passes, and between two comparisons of the replicas")
 	fl.StringVar(&cfg.OnClock, "on-clock", cfg.OnClock,
-		"when this node's clock differs from the others: stay-out stops the node until the clock is right, ignore only "+
-			"reports it")
+		"what to do when this node's clock differs from the other nodes: stay-out stops the node until the clock is "+
+			"right, ignore only reports it")
 	fl.StringVar(&f.maxMemory, "max-memory", "256M", "JetStream's memory limit, with K, M or G")
 	fl.StringVar(&f.maxStore, "max-store", "10G",
-		"JetStream's file limit, with K, M or G; the control plane reserves 320M of it")
+		"JetStream's file storage limit, with K, M or G; the control plane reserves 320M of it")
 	fl.StringVar(&f.logLevel, "log-level", "info", "debug, info, warn or error")
 	fl.StringVar(&f.logFormat, "log-format", "text", "text or json")
 	addServerFlags(fl, cfg)

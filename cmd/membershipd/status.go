@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
@@ -142,8 +143,9 @@ func statusRows(s health.Status, peers map[string]health.Status) []string {
 	}
 	until, warnings := certificates(names, nodes)
 	answer("certificates", until, warnings...)
-	answer("access", fmt.Sprintf("%s: %d users, %d roles, %d rooms", yesNo(s.Posture.Enforce, "enforced", "NOT ENFORCED"),
-		s.Access.Users, s.Access.Roles, s.Access.Rooms), quarantined(s.Access)...)
+	answer("access", fmt.Sprintf("%s: %s, %s, %s", yesNo(s.Posture.Enforce, "enforced", "NOT ENFORCED"),
+		english.Plural(s.Access.Users, "user", ""), english.Plural(s.Access.Roles, "role", ""),
+		english.Plural(s.Access.Rooms, "room", "")), quarantined(s.Access)...)
 	if lines := serverLines(names, nodes); len(lines) > 0 {
 		answer("nats-server", lines[0], lines[1:]...)
 	}

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/unibus/unibus/sut/membershipd/health"
 )
 
@@ -133,10 +135,11 @@ func (v safety) dataRow(s health.Status) (verdict string, more []string) {
 	case !v.AnyNodeCanFail:
 		return "ONE COPY of users and settings: see \"membershipd scale\"", more
 	}
-	examined := fmt.Sprintf("%d streams and %d consumers are current on all their nodes", s.Data.Streams,
-		s.Data.Consumers)
+	examined := fmt.Sprintf("%s and %s are current on all their nodes", english.Plural(s.Data.Streams, "stream", ""),
+		english.Plural(s.Data.Consumers, "consumer", ""))
 	if s.Data.Ephemeral > 0 {
-		examined += fmt.Sprintf("; %d ephemeral consumers are lost if their node fails", s.Data.Ephemeral)
+		examined += fmt.Sprintf("; %s node fails",
+			english.Plural(s.Data.Ephemeral, "ephemeral consumer is lost if its", "ephemeral consumers are lost if their"))
 	}
 	return fmt.Sprintf("replicated: any node can fail; sync is %q", s.Posture.Sync), append([]string{examined}, more...)
 }

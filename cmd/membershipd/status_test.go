@@ -31,7 +31,7 @@ func TestStatus(t *testing.T) {
 		"\t9 streams and 2 consumers are current on all their nodes",
 		"space\tuser streams use 5 MiB of 3.0 GiB, counting all replicas", "healed\tnothing at the last start",
 		"certificates\tvalid until 2027-03-01; first to expire: n2 for clients",
-		"access\tenforced: 3 users, 5 roles, 1 rooms",
+		"access\tenforced: 3 users, 5 roles, 1 room",
 	}
 	if got := statusRows(node("n1", 5), peers); !slices.Equal(got, good) {
 		t.Errorf("a healthy cluster:\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(good, "\n"))

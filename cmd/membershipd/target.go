@@ -62,7 +62,7 @@ func (t *target) callFor(c *cobra.Command, getenv func(string) string, timeout t
 		return err
 	}
 	if t.keyFile == "" {
-		return fmt.Errorf("--nkey-file is required: the seed of a key that may log in")
+		return fmt.Errorf("--nkey-file is required: the file with the nkey seed to log in with")
 	}
 	ctx, cancel := context.WithTimeout(c.Context(), timeout)
 	defer cancel()
@@ -152,7 +152,7 @@ func (t *target) printChange(c *cobra.Command, ch control.Change, what string) e
 		line = fmt.Sprintf("nothing to do: %s already (revision %d)", what, ch.Revision)
 	}
 	if len(ch.Applied) > 0 {
-		line += ", in force on " + strings.Join(ch.Applied, ", ")
+		line += ", applied on " + strings.Join(ch.Applied, ", ")
 	}
 	if len(ch.Pending) > 0 {
 		line += "; not yet confirmed by " + strings.Join(ch.Pending, ", ")

@@ -31,7 +31,8 @@ func newGroup(use, short, long string, t *target, subs ...*cobra.Command) *cobra
 	c := &cobra.Command{
 		Use: use, Short: short, Long: long, Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
-			return fmt.Errorf("one of %s is missing: see membershipd %s --help", strings.Join(names, ", "), use)
+			return fmt.Errorf("a command is missing: use one of %s; see membershipd %s --help", strings.Join(names, ", "),
+				use)
 		},
 	}
 	if t != nil {
@@ -48,15 +49,15 @@ func newUser(getenv func(string) string) *cobra.Command {
 of the key never leaves its owner.
 
 Any node accepts these commands. A successful change is on disk on a majority of
-the nodes, and the output names the nodes on which it is in force.
+the nodes, and the output names the nodes that have applied it.
 
-They require a user with the role "admin", or a key with "admin" in the static
-keys file. Every change is audited.`, t,
+The commands require a user with the role "admin", or a key with "admin" in the
+static keys file. Every change is audited.`, t,
 		newUserAdd(t, getenv), newUserImport(t, getenv), newUserList(t, getenv), newUserShow(t, getenv),
-		newUserChange(t, getenv, "disable", "Disable a user; the record stays", "is disabled",
+		newUserChange(t, getenv, "disable", "Disable a user, and keep the user's record", "is disabled",
 			(*control.Client).DisableUser),
 		newUserChange(t, getenv, "enable", "Enable a disabled user", "is enabled", (*control.Client).EnableUser),
-		newUserChange(t, getenv, "delete", "Delete a user and its memberships; another one can then have the name",
+		newUserChange(t, getenv, "delete", "Delete a user and its room memberships; the name can then be reused",
 			"is deleted", (*control.Client).DeleteUser),
 		newUserRotate(t, getenv), newUserSetRole(t, getenv), newUserSetExpiry(t, getenv),
 		newUserBind(t, getenv), newUserUnbind(t, getenv))
@@ -107,7 +108,7 @@ first administrator gets in.`,
 				})
 			case storeSeed:
 				if expires != "" {
-					return fmt.Errorf("--expires is for --store kv only: the first administrators stay")
+					return fmt.Errorf("--expires is for --store kv only: the first administrators cannot expire")
 				}
 				return t.addToSeed(c, seedFile, req)
 			}
@@ -117,8 +118,8 @@ first administrator gets in.`,
 	c.Flags().StringVar(&req.Key, "nkey", "", "the user's public `key` (U...)")
 	c.Flags().StringVar(&req.Role, "role", "", "the user's `role`: admin, member, monitor, service, site, or one of "+
 		"\"role list\"")
-	c.Flags().StringVar(&expires, "expires", "", "`when` the user may not log in any more: a day such as 2027-01-31 "+
-		"(UTC), a time, or 90d or 12h from now")
+	c.Flags().StringVar(&expires, "expires", "", "`when` the user's access expires: a date such as 2027-01-31 (UTC), a "+
+		"time, or a duration from now such as 90d or 12h")
 	c.Flags().StringVar(&store, "store", storeKV, "kv adds the user to the running cluster; seed writes a file for "+
 		"the first start of a cluster")
 	c.Flags().StringVar(&seedFile, "seed-file", "", "`file` that --store seed adds the user to")
@@ -146,7 +147,7 @@ func newUserList(t *target, getenv func(string) string) *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&prefix, "prefix", "", "only names with this `prefix`")
+	c.Flags().StringVar(&prefix, "prefix", "", "list only users whose name has this `prefix`")
 	return c
 }
 

@@ -18,9 +18,9 @@ func newUserBind(t *target, getenv func(string) string) *cobra.Command {
 		Long: `Bind a user to one single sign-on account. Tokens with another issuer or "sub" are refused, even
 with the same email address, and their connections are closed.
 
-The first login binds a user by itself. Use this command before that login, or when
-the person has a new account. A node logs the issuer and the sub of a token that it
-refuses. "user unbind" leaves the choice to the next login instead.`,
+A user's first login binds the user automatically. Use this command before that login, or when the
+person has a new account. A node logs the issuer and the "sub" of each token that it refuses.
+To let the next login choose the account instead, use "user unbind".`,
 		Example: "  membershipd user bind alice --issuer https://login.example.com --sub 248289 --nkey-file admin.nk",
 		RunE: func(c *cobra.Command, args []string) error {
 			req.Name = args[0]
@@ -37,7 +37,7 @@ refuses. "user unbind" leaves the choice to the next login instead.`,
 		},
 	}
 	c.Flags().StringVar(&req.SSO.Issuer, "issuer", "", "`URL` of the issuer, exactly as in \"serve --oidc-issuer\"")
-	c.Flags().StringVar(&req.SSO.Subject, "sub", "", "the `claim` \"sub\" of the person's tokens")
+	c.Flags().StringVar(&req.SSO.Subject, "sub", "", "`value` of the \"sub\" claim in the person's tokens")
 	return c
 }
 
@@ -48,11 +48,11 @@ func newUserUnbind(t *target, getenv func(string) string) *cobra.Command {
 			"user again",
 		Args: cobra.MaximumNArgs(1),
 		Long: `Unbind a user, so that the next single sign-on login binds the user again. The
-first valid token with the user's email address wins. "user bind" names the
-account instead.
+user is bound to the first valid token that has the user's email address. To choose
+the account yourself, use "user bind" instead.
 
-When the issuer changes, configure the new one on all nodes first. Then --issuer
-resets every user who is bound to the former one.`,
+To change the issuer, first configure the new issuer on all nodes. Then pass the old
+issuer in --issuer, which unbinds every user who is bound to it.`,
 		Example: "  membershipd user unbind alice --nkey-file admin.nk\n" +
 			"  membershipd user unbind --issuer https://old.example.com --nkey-file admin.nk",
 		RunE: func(c *cobra.Command, args []string) error {
@@ -75,7 +75,7 @@ resets every user who is bound to the former one.`,
 			})
 		},
 	}
-	c.Flags().StringVar(&issuer, "issuer", "", "reset all users who are bound to this `URL`")
+	c.Flags().StringVar(&issuer, "issuer", "", "unbind all users who are bound to the issuer with this `URL`")
 	return c
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/sut/membershipd/access"
@@ -48,15 +49,15 @@ func newUserImport(t *target, getenv func(string) string) *cobra.Command {
 	f := importFlags{}
 	c := &cobra.Command{
 		Use: "import FILE", Short: "Add many users from a file", Args: exactly(1),
-		Long: `Add many users from a file, or from standard input for "-". A line has a name, a
-public nkey and a role, separated by spaces or as in CSV. Without a role the user
-gets that of --role. Empty lines, a header "name,nkey,role" and text after # are
-skipped. The file may be UTF-8 or UTF-16, and have 128 MiB. All of it is checked
-before anything is written.
+		Long: `Add many users from a file, or from standard input if FILE is "-". Each line has a
+name, a public nkey and a role, separated by spaces or in CSV format. A line without
+a role uses --role. Empty lines, a header "name,nkey,role" and text after # are
+skipped. The file may be UTF-8 or UTF-16, and up to 128 MiB in size. The whole file
+is checked before anything is written.
 
-Each user is added and audited as with "user add", and existing ones are skipped.
-So the same command continues an interrupted import. It stops at the first refused
-user and prints the line number. --keep-going adds the others too.`,
+Each user is added and audited as with "user add". Existing users are skipped, so you
+can run the same command again to continue an interrupted import. The import stops at
+the first refused user and prints the line number, unless --keep-going is given.`,
 		Example: "  membershipd user import users.txt --role member --nkey-file admin.nk\n" +
 			"  membershipd user list --json --nkey-file old.nk | jq -r '.[] | [.name, .nkey, .role] | join(\" \")' " +
 			"| membershipd user import - --nkey-file new.nk",
@@ -67,7 +68,7 @@ user and prints the line number. --keep-going adds the others too.`,
 			}
 			if f.check {
 				return t.print(c, importResult{Users: len(lines)},
-					fmt.Sprintf("%d users can be imported; nothing was written", len(lines)))
+					fmt.Sprintf("%s can be imported; nothing was written", english.Plural(len(lines), "user", "")))
 			}
 			refused := 0
 			err = t.callFor(c, getenv, importTimeout, func(ctx context.Context, client *control.Client) error {
@@ -75,12 +76,12 @@ user and prints the line number. --keep-going adds the others too.`,
 				return err
 			})
 			if err == nil && refused > 0 {
-				err = failed(fmt.Errorf("%d of %d users were refused", refused, len(lines)))
+				err = failed(fmt.Errorf("%d of %s refused", refused, english.Plural(len(lines), "user was", "users were")))
 			}
 			return err
 		},
 	}
-	c.Flags().StringVar(&f.role, "role", "", "`role` of users whose line has none")
+	c.Flags().StringVar(&f.role, "role", "", "`role` for lines that do not name one")
 	c.Flags().BoolVar(&f.keepGoing, "keep-going", false, "continue after a refused user; the exit code is 1 if "+
 		"there was one")
 	c.Flags().BoolVar(&f.check, "dry-run", false, "only check the file, without a cluster")
@@ -112,9 +113,10 @@ func (t *target) importUsers(ctx context.Context, c *cobra.Command, client *cont
 	if res.Import, err = client.ImportAll(ctx, users, o); err != nil {
 		return 0, stopped(err, res.Import, lines)
 	}
-	line := fmt.Sprintf("%d of %d users exist, %d of them new", res.Decided-res.Refused, len(lines), res.Added)
+	line := fmt.Sprintf("%d of %s, %d of them new", res.Decided-res.Refused,
+		english.Plural(len(lines), "user exists", "users exist"), res.Added)
 	if len(res.Applied) > 0 {
-		line += ", in force on " + strings.Join(res.Applied, ", ")
+		line += ", applied on " + strings.Join(res.Applied, ", ")
 	}
 	if len(res.Pending) > 0 {
 		line += "; not yet confirmed by " + strings.Join(res.Pending, ", ")
@@ -130,10 +132,11 @@ func stopped(err error, got control.Import, lines []importLine) error {
 	}
 	l := lines[got.Decided]
 	if e.Code == control.Unavailable || e.Code == control.Unknown {
-		return fmt.Errorf("stopped at line %d of the file (%d users exist; the same command continues from here): %w",
-			l.number, got.Decided, err)
+		return fmt.Errorf("stopped at line %d of the file (%s; run the same command again to continue): %w",
+			l.number, english.Plural(got.Decided, "user exists", "users exist"), err)
 	}
-	return fmt.Errorf("line %d, %s (the %d users before it exist): %w", l.number, l.req.Name, got.Decided, err)
+	return fmt.Errorf("line %d, %s (the %s): %w", l.number, l.req.Name,
+		english.Plural(got.Decided, "user before it exists", "users before it exist"), err)
 }
 
 // importLine is a user and its line number.
@@ -177,10 +180,10 @@ func parseImport(text, role string) ([]importLine, error) {
 			return nil, fmt.Errorf("line %d: %w", n, err)
 		}
 		if at := names[access.Skeleton(req.Name)]; at > 0 {
-			return nil, fmt.Errorf("line %d: the name %q looks like that of line %d", n, req.Name, at)
+			return nil, fmt.Errorf("line %d: the name %q is too similar to the name on line %d", n, req.Name, at)
 		}
 		if at := keys[req.Key]; at > 0 {
-			return nil, fmt.Errorf("line %d: the key of %q is also that of line %d", n, req.Name, at)
+			return nil, fmt.Errorf("line %d: the key of %q is also used on line %d", n, req.Name, at)
 		}
 		names[access.Skeleton(req.Name)], keys[req.Key] = n, n
 		all = append(all, importLine{number: n, req: req})
@@ -196,14 +199,15 @@ func isSeparator(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRun
 
 func parseImportLine(words []string, role string) (control.UserAddRequest, error) {
 	if len(words) < 2 || len(words) > 3 {
-		return control.UserAddRequest{}, fmt.Errorf("%d words: want a name, a public nkey, and a role", len(words))
+		return control.UserAddRequest{},
+			fmt.Errorf("%s: want a name, a public nkey, and a role", english.Plural(len(words), "field", ""))
 	}
 	req := control.UserAddRequest{Name: words[0], Key: words[1], Role: role}
 	if len(words) == 3 {
 		req.Role = words[2]
 	}
 	if req.Role == "" {
-		return req, errors.New("no role: give one on the line, or --role for all lines without")
+		return req, errors.New("no role: add one to the line, or pass --role")
 	}
 	for _, err := range []error{access.CheckName("user", req.Name), access.CheckKey(req.Key),
 		access.CheckName("role", req.Role)} {

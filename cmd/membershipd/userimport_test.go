@@ -38,20 +38,20 @@ func TestParseImport(t *testing.T) {
 				{Name: "bob", Key: b, Role: "member"}},
 		},
 		"no role at all": {text: "alice " + a, err: "line 1: no role"},
-		"one word":       {text: "\nalice", role: "member", err: "line 2: 1 words"},
-		"four words":     {text: "alice " + a + " member now", err: "line 1: 4 words"},
+		"one word":       {text: "\nalice", role: "member", err: "line 2: 1 field:"},
+		"four words":     {text: "alice " + a + " member now", err: "line 1: 4 fields"},
 		"a seed instead of a key": {text: "alice SUAIBDPBAUTWCWBKIO6XHQNINK5FWJW4OHLXC3HQ2KFE4PEJUA44CNHTC4",
 			role: "member", err: "line 1: not valid: want a public user nkey (U...), got a seed"},
 		"a name in upper case": {text: "Alice " + a, role: "member", err: "line 1: not valid"},
 		"the same name twice": {text: "alice " + a + "\nalice " + b,
-			role: "member", err: "line 2: the name \"alice\" looks like that of line 1"},
+			role: "member", err: "line 2: the name \"alice\" is too similar to the name on line 1"},
 		"names that look alike": {text: "alice " + a + "\na1ice " + b,
-			role: "member", err: "line 2: the name \"a1ice\" looks like that of line 1"},
+			role: "member", err: "line 2: the name \"a1ice\" is too similar to the name on line 1"},
 		"the same key twice": {text: "alice " + a + "\nbob " + a,
-			role: "member", err: "line 2: the key of \"bob\" is also that of line 1"},
+			role: "member", err: "line 2: the key of \"bob\" is also used on line 1"},
 		"a line that does not end": {text: "alice " + a + "\n" + strings.Repeat("x", maxImportLine+1),
 			role: "member", err: "line 2: "},
-		"nothing but a byte of NUL": {text: "\x00", role: "member", err: "line 1: 1 words"},
+		"nothing but a byte of NUL": {text: "\x00", role: "member", err: "line 1: 1 field:"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := parseImport(tc.text, tc.role)
@@ -95,7 +95,7 @@ func TestImportDryRun(t *testing.T) {
 	if err := os.WriteFile(file, []byte("alice "+publicKey(t)+" member\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if out := does(t, "user", "import", file, "--dry-run"); !strings.HasPrefix(out, "1 users can be imported") {
+	if out := does(t, "user", "import", file, "--dry-run"); !strings.HasPrefix(out, "1 user can be imported") {
 		t.Errorf("it says %q", out)
 	}
 	if err := os.WriteFile(file, []byte("# nobody\n"), 0o600); err != nil {

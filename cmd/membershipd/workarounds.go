@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
@@ -59,10 +60,10 @@ func workaroundRows(s health.Server) (rows []string) {
 // addServerFlags adds the flags for the embedded nats-server to a command that opens a store.
 func addServerFlags(fl *pflag.FlagSet, cfg *membershipd.Config) {
 	fl.StringSliceVar(&cfg.DisableWorkaround, "disable-workaround", nil,
-		"`name` of a workaround to turn off, which can lose messages; repeat it, or use commas; "+
+		"`name` of a workaround to turn off, at the risk of losing messages; can be repeated or comma separated; "+
 			`"membershipd workarounds" lists them`)
 	fl.BoolVar(&cfg.AllowUntestedServer, "allow-untested-server", false,
-		"run although the embedded nats-server is neither a tested release nor a later patch of one")
+		"run even if the embedded nats-server is neither a tested release nor a later patch of one")
 }
 
 // serverWarnings returns the reasons why the guarantees may not hold on a node: an untested nats-server, or
@@ -95,8 +96,8 @@ func serverLines(names []string, nodes map[string]health.Status) []string {
 			continue
 		}
 		if s.MissingFixes > 0 && nodesByVersion[s.Version] == nil {
-			notes = append(notes, fmt.Sprintf(`note: %s lacks %d fixes (see "membershipd workarounds"); `+serverUpgradeHint,
-				s.Version, s.MissingFixes, s.FixedIn))
+			notes = append(notes, fmt.Sprintf(`note: %s lacks %s (see "membershipd workarounds"); `+serverUpgradeHint,
+				s.Version, english.Plural(s.MissingFixes, "fix", "fixes"), s.FixedIn))
 		}
 		nodesByVersion[s.Version] = append(nodesByVersion[s.Version], name)
 		warnings = append(warnings, prefixed(name, serverWarnings(s))...)

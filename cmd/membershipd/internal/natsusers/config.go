@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd"
@@ -57,7 +58,8 @@ func parse(path string) (*server.Options, map[string]any, error) {
 		err = errors.Join(slices.DeleteFunc(configErrs.Errors(), isUnreadable)...)
 	}
 	if err == nil && o.AuthCallout != nil {
-		err = errors.New("it has an auth callout, so a service decides on rights: write the access file yourself")
+		err = errors.New("it has an auth callout, so an external service decides on permissions: " +
+			"write the access file yourself")
 	}
 	return o, raw, err
 }
@@ -117,7 +119,7 @@ func readUsers(path, account string, n *notes) ([]user, error) {
 	}
 	for _, other := range accounts {
 		if other != account {
-			n.add("account %s: is left out, with %d users", other, len(users[other]))
+			n.add("account %s: is left out, with %s", other, english.Plural(len(users[other]), "user", ""))
 		}
 	}
 	n.addSettings(o, raw, account)

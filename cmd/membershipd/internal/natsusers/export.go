@@ -23,7 +23,7 @@ func Export(f control.File, sharedInbox bool) ([]byte, []string, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	caveats := notes{"nats-server has no limits for a role, and does not check reply subjects, headers, " +
+	caveats := notes{"nats-server has no per-role limits, and does not check reply subjects, headers, " +
 		"or where consumers deliver"}
 	if !sharedInbox {
 		caveats.add("all clients but administrators need the inbox prefix %s; see --shared-inbox",
@@ -48,8 +48,8 @@ func Export(f control.File, sharedInbox bool) ([]byte, []string, error) {
 		}
 	}
 	if out.Len() == 0 {
-		return nil, nil, fmt.Errorf("none of the %d users can be carried over, and nats-server without users lets "+
-			"everybody in", len(f.Users))
+		return nil, nil, fmt.Errorf("no user can be carried over (the cluster has %d), "+
+			"and nats-server without users accepts any client", len(f.Users))
 	}
 	return fmt.Appendf(nil, "# Include this file in an account, or in \"authorization\".\nusers: [\n%s]\n", &out),
 		caveats, nil
@@ -66,7 +66,8 @@ func (n *notes) permissions(name string, p access.Permissions, sharedInbox bool)
 		publish = slices.DeleteFunc(publish, readsStream)
 	}
 	if p.ListStreams {
-		n.add("user %s: may list only the names of streams, and sees all: nats-server cannot filter a list", name)
+		n.add("user %s: may list only stream names, and sees the names of all streams, "+
+			"because nats-server cannot filter the list", name)
 	}
 	if sharedInbox {
 		p.SubscribeAllow = append(p.SubscribeAllow, access.InboxPrefix+".>")

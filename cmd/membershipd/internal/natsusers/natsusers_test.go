@@ -37,7 +37,7 @@ func TestPermissions(t *testing.T) {
 	for _, c := range []struct{ publish, subscribe, role, note string }{
 		{`"a.*"`, `["b.>", "_INBOX.>"]`, `{publish:[a.*],subscribe:[b.>]}`, ""},
 		{`">"`, `">"`, `{publish:[o.>],subscribe:[o.>],respond:true,streams:{O:manage},buckets:{k:manage},` +
-			`services:[*],discover:true,list_streams:true}`, "had no limits"},
+			`services:[*],discover:true,list_streams:true}`, "had no restrictions"},
 		{none, none, `{}`, ""},
 		{none, `"a.*"`, `{}`, "ends with '*'"},
 		{none, `"a workers"`, `{}`, "queue groups"},

@@ -89,12 +89,12 @@ func (known *inventory) translate(name string, p *server.Permissions) role {
 		}
 	}
 	if publish.permits(">") && subscribe.permits(">") {
-		r.notes = notes{"had no limits, and gets the known subjects, streams and buckets; only the role admin has all " +
-			"of them and creates streams, but it also administers the cluster"}
+		r.notes = notes{"had no restrictions, and now gets only the known subjects, streams and buckets; only the admin " +
+			"role can use all subjects and create streams, but it also administers the cluster"}
 	}
 	// Building an index validates the role as a node would.
 	if _, err := (control.File{Roles: map[string]control.FileRole{name: r.FileRole}}).Index(); err != nil {
-		return role{name: name, notes: notes{"gets no rights, because they do not fit into a role: " + err.Error()}}
+		return role{name: name, notes: notes{"gets no permissions, because a role cannot express them: " + err.Error()}}
 	}
 	return r
 }
@@ -113,7 +113,7 @@ func (r *role) translateSubjects(verb string, from permissionRule, known []strin
 			continue
 		// The appended dot makes the prefix match a lone "*" too.
 		case s == ">" || strings.HasPrefix(s+".", "*."):
-			r.notes.add("%s %q is narrowed to the known subjects: those of a role begin with a literal token", verb, s)
+			r.notes.add("%s %q is narrowed to the known subjects: a role's subjects cannot begin with a wildcard", verb, s)
 			candidates = expandLeadingWildcard(s, known)
 		case err != nil:
 			r.notes.add("%s is left out: %s", verb, strings.TrimPrefix(err.Error(), access.ErrInvalid.Error()+": "))

@@ -209,7 +209,7 @@ func (r *role) noteNarrowed(publish permissionRule, granted []string) {
 		case overlaps(granted, s):
 			r.notes.add("publish %q is narrowed to the use of the role's streams and buckets", s)
 		default:
-			r.notes.add("publish %q is left out: a role reaches JetStream only by its streams and buckets", s)
+			r.notes.add("publish %q is left out: a role can use JetStream only through its streams and buckets", s)
 		}
 	}
 }
