@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"filippo.io/age"
+	"github.com/dustin/go-humanize/english"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/durable"
@@ -162,7 +163,8 @@ type Stream struct {
 
 // String describes the content of the stream.
 func (s Stream) String() string {
-	text := fmt.Sprintf("%d messages (%d to %d), %d consumers", s.Messages, s.First, s.Last, len(s.Consumers))
+	text := fmt.Sprintf("%d %s (%d to %d), %s", s.Messages, english.PluralWord(int(s.Messages), "message", ""),
+		s.First, s.Last, english.Plural(len(s.Consumers), "consumer", ""))
 	if s.Expired > 0 {
 		text += fmt.Sprintf("; %d of the messages have expired and will not be restored", s.Expired)
 	}
