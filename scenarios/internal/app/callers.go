@@ -18,7 +18,12 @@ import (
 //
 // After the faults, the possible callers of each instance (replica of a service) are paused. A subject family,
 // which is a subject with its IDs replaced as in "orders.*.paid", is recorded as [history.AppCalled] if its
-// publishes stop during the pause and resume after it.
+// publishes stop during the pause and resume after it. With an x for each publish:
+//
+//	                before      callers paused   after
+//	orders.*.paid   x x x x x   x                x x x   made on behalf of a caller
+//	heartbeat       x x x x x   x x x x x x x    x x x   not recorded: it continues
+//	import.*        x x x x x                            not recorded: it may have ended by itself
 
 // maxSteadyGap is the longest gap between publishes at which a subject family is still regular
 // enough to test.
@@ -31,8 +36,8 @@ func (g *Runner) findCallerDrivenPublishes(ctx context.Context) error {
 	for _, in := range g.instances {
 		// Never pause a NATS client: the checkers would blame it for the silence.
 		callers := g.instancesWhere(func(c *instance) bool {
-			return slices.Contains(g.Compose.Callers[in.spec.Service], c.spec.Service) && c.currentProcess() != nil &&
-				c.tap.Activity().Logins == 0
+			mayCall := slices.Contains(g.Compose.Callers[in.spec.Service], c.spec.Service)
+			return mayCall && c.currentProcess() != nil && c.tap.Activity().Logins == 0
 		})
 		// Test only the families that were published to steadily during the fault-free time (ReactionTimeout) that just
 		// passed.
@@ -62,15 +67,16 @@ func (in *instance) observeWithCallersPaused(ctx context.Context, callers []*ins
 	await.Sleep(ctx, d/4) // let requests in flight finish
 	since := in.out.rec.Now()
 	await.Sleep(ctx, d)
-	continued := in.publishGapsSince(since) // has an entry for each family that was published to during the pause
+	gapsDuringPause := in.publishGapsSince(since)
 	for _, resume := range resumes {
 		resume()
 	}
 	ctx, cancel := context.WithTimeout(ctx, max(d, baselineDuration))
 	defer cancel()
 	for _, family := range families {
+		stopped := gapsDuringPause[family] == 0 // a family without publishes has no entry
 		resumed := func() bool { return in.publishGapsSince(since)[family] > 0 }
-		if continued[family] == 0 && await.Until(ctx, pollInterval, resumed) {
+		if stopped && await.Until(ctx, pollInterval, resumed) {
 			in.out.rec.Traffic(history.Traffic{Kind: history.AppCalled, Instance: in.name, Subject: family,
 				Text: strings.Join(names, " or ")})
 		}
@@ -87,9 +93,11 @@ func (in *instance) publishGapsSince(since int64) map[string]time.Duration {
 		last[family] = max(last[family], at)
 	}
 	for _, x := range snapshot(in.out.rec).Traffic {
-		streamSeq, driverValues := x.Seq, x.Values
-		if x.Kind == history.AppPublish && x.Instance == in.name && x.At > since && streamSeq > 0 &&
-			len(driverValues) == 0 {
+		if x.Kind != history.AppPublish || x.Instance != in.name || x.At <= since {
+			continue
+		}
+		ackedByStream, stemsFromDriver := x.Seq > 0, len(x.Values) > 0
+		if ackedByStream && !stemsFromDriver {
 			extendGap(x.Family(), x.At)
 		}
 	}

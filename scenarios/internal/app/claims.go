@@ -80,45 +80,61 @@ func (c Config) exitsClaim(h *history.History) reports.Claim {
 // If no application qualifies, it returns an inconclusive claim, so that a run that tested nothing
 // does not pass. Listing a program in checks.unjudged turns that off.
 func (c Config) workClaims(r *engine.Run, h *history.History) (cs []reports.Claim) {
-	var faultsBeganAt int64
-	if all := history.Faults(h); len(all) > 0 {
-		faultsBeganAt = all[0].Decided // when the harness began to inject it
-	}
-	lastActive := map[string]int64{} // instance -> time of its last activity on a connection
-	waited := map[string]bool{}      // instances that pulled, subscribed or acked
-	for _, x := range h.Traffic {
-		pulls := x.Kind == history.AppRequest && x.Consumer != ""
-		waited[x.Instance] = waited[x.Instance] || pulls || x.Kind == history.AppSubscribe || x.Kind == history.AppAck
-		onConnection := x.Conn > 0 && x.Kind != history.AppDial // AppDial is a failed connection attempt
-		if onConnection {
-			lastActive[x.Instance] = max(lastActive[x.Instance], x.At)
-		} else if x.Kind == history.AppFull { // the history reached its size limit
-			faultsBeganAt = 0 // later traffic was not recorded, so accept activity at any time
-		}
-	}
-	excused := false // checks.unjudged lists a program
+	usage := natsUsageIn(h)
+	programMayBeIdle := false
 	for _, s := range c.Specs {
 		isProgram := s.Service == ""
 		shouldWork := func(instance string) bool {
-			usedNATS := lastActive[instance] > 0
-			return lastActive[instance] > faultsBeganAt || waited[instance] || isProgram && usedNATS
+			return usage.usedUnderFaults(instance) || usage.waited[instance] || isProgram && usage.used(instance)
 		}
 		switch {
 		case c.Checks.mayBeIdle(s):
-			excused = excused || isProgram
+			programMayBeIdle = programMayBeIdle || isProgram
 			r.NotExamined("Whether " + s.Name + " has work: 'checks.unjudged' names it.")
-		case isProgram && len(lastActive) == 0, slices.ContainsFunc(s.Names(), shouldWork):
+		case isProgram && len(usage.lastActiveAt) == 0, slices.ContainsFunc(s.Names(), shouldWork):
 			cs = append(cs, withEntryName(WorkClaim("The application "+s.Name, s.Names()...), len(cs), s.Name, DefaultName))
 		case endedWithError(h, s.Names()):
 			r.NotExamined(s.Name + " under faults: it ended with an error, and did not use NATS under them.")
-		case lastActive[s.Names()[0]] > 0:
+		case usage.used(s.Names()[0]):
 			r.NotExamined(s.Name + " under faults: it used NATS only before them, as a job that sets things up does.")
 		}
 	}
-	if len(cs) == 0 && !excused {
+	if len(cs) == 0 && !programMayBeIdle {
 		cs = append(cs, WorkClaim("Some application"))
 	}
 	return cs
+}
+
+// natsUsage summarizes how the instances used NATS during a run. Its maps are keyed by instance name.
+type natsUsage struct {
+	faultsBeganAt int64
+	lastActiveAt  map[string]int64 // last activity on a connection
+	waited        map[string]bool  // the instance pulled, subscribed or acked
+}
+
+func natsUsageIn(h *history.History) natsUsage {
+	u := natsUsage{lastActiveAt: map[string]int64{}, waited: map[string]bool{}}
+	if all := history.Faults(h); len(all) > 0 {
+		u.faultsBeganAt = all[0].Decided // when the harness began to inject it
+	}
+	for _, x := range h.Traffic {
+		pulls := x.Kind == history.AppRequest && x.Consumer != ""
+		if pulls || x.Kind == history.AppSubscribe || x.Kind == history.AppAck {
+			u.waited[x.Instance] = true
+		}
+		onConnection := x.Conn > 0 && x.Kind != history.AppDial // AppDial is a failed connection attempt
+		if onConnection {
+			u.lastActiveAt[x.Instance] = max(u.lastActiveAt[x.Instance], x.At)
+		} else if x.Kind == history.AppFull { // the history reached its size limit
+			u.faultsBeganAt = 0 // later traffic was not recorded, so accept activity at any time
+		}
+	}
+	return u
+}
+
+func (u natsUsage) used(instance string) bool { return u.lastActiveAt[instance] > 0 }
+func (u natsUsage) usedUnderFaults(instance string) bool {
+	return u.lastActiveAt[instance] > u.faultsBeganAt
 }
 
 // endedWithError reports whether one of the instances has a counted failure. The exit count event
@@ -156,7 +172,8 @@ func (c Config) reportedClaims(r *engine.Run, window check.Window) (cs []reports
 		r.NotExamined(sentence)
 	}
 	// A limit on the gaps needs a claim to enforce it. Without drivers that is this claim, even if no call was printed.
-	if reported.printedOperation || c.Checks.LongestGap > 0 && !reported.driverSucceeded {
+	gapLimitNeedsClaim := c.Checks.LongestGap > 0 && !reported.driverSucceeded
+	if reported.printedOperation || gapLimitNeedsClaim {
 		cs = append(cs, availabilityClaim("app-serves", "The application's operations succeed", appTarget, window,
 			c.Checks.LongestGap))
 	}
@@ -236,10 +253,12 @@ type appReports struct {
 func (c Config) collectReports(r *engine.Run) (found appReports) {
 	r.Rec.Last(func(h *history.History) {
 		for i := range h.Ops {
-			found.printedOperation = found.printedOperation || h.Ops[i].Target == appTarget
-			found.driverSucceeded = found.driverSucceeded ||
-				h.Ops[i].Target == history.TargetDriven && h.Ops[i].Outcome == history.OK &&
-					!slices.ContainsFunc(c.SetupSteps, func(s drive.Spec) bool { return s.Name == h.Ops[i].Client })
+			switch op := &h.Ops[i]; {
+			case op.Target == appTarget:
+				found.printedOperation = true
+			case op.Target == history.TargetDriven && op.Outcome == history.OK && !c.isSetupStep(op.Client):
+				found.driverSucceeded = true
+			}
 		}
 		for i := range h.Events {
 			e := &h.Events[i]
@@ -256,4 +275,8 @@ func (c Config) collectReports(r *engine.Run) (found appReports) {
 		}
 	})
 	return found
+}
+
+func (c Config) isSetupStep(name string) bool {
+	return slices.ContainsFunc(c.SetupSteps, func(s drive.Spec) bool { return s.Name == name })
 }

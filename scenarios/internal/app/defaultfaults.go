@@ -87,7 +87,7 @@ func (g *Runner) killInstances(ctx context.Context, app string, clients []*insta
 	}
 	for _, in := range clients {
 		if !in.killed.Load() && ctx.Err() == nil {
-			in.injectFault(ctx, step(killApp))
+			in.injectLastingFault(ctx, step(killApp))
 		}
 	}
 	g.awaitRestarts(ctx, clients)

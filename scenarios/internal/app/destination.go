@@ -46,11 +46,13 @@ func isLoopback(host string) bool {
 	return strings.HasSuffix("."+host, ".localhost") || ip.IsLoopback() || ip.IsUnspecified()
 }
 
-// isConfined reports whether the driver may reach only what the test has started.
-func (c Config) isConfined(d drive.Spec) bool { return c.Compose != nil && d.HTTP != "" && !d.Outside }
+// mustStayInTest reports whether the driver's HTTP requests may reach only what the test has started.
+func (c Config) mustStayInTest(d drive.Spec) bool {
+	return c.Compose != nil && d.HTTP != "" && !d.Outside
+}
 
 func (c Config) checkDestination(d drive.Spec) error {
-	if !c.isConfined(d) || c.Compose.notLoaded() { // without the Compose files, the service names are unknown
+	if !c.mustStayInTest(d) || c.Compose.notLoaded() { // without the Compose files, the service names are unknown
 		return nil
 	}
 	if _, err := c.resolveInProject(d.Address()); err != nil {
@@ -59,16 +61,16 @@ func (c Config) checkDestination(d drive.Spec) error {
 	return nil
 }
 
-// checkPortsFree returns an error if something already listens on a host port that a confined
-// driver targets. It must run before the test's programs start, when a listener cannot be the
-// test's.
+// checkPortsFree returns an error if something already listens on a host port at which a driver
+// expects one of the test's programs. It must run before those programs start, when a listener cannot
+// be the test's.
 func (c Config) checkPortsFree(ctx context.Context) error {
 	for _, d := range c.setupAndDriveSpecs() {
-		if !c.isConfined(d) {
+		if !c.mustStayInTest(d) {
 			continue
 		}
-		if inside, err := c.resolveInProject(d.Address()); err != nil || inside != "" {
-			continue
+		if serviceAddr, err := c.resolveInProject(d.Address()); err != nil || serviceAddr != "" {
+			continue // not a port on the host
 		}
 		if conn, err := (&net.Dialer{Timeout: healthTimeout}).DialContext(ctx, "tcp", d.Address()); err == nil {
 			_ = conn.Close() // nothing was sent
@@ -82,15 +84,15 @@ func (c Config) checkPortsFree(ctx context.Context) error {
 // dialer returns the dial function for a driver's HTTP requests.
 func (g *Runner) dialer(d drive.Spec) func(ctx context.Context, network, addr string) (net.Conn, error) {
 	dialFromHost := new(net.Dialer).DialContext
-	if !g.isConfined(d) {
+	if !g.mustStayInTest(d) {
 		return dialFromHost
 	}
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		switch inside, err := g.resolveInProject(addr); {
+		switch serviceAddr, err := g.resolveInProject(addr); {
 		case err != nil:
 			return nil, err
-		case inside != "":
-			return g.stack.Dial(ctx, inside)
+		case serviceAddr != "":
+			return g.stack.Dial(ctx, serviceAddr)
 		}
 		return dialFromHost(ctx, network, addr)
 	}

@@ -51,15 +51,18 @@ func (g *Runner) Strike(ctx context.Context, s engine.StepSpec) error {
 	// message also skips programs that would not be restarted.
 	all := s.Target.App == "" || s.Target.App == string(faults.RoleAll)
 	victims := g.instancesWhere(func(in *instance) bool {
-		spared := killsAtMessage(s.Verb) && g.Compose != nil && !in.spec.canRestart()
-		return slices.Contains(names, in.name) && (!all || in.isClient() && !spared)
+		if !slices.Contains(names, in.name) {
+			return false
+		}
+		wouldStayDown := killsAtMessage(s.Verb) && g.Compose != nil && !in.spec.canRestart()
+		return !all || in.isClient() && !wouldStayDown
 	})
 	if d, _ := faults.Lookup(s.Verb); d.Has(faults.Instant) { // a message fault
 		g.injectAtMessage(ctx, s, victims)
 		return ctx.Err()
 	}
 	return await.Each(len(victims), func(i int) error {
-		victims[i].injectFault(ctx, s)
+		victims[i].injectLastingFault(ctx, s)
 		return ctx.Err()
 	})
 }
@@ -84,7 +87,6 @@ func (g *Runner) injectAtMessage(ctx context.Context, s engine.StepSpec, victims
 	defer cancel()
 	var wg sync.WaitGroup
 	hits := 0
-	// Aim arms the fault in the tap, and yields the hits.
 	for hit := range g.tap.ArmFault(waitCtx, s.Verb, taps...) {
 		in, hitSpec := victims[slices.Index(taps, hit.Instance)], s
 		hits++
@@ -113,14 +115,22 @@ type faultRecorder struct {
 func (in *instance) beginFault(s engine.StepSpec, at int64, before string) faultRecorder {
 	f := faultRecorder{rec: in.out.rec, name: fmt.Sprintf("%s %s[%s]", s.Label, s.Verb, in.name), kind: s.Verb,
 		instance: in.name}
-	f.record(at, history.StageAbsent, false, before)
-	f.record(at, history.StageDecided, false, "injecting "+s.Verb)
+	f.record(at, history.StageAbsent, before)
+	f.record(at, history.StageDecided, "injecting "+s.Verb)
 	return f
 }
 
-// record records that the fault reached a stage at the given time. inForce says whether the fault was
-// confirmed to be active then.
-func (f faultRecorder) record(at int64, stage history.Stage, inForce bool, detail string) {
+// record records that the fault reached a stage in which it is not active.
+func (f faultRecorder) record(at int64, stage history.Stage, detail string) {
+	f.recordStage(at, stage, false /* inForce */, detail)
+}
+
+// recordActive records that the fault was injected. confirmed reports whether its effect was observed.
+func (f faultRecorder) recordActive(at int64, confirmed bool, detail string) {
+	f.recordStage(at, history.StageInForce, confirmed, detail)
+}
+
+func (f faultRecorder) recordStage(at int64, stage history.Stage, inForce bool, detail string) {
 	const noTraits = 0
 	f.rec.Event(history.Event{At: at, Name: f.name, Stage: stage, Nodes: []string{f.instance},
 		Detail: detail, Data: map[string]any{"in_force": inForce}}.OfFault(f.kind, noTraits))
@@ -128,16 +138,16 @@ func (f faultRecorder) record(at int64, stage history.Stage, inForce bool, detai
 
 // heal calls undo between the stages healing and healed. after describes the resulting state.
 func (f faultRecorder) heal(undo func(), after string) {
-	f.record(atNow, history.StageHealing, false, "healing")
+	f.record(atNow, history.StageHealing, "healing")
 	undo()
-	f.record(atNow, history.StageHealed, false, after)
+	f.record(atNow, history.StageHealed, after)
 }
 
 // completeHit records a message fault that the tap has applied. For a kill fault it also kills the
 // process, and only then lets the tap pass the instance's traffic again.
 func (in *instance) completeHit(ctx context.Context, s engine.StepSpec, hit tap.Hit) {
 	f := in.beginFault(s, hit.At, "its messages pass")
-	f.record(hit.At, history.StageInForce, true, hit.Text)
+	f.recordActive(hit.At, true /* confirmed */, hit.Text)
 	undo := func() {}
 	if killsAtMessage(s.Verb) {
 		undo = in.takeDown(ctx, true /* kill */)
@@ -147,9 +157,8 @@ func (in *instance) completeHit(ctx context.Context, s engine.StepSpec, hit tap.
 	in.awaitReconnect(ctx, reconnectTimeout)
 }
 
-// injectFault injects a lasting fault, heals it after s.For, and waits for the instance to
-// reconnect.
-func (in *instance) injectFault(ctx context.Context, s engine.StepSpec) {
+// injectLastingFault injects a lasting fault, heals it after s.For, and waits for the instance to reconnect.
+func (in *instance) injectLastingFault(ctx context.Context, s engine.StepSpec) {
 	p := in.currentProcess()
 	if p == nil && s.Verb != cutApp {
 		notExamined(in.out.rec, fmt.Sprintf("The fault %s: %s did not run at that time.", s.Verb, in.name))
@@ -169,9 +178,7 @@ func (in *instance) injectFault(ctx context.Context, s engine.StepSpec) {
 	// Confirm the fault at the tap. A signal does not reach processes outside the process group,
 	// such as a container that the command started.
 	silent := in.awaitSilence(ctx)
-	before := in.tap.Activity()
-	f.record(atNow, history.StageInForce, silent,
-		fmt.Sprintf("%d connections are open; it is silent: %v", before.Open, silent))
+	f.recordActive(atNow, silent, fmt.Sprintf("%d connections are open; it is silent: %v", in.tap.Activity().Open, silent))
 	await.Sleep(ctx, time.Duration(s.For))
 	f.heal(undo, "it may run and connect again")
 	in.awaitReconnect(ctx, reconnectTimeout)
@@ -227,6 +234,6 @@ func (in *instance) awaitReconnect(ctx context.Context, limit time.Duration) {
 	await.Until(ctx, pollInterval, func() bool {
 		now := in.tap.Activity()
 		// A new login counts too, because a short-lived connection may open and close between two polls.
-		return now.Open > 0 || now.Logins > before.Logins || in.finalExit() != ""
+		return now.Open > 0 || now.Logins > before.Logins || in.hasExitedForGood()
 	})
 }

@@ -86,20 +86,14 @@ func (in *instance) command() (command, error) {
 	if err != nil {
 		return command{}, err
 	}
-	// pairs alternates variables and their values, as strings.NewReplacer takes them. Node n1, for example, adds
-	// ${NATS_HOST_N1}, ${NATS_PORT_N1} and ${NATS_URL_N1}.
-	pairs, nodes := []string{"${NATS_URL}", urls, "${INSTANCE}", strconv.Itoa(in.number)}, in.nodes()
-	for i, url := range strings.Split(urls, ",")[:len(nodes)] {
-		host, port, _ := net.SplitHostPort(strings.TrimPrefix(url, "nats://"))
-		node := variableName(nodes[i].Name)
-		pairs = append(pairs, "${NATS_HOST_"+node+"}", host, "${NATS_PORT_"+node+"}", port, "${NATS_URL_"+node+"}", url)
-	}
-	pairs = append(pairs, in.runner.portReplacements...)
-	expand := strings.NewReplacer(pairs...).Replace
+	replacements := in.replacements(urls)
+	expand := strings.NewReplacer(append([]string{"${NATS_URL}", urls}, replacements...)...).Replace
 	c := command{Spec: in.spec, rootCAs: in.runner.rootCAs}
-	c.Name, c.Health, c.Args = in.name, expand(c.Health), nil
-	// Skip the first pair. The shell expands ${NATS_URL} itself, so that 'env' can override it.
-	c.Run = strings.NewReplacer(pairs[2:]...).Replace(c.Run)
+	c.Name = in.name
+	c.Health = expand(c.Health)
+	// In a command line the shell expands ${NATS_URL} itself, so that 'env' can override it.
+	c.Run = strings.NewReplacer(replacements...).Replace(c.Run)
+	c.Args = nil
 	for _, arg := range in.spec.Args {
 		c.Args = append(c.Args, expand(arg))
 	}
@@ -117,4 +111,18 @@ func (in *instance) command() (command, error) {
 		c.environ = append(c.environ, in.runner.drivers.environ()...) // values that setup steps saved
 	}
 	return c, nil
+}
+
+// replacements returns the instance's variables other than ${NATS_URL}, alternating with their values as
+// strings.NewReplacer takes them. urls is the result of [instance.urls]. Node n1, for example, adds ${NATS_HOST_N1},
+// ${NATS_PORT_N1} and ${NATS_URL_N1}.
+func (in *instance) replacements(urls string) []string {
+	pairs := []string{"${INSTANCE}", strconv.Itoa(in.number)}
+	nodes := in.nodes()
+	for i, url := range strings.Split(urls, ",")[:len(nodes)] {
+		host, port, _ := net.SplitHostPort(strings.TrimPrefix(url, "nats://"))
+		node := variableName(nodes[i].Name)
+		pairs = append(pairs, "${NATS_HOST_"+node+"}", host, "${NATS_PORT_"+node+"}", port, "${NATS_URL_"+node+"}", url)
+	}
+	return append(pairs, in.runner.portReplacements...)
 }

@@ -22,6 +22,11 @@ import (
 //
 // An instance is a Compose service if spec.Service is set, and otherwise a program on the host. Its NATS traffic passes
 // through the tap, a recording proxy. A driver is a program that only sends requests to the application.
+//
+//	how the process ended       restarted                             counts as a failure
+//	stopped by a fault          when the fault ends                   no
+//	by itself, with code 0      only with 'restart: always'           no
+//	by itself, with an error    unless the restart policy forbids it  usually; see countFailure
 
 const (
 	restartDelay     = time.Second      // between an exit and the next start
@@ -45,7 +50,7 @@ type instance struct {
 	healthy       atomic.Bool // the health URL has answered 2xx
 	baseline      activity    // activity before the first fault
 	watch         watch       // activity in the current observation period
-	nonClient     bool        // see [instance.isClient]
+	nonClient     bool        // found not to use NATS, like a database; see [instance.isClient]
 	exitedCleanly atomic.Bool // the last process to exit by itself did so without an error
 	killed        atomic.Bool // a fault has sent it SIGKILL at least once
 
@@ -57,7 +62,7 @@ type instance struct {
 	process       process            // nil while no process is running
 	stopProcess   context.CancelFunc // makes runOnce stop the current process
 	restartBlocks int                // number of active faults that prevent a restart
-	endReason     string             // see [instance.finalExit]
+	finalExitText string             // "" while the instance runs or will be restarted
 }
 
 func (in *instance) nodes() []tap.Node {
@@ -68,13 +73,15 @@ func (in *instance) nodes() []tap.Node {
 func (in *instance) finalExit() string {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	return in.endReason
+	return in.finalExitText
 }
+
+func (in *instance) hasExitedForGood() bool { return in.finalExit() != "" }
 
 func (in *instance) setFinalExit(how string) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	in.endReason = how
+	in.finalExitText = how
 }
 
 // currentProcess returns the current process, or nil.
@@ -161,27 +168,38 @@ func (in *instance) runOnce(ctx context.Context, c command) (how string, failed 
 	case <-p.exited():
 	case <-ctx.Done():
 	}
-	rec := in.out.rec
 	// takeDown kills the process and then cancels ctx, both under mu. Without the lock, that kill
 	// could be mistaken for a crash.
 	in.mu.Lock()
 	stopRequested := ctx.Err() != nil
 	in.mu.Unlock()
-	end := p.stop(in.runner.stopGrace)
+	how, failed = in.recordExit(p.stop(in.runner.stopGrace), stopRequested)
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	in.process = nil
+	return how, failed, nil
+}
+
+// recordExit records the end of a process, and returns how and failed as runOnce does. stopRequested reports whether
+// the harness ended the process.
+func (in *instance) recordExit(end exit, stopRequested bool) (how string, failed bool) {
+	rec := in.out.rec
 	in.out.showEnd() // puts the last lines of output on the report's timeline
 	// The last output usually explains an error, but says nothing about a signal that the harness sent.
 	lastOutput := in.out.takeLastWords()
-	signalledByHarness := stopRequested && end.code >= signalExitBase
+	signalled := end.code >= signalExitBase
+	signalledByHarness := stopRequested && signalled
 	if end.code != 0 && lastOutput != "" && !signalledByHarness {
 		end.text += ": " + lastOutput
 	}
-	exit := history.Traffic{At: rec.Now(), Kind: history.AppExit, Instance: in.name, By: history.ByHarness, Text: end.text}
+	entry := history.Traffic{At: rec.Now(), Kind: history.AppExit, Instance: in.name, By: history.ByHarness,
+		Text: end.text}
 	switch {
 	case !stopRequested:
 		how, failed = end.text, end.code != 0
-		exit.By = history.ByApplication
+		entry.By = history.ByApplication
 		in.exitedCleanly.Store(!failed)
-	case end.code > 0 && end.code < signalExitBase && in.spec.Service == "": // an error code in answer to SIGTERM
+	case end.code > 0 && !signalled && in.spec.Service == "": // an error code in answer to SIGTERM
 		notExamined(rec, "The application's answer to SIGTERM does not count as a failure: "+end.text)
 	}
 	if end.neededKill { // notExamined makes the report list the sentence as not checked
@@ -189,22 +207,19 @@ func (in *instance) runOnce(ctx context.Context, c command) (how string, failed 
 			"SIGTERM, and was killed.", in.runner.stopGrace))
 	}
 	if failed {
-		in.countFailure(&exit)
+		in.countFailure(&entry)
 	}
-	rec.Traffic(exit)
-	in.mu.Lock()
-	defer in.mu.Unlock()
-	in.process = nil
-	return how, failed, nil
+	rec.Traffic(entry)
+	return how, failed
 }
 
 // countFailure counts a failed exit against the application. It does not count the exit of a driver
 // program, which may crash whenever its requests fail, or an exit that [instance.crashIsFailure]
 // rejects. The first such exit is noted in the report instead.
 func (in *instance) countFailure(exit *history.Traffic) {
-	hasTap := in.tap != nil // false for a driver
+	isDriver := in.tap == nil
 	switch at, how := exit.At, exit.Text; {
-	case hasTap && in.crashIsFailure():
+	case !isDriver && in.crashIsFailure():
 		in.failures++
 		exit.Outcome = history.Failed
 		in.firstFailure.At = cmp.Or(in.firstFailure.At, at)

@@ -22,7 +22,7 @@ import (
 
 const (
 	minProjectStartTimeout = 5 * time.Minute
-	// connectGrace is how long instances get to connect before [Runner.markNonClients] looks for feeders: instances
+	// connectGrace is how long instances get to connect before [Runner.markNonClients] looks for instances
 	// that give the others work without using NATS themselves.
 	connectGrace = 15 * time.Second
 )
@@ -55,7 +55,6 @@ func (g *Runner) startProject(ctx context.Context) error {
 // ...") for an error message. It returns "" if there is none.
 func (g *Runner) crashSuffix() string {
 	for _, in := range g.instances {
-		// finalExit is "" while an instance runs or will be restarted. finished means that it exited without an error.
 		if how := in.finalExit(); how != "" && !in.exitedCleanly.Load() {
 			return fmt.Sprintf("; %s has ended (%s), see logs/%s", in.name, how, logName(in.name))
 		}
@@ -89,25 +88,33 @@ func (g *Runner) awaitConnection(ctx context.Context, limit time.Duration) error
 		switch {
 		case in.missingConnection():
 			return fmt.Sprintf("after %v, %s; see logs/%s", limit, in.watch.whyDisconnected(), logName(in.name))
-		case in.finalExit() == "" && !slices.ContainsFunc(g.instances, (*instance).isConnected):
+		case !in.hasExitedForGood() && !g.anyConnected():
 			return "no service has connected"
 		}
 		return ""
 	}
 	why := g.pollInstances(ctx, min(limit, connectGrace), problem)
-	// Look for feeders twice: after the grace period, and again when the limit has expired.
+	// Look twice for instances that need no NATS: after the grace period, and again when the limit has expired.
 	for range 2 {
 		if why != "" && limit > 0 {
 			g.markNonClients(ctx)
 			why = g.pollInstances(ctx, time.Until(deadline), problem)
 		}
 	}
-	switch unconnected := g.instancesWhere((*instance).missingConnection); {
-	case ctx.Err() != nil:
+	if ctx.Err() != nil {
 		return ctx.Err()
-	case why == "" && slices.ContainsFunc(g.instances, (*instance).isConnected):
-		recordOutcome(g.env.Recorder, connectOutcome, "") // no problem, so the app-connects claim passes
-		return nil
+	}
+	if why != "" || !g.anyConnected() {
+		return g.abortUnconnected(why)
+	}
+	recordOutcome(g.env.Recorder, connectOutcome, "") // no problem, so the app-connects claim passes
+	return nil
+}
+
+// abortUnconnected returns the error that ends a run whose application did not connect, with advice for the likely
+// cause. why is the problem that remained when the wait ended.
+func (g *Runner) abortUnconnected(why string) error {
+	switch unconnected := g.instancesWhere((*instance).missingConnection); {
 	case len(unconnected) == 0:
 		return g.abortUntested("no application connected to NATS%s. Look at 'compose.files' and 'compose.profiles'",
 			g.crashSuffix())
@@ -127,7 +134,9 @@ func (g *Runner) awaitConnection(ctx context.Context, limit time.Duration) error
 	return engine.ClusterFailed(errors.New("the application did not connect"))
 }
 
-func (in *instance) isConnected() bool { return in.watch.connected }
+func (g *Runner) anyConnected() bool {
+	return slices.ContainsFunc(g.instances, func(in *instance) bool { return in.watch.connected })
+}
 
 // awaitWork waits up to limit until every driver's requests succeed. Otherwise it returns an error
 // that ends the run.
@@ -148,7 +157,7 @@ func (g *Runner) recordBaseline(ctx context.Context, d time.Duration) {
 	}
 	// Report a dummy problem to keep polling for all of d, unless every instance has exited.
 	g.pollInstances(ctx, d, func(in *instance) string {
-		if in.finalExit() != "" {
+		if in.hasExitedForGood() {
 			return ""
 		}
 		return "the time is not over"
@@ -156,21 +165,26 @@ func (g *Runner) recordBaseline(ctx context.Context, d time.Duration) {
 	g.faultsBegun.Store(true)
 	for _, in := range g.instances {
 		in.baseline = in.watch.activity
-		latest := in.watch.lastSample // the latest sample of the instance's connection counters
 		switch {
 		case in.spec.Service != "":
-			// A service that is not using NATS by now, or has exited, is a database or a one-off
-			// job. The exception is a service that connected and then crashed.
-			staysActive := latest.Open > 0 || in.baseline.sent.steady()
-			crashed := in.finalExit() != "" && !in.exitedCleanly.Load() && latest.Logins > 0
-			in.nonClient = !crashed && (!staysActive || in.finalExit() != "")
+			in.nonClient = !in.serviceActsAsClient()
 		case !in.watch.connected && g.Checks.mayBeIdle(in.spec):
 			in.nonClient = true
-		case in.finalExit() != "":
+		case in.hasExitedForGood():
 			notExamined(g.env.Recorder, "The application under faults: "+in.withName("it ended by itself ("+
 				in.finalExit())+") before the first fault. Let it run until it is stopped, or set 'restart: always'.")
 		}
 	}
+}
+
+// serviceActsAsClient reports whether a Compose service behaved like a NATS client during the baseline. A service that
+// is not using NATS by then, or has exited, is a database or a one-off job, unless it connected and then crashed.
+func (in *instance) serviceActsAsClient() bool {
+	latest := in.watch.lastSample
+	if in.hasExitedForGood() {
+		return !in.exitedCleanly.Load() && latest.Logins > 0
+	}
+	return latest.Open > 0 || in.baseline.sent.steady()
 }
 
 // isClient reports whether the instance is treated as a NATS client, which is targeted by faults

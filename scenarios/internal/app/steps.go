@@ -49,27 +49,33 @@ func (g *Runner) VerifySteps() (steps []engine.Step) {
 	return steps
 }
 
-// Steps returns three groups of steps: before runs before the first fault, watching once the
-// cluster has converged after the last fault, and after before the clients stop. The caller must
-// let [ReactionTimeout] pass between watching and after.
+// Steps returns three groups of steps, which the caller must place like this:
+//
+//	before, faults, the cluster converges, watching, [ReactionTimeout] passes, after, the clients stop
 func (g *Runner) Steps() (before, watching, after []engine.Step) {
 	if limit, ok := parseLimit(g.Checks.Recovery); ok {
 		watching = singleStep("watch the application", g.watchRecovery)
 		after = singleStep(fmt.Sprintf("wait up to %v until the application works again", limit),
 			func(ctx context.Context) error { return g.awaitRecovery(ctx, limit) })
 	}
+	return g.stepsBeforeFaults(), watching, after
+}
+
+// stepsBeforeFaults returns the steps that start the application and record its normal activity, followed by the
+// default application faults if they are enabled.
+func (g *Runner) stepsBeforeFaults() (steps []engine.Step) {
 	limit, mustConnect := parseLimit(g.Checks.Start)
 	name := fmt.Sprintf("wait up to %v until the application is connected", limit)
 	if !mustConnect {
 		name = "look at the application"
 	}
 	if g.Compose != nil {
-		before = singleStep("start the Compose project", g.startProject)
+		steps = singleStep("start the Compose project", g.startProject)
 	}
 	if len(g.SetupSteps) > 0 {
-		before = append(before, singleStep("set the application up", g.runSetup)...)
+		steps = append(steps, singleStep("set the application up", g.runSetup)...)
 	}
-	before = append(before, singleStep(name, func(ctx context.Context) error {
+	steps = append(steps, singleStep(name, func(ctx context.Context) error {
 		if mustConnect {
 			if err := g.awaitConnection(ctx, limit); err != nil {
 				return err
@@ -81,35 +87,39 @@ func (g *Runner) Steps() (before, watching, after []engine.Step) {
 		g.recordBaseline(ctx, baselineDuration)
 		return ctx.Err()
 	})...)
-	if g.Aim { // the default application faults are enabled
-		before = append(before, g.defaultFaultSteps()...)
+	if g.Aim {
+		steps = append(steps, g.defaultFaultSteps()...)
 	}
-	return before, watching, after
+	return steps
 }
 
 // pollInstances polls the instances until problem returns "" for all of them, an instance with a problem has exited for
-// good, or limit expires. Each poll updates the instance's watch, the summary of its NATS activity since the last
-// reset. pollInstances returns a remaining problem, or "". An exit takes precedence over other problems.
+// good, or limit expires. It returns a remaining problem, or "".
 func (g *Runner) pollInstances(ctx context.Context, limit time.Duration, problem func(*instance) string) (why string) {
 	deadline := time.Now().Add(limit)
 	await.Until(ctx, pollInterval, func() bool {
-		gaveUp := false
-		why = ""
-		for _, inst := range g.instances {
-			// Check for an exit first, so that the activity read next includes all that the process
-			// did.
-			ended := inst.finalExit()
-			inst.watch.add(inst.tap.Activity(), time.Now())
-			instanceProblem := problem(inst)
-			if instanceProblem != "" && ended != "" {
-				instanceProblem, gaveUp = "it has ended ("+ended+"), and was not started again", true
-				why = "" // this exit replaces any problem found so far
-			}
-			why = cmp.Or(why, inst.withName(instanceProblem))
-		}
-		return why == "" || gaveUp || !time.Now().Before(deadline)
+		var permanent bool
+		why, permanent = g.pollOnce(problem)
+		return why == "" || permanent || !time.Now().Before(deadline)
 	})
 	return why
+}
+
+// pollOnce updates each instance's watch, the summary of its NATS activity since the last reset, and returns the first
+// problem, or "". If an instance with a problem has exited for good, it returns that exit instead, as permanent.
+func (g *Runner) pollOnce(problem func(*instance) string) (why string, permanent bool) {
+	for _, in := range g.instances {
+		// Check for an exit first, so that the activity read next includes all that the process did.
+		exitText := in.finalExit()
+		in.watch.add(in.tap.Activity(), time.Now())
+		switch found := problem(in); {
+		case found != "" && exitText != "":
+			why, permanent = in.withName("it has ended ("+exitText+"), and was not started again"), true
+		case why == "":
+			why = in.withName(found)
+		}
+	}
+	return why, permanent
 }
 
 // recoveryBeganNote is the event that [Runner.watchRecovery] records. Histories from older versions lack
@@ -160,18 +170,23 @@ func (g *Runner) awaitRecovery(ctx context.Context, limit time.Duration) error {
 	}
 	if why != "" {
 		why = "at the end of the run, " + why + " (checks.app_recovery sets the time to wait; 'any' turns this off)"
-	}
-	for _, in := range g.instancesWhere((*instance).isClient) {
-		reportsOps, _ := in.out.failing()
-		hasTraffic := in.watch.sent.seen() || in.watch.received.seen()
-		if why == "" && !reportsOps && !hasTraffic {
-			// Nothing shows that it works, so the report lists this as not checked.
-			notExamined(rec, "The work of the application: "+in.withName("it is connected after the last fault, "+
-				"but it reports no operations, and sent and received no message."))
-		}
+	} else {
+		g.noteIdleClients()
 	}
 	recordOutcome(rec, recoveryOutcome, why, down...) // a claim fails later unless why is ""
 	return nil
+}
+
+// noteIdleClients makes the report list as not checked each client that shows no sign of work after the faults.
+func (g *Runner) noteIdleClients() {
+	for _, in := range g.instancesWhere((*instance).isClient) {
+		reportsOps, _ := in.out.failing()
+		hasTraffic := in.watch.sent.seen() || in.watch.received.seen()
+		if !reportsOps && !hasTraffic {
+			notExamined(g.env.Recorder, "The work of the application: "+in.withName("it is connected after the last fault, "+
+				"but it reports no operations, and sent and received no message."))
+		}
+	}
 }
 
 // recoveryProblem explains why the instance has not recovered, or returns "".

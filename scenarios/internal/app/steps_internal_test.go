@@ -103,7 +103,7 @@ func TestDeadApplicationDoesNotPass(t *testing.T) {
 	type acts []func(*stage)
 	const ok, fails = `{"op": "store", "ok": true}`, `{"op": "store", "ok": false, "why": "timeout"}`
 	connect, send, subscribe, short := (*stage).connect, (*stage).send, (*stage).subscribe, (*stage).short
-	ends := func(s *stage) { s.in.endReason = "exit status 0" }
+	ends := func(s *stage) { s.in.finalExitText = "exit status 0" }
 	for name, c := range map[string]struct {
 		before, during, after acts
 		failure, named        string

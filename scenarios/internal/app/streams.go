@@ -100,11 +100,14 @@ func (g *Runner) recordMissingStreams(e *workload.Env) {
 		config := g.inventories.lastConfig(s.Name)
 		readBack := s.Status != ""
 		if !readBack && (noOtherAccountOrDomain || config != "") {
-			// In Use: the stream is in the default account (Usual), may have writers that the history lacks (Shared), and its
-			// publishes are in the application's traffic (App).
+			use := &history.Use{
+				Name:   s.Name,
+				Usual:  true, // the stream is in the default account
+				Shared: true, // it may have writers that the history lacks
+				App:    true, // its publishes are in the application's traffic
+			}
 			e.Recorder.Event(history.MetadataEvent("the application has ended", history.Metadata{
-				Target: s.Name + targetSuffix, Status: history.StreamAbsent, Config: cmp.Or(config, "{}"),
-				Use: &history.Use{Name: s.Name, Usual: true, Shared: true, App: true}}))
+				Target: s.Name + targetSuffix, Status: history.StreamAbsent, Config: cmp.Or(config, "{}"), Use: use}))
 		}
 	}
 }
@@ -131,29 +134,33 @@ type Stream struct {
 
 // Streams returns the application's streams in h, sorted by name.
 func Streams(h *history.History) []Stream {
-	// unlistedDurable holds the durable consumers, as {stream, consumer}, that are not in Readers yet.
-	byName, unlistedDurable := map[string]Stream{}, map[[2]string]bool{}
+	type consumerKey struct{ stream, name string }
+	byName, durable := map[string]Stream{}, map[consumerKey]bool{}
+	// The read-back has recorded the final state of each stream and its consumers.
 	for i := range h.Events {
 		if m, ok := h.Events[i].Metadata(); ok && m.Use != nil && m.Use.App {
 			config, _ := workload.ReadStream([]byte(m.Config)) // a deleted stream has no origins
 			byName[m.Use.Name] = Stream{Metadata: m, Name: m.Use.Name, Copies: len(config.Origins()) > 0}
 			for _, c := range m.Consumers {
-				unlistedDurable[[2]string{m.Use.Name, c.Name}] = isDurable(c)
+				durable[consumerKey{stream: m.Use.Name, name: c.Name}] = isDurable(c)
 			}
 		}
 	}
-	for _, record := range h.Traffic {
-		s, consumer := byName[record.Stream], [2]string{record.Stream, record.Consumer}
+	// The traffic shows how they were used, and adds the streams that were not read back.
+	for _, x := range h.Traffic {
+		s, consumer := byName[x.Stream], consumerKey{stream: x.Stream, name: x.Consumer}
 		switch {
 		// A duplicate stores nothing new, but as the first ack it shows that the stream has stored a message.
-		case record.IsAcknowledged() && (!record.Duplicate || s.Acked == 0):
-			s.Name, s.Acked = record.Stream, s.Acked+1
-		case record.Kind == history.AppDeliver && unlistedDurable[consumer]:
-			s.Readers, unlistedDurable[consumer] = append(s.Readers, record.Consumer), false
+		case x.IsAcknowledged() && (!x.Duplicate || s.Acked == 0):
+			s.Name = x.Stream
+			s.Acked++
+		case x.Kind == history.AppDeliver && durable[consumer]:
+			s.Readers = append(s.Readers, x.Consumer)
+			delete(durable, consumer) // list it only once
 		default:
 			continue
 		}
-		byName[record.Stream] = s
+		byName[x.Stream] = s
 	}
 	return slices.SortedFunc(maps.Values(byName), func(a, b Stream) int { return cmp.Compare(a.Name, b.Name) })
 }

@@ -14,8 +14,8 @@ import (
 
 // This file sets up TLS for the tap, the proxy between the user's application and the nodes. The tap terminates the
 // application's TLS, so it needs a server certificate: one signed by the test cluster's CA, or one of the user's own
-// (Options.Own). If the user's servers map client certificates to users (verify_and_map), the tap also needs those
-// users, to log in on the application's behalf.
+// (Options.UserCerts). If the user's servers map client certificates to users (verify_and_map), the tap also needs
+// those users, to log in on the application's behalf.
 
 // Certificate is a certificate of the user's own NATS servers, with its key and CA, in PEM format.
 type Certificate struct {
@@ -36,15 +36,15 @@ func (g *Runner) configureTLS(opts *tap.Options, c cluster.Cluster) (err error) 
 		return fmt.Errorf("make a certificate for the application's connections: %w", err)
 	}
 	g.rootCAs, opts.TLSFirst = trust.ClientRoots, handshakeFirst(c.Spec().Config)
-	opts.OwnRoots = x509.NewCertPool()
+	opts.UserCAs = x509.NewCertPool()
 	for _, own := range g.Certificates {
 		pair, err := tls.X509KeyPair(own.Cert, own.Key)
 		if err != nil {
 			return fmt.Errorf("read the server's certificate: %w", err)
 		}
-		opts.Own = append(opts.Own, pair)
+		opts.UserCerts = append(opts.UserCerts, pair)
 		g.rootCAs = slices.Concat(g.rootCAs, []byte("\n"), own.CA)
-		opts.OwnRoots.AppendCertsFromPEM(own.CA)
+		opts.UserCAs.AppendCertsFromPEM(own.CA)
 	}
 	if g.MapsUsers && c.Spec().Config != nil {
 		opts.Users = usersOf(c.Spec().Config)

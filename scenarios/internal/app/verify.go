@@ -84,7 +84,7 @@ type verifyResult struct {
 	outcome        history.Outcome // Unknown if the command could not give a usable answer
 	why            string
 	startedAt      int64             // on the recorder's clock
-	printed        map[string]uint64 // request value -> number of rows
+	rows           map[string]uint64 // request value -> number of rows
 	missing        int               // accepted requests without a row
 	stdout, stderr outputBuffer
 }
@@ -98,9 +98,9 @@ func (g *Runner) verify(ctx context.Context) error {
 		if ctx.Err() != nil {
 			return ctx.Err()
 		}
-		for _, value := range slices.Sorted(maps.Keys(result.printed)) {
+		for _, value := range slices.Sorted(maps.Keys(result.rows)) {
 			rec.Traffic(history.Traffic{Kind: history.AppEffect, Subject: v.Name, Values: []string{value},
-				Count: result.printed[value]})
+				Count: result.rows[value]})
 		}
 		rec.Traffic(history.Traffic{Kind: history.AppVerified, Subject: v.Name, Since: result.startedAt,
 			Outcome: result.outcome, Text: result.why})
@@ -117,13 +117,14 @@ func (g *Runner) verify(ctx context.Context) error {
 // backlog. It stops when the command succeeds and finds every accepted request while the application
 // is not working on a request, when the outcome is unknown, or when no new effect has appeared within
 // the recovery limit. If effects still appear after maxBacklogTime, the outcome is unknown.
-func (g *Runner) verifyUntilSettled(ctx context.Context, v Verify, requests map[string]bool) (result verifyResult) {
+// accepted is the result of [Verify.requests].
+func (g *Runner) verifyUntilSettled(ctx context.Context, v Verify, accepted map[string]bool) (result verifyResult) {
 	timeout, _ := parseLimit(g.Checks.Recovery)
 	began, lastProgress, mostFound := time.Now(), time.Now(), 0
 	for await.Sleep(ctx, verifyInterval) {
-		result = g.verifyOnce(ctx, v, requests)
-		if len(result.printed) > mostFound {
-			lastProgress, mostFound = time.Now(), len(result.printed)
+		result = g.verifyOnce(ctx, v, accepted)
+		if len(result.rows) > mostFound {
+			lastProgress, mostFound = time.Now(), len(result.rows)
 		}
 		complete := result.outcome == history.OK && result.missing == 0 &&
 			!workedOnRequestSince(snapshot(g.env.Recorder), result.startedAt)
@@ -160,8 +161,8 @@ func workedOnRequestSince(h *history.History, since int64) bool {
 	return false
 }
 
-// verifyOnce executes the command once and counts the rows in its output.
-func (g *Runner) verifyOnce(ctx context.Context, v Verify, requests map[string]bool) verifyResult {
+// runVerifyCommand executes the command once, and returns its outcome and output.
+func (g *Runner) runVerifyCommand(ctx context.Context, v Verify) verifyResult {
 	ctx, cancel := context.WithTimeout(ctx, verifyTimeout)
 	defer cancel()
 	result := verifyResult{outcome: history.Unknown, startedAt: g.env.Recorder.Now()}
@@ -180,16 +181,23 @@ func (g *Runner) verifyOnce(ctx context.Context, v Verify, requests map[string]b
 	case code != notExecutable && code != notFound:
 		result.outcome = history.Failed
 	}
-	// unclear means that a value repeats within a line, so a duplicate effect may have been counted as one row.
-	var unclear bool
-	result.printed, unclear = countRows(result.stdout.text, g.drivers.values.FindAll, requests)
-	for value, accepted := range requests {
-		if accepted && result.printed[value] == 0 {
+	return result
+}
+
+// verifyOnce executes the command once and counts the rows in its output.
+func (g *Runner) verifyOnce(ctx context.Context, v Verify, accepted map[string]bool) verifyResult {
+	result := g.runVerifyCommand(ctx, v)
+	// A value that repeats within a line may be one row or two, so the counts may hide a duplicate effect.
+	var mayHideDuplicate, hasDuplicate bool
+	result.rows, mayHideDuplicate = countRows(result.stdout.text, g.drivers.values.FindAll, accepted)
+	for value, isAccepted := range accepted {
+		if isAccepted && result.rows[value] == 0 {
 			result.missing++
 		}
-		unclear = unclear && result.printed[value] <= 1 // a definite duplicate outweighs the ambiguity
+		hasDuplicate = hasDuplicate || result.rows[value] > 1
 	}
-	if unclear && result.outcome == history.OK && result.missing == 0 && v.Expect != ExpectAtLeastOnce {
+	wouldPass := result.outcome == history.OK && result.missing == 0 && !hasDuplicate
+	if wouldPass && mayHideDuplicate && v.Expect != ExpectAtLeastOnce {
 		result.outcome, result.why = history.Unknown, "a value is twice on one line, which may be one row or two; "+
 			"print one column, and each row on a line of its own"
 	}

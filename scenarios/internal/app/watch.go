@@ -62,10 +62,10 @@ func (w *watch) add(sample tap.Activity, now time.Time) {
 
 // whyDisconnected explains why the instance has no connection.
 func (w *watch) whyDisconnected() string {
-	if w.lastSample.Ended == "" {
+	if w.lastSample.LastCloseReason == "" {
 		return "it has dialled no node"
 	}
-	return "no node has a connection from it; the last one ended with: " + w.lastSample.Ended
+	return "no node has a connection from it; the last one ended with: " + w.lastSample.LastCloseReason
 }
 
 // missingSince describes what a connected instance did before the faults but no longer does, or

@@ -20,7 +20,7 @@ import (
 // ignores the service's networks and named volumes.
 func (s *Source) HostRisk(service string) string {
 	for _, r := range s.refusals(service, false /* isServer */) {
-		if r.kind == kindService && r.missing == "" {
+		if r.kind == kindService && r.missingFile == "" {
 			return r.String()
 		}
 	}
@@ -48,7 +48,7 @@ func (s *Source) Override(services, servers []string) (file string, needAttentio
 			case r.kind != kindService:
 				harmless = append(harmless, fmt.Sprintf("%s, so %s", r, instead))
 			case r.key == "env_file": // [Source.Advice] tells the user about a missing env file
-			case r.missing != "": // the path of a missing file
+			case r.missingFile != "":
 				needAttention = append(needAttention, fmt.Sprintf("%s: create it, or %s", r, instead))
 			default:
 				needAttention = append(needAttention,
@@ -76,12 +76,11 @@ func (s *Source) replacement(r refusal, serviceRefusals []refusal) (text, instea
 	switch {
 	case r.kind != kindService: // a network or volume: drop all of its settings, such as 'external'
 		return " !override {}", "the test has an empty one of its own"
-	// A mount, with target as its container path. Compose merges mounts by target, so mounting /dev/null there
-	// replaces the original.
-	case r.target != "":
+	// Compose merges mounts by target, so mounting /dev/null there replaces the original.
+	case r.mountTarget != "":
 		for _, other := range serviceRefusals {
-			if other.target != "" {
-				text += item + strconv.Quote(os.DevNull+":"+other.target+":ro")
+			if other.mountTarget != "" {
+				text += item + strconv.Quote(os.DevNull+":"+other.mountTarget+":ro")
 			}
 		}
 		return text, "the test mounts " + os.DevNull + " there"

@@ -56,7 +56,7 @@ func (s *Source) ForTest(c app.Config, nodes []cluster.NodeID) (*app.Config, *Pr
 			errs = append(errs, p.unknownServiceError("without", name))
 		}
 	}
-	if err := errors.Join(append(errs, p.refusals()...)...); err != nil {
+	if err := errors.Join(append(errs, p.refusalErrors()...)...); err != nil {
 		return nil, nil, err
 	}
 	settings := *c.Compose
@@ -157,22 +157,9 @@ func (p *Project) withUniqueName(spec app.Spec) app.Spec {
 // spec translates a service into an application spec, with its scale and restart policy. The application is optional
 // if the files do not show that it connects to NATS.
 func (p *Project) spec(s types.ServiceConfig) app.Spec {
-	spec := app.Spec{Name: plainName(s.Name), Service: s.Name, Restart: "never"}
+	spec := app.Spec{Name: plainName(s.Name), Service: s.Name}
 	spec.Instances = min(s.GetScale(), app.MaxInstances+1) // bounded, but an excessive scale still fails validation
-	policy, attempts, _ := strings.Cut(s.Restart, ":")
-	spec.MaxRestarts, _ = strconv.Atoi(attempts) // without a number there is no limit
-	if s.Deploy != nil && s.Deploy.RestartPolicy != nil {
-		policy = cmp.Or(s.Deploy.RestartPolicy.Condition, "any")
-		if n := s.Deploy.RestartPolicy.MaxAttempts; n != nil {
-			spec.MaxRestarts = int(*n)
-		}
-	}
-	switch policy {
-	case types.RestartPolicyAlways, types.RestartPolicyUnlessStopped, "any":
-		spec.Restart = "always"
-	case types.RestartPolicyOnFailure:
-		spec.Restart = policy
-	}
+	spec.Restart, spec.MaxRestarts = restartPolicy(s)
 	spec.Optional = !slices.ContainsFunc(p.routes, func(r app.Route) bool {
 		return uses(s, p.model.Services[r.Service], r.Port)
 	})
@@ -189,15 +176,18 @@ func (s *Source) Uses(service, server string) bool {
 // built from the project's source, or that one of those values is the server's bare host name.
 func uses(s, server types.ServiceConfig, port string) bool {
 	_, dependsOnServer := s.DependsOn[server.Name]
-	texts := slices.Concat(slices.Collect(maps.Values(s.Environment.ToMapping())), s.Command, s.Entrypoint)
 	if dependsOnServer && s.Build != nil {
 		return true
 	}
+	texts := slices.Concat(slices.Collect(maps.Values(s.Environment.ToMapping())), s.Command, s.Entrypoint)
 	return slices.ContainsFunc(hostNames(server), func(host string) bool {
+		if dependsOnServer && slices.Contains(texts, host) {
+			return true
+		}
 		// Match HOST:PORT, or nats://HOST without a port.
 		address := regexp.MustCompile(fmt.Sprintf(`(^|[^\w.-])%[1]s:%[2]s\b|nats://%[1]s($|[\s,])`,
 			regexp.QuoteMeta(host), port))
-		return dependsOnServer && slices.Contains(texts, host) || slices.ContainsFunc(texts, address.MatchString)
+		return slices.ContainsFunc(texts, address.MatchString)
 	})
 }
 

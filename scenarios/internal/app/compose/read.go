@@ -48,10 +48,9 @@ type Source struct {
 	DotEnv   string   // the path of .env, which may be missing
 	Unset    []string // variables without a value or a default
 
-	NeedsValues bool     // [Read] would fail, and [Preview] succeeded only by assuming values
-	StoodIn     []string // the variables for which [Preview] used a placeholder value
+	NeedsValues     bool     // [Read] would fail, and [Preview] succeeded only by assuming values
+	PlaceholderVars []string // the variables for which [Preview] used a placeholder value
 
-	// request holds the arguments, and the values (s.values) that Preview assumes; see variables.go
 	request
 	emptyVariables  []string                 // the variables in Unset, and those that are set to ""
 	missingRequired []string                 // the variables in Unset that made a ${NAME:?} fail
@@ -112,7 +111,7 @@ func (r request) read(ctx context.Context) (*Source, error) {
 	if len(profiles) == 0 {
 		profiles = strings.Split(env["COMPOSE_PROFILES"], ",")
 	}
-	details, err := readFiles(ctx, paths, r.text, env.Clone().Merge(r.values))
+	details, err := readFiles(ctx, paths, r.text, env.Clone().Merge(r.assumedValues))
 	details.Environment = env // without the assumed values, which s.interpolate substitutes
 	if err != nil {
 		return s, err
@@ -142,7 +141,8 @@ func (s *Source) load(ctx context.Context, details types.ConfigDetails, profiles
 		o.ResolvePaths = false
 	})
 	checker := fileChecker{finished: map[[sha256.Size]byte]bool{}}
-	top := scope{dir: details.WorkingDir, base: details.WorkingDir, env: details.Environment.Clone().Merge(s.values)}
+	env := details.Environment.Clone().Merge(s.assumedValues)
+	top := scope{dir: details.WorkingDir, base: details.WorkingDir, env: env}
 	for _, file := range details.ConfigFiles {
 		s.Files = append(s.Files, file.Filename)
 		if err := checker.visitReferences(ctx, file.Content, top); err != nil {

@@ -31,16 +31,16 @@ const (
 
 // refusal is a reason why a test does not start a service.
 type refusal struct {
-	kind      kind
-	name, why string // why completes a sentence, as in "the service db is privileged"
-	key       string // the service's key that causes the refusal, if any
-	target    string // the container path of the mount that causes it, if any
-	missing   string // the missing file that causes it, if any
+	kind        kind
+	name, why   string // why completes a sentence, as in "the service db is privileged"
+	key         string // the service's key that causes the refusal, if any
+	mountTarget string // the container path of the mount that causes it, if any
+	missingFile string // set instead of why if a required file does not exist
 }
 
 func (r refusal) String() string {
-	if r.missing != "" {
-		return fmt.Sprintf("the %s %s is missing", r.key, r.missing)
+	if r.missingFile != "" {
+		return fmt.Sprintf("the %s %s is missing", r.key, r.missingFile)
 	}
 	return fmt.Sprintf("the %s %s %s", r.kind, r.name, r.why)
 }
@@ -51,7 +51,7 @@ func (s *Source) refusals(name string, isServer bool) (found []refusal) {
 	service := s.Services[name]
 	// add ignores a refusal without a reason, so callers can pass the result of a risk function unchecked.
 	add := func(r refusal) {
-		if r.why+r.missing != "" {
+		if r.why != "" || r.missingFile != "" {
 			r.kind, r.name = cmp.Or(r.kind, kindService), cmp.Or(r.name, name)
 			found = append(found, r)
 		}
@@ -79,23 +79,23 @@ func (s *Source) refusals(name string, isServer bool) (found []refusal) {
 func missingFiles(key string, files []types.EnvFile) (refusals []refusal) {
 	for _, file := range files {
 		if bool(file.Required) && isMissing(file.Path) {
-			refusals = append(refusals, refusal{key: key, missing: file.Path})
+			refusals = append(refusals, refusal{key: key, missingFile: file.Path})
 		}
 	}
 	return refusals
 }
 
-// refusals returns an error for each missing file, and for each service, network or volume that reaches outside the
-// test copy and is not in compose.allow.
-func (p *Project) refusals() (errs []error) {
+// refusalErrors returns an error for each missing file, and for each service, network or volume that reaches outside
+// the test copy and is not in compose.allow.
+func (p *Project) refusalErrors() (errs []error) {
 	source := Source{Project: p.model}
 	reported := map[string]bool{}
 	for _, name := range p.model.ServiceNames() {
 		for _, r := range source.refusals(name, p.isNATS(name)) {
-			subject := cmp.Or(r.missing, string(r.kind)+r.name) // report each file or object only once
+			subject := cmp.Or(r.missingFile, string(r.kind)+r.name) // report each file or object only once
 			switch {
 			case reported[subject]:
-			case r.missing != "":
+			case r.missingFile != "":
 				errs = append(errs, fmt.Errorf("%s: create it", r))
 			case !p.allows(r.name):
 				errs = append(errs, fmt.Errorf("%s, so a test could change your own data: name the service in "+
@@ -160,8 +160,8 @@ func serviceRisks(s types.ServiceConfig) (risks []refusal) {
 	}
 	for _, v := range s.Volumes {
 		if exposesHost(v) {
-			risks = append(risks,
-				refusal{key: "volumes", target: v.Target, why: "mounts " + v.Source + ", which exposes a socket or a device"})
+			risks = append(risks, refusal{key: "volumes", mountTarget: v.Target,
+				why: "mounts " + v.Source + ", which exposes a socket or a device"})
 		}
 	}
 	for _, from := range s.VolumesFrom {

@@ -64,7 +64,7 @@ func (p *Project) Build(ctx context.Context, pause string) (err error) {
 	defer func() { _ = engine.Close() }() // all requests have ended
 	// Check again for settings that could touch the user's own data (refuse.go). Only after docker.New does DOCKER_HOST
 	// name the engine's socket, which no service may mount.
-	if err := errors.Join(p.refusals()...); err != nil {
+	if err := errors.Join(p.refusalErrors()...); err != nil {
 		return err
 	}
 	if p.relayImage, err = engine.PauseImage(ctx); err != nil {

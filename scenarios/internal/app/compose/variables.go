@@ -27,7 +27,13 @@ import (
 // keeps the project from loading.
 //
 // A [Source] is the result of one attempt to load the project. Even a failed attempt returns one, which lists the
-// variables and env files that were missing.
+// variables and env files that were missing:
+//
+//	reference    variable      emptyVariables   Unset   missingRequired
+//	${A}         set to ""     yes
+//	${A}         unset         yes              yes
+//	${A:?}       unset or ""   yes              yes     yes, unless a value is assumed
+//	${A:-text}   unset or ""
 
 // placeholder is the value that Preview gives to a variable as a last resort. It is valid as a port, a number, a name
 // and an image tag.
@@ -36,9 +42,11 @@ const placeholder = "1"
 // assumptions tell the loader what to use in place of missing files and values. [Read] uses the zero value.
 type assumptions struct {
 	useSamples     bool          // read a sample file in place of a missing env_file
-	values         types.Mapping // assumed values of variables that are unset or empty
+	assumedValues  types.Mapping // for variables that are unset or empty
 	keepReferences bool          // keep ${NAME} for such variables in commands and environments
 }
+
+func (a assumptions) hasAssumedValue(name string) bool { return a.assumedValues[name] != "" }
 
 // Preview is like [Read], but accepts a project that lacks its .env or an env_file. It uses sample files such as
 // .env.example, and placeholder values, instead. The result is for inspection and must not be run.
@@ -48,12 +56,12 @@ func Preview(ctx context.Context, paths, profiles []string, text []byte) (*Sourc
 	if initialErr == nil && len(initial.Unset) == 0 && !slices.Contains(initial.Missing, initial.DotEnv) {
 		return initial, nil // no variable is unset, and .env is not missing
 	}
-	r.values = initial.sampleValues(ctx, initial.DotEnv)
+	r.assumedValues = initial.sampleValues(ctx, initial.DotEnv)
 	s, err := r.read(ctx)
 	var placeholders []string
 	// Each round gives a placeholder to at least one more variable, so the loop ends.
 	for err != nil {
-		names := slices.DeleteFunc(slices.Clone(s.suspectVariables()), func(name string) bool { return r.values[name] != "" })
+		names := slices.DeleteFunc(slices.Clone(s.suspectVariables()), r.hasAssumedValue)
 		if len(names) == 0 {
 			if initialErr == nil { // the sample's values broke a project that loads without them
 				return initial, nil
@@ -61,13 +69,13 @@ func Preview(ctx context.Context, paths, profiles []string, text []byte) (*Sourc
 			return s.withAdvice(err)
 		}
 		for _, name := range names {
-			r.values[name] = placeholder
+			r.assumedValues[name] = placeholder
 			placeholders = insertSorted(placeholders, name)
 		}
 		s, err = r.read(ctx)
 	}
 	s.NeedsValues = initialErr != nil
-	s.StoodIn = placeholders // the variables that got a placeholder
+	s.PlaceholderVars = placeholders
 	return s, nil
 }
 
@@ -82,8 +90,9 @@ func (s *Source) WithReferences(ctx context.Context) (*types.Project, error) {
 
 // Assumed reports whether a variable has no real value, and returns the value that [Preview] assumed for it, if any.
 func (s *Source) Assumed(name string) (value string, ok bool) {
-	value, assumed := s.values[name]
-	return value, assumed && s.Environment[name] == "" || slices.Contains(s.emptyVariables, name)
+	value, assumed := s.assumedValues[name]
+	inUse := assumed && s.Environment[name] == "" // a real value takes precedence
+	return value, inUse || slices.Contains(s.emptyVariables, name)
 }
 
 // inheritedValue returns the value of a variable that a service's 'environment' lists without a value.
@@ -94,7 +103,7 @@ func (s *Source) inheritedValue(name string) (string, bool) {
 	if s.keepReferences {
 		return "${" + name + "}", true
 	}
-	return s.values.Resolve(name)
+	return s.assumedValues.Resolve(name)
 }
 
 // suspectVariables returns the variables whose missing values may be why the project failed to load.
@@ -133,20 +142,21 @@ func (s *Source) interpolate(o *loader.Options) {
 		if !strings.Contains(text, "$") {
 			return text, nil
 		}
-		unset := s.noteUnset(text, given)
+		empty := s.noteEmpty(text, given)
+		// lookUp and lookUpOrKeep differ only for a variable without a real value.
 		lookUp := func(name string) (string, bool) {
-			if value, _ := given(name); value == "" && s.values[name] != "" {
-				return s.values[name], true
+			if value, _ := given(name); value == "" && s.hasAssumedValue(name) {
+				return s.assumedValues[name], true
 			}
 			return given(name)
 		}
-		// The second Substitute call below returns the same error.
-		withReferences, _ = template.Substitute(text, func(name string) (string, bool) {
-			if value, _ := given(name); value == "" && (s.values[name] != "" || slices.Contains(unset, name)) {
+		lookUpOrKeep := func(name string) (string, bool) {
+			if value, _ := given(name); value == "" && (s.hasAssumedValue(name) || slices.Contains(empty, name)) {
 				return "${" + name + "}", true
 			}
 			return given(name)
-		})
+		}
+		withReferences, _ = template.Substitute(text, lookUpOrKeep) // the next call returns the same error
 		result, err := template.Substitute(text, lookUp)
 		if missing, ok := errors.AsType[*template.MissingRequiredError](err); ok {
 			s.missingRequired = insertSorted(s.missingRequired, missing.Variable)
@@ -165,9 +175,9 @@ func (s *Source) interpolate(o *loader.Options) {
 // variableRef matches $$, $NAME, or ${NAME with the operator that follows the name, such as ":-".
 var variableRef = regexp.MustCompile(`\$(?:\$|([A-Za-z_]\w*)|\{(\w+)(:?[-+?])?)`)
 
-// noteUnset returns the variables in text that are unset or "" and have no default, and adds them to s.emptyVariables.
+// noteEmpty returns the variables in text that are unset or "" and have no default, and adds them to s.emptyVariables.
 // It also adds them to s.Unset, except those that are set to "" where that is allowed.
-func (s *Source) noteUnset(text string, lookUp template.Mapping) (names []string) {
+func (s *Source) noteEmpty(text string, lookUp template.Mapping) (names []string) {
 	for _, m := range variableRef.FindAllStringSubmatch(text, -1) {
 		name, operator := m[1]+m[2], m[3]
 		value, set := lookUp(name)

@@ -12,49 +12,53 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// This file records the changes that the application makes to streams and consumers: configuration
-// updates, purges and deletions. The checkers need them to tell a message that the application
-// removed from one that the cluster lost. Removals are parsed from requests; updates are inferred
+// This file records the changes that the application makes to streams and consumers: configuration updates, purges and
+// deletions. Without them, the checkers would blame the cluster for losing a message that the application removed.
+// The tap, a proxy between the user's application and the nodes, parses removals from API requests, and infers updates
 // by comparing the configurations in successive API replies.
 //
-// The tap is a proxy between the user's application and the nodes, and the history is its record for the checkers.
-// Times are nanoseconds on the history's clock.
+// The tap cannot see the moment at which a change takes effect, so a [history.Change] has an interval. Its flag Seen
+// says that the checkers may rely on that interval: whatever the change did, it did between From and To. Without Seen,
+// the change may take effect at any time after From, or never.
+//
+//	change                          From             To                            Seen
+//	update, or recreated consumer   previous reply   this reply                    true
+//	confirmed purge or deletion     request          reply                         true
+//	unconfirmed purge               request          request + maxRequestDelay     true
+//	unconfirmed deletion            request          when the tap stops waiting    false
+//
+// Deleting a single message counts as a purge. Times are nanoseconds on the history's clock.
 
-// maxRequestDelay is the longest time that an unconfirmed purge or message deletion is assumed to
-// need to take effect.
+// maxRequestDelay is the longest time that an unconfirmed purge is assumed to need to take effect.
 const maxRequestDelay = int64(30 * time.Second)
 
 // An observation is a stream's or consumer's state in one API reply.
 type observation struct {
 	at      int64
 	config  string
-	created time.Time
+	created time.Time // zero for a stream, so only a consumer can be recognized as recreated
 }
 
-// An objectKey names a stream (consumer is "") or one of its consumers.
-type objectKey struct{ stream, consumer string }
-
 func (t *Tap) observeStream(info *jetstream.StreamInfo) {
-	t.observe(objectKey{stream: info.Config.Name}, observation{config: StreamConfig(info)})
+	t.observe(streamOrConsumer{stream: info.Config.Name}, observation{config: StreamConfig(info)})
 }
 
 func (t *Tap) observeConsumer(info *jetstream.ConsumerInfo) {
-	t.observe(objectKey{info.Stream, info.Name}, observation{config: consumerConfig(info), created: info.Created})
+	t.observe(streamOrConsumer{stream: info.Stream, consumer: info.Name},
+		observation{config: consumerConfig(info), created: info.Created})
 }
 
-// observe records a configuration update if o's configuration differs from the last observation.
-// For a consumer, a new creation time means that it was deleted and recreated in between. t.mu must
-// be held.
-func (t *Tap) observe(o objectKey, current observation) {
-	last := t.lastObserved[o]
+// observe records how a stream or consumer has changed since its last observation. The first observation counts as an
+// update, which gives the checkers the configuration. t.mu must be held.
+func (t *Tap) observe(object streamOrConsumer, current observation) {
+	last := t.lastObserved[object]
 	current.at = t.opts.Recorder.Now()
-	t.lastObserved[o] = current
-	// Seen says that the change certainly happened between From and To, here the two observations. The first
-	// observation of an object counts as an update, which gives the checkers its configuration.
-	change := history.Change{Kind: history.ChangeDeleted, Stream: o.stream, Consumer: o.consumer, From: last.at,
-		To: current.at, Seen: true}
+	t.lastObserved[object] = current
+
+	change := history.Change{Stream: object.stream, Consumer: object.consumer, From: last.at, To: current.at, Seen: true}
 	recreated := last.config != "" && !current.created.Equal(last.created)
 	if recreated {
+		change.Kind = history.ChangeDeleted
 		t.recordChange(change)
 	}
 	if recreated || current.config != last.config {
@@ -63,12 +67,10 @@ func (t *Tap) observe(o objectKey, current observation) {
 	}
 }
 
+// recordChange adds c to the history. A stream's change is recorded even if the history has reached its size limit,
+// because it may explain missing messages.
 func (t *Tap) recordChange(c history.Change) {
-	fits := c.Consumer == "" // record stream changes even in a full history: they explain missing messages
-	if !fits {
-		fits = t.reserveEntry() // false once the history has reached its size limit
-	}
-	if fits {
+	if c.Consumer == "" || t.reserveEntry() {
 		t.opts.Recorder.Traffic(history.Traffic{Kind: history.AppChange, Stream: c.Stream, Change: &c})
 	}
 }
@@ -89,52 +91,48 @@ func consumerConfig(info *jetstream.ConsumerInfo) string {
 	return string(text)
 }
 
-// parseRemoval returns the change that an API request would make if it is a purge or a deletion,
-// and otherwise nil.
+// parseRemoval returns the change that an API call such as STREAM.PURGE.ORDERS would make, or nil if the call is not a
+// purge or a deletion. recordRemoval later fills in From, To and Seen.
 func parseRemoval(call string, payload []byte) *history.Change {
 	var request struct {
 		Seq    uint64
 		Filter string
 	}
-	// Split a call such as STREAM.PURGE.ORDERS before its last token. That token is the stream, except in
-	// CONSUMER.DELETE.ORDERS.worker, where it is the consumer.
 	i := strings.LastIndexByte(call, '.') + 1
-	c := &history.Change{Kind: history.ChangePurged, Stream: clip(call[i:]), Seen: true} // clip shortens long names
-	switch call[:i] {
+	prefix, name := call[:i], clip(call[i:]) // clip shortens long names
+	switch prefix {
 	case "STREAM.DELETE.":
-		c.Kind = history.ChangeDeleted
+		return &history.Change{Kind: history.ChangeDeleted, Stream: name}
 	case "STREAM.PURGE.":
-		_ = json.Unmarshal(payload, &request) // an empty request purges everything
-		c.Subject = clip(request.Filter)
-		c.LastSeq = cmp.Or(request.Seq, math.MaxInt64) - 1 // a purge keeps Seq itself; without Seq it has no bound
+		_ = json.Unmarshal(payload, &request)             // an empty request purges everything
+		lastSeq := cmp.Or(request.Seq, math.MaxInt64) - 1 // a purge keeps Seq itself; without Seq it has no bound
+		return &history.Change{Kind: history.ChangePurged, Stream: name, Subject: clip(request.Filter), LastSeq: lastSeq}
 	case "STREAM.MSG.DELETE.":
 		_ = json.Unmarshal(payload, &request) // the server rejects invalid JSON
-		c.FirstSeq, c.LastSeq = request.Seq, request.Seq
-	default:
-		stream, deletes := strings.CutPrefix(call[:i], "CONSUMER.DELETE.")
-		if !deletes {
-			return nil
-		}
-		c.Kind = history.ChangeDeleted
-		c.Consumer = c.Stream // the last token
-		c.Stream = clip(strings.TrimSuffix(stream, "."))
+		return &history.Change{Kind: history.ChangePurged, Stream: name, FirstSeq: request.Seq, LastSeq: request.Seq}
 	}
-	return c
+	if stream, ok := strings.CutPrefix(prefix, "CONSUMER.DELETE."); ok { // CONSUMER.DELETE.ORDERS.worker
+		return &history.Change{Kind: history.ChangeDeleted, Stream: clip(strings.TrimSuffix(stream, ".")), Consumer: name}
+	}
+	return nil
 }
 
-// recordRemoval records a removal request that was not rejected. confirmed reports whether the server replied with
+// recordRemoval records a purge or deletion that was not rejected. confirmed reports whether the server replied with
 // success. t.mu must be held.
-//
-// An unconfirmed deletion of a stream or consumer is not Seen: it may take effect at any later time, or never. An
-// unconfirmed purge only gets a later end, because its range says what it may have removed, not what it must have.
 func (t *Tap) recordRemoval(request *history.Traffic, confirmed bool) {
 	c := *request.Change
 	c.From, c.To = request.At, t.opts.Recorder.Now()
-	if c.Kind == history.ChangeDeleted {
+	switch c.Kind {
+	case history.ChangeDeleted:
 		c.Seen = confirmed
-		t.lastObserved[objectKey{c.Stream, c.Consumer}] = observation{at: request.At} // forget its configuration
-	} else if !confirmed {
-		c.To = request.At + maxRequestDelay
+		deleted := streamOrConsumer{stream: c.Stream, consumer: c.Consumer}
+		t.lastObserved[deleted] = observation{at: request.At} // forget its configuration
+	case history.ChangePurged:
+		// Seen is safe even if the purge never happened: its range says what it may have removed, not what it must have.
+		c.Seen = true
+		if !confirmed {
+			c.To = request.At + maxRequestDelay
+		}
 	}
 	t.recordChange(c)
 }
@@ -150,15 +148,16 @@ func (c *conn) handleAPIReply(request *history.Traffic, reply *frame) {
 	}
 	switch {
 	case request.Change != nil: // parseRemoval has recognized the request
-		_ = json.Unmarshal(reply.payload, &outcome) // a status has no payload
-		// A status (no responders) or a 4xx error means that nothing was removed.
-		if reply.status() == "" && outcome.Error.Code/100 != 4 {
+		_ = json.Unmarshal(reply.payload, &outcome)                     // a status has no payload
+		rejected := reply.status() != "" || outcome.Error.Code/100 == 4 // no responders, or a 4xx error
+		if !rejected {
 			c.tap.recordRemoval(request, outcome.Success)
 		}
 	case json.Unmarshal(reply.payload, &consumer) == nil && consumer.Name != "":
 		c.record(consumerState(c.newTraffic(history.AppConsumer), &consumer))
 		c.tap.observeConsumer(&consumer)
-		c.trackPushConsumer(consumer.Config.DeliverSubject, lane{consumer.Stream, consumer.Name})
+		c.trackPushConsumer(consumer.Config.DeliverSubject,
+			streamOrConsumer{stream: consumer.Stream, consumer: consumer.Name})
 	case json.Unmarshal(reply.payload, &stream) == nil && stream.Config.Name != "":
 		c.tap.observeStream(&stream)
 	}

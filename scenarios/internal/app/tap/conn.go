@@ -41,20 +41,21 @@ var errHandshake = errors.New("TLS failed; does it trust the file in NATS_CA?")
 type conn struct {
 	*Instance // the replica of the application that dialled
 
-	node   Node
-	number int      // counts the instance's connections, from 1
-	socket net.Conn // raw connection to the application, below TLS
-	user   *User    // mapped from the client certificate; nil if there is none
+	node      Node
+	number    int      // counts the instance's connections, from 1
+	appSocket net.Conn // raw connection to the application, below TLS
+	user      *User    // mapped from the client certificate; nil if there is none
 
 	cid          atomic.Uint64 // the server's client ID; 0 if unknown, or once a slow consumer is recorded
 	writingSince atomic.Int64  // start of the pending write to the application; 0 if none
 
+	// Tap.mu guards the remaining fields.
 	clientName    string // name and language from CONNECT
 	loggedIn      bool
 	subs          map[string]subscription // by sid
 	previousConn  *conn                   // the client's previous connection, while the client renews its subscriptions
-	endedBy       string                  // who closed it first; "" while it is open
-	fault         string                  // the fault that cut it, if any
+	closedBy      string                  // history.ByApplication, ByServer or ByHarness; "" while it is open
+	cutByFault    string                  // the fault that cut it, if any
 	lastServerErr string                  // the last -ERR
 }
 
@@ -84,7 +85,7 @@ func (in *Instance) serve(ctx context.Context, app net.Conn, n Node) {
 	}
 	in.tap.mu.Lock()
 	in.dialCount++
-	c := &conn{Instance: in, node: n, number: in.dialCount, socket: app, subs: map[string]subscription{}}
+	c := &conn{Instance: in, node: n, number: in.dialCount, appSocket: app, subs: map[string]subscription{}}
 	attempt := c.newTraffic(history.AppDial)
 	in.conns = append(in.conns, c)
 	if len(in.activeCuts) > 0 { // faults that close the instance's connections and refuse new ones
@@ -104,19 +105,19 @@ func (in *Instance) serve(ctx context.Context, app net.Conn, n Node) {
 	in.conns = slices.DeleteFunc(in.conns, func(other *conn) bool { return other == c })
 	if !c.loggedIn {
 		attempt.Text = cmp.Or(c.lastServerErr, attempt.Text, "closed before the login")
-		in.activity.Ended, in.activity.TLSFailed = attempt.Text, handshakeFailed
+		in.activity.LastCloseReason, in.activity.TLSFailed = attempt.Text, handshakeFailed
 		c.record(attempt)
 	}
 }
 
 // relay connects to the node, and forwards frames in both directions until one side closes.
 func (c *conn) relay(ctx context.Context) error {
-	socket, err := (&net.Dialer{Timeout: greetTimeout}).DialContext(ctx, "tcp", c.node.Addr)
+	nodeSocket, err := (&net.Dialer{Timeout: greetTimeout}).DialContext(ctx, "tcp", c.node.Addr)
 	if err != nil {
 		return fmt.Errorf("%s cannot be reached", c.node.Name)
 	}
-	context.AfterFunc(ctx, func() { _ = socket.Close() })
-	app, server, err := c.handshake(ctx, socket)
+	context.AfterFunc(ctx, func() { _ = nodeSocket.Close() })
+	app, server, err := c.handshake(ctx, nodeSocket)
 	if err != nil {
 		return err
 	}
@@ -128,14 +129,14 @@ func (c *conn) relay(ctx context.Context) error {
 		c.recordClose(history.ByApplication)
 		// Close only the write side. Closing a socket with unread data resets the connection, which
 		// could lose the application's last publishes.
-		if half, ok := socket.(interface{ CloseWrite() error }); !ok || half.CloseWrite() != nil {
-			_ = socket.Close()
+		if half, ok := nodeSocket.(interface{ CloseWrite() error }); !ok || half.CloseWrite() != nil {
+			_ = nodeSocket.Close()
 		}
-		_ = socket.SetReadDeadline(time.Now().Add(lingerTimeout))
+		_ = nodeSocket.SetReadDeadline(time.Now().Add(lingerTimeout))
 	}()
 	c.pump(server, watchedWriter{app, c}, c.handleServerFrame)
 	serverClosedFirst := c.recordClose(history.ByServer)
-	_, _ = c.socket.Close(), socket.Close()
+	_, _ = c.appSocket.Close(), nodeSocket.Close()
 	<-forwarded
 	if serverClosedFirst {
 		c.checkSlowConsumer(ctx)
@@ -145,26 +146,32 @@ func (c *conn) relay(ctx context.Context) error {
 
 // handshake forwards the server's INFO, and returns the two connections to pump between. If the
 // application starts TLS, the tap terminates it and starts its own TLS session with the node.
-func (c *conn) handshake(ctx context.Context, socket net.Conn) (app, server net.Conn, err error) {
-	fromApp, fromServer := bufio.NewReader(c.socket), bufio.NewReader(socket)
-	app, server = bufferedConn{c.socket, fromApp}, bufferedConn{socket, fromServer}
+func (c *conn) handshake(ctx context.Context, nodeSocket net.Conn) (app, server net.Conn, err error) {
+	fromApp, fromServer := bufio.NewReader(c.appSocket), bufio.NewReader(nodeSocket)
+	app, server = bufferedConn{c.appSocket, fromApp}, bufferedConn{nodeSocket, fromServer}
 	var info frame
-	_ = socket.SetReadDeadline(time.Now().Add(greetTimeout))
+	_ = nodeSocket.SetReadDeadline(time.Now().Add(greetTimeout))
 	if info.read(fromServer) != nil {
 		return nil, nil, fmt.Errorf("%s does not answer", c.node.Name)
 	}
-	_ = socket.SetReadDeadline(time.Time{})
+	_ = nodeSocket.SetReadDeadline(time.Time{})
 	c.rewriteInfo(&info)
 	// Normally INFO goes out in plain text, and the client then starts TLS or not. With handshake_first the client may
 	// start TLS at once, and INFO follows inside the TLS session.
-	if !c.tap.opts.TLSFirst || !c.beginsTLS(fromApp, tlsFirstTimeout) {
+	tlsBeforeInfo := c.tap.opts.TLSFirst && c.beginsTLS(fromApp, tlsFirstTimeout)
+	if !tlsBeforeInfo {
 		_, _ = app.Write(info.raw) // on failure, the next read fails too
 		info.drop()                // do not send it again below
 		if !c.beginsTLS(fromApp, greetTimeout) {
 			return app, server, nil
 		}
 	}
-	// The application has begun TLS.
+	return c.startTLS(ctx, app, server, info.raw)
+}
+
+// startTLS completes the TLS handshake that the application has begun, sends it unsentInfo, which may be empty, and
+// returns both connections wrapped in TLS.
+func (c *conn) startTLS(ctx context.Context, app, server net.Conn, unsentInfo []byte) (_, _ net.Conn, err error) {
 	if c.tap.opts.TLS == nil {
 		return nil, nil, errors.New("it begins TLS, and the servers have none")
 	}
@@ -177,16 +184,16 @@ func (c *conn) handshake(ctx context.Context, socket net.Conn) (app, server net.
 	if shown := secure.ConnectionState().PeerCertificates; len(shown) > 0 {
 		c.user = new(userOf(shown[0], c.tap.opts.Users))
 	}
-	_, err = secure.Write(info.raw) // empty if INFO was already sent in plain text
+	_, err = secure.Write(unsentInfo)
 	return secure, tls.Client(server, toNode), err
 }
 
 // beginsTLS reports whether the application's first byte arrives in time and starts a TLS
 // handshake.
 func (c *conn) beginsTLS(fromApp *bufio.Reader, within time.Duration) bool {
-	_ = c.socket.SetReadDeadline(time.Now().Add(within))
+	_ = c.appSocket.SetReadDeadline(time.Now().Add(within))
 	first, _ := fromApp.Peek(1)
-	_ = c.socket.SetReadDeadline(time.Time{})
+	_ = c.appSocket.SetReadDeadline(time.Time{})
 	return len(first) > 0 && first[0] == tlsHandshake
 }
 
@@ -241,15 +248,15 @@ func (c *conn) recordClose(by string) bool {
 }
 
 func (c *conn) recordCloseLocked(by string) bool {
-	if c.endedBy != "" {
+	if c.closedBy != "" {
 		return false
 	}
-	c.endedBy = by
+	c.closedBy = by
 	if c.loggedIn {
 		x := c.newTraffic(history.AppDisconnect)
-		x.By, x.Fault = by, c.fault
+		x.By, x.Fault = by, c.cutByFault
 		c.record(x)
-		c.activity.Ended = cmp.Or(c.fault, "closed by the "+by)
+		c.activity.LastCloseReason = cmp.Or(c.cutByFault, "closed by the "+by)
 	}
 	return true
 }
@@ -257,9 +264,9 @@ func (c *conn) recordCloseLocked(by string) bool {
 // cut closes the application's side only, so frames already forwarded still reach the node. Tap.mu
 // must be held.
 func (c *conn) cut(fault string) {
-	c.fault = cmp.Or(c.fault, fault)
+	c.cutByFault = cmp.Or(c.cutByFault, fault)
 	c.recordCloseLocked(history.ByHarness)
-	_ = c.socket.Close()
+	_ = c.appSocket.Close()
 }
 
 // watchStalls records that the application has stopped reading. While a write to it is blocked, the

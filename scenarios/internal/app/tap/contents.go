@@ -72,7 +72,7 @@ func (t *Tap) contents(streams map[string]*streamSnapshot, suffix string) *histo
 func (t *Tap) valueOf(x *history.Traffic, streams map[string]*streamSnapshot) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	origin := msgLocation{x.Stream, x.Seq}
+	origin := msgLocation{stream: x.Stream, seq: x.Seq}
 	for range streams { // bounded, because sources can form a cycle
 		switch s := streams[origin.stream]; {
 		case s == nil:

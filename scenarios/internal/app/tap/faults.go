@@ -12,8 +12,9 @@ import (
 
 // The tap is a proxy between the user's application and the nodes. This file lets it inject faults into single
 // messages. A fault is armed for some instances (processes of the application), and hits the next matching message on
-// each lane (stream or consumer). For example, drop-publish on a service that publishes to ORDERS and AUDIT drops one
-// publish to each, and then disarms itself.
+// each target. The targets of a fault on publishes are streams, and those of a fault on acks are consumers. For
+// example, drop-publish on a service that publishes to ORDERS and AUDIT drops one publish to each, and then disarms
+// itself. Hitting only the first message would usually leave the quieter stream untested.
 
 // The message faults, as package faults names them.
 const (
@@ -31,12 +32,8 @@ const (
 
 const (
 	maxHits     = 8                // per armed fault
-	inUseWindow = 30 * time.Second // a lane is in use for this long after its last message
+	inUseWindow = 30 * time.Second // a target is in use for this long after its last message
 )
-
-// A lane is a stream that an application publishes to (consumer is ""), or a consumer whose
-// messages it acks.
-type lane struct{ stream, consumer string }
 
 // Hit describes a message that a fault was applied to.
 type Hit struct {
@@ -49,9 +46,9 @@ type Hit struct {
 type armedFault struct {
 	fault     string
 	instances []*Instance
-	remaining map[lane]bool // lanes in use that have not been hit yet
-	done      []lane        // lanes already hit
-	hits      chan Hit      // has room for maxHits, so sending under Tap.mu never blocks
+	remaining map[streamOrConsumer]bool // targets that were in use when the fault was armed, and have not been hit yet
+	done      []streamOrConsumer        // targets already hit
+	hits      chan Hit                  // has room for maxHits, so sending under Tap.mu never blocks
 }
 
 // ArmFault arms a fault that hits one message on each stream or consumer that the instances are using,
@@ -60,7 +57,7 @@ type armedFault struct {
 func (t *Tap) ArmFault(ctx context.Context, fault string, instances ...*Instance) <-chan Hit {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	a := &armedFault{fault: fault, instances: instances, remaining: t.lanes(fault, instances, inUseWindow),
+	a := &armedFault{fault: fault, instances: instances, remaining: t.usedTargets(fault, instances, inUseWindow),
 		hits: make(chan Hit, maxHits)}
 	t.armedFaults = append(t.armedFaults, a)
 	context.AfterFunc(ctx, func() {
@@ -75,29 +72,29 @@ func (t *Tap) ArmFault(ctx context.Context, fault string, instances ...*Instance
 func (t *Tap) SentRecently(fault string, instances ...*Instance) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return len(t.lanes(fault, instances, inUseWindow)) > 0
+	return len(t.usedTargets(fault, instances, inUseWindow)) > 0
 }
 
 // HasSent is like [Tap.SentRecently], but considers the whole run.
 func (t *Tap) HasSent(fault string, instances ...*Instance) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return len(t.lanes(fault, instances, math.MaxInt64)) > 0
+	return len(t.usedTargets(fault, instances, math.MaxInt64)) > 0
 }
 
-// lanes returns the lanes that fault applies to and that the instances used within the given time.
-func (t *Tap) lanes(fault string, instances []*Instance, within time.Duration) map[lane]bool {
-	lanes := map[lane]bool{}
-	atPublish := fault == DropPublish || fault == DropPublishAck || fault == KillAtPublish
+// usedTargets returns the fault's targets that the instances have used within the given time.
+func (t *Tap) usedTargets(fault string, instances []*Instance, within time.Duration) map[streamOrConsumer]bool {
+	targets := map[streamOrConsumer]bool{}
+	targetsStreams := fault == DropPublish || fault == DropPublishAck || fault == KillAtPublish
 	for _, in := range instances {
-		for l, last := range in.lastUsed {
-			isPublishLane := l.consumer == ""
-			if atPublish == isPublishLane && t.opts.Recorder.Now()-last < int64(within) {
-				lanes[l] = true
+		for target, usedAt := range in.lastUsed {
+			isStream := target.consumer == ""
+			if isStream == targetsStreams && t.opts.Recorder.Now()-usedAt < int64(within) {
+				targets[target] = true
 			}
 		}
 	}
-	return lanes
+	return targets
 }
 
 func (t *Tap) disarm(a *armedFault) {
@@ -107,18 +104,18 @@ func (t *Tap) disarm(a *armedFault) {
 	}
 }
 
-// tryHit reports whether fault is armed for this instance and has not hit lane l yet. If so, it marks the message's
+// tryHit reports whether fault is armed for this instance and has not hit target yet. If so, it marks the message's
 // history entry, so that the checkers know of the interference, and sends the hit. The caller applies the effect.
 // Tap.mu must be held.
-func (c *conn) tryHit(fault string, l lane, entry *history.Traffic) bool {
+func (c *conn) tryHit(fault string, target streamOrConsumer, entry *history.Traffic) bool {
 	for _, a := range c.tap.armedFaults {
-		if a.fault != fault || !slices.Contains(a.instances, c.Instance) || slices.Contains(a.done, l) {
+		if a.fault != fault || !slices.Contains(a.instances, c.Instance) || slices.Contains(a.done, target) {
 			continue
 		}
 		entry.Fault = fault
-		a.done = append(a.done, l)
+		a.done = append(a.done, target)
 		a.hits <- Hit{Instance: c.Instance, At: entry.At, Text: describeHit(entry)}
-		delete(a.remaining, l)
+		delete(a.remaining, target)
 		if len(a.remaining) == 0 || len(a.done) == maxHits {
 			c.tap.disarm(a)
 		}
@@ -134,8 +131,8 @@ func (c *conn) dropsPublish(entry *history.Traffic) bool {
 	if stream == "" {
 		return false
 	}
-	if c.tryHit(KillAtPublish, lane{stream: stream}, entry) {
-		c.disconnectLocked(KillAtPublish)
+	if c.tryHit(KillAtPublish, streamOrConsumer{stream: stream}, entry) {
+		c.cutAllLocked(KillAtPublish)
 		return true
 	}
 	return c.tryHitPublish(DropPublish, entry, stream)
@@ -144,35 +141,40 @@ func (c *conn) dropsPublish(entry *history.Traffic) bool {
 // tryHitPublish is like [conn.tryHit], but spares the retry of the last publish that was hit, so
 // that an application that retries once succeeds.
 func (c *conn) tryHitPublish(fault string, entry *history.Traffic, stream string) bool {
-	l := lane{stream: stream}
-	// A retry has the same Nats-Msg-Id or, if neither has one, the same subject and content.
-	last, ok := c.lastHit[l]
-	if ok && last.MsgID == entry.MsgID && (entry.MsgID != "" || contentOf(last) == contentOf(entry)) {
-		delete(c.lastHit, l)
+	if last, ok := c.lastHit[stream]; ok && isRetry(entry, last) {
+		delete(c.lastHit, stream)
 		return false
 	}
-	if !c.tryHit(fault, l, entry) {
+	if !c.tryHit(fault, streamOrConsumer{stream: stream}, entry) {
 		return false
 	}
-	c.lastHit[l] = entry
+	c.lastHit[stream] = entry
 	return true
+}
+
+// isRetry reports whether two publishes have the same Nats-Msg-Id or, if neither has one, the same subject and content.
+func isRetry(publish, earlier *history.Traffic) bool {
+	if publish.MsgID != "" || earlier.MsgID != "" {
+		return publish.MsgID == earlier.MsgID
+	}
+	return contentOf(publish) == contentOf(earlier)
 }
 
 // handleAck applies any armed fault to an ack, and records the ack. Only positive acks of first
 // deliveries are hit, so that faults do not exhaust max_deliver.
 func (c *conn) handleAck(entry *history.Traffic, f *frame) {
-	l := lane{entry.Stream, entry.Consumer}
-	c.lastUsed[l] = entry.At
+	consumer := streamOrConsumer{stream: entry.Stream, consumer: entry.Consumer}
+	c.lastUsed[consumer] = entry.At
 	switch {
 	case entry.Text != history.SaidAck || entry.Count > 1: // not a positive ack, or the ack of a redelivery
-	case c.tryHit(DeliverTwice, l, entry):
+	case c.tryHit(DeliverTwice, consumer, entry):
 		f.replace("-NAK") // same effect as a lost ack once AckWait has passed
-	case c.tryHit(CutBeforeAck, l, entry):
+	case c.tryHit(CutBeforeAck, consumer, entry):
 		f.drop()
 		c.cut(CutBeforeAck) // only this connection, and the client may reconnect at once
-	case c.tryHit(KillAfterAck, l, entry):
-		c.disconnectLocked(KillAfterAck) // the whole instance, until Restore
-		entry.Fault = ""                 // the ack itself reaches the server
+	case c.tryHit(KillAfterAck, consumer, entry):
+		c.cutAllLocked(KillAfterAck) // all of its connections, until Restore
+		entry.Fault = ""             // the ack itself reaches the server
 	}
 	c.record(*entry)
 }

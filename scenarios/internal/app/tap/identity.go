@@ -24,8 +24,6 @@ type User struct{ User, Password string }
 // if that is valid for the name and signed by a known CA, and otherwise the tap's certificate.
 func (c *conn) serverTLS() *tls.Config {
 	opts := c.tap.opts
-	userCerts := opts.Own // of the user's production servers
-	userCAs := opts.OwnRoots
 	config := opts.TLS.Clone()
 	if len(opts.Users) > 0 { // the servers use verify_and_map
 		config.ClientAuth = tls.RequestClientCert
@@ -34,15 +32,16 @@ func (c *conn) serverTLS() *tls.Config {
 	config.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 		name := cmp.Or(hello.ServerName, opts.Host)
 		isComposeService := c.externalAddrs
-		i := slices.IndexFunc(userCerts, func(own tls.Certificate) bool {
-			_, err := own.Leaf.Verify(x509.VerifyOptions{Roots: userCAs})
-			return (err == nil || isComposeService) && own.Leaf.VerifyHostname(name) == nil
+		i := slices.IndexFunc(opts.UserCerts, func(cert tls.Certificate) bool {
+			_, err := cert.Leaf.Verify(x509.VerifyOptions{Roots: opts.UserCAs})
+			trusted := err == nil || isComposeService
+			return trusted && cert.Leaf.VerifyHostname(name) == nil
 		})
 		if i >= 0 {
-			return &userCerts[i], nil
+			return &opts.UserCerts[i], nil
 		}
-		if isComposeService && len(userCerts) > 0 { // no name matches, but the service trusts nothing else
-			return &userCerts[0], nil
+		if isComposeService && len(opts.UserCerts) > 0 { // no name matches, but the service trusts nothing else
+			return &opts.UserCerts[0], nil
 		}
 		return &opts.TLS.Certificates[0], nil // the tap's certificate, signed by the test's CA
 	}

@@ -3,7 +3,6 @@ package tap
 import (
 	"encoding/json"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -13,23 +12,28 @@ import (
 
 // This file recognizes when an application stops a consumer.
 //
-// NATS has no request for that: Stop, Drain and Unsubscribe only end the subscription to which the consumer delivers.
-// Client libraries also unsubscribe after every Fetch, which is no stop. The tap tells the two apart by the pulls
-// that the subscription has served. A client that is disconnected sends no UNSUB at all. It leaves the subscription
-// out when it reconnects.
+// The checkers must know of a stop, or they would fail the run because the consumer's deliveries have ended. NATS has
+// no request for it: Stop, Drain and Unsubscribe only end the subscription to which the consumer delivers. Client
+// libraries also unsubscribe after every Fetch, which is no stop. The tap, a proxy between the user's application and
+// the nodes, tells the two apart by the pulls that the subscription has served:
 //
-// The tap is a proxy between the user's application and the nodes. It records such a stop as AppUnsubscribe, so that
-// the checkers do not expect further deliveries. The inboxes belong to the application instance rather than to one
-// connection, so they survive a reconnect. Times and durations are nanoseconds, on the history's clock.
+//	SUB, pull of 10, 10 messages, UNSUB   a completed Fetch; nothing is recorded
+//	SUB, pull of 10, 3 messages, UNSUB    a stop, unless the pull has expired or a status has ended it
+//	SUB, pull, pull, UNSUB                a stop
+//	SUB, pull, reconnect without the SUB  a stop, unless the consumer is known to be read with Fetch
+//
+// The last case arises because a disconnected client sends no UNSUB. To detect it, inboxes belong to the application
+// instance rather than to one connection. A stop is recorded as AppUnsubscribe. Times and durations are nanoseconds, on
+// the history's clock.
 
 // errorReactionWindow is how soon after an error an unsubscribe is taken as the reaction to that error.
 const errorReactionWindow = int64(100 * time.Millisecond)
 
 // An inbox tracks one subscription subject, and the consumer that delivers to it, if any.
 type inbox struct {
-	lane            // names the stream and the consumer; stream is "" if none is known
-	conn      *conn // the connection that subscribed most recently
-	abandoned bool  // the client reconnected without it
+	source    streamOrConsumer // the consumer; see hasConsumer
+	conn      *conn            // the connection that subscribed most recently
+	abandoned bool             // the client reconnected without it
 
 	longLived bool  // it serves a push consumer, or more than one pull
 	remaining int   // messages that the pulls may still deliver
@@ -41,8 +45,10 @@ type inbox struct {
 	deleted   bool  // a status said that the consumer is deleted
 }
 
+func (box *inbox) hasConsumer() bool { return box.source.stream != "" }
+
 // trackPushConsumer notes that a push consumer delivers to subject.
-func (c *conn) trackPushConsumer(subject string, source lane) {
+func (c *conn) trackPushConsumer(subject string, source streamOrConsumer) {
 	if subject == "" {
 		return
 	}
@@ -50,7 +56,7 @@ func (c *conn) trackPushConsumer(subject string, source lane) {
 		c.inboxes[subject] = &inbox{}
 	}
 	box := c.inboxes[subject]
-	box.lane = source
+	box.source = source
 	box.longLived = true
 }
 
@@ -65,13 +71,14 @@ func (c *conn) trackConsumerCreate(f *frame) {
 		}
 	}
 	if json.Unmarshal(f.payload, &request) == nil && request.Config.Name != "" {
-		c.trackPushConsumer(request.Config.DeliverSubject, lane{clip(request.Stream), clip(request.Config.Name)})
+		c.trackPushConsumer(request.Config.DeliverSubject,
+			streamOrConsumer{stream: clip(request.Stream), consumer: clip(request.Config.Name)})
 	}
 }
 
 // trackPull adds a pull to its inbox. It reports false for a pull that the client buffered while it was
 // disconnected, and whose subscription it ended since.
-func (c *conn) trackPull(source lane, at int64, f *frame) bool {
+func (c *conn) trackPull(source streamOrConsumer, at int64, f *frame) bool {
 	var request struct {
 		Batch     int
 		Expires   int64
@@ -85,9 +92,9 @@ func (c *conn) trackPull(source lane, at int64, f *frame) bool {
 	if box == nil { // an unknown subscription, which is not known to have ended
 		return true
 	}
-	servedEarlierPull := box.stream != ""
+	servedEarlierPull := box.hasConsumer()
 	box.longLived = wildcard || servedEarlierPull
-	box.lane = source
+	box.source = source
 	box.remaining += request.Batch
 	box.expiresAt = at + request.Expires
 	box.heartbeat = request.Heartbeat
@@ -122,7 +129,8 @@ func (c *conn) updateInbox(f *frame) {
 func (box *inbox) reportedError(now int64) bool {
 	justAfter := func(t int64) bool { return t <= now && now-t <= errorReactionWindow }
 	missedHeartbeat := box.heartbeat > 0 && justAfter(box.heardAt+2*box.heartbeat)
-	return box.deleted || missedHeartbeat || box.errorAt > 0 && justAfter(box.errorAt)
+	gotErrorStatus := box.errorAt > 0 && justAfter(box.errorAt)
+	return box.deleted || missedHeartbeat || gotErrorStatus
 }
 
 // openInbox handles a subscribe. If it shows that a client has reconnected, it sets c.previousConn to the client's
@@ -144,15 +152,15 @@ func (c *conn) openInbox(subject string) {
 func (c *conn) closeInbox(subject string) {
 	box, stop := c.inboxes[subject], c.newTraffic(history.AppUnsubscribe)
 	delete(c.inboxes, subject)
-	if box == nil || box.stream == "" {
+	if box == nil || !box.hasConsumer() {
 		return
 	}
 	pullIsOver := box.remaining <= 0 || stop.At >= box.expiresAt
 	if pullIsOver && !box.longLived && !box.deleted {
-		c.fetching[box.lane] = true // remember for closeAbandoned that this consumer is read with Fetch
+		c.fetching[box.source] = true // remember for closeAbandoned that this consumer is read with Fetch
 		return
 	}
-	stop.Stream, stop.Consumer = box.stream, box.consumer
+	stop.Stream, stop.Consumer = box.source.stream, box.source.consumer
 	if box.reportedError(stop.At) {
 		stop.Outcome = history.Failed // the stop was a reaction to an error
 	}
@@ -174,24 +182,15 @@ func (c *conn) closeAbandoned() {
 		if box == nil || box.conn != previous {
 			continue
 		}
-		if box.stream == "" || !box.longLived && c.fetching[box.lane] { // a Fetch ends by itself during an outage
+		isFetch := !box.longLived && c.fetching[box.source] // a Fetch ends by itself during an outage
+		if !box.hasConsumer() || isFetch {
 			delete(c.inboxes, sub.subject)
 			continue
 		}
 		box.abandoned = true
 		stop := c.newTraffic(history.AppUnsubscribe)
-		stop.Stream, stop.Consumer = box.stream, box.consumer
+		stop.Stream, stop.Consumer = box.source.stream, box.source.consumer
 		c.record(stop)
 	}
 	clear(previous.subs)
-}
-
-// pauseLength returns for how long a request pauses a consumer. It is 0 for a request that resumes the consumer.
-func pauseLength(f *frame) int64 {
-	var request struct {
-		Until time.Time `json:"pause_until"`
-	}
-	_ = json.Unmarshal(f.payload, &request) // an empty request resumes
-	// The upper bound leaves room to add the result to a timestamp without overflow.
-	return min(max(int64(time.Until(request.Until)), 0), math.MaxInt64/2)
 }

@@ -40,7 +40,7 @@ func (t *Tap) describe(entry *history.Traffic, f *frame) {
 		case name == "Nats-Stream-Source": // remember which message this one was sourced from
 			var from msgLocation
 			if _, err := fmt.Sscan(value, &from.stream, &from.seq); err == nil {
-				t.origins[msgLocation{entry.Stream, entry.Seq}] = from
+				t.origins[msgLocation{stream: entry.Stream, seq: entry.Seq}] = from
 			}
 		case !slices.ContainsFunc(volatileHeaders, func(p string) bool { return strings.HasPrefix(lower, p) }):
 			entry.Digest += digest([]byte(name + ":" + value)) // a sum is independent of header order

@@ -98,27 +98,18 @@ func (t *Tap) readStream(ctx context.Context, r Reader, name string, s *streamSn
 		return err
 	}
 	s.StreamInfo = handle.CachedInfo()
-	consumers := handle.ListConsumers(ctx)
-	for c := range consumers.Info() {
-		t.opts.Recorder.Traffic(consumerState(history.Traffic{Kind: history.AppConsumer}, c))
-		t.observeIfKnown(objectKey{c.Stream, c.Name}, func() { t.observeConsumer(c) })
-		s.consumers = append(s.consumers, history.ConsumerState{Name: c.Name, Config: consumerConfig(c),
-			Pending: c.NumPending, AckPending: c.NumAckPending, AckFloor: c.AckFloor.Stream, Idle: c.Delivered.Consumer == 0})
-	}
-	t.observeIfKnown(objectKey{stream: name}, func() { t.observeStream(s.StreamInfo) })
+	err = t.readConsumers(ctx, handle, s)
+	t.observeIfKnown(streamOrConsumer{stream: name}, func() { t.observeStream(s.StreamInfo) })
 	state := &history.State{Subjects: s.Config.Subjects, Window: int64(s.Config.Duplicates)}
 	// Other retention policies remove acked messages, so there a missing message would prove nothing.
-	unconfirmed := s.Config.Retention == jetstream.LimitsPolicy && t.hasUnconfirmed(s.Config.Subjects)
-	err = consumers.Err()
-	if err == nil && (used || unconfirmed) {
+	mayHoldUnconfirmed := s.Config.Retention == jetstream.LimitsPolicy && t.hasUnconfirmed(s.Config.Subjects)
+	if err == nil && (used || mayHoldUnconfirmed) {
 		err = t.readMessages(ctx, r, s)
 	}
-	if err == nil && unconfirmed {
-		recognized := t.recordStored(s)
-		// The stream still has every sequence from its configured first one (by default 1) to its last.
-		noneRemoved := uint64(len(s.messages)) == s.drain.Last-max(s.Config.FirstSeq, 1)+1
-		// Only under these conditions does a message's absence prove that it was never stored.
-		state.Whole = recognized && noneRemoved && s.Config.SubjectTransform == nil
+	if err == nil && mayHoldUnconfirmed {
+		holdsAppMessages := t.recordStored(s)
+		// Whole tells the checkers that a publish which is absent from the stream was never stored.
+		state.Whole = holdsAppMessages && s.hasEverySequence() && s.Config.SubjectTransform == nil
 	}
 	if err == nil {
 		t.recordUnseenCauses(s)
@@ -127,9 +118,27 @@ func (t *Tap) readStream(ctx context.Context, r Reader, name string, s *streamSn
 	return err
 }
 
+// readConsumers records the stream's consumers, and adds them to s.
+func (t *Tap) readConsumers(ctx context.Context, stream jetstream.Stream, s *streamSnapshot) error {
+	consumers := stream.ListConsumers(ctx)
+	for c := range consumers.Info() {
+		t.opts.Recorder.Traffic(consumerState(history.Traffic{Kind: history.AppConsumer}, c))
+		t.observeIfKnown(streamOrConsumer{stream: c.Stream, consumer: c.Name}, func() { t.observeConsumer(c) })
+		s.consumers = append(s.consumers, history.ConsumerState{Name: c.Name, Config: consumerConfig(c),
+			Pending: c.NumPending, AckPending: c.NumAckPending, AckFloor: c.AckFloor.Stream, Idle: c.Delivered.Consumer == 0})
+	}
+	return consumers.Err()
+}
+
+// hasEverySequence reports whether the stream still has every sequence from its configured first one, by default 1, to
+// its last.
+func (s *streamSnapshot) hasEverySequence() bool {
+	return uint64(len(s.messages)) == s.drain.Last-max(s.Config.FirstSeq, 1)+1
+}
+
 // observeIfKnown calls observe, with t.mu held, if the application has seen o before. This catches
 // a configuration update whose reply was lost.
-func (t *Tap) observeIfKnown(o objectKey, observe func()) {
+func (t *Tap) observeIfKnown(o streamOrConsumer, observe func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.lastObserved[o].at > 0 {
@@ -141,8 +150,8 @@ func (t *Tap) observeIfKnown(o objectKey, observe func()) {
 func (t *Tap) hasUnconfirmed(subjects []string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for c, unconfirmed := range t.unconfirmed {
-		if unconfirmed && subject.Overlap(subjects, []string{c.subject}) {
+	for content, publish := range t.published {
+		if publish.unconfirmed && subject.Overlap(subjects, []string{content.subject}) {
 			return true
 		}
 	}
@@ -174,17 +183,17 @@ func (t *Tap) readMessages(ctx context.Context, r Reader, s *streamSnapshot) err
 // recordStored records the stored messages that match an unconfirmed publish. It reports whether
 // any stored message matches any of the application's publishes. If none does, the application may
 // be using another account, or a mapping may be changing its subjects.
-func (t *Tap) recordStored(s *streamSnapshot) (recognized bool) {
+func (t *Tap) recordStored(s *streamSnapshot) (holdsAppMessages bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, x := range s.messages {
-		unconfirmed, published := t.unconfirmed[contentOf(&x)] // the map has an entry for every publish
-		if unconfirmed {
+		publish, byApp := t.published[contentOf(&x)]
+		if publish.unconfirmed {
 			t.opts.Recorder.Traffic(x)
 		}
-		recognized = recognized || published
+		holdsAppMessages = holdsAppMessages || byApp
 	}
-	return recognized
+	return holdsAppMessages
 }
 
 // recordUnseenCauses records the causes that the stream has and the traffic does not show. A cause is a message

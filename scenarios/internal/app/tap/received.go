@@ -29,22 +29,31 @@ func (c *conn) handleServerFrame(f *frame) {
 		c.lastServerErr = x.Text
 		c.record(x)
 	case "MSG":
-		// A message on the reply subject of pending publishes or JetStream API requests answers the oldest of them.
-		waiting := c.pendingRequests[f.subject]
-		// Status messages and API replies do not show that the application is working.
-		if f.status() == "" && (len(waiting) == 0 || waiting[0].Kind != history.AppRequest) {
-			c.activity.Received++
-		}
-		if len(waiting) == 0 {
-			c.updateInbox(f)
-			c.recordDelivery(f)
-			return
-		}
-		c.pendingRequests[f.subject] = waiting[1:]
-		if len(waiting) == 1 {
-			delete(c.pendingRequests, f.subject)
-		}
-		c.handleReply(waiting[0], f)
+		c.handleMessage(f)
+	}
+}
+
+// handleMessage handles a MSG. If publishes or JetStream API requests are waiting on its subject, it is the reply to
+// the oldest of them. Otherwise it may be a delivery.
+func (c *conn) handleMessage(f *frame) {
+	waiting := c.pendingRequests[f.subject]
+	isAPIReply := len(waiting) > 0 && waiting[0].Kind == history.AppRequest
+	if f.status() == "" && !isAPIReply { // statuses and API replies do not show that the application is working
+		c.activity.Received++
+	}
+	if len(waiting) == 0 {
+		c.updateInbox(f)
+		c.recordDelivery(f)
+		return
+	}
+	c.pendingRequests[f.subject] = waiting[1:]
+	if len(waiting) == 1 {
+		delete(c.pendingRequests, f.subject)
+	}
+	if isAPIReply {
+		c.handleAPIReply(waiting[0], f)
+	} else {
+		c.handlePublishReply(waiting[0], f)
 	}
 }
 
@@ -54,7 +63,7 @@ func (c *conn) recordDelivery(f *frame) {
 	x := c.newTraffic(history.AppDeliver)
 	ofConsumer := parseAckSubject(f.reply, &x)
 	isAnswer := !ofConsumer && (isInbox(f.subject) || f.status() != "")
-	closed := c.endedBy != ""
+	closed := c.closedBy != ""
 	historyFull := c.tap.entriesLeft < 0
 	if closed || isAnswer || historyFull {
 		return
@@ -69,13 +78,9 @@ func (c *conn) recordDelivery(f *frame) {
 	c.record(x)
 }
 
-// handleReply handles f, the reply to the request or publish sent. It records the publish's outcome,
-// and drops a PubAck if the fault drop-publish-ack is armed.
-func (c *conn) handleReply(sent *history.Traffic, f *frame) {
-	if sent.Kind == history.AppRequest {
-		c.handleAPIReply(sent, f)
-		return
-	}
+// handlePublishReply records the outcome of the publish sent, to which f is the reply. It drops a PubAck if the fault
+// drop-publish-ack is armed.
+func (c *conn) handlePublishReply(sent *history.Traffic, f *frame) {
 	var ack struct {
 		jetstream.PubAck
 		Error *jetstream.APIError `json:"error"`
@@ -83,8 +88,8 @@ func (c *conn) handleReply(sent *history.Traffic, f *frame) {
 	if bytes.HasPrefix(f.payload, []byte(`{"stream":`)) || bytes.HasPrefix(f.payload, []byte(`{"error":`)) {
 		_ = json.Unmarshal(f.payload, &ack) // a service's reply may only resemble a PubAck
 	}
-	// c.fault names the fault that has cut this connection, if any. The application then never sees this reply.
-	sent.Done, sent.Outcome, sent.Fault = c.tap.opts.Recorder.Now(), history.OK, c.fault
+	sent.Done, sent.Outcome = c.tap.opts.Recorder.Now(), history.OK
+	sent.Fault = c.cutByFault // if a fault has cut the connection, the application never sees this reply
 	switch status := f.status(); {
 	case strings.HasPrefix(status, "503"):
 		sent.Outcome, sent.Text = history.Failed, "no responders"
@@ -96,8 +101,8 @@ func (c *conn) handleReply(sent *history.Traffic, f *frame) {
 		sent.Stream, sent.Seq, sent.Duplicate = clip(ack.Stream), ack.Sequence, ack.Duplicate
 		// Message faults need to know which subjects lead to a stream, and which streams are in use; see faults.go.
 		c.tap.streamByFamily[sent.Family()] = sent.Stream
-		c.lastUsed[lane{stream: sent.Stream}] = sent.Done
-		if c.endedBy != "" || sent.Duplicate {
+		c.lastUsed[streamOrConsumer{stream: sent.Stream}] = sent.Done
+		if c.closedBy != "" || sent.Duplicate {
 			break // the PubAck is lost anyway, or this publish stored nothing
 		}
 		if c.tryHitPublish(DropPublishAck, sent, sent.Stream) {

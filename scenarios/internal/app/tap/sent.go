@@ -2,8 +2,10 @@ package tap
 
 import (
 	"encoding/json"
+	"math"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/unibus/unibus/reports/history"
 )
@@ -17,7 +19,7 @@ import (
 // handleClientFrame records a frame from the application, and may change or drop it.
 func (c *conn) handleClientFrame(f *frame) {
 	// Frames that were already buffered when a fault cut the connection must not get through.
-	if c.fault != "" {
+	if c.cutByFault != "" {
 		f.drop()
 		return
 	}
@@ -50,7 +52,7 @@ func (c *conn) handleClientFrame(f *frame) {
 // markLoggedIn records the connection as established, unless it already is, has ended, or got an
 // -ERR.
 func (c *conn) markLoggedIn() {
-	if !c.loggedIn && c.endedBy == "" && c.lastServerErr == "" {
+	if !c.loggedIn && c.closedBy == "" && c.lastServerErr == "" {
 		c.loggedIn = true
 		c.activity.Logins++
 		entry := c.newTraffic(history.AppConnect)
@@ -63,7 +65,7 @@ func (c *conn) markLoggedIn() {
 func (c *conn) subscribe(args []string) {
 	if last := len(args) - 1; last > 0 {
 		c.markLoggedIn()
-		c.subs[args[last]] = subscription{args[0], strings.Join(args[1:last], " ")}
+		c.subs[args[last]] = subscription{subject: args[0], queue: strings.Join(args[1:last], " ")}
 		c.openInbox(args[0])
 		c.recordSubscription(history.AppSubscribe, c.subs[args[last]])
 	}
@@ -120,12 +122,10 @@ func (c *conn) publishMessage(entry *history.Traffic, f *frame) {
 	if c.dropsPublish(entry) {
 		entry.Outcome, entry.Done, entry.Text = history.Failed, entry.At, "it reached no server"
 		f.drop()
-	}
-	if entry.Fault == "" { // not dropped, so a reply can come
-		c.pendingRequests[f.reply] = append(c.pendingRequests[f.reply], entry)
-	} else {
 		c.tap.complete(entry)
+		return
 	}
+	c.pendingRequests[f.reply] = append(c.pendingRequests[f.reply], entry)
 }
 
 // apiCall extracts the call, such as "STREAM.INFO.ORDERS", from a JetStream API subject in any
@@ -146,7 +146,7 @@ func (c *conn) handleAPIRequest(call string, f *frame) {
 	switch {
 	case pulls:
 		stream, name, _ := strings.Cut(consumer, ".")
-		if c.trackPull(lane{stream, name}, entry.At, f) {
+		if c.trackPull(streamOrConsumer{stream: stream, consumer: name}, entry.At, f) {
 			entry.Stream, entry.Consumer = stream, name
 		}
 	case strings.HasPrefix(call, "CONSUMER.CREATE."):
@@ -159,12 +159,23 @@ func (c *conn) handleAPIRequest(call string, f *frame) {
 	}
 	c.record(entry)
 	entry.Change = parseRemoval(call, f.payload) // nil unless the call purges or deletes something
-	describes := strings.HasPrefix(call, "CONSUMER.") || strings.HasPrefix(call, "STREAM.")
-	if describes && !pulls && f.reply != "" && c.tap.entriesLeft > 0 { // and the history has room
+	aboutStreamOrConsumer := strings.HasPrefix(call, "CONSUMER.") || strings.HasPrefix(call, "STREAM.")
+	historyHasRoom := c.tap.entriesLeft > 0
+	if aboutStreamOrConsumer && !pulls && f.reply != "" && historyHasRoom {
 		c.pendingRequests[f.reply] = append(c.pendingRequests[f.reply], &entry)
 	} else {
 		c.tap.complete(&entry) // if it is a purge or deletion, records it as unconfirmed
 	}
+}
+
+// pauseLength returns for how long a request pauses a consumer. It is 0 for a request that resumes the consumer.
+func pauseLength(f *frame) int64 {
+	var request struct {
+		Until time.Time `json:"pause_until"`
+	}
+	_ = json.Unmarshal(f.payload, &request) // an empty request resumes
+	// The upper bound leaves room to add the result to a timestamp without overflow.
+	return min(max(int64(time.Until(request.Until)), 0), math.MaxInt64/2)
 }
 
 // parseAckSubject reports whether subject is an ack subject, and if so copies the delivery's stream,

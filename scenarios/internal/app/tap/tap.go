@@ -7,8 +7,8 @@
 //	                                faults <── frames ──> history.Traffic
 //
 // An [Instance] is the tap's view of one application instance, across reconnects and restarts. A frame
-// is one protocol operation. A lane is a stream that an instance publishes to, or a consumer whose
-// messages it acks. A message fault is armed with [Tap.ArmFault], and hits one message per lane.
+// is one protocol operation. A message fault is armed with [Tap.ArmFault], and hits one message on each
+// stream or consumer that the application uses.
 //
 // The tap terminates TLS on both sides, rewrites the addresses in INFO so that clients cannot bypass
 // it, and translates a mapped client certificate into a login. Apart from that and from faults, bytes
@@ -50,9 +50,9 @@ type Options struct {
 	// TLSFirst lets applications start the TLS handshake before they receive INFO.
 	TLSFirst bool
 
-	Own      []tls.Certificate // certificates of the user's own servers
-	OwnRoots *x509.CertPool    // CAs for Own
-	Users    []User            // users that client certificates map to; nil without verify_and_map
+	UserCerts []tls.Certificate // certificates of the user's own servers
+	UserCAs   *x509.CertPool    // CAs for UserCerts
+	Users     []User            // users that client certificates map to; nil without verify_and_map
 }
 
 // Node is a NATS server that the tap forwards to.
@@ -73,12 +73,12 @@ type Tap struct {
 
 	mu             sync.Mutex // also guards the instances and their connections
 	instances      []*Instance
-	armedFaults    []*armedFault               // message faults that are waiting for a message
-	entriesLeft    int                         // traffic entries left; -1 once AppFull is recorded
-	streamByFamily map[string]string           // subject without IDs, as "orders.*.paid" -> stream that acked it
-	unconfirmed    map[contentKey]bool         // all published contents; true if any attempt was not confirmed
-	lastObserved   map[objectKey]observation   // last known configuration of each stream and consumer
-	origins        map[msgLocation]msgLocation // sourced message -> the message that it was copied from
+	armedFaults    []*armedFault                    // message faults that are waiting for a message
+	entriesLeft    int                              // traffic entries left; -1 once AppFull is recorded
+	streamByFamily map[string]string                // subject without IDs, as "orders.*.paid" -> stream that acked it
+	published      map[contentKey]publishState      // every message that the application has published
+	lastObserved   map[streamOrConsumer]observation // last known configuration of each stream and consumer
+	origins        map[msgLocation]msgLocation      // sourced message -> the message that it was copied from
 }
 
 // contentKey identifies a message by subject and digest, so retries of a publish have the same
@@ -88,7 +88,17 @@ type contentKey struct {
 	digest  uint64
 }
 
-func contentOf(x *history.Traffic) contentKey { return contentKey{x.Subject, x.Digest} }
+func contentOf(x *history.Traffic) contentKey {
+	return contentKey{subject: x.Subject, digest: x.Digest}
+}
+
+// publishState summarizes all attempts to publish one message.
+type publishState struct {
+	unconfirmed bool // some attempt got no success reply
+}
+
+// streamOrConsumer names a stream (consumer is "") or one of its consumers.
+type streamOrConsumer struct{ stream, consumer string }
 
 // New returns a tap without instances. It fails only if a rule is invalid.
 func New(opts Options) (*Tap, error) {
@@ -98,7 +108,7 @@ func New(opts Options) (*Tap, error) {
 	}
 	opts.Host = cmp.Or(opts.Host, "127.0.0.1")
 	t := &Tap{opts: opts, ruleKeys: keys, entriesLeft: history.MaxTraffic, streamByFamily: map[string]string{},
-		unconfirmed: map[contentKey]bool{}, lastObserved: map[objectKey]observation{},
+		published: map[contentKey]publishState{}, lastObserved: map[streamOrConsumer]observation{},
 		origins: map[msgLocation]msgLocation{}}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	return t, nil
@@ -146,7 +156,8 @@ func (t *Tap) complete(x *history.Traffic) {
 		t.recordRemoval(x, false /* confirmed */)
 	}
 	if x.Kind == history.AppPublish {
-		t.unconfirmed[contentOf(x)] = t.unconfirmed[contentOf(x)] || x.Outcome != history.OK
+		content := contentOf(x)
+		t.published[content] = publishState{unconfirmed: t.published[content].unconfirmed || x.Outcome != history.OK}
 		t.opts.Recorder.Traffic(*x)
 	}
 }
@@ -164,24 +175,24 @@ type Instance struct {
 	dialCount  int
 	activeCuts []string // active faults that refuse new connections
 	activity   Activity
-	lastUsed   map[lane]int64            // time of the last message on each lane
-	lastHit    map[lane]*history.Traffic // last publish that a fault hit on each lane
+	lastUsed   map[streamOrConsumer]int64  // last PubAck of each stream, and last ack to each consumer
+	lastHit    map[string]*history.Traffic // last publish that a fault hit, by stream
 
 	// This state is per instance because a client keeps its inboxes when it reconnects.
 	pendingRequests map[string][]*history.Traffic // requests sent by the instance, by reply subject
 	unanswered      map[string]*history.Traffic   // requests delivered to the instance, by reply subject
 	inboxes         map[string]*inbox             // by subscription subject
-	fetching        map[lane]bool                 // consumers that it reads with a new subscription per pull
+	fetching        map[streamOrConsumer]bool     // consumers that it reads with a new subscription per pull
 }
 
 // Activity holds an instance's connection state and cumulative counters.
 type Activity struct {
-	Open           int  // connections that are currently logged in
-	Listens        bool // currently subscribes to more than a reply inbox
-	Logins         int
-	Sent, Received int    // excluding pulls, status messages and stream management
-	Ended          string // why the last connection or attempt ended
-	TLSFailed      bool   // the last failed connection attempt failed in the TLS handshake
+	Open            int  // connections that are currently logged in
+	Listens         bool // currently subscribes to more than a reply inbox
+	Logins          int
+	Sent, Received  int    // excluding pulls, status messages and stream management
+	LastCloseReason string // why the last connection or attempt ended
+	TLSFailed       bool   // the last failed connection attempt failed in the TLS handshake
 }
 
 // Instance adds an instance and opens a port for each node. nodes is called again later, because
@@ -196,9 +207,10 @@ func (t *Tap) Instance(name string, nodes func() []Node) (*Instance, error) {
 // AddExternalInstance adds an instance without opening ports. addrs maps node names to the addresses that
 // the application dials. The caller accepts those connections and passes them to [Instance.Serve].
 func (t *Tap) AddExternalInstance(name string, nodes func() []Node, addrs map[string]string) *Instance {
-	in := &Instance{Name: name, tap: t, nodes: nodes, externalAddrs: true, ports: addrs, lastUsed: map[lane]int64{},
+	in := &Instance{Name: name, tap: t, nodes: nodes, externalAddrs: true, ports: addrs,
+		lastUsed: map[streamOrConsumer]int64{}, lastHit: map[string]*history.Traffic{},
 		pendingRequests: map[string][]*history.Traffic{}, unanswered: map[string]*history.Traffic{},
-		lastHit: map[lane]*history.Traffic{}, inboxes: map[string]*inbox{}, fetching: map[lane]bool{}}
+		inboxes: map[string]*inbox{}, fetching: map[streamOrConsumer]bool{}}
 	t.mu.Lock()
 	t.instances = append(t.instances, in)
 	t.mu.Unlock()
@@ -269,7 +281,7 @@ func (in *Instance) Activity() Activity {
 	defer in.tap.mu.Unlock()
 	a := in.activity
 	for _, c := range in.conns {
-		if c.loggedIn && c.endedBy == "" {
+		if c.loggedIn && c.closedBy == "" {
 			a.Open++
 			for _, s := range c.subs {
 				// Clients receive all replies to their requests through one subscription, _INBOX.<id>.*.
@@ -285,10 +297,10 @@ func (in *Instance) Activity() Activity {
 func (in *Instance) Cut(fault string) int {
 	in.tap.mu.Lock()
 	defer in.tap.mu.Unlock()
-	return in.disconnectLocked(fault)
+	return in.cutAllLocked(fault)
 }
 
-func (in *Instance) disconnectLocked(fault string) int {
+func (in *Instance) cutAllLocked(fault string) int {
 	in.activeCuts = append(in.activeCuts, fault)
 	for _, c := range in.conns {
 		c.cut(fault)

@@ -162,7 +162,7 @@ func TestClientsKeepTheirAuthorityAndTheirUser(t *testing.T) {
 	}
 	s := start(t, &server.Options{TLSConfig: config, TLSTimeout: bound.Seconds(), AuthTimeout: bound.Seconds(),
 		Users: []*server.User{{Username: "CN=orders", Password: "a"}, {Username: "CN=bills", Password: "b"}}},
-		tap.Options{Host: "127.0.0.1", TLS: config, Own: issue("nats", pki.Server), OwnRoots: theirs.Pool(),
+		tap.Options{Host: "127.0.0.1", TLS: config, UserCerts: issue("nats", pki.Server), UserCAs: theirs.Pool(),
 			Users: []tap.User{{User: "CN=orders", Password: "a"}, {User: "CN=bills", Password: "b"}}})
 	as := func(name string) nats.Option {
 		return nats.Secure(&tls.Config{RootCAs: theirs.Pool(), Certificates: issue(name, pki.Client)})

@@ -10,27 +10,23 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// Before the first fault, every instance (replica) of the user's applications is expected to connect to NATS. This
-// file finds the instances that have not connected for a good reason, so that they do not abort the run. Drivers are
-// the harness's load generators.
+// Before the first fault, every instance (replica) of the user's applications must connect to NATS, or the run is
+// aborted: faults would not test a client that has the wrong address. But some instances never need NATS, such as an
+// API that writes orders to an outbox table, from which another service publishes them.
+//
+// This file tells the two apart. An unconnected instance is accepted if it demonstrably supplies work to the others:
+// it answers the requests of a driver (one of the harness's load generators), or pausing it slows the application down.
 
-// markNonClients marks as non-clients the unconnected instances that do not need NATS. A feeder never
-// dials a node, but supplies work to other instances, for example over HTTP or through an outbox
-// table. It differs from a misconfigured client in that it serves a driver's requests, or that
-// pausing it slows the rest of the application.
+// markNonClients exempts from the connection check each unconnected instance that supplies work to the others.
 func (g *Runner) markNonClients(ctx context.Context) {
 	for _, in := range g.instancesWhere((*instance).missingConnection) {
 		proc := in.currentProcess()
-		triedToConnect := in.watch.lastSample.Ended != "" // Ended says why its last connection attempt ended
-		// An instance that is down or has dialed is no feeder. While no instance sends, there is no work to feed.
-		if proc == nil || triedToConnect || g.totalSent() == 0 {
+		hasDialed := in.watch.lastSample.LastCloseReason != ""
+		// An instance that has dialed a node is a client. If no instance has sent a message, nobody is supplying work.
+		if proc == nil || hasDialed || g.totalSent() == 0 {
 			continue
 		}
-		feeds := g.answersDriver(in)
-		if !feeds {
-			feeds = g.pauseSlowsOthers(ctx, in, proc)
-		}
-		if feeds {
+		if g.answersDriver(in) || g.pauseSlowsOthers(ctx, in, proc) {
 			in.nonClient = true
 			notExamined(g.env.Recorder, in.name+" as a client of NATS: it dials no node, and answers a driver or gives "+
 				"the others their work.")
@@ -49,8 +45,8 @@ func (g *Runner) totalSent() (n int) {
 // answersDriver reports whether the instance's service has accepted an HTTP request from a driver.
 func (g *Runner) answersDriver(in *instance) bool {
 	return in.spec.Service != "" && slices.ContainsFunc(g.drivers.requests, func(d *drive.Driver) bool {
-		// Only the address of a confined driver, whose HTTP requests stay inside the test, resolves to a service.
-		if !g.isConfined(d.Spec) || d.AcceptedCount() == 0 {
+		// Other drivers do not send HTTP requests to the test's Compose project, so their address names no service.
+		if !g.mustStayInTest(d.Spec) || d.AcceptedCount() == 0 {
 			return false
 		}
 		addr, _ := g.resolveInProject(d.Address()) // validated by Config.Check
@@ -69,17 +65,21 @@ func (g *Runner) pauseSlowsOthers(ctx context.Context, in *instance, p process) 
 	}
 	before := measureGrowth(ctx, counters)
 	resume := in.pause(p)
-	frozen := measureGrowth(ctx, counters)
+	paused := measureGrowth(ctx, counters)
 	resume()
 	for i := range counters {
-		// A drop of more than a third, with a small margin for low counts.
-		fell := func(baseline []int) bool { return 3*frozen[i]+2 < 2*baseline[i] }
-		if fell(before) && fell(measureGrowth(ctx, counters)) {
+		if !fellByAThird(before[i], paused[i]) {
+			continue
+		}
+		if after := measureGrowth(ctx, counters); fellByAThird(after[i], paused[i]) {
 			return true
 		}
 	}
 	return false
 }
+
+// fellByAThird reports whether count is more than a third below normal, with a small margin for low counts.
+func fellByAThird(normal, count int) bool { return 3*count+2 < 2*normal }
 
 // measureGrowth waits a second for work in flight, and then returns how much each counter increases
 // during [baselineDuration].
