@@ -52,19 +52,17 @@ func (d *Draft) addApplications(p *project) {
 		}
 		names = append(names, s.name)
 	}
-	// A project that was piped in has no files that the 'compose' key could name.
-	switch {
-	case p.doc.path == standardInput && len(targets) > 0:
-		d.note(ToDo, "name the files of %s in 'compose': a run cannot read the standard input again", listNames(names))
-		return
-	case p.doc.path == standardInput:
+	if p.doc.path == standardInput { // a project that was piped in has no files that the 'compose' key could name
+		if len(targets) > 0 {
+			d.note(ToDo, "name the files of %s in 'compose': a run cannot read the standard input again", listNames(names))
+		}
 		return
 	}
 	var programs []workTarget
-	isFirstParty := func(s service) bool {
+	isConvincing := func(s service) bool {
 		return s.isSurelyClient() || s.spec.Build != nil || p.codeEvidenceOf(s).usesNATS
 	}
-	if guessed == nil && !slices.ContainsFunc(services, isFirstParty) {
+	if guessed == nil && !slices.ContainsFunc(services, isConvincing) {
 		programs = d.addPrograms(p)
 	}
 	switch {
@@ -79,14 +77,19 @@ func (d *Draft) addApplications(p *project) {
 		d.noteUnknownApplication(p)
 		return
 	}
-	// An untested service is a NATS server outside the tested cluster, or a client that uses only such servers.
-	hasServices := slices.ContainsFunc(p.otherServices, func(s service) bool { return !s.isUntested() })
-	// The 'compose' key is omitted only if there is no service to start and every program reads NATS_URL.
-	if hasServices || slices.ContainsFunc(targets, func(s workTarget) bool { return !s.readsURL }) {
+	if p.needsComposeKey(targets) {
 		d.application.Compose = d.composeKeys(p)
 	}
 	targets = append(targets, p.otherWorkTargets(d.application.Compose)...)
 	d.application.suggestions = d.suggestDriveKey(targets) + suggestVerifyKey(p.otherServices)
+}
+
+// needsComposeKey reports whether the experiment needs the 'compose' key. It does unless the project has no service to
+// start, and every part of the application finds the test cluster through NATS_URL.
+func (p *project) needsComposeKey(application []workTarget) bool {
+	// An untested service is a NATS server outside the tested cluster, or a client that uses only such servers.
+	hasServices := slices.ContainsFunc(p.otherServices, func(s service) bool { return !s.isUntested() })
+	return hasServices || slices.ContainsFunc(application, func(s workTarget) bool { return !s.readsNATSURL })
 }
 
 // projectKeys returns a 'compose' key with the project's files, profiles and servers. A server is written as
@@ -113,12 +116,14 @@ func (d *Draft) composeKeys(p *project) *composeKeys {
 	for _, s := range p.startedServices(keys) {
 		// A run expects a connection from each service that has a server address. Infrastructure may have the
 		// address and never use it, so such a service must be exempted.
-		expected := slices.ContainsFunc(p.servers, func(server service) bool { return p.source.Uses(s.name, server.name) })
-		// toolImage matches command-line tools such as nats-box and curl.
-		if toolImage.MatchString(s.image) || s.likelihood == notClient && expected {
+		mustConnect := slices.ContainsFunc(p.servers, func(server service) bool {
+			return p.source.Uses(s.name, server.name)
+		})
+		isCommandLineTool := toolImage.MatchString(s.image) // such as nats-box or curl
+		if isCommandLineTool || mustConnect && s.likelihood == notClient {
 			unchecked = append(unchecked, s.name)
 			d.application.uncheckedServices = append(d.application.uncheckedServices, strconv.Quote(s.name))
-		} else if expected && !s.isClient() {
+		} else if mustConnect && !s.isClient() {
 			doubtful = append(doubtful, s.name)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // This file decides for 'chaos init' which Compose services are NATS clients, and therefore form the application. In a
-// project, servers are the services that run nats-server, and others are the candidates.
+// project, servers are the services that run nats-server, and otherServices are the candidates.
 //
 // No single piece of evidence is reliable. A shared env_file gives NATS_URL to services that never connect, and
 // a migration job may be built from the same code as a worker. likelihoodOf therefore combines the image name, the
@@ -74,17 +74,21 @@ func (p *project) likelihoodOf(s service) clientLikelihood {
 		return noEvidence // MQTT or WebSocket use would explain a depends_on
 	}
 	code := p.codeEvidenceOf(s)
-	dependsOn := p.dependsOnServer(s)
-	namesHost := slices.ContainsFunc(p.servers, s.hasHost) // s has a server's bare host name
-	switch {
-	case dependsOn && (hasAddress || namesHost || code.usesNATS):
-		return sureClient
-	// The code was found and does not mention NATS, and no missing env_file could hold an address.
-	case dependsOn && code.hasSource && !p.copiesNATSCode(s) && !shareAny(envFilesOf(s.spec), p.missingEnvFiles):
-		return noEvidence
-	case dependsOn || namesHost && !hasAddress:
+	hasBareHost := slices.ContainsFunc(p.servers, s.hasHost) // as in NATS_HOST=nats
+	if p.dependsOnServer(s) {
+		if hasAddress || hasBareHost || code.usesNATS {
+			return sureClient
+		}
+		envFileMayHoldAddress := shareAny(envFilesOf(s.spec), p.missingEnvFiles)
+		if code.hasSource && !p.copiesNATSCode(s) && !envFileMayHoldAddress {
+			return noEvidence // its code was found, and does not mention NATS
+		}
 		return likelyClient
-	case code.hasSource && !code.usesNATS, p.isSideJob(s):
+	}
+	switch {
+	case hasBareHost && !hasAddress:
+		return likelyClient
+	case code.hasSource && !code.usesNATS, p.isSideJob(s): // any address probably comes from a shared env_file
 		return noEvidence
 	case hasAddress, p.hasServerAddress(code):
 		return sureClient
@@ -125,7 +129,7 @@ func (p *project) dependsOnServer(s service) bool {
 func (p *project) isSideJob(s service) bool {
 	var sharesCode bool
 	for _, other := range p.otherServices {
-		if !p.dependsOnServer(other) && !p.hasOwnAddress(other) {
+		if looksLikeClient := p.dependsOnServer(other) || p.hasOwnAddress(other); !looksLikeClient {
 			continue
 		}
 		if _, dependsOn := s.spec.DependsOn[other.name]; dependsOn && slices.Contains(s.protocols, overNATS) {
@@ -157,8 +161,8 @@ func (p *project) codePaths(s service) (paths []string) {
 		}
 		paths = slices.Clone(s.copiedPaths) // what the Dockerfile copies into the image
 		// If the image copies only something that is built beforehand, the source may be anywhere in the context.
-		if !slices.ContainsFunc(paths, func(path string) bool { return p.codeIndex.scan(path).hasSource }) &&
-			s.copiesUnbuilt {
+		copiesSource := slices.ContainsFunc(paths, func(path string) bool { return p.codeIndex.scan(path).hasSource })
+		if !copiesSource && s.copiesUnknown {
 			paths = append(paths, b.Context)
 		}
 	}

@@ -26,8 +26,8 @@ type service struct {
 
 	protocols  []protocol       // the protocols for which the service has a server's address
 	likelihood clientLikelihood // how likely the service is to be a NATS client
-	// untestedServers is set for a service outside the tested cluster. For a client, it lists the servers that the
-	// client uses. For a server, it lists the members of the server's own cluster.
+	// untestedServers is set only for a server or client outside the tested cluster. It lists the servers that the
+	// service connects to, and includes the service itself if it is a server.
 	untestedServers []string
 	buildInputs
 }
@@ -52,32 +52,30 @@ type composeSource interface {
 	// HostRisk says how the service could act on the host, or returns "".
 	HostRisk(service string) string
 	// Override returns a Compose file that removes the settings that a run refuses, and describes the changes.
-	Override(services, servers []string) (file string, open, settled []string)
+	Override(services, servers []string) (file string, mayBreak, harmless []string)
 }
 
 // project is a loaded set of Compose files with one choice of active profiles.
 type project struct {
 	*types.Project
-	doc             document
-	paths, profiles []string
-	// envFiles lists the env files that were read, and missing the required ones that do not exist.
-	envFiles, missingEnvFiles []string
-	servers, otherServices    []service // the services that run nats-server, and the rest
-	guessedClients            []string  // services whose prebuilt image is guessed to be the application
-	source                    composeSource
-	codeIndex                 codeIndex
-	files                     []string // all Compose files, including those from 'include' and 'extends'
+	doc             document // the file that the search started from
+	paths, profiles []string // as for 'docker compose -f' and '--profile'; a path may also be a directory
+	files           []string // all Compose files, including those from 'include' and 'extends'
+	source          composeSource
+	codeIndex       codeIndex
 
-	// dotEnv is the path of the project's .env file, which may not exist.
-	dotEnv string
-	// unsetVars lists the variables with neither a value nor a default. assumedVars lists the required variables for
-	// which the reader had to invent a value.
-	unsetVars, assumedVars []string
-	needsValues            bool // Compose cannot load the project until the user supplies values
+	servers, otherServices []service // the services that run nats-server, and the rest
+	guessedClients         []string  // services whose prebuilt image is guessed to be the application
+
+	dotEnv          string   // path of the project's .env file, which may not exist
+	envFiles        []string // the env files that were read
+	missingEnvFiles []string // the required env files that do not exist
+	unsetVars       []string // variables with neither a value nor a default
+	placeholderVars []string // variables that needed a placeholder value for the project to load
+	needsValues     bool     // Compose cannot load the project until the user supplies values
 }
 
-// readProject loads the Compose files at paths with the given profiles, and classifies the services. doc is the
-// file that the search started from.
+// readProject loads the Compose files at paths with the given profiles, and classifies the services.
 func (x codeIndex) readProject(ctx context.Context, doc document, paths, profiles []string) (*project, error) {
 	var text []byte
 	if doc.path == standardInput {
@@ -87,9 +85,11 @@ func (x codeIndex) readProject(ctx context.Context, doc document, paths, profile
 	if err != nil {
 		return nil, err
 	}
-	p := &project{Project: source.Project, doc: doc, paths: paths, envFiles: source.EnvFiles,
-		missingEnvFiles: source.Missing, source: source, codeIndex: x, files: source.Files, dotEnv: source.DotEnv,
-		unsetVars: source.Unset, assumedVars: source.StoodIn, needsValues: source.NeedsValues}
+	p := &project{
+		Project: source.Project, doc: doc, paths: paths, files: source.Files, source: source, codeIndex: x,
+		dotEnv: source.DotEnv, envFiles: source.EnvFiles, missingEnvFiles: source.Missing,
+		unsetVars: source.Unset, placeholderVars: source.PlaceholderVars, needsValues: source.NeedsValues,
+	}
 	p.profiles = slices.DeleteFunc(slices.Clone(p.Profiles), func(name string) bool { return name == "" })
 	for _, name := range p.ServiceNames() {
 		image, err := imageOf(p.Services[name])
@@ -144,14 +144,15 @@ func (d *Draft) addProject(ctx context.Context, p *project) error {
 	}
 	// Only the main cluster, and the leaf nodes and gateways linked to it, are tested. The main cluster is the
 	// largest; the order by client count breaks ties.
-	unlinked := d.addLinkedSites(strings.Join(p.ComposeFiles, ", ")+": ",
-		p.sortByClientCount(groupSites(servers, joinedByRoutes)))
+	clusters := p.sortByClientCount(groupSites(servers, joinedByRoutes))
+	notePrefix := strings.Join(p.ComposeFiles, ", ") + ": "
+	unlinked := d.addLinkedSites(notePrefix, clusters)
 	for _, s := range d.servers() {
 		d.referToUnsetVars(p, s, serviceOf[s])
 		d.checkStore(p.Project, serviceOf[s], s)
 	}
 	p.separateUntested(d.servers(), unlinked)
-	if d.App == "" {
+	if d.App == "" { // the user has not named the application with --app
 		d.addApplications(p)
 	}
 	d.restarts = p.clientPolicies()

@@ -27,30 +27,31 @@ const (
 	maxOverlays = 30
 )
 
-// Levels of a project's completeness, in ascending order.
+// completeness rates how much of a testable deployment a project contains. Higher is better.
+type completeness int
+
 const (
-	hasNothing = iota
-	hasServer
-	hasLikelyApplication
-	hasApplication
+	hasNoServer     completeness = iota
+	hasServer                    // but no client, or its files lack a base file
+	hasLikelyClient              // a server, and a service that is probably a client
+	hasSureClient                // a server, and a service that is certainly a client
 )
 
-// completeness rates how much of a testable deployment p contains. p may be nil.
-func (p *project) completeness() int {
+// completeness rates p, which may be nil.
+func (p *project) completeness() completeness {
 	switch {
 	case p == nil || len(p.servers) == 0:
-		return hasNothing
-	case len(p.applications()) == 0 || p.isFragment():
+		return hasNoServer
+	case len(p.applications()) == 0 || p.lacksBaseFile():
 		return hasServer
 	case !slices.ContainsFunc(p.applications(), service.isSurelyClient):
-		return hasLikelyApplication
+		return hasLikelyClient
 	}
-	return hasApplication
+	return hasSureClient
 }
 
-// isFragment reports whether some service has no image, build or provider, which means that the project's files
-// are overlays that need a base file.
-func (p *project) isFragment() bool {
+// lacksBaseFile reports whether the project's files are only overlays: some service has no image, build or provider.
+func (p *project) lacksBaseFile() bool {
 	return slices.ContainsFunc(p.otherServices, func(s service) bool {
 		return s.spec.Image == "" && s.spec.Build == nil && s.spec.Provider == nil
 	})
@@ -69,8 +70,8 @@ func (doc document) mentionsNATS() bool {
 // candidate is a Compose file and the result of loading it without other candidates.
 type candidate struct {
 	document
-	alone *project // nil if err is set
-	err   error
+	standalone *project // nil if err is set
+	err        error
 }
 
 func (d *Draft) readCandidate(ctx context.Context, doc document) candidate {
@@ -82,11 +83,10 @@ func (d *Draft) readCandidate(ctx context.Context, doc document) candidate {
 	if err == nil {
 		p = p.withProfiles(ctx)
 	}
-	return candidate{document: doc, alone: p, err: err}
+	return candidate{document: doc, standalone: p, err: err}
 }
 
-// addComposeFiles chooses the most complete project that docs can form, and adds it to the draft. A file that
-// fails to load is an error only if it may have servers and no project is chosen.
+// addComposeFiles chooses the most complete project that docs can form, and adds it to the draft.
 func (d *Draft) addComposeFiles(ctx context.Context, docs []document) error {
 	var candidates []candidate
 	for _, doc := range docs {
@@ -94,36 +94,16 @@ func (d *Draft) addComposeFiles(ctx context.Context, docs []document) error {
 			candidates = append(candidates, d.readCandidate(ctx, doc))
 		}
 	}
-	var best *project
-	var broken error
-	for _, c := range candidates {
-		// Stop if another source has already supplied the servers, or if no project can be better.
-		if len(d.sites) > 0 || best.completeness() == hasApplication {
-			break
-		}
-		mayHaveServers := c.mentionsNATS() || includePattern.Match(c.text)
-		isBrokenCompose := c.err != nil && strings.Contains(filepath.Base(c.path), "compose")
-		if best == nil && isBrokenCompose && mayHaveServers {
-			if broken == nil {
-				broken = fmt.Errorf("read %s: %w. Fix the file, or choose another source with --from", c.path, c.err)
-			}
-			// Do not fall back to a later file if the default file is broken.
-			if c.isDefault() {
-				break
-			}
-		}
-		if c.alone.completeness() == hasNothing || isPartOfDefault(c, candidates) {
-			continue
-		}
-		if p := c.alone.withOverlays(ctx, candidates).withGuessedImages(ctx); p.completeness() > best.completeness() {
-			best = p
-		}
+	if len(d.sites) > 0 { // another source has already supplied the servers
+		d.noteUnused(candidates, nil)
+		return nil
 	}
-	if best == nil && broken != nil {
-		return broken
+	best, err := chooseProject(ctx, candidates)
+	if err != nil {
+		return err
 	}
 	if best != nil && d.App == "" { // the user has not named the application with --app
-		best = d.withNeighbours(ctx, best, candidates)
+		best = d.withNeighbours(ctx, best, candidates) // adds other projects whose clients use these servers
 	}
 	d.noteUnused(candidates, best)
 	if best == nil {
@@ -132,10 +112,45 @@ func (d *Draft) addComposeFiles(ctx context.Context, docs []document) error {
 	return d.addProject(ctx, best)
 }
 
+// chooseProject returns the most complete project that the candidates can form, or nil if none has a server. A file
+// that fails to load is an error only if it may have servers and no project is chosen.
+func chooseProject(ctx context.Context, candidates []candidate) (*project, error) {
+	var best *project
+	var loadErr error
+	for _, c := range candidates {
+		if best.completeness() == hasSureClient {
+			break // no project can be better
+		}
+		if best == nil && c.isBrokenAndMayHaveServers() {
+			if loadErr == nil {
+				loadErr = fmt.Errorf("read %s: %w. Fix the file, or choose another source with --from", c.path, c.err)
+			}
+			if c.isDefault() {
+				break // do not fall back to a later file if the default file is broken
+			}
+		}
+		if c.standalone.completeness() == hasNoServer || isPartOfDefault(c, candidates) {
+			continue
+		}
+		if p := c.standalone.withOverlays(ctx, candidates).withGuessedImages(ctx); p.completeness() > best.completeness() {
+			best = p
+		}
+	}
+	if best == nil {
+		return nil, loadErr
+	}
+	return best, nil
+}
+
+func (c candidate) isBrokenAndMayHaveServers() bool {
+	isBrokenCompose := c.err != nil && strings.Contains(filepath.Base(c.path), "compose")
+	return isBrokenCompose && (c.mentionsNATS() || includePattern.Match(c.text))
+}
+
 // isPartOfDefault reports whether c is a non-default file that a default project with servers already loads.
 func isPartOfDefault(c candidate, candidates []candidate) bool {
 	return !c.isDefault() && slices.ContainsFunc(candidates, func(other candidate) bool {
-		return other.isDefault() && other.alone.completeness() > hasNothing && other.alone.loads(c.path)
+		return other.isDefault() && other.standalone.completeness() > hasNoServer && other.standalone.loads(c.path)
 	})
 }
 
@@ -143,19 +158,19 @@ func (p *project) loads(file string) bool { return p != nil && slices.Contains(p
 
 // noteUnused reports the relevant Compose files that the chosen project does not load. chosen may be nil.
 func (d *Draft) noteUnused(candidates []candidate, chosen *project) {
-	var withServers, withClients, without []string
+	var withServers, withClients, withoutServers []string
 	for _, c := range candidates {
-		expected := c.mentionsNATS() || c.isDefault() || len(candidates) == 1
+		relevant := c.mentionsNATS() || c.isDefault() || len(candidates) == 1
 		switch {
-		case chosen.loads(c.path) || !expected:
+		case chosen.loads(c.path) || !relevant:
 		case c.err != nil:
 			d.note(LeftOut, "%s: %v", c.path, c.err)
-		case c.alone.completeness() > hasNothing:
+		case c.standalone.completeness() > hasNoServer:
 			withServers = append(withServers, c.path)
 		case chosen == nil:
-			without = append(without, c.path)
-			d.noteMissingVariables(c.alone)
-		case len(c.alone.newClients(chosen)) > 0:
+			withoutServers = append(withoutServers, c.path)
+			d.noteMissingVariables(c.standalone)
+		case len(c.standalone.newClients(chosen)) > 0:
 			withClients = append(withClients, c.path)
 		}
 	}
@@ -163,45 +178,62 @@ func (d *Draft) noteUnused(candidates []candidate, chosen *project) {
 	if len(withClients) > 0 {
 		d.note(LeftOut, "the clients of NATS in %s: they are in no project with these servers", listNames(withClients))
 	}
-	if len(without) > 0 {
-		d.note(NotFound, "a service with nats-server in %s", listNames(without))
+	if len(withoutServers) > 0 {
+		d.note(NotFound, "a service with nats-server in %s", listNames(withoutServers))
 	}
 }
 
-// withOverlays returns p extended with the candidates that complete it (the base of a fragment, or the
-// definition of a dependency) or that add clients of the same servers.
+// withOverlays returns p extended with the candidates that complete it or that add clients of the same servers.
 func (p *project) withOverlays(ctx context.Context, candidates []candidate) *project {
 	tried := 0
 	for _, c := range candidates {
-		sameDir := filepath.Dir(c.path) == p.WorkingDir
-		// Two self-contained projects that both have servers are alternatives, and must not be merged.
-		isAlternative := c.alone.completeness() > hasNothing && !c.alone.isFragment() && !p.isFragment()
-		// A file from another directory is tried only while the application is still missing.
-		if p.loads(c.path) || isAlternative || !sameDir && p.completeness() == hasApplication {
+		if !p.mayCombineWith(c) {
 			continue
 		}
 		if tried++; tried > maxOverlays {
 			break
 		}
-		paths := append(slices.Clip(p.ComposeFiles), c.path)
-		// Later files override earlier ones, so a base file goes first.
-		if sameDir && (c.isDefault() || p.isFragment()) {
-			paths = append([]string{c.path}, p.ComposeFiles...)
-		}
-		next, err := p.codeIndex.readProject(ctx, p.doc, paths, p.profiles)
-		if err != nil || next.isFragment() {
-			continue
-		}
-		next = next.withProfiles(ctx)
-		completes := sameDir && (p.isFragment() || next.undefinedDeps() < p.undefinedDeps())
-		// Once there is an application, an overlay that cannot stand alone is taken to be an optional variant.
-		isVariant := p.completeness() == hasApplication && !c.isDefault() && (c.alone == nil || c.alone.isFragment())
-		if isVariant || !sameDir && !next.preservesPathsOf(c.alone) {
-			continue
-		}
-		if completes || next.improves(p) {
-			p = next
-		}
+		p = p.withOverlay(ctx, c)
+	}
+	return p
+}
+
+// mayCombineWith reports whether it is worth loading p together with c.
+func (p *project) mayCombineWith(c candidate) bool {
+	// Two self-contained projects that both have servers are alternatives, and must not be merged.
+	isAlternative := c.standalone.completeness() > hasNoServer && !c.standalone.lacksBaseFile() && !p.lacksBaseFile()
+	if p.loads(c.path) || isAlternative {
+		return false
+	}
+	// A file from another directory is tried only while the application is still missing.
+	return filepath.Dir(c.path) == p.WorkingDir || p.completeness() != hasSureClient
+}
+
+// withOverlay returns p combined with c if c completes p (as its base file, or by defining a dependency) or adds
+// clients of the same servers. Otherwise it returns p.
+func (p *project) withOverlay(ctx context.Context, c candidate) *project {
+	sameDir := filepath.Dir(c.path) == p.WorkingDir
+	paths := append(slices.Clip(p.ComposeFiles), c.path)
+	if isBase := sameDir && (c.isDefault() || p.lacksBaseFile()); isBase {
+		paths = append([]string{c.path}, p.ComposeFiles...) // later files override earlier ones
+	}
+	combined, err := p.codeIndex.readProject(ctx, p.doc, paths, p.profiles)
+	if err != nil || combined.lacksBaseFile() {
+		return p
+	}
+	combined = combined.withProfiles(ctx)
+
+	// Once there is an application, an overlay that cannot stand alone is taken to be an optional variant.
+	needsBase := c.standalone == nil || c.standalone.lacksBaseFile()
+	if p.completeness() == hasSureClient && !c.isDefault() && needsBase {
+		return p
+	}
+	if !sameDir && !combined.preservesPathsOf(c.standalone) {
+		return p
+	}
+	completes := sameDir && (p.lacksBaseFile() || combined.undefinedDeps() < p.undefinedDeps())
+	if completes || combined.improves(p) {
+		return combined
 	}
 	return p
 }
@@ -219,14 +251,14 @@ func (p *project) undefinedDeps() (n int) {
 	return n
 }
 
-// preservesPathsOf reports whether the existing paths that the project alone uses are unchanged after it was
+// preservesPathsOf reports whether the existing paths that the project other uses are unchanged after it was
 // merged into p. Compose resolves relative paths against p's directory, which can break a file from another
 // directory.
-func (p *project) preservesPathsOf(alone *project) bool {
-	if alone == nil {
+func (p *project) preservesPathsOf(other *project) bool {
+	if other == nil {
 		return false
 	}
-	for name, s := range alone.Services {
+	for name, s := range other.Services {
 		here := pathsOf(p.Services[name])
 		for _, path := range pathsOf(s) {
 			if exists(path) && !slices.Contains(here, path) {
@@ -257,7 +289,7 @@ func (p *project) withProfiles(ctx context.Context) *project {
 	for _, profile := range profiles[:min(len(profiles), maxProfiles)] {
 		next := p.withProfile(ctx, profile)
 		preference := cmp.Or( // the first difference decides; positive if next is better
-			next.completeness()-best.completeness(),
+			cmp.Compare(next.completeness(), best.completeness()),
 			len(next.applications())-len(best.applications()),
 			len(best.Services)-len(next.Services))
 		if next.improves(p) && preference > 0 {
@@ -293,8 +325,8 @@ func (p *project) withProfile(ctx context.Context, profile string) *project {
 // improves reports whether p, an extension of old, adds servers or clients. Added clients that conflict with an
 // existing service, or of which none can reach a server, indicate an alternative setup and do not count.
 func (p *project) improves(old *project) bool {
-	if old.completeness() == hasNothing {
-		return p.completeness() > hasNothing
+	if old.completeness() == hasNoServer {
+		return p.completeness() > hasNoServer
 	}
 	added := p.newClients(old)
 	if slices.ContainsFunc(added, func(s service) bool {
@@ -305,8 +337,8 @@ func (p *project) improves(old *project) bool {
 	if len(added) > 0 && !slices.ContainsFunc(added, p.reachesServer) {
 		return false
 	}
-	return p.completeness() > old.completeness() ||
-		len(p.servers) == len(old.servers) && slices.ContainsFunc(added, service.isSurelyClient)
+	addsClientOfSameServers := len(p.servers) == len(old.servers) && slices.ContainsFunc(added, service.isSurelyClient)
+	return p.completeness() > old.completeness() || addsClientOfSameServers
 }
 
 // newClients returns the application services of p that old does not have.

@@ -23,8 +23,7 @@ import (
 // code.
 //
 // The result goes into a Draft: the experiment file that 'chaos init' is writing, with a report of notes on what
-// was guessed or left out. A variable or file is awaited if the deployment needs it and the user has yet to supply
-// it.
+// was guessed or left out.
 
 const (
 	maxReplicas = 100 // the most replicas read from one service; a test allows fewer
@@ -117,9 +116,9 @@ var serverCall = regexp.MustCompile(`(?m)(?:^|[\s/;&])nats-server(?:[ \t]+(.*))?
 // and extracts the arguments from a shell script if there is one.
 func (d *Draft) serverArgs(c container) []string {
 	parser := shellwords.Parser{ParseEnv: true, Getenv: c.expandVariable}
-	// Flags shape the experiment, so awaited variables in them get assumed values now.
+	// Flags shape the experiment, so unset variables in them get assumed values now.
 	words := c.substituteAssumed(c.command)
-	line := cmp.Or(c.unsetVars.env[extraArgs], c.env[extraArgs])
+	line := cmp.Or(c.unsetVars.envWithRefs[extraArgs], c.env[extraArgs])
 	if call := serverCall.FindStringSubmatch(strings.ReplaceAll(shellScript(c.command), "\\\n", " ")); call != nil {
 		d.note(Guessed, "the flags of %s, from its shell script; the rest of the script is not run", c.name)
 		words, line = nil, call[1]
@@ -145,28 +144,8 @@ func (d *Draft) serverArgs(c container) []string {
 func (d *Draft) serverIn(c container, hosts ...string) *server {
 	s := &server{name: c.name, hosts: hosts, args: d.serverArgs(c), env: maps.Clone(c.env)}
 	s.release = d.releaseOf(c.image)
-	config := s.cutFlag("c", "config") // removes the flag from s.args, and returns its value
-	for _, name := range imageConfigs {
-		switch _, ok := c.lookupFile(name); {
-		case !ok || config != "": // nothing is mounted there, or the configuration is already known
-		case len(c.command) == 0 && c.readsConfig(name):
-			config = name
-		default:
-			d.note(LeftOut, "%s of %s: its image and command do not read that path, so the server ignores it in "+
-				"production too; add '-c %[1]s'", name, c.name)
-		}
-	}
-	s.cluster = s.cutFlag("cluster_name")
-	argsBefore := len(s.args)
-	s.storeDir = s.cutFlag("sd", "store_dir")
-	s.port, s.monitorPort = s.cutFlag("p", "port"), s.cutFlag("m", "http_port")
-	if routes := s.cutFlag("routes"); routes != "" {
-		s.routes = hostsOf(strings.Split(routes, ","))
-	}
-	s.cutFlag(placementFlags...)
-	if len(s.args) < argsBefore {
-		d.note(LeftOut, "flags for addresses, routes, server names and the store: the test chooses them")
-	}
+	config := d.configPath(c, s.cutFlag("c", "config")) // cutFlag removes the flag from s.args, and returns its value
+	d.cutPlacementFlags(s)
 	s.args = withoutEmpty(s.args)
 	if config != "" {
 		d.findConfig(s, c, c.abs(config))
@@ -176,18 +155,57 @@ func (d *Draft) serverIn(c container, hosts ...string) *server {
 	s.port = cmp.Or(s.port, s.configValue("port"), portOf(s.configValue("listen")))
 	s.monitorPort = cmp.Or(s.monitorPort, s.configValue("http_port"), s.configValue("monitor_port"),
 		portOf(s.configValue("http")))
-	// Read the TLS flags from a copy, so that they stay in s.args.
-	flags := *s
+	s.certificate = d.certificateOf(*s, c)
+	return s
+}
+
+// configPath returns the path in c of the configuration file that the server reads, or "". fromFlag is the value of
+// -c. It notes each file that is mounted at a usual place but not read, unless the configuration is already known.
+func (d *Draft) configPath(c container, fromFlag string) string {
+	if fromFlag != "" {
+		return fromFlag
+	}
+	for _, name := range imageConfigs {
+		if _, mounted := c.lookupFile(name); !mounted {
+			continue
+		}
+		if len(c.command) == 0 && c.readsConfig(name) {
+			return name
+		}
+		d.note(LeftOut, "%s of %s: its image and command do not read that path, so the server ignores it in "+
+			"production too; add '-c %[1]s'", name, c.name)
+	}
+	return ""
+}
+
+// cutPlacementFlags removes the flags for names, addresses, routes and the store from s.args, because the test assigns
+// its own. It keeps in the fields of s the values that describe the deployment.
+func (d *Draft) cutPlacementFlags(s *server) {
+	s.cluster = s.cutFlag("cluster_name") // needs no note, because the experiment keeps the name
+	argsBefore := len(s.args)
+	s.storeDir = s.cutFlag("sd", "store_dir")
+	s.port = s.cutFlag("p", "port")
+	s.monitorPort = s.cutFlag("m", "http_port")
+	if routes := s.cutFlag("routes"); routes != "" {
+		s.routes = hostsOf(strings.Split(routes, ","))
+	}
+	s.cutFlag(placementFlags...)
+	if len(s.args) < argsBefore {
+		d.note(LeftOut, "flags for addresses, routes, server names and the store: the test chooses them")
+	}
+}
+
+// certificateOf returns the local paths of the server's TLS files. s is a copy, so the server keeps its TLS flags.
+func (d *Draft) certificateOf(s server, c container) certificate {
 	file := func(flag, key string) string {
-		if m, _ := c.expectedFile(cmp.Or(flags.cutFlag(flag), s.configValue("tls", key))); m.source != "" {
+		if m, _ := c.expectedFile(cmp.Or(s.cutFlag(flag), s.configValue("tls", key))); m.source != "" {
 			return d.rel(m.source)
 		}
 		return ""
 	}
-	s.certificate = certificate{
+	return certificate{
 		Cert: file("tlscert", "cert_file"), Key: file("tlskey", "key_file"), CA: file("tlscacert", "ca_file"),
 	}
-	return s
 }
 
 func portOf(address string) string { return address[strings.LastIndex(address, ":")+1:] }
@@ -224,28 +242,35 @@ func (d *Draft) findConfig(s *server, c container, config string) {
 	}
 }
 
-// readMounted sets s.config to the user's own file if its includes resolve to the same files here as in the
-// container. Otherwise it recreates the container's layout in the support directory: it parses repeatedly, each
-// time linking or writing the file that the parser failed to open.
+// readMounted reads the configuration that the container sees at the path config. It sets s.config to the user's own
+// file if its includes resolve to the same files here as in the container, and otherwise to a generated copy of the
+// container's layout. For example, with the mounts ./bus.conf:/c/bus.conf and ./made/u:/c/users.conf, the line
+// "include users.conf" means ./made/u in the container, but ./users.conf here.
 func (d *Draft) readMounted(s *server, c container, config string) {
 	m, _ := c.expectedFile(config)
+	if m.source == "" { // inline content
+		d.recreateMounts(s, c, config)
+		return
+	}
 	// mountedFromElsewhere reports whether the container sees another file at the place of a local include.
 	mountedFromElsewhere := func(file string) bool {
 		inside, ok := c.expectedFile(path.Join(path.Dir(config), relativeTo(filepath.Dir(m.source), file)))
 		return ok && inside.source != file
 	}
-	if m.source != "" {
-		s.config = m.source
-		missing, lacks := errors.AsType[*fs.PathError](s.parse())
-		if lacks && (missing.Path == m.source || !mountedFromElsewhere(missing.Path)) {
-			d.noteMissingFile(missing.Path)
-			return
-		}
-		if !lacks && !slices.ContainsFunc(s.parsed.Includes, mountedFromElsewhere) {
-			return
-		}
+	s.config = m.source
+	switch missing, isMissing := errors.AsType[*fs.PathError](s.parse()); {
+	case isMissing && (missing.Path == m.source || !mountedFromElsewhere(missing.Path)):
+		d.noteMissingFile(missing.Path)
+	case isMissing || slices.ContainsFunc(s.parsed.Includes, mountedFromElsewhere):
+		d.recreateMounts(s, c, config)
 	}
-	root := d.supportDir.path(c.name) // in a directory of generated files next to the experiment
+}
+
+// recreateMounts lays out the configuration and its includes as the container sees them, in the directory of generated
+// files next to the experiment. It parses repeatedly, each time linking or writing the file that the parser failed to
+// open.
+func (d *Draft) recreateMounts(s *server, c container, config string) {
+	root := d.supportDir.path(c.name)
 	s.config = filepath.Join(root, config)
 	for tried := map[string]bool{}; ; {
 		missing, ok := errors.AsType[*fs.PathError](s.parse())

@@ -26,8 +26,6 @@
 //   - The application is the user's NATS clients: Compose services, Go programs, or the command given with
 //     --app.
 //   - The support directory, chaos.d for chaos.yaml, holds generated files that the experiment refers to.
-//   - A variable or file is awaited if the deployment needs it and the user has yet to supply it, as with .env
-//     in a fresh clone.
 //   - An experiment is provisional if it was written from incomplete sources.
 package discover
 

@@ -32,7 +32,7 @@ type stage struct {
 // buildInputs lists what a stage copies from the build context, directly or through other stages.
 type buildInputs struct {
 	copiedPaths   []string
-	copiesUnbuilt bool // it copies something that is not in the context, such as a compiled program
+	copiesUnknown bool // it copies something that is not in the context, such as a compiled program
 }
 
 func dockerfileOf(b *types.BuildConfig) string {
@@ -61,7 +61,7 @@ func imageOf(spec types.ServiceConfig) (stage, error) {
 // readDockerfile returns the build's target stage, or the last stage if there is no target. It limits variable
 // expansion, which can grow exponentially. file is used only in errors.
 func readDockerfile(b *types.BuildConfig, file, text string) (stage, error) {
-	var budget spelling.Expansion
+	var budget spelling.Expansion // Add fails once the variables have expanded to too much text
 	s := stage{container: container{env: map[string]string{}}}
 	stageName := "" // from "FROM image AS name", or else the image
 	earlier := map[string]stage{}
@@ -78,10 +78,11 @@ func readDockerfile(b *types.BuildConfig, file, text string) (stage, error) {
 			return s, fmt.Errorf("%s: %w", file, err)
 		}
 		expanded, _ := template.SubstituteWithOptions(rest, lookUp, template.WithoutLogging)
-		if len(expanded) > max(maxLine, len(rest)) {
-			return s, fmt.Errorf("%s: variables expand a line to more than the limit of %d KiB", file, maxLine>>10)
-		} else if len(expanded) > maxLine { // it was written that long, which is no error, but too slow to split
-			continue
+		if len(expanded) > maxLine {
+			if len(expanded) > len(rest) {
+				return s, fmt.Errorf("%s: variables expand a line to more than the limit of %d KiB", file, maxLine>>10)
+			}
+			continue // it was written that long, which is no error, but too slow to split
 		}
 		words, _ := shellwords.Parse(expanded) // a line that only a shell can parse yields no words
 		operands := slices.DeleteFunc(words, func(w string) bool { return strings.HasPrefix(w, "--") })
@@ -91,10 +92,8 @@ func readDockerfile(b *types.BuildConfig, file, text string) (stage, error) {
 		case verb == "ENTRYPOINT":
 			s.entrypoint = execForm(rest)
 		case len(operands) == 0: // nothing to interpret
-		case copyFromStage.MatchString(rest): // inherit what that stage took from the build context
-			from := earlier[copyFromStage.FindStringSubmatch(rest)[1]]
-			s.copiedPaths = slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.copiedPaths, from.copiedPaths))))
-			s.copiesUnbuilt = s.copiesUnbuilt || from.copiesUnbuilt || from.copiedPaths == nil // its content is unknown
+		case copyFromStage.MatchString(rest):
+			s.inheritInputs(earlier[copyFromStage.FindStringSubmatch(rest)[1]])
 		case verb == "ARG":
 			args.Merge(types.NewMapping(operands)) // keeps existing values, so the service's build arguments win
 		case verb == "FROM" && b.Target != "" && stageName == b.Target: // the target stage has just ended
@@ -126,6 +125,13 @@ func nextStage(image string, earlier map[string]stage) stage {
 	return next
 }
 
+// inheritInputs handles "COPY --from". It assumes that the copied files derive from everything that the stage from took
+// from the build context. from is empty if the instruction names an image instead of a stage.
+func (s *stage) inheritInputs(from stage) {
+	s.copiedPaths = slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.copiedPaths, from.copiedPaths))))
+	s.copiesUnknown = s.copiesUnknown || from.copiesUnknown || from.copiedPaths == nil
+}
+
 // apply applies a WORKDIR, ENV, COPY or ADD instruction, and ignores any other.
 func (s *stage) apply(verb string, operands []string, context string) {
 	last := len(operands) - 1
@@ -140,7 +146,7 @@ func (s *stage) apply(verb string, operands []string, context string) {
 		for _, pattern := range operands[:last] {
 			sources, _ := filepath.Glob(filepath.Join(context, pattern)) // an invalid pattern matches nothing
 			s.copiedPaths = slices.Concat(s.copiedPaths, sources)
-			s.copiesUnbuilt = s.copiesUnbuilt || sources == nil
+			s.copiesUnknown = s.copiesUnknown || sources == nil
 			for _, source := range sources {
 				m := mount{target: s.abs(operands[last]), source: source}
 				if isFile(source) { // the target may be a folder or the file's new name, so record both

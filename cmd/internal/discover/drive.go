@@ -21,14 +21,17 @@ import (
 
 // workTarget describes how a service or program might be given work, based on a text search of its code.
 type workTarget struct {
-	host, port     string // port is "" if the service publishes none
-	route, subject string // the first POST route and the first subscribed subject in the code
-	selfDriven     bool   // one file both publishes and uses a timer, so it may generate its own work
-	// readsURL is set if the code mentions NATS_URL.
-	readsURL  bool
-	sure      bool   // it is certainly part of the application
-	exposed   string // a port that is exposed but not published
-	unrelated bool   // nothing suggests that requests to it cause NATS traffic
+	host          string
+	publishedPort string // the container's side of a published port, or ""
+	exposedPort   string // a port from 'expose' or EXPOSE, or ""
+
+	postRoute    string // the first POST route in the code
+	subject      string // the first subject that the code subscribes to
+	selfDriven   bool   // one file both publishes and uses a timer, so it may generate its own work
+	readsNATSURL bool   // the code mentions NATS_URL
+
+	isSureClient    bool // it is certainly a NATS client
+	unrelatedToNATS bool // nothing suggests that requests to it cause NATS traffic
 }
 
 var (
@@ -48,7 +51,8 @@ func sourceFiles(paths ...string) iter.Seq2[string, []byte] {
 		var files []string
 		for _, path := range paths {
 			below, _ := filesBelow(path, codeDepth)
-			if files = append(files, below...); isFile(path) { // a path may itself be a file
+			files = append(files, below...)
+			if isFile(path) { // a path may itself be a file
 				files = append(files, path)
 			}
 		}
@@ -68,10 +72,10 @@ var notHTTP = []uint32{443, 8443, 50051, 2345, 5005, 9229, 6060, 2112, 9464}
 
 func (p *project) workTargetOf(s service) workTarget {
 	found := scanWorkTarget(s.name, p.codePaths(s)...)
-	found.sure = s.isSurelyClient()
+	found.isSureClient = s.isSurelyClient()
 	for _, port := range s.spec.Ports {
 		if port.Protocol != "udp" && !slices.Contains(notHTTP, port.Target) {
-			found.port = cmp.Or(found.port, fmt.Sprint(port.Target))
+			found.publishedPort = cmp.Or(found.publishedPort, fmt.Sprint(port.Target))
 		}
 	}
 	declared := slices.Clone(s.spec.Expose)
@@ -81,7 +85,7 @@ func (p *project) workTargetOf(s service) workTarget {
 	for _, text := range declared {
 		port, err := strconv.ParseUint(strings.TrimSuffix(text, "/tcp"), 10, 16)
 		if err == nil && !slices.Contains(notHTTP, uint32(port)) {
-			found.exposed = cmp.Or(found.exposed, fmt.Sprint(port))
+			found.exposedPort = cmp.Or(found.exposedPort, fmt.Sprint(port))
 		}
 	}
 	return found
@@ -103,7 +107,7 @@ func (p *project) otherWorkTargets(keys *composeKeys) (targets []workTarget) {
 		// A service that the clients call is downstream of them, so work does not enter there. A shared database
 		// overrides that, because it may be an outbox.
 		isCalled := slices.ContainsFunc(clients, func(c service) bool { return s.protocolsIn(c.addressTexts()...) != nil })
-		found.unrelated = (isCalled || found.route == "") && !p.sharesDatabase(s, clients)
+		found.unrelatedToNATS = (isCalled || found.postRoute == "") && !p.sharesDatabase(s, clients)
 		if found.takesRequests() {
 			targets = append(targets, found)
 		}
@@ -130,21 +134,21 @@ func (p *project) sharesDatabase(s service, clients []service) bool {
 	})
 }
 
-func (s workTarget) takesRequests() bool { return s.route+s.port != "" }
+func (s workTarget) takesRequests() bool { return s.postRoute != "" || s.publishedPort != "" }
 
 // request returns a suggested HTTP request, with placeholders for the unknown parts.
 func (s workTarget) request() string {
-	return "POST http://" + s.host + ":" + cmp.Or(s.port, s.exposed, "PORT") + cmp.Or(s.route, "/PATH")
+	return "POST http://" + s.host + ":" + cmp.Or(s.publishedPort, s.exposedPort, "PORT") + cmp.Or(s.postRoute, "/PATH")
 }
 
 // rank scores how likely work is to enter the application at s. In descending weight, it counts a POST route, a
 // published port, a subscription, and being a certain client.
 func (s workTarget) rank() int {
-	if s.unrelated {
+	if s.unrelatedToNATS {
 		return -1
 	}
 	n := 0
-	for _, has := range []bool{s.route != "", s.port != "", s.subject != "", s.sure} {
+	for _, has := range []bool{s.postRoute != "", s.publishedPort != "", s.subject != "", s.isSureClient} {
 		n *= 2 // each sign outweighs all later ones together
 		if has {
 			n++
@@ -165,10 +169,10 @@ func scanWorkTarget(host string, paths ...string) workTarget {
 			}
 			return ""
 		}
-		s.route = cmp.Or(s.route, first(postRoute))
+		s.postRoute = cmp.Or(s.postRoute, first(postRoute))
 		s.subject = cmp.Or(s.subject, first(subscribes))
 		s.selfDriven = s.selfDriven || publishes.Match(text) && usesTimer.Match(text)
-		s.readsURL = s.readsURL || bytes.Contains(text, []byte("NATS_URL"))
+		s.readsNATSURL = s.readsNATSURL || bytes.Contains(text, []byte("NATS_URL"))
 	}
 	return s
 }
@@ -180,7 +184,7 @@ func (d *Draft) suggestDriveKey(targets []workTarget) string {
 	draft := d.suggestDriver(targets[0], slices.ContainsFunc(targets, func(s workTarget) bool { return s.selfDriven }))
 	for _, s := range targets[1:] {
 		// A service with the same route but no published port is probably a worker built from the same code.
-		onlySharesCode := s.port == "" && targets[0].port != "" && s.route == targets[0].route
+		onlySharesCode := s.publishedPort == "" && targets[0].publishedPort != "" && s.postRoute == targets[0].postRoute
 		if s.takesRequests() && !onlySharesCode {
 			draft += "\n# Work may also enter with: " + s.request()
 		}

@@ -79,7 +79,7 @@ func (c clientCode) mayBeInImageOf(spec types.ServiceConfig) bool {
 // withGuessedImages marks the services whose image may contain client code as likely clients, and activates
 // their profiles. It does nothing if p already has a certain client. It may modify p.
 func (p *project) withGuessedImages(ctx context.Context) *project {
-	if p.completeness() == hasApplication {
+	if p.completeness() == hasSureClient {
 		return p
 	}
 	code := p.readClientCode()

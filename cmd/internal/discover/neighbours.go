@@ -20,7 +20,7 @@ func (d *Draft) withNeighbours(ctx context.Context, p *project, candidates []can
 	var joined []string
 	write := func(docs []string) { d.supportDir.write(name, strings.Join(docs, "---\n")) }
 	for _, c := range candidates {
-		neighbour := c.alone // the project that this Compose file forms by itself; nil if it does not load
+		neighbour := c.standalone // the project that this Compose file forms by itself; nil if it does not load
 		if neighbour == nil || p.loads(c.path) {
 			continue
 		}
@@ -47,7 +47,7 @@ func (d *Draft) withNeighbours(ctx context.Context, p *project, candidates []can
 // network. It returns "" if other is not a neighbour.
 func (p *project) inclusionOf(other *project) string {
 	// A neighbour has no NATS server of its own, is more than an overlay, and reuses none of p's service names.
-	if len(other.servers) > 0 || other.isFragment() || shareAny(p.ServiceNames(), other.ServiceNames()) {
+	if len(other.servers) > 0 || other.lacksBaseFile() || shareAny(p.ServiceNames(), other.ServiceNames()) {
 		return ""
 	}
 	type attachment struct {

@@ -48,7 +48,7 @@ func (s *secrets) addUserEnvFile(path string, text []byte) {
 		values, err = godotenv.UnmarshalBytes(bareName.ReplaceAll(text, nil))
 	}
 	if err == nil {
-		s.userFiles = append(s.userFiles, envFile{path, values})
+		s.userFiles = append(s.userFiles, envFile{path: path, values: values})
 	}
 }
 
@@ -62,7 +62,7 @@ func (s *secrets) addUnsetVariable(name, path string) {
 	s.use(file)
 }
 
-// refersToUnset reports whether value contains a reference to an awaited variable.
+// refersToUnset reports whether value contains a reference to a variable that has no value yet.
 func (s *secrets) refersToUnset(value string) bool {
 	names := slices.Concat(slices.Collect(maps.Values(s.unsetVarsByFile))...)
 	return slices.ContainsFunc(names, func(name string) bool { return strings.Contains(value, "${"+name+"}") })
@@ -75,10 +75,7 @@ func (s *secrets) replaceSecrets(name, value string) string {
 	case value == "" || value == "true" || value == "false":
 		return value
 	case s.refersToUnset(value): // keep the reference, and hide only credentials in URLs
-	// The name suggests a secret, or the value has a part such as "password=x", or the user keeps the value in an
-	// env file.
-	case secretWord.MatchString(name) || secretWord.MatchString(value) && strings.Contains(value, "="),
-		slices.ContainsFunc(s.userFiles, func(f envFile) bool { return f.values[name] == value }):
+	case looksSecret(name, value), s.isInUserFile(name, value):
 		return s.referenceFor(name, value)
 	}
 	return urlSecret.ReplaceAllStringFunc(value, func(login string) string {
@@ -90,6 +87,15 @@ func (s *secrets) replaceSecrets(name, value string) string {
 	})
 }
 
+// looksSecret reports whether the name suggests a secret, or the value has a part such as "password=x".
+func looksSecret(name, value string) bool {
+	return secretWord.MatchString(name) || secretWord.MatchString(value) && strings.Contains(value, "=")
+}
+
+func (s *secrets) isInUserFile(name, value string) bool {
+	return slices.ContainsFunc(s.userFiles, func(f envFile) bool { return f.values[name] == value })
+}
+
 // hideArgs hides the secrets of a command line, as in --pass x or --pass=x. Every nats-server flag with a secret
 // takes a value, so the next word is the secret even if it begins with a dash.
 //
@@ -97,32 +103,36 @@ func (s *secrets) replaceSecrets(name, value string) string {
 // them apart. Therefore every word that looks like a secret flag hides the next word, even if it is hidden itself.
 // Hiding too much is harmless, because a reference expands to the same word.
 func (s *secrets) hideArgs(args []string) (hidden []string) {
-	// flag is the previous word if that may be a flag whose value follows.
-	flag := ""
+	flag := "" // the flag that the word may be the value of
 	for _, word := range args {
 		name, value, joined := strings.Cut(word, "=")
-		dashed := strings.HasPrefix(word, "-")
-		mayBeSecret := secretWord.MatchString(flag)
 		switch {
-		case mayBeSecret || !dashed:
+		case secretWord.MatchString(flag) || !strings.HasPrefix(word, "-"):
 			hidden = append(hidden, s.replaceSecrets(flag, word))
 		case joined:
 			hidden = append(hidden, name+"="+s.replaceSecrets(name, value))
 		default:
 			hidden = append(hidden, word)
 		}
-		switch {
-		case !dashed || joined || word == "--tlskey": // the value of --tlskey is a path, although the name contains "key"
-			flag = ""
-		case !mayBeSecret:
-			flag = word
-		case secretWord.MatchString(word):
-			flag = "secret" // the flag becomes part of a variable's name, which must not reveal the word
-		default:
-			flag = ""
-		}
+		flag = flagForNextWord(flag, word)
 	}
 	return hidden
+}
+
+// flagForNextWord returns the flag that the word after word may be the value of, or "". flag is the result for the
+// previous word.
+func flagForNextWord(flag, word string) string {
+	mayTakeValue := strings.HasPrefix(word, "-") && !strings.Contains(word, "=")
+	wordMayBeSecret := secretWord.MatchString(flag)
+	switch {
+	case !mayTakeValue || word == "--tlskey": // the value of --tlskey is a path, although the name contains "key"
+		return ""
+	case !wordMayBeSecret:
+		return word
+	case secretWord.MatchString(word):
+		return "secret" // the flag becomes part of a variable's name, which must not reveal the word
+	}
+	return ""
 }
 
 // referenceFor returns a ${NAME} reference that expands to value. It prefers a variable from the user's env files that
@@ -139,6 +149,12 @@ func (s *secrets) referenceFor(name, value string) string {
 			}
 		}
 	}
+	return "${" + s.defineVariable(name, value) + "}"
+}
+
+// defineVariable returns the name of a variable such as CHAOS_PASS that has the value, and adds it to secrets.env if
+// it is new.
+func (s *secrets) defineVariable(name, value string) string {
 	stem := "CHAOS_" + variableName(strings.TrimLeft(name, "-"))
 	key := stem
 	for i := 2; s.values[key] != "" && s.values[key] != value; i++ {
@@ -146,9 +162,9 @@ func (s *secrets) referenceFor(name, value string) string {
 	}
 	if s.values[key] == "" {
 		s.values[key] = value
-		s.newEnvFile = s.newEnvFile + envLine(key, value)
+		s.newEnvFile += envLine(key, value)
 	}
-	return "${" + key + "}"
+	return key
 }
 
 // use makes the experiment load f. Variables that are already defined keep their values.

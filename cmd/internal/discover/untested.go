@@ -6,6 +6,9 @@ import "slices"
 // several unconnected NATS clusters, and the test replaces only the main one and the sites (clusters or standalone
 // servers) linked to it. The test cannot observe the traffic of the other servers, so those servers, and the clients
 // that use only them, are treated as ordinary services and not as the application, the NATS clients under test.
+//
+// For example, if kiosk uses the server bus and auditor uses the unconnected server vault, the test replaces bus and
+// checks kiosk. vault and auditor are untested.
 
 // serversOf returns the names of the servers that s uses. Weak evidence (depends_on alone, or an address that
 // appears only in the source code) counts only if there is no strong evidence for any server.
@@ -16,8 +19,9 @@ func (p *project) serversOf(s service) []string {
 	for _, server := range p.servers {
 		_, dependsOn := s.spec.DependsOn[server.name]
 		inCode := slices.Contains(server.protocolsIn(code.addresses...), overNATS)
+		inSettings := slices.Contains(server.protocolsIn(texts...), overNATS) || s.hasHost(server)
 		switch {
-		case slices.Contains(server.protocolsIn(texts...), overNATS), s.hasHost(server), inCode && dependsOn:
+		case inSettings, inCode && dependsOn:
 			strong = append(strong, server.name)
 		case inCode, dependsOn:
 			weak = append(weak, server.name)
@@ -65,19 +69,24 @@ func (p *project) separateUntested(tested []*server, unlinked []*site) {
 	for _, s := range all {
 		if isTested(s.name) {
 			p.servers = append(p.servers, s)
-		} else {
-			s.likelihood = notClient
-			// For a server, the field lists the members of its site. For a client, it lists the servers that the client
-			// uses.
-			s.untestedServers = []string{s.name}
-			for _, c := range unlinked {
-				if slices.Contains(c.members(), s.name) {
-					s.untestedServers = c.members()
-				}
-			}
-			p.otherServices = append(p.otherServices, s)
+			continue
+		}
+		s.likelihood = notClient
+		s.untestedServers = clusterMembers(s.name, unlinked)
+		p.otherServices = append(p.otherServices, s)
+	}
+}
+
+// clusterMembers returns the names of the servers in the site that has the named server, or only that name if no site
+// has it.
+func clusterMembers(server string, sites []*site) []string {
+	members := []string{server}
+	for _, c := range sites {
+		if slices.Contains(c.members(), server) {
+			members = c.members()
 		}
 	}
+	return members
 }
 
 func (s service) isUntested() bool { return len(s.untestedServers) > 0 }

@@ -74,8 +74,8 @@ func (d *Draft) create(yours experiment.Yours) error {
 	return errors.Join(err, f.Close())
 }
 
-// check returns the reasons why a run would reject the experiment. It skips a blocked draft, which cannot be loaded
-// until the user acts on the report, so that its errors would only repeat the report.
+// check returns the reasons why a run would reject the experiment. It skips a draft that cannot be loaded until
+// the user acts on the report, because its errors would only repeat the report.
 func (d *Draft) check() error {
 	if d.unloadable {
 		return nil

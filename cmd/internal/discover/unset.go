@@ -12,16 +12,20 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// This file is the part of 'chaos init' that handles awaited variables and files: those that a deployment needs but a
+// This file is the part of 'chaos init' that handles unset variables and missing files: what a deployment needs but a
 // fresh clone lacks, such as .env or a certificate. The experiment refers to them anyway, and the report tells the user
 // how to supply them.
 //
-// To load such a project at all, the Compose reader assumes a value for each missing variable. An assumed
-// password must not end up in the experiment. For example, if NATS_PASSWORD is unset, "--pass ${NATS_PASSWORD}"
-// keeps its reference, whereas "--port ${PORT}" takes the assumed value.
+// To load such a project at all, the Compose reader assumes a value for each unset variable, for example from
+// .env.example. An assumed password must not end up in the experiment, where it would stay after the user has set the
+// real one. So the project is loaded a second time with the references kept, and each use takes one of the two forms:
 //
-// A provisional draft of the experiment may be replaced by the next 'chaos init'. A blocked draft cannot be loaded
-// until the user acts, so it is not validated.
+//	Compose file              with assumed values   in the experiment
+//	--pass ${NATS_PASSWORD}   --pass change-me      the reference, which a run resolves
+//	--port ${PORT}            --port 4333           the assumed value, because the port is needed now
+//
+// Two flags of the Draft record the consequences. If provisional is set, the next 'chaos init' may replace the
+// experiment. If unloadable is set, the experiment cannot be loaded until the user acts, so it is not validated.
 
 var (
 	reference = regexp.MustCompile(`\$\{(\w+)\}`)
@@ -33,44 +37,44 @@ var (
 
 // unsetVariables describes the variables of a server's container that have no value yet. The zero value has none.
 type unsetVariables struct {
-	env   map[string]string // the environment, with ${NAME} kept for each awaited variable
-	files []string          // the container's env_files that do not exist
-	// assumedValue returns the value that the Compose reader assumed for a variable, and whether a real value is lacking.
-	assumedValue func(name string) (value string, lacking bool)
+	envWithRefs     map[string]string // the container's environment, with ${NAME} kept for each unset variable
+	missingEnvFiles []string          // the container's env_files that do not exist
+	// assumedValue returns the value that the Compose reader assumed for a variable, and whether the variable is unset.
+	assumedValue func(name string) (value string, unset bool)
 }
 
-// lacks reports whether the project has no real value for the variable.
-func (a unsetVariables) lacks(name string) bool {
-	if a.assumedValue == nil {
+// contains reports whether the project has no real value for the variable.
+func (u unsetVariables) contains(name string) bool {
+	if u.assumedValue == nil {
 		return false
 	}
-	_, lacking := a.assumedValue(name)
-	return lacking
+	_, unset := u.assumedValue(name)
+	return unset
 }
 
-// restoreReferences gives the server s the command of spec, in which awaited variables still appear as ${NAME},
+// restoreReferences gives the server s the command of spec, in which unset variables still appear as ${NAME},
 // and records spec's environment in s.unsetVars.
 func (p *project) restoreReferences(s *service, spec types.ServiceConfig) error {
 	image, err := imageOf(spec)
 	if err != nil {
 		return err
 	}
-	written := newService(p.Project, spec, image)
-	s.command = written.command
-	s.unsetVars = unsetVariables{env: written.env, assumedValue: p.source.Assumed}
-	s.unsetVars.files = slices.DeleteFunc(envFilesOf(spec), exists)
-	// A value that is empty only because its variable is awaited counts as not set.
-	maps.DeleteFunc(s.env, func(name, value string) bool { return value == "" && written.env[name] != "" })
+	withRefs := newService(p.Project, spec, image)
+	s.command = withRefs.command
+	s.unsetVars = unsetVariables{envWithRefs: withRefs.env, assumedValue: p.source.Assumed}
+	s.unsetVars.missingEnvFiles = slices.DeleteFunc(envFilesOf(spec), exists)
+	// Drop each value that is empty only because it refers to an unset variable.
+	maps.DeleteFunc(s.env, func(name, value string) bool { return value == "" && withRefs.env[name] != "" })
 	return nil
 }
 
 // expandVariable returns what the container's shell would substitute for $name. The result is ${name} if the variable
-// is awaited or could come from a missing env_file.
+// is unset or could come from a missing env_file.
 func (c container) expandVariable(name string) string {
-	if value, ok := c.unsetVars.env[name]; ok {
+	if value, ok := c.unsetVars.envWithRefs[name]; ok {
 		return value
 	}
-	if c.unsetVars.lacks(name) || len(c.unsetVars.files) > 0 {
+	if c.unsetVars.contains(name) || len(c.unsetVars.missingEnvFiles) > 0 {
 		return "${" + name + "}"
 	}
 	return c.env[name]
@@ -91,7 +95,7 @@ func (c container) substituteAssumed(args []string) (known []string) {
 		}
 		value := reference.ReplaceAllStringFunc(word, func(ref string) string {
 			name := strings.Trim(ref, "${}")
-			if value, lacking := c.unsetVars.assumedValue(name); lacking {
+			if value, unset := c.unsetVars.assumedValue(name); unset {
 				return value
 			}
 			return c.env[name]
@@ -120,18 +124,19 @@ func withoutEmpty(args []string) (kept []string) {
 // must define each referenced variable. c is the service that s came from.
 func (d *Draft) referToUnsetVars(p *project, s *server, c service) {
 	for _, name := range slices.AppendSeq(s.configVariables(), maps.Keys(s.env)) {
-		if value, given := c.unsetVars.env[name]; given {
+		if value, given := c.unsetVars.envWithRefs[name]; given {
 			s.env[name] = value
-		} else if len(c.unsetVars.files) > 0 {
+		} else if len(c.unsetVars.missingEnvFiles) > 0 {
 			s.env[name] = "${" + name + "}"
 		}
 	}
 	text := strings.Join(slices.AppendSeq(slices.Clone(s.args), maps.Values(s.env)), " ")
 	for _, m := range reference.FindAllStringSubmatch(text, -1) {
 		name := m[1]
-		files := c.unsetVars.files
-		// Compose itself substitutes such a variable, so it must be in .env and not in an env_file.
-		if c.unsetVars.lacks(name) || c.unsetVars.env[name] == m[0] {
+		files := c.unsetVars.missingEnvFiles
+		passedThrough := c.unsetVars.envWithRefs[name] == "${"+name+"}" // as in 'environment: [NAME]'
+		if c.unsetVars.contains(name) || passedThrough {
+			// Compose itself substitutes such a variable, so it must be in .env and not in an env_file.
 			files = []string{p.dotEnv}
 		}
 		for _, file := range files {
@@ -160,38 +165,51 @@ func (s *server) configVariables() (names []string) {
 // noteMissingVariables adds one to-do note for each env file that the test needs and that is missing or incomplete.
 // If a missing value does not affect the test, the draft only becomes provisional.
 func (d *Draft) noteMissingVariables(p *project) {
-	keys := d.application.Compose                   // nil unless the experiment starts services of the Compose project
-	wanted := maps.Clone(d.secrets.unsetVarsByFile) // variable names, keyed by the file that must define them
-	want := func(file string, names ...string) { wanted[file] = append(wanted[file], names...) }
-	for _, s := range p.startedServices(keys) {
-		for _, file := range envFilesOf(s.spec) {
-			if slices.Contains(p.missingEnvFiles, file) {
-				want(file)
-			}
-		}
-	}
-	if keys != nil && p.needsValues {
-		want(p.dotEnv, p.assumedVars...) // the required variables that got an assumed value
+	needed := d.neededEnvFiles(p)
+	if d.application.Compose != nil && p.needsValues {
 		d.unloadable = true
 	}
-	// The variables in p.unsetVars have neither a value nor a default. Sample returns the project's template for a missing
-	// env file, or "".
-	if keys != nil && len(p.unsetVars) > 0 && p.source.Sample(p.dotEnv) != "" {
-		want(p.dotEnv)
-	}
-	_, wantsDotEnv := wanted[p.dotEnv]
-	if len(p.unsetVars) > 0 && !wantsDotEnv {
+	switch _, needsDotEnv := needed[p.dotEnv]; {
+	case needsDotEnv: // it gets a to-do note below
+	case len(p.unsetVars) > 0:
 		d.note(NotFound, "values for %s in %s: they are empty; if you set them, run 'chaos init' again",
 			listNames(p.unsetVars), p.dotEnv)
 		d.provisional = true
-	} else if p.source.Sample(p.dotEnv) != "" && !wantsDotEnv {
+	case p.hasOnlySampleDotEnv():
 		d.note(NotFound, "%s: the defaults apply; if you create it, run 'chaos init' again", p.dotEnv)
 		d.provisional = true
 	}
-	for _, file := range slices.Sorted(maps.Keys(wanted)) {
-		d.noteMissingInput("%s", p.source.Advice(file, slices.Compact(slices.Sorted(slices.Values(wanted[file])))))
+	for _, file := range slices.Sorted(maps.Keys(needed)) {
+		d.noteMissingInput("%s", p.source.Advice(file, slices.Compact(slices.Sorted(slices.Values(needed[file])))))
 	}
 }
+
+// neededEnvFiles returns the env files that the user must create or complete before a run, each with the variables
+// that it is known to need.
+func (d *Draft) neededEnvFiles(p *project) map[string][]string {
+	needed := maps.Clone(d.secrets.unsetVarsByFile) // what the servers need
+	if d.application.Compose == nil {
+		return needed // the experiment starts no service of the Compose project
+	}
+	need := func(file string, names ...string) { needed[file] = append(needed[file], names...) }
+	for _, s := range p.startedServices(d.application.Compose) {
+		for _, file := range envFilesOf(s.spec) {
+			if slices.Contains(p.missingEnvFiles, file) {
+				need(file)
+			}
+		}
+	}
+	if p.needsValues { // Compose cannot load the project without them
+		need(p.dotEnv, p.placeholderVars...)
+	}
+	if len(p.unsetVars) > 0 && p.hasOnlySampleDotEnv() {
+		need(p.dotEnv)
+	}
+	return needed
+}
+
+// hasOnlySampleDotEnv reports whether .env is missing, and the project has a sample of it such as .env.example.
+func (p *project) hasOnlySampleDotEnv() bool { return p.source.Sample(p.dotEnv) != "" }
 
 // noteMissingFile asks the user to create a file that the experiment refers to, unless the file exists.
 func (d *Draft) noteMissingFile(file string) {
