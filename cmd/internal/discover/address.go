@@ -134,7 +134,7 @@ func (d *Draft) noteProtocols(p *project) {
 	for _, s := range p.otherServices {
 		for _, used := range []protocol{overMQTT, overWebSocket} {
 			if slices.Contains(s.protocols, used) {
-				d.note(LeftOut, "a connection: %s uses %s, which the test does not carry", s.name, used)
+				d.note(LeftOut, "a connection: %s uses %s, which the test does not support", s.name, used)
 			}
 		}
 	}

@@ -54,7 +54,8 @@ func (d *Draft) addApplications(p *project) {
 	}
 	if p.doc.path == standardInput { // a project that was piped in has no files that the 'compose' key could name
 		if len(targets) > 0 {
-			d.note(ToDo, "name the files of %s in 'compose': a run cannot read the standard input again", listNames(names))
+			d.note(ToDo, "list the Compose files that define %s in 'compose.files', because 'chaos run' cannot read "+
+				"them from standard input", listNames(names))
 		}
 		return
 	}
@@ -69,8 +70,8 @@ func (d *Draft) addApplications(p *project) {
 	case len(programs) > 0:
 		targets = programs
 	case guessed != nil:
-		d.note(Guessed, "the application: %s; the image of %s may have the code in %s, and a run sees whether it connects",
-			listNames(names), listNames(guessed), filepath.Base(p.codeRoot())+"/")
+		d.note(Guessed, "the application: %s; the image of %s may contain the NATS client code in %s, and 'chaos run' "+
+			"will show whether it connects", listNames(names), listNames(guessed), filepath.Base(p.codeRoot())+"/")
 	case len(targets) > 0:
 		d.note(Found, "the application: %s", listNames(names))
 	default:
@@ -128,14 +129,15 @@ func (d *Draft) composeKeys(p *project) *composeKeys {
 		}
 	}
 	if len(doubtful) > 0 {
-		d.note(ToDo, "add %s to 'checks.unjudged' unless they use NATS: a run waits for them to connect",
+		d.note(ToDo, "add %s to 'checks.unjudged' unless they use NATS; otherwise 'chaos run' waits for them to connect",
 			strings.Join(doubtful, ", "))
 	}
 	if len(unchecked) > 0 {
-		d.note(Guessed, "services that run and are not judged: %s", listNames(unchecked))
+		d.note(Guessed, "helper services, which are started but need not use NATS ('checks.unjudged'): %s",
+			listNames(unchecked))
 	}
 	if len(keys.Profiles) > 0 {
-		d.note(Found, "the profiles to start: %s", listNames(keys.Profiles))
+		d.note(Found, "the Compose profiles to activate: %s", listNames(keys.Profiles))
 	}
 	d.noteRestarts(p)
 	d.writeOverride(p, keys)

@@ -176,10 +176,11 @@ func (d *Draft) noteUnused(candidates []candidate, chosen *project) {
 	}
 	d.noteIgnoredServers(withServers...)
 	if len(withClients) > 0 {
-		d.note(LeftOut, "the clients of NATS in %s: they are in no project with these servers", listNames(withClients))
+		d.note(LeftOut, "the NATS clients in %s: they are not in the same Compose project as the tested servers",
+			listNames(withClients))
 	}
 	if len(withoutServers) > 0 {
-		d.note(NotFound, "a service with nats-server in %s", listNames(withoutServers))
+		d.note(NotFound, "a service that runs nats-server in %s", listNames(withoutServers))
 	}
 }
 

@@ -39,12 +39,14 @@ func (d *Draft) addConfigs(docs []document) {
 	d.addSites("" /* no prefix for the notes */, sites) // keeps the largest site, and the leaf and gateway sites
 	for _, c := range d.sites {
 		if len(c.servers) > filesIn[c] {
-			d.note(Guessed, "%s for %s, by its routes; 'size' changes that", plural(len(c.servers), "node"), c.names())
+			d.note(Guessed, "%s for %s, based on its routes; set 'size' to change that",
+				plural(len(c.servers), "node"), c.names())
 		}
 	}
 	if main := d.sites[0]; len(d.servers()) == 1 {
 		main.growTo(cluster.DefaultSize)
-		d.note(Guessed, "%d nodes with %s, which has no routes; 'size: 1' tests it alone", len(main.servers), main.names())
+		d.note(Guessed, "%d nodes with %s, which has no routes; set 'size: 1' to test a single server",
+			len(main.servers), main.names())
 	}
 }
 

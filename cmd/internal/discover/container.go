@@ -126,7 +126,7 @@ func (d *Draft) serverArgs(c container) []string {
 	// Drop the words before the first flag: the program and its wrappers.
 	for ; len(words) > 0 && !strings.HasPrefix(words[0], "-"); words = words[1:] {
 		if name := path.Base(words[0]); name != "nats-server" && name != "docker-entrypoint.sh" {
-			d.note(LeftOut, "what %s does in %s before nats-server starts", c.command[0], c.name)
+			d.note(LeftOut, "the wrapper command %s of %s: the test starts nats-server directly", c.command[0], c.name)
 		}
 		if shellScript(words) != "" {
 			return nil // what follows belongs to a shell, not to nats-server
@@ -134,7 +134,7 @@ func (d *Draft) serverArgs(c container) []string {
 	}
 	more, err := parser.Parse(line)
 	if err != nil {
-		d.note(ToDo, "put the flags of %s into 'args': %v", c.name, err)
+		d.note(ToDo, "copy the nats-server flags of %s to 'cluster.args'; they could not be parsed: %v", c.name, err)
 	}
 	return slices.Concat(words, c.substituteAssumed(more))
 }
@@ -191,7 +191,8 @@ func (d *Draft) cutPlacementFlags(s *server) {
 	}
 	s.cutFlag(placementFlags...)
 	if len(s.args) < argsBefore {
-		d.note(LeftOut, "flags for addresses, routes, server names and the store: the test chooses them")
+		d.note(LeftOut, "nats-server flags for addresses, routes, server names and the store directory: the test sets "+
+			"its own")
 	}
 }
 
@@ -311,7 +312,7 @@ func (d *Draft) dropUnusedVariables(s *server) {
 	// Two are not worth a note: POD_NAME is routine in Kubernetes, and extraArgs has become flags.
 	unused = slices.DeleteFunc(unused, func(name string) bool { return name == "POD_NAME" || name == extraArgs })
 	if len(unused) > 0 {
-		d.note(LeftOut, "variables that no configuration uses: %s", listNames(unused))
+		d.note(LeftOut, "environment variables that no server configuration uses: %s", listNames(unused))
 	}
 }
 
@@ -324,13 +325,13 @@ func (d *Draft) releaseOf(image string) string {
 	}
 	switch {
 	case version == nil:
-		d.note(Guessed, "%s for the image %s, which names no release", program.LatestServer, image)
+		d.note(Guessed, "nats-server %s for the image %s, whose tag names no release", program.LatestServer, image)
 		return program.LatestServer
 	case version[2] != "" || semver.Compare("v"+version[1], oldestRelease) < 0:
 		return d.supportedRelease("v" + version[1] + version[2])
 	}
 	release := d.latestPatch("v" + version[1])
-	d.note(Guessed, "%s for the image %s", release, image)
+	d.note(Guessed, "nats-server %s for the image %s", release, image)
 	return release
 }
 
@@ -341,7 +342,7 @@ func (d *Draft) latestPatch(line string) string {
 	}
 	releases, err := d.Releases()
 	if err != nil {
-		d.note(NotFound, "the list of releases; put yours into 'server'")
+		d.note(NotFound, "the list of nats-server releases; set 'cluster.server' to the release that you run")
 	}
 	for _, release := range slices.Backward(releases) {
 		if semver.MajorMinor(release) == line {
@@ -356,6 +357,7 @@ func (d *Draft) supportedRelease(release string) string {
 	if semver.Compare(release, oldestRelease) >= 0 {
 		return release
 	}
-	d.note(LeftOut, "the release %s: a test needs %s or later, and runs %s", release, oldestRelease, program.LatestServer)
+	d.note(LeftOut, "nats-server %s: the oldest supported release is %s, so the test uses %s",
+		release, oldestRelease, program.LatestServer)
 	return program.LatestServer
 }

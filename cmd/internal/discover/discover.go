@@ -73,10 +73,10 @@ func (r Report) Text(command string) string {
 	for _, n := range r.Notes {
 		b.WriteString(text.Wrap(fmt.Sprintf("%-11s", n.Outcome), n.Text, 80))
 	}
-	b.WriteString("to try --from or --app, first remove " + strings.Join(r.Wrote, " and ") + "\n")
+	b.WriteString("to run 'chaos init' again with other flags, first remove " + strings.Join(r.Wrote, " and ") + "\n")
 	when := "now"
 	if !r.Ready {
-		when = "do what is left, then"
+		when = "complete each 'to do' above, then"
 	}
 	return fmt.Sprintf("%swrote %s; %s run: %s\n", &b, strings.Join(r.Wrote, " and "), when, command)
 }

@@ -174,7 +174,7 @@ func TestValueThatLooksLikeASecretFlagRevealsNoSecret(t *testing.T) {
 func TestSourceWithoutUseIsRefused(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                                  "has no servers or streams",
-		"services: {db: {image: postgres}}": "a service with nats-server",
+		"services: {db: {image: postgres}}": "a service that runs nats-server",
 		"{kind: HelmRelease, metadata: {name: nats}}":       "a Flux HelmRelease",
 		`{"name": "A", "subjects": ["a.>"], "replicas": 3}`: `did you mean "num_replicas"?`,
 		strings.Repeat(" ", 4<<20+1):                        "limit of 4 MiB",

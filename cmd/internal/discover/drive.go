@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"path"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -186,7 +187,7 @@ func (d *Draft) suggestDriveKey(targets []workTarget) string {
 		// A service with the same route but no published port is probably a worker built from the same code.
 		onlySharesCode := s.publishedPort == "" && targets[0].publishedPort != "" && s.postRoute == targets[0].postRoute
 		if s.takesRequests() && !onlySharesCode {
-			draft += "\n# Work may also enter with: " + s.request()
+			draft += "\n# Another request that may give the application work: " + s.request()
 		}
 	}
 	return draft
@@ -194,16 +195,18 @@ func (d *Draft) suggestDriveKey(targets []workTarget) string {
 
 // suggestDriver suggests an HTTP request if s accepts any, and a publish otherwise.
 func (d *Draft) suggestDriver(s workTarget, selfDriven bool) string {
-	const draft = "\n# Give it work. ${ID} is a UUID of each request's own, and ${NUMBER} the same as a number:\n" +
+	const draft = "\n# 'drive' repeats a request to give the application work. Uncomment and adapt it.\n" +
+		"# ${ID} becomes a new UUID in each request. Use ${NUMBER} instead if you need a numeric ID.\n" +
 		`# drive: {%s: %q, body: '{"id": "${ID}"}'}`
 	if s.takesRequests() {
-		d.note(ToDo, "give the application work: complete 'drive' with a request that %s accepts", s.host)
+		d.note(ToDo, "give the application work: uncomment 'drive' in %s and fill in a request that %s accepts",
+			filepath.Base(d.path), s.host)
 		return fmt.Sprintf(draft, "http", s.request())
 	}
 	if selfDriven {
-		d.note(Guessed, "the application makes its own work; if not, complete 'drive'")
+		d.note(Guessed, "the application generates its own traffic; if it does not, uncomment and fill in 'drive'")
 	} else {
-		d.note(ToDo, "give the application work: complete 'drive', unless it makes its own")
+		d.note(ToDo, "give the application work, unless it generates its own traffic: uncomment and fill in 'drive'")
 	}
 	return fmt.Sprintf(draft, "publish", cmp.Or(s.subject, "SUBJECT"))
 }
@@ -218,7 +221,8 @@ var queries = []struct{ image, command string }{
 
 // suggestVerifyKey suggests 'verify' for the first kind of database in queries that the project runs.
 func suggestVerifyKey(services []service) string {
-	const draft = "\n# Print the values that have arrived, and each accepted request must be there once:\n# verify: "
+	const draft = "\n# 'verify' is a command that prints the IDs that the application has stored, one per line.\n" +
+		"# The test passes only if the ID of each successful request appears exactly once.\n# verify: "
 	for _, q := range queries {
 		for _, s := range services {
 			if regexp.MustCompile(q.image).MatchString(s.image) {

@@ -145,7 +145,7 @@ func isConfig(path string) bool {
 func (d *Draft) search(ctx context.Context, dir string) (inv inventory) {
 	paths, complete := filesBelow(dir, maxDepth)
 	if !complete {
-		d.note(LeftOut, "all but the first %d files: name others with --from", maxFiles)
+		d.note(LeftOut, "all files after the first %d; use --from to name the file or folder to read", maxFiles)
 	}
 	for _, path := range paths {
 		ext := strings.ToLower(filepath.Ext(path))

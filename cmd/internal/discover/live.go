@@ -28,7 +28,7 @@ const runningCluster = "the running cluster"
 // running cluster supplies only their release, where that is unknown.
 func (d *Draft) AddRunning(running checkup.Deployment) {
 	if len(d.sites) > 0 { // a site is a cluster or standalone server that the draft has already
-		d.note(LeftOut, "the %s of %s: an earlier source gives the shape", plural(len(running.Nodes), "node"),
+		d.note(LeftOut, "the %s of %s: an earlier source already defines the cluster", plural(len(running.Nodes), "node"),
 			runningCluster)
 		for _, s := range d.servers() {
 			s.release = cmp.Or(s.release, d.runningRelease(running.Nodes[0]))
@@ -70,7 +70,8 @@ func (d *Draft) addRunningServers(running checkup.Deployment) {
 	if len(configs) == 0 {
 		d.note(NotFound, "the servers' settings and other accounts: only a user of the system account sees them")
 	} else {
-		d.note(LeftOut, "all settings but max_payload, sync_interval and the names of accounts: put your file into 'config'")
+		d.note(LeftOut, "all server settings except max_payload, sync_interval and the account names; to test them, set "+
+			"'cluster.config' to your configuration file")
 	}
 }
 

@@ -50,7 +50,7 @@ func (d *Draft) addObjectFile(doc document) {
 		d.note(LeftOut, "%s: %v", doc.path, err)
 		return
 	case d.hasAnyObject(objectFile{objects: objects}):
-		d.note(LeftOut, "%s: an earlier source has some of its %s", doc.path, describe(objects))
+		d.note(LeftOut, "%s: an earlier source already defines some of its %s", doc.path, describe(objects))
 		return
 	}
 	source := doc.path
@@ -147,7 +147,8 @@ func (d *Draft) objectsSection() (section objectsSection) {
 			f.Stream = streams[0]
 			d.note(Guessed, "%s belongs to the stream %s", f.File, f.Stream)
 		case !slices.Contains(streams, stream):
-			d.note(LeftOut, "%s: its stream is not known; add it to 'consumers' with the key 'stream'", f.File)
+			d.note(LeftOut, "%s: the consumer's stream was not found; add the file to 'consumers', and name the stream "+
+				"with the key 'stream'", f.File)
 			continue
 		}
 		section.Consumers = append(section.Consumers, f)

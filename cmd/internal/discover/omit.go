@@ -48,13 +48,14 @@ func (d *Draft) omittedServices(p *project) (without []string) {
 		case s.isMonitor():
 			monitors = append(monitors, s.name)
 		case streamingImage.MatchString(s.image):
-			d.note(LeftOut, "%s: NATS Streaming is another server than nats-server", s.name)
+			d.note(LeftOut, "%s: NATS Streaming is not supported, only nats-server", s.name)
 		default: // HostRisk describes how the service could act on the host
-			d.note(LeftOut, "%s; no other service shows a need for it", p.source.HostRisk(s.name))
+			d.note(LeftOut, "%s, so it could affect this machine; no other service appears to need it",
+				p.source.HostRisk(s.name))
 		}
 	}
 	if len(monitors) > 0 {
-		d.note(LeftOut, "services that only watch: %s", listNames(monitors))
+		d.note(LeftOut, "monitoring services: %s", listNames(monitors))
 	}
 	return without
 }
@@ -74,7 +75,8 @@ func (d *Draft) writeOverride(p *project, keys *composeKeys) {
 	if text == "" {
 		return
 	}
-	file := d.supportDir.write("compose.yaml", "# What the test's copy of the project does without.\n"+text)
+	file := d.supportDir.write("compose.yaml",
+		"# Overrides for the test's copy of your project. They remove the settings that 'chaos run' would refuse.\n"+text)
 	keys.Files = append(keys.Files, d.rel(file))
 	for _, change := range mayBreak {
 		d.note(ToDo, "%s (see %s)", change, file)

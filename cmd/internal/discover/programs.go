@@ -51,13 +51,13 @@ func (d *Draft) addPrograms(p *project) (targets []workTarget) {
 			slices.ContainsFunc(p.otherServices, func(s service) bool { return plain(s.name) == name }) {
 			name = fmt.Sprint("app", i+1)
 		}
-		d.note(Guessed, "the application %s: the Go package %s, on this machine", name, d.rel(main))
+		d.note(Guessed, "the application %s: the Go package %s, to be run on this machine", name, d.rel(main))
 		restart := d.inheritPolicy(name, p.programPolicies(main))
 		d.application.Apps = append(d.application.Apps, app{Name: name, Go: d.rel(main), Restart: restart})
 		targets = append(targets, scanWorkTarget("localhost", main))
 	}
 	if len(targets) > 1 {
-		d.note(ToDo, "remove from 'apps' what is no part of the application")
+		d.note(ToDo, "remove from 'apps' any program that is not part of your application")
 	}
 	return targets
 }
@@ -73,7 +73,7 @@ func (d *Draft) noteUnknownApplication(p *project) {
 	}
 	if len(files) > 0 {
 		d.note(ToDo, "name the command that starts your application (%s) in 'app: {run: COMMAND}', and add "+
-			"'%s' for its database and ports", listNames(files), d.composeLine(p))
+			"'%s' if it needs the project's other services or ports", listNames(files), d.composeLine(p))
 	}
 	var built []string
 	for _, s := range p.otherServices { // the services other than nats-server
@@ -82,7 +82,8 @@ func (d *Draft) noteUnknownApplication(p *project) {
 		}
 	}
 	if len(built) > 0 {
-		d.note(NotFound, "a sign of NATS in %s; to start them all the same, add '%s'", listNames(built), d.composeLine(p))
+		d.note(NotFound, "any use of NATS in %s; to start these services anyway, add '%s'",
+			listNames(built), d.composeLine(p))
 	}
 	inactive := slices.DeleteFunc(p.DisabledServiceNames(), func(name string) bool {
 		s := service{container: container{image: p.DisabledServices[name].Image}}

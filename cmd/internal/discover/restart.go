@@ -40,7 +40,8 @@ func (d *Draft) inheritPolicy(program string, from restartPolicies) string {
 		d.note(Guessed, "%s has the project's restart policy: %s", program, from)
 		return stated[0]
 	}
-	d.note(LeftOut, "restart policies that differ: %s. Set 'restart' for %s, or it is on-failure", from, program)
+	d.note(LeftOut, "the restart policies, because they differ: %s. Set 'restart' for %s; the default is on-failure",
+		from, program)
 	return ""
 }
 
@@ -64,10 +65,10 @@ func (d *Draft) noteRestarts(p *project) {
 		}
 	}
 	if len(p.clientPolicies()) > 0 {
-		d.note(Found, "restart after an exit: %s", all)
+		d.note(Found, "restart policies: %s", all)
 	}
 	if len(delayed) > 0 {
-		d.note(LeftOut, "the delay before a restart of %s: a run has its own", listNames(delayed))
+		d.note(LeftOut, "the restart delay of %s: 'chaos run' uses a fixed delay", listNames(delayed))
 	}
 }
 

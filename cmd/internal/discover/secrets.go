@@ -196,7 +196,7 @@ func (d *Draft) hideEnv(env map[string]string) map[string]string {
 	hidden := map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(env)) {
 		if value := env[name]; value != "" && value == os.Getenv(name) && secretWord.MatchString(name) {
-			d.note(LeftOut, "the value of %s: a run takes it from your environment", name)
+			d.note(LeftOut, "the value of %s: 'chaos run' takes it from your environment", name)
 		} else {
 			hidden[name] = d.secrets.replaceSecrets(name, value)
 		}

@@ -38,15 +38,16 @@ func (d *Draft) checkStore(p *types.Project, c service, s *server) {
 		}
 	}
 	if volume.Type == types.VolumeTypeTmpfs || p.Volumes[volume.Source].DriverOpts["type"] == types.VolumeTypeTmpfs {
-		d.note(Found, "a store that does not outlive its container: %s is on a tmpfs, so the faults empty it too", dir)
+		d.note(Found, "a store that does not outlive its container: %s is on a tmpfs, so faults that stop a server "+
+			"also erase its store", dir)
 		s.storeOnTmpfs = true
 	}
 	// The volumes that volumes_from adds are not inspected, and one of them may hold the store.
 	if volume.Target != "" || len(c.spec.VolumesFrom) > 0 {
 		return
 	}
-	d.note(Found, "a store that does not outlive its container: %s is on no volume. Point -sd at a volume, "+
-		"then remove '-sd /tmp' from the experiment", dir)
+	d.note(Found, "a store that does not outlive its container: %s is not on a volume. Point the server's -sd flag "+
+		"at a volume, then remove '-sd /tmp' from the experiment", dir)
 	s.args = append(s.args, "-sd", "/tmp")
 }
 

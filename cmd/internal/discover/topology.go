@@ -99,7 +99,7 @@ func (d *Draft) addLinkedSites(source string, sites []*site) (unlinked []*site) 
 		}
 	}
 	if sites[0].isLeaf() {
-		d.note(NotFound, "the hub of %s, which is tested without its leaf links", sites[0].names())
+		d.note(NotFound, "the hub that %s connects to, so the test has no leaf node connections", sites[0].names())
 	}
 	return unlinked
 }
@@ -110,7 +110,8 @@ func (d *Draft) noteUnlinked(sites []*site) {
 		names = append(names, c.names())
 	}
 	if len(names) > 0 {
-		d.note(LeftOut, "%s: not linked to %s", listNames(names), d.sites[0].names())
+		d.note(LeftOut, "%s: not linked to %s by a route, gateway or leaf node connection",
+			listNames(names), d.sites[0].names())
 	}
 }
 
@@ -120,8 +121,8 @@ func (d *Draft) addSite(source, what string, c *site) {
 	d.note(Found, "%s%s (%s)", source, what, c.names())
 	nodesBefore := len(d.servers())
 	if room := min(cluster.MaxClusterSize, cluster.MaxNodes-nodesBefore); len(c.servers) > room {
-		d.note(LeftOut, "%s of %s: a test has up to %d in a cluster, and %d in all", plural(len(c.servers)-room, "node"),
-			c.names(), cluster.MaxClusterSize, cluster.MaxNodes)
+		d.note(LeftOut, "%s of %s: a test can have at most %d nodes per cluster and %d in total",
+			plural(len(c.servers)-room, "node"), c.names(), cluster.MaxClusterSize, cluster.MaxNodes)
 		c.servers = c.servers[:room]
 		if room == 0 {
 			return
@@ -169,6 +170,7 @@ func (d *Draft) hubOf(leaf *site) string {
 // noteIgnoredServers reports sources whose servers are ignored because another source defines the cluster.
 func (d *Draft) noteIgnoredServers(sources ...string) {
 	if len(sources) > 0 {
-		d.note(LeftOut, "the servers of %s: an experiment has one deployment, and --from chooses it", listNames(sources))
+		d.note(LeftOut, "the servers of %s: an experiment tests only one deployment; use --from to choose another",
+			listNames(sources))
 	}
 }

@@ -172,11 +172,12 @@ func (d *Draft) noteMissingVariables(p *project) {
 	switch _, needsDotEnv := needed[p.dotEnv]; {
 	case needsDotEnv: // it gets a to-do note below
 	case len(p.unsetVars) > 0:
-		d.note(NotFound, "values for %s in %s: they are empty; if you set them, run 'chaos init' again",
+		d.note(NotFound, "values for %s in %s, so Compose leaves them empty; if you set them, run 'chaos init' again",
 			listNames(p.unsetVars), p.dotEnv)
 		d.provisional = true
 	case p.hasOnlySampleDotEnv():
-		d.note(NotFound, "%s: the defaults apply; if you create it, run 'chaos init' again", p.dotEnv)
+		d.note(NotFound, "%s, so the defaults in the Compose files apply; if you create it, run 'chaos init' again",
+			p.dotEnv)
 		d.provisional = true
 	}
 	for _, file := range slices.Sorted(maps.Keys(needed)) {
@@ -216,7 +217,7 @@ func (d *Draft) noteMissingFile(file string) {
 	if isFile(file) {
 		return
 	}
-	d.noteMissingInput("%s is missing: create it, as you do before you start the server", file)
+	d.noteMissingInput("%s is missing: the server needs it, so create it", file)
 	d.unloadable = true
 }
 

@@ -104,7 +104,7 @@ func (d *Draft) noteUntested(p *project, unlinked []*site) {
 	d.noteUnlinked(slices.DeleteFunc(unlinked, func(c *site) bool { return shareAny(c.members(), running) }))
 	for _, s := range p.otherServices {
 		if s.isUntested() && !s.isServer() && !slices.Contains(running, s.name) {
-			d.note(LeftOut, "%s: it uses only %s", s.name, listNames(s.untestedServers))
+			d.note(LeftOut, "%s: it uses only %s, which is outside the tested cluster", s.name, listNames(s.untestedServers))
 		}
 	}
 	if len(running) > 0 {

@@ -40,7 +40,8 @@ func (d *Draft) Write() (Report, error) {
 	// d.missingInputs lists what the user must add to the discovered files, such as a missing .env. It comes first,
 	// because once the user edits the draft for another to-do, 'chaos init' no longer replaces it.
 	if len(d.missingInputs) > 0 {
-		again := Note{ToDo, "then run the same 'chaos init' again: it replaces this draft until you edit it"}
+		again := Note{ToDo,
+			"then run the same 'chaos init' again; it replaces the files that it wrote unless you edit them"}
 		d.notes = slices.Concat(d.missingInputs, []Note{again}, d.notes)
 	}
 	slices.SortStableFunc(d.notes, func(a, b Note) int {
@@ -90,22 +91,23 @@ func (d *Draft) check() error {
 // applyDefaults fills in defaults for the cluster and the release, and reports what no source provided.
 func (d *Draft) applyDefaults() {
 	if len(d.sites) == 0 {
-		d.note(NotFound, "a configuration of nats-server, a Compose file or manifests with one: "+
-			"the test has %d nodes with the server's defaults", cluster.DefaultSize)
+		d.note(NotFound, "a NATS server in any Compose file, Kubernetes manifest or configuration file; "+
+			"the test uses %d nodes with default settings", cluster.DefaultSize)
 		d.sites = []*site{{servers: []*server{{}}}} // one cluster, of servers without any settings
 		d.sites[0].growTo(cluster.DefaultSize)
 	}
 	for _, s := range d.servers() {
 		if s.release == "" {
 			s.release = cmp.Or(d.Server, program.LatestServer)
-			d.note(Guessed, "the server %s", s.release)
+			d.note(Guessed, "the nats-server to test: %s; set 'cluster.server' to use another", s.release)
 		}
 	}
 	if len(d.objects) == 0 {
-		d.note(NotFound, "streams, consumers or buckets: --from takes a file or a cluster's URL")
+		d.note(NotFound, "definitions of streams, consumers or buckets; to import them, use --from with a file or the "+
+			"URL of a running cluster")
 	}
 	if !d.hasApps() {
-		d.note(NotFound, "an application: --app takes its command line")
+		d.note(NotFound, "an application; to test yours, pass its command line with --app")
 	}
 }
 
@@ -148,7 +150,8 @@ func (d *Draft) sections() experiment.Yours {
 		yours.Cluster = encodeKey("env_file", files) + "\n\n" + yours.Cluster
 	}
 	if d.supportDir.ignored != "" { // git was told to ignore some generated file
-		d.note(Found, "secrets that the test needs: their copies in %s are hidden from git and other users", d.supportDir.dir)
+		d.note(Found, "secrets that the test needs; their copies in %s are ignored by git and readable only by you",
+			d.supportDir.dir)
 	}
 	return yours
 }
