@@ -1,22 +1,22 @@
-# What does this cluster survive? Run it: chaos run chaos.yaml
-# Everything is optional. All keys: chaos init --schema
+# An experiment: a NATS cluster, its clients, the faults to inject and the checks that must pass.
+# Run it with 'chaos run chaos.yaml'. Every key is optional, and 'chaos init --schema' lists them all.
 
 {{if .Cluster}}{{.Cluster}}{{else -}}
 cluster:
-  server: {{.Server}}  # a release, a commit, a program, a folder with a fork, or membershipd
-  size: 3  # nodes: 1 to 9
+  server: {{.Server}}  # a nats-server release, commit, binary or source folder, or membershipd
+  size: 3  # the number of nodes, 1 to 9
 {{- if .Config}}
-  config: {{.Config}}  # addresses, routes, names, certificates and the store are replaced
+  config: {{.Config}}  # chaos replaces its addresses, routes, names, certificates and store
 {{- else}}
-  # config: nats.conf  # yours; addresses, routes, names, certificates and the store are replaced
+  # config: nats.conf  # your configuration; chaos replaces its addresses, routes, names, certificates and store
 {{- end}}
-  # gateways: [{name: west, size: 3}]  # further clusters
-  # leafs: [{name: edge, domain: edge}]  # or their number
+  # gateways: [{name: west, size: 3}]  # more clusters, connected by gateways
+  # leafs: [{name: edge, domain: edge}]  # leaf nodes; a number also works
   # nodes: {n3: {server: v2.14.3, tags: [ssd]}}
 {{- end}}
 
 {{if .Objects}}{{.Objects}}{{else -}}
-# Your streams and consumers, as the nats command exports them, or with settings of the API:
+# Your streams, consumers and buckets. Write their JetStream settings here, or name files exported by the nats CLI:
 #   nats stream info ORDERS --json > orders.json
 #   nats consumer info ORDERS billing --json > billing.json
 # streams:
@@ -29,7 +29,7 @@ cluster:
 #   - {name: sessions, history: 5, ttl: 1h}
 {{- end}}
 
-# Test clients notice every lost message. 'chaos list --workloads' explains what they can do:
+# Test clients generate load and detect lost messages. 'chaos list --workloads' explains these workloads:
 {{comment .Workloads}}
 {{if .Load}}{{.Load}}{{else -}}
 load:
@@ -37,7 +37,7 @@ load:
   - {do: key-value, to: chaos-kv}
 {{- end}}
 
-# Your application is judged by its traffic: a Compose project, or programs that read NATS_URL.
+# Your application: a Compose project, or programs that read NATS_URL. chaos records and checks its NATS traffic.
 {{- if .Apps}}
 {{.Apps}}
 {{- else if .App}}
@@ -49,11 +49,11 @@ app:
 #   run: ./app.sh
 #   restart: on-failure
 {{- end}}
-# Say what must follow what, and lost or repeated work is found too:
+# To detect lost or repeated work, state which result each input message must lead to:
 # follows: [{each: orders.new, leads_to: invoices.new, by: order_id}]
 
-# 'chaos list --faults' explains them. Slow or lossy networks need Docker or the simulation.
-# What operators do stands in the same list:
+# The faults to inject; see 'chaos list --faults'. Slow or lossy networks need Docker or the simulation.
+# The list can also contain these operator actions:
 {{comment .Actions}}
 faults:
   - {fault: kill, target: {{with .Stream}}{{printf "leader of %s" . | printf "%q"}}{{else}}leader of CHAOS{{end}}, for: 5s}
@@ -66,9 +66,9 @@ checks:
   recovery: 60s
   # failed_publishes: 0
 {{- with .Unjudged}}
-  unjudged: [{{.}}]  # tools, which need have no work
+  unjudged: [{{.}}]  # tools and other programs that are allowed to stay idle
 {{- end}}
 {{- if or .App .AppStart}}
-  app_start: {{or .AppStart "60s"}}  # until the application connects; any: no check
-  app_recovery: 60s  # until it works again after the last fault; any: no check
+  app_start: {{or .AppStart "60s"}}  # time limit for the application to connect; 'any' turns the check off
+  app_recovery: 60s  # time limit for the application to work again after the last fault
 {{- end}}
