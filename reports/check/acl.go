@@ -80,30 +80,33 @@ func (c ACL) judge(h *history.History) (judgement, error) {
 			blocked.add(atOps(op), "%s: %s refused %q (%s), which the rules allow", a.user, op.Node, op.Key, orDash(op.Err))
 		}
 	}
-	leaked.of, blocked.of = cases, cases
+	leaked.total, blocked.total = cases, cases
 	j := judgement{
 		figures: []Figure{count("cases", cases), count("allowed", allowed), count("refused", cases-allowed),
 			count("unknown", unknown), count("in_change", uncertain), count("users", len(users)), count("changes", changes)},
-		broken: []*violation{leaked, blocked},
-		doubt: cmp.Or(
+		violations: []*violation{leaked, blocked},
+		whyInconclusive: cmp.Or(
 			tooFew(CodeTooFewOps, cases, max(c.MinCases, 1), "attempts could be judged"),
 			tooFew(CodeTooFewOps, allowed, c.MinAllowed, "of them were allowed"),
 			tooFew(CodeTooFewOps, cases-allowed, c.MinRefused, "of them were refused"),
 			tooFew(CodeTooFewClients, len(users), c.MinUsers, "users were judged"),
 			tooFew(CodeTooFewEvents, changes, c.MinChanges, "changes were confirmed")),
-		pass: fmt.Sprintf("%d attempts of %d users follow the rules: %d allowed, %d refused. The rules changed during %d "+
-			"more, and %d had no answer.%s", cases, len(users), allowed, cases-allowed, uncertain, unknown, bound(cases)),
+		passReason: fmt.Sprintf("%d attempts of %d users follow the rules: %d allowed, %d refused. "+
+			"The rules changed during %d more, and %d had no answer.%s", cases, len(users), allowed, cases-allowed, uncertain,
+			unknown, bound(cases)),
 	}
 	for _, a := range sortedKeys(actions) {
 		j.figures = append(j.figures, count("cases_"+a, actions[a]))
 	}
 	for _, a := range c.Actions {
-		j.doubt = cmp.Or(j.doubt, tooFew(CodeTooFewOps, actions[a], c.MinEach, "attempts at %q could be judged", a))
+		j.whyInconclusive = cmp.Or(j.whyInconclusive,
+			tooFew(CodeTooFewOps, actions[a], c.MinEach, "attempts at %q could be judged", a))
 	}
 	total := cases + unknown + uncertain
 	if float64(total-cases) > cmp.Or(c.MaxUnsettled, defaultUnsettled)*float64(total) {
-		j.doubt = cmp.Or(j.doubt, inconclusive(CodeUnsettled, "%d of %d attempts cannot be judged: %d had no answer, and "+
-			"during %d the rules changed.", total-cases, total, unknown, uncertain))
+		j.whyInconclusive = cmp.Or(j.whyInconclusive,
+			inconclusive(CodeUnsettled, "%d of %d attempts cannot be judged: %d had no answer, and during %d the rules changed.",
+				total-cases, total, unknown, uncertain))
 	}
 	return j, nil
 }

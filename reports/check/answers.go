@@ -29,10 +29,10 @@ func (c Answers) judge(h *history.History) (judgement, error) {
 		}
 	}
 	return judgement{
-		figures: []Figure{count("answered", answered)},
-		broken:  []*violation{wrong},
-		doubt:   tooFew(CodeTooFewOps, answered, max(c.MinOps, 1), "operations were answered"),
-		pass:    fmt.Sprintf("All %d answers belong to their request.", answered),
+		figures:         []Figure{count("answered", answered)},
+		violations:      []*violation{wrong},
+		whyInconclusive: tooFew(CodeTooFewOps, answered, max(c.MinOps, 1), "operations were answered"),
+		passReason:      fmt.Sprintf("All %d answers belong to their request.", answered),
 	}, nil
 }
 

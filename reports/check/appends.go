@@ -68,9 +68,10 @@ func (c Appends) judge(h *history.History) (judgement, error) {
 				op.Value, expectedEnd(op), seq, end)
 		}
 	}
-	j.broken = append(j.broken, same, ignored)
-	j.pass = fmt.Sprintf("All %d messages of %s follow the message that they expected, and no two acked publishes "+
-		"expected the same.", max(len(rb.items), len(first)), c.Target)
+	j.violations = append(j.violations, same, ignored)
+	j.passReason = fmt.Sprintf(
+		"All %d messages of %s follow the message that they expected, and no two acked publishes expected the same.",
+		max(len(rb.items), len(first)), c.Target)
 	return j, nil
 }
 

@@ -78,23 +78,23 @@ func (c Application) judge(h *history.History) (judgement, error) {
 	if err != nil {
 		return judgement{}, err
 	}
-	j := judgement{pass: report.Summary, figures: []Figure{count("examined", report.Examined)},
-		seen: witnessesOf(report.Untested)}
+	j := judgement{passReason: report.Summary, figures: []Figure{count("examined", report.Examined)},
+		passWitnesses: witnessesOf(report.Untested)}
 	if due := run.DueRedeliveries(); due > 0 && (c.Aspect == AppDuplicates || c.Aspect == AppFollows) {
 		j.figures = append(j.figures, count(FigureRedeliveries, due))
 	}
 	if report.WhyInconclusive != "" {
-		j.doubt = inconclusive(CodeTooFewArrived, "%s", report.WhyInconclusive)
+		j.whyInconclusive = inconclusive(CodeTooFewArrived, "%s", report.WhyInconclusive)
 	} else if report.Examined == 0 {
-		j.doubt = inconclusive(CodeNoOps, "The traffic has nothing to judge.")
+		j.whyInconclusive = inconclusive(CodeNoOps, "The traffic has nothing to judge.")
 	}
 	for _, f := range report.Findings {
 		v := &violation{code: f.Code, promise: appPromises[c.Aspect], fix: f.Fix, count: f.Count,
-			reason: f.Sentence(), seen: witnessesOf(f.Evidence)}
+			reason: f.Sentence(), witnesses: witnessesOf(f.Evidence)}
 		if f.Proven {
-			j.broken = append(j.broken, v) // fails the claim
+			j.violations = append(j.violations, v) // fails the claim
 		} else {
-			j.warned = append(j.warned, v)
+			j.warnings = append(j.warnings, v)
 		}
 	}
 	return j, nil

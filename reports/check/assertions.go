@@ -52,10 +52,10 @@ func (c Assertions) judge(h *history.History) (judgement, error) {
 		}
 	}
 	return judgement{
-		figures: []Figure{count("evaluated", len(messages))},
-		broken:  []*violation{failed},
-		doubt:   tooFew(CodeTooFewEvents, len(messages), 1, "assertions were evaluated"),
-		pass:    fmt.Sprintf("All %d assertions that the servers evaluated hold.", len(messages)),
+		figures:         []Figure{count("evaluated", len(messages))},
+		violations:      []*violation{failed},
+		whyInconclusive: tooFew(CodeTooFewEvents, len(messages), 1, "assertions were evaluated"),
+		passReason:      fmt.Sprintf("All %d assertions that the servers evaluated hold.", len(messages)),
 	}, nil
 }
 

@@ -83,7 +83,7 @@ func (c Audited) judge(h *history.History) (judgement, error) {
 		}
 		recorded[ch] = true
 	}
-	missing.of = len(confirmed)
+	missing.total = len(confirmed)
 	for op := range operations(h, c.Target, writes...) {
 		if wrote(op) && !recorded[change{c.Target + "/" + op.Key, op.Seq}] {
 			missing.add(atOps(op), "%s at revision %d", op.Key, op.Seq)
@@ -93,10 +93,11 @@ func (c Audited) judge(h *history.History) (judgement, error) {
 		figures: []Figure{
 			count("changes", len(confirmed)), count("recorded", len(recorded)), count("records", len(rb.items)),
 		},
-		broken: []*violation{missing, never, twice, wrong},
-		doubt:  tooFew(CodeTooFewOps, len(confirmed), max(c.MinChanges, 1), "changes of %s were confirmed", c.Target),
-		pass: fmt.Sprintf("The audit trail has all %d confirmed changes of %s: each once, with its author.", len(confirmed),
+		violations: []*violation{missing, never, twice, wrong},
+		whyInconclusive: tooFew(CodeTooFewOps, len(confirmed), max(c.MinChanges, 1), "changes of %s were confirmed",
 			c.Target),
+		passReason: fmt.Sprintf("The audit trail has all %d confirmed changes of %s: each once, with its author.",
+			len(confirmed), c.Target),
 	}, nil
 }
 

@@ -73,9 +73,9 @@ func (c Availability) judge(h *history.History) (judgement, error) {
 		figures: []Figure{secs("longest_gap_s", length), count("ok", len(acks)), count("attempts", tried),
 			count("failed", failed), count("unknown", unknown), secs("longest_gap_from_s", gap.From-w.From),
 			secs("window_s", w.length())},
-		doubt: tooFew(CodeTooFewAcked, len(acks), max(c.MinOK, 1), "operations were acked in the window"),
-		pass: fmt.Sprintf("%d of %d operations were acked; the longest time without an ack was %.3f s.", len(acks), tried,
-			seconds(length)),
+		whyInconclusive: tooFew(CodeTooFewAcked, len(acks), max(c.MinOK, 1), "operations were acked in the window"),
+		passReason: fmt.Sprintf("%d of %d operations were acked; the longest time without an ack was %.3f s.", len(acks),
+			tried, seconds(length)),
 	}
 	none := &violation{code: CodeUnavailable, promise: promiseAvail,
 		reason: fmt.Sprintf("None of %d operations in %.1f s was acked.", tried, seconds(w.length()))}
@@ -86,7 +86,7 @@ func (c Availability) judge(h *history.History) (judgement, error) {
 	}
 	late := &violation{code: CodeLate, promise: promiseAvail,
 		reason: fmt.Sprintf("No operation invoked in the window was acked within %g s of its start.", c.WithinSeconds)}
-	j.broken = []*violation{none, long, late}
+	j.violations = []*violation{none, long, late}
 	if first != nil {
 		j.figures = append(j.figures, secs("first_ok_s", pauses.UncoveredTime(w.From, first.Complete)))
 	}
@@ -100,8 +100,8 @@ func (c Availability) judge(h *history.History) (judgement, error) {
 			long.add(atTime(gap.From).withDelays(delays...), "no ack from %.3f s to %.3f s into the window, %d attempts",
 				seconds(gap.From-w.From), seconds(gap.To-w.From), n)
 		} else {
-			j.doubt = inconclusiveDelayed(delays, CodeWorkloadIdle, "Nothing was acked for %.3f s, but no client tried either.",
-				seconds(length))
+			j.whyInconclusive = inconclusiveDelayed(delays, CodeWorkloadIdle,
+				"Nothing was acked for %.3f s, but no client tried either.", seconds(length))
 		}
 	}
 	if c.WithinSeconds > 0 && (first == nil || pauses.UncoveredTime(w.From, first.Complete) > nanos(c.WithinSeconds)) {

@@ -42,13 +42,14 @@ func (c CASSerialized) judge(h *history.History) (judgement, error) {
 		}
 	}
 	return judgement{
-		figures: []Figure{count("attempts", attempts), count("acked", same.of), count("refused", refused),
+		figures: []Figure{count("attempts", attempts), count("acked", same.total), count("refused", refused),
 			count("keys", len(keys))},
-		broken: []*violation{same},
-		doubt: tooFew(CodeTooFewAcked, same.of, max(c.MinAcked, 1), "conditional writes to %s were acked",
+		violations: []*violation{same},
+		whyInconclusive: tooFew(CodeTooFewAcked, same.total, max(c.MinAcked, 1), "conditional writes to %s were acked",
 			c.Target),
-		pass: fmt.Sprintf("All %d acked conditional writes to %d keys of %s expected a revision of their own; %d were "+
-			"refused.", same.of, len(keys), c.Target, refused),
+		passReason: fmt.Sprintf(
+			"All %d acked conditional writes to %d keys of %s expected a revision of their own; %d were refused.", same.total,
+			len(keys), c.Target, refused),
 	}, nil
 }
 
@@ -62,7 +63,7 @@ func sameExpectation(h *history.History, bucket string) *violation {
 		if op.Outcome != history.OK {
 			continue
 		}
-		v.of++
+		v.total++
 		e := expectation{op.Key, op.Prev}
 		if op.Kind == history.Create {
 			e.prev = 0

@@ -44,19 +44,20 @@ func (c CatchUp) judge(h *history.History) (judgement, error) {
 		return judgement{}, err
 	}
 	var names []string
-	var doubt error // if set, the result is inconclusive
+	var whyInconclusive error
 	for _, l := range s.Links {
 		names = append(names, l.Name)
 		if l.Why != "" && !c.Partly { // Why says why the link need not have copied everything
-			doubt = inconclusive(CodeNotPromised, "Whether %s has all messages of %s: %s.", c.Target, l.Name, l.Why)
+			whyInconclusive = inconclusive(CodeNotPromised, "Whether %s has all messages of %s: %s.", c.Target, l.Name, l.Why)
 		}
 	}
 	origins := strings.Join(slices.Compact(names), " and ")
 	// Count the entries that came over a link and that a client saw in the target. Unseen entries have sequence 0.
 	copied := len(without(s.Entries, func(e *ledger.Entry) bool { return e.Link == nil || e.Seq == 0 }))
 	if copied == 0 {
-		doubt = cmp.Or(doubt, inconclusive(CodeNotPromised,
-			"Whether %s catches up: the record shows no message of %s that it had to copy.", c.Target, orDash(origins)))
+		whyInconclusive = cmp.Or(whyInconclusive,
+			inconclusive(CodeNotPromised, "Whether %s catches up: the record shows no message of %s that it had to copy.",
+				c.Target, orDash(origins)))
 	}
 	skipped, behind := judgeMissing(s, origins, copied)
 	holes := newViolation(CodeSequenceGap, promiseLog, "gaps were found in the sequences of %s", c.Target)
@@ -75,11 +76,11 @@ func (c CatchUp) judge(h *history.History) (judgement, error) {
 	return judgement{
 		figures: slices.Concat([]Figure{count("copied", copied), count("items", len(s.Items))}, excusedFigures(excused),
 			firstMissedFigure(s)),
-		warned: []*violation{notCopied, afterCrash}, // these do not fail the claim
-		broken: slices.Concat([]*violation{skipped}, judgeCopiedItems(s, twice), []*violation{behind, holes}),
-		doubt:  doubt,
-		pass: fmt.Sprintf("%s has caught up with %s: %d messages arrived, each once and in order, and %s.",
-			c.Target, origins, copied, rest),
+		warnings:        []*violation{notCopied, afterCrash},
+		violations:      slices.Concat([]*violation{skipped}, judgeCopiedItems(s, twice), []*violation{behind, holes}),
+		whyInconclusive: whyInconclusive,
+		passReason: fmt.Sprintf("%s has caught up with %s: %d messages arrived, each once and in order, and %s.", c.Target,
+			origins, copied, rest),
 	}, nil
 }
 
@@ -114,8 +115,8 @@ func judgeMissing(s *ledger.Stream, origins string, copied int) (skipped, behind
 		category.add(entryMoment(e), "%s lacks %q (%s), sequence %d of %s", s.Target, e.Value, e.Origin.Subject,
 			e.Origin.Seq, origin)
 	}
-	skipped.of = copied + skipped.count + behind.count // the total in "3 of 100 messages"
-	behind.of = skipped.of
+	skipped.total = copied + skipped.count + behind.count
+	behind.total = skipped.total
 	return skipped, behind
 }
 

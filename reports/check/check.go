@@ -49,7 +49,7 @@ func examine(c Checker, h *history.History) judgement {
 		j, err = c.judge(h)
 	}
 	if err != nil {
-		j = judgement{doubt: err}
+		j = judgement{whyInconclusive: err}
 	}
 	return j
 }

@@ -33,11 +33,11 @@ func (c Connections) judge(h *history.History) (judgement, error) {
 	}
 	open := c.open(h, w.From)
 	return judgement{
-		figures: []Figure{count("clients", open), secs("window_s", w.length())},
-		broken:  []*violation{ended},
-		doubt: tooFew(CodeTooFewClients, open, max(c.MinClients, 1),
+		figures:    []Figure{count("clients", open), secs("window_s", w.length())},
+		violations: []*violation{ended},
+		whyInconclusive: tooFew(CodeTooFewClients, open, max(c.MinClients, 1),
 			"clients were connected when the window began"),
-		pass: fmt.Sprintf("%d clients were connected when the window began, and stayed connected for its %.1f s.", open,
+		passReason: fmt.Sprintf("%d clients were connected when the window began, and stayed connected for its %.1f s.", open,
 			seconds(w.length())),
 	}, nil
 }

@@ -104,26 +104,27 @@ func (c ConsumerDelivery) judge(h *history.History) (judgement, error) {
 			excused++
 		}
 	}
-	missing.of = missing.count + excused + len(consumer.ByEntry) // the total in "N of M"
+	missing.total = missing.count + excused + len(consumer.ByEntry)
 	j := judgement{
 		figures: []Figure{count("messages", len(consumer.ByEntry)), count("deliveries", len(consumer.Deliveries)),
 			count("excused", excused)},
-		broken: slices.Concat([]*violation{judgeConsumerState(consumer, name), missing, abandoned},
+		violations: slices.Concat([]*violation{judgeConsumerState(consumer, name), missing, abandoned},
 			judgeDeliveries(consumer, name), []*violation{lateRedelivery(consumer, name)}),
-		pass: fmt.Sprintf("%s delivered %d messages: all that it owed, and none outside its filters.", name,
+		passReason: fmt.Sprintf("%s delivered %d messages: all that it owed, and none outside its filters.", name,
 			len(consumer.ByEntry)),
 	}
 	if excused > 0 {
-		j.pass += fmt.Sprintf(" It did not owe %d more: limits, operator actions, its start or its ack policy explain them.",
-			excused)
+		j.passReason += fmt.Sprintf(
+			" It did not owe %d more: limits, operator actions, its start or its ack policy explain them.", excused)
 	}
 	if consumer.RenewedAt > 0 {
-		j.pass += " The server deleted it during the run, and its reader created it again."
+		j.passReason += " The server deleted it during the run, and its reader created it again."
 	}
 	if why := consumer.WhyUnfinished(); why != "" && !c.Partly {
-		j.doubt = inconclusive(CodeNotPromised, "Whether the consumer %s delivers everything: %s.", name, why)
+		j.whyInconclusive = inconclusive(CodeNotPromised, "Whether the consumer %s delivers everything: %s.", name, why)
 	} else if len(consumer.Deliveries) == 0 {
-		j.doubt = inconclusive(CodeNotPromised, "The deliveries of the consumer %s: it owed no message in this run.", name)
+		j.whyInconclusive = inconclusive(CodeNotPromised,
+			"The deliveries of the consumer %s: it owed no message in this run.", name)
 	}
 	return j, nil
 }
@@ -156,7 +157,7 @@ func judgeAckFloor(c *ledger.Consumer, name string) judgement {
 			skipped.add(entryMoment(e), "%q (%s) was stored at sequence %d; %s", e.Value, e.Subject, e.Seq, presenceNote(e))
 		}
 	}
-	return judgement{broken: []*violation{skipped}, pass: name + " has gone past no message without its ack."}
+	return judgement{violations: []*violation{skipped}, passReason: name + " has gone past no message without its ack."}
 }
 
 // presenceNote says, for a witness, whether an undelivered message is still in the stream.

@@ -89,14 +89,14 @@ func (c Consumers) judge(h *history.History) (judgement, error) {
 		again.count = 0
 	}
 	j := judgement{
-		figures: []Figure{count("items", len(rb.items))},
-		broken:  []*violation{a.never, a.differs, a.subject, a.skipped, again, a.order, a.behind, a.abandoned},
+		figures:    []Figure{count("items", len(rb.items))},
+		violations: []*violation{a.never, a.differs, a.subject, a.skipped, again, a.order, a.behind, a.abandoned},
 	}
 	total := 0
 	for _, kind := range kinds {
 		clients := len(a.clients[kind])
 		j.figures = append(j.figures, count(kind+" clients", clients), count(kind+" deliveries", a.total[kind]))
-		j.doubt = cmp.Or(j.doubt,
+		j.whyInconclusive = cmp.Or(j.whyInconclusive,
 			tooFew(CodeTooFewClients, clients, c.MinClients, "%s clients received anything from %s", kind, c.Target),
 			tooFew(CodeTooFewArrived, a.total[kind], max(c.MinDeliveries, 1), "%s deliveries from %s are in the record", kind,
 				c.Target))
@@ -112,8 +112,9 @@ func (c Consumers) judge(h *history.History) (judgement, error) {
 		}
 	}
 	j.figures = append(j.figures, count("redelivered", a.redelivered))
-	j.pass = fmt.Sprintf("%d deliveries (%v) from %s are complete and in order, and no message came again after its "+
-		"ack was confirmed.", total, kinds, c.Target)
+	j.passReason = fmt.Sprintf(
+		"%d deliveries (%v) from %s are complete and in order, and no message came again after its ack was confirmed.", total,
+		kinds, c.Target)
 	return j, nil
 }
 

@@ -33,8 +33,8 @@ func (c ControlAPI) judge(h *history.History) (judgement, error) {
 		return judgement{}, err
 	}
 	wrong := newViolation(CodeNotLinear, promiseAPI, "sets of records had calls that are not linearizable")
-	wrong.of = len(byPrefix)
-	var doubt error
+	wrong.total = len(byPrefix)
+	var whyInconclusive error
 	outcomes := map[history.Outcome]int{}
 	for _, prefix := range sortedKeys(byPrefix) {
 		for _, s := range byPrefix[prefix] {
@@ -44,19 +44,20 @@ func (c ControlAPI) judge(h *history.History) (judgement, error) {
 		if m, ok := errors.AsType[*controlapi.Mismatch](err); ok {
 			wrong.add(atOps(m.Op), "%v", m)
 		} else if err != nil {
-			doubt = inconclusive(CodeUnsettled, "The calls about %s* cannot be judged: %v.", prefix, err)
+			whyInconclusive = inconclusive(CodeUnsettled, "The calls about %s* cannot be judged: %v.", prefix, err)
 		}
 	}
 	calls := outcomes[history.OK] + outcomes[history.Failed]
-	if doubt == nil {
-		doubt = tooFew(CodeTooFewOps, calls, max(c.MinCalls, 1), "calls could be judged")
+	if whyInconclusive == nil {
+		whyInconclusive = tooFew(CodeTooFewOps, calls, max(c.MinCalls, 1), "calls could be judged")
 	}
 	return judgement{
 		figures: []Figure{count("calls", calls), count("refused", outcomes[history.Failed]),
 			count("unknown", outcomes[history.Unknown])},
-		broken: []*violation{wrong}, doubt: doubt,
-		pass: fmt.Sprintf("A model of the API gives the same answers to all %d calls, %d refusals among them. %d changes "+
-			"had no answer.", calls, outcomes[history.Failed], outcomes[history.Unknown]),
+		violations: []*violation{wrong}, whyInconclusive: whyInconclusive,
+		passReason: fmt.Sprintf(
+			"A model of the API gives the same answers to all %d calls, %d refusals among them. %d changes had no answer.",
+			calls, outcomes[history.Failed], outcomes[history.Unknown]),
 	}, nil
 }
 

@@ -85,15 +85,15 @@ func (c Converged) judge(h *history.History) (judgement, error) {
 		first, again = took[0], median(slices.Sorted(slices.Values(took[1:])))
 	}
 	slices.Sort(took)
-	failed.of, under.of, differ.of, slow.of = n, n, n, n
+	failed.total, under.total, differ.total, slow.total = n, n, n, n
 	return judgement{
 		figures: []Figure{count("converged", len(took)), inSecs("median_s", median(took)),
 			inSecs("max_s", quantile(took, 1)), inSecs("first_s", first), inSecs("again_s", again),
 			inSecs("bootstrap_s", bootstrap), count("events", n)},
-		broken: []*violation{under, failed, differ, slow},
-		doubt:  tooFew(CodeTooFewEvents, n, max(c.Min, 1), "waits for convergence are in the record"),
-		pass: fmt.Sprintf("The cluster converged %d of %d times, in %.3f s (median), %.3f s at most.", n, n, median(took),
-			quantile(took, 1)),
+		violations:      []*violation{under, failed, differ, slow},
+		whyInconclusive: tooFew(CodeTooFewEvents, n, max(c.Min, 1), "waits for convergence are in the record"),
+		passReason: fmt.Sprintf("The cluster converged %d of %d times, in %.3f s (median), %.3f s at most.", n, n,
+			median(took), quantile(took, 1)),
 	}, nil
 }
 

@@ -100,9 +100,9 @@ func (c StreamCopy) judge(h *history.History) (judgement, error) {
 			highest[o.Target])
 	}
 	return judgement{
-		figures: []Figure{count("messages", len(originals)), count("copied", len(rb.items))},
-		broken:  []*violation{skipped, never, subject, twice, order, sequence, behind},
-		pass: fmt.Sprintf("%s has all %d messages of %s: each once, and in the same order.", c.Target, len(originals),
+		figures:    []Figure{count("messages", len(originals)), count("copied", len(rb.items))},
+		violations: []*violation{skipped, never, subject, twice, order, sequence, behind},
+		passReason: fmt.Sprintf("%s has all %d messages of %s: each once, and in the same order.", c.Target, len(originals),
 			strings.Join(c.Origins, " and ")),
 	}, nil
 }

@@ -53,7 +53,7 @@ func (c CoreDelivered) judge(h *history.History) (judgement, error) {
 			if !c.mustReceive(s, op) {
 				continue
 			}
-			lost.of++
+			lost.total++
 			if !s.received[op.Value] {
 				lost.add(atOps(op), "%s sent %s through %s, which accepted it, %.3f s into the window; %s was connected and "+
 					"never received it", op.Client, op.Value, orDash(op.Node), seconds(op.Invoke-w.From), s.client)
@@ -61,13 +61,14 @@ func (c CoreDelivered) judge(h *history.History) (judgement, error) {
 		}
 	}
 	return judgement{
-		figures: []Figure{count("sent", len(sent)), count("subscribers", len(subscribers)), count("pairs", lost.of)},
-		broken:  append([]*violation{lost}, c.misdelivered(h, w, subscribers)...),
-		doubt: cmp.Or(
+		figures:    []Figure{count("sent", len(sent)), count("subscribers", len(subscribers)), count("pairs", lost.total)},
+		violations: append([]*violation{lost}, c.misdelivered(h, w, subscribers)...),
+		whyInconclusive: cmp.Or(
 			tooFew(CodeTooFewClients, receiving(subscribers), c.MinClients, "subscribers received anything"),
-			tooFew(CodeTooFewArrived, lost.of, max(c.MinPairs, 1),
+			tooFew(CodeTooFewArrived, lost.total, max(c.MinPairs, 1),
 				"pairs of a message and a subscriber could be judged")),
-		pass: fmt.Sprintf("All %d deliveries of %d accepted messages to connected subscribers happened.", lost.of, len(sent)),
+		passReason: fmt.Sprintf("All %d deliveries of %d accepted messages to connected subscribers happened.", lost.total,
+			len(sent)),
 	}, nil
 }
 

@@ -113,24 +113,24 @@ func (c Cost) judge(h *history.History) (judgement, error) {
 	}
 	overLimit := newViolation(codeCostsMore, promiseCost, "measurements are above their limits")
 	overLimit.fix = "If you mean the increase, accept it with accept_costs in the policy of the gate."
-	j := judgement{broken: []*violation{overLimit},
-		pass: fmt.Sprintf("All figures (%d) are within their limits.", len(c.Limits))}
+	j := judgement{violations: []*violation{overLimit},
+		passReason: fmt.Sprintf("All figures (%d) are within their limits.", len(c.Limits))}
 	for _, l := range c.Limits {
 		now, at, err := c.median(h, l.Figure, costNow)
 		if err != nil {
-			j.doubt = cmp.Or(j.doubt, err) // makes the result inconclusive, unless a figure fails
+			j.whyInconclusive = cmp.Or(j.whyInconclusive, err) // makes the result inconclusive, unless a figure fails
 			continue
 		}
 		before, _, err := c.median(h, l.Figure, costBefore)
 		if err != nil {
-			j.doubt = cmp.Or(j.doubt, err)
+			j.whyInconclusive = cmp.Or(j.whyInconclusive, err)
 			continue
 		}
 		j.figures = append(j.figures, Figure{Name: l.Figure, Value: now}, Figure{Name: l.Figure + "_before", Value: before})
 		if limit := l.limitFor(before); now > limit {
 			overLimit.add(atTime(at), "%s is %.2f, was %.2f, and may be %.2f", l.Figure, now, before, limit)
 			// The summary quotes the first figure that is over its limit, and counts all of them.
-			overLimit.reason = fmt.Sprintf("%s. Figures above their limits: %d.", overLimit.seen[0].Text, overLimit.count)
+			overLimit.reason = fmt.Sprintf("%s. Figures above their limits: %d.", overLimit.witnesses[0].Text, overLimit.count)
 		}
 	}
 	return j, nil

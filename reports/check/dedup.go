@@ -83,9 +83,10 @@ func (c Deduplication) judge(h *history.History) (judgement, error) {
 	return judgement{
 		figures: []Figure{count("ids", len(ids)), count("repeats", repeats), count("recognized", recognized),
 			count("beyond_window", beyond)},
-		broken: []*violation{missing, twice, wrong},
-		doubt:  tooFew(CodeTooFewTries, repeats, max(c.MinRepeats, 1), "publishes to %s repeated an acked one", c.Target),
-		pass: fmt.Sprintf("%d publishes repeated an acked message, and %s has each of %d ids once.", repeats, c.Target,
+		violations: []*violation{missing, twice, wrong},
+		whyInconclusive: tooFew(CodeTooFewTries, repeats, max(c.MinRepeats, 1), "publishes to %s repeated an acked one",
+			c.Target),
+		passReason: fmt.Sprintf("%d publishes repeated an acked message, and %s has each of %d ids once.", repeats, c.Target,
 			len(ids)),
 	}, nil
 }

@@ -57,15 +57,16 @@ func (c DeliveryTimes) judge(h *history.History) (judgement, error) {
 		}
 	}
 	j := judgement{
-		figures: []Figure{count("waits", waits), count("pauses", len(pauses)), count("deliveries", delivered)},
-		broken:  []*violation{early, paused},
-		doubt: cmp.Or(tooFew(CodeTooFewArrived, delivered, 1, "messages of %s were delivered", c.Target),
+		figures:    []Figure{count("waits", waits), count("pauses", len(pauses)), count("deliveries", delivered)},
+		violations: []*violation{early, paused},
+		whyInconclusive: cmp.Or(tooFew(CodeTooFewArrived, delivered, 1, "messages of %s were delivered", c.Target),
 			tooFew(CodeTooFewEvents, len(pauses), c.MinPauses, "pauses of the consumers of %s were confirmed", c.Target)),
-		pass: fmt.Sprintf("%d messages of %s came again after their backoff, and none came in %d pauses.", waits, c.Target,
-			len(pauses)),
+		passReason: fmt.Sprintf("%d messages of %s came again after their backoff, and none came in %d pauses.", waits,
+			c.Target, len(pauses)),
 	}
-	if len(c.BackOffSeconds) > 0 && j.doubt == nil {
-		j.doubt = tooFew(CodeTooFewArrived, waits, 1, "messages of %s were delivered again without an answer", c.Target)
+	if len(c.BackOffSeconds) > 0 && j.whyInconclusive == nil {
+		j.whyInconclusive = tooFew(CodeTooFewArrived, waits, 1, "messages of %s were delivered again without an answer",
+			c.Target)
 	}
 	return j, nil
 }

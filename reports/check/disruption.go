@@ -56,19 +56,19 @@ func (c Disruption) judge(h *history.History) (judgement, error) {
 	for _, name := range sortedKeys(c.Apart) {
 		part, err := c.Apart[name].judge(h)
 		if err != nil {
-			j.doubt = cmp.Or(j.doubt, err)
+			j.whyInconclusive = cmp.Or(j.whyInconclusive, err)
 			continue
 		}
 		for _, f := range part.figures {
 			f.Name = name + "_" + f.Name
 			j.figures = append(j.figures, f)
 		}
-		for _, v := range part.broken {
+		for _, v := range part.violations {
 			v.what += " (" + name + ")"
 		}
-		j.broken = append(j.broken, part.broken...)
-		j.doubt = cmp.Or(j.doubt, part.doubt)
-		j.pass += " Group " + name + ": " + part.pass
+		j.violations = append(j.violations, part.violations...)
+		j.whyInconclusive = cmp.Or(j.whyInconclusive, part.whyInconclusive)
+		j.passReason += " Group " + name + ": " + part.passReason
 	}
 	return j, nil
 }
@@ -97,26 +97,26 @@ func (c Disruption) judgeClients(h *history.History) (judgement, error) {
 		}
 	}
 	failed, byError := c.failedCalls(h, window)
-	totalCalls := failed.of
+	totalCalls := failed.total
 	ended := c.disconnects(h, window)
 	j := judgement{
 		figures: append([]Figure{count("failed_calls", failed.count), count("disconnects", ended.count),
 			secs("longest_wait_s", longest.length()), count("calls", totalCalls), count("clients", len(clients)),
 			secs("window_s", window.length())}, byError...),
-		broken: []*violation{stranded},
-		doubt:  tooFew(CodeTooFewOps, totalCalls, 1, "calls were made in the window"),
-		pass: fmt.Sprintf("%d of %d calls failed, and %d connections ended. Of %d clients, %s waited longest: %.3f s.",
+		violations:      []*violation{stranded},
+		whyInconclusive: tooFew(CodeTooFewOps, totalCalls, 1, "calls were made in the window"),
+		passReason: fmt.Sprintf("%d of %d calls failed, and %d connections ended. Of %d clients, %s waited longest: %.3f s.",
 			failed.count, totalCalls, ended.count, len(clients), slowest, seconds(longest.length())),
-		seen: failed.seen,
+		passWitnesses: failed.witnesses,
 	}
-	// A violation fails the claim only if it is listed in j.broken. Otherwise it just supplies figures.
+	// A violation fails the claim only if it is listed in j.violations. Otherwise it just supplies figures.
 	if c.None {
-		j.broken = append(j.broken, ended, failed)
+		j.violations = append(j.violations, ended, failed)
 	} else if c.MaxFailed > 0 && failed.count > c.MaxFailed {
-		j.broken = append(j.broken, failed)
+		j.violations = append(j.violations, failed)
 	}
 	if c.MaxWaitSeconds > 0 {
-		j.broken = append(j.broken, c.longWaits(h, clients, window))
+		j.violations = append(j.violations, c.longWaits(h, clients, window))
 	}
 	if c.OrderOf != "" {
 		c.addOrder(&j, c.overtaken(h, window))
@@ -170,7 +170,7 @@ func (c Disruption) failedCalls(h *history.History, w Span) (failed *violation, 
 		if !c.inScope(op.Client, op.Invoke, w) {
 			continue
 		}
-		failed.of++ // the total, of which failed.count have failed
+		failed.total++
 		if op.Outcome != history.OK {
 			why := cmp.Or(op.Err, "no answer")
 			errs[why]++
@@ -182,7 +182,7 @@ func (c Disruption) failedCalls(h *history.History, w Span) (failed *violation, 
 		if d.Kind != "pull" || !c.inScope(d.Client, d.At, w) {
 			continue
 		}
-		failed.of++
+		failed.total++
 		if d.Ack != history.OK {
 			errs["unconfirmed ack"]++
 			failed.add(atTime(d.At).withDelays(abandonedWaitDelay(Span{d.At, w.To})),

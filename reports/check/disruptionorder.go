@@ -36,7 +36,7 @@ func (c Disruption) overtaken(h *history.History, w Span) *violation {
 	v := newViolation(CodeReordered, promiseCallOrder, "acked publishes were overtaken by a later one")
 	lowestLater := map[string]*history.Op{} // per client, the later publish with the lowest sequence
 	for _, op := range c.ackedPublishes(h, w) {
-		v.of++ // the total in "3 of 100 acked publishes"
+		v.total++
 		later := lowestLater[op.Client]
 		if later == nil || op.Seq < later.Seq {
 			lowestLater[op.Client] = op
@@ -52,9 +52,9 @@ func (c Disruption) overtaken(h *history.History, w Span) *violation {
 // which allows no disruption at all.
 func (c Disruption) addOrder(j *judgement, overtaken *violation) {
 	j.figures = append(j.figures, count("out_of_order", overtaken.count))
-	j.pass += " " + overtaken.sentence() // shown if the check passes
+	j.passReason += " " + overtaken.sentence()
 	if c.None {
-		j.broken = append(j.broken, overtaken)
+		j.violations = append(j.violations, overtaken)
 	}
 }
 

@@ -21,8 +21,7 @@
 //   - A promise is the guarantee that a failure violates, with its source.
 //   - A violation is one way of breaking a promise. It has a stable code and a count, and its
 //     witnesses point to occurrences in the history.
-//   - A judgement is a checker's findings before they become a Result. Its doubt is the reason why it
-//     is inconclusive if there is no violation.
+//   - A judgement is a checker's findings before they become a Result.
 //   - A figure is a named number in a result.
 //   - A read-back, or drain, is the contents of a stream or bucket as read after the workload.
 //   - An inventory lists the sequences that a stream held at one moment of the run.

@@ -76,7 +76,7 @@ func (c Effect) judge(h *history.History) (judgement, error) {
 				s.node, seconds(s.last-s.change.at))
 		}
 	}
-	never.of = len(samples)
+	never.total = len(samples)
 	slices.Sort(after)
 	slices.Sort(least)
 	slices.Sort(whole)
@@ -92,18 +92,18 @@ func (c Effect) judge(h *history.History) (judgement, error) {
 			inSecs("after_confirmed_max_s", quantile(after, 1)), inSecs("at_least_p99_s", leastP99),
 			inSecs("at_least_max_s", quantile(least, 1)), inSecs("after_request_median_s", median(whole)),
 			inSecs("after_request_p99_s", quantile(whole, 0.99))},
-		broken: []*violation{never, slow},
-		doubt: cmp.Or(
+		violations: []*violation{never, slow},
+		whyInconclusive: cmp.Or(
 			tooFew(CodeTooFewSamples, len(after), max(c.MinSamples, 1), "changes took effect during attempts"),
 			tooFew(CodeTooFewNodes, len(nodes), max(c.MinNodes, 1), "nodes showed a change")),
-		pass: fmt.Sprintf("In %d samples at %d nodes a confirmed change took effect within %.1f ms (median) and %.1f ms "+
-			"(99th percentile).", len(after), len(nodes), 1e3*median(after), 1e3*p99),
+		passReason: fmt.Sprintf(
+			"In %d samples at %d nodes a confirmed change took effect within %.1f ms (median) and %.1f ms (99th percentile).",
+			len(after), len(nodes), 1e3*median(after), 1e3*p99),
 	}
 	if c.MaxP99 > 0 && p99 > c.MaxP99 {
-		j.doubt = cmp.Or(j.doubt, inconclusiveDelayed(delays, CodeUnsettled,
-			"The 99th percentile of the time from a confirmed change to "+
-				"its effect is between %.3f s and %.3f s. The attempts were too slow to compare it with %g s.", leastP99, p99,
-			c.MaxP99))
+		j.whyInconclusive = cmp.Or(j.whyInconclusive,
+			inconclusiveDelayed(delays, CodeUnsettled, "The 99th percentile of the time from a confirmed change to its effect "+
+				"is between %.3f s and %.3f s. The attempts were too slow to compare it with %g s.", leastP99, p99, c.MaxP99))
 	}
 	return j, nil
 }

@@ -159,8 +159,8 @@ func nodesWith(h *history.History, name string) []string {
 func (c Exits) judge(h *history.History) (judgement, error) {
 	watched, exits := nodesWith(h, history.NodeWatched), len(nodeExits(h, history.NodeExited))
 	j := judgement{
-		figures: []Figure{count("exits", exits), count("nodes", len(watched))},
-		pass:    fmt.Sprintf("The plan caused every exit of a server: %d on %s.", exits, strings.Join(watched, ", ")),
+		figures:    []Figure{count("exits", exits), count("nodes", len(watched))},
+		passReason: fmt.Sprintf("The plan caused every exit of a server: %d on %s.", exits, strings.Join(watched, ", ")),
 	}
 	causes, byMachine := c.classify(h)
 	for _, code := range exitCodes {
@@ -170,15 +170,15 @@ func (c Exits) judge(h *history.History) (judgement, error) {
 				cause.addTo(v)
 			}
 		}
-		j.broken = append(j.broken, v)
+		j.violations = append(j.violations, v)
 	}
 	missed := without(nodesWith(h, "started"), func(n string) bool { return slices.Contains(watched, n) })
 	if len(missed) > 0 || len(watched) == 0 {
-		j.doubt = inconclusive(CodeNotWatched, "The record does not have the exits of %s.",
+		j.whyInconclusive = inconclusive(CodeNotWatched, "The record does not have the exits of %s.",
 			cmp.Or(strings.Join(missed, ", "), "any node"))
 	}
 	if len(byMachine) > 0 {
-		j.doubt = inconclusive(CodeMachineFailed, "The machine ended a server: %s. %s.", byMachine[0].Machine,
+		j.whyInconclusive = inconclusive(CodeMachineFailed, "The machine ended a server: %s. %s.", byMachine[0].Machine,
 			describeExit(byMachine[0]))
 	}
 	return j, nil

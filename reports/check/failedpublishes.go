@@ -55,18 +55,18 @@ func (c FailedPublishes) judge(h *history.History) (judgement, error) {
 		}
 	}
 	j := judgement{figures: []Figure{count("failed", failed.count), count("attempts", attempts),
-		count("never_acked", neverAcked)}, pass: fmt.Sprintf("All %d publishes were acknowledged.", attempts)}
+		count("never_acked", neverAcked)}, passReason: fmt.Sprintf("All %d publishes were acknowledged.", attempts)}
 	for _, why := range sortedKeys(byError) {
 		j.figures = append(j.figures, count(errorFigurePrefix+why, byError[why]))
 	}
 	if failed.count > 0 {
-		j.seen = failed.seen // show the example failures even if the claim passes
-		j.pass = fmt.Sprintf("%d of %d publishes failed (%s); %d messages got no ack in any attempt.",
-			failed.count, attempts, formatErrorCounts(j.figures), neverAcked)
+		j.passWitnesses = failed.witnesses
+		j.passReason = fmt.Sprintf("%d of %d publishes failed (%s); %d messages got no ack in any attempt.", failed.count,
+			attempts, formatErrorCounts(j.figures), neverAcked)
 	}
 	if c.Max != nil && failed.count > *c.Max {
-		j.broken = []*violation{failed}
-		failed.reason = fmt.Sprintf("%s At most %d may fail.", j.pass, *c.Max)
+		j.violations = []*violation{failed}
+		failed.reason = fmt.Sprintf("%s At most %d may fail.", j.passReason, *c.Max)
 	}
 	return j, nil
 }

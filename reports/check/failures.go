@@ -13,9 +13,9 @@ func (s Spec) Failures(h *history.History) (all []Result, err error) {
 		return nil, err
 	}
 	j, _ := c.judge(h) // an inconclusive history has no violations
-	for _, v := range j.broken {
+	for _, v := range j.violations {
 		if v.count > 0 {
-			all = append(all, judgement{broken: []*violation{v}}.result())
+			all = append(all, judgement{violations: []*violation{v}}.result())
 		}
 	}
 	return all, nil

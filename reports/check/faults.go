@@ -94,12 +94,12 @@ func (c Faults) judge(h *history.History) (judgement, error) {
 		}
 	}
 	n := len(runs)
-	before.of, absent.of, heal.of, others.of = n, n, n, n
+	before.total, absent.total, heal.total, others.total = n, n, n, n
 	return judgement{
-		figures: faultFigures(runs),
-		broken:  []*violation{absent, before, heal, others},
-		doubt:   cmp.Or(unprobed, tooFew(CodeNoFaults, n, max(c.Min, 1), "faults are in the record")),
-		pass:    faultsPass(runs),
+		figures:         faultFigures(runs),
+		violations:      []*violation{absent, before, heal, others},
+		whyInconclusive: cmp.Or(unprobed, tooFew(CodeNoFaults, n, max(c.Min, 1), "faults are in the record")),
+		passReason:      faultsPass(runs),
 	}, nil
 }
 

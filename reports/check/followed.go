@@ -86,20 +86,21 @@ func (c Followed) judge(h *history.History) (judgement, error) {
 		arrived.behind.add(atTime(rb.drain.At), "%d ordered clients received none of %d messages", silent,
 			len(required))
 	}
-	// With too little evidence, the result is Inconclusive instead of a pass.
-	doubt := tooFew(CodeTooFewClients, len(clients), c.MinClients, "ordered clients received anything from %s", c.Target)
-	if doubt == nil {
-		doubt = tooFew(CodeTooFewArrived, total, max(c.MinDeliveries, 1), "deliveries from %s are in the record", c.Target)
+	whyInconclusive := tooFew(CodeTooFewClients, len(clients), c.MinClients, "ordered clients received anything from %s",
+		c.Target)
+	if whyInconclusive == nil {
+		whyInconclusive = tooFew(CodeTooFewArrived, total, max(c.MinDeliveries, 1), "deliveries from %s are in the record",
+			c.Target)
 	}
 	j := judgement{
-		figures: []Figure{count("items", len(rb.items)), count("clients", len(clients)), count("deliveries", total)},
-		broken:  []*violation{arrived.differs, outside, arrived.skipped, arrived.order, arrived.behind},
-		doubt:   doubt,
-		pass: fmt.Sprintf("%d deliveries from %s are in order, and include the %d messages that it still has.", total,
+		figures:         []Figure{count("items", len(rb.items)), count("clients", len(clients)), count("deliveries", total)},
+		violations:      []*violation{arrived.differs, outside, arrived.skipped, arrived.order, arrived.behind},
+		whyInconclusive: whyInconclusive,
+		passReason: fmt.Sprintf("%d deliveries from %s are in order, and include the %d messages that it still has.", total,
 			c.Target, len(rb.items)),
 	}
 	if c.Config != "" {
-		j.pass = fmt.Sprintf("%d deliveries from %s are in order, and are those that filters and start select.", total,
+		j.passReason = fmt.Sprintf("%d deliveries from %s are in order, and are those that filters and start select.", total,
 			c.Target)
 	}
 	return j, nil

@@ -52,7 +52,7 @@ func (c ClientGaps) judge(h *history.History) (judgement, error) {
 	long := newViolation(CodeGapTooLong, promiseMoved, "clients had no successful operation for longer than %g s",
 		c.MaxGapSeconds)
 	clients, pauses := c.Activity(h, w), semantics.Pauses(h)
-	stranded.of, long.of = len(clients), len(clients)
+	stranded.total, long.total = len(clients), len(clients)
 	var longest, strandedFor int64
 	for _, a := range clients {
 		longest = max(longest, a.waited)
@@ -78,10 +78,10 @@ func (c ClientGaps) judge(h *history.History) (judgement, error) {
 		figures = append(figures, secs("stranded_for_s", strandedFor))
 	}
 	return judgement{
-		figures: append(figures, c.classFigures(clients)...),
-		broken:  []*violation{stranded, long},
-		doubt:   tooFew(CodeTooFewClients, len(clients), max(c.MinClients, 1), "clients were active in the window"),
-		pass: fmt.Sprintf("All %d clients were served to the end; the longest time without success was %.3f s.",
+		figures:         append(figures, c.classFigures(clients)...),
+		violations:      []*violation{stranded, long},
+		whyInconclusive: tooFew(CodeTooFewClients, len(clients), max(c.MinClients, 1), "clients were active in the window"),
+		passReason: fmt.Sprintf("All %d clients were served to the end; the longest time without success was %.3f s.",
 			len(clients), seconds(longest)),
 	}, nil
 }

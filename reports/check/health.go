@@ -70,7 +70,7 @@ func (c HealthCheck) judge(h *history.History) (judgement, error) {
 	}
 	reason := newViolation(CodeNoReason, promiseHealth, "nodes did not give any of the reasons %q on the %s endpoint",
 		c.ReasonContains, c.Probe)
-	j := judgement{broken: []*violation{wrong, reason}}
+	j := judgement{violations: []*violation{wrong, reason}}
 	for _, node := range c.Nodes {
 		samples := c.samples(h, node, w)
 		j.figures = append(j.figures, changeOfAnswer(node, samples, w)...)
@@ -83,20 +83,21 @@ func (c HealthCheck) judge(h *history.History) (judgement, error) {
 		j.figures = append(j.figures, count(node+" samples", len(samples)),
 			Figure{Name: node + " rate", Value: round(hz), Unit: "Hz"}, count(node+" 200", codes[http.StatusOK]),
 			count(node+" 503", codes[http.StatusServiceUnavailable]), count(node+" no answer", codes[0]))
-		wrong.of += len(samples)
+		wrong.total += len(samples)
 		if need := cmp.Or(c.MinHz, 1) * enoughHz; hz < need || len(samples) == 0 {
-			j.doubt = cmp.Or(j.doubt, inconclusiveDelayed([]delay{shortfallDelay(graced, 1-hz/need)}, CodeTooFewSamples,
-				"%s was polled %d times in %.1f s (%.2f Hz), at least %.2f Hz are needed.", node, len(samples),
-				seconds(graced.length()), hz, need))
+			j.whyInconclusive = cmp.Or(j.whyInconclusive,
+				inconclusiveDelayed([]delay{shortfallDelay(graced, 1-hz/need)}, CodeTooFewSamples,
+					"%s was polled %d times in %.1f s (%.2f Hz), at least %.2f Hz are needed.", node, len(samples),
+					seconds(graced.length()), hz, need))
 		}
 		if len(samples) > 0 {
 			c.judgeAnswers(samples, wrong)
 			c.judgeReasons(samples, reason)
 		}
 	}
-	j.figures = append([]Figure{count("samples", wrong.of), count("nodes", len(c.Nodes)),
+	j.figures = append([]Figure{count("samples", wrong.total), count("nodes", len(c.Nodes)),
 		secs("window_s", graced.length())}, j.figures...)
-	j.pass = fmt.Sprintf("All %d answers of %s on the %s endpoint in %.1f s were right (%s).", wrong.of,
+	j.passReason = fmt.Sprintf("All %d answers of %s on the %s endpoint in %.1f s were right (%s).", wrong.total,
 		strings.Join(c.Nodes, ", "), c.Probe, seconds(graced.length()), c.Want)
 	return j, nil
 }

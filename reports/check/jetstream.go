@@ -47,23 +47,23 @@ func (c JetStream) judge(h *history.History) (judgement, error) {
 	checks := 0
 	for _, rule := range jsmodel.Rules() {
 		checks += report.Examined[rule]
-		broken := &violation{code: rule.Code, promise: rule.Promise}
+		ofRule := &violation{code: rule.Code, promise: rule.Promise}
 		for _, v := range report.Violations {
 			if v.Rule == rule {
-				broken.add(moment{time: v.At, ops: v.Ops}, "%s", v.Text)
+				ofRule.add(moment{time: v.At, ops: v.Ops}, "%s", v.Text)
 			}
 		}
-		if broken.count > 0 {
-			broken.reason = broken.seen[0].Text // the first occurrence describes the violation
-			j.broken = append(j.broken, broken)
+		if ofRule.count > 0 {
+			ofRule.reason = ofRule.witnesses[0].Text // the first occurrence describes the violation
+			j.violations = append(j.violations, ofRule)
 		}
 	}
 	j.figures = []Figure{count("checks", checks), count("rules", len(report.Examined))}
-	j.doubt = tooFew(CodeTooFewOps, checks, 1, "answers could be judged")
-	j.pass = fmt.Sprintf("The model allows all that clients saw: %d checks of %d of its %d rules.", checks,
+	j.whyInconclusive = tooFew(CodeTooFewOps, checks, 1, "answers could be judged")
+	j.passReason = fmt.Sprintf("The model allows all that clients saw: %d checks of %d of its %d rules.", checks,
 		len(report.Examined), len(jsmodel.Rules()))
 	for _, unchecked := range slices.Compact(report.NotExamined) {
-		j.pass += " Not examined: " + unchecked
+		j.passReason += " Not examined: " + unchecked
 	}
 	return j, nil
 }

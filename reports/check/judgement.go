@@ -11,21 +11,28 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// judgement is what a checker found in a history.
+// A judgement is what a checker found in a history, before it becomes a [Result].
 type judgement struct {
-	figures []Figure     // the most telling ones first; the counts of the violations follow
-	broken  []*violation // by weight: the first one that occurred gives the result its code
-	doubt   error        // why a history without violations proves nothing, see inconclusive; nil for no doubt
-	pass    string       // what a history without violations and doubts shows
-	seen    []Witness    // of a pass
-	warned  []*violation // what the history only suggests
+	figures []Figure // the most telling ones first; the counts of the violations follow
+
+	// violations has the kinds of violation that fail the claim if they occurred, most important first. The first one
+	// that occurred gives the result its code.
+	violations []*violation
+	warnings   []*violation // what the history only suggests
+
+	// whyInconclusive says why the history proves nothing if no violation occurred, or is nil. See [inconclusive].
+	whyInconclusive error
+
+	passReason    string // the result's reason if it is a Pass
+	passWitnesses []Witness
 }
 
-// result makes a broken promise a Fail, a doubt Inconclusive, and everything else a Pass.
+// result returns a Fail if a violation occurred. Otherwise it returns Inconclusive if j.whyInconclusive is set, and
+// else a Pass.
 func (j judgement) result() Result {
-	r := Result{Verdict: Pass, Reason: j.pass, Figures: j.figures}
-	r.Witnesses, _ = cutWitnesses(j.seen)
-	for _, v := range j.warned {
+	r := Result{Verdict: Pass, Reason: j.passReason, Figures: j.figures}
+	r.Witnesses, _ = cutWitnesses(j.passWitnesses)
+	for _, v := range j.warnings {
 		if v.count > 0 {
 			w := Warning{Code: v.code, Reason: v.sentence(), Fix: v.fix}
 			w.Witnesses, w.Further = cutWitnesses(occurrences(v))
@@ -33,7 +40,7 @@ func (j judgement) result() Result {
 		}
 	}
 	var occurred []*violation
-	for _, v := range j.broken {
+	for _, v := range j.violations {
 		name := strings.ReplaceAll(v.code, "-", "_")
 		if _, known := r.Figure(name); !known {
 			r.Figures = append(r.Figures, count(name, v.count))
@@ -43,9 +50,9 @@ func (j judgement) result() Result {
 		}
 	}
 	if len(occurred) == 0 {
-		if j.doubt != nil {
-			r.Verdict, r.Code, r.Reason, r.Witnesses = Inconclusive, CodeBadRecord, j.doubt.Error(), nil
-			if e := (*insufficient)(nil); errors.As(j.doubt, &e) {
+		if j.whyInconclusive != nil {
+			r.Verdict, r.Code, r.Reason, r.Witnesses = Inconclusive, CodeBadRecord, j.whyInconclusive.Error(), nil
+			if e := (*insufficient)(nil); errors.As(j.whyInconclusive, &e) {
 				r.Code = e.code
 			}
 		}
@@ -65,17 +72,17 @@ func (j judgement) result() Result {
 func occurrences(violations ...*violation) (all []Witness) {
 	longest := 0
 	for _, v := range violations {
-		longest = max(longest, len(v.seen))
+		longest = max(longest, len(v.witnesses))
 	}
 	for i := range longest {
 		for _, v := range violations {
-			if i < len(v.seen) {
-				all = append(all, v.seen[i])
+			if i < len(v.witnesses) {
+				all = append(all, v.witnesses[i])
 			}
 		}
 	}
 	for _, v := range violations {
-		for _, at := range v.later {
+		for _, at := range v.furtherTimes {
 			all = append(all, Witness{At: at})
 		}
 	}
@@ -92,7 +99,7 @@ func cutWitnesses(all []Witness) (shown, further []Witness) {
 // insufficient is the error of a history that allows no judgement.
 type insufficient struct {
 	code, reason string
-	short        float64 // the share of the needed evidence that is missing, if it was counted
+	missingShare float64 // the share of the needed evidence that is missing, if it was counted
 	delays       []delay // that kept the evidence away
 }
 
@@ -109,7 +116,7 @@ func tooFew(code string, have, need int, what string, args ...any) error {
 	if have >= need {
 		return nil
 	}
-	return &insufficient{code: code, short: 1 - float64(have)/float64(need),
+	return &insufficient{code: code, missingShare: 1 - float64(have)/float64(need),
 		reason: fmt.Sprintf("%d %s, at least %d are needed.", have, fmt.Sprintf(what, args...), need)}
 }
 
@@ -118,12 +125,12 @@ type violation struct {
 	code, promise string
 	what          string // what occurred, after its count: "messages of ORDERS are stored twice"
 	count         int
-	of            int    // the count's total; 0 where the sentence needs none
+	total         int    // as in "3 of 100 messages"; 0 where the sentence needs none
 	reason        string // replaces the sentence made of these
 	fix           string
-	seen          []Witness
-	later         []int64 // the times of the occurrences beyond seen
-	delayed       int     // occurrences that have delays
+	witnesses     []Witness // the first MaxWitnesses occurrences
+	furtherTimes  []int64   // the times of the other occurrences
+	delayedCount  int       // occurrences that have delays
 	delays        []delay
 }
 
@@ -135,8 +142,8 @@ func (v *violation) sentence() string {
 	switch {
 	case v.reason != "":
 		return v.reason
-	case v.of > 0:
-		return fmt.Sprintf("%d of %d %s.", v.count, v.of, v.what)
+	case v.total > 0:
+		return fmt.Sprintf("%d of %d %s.", v.count, v.total, v.what)
 	}
 	return fmt.Sprintf("%d %s.", v.count, v.what)
 }
@@ -146,12 +153,12 @@ func (v *violation) sentence() string {
 func (v *violation) add(at moment, witness string, args ...any) {
 	v.count++
 	if len(at.delays) > 0 {
-		v.delayed, v.delays = v.delayed+1, append(v.delays, at.delays...)
+		v.delayedCount, v.delays = v.delayedCount+1, append(v.delays, at.delays...)
 	}
-	if len(v.seen) < MaxWitnesses {
-		v.seen = append(v.seen, Witness{Text: fmt.Sprintf(witness, args...), At: at.time, Ops: at.ops})
+	if len(v.witnesses) < MaxWitnesses {
+		v.witnesses = append(v.witnesses, Witness{Text: fmt.Sprintf(witness, args...), At: at.time, Ops: at.ops})
 	} else {
-		v.later = append(v.later, at.time)
+		v.furtherTimes = append(v.furtherTimes, at.time)
 	}
 }
 

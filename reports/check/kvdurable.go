@@ -92,10 +92,11 @@ func (c KVDurable) judge(h *history.History) (judgement, error) {
 	return judgement{
 		figures: []Figure{count("keys_acked", withAck), count("acked", acked), count("writes", b.writes),
 			count("keys", len(b.keys)), count("items", len(rb.items))},
-		broken: []*violation{b.missing, b.wrong, b.never, b.failed, b.forgotten},
-		doubt:  tooFew(CodeTooFewKeys, withAck, max(c.MinKeys, 1), "keys of %s had an acked write", c.Target),
-		pass: fmt.Sprintf("All %d keys of %s with acked writes (%d of %d writes) hold the last acked value or a later one.",
-			withAck, c.Target, acked, b.writes),
+		violations:      []*violation{b.missing, b.wrong, b.never, b.failed, b.forgotten},
+		whyInconclusive: tooFew(CodeTooFewKeys, withAck, max(c.MinKeys, 1), "keys of %s had an acked write", c.Target),
+		passReason: fmt.Sprintf(
+			"All %d keys of %s with acked writes (%d of %d writes) hold the last acked value or a later one.", withAck, c.Target,
+			acked, b.writes),
 	}, nil
 }
 

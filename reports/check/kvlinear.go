@@ -65,31 +65,32 @@ func (c KVLinearizable) judge(h *history.History) (judgement, error) {
 		figures: []Figure{count("ok", b.ok), count("keys", len(b.keys)), count("unknown_writes", b.unknown),
 			count("failed", b.failed), count("conflicts", len(b.conflicts)), count("unknown_reads", b.unknownReads),
 			count("acked", len(b.all))},
-		broken: []*violation{sameExpectation(h, c.Target), b.reused(), b.order(), b.refused()},
-		// Trimmed reads the doubt even if there are violations, so it is set before the early return.
-		doubt: cmp.Or(
+		violations: []*violation{sameExpectation(h, c.Target), b.reused(), b.order(), b.refused()},
+		// Trimmed reads whyInconclusive even if there are violations, so it is set before the early return.
+		whyInconclusive: cmp.Or(
 			tooFew(CodeTooFewKeys, len(b.keys), max(c.Keys, 1), "keys of %s were used", c.Target),
 			tooFew(CodeTooFewOps, b.ok, max(c.MinOps, 1), "operations on %s succeeded", c.Target)),
 	}
 	if c.StaleSeconds > 0 {
 		never, old, stale := c.staleReads().wrongReads(h)
-		j.figures = append(j.figures, count("reads", old.of), count("stale_reads", stale))
-		j.broken = append(j.broken, never, old)
+		j.figures = append(j.figures, count("reads", old.total), count("stale_reads", stale))
+		j.violations = append(j.violations, never, old)
 	}
-	if slices.ContainsFunc(j.broken, func(v *violation) bool { return v.count > 0 }) {
+	if slices.ContainsFunc(j.violations, func(v *violation) bool { return v.count > 0 }) {
 		return j, nil // a search would find the same, and take longer
 	}
 	timeout := cmp.Or(c.TimeoutSeconds, defaultSearch)
 	s := b.search(nanos(timeout))
-	j.broken = append(j.broken, s.bad)
+	j.violations = append(j.violations, s.bad)
 	j.figures = append(j.figures, count("settled", s.settled), count("left_out", s.leftOut),
 		count("floating", s.floating), count("longest_key", s.longest))
 	if s.timeout != "" {
-		j.doubt = inconclusive(CodeSearchTimeout, "The search for an order ended at key %q after %g s: %d operations, %d of "+
-			"them could take effect at any time.", s.timeout, timeout, s.longest, s.floating)
+		j.whyInconclusive = inconclusive(CodeSearchTimeout,
+			"The search for an order ended at key %q after %g s: %d operations, %d of them could take effect at any time.",
+			s.timeout, timeout, s.longest, s.floating)
 	}
-	j.pass = fmt.Sprintf("%d operations on %d keys of %s are linearizable. Of the writes with an unknown outcome %d took "+
-		"effect and %d were never seen.", b.ok, len(b.keys), c.Target, s.settled, s.leftOut)
+	j.passReason = fmt.Sprintf("%d operations on %d keys of %s are linearizable. Of the writes with an unknown outcome "+
+		"%d took effect and %d were never seen.", b.ok, len(b.keys), c.Target, s.settled, s.leftOut)
 	return j, nil
 }
 

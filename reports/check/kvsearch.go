@@ -17,7 +17,7 @@ type searched struct {
 func (b *bucket) search(budget int64) searched {
 	s := searched{bad: newViolation(CodeNotLinear, promiseKV,
 		"keys had operations that are not linearizable")}
-	s.bad.of = len(b.keys)
+	s.bad.total = len(b.keys)
 	deadline := time.Now().Add(time.Duration(budget))
 	for _, key := range sortedKeys(b.keys) {
 		k := b.keys[key]

@@ -41,7 +41,7 @@ func (c Latency) judge(h *history.History) (judgement, error) {
 	}
 	slow := newViolation(CodeTooSlow, promiseAvail, "kinds of operation became slower than %g times", c.MaxRatio)
 	failed := newViolation(CodeOpsFailed, promiseAvail, "operations in the loaded part failed")
-	j := judgement{broken: []*violation{failed, slow}}
+	j := judgement{violations: []*violation{failed, slow}}
 	worst := 0.0
 	for _, kind := range c.Kinds {
 		before, _ := c.time(h, kind, calm)
@@ -65,7 +65,8 @@ func (c Latency) judge(h *history.History) (judgement, error) {
 		}
 	}
 	j.figures = append([]Figure{{Name: "worst_ratio", Value: round(worst)}}, j.figures...)
-	j.pass = fmt.Sprintf("The 99th percentile rose to at most %.2f times the calm one, %g is allowed.", worst, c.MaxRatio)
+	j.passReason = fmt.Sprintf("The 99th percentile rose to at most %.2f times the calm one, %g is allowed.", worst,
+		c.MaxRatio)
 	return j, nil
 }
 

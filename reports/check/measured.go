@@ -111,7 +111,7 @@ func (c Measured) judge(h *history.History) (judgement, error) {
 	beyond := newViolation(CodeOutOfBounds, promiseMeasured, "measurements are outside their limits")
 	differ := newViolation(CodeNotSame, promiseMeasured, "times two values differ that must be equal")
 	equal := newViolation(CodeStillSame, promiseMeasured, "times two values are equal that must differ")
-	j := judgement{broken: []*violation{equal, differ, beyond}}
+	j := judgement{violations: []*violation{equal, differ, beyond}}
 	nodes := map[string]bool{}
 	judged := 0
 	for i := range h.Events {
@@ -132,7 +132,7 @@ func (c Measured) judge(h *history.History) (judgement, error) {
 			switch {
 			case b.holds(v):
 			case i < len(c.Needs):
-				j.doubt = cmp.Or(j.doubt, inconclusive(CodeTooFewTries, "%s.", b.missedBy(e)))
+				j.whyInconclusive = cmp.Or(j.whyInconclusive, inconclusive(CodeTooFewTries, "%s.", b.missedBy(e)))
 			case b.Figure == FigureFailed:
 				beyond.add(atTime(e.At).withDelays(failedWaits(e)...), "%s", b.missedBy(e))
 			default:
@@ -151,16 +151,16 @@ func (c Measured) judge(h *history.History) (judgement, error) {
 		}
 	}
 	if beyond.count > 0 {
-		beyond.reason = strings.TrimSuffix(beyond.seen[0].Text, ".") + "."
+		beyond.reason = strings.TrimSuffix(beyond.witnesses[0].Text, ".") + "."
 	}
 	if beyond.count > 1 {
 		beyond.reason += fmt.Sprintf(" This is the first of %d failures.", beyond.count)
 	}
 	j.figures = append(j.figures, count("events", judged), count("nodes", len(nodes)))
-	j.doubt = cmp.Or(j.doubt,
+	j.whyInconclusive = cmp.Or(j.whyInconclusive,
 		tooFew(CodeTooFewEvents, judged, max(c.Min, 1), "measurements %q are in the record", c.Names),
 		tooFew(CodeTooFewNodes, len(nodes), c.Nodes, "nodes were measured"))
-	j.pass = fmt.Sprintf("All measurements (%d) are within their bounds.", judged)
+	j.passReason = fmt.Sprintf("All measurements (%d) are within their bounds.", judged)
 	return j, nil
 }
 

@@ -85,22 +85,22 @@ func (c StreamMetadata) judge(h *history.History) (judgement, error) {
 		last = max(last, o.Last)
 	}
 	for _, v := range []*violation{gone, reset, changed, start, back} {
-		v.of = answered
+		v.total = answered
 	}
 	pass := fmt.Sprintf("%s existed all %d times: the same stream with the same configuration.", c.Target, answered)
 	if n := operatorEffectsBetween(h, first, seen[len(seen)-1]).changes; n > 0 {
 		pass = fmt.Sprintf("%s is what %d changes by operator actions made of it.", c.Target, n)
 	}
-	broken := []*violation{gone, reset, changed, start}
+	violations := []*violation{gone, reset, changed, start}
 	if back.count > 0 { // results of other runs have no figure for it
-		broken = append(broken, back)
+		violations = append(violations, back)
 	}
 	return judgement{
-		figures: []Figure{count("observations", len(seen)), count("answered", answered)},
-		broken:  broken,
-		doubt: cmp.Or(c.unanswered(seen),
+		figures:    []Figure{count("observations", len(seen)), count("answered", answered)},
+		violations: violations,
+		whyInconclusive: cmp.Or(c.unanswered(seen),
 			tooFew(CodeTooFewEvents, answered, cmp.Or(c.Min, 2), "descriptions of %s are in the record", c.Target)),
-		pass: pass,
+		passReason: pass,
 	}, nil
 }
 

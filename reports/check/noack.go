@@ -66,16 +66,16 @@ func (c NoAck) judge(h *history.History) (judgement, error) {
 		}
 	}
 	slices.Sort(waits)
-	ack.of, silent.of = len(judged), len(judged)
+	ack.total, silent.total = len(judged), len(judged)
 	return judgement{
 		figures: []Figure{count("attempts", len(judged)), inSecs("answer_max_s", quantile(waits, 1)),
 			count("acked_after", later), count("unchanged", unchanged), count("failed", failed), count("unknown", unknown),
 			inSecs("answer_median_s", median(waits)), secs("window_s", w.length())},
-		broken: []*violation{ack, silent},
-		doubt: tooFew(CodeTooFewTries, len(judged), max(c.MinAttempts, 1),
+		violations: []*violation{ack, silent},
+		whyInconclusive: tooFew(CodeTooFewTries, len(judged), max(c.MinAttempts, 1),
 			"operations were attempted in the window"),
-		pass: fmt.Sprintf("None of %d operations invoked in %.1f s was acked; the slowest answer took %.3f s.", len(judged),
-			seconds(w.length()), quantile(waits, 1)),
+		passReason: fmt.Sprintf("None of %d operations invoked in %.1f s was acked; the slowest answer took %.3f s.",
+			len(judged), seconds(w.length()), quantile(waits, 1)),
 	}, nil
 }
 

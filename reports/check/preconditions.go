@@ -30,7 +30,7 @@ func (Preconditions) Name() string { return "preconditions" }
 
 func (c Preconditions) judge(h *history.History) (judgement, error) {
 	t := c.tally(h)
-	doubt := cmp.Or(
+	whyInconclusive := cmp.Or(
 		c.refusal(h),
 		tooFew(CodeTooFewOps, t.ops, cmp.Or(c.MinOps, 1), "operations are in the record"),
 		tooFew(CodeTooFewBefore, t.before, c.MinBefore, "operations were acked before the first fault"),
@@ -38,19 +38,21 @@ func (c Preconditions) judge(h *history.History) (judgement, error) {
 		tooFew(CodeTooFewAfter, t.after, c.MinAfter, "operations were acked after the last fault was healed"))
 	for _, m := range c.Marks {
 		if _, ok := h.Mark(m); !ok {
-			doubt = cmp.Or(doubt, inconclusiveDelayed(timedOutSteps(h), CodeNoMark, "The run did not reach the mark %q.", m))
+			whyInconclusive = cmp.Or(whyInconclusive,
+				inconclusiveDelayed(timedOutSteps(h), CodeNoMark, "The run did not reach the mark %q.", m))
 		}
 	}
 	for _, target := range c.Drained {
 		_, err := drained(h, target)
-		doubt = cmp.Or(doubt, err)
+		whyInconclusive = cmp.Or(whyInconclusive, err)
 	}
 	return judgement{
 		figures: []Figure{count("ops", t.ops), count("during", t.during), count("after", t.after),
 			count("before", t.before), count("ok", t.ok), count("faults", t.faults)},
-		doubt: doubt,
-		pass: fmt.Sprintf("The record has %d operations (%d before, %d during, %d after %d faults), %d marks and %d "+
-			"complete drains.", t.ops, t.before, t.during, t.after, t.faults, len(c.Marks), len(c.Drained)),
+		whyInconclusive: whyInconclusive,
+		passReason: fmt.Sprintf(
+			"The record has %d operations (%d before, %d during, %d after %d faults), %d marks and %d complete drains.", t.ops,
+			t.before, t.during, t.after, t.faults, len(c.Marks), len(c.Drained)),
 	}, nil
 }
 

@@ -40,7 +40,7 @@ func (c PriorityGroup) judge(h *history.History) (judgement, error) {
 	slices.SortStableFunc(ds, func(a, b *history.Delivery) int { return cmp.Compare(a.At, b.At) })
 	j := judgement{
 		figures: []Figure{count("deliveries", len(ds)), count("clients", len(served))},
-		doubt: cmp.Or(
+		whyInconclusive: cmp.Or(
 			tooFew(CodeTooFewArrived, len(ds), max(c.MinDeliveries, 1), "messages of %s were delivered by %s", c.Target,
 				c.Consumer),
 			tooFew(CodeTooFewClients, len(served), 2, "clients of %s got messages", c.Consumer)),
@@ -56,7 +56,7 @@ func (c PriorityGroup) judge(h *history.History) (judgement, error) {
 // judgePins demands that each pin belongs to one client, and that no earlier one comes back.
 func (c PriorityGroup) judgePins(ds []*history.Delivery, j *judgement) {
 	wrong := newViolation(CodeNotItsTurn, promisePinned, "messages of %s went to a client that was not pinned", c.Consumer)
-	wrong.of = len(ds)
+	wrong.total = len(ds)
 	type pin struct {
 		*history.Delivery       // the first one
 		replaced          int64 // when the next pin was first seen; 0 for the present one
@@ -83,8 +83,8 @@ func (c PriorityGroup) judgePins(ds []*history.Delivery, j *judgement) {
 		}
 	}
 	j.figures = append(j.figures, count("pins", len(pins)))
-	j.broken = []*violation{wrong}
-	j.pass = fmt.Sprintf("%s pinned a client %d times. Only the pinned one got messages, %d in all.", c.Consumer,
+	j.violations = []*violation{wrong}
+	j.passReason = fmt.Sprintf("%s pinned a client %d times. Only the pinned one got messages, %d in all.", c.Consumer,
 		len(pins), len(ds))
 }
 
@@ -95,18 +95,20 @@ func (c PriorityGroup) judgeOverflow(ds []*history.Delivery, j *judgement) {
 		if d.MinPending == 0 {
 			continue
 		}
-		early.of++
+		early.total++
 		if pending := d.Pending + 1; pending < d.MinPending {
 			early.add(atTime(d.At), "%s got %q while %d messages were pending, and had asked for %d", d.Client, d.Value,
 				pending, d.MinPending)
 		}
 	}
-	j.figures = append(j.figures, count("overflow", early.of))
-	j.broken = []*violation{early}
-	j.doubt = cmp.Or(j.doubt, tooFew(CodeTooFewArrived, min(early.of, len(ds)-early.of), 1,
-		"messages of %s went to one of the two kinds of clients", c.Consumer))
-	j.pass = fmt.Sprintf("Of %d messages of %s, %d went to clients that help while enough are pending, and none too "+
-		"early.", len(ds), c.Consumer, early.of)
+	j.figures = append(j.figures, count("overflow", early.total))
+	j.violations = []*violation{early}
+	j.whyInconclusive = cmp.Or(j.whyInconclusive,
+		tooFew(CodeTooFewArrived, min(early.total, len(ds)-early.total), 1,
+			"messages of %s went to one of the two kinds of clients", c.Consumer))
+	j.passReason = fmt.Sprintf(
+		"Of %d messages of %s, %d went to clients that help while enough are pending, and none too early.", len(ds),
+		c.Consumer, early.total)
 }
 
 func (c PriorityGroup) corruptions() []Corruption {

@@ -36,10 +36,10 @@ func (Races) judge(h *history.History) (judgement, error) {
 		}
 	}
 	return judgement{
-		figures: []Figure{count("logs", logs)},
-		broken:  []*violation{races},
-		doubt:   tooFew(CodeTooFewEvents, logs, 1, "logs were searched"),
-		pass:    fmt.Sprintf("The race detector reported nothing in the logs of %d nodes.", logs),
+		figures:         []Figure{count("logs", logs)},
+		violations:      []*violation{races},
+		whyInconclusive: tooFew(CodeTooFewEvents, logs, 1, "logs were searched"),
+		passReason:      fmt.Sprintf("The race detector reported nothing in the logs of %d nodes.", logs),
 	}, nil
 }
 

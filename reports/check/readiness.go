@@ -91,12 +91,13 @@ func (c HealthTruth) judge(h *history.History) (judgement, error) {
 	return judgement{
 		figures: []Figure{count("samples", total), secs("longest_outage_s", longest), count("outages", len(outages)),
 			count("samples_in_outage", during), count("writes", tried), count("logins", logins)},
-		broken: []*violation{wrong, locked},
-		doubt: cmp.Or(
+		violations: []*violation{wrong, locked},
+		whyInconclusive: cmp.Or(
 			tooFew(CodeTooFewSamples, total, max(c.MinSamples, 1), "samples of the ready endpoint are in the window"),
 			tooFew(CodeTooFewSamples, logins, c.MinLogins, "clients logged in for a moment in the window")),
-		pass: fmt.Sprintf("None of %d samples in %d outages reported ready while no client could write (%d samples in "+
-			"all).", during, len(outages), total),
+		passReason: fmt.Sprintf(
+			"None of %d samples in %d outages reported ready while no client could write (%d samples in all).", during,
+			len(outages), total),
 	}, nil
 }
 

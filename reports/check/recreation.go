@@ -85,7 +85,7 @@ func (c Recreation) judge(h *history.History) (judgement, error) {
 	}
 	gone := newViolation(CodeStreamGone, promiseMetadata, "streams did not exist any more when their client deleted them")
 	complete, unread := 0, 0
-	var broken []*violation // of the first stream that has the wrong messages
+	var violations []*violation // of the first stream that has the wrong messages
 	for _, s := range streams {
 		if s.made == nil {
 			continue
@@ -95,10 +95,10 @@ func (c Recreation) judge(h *history.History) (judgement, error) {
 		}
 		j, err := StreamAccounting{Target: s.target}.judge(h)
 		switch {
-		case err != nil || j.doubt != nil && !j.violated():
+		case err != nil || j.whyInconclusive != nil && !j.violated():
 			unread++
-		case j.violated() && broken == nil:
-			broken = j.broken
+		case j.violated() && violations == nil:
+			violations = j.violations
 		case s.deleted() != nil:
 			complete++
 		}
@@ -107,10 +107,11 @@ func (c Recreation) judge(h *history.History) (judgement, error) {
 	return judgement{
 		figures: []Figure{count("streams", len(streams)), count("complete", complete), secs("slowest_creation_s", slowest),
 			count("unread", unread)},
-		broken: append([]*violation{gone, c.returned(h, streams), c.served(h), slow}, broken...),
-		doubt:  tooFew(CodeTooFewOps, complete, max(c.MinStreams, 1), "streams were created, read back and deleted"),
-		pass: fmt.Sprintf("%d streams were deleted and created again, in %.3f s at most. Each had its own messages only, "+
-			"and lost none.", complete, seconds(slowest)),
+		violations:      append([]*violation{gone, c.returned(h, streams), c.served(h), slow}, violations...),
+		whyInconclusive: tooFew(CodeTooFewOps, complete, max(c.MinStreams, 1), "streams were created, read back and deleted"),
+		passReason: fmt.Sprintf(
+			"%d streams were deleted and created again, in %.3f s at most. Each had its own messages only, and lost none.",
+			complete, seconds(slowest)),
 	}, nil
 }
 
@@ -126,7 +127,7 @@ func (c Recreation) lastAcked(h *history.History, s *recreated) (last *history.O
 
 // violated reports whether anything is wrong.
 func (j judgement) violated() bool {
-	return slices.ContainsFunc(j.broken, func(v *violation) bool { return v.count > 0 })
+	return slices.ContainsFunc(j.violations, func(v *violation) bool { return v.count > 0 })
 }
 
 // creations measures how long streams could not be created after their predecessors were deleted.
@@ -244,8 +245,8 @@ func (c Recreation) loseAcked(h *history.History, rng *rand.Rand) string {
 	for _, i := range rng.Perm(len(streams)) {
 		one := StreamAccounting{Target: streams[i].target}
 		if _, err := drained(h, one.Target); err == nil && streams[i].made != nil {
-			if said := one.dropAcked(h, rng); said != "" {
-				return said
+			if note := one.dropAcked(h, rng); note != "" {
+				return note
 			}
 		}
 	}

@@ -75,13 +75,15 @@ func (c KeyRemoval) judge(h *history.History) (judgement, error) {
 	j := judgement{
 		figures: []Figure{count("removed", removed), count("expired", expired), count("keys", len(k.keys)),
 			count("reads", k.reads)},
-		broken: []*violation{k.back, k.early, k.missing, k.wrong, k.late},
-		doubt:  tooFew(CodeTooFewKeys, removed, max(c.MinEach, 1), "keys of %s were removed and read again", c.Target),
-		pass: fmt.Sprintf("%d keys of %s were removed and %d expired. None came back, and none was missing before.",
+		violations: []*violation{k.back, k.early, k.missing, k.wrong, k.late},
+		whyInconclusive: tooFew(CodeTooFewKeys, removed, max(c.MinEach, 1), "keys of %s were removed and read again",
+			c.Target),
+		passReason: fmt.Sprintf("%d keys of %s were removed and %d expired. None came back, and none was missing before.",
 			removed, c.Target, expired),
 	}
-	if c.Expiring != "" && j.doubt == nil {
-		j.doubt = tooFew(CodeTooFewKeys, expired, max(c.MinEach, 1), "keys of %s expired and were read again", c.Target)
+	if c.Expiring != "" && j.whyInconclusive == nil {
+		j.whyInconclusive = tooFew(CodeTooFewKeys, expired, max(c.MinEach, 1), "keys of %s expired and were read again",
+			c.Target)
 	}
 	return j, nil
 }

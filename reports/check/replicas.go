@@ -43,7 +43,7 @@ type replicaSet struct {
 // agreement collects the results of all sources.
 type agreement struct {
 	damaged, differ, missing *violation
-	doubt                    error
+	whyInconclusive          error
 	targets, replicas        int
 	fewest                   int // replicas that a target must have
 
@@ -83,7 +83,7 @@ func (c ReplicaAgreement) judge(h *history.History) (judgement, error) {
 			a.targets++
 			want := c.wanted(h, target)
 			a.fewest = min(cmp.Or(a.fewest, want), want)
-			a.doubt = cmp.Or(a.doubt,
+			a.whyInconclusive = cmp.Or(a.whyInconclusive,
 				tooFew(CodeTooFewNodes, len(set.newest), want, "nodes reported their replicas (%s)", source))
 			c.judgeTarget(set, target, want, a)
 		}
@@ -92,15 +92,16 @@ func (c ReplicaAgreement) judge(h *history.History) (judgement, error) {
 		return judgement{}, inconclusive(CodeNoReplicas, "The record has no replica (source %q).", c.Source)
 	}
 	j := judgement{
-		figures: append([]Figure{count("copies", a.replicas), count("targets", a.targets)}, excusedFigures(a.excused)...),
-		broken:  []*violation{a.damaged, a.differ, a.missing},
-		doubt:   a.doubt,
-		pass: fmt.Sprintf("All %d replicas of %d streams or consumers agree, at least %d of each.", a.replicas, a.targets,
-			a.fewest),
+		figures: append([]Figure{count("copies", a.replicas), count("targets", a.targets)},
+			excusedFigures(a.excused)...),
+		violations:      []*violation{a.damaged, a.differ, a.missing},
+		whyInconclusive: a.whyInconclusive,
+		passReason: fmt.Sprintf("All %d replicas of %d streams or consumers agree, at least %d of each.", a.replicas,
+			a.targets, a.fewest),
 	}
 	if a.lagging > 0 {
 		j.figures = append(j.figures, count("lagging", a.lagging))
-		j.pass += fmt.Sprintf(" %d of them were still changing, and lack no message without a reason.", a.lagging)
+		j.passReason += fmt.Sprintf(" %d of them were still changing, and lack no message without a reason.", a.lagging)
 	}
 	return j, nil
 }
@@ -163,11 +164,12 @@ func (c ReplicaAgreement) judgeTarget(set replicaSet, target string, want int, a
 		earlier, wasDamaged := earlierDamage(a.history, r)
 		switch {
 		case r.Err != "":
-			a.doubt = cmp.Or(a.doubt, inconclusive(CodeUnreadable, "%s's replica of %s (%s) could not be read: %s", node,
-				target, set.source, r.Err))
+			a.whyInconclusive = cmp.Or(a.whyInconclusive,
+				inconclusive(CodeUnreadable, "%s's replica of %s (%s) could not be read: %s", node, target, set.source, r.Err))
 			continue
 		case set.source != history.SourceJsz && r.Digest == "":
-			a.doubt = cmp.Or(a.doubt, inconclusive(CodeUnreadable, "%s's replica of %s has no digest.", node, target))
+			a.whyInconclusive = cmp.Or(a.whyInconclusive,
+				inconclusive(CodeUnreadable, "%s's replica of %s has no digest.", node, target))
 			continue
 		case r.Damaged > 0 && r.Damage != "":
 			a.damaged.add(atTime(r.At), "%s's replica of %s is damaged in %s", node, target, r.Damage)
@@ -181,8 +183,9 @@ func (c ReplicaAgreement) judgeTarget(set replicaSet, target string, want int, a
 	}
 	a.replicas += len(readable)
 	if a.cutShort && (present < want || !atSamePoint(readable)) {
-		a.doubt = cmp.Or(a.doubt, inconclusive(CodeUnsettled, "The run ended before the replicas of %s had the time to "+
-			"catch up after a fault.", target))
+		a.whyInconclusive = cmp.Or(a.whyInconclusive,
+			inconclusive(CodeUnsettled, "The run ended before the replicas of %s had the time to catch up after a fault.",
+				target))
 		return
 	}
 	if lack := want - present; lack > 0 && len(set.newest) >= want {

@@ -76,7 +76,7 @@ func (c Replies) judge(h *history.History) (judgement, error) {
 		if !isUndisturbed(op) {
 			continue
 		}
-		none.of++ // the number of requests that were checked
+		none.total++ // the number of requests that were checked
 		switch {
 		case n == 0:
 			none.add(atOps(op), "%s sent %q through %s (%s); %s", op.Client, requestID, orDash(op.Node), orDash(op.Err),
@@ -86,12 +86,13 @@ func (c Replies) judge(h *history.History) (judgement, error) {
 		}
 	}
 	return judgement{
-		figures: []Figure{count("requests", sent), count("judged", none.of), count("unanswered", unanswered)},
-		broken:  []*violation{wrong, none, twice},
-		doubt: tooFew(CodeTooFewOps, none.of, max(c.MinOps, 1), "requests to %s were sent while no fault was active",
-			c.Target),
-		pass: fmt.Sprintf("All %d requests to %s outside the faults got their own answer, once. Of the other %d, %d "+
-			"got none.", none.of, c.Target, sent-none.of, unanswered),
+		figures:    []Figure{count("requests", sent), count("judged", none.total), count("unanswered", unanswered)},
+		violations: []*violation{wrong, none, twice},
+		whyInconclusive: tooFew(CodeTooFewOps, none.total, max(c.MinOps, 1),
+			"requests to %s were sent while no fault was active", c.Target),
+		passReason: fmt.Sprintf(
+			"All %d requests to %s outside the faults got their own answer, once. Of the other %d, %d got none.", none.total,
+			c.Target, sent-none.total, unanswered),
 	}, nil
 }
 

@@ -107,21 +107,22 @@ func (c Retention) judge(h *history.History) (judgement, error) {
 		// Two rules share CodeNotRemoved, and the first violation with a code supplies its figure. Omit
 		// them when empty, so that a count of 0 cannot hide the other rule's count.
 		if r.count > 0 || r.code != CodeNotRemoved {
-			j.broken = append(j.broken, r.violation)
+			j.violations = append(j.violations, r.violation)
 		}
 	}
 	early, lookupCount := judgeLookups(s, late)
-	j.broken = append(j.broken, early, judgeLimits(s))
+	j.violations = append(j.violations, early, judgeLimits(s))
 	j.figures = []Figure{count("removed", removed), count("items", len(s.Items)), count("lookups", lookupCount)}
-	j.pass = fmt.Sprintf("%s has removed %d messages and holds %d: none that a limit, an ack or an operator action "+
-		"should have removed.", c.Target, removed, len(s.Items))
+	j.passReason = fmt.Sprintf(
+		"%s has removed %d messages and holds %d: none that a limit, an ack or an operator action should have removed.",
+		c.Target, removed, len(s.Items))
 	if lookupCount > 0 {
-		j.pass += fmt.Sprintf(" %d lookups found no message that expired early or late.", lookupCount)
+		j.passReason += fmt.Sprintf(" %d lookups found no message that expired early or late.", lookupCount)
 	}
 	// Nothing was removed or looked up, and the stream is not full, so a pass would mean nothing.
 	if limit := s.Configs.Latest().MaxMsgs; removed+lookupCount == 0 && (limit <= 0 || int64(len(s.Items)) < limit) {
-		j.doubt = inconclusive(CodeNotPromised, "What %s removes: no limit, no age and no ack of a test client made a "+
-			"message due in this run.", c.Target)
+		j.whyInconclusive = inconclusive(CodeNotPromised,
+			"What %s removes: no limit, no age and no ack of a test client made a message due in this run.", c.Target)
 	}
 	return j, nil
 }

@@ -103,13 +103,14 @@ func (c Schedules) judge(h *history.History) (judgement, error) {
 				"message to %s was found", op.Value, op.Seq, seconds(op.Due-op.Invoke), op.Key)
 		}
 	}
-	t.lost.of = acks
+	t.lost.total = acks
 	return judgement{
-		figures: []Figure{count("acked", acks), count("fired", fired), count("not_judged", unchecked)},
-		broken:  []*violation{t.lost, t.twice, t.early, t.subject, t.failed},
-		doubt:   tooFew(CodeTooFewAcked, fired, max(c.MinFired, 1), "acked schedules of %s were seen to fire", c.Target),
-		pass: fmt.Sprintf("%d of %d acked schedules of %s fired once and not early; %d could not be checked.", fired, acks,
-			c.Target, unchecked),
+		figures:    []Figure{count("acked", acks), count("fired", fired), count("not_judged", unchecked)},
+		violations: []*violation{t.lost, t.twice, t.early, t.subject, t.failed},
+		whyInconclusive: tooFew(CodeTooFewAcked, fired, max(c.MinFired, 1), "acked schedules of %s were seen to fire",
+			c.Target),
+		passReason: fmt.Sprintf("%d of %d acked schedules of %s fired once and not early; %d could not be checked.", fired,
+			acks, c.Target, unchecked),
 	}, nil
 }
 

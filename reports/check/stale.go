@@ -73,7 +73,7 @@ func (c StaleReads) judge(h *history.History) (judgement, error) {
 		if rev == 0 {
 			continue
 		}
-		stale.of++
+		stale.total++
 		if op.Seq < rev {
 			worst = max(worst, rev-op.Seq)
 			stale.add(atOps(op), "client %s read key %q at revision %d after its own write of revision %d was acked",
@@ -82,19 +82,19 @@ func (c StaleReads) judge(h *history.History) (judgement, error) {
 	}
 	j := judgement{
 		figures: []Figure{count(string(kind)+"_reads", reads), count("stale", stale.count),
-			{Name: "stale_share", Value: round(100 * float64(stale.count) / float64(max(stale.of, 1))), Unit: "%"},
-			count("comparable", stale.of), {Name: "worst_revisions_behind", Value: float64(worst)}},
-		broken: []*violation{never, old},
-		doubt: tooFew(CodeTooFewOps, stale.of, 1, "%s reads of %s followed an acked write of the same client to the "+
-			"same key", kind, c.Target),
-		pass: stale.sentence(),
-		seen: stale.seen,
+			{Name: "stale_share", Value: round(100 * float64(stale.count) / float64(max(stale.total, 1))), Unit: "%"},
+			count("comparable", stale.total), {Name: "worst_revisions_behind", Value: float64(worst)}},
+		violations: []*violation{never, old},
+		whyInconclusive: tooFew(CodeTooFewOps, stale.total, 1,
+			"%s reads of %s followed an acked write of the same client to the same key", kind, c.Target),
+		passReason:    stale.sentence(),
+		passWitnesses: stale.witnesses,
 	}
 	if c.Forbid {
-		j.broken = append(j.broken, stale)
+		j.violations = append(j.violations, stale)
 	}
 	if kind == history.Direct {
-		j.pass += " NATS documents that any replica may answer a direct get."
+		j.passReason += " NATS documents that any replica may answer a direct get."
 	}
 	return j, nil
 }
@@ -119,7 +119,7 @@ func (c StaleReads) wrongReads(h *history.History) (never, old *violation, stale
 			never.add(atOps(op), "client %s read %q from key %q at revision %d, which no client wrote there", op.Client,
 				op.Value, op.Key, op.Seq)
 		}
-		old.of++
+		old.total++
 		acked := all[clientKey{key: op.Key}]
 		if op.Seq < acked.before(op.Invoke) {
 			stale++

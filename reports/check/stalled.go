@@ -147,7 +147,8 @@ func agreedAtEnd(h *history.History) bool {
 // judgement inconclusive with [CodeStalled]. It does the same for a lack of evidence that stalls
 // explain. Any remaining violation still fails the claim.
 func (j judgement) allowForStalls(c Checker, h *history.History) judgement {
-	if j.doubt == nil && !slices.ContainsFunc(j.broken, func(v *violation) bool { return len(v.delays) > 0 }) {
+	if j.whyInconclusive == nil &&
+		!slices.ContainsFunc(j.violations, func(v *violation) bool { return len(v.delays) > 0 }) {
 		return j // nothing to explain, and decoding the stalls is slow
 	}
 	stalls, measured := h.Stalls()
@@ -161,23 +162,22 @@ func (j judgement) allowForStalls(c Checker, h *history.History) judgement {
 			return false
 		}
 		d := delays[0]
-		j.doubt = inconclusive(CodeStalled, "The machine stalled for %.3f s of the %.3f s from +%.3fs on; %.3f s "+
-			"explain this (%s): %s", seconds(stalls.Within(d.From, d.To)), seconds(d.length()), seconds(d.From),
-			seconds(d.excess), code, reason)
+		j.whyInconclusive = inconclusive(CodeStalled,
+			"The machine stalled for %.3f s of the %.3f s from +%.3fs on; %.3f s explain this (%s): %s",
+			seconds(stalls.Within(d.From, d.To)), seconds(d.length()), seconds(d.From), seconds(d.excess), code, reason)
 		return true
 	}
-	// j.doubt is the reason for an inconclusive result. If it is too little evidence, stalls may explain that too.
+	// Stalls may also explain why the history has too little evidence.
 	var lack *insufficient
-	if errors.As(j.doubt, &lack) {
-		if lack.short > 0 { // the fraction of the required evidence that is missing
-			lack.delays = []delay{shortfallDelay(checkedSpan(c, h), lack.short)}
+	if errors.As(j.whyInconclusive, &lack) {
+		if lack.missingShare > 0 {
+			lack.delays = []delay{shortfallDelay(checkedSpan(c, h), lack.missingShare)}
 		}
 		excuse(lack.code, lack.reason, lack.delays)
 	}
-	// j.broken holds the violations that fail the claim.
-	j.broken = slices.DeleteFunc(slices.Clone(j.broken), func(v *violation) bool {
-		// v.delayed counts the occurrences that have delays. A single one without them keeps the violation.
-		return v.delayed == v.count && excuse(v.code, v.sentence(), v.delays)
+	j.violations = slices.DeleteFunc(slices.Clone(j.violations), func(v *violation) bool {
+		// A single occurrence without delays keeps the violation.
+		return v.delayedCount == v.count && excuse(v.code, v.sentence(), v.delays)
 	})
 	return j
 }

@@ -311,30 +311,31 @@ func (l *accounts) judgement(lost [3]int) judgement {
 			acked++
 		}
 	}
-	l.missing.of = acked
+	l.missing.total = acked
 	j := judgement{
 		figures: []Figure{count("acked", acked), count("unknown", unknown), count("unknown_present", stored),
 			count("unknown_absent", unknown-stored), count("attempts", len(l.attempts)), count("messages", len(l.order)),
 			count("failed", failed), count("retries", len(l.attempts)-len(l.order)), count("dup_acks", dups),
 			count("producers", len(clients)), count("items", len(l.rb.items)), count("missing_prefix", lost[0]),
 			count("missing_middle", lost[1]), count("missing_suffix", lost[2])},
-		broken: []*violation{
+		violations: []*violation{
 			l.missing, l.sequence, l.never, l.subject, l.failed, l.twice, l.reordered, l.gap, l.kept, l.over,
 		},
-		doubt: tooFew(CodeTooFewAcked, acked, max(l.MinAcked, 1), "messages of %s were acked", l.Target),
-		pass: fmt.Sprintf("%s has all %d acked messages: each once, at its sequence, under its subject and in order. "+
+		whyInconclusive: tooFew(CodeTooFewAcked, acked, max(l.MinAcked, 1), "messages of %s were acked", l.Target),
+		passReason: fmt.Sprintf("%s has all %d acked messages: each once, at its sequence, under its subject and in order. "+
 			"Of %d publishes with an unknown outcome %d were stored.", l.Target, acked, unknown, stored),
 	}
 	if l.LostSite != "" {
 		j.figures = append([]Figure{count("lost", l.site.lost), secs("lost_s", l.site.span())}, j.figures...)
-		j.pass = l.site.String()
+		j.passReason = l.site.String()
 	}
 	if l.MaxMsgs > 0 {
 		j.figures = append(j.figures, count("purges", l.trim.purges), count("edits", l.trim.edits))
-		j.doubt = cmp.Or(j.doubt, tooFew(CodeTooFewOps, l.trim.purges, 1, "purges of %s were confirmed", l.Target),
+		j.whyInconclusive = cmp.Or(j.whyInconclusive,
+			tooFew(CodeTooFewOps, l.trim.purges, 1, "purges of %s were confirmed", l.Target),
 			tooFew(CodeTooFewOps, l.trim.edits, 1, "changes of the limit of %s were confirmed", l.Target))
-		j.pass = fmt.Sprintf("%s has the last of %d acked messages, and no older ones: it was purged %d times, and its "+
-			"limit was changed %d times.", l.Target, acked, l.trim.purges, l.trim.edits)
+		j.passReason = fmt.Sprintf("%s has the last of %d acked messages, and no older ones: "+
+			"it was purged %d times, and its limit was changed %d times.", l.Target, acked, l.trim.purges, l.trim.edits)
 	}
 	return j
 }

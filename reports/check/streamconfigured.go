@@ -69,7 +69,7 @@ func (l *accounts) reappeared(pub publish) bool {
 // maxDeliverNote returns a suffix for a lost message's witness, its example line in the report, if the message had
 // reached a consumer's max_deliver, and "" otherwise. It skips the search once no more witnesses are kept.
 func (l *accounts) maxDeliverNote(pub publish) string {
-	if l.config == nil || len(l.missing.seen) == MaxWitnesses {
+	if l.config == nil || len(l.missing.witnesses) == MaxWitnesses {
 		return ""
 	}
 	for _, name := range sortedKeys(l.config.Consumers) {
@@ -91,7 +91,7 @@ func (l *accounts) configuredJudgement(lost [3]int) judgement {
 		l.findGaps()
 	}
 	j := l.judgement(lost)
-	j.broken = append(j.broken, shortReplicas(s))
+	j.violations = append(j.violations, shortReplicas(s))
 	// Count the reasons why acked messages that were published directly, not copied over a link, may be missing.
 	excused := s.CountAbsences(func(e *ledger.Entry) bool {
 		return e.Link == nil && e.Op != nil && e.Op.Outcome == history.OK
@@ -99,10 +99,11 @@ func (l *accounts) configuredJudgement(lost [3]int) judgement {
 	j.figures = slices.Concat(j.figures, excusedFigures(excused), firstMissedFigure(s))
 	j = withStreamFailures(s, j)
 	kept := len(without(l.order, func(m *message) bool { return m.acked == 0 || m.seq == 0 }))
-	acked := l.missing.of
+	acked := l.missing.total
 	if removed := acked - kept; removed > 0 {
-		j.pass = fmt.Sprintf("%s has %d of %d acked messages, each once and in order. Each of the other %d had a "+
-			"reason to be gone: %s.", l.Target, kept, acked, removed, excused)
+		j.passReason = fmt.Sprintf(
+			"%s has %d of %d acked messages, each once and in order. Each of the other %d had a reason to be gone: %s.",
+			l.Target, kept, acked, removed, excused)
 	}
 	return j
 }

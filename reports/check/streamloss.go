@@ -19,22 +19,22 @@ import (
 // one.
 
 // withStreamFailures adds the stream's disappearance and rollbacks to j. The loss of the whole stream goes before j's
-// violations, and a partial rollback after them. These fail the claim (j.broken). A rollback that discarded only
-// messages which consumers may have removed already is a warning (j.warned).
+// violations, and a partial rollback after them. A rollback that discarded only messages which consumers may have
+// removed already is a warning.
 func withStreamFailures(stream *ledger.Stream, j judgement) judgement {
 	totalLoss := vanishedViolations(stream)
 	var partialLoss []*violation
 	for _, rollback := range stream.Rollbacks {
 		switch reset := rollbackViolation(stream, rollback); {
 		case !stream.RollbackLostData(rollback):
-			j.warned = append(j.warned, reset)
+			j.warnings = append(j.warnings, reset)
 		case stream.RolledBackToStart(rollback):
 			totalLoss = append(totalLoss, reset)
 		default:
 			partialLoss = append(partialLoss, reset)
 		}
 	}
-	j.broken = slices.Concat(totalLoss, j.broken, partialLoss)
+	j.violations = slices.Concat(totalLoss, j.violations, partialLoss)
 	return j
 }
 
@@ -60,9 +60,9 @@ func (j judgement) withLostStream(c Checker, h *history.History) judgement {
 		if i := slices.IndexFunc(s.Rollbacks, s.RolledBackToStart); i >= 0 {
 			lost = append(lost, rollbackViolation(s, s.Rollbacks[i]))
 			// A new message at the sequence of an acked one only looks like a redelivery.
-			j.broken = without(j.broken, func(v *violation) bool { return v.code == CodeRedelivered })
+			j.violations = without(j.violations, func(v *violation) bool { return v.code == CodeRedelivered })
 		}
-		j.broken = slices.Concat(lost, j.broken)
+		j.violations = slices.Concat(lost, j.violations)
 	}
 	return j
 }

@@ -61,12 +61,12 @@ func (c Subjects) judge(h *history.History) (judgement, error) {
 		}
 	}
 	config := stream.Configs.Latest()
-	j := judgement{figures: []Figure{count("subjects", len(config.Subjects))}, broken: []*violation{unserved},
-		pass: fmt.Sprintf("%s answered a publish to each of its %d subjects.", c.Target, len(config.Subjects))}
+	j := judgement{figures: []Figure{count("subjects", len(config.Subjects))}, violations: []*violation{unserved},
+		passReason: fmt.Sprintf("%s answered a publish to each of its %d subjects.", c.Target, len(config.Subjects))}
 	for _, filter := range config.Subjects {
 		if !slices.ContainsFunc(answered, func(probed string) bool { return history.Matches(filter, probed) }) {
-			j.doubt = inconclusive(CodeNotPromised, "Whether %s takes a publish to %s: it has no_ack, "+
-				"or the test clients may not publish there.", c.Target, filter)
+			j.whyInconclusive = inconclusive(CodeNotPromised,
+				"Whether %s takes a publish to %s: it has no_ack, or the test clients may not publish there.", c.Target, filter)
 		}
 	}
 	return j, nil

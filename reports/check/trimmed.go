@@ -60,14 +60,13 @@ func (c Trimmed) judge(h *history.History) (judgement, error) {
 		return j, nil
 	}
 	j.figures = withExcused(j.figures, s, view)
-	// doubt is the reason why a judgement is inconclusive.
-	if !isTooFew(j.doubt) {
+	if !isTooFew(j.whyInconclusive) {
 		return j, nil
 	}
 	// The view has too little evidence, possibly only because it hides the removed writes. That is the case if the
 	// unmodified history has enough. Evidence that the run never produced, such as deliveries, is missing from both.
 	unmodified, err := inner.judge(h)
-	j.doubt = unmodified.doubt
+	j.whyInconclusive = unmodified.whyInconclusive
 	return j, err
 }
 
@@ -83,7 +82,7 @@ func withEarlierLosses(s *ledger.Stream, inner Checker, j judgement) judgement {
 	if len(s.Inventories) == 0 {
 		return j
 	}
-	if !slices.ContainsFunc(j.broken, func(v *violation) bool { return v.count > 0 }) {
+	if !slices.ContainsFunc(j.violations, func(v *violation) bool { return v.count > 0 }) {
 		missing := newViolation(CodeAckedMissing, promiseAck, "acked writes went missing from %s", cmp.Or(s.Bucket, s.Target))
 		for _, e := range s.Entries {
 			if e.Link == nil && e.Op != nil && s.Lost(e) { // published by a client, not mirrored or sourced
@@ -91,7 +90,7 @@ func withEarlierLosses(s *ledger.Stream, inner Checker, j judgement) judgement {
 					seconds(s.Absence(e).At))
 			}
 		}
-		j.broken = append([]*violation{missing}, j.broken...)
+		j.violations = append([]*violation{missing}, j.violations...)
 	}
 	j.figures = append(j.figures, firstMissedFigure(s)...)
 	return withStreamFailures(s, j)
@@ -118,10 +117,10 @@ func withExcused(figures []Figure, s *ledger.Stream, view *history.History) []Fi
 	return append(figures, excusedFigures(s.CountAbsences(func(e *ledger.Entry) bool { return all[e.Value] }))...)
 }
 
-// isTooFew reports whether doubt was created by [tooFew].
-func isTooFew(doubt error) bool {
-	few, ok := errors.AsType[*insufficient](doubt)
-	return ok && few.short > 0
+// isTooFew reports whether err was created by [tooFew].
+func isTooFew(err error) bool {
+	few, ok := errors.AsType[*insufficient](err)
+	return ok && few.missingShare > 0
 }
 
 // corruptions returns the inner checker's self-tests. [RunSelfTests] applies them to the view.

@@ -77,19 +77,20 @@ func (c Users) judge(h *history.History) (judgement, error) {
 		figures: []Figure{count("names", len(cases)), count("attempts", n.attempts), count("confirmed", n.confirmed),
 			count("again", n.again), count("conflicts", n.conflicts), count("unknown", n.unknown),
 			count("unknown_settled", n.settled), count("logins", n.logins), count("logins_refused", n.refusedLogins)},
-		broken: []*violation{n.missing, n.twoOwners, n.wrongKey, n.incomplete, n.never, n.failed, n.changed, n.refused,
+		violations: []*violation{n.missing, n.twoOwners, n.wrongKey, n.incomplete, n.never, n.failed, n.changed, n.refused,
 			n.leaked, n.blocked},
-		doubt: cmp.Or(
+		whyInconclusive: cmp.Or(
 			tooFew(CodeTooFewOps, n.confirmed, max(c.MinConfirmed, 1), "names were confirmed"),
 			tooFew(CodeTooFewOps, n.conflicts, c.MinConflicts, "adds were refused because of another key"),
 			tooFew(CodeTooFewOps, n.again, c.MinAgain, "repeated adds were confirmed"),
 			tooFew(CodeTooFewTries, n.logins, 1, "logins succeeded")),
-		pass: fmt.Sprintf("%d names in %d attempts: %d confirmed, %d repeated, %d conflicts, %d without an answer. "+
+		passReason: fmt.Sprintf("%d names in %d attempts: %d confirmed, %d repeated, %d conflicts, %d without an answer. "+
 			"All confirmed users exist, and their %d logins at %d nodes succeeded.%s", len(cases), n.attempts, n.confirmed,
 			n.again, n.conflicts, n.unknown, n.logins, len(c.Nodes), bound(n.confirmed)),
 	}
 	if untried > 0 {
-		j.doubt = cmp.Or(j.doubt, inconclusive(CodeTooFewTries, "%d logins of confirmed users had no answer.", untried))
+		j.whyInconclusive = cmp.Or(j.whyInconclusive,
+			inconclusive(CodeTooFewTries, "%d logins of confirmed users had no answer.", untried))
 	}
 	return j, nil
 }

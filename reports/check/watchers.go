@@ -59,7 +59,7 @@ func (c Consumers) withRemovedRevisions(s *ledger.Stream, j judgement) judgement
 				client, last.Seq, seconds(undelivered[n-1].To))
 		}
 	}
-	j.broken = append(j.broken, skipped, stalled)
+	j.violations = append(j.violations, skipped, stalled)
 	return j
 }
 

@@ -112,21 +112,21 @@ func (c WorkQueue) judge(h *history.History) (judgement, error) {
 		}
 	}
 	j := judgement{
-		figures: []Figure{count("acked", q.missing.of), count("handled", len(acks)), count("jobs", len(q.order)),
+		figures: []Figure{count("acked", q.missing.total), count("handled", len(acks)), count("jobs", len(q.order)),
 			count("left", len(rb.items)), count("arrived_late", late), count("stored_again_after_retry", q.restored),
 			count("repeats", repeats)},
-		broken: []*violation{q.missing, q.unacked, again, q.often, q.never, q.subject, q.failed, q.accepted, q.twice,
+		violations: []*violation{q.missing, q.unacked, again, q.often, q.never, q.subject, q.failed, q.accepted, q.twice,
 			q.sequence, q.full, q.kept, abandoned},
-		doubt: cmp.Or(
-			tooFew(CodeTooFewAcked, q.missing.of, max(c.MinAcked, 1), "jobs of %s were acked to their publishers", c.Target),
+		whyInconclusive: cmp.Or(
+			tooFew(CodeTooFewAcked, q.missing.total, max(c.MinAcked, 1), "jobs of %s were acked to their publishers", c.Target),
 			tooFew(CodeTooFewArrived, len(acks), cmp.Or(c.MinHandled, 1), "jobs of %s were acked by a worker", c.Target),
 			tooFew(CodeTooFewTries, repeats, c.MinRepeats, "jobs of %s were published again after their ack", c.Target)),
-		pass: fmt.Sprintf("All %d acked jobs of %s were handed to a worker or are still in the stream (%d), and none of "+
-			"the %d handled ones came again.", q.missing.of, c.Target, len(rb.items), len(acks)),
+		passReason: fmt.Sprintf("All %d acked jobs of %s were handed to a worker or are still in the stream (%d), and none "+
+			"of the %d handled ones came again.", q.missing.total, c.Target, len(rb.items), len(acks)),
 	}
 	if c.MaxDeliver > 0 {
 		j.figures = append(j.figures, count("terminated", terminated), count("exhausted", exhausted))
-		j.doubt = cmp.Or(j.doubt,
+		j.whyInconclusive = cmp.Or(j.whyInconclusive,
 			tooFew(CodeTooFewTries, terminated, 1, "jobs of %s were terminated by a worker", c.Target),
 			tooFew(CodeTooFewTries, exhausted, 1, "jobs of %s were delivered %d times", c.Target, c.MaxDeliver))
 	}
@@ -138,7 +138,8 @@ func (c WorkQueue) judge(h *history.History) (judgement, error) {
 			}
 		}
 		j.figures = append(j.figures, count("most_stored", most), count("refused", refused))
-		j.doubt = cmp.Or(j.doubt, tooFew(CodeTooFewTries, refused, 1, "jobs were refused because %s was full", c.Target))
+		j.whyInconclusive = cmp.Or(j.whyInconclusive,
+			tooFew(CodeTooFewTries, refused, 1, "jobs were refused because %s was full", c.Target))
 	}
 	return j, nil
 }
@@ -240,7 +241,7 @@ func (q *queue) account(c WorkQueue, end int64, faults []history.FaultRun) (exha
 	for _, j := range q.order {
 		at, acked := atOps(j.op), j.op.Outcome == history.OK
 		if acked {
-			q.missing.of++
+			q.missing.total++
 			if j.seq != 0 && !j.again && j.seq != j.op.Seq {
 				q.sequence.add(at, "%q was acked at sequence %d and was at %d", j.op.Value, j.op.Seq, j.seq)
 			}
