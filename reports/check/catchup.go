@@ -47,13 +47,14 @@ func (c CatchUp) judge(h *history.History) (judgement, error) {
 	var whyInconclusive error
 	for _, l := range s.Links {
 		names = append(names, l.Name)
-		if l.Why != "" && !c.Partly { // Why says why the link need not have copied everything
-			whyInconclusive = inconclusive(CodeNotPromised, "Whether %s has all messages of %s: %s.", c.Target, l.Name, l.Why)
+		if l.WhyIncomplete != "" && !c.Partly {
+			whyInconclusive = inconclusive(CodeNotPromised, "Whether %s has all messages of %s: %s.", c.Target, l.Name,
+				l.WhyIncomplete)
 		}
 	}
 	origins := strings.Join(slices.Compact(names), " and ")
 	// Count the entries that came over a link and that a client saw in the target. Unseen entries have sequence 0.
-	copied := len(without(s.Entries, func(e *ledger.Entry) bool { return e.Link == nil || e.Seq == 0 }))
+	copied := len(without(s.Entries, func(e *ledger.Entry) bool { return !e.IsCopy() || e.Seq == 0 }))
 	if copied == 0 {
 		whyInconclusive = cmp.Or(whyInconclusive,
 			inconclusive(CodeNotPromised, "Whether %s catches up: the record shows no message of %s that it had to copy.",
@@ -64,7 +65,7 @@ func (c CatchUp) judge(h *history.History) (judgement, error) {
 	for seq, at := range s.Holes {
 		holes.add(atTime(at), "sequence %d is missing", seq)
 	}
-	excused := s.CountAbsences(func(e *ledger.Entry) bool { return e.Link != nil })
+	excused := s.CountAbsences(func(e *ledger.Entry) bool { return e.IsCopy() })
 	rest := "none is missing"
 	if reasons := excused.String(); reasons != "" {
 		rest = "each missing one has a reason: " + reasons
@@ -74,7 +75,8 @@ func (c CatchUp) judge(h *history.History) (judgement, error) {
 	notCopied.count = excused[ledger.NotCopied]
 	twice, afterCrash := judgeRecopies(s)
 	return judgement{
-		figures: slices.Concat([]Figure{count("copied", copied), count("items", len(s.Items))}, excusedFigures(excused),
+		figures: slices.Concat([]Figure{count("copied", copied), count("items", len(s.ReadBackItems))},
+			excusedFigures(excused),
 			firstMissedFigure(s)),
 		warnings:        []*violation{notCopied, afterCrash},
 		violations:      slices.Concat([]*violation{skipped}, judgeCopiedItems(s, twice), []*violation{behind, holes}),
@@ -93,7 +95,7 @@ func judgeMissing(s *ledger.Stream, origins string, copied int) (skipped, behind
 	behind = newViolation(CodeBehind, promiseCopy,
 		"messages of %s never arrived in its copy %s, which stopped before them",
 		origins, s.Target)
-	// An entry's rank is its position in the origin. highest has the last position that arrived over each link.
+	// highest has the last position in the origin that arrived over each link.
 	highest := map[*ledger.Link]int{}
 	for _, e := range s.Entries {
 		if e.Seq != 0 {
@@ -109,7 +111,7 @@ func judgeMissing(s *ledger.Stream, origins string, copied int) (skipped, behind
 		if e.OriginIndex > highest[e.Link] || highest[e.Link] == 0 {
 			category = behind
 		}
-		if e.Origin.Epoch > 0 { // Epoch counts the origin's deletions and rollbacks
+		if e.Origin.Incarnation > 0 {
 			origin += " after it was created again"
 		}
 		category.add(entryMoment(e), "%s lacks %q (%s), sequence %d of %s", s.Target, e.Value, e.Origin.Subject,
@@ -151,18 +153,18 @@ func judgeCopiedItems(s *ledger.Stream, twice *violation) []*violation {
 	sequence := newViolation(CodeWrongSequence, promiseCopy, "messages of %s have a different sequence than in their "+
 		"origin",
 		s.Target)
-	at := atTime(s.Drain.At)
+	at := atTime(s.ReadBack.At)
 	mirror := s.Configs.Always(semantics.Since(0), func(c *semantics.StreamConfig) bool { return c.Mirror != nil })
 	highest := map[*ledger.Link]int{}
-	for _, it := range s.Items {
-		e := s.At(it.Value, it.Seq)
+	for _, it := range s.ReadBackItems {
+		e := s.EntryAt(it.Value, it.Seq)
 		first := s.ByValue[it.Value][0] // the first entry with this payload
 		switch {
 		case first.Unexplained && !s.MayHold(e.Value):
 			never.add(at, "sequence %d holds %q (%s)", it.Seq, it.Value, it.Key)
-		case e.Unexplained && first.Link != nil && first.AtMostOnce && first.Present:
+		case e.Unexplained && first.IsCopy() && first.AtMostOnce && first.InReadBack:
 			twice.add(at, "%q is at sequence %d and again at %d", it.Value, first.Seq, it.Seq)
-		case e.Link == nil: // not copied from an origin
+		case !e.IsCopy(): // not copied from an origin
 		case otherKey(e.Subject, it.Key):
 			subject.add(at, "%q has the subject %s instead of %s", it.Value, it.Key, e.Subject)
 		case e.OriginIndex < 0: // its position in the origin is unknown, so its order cannot be checked
@@ -206,25 +208,25 @@ func (c CatchUp) corrupt(f func(items []history.Item, i, last int) []history.Ite
 		if err != nil {
 			return ""
 		}
-		entryOf := func(it history.Item) *ledger.Entry { return s.At(it.Value, it.Seq) }
+		entryOf := func(it history.Item) *ledger.Entry { return s.EntryAt(it.Value, it.Seq) }
 		// Without a later message of its link, a deleted message would be reported as behind, not as skipped.
 		ranks := map[*ledger.Link]Span{} // From: first rank read back, plus 1; To: last rank
-		for _, it := range s.Items {
+		for _, it := range s.ReadBackItems {
 			e := entryOf(it)
 			r := ranks[e.Link]
 			r.From = cmp.Or(r.From, int64(e.OriginIndex+1))
 			r.To = max(r.To, int64(e.OriginIndex))
 			ranks[e.Link] = r
 		}
-		i := pick(rng, s.Items, func(it *history.Item) bool {
+		i := pick(rng, s.ReadBackItems, func(it *history.Item) bool {
 			e := entryOf(*it)
 			interior := ranks[e.Link].From <= int64(e.OriginIndex) && int64(e.OriginIndex) < ranks[e.Link].To
-			return e.Link != nil && e.AtMostOnce && interior && s.ProvablyCopied(e)
+			return e.IsCopy() && e.AtMostOnce && interior && s.ProvablyCopied(e)
 		})
 		if i < 0 {
 			return ""
 		}
-		readBackOf(s).replace(h, f(slices.Clone(s.Items), i, len(s.Items)-1))
-		return fmt.Sprintf("damaged the copy of %q", s.Items[i].Value)
+		readBackOf(s).replace(h, f(slices.Clone(s.ReadBackItems), i, len(s.ReadBackItems)-1))
+		return fmt.Sprintf("damaged the copy of %q", s.ReadBackItems[i].Value)
 	}
 }

@@ -71,9 +71,9 @@ func (c ConsumerDelivery) consumer(h *history.History) (*ledger.Consumer, error)
 	case consumer != nil && s.App:
 	case consumer == nil || !consumer.OnlyTestReaders || !consumer.Configs.Ever(semantics.Since(0), ledger.AnyConfig):
 		return nil, inconclusive(CodeNoOps, "No test client read the consumer %s/%s.", c.Target, c.Consumer)
-	// s.First and s.Last are descriptions of the stream. They are the same if it was described only once.
-	case s.Last.At == s.First.At || s.Last.Status == history.StreamSilence:
-		return nil, inconclusive(CodeUnanswered, "No node described %s at the end: %s", c.Target, orDash(s.Last.Err))
+	// Equal times mean that the stream was described only once.
+	case s.Final.At == s.Initial.At || s.Final.Status == history.StreamSilence:
+		return nil, inconclusive(CodeUnanswered, "No node described %s at the end: %s", c.Target, orDash(s.Final.Err))
 	}
 	consumer.Load()
 	return consumer, nil
@@ -95,12 +95,12 @@ func (c ConsumerDelivery) judge(h *history.History) (judgement, error) {
 	for _, e := range consumer.Stream.Entries {
 		switch {
 		case consumer.Abandoned(e): // it arrived, but a required redelivery never followed
-			abandon(abandoned, consumer.ByEntry[e][len(consumer.ByEntry[e])-1], consumer.End)
+			abandon(abandoned, consumer.ByEntry[e][len(consumer.ByEntry[e])-1], consumer.WaitedUntil)
 		case e.Seq == 0 || consumer.ByValue[e.Value]: // never seen in this stream, or delivered
 		case consumer.HadToDeliver(e):
 			missing.add(entryMoment(e), "%q (%s) was stored at sequence %d and was never delivered; %s", e.Value, e.Subject,
 				e.Seq, presenceNote(e))
-		case consumer.MustSelect(e, e.To): // the filters selected it when it was stored
+		case consumer.MustSelect(e, e.Stored.To): // the filters selected it when it was stored
 			excused++
 		}
 	}
@@ -162,7 +162,7 @@ func judgeAckFloor(c *ledger.Consumer, name string) judgement {
 
 // presenceNote says, for a witness, whether an undelivered message is still in the stream.
 func presenceNote(e *ledger.Entry) string {
-	if e.Present {
+	if e.InReadBack {
 		return "the stream still has it"
 	}
 	return "the stream no longer has it"
@@ -173,7 +173,7 @@ func presenceNote(e *ledger.Entry) string {
 // reappear.
 func judgeConsumerState(c *ledger.Consumer, name string) *violation {
 	v := newViolation(CodeConsumerGone, promiseMetadata, "")
-	end := semantics.Since(c.End)
+	end := semantics.Since(c.WaitedUntil)
 	switch lost := changedSettings(c); {
 	case c.State == nil && c.Configs.Always(end, ledger.AnyConfig) && !c.MayHaveExpired():
 		v.reason = fmt.Sprintf("The consumer %s is gone, although no client deleted it.", name)
@@ -192,12 +192,12 @@ func judgeConsumerState(c *ledger.Consumer, name string) *violation {
 		v.code = CodeConfigChanged
 		v.reason = fmt.Sprintf("The consumer %s has another configuration than it was last "+
 			"given.", name)
-		v.add(atTime(c.End), "%s", strings.Join(lost, "; "))
+		v.add(atTime(c.WaitedUntil), "%s", strings.Join(lost, "; "))
 		return v
 	default:
 		return v
 	}
-	v.add(atTime(c.End), "%s has %d consumers at the end", c.Stream.Target, len(c.Stream.Last.Consumers))
+	v.add(atTime(c.WaitedUntil), "%s has %d consumers at the end", c.Stream.Target, len(c.Stream.Final.Consumers))
 	return v
 }
 
@@ -239,13 +239,13 @@ func judgeDeliveries(c *ledger.Consumer, name string) []*violation {
 		e := cmp.Or(d.Entry, &ledger.Entry{})
 		subject := d.Key
 		at := atTime(d.At)
-		during := semantics.Between(min(e.From, d.At), d.At)
+		during := semantics.Between(min(e.Stored.From, d.At), d.At)
 		switch {
 		case !c.MaySelect(subject, during):
 			outside.add(at, "%s got sequence %d, which has the subject %s", d.Client, d.Seq, subject)
 		case c.BeforeStart(d):
 			outside.add(at, "%s got sequence %d, which is before the consumer's start", d.Client, d.Seq)
-		case e.Unexplained && e.Op == nil && !c.Stream.MayHold(e.Value):
+		case e.Unexplained && e.Publish == nil && !c.Stream.MayHold(e.Value):
 			differs.add(at, "%s got %q at sequence %d, which no client sent", d.Client, d.Value, d.Seq)
 		case otherKey(e.Subject, subject):
 			differs.add(at, "%s got %q with the subject %s instead of %s", d.Client, d.Value, subject, e.Subject)
@@ -311,21 +311,21 @@ func knownWithoutDelivery(e *ledger.Entry) bool {
 		return false
 	}
 	// The ack of a mirrored or sourced message has its sequence in the origin stream, not in this one.
-	ackedHere := e.Link == nil && e.Op != nil && e.Op.Seq == e.Seq
-	return e.Present || ackedHere
+	ackedHere := !e.IsCopy() && e.Publish != nil && e.Publish.Seq == e.Seq
+	return e.InReadBack || ackedHere
 }
 
 // requiredDespiteFaults reports whether the consumer had to deliver e: the stream kept it until the
 // end, the filters select it, and either no fault can have dropped it or it would have been
 // redelivered.
 func requiredDespiteFaults(c *ledger.Consumer, e *ledger.Entry) bool {
-	finalLastSeq := c.Stream.Last.Last
-	heldAtEnd := e.KeptUntil > c.End && e.Seq <= finalLastSeq
-	if !heldAtEnd || !c.MustSelect(e, c.End) {
+	finalLastSeq := c.Stream.Final.Last
+	heldAtEnd := e.KeptUntil > c.WaitedUntil && e.Seq <= finalLastSeq
+	if !heldAtEnd || !c.MustSelect(e, c.WaitedUntil) {
 		return false
 	}
 	// The ledger also excuses a message because of a fault shortly before it was stored, hence the margin.
-	return c.MustRedeliver(e) || !c.Stream.Unstable(semantics.Since(e.From-2*semantics.InTransit))
+	return c.MustRedeliver(e) || !c.Stream.Unstable(semantics.Since(e.Stored.From-2*semantics.InTransit))
 }
 
 // corruptDelivery returns a corruption that appends a copy of a random delivery, modified by f. It

@@ -31,28 +31,27 @@ func ledgerOf(h *history.History, target string) (*ledger.Stream, error) {
 func loadReadBacks(h *history.History, s *ledger.Stream) error {
 	return s.Load(func(s *ledger.Stream) (history.Drain, []history.Item, error) {
 		switch {
-		// First and Last are the stream's descriptions at the start and end of the run. App marks a stream of the
-		// user's application, which need not have been described at the start.
-		case s.First.Status != history.StreamFound && !s.App:
-			return history.Drain{}, nil, inconclusive(CodeUnanswered, "No node described %s at the start: %s", s.Target,
-				orDash(s.First.Err))
+		// A stream of the user's application need not have been described at the start.
+		case s.Initial.Status != history.StreamFound && !s.App:
+			return history.Drain{}, nil,
+				inconclusive(CodeUnanswered, "No node described %s at the start: %s", s.Target, orDash(s.Initial.Err))
 		case !s.Exists():
-			return history.Drain{At: s.Last.At}, nil, nil
+			return history.Drain{At: s.Final.At}, nil, nil
 		}
 		rb, err := drainedStream(h, s.Target)
 		return rb.drain, rb.items, err
 	})
 }
 
-func readBackOf(s *ledger.Stream) readback { return readback{s.Drain, s.Items} }
+func readBackOf(s *ledger.Stream) readback { return readback{s.ReadBack, s.ReadBackItems} }
 
 // entryMoment returns the moment that a violation cites for a ledger entry: its publish or, without one, the earliest
 // time at which the entry can have been stored.
 func entryMoment(e *ledger.Entry) moment {
-	if e.Op != nil {
-		return atOps(e.Op)
+	if e.Publish != nil {
+		return atOps(e.Publish)
 	}
-	return atTime(e.From)
+	return atTime(e.Stored.From)
 }
 
 // excusedFigures returns, for each reason that occurred, how many missing messages it explains.

@@ -39,7 +39,7 @@ func (c ReplicaAgreement) lagsOf(h *history.History) map[string]replicaLag {
 	lags := map[string]replicaLag{}
 	reported := newReplicaSet(h, history.SourceJsz)
 	for _, s := range ledger.New(h).Streams {
-		group := s.Last.Use.Group // the Target of the stream's history.Replica records
+		group := s.Final.Use.Group // the Target of the stream's history.Replica records
 		lastObservedAt := h.Replicas[len(h.Replicas)-1].At
 		writtenByApp := s.App // by the user's application rather than by the test clients
 		if !writtenByApp && s.RemovesWithoutPublish(lastObservedAt) {
@@ -66,7 +66,7 @@ func (l replicaLag) countMayHaveExpired(has, lacks history.Replica) ledger.Reaso
 	during := semantics.Between(min(has.At, lacks.At)-semantics.ReplicaReportAge, max(has.At, lacks.At))
 	due := l.stream.CountExpiring(during, has.First, lacks.First)
 	// Messages after the read-back are delete markers and fired schedules, which the server wrote. They expire too.
-	if readBackEnd := l.stream.Drain.Last; has.Last > readBackEnd && l.stream.Configs.Latest().AllowTTL {
+	if readBackEnd := l.stream.ReadBack.Last; has.Last > readBackEnd && l.stream.Configs.Latest().AllowTTL {
 		due[ledger.TTL] += int(has.Last - readBackEnd)
 	}
 	return due

@@ -74,7 +74,7 @@ func removalRules(s *ledger.Stream) []removalRule {
 		{newViolation(CodeNotRemoved, promiseConsumed, "messages are in %s although its consumers are done with them",
 			s.Target), s.MustBeConsumed},
 		{newViolation(CodeExpiredLate, promiseAge, "messages were in %s more than %v after they had expired", s.Target,
-			time.Duration(semantics.ExpiryGrace)), func(e *ledger.Entry) bool { return s.Overdue(e, s.Last.At) }},
+			time.Duration(semantics.ExpiryGrace)), func(e *ledger.Entry) bool { return s.Overdue(e, s.Final.At) }},
 	}
 }
 
@@ -94,12 +94,12 @@ func (c Retention) judge(h *history.History) (judgement, error) {
 		rule := slices.IndexFunc(removals, func(r removalRule) bool { return e.Seq != 0 && r.due(e) })
 		inventory, outlived := s.HeldAfterExpiry(e)
 		switch {
-		case rule >= 0 && e.Present: // it is in the read-back
+		case rule >= 0 && e.InReadBack:
 			removals[rule].add(entryMoment(e), "%q (%s) is still at sequence %d", e.Value, e.Subject, e.Seq)
 		case outlived:
 			late.add(atTime(inventory.At), "%q was at sequence %d when it was %.1f s old", e.Value, e.Seq,
-				seconds(inventory.Asked-e.To))
-		case e.SurelyStored && !e.Present && (rule >= 0 || e.KeptUntil <= s.Drain.At): // a rule or a limit removed it
+				seconds(inventory.Asked-e.Stored.To))
+		case e.SurelyStored && !e.InReadBack && (rule >= 0 || e.KeptUntil <= s.ReadBack.At): // a rule or a limit removed it
 			removed++
 		}
 	}
@@ -112,15 +112,16 @@ func (c Retention) judge(h *history.History) (judgement, error) {
 	}
 	early, lookupCount := judgeLookups(s, late)
 	j.violations = append(j.violations, early, judgeLimits(s))
-	j.figures = []Figure{count("removed", removed), count("items", len(s.Items)), count("lookups", lookupCount)}
+	j.figures = []Figure{count("removed", removed), count("items", len(s.ReadBackItems)), count("lookups", lookupCount)}
 	j.passReason = fmt.Sprintf(
 		"%s has removed %d messages and holds %d: none that a limit, an ack or an operator action should have removed.",
-		c.Target, removed, len(s.Items))
+		c.Target, removed, len(s.ReadBackItems))
 	if lookupCount > 0 {
 		j.passReason += fmt.Sprintf(" %d lookups found no message that expired early or late.", lookupCount)
 	}
 	// Nothing was removed or looked up, and the stream is not full, so a pass would mean nothing.
-	if limit := s.Configs.Latest().MaxMsgs; removed+lookupCount == 0 && (limit <= 0 || int64(len(s.Items)) < limit) {
+	if limit := s.Configs.Latest().MaxMsgs; removed+lookupCount == 0 &&
+		(limit <= 0 || int64(len(s.ReadBackItems)) < limit) {
 		j.whyInconclusive = inconclusive(CodeNotPromised,
 			"What %s removes: no limit, no age and no ack of a test client made a message due in this run.", c.Target)
 	}
@@ -135,18 +136,18 @@ func judgeLookups(s *ledger.Stream, late *violation) (early *violation, judged i
 	reported := map[*ledger.Entry]bool{}
 	for op := range s.Lookups {
 		judged++
-		if e := s.At(op.Value, op.Seq); e != nil && !reported[e] && s.Overdue(e, op.Invoke) {
+		if e := s.EntryAt(op.Value, op.Seq); e != nil && !reported[e] && s.Overdue(e, op.Invoke) {
 			reported[e] = true
 			if _, counted := s.HeldAfterExpiry(e); counted {
 				continue // already reported from an inventory
 			}
-			late.add(atOps(op), "%q was at sequence %d when it was %.1f s old", e.Value, e.Seq, seconds(op.Invoke-e.To))
+			late.add(atOps(op), "%q was at sequence %d when it was %.1f s old", e.Value, e.Seq, seconds(op.Invoke-e.Stored.To))
 		}
 	}
 	for e, op := range s.Misses { // each message that a lookup skipped
 		if s.MustFind(e, op) {
 			early.add(atOps(op), "%q was gone from sequence %d when it was at most %.1f s old", e.Value, e.Seq,
-				seconds(op.Complete-e.From))
+				seconds(op.Complete-e.Stored.From))
 		}
 	}
 	return early, judged
@@ -156,21 +157,21 @@ func judgeLookups(s *ledger.Stream, late *violation) (early *violation, judged i
 // limit counts as exceeded only if it is exceeded in every configuration that may have been active.
 func judgeLimits(s *ledger.Stream) *violation {
 	over := newViolation(CodeOverLimit, promiseSize, "limits of %s are exceeded", s.Target)
-	at := s.Drain.At
+	at := s.ReadBack.At
 	exceeds := func(n int64, limit func(*semantics.StreamConfig) int64) bool {
 		return s.Configs.Always(semantics.Since(at), func(c *semantics.StreamConfig) bool {
 			return limit(c) > 0 && n > limit(c)
 		})
 	}
 	c := s.Configs.Latest()
-	if n := int64(len(s.Items)); exceeds(n, func(c *semantics.StreamConfig) int64 { return c.MaxMsgs }) {
+	if n := int64(len(s.ReadBackItems)); exceeds(n, func(c *semantics.StreamConfig) int64 { return c.MaxMsgs }) {
 		over.add(atTime(at), "it has %d messages, and max_msgs is %d", n, c.MaxMsgs)
 	}
-	if n := int64(s.Last.Bytes); exceeds(n, func(c *semantics.StreamConfig) int64 { return c.MaxBytes }) {
+	if n := int64(s.Final.Bytes); exceeds(n, func(c *semantics.StreamConfig) int64 { return c.MaxBytes }) {
 		over.add(atTime(at), "it has %d bytes, and max_bytes is %d", n, c.MaxBytes)
 	}
 	subjects := map[string]int64{}
-	for _, it := range s.Items {
+	for _, it := range s.ReadBackItems {
 		subject := it.Key
 		subjects[subject]++
 	}
@@ -229,13 +230,13 @@ func (c Retention) exceedLimit(h *history.History, rng *rand.Rand) string {
 	}
 	subjects := map[string]int64{}
 	removals := removalRules(s)
-	for _, it := range s.Items {
+	for _, it := range s.ReadBackItems {
 		subject := it.Key
 		subjects[subject]++
 	}
 	return restoreRemoved(s, h, rng, func(e *ledger.Entry) bool {
-		atLimit := s.Configs.Always(semantics.Since(s.Drain.At), func(c *semantics.StreamConfig) bool {
-			streamFull := c.MaxMsgs > 0 && c.MaxMsgs == int64(len(s.Items))
+		atLimit := s.Configs.Always(semantics.Since(s.ReadBack.At), func(c *semantics.StreamConfig) bool {
+			streamFull := c.MaxMsgs > 0 && c.MaxMsgs == int64(len(s.ReadBackItems))
 			subjectFull := c.MaxPerSubject > 0 && c.MaxPerSubject == subjects[e.Subject]
 			return streamFull || subjectFull
 		})
@@ -253,8 +254,8 @@ func restoreRemoved(s *ledger.Stream, h *history.History, rng *rand.Rand, fits f
 		return ""
 	}
 	e := s.Entries[i]
-	at, _ := slices.BinarySearchFunc(s.Items, e.Seq, bySeq)
-	readBackOf(s).replace(h, slices.Insert(slices.Clone(s.Items), at,
+	at, _ := slices.BinarySearchFunc(s.ReadBackItems, e.Seq, bySeq)
+	readBackOf(s).replace(h, slices.Insert(slices.Clone(s.ReadBackItems), at,
 		history.Item{Target: s.Target, Seq: e.Seq, Key: e.Subject, Value: e.Value}))
 	return fmt.Sprintf("left sequence %d in the stream", e.Seq)
 }

@@ -66,7 +66,7 @@ type accounts struct {
 	order    []*message          // as they were first sent
 	trim     trimming
 	site     siteLoss
-	config   *ledger.Stream // nil unless AsConfigured
+	ledger   *ledger.Stream // nil unless AsConfigured
 
 	missing, sequence, never, subject, failed, twice, reordered, gap, kept, over *violation
 }
@@ -79,7 +79,7 @@ func (c StreamAccounting) headline(r Result) Headline {
 }
 
 func (c StreamAccounting) judge(h *history.History) (judgement, error) {
-	rb, config, err := c.evidence(h)
+	rb, streamLedger, err := c.evidence(h)
 	if err != nil {
 		return judgement{}, err
 	}
@@ -87,7 +87,7 @@ func (c StreamAccounting) judge(h *history.History) (judgement, error) {
 		c.First = configuredFirst(h, c.Target)
 	}
 	l := &accounts{
-		StreamAccounting: c, rb: rb, config: config, messages: make(map[string]*message, len(rb.items)),
+		StreamAccounting: c, rb: rb, ledger: streamLedger, messages: make(map[string]*message, len(rb.items)),
 		missing: newViolation(CodeAckedMissing, promiseAck, "acked messages are missing from %s", c.Target),
 		sequence: newViolation(CodeWrongSequence, promiseLog, "acks named a sequence of %s that holds another message",
 			c.Target),
@@ -114,7 +114,7 @@ func (c StreamAccounting) judge(h *history.History) (judgement, error) {
 	}
 	parts := l.compareAcks()
 	l.compareOrder()
-	if config != nil {
+	if streamLedger != nil {
 		return l.configuredJudgement(parts), nil
 	}
 	l.findGaps()
@@ -139,8 +139,8 @@ func configuredFirst(h *history.History, target string) uint64 {
 // error.
 func (l *accounts) enter(h *history.History) error {
 	attempts := operations(h, l.Target, publishes...)
-	if l.config != nil {
-		attempts = slices.Values(l.config.Writes)
+	if l.ledger != nil {
+		attempts = slices.Values(l.ledger.Writes)
 	}
 	for op := range attempts {
 		switch {
@@ -186,7 +186,7 @@ func (l *accounts) compareContent() {
 		}
 		if m.seq != 0 {
 			m.again = true
-			if l.config == nil || !l.config.MayRepeat(it) {
+			if l.ledger == nil || !l.ledger.MayRepeat(it) {
 				l.twice.add(atOps(m.op), "%q is at sequence %d and again at %d", it.Value, m.seq, it.Seq)
 			}
 			continue

@@ -9,11 +9,10 @@ import (
 	"github.com/unibus/unibus/reports/internal/ledger"
 )
 
-// This file implements [StreamAccounting.AsConfigured]. By default, StreamAccounting expects a
-// stream to hold exactly what the test clients published. With AsConfigured it consults the
-// stream's ledger (accounts.config), which allows for removed messages, transformed subjects and
-// other writers as far as the recorded configuration and operator actions explain them. Without
-// AsConfigured the ledger is nil, and the helpers here allow nothing extra.
+// This file implements [StreamAccounting.AsConfigured]. By default, StreamAccounting expects a stream to hold exactly
+// what the test clients published. With AsConfigured it consults the stream's ledger, which allows for removed
+// messages, transformed subjects and other writers as far as the recorded configuration and operator actions explain
+// them. Without AsConfigured the ledger is nil, and the helpers here allow nothing extra.
 //
 // The ledger has one entry for each message that may have been stored, and knows what may have removed it. The
 // checker compares it with the read-back: the messages (items) that the stream held after the workload.
@@ -35,46 +34,47 @@ func (c StreamAccounting) evidence(h *history.History) (readback, *ledger.Stream
 // this stream.
 func (l *accounts) hasOtherSource(it history.Item) bool {
 	// The first entry with this payload decides. MayHold allows messages that neither a publish nor an origin explains.
-	return l.config != nil && (!l.config.ByValue[it.Value][0].Unexplained || l.config.MayHold(it.Value))
+	return l.ledger != nil && (!l.ledger.ByValue[it.Value][0].Unexplained || l.ledger.MayHold(it.Value))
 }
 
 // subjectOf returns the subject under which a message must be stored; "" if that is unknown.
 func (l *accounts) subjectOf(m *message, it history.Item) string {
-	if l.config == nil {
+	if l.ledger == nil {
 		return m.op.Key // the subject of the publish
 	}
-	return l.config.At(it.Value, it.Seq).Subject
+	return l.ledger.EntryAt(it.Value, it.Seq).Subject
 }
 
 // mayBeRemoved reports whether an acked message is absent from its sequence for a legitimate
 // reason.
 func (l *accounts) mayBeRemoved(pub publish) bool {
-	if l.config == nil {
+	if l.ledger == nil {
 		return false
 	}
-	e := l.config.At(pub.Value, pub.Seq)
-	return !e.Present && !l.config.Lost(e)
+	e := l.ledger.EntryAt(pub.Value, pub.Seq)
+	return !e.InReadBack && !l.ledger.Lost(e)
 }
 
 // reappeared reports whether a removed message reappeared at another sequence, although no retry or
 // other writer can have stored it there.
 func (l *accounts) reappeared(pub publish) bool {
-	s := l.config
+	s := l.ledger
 	ackedSeq := pub.Seq
 	foundSeq := pub.seq // in the read-back; 0 if the message is absent
-	return foundSeq != 0 && s.At(pub.Value, ackedSeq).AtMostOnce && s.At(pub.Value, foundSeq).Unexplained &&
+	return foundSeq != 0 && s.EntryAt(pub.Value, ackedSeq).AtMostOnce && s.EntryAt(pub.Value, foundSeq).Unexplained &&
 		!s.MayHold(pub.Value)
 }
 
 // maxDeliverNote returns a suffix for a lost message's witness, its example line in the report, if the message had
 // reached a consumer's max_deliver, and "" otherwise. It skips the search once no more witnesses are kept.
 func (l *accounts) maxDeliverNote(pub publish) string {
-	if l.config == nil || len(l.missing.witnesses) == MaxWitnesses {
+	if l.ledger == nil || len(l.missing.witnesses) == MaxWitnesses {
 		return ""
 	}
-	for _, name := range sortedKeys(l.config.Consumers) {
-		c := l.config.Consumers[name]
-		if limit := c.Configs.Latest().MaxDeliver; limit > 0 && len(c.ByEntry[l.config.At(pub.Value, pub.Seq)]) >= limit {
+	for _, name := range sortedKeys(l.ledger.Consumers) {
+		c := l.ledger.Consumers[name]
+		if limit := c.Configs.Latest().MaxDeliver; limit > 0 &&
+			len(c.ByEntry[l.ledger.EntryAt(pub.Value, pub.Seq)]) >= limit {
 			return fmt.Sprintf("; it had reached the max_deliver of %s (%d)", name, limit)
 		}
 	}
@@ -85,7 +85,7 @@ func (l *accounts) maxDeliverNote(pub publish) string {
 //
 // lost counts the lost messages before, among and after the stream's remaining sequences.
 func (l *accounts) configuredJudgement(lost [3]int) judgement {
-	s := l.config
+	s := l.ledger
 	// Sequence gaps are checked only if the stream removes nothing and only test clients write to it.
 	if s.KeepsAll() && !s.HasOtherWriters() && len(s.Links) == 0 {
 		l.findGaps()
@@ -94,7 +94,7 @@ func (l *accounts) configuredJudgement(lost [3]int) judgement {
 	j.violations = append(j.violations, shortReplicas(s))
 	// Count the reasons why acked messages that were published directly, not copied over a link, may be missing.
 	excused := s.CountAbsences(func(e *ledger.Entry) bool {
-		return e.Link == nil && e.Op != nil && e.Op.Outcome == history.OK
+		return !e.IsCopy() && e.Publish != nil && e.Publish.Outcome == history.OK
 	})
 	j.figures = slices.Concat(j.figures, excusedFigures(excused), firstMissedFigure(s))
 	j = withStreamFailures(s, j)
@@ -118,12 +118,12 @@ func shortReplicas(s *ledger.Stream) *violation {
 		return short
 	}
 	// Each node's last jsz report about the Raft group that the stream had at the end.
-	reports := newReplicaSet(s.History, history.SourceJsz).last[s.Last.Use.Group]
+	reports := newReplicaSet(s.History, history.SourceJsz).last[s.Final.Use.Group]
 	for _, node := range sortedKeys(reports) {
 		r := reports[node]
 		var required, inRange uint64
 		for _, e := range s.Entries {
-			if e.Present && e.Op != nil && e.Seq <= r.Last && s.AbsenceReason(e, r.At) == ledger.NoReason {
+			if e.InReadBack && e.Publish != nil && e.Seq <= r.Last && s.AbsenceReason(e, r.At) == ledger.NoReason {
 				required++
 				if e.Seq >= r.First {
 					inRange++
@@ -194,12 +194,12 @@ func (c StreamAccounting) keptItems(h *history.History) (readback, []int) {
 	if err != nil {
 		return readback{}, kept
 	}
-	for i, it := range s.Items {
-		e := s.At(it.Value, it.Seq)
+	for i, it := range s.ReadBackItems {
+		e := s.EntryAt(it.Value, it.Seq)
 		// The self-tests need a message that is certain to be checked: published directly, stored only once and at
 		// the sequence in its ack, under a known subject.
-		ackedHere := !s.App && e.Link == nil && e.AtMostOnce && e.Op.Seq == e.Seq
-		if ackedHere && s.StoredSubject(e.Op.Key, e.Span) != "" && s.MustHold(e) {
+		ackedHere := !s.App && !e.IsCopy() && e.AtMostOnce && e.Publish.Seq == e.Seq
+		if ackedHere && s.StoredSubject(e.Publish.Key, e.Stored) != "" && s.MustHold(e) {
 			kept = append(kept, i)
 		}
 	}

@@ -39,8 +39,8 @@ func (Subjects) Name() string { return "subjects" }
 
 func (c Subjects) judge(h *history.History) (judgement, error) {
 	stream := ledger.New(h).Streams[c.Target]
-	// First and Last are the stream's first and last descriptions. Equal times mean that there was only one.
-	if stream == nil || stream.Last.At == stream.First.At || stream.Last.Status == history.StreamSilence {
+	// Equal times mean that the stream was described only once.
+	if stream == nil || stream.Final.At == stream.Initial.At || stream.Final.Status == history.StreamSilence {
 		return judgement{}, inconclusive(CodeUnanswered, "No node described %s at the end.", c.Target)
 	}
 	unserved := newViolation(CodeDeafSubject, promiseSubjects,
@@ -101,7 +101,7 @@ func (c Subjects) corruptions() []Corruption {
 func (c Subjects) timeOutProbes(h *history.History, rng *rand.Rand) string {
 	s := ledger.New(h).Streams[c.Target]
 	i := pick(rng, h.Ops, func(op *history.Op) bool {
-		return acked(op, c.Target, history.Probe) && op.Invoke >= s.Last.At && !s.Unstable(semantics.Since(op.Invoke))
+		return acked(op, c.Target, history.Probe) && op.Invoke >= s.Final.At && !s.Unstable(semantics.Since(op.Invoke))
 	})
 	if i < 0 { // no probe suits, so the self-test does not apply
 		return ""

@@ -85,7 +85,7 @@ func withEarlierLosses(s *ledger.Stream, inner Checker, j judgement) judgement {
 	if !slices.ContainsFunc(j.violations, func(v *violation) bool { return v.count > 0 }) {
 		missing := newViolation(CodeAckedMissing, promiseAck, "acked writes went missing from %s", cmp.Or(s.Bucket, s.Target))
 		for _, e := range s.Entries {
-			if e.Link == nil && e.Op != nil && s.Lost(e) { // published by a client, not mirrored or sourced
+			if !e.IsCopy() && e.Publish != nil && s.Lost(e) { // published by a client, not mirrored or sourced
 				missing.add(entryMoment(e), "%q was acked at sequence %d, and was not there at %.1f s", e.Value, e.Seq,
 					seconds(s.Absence(e).At))
 			}
@@ -171,9 +171,9 @@ func (c Trimmed) view(s *ledger.Stream) (Checker, *history.History, error) {
 	case KVDurable: // the revision that overwrote a write may be gone too
 		hideAcks(func(e *ledger.Entry) bool { return e.KeptUntil <= readBack.drain.At && !s.Lost(e) })
 	case WorkQueue: // hide the deliveries too, since they prove that the job was stored
-		// A job that a consumer passed over while the stream had to hold it (Overtaken) is not excused.
+		// A job that a consumer passed over while the stream had to hold it is not excused.
 		gone := func(e *ledger.Entry) bool {
-			return !e.Present && e.MayBeTrimmed(readBack.drain.At) && !s.SkippedByConsumer(e)
+			return !e.InReadBack && e.MayBeTrimmed(readBack.drain.At) && !s.SkippedByConsumer(e)
 		}
 		hideAcks(gone)
 		view.Deliveries = without(h.Deliveries, func(d history.Delivery) bool {
@@ -199,7 +199,7 @@ func (c Trimmed) view(s *ledger.Stream) (Checker, *history.History, error) {
 // removed.
 func readBackWithRemoved(s *ledger.Stream) (items []history.Item) {
 	for _, e := range s.Entries {
-		if e.Present || e.Seq != 0 && !s.MustHold(e) {
+		if e.InReadBack || e.Seq != 0 && !s.MustHold(e) {
 			items = append(items, history.Item{Target: s.Target, Seq: e.Seq, Key: e.Subject, Value: e.Value})
 		}
 	}
@@ -254,11 +254,11 @@ func withoutAbsences(s *ledger.Stream) (ops []history.Op) {
 	absent := map[string]semantics.Spans{} // by subject
 	for _, e := range s.Entries {
 		times := absent[e.Subject]
-		storedWrite, storedBy := e.Op != nil && e.Seq != 0, e.To
+		storedWrite := e.Publish != nil && e.Seq != 0
 		for i := len(times) - 1; i >= 0 && storedWrite && times[i].To == semantics.Forever; i-- {
-			times[i].To = storedBy
+			times[i].To = e.Stored.To
 		}
-		if e.Op != nil && e.TrimmableAt < semantics.Forever {
+		if e.Publish != nil && e.TrimmableAt < semantics.Forever {
 			absent[e.Subject] = append(times, semantics.Since(e.TrimmableAt))
 		}
 	}

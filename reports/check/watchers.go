@@ -27,11 +27,11 @@ func (c Consumers) withRemovedRevisions(s *ledger.Stream, j judgement) judgement
 	skipped := newViolation(CodeSkipped, promiseConsumer, "revisions were skipped while %s held them", c.Target)
 	stalled := newViolation(CodeBehind, promiseConsumer, "watchers of %s stopped receiving updates permanently", c.Target)
 	// Keep the acknowledged client writes that were removed legitimately. The plain check covers those that are still
-	// present, and a loss is not the watcher's failure. A bucket that was recreated or rolled back (Epoch > 0) reuses
-	// revision numbers. Reserved keys are the daemon's own.
+	// present, and a loss is not the watcher's failure. A bucket that was recreated or rolled back (Incarnation > 0)
+	// reuses revision numbers. Reserved keys are the daemon's own.
 	removed := without(s.Entries, func(e *ledger.Entry) bool {
-		written := e.Op != nil && e.Op.Outcome == history.OK && !hasPrefix(e.Op.Key, reservedKeys)
-		return !written || e.Present || e.Epoch > 0 || s.Lost(e)
+		written := e.Publish != nil && e.Publish.Outcome == history.OK && !hasPrefix(e.Publish.Key, reservedKeys)
+		return !written || e.InReadBack || e.Incarnation > 0 || s.Lost(e)
 	})
 	watchers := c.arrivals(s.History, readback{}).clients[kindWatch]
 	for _, client := range sortedKeys(watchers) {
@@ -39,7 +39,6 @@ func (c Consumers) withRemovedRevisions(s *ledger.Stream, j judgement) judgement
 			return cmp.Compare(a.Seq, b.Seq)
 		})
 		var undelivered []*ledger.Entry // written after the last fault and after the watcher's last revision
-		// Each revision e was stored at some time between e.From and e.To.
 		for _, e := range removed {
 			i, received := slices.BinarySearchFunc(got, e.Seq, func(d *history.Delivery, seq uint64) int {
 				return cmp.Compare(d.Seq, seq)
@@ -47,16 +46,16 @@ func (c Consumers) withRemovedRevisions(s *ledger.Stream, j judgement) judgement
 			switch {
 			case received:
 			case i < len(got) && watcherSkipped(e, got[0], got[i]):
-				skipped.add(atTime(got[i].At), "watcher %s received revision %d, but not %d of key %q", client, got[i].Seq,
-					e.Seq, e.Op.Key)
-			case i == len(got) && !s.Unstable(semantics.Since(e.From)):
+				skipped.add(atTime(got[i].At), "watcher %s received revision %d, but not %d of key %q", client, got[i].Seq, e.Seq,
+					e.Publish.Key)
+			case i == len(got) && !s.Unstable(semantics.Since(e.Stored.From)):
 				undelivered = append(undelivered, e)
 			}
 		}
-		if n := len(undelivered); n > 0 && undelivered[n-1].From-undelivered[0].To > semantics.ConsumerStall {
+		if n := len(undelivered); n > 0 && undelivered[n-1].Stored.From-undelivered[0].Stored.To > semantics.ConsumerStall {
 			last := got[len(got)-1]
 			stalled.add(atTime(last.At), "watcher %s received nothing after revision %d, although clients wrote until %.1f s",
-				client, last.Seq, seconds(undelivered[n-1].To))
+				client, last.Seq, seconds(undelivered[n-1].Stored.To))
 		}
 	}
 	j.violations = append(j.violations, skipped, stalled)
@@ -67,6 +66,5 @@ func (c Consumers) withRemovedRevisions(s *ledger.Stream, j judgement) judgement
 // later revision next arrived. first is the watcher's lowest revision.
 func watcherSkipped(e *ledger.Entry, first, next *history.Delivery) bool {
 	watchBegan := cmp.Or(next.Asked, first.At) // Asked is 0 if the start of the watch was not recorded
-	earliestWrite, earliestRemoval := e.From, e.KeptUntil
-	return earliestWrite > watchBegan && next.At < earliestRemoval
+	return e.Stored.From > watchBegan && next.At < e.KeptUntil
 }

@@ -339,7 +339,7 @@ func (f *skipFinder) storedAt(m *traffic) int64 {
 		return m.At
 	}
 	if stream := f.finalStreamOf(m.Stream); stream != nil && stream.entries[m.Seq] != nil {
-		return stream.entries[m.Seq].From
+		return stream.entries[m.Seq].Stored.From
 	}
 	return 0
 }
@@ -402,11 +402,11 @@ func (f *skipFinder) whyUnproven(s *skip) string {
 		return "Whether it will still be delivered is unknown."
 	}
 	// An interest stream removes a message when no consumer wants it, which is a result of the skip.
-	// No limit can have removed the message before KeptUntil, and Present means that the read-back found it.
+	// No limit can have removed the message before KeptUntil.
 	entry := stream.entries[s.message.Seq]
 	removedLater := entry != nil && entry.KeptUntil > s.movedPast.At &&
 		(stream.interest || entry.KeptUntil < semantics.Forever)
-	if !removedLater && (entry == nil || !entry.Present) {
+	if !removedLater && (entry == nil || !entry.InReadBack) {
 		return name + " may have removed or lost it before then."
 	}
 	if final, exists := stream.consumers[s.movedPast.Consumer]; exists && !f.wasReplaced(s) && redeliversAll(final) {
@@ -433,7 +433,7 @@ func (f *skipFinder) finalStreamOf(name string) *finalStream {
 		for _, entry := range s.Entries {
 			stream.entries[entry.Seq] = entry
 		}
-		for _, c := range s.Last.Consumers {
+		for _, c := range s.Final.Consumers {
 			stream.consumers[c.Name] = c
 		}
 	}

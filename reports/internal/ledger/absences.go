@@ -26,7 +26,7 @@ func (s *Stream) AbsenceReason(e *Entry, at int64) Reason {
 		return Consumed
 	case e.KeptUntil <= at: // something else, such as a limit, may have removed it by then
 		return e.removalReason
-	case at >= s.Last.At && !s.Exists() && !s.vanished(): // the stream is gone, and a client may have deleted it
+	case at >= s.Final.At && !s.Exists() && !s.vanished(): // the stream is gone, and a client may have deleted it
 		return Deleted
 	}
 	return NoReason
@@ -34,7 +34,7 @@ func (s *Stream) AbsenceReason(e *Entry, at int64) Reason {
 
 // MustHold reports whether an entry must have been read back.
 func (s *Stream) MustHold(e *Entry) bool {
-	return e.SurelyStored && s.AbsenceReason(e, s.Drain.At) == NoReason
+	return e.SurelyStored && s.AbsenceReason(e, s.ReadBack.At) == NoReason
 }
 
 // Absence is the time at which the history first shows that a message is missing, and the reason
@@ -46,19 +46,18 @@ type Absence struct {
 
 // Absence returns when and why an entry that is not in the read-back went missing.
 func (s *Stream) Absence(e *Entry) Absence {
-	at := cmp.Or(e.missedAt, s.Drain.At)
+	at := cmp.Or(e.missedAt, s.ReadBack.At)
 	next := e.successor // the message that later got the same sequence
-	copied := e.Link != nil
-	sequenceReused := next != nil && !copied && s.hasKnownPosition(e) && s.hasKnownPosition(next)
+	sequenceReused := next != nil && !e.IsCopy() && s.hasKnownPosition(e) && s.hasKnownPosition(next)
 	if sequenceReused && !s.mayBeConsumed(e) {
-		return Absence{At: min(at, next.To), Reason: NoReason} // no limit frees a sequence for reuse
+		return Absence{At: min(at, next.Stored.To), Reason: NoReason} // no limit frees a sequence for reuse
 	}
 	return Absence{At: at, Reason: s.AbsenceReason(e, at)}
 }
 
 // Lost reports whether a stored entry went missing without a reason.
 func (s *Stream) Lost(e *Entry) bool {
-	return e.SurelyStored && !e.Present && s.Absence(e).Reason == NoReason
+	return e.SurelyStored && !e.InReadBack && s.Absence(e).Reason == NoReason
 }
 
 // CountAbsences counts, by reason, the missing messages that were stored or selected for copying, and for
@@ -120,9 +119,7 @@ func (s *Stream) MustFind(e *Entry, op *history.Op) bool {
 // time. Copied entries of earlier incarnations are excluded, because a recreated copy assigns new
 // sequences.
 func (s *Stream) storedBefore(e *Entry, at int64) bool {
-	storedBy, publish, copied := e.To, e.Op, e.Link != nil
-	currentIncarnation := len(s.resets()) // each deletion or rollback begins a new one
-	return storedBy < at && publish != nil && (!copied || e.Epoch == currentIncarnation)
+	return e.Stored.To < at && e.Publish != nil && (!e.IsCopy() || e.Incarnation == s.lastIncarnation())
 }
 
 // markMissing records that the entry was missing at the given time, and keeps the earliest such
@@ -140,15 +137,15 @@ func (s *Stream) findAbsences() {
 		}
 	}
 	for e, op := range s.Misses {
-		if e.Link == nil { // a mirror or source may fetch it again; findMissedCopies handles those
-			e.markMissing(min(op.Complete, s.Drain.At))
+		if !e.IsCopy() { // a mirror or source may fetch it again; findMissedCopies handles those
+			e.markMissing(min(op.Complete, s.ReadBack.At))
 		}
 	}
 	s.findMissedCopies()
 	// If the stream was read back more than once, the first read-back is evidence too.
 	h := s.History
 	i := slices.IndexFunc(h.Drains, func(d history.Drain) bool { return d.Target == s.Target })
-	if i < 0 || !h.Drains[i].Complete || h.Drains[i].At >= s.Drain.At {
+	if i < 0 || !h.Drains[i].Complete || h.Drains[i].At >= s.ReadBack.At {
 		return
 	}
 	first := h.Drains[i]
@@ -159,7 +156,7 @@ func (s *Stream) findAbsences() {
 		}
 	}
 	for _, e := range s.Entries {
-		if e.Link == nil && !had[e.Seq] && s.storedBefore(e, first.At) {
+		if !e.IsCopy() && !had[e.Seq] && s.storedBefore(e, first.At) {
 			e.markMissing(first.At)
 		}
 	}
@@ -172,8 +169,8 @@ func (s *Stream) CountExpiring(during Span, from, to uint64) ReasonCounts {
 	for _, e := range s.Entries {
 		ttlMayEndDuring := e.expiryReason() == TTL && e.goneBy > during.From
 		switch {
-		case !e.Present || e.Seq < from: // not in the read-back, or before the range
-		case e.Op == nil && s.mayReachOwnTTL(e, during): // no recorded publish tells its TTL
+		case !e.InReadBack || e.Seq < from: // not in the read-back, or before the range
+		case e.Publish == nil && s.mayReachOwnTTL(e, during): // no recorded publish tells its TTL
 			expiring[TTL]++
 		case s.earliestExpiry(e) <= during.To && (e.Seq < to || ttlMayEndDuring):
 			expiring[e.expiryReason()]++

@@ -29,9 +29,8 @@ import (
 //
 //   - Test clients are the harness's clients, and the application is the user's program under test. A reader
 //     is any client of a consumer. The read-back is the harness's read of a whole stream at the end of the run.
-//   - An [Entry] is one message of the stream. It was stored between e.From and e.To. Before the time
-//     e.KeptUntil, only work-queue or interest retention can have removed it. e.Present means that it is in
-//     the read-back, and e.SurelyStored that the stream certainly stored it.
+//   - An [Entry] is one message of the stream. Before the time e.KeptUntil, only work-queue or interest retention can
+//     have removed it.
 //   - An unstable period is the time around a fault or restart, in which a deposed leader may respond.
 //   - Clients cannot see when an update takes effect, so a timeline (Configs) may have several configurations
 //     for one moment. Always tests all of them, and fails if the consumer may not have existed. Ever tests any.
@@ -47,8 +46,8 @@ type Consumer struct {
 	name            string
 	OnlyTestReaders bool // only test clients read from the consumer
 	Configs         timeline[consumerConfig]
-	State           *history.ConsumerState // as the server reported it at End; nil if it did not exist
-	End             int64                  // the time at which the clients gave up waiting for messages
+	State           *history.ConsumerState // as the server reported it at WaitedUntil; nil if it did not exist
+	WaitedUntil     int64                  // the time at which the clients gave up waiting for messages
 
 	// The last recorded creation took effect between these two times. Both are 0 if there is none.
 	createdAfter, createdBefore int64
@@ -93,8 +92,15 @@ func (s *Stream) consumer(name string) *Consumer {
 	if c := s.Consumers[name]; c != nil {
 		return c
 	}
-	c := &Consumer{Stream: s, name: name, OnlyTestReaders: slices.Contains(s.Read, name), State: stateOf(s.Last, name),
-		End: s.Last.At, responses: map[*Entry]response{}}
+	readOnlyByTestClients := s.Use.Read
+	c := &Consumer{
+		Stream:          s,
+		name:            name,
+		OnlyTestReaders: slices.Contains(readOnlyByTestClients, name),
+		State:           stateOf(s.Final, name),
+		WaitedUntil:     s.Final.At,
+		responses:       map[*Entry]response{},
+	}
 	s.Consumers[name] = c
 	// If the consumer did not exist at first, the empty Config parses to nil, which means just that.
 	first := cmp.Or(stateOf(s.initialDescription(), name), &history.ConsumerState{})
@@ -119,8 +125,8 @@ func (s *Stream) consumer(name string) *Consumer {
 			c.applyRestore(change.BackupAt, effect)
 		}
 	}
-	if c.State != nil && !c.Configs.Ever(since(0), AnyConfig) { // an unrecorded client has created it
-		c.Configs.replace(since(0), cmp.Or(parseConsumer(c.State.Config), &consumerConfig{}))
+	if c.State != nil && !c.Configs.Ever(wholeRun, AnyConfig) { // an unrecorded client has created it
+		c.Configs.replace(wholeRun, cmp.Or(parseConsumer(c.State.Config), &consumerConfig{}))
 	}
 	c.findRenewals()
 	return c
@@ -132,10 +138,10 @@ func (s *Stream) consumer(name string) *Consumer {
 // same stream, the ledger has a second Stream for their messages, whose first description serves instead.
 func (s *Stream) initialDescription() Description {
 	if !s.App {
-		return s.First
+		return s.Initial
 	}
 	if forTestClients := s.Streams[s.Name]; forTestClients != nil && !forTestClients.App {
-		return forTestClients.First
+		return forTestClients.Initial
 	}
 	return Description{}
 }
@@ -227,7 +233,7 @@ func (c *Consumer) Load() {
 		if d := &s.History.Deliveries[i]; d.Target == s.Target && consumerOf(d) == c.name {
 			// A delivery without its payload may lack a value. The read-back then identifies the message.
 			value := cmp.Or(d.Value, s.item(d.Seq).Value)
-			c.Deliveries = append(c.Deliveries, Delivered{Delivery: d, Entry: s.At(value, d.Seq)})
+			c.Deliveries = append(c.Deliveries, Delivered{Delivery: d, Entry: s.EntryAt(value, d.Seq)})
 		}
 	}
 	slices.SortStableFunc(c.Deliveries, func(a, b Delivered) int { return cmp.Compare(a.At, b.At) })
@@ -243,14 +249,14 @@ func (c *Consumer) Load() {
 // findPassed fills c.passedDuring. First deliveries are sent in stream order, so the consumer moved past an
 // entry that never arrived between the first deliveries of its neighbours. For example, if 4 arrived at 10s
 // and 6 at 12s, it passed 5 between 10s and 12s. The span starts [semantics.InTransit] earlier, because a
-// message is sent before it arrives. If no later entry arrived, the span ends at c.End.
+// message is sent before it arrives. If no later entry arrived, the span ends at c.WaitedUntil.
 func (c *Consumer) findPassed() {
 	var missing []*Entry // the entries since the previous neighbour
 	var previousAt int64 // when that neighbour arrived; 0 if there is none
 	passMissing := func(nextAt int64) {
 		for _, e := range missing {
 			earliest := cmp.Or(previousAt, nextAt)
-			earliest = max(earliest, e.From) // e cannot be passed before it is stored
+			earliest = max(earliest, e.Stored.From) // e cannot be passed before it is stored
 			// Different clients may receive the neighbours out of order, so previousAt can be after nextAt.
 			earliest = min(earliest, nextAt)
 			c.passedDuring[e] = span(earliest-semantics.InTransit, max(previousAt, nextAt))
@@ -266,7 +272,7 @@ func (c *Consumer) findPassed() {
 			passMissing(deliveries[0].At)
 		}
 	}
-	passMissing(c.End)
+	passMissing(c.WaitedUntil)
 }
 
 // MaySelect reports whether the consumer may have selected a subject at some time of a span.
@@ -278,18 +284,18 @@ func (c *Consumer) MaySelect(subject string, during Span) bool {
 // was stored until the given time.
 func (c *Consumer) MustSelect(e *Entry, until int64) bool {
 	s := c.Stream
-	from := e.From
+	from := e.Stored.From
 	createdAt := max(c.createdBefore, c.RenewedAt)
 	// A consumer that is newer than the entry need only exist from its creation on, if its deliver policy
 	// includes the entry. That is not safe with work-queue or interest retention, which may have removed the
 	// entry before.
-	createdMeanwhile := e.From <= createdAt && createdAt < until
+	createdMeanwhile := e.Stored.From <= createdAt && createdAt < until
 	if createdMeanwhile && c.policyIncludes(e) && !s.Configs.Ever(since(from), (*streamConfig).RemovesOnAck) {
 		from = createdAt + 1
 	}
 	seq := max(e.Seq, e.minSeq) // a lower bound if no client saw the sequence
 	return c.Configs.Always(span(from, max(from, until)), func(cfg *consumerConfig) bool {
-		return cfg.Selects(e.Subject) && seq >= cfg.StartSeq && s.isAfterWallTime(e.From, cfg.StartTime)
+		return cfg.Selects(e.Subject) && seq >= cfg.StartSeq && s.isAfterWallTime(e.Stored.From, cfg.StartTime)
 	})
 }
 
@@ -298,19 +304,20 @@ func (c *Consumer) HadToDeliver(e *Entry) bool {
 	if !e.SurelyStored {
 		return false
 	}
-	if e.To > c.End && e.Seq > c.Stream.Last.Last { // Last.Last is the stream's last sequence at c.End
+	lastSeqAtEnd := c.Stream.Final.Last
+	if e.Stored.To > c.WaitedUntil && e.Seq > lastSeqAtEnd {
 		return false // it may have been stored after the clients stopped waiting
 	}
 	// With headers_only, a message that no test client sent can be identified only through the read-back. If it
 	// is not there, it may have arrived unrecognised.
-	if IsForeign(e.Value) && c.Configs.Latest().HeadersOnly && !e.Present {
+	if IsForeign(e.Value) && c.Configs.Latest().HeadersOnly && !e.InReadBack {
 		return false
 	}
 	finished := c.WhyUnfinished() == ""
 	belowAckFloor := c.State != nil && 0 < e.Seq && e.Seq <= c.State.AckFloor
-	heldAtEnd := e.KeptUntil > c.End
+	heldAtEnd := e.KeptUntil > c.WaitedUntil
 	hadTime := finished || belowAckFloor
-	if hadTime && heldAtEnd && c.MustSelect(e, c.End) && c.MustRedeliver(e) {
+	if hadTime && heldAtEnd && c.MustSelect(e, c.WaitedUntil) && c.MustRedeliver(e) {
 		return true // the consumer had time for it, and redeliveries make up for any fault
 	}
 	if c.deliveredPast(e) {
@@ -330,7 +337,7 @@ func (c *Consumer) deliverableThroughout(e *Entry, during Span) bool {
 // delivered e. It does not matter whether a limit has removed e since.
 func (c *Consumer) deliveredPast(e *Entry) bool {
 	passed, missing := c.passedDuring[e]
-	if !missing || passed.To >= c.End {
+	if !missing || passed.To >= c.WaitedUntil {
 		return false // e arrived, or no later message did
 	}
 	if c.deliverableThroughout(e, passed) {
@@ -339,7 +346,7 @@ func (c *Consumer) deliveredPast(e *Entry) bool {
 	// A fault may have lost the delivery. After a whole ack wait without faults, its redelivery is due, and
 	// redeliveries precede new messages. So a first delivery that was sent after that time has overtaken e.
 	var longestAckWait int64
-	for _, v := range c.Configs.since(e.From) {
+	for _, v := range c.Configs.since(e.Stored.From) {
 		_, longest := v.config.AckWaitRange()
 		longestAckWait = max(longestAckWait, longest)
 	}
@@ -369,7 +376,7 @@ func (s *Stream) SkippedByConsumer(e *Entry) bool {
 // MustRedeliver reports whether the consumer must redeliver an unacked entry more often than faults can
 // have lost its deliveries.
 func (c *Consumer) MustRedeliver(e *Entry) bool {
-	from := max(e.From, c.createdBefore+1, c.RenewedAt+1)
+	from := max(e.Stored.From, c.createdBefore+1, c.RenewedAt+1)
 	return c.Configs.Always(since(from), func(cfg *consumerConfig) bool { return c.mustRedeliverUnder(cfg, e) })
 }
 
@@ -383,8 +390,8 @@ func (c *Consumer) mustRedeliverUnder(cfg *consumerConfig, e *Entry) bool {
 	shortestAckWait, _ := cfg.AckWaitRange()
 	mayBeLost := int64(0)
 	for _, period := range c.Stream.unstable.Spans {
-		if period.To >= e.From {
-			exposed := min(period.To, c.End) - max(period.From, e.From) // the part in which e was waiting
+		if period.To >= e.Stored.From {
+			exposed := min(period.To, c.WaitedUntil) - max(period.From, e.Stored.From) // the part in which e was waiting
 			mayBeLost += 1 + exposed/shortestAckWait
 		}
 	}
@@ -394,7 +401,7 @@ func (c *Consumer) mustRedeliverUnder(cfg *consumerConfig, e *Entry) bool {
 // survivesCrashes reports whether the consumer must still deliver an entry after a crash: either it
 // cannot have lost its state, or its deliver policy would include the entry again.
 func (c *Consumer) survivesCrashes(cfg *consumerConfig, e *Entry) bool {
-	if c.hasDurableState(cfg) || cfg.DeliverPolicy == semantics.DeliverAll || !c.Stream.Unstable(since(e.From)) {
+	if c.hasDurableState(cfg) || cfg.DeliverPolicy == semantics.DeliverAll || !c.Stream.Unstable(since(e.Stored.From)) {
 		return true
 	}
 	return cfg.DeliverPolicy == c.Configs.Latest().DeliverPolicy && c.policyIncludes(e)
@@ -407,7 +414,7 @@ func (c *Consumer) hasDurableState(cfg *consumerConfig) bool {
 	defaultsToOne := c.ephemeral() && !c.Stream.Configs.Latest().RemovesOnAck()
 	singleReplica := cfg.Replicas == 1 || cfg.Replicas == 0 && defaultsToOne
 	return !cfg.Memory && !singleReplica &&
-		!c.Stream.Configs.Ever(since(0), func(s *streamConfig) bool { return s.Replicas <= 1 })
+		!c.Stream.Configs.Ever(wholeRun, func(s *streamConfig) bool { return s.Replicas <= 1 })
 }
 
 // WhyUnfinished returns why the consumer need not have delivered everything at the end. It returns "" if
@@ -415,13 +422,13 @@ func (c *Consumer) hasDurableState(cfg *consumerConfig) bool {
 func (c *Consumer) WhyUnfinished() string {
 	if c.State == nil {
 		// If no client deleted the consumer, the timeline still has it.
-		if c.Configs.Latest().InactiveThreshold > 0 && c.Configs.Always(since(c.End), AnyConfig) {
+		if c.Configs.Latest().InactiveThreshold > 0 && c.Configs.Always(since(c.WaitedUntil), AnyConfig) {
 			return "the server has deleted it after its inactive_threshold"
 		}
 		return ""
 	}
 	n := len(c.Deliveries)
-	deliveredRecently := n > 0 && c.End-c.Deliveries[n-1].At < semantics.ConsumerStall
+	deliveredRecently := n > 0 && c.WaitedUntil-c.Deliveries[n-1].At < semantics.ConsumerStall
 	switch {
 	case c.State.Paused:
 		return "it was paused at the end"
@@ -437,7 +444,7 @@ func (c *Consumer) WhyUnfinished() string {
 // recently left a delivery unsettled, or a recent fault may have lost one.
 func (c *Consumer) mayAwaitRedelivery() bool {
 	_, longestAckWait := c.Configs.Latest().AckWaitRange()
-	if c.leftUnsettledSince(c.End - longestAckWait - semantics.ConsumerStall) {
+	if c.leftUnsettledSince(c.WaitedUntil - longestAckWait - semantics.ConsumerStall) {
 		return true
 	}
 	periods := c.Stream.unstable.Spans
@@ -445,7 +452,7 @@ func (c *Consumer) mayAwaitRedelivery() bool {
 		return false
 	}
 	stableFrom := periods[len(periods)-1].To // forever if the cluster never recovered, which is no excuse
-	return stableFrom < forever && saturatingAdd(stableFrom, longestAckWait) > c.End
+	return stableFrom < forever && saturatingAdd(stableFrom, longestAckWait) > c.WaitedUntil
 }
 
 // doneAt returns the time by which the consumer had certainly finished with an entry, or forever.
@@ -480,7 +487,7 @@ func (c *Consumer) halfShortestAckWait() int64 {
 // that the consumer was last given. ok is false if either is unknown or several versions are
 // possible.
 func (c *Consumer) FinalConfigs() (has, given *semantics.ConsumerConfig, ok bool) {
-	replacedBeforeEnd := func(v version[consumerConfig]) bool { return v.To < c.End }
+	replacedBeforeEnd := func(v version[consumerConfig]) bool { return v.To < c.WaitedUntil }
 	possible := without(c.Configs, replacedBeforeEnd)
 	if c.State == nil || len(possible) != 1 {
 		return nil, nil, false
@@ -515,14 +522,14 @@ func (c *Consumer) MayHaveExpired() bool {
 	if c.RenewedAt > 0 && c.State != nil {
 		return true // its reader recreated it, and no disappearance came too soon
 	}
-	if c.deletedLate(c.End, threshold) {
+	if c.deletedLate(c.WaitedUntil, threshold) {
 		return true
 	}
 	if threshold < forever && s.unstable.HasClockFault() {
 		return true // a node's clock was moved, so its idea of the idle time is unknown
 	}
 	lastActiveAt := max(c.createdAfter, last.Asked) // its creation, or the last pull that got a message
-	return saturatingAdd(lastActiveAt, threshold) <= c.End
+	return saturatingAdd(lastActiveAt, threshold) <= c.WaitedUntil
 }
 
 // goneTooSoon reports whether a reader found the consumer missing before it can have expired. missed is the

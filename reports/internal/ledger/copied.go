@@ -38,27 +38,26 @@ func (s *Stream) findRequiredCopies() {
 	// A link copies in order, so it has copied every message that the origin still had when a later one arrived.
 	laterSeenAt := map[*Link]int64{}
 	for _, e := range slices.Backward(s.Entries) {
-		passedBy := s.Last.At   // the clients have waited for the copy until then
+		passedBy := s.Final.At  // the clients have waited for the copy until then
 		if e.OriginIndex >= 0 { // its position in the origin is known
 			passedBy = min(cmp.Or(laterSeenAt[e.Link], passedBy), cmp.Or(seenAt[e], passedBy))
 			laterSeenAt[e.Link] = passedBy
 		}
-		// Before KeptUntil, only a consumer can have removed a message. Present means that it was there at the end.
-		availableInOrigin := e.selected && (e.Origin.KeptUntil > passedBy || e.Origin.Present)
+		// Before KeptUntil, only a consumer can have removed a message.
+		availableInOrigin := e.selected && (e.Origin.KeptUntil > passedBy || e.Origin.InReadBack)
 		e.mustBeCopied = seenAt[e] > 0 || availableInOrigin
 	}
 	// A link must also copy promptly, unless a fault came after the last sign that it was connected.
 	connectedAt := map[*Link]int64{}
 	for _, e := range s.Entries {
-		// The origin stored the message between o.From and o.To.
-		if o := e.Origin; e.selected && o.KeptUntil-o.To > semantics.CopyLag {
+		if o := e.Origin; e.selected && o.KeptUntil-o.Stored.To > semantics.CopyLag {
 			// An earlier fault matters for copyRetryDelay, or until the link has shown that it is connected again.
-			lastConnected := min(connectedAt[e.Link], o.From)
-			faultsMatterFrom := max(o.From-copyRetryDelay, lastConnected)
-			e.mustBeCopied = e.mustBeCopied || !s.Unstable(span(faultsMatterFrom, o.To+semantics.CopyLag))
+			lastConnected := min(connectedAt[e.Link], o.Stored.From)
+			faultsMatterFrom := max(o.Stored.From-copyRetryDelay, lastConnected)
+			e.mustBeCopied = e.mustBeCopied || !s.Unstable(span(faultsMatterFrom, o.Stored.To+semantics.CopyLag))
 		}
-		if at := seenAt[e]; at > 0 && at-e.From < semantics.CopyLag { // only a connected link copies promptly
-			connectedAt[e.Link] = e.From
+		if at := seenAt[e]; at > 0 && at-e.Stored.From < semantics.CopyLag { // only a connected link copies promptly
+			connectedAt[e.Link] = e.Stored.From
 		}
 		e.SurelyStored = e.SurelyStored || e.mustBeCopied
 	}
@@ -111,15 +110,16 @@ func (s *Stream) confirmBetweenReads(ends []copyEnd, seen map[*Entry]int64) {
 // copiedBy returns a time by which the copy had stored e, which lies between the two reads before and after in origin
 // order. It returns 0 if the history does not prove that e was stored.
 func (s *Stream) copiedBy(e *Entry, before, after copyEnd) int64 {
-	// Sequences from different incarnations (epochs) of the origin cannot be compared.
-	if before.OriginIndex < 0 || before.OriginIndex > e.OriginIndex || before.Origin.Epoch != after.Origin.Epoch {
+	// Sequences from different incarnations of the origin cannot be compared.
+	if before.OriginIndex < 0 || before.OriginIndex > e.OriginIndex ||
+		before.Origin.Incarnation != after.Origin.Incarnation {
 		return 0
 	}
-	if s.Configs.Always(since(0), func(c *streamConfig) bool { return c.Mirror != nil }) {
+	if s.Configs.Always(wholeRun, func(c *streamConfig) bool { return c.Mirror != nil }) {
 		// A mirror keeps the origin's sequences, so the next inventory shows whether it stored e.
 		readAt := after.read.Complete
 		i := sort.Search(len(s.Inventories), func(i int) bool { return s.Inventories[i].Asked > readAt })
-		if i < len(s.Inventories) && e.Origin.Epoch == 0 && s.Inventories[i].Holds(e.Origin.Seq) {
+		if i < len(s.Inventories) && e.Origin.Incarnation == 0 && s.Inventories[i].Holds(e.Origin.Seq) {
 			return readAt
 		}
 		return 0
@@ -127,7 +127,7 @@ func (s *Stream) copiedBy(e *Entry, before, after copyEnd) int64 {
 	// A source assigns its own sequences, so count instead. For example, if the origin advanced by 5, the
 	// filters exclude 2 of those and the copy grew by 3, then the copy has all the others.
 	onlyCopies := len(s.Writes) == 0 && !s.HasOtherWriters() &&
-		s.Configs.Always(since(0), func(c *streamConfig) bool { return c.Mirror == nil })
+		s.Configs.Always(wholeRun, func(c *streamConfig) bool { return c.Mirror == nil })
 	atMost := after.Origin.Seq - before.Origin.Seq - (after.filteredOut - before.filteredOut)
 	if onlyCopies && after.read.Seq-before.read.Seq == atMost { // it grew by all that the link can have selected
 		return after.read.Complete
@@ -138,7 +138,7 @@ func (s *Stream) copiedBy(e *Entry, before, after copyEnd) int64 {
 // copyOf returns the entry of a copied message, or nil if the message can have been stored more
 // than once.
 func (s *Stream) copyOf(value string) *Entry {
-	if same := s.ByValue[value]; len(same) == 1 && same[0].Link != nil && same[0].AtMostOnce {
+	if same := s.ByValue[value]; len(same) == 1 && same[0].IsCopy() && same[0].AtMostOnce {
 		return same[0]
 	}
 	return nil
@@ -148,7 +148,7 @@ func (s *Stream) copyOf(value string) *Entry {
 func (s *Stream) inOriginOrder() map[*Link][]*Entry {
 	byLink := map[*Link][]*Entry{}
 	for _, e := range s.Entries {
-		if e.Link != nil && e.OriginIndex >= 0 {
+		if e.IsCopy() && e.OriginIndex >= 0 {
 			byLink[e.Link] = append(byLink[e.Link], e)
 		}
 	}
@@ -174,7 +174,7 @@ func (s *Stream) findMissedCopies() {
 				longGoneFromOrigin := cmp.Or(e.Origin.missedAt, forever) < op.Invoke-semantics.CopyLag
 				missed := foundLater || longGoneFromOrigin
 				if missed {
-					e.markMissing(min(op.Complete, s.Drain.At))
+					e.markMissing(min(op.Complete, s.ReadBack.At))
 				}
 				return missed
 			})
@@ -186,33 +186,33 @@ func (s *Stream) findMissedCopies() {
 // passedOver returns the range [first, end) of a link's entries that a lookup would have returned
 // instead of its result, had the copy held them.
 func (s *Stream) passedOver(op *history.Op, entries []*Entry) (first, end int) {
-	// rankOf returns the rank of a message, if it came over the same link and its order is known.
-	rankOf := func(value string) (rank int, ok bool) {
+	// originIndexOf returns the OriginIndex of a message, if it came over the same link and its order is known.
+	originIndexOf := func(value string) (originIndex int, ok bool) {
 		e := s.copyOf(value)
 		if e == nil || e.OriginIndex < 0 || len(entries) == 0 || e.Link != entries[0].Link {
 			return 0, false
 		}
 		return e.OriginIndex, true
 	}
-	indexOf := func(rank int) int {
-		return sort.Search(len(entries), func(i int) bool { return entries[i].OriginIndex >= rank })
+	positionOf := func(originIndex int) int {
+		return sort.Search(len(entries), func(i int) bool { return entries[i].OriginIndex >= originIndex })
 	}
 	startSeq, precedingValue := op.Prev, op.After
 	if startSeq > 1 { // the lookup did not start at the beginning, but after the message with precedingValue
-		rank, ok := rankOf(precedingValue)
+		originIndex, ok := originIndexOf(precedingValue)
 		if !ok {
 			return len(entries), len(entries)
 		}
-		first = indexOf(rank + 1)
+		first = positionOf(originIndex + 1)
 	}
 	if op.Seq == 0 { // it found nothing
 		return first, len(entries)
 	}
-	rank, ok := rankOf(op.Value)
+	originIndex, ok := originIndexOf(op.Value)
 	if !ok {
 		return first, first
 	}
-	return first, max(first, indexOf(rank))
+	return first, max(first, positionOf(originIndex))
 }
 
 // copiesFitUntil returns, for each copied entry, the time until which a limit certainly had room for it.
@@ -235,8 +235,8 @@ func (s *Stream) copiesFitUntil(l semantics.Limit, limit int64, group func(*Entr
 		var stored int64 // a link copies in order, so no message was stored before its predecessors
 		for _, e := range ordered {
 			g := group(e)
-			stored = max(stored, e.From)
-			until[e] = s.Last.At
+			stored = max(stored, e.Stored.From)
+			until[e] = s.Final.At
 			logs[g] = append(logs[g], semantics.Held{Span: since(stored), Weight: s.weight(l, e.bytes)})
 			entries[g] = append(entries[g], e)
 		}

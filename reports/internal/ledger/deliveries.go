@@ -32,14 +32,13 @@ func (c *Consumer) BeforeStart(d Delivered) bool {
 	if c.ephemeral() && d.Seq < cfg.StartSeq && c.Deliveries[0].Seq >= cfg.StartSeq && creationUnrecorded {
 		return true
 	}
-	// e.To is the latest time at which the message can have been stored.
-	if e == nil || e.To >= c.createdAfter {
+	if e == nil || e.Stored.To >= c.createdAfter {
 		return false // the message may be newer than the consumer
 	}
 	if c.sentAfter(d) < c.predecessorUntil {
 		return false // an earlier consumer of the same name may have sent it
 	}
-	return cfg.DeliverPolicy == "new" || e.Seq < cfg.StartSeq || s.isBeforeWallTime(e.To, cfg.StartTime)
+	return cfg.DeliverPolicy == "new" || e.Seq < cfg.StartSeq || s.isBeforeWallTime(e.Stored.To, cfg.StartTime)
 }
 
 // sentAfter returns the earliest time at which the server can have sent a delivery.
@@ -122,11 +121,11 @@ func (c *Consumer) Abandoned(e *Entry) bool {
 	if len(deliveries) == 0 || c.mayBeDone(e) {
 		return false // it never arrived, or may have been acked
 	}
-	if c.State == nil || e.KeptUntil <= c.End || c.WhyUnfinished() != "" {
+	if c.State == nil || e.KeptUntil <= c.WaitedUntil || c.WhyUnfinished() != "" {
 		return false // the consumer or the message may be gone, or the run ended too early
 	}
 	last := deliveries[len(deliveries)-1]
-	return !c.mayHaveGivenUp(last.Count, last.At) && c.MustSelect(e, c.End) && c.MustRedeliver(e)
+	return !c.mayHaveGivenUp(last.Count, last.At) && c.MustSelect(e, c.WaitedUntil) && c.MustRedeliver(e)
 }
 
 // mayHaveGivenUp reports whether a message may have reached max_deliver after its last arrival.

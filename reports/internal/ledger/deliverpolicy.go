@@ -30,8 +30,7 @@ func (c *Consumer) policyIncludes(e *Entry) bool {
 			return !slices.Equal(other.Subjects(), cfg.Subjects())
 		})
 		// To know that e is the last, we need its subject and position, and every message after it.
-		unseenLaterMessages := e.laterUnseenCount
-		placed := e.Subject != "" && unseenLaterMessages == 0 && s.hasKnownPosition(e) && e.Epoch == len(s.resets())
+		placed := e.Subject != "" && e.laterUnseenCount == 0 && s.hasKnownPosition(e) && e.Incarnation == s.lastIncarnation()
 		return placed && !edited && !c.backlog.Supersedes(e.Seq, e.Subject)
 	}
 	return false // the policy "new" includes no existing message
@@ -46,10 +45,9 @@ func (c *Consumer) findBacklog() {
 	}
 	c.backlog = semantics.NewBacklog(cfg)
 	choseStartBy := c.choseStartBy()
-	lastIncarnation := len(c.Stream.resets())
+	lastIncarnation := c.Stream.lastIncarnation()
 	for _, e := range c.Stream.Entries {
-		earliestStoredAt := e.From
-		if earliestStoredAt <= choseStartBy && e.Epoch == lastIncarnation && cfg.MaySelect(e.Subject) {
+		if e.Stored.From <= choseStartBy && e.Incarnation == lastIncarnation && cfg.MaySelect(e.Subject) {
 			c.backlog.Add(e.Seq, e.Subject)
 		}
 	}

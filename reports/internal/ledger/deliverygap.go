@@ -49,16 +49,15 @@ func (c *Consumer) LongestGap() (longest Span, length int64) {
 func (c *Consumer) firstDeliveryWaits() (waits semantics.Spans) {
 	overtakenAt := int64(forever) // when a later message arrived
 	for _, e := range slices.Backward(c.Stream.Entries) {
-		storedBy := e.To
-		wait := span(max(storedBy, c.existedFrom()), c.responses[e].arrivedAt)
+		wait := span(max(e.Stored.To, c.existedFrom()), c.responses[e].arrivedAt)
 		if wait.To == 0 { // it never arrived
 			wait.To = c.undeliveredWaitEnd(e, overtakenAt)
 		} else {
 			overtakenAt = min(overtakenAt, wait.To)
 		}
 		// No client sees when a mirrored or sourced message is stored, so it waits from when its origin stored it.
-		if isCopy := e.Link != nil; isCopy && e.Origin.To < wait.From {
-			wait.From = max(e.Origin.To, c.existedFrom())
+		if e.IsCopy() && e.Origin.Stored.To < wait.From {
+			wait.From = max(e.Origin.Stored.To, c.existedFrom())
 		}
 		if wait.From < wait.To {
 			waits = append(waits, wait)
@@ -72,10 +71,10 @@ func (c *Consumer) firstDeliveryWaits() (waits semantics.Spans) {
 func (c *Consumer) undeliveredWaitEnd(e *Entry, overtakenAt int64) int64 {
 	// Before the time KeptUntil, only work-queue or interest retention can have removed the message. The message counts
 	// only if it was certainly stored, and certainly matched the consumer's filters and start position.
-	if !e.SurelyStored || !c.MustSelect(e, min(e.To, e.KeptUntil)) {
+	if !e.SurelyStored || !c.MustSelect(e, min(e.Stored.To, e.KeptUntil)) {
 		return 0
 	}
-	if e.Seq <= c.highestArrived && e.KeptUntil >= min(overtakenAt, c.End) { // End: when the clients stopped waiting
+	if e.Seq <= c.highestArrived && e.KeptUntil >= min(overtakenAt, c.WaitedUntil) {
 		return 0 // the consumer went past it, so it was skipped or lost on its way
 	}
 	until := e.KeptUntil
@@ -97,7 +96,7 @@ func (c *Consumer) existedFrom() int64 {
 // readUntil returns when the consumer's readers stopped.
 func (c *Consumer) readUntil() int64 {
 	if c.OnlyTestReaders {
-		return c.End
+		return c.WaitedUntil
 	}
-	return cmp.Or(c.Stream.appStoppedAt, c.End)
+	return cmp.Or(c.Stream.appStoppedAt, c.WaitedUntil)
 }

@@ -36,7 +36,7 @@
 //     after a sequence. An inventory is a leader's report of which sequences the stream holds.
 //   - A change is a creation, update, purge, deletion or restore of a stream or consumer.
 //   - A reset is a deletion or a [Rollback] of a stream, after which sequences are reused. An
-//     incarnation is the lifetime of a stream between resets. [Entry.Epoch] numbers them.
+//     incarnation is the lifetime of a stream between resets. [Entry.Incarnation] numbers them.
 //   - A copy is a stream that mirrors or sources another stream, its origin, over a [Link].
 //   - A message is settled once a reader has acked or terminated it.
 //   - An unstable period is a time in which a deposed leader or a lagging replica may respond.

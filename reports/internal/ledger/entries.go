@@ -21,22 +21,22 @@ import (
 
 // Entry is one message that a stream stored, or may have stored.
 type Entry struct {
-	Span // when the message was stored
+	Stored Span // the message was stored at some moment of this span
 
-	Value      string      // identifies the message, whatever its sequence
-	Subject    string      // "" if it is unknown
-	Seq        uint64      // 0 if no client saw the message in this stream
-	minSeq     uint64      // Seq, or a lower bound if Seq is unknown
-	Epoch      int         // the incarnation: the number of resets before the message was stored
-	ttl        int64       // per-message TTL; 0 for none, forever for "never"
-	bytes      int         // upper bound on the size, with subject and headers; 0 if unknown
-	Op         *history.Op // the publish, to this stream or an origin; nil if unknown
-	rollup     string      // the Nats-Rollup header in the read-back
-	AtMostOnce bool        // no retry can have stored the message a second time
+	Value       string      // identifies the message, whatever its sequence
+	Subject     string      // "" if it is unknown
+	Seq         uint64      // 0 if no client saw the message in this stream
+	minSeq      uint64      // Seq, or a lower bound if Seq is unknown
+	Incarnation int         // the number of resets before the message was stored
+	ttl         int64       // per-message TTL; 0 for none, forever for "never"
+	bytes       int         // upper bound on the size, with subject and headers; 0 if unknown
+	Publish     *history.Op // the publish, to this stream or an origin; nil if unknown
+	rollup      string      // the Nats-Rollup header in the read-back
+	AtMostOnce  bool        // no retry can have stored the message a second time
 
 	SurelyStored bool // the stream certainly stored the message or, as a copy, had to
 	Unexplained  bool // a client saw the message, but no publish or origin explains it
-	Present      bool // the message is in the read-back
+	InReadBack   bool // the message is in the read-back
 
 	// Before the time KeptUntil, only consumers can have removed the message. From then on, removalReason may have.
 	// It is forever if nothing else can remove the message.
@@ -64,8 +64,11 @@ type Entry struct {
 	mustBeCopied bool   // selected and kept long enough, or known to have been copied
 }
 
-// placement identifies an entry that a client saw.
-type placement struct {
+// IsCopy reports whether the message came from another stream, through a mirror or source.
+func (e *Entry) IsCopy() bool { return e.Link != nil }
+
+// valueAndSeq identifies an entry that a client saw.
+type valueAndSeq struct {
 	value string
 	seq   uint64
 }
@@ -84,13 +87,13 @@ func (s *Stream) Load(read ReadBackFunc) error {
 		return s.err
 	}
 	s.loaded = true
-	s.Drain, s.Items, s.err = read(s)
+	s.ReadBack, s.ReadBackItems, s.err = read(s)
 	if s.err != nil {
 		return s.err
 	}
-	n := len(s.Items) // a capacity hint: most entries are usually read back
+	n := len(s.ReadBackItems) // a capacity hint: most entries are usually read back
 	s.ByValue = make(map[string][]*Entry, n)
-	s.bySeq = make(map[placement]*Entry, n)
+	s.byValueAndSeq = make(map[valueAndSeq]*Entry, n)
 	s.Entries = make([]*Entry, 0, n)
 	s.findWrites()
 	s.findRollbacks()
@@ -117,7 +120,7 @@ func (s *Stream) add(e *Entry) *Entry {
 	s.Entries = append(s.Entries, e)
 	s.ByValue[e.Value] = append(s.ByValue[e.Value], e)
 	if e.Seq != 0 {
-		s.bySeq[placement{e.Value, e.Seq}] = e
+		s.byValueAndSeq[valueAndSeq{e.Value, e.Seq}] = e
 	}
 	return e
 }
@@ -126,8 +129,8 @@ func (s *Stream) add(e *Entry) *Entry {
 // sequence but may have been stored. An attempt without a message ID cannot be deduplicated, so it
 // gets its own entry if its outcome is unknown.
 func (s *Stream) addPublished() {
-	attempts := make(map[string][]*history.Op, len(s.Items))
-	ids := make([]string, 0, len(s.Items))
+	attempts := make(map[string][]*history.Op, len(s.ReadBackItems))
+	ids := make([]string, 0, len(s.ReadBackItems))
 	for _, op := range s.Writes {
 		if op.Outcome == history.Failed { // certainly not stored, unlike Unknown, as after a timeout
 			continue
@@ -137,32 +140,31 @@ func (s *Stream) addPublished() {
 		}
 	}
 	for _, id := range ids {
-		// Invoke is when a publish was sent, Complete is when it was answered, and Key is its subject.
 		first := slices.MinFunc(attempts[id], func(a, b *history.Op) int { return cmp.Compare(a.Invoke, b.Invoke) })
 		// unknown is the template for the message's entries: stored at any time after the first attempt, if at all.
-		unknown := Entry{Span: since(first.Invoke), Value: id, ttl: ttlOf(first), Op: first,
+		unknown := Entry{Stored: since(first.Invoke), Value: id, ttl: ttlOf(first), Publish: first,
 			AtMostOnce: len(attempts[id]) == 1, Subject: s.StoredSubject(first.Key, since(first.Invoke))}
 		unknown.bytes = s.maxStoredSize(first.Bytes, false /* copied */)
 		for _, op := range attempts[id] {
 			if op.NoID && op.Outcome == history.Unknown {
 				e := unknown
-				e.Op = op
+				e.Publish = op
 				s.add(&e)
 			}
-			if op.Outcome == history.OK && op.Seq != 0 && s.bySeq[placement{id, op.Seq}] == nil {
+			if op.Outcome == history.OK && op.Seq != 0 && s.byValueAndSeq[valueAndSeq{id, op.Seq}] == nil {
 				e := unknown
-				e.To = op.Complete
+				e.Stored.To = op.Complete
 				e.Seq = op.Seq
-				e.Op = op
+				e.Publish = op
 				e.SurelyStored = true
-				e.Subject = s.StoredSubject(op.Key, e.Span)
+				e.Subject = s.StoredSubject(op.Key, e.Stored)
 				s.add(&e)
 			}
 		}
 		if s.ByValue[id] == nil {
 			e := unknown                                     // only this copy goes to the heap
 			if first.Outcome == history.OK && e.AtMostOnce { // an object store's ack has no sequence
-				e.To = first.Complete
+				e.Stored.To = first.Complete
 			}
 			s.add(&e)
 		}
@@ -182,10 +184,10 @@ func ttlOf(op *history.Op) int64 {
 
 // knowsTTL reports whether the history shows the entry's per-message TTL, or that it has none.
 func (e *Entry) knowsTTL() bool {
-	if e.Op == nil {
+	if e.Publish == nil {
 		return false
 	}
-	ackedAsDuplicate := e.Op.Invoke == 0                  // appWrite marks a duplicate ack this way
+	ackedAsDuplicate := e.Publish.Invoke == 0             // appWrite marks a duplicate ack this way
 	isSchedule := 0 < e.ttl && e.ttl < int64(time.Second) // may be removed at once, or stay
 	return !ackedAsDuplicate && !isSchedule
 }
@@ -216,10 +218,9 @@ func (s *Stream) addSeen() {
 			s.recordSighting(d.Value, d.Key, d.Seq, d.At)
 		}
 	}
-	readBackAt := s.Drain.At
-	for _, it := range s.Items {
-		e := s.recordSighting(it.Value, it.Key, it.Seq, readBackAt)
-		e.Present = true
+	for _, it := range s.ReadBackItems {
+		e := s.recordSighting(it.Value, it.Key, it.Seq, s.ReadBack.At)
+		e.InReadBack = true
 		e.bytes = cmp.Or(it.Bytes, e.bytes)
 		e.rollup = it.Rollup
 	}
@@ -228,23 +229,23 @@ func (s *Stream) addSeen() {
 // recordSighting records that a client saw a message at seq at the given time, and returns the message's
 // entry. It adds an Unexplained entry if no existing entry can be that message.
 func (s *Stream) recordSighting(value, subject string, seq uint64, at int64) *Entry {
-	e := s.bySeq[placement{value, seq}]
+	e := s.byValueAndSeq[valueAndSeq{value, seq}]
 	same := s.ByValue[value]
 	if e == nil {
 		if e = unplaced(same, subject); e == nil {
-			e = s.add(&Entry{Span: since(0), Value: value, Unexplained: true})
+			e = s.add(&Entry{Stored: wholeRun, Value: value, Unexplained: true})
 			if len(same) > 0 { // a second instance of a known message
-				e.From = same[0].From
+				e.Stored.From = same[0].Stored.From
 				e.ttl = same[0].ttl
 				e.bytes = same[0].bytes
-				e.Op = same[0].Op
+				e.Publish = same[0].Publish
 			}
 		}
 		e.Seq = seq
 		e.SurelyStored = true
-		s.bySeq[placement{value, seq}] = e
+		s.byValueAndSeq[valueAndSeq{value, seq}] = e
 	}
-	e.To = min(e.To, at)
+	e.Stored.To = min(e.Stored.To, at)
 	e.Subject = cmp.Or(e.Subject, subject)
 	return e
 }
@@ -263,7 +264,7 @@ func unplaced(entries []*Entry, subject string) (other *Entry) {
 	return other
 }
 
-// sortEntries sorts the entries by incarnation and sequence, and sets Epoch, minSeq and successor.
+// sortEntries sorts the entries by incarnation and sequence, and sets Incarnation, minSeq and successor.
 // A copied entry without a sequence follows the previous entry of its link. An entry that may have
 // been stored during a reset is assigned to the new incarnation.
 func (s *Stream) sortEntries() {
@@ -272,26 +273,26 @@ func (s *Stream) sortEntries() {
 	for _, e := range s.Entries {
 		e.minSeq = e.Seq
 		for _, c := range resets {
-			if c.From <= e.To {
-				e.Epoch++
+			if c.From <= e.Stored.To {
+				e.Incarnation++
 			}
 		}
-		if prev := lastWithSeq[e.Link]; e.Seq == 0 && e.Link != nil && e.OriginIndex >= 0 && prev.Epoch == e.Epoch {
+		if prev := lastWithSeq[e.Link]; e.Seq == 0 && e.IsCopy() && e.OriginIndex >= 0 && prev.Incarnation == e.Incarnation {
 			e.minSeq = prev.Seq
 		} else if e.Seq != 0 && e.OriginIndex >= 0 {
 			lastWithSeq[e.Link] = *e
 		}
 	}
 	slices.SortStableFunc(s.Entries, func(a, b *Entry) int {
-		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.minSeq, b.minSeq))
+		return cmp.Or(cmp.Compare(a.Incarnation, b.Incarnation), cmp.Compare(a.minSeq, b.minSeq))
 	})
 	// Two entries with the same sequence are now adjacent. The one that was stored later is the successor.
 	for i := 1; i < len(s.Entries); i++ {
 		a, b := s.Entries[i-1], s.Entries[i]
-		if b.To < a.To {
+		if b.Stored.To < a.Stored.To {
 			a, b = b, a
 		}
-		if a.Seq != 0 && a.Seq == b.Seq && a.Epoch == b.Epoch && !b.Unexplained {
+		if a.Seq != 0 && a.Seq == b.Seq && a.Incarnation == b.Incarnation && !b.Unexplained {
 			a.successor = b
 		}
 	}
@@ -299,12 +300,12 @@ func (s *Stream) sortEntries() {
 
 // hasKnownPosition reports whether both the sequence and the incarnation of an entry are certain.
 func (s *Stream) hasKnownPosition(e *Entry) bool {
-	return e.Seq != 0 && !s.mayBeDeleted(e.Span)
+	return e.Seq != 0 && !s.mayBeDeleted(e.Stored)
 }
 
 // holds reports whether a message was read back, at any sequence.
 func (s *Stream) holds(value string) bool {
-	return slices.ContainsFunc(s.ByValue[value], func(e *Entry) bool { return e.Present })
+	return slices.ContainsFunc(s.ByValue[value], func(e *Entry) bool { return e.InReadBack })
 }
 
 // MayHold reports whether the stream may have a message that neither a publish nor an origin
@@ -321,7 +322,7 @@ func (s *Stream) MayHold(value string) bool {
 
 // HasOtherWriters reports whether other clients, or the server itself, may write to the stream.
 func (s *Stream) HasOtherWriters() bool {
-	return s.Shared || s.Configs.Ever(since(0), func(c *streamConfig) bool { return c.AllowSchedule || c.MarkerTTL > 0 })
+	return s.Shared || s.Configs.Ever(wholeRun, func(c *streamConfig) bool { return c.AllowSchedule || c.MarkerTTL > 0 })
 }
 
 // MayRepeat reports whether retries may legitimately have stored a message twice: it had no message
@@ -337,7 +338,7 @@ func (s *Stream) MayRepeat(it history.Item) bool {
 		n++
 		if op.NoID {
 			// addPublished gave each such attempt its own entry, so only a copy beyond those is illegitimate.
-			return !s.At(it.Value, it.Seq).Unexplained
+			return !s.EntryAt(it.Value, it.Seq).Unexplained
 		}
 		if op.Outcome == history.Unknown {
 			// An attempt without an answer may have reached the server long after the client gave up.
@@ -352,22 +353,24 @@ func (s *Stream) MayRepeat(it history.Item) bool {
 // maxStoredSize returns an upper bound on a message's size after a source or a subject transform
 // has modified it, or 0 if the size is unknown.
 func (s *Stream) maxStoredSize(bytes int, copied bool) int {
-	if bytes > 0 && (copied || s.Configs.Ever(since(0), func(c *streamConfig) bool { return c.Transform != nil })) {
+	if bytes > 0 && (copied || s.Configs.Ever(wholeRun, func(c *streamConfig) bool { return c.Transform != nil })) {
 		return bytes + maxAddedBytes
 	}
 	return bytes
 }
 
-// At returns the entry of a message that a client saw at a sequence, or nil.
-func (s *Stream) At(value string, seq uint64) *Entry { return s.bySeq[placement{value, seq}] }
+// EntryAt returns the entry of a message that a client saw at a sequence, or nil.
+func (s *Stream) EntryAt(value string, seq uint64) *Entry {
+	return s.byValueAndSeq[valueAndSeq{value, seq}]
+}
 
 // item returns what was read back at a sequence, or the zero value.
 func (s *Stream) item(seq uint64) history.Item {
-	i, ok := slices.BinarySearchFunc(s.Items, seq, func(it history.Item, seq uint64) int {
+	i, ok := slices.BinarySearchFunc(s.ReadBackItems, seq, func(it history.Item, seq uint64) int {
 		return cmp.Compare(it.Seq, seq)
 	})
 	if !ok {
 		return history.Item{}
 	}
-	return s.Items[i]
+	return s.ReadBackItems[i]
 }

@@ -16,6 +16,9 @@ type (
 
 const forever = semantics.Forever
 
+// wholeRun is the span from the start of the run to forever.
+var wholeRun = since(0)
+
 func span(from, to int64) Span       { return semantics.Between(from, to) }
 func since(t int64) Span             { return semantics.Since(t) }
 func saturatingAdd(t, d int64) int64 { return semantics.SaturatingAdd(t, d) }

@@ -23,8 +23,8 @@ func (s *Stream) Holes(yield func(seq uint64, at int64) bool) {
 		return
 	}
 	holes := s.holesInInventories()
-	if !s.Configs.Ever(since(0), func(c *streamConfig) bool { return c.Mirror != nil }) {
-		readBack, streamFirstSeq, readAt := s.Items, s.Drain.First, s.Drain.At
+	if !s.Configs.Ever(wholeRun, func(c *streamConfig) bool { return c.Mirror != nil }) {
+		readBack, streamFirstSeq, readAt := s.ReadBackItems, s.ReadBack.First, s.ReadBack.At
 		for i := 1; i < len(readBack); i++ {
 			// A message below streamFirstSeq left the stream during the read-back, and the next ones may have too.
 			if before := readBack[i-1].Seq; before >= streamFirstSeq && before+1 < readBack[i].Seq {
@@ -47,8 +47,8 @@ func (s *Stream) removesOnlyOldest() bool {
 		return c.RemovesOnAck() || c.AllowTTL || c.AllowRollup || c.MaxPerSubject > 0 || expiresAroundOne
 	}
 	// Recorded purges and message deletions can leave gaps, and after a reset (a stream deletion or a rollback)
-	// sequences are reused. since(0) is the whole run.
-	return len(s.purges)+len(s.resets()) == 0 && !s.Configs.Ever(since(0), leavesHoles)
+	// sequences are reused.
+	return len(s.purges)+len(s.resets()) == 0 && !s.Configs.Ever(wholeRun, leavesHoles)
 }
 
 // holesInInventories maps the first sequence of each gap to the time at which the gap appeared. It

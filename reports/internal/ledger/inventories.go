@@ -28,15 +28,14 @@ func (s *Stream) findMissedInInventories() {
 	if len(s.Inventories) == 0 {
 		return
 	}
-	// Leave out messages that were copied from another stream (Link), and those still Present at the end of the run.
-	remaining := sortedBySequence(without(s.Entries, func(e *Entry) bool { return e.Link != nil || e.Present }))
+	remaining := sortedBySequence(without(s.Entries, func(e *Entry) bool { return e.IsCopy() || e.InReadBack }))
 	for _, v := range s.Inventories {
 		if v.Status != history.StreamFound {
 			continue
 		}
-		// The message was stored between e.From and e.To. Its absence proves nothing if the stream may have been
-		// deleted since, because an operator's restore may bring the message back.
-		wasStored := func(e *Entry) bool { return e.To < v.Asked && !s.mayBeDeleted(span(e.From, v.At)) }
+		// A message's absence proves nothing if the stream may have been deleted since, because an operator's restore may
+		// bring the message back.
+		wasStored := func(e *Entry) bool { return e.Stored.To < v.Asked && !s.mayBeDeleted(span(e.Stored.From, v.At)) }
 		lacking := remaining.take(1, v.First, wasStored) // everything below the first sequence
 		for _, gap := range v.Gaps {
 			// A gap includes both its ends, but take excludes its upper bound.
@@ -54,8 +53,8 @@ func (s *Stream) findMissedInInventories() {
 // that have no other reason. Through max_msgs_per_subject or a rollup, each such message removes
 // messages of at most one subject, unless it rolls up the whole stream.
 func (s *Stream) othersMayHaveReplaced(lacking []*Entry, v history.Inventory) bool {
-	rollsUp := s.Configs.Ever(since(0), func(c *streamConfig) bool { return c.AllowRollup })
-	replaces := rollsUp || s.Configs.Ever(since(0), semantics.MaxPerSubject.IsSet)
+	rollsUp := s.Configs.Ever(wholeRun, func(c *streamConfig) bool { return c.AllowRollup })
+	replaces := rollsUp || s.Configs.Ever(wholeRun, semantics.MaxPerSubject.IsSet)
 	if !replaces || !s.HasOtherWriters() {
 		return false
 	}
@@ -97,7 +96,7 @@ func (s *Stream) HeldAfterExpiry(e *Entry) (history.Inventory, bool) {
 	first := sort.Search(len(s.Inventories), func(i int) bool { return s.Inventories[i].Asked >= due })
 	for _, v := range s.Inventories[first:] {
 		if s.isCurrent(v) && s.Overdue(e, v.Asked) {
-			return v, v.Holds(e.Seq) && !s.mayBeDeleted(span(e.From, v.At))
+			return v, v.Holds(e.Seq) && !s.mayBeDeleted(span(e.Stored.From, v.At))
 		}
 	}
 	return history.Inventory{}, false
@@ -108,7 +107,7 @@ type bySequence []*Entry
 
 // sortedBySequence returns the entries that have both a sequence and a publish, sorted by sequence.
 func sortedBySequence(entries []*Entry) bySequence {
-	entries = without(entries, func(e *Entry) bool { return e.Seq == 0 || e.Op == nil })
+	entries = without(entries, func(e *Entry) bool { return e.Seq == 0 || e.Publish == nil })
 	slices.SortStableFunc(entries, func(a, b *Entry) int { return cmp.Compare(a.Seq, b.Seq) })
 	return entries
 }

@@ -42,7 +42,7 @@ type Stream struct {
 	history.Use
 
 	Target          string
-	First, Last     Description      // the first and last descriptions in the history
+	Initial, Final  Description      // the first and last descriptions in the history
 	changes         []history.Change // changes to the stream itself, except purges
 	purges          purgeIndex
 	consumerChanges map[string][]history.Change
@@ -51,16 +51,16 @@ type Stream struct {
 	Inventories     []history.Inventory
 
 	// The remaining fields are mostly set by Load. The read-back is the read of the whole stream at the end of the run.
-	loaded  bool
-	err     error          // the result of Load
-	Drain   history.Drain  // summary of the read-back
-	Items   []history.Item // the messages that were read back, by sequence
-	Entries []*Entry       // in stream order; copied entries without a sequence are in origin order
-	ByValue map[string][]*Entry
-	bySeq   map[placement]*Entry
-	atSeq   map[uint64][]*Entry // built on first use by entryWithSeqAt
-	Writes  []*history.Op       // every attempt to store a message, including retries
-	Links   []*Link             // the stream's mirror configuration or sources
+	loaded        bool
+	err           error          // the result of Load
+	ReadBack      history.Drain  // summary of the read-back
+	ReadBackItems []history.Item // the messages that were read back, by sequence
+	Entries       []*Entry       // in stream order; copied entries without a sequence are in origin order
+	ByValue       map[string][]*Entry
+	byValueAndSeq map[valueAndSeq]*Entry
+	bySeq         map[uint64][]*Entry // built on first use by entryWithSeqAt
+	Writes        []*history.Op       // every attempt to store a message, including retries
+	Links         []*Link             // the stream's mirror configuration or sources
 
 	Rollbacks []Rollback // the times at which the stream lost acked sequences and assigned them again
 }
@@ -83,9 +83,9 @@ func New(h *history.History) *Ledger {
 		}
 		described := Description{Metadata: d, At: h.Events[i].At}
 		if l.Streams[d.Target] == nil {
-			l.Streams[d.Target] = &Stream{Ledger: l, Use: *d.Use, Target: d.Target, First: described}
+			l.Streams[d.Target] = &Stream{Ledger: l, Use: *d.Use, Target: d.Target, Initial: described}
 		}
-		l.Streams[d.Target].Last = described
+		l.Streams[d.Target].Final = described
 	}
 	for _, v := range h.Inventories {
 		if s := l.Streams[v.Target]; s != nil {
@@ -146,7 +146,7 @@ func (s *Stream) buildTimelines(changes []history.Change) {
 			s.changes = append(s.changes, c)
 		}
 	}
-	first := s.First.Config
+	first := s.Initial.Config
 	if s.App && len(s.changes) > 0 { // an application's stream is described only at the end
 		// Start from the configuration before the first change or, if that is a creation, from the one it set.
 		first = cmp.Or(s.changes[0].Before, s.changes[0].After, first)
@@ -157,11 +157,12 @@ func (s *Stream) buildTimelines(changes []history.Change) {
 			s.Configs.replace(s.effectSpan(c), parseStream(c.After))
 		}
 	}
-	for _, name := range s.Read {
-		// consumer creates the Consumer and its timeline on first use.
+	// s.consumer creates each Consumer and its timeline on first use.
+	readOnlyByTestClients := s.Use.Read
+	for _, name := range readOnlyByTestClients {
 		s.consumer(name)
 	}
-	for _, c := range slices.Concat(s.First.Consumers, s.Last.Consumers) {
+	for _, c := range slices.Concat(s.Initial.Consumers, s.Final.Consumers) {
 		s.consumer(c.Name)
 	}
 }
@@ -218,6 +219,9 @@ func (s *Stream) resets() []history.Change {
 	return all
 }
 
+// lastIncarnation returns the [Entry.Incarnation] of the messages that were stored after the last reset.
+func (s *Stream) lastIncarnation() int { return len(s.resets()) }
+
 // restoredAfter returns the first restore of the stream that ended at or after t.
 func (s *Stream) restoredAfter(t int64) (history.Change, bool) {
 	i := slices.IndexFunc(s.changes, func(c history.Change) bool { return c.Kind == history.ChangeRestored && c.To >= t })
@@ -228,17 +232,17 @@ func (s *Stream) restoredAfter(t int64) (history.Change, bool) {
 }
 
 // Exists reports whether the stream existed at the end of the run.
-func (s *Stream) Exists() bool { return s.Last.Status != history.StreamAbsent }
+func (s *Stream) Exists() bool { return s.Final.Status != history.StreamAbsent }
 
 // vanished reports whether the stream was gone at the end, and no operator action explains that.
 func (s *Stream) vanished() bool {
 	// A deletion leaves the timeline without a configuration, so Always fails if one may have happened.
-	return !s.Exists() && s.Configs.Always(since(s.Last.At), AnyConfig)
+	return !s.Exists() && s.Configs.Always(since(s.Final.At), AnyConfig)
 }
 
 // MayRemoveMessages reports whether a configuration or a change of the stream can remove messages.
 func (s *Stream) MayRemoveMessages() bool {
-	return len(s.purges)+len(s.resets()) > 0 || s.Configs.Ever(since(0), func(c *streamConfig) bool {
+	return len(s.purges)+len(s.resets()) > 0 || s.Configs.Ever(wholeRun, func(c *streamConfig) bool {
 		hasLimit := max(c.MaxMsgs, c.MaxBytes, c.MaxPerSubject, c.MaxAge) > 0
 		return c.RemovesOnAck() || c.AllowTTL || c.AllowRollup || hasLimit
 	})
@@ -247,7 +251,7 @@ func (s *Stream) MayRemoveMessages() bool {
 // RemovesWithoutPublish reports whether messages may have left the stream by the given time without a
 // publish causing it. This includes mirrors, which record gaps in their origin like removals.
 func (s *Stream) RemovesWithoutPublish(by int64) bool {
-	return s.Configs.Ever(since(0), func(c *streamConfig) bool {
+	return s.Configs.Ever(wholeRun, func(c *streamConfig) bool {
 		reachesMaxAge := c.MaxAge > 0 && s.unstable.EarliestExpiry(0, c.MaxAge) < by
 		return c.RemovesOnAck() || c.AllowTTL || c.Mirror != nil || reachesMaxAge
 	})

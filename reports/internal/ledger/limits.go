@@ -11,13 +11,10 @@ import (
 // This file derives the earliest time at which max_msgs, max_bytes or max_msgs_per_subject may have
 // removed each message.
 //
-// It replays the stream and assumes that it was as full as possible: each message arrives as early
-// as it can, is as large as it can be, and stays until it is certainly gone. Sequences that no
-// client saw take up room too. For example, with a max_msgs of 2, sequence 1 may be gone as soon as
-// the publish of sequence 3 was sent. Overestimating the contents can hide a loss, but cannot
-// report a false one.
-//
-// An [Entry] is one message, which was stored at some time between its From and To. Its Seq is 0 if no client saw
+// It replays the stream and assumes that it was as full as possible: each message arrives as early as it can, is as
+// large as it can be, and stays until it is certainly gone. Sequences that no client saw take up room too. For example,
+// with a max_msgs of 2, sequence 1 may be gone as soon as the publish of sequence 3 was sent. Overestimating the
+// contents can hide a loss, but cannot report a false one. An [Entry] is one message. Its Seq is 0 if no client saw
 // where it was stored. The time of a configuration update is uncertain too, so each version of the configuration has a
 // span in which it may have applied, and the spans overlap. The results go to Entry.allowRemovalFrom, which keeps the
 // earliest time of any removal.
@@ -32,7 +29,7 @@ const (
 
 // applyLimit records when max_msgs or max_bytes may have removed each entry.
 func (s *Stream) applyLimit(limit semantics.Limit, why Reason) {
-	if !s.Configs.Ever(since(0), limit.IsSet) {
+	if !s.Configs.Ever(wholeRun, limit.IsSet) {
 		return
 	}
 	log, entries := s.limitLog(limit)
@@ -50,12 +47,12 @@ func (s *Stream) applyLimit(limit semantics.Limit, why Reason) {
 				e.allowRemovalFrom(max(displacedAt, version.From, fitsUntil[e]), why)
 			}
 		}
-		finalUsage := int64(s.Last.Msgs)
+		finalUsage := int64(s.Final.Msgs)
 		if limit.Bytes {
-			finalUsage = int64(s.Last.Bytes)
+			finalUsage = int64(s.Final.Bytes)
 		}
 		for _, e := range s.Entries {
-			if e.Seq == 0 && e.Link != nil && limit.Refuses(version.config) &&
+			if e.Seq == 0 && e.IsCopy() && limit.Refuses(version.config) &&
 				finalUsage+s.weight(limit, e.bytes) > limit.Value(version.config) {
 				e.allowRemovalFrom(version.From, why) // a full copy with discard "new" may never have stored it
 			}
@@ -110,7 +107,7 @@ func (s *Stream) limitLog(limit semantics.Limit) (log []semantics.Held, entries 
 		var weight int64
 		gap := e.laterUnseenCount // all later sequences that no client saw
 		if e.Seq != 0 {
-			stored = max(stored, e.From)
+			stored = max(stored, e.Stored.From)
 			weight = s.weight(limit, e.bytes)
 		}
 		log = append(log, semantics.Held{Span: span(stored, e.goneBy), Weight: weight})
@@ -138,7 +135,7 @@ func (s *Stream) weight(limit semantics.Limit, bytes int) int64 {
 // applySubjectLimit records when max_msgs_per_subject may have removed each entry.
 func (s *Stream) applySubjectLimit() {
 	limit := semantics.MaxPerSubject
-	if !s.Configs.Ever(since(0), limit.IsSet) {
+	if !s.Configs.Ever(wholeRun, limit.IsSet) {
 		return
 	}
 	bySubject := map[string][]*Entry{}
@@ -189,7 +186,7 @@ func (s *Stream) superseded(entries, unknownSubject []*Entry, c *streamConfig) i
 			!c.RemovesOnAck() && !c.AllowTTL && !c.NewPerSubject
 		// Other writers' messages may have been removed already, or have come too late for the
 		// read-back.
-		mayHaveUnseenWrites := s.Shared && (c.RemovesOnAck() || c.AllowTTL || s.Drain.Last > s.Last.Last)
+		mayHaveUnseenWrites := s.Shared && (c.RemovesOnAck() || c.AllowTTL || s.ReadBack.Last > s.Final.Last)
 		newer := placed // the placed entries after e
 		for _, e := range entries {
 			if e.Seq != 0 {
@@ -198,10 +195,10 @@ func (s *Stream) superseded(entries, unknownSubject []*Entry, c *streamConfig) i
 			limit := c.MaxPerSubject
 			// Once limit newer messages have certainly been stored, e is certainly gone.
 			if onlyLimitRemoves && e.Seq != 0 && e.Subject != "" && limit <= int64(len(newer)) {
-				e.goneBy = min(e.goneBy, newer[limit-1].To)
+				e.goneBy = min(e.goneBy, newer[limit-1].Stored.To)
 			}
 			if e.Seq != 0 && limit <= int64(len(newer)) {
-				e.supersededAt = newer[limit-1].To
+				e.supersededAt = newer[limit-1].Stored.To
 			}
 			displacedAt := nthStoredFrom(newer, limit)
 			// Messages with an unknown sequence or subject may have filled some of the subject's slots sooner.
@@ -209,7 +206,7 @@ func (s *Stream) superseded(entries, unknownSubject []*Entry, c *streamConfig) i
 				countPossiblyLater(e, unknownSubject, displacedAt, limit)
 			switch {
 			case e.Subject == "":
-				displacedAt = e.From // any message may have had its subject
+				displacedAt = e.Stored.From // any message may have had its subject
 			case mayHaveUnseenWrites && e.laterUnseenCount > 0:
 				// Every unseen sequence may have had this subject too, but none existed before unseenFrom.
 				withUnseen := max(nthStoredFrom(newer, limit-hidden-e.laterUnseenCount), e.unseenFrom)
@@ -235,7 +232,7 @@ func fullAt(entries []*Entry, room int64) []int64 {
 	times := make([]int64, len(entries))
 	var stored int64
 	for i, e := range entries {
-		stored = max(stored, e.From)
+		stored = max(stored, e.Stored.From)
 		log[i] = semantics.Held{Span: span(stored, e.goneBy), Weight: 1}
 		times[i] = forever
 	}
@@ -253,7 +250,7 @@ func nthStoredFrom(entries []*Entry, n int64) int64 {
 	case n > int64(len(entries)):
 		return forever
 	}
-	return entries[n-1].From
+	return entries[n-1].Stored.From
 }
 
 // countPossiblyLater counts the entries in others that may have been stored after e and before the given
@@ -262,12 +259,12 @@ func countPossiblyLater(e *Entry, others []*Entry, before, atMost int64) (n int6
 	for i := len(others) - 1; i >= 0 && n < atMost; i-- { // the last ones most likely follow
 		o := others[i]
 		// A link preserves the origin's order.
-		if o.Link != nil && o.Link == e.Link && 0 <= o.OriginIndex && o.OriginIndex < e.OriginIndex {
+		if o.IsCopy() && o.Link == e.Link && 0 <= o.OriginIndex && o.OriginIndex < e.OriginIndex {
 			continue
 		}
 		// A publish, even one without a response, is assumed to be stored within LateArrival of its end, or never.
-		arrivedEarlier := o.Link == nil && o.Op != nil && o.Op.Complete+semantics.LateArrival <= e.From
-		if o != e && o.From < before && !arrivedEarlier {
+		arrivedEarlier := !o.IsCopy() && o.Publish != nil && o.Publish.Complete+semantics.LateArrival <= e.Stored.From
+		if o != e && o.Stored.From < before && !arrivedEarlier {
 			n++
 		}
 	}

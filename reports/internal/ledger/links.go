@@ -25,10 +25,10 @@ type Link struct {
 	semantics.Source
 	Origin *Stream // nil if the history does not describe the origin
 	cyclic bool    // the origin also copies this stream, directly or indirectly
-	// lapsesAt is the time from which the origin's new messages need not be copied, or forever. Why
+	// lapsesAt is the time from which the origin's new messages need not be copied, or forever. WhyIncomplete
 	// explains that, or a nil Origin, for reports.
-	lapsesAt int64
-	Why      string
+	lapsesAt      int64
+	WhyIncomplete string
 
 	filteredOut uint64 // the number of origin sequences that the filters certainly exclude
 }
@@ -36,8 +36,8 @@ type Link struct {
 // originKey returns the key of a mirror's or source's origin in [history.Use.Origins].
 func originKey(src semantics.Source) string { return history.OriginKey(src.Name, src.External.API) }
 
-// same reports whether a source copies the same messages as the link.
-func (l *Link) same(src semantics.Source) bool {
+// matches reports whether a source copies the same messages as the link.
+func (l *Link) matches(src semantics.Source) bool {
 	return originKey(l.Source) == originKey(src) && l.Filter == src.Filter && slices.Equal(l.Transforms, src.Transforms)
 }
 
@@ -48,14 +48,14 @@ func (s *Stream) addCopied(read ReadBackFunc) error {
 			continue
 		}
 		for _, src := range version.config.Origins() {
-			if !slices.ContainsFunc(s.Links, func(l *Link) bool { return l.same(src) }) {
+			if !slices.ContainsFunc(s.Links, func(l *Link) bool { return l.matches(src) }) {
 				s.Links = append(s.Links, &Link{Source: src, Origin: s.Streams[s.Origins[originKey(src)]], lapsesAt: forever})
 			}
 		}
 	}
 	for _, l := range s.Links {
 		if l.Origin == nil {
-			l.Why = fmt.Sprintf("the run has no stream %s where %s looks for it", l.Name, s.Target)
+			l.WhyIncomplete = fmt.Sprintf("the run has no stream %s where %s looks for it", l.Name, s.Target)
 			continue
 		}
 		l.cyclic = l.Origin.reaches(s, len(s.Streams))
@@ -63,15 +63,15 @@ func (s *Stream) addCopied(read ReadBackFunc) error {
 			return err
 		}
 		l.findLapse(s.Configs.Latest().Mirror != nil)
-		for rank, original := range slices.Clone(l.Origin.Entries) {
-			s.addCopy(l, original, rank)
+		for originIndex, original := range slices.Clone(l.Origin.Entries) {
+			s.addCopy(l, original, originIndex)
 		}
 	}
 	// Among copies with the same payload, deduplication may drop all but one, and no client can tell which. So
 	// require at most one, and forget their order (OriginIndex -1).
 	for _, samePayload := range s.ByValue {
 		for i, e := range samePayload {
-			if e.Link != nil && len(samePayload) > 1 {
+			if e.IsCopy() && len(samePayload) > 1 {
 				e.selected = e.selected && i == 0
 				e.OriginIndex = -1
 			}
@@ -95,30 +95,30 @@ func (s *Stream) reaches(to *Stream, hops int) bool {
 	return false
 }
 
-// findLapse sets lapsesAt and Why from the first change to the origin that the link cannot follow.
+// findLapse sets lapsesAt and WhyIncomplete from the first change to the origin that the link cannot follow.
 func (l *Link) findLapse(mirror bool) {
 	for _, c := range l.Origin.changes {
 		switch {
 		case c.Kind == history.ChangeRestored:
-			l.Why = "was restored, and gives out sequences that were copied before"
+			l.WhyIncomplete = "was restored, and gives out sequences that were copied before"
 		case c.Kind != history.ChangeCreated:
 			continue
 		case mirror:
-			l.Why = "was created again, and a mirror cannot go back to its first sequence"
+			l.WhyIncomplete = "was created again, and a mirror cannot go back to its first sequence"
 		case l.Origin.Configs.Latest().Retention == semantics.Interest:
-			l.Why = "was created again, and drops messages until the source shows its interest"
+			l.WhyIncomplete = "was created again, and drops messages until the source shows its interest"
 		default: // any other source follows an origin that was created again
 			continue
 		}
 		l.lapsesAt = c.From
-		l.Why = l.Origin.Target + " " + l.Why
+		l.WhyIncomplete = l.Origin.Target + " " + l.WhyIncomplete
 		return
 	}
 }
 
-// addCopy adds the copy of an origin's entry, unless the link's filters certainly exclude it. rank is the entry's
-// index in the origin.
-func (s *Stream) addCopy(l *Link, original *Entry, rank int) {
+// addCopy adds the copy of an origin's entry, unless the link's filters certainly exclude it. originIndex is the
+// entry's index in the origin.
+func (s *Stream) addCopy(l *Link, original *Entry, originIndex int) {
 	subject, copied := l.Selects(original.Subject)
 	if original.Subject == "" { // the subject is unknown, so a filter may or may not select it
 		subject = ""
@@ -130,20 +130,20 @@ func (s *Stream) addCopy(l *Link, original *Entry, rank int) {
 		return
 	}
 	if !l.Origin.hasKnownPosition(original) {
-		rank = -1
+		originIndex = -1
 	}
-	_, restored := l.Origin.restoredAfter(original.From)
+	_, restored := l.Origin.restoredAfter(original.Stored.From)
 	s.add(&Entry{
-		Span:        since(original.From),
+		Stored:      since(original.Stored.From),
 		Value:       original.Value,
-		Subject:     s.StoredSubject(subject, since(original.From)),
+		Subject:     s.StoredSubject(subject, since(original.Stored.From)),
 		ttl:         original.ttl,
-		Op:          original.Op,
+		Publish:     original.Publish,
 		AtMostOnce:  original.AtMostOnce && !restored && !l.cyclic, // a restore or a cycle may present it again
 		selected:    copied && s.mustCopy(l, original),
 		Link:        l,
 		Origin:      original,
-		OriginIndex: rank,
+		OriginIndex: originIndex,
 		filteredOut: l.filteredOut,
 		bytes:       s.maxStoredSize(original.bytes, true /* copied */),
 	})
@@ -152,13 +152,13 @@ func (s *Stream) addCopy(l *Link, original *Entry, rank int) {
 // linkNeededFrom returns the time from which a link must have existed for the copy of original to be required. A link
 // with an explicit start also copies what the origin held before an update added the link.
 func (s *Stream) linkNeededFrom(l *Link, original *Entry) int64 {
-	from := original.From
+	from := original.Stored.From
 	hasExplicitStart := l.StartSeq != 0 || l.StartTime != ""
-	if !hasExplicitStart || !original.Present { // Present: the origin still had it at the end of the run
+	if !hasExplicitStart || !original.InReadBack {
 		return from
 	}
 	for _, version := range s.Configs {
-		if version.config != nil && version.To < forever && !slices.ContainsFunc(version.config.Origins(), l.same) {
+		if version.config != nil && version.To < forever && !slices.ContainsFunc(version.config.Origins(), l.matches) {
 			from = max(from, version.To+1)
 		}
 	}
@@ -169,17 +169,17 @@ func (s *Stream) linkNeededFrom(l *Link, original *Entry) int64 {
 // origin kept the message long enough.
 func (s *Stream) mustCopy(l *Link, original *Entry) bool {
 	start, _ := time.Parse(time.RFC3339, l.StartTime) // zero if unset
-	if original.Seq == 0 || original.Seq < l.StartSeq || !s.isAfterWallTime(original.From, start) ||
-		original.To >= l.lapsesAt {
+	if original.Seq == 0 || original.Seq < l.StartSeq || !s.isAfterWallTime(original.Stored.From, start) ||
+		original.Stored.To >= l.lapsesAt {
 		return false // it may never have been stored, or may lie outside the range that the link copies
 	}
 	// A stream of the user's application is described only at the end, so its creation time is unknown. The origin
 	// may have removed the message before then.
-	if s.App && !original.Present && !l.Origin.onlyCopyCanRemove(original) {
+	if s.App && !original.InReadBack && !l.Origin.onlyCopyCanRemove(original) {
 		return false
 	}
 	refuses := func(c *streamConfig) bool {
-		return !slices.ContainsFunc(c.Origins(), l.same) || copyMayBeTooLarge(original, c)
+		return !slices.ContainsFunc(c.Origins(), l.matches) || copyMayBeTooLarge(original, c)
 	}
 	if s.Configs.Ever(since(s.linkNeededFrom(l, original)), refuses) {
 		return false // the link may not have existed, or the message may not have fitted
@@ -188,8 +188,8 @@ func (s *Stream) mustCopy(l *Link, original *Entry) bool {
 		return false // in a cycle, only messages that were published to the origin itself are required
 	}
 	// The copy may have been deleted or rolled back after the origin stored the message.
-	if slices.ContainsFunc(s.resets(), func(c history.Change) bool { return s.effectSpan(c).To >= original.From }) {
-		return original.Present && l.lapsesAt == forever // the new stream begins with what the origin has then
+	if slices.ContainsFunc(s.resets(), func(c history.Change) bool { return s.effectSpan(c).To >= original.Stored.From }) {
+		return original.InReadBack && l.lapsesAt == forever // the new stream begins with what the origin has then
 	}
 	return true
 }
@@ -199,18 +199,18 @@ func copyMayBeTooLarge(original *Entry, c *streamConfig) bool {
 	if c.MaxMsgSize <= 0 {
 		return false
 	}
-	sizeUnknown := original.Op == nil || original.Op.Bytes == 0
-	return sizeUnknown || int64(original.Op.Bytes+maxSourceHeaderBytes) > c.MaxMsgSize
+	sizeUnknown := original.Publish == nil || original.Publish.Bytes == 0
+	return sizeUnknown || int64(original.Publish.Bytes+maxSourceHeaderBytes) > c.MaxMsgSize
 }
 
 // MayBeCopied reports whether another stream may mirror or source a subject from s. An empty subject
 // stands for any subject.
 func (s *Stream) MayBeCopied(subject string) bool {
 	for _, to := range s.Streams {
-		if to.Configs.Ever(since(0), func(c *streamConfig) bool {
+		if to.Configs.Ever(wholeRun, func(c *streamConfig) bool {
 			return slices.ContainsFunc(c.Origins(), func(src semantics.Source) bool {
 				_, copied := src.Selects(subject)
-				return s.isReadAs(to.Origins[originKey(src)]) && (copied || subject == "")
+				return s.isKnownAs(to.Origins[originKey(src)]) && (copied || subject == "")
 			})
 		}) {
 			return true
@@ -221,20 +221,20 @@ func (s *Stream) MayBeCopied(subject string) bool {
 
 // LacksRequiredCopy reports whether the stream must have a copy of a message, and has none.
 func (s *Stream) LacksRequiredCopy(e *Entry) bool {
-	return e.Link != nil && !s.holds(e.Value) && s.Lost(e)
+	return e.IsCopy() && !s.holds(e.Value) && s.Lost(e)
 }
 
 // ProvablyCopied reports whether the ledger would require a copied entry, and know its subject,
 // even if no client had seen it in the copy.
 func (s *Stream) ProvablyCopied(e *Entry) bool {
 	subject, copied := e.Link.Selects(e.Origin.Subject)
-	subjectKnown := copied && e.Origin.Subject != "" && s.StoredSubject(subject, since(e.From)) != ""
+	subjectKnown := copied && e.Origin.Subject != "" && s.StoredSubject(subject, since(e.Stored.From)) != ""
 	if !subjectKnown || !e.mustBeCopied || !s.MustHold(e) {
 		return false
 	}
 	limited := func(c *streamConfig) bool { return c.RemovesOnAck() || max(c.MaxPerSubject, c.MaxMsgs, c.MaxBytes) > 0 }
-	rollsUp := e.Op != nil && e.Op.Rollup != ""
-	return !s.Configs.Ever(since(0), limited) && len(s.purges) == 0 && !rollsUp
+	rollsUp := e.Publish != nil && e.Publish.Rollup != ""
+	return !s.Configs.Ever(wholeRun, limited) && len(s.purges) == 0 && !rollsUp
 }
 
 // onlyCopyCanRemove reports whether only a copy can have taken an entry out of a work queue.
@@ -246,5 +246,5 @@ func (s *Stream) onlyCopyCanRemove(e *Entry) bool {
 	}
 	// No limit may have removed it before the final read-back, and the history must not lack any of the application's
 	// acks.
-	return s.Configs.Latest().Retention == semantics.WorkQueue && e.KeptUntil > s.Drain.At && !s.trafficTruncated
+	return s.Configs.Latest().Retention == semantics.WorkQueue && e.KeptUntil > s.ReadBack.At && !s.trafficTruncated
 }

@@ -17,9 +17,8 @@ import (
 // expiry, rollup and limits. A time that is too early can hide a loss. A time that is too late
 // reports a false one, so every doubt is resolved towards the earlier time.
 //
-// An [Entry] is one message of a stream, stored at some time between its From and To. The read-back is the harness's
-// read of the whole stream at the end of the run. An incarnation (epoch) is the stream's lifetime between two resets,
-// that is, deletions or rollbacks.
+// An [Entry] is one message of a stream. The read-back is the harness's read of the whole stream at the end of the run.
+// An incarnation is the stream's lifetime between two resets, that is, deletions or rollbacks.
 
 // findRemovals sets each entry's removal bounds. Removal by consumers does not lower KeptUntil, and is
 // handled by [Stream.AbsenceReason].
@@ -40,9 +39,9 @@ func (s *Stream) findRemovals() {
 
 // allowRemovalFrom records that the entry may be removed from time t on.
 func (e *Entry) allowRemovalFrom(t int64, why Reason) {
-	e.TrimmableAt = min(e.TrimmableAt, max(t, e.From))
+	e.TrimmableAt = min(e.TrimmableAt, max(t, e.Stored.From))
 	if why != RolledUp {
-		e.TrimmableWithoutRollupAt = min(e.TrimmableWithoutRollupAt, max(t, e.From))
+		e.TrimmableWithoutRollupAt = min(e.TrimmableWithoutRollupAt, max(t, e.Stored.From))
 	}
 	e.lowerKeptUntil(t, why)
 }
@@ -50,7 +49,7 @@ func (e *Entry) allowRemovalFrom(t int64, why Reason) {
 // lowerKeptUntil is like allowRemovalFrom, but lowers only KeptUntil. It is called directly for the stream's initial
 // max_msgs_per_subject, which [Entry.TrimmableAt] ignores.
 func (e *Entry) lowerKeptUntil(t int64, why Reason) {
-	if until := max(t, e.From); until < e.KeptUntil {
+	if until := max(t, e.Stored.From); until < e.KeptUntil {
 		e.KeptUntil, e.removalReason = until, why
 	}
 }
@@ -68,13 +67,14 @@ func (e *Entry) expiryReason() Reason {
 // also counts the later sequences that no client saw (laterUnseenCount), and notes when the first of them can have been
 // stored (unseenFrom): those messages may have evicted the entry too.
 func (s *Stream) findSurvivors() {
-	readBack := s.Drain
-	epoch := len(s.resets())
+	readBack := s.ReadBack
+	incarnation := s.lastIncarnation()
 	older := false
 	for _, e := range s.Entries {
-		e.olderSurvived = older && e.Epoch == epoch
-		stayed := e.Present && e.Seq >= readBack.First      // the stream may have removed it while later ones were read
-		if stayed && e.Epoch == epoch && e.ttl != forever { // max_age spares a message with the TTL "never"
+		e.olderSurvived = older && e.Incarnation == incarnation
+		// The stream may have removed it while later ones were read.
+		stayed := e.InReadBack && e.Seq >= readBack.First
+		if stayed && e.Incarnation == incarnation && e.ttl != forever { // max_age spares a message with the TTL "never"
 			older = true
 		}
 	}
@@ -83,14 +83,14 @@ func (s *Stream) findSurvivors() {
 	var unseenAfter int64
 	var unseenFrom int64
 	for _, e := range slices.Backward(s.Entries) {
-		if e.Epoch < epoch { // the last sequence of an earlier incarnation is unknown
-			epoch = e.Epoch
+		if e.Incarnation < incarnation { // the last sequence of an earlier incarnation is unknown
+			incarnation = e.Incarnation
 			unseenAfter += s.maxUnseenMessages()
 			next, unseenFrom = 0, 0
 		}
 		if e.Seq != 0 {
 			if seqsBetween(e.Seq, next) > 0 {
-				unseenFrom = e.From
+				unseenFrom = e.Stored.From
 			}
 			unseenAfter += seqsBetween(e.Seq, next)
 			next = e.Seq
@@ -114,7 +114,7 @@ func (s *Stream) maxUnseenMessages() int64 {
 	if s.MayHold(history.Foreign) { // messages that no test client sent
 		return unboundedCount
 	}
-	return int64(len(s.Entries) - len(s.bySeq)) // the entries without a known sequence
+	return int64(len(s.Entries) - len(s.byValueAndSeq)) // the entries without a known sequence
 }
 
 // earliestDeletion returns the earliest time at which a stream deletion may have permanently
@@ -122,20 +122,20 @@ func (s *Stream) maxUnseenMessages() int64 {
 func (s *Stream) earliestDeletion(e *Entry) int64 {
 	for i, change := range s.changes {
 		// Skip a deletion that had taken effect on all nodes before the entry was stored.
-		if change.Kind != history.ChangeDeleted || s.effectSpan(change).To < e.From {
+		if change.Kind != history.ChangeDeleted || s.effectSpan(change).To < e.Stored.From {
 			continue
 		}
 		if s.tookEffectPromptly(change) && slices.ContainsFunc(s.changes[i+1:], func(next history.Change) bool {
 			streamExists, confirmed := next.After != "", next.Seen // After is the resulting configuration
-			return streamExists && confirmed && next.To < e.From
+			return streamExists && confirmed && next.To < e.Stored.From
 		}) {
 			continue // the entry was stored in a later incarnation
 		}
 		// The loss is not permanent if a confirmed restore brought the entry back from a backup, or if the stream is a
 		// mirror or has sources and can copy the entry from its origin again.
 		restore, restored := s.restoredAfter(change.To)
-		inBackup := restored && restore.Seen && e.To < restore.BackupAt && restore.BackupAt < change.From
-		copiedAgain := e.Origin != nil && e.Origin.Present && s.Exists()
+		inBackup := restored && restore.Seen && e.Stored.To < restore.BackupAt && restore.BackupAt < change.From
+		copiedAgain := e.Origin != nil && e.Origin.InReadBack && s.Exists()
 		if !inBackup && !copiedAgain {
 			return change.From
 		}
@@ -149,7 +149,7 @@ func (s *Stream) earliestPurge(e *Entry) int64 {
 	for c := range s.purges.of(e) {
 		// If the sequence is unknown, assume the lowest one in the purge's range that it can have.
 		seq := cmp.Or(e.Seq, max(e.minSeq, c.FirstSeq))
-		if c.Removes(seq, e.Subject) && s.effectSpan(c).To >= e.From {
+		if c.Removes(seq, e.Subject) && s.effectSpan(c).To >= e.Stored.From {
 			t = min(t, c.From)
 		}
 	}
@@ -179,15 +179,14 @@ func (p purgeIndex) of(e *Entry) iter.Seq[history.Change] {
 // earliestExpiry returns the earliest time at which an entry may expire.
 func (s *Stream) earliestExpiry(e *Entry) int64 {
 	earliest := int64(forever)
-	for _, period := range s.Configs.since(e.From) {
+	for _, period := range s.Configs.since(e.Stored.From) {
 		life := period.config.Lifetime(e.ttl).Least
 		if life == forever {
 			continue
 		}
-		t := s.unstable.EarliestExpiry(e.From, life) // allows for clock faults and unstable periods
+		t := s.unstable.EarliestExpiry(e.Stored.From, life) // allows for clock faults and unstable periods
 		if e.olderSurvived && e.ttl == 0 && !period.config.AllowTTL {
-			readBackAt := s.Drain.At
-			t = max(t, readBackAt+1) // max_age would have removed the older message first
+			t = max(t, s.ReadBack.At+1) // max_age would have removed the older message first
 		}
 		if t <= period.To {
 			earliest = min(earliest, max(t, period.From))
@@ -198,14 +197,14 @@ func (s *Stream) earliestExpiry(e *Entry) int64 {
 
 // applyRollups records when a message with a Nats-Rollup header may have removed older entries.
 func (s *Stream) applyRollups() {
-	if !s.Configs.Ever(since(0), func(c *streamConfig) bool { return c.AllowRollup }) {
+	if !s.Configs.Ever(wholeRun, func(c *streamConfig) bool { return c.AllowRollup }) {
 		return
 	}
 	newer := rollUps{}    // the rollups with a higher sequence than the current entry
 	unplaced := rollUps{} // those with an unknown sequence, which may be any unseen one
 	for _, e := range s.Entries {
 		if e.Seq == 0 {
-			unplaced.add(e, e.From)
+			unplaced.add(e, e.Stored.From)
 		}
 	}
 	from := s.storedFrom()
@@ -226,12 +225,12 @@ func (s *Stream) storedFrom() []int64 {
 	from := make([]int64, len(s.Entries))
 	var latest int64
 	for i, e := range s.Entries {
-		from[i] = e.From
-		if e.Op == nil && e.Present && len(s.Inventories) > 0 {
-			from[i] = max(e.From, latest)
+		from[i] = e.Stored.From
+		if e.Publish == nil && e.InReadBack && len(s.Inventories) > 0 {
+			from[i] = max(e.Stored.From, latest)
 		}
 		if s.hasKnownPosition(e) {
-			latest = max(latest, e.From)
+			latest = max(latest, e.Stored.From)
 		}
 	}
 	return from
@@ -244,8 +243,8 @@ type rollUps map[string]int64
 // add records e, stored at from or later, if it is a rollup.
 func (r rollUps) add(e *Entry, from int64) {
 	header := e.rollup
-	if e.Op != nil {
-		header = e.Op.Rollup
+	if e.Publish != nil {
+		header = e.Publish.Rollup
 	}
 	if subject, rolls := semantics.RollUpFilter(header, e.Subject); rolls {
 		from = max(from, 1) // 0 stands for no rollup
@@ -263,8 +262,8 @@ func (r rollUps) first(subject string) int64 {
 
 // KeepsAll reports whether the stream had to keep every message until the read-back.
 func (s *Stream) KeepsAll() bool {
-	return !s.Configs.Ever(since(0), (*streamConfig).RemovesOnAck) && len(s.resets()) == 0 &&
-		!slices.ContainsFunc(s.Entries, func(e *Entry) bool { return e.KeptUntil <= s.Drain.At })
+	return !s.Configs.Ever(wholeRun, (*streamConfig).RemovesOnAck) && len(s.resets()) == 0 &&
+		!slices.ContainsFunc(s.Entries, func(e *Entry) bool { return e.KeptUntil <= s.ReadBack.At })
 }
 
 // MayBeTrimmed reports whether an entry may have been removed by a time, and before a later message of

@@ -10,15 +10,9 @@ import (
 
 // This file decides when a message must have been removed, so that a stream that still has it is in
 // violation. It is the counterpart of mayremove.go: when in doubt, the message may stay.
-//
-// An [Entry] is one message, which was stored at some time between e.From and e.To. The exact time
-// at which a configuration update took effect is unknown too, so a rule must hold for every
-// configuration that may have applied (Configs.Always).
-//
-// A change is a recorded deletion, purge or restore, and its Seen means that the harness confirmed it. A
-// purge certainly removed the sequences up to SureSeq. A restore may have brought back those up to LastSeq.
-// Configs holds every configuration that may have applied at each time: Always tests all of them, and Ever
-// tests any. An unstable period is the time around a fault or restart, in which a deposed leader may respond.
+// An [Entry] is one message. The exact time at which a configuration update took effect is unknown, so a rule must
+// hold for every configuration that may have applied (Configs.Always).
+// An unstable period is the time around a fault or restart, in which a deposed leader may respond.
 
 // Deleted reports whether an entry was certainly in the stream when the stream was deleted, and no
 // restore can have brought it back.
@@ -26,12 +20,12 @@ func (s *Stream) Deleted(e *Entry) bool {
 	// A restore brings back the sequences up to its LastSeq.
 	restored := slices.ContainsFunc(s.changes, func(c history.Change) bool {
 		unsure := !s.tookEffectPromptly(c) // a fault may have lost the response that has LastSeq
-		return c.Kind == history.ChangeRestored && c.To >= e.From && (unsure || e.Seq <= c.LastSeq)
+		return c.Kind == history.ChangeRestored && c.To >= e.Stored.From && (unsure || e.Seq <= c.LastSeq)
 	})
-	// A recreated stream may get the message again, from a mirror or source (Link) or from a retry.
-	return e.Link == nil && e.AtMostOnce && !restored && slices.ContainsFunc(s.changes, func(c history.Change) bool {
+	// A recreated stream may get the message again, from a mirror or source or from a retry.
+	return !e.IsCopy() && e.AtMostOnce && !restored && slices.ContainsFunc(s.changes, func(c history.Change) bool {
 		confirmed := c.Seen
-		return c.Kind == history.ChangeDeleted && confirmed && e.To < c.From
+		return c.Kind == history.ChangeDeleted && confirmed && e.Stored.To < c.From
 	})
 }
 
@@ -39,8 +33,7 @@ func (s *Stream) Deleted(e *Entry) bool {
 // (a deletion or rollback of the stream), so only entries and purges after the last reset count.
 func (s *Stream) Purged(e *Entry) bool {
 	resets := s.resets()
-	resetsBeforeEntry := e.Epoch
-	if e.Subject == "" || resetsBeforeEntry != len(resets) { // an unknown subject cannot be matched to a filter
+	if e.Subject == "" || e.Incarnation != len(resets) { // an unknown subject cannot be matched to a filter
 		return false
 	}
 	for c := range s.purges.of(e) {
@@ -58,16 +51,15 @@ func (s *Stream) Purged(e *Entry) bool {
 // [semantics.RemovalGrace] earlier. In an interest stream, every consumer that may select it must
 // have.
 func (s *Stream) MustBeConsumed(e *Entry) bool {
-	during := since(e.From)
-	readBackAt := s.Drain.At
-	by := readBackAt - semantics.RemovalGrace
+	during := since(e.Stored.From)
+	by := s.ReadBack.At - semantics.RemovalGrace
 	retention := s.Configs.Latest().Retention
 	if !s.Configs.Always(during, func(c *streamConfig) bool { return c.RemovesOnAck() && c.Retention == retention }) {
 		return false
 	}
 	acked := false // some consumer that had to select e has finished with it
 	// held means that something may still have interest in e: an unrecorded reader, a mirror or source, or a consumer.
-	held := s.Shared || e.To > by || s.MayBeCopied(e.Subject)
+	held := s.Shared || e.Stored.To > by || s.MayBeCopied(e.Subject)
 	for _, c := range s.Consumers {
 		doneAt := int64(forever)
 		if c.OnlyTestReaders {
@@ -102,13 +94,13 @@ func (s *Stream) Overdue(e *Entry, at int64) bool {
 	return s.Configs.Always(grace, func(c *streamConfig) bool {
 		mayStay := c.AllowTTL && !e.knowsTTL()
 		longestLifetime := c.Lifetime(e.ttl).Most
-		return !mayStay && saturatingAdd(e.To, longestLifetime) < grace.From
+		return !mayStay && saturatingAdd(e.Stored.To, longestLifetime) < grace.From
 	})
 }
 
 // expiredBy returns a time by which an entry has certainly expired, or forever.
 func (s *Stream) expiredBy(e *Entry) int64 {
-	due := saturatingAdd(e.To, s.Configs.Latest().Lifetime(e.ttl).Most)
+	due := saturatingAdd(e.Stored.To, s.Configs.Latest().Lifetime(e.ttl).Most)
 	// A fault resets the expiry timer, so wait for a whole grace period without one.
 	if at := s.unstable.FirstGap(saturatingAdd(due, 1), semantics.ExpiryGrace).To; at < forever && s.Overdue(e, at) {
 		return at
@@ -120,8 +112,8 @@ func (s *Stream) expiredBy(e *Entry) int64 {
 // entry, or forever. After an ack in an unstable period, the removal may take minutes, so the
 // result is forever.
 func (s *Stream) consumedBy(e *Entry) int64 {
-	during := since(e.From)
-	doneAt := e.To
+	during := since(e.Stored.From)
+	doneAt := e.Stored.To
 	if !s.Configs.Always(during, (*streamConfig).RemovesOnAck) || s.MayBeCopied(e.Subject) {
 		return forever
 	}
@@ -134,7 +126,7 @@ func (s *Stream) consumedBy(e *Entry) int64 {
 		}
 	}
 	by := saturatingAdd(doneAt, semantics.RemovalGrace)
-	if !taken || s.Unstable(span(e.From, by)) {
+	if !taken || s.Unstable(span(e.Stored.From, by)) {
 		return forever
 	}
 	return by

@@ -28,7 +28,7 @@ type Recopy struct {
 
 // An observation is a message that a client saw in the stream, with its sequence and the time.
 type observation struct {
-	placement
+	valueAndSeq
 	at int64
 }
 
@@ -39,17 +39,17 @@ func (s *Stream) observations() (all []observation) {
 		op := &h.Ops[i]
 		reads := op.Kind == history.Get || op.Kind == history.Lookup
 		if reads && op.Target == s.Target && op.Outcome == history.OK {
-			all = append(all, observation{placement{op.Value, op.Seq}, op.Complete})
+			all = append(all, observation{valueAndSeq{op.Value, op.Seq}, op.Complete})
 		}
 	}
 	for i := range h.Deliveries {
 		if d := &h.Deliveries[i]; d.Target == s.Target {
-			all = append(all, observation{placement{d.Value, d.Seq}, d.At})
+			all = append(all, observation{valueAndSeq{d.Value, d.Seq}, d.At})
 		}
 	}
 	for _, it := range h.Items {
 		if it.Target == s.Target {
-			all = append(all, observation{placement{it.Value, it.Seq}, s.Drain.At})
+			all = append(all, observation{valueAndSeq{it.Value, it.Seq}, s.ReadBack.At})
 		}
 	}
 	slices.SortStableFunc(all, func(a, b observation) int { return cmp.Compare(a.at, b.at) })
@@ -76,7 +76,7 @@ func (s *Stream) Recopies() (all []Recopy) {
 		}
 		e := explained[0]
 		// A duplicate is wrong only if the message came over a link, and no retried publish can have stored it twice.
-		if during := span(e.From, x.at); e.Link != nil && e.AtMostOnce && !s.mayStartOver(e, during) {
+		if during := span(e.Stored.From, x.at); e.IsCopy() && e.AtMostOnce && !s.mayStartOver(e, during) {
 			all = append(all, Recopy{Value: x.value, FirstSeq: seq, SecondSeq: x.seq, At: x.at,
 				Crashed: crashes.Overlap(during)})
 		}
@@ -92,7 +92,7 @@ func (s *Stream) mayStartOver(e *Entry, during Span) bool {
 		return false
 	}
 	unedited := func(src semantics.Source) bool {
-		return l.same(src) && src.StartSeq == l.StartSeq && src.StartTime == l.StartTime
+		return l.matches(src) && src.StartSeq == l.StartSeq && src.StartTime == l.StartTime
 	}
 	hasLink := func(c *streamConfig) bool { return slices.ContainsFunc(c.Origins(), unedited) }
 	added := slices.IndexFunc(s.Configs, func(v version[streamConfig]) bool {

@@ -38,7 +38,7 @@ type response struct {
 func (s *Stream) findResponses() {
 	for i := range s.History.Deliveries {
 		d := &s.History.Deliveries[i]
-		if consumerOf(d) == "" || !s.isReadAs(d.Target) {
+		if consumerOf(d) == "" || !s.isKnownAs(d.Target) {
 			continue
 		}
 		c := s.consumer(consumerOf(d))
@@ -65,7 +65,7 @@ func (s *Stream) findResponses() {
 
 // entryOfDelivery returns the entry of a delivery to a test client, or nil.
 func (s *Stream) entryOfDelivery(d *history.Delivery) *Entry {
-	if e := s.At(d.Value, d.Seq); e != nil {
+	if e := s.EntryAt(d.Value, d.Seq); e != nil {
 		return e
 	}
 	return s.entryWithSeqAt(d.Seq, d.At)
@@ -77,21 +77,23 @@ func maySettle(d *history.Delivery) bool {
 	return d.Ack != history.Failed && semantics.Settles(cmp.Or(d.Said, history.SaidAck))
 }
 
-// isReadAs reports whether target refers to this stream. Test clients refer to an application's
+// isKnownAs reports whether target refers to this stream. Test clients refer to an application's
 // stream by its name.
-func (s *Stream) isReadAs(target string) bool { return target == s.Target || s.App && target == s.Name }
+func (s *Stream) isKnownAs(target string) bool {
+	return target == s.Target || s.App && target == s.Name
+}
 
 // entryWithSeqAt returns the entry that had a sequence at a time, or nil. A stream that is deleted or rolled back
 // reuses sequences, so it picks the latest entry that can have been stored by then.
 func (s *Stream) entryWithSeqAt(seq uint64, at int64) (found *Entry) {
-	if s.atSeq == nil {
-		s.atSeq = map[uint64][]*Entry{}
+	if s.bySeq == nil {
+		s.bySeq = map[uint64][]*Entry{}
 		for _, e := range s.Entries {
-			s.atSeq[e.Seq] = append(s.atSeq[e.Seq], e)
+			s.bySeq[e.Seq] = append(s.bySeq[e.Seq], e)
 		}
 	}
-	for _, e := range s.atSeq[seq] {
-		if e.From <= at && (found == nil || e.From > found.From) {
+	for _, e := range s.bySeq[seq] {
+		if e.Stored.From <= at && (found == nil || e.Stored.From > found.Stored.From) {
 			found = e
 		}
 	}
@@ -130,7 +132,7 @@ func (c *Consumer) fullyObserved() bool {
 // mayBeDone reports whether the consumer may consider an entry acked, by an ack or term for that
 // entry, by its ack policy, or through a reader that the history lacks.
 func (c *Consumer) mayBeDone(e *Entry) bool {
-	during := since(e.From) // from the earliest time at which e can have been stored
+	during := since(e.Stored.From)
 	if c.responses[e].settled {
 		return true
 	}
@@ -150,8 +152,8 @@ func (c *Consumer) keepsInStream(e *Entry) bool {
 			return true // it had to be delivered and never was, so no reader can have acked it
 		}
 	}
-	return c.State != nil && !c.mayBeDone(e) && c.MustSelect(e, c.End) &&
-		c.Configs.Always(since(e.From), func(cfg *consumerConfig) bool {
+	return c.State != nil && !c.mayBeDone(e) && c.MustSelect(e, c.WaitedUntil) &&
+		c.Configs.Always(since(e.Stored.From), func(cfg *consumerConfig) bool {
 			// A message that reaches max_deliver is relied on to stay only with explicit acks.
 			return c.survivesCrashes(cfg, e) && (!cfg.HasMaxDeliver() || cfg.AckPolicy == semantics.AckExplicit)
 		})
@@ -159,7 +161,7 @@ func (c *Consumer) keepsInStream(e *Entry) bool {
 
 // mayBeConsumed reports whether interest or work-queue retention may have removed an entry.
 func (s *Stream) mayBeConsumed(e *Entry) bool {
-	during := since(e.From)
+	during := since(e.Stored.From)
 	if !s.Configs.Ever(during, (*streamConfig).RemovesOnAck) {
 		return false
 	}
@@ -181,14 +183,14 @@ func (s *Stream) mayBeConsumed(e *Entry) bool {
 // that no reader acked.
 func (c *Consumer) Skipped(e *Entry) bool {
 	// From KeptUntil on, something other than an ack may have removed e, and the ack floor passes removed messages.
-	if c.State == nil || !c.fullyObserved() || e.Seq > c.State.AckFloor || e.KeptUntil <= c.End || c.mayBeDone(e) {
+	if c.State == nil || !c.fullyObserved() || e.Seq > c.State.AckFloor || e.KeptUntil <= c.WaitedUntil || c.mayBeDone(e) {
 		return false
 	}
-	if !c.MustSelect(e, c.End) && !c.startIncludes(e) {
+	if !c.MustSelect(e, c.WaitedUntil) && !c.startIncludes(e) {
 		return false
 	}
 	// The ack floor refers to sequences of the last incarnation.
-	if !c.Stream.hasKnownPosition(e) || e.Epoch != len(c.Stream.resets()) {
+	if !c.Stream.hasKnownPosition(e) || e.Incarnation != c.Stream.lastIncarnation() {
 		return false
 	}
 	cfg := c.Configs.Latest()
@@ -202,7 +204,7 @@ func (c *Consumer) startIncludes(e *Entry) bool {
 	cfg := c.Configs.Latest()
 	// The first version, without a configuration, is the time before the consumer existed.
 	createdOnce := len(c.Configs) == 2 && c.Configs[0].config == nil
-	if !createdOnce || !cfg.Selects(e.Subject) || !e.Present { // Present: it was read back at the end
+	if !createdOnce || !cfg.Selects(e.Subject) || !e.InReadBack {
 		return false
 	}
 	switch cfg.DeliverPolicy {

@@ -78,9 +78,11 @@ func (s *Stream) mayBeDeleted(during Span) bool {
 	})
 }
 
-// Took reports whether the rollback discarded a message: its sequence was assigned again, and it had been stored
-// before the rollback was observed. Messages that were mirrored or sourced (e.Link) never count.
-func (r Rollback) Took(e *Entry) bool { return e.Link == nil && e.Seq >= r.Next && e.To < r.To }
+// Discarded reports whether the rollback discarded a message: its sequence was assigned again, and it had been stored
+// before the rollback was observed. Messages that were mirrored or sourced never count.
+func (r Rollback) Discarded(e *Entry) bool {
+	return !e.IsCopy() && e.Seq >= r.Next && e.Stored.To < r.To
+}
 
 // RolledBackToStart reports whether a rollback restarted the stream from its first sequence. r.Next alone
 // may not show that, because other writers or unacked publishes may have taken the first sequences.
@@ -98,7 +100,7 @@ func (s *Stream) RolledBackToStart(r Rollback) bool {
 // RollbackLostData reports whether the rollback discarded a message that consumers cannot have removed
 // already.
 func (s *Stream) RollbackLostData(r Rollback) bool {
-	return slices.ContainsFunc(s.Entries, func(e *Entry) bool { return r.Took(e) && !s.mayBeConsumed(e) })
+	return slices.ContainsFunc(s.Entries, func(e *Entry) bool { return r.Discarded(e) && !s.mayBeConsumed(e) })
 }
 
 // findRolledBack marks the entries that rollbacks discarded as missing. It dates the absence before
@@ -108,12 +110,12 @@ func (s *Stream) findRolledBack() {
 	for _, r := range s.Rollbacks {
 		at := r.To
 		for _, e := range s.Entries {
-			if e.To >= r.To && e.From > r.From { // e may have been stored after the rollback
-				at = min(at, e.From-1)
+			if e.Stored.To >= r.To && e.Stored.From > r.From { // e may have been stored after the rollback
+				at = min(at, e.Stored.From-1)
 			}
 		}
 		for _, e := range s.Entries {
-			if r.Took(e) {
+			if r.Discarded(e) {
 				e.markMissing(at)
 				e.rolledBack = true
 			}
@@ -127,7 +129,7 @@ func (s *Stream) VanishedDuring() (Span, bool) {
 	if !s.vanished() {
 		return Span{}, false
 	}
-	during := span(0, s.Last.At) // up to the stream's last description
+	during := span(0, s.Final.At) // up to the stream's last description
 	for _, publish := range s.Writes {
 		if publish.Outcome == history.OK {
 			during.From = max(during.From, publish.Invoke)

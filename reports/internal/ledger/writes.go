@@ -36,7 +36,7 @@ func (s *Stream) findWrites() {
 // subjectIfListening returns subject if the stream ever listened on it. Otherwise the message was
 // mapped to an unknown subject, and the result is "".
 func (s *Stream) subjectIfListening(subject string) string {
-	if s.Configs.Ever(since(0), func(c *streamConfig) bool { return c.ListensOn(subject) }) {
+	if s.Configs.Ever(wholeRun, func(c *streamConfig) bool { return c.ListensOn(subject) }) {
 		return subject
 	}
 	return ""
@@ -54,7 +54,7 @@ func (s *Stream) findAppWrites() {
 		}
 	}
 	acked := without(s.History.Traffic, func(x *history.Traffic) bool {
-		return !x.IsAcknowledged() || x.Stream != s.Name || x.Done > s.Last.At
+		return !x.IsAcknowledged() || x.Stream != s.Name || x.Done > s.Final.At
 	})
 	seqHasWrite := map[uint64]bool{}
 	mapped := false // some message is stored under a subject that the stream's configuration does not explain
@@ -118,9 +118,9 @@ func (s *Stream) setTestMessageTimes() {
 		if op.Target != s.Name || op.Kind != history.Publish || op.Outcome != history.OK || op.Dup {
 			continue
 		}
-		if e := s.At(s.item(op.Seq).Value, op.Seq); e != nil && e.Unexplained {
-			e.Span = span(op.Invoke, op.Complete)
-			e.Op = op
+		if e := s.EntryAt(s.item(op.Seq).Value, op.Seq); e != nil && e.Unexplained {
+			e.Stored = span(op.Invoke, op.Complete)
+			e.Publish = op
 			e.ttl = ttlOf(op)
 		}
 	}
