@@ -120,8 +120,9 @@ func (c Retention) judge(h *history.History) (judgement, error) {
 		j.passReason += fmt.Sprintf(" %d lookups found no message that expired early or late.", lookupCount)
 	}
 	// Nothing was removed or looked up, and the stream is not full, so a pass would mean nothing.
-	if limit := s.Configs.Latest().MaxMsgs; removed+lookupCount == 0 &&
-		(limit <= 0 || int64(len(s.ReadBackItems)) < limit) {
+	maxMsgs := s.Configs.Latest().MaxMsgs
+	full := maxMsgs > 0 && int64(len(s.ReadBackItems)) >= maxMsgs
+	if removed+lookupCount == 0 && !full {
 		j.whyInconclusive = inconclusive(CodeNotPromised,
 			"What %s removes: no limit, no age and no ack of a test client made a message due in this run.", c.Target)
 	}

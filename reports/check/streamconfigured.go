@@ -73,8 +73,8 @@ func (l *accounts) maxDeliverNote(pub publish) string {
 	}
 	for _, name := range sortedKeys(l.ledger.Consumers) {
 		c := l.ledger.Consumers[name]
-		if limit := c.Configs.Latest().MaxDeliver; limit > 0 &&
-			len(c.ByEntry[l.ledger.EntryAt(pub.Value, pub.Seq)]) >= limit {
+		deliveries := c.ByEntry[l.ledger.EntryAt(pub.Value, pub.Seq)]
+		if limit := c.Configs.Latest().MaxDeliver; limit > 0 && len(deliveries) >= limit {
 			return fmt.Sprintf("; it had reached the max_deliver of %s (%d)", name, limit)
 		}
 	}

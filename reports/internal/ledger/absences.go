@@ -142,37 +142,42 @@ func (s *Stream) findAbsences() {
 		}
 	}
 	s.findMissedCopies()
-	// If the stream was read back more than once, the first read-back is evidence too.
+	s.findMissedInFirstReadBack()
+}
+
+// findMissedInFirstReadBack notes the entries that the first read-back lacked, if the stream was read back more than
+// once.
+func (s *Stream) findMissedInFirstReadBack() {
 	h := s.History
 	i := slices.IndexFunc(h.Drains, func(d history.Drain) bool { return d.Target == s.Target })
 	if i < 0 || !h.Drains[i].Complete || h.Drains[i].At >= s.ReadBack.At {
 		return
 	}
 	first := h.Drains[i]
-	had := map[uint64]bool{}
+	heldSeqs := map[uint64]bool{}
 	for _, it := range h.Items {
-		if it.Target == s.Target && len(had) < first.Items { // the first read-back's items come first
-			had[it.Seq] = true
+		if it.Target == s.Target && len(heldSeqs) < first.Items { // the first read-back's items come first
+			heldSeqs[it.Seq] = true
 		}
 	}
 	for _, e := range s.Entries {
-		if !e.IsCopy() && !had[e.Seq] && s.storedBefore(e, first.At) {
+		if !e.IsCopy() && !heldSeqs[e.Seq] && s.storedBefore(e, first.At) {
 			e.markMissing(first.At)
 		}
 	}
 }
 
 // CountExpiring counts the read-back messages that may have expired within a span in which the stream's
-// first sequence advanced from "from" to "to". Only a per-message TTL can remove a later sequence.
-func (s *Stream) CountExpiring(during Span, from, to uint64) ReasonCounts {
+// first sequence advanced from oldFirstSeq to newFirstSeq. Only a per-message TTL can remove a later sequence.
+func (s *Stream) CountExpiring(during Span, oldFirstSeq, newFirstSeq uint64) ReasonCounts {
 	expiring := ReasonCounts{}
 	for _, e := range s.Entries {
 		ttlMayEndDuring := e.expiryReason() == TTL && e.goneBy > during.From
 		switch {
-		case !e.InReadBack || e.Seq < from: // not in the read-back, or before the range
+		case !e.InReadBack || e.Seq < oldFirstSeq: // not in the read-back, or before the range
 		case e.Publish == nil && s.mayReachOwnTTL(e, during): // no recorded publish tells its TTL
 			expiring[TTL]++
-		case s.earliestExpiry(e) <= during.To && (e.Seq < to || ttlMayEndDuring):
+		case s.earliestExpiry(e) <= during.To && (e.Seq < newFirstSeq || ttlMayEndDuring):
 			expiring[e.expiryReason()]++
 		}
 	}

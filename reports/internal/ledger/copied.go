@@ -35,7 +35,16 @@ func (s *Stream) findRequiredCopies() {
 	if len(s.resets()) > 0 { // the copy was deleted or rolled back, possibly after the reads
 		clear(seenAt)
 	}
-	// A link copies in order, so it has copied every message that the origin still had when a later one arrived.
+	s.requirePassedCopies(seenAt)
+	s.requirePromptCopies(seenAt)
+	for _, e := range s.Entries {
+		e.SurelyStored = e.SurelyStored || e.mustBeCopied
+	}
+}
+
+// requirePassedCopies requires the entries that were seen in the copy, and those that their link has moved past. A link
+// copies in order, so it has copied every message that the origin still had when a later one arrived.
+func (s *Stream) requirePassedCopies(seenAt map[*Entry]int64) {
 	laterSeenAt := map[*Link]int64{}
 	for _, e := range slices.Backward(s.Entries) {
 		passedBy := s.Final.At  // the clients have waited for the copy until then
@@ -47,7 +56,11 @@ func (s *Stream) findRequiredCopies() {
 		availableInOrigin := e.selected && (e.Origin.KeptUntil > passedBy || e.Origin.InReadBack)
 		e.mustBeCopied = seenAt[e] > 0 || availableInOrigin
 	}
-	// A link must also copy promptly, unless a fault came after the last sign that it was connected.
+}
+
+// requirePromptCopies requires the entries that the origin kept for [semantics.CopyLag], unless a fault came after the
+// last sign that their link was connected.
+func (s *Stream) requirePromptCopies(seenAt map[*Entry]int64) {
 	connectedAt := map[*Link]int64{}
 	for _, e := range s.Entries {
 		if o := e.Origin; e.selected && o.KeptUntil-o.Stored.To > semantics.CopyLag {
@@ -59,60 +72,59 @@ func (s *Stream) findRequiredCopies() {
 		if at := seenAt[e]; at > 0 && at-e.Stored.From < semantics.CopyLag { // only a connected link copies promptly
 			connectedAt[e.Link] = e.Stored.From
 		}
-		e.SurelyStored = e.SurelyStored || e.mustBeCopied
 	}
 }
 
 // confirmedCopyTimes returns, for each entry that reads show to have been copied, a time by which
 // it was.
 func (s *Stream) confirmedCopyTimes() map[*Entry]int64 {
-	seen := map[*Entry]int64{}
-	ends := []copyEnd{}
+	seenAt := map[*Entry]int64{}
+	reads := []lastMessageRead{}
 	for i := range s.History.Ops {
 		op := &s.History.Ops[i]
 		if op.Kind != history.Get || op.Target != s.Target || op.Outcome != history.OK {
 			continue
 		}
 		if e := s.copyOf(op.Value); e != nil {
-			seen[e] = cmp.Or(seen[e], op.Complete)
-			ends = append(ends, copyEnd{e, op})
+			seenAt[e] = cmp.Or(seenAt[e], op.Complete)
+			reads = append(reads, lastMessageRead{Entry: e, read: op})
 		}
 	}
 	if len(s.Links) == 1 && len(s.Inventories) > 0 {
-		s.confirmBetweenReads(ends, seen)
+		s.confirmBetweenReads(reads, seenAt)
 	}
-	return seen
+	return seenAt
 }
 
-// copyEnd is an entry that a read returned as the last message of a copy.
-type copyEnd struct {
+// lastMessageRead is an entry that a read returned as the last message of a copy.
+type lastMessageRead struct {
 	*Entry
 	read *history.Op
 }
 
-// confirmBetweenReads adds to seen the entries that a copy with a single link provably stored
+// confirmBetweenReads adds to seenAt the entries that a copy with a single link provably stored
 // between two reads of its last message.
-func (s *Stream) confirmBetweenReads(ends []copyEnd, seen map[*Entry]int64) {
-	next := 1 // ends[next-1] and ends[next] are the reads on either side of e
+func (s *Stream) confirmBetweenReads(reads []lastMessageRead, seenAt map[*Entry]int64) {
+	next := 1 // reads[next-1] and reads[next] are the reads on either side of e
 	for _, e := range s.inOriginOrder()[s.Links[0]] {
-		for next < len(ends) && ends[next].OriginIndex <= e.OriginIndex {
+		for next < len(reads) && reads[next].OriginIndex <= e.OriginIndex {
 			next++
 		}
-		if next >= len(ends) {
+		if next >= len(reads) {
 			return
 		}
-		if e.selected && seen[e] == 0 {
-			seen[e] = s.copiedBy(e, ends[next-1], ends[next])
+		if e.selected && seenAt[e] == 0 {
+			seenAt[e] = s.copiedBy(e, reads[next-1], reads[next])
 		}
 	}
 }
 
 // copiedBy returns a time by which the copy had stored e, which lies between the two reads before and after in origin
 // order. It returns 0 if the history does not prove that e was stored.
-func (s *Stream) copiedBy(e *Entry, before, after copyEnd) int64 {
+func (s *Stream) copiedBy(e *Entry, before, after lastMessageRead) int64 {
 	// Sequences from different incarnations of the origin cannot be compared.
-	if before.OriginIndex < 0 || before.OriginIndex > e.OriginIndex ||
-		before.Origin.Incarnation != after.Origin.Incarnation {
+	sameIncarnation := before.Origin.Incarnation == after.Origin.Incarnation
+	if before.OriginIndex < 0 || before.OriginIndex > e.OriginIndex || !sameIncarnation {
 		return 0
 	}
 	if s.Configs.Always(wholeRun, func(c *streamConfig) bool { return c.Mirror != nil }) {
@@ -128,8 +140,8 @@ func (s *Stream) copiedBy(e *Entry, before, after copyEnd) int64 {
 	// filters exclude 2 of those and the copy grew by 3, then the copy has all the others.
 	onlyCopies := len(s.Writes) == 0 && !s.HasOtherWriters() &&
 		s.Configs.Always(wholeRun, func(c *streamConfig) bool { return c.Mirror == nil })
-	atMost := after.Origin.Seq - before.Origin.Seq - (after.filteredOut - before.filteredOut)
-	if onlyCopies && after.read.Seq-before.read.Seq == atMost { // it grew by all that the link can have selected
+	selectable := after.Origin.Seq - before.Origin.Seq - (after.filteredOut - before.filteredOut)
+	if onlyCopies && after.read.Seq-before.read.Seq == selectable { // it grew by all that the link can have selected
 		return after.read.Complete
 	}
 	return 0
@@ -164,10 +176,10 @@ func (s *Stream) findMissedCopies() {
 	if len(s.resets()) > 0 {
 		return
 	}
-	for _, open := range s.inOriginOrder() {
+	for _, pending := range s.inOriginOrder() {
 		for op := range s.Lookups {
-			first, end := s.passedOver(op, open)
-			mayCome := without(open[first:end], func(e *Entry) bool {
+			first, end := s.passedOver(op, pending)
+			stillPending := without(pending[first:end], func(e *Entry) bool {
 				// e.missedAt may already hold the later time at which the whole copy vanished, so it does
 				// not show whether a lookup has missed e.
 				foundLater := op.Seq != 0
@@ -178,7 +190,7 @@ func (s *Stream) findMissedCopies() {
 				}
 				return missed
 			})
-			open = slices.Replace(open, first, end, mayCome...)
+			pending = slices.Replace(pending, first, end, stillPending...)
 		}
 	}
 }
@@ -232,12 +244,12 @@ func (s *Stream) copiesFitUntil(l semantics.Limit, limit int64, group func(*Entr
 		}
 		logs := map[string][]semantics.Held{}
 		entries := map[string][]*Entry{}
-		var stored int64 // a link copies in order, so no message was stored before its predecessors
+		var storedFrom int64 // a link copies in order, so no message was stored before its predecessors
 		for _, e := range ordered {
 			g := group(e)
-			stored = max(stored, e.Stored.From)
+			storedFrom = max(storedFrom, e.Stored.From)
 			until[e] = s.Final.At
-			logs[g] = append(logs[g], semantics.Held{Span: since(stored), Weight: s.weight(l, e.bytes)})
+			logs[g] = append(logs[g], semantics.Held{Span: since(storedFrom), Weight: s.weight(l, e.bytes)})
 			entries[g] = append(entries[g], e)
 		}
 		for g, log := range logs {

@@ -20,6 +20,10 @@ import (
 // lifetime between two resets, that is, deletions or rollbacks.
 
 // Entry is one message that a stream stored, or may have stored.
+//
+// For example, a publish to a stream with a max_age of 60s is sent at 10s and acked at 11s. Stored is then 10s to 11s.
+// KeptUntil is about 70s, when the message may expire, and goneBy is a grace period after 71s, when it must have. If a
+// lookup misses the message at 30s, missedAt is 30s. That is before KeptUntil, so the message is lost.
 type Entry struct {
 	Stored Span // the message was stored at some moment of this span
 
@@ -106,6 +110,7 @@ func (s *Stream) Load(read ReadBackFunc) error {
 		s.setTestMessageTimes()
 	}
 	s.sortEntries()
+	s.findSuccessors()
 	s.findResponses()
 	for _, c := range s.Consumers {
 		c.findBacklog()
@@ -140,34 +145,45 @@ func (s *Stream) addPublished() {
 		}
 	}
 	for _, id := range ids {
-		first := slices.MinFunc(attempts[id], func(a, b *history.Op) int { return cmp.Compare(a.Invoke, b.Invoke) })
-		// unknown is the template for the message's entries: stored at any time after the first attempt, if at all.
-		unknown := Entry{Stored: since(first.Invoke), Value: id, ttl: ttlOf(first), Publish: first,
-			AtMostOnce: len(attempts[id]) == 1, Subject: s.StoredSubject(first.Key, since(first.Invoke))}
-		unknown.bytes = s.maxStoredSize(first.Bytes, false /* copied */)
-		for _, op := range attempts[id] {
-			if op.NoID && op.Outcome == history.Unknown {
-				e := unknown
-				e.Publish = op
-				s.add(&e)
-			}
-			if op.Outcome == history.OK && op.Seq != 0 && s.byValueAndSeq[valueAndSeq{id, op.Seq}] == nil {
-				e := unknown
-				e.Stored.To = op.Complete
-				e.Seq = op.Seq
-				e.Publish = op
-				e.SurelyStored = true
-				e.Subject = s.StoredSubject(op.Key, e.Stored)
-				s.add(&e)
-			}
-		}
-		if s.ByValue[id] == nil {
-			e := unknown                                     // only this copy goes to the heap
-			if first.Outcome == history.OK && e.AtMostOnce { // an object store's ack has no sequence
-				e.Stored.To = first.Complete
-			}
+		s.addMessage(id, attempts[id])
+	}
+}
+
+// addMessage adds the entries of one message, given its publish attempts that did not certainly fail.
+func (s *Stream) addMessage(value string, attempts []*history.Op) {
+	first := slices.MinFunc(attempts, func(a, b *history.Op) int { return cmp.Compare(a.Invoke, b.Invoke) })
+	afterFirstSent, publishedSubject := since(first.Invoke), first.Key
+	template := Entry{
+		Stored:     afterFirstSent,
+		Value:      value,
+		Subject:    s.StoredSubject(publishedSubject, afterFirstSent),
+		ttl:        ttlOf(first),
+		bytes:      s.maxStoredSize(first.Bytes, false /* copied */),
+		Publish:    first,
+		AtMostOnce: len(attempts) == 1,
+	}
+	for _, op := range attempts {
+		if op.NoID && op.Outcome == history.Unknown {
+			e := template
+			e.Publish = op
 			s.add(&e)
 		}
+		if op.Outcome == history.OK && op.Seq != 0 && s.EntryAt(value, op.Seq) == nil {
+			e := template
+			e.Stored.To = op.Complete
+			e.Seq = op.Seq
+			e.Publish = op
+			e.SurelyStored = true
+			e.Subject = s.StoredSubject(op.Key, e.Stored)
+			s.add(&e)
+		}
+	}
+	if s.ByValue[value] == nil {
+		e := template                                    // only this copy goes to the heap
+		if first.Outcome == history.OK && e.AtMostOnce { // an object store's ack has no sequence
+			e.Stored.To = first.Complete
+		}
+		s.add(&e)
 	}
 }
 
@@ -230,15 +246,15 @@ func (s *Stream) addSeen() {
 // entry. It adds an Unexplained entry if no existing entry can be that message.
 func (s *Stream) recordSighting(value, subject string, seq uint64, at int64) *Entry {
 	e := s.byValueAndSeq[valueAndSeq{value, seq}]
-	same := s.ByValue[value]
+	sameValue := s.ByValue[value]
 	if e == nil {
-		if e = unplaced(same, subject); e == nil {
+		if e = entryWithoutSeq(sameValue, subject); e == nil {
 			e = s.add(&Entry{Stored: wholeRun, Value: value, Unexplained: true})
-			if len(same) > 0 { // a second instance of a known message
-				e.Stored.From = same[0].Stored.From
-				e.ttl = same[0].ttl
-				e.bytes = same[0].bytes
-				e.Publish = same[0].Publish
+			if len(sameValue) > 0 { // a second instance of a known message
+				e.Stored.From = sameValue[0].Stored.From
+				e.ttl = sameValue[0].ttl
+				e.bytes = sameValue[0].bytes
+				e.Publish = sameValue[0].Publish
 			}
 		}
 		e.Seq = seq
@@ -250,9 +266,9 @@ func (s *Stream) recordSighting(value, subject string, seq uint64, at int64) *En
 	return e
 }
 
-// unplaced returns the first entry that has no sequence and may have the subject. Failing that, it
+// entryWithoutSeq returns the first entry that has no sequence and may have the subject. Failing that, it
 // returns the first test message without a sequence, or nil.
-func unplaced(entries []*Entry, subject string) (other *Entry) {
+func entryWithoutSeq(entries []*Entry, subject string) (other *Entry) {
 	for _, e := range entries {
 		if e.Seq == 0 && (e.Subject == subject || e.Subject == "" || subject == "") {
 			return e
@@ -264,7 +280,7 @@ func unplaced(entries []*Entry, subject string) (other *Entry) {
 	return other
 }
 
-// sortEntries sorts the entries by incarnation and sequence, and sets Incarnation, minSeq and successor.
+// sortEntries sorts the entries by incarnation and sequence, and sets Incarnation and minSeq.
 // A copied entry without a sequence follows the previous entry of its link. An entry that may have
 // been stored during a reset is assigned to the new incarnation.
 func (s *Stream) sortEntries() {
@@ -277,7 +293,8 @@ func (s *Stream) sortEntries() {
 				e.Incarnation++
 			}
 		}
-		if prev := lastWithSeq[e.Link]; e.Seq == 0 && e.IsCopy() && e.OriginIndex >= 0 && prev.Incarnation == e.Incarnation {
+		unseenCopyInOrder := e.Seq == 0 && e.IsCopy() && e.OriginIndex >= 0
+		if prev := lastWithSeq[e.Link]; unseenCopyInOrder && prev.Incarnation == e.Incarnation {
 			e.minSeq = prev.Seq
 		} else if e.Seq != 0 && e.OriginIndex >= 0 {
 			lastWithSeq[e.Link] = *e
@@ -286,7 +303,11 @@ func (s *Stream) sortEntries() {
 	slices.SortStableFunc(s.Entries, func(a, b *Entry) int {
 		return cmp.Or(cmp.Compare(a.Incarnation, b.Incarnation), cmp.Compare(a.minSeq, b.minSeq))
 	})
-	// Two entries with the same sequence are now adjacent. The one that was stored later is the successor.
+}
+
+// findSuccessors links each entry to the one that later got its sequence. The entries must be sorted, so that the two
+// are adjacent.
+func (s *Stream) findSuccessors() {
 	for i := 1; i < len(s.Entries); i++ {
 		a, b := s.Entries[i-1], s.Entries[i]
 		if b.Stored.To < a.Stored.To {

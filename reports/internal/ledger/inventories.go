@@ -113,11 +113,13 @@ func sortedBySequence(entries []*Entry) bySequence {
 }
 
 // take removes and returns the entries with a sequence in [from, before) that satisfy match.
-func (all *bySequence) take(from, before uint64, match func(*Entry) bool) (taken []*Entry) {
-	index := func(seq uint64) int { return sort.Search(len(*all), func(i int) bool { return (*all)[i].Seq >= seq }) }
+func (list *bySequence) take(from, before uint64, match func(*Entry) bool) (taken []*Entry) {
+	index := func(seq uint64) int {
+		return sort.Search(len(*list), func(i int) bool { return (*list)[i].Seq >= seq })
+	}
 	first, end := index(from), index(max(from, before))
 	var left []*Entry
-	for _, e := range (*all)[first:end] {
+	for _, e := range (*list)[first:end] {
 		if match(e) {
 			taken = append(taken, e)
 		} else {
@@ -125,7 +127,7 @@ func (all *bySequence) take(from, before uint64, match func(*Entry) bool) (taken
 		}
 	}
 	if len(taken) > 0 {
-		*all = slices.Replace(*all, first, end, left...)
+		*list = slices.Replace(*list, first, end, left...)
 	}
 	return taken
 }

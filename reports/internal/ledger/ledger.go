@@ -211,12 +211,12 @@ func (l *Ledger) isBeforeWallTime(t int64, wall time.Time) bool {
 
 // resets returns the stream's deletions and rollbacks, in order. Sequences are reused after each.
 func (s *Stream) resets() []history.Change {
-	all := without(s.changes, func(c history.Change) bool { return c.Kind != history.ChangeDeleted })
+	resets := without(s.changes, func(c history.Change) bool { return c.Kind != history.ChangeDeleted })
 	for _, r := range s.Rollbacks {
 		// Represent a rollback as a confirmed change at the time at which it was observed.
-		all = mergeChanges(all, []history.Change{{From: r.To, To: r.To, Seen: true}})
+		resets = mergeChanges(resets, []history.Change{{From: r.To, To: r.To, Seen: true}})
 	}
-	return all
+	return resets
 }
 
 // lastIncarnation returns the [Entry.Incarnation] of the messages that were stored after the last reset.

@@ -47,15 +47,23 @@ func (s *Stream) applyLimit(limit semantics.Limit, why Reason) {
 				e.allowRemovalFrom(max(displacedAt, version.From, fitsUntil[e]), why)
 			}
 		}
-		finalUsage := int64(s.Final.Msgs)
-		if limit.Bytes {
-			finalUsage = int64(s.Final.Bytes)
-		}
-		for _, e := range s.Entries {
-			if e.Seq == 0 && e.IsCopy() && limit.Refuses(version.config) &&
-				finalUsage+s.weight(limit, e.bytes) > limit.Value(version.config) {
-				e.allowRemovalFrom(version.From, why) // a full copy with discard "new" may never have stored it
-			}
+		s.allowRefusedCopies(limit, version, why)
+	}
+}
+
+// allowRefusedCopies excuses the mirrored or sourced messages that no client saw, and that did not fit into the stream
+// at the end. A full stream with the discard policy "new" may never have stored them.
+func (s *Stream) allowRefusedCopies(limit semantics.Limit, v version[streamConfig], why Reason) {
+	if !limit.Refuses(v.config) {
+		return
+	}
+	finalUsage := int64(s.Final.Msgs)
+	if limit.Bytes {
+		finalUsage = int64(s.Final.Bytes)
+	}
+	for _, e := range s.Entries {
+		if e.Seq == 0 && e.IsCopy() && finalUsage+s.weight(limit, e.bytes) > limit.Value(v.config) {
+			e.allowRemovalFrom(v.From, why)
 		}
 	}
 }
@@ -100,23 +108,23 @@ func (s *Stream) limitLog(limit semantics.Limit) (log []semantics.Held, entries 
 	if s.MayHold(history.Foreign) { // messages that the history does not have
 		largest = max(largest, unknownMessageBytes)
 	}
-	var stored int64 // a message cannot be stored before those with lower sequences
+	var storedFrom int64 // a message cannot be stored before those with lower sequences
 	log = make([]semantics.Held, 0, len(s.Entries))
 	entries = make([]*Entry, 0, len(s.Entries))
 	for i, e := range s.Entries {
 		var weight int64
 		gap := e.laterUnseenCount // all later sequences that no client saw
 		if e.Seq != 0 {
-			stored = max(stored, e.Stored.From)
+			storedFrom = max(storedFrom, e.Stored.From)
 			weight = s.weight(limit, e.bytes)
 		}
-		log = append(log, semantics.Held{Span: span(stored, e.goneBy), Weight: weight})
+		log = append(log, semantics.Held{Span: span(storedFrom, e.goneBy), Weight: weight})
 		entries = append(entries, e)
 		if i+1 < len(s.Entries) {
 			gap -= s.Entries[i+1].laterUnseenCount // leaves the unseen sequences directly after e
 		}
 		if gap > 0 {
-			log = append(log, semantics.Held{Span: since(stored), Weight: gap * s.weight(limit, largest)})
+			log = append(log, semantics.Held{Span: since(storedFrom), Weight: gap * s.weight(limit, largest)})
 			entries = append(entries, nil)
 		}
 	}
@@ -171,52 +179,51 @@ func (s *Stream) applySubjectLimit() {
 // have been stored. If another publish to the subject timed out, it may be gone once 8 may have been.
 func (s *Stream) superseded(entries, unknownSubject []*Entry, c *streamConfig) iter.Seq2[*Entry, int64] {
 	return func(yield func(*Entry, int64) bool) {
-		var placed, unplaced []*Entry // with and without a known sequence
+		var withSeq, withoutSeq []*Entry
 		for _, e := range entries {
 			if e.Seq == 0 {
-				unplaced = append(unplaced, e)
+				withoutSeq = append(withoutSeq, e)
 			} else {
-				placed = append(placed, e)
+				withSeq = append(withSeq, e)
 			}
 		}
 		// Assume that every entry with an unknown sequence or subject takes up one of the subject's slots.
-		overflowAt := fullAt(placed, c.MaxPerSubject-int64(len(unplaced)+len(unknownSubject)))
+		overflowAt := overflowTimes(withSeq, c.MaxPerSubject-int64(len(withoutSeq)+len(unknownSubject)))
 		// If something else can remove newer messages first, they need not displace an older one.
 		onlyLimitRemoves := len(s.Configs) == 1 && len(s.purges) == 0 &&
 			!c.RemovesOnAck() && !c.AllowTTL && !c.NewPerSubject
 		// Other writers' messages may have been removed already, or have come too late for the
 		// read-back.
 		mayHaveUnseenWrites := s.Shared && (c.RemovesOnAck() || c.AllowTTL || s.ReadBack.Last > s.Final.Last)
-		newer := placed // the placed entries after e
+		newer := withSeq // the entries of withSeq that follow e
 		for _, e := range entries {
 			if e.Seq != 0 {
 				newer = newer[1:]
 			}
 			limit := c.MaxPerSubject
-			// Once limit newer messages have certainly been stored, e is certainly gone.
-			if onlyLimitRemoves && e.Seq != 0 && e.Subject != "" && limit <= int64(len(newer)) {
-				e.goneBy = min(e.goneBy, newer[limit-1].Stored.To)
-			}
-			if e.Seq != 0 && limit <= int64(len(newer)) {
+			if e.Seq != 0 && limit <= int64(len(newer)) { // limit newer messages have certainly been stored
 				e.supersededAt = newer[limit-1].Stored.To
+				if onlyLimitRemoves && e.Subject != "" {
+					e.goneBy = min(e.goneBy, e.supersededAt)
+				}
 			}
 			displacedAt := nthStoredFrom(newer, limit)
 			// Messages with an unknown sequence or subject may have filled some of the subject's slots sooner.
-			hidden := countPossiblyLater(e, unplaced, displacedAt, min(limit, e.laterUnseenCount)) +
+			maybeNewer := countPossiblyLater(e, withoutSeq, displacedAt, min(limit, e.laterUnseenCount)) +
 				countPossiblyLater(e, unknownSubject, displacedAt, limit)
 			switch {
 			case e.Subject == "":
 				displacedAt = e.Stored.From // any message may have had its subject
 			case mayHaveUnseenWrites && e.laterUnseenCount > 0:
 				// Every unseen sequence may have had this subject too, but none existed before unseenFrom.
-				withUnseen := max(nthStoredFrom(newer, limit-hidden-e.laterUnseenCount), e.unseenFrom)
-				displacedAt = min(nthStoredFrom(newer, limit-hidden), withUnseen)
+				withUnseen := max(nthStoredFrom(newer, limit-maybeNewer-e.laterUnseenCount), e.unseenFrom)
+				displacedAt = min(nthStoredFrom(newer, limit-maybeNewer), withUnseen)
 			case e.Seq == 0:
-				displacedAt = nthStoredFrom(newer, limit-hidden)
+				displacedAt = nthStoredFrom(newer, limit-maybeNewer)
 			default:
 				// The newer messages must also have been in the stream together, which overflowAt accounts for.
-				index := len(placed) - len(newer) - 1 // of e in placed
-				displacedAt = max(nthStoredFrom(newer, limit-hidden), overflowAt[index])
+				index := len(withSeq) - len(newer) - 1 // of e in withSeq
+				displacedAt = max(nthStoredFrom(newer, limit-maybeNewer), overflowAt[index])
 			}
 			if !yield(e, displacedAt) {
 				return
@@ -225,15 +232,15 @@ func (s *Stream) superseded(entries, unknownSubject []*Entry, c *streamConfig) i
 	}
 }
 
-// fullAt returns, for each entry, the earliest time at which it and the newer entries may have
+// overflowTimes returns, for each entry, the earliest time at which it and the newer entries may have
 // exceeded room messages.
-func fullAt(entries []*Entry, room int64) []int64 {
+func overflowTimes(entries []*Entry, room int64) []int64 {
 	log := make([]semantics.Held, len(entries))
 	times := make([]int64, len(entries))
-	var stored int64
+	var storedFrom int64
 	for i, e := range entries {
-		stored = max(stored, e.Stored.From)
-		log[i] = semantics.Held{Span: span(stored, e.goneBy), Weight: 1}
+		storedFrom = max(storedFrom, e.Stored.From)
+		log[i] = semantics.Held{Span: span(storedFrom, e.goneBy), Weight: 1}
 		times[i] = forever
 	}
 	for i, t := range possibleEvictions(log, max(room, 0)) {

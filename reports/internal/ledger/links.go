@@ -41,8 +41,8 @@ func (l *Link) matches(src semantics.Source) bool {
 	return originKey(l.Source) == originKey(src) && l.Filter == src.Filter && slices.Equal(l.Transforms, src.Transforms)
 }
 
-// addCopied adds an entry for each message that a link may have copied.
-func (s *Stream) addCopied(read ReadBackFunc) error {
+// findLinks fills s.Links with every mirror or source that the stream may have had.
+func (s *Stream) findLinks() {
 	for _, version := range s.Configs {
 		if version.config == nil {
 			continue
@@ -53,6 +53,11 @@ func (s *Stream) addCopied(read ReadBackFunc) error {
 			}
 		}
 	}
+}
+
+// addCopied adds an entry for each message that a link may have copied.
+func (s *Stream) addCopied(read ReadBackFunc) error {
+	s.findLinks()
 	for _, l := range s.Links {
 		if l.Origin == nil {
 			l.WhyIncomplete = fmt.Sprintf("the run has no stream %s where %s looks for it", l.Name, s.Target)
@@ -67,8 +72,14 @@ func (s *Stream) addCopied(read ReadBackFunc) error {
 			s.addCopy(l, original, originIndex)
 		}
 	}
-	// Among copies with the same payload, deduplication may drop all but one, and no client can tell which. So
-	// require at most one, and forget their order (OriginIndex -1).
+	s.relaxEqualCopies()
+	s.findRequiredCopies()
+	return nil
+}
+
+// relaxEqualCopies requires at most one of the copies that have the same payload, and forgets their order.
+// Deduplication may drop all but one of them, and no client can tell which.
+func (s *Stream) relaxEqualCopies() {
 	for _, samePayload := range s.ByValue {
 		for i, e := range samePayload {
 			if e.IsCopy() && len(samePayload) > 1 {
@@ -77,8 +88,6 @@ func (s *Stream) addCopied(read ReadBackFunc) error {
 			}
 		}
 	}
-	s.findRequiredCopies()
-	return nil
 }
 
 // reaches reports whether s copies the stream to, through at most hops intermediate streams.
@@ -119,11 +128,11 @@ func (l *Link) findLapse(mirror bool) {
 // addCopy adds the copy of an origin's entry, unless the link's filters certainly exclude it. originIndex is the
 // entry's index in the origin.
 func (s *Stream) addCopy(l *Link, original *Entry, originIndex int) {
-	subject, copied := l.Selects(original.Subject)
+	subject, selected := l.Selects(original.Subject)
 	if original.Subject == "" { // the subject is unknown, so a filter may or may not select it
 		subject = ""
-		copied = l.Filter == "" && len(l.Transforms) == 0
-	} else if !copied {
+		selected = l.Filter == "" && len(l.Transforms) == 0
+	} else if !selected {
 		if l.Origin.hasKnownPosition(original) && !l.cyclic { // the entries of a cycle are not sorted yet
 			l.filteredOut++
 		}
@@ -140,7 +149,7 @@ func (s *Stream) addCopy(l *Link, original *Entry, originIndex int) {
 		ttl:         original.ttl,
 		Publish:     original.Publish,
 		AtMostOnce:  original.AtMostOnce && !restored && !l.cyclic, // a restore or a cycle may present it again
-		selected:    copied && s.mustCopy(l, original),
+		selected:    selected && s.mustCopy(l, original),
 		Link:        l,
 		Origin:      original,
 		OriginIndex: originIndex,
@@ -169,8 +178,8 @@ func (s *Stream) linkNeededFrom(l *Link, original *Entry) int64 {
 // origin kept the message long enough.
 func (s *Stream) mustCopy(l *Link, original *Entry) bool {
 	start, _ := time.Parse(time.RFC3339, l.StartTime) // zero if unset
-	if original.Seq == 0 || original.Seq < l.StartSeq || !s.isAfterWallTime(original.Stored.From, start) ||
-		original.Stored.To >= l.lapsesAt {
+	afterStart := original.Seq >= l.StartSeq && s.isAfterWallTime(original.Stored.From, start)
+	if original.Seq == 0 || !afterStart || original.Stored.To >= l.lapsesAt {
 		return false // it may never have been stored, or may lie outside the range that the link copies
 	}
 	// A stream of the user's application is described only at the end, so its creation time is unknown. The origin
@@ -206,13 +215,13 @@ func copyMayBeTooLarge(original *Entry, c *streamConfig) bool {
 // MayBeCopied reports whether another stream may mirror or source a subject from s. An empty subject
 // stands for any subject.
 func (s *Stream) MayBeCopied(subject string) bool {
-	for _, to := range s.Streams {
-		if to.Configs.Ever(wholeRun, func(c *streamConfig) bool {
-			return slices.ContainsFunc(c.Origins(), func(src semantics.Source) bool {
-				_, copied := src.Selects(subject)
-				return s.isKnownAs(to.Origins[originKey(src)]) && (copied || subject == "")
-			})
-		}) {
+	for _, other := range s.Streams {
+		copiesSubject := func(src semantics.Source) bool {
+			_, selected := src.Selects(subject)
+			return s.isKnownAs(other.Origins[originKey(src)]) && (selected || subject == "")
+		}
+		hasSuchLink := func(c *streamConfig) bool { return slices.ContainsFunc(c.Origins(), copiesSubject) }
+		if other.Configs.Ever(wholeRun, hasSuchLink) {
 			return true
 		}
 	}
@@ -227,8 +236,8 @@ func (s *Stream) LacksRequiredCopy(e *Entry) bool {
 // ProvablyCopied reports whether the ledger would require a copied entry, and know its subject,
 // even if no client had seen it in the copy.
 func (s *Stream) ProvablyCopied(e *Entry) bool {
-	subject, copied := e.Link.Selects(e.Origin.Subject)
-	subjectKnown := copied && e.Origin.Subject != "" && s.StoredSubject(subject, since(e.Stored.From)) != ""
+	subject, selected := e.Link.Selects(e.Origin.Subject)
+	subjectKnown := selected && e.Origin.Subject != "" && s.StoredSubject(subject, since(e.Stored.From)) != ""
 	if !subjectKnown || !e.mustBeCopied || !s.MustHold(e) {
 		return false
 	}

@@ -24,6 +24,7 @@ import (
 // handled by [Stream.AbsenceReason].
 func (s *Stream) findRemovals() {
 	s.findSurvivors()
+	s.countUnseenSequences()
 	for _, e := range s.Entries {
 		e.KeptUntil, e.TrimmableAt, e.TrimmableWithoutRollupAt = forever, forever, forever
 		e.goneBy = min(s.expiredBy(e), s.consumedBy(e))
@@ -63,23 +64,26 @@ func (e *Entry) expiryReason() Reason {
 }
 
 // findSurvivors notes for each entry whether an older message is in the read-back (olderSurvived). max_msgs, max_bytes
-// and max_age remove the oldest messages first, so they cannot explain a missing message if an older one survived. It
-// also counts the later sequences that no client saw (laterUnseenCount), and notes when the first of them can have been
-// stored (unseenFrom): those messages may have evicted the entry too.
+// and max_age remove the oldest messages first, so they cannot explain a missing message if an older one survived.
 func (s *Stream) findSurvivors() {
-	readBack := s.ReadBack
 	incarnation := s.lastIncarnation()
 	older := false
 	for _, e := range s.Entries {
 		e.olderSurvived = older && e.Incarnation == incarnation
 		// The stream may have removed it while later ones were read.
-		stayed := e.InReadBack && e.Seq >= readBack.First
+		stayed := e.InReadBack && e.Seq >= s.ReadBack.First
 		if stayed && e.Incarnation == incarnation && e.ttl != forever { // max_age spares a message with the TTL "never"
 			older = true
 		}
 	}
-	// Walk from the newest entry to the oldest, and add up the gaps between their sequences.
-	next := readBack.Last + 1 // the lowest known sequence after e
+}
+
+// countUnseenSequences counts for each entry the later sequences that no client saw (laterUnseenCount), and notes when
+// the first of them can have been stored (unseenFrom). Those messages may have evicted the entry too. For example, if
+// clients saw 3, 4 and 7, and the stream ends at 8, the count is 3 for the first two entries and 1 for the third.
+func (s *Stream) countUnseenSequences() {
+	incarnation := s.lastIncarnation()
+	next := s.ReadBack.Last + 1 // the lowest known sequence after e
 	var unseenAfter int64
 	var unseenFrom int64
 	for _, e := range slices.Backward(s.Entries) {
@@ -125,10 +129,11 @@ func (s *Stream) earliestDeletion(e *Entry) int64 {
 		if change.Kind != history.ChangeDeleted || s.effectSpan(change).To < e.Stored.From {
 			continue
 		}
-		if s.tookEffectPromptly(change) && slices.ContainsFunc(s.changes[i+1:], func(next history.Change) bool {
+		recreatesBeforeEntry := func(next history.Change) bool {
 			streamExists, confirmed := next.After != "", next.Seen // After is the resulting configuration
 			return streamExists && confirmed && next.To < e.Stored.From
-		}) {
+		}
+		if s.tookEffectPromptly(change) && slices.ContainsFunc(s.changes[i+1:], recreatesBeforeEntry) {
 			continue // the entry was stored in a later incarnation
 		}
 		// The loss is not permanent if a confirmed restore brought the entry back from a backup, or if the stream is a
@@ -200,18 +205,18 @@ func (s *Stream) applyRollups() {
 	if !s.Configs.Ever(wholeRun, func(c *streamConfig) bool { return c.AllowRollup }) {
 		return
 	}
-	newer := rollUps{}    // the rollups with a higher sequence than the current entry
-	unplaced := rollUps{} // those with an unknown sequence, which may be any unseen one
+	newer := rollUps{}      // the rollups with a higher sequence than the current entry
+	withoutSeq := rollUps{} // those with an unknown sequence, which may be any unseen one
 	for _, e := range s.Entries {
 		if e.Seq == 0 {
-			unplaced.add(e, e.Stored.From)
+			withoutSeq.add(e, e.Stored.From)
 		}
 	}
 	from := s.storedFrom()
 	for i, e := range slices.Backward(s.Entries) {
-		e.allowRemovalFrom(newer.first(e.Subject), RolledUp)
+		e.allowRemovalFrom(newer.earliest(e.Subject), RolledUp)
 		if e.laterUnseenCount > 0 {
-			e.allowRemovalFrom(unplaced.first(e.Subject), RolledUp)
+			e.allowRemovalFrom(withoutSeq.earliest(e.Subject), RolledUp)
 		}
 		if e.Seq != 0 {
 			newer.add(e, from[i])
@@ -252,8 +257,8 @@ func (r rollUps) add(e *Entry, from int64) {
 	}
 }
 
-// first returns the earliest time at which a rollup may have covered subject, or forever.
-func (r rollUps) first(subject string) int64 {
+// earliest returns the earliest time at which a rollup may have covered subject, or forever.
+func (r rollUps) earliest(subject string) int64 {
 	if subject == "" && len(r) > 0 {
 		return 0 // the subject is unknown, so any rollup may have covered it
 	}

@@ -22,11 +22,13 @@ func (s *Stream) Deleted(e *Entry) bool {
 		unsure := !s.tookEffectPromptly(c) // a fault may have lost the response that has LastSeq
 		return c.Kind == history.ChangeRestored && c.To >= e.Stored.From && (unsure || e.Seq <= c.LastSeq)
 	})
-	// A recreated stream may get the message again, from a mirror or source or from a retry.
-	return !e.IsCopy() && e.AtMostOnce && !restored && slices.ContainsFunc(s.changes, func(c history.Change) bool {
+	deletesEntry := func(c history.Change) bool {
 		confirmed := c.Seen
 		return c.Kind == history.ChangeDeleted && confirmed && e.Stored.To < c.From
-	})
+	}
+	// A recreated stream may get the message again, from a mirror or source or from a retry.
+	mayBeStoredAgain := e.IsCopy() || !e.AtMostOnce
+	return !mayBeStoredAgain && !restored && slices.ContainsFunc(s.changes, deletesEntry)
 }
 
 // Purged reports whether a purge has certainly removed an entry. Sequences are reused after a reset
@@ -37,9 +39,9 @@ func (s *Stream) Purged(e *Entry) bool {
 		return false
 	}
 	for c := range s.purges.of(e) {
-		ofLastStream := len(resets) == 0 || resets[len(resets)-1].To < c.To
+		afterLastReset := len(resets) == 0 || resets[len(resets)-1].To < c.To
 		confirmed, certainlyPurgedUpTo := c.Seen, c.SureSeq
-		if ofLastStream && confirmed && e.Seq <= certainlyPurgedUpTo && c.Removes(e.Seq, e.Subject) {
+		if afterLastReset && confirmed && e.Seq <= certainlyPurgedUpTo && c.Removes(e.Seq, e.Subject) {
 			return true
 		}
 	}
@@ -58,8 +60,8 @@ func (s *Stream) MustBeConsumed(e *Entry) bool {
 		return false
 	}
 	acked := false // some consumer that had to select e has finished with it
-	// held means that something may still have interest in e: an unrecorded reader, a mirror or source, or a consumer.
-	held := s.Shared || e.Stored.To > by || s.MayBeCopied(e.Subject)
+	// An unrecorded reader, a mirror or source, or a consumer may still have interest in e.
+	mayHaveInterest := s.Shared || e.Stored.To > by || s.MayBeCopied(e.Subject)
 	for _, c := range s.Consumers {
 		doneAt := int64(forever)
 		if c.OnlyTestReaders {
@@ -70,16 +72,16 @@ func (s *Stream) MustBeConsumed(e *Entry) bool {
 			acked = c.MustSelect(e, doneAt)
 		}
 		// Deleting a consumer releases its messages. Updating its filters may not.
-		if !done && !held {
+		if !done && !mayHaveInterest {
 			stillExists := c.State != nil
-			held = stillExists && c.MaySelect(e.Subject, during)
+			mayHaveInterest = stillExists && c.MaySelect(e.Subject, during)
 		}
 	}
 	switch retention {
 	case semantics.WorkQueue:
 		return acked
 	case semantics.Interest:
-		return !held
+		return !mayHaveInterest
 	}
 	return false
 }
@@ -118,15 +120,15 @@ func (s *Stream) consumedBy(e *Entry) int64 {
 		return forever
 	}
 	// An interest stream removes a message that no consumer selects. A work queue keeps it.
-	taken := s.Configs.Latest().Retention == semantics.Interest
+	removable := s.Configs.Latest().Retention == semantics.Interest
 	for _, c := range s.Consumers {
 		if c.MaySelect(e.Subject, during) {
-			taken = true
+			removable = true
 			doneAt = max(doneAt, cmp.Or(c.responses[e].ackedAt, forever)) // forever without a known ack
 		}
 	}
 	by := saturatingAdd(doneAt, semantics.RemovalGrace)
-	if !taken || s.Unstable(span(e.Stored.From, by)) {
+	if !removable || s.Unstable(span(e.Stored.From, by)) {
 		return forever
 	}
 	return by

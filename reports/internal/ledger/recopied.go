@@ -28,60 +28,61 @@ type Recopy struct {
 
 // An observation is a message that a client saw in the stream, with its sequence and the time.
 type observation struct {
-	valueAndSeq
-	at int64
+	value string
+	seq   uint64
+	at    int64
 }
 
 // observations returns the messages of all reads, deliveries and read-backs, in time order.
-func (s *Stream) observations() (all []observation) {
+func (s *Stream) observations() (seen []observation) {
 	h := s.History
 	for i := range h.Ops {
 		op := &h.Ops[i]
 		reads := op.Kind == history.Get || op.Kind == history.Lookup
 		if reads && op.Target == s.Target && op.Outcome == history.OK {
-			all = append(all, observation{valueAndSeq{op.Value, op.Seq}, op.Complete})
+			seen = append(seen, observation{value: op.Value, seq: op.Seq, at: op.Complete})
 		}
 	}
 	for i := range h.Deliveries {
 		if d := &h.Deliveries[i]; d.Target == s.Target {
-			all = append(all, observation{valueAndSeq{d.Value, d.Seq}, d.At})
+			seen = append(seen, observation{value: d.Value, seq: d.Seq, at: d.At})
 		}
 	}
 	for _, it := range h.Items {
 		if it.Target == s.Target {
-			all = append(all, observation{valueAndSeq{it.Value, it.Seq}, s.ReadBack.At})
+			seen = append(seen, observation{value: it.Value, seq: it.Seq, at: s.ReadBack.At})
 		}
 	}
-	slices.SortStableFunc(all, func(a, b observation) int { return cmp.Compare(a.at, b.at) })
-	return all
+	slices.SortStableFunc(seen, func(a, b observation) int { return cmp.Compare(a.at, b.at) })
+	return seen
 }
 
 // Recopies returns the messages that were copied twice. It omits duplicates that a retry or a
 // recreated link may explain, and those that are both in the read-back.
-func (s *Stream) Recopies() (all []Recopy) {
-	first := map[string]uint64{}
+func (s *Stream) Recopies() (recopies []Recopy) {
+	firstSeqs := map[string]uint64{}
 	checked := map[string]bool{}
 	crashes := s.crashes()
 	for _, x := range s.observations() {
-		seq := cmp.Or(first[x.value], x.seq) // where the message was first seen
-		first[x.value] = seq
-		if x.seq <= seq || checked[x.value] {
+		firstSeq := cmp.Or(firstSeqs[x.value], x.seq)
+		firstSeqs[x.value] = firstSeq
+		if x.seq <= firstSeq || checked[x.value] {
 			continue
 		}
 		checked[x.value] = true
 		explained := without(s.ByValue[x.value], func(e *Entry) bool { return e.Unexplained })
-		holdsBoth := s.item(seq).Value == x.value && s.item(x.seq).Value == x.value
+		holdsBoth := s.item(firstSeq).Value == x.value && s.item(x.seq).Value == x.value
 		if len(explained) != 1 || holdsBoth { // only a message that should exist exactly once counts
 			continue
 		}
 		e := explained[0]
 		// A duplicate is wrong only if the message came over a link, and no retried publish can have stored it twice.
 		if during := span(e.Stored.From, x.at); e.IsCopy() && e.AtMostOnce && !s.mayStartOver(e, during) {
-			all = append(all, Recopy{Value: x.value, FirstSeq: seq, SecondSeq: x.seq, At: x.at,
+			recopies = append(recopies, Recopy{Value: x.value, FirstSeq: firstSeq, SecondSeq: x.seq, At: x.at,
 				Crashed: crashes.Overlap(during)})
 		}
 	}
-	return all
+	return recopies
 }
 
 // mayStartOver reports whether any link that an entry was copied over may have been recreated or
@@ -104,23 +105,23 @@ func (s *Stream) mayStartOver(e *Entry, during Span) bool {
 
 // crashes returns the times in which a node may have forgotten what the stream, or a copy that feeds it, had copied.
 func (s *Stream) crashes() semantics.Spans {
-	// forgets is the set of fault traits that can cause this. With memory storage, a clean stop is enough.
-	forgets := semantics.LosesBuffers | history.FaultLosesData
+	// Collect the traits of the faults that can cause this. With memory storage, a clean stop is enough.
+	traits := semantics.LosesBuffers | history.FaultLosesData
 	for _, o := range s.Streams {
 		// The other stream matters if s copies from it, directly or not, and it is a copy too. No chain of copies is
 		// longer than the number of streams.
 		feeds := o == s || len(o.Links) > 0 && s.reaches(o, len(s.Streams))
 		if feeds && o.Configs.Latest().Storage == "memory" {
-			forgets |= history.FaultEndsProcess
+			traits |= history.FaultEndsProcess
 		}
 	}
-	all := semantics.FaultsWith(s.History, forgets)
+	times := semantics.FaultsWith(s.History, traits)
 	for _, e := range s.History.Events {
 		abrupt := e.Name == semantics.NodeKilled || e.Name == semantics.NodeWiped
-		emptied := e.Name == semantics.NodeStarted && forgets.Has(history.FaultEndsProcess)
+		emptied := e.Name == semantics.NodeStarted && traits.Has(history.FaultEndsProcess)
 		if e.Kind == "node" && (abrupt || emptied) {
-			all = append(all, span(e.At, e.At))
+			times = append(times, span(e.At, e.At))
 		}
 	}
-	return all.Merged()
+	return times.Merged()
 }

@@ -168,15 +168,15 @@ func (s *Stream) mayBeConsumed(e *Entry) bool {
 	hasInterestRetention := func(c *streamConfig) bool { return c.Retention == semantics.Interest }
 	// No recorded ack is needed if acks may be missing from the history, or if the stream may have dropped the
 	// message for lack of interest.
-	taken := s.trafficTruncated || s.Configs.Ever(during, hasInterestRetention)
+	removable := s.trafficTruncated || s.Configs.Ever(during, hasInterestRetention)
 	for _, c := range s.Consumers {
 		if c.keepsInStream(e) {
 			return false
 		}
-		taken = taken || c.mayBeDone(e)
+		removable = removable || c.mayBeDone(e)
 	}
 	// A mirror or source reads through a consumer of its own, whose acks the history does not have.
-	return taken || s.MayBeCopied(e.Subject)
+	return removable || s.MayBeCopied(e.Subject)
 }
 
 // Skipped reports whether the consumer's ack floor has passed an entry that it had to deliver and

@@ -36,19 +36,20 @@ type nextSeqSample struct {
 // nextSeqSamples returns the samples from publish acks and current inventories, ordered by end
 // time.
 func (s *Stream) nextSeqSamples() []nextSeqSample {
-	all := make([]nextSeqSample, 0, len(s.Writes))
+	samples := make([]nextSeqSample, 0, len(s.Writes))
 	for _, publish := range s.Writes {
 		if publish.Outcome == history.OK && publish.Seq != 0 && !publish.Dup {
-			all = append(all, nextSeqSample{Span: span(publish.Invoke, publish.Complete), next: publish.Seq, acked: true})
+			samples = append(samples, nextSeqSample{Span: span(publish.Invoke, publish.Complete), next: publish.Seq,
+				acked: true})
 		}
 	}
 	for _, inventory := range s.Inventories {
 		if s.isCurrent(inventory) { // not from a deposed leader, whose last sequence may be stale
-			all = append(all, nextSeqSample{Span: span(inventory.Asked, inventory.At), next: inventory.Last + 1})
+			samples = append(samples, nextSeqSample{Span: span(inventory.Asked, inventory.At), next: inventory.Last + 1})
 		}
 	}
-	slices.SortStableFunc(all, func(a, b nextSeqSample) int { return cmp.Compare(a.To, b.To) })
-	return all
+	slices.SortStableFunc(samples, func(a, b nextSeqSample) int { return cmp.Compare(a.To, b.To) })
+	return samples
 }
 
 // findRollbacks fills s.Rollbacks. A sample shows a rollback if its next sequence is no higher than one that

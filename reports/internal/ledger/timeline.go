@@ -51,7 +51,7 @@ func (t *timeline[C]) replace(within Span, config *C) {
 	for i := range *t {
 		(*t)[i].To = min((*t)[i].To, within.To)
 	}
-	*t = append(*t, version[C]{span(within.From, forever), config})
+	*t = append(*t, version[C]{Span: since(within.From), config: config})
 }
 
 // knownToHave reports whether the last version equals config and had replaced all others by the

@@ -45,22 +45,15 @@ func (s *Stream) subjectIfListening(subject string) string {
 // findAppWrites adds the application's publishes that the stream acked before the harness last read its info.
 // An ack marked as a duplicate counts only if no other ack has that sequence, as when the first ack was lost.
 func (s *Stream) findAppWrites() {
-	// A reset (a deletion or a rollback) makes the stream reuse its sequences, and so starts a new incarnation. Only a
-	// confirmed (Seen) reset counts, and only if no restore undid it.
-	var incarnationStart int64 // of the last incarnation
-	for _, c := range s.resets() {
-		if _, restored := s.restoredAfter(c.To); !restored && c.Seen {
-			incarnationStart = c.From
-		}
-	}
+	incarnationStart := s.lastConfirmedResetAt()
 	acked := without(s.History.Traffic, func(x *history.Traffic) bool {
 		return !x.IsAcknowledged() || x.Stream != s.Name || x.Done > s.Final.At
 	})
 	seqHasWrite := map[uint64]bool{}
-	mapped := false // some message is stored under a subject that the stream's configuration does not explain
 	for _, x := range acked {
 		seqHasWrite[x.Seq] = seqHasWrite[x.Seq] || !x.Duplicate
 	}
+	mapped := false // some message is stored under a subject that the stream's configuration does not explain
 	for _, x := range acked {
 		if x.Duplicate && seqHasWrite[x.Seq] {
 			continue
@@ -78,11 +71,23 @@ func (s *Stream) findAppWrites() {
 		mapped = mapped || held.Value == op.Value && expectedSubject != "" && actualSubject != expectedSubject
 		s.Writes = append(s.Writes, op)
 	}
-	for _, op := range s.Writes {
-		if mapped { // the account maps subjects, so no published subject can be trusted
+	if mapped { // the account maps subjects, so no published subject can be trusted
+		for _, op := range s.Writes {
 			op.Key = ""
 		}
 	}
+}
+
+// lastConfirmedResetAt returns when the stream was last deleted or rolled back, and so began to reuse its sequences,
+// or 0. A reset counts only if it is confirmed and no restore undid it.
+func (s *Stream) lastConfirmedResetAt() (at int64) {
+	for _, c := range s.resets() {
+		confirmed := c.Seen
+		if _, restored := s.restoredAfter(c.To); confirmed && !restored {
+			at = c.From
+		}
+	}
+	return at
 }
 
 // appWrite converts an acked publish in the application's traffic to an operation.
@@ -92,9 +97,20 @@ func (s *Stream) appWrite(x *history.Traffic) *history.Op {
 		subject = "$KV." + key
 	}
 	// Traffic without an application instance comes from a driver, one of the harness's load generators.
-	op := &history.Op{Client: cmp.Or(x.Instance, "a driver"), Kind: history.Publish, Target: s.Target,
-		Key: s.subjectIfListening(subject), Value: history.AppValue(x.Stream, x.Seq, x.Digest), Bytes: x.Bytes, TTL: x.TTL,
-		Rollup: x.Rollup, Invoke: x.At, Complete: x.Done, Outcome: history.OK, Seq: x.Seq}
+	op := &history.Op{
+		Client:   cmp.Or(x.Instance, "a driver"),
+		Kind:     history.Publish,
+		Target:   s.Target,
+		Key:      s.subjectIfListening(subject),
+		Value:    history.AppValue(x.Stream, x.Seq, x.Digest),
+		Bytes:    x.Bytes,
+		TTL:      x.TTL,
+		Rollup:   x.Rollup,
+		Invoke:   x.At,
+		Complete: x.Done,
+		Outcome:  history.OK,
+		Seq:      x.Seq,
+	}
 	switch held := s.item(x.Seq); {
 	// The ack is for an earlier message, whose content may differ. Bytes is 0 for a message that only ends a batch.
 	case x.Duplicate, x.Bytes == 0:

@@ -1,0 +1,81 @@
+package ledger
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
+)
+
+// This file decides whether the server may have been right to delete a consumer for its inactive_threshold. Without
+// it, every consumer that expired would be reported as lost.
+//
+// For example, with a threshold of 5s, a consumer that last responded to its reader at 10s may be gone from about 15s
+// on. If the reader finds it missing at 12s, and there was no fault in between, the consumer was lost.
+//
+// An unstable period is the time around a fault or restart. Times are nanoseconds on the history's clock.
+
+// deleteRetryDelay is how long a node may wait before it retries the deletion of an inactive consumer.
+// The wait doubles with each failure (deleteNotActive in nats-server's consumer.go).
+const deleteRetryDelay = int64(time.Minute)
+
+// MayHaveExpired reports whether the server may have been right to delete the consumer, because it had no
+// reader for its inactive_threshold.
+func (c *Consumer) MayHaveExpired() bool {
+	s := c.Stream
+	threshold := int64(forever) // the lowest that the consumer ever had
+	for _, v := range c.Configs.since(0) {
+		threshold = min(threshold, cmp.Or(v.config.InactiveThreshold, forever))
+	}
+	last := Delivered{Delivery: &history.Delivery{}} // all times are 0 if nothing was delivered
+	if n := len(c.Deliveries); n > 0 {
+		last = c.Deliveries[n-1]
+	}
+	for _, e := range s.History.Events {
+		foundMissing := e.Kind == history.ConsumerMissed && e.Name == s.Target+"/"+c.name
+		if foundMissing && c.goneTooSoon(e, last, threshold) {
+			return false
+		}
+	}
+	if existsAtEnd := c.State != nil; existsAtEnd && c.RenewedAt > 0 {
+		return true // its reader recreated it, and no disappearance came too soon
+	}
+	if c.deletedLate(c.WaitedUntil, threshold) {
+		return true
+	}
+	if threshold < forever && s.unstable.HasClockFault() {
+		return true // a node's clock was moved, so its idea of the idle time is unknown
+	}
+	lastActiveAt := max(c.createdAfter, last.Asked) // its creation, or the last pull that got a message
+	return saturatingAdd(lastActiveAt, threshold) <= c.WaitedUntil
+}
+
+// goneTooSoon reports whether a reader found the consumer missing before it can have expired. missed is the
+// reader's event, and last is the consumer's last delivery.
+func (c *Consumer) goneTooSoon(missed history.Event, last Delivered, threshold int64) bool {
+	respondedAt := eventTime(missed, keyLastResponse)
+	activeUntil := respondedAt
+	if cfg := c.Configs.Latest(); cfg.AwaitsAcks() && last.Entry != nil {
+		// A pending message keeps the consumer active until the reader is done with it, its ack wait expires, or
+		// the stream removes it.
+		ackWait, _ := cfg.AckWaitRange()
+		pendingUntil := min(eventTime(missed, keyWorkedUntil), respondedAt+ackWait, last.Entry.KeptUntil)
+		activeUntil = max(activeUntil, pendingUntil)
+	}
+	earliestExpiry := saturatingAdd(activeUntil-semantics.ClockSlack, threshold)
+	return missed.At < earliestExpiry && !c.Stream.Unstable(span(respondedAt, missed.At)) &&
+		!c.deletedLate(missed.At, threshold)
+}
+
+// deletedLate reports whether an ephemeral consumer may have expired during a fault, with its
+// deletion delayed until the given time. The consumer keeps serving its readers in the meantime.
+func (c *Consumer) deletedLate(at, threshold int64) bool {
+	return c.ephemeral() && slices.ContainsFunc(c.Stream.unstable.Spans, func(period Span) bool {
+		length := period.To - period.From
+		// The wait between retries doubles, so the last wait can be about as long as the period itself.
+		deletedBy := saturatingAdd(period.To, saturatingAdd(length, deleteRetryDelay))
+		return length >= threshold && period.From < at && at < deletedBy
+	})
+}
