@@ -59,7 +59,7 @@ func lastName(x ast.Expr) string {
 
 func TestEveryFailureHasAHarm(t *testing.T) {
 	t.Parallel()
-	codes := append(codesPassedTo(t, "newViolation", "."), codesPassedTo(t, "proof", "../internal/conduct")...)
+	codes := append(codesPassedTo(t, "newViolation", "."), codesPassedTo(t, "newFailure", "../internal/conduct")...)
 	for _, rule := range model.Rules() {
 		codes = append(codes, rule.Code)
 	}

@@ -120,7 +120,7 @@ func TestFixesStandInOneFile(t *testing.T) {
 				continue
 			}
 			method, ok := call.Fun.(*ast.SelectorExpr)
-			if ok && slices.Contains([]string{"proof", "hint"}, method.Sel.Name) && literal(call.Args[2]) != "" {
+			if ok && slices.Contains([]string{"newFailure", "newWarning"}, method.Sel.Name) && literal(call.Args[2]) != "" {
 				t.Errorf("%s: move %q to fixes.go", path, literal(call.Args[2]))
 			}
 		}

@@ -21,17 +21,16 @@ import (
 
 // abandonedReaders returns evidence for each stopped or paused reader after which the rule's effects
 // ceased.
-func (e *effects) abandonedReaders(f *skipFinder) (found []Evidence) {
+func (e *ruleCheck) abandonedReaders(f *skipFinder) (found []Evidence) {
 	if e.truncated { // recording stopped early, so later effects may just be missing from the history
 		return nil
 	}
 	var stopped []*reader
 	running := map[readerID]*reader{}
 	for id, rd := range e.readers().all {
-		lastDelivery := rd.last
 		switch {
 		// Ignore core subscriptions, and instances that do not turn causes into effects.
-		case lastDelivery.Stream == "" || !f.workers[lastDelivery.Instance]:
+		case rd.lastDelivery.Stream == "" || !f.workers[rd.lastDelivery.Instance]:
 		case e.haltedAt(rd) > 0:
 			stopped = append(stopped, rd)
 		default:
@@ -46,13 +45,14 @@ func (e *effects) abandonedReaders(f *skipFinder) (found []Evidence) {
 			continue
 		}
 		// The application may still be about to resume the work, unless it has had a fault-free grace period.
-		if !e.hadGracePeriod(max(lastEffect, rd.last.At, f.storedAt(left[0].message)), e.end) {
+		if !e.hadGracePeriod(max(lastEffect, rd.lastDelivery.At, f.storedAt(left[0].message)), e.end) {
 			continue
 		}
 		at := e.haltedAt(rd)
-		place := Place{At: at, Instance: rd.last.Instance, Stream: rd.last.Stream}
-		found = append(found, Evidence{place, fmt.Sprintf("%s was stopped or paused at %s. None of the %d later "+
-			"messages on %s led to %s.", rd, seconds(at), len(left), e.rule.Each, e.rule.LeadsTo)})
+		place := Place{At: at, Instance: rd.lastDelivery.Instance, Stream: rd.lastDelivery.Stream}
+		text := fmt.Sprintf("%s was stopped or paused at %s. None of the %d later messages on %s led to %s.", rd, seconds(at),
+			len(left), e.rule.Each, e.rule.LeadsTo)
+		found = append(found, Evidence{Place: place, Text: text})
 	}
 	return found
 }
@@ -63,18 +63,19 @@ func (r *Run) haltedAt(rd *reader) int64 {
 	if stop, _ := r.stopOf(rd); stop != nil {
 		return stop.At
 	}
-	if pause := r.lastPause(consumerOf(rd.last)); pause.To > rd.last.At && !r.hadGracePeriod(pause.To, r.end) {
+	pause := r.lastPause(consumerOf(rd.lastDelivery))
+	if pause.To > rd.lastDelivery.At && !r.hadGracePeriod(pause.To, r.end) {
 		return pause.From
 	}
 	return 0
 }
 
 // lastEffectOf returns when the last of the causes that rd received first led to an effect, or 0.
-func (e *effects) lastEffectOf(rd *reader) (at int64) {
-	id, _ := e.readerOf(rd.last)
+func (e *ruleCheck) lastEffectOf(rd *reader) (at int64) {
+	id, _ := e.readerOf(rd.lastDelivery)
 	for _, delivered := range e.records(history.AppDeliver) {
 		key, _ := e.keyOf(delivered, e.rule.Each, e.rule.By)
-		c := e.chains.by[key] // the causes and effects with this key
+		c := e.chains.byKey[key] // the causes and effects with this key
 		if c == nil || c.firstEffect == nil || len(c.effects.keys) == 0 {
 			continue
 		}
@@ -93,23 +94,22 @@ type unreadCause struct {
 
 // causesLeftBy returns the stored causes beyond a reader's last delivery, in stream order. It returns
 // nil if any of them may have had its effect, because another reader then carried on with the work.
-func (e *effects) causesLeftBy(rd *reader) (left []unreadCause) {
+func (e *ruleCheck) causesLeftBy(rd *reader) (left []unreadCause) {
 	for _, c := range e.chains.all {
 		var first *traffic // later copies of a cause need no effect of their own
 		for _, m := range c.stored {
-			selected := m.Stream == rd.last.Stream && matchesAny(rd.filters, m.Subject)
+			selected := m.Stream == rd.lastDelivery.Stream && matchesAny(rd.filters, m.Subject)
 			if selected && (first == nil || m.Seq < first.Seq) {
 				first = m
 			}
 		}
-		highestReceived := rd.highestSeq
-		if first == nil || first.Seq <= highestReceived {
+		if first == nil || first.Seq <= rd.highestSeq {
 			continue
 		}
-		if len(c.effects.keys) > 0 || c.uncertain { // uncertain: the publish of an effect has an unknown outcome
+		if len(c.effects.keys) > 0 || c.mayHaveMoreEffects {
 			return nil
 		}
-		left = append(left, unreadCause{first, c})
+		left = append(left, unreadCause{message: first, chain: c})
 	}
 	slices.SortFunc(left, func(a, b unreadCause) int { return cmp.Compare(a.message.Seq, b.message.Seq) })
 	return left
@@ -117,19 +117,18 @@ func (e *effects) causesLeftBy(rd *reader) (left []unreadCause) {
 
 // awaitsOtherReader reports whether a running reader has the cause in its backlog or in progress. The
 // stopped reader may then have been a live view that was ahead of a slow worker.
-func (e *effects) awaitsOtherReader(cause unreadCause, running map[readerID]*reader) bool {
+func (e *ruleCheck) awaitsOtherReader(cause unreadCause, running map[readerID]*reader) bool {
 	m := cause.message
 	for _, rd := range running {
-		selected := rd.last.Stream == m.Stream && matchesAny(rd.filters, m.Subject)
+		selected := rd.lastDelivery.Stream == m.Stream && matchesAny(rd.filters, m.Subject)
 		if selected && rd.highestSeq < m.Seq && (rd.durable || rd.isContinuous()) {
 			return true
 		}
 	}
 	return slices.ContainsFunc(cause.chain.deliveries, func(d *delivery) bool {
 		id, _ := e.readerOf(d.traffic)
-		// d.next is the message's next redelivery. A settled delivery was acked or terminated, but its work may continue
-		// in a later stage.
-		stillHeld := running[id] != nil && d.next == nil
+		// A settled delivery was acked or terminated, but its work may continue in a later stage.
+		stillHeld := running[id] != nil && d.redelivery == nil
 		return stillHeld && (!d.settled() || e.awaitsLaterStage(d))
 	})
 }

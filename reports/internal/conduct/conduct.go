@@ -90,16 +90,16 @@ func (p Place) withStream(stream string) Place {
 // minOccurrences is how many occurrences the heuristics need before they treat a behaviour as regular.
 const minOccurrences = 5
 
-// proof registers a finding that fails the claim if it occurs. Tests find the calls of proof and hint
+// newFailure registers a finding that fails the claim if it occurs. Tests find the calls of newFailure and newWarning
 // by name, to list the codes and to check that each fix is in fixes.go.
-func (r *Report) proof(code, what, fix string) *Finding {
-	f := r.hint(code, what, fix)
+func (r *Report) newFailure(code, what, fix string) *Finding {
+	f := r.newWarning(code, what, fix)
 	f.Proven = true
 	return f
 }
 
-// hint registers a finding that is only a warning.
-func (r *Report) hint(code, what, fix string) *Finding {
+// newWarning registers a finding that is only a warning.
+func (r *Report) newWarning(code, what, fix string) *Finding {
 	f := &Finding{Code: code, What: what, Fix: fix}
 	r.Findings = append(r.Findings, f)
 	return f
@@ -109,7 +109,7 @@ func (f *Finding) add(at int64, format string, args ...any) { f.addAt(Place{At: 
 
 // addAt records an occurrence with its full place, so that package cause can link it to other failures.
 func (f *Finding) addAt(p Place, format string, args ...any) {
-	f.addEvidence(Evidence{p, fmt.Sprintf(format, args...)})
+	f.addEvidence(Evidence{Place: p, Text: fmt.Sprintf(format, args...)})
 }
 
 func (f *Finding) addEvidence(e Evidence) {
@@ -263,25 +263,25 @@ func (r *Run) pauseSpans(after int64) spansByInstance {
 
 // orderedMap is a map that iterates in insertion order, so that a history always gives the same report.
 type orderedMap[K comparable, V any] struct {
-	keys []K
-	by   map[K]*V
+	keys  []K
+	byKey map[K]*V
 }
 
 // getOrCreate returns the value for k, and inserts a zero value if k is new.
 func (g *orderedMap[K, V]) getOrCreate(k K) *V {
-	if g.by[k] == nil {
-		if g.by == nil {
-			g.by = map[K]*V{}
+	if g.byKey[k] == nil {
+		if g.byKey == nil {
+			g.byKey = map[K]*V{}
 		}
 		g.keys = append(g.keys, k)
-		g.by[k] = new(V)
+		g.byKey[k] = new(V)
 	}
-	return g.by[k]
+	return g.byKey[k]
 }
 
 func (g *orderedMap[K, V]) all(yield func(K, *V) bool) {
 	for _, k := range g.keys {
-		if !yield(k, g.by[k]) {
+		if !yield(k, g.byKey[k]) {
 			return
 		}
 	}

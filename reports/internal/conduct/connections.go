@@ -32,27 +32,29 @@ type connections struct {
 	nodes        orderedMap[string, struct{}] // the set of nodes that the process has tried
 }
 
-func (l *connections) add(x *traffic) {
-	l.nodes.getOrCreate(x.Node) // adds the node to the set
+func (c *connections) add(x *traffic) {
+	c.nodes.getOrCreate(x.Node) // adds the node to the set
 	switch x.Kind {
 	case history.AppConnect:
-		if l.openedAt == nil {
-			l.openedAt = map[int]int64{}
+		if c.openedAt == nil {
+			c.openedAt = map[int]int64{}
 		}
-		l.openedAt[x.Conn] = x.At
-		if len(l.lost) > 0 {
-			l.lost = l.lost[1:] // this connection replaces the oldest lost one
+		c.openedAt[x.Conn] = x.At
+		if len(c.lost) > 0 {
+			c.lost = c.lost[1:] // this connection replaces the oldest lost one
 		}
-		l.dials = nil
+		c.dials = nil
 	case history.AppDial:
-		if l.dials = append(l.dials, x); len(l.dials) > len(l.longestDials) {
-			l.longestDials = l.dials
+		c.dials = append(c.dials, x)
+		if len(c.dials) > len(c.longestDials) {
+			c.longestDials = c.dials
 		}
 	case history.AppDisconnect:
-		lasting := x.At-l.openedAt[x.Conn] >= second
+		lastedASecond := x.At-c.openedAt[x.Conn] >= second
 		closedByApplication := x.By == history.ByApplication
-		if delete(l.openedAt, x.Conn); !closedByApplication && (lasting || len(l.openedAt) == 0) {
-			l.lost = append(l.lost, x)
+		delete(c.openedAt, x.Conn)
+		if !closedByApplication && (lastedASecond || len(c.openedAt) == 0) {
+			c.lost = append(c.lost, x)
 		}
 	}
 }
@@ -60,24 +62,22 @@ func (l *connections) add(x *traffic) {
 // Connections finds clients that never reconnected, or that use only one server. servers is the number
 // of servers that each instance was given.
 func (r *Run) Connections(servers int) (rep Report) {
-	// A finding that is registered with proof fails the check, whereas a hint is only a warning. Braces hold the
-	// singular and the plural of the text.
-	gone := rep.proof("never-reconnected", "{connection|connections} {was|were} lost and never "+
-		"re-established", fixReconnect)
-	single := rep.proof("one-server", "{instance|instances} tried to reconnect to only one server", fixAllServers)
-	refused := rep.hint("server-error", "{error|errors} {was|were} sent to the application by a "+
-		"server", lookAtPermissions)
-	var all orderedMap[*process, connections]
-	broken := 0
+	gone := rep.newFailure("never-reconnected", "{connection|connections} {was|were} lost and never re-established",
+		fixReconnect)
+	single := rep.newFailure("one-server", "{instance|instances} tried to reconnect to only one server", fixAllServers)
+	refused := rep.newWarning("server-error", "{error|errors} {was|were} sent to the application by a server",
+		lookAtPermissions)
+	var byProcess orderedMap[*process, connections]
+	lostCount := 0
 	for _, x := range r.records(history.AppDisconnect, history.AppDial, history.AppConnect) {
 		if x.At <= r.end {
-			all.getOrCreate(r.processOf(x)).add(x)
+			byProcess.getOrCreate(r.processOf(x)).add(x)
 		}
 		if x.Kind == history.AppDisconnect && x.By != history.ByApplication {
-			broken++
+			lostCount++
 		}
 	}
-	for process, conns := range all.all {
+	for process, conns := range byProcess.all {
 		// A lost connection counts only if its process still runs at the end, had a fault-free grace period to reconnect,
 		// and no fault is active at the end.
 		for _, x := range conns.lost {
@@ -98,8 +98,8 @@ func (r *Run) Connections(servers int) (rep Report) {
 			refused.addAt(placeOf(x), "%s to %s: %s", x.Node, x.Instance, x.Text)
 		}
 	}
-	rep.Examined = broken + single.Count + refused.Count
-	rep.Summary = fmt.Sprintf("%d connections broke. No instance gave up, or kept to one server.", broken)
+	rep.Examined = lostCount + single.Count + refused.Count
+	rep.Summary = fmt.Sprintf("%d connections broke. No instance gave up, or kept to one server.", lostCount)
 	return rep
 }
 
@@ -108,12 +108,12 @@ func describeDisconnect(x *traffic) string {
 		cmp.Or(x.Fault, "closed by the server"))
 }
 
-func (l *connections) describeDials() string {
-	if len(l.dials) == 0 {
+func (c *connections) describeDials() string {
+	if len(c.dials) == 0 {
 		return "It has not replaced it."
 	}
-	last := l.dials[len(l.dials)-1]
-	return fmt.Sprintf("It dialled %d more times, last at %s (%s).", len(l.dials), seconds(last.At), last.Text)
+	last := c.dials[len(c.dials)-1]
+	return fmt.Sprintf("It dialled %d more times, last at %s (%s).", len(c.dials), seconds(last.At), last.Text)
 }
 
 func isSlowConsumer(x *traffic) bool { return strings.HasPrefix(x.Text, "Slow Consumer") }
@@ -122,11 +122,10 @@ func isSlowConsumer(x *traffic) bool { return strings.HasPrefix(x.Text, "Slow Co
 // connection, so only the application's log shows those drops. Errors during and shortly after a pause
 // of the instance are ignored.
 func (r *Run) SlowConsumers() (rep Report) {
-	dropped := rep.proof("slow-consumer", "slow-consumer {event|events} dropped messages because the application "+
-		"could not keep up",
-		fixSlowConsumer)
-	behind := rep.hint("falls-behind", "{observation suggests|observations suggest} that the application cannot keep "+
-		"up", fixBacklog)
+	dropped := rep.newFailure("slow-consumer",
+		"slow-consumer {event|events} dropped messages because the application could not keep up", fixSlowConsumer)
+	behind := rep.newWarning("falls-behind",
+		"{observation suggests|observations suggest} that the application cannot keep up", fixBacklog)
 	paused := r.pauseSpans(semantics.AppAftermath)
 	for _, x := range r.records(history.AppError, history.AppLog) {
 		switch {
@@ -143,9 +142,9 @@ func (r *Run) SlowConsumers() (rep Report) {
 	// Warn of a durable consumer whose oldest undelivered message is much older than its last delivery. The
 	// threshold is nats-server's default ack_wait of 30 seconds.
 	for _, rd := range r.readers().all {
-		if first := rd.missed.first; rd.durable && first != nil && rd.last.At-first.At > defaultAckWait {
-			behind.addAt(placeOf(rd.last), "%s is %s behind at the end: %d messages wait.", rd, seconds(rd.last.At-first.At),
-				rd.missed.count)
+		if first := rd.missed.first; rd.durable && first != nil && rd.lastDelivery.At-first.At > defaultAckWait {
+			behind.addAt(placeOf(rd.lastDelivery), "%s is %s behind at the end: %d messages wait.", rd,
+				seconds(rd.lastDelivery.At-first.At), rd.missed.count)
 		}
 	}
 	rep.Examined = len(r.records(history.AppDeliver))

@@ -23,7 +23,8 @@ type delivery struct {
 	answer         *traffic  // its ack, nak or term, or nil; answer.Fault names a fault that dropped it
 	longestSilence span      // the longest wait for the next response, including in-progress acks
 	lastActiveAt   int64     // the time of the last response, or else of the arrival
-	prev, next     *delivery // adjacent deliveries of the same message, or nil
+	prev           *delivery // the previous delivery of the same message, or nil
+	redelivery     *delivery // the next delivery of the same message, or nil
 }
 
 func (d *delivery) String() string { return fmt.Sprintf("%s #%d", d.Stream, d.Seq) }
@@ -34,6 +35,8 @@ func (d *delivery) answeredWith(kind string) bool { return d.answer != nil && d.
 func (d *delivery) settled() bool {
 	return (d.answeredWith(history.SaidAck) || d.answeredWith(history.SaidTerm)) && d.answer.Fault == ""
 }
+
+func (d *delivery) silenceLength() int64 { return d.longestSilence.To - d.longestSilence.From }
 
 // heldSpan returns when the application may have been working on the delivery. Without an answer, the work
 // is assumed to end defaultAckWait after the last activity.
@@ -62,7 +65,8 @@ func (r *Run) findDeliveries() {
 			latest[m] = &delivery{traffic: x, lastActiveAt: x.At}
 			r.deliveries = append(r.deliveries, latest[m])
 			if d != nil && d.Digest == x.Digest {
-				d.next, latest[m].prev = latest[m], d
+				d.redelivery = latest[m]
+				d.redelivery.prev = d
 			}
 		}
 	}
@@ -83,7 +87,7 @@ func (d *delivery) noteResponse(x *traffic) {
 	if d == nil {
 		return
 	}
-	if x.At-d.lastActiveAt > d.longestSilence.To-d.longestSilence.From {
+	if x.At-d.lastActiveAt > d.silenceLength() {
 		d.longestSilence = between(d.lastActiveAt, x.At)
 	}
 	d.lastActiveAt = x.At
@@ -105,41 +109,40 @@ func (r *Run) ackWait(c consumer) int64 {
 // nearly all of the consumer's deliveries are slow. It must also have been redelivered before its ack.
 // A delivery that overlaps an unstable period, and is too slow even without that time, is a warning.
 func (r *Run) AckWait() (rep Report) {
-	// A proof fails the check, and a hint is only a warning. {a|b} chooses the singular or the plural.
-	redelivered := rep.proof("ack-wait-exceeded", "{message|messages} {was|were} redelivered because processing took "+
-		"longer than AckWait",
-		fixAckWait)
-	late := rep.hint("ack-late", "{message|messages} {was|were} acknowledged after AckWait had passed", fixAckWait)
-	var byConsumer orderedMap[consumer, struct {
+	redelivered := rep.newFailure("ack-wait-exceeded",
+		"{message|messages} {was|were} redelivered because processing took longer than AckWait", fixAckWait)
+	late := rep.newWarning("ack-late", "{message|messages} {was|were} acknowledged after AckWait had passed", fixAckWait)
+	type ackCounts struct {
 		acked int
-		slow  []*delivery
-	}]
+		slow  []*delivery // acked after a silence longer than the ack wait
+	}
+	var byConsumer orderedMap[consumer, ackCounts]
 	for _, d := range r.deliveries {
 		if wait := r.ackWait(consumerOf(d.traffic)); wait > 0 && d.answeredWith(history.SaidAck) {
 			rep.Examined++
 			c := byConsumer.getOrCreate(consumerOf(d.traffic))
 			c.acked++
-			if d.longestSilence.To-d.longestSilence.From > wait {
+			if d.silenceLength() > wait {
 				c.slow = append(c.slow, d)
 			}
 		}
 	}
 	publishWaits := r.publishWaits()
 	for name, c := range byConsumer.all {
-		always := len(c.slow) > 1 && nearlyAll(len(c.slow), c.acked) // too regular for faults to explain
+		alwaysSlow := len(c.slow) > 1 && nearlyAll(len(c.slow), c.acked) // too regular for faults to explain
 		wait := r.ackWait(name)
 		for _, d := range c.slow {
-			text := fmt.Sprintf("%s held %s for %s without an ack or a progress report; the AckWait of %s is "+
-				"%s.", d.Instance, d,
-				seconds(d.longestSilence.To-d.longestSilence.From), name, seconds(wait))
+			text := fmt.Sprintf("%s held %s for %s without an ack or a progress report; the AckWait of %s is %s.", d.Instance, d,
+				seconds(d.silenceLength()), name, seconds(wait))
 			switch {
-			case !always && publishWaits[d.Instance].Overlap(d.longestSilence): // the handler may have been waiting for NATS
-			case !always && r.unstablePeriods.Overlap(d.longestSilence):
+			case !alwaysSlow && publishWaits[d.Instance].Overlap(d.longestSilence): // the handler may have been waiting for NATS
+			case !alwaysSlow && r.unstablePeriods.Overlap(d.longestSilence):
 				if r.unstablePeriods.UncoveredTime(d.longestSilence.From, d.longestSilence.To) > wait {
 					late.addAt(placeOf(d.answer), "%s", text)
 				}
-			case d.next != nil && d.next.At < d.answer.At: // redelivered before the ack
-				redelivered.addAt(placeOf(d.next.traffic), "%s %s got it again at %s.", text, d.next.Instance, seconds(d.next.At))
+			case d.redelivery != nil && d.redelivery.At < d.answer.At:
+				redelivered.addAt(placeOf(d.redelivery.traffic), "%s %s got it again at %s.", text, d.redelivery.Instance,
+					seconds(d.redelivery.At))
 			default:
 				late.addAt(placeOf(d.answer), "%s", text)
 			}
@@ -176,7 +179,7 @@ func nearlyAll(some, all int) bool { return 10*some >= 9*all }
 func (r *Run) DueRedeliveries() (due int) {
 	for _, d := range r.deliveries {
 		responseDropped := d.answer != nil && d.answer.Fault != ""
-		if d.next != nil || !responseDropped {
+		if d.redelivery != nil || !responseDropped {
 			continue
 		}
 		ackWait := max(r.ackWait(consumerOf(d.traffic)), defaultAckWait)

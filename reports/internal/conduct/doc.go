@@ -12,9 +12,8 @@
 // # Approach
 //
 // Each check looks for a pattern, and then for innocent explanations. If none fits, the finding is
-// proven and fails the claim. If the history cannot decide, the finding is a hint, which reports show
-// as a warning. Several checks first learn how the application normally behaves, for example whether
-// it repeats messages on purpose.
+// proven and fails the claim. If the history cannot decide, the finding is only a warning. Several checks first learn
+// how the application normally behaves, for example whether it repeats messages on purpose.
 //
 // # Terms
 //

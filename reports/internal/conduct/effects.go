@@ -24,19 +24,19 @@ import (
 
 // A chain holds the causes and effects that share one value of a rule's key.
 type chain struct {
-	causes            orderedMap[string, struct{}] // the set of distinct causes that were delivered
-	first             *traffic                     // the first delivery of a cause; nil if none was delivered
-	stored            []*traffic                   // one record for each stream sequence that holds a cause
-	acklessDeliveries []*traffic                   // the deliveries by core NATS, and by consumers without acks
-	deliveries        []*delivery
-	effects           orderedMap[string, *traffic] // the effects that certainly happened, by [effectKey]
-	firstEffect       *traffic                     // the first publish of an effect
-	uncertain         bool                         // a further effect may have happened
+	causes             orderedMap[string, struct{}] // the set of distinct causes that were delivered
+	firstDelivery      *traffic                     // nil if no cause was delivered
+	stored             []*traffic                   // one record for each stream sequence that holds a cause
+	acklessDeliveries  []*traffic                   // the deliveries by core NATS, and by consumers without acks
+	deliveries         []*delivery
+	effects            orderedMap[string, *traffic] // the effects that certainly happened, by [effectKey]
+	firstEffect        *traffic                     // the first publish of an effect
+	mayHaveMoreEffects bool                         // the publish of a further effect has an unknown outcome
 }
 
 // keyOf reports whether the subject of x matches filter, and returns the value of its key by, or "".
 // The history has only digests of payloads, so a value that is compared with a payload is hashed too.
-func (e *effects) keyOf(x *traffic, filter, by string) (value string, matches bool) {
+func (e *ruleCheck) keyOf(x *traffic, filter, by string) (value string, matches bool) {
 	if !history.Matches(filter, x.Subject) {
 		return "", false
 	}
@@ -54,90 +54,86 @@ func (e *effects) keyOf(x *traffic, filter, by string) (value string, matches bo
 	return value, true
 }
 
-// effects holds the state for checking one rule.
-type effects struct {
+// A ruleCheck holds the state for checking one rule.
+type ruleCheck struct {
 	*Run
 	rule            history.Rule
 	chains          orderedMap[string, chain]
 	highestCauseSeq orderedMap[consumer, uint64] // the highest sequence of a cause that each consumer delivered
 	unfinished      map[string]bool              // messages that are neither acked nor terminated, keyed by [streamSeqKey]
 	received        int                          // the number of chains with a delivery
+	lag             int64                        // the longest time from an ack to its effect; used only for evidence
 	// Messages on the rule's subjects that lack its key.
 	keylessCauses, keylessEffects int
+}
+
+// ruleFindings has the kinds of mistake that the check of a rule can find.
+type ruleFindings struct {
+	ackedWithoutEffect, skipped, repeated, readerStopped *Finding // failures
+	ackedEarly, neverAcked, maybeSkipped                 *Finding // warnings
+}
+
+func newRuleFindings(rep *Report) (f ruleFindings) {
+	f.ackedWithoutEffect = rep.newFailure("acked-without-work",
+		"{message|messages} {was|were} acknowledged although the work was not done", fixAckAfterResult)
+	f.skipped = rep.newFailure("message-skipped", "stored {message|messages} {was|were} skipped by the application",
+		fixKeepConsumer)
+	f.repeated = rep.newFailure("repeated-effect", "{message|messages} took effect twice", fixRedelivery)
+	f.readerStopped = rep.newFailure("stays-silent",
+		"{consumer or watcher|consumers or watchers} that a rule needs {was|were} stopped", fixReadAgain)
+	f.ackedEarly = rep.newWarning("ack-before-work", "{message|messages} {was|were} acknowledged before the work was done",
+		fixAckAfterResult)
+	f.neverAcked = rep.newWarning("no-effect", "{message|messages} {was|were} never acknowledged and had no effect",
+		lookAtGivenUp)
+	f.maybeSkipped = rep.newWarning("maybe-skipped", "stored {message|messages} {was|were} not finished by any worker",
+		lookAtRemoved)
+	return f
 }
 
 // Effects checks a rule: each cause that the application acks has one effect, and the application skips
 // no cause that a stream has stored.
 func (r *Run) Effects(rule history.Rule, readBack ReadBack) (rep Report) {
-	// Register the kinds of mistakes. A proof fails the check, and a hint is only a warning. In the texts, {a|b} is the
-	// singular and the plural.
-	forgotten := rep.proof("acked-without-work", "{message|messages} {was|were} acknowledged although the work was "+
-		"not done",
-		fixAckAfterResult)
-	skipped := rep.proof("message-skipped", "stored {message|messages} {was|were} skipped by the "+
-		"application", fixKeepConsumer)
-	repeated := rep.proof("repeated-effect", "{message|messages} took effect twice", fixRedelivery)
-	stopped := rep.proof("stays-silent", "{consumer or watcher|consumers or watchers} that a rule needs {was|were} "+
-		"stopped",
-		fixReadAgain)
-	early := rep.hint("ack-before-work", "{message|messages} {was|were} acknowledged before the work was "+
-		"done", fixAckAfterResult)
-	undone := rep.hint("no-effect", "{message|messages} {was|were} never acknowledged and had no effect", lookAtGivenUp)
-	unread := rep.hint("maybe-skipped", "stored {message|messages} {was|were} not finished by any worker", lookAtRemoved)
-
-	e := &effects{Run: r, rule: rule, unfinished: map[string]bool{}}
+	findings := newRuleFindings(&rep)
+	e := &ruleCheck{Run: r, rule: rule, unfinished: map[string]bool{}}
 	e.findCauses()
 	e.findStored()
 	e.findEffects()
 	skips := e.newSkipFinder(readBack)
-	lag := e.longestLag() // only for the evidence of a forgotten effect
-	done, undelivered := 0, 0
+	e.lag = e.longestLag()
+	withEffect, undelivered := 0, 0
 	for value, c := range e.chains.all {
 		name := fmt.Sprintf("%s (%s %s)", c.subject(), rule.By, value)
 		effectCount := len(c.effects.keys)
 		acked := e.finishingDelivery(c)
 		// A cause can have been skipped only if it has no effect, and none can still be on its way.
 		var s *skip
-		if effectCount == 0 && !c.uncertain && (acked == nil || !e.awaitsLaterStage(acked)) {
+		if effectCount == 0 && !c.mayHaveMoreEffects && (acked == nil || !e.awaitsLaterStage(acked)) {
 			s = skips.find(c)
 		}
-		if c.first == nil && s == nil && effectCount == 0 {
+		if c.firstDelivery == nil && s == nil && effectCount == 0 {
 			undelivered++
 			continue
 		}
 		rep.Examined++
-		done += min(effectCount, 1)
+		withEffect += min(effectCount, 1)
 		switch {
 		case s != nil && s.whyUnproven == "": // a proven skip
-			skipped.addEvidence(skips.evidence(s, name))
+			findings.skipped.addEvidence(skips.evidence(s, name))
 		case s != nil && acked == nil: // a skip that the stream or the server may have caused
-			unread.addEvidence(skips.evidence(s, name))
-		case c.first == nil: // an effect without a recorded delivery; nothing to compare
-		case effectCount > len(c.causes.keys) && !rule.OrMore: // OrMore allows several effects per cause
-			last := *c.effects.getOrCreate(c.effects.keys[effectCount-1])
-			r.addForMessage(repeated, placeOf(c.first).withTime(c.repeatedAt(last)), recordsOf(c.deliveries...),
-				"%s led to %d messages on %s. Deliveries of it: %d.", name, effectCount, last.Subject, max(len(c.deliveries), 1))
-		case effectCount > 0 && c.ackedBeforeEffect(acked):
-			early.addAt(placeOf(acked.answer), "%s acknowledged %s, and published %s only %s later.", acked.Instance,
-				name, c.firstEffect.Subject, seconds(c.firstEffect.At-acked.answer.At))
-		case effectCount > 0 || c.uncertain: // the rule holds, or may hold
-		// The effect is missing. That counts only after a fault-free grace period (hadGracePeriod).
-		case acked != nil && r.hadGracePeriod(acked.answer.At, r.end) && !e.awaitsLaterStage(acked):
-			forgotten.addEvidence(e.missingEffectEvidence(c, acked, name, lag))
-		// The cause was never acked. Its grace period starts when a redelivery would be due by default.
-		case acked == nil && r.hadGracePeriod(c.first.At+defaultAckWait, r.end):
-			undone.addAt(placeOf(c.first), "%s got %s at %s. Nothing on %s followed.", c.first.Instance, name,
-				seconds(c.first.At), rule.LeadsTo)
+			findings.maybeSkipped.addEvidence(skips.evidence(s, name))
+		case c.firstDelivery == nil: // an effect without a recorded delivery; nothing to compare
+		default:
+			e.checkDelivered(findings, c, acked, name)
 		}
 	}
 	for _, evidence := range e.abandonedReaders(skips) {
-		stopped.addEvidence(evidence)
+		findings.readerStopped.addEvidence(evidence)
 	}
-	if rep.WhyInconclusive = e.whyInconclusive(done); rep.WhyInconclusive != "" {
+	if rep.WhyInconclusive = e.whyInconclusive(withEffect); rep.WhyInconclusive != "" {
 		rep.Findings = nil
 	}
 	rep.Summary = fmt.Sprintf("%d of %d messages had led to their effect by the end. None was acknowledged and forgotten.",
-		done, rep.Examined)
+		withEffect, rep.Examined)
 	if e.keylessCauses > 0 {
 		rep.Summary += fmt.Sprintf(" %d deliveries have no %s, and are not checked.", e.keylessCauses, rule.By)
 	}
@@ -146,6 +142,29 @@ func (r *Run) Effects(rule history.Rule, readBack ReadBack) (rep Report) {
 			"pending, or no consumer selected them when they were stored.", undelivered)
 	}
 	return rep
+}
+
+// checkDelivered compares the effects of a chain with its delivered causes. acked is the delivery that finished the
+// causes, or nil, and name identifies the chain in the evidence.
+func (e *ruleCheck) checkDelivered(findings ruleFindings, c *chain, acked *delivery, name string) {
+	effectCount := len(c.effects.keys)
+	switch {
+	case effectCount > len(c.causes.keys) && !e.rule.OrMore: // OrMore allows several effects per cause
+		last := *c.effects.getOrCreate(c.effects.keys[effectCount-1])
+		e.addForMessage(findings.repeated, placeOf(c.firstDelivery).withTime(c.repeatedAt(last)), recordsOf(c.deliveries...),
+			"%s led to %d messages on %s. Deliveries of it: %d.", name, effectCount, last.Subject, max(len(c.deliveries), 1))
+	case effectCount > 0 && c.ackedBeforeEffect(acked):
+		findings.ackedEarly.addAt(placeOf(acked.answer), "%s acknowledged %s, and published %s only %s later.",
+			acked.Instance, name, c.firstEffect.Subject, seconds(c.firstEffect.At-acked.answer.At))
+	case effectCount > 0 || c.mayHaveMoreEffects: // the rule holds, or may hold
+	// The effect is missing. That counts only after a fault-free grace period.
+	case acked != nil && e.hadGracePeriod(acked.answer.At, e.end) && !e.awaitsLaterStage(acked):
+		findings.ackedWithoutEffect.addEvidence(e.missingEffectEvidence(c, acked, name))
+	// The cause was never acked. Its grace period starts when a redelivery would be due by default.
+	case acked == nil && e.hadGracePeriod(c.firstDelivery.At+defaultAckWait, e.end):
+		findings.neverAcked.addAt(placeOf(c.firstDelivery), "%s got %s at %s. Nothing on %s followed.",
+			c.firstDelivery.Instance, name, seconds(c.firstDelivery.At), e.rule.LeadsTo)
+	}
 }
 
 // ackedBeforeEffect reports whether one instance acked the cause, and only then published its first
@@ -158,8 +177,8 @@ func (c *chain) ackedBeforeEffect(acked *delivery) bool {
 }
 
 func (c *chain) subject() string {
-	if c.first != nil {
-		return c.first.Subject
+	if c.firstDelivery != nil {
+		return c.firstDelivery.Subject
 	}
 	return c.stored[0].Subject
 }
@@ -173,19 +192,19 @@ func (c *chain) repeatedAt(effect *traffic) int64 {
 	return effect.At
 }
 
-// whyInconclusive returns why the rule does not seem to fit the traffic, or "". done is the number of chains with
-// an effect. A mistyped rule makes the check inconclusive instead of failing it.
-func (e *effects) whyInconclusive(done int) string {
+// whyInconclusive returns why the rule does not seem to fit the traffic, or "". withEffect is the number of chains that
+// have an effect. A mistyped rule makes the check inconclusive instead of failing it.
+func (e *ruleCheck) whyInconclusive(withEffect int) string {
 	finished := func(value string) bool { return e.finishingDelivery(e.chains.getOrCreate(value)) != nil }
 	switch rule := e.rule; {
 	case e.received == 0 && e.keylessCauses == 0:
 		return fmt.Sprintf("The application received no message on %s.", rule.Each)
 	case e.received == 0:
 		return fmt.Sprintf("No message on %s has %s.", rule.Each, rule.By)
-	case done == 0 && e.keylessEffects > 0:
+	case withEffect == 0 && e.keylessEffects > 0:
 		return fmt.Sprintf("No message on %s has %s; 'as' says where an effect has the value.", rule.LeadsTo,
 			cmp.Or(rule.As, rule.By))
-	case done == 0 && !slices.ContainsFunc(e.chains.keys, finished):
+	case withEffect == 0 && !slices.ContainsFunc(e.chains.keys, finished):
 		return fmt.Sprintf("The application acknowledged no message on %s, and none led to %s.", rule.Each, rule.LeadsTo)
 	}
 	return ""
@@ -193,7 +212,7 @@ func (e *effects) whyInconclusive(done int) string {
 
 // findCauses creates the chains for the delivered causes. Redeliveries of a stream message are one
 // cause, whereas each core NATS delivery is a separate cause.
-func (e *effects) findCauses() {
+func (e *ruleCheck) findCauses() {
 	causeSubject, causeKey := e.rule.Each, e.rule.By
 	for i, x := range e.records(history.AppDeliver) {
 		value, matches := e.keyOf(x, causeSubject, causeKey)
@@ -204,7 +223,7 @@ func (e *effects) findCauses() {
 			continue
 		}
 		c := e.chains.getOrCreate(value)
-		c.first = cmp.Or(c.first, x)
+		c.firstDelivery = cmp.Or(c.firstDelivery, x)
 		if x.Stream == "" {
 			c.causes.getOrCreate(strconv.Itoa(i))
 		} else {
@@ -216,8 +235,8 @@ func (e *effects) findCauses() {
 	}
 	e.received = len(e.chains.keys)
 	for _, d := range e.deliveries {
-		// The message was not redelivered (d.next), and still awaits an ack or a term.
-		if d.next == nil && !d.settled() && e.ackWait(consumerOf(d.traffic)) > 0 {
+		// The message still awaits an ack or a term.
+		if d.redelivery == nil && !d.settled() && e.ackWait(consumerOf(d.traffic)) > 0 {
 			e.unfinished[streamSeqKey(d.traffic)] = true
 		}
 		value, _ := e.keyOf(d.traffic, causeSubject, causeKey)
@@ -236,7 +255,7 @@ func (e *effects) findCauses() {
 }
 
 // findStored adds the causes that streams have stored, whether or not they were delivered.
-func (e *effects) findStored() {
+func (e *ruleCheck) findStored() {
 	known := map[string]bool{}
 	for _, x := range e.records(history.AppPublish, history.AppDriven, history.AppStored) {
 		if value, _ := e.keyOf(x, e.rule.Each, e.rule.By); value != "" && x.Seq > 0 && !known[streamSeqKey(x)] {
@@ -252,16 +271,16 @@ func streamSeqKey(x *traffic) string { return x.Stream + " " + strconv.FormatUin
 
 // findEffects adds the effects to their chains. Publishes come first, so that deliveries and the
 // read-back count only for streams to which the application published effects.
-func (e *effects) findEffects() {
+func (e *ruleCheck) findEffects() {
 	streamOf := e.streamFinder()
 	effectStreams := map[string]bool{}
-	all := slices.Concat(e.records(history.AppPublish), e.records(history.AppDeliver), e.records(history.AppStored))
-	for i, x := range all {
+	records := slices.Concat(e.records(history.AppPublish), e.records(history.AppDeliver), e.records(history.AppStored))
+	for i, x := range records {
 		value, matches := e.keyOf(x, e.rule.LeadsTo, cmp.Or(e.rule.As, e.rule.By))
 		if matches && value == "" {
 			e.keylessEffects++
 		}
-		c := e.chains.by[value]
+		c := e.chains.byKey[value]
 		stream := x.Stream
 		if c == nil {
 			continue
@@ -278,9 +297,9 @@ func (e *effects) findEffects() {
 		// No stream acked this publish. If the stream has removed nothing and was read back completely (Whole), a
 		// stored message is counted through its own record.
 		case x.Seq == 0 && stream != "":
-			c.uncertain = c.uncertain || state == nil || !state.Whole
+			c.mayHaveMoreEffects = c.mayHaveMoreEffects || state == nil || !state.Whole
 		case x.Seq == 0 && x.Reply && x.Outcome == history.Unknown: // a core request without an answer
-			c.uncertain = true
+			c.mayHaveMoreEffects = true
 		default:
 			effect := c.effects.getOrCreate(effectKey(x, i))
 			*effect = cmp.Or(*effect, x)
@@ -304,10 +323,10 @@ func effectKey(x *traffic, serial int) string {
 
 // finishingDelivery returns the last acked delivery of a chain's causes. It returns nil if a cause is unsettled
 // or was terminated, or if another durable consumer has yet to reach it.
-func (e *effects) finishingDelivery(c *chain) (last *delivery) {
+func (e *ruleCheck) finishingDelivery(c *chain) (last *delivery) {
 	for _, d := range c.deliveries {
 		switch {
-		case d.next != nil: // only the last delivery of a message counts
+		case d.redelivery != nil: // only the last delivery of a message counts
 		case !d.settled() || d.answeredWith(history.SaidTerm):
 			return nil
 		case last == nil || d.answer.At > last.answer.At:
@@ -327,11 +346,11 @@ func (e *effects) finishingDelivery(c *chain) (last *delivery) {
 
 // awaitsLaterStage reports whether a later stage may still produce the effect: the instance published a message
 // while it held the cause, and a consumer has received that message but not settled it.
-func (e *effects) awaitsLaterStage(cause *delivery) bool {
-	all := e.records(history.AppPublish)
-	from, _ := slices.BinarySearchFunc(all, cause.traffic, byTime)
-	to, _ := slices.BinarySearchFunc(all, cause.answer, byTime)
-	return slices.ContainsFunc(all[from:to], func(x *traffic) bool {
+func (e *ruleCheck) awaitsLaterStage(cause *delivery) bool {
+	publishes := e.records(history.AppPublish)
+	from, _ := slices.BinarySearchFunc(publishes, cause.traffic, byTime)
+	to, _ := slices.BinarySearchFunc(publishes, cause.answer, byTime)
+	return slices.ContainsFunc(publishes[from:to], func(x *traffic) bool {
 		return x.Instance == cause.Instance && e.unfinished[streamSeqKey(x)] && !history.Matches(e.rule.Each, x.Subject)
 	})
 }

@@ -33,7 +33,7 @@ type Exit struct {
 const maxOutputLines = 5
 
 // Exits returns the exits that an instance made by itself, sorted by time.
-func (r *Run) Exits(instance string) (all []Exit) {
+func (r *Run) Exits(instance string) (exits []Exit) {
 	var records []*traffic
 	for _, x := range r.history.Traffic {
 		if x.Instance == instance {
@@ -41,24 +41,24 @@ func (r *Run) Exits(instance string) (all []Exit) {
 		}
 	}
 	slices.SortStableFunc(records, byTime)
-	started := 0   // the index of the current process's start
-	var back int64 // when the instance recovered from its last exit; exits before then are a crash loop
+	startIndex := 0       // the index of the current process's start
+	var recoveredAt int64 // when the instance recovered from its last exit; exits before then are a crash loop
 	for i, x := range records {
 		if x.Kind == history.AppStart {
-			started = i
+			startIndex = i
 		}
-		if x.Kind == history.AppExit && x.By == history.ByApplication && x.At >= back {
-			e := r.newExit(records[started:i], x, records[i+1:])
-			all = append(all, e)
-			back = e.RecoveredAt
+		if x.Kind == history.AppExit && x.By == history.ByApplication && x.At >= recoveredAt {
+			e := r.newExit(records[startIndex:i], x, records[i+1:])
+			exits = append(exits, e)
+			recoveredAt = e.RecoveredAt
 		}
 	}
-	return all
+	return exits
 }
 
 // newExit describes the exit x, given the records of its process and the later records of its instance.
 func (r *Run) newExit(records []*traffic, x *traffic, later []*traffic) Exit {
-	e := Exit{Evidence: Evidence{Place: placeOf(x)}, RecoveredAt: math.MaxInt64, Output: output(records),
+	e := Exit{Evidence: Evidence{Place: placeOf(x)}, RecoveredAt: math.MaxInt64, Output: lastLogLines(records),
 		Fix: lookAtExit}
 	outcome := "never worked again"
 	if i := slices.IndexFunc(later, r.showsRecovery); i >= 0 {
@@ -80,7 +80,7 @@ func (r *Run) newExit(records []*traffic, x *traffic, later []*traffic) Exit {
 			e.DisturbedAt = x.At
 		}
 	case setback.Kind == history.AppPublish:
-		e.Setback = Evidence{placeOf(setback), describePublish(setback)}
+		e.Setback = Evidence{Place: placeOf(setback), Text: describePublish(setback)}
 		e.DisturbedAt = setback.At
 		e.LastAttemptAt = lastAttempt(setback, records)
 		if setback.MsgID != "" { // without an id, an equal publish after the restart may be a new message
@@ -88,7 +88,7 @@ func (r *Run) newExit(records []*traffic, x *traffic, later []*traffic) Exit {
 		}
 		e.Fix = fixExitAtPublish
 	default:
-		e.Setback = Evidence{placeOf(setback), describeDisconnect(setback)}
+		e.Setback = Evidence{Place: placeOf(setback), Text: describeDisconnect(setback)}
 		e.DisturbedAt = setback.At
 		e.Fix = fixExitAtDisconnect
 	}
@@ -129,7 +129,7 @@ func (r *Run) showsRecovery(x *traffic) bool {
 	return x.IsWork()
 }
 
-func output(records []*traffic) (lines []string) {
+func lastLogLines(records []*traffic) (lines []string) {
 	for _, x := range records {
 		if x.Kind == history.AppLog {
 			lines = append(lines, x.Text)

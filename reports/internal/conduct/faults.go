@@ -14,19 +14,20 @@ import (
 // was active at the time of the evidence. So if a fault hit one of the records or its ack, the evidence
 // takes that fault's time and mentions it.
 func (r *Run) addForMessage(finding *Finding, place Place, records []*traffic, format string, args ...any) {
-	struck := ""
+	faultNote := ""
 	for _, fault := range r.messageFaults {
 		// A fault on a single message, such as a dropped ack, begins at exactly the time of that message's record.
 		began, victims := fault.Decided, fault.Nodes
-		if slices.ContainsFunc(records, func(record *traffic) bool {
+		wasHit := func(record *traffic) bool {
 			ack := r.acksInFaults[record]
 			return slices.Contains(victims, record.Instance) && (record.At == began || ack != nil && ack.At == began)
-		}) {
+		}
+		if slices.ContainsFunc(records, wasHit) {
 			place.At = began
-			struck = fmt.Sprintf(" The fault: %s struck this message at %s.", fault.Kind, seconds(began))
+			faultNote = fmt.Sprintf(" The fault: %s struck this message at %s.", fault.Kind, seconds(began))
 		}
 	}
-	finding.addAt(place, "%s%s", fmt.Sprintf(format, args...), struck)
+	finding.addAt(place, "%s%s", fmt.Sprintf(format, args...), faultNote)
 }
 
 func recordsOf(deliveries ...*delivery) (all []*traffic) {

@@ -21,13 +21,11 @@ import (
 // request value or key, or by a process that reuses a series of another process's IDs. Both series must
 // span two seconds, which a burst of retries after a restart would not.
 func (df duplicateFinder) findIDCollisions(rep *Report, messages []*message) {
-	// A proof fails the check, and a hint is only a warning. In their texts, {a|b} is singular or plural.
-	proven := rep.proof("id-collision", "new {message|messages} {was|were} discarded because an earlier message had "+
-		"the same id", fixUniqueID)
-	likely := rep.hint("id-with-other-content", "{message|messages} {was|were} discarded as {a duplicate|duplicates} "+
-		"despite having different content",
-		fixUniqueID)
-	type collision struct{ first, later *traffic }
+	proven := rep.newFailure("id-collision",
+		"new {message|messages} {was|were} discarded because an earlier message had the same id", fixUniqueID)
+	likely := rep.newWarning("id-with-other-content",
+		"{message|messages} {was|were} discarded as {a duplicate|duplicates} despite having different content", fixUniqueID)
+	type collision struct{ original, reuse *traffic }
 	var byProcess orderedMap[*process, []collision]
 	for _, m := range messages {
 		for i, attempt := range m.attempts[1:] { // m.attempts[i] is the previous attempt
@@ -39,25 +37,24 @@ func (df duplicateFinder) findIDCollisions(rep *Report, messages []*message) {
 				continue // a retry of the previous attempt, which was discarded too
 			}
 			if df.isNewMessage(m.traffic, m.attempts[i], attempt) {
-				all := byProcess.getOrCreate(df.processOf(attempt))
-				*all = append(*all, collision{m.traffic, attempt})
+				collisions := byProcess.getOrCreate(df.processOf(attempt))
+				*collisions = append(*collisions, collision{original: m.traffic, reuse: attempt})
 			}
 		}
 	}
-	for process, all := range byProcess.all {
-		first, last := (*all)[0], (*all)[len(*all)-1]
-		originalsSpan := last.first.At - first.first.At
-		reusesSpan := last.later.At - first.later.At
-		reusesSeries := len(*all) >= minOccurrences && df.processOf(first.first) != process &&
+	for process, collisions := range byProcess.all {
+		first, last := (*collisions)[0], (*collisions)[len(*collisions)-1]
+		originalsSpan := last.original.At - first.original.At
+		reusesSpan := last.reuse.At - first.reuse.At
+		reusesSeries := len(*collisions) >= minOccurrences && df.processOf(first.original) != process &&
 			min(originalsSpan, reusesSpan) >= 2*second
-		for _, c := range *all {
+		for _, c := range *collisions {
 			finding := likely
-			if _, known := sameCause(c.first, c.later); known || reusesSeries { // if known, isNewMessage found them different
+			if _, known := sameCause(c.original, c.reuse); known || reusesSeries { // if known, isNewMessage found them different
 				finding = proven
 			}
-			finding.addAt(placeOf(c.later),
-				"%s published %s at %s. %s discarded it: #%d has the id %q, and other content.",
-				c.later.Instance, label(c.later), seconds(c.later.At), c.later.Stream, c.later.Seq, c.later.MsgID)
+			finding.addAt(placeOf(c.reuse), "%s published %s at %s. %s discarded it: #%d has the id %q, and other content.",
+				c.reuse.Instance, label(c.reuse), seconds(c.reuse.At), c.reuse.Stream, c.reuse.Seq, c.reuse.MsgID)
 		}
 	}
 }
@@ -100,8 +97,8 @@ func (df duplicateFinder) findSurplusResults(rep *Report, messages []*message) {
 	for _, m := range messages {
 		// Count each stored content once. Messages with a rule key are left to the rule.
 		if len(m.seqs) > 0 && len(m.Keys) == 0 && m == m.equalMessages.messages[0] {
-			all := results.getOrCreate(m.Family())
-			*all = append(*all, m.traffic)
+			ofFamily := results.getOrCreate(m.Family())
+			*ofFamily = append(*ofFamily, m.traffic)
 		}
 	}
 	for _, deliveries := range byConsumer(df.deliveries).all {
@@ -118,9 +115,9 @@ func (df duplicateFinder) findSurplusResults(rep *Report, messages []*message) {
 				!nearlyAll(countPublishing(*deliveries, *stored), len(*deliveries)) {
 				continue
 			}
-			finding := rep.hint("result-for-each-delivery", "{message|messages} produced a new result on each delivery",
-				fmt.Sprintf("%s %s follows: [{each: %q, leads_to: %q, by: FIELD}]",
-					fixRedelivery, fixAddRule, redeliveries[0].Family(), family))
+			finding := rep.newWarning("result-for-each-delivery", "{message|messages} produced a new result on each delivery",
+				fmt.Sprintf("%s %s follows: [{each: %q, leads_to: %q, by: FIELD}]", fixRedelivery, fixAddRule,
+					redeliveries[0].Family(), family))
 			for _, d := range redeliveries {
 				if countPublishing([]*delivery{d.prev, d}, *stored) == 2 {
 					df.addForMessage(finding, placeOf(d.traffic), recordsOf(d.prev),

@@ -19,7 +19,7 @@ import (
 
 // longestLag returns the longest time from the ack of a cause to the publish of its effect. It is 0 for an
 // application that always publishes first.
-func (e *effects) longestLag() (lag int64) {
+func (e *ruleCheck) longestLag() (lag int64) {
 	for _, c := range e.chains.all {
 		if len(c.effects.keys) == 0 || c.firstEffect == nil {
 			continue
@@ -31,8 +31,8 @@ func (e *effects) longestLag() (lag int64) {
 	return lag
 }
 
-// missingEffectEvidence describes an acknowledged cause without an effect. lag is the result of [effects.longestLag].
-func (e *effects) missingEffectEvidence(c *chain, acked *delivery, name string, lag int64) Evidence {
+// missingEffectEvidence describes an acknowledged cause without an effect.
+func (e *ruleCheck) missingEffectEvidence(c *chain, acked *delivery, name string) Evidence {
 	ackedAt := acked.answer.At
 	process := e.processOf(acked.traffic)
 	place := placeOf(acked.traffic).withTime(ackedAt)
@@ -40,7 +40,7 @@ func (e *effects) missingEffectEvidence(c *chain, acked *delivery, name string, 
 		acked, seconds(ackedAt), e.rule.LeadsTo)
 	// The lag is only a sample, so it is doubled. Faults may have held the work up for as long as they lasted.
 	// Only the time without a fault counts. slowAckThreshold is a margin for messages in flight.
-	inProgress := lag > 0 && e.faults.UncoveredTime(ackedAt, process.end) <= 2*lag+slowAckThreshold
+	inProgress := e.lag > 0 && e.faults.UncoveredTime(ackedAt, process.end) <= 2*e.lag+slowAckThreshold
 	switch {
 	case c.firstEffect != nil: // the effect was published, but it does not count as having happened
 		place.At = c.firstEffect.At
@@ -50,7 +50,7 @@ func (e *effects) missingEffectEvidence(c *chain, acked *delivery, name string, 
 		place.At = e.processEndedAt(process, acked.Instance)
 		text += fmt.Sprintf(" %s ended at %s.", acked.Instance, seconds(process.end))
 	}
-	return Evidence{place, text}
+	return Evidence{Place: place, Text: text}
 }
 
 // lastFinishedTimes returns, for each process, the time of the latest delivery of a request whose effect a verify
@@ -58,8 +58,8 @@ func (e *effects) missingEffectEvidence(c *chain, acked *delivery, name string, 
 // lists the publishes and deliveries that contain it.
 func (r *Run) lastFinishedTimes(printed map[string]uint64, carriers map[string][]*traffic) map[*process]int64 {
 	last := map[*process]int64{}
-	for value, xs := range carriers {
-		if x := xs[len(xs)-1]; printed[value] > 0 && x.Kind == history.AppDeliver {
+	for value, records := range carriers {
+		if x := records[len(records)-1]; printed[value] > 0 && x.Kind == history.AppDeliver {
 			last[r.processOf(x)] = max(last[r.processOf(x)], x.At)
 		}
 	}

@@ -36,9 +36,11 @@ func payloadDigest(x *traffic) uint64 { return cmp.Or(x.Payload, x.Digest) }
 // with their IDs replaced by "*") where they rarely tell equal payloads apart, because a header such as a trace ID may
 // differ between attempts.
 func (r *Run) contentFinder() func(stream string, x *traffic) content {
-	// all counts a family's publishes that have headers. plain counts those whose payload is new, or had the same
-	// headers the last time.
-	var families orderedMap[string, struct{ plain, all int }]
+	type headerCounts struct {
+		total      int // a family's publishes that have headers
+		consistent int // those whose payload is new, or had the same headers the last time
+	}
+	var families orderedMap[string, headerCounts]
 	digests := map[content]uint64{} // for each payload, the digest with headers of its latest publish
 	for _, x := range r.records(history.AppPublish) {
 		if x.Payload == 0 || x.Duplicate || x.Reply && !confirmed(x) {
@@ -46,9 +48,9 @@ func (r *Run) contentFinder() func(stream string, x *traffic) content {
 		}
 		f := families.getOrCreate(x.Family())
 		c := content{subject: x.Subject, digest: x.Payload}
-		f.all++
+		f.total++
 		if cmp.Or(digests[c], x.Digest) == x.Digest {
-			f.plain++
+			f.consistent++
 		}
 		digests[c] = x.Digest
 	}
@@ -58,7 +60,7 @@ func (r *Run) contentFinder() func(stream string, x *traffic) content {
 			c.key = x.Keys[0].Value
 			c.digest = 0
 		} else if x.Payload != 0 {
-			if f := families.by[x.Family()]; f != nil && nearlyAll(f.plain, f.all) {
+			if f := families.byKey[x.Family()]; f != nil && nearlyAll(f.consistent, f.total) {
 				c.digest = x.Payload
 			}
 		}
@@ -130,18 +132,18 @@ func label(x *traffic) string {
 
 // describePublish returns a sentence about a publish attempt and its outcome.
 func describePublish(x *traffic) string {
-	fate := "no ack came"
+	outcome := "no ack came"
 	switch {
 	case !x.Reply:
-		fate = "it asked for no ack"
+		outcome = "it asked for no ack"
 	case x.Outcome == history.Failed:
-		fate = "it failed: " + x.Text
+		outcome = "it failed: " + x.Text
 	case x.Outcome == history.OK && x.Fault != "":
-		fate = "the ack was lost"
+		outcome = "the ack was lost"
 	case x.Outcome == history.OK:
-		fate = "the ack took " + seconds(x.Done-x.At)
+		outcome = "the ack took " + seconds(x.Done-x.At)
 	}
-	return fmt.Sprintf("%s published %s at %s, and %s.", x.Instance, label(x), seconds(x.At), fate)
+	return fmt.Sprintf("%s published %s at %s, and %s.", x.Instance, label(x), seconds(x.At), outcome)
 }
 
 // streamFinder returns a function that gives the stream that a publish is addressed to, or "". For an
@@ -203,7 +205,7 @@ func (r *Run) messages() (published []*message) {
 		if m := byID[id{x.Stream, x.MsgID}]; m != nil {
 			m.seqs.add(x.Seq)
 		}
-		if equal := byContent.by[contentOf(x.Stream, x)]; equal != nil {
+		if equal := byContent.byKey[contentOf(x.Stream, x)]; equal != nil {
 			equal.seqs.add(x.Seq)
 		}
 	}

@@ -56,9 +56,7 @@ func (r *Run) Progress(instances []string) (rep Report) {
 // them expire. If a consumer has acked anything, its redeliveries do not count, so that one poison
 // message does not look like a stall.
 func (r *Run) findStalledConsumers(rep *Report, isChecked func(*traffic) bool) {
-	// proof registers a kind of mistake that fails the check once addAt gives it evidence. {a|b} is singular or
-	// plural.
-	finding := rep.proof("finishes-nothing", "{consumer|consumers} stopped acknowledging messages", lookAtHandler)
+	finding := rep.newFailure("finishes-nothing", "{consumer|consumers} stopped acknowledging messages", lookAtHandler)
 	for consumer, deliveries := range byConsumer(r.deliveries).all {
 		if r.ackWait(consumer) == 0 {
 			continue
@@ -70,8 +68,8 @@ func (r *Run) findStalledConsumers(rep *Report, isChecked func(*traffic) bool) {
 			}
 		}
 		refused := slices.DeleteFunc(slices.Clone(*deliveries), func(d *delivery) bool {
-			stillOpen := d.answer == nil && d.next == nil // no ack, nak or term yet, and no redelivery
-			leftOver := lastAckAt > 0 && d.prev != nil    // a redelivery, to a consumer that has finished others
+			stillOpen := d.answer == nil && d.redelivery == nil // no ack, nak or term yet, and no redelivery
+			leftOver := lastAckAt > 0 && d.prev != nil          // a redelivery, to a consumer that has finished others
 			return d.At <= lastAckAt || stillOpen || !isChecked(d.traffic) || leftOver
 		})
 		// Blame the application only if it then had a fault-free grace period in which to recover.
@@ -87,7 +85,7 @@ func (r *Run) findStalledConsumers(rep *Report, isChecked func(*traffic) bool) {
 // although the process keeps running. That is how a publish without a timeout looks. A family is a
 // subject with its IDs replaced by "*".
 func (r *Run) findHungPublishers(rep *Report, isChecked func(*traffic) bool) {
-	finding := rep.proof("publisher-hangs", "{publisher|publishers} stopped publishing after a lost ack", fixTimeout)
+	finding := rep.newFailure("publisher-hangs", "{publisher|publishers} stopped publishing after a lost ack", fixTimeout)
 	var families orderedMap[string, []*traffic]
 	for _, x := range r.records(history.AppPublish) {
 		if isChecked(x) {
@@ -112,12 +110,10 @@ func (r *Run) findHungPublishers(rep *Report, isChecked func(*traffic) bool) {
 // findHandledTwice warns of acked messages that were delivered again: either their consumer was
 // deleted, or they were acked twice and the history does not show their effects.
 func (r *Run) findHandledTwice(rep *Report, isChecked func(*traffic) bool) {
-	// Unlike a proof, a hint is only a warning.
-	replayed := rep.hint("consumer-deleted", "acknowledged {message|messages} {was|were} delivered again because the "+
-		"consumer was deleted",
-		fixBind)
-	unseen := rep.hint("handled-twice", "{message|messages} {was|were} handled twice, with effects that the test "+
-		"cannot see", fixAddVerify)
+	replayed := rep.newWarning("consumer-deleted",
+		"acknowledged {message|messages} {was|were} delivered again because the consumer was deleted", fixBind)
+	unseen := rep.newWarning("handled-twice",
+		"{message|messages} {was|were} handled twice, with effects that the test cannot see", fixAddVerify)
 	deleted := r.consumerDeletions()
 	for c, deliveries := range byConsumer(r.deliveries).all {
 		deletions := deleted[c]

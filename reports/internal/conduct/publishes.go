@@ -23,14 +23,13 @@ import (
 // Publishes finds stream publishes that got no ack and were not retried, and accepted requests whose
 // message was never sent.
 func (r *Run) Publishes() (rep Report) {
-	// proof registers a kind of mistake that fails the check, and hint a kind that is only a warning. {a|b} is a
-	// singular and a plural.
-	lost := rep.proof("publish-lost", "{message|messages} {was|were} lost because the publish got no ack and was not "+
-		"retried", fixRepeat)
-	uncertain := rep.hint("publish-not-repeated", "{publish|publishes} got no ack and {was|were} not retried", fixRepeat)
-	unseen := rep.hint("caller-unseen", "{publish|publishes} {was|were} lost, but the caller may have received the "+
-		"error", fixDriveRequests)
-	noAck := rep.hint("publish-without-ack", "{publish|publishes} to a stream did not ask for an ack", fixAskForAck)
+	lost := rep.newFailure("publish-lost",
+		"{message|messages} {was|were} lost because the publish got no ack and was not retried", fixRepeat)
+	uncertain := rep.newWarning("publish-not-repeated", "{publish|publishes} got no ack and {was|were} not retried",
+		fixRepeat)
+	unseen := rep.newWarning("caller-unseen",
+		"{publish|publishes} {was|were} lost, but the caller may have received the error", fixDriveRequests)
+	noAck := rep.newWarning("publish-without-ack", "{publish|publishes} to a stream did not ask for an ack", fixAskForAck)
 
 	messages := r.messages()
 	delegated := r.delegations(messages)
@@ -40,40 +39,38 @@ func (r *Run) Publishes() (rep Report) {
 			overwritten[m.Subject] = m.At
 		}
 	}
-	repeated, unchecked, callerTold := 0, 0, 0
+	retried, unchecked, callerTold := 0, 0, 0
 	for _, m := range messages {
-		x := m.last() // the last attempt
-		process := r.processOf(x)
+		x := m.last()                                                       // the last attempt
 		newest := m.equalMessages.messages[len(m.equalMessages.messages)-1] // with the same content as m
 		askedForAck := x.Reply
 		if !askedForAck {
 			noAck.addAt(placeOf(x).withStream(m.stream), "%s", describePublish(x))
 		}
-		switch gone, where := r.isMissing(m); {
+		missing, storageNote := r.isMissing(m)
+		// A later attempt, a newer write of the key, another publish for the same request, or a later message with the
+		// same content makes up for a failure.
+		resent := m.confirmed() || overwritten[m.Subject] > x.At || delegated.resent(x)
+		sentEqualLater := m != newest && (m.MsgID == "" || !m.repetitive())
+		switch {
 		// Nothing failed: the first attempt was acked, or the publish asked for no ack and may have been stored.
-		case confirmed(m.traffic), !askedForAck && !gone:
-		// The failure was made up for: by a later attempt, a newer write of the key, another publish for the same
-		// request, or a later message with the same content.
-		case m.confirmed() || overwritten[m.Subject] > x.At || delegated.resent(x),
-			m != newest && (m.MsgID == "" || !m.repetitive()):
-			repeated++
+		case confirmed(m.traffic), !askedForAck && !missing:
+		case resent, sentEqualLater:
+			retried++
 		case delegated.requests.refused(x): // the request that caused the publish failed too
 			callerTold++
-		// The process had no time to retry. That is no excuse if it had accepted the request and a
-		// grace period followed its end, because an accepted request must survive a crash.
-		case process.endedBy != history.ByApplication && !r.hadGracePeriod(max(x.At, x.Done), process.end) &&
-			(delegated.requests.acceptedRequest(x) == nil || !r.hadGracePeriod(process.end, r.end)):
+		case r.hadNoTimeToRetry(x, delegated.requests):
 			unchecked++
-		case !gone:
-			uncertain.addAt(placeOf(x).withStream(m.stream), "%s %s", describePublish(x), where)
+		case !missing:
+			uncertain.addAt(placeOf(x).withStream(m.stream), "%s %s", describePublish(x), storageNote)
 		case delegated.whyNoRetryNeeded(m) != "":
-			uncertain.addAt(placeOf(x).withStream(m.stream), "%s %s %s", describePublish(x), where,
+			uncertain.addAt(placeOf(x).withStream(m.stream), "%s %s %s", describePublish(x), storageNote,
 				delegated.whyNoRetryNeeded(m))
 		case delegated.caller(x) != "":
-			unseen.addAt(placeOf(x).withStream(m.stream), "%s %s Such work comes from %s.", describePublish(x), where,
+			unseen.addAt(placeOf(x).withStream(m.stream), "%s %s Such work comes from %s.", describePublish(x), storageNote,
 				delegated.caller(x))
 		default:
-			lost.addAt(placeOf(x).withStream(m.stream), "%s It was never sent again. %s%s", describePublish(x), where,
+			lost.addAt(placeOf(x).withStream(m.stream), "%s It was never sent again. %s%s", describePublish(x), storageNote,
 				delegated.requests.acceptanceNote(x))
 			if delegated.requests.acceptedRequest(x) != nil {
 				lost.Fix = fixRepeat + " " + fixOutliveCrash
@@ -83,12 +80,11 @@ func (r *Run) Publishes() (rep Report) {
 	if len(delegated.requests.pending) == 0 {
 		lost.Fix += " " + fixDriveAsCaller
 	}
-	r.findUnsent(rep.proof("accepted-not-sent", "{request|requests} {was|were} accepted although the message was "+
-		"never sent",
-		fixAnswerLast), delegated.requests)
+	r.findUnsent(rep.newFailure("accepted-not-sent",
+		"{request|requests} {was|were} accepted although the message was never sent", fixAnswerLast), delegated.requests)
 	rep.Examined = len(messages)
 	rep.Summary = fmt.Sprintf("None of %d messages is proven lost. %d got no ack at first, and were retried.",
-		len(messages), repeated)
+		len(messages), retried)
 	if callerTold > 0 {
 		rep.Summary += fmt.Sprintf(" %d failed, and so did their requests.", callerTold)
 	}
@@ -98,12 +94,23 @@ func (r *Run) Publishes() (rep Report) {
 	return rep
 }
 
+// hadNoTimeToRetry reports whether the process that made the failed publish x was stopped, or the run ended, within
+// the grace period. That is no excuse if the process had accepted the request and a grace period followed its end,
+// because an accepted request must survive a crash.
+func (r *Run) hadNoTimeToRetry(x *traffic, calls requests) bool {
+	process := r.processOf(x)
+	if process.endedBy == history.ByApplication || r.hadGracePeriod(max(x.At, x.Done), process.end) {
+		return false
+	}
+	return calls.acceptedRequest(x) == nil || !r.hadGracePeriod(process.end, r.end)
+}
+
 // repetitive reports whether the content of m is stored so often that an equal message need not be a
 // retry of m.
 func (m *message) repetitive() bool { return len(m.equalMessages.seqs) > 2 }
 
 // isMissing reports whether m was certainly not stored, and returns a sentence on what is known.
-func (r *Run) isMissing(m *message) (bool, string) {
+func (r *Run) isMissing(m *message) (missing bool, note string) {
 	seqs := m.equalMessages.seqs // where the stream has a message with this content
 	refused := !m.equalMessages.mayBeStored
 	if m.repetitive() {
@@ -127,31 +134,30 @@ func (r *Run) isMissing(m *message) (bool, string) {
 
 // delegations holds the evidence that the application may have left a failed publish to someone else.
 type delegations struct {
-	// reported is the time before each failure that an instance reported. unfinished is when it held a
-	// delivery that it did not ack.
-	reported, unfinished spansByInstance
-	requests             requests
-	stored               map[content]int64 // the last confirmed publish of each value on a subject family
-	called               []*traffic        // the [history.AppCalled] records
+	beforeReportedFailure spansByInstance // the time before each failure that an instance reported
+	holdingUnacked        spansByInstance // when an instance held a delivery that it did not ack
+	requests              requests
+	lastConfirmedAt       map[content]int64 // by subject family and request value
+	callers               []*traffic        // the [history.AppCalled] records
 	// The subject families that are published to only on behalf of a NATS request, a delivery or a
 	// driver.
 	forRequest, forDelivery, forDriver map[string]bool
 }
 
 func (r *Run) delegations(messages []*message) delegations {
-	evidence := delegations{reported: spansByInstance{}, unfinished: spansByInstance{}}
+	evidence := delegations{beforeReportedFailure: spansByInstance{}, holdingUnacked: spansByInstance{}}
 	answering := spansByInstance{} // by instance, when it was handling a NATS request
 	working := spansByInstance{}   // by instance, when it held a delivery
 	evidence.requests = r.requests()
-	evidence.stored = map[content]int64{}
+	evidence.lastConfirmedAt = map[content]int64{}
 	for _, x := range r.records(history.AppPublish) {
 		if len(x.Values) > 0 && confirmed(x) {
-			evidence.stored[content{subject: x.Family(), key: x.Values[0]}] = x.At
+			evidence.lastConfirmedAt[content{subject: x.Family(), key: x.Values[0]}] = x.At
 		}
 	}
 	for i := range r.history.Ops {
 		if op := &r.history.Ops[i]; op.Kind == history.Call && op.Outcome == history.Failed {
-			evidence.reported.add(op.Client, between(op.Invoke-semantics.AppAftermath, op.Invoke))
+			evidence.beforeReportedFailure.add(op.Client, between(op.Invoke-semantics.AppAftermath, op.Invoke))
 		}
 	}
 	for _, x := range r.records(history.AppRespond) {
@@ -163,15 +169,15 @@ func (r *Run) delegations(messages []*message) delegations {
 		}
 		working.add(d.Instance, d.heldSpan())
 		if !d.answeredWith(history.SaidAck) {
-			evidence.unfinished.add(d.Instance, d.heldSpan())
+			evidence.holdingUnacked.add(d.Instance, d.heldSpan())
 		}
 	}
-	evidence.reported = evidence.reported.merged()
-	evidence.unfinished = evidence.unfinished.merged()
+	evidence.beforeReportedFailure = evidence.beforeReportedFailure.merged()
+	evidence.holdingUnacked = evidence.holdingUnacked.merged()
 	evidence.forRequest = familiesWithin(messages, answering.merged())
 	evidence.forDelivery = familiesWithin(messages, working.merged())
 	evidence.forDriver = r.drivenFamilies(evidence.requests, messages)
-	evidence.called = r.records(history.AppCalled)
+	evidence.callers = r.records(history.AppCalled)
 	return evidence
 }
 
@@ -202,16 +208,16 @@ func familiesWithin(messages []*message, times spansByInstance) map[string]bool 
 
 // resent reports whether a later confirmed publish on the subject family carried the request value of
 // x, even with different content.
-func (h delegations) resent(x *traffic) bool {
-	return len(x.Values) > 0 && h.stored[content{subject: x.Family(), key: x.Values[0]}] > x.At
+func (d delegations) resent(x *traffic) bool {
+	return len(x.Values) > 0 && d.lastConfirmedAt[content{subject: x.Family(), key: x.Values[0]}] > x.At
 }
 
-// caller names the services that may have been told of the failure of x, or returns "". A record in h.called says that
+// caller names the services that may have been told of the failure of x, or returns "". A record in d.callers says that
 // an instance stopped publishing to a subject family while the services in its Text were frozen.
-func (h delegations) caller(x *traffic) string {
-	for _, c := range h.called {
+func (d delegations) caller(x *traffic) string {
+	for _, c := range d.callers {
 		matches := c.Instance == x.Instance && c.Subject == x.Family()
-		if matches && x.Reply && len(x.Values) == 0 && !h.forDelivery[c.Subject] {
+		if matches && x.Reply && len(x.Values) == 0 && !d.forDelivery[c.Subject] {
 			return c.Text
 		}
 	}
@@ -219,18 +225,18 @@ func (h delegations) caller(x *traffic) string {
 }
 
 // whyNoRetryNeeded returns why the application may not have had to retry m, or "".
-func (h delegations) whyNoRetryNeeded(m *message) string {
+func (d delegations) whyNoRetryNeeded(m *message) string {
 	switch x := m.last(); {
 	case isBucketSubject(x):
 		return "The value may have been outdated by then."
-	case h.reported[x.Instance].Contain(x.At):
+	case d.beforeReportedFailure[x.Instance].Contain(x.At):
 		return "The application reported a failure."
 	// Without a request value, only the time can link the publish to a failed request.
-	case h.forDriver[x.Family()] && h.requests.failing.Contain(x.At) && len(x.Values) == 0 && !h.forDelivery[x.Family()]:
+	case d.forDriver[x.Family()] && d.requests.failing.Contain(x.At) && len(x.Values) == 0 && !d.forDelivery[x.Family()]:
 		return "A request to the application failed at that time."
-	case h.forRequest[x.Family()] && h.requests.acceptedRequest(x) == nil:
+	case d.forRequest[x.Family()] && d.requests.acceptedRequest(x) == nil:
 		return "It acted on a request, and may have told the requester."
-	case h.forDelivery[x.Family()] && h.unfinished[x.Instance].Contain(x.At):
+	case d.forDelivery[x.Family()] && d.holdingUnacked[x.Instance].Contain(x.At):
 		return "It left a delivery unacknowledged, which may have been the cause of this one."
 	}
 	return ""

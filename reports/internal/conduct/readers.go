@@ -33,7 +33,8 @@ type readerID struct {
 type reader struct {
 	durable               bool
 	filters               []string
-	first, last           *traffic // its first and last deliveries
+	firstDelivery         *traffic
+	lastDelivery          *traffic
 	highestSeq            uint64   // the highest stream sequence that it received
 	firstOfLatestConsumer *traffic // the first delivery of its latest consumer
 	longLived             bool     // one of its consumers delivered for at least a second
@@ -45,7 +46,7 @@ type reader struct {
 }
 
 func (rd *reader) String() string {
-	switch x, subjects := rd.last, strings.Join(rd.filters, " "); {
+	switch x, subjects := rd.lastDelivery, strings.Join(rd.filters, " "); {
 	case rd.durable:
 		return fmt.Sprintf("The consumer %s of %s", consumerOf(x), x.Instance)
 	case strings.HasPrefix(x.Stream, "KV_"):
@@ -60,15 +61,15 @@ func (rd *reader) String() string {
 // readers returns the readers that received a message. It leaves out subscriptions that were
 // unsubscribed, and readers that belong to a process that has ended.
 func (r *Run) readers() *orderedMap[readerID, reader] {
-	all := &orderedMap[readerID, reader]{}
+	readers := &orderedMap[readerID, reader]{}
 	for _, x := range r.records(history.AppDeliver) {
 		id, filters := r.readerOf(x)
 		if len(filters) == 0 {
 			continue
 		}
-		rd := all.getOrCreate(id)
-		if rd.first == nil {
-			rd.first = x
+		rd := readers.getOrCreate(id)
+		if rd.firstDelivery == nil {
+			rd.firstDelivery = x
 			rd.filters = filters
 			rd.durable = id.name != ""
 		}
@@ -78,27 +79,27 @@ func (r *Run) readers() *orderedMap[readerID, reader] {
 			}
 			rd.firstOfLatestConsumer = x
 		}
-		rd.last = x
+		rd.lastDelivery = x
 		rd.highestSeq = max(rd.highestSeq, x.Seq)
 		rd.longLived = rd.longLived || x.At-rd.firstOfLatestConsumer.At >= second
 	}
 	for _, x := range r.records(history.AppUnsubscribe) {
 		id, _ := r.readerOf(&traffic{At: x.At, Instance: x.Instance, Filter: x.Subject, Queue: x.Queue})
-		if rd := all.by[id]; rd != nil && rd.last.At <= x.At && x.At < r.end {
+		if rd := readers.byKey[id]; rd != nil && rd.lastDelivery.At <= x.At && x.At < r.end {
 			rd.filters = nil // marks the reader for removal below
 		}
 	}
-	all.keys = slices.DeleteFunc(all.keys, func(id readerID) bool {
+	readers.keys = slices.DeleteFunc(readers.keys, func(id readerID) bool {
 		processEnded := id.process != nil && id.process.endedBy != ""
-		return all.by[id].filters == nil || processEnded
+		return readers.byKey[id].filters == nil || processEnded
 	})
 	writes := r.writes()
-	for _, rd := range all.all {
+	for _, rd := range readers.all {
 		if rd.durable || rd.isContinuous() {
 			rd.findMissed(writes)
 		}
 	}
-	return all
+	return readers
 }
 
 // readerOf returns the reader that x belongs to, and its subject filters. filters is nil if the reader
@@ -125,28 +126,28 @@ func (r *Run) readerOf(x *traffic) (id readerID, filters []string) {
 // isContinuous reports whether a reader waits for new messages, unlike a one-off read such as a listing
 // of keys.
 func (rd *reader) isContinuous() bool {
-	isCoreSubscription := rd.last.Stream == ""
+	isCoreSubscription := rd.lastDelivery.Stream == ""
 	return isCoreSubscription || rd.longLived || rd.renewals >= minOccurrences
 }
 
 // writes returns the publishes of the application, drivers and test clients, sorted by time. It leaves
 // out duplicates, publishes hit by a fault, and those too close to the end to be delivered.
 func (r *Run) writes() []*traffic {
-	all := r.records(history.AppPublish, history.AppDriven) // a new slice, so it may be modified
+	writes := r.records(history.AppPublish, history.AppDriven) // a new slice, so it may be modified
 	for i := range r.history.Ops {
 		switch op := &r.history.Ops[i]; {
 		case op.Outcome != history.OK:
 		case op.Kind == history.Publish: // Key is the subject, and Target the stream
-			all = append(all, &traffic{At: op.Invoke, Subject: op.Key, Stream: op.Target, Seq: op.Seq})
+			writes = append(writes, &traffic{At: op.Invoke, Subject: op.Key, Stream: op.Target, Seq: op.Seq})
 		case op.Kind == history.Send: // a core NATS publish; Target is the subject
-			all = append(all, &traffic{At: op.Invoke, Subject: op.Target})
+			writes = append(writes, &traffic{At: op.Invoke, Subject: op.Target})
 		case op.Kind == history.Put || op.Kind == history.Update: // Target is the bucket
-			all = append(all, &traffic{At: op.Invoke, Subject: "$KV." + op.Target + "." + op.Key,
+			writes = append(writes, &traffic{At: op.Invoke, Subject: "$KV." + op.Target + "." + op.Key,
 				Stream: "KV_" + op.Target, Seq: op.Seq})
 		}
 	}
-	slices.SortStableFunc(all, byTime)
-	return slices.DeleteFunc(all, func(x *traffic) bool {
+	slices.SortStableFunc(writes, byTime)
+	return slices.DeleteFunc(writes, func(x *traffic) bool {
 		return x.At > r.end-semantics.AppLastMessages || x.Duplicate || x.Fault != ""
 	})
 }
@@ -155,13 +156,13 @@ func (r *Run) writes() []*traffic {
 // published before its last delivery.
 func (rd *reader) findMissed(writes []*traffic) {
 	for _, write := range slices.Backward(writes) {
-		due := write.At > rd.last.At
+		due := write.At > rd.lastDelivery.At
 		if !due && !rd.durable {
 			return
 		}
-		if rd.last.Stream != "" {
+		if rd.lastDelivery.Stream != "" {
 			// A consumer must get only what its stream has stored, which a sequence proves.
-			due = write.Stream == rd.last.Stream && (due || write.Seq > rd.highestSeq) && write.Seq > 0
+			due = write.Stream == rd.lastDelivery.Stream && (due || write.Seq > rd.highestSeq) && write.Seq > 0
 		}
 		if due && matchesAny(rd.filters, write.Subject) {
 			rd.missed.first = write
@@ -177,52 +178,37 @@ func (rd *reader) findMissed(writes []*traffic) {
 // recovered, although messages were published for them. With mustReceive, a reader that is not at fault
 // counts as checked only if it received a message after the last fault.
 func (r *Run) Readers(mustReceive bool) (rep Report) {
-	// proof registers a kind of mistake that fails the check, and hint one that is only a warning. In their texts,
-	// {a|b} is the singular and the plural.
-	silent := rep.proof("stays-silent", "{subscription, consumer or watcher|subscriptions, consumers or watchers} "+
-		"stopped receiving messages after a fault",
+	silent := rep.newFailure("stays-silent",
+		"{subscription, consumer or watcher|subscriptions, consumers or watchers} stopped receiving messages after a fault",
 		fixReadAgain)
-	ended := rep.hint("stopped-reading", "{subscription, consumer or watcher|subscriptions, consumers or watchers} "+
-		"stopped receiving messages without a fault",
+	ended := rep.newWarning("stopped-reading",
+		"{subscription, consumer or watcher|subscriptions, consumers or watchers} stopped receiving messages without a fault",
 		fixReadAgain)
-	stopped := rep.hint("stopped-under-fault", "{consumer or watcher|consumers or watchers} {was|were} stopped by the "+
-		"application during a fault",
-		lookAtStop)
+	stopped := rep.newWarning("stopped-under-fault",
+		"{consumer or watcher|consumers or watchers} {was|were} stopped by the application during a fault", lookAtStop)
 	if r.truncated { // the recording stopped early, so every reader would look silent
 		return rep
 	}
-	lastPullAt := map[consumer]int64{}
-	busyUntil := map[consumer]int64{}
-	for _, x := range r.records(history.AppRequest) {
-		lastPullAt[consumerOf(x)] = x.At
-	}
-	for _, d := range r.deliveries { // a consumer may be busy with fetched messages, or await a redelivery
-		c := consumerOf(d.traffic)
-		busyUntil[c] = max(busyUntil[c], d.lastActiveAt)
-		awaitsRedelivery := d.next == nil && !d.settled()
-		stillPulls := lastPullAt[c] > r.end-defaultAckWait
-		if awaitsRedelivery && stillPulls {
-			busyUntil[c] = max(busyUntil[c], d.lastActiveAt+r.ackWait(c))
-		}
-	}
+	lastPullAt, busyUntil := r.consumerActivity()
 	for _, rd := range r.readers().all {
-		first := rd.missed.first
-		c := consumerOf(rd.last)
-		blameless := first == nil || r.excusesSilence(rd, max(busyUntil[c], r.lastPause(c).To))
+		firstMissed := rd.missed.first
+		c := consumerOf(rd.lastDelivery)
+		blameless := firstMissed == nil || r.excusesSilence(rd, max(busyUntil[c], r.lastPause(c).To))
 		if !blameless {
 			how, stop := r.endingOf(rd)
 			if how == stoppedUnderFault {
-				stopped.addAt(placeOf(rd.last).withTime(stop.At), "%s was stopped at %s. %d more messages were published for it.",
-					rd, seconds(stop.At), rd.missed.count)
+				stopped.addAt(placeOf(rd.lastDelivery).withTime(stop.At),
+					"%s was stopped at %s. %d more messages were published for it.", rd, seconds(stop.At), rd.missed.count)
 				rep.Examined++ // otherwise a run with no other reader would omit the claim, and the warning with it
 				continue
 			}
 			blameless = how == stoppedOnPurpose
 		}
-		if blameless && mustReceive && r.faults.Overlap(between(rd.last.At, r.end)) {
+		if blameless && mustReceive && r.faults.Overlap(between(rd.lastDelivery.At, r.end)) {
 			if rd.durable || rd.isContinuous() {
-				rep.Untested = append(rep.Untested, Evidence{placeOf(rd.last),
-					fmt.Sprintf("%s after the last fault: no message showed whether it still works.", rd)})
+				rep.Untested = append(rep.Untested,
+					Evidence{Place: placeOf(rd.lastDelivery),
+						Text: fmt.Sprintf("%s after the last fault: no message showed whether it still works.", rd)})
 			}
 			continue
 		}
@@ -230,19 +216,39 @@ func (r *Run) Readers(mustReceive bool) (rep Report) {
 		if blameless {
 			continue
 		}
-		text := fmt.Sprintf("%s got its last message at %s. %d more were published for it.", rd, seconds(rd.last.At),
+		text := fmt.Sprintf("%s got its last message at %s. %d more were published for it.", rd, seconds(rd.lastDelivery.At),
 			rd.missed.count)
 		if c.stream != "" && lastPullAt[c] > 0 {
 			text += " Its last pull was at " + seconds(lastPullAt[c]) + "."
 		}
-		if at := max(rd.last.At, first.At); r.unstablePeriods.Overlap(between(rd.last.At, at)) {
-			silent.addAt(placeOf(rd.last).withTime(r.silencedAt(rd.last, at)), "%s", text)
+		if at := max(rd.lastDelivery.At, firstMissed.At); r.unstablePeriods.Overlap(between(rd.lastDelivery.At, at)) {
+			silent.addAt(placeOf(rd.lastDelivery).withTime(r.silencedAt(rd.lastDelivery, at)), "%s", text)
 		} else {
-			ended.addAt(placeOf(rd.last).withTime(at), "%s", text)
+			ended.addAt(placeOf(rd.lastDelivery).withTime(at), "%s", text)
 		}
 	}
 	rep.Summary = fmt.Sprintf("No fault silenced any of %d subscriptions, consumers and watchers.", rep.Examined)
 	return rep
+}
+
+// consumerActivity returns when each consumer last pulled, and until when it was busy with the messages that it had
+// fetched, or awaited a redelivery.
+func (r *Run) consumerActivity() (lastPullAt, busyUntil map[consumer]int64) {
+	lastPullAt = map[consumer]int64{}
+	busyUntil = map[consumer]int64{}
+	for _, x := range r.records(history.AppRequest) {
+		lastPullAt[consumerOf(x)] = x.At
+	}
+	for _, d := range r.deliveries {
+		c := consumerOf(d.traffic)
+		busyUntil[c] = max(busyUntil[c], d.lastActiveAt)
+		awaitsRedelivery := d.redelivery == nil && !d.settled()
+		stillPulls := lastPullAt[c] > r.end-defaultAckWait
+		if awaitsRedelivery && stillPulls {
+			busyUntil[c] = max(busyUntil[c], d.lastActiveAt+r.ackWait(c))
+		}
+	}
+	return lastPullAt, busyUntil
 }
 
 // silencedAt returns when a reader lost its connection between its last delivery and the time missed.
@@ -259,13 +265,13 @@ func (r *Run) silencedAt(last *traffic, missed int64) int64 {
 // excusesSilence reports whether a reader is not to blame for the messages that it missed. It was
 // paused, or busy with earlier messages, until busyUntil.
 func (r *Run) excusesSilence(rd *reader, busyUntil int64) bool {
-	if r.processOf(rd.last).endedBy == history.ByApplication && len(r.processes[rd.last.Instance]) == 1 {
+	if r.processOf(rd.lastDelivery).endedBy == history.ByApplication && len(r.processes[rd.lastDelivery.Instance]) == 1 {
 		return true // its program exited by itself and was not restarted
 	}
 	// The application gets a fault-free grace period to recover.
-	if !r.hadGracePeriod(max(rd.missed.first.At, rd.last.At, busyUntil), r.end) {
+	if !r.hadGracePeriod(max(rd.missed.first.At, rd.lastDelivery.At, busyUntil), r.end) {
 		return true
 	}
 	// Core NATS may drop messages around a fault.
-	return rd.last.Stream == "" && r.unstablePeriods.Contain(rd.missed.last.At)
+	return rd.lastDelivery.Stream == "" && r.unstablePeriods.Contain(rd.missed.last.At)
 }

@@ -36,7 +36,7 @@ type requests struct {
 // requests collects the calls made by drivers, and those reported by programs that do not connect to
 // NATS. A program reports a call only once it knows the outcome, so the real start is unknown. The call is assumed to
 // have begun as much earlier as elections and reconnects may have delayed it.
-func (r *Run) requests() (all requests) {
+func (r *Run) requests() (calls requests) {
 	connects := map[string]bool{}
 	for _, connect := range r.records(history.AppConnect) {
 		connects[connect.Instance] = true
@@ -49,57 +49,57 @@ func (r *Run) requests() (all requests) {
 		} else if op.Target != history.TargetDriven {
 			continue
 		}
-		all.pending = append(all.pending, during)
+		calls.pending = append(calls.pending, during)
 		if op.Outcome != history.OK {
-			all.failing = append(all.failing, during)
+			calls.failing = append(calls.failing, during)
 		}
 		if op.Kind != history.Call || op.Value == "" {
 			continue
 		}
-		req := all.byValue.getOrCreate(op.Value)
+		req := calls.byValue.getOrCreate(op.Value)
 		req.first = cmp.Or(req.first, op)
 		req.attempts++
 		if op.Outcome == history.OK {
 			req.accepted = op
 		}
 	}
-	all.pending = all.pending.Merged()
-	all.failing = all.failing.Merged()
-	return all
+	calls.pending = calls.pending.Merged()
+	calls.failing = calls.failing.Merged()
+	return calls
 }
 
 // drivenFamilies returns the subject families that, before the first fault, were published to only
 // while a request was in progress. A subject family is a subject with its IDs replaced by "*".
-func (r *Run) drivenFamilies(all requests, messages []*message) map[string]bool {
+func (r *Run) drivenFamilies(calls requests, messages []*message) map[string]bool {
 	early := slices.DeleteFunc(slices.Clone(messages), func(m *message) bool {
 		return len(r.faults) > 0 && m.At >= r.faults[0].From
 	})
 	times := spansByInstance{}
 	for _, m := range early {
 		// Any instance may be the one that serves a request, so all get the same periods.
-		times[m.Instance] = all.pending
+		times[m.Instance] = calls.pending
 	}
 	return familiesWithin(early, times)
 }
 
 // acceptedRequest returns a successful request whose value x carries, or nil.
-func (all requests) acceptedRequest(x *traffic) *history.Op {
+func (calls requests) acceptedRequest(x *traffic) *history.Op {
 	for _, value := range x.Values {
-		if q := all.byValue.by[value]; q != nil && q.accepted != nil {
-			return q.accepted
+		if req := calls.byValue.byKey[value]; req != nil && req.accepted != nil {
+			return req.accepted
 		}
 	}
 	return nil
 }
 
 // refused reports whether x carries request values, but none of an accepted request.
-func (all requests) refused(x *traffic) bool {
-	return len(x.Values) > 0 && all.acceptedRequest(x) == nil
+func (calls requests) refused(x *traffic) bool {
+	return len(x.Values) > 0 && calls.acceptedRequest(x) == nil
 }
 
 // acceptanceNote returns a sentence to append if x belongs to an accepted request, or "".
-func (all requests) acceptanceNote(x *traffic) string {
-	if op := all.acceptedRequest(x); op != nil {
+func (calls requests) acceptanceNote(x *traffic) string {
+	if op := calls.acceptedRequest(x); op != nil {
 		return " " + describeAnswer(op)
 	}
 	return ""
@@ -115,7 +115,7 @@ func describeAnswer(op *history.Op) string {
 // recordsByValue returns the publishes and deliveries that carry each request value, sorted by time. It
 // leaves out the NATS request that first brought the value to the application.
 func (r *Run) recordsByValue() map[string][]*traffic {
-	by := map[string][]*traffic{}
+	carriers := map[string][]*traffic{}
 	answered := map[Place]bool{}
 	for _, x := range r.records(history.AppRespond) {
 		// In a response, Since is when the request was delivered. That time and the instance identify the delivery.
@@ -124,31 +124,32 @@ func (r *Run) recordsByValue() map[string][]*traffic {
 	for _, x := range r.records(history.AppPublish, history.AppDeliver) {
 		isRequest := x.Kind == history.AppDeliver && x.Stream == "" && answered[Place{At: x.At, Instance: x.Instance}]
 		for _, value := range x.Values {
-			if !isRequest || len(by[value]) > 0 {
-				by[value] = append(by[value], x)
+			if !isRequest || len(carriers[value]) > 0 {
+				carriers[value] = append(carriers[value], x)
 			}
 		}
 	}
-	return by
+	return carriers
 }
 
 // findUnsent finds accepted requests whose message never left the client. Not every request has to
 // publish something, so a driver is checked only if it made several requests before the first fault and
 // each led to a stored message.
-func (r *Run) findUnsent(finding *Finding, all requests) {
+func (r *Run) findUnsent(finding *Finding, calls requests) {
 	// If the recording was truncated, it may simply lack the message.
-	if len(all.byValue.keys) == 0 || len(r.faults) == 0 || r.truncated {
+	if len(calls.byValue.keys) == 0 || len(r.faults) == 0 || r.truncated {
 		return
 	}
-	var drivers orderedMap[string, struct {
+	type driverCounts struct {
 		early  int           // requests whose message was due well before the first fault
 		stored int           // those of them whose message a stream acked
 		unsent []*history.Op // later requests without any message
-	}]
+	}
+	var drivers orderedMap[string, driverCounts]
 	carriers := r.recordsByValue()
 	firstFault := r.faults[0].From
-	lags := all.lagsBefore(firstFault, carriers)
-	for value, req := range all.byValue.all {
+	lags := calls.lagsBefore(firstFault, carriers)
+	for value, req := range calls.byValue.all {
 		if req.accepted == nil {
 			continue
 		}
@@ -181,11 +182,11 @@ func (r *Run) findUnsent(finding *Finding, all requests) {
 
 // lagsBefore returns, for each driver, the longest time from accepting a request to its first message,
 // among the messages before end. An outbox may take seconds.
-func (all requests) lagsBefore(end int64, carriers map[string][]*traffic) map[string]int64 {
+func (calls requests) lagsBefore(end int64, carriers map[string][]*traffic) map[string]int64 {
 	lags := map[string]int64{}
-	for value, q := range all.byValue.all {
-		if xs := carriers[value]; q.accepted != nil && len(xs) > 0 && xs[0].At < end {
-			lags[q.accepted.Client] = max(lags[q.accepted.Client], xs[0].At-q.accepted.Complete)
+	for value, req := range calls.byValue.all {
+		if records := carriers[value]; req.accepted != nil && len(records) > 0 && records[0].At < end {
+			lags[req.accepted.Client] = max(lags[req.accepted.Client], records[0].At-req.accepted.Complete)
 		}
 	}
 	return lags
@@ -222,8 +223,7 @@ const (
 // The history has an AppEffect record for each value that the command printed, and an AppVerified record for its
 // end. In both, Subject is the command's name.
 func (r *Run) Verified(command, driver string, expect Expect) (rep Report) {
-	// rep.proof registers a kind of finding that fails the check.
-	failed := rep.proof("verify-failed", "'verify' {command|commands} failed", lookAtVerify)
+	failed := rep.newFailure("verify-failed", "'verify' {command|commands} failed", lookAtVerify)
 	var end *traffic
 	printed := map[string]uint64{}
 	for _, x := range r.records(history.AppEffect, history.AppVerified) {
@@ -256,39 +256,39 @@ func (r *Run) Verified(command, driver string, expect Expect) (rep Report) {
 // compareEffects reports missing and repeated effects. printed is how often the command printed each
 // value.
 func (r *Run) compareEffects(rep *Report, printed map[string]uint64, driver string, expect Expect) {
-	missing := rep.proof("effect-missing", "accepted {request|requests} had no effect", "")
-	twice := rep.proof("effect-repeated", "{request|requests} took effect twice", fixIdempotent)
-	all := r.requests()
+	missing := rep.newFailure("effect-missing", "accepted {request|requests} had no effect", "")
+	twice := rep.newFailure("effect-repeated", "{request|requests} took effect twice", fixIdempotent)
+	calls := r.requests()
 	carriers := r.recordsByValue()
 	refused := 0
 	lastFinished := r.lastFinishedTimes(printed, carriers)
 	report := func(f *Finding, op *history.Op, what string) {
-		xs := carriers[op.Value]
-		place := lastSeen(op, xs)
-		if f == missing && len(xs) > 0 && xs[len(xs)-1].Kind == history.AppDeliver {
+		records := carriers[op.Value]
+		place := lastSeen(op, records)
+		if f == missing && len(records) > 0 && records[len(records)-1].Kind == history.AppDeliver {
 			// The message reached a worker, so the effect may have been lost only when that process ended.
-			place.At = r.effectLostAt(xs[len(xs)-1], lastFinished)
+			place.At = r.effectLostAt(records[len(records)-1], lastFinished)
 		}
-		r.addForMessage(f, place, xs, "%s %s %s", op.Value, what, describeRequest(op, xs))
+		r.addForMessage(f, place, records, "%s %s %s", op.Value, what, describeRequest(op, records))
 	}
 	rep.Examined = 0 // count accepted requests, instead of the one command that Verified has counted
-	for value, q := range all.byValue.all {
-		if driver != "" && q.first.Client != driver {
+	for value, req := range calls.byValue.all {
+		if driver != "" && req.first.Client != driver {
 			continue
 		}
-		if printed[value] > q.attempts && expect != AtLeastOnce {
-			report(twice, q.first, fmt.Sprintf("is there %d times.", printed[value]))
+		if printed[value] > req.attempts && expect != AtLeastOnce {
+			report(twice, req.first, fmt.Sprintf("is there %d times.", printed[value]))
 		}
-		if q.accepted == nil {
+		if req.accepted == nil {
 			refused++
 			continue
 		}
 		rep.Examined++
 		if printed[value] == 0 {
 			if missing.Fix == "" {
-				missing.Fix = all.fixForMissing(carriers, q.accepted)
+				missing.Fix = calls.fixForMissing(carriers, req.accepted)
 			}
-			report(missing, q.accepted, "is not there.")
+			report(missing, req.accepted, "is not there.")
 		}
 	}
 	rep.Summary = fmt.Sprintf("Each of %d accepted requests is there %s. %d others were not accepted.", rep.Examined,
@@ -312,9 +312,10 @@ func lastSeen(op *history.Op, carriers []*traffic) Place {
 }
 
 // publishesRecorded reports whether any request of the driver first appears in a recorded publish.
-func (all requests) publishesRecorded(driver string, carriers map[string][]*traffic) bool {
-	for value, q := range all.byValue.all {
-		if xs := carriers[value]; q.first.Client == driver && len(xs) > 0 && xs[0].Kind == history.AppPublish {
+func (calls requests) publishesRecorded(driver string, carriers map[string][]*traffic) bool {
+	for value, req := range calls.byValue.all {
+		records := carriers[value]
+		if req.first.Client == driver && len(records) > 0 && records[0].Kind == history.AppPublish {
 			return true
 		}
 	}
@@ -322,17 +323,17 @@ func (all requests) publishesRecorded(driver string, carriers map[string][]*traf
 }
 
 // fixForMissing chooses the advice for a missing effect by where the request's value was last seen.
-func (all requests) fixForMissing(carriers map[string][]*traffic, op *history.Op) string {
-	switch xs := carriers[op.Value]; {
+func (calls requests) fixForMissing(carriers map[string][]*traffic, op *history.Op) string {
+	switch records := carriers[op.Value]; {
 	case len(carriers) == 0: // the messages do not show their values
 		return fixAcceptLast + " " + fixAckAfterCommit
-	case len(xs) == 0 && all.publishesRecorded(op.Client, carriers): // so this one was never sent
+	case len(records) == 0 && calls.publishesRecorded(op.Client, carriers): // so this one was never sent
 		return fixAcceptLast
-	case len(xs) == 0:
+	case len(records) == 0:
 		return fixAcceptLast + " " + fixDurable
-	case xs[len(xs)-1].Kind == history.AppDeliver: // a worker received it
+	case records[len(records)-1].Kind == history.AppDeliver: // a worker received it
 		return fixAckAfterCommit
-	case xs[len(xs)-1].Seq > 0: // a stream stored it, but it was never delivered
+	case records[len(records)-1].Seq > 0: // a stream stored it, but it was never delivered
 		return fixDurable
 	}
 	return fixAcceptLast

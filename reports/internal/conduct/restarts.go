@@ -19,13 +19,10 @@ const longestTimeout = 60 * second
 // Restarts finds instances that exited with an error more than allowed times. An exit does not count if
 // a fault explains it and the instance worked again afterwards.
 func (r *Run) Restarts(allowed int) (rep Report) {
-	// proof registers a kind of finding that fails the check, and hint one that is only a warning. In their texts,
-	// {a|b} gives the singular and the plural.
-	failed := rep.proof("out-of-bounds", "{exit|exits} with an error had no preceding fault, or {was|were} not "+
-		"followed by new work", "")
-	restarted := rep.hint("exited-under-fault", "{exit|exits} happened during a fault, and the instance worked again "+
-		"afterwards",
-		fixKeepRestarting)
+	failed := rep.newFailure("out-of-bounds",
+		"{exit|exits} with an error had no preceding fault, or {was|were} not followed by new work", "")
+	restarted := rep.newWarning("exited-under-fault",
+		"{exit|exits} happened during a fault, and the instance worked again afterwards", fixKeepRestarting)
 	var exits orderedMap[string, []*traffic]
 	for _, x := range r.records(history.AppExit) {
 		if x.Outcome == history.Failed {

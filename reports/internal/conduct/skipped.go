@@ -35,11 +35,11 @@ type ReadBack func(stream string) *ledger.Stream
 // selection combines the workers' consumers that have the same stream and filters, because such consumers replace
 // each other. A selection without a stream stands for core subscriptions.
 type selection struct {
-	stream  string
-	filters []string
-	first   *traffic   // the earliest record of any of the consumers
-	peaks   []*traffic // the deliveries whose sequence is higher than all earlier ones
-	drained []*traffic // the consumer infos that showed no pending message
+	stream         string
+	filters        []string
+	first          *traffic   // the earliest record of any of the consumers
+	newHighs       []*traffic // the deliveries whose sequence is higher than all earlier ones
+	nothingPending []*traffic // the consumer infos that showed no pending message
 
 	latestAtStart map[string]uint64 // each subject's last sequence before the first record; loaded on first use
 }
@@ -52,10 +52,13 @@ type position struct {
 }
 
 // skip is a stored cause that the workers moved past without finishing it.
+//
+// For example, a worker receives #20 at 10s and is killed, #21 is stored at 12s, and a new consumer delivers #45 at
+// 30s. For #21, lastReadAt is 10s, lostFrom is 12s, and movedPast is the delivery of #45.
 type skip struct {
 	message     *traffic // its publish, its delivery, or its record in the read-back
 	lastReadAt  int64    // when the workers received the preceding message
-	from        int64    // the earliest time at which the workers can have lost the message
+	lostFrom    int64    // the earliest time at which the workers can have lost the message
 	movedPast   *traffic // the record that shows a worker past the message
 	whyUnproven string   // why the skip is not proven; "" if it is
 
@@ -83,7 +86,7 @@ type finalStream struct {
 	interest  bool // its retention policy is "interest"
 }
 
-func (e *effects) newSkipFinder(readBack ReadBack) *skipFinder {
+func (e *ruleCheck) newSkipFinder(readBack ReadBack) *skipFinder {
 	f := &skipFinder{Run: e.Run, workers: e.workers(), deletions: e.consumerDeletions(), readBack: readBack,
 		streams: map[string]*finalStream{}, causeStreams: map[string]bool{}}
 	states := map[consumer]*history.State{} // at the time of each record, since filters can change
@@ -119,7 +122,7 @@ func (e *effects) newSkipFinder(readBack ReadBack) *skipFinder {
 // workers returns the instances that receive causes and publish effects. Other readers of the causes, such as a
 // dashboard, may skip what they like. If no instance does both, the work has several stages. The workers are then
 // the readers that publish on other subjects, or else all readers.
-func (e *effects) workers() map[string]bool {
+func (e *ruleCheck) workers() map[string]bool {
 	readers := map[string]bool{}
 	workers := map[string]bool{}
 	for _, x := range e.records(history.AppDeliver) {
@@ -185,9 +188,9 @@ func (f *skipFinder) noteSelection(x *traffic, filters []string) {
 	}
 	switch {
 	case x.Kind == history.AppConsumer && x.State != nil && x.State.Pending == 0:
-		s.drained = append(s.drained, x)
-	case x.Kind == history.AppDeliver && (len(s.peaks) == 0 || x.Seq > s.peaks[len(s.peaks)-1].Seq):
-		s.peaks = append(s.peaks, x)
+		s.nothingPending = append(s.nothingPending, x)
+	case x.Kind == history.AppDeliver && (len(s.newHighs) == 0 || x.Seq > s.newHighs[len(s.newHighs)-1].Seq):
+		s.newHighs = append(s.newHighs, x)
 	}
 }
 
@@ -205,8 +208,8 @@ func (f *skipFinder) find(c *chain) *skip {
 			continue
 		}
 		process := f.processOf(d.traffic)
-		// d.next is the message's redelivery, and d.answer is the worker's ack, nak or term.
-		if d.next != nil && !d.settled() && (d.answer != nil || process == f.processOf(d.next.traffic)) {
+		redeliveredUnsettled := d.redelivery != nil && !d.settled()
+		if redeliveredUnsettled && (d.answer != nil || process == f.processOf(d.redelivery.traffic)) {
 			refused = true // with a nak, or by letting the ack wait pass
 			continue
 		}
@@ -262,7 +265,7 @@ func (f *skipFinder) mayBeForWork(x *traffic) bool {
 // findMovePast finds the first record after notBefore that shows a worker past the stored message m. It
 // returns nil if there is none, or if no worker had to receive m.
 func (f *skipFinder) findMovePast(m *traffic, notBefore int64) *skip {
-	s := &skip{message: m, from: max(f.storedAt(m), notBefore)}
+	s := &skip{message: m, lostFrom: max(f.storedAt(m), notBefore)}
 	var subscription *selection
 	hasConsumer, selected := false, false
 	for _, sel := range f.selections.all {
@@ -274,17 +277,17 @@ func (f *skipFinder) findMovePast(m *traffic, notBefore int64) *skip {
 			hasConsumer = true
 			s.advance(sel)
 			// The workers had to receive m if the selection already existed, or began with a backlog that included m.
-			selected = selected || sel.first.At < s.from || f.wasInBacklog(sel, s)
+			selected = selected || sel.first.At < s.lostFrom || f.wasInBacklog(sel, s)
 		}
 	}
-	if !hasConsumer && subscription != nil && subscription.first.At < s.from {
-		s.movedPast = &traffic{At: s.from, Instance: subscription.first.Instance} // a subscription has no backlog
+	if !hasConsumer && subscription != nil && subscription.first.At < s.lostFrom {
+		s.movedPast = &traffic{At: s.lostFrom, Instance: subscription.first.Instance} // a subscription has no backlog
 		return s
 	}
 	if !selected || s.movedPast == nil {
 		return nil
 	}
-	s.from = max(s.from, s.lastReadAt)
+	s.lostFrom = max(s.lostFrom, s.lastReadAt)
 	return s
 }
 
@@ -295,7 +298,7 @@ func (f *skipFinder) findMovePast(m *traffic, notBefore int64) *skip {
 // that went past the message by itself.
 func (f *skipFinder) wasInBacklog(sel *selection, s *skip) bool {
 	m := s.message
-	if len(sel.peaks) == 0 || sel.peaks[0].Seq >= m.Seq {
+	if len(sel.newHighs) == 0 || sel.newHighs[0].Seq >= m.Seq {
 		return false
 	}
 	if !isBucketSubject(m) && s.movedPast != nil && f.wasReplaced(s) {
@@ -316,15 +319,15 @@ func (f *skipFinder) wasInBacklog(sel *selection, s *skip) bool {
 // is already known.
 //
 // A selection is past the message once it delivers a higher sequence, or reports that nothing is pending. Such a
-// record counts only if it is later than both s.from and the last delivery up to the message.
+// record counts only if it is later than both s.lostFrom and the last delivery up to the message.
 func (s *skip) advance(sel *selection) {
-	next := sort.Search(len(sel.peaks), func(i int) bool { return sel.peaks[i].Seq > s.message.Seq })
-	lastRead := min(sel.first.At, s.from)
+	next := sort.Search(len(sel.newHighs), func(i int) bool { return sel.newHighs[i].Seq > s.message.Seq })
+	lastRead := min(sel.first.At, s.lostFrom)
 	if next > 0 {
-		lastRead = sel.peaks[next-1].At
+		lastRead = sel.newHighs[next-1].At
 	}
-	from := max(s.from, lastRead) + 1
-	for _, records := range [][]*traffic{sel.peaks[next:], sel.drained} {
+	from := max(s.lostFrom, lastRead) + 1
+	for _, records := range [][]*traffic{sel.newHighs[next:], sel.nothingPending} {
 		i := sort.Search(len(records), func(i int) bool { return records[i].At >= from })
 		if i < len(records) && (s.movedPast == nil || records[i].At < s.movedPast.At) {
 			s.movedPast = records[i]
@@ -350,7 +353,7 @@ func (f *skipFinder) isPending(s *skip) bool {
 	m := s.message
 	stream := f.finalStreamOf(s.message.Stream)
 	for _, c := range append(slices.Clip(f.active), consumerOf(s.movedPast)) {
-		p := f.positions.by[c]
+		p := f.positions.byKey[c]
 		state := f.consumers[c]
 		if c.stream != m.Stream || state == nil || !matchesAny(state.Subjects, m.Subject) {
 			continue
@@ -387,7 +390,7 @@ func (f *skipFinder) wasDeleted(c consumer, s *skip) bool {
 // wasReplaced reports whether the consumer that is past the message was created after the workers' earlier consumer.
 func (f *skipFinder) wasReplaced(s *skip) bool {
 	c := consumerOf(s.movedPast)
-	p := f.positions.by[c]
+	p := f.positions.byKey[c]
 	return p != nil && (p.first.At > s.lastReadAt || f.wasDeleted(c, s))
 }
 
@@ -446,8 +449,8 @@ func (f *skipFinder) finalStreamOf(name string) *finalStream {
 // delivery, because a fault under which they went on reading did them no harm.
 func (f *skipFinder) faultBehind(s *skip) (fault history.FaultRun, found bool) {
 	// A fault counts from fault.Decided, the time at which the harness began to inject it.
-	gap := between(s.from-slowAckThreshold, s.movedPast.At+slowAckThreshold)
-	gapStart := cmp.Or(s.lastReadAt, s.from)
+	gap := between(s.lostFrom-slowAckThreshold, s.movedPast.At+slowAckThreshold)
+	gapStart := cmp.Or(s.lastReadAt, s.lostFrom)
 	faults := slices.DeleteFunc(slices.Clone(history.Faults(f.history)), func(fault history.FaultRun) bool {
 		relevant := f.workerOf(fault) != "" || f.affects(fault, s.movedPast.Instance)
 		return !relevant || !gap.Overlaps(between(fault.Decided, fault.Until()))
@@ -483,7 +486,7 @@ func (f *skipFinder) endedWorker(fault history.FaultRun) bool {
 // the message was stored long before it.
 func (f *skipFinder) evidence(s *skip, name string) Evidence {
 	m := s.message
-	place := placeOf(m).withTime(s.from)
+	place := placeOf(m).withTime(s.lostFrom)
 	place.Instance = s.movedPast.Instance
 	if fault, found := f.faultBehind(s); found {
 		place.At = fault.Decided
@@ -498,5 +501,5 @@ func (f *skipFinder) evidence(s *skip, name string) Evidence {
 		how += " A worker had ended while it held the message, and no redelivery came; see max_deliver and ack_policy."
 	}
 	text := fmt.Sprintf("%s stored %s as #%d, and no worker finished it. %s %s", m.Stream, name, m.Seq, how, s.whyUnproven)
-	return Evidence{place, strings.TrimSpace(text)}
+	return Evidence{Place: place, Text: strings.TrimSpace(text)}
 }

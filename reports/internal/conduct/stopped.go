@@ -36,19 +36,19 @@ func (r *Run) endingOf(rd *reader) (how ending, stop *traffic) {
 		return fellSilent, nil
 	}
 	// The program ended an ephemeral consumer or a subscription by itself, not by closing the whole connection.
-	ownConsumer := !rd.durable && stop.Kind != history.AppDisconnect
-	if ownConsumer && r.tookOver(rd, stop) {
+	endedOnlyReader := !rd.durable && stop.Kind != history.AppDisconnect
+	if endedOnlyReader && r.becameWriter(rd, stop) {
 		return stoppedOnPurpose, stop
 	}
 	// A working reader also misses messages during a fault, and until its client has recovered.
 	unstable := r.faultTimesFor(stop.Instance, semantics.AppAftermath)
-	lastDeliveryAt := rd.last.At
+	lastDeliveryAt := rd.lastDelivery.At
 	missingSince := max(lastDeliveryAt, rd.missed.first.At)
 	silentOutsideFaults := unstable.UncoveredTime(missingSince, stop.At)
 	if atError || silentOutsideFaults > semantics.AppLastMessages {
 		return fellSilent, stop
 	}
-	if ownConsumer { // unrelated errors rarely end a watcher, so a delivery since the fault excuses it
+	if endedOnlyReader { // unrelated errors rarely end a watcher, so a delivery since the fault excuses it
 		unstable = r.faultTimesFor(stop.Instance, 0)
 	}
 	if unstable.Overlap(between(min(lastDeliveryAt, stop.At), stop.At)) {
@@ -63,10 +63,10 @@ func (r *Run) endingOf(rd *reader) (how ending, stop *traffic) {
 // It replays the records from about the last delivery on, and follows the reader from one consumer to its
 // replacement. The first stop that is not canceled counts.
 func (r *Run) stopOf(rd *reader) (stop *traffic, atError bool) {
-	id, _ := r.readerOf(rd.last)
-	current := consumerOf(rd.last)
-	process := r.processOf(rd.last)
-	closing := r.closingOf(rd.last)
+	id, _ := r.readerOf(rd.lastDelivery)
+	current := consumerOf(rd.lastDelivery)
+	process := r.processOf(rd.lastDelivery)
+	closing := r.closingOf(rd.lastDelivery)
 	ordered := r.isOrderedPullConsumer(rd)
 	replace := func(name string) {
 		current.name = name
@@ -76,9 +76,9 @@ func (r *Run) stopOf(rd *reader) (stop *traffic, atError bool) {
 		}
 	}
 	for _, x := range r.records(history.AppConsumer, history.AppRequest, history.AppUnsubscribe, history.AppDisconnect) {
-		// Skip records from after the run, and from well before the last delivery (rd.last). A stop may precede that
+		// Skip records from after the run, and from well before the last delivery. A stop may precede that
 		// delivery by slowAckThreshold plus the time in faults, because the message may still have been in flight.
-		if x.At >= r.end || r.faults.UncoveredTime(x.At, rd.last.At) > slowAckThreshold {
+		if x.At >= r.end || r.faults.UncoveredTime(x.At, rd.lastDelivery.At) > slowAckThreshold {
 			continue
 		}
 		sameProcess := r.processOf(x) == process
@@ -89,14 +89,14 @@ func (r *Run) stopOf(rd *reader) (stop *traffic, atError bool) {
 		case x.Kind == history.AppRequest && ofCurrent: // a pull
 			stop = nil
 		case !sameProcess || process.endedBy != "": // only its own process counts, if that ran to the end
-		case recreates && x.At > rd.last.At:
+		case recreates && x.At > rd.lastDelivery.At:
 			replace(name)
 		case x.Kind == history.AppConsumer && !ofCurrent: // the server has described another consumer
-			if other, _ := r.readerOf(x); other == id && x.At > rd.last.At {
+			if other, _ := r.readerOf(x); other == id && x.At > rd.lastDelivery.At {
 				replace(x.Consumer)
 			}
 		case stop != nil: // keep the first stop
-		case x == closing, unsubscribes, deletes(x, current):
+		case x == closing, unsubscribes, deletesConsumer(x, current):
 			stop = x
 			atError = x.Outcome == history.Failed
 		}
@@ -135,7 +135,7 @@ func (r *Run) closingOf(delivery *traffic) (closing *traffic) {
 // library unsubscribes, and by default tries to create a new consumer until the program stops it. So if no pull
 // follows those attempts, the program has stopped it.
 func (r *Run) isOrderedPullConsumer(rd *reader) bool {
-	c := consumerOf(rd.last)
+	c := consumerOf(rd.lastDelivery)
 	pulls := func(x *traffic) bool { return consumerOf(x) == c }
 	// A core NATS subscription has no stream, and the ack wait is 0 for a consumer without acks.
 	return c.stream != "" && !rd.durable && r.ackWait(c) == 0 && slices.ContainsFunc(r.records(history.AppRequest), pulls)
@@ -144,14 +144,14 @@ func (r *Run) isOrderedPullConsumer(rd *reader) bool {
 // recreatedBy reports whether x asks for a consumer that takes the reader's place, and returns that consumer's name.
 // The subject of the request ends with CONSUMER.CREATE.stream.name, followed by the filter if there is exactly one.
 func (rd *reader) recreatedBy(x *traffic) (name string, ok bool) {
-	_, rest, creates := strings.Cut(x.Subject, ".CONSUMER.CREATE."+rd.last.Stream+".")
+	_, rest, creates := strings.Cut(x.Subject, ".CONSUMER.CREATE."+rd.lastDelivery.Stream+".")
 	if !creates || x.Kind != history.AppRequest {
 		return "", false
 	}
 	name, filter, filtered := strings.Cut(rest, ".")
 	switch {
 	case rd.durable:
-		return name, name == rd.last.Consumer
+		return name, name == rd.lastDelivery.Consumer
 	case filtered:
 		return name, slices.Equal(rd.filters, []string{filter})
 	}
@@ -159,7 +159,7 @@ func (rd *reader) recreatedBy(x *traffic) (name string, ok bool) {
 	return name, len(rd.filters) > 1 || rd.filters[0] == ">"
 }
 
-func deletes(x *traffic, c consumer) bool {
+func deletesConsumer(x *traffic, c consumer) bool {
 	return x.Kind == history.AppRequest && strings.HasSuffix(x.Subject, ".CONSUMER.DELETE."+c.stream+"."+c.name)
 }
 
@@ -175,8 +175,9 @@ func (r *Run) lastPause(c consumer) span {
 	return span{}
 }
 
-// tookOver reports whether a program went from reading some subjects to writing them, as a standby does with a lease.
-func (r *Run) tookOver(rd *reader, stop *traffic) bool {
+// becameWriter reports whether a program went from reading some subjects to writing them, as a standby does with a
+// lease.
+func (r *Run) becameWriter(rd *reader, stop *traffic) bool {
 	wrote := func(during span) bool {
 		return slices.ContainsFunc(r.records(history.AppPublish), func(x *traffic) bool {
 			stored := x.Seq > 0
@@ -184,7 +185,6 @@ func (r *Run) tookOver(rd *reader, stop *traffic) bool {
 		})
 	}
 	handover := between(stop.At-second, stop.At+semantics.AppAftermath) // it may write before it stops reading
-	// rd.latest is the first delivery of the reader's latest consumer.
 	readingSince := rd.firstOfLatestConsumer.At
 	return wrote(handover) && !wrote(between(readingSince, handover.From))
 }
