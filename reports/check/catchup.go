@@ -144,15 +144,14 @@ func judgeRecopies(s *ledger.Stream) (twice, afterCrash *violation) {
 // A message that no publish or origin explains was never sent. If only a second copy of it is unexplained, it is a
 // duplicate. A mirror must keep the origin's sequences, whereas a source must only keep their order.
 func judgeCopiedItems(s *ledger.Stream, twice *violation) []*violation {
-	never := newViolation(CodeNeverSent, promiseCopy, "messages of %s are in no origin, or outside its filters", s.Target)
-	subject := newViolation(CodeWrongSubject, promiseCopy, "messages of %s do not have the subject that its "+
-		"configuration requires",
+	unexplained := newViolation(CodeNeverSent, promiseCopy, "messages of %s are in no origin, or outside its filters",
 		s.Target)
-	order := newViolation(CodeReordered, promiseCopy, "messages of %s are in a different order than in their "+
-		"origin", s.Target)
-	sequence := newViolation(CodeWrongSequence, promiseCopy, "messages of %s have a different sequence than in their "+
-		"origin",
+	wrongSubject := newViolation(CodeWrongSubject, promiseCopy,
+		"messages of %s do not have the subject that its configuration requires", s.Target)
+	reordered := newViolation(CodeReordered, promiseCopy, "messages of %s are in a different order than in their origin",
 		s.Target)
+	wrongSequence := newViolation(CodeWrongSequence, promiseCopy,
+		"messages of %s have a different sequence than in their origin", s.Target)
 	at := atTime(s.ReadBack.At)
 	mirror := s.Configs.Always(semantics.Since(0), func(c *semantics.StreamConfig) bool { return c.Mirror != nil })
 	highest := map[*ledger.Link]int{}
@@ -161,41 +160,43 @@ func judgeCopiedItems(s *ledger.Stream, twice *violation) []*violation {
 		first := s.ByValue[it.Value][0] // the first entry with this payload
 		switch {
 		case first.Unexplained && !s.MayHold(e.Value):
-			never.add(at, "sequence %d holds %q (%s)", it.Seq, it.Value, it.Key)
+			unexplained.add(at, "sequence %d holds %q (%s)", it.Seq, it.Value, it.Key)
 		case e.Unexplained && first.IsCopy() && first.AtMostOnce && first.InReadBack:
 			twice.add(at, "%q is at sequence %d and again at %d", it.Value, first.Seq, it.Seq)
 		case !e.IsCopy(): // not copied from an origin
 		case otherKey(e.Subject, it.Key):
-			subject.add(at, "%q has the subject %s instead of %s", it.Value, it.Key, e.Subject)
+			wrongSubject.add(at, "%q has the subject %s instead of %s", it.Value, it.Key, e.Subject)
 		case e.OriginIndex < 0: // its position in the origin is unknown, so its order cannot be checked
 		case mirror && e.Origin.Seq != it.Seq:
-			sequence.add(at, "%q is at sequence %d, and at %d of %s", it.Value, it.Seq, e.Origin.Seq, e.Link.Name)
+			wrongSequence.add(at, "%q is at sequence %d, and at %d of %s", it.Value, it.Seq, e.Origin.Seq, e.Link.Name)
 		case e.OriginIndex < highest[e.Link]:
-			order.add(at, "%q, sequence %d of %s, comes after a later one", it.Value, e.Origin.Seq, e.Link.Name)
+			reordered.add(at, "%q, sequence %d of %s, comes after a later one", it.Value, e.Origin.Seq, e.Link.Name)
 		default:
 			highest[e.Link] = e.OriginIndex
 		}
 	}
-	return []*violation{never, subject, twice, order, sequence}
+	return []*violation{unexplained, wrongSubject, twice, reordered, wrongSequence}
 }
 
-// corruptions returns the self-tests, which damage the read-back of a passing history. Each lists its name, the
-// verdict and code that the checker must then give, and what the history needs for the test to apply.
+// corruptions returns the self-tests, which damage a passing history to show that the checker notices.
 func (c CatchUp) corruptions() []Corruption {
 	const needs = "copied messages that the stream must keep"
 	return []Corruption{
-		{"skip-message", Fail, CodeSkipped, needs, c.corrupt(func(items []history.Item, i, _ int) []history.Item {
-			return slices.Delete(items, i, i+1)
-		})},
-		{"change-subject", Fail, CodeWrongSubject, needs, c.corrupt(func(items []history.Item, i, _ int) []history.Item {
-			items[i].Key = neverSent
-			return items
-		})},
-		{"copy-twice", Fail, CodeDuplicated, needs, c.corrupt(func(items []history.Item, i, last int) []history.Item {
-			again := items[i]
-			again.Seq = items[last].Seq + 1
-			return append(items, again)
-		})},
+		{Name: "skip-message", Verdict: Fail, Code: CodeSkipped, Needs: needs,
+			Apply: c.corrupt(func(items []history.Item, i, _ int) []history.Item {
+				return slices.Delete(items, i, i+1)
+			})},
+		{Name: "change-subject", Verdict: Fail, Code: CodeWrongSubject, Needs: needs,
+			Apply: c.corrupt(func(items []history.Item, i, _ int) []history.Item {
+				items[i].Key = neverSent
+				return items
+			})},
+		{Name: "copy-twice", Verdict: Fail, Code: CodeDuplicated, Needs: needs,
+			Apply: c.corrupt(func(items []history.Item, i, last int) []history.Item {
+				again := items[i]
+				again.Seq = items[last].Seq + 1
+				return append(items, again)
+			})},
 	}
 }
 
@@ -210,17 +211,18 @@ func (c CatchUp) corrupt(f func(items []history.Item, i, last int) []history.Ite
 		}
 		entryOf := func(it history.Item) *ledger.Entry { return s.EntryAt(it.Value, it.Seq) }
 		// Without a later message of its link, a deleted message would be reported as behind, not as skipped.
-		ranks := map[*ledger.Link]Span{} // From: first rank read back, plus 1; To: last rank
+		type indexRange struct{ afterFirst, last int } // of the positions in the origin that were read back
+		ranges := map[*ledger.Link]indexRange{}
 		for _, it := range s.ReadBackItems {
 			e := entryOf(it)
-			r := ranks[e.Link]
-			r.From = cmp.Or(r.From, int64(e.OriginIndex+1))
-			r.To = max(r.To, int64(e.OriginIndex))
-			ranks[e.Link] = r
+			r := ranges[e.Link]
+			r.afterFirst = cmp.Or(r.afterFirst, e.OriginIndex+1)
+			r.last = max(r.last, e.OriginIndex)
+			ranges[e.Link] = r
 		}
 		i := pick(rng, s.ReadBackItems, func(it *history.Item) bool {
 			e := entryOf(*it)
-			interior := ranks[e.Link].From <= int64(e.OriginIndex) && int64(e.OriginIndex) < ranks[e.Link].To
+			interior := ranges[e.Link].afterFirst <= e.OriginIndex && e.OriginIndex < ranges[e.Link].last
 			return e.IsCopy() && e.AtMostOnce && interior && s.ProvablyCopied(e)
 		})
 		if i < 0 {

@@ -140,7 +140,7 @@ func lateRedelivery(c *ledger.Consumer, name string) *violation {
 	if excess := length - semantics.LateRedelivery; excess > 0 {
 		v.reason = fmt.Sprintf("The consumer %s redelivered late: it sent new messages for %.1f s while a redelivery "+
 			"was due.", name, seconds(length))
-		v.add(moment{time: wait.From, delays: []delay{{Span(wait), excess}}},
+		v.add(moment{time: wait.From, delays: []delay{{Span: Span(wait), excess: excess}}},
 			"%q (sequence %d) was due for redelivery, and had not come %.1f s later", e.Value, e.Seq, seconds(length))
 	}
 	return v
@@ -266,20 +266,23 @@ func judgeDeliveries(c *ledger.Consumer, name string) []*violation {
 	return []*violation{outside, differs, tooOften, again, early}
 }
 
-// corruptions returns the self-tests, which damage a passing history. Each lists its name, the verdict and code
-// that the checker must then give, and what the history needs for the test to apply.
+// corruptions returns the self-tests, which damage a passing history to show that the checker notices.
 func (c ConsumerDelivery) corruptions() []Corruption {
 	return []Corruption{
-		{"drop-delivery", Fail, CodeNotDelivered, "a message that the consumer owed", c.dropDelivery},
-		{"deliver-other-subject", Fail, CodeOutsideFilter, "a consumer with a filter", c.corruptDelivery(
-			func(cfg *semantics.ConsumerConfig) bool { return !cfg.Selects(neverSent) },
-			func(d *history.Delivery) { d.Key = neverSent })},
-		{"deliver-too-often", Fail, CodeTooOften, "a consumer with max_deliver", c.corruptDelivery(
-			func(cfg *semantics.ConsumerConfig) bool { return cfg.MaxDeliver > 0 },
-			func(d *history.Delivery) { d.Count = 1 << 40 })}, // beyond any max_deliver
-		{"deliver-payload", Fail, CodeDelivDiffers, "a consumer with headers_only", c.corruptDelivery(
-			func(cfg *semantics.ConsumerConfig) bool { return cfg.HeadersOnly },
-			func(d *history.Delivery) { d.Bytes++ })},
+		{Name: "drop-delivery", Verdict: Fail, Code: CodeNotDelivered, Needs: "a message that the consumer owed",
+			Apply: c.dropDelivery},
+		{Name: "deliver-other-subject", Verdict: Fail, Code: CodeOutsideFilter, Needs: "a consumer with a filter",
+			Apply: c.corruptDelivery(
+				func(cfg *semantics.ConsumerConfig) bool { return !cfg.Selects(neverSent) },
+				func(d *history.Delivery) { d.Key = neverSent })},
+		{Name: "deliver-too-often", Verdict: Fail, Code: CodeTooOften, Needs: "a consumer with max_deliver",
+			Apply: c.corruptDelivery(
+				func(cfg *semantics.ConsumerConfig) bool { return cfg.MaxDeliver > 0 },
+				func(d *history.Delivery) { d.Count = 1 << 40 })}, // beyond any max_deliver
+		{Name: "deliver-payload", Verdict: Fail, Code: CodeDelivDiffers, Needs: "a consumer with headers_only",
+			Apply: c.corruptDelivery(
+				func(cfg *semantics.ConsumerConfig) bool { return cfg.HeadersOnly },
+				func(d *history.Delivery) { d.Bytes++ })},
 	}
 }
 

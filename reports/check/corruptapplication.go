@@ -19,52 +19,66 @@ import (
 
 // A simulatedBug is an application bug that a self-test simulates.
 type simulatedBug struct {
-	// code is the expected failure code, and does completes the sentence "added an instance that".
-	code, does string
-	from       history.TrafficKind                       // kind of the recorded traffic that serves as a template
-	make       func(x history.Traffic) []history.Traffic // builds the buggy traffic from the template
+	code     string                                    // the expected failure code
+	behavior string                                    // completes the sentence "added an instance that"
+	template history.TrafficKind                       // the kind of recorded traffic to start from
+	simulate func(x history.Traffic) []history.Traffic // builds the buggy traffic from such a record
 }
 
-// corruptions returns the self-test for the one check that c.Aspect selects. The fourth field of a Corruption says
-// what the history must contain.
+// corruptions returns the self-test for the one check that c.Aspect selects.
 func (c Application) corruptions() []Corruption {
 	switch c.Aspect {
 	case AppWorks:
-		return []Corruption{{"add-finishes-nothing", Fail, "finishes-nothing", "a fault with time after it", c.nakAll}}
+		return []Corruption{{Name: "add-finishes-nothing", Verdict: Fail, Code: "finishes-nothing",
+			Needs: "a fault with time after it", Apply: c.nakAll}}
 	case AppExits:
-		return []Corruption{{"add-exits", Fail, CodeOutOfBounds, "a bound that a record can exceed", c.addFailingInstance}}
+		return []Corruption{{Name: "add-exits", Verdict: Fail, Code: CodeOutOfBounds,
+			Needs: "a bound that a record can exceed", Apply: c.addFailingInstance}}
 	case AppEffects:
 		if c.Expect == "" { // only the verify command's exit status is checked
-			return []Corruption{{"fail-command", Fail, "verify-failed", "a command that ended", c.failCommand}}
+			return []Corruption{{Name: "fail-command", Verdict: Fail, Code: "verify-failed", Needs: "a command that ended",
+				Apply: c.failCommand}}
 		}
-		return []Corruption{{"remove-effect", Fail, "effect-missing", "two effects", c.removeEffect}}
+		return []Corruption{{Name: "remove-effect", Verdict: Fail, Code: "effect-missing", Needs: "two effects",
+			Apply: c.removeEffect}}
 	}
 	bug := map[Aspect]simulatedBug{
-		AppDuplicates: {"retry-without-id", "repeats a publish without an id", history.AppPublish, retryWithoutID},
-		AppPublishes:  {"publish-lost", "ignores a failed publish", history.AppPublish, ignoreFailure},
-		AppFollows:    {"acked-without-work", "acknowledges, and does nothing", history.AppDeliver, c.onlyAck},
-		AppAckWait:    {"ack-wait-exceeded", "works longer than AckWait", history.AppDeliver, workSlowly},
-		AppReconnects: {"never-reconnected", "does not reconnect", history.AppConnect, giveUp},
-		AppReads:      {"stays-silent", "stops reading at a fault", history.AppDeliver, stopReading},
-		AppKeepsUp:    {"slow-consumer", "is a slow consumer", history.AppDeliver, readSlowly},
+		AppDuplicates: {code: "retry-without-id", behavior: "repeats a publish without an id",
+			template: history.AppPublish, simulate: retryWithoutID},
+		AppPublishes: {code: "publish-lost", behavior: "ignores a failed publish",
+			template: history.AppPublish, simulate: ignoreFailure},
+		AppFollows: {code: "acked-without-work", behavior: "acknowledges, and does nothing",
+			template: history.AppDeliver, simulate: c.onlyAck},
+		AppAckWait: {code: "ack-wait-exceeded", behavior: "works longer than AckWait",
+			template: history.AppDeliver, simulate: workSlowly},
+		AppReconnects: {code: "never-reconnected", behavior: "does not reconnect",
+			template: history.AppConnect, simulate: giveUp},
+		AppReads: {code: "stays-silent", behavior: "stops reading at a fault",
+			template: history.AppDeliver, simulate: stopReading},
+		AppKeepsUp: {code: "slow-consumer", behavior: "is a slow consumer",
+			template: history.AppDeliver, simulate: readSlowly},
 	}[c.Aspect]
-	return []Corruption{{"add-" + bug.code, Fail, bug.code, "such traffic, and a fault with time after it",
-		func(h *history.History, rng *rand.Rand) string {
-			i := pick(rng, h.Traffic, func(x **history.Traffic) bool {
-				return (*x).Kind == bug.from && (c.Rule == nil || history.Matches(c.Rule.Each, (*x).Subject))
-			})
-			at := c.lastFaultEnd(h)
-			if i < 0 || at == 0 {
-				return ""
-			}
-			x := history.Traffic{At: at, Kind: bug.from, Instance: neverSent, Node: h.Traffic[i].Node,
-				Subject: h.Traffic[i].Subject, Digest: h.Traffic[i].Digest, Stream: neverSent, Seq: 1, Reply: true}
-			h.Traffic = slices.Clip(h.Traffic)
-			for _, added := range bug.make(x) {
-				h.Traffic = append(h.Traffic, &added)
-			}
-			return "added an instance that " + bug.does
-		}}}
+	return []Corruption{{Name: "add-" + bug.code, Verdict: Fail, Code: bug.code,
+		Needs: "such traffic, and a fault with time after it",
+		Apply: func(h *history.History, rng *rand.Rand) string { return c.addBuggyInstance(h, rng, bug) }}}
+}
+
+// addBuggyInstance adds the traffic of an instance that has the given bug.
+func (c Application) addBuggyInstance(h *history.History, rng *rand.Rand, bug simulatedBug) string {
+	i := pick(rng, h.Traffic, func(x **history.Traffic) bool {
+		return (*x).Kind == bug.template && (c.Rule == nil || history.Matches(c.Rule.Each, (*x).Subject))
+	})
+	at := c.lastFaultEnd(h)
+	if i < 0 || at == 0 {
+		return ""
+	}
+	x := history.Traffic{At: at, Kind: bug.template, Instance: neverSent, Node: h.Traffic[i].Node,
+		Subject: h.Traffic[i].Subject, Digest: h.Traffic[i].Digest, Stream: neverSent, Seq: 1, Reply: true}
+	h.Traffic = slices.Clip(h.Traffic)
+	for _, added := range bug.simulate(x) {
+		h.Traffic = append(h.Traffic, &added)
+	}
+	return "added an instance that " + bug.behavior
 }
 
 // lastFaultEnd returns the time at which the last fault ended. It returns 0 if there was no fault, or

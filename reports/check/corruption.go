@@ -244,10 +244,19 @@ func redeliver(h *history.History, rng *rand.Rand, fits func(d *history.Delivery
 	return fmt.Sprintf("delivered sequence %d again after its confirmed ack", d.Seq)
 }
 
+// A deliveryFilter returns a predicate for the deliveries of h that a self-test may corrupt.
+type deliveryFilter func(h *history.History) func(d *history.Delivery) bool
+
+func dropOneDelivery(fits deliveryFilter) corruptFunc   { return copies(fits, 0, nil) }
+func repeatOneDelivery(fits deliveryFilter) corruptFunc { return copies(fits, 2, nil) }
+
+func editOneDelivery(fits deliveryFilter, edit func(d *history.Delivery)) corruptFunc {
+	return copies(fits, 1, edit)
+}
+
 // copies is a corruption: it replaces a delivery that fits with n copies, which edit changes unless it
 // is nil.
-func copies(fits func(h *history.History) func(d *history.Delivery) bool, n int,
-	edit func(d *history.Delivery)) corruptFunc {
+func copies(fits deliveryFilter, n int, edit func(d *history.Delivery)) corruptFunc {
 	return func(h *history.History, rng *rand.Rand) string {
 		i := pick(rng, h.Deliveries, fits(h))
 		if i < 0 {

@@ -76,7 +76,8 @@ func (c Cost) Rows(r Result) (rows []CostRow) {
 func (c Cost) exceeded(r Result) (all []Threshold) {
 	for _, row := range c.Rows(r) {
 		if row.Now > row.Limit {
-			all = append(all, Threshold{Figure{Name: row.Figure, Value: row.Now}, AtMost(row.Figure, row.Limit)})
+			measured := Figure{Name: row.Figure, Value: row.Now}
+			all = append(all, Threshold{Figure: measured, Bound: AtMost(row.Figure, row.Limit)})
 		}
 	}
 	return all
@@ -136,14 +137,13 @@ func (c Cost) judge(h *history.History) (judgement, error) {
 	return j, nil
 }
 
-// corruptions returns the self-tests, which damage a passing history. Each lists its name, and the verdict and code
-// that the checker must then give. They apply to every passing history, so they name no requirement.
+// corruptions returns the self-tests, which damage a passing history to show that the checker notices.
 func (c Cost) corruptions() []Corruption {
 	if len(c.Limits) == 0 {
 		return nil
 	}
-	return []Corruption{{"raise-cost", Fail, codeCostsMore, "", c.raise},
-		{"drop-cost", Inconclusive, CodeTooFewEvents, "", c.drop}}
+	return []Corruption{{Name: "raise-cost", Verdict: Fail, Code: codeCostsMore, Apply: c.raise},
+		{Name: "drop-cost", Verdict: Inconclusive, Code: CodeTooFewEvents, Apply: c.drop}}
 }
 
 // raise puts the current build's measurements of a random figure just above their limit.

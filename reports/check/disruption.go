@@ -205,15 +205,10 @@ func (c Disruption) disconnects(h *history.History, w Span) *violation {
 	return ended
 }
 
-// corruptions returns the self-tests. Each damages a passing history, and lists its name, the verdict and code that
-// the checker must then give, and what the history must contain.
+// corruptions returns the self-tests, which damage a passing history to show that the checker notices.
 func (c Disruption) corruptions() []Corruption {
-	all := []Corruption{{"strand-client", Fail, CodeStranded, "a client", c.corruptClient(func(h *history.History,
-		name string, _ Span) string {
-		changeAll(&h.Ops, func(op *history.Op) bool { return op.Client == name }, timeOut)
-		h.Deliveries = without(h.Deliveries, func(d history.Delivery) bool { return d.Client == name })
-		return "removed the successes of " + name
-	})}}
+	all := []Corruption{{Name: "strand-client", Verdict: Fail, Code: CodeStranded, Needs: "a client",
+		Apply: c.corruptClient(removeSuccesses)}}
 	for _, name := range sortedKeys(c.Apart) {
 		for _, x := range c.Apart[name].corruptions() {
 			x.Name += "-" + name
@@ -224,13 +219,22 @@ func (c Disruption) corruptions() []Corruption {
 		return all
 	}
 	if c.OrderOf != "" {
-		all = append(all, Corruption{"overtake", Fail, CodeReordered, "two acked publishes of a client", c.overtake})
+		all = append(all, Corruption{Name: "overtake", Verdict: Fail, Code: CodeReordered,
+			Needs: "two acked publishes of a client", Apply: c.overtake})
 	}
-	return append(all, Corruption{"disconnect-client", Fail, CodeDisconnected, "a client", c.corruptClient(
-		func(h *history.History, name string, w Span) string {
-			h.Conns = append(slices.Clip(h.Conns), history.Conn{Client: name, At: w.To, State: "disconnected"})
-			return "disconnected " + name
-		})})
+	return append(all, Corruption{Name: "disconnect-client", Verdict: Fail, Code: CodeDisconnected, Needs: "a client",
+		Apply: c.corruptClient(addDisconnect)})
+}
+
+func removeSuccesses(h *history.History, client string, _ Span) string {
+	changeAll(&h.Ops, func(op *history.Op) bool { return op.Client == client }, timeOut)
+	h.Deliveries = without(h.Deliveries, func(d history.Delivery) bool { return d.Client == client })
+	return "removed the successes of " + client
+}
+
+func addDisconnect(h *history.History, client string, w Span) string {
+	h.Conns = append(slices.Clip(h.Conns), history.Conn{Client: client, At: w.To, State: "disconnected"})
+	return "disconnected " + client
 }
 
 // corruptClient returns a corruption that applies corrupt to a randomly chosen client.

@@ -94,8 +94,8 @@ func (c FailedPublishes) corruptions() []Corruption {
 	if c.Max == nil {
 		return nil
 	}
-	return []Corruption{{"time-out-all", Fail, CodeOpsFailed, "more publishes than may fail",
-		func(h *history.History, _ *rand.Rand) string {
+	return []Corruption{{Name: "time-out-all", Verdict: Fail, Code: CodeOpsFailed, Needs: "more publishes than may fail",
+		Apply: func(h *history.History, _ *rand.Rand) string {
 			n := changeAll(&h.Ops, func(op *history.Op) bool { return op.Kind == history.Publish }, timeOut)
 			if n <= *c.Max {
 				return "" // too few publishes: the test does not apply

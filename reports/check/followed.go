@@ -117,15 +117,15 @@ func (c Followed) expectedItems(h *history.History, rb readback) []history.Item 
 	return without(rb.items, func(it history.Item) bool { return float64(it.Seq) > bound })
 }
 
-// corruptions returns the self-tests, which damage a passing history to show that the checker notices. copies
-// replaces one delivery with 0, 2 or 1 copies of it, and applies the edit unless that is nil.
+// corruptions returns the self-tests, which damage a passing history to show that the checker notices.
 func (c Followed) corruptions() []Corruption {
 	const needs = "the delivery of a message that the stream still has"
 	return []Corruption{
-		{"drop-delivery", Fail, CodeSkipped, needs, copies(c.corruptibleFilter, 0, nil)},
-		{"repeat-delivery", Fail, CodeOutOfOrder, needs, copies(c.corruptibleFilter, 2, nil)},
-		{"change-subject", Fail, CodeDelivDiffers, needs,
-			copies(c.corruptibleFilter, 1, func(d *history.Delivery) { d.Key = neverSent })},
+		{Name: "drop-delivery", Verdict: Fail, Code: CodeSkipped, Needs: needs, Apply: dropOneDelivery(c.corruptibleFilter)},
+		{Name: "repeat-delivery", Verdict: Fail, Code: CodeOutOfOrder, Needs: needs,
+			Apply: repeatOneDelivery(c.corruptibleFilter)},
+		{Name: "change-subject", Verdict: Fail, Code: CodeDelivDiffers, Needs: needs,
+			Apply: editOneDelivery(c.corruptibleFilter, func(d *history.Delivery) { d.Key = neverSent })},
 	}
 }
 

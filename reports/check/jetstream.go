@@ -68,8 +68,7 @@ func (c JetStream) judge(h *history.History) (judgement, error) {
 	return j, nil
 }
 
-// corruptions returns the self-tests, which damage a passing history. Each lists its name, the verdict and code that
-// the checker must then give, and what the history needs for the test to apply.
+// corruptions returns the self-tests, which damage a passing history to show that the checker notices.
 func (c JetStream) corruptions() []Corruption {
 	const needs = "a get of an acknowledged message that nothing may have removed"
 	var candidates [][]int64 // per stream, the IDs of the gets that have only one correct response
@@ -102,12 +101,14 @@ func (c JetStream) corruptions() []Corruption {
 		}
 	}
 	return []Corruption{
-		{"lose-message", Fail, CodeAckedMissing, needs, changeGet("removed", func(string) string {
-			return `{"error":{"code":404,"err_code":10037,"description":"no message found"}}`
-		})},
-		{"change-payload", Fail, "content-changed", needs, changeGet("changed", func(was string) string {
-			return strings.TrimSuffix(was, "}}") + `,"data":"AAAA"}}` // the last duplicate JSON key wins
-		})},
+		{Name: "lose-message", Verdict: Fail, Code: CodeAckedMissing, Needs: needs,
+			Apply: changeGet("removed", func(string) string {
+				return `{"error":{"code":404,"err_code":10037,"description":"no message found"}}`
+			})},
+		{Name: "change-payload", Verdict: Fail, Code: "content-changed", Needs: needs,
+			Apply: changeGet("changed", func(was string) string {
+				return strings.TrimSuffix(was, "}}") + `,"data":"AAAA"}}` // the last duplicate JSON key wins
+			})},
 	}
 }
 

@@ -43,7 +43,9 @@ func loadReadBacks(h *history.History, s *ledger.Stream) error {
 	})
 }
 
-func readBackOf(s *ledger.Stream) readback { return readback{s.ReadBack, s.ReadBackItems} }
+func readBackOf(s *ledger.Stream) readback {
+	return readback{drain: s.ReadBack, items: s.ReadBackItems}
+}
 
 // entryMoment returns the moment that a violation cites for a ledger entry: its publish or, without one, the earliest
 // time at which the entry can have been stored.

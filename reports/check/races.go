@@ -44,9 +44,10 @@ func (Races) judge(h *history.History) (judgement, error) {
 }
 
 // corruptions returns the checker's self-test: once a race report is planted in a copy of a history that passed, the
-// checker must fail with CodeDataRace. The fourth field says what the history needs for that.
+// checker must fail with CodeDataRace.
 func (Races) corruptions() []Corruption {
-	return []Corruption{{"report-race", Fail, CodeDataRace, "a log that was searched", reportRace}}
+	return []Corruption{{Name: "report-race", Verdict: Fail, Code: CodeDataRace, Needs: "a log that was searched",
+		Apply: reportRace}}
 }
 
 // reportRace turns a random log search into a race report. It returns a description of the change, or "" if the history

@@ -20,8 +20,8 @@ import (
 // A replica is observed in two ways: its node's jsz output is a "report", and the scan of its
 // message blocks on disk is its "files".
 //
-// The functions below compare two such observations, called has and lacks: the one with the messages in question, and
-// the one without them. The stream's ledger (package ledger) knows when each message may have expired.
+// The functions below compare two such observations, called fuller and shorter: the one with the messages in question,
+// and the one without them. The stream's ledger (package ledger) knows when each message may have expired.
 
 // A replicaLag explains differences between a stream's replicas on running nodes. The zero value explains
 // none.
@@ -43,49 +43,49 @@ func (c ReplicaAgreement) lagsOf(h *history.History) map[string]replicaLag {
 		lastObservedAt := h.Replicas[len(h.Replicas)-1].At
 		writtenByApp := s.App // by the user's application rather than by the test clients
 		if !writtenByApp && s.RemovesWithoutPublish(lastObservedAt) {
-			lags[group] = replicaLag{s, reported.last[group]}
+			lags[group] = replicaLag{stream: s, reported: reported.last[group]}
 		}
 	}
 	return lags
 }
 
-// countMayHaveExpired counts, by reason, the messages in the observation has that may have expired by the time
-// of the observation lacks.
+// countMayHaveExpired counts, by reason, the messages in fuller that may have expired by the time at which shorter was
+// observed.
 //
 // An empty replica counts as starting after its last sequence. The period is extended backwards, because a report
 // may describe the replica as it was a little earlier.
-func (l replicaLag) countMayHaveExpired(has, lacks history.Replica) ledger.ReasonCounts {
+func (l replicaLag) countMayHaveExpired(fuller, shorter history.Replica) ledger.ReasonCounts {
 	// The ledger needs the read-back, which is the stream's content at the end of the run. Without it nothing is
 	// excused.
 	if l.stream == nil || loadReadBacks(l.stream.History, l.stream) != nil {
 		return ledger.ReasonCounts{}
 	}
-	if lacks.Msgs == 0 {
-		lacks.First = lacks.Last + 1
+	if shorter.Msgs == 0 {
+		shorter.First = shorter.Last + 1
 	}
-	during := semantics.Between(min(has.At, lacks.At)-semantics.ReplicaReportAge, max(has.At, lacks.At))
-	due := l.stream.CountExpiring(during, has.First, lacks.First)
+	during := semantics.Between(min(fuller.At, shorter.At)-semantics.ReplicaReportAge, max(fuller.At, shorter.At))
+	due := l.stream.CountExpiring(during, fuller.First, shorter.First)
 	// Messages after the read-back are delete markers and fired schedules, which the server wrote. They expire too.
-	if readBackEnd := l.stream.ReadBack.Last; has.Last > readBackEnd && l.stream.Configs.Latest().AllowTTL {
-		due[ledger.TTL] += int(has.Last - readBackEnd)
+	if readBackEnd := l.stream.ReadBack.Last; fuller.Last > readBackEnd && l.stream.Configs.Latest().AllowTTL {
+		due[ledger.TTL] += int(fuller.Last - readBackEnd)
 	}
 	return due
 }
 
-// explainMissing attributes to reasons the number of messages by which lacks falls short of has. The
+// explainMissing attributes to reasons the number of messages by which shorter falls short of fuller. The
 // unexplained remainder is counted under [ledger.NoReason].
-func (l replicaLag) explainMissing(has, lacks history.Replica) ledger.ReasonCounts {
-	left := int(has.Msgs) - int(lacks.Msgs)
+func (l replicaLag) explainMissing(fuller, shorter history.Replica) ledger.ReasonCounts {
+	left := int(fuller.Msgs) - int(shorter.Msgs)
 	found := ledger.ReasonCounts{}
 	if left <= 0 {
 		return found
 	}
-	reasons := l.countMayHaveExpired(has, lacks)
+	reasons := l.countMayHaveExpired(fuller, shorter)
 	// If a removal is a node's first write after its start, the node buffers that block until its next sync, and
 	// relies on the Raft log (filestore.go, enableForWriting). The files then end before the report does. Fewer
 	// messages than sequences (Msgs < Last) show that there was a removal.
-	if lacks.Source == history.SourceBlocks && has.Msgs < has.Last && lacks.Last < has.Last {
-		reasons[ledger.Unflushed] = int(has.Last - lacks.Last)
+	if shorter.Source == history.SourceBlocks && fuller.Msgs < fuller.Last && shorter.Last < fuller.Last {
+		reasons[ledger.Unflushed] = int(fuller.Last - shorter.Last)
 	}
 	for _, r := range ledger.Reasons {
 		found[r] = min(left, reasons[r])
@@ -98,10 +98,10 @@ func (l replicaLag) explainMissing(has, lacks history.Replica) ledger.ReasonCoun
 // outdatedIndex reports whether the damage in a replica's files can be what removals leave behind
 // until the next sync: an index.db that lists deleted blocks, or an empty block.
 func (l replicaLag) outdatedIndex(files history.Replica) bool {
-	has, ok := l.reported[files.Node]
+	fuller, ok := l.reported[files.Node]
 	recordsIntact := files.Source == history.SourceBlocks && files.BadRecords == 0
-	hasRemovals := has.Msgs < has.Last
-	return ok && recordsIntact && hasRemovals && l.explainMissing(has, files)[ledger.NoReason] == 0
+	hasRemovals := fuller.Msgs < fuller.Last
+	return ok && recordsIntact && hasRemovals && l.explainMissing(fuller, files)[ledger.NoReason] == 0
 }
 
 // withoutLagging returns the replicas that must be identical. A replica that may be lagging is left out
@@ -118,20 +118,20 @@ func (l replicaLag) withoutLagging(all []history.Replica, findings *agreement) [
 	}
 	fullest := slices.MaxFunc(all, func(a, b history.Replica) int { return cmp.Compare(a.Msgs, b.Msgs) })
 	return without(all, func(r history.Replica) bool {
-		has, ok := l.reported[r.Node]
+		fuller, ok := l.reported[r.Node]
 		if r.Source == history.SourceJsz {
-			has = fullest
-			if r.Last != has.Last && !l.markersExplain(has, r) {
+			fuller = fullest
+			if r.Last != fuller.Last && !l.markersExplain(fuller, r) {
 				return false
 			}
 		}
-		if !ok || sameSize(r, has) {
+		if !ok || sameSize(r, fuller) {
 			return false
 		}
-		missing := l.explainMissing(has, r)
+		missing := l.explainMissing(fuller, r)
 		if n := missing[ledger.NoReason]; n > 0 {
 			findings.differ.add(atTime(r.At), "%s (%s): %s lacks %d messages without a reason. It has %s; %s reports %s",
-				r.Target, r.Source, r.Node, n, describe(r), has.Node, describe(has))
+				r.Target, r.Source, r.Node, n, describe(r), fuller.Node, describe(fuller))
 		}
 		for reason, n := range missing {
 			findings.excused[reason] += n
@@ -163,9 +163,9 @@ func sameSize(a, b history.Replica) bool { return a.Msgs == b.Msgs && a.Last == 
 // expired in between. Self-tests need this, because lag could otherwise explain the injected
 // difference.
 func (l replicaLag) isQuiescent(all map[string]history.Replica) bool {
-	for node, has := range l.reported {
-		if !sameSize(all[node], has) ||
-			len(l.countMayHaveExpired(has, history.Replica{At: all[node].At, Last: has.Last})) > 0 {
+	for node, fuller := range l.reported {
+		if !sameSize(all[node], fuller) ||
+			len(l.countMayHaveExpired(fuller, history.Replica{At: all[node].At, Last: fuller.Last})) > 0 {
 			return false
 		}
 	}

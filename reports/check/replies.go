@@ -156,15 +156,14 @@ func startsOrStops(e *history.Event) bool {
 	return e.Kind == "node" && e.Name != history.NodeWatched && e.Name != history.NodeMayExit
 }
 
-// corruptions returns the self-tests, which damage a passing history to show that the checker notices. copies
-// replaces one reply with 0, 2 or 1 copies of it, and applies the edit unless that is nil.
+// corruptions returns the self-tests, which damage a passing history to show that the checker notices.
 func (c Replies) corruptions() []Corruption {
 	const needs = "an answer while no fault was active"
 	return []Corruption{
-		{"drop-answer", Fail, CodeNoAnswer, needs, copies(c.judged, 0, nil)},
-		{"answer-twice", Fail, CodeTooOften, needs, copies(c.judged, 2, nil)},
-		{"answer-another", Fail, CodeWrongAnswer, needs,
-			copies(c.judged, 1, func(d *history.Delivery) { d.Value = neverSent })},
+		{Name: "drop-answer", Verdict: Fail, Code: CodeNoAnswer, Needs: needs, Apply: dropOneDelivery(c.judged)},
+		{Name: "answer-twice", Verdict: Fail, Code: CodeTooOften, Needs: needs, Apply: repeatOneDelivery(c.judged)},
+		{Name: "answer-another", Verdict: Fail, Code: CodeWrongAnswer, Needs: needs,
+			Apply: editOneDelivery(c.judged, func(d *history.Delivery) { d.Value = neverSent })},
 	}
 }
 

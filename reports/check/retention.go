@@ -62,19 +62,31 @@ const (
 	removedByDeletion = iota
 	removedByPurge
 	removedByAck
+	removedByExpiry
 )
 
-// removalRules returns the stream's removal rules. The order matters: an entry is attributed to the
-// first rule that applies, judge expects expiry last, and the self-tests select rules by index.
+// removalRules returns the stream's removal rules. An entry is attributed to the first rule that applies.
 func removalRules(s *ledger.Stream) []removalRule {
 	return []removalRule{
-		{newViolation(CodeCameBack, promiseDeleted, "messages are in %s although it was deleted after them", s.Target),
-			s.Deleted},
-		{newViolation(CodeNotRemoved, promisePurge, "messages are in %s although they were purged", s.Target), s.Purged},
-		{newViolation(CodeNotRemoved, promiseConsumed, "messages are in %s although its consumers are done with them",
-			s.Target), s.MustBeConsumed},
-		{newViolation(CodeExpiredLate, promiseAge, "messages were in %s more than %v after they had expired", s.Target,
-			time.Duration(semantics.ExpiryGrace)), func(e *ledger.Entry) bool { return s.Overdue(e, s.Final.At) }},
+		removedByDeletion: {
+			violation: newViolation(CodeCameBack, promiseDeleted, "messages are in %s although it was deleted after them",
+				s.Target),
+			due: s.Deleted,
+		},
+		removedByPurge: {
+			violation: newViolation(CodeNotRemoved, promisePurge, "messages are in %s although they were purged", s.Target),
+			due:       s.Purged,
+		},
+		removedByAck: {
+			violation: newViolation(CodeNotRemoved, promiseConsumed,
+				"messages are in %s although its consumers are done with them", s.Target),
+			due: s.MustBeConsumed,
+		},
+		removedByExpiry: {
+			violation: newViolation(CodeExpiredLate, promiseAge, "messages were in %s more than %v after they had expired",
+				s.Target, time.Duration(semantics.ExpiryGrace)),
+			due: func(e *ledger.Entry) bool { return s.Overdue(e, s.Final.At) },
+		},
 	}
 }
 
@@ -89,7 +101,7 @@ func (c Retention) judge(h *history.History) (judgement, error) {
 	var j judgement
 	removals := removalRules(s)
 	removed := 0
-	late := removals[len(removals)-1].violation
+	late := removals[removedByExpiry].violation
 	for _, e := range s.Entries {
 		rule := slices.IndexFunc(removals, func(r removalRule) bool { return e.Seq != 0 && r.due(e) })
 		inventory, outlived := s.HeldAfterExpiry(e)
@@ -185,26 +197,30 @@ func judgeLimits(s *ledger.Stream) *violation {
 	return over
 }
 
-// corruptions returns the self-tests, which damage a passing history. Each lists its name, the verdict and code
-// that the checker must then give, and what the history needs for the test to apply.
+// corruptions returns the self-tests, which damage a passing history to show that the checker notices.
 func (c Retention) corruptions() []Corruption {
 	return []Corruption{
-		{"keep-deleted", Fail, CodeCameBack, "a message of a stream that was deleted", c.keepRemoved(removedByDeletion)},
-		{"keep-purged", Fail, CodeNotRemoved, "a message that was purged", c.keepRemoved(removedByPurge)},
-		{"keep-consumed", Fail, CodeNotRemoved, "a message that consumers removed", c.keepRemoved(removedByAck)},
-		{"exceed-limit", Fail, CodeOverLimit, "a stream that is full", c.exceedLimit},
-		{"expire-late", Fail, CodeExpiredLate, "a lookup long after a message expired", c.changeLookup(
-			func(s *ledger.Stream, e *ledger.Entry, op *history.Op) bool {
-				// The lookup starts at e (Prev), and finds it (Seq).
-				op.Prev, op.Seq, op.Value = e.Seq, e.Seq, e.Value
-				return s.Overdue(e, op.Invoke)
-			})},
-		{"expire-early", Fail, CodeExpiredEarly, "a lookup before a message expired", c.changeLookup(
-			func(s *ledger.Stream, e *ledger.Entry, op *history.Op) bool {
-				// The lookup starts at e, and finds nothing.
-				op.Prev, op.Seq, op.Value = e.Seq, 0, ""
-				return s.MustFind(e, op)
-			})},
+		{Name: "keep-deleted", Verdict: Fail, Code: CodeCameBack, Needs: "a message of a stream that was deleted",
+			Apply: c.keepRemoved(removedByDeletion)},
+		{Name: "keep-purged", Verdict: Fail, Code: CodeNotRemoved, Needs: "a message that was purged",
+			Apply: c.keepRemoved(removedByPurge)},
+		{Name: "keep-consumed", Verdict: Fail, Code: CodeNotRemoved, Needs: "a message that consumers removed",
+			Apply: c.keepRemoved(removedByAck)},
+		{Name: "exceed-limit", Verdict: Fail, Code: CodeOverLimit, Needs: "a stream that is full", Apply: c.exceedLimit},
+		{Name: "expire-late", Verdict: Fail, Code: CodeExpiredLate, Needs: "a lookup long after a message expired",
+			Apply: c.changeLookup(
+				func(s *ledger.Stream, e *ledger.Entry, op *history.Op) bool {
+					// The lookup starts at e (Prev), and finds it (Seq).
+					op.Prev, op.Seq, op.Value = e.Seq, e.Seq, e.Value
+					return s.Overdue(e, op.Invoke)
+				})},
+		{Name: "expire-early", Verdict: Fail, Code: CodeExpiredEarly, Needs: "a lookup before a message expired",
+			Apply: c.changeLookup(
+				func(s *ledger.Stream, e *ledger.Entry, op *history.Op) bool {
+					// The lookup starts at e, and finds nothing.
+					op.Prev, op.Seq, op.Value = e.Seq, 0, ""
+					return s.MustFind(e, op)
+				})},
 	}
 }
 

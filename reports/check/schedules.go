@@ -183,16 +183,16 @@ func (t *timetable) checkDeliveries(h *history.History) {
 	}
 }
 
-// corruptions returns the self-tests, which damage a passing history. Each lists its name, the verdict and code
-// that the checker must then give, and what the history needs for the test to apply.
+// corruptions returns the self-tests, which damage a passing history to show that the checker notices.
 func (c Schedules) corruptions() []Corruption {
 	const needs = "a fired message that was read back"
 	all := []Corruption{
-		{"fire-twice", Fail, CodeFiredTwice, needs, c.fireTwice},
-		{"fire-early", Fail, CodeFiredEarly, needs, c.fireEarly},
+		{Name: "fire-twice", Verdict: Fail, Code: CodeFiredTwice, Needs: needs, Apply: c.fireTwice},
+		{Name: "fire-early", Verdict: Fail, Code: CodeFiredEarly, Needs: needs, Apply: c.fireEarly},
 	}
 	if !c.MayVanish {
-		all = append(all, Corruption{"never-fire", Fail, CodeNeverFired, "an acked schedule", c.neverFire})
+		all = append(all, Corruption{Name: "never-fire", Verdict: Fail, Code: CodeNeverFired, Needs: "an acked schedule",
+			Apply: c.neverFire})
 	}
 	return all
 }

@@ -44,12 +44,12 @@ type delay struct {
 // overrunDelay returns the delay for a wait that finished late. Stalls must cover the time over the
 // limit.
 func overrunDelay(s Span, allowedSeconds float64) delay {
-	return delay{s, s.length() - nanos(allowedSeconds)}
+	return delay{Span: s, excess: s.length() - nanos(allowedSeconds)}
 }
 
 // abandonedWaitDelay returns the delay for a wait that was abandoned. Its true length is unknown, so as a
 // heuristic, stalls must cover half of it.
-func abandonedWaitDelay(s Span) delay { return delay{s, s.length() / 2} }
+func abandonedWaitDelay(s Span) delay { return delay{Span: s, excess: s.length() / 2} }
 
 // longWaitDelay returns the delay for a wait that exceeded its limit. A wait that was cut off might never
 // have finished, so stalls must then also cover at least half of it.
@@ -79,7 +79,7 @@ func longGaps(times []int64, w Span, pauses semantics.Spans, allowedSeconds floa
 // shortfallDelay returns the delay for a period that lacks the given fraction of its expected polls or
 // operations. Stalls must cover the same fraction of the period, up to half.
 func shortfallDelay(s Span, share float64) delay {
-	return delay{s, min(int64(share*float64(s.length())), abandonedWaitDelay(s).excess)}
+	return delay{Span: s, excess: min(int64(share*float64(s.length())), abandonedWaitDelay(s).excess)}
 }
 
 // withDelays attaches to m, one occurrence of a violation, the delays that led to it. Stalls never explain a violation
@@ -147,14 +147,15 @@ func agreedAtEnd(h *history.History) bool {
 // judgement inconclusive with [CodeStalled]. It does the same for a lack of evidence that stalls
 // explain. Any remaining violation still fails the claim.
 func (j judgement) allowForStalls(c Checker, h *history.History) judgement {
-	if j.whyInconclusive == nil &&
-		!slices.ContainsFunc(j.violations, func(v *violation) bool { return len(v.delays) > 0 }) {
+	hasDelays := func(v *violation) bool { return len(v.delays) > 0 }
+	if j.whyInconclusive == nil && !slices.ContainsFunc(j.violations, hasDelays) {
 		return j // nothing to explain, and decoding the stalls is slow
 	}
 	stalls, measured := h.Stalls()
 	if !measured {
 		return j
 	}
+	// excuse reports whether stalls explain all the delays. If they do, it also makes j inconclusive.
 	excuse := func(code, reason string, delays []delay) bool {
 		// At least 1 ns is required, so that a delay is never excused without any stall.
 		unexplained := func(d delay) bool { return stalls.Within(d.From, d.To) < max(d.excess, 1) }

@@ -138,28 +138,31 @@ func shortReplicas(s *ledger.Stream) *violation {
 	return short
 }
 
-// configuredCorruptions returns the checker's self-tests, which damage the read-back of a passing history. Each
-// lists its name, the verdict and code that the checker must then give, and what the history needs for the test to
-// apply.
+// configuredCorruptions returns the checker's self-tests, which damage the read-back of a passing history to show that
+// the checker notices.
 func (c StreamAccounting) configuredCorruptions() []Corruption {
 	const needs = "an acked message that the stream must keep"
 	corruptKept := c.keptCorrupter()
 	return []Corruption{
-		{"drop-acked", Fail, CodeAckedMissing, needs, corruptKept(func(items []history.Item, i int) []history.Item {
-			return slices.Delete(items, i, i+1)
-		})},
-		{"change-subject", Fail, CodeWrongSubject, needs, corruptKept(func(items []history.Item, i int) []history.Item {
-			items[i].Key = neverSent
-			return items
-		})},
-		{"duplicate-one", Fail, CodeDuplicated, needs, corruptKept(func(items []history.Item, i int) []history.Item {
-			again := items[i]
-			again.Seq = items[len(items)-1].Seq + 1
-			return append(items, again)
-		})},
-		{"damage-one", Fail, CodeNeverSent, needs, corruptKept(func(items []history.Item, _ int) []history.Item {
-			return append(items, history.Item{Target: c.Target, Seq: items[len(items)-1].Seq + 1, Value: history.Damaged})
-		})},
+		{Name: "drop-acked", Verdict: Fail, Code: CodeAckedMissing, Needs: needs,
+			Apply: corruptKept(func(items []history.Item, i int) []history.Item {
+				return slices.Delete(items, i, i+1)
+			})},
+		{Name: "change-subject", Verdict: Fail, Code: CodeWrongSubject, Needs: needs,
+			Apply: corruptKept(func(items []history.Item, i int) []history.Item {
+				items[i].Key = neverSent
+				return items
+			})},
+		{Name: "duplicate-one", Verdict: Fail, Code: CodeDuplicated, Needs: needs,
+			Apply: corruptKept(func(items []history.Item, i int) []history.Item {
+				again := items[i]
+				again.Seq = items[len(items)-1].Seq + 1
+				return append(items, again)
+			})},
+		{Name: "damage-one", Verdict: Fail, Code: CodeNeverSent, Needs: needs,
+			Apply: corruptKept(func(items []history.Item, _ int) []history.Item {
+				return append(items, history.Item{Target: c.Target, Seq: items[len(items)-1].Seq + 1, Value: history.Damaged})
+			})},
 	}
 }
 

@@ -94,7 +94,8 @@ func unansweredProbes(s *ledger.Stream, probes []*history.Op) (first, last *hist
 
 // corruptions returns the checker's self-test: a way to falsify a good history, and the failure that must then result.
 func (c Subjects) corruptions() []Corruption {
-	return []Corruption{{"silence-subject", Fail, CodeDeafSubject, "a probe after the faults", c.timeOutProbes}}
+	return []Corruption{{Name: "silence-subject", Verdict: Fail, Code: CodeDeafSubject, Needs: "a probe after the faults",
+		Apply: c.timeOutProbes}}
 }
 
 // timeOutProbes appends two timed-out probes of one subject, further apart than [ProbePatience].

@@ -47,7 +47,7 @@ func (s Spec) Thresholds(r Result) (all []Threshold) {
 		if s.Checker == (KVDurable{}).Name() { // it cannot see the loss of a value that was overwritten since
 			name = "missing_at_the_end"
 		}
-		all = append(all, Threshold{count(name, totals.Lost), AtMost(name, 0)})
+		all = append(all, Threshold{Figure: count(name, totals.Lost), Bound: AtMost(name, 0)})
 	}
 	checker, _ := s.checker() // nil for an unknown one, which Run reports
 	if cost, ok := checker.(Cost); ok {
@@ -61,7 +61,7 @@ func (s Spec) Thresholds(r Result) (all []Threshold) {
 		var worst *Threshold
 		// Measured puts the measurement's name and a space before a figure's name, so match the last words.
 		for _, f := range r.Figures {
-			t := Threshold{Figure{b.Figure, f.Value, f.Unit}, b}
+			t := Threshold{Figure: Figure{Name: b.Figure, Value: f.Value, Unit: f.Unit}, Bound: b}
 			if strings.HasSuffix(" "+f.Name, " "+b.Figure) && (worst == nil || t.margin() < worst.margin()) {
 				worst = &t
 			}
