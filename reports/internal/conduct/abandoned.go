@@ -50,8 +50,8 @@ func (e *ruleCheck) abandonedReaders(f *skipFinder) (found []Evidence) {
 		}
 		at := e.haltedAt(rd)
 		place := Place{At: at, Instance: rd.lastDelivery.Instance, Stream: rd.lastDelivery.Stream}
-		text := fmt.Sprintf("%s was stopped or paused at %s. None of the %d later messages on %s led to %s.", rd, seconds(at),
-			len(left), e.rule.Each, e.rule.LeadsTo)
+		text := fmt.Sprintf("%s was stopped or paused at %s. %s on %s led to no message on %s.", rd, seconds(at),
+			counted(len(left), "later {message|messages}"), e.rule.Each, e.rule.LeadsTo)
 		found = append(found, Evidence{Place: place, Text: text})
 	}
 	return found

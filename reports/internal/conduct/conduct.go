@@ -41,12 +41,15 @@ type Finding struct {
 var numberForms = regexp.MustCompile(`\{([^|}]*)\|([^}]*)\}`)
 
 // Sentence describes the finding with its count, such as "2 messages were lost."
-func (f *Finding) Sentence() string {
+func (f *Finding) Sentence() string { return counted(f.Count, f.What) + "." }
+
+// counted returns n followed by words, in which each {singular|plural} pair is replaced by the form that suits n.
+func counted(n int, words string) string {
 	form := "$2"
-	if f.Count == 1 {
+	if n == 1 {
 		form = "$1"
 	}
-	return fmt.Sprintf("%d %s.", f.Count, numberForms.ReplaceAllString(f.What, form))
+	return fmt.Sprintf("%d %s", n, numberForms.ReplaceAllString(words, form))
 }
 
 // Evidence describes one occurrence of a mistake.

@@ -87,19 +87,19 @@ func (r *Run) Connections(servers int) (rep Report) {
 		}
 		if servers > 1 && len(conns.nodes.keys) == 1 && len(conns.longestDials) >= minFailedDials {
 			x := conns.longestDials[0]
-			single.addAt(placeOf(x), "%s dialled %s %d times without success from %s on, and never tried any of the other "+
-				"%d servers.",
-				x.Instance, x.Node, len(conns.longestDials), seconds(x.At), servers-1)
+			single.addAt(placeOf(x), "%s failed to connect to %s %d times, starting at %s, and never tried the %s.", x.Instance,
+				x.Node, len(conns.longestDials), seconds(x.At), counted(servers-1, "other {server|servers}"))
 		}
 	}
 	for _, x := range r.records(history.AppError) {
 		timedOut := x.Text == "Stale Connection" || x.Text == "Authentication Timeout" // caused by faults
 		if x.By == history.ByServer && !isSlowConsumer(x) && !timedOut {
-			refused.addAt(placeOf(x), "%s to %s: %s", x.Node, x.Instance, x.Text)
+			refused.addAt(placeOf(x), "%s sent an error to %s: %s", x.Node, x.Instance, x.Text)
 		}
 	}
 	rep.Examined = lostCount + single.Count + refused.Count
-	rep.Summary = fmt.Sprintf("%d connections broke. No instance gave up, or kept to one server.", lostCount)
+	rep.Summary = fmt.Sprintf("%s lost. No instance stopped reconnecting, or tried only one server.",
+		counted(lostCount, "{connection was|connections were}"))
 	return rep
 }
 
@@ -110,10 +110,11 @@ func describeDisconnect(x *traffic) string {
 
 func (c *connections) describeDials() string {
 	if len(c.dials) == 0 {
-		return "It has not replaced it."
+		return "It opened no connection to replace it."
 	}
 	last := c.dials[len(c.dials)-1]
-	return fmt.Sprintf("It dialled %d more times, last at %s (%s).", len(c.dials), seconds(last.At), last.Text)
+	return fmt.Sprintf("It then failed to connect %s, last at %s (%s).", counted(len(c.dials), "{time|times}"),
+		seconds(last.At), last.Text)
 }
 
 func isSlowConsumer(x *traffic) bool { return strings.HasPrefix(x.Text, "Slow Consumer") }
@@ -143,12 +144,12 @@ func (r *Run) SlowConsumers() (rep Report) {
 	// threshold is nats-server's default ack_wait of 30 seconds.
 	for _, rd := range r.readers().all {
 		if first := rd.missed.first; rd.durable && first != nil && rd.lastDelivery.At-first.At > defaultAckWait {
-			behind.addAt(placeOf(rd.lastDelivery), "%s is %s behind at the end: %d messages wait.", rd,
-				seconds(rd.lastDelivery.At-first.At), rd.missed.count)
+			behind.addAt(placeOf(rd.lastDelivery), "%s is %s behind at the end of the run, with %s.", rd,
+				seconds(rd.lastDelivery.At-first.At), counted(rd.missed.count, "pending {message|messages}"))
 		}
 	}
 	rep.Examined = len(r.records(history.AppDeliver))
-	rep.Summary = fmt.Sprintf("%d messages were delivered. Neither a server nor the log reports a slow consumer.",
-		rep.Examined)
+	rep.Summary = fmt.Sprintf("%s delivered. Neither a server nor the application's log reported a slow consumer.",
+		counted(rep.Examined, "{message was|messages were}"))
 	return rep
 }

@@ -132,8 +132,8 @@ func (r *Run) AckWait() (rep Report) {
 		alwaysSlow := len(c.slow) > 1 && nearlyAll(len(c.slow), c.acked) // too regular for faults to explain
 		wait := r.ackWait(name)
 		for _, d := range c.slow {
-			text := fmt.Sprintf("%s held %s for %s without an ack or a progress report; the AckWait of %s is %s.", d.Instance, d,
-				seconds(d.silenceLength()), name, seconds(wait))
+			text := fmt.Sprintf("%s held %s for %s without an ack or an in-progress ack; the AckWait of %s is %s.", d.Instance,
+				d, seconds(d.silenceLength()), name, seconds(wait))
 			switch {
 			case !alwaysSlow && publishWaits[d.Instance].Overlap(d.longestSilence): // the handler may have been waiting for NATS
 			case !alwaysSlow && r.unstablePeriods.Overlap(d.longestSilence):
@@ -141,16 +141,15 @@ func (r *Run) AckWait() (rep Report) {
 					late.addAt(placeOf(d.answer), "%s", text)
 				}
 			case d.redelivery != nil && d.redelivery.At < d.answer.At:
-				redelivered.addAt(placeOf(d.redelivery.traffic), "%s %s got it again at %s.", text, d.redelivery.Instance,
+				redelivered.addAt(placeOf(d.redelivery.traffic), "%s It was redelivered to %s at %s.", text, d.redelivery.Instance,
 					seconds(d.redelivery.At))
 			default:
 				late.addAt(placeOf(d.answer), "%s", text)
 			}
 		}
 	}
-	rep.Summary = fmt.Sprintf("None of %d acknowledged deliveries was redelivered because of slow processing, except "+
-		"around faults.",
-		rep.Examined)
+	rep.Summary = fmt.Sprintf("%s acknowledged. Slow processing caused no redelivery, except around faults.",
+		counted(rep.Examined, "{delivery was|deliveries were}"))
 	return rep
 }
 

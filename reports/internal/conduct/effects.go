@@ -132,14 +132,17 @@ func (r *Run) Effects(rule history.Rule, readBack ReadBack) (rep Report) {
 	if rep.WhyInconclusive = e.whyInconclusive(withEffect); rep.WhyInconclusive != "" {
 		rep.Findings = nil
 	}
-	rep.Summary = fmt.Sprintf("%d of %d messages had led to their effect by the end. None was acknowledged and forgotten.",
-		withEffect, rep.Examined)
+	rep.Summary = fmt.Sprintf(
+		"%d of %s had the expected effect by the end of the run. None was acknowledged without its effect.", withEffect,
+		counted(rep.Examined, "{message|messages}"))
 	if e.keylessCauses > 0 {
-		rep.Summary += fmt.Sprintf(" %d deliveries have no %s, and are not checked.", e.keylessCauses, rule.By)
+		rep.Summary += fmt.Sprintf(" %s not checked because %s is missing.",
+			counted(e.keylessCauses, "{delivery was|deliveries were}"), rule.By)
 	}
 	if undelivered > 0 {
-		rep.Summary += fmt.Sprintf(" %d stored messages were not delivered, and are not checked: they were still "+
-			"pending, or no consumer selected them when they were stored.", undelivered)
+		rep.Summary += fmt.Sprintf(
+			" %s not delivered, and so not checked: still pending, or not selected by any consumer when stored.",
+			counted(undelivered, "stored {message was|messages were}"))
 	}
 	return rep
 }
@@ -152,7 +155,8 @@ func (e *ruleCheck) checkDelivered(findings ruleFindings, c *chain, acked *deliv
 	case effectCount > len(c.causes.keys) && !e.rule.OrMore: // OrMore allows several effects per cause
 		last := *c.effects.getOrCreate(c.effects.keys[effectCount-1])
 		e.addForMessage(findings.repeated, placeOf(c.firstDelivery).withTime(c.repeatedAt(last)), recordsOf(c.deliveries...),
-			"%s led to %d messages on %s. Deliveries of it: %d.", name, effectCount, last.Subject, max(len(c.deliveries), 1))
+			"%s led to %d messages on %s. It was delivered %s.", name, effectCount, last.Subject,
+			counted(max(len(c.deliveries), 1), "{time|times}"))
 	case effectCount > 0 && c.ackedBeforeEffect(acked):
 		findings.ackedEarly.addAt(placeOf(acked.answer), "%s acknowledged %s, and published %s only %s later.",
 			acked.Instance, name, c.firstEffect.Subject, seconds(c.firstEffect.At-acked.answer.At))
@@ -162,7 +166,7 @@ func (e *ruleCheck) checkDelivered(findings ruleFindings, c *chain, acked *deliv
 		findings.ackedWithoutEffect.addEvidence(e.missingEffectEvidence(c, acked, name))
 	// The cause was never acked. Its grace period starts when a redelivery would be due by default.
 	case acked == nil && e.hadGracePeriod(c.firstDelivery.At+defaultAckWait, e.end):
-		findings.neverAcked.addAt(placeOf(c.firstDelivery), "%s got %s at %s. Nothing on %s followed.",
+		findings.neverAcked.addAt(placeOf(c.firstDelivery), "%s got %s at %s. No message on %s followed.",
 			c.firstDelivery.Instance, name, seconds(c.firstDelivery.At), e.rule.LeadsTo)
 	}
 }
@@ -202,8 +206,8 @@ func (e *ruleCheck) whyInconclusive(withEffect int) string {
 	case e.received == 0:
 		return fmt.Sprintf("No message on %s has %s.", rule.Each, rule.By)
 	case withEffect == 0 && e.keylessEffects > 0:
-		return fmt.Sprintf("No message on %s has %s; 'as' says where an effect has the value.", rule.LeadsTo,
-			cmp.Or(rule.As, rule.By))
+		return fmt.Sprintf("No message on %s has %s. If those messages have the value in another place, name it with 'as'.",
+			rule.LeadsTo, cmp.Or(rule.As, rule.By))
 	case withEffect == 0 && !slices.ContainsFunc(e.chains.keys, finished):
 		return fmt.Sprintf("The application acknowledged no message on %s, and none led to %s.", rule.Each, rule.LeadsTo)
 	}

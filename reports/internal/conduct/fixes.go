@@ -56,11 +56,11 @@ const (
 // Where to look, if the history does not show what to change.
 const (
 	lookAtPermissions = "Look at the permissions and limits of the application's user."
-	lookAtGivenUp     = "Look at max_deliver, and at what the application gives up with Term. Core NATS does not " +
-		"redeliver."
+	lookAtGivenUp     = "Look at max_deliver, and at which messages the application terminates with Term. " +
+		"Core NATS does not redeliver."
 	lookAtRemoved = "Look at the stream's limits, and at the claims about the stream and its consumers."
 	lookAtStop    = "Look in the log for why it was stopped. If the reason was an error, treat that error as temporary."
 	lookAtExit    = "Look in its output for why it ended."
-	lookAtHandler = "Look in the log for why the handler refuses its messages, or forgets their ack."
+	lookAtHandler = "Look in the log for why the handler rejects its messages, or does not acknowledge them."
 	lookAtVerify  = "Its output is in the report's logs."
 )

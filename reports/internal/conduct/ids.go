@@ -53,7 +53,8 @@ func (df duplicateFinder) findIDCollisions(rep *Report, messages []*message) {
 			if _, known := sameCause(c.original, c.reuse); known || reusesSeries { // if known, isNewMessage found them different
 				finding = proven
 			}
-			finding.addAt(placeOf(c.reuse), "%s published %s at %s. %s discarded it: #%d has the id %q, and other content.",
+			finding.addAt(placeOf(c.reuse),
+				"%s published %s at %s. %s discarded it as a duplicate: #%d has the same id %q, but different content.",
 				c.reuse.Instance, label(c.reuse), seconds(c.reuse.At), c.reuse.Stream, c.reuse.Seq, c.reuse.MsgID)
 		}
 	}

@@ -36,7 +36,7 @@ func (e *ruleCheck) missingEffectEvidence(c *chain, acked *delivery, name string
 	ackedAt := acked.answer.At
 	process := e.processOf(acked.traffic)
 	place := placeOf(acked.traffic).withTime(ackedAt)
-	text := fmt.Sprintf("%s got %s as %s, and acknowledged it at %s. Nothing on %s followed.", acked.Instance, name,
+	text := fmt.Sprintf("%s got %s as %s, and acknowledged it at %s. No message on %s followed.", acked.Instance, name,
 		acked, seconds(ackedAt), e.rule.LeadsTo)
 	// The lag is only a sample, so it is doubled. Faults may have held the work up for as long as they lasted.
 	// Only the time without a fault counts. slowAckThreshold is a margin for messages in flight.

@@ -34,10 +34,11 @@ func (r *Run) Progress(instances []string) (rep Report) {
 		}
 	}
 	names := strings.Join(instances, ", ")
-	rep.Summary = fmt.Sprintf("%s handled %d messages and operations from the first fault on.", names, rep.Examined)
+	rep.Summary = fmt.Sprintf("%s handled %s after the first fault began.", names,
+		counted(rep.Examined, "{message or operation|messages and operations}"))
 	if rep.Examined == 0 {
-		rep.WhyInconclusive = names + " had no work under the faults: it received no message, and none of its own arrived. " +
-			"Give it work with 'drive', or name it in 'checks.unjudged'."
+		rep.WhyInconclusive = names + " did no work during or after the faults: it received no message, and " +
+			"none of its publishes succeeded. Give it work with 'drive', or name it in 'checks.unjudged'."
 	}
 	if len(instances) == 0 {
 		rep.WhyInconclusive =
@@ -75,8 +76,8 @@ func (r *Run) findStalledConsumers(rep *Report, isChecked func(*traffic) bool) {
 		// Blame the application only if it then had a fault-free grace period in which to recover.
 		if len(refused) >= minOccurrences && r.hadGracePeriod(refused[0].At, r.end) {
 			finding.addAt(placeOf(refused[0].traffic),
-				"The consumer %s of %s acknowledged nothing from %s on. It refused %d "+
-					"deliveries, or let them expire.", consumer, refused[0].Instance, seconds(refused[0].At), len(refused))
+				"The consumer %s of %s acknowledged nothing after %s. It rejected %d deliveries, or let their AckWait expire.",
+				consumer, refused[0].Instance, seconds(refused[0].At), len(refused))
 		}
 	}
 }
@@ -125,8 +126,9 @@ func (r *Run) findHandledTwice(rep *Report, isChecked func(*traffic) bool) {
 			case d.prev == nil || !d.prev.answeredWith(history.SaidAck) || !isChecked(d.traffic):
 				// Only a delivery whose previous delivery was acked is of interest.
 			case d.Count == 1 && deletions.Overlap(between(d.prev.At, d.At)): // a new consumer counts from 1 again
-				replayed.addAt(placeOf(d.traffic), "%s had acknowledged %s at %s. %s was deleted, and delivered it again at %s.",
-					d.prev.Instance, d, seconds(d.prev.answer.At), c, seconds(d.At))
+				replayed.addAt(placeOf(d.traffic),
+					"%s had acknowledged %s at %s. %s was deleted and recreated, and delivered it again at %s.", d.prev.Instance, d,
+					seconds(d.prev.answer.At), c, seconds(d.At))
 			case d.answeredWith(history.SaidAck) && !effectsVisible && len(d.Keys) == 0:
 				// A delivery with Keys is skipped, because a 'follows' rule matches it with its effects.
 				r.addForMessage(unseen, placeOf(d.traffic), recordsOf(d.prev), "%s acknowledged %s as %s at %s, and again at %s.",

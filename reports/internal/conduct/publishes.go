@@ -67,8 +67,8 @@ func (r *Run) Publishes() (rep Report) {
 			uncertain.addAt(placeOf(x).withStream(m.stream), "%s %s %s", describePublish(x), storageNote,
 				delegated.whyNoRetryNeeded(m))
 		case delegated.caller(x) != "":
-			unseen.addAt(placeOf(x).withStream(m.stream), "%s %s Such work comes from %s.", describePublish(x), storageNote,
-				delegated.caller(x))
+			unseen.addAt(placeOf(x).withStream(m.stream), "%s %s These publishes are made on behalf of %s.", describePublish(x),
+				storageNote, delegated.caller(x))
 		default:
 			lost.addAt(placeOf(x).withStream(m.stream), "%s It was never sent again. %s%s", describePublish(x), storageNote,
 				delegated.requests.acceptanceNote(x))
@@ -83,13 +83,15 @@ func (r *Run) Publishes() (rep Report) {
 	r.findUnsent(rep.newFailure("accepted-not-sent",
 		"{request|requests} {was|were} accepted although the message was never sent", fixAnswerLast), delegated.requests)
 	rep.Examined = len(messages)
-	rep.Summary = fmt.Sprintf("None of %d messages is proven lost. %d got no ack at first, and were retried.",
-		len(messages), retried)
+	rep.Summary = fmt.Sprintf("%s published, and none is known to be lost. %s retried after getting no ack.",
+		counted(len(messages), "{message was|messages were}"), counted(retried, "{was|were}"))
 	if callerTold > 0 {
-		rep.Summary += fmt.Sprintf(" %d failed, and so did their requests.", callerTold)
+		rep.Summary += fmt.Sprintf(" %s.",
+			counted(callerTold, "failed, and so did the {request that caused it|requests that caused them}"))
 	}
 	if unchecked > 0 {
-		rep.Summary += fmt.Sprintf(" %d are not checked: their instance was stopped soon after.", unchecked)
+		rep.Summary += fmt.Sprintf(" %s not checked, because the instance was stopped before it had time to retry.",
+			counted(unchecked, "{was|were}"))
 	}
 	return rep
 }
@@ -125,7 +127,7 @@ func (r *Run) isMissing(m *message) (missing bool, note string) {
 	}
 	switch stream := r.streams[m.stream]; {
 	case len(seqs) > 0:
-		return false, fmt.Sprintf("%s has it as #%d, which the application cannot know.", m.stream, seqs[len(seqs)-1])
+		return false, fmt.Sprintf("%s stored it as #%d, but the application cannot know that.", m.stream, seqs[len(seqs)-1])
 	case refused, stream != nil && stream.Whole && !r.truncated: // Whole: it removed nothing, and was read in full
 		return true, m.stream + " does not have it."
 	}
@@ -235,9 +237,9 @@ func (d delegations) whyNoRetryNeeded(m *message) string {
 	case d.forDriver[x.Family()] && d.requests.failing.Contain(x.At) && len(x.Values) == 0 && !d.forDelivery[x.Family()]:
 		return "A request to the application failed at that time."
 	case d.forRequest[x.Family()] && d.requests.acceptedRequest(x) == nil:
-		return "It acted on a request, and may have told the requester."
+		return "It was handling a request, and may have returned the error to the requester."
 	case d.forDelivery[x.Family()] && d.holdingUnacked[x.Instance].Contain(x.At):
-		return "It left a delivery unacknowledged, which may have been the cause of this one."
+		return "It left a message unacknowledged, whose redelivery may repeat this publish."
 	}
 	return ""
 }

@@ -197,8 +197,8 @@ func (r *Run) Readers(mustReceive bool) (rep Report) {
 		if !blameless {
 			how, stop := r.endingOf(rd)
 			if how == stoppedUnderFault {
-				stopped.addAt(placeOf(rd.lastDelivery).withTime(stop.At),
-					"%s was stopped at %s. %d more messages were published for it.", rd, seconds(stop.At), rd.missed.count)
+				stopped.addAt(placeOf(rd.lastDelivery).withTime(stop.At), "%s was stopped at %s. It did not receive %s.", rd,
+					seconds(stop.At), counted(rd.missed.count, "later {message|messages}"))
 				rep.Examined++ // otherwise a run with no other reader would omit the claim, and the warning with it
 				continue
 			}
@@ -216,8 +216,8 @@ func (r *Run) Readers(mustReceive bool) (rep Report) {
 		if blameless {
 			continue
 		}
-		text := fmt.Sprintf("%s got its last message at %s. %d more were published for it.", rd, seconds(rd.lastDelivery.At),
-			rd.missed.count)
+		text := fmt.Sprintf("%s got its last message at %s. It did not receive %s.", rd, seconds(rd.lastDelivery.At),
+			counted(rd.missed.count, "later {message|messages}"))
 		if c.stream != "" && lastPullAt[c] > 0 {
 			text += " Its last pull was at " + seconds(lastPullAt[c]) + "."
 		}
@@ -227,7 +227,8 @@ func (r *Run) Readers(mustReceive bool) (rep Report) {
 			ended.addAt(placeOf(rd.lastDelivery).withTime(at), "%s", text)
 		}
 	}
-	rep.Summary = fmt.Sprintf("No fault silenced any of %d subscriptions, consumers and watchers.", rep.Examined)
+	rep.Summary = fmt.Sprintf("%s checked. None stopped receiving messages after a fault.",
+		counted(rep.Examined, "{subscription, consumer or watcher was|subscriptions, consumers or watchers were}"))
 	return rep
 }
 

@@ -277,7 +277,7 @@ func (r *Run) compareEffects(rep *Report, printed map[string]uint64, driver stri
 			continue
 		}
 		if printed[value] > req.attempts && expect != AtLeastOnce {
-			report(twice, req.first, fmt.Sprintf("is there %d times.", printed[value]))
+			report(twice, req.first, fmt.Sprintf("is there %d times in the output of 'verify'.", printed[value]))
 		}
 		if req.accepted == nil {
 			refused++
@@ -288,11 +288,12 @@ func (r *Run) compareEffects(rep *Report, printed map[string]uint64, driver stri
 			if missing.Fix == "" {
 				missing.Fix = calls.fixForMissing(carriers, req.accepted)
 			}
-			report(missing, req.accepted, "is not there.")
+			report(missing, req.accepted, "is missing from the output of 'verify'.")
 		}
 	}
-	rep.Summary = fmt.Sprintf("Each of %d accepted requests is there %s. %d others were not accepted.", rep.Examined,
-		strings.ReplaceAll(string(expect), "-", " "), refused)
+	rep.Summary = fmt.Sprintf("%s accepted, and each took effect %s. %s not accepted.",
+		counted(rep.Examined, "{request was|requests were}"), strings.ReplaceAll(string(expect), "-", " "),
+		counted(refused, "{was|were}"))
 }
 
 // lastSeen returns where a request's value was last seen. If that is an acked publish, the place has no

@@ -48,8 +48,8 @@ func (r *Run) Restarts(allowed int) (rep Report) {
 			}
 		}
 	}
-	rep.Summary = fmt.Sprintf("%d of %d exits with an error came under a fault, and a restart and new work followed.",
-		restarted.Count, rep.Examined)
+	rep.Summary = fmt.Sprintf("%d of %s happened during a fault, and the instance then restarted and worked again.",
+		restarted.Count, counted(rep.Examined, "{exit|exits} with an error"))
 	return rep
 }
 

@@ -492,7 +492,7 @@ func (f *skipFinder) evidence(s *skip, name string) Evidence {
 		place.At = fault.Decided
 		place.Instance = cmp.Or(f.workerOf(fault), place.Instance)
 	}
-	how := fmt.Sprintf("The consumer %s of %s was past it at %s.", consumerOf(s.movedPast), s.movedPast.Instance,
+	how := fmt.Sprintf("The consumer %s of %s had moved past it at %s.", consumerOf(s.movedPast), s.movedPast.Instance,
 		seconds(s.movedPast.At))
 	if s.movedPast.Consumer == "" {
 		how = s.movedPast.Instance + " reads that subject with core NATS, which does not redeliver."
