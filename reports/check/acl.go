@@ -86,27 +86,28 @@ func (c ACL) judge(h *history.History) (judgement, error) {
 			count("unknown", unknown), count("in_change", uncertain), count("users", len(users)), count("changes", changes)},
 		violations: []*violation{leaked, blocked},
 		whyInconclusive: cmp.Or(
-			tooFew(CodeTooFewOps, cases, max(c.MinCases, 1), "attempts could be judged"),
-			tooFew(CodeTooFewOps, allowed, c.MinAllowed, "of them were allowed"),
-			tooFew(CodeTooFewOps, cases-allowed, c.MinRefused, "of them were refused"),
-			tooFew(CodeTooFewClients, len(users), c.MinUsers, "users were judged"),
+			tooFew(CodeTooFewOps, cases, max(c.MinCases, 1), "attempts could be checked"),
+			tooFew(CodeTooFewOps, allowed, c.MinAllowed, "attempts were allowed"),
+			tooFew(CodeTooFewOps, cases-allowed, c.MinRefused, "attempts were refused"),
+			tooFew(CodeTooFewClients, len(users), c.MinUsers, "users were checked"),
 			tooFew(CodeTooFewEvents, changes, c.MinChanges, "changes were confirmed")),
-		passReason: fmt.Sprintf("%d attempts of %d users follow the rules: %d allowed, %d refused. "+
-			"The rules changed during %d more, and %d had no answer.%s", cases, len(users), allowed, cases-allowed, uncertain,
-			unknown, bound(cases)),
+		passReason: fmt.Sprintf("The rules were followed in %s by %s: %d allowed, %d refused. "+
+			"The rules changed during %d more, and %d had no answer.%s", plural(cases, "attempt", "attempts"),
+			plural(len(users), "user", "users"), allowed, cases-allowed, uncertain, unknown, bound(cases)),
 	}
 	for _, a := range sortedKeys(actions) {
 		j.figures = append(j.figures, count("cases_"+a, actions[a]))
 	}
 	for _, a := range c.Actions {
 		j.whyInconclusive = cmp.Or(j.whyInconclusive,
-			tooFew(CodeTooFewOps, actions[a], c.MinEach, "attempts at %q could be judged", a))
+			tooFew(CodeTooFewOps, actions[a], c.MinEach, "attempts at %q could be checked", a))
 	}
 	total := cases + unknown + uncertain
 	if float64(total-cases) > cmp.Or(c.MaxUnsettled, defaultUnsettled)*float64(total) {
 		j.whyInconclusive = cmp.Or(j.whyInconclusive,
-			inconclusive(CodeUnsettled, "%d of %d attempts cannot be judged: %d had no answer, and during %d the rules changed.",
-				total-cases, total, unknown, uncertain))
+			inconclusive(CodeUnsettled,
+				"%d of %d attempts cannot be checked: %d had no answer, and the rules changed during %d.", total-cases, total,
+				unknown, uncertain))
 	}
 	return j, nil
 }

@@ -39,10 +39,10 @@ var appPromises = map[Aspect]string{
 	AppPublishes:  "JetStream promises to keep a message only once it has acknowledged the publish.",
 	AppFollows:    "JetStream delivers at least once, and not again after an ack. The rule is the experiment's own.",
 	AppAckWait:    "JetStream delivers a message again when AckWait passes without an ack or an in-progress.",
-	AppReconnects: "A cluster outlives a server only for clients that keep dialling all of its servers.",
+	AppReconnects: "A client survives the loss of a server only if it keeps trying to reconnect to all servers.",
 	AppReads:      "Pulls, subscriptions and ephemeral consumers end with their server. Clients must renew them.",
 	AppKeepsUp:    "NATS drops the messages, or the connection, of a subscriber that does not keep up.",
-	AppWorks:      "JetStream repeats a message until it is acknowledged, and does not repeat a lost publish ack.",
+	AppWorks:      "JetStream redelivers a message until it is acknowledged, and does not resend a lost publish ack.",
 	AppEffects:    "JetStream delivers at least once. The application must make each effect happen once.",
 	AppExits:      "Calls and connections fail during a fault. A client must go on, or be started again.",
 }
@@ -86,7 +86,7 @@ func (c Application) judge(h *history.History) (judgement, error) {
 	if report.WhyInconclusive != "" {
 		j.whyInconclusive = inconclusive(CodeTooFewArrived, "%s", report.WhyInconclusive)
 	} else if report.Examined == 0 {
-		j.whyInconclusive = inconclusive(CodeNoOps, "The traffic has nothing to judge.")
+		j.whyInconclusive = inconclusive(CodeNoOps, "The application's traffic has nothing to check for this claim.")
 	}
 	for _, f := range report.Findings {
 		v := &violation{code: f.Code, promise: appPromises[c.Aspect], fix: f.Fix, count: f.Count,
@@ -132,7 +132,7 @@ func (c Application) examine(h *history.History, run *conduct.Run) (conduct.Repo
 			return run.Effects(*c.Rule, applicationReadBack(h)), nil
 		}
 	}
-	return conduct.Report{}, inconclusive(CodeBadParams, "%q is no aspect, or lacks its rule.", c.Aspect)
+	return conduct.Report{}, inconclusive(CodeBadParams, "The aspect %q is unknown, or needs a rule.", c.Aspect)
 }
 
 // applicationReadBack returns a function that finds one of the application's streams by name, with the messages that

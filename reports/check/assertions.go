@@ -55,7 +55,8 @@ func (c Assertions) judge(h *history.History) (judgement, error) {
 		figures:         []Figure{count("evaluated", len(messages))},
 		violations:      []*violation{failed},
 		whyInconclusive: tooFew(CodeTooFewEvents, len(messages), 1, "assertions were evaluated"),
-		passReason:      fmt.Sprintf("All %d assertions that the servers evaluated hold.", len(messages)),
+		passReason: fmt.Sprintf("The servers evaluated %s, and none failed.",
+			plural(len(messages), "assertion", "assertions")),
 	}, nil
 }
 

@@ -47,9 +47,8 @@ func (c CASSerialized) judge(h *history.History) (judgement, error) {
 		violations: []*violation{same},
 		whyInconclusive: tooFew(CodeTooFewAcked, same.total, max(c.MinAcked, 1), "conditional writes to %s were acked",
 			c.Target),
-		passReason: fmt.Sprintf(
-			"All %d acked conditional writes to %d keys of %s expected a revision of their own; %d were refused.", same.total,
-			len(keys), c.Target, refused),
+		passReason: fmt.Sprintf("All %d acked conditional writes to %s of %s expected different revisions; %d were refused.",
+			same.total, plural(len(keys), "key", "keys"), c.Target, refused),
 	}, nil
 }
 

@@ -68,11 +68,12 @@ func (c CatchUp) judge(h *history.History) (judgement, error) {
 	excused := s.CountAbsences(func(e *ledger.Entry) bool { return e.IsCopy() })
 	rest := "none is missing"
 	if reasons := excused.String(); reasons != "" {
-		rest = "each missing one has a reason: " + reasons
+		rest = "every missing message is explained: " + reasons
 	}
-	notCopied := newViolation(codeNotCopied, "", "messages of %s are not in its copy %s. The origin may have "+
-		"removed them before the copy could get them", origins, c.Target)
+	notCopied := newViolation(codeNotCopied, "", "")
 	notCopied.count = excused[ledger.NotCopied]
+	notCopied.reason = fmt.Sprintf("%s lacks %s of %s, which the origin may have removed before the copy caught up.",
+		c.Target, plural(notCopied.count, "message", "messages"), origins)
 	twice, afterCrash := judgeRecopies(s)
 	return judgement{
 		figures: slices.Concat([]Figure{count("copied", copied), count("items", len(s.ReadBackItems))},
@@ -81,8 +82,8 @@ func (c CatchUp) judge(h *history.History) (judgement, error) {
 		warnings:        []*violation{notCopied, afterCrash},
 		violations:      slices.Concat([]*violation{skipped}, judgeCopiedItems(s, twice), []*violation{behind, holes}),
 		whyInconclusive: whyInconclusive,
-		passReason: fmt.Sprintf("%s has caught up with %s: %d messages arrived, each once and in order, and %s.", c.Target,
-			origins, copied, rest),
+		passReason: fmt.Sprintf("%s has caught up with %s: %s arrived, each once and in order, and %s.", c.Target, origins,
+			plural(copied, "message", "messages"), rest),
 	}, nil
 }
 
@@ -126,8 +127,7 @@ func judgeMissing(s *ledger.Stream, origins string, copied int) (skipped, behind
 // is only a warning, because a node that lost its state may fetch such messages again.
 func judgeRecopies(s *ledger.Stream) (twice, afterCrash *violation) {
 	twice = newViolation(CodeDuplicated, promiseCopy, "messages were seen at two sequences of %s", s.Target)
-	afterCrash = newViolation(CodeDuplicated, "", "messages were seen at two sequences of %s. A node that loses its "+
-		"state may copy again what the stream no longer has", s.Target)
+	afterCrash = newViolation(CodeDuplicated, "", "")
 	for _, r := range s.Recopies() {
 		v := twice
 		if r.Crashed {
@@ -135,6 +135,8 @@ func judgeRecopies(s *ledger.Stream) (twice, afterCrash *violation) {
 		}
 		v.add(atTime(r.At), "%q was at sequence %d, and was copied again to %d", r.Value, r.FirstSeq, r.SecondSeq)
 	}
+	afterCrash.reason = fmt.Sprintf("%s seen at two sequences of %s. A node that loses its state may copy messages again "+
+		"that the stream has already removed.", plural(afterCrash.count, "message was", "messages were"), s.Target)
 	return twice, afterCrash
 }
 

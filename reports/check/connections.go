@@ -37,8 +37,8 @@ func (c Connections) judge(h *history.History) (judgement, error) {
 		violations: []*violation{ended},
 		whyInconclusive: tooFew(CodeTooFewClients, open, max(c.MinClients, 1),
 			"clients were connected when the window began"),
-		passReason: fmt.Sprintf("%d clients were connected when the window began, and stayed connected for its %.1f s.", open,
-			seconds(w.length())),
+		passReason: fmt.Sprintf("%s connected when the window began, and stayed connected for its %.1f s.",
+			plural(open, "client was", "clients were"), seconds(w.length())),
 	}, nil
 }
 

@@ -110,12 +110,13 @@ func (c ConsumerDelivery) judge(h *history.History) (judgement, error) {
 			count("excused", excused)},
 		violations: slices.Concat([]*violation{judgeConsumerState(consumer, name), missing, abandoned},
 			judgeDeliveries(consumer, name), []*violation{lateRedelivery(consumer, name)}),
-		passReason: fmt.Sprintf("%s delivered %d messages: all that it owed, and none outside its filters.", name,
-			len(consumer.ByEntry)),
+		passReason: fmt.Sprintf("%s delivered %s: all that it had to deliver, and none outside its filters.", name,
+			plural(len(consumer.ByEntry), "message", "messages")),
 	}
 	if excused > 0 {
 		j.passReason += fmt.Sprintf(
-			" It did not owe %d more: limits, operator actions, its start or its ack policy explain them.", excused)
+			" It did not have to deliver %d more, because of limits, operator actions, its start position or its ack policy.",
+			excused)
 	}
 	if consumer.RenewedAt > 0 {
 		j.passReason += " The server deleted it during the run, and its reader created it again."
@@ -124,7 +125,7 @@ func (c ConsumerDelivery) judge(h *history.History) (judgement, error) {
 		j.whyInconclusive = inconclusive(CodeNotPromised, "Whether the consumer %s delivers everything: %s.", name, why)
 	} else if len(consumer.Deliveries) == 0 {
 		j.whyInconclusive = inconclusive(CodeNotPromised,
-			"The deliveries of the consumer %s: it owed no message in this run.", name)
+			"The deliveries of the consumer %s: it had no message to deliver in this run.", name)
 	}
 	return j, nil
 }
@@ -157,7 +158,8 @@ func judgeAckFloor(c *ledger.Consumer, name string) judgement {
 			skipped.add(entryMoment(e), "%q (%s) was stored at sequence %d; %s", e.Value, e.Subject, e.Seq, presenceNote(e))
 		}
 	}
-	return judgement{violations: []*violation{skipped}, passReason: name + " has gone past no message without its ack."}
+	return judgement{violations: []*violation{skipped},
+		passReason: name + " did not move its ack floor past an unacknowledged message."}
 }
 
 // presenceNote says, for a witness, whether an undelivered message is still in the stream.
@@ -197,7 +199,8 @@ func judgeConsumerState(c *ledger.Consumer, name string) *violation {
 	default:
 		return v
 	}
-	v.add(atTime(c.WaitedUntil), "%s has %d consumers at the end", c.Stream.Target, len(c.Stream.Final.Consumers))
+	v.add(atTime(c.WaitedUntil), "%s has %s at the end", c.Stream.Target,
+		plural(len(c.Stream.Final.Consumers), "consumer", "consumers"))
 	return v
 }
 
@@ -254,7 +257,7 @@ func judgeDeliveries(c *ledger.Consumer, name string) []*violation {
 		case !c.Configs.Ever(during, func(cfg *semantics.ConsumerConfig) bool {
 			return ledger.WithinMaxDeliver(cfg, d.Count)
 		}):
-			tooOften.add(at, "%s got sequence %d for the %dth time", d.Client, d.Seq, d.Count)
+			tooOften.add(at, "%s got sequence %d with a delivery count of %d", d.Client, d.Seq, d.Count)
 		case c.ArrivedTooOften(d):
 			tooOften.add(at, "%s got sequence %d once too often; the server counted %d deliveries", d.Client, d.Seq, d.Count)
 		case c.AckedBefore(d):
@@ -269,7 +272,7 @@ func judgeDeliveries(c *ledger.Consumer, name string) []*violation {
 // corruptions returns the self-tests, which damage a passing history to show that the checker notices.
 func (c ConsumerDelivery) corruptions() []Corruption {
 	return []Corruption{
-		{Name: "drop-delivery", Verdict: Fail, Code: CodeNotDelivered, Needs: "a message that the consumer owed",
+		{Name: "drop-delivery", Verdict: Fail, Code: CodeNotDelivered, Needs: "a message that the consumer had to deliver",
 			Apply: c.dropDelivery},
 		{Name: "deliver-other-subject", Verdict: Fail, Code: CodeOutsideFilter, Needs: "a consumer with a filter",
 			Apply: c.corruptDelivery(

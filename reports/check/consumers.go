@@ -65,7 +65,7 @@ func (Consumers) Name() string { return "consumer" }
 func (c Consumers) judge(h *history.History) (judgement, error) {
 	for _, kind := range c.Kinds {
 		if !slices.Contains(consumerKinds, kind) {
-			return judgement{}, inconclusive(CodeBadParams, "There is no kind of consumer %q.", kind)
+			return judgement{}, inconclusive(CodeBadParams, "The consumer kind %q is unknown.", kind)
 		}
 	}
 	if len(c.Clients) > 0 && (len(c.Kinds) != 1 || c.Kinds[0] == kindPull) {
@@ -113,8 +113,8 @@ func (c Consumers) judge(h *history.History) (judgement, error) {
 	}
 	j.figures = append(j.figures, count("redelivered", a.redelivered))
 	j.passReason = fmt.Sprintf(
-		"%d deliveries (%v) from %s are complete and in order, and no message came again after its ack was confirmed.", total,
-		kinds, c.Target)
+		"%d deliveries (%v) from %s are complete and in order, and no message was redelivered after its ack was confirmed.",
+		total, kinds, c.Target)
 	return j, nil
 }
 

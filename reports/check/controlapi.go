@@ -44,12 +44,12 @@ func (c ControlAPI) judge(h *history.History) (judgement, error) {
 		if m, ok := errors.AsType[*controlapi.Mismatch](err); ok {
 			wrong.add(atOps(m.Op), "%v", m)
 		} else if err != nil {
-			whyInconclusive = inconclusive(CodeUnsettled, "The calls about %s* cannot be judged: %v.", prefix, err)
+			whyInconclusive = inconclusive(CodeUnsettled, "The calls about %s* cannot be checked: %v.", prefix, err)
 		}
 	}
 	calls := outcomes[history.OK] + outcomes[history.Failed]
 	if whyInconclusive == nil {
-		whyInconclusive = tooFew(CodeTooFewOps, calls, max(c.MinCalls, 1), "calls could be judged")
+		whyInconclusive = tooFew(CodeTooFewOps, calls, max(c.MinCalls, 1), "calls could be checked")
 	}
 	return judgement{
 		figures: []Figure{count("calls", calls), count("refused", outcomes[history.Failed]),
@@ -67,7 +67,7 @@ func apiSteps(h *history.History) (map[string][]controlapi.Step, error) {
 	for op := range operations(h, TargetAPI, history.Admin) {
 		s := controlapi.Step{Op: op}
 		if history.DecodeJSON([]byte(op.Value), &s.Call) != nil || !s.Known() {
-			return nil, inconclusive(CodeBadRecord, "Operation %d is no call of the control API.", op.ID)
+			return nil, inconclusive(CodeBadRecord, "Operation %d is not a call of the control API.", op.ID)
 		}
 		refused := op.Err == controlapi.Conflict || op.Err == controlapi.NotFound
 		switch {

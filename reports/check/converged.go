@@ -92,8 +92,8 @@ func (c Converged) judge(h *history.History) (judgement, error) {
 			inSecs("bootstrap_s", bootstrap), count("events", n)},
 		violations:      []*violation{under, failed, differ, slow},
 		whyInconclusive: tooFew(CodeTooFewEvents, n, max(c.Min, 1), "waits for convergence are in the record"),
-		passReason: fmt.Sprintf("The cluster converged %d of %d times, in %.3f s (median), %.3f s at most.", n, n,
-			median(took), quantile(took, 1)),
+		passReason: fmt.Sprintf("The cluster converged %d of %s, in %.3f s (median), %.3f s at most.", n,
+			plural(n, "time", "times"), median(took), quantile(took, 1)),
 	}, nil
 }
 

@@ -66,7 +66,7 @@ func (c CoreDelivered) judge(h *history.History) (judgement, error) {
 		whyInconclusive: cmp.Or(
 			tooFew(CodeTooFewClients, receiving(subscribers), c.MinClients, "subscribers received anything"),
 			tooFew(CodeTooFewArrived, lost.total, max(c.MinPairs, 1),
-				"pairs of a message and a subscriber could be judged")),
+				"pairs of a message and a subscriber could be checked")),
 		passReason: fmt.Sprintf("All %d deliveries of %d accepted messages to connected subscribers happened.", lost.total,
 			len(sent)),
 	}, nil

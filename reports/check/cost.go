@@ -115,7 +115,7 @@ func (c Cost) judge(h *history.History) (judgement, error) {
 	overLimit := newViolation(codeCostsMore, promiseCost, "measurements are above their limits")
 	overLimit.fix = "If you mean the increase, accept it with accept_costs in the policy of the gate."
 	j := judgement{violations: []*violation{overLimit},
-		passReason: fmt.Sprintf("All figures (%d) are within their limits.", len(c.Limits))}
+		passReason: fmt.Sprintf("All measurements (%d) are within their limits.", len(c.Limits))}
 	for _, l := range c.Limits {
 		now, at, err := c.median(h, l.Figure, costNow)
 		if err != nil {

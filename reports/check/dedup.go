@@ -84,10 +84,10 @@ func (c Deduplication) judge(h *history.History) (judgement, error) {
 		figures: []Figure{count("ids", len(ids)), count("repeats", repeats), count("recognized", recognized),
 			count("beyond_window", beyond)},
 		violations: []*violation{missing, twice, wrong},
-		whyInconclusive: tooFew(CodeTooFewTries, repeats, max(c.MinRepeats, 1), "publishes to %s repeated an acked one",
+		whyInconclusive: tooFew(CodeTooFewTries, repeats, max(c.MinRepeats, 1), "publishes to %s retried an acked message",
 			c.Target),
-		passReason: fmt.Sprintf("%d publishes repeated an acked message, and %s has each of %d ids once.", repeats, c.Target,
-			len(ids)),
+		passReason: fmt.Sprintf("%s retried an acked message, and %s has each of %d ids once.",
+			plural(repeats, "publish", "publishes"), c.Target, len(ids)),
 	}, nil
 }
 

@@ -61,11 +61,11 @@ func (c DeliveryTimes) judge(h *history.History) (judgement, error) {
 		violations: []*violation{early, paused},
 		whyInconclusive: cmp.Or(tooFew(CodeTooFewArrived, delivered, 1, "messages of %s were delivered", c.Target),
 			tooFew(CodeTooFewEvents, len(pauses), c.MinPauses, "pauses of the consumers of %s were confirmed", c.Target)),
-		passReason: fmt.Sprintf("%d messages of %s came again after their backoff, and none came in %d pauses.", waits,
-			c.Target, len(pauses)),
+		passReason: fmt.Sprintf("%s of %s came no earlier than the backoff allows, and no message was delivered during %s.",
+			plural(waits, "redelivery", "redeliveries"), c.Target, plural(len(pauses), "pause", "pauses")),
 	}
 	if len(c.BackOffSeconds) > 0 && j.whyInconclusive == nil {
-		j.whyInconclusive = tooFew(CodeTooFewArrived, waits, 1, "messages of %s were delivered again without an answer",
+		j.whyInconclusive = tooFew(CodeTooFewArrived, waits, 1, "messages of %s were redelivered after getting no ack",
 			c.Target)
 	}
 	return j, nil

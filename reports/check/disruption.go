@@ -105,8 +105,9 @@ func (c Disruption) judgeClients(h *history.History) (judgement, error) {
 			secs("window_s", window.length())}, byError...),
 		violations:      []*violation{stranded},
 		whyInconclusive: tooFew(CodeTooFewOps, totalCalls, 1, "calls were made in the window"),
-		passReason: fmt.Sprintf("%d of %d calls failed, and %d connections ended. Of %d clients, %s waited longest: %.3f s.",
-			failed.count, totalCalls, ended.count, len(clients), slowest, seconds(longest.length())),
+		passReason: fmt.Sprintf("%d of %s failed, and %s ended. Of %s, %s waited longest: %.3f s.", failed.count,
+			plural(totalCalls, "call", "calls"), plural(ended.count, "connection", "connections"),
+			plural(len(clients), "client", "clients"), slowest, seconds(longest.length())),
 		passWitnesses: failed.witnesses,
 	}
 	// A violation fails the claim only if it is listed in j.violations. Otherwise it just supplies figures.

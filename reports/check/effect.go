@@ -97,8 +97,8 @@ func (c Effect) judge(h *history.History) (judgement, error) {
 			tooFew(CodeTooFewSamples, len(after), max(c.MinSamples, 1), "changes took effect during attempts"),
 			tooFew(CodeTooFewNodes, len(nodes), max(c.MinNodes, 1), "nodes showed a change")),
 		passReason: fmt.Sprintf(
-			"In %d samples at %d nodes a confirmed change took effect within %.1f ms (median) and %.1f ms (99th percentile).",
-			len(after), len(nodes), 1e3*median(after), 1e3*p99),
+			"In %s at %s, a confirmed change took effect within %.1f ms (median) and %.1f ms (99th percentile).",
+			plural(len(after), "sample", "samples"), plural(len(nodes), "node", "nodes"), 1e3*median(after), 1e3*p99),
 	}
 	if c.MaxP99 > 0 && p99 > c.MaxP99 {
 		j.whyInconclusive = cmp.Or(j.whyInconclusive,

@@ -159,8 +159,9 @@ func nodesWith(h *history.History, name string) []string {
 func (c Exits) judge(h *history.History) (judgement, error) {
 	watched, exits := nodesWith(h, history.NodeWatched), len(nodeExits(h, history.NodeExited))
 	j := judgement{
-		figures:    []Figure{count("exits", exits), count("nodes", len(watched))},
-		passReason: fmt.Sprintf("The plan caused every exit of a server: %d on %s.", exits, strings.Join(watched, ", ")),
+		figures: []Figure{count("exits", exits), count("nodes", len(watched))},
+		passReason: fmt.Sprintf("No server exited unexpectedly. The test itself caused %s on %s.",
+			plural(exits, "exit", "exits"), strings.Join(watched, ", ")),
 	}
 	causes, byMachine := c.classify(h)
 	for _, code := range exitCodes {

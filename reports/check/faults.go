@@ -114,7 +114,7 @@ func faultsPass(runs []*faultRun) string {
 	faults := len(without(runs, func(f *faultRun) bool { return f.action }))
 	if faults > 0 {
 		sentences = append(sentences,
-			were(faults, "fault")+" measured absent, in force and gone again. No other node was affected.")
+			were(faults, "fault")+" verified: absent at first, then active, then gone again. No other node was affected.")
 	}
 	if actions := len(runs) - faults; actions > 0 {
 		sentences = append(sentences, were(actions, "operator action")+" seen in the cluster's state.")
@@ -207,7 +207,7 @@ func (f *faultRun) enter(e *history.Event) {
 			f.unprobed = "the probe of another node has no result"
 		}
 	default:
-		f.unprobed = fmt.Sprintf("%q is no stage of a fault", e.Stage)
+		f.unprobed = fmt.Sprintf("%q is not a stage of a fault", e.Stage)
 	}
 }
 

@@ -83,8 +83,8 @@ func (c Followed) judge(h *history.History) (judgement, error) {
 	// whose start is unknown, which "" stands for.
 	required, _ := sel.expectationsFor("", items)
 	if silent := c.MinClients - len(clients); silent > 0 && len(required) > 0 {
-		arrived.behind.add(atTime(rb.drain.At), "%d ordered clients received none of %d messages", silent,
-			len(required))
+		arrived.behind.add(atTime(rb.drain.At), "%s received no message, although the stream holds %s",
+			plural(silent, "ordered client", "ordered clients"), plural(len(required), "message", "messages"))
 	}
 	whyInconclusive := tooFew(CodeTooFewClients, len(clients), c.MinClients, "ordered clients received anything from %s",
 		c.Target)
@@ -96,12 +96,12 @@ func (c Followed) judge(h *history.History) (judgement, error) {
 		figures:         []Figure{count("items", len(rb.items)), count("clients", len(clients)), count("deliveries", total)},
 		violations:      []*violation{arrived.differs, outside, arrived.skipped, arrived.order, arrived.behind},
 		whyInconclusive: whyInconclusive,
-		passReason: fmt.Sprintf("%d deliveries from %s are in order, and include the %d messages that it still has.", total,
-			c.Target, len(rb.items)),
+		passReason: fmt.Sprintf("%d deliveries from %s are in order, and include the %s that it still has.", total, c.Target,
+			plural(len(rb.items), "message", "messages")),
 	}
 	if c.Config != "" {
-		j.passReason = fmt.Sprintf("%d deliveries from %s are in order, and are those that filters and start select.", total,
-			c.Target)
+		j.passReason = fmt.Sprintf("%d deliveries from %s are in order, and match the consumers' filters and start position.",
+			total, c.Target)
 	}
 	return j, nil
 }

@@ -81,8 +81,8 @@ func (c ClientGaps) judge(h *history.History) (judgement, error) {
 		figures:         append(figures, c.classFigures(clients)...),
 		violations:      []*violation{stranded, long},
 		whyInconclusive: tooFew(CodeTooFewClients, len(clients), max(c.MinClients, 1), "clients were active in the window"),
-		passReason: fmt.Sprintf("All %d clients were served to the end; the longest time without success was %.3f s.",
-			len(clients), seconds(longest)),
+		passReason: fmt.Sprintf("%s served until the end; the longest time without success was %.3f s.",
+			plural(len(clients), "client was", "clients were"), seconds(longest)),
 	}, nil
 }
 

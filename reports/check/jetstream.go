@@ -59,9 +59,9 @@ func (c JetStream) judge(h *history.History) (judgement, error) {
 		}
 	}
 	j.figures = []Figure{count("checks", checks), count("rules", len(report.Examined))}
-	j.whyInconclusive = tooFew(CodeTooFewOps, checks, 1, "answers could be judged")
-	j.passReason = fmt.Sprintf("The model allows all that clients saw: %d checks of %d of its %d rules.", checks,
-		len(report.Examined), len(jsmodel.Rules()))
+	j.whyInconclusive = tooFew(CodeTooFewOps, checks, 1, "responses could be checked")
+	j.passReason = fmt.Sprintf("Everything that the clients saw is valid JetStream behaviour: %s of %d of the %d rules.",
+		plural(checks, "check", "checks"), len(report.Examined), len(jsmodel.Rules()))
 	for _, unchecked := range slices.Compact(report.NotExamined) {
 		j.passReason += " Not examined: " + unchecked
 	}

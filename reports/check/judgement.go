@@ -111,13 +111,13 @@ func inconclusive(code, reason string, args ...any) error {
 }
 
 // tooFew is the error of a history with less evidence than the claim needs, or nil. It says what
-// was counted, after its number: "operations were answered".
+// was counted, after "Too few": "operations were answered".
 func tooFew(code string, have, need int, what string, args ...any) error {
 	if have >= need {
 		return nil
 	}
 	return &insufficient{code: code, missingShare: 1 - float64(have)/float64(need),
-		reason: fmt.Sprintf("%d %s, at least %d are needed.", have, fmt.Sprintf(what, args...), need)}
+		reason: fmt.Sprintf("Too few %s: %d, and the claim needs at least %d.", fmt.Sprintf(what, args...), have, need)}
 }
 
 // violation is one way to break a promise, with the number of times that it occurred.
@@ -188,6 +188,15 @@ func secs(name string, ns int64) Figure    { return Figure{Name: name, Value: se
 func inSecs(name string, s float64) Figure { return Figure{Name: name, Value: round(s), Unit: "s"} }
 func inMillis(name string, ms float64) Figure {
 	return Figure{Name: name, Value: round(ms), Unit: "ms"}
+}
+
+// plural returns n with the words that suit it, such as "1 stream" or "2 streams". Do not use it in the sentence of a
+// violation that fails a claim: a stored finding is identified by that sentence, whatever its numbers.
+func plural(n int, one, many string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return fmt.Sprintf("%d %s", n, many)
 }
 
 // seconds converts ns, to the microsecond.

@@ -95,8 +95,8 @@ func (c KVDurable) judge(h *history.History) (judgement, error) {
 		violations:      []*violation{b.missing, b.wrong, b.never, b.failed, b.forgotten},
 		whyInconclusive: tooFew(CodeTooFewKeys, withAck, max(c.MinKeys, 1), "keys of %s had an acked write", c.Target),
 		passReason: fmt.Sprintf(
-			"All %d keys of %s with acked writes (%d of %d writes) hold the last acked value or a later one.", withAck, c.Target,
-			acked, b.writes),
+			"Every key of %s with an acked write holds the last acked value or a later one (%s, %d of %d writes acked).",
+			c.Target, plural(withAck, "key", "keys"), acked, b.writes),
 	}, nil
 }
 

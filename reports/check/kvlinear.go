@@ -86,11 +86,11 @@ func (c KVLinearizable) judge(h *history.History) (judgement, error) {
 		count("floating", s.floating), count("longest_key", s.longest))
 	if s.timeout != "" {
 		j.whyInconclusive = inconclusive(CodeSearchTimeout,
-			"The search for an order ended at key %q after %g s: %d operations, %d of them could take effect at any time.",
+			"The linearizability check timed out at key %q after %g s: %d operations, %d of them could take effect at any time.",
 			s.timeout, timeout, s.longest, s.floating)
 	}
-	j.passReason = fmt.Sprintf("%d operations on %d keys of %s are linearizable. Of the writes with an unknown outcome "+
-		"%d took effect and %d were never seen.", b.ok, len(b.keys), c.Target, s.settled, s.leftOut)
+	j.passReason = fmt.Sprintf("%d operations on %s of %s are linearizable. Of the writes with an unknown outcome %d "+
+		"took effect and %d were never seen.", b.ok, plural(len(b.keys), "key", "keys"), c.Target, s.settled, s.leftOut)
 	return j, nil
 }
 

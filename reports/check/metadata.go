@@ -87,9 +87,11 @@ func (c StreamMetadata) judge(h *history.History) (judgement, error) {
 	for _, v := range []*violation{gone, reset, changed, start, back} {
 		v.total = answered
 	}
-	pass := fmt.Sprintf("%s existed all %d times: the same stream with the same configuration.", c.Target, answered)
+	pass := fmt.Sprintf("%s was described %s, and was always the same stream with the same configuration.", c.Target,
+		plural(answered, "time", "times"))
 	if n := operatorEffectsBetween(h, first, seen[len(seen)-1]).changes; n > 0 {
-		pass = fmt.Sprintf("%s is what %d changes by operator actions made of it.", c.Target, n)
+		pass = fmt.Sprintf("%s is in the state that is expected after %s.", c.Target,
+			plural(n, "operator action", "operator actions"))
 	}
 	violations := []*violation{gone, reset, changed, start}
 	if back.count > 0 { // results of other runs have no figure for it

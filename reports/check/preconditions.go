@@ -17,7 +17,7 @@ type Preconditions struct {
 	MinOps int `json:"min_ops,omitempty" sparse:"true"` // in the whole record; 0 means 1, and -1 none
 	// OK operations that returned before the first fault was decided
 	MinBefore int      `json:"min_before,omitempty" sparse:"true"`
-	MinDuring int      `json:"min_during,omitempty" sparse:"true"` // operations invoked while a fault was in force
+	MinDuring int      `json:"min_during,omitempty" sparse:"true"` // operations invoked while a fault was active
 	MinAfter  int      `json:"min_after,omitempty" sparse:"true"`  // OK operations invoked after the last fault was healed
 	Targets   []string `json:"targets,omitempty"`                  // whose operations count; empty means all
 	Marks     []string `json:"marks,omitempty"`                    // that the record must have
@@ -34,7 +34,7 @@ func (c Preconditions) judge(h *history.History) (judgement, error) {
 		c.refusal(h),
 		tooFew(CodeTooFewOps, t.ops, cmp.Or(c.MinOps, 1), "operations are in the record"),
 		tooFew(CodeTooFewBefore, t.before, c.MinBefore, "operations were acked before the first fault"),
-		tooFew(CodeTooFewDuring, t.during, c.MinDuring, "operations were invoked while a fault was in force"),
+		tooFew(CodeTooFewDuring, t.during, c.MinDuring, "operations were invoked while a fault was active"),
 		tooFew(CodeTooFewAfter, t.after, c.MinAfter, "operations were acked after the last fault was healed"))
 	for _, m := range c.Marks {
 		if _, ok := h.Mark(m); !ok {
@@ -50,9 +50,9 @@ func (c Preconditions) judge(h *history.History) (judgement, error) {
 		figures: []Figure{count("ops", t.ops), count("during", t.during), count("after", t.after),
 			count("before", t.before), count("ok", t.ok), count("faults", t.faults)},
 		whyInconclusive: whyInconclusive,
-		passReason: fmt.Sprintf(
-			"The record has %d operations (%d before, %d during, %d after %d faults), %d marks and %d complete drains.", t.ops,
-			t.before, t.during, t.after, t.faults, len(c.Marks), len(c.Drained)),
+		passReason: fmt.Sprintf("The record has %d operations (%d before, %d during and %d after %s), %s and %s.", t.ops,
+			t.before, t.during, t.after, plural(t.faults, "fault", "faults"), plural(len(c.Marks), "mark", "marks"),
+			plural(len(c.Drained), "complete read-back", "complete read-backs")),
 	}, nil
 }
 

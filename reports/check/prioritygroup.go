@@ -84,8 +84,8 @@ func (c PriorityGroup) judgePins(ds []*history.Delivery, j *judgement) {
 	}
 	j.figures = append(j.figures, count("pins", len(pins)))
 	j.violations = []*violation{wrong}
-	j.passReason = fmt.Sprintf("%s pinned a client %d times. Only the pinned one got messages, %d in all.", c.Consumer,
-		len(pins), len(ds))
+	j.passReason = fmt.Sprintf("%s pinned a client %s. Only the pinned client got messages, %d in all.", c.Consumer,
+		plural(len(pins), "time", "times"), len(ds))
 }
 
 // judgeOverflow demands that enough messages were pending for each client that asked for a number.

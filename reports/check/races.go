@@ -39,7 +39,7 @@ func (Races) judge(h *history.History) (judgement, error) {
 		figures:         []Figure{count("logs", logs)},
 		violations:      []*violation{races},
 		whyInconclusive: tooFew(CodeTooFewEvents, logs, 1, "logs were searched"),
-		passReason:      fmt.Sprintf("The race detector reported nothing in the logs of %d nodes.", logs),
+		passReason:      fmt.Sprintf("The race detector reported nothing in the logs of %s.", plural(logs, "node", "nodes")),
 	}, nil
 }
 

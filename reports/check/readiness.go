@@ -95,9 +95,8 @@ func (c HealthTruth) judge(h *history.History) (judgement, error) {
 		whyInconclusive: cmp.Or(
 			tooFew(CodeTooFewSamples, total, max(c.MinSamples, 1), "samples of the ready endpoint are in the window"),
 			tooFew(CodeTooFewSamples, logins, c.MinLogins, "clients logged in for a moment in the window")),
-		passReason: fmt.Sprintf(
-			"None of %d samples in %d outages reported ready while no client could write (%d samples in all).", during,
-			len(outages), total),
+		passReason: fmt.Sprintf("None of %d samples in %s reported ready while no client could write (%d samples in all).",
+			during, plural(len(outages), "outage", "outages"), total),
 	}, nil
 }
 

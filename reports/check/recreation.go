@@ -110,8 +110,8 @@ func (c Recreation) judge(h *history.History) (judgement, error) {
 		violations:      append([]*violation{gone, c.returned(h, streams), c.served(h), slow}, violations...),
 		whyInconclusive: tooFew(CodeTooFewOps, complete, max(c.MinStreams, 1), "streams were created, read back and deleted"),
 		passReason: fmt.Sprintf(
-			"%d streams were deleted and created again, in %.3f s at most. Each had its own messages only, and lost none.",
-			complete, seconds(slowest)),
+			"%s deleted and created again, in %.3f s at most. Each had its own messages only, and lost none.",
+			plural(complete, "stream was", "streams were"), seconds(slowest)),
 	}, nil
 }
 

@@ -96,12 +96,14 @@ func (c ReplicaAgreement) judge(h *history.History) (judgement, error) {
 			excusedFigures(a.excused)...),
 		violations:      []*violation{a.damaged, a.differ, a.missing},
 		whyInconclusive: a.whyInconclusive,
-		passReason: fmt.Sprintf("All %d replicas of %d streams or consumers agree, at least %d of each.", a.replicas,
-			a.targets, a.fewest),
+		passReason: fmt.Sprintf("All %d replicas of %s agree, with at least %d of each.", a.replicas,
+			plural(a.targets, "stream or consumer", "streams or consumers"), a.fewest),
 	}
 	if a.lagging > 0 {
 		j.figures = append(j.figures, count("lagging", a.lagging))
-		j.passReason += fmt.Sprintf(" %d of them were still changing, and lack no message without a reason.", a.lagging)
+		j.passReason += fmt.Sprintf(
+			" %s still changing. The messages missing there may have expired, or were not flushed yet.",
+			plural(a.lagging, "replica was", "replicas were"))
 	}
 	return j, nil
 }

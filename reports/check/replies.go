@@ -91,7 +91,7 @@ func (c Replies) judge(h *history.History) (judgement, error) {
 		whyInconclusive: tooFew(CodeTooFewOps, none.total, max(c.MinOps, 1),
 			"requests to %s were sent while no fault was active", c.Target),
 		passReason: fmt.Sprintf(
-			"All %d requests to %s outside the faults got their own answer, once. Of the other %d, %d got none.", none.total,
+			"All %d requests to %s that no fault overlapped got exactly one reply. Of the other %d, %d got none.", none.total,
 			c.Target, sent-none.total, unanswered),
 	}, nil
 }

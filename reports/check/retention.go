@@ -126,17 +126,18 @@ func (c Retention) judge(h *history.History) (judgement, error) {
 	j.violations = append(j.violations, early, judgeLimits(s))
 	j.figures = []Figure{count("removed", removed), count("items", len(s.ReadBackItems)), count("lookups", lookupCount)}
 	j.passReason = fmt.Sprintf(
-		"%s has removed %d messages and holds %d: none that a limit, an ack or an operator action should have removed.",
-		c.Target, removed, len(s.ReadBackItems))
+		"%s has removed %s and holds %d. It holds none that a limit, an ack or an operator action should have removed.",
+		c.Target, plural(removed, "message", "messages"), len(s.ReadBackItems))
 	if lookupCount > 0 {
-		j.passReason += fmt.Sprintf(" %d lookups found no message that expired early or late.", lookupCount)
+		j.passReason += fmt.Sprintf(" %s found no message that expired early or late.",
+			plural(lookupCount, "lookup", "lookups"))
 	}
 	// Nothing was removed or looked up, and the stream is not full, so a pass would mean nothing.
 	maxMsgs := s.Configs.Latest().MaxMsgs
 	full := maxMsgs > 0 && int64(len(s.ReadBackItems)) >= maxMsgs
 	if removed+lookupCount == 0 && !full {
 		j.whyInconclusive = inconclusive(CodeNotPromised,
-			"What %s removes: no limit, no age and no ack of a test client made a message due in this run.", c.Target)
+			"What %s removes: in this run, no limit, max_age or ack by a test client required it to remove a message.", c.Target)
 	}
 	return j, nil
 }

@@ -83,6 +83,7 @@ func (s *siteLoss) String() string {
 	if s.lost == 0 {
 		return fmt.Sprintf("Nothing was lost with the site: the mirror has all acked messages, up to sequence %d.", s.kept)
 	}
-	return fmt.Sprintf("%d acked messages were lost with the site, all of its last %.3f s. The mirror has every message "+
-		"before them, up to sequence %d.", s.lost, seconds(s.span()), s.kept)
+	return fmt.Sprintf(
+		"%s lost with the site, all from its last %.3f s. The mirror has every message before them, up to sequence %d.",
+		plural(s.lost, "acked message was", "acked messages were"), seconds(s.span()), s.kept)
 }

@@ -163,9 +163,9 @@ func (j judgement) allowForStalls(c Checker, h *history.History) judgement {
 			return false
 		}
 		d := delays[0]
-		j.whyInconclusive = inconclusive(CodeStalled,
-			"The machine stalled for %.3f s of the %.3f s from +%.3fs on; %.3f s explain this (%s): %s",
-			seconds(stalls.Within(d.From, d.To)), seconds(d.length()), seconds(d.From), seconds(d.excess), code, reason)
+		j.whyInconclusive = inconclusive(CodeStalled, "The test machine stalled for %.3f s of the %.3f s after +%.3fs. "+
+			"A stall of %.3f s is enough to explain this result (%s): %s", seconds(stalls.Within(d.From, d.To)),
+			seconds(d.length()), seconds(d.From), seconds(d.excess), code, reason)
 		return true
 	}
 	// Stalls may also explain why the history has too little evidence.

@@ -323,7 +323,8 @@ func (l *accounts) judgement(lost [3]int) judgement {
 		},
 		whyInconclusive: tooFew(CodeTooFewAcked, acked, max(l.MinAcked, 1), "messages of %s were acked", l.Target),
 		passReason: fmt.Sprintf("%s has all %d acked messages: each once, at its sequence, under its subject and in order. "+
-			"Of %d publishes with an unknown outcome %d were stored.", l.Target, acked, unknown, stored),
+			"Of %s with an unknown outcome, %s stored.", l.Target, acked, plural(unknown, "publish", "publishes"),
+			plural(stored, "was", "were")),
 	}
 	if l.LostSite != "" {
 		j.figures = append([]Figure{count("lost", l.site.lost), secs("lost_s", l.site.span())}, j.figures...)
@@ -334,8 +335,9 @@ func (l *accounts) judgement(lost [3]int) judgement {
 		j.whyInconclusive = cmp.Or(j.whyInconclusive,
 			tooFew(CodeTooFewOps, l.trim.purges, 1, "purges of %s were confirmed", l.Target),
 			tooFew(CodeTooFewOps, l.trim.edits, 1, "changes of the limit of %s were confirmed", l.Target))
-		j.passReason = fmt.Sprintf("%s has the last of %d acked messages, and no older ones: "+
-			"it was purged %d times, and its limit was changed %d times.", l.Target, acked, l.trim.purges, l.trim.edits)
+		j.passReason = fmt.Sprintf(
+			"%s has the last of %d acked messages, and no older ones: it was purged %s, and its limit was changed %s.", l.Target,
+			acked, plural(l.trim.purges, "time", "times"), plural(l.trim.edits, "time", "times"))
 	}
 	return j
 }

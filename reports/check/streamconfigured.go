@@ -102,8 +102,8 @@ func (l *accounts) configuredJudgement(lost [3]int) judgement {
 	acked := l.missing.total
 	if removed := acked - kept; removed > 0 {
 		j.passReason = fmt.Sprintf(
-			"%s has %d of %d acked messages, each once and in order. Each of the other %d had a reason to be gone: %s.",
-			l.Target, kept, acked, removed, excused)
+			"%s has %d of %d acked messages, each once and in order. The other %s legitimately removed: %s.", l.Target, kept,
+			acked, plural(removed, "was", "were"), excused)
 	}
 	return j
 }

@@ -62,7 +62,7 @@ func (c Subjects) judge(h *history.History) (judgement, error) {
 	}
 	config := stream.Configs.Latest()
 	j := judgement{figures: []Figure{count("subjects", len(config.Subjects))}, violations: []*violation{unserved},
-		passReason: fmt.Sprintf("%s answered a publish to each of its %d subjects.", c.Target, len(config.Subjects))}
+		passReason: fmt.Sprintf("%s answered a publish to each configured subject (%d).", c.Target, len(config.Subjects))}
 	for _, filter := range config.Subjects {
 		if !slices.ContainsFunc(answered, func(probed string) bool { return history.Matches(filter, probed) }) {
 			j.whyInconclusive = inconclusive(CodeNotPromised,

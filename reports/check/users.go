@@ -85,12 +85,12 @@ func (c Users) judge(h *history.History) (judgement, error) {
 			tooFew(CodeTooFewOps, n.again, c.MinAgain, "repeated adds were confirmed"),
 			tooFew(CodeTooFewTries, n.logins, 1, "logins succeeded")),
 		passReason: fmt.Sprintf("%d names in %d attempts: %d confirmed, %d repeated, %d conflicts, %d without an answer. "+
-			"All confirmed users exist, and their %d logins at %d nodes succeeded.%s", len(cases), n.attempts, n.confirmed,
-			n.again, n.conflicts, n.unknown, n.logins, len(c.Nodes), bound(n.confirmed)),
+			"All confirmed users exist, and their %d logins at %s succeeded.%s", len(cases), n.attempts, n.confirmed, n.again,
+			n.conflicts, n.unknown, n.logins, plural(len(c.Nodes), "node", "nodes"), bound(n.confirmed)),
 	}
 	if untried > 0 {
 		j.whyInconclusive = cmp.Or(j.whyInconclusive,
-			inconclusive(CodeTooFewTries, "%d logins of confirmed users had no answer.", untried))
+			inconclusive(CodeTooFewTries, "%s of confirmed users had no answer.", plural(untried, "login", "logins")))
 	}
 	return j, nil
 }

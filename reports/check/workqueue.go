@@ -122,7 +122,7 @@ func (c WorkQueue) judge(h *history.History) (judgement, error) {
 			tooFew(CodeTooFewArrived, len(acks), cmp.Or(c.MinHandled, 1), "jobs of %s were acked by a worker", c.Target),
 			tooFew(CodeTooFewTries, repeats, c.MinRepeats, "jobs of %s were published again after their ack", c.Target)),
 		passReason: fmt.Sprintf("All %d acked jobs of %s were handed to a worker or are still in the stream (%d), and none "+
-			"of the %d handled ones came again.", q.missing.total, c.Target, len(rb.items), len(acks)),
+			"of the %d handled jobs was redelivered.", q.missing.total, c.Target, len(rb.items), len(acks)),
 	}
 	if c.MaxDeliver > 0 {
 		j.figures = append(j.figures, count("terminated", terminated), count("exhausted", exhausted))

@@ -60,7 +60,8 @@ func (s *Stream) addCopied(read ReadBackFunc) error {
 	s.findLinks()
 	for _, l := range s.Links {
 		if l.Origin == nil {
-			l.WhyIncomplete = fmt.Sprintf("the run has no stream %s where %s looks for it", l.Name, s.Target)
+			l.WhyIncomplete = fmt.Sprintf("the run has no stream %s in the account and domain that %s copies from", l.Name,
+				s.Target)
 			continue
 		}
 		l.cyclic = l.Origin.reaches(s, len(s.Streams))
@@ -109,13 +110,14 @@ func (l *Link) findLapse(mirror bool) {
 	for _, c := range l.Origin.changes {
 		switch {
 		case c.Kind == history.ChangeRestored:
-			l.WhyIncomplete = "was restored, and gives out sequences that were copied before"
+			l.WhyIncomplete = "was restored from a backup, and reuses sequences that were already copied"
 		case c.Kind != history.ChangeCreated:
 			continue
 		case mirror:
 			l.WhyIncomplete = "was created again, and a mirror cannot go back to its first sequence"
 		case l.Origin.Configs.Latest().Retention == semantics.Interest:
-			l.WhyIncomplete = "was created again, and drops messages until the source shows its interest"
+			l.WhyIncomplete = "was created again with interest retention, and drops messages until the " +
+				"source has a consumer on it"
 		default: // any other source follows an origin that was created again
 			continue
 		}

@@ -214,7 +214,7 @@ func (c *Consumer) WhyUnfinished() string {
 	case c.State.Paused:
 		return "it was paused at the end"
 	case c.State.Pending > 0 && deliveredRecently:
-		return "it was still delivering when the time was up"
+		return "it was still delivering when the test stopped waiting"
 	case c.State.AckPending > 0 && c.mayAwaitRedelivery():
 		return "its ack_wait was not over when the time was up"
 	}
