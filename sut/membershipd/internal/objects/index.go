@@ -8,9 +8,16 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
-// This file answers the question "which objects use these chunks?", which decides whether chunks may be purged. An
-// object consists of chunks, which share a chunk subject, and a record: a metadata message, on a subject of its own,
-// that names the chunk subject. The leader is the goroutine that checks records and purges, in rounds (leader.go).
+// This file finds the objects that use a given set of chunks. An object is stored as chunks, which share a chunk
+// subject, followed by a record: a metadata message, on a subject of its own, that names the chunk subject.
+//
+// A client that misses the ack of its record purges the chunks that it has just uploaded. If the record was stored
+// after all, it has replaced the old version, and the purge would destroy the new one. So the stream leader refuses to
+// purge chunks that a current record names (purge.go). The purge request has only the chunk subject, and the store
+// cannot find the record without reading all records, hence this index.
+//
+// A missing entry can therefore lose an object. An outdated entry cannot block a purge, because the record is read
+// again before the purge is refused.
 
 const (
 	// maxPutAge is how long after its last chunk a Put counts as finished. Older chunks need no protection from the
@@ -21,13 +28,12 @@ const (
 	entryOverhead = 160
 )
 
-// An index finds the records that name some chunks, which the store cannot do without reading all records.
+// An index maps chunk subjects to the records that have named them, whether or not those records still exist. Only the
+// goroutine that checks a bucket's records and purges uses it (leader.go).
 //
-// The leader adds each record that it lets through, and each record that is about to be replaced or purged. Any other
-// record was stored before the index was created. The index searches the store for such a record only on demand, and
-// remembers everything that it passes, so that no search repeats another.
-//
-// An entry can be outdated: it shows that a record has named the chunks, not that the record still exists.
+// That goroutine must add each record that it passes on to the stream, because the index never searches the messages
+// that are stored after its creation. It also adds each record that is about to be replaced or purged, so that a rename
+// is recognized. Earlier records are searched for on demand, and a search indexes every record that it reads.
 type index struct {
 	bucket   *Bucket
 	subjects map[string][]string // chunk subject -> record subjects, the latest last
@@ -35,8 +41,8 @@ type index struct {
 	bytes    int                 // estimated size of all entries that were ever added
 }
 
-// newIndex returns an empty index. Every record that the leader has let through must already be in the
-// store, because the index never searches sequences above the store's current last one.
+// newIndex returns an empty index. Every record that was passed on to the stream must already be stored, because the
+// index never searches sequences above the store's current last one.
 func newIndex(b *Bucket) *index {
 	var state server.StreamState
 	b.store.FastState(&state)
@@ -65,9 +71,12 @@ func (x *index) addCurrent(recordSubject string) (chunkSubject string, err error
 // forget removes the entry for a chunk subject that has been purged.
 func (x *index) forget(chunkSubject string) { delete(x.subjects, chunkSubject) }
 
-// lookup returns the subjects of the records that have referred to chunkSubject. If the last chunk is
-// older than maxPutAge, it does not search, and returns only old = true.
-func (x *index) lookup(chunkSubject string) (recordSubjects []string, old bool, err error) {
+// lookup returns the subjects of the records that have named chunkSubject, or none if no such chunks are stored.
+//
+// If the last chunk is older than maxPutAge, lookup does not search, and returns only putFinished = true. The empty
+// result then does not mean that the chunks are unused. The caller must treat them as the chunks of a completed Put:
+// a record that names them is a rename, and a purge of them is deliberate rather than the cleanup of a failed Put.
+func (x *index) lookup(chunkSubject string) (recordSubjects []string, putFinished bool, err error) {
 	lastChunk, err := x.bucket.lastMessage(chunkSubject)
 	if lastChunk == nil {
 		return nil, false, err
@@ -98,7 +107,8 @@ func (x *index) search(wanted string, seq uint64) error {
 			return nil
 		}
 		chunkSubject := x.bucket.parseRecord(m.Body).chunkSubject
-		// A full index is replaced only in the next round, and until then it must not keep growing.
+		// A full index is replaced only before the next batch of requests, and must not keep growing until then.
+		// A record that is left out does not count as searched.
 		if hasRoom := x.bytes <= maxCachedBytes; hasRoom || chunkSubject == wanted {
 			x.add(chunkSubject, m.Subject)
 			x.searched.Insert(seqset.Span{First: seq, Last: m.Seq})

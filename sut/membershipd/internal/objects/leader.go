@@ -9,9 +9,10 @@ import (
 // This file has the goroutine that decides a bucket's records and purges. The first request starts the goroutine. It
 // ends when the bucket is idle or this replica does not lead, so followers and unused buckets cost nothing.
 //
-// An object is stored as chunks, followed by a record: a metadata message that names the chunks. The goroutine lets a
-// record through only if its chunks are intact (verify.go), and a purge of chunks only if no record names them
-// (purge.go). Both checks read the store, so each round first waits for the writes that are on their way.
+// An object is stored as chunks, followed by a record: a metadata message that names the chunks. To decide a request is
+// to refuse it or to pass it on to the stream. A record is passed on only if its chunks are intact (verify.go), and a
+// purge of chunks only if no record names them (purge.go). Both checks read the store, and would miss a write that is
+// queued or proposed but not yet applied. So requests are decided in rounds that first wait for such writes.
 
 const (
 	// tidyInterval is the time between two checks for applied purges and for idleness.
@@ -104,8 +105,8 @@ type leader struct {
 
 	term uint64
 
-	// pendingPurges has the chunk subjects whose purge was let through but may not be applied yet, each with the sequence
-	// of the last chunk that the purge can remove.
+	// pendingPurges has the chunk subjects whose purge was passed on but may not be applied yet, each with the last
+	// sequence that the purge can remove.
 	pendingPurges map[string]uint64
 
 	index   *index             // nil until the first round
@@ -148,13 +149,13 @@ func (l *leader) run(work *requests) {
 // decideRound decides one round of requests, and removes the decided requests from work. It waits until all
 // earlier publishes are applied, so that a missing chunk is known to be lost. It then decides the
 // records, waits until those are applied too, and decides the purges. In this order, each check sees
-// all writes that were let through before it.
+// all writes that were passed on before it.
 func (l *leader) decideRound(work *requests) {
 	if !l.awaitArrivals() || !l.awaitProposals() {
 		return
 	}
 	// A new index expects to find all earlier records in the store, which is true only here.
-	if l.index == nil || l.index.bytes+len(l.digests)*digestMemoryBytes > maxCachedBytes {
+	if l.index == nil || l.cachedBytes() > maxCachedBytes {
 		l.index = newIndex(l.Bucket)
 		l.digests = map[string]*digest{}
 	}
@@ -170,12 +171,15 @@ func (l *leader) decideRound(work *requests) {
 	}
 }
 
+// cachedBytes estimates the memory of the index and the digests.
+func (l *leader) cachedBytes() int { return l.index.bytes + len(l.digests)*digestMemoryBytes }
+
 // awaitArrivals waits until the stream has proposed, stored or refused every publish that has arrived so far.
 func (l *leader) awaitArrivals() bool {
 	arrivedBefore := l.arrivalCount.Load()
 	return l.await(func() bool {
 		// The stream works in order of arrival. So the earlier publishes are done once no more are unfinished than have
-		// arrived since. Read arrivals first: a publish between the two reads can then only delay the result.
+		// arrived since. Read arrivalCount first: a publish between the two reads can then only delay the result.
 		arrivedSince := l.arrivalCount.Load() - arrivedBefore
 		return int64(l.replica.PendingArrivals()) <= arrivedSince
 	})

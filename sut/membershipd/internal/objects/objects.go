@@ -15,7 +15,7 @@
 //
 // # Why this is sound
 //
-// Each rule reads the store and then lets a write through, so it holds only if no conflicting write is on its way.
+// Each rule reads the store and then passes a write on, so it holds only if no conflicting write is on its way.
 // Records and purges therefore wait in a queue, and a single goroutine decides them in rounds (leader.go):
 //
 //  1. It waits until the stream has applied all earlier publishes. A chunk that is missing then is lost, not late.

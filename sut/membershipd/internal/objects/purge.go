@@ -105,7 +105,9 @@ func (l *leader) purgeChunks(p purgeRequest) {
 
 // checkUnused returns errChunksInUse if a current record names the chunks of a recent Put.
 func (l *leader) checkUnused(chunkSubject string) error {
-	recordSubjects, _, err := l.index.lookup(chunkSubject) // the records that have named these chunks
+	// The index returns the records that have ever named these chunks. It returns none if the Put finished long ago,
+	// because its client is then no longer cleaning up.
+	recordSubjects, _, err := l.index.lookup(chunkSubject)
 	if err != nil {
 		return err
 	}
@@ -122,7 +124,7 @@ func (l *leader) checkUnused(chunkSubject string) error {
 	return nil
 }
 
-// isPurging reports whether a purge that was let through is still to remove some of the chunks.
+// isPurging reports whether a purge that was passed on to the server has yet to remove some of the chunks.
 func (l *leader) isPurging(chunkSubject string) (bool, error) {
 	upTo, purged := l.pendingPurges[chunkSubject]
 	if !purged {

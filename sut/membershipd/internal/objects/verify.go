@@ -67,8 +67,8 @@ func (l *leader) decideRecords(records []*recordRequest) (postponed []*recordReq
 // decideRecord passes a record to the stream or refuses it. It returns false if the record needs another round.
 func (l *leader) decideRecord(request *recordRequest) (decided bool) {
 	r := l.parseRecord(request.body)
-	currentChunks, err := l.index.addCurrent(request.subject)
-	if request.held == nil { // the stream stores the record unchecked: see holdRecord
+	currentChunks, err := l.index.addCurrent(request.subject) // the chunk subject of the record to be replaced
+	if request.held == nil {                                  // the stream stores the record unchecked; see holdRecord
 		l.index.add(r.chunkSubject, request.subject)
 		return true
 	}
@@ -123,7 +123,6 @@ func (l *leader) isRename(r record) (bool, error) {
 	if l.countMessages(r.chunkSubject) != r.Chunks {
 		return false, nil
 	}
-	// Chunks that are too old for the index to search belong to a finished Put.
-	recordSubjects, old, err := l.index.lookup(r.chunkSubject)
-	return old || len(recordSubjects) > 0, err
+	recordSubjects, putFinished, err := l.index.lookup(r.chunkSubject)
+	return putFinished || len(recordSubjects) > 0, err
 }
