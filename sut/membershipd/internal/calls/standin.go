@@ -23,7 +23,15 @@ import (
 //     message that it is delaying as done.
 //
 // In these cases the replica gets a stand-in: a hidden local consumer with the same filters. It
-// delivers nothing, so the replica keeps every message that matches.
+// delivers nothing, so the replica keeps every matching message above the stand-in's ack floor.
+//
+// The invariant is that each message that the real consumer still needs is above the ack floor of either the stand-in
+// or the consumer's local replica. The stand-in's floor starts at 0. For a local paced consumer, releaseDelivered
+// raises it, so that acked messages can be removed. For example, if 1 to 7 are delivered, 5 is pending and 8 is being
+// delayed, the stand-in's floor is 7 and keeps 8, and the consumer's floor is 4 and keeps 5.
+//
+// Package seam exposes nats-server's private state: the meta group's assignments (Assigner, Asset), the delivery state
+// of a local consumer replica (Ledger), and the stand-in itself, which clients and the meta group never see.
 
 // standIns holds the stand-ins of one stream replica.
 type standIns struct {
@@ -38,11 +46,16 @@ type standIn struct {
 	remote  bool // the real consumer is assigned only to other nodes
 }
 
-// needsStandIn reports whether a consumer needs a stand-in on this node: it is assigned only to other nodes, is paced,
-// or has failed to start here.
+// needsStandIn reports whether a consumer's assignment alone shows that it needs a stand-in on this node: it is
+// assigned only to other nodes, is paced, or has failed to start here. Scans over all consumers use it to choose the
+// consumers for syncStandIn, which makes the decision.
+//
+// The two tests differ for a consumer that is assigned here, but is still starting. It has no error, so a scan adds no
+// stand-in for it. But if it has moved here and so has a stand-in, syncStandIn keeps it covered until it exists.
 func (g *Guard) needsStandIn(assignment seam.Asset) bool {
-	config, startErr := assignment.Consumer, assignment.Err
-	return !slices.Contains(assignment.Peers, g.srv.NodeName()) || isPaced(config) || startErr != nil
+	remote := !slices.Contains(assignment.Peers, g.srv.NodeName())
+	failedToStart := assignment.Err != nil
+	return remote || isPaced(assignment.Consumer) || failedToStart
 }
 
 // syncStandIns calls syncStandIn for the named consumers of an interest stream. Without names, it does
@@ -81,20 +94,22 @@ func (g *Guard) tickStandIns(js *seam.Assigner, name streamName, s *stream) {
 	}
 }
 
-// releaseDelivered lets the stand-in of a local consumer give up the messages that the consumer has delivered.
+// releaseDelivered raises the ack floor of a local consumer's stand-in to the last sequence that the consumer has
+// delivered. The delivered messages then stay only for as long as the consumer itself needs them.
 func (s *stream) releaseDelivered(consumer string) {
 	s.standIns.mu.Lock()
-	proxy, has := s.standIns.byConsumer[consumer]
+	current, has := s.standIns.byConsumer[consumer]
 	// Unlock before removing messages, to avoid a deadlock: a removal waits for a configuration update
 	// in progress, and the update waits for its callbacks, which take this lock.
 	s.standIns.mu.Unlock()
-	if !has || proxy.remote || !s.opened.Load() {
+	if !has || current.remote || !s.opened.Load() {
 		return
 	}
 	var ledger *seam.Ledger // the real consumer's local replica
 	var delivered uint64
 	s.ledgers.WithConsumer(consumer, func(c seam.Ledger) {
-		// From now on, only the ack floor protects the pending messages, and pacing can have moved it past them.
+		// The server keeps a pending message only if it is above the consumer's ack floor, and pacing can have moved
+		// that floor too far. Move it back below the first pending message before the stand-in stops keeping them.
 		c.LowerAckFloor()
 		if stored, err := c.Store().BorrowState(); err == nil && stored != nil {
 			ledger, delivered = &c, stored.Delivered.Stream
@@ -102,7 +117,7 @@ func (s *stream) releaseDelivered(consumer string) {
 	})
 	// Release locks the consumer, so it cannot be called inside WithConsumer, which holds that lock.
 	if ledger != nil {
-		proxy.Release(*ledger, delivered, new(s.state()))
+		current.Release(*ledger, delivered, new(s.state()))
 	}
 }
 
@@ -118,7 +133,7 @@ func (g *Guard) syncStandIn(js *seam.Assigner, name streamName, s *stream, consu
 	// The consumer was deleted, or the stream keeps messages regardless of interest.
 	case !assigned, s.replica.Config().Retention != server.InterestPolicy:
 		delete(s.standIns.byConsumer, consumer)
-	// The real consumer runs here, and protects its own messages.
+	// The real consumer protects its own messages. Being assigned here is not enough: the local replica must exist.
 	case !remote && !isPaced(config) && js.Replica(a).Exists:
 		delete(s.standIns.byConsumer, consumer)
 	// The existing stand-in is still right.
@@ -129,7 +144,8 @@ func (g *Guard) syncStandIn(js *seam.Assigner, name streamName, s *stream, consu
 		g.workarounds.Count(workaround.InterestMoved)
 		s.standIns.byConsumer[consumer] = standIn{StandIn: added, filters: seam.FiltersOf(config), remote: remote}
 	}
-	// Delete the old stand-in last. Deleting it removes the messages that no other local consumer needs.
+	// Delete the old stand-in only after its replacement exists, because deleting it removes the messages that no
+	// other local consumer needs.
 	if had {
 		_ = old.Delete() // a stand-in has no store that could fail
 	}
