@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
@@ -32,6 +33,18 @@ type assignmentMonitor struct {
 	sys         *nats.Conn
 	self        string          // this node's Raft peer ID
 	failedScans map[string]uint // by Raft group: the number of consecutive scans that found a problem
+}
+
+// run scans the assignments until ctx is done: on every tick while the node is unhealthy or scans are forced, and
+// otherwise every ticksPerIdleScan ticks.
+func (m *assignmentMonitor) run(ctx context.Context, nodeHealthy func() bool) {
+	for n := 0; tick.Wait(ctx, tickInterval); n++ {
+		forced := m.forcedScans.Add(-1) >= 0 // the counter goes negative while no scans are forced
+		if forced || n%ticksPerIdleScan == 0 || !nodeHealthy() {
+			m.clearPreferredLeaders() // so that a group does not wait for a preferred leader that is partitioned
+			m.scan(ctx)
+		}
+	}
 }
 
 // metaIsCurrent reports whether this node has a meta leader and has applied all committed meta

@@ -82,8 +82,8 @@ func (b *batchTracker) fits(config *server.StreamConfig, bytes int64) bool {
 	// queue, which is locked during this call. After a timeout, the counts are compared without the lock.
 	ctx, cancel := context.WithTimeout(context.Background(), writeWaitTimeout)
 	defer cancel()
-	if await.Until(ctx, time.Millisecond, b.stream.isolation.TryRLock) {
-		defer b.stream.isolation.RUnlock()
+	if await.Until(ctx, time.Millisecond, b.stream.isolationLock.TryRLock) {
+		defer b.stream.isolationLock.RUnlock()
 	}
 	return config.MaxBytes-int64(b.stream.state().Bytes) <= b.guard.freeBytes(config.Storage) //nolint:gosec // < 2^63
 }

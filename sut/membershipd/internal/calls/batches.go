@@ -39,11 +39,11 @@ type batchTracker struct {
 	stream       *stream
 	checkStorage bool // whether commits are checked against the storage limits
 
-	active      bool              // whether the stream allowed atomic batches when last checked
-	overflowed  bool              // open has overflowed, so the server may have a batch that is not tracked
-	open        map[string]*batch // uncommitted batches by ID
-	queued      []growth          // one entry for each message in the stream's inbound queue, oldest first
-	queuedBytes int64             // the total size of queued
+	allowsBatches bool              // the stream's allow_atomic setting when last checked
+	overflowed    bool              // open has overflowed, so the server may have a batch that is not tracked
+	open          map[string]*batch // uncommitted batches by ID
+	queued        []growth          // one entry for each message in the stream's inbound queue, oldest first
+	queuedBytes   int64             // the total size of queued
 }
 
 // growth is what a message or a batch may add to the stream.
@@ -59,18 +59,20 @@ type subjectCounts map[string]uint64
 type batch struct {
 	growth
 
-	// counted is like subjects, but leaves out the rollup messages that come after a subject's last
-	// ordinary message. A rollup replaces the subject's messages, so it cannot exceed the limit.
-	counted    subjectCounts
-	lastActive time.Time
+	// limitedCounts has the counts to check against max_msgs_per_subject. It is like subjects, but leaves out the
+	// rollup messages after a subject's last ordinary message, because a rollup replaces the subject's messages.
+	// For example, two publishes to a subject and then a rollup count 3 in subjects, and 2 here.
+	limitedCounts subjectCounts
+	lastActive    time.Time
 }
 
 // trackBatches starts tracking a stream's batches if either workaround applies. Storage limits are
 // known only for the application's account.
 func (g *Guard) trackBatches(account string, s *stream) {
-	limited := account == streams.AccountBus && g.workarounds.On(workaround.BatchAtLimit)
-	if s.opened.Load() && (limited || g.workarounds.On(workaround.BatchEvicts)) {
-		b := &batchTracker{guard: g, stream: s, checkStorage: limited, active: true, open: map[string]*batch{}}
+	checkStorage := account == streams.AccountBus && g.workarounds.On(workaround.BatchAtLimit)
+	if s.opened.Load() && (checkStorage || g.workarounds.On(workaround.BatchEvicts)) {
+		b := &batchTracker{guard: g, stream: s, checkStorage: checkStorage, allowsBatches: true,
+			open: map[string]*batch{}}
 		s.replica.OnArrivals(b.onArrival)
 	}
 }
@@ -78,12 +80,12 @@ func (g *Guard) trackBatches(account string, s *stream) {
 // onArrival handles a message that is about to enter the stream's inbound queue.
 func (b *batchTracker) onArrival(m seam.Arrival) {
 	id := seam.Header(m.Header, server.JSBatchId)
-	if !b.active && id == "" {
+	if !b.allowsBatches && id == "" {
 		return
 	}
 	config := b.stream.replica.Config()
-	b.active = config.AllowAtomicPublish
-	if !b.active {
+	b.allowsBatches = config.AllowAtomicPublish
+	if !b.allowsBatches {
 		b.trimQueue(0)
 		return
 	}
@@ -132,7 +134,7 @@ func (b *batchTracker) stage(id string, m seam.Arrival, added growth) {
 	for subject := range added.subjects {
 		staged.subjects[subject]++
 		if seam.Header(m.Header, server.JSMsgRollup) == "" {
-			staged.counted[subject] = staged.subjects[subject]
+			staged.limitedCounts[subject] = staged.subjects[subject]
 		}
 	}
 }
@@ -150,7 +152,8 @@ func (b *batchTracker) begin(id string) {
 			return b.open[x].lastActive.Compare(b.open[y].lastActive)
 		}))
 	}
-	b.open[id] = &batch{growth: growth{subjects: subjectCounts{}}, counted: subjectCounts{}, lastActive: time.Now()}
+	b.open[id] = &batch{growth: growth{subjects: subjectCounts{}}, limitedCounts: subjectCounts{},
+		lastActive: time.Now()}
 }
 
 // commit returns what a batch message adds to the stream: the whole batch if the message is an
@@ -182,7 +185,7 @@ func (b *batchTracker) commit(id string, m seam.Arrival, config *server.StreamCo
 // exceedsSubjectLimit reports whether a batch would take a subject above limit messages. Subjects with
 // a single message in the batch are left to the server, which always counts at least one.
 func (b *batchTracker) exceedsSubjectLimit(staged *batch, commit seam.Arrival, limit uint64) bool {
-	for subject, count := range staged.counted {
+	for subject, count := range staged.limitedCounts {
 		if count == 1 {
 			continue
 		}

@@ -46,21 +46,24 @@ type Guard struct {
 	storageLimits atomic.Pointer[storageLimits] // nil until measureStorageLimits has run
 	assigner      atomic.Pointer[seam.Assigner] // nil until Start
 	sysConn       atomic.Pointer[nats.Conn]     // in the system account; nil until Start
-	// failedRestores has the names of the Raft groups whose restore failed on this node, until their replica runs.
-	failedRestores sync.Map
+	// forcedScans is the number of upcoming ticks that scan the assignments even if the node is healthy.
+	forcedScans atomic.Int64
+
+	// The remaining fields track restores, in the order in which a restore reaches them.
+
+	// restoring has the streamName of each restore, from the request until the replica runs.
+	restoring sync.Map
 	// awaitedRestores maps the Raft group of each restore that was assigned to this node to an
 	// *atomic.Bool, which is true while the node waits to lead the group.
 	awaitedRestores sync.Map
-	// restoring has the streamName of each restore, from the request until the replica runs.
-	restoring sync.Map
-	// heldLogs maps a streamName to the seam.Member that pauseLogApply has put on hold.
+	// heldLogs maps a streamName to the seam.Member whose Raft log must not be applied during the upload.
 	heldLogs sync.Map
 	// restoreMarkers maps a streamName to the path of the file that marks its restore as unfinished.
 	restoreMarkers sync.Map
 	// restoreResponders maps a streamName to the func(seam.APIResponse) that sends the final response to its restore.
 	restoreResponders sync.Map
-	// forcedScans is the number of upcoming ticks that scan the assignments even if the node is healthy.
-	forcedScans atomic.Int64
+	// failedRestores has the names of the Raft groups whose restore failed on this node, until their replica runs.
+	failedRestores sync.Map
 }
 
 type streamName struct{ Account, Stream string }
@@ -107,6 +110,14 @@ func (g *Guard) streamFor(name streamName) *stream {
 	return s
 }
 
+// openedStream is like streamFor, but also returns nil if the replica has no store.
+func (g *Guard) openedStream(name streamName) *stream {
+	if s := g.streamFor(name); s != nil && s.opened.Load() {
+		return s
+	}
+	return nil
+}
+
 // Start starts the background loops, which run until ctx is done, and installs the admission checks.
 // The server must be running. The handler that is installed last runs first, and these checks must run
 // last, so call Start before any other use of seam.Intercept. sys is a connection in the system
@@ -119,44 +130,40 @@ func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn
 	g.assigner.Store(assigner)
 	g.sysConn.Store(sys)
 	g.measureStorageLimits()
-	// The first loop repairs assignments that do not work on this node.
 	m := &assignmentMonitor{Guard: g, js: assigner, raft: raft, sys: sys, self: g.srv.NodeName()}
-	tasks.Go(func() {
-		for n := 0; tick.Wait(ctx, tickInterval); n++ {
-			// The counter goes negative while no scans are forced.
-			forced := g.forcedScans.Add(-1) >= 0
-			if forced || n%ticksPerIdleScan == 0 || !nodeHealthy() {
-				m.clearPreferredLeaders() // so that a group does not wait for a preferred leader that is partitioned
-				m.scan(ctx)
-			}
-		}
-	})
-	// The second loop does the periodic work for each local stream.
-	tasks.Go(func() {
-		clock := newClockJumpDetector()
-		snapshot := map[streamName]*stream{} // a copy of g.streams, so that the work runs without g.mu
-		for tick.Wait(ctx, tickInterval) {
-			// remainingGrace samples the wall clock, and says how long message IDs must be kept after a jump
-			// forwards. Call it on every tick. Otherwise a stream that has been idle would take an old jump for a new
-			// one.
-			clock.remainingGrace()
-			// A marked stream that has accepted an assignment is no longer being restored.
-			for name := range g.restoreMarkers.Range {
-				if s := g.streamFor(name.(streamName)); s != nil && s.hasAssignment() {
-					g.unmarkRestore(name.(streamName))
-				}
-			}
-			g.measureStorageLimits()
-			clear(snapshot)
-			g.mu.Lock()
-			maps.Copy(snapshot, g.streams)
-			g.mu.Unlock()
-			for name, s := range snapshot {
-				s.tick(clock.remainingGrace)
-				g.tickStandIns(assigner, name, s) // hidden consumers that keep an interest stream's messages
-				s.checkInterest()
-			}
-		}
-	})
+	tasks.Go(func() { m.run(ctx, nodeHealthy) })
+	tasks.Go(func() { g.tickStreams(ctx, assigner) })
 	return errors.Join(m.subscribe(), (&admission{Guard: g, js: assigner}).intercept())
+}
+
+// tickStreams does the periodic work for each local stream, until ctx is done.
+func (g *Guard) tickStreams(ctx context.Context, assigner *seam.Assigner) {
+	clock := newClockJumpDetector()
+	snapshot := map[streamName]*stream{} // a copy of g.streams, so that the work runs without g.mu
+	for tick.Wait(ctx, tickInterval) {
+		// remainingGrace samples the wall clock, and says how long message IDs must be kept after a jump forwards.
+		// Call it on every tick. Otherwise a stream that has been idle would take an old jump for a new one.
+		clock.remainingGrace()
+		g.unmarkAssignedStreams()
+		g.measureStorageLimits()
+		clear(snapshot)
+		g.mu.Lock()
+		maps.Copy(snapshot, g.streams)
+		g.mu.Unlock()
+		for name, s := range snapshot {
+			s.tick(clock.remainingGrace)
+			g.tickStandIns(assigner, name, s) // hidden consumers that keep an interest stream's messages
+			s.checkInterest()
+		}
+	}
+}
+
+// unmarkAssignedStreams removes the restore marker of each stream that has accepted an assignment, and so is no longer
+// being restored.
+func (g *Guard) unmarkAssignedStreams() {
+	for name := range g.restoreMarkers.Range {
+		if s := g.streamFor(name.(streamName)); s != nil && s.hasAssignment() {
+			g.unmarkRestore(name.(streamName))
+		}
+	}
 }

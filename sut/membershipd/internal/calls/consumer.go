@@ -45,17 +45,20 @@ const parkedAckDelay = 10 * 365 * 24 * time.Hour
 type consumerLeader struct {
 	seam.Ledger
 
-	lastDelivered        server.SequencePair // the store's delivered pair at the last undoFalseDelivery
-	term                 uint64
-	ackWaitsSyncedUpTo   int64                      // delivery times up to this one (Unix ns) are replicated
-	parked               map[uint64]*server.Pending // by stream sequence
-	parkedFrom           map[uint64]*server.Pending // the server's pending map when a message was last parked
-	removedAtRecount     uint64                     // the stream's LastSeq minus Msgs at the last recount
-	removalsScanned      bool                       // removals from before this term have been handled
-	countedAtIdle        bool                       // recountIfDue has corrected num_pending
-	countedBetweenWrites bool                       // countBetweenWrites has corrected num_pending
-	hadSkipList          bool                       // the consumer had a skip list at the last skipRemoved
-	releaseScheduled     bool                       // a goroutine is about to call releaseParked
+	term uint64 // the state is valid only while Ledger.Term returns this
+
+	parked           map[uint64]*server.Pending // by stream sequence
+	parkedFrom       map[uint64]*server.Pending // the server's pending map when a message was last parked
+	releaseScheduled bool                       // a goroutine is about to call releaseParked
+	removalsScanned  bool                       // removals from before this term have been handled
+
+	// The remaining fields belong to other workarounds: paced.go, ackwait.go and pending.go.
+	lastDelivered          server.SequencePair // the store's delivered pair at the last undoFalseDelivery
+	ackWaitsSyncedUpTo     int64               // delivery times up to this one (Unix ns) are replicated
+	removedAtRecount       uint64              // the stream's LastSeq minus Msgs at the last recount
+	recountedWhileIdle     bool                // recountIfDue has corrected num_pending
+	recountedBetweenWrites bool                // recountBetweenWrites has corrected num_pending
+	hadSkipList            bool                // the consumer had a skip list at the last skipRemoved
 }
 
 // consumerLeaderOf returns the state for the consumer's current term, or nil if this replica does not lead.
@@ -73,21 +76,19 @@ func (s *stream) consumerLeaderOf(c seam.Ledger) *consumerLeader {
 }
 
 // handleRemoval updates a locked consumer after the message with sequence removedSeq was removed from
-// the stream, and before the server tells the consumer. removedSeq may be anyRemoved. With the ack policy "explicit", a
-// removed pending message is acked at once instead of being parked.
+// the stream, and before the server tells the consumer. removedSeq may be anyRemoved.
 func (s *stream) handleRemoval(c seam.Ledger, removedSeq uint64) {
-	// A separate workaround (paced.go): for a consumer that delays its deliveries, a purge records the delayed
-	// message as delivered.
 	if s.needsPacingFix(c) {
-		if l := s.consumerLeaderOf(c); l != nil {
-			l.undoFalseDelivery(s)
-			s.lowerAckFloor(c) // a purge acknowledges the pending messages below it
-			go s.afterPurge(c, func() { l.undoFalseDelivery(s) })
-		}
+		s.fixPacedAfterRemoval(c) // a separate workaround; see paced.go
 	}
-	if !s.workarounds.On(workaround.AckAllRemoved) {
-		return
+	if s.workarounds.On(workaround.AckAllRemoved) {
+		s.parkRemoved(c, removedSeq)
 	}
+}
+
+// parkRemoved parks the pending messages that were removed from the stream. With the ack policy "explicit", an ack
+// covers no other message, so it acks them at once instead. The arguments are as for handleRemoval.
+func (s *stream) parkRemoved(c seam.Ledger, removedSeq uint64) {
 	cumulative := c.Config().AckPolicy != server.AckExplicit
 	if cumulative {
 		s.parkInStore(c.Store(), removedSeq)
@@ -106,28 +107,33 @@ func (s *stream) handleRemoval(c seam.Ledger, removedSeq uint64) {
 	l.parkedFrom = c.Pending()
 	for _, seq := range removed {
 		s.workarounds.Count(workaround.AckAllRemoved)
-		// The result has the message's consumer sequence, and is the basis of the advisory below.
-		advisory := c.DropPending(seq)
+		advisory := c.DropPending(seq) // takes the message out of the in-memory pending map
+		consumerSeq := advisory.ConsumerSeq
 		if cumulative {
-			// Timestamp is the start of the ack wait.
-			l.parked[seq] = &server.Pending{Sequence: advisory.ConsumerSeq, Timestamp: time.Now().Add(parkedAckDelay).UnixNano()}
-			c.SetAckWaitStart(advisory.ConsumerSeq, seq, l.parked[seq].Timestamp)
+			ackWaitStart := time.Now().Add(parkedAckDelay).UnixNano()
+			l.parked[seq] = &server.Pending{Sequence: consumerSeq, Timestamp: ackWaitStart}
+			c.SetAckWaitStart(consumerSeq, seq, ackWaitStart)
 		} else {
-			c.AckOnAllReplicas(advisory.ConsumerSeq, seq)
+			c.AckOnAllReplicas(consumerSeq, seq)
 		}
 		if removedSeq != anyRemoved { // the server can no longer send its own advisory for this message
-			advisory.Type = server.JSConsumerDeliveryTerminatedAdvisoryType
-			advisory.ID = nuid.Next()
-			advisory.Time = time.Now().UTC()
-			advisory.Stream = s.name
-			advisory.Reason = "Unacknowledged message was deleted"
-			c.AdviseTerminated(advisory)
+			s.adviseDeleted(c, advisory)
 		}
 	}
 	if cumulative && !l.releaseScheduled {
 		l.releaseScheduled = true
 		go s.afterPurge(c, l.releaseParked)
 	}
+}
+
+// adviseDeleted completes and publishes the advisory that a pending message was deleted.
+func (s *stream) adviseDeleted(c seam.Ledger, advisory server.JSConsumerDeliveryTerminatedAdvisory) {
+	advisory.Type = server.JSConsumerDeliveryTerminatedAdvisoryType
+	advisory.ID = nuid.Next()
+	advisory.Time = time.Now().UTC()
+	advisory.Stream = s.name
+	advisory.Reason = "Unacknowledged message was deleted"
+	c.AdviseTerminated(advisory)
 }
 
 // afterPurge calls f with the consumer locked, after any purge in progress has released the stream's lock.
@@ -178,22 +184,25 @@ func (s *stream) removedPending(pending map[uint64]*server.Pending, removedSeq u
 // from the store. Any purge would then ack them, so the stream's writes are blocked until the new
 // leader has scanned its pending messages.
 func (g *Guard) parkInherited(e seam.Event) {
-	s := g.streamFor(nameOf(e))
-	if s == nil || !s.opened.Load() {
+	s := g.openedStream(nameOf(e))
+	if s == nil {
 		return
 	}
 	var consumer seam.Ledger
 	var inherits bool
-	s.ledgers.WithConsumer(e.Consumer, func(c seam.Ledger) { consumer, inherits = c, mayHaveParked(c) })
+	s.ledgers.WithConsumer(e.Consumer, func(c seam.Ledger) {
+		consumer = c
+		inherits = mayHaveParked(c)
+	})
 	if !inherits {
 		return
 	}
-	s.isolation.RLock() // blocks the stream's publishes, deletions and purges
+	s.isolationLock.RLock() // blocks the stream's publishes, deletions and purges
 	go func() {
-		defer s.isolation.RUnlock()
+		defer s.isolationLock.RUnlock()
 		ctx, cancel := context.WithTimeout(context.Background(), tickInterval) // the election may fail
 		defer cancel()
-		await.Until(ctx, commitPollInterval, func() bool { return !s.awaitsScan(consumer) })
+		await.Until(ctx, commitPollInterval, func() bool { return s.tryScanRemovals(consumer) })
 	}()
 }
 
@@ -204,17 +213,16 @@ func mayHaveParked(c seam.Ledger) bool {
 	return hasPending && c.Config().AckPolicy != server.AckExplicit
 }
 
-// awaitsScan scans the consumer if it leads and has loaded its store, and reports whether a scan is
-// still needed. It returns false for a closed consumer.
-func (s *stream) awaitsScan(c seam.Ledger) (waits bool) {
+// tryScanRemovals calls scanRemovals if the consumer leads. It reports whether the stream's writes may resume, because
+// the scan is done, no message can be parked, or the consumer is closed.
+func (s *stream) tryScanRemovals(c seam.Ledger) (done bool) {
+	done = true // WithLock skips a closed consumer
 	c.WithLock(func(c seam.Ledger) {
-		scanned := false
-		if l := s.consumerLeaderOf(c); l != nil {
-			scanned = l.scanRemovals(s)
-		}
-		waits = !scanned && mayHaveParked(c)
+		l := s.consumerLeaderOf(c)
+		scanned := l != nil && l.scanRemovals(s)
+		done = scanned || !mayHaveParked(c)
 	})
-	return waits
+	return done
 }
 
 // scanRemovals handles, once per term, the pending messages that were removed before the term began.
@@ -282,9 +290,9 @@ func (l *consumerLeader) releaseParked() {
 	} else {
 		l.storeParked()
 	}
-	first := l.FirstPending()
+	firstPending := l.FirstPending()
 	for _, seq := range slices.Sorted(maps.Keys(l.parked)) {
-		if seq < first {
+		if seq < firstPending {
 			l.AckOnAllReplicas(l.parked[seq].Sequence, seq)
 			delete(l.parked, seq)
 		}

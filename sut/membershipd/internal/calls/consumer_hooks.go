@@ -18,44 +18,55 @@ import (
 // nodes, or that is paced (delays deliveries).
 //
 // A server that is starting or catching up may run the callbacks out of order or skip them; see [seam.AssignmentHooks].
-func (g *Guard) hookConsumerAssignments(cues *seam.AssignmentHooks) {
+func (g *Guard) hookConsumerAssignments(hooks *seam.AssignmentHooks) {
 	meta := seam.MetaNode(g.srv)
 	if meta == nil {
 		return // the server is shutting down
 	}
 	self := meta.ID()
-	cues.Around(meta, func(c seam.ConsumerEntry) (before, after func()) {
-		// Service is set if the request came through an import, and is then the stream's account.
-		name := streamName{Account: cmp.Or(c.Client.Service, c.Client.Account), Stream: c.Stream}
-		assignedHere := slices.Contains(c.Group.Peers, self)
-		// ifOpen calls f with this node's state for the stream, if the stream is set up here.
-		ifOpen := func(f func(*stream)) {
-			if s := g.streamFor(name); s != nil && s.opened.Load() {
-				f(s)
+	hooks.Around(meta, func(c seam.ConsumerEntry) (before, after func()) { return g.planConsumerEntry(c, self) })
+}
+
+// planConsumerEntry returns the functions to run before and after the server applies a consumer's meta log entry.
+// Either may be nil. self is this node's Raft peer ID.
+//
+// It runs when the entry is committed, under the lock of the meta group's Raft node. Earlier entries may not be applied
+// yet, so it looks only at the entry, and leaves the stream and the consumer to the returned functions.
+func (g *Guard) planConsumerEntry(c seam.ConsumerEntry, self string) (before, after func()) {
+	// Service is set if the request came through an import, and is then the stream's account.
+	name := streamName{Account: cmp.Or(c.Client.Service, c.Client.Account), Stream: c.Stream}
+	assignedHere := slices.Contains(c.Group.Peers, self)
+	singleEphemeral := c.Config.Durable == "" && len(c.Group.Peers) == 1
+	var mayLoseFilters bool
+	switch {
+	case !assignedHere || !c.Assigned(): // the consumer runs elsewhere, or the entry removes it
+	case maySkipAtStart(c.Config) && singleEphemeral && g.workarounds.On(workaround.ConsumerStart):
+		// The start is written into the log entry, so reserve room for it now. Its value can be chosen only once
+		// the earlier entries are applied.
+		setStart := c.ReserveStart()
+		before = func() {
+			if s := g.openedStream(name); s != nil {
+				s.setEphemeralStart(c, setStart)
 			}
 		}
-		singleEphemeral := c.Config.Durable == "" && len(c.Group.Peers) == 1
-		var mayLoseFilters bool
-		switch {
-		case !assignedHere || !c.Assigned(): // the consumer runs elsewhere, or the entry removes it
-		case maySkipAtStart(c.Config) && singleEphemeral && g.workarounds.On(workaround.ConsumerStart):
-			// The start is written into the log entry, so reserve room for it now. Its value can be chosen only once
-			// the earlier entries are applied.
-			setStart := c.ReserveStart()
-			before = func() { ifOpen(func(s *stream) { s.setEphemeralStart(c, setStart) }) }
-		case unfiltered(&c.Config) && g.workarounds.On(workaround.PendingRefiltered):
-			mayLoseFilters = true // the entry may update a consumer that has filters now
-			before = func() { ifOpen(func(s *stream) { s.beforeFilterRemoval(c.Name) }) }
-		}
-		affectsStandIn := g.workarounds.On(workaround.InterestMoved) && (!assignedHere || isPaced(&c.Config))
-		if mayLoseFilters || affectsStandIn {
-			after = func() {
-				if mayLoseFilters {
-					ifOpen(func(s *stream) { s.resubscribeConsumer(c.Name) })
-				}
-				g.syncStandIns(name, c.Name)
+	case unfiltered(&c.Config) && g.workarounds.On(workaround.PendingRefiltered):
+		mayLoseFilters = true // the entry may update a consumer that has filters now
+		before = func() {
+			if s := g.openedStream(name); s != nil {
+				s.beforeFilterRemoval(c.Name)
 			}
 		}
-		return before, after
-	})
+	}
+	affectsStandIn := g.workarounds.On(workaround.InterestMoved) && (!assignedHere || isPaced(&c.Config))
+	if !mayLoseFilters && !affectsStandIn {
+		return before, nil
+	}
+	return before, func() {
+		if mayLoseFilters {
+			if s := g.openedStream(name); s != nil {
+				s.resubscribeConsumer(c.Name)
+			}
+		}
+		g.syncStandIns(name, c.Name)
+	}
 }

@@ -44,7 +44,7 @@ func (g *Guard) keepConsumerLog(e seam.Event) {
 		return
 	}
 	g.workarounds.Count(workaround.UnstartedLog)
-	// Any non-nil Consumer marks the asset as consumer consumer.
+	// Any non-nil Consumer marks the asset as a consumer.
 	consumer := seam.Asset{Account: e.Account, Stream: e.Stream, Consumer: new(server.ConsumerConfig),
 		ConsumerName: e.Consumer}
 	tooManyReplicas := server.IsNatsErr(e.Err, server.JSConsumerReplicasExceedsStream)

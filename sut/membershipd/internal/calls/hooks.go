@@ -94,7 +94,7 @@ func (g *Guard) withStream(f func(*stream)) func(seam.Event) {
 // withConsumer returns a hook that calls f with the event's consumer locked.
 func (g *Guard) withConsumer(f func(*stream, seam.Ledger)) func(seam.Event) {
 	return func(e seam.Event) {
-		if s := g.streamFor(nameOf(e)); s != nil && s.opened.Load() {
+		if s := g.openedStream(nameOf(e)); s != nil {
 			s.ledgers.WithConsumer(e.Consumer, func(c seam.Ledger) { f(s, c) })
 		}
 	}

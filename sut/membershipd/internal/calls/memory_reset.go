@@ -113,7 +113,7 @@ func (m *assignmentMonitor) neverAdded(ctx context.Context, a seam.Asset, status
 		return false
 	}
 	others := slices.DeleteFunc(slices.Clone(a.Peers), func(id string) bool { return id == m.self })
-	// A peer yields to an empty log only if its own log is empty too, and it does not lead.
+	// Ask whether all other peers have empty logs and do not lead, which is what it takes to yield to an empty log.
 	var emptyLog seam.RaftStatus
-	return m.allLogsNotNewer(ctx, a.Group, others, emptyLog)
+	return m.allYield(ctx, a.Group, others, emptyLog)
 }

@@ -31,6 +31,18 @@ func isPaced(c *server.ConsumerConfig) bool {
 	return c.ReplayPolicy == server.ReplayOriginal || c.RateLimit > 0
 }
 
+// fixPacedAfterRemoval corrects a locked, paced consumer's leader after messages were removed from the stream. If the
+// removal is a purge, the server has yet to update the consumer, so the store is corrected again afterwards.
+func (s *stream) fixPacedAfterRemoval(consumer seam.Ledger) {
+	l := s.consumerLeaderOf(consumer)
+	if l == nil {
+		return
+	}
+	l.undoFalseDelivery(s)
+	s.lowerAckFloor(consumer) // a purge acknowledges the pending messages below it
+	go s.afterPurge(consumer, func() { l.undoFalseDelivery(s) })
+}
+
 // undoFalseDelivery corrects the leader's store after a purge has recorded the delayed message as
 // delivered. The symptom is that the delivered stream sequence has advanced while the consumer
 // sequence has not.

@@ -30,19 +30,19 @@ func (s *stream) recountAfterElection(c seam.Ledger) {
 	before := s.state()
 	time.AfterFunc(electionCountDelay, func() {
 		if now := s.state(); now.Msgs != before.Msgs || now.LastSeq != before.LastSeq {
-			s.countBetweenWrites(c)
+			s.recountBetweenWrites(c)
 		}
 	})
 }
 
-// countBetweenWrites corrects num_pending at most once per term, with the stream's writes blocked. It
+// recountBetweenWrites corrects num_pending at most once per term, with the stream's writes blocked. It
 // covers streams that are never idle.
-func (s *stream) countBetweenWrites(c seam.Ledger) {
-	s.isolation.RLock() // the server holds this lock exclusively during each write
-	defer s.isolation.RUnlock()
+func (s *stream) recountBetweenWrites(c seam.Ledger) {
+	s.isolationLock.RLock() // the server holds this lock exclusively during each write
+	defer s.isolationLock.RUnlock()
 	c.WithLock(func(c seam.Ledger) {
-		if l := s.consumerLeaderOf(c); l != nil && !l.countedBetweenWrites { // l lasts for one term of leadership
-			l.countedBetweenWrites = l.recountPending(s)
+		if l := s.consumerLeaderOf(c); l != nil && !l.recountedBetweenWrites { // l lasts for one term of leadership
+			l.recountedBetweenWrites = l.recountPending(s)
 		}
 	})
 }
@@ -51,14 +51,14 @@ func (s *stream) countBetweenWrites(c seam.Ledger) {
 // messages were removed.
 func (l *consumerLeader) recountIfDue(s *stream) {
 	removed := s.lastSample.lastSeq - s.lastSample.msgs // grows with each removal, but not with a publish
-	if l.countedAtIdle {
+	if l.recountedWhileIdle {
 		nothingRemoved := l.removedAtRecount == removed
 		if nothingRemoved || time.Now().Before(s.nextRecountAt) {
 			return
 		}
 	}
 	began := time.Now()
-	l.countedAtIdle = l.recountPending(s)
+	l.recountedWhileIdle = l.recountPending(s)
 	l.removedAtRecount = removed
 	s.recountDuration += time.Since(began) // determines nextRecountAt; see recountPauseFactor
 }

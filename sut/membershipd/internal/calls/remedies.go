@@ -15,7 +15,9 @@ import (
 // This file repairs an asset, that is, a stream or consumer, that is assigned to this node but does not work here. The
 // assignment monitor (assignments.go) calls repair with a diagnosis from diagnosis.go.
 //
-// An assignment is the meta group's record of an asset.
+// An assignment is the meta group's record of an asset. nats-server never retries an assignment that has failed, so
+// without a repair the replica would stay down. In a restore, a client uploads a backup to one node, and a failure can
+// leave an assignment for a stream that has no data.
 
 // remedies maps each diagnosis to its repair. Most repairs end by asking the meta leader to assign the
 // asset again, because a new assignment makes the server retry starting the replica.
@@ -124,7 +126,9 @@ func (f failedAsset) discardLog(context.Context) error {
 
 // correctConfig assigns the stream again with a configuration that its replicas can run.
 func (f failedAsset) correctConfig(ctx context.Context) error {
-	config, err := workingConfig(f.assigned, f.monitor.collectReports(ctx, f.asset), f.stream != nil)
+	reports := f.monitor.collectReports(ctx, f.asset)
+	runsHere := f.stream != nil
+	config, err := workingConfig(f.assigned, reports, runsHere)
 	if err != nil {
 		return err
 	}
@@ -134,9 +138,6 @@ func (f failedAsset) correctConfig(ctx context.Context) error {
 // workingConfig returns a configuration with which a stream can run after a replica has rejected assignment a. In each
 // report, Config is the configuration with which that replica last ran, which is the previous one if it has rejected
 // the update. runsHere says whether this node runs the stream.
-//
-// It returns to the previous configuration only if no replica can have accepted the update, because
-// the previous limits could delete messages on a replica that has.
 func workingConfig(a seam.Assignment, reports []replicaReport, runsHere bool) (*server.StreamConfig, error) {
 	config := *a.Config
 	invalidSeal := checkSeal(a.Config) != nil // sealed with schedules or counters, which no replica accepts
@@ -145,8 +146,9 @@ func workingConfig(a seam.Assignment, reports []replicaReport, runsHere bool) (*
 		config.SubjectDeleteMarkerTTL = 0
 		return &config, nil
 	}
-	if !invalidSeal && !runsHere && server.IsNatsErr(a.Err, server.JSStorageResourcesExceededErr,
-		server.JSMemoryResourcesExceededErr, server.JSStreamSubjectOverlapErr) {
+	mayPassOnRetry := server.IsNatsErr(a.Err, server.JSStorageResourcesExceededErr,
+		server.JSMemoryResourcesExceededErr, server.JSStreamSubjectOverlapErr)
+	if !invalidSeal && !runsHere && mayPassOnRetry {
 		// Retry unchanged. A replica that starts is not checked against the storage limits, and a
 		// stream whose subjects overlapped has applied its own update by now.
 		return &config, nil
@@ -157,7 +159,9 @@ func workingConfig(a seam.Assignment, reports []replicaReport, runsHere bool) (*
 		if agreeing <= len(a.Peers)/2 {
 			continue
 		}
-		allRejected := invalidSeal || runsHere && agreeing == len(a.Peers)
+		// Go back only if no replica can have accepted the update. On a replica that has, the previous limits could
+		// delete messages.
+		allRejected := invalidSeal || (runsHere && agreeing == len(a.Peers))
 		switch {
 		case r.Config != nil && allRejected:
 			// Keep the new replica count and placement, which the Raft group already has.

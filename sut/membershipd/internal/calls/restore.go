@@ -56,8 +56,8 @@ func (g *Guard) raftNodeOf(name streamName) (node server.RaftNode) {
 // to the client.
 func (g *Guard) completeRestore(name streamName) {
 	g.unmarkRestore(name)
-	s := g.streamFor(name)
-	if s == nil || !s.opened.Load() { // there is no local replica, or its store is not available
+	s := g.openedStream(name)
+	if s == nil { // there is no local replica, or its store is not available
 		return
 	}
 	node := g.raftNodeOf(name)

@@ -58,11 +58,12 @@ var (
 type receivedRestore struct {
 	*Guard
 
-	name        streamName
-	stream      *stream
-	lastSeq     uint64          // the last sequence in the backup
-	node        server.RaftNode // nil for a stream with one replica
-	term, index uint64          // node's term and last index before it announced the backup
+	name    streamName
+	stream  *stream
+	lastSeq uint64          // the last sequence in the backup
+	node    server.RaftNode // nil for a stream with one replica
+
+	term, indexBefore uint64 // node's term and last log index before it announced the backup
 }
 
 // respondOnceDurable withholds the server's upcoming success response to a restore, and sends it, or
@@ -75,15 +76,13 @@ func (g *Guard) respondOnceDurable(name streamName, s *stream, node server.RaftN
 		err = s.saveConsumers()
 	} else {
 		r.term = node.Term()
-		r.index, _, _ = node.Progress()
+		r.indexBefore, _, _ = node.Progress()
 		r.watchCatchUps(catchUpCtx) // resends a follower's first catch-up request if the server drops it
 	}
 	g.restoreResponders.Store(name, func(answer seam.APIResponse) {
 		defer stop()
-		for _, step := range []func() error{r.awaitCommit, r.awaitConsumers, r.awaitReplicas} {
-			if err == nil {
-				err = step()
-			}
+		if err == nil {
+			err = r.awaitDurable()
 		}
 		if err != nil {
 			answer.Body = string(mustMarshal(server.ApiResponse{Type: server.JSApiStreamCreateResponseType,
@@ -93,6 +92,17 @@ func (g *Guard) respondOnceDurable(name streamName, s *stream, node server.RaftN
 	})
 	// nats-server answers a restore with the response type of a stream creation.
 	seam.WithholdResponses(g.srv, server.JSApiStreamCreateResponseType, g.withholdRestoreResponse)
+}
+
+// awaitDurable waits for the three conditions at the top of this file.
+func (r receivedRestore) awaitDurable() error {
+	if err := r.awaitCommit(); err != nil {
+		return err
+	}
+	if err := r.awaitConsumers(); err != nil {
+		return err
+	}
+	return r.awaitReplicas()
 }
 
 // saveConsumers writes the state of every consumer to its store now. The server would do so only
@@ -114,7 +124,7 @@ func (r receivedRestore) awaitCommit() error {
 		if r.node.State() != server.Leader || r.node.Term() != r.term { // also true during shutdown
 			return errDeposed
 		}
-		if commit > r.index { // the announcement follows r.index in the log
+		if commit > r.indexBefore { // the announcement follows r.indexBefore in the log
 			break
 		}
 	}
@@ -149,7 +159,7 @@ type replicaProgress struct {
 // localProgress responds to a request on progressSubject.
 func (m *assignmentMonitor) localProgress(name streamName) replicaProgress {
 	c := replicaProgress{Assignments: m.js.Meta().Processed, Copying: true}
-	if s := m.streamFor(name); s != nil && s.opened.Load() {
+	if s := m.openedStream(name); s != nil {
 		c.LastSeq = s.state().LastSeq
 		c.Copying = m.js.Replica(seam.Asset{Account: name.Account, Stream: name.Stream}).InStreamCatchUp
 	}
@@ -174,28 +184,18 @@ func (r receivedRestore) awaitReplicas() error {
 		}
 	}
 	began := time.Now()
-	lastMinorityAt := time.Now() // when a majority was last missing
+	majorityMissingAt := time.Now() // the last poll at which no majority had caught up
 	return r.retryWhileProgressing(func() (progress uint64, _ error) {
 		var requests sync.WaitGroup
 		for _, f := range followers {
 			requests.Go(func() { r.pollFollower(f, goal) })
 		}
 		requests.Wait()
-		caughtUp := 1 // this node
-		replicas := 1 + len(followers)
-		expectMore := false
-		for _, f := range followers {
-			progress += f.progress
-			if f.complete {
-				caughtUp++
-			}
-			if !f.complete && f.noRespondersSince.IsZero() { // still catching up, and not known to be absent
-				expectMore = true
-			}
-		}
+		followersCaughtUp, stillCopying, progress := summarizeFollowers(followers)
+		caughtUp, replicas := 1+followersCaughtUp, 1+len(followers) // including this node
 		if caughtUp <= replicas/2 {
-			lastMinorityAt = time.Now()
-		} else if !expectMore || time.Since(lastMinorityAt) > followerGrace {
+			majorityMissingAt = time.Now()
+		} else if stillCopying == 0 || time.Since(majorityMissingAt) > followerGrace {
 			return 0, nil
 		}
 		if fileBacked := r.stream.blocks != nil; fileBacked && time.Since(began) > fileCatchUpTimeout {
@@ -210,9 +210,23 @@ func (r receivedRestore) awaitReplicas() error {
 // follower tracks the catch-up of another replica of a restored stream.
 type follower struct {
 	id                string
-	complete          bool
+	complete          bool      // it has the messages and the consumers, or cannot be asked; see pollFollower
 	progress          uint64    // grows as the follower catches up; used only to detect a stall
 	noRespondersSince time.Time // zero while the follower subscribes to progressSubject
+}
+
+// summarizeFollowers counts the followers that have caught up, and the followers that may still do so because they
+// are not known to be absent. It also returns the sum of their progress.
+func summarizeFollowers(followers []*follower) (caughtUp, stillCopying int, progress uint64) {
+	for _, f := range followers {
+		progress += f.progress
+		if f.complete {
+			caughtUp++
+		} else if f.noRespondersSince.IsZero() {
+			stillCopying++
+		}
+	}
+	return caughtUp, stillCopying, progress
 }
 
 // pollFollower asks a follower for its progress towards goal, and updates f.

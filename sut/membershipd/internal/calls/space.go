@@ -119,7 +119,7 @@ func (a *admission) chargeStream(c *seam.Call, name string) error {
 		if source == nil || !reflect.DeepEqual(*source, server.StreamSource{Name: source.Name}) {
 			continue
 		}
-		if s := a.streamFor(streamName{c.Account.Name, source.Name}); s != nil && s.opened.Load() {
+		if s := a.openedStream(streamName{c.Account.Name, source.Name}); s != nil {
 			copied += s.state().Bytes
 		}
 	}

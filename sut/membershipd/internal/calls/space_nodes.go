@@ -45,7 +45,7 @@ func (g *Guard) BudgetStreams() (streams []space.Stream) {
 		}
 		nodes := nodesOf(js, asset.Peers)
 		// The budget covers one account. The streams of all other accounts must stay available.
-		listed := space.Stream{Account: asset.Account, Name: asset.Stream, Nodes: nodes,
+		entry := space.Stream{Account: asset.Account, Name: asset.Stream, Nodes: nodes,
 			Vital: asset.Account != g.budget.Load().account}
 		g.mu.Lock()
 		local := g.streams[streamName{asset.Account, asset.Stream}]
@@ -53,13 +53,13 @@ func (g *Guard) BudgetStreams() (streams []space.Stream) {
 		if local != nil && local.opened.Load() && slices.Contains(nodes, g.srv.Name()) {
 			local.nodes.Store(&nodes)
 			switch {
-			case local.store.Type() == server.MemoryStorage: // stopping the node would lose asset sole replica
-				listed.Vital = listed.Vital || len(nodes) == 1
-			case listed.NeedsAllNodes():
-				listed.Bytes = int64(local.state().Bytes)
+			case local.store.Type() == server.MemoryStorage: // stopping the node would lose a sole replica
+				entry.Vital = entry.Vital || len(nodes) == 1
+			case entry.NeedsAllNodes():
+				entry.Bytes = int64(local.state().Bytes)
 			}
 		}
-		streams = append(streams, listed)
+		streams = append(streams, entry)
 	}
 	return streams
 }

@@ -26,7 +26,7 @@ func maySkipAtStart(c server.ConsumerConfig) bool {
 
 // fixConsumerStart corrects the start of a new consumer at its election.
 func (g *Guard) fixConsumerStart(e seam.Event) {
-	if s := g.streamFor(nameOf(e)); s != nil && s.opened.Load() {
+	if s := g.openedStream(nameOf(e)); s != nil {
 		g.workarounds.CountIf(s.replica.SelectStart(e.Consumer), workaround.ConsumerStart)
 	}
 }

@@ -29,13 +29,13 @@ type stream struct {
 	nodes       atomic.Pointer[space.Nodes] // the nodes that have replicas; see cacheNodes
 
 	once            sync.Once   // runs installWorkarounds
-	opened          atomic.Bool // installWorkarounds has set store and the fields up to isolation
+	opened          atomic.Bool // installWorkarounds has set store and the fields up to isolationLock
 	store           server.StreamStore
 	blocks          *seam.Blocks     // the store's message files; nil for memory storage
 	bucket          *objects.Bucket  // nil unless the stream is a guarded object store
 	ledgers         seam.ConsumerSet // the delivery state of each local consumer replica
 	dedupeTimer     *seam.IDTimer    // expires IDs from the duplicate window
-	isolation       *sync.RWMutex    // held by the server during each publish, deletion and purge
+	isolationLock   *sync.RWMutex    // held by the server during each publish, deletion and purge
 	consumerLeaders sync.Map         // seam.Ledger -> *consumerLeader
 	standIns        standIns         // hidden consumers that keep an interest stream's messages; see standin.go
 	resubscribeMu   sync.Mutex       // serializes resubscribeConsumer
@@ -45,7 +45,7 @@ type stream struct {
 	recountDuration time.Duration // spent on recounts in this tick
 	nextRecountAt   time.Time     // the earliest time for a repeated recount
 
-	// After open, only checkInterest and removeAcknowledged use these fields.
+	// After installWorkarounds, only checkInterest and removeAcknowledged use these fields.
 	ownsInterestCheck   bool // the server's check is off, and removeAcknowledged replaces it
 	lastInterestCheckAt time.Time
 	lastFullSearchAt    time.Time
@@ -59,7 +59,7 @@ func (s *stream) installWorkarounds() {
 		return
 	}
 	s.dedupeTimer = s.replica.IDTimer()
-	s.isolation = s.replica.IsolationLock()
+	s.isolationLock = s.replica.IsolationLock()
 	s.blocks = s.replica.Blocks()
 	// Turn the server's interest check off until checkInterest has seen whether a consumer has max_deliver.
 	if s.replica.Config().Retention == server.InterestPolicy && s.workarounds.On(workaround.InterestFailedJobs) {
@@ -109,37 +109,51 @@ func (s *stream) tick(keepIDsFor func() time.Duration) {
 	}
 	s.proposeMirrorStart() // makes the replicas of an empty mirror agree on its sequence; see mirror.go
 	s.fixBlockTimes()
+	s.tickConsumers()
+	s.forgetFormerLeaders()
+}
+
+// tickConsumers does the periodic work for the stream's local consumers.
+func (s *stream) tickConsumers() {
 	idle := s.sampleIdle() // the stream has a leader, and has not changed since the last tick
-	// resubscribeConsumer and countBetweenWrites take stream locks, which come before a consumer's lock in the
+	// resubscribeConsumer and recountBetweenWrites take stream locks, which come before a consumer's lock in the
 	// lock order. So they run after the loop.
-	var unsignaled []string     // consumers that the stream wakes for no subject; see filter_removal.go
-	var uncounted []seam.Ledger // leaders whose num_pending has not been corrected in this term
-	s.ledgers.All(func(consumer seam.Ledger) {
+	var unsignaled []string                    // consumers that the stream wakes for no subject; see filter_removal.go
+	var uncounted []seam.Ledger                // leaders whose num_pending has not been corrected in this term
+	s.ledgers.All(func(consumer seam.Ledger) { // runs with the consumer locked
 		if len(consumer.SignalFilters()) == 0 {
 			unsignaled = append(unsignaled, consumer.Name())
 		}
-		if leader := s.consumerLeaderOf(consumer); leader != nil {
-			leader.tick(s)
-			switch {
-			case !s.workarounds.On(workaround.PendingCount):
-			case idle:
-				leader.recountIfDue(s)
-			case !leader.countedAtIdle && !leader.countedBetweenWrites:
-				uncounted = append(uncounted, consumer)
-			}
+		leader := s.consumerLeaderOf(consumer)
+		if leader == nil {
+			return
+		}
+		leader.tick(s)
+		if !s.workarounds.On(workaround.PendingCount) {
+			return
+		}
+		// num_pending can be counted correctly only while the store does not change. A busy stream's writes must be
+		// blocked for that, which is done at most once per term.
+		if idle {
+			leader.recountIfDue(s)
+		} else if !leader.recountedWhileIdle && !leader.recountedBetweenWrites {
+			uncounted = append(uncounted, consumer)
 		}
 	})
 	for _, name := range unsignaled {
 		s.resubscribeConsumer(name)
 	}
 	for _, consumer := range uncounted {
-		s.countBetweenWrites(consumer)
+		s.recountBetweenWrites(consumer)
 	}
 	if s.recountDuration > 0 { // pause in proportion to the cost, which limits the share of time spent recounting
 		s.nextRecountAt = time.Now().Add(recountPauseFactor * s.recountDuration)
 		s.recountDuration = 0
 	}
-	// Drop the state of consumers that this node no longer leads.
+}
+
+// forgetFormerLeaders drops the state of the consumers that this node no longer leads.
+func (s *stream) forgetFormerLeaders() {
 	for key, leader := range s.consumerLeaders.Range {
 		var leads bool
 		key.(seam.Ledger).WithLock(func(consumer seam.Ledger) { leads = consumer.Term() != 0 })

@@ -52,7 +52,8 @@ func (s *stream) orderTimers() {
 		err := s.fireInOrder(writes, t, m, noRemoval)
 		streamFull := errors.Is(err, server.ErrMaxMsgs) || errors.Is(err, server.ErrMaxBytes)
 		if m.IsMarker() && streamFull {
-			_ = s.fireInOrder(writes, t, m, s.expireLast(t, m.Subject))
+			removingSeq := s.expireLast(t, m.Subject)
+			_ = s.fireInOrder(writes, t, m, removingSeq)
 		}
 	})
 }
@@ -81,11 +82,11 @@ func (s *stream) fireInOrder(writes sync.Locker, t seam.TimerPublisher, m seam.T
 	return nil
 }
 
-// tryFire makes one attempt for fireInOrder. It returns false if a write to the subject is proposed
-// but not yet applied, so that it is not known whether the timer message is superseded.
+// tryFire makes one attempt for fireInOrder. It cannot decide while a write to the subject is proposed but not yet
+// applied, because that write may supersede the timer message.
 func (s *stream) tryFire(writes sync.Locker, t seam.TimerPublisher, m seam.TimerMessage,
 	removingSeq uint64,
-) (bool, error) {
+) (decided bool, _ error) {
 	// The subject that m would empty: a scheduled message names its schedule's subject in a header.
 	subject := cmp.Or(seam.Header(m.Header, server.JSScheduler), m.Subject)
 	writes.Lock()
@@ -94,9 +95,9 @@ func (s *stream) tryFire(writes sync.Locker, t seam.TimerPublisher, m seam.Timer
 		s.awaitRemoval(removingSeq)
 	}
 	node := s.replica.Node()
-	// A write to the subject is undecided while it is proposed and the Raft node has entries left to apply. Check this
-	// before reading the store. In the other order, a write applied in between would be missed by both.
-	undecided := node != nil && t.InFlight(subject) && !seam.ProposalsApplied(node)
+	// Check for proposed writes before reading the store. In the other order, both would miss a write that is applied
+	// in between.
+	writeInFlight := node != nil && t.InFlight(subject) && !seam.ProposalsApplied(node)
 	last, err := seam.ReadIfPresent(s.store.LoadLastMsg(subject, nil))
 	switch {
 	case errors.Is(err, server.ErrStoreClosed):
@@ -108,7 +109,7 @@ func (s *stream) tryFire(writes sync.Locker, t seam.TimerPublisher, m seam.Timer
 	case s.supersedes(last, m):
 		s.workarounds.Count(workaround.TimerOrder)
 		return true, nil
-	case undecided:
+	case writeInFlight:
 		return false, nil
 	}
 	return true, t.Publish(m)
@@ -123,8 +124,9 @@ func (s *stream) awaitRemoval(seq uint64) {
 	}
 }
 
-// supersedes reports whether last, the last message on the subject that m would empty, must be kept,
-// so that m has to be dropped.
+// supersedes reports whether last, the last message on the subject that m would empty, must be kept, so that m has to
+// be dropped. A marker is superseded by a message that has not expired, and a scheduled message by a write that came
+// after its schedule.
 func (s *stream) supersedes(last *seam.Message, m seam.TimerMessage) bool {
 	switch {
 	case last == nil:

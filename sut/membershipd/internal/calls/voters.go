@@ -58,9 +58,10 @@ func (m *assignmentMonitor) evictStrayVoters(ctx context.Context, a seam.Asset, 
 		return nil
 	}
 	for _, id := range strays {
-		left, err := ask[bool](ctx, m.sys, leftGroupSubject+id, a.Group)
-		if !left && slices.Contains(meta.VotingPeerNames(), id) { // still in the cluster, and may have a replica
-			return err // nil if the voter has responded
+		confirmedLeft, err := ask[bool](ctx, m.sys, leftGroupSubject+id, a.Group)
+		mayHaveReplica := !confirmedLeft && slices.Contains(meta.VotingPeerNames(), id) // it is still in the cluster
+		if mayHaveReplica {
+			return err // nil if the voter has responded; a later scan asks again
 		}
 	}
 	status, known := m.raft.Status(node) // not known while the server holds the node's lock
@@ -68,12 +69,13 @@ func (m *assignmentMonitor) evictStrayVoters(ctx context.Context, a seam.Asset, 
 		m.leadership.StepDown(node, leadership.StrayVoter) // the server evicts peers only in a leaderless group
 		// A move may have replaced this node in the group with a node that an operator has since removed.
 		m.raft.Rejoin(node) // adds this node back to its own list of voters
-	} else if !known || !m.allLogsNotNewer(ctx, a.Group, a.Peers, status) {
+	} else if !known || !m.allYield(ctx, a.Group, a.Peers, status) {
 		return nil
 	}
 	otherVoters := len(status.Members) - len(strays) - 1 // neither the strays nor this node
 	if known && otherVoters >= status.Quorum {
-		return m.countEmptyVotes(a, node, status.Quorum) // the server refuses to evict if the rest is a quorum
+		// The server refuses to evict voters if the other remaining voters could form a quorum without this node.
+		return m.countEmptyVotes(a, node, status.Quorum)
 	}
 	if evicted, err := node.EvictPeers(strays); len(evicted) == 0 {
 		return err
@@ -135,9 +137,9 @@ func (m *assignmentMonitor) endOfLog(group string) *logEnd {
 	return nil
 }
 
-// allLogsNotNewer reports whether all the nodes respond, and none of them leads the group or has a newer log
-// than candidate.
-func (m *assignmentMonitor) allLogsNotNewer(ctx context.Context, group string, nodes []string,
+// allYield reports whether all the nodes respond and yield to candidate: none of them leads the group or has a newer
+// log.
+func (m *assignmentMonitor) allYield(ctx context.Context, group string, nodes []string,
 	candidate seam.RaftStatus) bool {
 	return !slices.ContainsFunc(nodes, func(id string) bool {
 		end, err := ask[*logEnd](ctx, m.sys, logEndSubject+id, group)
@@ -159,7 +161,7 @@ func (m *assignmentMonitor) admitJoiningPeer(ctx context.Context, a seam.Asset) 
 	if !status.Joining || status.LastIndex == 0 || !m.workarounds.On(workaround.StrayVoters) {
 		return
 	}
-	if m.allLogsNotNewer(ctx, a.Group, a.Peers, status) && m.raft.AllowCampaign(node, status) {
+	if m.allYield(ctx, a.Group, a.Peers, status) && m.raft.AllowCampaign(node, status) {
 		m.workarounds.Count(workaround.StrayVoters)
 		m.log.Warn("letting a joining Raft peer campaign: it has the newest log and there is no leader",
 			"account", a.Account, "stream", a.Stream, "consumer", a.ConsumerName)
