@@ -19,15 +19,18 @@ import (
 // earlier checks or other nodes have flagged as suspect. A resync repeats the comparison on all messages before it
 // changes anything.
 //
-// A round is one comparison of all replicas (round.go). It begins with a survey, in which each replica lists its
-// sequences, and ends with a vote on each difference (vote.go). A replica on the losing side is outvoted, and the
-// round is decided if the replicas that did not respond could not change the result. An ambiguity is a difference
-// that the nodes cannot settle by themselves.
+// A check runs one or more rounds. In a round, all replicas list their sequences (a survey), and vote on each
+// difference (round.go, vote.go). A fence stops a replica from leading and from answering direct gets, so a false
+// positive is costly, and the check of a damaged replica goes like this:
 //
-// An outvoted replica is fenced, so that it neither leads nor answers direct gets (fence.go), and then resynced, so
-// that its contents are replaced (resync.go). Config.AutoResync and the status output call a resync healing. A stream
-// replica that has just returned is on probation: it does not serve until a check has found that it agrees with its
-// peers.
+//	0s     A round outvotes the local replica. That may be transient, so nothing is recorded.
+//	1s     A second round agrees. The check records a finding, and fences the replica (fence.go).
+//	       If the vote is decided and unambiguous, it resyncs the replica from its peers (resync.go).
+//	later  Another check finds no difference, clears the finding and lifts the fence.
+//
+// A vote is decided if the replicas that did not respond could not change it, and ambiguous if only the operator or an
+// absent replica can settle it. Status output calls a resync healing. A stream replica that has just returned is on
+// probation: it does not serve until a check has found that it agrees with its peers.
 
 const (
 	// confirmDelay is the time between the round that finds a difference and the round that confirms it. A leader
@@ -44,9 +47,9 @@ type finding struct {
 	fenced   bool   // another replica is better than this one
 	decided  bool   // the latest round had enough responses to be final; see tally.decided
 
-	// fenceConfirmed is set if the replica is fenced and any round so far was decided. It pauses the stream's unreplicated
-	// consumers. Unlike decided, it stays set when a peer stops responding or a new peer joins.
-	fenceConfirmed bool
+	// fenceIsFinal is set if the replica is fenced and any round so far was decided. It pauses the stream's
+	// unreplicated consumers. Unlike decided, it stays set when a peer stops responding or a new peer joins.
+	fenceIsFinal bool
 
 	ambiguity ambiguity
 
@@ -72,32 +75,38 @@ func (c *Comparer) check(ctx context.Context, r *replica) {
 		r.checking = false
 		r.checked = r.checked || concluded
 		c.runningChecks--
-		r.nextPeriodicAt = time.Now().Add(checkInterval)
-		// A round is incomplete if a replica did not respond, or may not have applied all acks yet.
-		complete := err == nil && rd.responders == rd.groupSize && !rd.mayLackAcks
-		// A postponed resync, an operator's choice (see resolve.go) and a finding each need another check.
-		if complete && !rd.resyncDeferred && !r.chosenByOperator && r.finding == nil {
-			r.retryDelay = 0
-			r.notBefore = time.Now().Add(confirmDelay)
-			return
-		}
-		limit := maxRetryDelay
-		// Nothing is wrong so far, and a peer that is down checks itself when it returns. Retry slowly.
-		if err == nil && r.finding == nil {
-			limit = checkInterval
-		}
-		// A scale or move can be waiting for this replica's resync. Retry quickly; see migration.go.
-		if migrating && c.AutoResync && r.finding != nil && r.finding.ambiguity == unambiguous {
-			limit = migrationRetryDelay
-		}
-		r.retryDelay = min(max(2*r.retryDelay, minRetryDelay), limit)
-		r.due = true
-		r.notBefore = time.Now().Add(r.retryDelay)
-		// Urgent retries do not wait for the next poll.
-		if !r.checked || r.finding != nil {
-			time.AfterFunc(r.retryDelay, c.wake.Send)
-		}
+		r.nextSampleAt = time.Now().Add(checkInterval)
+		c.scheduleNextCheck(r, rd, err, migrating)
 	})
+}
+
+// scheduleNextCheck decides whether and when a check is retried. rd and err are the results of checkOnce. c.mu must be
+// held.
+func (c *Comparer) scheduleNextCheck(r *replica, rd *round, err error, migrating bool) {
+	// A round is incomplete if a replica did not respond, or may not have applied all acks yet.
+	complete := err == nil && rd.allResponded() && !rd.mayLackAcks
+	// A postponed resync, an operator's choice (see resolve.go) and a finding each need another check.
+	if complete && !rd.resyncDeferred && !r.chosenByOperator && r.finding == nil {
+		r.retryDelay = 0
+		r.notBefore = time.Now().Add(confirmDelay)
+		return
+	}
+	maxDelay := maxRetryDelay
+	switch {
+	case err == nil && r.finding == nil:
+		// Nothing is wrong so far, and a peer that is down checks itself when it returns. Retry slowly.
+		maxDelay = checkInterval
+	case migrating && c.AutoResync && r.finding != nil && r.finding.ambiguity == unambiguous:
+		// A scale or move can be waiting for this replica's resync. Retry quickly; see migration.go.
+		maxDelay = migrationRetryDelay
+	}
+	r.retryDelay = min(max(2*r.retryDelay, minRetryDelay), maxDelay)
+	r.due = true
+	r.notBefore = time.Now().Add(r.retryDelay)
+	// Urgent retries do not wait for the next poll.
+	if !r.checked || r.finding != nil {
+		time.AfterFunc(r.retryDelay, c.wake.Send)
+	}
 }
 
 // checkOnce compares the replica with its peers. It records a finding and attempts a resync if the replica is
@@ -109,64 +118,38 @@ func (c *Comparer) checkOnce(ctx context.Context, r *replica) (*round, error) {
 	}
 	var suspected seqset.Set
 	var previous *finding
-	var first, chosen bool
+	var firstCheck, chosenByOperator bool
 	c.withLock(func() {
 		suspected = r.suspectSeqs
 		previous = r.finding
-		first = !r.checked
-		chosen = r.chosenByOperator
+		firstCheck = !r.checked
+		chosenByOperator = r.chosenByOperator
 	})
 	scanEnabled := c.Rate > 0
 	// Rate is the budget of the background content scan. A small stream is cheap enough to compare in full at once.
-	compareAll := first && scanEnabled && r.isStream() && r.state().Bytes <= smallStreamBytes
+	compareAll := firstCheck && scanEnabled && r.isStream() && r.state().Bytes <= smallStreamBytes
 	rd, err := c.runRound(ctx, r, suspected, compareAll)
 	if err != nil {
 		return nil, err
 	}
 	// The operator's choice has served its purpose once all replicas agree.
 	anyDiffers := slices.ContainsFunc(rd.surveys, func(resp response) bool { return resp.Differs })
-	if chosen && len(rd.disputes) == 0 && !anyDiffers {
+	if chosenByOperator && len(rd.disputes) == 0 && !anyDiffers {
 		c.withLock(func() { r.chosenByOperator = false })
 	}
-	seqs := rd.outvotedSeqs(rd.self) // where the local replica lost the vote
-	// A new difference counts only if a second round, confirmDelay later, shows it again.
-	if len(seqs) > 0 && previous == nil {
-		// The peers do respond, so a probation must use its longer timeout and wait for the confirmation.
-		if r.isStream() {
-			c.Probation.ReportComparison(r.StreamReplica(), time.Now(), probation.Pending)
-		}
-		end := rd.surveys[rd.self].End
-		await.Sleep(ctx, confirmDelay)
-		const compareAll = false
-		if rd, err = c.runRound(ctx, r, seqs.Sample(), compareAll); err != nil {
+	outvoted := rd.outvotedSeqs(rd.self)
+	if len(outvoted) > 0 && previous == nil {
+		if rd, outvoted, err = c.confirmDifference(ctx, r, rd, outvoted); err != nil {
 			return nil, err
-		}
-		seqs = seqs.Intersect(rd.outvotedSeqs(rd.self))
-		// A consumer's end is its number of deliveries. At each roll-up, a consumer's leader stores its deliveries
-		// ahead of its log, so its end can differ briefly and repeatedly. A difference in the ends is confirmed only if
-		// the local end has not moved.
-		if r.isConsumer() && rd.surveys[rd.self].End != end {
-			seqs = withoutEndMarker(seqs) // in a vote, the marker is the sequence that stands for the ends
 		}
 	}
-	if len(seqs) == 0 {
-		rd.notifyPeers(ctx)
-		switch jobs, err := c.lostJobs(ctx, r, rd); {
-		case err != nil:
+	if len(outvoted) == 0 {
+		if err := c.handleNotOutvoted(ctx, r, rd, previous, suspected); err != nil {
 			return nil, err
-		// The responding replicas agree, but all lack unacknowledged messages that an absent replica may have.
-		case len(jobs) > 0:
-			c.setFinding(r, &finding{location: describeRange(jobs), ambiguity: awaitingReplica,
-				status: r.resolveHint(awaitingReplica)})
-		case previous != nil && previous.fenced && !r.resyncUnconfirmed && len(rd.unprovenSeqs.Intersect(suspected)) > 0:
-			// Keep the fence. The difference is still there, but the round could not vote on it ("unproven"). It
-			// counts again once the migration has ended and all replicas have applied the acks.
-		default:
-			c.clearFinding(r, rd, suspected)
 		}
 		return rd, nil
 	}
-	c.rememberSuspects(r, rd, seqs)
+	c.rememberSuspects(r, rd, outvoted)
 	// Keep a decided finding that this round agrees with. It may be based on all messages, whereas this round has
 	// read only a sample.
 	amb, _ := rd.ambiguity()
@@ -178,21 +161,71 @@ func (c *Comparer) checkOnce(ctx context.Context, r *replica) (*round, error) {
 	return rd, nil
 }
 
-// runRound compares the replicas at seqs and at a sample of the sequences that only some replicas have. If whole is
-// set, it compares all sequences.
-func (c *Comparer) runRound(ctx context.Context, r *replica, seqs seqset.Set, whole bool) (*round, error) {
+// confirmDifference runs a second round, confirmDelay after the first one has outvoted the local replica at the
+// sequences outvoted. It returns the second round, and the sequences at which both rounds outvoted the replica.
+func (c *Comparer) confirmDifference(ctx context.Context, r *replica, first *round,
+	outvoted seqset.Set) (second *round, confirmed seqset.Set, err error) {
+	// The peers do respond, so a probation must use its longer timeout and wait for the confirmation.
+	if r.isStream() {
+		c.Probation.ReportComparison(r.StreamReplica(), time.Now(), probation.Pending)
+	}
+	firstEnd := first.surveys[first.self].End
+	await.Sleep(ctx, confirmDelay)
+	const compareAll = false
+	second, err = c.runRound(ctx, r, outvoted.Sample(), compareAll)
+	if err != nil {
+		return nil, nil, err
+	}
+	confirmed = outvoted.Intersect(second.outvotedSeqs(second.self))
+	// A consumer's end is its number of deliveries. At each roll-up, a consumer's leader stores its deliveries
+	// ahead of its log, so its end can differ briefly and repeatedly. A difference in the ends is confirmed only if
+	// the local end has not moved.
+	if r.isConsumer() && second.surveys[second.self].End != firstEnd {
+		confirmed = withoutEndMarker(confirmed) // in a vote, the marker is the sequence that stands for the ends
+	}
+	return second, confirmed, nil
+}
+
+// handleNotOutvoted clears the replica's finding after a round that did not outvote it, unless the replica must still
+// be held back. previous and suspected are the replica's finding and suspect sequences from before the round.
+func (c *Comparer) handleNotOutvoted(ctx context.Context, r *replica, rd *round, previous *finding,
+	suspected seqset.Set) error {
+	rd.notifyPeers(ctx)
+	lost, err := c.lostJobs(ctx, r, rd)
+	if err != nil {
+		return err
+	}
+	if len(lost) > 0 {
+		// The responding replicas agree, but all lack unacknowledged messages that an absent replica may have.
+		c.setFinding(r, &finding{location: describeRange(lost), ambiguity: awaitingReplica,
+			status: r.resolveHint(awaitingReplica)})
+		return nil
+	}
+	fencedAndNotResynced := previous != nil && previous.fenced && !r.resyncUnconfirmed
+	if fencedAndNotResynced && len(rd.unprovenSeqs.Intersect(suspected)) > 0 {
+		// Keep the fence. The difference is still there, but the round could not vote on it ("unproven"). It
+		// counts again once the migration has ended and all replicas have applied the acks.
+		return nil
+	}
+	c.clearFinding(r, rd, suspected)
+	return nil
+}
+
+// runRound compares the replicas at seqs and at a sample of the sequences that only some replicas have. If compareAll
+// is set, it compares all sequences.
+func (c *Comparer) runRound(ctx context.Context, r *replica, seqs seqset.Set, compareAll bool) (*round, error) {
 	rd, err := c.beginRound(ctx, r, fullSurvey)
 	if err != nil {
 		return nil, err
 	}
-	all, uneven, err := rd.sequences(ctx)
+	all, gapSample, err := rd.sequences(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if whole {
+	if compareAll {
 		seqs = all
 	}
-	return rd, rd.compareAt(ctx, seqset.Union(seqs, uneven))
+	return rd, rd.compareAt(ctx, seqset.Union(seqs, gapSample))
 }
 
 // rememberSuspects sets the sequences that the next check reads. Ambiguous sequences are sampled separately, so that
@@ -235,16 +268,16 @@ func (c *Comparer) setFinding(r *replica, f *finding) {
 		if r.finding == nil {
 			c.Log.Error("this node's replica differs from the others", "what", r.name, "where", f.location)
 		}
-		wasConfirmed := r.finding != nil && r.finding.fenceConfirmed
-		f.fenceConfirmed = f.fenced && (f.decided || wasConfirmed)
+		wasFinal := r.finding != nil && r.finding.fenceIsFinal
+		f.fenceIsFinal = f.fenced && (f.decided || wasFinal)
 		r.finding = f
 	})
 	c.updateFences()
 	c.OnHealthChange()
 }
 
-// clearFinding handles a round that did not outvote the local replica. It drops the finding, lifts the fence, and
-// stops suspecting the examined sequences.
+// clearFinding drops the finding, lifts the fence, and stops suspecting the examined sequences, unless the round proves
+// too little. rd must not have outvoted the local replica.
 func (c *Comparer) clearFinding(r *replica, rd *round, examined seqset.Set) {
 	// Too few replicas responded. The difference may be with a replica that did not.
 	//
@@ -254,7 +287,7 @@ func (c *Comparer) clearFinding(r *replica, rd *round, examined seqset.Set) {
 		return
 	}
 	record := c.absenceRecord(r) // says why the replica lacks messages
-	err := errors.Join(c.dropLeftovers(r, rd), record.MarkRemoved(rd.goneEverywhere))
+	err := errors.Join(c.applyMissedRemovals(r, rd), record.MarkRemoved(rd.goneEverywhere))
 	if r.isStream() {
 		err = errors.Join(err, record.SaveAgreedLimits())
 	}
@@ -281,10 +314,10 @@ func (c *Comparer) clearFinding(r *replica, rd *round, examined seqset.Set) {
 	}
 }
 
-// dropLeftovers applies the removals that the replica has missed: of acknowledged or expired messages, and of
+// applyMissedRemovals removes the acknowledged or expired messages whose removal the replica has missed, and the
 // messages that a majority has evicted. A consumer's follower forgets its pending entries for removed messages;
 // nats-server does that only on the leader.
-func (c *Comparer) dropLeftovers(r *replica, rd *round) error {
+func (c *Comparer) applyMissedRemovals(r *replica, rd *round) error {
 	switch {
 	case !c.AutoResync, r.isConsumer() && r.Node.Leader():
 		return nil

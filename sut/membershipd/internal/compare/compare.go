@@ -82,18 +82,18 @@ type Comparer struct {
 	raft      *seam.Raft
 	wake      tick.Signal // makes Run look for due checks
 
-	wasCurrent     atomic.Bool   // all of the node's groups have had a leader and caught up, at some time since the start
+	hasCaughtUp    atomic.Bool   // all of the node's groups have had a leader and caught up, at some time since the start
 	running        atomic.Bool   // Run has set js and raft, and serves requests
 	metaFork       forkState     // whether the meta group's log has forked
 	startupDone    atomic.Bool   // the first checks no longer keep the node unhealthy
 	readBytes      atomic.Int64  // read to compute digests, for any node
 	uncomparedSeqs atomic.Uint64 // sequences that the content scan has yet to compare
 
-	listMu      sync.Mutex // serializes refreshReplicas, and guards listedIndex
-	listedIndex uint64     // the meta group's index for which replicas is complete; 0 forces a refresh
-	resyncMu    sync.Mutex // allows one resync at a time
-	fenceMu     sync.Mutex // guards fences
-	fences      map[*replica]*fence
+	refreshMu        sync.Mutex // serializes refreshReplicas, and guards refreshedAtIndex
+	refreshedAtIndex uint64     // the meta group's index for which replicas is complete; 0 forces a refresh
+	resyncMu         sync.Mutex // allows one resync at a time
+	fenceMu          sync.Mutex // guards fences
+	fences           map[*replica]*fence
 
 	// mu guards the fields below, and most fields of each replica. It is never held while calling the server.
 	mu            sync.Mutex
@@ -152,7 +152,7 @@ func (c *Comparer) Run(ctx context.Context) error {
 // finishStartup lets the node become healthy once every replica has been checked, or once the first checks have
 // stalled for startupStallTimeout.
 func (c *Comparer) finishStartup() {
-	if !c.wasCurrent.Load() || c.startupDone.Load() { // AmendHealth sets wasCurrent
+	if !c.hasCaughtUp.Load() || c.startupDone.Load() { // AmendHealth sets hasCaughtUp
 		return
 	}
 	c.refreshReplicas()
@@ -189,12 +189,12 @@ func (c *Comparer) AmendHealth(d *health.Data) {
 	// d.Behind is a count, plus the first few lines in First. Clip that slice so that appending cannot write to an
 	// array that the caller shares.
 	d.Behind.First = slices.Clip(d.Behind.First)
-	// Examined says that the lists of lagging and leaderless groups are complete.
+	// d.Examined says that the lists of lagging and leaderless groups are complete.
 	otherwiseHealthy := d.Examined && d.Behind.Count+d.Leaderless.Count == 0
 	if !c.startupDone.Load() && otherwiseHealthy {
 		d.Behind.Add(func() string { return "this node's replicas are being compared with the others" })
 		// The node has just caught up. Retry the checks that failed before, without their backoff.
-		if c.wasCurrent.CompareAndSwap(false, true) {
+		if c.hasCaughtUp.CompareAndSwap(false, true) {
 			c.withLock(func() {
 				for _, r := range c.replicas {
 					r.retryDelay = 0
@@ -204,10 +204,10 @@ func (c *Comparer) AmendHealth(d *health.Data) {
 			c.wake.Send()
 		}
 	}
-	// A finding is tolerated if only upgrading the remaining nodes can settle it. It must not fail the health check,
-	// because an unhealthy node would stop the upgrade.
-	const includeTolerated = false
-	c.listDifferences(&d.Behind, includeTolerated)
+	// A finding that only upgrading the remaining nodes can settle must not fail the health check, because an
+	// unhealthy node would stop the upgrade.
+	const includeIgnoredByHealthz = false
+	c.listDifferences(&d.Behind, includeIgnoredByHealthz)
 }
 
 // Status reports the differences, resyncs and quarantine files of this node. It is zero for a nil Comparer.
@@ -217,8 +217,8 @@ func (c *Comparer) Status() (s health.Replicas) {
 	}
 	s.ReadBytes = c.readBytes.Load()
 	s.Uncompared = c.uncomparedSeqs.Load()
-	const includeTolerated = true
-	c.listDifferences(&s.Differ, includeTolerated)
+	const includeIgnoredByHealthz = true
+	c.listDifferences(&s.Differ, includeIgnoredByHealthz)
 	c.withLock(func() { s.Healed = c.resynced })
 	for _, path := range c.QuarantineDir.Files() {
 		s.Kept.Add(func() string { return escape(path) })
@@ -229,11 +229,11 @@ func (c *Comparer) Status() (s health.Replicas) {
 // listDifferences adds a line to l for each finding, and one if the meta group's log has forked.
 //
 // A log has forked if it has committed entries that its leader lacks; see fork.go.
-func (c *Comparer) listDifferences(l *health.List, includeTolerated bool) {
+func (c *Comparer) listDifferences(l *health.List, includeIgnoredByHealthz bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, r := range c.replicas {
-		if f := r.finding; f != nil && (includeTolerated || !f.ignoredByHealthz) {
+		if f := r.finding; f != nil && (includeIgnoredByHealthz || !f.ignoredByHealthz) {
 			l.Add(func() string { return r.name + ": differs from other replicas " + f.location + "; " + escape(f.status) })
 		}
 	}

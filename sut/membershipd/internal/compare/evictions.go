@@ -64,24 +64,24 @@ type evictionVerdict struct {
 // classifyEvictions applies the rules at the top of this file to seqs. responses and lacking have one element per
 // replica.
 func (t *tally) classifyEvictions(seqs seqset.Set, responses []response, lacking []seqset.Set) evictionVerdict {
-	var evicted, needed, unwanted seqset.Set
-	known := make([]seqset.Set, len(responses))
-	gone := make([]seqset.Set, len(responses))
+	var evicted, needed, notReady seqset.Set
+	knownEvicted := make([]seqset.Set, len(responses))
+	missing := make([]seqset.Set, len(responses))
 	for i, resp := range responses {
-		gone[i] = seqs.Intersect(lacking[i])
-		known[i] = resp.Evictions.Known.Intersect(gone[i])
-		evicted = seqset.Union(evicted, known[i], resp.Evictions.Presumed)
-		needed = seqset.Union(needed, resp.Outstanding)
-		unwanted = seqset.Union(unwanted, gone[i].Without(resp.Evictions.Wanted))
+		missing[i] = seqs.Intersect(lacking[i])
+		knownEvicted[i] = resp.Evictions.Known.Intersect(missing[i])
+		evicted = seqset.Union(evicted, knownEvicted[i], resp.Evictions.Presumed)
+		needed = seqset.Union(needed, resp.Outstanding) // by a consumer on that replica's node
+		notReady = seqset.Union(notReady, missing[i].Without(resp.Evictions.Wanted))
 	}
 	// The third rule: a consumer needs the message, and no majority lacks it.
-	toRestore := evicted.Intersect(needed).Without(t.inMajority(gone))
+	toRestore := evicted.Intersect(needed).Without(t.inMajority(missing))
 	// The vote takes place only once every replica that lacks the message wants it back.
-	toRestoreNow := toRestore.Without(unwanted)
+	toRestoreNow := toRestore.Without(notReady)
 	return evictionVerdict{
 		allowed:    evicted.Without(toRestoreNow),
-		deferred:   toRestore.Intersect(unwanted),
-		byMajority: t.inMajority(known),
+		deferred:   toRestore.Intersect(notReady),
+		byMajority: t.inMajority(knownEvicted),
 	}
 }
 
@@ -107,11 +107,11 @@ func (c *Comparer) refreshEvictions(r *replica) bool {
 	record := c.absenceRecord(r)
 	onProbation := c.onProbation(r)
 	record.NoteLimits(onProbation)
-	var refilled bool
-	c.withLock(func() { refilled = r.resyncUnconfirmed })
+	var justResynced bool
+	c.withLock(func() { justResynced = r.resyncUnconfirmed })
 	// A replica that has just returned may have been full only because it had missed an update. Its evictions are then
-	// not routine, that is, not a result of normal operation under the current limits.
-	if onProbation && !refilled {
+	// not routine; see handleEvictions.
+	if onProbation && !justResynced {
 		record.ResetRoutineEvictions()
 	}
 	return record.MayHaveEvictions()
@@ -119,9 +119,9 @@ func (c *Comparer) refreshEvictions(r *replica) bool {
 
 // handleEvictions responds to verbEvictions for the local replica.
 //
-// A replica that keeps evicting at its limit would differ again right after a resync. So it asks for routinely
-// evicted messages only once it has evicted nothing for evictionQuietPeriod, and has not been resynced for
-// maxResyncBackoff.
+// An eviction is routine if it happened in normal operation under the current limits. A replica that keeps evicting at
+// its limit would differ again right after a resync. So it asks for routinely evicted messages only once it has evicted
+// nothing for evictionQuietPeriod, and has not been resynced for maxResyncBackoff.
 func (c *Comparer) handleEvictions(r *replica, seqs seqset.Set) response {
 	record := c.absenceRecord(r)
 	resp := response{MayHaveEvictions: c.refreshEvictions(r), Evictions: record.Evictions(seqs),

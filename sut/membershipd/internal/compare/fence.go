@@ -25,8 +25,8 @@ const fenceWaiverTimeout = 10 * time.Second
 
 // A fence is the state of one fenced replica.
 type fence struct {
-	// waiverClockStart is reset whenever the group has another leader, an up-to-date successor to this
-	// replica, or no quorum. The fence is waived once it is older than fenceWaiverTimeout.
+	// waiverClockStart is reset whenever fenceMayBlockElection is false. The fence is waived once it is older than
+	// fenceWaiverTimeout.
 	waiverClockStart time.Time
 	waived           bool // the replica may lead despite the fence
 }
@@ -42,7 +42,7 @@ func (c *Comparer) updateFences() {
 			// A consumer is fenced by its own finding or by its stream's.
 			for _, cause := range []*replica{r, r.stream} {
 				if cause != nil && cause.finding != nil && cause.finding.fenced {
-					wanted[r] = cause.finding.fenceConfirmed
+					wanted[r] = cause.finding.fenceIsFinal
 				}
 			}
 		}
@@ -55,31 +55,20 @@ func (c *Comparer) updateFences() {
 			c.setHold(r, leadership.ReplicaDiffers, false)
 		}
 	}
-	for r, outvoted := range wanted {
+	for r, decided := range wanted {
 		if c.fences[r] == nil {
 			c.fences[r] = &fence{waiverClockStart: time.Now()}
 		}
 		c.setHold(r, leadership.ReplicaDiffers, true) // stops direct gets
-		c.setHold(r, leadership.Outvoted, outvoted)   // pauses unreplicated consumers
+		c.setHold(r, leadership.Outvoted, decided)    // pauses unreplicated consumers
 		c.keepFromLeading(r, c.fences[r])
 	}
 }
 
 // keepFromLeading makes a fenced replica step down and stay a follower, unless its fence is waived.
 func (c *Comparer) keepFromLeading(r *replica, f *fence) {
-	if s, known := c.raft.Status(r.Node); known {
-		up := c.PeersUp() // the other nodes, by name
-		nodesUp := 1      // this node
-		for _, id := range s.Members {
-			if up[c.js.NodeName(id)] {
-				nodesUp++
-			}
-		}
-		hasSuccessor := r.Node.Leader() && slices.ContainsFunc(r.Node.Peers(), func(p *server.Peer) bool {
-			return p.ID != c.self && p.Current
-		})
-		hearsLeader := s.State == server.Follower && time.Since(s.LeaderHeardAt) < seam.LeaderSilenceTimeout
-		if hasSuccessor || hearsLeader || nodesUp < s.Quorum {
+	if status, known := c.raft.Status(r.Node); known {
+		if !c.fenceMayBlockElection(r, status) {
 			f.waiverClockStart = time.Now()
 		}
 		waived := time.Since(f.waiverClockStart) > fenceWaiverTimeout
@@ -98,7 +87,25 @@ func (c *Comparer) keepFromLeading(r *replica, f *fence) {
 	}
 }
 
-// setHold holds or releases a replica for the given reason.
+// fenceMayBlockElection reports whether the group may have no leader unless the fenced replica r leads: a quorum is
+// up, r hears no leader, and r has no up-to-date follower to hand over to.
+func (c *Comparer) fenceMayBlockElection(r *replica, s seam.RaftStatus) bool {
+	up := c.PeersUp() // the other nodes, by name
+	nodesUp := 1      // this node
+	for _, id := range s.Members {
+		if up[c.js.NodeName(id)] {
+			nodesUp++
+		}
+	}
+	hasSuccessor := r.Node.Leader() && slices.ContainsFunc(r.Node.Peers(), func(p *server.Peer) bool {
+		return p.ID != c.self && p.Current
+	})
+	hearsLeader := s.State == server.Follower && time.Since(s.LeaderHeardAt) < seam.LeaderSilenceTimeout
+	return nodesUp >= s.Quorum && !hearsLeader && !hasSuccessor
+}
+
+// setHold adds or removes a hold, which is a restriction that package leadership enforces on a replica. Each reason
+// restricts something else; Fence keeps the replica from leading.
 func (c *Comparer) setHold(r *replica, why leadership.Reason, held bool) {
 	if held {
 		_ = c.Leadership.Hold(r.Member, why) // fails only for reasons that pause the log

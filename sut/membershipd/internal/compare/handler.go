@@ -17,11 +17,12 @@ import (
 )
 
 // This file is the responding side of a comparison: it handles requests about this node's replicas. A request
-// carries a watermark, and a replica responds only after it has applied its logs up to there. See round.go for why
-// that separates lag from real differences.
+// carries a watermark, which is a commit index for each relevant Raft log and a time. A replica responds only after
+// it has applied its logs up to the watermark, and returns its own watermark for the next request. Otherwise a replica
+// that merely lags would seem to lack messages, and would be resynced.
 //
-// A watermark holds a commit index for each relevant Raft log, and a time. The kinds of request, called verbs, are
-// described in protocol.go.
+// The kinds of request, called verbs, are described in protocol.go. A finding is a confirmed difference between the
+// local replica and its peers.
 
 const (
 	// applyTimeout is how long to wait for a lagging replica that makes no progress.
@@ -50,42 +51,21 @@ func (c *Comparer) handle(ctx context.Context, req request) (resp response, err 
 	}
 	switch req.Verb {
 	case verbSurvey:
-		resp, err = r.survey(req.Brief)
-		resp.MayHaveEvictions = c.refreshEvictions(r)
-		c.withLock(func() {
-			resp.Chosen = r.chosenByOperator
-			resp.Differs = r.finding != nil || len(r.suspectSeqs) > 0
-			resp.Outvoted = r.finding != nil && r.finding.fenceConfirmed
-		})
+		resp, err = c.handleSurvey(r, req.Brief)
 	case verbRead:
-		// Tell the requester whether a message here may merely await an ack that other replicas have applied.
-		behind := slices.ContainsFunc(c.relevantLogs(r), req.After.lacksAcks)
-		// Sample the migration state both before and after the read, because it can change in between.
-		wasMigrating := r.Migrating()
-		hadConsumers := c.hasAllConsumers(r)
-		resp, err = c.readDigests(r, req)
-		resp.AcksBehind = behind
-		resp.Migrating = wasMigrating || r.Migrating()
-		resp.KnowsAcks = resp.Migrating && !behind && hadConsumers && c.hasAllConsumers(r)
+		resp, err = c.handleRead(r, req)
 	case verbEvictions: // which of these sequences have the stream's limits evicted?
 		resp = c.handleEvictions(r, req.Spans)
 	case verbLend: // send these messages, for a merge
 		resp, err = r.handleLend(req.Spans)
 	case verbSuspect: // a peer asks for a check of these sequences
-		c.withLock(func() {
-			r.suspectSeqs = seqset.Union(r.suspectSeqs, req.Spans).Sample()
-			r.due = true
-			if r.finding == nil { // check at once, unless the replica is already known to differ
-				r.notBefore = time.Time{}
-			}
-		})
-		c.wake.Send()
+		c.handleSuspect(r, req.Spans)
 	case verbSnapshot:
 		if !r.Node.Leader() || r.Node.IsObserver() {
 			return resp, errors.New("the replica does not lead")
 		}
 		resp.Snapshot, err = c.raft.TakeSnapshot(r.Member)
-		c.js.Log(r.Member).SendHeartbeat() // a heartbeat, which tells the followers the commit index
+		c.js.Log(r.Member).SendHeartbeat() // tells the followers the commit index
 	default:
 		err = fmt.Errorf("unknown request %q", req.Verb)
 	}
@@ -99,6 +79,45 @@ func (c *Comparer) handle(ctx context.Context, req request) (resp response, err 
 		return resp, errNotCurrent
 	}
 	return resp, err
+}
+
+// handleSurvey responds to verbSurvey with the replica's sequences, and with what earlier checks and the operator have
+// decided about it.
+func (c *Comparer) handleSurvey(r *replica, brief bool) (response, error) {
+	resp, err := r.survey(brief)
+	resp.MayHaveEvictions = c.refreshEvictions(r)
+	c.withLock(func() {
+		resp.Chosen = r.chosenByOperator
+		resp.Differs = r.finding != nil || len(r.suspectSeqs) > 0
+		resp.Outvoted = r.finding != nil && r.finding.fenceIsFinal
+	})
+	return resp, err
+}
+
+// handleRead responds to verbRead with a digest for each message. It also says whether this node may have missed acks,
+// in which case it may keep messages that other replicas have rightly removed.
+func (c *Comparer) handleRead(r *replica, req request) (response, error) {
+	acksBehind := slices.ContainsFunc(c.relevantLogs(r), req.After.lacksAcks)
+	// Sample the migration state both before and after the read, because it can change in between.
+	wasMigrating := r.Migrating()
+	hadAllConsumers := c.hasAllConsumers(r)
+	resp, err := c.readDigests(r, req)
+	resp.AcksBehind = acksBehind
+	resp.Migrating = wasMigrating || r.Migrating()
+	resp.KnowsAcks = resp.Migrating && !acksBehind && hadAllConsumers && c.hasAllConsumers(r)
+	return resp, err
+}
+
+// handleSuspect schedules a check of the replica that reads a sample of seqs.
+func (c *Comparer) handleSuspect(r *replica, seqs seqset.Set) {
+	c.withLock(func() {
+		r.suspectSeqs = seqset.Union(r.suspectSeqs, seqs).Sample()
+		r.due = true
+		if r.finding == nil { // check at once, unless the replica is already known to differ
+			r.notBefore = time.Time{}
+		}
+	})
+	c.wake.Send()
 }
 
 // isComparable reports whether the replica's state should be exactly the result of its Raft log. That requires a

@@ -75,7 +75,7 @@ func (c *Comparer) merge(ctx context.Context, r *replica, rd *round) error {
 // snapshotPaused takes a snapshot of a paused follower's state, and installs it as the follower's Raft snapshot.
 func (c *Comparer) snapshotPaused(ctx context.Context, r *replica) (s seam.RaftSnapshot, err error) {
 	c.awaitApplied(ctx, r)
-	if !waitBriefly(ctx, func() (done bool) {
+	installed := waitBriefly(ctx, func() (done bool) {
 		if l := c.js.Log(r.Member); l.Processed != l.Commit { // committed entries are still being applied
 			return false
 		}
@@ -84,7 +84,8 @@ func (c *Comparer) snapshotPaused(ctx context.Context, r *replica) (s seam.RaftS
 			done, err = c.raft.InstallSnapshot(r.Member, s)
 		}
 		return done
-	}) {
+	})
+	if !installed {
 		return s, cmp.Or(err, errNotCurrent)
 	}
 	return s, err
@@ -181,10 +182,10 @@ func (r *replica) handleLend(seqs seqset.Set) (resp response, err error) {
 			return resp, err
 		}
 		resp.End = seq
-		resp.BytesRead = resp.BytesRead + minMessageCost // absent messages count too, so that a long gap ends the response
+		resp.BytesRead += minMessageCost // absent messages count too, so that a long gap ends the response
 		if m != nil {
 			resp.MergeMessages = append(resp.MergeMessages, diverged.LineOf(m))
-			resp.BytesRead = resp.BytesRead + int64(len(m.Header)+len(m.Body))
+			resp.BytesRead += int64(len(m.Header) + len(m.Body))
 		}
 		if resp.BytesRead >= maxFetchBytes {
 			break

@@ -54,8 +54,8 @@ func (c *Comparer) reportToProbation(ctx context.Context, r *replica, rd *round,
 	// messages.
 	case f.fenced || f.ambiguity == awaitingReplica:
 		result = probation.Differs
-	// The vote is final and this replica is incomplete, but it is the best one until a follower has merged. That needs
-	// resyncs, which c.AutoResync enables.
+	// This replica lacks messages, but no other is better. Wait until a follower has merged the messages of all
+	// replicas (merge.go), which happens only with AutoResync.
 	case f.decided && f.ambiguity == unambiguous && c.AutoResync:
 		result = probation.Pending
 	// The check has failed.
@@ -66,7 +66,7 @@ func (c *Comparer) reportToProbation(ctx context.Context, r *replica, rd *round,
 	// The messages agree, but this node may still have an outdated stream configuration.
 	case !c.waitForMeta(ctx, rd.after):
 		result = probation.Unanswered
-	case rd.responders < rd.groupSize && len(c.absenceRecord(r).Lost()) > 0 && len(rd.disputes) == 0:
+	case !rd.allResponded() && len(c.absenceRecord(r).Lost()) > 0 && len(rd.disputes) == 0:
 		result = probation.Unanswered // the replica that did not respond may have the lost messages
 	}
 	c.Probation.ReportComparison(r.StreamReplica(), began, result)
@@ -114,7 +114,7 @@ func (c *Comparer) lostJobs(ctx context.Context, r *replica, rd *round) (jobs se
 	var abandoned bool
 	c.withLock(func() { abandoned = r.lostJobsAbandoned }) // an operator has given the messages up
 	maxAge := r.StreamConfig().MaxAge
-	if rd.responders == rd.groupSize || abandoned || !c.onProbation(r) {
+	if rd.allResponded() || abandoned || !c.onProbation(r) {
 		return nil, nil
 	}
 	// The messages were lost before this node started, so they are older than the Comparer, and have expired by now.

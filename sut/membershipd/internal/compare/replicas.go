@@ -37,7 +37,7 @@ type replica struct {
 	resyncing        atomic.Bool         // the contents are being replaced, so they must not be compared
 	fork             forkState           // whether its Raft log has diverged from the leader's in committed entries
 	existedAtStartup bool                // it existed before the node first caught up
-	config           server.StreamConfig // as last seen, to detect updates; guarded by Comparer.listMu
+	config           server.StreamConfig // as last seen, to detect updates; guarded by Comparer.refreshMu
 	scanState
 
 	// Only the replica's check uses these fields, and at most one check runs at a time.
@@ -46,18 +46,22 @@ type replica struct {
 	disputeSaved    bool       // the disputed messages of the current finding are saved in quarantine files
 	quarantinedSeqs seqset.Set // the sequences that are saved in quarantine files
 
-	// Comparer.mu guards the remaining fields.
-	due        bool // a check should start at notBefore
-	checking   bool // a check is running
-	checked    bool // some check has reached a decision, or found no peer to compare with
+	// Comparer.mu guards the remaining fields. A check starts once due is set and notBefore has passed.
+	due        bool
 	notBefore  time.Time
-	retryDelay time.Duration
+	retryDelay time.Duration // the current backoff after incomplete checks
+	checking   bool          // a check is running
+	checked    bool          // some check has reached a decision, or found no peer to compare with
 
-	nextPeriodicAt time.Time
-	lastProgress   progress      // at the latest periodic poll
-	rescanBaseSeq  uint64        // the last sequence as of the periodic poll before that; a rescan starts after it
-	rescanAfter    *uint64       // if set, the recent cursor must scan the messages after this sequence
-	verified       verifiedSpans // sequences ahead of the scan cursors whose blocks are already verified
+	// Every checkInterval, poll samples the replica's progress, and sets due if it has changed.
+	nextSampleAt time.Time
+	lastSample   progress
+
+	// A rescan goes back two samples. If they had the last sequences 100 and 150, rescanBaseSeq is 100, and a
+	// configuration update now makes the content scan compare the messages from 101 on.
+	rescanBaseSeq uint64
+	rescanAfter   *uint64       // rescanBaseSeq when a rescan was requested; nil if no request is waiting
+	verified      verifiedSpans // sequences ahead of the scan cursors whose blocks are already verified
 
 	suspectSeqs seqset.Set // sequences that the next check must read
 	finding     *finding   // nil unless the replica is known to differ
@@ -72,9 +76,8 @@ type replica struct {
 	lastResyncAt      time.Time
 }
 
-// progress tells whether a replica has changed between two polls: its applied log index, message count and last
-// sequence.
-type progress struct{ index, messages, last uint64 }
+// progress tells whether a replica has changed between two samples.
+type progress struct{ appliedIndex, messages, lastSeq uint64 }
 
 func (r *replica) isStream() bool   { return r.stream == nil }
 func (r *replica) isConsumer() bool { return r.stream != nil }
@@ -119,37 +122,39 @@ func (c *Comparer) replicaByGroup(group string) (r *replica) {
 // refreshReplicas updates c.replicas from the meta group's assignments, and requests a check of each replica whose
 // stream configuration has changed.
 func (c *Comparer) refreshReplicas() {
-	c.listMu.Lock()
-	defer c.listMu.Unlock()
+	c.refreshMu.Lock()
+	defer c.refreshMu.Unlock()
 	meta := c.js.Meta()
 	if !meta.Running {
 		return
 	}
 	// The list is still valid if no assignment has changed and no Raft node has been closed.
-	if meta.Processed == c.listedIndex && !slices.ContainsFunc(c.allReplicas(), (*replica).closed) {
+	if meta.Processed == c.refreshedAtIndex && !slices.ContainsFunc(c.allReplicas(), (*replica).closed) {
 		return
 	}
-	c.listedIndex = meta.Processed
+	c.refreshedAtIndex = meta.Processed
 	var replicas []*replica
 	var config server.StreamConfig // declared outside the loop, so that it is allocated only once
 	byGroup := map[string]*replica{}
-	streams := map[[2]string]*replica{}
+	type streamKey struct{ account, name string }
+	streams := map[streamKey]*replica{}
 	for _, asset := range c.js.Assets() {
 		if len(asset.Peers) < 2 || !slices.Contains(asset.Peers, c.self) {
 			continue // nothing to compare with, or not on this node
 		}
 		member := c.js.Member(asset)
-		key := [2]string{asset.Account, asset.Stream}
-		// Assets lists streams before consumers, so asset consumer's stream is in streams if it is running.
-		if member.Node == nil || asset.Consumer != nil && streams[key] == nil {
-			c.listedIndex = 0 // it has not started yet, so refresh again next time
+		key := streamKey{account: asset.Account, name: asset.Stream}
+		// Assets lists streams before consumers, so a consumer's stream is in streams if it is running.
+		awaitsStream := asset.Consumer != nil && streams[key] == nil
+		if member.Node == nil || awaitsStream {
+			c.refreshedAtIndex = 0 // it has not started yet, so refresh again next time
 			continue
 		}
 		r := c.byGroup[asset.Group]
 		// Keep the existing state, unless the server has recreated the replica or the consumer's stream.
 		if r == nil || r.Member != member || r.stream != streams[key] {
 			r = newReplica(asset, member, streams[key])
-			r.existedAtStartup = !c.wasCurrent.Load()
+			r.existedAtStartup = !c.hasCaughtUp.Load()
 		}
 		replicas = append(replicas, r)
 		byGroup[asset.Group] = r
@@ -167,7 +172,7 @@ func (c *Comparer) refreshReplicas() {
 func newReplica(a seam.Asset, m seam.Member, stream *replica) *replica {
 	r := &replica{Member: m, asset: a, stream: stream, name: escape(a.Name()), due: true}
 	s := r.state()
-	r.lastProgress.last = s.LastSeq
+	r.lastSample.lastSeq = s.LastSeq
 	// Estimate where the tail begins from the average message size.
 	if s.Bytes > startupTailBytes {
 		tailMsgs := s.Msgs / (s.Bytes / startupTailBytes)
@@ -184,21 +189,21 @@ func (c *Comparer) poll() {
 	for _, r := range c.allReplicas() {
 		raftLog := c.js.Log(r.Member)
 		behind := !isCaughtUp(raftLog)
-		periodicDue := false
+		sampleDue := false
 		c.withLock(func() {
 			if behind {
 				r.requestCheck()
 			}
-			periodicDue = !r.due && !r.checking && now.After(r.nextPeriodicAt)
+			sampleDue = !r.due && !r.checking && now.After(r.nextSampleAt)
 		})
-		if periodicDue {
+		if sampleDue {
 			s := r.state()
-			p := progress{index: raftLog.Processed, messages: s.Msgs, last: s.LastSeq}
+			p := progress{appliedIndex: raftLog.Processed, messages: s.Msgs, lastSeq: s.LastSeq}
 			c.withLock(func() {
-				r.due = r.due || p != r.lastProgress
-				r.rescanBaseSeq = r.lastProgress.last
-				r.lastProgress = p
-				r.nextPeriodicAt = now.Add(checkInterval)
+				r.due = r.due || p != r.lastSample
+				r.rescanBaseSeq = r.lastSample.lastSeq
+				r.lastSample = p
+				r.nextSampleAt = now.Add(checkInterval)
 			})
 		}
 	}

@@ -92,9 +92,10 @@ func (c *Comparer) resync(ctx context.Context, r *replica) error {
 	if amb, _ := rd.ambiguity(); amb != unambiguous {
 		return c.quarantineDisputed(r, rd.surplusSeqs(rd.self))
 	}
+	// The round identifies replicas by their index in rd.nodes. best has the replica that lost the fewest votes, and
+	// all replicas that are identical to it.
 	best := rd.bestReplicas()
 	leader := slices.Index(rd.nodes, r.Node.GroupLeader())
-	// best lists the replica that lost the fewest votes, and all replicas that are identical to it.
 	canCopyLeader := leader != rd.self && slices.Contains(best, leader)
 	// Consumers cannot be merged, so one that is identical to the best replica has nothing to gain.
 	bestConsumer := r.isConsumer() && slices.Contains(best, rd.self)
@@ -155,8 +156,8 @@ func (c *Comparer) recordResync(r *replica) {
 	c.QuarantineDir.Refresh()
 }
 
-// adoptSnapshot pauses the replica and installs a fresh snapshot from the leader. On success the replica stays
-// paused until replace is called. A paused replica cannot lead, so two replicas never copy from each other.
+// adoptSnapshot pauses the replica and installs a fresh snapshot from the leader. On success the replica stays paused
+// until replaceFromSnapshot is called. A paused replica cannot lead, so two replicas never copy from each other.
 func (c *Comparer) adoptSnapshot(ctx context.Context, r *replica, leader string) (s seam.RaftSnapshot, _ error) {
 	if leader == "" {
 		return s, errors.New("the group has no leader")
@@ -170,17 +171,27 @@ func (c *Comparer) adoptSnapshot(ctx context.Context, r *replica, leader string)
 	// Ask for a snapshot that covers everything that this replica knows to be committed.
 	resp, err := c.ask(ctx, leader, request{Verb: verbSnapshot, Group: group,
 		After: watermark{Commits: map[string]uint64{group: c.js.Log(r.Member).Commit}}})
-	if err == nil && !waitBriefly(ctx, func() (done bool) {
-		done, err = c.raft.InstallSnapshot(r.Member, resp.Snapshot)
-		return done || err != nil
-	}) {
-		err = errNotCurrent
+	if err == nil {
+		err = c.installSnapshot(ctx, r, resp.Snapshot)
 	}
 	if err != nil {
 		c.Leadership.Release(r.Member, leadership.Resyncing)
 		return s, fmt.Errorf("get the leader's snapshot: %w", err)
 	}
 	return resp.Snapshot, nil
+}
+
+// installSnapshot makes s the Raft snapshot of a paused replica, retrying briefly while the replica is not ready.
+func (c *Comparer) installSnapshot(ctx context.Context, r *replica, s seam.RaftSnapshot) (err error) {
+	finished := waitBriefly(ctx, func() bool {
+		var installed bool
+		installed, err = c.raft.InstallSnapshot(r.Member, s)
+		return installed || err != nil
+	})
+	if !finished {
+		return errNotCurrent
+	}
+	return err
 }
 
 // replaceFromSnapshot discards the state of a replica that adoptSnapshot has paused, and waits until the server has

@@ -51,16 +51,16 @@ type round struct {
 	missingEvidence bool // some node runs a release that sends no evidence
 	mayLackAcks     bool // some replica may not have applied all acks, so only proven losses count
 
-	unprovenSeqs seqset.Set // the differences that did not count because of mayLackAcks or lossesOnly
+	unprovenSeqs seqset.Set // the differences that did not count because of mayLackAcks or migrating
 	// unprovenGaps holds, by replica, the unproven sequences that it lacks although the local replica has a live
 	// message there, and no removal or eviction explains the gap.
 	unprovenGaps map[int]seqset.Set
 
-	// Leftovers are acknowledged or expired messages that a replica has missed the removal of.
-	missedRemovals     seqset.Set   // of the local replica
-	maybeSkippedSeqs   seqset.Set   // leftovers that another replica has lost, so a consumer may have skipped them
-	peersWithLeftovers map[int]bool // the other replicas that have leftovers
-	goneEverywhere     seqset.Set   // sequences that every replica has reached and none has
+	// A missed removal is an acknowledged or expired message that a replica still has, and will not remove by itself.
+	missedRemovals       seqset.Set   // the local replica's missed removals
+	maybeSkippedSeqs     seqset.Set   // the part that another replica has lost, so consumers may have skipped it
+	peersMissingRemovals map[int]bool // the other replicas that have missed removals
+	goneEverywhere       seqset.Set   // sequences that every replica has reached and none has
 
 	// See evictions.go.
 	evictedSeqs       seqset.Set // evicted on some replicas, and exempt from the vote
@@ -68,7 +68,7 @@ type round struct {
 	resyncDeferred    bool       // a later resync should restore some evicted messages to the local replica
 
 	// See migration.go.
-	lossesOnly      bool   // a work queue or interest stream is being scaled or moved
+	migrating       bool   // a work queue or interest stream is being scaled or moved
 	knowsAcks       []bool // response.KnowsAcks of each replica, at the latest read
 	mustExplainGaps bool   // the local replica is to get back messages that it lacks for no known reason
 }
@@ -86,53 +86,69 @@ func (c *Comparer) beginRound(ctx context.Context, r *replica, brief bool) (*rou
 	if r.Migrating() && !c.needsVerdict(r) {
 		return nil, errMigrating
 	}
-	nodes := slices.Sorted(slices.Values(r.Node.VotingPeerNames()))
+	voters := slices.Sorted(slices.Values(r.Node.VotingPeerNames()))
 	up := c.PeersUp()
 	// The leader goes first, so that it wins ties in the vote.
-	if i := slices.Index(nodes, r.Node.GroupLeader()); i > 0 {
-		nodes[0], nodes[i] = nodes[i], nodes[0]
+	if i := slices.Index(voters, r.Node.GroupLeader()); i > 0 {
+		voters[0], voters[i] = voters[i], voters[0]
 	}
-	rd := &round{tally: tally{groupSize: len(nodes)}, c: c, r: r, after: watermark{Commits: map[string]uint64{}},
-		peersWithLeftovers: map[int]bool{}, mustExplainGaps: c.mustExplainGaps(r)}
+	rd := &round{tally: tally{groupSize: len(voters)}, c: c, r: r, after: watermark{Commits: map[string]uint64{}},
+		peersMissingRemovals: map[int]bool{}, mustExplainGaps: c.mustExplainGaps(r)}
 	// Skip the nodes that are down, except right after the start, when their state is not yet known.
-	rd.nodes = slices.DeleteFunc(nodes, func(id string) bool {
+	rd.nodes = slices.DeleteFunc(voters, func(id string) bool {
 		return id != c.self && !up[c.js.NodeName(id)] && time.Since(c.createdAt) > responseTimeout
 	})
+	if err := rd.surveyNodes(ctx, brief, up); err != nil {
+		return nil, err
+	}
+	rd.prepareVote()
+	return rd, nil
+}
+
+// surveyNodes surveys rd.nodes, and narrows the round to the nodes that respond. up says which other nodes are
+// reachable, by name.
+func (rd *round) surveyNodes(ctx context.Context, brief bool, up map[string]bool) error {
 	responses, errs := rd.askAll(ctx, request{Verb: verbSurvey, Brief: brief})
-	nodes = rd.nodes
+	asked := rd.nodes
 	rd.nodes = nil
-	for i, id := range nodes {
-		rd.hasOldNode = rd.hasOldNode || errors.Is(errs[i], nats.ErrNoResponders) && up[c.js.NodeName(id)]
-		if errs[i] == nil {
+	for i, id := range asked {
+		switch {
+		case errs[i] == nil:
 			rd.nodes = append(rd.nodes, id)
 			rd.surveys = append(rd.surveys, responses[i])
+		case !rd.hasOldNode && errors.Is(errs[i], nats.ErrNoResponders):
+			rd.hasOldNode = up[rd.c.js.NodeName(id)]
 		}
 	}
 	rd.responders = len(rd.nodes)
-	rd.self = slices.Index(rd.nodes, c.self)
-	switch {
-	case rd.self >= 0 && rd.responders > 1: // there is something to compare
-	case slices.ContainsFunc(errs, func(err error) bool { return err != nil && !errors.Is(err, nats.ErrNoResponders) }):
-		return nil, errors.Join(errs...)
-	default:
-		return nil, errNoPeerResponds
+	rd.self = slices.Index(rd.nodes, rd.c.self)
+	if rd.self >= 0 && rd.responders > 1 { // there is something to compare
+		return nil
 	}
+	if slices.ContainsFunc(errs, func(err error) bool { return err != nil && !errors.Is(err, nats.ErrNoResponders) }) {
+		return errors.Join(errs...)
+	}
+	return errNoPeerResponds
+}
+
+// prepareVote notes what the surveys mean for the vote: the operator's choice, who loses ties, and whether the ends
+// differ.
+func (rd *round) prepareVote() {
 	// The ends of a mirror's replicas may differ: only the leader skips ahead to the origin's first sequence.
-	mirror := r.isStream() && r.StreamConfig().Mirror != nil
+	mirror := rd.r.isStream() && rd.r.StreamConfig().Mirror != nil
 	for i, resp := range rd.surveys {
 		if resp.Chosen { // by the operator, so it wins every vote
 			rd.chosen = &i
 		}
 		// A replica that an earlier round outvoted must not win a tie just because one of its opponents is now
 		// absent.
-		if resp.Outvoted && rd.responders < rd.groupSize {
+		if resp.Outvoted && !rd.allResponded() {
 			rd.losesTies = append(rd.losesTies, i)
 		}
 		if resp.End != rd.surveys[0].End && !mirror {
 			rd.requiredEnd = max(rd.requiredEnd, resp.End, rd.surveys[0].End)
 		}
 	}
-	return rd, nil
 }
 
 var errNoPeerResponds = errors.New("no other replica answers")
@@ -157,7 +173,7 @@ func (rd *round) askAll(ctx context.Context, req request) ([]response, []error) 
 
 // sequences decodes the surveys. It returns all sequences that any replica has, and a sample of the sequences that
 // only some replicas have. It also sets rd.goneEverywhere.
-func (rd *round) sequences(ctx context.Context) (all, uneven seqset.Set, err error) {
+func (rd *round) sequences(ctx context.Context) (all, gapSample seqset.Set, err error) {
 	sets := make([]seqset.Set, rd.responders)
 	lacking := make([]seqset.Set, rd.responders)
 	for i, resp := range rd.surveys {
@@ -186,13 +202,13 @@ func (rd *round) sequences(ctx context.Context) (all, uneven seqset.Set, err err
 	}
 	for _, set := range lacking {
 		// Sample a second time without the evicted messages, which could otherwise crowd out real differences.
-		uneven = seqset.Union(uneven, set.Sample(), set.Without(rd.evictedSeqs).Sample())
+		gapSample = seqset.Union(gapSample, set.Sample(), set.Without(rd.evictedSeqs).Sample())
 	}
-	if rd.responders == rd.groupSize && rd.r.isStream() {
+	if rd.allResponded() && rd.r.isStream() {
 		shortest := slices.MinFunc(rd.surveys, func(a, b response) int { return cmp.Compare(a.End, b.End) })
 		rd.goneEverywhere = seqset.Range(1, shortest.End).Without(all)
 	}
-	return all, uneven, nil
+	return all, gapSample, nil
 }
 
 // compareAt compares the replicas at all of seqs, and compares their ends if the surveys disagreed.
@@ -224,7 +240,7 @@ func (rd *round) comparePage(ctx context.Context, seqs *seqset.Set) (cost int64,
 	if err == nil {
 		err = rd.allowEvictions(ctx, lacking) // messages may have been evicted since the survey
 	}
-	// The second read. Only streams give evidence, and a stream whose messages are expendable needs none.
+	// The second read. Only streams give evidence. The nodes bucket needs none, because it is rewritten every second.
 	wantEvidence := rd.r.isStream() && !rd.r.isNodesBucket()
 	for err == nil && len(differing) > 0 {
 		_, err = rd.readPage(ctx, &differing, wantEvidence, func(seq uint64, digests []uint64, ev evidenceList) {
@@ -237,14 +253,14 @@ func (rd *round) comparePage(ctx context.Context, seqs *seqset.Set) (cost int64,
 }
 
 // classify handles a difference that two reads have shown. It votes on a live message. An expiring or acknowledged
-// message is at most a leftover.
+// message is at most a missed removal.
 func (rd *round) classify(seq uint64, digests []uint64, ev evidenceList) {
 	lost := ev.hasReason(absence.Lost)
 	// digestIrrelevant marks a message that is about to expire.
 	live := !slices.Contains(digests, digestIrrelevant) && !slices.Contains(digests, digestAcked)
 	switch {
 	// During a scale or move, acks explain most differences, so stricter rules apply.
-	case rd.lossesOnly:
+	case rd.migrating:
 		rd.classifyMigrating(seq, digests, ev)
 	case rd.mayLackAcks && !lost: // an ack may explain the difference
 		rd.addUnproven(seq, digests, ev)
@@ -258,10 +274,10 @@ func (rd *round) classify(seq uint64, digests []uint64, ev evidenceList) {
 		if lost && digests[rd.self] == digestAcked && rd.c.onProbation(rd.r) {
 			rd.maybeSkippedSeqs.Add(seq, seq)
 		}
-	// With resyncs turned off (AutoResync), leftovers are never dropped, and two nodes would keep notifying each other.
+	// Without AutoResync, missed removals are never applied, and two nodes would keep notifying each other.
 	case digests[rd.self] == digestAbsent && rd.c.AutoResync:
 		for i, digest := range digests {
-			rd.peersWithLeftovers[i] = rd.peersWithLeftovers[i] || digest == digestAcked
+			rd.peersMissingRemovals[i] = rd.peersMissingRemovals[i] || digest == digestAcked
 		}
 	}
 }
@@ -325,25 +341,19 @@ func (rd *round) readPage(ctx context.Context, seqs *seqset.Set, wantEvidence bo
 		return 0, err
 	}
 	covered := maxPageCost // the number of digests in the shortest response; starts above any possible number
-	digests := make([]uint64, rd.responders)
-	rd.knowsAcks = make([]bool, rd.responders)
-	for i, resp := range responses {
-		rd.knowsAcks[i] = resp.KnowsAcks
+	for _, resp := range responses {
 		covered = min(covered, len(resp.Digests)/digestSize)
 		cost = max(cost, resp.BytesRead)
-		// Only a node with an earlier release ignores the request for evidence.
-		rd.missingEvidence = rd.missingEvidence || wantEvidence && len(resp.Evidence) == 0
-		rd.mayLackAcks = rd.mayLackAcks || resp.AcksBehind && rd.r.StreamConfig().Retention == server.InterestPolicy
-		if resp.Migrating && rd.r.isStream() && rd.r.StreamConfig().Retention != server.LimitsPolicy {
-			rd.lossesOnly = true
-			rd.mayLackAcks = true
-		}
+	}
+	rd.noteCaveats(responses, wantEvidence)
+	digests := make([]uint64, rd.responders)
+	// Vote on the ends, as the pseudo-sequence endMarker. A replica that has not reached requiredEnd keeps the zero
+	// digest, digestAbsent, and so counts as lacking it.
+	for i, resp := range responses {
 		if resp.End >= rd.requiredEnd {
 			digests[i] = digestPresent
 		}
 	}
-	// Vote on the ends, as the pseudo-sequence endMarker. A replica that has not reached requiredEnd still has the
-	// zero digest, digestAbsent, and so counts as lacking it.
 	rd.vote(endMarker, digests, nil)
 	rd.requiredEnd = 0
 	var ev evidenceList
@@ -362,11 +372,31 @@ func (rd *round) readPage(ctx context.Context, seqs *seqset.Set, wantEvidence bo
 	return cost, ctx.Err()
 }
 
-// notifyPeers asks the replicas that are outvoted or have leftovers to check themselves, because a node resyncs only
-// its own replicas. Errors are ignored, since a later round notifies them again.
+// noteCaveats records what the responses to a read say about how far their digests can be trusted. Except for
+// knowsAcks, a caveat stays for the rest of the round.
+func (rd *round) noteCaveats(responses []response, wantEvidence bool) {
+	rd.knowsAcks = make([]bool, rd.responders)
+	for i, resp := range responses {
+		rd.knowsAcks[i] = resp.KnowsAcks
+		// Only a node with an earlier release ignores the request for evidence.
+		if wantEvidence && len(resp.Evidence) == 0 {
+			rd.missingEvidence = true
+		}
+		if resp.AcksBehind && !rd.mayLackAcks {
+			rd.mayLackAcks = rd.r.StreamConfig().Retention == server.InterestPolicy
+		}
+		if resp.Migrating && rd.r.isStream() && rd.r.StreamConfig().Retention != server.LimitsPolicy {
+			rd.migrating = true
+			rd.mayLackAcks = true
+		}
+	}
+}
+
+// notifyPeers asks the replicas that are outvoted or have missed removals to check themselves, because a node repairs
+// only its own replicas. Errors are ignored, since a later round notifies them again.
 func (rd *round) notifyPeers(ctx context.Context) {
 	for i, node := range rd.nodes {
-		if seqs := rd.outvotedSeqs(i); len(seqs) > 0 || rd.peersWithLeftovers[i] {
+		if seqs := rd.outvotedSeqs(i); len(seqs) > 0 || rd.peersMissingRemovals[i] {
 			_, _ = rd.c.ask(ctx, node, request{Verb: verbSuspect, Group: rd.r.asset.Group, Spans: seqs.Sample()})
 		}
 	}

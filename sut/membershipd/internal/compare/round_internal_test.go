@@ -9,7 +9,7 @@ import (
 // A difference that a round cannot judge must not look like agreement, which would lift the replica's fence.
 func TestADifferenceWithoutAVoteIsUnproven(t *testing.T) {
 	for _, migrating := range []bool{false, true} {
-		rd := &round{tally: tally{groupSize: 2, responders: 2}, self: 1, mayLackAcks: true, lossesOnly: migrating,
+		rd := &round{tally: tally{groupSize: 2, responders: 2}, self: 1, mayLackAcks: true, migrating: migrating,
 			knowsAcks: make([]bool, 2)}
 		rd.classify(7, []uint64{digestPresent, digestAbsent}, evidenceList{{Time: 1}, {Absent: absence.Unseen}})
 		if len(rd.disputes) > 0 || !rd.unprovenSeqs.Has(7) {
@@ -36,7 +36,7 @@ func TestAResyncQuarantinesWhatTheLeaderLacks(t *testing.T) {
 		"it is acknowledged": {[]uint64{digestAbsent, digestAcked, digestAbsent}, evidenceList{unseen, has, unseen}, false},
 	} {
 		for _, migrating := range []bool{false, true} {
-			rd := &round{tally: tally{groupSize: 3, responders: 3}, self: local, mayLackAcks: true, lossesOnly: migrating,
+			rd := &round{tally: tally{groupSize: 3, responders: 3}, self: local, mayLackAcks: true, migrating: migrating,
 				knowsAcks: make([]bool, 3)}
 			rd.classify(7, c.digests, c.ev)
 			if got := rd.droppedByCopying(leader).Has(7); got != c.quarantined {

@@ -150,7 +150,7 @@ func (c *Comparer) advanceCursor(ctx context.Context, r *replica, cur *cursor) b
 func (c *Comparer) scanTurn(ctx context.Context, r *replica, cur *cursor) (wait time.Duration, _ error) {
 	briefSurvey := cur.seqs != nil // an earlier turn has listed the sequences
 	comparison, err := c.beginRound(ctx, r, briefSurvey)
-	if err != nil || comparison.responders < comparison.groupSize {
+	if err != nil || !comparison.allResponded() {
 		return maxRetryDelay, err
 	}
 	comparison.background = true

@@ -144,7 +144,7 @@ func (c *Comparer) handleFetch(r *replica, req request) (resp response, err erro
 		if m != nil {
 			command := m.Command()
 			resp.Messages = append(resp.Messages, catchUpMessage{Seq: seq, Command: command})
-			resp.BytesRead = resp.BytesRead + int64(len(command))
+			resp.BytesRead += int64(len(command))
 		}
 		resp.End = seq
 		if resp.BytesRead >= maxFetchBytes {

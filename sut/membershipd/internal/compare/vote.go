@@ -219,7 +219,10 @@ func (t *tally) bestReplicas() (replicas []int) {
 	return replicas
 }
 
+// allResponded reports whether every voter of the group takes part in the round.
+func (t *tally) allResponded() bool { return t.responders == t.groupSize }
+
 // decided reports whether the result is final, meaning that the replicas that did not respond could not change it.
 func (t *tally) decided() bool {
-	return t.responders == t.groupSize || t.chosen != nil || len(t.bestReplicas()) > t.groupSize/2
+	return t.allResponded() || t.chosen != nil || len(t.bestReplicas()) > t.groupSize/2
 }
