@@ -28,10 +28,10 @@ const (
 
 // A cleaner decides when a store drops the tombstones that it no longer needs. Only [Tracker.clean] uses it.
 type cleaner struct {
-	*seam.Cleanup
+	*seam.Cleanup // Plan chooses the blocks to rewrite, Pending says whether any remain, and Step makes progress
 
-	previous, lastIdleAttempt progress // at the previous call, and at the last attempt on an idle replica
-	failedAt                  time.Time
+	atLastTick, atLastIdleAttempt progress // the replica's progress at those times
+	failedAt                      time.Time
 }
 
 // progress is compared between ticks to detect an idle replica. It changes with every write, removal and Raft
@@ -81,13 +81,13 @@ func (k *Tracker) clean(ctx context.Context, m seam.Machine, replica *trackedRep
 		c.Cleanup = replica.recorder.appender.Cleanup()
 	}
 	current := progressOf(replica.recorder.appender, m.Group())
-	idle := current == c.previous && current.appliedIndex == current.lastIndex
-	c.previous = current
+	idle := current == c.atLastTick && current.appliedIndex == current.lastIndex
+	c.atLastTick = current
 	switch {
-	case current == c.lastIdleAttempt: // nothing has changed since the last attempt
+	case current == c.atLastIdleAttempt: // nothing has changed since the last attempt
 		return nil
 	case idle:
-		c.lastIdleAttempt = current
+		c.atLastIdleAttempt = current
 		c.Plan()
 	case !c.Pending(): // busy, and without a plan
 		c.Plan()

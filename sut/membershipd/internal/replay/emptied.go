@@ -48,13 +48,13 @@ func blocksDiffer(before, after seam.Extent) bool {
 }
 
 // recordEmptiedBlocks makes a removal durable that the server may not have recorded, because it emptied a block.
-// [seam.EmptiedBlocks] describes the problem. seq is the removed message, or 0 if several messages were removed.
+// [seam.EmptiedBlocks] describes the problem. seq is the removed message, or severalMessages.
 //
 // One message gets a tombstone, which is cheap enough for a work queue that empties a block with every job. The
 // server does not tell which messages a purge has removed, so the files of the emptied blocks are rewritten instead.
 func (r *recorder) recordEmptiedBlocks(seq uint64, after seam.Extent) error {
 	switch seq {
-	case 0:
+	case severalMessages:
 		rewrote, err := r.emptiedBlocks.FinishPurge(blocksDiffer(r.extent, after))
 		r.workarounds.CountIf(rewrote, workaround.RecordRemovals)
 		return err
@@ -73,9 +73,8 @@ func (r *recorder) recordEmptiedBlocks(seq uint64, after seam.Extent) error {
 func (r *recorder) finishFullPurge() (err error) {
 	extent := r.appender.Extent()
 	emptied := extent.LastSeq > 0 && extent.Msgs == 0
-	lastBlockFirstSeq := extent.LastBlockFirstSeq
 	// In a properly emptied store, both first sequences are LastSeq+1.
-	if emptied && min(extent.FirstSeq, lastBlockFirstSeq) <= extent.LastSeq {
+	if emptied && min(extent.FirstSeq, extent.LastBlockFirstSeq) <= extent.LastSeq {
 		r.workarounds.Count(workaround.FinishFullPurge)
 		_, err = r.store.Compact(extent.LastSeq + 1) // begins a new block
 	}

@@ -22,7 +22,8 @@ import (
 // So a message that is overdue by the node's clock is removed just before the first message whose timestamp is
 // at or after its expiry time.
 //
-// The entries that the server is about to apply again are the replayed steps (tail.go).
+// A logStep is one Raft entry with the sequences and removals that result from it (tail.go). Package seam exposes the
+// server's internals: a Machine is the stream's replica, and an Appender its file store.
 
 // minLifetime is the smallest max_age that the server allows, which is also below the smallest TTL. A younger
 // message cannot have expired.
@@ -30,10 +31,10 @@ const minLifetime = 100 * time.Millisecond
 
 // An expirer removes one replica's overdue messages at the right points of a replay or a catch-up.
 type expirer struct {
-	workarounds *workaround.Set
-	overdue     []expiry       // expired by the node's clock but not yet removed; earliest first
-	lookahead   seam.Lookahead // reads the timestamps of committed entries that are not applied yet
-	keptSeq     uint64         // the last sequence that the replay at startup does not store again
+	workarounds    *workaround.Set
+	overdue        []expiry       // expired by the node's clock but not yet removed; earliest first
+	lookahead      seam.Lookahead // reads the timestamps of committed entries that are not applied yet
+	replayAfterSeq uint64         // the replay at startup stores the messages after this sequence
 
 	state server.StreamState // reused by onStored, to avoid an allocation per message
 }
@@ -51,17 +52,17 @@ func (e *expirer) enabled() bool { return e.workarounds.On(workaround.ReplayExpi
 // after the replay. It removes the messages that expired before the first replayed step that adds a message or
 // purges with keep.
 func (e *expirer) prepareReplay(replica seam.Machine, appender *seam.Appender, replayed []logStep,
-	keptSeq uint64) error {
+	replayAfterSeq uint64) error {
 	// Only per-message TTLs without delete markers remove messages without an entry in the log.
 	if !e.enabled() || !absence.ExpiresUnlogged(replica.Config()) {
 		return nil
 	}
-	e.keptSeq = keptSeq
+	e.replayAfterSeq = replayAfterSeq
 	e.collectOverdue(appender)
 	var nextTime int64 // stays 0, so that nothing expires yet, if there is no such step
 	for _, s := range replayed {
 		// A purge with keep leaves the newest N messages, so its result also depends on what has expired.
-		if s.lastSeq > keptSeq || slices.ContainsFunc(s.removals, removal.isPurgeWithKeep) {
+		if s.lastSeq > replayAfterSeq || slices.ContainsFunc(s.removals, removal.isPurgeWithKeep) {
 			nextTime = cmp.Or(s.timestamp, time.Now().UnixNano()) // now, if the step has published nothing
 			break
 		}
@@ -77,7 +78,7 @@ func (e *expirer) prepareApply(replica seam.Machine, appender *seam.Appender) er
 		return nil
 	}
 	e.collectOverdue(appender)
-	nextTime, err := seam.FirstTime(node, e.keptSeq)
+	nextTime, err := seam.FirstTime(node, e.replayAfterSeq)
 	expireErr := e.expire(replica.Store(), replica.Config(), nextTime) // even if the log could not be read
 	if err != nil {
 		return err

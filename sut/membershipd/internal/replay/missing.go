@@ -32,7 +32,7 @@ import (
 // store's mark.
 func (t *raftLogTail) findMissing(messages server.StreamStore, appender *seam.Appender, cfg server.StreamConfig,
 	markedFirstSeq uint64) (lost, unseen seqset.Set, err error) {
-	held, err := seqset.InStore(messages)
+	stored, err := seqset.InStore(messages)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -41,33 +41,41 @@ func (t *raftLogTail) findMissing(messages server.StreamStore, appender *seam.Ap
 	removed, purgedUpTo := t.removedSeqs()
 	// Messages before the mark are removed, and messages after the store's end are yet to be replayed.
 	expected := seqset.Union(seqset.Held(&t.snapshot), published).Intersect(seqset.Range(markedFirstSeq, extent.LastSeq))
-	unexplained := expected.Without(held).Without(removed)
+	unexplained := expected.Without(stored).Without(removed)
 	// Look for tombstones, unless the node stopped cleanly with an empty tail and only the oldest messages are
 	// missing.
 	hasInteriorGap := len(unexplained) > 0 && unexplained[len(unexplained)-1].Last > extent.FirstSeq
 	if len(unexplained) > 0 && (t.crashed || len(t.steps) > 0 || hasInteriorGap) {
 		unexplained = unexplained.Without(appender.TombstonesSince(t.snapshot.LastSeq))
 	}
-	maybeRemoved := seqset.Range(1, purgedUpTo)
-	if cfg.Retention == server.InterestPolicy || cfg.Mirror != nil { // these streams skip sequences
-		maybeRemoved = seqset.Union(maybeRemoved, published)
-	}
 	// After a crash, messages that expired since the mark was written are back in the store, so max_age
 	// explains no absence.
 	if markedFirstSeq > 0 && t.crashed {
 		cfg.MaxAge = 0
 	}
-	// These streams remove their oldest messages without a log entry.
-	if absence.LimitsRemoveOldest(cfg) || cfg.AllowMsgTTL || cfg.Retention == server.InterestPolicy {
-		maybeRemoved = seqset.Union(maybeRemoved, seqset.Range(1, extent.FirstSeq))
-	}
+	lost = unexplained.Without(removableWithoutTrace(cfg, published, purgedUpTo, extent.FirstSeq))
 	// With max_msgs_per_subject, each publish in the tail can have replaced one message whose tombstone the
 	// crash lost. So up to that many missing messages count as unseen.
-	lost = unexplained.Without(maybeRemoved)
 	if cfg.MaxMsgsPer > 0 && lost.Len() <= published.Len() {
 		lost = nil
 	}
 	return lost, unexplained.Without(lost), nil
+}
+
+// removableWithoutTrace returns the sequences that a healthy store may lack although no log entry names them.
+// published has the sequences that the tail has assigned, purgedUpTo is from removedSeqs, and firstSeq is the store's
+// first sequence.
+func removableWithoutTrace(cfg server.StreamConfig, published seqset.Set, purgedUpTo, firstSeq uint64) seqset.Set {
+	seqs := seqset.Range(1, purgedUpTo)
+	skipsSequences := cfg.Retention == server.InterestPolicy || cfg.Mirror != nil
+	if skipsSequences {
+		seqs = seqset.Union(seqs, published)
+	}
+	removesOldest := absence.LimitsRemoveOldest(cfg) || cfg.AllowMsgTTL || cfg.Retention == server.InterestPolicy
+	if removesOldest {
+		seqs = seqset.Union(seqs, seqset.Range(1, firstSeq))
+	}
+	return seqs
 }
 
 // removedSeqs returns the sequences that the tail is known to have removed. Roll-ups and purges by subject or with

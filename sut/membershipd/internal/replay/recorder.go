@@ -24,11 +24,21 @@ import (
 //
 // A file store keeps its messages in files called blocks, and appends only to the last one. A tombstone is a record
 // in a block that marks an earlier message as removed. The mark is a small file next to the blocks with two fields:
-// First, the stream's first sequence, and Block, before which all blocks are synced.
+// FirstSeq, the stream's first sequence, and Block, before which all blocks are synced.
+//
+// The stream's first sequence is thus kept in three places. In this example, the mark hides the messages below 100
+// after a crash, but possibly only the messages below 50 after a power failure:
+//
+//	extent.FirstSeq   120   the store, in memory
+//	mark.FirstSeq     100   the mark as last written
+//	syncedFirstSeq     50   the mark as last synced
 //
 // Package seam gives access to the store's private state. A store "relies on its Raft log" if only the log, and not
 // the store, is synced on every write. Each workaround is a switch and a counter for one fix of nats-server's
 // behaviour; the fix described here is RecordRemovals.
+
+// severalMessages is the sequence with which the store reports the removal of more than one message, as by a purge.
+const severalMessages = 0
 
 // Values for the sync argument of updateMark and writeMark.
 const (
@@ -67,9 +77,9 @@ type recorder struct {
 	lastReportedSeq  uint64      // the last sequence that the store has reported as stored, or is known to have skipped
 	extent           seam.Extent // the store's sequence range and blocks after the latest update
 
-	// markNeedsWrite is set when the oldest messages may have been removed without tombstones. Any write of
+	// removedSinceMarkWrite is set when the oldest messages may have been removed without tombstones. Any write of
 	// the mark clears it, synced or not.
-	markNeedsWrite bool
+	removedSinceMarkWrite bool
 	// evictedSinceSync is set when a new message evicts the oldest message, with or without a tombstone. Such
 	// an eviction can be undone if a power failure loses the new message. A sync of the mark clears the flag.
 	evictedSinceSync bool
@@ -77,17 +87,17 @@ type recorder struct {
 	// a lowered limit or by max_age. A sync of the mark clears the flag.
 	trimmedSinceSync bool
 
-	unflushed       bool // tombstones may be waiting in the last block's cache
-	backfilled      bool // backfillTombstones has succeeded, or is not needed
-	recentlyUpdated bool // the store was updated since the last call of flushIfIdle
+	tombstonesUnflushed bool // tombstones may be waiting in the last block's cache
+	backfilled          bool // backfillTombstones has succeeded, or is not needed
+	recentlyUpdated     bool // the store was updated since the last call of flushIfIdle
 }
 
 func newRecorder(store server.StreamStore, workarounds *workaround.Set, warn func(error)) (_ *recorder, err error) {
 	appender := seam.AppenderOf(store)
 	extent := appender.Extent()
 	r := &recorder{store: store, appender: appender, workarounds: workarounds, mark: mark.Read(appender.Dir()),
-		lastReportedSeq: extent.LastSeq, extent: extent, emptiedBlocks: appender.EmptiedBlocks(), markNeedsWrite: true,
-		backfilled: extent.Msgs == 0}
+		lastReportedSeq: extent.LastSeq, extent: extent, emptiedBlocks: appender.EmptiedBlocks(),
+		removedSinceMarkWrite: true, backfilled: extent.Msgs == 0}
 	if !r.enabled() {
 		err = r.clearMark() // a mark that is no longer updated could become false
 	}
@@ -105,8 +115,8 @@ func newRecorder(store server.StreamStore, workarounds *workaround.Set, warn fun
 func (r *recorder) enabled() bool { return r != nil && r.workarounds.On(workaround.RecordRemovals) }
 
 // onStoreUpdate is the store's update callback. msgDelta is the change in the number of messages. seq is the
-// message that was stored or removed, or 0 if several messages were removed.
-func (r *recorder) onStoreUpdate(msgDelta int64, seq uint64) (err error) {
+// message that was stored or removed, or severalMessages.
+func (r *recorder) onStoreUpdate(msgDelta int64, seq uint64) error {
 	if r == nil || msgDelta == 0 {
 		return nil
 	}
@@ -115,7 +125,7 @@ func (r *recorder) onStoreUpdate(msgDelta int64, seq uint64) (err error) {
 		r.sources.save(seq)
 	}
 	// After a purge that empties the stream, the purged messages could reappear when the last block is read again.
-	if seq == 0 && r.workarounds.On(workaround.FinishFullPurge) {
+	if seq == severalMessages && r.workarounds.On(workaround.FinishFullPurge) {
 		if err := r.finishFullPurge(); err != nil {
 			return err
 		}
@@ -123,6 +133,12 @@ func (r *recorder) onStoreUpdate(msgDelta int64, seq uint64) (err error) {
 	if !r.enabled() {
 		return nil
 	}
+	return r.recordUpdate(msgDelta, seq)
+}
+
+// recordUpdate writes the tombstones and the mark that an update of the store calls for. The arguments are as for
+// onStoreUpdate.
+func (r *recorder) recordUpdate(msgDelta int64, seq uint64) (err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	before := r.extent
@@ -135,12 +151,12 @@ func (r *recorder) onStoreUpdate(msgDelta int64, seq uint64) (err error) {
 	}
 	r.extent = r.appender.Extent()
 	r.recentlyUpdated = true
-	stale := r.markIsStale(before, madeRoom)
+	mustWrite := r.markMustBeWritten(before, madeRoom)
 	mustSync := msgDelta < 0 && r.markMustSync(before, seq, madeRoom)
 	if err != nil {
 		return err
 	}
-	if !stale && !mustSync {
+	if !mustWrite && !mustSync {
 		return nil
 	}
 	return r.updateMark(mustSync)
@@ -150,16 +166,16 @@ func (r *recorder) onStoreUpdate(msgDelta int64, seq uint64) (err error) {
 // unless the mark is synced. before is the extent before the removal, and madeRoom is the result of
 // [recorder.recordRemoval].
 func (r *recorder) markMustSync(before seam.Extent, seq uint64, madeRoom bool) bool {
-	afterFirst := seq == 0 || seq > r.extent.FirstSeq // the removal may concern a block other than the first
+	mayHitLaterBlock := seq == severalMessages || seq > r.extent.FirstSeq // a block other than the first
 	switch {
-	case madeRoom && r.evictedSinceSync && afterFirst:
+	case madeRoom && r.evictedSinceSync && mayHitLaterBlock:
 		// The server deletes or rewrites an old block immediately, so this removal can survive a power failure
 		// that loses earlier, unsynced messages. Replaying those messages would then find room and evict less.
 		return true
 	case madeRoom && r.trimmedSinceSync:
 		// A restart applies the lowered limit again, but would remove fewer messages now that there is room.
 		return r.syncedMarkIsBehind()
-	case afterFirst && blocksDiffer(before, r.extent):
+	case mayHitLaterBlock && blocksDiffer(before, r.extent):
 		// The server deletes an emptied block even if it has tombstones for the start of the first block.
 		return r.syncedMarkIsBehind()
 	}
@@ -186,13 +202,13 @@ func (r *recorder) beforePeriodicSync() error {
 	return r.updateMark(withSync)
 }
 
-// markIsStale reports whether the mark must be rewritten after an update. The arguments are as for
-// markMustSync.
-func (r *recorder) markIsStale(before seam.Extent, madeRoom bool) bool {
+// markMustBeWritten reports whether the mark must be written after an update, with or without a sync. The arguments
+// are as for markMustSync.
+func (r *recorder) markMustBeWritten(before seam.Extent, madeRoom bool) bool {
 	switch {
 	case blocksDiffer(before, r.extent):
 		return true
-	case madeRoom && r.markNeedsWrite: // messages without tombstones could return
+	case madeRoom && r.removedSinceMarkWrite: // messages without tombstones could return
 		return true
 	}
 	lastBlock := r.extent.Last
@@ -200,17 +216,19 @@ func (r *recorder) markIsStale(before seam.Extent, madeRoom bool) bool {
 }
 
 // recordRemoval works out why the store removed a message, which the callback does not say, and writes the
-// tombstones that the server left out. seq is 0 if several messages were removed. madeRoom reports whether the
-// removal was a deletion or a purge, which frees room that evicted messages could fill again after a crash.
+// tombstones that the server left out. seq may be severalMessages. madeRoom reports whether the removal was a
+// deletion or a purge, which frees room that evicted messages could fill again after a crash.
 func (r *recorder) recordRemoval(seq uint64) (madeRoom bool, err error) {
 	after := r.appender.Extent()
 	isEviction, skipped := r.explainLastSeq(after)
 	if isEviction && seq < after.FirstSeq {
 		r.evictedSinceSync = true
 	}
+	lastBlockGrew := after.Size != r.extent.Size
+	isInterior := seq > after.FirstSeq
 	switch {
 	// A purge or a deletion may have emptied a block, in which case the server writes no tombstone.
-	case !isEviction && (seq == 0 || r.mayHaveEmptiedBlock(seq, after)):
+	case !isEviction && (seq == severalMessages || r.mayHaveEmptiedBlock(seq, after)):
 		if err := r.backfillTombstones(); err != nil {
 			return true, err
 		}
@@ -218,19 +236,19 @@ func (r *recorder) recordRemoval(seq uint64) (madeRoom bool, err error) {
 	// The skip has grown the last block, so the block's size does not show whether the server wrote a
 	// tombstone.
 	case skipped:
-		r.unflushed = true
+		r.tombstonesUnflushed = true
 		return true, errors.Join(r.writeTombstone(seq), r.backfillTombstones())
 	// A limit removed whole blocks, or the last block has grown because the server wrote the tombstone itself.
-	case seq == 0, !isEviction && after.Size != r.extent.Size:
+	case seq == severalMessages, !isEviction && lastBlockGrew:
 		return true, r.backfillTombstones()
 	// The mark cannot hide a message in the middle of the stream. Small streams get a tombstone for every
 	// eviction.
-	case seq > after.FirstSeq || isEviction && after.Msgs <= maxEagerTombstones:
-		r.unflushed = true
+	case isInterior, isEviction && after.Msgs <= maxEagerTombstones:
+		r.tombstonesUnflushed = true
 		return false, r.writeTombstone(seq)
 	}
 	// The oldest message was removed without a tombstone, so the mark will have to hide it.
-	r.markNeedsWrite = true
+	r.removedSinceMarkWrite = true
 	r.trimmedSinceSync = r.trimmedSinceSync || !isEviction
 	return false, nil
 }
@@ -313,7 +331,7 @@ func (r *recorder) updateMark(sync bool) error {
 	if err := r.writeMark(next, sync); err != nil {
 		return err // the flags stay set, so that the next deletion retries
 	}
-	r.markNeedsWrite = false
+	r.removedSinceMarkWrite = false
 	if sync {
 		r.evictedSinceSync = false
 		r.trimmedSinceSync = false
@@ -388,7 +406,7 @@ func (r *recorder) flush() error {
 		return err
 	}
 	r.extent = r.appender.Extent()
-	r.unflushed = false
+	r.tombstonesUnflushed = false
 	return r.updateMark(withSync)
 }
 
@@ -396,8 +414,8 @@ func (r *recorder) flush() error {
 // block. Afterwards neither the first nor the last sequence depends on a removed record in an earlier block, so
 // the cleaner may drop such records.
 func (r *recorder) flushBounds() error {
-	// Begins is the last block's first sequence, so here that block has no message yet. If the last message is removed
-	// too, record its sequence in a tombstone.
+	// If the last block has no message yet and the stream's last message is removed, record that message's sequence in
+	// a tombstone.
 	if extent := r.appender.Extent(); extent.LastBlockFirstSeq > extent.LastSeq {
 		last, err := loadMsg(r.store, extent.LastSeq)
 		if last == nil && err == nil {
@@ -445,11 +463,11 @@ func (r *recorder) flushIfIdle() {
 	}
 	defer r.mu.Unlock()
 	r.sources.save(anySeq) // a Raft snapshot may have changed the positions
-	if r.unflushed && !r.recentlyUpdated {
-		r.unflushed = r.appender.Flush() != nil // the store keeps the error, and reports it
+	if r.tombstonesUnflushed && !r.recentlyUpdated {
+		r.tombstonesUnflushed = r.appender.Flush() != nil // the store keeps the error, and reports it
 	}
-	markIsBehind := r.extent.FirstSeq > r.mark.FirstSeq && r.extent.FirstSeq > 1
-	if r.enabled() && r.markNeedsWrite && markIsBehind {
+	writtenMarkIsBehind := r.extent.FirstSeq > r.mark.FirstSeq && r.extent.FirstSeq > 1
+	if r.enabled() && r.removedSinceMarkWrite && writtenMarkIsBehind {
 		// Otherwise a restart would consider the expired messages lost, and ask the other replicas for them.
 		_ = r.updateMark(withoutSync)
 	}

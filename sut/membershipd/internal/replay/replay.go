@@ -23,10 +23,10 @@ import (
 // This file has the Tracker, which hooks into each stream's store and prepares the stream's Raft log at startup.
 // After a crash, nats-server replays the log with the current limits and the current time, which can remove other
 // messages than the first time. The Tracker therefore lets the server skip the entries that the store has already
-// applied.
+// applied. Package seam exposes the server's internals, and a seam.Machine is this node's replica of a stream.
 //
-// For that, the store's files must be a complete record of all removals. A recorder ensures this with tombstones and
-// with the mark, a small file that states the stream's first sequence (recorder.go).
+// Skipping is safe only if the store's files are a complete record of all removals. A recorder ensures this with
+// tombstones and with the mark, a small file that states the stream's first sequence (recorder.go).
 
 // Values for the atStartup argument of [Tracker.track].
 const (
@@ -101,7 +101,6 @@ func (k *Tracker) PrepareReplay(ctx context.Context, account, stream string) err
 		return err
 	}
 	rec := replica.recorder
-	expiry := &replica.expirer
 	log := k.Log.With("account", account, "stream", stream)
 	logs := k.logs[account+"/"+stream]
 	// Read both before removeResurrected, which can move or clear the mark.
@@ -121,29 +120,30 @@ func (k *Tracker) PrepareReplay(ctx context.Context, account, stream string) err
 	// Read the log's entries after its snapshot, note the messages that the store has lost, add writes that bypassed
 	// the log to the snapshot, and move the snapshot past the applied entries. An error in any of these four steps is
 	// not fatal. The server then replays from the old snapshot.
-	logTail, err := readTail(ctx, logs[0], machine.Config().FirstSeq)
+	logTail, skipErr := readTail(ctx, logs[0], machine.Config().FirstSeq)
 	logTail.crashed = k.Crashed
-	if err == nil {
-		err = replica.recordMissing(logTail, k.ConfigWithLimits(account, machine.Config()), markedFirstSeq, log)
+	if skipErr == nil {
+		skipErr = replica.recordMissing(logTail, k.ConfigWithLimits(account, machine.Config()), markedFirstSeq, log)
 	}
-	if err == nil {
-		err = logTail.snapshotLocalWrites(rec)
+	if skipErr == nil {
+		skipErr = logTail.snapshotLocalWrites(rec)
 	}
-	skipped := 0
-	if err == nil {
-		skipped, err = logTail.skipApplied(machine, k.ConfigWithLimits(account, machine.Config()), rec, gapless)
+	skipped := 0 // the number of entries that the snapshot has moved past
+	if skipErr == nil {
+		skipped, skipErr = logTail.skipApplied(machine, k.ConfigWithLimits(account, machine.Config()), rec, gapless)
 	}
 	logFailure := func(err error) { log.Error("cannot complete the replay of a Raft log", "error", err) }
-	// keptSeq is the last sequence that the server will not store again during the replay.
-	keptSeq := rec.appender.Extent().LastSeq
-	if err != nil {
-		log.Info("the Raft log is replayed from its last snapshot", "why", err)
-		// The server is about to truncate such a store to the snapshot. The mark must be cleared before that, because
-		// block numbers are reused afterwards.
+	// The store keeps its messages up to this sequence, and the replay stores the later ones.
+	replayAfterSeq := rec.appender.Extent().LastSeq
+	var markErr error
+	if skipErr != nil {
+		log.Info("the Raft log is replayed from its last snapshot", "why", skipErr)
+		// The server is about to truncate a store that relies on its log to the snapshot. The mark must be cleared
+		// before that, because block numbers are reused afterwards.
 		if rec.appender.ReliesOnLog() {
-			keptSeq = min(keptSeq, logTail.snapshot.LastSeq)
+			replayAfterSeq = min(replayAfterSeq, logTail.snapshot.LastSeq)
 		}
-		err = rec.clearMark()
+		markErr = rec.clearMark()
 	}
 	if skipped > 0 {
 		log.Info("the store has applied entries of the Raft log, which are skipped", "entries", skipped)
@@ -157,9 +157,9 @@ func (k *Tracker) PrepareReplay(ctx context.Context, account, stream string) err
 		go restoreMsgIDs(ctx, machine, logTail.steps[:skipped], exists)
 	}
 	replayed := logTail.steps[skipped:]
-	err = errors.Join(err, expiry.prepareReplay(machine, rec.appender, replayed, keptSeq))
-	logTail.repeatPurgesWithKeep(machine, k.Workarounds, replayed, keptSeq, logFailure)
-	return err
+	expiryErr := replica.expirer.prepareReplay(machine, rec.appender, replayed, replayAfterSeq)
+	logTail.repeatPurgesWithKeep(machine, k.Workarounds, replayed, replayAfterSeq, logFailure)
+	return errors.Join(markErr, expiryErr)
 }
 
 // BeforeApply must be called just before a replica whose expiry timer is suspended begins to apply its Raft log. It
@@ -300,7 +300,8 @@ func (k *Tracker) Checkpoint(m seam.Machine) error {
 	state, err := seam.Undeleted(m.State(), replica.absences.Lost()) // lost messages must not appear as deleted
 	// The state matches the snapshot's index only if no further entry was committed while the state was read.
 	_, committed, _ := node.Progress()
-	if err := errors.Join(err, rec.syncStore(m.Store())); err != nil || committed != applied || state == nil {
+	err = errors.Join(err, rec.syncStore(m.Store()))
+	if err != nil || committed != applied || state == nil {
 		snapshot.Abort()
 		return err
 	}

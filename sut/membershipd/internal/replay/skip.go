@@ -109,7 +109,6 @@ func (t *raftLogTail) skipApplied(replica seam.Machine, limits server.StreamConf
 		return 0, err
 	}
 	lastApplied := applied[len(applied)-1]
-	// A snapshot also records the number of publishes that got no sequence (failed).
 	state, err := replica.Store().EncodedStreamState(lastApplied.failedPublishes, withSources)
 	if err := errors.Join(err, rec.syncStore(replica.Store())); err != nil {
 		return 0, err
@@ -166,9 +165,9 @@ func (t *raftLogTail) appliedSteps(messages server.StreamStore, storeLastSeq uin
 		// Removals after the store's last message are left to the server, which also notifies the consumers. A
 		// stored message proves that its entry was committed, because only committed entries are applied.
 		afterLastMessage := prevSeq >= storeLastSeq
-		committed := msg != nil || s.entry.Index <= t.commitIndex
+		knownCommitted := msg != nil || s.entry.Index <= t.commitIndex
 		// A snapshot must not split an atomic batch: inBatch means that the batch is incomplete after this entry.
-		if !afterLastMessage && !s.inBatch && committed {
+		if !afterLastMessage && !s.inBatch && knownCommitted {
 			applied = t.steps[:i+1]
 		}
 		prevSeq = s.lastSeq
@@ -200,9 +199,9 @@ func (t *raftLogTail) predatesConfigUpdate(dir string) bool {
 
 // repeatPurgesWithKeep arranges for purges with keep, which leave the newest N messages, to be applied during the
 // replay, because the server leaves them out. Each removal runs as soon as the store has the message that preceded it
-// in the log (removal.upTo). The store already has the messages up to keptSeq.
+// in the log (removal.upTo). The store already has the messages up to replayAfterSeq.
 func (t *raftLogTail) repeatPurgesWithKeep(m seam.Machine, workarounds *workaround.Set, replayed []logStep,
-	keptSeq uint64, onError func(error)) {
+	replayAfterSeq uint64, onError func(error)) {
 	var pending []removal
 	for _, s := range replayed {
 		if s.entry.Index <= t.commitIndex { // the server applies later entries normally, not as a replay
@@ -216,8 +215,9 @@ func (t *raftLogTail) repeatPurgesWithKeep(m seam.Machine, workarounds *workarou
 	// What a purge keeps depends on the removals before it.
 	pending = slices.Insert(pending, 0, removal{upTo: t.snapshot.LastSeq, snapshot: new(t.snapshot)})
 	messages := m.Store()
-	onUpdate := func(msgDelta int64, seq uint64, _ string) {
-		if msgDelta <= 0 || len(pending) == 0 || pending[0].upTo > seq {
+	// runDue repeats the pending removals that come before the message after seq.
+	runDue := func(seq uint64) {
+		if len(pending) == 0 || pending[0].upTo > seq {
 			return
 		}
 		n := sort.Search(len(pending), func(i int) bool { return pending[i].upTo > seq })
@@ -226,8 +226,12 @@ func (t *raftLogTail) repeatPurgesWithKeep(m seam.Machine, workarounds *workarou
 		}
 		pending = pending[n:]
 	}
-	onUpdate(1, keptSeq, "") // as if keptSeq had just been stored, to run the removals that are due already
-	seam.AfterUpdates(messages, onUpdate)
+	runDue(replayAfterSeq)
+	seam.AfterUpdates(messages, func(msgDelta int64, seq uint64, _ string) {
+		if msgDelta > 0 {
+			runDue(seq)
+		}
+	})
 }
 
 // restoreMsgIDs adds the IDs of the skipped messages to the stream's duplicate window. The server rebuilds that
