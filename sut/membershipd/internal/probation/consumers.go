@@ -33,7 +33,7 @@ func (c *heldConsumer) mustHandOver() bool {
 // keepFromLeading stops a consumer from campaigning, but does not make it step down. It returns false if the consumer
 // may lead after all, or if the probation has ended.
 func (r *replica) keepFromLeading(consumer seam.Member) (held bool) {
-	r.whileHeld(func() { // runs under r.mu, and only during the probation
+	r.unlessReleased(func() { // runs under r.mu
 		i := slices.IndexFunc(r.consumers, func(c *heldConsumer) bool { return c.Node == consumer.Node })
 		if i < 0 {
 			i = len(r.consumers)
@@ -41,7 +41,7 @@ func (r *replica) keepFromLeading(consumer seam.Member) (held bool) {
 		}
 		held = !r.consumers[i].mayLead
 		if held {
-			r.withhold(consumer)
+			r.hold(consumer)
 		}
 	})
 	return held
@@ -50,7 +50,7 @@ func (r *replica) keepFromLeading(consumer seam.Member) (held bool) {
 // reviewConsumers grants and revokes the exception as the consumers' groups change. A consumer becomes the only
 // voter when an operator removes its peers. It still leads at the end of a scale-up, and must step down then.
 func (r *replica) reviewConsumers() {
-	r.whileHeld(func() {
+	r.unlessReleased(func() {
 		for _, c := range r.consumers {
 			if c.Node.State() == server.Closed || c.mayLead == c.mustHandOver() {
 				continue
@@ -59,7 +59,7 @@ func (r *replica) reviewConsumers() {
 			if c.mayLead {
 				r.owner.Release(c.Member, leadership.Probation)
 			} else {
-				r.withhold(c.Member)
+				r.hold(c.Member)
 				r.owner.StepDown(c.Node, leadership.Probation)
 			}
 		}
@@ -72,11 +72,10 @@ func (r *replica) reviewConsumers() {
 // which drops the pending messages that the replica lacks. So a fenced replica begins a probation, which ends with
 // the fence.
 func (w *Manager) onConsumerStart(e seam.Event) {
-	// r is the stream's probation, or nil. m is the local stream replica, and a hold for Differs is its fence.
-	r := w.holdIfStarting(e)
-	m, ok := seam.FindStream(w.Server, e.Account, e.Stream)
-	if r == nil && ok && w.Leadership.Holds(m.Member(), leadership.ReplicaDiffers) {
-		r, _ = w.beginProbation(e.Account, m)
+	r := w.holdIfStarting(e) // the stream's probation, or nil
+	stream, ok := seam.FindStream(w.Server, e.Account, e.Stream)
+	if r == nil && ok && w.Leadership.Holds(stream.Member(), leadership.ReplicaDiffers) { // the stream is fenced
+		r, _ = w.beginProbation(e.Account, stream)
 	}
 	node := seam.RaftNode(w.Server, e.Group)
 	if r != nil && node != nil && r.keepFromLeading(r.local.ConsumerMember(e.Consumer, node)) {

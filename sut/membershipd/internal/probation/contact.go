@@ -86,7 +86,7 @@ func (w *Manager) checkContact() {
 	}
 	for localReplica := range w.updatableStreams {
 		// During the start, the stream waits for its configuration anyway, and its consumers may not be running yet.
-		if w.configSynced.Load() {
+		if w.startupSynced.Load() {
 			w.contact.standIns.add(localReplica, frozen)
 		}
 		if frozen || !w.inContactWithGroup(localReplica.Group()) {
@@ -104,31 +104,31 @@ func (w *Manager) OnMisorderedUpdate(account string, localReplica seam.Machine) 
 	if !w.Workarounds.On(workaround.Probation) || account != streams.AccountBus || localReplica.Group() == nil {
 		return
 	}
-	held, _ := w.beginProbation(account, localReplica)
+	r, _ := w.beginProbation(account, localReplica)
 	// If the previous probation is already ending, wait for that and begin a new one.
-	for !held.restart() {
-		<-held.done
-		held, _ = w.beginProbation(account, localReplica)
+	for !r.restart() {
+		<-r.done
+		r, _ = w.beginProbation(account, localReplica)
 	}
-	for _, consumer := range held.stream.Consumers() {
-		if held.keepFromLeading(consumer) {
+	for _, consumer := range r.stream.Consumers() {
+		if r.keepFromLeading(consumer) {
 			w.Leadership.StepDown(consumer.Node, leadership.MissedConfigUpdate)
 		}
 	}
-	held.suspend()
+	r.suspend()
 }
 
 // holdAfterLostContact puts a replica on probation. It may be called again during the probation, and then suspends a
 // replica that has been given a max_age since.
 func (w *Manager) holdAfterLostContact(localReplica seam.Machine) {
-	held, began := w.beginProbation(streams.AccountBus, localReplica)
+	r, began := w.beginProbation(streams.AccountBus, localReplica)
 	// Only max_age removes messages while no log entries arrive. Other streams may go on serving stale reads.
 	if localReplica.Config().MaxAge > 0 {
-		held.suspend()
+		r.suspend()
 	}
 	if began {
-		for _, consumer := range held.stream.Consumers() {
-			held.keepFromLeading(consumer)
+		for _, consumer := range r.stream.Consumers() {
+			r.keepFromLeading(consumer)
 		}
 	}
 }

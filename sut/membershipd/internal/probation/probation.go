@@ -95,9 +95,9 @@ type Manager struct {
 	raft *seam.Raft
 	wake tick.Signal
 
-	// configSynced is set once the node has caught up with the meta group after its start. Streams that start later
-	// are not put on probation.
-	configSynced      atomic.Bool
+	// startupSynced is set once the node has caught up with the meta group after its start. Streams that start later
+	// are not put on probation. Unlike metaView.configCurrent, it stays set when the node loses contact.
+	startupSynced     atomic.Bool
 	requestComparison atomic.Pointer[func(group string) bool] // see SetCompareFunc
 	contact           contact
 	// awaitingVerdict counts the probations that have had neither Agrees nor Differs. A decrease shows that the queue
@@ -112,7 +112,7 @@ type Manager struct {
 func New(cfg Config) *Manager {
 	w := &Manager{Config: cfg, wake: tick.NewSignal(), onProbation: map[seam.Machine]*replica{}}
 	w.contact.standIns.byStream = map[seam.Machine]seam.StandIn{}
-	w.configSynced.Store(cfg.StartsAlone)
+	w.startupSynced.Store(cfg.StartsAlone)
 	return w
 }
 
@@ -132,7 +132,7 @@ func (w *Manager) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	tasks.Go(func() { w.watchContact(ctx) })
-	meta := metaView{leaderHeardAt: time.Now(), changedAt: time.Now()}
+	meta := metaView{leaderHeardAt: time.Now(), lastCatchUpAt: time.Now()}
 	for ctx.Err() == nil {
 		began := time.Now()
 		held := w.heldReplicas()
@@ -146,9 +146,9 @@ func (w *Manager) Run(ctx context.Context) error {
 		const sleepFactor = 4
 		await.Sleep(ctx, sleepFactor*min(time.Since(began), maxPollInterval))
 		var nextPoll <-chan time.Time
-		if len(held) > 0 || !w.configSynced.Load() {
-			// Poll quickly after a change, when a release is likely, and then ever more slowly.
-			backoff := time.Since(meta.changedAt) / 50 // reaches maxPollInterval after about 5 s
+		if len(held) > 0 || !w.startupSynced.Load() {
+			// Poll quickly after a catch-up, when a release is likely, and then ever more slowly.
+			backoff := time.Since(meta.lastCatchUpAt) / 50 // reaches maxPollInterval after about 5 s
 			nextPoll = time.After(min(minPollInterval+backoff, maxPollInterval))
 		}
 		select {
@@ -169,7 +169,7 @@ type metaView struct {
 	firstTerm       uint64    // the meta group's term when it was first observed
 	votedSinceStart bool      // the node had voted in a later term when configCurrent became true
 	announcedTerm   uint64    // see announceCommit
-	changedAt       time.Time // when the node or one of its replicas last caught up
+	lastCatchUpAt   time.Time // when the node or one of its replicas last caught up
 }
 
 // updateMetaView updates v from the meta group's current state.
@@ -179,25 +179,25 @@ func (w *Manager) updateMetaView(v *metaView) {
 		return
 	}
 	hasLeader := w.hearsLeader(meta)
-	log := w.js.Meta()
-	current := hasLeader && log.Running && log.CaughtUp()
-	if hasLeader || !log.Running {
+	status := w.js.Meta()
+	current := hasLeader && status.Running && status.CaughtUp()
+	if hasLeader || !status.Running {
 		v.leaderHeardAt = time.Now()
 	}
 	if hasLeader {
-		announceCommit(log, &v.announcedTerm)
+		announceCommit(status, &v.announcedTerm)
 	}
 	v.firstTerm = cmp.Or(v.firstTerm, meta.Term())
 	if current && !v.configCurrent {
 		s, _ := w.raft.Status(meta)
-		v.changedAt = time.Now()
+		v.lastCatchUpAt = time.Now()
 		v.configCurrentAt = time.Now()
 		v.votedSinceStart = s.Vote != "" && s.Term > v.firstTerm
 	}
-	v.running = log.Running
+	v.running = status.Running
 	v.configCurrent = current
 	if current {
-		w.configSynced.Store(true)
+		w.startupSynced.Store(true)
 	}
 }
 
@@ -211,7 +211,7 @@ func (w *Manager) hearsLeader(node server.RaftNode) bool {
 	if s.State != server.Follower {
 		return false
 	}
-	// During a catch-up, heartbeats do not update s.Heard.
+	// During a catch-up, heartbeats do not update s.LeaderHeardAt.
 	return time.Since(s.LeaderHeardAt) < contactTimeout || (s.CatchingUp && !catchUpStalled(s))
 }
 

@@ -17,7 +17,15 @@ import (
 //
 // A replica on probation may be outdated, so it does not serve until it has the current stream configuration, has
 // caught up with its leader, and has been compared with its peers. Until then, package leadership enforces
-// restrictions (holds) on the replica and its consumers.
+// restrictions (holds) on the replica and its consumers. A typical probation after a start sets these fields:
+//
+//	startedAt             the probation begins, and the replica is suspended
+//	applying, mayApply    the node has the current configuration, so the replica may apply its log
+//	caughtUpAt            the replica has caught up; the timeouts for a comparison run from here
+//	requestedAt           it asks for a comparison, repeatedly
+//	latestResult          a comparison agrees
+//	ending                Run decides to end the probation, which can then no longer be restarted
+//	released, done        the holds are lifted
 
 // A Result is the outcome of comparing a replica with its peers. Agrees and Differs are verdicts.
 type Result int32
@@ -110,19 +118,19 @@ func (r *replica) endIf(over func(since time.Time) bool) bool {
 
 // suspend stops the replica's reads and expiry for the rest of the probation.
 func (r *replica) suspend() {
-	r.whileHeld(func() {
+	r.unlessReleased(func() {
 		if r.ending {
 			return
 		}
 		if !r.suspended.Swap(true) {
 			r.expiry.Suspend()
-			r.withhold(r.stream)
+			r.hold(r.stream)
 		}
 	})
 }
 
-// whileHeld calls f with r.mu held, unless the replica has been released.
-func (r *replica) whileHeld(f func()) {
+// unlessReleased calls f with r.mu held, unless the replica has been released.
+func (r *replica) unlessReleased(f func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.released {
@@ -130,53 +138,56 @@ func (r *replica) whileHeld(f func()) {
 	}
 }
 
-// withhold holds r.stream or one of the stream's consumers for the reason Probation.
-func (r *replica) withhold(m seam.Member) {
+// hold restricts m for the probation: r.stream stops serving reads, and a consumer stops campaigning.
+func (r *replica) hold(m seam.Member) {
 	_ = r.owner.Hold(m, leadership.Probation) // fails only for reasons that pause the log
 }
 
-// advance moves a probation through the steps in the package comment, and reports whether it is over. since is the
+// advance moves a probation through the steps at the top of this file, and reports whether it is over. since is the
 // probation's start or latest restart.
 func (w *Manager) advance(r *replica, since time.Time, meta *metaView) bool {
 	if !meta.running { // the server is still starting its streams
 		return false
 	}
 	node := r.local.Group()
-	if machine, _ := seam.FindStream(w.Server, r.asset.Account, r.asset.Stream); machine != r.local || node == nil {
-		// The stream was deleted or recreated, or has no Raft group. With the current configuration, no group means
-		// that it is no longer replicated.
-		return machine != r.local || meta.configCurrent || time.Since(meta.leaderHeardAt) > configTimeout
+	if current, _ := seam.FindStream(w.Server, r.asset.Account, r.asset.Stream); current != r.local {
+		return true // the stream was deleted or recreated
+	}
+	if node == nil {
+		// With the current configuration, having no Raft group means that the stream is no longer replicated.
+		return meta.configCurrent || time.Since(meta.leaderHeardAt) > configTimeout
 	}
 	// Renew the hold, because the consumers' pauses expire.
 	if r.suspended.Load() {
-		r.whileHeld(func() { r.withhold(r.stream) })
+		r.unlessReleased(func() { r.hold(r.stream) })
 	}
 	r.reviewConsumers()
-	hasLeader := w.hearsLeader(node)
+	hearsLeader := w.hearsLeader(node)
 	raftLog := w.js.Replica(r.asset) // the status of its Raft log
 	if !r.applying && r.mayStartApplying(raftLog, meta) {
 		r.applying = true
 		close(r.mayApply)
 	}
 	announceCommit(raftLog, &r.announcedTerm)
-	switch {
-	case node.Leaderless() || raftLog.InStreamCatchUp || !raftLog.CaughtUp():
+	if node.Leaderless() || raftLog.InStreamCatchUp || !raftLog.CaughtUp() {
 		r.caughtUpAt = time.Time{}
-	case !hasLeader: // wait, but do not start over
-	case r.caughtUpAt.Before(since): // it has just caught up, or the probation was restarted
+		return false
+	}
+	if !hearsLeader { // the leader is silent; wait, but keep caughtUpAt
+		return false
+	}
+	if r.caughtUpAt.Before(since) { // it has just caught up, or the probation was restarted
 		r.caughtUpAt = time.Now()
 		r.stallClock = stall.Clock{}
-		meta.changedAt = time.Now()
-		fallthrough
-	default:
-		stalled := w.stalledFor(r)
-		// Without a meta leader, the configuration cannot be confirmed. Do not wait for one forever.
-		withoutMetaLeader := min(time.Since(r.caughtUpAt), time.Since(meta.leaderHeardAt))
-		if meta.configCurrent || withoutMetaLeader > configTimeout {
-			return w.mayServe(r, node.Group(), stalled)
-		}
+		meta.lastCatchUpAt = time.Now()
 	}
-	return false
+	stalled := w.stalledFor(r)
+	// Without a meta leader, the configuration cannot be confirmed. Do not wait for one forever.
+	withoutMetaLeader := min(time.Since(r.caughtUpAt), time.Since(meta.leaderHeardAt))
+	if !meta.configCurrent && withoutMetaLeader <= configTimeout {
+		return false
+	}
+	return w.mayServe(r, node.Group(), stalled)
 }
 
 // mayStartApplying reports whether the replica has what it needs to apply its log, or has waited too long for a meta
@@ -201,7 +212,7 @@ func (w *Manager) stalledFor(r *replica) time.Duration {
 // A leader that has such a write is heard within two heartbeats, so the wait ends then. A node that took part in
 // electing the meta leader expects no such write.
 func (r *replica) knowsNextWrite(raftLog seam.ReplicaStatus, meta *metaView) bool {
-	// Goal is where the leader's log ended when this node first heard from it or last caught up; 0 before that.
+	// CatchUpIndex is where the leader's log ended when this node first heard from it or last caught up, or else 0.
 	hasLeadersLog := raftLog.CatchUpIndex > 0 && raftLog.Commit >= raftLog.CatchUpIndex
 	if hasLeadersLog || !r.local.Config().AllowMsgTTL {
 		return true
@@ -245,7 +256,7 @@ func (w *Manager) release(r *replica) {
 	if r.suspended.Load() {
 		r.expiry.Resume()
 	}
-	r.whileHeld(func() {
+	r.unlessReleased(func() {
 		r.released = true
 		for _, consumer := range r.consumers {
 			r.owner.Release(consumer.Member, leadership.Probation)
@@ -286,7 +297,7 @@ func (w *Manager) applyResult(r *replica, began time.Time, result Result) {
 
 // recordResult stores a result, unless its comparison began before the probation's start or latest restart.
 func (r *replica) recordResult(began time.Time, result Result) {
-	r.whileHeld(func() {
+	r.unlessReleased(func() {
 		if !began.Before(r.startedAt) {
 			r.latestResult.Store(int32(result))
 		}

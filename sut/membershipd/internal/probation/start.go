@@ -52,7 +52,7 @@ func (w *Manager) Attach(events *seam.Events) {
 // scratch, because they were in memory or on a disk that is gone.
 func (w *Manager) holdIfStarting(e seam.Event) *replica {
 	m, ok := seam.FindStream(w.Server, e.Account, e.Stream) // this node's replica of the stream
-	if !ok || w.configSynced.Load() {
+	if !ok || w.startupSynced.Load() {
 		return w.find(m) // only a probation that has already begun
 	}
 	// During a scale-down or a move, a stream that is configured with one replica still has a Raft group.
