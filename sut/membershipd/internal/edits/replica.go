@@ -43,12 +43,12 @@ type request struct {
 }
 
 type response struct {
-	Replica bool   `json:"replica"`         // the node has a replica of the stream
-	Index   uint64 `json:"index,omitempty"` // for stepHold, the commit index of the stream's log
+	HasReplica bool   `json:"replica"`
+	Index      uint64 `json:"index,omitempty"` // for stepHold, the commit index of the stream's log
 
 	// Earlier releases do not send these two fields, so false must mean success.
-	HoldFailed bool `json:"unheld,omitempty"` // the replica is not the leader, or has not applied all its proposals
-	Failed     bool `json:"failed,omitempty"` // the checkpoint failed
+	HoldFailed       bool `json:"unheld,omitempty"` // the replica does not lead, or has not applied its proposals
+	CheckpointFailed bool `json:"failed,omitempty"`
 }
 
 // A hold is a replica's state during a round. It ends with stepRelease, with the next stepHold, or after holdTimeout.
@@ -92,39 +92,54 @@ func (b *barrier) answer(ctx context.Context, r request, msg *nats.Msg) {
 	stepCtx, cancel := context.WithTimeout(ctx, stepTimeout/2) // leave half for the disk and the network
 	defer cancel()
 	replica, ok := seam.FindStream(b.Server, r.Account, r.Stream)
-	resp := response{Replica: ok}
+	resp := response{HasReplica: ok}
 	switch {
 	case !ok: // no replica, so nothing to do
 	case r.Step == stepHold:
-		if node := replica.Node(); node != nil {
-			held := holdWrites(ctx, replica, node)
-			index, drained := drain(stepCtx, node)
-			resp.Index = index
-			resp.HoldFailed = !held || !drained
-		} else if b.PauseGroupCommit != nil {
-			// Without a Raft log there are no proposals to hold, but writes must not share a sync during the edit.
-			resume := b.PauseGroupCommit(replica)
-			context.AfterFunc(ctx, resume)
-		}
+		resp = b.executeHold(ctx, stepCtx, replica)
 	case r.Step == stepConfirm:
 		waitApplied(stepCtx, seam.MetaNode(b.Server), r.Index)
-	default: // stepCheckpoint
-		node := replica.Node()
-		h := b.currentHold(r.target)
-		reached := waitApplied(stepCtx, node, r.Index)
-		if err := b.Checkpoint(replica); err != nil {
-			b.Log.Warn("cannot checkpoint a stream before a configuration update", "stream", r.Stream, "error", err)
-			resp.Failed = true
-		}
-		if h != nil {
-			h.checkpointed.Store(reached)
-		}
-		// Writes have stopped only if the replica that led during the hold still leads, so report the leadership
-		// again.
-		resp.HoldFailed = node != nil && !node.Leader()
+	default:
+		resp = b.executeCheckpoint(stepCtx, r, replica)
 	}
 	body, _ := json.Marshal(resp) // cannot fail
 	_ = msg.Respond(body)         // if the response is lost, the step times out
+}
+
+// executeHold stops the replica's writes until holdCtx ends, if the replica leads. It waits for the writes that are
+// already proposed, but only until stepCtx ends.
+func (b *barrier) executeHold(holdCtx, stepCtx context.Context, replica seam.Machine) response {
+	node := replica.Node()
+	if node == nil {
+		// Without a Raft log there are no proposals to hold, but writes must not share a sync during the edit.
+		if b.PauseGroupCommit != nil {
+			resume := b.PauseGroupCommit(replica)
+			context.AfterFunc(holdCtx, resume)
+		}
+		return response{HasReplica: true}
+	}
+	held := holdWrites(holdCtx, replica, node)
+	commitIndex, drained := drain(stepCtx, node)
+	return response{HasReplica: true, Index: commitIndex, HoldFailed: !held || !drained}
+}
+
+// executeCheckpoint waits until the replica has applied its log up to r.Index or ctx ends, and then makes the
+// replica's state durable.
+func (b *barrier) executeCheckpoint(ctx context.Context, r request, replica seam.Machine) response {
+	resp := response{HasReplica: true}
+	node := replica.Node()
+	h := b.currentHold(r.target)
+	reached := waitApplied(ctx, node, r.Index)
+	if err := b.Checkpoint(replica); err != nil {
+		b.Log.Warn("cannot checkpoint a stream before a configuration update", "stream", r.Stream, "error", err)
+		resp.CheckpointFailed = true
+	}
+	if h != nil {
+		h.checkpointed.Store(reached)
+	}
+	// Writes have stopped only if the replica that led during the hold still leads, so report the leadership again.
+	resp.HoldFailed = node != nil && !node.Leader()
+	return resp
 }
 
 // beforeEdit is called just before the local server applies a configuration update. If the update changes the stream's
@@ -134,7 +149,7 @@ func (b *barrier) answer(ctx context.Context, r request, msg *nats.Msg) {
 //
 // It runs under the lock of the meta group's Raft node, and must not take any server lock.
 func (b *barrier) beforeEdit(account string, old, next *server.StreamConfig) {
-	h := b.currentHold(target{account, next.Name})
+	h := b.currentHold(target{Account: account, Stream: next.Name})
 	checkpointed := h != nil && h.checkpointed.Load()
 	sameLimits := old != nil && limitsOf(old) == limitsOf(next)
 	if checkpointed || sameLimits {

@@ -27,7 +27,8 @@ import (
 //	confirm:    each replica waits until it has applied the edits
 //	release:    the stream leader resumes writes
 //
-// An edit is risky if it could lose messages without the hold and the checkpoint.
+// Without the barrier, a replica that applies a higher max_msgs late evicts messages that its peers keep. An edit is
+// risky if it could lose messages in this way, and is refused if the hold or the checkpoint fails.
 
 // A round is retried so that it can outlast an election or a write backlog, but only briefly, so that the client gets
 // a response before its request times out.
@@ -49,8 +50,8 @@ type round struct {
 	*barrier
 	target
 
-	asked         []string // nodes that were sent stepHold in any attempt, and must be released
-	replicas      []string // nodes whose replica answered both the hold and the checkpoint in the last attempt
+	toRelease     []string // nodes that were sent stepHold in any attempt, and must be released
+	toConfirm     []string // nodes whose replica answered both the hold and the checkpoint in the last attempt
 	hasOldVersion bool     // one of the stream's nodes is up, but runs a version without the barrier
 }
 
@@ -88,7 +89,7 @@ func (b *barrier) runRound(ctx context.Context, t target, calls []edit) {
 		stepCtx, cancel := context.WithTimeout(ctx, stepTimeout)
 		defer cancel()
 		index, _ := drain(stepCtx, meta) // the meta log's commit index, once the edits are applied here
-		r.ask(stepCtx, r.replicas, stepConfirm, index)
+		r.ask(stepCtx, r.toConfirm, stepConfirm, index)
 	}
 }
 
@@ -117,7 +118,7 @@ func (r *round) prepare(ctx context.Context, includeDown bool) error {
 	// The replicas end a hold by themselves after holdTimeout. Leave time to apply the edit.
 	ctx, cancel := context.WithTimeout(ctx, holdTimeout-stepTimeout)
 	defer cancel()
-	holdAnswers, writable := r.hold(ctx, includeDown)
+	holdAnswers, mayHaveQuorum := r.hold(ctx, includeDown)
 	var nodes []string
 	var commitIndex uint64 // the highest that any replica reports
 	for _, a := range holdAnswers {
@@ -125,32 +126,31 @@ func (r *round) prepare(ctx context.Context, includeDown bool) error {
 		commitIndex = max(commitIndex, a.Index)
 	}
 	var checkpointErr error
-	r.replicas = nil
+	leaderHeld := false
+	r.toConfirm = nil
 	for i, a := range r.ask(ctx, nodes, stepCheckpoint, commitIndex) {
-		if !a.Replica { // the node has no replica, or did not answer
+		if !a.HasReplica { // the node has no replica, or did not answer
 			continue
 		}
-		r.replicas = append(r.replicas, a.node)
-		if a.Failed {
+		r.toConfirm = append(r.toConfirm, a.node)
+		if a.CheckpointFailed {
 			checkpointErr = fmt.Errorf("%s cannot make the stream durable", a.node) // its log says why
 		}
-		// Writes have stopped only if the same replica was the leader in both steps.
-		// HoldFailed is set unless the replica leads and has applied all its proposals.
-		heldInBothSteps := !holdAnswers[i].HoldFailed && !a.HoldFailed
-		if heldInBothSteps {
-			writable = false
+		// Writes have stopped only if the same replica was the leader in both steps. A follower always sets HoldFailed.
+		if !holdAnswers[i].HoldFailed && !a.HoldFailed {
+			leaderHeld = true
 		}
 	}
-	if checkpointErr == nil && writable {
+	if checkpointErr == nil && mayHaveQuorum && !leaderHeld {
 		return errNotHeld
 	}
 	return checkpointErr
 }
 
-// hold sends stepHold to the stream's nodes, and returns the answers of the nodes that have a replica. writable
-// reports whether a majority of the replicas may be running. Without a majority the stream accepts no writes, so no
-// hold is needed, and the edit may be just what the stream needs in order to start again.
-func (r *round) hold(ctx context.Context, includeDown bool) (replicas []answer, writable bool) {
+// hold sends stepHold to the stream's nodes, and returns the answers of the nodes that have a replica.
+// mayHaveQuorum reports whether a majority of the replicas may be running. Without a majority the stream accepts no
+// writes, so no hold is needed, and the edit may be just what the stream needs in order to start again.
+func (r *round) hold(ctx context.Context, includeDown bool) (replicas []answer, mayHaveQuorum bool) {
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	peers := r.assignment(r.target).Peers
@@ -161,17 +161,18 @@ func (r *round) hold(ctx context.Context, includeDown bool) (replicas []answer, 
 			nodes = append(nodes, node)
 		}
 	}
-	r.asked = append(r.asked, nodes...)
+	r.toRelease = append(r.toRelease, nodes...)
 	r.hasOldVersion = false
+	const noIndex = 0 // a hold waits for no log entry
 	// A replica counts as running unless its node is known not to have it, or has no subscriber. A timeout proves
 	// nothing.
 	running := len(peers)
-	for _, a := range r.ask(ctx, nodes, stepHold, 0) {
+	for _, a := range r.ask(ctx, nodes, stepHold, noIndex) {
 		noResponders := errors.Is(a.err, nats.ErrNoResponders)
 		if noResponders && up[a.node] { // the node runs, but does not subscribe to the steps
 			r.hasOldVersion = true
 		}
-		if a.Replica {
+		if a.HasReplica {
 			replicas = append(replicas, a)
 		} else if a.err == nil || noResponders {
 			running--
@@ -183,8 +184,8 @@ func (r *round) hold(ctx context.Context, includeDown bool) (replicas []answer, 
 // release ends the hold on every node that was asked for one.
 func (r *round) release() {
 	body, _ := json.Marshal(request{target: r.target, Step: stepRelease}) // cannot fail
-	slices.Sort(r.asked)
-	for _, node := range slices.Compact(r.asked) {
+	slices.Sort(r.toRelease)
+	for _, node := range slices.Compact(r.toRelease) {
 		_ = r.SysConn.Publish(subject(node), body) // if this is lost, the hold times out
 	}
 }
