@@ -115,8 +115,8 @@ func readMessages(ctx context.Context, r io.Reader, each func(entry) error) erro
 
 // writeEntries writes a snapshot with the entries that fill adds.
 func writeEntries(w io.Writer, fill func(add func(entry) error) error, options ...s2.WriterOption) error {
-	packed := s2.NewWriter(w, append(options, s2.WriterConcurrency(1))...)
-	out := archive.NewWriter(packed)
+	compressor := s2.NewWriter(w, append(options, s2.WriterConcurrency(1))...)
+	out := archive.NewWriter(compressor)
 	err := fill(func(e entry) error {
 		e.PayloadSize = int64(len(e.content)) - e.HeaderSize
 		if err := out.WriteHeader(&e.Header); err != nil {
@@ -125,7 +125,7 @@ func writeEntries(w io.Writer, fill func(add func(entry) error) error, options .
 		_, err := out.Write(e.content)
 		return err
 	})
-	return errors.Join(err, packed.Close())
+	return errors.Join(err, compressor.Close())
 }
 
 // piped calls read with what write writes. It returns when both have ended. An error of write is

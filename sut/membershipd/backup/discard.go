@@ -76,7 +76,7 @@ func (d streamDeletion) run(ctx context.Context) error {
 		s, err := getStream(ctx, d.client, d.name)
 		switch {
 		case err == nil:
-			err = d.sealAndDelete(ctx, s)
+			err = d.attempt(ctx, s)
 		case d.mayBeFailedUpload && !denied(err):
 			err = d.deleteFailedUpload(ctx, err, began)
 		}
@@ -87,10 +87,10 @@ func (d streamDeletion) run(ctx context.Context) error {
 	})
 }
 
-// sealAndDelete makes one attempt at the steps described at the top of this file. s is the stream
-// as it was just fetched.
-func (d streamDeletion) sealAndDelete(ctx context.Context, s *streamDetails) (err error) {
-	elsewhere, err := d.check(s)
+// attempt goes once through the steps described at the top of this file. s is the stream as it was
+// just fetched.
+func (d streamDeletion) attempt(ctx context.Context, s *streamDetails) (err error) {
+	extent, err := d.check(s)
 	if err != nil {
 		return err
 	}
@@ -98,15 +98,14 @@ func (d streamDeletion) sealAndDelete(ctx context.Context, s *streamDetails) (er
 	if err != nil {
 		return err
 	}
-	saved, err := d.lastSavedSeq(ctx, s, elsewhere, drained)
+	savedSeq, err := d.lastSavedSeq(ctx, s, extent, drained)
 	if err != nil {
 		return err
 	}
 	if len(s.config.Subjects) == 0 && len(drained) == 0 {
 		return deleteStream(ctx, d.client, d.name) // it can only have copies of its origins' messages
 	}
-	// stopped is false if messages may still be drained from an origin.
-	stopped := s.config.pauseDraining(ctx, d.client, drained)
+	drainingStopped := s.config.pauseDraining(ctx, d.client, drained)
 	if len(drained) > 0 {
 		// A restore pauses an original before saving it, and resumes it at the end of the run.
 		if !d.isOriginal {
@@ -120,17 +119,23 @@ func (d streamDeletion) sealAndDelete(ctx context.Context, s *streamDetails) (er
 			return err
 		}
 	}
-	if err := d.checkNoNewMessages(ctx, s, saved, drained); err != nil {
+	if err := d.checkNoNewMessages(ctx, s, savedSeq, drained); err != nil {
 		return err
 	}
 	// Skip the seal if nothing can reach the stream any more, or if a message that is drained late
 	// could leave the user's own stream sealed.
 	noSubjects := len(s.config.Subjects) == 0
-	unreachable := stopped && noSubjects
-	mustStayUnsealed := !stopped && d.isOriginal
+	unreachable := drainingStopped && noSubjects
+	mustStayUnsealed := !drainingStopped && d.isOriginal
 	if unreachable || mustStayUnsealed {
 		return deleteStream(ctx, d.client, d.name)
 	}
+	return d.sealAndDelete(ctx, s, savedSeq, drained)
+}
+
+// sealAndDelete seals s, makes the deciding check that it has no new messages after savedSeq, and
+// deletes it.
+func (d streamDeletion) sealAndDelete(ctx context.Context, s *streamDetails, savedSeq uint64, drained []origin) error {
 	ctx = context.WithoutCancel(ctx) // an interrupt must not leave the stream sealed
 	if err := s.seal(ctx, d.client); err != nil {
 		return fmt.Errorf("seal it: %w", err)
@@ -143,7 +148,7 @@ func (d streamDeletion) sealAndDelete(ctx context.Context, s *streamDetails) (er
 	if sealed.stamp != s.stamp || sealed.fenceLifted {
 		return errFenceLifted
 	}
-	if err := d.checkNoNewMessages(ctx, sealed, saved, drained); err != nil {
+	if err := d.checkNoNewMessages(ctx, sealed, savedSeq, drained); err != nil {
 		if sealed.config.Sealed && !s.config.Sealed {
 			err = fmt.Errorf("%w, and it is now sealed", err)
 		}
@@ -154,13 +159,13 @@ func (d streamDeletion) sealAndDelete(ctx context.Context, s *streamDetails) (er
 
 // lastSavedSeq returns the sequence up to which the messages of s also exist elsewhere.
 //
-// That is less than elsewhere.lastSeq if an upload broke off. nats-server activates the partial
+// That is less than extent.lastSeq if an upload broke off. nats-server activates the partial
 // stream, whose new messages get the sequences of the messages that never arrived. For example, if
 // 41 of 100 messages were uploaded, the first message drained from a work queue gets sequence 42.
 // Only its timestamp tells it from an uploaded message.
-func (d streamDeletion) lastSavedSeq(ctx context.Context, s *streamDetails, elsewhere savedExtent,
+func (d streamDeletion) lastSavedSeq(ctx context.Context, s *streamDetails, extent savedExtent,
 	drained []origin) (uint64, error) {
-	last := min(elsewhere.lastSeq, s.State.Last)
+	last := min(extent.lastSeq, s.State.Last)
 	isCopy := s.inStage(stageRestoring) || s.inStage(stageArriving) // uploaded by a restore or a move
 	if !isCopy || len(drained) == 0 {
 		return last, nil
@@ -168,8 +173,8 @@ func (d streamDeletion) lastSavedSeq(ctx context.Context, s *streamDetails, else
 	// Neither time is enough by itself. A mirror keeps its origin's timestamps, so a new message
 	// can be older than the copy. And lastTime may be unknown, or come from a clock that is ahead.
 	uploadedUntil := s.Created
-	if !elsewhere.lastTime.IsZero() && elsewhere.lastTime.Before(uploadedUntil) {
-		uploadedUntil = elsewhere.lastTime
+	if !extent.lastTime.IsZero() && extent.lastTime.Before(uploadedUntil) {
+		uploadedUntil = extent.lastTime
 	}
 	return lastSeqUntil(ctx, d.client, d.name, last, uploadedUntil)
 }
@@ -193,19 +198,19 @@ func lastSeqUntil(ctx context.Context, c *control.Client, stream string, last ui
 	return last, nil
 }
 
-// checkNoNewMessages fails if s has a message after sequence saved that would be lost with the
+// checkNoNewMessages fails if s has a message after savedSeq that would be lost with the
 // stream. Messages that the server can generate again do not count, unless they come from a drained
 // origin.
-func (d streamDeletion) checkNoNewMessages(ctx context.Context, s *streamDetails, saved uint64,
+func (d streamDeletion) checkNoNewMessages(ctx context.Context, s *streamDetails, savedSeq uint64,
 	drained []origin,
 ) error {
-	return fetchMessages(ctx, d.client, d.name, saved+1, s.State.Last, func(e entry) error {
-		from := s.config.drainedFrom(e, drained)
+	return fetchMessages(ctx, d.client, d.name, savedSeq+1, s.State.Last, func(e entry) error {
+		drainedOrigin := s.config.drainedFrom(e, drained)
 		switch {
-		case from != "" && d.isOriginal:
-			return fmt.Errorf("message %d has come from %s, whose publishers must stop first: %w", e.Sequence, from,
+		case drainedOrigin != "" && d.isOriginal:
+			return fmt.Errorf("message %d has come from %s, whose publishers must stop first: %w", e.Sequence, drainedOrigin,
 				errNotDeleted)
-		case from == "" && e.serverGenerated():
+		case drainedOrigin == "" && e.serverGenerated():
 			return nil
 		}
 		return fmt.Errorf("message %d is new: %w", e.Sequence, errNotDeleted)

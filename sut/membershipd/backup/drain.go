@@ -48,10 +48,9 @@ func (c config) drainedOrigins(ctx context.Context, client *control.Client) (dra
 			drained = append(drained, o)
 		case err != nil:
 			return nil, fmt.Errorf("look at its origin %s: %w", o.Name, err)
-		// The origin counts if no move or restore has marked it (serving), or if a restore is about to delete it
-		// (replacing).
-		case originStream.config.Retention != "limits" &&
-			(originStream.inStage(stageServing) || originStream.inStage(stageReplacing)):
+		case originStream.config.Retention == "limits": // copying removes nothing
+		// No move or restore has fenced the origin, or a restore is about to delete it.
+		case originStream.inStage(stageServing), originStream.inStage(stageReplacing):
 			drained = append(drained, o)
 		}
 	}

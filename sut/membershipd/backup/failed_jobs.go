@@ -35,26 +35,7 @@ func (c *streamContents) findFailedJobs(ctx context.Context) error {
 	// ambiguous holds the possible failed jobs whose presence another consumer also accounts for.
 	ambiguous := map[*consumerInfo][]uint64{}
 	err := c.forEachStored(ctx, func(e entry) error {
-		// holder is the consumer to which e is attributed if nothing else explains it: one that has
-		// moved past e, and preferably one that may have given up on it.
-		var holder *consumerInfo
-		for _, consumer := range candidates {
-			if consumer.movedPast(e) && (holder == nil || consumer.mayHaveFailed(e)) {
-				holder = consumer
-			}
-		}
-		for _, consumer := range candidates {
-			explained := slices.ContainsFunc(c.consumers, func(other *consumerInfo) bool {
-				return other != consumer && (other.needsMessage(e) || other.mayHaveFailed(e))
-			})
-			listedBySnapshot := consumer.mayHaveFailed(e) && consumer.redeliveredSeqs != nil
-			onlyExplanation := consumer == holder && !explained
-			if listedBySnapshot || onlyExplanation {
-				consumer.failedJobs = append(consumer.failedJobs, e.Sequence)
-			} else if consumer.mayHaveFailed(e) {
-				ambiguous[consumer] = append(ambiguous[consumer], e.Sequence)
-			}
-		}
+		c.attribute(e, candidates, ambiguous)
 		return nil
 	})
 	for _, consumer := range candidates {
@@ -71,6 +52,31 @@ func (c *streamContents) findFailedJobs(ctx context.Context) error {
 		}
 	}
 	return err
+}
+
+// attribute adds the message e to the failedJobs of each candidate for which it must be a failed job, and
+// to ambiguous for each candidate for which it only may be.
+func (c *streamContents) attribute(e entry, candidates []*consumerInfo, ambiguous map[*consumerInfo][]uint64) {
+	// holder is the consumer to which e is attributed if nothing else explains it: one that has
+	// moved past e, and preferably one that may have given up on it.
+	var holder *consumerInfo
+	for _, consumer := range candidates {
+		if consumer.movedPast(e) && (holder == nil || consumer.mayHaveFailed(e)) {
+			holder = consumer
+		}
+	}
+	for _, consumer := range candidates {
+		keptForOther := slices.ContainsFunc(c.consumers, func(other *consumerInfo) bool {
+			return other != consumer && (other.needsMessage(e) || other.mayHaveFailed(e))
+		})
+		listedBySnapshot := consumer.mayHaveFailed(e) && consumer.redeliveredSeqs != nil
+		onlyExplanation := consumer == holder && !keptForOther
+		if listedBySnapshot || onlyExplanation {
+			consumer.failedJobs = append(consumer.failedJobs, e.Sequence)
+		} else if consumer.mayHaveFailed(e) {
+			ambiguous[consumer] = append(ambiguous[consumer], e.Sequence)
+		}
+	}
 }
 
 // canHaveFailedJobs reports whether the consumer uses acks, and either has max_deliver or may have

@@ -102,6 +102,7 @@ func (r *moveRun) checkSourceUnchanged(ctx context.Context, t *transfer) error {
 	lastCopied := t.spool.state.Last // the spool is the local copy of the stream's messages
 	grew := current.State.Last > lastCopied
 	behind := grew || current.lags()
+	// In both of these cases, the target could not copy the missing messages from its own origin.
 	if (grew && r.precedesDrainedOrigin(t)) || (behind && r.copiesInterestStream(t)) {
 		return errors.New("it is still copying its origin")
 	}
@@ -146,11 +147,11 @@ func (e entry) serverGenerated() bool {
 
 // ownsFence reports whether the stream is fenced with this run's stamp, or with the stamp that the plan
 // found. planned may be nil.
-func (r *moveRun) ownsFence(now, planned *streamDetails) bool {
-	if now.inStage(stageServing) {
+func (r *moveRun) ownsFence(current, planned *streamDetails) bool {
+	if current.inStage(stageServing) {
 		return false
 	}
-	return now.stamp.runID == r.id || (planned != nil && now.stamp == planned.stamp)
+	return current.stamp.runID == r.id || (planned != nil && current.stamp == planned.stamp)
 }
 
 // commit marks the stream at the source as "left". It keeps the run ID in the stamp, by which a
@@ -241,9 +242,8 @@ func (r *moveRun) deleteTargetCopy(ctx context.Context, t *transfer) error {
 	return err
 }
 
-// checkDiscard is the check function of the [streamDeletion] of s, the stream at the target. It fails if
-// the move must not delete s. Otherwise it returns up to where the messages of s also exist at the
-// source.
+// checkDiscard decides whether the move may delete s, the stream as the target has it now. If so, it
+// returns up to where the messages of s also exist at the source.
 func (r *moveRun) checkDiscard(t *transfer, s *streamDetails) (savedExtent, error) {
 	ours := r.ownsFence(s, t.target) || s.stamp.runID == t.killedRunID
 	switch {

@@ -9,6 +9,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
 // This file plans a move. It works out from the streams' stages what is left to do, and looks for
@@ -164,13 +166,15 @@ func (r *moveRun) checkPermissions(ctx context.Context, t *transfer) (err error)
 	if t.consumers, err = listConsumerInfos(ctx, r.From, t.name()); err != nil {
 		return err
 	}
-	for _, side := range []struct {
-		name string
+	type cluster struct {
 		clusterClient
-		needs []string
-	}{
-		{"source", r.from, []string{"STREAM.UPDATE." + t.name(), "STREAM.SNAPSHOT." + t.name()}},
-		{"target", r.to, []string{"STREAM.UPDATE." + t.name(), "STREAM.RESTORE." + t.name()}},
+		name  string
+		needs []string // JetStream API requests
+	}
+	update := "STREAM.UPDATE." + t.name()
+	for _, side := range []cluster{
+		{name: "source", clusterClient: r.from, needs: []string{update, "STREAM.SNAPSHOT." + t.name()}},
+		{name: "target", clusterClient: r.to, needs: []string{update, "STREAM.RESTORE." + t.name()}},
 	} {
 		if len(t.consumers) > 0 && side.versionAtLeast(versionConsumerPause) {
 			side.needs = append(side.needs, "CONSUMER.PAUSE."+t.name()+"."+t.consumers[0].Name)
@@ -195,20 +199,24 @@ func (r *moveRun) checkSubjects(ctx context.Context, t *transfer) error {
 	if i := slices.IndexFunc(r.Reserved, c.takes); i >= 0 && !t.source.extraConfig.NoAck {
 		return fmt.Errorf("its subjects overlap with %s, which the target reserves: change them first", r.Reserved[i])
 	}
+	type need struct {
+		side    string
+		client  *control.Client
+		subject string
+	}
 	for _, subject := range c.Subjects {
-		for _, at := range []struct {
-			name string
-			clusterClient
-			subject string
-		}{{"target", r.to, subject}, {"target", r.to, moveFencePrefix + subject},
-			{"source", r.from, moveFencePrefix + subject}} {
-			names, err := streamsWith(ctx, at.Client, at.subject)
+		for _, at := range []need{
+			{side: "target", client: r.to.Client, subject: subject},                     // once it is open
+			{side: "target", client: r.to.Client, subject: moveFencePrefix + subject},   // while it is arriving
+			{side: "source", client: r.from.Client, subject: moveFencePrefix + subject}, // once it is fenced
+		} {
+			names, err := streamsWith(ctx, at.client, at.subject)
 			if err != nil {
 				return err
 			}
 			if i := slices.IndexFunc(names, func(n string) bool { return n != c.Name }); i >= 0 {
 				return fmt.Errorf("it needs the subject %s, which overlaps with stream %s at the %s: change or delete "+
-					"that stream first", at.subject, names[i], at.name)
+					"that stream first", at.subject, names[i], at.side)
 			}
 		}
 	}

@@ -20,48 +20,48 @@ import (
 // had, and that the server cannot generate again. It goes backwards through the stream, a batch at
 // a time, until it reaches the messages that were copied.
 func (r *moveRun) checkReplaced(ctx context.Context, t *transfer) error {
-	left := t.target
-	if !left.inStage(stageLeft) { // not the leftover of a committed move
+	leftover := t.target
+	if !leftover.inStage(stageLeft) { // not the leftover of a committed move
 		return nil
 	}
-	drained, err := left.config.drainedOrigins(ctx, r.To)
+	drained, err := leftover.config.drainedOrigins(ctx, r.To)
 	if err != nil {
 		return err
 	}
-	if len(left.config.Subjects) == 0 && len(drained) == 0 {
+	if len(leftover.config.Subjects) == 0 && len(drained) == 0 {
 		return nil // it can only have copies of messages that its origins keep
 	}
 	reachedCopied := false
-	check := func(leftMsg entry) error {
-		atSource, err := getMessage(ctx, r.From, t.name(), fields{"seq": leftMsg.Sequence})
+	check := func(leftoverMsg entry) error {
+		sourceMsg, err := getMessage(ctx, r.From, t.name(), fields{"seq": leftoverMsg.Sequence})
 		if err != nil {
 			return err
 		}
-		storedAt := time.Unix(0, leftMsg.Timestamp)
-		isNew := !atSource.Time.Equal(storedAt)
-		if atSource.Sequence == 0 {
+		storedAt := time.Unix(0, leftoverMsg.Timestamp)
+		isNew := !sourceMsg.Time.Equal(storedAt)
+		if sourceMsg.Sequence == 0 {
 			// The source has removed the sequence, or has not reached it. A message that is newer
 			// than the source stream was not in the upload that created that stream. clockSlack
 			// allows for different clocks in the two clusters.
-			isNew = leftMsg.Sequence > t.source.State.Last || storedAt.After(t.source.Created.Add(clockSlack))
+			isNew = leftoverMsg.Sequence > t.source.State.Last || storedAt.After(t.source.Created.Add(clockSlack))
 		}
 		if !isNew {
 			// If the source has removed everything, only the time of the fence ends the search.
-			fencedAt := left.stamp.since
-			reachedCopied = reachedCopied || atSource.Sequence > 0 || storedAt.Before(fencedAt.Add(-clockSlack))
+			fencedAt := leftover.stamp.since
+			reachedCopied = reachedCopied || sourceMsg.Sequence > 0 || storedAt.Before(fencedAt.Add(-clockSlack))
 			return nil
 		}
-		switch from := left.config.drainedFrom(leftMsg, drained); {
+		switch from := leftover.config.drainedFrom(leftoverMsg, drained); {
 		case from != "":
-			return fmt.Errorf("its copy at the target has taken message %d out of %s: %w; %s", leftMsg.Sequence, from,
+			return fmt.Errorf("its copy at the target has taken message %d out of %s: %w; %s", leftoverMsg.Sequence, from,
 				errNotDeleted, notDeletedAdvice)
-		case !leftMsg.serverGenerated(): // a client has published it
+		case !leftoverMsg.serverGenerated(): // a client has published it
 			return errTargetFenceLifted
 		}
 		return nil
 	}
 	// The batches double in size, so that a long run of deleted messages takes few requests.
-	for last, size := left.State.Last, uint64(1); !reachedCopied && last >= max(left.State.First, 1); size *= 2 {
+	for last, size := leftover.State.Last, uint64(1); !reachedCopied && last >= max(leftover.State.First, 1); size *= 2 {
 		first := last - min(size, last) + 1
 		if err := fetchMessages(ctx, r.To, t.name(), first, last, check); err != nil {
 			return err

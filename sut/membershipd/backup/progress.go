@@ -21,6 +21,9 @@ func (p Progress) report(stream string, copied int64) {
 	}
 }
 
+// noProgress is a progress callback that discards the byte count.
+func noProgress(int64) {}
+
 // Status describes the progress of one pass over the data, summed over all streams.
 type Status struct {
 	Pass        string // such as "saving", "encrypting", "reading", "trying" or "restoring"

@@ -53,7 +53,7 @@ func (r *restoration) fail(ctx context.Context, cause error) error {
 	e := &UnfinishedError{Restored: slices.Sorted(maps.Keys(r.restored)), cause: cause}
 	note := func(format string, args ...any) { e.notes = append(e.notes, fmt.Sprintf(format, args...)) }
 
-	var deleted []string
+	var toPutBack []string
 	for _, s := range r.streams {
 		if r.restored[s.Name] {
 			continue
@@ -69,17 +69,16 @@ func (r *restoration) fail(ctx context.Context, cause error) error {
 		case err != nil:
 			note("stream %s may be left fenced: %v", s.Name, err)
 		}
-		// r.displaced holds the replaced streams whose deletion has begun.
-		switch _, displaced := r.displaced.Load(s.Name); {
-		case displaced && err == nil:
-			deleted = append(deleted, s.Name)
-		case displaced:
+		switch _, deletionBegun := r.displaced.Load(s.Name); {
+		case deletionBegun && err == nil:
+			toPutBack = append(toPutBack, s.Name)
+		case deletionBegun:
 			note("the previous stream %s may be deleted, and was not put back", s.Name)
 		}
 	}
 	slices.Sort(e.NotRestored)
 	if r.saved != nil { // the backup of the streams that were to be replaced
-		r.restoreReplaced(ctx, deleted, note)
+		r.restoreReplaced(ctx, toPutBack, note)
 		note("the streams from before --replace are saved in %s", r.choice.Replaced)
 	}
 
@@ -103,7 +102,7 @@ func (r *restoration) fail(ctx context.Context, cause error) error {
 // stillFencedClause returns a clause for an error message if the stream is still fenced, and ""
 // otherwise.
 func (r *restoration) stillFencedClause(ctx context.Context, name string) string {
-	if now, err := getStream(ctx, r.c, name); err == nil && now.stamp.stage.isRestore() && !now.fenceLifted {
+	if current, err := getStream(ctx, r.c, name); err == nil && current.stamp.stage.isRestore() && !current.fenceLifted {
 		return ", is still fenced"
 	}
 	return ""
@@ -122,22 +121,26 @@ func (r *restoration) cleanUp(ctx context.Context, s Stream) error {
 		return nil
 	}
 	current, err := getStreamWithRetry(ctx, r.c, s.Name)
-	_, displaced := r.displaced.Load(s.Name) // the deletion of the old stream has begun
+	if notFound(err) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	_, deletionBegun := r.displaced.Load(s.Name)
+	sealedForDeletion := current.config.Sealed && !old.Config.Sealed
+	reachable := !current.inStage(stageReplacing) && len(current.config.Subjects) > 0 // by publishers
+	recreated := reachable && !current.Created.Equal(old.Created)
 	var outcome error
 	switch {
-	case notFound(err):
-		return nil
-	case err != nil:
-		return err
-	case displaced && current.config.Sealed && !old.Config.Sealed:
+	case deletionBegun && sealedForDeletion:
 		// A seal cannot be undone. Only deleting the stream and putting it back lets it accept
 		// messages again.
 		if err := r.discardReplaced(ctx, s.Name); !errors.Is(err, errNotDeleted) {
 			return err
 		}
 		outcome = errLeftSealed
-	case displaced && !current.inStage(stageReplacing) && len(current.config.Subjects) > 0 &&
-		!current.Created.Equal(old.Created):
+	case deletionBegun && recreated:
 		// The deletion succeeded, and a client has since created a stream of the same name.
 		return errFenceLifted
 	}

@@ -25,12 +25,12 @@ func withRestoreFence(settings json.RawMessage, st stamp) (json.RawMessage, erro
 	if err := s.parse(); err != nil {
 		return nil, err
 	}
-	fenced := s.stamp.stage.isRestore()
-	if !fenced && st.stage == stageServing {
+	hasRestoreFence := s.stamp.stage.isRestore()
+	if !hasRestoreFence && st.stage == stageServing {
 		return settings, nil
 	}
 	// Parse again without stripping anything, to preserve a move's fence.
-	if !fenced {
+	if !hasRestoreFence {
 		s = &streamDetails{RawConfig: settings}
 		if err := s.parseSettings(); err != nil {
 			return nil, err
@@ -83,19 +83,19 @@ func (r *restoration) setFence(ctx context.Context, name string, st stamp) error
 	})
 }
 
-// discardCopy deletes the fenced stream that this run or an earlier run has uploaded for s. The disposal (discard.go)
-// keeps a stream that has messages beyond the extent that check returns, because they exist nowhere else.
+// discardCopy deletes the fenced stream that this run or an earlier run has uploaded for s. It fails with
+// errNotDeleted if the fence was lifted or the stream has messages that were not uploaded (see discard.go).
 func (r *restoration) discardCopy(ctx context.Context, s Stream) error {
 	return streamDeletion{
 		client:            r.c,
 		name:              s.Name,
 		mayBeFailedUpload: true,
 		fenceSubject:      s.config.fenceSubject(stageRestoring),
-		check: func(now *streamDetails) (savedExtent, error) {
-			if !now.inStage(stageRestoring) || now.fenceLifted {
+		check: func(current *streamDetails) (savedExtent, error) {
+			if !current.inStage(stageRestoring) || current.fenceLifted {
 				return savedExtent{}, errFenceLifted
 			}
-			if uploaded := now.stamp.lastUploadedSeq; uploaded != s.Last { // an earlier run used another backup
+			if uploaded := current.stamp.lastUploadedSeq; uploaded != s.Last { // an earlier run used another backup
 				return savedExtent{lastSeq: uploaded}, nil
 			}
 			return savedExtent{lastSeq: s.Last, lastTime: s.state.LastTime}, nil
@@ -108,13 +108,18 @@ func (r *restoration) discardCopy(ctx context.Context, s Stream) error {
 // knows to put it back.
 func (r *restoration) discardReplaced(ctx context.Context, name string) error {
 	saved := r.saved.Streams[indexOf(r.saved.Streams, name)]
-	return streamDeletion{client: r.c, name: name, isOriginal: true, check: func(now *streamDetails) (savedExtent, error) {
-		fenced := now.inStage(stageReplacing) && now.stamp.runID == r.id && !now.fenceLifted
-		// A stream without subjects has no publishers, and so needs no fence.
-		if len(now.config.Subjects) > 0 && !fenced {
-			return savedExtent{}, errFenceLifted
-		}
-		r.displaced.Store(name, nil)
-		return savedExtent{lastSeq: saved.Last}, nil
-	}}.run(ctx)
+	return streamDeletion{
+		client:     r.c,
+		name:       name,
+		isOriginal: true,
+		check: func(current *streamDetails) (savedExtent, error) {
+			fenced := current.inStage(stageReplacing) && current.stamp.runID == r.id && !current.fenceLifted
+			// A stream without subjects has no publishers, and so needs no fence.
+			if len(current.config.Subjects) > 0 && !fenced {
+				return savedExtent{}, errFenceLifted
+			}
+			r.displaced.Store(name, nil)
+			return savedExtent{lastSeq: saved.Last}, nil
+		},
+	}.run(ctx)
 }

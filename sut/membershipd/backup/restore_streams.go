@@ -16,39 +16,39 @@ import (
 //
 //	delete the stream that it replaces -> upload, fenced -> verify -> write the journal entry -> open
 //
-// Until it is opened, the uploaded copy is fenced against publishers (see fence.go), so a failed
-// attempt can delete it and start again. Once open, it is never deleted. See [restoration] for the
-// whole run.
+// Applications may be running, and a retry must never delete a message that was acknowledged to them. So
+// until it is opened, the uploaded copy is fenced: its subjects have a prefix that publishers do not use,
+// and a stamp in its description names the run and the stage (fence.go). A failed attempt can delete a
+// fenced copy and start again. Once open, the stream is never deleted.
 //
-// The journal records finished streams, so that a rerun can skip them. A fenced stream has a stamp in its description,
-// which names the run and its stage.
+// The journal records finished streams, so that a rerun can skip them. See [restoration] for the whole run.
 
 // restoreStreams uploads one stream at a time, and verifies and opens each stream while the next
 // ones are uploaded. After an error it starts no further stream.
 func (r *restoration) restoreStreams(ctx context.Context) error {
-	pass := r.beginPass(ctx, r.streams)
+	progress := r.beginPass(ctx, r.streams)
 	var g errgroup.Group
 	g.SetLimit(maxParallel)
 	var failed atomic.Bool
-	var running []Stream
-	find := r.configFinder(ctx)
+	var inProgress []Stream
+	findConfig := r.configFinder(ctx)
 	for i, s := range r.streams {
 		// Streams that mirror or source one another must not overlap. A source would copy its
 		// origin twice if the origin had to be uploaded again. And nats-server may reject the
 		// update that opens a stream once a related stream exists.
-		if slices.ContainsFunc(running, func(o Stream) bool { return s.config.relatedTo(o.config, find) }) {
+		if slices.ContainsFunc(inProgress, func(o Stream) bool { return s.config.relatedTo(o.config, findConfig) }) {
 			_ = g.Wait() // the last Wait returns the error again
-			running = nil
+			inProgress = nil
 		}
 		if failed.Load() {
 			break
 		}
-		running = append(running, s)
+		inProgress = append(inProgress, s)
 		uploadDone := make(chan struct{})
 		signalUploadDone := sync.OnceFunc(func() { close(uploadDone) })
 		g.Go(func() error {
 			defer signalUploadDone()
-			if err := r.restoreStream(ctx, s, r.streams[i+1:], pass, signalUploadDone); err != nil {
+			if err := r.restoreStream(ctx, s, r.streams[i+1:], progress, signalUploadDone); err != nil {
 				failed.Store(true)
 				return fmt.Errorf("stream %s: %w", s.Name, err)
 			}
@@ -106,13 +106,13 @@ func (r *restoration) restoreStream(ctx context.Context, s Stream, later []Strea
 	if err := r.deleteConflicting(ctx, s, later); err != nil {
 		return err
 	}
-	created, err := r.uploadAndVerify(ctx, s, slices.Concat(r.streams, r.earlier), progress, onUploaded)
+	creationTimes, err := r.uploadAndVerify(ctx, s, slices.Concat(r.streams, r.earlier), progress, onUploaded)
 	if err != nil {
 		return err
 	}
 	// Write the entry before opening the stream, so that a kill cannot leave an open stream that
 	// the journal lacks. A write error is not fatal, because the backup may be on a read-only disk.
-	entry, journalErr := r.journal.add(journalEntry{Stream: s.Name, Digest: s.digest, Created: created,
+	entryPath, journalErr := r.journal.add(journalEntry{Stream: s.Name, Digest: s.digest, Created: creationTimes,
 		Command: r.choice.commandDigest()})
 	if err := r.setFence(ctx, s.Name, stamp{}); err != nil { // the zero stamp opens the stream
 		return fmt.Errorf("open it: %w", err)
@@ -120,7 +120,7 @@ func (r *restoration) restoreStream(ctx context.Context, s Stream, later []Strea
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.restored[s.Name] = true
-	r.entries = append(r.entries, entry)
+	r.entries = append(r.entries, entryPath)
 	if journalErr != nil {
 		r.journalErr = journalErr
 	}
@@ -131,11 +131,12 @@ func (r *restoration) restoreStream(ctx context.Context, s Stream, later []Strea
 // later, if they could make nats-server reject s or would drain messages from s.
 func (r *restoration) deleteConflicting(ctx context.Context, s Stream, later []Stream) error {
 	for _, next := range slices.Concat(later, []Stream{s}) {
-		old, exists := r.existing[next.Name] // the cluster's stream that next replaces
+		old, exists := r.existing[next.Name]
+		replacedByS := next.Name == s.Name
 		// A work queue or interest stream drops each message that another stream copies from it.
-		drains := s.config.Retention != "limits" && old.Config.copies(s.config)
-		inTheWay := next.Name == s.Name || s.config.hinderedBy(old.Config) || drains
-		if !exists || !inTheWay {
+		wouldDrainS := s.config.Retention != "limits" && old.Config.copies(s.config)
+		conflicts := replacedByS || s.config.hinderedBy(old.Config) || wouldDrainS
+		if !exists || !conflicts {
 			continue
 		}
 		if err := r.discardReplaced(ctx, next.Name); err != nil {
@@ -154,15 +155,16 @@ func (r *restoration) uploadAndVerify(ctx context.Context, s Stream, batch []Str
 	if err != nil {
 		return nil, err
 	}
-	var copied *streamDetails
+	var uploaded *streamDetails
 	// At first only the stream leader has the uploaded messages. If it fails before they are
 	// replicated, verification fails and we upload again.
 	for attempt := 1; ; attempt++ {
-		if copied, err = r.upload(ctx, s, progress); err != nil {
+		if uploaded, err = r.upload(ctx, s, progress); err != nil {
 			return nil, err
 		}
 		onUploaded()
-		if _, err = contents.verify(ctx, r.to, time.Now().Add(minCatchUpDelay), func(int64) {}); err == nil {
+		earliestStepDown := time.Now().Add(minCatchUpDelay) // verify reads the stream back from a new leader
+		if _, err = contents.verify(ctx, r.to, earliestStepDown, noProgress); err == nil {
 			break
 		}
 		if attempt == copyAttempts || ctx.Err() != nil {
@@ -175,15 +177,15 @@ func (r *restoration) uploadAndVerify(ctx context.Context, s Stream, batch []Str
 	}
 	// A client's stream update may have removed the stamp. The creation time tells whether this is
 	// still the uploaded stream.
-	onlyUpdated := !current.stamp.stage.isRestore() && !current.Created.After(copied.Created)
-	stillStamped := current.inStage(stageRestoring) && current.stamp == copied.stamp
-	if !onlyUpdated && !stillStamped {
+	unstampedByUpdate := !current.stamp.stage.isRestore() && !current.Created.After(uploaded.Created)
+	stillStamped := current.inStage(stageRestoring) && current.stamp == uploaded.stamp
+	if !unstampedByUpdate && !stillStamped {
 		return nil, errors.New("another client has created a stream of this name in its place")
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.notes = append(r.notes, contents.notes...)
-	return append(contents.creationTimes, copied.Created), nil
+	return append(contents.creationTimes, uploaded.Created), nil
 }
 
 // upload creates the fenced stream, after deleting any earlier copy. If the earlier copy cannot be
@@ -214,15 +216,15 @@ func (r *restoration) upload(ctx context.Context, s Stream, progress Progress) (
 }
 
 // adopt returns the earlier copy that could not be deleted, after resetting the limits that were
-// raised for its upload. It returns keptErr if the copy has lost its stamp or was sealed, and so
+// raised for its upload. It returns notDeletedErr if the copy has lost its stamp or was sealed, and so
 // cannot become the restored stream.
-func (r *restoration) adopt(ctx context.Context, s Stream, keptErr error) (*streamDetails, error) {
+func (r *restoration) adopt(ctx context.Context, s Stream, notDeletedErr error) (*streamDetails, error) {
 	current, err := getStreamWithRetry(ctx, r.c, s.Name)
 	if err != nil {
 		return nil, err
 	}
 	if !current.inStage(stageRestoring) || current.config.Sealed != s.config.Sealed {
-		return nil, keptErr
+		return nil, notDeletedErr
 	}
 	// lower resets the limits. Retry it for as long as the server may take for one answer.
 	return current, insistFor(ctx, silence, func() error { return s.lower(ctx, r.c) })

@@ -90,9 +90,9 @@ func (s saving) round(ctx context.Context, names []string, last bool) (failed []
 		total.Add(size)
 		return err
 	})
-	var listed map[string][]string
+	var knownConsumers map[string][]string
 	if !last {
-		listed = s.listConsumers(ctx, names)
+		knownConsumers = s.listConsumers(ctx, names)
 	}
 	pass := beginPass(ctx, "saving", total.Load(), nil)
 	for i, err := range looks {
@@ -102,7 +102,7 @@ func (s saving) round(ctx context.Context, names []string, last bool) (failed []
 			if e != nil {
 				return nil, e
 			}
-			if err = s.stream(ctx, name, last, listed[name], pass); err != nil {
+			if err = s.stream(ctx, name, last, knownConsumers[name], pass); err != nil {
 				err = errors.Join(err, undo())
 			}
 		}
@@ -166,7 +166,7 @@ func (s saving) gone(ctx context.Context, name string) bool {
 
 // stream saves one stream, and reads it again. nats-server gives up a snapshot at the first consumer
 // that does not answer. With ownConsumers, the consumers are therefore asked from here.
-func (s saving) stream(ctx context.Context, name string, ownConsumers bool, listed []string, pass Progress) error {
+func (s saving) stream(ctx context.Context, name string, ownConsumers bool, knownConsumers []string, pass Progress) error {
 	size, err := s.look(ctx, name) // the streams before it may have taken long
 	if err != nil {
 		return err
@@ -198,7 +198,7 @@ func (s saving) stream(ctx context.Context, name string, ownConsumers bool, list
 	if err := s.addFrom(part, readBack(s.f, content, check)); err != nil {
 		return err
 	}
-	if err := s.checkConsumers(ctx, copied, listed); err != nil {
+	if err := s.checkConsumers(ctx, copied, knownConsumers); err != nil {
 		return err
 	}
 	s.saved.streams[part], s.saved.digests[part] = copied, s.manifest.SHA256[part]
@@ -210,21 +210,21 @@ func (s saving) stream(ctx context.Context, name string, ownConsumers bool, list
 // listConsumers returns their names by stream. Without a meta leader it has none, and the snapshots know best.
 func (s saving) listConsumers(ctx context.Context, streams []string) map[string][]string {
 	var mu sync.Mutex
-	listed := map[string][]string{}
+	knownConsumers := map[string][]string{}
 	askAll(ctx, streams, func(ctx context.Context, stream string) error {
 		names, err := consumerNames(ctx, s.c, stream)
 		mu.Lock()
 		defer mu.Unlock()
-		listed[stream] = names
+		knownConsumers[stream] = names
 		return err
 	})
-	return listed
+	return knownConsumers
 }
 
 // checkConsumers fails if a copy lacks a durable consumer that was listed before it, and still exists. A snapshot
 // has only the consumers of which the stream's leader has heard, and that node may lag behind the meta leader.
-func (s saving) checkConsumers(ctx context.Context, copied Stream, listed []string) error {
-	others := slices.DeleteFunc(listed, func(name string) bool { return slices.Contains(copied.Consumers, name) })
+func (s saving) checkConsumers(ctx context.Context, copied Stream, knownConsumers []string) error {
+	others := slices.DeleteFunc(knownConsumers, func(name string) bool { return slices.Contains(copied.Consumers, name) })
 	return errors.Join(askAll(ctx, others, func(ctx context.Context, name string) error {
 		var info jetstream.ConsumerInfo
 		err := call(ctx, s.c, "CONSUMER.INFO."+copied.Name+"."+name, nil, &info)
@@ -252,7 +252,7 @@ type facts struct {
 
 // askFacts must precede the snapshot, so that no source is ahead of the messages.
 func askFacts(ctx context.Context, c *control.Client, stream string) facts {
-	f := facts{map[string]int{}, caughtUpPositions(ctx, c, stream, true)}
+	f := facts{map[string]int{}, caughtUpPositions(ctx, c, stream, mustBeIdle)}
 	if s, err := getStream(ctx, c, stream); err != nil || s.config.Retention == "limits" {
 		return f
 	}

@@ -40,8 +40,11 @@ var errUnknownPosition = errors.New("it is not known how far it has been copied,
 // sourcePositions holds the position of each source of a stream, by [origin.key].
 type sourcePositions map[string]uint64
 
-// mayBeBusy is the value of requireIdle that lets the stream go on storing messages.
-const mayBeBusy = false
+// Values for the requireIdle parameter of caughtUpPositions.
+const (
+	mustBeIdle = true
+	mayBeBusy  = false
+)
 
 // caughtUpPositions waits briefly for the stream's sources to catch up, and returns the positions
 // of those that do. It returns nil if the stream needs no positions, because it is sealed or has
@@ -72,9 +75,8 @@ func caughtUpPositions(ctx context.Context, c *control.Client, name string, requ
 	}
 	began := time.Now()
 	lastSeq := s.State.Last
-	// Poll until all sources have caught up, for at most glance, the timeout of one request.
-	for changedAt := began; len(reached) < len(originLastSeqs) && time.Since(began) < glance &&
-		await.Sleep(ctx, settlePoll); {
+	changedAt := began
+	for len(reached) < len(originLastSeqs) && time.Since(began) < glance && await.Sleep(ctx, settlePoll) {
 		elapsed := time.Since(began)
 		if s, err = getStream(ctx, c, name); err != nil || s.mayBeFull() {
 			break
@@ -146,9 +148,15 @@ func (c *streamContents) planSources(ctx context.Context, origins originContext)
 }
 
 // planSource determines the position of s, and how to pass it to the target.
+//
+// Three sequences of the origin are involved. For example, the stream has copied the origin up to 9,
+// its copy of 9 was removed, and its copy of 8 has expired but is still in the snapshot:
+//
+//	s.lastUnexpired.originSeq   7   the target would resume after this, if left alone
+//	s.last.originSeq            8   the last header in the snapshot
+//	s.position                  9   the target must resume after this
 func (c *streamContents) planSource(ctx context.Context, origins originContext, s *sourceState) error {
-	reached, known := origins.reached[s.key()]
-	// The position is at least the origin sequence in the header of the stream's last message from this source.
+	reached, positionKnown := origins.reached[s.key()]
 	s.position = max(s.last.originSeq, reached)
 	s.originRecreated = origins.isMove
 	originStream, err := s.fetchDetails(ctx, origins.client)
@@ -181,14 +189,19 @@ func (c *streamContents) planSource(ctx context.Context, origins originContext, 
 		return nil
 	}
 	// The headers may be behind, caughtUpPositions found no position, and the origin has later messages.
-	if s.removedAfterLast && !known && s.nextSeq(ctx, origins.client, s.position) > 0 {
+	if s.removedAfterLast && !positionKnown && s.nextSeq(ctx, origins.client, s.position) > 0 {
 		if err := c.guessPosition(ctx, origins, s, originStream); err != nil {
 			return err
 		}
 	}
-	// Left alone, the target would resume after the last unexpired message. Override that if it is
-	// beyond the position, or if the target would then copy a message again.
-	next := s.nextSeq(ctx, origins.client, s.lastUnexpired.originSeq)
+	c.planOverride(ctx, origins.client, s)
+	return nil
+}
+
+// planOverride sets s.overridePosition if the target, by resuming after the last unexpired message,
+// would skip past s.position or copy a message again.
+func (c *streamContents) planOverride(ctx context.Context, client *control.Client, s *sourceState) {
+	next := s.nextSeq(ctx, client, s.lastUnexpired.originSeq)
 	hasHeader := s.lastUnexpired.seq > 0 // some message from the origin is left to carry the position
 	copiesNothingAgain := next == 0 || (next > s.position && hasHeader)
 	switch {
@@ -201,7 +214,6 @@ func (c *streamContents) planSource(ctx context.Context, origins originContext, 
 		s.overridePosition = true
 		c.note("its source %s gets opt_start_seq %d, so that sourcing resumes there", s.Name, s.position+1)
 	}
-	return nil
 }
 
 // wasRestored reports whether the stream came from a snapshot, which shows in a message that is older than the stream

@@ -76,18 +76,18 @@ func (a *comparison) run(ctx context.Context, progress func(int64)) error {
 	consumerErr := a.compareConsumers()
 	// The stream and its consumers may have advanced during the scan. Only their state after the
 	// scan can explain every message that it missed.
-	now, err := getStreamWithRetry(ctx, a.target.Client, a.config.Name)
+	current, err := getStreamWithRetry(ctx, a.target.Client, a.config.Name)
 	if err != nil {
 		return err
 	}
 	if err := a.loadTargetConsumers(ctx); err != nil {
 		return err
 	}
-	if now.State.Last < a.state.Last {
-		return differenceError("it ends at %d instead of %d", now.State.Last, a.state.Last)
+	if current.State.Last < a.state.Last {
+		return differenceError("it ends at %d instead of %d", current.State.Last, a.state.Last)
 	}
 	for _, e := range a.unexplained {
-		why, err := a.explainAbsence(ctx, e, now.State)
+		why, err := a.explainAbsence(ctx, e, current.State)
 		if err != nil {
 			return err
 		}
@@ -143,7 +143,7 @@ func (a *comparison) compareMessages(ctx context.Context, progress func(int64)) 
 	})
 	defer stop()
 	want, more := next()
-	skipTo := func(seq uint64) {
+	recordAbsentBefore := func(seq uint64) {
 		for ; more && want.Sequence < seq; want, more = next() {
 			if want.expired(time.Now().Add(clockSlack), a.config) {
 				a.absent[absentExpired]++
@@ -155,7 +155,7 @@ func (a *comparison) compareMessages(ctx context.Context, progress func(int64)) 
 	}
 	// Read the stream from the target, without keeping a local copy.
 	err := new(spool).scan(ctx, a.target, a.config.Name, progress, func(got entry) error {
-		skipTo(got.Sequence)
+		recordAbsentBefore(got.Sequence)
 		got.PayloadSize = want.PayloadSize // not always set; the contents are compared below
 		switch {
 		case got.Sequence > a.state.Last && a.alreadySourced(got):
@@ -170,7 +170,7 @@ func (a *comparison) compareMessages(ctx context.Context, progress func(int64)) 
 		return nil
 	})
 	if err == nil {
-		skipTo(a.state.Last + 1)
+		recordAbsentBefore(a.state.Last + 1)
 	}
 	return cmp.Or(readErr, err)
 }
@@ -241,15 +241,15 @@ func (a *comparison) mayHaveAdvanced(got *consumerInfo) bool {
 }
 
 // explainAbsence returns the reason why the target lacks e, or an error that wraps errDiffers if
-// there is none. now is the stream's current state at the target.
-func (a *comparison) explainAbsence(ctx context.Context, e entry, now state) (absenceReason, error) {
+// there is none. current is the stream's state at the target after the scan.
+func (a *comparison) explainAbsence(ctx context.Context, e entry, current state) (absenceReason, error) {
 	c := a.config
 	if c.Retention != "limits" && a.wasConsumed(e) {
 		return absentConsumed, nil
 	}
 	// Eviction is only an explanation if the stream has stored new messages since the upload.
-	if now.Last > a.state.Last && c.evicts() {
-		evictedAsOldest := e.Sequence < now.First && (c.MaxMsgs > 0 || c.MaxBytes > 0 || c.AllowRollup)
+	if current.Last > a.state.Last && c.evicts() {
+		evictedAsOldest := e.Sequence < current.First && (c.MaxMsgs > 0 || c.MaxBytes > 0 || c.AllowRollup)
 		if evictedAsOldest || e.hasHeader(server.JSSchedulePattern) {
 			return absentEvicted, nil
 		}
@@ -276,8 +276,11 @@ func (a *comparison) wasConsumed(e entry) bool {
 	}
 	for _, want := range a.consumers {
 		got := a.targetConsumers[want.Name]
-		if got != nil && (containsSeq(want.failedJobs, e) || (want.needsMessage(e) && !delivered(got))) {
-			return false
+		if got != nil {
+			stillNeeded := want.needsMessage(e) && !delivered(got)
+			if stillNeeded || containsSeq(want.failedJobs, e) {
+				return false
+			}
 		}
 		// A sourcing consumer feeds another stream, which may have taken the message.
 		removable = removable || want.movedPast(e) || (want.config.Sourcing && want.matches(subject))
