@@ -18,8 +18,8 @@ import (
 // towards a quorum. Instead, the follower asks its leader for the latest position at which their logs can still
 // match, and truncates its log to there.
 //
-// That position is called the bound. For example, a deposed leader's log ends at index 500, and the new leader's bound
-// is 420. The follower drops entries 421 to 500 at once.
+// That position is the match limit. For example, a deposed leader's log ends at index 500, and the new leader's
+// match limit is 420. The follower drops entries 421 to 500 at once.
 
 // subjectLogMatch, followed by a leader's node ID, is the subject on which that leader answers with
 // [seam.Raft.MatchLimit].
@@ -58,13 +58,13 @@ func (e *elector) truncateConflict(ctx context.Context, node server.RaftNode, s 
 	}
 	ctx, cancel := context.WithTimeout(ctx, leader.timeout)
 	defer cancel()
-	bound, err := sysreq.JSON[*seam.Position](ctx, e.SysConn, subjectLogMatch+s.Leader,
+	limit, err := sysreq.JSON[*seam.Position](ctx, e.SysConn, subjectLogMatch+s.Leader,
 		seam.MatchLimitRequest{Group: node.Group(), Term: s.Term, Last: s.Last()})
-	// Without a bound, nats-server's own catch-up still removes the entries, only more slowly.
-	if err != nil || bound == nil {
+	// Without a match limit, nats-server's own catch-up still removes the entries, only more slowly.
+	if err != nil || limit == nil {
 		return
 	}
-	if removed := e.raft.Truncate(node, s, *bound); removed > 0 {
+	if removed := e.raft.Truncate(node, s, *limit); removed > 0 {
 		e.workarounds.Count(workaround.SlowCatchUp)
 		e.Log.Info("failover: uncommitted entries of an earlier leader are dropped", "group", node.Group(),
 			"entries", removed)

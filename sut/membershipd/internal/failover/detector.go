@@ -94,7 +94,8 @@ func newDetector(srv *server.Server, after time.Duration, log *slog.Logger, chan
 		lostTimeout: after, onChange: changed, log: log, links: map[string]*link{}}
 }
 
-// A link is the detector's state for all routes to one node.
+// A link is the detector's state for all routes to one node. readRoutes sets heardSinceTick when a message has
+// arrived, and each tick either clears that flag and the silence, or adds to the silence.
 type link struct {
 	peer
 	traffic

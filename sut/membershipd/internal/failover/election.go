@@ -39,6 +39,12 @@ const (
 )
 
 // An election is this node's state for one group, from the moment at which the group's leader goes missing.
+//
+// For example, with turns of 300ms, for a member that would win and is second in the order:
+//
+//	  0ms   the leader is lost, and a quorum answers the pre-vote   sets startedAt, quorumSeenAt, waitingSince
+//	300ms   the first member has not campaigned, so this one does   sets lastAttemptAt, waitingSince, campaignPending
+//	310ms   a pre-vote shows the new term, but no leader yet        sets terms, waitingSince; clears campaignPending
 type election struct {
 	node          server.RaftNode
 	status        seam.RaftStatus
@@ -66,31 +72,33 @@ const (
 	campaign               // start an election now
 )
 
-// next returns what this member should do after a pre-vote. turn is the time that one election may take.
-func (e *election) next(now time.Time, self string, poll prevote, turn time.Duration) action {
+// next returns what this member should do after a pre-vote, and updates e with the result.
+func (e *election) next(now time.Time, self string, p prevote, turnDuration time.Duration) action {
 	postponeLimit := postponeTimeout
-	if len(poll.ballots) >= poll.quorum {
+	if len(p.ballots) >= p.quorum {
 		e.quorumSeenAt = now
 		postponeLimit = handoverTimeout
 	}
-	outcome, turns := poll.decide(self)
-	if e.yields(now, poll, outcome) {
+	outcome, turnsAhead := p.decide(self)
+	switch {
+	case e.yields(now, p, outcome):
 		e.waitingSince = time.Time{}
 		return yield
-	}
-	// abstain: a quorum lacks a leader, but this member should not campaign.
-	if outcome == noElectionQuorum || outcome == abstain {
+	case outcome == abstain: // a quorum lacks a leader, but this member should not campaign
+		e.waitingSince = time.Time{}
+		return wait
+	case outcome == noElectionQuorum:
 		e.waitingSince = time.Time{}
 		// Do not postpone during the first tick, so that a deliberately short timer, as after a leadership
 		// transfer, can still expire.
-		if age := now.Sub(e.startedAt); outcome == noElectionQuorum && age >= tickInterval && age < postponeLimit {
+		if age := now.Sub(e.startedAt); age >= tickInterval && age < postponeLimit {
 			return postpone
 		}
 		return wait
 	}
-	// This member would win (stand), or only a passive member would (prompt). A new term means that some member has
-	// campaigned, so the wait starts over to let that election finish.
-	terms := termPair{own: poll.ballots[self].Term, highest: poll.highestTerm()}
+	// This member would win (wouldWin), or only a passive member would (promptPassive). A new term means that some
+	// member has campaigned, so the wait starts over to let that election finish.
+	terms := termPair{own: p.ballots[self].Term, highest: p.highestTerm()}
 	if terms != e.terms {
 		e.terms = terms
 		e.waitingSince = now
@@ -99,7 +107,16 @@ func (e *election) next(now time.Time, self string, poll prevote, turn time.Dura
 	if e.waitingSince.IsZero() {
 		e.waitingSince = now
 	}
-	if outcome == promptPassive && e.attempts > 0 {
+	if now.Sub(e.waitingSince) < e.campaignDelay(outcome, turnsAhead, turnDuration) {
+		return wait
+	}
+	return campaign
+}
+
+// campaignDelay returns how long after e.waitingSince this member may campaign. turns is the number of turns that
+// the pre-vote tells it to wait.
+func (e *election) campaignDelay(result outcome, turns int, turnDuration time.Duration) time.Duration {
+	if result == promptPassive && e.attempts > 0 {
 		turns += promptTurns
 	}
 	// Allow a turn for a campaign that has not shown yet. After quickAttempts, the extra turn also gives the backoff
@@ -108,24 +125,20 @@ func (e *election) next(now time.Time, self string, poll prevote, turn time.Dura
 		turns++
 	}
 	doublings := max(e.attempts-quickAttempts+1, 0)
-	delay := (time.Duration(turns) * turn) << doublings
-	if now.Sub(e.waitingSince) < delay {
-		return wait
-	}
-	return campaign
+	return (time.Duration(turns) * turnDuration) << doublings
 }
 
 // yields reports whether this member should leave the election to an outsider. Otherwise, members that have
 // lost their logs could elect one of themselves, although the outsider has the only complete log.
-func (e *election) yields(now time.Time, poll prevote, result outcome) bool {
+func (e *election) yields(now time.Time, p prevote, result outcome) bool {
 	// The limit outsiderTimeout runs only while all members answer, from the moment at which this member would win.
 	switch {
-	case len(poll.ballots) < poll.size:
+	case len(p.ballots) < p.size:
 		e.couldWinSince = time.Time{}
-	case poll.yieldToOutsider && result == wouldWin && e.couldWinSince.IsZero():
+	case p.yieldToOutsider && result == wouldWin && e.couldWinSince.IsZero():
 		e.couldWinSince = now
 	}
-	return poll.yieldToOutsider && (e.couldWinSince.IsZero() || now.Sub(e.couldWinSince) < outsiderTimeout)
+	return p.yieldToOutsider && (e.couldWinSince.IsZero() || now.Sub(e.couldWinSince) < outsiderTimeout)
 }
 
 func (e *election) recordCampaign(now time.Time) {

@@ -77,8 +77,8 @@ func (e *elector) round(ctx context.Context, v peerView) {
 	answers := e.poll(ctx, v.withoutSilent(), leaderless)
 	now := time.Now()
 	// A turn is the time allowed for one election. The poll has measured both the network and the load.
-	turn := minTurnDuration + roundTrips*now.Sub(began)
-	freeSlots := maxCampaigns - e.campaignsSince(now.Add(-turn))
+	turnDuration := minTurnDuration + roundTrips*now.Sub(began)
+	freeSlots := maxCampaigns - e.campaignsSince(now.Add(-turnDuration))
 	started := 0
 	queueIsDraining := previousCount > maxCampaigns && len(e.elections) < previousCount
 	for _, el := range leaderless {
@@ -87,8 +87,8 @@ func (e *elector) round(ctx context.Context, v peerView) {
 		if queueIsDraining {
 			el.waitingSince = now
 		}
-		p, complete := e.tally(el, v, answers)
-		switch el.next(now, e.self, p, turn) {
+		p, allAnswered := e.tally(el, v, answers)
+		switch el.next(now, e.self, p, turnDuration) {
 		case campaign: // unless too many campaigns are running
 			if started >= freeSlots {
 				continue
@@ -100,10 +100,10 @@ func (e *elector) round(ctx context.Context, v peerView) {
 		case postpone:
 			// Postpone only if every polled member has answered, and only in a follower that has a log. In all other cases
 			// nats-server's own timer applies.
-			if complete && el.status.State == server.Follower && el.status.LastIndex > 0 {
+			if allAnswered && el.status.State == server.Follower && el.status.LastIndex > 0 {
 				e.raft.PostponeElection(el.node, el.status, now.Sub(el.quorumSeenAt))
 			}
-		case yield: // restart the election timer in any case, to let an outsider win; see tally
+		case yield: // restart the election timer in any case; see mustYieldToOutsider
 			e.raft.PostponeElection(el.node, el.status, now.Sub(el.quorumSeenAt))
 		case wait:
 		}
@@ -198,12 +198,12 @@ func lostHaveQuorum(s seam.RaftStatus, lost int) bool {
 	return lost >= s.Quorum && len(s.Members)-lost < s.Quorum
 }
 
-// tally builds one group's pre-vote from the answers to a poll. complete reports whether every polled member
+// tally builds one group's pre-vote from the answers to a poll. allAnswered reports whether every polled member
 // answered.
-func (e *elector) tally(el *election, v peerView, answers map[string]ballots) (p prevote, complete bool) {
+func (e *elector) tally(el *election, v peerView, answers map[string]ballots) (p prevote, allAnswered bool) {
 	p = prevote{group: el.node.Group(), size: el.status.Size, quorum: el.status.Quorum,
 		ballots: map[string]ballot{e.self: newBallot(e.self, el.status, v)}}
-	complete = true
+	allAnswered = true
 	for id, answer := range answers {
 		if !isMember(id, el.status) {
 			continue
@@ -213,21 +213,28 @@ func (e *elector) tally(el *election, v peerView, answers map[string]ballots) (p
 			b = ballot{Busy: true}
 		}
 		p.ballots[id] = b
-		complete = complete && answer != nil
+		allAnswered = allAnswered && answer != nil
 	}
-	if !mayHaveUnknownMembers(p.group, el.status) {
-		return p, complete
+	if mayHaveUnknownMembers(p.group, el.status) {
+		p.yieldToOutsider = e.mustYieldToOutsider(p, el.status, v, answers)
 	}
-	// Look for an outsider: a node that runs the group but is missing from this member's list of members. Search the
-	// whole view, because silent nodes are not polled. A member with an empty log waits for every node that has not
-	// replied until that node is lost: it may only be paused, and have the only complete log.
+	return p, allAnswered
+}
+
+// mustYieldToOutsider reports whether this member should leave the election to an outsider: a node that runs the
+// group, but is missing from s.Members, and may have the only complete log.
+func (e *elector) mustYieldToOutsider(p prevote, s seam.RaftStatus, v peerView, answers map[string]ballots) bool {
+	// Search the whole view, because silent nodes are not polled. A member with an empty log waits for every node
+	// that has not replied until that node is lost, since the node may only be paused.
 	for id := range v {
-		if isMember(id, el.status) {
+		if isMember(id, s) {
 			continue
 		}
 		answer := answers[id]
-		mayBeOutsider := answer == nil && el.status.LastIndex == 0
-		p.yieldToOutsider = p.yieldToOutsider || mayBeOutsider || p.outsiderPrecedes(id, answer[p.group], e.self)
+		mayBeOutsider := answer == nil && s.LastIndex == 0
+		if mayBeOutsider || p.outsiderPrecedes(id, answer[p.group], e.self) {
+			return true
+		}
 	}
-	return p, complete
+	return false
 }

@@ -92,7 +92,7 @@ const (
 
 // decide returns the outcome for a member, and the number of turns that the member should wait before it
 // campaigns.
-func (p prevote) decide(self string) (o outcome, turn int) {
+func (p prevote) decide(self string) (o outcome, turns int) {
 	voters := p.voters()
 	switch {
 	case len(voters) < p.quorum:
@@ -106,7 +106,7 @@ func (p prevote) decide(self string) (o outcome, turn int) {
 	o = abstain
 	for _, id := range voters {
 		switch b := p.ballots[id]; {
-		case !p.wins(id, voters):
+		case !p.wins(id, voters): // that member would lose too
 		case b.Eligible: // that member will campaign by itself
 			return abstain, 0
 		case b.passive:
@@ -166,36 +166,36 @@ func (p prevote) voters() (ids []string) {
 // least as up to date as its own. As in nats-server, the votes of members with empty logs count only if all
 // members vote.
 func (p prevote) wins(candidate string, voters []string) bool {
-	votes, empty := 0, 0
+	votes, emptyLogVotes := 0, 0
 	for _, id := range voters {
 		switch b := p.ballots[id]; {
 		case compareLogs(p.ballots[candidate], b) < 0: // it refuses its vote
 		case b.LastIndex == 0:
-			empty++
+			emptyLogVotes++
 		default:
 			votes++
 		}
 	}
-	return votes >= p.quorum || votes+empty == p.size
+	return votes >= p.quorum || votes+emptyLogVotes == p.size
 }
 
 // turnsToWait returns the number of voters that campaign before self, plus one if an election may be in
 // progress. Voters are ordered by their logs. The tie-breaker differs between groups, so the survivors share a
 // lost node's groups.
-func (p prevote) turnsToWait(self string, voters []string) (turn int) {
+func (p prevote) turnsToWait(self string, voters []string) (turns int) {
 	for _, id := range voters {
 		b := p.ballots[id]
 		order := compareLogs(b, p.ballots[self])
 		aheadByLog := order > 0 && !b.passive
 		aheadByTieBreak := order == 0 && b.Eligible && bytes.Compare(p.tieBreaker(id), p.tieBreaker(self)) > 0
 		if aheadByLog || aheadByTieBreak {
-			turn++
+			turns++
 		}
 	}
 	if p.electionInProgress(voters) {
-		turn++
+		turns++
 	}
-	return turn
+	return turns
 }
 
 func (p prevote) tieBreaker(id string) []byte {
