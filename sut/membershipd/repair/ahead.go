@@ -19,7 +19,7 @@ import (
 //
 // Background readers call it before they read. If they made the server load a damaged block, the stream would be
 // frozen, whereas damage found by the scrub lets the stream serve until it is the node's turn to restart.
-func (g *Guard) VerifyAhead(account, stream string, seq uint64) (last uint64, err error) {
+func (g *Guard) VerifyAhead(account, stream string, seq uint64) (lastSeq uint64, err error) {
 	if g.held.Bytes() > 0 || len(g.Status().Damaged) > 0 {
 		return 0, errors.New("the scrub has not verified the store yet")
 	}
@@ -29,16 +29,16 @@ func (g *Guard) VerifyAhead(account, stream string, seq uint64) (last uint64, er
 		// cannot read this server's private state, and seam.CheckLayout then returns an error.
 		return math.MaxUint64, seam.CheckLayout()
 	}
-	number, last, newest := serverView.FirstAtOrAfter(seq)
-	s, ok := g.find(account+"/"+stream, false /* log */)
+	number, lastSeq, isLastBlock := serverView.FirstAtOrAfter(seq)
+	s, ok := g.findStream(account + "/" + stream)
 	if number == 0 || !ok { // no block reaches seq, or the stream has no directory
 		return seq, nil
 	}
 	b := s.Block(number)
-	b.Last = newest
+	b.Last = isLastBlock
 	found, err := verifyInUse(s, &b, serverView)
 	if found != nil {
 		err = errors.New(describeDamage(s, false /* log */, *found))
 	}
-	return last, err
+	return lastSeq, err
 }

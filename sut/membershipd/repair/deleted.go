@@ -41,7 +41,7 @@ func (g *Guard) ConfirmLosses(ctx context.Context) error {
 	// g.notes has a record for each quarantine of damaged files. While a loss is unconfirmed, the record's Unconfirmed
 	// holds the damaged stream's creation time, which tells it from a later stream with the same name.
 	unconfirmed := slices.DeleteFunc(slices.Collect(maps.Values(g.notes)),
-		func(k kept) bool { return k.Unconfirmed.IsZero() })
+		func(loss kept) bool { return loss.Unconfirmed.IsZero() })
 	g.mu.Unlock()
 	if len(unconfirmed) == 0 {
 		return nil
@@ -55,19 +55,19 @@ func (g *Guard) ConfirmLosses(ctx context.Context) error {
 		return seam.CheckLayout() // an error only if js is nil because this nats-server lacks fields that we need
 	}
 	assigned := js.Assets() // the meta group's assignments
-	for _, k := range unconfirmed {
+	for _, loss := range unconfirmed {
 		var err error
-		if ready && g.streamWasDeleted(k, assigned) {
-			g.log.Info("the damaged stream was deleted while this node was down: nothing is lost", "what", k.What)
-			err = g.discardLoss(k)
+		if ready && g.streamWasDeleted(loss, assigned) {
+			g.log.Info("the damaged stream was deleted while this node was down: nothing is lost", "what", loss.What)
+			err = g.discardLoss(loss)
 		} else {
-			k.Unconfirmed = time.Time{} // the loss is confirmed
-			g.reportLoss(k)
-			err = g.note(&k) // save the record to disk
+			loss.Unconfirmed = time.Time{} // the loss is confirmed
+			g.reportLoss(loss)
+			err = g.note(&loss) // save the record to disk
 		}
 		if err != nil {
 			g.log.Warn("cannot record the outcome of an unconfirmed loss; the next start checks it again",
-				"what", k.What, "error", err)
+				"what", loss.What, "error", err)
 		}
 	}
 	return nil
@@ -78,7 +78,7 @@ func (g *Guard) ConfirmLosses(ctx context.Context) error {
 // for a restored stream.
 func (g *Guard) streamWasDeleted(loss kept, assigned []seam.Asset) bool {
 	i := slices.IndexFunc(assigned, func(a seam.Asset) bool { return a.Account+"/"+a.Stream == loss.Target })
-	local, _ := g.find(loss.Target, false /* log */)
+	local, _ := g.findStream(loss.Target)
 	if i < 0 {
 		return true
 	}

@@ -86,11 +86,12 @@ func (g *Guard) takeCleanStop() (time.Time, error) {
 		return time.Time{}, nil
 	}
 	var stoppedAt time.Time
-	var note cleanStop
-	if b, errRead := os.ReadFile(path); errors.Join(err, errRead, json.Unmarshal(b, &note)) == nil {
+	var marker cleanStop
+	content, errRead := os.ReadFile(path)
+	if errors.Join(err, errRead, json.Unmarshal(content, &marker)) == nil {
 		stoppedAt = info.ModTime()
-		g.scrubbed.Store(&note.Scrubbed)
-		g.updateStatus(func(s *health.Store) { s.Scrub.LastPass = note.LastPass })
+		g.scrubbed.Store(&marker.Scrubbed)
+		g.updateStatus(func(s *health.Store) { s.Scrub.LastPass = marker.LastPass })
 	}
 	// Remove the marker durably. If it survived a crash of this run, the next start would take that crash for a clean
 	// stop.
@@ -121,9 +122,10 @@ func (g *Guard) auditSkipFunc(audited *damage, stoppedAt time.Time) func(store.B
 func (g *Guard) leaseBlock(s store.Stream, b store.Block) error {
 	return g.held.Hold(b.Path, func() (mayOpen bool) {
 		found := verifyWithRetries(s, b)
-		if _, err := os.Stat(b.Path); found == nil || errors.Is(err, fs.ErrNotExist) || !g.held.Holds(b.Path) {
-			// Damage does not count if the file is gone or no longer held. The server may have purged the block, or
-			// modified it after the scrub released it.
+		_, err := os.Stat(b.Path)
+		// Damage does not count if the file is gone or no longer held. The server may have purged the block, or
+		// modified it after the scrub released it.
+		if found == nil || errors.Is(err, fs.ErrNotExist) || !g.held.Holds(b.Path) {
 			return true
 		}
 		g.stopForDamage(s, b, *found)
@@ -149,7 +151,7 @@ func verifyWithRetries(s store.Stream, b store.Block) *store.Damage {
 func (g *Guard) locate(b *store.Block) (store.Stream, bool) {
 	streamDir := filepath.Dir(filepath.Dir(b.Path))
 	accountDir := filepath.Dir(filepath.Dir(streamDir))
-	s, ok := g.find(filepath.Base(accountDir)+"/"+filepath.Base(streamDir), false /* log */)
+	s, ok := g.findStream(filepath.Base(accountDir) + "/" + filepath.Base(streamDir))
 	_, err := fmt.Sscanf(filepath.Base(b.Path), "%d.blk", &b.Number)
 	return s, ok && err == nil
 }

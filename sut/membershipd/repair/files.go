@@ -30,6 +30,11 @@ func (g *Guard) find(target string, log bool) (store.Stream, bool) {
 	return s, ok
 }
 
+// findStream looks up a stream by "ACCOUNT/STREAM".
+func (g *Guard) findStream(target string) (store.Stream, bool) {
+	return g.find(target, false /* log */)
+}
+
 func (g *Guard) withOpener(all []store.Stream, err error) ([]store.Stream, error) {
 	for i := range all {
 		all[i].Open = g.open

@@ -48,12 +48,12 @@ func (g *Guard) Recovered(account, stream string) {
 // newlyDroppedSeqs returns the sequences that the server has dropped from s because it did not find them in their
 // blocks, except for those that it dropped while opening the stream.
 func (g *Guard) newlyDroppedSeqs(s store.Stream, serverView *seam.Blocks) []uint64 {
-	all := serverView.LostSeqs()
+	dropped := serverView.LostSeqs()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return slices.DeleteFunc(all, func(seq uint64) bool {
-		_, old := slices.BinarySearch(g.droppedAtStart[s.Target()], seq)
-		return old
+	return slices.DeleteFunc(dropped, func(seq uint64) bool {
+		_, droppedAtStart := slices.BinarySearch(g.droppedAtStart[s.Target()], seq)
+		return droppedAtStart
 	})
 }
 
@@ -125,8 +125,8 @@ func (g *Guard) flushReplayed(s store.Stream) (flushed bool) {
 	if srv == nil || g.frozen.Load() {
 		return false
 	}
-	replica, runs := seam.FindStream(srv, s.Account, s.Name)
-	if !runs || !hasReplayed(replica.Group()) {
+	replica, running := seam.FindStream(srv, s.Account, s.Name)
+	if !running || !hasReplayed(replica.Group()) {
 		return false
 	}
 	return replica.Store().FlushAllPending() == nil

@@ -91,17 +91,17 @@ func (g *Guard) passInProgress() bool { return *g.scrubbed.Load() != position{} 
 
 // scrubPass verifies the blocks after the current position. It returns ErrDamaged at the first damaged block.
 func (g *Guard) scrubPass(ctx context.Context) error {
-	visits, err := g.planScrubPass()
+	plan, err := g.planScrubPass()
 	if err != nil {
 		return err
 	}
 	var total int64
-	for _, v := range visits {
+	for _, v := range plan {
 		total += v.size
 	}
 	g.updateStatus(func(s *health.Store) { s.Scrub.Running, s.Scrub.DoneBytes, s.Scrub.TotalBytes = true, 0, total })
 	defer g.updateStatus(func(s *health.Store) { s.Scrub.Running = false })
-	for _, v := range visits {
+	for _, v := range plan {
 		if v.compare(*g.scrubbed.Load()) > 0 {
 			if err := g.scrubBlock(ctx, v); err != nil {
 				return err
@@ -111,7 +111,7 @@ func (g *Guard) scrubPass(ctx context.Context) error {
 		g.updateStatus(func(s *health.Store) { s.Scrub.DoneBytes += v.size })
 	}
 	g.endPass()
-	g.log.Info("the scrub found no damage", "blocks", len(visits), "bytes", total)
+	g.log.Info("the scrub found no damage", "blocks", len(plan), "bytes", total)
 	return nil
 }
 
@@ -122,7 +122,7 @@ func (g *Guard) endPass() {
 }
 
 // planScrubPass lists the blocks of all streams and Raft logs, in order.
-func (g *Guard) planScrubPass() (visits []visit, err error) {
+func (g *Guard) planScrubPass() (plan []visit, err error) {
 	logs, errLogs := g.logs()
 	streams, err := g.streams()
 	if err := errors.Join(err, errLogs); err != nil {
@@ -136,7 +136,7 @@ func (g *Guard) planScrubPass() (visits []visit, err error) {
 			return nil, err
 		}
 		for i, n := range numbers {
-			visits = append(visits, visit{
+			plan = append(plan, visit{
 				position: position{Target: stream.target(), Block: n},
 				stream:   stream,
 				size:     sizeOf(s.Block(n).Path),
@@ -144,8 +144,8 @@ func (g *Guard) planScrubPass() (visits []visit, err error) {
 			})
 		}
 	}
-	slices.SortFunc(visits, func(a, b visit) int { return a.compare(b.position) })
-	return visits, nil
+	slices.SortFunc(plan, func(a, b visit) int { return a.compare(b.position) })
+	return plan, nil
 }
 
 // blocksOf returns the block numbers of s. For an open stream it asks the server, which also knows of blocks whose
@@ -164,7 +164,7 @@ func (g *Guard) scrubBlock(ctx context.Context, v visit) error {
 	// ScrubRate is in bytes per second.
 	pause := time.Duration(max(v.size, minBlockCost)) * time.Second / time.Duration(g.cfg.ScrubRate)
 	var previous store.Damage // what the previous read found
-	for sightings := 0; await.Sleep(ctx, pause); pause = max(pause, rereadInterval) {
+	for sameResults := 0; await.Sleep(ctx, pause); pause = max(pause, rereadInterval) {
 		block, found, err := g.verifyFromDisk(v)
 		if err != nil {
 			return err
@@ -175,9 +175,10 @@ func (g *Guard) scrubBlock(ctx context.Context, v visit) error {
 			return nil
 		}
 		if found.Kind != previous.Kind || found.Offset != previous.Offset {
-			previous, sightings = *found, 0
+			previous, sameResults = *found, 0
 		}
-		if sightings++; sightings == readsToConfirm {
+		sameResults++
+		if sameResults == readsToConfirm {
 			// Keep the server from opening the damaged block until the restart. The last block cannot be leased,
 			// because the server keeps it open.
 			if !v.stream.log && !v.last {

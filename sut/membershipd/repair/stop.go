@@ -36,14 +36,14 @@ func (g *Guard) stopForDamage(s store.Stream, b store.Block, found store.Damage)
 			g.log.Error("cannot mark a block as too short: the next start may not repair it", "path", b.Path, "error", err)
 		}
 	}
-	what := describeDamage(s, false /* not in a Raft log */, found)
-	g.reportDamage(what)
+	description := describeDamage(s, false /* not in a Raft log */, found)
+	g.reportDamage(description)
 	if w == nil {
-		g.halt(what)
+		g.halt(description)
 		return
 	}
 	g.frozen.Store(true)
-	go w.haltInTurn(s, what)
+	go w.haltInTurn(s, description)
 }
 
 // haltInTurn halts the node when it gets its turn, stops serving clients, or has waited for maxFrozenTime. Until then,
@@ -53,16 +53,10 @@ func (g *Guard) stopForDamage(s store.Stream, b store.Block, found store.Damage)
 // replicas may be waiting for the frozen one.
 //
 //nolint:contextcheck // it must halt the node, whatever else ends
-func (w *watch) haltInTurn(s store.Stream, what string) {
+func (w *watch) haltInTurn(s store.Stream, description string) {
 	ctx, cancel := context.WithTimeout(context.Background(), maxFrozenTime)
 	defer cancel()
-	go func() {
-		for again := true; again; again = await.Sleep(ctx, askAgain) {
-			for _, node := range seam.NodesOf(w.server.Load(), s.Account, s.Name) {
-				w.leadership.StepDown(node, leadership.DamagedBlock)
-			}
-		}
-	}()
+	go w.keepSteppingDown(ctx, s)
 	go func() {
 		defer cancel()
 		// A peer sets Stays if it is ready, and Serves if it serves clients. It sets neither if it is about to stop.
@@ -71,7 +65,19 @@ func (w *watch) haltInTurn(s store.Stream, what string) {
 	}()
 	// This wait also ends when ctx does: at the timeout, or when the goroutine above has got the turn.
 	await.Until(ctx, askAgain/4, func() bool { return !w.serves() })
-	w.halt(what)
+	w.halt(description)
+}
+
+// keepSteppingDown makes the Raft nodes of s and its consumers step down, now and repeatedly until ctx ends.
+func (w *watch) keepSteppingDown(ctx context.Context, s store.Stream) {
+	for {
+		for _, node := range seam.NodesOf(w.server.Load(), s.Account, s.Name) {
+			w.leadership.StepDown(node, leadership.DamagedBlock)
+		}
+		if !await.Sleep(ctx, askAgain) {
+			return
+		}
+	}
 }
 
 // markTruncated appends an invalid record to a block that is too short or missing. Only the running server knows that

@@ -12,17 +12,17 @@ import (
 // sync in nats-server can write such a tombstone for the stream's last message, which the next start would then
 // delete. Streams in which the audit found none are skipped.
 func (g *Guard) dropFalseTombstones(ctx context.Context, s store.Stream) (bool, error) {
-	set := workaround.FromContext(ctx)
-	if g.sound[s.Dir] || !set.On(workaround.FalseTombstone) {
+	workarounds := workaround.FromContext(ctx)
+	if g.sound[s.Dir] || !workarounds.On(workaround.FalseTombstone) {
 		return false, nil
 	}
-	kept, err := s.DropFalseTombstones(ctx)
+	rescuedSeqs, err := s.DropFalseTombstones(ctx)
 	if err != nil {
 		return false, fmt.Errorf("drop the false tombstones of %s: %w", s.Target(), err)
 	}
-	if len(kept) > 0 {
-		set.Count(workaround.FalseTombstone)
-		g.log.Warn("kept messages that a sync had wrongly marked as deleted", "stream", s.Target(), "sequences", kept)
+	if len(rescuedSeqs) > 0 {
+		workarounds.Count(workaround.FalseTombstone)
+		g.log.Warn("kept messages that a sync had wrongly marked as deleted", "stream", s.Target(), "sequences", rescuedSeqs)
 	}
-	return len(kept) > 0, nil
+	return len(rescuedSeqs) > 0, nil
 }

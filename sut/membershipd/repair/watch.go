@@ -199,8 +199,9 @@ func (w *watch) protect(ctx context.Context, b *watchedBlock) {
 			return
 		}
 		info, err := os.Stat(b.path)
+		missingOrEmpty := errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() == 0
 		switch {
-		case errors.Is(err, fs.ErrNotExist), err == nil && info.Size() == 0: // no read would reach a gate
+		case missingOrEmpty: // no read would reach a gate
 			if b.WrittenBytes() > 0 && !w.frozen.Load() { // frozen: the node is already stopping for damage
 				w.check(b, last)
 			}
