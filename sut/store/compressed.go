@@ -13,8 +13,7 @@ import (
 // become unreadable. The functions here decompress such a block before the server opens it. They remove no record,
 // and leave damaged blocks unchanged.
 //
-// A block is one of a stream's message files, and a raw is one record in it: a message, or a tombstone that deletes
-// one.
+// A block is one of a stream's message files. A record in it is a message, or a tombstone that deletes a message.
 
 // PrepareAppend decompresses the last non-empty block of a stopped stream, so that the server can append to it. That
 // block is compressed if the server died before it wrote to the next block.
@@ -33,9 +32,8 @@ func (s Stream) PrepareAppend(ctx context.Context) error {
 // records after seq move to a new block, because a truncation compresses the last block in the background even if the
 // server keeps writing to it. A crash during that move loses only records after seq.
 func (s Stream) PrepareTruncate(ctx context.Context, seq uint64) error {
-	files, err := s.writtenBlocks()
-	// The high bits of a record's seq field (seqBits) are flags, such as tombstoneBit.
-	afterSeq := func(x raw) bool { return x.seq&^seqBits > seq }
+	files, errList := s.writtenBlocks()
+	afterSeq := func(x raw) bool { return x.sequence() > seq }
 	compresses := s.Config.Compression == "s2" || s.Err != nil // assume so if the configuration is unreadable
 	// Search backwards for the last block that keeps a message. firstSeq is 0 if the block is compressed or begins with a
 	// tombstone, so a positive result also shows that the block is uncompressed.
@@ -47,29 +45,31 @@ func (s Stream) PrepareTruncate(ctx context.Context, seq uint64) error {
 		if first > 0 && !compresses {
 			return nil // the block is uncompressed, and will stay so
 		}
-		var hasKept, hasTruncated bool // the block has a message up to seq; it has a record after seq
+		var keepsMessage, losesRecord bool // in the truncation
 		errRead := s.records(ctx, []blockFile{f}, func(x raw) error {
 			if afterSeq(x) {
-				hasTruncated = true
-			} else if x.seq&tombstoneBit == 0 {
-				hasKept = true
+				losesRecord = true
+			} else if !x.isTombstone() {
+				keepsMessage = true
 			}
 			return nil
 		})
 		if errRead != nil {
 			return errRead
 		}
+		isLastBlock := i == len(files)-1
 		switch {
-		case !hasKept:
+		case !keepsMessage:
 			continue
-		case hasTruncated && compresses && i == len(files)-1:
+		case losesRecord && compresses && isLastBlock:
 			return s.rewriteUncompressed(ctx, f, afterSeq)
 		case s.compressed(f):
 			return s.rewriteUncompressed(ctx, f, noSplit)
+		default:
+			return errList
 		}
-		break
 	}
-	return err
+	return errList
 }
 
 // noSplit makes [Stream.rewriteUncompressed] keep all records in one block.

@@ -22,6 +22,9 @@ import (
 // index.db a summary of the blocks, and o.dat a consumer's state. A file whose key file is damaged (isKeyDamage)
 // cannot be decrypted, so it is skipped.
 
+// MustConvert reports whether [Keys.Convert] would rewrite the store.
+func (k Keys) MustConvert(root string) bool { return k.Key != "" && !k.converted(root) }
+
 // Convert encrypts the stopped store in root with k.Key and the configured cipher. The store may be unencrypted, or
 // use k.Previous or the other cipher. Files whose key file is damaged are left unchanged. Convert calls progress
 // before each block, and returns at once if there is nothing to do. After a crash, call [Keys.FinishRepairs] and then

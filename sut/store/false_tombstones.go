@@ -32,7 +32,7 @@ type falseTombstones struct {
 // marks a placeholder without content.
 func (f *falseTombstones) observe(record raw) {
 	switch seq := record.seq &^ tombstoneBit; {
-	case record.seq&tombstoneBit == 0: // a message
+	case !record.isTombstone(): // a message
 		f.last = record.seq // keeps any erasedBit, so that a placeholder matches no tombstone
 	case record.ts != 0: // a real deletion
 		delete(f.seqs, seq)
@@ -49,15 +49,14 @@ func (f *falseTombstones) observe(record raw) {
 
 // match reports whether x is a false tombstone, judging by the records observed so far.
 func (f *falseTombstones) match(x raw) bool {
-	return x.seq&tombstoneBit != 0 && f.seqs[x.seq&^tombstoneBit]
+	return x.isTombstone() && f.seqs[x.seq&^tombstoneBit]
 }
 
 // DropFalseTombstones removes the tombstones that nats-server wrote for messages that were never deleted, and returns
 // the sequences of those messages. Otherwise the next start would delete them. The stream must be stopped. Unless
 // index.db is current, DropFalseTombstones reads all blocks. It leaves damaged blocks unchanged.
 func (s Stream) DropFalseTombstones(ctx context.Context) ([]uint64, error) {
-	// A recovery reads the files the way the server would at its start. It passes each record to
-	// r.falseTombstones.observe, and then to r.visit.
+	// A recovery reads the files the way the server would at its start.
 	r := newRecovery(s, time.Time{})
 	files, errFiles := r.files()
 	index, err := r.readIndex()
@@ -68,22 +67,10 @@ func (s Stream) DropFalseTombstones(ctx context.Context) ([]uint64, error) {
 	if index != nil && r.current(index) { // with a current index, the server applies no tombstones
 		return nil, nil
 	}
-	r.blocks = nil // drop the stubs
-	var affected []blockFile
-	var hasFalseTombstone bool
-	r.visit = func(x raw) { hasFalseTombstone = hasFalseTombstone || r.falseTombstones.match(x) }
-	for _, f := range files {
-		hasFalseTombstone = false
-		if err := errors.Join(ctx.Err(), r.readBlock(f)); err != nil {
-			return nil, err
-		}
-		b := r.blocks[0] // the block that was just read; forget removes it again
-		// Torn is an incomplete last write, which a crash explains. Any other damage is left for a repair.
-		damaged := slices.ContainsFunc(b.damage, func(d Damage) bool { return d.Kind != Torn })
-		if hasFalseTombstone && !damaged {
-			affected = append(affected, f)
-		}
-		r.forget(b)
+	r.blocks = nil // they are added again as they are read
+	affected, err := r.findFalseTombstones(ctx, files)
+	if err != nil {
+		return nil, err
 	}
 	if len(affected) == 0 || len(r.falseTombstones.seqs) == 0 {
 		return nil, nil
@@ -101,6 +88,28 @@ func (s Stream) DropFalseTombstones(ctx context.Context) ([]uint64, error) {
 		}
 	}
 	return slices.Sorted(maps.Keys(r.falseTombstones.seqs)), syncDir(r.dir)
+}
+
+// findFalseTombstones reads all files, which fills r.falseTombstones. It returns the undamaged blocks that have a false
+// tombstone.
+func (r *recovery) findFalseTombstones(ctx context.Context, files []blockFile) (affected []blockFile, _ error) {
+	var hasFalseTombstone bool
+	// readBlock passes each record to r.falseTombstones.observe, and then to r.visit.
+	r.visit = func(x raw) { hasFalseTombstone = hasFalseTombstone || r.falseTombstones.match(x) }
+	for _, f := range files {
+		hasFalseTombstone = false
+		if err := errors.Join(ctx.Err(), r.readBlock(f)); err != nil {
+			return nil, err
+		}
+		b := r.blocks[0] // the block that was just read; forget removes it again
+		// Torn is an incomplete last write, which a crash explains. Any other damage is left for a repair.
+		damaged := slices.ContainsFunc(b.damage, func(d Damage) bool { return d.Kind != Torn })
+		if hasFalseTombstone && !damaged {
+			affected = append(affected, f)
+		}
+		r.forget(b)
+	}
+	return affected, nil
 }
 
 // rewriteWithout rewrites the block f without the records for which drop reports true. If no record remains, it

@@ -144,7 +144,7 @@ func (s Stream) oldBlockEndsErased() bool {
 func (s Stream) lastMessageRecord(f blockFile) (last raw, err error) {
 	r := newRecovery(s, time.Time{})
 	r.visit = func(record raw) {
-		if record.seq&tombstoneBit == 0 {
+		if !record.isTombstone() {
 			last = record
 		}
 	}

@@ -117,7 +117,7 @@ func (p *Packer) Finish(last uint64) (err error) {
 
 // add appends a record to the current block, after starting a new block if necessary.
 func (p *Packer) add(r raw) error {
-	p.last = r.seq &^ seqBits // without the flags
+	p.last = r.sequence()
 	blockIsFull := len(p.records.buf) >= packedBlockSize || p.last-p.first >= packedBlockSpan
 	if p.index == 0 || blockIsFull {
 		// The encoder must know the next block's number, from which the key of the records' checksums is derived.

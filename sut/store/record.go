@@ -50,6 +50,12 @@ type raw struct {
 	payload   []byte
 }
 
+// sequence returns the record's sequence without its flags.
+func (r raw) sequence() uint64 { return r.seq &^ seqBits }
+
+// isTombstone reports whether the record deletes the message with its sequence.
+func (r raw) isTombstone() bool { return r.seq&tombstoneBit != 0 }
+
 // gap is a part of a block without a valid record.
 type gap struct {
 	off, size int

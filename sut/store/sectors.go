@@ -12,6 +12,11 @@ import (
 //
 // They look for zeros in block.stored, the bytes as they are in the file, because decryption would turn zeros into
 // noise. A record's length comes from block.buf, the decoded bytes.
+//
+// For example, the last record spans four sectors, and the third did not reach the disk:
+//
+//	| older records, header | payload | 0 0 0 0 0 0 0 | payload, checksum |
+//	                 ^ g.off                                              ^ g.off+g.size
 
 // sectorSize is the unit that a disk is assumed to write atomically, in bytes.
 const sectorSize = 512
@@ -42,8 +47,11 @@ func lacksSectors(block loaded, g gap) bool {
 		for to < end && allZero(to, min(to+sectorSize, end)) {
 			to += sectorSize
 		}
-		if to > from && (to >= end || (block.stored[from-1] != 0 && block.stored[to] != 0)) {
-			return true
+		if to > from {
+			reachesEnd := to >= end
+			if reachesEnd || (block.stored[from-1] != 0 && block.stored[to] != 0) {
+				return true
+			}
 		}
 		from = to
 	}

@@ -84,11 +84,17 @@ func (c stagedUpdate) finish() error {
 	if err := errors.Join(errStaged, err); err != nil {
 		return err
 	}
-	committed := sumMatches(c.checksumKey, staged[metaFile], current[metaSumFile]) ||
+	sumNeedsStagedMeta := sumMatches(c.checksumKey, staged[metaFile], current[metaSumFile])
+	committed := sumNeedsStagedMeta ||
 		c.needsStagedKey(current[metaFile], staged) || c.needsStagedKey(current[consumerFile], staged)
 	if !committed {
 		return c.apply(staged, nil /* keep none */, metaKeyFile, metaFile, metaSumFile, consumerFile)
 	}
+	return c.complete(staged, current)
+}
+
+// complete renames the staged files of a committed update into place.
+func (c stagedUpdate) complete(staged, current metaFiles) error {
 	meta := current[metaFile]
 	if staged.has(metaFile) {
 		meta = staged[metaFile]
@@ -145,8 +151,8 @@ func (c stagedUpdate) needsStagedKey(content []byte, staged metaFiles) bool {
 }
 
 // sumMatches reports whether sum is the correct content of meta.sum for the stored meta.inf content meta.
-func sumMatches(owner string, meta, sum []byte) bool {
-	return len(meta) > 0 && hex.EncodeToString(checksum(owner, meta)) == string(sum)
+func sumMatches(checksumKey string, meta, sum []byte) bool {
+	return len(meta) > 0 && hex.EncodeToString(checksum(checksumKey, meta)) == string(sum)
 }
 
 // readStagedMeta reads metadata that nats-server has committed but not yet renamed into place. It fails for

@@ -67,11 +67,11 @@ func (s Stream) Verify(b Block) (*Damage, error) {
 			return &d, nil
 		}
 	}
-	var bytes uint64
+	var messageBytes uint64
 	for _, m := range r.blocks[0].recs {
-		bytes += uint64(m.size)
+		messageBytes += uint64(m.size)
 	}
-	if bytes < b.Written {
+	if messageBytes < b.Written {
 		return &Damage{Block: b.Number, Kind: Miscount, Why: "the file is missing or too short"}, nil
 	}
 	return nil, nil
@@ -158,6 +158,3 @@ func (r *recovery) skipped(f blockFile, x indexBlock, skip func(Block) bool) boo
 	_, err := r.stream.blockKey(f).read()
 	return err == nil && skip(Block{Number: f.index, Path: f.path, Written: x.bytes})
 }
-
-// MustConvert reports whether [Keys.Convert] would rewrite the store.
-func (k Keys) MustConvert(root string) bool { return k.Key != "" && !k.converted(root) }
