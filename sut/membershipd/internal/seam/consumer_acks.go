@@ -102,16 +102,7 @@ func (d *ackCorrector) correct(l Ledger, subject *string) uint64 {
 		return seq
 	}
 	d.corrected()
-	var lastCovered uint64 // the last pending message before seq
-	// An ack for an earlier consumer of this name can have a consumer sequence that this one has not reached.
-	delivery = min(delivery, *consumerNextDelivery.of(l.c)-1)
-	for other, p := range l.Pending() {
-		if other > seq {
-			delivery = min(delivery, p.Sequence-1) // p.Sequence is the consumer sequence of its first delivery
-		} else {
-			lastCovered = max(lastCovered, other)
-		}
-	}
+	delivery, lastCovered := l.correctedDelivery(seq, delivery)
 	// The server reads the sequences from the subject, so rewriting it is the correction.
 	*subject = withDelivery(*subject, delivery)
 	// The leader accepts an ack above its floor, but without flow control only for a sequence that it has reached.
@@ -122,6 +113,21 @@ func (d *ackCorrector) correct(l Ledger, subject *string) uint64 {
 		l.AckOnAllReplicas(l.Pending()[lastCovered].Sequence, lastCovered)
 	}
 	return seq
+}
+
+// correctedDelivery returns the consumer sequence for an ack of seq, a message that is not pending: delivery, lowered
+// to just before every later pending message. lastCovered is the last pending message before seq, or 0.
+func (l Ledger) correctedDelivery(seq, delivery uint64) (corrected, lastCovered uint64) {
+	// An ack for an earlier consumer of this name can have a consumer sequence that this one has not reached.
+	corrected = min(delivery, *consumerNextDelivery.of(l.c)-1)
+	for pendingSeq, p := range l.Pending() {
+		if pendingSeq > seq {
+			corrected = min(corrected, p.Sequence-1) // p.Sequence is the consumer sequence of its first delivery
+		} else {
+			lastCovered = max(lastCovered, pendingSeq)
+		}
+	}
+	return corrected, lastCovered
 }
 
 // ackExhausted acks the messages up to the stream sequence upTo that have exhausted max_deliver. They are no longer

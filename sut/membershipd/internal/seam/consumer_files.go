@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// This file is part of group commit. During a GroupCommit (store_deferral.go), a stream's store applies writes in
+// This file is part of group commit. During a GroupCommit (store_group_commit.go), a stream's store applies writes in
 // memory and syncs them together later. The hook that protects consumers is a wrapper around each consumer store's
 // cipher. An expression such as stateCipher.of(c) points to a private field of the server's consumer store c
 // (layout.go).
@@ -32,9 +32,9 @@ type ConsumerFiles struct {
 // NewConsumerFiles returns the ConsumerFiles for a stream's store. Call it at most once for each store.
 func NewConsumerFiles(store server.StreamStore) *ConsumerFiles { return &ConsumerFiles{store: store} }
 
-// Follow makes the consumers sync d before they write their state. Call it before the first write of each GroupCommit.
-func (f *ConsumerFiles) Follow(d *GroupCommit) {
-	f.deferral.Store(d)
+// Follow makes the consumers sync g before they write their state. Call it before the first write of each GroupCommit.
+func (f *ConsumerFiles) Follow(g *GroupCommit) {
+	f.deferral.Store(g)
 	f.HookNew()
 }
 
@@ -84,8 +84,8 @@ type syncingCipher struct {
 // Seal runs under the consumer store's lock. It cannot return an error, so if the sync fails, it makes the server's
 // write fail instead, by pointing the state file to a path that cannot be created.
 func (c syncingCipher) Seal(dst, nonce, plain, extra []byte) []byte {
-	if d := c.files.deferral.Load(); d != nil {
-		if err := d.sync(); err != nil {
+	if g := c.files.deferral.Load(); g != nil {
+		if err := g.sync(); err != nil {
 			*statePath.of(c.store) = filepath.Join(os.DevNull, "unsynced")
 		}
 	}

@@ -72,8 +72,8 @@ func (m Machine) SelectStart(consumer string) (selected bool) {
 	*consumerFilters.of(c) = filters
 	// The skip list of a last_per_subject consumer has the last sequence of each subject, as of the consumer's start.
 	// After the list, the consumer continues from its resume sequence.
-	if listed := *(Ledger{c}).skipList(); len(listed) > 0 {
-		*skipListResume.of(*consumerSkipList.of(c)) = listed[len(listed)-1] // no later message matches the filters
+	if seqs := *(Ledger{c}).skipList(); len(seqs) > 0 {
+		*skipListResume.of(*consumerSkipList.of(c)) = seqs[len(seqs)-1] // no later message matches the filters
 	}
 	return true
 }

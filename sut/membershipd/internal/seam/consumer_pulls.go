@@ -6,8 +6,8 @@ import "github.com/nats-io/nats-server/v2/server"
 // consumer leader is deposed, its successor may never have seen the requests that were waiting. Their clients would
 // wait in vain until the requests time out, unless they are told to pull again.
 //
-// An expression such as *pullReply.of(r) is an unexported field of the server's value r. The method under reads such a
-// field while it holds the given lock.
+// An expression such as *pullReply.of(r) is an unexported field of the server's value r. The method readLocked reads
+// such a field while it holds the given lock.
 
 // leaderChangedHeader is the status with which the server tells a client to resend its pull request. The server sends
 // the same bytes in (*consumer).checkPendingRequests.

@@ -64,39 +64,45 @@ func (s *savedState) current(l Ledger) *server.ConsumerState {
 // restoreStore puts the dropped messages back into the store of a leader. If the server has dropped nothing, it saves
 // the store's state instead, so that a later repair keeps the acks that have arrived since.
 func (s *savedState) restoreStore(l Ledger) {
-	state := s.current(l)
-	if state == nil {
+	stored := s.current(l)
+	if stored == nil {
 		return
 	}
 	// The server makes a new quit channel each time the consumer takes the lead, so the channel identifies a
 	// leadership.
-	lead, lastAckAt := *consumerQuit.of(l.c), *consumerLastAck.of(l.c)
-	ackedSinceRepair := lead != nil && lead == s.repairedLead && !lastAckAt.Equal(s.lastAckAt)
+	leadership, lastAckAt := *consumerQuit.of(l.c), *consumerLastAck.of(l.c)
+	ackedSinceRepair := leadership != nil && leadership == s.repairedLead && !lastAckAt.Equal(s.lastAckAt)
 	s.lastAckAt = lastAckAt
 	nothingToDrop := !s.hasLostPending(s.state)
-	notDropped := s.hasLostPending(state) // a drop would have taken all of them
+	notDropped := s.hasLostPending(stored) // a drop would have taken all of them
 	if ackedSinceRepair || nothingToDrop || notDropped {
-		s.state = state
+		s.state = stored
 		return
 	}
 	if l.Term() == 0 { // a follower
 		return
 	}
+	s.undoDrop(l, stored)
+	s.repairedLead = leadership
+}
+
+// undoDrop adds the dropped pending messages and the saved ack floor to stored, the store's current state, and writes
+// the result to the store.
+func (s *savedState) undoDrop(l Ledger, stored *server.ConsumerState) {
 	for seq, pending := range s.state.Pending {
 		if seq >= s.firstSeq {
 			continue
 		}
-		state.Pending = withEntry(state.Pending, seq, new(*pending))
+		stored.Pending = withEntry(stored.Pending, seq, new(*pending))
 		if redeliveries := s.state.Redelivered[seq]; redeliveries > 0 {
-			state.Redelivered = withEntry(state.Redelivered, seq, redeliveries)
+			stored.Redelivered = withEntry(stored.Redelivered, seq, redeliveries)
 		}
 	}
-	state.AckFloor = s.state.AckFloor
+	stored.AckFloor = s.state.AckFloor
 	// Only ForceUpdate lowers the ack floor, but it skips the file while the store is still writing the damaged
 	// state. Update schedules another write. If either fails, the store has closed or cannot write at all.
-	_ = l.Store().ForceUpdate(state)
-	_ = l.Store().Update(state)
-	s.repairedLead = lead
+	_ = l.Store().ForceUpdate(stored)
+	_ = l.Store().Update(stored)
 }
 
 // hasLostPending reports whether a state has a pending message below the replica's first sequence.
@@ -112,13 +118,13 @@ func (s *savedState) hasLostPending(state *server.ConsumerState) bool {
 // restoreLeader makes a leader continue from the state in its store, as the server's (*consumer).applyState does after
 // an election. The delivered sequences need no update, because the drop does not change them.
 func (s *savedState) restoreLeader(l Ledger) {
-	state := s.current(l)
-	if state == nil || l.Term() == 0 { // the term is 0 on a follower
+	stored := s.current(l)
+	if stored == nil || l.Term() == 0 { // the term is 0 on a follower
 		return
 	}
-	*consumerPending.of(l.c), *consumerRedelivered.of(l.c) = state.Pending, state.Redelivered
-	*consumerAckFloor.of(l.c), *consumerDeliveryFloor.of(l.c) = state.AckFloor.Stream, state.AckFloor.Consumer
-	if len(state.Pending) == 0 {
+	*consumerPending.of(l.c), *consumerRedelivered.of(l.c) = stored.Pending, stored.Redelivered
+	*consumerAckFloor.of(l.c), *consumerDeliveryFloor.of(l.c) = stored.AckFloor.Stream, stored.AckFloor.Consumer
+	if len(stored.Pending) == 0 {
 		return
 	}
 	// Make the server check now which ack waits have expired.

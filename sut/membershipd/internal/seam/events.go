@@ -126,7 +126,7 @@ func (e *Events) Tracef(format string, v ...any) { e.log.Debug(renderLine(format
 // Debugf implements server.Logger.
 func (e *Events) Debugf(format string, v ...any) {
 	event := matchLine(atDebug, format, v)
-	// A cue is a line that we provoked ourselves, so it is neither logged nor passed to the hooks.
+	// A line that AssignmentHooks has provoked is neither logged nor passed to the hooks.
 	if event.Kind == ConsumerOrphaned && e.AssignmentHooks.run(event.Stream) {
 		return
 	}

@@ -410,8 +410,9 @@ func findQueue[T any]() queueLayout[T] {
 func findStore[S any]() func(*S) storeFields {
 	lock, updated := find[S, sync.RWMutex]("mu"), find[S, server.StorageUpdateHandler]("scb")
 	remove, publish := find[S, server.StorageRemoveMsgHandler]("rmcb"), find[S, func(*inMsg)]("pmsgcb")
-	held, timer := find[S, bool]("recovering"), find[S, *time.Timer]("ageChk")
+	recovering, timer := find[S, bool]("recovering"), find[S, *time.Timer]("ageChk")
 	return func(s *S) storeFields {
-		return storeFields{lock.of(s), updated.of(s), remove.of(s), publish.of(s), held.of(s), timer.of(s)}
+		return storeFields{lock: lock.of(s), onUpdate: updated.of(s), onRemove: remove.of(s), onPublish: publish.of(s),
+			expirySuspended: recovering.of(s), timer: timer.of(s)}
 	}
 }

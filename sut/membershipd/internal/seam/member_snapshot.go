@@ -134,32 +134,36 @@ func (m Member) SkipTo(last uint64) (err error) {
 // status was taken. The replica may already have been emptied in that case.
 func (r *Raft) ResetFollower(m Member, earlier RaftStatus) (bool, error) {
 	n := raftOf(m.Node)
-	ifIdle := func(do func()) bool {
-		raftLock.of(n).Lock()
-		defer raftLock.of(n).Unlock()
-		unchanged := m.Node.State() == server.Follower && *raftTerm.of(n) == earlier.Term &&
-			lastPosition(n) == earlier.Last()
-		allApplied := !*raftPaused.of(n) && *raftProcessed.of(n) >= *raftCommit.of(n)
-		idle := unchanged && allApplied
-		if idle {
-			do()
-		}
-		return idle
-	}
-	if !ifIdle(func() {}) {
+	raftLock.of(n).Lock()
+	idle := isIdleFollower(m.Node, earlier)
+	raftLock.of(n).Unlock()
+	if !idle {
 		return false, nil
 	}
 	// Emptying the replica touches no Raft state, and runs without the Raft node's lock because the replica's lock must
-	// be taken first. The node can change meanwhile, so ifIdle checks it again, and truncates the log under the lock.
+	// be taken first. The node can change meanwhile, so check it again, and truncate the log under the same lock.
 	if earlier.Commit > 0 { // otherwise nothing was ever applied to the replica
 		if err := m.empty(); err != nil {
 			return false, err
 		}
 	}
-	return ifIdle(func() {
-		cancelCatchup(n)
-		truncateWAL(n, 0, 0) // to term 0 and index 0, which leaves no entry
-	}), nil
+	raftLock.of(n).Lock()
+	defer raftLock.of(n).Unlock()
+	if !isIdleFollower(m.Node, earlier) {
+		return false, nil
+	}
+	cancelCatchup(n)
+	truncateWAL(n, 0, 0) // to term 0 and index 0, which leaves no entry
+	return true, nil
+}
+
+// isIdleFollower reports whether node is a follower that has applied all committed entries, and whose term and log
+// are as in the earlier status. The caller must hold the node's lock.
+func isIdleFollower(node server.RaftNode, earlier RaftStatus) bool {
+	n := raftOf(node)
+	unchanged := node.State() == server.Follower && *raftTerm.of(n) == earlier.Term && lastPosition(n) == earlier.Last()
+	allApplied := !*raftPaused.of(n) && *raftProcessed.of(n) >= *raftCommit.of(n)
+	return unchanged && allApplied
 }
 
 func (m Member) empty() error {

@@ -74,7 +74,7 @@ func (j *JetStream) Meta() ReplicaStatus {
 	return r
 }
 
-// Replica returns the status of this server's replica of an asset, or the zero Replica if there is none.
+// Replica returns the status of this server's replica of an asset, or the zero ReplicaStatus if there is none.
 func (j *JetStream) Replica(a Asset) ReplicaStatus {
 	account, err := j.srv.LookupAccount(a.Account)
 	if err != nil {

@@ -11,10 +11,10 @@ import (
 
 // This file reads the state of the server's Raft nodes, and lets the caller steer their elections.
 //
-// A caller first takes a RaftStatus, decides what to do without holding any lock, and then passes that status back, as
-// the parameter was, to a method such as Campaign. The method acts only if the node's election state still matches the
-// status; otherwise the status is called outdated. These methods do not wait for the node's lock, which the server
-// holds during disk writes, so a locked node also counts as outdated.
+// A caller first takes a RaftStatus, decides what to do without holding any lock, and then passes that earlier status
+// back to a method such as Campaign. The method acts only if the node's election state still matches the status;
+// otherwise the status is called outdated. These methods do not wait for the node's lock, which the server holds during
+// disk writes, so a locked node also counts as outdated.
 //
 // An expression such as *raftTerm.of(n) is a private field of the server's Raft node n (layout.go). Functions such as
 // resetElect are the server's own (links.go).
@@ -67,7 +67,7 @@ type RaftStatus struct {
 	Members             []string  // known peers; fewer than Size before the meta group's first election
 	Size, Quorum        int
 	CampaignBlocked     bool          // it may not campaign, because it is an observer, joining or paused
-	Eligible            bool          // it has applied all committed entries, and is not barred
+	Eligible            bool          // it has applied all committed entries, and CampaignBlocked is false
 	CatchingUp          bool          // it is fetching missed entries, so heartbeats do not update LeaderHeardAt
 	Joining             bool          // its log lists it as a peer, but it may not campaign until a leader confirms that
 	CatchupStalledFor   time.Duration // how long its catch-up has made no progress; 0 without a catch-up
@@ -124,15 +124,15 @@ func (r *Raft) leaderLastHeard(n *raft) time.Time {
 }
 
 // ifUnchanged calls do with the node's lock held, and returns true. It returns false instead if the lock is taken, or
-// if the node has changed its state, term or vote or has heard from its leader since it had the status was.
-func (r *Raft) ifUnchanged(node server.RaftNode, was RaftStatus, do func(n *raft)) bool {
+// if the node has changed its state, term or vote or has heard from its leader since the earlier status.
+func (r *Raft) ifUnchanged(node server.RaftNode, earlier RaftStatus, do func(n *raft)) bool {
 	n := raftOf(node)
 	if !raftLock.of(n).TryLock() {
 		return false
 	}
 	defer raftLock.of(n).Unlock()
-	if node.State() != was.State || *raftTerm.of(n) != was.Term || *raftVote.of(n) != was.Vote ||
-		!r.leaderLastHeard(n).Equal(was.LeaderHeardAt) {
+	if node.State() != earlier.State || *raftTerm.of(n) != earlier.Term || *raftVote.of(n) != earlier.Vote ||
+		!r.leaderLastHeard(n).Equal(earlier.LeaderHeardAt) {
 		return false
 	}
 	do(n)
@@ -143,8 +143,8 @@ func (r *Raft) ifUnchanged(node server.RaftNode, was RaftStatus, do func(n *raft
 //
 // The server's own methods would not do: RaftNode.Campaign waits up to 0.8s, and CampaignImmediately counts the votes
 // of nodes with empty logs.
-func (r *Raft) Campaign(node server.RaftNode, was RaftStatus) bool {
-	return r.ifUnchanged(node, was, func(n *raft) {
+func (r *Raft) Campaign(node server.RaftNode, earlier RaftStatus) bool {
+	return r.ifUnchanged(node, earlier, func(n *raft) {
 		// A catch-up is from the lost leader. If one were active, the timer would only cancel it instead of
 		// campaigning.
 		if *raftCatchup.of(n) != nil {
@@ -167,17 +167,17 @@ func (s RaftStatus) LeaderSilent() bool {
 }
 
 // ResetElectionTimer restarts a follower's election timer, as a message from its leader would.
-func (r *Raft) ResetElectionTimer(node server.RaftNode, was RaftStatus) {
-	r.ifUnchanged(node, was, resetElectionTimeout)
+func (r *Raft) ResetElectionTimer(node server.RaftNode, earlier RaftStatus) {
+	r.ifUnchanged(node, earlier, resetElectionTimeout)
 }
 
 // PostponeElection restarts a follower's election timer, but keeps two effects that becoming a candidate would have
 // had: the follower forgets a silent leader, and publishes the advisory QUORUM_LOST if it has been without a quorum for
 // long enough. inMinority is how long it has been without one.
-func (r *Raft) PostponeElection(node server.RaftNode, was RaftStatus, inMinority time.Duration) {
-	r.ifUnchanged(node, was, func(n *raft) {
+func (r *Raft) PostponeElection(node server.RaftNode, earlier RaftStatus, inMinority time.Duration) {
+	r.ifUnchanged(node, earlier, func(n *raft) {
 		resetElectionTimeout(n)
-		if was.LeaderSilent() {
+		if earlier.LeaderSilent() {
 			updateLeader(n, "") // no leader
 		}
 		if inMinority > quorumLostAfter && time.Since(*raftQuorumLostAt.of(n)) > quorumLostInterval {
@@ -189,14 +189,14 @@ func (r *Raft) PostponeElection(node server.RaftNode, was RaftStatus, inMinority
 
 // StepDown turns a leader into a follower. Unlike RaftNode.StepDown, it does not append an entry that names a
 // successor. It returns false if the status is outdated.
-func (r *Raft) StepDown(node server.RaftNode, was RaftStatus) bool {
-	return r.ifUnchanged(node, was, func(n *raft) { stepdownLocked(n, "") })
+func (r *Raft) StepDown(node server.RaftNode, earlier RaftStatus) bool {
+	return r.ifUnchanged(node, earlier, func(n *raft) { stepdownLocked(n, "") })
 }
 
 // ExpireCatchup marks a follower's catch-up as stalled. The follower then requests a new catch-up on the leader's next
 // message, unless an entry of the current one arrives first. It returns false if the status is outdated.
-func (r *Raft) ExpireCatchup(node server.RaftNode, was RaftStatus) bool {
-	return r.ifUnchanged(node, was, func(n *raft) {
+func (r *Raft) ExpireCatchup(node server.RaftNode, earlier RaftStatus) bool {
+	return r.ifUnchanged(node, earlier, func(n *raft) {
 		if c := *raftCatchup.of(n); c != nil {
 			*catchupActive.of(c) = time.Time{}
 		}
@@ -210,8 +210,8 @@ func (r *Raft) Heartbeat(node server.RaftNode) {
 
 // ForgetProgress resets a leader's record of how far a follower's log matches. Like a new leader, it then treats the
 // follower as behind until the follower responds.
-func (r *Raft) ForgetProgress(node server.RaftNode, was RaftStatus, follower string) {
-	r.ifUnchanged(node, was, func(n *raft) {
+func (r *Raft) ForgetProgress(node server.RaftNode, earlier RaftStatus, follower string) {
+	r.ifUnchanged(node, earlier, func(n *raft) {
 		if p := r.peer(n, follower); p != nil {
 			*peerIndex.of(p) = 0
 		}

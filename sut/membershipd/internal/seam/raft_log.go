@@ -10,14 +10,14 @@ import (
 //
 // Terms never decrease along a log. So if a follower's log ends at some index and term, none of the leader's entries
 // with a greater index or term can be in it, and the same holds the other way around. The follower sends its last
-// position (Follower), the leader responds with its own last position within that limit (MatchLimit), and the follower
-// drops what lies beyond the response (Truncate). For example:
+// position (MatchLimitRequest), the leader responds with its own last position within that limit (MatchLimit), and
+// the follower drops what lies beyond the response (Truncate). For example:
 //
 //	index      1  2  3  4  5
 //	leader     1  1  3  3  3   (the term of each entry)
 //	follower   1  1  2  2
 //
-// The follower ends at index 4 in term 2. The bound is index 2 in term 1, so the follower removes entries 3 and 4.
+// The follower ends at index 4 in term 2. The leader responds with index 2 in term 1, so entries 3 and 4 are removed.
 //
 // A RaftStatus is a copy of a node's state that the caller took earlier (raft.go). An expression such as
 // *raftTerm.of(n) is a private field of the server's Raft node n (layout.go), and functions such as truncateWAL are the
@@ -65,24 +65,24 @@ func (r *Raft) MatchLimit(f MatchLimitRequest) *Position {
 }
 
 // Truncate removes a follower's entries beyond the bound that its leader returned from [Raft.MatchLimit], and returns
-// how many it removed. It removes nothing if the node is locked, if its term or log has changed since the status was
-// taken, or if the truncation would reach committed or compacted entries.
-func (r *Raft) Truncate(node server.RaftNode, was RaftStatus, bound Position) (removed uint64) {
+// how many it removed. It removes nothing if the node is locked, if its term or log has changed since the earlier
+// status was taken, or if the truncation would reach committed or compacted entries.
+func (r *Raft) Truncate(node server.RaftNode, earlier RaftStatus, bound Position) (removed uint64) {
 	n := raftOf(node)
 	if !raftLock.of(n).TryLock() {
 		return 0
 	}
 	defer raftLock.of(n).Unlock()
-	if node.State() != server.Follower || *raftTerm.of(n) != was.Term || lastPosition(n) != was.Last() {
+	if node.State() != server.Follower || *raftTerm.of(n) != earlier.Term || lastPosition(n) != earlier.Last() {
 		return 0
 	}
 	keep, inLog := r.lastWithin(n, bound)
-	if !inLog || keep.Index < *raftCommit.of(n) || keep == was.Last() {
+	if !inLog || keep.Index < *raftCommit.of(n) || keep == earlier.Last() {
 		return 0
 	}
 	truncateWAL(n, keep.Term, keep.Index)
 	cancelCatchup(n)
-	return was.LastIndex - keep.Index
+	return earlier.LastIndex - keep.Index
 }
 
 // SnapshotPosition returns the position of a node's last snapshot, which is known to be committed. It returns the zero

@@ -71,9 +71,9 @@ func AddPeer(srv *server.Server, group, peer string) error {
 
 // AllowCampaign allows a node that is joining (see [RaftStatus.Joining]) to campaign. The caller must make sure that no
 // other node has a newer log, because a catch-up can stop at an outdated membership. AllowCampaign returns false if the
-// node is locked, or if its election state has changed since the caller read the status was.
-func (r *Raft) AllowCampaign(node server.RaftNode, was RaftStatus) bool {
-	return r.ifUnchanged(node, was, func(n *raft) {
+// node is locked, or if its election state has changed since the earlier status.
+func (r *Raft) AllowCampaign(node server.RaftNode, earlier RaftStatus) bool {
+	return r.ifUnchanged(node, earlier, func(n *raft) {
 		// The server's switchToCandidate refuses to campaign during a scale-up, and while a membership change about
 		// this node is uncommitted. Clear both conditions.
 		*raftScaleUp.of(n) = false

@@ -49,7 +49,9 @@ type Routes struct {
 }
 
 // RoutesOf returns access to the server's routes, including routes that connect later.
-func RoutesOf(srv *server.Server) Routes { return Routes{srv, map[uint64]time.Duration{}} }
+func RoutesOf(srv *server.Server) Routes {
+	return Routes{srv: srv, forgotten: map[uint64]time.Duration{}}
+}
 
 // ForgetPings clears the count of unanswered pings on each route for which alive returns true, so that nats-server's
 // client.processPingTimer does not close the route as stale. alive receives the route's ID and the time of its last

@@ -89,7 +89,7 @@ func (m Machine) Expiry() *Expiry { return &Expiry{storeFields: fieldsOf(m.Store
 
 // Suspend suspends expiry, the way the server does during a restore.
 func (e *Expiry) Suspend() {
-	// A GroupCommit (store_deferral.go) uses the same flag and would clear it when it ends.
+	// A GroupCommit (store_group_commit.go) uses the same flag and would clear it when it ends.
 	defer blockDeferrals(e.store)()
 	e.lock.Lock()
 	defer e.lock.Unlock()

@@ -61,8 +61,8 @@ func (b Block) WithLock(f func(last bool)) {
 	defer filesLock.of(b.blocks.store).RUnlock()
 	blockLock.of(b.block).Lock()
 	defer blockLock.of(b.block).Unlock()
-	listed, last := b.blocks.byNumber(b.Number())
-	if listed == b.block && !filesClosed.of(b.blocks.store).Load() && !*blockClosed.of(b.block) {
+	current, last := b.blocks.byNumber(b.Number())
+	if current == b.block && !filesClosed.of(b.blocks.store).Load() && !*blockClosed.of(b.block) {
 		f(last)
 	}
 }

@@ -84,10 +84,14 @@ func (c Change) keepsFile(b *msgBlock, isLastBlock bool) bool {
 		msgs++
 	}
 	for _, r := range c.Removes {
-		if first := atomic.LoadUint64(blockFirst.of(b)); first <= r.Seq && r.Seq <= atomic.LoadUint64(blockLast.of(b)) {
-			msgs, bytes = msgs-min(msgs, 1), bytes-min(bytes, r.Size)
-			leavesGap = leavesGap || !r.Oldest && r.Seq != first
+		first := atomic.LoadUint64(blockFirst.of(b))
+		if r.Seq < first || r.Seq > atomic.LoadUint64(blockLast.of(b)) {
+			continue // the message is in another block
 		}
+		msgs -= min(msgs, 1)
+		bytes -= min(bytes, r.Size)
+		fromHead := r.Oldest || r.Seq == first
+		leavesGap = leavesGap || !fromHead
 	}
 	size := *blockFileSize.of(b)
 	// sparse mirrors the server's msgBlock.shouldCompactInline: the file is large, less than half of it is live, and

@@ -59,21 +59,21 @@ func (c *Cleanup) Plan() {
 	filesLock.of(c.appender.store).RUnlock()
 	wasClean := c.clean
 	*c = Cleanup{appender: c.appender, clean: map[blockVersion]bool{}}
-	var size, live uint64
+	var fileBytes, liveBytes uint64
 	for _, block := range blocks[:max(len(blocks)-1, 0)] { // all but the last
 		c.appender.withBlock(block, func(block *msgBlock) {
 			_ = ensureRawBytesLoaded(block) // on error, the block counts as small
-			now := versionOf(block)
-			size += *blockFileSize.of(block)
-			live += now.liveBytes
-			if wasClean[now] {
-				c.clean[now] = true
+			version := versionOf(block)
+			fileBytes += *blockFileSize.of(block)
+			liveBytes += version.liveBytes
+			if wasClean[version] {
+				c.clean[version] = true
 			} else {
-				c.todo = append(c.todo, now)
+				c.todo = append(c.todo, version)
 			}
 		})
 	}
-	if size <= 2*live {
+	if fileBytes <= 2*liveBytes {
 		c.todo = nil
 		return
 	}
@@ -124,9 +124,11 @@ func (c *Cleanup) syncRemovals() error {
 // that was written before Plan can stay if the store has had new messages since then.
 func (c *Cleanup) dropIndex() error {
 	*filesChanges.of(c.appender.store)++ // so the server writes a new one
-	written := c.indexTime()
-	outdated := written.Equal(c.indexWrittenAt) && filesState.of(c.appender.store).LastSeq > c.PlannedExtent.LastSeq
-	if written.IsZero() || outdated { // there is no index, or a starting server would notice that it is old
+	writtenAt := c.indexTime()
+	noIndex := writtenAt.IsZero()
+	predatesPlan := writtenAt.Equal(c.indexWrittenAt)
+	visiblyOutdated := predatesPlan && filesState.of(c.appender.store).LastSeq > c.PlannedExtent.LastSeq
+	if noIndex || visiblyOutdated {
 		return nil
 	}
 	return os.Remove(c.appender.indexPath())
@@ -138,8 +140,8 @@ func (c *Cleanup) cleanNext() error {
 	c.todo = c.todo[1:]
 	blockLock.of(block).Lock()
 	defer blockLock.of(block).Unlock()
-	switch listed, last := c.appender.byNumber(*blockNumber.of(block)); {
-	case listed != block: // the server has removed it
+	switch current, last := c.appender.byNumber(*blockNumber.of(block)); {
+	case current != block: // the server has removed it
 		return nil
 	case last, versionOf(block).appendedAt != planned.appendedAt: // the store was truncated
 		c.todo = nil

@@ -58,17 +58,11 @@ func (a *Appender) CompactHeads() (compacted bool, err error) {
 	// earlier block, which may then be large enough for the sync to compact it too.
 	for i := len(blocks) - 2; i > 0; i-- {
 		for _, seq := range a.tombstonesAtRisk(blocks[i]) {
-			// Skip the message unless it lies in the gap before the first live message of an earlier block.
-			next := firstBlockAfter(blocks[:i], seq)
-			// The message lies before the whole stream or its first block, or no earlier block begins after it.
-			if seq < firstSeq || next == 0 || next == i {
-				continue
-			}
-			if atomic.LoadUint64(blockLast.of(blocks[next-1])) >= seq { // within a block, so the tombstone is kept
+			if seq < firstSeq { // the message lies before the whole stream
 				continue
 			}
 			// An emptied block may begin at the same sequence as the next block, which then has the message.
-			for _, block := range blocks[next:i] {
+			for _, block := range blocksAfterGap(blocks[:i], seq) {
 				changed, errBlock := a.compactIfDirty(block)
 				compacted = compacted || changed
 				err = errors.Join(err, errBlock)
@@ -79,6 +73,19 @@ func (a *Appender) CompactHeads() (compacted bool, err error) {
 		}
 	}
 	return compacted, err
+}
+
+// blocksAfterGap returns the blocks that begin after seq, if seq lies in the gap between the live messages of two
+// blocks. Otherwise it returns nil.
+func blocksAfterGap(blocks []*msgBlock, seq uint64) []*msgBlock {
+	next := firstBlockAfter(blocks, seq)
+	if next == 0 || next == len(blocks) {
+		return nil
+	}
+	if atomic.LoadUint64(blockLast.of(blocks[next-1])) >= seq { // within a block, so the sync keeps the tombstone
+		return nil
+	}
+	return blocks[next:]
 }
 
 // tombstonesAtRisk returns the sequences of a block's tombstones if the next periodic sync is going to compact the
@@ -117,7 +124,8 @@ func (a *Appender) withBlock(block *msgBlock, f func(block *msgBlock)) {
 	defer filesLock.of(a.store).RUnlock()
 	blockLock.of(block).Lock()
 	defer blockLock.of(block).Unlock()
-	if listed, _ := a.byNumber(*blockNumber.of(block)); listed == block && a.writable() && !*blockClosed.of(block) {
+	current, _ := a.byNumber(*blockNumber.of(block))
+	if current == block && a.writable() && !*blockClosed.of(block) {
 		f(block)
 	}
 }

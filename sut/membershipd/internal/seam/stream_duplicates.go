@@ -39,10 +39,10 @@ func (m Machine) IDTimer() *IDTimer {
 		next: streamNextID.of(m.stream), timer: streamIDTimer.of(m.stream)}
 }
 
-// Delay makes the timer call delay before each purge, and postpone the purge by the result if that is positive. kept is
-// called whenever IDs were kept that the server might have purged. The server discards the timer when the window
+// Delay makes the timer call delay before each purge, and postpone the purge by the result if that is positive. onKept
+// is called whenever IDs were kept that the server might have purged. The server discards the timer when the window
 // becomes empty, so call Delay repeatedly.
-func (t *IDTimer) Delay(delay func() time.Duration, kept func()) {
+func (t *IDTimer) Delay(delay func() time.Duration, onKept func()) {
 	t.lock.Lock()
 	defer t.lock.Unlock()
 	if *t.timer == nil || *t.timer == t.installed {
@@ -52,7 +52,7 @@ func (t *IDTimer) Delay(delay func() time.Duration, kept func()) {
 	// The remaining time of the server's timer is unknown, so fire at once. fire schedules the timer again.
 	t.installed = time.AfterFunc(0, func() {
 		if t.fire(delay()) {
-			kept()
+			onKept()
 		}
 	})
 	*t.timer = t.installed
@@ -80,12 +80,12 @@ func (t *IDTimer) purge() (kept bool) {
 	const margin = 100 * time.Millisecond // allows for the server reading the clock later than we do
 	cutoff := time.Now().Add(margin - configOf(t.stream).Duplicates).UnixNano()
 	t.lock.Lock()
-	for _, id := range (*t.window)[*t.next:] {
-		if id.Time > cutoff {
+	for _, entry := range (*t.window)[*t.next:] {
+		if entry.Time > cutoff {
 			break
 		}
-		if checkMsgID(t.stream, id.ID) != id { // the map does not point to this entry
-			id.ID = ""
+		if checkMsgID(t.stream, entry.ID) != entry { // the map does not point to this entry
+			entry.ID = ""
 			kept = true
 		}
 	}

@@ -155,7 +155,7 @@ type TimerPublisher struct {
 	Remove server.StorageRemoveMsgHandler
 }
 
-// OnTimerMessages makes the store pass its timed messages to f instead of to the stream.
+// OnTimerMessages makes the store pass each TimerMessage to f instead of to the stream.
 func (m Machine) OnTimerMessages(f func(TimerPublisher, TimerMessage)) {
 	s := fieldsOf(m.Store())
 	s.lock.Lock()

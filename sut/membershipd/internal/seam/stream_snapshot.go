@@ -47,18 +47,18 @@ func Undeleted(encoded []byte, present seqset.Set) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	held := seqset.Held(state) // the sequences that the state lists as present
-	restored := present.Intersect(seqset.Range(1, state.LastSeq)).Without(held)
+	alreadyPresent := seqset.Held(state)
+	restored := present.Intersect(seqset.Range(1, state.LastSeq)).Without(alreadyPresent)
 	if len(restored) == 0 {
 		return encoded, nil
 	}
-	return encodeState(state, seqset.Union(held, restored)), nil
+	return encodeState(state, seqset.Union(alreadyPresent, restored)), nil
 }
 
 // encodeState is the inverse of server.DecodeStreamState, and writes the format of nats-server's
-// fileStore.EncodedStreamState. It takes the first sequence and the deleted sequences from held, the set of present
-// sequences, which must not be empty.
-func encodeState(s *server.StreamReplicatedState, held seqset.Set) []byte {
+// fileStore.EncodedStreamState. It takes the first sequence and the deleted sequences from present, which must
+// not be empty.
+func encodeState(s *server.StreamReplicatedState, present seqset.Set) []byte {
 	// The server's streamStateMagic, streamStateVersion, streamStateVersionSources and runLengthMagic (store.go).
 	const (
 		magic       = 42 // starts a state
@@ -73,7 +73,7 @@ func encodeState(s *server.StreamReplicatedState, held seqset.Set) []byte {
 		}
 	}
 	appendString := func(t string) { b = append(binary.AppendUvarint(b, uint64(len(t))), t...) }
-	appendUvarints(s.Msgs, s.Bytes, held[0].First, s.LastSeq, s.Failed)
+	appendUvarints(s.Msgs, s.Bytes, present[0].First, s.LastSeq, s.Failed)
 	if len(s.Sources) > 0 {
 		b[1] = withSources
 		appendUvarints(uint64(len(s.Sources)))
@@ -83,7 +83,7 @@ func encodeState(s *server.StreamReplicatedState, held seqset.Set) []byte {
 			appendString(source.Ident)
 		}
 	}
-	deleted := seqset.Range(held[0].First, s.LastSeq).Without(held)
+	deleted := seqset.Range(present[0].First, s.LastSeq).Without(present)
 	appendUvarints(deleted.Len())
 	for _, x := range deleted { // run is below 128, so its varint is the single byte that the server expects
 		appendUvarints(run, x.First, x.Last-x.First+1)

@@ -76,13 +76,13 @@ type GroupCommit struct {
 // syncing, compacting, writing the index or expiring messages, if expiry is suspended, if the last block's file is
 // closed, or if the store has had a write error.
 func (a *Appender) BeginGroupCommit() *GroupCommit {
-	d := &GroupCommit{store: a.store}
+	g := &GroupCommit{store: a.store}
 	if !filesSyncLock.of(a.store).TryLock() {
 		return nil
 	}
 	if filesIndexLock.of(a.store).TryLock() {
-		if d.begin() {
-			return d
+		if g.begin() {
+			return g
 		}
 		filesIndexLock.of(a.store).Unlock()
 	}
@@ -91,63 +91,63 @@ func (a *Appender) BeginGroupCommit() *GroupCommit {
 }
 
 // begin switches the store to deferred writes, and reports whether that was possible.
-func (d *GroupCommit) begin() bool {
-	s := fieldsInFiles(d.store)
+func (g *GroupCommit) begin() bool {
+	s := fieldsInFiles(g.store)
 	s.lock.Lock()
 	defer s.lock.Unlock()
-	switch file, _ := lastFile(d.store); {
-	case file == nil, *filesWriteErr.of(d.store) != nil:
+	switch file, _ := lastFile(g.store); {
+	case file == nil, *filesWriteErr.of(g.store) != nil:
 		return false
-	case *s.expirySuspended, *filesExpiring.of(d.store):
+	case *s.expirySuspended, *filesExpiring.of(g.store):
 		return false
 	}
-	*filesFlushInPlace.of(d.store) = false // fileStore.fip: while set, each write goes straight to the file
+	*filesFlushInPlace.of(g.store) = false // fileStore.fip: while set, each write goes straight to the file
 	*s.expirySuspended = true
-	d.hadExpiryTimer = *s.timer != nil
-	d.changes = *filesChanges.of(d.store)
+	g.hadExpiryTimer = *s.timer != nil
+	g.changes = *filesChanges.of(g.store)
 	return true
 }
 
 // Commit writes and syncs the deferred writes, and ends the GroupCommit. Readers of the store are not blocked during
 // the sync. After an error, the store accepts no more writes.
-func (d *GroupCommit) Commit() error {
-	defer filesSyncLock.of(d.store).Unlock()
-	defer filesIndexLock.of(d.store).Unlock()
-	d.syncMu.Lock()
-	defer d.syncMu.Unlock()
-	filesLock.of(d.store).Lock()
-	defer filesLock.of(d.store).Unlock()
-	d.syncChanges()
-	*filesFlushInPlace.of(d.store) = !filesConfig.of(d.store).AsyncFlush // back to the configured value
-	d.ended = true
-	d.resumeExpiry()
-	return d.err
+func (g *GroupCommit) Commit() error {
+	defer filesSyncLock.of(g.store).Unlock()
+	defer filesIndexLock.of(g.store).Unlock()
+	g.syncMu.Lock()
+	defer g.syncMu.Unlock()
+	filesLock.of(g.store).Lock()
+	defer filesLock.of(g.store).Unlock()
+	g.syncChanges()
+	*filesFlushInPlace.of(g.store) = !filesConfig.of(g.store).AsyncFlush // back to the configured value
+	g.ended = true
+	g.resumeExpiry()
+	return g.err
 }
 
 // sync makes the writes so far durable, without ending the GroupCommit. Any goroutine may call it, even after Commit.
-func (d *GroupCommit) sync() error {
-	d.syncMu.Lock()
-	defer d.syncMu.Unlock()
-	if !d.ended {
-		filesLock.of(d.store).Lock()
-		defer filesLock.of(d.store).Unlock()
-		d.syncChanges()
+func (g *GroupCommit) sync() error {
+	g.syncMu.Lock()
+	defer g.syncMu.Unlock()
+	if !g.ended {
+		filesLock.of(g.store).Lock()
+		defer filesLock.of(g.store).Unlock()
+		g.syncChanges()
 	}
-	return d.err
+	return g.err
 }
 
-// syncChanges writes and syncs the last block if the store has changed. The caller must hold d.syncMu and the store's
+// syncChanges writes and syncs the last block if the store has changed. The caller must hold g.syncMu and the store's
 // lock. syncChanges releases the store's lock while it waits for the disk.
-func (d *GroupCommit) syncChanges() {
+func (g *GroupCommit) syncChanges() {
 	var err error
-	if changes := *filesChanges.of(d.store); changes != d.changes {
-		d.changes = changes
-		syncFile := flushLast(d.store)
-		filesLock.of(d.store).Unlock()
+	if changes := *filesChanges.of(g.store); changes != g.changes {
+		g.changes = changes
+		syncFile := flushLast(g.store)
+		filesLock.of(g.store).Unlock()
 		err = syncFile()
-		filesLock.of(d.store).Lock()
+		filesLock.of(g.store).Lock()
 	}
-	d.err = recordWriteErr(d.store, err)
+	g.err = recordWriteErr(g.store, err)
 }
 
 // SyncDeferred makes the writes of the current [GroupCommit] durable. It does nothing if there is no GroupCommit.
@@ -165,15 +165,15 @@ func (a *Appender) SyncDeferred() error {
 // resumeExpiry lets messages expire again. If the expiry timer fired during the GroupCommit, fileStore.expireMsgs found
 // expiry suspended and cancelled the timer, so resumeExpiry runs the check that was missed. The caller must hold the
 // store's lock.
-func (d *GroupCommit) resumeExpiry() {
-	s := fieldsInFiles(d.store)
+func (g *GroupCommit) resumeExpiry() {
+	s := fieldsInFiles(g.store)
 	*s.expirySuspended = false
-	if d.hadExpiryTimer && *s.timer == nil {
-		*filesExpiring.of(d.store) = true // set it now, or new Deferrals could starve the check
-		go expireFileMsgs(d.store)
+	if g.hadExpiryTimer && *s.timer == nil {
+		*filesExpiring.of(g.store) = true // set it now, or new GroupCommits could starve the check
+		go expireFileMsgs(g.store)
 		return
 	}
-	resetFileAgeCheck(d.store, 0) // 0 lets the server choose the delay
+	resetFileAgeCheck(g.store, 0) // 0 lets the server choose the delay
 }
 
 // flushLast writes the last block's cache to its file, and returns a function that syncs the file and reports any error
