@@ -190,14 +190,14 @@ func (s *Stream) check(ctx context.Context, r io.Reader, progress Progress) erro
 			if err := json.Unmarshal(e.content, &c); err != nil {
 				return fmt.Errorf("%s: %w", e.Name, err)
 			}
-			if s.allConsumers++; c.Config.Durable != "" {
+			if s.consumerCount++; c.Config.Durable != "" {
 				s.Consumers = append(s.Consumers, c.Config.Durable)
 			}
 		case e.Sequence > 0:
 			if e.Sequence <= last || e.Sequence > s.Last {
 				return fmt.Errorf("message %d after %d: damaged", e.Sequence, last)
 			}
-			last, s.largest = e.Sequence, max(s.largest, int64(len(e.content)))
+			last, s.maxMsgSize = e.Sequence, max(s.maxMsgSize, int64(len(e.content)))
 			if s.Messages++; e.expired(now, s.config) {
 				s.Expired++
 			} else if s.config.ignoresTTL(e) {

@@ -147,18 +147,18 @@ type Stream struct {
 
 	digest string // of its parts in the file; "" if it is not of a file
 
-	meta  meta
-	facts facts
-	data  *io.SectionReader
-	edit  func(e entry, add func(entry) error) error // changes data on its way to the server; may be nil
+	meta   meta
+	extras snapshotExtras
+	data   *io.SectionReader
+	edit   func(e entry, add func(entry) error) error // changes data on its way to the server; may be nil
 
-	config       config
-	state        state  // when the copy began
-	largest      int64  // bytes of a message with its headers
-	allConsumers int    // with the ephemeral ones
-	counted      bool   // the manifest confirms Messages
-	ignoredTTLs  uint64 // messages with a TTL that does not count in this stream
-	ageless      bool   // it must be restored without max_age
+	config        config
+	state         state  // when the copy began
+	maxMsgSize    int64  // bytes of a message with its headers
+	consumerCount int    // with the ephemeral ones
+	counted       bool   // the manifest confirms Messages
+	ignoredTTLs   uint64 // messages with a TTL that does not count in this stream
+	withoutMaxAge bool   // it must be restored without max_age
 }
 
 // String describes the content of the stream.
@@ -213,7 +213,7 @@ func (b *File) Close() error { return b.f.Close() }
 func (b *File) read(ctx context.Context, known checked) error {
 	var m manifest
 	metas := map[string]savedMeta{}
-	content := beginPass(ctx, "reading", b.content.Size(), nil).reader("", b.content)
+	content := beginPass(ctx, "reading", b.content.Size(), nil).trackReads("", b.content)
 	found, err := readParts(content, known.digests, func(name string, size int64, r io.Reader) error {
 		stream, isStream := strings.CutPrefix(name, streamsDir)
 		switch {
@@ -239,7 +239,7 @@ func (b *File) read(ctx context.Context, known checked) error {
 			}
 			s, ok := known.streams[name]
 			s.Name, s.data = strings.TrimSuffix(stream, dataPart), io.NewSectionReader(b.content, at, size)
-			s.meta, s.facts = metas[s.Name].meta, metas[s.Name].Facts
+			s.meta, s.extras = metas[s.Name].meta, metas[s.Name].Extras
 			if !ok {
 				err = s.check(ctx, r, nil)
 			}

@@ -11,36 +11,36 @@ import (
 
 // config has the settings of a stream that decide whether nats-server restores it.
 type config struct {
-	Name         string               `json:"name"`
-	Description  string               `json:"description"`
-	Metadata     map[string]string    `json:"metadata"`
-	Subjects     []string             `json:"subjects"`
-	Storage      string               `json:"storage"`
-	Retention    string               `json:"retention"`
-	Replicas     int                  `json:"num_replicas"`
-	Placement    *jetstream.Placement `json:"placement"`
-	MaxAge       time.Duration        `json:"max_age"`
-	MaxBytes     int64                `json:"max_bytes"`
-	MaxMsgs      int64                `json:"max_msgs"`
-	MaxMsgsPer   int64                `json:"max_msgs_per_subject"`
-	MaxMsgSize   int64                `json:"max_msg_size"`
-	MaxConsumers int                  `json:"max_consumers"`
-	AllowTTL     bool                 `json:"allow_msg_ttl"`
-	AllowRollup  bool                 `json:"allow_rollup_hdrs"`
-	Discard      string               `json:"discard"`
-	DiscardPer   bool                 `json:"discard_new_per_subject"`
-	Sealed       bool                 `json:"sealed"`
-	Mirror       *origin              `json:"mirror"`
-	Sources      []origin             `json:"sources"`
+	Name                 string               `json:"name"`
+	Description          string               `json:"description"`
+	Metadata             map[string]string    `json:"metadata"`
+	Subjects             []string             `json:"subjects"`
+	Storage              string               `json:"storage"`
+	Retention            string               `json:"retention"`
+	Replicas             int                  `json:"num_replicas"`
+	Placement            *jetstream.Placement `json:"placement"`
+	MaxAge               time.Duration        `json:"max_age"`
+	MaxBytes             int64                `json:"max_bytes"`
+	MaxMsgs              int64                `json:"max_msgs"`
+	MaxMsgsPer           int64                `json:"max_msgs_per_subject"`
+	MaxMsgSize           int64                `json:"max_msg_size"`
+	MaxConsumers         int                  `json:"max_consumers"`
+	AllowTTL             bool                 `json:"allow_msg_ttl"`
+	AllowRollup          bool                 `json:"allow_rollup_hdrs"`
+	Discard              string               `json:"discard"`
+	DiscardNewPerSubject bool                 `json:"discard_new_per_subject"`
+	Sealed               bool                 `json:"sealed"`
+	Mirror               *origin              `json:"mirror"`
+	Sources              []origin             `json:"sources"`
 }
 
 // origin is a stream that another one mirrors or sources.
 type origin struct {
-	Name     string                       `json:"name"`
-	Filter   string                       `json:"filter_subject"`
-	External *server.ExternalStream       `json:"external"`
-	Consumer *server.StreamConsumerSource `json:"consumer"`
-	Start    uint64                       `json:"opt_start_seq"`
+	Name        string                       `json:"name"`
+	Filter      string                       `json:"filter_subject"`
+	External    *server.ExternalStream       `json:"external"`
+	Consumer    *server.StreamConsumerSource `json:"consumer"`
+	OptStartSeq uint64                       `json:"opt_start_seq"`
 
 	Transforms []server.SubjectTransformConfig `json:"subject_transforms"`
 }
@@ -73,10 +73,10 @@ func (c config) allOrigins() []origin {
 // stricterThan reports whether the stream copies the other one, but takes only smaller messages.
 // nats-server does not create such a stream while the other one exists.
 func (c config) stricterThan(other config) bool {
-	return c.MaxMsgSize > 0 && c.MaxMsgSize < other.MaxMsgSize && c.copies(other)
+	return c.MaxMsgSize > 0 && c.MaxMsgSize < other.MaxMsgSize && c.copiesFrom(other)
 }
 
-func (c config) copies(other config) bool {
+func (c config) copiesFrom(other config) bool {
 	return slices.ContainsFunc(c.origins(), func(o origin) bool { return o.Name == other.Name })
 }
 
@@ -92,7 +92,7 @@ func (c config) cycle(find func(name string) (config, bool)) error {
 				if next, exists := find(o.Name); exists {
 					queue = append(queue, next)
 				}
-			} else if at.Mirror != nil || o.Filter == "" || at.takes(o.Filter) {
+			} else if at.Mirror != nil || o.Filter == "" || at.overlapsSubject(o.Filter) {
 				return fmt.Errorf("stream %s copies stream %s, which nats-server takes for a cycle: change or delete "+
 					"one of them first", at.Name, o.Name)
 			}
@@ -101,15 +101,15 @@ func (c config) cycle(find func(name string) (config, bool)) error {
 	return nil
 }
 
-// takes reports whether a subject of the stream overlaps with this one.
-func (c config) takes(subject string) bool {
+// overlapsSubject reports whether a subject of the stream overlaps with this one.
+func (c config) overlapsSubject(subject string) bool {
 	return slices.ContainsFunc(c.Subjects, func(s string) bool { return server.SubjectsCollide(s, subject) })
 }
 
-// hinderedBy reports whether nats-server may refuse the stream while the other one exists, even if
+// conflictsWith reports whether nats-server may refuse the stream while the other one exists, even if
 // the other one is fenced.
-func (c config) hinderedBy(other config) bool {
-	return c.copies(other) || len(c.origins()) > 0 && len(other.origins()) > 0 // they may close a cycle
+func (c config) conflictsWith(other config) bool {
+	return c.copiesFrom(other) || len(c.origins()) > 0 && len(other.origins()) > 0 // they may close a cycle
 }
 
 // relatedTo reports whether one of the streams copies the other, directly or through further streams.
@@ -145,23 +145,23 @@ func (c config) removesMessages() bool {
 // evicts reports whether a new message can remove others.
 func (c config) evicts() bool {
 	inStream := c.Discard != "new" && (c.MaxBytes > 0 || c.MaxMsgs > 0)
-	inSubject := c.MaxMsgsPer > 0 && !c.DiscardPer
+	inSubject := c.MaxMsgsPer > 0 && !c.DiscardNewPerSubject
 	return inStream || inSubject || c.AllowRollup
 }
 
 func (c config) inMemory() bool { return c.Storage == "memory" }
 
-// lifted returns the limits that the copy exceeds, with values that admit it. A stream keeps its
+// raisedLimits returns the limits that the copy exceeds, with values that admit it. A stream keeps its
 // messages and consumers when these limits are lowered, but nats-server enforces them in a restore.
-func (s Stream) lifted() fields {
+func (s Stream) raisedLimits() fields {
 	f := fields{}
-	if limit := s.config.MaxMsgSize; limit > 0 && s.largest > limit {
-		f["max_msg_size"] = s.largest
+	if limit := s.config.MaxMsgSize; limit > 0 && s.maxMsgSize > limit {
+		f["max_msg_size"] = s.maxMsgSize
 	}
-	if limit := s.config.MaxConsumers; limit > 0 && s.allConsumers > limit {
-		f["max_consumers"] = s.allConsumers
+	if limit := s.config.MaxConsumers; limit > 0 && s.consumerCount > limit {
+		f["max_consumers"] = s.consumerCount
 	}
-	if s.ageless {
+	if s.withoutMaxAge {
 		f["max_age"] = 0
 	}
 	return f

@@ -36,8 +36,8 @@ var (
 )
 
 // uploadAbandonTimeout is the time after which nats-server has given up on an upload whose client
-// is gone. stall is how long the server waits for the next chunk.
-const uploadAbandonTimeout = stall + time.Second
+// is gone.
+const uploadAbandonTimeout = chunkTimeout + time.Second
 
 // A savedExtent says which messages of a stream also exist elsewhere.
 type savedExtent struct {
@@ -72,7 +72,7 @@ type streamDeletion struct {
 // stream since.
 func (d streamDeletion) run(ctx context.Context) error {
 	began := time.Now()
-	return insist(ctx, func() error {
+	return retry(ctx, func() error {
 		s, err := getStream(ctx, d.client, d.name)
 		switch {
 		case err == nil:
@@ -232,7 +232,7 @@ func (s *streamDetails) seal(ctx context.Context, c *control.Client) error {
 		return err
 	}
 	// No retry here: by then the request could seal another stream of the same name.
-	return callWithin(ctx, glance, c, "STREAM.UPDATE."+s.config.Name, config, nil)
+	return callWithin(ctx, attemptTimeout, c, "STREAM.UPDATE."+s.config.Name, config, nil)
 }
 
 // deleteFailedUpload frees a stream name after its info request has failed with infoErr.
@@ -249,7 +249,7 @@ func (d streamDeletion) deleteFailedUpload(ctx context.Context, infoErr error, b
 	case !assigned:
 		return infoErr
 	case time.Since(began) < uploadAbandonTimeout:
-		return again{infoErr} // makes run retry
+		return retryableError{infoErr} // makes run retry
 	}
 	return deleteStream(ctx, d.client, d.name)
 }

@@ -45,9 +45,9 @@
 //
 // # Retries
 //
-// The functions insist and insistFor retry a step until it succeeds, fails permanently or times
-// out. Wrapping an error in the type again forces a retry. The common timeouts are glance (5s, for
-// one request to a leader), grace (10s, for a rejection that may be temporary), silence (30s, for
-// any response) and patience (2m, for a step while nodes fail). The constant stall (5s) is how long
-// nats-server waits for the next chunk of an upload.
+// The functions retry and retryFor repeat a step until it succeeds, fails permanently or times out.
+// Wrapping an error in retryableError forces a retry. The common timeouts are attemptTimeout (5s, for
+// one request to a leader), rejectionGrace (10s, for a rejection that may be temporary),
+// responseTimeout (30s, for any response) and stepTimeout (2m, for a step while nodes fail).
+// chunkTimeout (5s) is how long nats-server waits for the next chunk of an upload.
 package backup

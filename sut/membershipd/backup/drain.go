@@ -63,7 +63,7 @@ func (o origin) getStreamAnywhere(ctx context.Context, c *control.Client) (*stre
 	if !o.isExternal() {
 		return getStream(ctx, c, o.Name)
 	}
-	ctx, cancel := context.WithTimeout(ctx, glance)
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	s := &streamDetails{}
 	if err := send(ctx, c, strings.TrimSuffix(o.External.ApiPrefix, ".")+".STREAM.INFO."+o.Name, nil, s); err != nil {
@@ -141,7 +141,7 @@ func (c config) pauseDraining(ctx context.Context, client *control.Client, drain
 	// A canceled request could still take effect, after the cleanup has looked for pauses to undo.
 	ctx = context.WithoutCancel(ctx)
 	local := slices.DeleteFunc(slices.Clone(drained), origin.isExternal)
-	for began := time.Now(); ; await.Sleep(ctx, settlePoll) {
+	for began := time.Now(); ; await.Sleep(ctx, pollInterval) {
 		stopped = true
 		refused := false
 		for _, o := range local {
@@ -150,7 +150,7 @@ func (c config) pauseDraining(ctx context.Context, client *control.Client, drain
 			refused = refused || denied(err)
 		}
 		// Give up after a permission error, or if the feeds are not idle within one request timeout.
-		if stopped || refused || time.Since(began) > glance {
+		if stopped || refused || time.Since(began) > attemptTimeout {
 			return stopped && len(local) == len(drained)
 		}
 	}
@@ -167,7 +167,7 @@ func (o origin) pauseFeeds(ctx context.Context, c *control.Client, stream string
 		if feed.paused() {
 			continue
 		}
-		err := callWithin(ctx, glance, c, "CONSUMER.PAUSE."+o.Name+"."+feed.Name,
+		err := callWithin(ctx, attemptTimeout, c, "CONSUMER.PAUSE."+o.Name+"."+feed.Name,
 			fields{"pause_until": drainPauseUntil}, nil)
 		if err != nil {
 			return false, err
@@ -195,13 +195,13 @@ func (c config) resumeDraining(ctx context.Context, client *control.Client, drai
 func resumeFeeds(ctx context.Context, c *control.Client, stream string, match func(*consumerInfo) bool) error {
 	// This is cleanup, so it must also run after the user has interrupted the command.
 	ctx = context.WithoutCancel(ctx)
-	err := insistFor(ctx, grace, func() error {
+	err := retryFor(ctx, rejectionGrace, func() error {
 		paused, findErr := findConsumers(ctx, c, stream, func(consumer *consumerInfo) bool {
 			return consumer.paused() && consumer.config.PauseUntil.Equal(drainPauseUntil) && match(consumer)
 		})
 		for _, consumer := range paused {
 			// A pause request without pause_until resumes the consumer.
-			err := callWithin(ctx, glance, c, "CONSUMER.PAUSE."+stream+"."+consumer.Name, fields{}, nil)
+			err := callWithin(ctx, attemptTimeout, c, "CONSUMER.PAUSE."+stream+"."+consumer.Name, fields{}, nil)
 			if err != nil && !hasCode(err, server.JSConsumerNotFoundErr) {
 				return err
 			}

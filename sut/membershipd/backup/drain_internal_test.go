@@ -75,7 +75,7 @@ func TestReplaceStreamThatDrainsBusyOrigin(t *testing.T) {
 				}
 				saved := sure(Open(t.Context(), choice.Replaced))
 				defer saved.Close() //nolint:errcheck // only read
-				sure(0, readMessages(t.Context(), saved.Streams[0].reader(), func(e entry) error {
+				sure(0, readMessages(t.Context(), saved.Streams[0].snapshotReader(), func(e entry) error {
 					acked = slices.DeleteFunc(acked, func(p string) bool { return p == string(e.content[e.HeaderSize:]) })
 					return nil
 				}))
@@ -228,7 +228,7 @@ func TestReplaceWithExternalOrigin(t *testing.T) {
 			sure(0, r.survey(ctx, l.file.Streams))
 			sure(0, r.pauseReplaced(ctx))
 			sure(0, r.saveReplaced(ctx))
-			defer r.saved.Close() //nolint:errcheck // only read
+			defer r.replacedBackup.Close() //nolint:errcheck // only read
 			sure(other.Publish(ctx, "Q", []byte("new")))
 			l.reaches("A", 2)
 			if c.kept {

@@ -24,7 +24,7 @@ func (b *File) encrypt(ctx context.Context, path string, recipients []age.Recipi
 	w, err := age.Encrypt(tmp, recipients...)
 	if err == nil {
 		defer context.AfterFunc(ctx, func() { _ = tmp.Close() })() // ends the copy
-		_, err = io.Copy(w, beginPass(ctx, "encrypting", b.content.Size(), nil).reader("", b.content))
+		_, err = io.Copy(w, beginPass(ctx, "encrypting", b.content.Size(), nil).trackReads("", b.content))
 		err = errors.Join(err, w.Close())
 	}
 	if err := errors.Join(err, tmp.Sync(), tmp.Close()); err != nil {

@@ -184,14 +184,13 @@ func (s *streamDetails) lags() bool {
 }
 
 // callWithRetry sends an idempotent JetStream API request, and retries it after temporary errors.
-// glance is the timeout of one attempt, and silence limits the retries.
 func callWithRetry(ctx context.Context, c *control.Client, api string, req, resp any) error {
-	return insistFor(ctx, silence, func() error { return callWithin(ctx, glance, c, api, req, resp) })
+	return retryFor(ctx, responseTimeout, func() error { return callWithin(ctx, attemptTimeout, c, api, req, resp) })
 }
 
 // getStreamWithRetry is like [getStream], but retries after temporary errors.
 func getStreamWithRetry(ctx context.Context, c *control.Client, name string) (s *streamDetails, err error) {
-	err = insistFor(ctx, silence, func() (err error) {
+	err = retryFor(ctx, responseTimeout, func() (err error) {
 		s, err = getStream(ctx, c, name)
 		return err
 	})
@@ -201,10 +200,10 @@ func getStreamWithRetry(ctx context.Context, c *control.Client, name string) (s 
 // getStream fetches the stream's details. It fails if the stream has no leader.
 func getStream(ctx context.Context, c *control.Client, name string) (*streamDetails, error) {
 	s := &streamDetails{}
-	if err := callWithin(ctx, glance, c, "STREAM.INFO."+name, nil, s); err != nil {
+	if err := callWithin(ctx, attemptTimeout, c, "STREAM.INFO."+name, nil, s); err != nil {
 		return nil, err
 	}
-	if !led(s.Cluster) {
+	if !hasLeader(s.Cluster) {
 		return nil, errNoLeader
 	}
 	if err := s.parse(); err != nil {
@@ -275,7 +274,7 @@ func withoutServerMetadata(config json.RawMessage) (json.RawMessage, error) {
 // prefix that a [Move] adds to the subjects of a fenced stream.
 func StreamSubjects(ctx context.Context, c *control.Client) (map[string][]string, error) {
 	subjects := map[string][]string{}
-	return subjects, listStreams(ctx, c, func(streams []live, _ []string) {
+	return subjects, listStreams(ctx, c, func(streams []existingStream, _ []string) {
 		for _, s := range streams {
 			for i, subject := range s.Config.Subjects {
 				s.Config.Subjects[i] = strings.TrimPrefix(subject, moveFencePrefix)

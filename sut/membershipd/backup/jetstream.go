@@ -15,10 +15,10 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
-// silence is how long nats-server may take for one answer.
-const silence = 30 * time.Second
+// responseTimeout is how long nats-server may take for one answer.
+const responseTimeout = 30 * time.Second
 
-var errSilent = fmt.Errorf("nats-server gave no answer for %s: has the stream a leader?", silence)
+var errSilent = fmt.Errorf("nats-server gave no answer for %s: has the stream a leader?", responseTimeout)
 
 // call sends one request to JetStream's API. The error is an [*jetstream.APIError] or a
 // [*control.Error] if the request was refused.
@@ -46,7 +46,7 @@ func callWithin(ctx context.Context, limit time.Duration, c *control.Client, wha
 
 // send takes an empty answer for a success.
 func send(ctx context.Context, c *control.Client, subject string, body []byte, resp any) error {
-	limited, cancel := context.WithTimeout(ctx, silence)
+	limited, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
 	msg, err := c.Request(limited, subject, body)
 	switch {
@@ -121,9 +121,10 @@ func deleteStream(ctx context.Context, c *control.Client, name string) error {
 	return call(ctx, c, "STREAM.DELETE."+name, nil, nil)
 }
 
-// remove makes sure that there is no such probe. Nodes may fail meanwhile. A user's stream needs a [streamDeletion].
-func remove(ctx context.Context, c *control.Client, name string) error {
-	if err := insist(ctx, func() error { return deleteStream(ctx, c, name) }); !notFound(err) {
+// deleteProbe makes sure that there is no such probe. Nodes may fail meanwhile. A user's stream needs a
+// [streamDeletion].
+func deleteProbe(ctx context.Context, c *control.Client, name string) error {
+	if err := retry(ctx, func() error { return deleteStream(ctx, c, name) }); !notFound(err) {
 		return err
 	}
 	return nil
@@ -136,11 +137,11 @@ func StreamNames(ctx context.Context, c *control.Client) ([]string, error) {
 
 // streamsWith returns the names of the streams that overlap with the subject; all, if it is empty.
 func streamsWith(ctx context.Context, c *control.Client, subject string) ([]string, error) {
-	return listNames(ctx, c, "STREAM.NAMES", subject, patience)
+	return listNames(ctx, c, "STREAM.NAMES", subject, stepTimeout)
 }
 
 func consumerNames(ctx context.Context, c *control.Client, stream string) ([]string, error) {
-	return listNames(ctx, c, "CONSUMER.NAMES."+stream, "", glance)
+	return listNames(ctx, c, "CONSUMER.NAMES."+stream, "", attemptTimeout)
 }
 
 func listNames(ctx context.Context, c *control.Client, what, subject string, wait time.Duration) ([]string, error) {
@@ -155,7 +156,7 @@ func listNames(ctx context.Context, c *control.Client, what, subject string, wai
 		if subject != "" {
 			request["subject"] = subject
 		}
-		if err := insistFor(ctx, wait, func() error { return call(ctx, c, what, request, &page) }); err != nil {
+		if err := retryFor(ctx, wait, func() error { return call(ctx, c, what, request, &page) }); err != nil {
 			return nil, err
 		}
 		more := slices.Concat(page.Streams, page.Consumers)
@@ -167,20 +168,21 @@ func listNames(ctx context.Context, c *control.Client, what, subject string, wai
 
 // SilentStreams returns the names of the streams for which no node answers.
 func SilentStreams(ctx context.Context, c *control.Client) (silent []string, err error) {
-	if err := listStreams(ctx, c, func(_ []live, more []string) { silent = append(silent, more...) }); err != nil {
+	collect := func(_ []existingStream, more []string) { silent = append(silent, more...) }
+	if err := listStreams(ctx, c, collect); err != nil {
 		return nil, err
 	}
 	return silent, nil
 }
 
 // listStreams calls each with every page of streams, and with the names of those that do not answer.
-func listStreams(ctx context.Context, c *control.Client, each func(streams []live, silent []string)) error {
+func listStreams(ctx context.Context, c *control.Client, each func(streams []existingStream, silent []string)) error {
 	for offset := 0; ; {
 		var page struct {
-			Total   int      `json:"total"`
-			Limit   int      `json:"limit"`
-			Streams []live   `json:"streams"`
-			Missing []string `json:"missing"`
+			Total   int              `json:"total"`
+			Limit   int              `json:"limit"`
+			Streams []existingStream `json:"streams"`
+			Missing []string         `json:"missing"`
 		}
 		if err := call(ctx, c, "STREAM.LIST", map[string]int{"offset": offset}, &page); err != nil {
 			return fmt.Errorf("list the streams: %w", err)

@@ -39,7 +39,7 @@ func (r *moveRun) stamp(s stage) stamp { return stamp{stage: s, runID: r.id, sin
 // then take effect after the rollback.
 func (r *moveRun) fence(ctx context.Context, t *transfer) error {
 	s, err := getStreamWithRetry(ctx, r.From, t.name())
-	if err == nil && s.stamp != t.source.stamp { // t.source is the stream as the plan found it
+	if err == nil && s.stamp != t.atSource.stamp { // since the plan fetched it
 		err = errFenceChanged
 	}
 	if err == nil {
@@ -48,7 +48,7 @@ func (r *moveRun) fence(ctx context.Context, t *transfer) error {
 	if err != nil {
 		return fmt.Errorf("fence it: %w", err)
 	}
-	t.source = s
+	t.atSource = s
 	r.reportStep(t.name(), "fenced")
 	return nil
 }
@@ -124,7 +124,7 @@ func (r *moveRun) checkSourceUnchanged(ctx context.Context, t *transfer) error {
 // was keeping for this stream alone.
 func (r *moveRun) copiesInterestStream(t *transfer) bool {
 	return slices.ContainsFunc(r.toCopy, func(o *transfer) bool {
-		return o.source.config.Retention == "interest" && t.source.config.copies(o.source.config)
+		return o.atSource.config.Retention == "interest" && t.atSource.config.copiesFrom(o.atSource.config)
 	})
 }
 
@@ -134,7 +134,7 @@ func (r *moveRun) copiesInterestStream(t *transfer) bool {
 // still has the message.
 func (r *moveRun) precedesDrainedOrigin(t *transfer) bool {
 	return slices.ContainsFunc(r.toCopy[slices.Index(r.toCopy, t)+1:], func(o *transfer) bool {
-		return o.source.config.Retention != "limits" && t.source.config.copies(o.source.config)
+		return o.atSource.config.Retention != "limits" && t.atSource.config.copiesFrom(o.atSource.config)
 	})
 }
 
@@ -161,7 +161,7 @@ func (r *moveRun) commit(ctx context.Context, t *transfer) error {
 	if err != nil {
 		return err
 	}
-	if !r.ownsFence(current, t.source) || current.fenceLifted {
+	if !r.ownsFence(current, t.atSource) || current.fenceLifted {
 		return errFenceChanged
 	}
 	current.stamp.stage = stageLeft
@@ -182,8 +182,8 @@ func (r *moveRun) openAtTarget(ctx context.Context, t *transfer) error {
 	if err := resumeConsumers(ctx, r.To, t.name()); err != nil {
 		return err
 	}
-	changes := s.fenceChanges(stamp{})         // the zero stamp lifts the fence
-	changes["sealed"] = t.source.config.Sealed // an earlier release uploaded the copy without its seal
+	changes := s.fenceChanges(stamp{})           // the zero stamp lifts the fence
+	changes["sealed"] = t.atSource.config.Sealed // an earlier release uploaded the copy without its seal
 	if err := s.update(ctx, r.To, changes); err != nil {
 		return err
 	}
@@ -199,7 +199,7 @@ func (r *moveRun) unfence(ctx context.Context, t *transfer) error {
 		return nil
 	case err != nil:
 		return err
-	case !s.inStage(stageServing) && !r.ownsFence(s, t.source): // another run has taken over
+	case !s.inStage(stageServing) && !r.ownsFence(s, t.atSource): // another run has taken over
 		return errFenceChanged
 	}
 	if err := resumeConsumers(ctx, r.From, t.name()); err != nil || s.inStage(stageServing) {
@@ -216,7 +216,7 @@ var errNotOurs = fmt.Errorf("it is not a copy of this move: %w", errNotDeleted)
 func (r *moveRun) deleteTargetCopy(ctx context.Context, t *transfer) error {
 	// A killed run may have been in the middle of an upload, which a cluster needs time to give up
 	// on.
-	killedUpload := t.killedRunID != "" && !t.target.inStage(stageLeft) && r.To.Conn().ConnectedClusterName() != ""
+	killedUpload := t.killedRunID != "" && !t.atTarget.inStage(stageLeft) && r.To.Conn().ConnectedClusterName() != ""
 	if killedUpload {
 		names, err := StreamNames(ctx, r.To)
 		if err == nil && slices.Contains(names, t.name()) {
@@ -231,7 +231,7 @@ func (r *moveRun) deleteTargetCopy(ctx context.Context, t *transfer) error {
 		name:              t.name(),
 		check:             func(s *streamDetails) (savedExtent, error) { return r.checkDiscard(t, s) },
 		mayBeFailedUpload: t.uploaded || killedUpload,
-		fenceSubject:      t.source.config.fenceSubject(stageArriving),
+		fenceSubject:      t.atSource.config.fenceSubject(stageArriving),
 	}.run(ctx)
 	switch {
 	case errors.Is(err, errNotOurs):
@@ -245,21 +245,21 @@ func (r *moveRun) deleteTargetCopy(ctx context.Context, t *transfer) error {
 // checkDiscard decides whether the move may delete s, the stream as the target has it now. If so, it
 // returns up to where the messages of s also exist at the source.
 func (r *moveRun) checkDiscard(t *transfer, s *streamDetails) (savedExtent, error) {
-	ours := r.ownsFence(s, t.target) || s.stamp.runID == t.killedRunID
+	ours := r.ownsFence(s, t.atTarget) || s.stamp.runID == t.killedRunID
 	switch {
 	// What an earlier move left behind is deleted only with Replace, and only if the plan has seen it.
-	case s.inStage(stageLeft) && (!r.Replace || !ours || t.target == nil):
+	case s.inStage(stageLeft) && (!r.Replace || !ours || t.atTarget == nil):
 		return savedExtent{}, errNotOurs
 	// Publishers can reach the stream, so it may have new messages.
 	case s.fenceLifted, s.inStage(stageServing) && t.uploaded:
 		return savedExtent{}, errTargetFenceLifted
 	case s.inStage(stageLeft):
-		return savedExtent{lastSeq: t.target.State.Last}, nil // checkReplaced has checked these messages
+		return savedExtent{lastSeq: t.atTarget.State.Last}, nil // checkReplaced has checked these messages
 	case !s.inStage(stageArriving) || !ours:
 		return savedExtent{}, errNotOurs
-	// The source has grown since t.source was fetched, and the upload included those messages.
-	case t.spool != nil && t.spool.state.Last > t.source.State.Last:
+	// The source has grown since t.atSource was fetched, and the upload included those messages.
+	case t.spool != nil && t.spool.state.Last > t.atSource.State.Last:
 		return savedExtent{lastSeq: t.spool.state.Last, lastTime: t.spool.state.LastTime}, nil
 	}
-	return savedExtent{lastSeq: t.source.State.Last, lastTime: t.source.State.LastTime}, nil
+	return savedExtent{lastSeq: t.atSource.State.Last, lastTime: t.atSource.State.LastTime}, nil
 }

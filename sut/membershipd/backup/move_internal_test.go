@@ -355,7 +355,7 @@ func TestMoveBackKeepsNewMessages(t *testing.T) {
 	}{
 		"before a deleted message": {kept: true, change: func(left, _ plainServer) {
 			publish(left, fenced, "new")
-			for range 2 * together {
+			for range 2 * maxRequests {
 				deleteMsg(left, publish(left, fenced, ""))
 			}
 		}},
@@ -407,7 +407,7 @@ func TestMoveBackKeepsMessageUnderRemovedSequence(t *testing.T) {
 	sure(0, sure(b.Stream(ctx, "S")).Purge(ctx))
 	r := Move{From: b.c, To: a.c, Replace: true}.newRun()
 	s := sure(r.listTransfers(ctx))[0]
-	s.source.Created = s.source.Created.Add(-clockSlack) // as if the publish had come that much later
+	s.atSource.Created = s.atSource.Created.Add(-clockSlack) // as if the publish had come that much later
 	if err := r.checkReplaced(ctx, s); !errors.Is(err, errNotDeleted) {
 		t.Errorf("got %v", err)
 	}

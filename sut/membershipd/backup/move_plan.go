@@ -27,8 +27,8 @@ import (
 // listTransfers returns a transfer for each selected stream, with the stream's current state in both
 // clusters.
 func (r *moveRun) listTransfers(ctx context.Context) (transfers []*transfer, _ error) {
-	// Retry for a few seconds (grace), to tell a passing failure from a login that has no access.
-	if err := insistFor(ctx, grace, func() error { return call(ctx, r.From, "INFO", nil, nil) }); err != nil {
+	// Retry for a few seconds, to tell a passing failure from a login that has no access.
+	if err := retryFor(ctx, rejectionGrace, func() error { return call(ctx, r.From, "INFO", nil, nil) }); err != nil {
 		return nil, fmt.Errorf("the login at the source does not reach JetStream: %w", err)
 	}
 	names, err := StreamNames(ctx, r.From)
@@ -47,7 +47,7 @@ func (r *moveRun) listTransfers(ctx context.Context) (transfers []*transfer, _ e
 		case strings.HasPrefix(name, "$MQTT_"):
 			r.note("stream %s: is not moved: it is the server's own state of MQTT", name)
 		case !strings.HasPrefix(name, moveProbePrefix): // a move's own temporary streams are not moved
-			transfers = append(transfers, &transfer{source: &streamDetails{config: config{Name: name}}})
+			transfers = append(transfers, &transfer{atSource: &streamDetails{config: config{Name: name}}})
 		}
 	}
 	return transfers, eachTransfer(ctx, transfers, func(ctx context.Context, t *transfer) error {
@@ -59,11 +59,11 @@ func (r *moveRun) listTransfers(ctx context.Context) (transfers []*transfer, _ e
 			// An earlier run fenced the stream, and neither committed nor rolled back.
 			t.killedRunID = s.stamp.runID
 		}
-		t.source = s
+		t.atSource = s
 		if r.To == nil {
 			return nil
 		}
-		if t.target, err = getStreamWithRetry(ctx, r.To, t.name()); err != nil && !notFound(err) {
+		if t.atTarget, err = getStreamWithRetry(ctx, r.To, t.name()); err != nil && !notFound(err) {
 			return fmt.Errorf("at the target: %w", err)
 		}
 		return nil
@@ -101,40 +101,40 @@ func (r *moveRun) plan(ctx context.Context) error {
 // classify decides from the stream's stages in both clusters whether it must be copied, only needs
 // to be opened, has already moved, or cannot move.
 func (r *moveRun) classify(t *transfer, transfers []*transfer) error {
-	sourceStamp := t.source.stamp
+	sourceStamp := t.atSource.stamp
 	// A run commits only after it has verified all its streams. So if any stream with the same run
 	// ID has left, this stream's copy is verified too.
 	committed := slices.ContainsFunc(transfers, func(o *transfer) bool {
-		return o.source.inStage(stageLeft) && o.source.stamp.runID == sourceStamp.runID
+		return o.atSource.inStage(stageLeft) && o.atSource.stamp.runID == sourceStamp.runID
 	})
 	switch {
-	case sourceStamp.stage.isRestore(), t.target != nil && t.target.stamp.stage.isRestore():
+	case sourceStamp.stage.isRestore(), t.atTarget != nil && t.atTarget.stamp.stage.isRestore():
 		return errors.New("a restore of it is unfinished: run that restore again, or leave the stream out with --skip")
-	case sourceStamp.stage == stageArriving, t.target.inStage(stageLeaving):
+	case sourceStamp.stage == stageArriving, t.atTarget.inStage(stageLeaving):
 		return errors.New("a move in the other direction is unfinished: complete it, or take it back with --undo")
 	// An earlier run has moved the stream completely.
-	case sourceStamp.stage == stageLeft && t.target.inStage(stageServing):
-		if targetLast, sourceLast := t.target.State.Last, t.source.State.Last; targetLast < sourceLast {
+	case sourceStamp.stage == stageLeft && t.atTarget.inStage(stageServing):
+		if targetLast, sourceLast := t.atTarget.State.Last, t.atSource.State.Last; targetLast < sourceLast {
 			r.note("stream %s: ends at %d at the source, but at %d at the target: has it moved elsewhere?", t.name(),
 				sourceLast, targetLast)
 		}
-		if t.source.fenceLifted {
+		if t.atSource.fenceLifted {
 			r.note("stream %s: takes messages in both clusters: a client has lifted the fence at the source", t.name())
 		}
 		r.result.Earlier = append(r.result.Earlier, t.name())
 		return nil
 	// An earlier run has copied and verified the stream, but has not opened it.
-	case committed && t.target.inStage(stageArriving) && t.target.stamp.runID == sourceStamp.runID:
+	case committed && t.atTarget.inStage(stageArriving) && t.atTarget.stamp.runID == sourceStamp.runID:
 		r.committed = append(r.committed, t)
 		r.result.Earlier = append(r.result.Earlier, t.name())
 	case sourceStamp.stage == stageLeft:
 		return errors.New("it has moved, but is not at this target: --skip leaves it out, --undo opens it again")
-	case t.target.inStage(stageServing):
+	case t.atTarget.inStage(stageServing):
 		return fmt.Errorf("the target has a stream of this name, with %d messages: delete it there, or leave it out "+
-			"with --skip", t.target.State.Messages)
-	case t.target != nil && t.target.fenceLifted:
+			"with --skip", t.atTarget.State.Messages)
+	case t.atTarget != nil && t.atTarget.fenceLifted:
 		return errTargetFenceLifted
-	case t.target.inStage(stageLeft) && !r.Replace:
+	case t.atTarget.inStage(stageLeft) && !r.Replace:
 		return errors.New("the target still has the fenced copy that an earlier move left: --replace deletes it")
 	default:
 		r.toCopy = append(r.toCopy, t)
@@ -146,15 +146,15 @@ func (r *moveRun) classify(t *transfer, transfers []*transfer) error {
 	return nil
 }
 
-// sortForRestore puts r.toCopy into the order in which the streams can be created; see [inOrder].
+// sortForRestore puts r.toCopy into the order in which the streams can be created; see [inCreationOrder].
 func (r *moveRun) sortForRestore() {
 	var streams []Stream
 	byName := map[string]*transfer{}
 	for _, t := range r.toCopy {
-		streams = append(streams, Stream{Name: t.name(), config: t.source.config})
+		streams = append(streams, Stream{Name: t.name(), config: t.atSource.config})
 		byName[t.name()] = t
 	}
-	for i, s := range inOrder(streams) {
+	for i, s := range inCreationOrder(streams) {
 		r.toCopy[i] = byName[s.Name]
 	}
 }
@@ -184,7 +184,7 @@ func (r *moveRun) checkPermissions(ctx context.Context, t *transfer) (err error)
 			if strings.HasPrefix(api, "CONSUMER.") { // an empty request is valid, and would end a pause
 				malformed["pause_until"] = 0
 			}
-			if err := callWithin(ctx, glance, side.Client, api, malformed, nil); denied(err) {
+			if err := callWithin(ctx, attemptTimeout, side.Client, api, malformed, nil); denied(err) {
 				return fmt.Errorf("at the %s: %w", side.name, err)
 			}
 		}
@@ -195,8 +195,8 @@ func (r *moveRun) checkPermissions(ctx context.Context, t *transfer) (err error)
 // checkSubjects fails if the stream's subjects, with or without the fence prefix, would overlap
 // with another stream's, or if they overlap with a reserved subject.
 func (r *moveRun) checkSubjects(ctx context.Context, t *transfer) error {
-	c := t.source.config
-	if i := slices.IndexFunc(r.Reserved, c.takes); i >= 0 && !t.source.extraConfig.NoAck {
+	c := t.atSource.config
+	if i := slices.IndexFunc(r.Reserved, c.overlapsSubject); i >= 0 && !t.atSource.extraConfig.NoAck {
 		return fmt.Errorf("its subjects overlap with %s, which the target reserves: change them first", r.Reserved[i])
 	}
 	type need struct {
@@ -226,7 +226,7 @@ func (r *moveRun) checkSubjects(ctx context.Context, t *transfer) error {
 // checkOrigins fails if one of the stream's origins, the streams that it mirrors or sources, stays active at the
 // source.
 func (r *moveRun) checkOrigins(ctx context.Context, t *transfer) error {
-	for _, o := range t.source.config.origins() {
+	for _, o := range t.atSource.config.origins() {
 		if !slices.Contains(r.unselected, o.Name) {
 			continue
 		}
@@ -249,12 +249,12 @@ func (r *moveRun) checkOrigins(ctx context.Context, t *transfer) error {
 // cannot stop the copying either: it does not pause a feed in another account or domain, and it could
 // not give a mirror its origin back in a rollback.
 func (r *moveRun) checkExternalOrigins(ctx context.Context, t *transfer) error {
-	c := t.source.config
+	c := t.atSource.config
 	if c.Sealed || !slices.ContainsFunc(c.allOrigins(), origin.isExternal) {
 		return nil
 	}
 	var drained []origin
-	err := insistFor(ctx, silence, func() (err error) {
+	err := retryFor(ctx, responseTimeout, func() (err error) {
 		drained, err = c.drainedOrigins(ctx, r.From)
 		return err
 	})
@@ -276,13 +276,13 @@ func (r *moveRun) checkExternalOrigins(ctx context.Context, t *transfer) error {
 // it. It asks the source to create the stream: nats-server validates the configuration before it
 // notices that the name is in use.
 func (r *moveRun) checkFenceAccepted(ctx context.Context, t *transfer) error {
-	changes := t.source.fenceChanges(r.stamp(stageLeaving))
+	changes := t.atSource.fenceChanges(r.stamp(stageLeaving))
 	changes["sealed"] = false // nats-server does not create a sealed stream
-	config, err := changes.set(t.source.RawConfig)
+	config, err := changes.set(t.atSource.RawConfig)
 	if err != nil {
 		return err
 	}
-	err = callWithin(ctx, glance, r.From, "STREAM.CREATE."+t.name(), config, nil)
+	err = callWithin(ctx, attemptTimeout, r.From, "STREAM.CREATE."+t.name(), config, nil)
 	if hasCode(err, server.JSStreamInvalidConfigF, server.JSMirrorMaxMessageSizeTooBigErr,
 		server.JSSourceMaxMessageSizeTooBigErr) {
 		return fmt.Errorf("nats-server %s would refuse the fence: %s; change that setting, or upgrade the source first",
@@ -296,13 +296,13 @@ func (r *moveRun) checkFenceAccepted(ctx context.Context, t *transfer) error {
 // max_payload. Or the stream evicts messages and the position of one of its sources is unknown, which can fail the
 // move: a message that is sourced twice could evict a newer one.
 func (r *moveRun) checkContent(ctx context.Context, t *transfer) error {
-	if t.source.config.inMemory() && !r.to.versionAtLeast(versionArchive) {
+	if t.atSource.config.inMemory() && !r.to.versionAtLeast(versionArchive) {
 		return fmt.Errorf("it is in memory, and nats-server %s restores only files: upgrade the target to %s, or leave "+
 			"it out with --skip", r.to.version, versionArchive)
 	}
 	limit := r.To.Conn().MaxPayload()
 	targetLimitIsLower := limit < r.From.Conn().MaxPayload()
-	c := t.source.config
+	c := t.atSource.config
 	if !targetLimitIsLower && !r.DryRun {
 		if !c.evicts() {
 			return nil
@@ -311,7 +311,7 @@ func (r *moveRun) checkContent(ctx context.Context, t *transfer) error {
 			return nil
 		}
 	}
-	if err := insistFor(ctx, silence, func() error { return r.read(ctx, t) }); err != nil {
+	if err := retryFor(ctx, responseTimeout, func() error { return r.read(ctx, t) }); err != nil {
 		return err
 	}
 	t.spool.removeFile()
@@ -324,7 +324,7 @@ func (r *moveRun) checkContent(ctx context.Context, t *transfer) error {
 
 // noteDifferences adds notes about what will be different at the target.
 func (r *moveRun) noteDifferences(_ context.Context, t *transfer) error {
-	c := t.source.config
+	c := t.atSource.config
 	localOrigins := len(c.origins())
 	hasExternalOrigin := localOrigins < len(c.Sources) || (localOrigins == 0 && c.Mirror != nil)
 	if hasExternalOrigin {

@@ -20,7 +20,7 @@ import (
 // had, and that the server cannot generate again. It goes backwards through the stream, a batch at
 // a time, until it reaches the messages that were copied.
 func (r *moveRun) checkReplaced(ctx context.Context, t *transfer) error {
-	leftover := t.target
+	leftover := t.atTarget
 	if !leftover.inStage(stageLeft) { // not the leftover of a committed move
 		return nil
 	}
@@ -43,7 +43,7 @@ func (r *moveRun) checkReplaced(ctx context.Context, t *transfer) error {
 			// The source has removed the sequence, or has not reached it. A message that is newer
 			// than the source stream was not in the upload that created that stream. clockSlack
 			// allows for different clocks in the two clusters.
-			isNew = leftoverMsg.Sequence > t.source.State.Last || storedAt.After(t.source.Created.Add(clockSlack))
+			isNew = leftoverMsg.Sequence > t.atSource.State.Last || storedAt.After(t.atSource.Created.Add(clockSlack))
 		}
 		if !isNew {
 			// If the source has removed everything, only the time of the fence ends the search.

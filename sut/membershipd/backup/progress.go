@@ -75,8 +75,8 @@ func sizeOf(streams []Stream) (size int64) {
 	return size
 }
 
-// reader returns a reader of the whole section that reports its offset to p.
-func (p Progress) reader(stream string, section *io.SectionReader) *io.SectionReader {
+// trackReads returns a reader of the whole section that reports its offset to p.
+func (p Progress) trackReads(stream string, section *io.SectionReader) *io.SectionReader {
 	return io.NewSectionReader(progressReader{from: section, stream: stream, progress: p}, 0, section.Size())
 }
 

@@ -69,7 +69,7 @@ func (r *restoration) fail(ctx context.Context, cause error) error {
 		case err != nil:
 			note("stream %s may be left fenced: %v", s.Name, err)
 		}
-		switch _, deletionBegun := r.displaced.Load(s.Name); {
+		switch _, deletionBegun := r.deletionBegun.Load(s.Name); {
 		case deletionBegun && err == nil:
 			toPutBack = append(toPutBack, s.Name)
 		case deletionBegun:
@@ -77,15 +77,15 @@ func (r *restoration) fail(ctx context.Context, cause error) error {
 		}
 	}
 	slices.Sort(e.NotRestored)
-	if r.saved != nil { // the backup of the streams that were to be replaced
+	if r.replacedBackup != nil {
 		r.restoreReplaced(ctx, toPutBack, note)
-		note("the streams from before --replace are saved in %s", r.choice.Replaced)
+		note("the streams from before --replace are saved in %s", r.options.Replaced)
 	}
 
 	switch {
 	case r.accessBegun: // "access" is the users, roles, rooms and settings
 		note("users, roles, rooms and settings may be partly restored")
-	case r.choice.Access:
+	case r.options.Access:
 		note("users, roles, rooms and settings are not restored")
 	}
 	switch {
@@ -102,7 +102,8 @@ func (r *restoration) fail(ctx context.Context, cause error) error {
 // stillFencedClause returns a clause for an error message if the stream is still fenced, and ""
 // otherwise.
 func (r *restoration) stillFencedClause(ctx context.Context, name string) string {
-	if current, err := getStream(ctx, r.c, name); err == nil && current.stamp.stage.isRestore() && !current.fenceLifted {
+	current, err := getStream(ctx, r.client, name)
+	if err == nil && current.stamp.stage.isRestore() && !current.fenceLifted {
 		return ", is still fenced"
 	}
 	return ""
@@ -113,21 +114,21 @@ var errLeftSealed = errors.New("has all its messages, but is sealed and accepts 
 // cleanUp deletes the unfinished copy of s, if there is one. Otherwise it lifts the fence of the
 // stream that s was to replace, or completes that stream's deletion if it has already been sealed.
 func (r *restoration) cleanUp(ctx context.Context, s Stream) error {
-	if _, exists := r.copies.LoadAndDelete(s.Name); exists { // an uploaded copy may exist
+	if _, exists := r.mayHaveCopy.LoadAndDelete(s.Name); exists {
 		return r.discardCopy(ctx, s)
 	}
-	old, replaces := r.existing[s.Name]
+	old, replaces := r.toReplace[s.Name]
 	if !replaces {
 		return nil
 	}
-	current, err := getStreamWithRetry(ctx, r.c, s.Name)
+	current, err := getStreamWithRetry(ctx, r.client, s.Name)
 	if notFound(err) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	_, deletionBegun := r.displaced.Load(s.Name)
+	_, deletionBegun := r.deletionBegun.Load(s.Name)
 	sealedForDeletion := current.config.Sealed && !old.Config.Sealed
 	reachable := !current.inStage(stageReplacing) && len(current.config.Subjects) > 0 // by publishers
 	recreated := reachable && !current.Created.Equal(old.Created)
@@ -145,7 +146,7 @@ func (r *restoration) cleanUp(ctx context.Context, s Stream) error {
 		return errFenceLifted
 	}
 	// The old stream stays, so it need not be put back.
-	r.displaced.Delete(s.Name)
+	r.deletionBegun.Delete(s.Name)
 	if err := r.setFence(ctx, s.Name, stamp{}); err != nil { // the zero stamp lifts the fence
 		return err
 	}
@@ -154,7 +155,8 @@ func (r *restoration) cleanUp(ctx context.Context, s Stream) error {
 
 // restoreReplaced restores the named streams from the file to which they were saved before being replaced.
 func (r *restoration) restoreReplaced(ctx context.Context, names []string, note func(format string, args ...any)) {
-	streams := slices.DeleteFunc(inOrder(r.saved.Streams), func(s Stream) bool { return !slices.Contains(names, s.Name) })
+	streams := slices.DeleteFunc(inCreationOrder(r.replacedBackup.Streams),
+		func(s Stream) bool { return !slices.Contains(names, s.Name) })
 	pass := r.beginPass(ctx, streams)
 	for _, s := range streams {
 		onUploaded := func() {} // no other upload is waiting

@@ -25,31 +25,30 @@ const drainQuietPeriod = time.Second
 // file to which they are saved has every message that they have drained. It fails if a stream
 // cannot be stopped and is still copying.
 func (r *restoration) pauseReplaced(ctx context.Context) error {
-	toReplace := r.existing
-	return inParallel(slices.Collect(maps.Values(toReplace)), func(old live) error {
+	return inParallel(slices.Collect(maps.Values(r.toReplace)), func(old existingStream) error {
 		name := old.Config.Name
 		var drained []origin
-		err := insistFor(ctx, silence, func() (err error) { // retries, with silence as the timeout
-			drained, err = old.Config.drainedOrigins(ctx, r.c)
+		err := retryFor(ctx, responseTimeout, func() (err error) {
+			drained, err = old.Config.drainedOrigins(ctx, r.client)
 			return err
 		})
 		if err != nil {
 			return fmt.Errorf("the present stream %s: %w", name, err)
 		}
-		if stopped := old.Config.pauseDraining(ctx, r.c, drained); stopped {
+		if stopped := old.Config.pauseDraining(ctx, r.client, drained); stopped {
 			return nil
 		}
 		// It may not have stopped, so watch whether it still copies anything.
-		before, err := getStreamWithRetry(ctx, r.c, name)
+		before, err := getStreamWithRetry(ctx, r.client, name)
 		if err != nil {
 			return err
 		}
 		await.Sleep(ctx, drainQuietPeriod)
-		after, err := getStreamWithRetry(ctx, r.c, name)
+		after, err := getStreamWithRetry(ctx, r.client, name)
 		if err != nil {
 			return err
 		}
-		return fetchMessages(ctx, r.c, name, before.State.Last+1, after.State.Last, func(e entry) error {
+		return fetchMessages(ctx, r.client, name, before.State.Last+1, after.State.Last, func(e entry) error {
 			if from := old.Config.drainedFrom(e, drained); from != "" {
 				return fmt.Errorf("the present stream %s takes messages out of %s, and its consumer there cannot be "+
 					"paused: stop the publishers of %[2]s first", name, from)
@@ -63,10 +62,10 @@ func (r *restoration) pauseReplaced(ctx context.Context) error {
 func (r *restoration) resumeAll(ctx context.Context) {
 	ctx = context.WithoutCancel(ctx) // a cancelled restore must not leave the feeds paused
 	var configs []config
-	for _, s := range slices.Concat(r.streams, r.earlier) { // restored by this run, and by earlier runs
+	for _, s := range slices.Concat(r.streams, r.restoredEarlier) {
 		configs = append(configs, s.config)
 	}
-	for _, old := range r.existing { // the streams that were to be replaced
+	for _, old := range r.toReplace {
 		configs = append(configs, old.Config)
 	}
 	for _, c := range configs {
@@ -81,13 +80,13 @@ func (r *restoration) resumeAll(ctx context.Context) {
 // restored, with such a consumer paused.
 func (r *restoration) resumeStream(ctx context.Context, c config) error {
 	if c.Retention != "limits" { // only a work queue or an interest stream can be drained
-		if err := resumeFeeds(ctx, r.c, c.Name, func(*consumerInfo) bool { return true }); err != nil {
+		if err := resumeFeeds(ctx, r.client, c.Name, func(*consumerInfo) bool { return true }); err != nil {
 			return err
 		}
 	}
-	drained, err := c.drainedOrigins(ctx, r.c)
+	drained, err := c.drainedOrigins(ctx, r.client)
 	if err != nil {
 		drained = c.origins() // an origin's consumers may respond even if the origin does not
 	}
-	return c.resumeDraining(ctx, r.c, drained)
+	return c.resumeDraining(ctx, r.client, drained)
 }

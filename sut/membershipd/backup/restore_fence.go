@@ -67,8 +67,8 @@ func (r *restoration) stamp(st stage) stamp { return stamp{stage: st, runID: r.i
 // interrupt does not cancel the update, because it might then take effect after the cleanup.
 func (r *restoration) setFence(ctx context.Context, name string, st stamp) error {
 	ctx = context.WithoutCancel(ctx)
-	return insist(ctx, func() error { // retries while the cluster is unavailable
-		s, err := getStream(ctx, r.c, name)
+	return retry(ctx, func() error {
+		s, err := getStream(ctx, r.client, name)
 		if err != nil {
 			return err
 		}
@@ -79,7 +79,7 @@ func (r *restoration) setFence(ctx context.Context, name string, st stamp) error
 		if err != nil {
 			return err
 		}
-		return callWithin(ctx, glance, r.c, "STREAM.UPDATE."+name, settings, nil) // glance is a timeout
+		return callWithin(ctx, attemptTimeout, r.client, "STREAM.UPDATE."+name, settings, nil)
 	})
 }
 
@@ -87,7 +87,7 @@ func (r *restoration) setFence(ctx context.Context, name string, st stamp) error
 // errNotDeleted if the fence was lifted or the stream has messages that were not uploaded (see discard.go).
 func (r *restoration) discardCopy(ctx context.Context, s Stream) error {
 	return streamDeletion{
-		client:            r.c,
+		client:            r.client,
 		name:              s.Name,
 		mayBeFailedUpload: true,
 		fenceSubject:      s.config.fenceSubject(stageRestoring),
@@ -103,13 +103,12 @@ func (r *restoration) discardCopy(ctx context.Context, s Stream) error {
 	}.run(ctx)
 }
 
-// discardReplaced deletes a stream that --replace names, unless it has messages that r.saved, the backup of the
-// replaced streams, lacks. It adds the stream to r.displaced before the deletion can take effect, so that the cleanup
-// knows to put it back.
+// discardReplaced deletes a stream that --replace names, unless it has messages that r.replacedBackup lacks. It adds
+// the stream to r.deletionBegun before the deletion can take effect, so that the cleanup knows to put it back.
 func (r *restoration) discardReplaced(ctx context.Context, name string) error {
-	saved := r.saved.Streams[indexOf(r.saved.Streams, name)]
+	saved := r.replacedBackup.Streams[indexOf(r.replacedBackup.Streams, name)]
 	return streamDeletion{
-		client:     r.c,
+		client:     r.client,
 		name:       name,
 		isOriginal: true,
 		check: func(current *streamDetails) (savedExtent, error) {
@@ -118,7 +117,7 @@ func (r *restoration) discardReplaced(ctx context.Context, name string) error {
 			if len(current.config.Subjects) > 0 && !fenced {
 				return savedExtent{}, errFenceLifted
 			}
-			r.displaced.Store(name, nil)
+			r.deletionBegun.Store(name, nil)
 			return savedExtent{lastSeq: saved.Last}, nil
 		},
 	}.run(ctx)

@@ -203,8 +203,8 @@ func TestRestoreAfterKill(t *testing.T) {
 			killed := l.file.newRestoration(l.c, l.choice("A", "B"), nil)
 			sure(0, killed.survey(ctx, l.file.Streams))
 			sure(0, killed.saveReplaced(ctx))
-			defer killed.saved.Close() //nolint:errcheck // only read
-			if saved := killed.saved.Streams[1].config; saved.Description != "" || saved.Subjects[0] != "B" {
+			defer killed.replacedBackup.Close() //nolint:errcheck // only read
+			if saved := killed.replacedBackup.Streams[1].config; saved.Description != "" || saved.Subjects[0] != "B" {
 				t.Errorf("B was saved with its fence: %+v", saved)
 			}
 			sure(0, killed.discardReplaced(ctx, "A"))
@@ -374,7 +374,7 @@ func TestSealedOriginalIsReported(t *testing.T) {
 	r := l.file.newRestoration(l.c, l.choice("A", "B"), nil)
 	sure(0, r.survey(ctx, l.file.Streams))
 	sure(0, r.saveReplaced(ctx))
-	defer r.saved.Close() //nolint:errcheck // only read
+	defer r.replacedBackup.Close() //nolint:errcheck // only read
 	sure(l.Publish(ctx, stageReplacing.fencePrefix()+"A", nil))
 	sure(0, sure(getStreamWithRetry(ctx, l.c, "A")).seal(ctx, l.c))
 	text := r.fail(ctx, r.discardReplaced(ctx, "A")).Error()

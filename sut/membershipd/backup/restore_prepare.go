@@ -33,8 +33,8 @@ func (r *restoration) prepareUpload(ctx context.Context, s Stream, batch []Strea
 	if err := contents.findFailedJobs(ctx); err != nil {
 		return s, nil, err
 	}
-	// Decide where each source resumes. s.facts is what the backup recorded beside the snapshot.
-	if err := contents.planSources(ctx, originContext{client: r.c, reached: s.facts.Positions, batch: batch}); err != nil {
+	origins := originContext{client: r.client, positions: s.extras.Positions, batch: batch}
+	if err := contents.planSources(ctx, origins); err != nil {
 		return s, nil, err
 	}
 	s.meta.Config, err = contents.withStartSeqs(s.meta.Config)
@@ -50,7 +50,7 @@ func (r *restoration) prepareUpload(ctx context.Context, s Stream, batch []Strea
 
 	// Rewritten headers can make a message larger. s.maxMsgSize must allow for that, because it
 	// determines how far max_msg_size is raised during the upload.
-	s.largest += contents.maxHeaderGrowth()
+	s.maxMsgSize += contents.maxHeaderGrowth()
 	// edit is called for each record of the snapshot, such as a consumer or a message.
 	s.edit = func(e entry, add func(entry) error) (err error) {
 		if e.isConsumer() {
@@ -69,9 +69,9 @@ func (r *restoration) prepareUpload(ctx context.Context, s Stream, batch []Strea
 func (s Stream) loadContents() (*streamContents, error) {
 	contents := &streamContents{config: s.config, state: s.state, collectedAt: time.Now()}
 	contents.forEachStored = func(ctx context.Context, do func(entry) error) error {
-		return readMessages(ctx, s.reader(), do)
+		return readMessages(ctx, s.snapshotReader(), do)
 	}
-	for in := newEntryReader(s.reader()); len(contents.consumers) < s.allConsumers; {
+	for in := newEntryReader(s.snapshotReader()); len(contents.consumers) < s.consumerCount; {
 		e, err := in.next()
 		if err != nil {
 			return nil, err
@@ -93,7 +93,7 @@ func (s Stream) loadContents() (*streamContents, error) {
 		c.AckFloor = state.AckFloor
 		c.pending = slices.Sorted(maps.Keys(state.Pending))
 		c.redeliveredSeqs = slices.Sorted(maps.Keys(state.Redelivered))
-		if n, known := s.facts.Redelivered[c.Name]; known {
+		if n, known := s.extras.Redelivered[c.Name]; known {
 			c.NumRedelivered = n
 		}
 		// When nats-server takes a snapshot, it caps each consumer's position at the stream's last
@@ -112,7 +112,7 @@ func (s Stream) loadContents() (*streamContents, error) {
 // entry if s.edit is set.
 func (s Stream) writeSnapshot(w io.Writer) error {
 	saved := func(w io.Writer) error {
-		_, err := io.CopyBuffer(w, s.reader(), make([]byte, chunkSize))
+		_, err := io.CopyBuffer(w, s.snapshotReader(), make([]byte, chunkSize))
 		return err
 	}
 	if s.edit == nil {

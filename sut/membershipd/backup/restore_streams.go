@@ -71,7 +71,7 @@ func (r *restoration) configFinder(ctx context.Context) func(name string) (confi
 	return func(name string) (config, bool) {
 		c, asked := configs[name]
 		if !asked {
-			if s, err := getStream(ctx, r.c, name); err == nil {
+			if s, err := getStream(ctx, r.client, name); err == nil {
 				c = &s.config
 			} else if notFound(err) {
 				c = &config{}
@@ -106,21 +106,21 @@ func (r *restoration) restoreStream(ctx context.Context, s Stream, later []Strea
 	if err := r.deleteConflicting(ctx, s, later); err != nil {
 		return err
 	}
-	creationTimes, err := r.uploadAndVerify(ctx, s, slices.Concat(r.streams, r.earlier), progress, onUploaded)
+	creationTimes, err := r.uploadAndVerify(ctx, s, slices.Concat(r.streams, r.restoredEarlier), progress, onUploaded)
 	if err != nil {
 		return err
 	}
 	// Write the entry before opening the stream, so that a kill cannot leave an open stream that
 	// the journal lacks. A write error is not fatal, because the backup may be on a read-only disk.
 	entryPath, journalErr := r.journal.add(journalEntry{Stream: s.Name, Digest: s.digest, Created: creationTimes,
-		Command: r.choice.commandDigest()})
+		Command: r.options.commandDigest()})
 	if err := r.setFence(ctx, s.Name, stamp{}); err != nil { // the zero stamp opens the stream
 		return fmt.Errorf("open it: %w", err)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.restored[s.Name] = true
-	r.entries = append(r.entries, entryPath)
+	r.journalPaths = append(r.journalPaths, entryPath)
 	if journalErr != nil {
 		r.journalErr = journalErr
 	}
@@ -131,11 +131,11 @@ func (r *restoration) restoreStream(ctx context.Context, s Stream, later []Strea
 // later, if they could make nats-server reject s or would drain messages from s.
 func (r *restoration) deleteConflicting(ctx context.Context, s Stream, later []Stream) error {
 	for _, next := range slices.Concat(later, []Stream{s}) {
-		old, exists := r.existing[next.Name]
+		old, exists := r.toReplace[next.Name]
 		replacedByS := next.Name == s.Name
 		// A work queue or interest stream drops each message that another stream copies from it.
-		wouldDrainS := s.config.Retention != "limits" && old.Config.copies(s.config)
-		conflicts := replacedByS || s.config.hinderedBy(old.Config) || wouldDrainS
+		wouldDrainS := s.config.Retention != "limits" && old.Config.copiesFrom(s.config)
+		conflicts := replacedByS || s.config.conflictsWith(old.Config) || wouldDrainS
 		if !exists || !conflicts {
 			continue
 		}
@@ -164,14 +164,14 @@ func (r *restoration) uploadAndVerify(ctx context.Context, s Stream, batch []Str
 		}
 		onUploaded()
 		earliestStepDown := time.Now().Add(minCatchUpDelay) // verify reads the stream back from a new leader
-		if _, err = contents.verify(ctx, r.to, earliestStepDown, noProgress); err == nil {
+		if _, err = contents.verify(ctx, r.target, earliestStepDown, noProgress); err == nil {
 			break
 		}
 		if attempt == copyAttempts || ctx.Err() != nil {
 			return nil, err
 		}
 	}
-	current, err := getStreamWithRetry(ctx, r.c, s.Name)
+	current, err := getStreamWithRetry(ctx, r.client, s.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -193,39 +193,37 @@ func (r *restoration) uploadAndVerify(ctx context.Context, s Stream, batch []Str
 // if it passes verification.
 func (r *restoration) upload(ctx context.Context, s Stream, progress Progress) (*streamDetails, error) {
 	discard := func() error { return r.discardCopy(ctx, s) }
-	if _, mayExist := r.copies.Load(s.Name); mayExist {
+	if _, mayExist := r.mayHaveCopy.Load(s.Name); mayExist {
 		err := discard()
 		if errors.Is(err, errNotDeleted) { // it may have new messages
-			return r.adopt(ctx, s, err)
+			return r.reuseCopy(ctx, s, err)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("delete its unfinished copy: %w", err)
 		}
-		r.copies.Delete(s.Name)
+		r.mayHaveCopy.Delete(s.Name)
 	}
-	// bringBack uploads the snapshot, and calls discard before each retry. After any result but
-	// notBegun, a copy may exist.
-	err := s.bringBack(ctx, r.c, discard, progress)
-	if !errors.As(err, new(notBegun)) {
-		r.copies.Store(s.Name, nil)
+	// discard is called before each retry.
+	err := s.uploadWithRetry(ctx, r.client, discard, progress)
+	if !errors.As(err, new(notStartedError)) {
+		r.mayHaveCopy.Store(s.Name, nil)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return getStreamWithRetry(ctx, r.c, s.Name)
+	return getStreamWithRetry(ctx, r.client, s.Name)
 }
 
-// adopt returns the earlier copy that could not be deleted, after resetting the limits that were
+// reuseCopy returns the earlier copy that could not be deleted, after resetting the limits that were
 // raised for its upload. It returns notDeletedErr if the copy has lost its stamp or was sealed, and so
 // cannot become the restored stream.
-func (r *restoration) adopt(ctx context.Context, s Stream, notDeletedErr error) (*streamDetails, error) {
-	current, err := getStreamWithRetry(ctx, r.c, s.Name)
+func (r *restoration) reuseCopy(ctx context.Context, s Stream, notDeletedErr error) (*streamDetails, error) {
+	current, err := getStreamWithRetry(ctx, r.client, s.Name)
 	if err != nil {
 		return nil, err
 	}
 	if !current.inStage(stageRestoring) || current.config.Sealed != s.config.Sealed {
 		return nil, notDeletedErr
 	}
-	// lower resets the limits. Retry it for as long as the server may take for one answer.
-	return current, insistFor(ctx, silence, func() error { return s.lower(ctx, r.c) })
+	return current, retryFor(ctx, responseTimeout, func() error { return s.resetLimits(ctx, r.client) })
 }

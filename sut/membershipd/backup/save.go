@@ -24,10 +24,10 @@ import (
 const (
 	// electionTime is how long a backup waits for leaders, for all streams together.
 	electionTime = 30 * time.Second
-	// glance is how long a leader may take to describe its stream or consumer.
-	glance = 5 * time.Second
-	// together is how many streams or consumers are asked at once, so that timeouts overlap.
-	together = 64
+	// attemptTimeout is how long a leader may take to describe its stream or consumer.
+	attemptTimeout = 5 * time.Second
+	// maxRequests is how many streams or consumers are asked at once, so that timeouts overlap.
+	maxRequests = 64
 )
 
 // saving writes the content of a cluster.
@@ -124,16 +124,16 @@ func (s saving) round(ctx context.Context, names []string, last bool) (failed []
 	return failed, nil
 }
 
-// askAll asks about several names at once, each for a glance. It returns the errors in their order.
+// askAll asks about several names at once, each with attemptTimeout. It returns the errors in their order.
 func askAll(ctx context.Context, names []string, ask func(ctx context.Context, name string) error) []error {
 	errs := make([]error, len(names))
 	var wg sync.WaitGroup
-	turn := make(chan struct{}, together)
+	turn := make(chan struct{}, maxRequests)
 	for i, name := range names {
 		turn <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-turn }()
-			ctx, cancel := context.WithTimeout(ctx, glance)
+			ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 			defer cancel()
 			if errs[i] = ask(ctx, name); errors.Is(errs[i], context.DeadlineExceeded) {
 				errs[i] = errNoLeader
@@ -149,10 +149,10 @@ var errNoLeader = errors.New("no leader answers for it")
 // look returns the size of a stream that has a leader. Without one, a request for a snapshot gets no
 // answer.
 func (s saving) look(ctx context.Context, name string) (int64, error) {
-	ctx, cancel := context.WithTimeout(ctx, glance)
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	info, err := streamInfo(ctx, s.c, name)
-	if errors.Is(err, context.DeadlineExceeded) || err == nil && !led(info.Cluster) {
+	if errors.Is(err, context.DeadlineExceeded) || err == nil && !hasLeader(info.Cluster) {
 		return 0, errNoLeader
 	}
 	return int64(info.State.Bytes), err
@@ -166,19 +166,20 @@ func (s saving) gone(ctx context.Context, name string) bool {
 
 // stream saves one stream, and reads it again. nats-server gives up a snapshot at the first consumer
 // that does not answer. With ownConsumers, the consumers are therefore asked from here.
-func (s saving) stream(ctx context.Context, name string, ownConsumers bool, knownConsumers []string, pass Progress) error {
+func (s saving) stream(ctx context.Context, name string, ownConsumers bool, knownConsumers []string,
+	pass Progress) error {
 	size, err := s.look(ctx, name) // the streams before it may have taken long
 	if err != nil {
 		return err
 	}
-	facts := askFacts(ctx, s.c, name)
+	facts := fetchExtras(ctx, s.c, name)
 	var consumers []entry
 	var missing []Missing
 	if ownConsumers {
 		consumers, missing = askConsumers(ctx, s.c, name)
 	}
 	snap, err := openSnapshot(ctx, s.from,
-		order{stream: name, size: size, window: backupWindow, consumers: !ownConsumers, within: silence})
+		snapshotRequest{stream: name, size: size, window: backupWindow, consumers: !ownConsumers, timeout: responseTimeout})
 	if err != nil {
 		return err
 	}
@@ -241,18 +242,18 @@ func (s saving) checkConsumers(ctx context.Context, copied Stream, knownConsumer
 // savedMeta is the first part of a stream in a backup.
 type savedMeta struct {
 	meta
-	Facts facts `json:"membershipd,omitzero"`
+	Extras snapshotExtras `json:"membershipd,omitzero"`
 }
 
-// facts are what a snapshot lacks. Any of them may be unknown, and older releases saved none.
-type facts struct {
+// snapshotExtras holds what a snapshot lacks. Any field may be unknown, and older releases saved none.
+type snapshotExtras struct {
 	Redelivered map[string]int  `json:"num_redelivered,omitempty"` // by consumer
 	Positions   sourcePositions `json:"sourced,omitempty"`
 }
 
-// askFacts must precede the snapshot, so that no source is ahead of the messages.
-func askFacts(ctx context.Context, c *control.Client, stream string) facts {
-	f := facts{map[string]int{}, caughtUpPositions(ctx, c, stream, mustBeIdle)}
+// fetchExtras must precede the snapshot, so that no source is ahead of the messages.
+func fetchExtras(ctx context.Context, c *control.Client, stream string) snapshotExtras {
+	f := snapshotExtras{map[string]int{}, caughtUpPositions(ctx, c, stream, mustBeIdle)}
 	if s, err := getStream(ctx, c, stream); err != nil || s.config.Retention == "limits" {
 		return f
 	}
@@ -360,7 +361,7 @@ type consumerPosition struct {
 func (s saving) access(ctx context.Context) error {
 	var access control.File
 	var settings []control.Setting
-	err := insistFor(ctx, s.request.Wait, func() (err error) {
+	err := retryFor(ctx, s.request.Wait, func() (err error) {
 		if access, err = s.c.Export(ctx); err == nil {
 			settings, err = s.c.List(ctx)
 		}

@@ -26,8 +26,8 @@ const (
 	distant = 2 * time.Millisecond
 	// worthGauging is how long a snapshot must take with the smallest window.
 	worthGauging = 10 * time.Second
-	// stall is how long nats-server waits for the next part of a stream that it restores.
-	stall = 5 * time.Second
+	// chunkTimeout is how long nats-server waits for the next part of a stream that it restores.
+	chunkTimeout = 5 * time.Second
 )
 
 // meta is what nats-server must know before it restores a stream. It stays as the server wrote it,
@@ -45,23 +45,23 @@ type snapshot struct {
 	release func()
 }
 
-// order is a request for a snapshot.
-type order struct {
+// snapshotRequest is a request for a snapshot.
+type snapshotRequest struct {
 	stream    string
 	size      int64 // of the stream
 	window    int64 // at most
 	consumers bool
-	within    time.Duration // for the answer
+	timeout   time.Duration // for the answer
 }
 
-func openSnapshot(ctx context.Context, c clusterClient, o order) (*snapshot, error) {
+func openSnapshot(ctx context.Context, c clusterClient, o snapshotRequest) (*snapshot, error) {
 	gauge(ctx, c, o)
 	return o.place(ctx, c)
 }
 
 // gauge measures the link to a distant server with the beginning of a large stream. A snapshot keeps its first window,
 // and the smallest one would leave a fast link idle for most of each round trip.
-func gauge(ctx context.Context, c clusterClient, o order) {
+func gauge(ctx context.Context, c clusterClient, o snapshotRequest) {
 	if o.size <= minWindow || c.link.window() >= o.window || !c.versionAtLeast(versionArchive) {
 		return // earlier releases refuse a snapshot until they have noticed the end of the last one
 	}
@@ -82,7 +82,7 @@ func gauge(ctx context.Context, c clusterClient, o order) {
 
 // roundTrip returns 0 if the server does not answer.
 func roundTrip(ctx context.Context, c clusterClient) time.Duration {
-	ctx, cancel := context.WithTimeout(ctx, glance)
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	began := time.Now()
 	if c.Conn().FlushWithContext(ctx) != nil {
@@ -91,7 +91,7 @@ func roundTrip(ctx context.Context, c clusterClient) time.Duration {
 	return time.Since(began)
 }
 
-func (o order) place(ctx context.Context, c clusterClient) (*snapshot, error) {
+func (o snapshotRequest) place(ctx context.Context, c clusterClient) (*snapshot, error) {
 	window, release, err := c.link.reserve(ctx, o.size, o.window)
 	if err != nil {
 		return nil, err
@@ -105,7 +105,7 @@ func (o order) place(ctx context.Context, c clusterClient) (*snapshot, error) {
 	request := fields{"deliver_subject": sub.Subject, "chunk_size": min(chunkSize, window/4), "window_size": window,
 		"no_consumers": !o.consumers}
 	ask := func() error {
-		return callWithin(ctx, o.within, c.Client, "STREAM.SNAPSHOT."+o.stream, request, &s.meta)
+		return callWithin(ctx, o.timeout, c.Client, "STREAM.SNAPSHOT."+o.stream, request, &s.meta)
 	}
 	if err = ask(); hasCode(err, server.JSInvalidJSONErr) { // 2.12 refuses a request with a window
 		delete(request, "window_size")
@@ -152,16 +152,16 @@ func (s *snapshot) copy(ctx context.Context, out io.Writer, progress func(copied
 }
 
 func (s *snapshot) next(ctx context.Context) (*nats.Msg, error) {
-	ctx, cancel := context.WithTimeout(ctx, silence)
+	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
 	return s.sub.NextMsgWithContext(ctx)
 }
 
-func (s Stream) reader() io.Reader { return io.NewSectionReader(s.data, 0, s.data.Size()) }
+func (s Stream) snapshotReader() io.Reader { return io.NewSectionReader(s.data, 0, s.data.Size()) }
 
-// lower gives a restored stream the limits back that were lifted for it.
-func (s Stream) lower(ctx context.Context, c *control.Client) error {
-	if len(s.lifted()) == 0 {
+// resetLimits gives a restored stream the limits back that were raised for it.
+func (s Stream) resetLimits(ctx context.Context, c *control.Client) error {
+	if len(s.raisedLimits()) == 0 {
 		return nil
 	}
 	if err := call(ctx, c, "STREAM.UPDATE."+s.Name, s.meta.Config, nil); err != nil {
@@ -170,10 +170,10 @@ func (s Stream) lower(ctx context.Context, c *control.Client) error {
 	return nil
 }
 
-// restore sends data to nats-server, which then creates the stream with lifted limits. After an error
-// other than [notBegun], a part of the stream or all of it may exist.
+// restore sends data to nats-server, which then creates the stream with raised limits. After an error
+// other than [notStartedError], a part of the stream or all of it may exist.
 func (s Stream) restore(ctx context.Context, c *control.Client, data io.Reader, progress func(copied int64)) error {
-	config, err := s.lifted().set(s.meta.Config)
+	config, err := s.raisedLimits().set(s.meta.Config)
 	if err != nil {
 		return fmt.Errorf("read its settings: %w", err)
 	}
@@ -181,9 +181,9 @@ func (s Stream) restore(ctx context.Context, c *control.Client, data io.Reader, 
 		Subject string `json:"deliver_subject"`
 	}
 	// No answer comes if the cluster has chosen a node that is down. Another attempt chooses again.
-	err = callWithin(ctx, silence/2, c, "STREAM.RESTORE."+s.Name, meta{config, s.meta.State}, &to)
+	err = callWithin(ctx, responseTimeout/2, c, "STREAM.RESTORE."+s.Name, meta{config, s.meta.State}, &to)
 	if refused(err) {
-		return notBegun{err}
+		return notStartedError{err}
 	}
 	if err != nil {
 		return err
@@ -194,15 +194,15 @@ func (s Stream) restore(ctx context.Context, c *control.Client, data io.Reader, 
 	return err
 }
 
-// notBegun is the error of a restore that has created nothing.
-type notBegun struct{ error }
+// notStartedError is the error of a restore that has created nothing.
+type notStartedError struct{ error }
 
-func (e notBegun) Unwrap() error { return e.error }
+func (e notStartedError) Unwrap() error { return e.error }
 
 // end tells nats-server that no more comes, and waits until it has unpacked the rest. If the stream is
 // deleted meanwhile, the server finds its own files missing, and the node must start again.
 func end(ctx context.Context, c *control.Client, subject string) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stall)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), chunkTimeout)
 	defer cancel()
 	_ = send(ctx, c, subject, nil, nil) // after an error the server gives up by itself
 }
@@ -217,12 +217,12 @@ func upload(ctx context.Context, c *control.Client, subject string, data io.Read
 		}
 		sent := time.Now()
 		err = send(ctx, c, subject, buf[:n], nil)
-		for copied == 0 && errors.Is(err, nats.ErrNoResponders) && time.Since(start) < stall &&
-			await.Sleep(ctx, settlePoll) { // the connected node does not know the subject yet, so no node has the chunk
+		for copied == 0 && errors.Is(err, nats.ErrNoResponders) && time.Since(start) < chunkTimeout &&
+			await.Sleep(ctx, pollInterval) { // the connected node does not know the subject yet, so no node has the chunk
 			err = send(ctx, c, subject, buf[:n], nil)
 		}
 		if copied > 0 && errors.Is(err, nats.ErrNoResponders) {
-			return fmt.Errorf("the node has stopped, or has given up after %v without progress: %w", stall, err)
+			return fmt.Errorf("the node has stopped, or has given up after %v without progress: %w", chunkTimeout, err)
 		}
 		if err != nil || n == 0 { // an empty chunk is the end
 			return err

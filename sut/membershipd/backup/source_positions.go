@@ -69,14 +69,14 @@ func caughtUpPositions(ctx context.Context, c *control.Client, name string, requ
 		}
 	}
 	// A stream that can reject messages may look idle while a source waits to retry.
-	idlePeriod := settlePoll
+	idlePeriod := pollInterval
 	if s.config.Discard == "new" && (s.config.MaxMsgs > 0 || s.config.MaxBytes > 0) {
 		idlePeriod = sourceRetryWait
 	}
 	began := time.Now()
 	lastSeq := s.State.Last
 	changedAt := began
-	for len(reached) < len(originLastSeqs) && time.Since(began) < glance && await.Sleep(ctx, settlePoll) {
+	for len(reached) < len(originLastSeqs) && time.Since(began) < attemptTimeout && await.Sleep(ctx, pollInterval) {
 		elapsed := time.Since(began)
 		if s, err = getStream(ctx, c, name); err != nil || s.mayBeFull() {
 			break
@@ -122,16 +122,16 @@ func (s *streamDetails) mayBeFull() bool {
 	}
 	atMaxMsgs := c.MaxMsgs > 0 && n >= c.MaxMsgs
 	nearMaxBytes := c.MaxBytes > 0 && s.State.Bytes+2*s.State.Bytes/n > c.MaxBytes // within two average messages
-	// With discard_new_per_subject (DiscardPer), one subject may be full whatever the totals are.
-	return c.DiscardPer || atMaxMsgs || nearMaxBytes
+	// With discard_new_per_subject, one subject may be full whatever the totals are.
+	return c.DiscardNewPerSubject || atMaxMsgs || nearMaxBytes
 }
 
 // originContext is what a move or a restore knows about the origins of a stream.
 type originContext struct {
-	client  *control.Client // connected to a cluster that has the origins
-	reached sourcePositions // from caughtUpPositions
-	isMove  bool            // this is a move, which recreates all origins at the target
-	batch   []Stream        // in a restore, the streams that are restored together
+	client    *control.Client // connected to a cluster that has the origins
+	positions sourcePositions // from caughtUpPositions
+	isMove    bool            // this is a move, which recreates all origins at the target
+	batch     []Stream        // in a restore, the streams that are restored together
 }
 
 // planSources fills c.sources, and decides where each source resumes at the target.
@@ -156,7 +156,7 @@ func (c *streamContents) planSources(ctx context.Context, origins originContext)
 //	s.last.originSeq            8   the last header in the snapshot
 //	s.position                  9   the target must resume after this
 func (c *streamContents) planSource(ctx context.Context, origins originContext, s *sourceState) error {
-	reached, positionKnown := origins.reached[s.key()]
+	reached, positionKnown := origins.positions[s.key()]
 	s.position = max(s.last.originSeq, reached)
 	s.originRecreated = origins.isMove
 	originStream, err := s.fetchDetails(ctx, origins.client)
@@ -210,7 +210,7 @@ func (c *streamContents) planOverride(ctx context.Context, client *control.Clien
 		s.overridePosition = true
 		c.note("the header %s of message %d names message %d of %s instead of %d, so that sourcing resumes there",
 			server.JSStreamSource, s.lastUnexpired.seq, s.position, s.Name, s.lastUnexpired.originSeq)
-	case s.position >= max(s.Start, 1): // the configured opt_start_seq is too early
+	case s.position >= max(s.OptStartSeq, 1): // the configured opt_start_seq is too early
 		s.overridePosition = true
 		c.note("its source %s gets opt_start_seq %d, so that sourcing resumes there", s.Name, s.position+1)
 	}
@@ -235,7 +235,7 @@ func (c *streamContents) guessPosition(ctx context.Context, origins originContex
 		err := fmt.Errorf("its source %s: %w", s.Name, errUnknownPosition)
 		if s.External == nil {
 			// Have the caller retry: after an election, a source may be silent for longer than we waited.
-			return again{err}
+			return retryableError{err}
 		}
 		return err
 	}
@@ -254,7 +254,7 @@ func (c *streamContents) guessPosition(ctx context.Context, origins originContex
 // if there is none. If the origin cannot be asked, it assumes that there is one at the first
 // possible sequence.
 func (o origin) nextSeq(ctx context.Context, c *control.Client, position uint64) (first uint64) {
-	from := max(position+1, o.Start)
+	from := max(position+1, o.OptStartSeq)
 	if _, err := o.fetchDetails(ctx, c); err != nil {
 		return from
 	}

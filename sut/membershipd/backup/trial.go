@@ -46,11 +46,11 @@ type trial struct {
 	dir     string
 }
 
-// load creates a stream with lifted limits from a snapshot. It calls the server directly: a restore by
+// load creates a stream with raised limits from a snapshot. It calls the server directly: a restore by
 // the API ends after a pause of five seconds, so a busy machine would fail a good backup.
 func (t trial) load(s Stream, data io.Reader) error {
 	var config server.StreamConfig
-	lifted, err := s.lifted().set(s.meta.Config)
+	lifted, err := s.raisedLimits().set(s.meta.Config)
 	if err == nil {
 		strict := json.NewDecoder(bytes.NewReader(lifted))
 		strict.DisallowUnknownFields() // as the API does
@@ -85,7 +85,7 @@ func try(ctx context.Context, streams []Stream, progress Progress) (err error) {
 	if !srv.ReadyForConnections(trialStart) || !srv.JetStreamEnabled() {
 		return errors.New("the server for the trial does not start")
 	}
-	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(silence))
+	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(responseTimeout))
 	if err != nil {
 		return err
 	}
@@ -119,7 +119,7 @@ func (s Stream) try(ctx context.Context, t trial, progress Progress) (err error)
 		return err
 	}
 	defer func() { err = errors.Join(err, subjects.close()) }()
-	rest := &slicer{in: newEntryReader(progress.reader(s.Name, s.data)), subjects: subjects}
+	rest := &slicer{in: newEntryReader(progress.trackReads(s.Name, s.data)), subjects: subjects}
 	for consumers := len(s.Consumers); !rest.ended; consumers = 0 {
 		if err := errors.Join(s.trySlice(ctx, t, rest, consumers), removeLeftovers(t.dir)); err != nil {
 			return err
@@ -149,7 +149,7 @@ func (s Stream) trySlice(ctx context.Context, t trial, rest *slicer, consumers i
 	if err != nil {
 		return err
 	}
-	if err := s.lower(ctx, t.client); err != nil {
+	if err := s.resetLimits(ctx, t.client); err != nil {
 		return err
 	}
 	info, err := streamInfo(ctx, t.client, s.Name)
@@ -163,8 +163,8 @@ func (s Stream) trySlice(ctx context.Context, t trial, rest *slicer, consumers i
 	return nil
 }
 
-// forTrial makes consumers fit a single server, and keeps them and the messages from expiring.
-func forTrial(e entry, add func(entry) error) (err error) {
+// addForTrial adds e. It makes consumers fit a single server, and keeps them and the messages from expiring.
+func addForTrial(e entry, add func(entry) error) (err error) {
 	switch {
 	case e.isConsumer():
 		var c savedConsumer

@@ -147,7 +147,7 @@ func TestVerifyOutlastsAPause(t *testing.T) {
 	paused := false
 	err := f.Try(t.Context(), func(_ string, read int64) {
 		if read > 0 && !paused {
-			paused = await.Sleep(t.Context(), stall+time.Second)
+			paused = await.Sleep(t.Context(), chunkTimeout+time.Second)
 		}
 	})
 	if err != nil || !paused {
@@ -170,7 +170,7 @@ func TestInOrder(t *testing.T) {
 		"ZAB": {stream("A", 0), stream("B", 0, "A"), stream("Z", 0, "A", "B")}, // a cycle to nats-server
 	} {
 		var got string
-		for _, s := range inOrder(streams) {
+		for _, s := range inCreationOrder(streams) {
 			got += s.Name
 		}
 		if got != want {

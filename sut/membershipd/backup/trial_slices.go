@@ -44,9 +44,8 @@ func (s *slicer) writeNext(w io.Writer) (messages uint64, err error) {
 			if err != nil {
 				return err
 			}
-			// forTrial adapts the entry to a single server, keeps it from expiring, and adds it. If s.ended is set, the
-			// entry was the original end marker, so the slice is complete.
-			if err := forTrial(e, add); err != nil || s.ended {
+			// If s.ended is set, the entry was the original end marker, so the slice is complete.
+			if err := addForTrial(e, add); err != nil || s.ended {
 				return err
 			}
 			if e.Sequence > 0 {

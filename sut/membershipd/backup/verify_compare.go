@@ -65,8 +65,7 @@ func differenceError(format string, args ...any) error {
 // the target settles. progress receives the number of bytes read.
 func (a *comparison) run(ctx context.Context, progress func(int64)) error {
 	// A cluster assigns the consumers of a restored stream one by one, so wait for them.
-	// insistFor retries for up to the given time.
-	err := insistFor(ctx, grace, func() error { return a.loadTargetConsumers(ctx) })
+	err := retryFor(ctx, rejectionGrace, func() error { return a.loadTargetConsumers(ctx) })
 	if err != nil {
 		return differenceError("%v", err)
 	}
