@@ -22,19 +22,19 @@ import (
 
 const jetstreamDir = "jetstream"
 
-// damage is a stream or Raft log in which something does not verify.
-type damage struct {
+// storedReplica is the files of a stream or Raft log, with any damage that was found in them.
+type storedReplica struct {
 	store.Stream
 
-	log   bool
+	isLog bool
 	found store.Audited
 	// removed means that the server itself may have removed the missing messages, or has never got them.
-	removed bool
-	why     string // "" for what the audit found
-	kept    *kept  // what the repair replaced; nil before it
+	removed    bool
+	why        string      // "" for what the audit found
+	quarantine *quarantine // what the repair replaced; nil before it
 }
 
-func (d *damage) String() string {
+func (d *storedReplica) String() string {
 	if d.why != "" {
 		return d.name() + ": " + d.why
 	}
@@ -52,16 +52,16 @@ func (d *damage) String() string {
 	return why
 }
 
-func (d *damage) name() string {
-	if d.log {
+func (d *storedReplica) name() string {
+	if d.isLog {
 		return "Raft log " + d.Name
 	}
 	return "stream " + d.Target()
 }
 
 // target is how others find it.
-func (d *damage) target() string {
-	if d.log {
+func (d *storedReplica) target() string {
+	if d.isLog {
 		return d.Name
 	}
 	return d.Target()
@@ -69,7 +69,7 @@ func (d *damage) target() string {
 
 // audit reads the store, Raft logs first: they heal streams. It returns what is damaged. After a clean
 // stop it postpones what it can, unless it finds damage.
-func (g *Guard) audit(ctx context.Context) ([]*damage, error) {
+func (g *Guard) audit(ctx context.Context) ([]*storedReplica, error) {
 	stopped, err := g.takeCleanStop()
 	if err != nil {
 		return nil, err
@@ -104,7 +104,7 @@ func (g *Guard) audit(ctx context.Context) ([]*damage, error) {
 	}
 	began := time.Now()
 	all := g.auditAll(ctx, logs, found, stopped)
-	if g.held.Bytes() > 0 && slices.ContainsFunc(all, func(d *damage) bool { return len(d.found.Damaged) > 0 }) {
+	if g.held.Bytes() > 0 && slices.ContainsFunc(all, func(d *storedReplica) bool { return len(d.found.Damaged) > 0 }) {
 		g.held.ReleaseAll()
 		all = g.auditAll(ctx, logs, found, time.Time{})
 	}
@@ -122,12 +122,12 @@ func (g *Guard) audit(ctx context.Context) ([]*damage, error) {
 			return nil, err
 		}
 		d.compareWithLog(ctx, logOf[d.Target()])
-		g.sound[d.Dir] = len(d.found.Damaged) == 0 && !d.found.FalseTombstones
+		g.auditedClean[d.Dir] = len(d.found.Damaged) == 0 && !d.found.FalseTombstones
 	}
 	if err := g.reviewKept(all); err != nil {
 		return nil, err
 	}
-	all = slices.DeleteFunc(all, func(d *damage) bool { return len(d.found.Damaged) == 0 })
+	all = slices.DeleteFunc(all, func(d *storedReplica) bool { return len(d.found.Damaged) == 0 })
 	g.updateStatus(func(s *health.Store) { s.AuditedBytes, s.AuditSeconds = size, took.Seconds() })
 	g.log.Info("the store was audited", "streams", len(found), "raft_logs", len(logs), "bytes", size, "took",
 		took.Round(time.Millisecond), "postponed_bytes", g.held.Bytes(),
@@ -145,11 +145,11 @@ func byOwner(logs []store.Stream) map[string][]store.Stream {
 	return of
 }
 
-func (g *Guard) auditAll(ctx context.Context, logs, found []store.Stream, stopped time.Time) []*damage {
+func (g *Guard) auditAll(ctx context.Context, logs, found []store.Stream, stopped time.Time) []*storedReplica {
 	defer g.showProgress(sizeOfAll(logs) + sizeOfAll(found))()
 	var tasks sync.WaitGroup
-	var all []*damage
-	next := make(chan *damage)
+	var all []*storedReplica
+	next := make(chan *storedReplica)
 	for range runtime.GOMAXPROCS(0) {
 		tasks.Go(func() {
 			for d := range next {
@@ -158,7 +158,7 @@ func (g *Guard) auditAll(ctx context.Context, logs, found []store.Stream, stoppe
 		})
 	}
 	for i, s := range slices.Concat(logs, found) {
-		d := &damage{Stream: s, log: i < len(logs)}
+		d := &storedReplica{Stream: s, isLog: i < len(logs)}
 		all = append(all, d)
 		next <- d
 	}
@@ -167,7 +167,7 @@ func (g *Guard) auditAll(ctx context.Context, logs, found []store.Stream, stoppe
 	return all
 }
 
-func (g *Guard) auditOne(ctx context.Context, d *damage, stopped time.Time) {
+func (g *Guard) auditOne(ctx context.Context, d *storedReplica, stopped time.Time) {
 	var err error
 	if d.found, err = d.AuditExcept(ctx, g.auditSkipFunc(d, stopped)); err != nil && ctx.Err() == nil {
 		d.found.Damaged = append(d.found.Damaged, store.Damage{Kind: store.Unreadable, Why: err.Error()})
@@ -176,7 +176,7 @@ func (g *Guard) auditOne(ctx context.Context, d *damage, stopped time.Time) {
 
 // dropIndexAhead removes the index of a replica that has lost its end in a crash. A server that syncs
 // always would take the missing messages for deleted, and never get them from the leader.
-func (g *Guard) dropIndexAhead(set *workaround.Set, d *damage) error {
+func (g *Guard) dropIndexAhead(set *workaround.Set, d *storedReplica) error {
 	if !d.found.IndexAhead || d.Config.Replicas < 2 || len(d.found.Holes) > 0 || // a repair removes it last
 		!set.CountIfOn(workaround.IndexAhead) {
 		return nil
@@ -187,7 +187,7 @@ func (g *Guard) dropIndexAhead(set *workaround.Set, d *damage) error {
 }
 
 // lacksOnlyBlocks reports whether whole blocks are missing, and nothing else is damaged.
-func (d *damage) lacksOnlyBlocks() bool {
+func (d *storedReplica) lacksOnlyBlocks() bool {
 	return len(d.found.Damaged) > 0 &&
 		!slices.ContainsFunc(d.found.Damaged, func(x store.Damage) bool { return x.Kind != store.MissingBlock })
 }
@@ -197,8 +197,8 @@ func (d *damage) lacksOnlyBlocks() bool {
 //
 // A stream that became empty may then have forgotten its last sequence, too. The replica waits for a leader
 // to send the messages of its Raft snapshot. If all replicas do, none ever leads.
-func (d *damage) compareWithLog(ctx context.Context, logs []store.Stream) {
-	if d.log || len(logs) != 1 || d.found.First > 0 && len(d.found.Holes) == 0 {
+func (d *storedReplica) compareWithLog(ctx context.Context, logs []store.Stream) {
+	if d.isLog || len(logs) != 1 || d.found.First > 0 && len(d.found.Holes) == 0 {
 		return
 	}
 	snap, err := logs[0].Snapshot()

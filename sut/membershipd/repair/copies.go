@@ -49,11 +49,11 @@ type answer struct {
 	testimony
 	raftLogs
 
-	End   store.Position `json:"end"`
-	Stays bool           `json:"stays,omitempty"` // the node is ready, and not about to restart
-	Size  int            `json:"size,omitempty"`  // of the cluster; 0 unless the node is ready
-	// Serves is Stays for a node that may have replicas that are not current.
-	Serves bool `json:"serves,omitempty"`
+	End        store.Position `json:"end"`
+	StaysReady bool           `json:"stays,omitempty"` // the node is ready, and not about to restart
+	Size       int            `json:"size,omitempty"`  // of the cluster; 0 unless the node is ready
+	// ServesClients is StaysReady for a node that may have replicas that are not current.
+	ServesClients bool `json:"serves,omitempty"`
 }
 
 // shipment describes what came before it.
@@ -87,7 +87,7 @@ func (g *Guard) testify(q question) answer {
 		a.Size = g.cfg.ClusterSize()
 	}
 	if q.Turn {
-		a.Stays, a.Serves = g.turnStatus()
+		a.StaysReady, a.ServesClients = g.turnStatus()
 		return a
 	}
 	if q.AllLogs {
@@ -98,7 +98,7 @@ func (g *Guard) testify(q question) answer {
 	if !ok || !q.Created.IsZero() && !q.Created.Equal(s.Config.Created) {
 		return a
 	}
-	a.Holds, a.Created = true, s.Config.Created
+	a.HasCopy, a.Created = true, s.Config.Created
 	ctx, cancel := context.WithTimeout(context.Background(), askWithin)
 	defer cancel()
 	if q.wholeLog() {
@@ -112,7 +112,7 @@ func (g *Guard) testify(q question) answer {
 		return a
 	}
 	// A log lacks no entry. A stream may: its messages can be deleted.
-	a.Whole = records == q.Before-q.After-1 || certain && !q.Log && !g.lacks(q) && g.filesAreComplete(s, q)
+	a.Whole = records == q.Before-q.After-1 || certain && !q.Log && !g.hasKnownGap(q) && g.filesAreComplete(s, q)
 	if !a.Whole && !certain && !q.Log && a.Size == 0 && g.logMayHold(ctx, s, q) {
 		a.Replays = !g.flushReplayed(s) // the next question is answered from the files
 	}
@@ -216,7 +216,7 @@ func (o *others) ask(ctx context.Context, q question, enough func(answer) bool) 
 // awaitRoutes repeats a cheap question until all answer. One that leaves before the routes are there is
 // lost, and costs askWithin.
 func (o *others) awaitRoutes(ctx context.Context) {
-	for range askAgain / firstPatience {
+	for range retryInterval / firstPatience {
 		round, cancel := context.WithTimeout(ctx, firstPatience)
 		said, _ := o.ask(round, question{Turn: true}, func(answer) bool { return false })
 		cancel()

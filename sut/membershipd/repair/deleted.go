@@ -29,7 +29,7 @@ func (e evidence) suggestsDeletion(created time.Time) bool {
 	if e.replicas == 1 || len(e.others) == 0 {
 		return false // no other node should have the stream, or none answered
 	}
-	hasSameStream := func(t testimony) bool { return t.Holds && !t.Created.After(created) }
+	hasSameStream := func(t testimony) bool { return t.HasCopy && !t.Created.After(created) }
 	return !slices.ContainsFunc(e.others, hasSameStream)
 }
 
@@ -38,15 +38,14 @@ func (e evidence) suggestsDeletion(created time.Time) bool {
 // were deleted, and reports the rest. If the node does not become ready in time, it reports them all.
 func (g *Guard) ConfirmLosses(ctx context.Context) error {
 	g.mu.Lock()
-	// g.notes has a record for each quarantine of damaged files. While a loss is unconfirmed, the record's Unconfirmed
-	// holds the damaged stream's creation time, which tells it from a later stream with the same name.
-	unconfirmed := slices.DeleteFunc(slices.Collect(maps.Values(g.notes)),
-		func(loss kept) bool { return loss.Unconfirmed.IsZero() })
+	// UnconfirmedCreatedAt is the damaged stream's creation time while the loss is unconfirmed, and zero otherwise.
+	unconfirmed := slices.DeleteFunc(slices.Collect(maps.Values(g.quarantines)),
+		func(loss quarantine) bool { return loss.UnconfirmedCreatedAt.IsZero() })
 	g.mu.Unlock()
 	if len(unconfirmed) == 0 {
 		return nil
 	}
-	slices.SortFunc(unconfirmed, func(a, b kept) int { return cmp.Compare(a.dir, b.dir) })
+	slices.SortFunc(unconfirmed, func(a, b quarantine) int { return cmp.Compare(a.dir, b.dir) })
 	waitCtx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	ready := await.Until(waitCtx, confirmPoll, g.cfg.Ready)
@@ -61,9 +60,9 @@ func (g *Guard) ConfirmLosses(ctx context.Context) error {
 			g.log.Info("the damaged stream was deleted while this node was down: nothing is lost", "what", loss.What)
 			err = g.discardLoss(loss)
 		} else {
-			loss.Unconfirmed = time.Time{} // the loss is confirmed
+			loss.UnconfirmedCreatedAt = time.Time{} // the loss is confirmed
 			g.reportLoss(loss)
-			err = g.note(&loss) // save the record to disk
+			err = g.saveQuarantine(&loss)
 		}
 		if err != nil {
 			g.log.Warn("cannot record the outcome of an unconfirmed loss; the next start checks it again",
@@ -76,20 +75,20 @@ func (g *Guard) ConfirmLosses(ctx context.Context) error {
 // streamWasDeleted reports whether the stream of a loss is no longer assigned, or has been replaced by another
 // incarnation. It compares the creation time with both the assignment and the local files, because the two can differ
 // for a restored stream.
-func (g *Guard) streamWasDeleted(loss kept, assigned []seam.Asset) bool {
+func (g *Guard) streamWasDeleted(loss quarantine, assigned []seam.Asset) bool {
 	i := slices.IndexFunc(assigned, func(a seam.Asset) bool { return a.Account+"/"+a.Stream == loss.Target })
 	local, _ := g.findStream(loss.Target)
 	if i < 0 {
 		return true
 	}
-	createdAt := loss.Unconfirmed // of the damaged stream
+	createdAt := loss.UnconfirmedCreatedAt // of the damaged stream
 	return !assigned[i].Created.Equal(createdAt) && !local.Config.Created.Equal(createdAt)
 }
 
 // discardLoss forgets a loss, and deletes its quarantined files.
-func (g *Guard) discardLoss(loss kept) error {
+func (g *Guard) discardLoss(loss quarantine) error {
 	g.mu.Lock()
-	delete(g.notes, loss.dir)
+	delete(g.quarantines, loss.dir)
 	g.mu.Unlock()
-	return removeKept(filepath.Join(g.cfg.DataDir, loss.dir))
+	return removeQuarantine(filepath.Join(g.cfg.DataDir, loss.dir))
 }

@@ -60,7 +60,7 @@ func (g *Guard) NoteCleanStop() error {
 	if err != nil {
 		return err
 	}
-	b, err := json.Marshal(cleanStop{LastPass: status.Scrub.LastPass, Scrubbed: *g.scrubbed.Load()})
+	b, err := json.Marshal(cleanStop{LastPass: status.Scrub.LastPass, Scrubbed: *g.scrubPosition.Load()})
 	if err != nil {
 		return err
 	}
@@ -90,7 +90,7 @@ func (g *Guard) takeCleanStop() (time.Time, error) {
 	content, errRead := os.ReadFile(path)
 	if errors.Join(err, errRead, json.Unmarshal(content, &marker)) == nil {
 		stoppedAt = info.ModTime()
-		g.scrubbed.Store(&marker.Scrubbed)
+		g.scrubPosition.Store(&marker.Scrubbed)
 		g.updateStatus(func(s *health.Store) { s.Scrub.LastPass = marker.LastPass })
 	}
 	// Remove the marker durably. If it survived a crash of this run, the next start would take that crash for a clean
@@ -101,8 +101,8 @@ func (g *Guard) takeCleanStop() (time.Time, error) {
 // auditSkipFunc returns a function that reports whether the audit may skip a block of audited, which is a stream or a
 // Raft log. The function accepts a block that is unchanged since the clean stop and can be held, and holds it.
 // auditSkipFunc returns nil for a Raft log, and if there was no clean stop, in which case stoppedAt is zero.
-func (g *Guard) auditSkipFunc(audited *damage, stoppedAt time.Time) func(store.Block) bool {
-	if stoppedAt.IsZero() || audited.log {
+func (g *Guard) auditSkipFunc(audited *storedReplica, stoppedAt time.Time) func(store.Block) bool {
+	if stoppedAt.IsZero() || audited.isLog {
 		return nil
 	}
 	return func(b store.Block) bool {
@@ -111,7 +111,7 @@ func (g *Guard) auditSkipFunc(audited *damage, stoppedAt time.Time) func(store.B
 		}
 		err := g.leaseBlock(audited.Stream, b)
 		if err != nil {
-			g.noLease.Do(func() { g.log.Warn("cannot take a lease on a block: starts may be slow", "error", err) })
+			g.leaseWarning.Do(func() { g.log.Warn("cannot take a lease on a block: starts may be slow", "error", err) })
 		}
 		return err == nil
 	}
@@ -140,7 +140,7 @@ func (g *Guard) leaseBlock(s store.Stream, b store.Block) error {
 func verifyWithRetries(s store.Stream, b store.Block) *store.Damage {
 	found, err := s.Verify(b)
 	for err != nil {
-		<-time.After(askAgain)
+		<-time.After(retryInterval)
 		found, err = s.Verify(b)
 	}
 	return found
@@ -181,7 +181,7 @@ func (g *Guard) MayRebuild(path string) bool {
 // halt stops the node with ErrDamaged at once, without a lame duck period.
 func (g *Guard) halt(what string) {
 	if !g.halted.Swap(true) {
-		close(g.halts)
+		close(g.haltSignal)
 	}
 	if g.cfg.Fail != nil {
 		g.cfg.Fail(fmt.Errorf("%w: %s", ErrDamaged, what))
@@ -200,7 +200,7 @@ func (g *Guard) Await(do func()) bool {
 	select {
 	case <-done:
 		return true
-	case <-g.halts:
+	case <-g.haltSignal:
 		return false
 	}
 }
@@ -217,5 +217,5 @@ func (g *Guard) reportDamage(what string) {
 
 // describeDamage formats one damaged place in a stream, or in a Raft log if log is true.
 func describeDamage(s store.Stream, log bool, found store.Damage) string {
-	return (&damage{Stream: s, log: log, found: store.Audited{Damaged: []store.Damage{found}}}).String()
+	return (&storedReplica{Stream: s, isLog: log, found: store.Audited{Damaged: []store.Damage{found}}}).String()
 }

@@ -34,8 +34,8 @@ const (
 )
 
 const (
-	askAgain = time.Second // after a round in which something was left to wait for
-	shown    = 5           // of a list for people
+	retryInterval = time.Second // after a round in which something was left to wait for
+	shown         = 5           // of a list for people
 )
 
 // Guard holds back the embedded server until the store is whole, and watches the store from then on.
@@ -46,23 +46,23 @@ type Guard struct {
 	reason atomic.Pointer[string]
 	status atomic.Pointer[health.Store]
 
-	progress atomic.Pointer[progress]      // nil unless an audit or a repair runs
-	held     lease.Set                     // blocks that the server must not open before they verify
-	server   atomic.Pointer[server.Server] // see Use
-	noLease  sync.Once
-	scrubbed atomic.Pointer[position] // the last block of the pass so far
-	watch    atomic.Pointer[watch]    // nil while the node starts or stops
-	leaving  atomic.Int32             // see WaitForTurn
-	frozen   atomic.Bool              // see stopForDamage
-	halted   atomic.Bool              // see halt
-	halts    chan struct{}            // closed at the first halt
+	progress      atomic.Pointer[progress]      // nil unless an audit or a repair runs
+	held          lease.Set                     // blocks that the server must not open before they verify
+	server        atomic.Pointer[server.Server] // see Use
+	leaseWarning  sync.Once
+	scrubPosition atomic.Pointer[position] // the last block of the pass so far
+	watch         atomic.Pointer[watch]    // nil while the node starts or stops
+	leaving       atomic.Int32             // see WaitForTurn
+	frozen        atomic.Bool              // see stopForDamage
+	halted        atomic.Bool              // see halt
+	haltSignal    chan struct{}            // closed at the first halt
 
-	superseded map[string]bool // directories that were moved out of the store, and need no repair
-	sound      map[string]bool // directories in which the audit found neither damage nor false tombstones
+	superseded   map[string]bool // directories that were moved out of the store, and need no repair
+	auditedClean map[string]bool // directories in which the audit found neither damage nor false tombstones
 
-	mu    sync.Mutex
-	notes map[string]kept  // by directory
-	holes map[string][]gap // that are not repaired yet, by target
+	mu          sync.Mutex
+	quarantines map[string]quarantine // by directory
+	holes       map[string][]gap      // that are not repaired yet, by target
 
 	droppedAtStart map[string][]uint64 // by target
 }
@@ -84,15 +84,15 @@ type Config struct {
 
 // New returns a guard that has not looked at anything yet.
 func New(cfg Config, log *slog.Logger) *Guard {
-	g := &Guard{cfg: cfg, log: log, now: time.Now, notes: map[string]kept{}, holes: map[string][]gap{},
-		superseded: map[string]bool{}, droppedAtStart: map[string][]uint64{}, halts: make(chan struct{}),
-		sound: map[string]bool{}}
+	g := &Guard{cfg: cfg, log: log, now: time.Now, quarantines: map[string]quarantine{}, holes: map[string][]gap{},
+		superseded: map[string]bool{}, droppedAtStart: map[string][]uint64{}, haltSignal: make(chan struct{}),
+		auditedClean: map[string]bool{}}
 	status := health.Store{Policy: cfg.Policy}
 	if cfg.Policy != PolicyIgnore && cfg.ScrubRate > 0 {
 		status.Scrub = health.Scrub{Rate: cfg.ScrubRate, IntervalSeconds: cfg.ScrubInterval.Seconds()}
 	}
 	g.status.Store(&status)
-	g.scrubbed.Store(&position{})
+	g.scrubPosition.Store(&position{})
 	return g
 }
 
@@ -162,7 +162,7 @@ func (g *Guard) Repair(ctx context.Context, connect streams.Connector) (bool, er
 }
 
 // list is for people: the first few.
-func list(damaged []*damage) (out []string) {
+func list(damaged []*storedReplica) (out []string) {
 	for i, d := range damaged {
 		if i == shown {
 			return append(out, fmt.Sprintf("and %d more", len(damaged)-shown))
@@ -174,18 +174,18 @@ func list(damaged []*damage) (out []string) {
 
 // untilWhole repairs each copy, and tries again with those that need something that no node has
 // given yet. It returns false when ctx ended before.
-func (g *Guard) untilWhole(ctx context.Context, connect streams.Connector, damaged []*damage,
-	repair func(context.Context, *others, *damage) error) (bool, error) {
+func (g *Guard) untilWhole(ctx context.Context, connect streams.Connector, damaged []*storedReplica,
+	repair func(context.Context, *others, *storedReplica) error) (bool, error) {
 	peers := g.others(connect)
 	defer peers.close()
 	defer g.SetReason("")
 	defer g.showProgress(0)()
-	t := time.NewTicker(askAgain)
+	t := time.NewTicker(retryInterval)
 	defer t.Stop()
 	for why := strings.Join(list(damaged), "; "); ; {
 		g.SetReason("this node repairs its store: " + why)
 		var left []string
-		damaged = slices.DeleteFunc(damaged, func(d *damage) bool {
+		damaged = slices.DeleteFunc(damaged, func(d *storedReplica) bool {
 			err := repair(ctx, peers, d)
 			if err != nil {
 				left = append(left, d.String()+": "+err.Error())

@@ -17,16 +17,16 @@ import (
 )
 
 // heal repairs one stream or Raft log. An error says what is still missing for it.
-func (g *Guard) heal(ctx context.Context, peers *others, d *damage) (err error) {
+func (g *Guard) heal(ctx context.Context, peers *others, d *storedReplica) (err error) {
 	if g.superseded[d.Dir] {
 		return nil
 	}
-	if d.kept == nil {
-		if d.kept, err = g.keep(d); err != nil {
+	if d.quarantine == nil {
+		if d.quarantine, err = g.newQuarantine(d); err != nil {
 			return err
 		}
 	}
-	if d.log {
+	if d.isLog {
 		err = g.healLog(ctx, peers, d)
 	} else {
 		err = g.healStream(ctx, peers, d)
@@ -34,7 +34,7 @@ func (g *Guard) heal(ctx context.Context, peers *others, d *damage) (err error) 
 	if err != nil {
 		return err
 	}
-	d.Stream, _ = g.find(d.target(), d.log) // with new metadata
+	d.Stream, _ = g.find(d.target(), d.isLog) // with new metadata
 	left, err := d.Audit(ctx)
 	if err != nil {
 		return err
@@ -43,17 +43,17 @@ func (g *Guard) heal(ctx context.Context, peers *others, d *damage) (err error) 
 		d.found = left
 		return errors.New("it does not verify after the repair")
 	}
-	if d.log && d.Name == streams.MetaGroup {
+	if d.isLog && d.Name == streams.MetaGroup {
 		if err := g.dropSuperseded(ctx, d.Stream); err != nil {
 			return err
 		}
 	}
-	if len(d.kept.Lost) == 0 {
+	if len(d.quarantine.Lost) == 0 {
 		return g.settle(d)
 	}
 	g.setHoles(d.target(), nil) // a loss does not count as a repair
-	g.reportLoss(*d.kept)
-	return g.note(d.kept)
+	g.reportLoss(*d.quarantine)
+	return g.saveQuarantine(d.quarantine)
 }
 
 // dropSuperseded moves the copies of streams out of the store that were deleted and created again while
@@ -68,24 +68,24 @@ func (g *Guard) dropSuperseded(ctx context.Context, meta store.Stream) error {
 		return err
 	}
 	for _, s := range old {
-		d := &damage{Stream: s, log: s.Owner() != "", why: "its stream was deleted and created again"}
-		if d.kept, err = g.keep(d); err != nil {
+		d := &storedReplica{Stream: s, isLog: s.Owner() != "", why: "its stream was deleted and created again"}
+		if d.quarantine, err = g.newQuarantine(d); err != nil {
 			return err
 		}
 		if err := s.MoveInto(g.aside(d)); err != nil {
 			return err
 		}
-		set.CountIf(!d.log, workaround.StreamSuperseded)
+		set.CountIf(!d.isLog, workaround.StreamSuperseded)
 		g.superseded[s.Dir] = true
 		g.setHoles(d.target(), nil)
-		g.log.Warn("an old copy was moved out of the store", "what", d.String(), "to", d.kept.dir)
+		g.log.Warn("an old copy was moved out of the store", "what", d.String(), "to", d.quarantine.dir)
 	}
 	return nil
 }
 
-func (g *Guard) aside(d *damage) string { return filepath.Join(g.cfg.DataDir, d.kept.dir) }
+func (g *Guard) aside(d *storedReplica) string { return filepath.Join(g.cfg.DataDir, d.quarantine.dir) }
 
-func (g *Guard) healStream(ctx context.Context, peers *others, d *damage) error {
+func (g *Guard) healStream(ctx context.Context, peers *others, d *storedReplica) error {
 	if err := d.DropUndecryptable(g.aside(d)); err != nil {
 		return err
 	}
@@ -102,7 +102,7 @@ func (g *Guard) healStream(ctx context.Context, peers *others, d *damage) error 
 	if len(d.found.Holes) == 0 {
 		return nil
 	}
-	logged, err := g.ownLog(ctx, d.Stream)
+	logged, err := g.logBeginsAfter(ctx, d.Stream)
 	if err != nil {
 		return err
 	}
@@ -113,7 +113,7 @@ func (g *Guard) healStream(ctx context.Context, peers *others, d *damage) error 
 			if err := d.Cut(ctx, h, g.aside(d)); err != nil {
 				return err
 			}
-			d.kept.Cut = true
+			d.quarantine.Cut = true
 			h.Before, h.Last = max(*logged, h.After)+1, math.MaxUint32 // no later block is left
 			d.found.Holes = []store.Hole{h}
 		}
@@ -139,7 +139,7 @@ func (g *Guard) healStream(ctx context.Context, peers *others, d *damage) error 
 }
 
 // healMetadata keeps them if it can. Without them the server opens the stream late, and with all its limits.
-func (g *Guard) healMetadata(ctx context.Context, d *damage) error {
+func (g *Guard) healMetadata(ctx context.Context, d *storedReplica) error {
 	set := workaround.FromContext(ctx)
 	if meta, ok := g.find(streams.MetaGroup, true); ok && set.On(workaround.FixMetaChecksum) {
 		if confirmed, err := d.ConfirmMetadata(ctx, meta); confirmed || err != nil {
@@ -150,9 +150,9 @@ func (g *Guard) healMetadata(ctx context.Context, d *damage) error {
 	return d.DropMetadata(g.aside(d))
 }
 
-// ownLog returns the last message of a stream that its Raft log on this node does not bring back;
+// logBeginsAfter returns the last message of a stream that its Raft log on this node does not bring back;
 // nil if there is no such log.
-func (g *Guard) ownLog(ctx context.Context, s store.Stream) (*uint64, error) {
+func (g *Guard) logBeginsAfter(ctx context.Context, s store.Stream) (*uint64, error) {
 	logs, err := g.logs()
 	if err != nil {
 		return nil, err
@@ -191,7 +191,7 @@ func streamState(snap store.Snapshot) (server.StreamReplicatedState, error) {
 }
 
 // healHole does what the table says about one hole of a stream.
-func (g *Guard) healHole(ctx context.Context, peers *others, d *damage, h store.Hole, e evidence) error {
+func (g *Guard) healHole(ctx context.Context, peers *others, d *storedReplica, h store.Hole, e evidence) error {
 	if mutant.Planted == mutant.RepairAlone {
 		e.replicas = 1
 	}
@@ -215,11 +215,11 @@ func (g *Guard) healHole(ctx context.Context, peers *others, d *damage, h store.
 		return e.missing()
 	}
 	if do == merge && !d.removed { // the loss must be known after a crash
-		d.kept.Lost = append(d.kept.Lost, gap{h.After, h.Before})
+		d.quarantine.Lost = append(d.quarantine.Lost, gap{h.After, h.Before})
 		if e.suggestsDeletion(d.Config.Created) {
-			d.kept.Unconfirmed = d.Config.Created
+			d.quarantine.UnconfirmedCreatedAt = d.Config.Created
 		}
-		if err := g.note(d.kept); err != nil {
+		if err := g.saveQuarantine(d.quarantine); err != nil {
 			return err
 		}
 	}
@@ -235,13 +235,14 @@ func (g *Guard) healHole(ctx context.Context, peers *others, d *damage, h store.
 		return err
 	}
 	// the copies had all of it together
-	d.kept.Lost = slices.DeleteFunc(d.kept.Lost, func(l gap) bool { return l.After == h.After })
-	return g.note(d.kept)
+	d.quarantine.Lost = slices.DeleteFunc(d.quarantine.Lost, func(l gap) bool { return l.After == h.After })
+	return g.saveQuarantine(d.quarantine)
 }
 
 // testimonies asks the others about a hole. It does so for a single replica, too: while a stream is
 // scaled, each of its copies may say that it is the only one.
-func (o *others) testimonies(ctx context.Context, d *damage, h store.Hole, replicas int) (all []testimony, err error) {
+func (o *others) testimonies(ctx context.Context, d *storedReplica, h store.Hole,
+	replicas int) (all []testimony, err error) {
 	if o.size == 1 {
 		return nil, nil
 	}
@@ -281,7 +282,7 @@ func (e evidence) missing() error {
 
 // healLog takes the missing entries from another node. Where none has them any more, it takes the
 // whole log of one.
-func (g *Guard) healLog(ctx context.Context, peers *others, d *damage) error {
+func (g *Guard) healLog(ctx context.Context, peers *others, d *storedReplica) error {
 	if filled, err := g.fillLog(ctx, peers, d); filled || err != nil {
 		return err
 	}
@@ -337,7 +338,7 @@ func (g *Guard) adoptLog(ctx context.Context, peers *others, log store.Stream, f
 	var best, longest answer // of the whole logs, and of all
 	holders := 0
 	for _, a := range said {
-		if a.Holds {
+		if a.HasCopy {
 			holders++
 		}
 		if a.Whole && a.End.Covers(best.End) {
@@ -376,7 +377,7 @@ func (g *Guard) adoptLog(ctx context.Context, peers *others, log store.Stream, f
 }
 
 // fillLog is true when every hole was closed with the entries that stood there.
-func (g *Guard) fillLog(ctx context.Context, peers *others, d *damage) (bool, error) {
+func (g *Guard) fillLog(ctx context.Context, peers *others, d *storedReplica) (bool, error) {
 	for _, h := range d.found.Holes {
 		if h.Before == 0 {
 			return false, nil // more may have followed

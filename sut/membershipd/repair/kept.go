@@ -24,8 +24,8 @@ const (
 	keptFile   = "why.json" // beside what is kept of one stream or Raft log
 )
 
-// kept is what a repair replaced, and what it could not settle.
-type kept struct {
+// A quarantine records the files that a repair replaced, and what it could not settle.
+type quarantine struct {
 	What   string `json:"what"`   // "stream BUS/ORDERS"
 	Target string `json:"target"` // "BUS/ORDERS"
 	Why    string `json:"why"`
@@ -35,8 +35,9 @@ type kept struct {
 	Cut    bool   `json:"cut,omitempty"`   // the server has yet to replay the end of it
 	// Dropped counts the messages of Lost that the running server gave up. Other nodes may have them.
 	Dropped int `json:"dropped,omitempty"`
-	// Unconfirmed is when the stream was created, while a deletion may explain the loss. See [Guard.ConfirmLosses].
-	Unconfirmed time.Time `json:"unconfirmed,omitzero"`
+	// UnconfirmedCreatedAt is when the stream was created, while a deletion may explain the loss. See
+	// [Guard.ConfirmLosses].
+	UnconfirmedCreatedAt time.Time `json:"unconfirmed,omitzero"`
 
 	dir  string
 	root string // the part of dir that stands for the data directory; "" if an earlier start made it
@@ -56,7 +57,7 @@ func (l gap) String() string {
 }
 
 // loss is "" where nothing needs a person.
-func (k kept) loss() string {
+func (k quarantine) loss() string {
 	switch {
 	case k.Dropped > 0:
 		return fmt.Sprintf("%s: this node has dropped %d messages with a missing part of a file, see %s; "+
@@ -71,22 +72,22 @@ func (k kept) loss() string {
 	return ""
 }
 
-// keep makes the directory for what a repair replaces.
-func (g *Guard) keep(d *damage) (*kept, error) {
+// newQuarantine makes the directory for what a repair replaces.
+func (g *Guard) newQuarantine(d *storedReplica) (*quarantine, error) {
 	rel, err := filepath.Rel(g.cfg.DataDir, d.Dir)
 	if err != nil {
 		return nil, err
 	}
 	root := filepath.Join(damagedDir, g.now().UTC().Format("20060102T150405.000Z"))
-	k := &kept{What: d.name(), Target: d.target(), Why: d.String(), Last: d.found.Last,
+	k := &quarantine{What: d.name(), Target: d.target(), Why: d.String(), Last: d.found.Last,
 		dir: filepath.Join(root, rel), root: root}
 	if err := durable.MkdirAll(filepath.Join(g.cfg.DataDir, k.dir)); err != nil {
 		return nil, err
 	}
-	return k, g.note(k)
+	return k, g.saveQuarantine(k)
 }
 
-func (g *Guard) note(k *kept) error {
+func (g *Guard) saveQuarantine(k *quarantine) error {
 	g.remember(*k)
 	b, err := json.MarshalIndent(k, "", "  ")
 	if err != nil {
@@ -96,21 +97,21 @@ func (g *Guard) note(k *kept) error {
 }
 
 // settle reports a repair. It removes what was replaced if the copy has all of that now.
-func (g *Guard) settle(d *damage) error {
+func (g *Guard) settle(d *storedReplica) error {
 	g.setHoles(d.target(), nil)
 	g.updateStatus(func(s *health.Store) { s.Repaired = append(slices.Clone(s.Repaired), d.String()) })
 	g.log.Warn("a damaged copy was repaired", "what", d.String())
-	if d.kept.loss() != "" {
-		g.reportLoss(*d.kept)
-	} else if !d.kept.Cut {
-		return removeKept(g.aside(d))
+	if d.quarantine.loss() != "" {
+		g.reportLoss(*d.quarantine)
+	} else if !d.quarantine.Cut {
+		return removeQuarantine(g.aside(d))
 	}
-	g.updateStatus(func(s *health.Store) { s.Kept = d.kept.root })
-	return g.note(d.kept)
+	g.updateStatus(func(s *health.Store) { s.Kept = d.quarantine.root })
+	return g.saveQuarantine(d.quarantine)
 }
 
-// removeKept removes a directory, and those above it that are empty then.
-func removeKept(dir string) error {
+// removeQuarantine removes a directory, and those above it that are empty then.
+func removeQuarantine(dir string) error {
 	err := os.RemoveAll(dir)
 	for err == nil && filepath.Base(dir) != damagedDir {
 		dir = filepath.Dir(dir)
@@ -122,8 +123,8 @@ func removeKept(dir string) error {
 }
 
 // reportLoss tells a person. Its note has later starts tell it again.
-func (g *Guard) reportLoss(k kept) {
-	if !k.Unconfirmed.IsZero() {
+func (g *Guard) reportLoss(k quarantine) {
+	if !k.UnconfirmedCreatedAt.IsZero() {
 		g.log.Warn("messages are missing in a stream that no other node has: it may be deleted", "what", k.What)
 		return
 	}
@@ -134,11 +135,11 @@ func (g *Guard) reportLoss(k kept) {
 	})
 }
 
-func (g *Guard) remember(k kept) {
+func (g *Guard) remember(k quarantine) {
 	k.Lost = slices.Clone(k.Lost)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.notes[k.dir] = k
+	g.quarantines[k.dir] = k
 }
 
 // setHoles records what the audit has found in a copy, until that is repaired.
@@ -151,13 +152,13 @@ func (g *Guard) setHoles(target string, holes []store.Hole) {
 	}
 }
 
-// lacks reports whether this node's copy lacks messages of a range, although its records there may verify.
+// hasKnownGap reports whether this node's copy lacks messages of a range, although its records there may verify.
 // A whole block may be missing, or a repair has closed a gap.
-func (g *Guard) lacks(q question) bool {
+func (g *Guard) hasKnownGap(q question) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	gaps := slices.Clone(g.holes[q.Target])
-	for _, k := range g.notes {
+	for _, k := range g.quarantines {
 		if k.Target == q.Target {
 			gaps = append(gaps, k.Lost...)
 		}
@@ -167,7 +168,7 @@ func (g *Guard) lacks(q question) bool {
 
 // reviewKept looks through what earlier repairs kept. It removes what the store has again, now that
 // all of that verifies, and reports losses until a person removes them.
-func (g *Guard) reviewKept(audited []*damage) error {
+func (g *Guard) reviewKept(audited []*storedReplica) error {
 	whole := map[string]uint64{}
 	for _, d := range audited {
 		if len(d.found.Damaged) == 0 {
@@ -181,7 +182,7 @@ func (g *Guard) reviewKept(audited []*damage) error {
 		if err != nil || e.Name() != keptFile {
 			return err
 		}
-		var k kept
+		var k quarantine
 		b, err := os.ReadFile(path) //nolint:gosec // below the data directory
 		if err != nil || json.Unmarshal(b, &k) != nil {
 			return err // a person has changed the note: keep it
@@ -196,7 +197,7 @@ func (g *Guard) reviewKept(audited []*damage) error {
 			g.reportLoss(k)
 		case ok && last >= k.Last:
 			g.log.Info("what an earlier repair replaced was removed: the store has all of it", "what", k.What, "kept", k.dir)
-			if err := removeKept(filepath.Dir(path)); err != nil {
+			if err := removeQuarantine(filepath.Dir(path)); err != nil {
 				return err
 			}
 			return fs.SkipDir

@@ -78,9 +78,9 @@ const (
 
 // testimony is what another node says about a hole.
 type testimony struct {
-	Node  string `json:"node"`
-	Holds bool   `json:"holds"` // it has a copy
-	Whole bool   `json:"whole"` // its copy has everything that can be missing in the hole
+	Node    string `json:"node"`
+	HasCopy bool   `json:"holds"` // it has a copy
+	Whole   bool   `json:"whole"` // its copy has everything that can be missing in the hole
 	// Replays means that its Raft log may still bring what its copy lacks.
 	Replays bool `json:"replays,omitempty"`
 	// Created is that of its copy of a stream; zero from an earlier release.
@@ -100,12 +100,12 @@ type evidence struct {
 func decide(e evidence) (do action, with []string) {
 	holders := 0
 	for _, t := range e.others {
-		if t.Holds {
+		if t.HasCopy {
 			holders++
 			with = append(with, t.Node)
 		}
 	}
-	whole := slices.IndexFunc(e.others, func(t testimony) bool { return t.Holds && t.Whole })
+	whole := slices.IndexFunc(e.others, func(t testimony) bool { return t.HasCopy && t.Whole })
 	switch {
 	case e.logged:
 		return replay, nil

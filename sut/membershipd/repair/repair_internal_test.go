@@ -7,7 +7,7 @@ import (
 
 func TestDecide(t *testing.T) {
 	const n3 = "n3"
-	whole, hurt, none := testimony{Node: n3, Holds: true, Whole: true}, testimony{Node: "n1", Holds: true},
+	whole, hurt, none := testimony{Node: n3, HasCopy: true, Whole: true}, testimony{Node: "n1", HasCopy: true},
 		testimony{Node: "n1"}
 	for _, c := range []struct {
 		name string
@@ -21,18 +21,18 @@ func TestDecide(t *testing.T) {
 		{"one whole copy is enough", evidence{replicas: 3, nodes: 3, others: []testimony{whole}}, fetch, []string{n3}},
 		{"a whole copy is better than a damaged one", evidence{replicas: 3, nodes: 3, others: []testimony{hurt, whole}},
 			fetch, []string{n3}},
-		{"no copy is whole", evidence{replicas: 3, nodes: 3, others: []testimony{hurt, {Node: n3, Holds: true}}}, merge,
+		{"no copy is whole", evidence{replicas: 3, nodes: 3, others: []testimony{hurt, {Node: n3, HasCopy: true}}}, merge,
 			[]string{"n1", n3}},
 		{"a node that may have a whole copy is silent", evidence{replicas: 3, nodes: 3, others: []testimony{hurt}}, wait,
 			nil},
 		{"another node has yet to apply its log", evidence{patient: true, replicas: 3, nodes: 3,
-			others: []testimony{hurt, {Node: n3, Holds: true, Replays: true}}}, wait, nil},
+			others: []testimony{hurt, {Node: n3, HasCopy: true, Replays: true}}}, wait, nil},
 		{"salvage does not wait for that", evidence{replicas: 3, nodes: 1,
-			others: []testimony{{Node: n3, Holds: true, Replays: true}}}, merge, []string{n3}},
+			others: []testimony{{Node: n3, HasCopy: true, Replays: true}}}, merge, []string{n3}},
 		{"no answer", evidence{replicas: 3, nodes: 3}, wait, nil},
 		{"one replica", evidence{replicas: 1, nodes: 3}, merge, nil},
 		{"all replicas are known, and two nodes without one are silent",
-			evidence{replicas: 3, nodes: 5, others: []testimony{hurt, {Node: n3, Holds: true}}}, merge, []string{"n1", n3}},
+			evidence{replicas: 3, nodes: 5, others: []testimony{hurt, {Node: n3, HasCopy: true}}}, merge, []string{"n1", n3}},
 		{"a node without a copy is no replica", evidence{replicas: 3, nodes: 5, others: []testimony{hurt, {Node: n3},
 			{Node: "n4"}}}, wait, nil},
 		{"it was deleted meanwhile", evidence{replicas: 3, nodes: 3, others: []testimony{none, {Node: n3}}}, merge, nil},

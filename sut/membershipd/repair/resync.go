@@ -41,7 +41,7 @@ func (g *Guard) Resync(ctx context.Context, connect streams.Connector) (bool, er
 	var done atomic.Int64
 	limited, cancel := stall.WithTimeout(ctx, resyncWithin, func() int { return len(aged) - int(done.Load()) })
 	defer cancel()
-	whole, err := g.untilWhole(limited, connect, aged, func(ctx context.Context, peers *others, d *damage) error {
+	whole, err := g.untilWhole(limited, connect, aged, func(ctx context.Context, peers *others, d *storedReplica) error {
 		err := g.resync(ctx, peers, d)
 		if err == nil {
 			done.Add(1)
@@ -56,7 +56,7 @@ func (g *Guard) Resync(ctx context.Context, connect streams.Connector) (bool, er
 }
 
 // agedStreams are this node's copies of replicated streams that drop messages by time.
-func (g *Guard) agedStreams(ctx context.Context) (aged []*damage, err error) {
+func (g *Guard) agedStreams(ctx context.Context) (aged []*storedReplica, err error) {
 	all, err := g.streams()
 	if errors.Is(err, store.ErrNoStore) {
 		return nil, nil
@@ -68,7 +68,7 @@ func (g *Guard) agedStreams(ctx context.Context) (aged []*damage, err error) {
 			g.log.Error("a stream has one replica: what it dropped while this node's clock was wrong is lost",
 				"stream", s.Target())
 		default:
-			d := &damage{Stream: s, why: "this node's clock was wrong"}
+			d := &storedReplica{Stream: s, why: "this node's clock was wrong"}
 			if d.found, err = s.Audit(ctx); err != nil {
 				return nil, err
 			}
@@ -80,9 +80,9 @@ func (g *Guard) agedStreams(ctx context.Context) (aged []*damage, err error) {
 
 // resync takes over the Raft log of another node, whose snapshot does not forget the messages
 // again, and merges its copy with this one.
-func (g *Guard) resync(ctx context.Context, peers *others, d *damage) (err error) {
-	if d.kept == nil {
-		if d.kept, err = g.keep(d); err != nil {
+func (g *Guard) resync(ctx context.Context, peers *others, d *storedReplica) (err error) {
+	if d.quarantine == nil {
+		if d.quarantine, err = g.newQuarantine(d); err != nil {
 			return err
 		}
 	}
@@ -122,7 +122,7 @@ func (g *Guard) resync(ctx context.Context, peers *others, d *damage) (err error
 		deleted = func(seq uint64) bool { return seq < state.FirstSeq }
 	}
 	other := peers.source(from, d.Target(), false, false)
-	if d.kept.Alone, err = d.Forgotten(ctx, deleted, other, d.found.Last); err != nil {
+	if d.quarantine.Alone, err = d.Forgotten(ctx, deleted, other, d.found.Last); err != nil {
 		return err
 	}
 	return g.settle(d)

@@ -61,20 +61,19 @@ func (g *Guard) newlyDroppedSeqs(s store.Stream, serverView *seam.Blocks) []uint
 // server treats those messages as deleted from now on, so no later audit would find them missing.
 func (g *Guard) reportDropped(s store.Stream, serverView *seam.Blocks) error {
 	seqs := slices.DeleteFunc(g.newlyDroppedSeqs(s, serverView), func(seq uint64) bool {
-		return g.lacks(question{Target: s.Target(), After: seq - 1, Before: seq + 1}) // reported already
+		return g.hasKnownGap(question{Target: s.Target(), After: seq - 1, Before: seq + 1}) // reported already
 	})
 	if len(seqs) == 0 {
 		return nil
 	}
-	// keep creates the record of the loss, and note saves it again once it is filled in.
-	record, err := g.keep(&damage{Stream: s, why: "the server met a block that was missing or too short"})
+	record, err := g.newQuarantine(&storedReplica{Stream: s, why: "the server met a block that was missing or too short"})
 	if err != nil {
 		return err
 	}
 	record.Lost = []gap{{After: seqs[0] - 1, Before: seqs[len(seqs)-1] + 1}}
 	record.Dropped = len(seqs)
 	g.reportLoss(*record)
-	return g.note(record)
+	return g.saveQuarantine(record)
 }
 
 // filesAreComplete reports whether the files of s contain every message that the server has stored in the sequence
@@ -110,7 +109,7 @@ const electionTimeout = time.Minute
 // power failure, the log can be the only copy of those messages.
 func (g *Guard) logMayHold(ctx context.Context, s store.Stream, q question) bool {
 	// The log holds the messages after the sequence *beginsAfter. It is nil if the stream has no log here.
-	beginsAfter, err := g.ownLog(ctx, s)
+	beginsAfter, err := g.logBeginsAfter(ctx, s)
 	if err != nil {
 		return true
 	}

@@ -45,13 +45,13 @@ func (p position) compare(q position) int {
 	return cmp.Or(cmp.Compare(p.Target, q.Target), cmp.Compare(p.Block, q.Block))
 }
 
-// A visit is one block in the plan of a pass.
-type visit struct {
+// A plannedBlock is one block in the plan of a pass.
+type plannedBlock struct {
 	position
 
-	stream *damage // the block's stream or Raft log, which need not be damaged
-	size   int64
-	last   bool // whether this is the stream's last block
+	replica *storedReplica // the block's stream or Raft log
+	size    int64
+	last    bool // whether this is the stream's last block
 }
 
 // Scrub verifies the running server's store in repeated passes. It returns true when it finds damage, and false when
@@ -85,9 +85,9 @@ func (g *Guard) Scrub(ctx context.Context) bool {
 	return false
 }
 
-// passInProgress reports whether a pass has begun and not finished, possibly before a restart. g.scrubbed is the last
-// block that the current pass has verified.
-func (g *Guard) passInProgress() bool { return *g.scrubbed.Load() != position{} }
+// passInProgress reports whether a pass has begun and not finished, possibly before a restart. g.scrubPosition is the
+// last block that the current pass has verified.
+func (g *Guard) passInProgress() bool { return *g.scrubPosition.Load() != position{} }
 
 // scrubPass verifies the blocks after the current position. It returns ErrDamaged at the first damaged block.
 func (g *Guard) scrubPass(ctx context.Context) error {
@@ -102,11 +102,11 @@ func (g *Guard) scrubPass(ctx context.Context) error {
 	g.updateStatus(func(s *health.Store) { s.Scrub.Running, s.Scrub.DoneBytes, s.Scrub.TotalBytes = true, 0, total })
 	defer g.updateStatus(func(s *health.Store) { s.Scrub.Running = false })
 	for _, v := range plan {
-		if v.compare(*g.scrubbed.Load()) > 0 {
+		if v.compare(*g.scrubPosition.Load()) > 0 {
 			if err := g.scrubBlock(ctx, v); err != nil {
 				return err
 			}
-			g.scrubbed.Store(&v.position)
+			g.scrubPosition.Store(&v.position)
 		}
 		g.updateStatus(func(s *health.Store) { s.Scrub.DoneBytes += v.size })
 	}
@@ -117,34 +117,33 @@ func (g *Guard) scrubPass(ctx context.Context) error {
 
 // endPass records that all blocks were verified, by the scrub or by an audit.
 func (g *Guard) endPass() {
-	g.scrubbed.Store(&position{})
+	g.scrubPosition.Store(&position{})
 	g.updateStatus(func(s *health.Store) { s.Scrub.LastPass = g.now().UTC() })
 }
 
 // planScrubPass lists the blocks of all streams and Raft logs, in order.
-func (g *Guard) planScrubPass() (plan []visit, err error) {
+func (g *Guard) planScrubPass() (plan []plannedBlock, err error) {
 	logs, errLogs := g.logs()
 	streams, err := g.streams()
 	if err := errors.Join(err, errLogs); err != nil {
 		return nil, fmt.Errorf("list the store: %w", err)
 	}
 	for i, s := range slices.Concat(logs, streams) {
-		// Here damage merely pairs a stream with whether it is a Raft log.
-		stream := &damage{Stream: s, log: i < len(logs)}
+		replica := &storedReplica{Stream: s, isLog: i < len(logs)}
 		numbers, err := g.blocksOf(s)
 		if err != nil {
 			return nil, err
 		}
 		for i, n := range numbers {
-			plan = append(plan, visit{
-				position: position{Target: stream.target(), Block: n},
-				stream:   stream,
+			plan = append(plan, plannedBlock{
+				position: position{Target: replica.target(), Block: n},
+				replica:  replica,
 				size:     sizeOf(s.Block(n).Path),
 				last:     i == len(numbers)-1,
 			})
 		}
 	}
-	slices.SortFunc(plan, func(a, b visit) int { return a.compare(b.position) })
+	slices.SortFunc(plan, func(a, b plannedBlock) int { return a.compare(b.position) })
 	return plan, nil
 }
 
@@ -160,7 +159,7 @@ func (g *Guard) blocksOf(s store.Stream) ([]uint32, error) {
 
 // scrubBlock sleeps as long as the rate limit requires, and then verifies one block. It releases a healthy block if it
 // is held, and returns ErrDamaged for a damaged block.
-func (g *Guard) scrubBlock(ctx context.Context, v visit) error {
+func (g *Guard) scrubBlock(ctx context.Context, v plannedBlock) error {
 	// ScrubRate is in bytes per second.
 	pause := time.Duration(max(v.size, minBlockCost)) * time.Second / time.Duration(g.cfg.ScrubRate)
 	var previous store.Damage // what the previous read found
@@ -181,10 +180,10 @@ func (g *Guard) scrubBlock(ctx context.Context, v visit) error {
 		if sameResults == readsToConfirm {
 			// Keep the server from opening the damaged block until the restart. The last block cannot be leased,
 			// because the server keeps it open.
-			if !v.stream.log && !v.last {
-				_ = g.leaseBlock(v.stream.Stream, block) // fails if the server has the file open; watch.go guards it then
+			if !v.replica.isLog && !v.last {
+				_ = g.leaseBlock(v.replica.Stream, block) // fails if the server has the file open; watch.go guards it then
 			}
-			g.reportDamage(describeDamage(v.stream.Stream, v.stream.log, *found))
+			g.reportDamage(describeDamage(v.replica.Stream, v.replica.isLog, *found))
 			return ErrDamaged
 		}
 	}
@@ -193,16 +192,16 @@ func (g *Guard) scrubBlock(ctx context.Context, v visit) error {
 
 // verifyFromDisk verifies a block once. It evicts the block from the page cache before, so that the disk itself is
 // checked, and afterwards, so that the scrub does not displace cached data.
-func (g *Guard) verifyFromDisk(v visit) (store.Block, *store.Damage, error) {
-	block := v.stream.Block(v.Block)
+func (g *Guard) verifyFromDisk(v plannedBlock) (store.Block, *store.Damage, error) {
+	block := v.replica.Block(v.Block)
 	block.Last = v.last
-	serverView := g.serverBlocks(v.stream.Stream)
+	serverView := g.serverBlocks(v.replica.Stream)
 	// The file is opened only to evict it, so a failure is ignored here.
 	if f, err := g.open(block.Path); err == nil {
 		defer f.Close() //nolint:errcheck // opened for reading
 		defer evict(f)
 		evict(f)
 	}
-	found, err := verifyInUse(v.stream.Stream, &block, serverView)
+	found, err := verifyInUse(v.replica.Stream, &block, serverView)
 	return block, found, err
 }

@@ -59,12 +59,12 @@ func (w *watch) haltInTurn(s store.Stream, description string) {
 	go w.keepSteppingDown(ctx, s)
 	go func() {
 		defer cancel()
-		// A peer sets Stays if it is ready, and Serves if it serves clients. It sets neither if it is about to stop.
-		refuses := func(a answer) bool { return !a.Stays && !a.Serves }
+		// A peer that is about to stop sets neither flag.
+		refuses := func(a answer) bool { return !a.StaysReady && !a.ServesClients }
 		w.waitForTurn(ctx, w.nc, refuses)
 	}()
 	// This wait also ends when ctx does: at the timeout, or when the goroutine above has got the turn.
-	await.Until(ctx, askAgain/4, func() bool { return !w.serves() })
+	await.Until(ctx, retryInterval/4, func() bool { return !w.serves() })
 	w.halt(description)
 }
 
@@ -74,7 +74,7 @@ func (w *watch) keepSteppingDown(ctx context.Context, s store.Stream) {
 		for _, node := range seam.NodesOf(w.server.Load(), s.Account, s.Name) {
 			w.leadership.StepDown(node, leadership.DamagedBlock)
 		}
-		if !await.Sleep(ctx, askAgain) {
+		if !await.Sleep(ctx, retryInterval) {
 			return
 		}
 	}

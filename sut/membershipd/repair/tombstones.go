@@ -13,7 +13,7 @@ import (
 // delete. Streams in which the audit found none are skipped.
 func (g *Guard) dropFalseTombstones(ctx context.Context, s store.Stream) (bool, error) {
 	workarounds := workaround.FromContext(ctx)
-	if g.sound[s.Dir] || !workarounds.On(workaround.FalseTombstone) {
+	if g.auditedClean[s.Dir] || !workarounds.On(workaround.FalseTombstone) {
 		return false, nil
 	}
 	rescuedSeqs, err := s.DropFalseTombstones(ctx)

@@ -25,9 +25,9 @@ import (
 // WaitForTurn waits until this node can restart safely, because all other nodes are ready and none is about to
 // restart. It returns false if ctx ends first. After it returns true, this node denies the other nodes their turn.
 func (g *Guard) WaitForTurn(ctx context.Context, nc *nats.Conn) bool {
-	// A peer sets Stays if it is ready and not marked. A peer of an earlier release never sets it, and so denies the
-	// turn.
-	return g.waitForTurn(ctx, nc, func(a answer) bool { return !a.Stays })
+	// A peer sets StaysReady if it is ready and not marked. A peer of an earlier release never sets it, and so
+	// denies the turn.
+	return g.waitForTurn(ctx, nc, func(a answer) bool { return !a.StaysReady })
 }
 
 // waitForTurn is WaitForTurn with a custom test for whether a peer's answer denies this node its turn.
@@ -40,7 +40,7 @@ func (g *Guard) waitForTurn(ctx context.Context, nc *nats.Conn, refuses func(ans
 			return true
 		}
 		g.leaving.Add(-1)
-		if !await.Sleep(ctx, askAgain/2+rand.N(askAgain)) { //nolint:gosec // only breaks a tie
+		if !await.Sleep(ctx, retryInterval/2+rand.N(retryInterval)) { //nolint:gosec // only breaks a tie
 			return false
 		}
 	}

@@ -51,14 +51,14 @@ type watch struct {
 	*Guard
 	leadership *leadership.Owner
 
-	set         *workaround.Set
+	workarounds *workaround.Set
 	nc          *nats.Conn
 	serves      func() bool // reports whether the node accepts clients
 	gates       gate.Set
 	known       map[seam.Block]*watchedBlock // written only by search, under Guard.mu
 	round       int                          // number of the current search
 	pinnedBytes uint64                       // bytes pinned so far in the current search
-	noGate      sync.Once                    // logs the first failure to shut a gate
+	gateWarning sync.Once                    // logs the first failure to shut a gate
 }
 
 // watchedBlock is the watch's state for one block.
@@ -70,17 +70,17 @@ type watchedBlock struct {
 	verifiedAt atomic.Int64 // time of the last successful check, in Unix nanoseconds
 
 	// Only search uses these.
-	round      int        // the last search that found the block
-	statOffset int        // offset that spreads the file checks over the searches
-	size       uint64     // bytes, when the block was last seen as its stream's last
-	writtenAt  time.Time  // when size last changed
-	pin        seam.Cache // see watch.pin
+	lastSeenRound int        // the last search that found the block
+	statOffset    int        // offset that spreads the file checks over the searches
+	size          uint64     // bytes, when the block was last seen as its stream's last
+	writtenAt     time.Time  // when size last changed
+	pinnedCache   seam.Cache // keeps the cache from being freed; see watch.pin
 }
 
 // Watch verifies each block in the given accounts whenever the running server loads it from disk, until ctx ends. The
 // serves function reports whether the node accepts clients.
 func (g *Guard) Watch(ctx context.Context, nc *nats.Conn, serves func() bool, accounts ...string) error {
-	w := &watch{Guard: g, set: workaround.FromContext(ctx), nc: nc, serves: serves,
+	w := &watch{Guard: g, workarounds: workaround.FromContext(ctx), nc: nc, serves: serves,
 		leadership: leadership.FromContext(ctx), known: map[seam.Block]*watchedBlock{}}
 	g.watch.Store(w)
 	context.AfterFunc(ctx, func() { g.watch.Store(nil) })
@@ -88,7 +88,7 @@ func (g *Guard) Watch(ctx context.Context, nc *nats.Conn, serves func() bool, ac
 	if err != nil {
 		return err
 	}
-	if !w.set.On(workaround.BadRecord) || g.cfg.Policy == PolicyIgnore || mutant.Planted == mutant.AuditSkipped {
+	if !w.workarounds.On(workaround.BadRecord) || g.cfg.Policy == PolicyIgnore || mutant.Planted == mutant.AuditSkipped {
 		return nil // turned off by the operator, or by the deliberate bug of a test build
 	}
 	go w.poll(ctx, disk)
@@ -127,7 +127,7 @@ func (w *watch) search(ctx context.Context, accounts []string) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	maps.DeleteFunc(w.known, func(_ seam.Block, b *watchedBlock) bool { return b.round != w.round })
+	maps.DeleteFunc(w.known, func(_ seam.Block, b *watchedBlock) bool { return b.lastSeenRound != w.round })
 }
 
 // visit registers a block in the current search. It protects the block if it needs a gate, or if its file is due for a
@@ -140,11 +140,11 @@ func (w *watch) visit(ctx context.Context, block seam.Block, last bool) {
 		w.known[block] = b
 		w.mu.Unlock()
 	}
-	b.round = w.round
+	b.lastSeenRound = w.round
 	if last {
 		b.WithLock(func(bool) { w.pin(b) }) // WithLock holds the server's lock on the block
 	} else {
-		b.pin = nil
+		b.pinnedCache = nil
 	}
 	// Each file is checked once in every statPeriod searches. With 1000 blocks, that is every fourth search.
 	statPeriod := 1 + len(w.known)/maxStatsPerSearch
@@ -162,10 +162,10 @@ func (w *watch) pin(b *watchedBlock) {
 		b.size, b.writtenAt = size, time.Now()
 	}
 	if time.Since(b.writtenAt) > pinDuration || w.pinnedBytes+b.size > maxPinned {
-		b.pin = nil
+		b.pinnedCache = nil
 		return
 	}
-	b.pin = b.Cache()
+	b.pinnedCache = b.Cache()
 	w.pinnedBytes += b.size
 }
 
@@ -183,7 +183,7 @@ func (w *watch) lacksGate(b *watchedBlock) bool {
 // canWatch reports whether err is nil, and logs the first error.
 func (w *watch) canWatch(err error) bool {
 	if err != nil {
-		w.noGate.Do(func() { w.log.Warn("cannot watch a block: only the scrub finds its damage", "error", err) })
+		w.gateWarning.Do(func() { w.log.Warn("cannot watch a block: only the scrub finds its damage", "error", err) })
 	}
 	return err == nil
 }
@@ -239,7 +239,7 @@ func (w *watch) check(b *watchedBlock, last bool) bool {
 	block := store.Block{Path: b.path, Last: last, Written: b.WrittenBytes()}
 	if s, ok := w.locate(&block); ok {
 		if found := verifyWithRetries(s, block); found != nil {
-			w.set.Count(workaround.BadRecord)
+			w.workarounds.Count(workaround.BadRecord)
 			w.stopForDamage(s, block, *found)
 			return false
 		}
