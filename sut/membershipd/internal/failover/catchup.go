@@ -21,7 +21,7 @@ func (e *elector) speedUpCatchup(node server.RaftNode, status seam.RaftStatus, a
 		return
 	}
 	if mayConflict(status) {
-		e.conflicts.Send() // wakes the goroutine that truncates conflicting log entries (conflict.go)
+		e.conflictSignal.Send() // wakes the goroutine that truncates conflicting log entries (conflict.go)
 	}
 	// ExpireCatchup marks the catch-up as stalled, so the follower asks again on the leader's next message.
 	if e.catchupRetries.due(node.Group(), e.self, status, answering) && e.raft.ExpireCatchup(node, status) {

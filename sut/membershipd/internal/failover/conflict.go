@@ -31,14 +31,14 @@ func mayConflict(s seam.RaftStatus) bool {
 	return s.State == server.Follower && s.LastTerm < s.Term && s.LastIndex > s.Commit+1
 }
 
-// truncateConflicts checks all groups for conflicting entries whenever e.conflicts is signalled, at most once
+// truncateConflicts checks all groups for conflicting entries whenever e.conflictSignal is signalled, at most once
 // per tick.
 func (e *elector) truncateConflicts(ctx context.Context) {
 	for tick.Wait(ctx, tickInterval) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-e.conflicts:
+		case <-e.conflictSignal:
 		}
 		for _, node := range e.raft.Groups() {
 			if s, ok := e.raft.Status(node); ok && mayConflict(s) {

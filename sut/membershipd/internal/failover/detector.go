@@ -99,11 +99,11 @@ func newDetector(srv *server.Server, after time.Duration, log *slog.Logger, chan
 type link struct {
 	peer
 	traffic
-	id      string // the node's Raft peer ID
-	heard   bool   // a message has arrived since the last tick
-	lost    bool
-	silence time.Duration // time without a message, as counted by ticks
-	samples []sample
+	id             string // the node's Raft peer ID
+	heardSinceTick bool   // a message has arrived since the last tick
+	lost           bool
+	silence        time.Duration // time without a message, as counted by ticks
+	samples        []sample
 }
 
 // traffic summarizes the routes to one node.
@@ -200,14 +200,14 @@ func (d *detector) readRoutes() {
 		l := d.links[name]
 		if l == nil {
 			// A new link starts as lost and heard, so that the code below reports the node as reachable.
-			l = &link{id: store.PeerID(name), heard: true, lost: true}
+			l = &link{id: store.PeerID(name), heardSinceTick: true, lost: true}
 			l.peer = peer{serverID: t.remoteServerID, rtt: t.maxRTT, timeout: minTimeout}
 			d.links[name] = l
 		}
-		l.heard = l.heard || t.hasNewMessages(l.traffic)
+		l.heardSinceTick = l.heardSinceTick || t.hasNewMessages(l.traffic)
 		l.traffic = t
-		l.silent = l.silent && !l.heard
-		if l.heard && l.lost {
+		l.silent = l.silent && !l.heardSinceTick
+		if l.heardSinceTick && l.lost {
 			l.lost = false
 			l.lastLostAt = d.lastReadAt // the previous read, since the peer may have returned at any time after it
 			l.silence = 0
@@ -236,9 +236,9 @@ func (d *detector) tick() (anyQuiet bool) {
 	late := max(elapsed-tickInterval, 0)
 	d.lastTickAt = d.lastReadAt
 	for name, l := range d.links {
-		if l.heard {
+		if l.heardSinceTick {
 			l.adaptTimeout(late)
-			l.heard = false
+			l.heardSinceTick = false
 			l.silence = 0
 			continue
 		}

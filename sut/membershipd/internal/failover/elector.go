@@ -39,7 +39,7 @@ type elector struct {
 
 	elections      map[server.RaftNode]*election
 	catchupRetries catchupRetries
-	conflicts      tick.Signal // signalled when a follower's log may conflict with its leader's log
+	conflictSignal tick.Signal // signalled when a follower's log may conflict with its leader's log
 	lastEventAt    time.Time   // when a route last changed, a leader went missing or a campaign began
 }
 

@@ -59,13 +59,13 @@ func Run(ctx context.Context, cfg Config) error {
 	routes := seam.RoutesOf(cfg.Server)
 	d := newDetector(cfg.Server, cfg.After, cfg.Log, cfg.RouteChanged.Send)
 	e := &elector{Config: cfg, self: cfg.Server.NodeName(), raft: raft, detector: d, catchupRetries: catchupRetries{},
-		conflicts: tick.NewSignal(), workarounds: workaround.FromContext(ctx)}
+		conflictSignal: tick.NewSignal(), workarounds: workaround.FromContext(ctx)}
 	h := &handover{Config: cfg, self: e.self, raft: raft, detector: d, handedOverAt: map[string]time.Time{}}
 	// Answer the other nodes' requests. Each subject ends with the ID of the node that is asked.
 	for subject, answer := range map[string]nats.MsgHandler{
-		subjectPrevote:  sysreq.Handler(e.answer),        // what is this node's Raft state in these groups?
+		subjectPrevote:  sysreq.Handler(e.handlePrevote), // what is this node's Raft state in these groups?
 		subjectLogMatch: sysreq.Handler(raft.MatchLimit), // up to where can a follower's log match this leader's?
-		subjectReach:    sysreq.Handler(h.answer),        // whom does this node hear, and which groups could it lead?
+		subjectReach:    sysreq.Handler(h.handleReach),   // whom does this node hear, and which groups could it lead?
 	} {
 		sub, err := cfg.SysConn.Subscribe(subject+e.self, answer)
 		if err != nil {

@@ -161,8 +161,8 @@ func (h *handover) ask(ctx context.Context, id string, p peer, groups []string) 
 	return resp
 }
 
-// answer handles another node's reachRequest.
-func (h *handover) answer(req reachRequest) reachResponse {
+// handleReach handles another node's reachRequest.
+func (h *handover) handleReach(req reachRequest) reachResponse {
 	began := time.Now()
 	resp := reachResponse{Hears: h.detector.recentlyHeard()}
 	for _, group := range req.Groups {

@@ -40,8 +40,8 @@ type prevoteResponse struct {
 // ballots holds one node's ballots by group name. A group is absent if it does not run on that node.
 type ballots map[string]ballot
 
-// answer handles another node's prevoteRequest. It changes no Raft state.
-func (e *elector) answer(req prevoteRequest) prevoteResponse {
+// handlePrevote handles another node's prevoteRequest. It changes no Raft state.
+func (e *elector) handlePrevote(req prevoteRequest) prevoteResponse {
 	v := e.detector.refresh()
 	resp := prevoteResponse{Ballots: ballots{}}
 	for _, name := range req.Groups {
