@@ -90,9 +90,9 @@ func (r *recovery) auditBlocks(ctx context.Context, skip func(Block) bool, out *
 		return err
 	}
 	r.damage = nil // a damaged index.db loses no message: the server makes a new one
-	r.addStubs(files)
+	r.addUnreadBlocks(files)
 	var known map[uint32]indexBlock // from a current index.db; nil for none
-	if x != nil && r.current(x) {
+	if x != nil && r.indexMatchesBlocks(x) {
 		known = x.byNumber()
 	}
 	stubs, missing := r.blocks, r.damage
@@ -102,7 +102,7 @@ func (r *recovery) auditBlocks(ctx context.Context, skip func(Block) bool, out *
 		if err := ctx.Err(); err != nil {
 			return fmt.Errorf("read blocks: %w", err)
 		}
-		if x := known[f.index]; i < len(files)-1 && r.skipped(f, x, skip) {
+		if x := known[f.number]; i < len(files)-1 && r.skipped(f, x, skip) {
 			out.First, found.last = cmp.Or(out.First, x.first), max(found.last, x.last)
 			continue
 		}
@@ -111,20 +111,20 @@ func (r *recovery) auditBlocks(ctx context.Context, skip func(Block) bool, out *
 		}
 		b := r.blocks[0]
 		out.Bytes += b.fileSize
-		if out.First == 0 && len(b.recs) > 0 {
-			out.First = b.recs[0].seq
+		if out.First == 0 && len(b.refs) > 0 {
+			out.First = b.refs[0].seq
 		}
-		for len(missing) > 0 && missing[0].Block < b.index {
+		for len(missing) > 0 && missing[0].Block < b.number {
 			found.damage(missing[0])
 			missing = missing[1:]
 		}
-		switch x, ok := known[f.index]; {
+		switch x, ok := known[f.number]; {
 		case ok:
 			b.useIndex(x)
 		case known != nil:
 			b.damage = nil // nats-server ignores blocks that are not in a current index
 		case i != len(files)-1 && b.fileSize == 0 && len(b.damage) == 0:
-			b.damage = append(b.damage, Damage{Block: b.index, Kind: EmptyBlock, Why: "the block's file is empty"})
+			b.damage = append(b.damage, Damage{Block: b.number, Kind: EmptyBlock, Why: "the block's file is empty"})
 		}
 		stubs[i].damage = b.damage
 		found.block(b, i == len(files)-1)
@@ -135,7 +135,7 @@ func (r *recovery) auditBlocks(ctx context.Context, skip func(Block) bool, out *
 	}
 	r.blocks = stubs
 	if x != nil && known == nil && !r.stream.isLog() { // Raft itself shortens logs
-		r.last = max(r.newest(), r.maxTomb)
+		r.last = max(r.lastSeqRead(), r.maxTombstoneSeq)
 		r.compareEnd(x)
 	}
 	r.collectDamage()
@@ -154,8 +154,8 @@ func (r *recovery) auditBlocks(ctx context.Context, skip func(Block) bool, out *
 	return nil
 }
 
-// addStubs adds blocks without their records, which is enough to judge an index.
-func (r *recovery) addStubs(files []blockFile) {
+// addUnreadBlocks adds blocks without their records, which is enough to judge an index.
+func (r *recovery) addUnreadBlocks(files []blockFile) {
 	for i, f := range files {
 		r.blocks = append(r.blocks, &block{blockFile: f})
 		if i == len(files)-1 {
@@ -186,9 +186,9 @@ func (r *recovery) tailOf(b blockFile) (tail [sumLen]byte) {
 // forget frees a block, except for its last sequence. scan needs that for the next block.
 func (r *recovery) forget(b *block) {
 	r.blocks = nil
-	r.maxTomb = max(r.maxTomb, b.maxTomb)
-	if n := len(b.recs); n > 0 {
-		r.full = []*block{{recs: []rec{b.recs[n-1]}}}
+	r.maxTombstoneSeq = max(r.maxTombstoneSeq, b.maxTombstoneSeq)
+	if n := len(b.refs); n > 0 {
+		r.full = []*block{{refs: []messageRef{b.refs[n-1]}}}
 	}
 	clear(r.subjects)
 	clear(r.ttls)

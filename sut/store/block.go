@@ -36,8 +36,8 @@ var (
 
 // blockFile is one N.blk.
 type blockFile struct {
-	index uint32
-	path  string
+	number uint32
+	path   string
 }
 
 // blockFiles lists the blocks of a directory in order. A missing directory has none.
@@ -58,7 +58,7 @@ func blockFiles(dir string) ([]blockFile, error) {
 		}
 		out = append(out, blockFile{uint32(i), filepath.Join(dir, e.Name())})
 	}
-	slices.SortFunc(out, func(a, b blockFile) int { return cmp.Compare(a.index, b.index) })
+	slices.SortFunc(out, func(a, b blockFile) int { return cmp.Compare(a.number, b.number) })
 	if n := len(out); n > 0 && out[n-1].halfPurged() {
 		out = out[:n-1]
 	}
@@ -69,7 +69,7 @@ func blockFiles(dir string) ([]blockFile, error) {
 // no messages, and nats-server removes it when it starts.
 func (b blockFile) halfPurged() bool {
 	dir := filepath.Dir(b.path)
-	_, err := os.Lstat(filepath.Join(filepath.Dir(dir), newMsgsDir, fmt.Sprint(b.index, keySuffix)))
+	_, err := os.Lstat(filepath.Join(filepath.Dir(dir), newMsgsDir, fmt.Sprint(b.number, keySuffix)))
 	return err == nil && filepath.Base(dir) == msgsDir
 }
 
@@ -87,41 +87,41 @@ type loader struct {
 	decBuf   []byte
 }
 
-// loaded is a block in memory, valid until the next load.
-type loaded struct {
+// loadedBlock is a block in memory, valid until the next load.
+type loadedBlock struct {
 	fileSize int64
 	tail     [sumLen]byte // the last bytes of the file: the checksum of the last record
 	stored   []byte       // as in the file, unless that is compressed
-	buf      []byte       // decoded
+	decoded  []byte       // decoded
 	why      string       // the block could not be decoded; "" if it was
 }
 
-func (l *loader) load(s Stream, file blockFile) (loaded, error) {
+func (l *loader) load(s Stream, file blockFile) (loadedBlock, error) {
 	f, err := s.openBlock(file)
 	if err != nil {
-		return loaded{}, err
+		return loadedBlock{}, err
 	}
 	defer func() { _ = f.Close() }() // opened for reading
 	b, err := readAll(f, maxBlockFile, l.rawBuf)
 	if err != nil {
-		return loaded{}, err
+		return loadedBlock{}, err
 	}
 	l.rawBuf = b
 	key, err := s.keyOf(file, b)
 	if err != nil {
-		return loaded{}, err
+		return loadedBlock{}, err
 	}
 	if key != nil {
 		l.plainBuf = append(l.plainBuf[:0], b...)
 		b = l.plainBuf
 		key.crypt(b)
 	}
-	out := loaded{fileSize: int64(len(b)), stored: l.rawBuf, buf: b}
+	out := loadedBlock{fileSize: int64(len(b)), stored: l.rawBuf, decoded: b}
 	if len(b) >= sumLen {
 		copy(out.tail[:], b[len(b)-sumLen:])
 	}
 	if dec, why, ok := l.decompress(b); ok {
-		out.stored, out.buf, out.why = dec, dec, why
+		out.stored, out.decoded, out.why = dec, dec, why
 	}
 	return out, nil
 }
@@ -145,7 +145,7 @@ func (s Stream) keyOf(f blockFile, content []byte) (*dataKey, error) {
 // beginsPlain reports whether a block begins with a valid record, or as a compressed one does.
 func (s Stream) beginsPlain(f blockFile, content []byte) bool {
 	var e encoder
-	if err := e.block(s.Name, f.index); err != nil {
+	if err := e.startBlock(s.Name, f.number); err != nil {
 		return false
 	}
 	_, why := parse(content, 0, e.hash)

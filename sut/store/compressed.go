@@ -33,7 +33,7 @@ func (s Stream) PrepareAppend(ctx context.Context) error {
 // server keeps writing to it. A crash during that move loses only records after seq.
 func (s Stream) PrepareTruncate(ctx context.Context, seq uint64) error {
 	files, errList := s.writtenBlocks()
-	afterSeq := func(x raw) bool { return x.sequence() > seq }
+	afterSeq := func(x rawRecord) bool { return x.sequence() > seq }
 	compresses := s.Config.Compression == "s2" || s.Err != nil // assume so if the configuration is unreadable
 	// Search backwards for the last block that keeps a message. firstSeq is 0 if the block is compressed or begins with a
 	// tombstone, so a positive result also shows that the block is uncompressed.
@@ -46,7 +46,7 @@ func (s Stream) PrepareTruncate(ctx context.Context, seq uint64) error {
 			return nil // the block is uncompressed, and will stay so
 		}
 		var keepsMessage, losesRecord bool // in the truncation
-		errRead := s.records(ctx, []blockFile{f}, func(x raw) error {
+		errRead := s.records(ctx, []blockFile{f}, func(x rawRecord) error {
 			if afterSeq(x) {
 				losesRecord = true
 			} else if !x.isTombstone() {
@@ -73,7 +73,7 @@ func (s Stream) PrepareTruncate(ctx context.Context, seq uint64) error {
 }
 
 // noSplit makes [Stream.rewriteUncompressed] keep all records in one block.
-func noSplit(raw) bool { return false }
+func noSplit(rawRecord) bool { return false }
 
 // writtenBlocks lists the stream's blocks without the empty files at the end, which the server's recovery also
 // ignores.
@@ -94,17 +94,17 @@ func (s Stream) compressed(f blockFile) bool {
 
 // rewriteUncompressed replaces f with an uncompressed block, unless f is damaged. If splitAt reports true for any
 // record but the first, that record and all later ones go to the next block, so f must then be the last block.
-func (s Stream) rewriteUncompressed(ctx context.Context, f blockFile, splitAt func(raw) bool) error {
+func (s Stream) rewriteUncompressed(ctx context.Context, f blockFile, splitAt func(rawRecord) bool) error {
 	// With Last set, an incomplete record at the end, as a crash leaves it, does not count as damage.
-	if damage, err := s.Verify(Block{Number: f.index, Path: f.path, Last: true}); damage != nil || err != nil {
+	if damage, err := s.Verify(Block{Number: f.number, Path: f.path, Last: true}); damage != nil || err != nil {
 		return err
 	}
-	w := &writer{stream: s, dir: blockDir(s.Dir), index: f.index}
-	err := s.records(ctx, []blockFile{f}, func(x raw) error {
-		inFirstBlock, hasRecords := w.index == f.index, w.file != nil
+	w := &writer{stream: s, dir: blockDir(s.Dir), number: f.number}
+	err := s.records(ctx, []blockFile{f}, func(x rawRecord) error {
+		inFirstBlock, hasRecords := w.number == f.number, w.file != nil
 		if inFirstBlock && hasRecords && splitAt(x) {
 			// index.db does not know the new block, so DropCaches removes it.
-			w.index++
+			w.number++
 			if err := errors.Join(w.close(), s.DropCaches()); err != nil {
 				return err
 			}
@@ -115,7 +115,7 @@ func (s Stream) rewriteUncompressed(ctx context.Context, f blockFile, splitAt fu
 		return err
 	}
 	// Move the new blocks into place in order, and make each move durable before the next.
-	for _, b := range w.done {
+	for _, b := range w.written {
 		if err := errors.Join(s.installBlock(b), syncDir(w.dir)); err != nil {
 			return err
 		}

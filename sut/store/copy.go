@@ -42,9 +42,9 @@ type Damage struct {
 	// lost.
 	Crash bool `json:"crash,omitempty"`
 
-	zeros     bool // it begins like a page that never reached the disk
-	unwritten bool // see lacksSectors
-	inGroup   bool // see isTornGroupCommit
+	zeros           bool // it begins like a page that never reached the disk
+	unwritten       bool // see lacksSectors
+	tornGroupCommit bool // see isTornGroupCommit
 }
 
 // Copy is one node's replica of a stream.
@@ -136,9 +136,9 @@ func (c Copy) messages(ctx context.Context, yield func(Message) bool) error {
 			return fmt.Errorf("%w: %w", ErrChanged, err)
 		}
 		if l.fileSize != b.fileSize || l.tail != b.tail {
-			return fmt.Errorf("%w: block %d", ErrChanged, b.index)
+			return fmt.Errorf("%w: block %d", ErrChanged, b.number)
 		}
-		if more, err := b.messages(l.buf, yield); err != nil || !more {
+		if more, err := b.messages(l.decoded, yield); err != nil || !more {
 			return err
 		}
 	}
@@ -146,17 +146,17 @@ func (c Copy) messages(ctx context.Context, yield func(Message) bool) error {
 }
 
 func (b *block) messages(buf []byte, yield func(Message) bool) (more bool, err error) {
-	for i := range b.recs {
-		p := &b.recs[i]
+	for i := range b.refs {
+		p := &b.refs[i]
 		if p.dead {
 			continue
 		}
 		if int64(p.off)+int64(p.size) > int64(len(buf)) {
-			return false, fmt.Errorf("%w: block %d", ErrChanged, b.index)
+			return false, fmt.Errorf("%w: block %d", ErrChanged, b.number)
 		}
 		x, why := parse(buf[:p.off+p.size], int(p.off), nil)
 		if why != "" || x.seq != p.seq || x.ts != p.ts {
-			return false, fmt.Errorf("%w: block %d", ErrChanged, b.index)
+			return false, fmt.Errorf("%w: block %d", ErrChanged, b.number)
 		}
 		if !yield(Message{Seq: x.seq, Time: x.ts, Subject: string(x.subject), Header: x.header, Payload: x.payload}) {
 			return false, nil

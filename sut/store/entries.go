@@ -36,7 +36,7 @@ func (s Stream) Entries(ctx context.Context, snapshot Snapshot, visit func(Entry
 		}
 	}
 	// s.Excerpt is the method that reads a range of records from this log's own files.
-	return s.entries(ctx, s.Excerpt, last.Index, func(record raw) error {
+	return s.entries(ctx, s.Excerpt, last.Index, func(record rawRecord) error {
 		logged, ok := entryOf(record)
 		if !ok || !logged.follows(last) {
 			return fmt.Errorf("%w: after entry %d", ErrLog, last.Index)

@@ -45,13 +45,13 @@ func (s Stream) Excerpt(ctx context.Context, after, before uint64) (Excerpt, err
 		files = files[1:]
 	}
 	out := encoder{}
-	if err := out.block(s.Name, 0); err != nil {
+	if err := out.startBlock(s.Name, 0); err != nil {
 		return Excerpt{}, err
 	}
 	x := Excerpt{End: after}
 	full := false
-	r.visit = func(m raw) {
-		seq := m.seq &^ seqBits
+	r.visit = func(m rawRecord) {
+		seq := m.seq &^ seqFlags
 		if m.seq&tombstoneBit != 0 || seq <= x.End || seq >= before || full {
 			return
 		}
@@ -110,7 +110,7 @@ func (s Stream) firstSeq(b blockFile) uint64 {
 		return 0
 	}
 	if seq := binary.LittleEndian.Uint64(head[4:]); seq&tombstoneBit == 0 {
-		return seq &^ seqBits
+		return seq &^ seqFlags
 	}
 	return 0
 }
@@ -137,15 +137,15 @@ type encoder struct {
 	buf  []byte
 }
 
-// block begins a block. Its number is part of every checksum in it. Excerpts use 0, which is no
+// startBlock begins a block. Its number is part of every checksum in it. Excerpts use 0, which is no
 // block's number.
-func (e *encoder) block(stream string, index uint32) (err error) {
+func (e *encoder) startBlock(stream string, index uint32) (err error) {
 	e.hash, err = newHash(stream + "-" + strconv.FormatUint(uint64(index), 10))
 	return err
 }
 
-func (e *encoder) add(x raw) {
-	size, flag := fixedLen+len(x.subject)+len(x.payload)+sumLen, 0
+func (e *encoder) add(x rawRecord) {
+	size, flag := fixedHeaderLen+len(x.subject)+len(x.payload)+sumLen, 0
 	if x.header != nil {
 		size, flag = size+4+len(x.header), headerBit
 	}
@@ -168,12 +168,12 @@ func (e *encoder) add(x raw) {
 }
 
 // decode returns the records of an excerpt. They point into it.
-func decode(stream string, records []byte) (out []raw, err error) {
+func decode(stream string, records []byte) (out []rawRecord, err error) {
 	var e encoder
-	if err := e.block(stream, 0); err != nil {
+	if err := e.startBlock(stream, 0); err != nil {
 		return nil, err
 	}
-	if gaps := scan(records, e.hash, 0, func(x raw) { out = append(out, x) }); len(gaps) > 0 {
+	if gaps := scan(records, e.hash, 0, func(x rawRecord) { out = append(out, x) }); len(gaps) > 0 {
 		return nil, fmt.Errorf("an excerpt of %s does not verify: %s", stream, gaps[0].why)
 	}
 	return out, nil

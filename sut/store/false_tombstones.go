@@ -30,7 +30,7 @@ type falseTombstones struct {
 // observe processes one record. It must be called for all records of the stream, in order. A record's seq field holds
 // the sequence and two flags: tombstoneBit marks a record that deletes the message with that sequence, and erasedBit
 // marks a placeholder without content.
-func (f *falseTombstones) observe(record raw) {
+func (f *falseTombstones) observe(record rawRecord) {
 	switch seq := record.seq &^ tombstoneBit; {
 	case !record.isTombstone(): // a message
 		f.last = record.seq // keeps any erasedBit, so that a placeholder matches no tombstone
@@ -48,7 +48,7 @@ func (f *falseTombstones) observe(record raw) {
 }
 
 // match reports whether x is a false tombstone, judging by the records observed so far.
-func (f *falseTombstones) match(x raw) bool {
+func (f *falseTombstones) match(x rawRecord) bool {
 	return x.isTombstone() && f.seqs[x.seq&^tombstoneBit]
 }
 
@@ -63,8 +63,8 @@ func (s Stream) DropFalseTombstones(ctx context.Context) ([]uint64, error) {
 	if err := errors.Join(errFiles, err); err != nil {
 		return nil, err
 	}
-	r.addStubs(files)                     // lists the blocks without reading them, which is enough for r.current
-	if index != nil && r.current(index) { // with a current index, the server applies no tombstones
+	r.addUnreadBlocks(files)
+	if index != nil && r.indexMatchesBlocks(index) { // with a current index, the server applies no tombstones
 		return nil, nil
 	}
 	r.blocks = nil // they are added again as they are read
@@ -95,7 +95,7 @@ func (s Stream) DropFalseTombstones(ctx context.Context) ([]uint64, error) {
 func (r *recovery) findFalseTombstones(ctx context.Context, files []blockFile) (affected []blockFile, _ error) {
 	var hasFalseTombstone bool
 	// readBlock passes each record to r.falseTombstones.observe, and then to r.visit.
-	r.visit = func(x raw) { hasFalseTombstone = hasFalseTombstone || r.falseTombstones.match(x) }
+	r.visit = func(x rawRecord) { hasFalseTombstone = hasFalseTombstone || r.falseTombstones.match(x) }
 	for _, f := range files {
 		hasFalseTombstone = false
 		if err := errors.Join(ctx.Err(), r.readBlock(f)); err != nil {
@@ -114,9 +114,9 @@ func (r *recovery) findFalseTombstones(ctx context.Context, files []blockFile) (
 
 // rewriteWithout rewrites the block f without the records for which drop reports true. If no record remains, it
 // removes the block.
-func (s Stream) rewriteWithout(ctx context.Context, f blockFile, drop func(raw) bool) error {
-	w := &writer{stream: s, dir: blockDir(s.Dir), index: f.index}
-	err := s.records(ctx, []blockFile{f}, func(x raw) error {
+func (s Stream) rewriteWithout(ctx context.Context, f blockFile, drop func(rawRecord) bool) error {
+	w := &writer{stream: s, dir: blockDir(s.Dir), number: f.number}
+	err := s.records(ctx, []blockFile{f}, func(x rawRecord) error {
 		if drop(x) {
 			return nil
 		}
@@ -125,8 +125,8 @@ func (s Stream) rewriteWithout(ctx context.Context, f blockFile, drop func(raw) 
 	if err := errors.Join(err, w.close()); err != nil {
 		return err
 	}
-	if len(w.done) == 0 { // no block was written
+	if len(w.written) == 0 { // no block was written
 		return os.Remove(f.path) // the server removes the block's encryption key file
 	}
-	return s.installBlock(w.done[0])
+	return s.installBlock(w.written[0])
 }

@@ -21,7 +21,7 @@ import (
 // message that index.db lists.
 //
 // A recovery (recover.go) reads a stream's blocks (message files) the way the server would. For each block it lists
-// the intact messages in recs, and the gaps in damage. index.db is the server's summary of the blocks.
+// the intact messages and the damage. index.db is the server's summary of the blocks.
 
 // RecoverGroup removes the remains of an interrupted group commit from a stopped stream. No client has seen those
 // messages. It truncates the last block where sectors of the group are missing, and returns the number of bytes
@@ -66,7 +66,7 @@ func cutTornGroup(tail *recovery, synced mark.Position) (cut int64, _ error) {
 	b := tail.blocks[0] // the last block; readTail reads backwards
 	torn := slices.IndexFunc(b.damage, func(d Damage) bool {
 		wasSynced := mark.Position{Block: d.Block, Offset: d.Offset}.Before(synced)
-		return d.inGroup && !wasSynced // inGroup is the result of isTornGroupCommit
+		return d.tornGroupCommit && !wasSynced
 	})
 	if torn < 0 {
 		return 0, nil
@@ -76,9 +76,9 @@ func cutTornGroup(tail *recovery, synced mark.Position) (cut int64, _ error) {
 	if err != nil {
 		return 0, err
 	}
-	indexedAfterGap := func(r rec) bool { return index != nil && int64(r.off) > gapOffset && r.seq <= index.last }
+	indexedAfterGap := func(r messageRef) bool { return index != nil && int64(r.off) > gapOffset && r.seq <= index.last }
 	// index.db is written after the sync. If it lists a later message, the gap is damage to synced data.
-	if slices.ContainsFunc(b.recs, indexedAfterGap) {
+	if slices.ContainsFunc(b.refs, indexedAfterGap) {
 		return 0, nil
 	}
 	f, err := os.OpenFile(b.path, os.O_WRONLY, 0)
@@ -93,7 +93,7 @@ func (s Stream) readTail() (*recovery, error) {
 	r := newRecovery(s, time.Now())
 	files, err := r.files()
 	for _, f := range slices.Backward(files) {
-		if err != nil || r.newest() > 0 {
+		if err != nil || r.lastSeqRead() > 0 {
 			break
 		}
 		err = r.readBlock(f)
@@ -105,11 +105,10 @@ func (s Stream) readTail() (*recovery, error) {
 // not. If this were left to the server, it would reset the consumer to its last pending message, and so forget all
 // later acks.
 func (s Stream) rewindConsumers(tail *recovery) error {
-	// The stream ends at its newest message, or at a later message that was deleted: maxTomb is the highest sequence for
-	// which a block has a deletion record.
-	last := tail.newest()
+	// The stream ends at its newest message, or at a later message that has a tombstone (a deletion record).
+	last := tail.lastSeqRead()
 	for _, b := range tail.blocks {
-		last = max(last, b.maxTomb)
+		last = max(last, b.maxTombstoneSeq)
 	}
 	consumers, err := s.Consumers()
 	for _, c := range consumers {

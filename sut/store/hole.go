@@ -39,7 +39,7 @@ func (h *holes) block(b *block, last bool) {
 	}
 	slices.SortFunc(damaged, func(a, b Damage) int { return cmp.Compare(a.Offset, b.Offset) })
 	all := slices.ContainsFunc(damaged, func(d Damage) bool { return d.Kind != Checksum && d.Kind != Torn })
-	for _, r := range b.recs {
+	for _, r := range b.refs {
 		for len(damaged) > 0 && (all || damaged[0].Offset < int64(r.off)) {
 			h.damage(damaged[0])
 			damaged = damaged[1:]
@@ -52,7 +52,7 @@ func (h *holes) block(b *block, last bool) {
 	for _, d := range damaged {
 		h.damage(d)
 	}
-	h.last = max(h.last, b.maxTomb) // a deleted message has existed
+	h.last = max(h.last, b.maxTombstoneSeq) // a deleted message has existed
 }
 
 func (h *holes) damage(d Damage) {

@@ -199,7 +199,7 @@ func (s Stream) consumerKey(name string) keyFile {
 }
 
 func (s Stream) blockKey(b blockFile) keyFile {
-	return s.keyFile(strings.TrimSuffix(b.path, blockSuffix)+keySuffix, fmt.Sprintf(":%d", b.index))
+	return s.keyFile(strings.TrimSuffix(b.path, blockSuffix)+keySuffix, fmt.Sprintf(":%d", b.number))
 }
 
 // read returns the data key, or nil and no error if the key file does not exist.

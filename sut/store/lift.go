@@ -141,9 +141,9 @@ func (s Stream) oldBlockEndsErased() bool {
 }
 
 // lastMessageRecord returns the block's last record that is not a tombstone (a deletion record), or the zero value.
-func (s Stream) lastMessageRecord(f blockFile) (last raw, err error) {
+func (s Stream) lastMessageRecord(f blockFile) (last rawRecord, err error) {
 	r := newRecovery(s, time.Time{})
-	r.visit = func(record raw) {
+	r.visit = func(record rawRecord) {
 		if !record.isTombstone() {
 			last = record
 		}
@@ -160,6 +160,6 @@ func (s Stream) indexIsCurrent() bool {
 	if index == nil {
 		return false
 	}
-	r.addStubs(files) // lists the blocks without reading them
-	return r.current(index)
+	r.addUnreadBlocks(files)
+	return r.indexMatchesBlocks(index)
 }

@@ -42,7 +42,7 @@ type logEntry struct {
 	parts     []byte
 }
 
-func entryOf(x raw) (e logEntry, ok bool) {
+func entryOf(x rawRecord) (e logEntry, ok bool) {
 	if len(x.payload) < entryHead {
 		return e, false
 	}
@@ -86,7 +86,7 @@ func (s Stream) End(ctx context.Context) (end Position, err error) {
 		return end, err
 	}
 	end = snap.Position
-	err = s.entries(ctx, s.Excerpt, end.Index, func(x raw) error {
+	err = s.entries(ctx, s.Excerpt, end.Index, func(x rawRecord) error {
 		if e, ok := entryOf(x); ok {
 			end = e.Position
 		}
@@ -103,7 +103,7 @@ func (s Stream) Linked(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	last, linked := snap.Position, true
-	err = s.entries(ctx, s.Excerpt, last.Index, func(x raw) error {
+	err = s.entries(ctx, s.Excerpt, last.Index, func(x rawRecord) error {
 		e, ok := entryOf(x)
 		linked = linked && ok && e.follows(last)
 		last = e.Position
@@ -113,7 +113,7 @@ func (s Stream) Linked(ctx context.Context) (bool, error) {
 }
 
 // entries calls visit for the entries of a source after an index.
-func (s Stream) entries(ctx context.Context, from Source, after uint64, visit func(raw) error) error {
+func (s Stream) entries(ctx context.Context, from Source, after uint64, visit func(rawRecord) error) error {
 	for {
 		x, err := from(ctx, after, math.MaxUint64)
 		if err != nil {
@@ -175,7 +175,7 @@ func (s Stream) wholeUpTo(ctx context.Context, end Position) (Snapshot, bool) {
 		return snap, false
 	}
 	last := snap.Position
-	err = s.entries(ctx, s.Excerpt, last.Index, func(x raw) error {
+	err = s.entries(ctx, s.Excerpt, last.Index, func(x rawRecord) error {
 		if e, ok := entryOf(x); ok && e.follows(last) && e.Index <= end.Index {
 			last = e.Position
 		}
@@ -218,9 +218,9 @@ func (s Stream) stage(ctx context.Context, snap Snapshot, from Source, dir strin
 		}
 		last = newest.Position
 	}
-	w := &writer{stream: s, dir: filepath.Join(dir, msgsDir), index: 1, last: math.MaxUint32}
+	w := &writer{stream: s, dir: filepath.Join(dir, msgsDir), number: 1, last: math.MaxUint32}
 	defer w.close() //nolint:errcheck // closed already, or the error is another one
-	err := s.entries(ctx, from, last.Index, func(x raw) error {
+	err := s.entries(ctx, from, last.Index, func(x rawRecord) error {
 		if x.seq != last.Index+1 {
 			return fmt.Errorf("%w: entry %d follows %d", ErrLog, x.seq, last.Index)
 		}
@@ -233,7 +233,7 @@ func (s Stream) stage(ctx context.Context, snap Snapshot, from Source, dir strin
 	if err := errors.Join(err, w.close()); err != nil {
 		return err
 	}
-	for _, b := range w.done {
+	for _, b := range w.written {
 		if err := s.installBlock(b); err != nil {
 			return err
 		}

@@ -101,7 +101,7 @@ func (s Stream) mentions(ctx context.Context, named []Stream) (found bool, err e
 	if err != nil {
 		return false, err
 	}
-	err = s.entries(ctx, s.Excerpt, snap.Index, func(x raw) error {
+	err = s.entries(ctx, s.Excerpt, snap.Index, func(x rawRecord) error {
 		for _, n := range named {
 			quoted, _ := json.Marshal(n.Name) // a string always can be
 			found = found || bytes.Contains(x.payload, quoted)
@@ -124,7 +124,7 @@ func (s Stream) ConfirmMetadata(ctx context.Context, meta Stream) (bool, error) 
 	has := func(b []byte) bool { return bytes.Contains(b, created) && bytes.Contains(b, config) }
 	assigned, _ := s2.Decode(nil, snap.State()) // nil without a snapshot
 	found := has(assigned)
-	_ = meta.entries(ctx, meta.Excerpt, snap.Index, func(x raw) error { // as far as they verify
+	_ = meta.entries(ctx, meta.Excerpt, snap.Index, func(x rawRecord) error { // as far as they verify
 		found = found || has(x.payload)
 		return nil
 	})

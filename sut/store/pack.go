@@ -61,7 +61,7 @@ type Packer struct {
 	out         *tar.Writer
 	stream      string
 	records     encoder // its buf holds the encoded records of the current block
-	index       uint32  // the number of the current block; 0 before the first record
+	number      uint32  // the number of the current block; 0 before the first record
 	first, last uint64  // the sequences in the current block
 }
 
@@ -102,7 +102,7 @@ func (p *Packer) AddConsumer(c Consumer, deliveries uint64, config []byte) error
 
 // Add appends a message. Messages must be added in order of sequence.
 func (p *Packer) Add(m Message) error {
-	return p.add(raw{seq: m.Seq, ts: m.Time, subject: []byte(m.Subject), header: m.Header, payload: m.Payload})
+	return p.add(rawRecord{seq: m.Seq, ts: m.Time, subject: []byte(m.Subject), header: m.Header, payload: m.Payload})
 }
 
 // Finish completes the archive. last is the stream's last sequence. If that message was deleted, Finish writes a
@@ -110,21 +110,21 @@ func (p *Packer) Add(m Message) error {
 func (p *Packer) Finish(last uint64) (err error) {
 	if last > p.last {
 		// erasedBit, a flag in a record's sequence field, marks a placeholder without content.
-		err = p.add(raw{seq: last | erasedBit, ts: time.Now().UnixNano()})
+		err = p.add(rawRecord{seq: last | erasedBit, ts: time.Now().UnixNano()})
 	}
 	return errors.Join(err, p.flush(), p.out.Close())
 }
 
 // add appends a record to the current block, after starting a new block if necessary.
-func (p *Packer) add(r raw) error {
+func (p *Packer) add(r rawRecord) error {
 	p.last = r.sequence()
 	blockIsFull := len(p.records.buf) >= packedBlockSize || p.last-p.first >= packedBlockSpan
-	if p.index == 0 || blockIsFull {
+	if p.number == 0 || blockIsFull {
 		// The encoder must know the next block's number, from which the key of the records' checksums is derived.
-		if err := errors.Join(p.flush(), p.records.block(p.stream, p.index+1)); err != nil {
+		if err := errors.Join(p.flush(), p.records.startBlock(p.stream, p.number+1)); err != nil {
 			return err
 		}
-		p.index++
+		p.number++
 		p.first = p.last
 	}
 	p.records.add(r)
@@ -138,7 +138,7 @@ func (p *Packer) flush() error {
 	if len(block) == 0 {
 		return nil
 	}
-	return p.writeFile(fmt.Sprintf("%s/%d.blk", blockDir(""), p.index), block)
+	return p.writeFile(fmt.Sprintf("%s/%d.blk", blockDir(""), p.number), block)
 }
 
 // writeMetadata writes meta.inf and meta.sum to dir. key is the name from which the checksum's key is derived.

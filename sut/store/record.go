@@ -17,15 +17,15 @@ import (
 // length moves the border between two fields, and the checksum still matches. Only the comparison
 // with another replica shows that.
 const (
-	fixedLen  = 22
-	sumLen    = 8
-	minRecord = fixedLen + sumLen
-	maxRecord = 32 << 20 // nats-server treats longer ones as corrupt
+	fixedHeaderLen = 22
+	sumLen         = 8
+	minRecord      = fixedHeaderLen + sumLen
+	maxRecord      = 32 << 20 // nats-server treats longer ones as corrupt
 
 	headerBit    = 1 << 31 // in the length
 	erasedBit    = 1 << 63 // in the sequence: the record is a placeholder without content
 	tombstoneBit = 1 << 62 // in the sequence: the message with that sequence, here or in an earlier block, is deleted
-	seqBits      = erasedBit | tombstoneBit
+	seqFlags     = erasedBit | tombstoneBit
 )
 
 // Limits of the search for the next valid record after a damaged one.
@@ -40,8 +40,8 @@ const (
 	resyncMinimum = 8 << 20 // the search may always hash this many bytes
 )
 
-// raw is a record as it stands in a block. The slices point into the block.
-type raw struct {
+// rawRecord is a record as it stands in a block. The slices point into the block.
+type rawRecord struct {
 	off, size int
 	seq       uint64 // with its bits
 	ts        int64
@@ -51,10 +51,10 @@ type raw struct {
 }
 
 // sequence returns the record's sequence without its flags.
-func (r raw) sequence() uint64 { return r.seq &^ seqBits }
+func (r rawRecord) sequence() uint64 { return r.seq &^ seqFlags }
 
 // isTombstone reports whether the record deletes the message with its sequence.
-func (r raw) isTombstone() bool { return r.seq&tombstoneBit != 0 }
+func (r rawRecord) isTombstone() bool { return r.seq&tombstoneBit != 0 }
 
 // gap is a part of a block without a valid record.
 type gap struct {
@@ -65,9 +65,9 @@ type gap struct {
 	why       string
 }
 
-// frame decodes the lengths of the record at off. ok is false if they are impossible.
-func frame(buf []byte, off int) (size, subj int, header, ok bool) {
-	if len(buf)-off < fixedLen {
+// decodeLengths decodes the lengths of the record at off. ok is false if they are impossible.
+func decodeLengths(buf []byte, off int) (size, subj int, header, ok bool) {
+	if len(buf)-off < fixedHeaderLen {
 		return 0, 0, false, false
 	}
 	l := binary.LittleEndian.Uint32(buf[off:])
@@ -83,40 +83,40 @@ func frame(buf []byte, off int) (size, subj int, header, ok bool) {
 }
 
 // parse decodes and verifies the record at off. For a damaged one it returns the reason.
-func parse(buf []byte, off int, h *highwayhash.Digest64) (r raw, why string) {
-	size, subj, header, ok := frame(buf, off)
+func parse(buf []byte, off int, h *highwayhash.Digest64) (r rawRecord, why string) {
+	size, subj, header, ok := decodeLengths(buf, off)
 	switch {
-	case len(buf)-off < fixedLen:
-		return raw{}, "the block ends inside a record's header"
+	case len(buf)-off < fixedHeaderLen:
+		return rawRecord{}, "the block ends inside a record's header"
 	case !ok:
-		return raw{}, "the record's length is impossible"
+		return rawRecord{}, "the record's length is impossible"
 	case size > len(buf)-off:
-		return raw{}, "the block ends before the record does"
+		return rawRecord{}, "the block ends before the record does"
 	}
 	rec := buf[off : off+size]
-	body := rec[fixedLen+subj : size-sumLen]
+	body := rec[fixedHeaderLen+subj : size-sumLen]
 	if header {
 		body = body[4:]
 	}
 	if h != nil && !verify(h, rec, subj, body) {
-		return raw{}, "the record's checksum is wrong"
+		return rawRecord{}, "the record's checksum is wrong"
 	}
-	r = raw{
+	r = rawRecord{
 		off: off, size: size,
 		seq:     binary.LittleEndian.Uint64(rec[4:]),
 		ts:      int64(binary.LittleEndian.Uint64(rec[12:])),
-		subject: rec[fixedLen : fixedLen+subj],
+		subject: rec[fixedHeaderLen : fixedHeaderLen+subj],
 		payload: body,
 	}
 	if header {
-		n := uint64(binary.LittleEndian.Uint32(rec[fixedLen+subj:]))
+		n := uint64(binary.LittleEndian.Uint32(rec[fixedHeaderLen+subj:]))
 		if n > uint64(len(body)) {
-			return raw{}, "the header is longer than the record"
+			return rawRecord{}, "the header is longer than the record"
 		}
 		r.header, r.payload = body[:n], body[n:]
 	}
 	if slices.ContainsFunc(r.subject, endsSubject) {
-		return raw{}, "the subject is invalid"
+		return rawRecord{}, "the subject is invalid"
 	}
 	return r, ""
 }
@@ -127,14 +127,14 @@ func verify(h *highwayhash.Digest64, rec []byte, subj int, body []byte) bool {
 	var sum [sumLen]byte
 	h.Reset()
 	_, _ = h.Write(rec[4:20]) // a hash never fails to write
-	_, _ = h.Write(rec[fixedLen : fixedLen+subj])
+	_, _ = h.Write(rec[fixedHeaderLen : fixedHeaderLen+subj])
 	_, _ = h.Write(body)
 	return bytes.Equal(h.Sum(sum[:0]), rec[len(rec)-sumLen:])
 }
 
 // scan calls visit for every valid record of a block, in order, and returns the gaps between them.
 // floor is the last sequence of the previous block. It limits the likely sequences of gaps.
-func scan(buf []byte, h *highwayhash.Digest64, floor uint64, visit func(raw)) []gap {
+func scan(buf []byte, h *highwayhash.Digest64, floor uint64, visit func(rawRecord)) []gap {
 	s := scanner{buf: buf, hash: h, floor: floor, budget: max(resyncFactor*len(buf), resyncMinimum)}
 	for off := 0; off < len(buf); {
 		r, why := parse(buf, off, h)
@@ -163,7 +163,7 @@ type scanner struct {
 
 func (s *scanner) note(seq uint64) {
 	if seq&tombstoneBit == 0 {
-		s.last = max(s.last, seq&^seqBits)
+		s.last = max(s.last, seq&^seqFlags)
 	}
 }
 
@@ -174,8 +174,8 @@ func (s *scanner) skip(off int, why string) int {
 		return next
 	}
 	next := s.resync(off + 1)
-	size, _, _, ok := frame(s.buf, off)
-	overrun := next == len(s.buf) && (len(s.buf)-off < fixedLen || ok && size > len(s.buf)-off)
+	size, _, _, ok := decodeLengths(s.buf, off)
+	overrun := next == len(s.buf) && (len(s.buf)-off < fixedHeaderLen || ok && size > len(s.buf)-off)
 	s.add(off, next-off, why, overrun)
 	return next
 }
@@ -189,7 +189,7 @@ func (s *scanner) chain(off int, why string) (int, bool) {
 	}
 	var steps []step
 	for at := off; len(steps) < maxChain; {
-		size, _, _, ok := frame(s.buf, at)
+		size, _, _, ok := decodeLengths(s.buf, at)
 		if !ok || size > len(s.buf)-at {
 			return 0, false
 		}
@@ -239,7 +239,7 @@ func (s *scanner) first(from, end int, try func(off, size int) bool) int {
 }
 
 func (s *scanner) candidate(off int) (size int, ok bool) {
-	size, _, _, ok = frame(s.buf, off)
+	size, _, _, ok = decodeLengths(s.buf, off)
 	return size, ok && size <= len(s.buf)-off && s.plausible(off)
 }
 
@@ -261,18 +261,18 @@ func (s *scanner) followed(off int) bool {
 // plausible checks sequence and time, which is cheaper than the checksum.
 func (s *scanner) plausible(off int) bool {
 	seq := binary.LittleEndian.Uint64(s.buf[off+4:])
-	if tomb := seq&tombstoneBit != 0; !tomb && seq&^seqBits <= s.last {
+	if tomb := seq&tombstoneBit != 0; !tomb && seq&^seqFlags <= s.last {
 		return false
 	}
 	ts := int64(binary.LittleEndian.Uint64(s.buf[off+12:]))
-	return seq&^seqBits < max(s.last, s.floor)+maxSeqJump && (ts == 0 || ts > minTime)
+	return seq&^seqFlags < max(s.last, s.floor)+maxSeqJump && (ts == 0 || ts > minTime)
 }
 
 func (s *scanner) add(off, size int, why string, overrun bool) {
 	g := gap{off: off, size: size, why: why, overrun: overrun}
 	if len(s.buf)-off >= 12 {
 		g.seq = binary.LittleEndian.Uint64(s.buf[off+4:])
-		g.tombstone = g.seq&seqBits == tombstoneBit
+		g.tombstone = g.seq&seqFlags == tombstoneBit
 	}
 	s.gaps = append(s.gaps, g)
 }
@@ -284,19 +284,19 @@ func (s *scanner) guessSequences(next uint64) {
 	if s.open == len(s.gaps) || next&tombstoneBit != 0 {
 		return // a tombstone does not limit them; wait for the next message
 	}
-	next &^= seqBits
+	next &^= seqFlags
 	low := s.last
 	if low == 0 && (next == 0 || s.floor < next) {
 		low = s.floor
 	}
 	for i := s.open; i < len(s.gaps); i++ {
 		g := &s.gaps[i]
-		if g.tombstone && g.seq&^seqBits <= s.last {
-			g.seq &^= seqBits
+		if g.tombstone && g.seq&^seqFlags <= s.last {
+			g.seq &^= seqFlags
 			continue
 		}
 		g.tombstone = false
-		g.seq = guess(g.seq&^seqBits, low, next)
+		g.seq = guess(g.seq&^seqFlags, low, next)
 		low = max(low, g.seq)
 	}
 	s.open = len(s.gaps)

@@ -15,8 +15,8 @@ import (
 	"github.com/unibus/unibus/sut/internal/mark"
 )
 
-// rec is the position of one message in a block.
-type rec struct {
+// messageRef is the position of one message in a block.
+type messageRef struct {
 	seq     uint64
 	ts      int64
 	off     uint32
@@ -28,14 +28,14 @@ type rec struct {
 // block is one block during recovery.
 type block struct {
 	blockFile
-	fileSize    int64
-	tail        [sumLen]byte
-	recs        []rec // in order of sequence, without placeholders
-	tombs       []uint64
-	maxTomb     uint64
-	first, last uint64 // as nats-server would set them
-	msgs, bytes uint64
-	damage      []Damage
+	fileSize        int64
+	tail            [sumLen]byte
+	refs            []messageRef // in order of sequence, without placeholders
+	tombs           []uint64
+	maxTombstoneSeq uint64
+	first, last     uint64 // as nats-server would set them
+	msgs, bytes     uint64
+	damage          []Damage
 }
 
 // recovery computes the live messages of a stream, as nats-server does when it starts.
@@ -51,10 +51,10 @@ type recovery struct {
 	damage          []Damage
 	falseTombstones falseTombstones
 
-	first, last uint64
-	msgs, bytes uint64
-	maxTomb     uint64    // of an audit: the last sequence that a tombstone names
-	visit       func(raw) // called for every readable record, if set
+	first, last     uint64
+	msgs, bytes     uint64
+	maxTombstoneSeq uint64          // of an audit: the last sequence that a tombstone names
+	visit           func(rawRecord) // called for every readable record, if set
 }
 
 func newRecovery(s Stream, asOf time.Time) *recovery {
@@ -116,29 +116,29 @@ func (r *recovery) readBlock(f blockFile) error {
 	if !ok {
 		return nil
 	}
-	h, err := newHash(r.stream.Config.Name + "-" + strconv.FormatUint(uint64(f.index), 10))
+	h, err := newHash(r.stream.Config.Name + "-" + strconv.FormatUint(uint64(f.number), 10))
 	if err != nil {
 		return err
 	}
 	b.reset(indexBlock{})
-	gaps := scan(l.buf, h, r.newest(), func(x raw) {
+	gaps := scan(l.decoded, h, r.lastSeqRead(), func(x rawRecord) {
 		r.add(b, x)
 		r.falseTombstones.observe(x)
 		if r.visit != nil {
 			r.visit(x)
 		}
 	})
-	if len(b.recs) > 0 {
+	if len(b.refs) > 0 {
 		r.full = append(r.full, b)
 	}
 	if l.why != "" {
-		b.damage = append(b.damage, Damage{Block: f.index, Kind: Unreadable, Seq: firstGuess(gaps), Why: l.why})
+		b.damage = append(b.damage, Damage{Block: f.number, Kind: Unreadable, Seq: firstGuess(gaps), Why: l.why})
 	}
 	for _, g := range gaps {
-		d := Damage{Block: f.index, Kind: Checksum, Offset: int64(g.off), Length: int64(g.size), Seq: g.seq, Why: g.why}
-		d.zeros = bytes.HasPrefix(l.stored[g.off:], make([]byte, fixedLen))
-		d.unwritten = int64(len(l.buf)) == l.fileSize && lacksSectors(l, g)
-		d.inGroup = int64(len(l.buf)) == l.fileSize && isTornGroupCommit(l, g)
+		d := Damage{Block: f.number, Kind: Checksum, Offset: int64(g.off), Length: int64(g.size), Seq: g.seq, Why: g.why}
+		d.zeros = bytes.HasPrefix(l.stored[g.off:], make([]byte, fixedHeaderLen))
+		d.unwritten = int64(len(l.decoded)) == l.fileSize && lacksSectors(l, g)
+		d.tornGroupCommit = int64(len(l.decoded)) == l.fileSize && isTornGroupCommit(l, g)
 		if g.overrun && l.why == "" && !d.zeros {
 			d.Kind = Torn
 		}
@@ -150,22 +150,22 @@ func (r *recovery) readBlock(f blockFile) error {
 	return nil
 }
 
-func (r *recovery) loadBlock(b *block) (loaded, bool) {
+func (r *recovery) loadBlock(b *block) (loadedBlock, bool) {
 	l, err := r.load.load(r.stream, b.blockFile)
 	if err != nil {
-		b.damage = append(b.damage, Damage{Block: b.index, Kind: Unreadable, Why: err.Error()})
+		b.damage = append(b.damage, Damage{Block: b.number, Kind: Unreadable, Why: err.Error()})
 		return l, false
 	}
 	b.fileSize, b.tail = l.fileSize, l.tail
 	return l, true
 }
 
-// newest returns the last sequence read so far.
-func (r *recovery) newest() uint64 {
+// lastSeqRead returns the last sequence read so far.
+func (r *recovery) lastSeqRead() uint64 {
 	if len(r.full) == 0 {
 		return 0
 	}
-	recs := r.full[len(r.full)-1].recs
+	recs := r.full[len(r.full)-1].refs
 	return recs[len(recs)-1].seq
 }
 
@@ -177,25 +177,25 @@ func firstGuess(gaps []gap) uint64 {
 }
 
 // add notes a record of a block.
-func (r *recovery) add(b *block, x raw) {
-	seq := x.seq &^ seqBits
+func (r *recovery) add(b *block, x rawRecord) {
+	seq := x.seq &^ seqFlags
 	if x.seq&tombstoneBit != 0 {
 		b.tombs = append(b.tombs, seq)
-		b.maxTomb = max(b.maxTomb, seq)
+		b.maxTombstoneSeq = max(b.maxTombstoneSeq, seq)
 		return
 	}
-	if n := len(b.recs); n > 0 && seq <= b.recs[n-1].seq {
+	if n := len(b.refs); n > 0 && seq <= b.refs[n-1].seq {
 		return // nats-server skips a sequence that does not move up
 	}
 	if x.seq&erasedBit != 0 || seq == 0 {
-		b.recs = append(b.recs, rec{seq: seq, off: uint32(x.off), dead: true})
+		b.refs = append(b.refs, messageRef{seq: seq, off: uint32(x.off), dead: true})
 		return
 	}
-	b.recs = append(b.recs, r.keep(x))
+	b.refs = append(b.refs, r.keep(x))
 }
 
-func (r *recovery) keep(x raw) rec {
-	out := rec{seq: x.seq, ts: x.ts, off: uint32(x.off), size: uint32(x.size)}
+func (r *recovery) keep(x rawRecord) messageRef {
+	out := messageRef{seq: x.seq, ts: x.ts, off: uint32(x.off), size: uint32(x.size)}
 	c := r.stream.Config
 	if c.MaxMsgsPer > 0 {
 		n, ok := r.subjects[string(x.subject)]
@@ -222,8 +222,8 @@ func (b *block) rebuild(x indexBlock) {
 	b.reset(x)
 	var last uint64
 	needFirst := true
-	for i := range b.recs {
-		p := &b.recs[i]
+	for i := range b.refs {
+		p := &b.refs[i]
 		if placeholder := p.size == 0; placeholder || p.seq < b.first {
 			p.dead = true
 			if p.seq >= b.first {
@@ -253,9 +253,9 @@ func (b *block) rebuild(x indexBlock) {
 	switch {
 	case b.first > 0:
 		b.last = b.first - 1
-	case b.maxTomb > 0:
-		b.first = b.maxTomb + 1
-		b.last = max(b.last, b.maxTomb)
+	case b.maxTombstoneSeq > 0:
+		b.first = b.maxTombstoneSeq + 1
+		b.last = max(b.last, b.maxTombstoneSeq)
 		if last > 0 {
 			b.last = last
 		}
@@ -267,8 +267,8 @@ func (b *block) useIndex(x indexBlock) {
 	b.reset(x)
 	b.last = x.last
 	var last uint64
-	for i := range b.recs {
-		p := &b.recs[i]
+	for i := range b.refs {
+		p := &b.refs[i]
 		p.dead = p.size == 0 || p.seq < x.first || p.seq > x.last || p.seq <= last || x.deleted.has(p.seq)
 		last = max(last, p.seq)
 		if !p.dead {
@@ -279,12 +279,12 @@ func (b *block) useIndex(x indexBlock) {
 		return
 	}
 	if b.fileSize == 0 {
-		b.damage = append(b.damage, Damage{Block: b.index, Kind: EmptyBlock, Seq: x.first,
+		b.damage = append(b.damage, Damage{Block: b.number, Kind: EmptyBlock, Seq: x.first,
 			Why: fmt.Sprintf("the index counts %d messages in this block, but its file is empty", x.msgs())})
 		return
 	}
 	if len(b.damage) == 0 {
-		b.damage = append(b.damage, Damage{Block: b.index, Kind: Miscount,
+		b.damage = append(b.damage, Damage{Block: b.number, Kind: Miscount,
 			Why: fmt.Sprintf("the index counts %d messages with %d bytes in this block, the file has %d with %d", x.msgs(),
 				x.bytes, b.msgs, b.bytes)})
 	}
@@ -311,7 +311,7 @@ func (r *recovery) loadState() error {
 	if err != nil {
 		return err
 	}
-	if x != nil && r.current(x) {
+	if x != nil && r.indexMatchesBlocks(x) {
 		r.useIndex(x)
 		return nil
 	}
@@ -322,22 +322,22 @@ func (r *recovery) loadState() error {
 	return nil
 }
 
-// current reports whether nats-server would use this index.db. The last block must end with the
+// indexMatchesBlocks reports whether nats-server would use this index.db. The last block must end with the
 // record that the index names as the last one, and every block with messages must exist.
-func (r *recovery) current(x *indexState) bool {
+func (r *recovery) indexMatchesBlocks(x *indexState) bool {
 	if !x.consistent() || len(r.blocks) == 0 || len(x.blocks) == 0 {
 		return false
 	}
 	lb := r.blocks[len(r.blocks)-1]
-	if lb.index < x.lastBlock {
+	if lb.number < x.lastBlock {
 		// nats-server may have begun anew with block 1, for an empty stream or to replay the whole Raft log
-		if last := x.blocks[len(x.blocks)-1]; last.msgs() > 0 && x.blocks[0].index <= lb.index {
+		if last := x.blocks[len(x.blocks)-1]; last.msgs() > 0 && x.blocks[0].index <= lb.number {
 			r.damage = append(r.damage, Damage{Block: x.lastBlock, Kind: MissingBlock, Seq: last.first,
 				Why: "index.db names this as the last block, but its file is missing"})
 		}
 		return false
 	}
-	if lb.index != x.lastBlock || lb.tail != x.lastSum || x.blocks[len(x.blocks)-1].index != x.lastBlock {
+	if lb.number != x.lastBlock || lb.tail != x.lastSum || x.blocks[len(x.blocks)-1].index != x.lastBlock {
 		return false
 	}
 	complete := true
@@ -352,8 +352,8 @@ func (r *recovery) current(x *indexState) bool {
 }
 
 func (r *recovery) block(index uint32) *block {
-	i := sort.Search(len(r.blocks), func(i int) bool { return r.blocks[i].index >= index })
-	if i < len(r.blocks) && r.blocks[i].index == index {
+	i := sort.Search(len(r.blocks), func(i int) bool { return r.blocks[i].number >= index })
+	if i < len(r.blocks) && r.blocks[i].number == index {
 		return r.blocks[i]
 	}
 	return nil
@@ -362,10 +362,10 @@ func (r *recovery) block(index uint32) *block {
 func (r *recovery) useIndex(x *indexState) {
 	known := x.byNumber()
 	for _, b := range r.blocks {
-		ib, ok := known[b.index]
+		ib, ok := known[b.number]
 		if !ok { // nats-server ignores blocks that are not in a current index
-			for i := range b.recs {
-				b.recs[i].dead = true
+			for i := range b.refs {
+				b.refs[i].dead = true
 			}
 			b.damage = nil
 			continue
@@ -406,7 +406,7 @@ func (r *recovery) rebuild() {
 // loadState sets the block's state from the N.idx of a release before 2.10 if that is current, else
 // from the records.
 func (b *block) loadState() (fromIndex bool) {
-	x, sum, err := readBlockIndex(b.path, b.index)
+	x, sum, err := readBlockIndex(b.path, b.number)
 	if err != nil {
 		b.rebuild(indexBlock{})
 		return false
@@ -426,7 +426,7 @@ func (b *block) loadState() (fromIndex bool) {
 // created it.
 func (r *recovery) noteEmpty(b *block) {
 	if b != r.blocks[len(r.blocks)-1] && b.fileSize == 0 && len(b.damage) == 0 {
-		b.damage = append(b.damage, Damage{Block: b.index, Kind: EmptyBlock, Why: "the block's file is empty"})
+		b.damage = append(b.damage, Damage{Block: b.number, Kind: EmptyBlock, Why: "the block's file is empty"})
 	}
 }
 
@@ -446,22 +446,22 @@ func (r *recovery) compareEnd(x *indexState) {
 // remove applies a deletion, if the message is there.
 func (r *recovery) remove(seq uint64) {
 	b, i := r.lookup(seq)
-	if b != nil && !b.recs[i].dead {
-		r.drop(b, &b.recs[i])
+	if b != nil && !b.refs[i].dead {
+		r.drop(b, &b.refs[i])
 	}
 }
 
 func (r *recovery) lookup(seq uint64) (*block, int) {
 	n := sort.Search(len(r.full), func(i int) bool {
-		recs := r.full[i].recs
+		recs := r.full[i].refs
 		return recs[len(recs)-1].seq >= seq
 	})
 	if n == len(r.full) {
 		return nil, 0
 	}
 	b := r.full[n]
-	i := sort.Search(len(b.recs), func(i int) bool { return b.recs[i].seq >= seq })
-	if b.recs[i].seq != seq {
+	i := sort.Search(len(b.refs), func(i int) bool { return b.refs[i].seq >= seq })
+	if b.refs[i].seq != seq {
 		return nil, 0
 	}
 	return b, i
@@ -473,8 +473,8 @@ func (r *recovery) dropOverlaps() {
 	var last uint64
 	for _, b := range r.full {
 		n := 0
-		for i := range b.recs {
-			p := &b.recs[i]
+		for i := range b.refs {
+			p := &b.refs[i]
 			if p.dead {
 				continue
 			}
@@ -485,23 +485,23 @@ func (r *recovery) dropOverlaps() {
 			last = max(last, p.seq)
 		}
 		if n > 0 {
-			b.damage = append(b.damage, Damage{Block: b.index, Kind: Miscount,
+			b.damage = append(b.damage, Damage{Block: b.number, Kind: Miscount,
 				Why: fmt.Sprintf("%d messages have sequences that are also in an earlier block", n)})
 		}
 	}
 }
 
-func (r *recovery) drop(b *block, p *rec) {
+func (r *recovery) drop(b *block, p *messageRef) {
 	p.dead = true
 	b.msgs, b.bytes = b.msgs-1, b.bytes-uint64(p.size)
 	r.msgs, r.bytes = r.msgs-1, r.bytes-uint64(p.size)
 }
 
 // live calls f for every live message, oldest first, until it returns false.
-func (r *recovery) live(f func(*block, *rec) bool) {
+func (r *recovery) live(f func(*block, *messageRef) bool) {
 	for _, b := range r.blocks {
-		for i := range b.recs {
-			if p := &b.recs[i]; !p.dead && !f(b, p) {
+		for i := range b.refs {
+			if p := &b.refs[i]; !p.dead && !f(b, p) {
 				return
 			}
 		}
@@ -513,7 +513,7 @@ func (r *recovery) live(f func(*block, *rec) bool) {
 func (r *recovery) enforceLimits() {
 	c := r.stream.Config
 	if c.Discard != "new" {
-		r.live(func(b *block, p *rec) bool {
+		r.live(func(b *block, p *messageRef) bool {
 			over := c.MaxMsgs > 0 && r.msgs > uint64(c.MaxMsgs) || c.MaxBytes > 0 && r.bytes > uint64(c.MaxBytes)
 			if over {
 				r.drop(b, p)
@@ -526,7 +526,7 @@ func (r *recovery) enforceLimits() {
 		r.enforcePerSubject(uint64(c.MaxMsgsPer))
 	}
 	if c.FirstSeq > 0 && r.first < c.FirstSeq {
-		r.live(func(b *block, p *rec) bool { r.drop(b, p); return true })
+		r.live(func(b *block, p *messageRef) bool { r.drop(b, p); return true })
 		r.last = max(r.last, c.FirstSeq-1)
 	}
 }
@@ -539,7 +539,7 @@ func (r *recovery) enforceAge() {
 		return // the leader decides about expiry and writes delete markers
 	}
 	if c.MaxAge > 0 {
-		r.live(func(b *block, p *rec) bool {
+		r.live(func(b *block, p *messageRef) bool {
 			old := p.ts <= now-int64(c.MaxAge)
 			if old && r.ttls[p.seq] >= 0 {
 				r.drop(b, p)
@@ -549,8 +549,8 @@ func (r *recovery) enforceAge() {
 	}
 	for seq, ttl := range r.ttls {
 		b, i := r.lookup(seq)
-		if ttl > 0 && b != nil && !b.recs[i].dead && b.recs[i].ts+ttl*int64(time.Second) <= now {
-			r.drop(b, &b.recs[i])
+		if ttl > 0 && b != nil && !b.refs[i].dead && b.refs[i].ts+ttl*int64(time.Second) <= now {
+			r.drop(b, &b.refs[i])
 		}
 	}
 }
@@ -559,8 +559,8 @@ func (r *recovery) enforcePerSubject(limit uint64) {
 	count := make([]uint64, len(r.subjects))
 	for i := len(r.blocks) - 1; i >= 0; i-- {
 		b := r.blocks[i]
-		for j := len(b.recs) - 1; j >= 0; j-- {
-			p := &b.recs[j]
+		for j := len(b.refs) - 1; j >= 0; j-- {
+			p := &b.refs[j]
 			if p.dead {
 				continue
 			}
@@ -576,7 +576,7 @@ func (r *recovery) applyMark(m mark.Mark) {
 	if m == (mark.Mark{}) {
 		return
 	}
-	r.live(func(b *block, p *rec) bool {
+	r.live(func(b *block, p *messageRef) bool {
 		gone := p.seq < m.FirstSeq && m.FirstSeq <= r.last+1
 		if gone {
 			r.drop(b, p)
@@ -596,7 +596,7 @@ func (r *recovery) setFirst() {
 		}
 		return
 	}
-	r.live(func(_ *block, p *rec) bool { r.first = p.seq; return false })
+	r.live(func(_ *block, p *messageRef) bool { r.first = p.seq; return false })
 }
 
 // collectDamage sorts the damage of all blocks, and marks damage that a crash can explain.

@@ -23,7 +23,7 @@ const newSuffix = ".new"
 // the valid records remain. It may be called again with another source. The directory aside keeps
 // the damaged blocks. Call [Stream.DropCaches] after the last hole.
 func (s Stream) Fill(ctx context.Context, h Hole, from Source, aside string) error {
-	all := func(raw) bool { return true }
+	all := func(rawRecord) bool { return true }
 	return s.rewrite(ctx, h, all, &fetched{stream: s.Name, from: from, before: h.Before, next: h.After}, aside)
 }
 
@@ -32,7 +32,7 @@ func (s Stream) Fill(ctx context.Context, h Hole, from Source, aside string) err
 // Call [Stream.DropCaches] afterwards.
 func (s Stream) Merge(ctx context.Context, from Source, last uint64, deleted func(seq uint64) bool,
 	aside string) error {
-	keep := func(x raw) bool { return x.seq&tombstoneBit == 0 || deleted(x.seq&^seqBits) }
+	keep := func(x rawRecord) bool { return x.seq&tombstoneBit == 0 || deleted(x.seq&^seqFlags) }
 	return s.rewrite(ctx, Hole{First: 1, Last: math.MaxUint32}, keep,
 		&fetched{stream: s.Name, from: from, before: last + 1}, aside)
 }
@@ -44,9 +44,9 @@ func (s Stream) Cut(ctx context.Context, h Hole, aside string) error {
 		return fmt.Errorf("cut %s: %w", s.Target(), err)
 	}
 	if n := len(files); n > 0 {
-		h.Last = max(h.Last, files[n-1].index)
+		h.Last = max(h.Last, files[n-1].number)
 	}
-	before := func(x raw) bool { return x.seq&^seqBits <= h.After }
+	before := func(x rawRecord) bool { return x.seq&^seqFlags <= h.After }
 	return s.rewrite(ctx, h, before, &fetched{}, aside)
 }
 
@@ -57,18 +57,18 @@ func (s Stream) Extend(ctx context.Context, last uint64, aside string) error {
 	if err != nil || found.Last >= last {
 		return err
 	}
-	w := &writer{stream: s, dir: blockDir(s.Dir), index: 1}
+	w := &writer{stream: s, dir: blockDir(s.Dir), number: 1}
 	files, err := blockFiles(w.dir)
 	if err != nil {
 		return fmt.Errorf("extend %s: %w", s.Target(), err)
 	}
 	if n := len(files); n > 0 {
-		w.index = files[n-1].index + 1
+		w.number = files[n-1].number + 1
 	}
-	if err := errors.Join(w.add(raw{seq: last | tombstoneBit, ts: time.Now().UnixNano()}), w.close()); err != nil {
+	if err := errors.Join(w.add(rawRecord{seq: last | tombstoneBit, ts: time.Now().UnixNano()}), w.close()); err != nil {
 		return fmt.Errorf("extend %s: %w", s.Target(), err)
 	}
-	return s.replace(nil, w.done, aside)
+	return s.replace(nil, w.written, aside)
 }
 
 // DropCaches removes index.db and similar files of a stopped stream. They do not match repaired
@@ -126,7 +126,7 @@ func (s Stream) DropMetadata(aside string) error {
 
 // rewrite replaces the blocks of a hole. The new ones have the valid records that keep selects, and
 // those of more.
-func (s Stream) rewrite(ctx context.Context, h Hole, keep func(raw) bool, more *fetched, aside string) error {
+func (s Stream) rewrite(ctx context.Context, h Hole, keep func(rawRecord) bool, more *fetched, aside string) error {
 	if err := s.checkDecryptable(); err != nil {
 		return fmt.Errorf("repair %s: %w", s.Target(), err)
 	}
@@ -135,14 +135,14 @@ func (s Stream) rewrite(ctx context.Context, h Hole, keep func(raw) bool, more *
 	if err := errors.Join(err, os.MkdirAll(dir, 0o700)); err != nil { // a crash during a purge may leave none
 		return fmt.Errorf("repair %s: %w", s.Target(), err)
 	}
-	files = slices.DeleteFunc(files, func(f blockFile) bool { return f.index < h.First || f.index > h.Last })
-	w := &writer{stream: s, dir: dir, index: h.First, last: h.Last}
-	err = s.records(ctx, files, func(x raw) error {
+	files = slices.DeleteFunc(files, func(f blockFile) bool { return f.number < h.First || f.number > h.Last })
+	w := &writer{stream: s, dir: dir, number: h.First, last: h.Last}
+	err = s.records(ctx, files, func(x rawRecord) error {
 		if !keep(x) {
 			return nil
 		}
 		if x.seq&tombstoneBit == 0 {
-			if err := more.upTo(ctx, x.seq&^seqBits, w); err != nil {
+			if err := more.upTo(ctx, x.seq&^seqFlags, w); err != nil {
 				return err
 			}
 		}
@@ -154,15 +154,15 @@ func (s Stream) rewrite(ctx context.Context, h Hole, keep func(raw) bool, more *
 	if err := errors.Join(err, w.close()); err != nil {
 		return fmt.Errorf("repair %s: %w", s.Target(), err)
 	}
-	return s.replace(files, w.done, aside)
+	return s.replace(files, w.written, aside)
 }
 
 // records calls visit for the valid records of some blocks, including tombstones, until visit
 // fails.
-func (s Stream) records(ctx context.Context, files []blockFile, visit func(raw) error) error {
+func (s Stream) records(ctx context.Context, files []blockFile, visit func(rawRecord) error) error {
 	r := newRecovery(s, time.Time{})
 	var err error
-	r.visit = func(x raw) {
+	r.visit = func(x rawRecord) {
 		if err == nil {
 			err = visit(x)
 		}
@@ -190,8 +190,8 @@ func (s Stream) Forgotten(ctx context.Context, gone func(seq uint64) bool, other
 	now := time.Now()
 	subjects := map[uint64]string{} // of the lost messages
 	newest := map[string]uint64{}   // last sequence of each subject
-	err = s.records(ctx, files, func(x raw) error {
-		seq := x.seq &^ seqBits
+	err = s.records(ctx, files, func(x rawRecord) error {
+		seq := x.seq &^ seqFlags
 		if x.seq&tombstoneBit != 0 {
 			delete(subjects, seq)
 		}
@@ -209,7 +209,7 @@ func (s Stream) Forgotten(ctx context.Context, gone func(seq uint64) bool, other
 	if err != nil || len(subjects) == 0 || s.Config.MaxMsgsPer <= 0 {
 		return len(subjects), err
 	}
-	err = s.entries(ctx, other, last, func(x raw) error {
+	err = s.entries(ctx, other, last, func(x rawRecord) error {
 		newest[string(x.subject)] = x.seq
 		return nil
 	})
@@ -218,7 +218,7 @@ func (s Stream) Forgotten(ctx context.Context, gone func(seq uint64) bool, other
 }
 
 // expired reports whether a message is too old for the stream, or has outlived its own TTL.
-func (c Config) expired(x raw, now time.Time) bool {
+func (c Config) expired(x rawRecord, now time.Time) bool {
 	age, ttl := now.Sub(time.Unix(0, x.ts)), int64(0)
 	if c.AllowMsgTTL {
 		ttl = messageTTL(x.header)
@@ -288,13 +288,13 @@ type fetched struct {
 	from   Source // nil for none
 	before uint64
 	next   uint64 // the last sequence that was read
-	ready  []raw
+	ready  []rawRecord
 }
 
 // upTo writes the records before seq.
 func (f *fetched) upTo(ctx context.Context, seq uint64, w *writer) error {
 	for f.from != nil {
-		for len(f.ready) > 0 && f.ready[0].seq&^seqBits < seq {
+		for len(f.ready) > 0 && f.ready[0].seq&^seqFlags < seq {
 			if err := w.add(f.ready[0]); err != nil {
 				return err
 			}
@@ -320,16 +320,16 @@ func (f *fetched) upTo(ctx context.Context, seq uint64, w *writer) error {
 
 // writer writes blocks with the numbers from index to last.
 type writer struct {
-	stream Stream
-	dir    string
-	index  uint32
-	last   uint32
-	seq    uint64 // of the newest message
-	size   int    // of the current block, without enc
-	file   *os.File
-	enc    encoder
-	cipher cipher.Stream // nil in a plain store
-	done   []newBlock
+	stream  Stream
+	dir     string
+	number  uint32
+	last    uint32
+	seq     uint64 // of the newest message
+	size    int    // of the current block, without enc
+	file    *os.File
+	enc     encoder
+	cipher  cipher.Stream // nil in a plain store
+	written []newBlock
 }
 
 // A newBlock is a block whose file still has newSuffix. It has a new key: the damaged block is kept, and
@@ -351,31 +351,31 @@ const flushSize = 1 << 20
 
 // add writes a record. It skips messages that are written already: after a crash during an earlier
 // repair, a message can exist twice.
-func (w *writer) add(x raw) error {
+func (w *writer) add(x rawRecord) error {
 	if x.seq&tombstoneBit == 0 {
-		if x.seq&^seqBits <= w.seq {
+		if x.seq&^seqFlags <= w.seq {
 			return nil
 		}
-		w.seq = x.seq &^ seqBits
+		w.seq = x.seq &^ seqFlags
 	}
-	if w.file != nil && w.index < w.last && w.size+len(w.enc.buf) >= excerptSize {
+	if w.file != nil && w.number < w.last && w.size+len(w.enc.buf) >= excerptSize {
 		if err := w.close(); err != nil {
 			return err
 		}
-		w.index++
+		w.number++
 	}
 	if w.file == nil {
-		path := filepath.Join(w.dir, strconv.FormatUint(uint64(w.index), 10)+blockSuffix)
+		path := filepath.Join(w.dir, strconv.FormatUint(uint64(w.number), 10)+blockSuffix)
 		f, err := os.OpenFile(path+newSuffix, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600) //nolint:gosec // below the store
 		if err != nil {
 			return err
 		}
-		b := newBlock{blockFile: blockFile{w.index, path}}
+		b := newBlock{blockFile: blockFile{w.number, path}}
 		if b.key = w.stream.blockKey(b.blockFile).newKey(); b.key != nil {
 			w.cipher = b.key.stream()
 		}
-		w.file, w.size, w.done = f, 0, append(w.done, b)
-		if err := w.enc.block(w.stream.Name, w.index); err != nil {
+		w.file, w.size, w.written = f, 0, append(w.written, b)
+		if err := w.enc.startBlock(w.stream.Name, w.number); err != nil {
 			return err
 		}
 	}

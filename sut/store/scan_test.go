@@ -67,7 +67,7 @@ func testBlock(t testing.TB, n int) []byte {
 func covers(t *testing.T, b []byte) {
 	t.Helper()
 	at := map[int]int{}
-	gaps := scan(b, testHash(t), 0, func(r raw) { at[r.off] = r.size })
+	gaps := scan(b, testHash(t), 0, func(r rawRecord) { at[r.off] = r.size })
 	for _, g := range gaps {
 		if _, ok := at[g.off]; ok || g.size <= 0 {
 			t.Fatalf("gap at %d of %d bytes", g.off, g.size)
@@ -174,7 +174,7 @@ func TestBrokenChunk(t *testing.T) {
 			t.Fatalf("at %d: ok %v, %q, %d bytes of %d", at, ok, why, len(got), len(want))
 		}
 		n := 0
-		gaps := scan(got, testHash(t), 0, func(r raw) { n++ })
+		gaps := scan(got, testHash(t), 0, func(r rawRecord) { n++ })
 		if len(gaps) == 0 || n < 20_000 || n >= 72_000 {
 			t.Errorf("at %d: %d records, %d gaps, %q", at, n, len(gaps), why)
 		}
@@ -197,7 +197,7 @@ func TestGarbageIsCheap(t *testing.T) {
 	}
 	for name, b := range map[string][]byte{"heads": b, "random": random, "zeros": make([]byte, 8<<20)} {
 		start := time.Now()
-		gaps := scan(b, testHash(t), 0, func(raw) { t.Errorf("%s: a record was found", name) })
+		gaps := scan(b, testHash(t), 0, func(rawRecord) { t.Errorf("%s: a record was found", name) })
 		if took := time.Since(start); took > 20*time.Second {
 			t.Errorf("%s took %v", name, took)
 		}

@@ -11,7 +11,7 @@ import (
 // of a block without a valid record.
 //
 // They look for zeros in block.stored, the bytes as they are in the file, because decryption would turn zeros into
-// noise. A record's length comes from block.buf, the decoded bytes.
+// noise. A record's length comes from block.decoded.
 //
 // For example, the last record spans four sectors, and the third did not reach the disk:
 //
@@ -23,7 +23,7 @@ const sectorSize = 512
 
 // lacksSectors reports whether g looks like a single torn write: it is the block's last record, and has zeros in place
 // of whole sectors. A run of zeros that extends beyond the sector boundaries is taken for payload, and does not count.
-func lacksSectors(block loaded, g gap) bool {
+func lacksSectors(block loadedBlock, g gap) bool {
 	end := len(block.stored)
 	allZero := func(from, to int) bool { return len(bytes.TrimLeft(block.stored[from:to], "\x00")) == 0 }
 	if g.off+g.size != end { // valid records follow the gap
@@ -36,8 +36,7 @@ func lacksSectors(block loaded, g gap) bool {
 		onlyWholeZeroedSectors := g.off%sectorSize == 0 && allZero(g.off, end)
 		return !onlyWholeZeroedSectors
 	}
-	// frame reads the record's length, and fails if that length is impossible.
-	if size, _, _, ok := frame(block.buf, g.off); ok && size != g.size { // more than one write is damaged
+	if size, _, _, ok := decodeLengths(block.decoded, g.off); ok && size != g.size { // more than one write is damaged
 		return false
 	}
 	// Find each run of zeroed sectors, block.stored[from:to]. It counts if it reaches the end of the file, or if the
@@ -62,13 +61,13 @@ func lacksSectors(block loaded, g gap) bool {
 // group commit appends several records and syncs them with one fsync, so valid records may follow the gap. The gap must
 // begin within [mark.MaxGroupCommitBytes] bytes of the block's end, and its first record must overlap a zeroed sector.
 // A payload can contain such zeros too, so the caller must rule out that the record was synced.
-func isTornGroupCommit(block loaded, g gap) bool {
+func isTornGroupCommit(block loadedBlock, g gap) bool {
 	if len(block.stored)-g.off > mark.MaxGroupCommitBytes {
 		return false
 	}
-	size, _, _, framed := frame(block.buf, g.off)
+	size, _, _, framed := decodeLengths(block.decoded, g.off)
 	if !framed {
-		size = fixedLen // the length is unreadable, so consider only the fixed part of the record's header
+		size = fixedHeaderLen // the length is unreadable, so consider only the fixed part of the record's header
 	}
 	firstSector := g.off - g.off%sectorSize
 	recordEnd := g.off + min(size, g.size)

@@ -229,7 +229,7 @@ type sentSnapshot struct {
 func (s Stream) sentSnapshot(ctx context.Context, last Position, alone bool) (committed sentSnapshot, err error) {
 	errEnd := errors.New("the search ends")
 	var found sentSnapshot
-	err = s.entries(ctx, s.Excerpt, last.Index, func(x raw) error {
+	err = s.entries(ctx, s.Excerpt, last.Index, func(x rawRecord) error {
 		e, ok := entryOf(x)
 		if !ok || !e.follows(last) {
 			return errEnd

@@ -36,7 +36,7 @@ func (s Stream) Block(number uint32) Block {
 func (s Stream) BlockNumbers() (all []uint32, err error) {
 	files, err := blockFiles(filepath.Join(s.Dir, msgsDir))
 	for _, f := range files {
-		all = append(all, f.index)
+		all = append(all, f.number)
 	}
 	return all, err
 }
@@ -52,7 +52,7 @@ func (s Stream) Verify(b Block) (*Damage, error) {
 		return nil, nil
 	}
 	r := newRecovery(s, time.Time{})
-	if err := r.readBlock(blockFile{index: b.Number, path: b.Path}); err != nil {
+	if err := r.readBlock(blockFile{number: b.Number, path: b.Path}); err != nil {
 		return nil, err
 	}
 	found := r.blocks[0].damage // the only block that was read
@@ -68,7 +68,7 @@ func (s Stream) Verify(b Block) (*Damage, error) {
 		}
 	}
 	var messageBytes uint64
-	for _, m := range r.blocks[0].recs {
+	for _, m := range r.blocks[0].refs {
 		messageBytes += uint64(m.size)
 	}
 	if messageBytes < b.Written {
@@ -87,11 +87,11 @@ var readBuffers = sync.Pool{New: func() any { return new([readBufferSize]byte) }
 // that is encrypted or compressed, or that has a record larger than readBufferSize.
 func (s Stream) intactStreaming(b Block) bool {
 	var e encoder // used only for its hash, whose key depends on the stream's name and the block's number
-	file := blockFile{index: b.Number, path: b.Path}
+	file := blockFile{number: b.Number, path: b.Path}
 	if key, err := s.blockKey(file).read(); key != nil || err != nil { // encrypted
 		return false
 	}
-	if err := e.block(s.Name, b.Number); err != nil {
+	if err := e.startBlock(s.Name, b.Number); err != nil {
 		return false
 	}
 	f, err := s.openBlock(file)
@@ -123,7 +123,7 @@ func validPrefix(buf []byte, h *highwayhash.Digest64) (length int, messageBytes 
 		if why != "" {
 			return length, messageBytes
 		}
-		if r.seq&seqBits == 0 { // flags in the sequence mark a tombstone or a placeholder
+		if r.seq&seqFlags == 0 { // flags in the sequence mark a tombstone or a placeholder
 			messageBytes += uint64(r.size) //nolint:gosec // it is positive
 		}
 		length += r.size
@@ -138,15 +138,15 @@ func (s Stream) intactInMemory(b Block) bool {
 	load, _ := loaders.Get().(*loader)
 	defer loaders.Put(load)
 	var e encoder // used only for its hash
-	l, err := load.load(s, blockFile{index: b.Number, path: b.Path})
+	l, err := load.load(s, blockFile{number: b.Number, path: b.Path})
 	if err != nil || l.why != "" { // unreadable, or cannot be decoded
 		return false
 	}
-	if err := e.block(s.Name, b.Number); err != nil {
+	if err := e.startBlock(s.Name, b.Number); err != nil {
 		return false
 	}
-	valid, messageBytes := validPrefix(l.buf, e.hash)
-	return valid == len(l.buf) && messageBytes >= b.Written
+	valid, messageBytes := validPrefix(l.decoded, e.hash)
+	return valid == len(l.decoded) && messageBytes >= b.Written
 }
 
 // skipped reports whether the caller's skip function chooses to trust x, the block's entry in a current index.db,
@@ -156,5 +156,5 @@ func (r *recovery) skipped(f blockFile, x indexBlock, skip func(Block) bool) boo
 		return false
 	}
 	_, err := r.stream.blockKey(f).read()
-	return err == nil && skip(Block{Number: f.index, Path: f.path, Written: x.bytes})
+	return err == nil && skip(Block{Number: f.number, Path: f.path, Written: x.bytes})
 }
