@@ -22,8 +22,8 @@ import (
 // consumer's state. So before a consumer writes its state file, it syncs the GroupCommit, or waits for the sync that is
 // in progress.
 type ConsumerFiles struct {
-	store    server.StreamStore
-	deferral atomic.Pointer[GroupCommit] // the latest, which may have ended
+	store       server.StreamStore
+	groupCommit atomic.Pointer[GroupCommit] // the latest, which may have ended
 
 	mu     sync.Mutex
 	newest server.ConsumerStore // the most recently created consumer store that has the hook
@@ -34,7 +34,7 @@ func NewConsumerFiles(store server.StreamStore) *ConsumerFiles { return &Consume
 
 // Follow makes the consumers sync g before they write their state. Call it before the first write of each GroupCommit.
 func (f *ConsumerFiles) Follow(g *GroupCommit) {
-	f.deferral.Store(g)
+	f.groupCommit.Store(g)
 	f.HookNew()
 }
 
@@ -53,13 +53,13 @@ func (f *ConsumerFiles) HookNew() {
 		return
 	}
 	for _, c := range fileStores {
-		f.guard(pointerIn[consumerFileStore](c)) // pointerIn unwraps the interface to the private type
+		f.installHook(pointerIn[consumerFileStore](c)) // pointerIn unwraps the interface to the private type
 		f.newest = c
 	}
 }
 
-// guard wraps the cipher of a consumer store in a syncingCipher, unless it is wrapped already.
-func (f *ConsumerFiles) guard(c *consumerFileStore) {
+// installHook wraps the cipher of a consumer store in a syncingCipher, unless it is wrapped already.
+func (f *ConsumerFiles) installHook(c *consumerFileStore) {
 	stateLock.of(c).Lock()
 	defer stateLock.of(c).Unlock()
 	switch aead := stateCipher.of(c); (*aead).(type) {
@@ -84,7 +84,7 @@ type syncingCipher struct {
 // Seal runs under the consumer store's lock. It cannot return an error, so if the sync fails, it makes the server's
 // write fail instead, by pointing the state file to a path that cannot be created.
 func (c syncingCipher) Seal(dst, nonce, plain, extra []byte) []byte {
-	if g := c.files.deferral.Load(); g != nil {
+	if g := c.files.groupCommit.Load(); g != nil {
 		if err := g.sync(); err != nil {
 			*statePath.of(c.store) = filepath.Join(os.DevNull, "unsynced")
 		}

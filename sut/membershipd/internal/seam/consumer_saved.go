@@ -32,9 +32,9 @@ type savedState struct {
 	firstSeq  uint64    // of the stream replica at the start of the pause
 	lastAckAt time.Time // the time of the consumer's latest ack, as of the previous renewal
 
-	// repairedLead is the quit channel of the leadership whose drop has been undone. The term would not do: a consumer
-	// without a Raft group has term 1, and so may the first leader of its new group.
-	repairedLead chan struct{}
+	// repairedLeadership is the quit channel of the leadership whose drop has been undone. The term would not do: a
+	// consumer without a Raft group has term 1, and so may the first leader of its new group.
+	repairedLeadership chan struct{}
 }
 
 // saveState returns the consumer's stored state if its ack floor leaves a gap below the stream's first sequence.
@@ -48,9 +48,9 @@ func saveState(c *consumer, firstSeq uint64) (saved savedState) {
 	return saved
 }
 
-// current returns the state in the consumer's store. It returns nil if nothing was saved, or if the saved state is
+// storedState returns the state in the consumer's store. It returns nil if nothing was saved, or if the saved state is
 // outdated, as after a reset or a delivery by another leader.
-func (s *savedState) current(l Ledger) *server.ConsumerState {
+func (s *savedState) storedState(l Ledger) *server.ConsumerState {
 	if s.state == nil {
 		return nil
 	}
@@ -64,14 +64,14 @@ func (s *savedState) current(l Ledger) *server.ConsumerState {
 // restoreStore puts the dropped messages back into the store of a leader. If the server has dropped nothing, it saves
 // the store's state instead, so that a later repair keeps the acks that have arrived since.
 func (s *savedState) restoreStore(l Ledger) {
-	stored := s.current(l)
+	stored := s.storedState(l)
 	if stored == nil {
 		return
 	}
 	// The server makes a new quit channel each time the consumer takes the lead, so the channel identifies a
 	// leadership.
 	leadership, lastAckAt := *consumerQuit.of(l.c), *consumerLastAck.of(l.c)
-	ackedSinceRepair := leadership != nil && leadership == s.repairedLead && !lastAckAt.Equal(s.lastAckAt)
+	ackedSinceRepair := leadership != nil && leadership == s.repairedLeadership && !lastAckAt.Equal(s.lastAckAt)
 	s.lastAckAt = lastAckAt
 	nothingToDrop := !s.hasLostPending(s.state)
 	notDropped := s.hasLostPending(stored) // a drop would have taken all of them
@@ -83,7 +83,7 @@ func (s *savedState) restoreStore(l Ledger) {
 		return
 	}
 	s.undoDrop(l, stored)
-	s.repairedLead = leadership
+	s.repairedLeadership = leadership
 }
 
 // undoDrop adds the dropped pending messages and the saved ack floor to stored, the store's current state, and writes
@@ -118,7 +118,7 @@ func (s *savedState) hasLostPending(state *server.ConsumerState) bool {
 // restoreLeader makes a leader continue from the state in its store, as the server's (*consumer).applyState does after
 // an election. The delivered sequences need no update, because the drop does not change them.
 func (s *savedState) restoreLeader(l Ledger) {
-	stored := s.current(l)
+	stored := s.storedState(l)
 	if stored == nil || l.Term() == 0 { // the term is 0 on a follower
 		return
 	}

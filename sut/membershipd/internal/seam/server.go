@@ -44,13 +44,13 @@ func PortsOf(srv *server.Server) Ports {
 
 // Routes gives access to a server's route connections.
 type Routes struct {
-	srv       *server.Server
-	forgotten map[uint64]time.Duration // by route ID: the RTT when a ping was last forgotten, until a pong changes it
+	srv              *server.Server
+	rttAtClearedPing map[uint64]time.Duration // by route ID; removed once a pong has changed the RTT
 }
 
 // RoutesOf returns access to the server's routes, including routes that connect later.
 func RoutesOf(srv *server.Server) Routes {
-	return Routes{srv: srv, forgotten: map[uint64]time.Duration{}}
+	return Routes{srv: srv, rttAtClearedPing: map[uint64]time.Duration{}}
 }
 
 // ForgetPings clears the count of unanswered pings on each route for which alive returns true, so that nats-server's
@@ -59,8 +59,8 @@ func RoutesOf(srv *server.Server) Routes {
 //
 // overdue reports whether it cleared a ping on a route that has sent no pong since its previous ping was cleared.
 func (r Routes) ForgetPings(alive func(id uint64, received time.Time) bool) (overdue bool) {
-	before := maps.Clone(r.forgotten)
-	clear(r.forgotten)
+	before := maps.Clone(r.rttAtClearedPing)
+	clear(r.rttAtClearedPing)
 	serverLock.of(r.srv).RLock()
 	defer serverLock.of(r.srv).RUnlock()
 	forEachRoute(r.srv, func(route *client) {
@@ -76,7 +76,7 @@ func (r Routes) ForgetPings(alive func(id uint64, received time.Time) bool) (ove
 			awaitsPong = true // for the ping that was just cleared
 		}
 		if awaitsPong {
-			r.forgotten[id] = rtt
+			r.rttAtClearedPing[id] = rtt
 		}
 	})
 	return overdue

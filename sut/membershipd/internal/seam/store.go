@@ -90,7 +90,7 @@ func (m Machine) Expiry() *Expiry { return &Expiry{storeFields: fieldsOf(m.Store
 // Suspend suspends expiry, the way the server does during a restore.
 func (e *Expiry) Suspend() {
 	// A GroupCommit (store_group_commit.go) uses the same flag and would clear it when it ends.
-	defer blockDeferrals(e.store)()
+	defer blockGroupCommits(e.store)()
 	e.lock.Lock()
 	defer e.lock.Unlock()
 	*e.expirySuspended = true
@@ -105,7 +105,7 @@ func (e *Expiry) Held() bool {
 
 // Resume undoes Suspend. A file store removes its expired messages before Resume returns.
 func (e *Expiry) Resume() {
-	done := blockDeferrals(e.store)
+	done := blockGroupCommits(e.store)
 	e.store.Ready() // clears the server's recovering flag
 	done()
 	if e.store.Type() == server.FileStorage {

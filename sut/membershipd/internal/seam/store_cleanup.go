@@ -87,7 +87,7 @@ func (c *Cleanup) Pending() bool { return len(c.todo) > 0 }
 func (c *Cleanup) Step() error {
 	lock := filesLock.of(c.appender.store)
 	lock.RLock()
-	paths := c.unsynced()
+	paths := c.takeUnsyncedPaths()
 	lock.RUnlock()
 	err := c.sync(paths) // sync without the lock first, to leave little to sync while we hold it
 
@@ -117,7 +117,7 @@ func (c *Cleanup) Step() error {
 // syncRemovals makes the writes durable that caused the store's removals. Otherwise a power failure could lose a key's
 // new value after we have dropped the old value from its file. The caller must hold the store's lock.
 func (c *Cleanup) syncRemovals() error {
-	return errors.Join(flushLastBlock(c.appender.store), c.dropIndex(), c.sync(c.unsynced()))
+	return errors.Join(flushLastBlock(c.appender.store), c.dropIndex(), c.sync(c.takeUnsyncedPaths()))
 }
 
 // dropIndex deletes the index if a starting server could mistake it for current after we have changed a block. An index
@@ -159,9 +159,9 @@ func (c *Cleanup) cleanNext() error {
 	return err
 }
 
-// unsynced returns the paths of the block and key files that may have changed since the previous call. The caller must
-// hold the store's lock.
-func (c *Cleanup) unsynced() (paths []string) {
+// takeUnsyncedPaths returns the paths of the block and key files that may have changed since the previous call. The
+// caller must hold the store's lock.
+func (c *Cleanup) takeUnsyncedPaths() (paths []string) {
 	from := c.syncedBelow // includes the previous call's last block, which may have grown since
 	for _, block := range slices.Backward(*filesBlocks.of(c.appender.store)) {
 		if *blockNumber.of(block) < from {

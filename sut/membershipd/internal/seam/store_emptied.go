@@ -66,7 +66,7 @@ func (e *EmptiedBlocks) FinishPurge(deleted bool) (rewrote bool, err error) {
 	if !e.appender.writable() {
 		return false, nil
 	}
-	due := e.due()
+	due := e.dueForRewrite()
 	if len(due) == 0 && !deleted {
 		return false, nil
 	}
@@ -95,12 +95,12 @@ func (e *EmptiedBlocks) RewriteAll() (rewrote bool, err error) {
 	if !e.appender.writable() {
 		return false, nil
 	}
-	return e.rewrite(e.due())
+	return e.rewrite(e.dueForRewrite())
 }
 
-// due lists the emptied blocks that have not been rewritten yet, and forgets the blocks that are gone. It needs the
-// store's lock. The last block is never due: the server begins a new block when it empties the last one.
-func (e *EmptiedBlocks) due() (due []*msgBlock) {
+// dueForRewrite lists the emptied blocks that have not been rewritten yet, and forgets the blocks that are gone. It
+// needs the store's lock. The last block is never due: the server begins a new block when it empties the last one.
+func (e *EmptiedBlocks) dueForRewrite() (due []*msgBlock) {
 	blocks := *filesBlocks.of(e.appender.store)
 	rewritten := make(map[blockVersion]bool, len(e.rewritten))
 	for _, block := range blocks[:len(blocks)-1] {

@@ -242,8 +242,8 @@ func recordWriteErr(store *fileStore, err error) error {
 	return *first
 }
 
-// blockDeferrals waits for the current [GroupCommit] to end, and keeps a new one from starting until done is called.
-func blockDeferrals(store server.StreamStore) (done func()) {
+// blockGroupCommits waits for the current [GroupCommit] to end, and keeps a new one from starting until done is called.
+func blockGroupCommits(store server.StreamStore) (done func()) {
 	if store.Type() != server.FileStorage || !AppenderOf(store).SyncsEachWrite() {
 		return func() {}
 	}
