@@ -23,7 +23,7 @@ import (
 func (s *stream) checkAdminCalls() {
 	for _, c := range s.calls {
 		aboutStreamOnly := c.config == nil && c.consumer == ""
-		if c.errCode == errNoStream && c.stable && aboutStreamOnly {
+		if c.errCode == errNoStream && c.inStablePeriod && aboutStreamOnly {
 			if !s.checkNotLost(c) {
 				return // the stream is lost, and further violations would only follow from that
 			}
@@ -56,11 +56,11 @@ func (s *stream) checkNotLost(c *call) bool {
 // been active.
 func (s *stream) checkReportedConfig(c *call) {
 	info, _ := decodeResponse[streamInfo](c)
-	if got := semantics.ParseConfig(info.Config); got != nil && info.fromLeader() && c.stable {
+	if got := semantics.ParseConfig(info.Config); got != nil && info.fromLeader() && c.inStablePeriod {
 		scalingUndone := s.moveCancelledBy(c.answeredAt) && s.configs.ever(wholeRun, func(x *streamConfig) bool {
 			return x.Replicas == got.Replicas
 		})
-		// Essence omits the replica count and the fields that the server fills in.
+		// ComparisonKey omits the replica count.
 		s.require(configLost, s.configs.ever(c.window(), func(x *streamConfig) bool {
 			return x.ComparisonKey() == got.ComparisonKey() && (x.Replicas == got.Replicas || scalingUndone)
 		}), ops(c), "%v reports a configuration that is not the last confirmed one.", s)
@@ -72,7 +72,7 @@ func (s *stream) checkReportedConfig(c *call) {
 func (s *stream) moveCancelledBy(t int64) bool {
 	return slices.ContainsFunc(s.model.calls, func(c *call) bool {
 		subject := c.Key
-		return c.From <= t && strings.Contains(subject, ".CANCEL_MOVE.") && strings.HasSuffix(subject, "."+s.name)
+		return c.applied.From <= t && strings.Contains(subject, ".CANCEL_MOVE.") && strings.HasSuffix(subject, "."+s.name)
 	})
 }
 
@@ -94,8 +94,7 @@ func (s *stream) checkAcceptedConfig(c *call) {
 	s.require(wronglyAccepted, c.config.WhyInvalid() == "", ops(c), "%v accepted %s.", s, c.config.WhyInvalid())
 	others := slices.DeleteFunc(slices.Clone(s.configs), func(v version[streamConfig]) bool { return v.setBy == c })
 	forbidden := others.always(c.window(), func(x *streamConfig) bool { return x.ForbidsUpdateTo(c.config) })
-	// The rule is waived if this incarnation may continue an earlier one, whose state its own calls do not explain.
-	s.require(wronglyAccepted, s.mayContinuePrev || !forbidden, ops(c),
+	s.require(wronglyAccepted, s.mayHaveUnknownPast || !forbidden, ops(c),
 		"%v accepted a change of a setting that is fixed.", s)
 }
 
@@ -105,7 +104,7 @@ func (s *stream) checkDenial(c *call, what string, denies func(*streamConfig) bo
 	if c.tookEffect == yes {
 		s.require(wronglyAccepted, !s.configs.always(c.window(), denies), ops(c), "%v accepted a %s that it must deny.", s,
 			what)
-	} else if c.stable && (c.errCode == errSealed || strings.HasSuffix(c.errText, "not permitted")) {
+	} else if c.inStablePeriod && (c.errCode == errSealed || strings.HasSuffix(c.errText, "not permitted")) {
 		s.require(wrongRefusal, s.configs.ever(c.window(), denies), ops(c), "%v denied a %s that it allows.", s, what)
 	}
 }
@@ -114,7 +113,7 @@ func (s *stream) checkDenial(c *call, what string, denies func(*streamConfig) bo
 // may have been absent.
 func (s *stream) checkMessageDeletion(c *call) {
 	notFound := c.errCode == errNoSequence || c.errCode == errMsgDelete && strings.Contains(c.errText, "no message found")
-	if e := s.deletionTarget(c); e != nil && c.stable && notFound {
+	if e := s.deletionTarget(c); e != nil && c.inStablePeriod && notFound {
 		s.require(ackedMissing, !e.mustBePresent(c.window()), ops(e.publish, c),
 			"%v did not find sequence %d to delete it.", s, e.seq)
 	}
@@ -123,7 +122,7 @@ func (s *stream) checkMessageDeletion(c *call) {
 // checkStreamLists checks that responses name the streams that exist, and no others.
 func (m *model) checkStreamLists() {
 	for _, c := range m.calls {
-		if !c.stable || c.tookEffect != yes {
+		if !c.inStablePeriod || c.tookEffect != yes {
 			continue
 		}
 		if names, complete := c.listedStreams(); names != nil {
@@ -183,7 +182,7 @@ func (s *stream) checkLiveness() {
 	last := map[string]*call{}
 	for _, c := range s.calls {
 		// Special publishes, such as counter increments and schedules, are exempt from the rules for plain publishes.
-		if c.Invoke >= s.auditStart && c.stable && !c.skipsPublishRules {
+		if c.Invoke >= s.auditStart && c.inStablePeriod && !c.skipsPublishRules {
 			last[c.api] = c
 		}
 	}

@@ -18,8 +18,7 @@ import (
 // A fast batch is not atomic, so its messages stay "maybe stored", and only the final ack is
 // checked.
 //
-// Each publish is a call, whose effect is yes, no or maybe (for example after a timeout), and whose
-// Span is the period in which it took effect.
+// Each publish is a call, whose effect is yes, no or maybe (for example after a timeout).
 
 var (
 	batchPartial = &Rule{"batch-not-atomic",
@@ -96,7 +95,7 @@ func (m *model) findBatches() {
 // resolveAtomicBatch gives each message of b the outcome of the commit. If the commit was acked,
 // each message also gets its own sequence and becomes a plain publish.
 func (m *model) resolveAtomicBatch(b *batch) {
-	outcome := call{tookEffect: no, Span: never}
+	outcome := call{tookEffect: no, applied: never}
 	stored := b.storedOnCommit()
 	if b.commit != nil && (b.sentCompletely() || b.commit.tookEffect == yes) {
 		outcome = *b.commit
@@ -109,7 +108,7 @@ func (m *model) resolveAtomicBatch(b *batch) {
 			"Stream %s acknowledged %d messages of the batch %s, of which the client had sent %d.", ack.Stream, ack.Count,
 			b.id, len(stored)) {
 			outcome.tookEffect = maybe
-			outcome.To = forever
+			outcome.applied.To = forever
 			outcome.ack = pubAck{}
 		}
 	}
@@ -119,16 +118,16 @@ func (m *model) resolveAtomicBatch(b *batch) {
 		isEndMarker := i == len(stored) // an "eob" commit
 		if isEndMarker || outcome.tookEffect == no {
 			c.tookEffect = no
-			c.Span = never
+			c.applied = never
 			continue
 		}
 		c.tookEffect = outcome.tookEffect
-		c.Span = outcome.Span
+		c.applied = outcome.applied
 		c.effectDeadline = outcome.effectDeadline
 		c.propagatedBy = outcome.propagatedBy
 		c.stream = outcome.stream
 		c.answeredAt = outcome.answeredAt
-		c.stable = outcome.stable
+		c.inStablePeriod = outcome.inStablePeriod
 		c.errCode = outcome.errCode
 		if c.tookEffect == yes {
 			c.skipsPublishRules = false
@@ -146,7 +145,7 @@ func (m *model) resolveFastBatch(b *batch) {
 		c.skipsPublishRules = true
 		if c.Outcome != history.Failed && (!acked || c != b.commit) {
 			c.tookEffect = maybe
-			c.Span = since(c.Invoke)
+			c.applied = since(c.Invoke)
 			c.ack = pubAck{}
 			c.errCode = 0
 			c.stream = ""
@@ -220,9 +219,7 @@ func (s *stream) observeWholeBatch(b *batch, firstSeq uint64, seen observation) 
 func (s *stream) checkFastBatches() {
 	for _, b := range s.batches {
 		acked := b.commit != nil && b.commit.tookEffect == yes
-		// A stream that may have inherited messages, as from a restore, has contents that its calls
-		// do not explain.
-		if !b.fast || !acked || !slices.Contains(s.calls, b.commit) || s.mayContinuePrev {
+		if !b.fast || !acked || !slices.Contains(s.calls, b.commit) || s.mayHaveUnknownPast {
 			continue
 		}
 		remaining := b.sent[:len(b.sent)-1]

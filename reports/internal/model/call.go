@@ -57,22 +57,26 @@ const (
 // A call is one request or publish, together with its responses.
 type call struct {
 	*history.Op // Invoke and Complete are when the client sent it and stopped waiting; Wire has the raw messages
-	// Span is when the call took effect. It is never if effect is no, and its To is forever if effect is
-	// maybe. For a finite upper bound, use window.
-	Span
 
 	account          string
 	api              string // "STREAM.PURGE", "CONSUMER.MSG.NEXT", apiPublish, apiAck
 	stream, consumer string // names in the subject; for a publish, the stream that responded
 	subjectTail      string // the subject's tokens after the names
 
+	// For a call that was sent at 1s in a stable period and answered at 2s:
+	//
+	//	tookEffect   applied         window()
+	//	yes          [1s, 2s]        [1s, 2s]
+	//	maybe        [1s, forever]   [1s, effectDeadline]
+	//	no           never           [1s, 2s]
 	tookEffect     certainty
+	applied        Span   // when the call took effect
 	errCode        int    // JetStream err_code, or a status of 400 or more; 0 if there was no error
 	errText        string // description of the error
 	answeredAt     int64  // arrival of the first response; forever if there was none
 	effectDeadline int64  // the call cannot take effect after this time
 	propagatedBy   int64  // by this time, all nodes know of the call's effect, if any
-	stable         bool   // no unstable period overlaps the call, so there was only one leader
+	inStablePeriod bool   // no unstable period overlaps the call, so there was only one leader
 
 	config *streamConfig // configuration in a stream create, update or restore request
 	ack    pubAck        // response to a publish
@@ -203,23 +207,23 @@ func serverStatus(m history.Message) string {
 func (m *model) findEffect(c *call) {
 	stoppedWaitingAt := max(c.Complete, c.Invoke) // Complete is 0 if the run ended first
 	end := min(c.answeredAt, stoppedWaitingAt)
-	c.stable = !m.unstable(span(c.Invoke, end))
+	c.inStablePeriod = !m.unstable(span(c.Invoke, end))
 	c.tookEffect = maybe
-	c.Span = since(c.Invoke)
+	c.applied = since(c.Invoke)
 	c.effectDeadline = m.propagationDeadline(end)
 	c.propagatedBy = c.effectDeadline
 
 	unanswered := c.answeredAt == forever
 	failedInClient := c.Outcome == history.Failed && unanswered
 	refused := c.errCode != 0 && c.certainlyRefused()
-	deduplicated := c.ack.Duplicate && c.stable
+	deduplicated := c.ack.Duplicate && c.inStablePeriod
 	invalid := c.hasInvalidConfig() && (c.errCode != 0 || unanswered)
 	confirmed := !unanswered && c.errCode == 0 && (c.api != apiPublish || c.ack.Seq != 0)
 	timedOut := unanswered && c.Outcome != history.OK
 	switch {
 	case failedInClient, refused, deduplicated, invalid:
 		c.tookEffect = no
-		c.Span = never // the span of an event that did not happen
+		c.applied = never
 		c.effectDeadline = end
 	case c.ack.Duplicate:
 		// With two leaders, one may have reported a duplicate while the other stored the message.
@@ -229,9 +233,9 @@ func (m *model) findEffect(c *call) {
 		c.propagatedBy = c.effectDeadline
 	case confirmed:
 		c.tookEffect = yes
-		c.To = c.answeredAt
+		c.applied.To = c.answeredAt
 		c.effectDeadline = c.answeredAt
-	case c.stable && timedOut && c.Invoke < m.auditStart:
+	case c.inStablePeriod && timedOut && c.Invoke < m.auditStart:
 		// A timeout in a stable period means that something is slow for a reason that the history does not show.
 		// Allow as much time as for an election. This does not apply in the audit, the last phase of a run, in which
 		// the clients read everything back.
@@ -292,7 +296,7 @@ func (c *call) certainlyRefused() bool {
 		errStreamOffline, errConsumerOffline:
 		return false // a single replica may send these after the commit
 	}
-	return c.stable
+	return c.inStablePeriod
 }
 
 // parseUint parses a decimal number. It returns 0 if text is not a number.

@@ -87,7 +87,8 @@ func (s *stream) collectConsumers() {
 		}
 		c := s.consumer(x.consumer)
 		if c == nil {
-			c = &consumer{model: s.model, stream: s, name: x.consumer, calls: map[string][]*call{}, ambiguous: s.mayContinuePrev}
+			c = &consumer{model: s.model, stream: s, name: x.consumer, calls: map[string][]*call{},
+				ambiguous: s.mayHaveUnknownPast}
 			// The stream may continue an earlier incarnation, for example if a deletion failed. The consumer may then
 			// still have its earlier configuration.
 			for _, earlier := range s.predecessors() {
@@ -187,17 +188,17 @@ func (c *consumer) always(pred func(*consumerConfig) bool) bool {
 	return c.configs.always(wholeRun, pred)
 }
 
-// keepsState reports whether the consumer must have kept its committed state for the whole span.
-func (c *consumer) keepsState(during Span) bool {
+// mustKeepState reports whether the consumer must have kept its committed state for the whole span.
+func (c *consumer) mustKeepState(during Span) bool {
 	return !c.ambiguous && !slices.ContainsFunc(c.stateLosses, during.Overlaps)
 }
 
-// tracksDeliveries reports whether the consumer must remember every delivery that it made during the span. This is
-// stronger than keepsState: around a fault or an election (an unstable period) it holds only if the leader commits each
-// delivery before sending it, which it does not do without acks or with flow control.
-func (c *consumer) tracksDeliveries(during Span) bool {
+// mustRememberDeliveries reports whether the consumer must remember every delivery that it made during the span. This
+// is stronger than mustKeepState: around a fault or an election (an unstable period) it holds only if the leader
+// commits each delivery before sending it, which it does not do without acks or with flow control.
+func (c *consumer) mustRememberDeliveries(during Span) bool {
 	commitsDeliveries := func(x *consumerConfig) bool { return x.AwaitsAcks() && !x.FlowControl }
-	if !c.keepsState(during) {
+	if !c.mustKeepState(during) {
 		return false
 	}
 	return !c.unstable(during) || c.hasConsistentState() && c.always(commitsDeliveries)
@@ -214,12 +215,12 @@ func (c *consumer) earliestEnd(t int64) int64 {
 	end := c.stream.deleted.From
 	for _, x := range c.calls[apiConsumerDelete] {
 		if x.effectDeadline >= t { // the deletion may take effect at or after t
-			end = min(end, x.From)
+			end = min(end, x.applied.From)
 		}
 	}
 	for _, v := range c.configs {
 		if v.replacedByTime >= t { // this configuration may still apply at t
-			end = min(end, saturatingAdd(c.creations[0].From, c.inactiveThreshold(v.value)))
+			end = min(end, saturatingAdd(c.creations[0].applied.From, c.inactiveThreshold(v.value)))
 		}
 	}
 	return end
@@ -247,7 +248,7 @@ func (c *consumer) inactiveThreshold(config *consumerConfig) int64 {
 // for the whole span, or nil.
 func (c *consumer) proofOfExistence(during Span) *call {
 	inMemory := c.ever(func(x *consumerConfig) bool { return x.Memory })
-	if c.ambiguous || inMemory && !c.keepsState(span(0, during.To)) {
+	if c.ambiguous || inMemory && !c.mustKeepState(span(0, during.To)) {
 		return nil // a memory consumer may disappear along with its state
 	}
 	for _, v := range c.configs {
@@ -262,7 +263,7 @@ func (c *consumer) proofOfExistence(during Span) *call {
 // any time in the span, or nil.
 func (c *consumer) proofOfDeletion(during Span) *call {
 	for _, x := range c.calls[apiConsumerDelete] {
-		created := func(s *creation) bool { return s.window().Overlaps(span(x.From, during.To)) }
+		created := func(s *creation) bool { return s.window().Overlaps(span(x.applied.From, during.To)) }
 		if x.tookEffect == yes && x.propagatedBy < during.From && !c.ambiguous && !slices.ContainsFunc(c.creations, created) {
 			return x
 		}

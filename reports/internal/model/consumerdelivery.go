@@ -19,10 +19,10 @@ import (
 // ack wait is measured from the earliest time at which one delivery can have been sent to the
 // arrival of the next.
 //
-// Most rules apply only over a span in which the consumer must remember its deliveries (tracksDeliveries), which it
-// need not across a reset, for example. An unstable period is the time around a fault or an election, in which a
-// deposed leader may respond. Around an update, several configurations are possible, so a rule asks whether any of
-// them (ever) or all of them (always) have a property.
+// Most rules apply only over a span in which the consumer must remember its deliveries, which it need not across a
+// reset, for example. An unstable period is the time around a fault or an election, in which a deposed leader may
+// respond. Around an update, several configurations are possible, so a rule asks whether any of them (ever) or all of
+// them (always) have a property.
 
 // deliveryMeta is the metadata in a delivery's ack subject.
 type deliveryMeta struct {
@@ -77,9 +77,9 @@ func (a ack) earliestRedelivery() int64 {
 	}
 	var asked struct{ Delay int64 }
 	if json.Unmarshal([]byte(options), &asked) != nil {
-		return a.From
+		return a.applied.From
 	}
-	return a.From + asked.Delay // From is the earliest time at which the nak took effect
+	return a.applied.From + asked.Delay
 }
 
 // findPushDeliveries assigns the messages that subscriptions received to their push consumers.
@@ -176,7 +176,8 @@ func (c *consumer) confirmedAck(seq uint64, at Span) *call {
 			func(a ack) bool { return a.seq < seq || a.seq > seq && !alwaysCumulative })
 	}
 	for _, a := range acks {
-		if a.settles() && a.Before(at) && a.delivery != nil && c.tracksDeliveries(span(a.delivery.sent.From, at.To)) {
+		settledBefore := a.settles() && a.applied.Before(at)
+		if settledBefore && a.delivery != nil && c.mustRememberDeliveries(span(a.delivery.sent.From, at.To)) {
 			return a.call
 		}
 	}
@@ -193,7 +194,8 @@ func (c *consumer) checkDeliveries() {
 		c.checkRedelivery(d)
 		c.checkPause(d)
 		unacked = c.checkMaxAckPending(d, unacked)
-		if o := byConsumerSeq[d.consumerSeq]; o != nil && c.tracksDeliveries(span(min(o.sent.From, d.sent.From), d.sent.To)) {
+		o := byConsumerSeq[d.consumerSeq]
+		if o != nil && c.mustRememberDeliveries(span(min(o.sent.From, d.sent.From), d.sent.To)) {
 			// require reports a violation of the rule if the condition is false.
 			c.require(consumerRewound, o.deliveryMeta == d.deliveryMeta, []*history.Op{o.op, d.op},
 				"%v used its sequence %d twice, for the stream's sequences %d and %d.", c, d.consumerSeq, o.seq, d.seq)
@@ -229,7 +231,7 @@ func (c *consumer) replayDelayHint(d *delivery, acked *call) string {
 	}
 	for _, prev := range c.deliveries {
 		replayDelay := d.timestamp - prev.timestamp // the policy repeats the messages' original spacing
-		if prev.consumerSeq+1 == d.consumerSeq && d.sent.From-replayDelay <= acked.To {
+		if prev.consumerSeq+1 == d.consumerSeq && d.sent.From-replayDelay <= acked.applied.To {
 			return " It was holding the message back by then."
 		}
 	}
@@ -251,7 +253,7 @@ func (c *consumer) checkRedelivery(d *delivery) {
 	from := d.sent.From
 	for _, o := range c.deliveriesBySeq[d.seq] {
 		between := span(o.sent.From, d.sent.To)
-		if o.consumerSeq < d.consumerSeq && o.sent.To <= d.sent.To && c.tracksDeliveries(between) {
+		if o.consumerSeq < d.consumerSeq && o.sent.To <= d.sent.To && c.mustRememberDeliveries(between) {
 			consumerSeqs[o.consumerSeq] = true
 			from = min(from, o.sent.From)
 			if o.count > 0 && o.count+1 == d.count && !c.unstable(between) {
@@ -289,7 +291,7 @@ func (c *consumer) checkPause(d *delivery) {
 	var pause *call           // the last pause request that may have preceded the delivery
 	var earlierEffectBy int64 // by then, all earlier pause requests had taken effect
 	for _, x := range c.calls[apiPause] {
-		if x.From > d.sent.To {
+		if x.applied.From > d.sent.To {
 			break
 		}
 		if pause != nil {
@@ -297,14 +299,14 @@ func (c *consumer) checkPause(d *delivery) {
 		}
 		pause = x
 	}
-	if pause == nil || earlierEffectBy >= pause.From || pause.propagatedBy >= d.sent.From {
+	if pause == nil || earlierEffectBy >= pause.applied.From || pause.propagatedBy >= d.sent.From {
 		return
 	}
 	state, ok := decodeResponse[struct {
 		Remaining int64 `json:"pause_remaining"`
 	}](pause)
-	if between := span(pause.From, d.sent.To); ok && !c.unstable(between) && c.keepsState(between) {
-		c.require(deliveredTooSoon, d.sent.To >= pause.From+state.Remaining-clockSlack, []*history.Op{pause.Op, d.op},
+	if between := span(pause.applied.From, d.sent.To); ok && !c.unstable(between) && c.mustKeepState(between) {
+		c.require(deliveredTooSoon, d.sent.To >= pause.applied.From+state.Remaining-clockSlack, []*history.Op{pause.Op, d.op},
 			"%v delivered sequence %d while it was paused.", c, d.seq)
 	}
 }
@@ -324,7 +326,7 @@ func (c *consumer) checkMaxAckPending(d *delivery, unacked []*delivery) []*deliv
 			return true
 		}
 		mayBeSettled := min(e.removed.From, c.mayBeDoneSince(e, d.sent.To)) <= d.sent.To
-		return mayBeSettled || !c.tracksDeliveries(span(min(o.sent.From, d.sent.From), d.sent.To))
+		return mayBeSettled || !c.mustRememberDeliveries(span(min(o.sent.From, d.sent.From), d.sent.To))
 	})
 	hasRoom := c.configs.ever(d.sent, func(x *consumerConfig) bool { return len(unacked) < x.MaxAckPending })
 	c.require(deliveredTooSoon, hasRoom, []*history.Op{d.op},

@@ -53,7 +53,7 @@ func consumerRules() []*Rule {
 
 // consumerInfo is a successful response to CONSUMER.INFO.
 type consumerInfo struct {
-	*call `json:"-"` // the recorded request: Invoke is when it was sent, and To when the response arrived
+	*call `json:"-"` // the recorded request, which was sent at Invoke
 
 	Config      *consumerConfig `json:"config"`
 	Delivered   sequences       `json:"delivered"`
@@ -112,17 +112,17 @@ func (s *stream) checkConsumers() {
 // checkExistence checks every response from a stable period that shows whether the consumer exists.
 func (c *consumer) checkExistence() {
 	for _, x := range c.calls[apiConsumerInfo] {
-		if x.stable && (x.tookEffect == yes || x.errCode == errNoConsumer) {
+		if x.inStablePeriod && (x.tookEffect == yes || x.errCode == errNoConsumer) {
 			c.checkPresence(x.tookEffect == yes, span(x.Invoke, x.answeredAt), "its info", x)
 		}
 	}
 	for _, x := range c.stream.calls {
-		if x.api != apiConsumerNames || !x.stable {
+		if x.api != apiConsumerNames || !x.inStablePeriod {
 			continue
 		}
 		page, understood := decodeRequest[struct{ Offset int }](x)
 		if list, ok := decodeResponse[struct{ Consumers []string }](x); ok && understood && page.Offset == 0 {
-			c.checkPresence(slices.Contains(list.Consumers, c.name), x.Span, "the list of names", x)
+			c.checkPresence(slices.Contains(list.Consumers, c.name), x.applied, "the list of names", x)
 		}
 	}
 }
@@ -146,11 +146,11 @@ func (c *consumer) checkInfo(info consumerInfo) {
 		return // the info may describe a consumer of another stream of the same name
 	}
 	c.checkAckFloor(info)
-	if !info.stable {
+	if !info.inStablePeriod {
 		return
 	}
 	// The reported configuration must match one that may have been current during the request.
-	c.require(consumerChanged, c.configs.ever(info.Span, info.Config.MatchesRequested), ops(info.call),
+	c.require(consumerChanged, c.configs.ever(info.applied, info.Config.MatchesRequested), ops(info.call),
 		"%v has a configuration that it was not last given: %v.", c, info.Config)
 	c.checkPosition(info)
 	// A push consumer's counters stand still only at the audit's first info, before the consumer
@@ -170,18 +170,18 @@ func (c *consumer) checkAckFloor(info consumerInfo) {
 	drained := info.call == last.call && info.idle()
 	hint := "" // context for the violation's text; it does not affect the verdict
 	for _, e := range slices.Backward(c.stream.entries) {
-		if e.seq <= info.Floor.StreamSeq && e.removed.From <= info.To {
+		if e.seq <= info.Floor.StreamSeq && e.removed.From <= info.answeredAt {
 			hint = " A later message may have been removed."
 		}
 		passed := e.seq <= info.Floor.StreamSeq || drained && e.stored.To < c.auditStart
-		inStream := e.stored.To != forever && info.To < e.removed.From // certainly stored, and certainly not removed
-		if !passed || !inStream || !c.mustDeliver(e, info.To) {
+		inStream := e.stored.To != forever && info.answeredAt < e.removed.From // certainly stored, and certainly not removed
+		if !passed || !inStream || !c.mustDeliver(e, info.answeredAt) {
 			continue
 		}
-		mayBeDone := c.mayBeDoneSince(e, info.To) <= info.To || c.mayHaveExhausted(e, info)
+		mayBeDone := c.mayBeDoneSince(e, info.answeredAt) <= info.answeredAt || c.mayHaveExhausted(e, info)
 		if !c.require(consumerSkipped, mayBeDone, ops(e.publish, info.call),
 			"%v is done with sequence %d, which no client has acknowledged; it was delivered %d times.%s", c, e.seq,
-			len(c.deliveriesBySeq[e.seq]), hint+c.stream.expiryHint(e, info.To)) {
+			len(c.deliveriesBySeq[e.seq]), hint+c.stream.expiryHint(e, info.answeredAt)) {
 			return
 		}
 	}
@@ -190,9 +190,9 @@ func (c *consumer) checkAckFloor(info consumerInfo) {
 // checkPosition checks that the info reflects the latest delivery that the consumer must remember,
 // and the ack of that delivery.
 func (c *consumer) checkPosition(info consumerInfo) {
-	lagged := c.withReplicaLag(info.Span)
+	lagged := c.withReplicaLag(info.applied)
 	for _, d := range slices.Backward(c.deliveries) {
-		if !d.sent.Before(lagged) || !c.tracksDeliveries(span(d.sent.From, info.To)) {
+		if !d.sent.Before(lagged) || !c.mustRememberDeliveries(span(d.sent.From, info.answeredAt)) {
 			continue
 		}
 		covered := info.Delivered.ConsumerSeq >= d.consumerSeq && info.Delivered.StreamSeq >= d.seq
@@ -213,7 +213,7 @@ func (c *consumer) checkPosition(info consumerInfo) {
 // checkNumPending checks num_pending against the bounds that the entries give, provided that all
 // entries are known.
 func (c *consumer) checkNumPending(info consumerInfo) {
-	if c.stream.unknownTailSince <= info.To {
+	if c.stream.unknownTailSince <= info.answeredAt {
 		return // the stream may have messages after the last entry
 	}
 	if info.Config.DeliverPolicy == semantics.DeliverLastPerSubject && c.creations[0].Invoke < c.auditStart {
@@ -221,11 +221,11 @@ func (c *consumer) checkNumPending(info consumerInfo) {
 	}
 	least := 0
 	most := 0
-	during := c.withReplicaLag(info.Span)
+	during := c.withReplicaLag(info.applied)
 	for _, e := range c.stream.entries {
 		if e.seq > info.Delivered.StreamSeq && e.mayBePresent(during) && c.maySelect(e, during) {
 			most++
-			if e.mustBePresent(during) && c.mustDeliver(e, info.To) {
+			if e.mustBePresent(during) && c.mustDeliver(e, info.answeredAt) {
 				least++
 			}
 		}
@@ -242,7 +242,7 @@ func (c *consumer) checkNumPending(info consumerInfo) {
 // checkDeliveryCounts checks the info's position, num_ack_pending and num_redelivered against all
 // deliveries. Each consumer sequence that no client received may account for one message.
 func (c *consumer) checkDeliveryCounts(info consumerInfo) {
-	if !c.tracksDeliveries(span(c.creations[0].Invoke, info.To)) || info.Config.ReplaysOriginal() {
+	if !c.mustRememberDeliveries(span(c.creations[0].Invoke, info.answeredAt)) || info.Config.ReplaysOriginal() {
 		return
 	}
 	seen := map[uint64]bool{}
@@ -250,7 +250,7 @@ func (c *consumer) checkDeliveryCounts(info consumerInfo) {
 	for _, d := range c.deliveries {
 		if d.consumerSeq <= info.Delivered.ConsumerSeq {
 			seen[d.consumerSeq] = true
-			if c.confirmedAck(d.seq, info.Span) == nil {
+			if c.confirmedAck(d.seq, info.applied) == nil {
 				unacked[d.seq] = true
 			}
 		}
@@ -259,8 +259,8 @@ func (c *consumer) checkDeliveryCounts(info consumerInfo) {
 	var missing []*entry
 	for _, e := range c.stream.entries {
 		passedUnseen := e.seq <= info.Delivered.StreamSeq && len(c.deliveriesBySeq[e.seq]) == 0
-		inStream := e.stored.To != forever && info.To < e.removed.From
-		if passedUnseen && inStream && c.mustDeliver(e, info.To) {
+		inStream := e.stored.To != forever && info.answeredAt < e.removed.From
+		if passedUnseen && inStream && c.mustDeliver(e, info.answeredAt) {
 			missing = append(missing, e)
 		}
 	}
@@ -288,9 +288,8 @@ func (c *consumer) checkProgress() {
 	last, answered := c.lastAuditInfo()
 	reportedMissing := lastCall.errCode == errNoConsumer || lastCall.errCode == errNoStream // other rules cover that
 	if proof := c.proofOfExistence(span(lastCall.Invoke, lastCall.Complete)); proof != nil && !reportedMissing {
-		// The last request may fail, provided that one succeeded shortly before. WireStall is how long a consumer
-		// may be silent during the audit.
-		c.require(consumerStalled, answered && last.To > lastCall.Invoke-semantics.WireStall, ops(proof, lastCall),
+		// The last request may fail, provided that one succeeded shortly before.
+		c.require(consumerStalled, answered && last.answeredAt > lastCall.Invoke-semantics.AuditStall, ops(proof, lastCall),
 			"%v does not describe itself after the faults: %s.", c, cmp.Or(lastCall.errText, lastCall.Err))
 	}
 	if !answered || last.Config.ReplaysOriginal() {
@@ -298,17 +297,17 @@ func (c *consumer) checkProgress() {
 	}
 	// Silence counts from the audit's first info or from the last delivery, whichever is later.
 	firstInAudit := slices.IndexFunc(c.infos, func(i consumerInfo) bool { return i.Invoke >= c.auditStart })
-	quietSince := c.infos[firstInAudit].To
+	quietSince := c.infos[firstInAudit].answeredAt
 	if n := len(c.deliveries); n > 0 {
 		quietSince = max(quietSince, c.deliveries[n-1].sent.To)
 	}
-	silent := last.Invoke-quietSince >= semantics.WireStall
+	silent := last.Invoke-quietSince >= semantics.AuditStall
 	// With the flow control ack policy, redelivery is left to the client.
 	awaitsAcks := last.Config.AwaitsAcks() && last.AckPending > 0
 	windowFull := last.Config.MaxAckPending > 0 && last.AckPending >= last.Config.MaxAckPending
 	onlyRedelivers := awaitsAcks && (last.Pending == 0 || windowFull)
 	// Silence proves nothing if the audit did not last until well after the redeliveries were due.
-	if silent && onlyRedelivers && last.Invoke < c.redeliveryDueBy(last.Config, quietSince)+semantics.WireStall/2 {
+	if silent && onlyRedelivers && last.Invoke < c.redeliveryDueBy(last.Config, quietSince)+semantics.AuditStall/2 {
 		c.report.NotExamined = append(c.report.NotExamined,
 			fmt.Sprintf("Whether %s redelivers: its ack wait is longer than the audit.", c.name))
 		return
@@ -316,7 +315,7 @@ func (c *consumer) checkProgress() {
 	c.require(consumerStalled, last.Pending == 0 || !silent, ops(last.call),
 		"%v delivers nothing more, although it has %d messages pending.", c, last.Pending)
 	// A stream that started over may no longer have the unacknowledged messages.
-	overdue := silent && awaitsAcks && last.Pending == 0 && !c.stream.mayContinuePrev
+	overdue := silent && awaitsAcks && last.Pending == 0 && !c.stream.mayHaveUnknownPast
 	c.require(consumerStalled, !overdue, ops(last.call),
 		"%v awaits %d acks, but does not deliver their messages again.", c, last.AckPending)
 }
@@ -338,7 +337,7 @@ func (c *consumer) redeliveryDueBy(config *consumerConfig, delivered int64) int6
 func (c *consumer) checkDisjointFilters(o *consumer) {
 	mine, found := c.lastAuditInfo()
 	other, foundOther := o.lastAuditInfo()
-	if found && foundOther && !c.stream.mayContinuePrev && c.stream.configs.at(forever).Retention == semantics.WorkQueue {
+	if found && foundOther && !c.stream.mayHaveUnknownPast && isWorkQueue(c.stream.configs.at(forever)) {
 		c.require(queueShared, !mine.Config.FiltersOverlap(other.Config), ops(mine.call, other.call),
 			"%v shares subjects with the consumer %s [%s].", c, o.name, o.describe(forever))
 	}

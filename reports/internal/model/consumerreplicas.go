@@ -107,9 +107,8 @@ func (c *consumer) mayHaveAbandoned(at int64) bool {
 		consumerSeqs[d.consumerSeq] = true
 	}
 	mayHaveUnseenDeliveries := last.Delivered.ConsumerSeq > uint64(len(consumerSeqs)) ||
-		!c.tracksDeliveries(span(c.creations[0].Invoke, at))
-	// mayContinuePrev means that the stream may have messages and consumers from before a restore or a possible deletion.
-	if c.stream.mayContinuePrev || mayHaveUnseenDeliveries && slices.ContainsFunc(c.stream.entries, removed) {
+		!c.mustRememberDeliveries(span(c.creations[0].Invoke, at))
+	if c.stream.mayHaveUnknownPast || mayHaveUnseenDeliveries && slices.ContainsFunc(c.stream.entries, removed) {
 		return true // a delivery that no client received may have been of a removed message
 	}
 	return c.ever((*consumerConfig).HasMaxDeliver) ||

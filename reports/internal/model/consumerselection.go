@@ -76,7 +76,7 @@ func (c *consumer) startIncludes(created *creation, e *entry, until int64) certa
 	policy := created.config.DeliverPolicy
 	startsAtLast := policy == semantics.DeliverLast || policy == semantics.DeliverLastPerSubject
 	switch {
-	case !c.keepsState(lifetime):
+	case !c.mustKeepState(lifetime):
 		return maybe // the consumer may have lost its state, and chosen its start again
 	case policy == semantics.DeliverByTime && c.clockFaultSpan.From < until:
 		return maybe // a clock fault may have falsified the timestamps
@@ -138,7 +138,7 @@ func (c *consumer) maySkipSince(e *entry, until int64) int64 {
 	}
 	for _, reset := range c.calls[apiReset] {
 		if to, _ := decodeRequest[struct{ Seq uint64 }](reset); to.Seq > e.seq {
-			t = min(t, reset.From)
+			t = min(t, reset.applied.From)
 		}
 	}
 	return t
@@ -147,7 +147,7 @@ func (c *consumer) maySkipSince(e *entry, until int64) int64 {
 // hasDelivered reports whether the consumer delivered e before until, and must still remember that.
 // Such a delivery proves that the start position includes e, however uncertain it was otherwise.
 func (c *consumer) hasDelivered(e *entry, until int64) bool {
-	return len(c.creations) == 1 && c.tracksDeliveries(span(c.creations[0].Invoke, until)) &&
+	return len(c.creations) == 1 && c.mustRememberDeliveries(span(c.creations[0].Invoke, until)) &&
 		slices.ContainsFunc(c.deliveriesBySeq[e.seq], func(d *delivery) bool { return d.sent.To < until })
 }
 
@@ -169,12 +169,12 @@ func (c *consumer) mayBeDoneSince(e *entry, until int64) int64 {
 	cumulative := c.ever(func(x *consumerConfig) bool { return x.AckPolicy == semantics.AckAll })
 	for _, a := range c.acks[e.seq] {
 		if a.settles() {
-			t = min(t, a.From)
+			t = min(t, a.applied.From)
 		}
 	}
 	// With ack_all, the first ack at or beyond e settles e too.
 	if i := slices.IndexFunc(c.advancingAcks, func(a ack) bool { return a.seq >= e.seq }); cumulative && i >= 0 {
-		t = min(t, c.advancingAcks[i].From)
+		t = min(t, c.advancingAcks[i].applied.From)
 	}
 	return t
 }
@@ -192,7 +192,7 @@ func (s *stream) noteRetentionRemovals() {
 	queue := s.configs[i].value.Retention == semantics.WorkQueue
 	hidden := s.hasHiddenConsumers()
 	alwaysRemovesOnAck := s.configs.always(wholeRun, (*streamConfig).RemovesOnAck)
-	copied := len(s.copyLinks()) > 0
+	copied := len(s.downstreamLinks()) > 0
 	for _, e := range s.entries {
 		when := since(e.stored.From)
 		switch {
@@ -203,8 +203,8 @@ func (s *stream) noteRetentionRemovals() {
 		}
 		onlyKnownConsumers := !hidden && !copied
 		if alwaysRemovesOnAck && onlyKnownConsumers && e.stored.To < s.auditStart && when.From != forever {
-			// The stream gets a grace period, WireRemoval, from when the audit saw that no consumer needs e.
-			when.To = saturatingAdd(max(when.From, s.drainedAt(e, queue)), semantics.WireRemoval)
+			// The stream gets a grace period from when the audit saw that no consumer needs e.
+			when.To = saturatingAdd(max(when.From, s.drainedAt(e, queue)), semantics.AuditRemovalGrace)
 		}
 		e.noteRemoval(when, "the acks of its consumers")
 	}
@@ -214,7 +214,7 @@ func (s *stream) noteRetentionRemovals() {
 // explain, because it may continue an earlier stream of the same name, or be confused with one. The internal
 // consumers of mirrors and sources are handled by [stream.noteCopyRemovals].
 func (s *stream) hasHiddenConsumers() bool {
-	return s.mayContinuePrev || slices.ContainsFunc(s.consumers, func(c *consumer) bool { return c.ambiguous })
+	return s.mayHaveUnknownPast || slices.ContainsFunc(s.consumers, func(c *consumer) bool { return c.ambiguous })
 }
 
 // earliestQueueRemoval returns the earliest time at which some consumer may have let a work queue
@@ -223,7 +223,7 @@ func (s *stream) earliestQueueRemoval(e *entry) int64 {
 	t := int64(forever)
 	for _, c := range s.consumers {
 		if c.ever(func(x *consumerConfig) bool { return x.MaySelect(e.Subject) }) {
-			t = min(t, max(c.creations[0].From, c.allowsRemovalSince(e)))
+			t = min(t, max(c.creations[0].applied.From, c.allowsRemovalSince(e)))
 		}
 	}
 	return t
@@ -234,7 +234,7 @@ func (s *stream) interestUntil(e *entry) (t int64) {
 	for _, c := range s.consumers {
 		// Only a consumer that every replica knew of before e was stored certainly keeps e in the stream.
 		if x := c.proofOfExistence(span(e.stored.From, e.stored.From)); x != nil && c.knownBy(x) < e.stored.From {
-			t = max(t, min(c.allowsRemovalSince(e), c.earliestEnd(x.From)))
+			t = max(t, min(c.allowsRemovalSince(e), c.earliestEnd(x.applied.From)))
 		}
 	}
 	return t
@@ -242,7 +242,7 @@ func (s *stream) interestUntil(e *entry) (t int64) {
 
 // knownBy returns the time by which all stream replicas know of the consumer that call x created.
 func (c *consumer) knownBy(x *call) int64 {
-	if soon := x.To + clockSlack; !c.unstable(span(x.From, soon)) {
+	if soon := x.applied.To + clockSlack; !c.unstable(span(x.applied.From, soon)) {
 		return soon
 	}
 	return x.propagatedBy
@@ -269,7 +269,7 @@ func (c *consumer) allowsRemovalSince(e *entry) int64 {
 // giving up on a later message also moves the consumer past e.
 func (c *consumer) mayHaveExhausted(e *entry, info consumerInfo) bool {
 	limited := c.ever((*consumerConfig).HasMaxDeliver)
-	if !limited || info.call == nil || !c.tracksDeliveries(span(0, info.To)) {
+	if !limited || info.call == nil || !c.mustRememberDeliveries(span(0, info.answeredAt)) {
 		return limited
 	}
 	seen := map[uint64]bool{}
@@ -300,7 +300,7 @@ func (s *stream) drainedAt(e *entry, queue bool) int64 {
 		if !ok || !last.idle() || !c.mustDeliver(e, last.answeredAt) {
 			return forever
 		}
-		if c.ever((*consumerConfig).HasMaxDeliver) && c.confirmedAck(e.seq, last.Span) == nil {
+		if c.ever((*consumerConfig).HasMaxDeliver) && c.confirmedAck(e.seq, last.applied) == nil {
 			return forever // a message that has reached max_deliver stays in the stream
 		}
 		t = max(t, last.answeredAt)

@@ -70,8 +70,7 @@ func (s *stream) compareWithObservations(e *entry, x observation) {
 	if s.require(sequenceReused, same || comparedWithPublish, evidence,
 		"%v gave two different messages for sequence %d.", s, e.seq) {
 		sameTimestamp := x.timestamp == 0 || e.timestamp == 0 || x.timestamp == e.timestamp
-		// Timestamps are not compared if the stream may have messages from before a deletion, restore or data loss.
-		s.require(contentChanged, sameTimestamp || s.mayContinuePrev, evidence,
+		s.require(contentChanged, sameTimestamp || s.mayHaveUnknownPast, evidence,
 			"%v gave two different timestamps for sequence %d.", s, e.seq)
 	}
 }
@@ -132,7 +131,7 @@ func (s *stream) mayBeGenerated(x observation) bool {
 		return c.Mirror != nil || c.AllowCounter || len(c.Sources) > 0 && sourced
 	}
 	scheduled := x.Get(schedulerHeader) != ""
-	return s.mayContinuePrev || republished || scheduled ||
+	return s.mayHaveUnknownPast || republished || scheduled ||
 		slices.ContainsFunc(s.publishesByPayload[x.Data], isSpecial) || s.configs.ever(wholeRun, generates)
 }
 

@@ -84,9 +84,8 @@ func withPastEvents(options string, events []pastEvent, at int64) string {
 
 // firstWriteTime returns the earliest time at which the stream may have had a message, or forever.
 func (s *stream) firstWriteTime() int64 {
-	// A stream has messages without any publish if it may have kept them across a deletion, restore or data loss, or
-	// if it copies them as a mirror or from sources.
-	if s.mayContinuePrev || s.configs.ever(wholeRun, (*streamConfig).HasMirrorOrSources) {
+	// These streams can have messages without any publish.
+	if s.mayHaveUnknownPast || s.configs.ever(wholeRun, (*streamConfig).HasMirrorOrSources) {
 		return s.alive.From
 	}
 	for _, c := range s.allCalls() {

@@ -50,8 +50,8 @@ type link struct {
 	origins     []*stream // all incarnations of the origin
 }
 
-// links returns the links through which s mirrors or sources other streams.
-func (s *stream) links() (links []*link) {
+// upstreamLinks returns the links through which s mirrors or sources other streams.
+func (s *stream) upstreamLinks() (links []*link) {
 	for _, c := range s.configs.during(wholeRun) {
 		for _, src := range c.Origins() {
 			i := slices.IndexFunc(links, func(l *link) bool { return l.ID() == src.ID() })
@@ -69,10 +69,10 @@ func (s *stream) links() (links []*link) {
 	return links
 }
 
-// copyLinks returns the links through which other streams mirror or source s.
-func (s *stream) copyLinks() (links []*link) {
+// downstreamLinks returns the links through which other streams mirror or source s.
+func (s *stream) downstreamLinks() (links []*link) {
 	for _, other := range s.streams {
-		links = append(links, slices.DeleteFunc(other.links(),
+		links = append(links, slices.DeleteFunc(other.upstreamLinks(),
 			func(l *link) bool { return !slices.Contains(l.origins, s) })...)
 	}
 	return links
@@ -83,7 +83,7 @@ func (s *stream) copyLinks() (links []*link) {
 // TTL that it had in the origin.
 func (s *stream) noteCopyRemovals() {
 	consumed := s.configs.ever(wholeRun, (*streamConfig).RemovesOnAck)
-	copiers := s.copyLinks()
+	copiers := s.downstreamLinks()
 	expiring := s.mayCopyHeader(headerTTL)
 	for _, e := range s.entries {
 		selects := func(l *link) bool { _, selected := l.Selects(e.Subject); return selected || e.Subject == "" }
@@ -98,7 +98,7 @@ func (s *stream) noteCopyRemovals() {
 // mayCopyHeader reports whether an origin of s may have had a message with the given TTL or rollup
 // header.
 func (s *stream) mayCopyHeader(header string) bool {
-	return slices.ContainsFunc(s.links(), func(l *link) bool {
+	return slices.ContainsFunc(s.upstreamLinks(), func(l *link) bool {
 		return slices.ContainsFunc(l.origins, func(origin *stream) bool {
 			allows := func(c *streamConfig) bool { return c.AllowRollup || c.AllowTTL || c.HasMirrorOrSources() }
 			sent := func(c *call) bool { return c.tookEffect != no && c.Wire.Get(header) != "" }
@@ -154,33 +154,33 @@ func (s *stream) maySkipRejected() bool {
 	return s.rejectsWhenNotFull()
 }
 
-// An inventory lists the sequences that a stream had in the audit, after the clients had waited for
+// An auditState lists the sequences that a stream had in the audit, after the clients had waited for
 // it to catch up.
-type inventory struct {
+type auditState struct {
 	First   uint64   `json:"first_seq"`
 	Last    uint64   `json:"last_seq"`
 	Deleted []uint64 `json:"deleted"`
 
-	call *call // the stream info request; nil if there is no inventory
+	call *call // the stream info request; nil if the audit has none
 }
 
-func (v inventory) contains(seq uint64) bool {
+func (v auditState) contains(seq uint64) bool {
 	return v.First <= seq && seq <= v.Last && !slices.Contains(v.Deleted, seq)
 }
 
-// auditInventory returns the audit's first stream info that lists the deleted sequences, or the
+// stateInAudit returns the audit's first stream info that lists the deleted sequences, or the
 // zero value.
-func (s *stream) auditInventory() inventory {
+func (s *stream) stateInAudit() auditState {
 	for _, c := range s.calls {
 		if c.api != apiInfo || c.Invoke < s.auditStart || !strings.Contains(c.Wire.Data, "deleted_details") {
 			continue
 		}
-		if info, ok := decodeResponse[struct{ State inventory }](c); ok {
+		if info, ok := decodeResponse[struct{ State auditState }](c); ok {
 			info.State.call = c
 			return info.State
 		}
 	}
-	return inventory{}
+	return auditState{}
 }
 
 // versionAtLeast reports whether the servers run the given release or a later one.
@@ -190,11 +190,10 @@ func (m *model) versionAtLeast(release string) bool {
 
 // checkCopies checks the mirror or each source of s.
 func (s *stream) checkCopies() {
-	for _, l := range s.links() {
+	for _, l := range s.upstreamLinks() {
 		switch {
 		case s.configs.ever(wholeRun, func(c *streamConfig) bool { return c.AllowCounter }): // see checkSourcedCounters
-		// After a restore or a possible deletion, a stream may have messages that the recorded calls do not explain.
-		case s.mayContinuePrev || slices.ContainsFunc(l.origins, func(o *stream) bool { return o.mayContinuePrev }):
+		case s.mayHaveUnknownPast || slices.ContainsFunc(l.origins, func(o *stream) bool { return o.mayHaveUnknownPast }):
 			s.report.NotExamined = append(s.report.NotExamined,
 				fmt.Sprintf("What %s copied from %s: one of them may have begun again.", s.name, l.Name))
 		case s.configs.always(wholeRun, func(c *streamConfig) bool { return c.Mirror != nil }):
@@ -282,7 +281,7 @@ func (l *link) mayDeduplicate(origin *stream, o *entry) bool {
 	if id == "" {
 		return false
 	}
-	if o.publish == nil || len(l.copy.links()) > 1 {
+	if o.publish == nil || len(l.copy.upstreamLinks()) > 1 {
 		return true
 	}
 	return slices.ContainsFunc(origin.model.calls, func(c *call) bool {
@@ -303,7 +302,7 @@ func (l *link) isOnlyRemover(origin *stream) bool {
 	// A request that names a consumer means that the origin may have another consumer, whose acks remove messages
 	// too.
 	namesConsumer := func(c *call) bool { return c.consumer != "" }
-	return len(l.copy.links()) == 1 && !slices.ContainsFunc(origin.allCalls(), namesConsumer)
+	return len(l.copy.upstreamLinks()) == 1 && !slices.ContainsFunc(origin.allCalls(), namesConsumer)
 }
 
 // firstRequired returns the first origin entry strictly between after and before that the copy must
@@ -333,7 +332,7 @@ func (l *link) startPosition() position {
 func (l *link) checkMirror() {
 	s := l.copy
 	from := l.startPosition()
-	final := l.copy.auditInventory()
+	final := l.copy.stateInAudit()
 	for _, e := range s.entries {
 		if e.Subject != "" {
 			if at := l.traceToOrigin(e, e.seq); from.origin == nil && len(l.origins) == 1 {
@@ -350,7 +349,7 @@ func (l *link) checkMirror() {
 
 // checkMirrorGaps checks that the mirror has every required message after from, up to the mirror's
 // own last sequence.
-func (l *link) checkMirrorGaps(from position, final inventory) {
+func (l *link) checkMirrorGaps(from position, final auditState) {
 	s := l.copy
 	if s.mayRemoveInterior() || s.maySkipRejected() || s.configs.ever(wholeRun, (*streamConfig).RemovesOnAck) {
 		return // the mirror may have removed or rejected the message itself
@@ -374,7 +373,7 @@ func (l *link) checkMirrorGaps(from position, final inventory) {
 // observed may have come from this source too, so no gap is reported across such an entry.
 func (l *link) checkSource() {
 	s := l.copy
-	final := l.copy.auditInventory()
+	final := l.copy.stateInAudit()
 	var last position    // the origin position of lastEntry
 	var lastEntry *entry // the previous entry from this source
 	// lastIsCertain means that no unobserved entry after lastEntry can have come from this source.
@@ -468,9 +467,9 @@ func (l *link) checkSourceStep(last, at position, e *entry, lastIsCertain bool) 
 	}
 }
 
-// checkCaughtUp checks that the origin had no required message after position last when the copy's
-// inventory was taken.
-func (l *link) checkCaughtUp(last position, final inventory) {
+// checkCaughtUp checks that the origin had no required message after position last when the audit read
+// the copy's state.
+func (l *link) checkCaughtUp(last position, final auditState) {
 	s := l.copy
 	now := final.call.window()
 	if !l.mustHaveCaughtUp(last.origin, now) {

@@ -57,12 +57,10 @@ func (s *stream) mayResetCounters() bool {
 }
 
 // checkCounters checks each acknowledged value against the previous value of the same subject. It
-// skips streams in which a counter may have been reset.
+// skips streams in which a counter may have been reset, or may have started at an unknown value.
 func (s *stream) checkCounters() {
 	acked, uncertain := s.increments()
-	// A stream that may have inherited messages from before a deletion, restore or data loss has unknown start
-	// values.
-	if s.mayContinuePrev || s.mayResetCounters() {
+	if s.mayHaveUnknownPast || s.mayResetCounters() {
 		return
 	}
 	// unexplained counts the sequences so far that no acked increment accounts for.
@@ -107,10 +105,10 @@ func canSum(sum int64, terms []int64, n int64) bool {
 // checkSourcedCounters checks that each counter in a stream that is fed only by sources equals the
 // sum of the sources' values in the audit. A counter without a message has the value 0.
 func (s *stream) checkSourcedCounters() {
-	final := s.auditInventory() // the stream's state in the audit; final.call is nil if it was not read
+	final := s.stateInAudit() // the stream's state in the audit; final.call is nil if it was not read
 	config := s.configs.at(forever)
 	onlySourcedCounters := config.AllowCounter && len(config.Subjects) == 0
-	if !onlySourcedCounters || final.call == nil || s.mayContinuePrev || s.mayRejectInternal() {
+	if !onlySourcedCounters || final.call == nil || s.mayHaveUnknownPast || s.mayRejectInternal() {
 		return
 	}
 	want := map[string]int64{} // by subject, the sum of the sources' last acked values
@@ -118,9 +116,9 @@ func (s *stream) checkSourcedCounters() {
 	// reconnects. Each later entry of the subject in a source may be such an increment.
 	unknown := map[string][]int64{} // by subject, the amounts of those increments
 	late := map[string]int64{}      // by subject, how many of them may have been stored
-	for _, l := range s.links() {
+	for _, l := range s.upstreamLinks() {
 		// l is one source. It has several origins if the sourced stream was recreated, and then the sum is unknown.
-		if len(l.origins) != 1 || l.origins[0].mayContinuePrev {
+		if len(l.origins) != 1 || l.origins[0].mayHaveUnknownPast {
 			return
 		}
 		acked, uncertain := l.origins[0].increments()
@@ -179,7 +177,7 @@ func (s *stream) checkSourcedCounters() {
 // have been required to copy it by now. Each link must have exactly one origin.
 func (s *stream) mayLackSourcedCounter(now Span) bool {
 	transforms := s.configs.ever(wholeRun, func(c *streamConfig) bool { return c.Transform != nil })
-	return transforms || s.mayResetCounters() || slices.ContainsFunc(s.links(), func(l *link) bool {
+	return transforms || s.mayResetCounters() || slices.ContainsFunc(s.upstreamLinks(), func(l *link) bool {
 		return l.StartSeq > 1 || l.StartTime != "" || !l.mustHaveCaughtUp(l.origins[0], now)
 	})
 }

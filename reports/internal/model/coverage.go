@@ -23,7 +23,7 @@ func (m *model) coverageStates() []string {
 			if c.tookEffect != yes {
 				continue
 			}
-			if prev != nil && prev.Overlaps(c.Span) {
+			if prev != nil && prev.applied.Overlaps(c.applied) {
 				seen[prev.api+" meets "+c.api] = true
 			}
 			prev = c

@@ -179,24 +179,25 @@ func (m *model) maxSyncDelay() int64 {
 // applied to the stream. calls holds all calls to that stream name. A call cannot take effect after its effectDeadline,
 // and is known to all nodes by its propagatedBy.
 func configActiveSpan(c *call, calls []*call) Span {
-	during := since(c.From)
+	during := since(c.applied.From)
 	for _, other := range calls {
 		if other.config == nil || other.tookEffect != yes {
 			continue
 		}
 		deletes := func(d *call) bool {
 			return d.api == apiDelete && d.tookEffect != no &&
-				d.window().Overlaps(span(min(other.From, c.From), c.effectDeadline))
+				d.window().Overlaps(span(min(other.applied.From, c.applied.From), c.effectDeadline))
 		}
 		// A stream's storage type is immutable. So a confirmed file stream rules out the memory
 		// stream that c requested, unless a deletion may have come between them.
 		switch storageConflict := c.config.Storage == "memory" && other.config.Storage != "memory"; {
-		case storageConflict && c.tookEffect == maybe && other.To < c.From && !slices.ContainsFunc(calls, deletes):
+		case storageConflict && c.tookEffect == maybe && other.applied.To < c.applied.From &&
+			!slices.ContainsFunc(calls, deletes):
 			return never // the name was already in use
-		case storageConflict && c.From < other.From &&
-			(c.effectDeadline < other.From || !slices.ContainsFunc(calls, deletes)):
-			during.To = min(during.To, other.To) // the later request found or made a file stream
-		case c.effectDeadline < other.From:
+		case storageConflict && c.applied.From < other.applied.From &&
+			(c.effectDeadline < other.applied.From || !slices.ContainsFunc(calls, deletes)):
+			during.To = min(during.To, other.applied.To) // the later request found or made a file stream
+		case c.effectDeadline < other.applied.From:
 			during.To = min(during.To, other.propagatedBy) // other replaced the configuration
 		}
 	}

@@ -52,12 +52,12 @@ type entry struct {
 	size            amount        // what the message adds to the stream's byte count
 	timestamp       int64         // in Unix nanoseconds; 0 if no client saw it
 
-	// lastPresentAt is a time at or after which the leader still had the message, so anything that
-	// finished earlier did not remove it there. mayLackSince is the earliest time at which anything
-	// could have removed the message, regardless of lastPresentAt. It applies to replicas, which may be
+	// lastSeenOnLeader is a time at or after which the leader still had the message, so anything that
+	// finished earlier did not remove it there. replicaMayLackSince is the earliest time at which anything
+	// could have removed the message, regardless of lastSeenOnLeader. It applies to replicas, which may be
 	// ahead of the leader.
-	lastPresentAt, mayLackSince int64
-	presentOp                   *history.Op // the operation that established lastPresentAt
+	lastSeenOnLeader, replicaMayLackSince int64
+	lastSeenOp                            *history.Op // the operation that established lastSeenOnLeader
 	// keptUntil and firstEvictorSeq split the possible removals into two kinds: the message stays
 	// until keptUntil, unless storing sequence firstEvictorSeq or a later one evicts it. Sequences
 	// order evictions exactly, even when the publishes overlap in time.
@@ -118,19 +118,19 @@ func (e *entry) noteRemoval(when Span, cause string) {
 func (e *entry) allowRemoval(window Span) {
 	const noEvictor = math.MaxUint64
 	if e.allowEviction(window, noEvictor) {
-		e.keptUntil = min(e.keptUntil, max(window.From, e.lastPresentAt))
+		e.keptUntil = min(e.keptUntil, max(window.From, e.lastSeenOnLeader))
 	}
 }
 
 // allowEviction records that storing evictorSeq may remove the message within window. It returns
 // false if the leader was seen to have the message after the window, in which case only
-// mayLackSince changes.
+// replicaMayLackSince changes.
 func (e *entry) allowEviction(window Span, evictorSeq uint64) bool {
-	e.mayLackSince = min(e.mayLackSince, window.From)
-	if window.To < e.lastPresentAt {
+	e.replicaMayLackSince = min(e.replicaMayLackSince, window.From)
+	if window.To < e.lastSeenOnLeader {
 		return false
 	}
-	e.removed.From = min(e.removed.From, max(window.From, e.lastPresentAt))
+	e.removed.From = min(e.removed.From, max(window.From, e.lastSeenOnLeader))
 	e.firstEvictorSeq = min(e.firstEvictorSeq, evictorSeq)
 	return true
 }
@@ -173,17 +173,17 @@ func (e *entry) headersKnown() bool {
 		slices.ContainsFunc(e.observations, func(x observation) bool { return !x.noHeaders })
 }
 
-// notePresent records that, according to op, the leader had the message at time from or later.
-func (e *entry) notePresent(from int64, op *history.Op) {
-	if from > e.lastPresentAt {
-		e.lastPresentAt, e.presentOp = from, op
+// noteSeenOnLeader records that, according to op, the leader had the message at time from or later.
+func (e *entry) noteSeenOnLeader(from int64, op *history.Op) {
+	if from > e.lastSeenOnLeader {
+		e.lastSeenOnLeader, e.lastSeenOp = from, op
 	}
 }
 
 // mayHaveUnpublished reports whether the stream may have messages that no client published to this
 // incarnation: inherited, mirrored, sourced or scheduled messages, or delete markers.
 func (s *stream) mayHaveUnpublished() bool {
-	return s.mayContinuePrev || s.configs.ever(wholeRun, func(c *streamConfig) bool {
+	return s.mayHaveUnknownPast || s.configs.ever(wholeRun, func(c *streamConfig) bool {
 		return c.HasMirrorOrSources() || c.AllowSchedule || c.MarkerTTL > 0
 	})
 }
@@ -213,7 +213,7 @@ func (s *stream) findEntries() {
 	s.findUnplaced()
 	for _, e := range s.entries {
 		e.size = s.sizeOf(e)
-		if e.publish == nil && (e.Subject == "" || s.mayContinuePrev && e.inheritedFrom == nil) {
+		if e.publish == nil && (e.Subject == "" || s.mayHaveUnknownPast && e.inheritedFrom == nil) {
 			// The sequence may be a gap, or its message may have a TTL or a past that the history does
 			// not show. Its absence proves nothing.
 			e.allowRemoval(wholeRun)
@@ -267,7 +267,7 @@ func (s *stream) makeEntries() {
 	oldestKept := last - min(last, maxCount) // min keeps the unsigned difference from wrapping
 	for seq := max(first, oldestKept); seq <= last; seq++ {
 		s.entries = append(s.entries, &entry{seq: seq, stored: since(s.alive.From), removed: never, expirySpan: never,
-			mayLackSince: forever, keptUntil: forever, firstEvictorSeq: math.MaxUint64})
+			replicaMayLackSince: forever, keptUntil: forever, firstEvictorSeq: math.MaxUint64})
 	}
 }
 
@@ -299,7 +299,7 @@ func (s *stream) applyAck(c *call) {
 // transform, or "" if that is uncertain.
 func (s *stream) storedSubject(c *call) string {
 	publishedTo := c.Key
-	subject := s.configs.at(c.From).StoredSubject(publishedTo)
+	subject := s.configs.at(c.applied.From).StoredSubject(publishedTo)
 	if s.configs.ever(c.window(), func(x *streamConfig) bool { return x.StoredSubject(publishedTo) != subject }) {
 		return ""
 	}
@@ -314,7 +314,7 @@ func (s *stream) applyObservation(x observation) {
 		return
 	}
 	if x.upToDate {
-		e.notePresent(x.during.From, x.op)
+		e.noteSeenOnLeader(x.during.From, x.op)
 	}
 	// A replica may be ahead of its leader, and a consumer may read from that replica. So of all
 	// the ways to read a client's message, only STREAM.MSG.GET proves that the leader has stored
@@ -355,11 +355,11 @@ func (s *stream) applyRead(r *read) {
 	}
 	// The next sequence did not exist yet when the info was requested.
 	if e := s.entry(r.state.Last + 1); e != nil && e.publish == nil {
-		e.stored.From = max(e.stored.From, min(r.From, e.stored.To))
+		e.stored.From = max(e.stored.From, min(r.applied.From, e.stored.To))
 	}
 	for _, e := range s.entriesBetween(r.state.First, r.state.Last) {
 		if r.state.showsPresent(e.seq) {
-			e.notePresent(r.From, r.Op)
+			e.noteSeenOnLeader(r.applied.From, r.Op)
 		}
 	}
 }
@@ -407,7 +407,7 @@ func (s *stream) findUnplaced() {
 	}
 	for _, r := range s.reads {
 		if r.upToDate && r.state != nil && r.state.Last <= last {
-			tailFrom = max(tailFrom, r.From)
+			tailFrom = max(tailFrom, r.applied.From)
 		}
 	}
 	s.unknownTailSince = forever
@@ -430,7 +430,7 @@ func (s *stream) findUnplaced() {
 	for _, c := range candidates {
 		switch {
 		case c.effectDeadline >= tailFrom:
-			s.unknownTailSince = min(s.unknownTailSince, max(c.From, tailFrom))
+			s.unknownTailSince = min(s.unknownTailSince, max(c.applied.From, tailFrom))
 		case extraSeqs > 0 && c.answeredAt == forever:
 			s.unknownTailSince = min(s.unknownTailSince, tailFrom)
 			extraSeqs = extraSeqs - 1

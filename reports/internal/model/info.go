@@ -161,7 +161,7 @@ func (s *stream) checkLimit(r *read, l limit, n int64) bool {
 	// With the discard policy "new", lowering a limit need not remove messages, so the highest
 	// earlier limit applies.
 	if s.configs.ever(r.during, l.Refuses) {
-		if s.mayContinuePrev { // messages from before a restore or a possible deletion were stored under unknown limits
+		if s.mayHaveUnknownPast { // messages from before a restore or a possible deletion were stored under unknown limits
 			return true
 		}
 		allowed = s.highestLimit(l, span(0, r.during.To))

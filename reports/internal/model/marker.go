@@ -15,10 +15,8 @@ import "slices"
 //
 // An entry that is missing from the result is exposed from time 0, which is the safe default.
 func (s *stream) markerRemovalTimes() map[*entry]int64 {
-	// mayContinuePrev is set if the stream may have messages from before a deletion, a restore or a data loss. links are
-	// its mirror and sources.
 	schedules := func(c *call) bool { return c.tookEffect != no && c.Wire.Get(scheduleHeader) != "" }
-	if s.mayContinuePrev || len(s.links()) > 0 || slices.ContainsFunc(s.allCalls(), schedules) {
+	if s.mayHaveUnknownPast || len(s.upstreamLinks()) > 0 || slices.ContainsFunc(s.allCalls(), schedules) {
 		return nil // the stream may have messages on subjects that no request shows
 	}
 	exposedSince := map[*entry]int64{}
@@ -29,8 +27,8 @@ func (s *stream) markerRemovalTimes() map[*entry]int64 {
 		mayBeEmptiedSince[s.storedSubject(c)] = 0
 	}
 	for _, e := range s.entries {
-		if at, ok := mayBeEmptiedSince[e.Subject]; e.publish != nil && (!ok || e.mayLackSince < at) {
-			mayBeEmptiedSince[e.Subject] = e.mayLackSince
+		if at, ok := mayBeEmptiedSince[e.Subject]; e.publish != nil && (!ok || e.replicaMayLackSince < at) {
+			mayBeEmptiedSince[e.Subject] = e.replicaMayLackSince
 		}
 		if _, anySubject := mayBeEmptiedSince[""]; !anySubject {
 			exposedSince[e] = mayBeEmptiedSince[e.Subject]
@@ -43,13 +41,13 @@ func (s *stream) markerRemovalTimes() map[*entry]int64 {
 // subject. The marker expires too, but its sequence stays used, so any later entry that may have
 // the subject counts.
 func (s *stream) checkDeleteMarkers() {
-	final := s.auditInventory() // the stream info at the end of the run; final.call is nil if there is none
+	final := s.stateInAudit() // the stream info at the end of the run; final.call is nil if there is none
 	onlyExpires := func(c *streamConfig) bool {
 		return c.MarkerTTL > 0 && !c.HasMirrorOrSources() && !c.RemovesOnAck() && c.MaxMsgs <= 0 && c.MaxBytes <= 0
 	}
-	stableAudit := final.call != nil && final.call.stable // no fault or election overlapped it
+	stableAudit := final.call != nil && final.call.inStablePeriod // no fault or election overlapped it
 	// A stream that may reject the server's own messages, for example when it is full, may reject the marker.
-	if !stableAudit || s.mayContinuePrev || s.mayRejectInternal() || !s.configs.always(wholeRun, onlyExpires) {
+	if !stableAudit || s.mayHaveUnknownPast || s.mayRejectInternal() || !s.configs.always(wholeRun, onlyExpires) {
 		return
 	}
 	clientRemovalsEnd := int64(0) // until when a client may have removed messages

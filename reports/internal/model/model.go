@@ -143,7 +143,7 @@ func (m *model) reportUnchecked() {
 		"The record has no audit, so the final state is unknown.": m.auditStart == forever,
 		"A stream may have begun anew: after a restore, a deletion without an answer, or the loss of its memory. " +
 			"Of its past, only what a sync or a snapshot had saved was demanded.": slices.ContainsFunc(m.streams,
-			func(s *stream) bool { return s.mayContinuePrev }),
+			func(s *stream) bool { return s.mayHaveUnknownPast }),
 		"The counts in the answers to purges, and the usage of accounts.": slices.ContainsFunc(m.calls,
 			func(c *call) bool { return c.api == apiPurge || c.api == apiAccount }),
 		"The replicas in the JetStream domain of a leaf.": slices.ContainsFunc(m.streams, (*stream).reportedInLeaf),

@@ -49,7 +49,7 @@ func (s *stream) checkPublishes() {
 			s.checkDuplicateAck(c)
 		// A rejection cannot be checked if a deposed leader may have sent it, or if the stream may hold unknown
 		// messages from before a deletion, restore or data loss.
-		case c.errCode != 0 && c.stable && !s.mayContinuePrev:
+		case c.errCode != 0 && c.inStablePeriod && !s.mayHaveUnknownPast:
 			s.require(wrongRefusal, s.mayReject(c), ops(c), "%v refused a publish without a cause: %s (%d).", s, c.errText,
 				c.errCode)
 		}
@@ -140,7 +140,7 @@ func (s *stream) checkExpectations(e *entry, c *call) {
 			}
 			s.require(conditionIgnored, false, ops(newer.publish, c),
 				"%v stored a message at sequence %d that expected sequence %d, and its %s was at %d.%s", s, e.seq,
-				last, what, newer.seq, s.reappearanceHint(newer, newer.lastPresentAt))
+				last, what, newer.seq, s.reappearanceHint(newer, newer.lastSeenOnLeader))
 			return
 		}
 	}
@@ -162,7 +162,7 @@ func (s *stream) checkDeduplication() {
 		both := span(first.stored.From, e.stored.To)
 		// A node that restarts or catches up rebuilds its message IDs from the messages that are
 		// still stored, so it may not know the ID of a removed message.
-		mayHaveForgotten := s.unstable(both) && first.mayLackSince <= both.To
+		mayHaveForgotten := s.unstable(both) && first.replicaMayLackSince <= both.To
 		// s.clockFaultSpan starts at the first clock fault. From then on, a node's measure of the window is unknown.
 		windowMayHavePassed := !both.Before(s.clockFaultSpan) || s.configs.ever(both, func(c *streamConfig) bool {
 			return both.To-both.From+clockSlack >= c.DuplicateWindow

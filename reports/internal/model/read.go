@@ -69,7 +69,7 @@ func (s *stream) findReads() {
 		if c.answeredAt == forever {
 			continue
 		}
-		r := &read{call: c, during: span(c.Invoke, max(c.answeredAt, c.Complete)), upToDate: c.stable}
+		r := &read{call: c, during: span(c.Invoke, max(c.answeredAt, c.Complete)), upToDate: c.inStablePeriod}
 		switch c.api {
 		case apiInfo:
 			s.addInfoRead(r)
@@ -126,7 +126,7 @@ func (s *stream) addDirectGetRead(r *read) {
 	if !understood || q.NoHeaders { // only the headers tell the stream, subject and sequence of a response
 		return
 	}
-	r.upToDate = r.stable && s.configs.always(r.during, func(c *streamConfig) bool { return c.Replicas == 1 })
+	r.upToDate = r.inStablePeriod && s.configs.always(r.during, func(c *streamConfig) bool { return c.Replicas == 1 })
 	var got []observation
 	complete := r.errCode == statusNotFound && !s.mirrorMayRespond()
 	for _, m := range r.Wire.Answers {
@@ -265,7 +265,7 @@ func (s *stream) forEachMissing(r *read, f func(*entry)) {
 		withLag.From -= semantics.MaxPropagationDelay // how far a replica may lag without a fault
 	}
 	// The audit, in which the clients read everything back, comes after all faults, so no replica is still behind.
-	lagIsBounded := !s.unstable(withLag) || r.Invoke >= s.auditStart && r.stable
+	lagIsBounded := !s.unstable(withLag) || r.Invoke >= s.auditStart && r.inStablePeriod
 	for _, a := range r.absences {
 		for _, e := range s.entriesBetween(a.first, a.last) {
 			reachedNode := a.passed || lagIsBounded && e.stored.Before(withLag)
@@ -296,11 +296,11 @@ func (s *stream) checkReads() {
 		s.countCheck(ackedMissing)
 		s.forEachMissing(r, func(e *entry) {
 			mayBeRemoved := r.during.To >= e.removed.From
-			replicaMayLack := !r.upToDate && r.during.To >= e.mayLackSince
+			replicaMayLack := !r.upToDate && r.during.To >= e.replicaMayLackSince
 			if mayBeRemoved || replicaMayLack || lost[e] {
 				return
 			}
-			if e.removed.To < e.lastPresentAt && e.lastPresentAt <= r.during.To {
+			if e.removed.To < e.lastSeenOnLeader && e.lastSeenOnLeader <= r.during.To {
 				return // correctly absent; checkStaysRemoved reports the read that still found it
 			}
 			context := s.describeEntry(e, r.during.To)
@@ -339,11 +339,11 @@ func (s *stream) reportAbsence(r *read, e *entry, context string) {
 	switch evidence := ops(e.publish, r.call); {
 	case !r.upToDate:
 		s.require(ackedMissing, false, evidence, "%v has a replica that lacks %s, which nothing removed.%s", s, what, context)
-	case e.lastPresentAt > r.during.To && e.mayLackSince <= r.during.To:
-		s.require(notRemoved, false, append(evidence, e.presentOp), "%v had removed %s, and later had it again.%s", s, what,
-			s.reappearanceHint(e, e.lastPresentAt))
-	case e.lastPresentAt > r.during.To:
-		s.require(ackedMissing, false, append(evidence, e.presentOp),
+	case e.lastSeenOnLeader > r.during.To && e.replicaMayLackSince <= r.during.To:
+		s.require(notRemoved, false, append(evidence, e.lastSeenOp), "%v had removed %s, and later had it again.%s", s, what,
+			s.reappearanceHint(e, e.lastSeenOnLeader))
+	case e.lastSeenOnLeader > r.during.To:
+		s.require(ackedMissing, false, append(evidence, e.lastSeenOp),
 			"%v did not find %s, and later had it again.%s", s, what, context)
 	case e.publish != nil && e.publish.tookEffect == yes:
 		s.require(ackedMissing, false, evidence,
@@ -362,9 +362,9 @@ func (s *stream) checkStaysRemoved(e *entry) bool {
 	}
 	cause := cmp.Or(e.removalCause, "it was gone")
 	s.countCheck(notRemoved)
-	if e.lastPresentAt > e.removed.To {
-		return s.require(notRemoved, false, append(ops(e.publish), e.presentOp),
-			"%v still had sequence %d after %s.%s", s, e.seq, cause, s.reappearanceHint(e, e.lastPresentAt))
+	if e.lastSeenOnLeader > e.removed.To {
+		return s.require(notRemoved, false, append(ops(e.publish), e.lastSeenOp),
+			"%v still had sequence %d after %s.%s", s, e.seq, cause, s.reappearanceHint(e, e.lastSeenOnLeader))
 	}
 	for _, x := range e.observations {
 		subject := x.op.Key
@@ -391,7 +391,7 @@ func (s *stream) determinedGets(e *entry) (ids []int64) {
 		if !x.upToDate || !strings.Contains(subject, apiMsgGet) {
 			continue
 		}
-		mustBePresent := e.stored.Before(x.during) && x.during.To < e.mayLackSince
+		mustBePresent := e.stored.Before(x.during) && x.during.To < e.replicaMayLackSince
 		if mustBePresent && !s.unstable(x.during) && !asksByTime(x.op) {
 			ids = append(ids, x.op.ID)
 		}

@@ -42,7 +42,7 @@ func (s *stream) findRemovals() {
 	for _, e := range s.entries {
 		// The message comes from an earlier stream of the same name, where it may already have been removed.
 		if e.inheritedFrom != nil {
-			e.allowRemoval(since(e.inheritedFrom.mayLackSince))
+			e.allowRemoval(since(e.inheritedFrom.replicaMayLackSince))
 		}
 	}
 	for _, c := range s.allCalls() {
@@ -90,13 +90,13 @@ func (s *stream) notePurge(purge *call) {
 		// Messages in an unknown tail may fill the keep count. The purge is sent at From, cannot take effect after
 		// effectDeadline, and is known to all nodes by propagatedBy.
 		if newer >= req.Keep || s.unknownTailSince <= purge.effectDeadline {
-			e.allowRemoval(span(purge.From, purge.propagatedBy))
+			e.allowRemoval(span(purge.applied.From, purge.propagatedBy))
 		}
 		if e.mayBePresent(purge.window()) {
 			newer++
 		}
-		if understood && req.Keep == 0 && e.matches(req.Filter) && e.stored.Before(purge.Span) {
-			e.requireRemoval(purge.To, "a purge")
+		if understood && req.Keep == 0 && e.matches(req.Filter) && e.stored.Before(purge.applied) {
+			e.requireRemoval(purge.applied.To, "a purge")
 		}
 	}
 }
@@ -110,12 +110,12 @@ func (s *stream) notePurgeWithKeep(c *call) {
 	}
 	newer := 0
 	for _, e := range slices.Backward(s.entries) {
-		if !e.matches(r.Filter) || !e.stored.Before(c.Span) {
+		if !e.matches(r.Filter) || !e.stored.Before(c.applied) {
 			continue
 		}
 		if newer >= r.Keep {
-			e.requireRemoval(c.To, "a purge with keep")
-		} else if e.mustBePresent(c.Span) {
+			e.requireRemoval(c.applied.To, "a purge with keep")
+		} else if e.mustBePresent(c.applied) {
 			newer++
 		}
 	}
@@ -129,8 +129,8 @@ func (s *stream) deletionTarget(c *call) *entry {
 
 func (s *stream) noteDeletion(c *call) {
 	if e := s.deletionTarget(c); e != nil && e.stored.From <= c.effectDeadline {
-		e.allowRemoval(span(c.From, c.propagatedBy))
-		e.requireRemoval(c.To, "its deletion")
+		e.allowRemoval(span(c.applied.From, c.propagatedBy))
+		e.requireRemoval(c.applied.To, "its deletion")
 	}
 }
 
@@ -159,7 +159,7 @@ func (s *stream) noteExpiry() {
 		for _, v := range s.configs {
 			lifetime := v.value.Lifetime(ttl)
 			storedAt := e.stored.From
-			if v.value.Mirror != nil || e.publish == nil && s.mayContinuePrev {
+			if v.value.Mirror != nil || e.publish == nil && s.mayHaveUnknownPast {
 				storedAt = 0 // the message keeps its original timestamp, which may be older
 			}
 			if (!e.headersKnown() || ttlOverflows(e.Get(headerTTL))) && v.value.AllowTTL {
@@ -195,8 +195,8 @@ func (s *stream) noteRollups() {
 	}
 	// Copied messages and delete markers can be rollups that no client sent or observed.
 	// A mirror or source is unrecorded if the history may not show what its origin held.
-	unrecorded := func(l *link) bool { return s.mayContinuePrev || len(l.origins) == 0 }
-	mayGenerateRollups := s.mayCopyHeader(headerRollup) || slices.ContainsFunc(s.links(), unrecorded) ||
+	unrecorded := func(l *link) bool { return s.mayHaveUnknownPast || len(l.origins) == 0 }
+	mayGenerateRollups := s.mayCopyHeader(headerRollup) || slices.ContainsFunc(s.upstreamLinks(), unrecorded) ||
 		s.configs.ever(wholeRun, func(c *streamConfig) bool { return c.MarkerTTL > 0 })
 	// A delete marker can remove an entry only from exposedSince on, when its subject may first have been emptied.
 	exposedSince := s.markerRemovalTimes()
@@ -303,7 +303,7 @@ func (s *stream) noteCertainEvictions(entries []*entry, l limit) {
 // freedBy reports whether e certainly no longer counts toward any limit at time t.
 func (e *entry) freedBy(t int64) bool {
 	goneBy := min(e.removed.To, e.expirySpan.To)
-	seenLater := e.lastPresentAt > goneBy // a violation, but the message then did take up room
+	seenLater := e.lastSeenOnLeader > goneBy // a violation, but the message then did take up room
 	return goneBy < t && !seenLater
 }
 

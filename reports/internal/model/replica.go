@@ -32,9 +32,8 @@ func (s *stream) checkReplicas() {
 		reported := map[string]bool{}
 		for _, e := range s.entriesBetween(0, report.Last) {
 			acked := e.publish != nil && e.publish.tookEffect == yes
-			// A replica may be ahead of the leader, so also use mayLackSince, the earliest possible removal on any
-			// replica.
-			mayBeRemoved := min(e.mayLackSince, e.removed.From) <= report.At
+			// A replica may be ahead of the leader, and so may have removed the message sooner.
+			mayBeRemoved := min(e.replicaMayLackSince, e.removed.From) <= report.At
 			if !acked || mayBeRemoved {
 				continue
 			}

@@ -44,8 +44,8 @@ func (m *model) observeRepublished() {
 			return c.Republish != nil && transformsTo(c.Republish.Transform, seen.Subject, arrivedOn)
 		}), []*history.Op{op}, "%v republished a message of %s to %s.", s, seen.Subject, arrivedOn)
 		// Around a fault or an election (an unstable period), a node may apply its Raft log again, and then republishes
-		// again. A stream that may continue an earlier incarnation (mayContinuePrev) is exempt.
-		if before := previous[message{s, seen.seq}]; before != nil && !s.mayContinuePrev {
+		// again.
+		if before := previous[message{s, seen.seq}]; before != nil && !s.mayHaveUnknownPast {
 			s.require(republishDiffers, m.unstable(span(before.Invoke, arrivedAt)), []*history.Op{before, op},
 				"%v republished sequence %d twice.", s, seen.seq)
 		}

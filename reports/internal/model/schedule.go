@@ -52,13 +52,12 @@ type schedule struct {
 	successors []*call // publishes that may have replaced or cancelled the schedule
 }
 
-// checkSchedules checks all schedules of the stream. It skips a stream that may have inherited messages from before a
-// deletion, restore or data loss.
+// checkSchedules checks all schedules of the stream.
 func (s *stream) checkSchedules() {
-	if s.mayContinuePrev || !s.configs.ever(wholeRun, func(c *streamConfig) bool { return c.AllowSchedule }) {
+	if s.mayHaveUnknownPast || !s.configs.ever(wholeRun, func(c *streamConfig) bool { return c.AllowSchedule }) {
 		return
 	}
-	final := s.auditInventory()
+	final := s.stateInAudit()
 	firingsKnown := s.allMessagesKnown(final)
 	for _, sch := range s.schedules() {
 		for _, e := range sch.firings {
@@ -115,7 +114,7 @@ func (s *stream) checkFiredAtMostOnce(sch schedule) {
 // checkFiredAtLeastOnce checks that a one-time schedule fired. A stream removes such a schedule
 // when it fires, so the schedule must either be gone and have a firing, or still be stored and not
 // yet be overdue.
-func (s *stream) checkFiredAtLeastOnce(sch schedule, final inventory, firingsKnown bool) {
+func (s *stream) checkFiredAtLeastOnce(sch schedule, final auditState, firingsKnown bool) {
 	// Nothing can be demanded if the schedule may not have been stored, the audit has no stream info, the stream may
 	// reject the fired message (for example because it is full), or a server's clock was wrong.
 	if sch.publish.tookEffect != yes || final.call == nil || s.mayRejectInternal() || s.hadWrongClock() {
@@ -125,8 +124,8 @@ func (s *stream) checkFiredAtLeastOnce(sch schedule, final inventory, firingsKno
 	evidence := ops(sch.publish, final.call)
 	switch {
 	case final.contains(seq):
-		// Faults may delay a firing, so the allowed lateness (WireSchedule) counts from the audit at the earliest.
-		deadline := max(int64(sch.due.Sub(s.h.Start)), s.auditStart) + semantics.WireSchedule
+		// Faults may delay a firing, so the allowed lateness counts from the audit at the earliest.
+		deadline := max(int64(sch.due.Sub(s.h.Start)), s.auditStart) + semantics.AuditScheduleGrace
 		s.require(scheduleLost, final.call.Invoke < deadline, evidence,
 			"%v still has the schedule at sequence %d, long after its time and the faults.", s, seq)
 	case firingsKnown && len(sch.successors) == 0:
@@ -147,7 +146,7 @@ func (s *stream) crashHint(e *entry) string {
 
 // allMessagesKnown reports whether the model knows every message that the stream ever stored, other
 // than schedules. Only then does a missing firing prove that a schedule did not fire.
-func (s *stream) allMessagesKnown(final inventory) bool {
+func (s *stream) allMessagesKnown(final auditState) bool {
 	for seq := final.First; seq <= final.Last; seq++ {
 		if e := s.entry(seq); final.contains(seq) && (e == nil || e.Subject == "") {
 			return false

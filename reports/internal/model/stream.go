@@ -20,7 +20,7 @@ import (
 //	|------ first incarnation -----| |-- second incarnation --|
 //
 // If the deletion timed out, the second incarnation may really be the first one continuing. It is
-// then marked mayContinuePrev, and the rules that need a stream's complete history skip it.
+// then marked mayHaveUnknownPast, and the rules that need a stream's complete history skip it.
 //
 // The history rarely shows exactly when something happened, so events are placed in a [Span] from their earliest to
 // their latest possible time. To is forever if the event may not have happened at all, as for a call (a request or
@@ -32,13 +32,13 @@ type stream struct {
 	account, name    string
 	created, deleted Span
 	alive            Span // when any node may have responded for this incarnation
-	// mayContinuePrev is set if this incarnation may continue an earlier one: a deletion may have
+	// mayHaveUnknownPast is set if this incarnation may continue an earlier one: a deletion may have
 	// failed, a snapshot was restored, or a fault may or may not have destroyed the data. The
 	// stream may then have messages and consumers that its own calls do not explain.
-	mayContinuePrev bool
-	prev            *stream       // previous incarnation, or nil
-	startedBy       discontinuity // the discontinuity that precedes this incarnation
-	configs         timeline[streamConfig]
+	mayHaveUnknownPast bool
+	prev               *stream       // previous incarnation, or nil
+	startedBy          discontinuity // the discontinuity that precedes this incarnation
+	configs            timeline[streamConfig]
 	// calls holds the calls that can have reached only this incarnation. ambiguousCalls holds those
 	// that may have reached another incarnation or stream instead. They are copies whose effect is
 	// maybe, and their responses prove nothing. Both are in order of invocation.
@@ -128,7 +128,7 @@ func (m *model) discontinuities(calls []*call) []discontinuity {
 	found := m.permittedLosses(calls)
 	for _, c := range calls {
 		if c.api == apiDelete && c.tookEffect != no && !c.deletionDisproved(calls) {
-			found = append(found, discontinuity{window: c.window(), confirmedAt: c.To, propagatedBy: c.propagatedBy,
+			found = append(found, discontinuity{window: c.window(), confirmedAt: c.applied.To, propagatedBy: c.propagatedBy,
 				mayDeleteStream: true, lossWindow: forever})
 		}
 	}
@@ -138,12 +138,12 @@ func (m *model) discontinuities(calls []*call) []discontinuity {
 // deletionDisproved reports whether the unconfirmed deletion c must have failed: the stream
 // responded afterwards, and none of the calls can have created it again.
 func (c *call) deletionDisproved(calls []*call) bool {
-	existsAfterwards := func(other *call) bool { return other.provesStreamExists() && other.From > c.propagatedBy }
+	existsAfterwards := func(other *call) bool { return other.provesStreamExists() && other.applied.From > c.propagatedBy }
 	i := slices.IndexFunc(calls, existsAfterwards)
 	if c.tookEffect != maybe || i < 0 {
 		return false
 	}
-	untilResponse := span(c.From, calls[i].To)
+	untilResponse := span(c.applied.From, calls[i].applied.To)
 	mayRecreate := func(other *call) bool { return other.mayCreateStream() && other.window().Overlaps(untilResponse) }
 	return !slices.ContainsFunc(calls, mayRecreate)
 }
@@ -156,7 +156,7 @@ func (c *call) mayCreateStream() bool {
 // provesStreamExists reports whether the response shows that a node had the stream.
 func (c *call) provesStreamExists() bool {
 	// During a fault or an election, stream info may come from a node with outdated state, so c must be stable.
-	return c.tookEffect == yes && (c.api == apiPublish || c.api == apiInfo && c.stable)
+	return c.tookEffect == yes && (c.api == apiPublish || c.api == apiInfo && c.inStablePeriod)
 }
 
 // mergeDiscontinuities sorts list in place, and returns its discontinuities with the overlapping
@@ -194,11 +194,11 @@ func (m *model) findIncarnations(calls []*call) {
 		// After a data loss, the stream can exist without a new create request.
 		if prev != nil && opening.dataLoss && (prevMaySurvive || prev.deleted.To >= opening.window.From) {
 			s.created.From = opening.window.From
-			s.mayContinuePrev = true
+			s.mayHaveUnknownPast = true
 		}
 		switch {
 		case s.created.From != forever: // the stream may have existed in this period
-			s.mayContinuePrev = s.mayContinuePrev || prevMaySurvive
+			s.mayHaveUnknownPast = s.mayHaveUnknownPast || prevMaySurvive
 			if prevMaySurvive {
 				s.created.From = opening.window.From
 			}
@@ -228,18 +228,19 @@ func (s *stream) findCreation(calls []*call, discontinuities []discontinuity, ne
 	opening := s.startedBy.window
 	for _, c := range calls {
 		if c.mayCreateStream() && c.window().Overlaps(span(opening.From, next.To)) {
-			s.created.From = min(s.created.From, max(c.From, opening.From))
-			s.mayContinuePrev = s.mayContinuePrev || c.api == apiRestore
+			s.created.From = min(s.created.From, max(c.applied.From, opening.From))
+			s.mayHaveUnknownPast = s.mayHaveUnknownPast || c.api == apiRestore
 		}
 		confirmed := (c.api == apiCreate || c.api == apiRestoreDone) && c.tookEffect == yes
 		// mayUndo reports whether r may have deleted the stream after c. It cannot if it had finished before c, or
 		// if the stream was durable by then.
 		mayUndo := func(r discontinuity) bool {
-			finished := c.From > r.propagatedBy || confirmed && c.From > r.window.To
-			return r.mayDeleteStream && r.window.From < next.From && !finished && !s.wasDurableBefore(r, c.To)
+			finished := c.applied.From > r.propagatedBy || confirmed && c.applied.From > r.window.To
+			return r.mayDeleteStream && r.window.From < next.From && !finished && !s.wasDurableBefore(r, c.applied.To)
 		}
-		if (confirmed || c.provesStreamExists()) && c.To < next.From && !slices.ContainsFunc(discontinuities, mayUndo) {
-			s.created.To = min(s.created.To, max(c.To, opening.To))
+		if (confirmed || c.provesStreamExists()) && c.applied.To < next.From &&
+			!slices.ContainsFunc(discontinuities, mayUndo) {
+			s.created.To = min(s.created.To, max(c.applied.To, opening.To))
 		}
 	}
 }
@@ -262,12 +263,12 @@ func (m *model) assignCall(c *call) {
 	for _, s := range reached {
 		if len(reached) == 1 {
 			s.calls = append(s.calls, c)
-			if !c.ack.Duplicate && c.To < s.deleted.From {
+			if !c.ack.Duplicate && c.applied.To < s.deleted.From {
 				s.maxAckedSeq = max(s.maxAckedSeq, c.ack.Seq)
 			}
 		} else if ambiguous := *c; c.tookEffect != no {
 			ambiguous.tookEffect = maybe
-			ambiguous.To = forever
+			ambiguous.applied.To = forever
 			s.ambiguousCalls = append(s.ambiguousCalls, &ambiguous)
 		}
 	}
@@ -276,7 +277,7 @@ func (m *model) assignCall(c *call) {
 // ackedByLaterIncarnation reports whether the ack of publish c must come from a later incarnation:
 // s was already deleted, and had used that sequence before.
 func (s *stream) ackedByLaterIncarnation(c *call) bool {
-	return s.goneBy < c.From && c.tookEffect == yes && c.ack.Seq != 0 && c.ack.Seq <= s.maxAckedSeq
+	return s.goneBy < c.applied.From && c.tookEffect == yes && c.ack.Seq != 0 && c.ack.Seq <= s.maxAckedSeq
 }
 
 // allCalls returns a new slice of s.calls and s.ambiguousCalls, in order of invocation.
@@ -288,7 +289,7 @@ func (s *stream) allCalls() []*call {
 
 // predecessors returns the incarnations that s may be a continuation of.
 func (s *stream) predecessors() []*stream {
-	if !s.mayContinuePrev {
+	if !s.mayHaveUnknownPast {
 		return nil
 	}
 	justBefore := s.alive.From - 1
@@ -322,7 +323,7 @@ func (s *stream) findConfigs() bool {
 // info response, or nil.
 func (s *stream) observedConfig() *streamConfig {
 	for _, c := range s.calls {
-		if c.api != apiInfo || c.tookEffect != yes || s.mayContinuePrev || !s.existedThroughout(c.window()) {
+		if c.api != apiInfo || c.tookEffect != yes || s.mayHaveUnknownPast || !s.existedThroughout(c.window()) {
 			continue
 		}
 		if info, ok := decodeResponse[struct{ Config json.RawMessage }](c); ok {

@@ -371,7 +371,7 @@ func TestStatesTellSituationsApartAndNotTheirParticulars(t *testing.T) {
 func TestAJumpOfSequencesMakesFewEntries(t *testing.T) {
 	t.Parallel()
 	const far = 1 << 32
-	s := &stream{mayContinuePrev: true, observations: []observation{{seq: far}},
+	s := &stream{mayHaveUnknownPast: true, observations: []observation{{seq: far}},
 		configs: timeline[streamConfig]{{value: &streamConfig{}}},
 		model:   &model{h: &history.History{}, report: Report{Examined: map[*Rule]int{}}}}
 	if s.makeEntries(); s.entry(far) == nil || len(s.entries) > maxGenerated+1 {

@@ -21,12 +21,12 @@ type timeline[T any] []version[T]
 // version counts as replaced only if c is confirmed and certainly came after it.
 func (l *timeline[T]) add(c *call, value *T) {
 	for i := range *l {
-		// effectDeadline is the latest time at which a call can take effect, and From is the earliest.
-		if v := &(*l)[i]; c.tookEffect == yes && v.setBy.effectDeadline < c.From {
+		// effectDeadline is the latest time at which a call can take effect.
+		if v := &(*l)[i]; c.tookEffect == yes && v.setBy.effectDeadline < c.applied.From {
 			v.replacedByTime = min(v.replacedByTime, c.propagatedBy) // by then, all nodes know of c
 		}
 	}
-	*l = append(*l, version[T]{value: value, applied: c.Span, setBy: c, replacedByTime: forever})
+	*l = append(*l, version[T]{value: value, applied: c.applied, setBy: c, replacedByTime: forever})
 }
 
 // during returns the values that may have been active at some moment of s.

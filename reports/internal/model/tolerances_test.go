@@ -64,7 +64,7 @@ func tolerancePairs() []tolerancePair {
 			s.vanishes()
 		},
 	}, {
-		tolerance: "WireRemoval", excused: 2400 * ms, blamed: 2600 * ms,
+		tolerance: "AuditRemovalGrace", excused: 2400 * ms, blamed: 2600 * ms,
 		rule: notRemoved, stream: `"retention":"workqueue",`,
 		tell: func(s story, afterIdle time.Duration) {
 			s.makes("C", "")
@@ -101,7 +101,7 @@ func tolerancePairs() []tolerancePair {
 			s.vanishes()
 		},
 	}, {
-		tolerance: "WireStall", excused: 9900 * ms, blamed: 10_100 * ms,
+		tolerance: "AuditStall", excused: 9900 * ms, blamed: 10_100 * ms,
 		rule: consumerStalled,
 		tell: func(s story, silence time.Duration) {
 			s.makes("C", "")
@@ -123,7 +123,7 @@ func tolerancePairs() []tolerancePair {
 			s.Conns = []history.Conn{{Client: "c", At: s.now, State: "reconnected"}}
 		},
 	}, {
-		tolerance: "WireSchedule", excused: 9900 * ms, blamed: 10_100 * ms,
+		tolerance: "AuditScheduleGrace", excused: 9900 * ms, blamed: 10_100 * ms,
 		rule: scheduleLost,
 		tell: func(s story, intoAudit time.Duration) {
 			s.scheduleIn(0)

@@ -11,8 +11,6 @@ import "time"
 //	model    every request and response, and an audit after the faults
 //	conduct  an application's traffic; it checks the application
 //
-// Names that begin with Wire belong to package model, which reads the requests on the wire.
-//
 // A value is a chosen margin, unless its comment derives it. Workload rates, and nats-server's defaults and retry
 // timers, are defined next to the rules that use them.
 //
@@ -75,9 +73,9 @@ const (
 	// is needed for faults, because the client waits for nats-server's periodic scan before the
 	// read-back.
 	RemovalGrace = 2 * second
-	// WireRemoval is how long a stream may keep a message that no consumer needs (model). It is
+	// AuditRemovalGrace is how long a stream may keep a message that no consumer needs (model). It is
 	// measured from when the audit saw the consumers idle, not from the ack.
-	WireRemoval = 5 * MaxPropagationDelay / 2
+	AuditRemovalGrace = 5 * MaxPropagationDelay / 2
 )
 
 // A message expires after max_age or its TTL.
@@ -119,9 +117,9 @@ const (
 	ConsumerStall = 20 * second
 	// LateRedelivery is how long a consumer may go on sending new messages while a redelivery is due (ledger).
 	LateRedelivery = 10 * second
-	// WireStall is how long a consumer with pending messages may deliver nothing (model). It
+	// AuditStall is how long a consumer with pending messages may deliver nothing (model). It
 	// applies only during the audit, when the faults are over and a client is requesting messages.
-	WireStall = 10 * second
+	AuditStall = 10 * second
 	// InTransit is how long a delivery may take to arrive, and so how far deliveries to different
 	// clients may be reordered (ledger).
 	InTransit = 3 * second
@@ -170,9 +168,9 @@ const (
 	// ScheduleGrace is how late a schedule may fire, with or without faults (check). Only a leader
 	// fires schedules, and there may be several elections in a row.
 	ScheduleGrace = 30 * second
-	// WireSchedule is how late a schedule may fire (model). It applies only during the audit, when
+	// AuditScheduleGrace is how late a schedule may fire (model). It applies only during the audit, when
 	// the faults are over.
-	WireSchedule = 10 * second
+	AuditScheduleGrace = 10 * second
 )
 
 // Nothing happens before its time.
