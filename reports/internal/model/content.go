@@ -66,7 +66,7 @@ func (s *stream) compareWithObservations(e *entry, x observation) {
 	samePayload := x.noPayload || prev.noPayload || x.Data == prev.Data && x.Padding == prev.Padding
 	same := sameSubject && samePayload
 	// compareWithPublish has already reported any difference, except for special publishes such as counter increments.
-	comparedWithPublish := e.publish != nil && !e.publish.skipsPublishRules
+	comparedWithPublish := e.hasPlainPublish()
 	if s.require(sequenceReused, same || comparedWithPublish, evidence,
 		"%v gave two different messages for sequence %d.", s, e.seq) {
 		sameTimestamp := x.timestamp == 0 || e.timestamp == 0 || x.timestamp == e.timestamp

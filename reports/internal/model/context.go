@@ -183,7 +183,7 @@ func (s *stream) describeEntry(e *entry, at int64) string {
 		events = append(events, pastEvent{e.stored.From, "batch"})
 	}
 	// A power failure matters only until the message must have been synced to disk.
-	unsynced := span(e.stored.From, min(at, s.unstablePeriods.FirstGap(e.stored.To, s.maxSyncDelay()).To))
+	unsynced := span(e.stored.From, min(at, s.afterStableTime(e.stored.To, s.maxSyncDelay())))
 	events = append(events, pastEvent{s.lastOutage(unsynced, losesUnsynced), "power failure"},
 		pastEvent{s.lastOutage(span(e.stored.From, at), losesMemory), "restart"})
 	if past := withPastEvents("", events, at); past != "" {

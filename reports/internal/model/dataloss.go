@@ -257,7 +257,7 @@ func (s *stream) inheritedEntries() (entries []*entry) {
 	}
 	restored := s.restoredUpTo()
 	for _, e := range s.prev.entries {
-		acknowledged := e.inheritedFrom != nil || e.publish != nil && e.publish.tookEffect == yes
+		acknowledged := e.inheritedFrom != nil || e.wasAcked()
 		if acknowledged && (e.seq <= restored || s.wasDurableBefore(s.startedBy, e.stored.To)) {
 			entries = append(entries, e)
 		}

@@ -83,6 +83,12 @@ type observation struct {
 	headerSize int         // size of the stored headers in bytes; 0 if unknown
 }
 
+// cameFrom reports whether x is the response to a request of the given API, such as apiMsgGet.
+func (x observation) cameFrom(api string) bool {
+	subject := x.op.Key
+	return strings.Contains(subject, api)
+}
+
 // observe records an observation. It must be called before [stream.findEntries].
 func (s *stream) observe(x observation) { s.observations = append(s.observations, x) }
 
@@ -166,6 +172,12 @@ func (e *entry) matches(filter string) bool {
 }
 
 func (e *entry) mayMatch(filter string) bool { return e.Subject == "" || e.matches(filter) }
+
+// wasAcked reports whether the entry's publish is known, and the stream acknowledged it.
+func (e *entry) wasAcked() bool { return e.publish != nil && e.publish.tookEffect == yes }
+
+// hasPlainPublish reports whether the entry's publish is known, and is subject to the rules for plain publishes.
+func (e *entry) hasPlainPublish() bool { return e.publish != nil && !e.publish.skipsPublishRules }
 
 // headersKnown reports whether the history shows which headers the message has.
 func (e *entry) headersKnown() bool {
@@ -320,13 +332,12 @@ func (s *stream) applyObservation(x observation) {
 	// the ways to read a client's message, only STREAM.MSG.GET proves that the leader has stored
 	// it.
 	switch {
-	case x.upToDate && (e.publish == nil || strings.Contains(x.op.Key, apiMsgGet)):
+	case x.upToDate && (e.publish == nil || x.cameFrom(apiMsgGet)):
 		e.stored.To = min(e.stored.To, x.during.To)
 	case e.publish == nil:
 		e.stored.To = min(e.stored.To, s.propagationDeadline(x.during.To))
 	}
-	// Some publishes, such as counter increments, are exempt from the rules for plain publishes.
-	if e.publish != nil && !e.publish.skipsPublishRules {
+	if e.hasPlainPublish() {
 		s.compareWithPublish(e, x)
 	}
 	s.compareWithObservations(e, x)
@@ -466,7 +477,7 @@ func (e *entry) sizeIn(memory bool) amount {
 			return bounds(storedBytes(x.headerSize), storedBytes(x.headerSize))
 		}
 	}
-	switch plain := e.publish != nil && !e.publish.skipsPublishRules && e.Subject != ""; {
+	switch plain := e.hasPlainPublish() && e.Subject != ""; {
 	case plain && !hasRewritableHeader(e.publish.Wire.Message):
 		return bounds(storedBytes(headerBytes(e.publish.Wire.Header)), storedBytes(headerBytes(e.publish.Wire.Header)))
 	case plain, payloadKnown:

@@ -68,12 +68,11 @@ func (s *stream) addInfoRead(r *read) {
 	if state.Msgs == 0 {
 		first = state.Last + 1
 	}
-	// passed says that the node had reached these sequences, so lag cannot explain their absence.
-	beforeFirst := absence{last: max(first, 1) - 1, passed: true}
+	beforeFirst := absence{last: max(first, 1) - 1, nodeHadPassed: true}
 	afterLast := absence{first: state.Last + 1, last: maxSeq}
 	r.absences = []absence{beforeFirst, afterLast}
 	for _, seq := range state.Deleted {
-		r.absences = append(r.absences, absence{first: seq, last: seq, passed: true})
+		r.absences = append(r.absences, absence{first: seq, last: seq, nodeHadPassed: true})
 	}
 }
 

@@ -58,10 +58,9 @@ func (s *stream) checkDeleteMarkers() {
 	}
 	for i, e := range s.entries {
 		expiresLater := func(o *entry) bool { return o.mayMatch(e.Subject) && o.expirySpan.To > e.expirySpan.To }
-		plain := e.publish != nil && !e.publish.skipsPublishRules // not a counter, a schedule or an uncertain batch
 		expired := e.stored.From >= clientRemovalsEnd && e.expirySpan.To < final.call.Invoke && !final.contains(e.seq)
 		// No marker is due if a fault or election may have interfered, or an older message may have outlived e.
-		if !plain || !expired || s.unstable(span(e.stored.From, e.expirySpan.To)) ||
+		if !e.hasPlainPublish() || !expired || s.unstable(span(e.stored.From, e.expirySpan.To)) ||
 			slices.ContainsFunc(s.entries[:i], expiresLater) {
 			continue
 		}

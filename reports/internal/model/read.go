@@ -3,8 +3,6 @@ package model
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
-	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -14,24 +12,20 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// This file decodes reads (message gets, direct gets and stream infos), and checks them for lost
-// messages and for messages that should have been removed.
+// This file decodes the recorded responses to message gets and direct gets into reads. A read says which messages a
+// node had, and which it did not have. readcheck.go compares the reads with what the stream must hold.
 //
-// A read reveals more than the messages that it returns. If a request for the next message on "a"
-// from sequence 3 returns sequence 7, then the node had no message on "a" from 3 to 6. Each such
-// range is an absence, and it is a violation if it covers an entry that must have been present.
-//
-// A stale node may lack a message simply because it has not received it yet. So an absence counts
-// only if the node had evidently passed that sequence, or had had enough stable time to receive it.
-//
-// An entry is what the model knows about one stream sequence, including the spans within which its message was stored
-// and removed. Time is stable while there is no fault or election.
+// A read reveals more than the messages that it returns. If a request for the next message on "a" from sequence 3
+// returns sequence 7, then the node had no message on "a" from 3 to 6. Each such range is an absence. An absence that
+// the response does not prove could be reported as a lost message, so a response that is in doubt yields none.
 
 // A read is a response that reveals some of a stream's contents.
 type read struct {
-	*call
-	during     Span   // the node was read at some moment of this span
-	upToDate   bool   // the sole leader responded
+	*call       // the recorded request, with its responses
+	during Span // the node was read at some moment of this span
+	// upToDate is set if the response cannot be stale. That takes a stable period, in which no fault or election can
+	// have left a deposed leader behind, and a request that only the leader answers.
+	upToDate   bool
 	reachedSeq uint64 // the responding node had stored at least this sequence
 	absences   []absence
 	state      *streamState // set for a stream info only
@@ -40,10 +34,10 @@ type read struct {
 // An absence says that the responding node had no message matching filter with a sequence from
 // first to last, inclusive.
 type absence struct {
-	first, last uint64
-	filter      string
-	startTime   int64 // if not 0, messages with an earlier timestamp are not covered
-	passed      bool  // the node had reached these sequences, so lag cannot explain the absence
+	first, last   uint64
+	filter        string
+	startTime     int64 // if not 0, messages with an earlier timestamp are not covered
+	nodeHadPassed bool  // the node was already beyond these sequences, so lag cannot explain the absence
 }
 
 // maxSeq is the end of an unbounded sequence range.
@@ -93,18 +87,27 @@ func (s *stream) addMsgGetRead(r *read) {
 			Time       time.Time
 		}
 	}](r.call)
-	switch m := body.Message; {
-	case !understood:
-	case m != nil:
-		// The history keeps only the length of the padding that makes a payload large.
-		data := bytes.TrimLeft(m.Data, string(history.Pad))
-		s.addRead(r, q, true /* complete */, observation{seq: m.Seq, timestamp: m.Time.UnixNano(),
-			headerSize: len(m.Hdrs), noHeaders: q.NoHeaders,
-			Message: history.Message{Subject: m.Subject, Header: parseHeader(string(m.Hdrs)), Data: string(data),
-				Padding: r.Wire.Answers[0].Padding + len(m.Data) - len(data)}})
-	case r.errCode == errNoMessage:
-		s.addRead(r, q, true /* complete */)
+	if !understood {
+		return
 	}
+	m := body.Message
+	if m == nil {
+		if r.errCode == errNoMessage {
+			s.addRead(r, q, true /* complete */)
+		}
+		return
+	}
+	// The history keeps only the length of the padding that makes a payload large.
+	data := bytes.TrimLeft(m.Data, string(history.Pad))
+	padding := r.Wire.Answers[0].Padding + len(m.Data) - len(data)
+	s.addRead(r, q, true /* complete */, observation{
+		Message: history.Message{Subject: m.Subject, Header: parseHeader(string(m.Hdrs)), Data: string(data),
+			Padding: padding},
+		seq:        m.Seq,
+		timestamp:  m.Time.UnixNano(),
+		headerSize: len(m.Hdrs),
+		noHeaders:  q.NoHeaders,
+	})
 }
 
 func parseHeader(text string) map[string][]string {
@@ -126,14 +129,11 @@ func (s *stream) addDirectGetRead(r *read) {
 	if !understood || q.NoHeaders { // only the headers tell the stream, subject and sequence of a response
 		return
 	}
-	r.upToDate = r.inStablePeriod && s.configs.always(r.during, func(c *streamConfig) bool { return c.Replicas == 1 })
+	isR1 := func(c *streamConfig) bool { return c.Replicas == 1 }
+	r.upToDate = r.inStablePeriod && s.configs.always(r.during, isR1)
 	var got []observation
 	complete := r.errCode == statusNotFound && !s.mirrorMayRespond()
 	for _, m := range r.Wire.Answers {
-		lastValue := func(name string) string { // a republished message has these headers twice
-			values := append([]string{""}, m.Header[name]...)
-			return values[len(values)-1]
-		}
 		if status := serverStatus(m); status != "" {
 			ended := status == endOfBatch && len(got) > 0
 			belowLimits := q.MaxBytes == 0 && (len(got) < q.Batch || q.Batch == 0)
@@ -141,16 +141,27 @@ func (s *stream) addDirectGetRead(r *read) {
 			complete = complete || ended && belowLimits
 			continue
 		}
-		stamp, err := time.Parse(time.RFC3339Nano, lastValue("Nats-Time-Stamp"))
-		if lastValue("Nats-Stream") != s.name || err != nil {
+		stamp, err := time.Parse(time.RFC3339Nano, lastHeaderValue(m, "Nats-Time-Stamp"))
+		if lastHeaderValue(m, "Nats-Stream") != s.name || err != nil {
 			return // a mirror answered
 		}
-		m.Subject = lastValue("Nats-Subject")
-		got = append(got, observation{Message: m, seq: parseUint(lastValue("Nats-Sequence")), timestamp: stamp.UnixNano()})
+		m.Subject = lastHeaderValue(m, "Nats-Subject")
+		seq := parseUint(lastHeaderValue(m, "Nats-Sequence"))
+		got = append(got, observation{Message: m, seq: seq, timestamp: stamp.UnixNano()})
 	}
 	if complete || len(got) > 0 {
 		s.addRead(r, q, complete, got...)
 	}
+}
+
+// lastHeaderValue returns the last value of a header, or "". A republished message has the headers of a direct get
+// twice.
+func lastHeaderValue(m history.Message, name string) string {
+	values := m.Header[name]
+	if len(values) == 0 {
+		return ""
+	}
+	return values[len(values)-1]
 }
 
 // mirrorMayRespond reports whether the stream has a mirror, which may respond to direct gets in its
@@ -215,7 +226,7 @@ func (q getRequest) absences(got []observation, complete bool) (absences []absen
 	case len(q.MultiLast) > 0:
 		return q.multiLastAbsences(got, complete)
 	case q.LastFor != "" && len(got) > 0:
-		return []absence{{first: got[0].seq + 1, last: maxSeq, filter: q.LastFor}}
+		return []absence{{first: got[0].seq + 1, last: maxSeq, filter: q.LastFor}} // the subject has nothing newer
 	case q.LastFor != "":
 		return []absence{{last: maxSeq, filter: q.LastFor}}
 	case q.isBySequence() && len(got) == 0:
@@ -229,7 +240,8 @@ func (q getRequest) absences(got []observation, complete bool) (absences []absen
 		next.startTime = q.Start.UnixNano()
 	}
 	for _, x := range got {
-		skipped := absence{first: next.first, last: x.seq - 1, filter: next.filter, startTime: next.startTime, passed: true}
+		skipped := absence{first: next.first, last: x.seq - 1, filter: next.filter, startTime: next.startTime,
+			nodeHadPassed: true}
 		absences = append(absences, skipped)
 		next.first = x.seq + 1
 	}
@@ -255,153 +267,4 @@ func (q getRequest) multiLastAbsences(got []observation, complete bool) (absence
 		}
 	}
 	return absences
-}
-
-// forEachMissing calls f for each entry that the responding node must have received, but did not
-// have.
-func (s *stream) forEachMissing(r *read, f func(*entry)) {
-	withLag := r.during // the node must have received what was stored before this span
-	if !r.upToDate {
-		withLag.From -= semantics.MaxPropagationDelay // how far a replica may lag without a fault
-	}
-	// The audit, in which the clients read everything back, comes after all faults, so no replica is still behind.
-	lagIsBounded := !s.unstable(withLag) || r.Invoke >= s.auditStart && r.inStablePeriod
-	for _, a := range r.absences {
-		for _, e := range s.entriesBetween(a.first, a.last) {
-			reachedNode := a.passed || lagIsBounded && e.stored.Before(withLag)
-			afterStartTime := a.startTime == 0 || e.timestamp >= a.startTime && !s.hadWrongClock()
-			if reachedNode && e.matches(a.filter) && afterStartTime {
-				f(e)
-			}
-		}
-	}
-}
-
-// noteAbsences records that the entries missing from an up-to-date read must stay removed. For
-// example, a deletion that timed out may or may not have taken effect, but once a read has missed
-// the message, it must not come back.
-func (s *stream) noteAbsences(r *read) {
-	if r.upToDate {
-		s.forEachMissing(r, func(e *entry) { e.requireRemoval(r.during.To, "" /* cause unknown */) })
-	}
-}
-
-// checkReads checks that each read finds what must be present, and nothing that must be gone. It
-// also fills in [Report.DeterminedGets].
-func (s *stream) checkReads() {
-	lost := map[*entry]bool{}
-	for _, r := range s.reads {
-		// Report one loss for each distinct context, so that a known bug cannot hide another bug.
-		reported := map[string]bool{}
-		s.countCheck(ackedMissing)
-		s.forEachMissing(r, func(e *entry) {
-			mayBeRemoved := r.during.To >= e.removed.From
-			replicaMayLack := !r.upToDate && r.during.To >= e.replicaMayLackSince
-			if mayBeRemoved || replicaMayLack || lost[e] {
-				return
-			}
-			if e.removed.To < e.lastSeenOnLeader && e.lastSeenOnLeader <= r.during.To {
-				return // correctly absent; checkStaysRemoved reports the read that still found it
-			}
-			context := s.describeEntry(e, r.during.To)
-			if !reported[context] {
-				s.reportAbsence(r, e, context)
-			}
-			lost[e], reported[context] = true, true
-		})
-	}
-	for _, e := range s.entries {
-		if lost[e] {
-			continue
-		}
-		if !s.checkStaysRemoved(e) {
-			break // one failed removal can leave many entries behind; report only the first
-		}
-	}
-	var determined []int64
-	for _, e := range s.entries {
-		determined = append(determined, s.determinedGets(e)...)
-		// Accept the reported losses as removals, so that later rules do not report them again.
-		e.removed.From = min(e.removed.From, e.removed.To)
-	}
-	if len(determined) > 0 && s.inScope(s.name) {
-		s.report.DeterminedGets = append(s.report.DeterminedGets, determined)
-	}
-}
-
-// reportAbsence reports that read r did not find e. context is the result of
-// [stream.describeEntry].
-func (s *stream) reportAbsence(r *read, e *entry, context string) {
-	what := fmt.Sprintf("sequence %d", e.seq)
-	if ttl := e.Get(headerTTL); ttl != "" {
-		what += " with the TTL " + ttl
-	}
-	switch evidence := ops(e.publish, r.call); {
-	case !r.upToDate:
-		s.require(ackedMissing, false, evidence, "%v has a replica that lacks %s, which nothing removed.%s", s, what, context)
-	case e.lastSeenOnLeader > r.during.To && e.replicaMayLackSince <= r.during.To:
-		s.require(notRemoved, false, append(evidence, e.lastSeenOp), "%v had removed %s, and later had it again.%s", s, what,
-			s.reappearanceHint(e, e.lastSeenOnLeader))
-	case e.lastSeenOnLeader > r.during.To:
-		s.require(ackedMissing, false, append(evidence, e.lastSeenOp),
-			"%v did not find %s, and later had it again.%s", s, what, context)
-	case e.publish != nil && e.publish.tookEffect == yes:
-		s.require(ackedMissing, false, evidence,
-			"%v lost %s, which it had acknowledged and nothing removed.%s", s, what, context)
-	default:
-		s.require(ackedMissing, false, evidence, "%v lost %s, which it had stored and nothing removed.%s", s, what, context)
-	}
-}
-
-// checkStaysRemoved checks that no client found e after it must have been removed, and reports
-// whether that holds. A replica that serves direct gets has [semantics.ExpiryGrace] of stable time
-// to apply the removal.
-func (s *stream) checkStaysRemoved(e *entry) bool {
-	if e.removed.To == forever {
-		return true
-	}
-	cause := cmp.Or(e.removalCause, "it was gone")
-	s.countCheck(notRemoved)
-	if e.lastSeenOnLeader > e.removed.To {
-		return s.require(notRemoved, false, append(ops(e.publish), e.lastSeenOp),
-			"%v still had sequence %d after %s.%s", s, e.seq, cause, s.reappearanceHint(e, e.lastSeenOnLeader))
-	}
-	for _, x := range e.observations {
-		subject := x.op.Key
-		if x.upToDate || !strings.Contains(subject, apiDirectGet) || s.unstable(x.during) {
-			continue
-		}
-		// FirstGap finds the first stable period of that length after the removal.
-		if x.during.From > s.unstablePeriods.FirstGap(e.removed.To, semantics.ExpiryGrace).To {
-			return s.require(notRemoved, false, append(ops(e.publish), x.op),
-				"%v has a replica that still had sequence %d after %s.%s", s, e.seq, cause, s.reappearanceHint(e, x.during.From))
-		}
-	}
-	return true
-}
-
-// determinedGets returns the IDs of the gets for which e was the only allowed response.
-func (s *stream) determinedGets(e *entry) (ids []int64) {
-	// Only a plain publish that certainly took effect counts. Special ones are, for example, counter increments.
-	if e.publish == nil || e.publish.skipsPublishRules || e.publish.tookEffect != yes {
-		return nil
-	}
-	for _, x := range e.observations {
-		subject := x.op.Key
-		if !x.upToDate || !strings.Contains(subject, apiMsgGet) {
-			continue
-		}
-		mustBePresent := e.stored.Before(x.during) && x.during.To < e.replicaMayLackSince
-		if mustBePresent && !s.unstable(x.during) && !asksByTime(x.op) {
-			ids = append(ids, x.op.ID)
-		}
-	}
-	return ids
-}
-
-// asksByTime reports whether a get has a start time. Such a get is allowed to find nothing; see
-// [getRequest.absences].
-func asksByTime(op *history.Op) bool {
-	var q getRequest
-	return json.Unmarshal([]byte(op.Wire.Data), &q) == nil && q.Start != nil
 }

@@ -180,7 +180,7 @@ func (s *stream) noteExpiry() {
 				s.configs.always(grace, func(c *streamConfig) bool { return c.Lifetime(ttl).Most <= lifetime.Most }) {
 				e.requireRemoval(grace.To, "its expiry")
 				// Until the expiry timer fires, the message still counts toward the limits; see freedBy.
-				freesRoom := s.unstablePeriods.FirstGap(due, semantics.ExpiredTakesRoom).To
+				freesRoom := s.afterStableTime(due, semantics.ExpiredTakesRoom)
 				e.expirySpan = span(min(e.expirySpan.From, due), min(e.expirySpan.To, freesRoom))
 			}
 		}

@@ -31,10 +31,9 @@ func (s *stream) checkReplicas() {
 		var required []*entry
 		reported := map[string]bool{}
 		for _, e := range s.entriesBetween(0, report.Last) {
-			acked := e.publish != nil && e.publish.tookEffect == yes
 			// A replica may be ahead of the leader, and so may have removed the message sooner.
 			mayBeRemoved := min(e.replicaMayLackSince, e.removed.From) <= report.At
-			if !acked || mayBeRemoved {
+			if !e.wasAcked() || mayBeRemoved {
 				continue
 			}
 			if e.seq >= report.First {

@@ -95,6 +95,10 @@ func (c *call) peerSettings() string {
 // unstable reports whether an unstable period overlaps s.
 func (m *model) unstable(s Span) bool { return m.unstablePeriods.Overlap(s) }
 
+// afterStableTime returns the earliest time by which, counting from t, the cluster has been stable for the whole of
+// the duration d.
+func (m *model) afterStableTime(t, d int64) int64 { return m.unstablePeriods.FirstGap(t, d).To }
+
 // propagationDeadline returns the time by which all nodes know what one node knew at t. Propagation
 // takes at most [semantics.MaxPropagationDelay], extends to the end of any unstable period that it runs
 // into, and finishes before the audit.
