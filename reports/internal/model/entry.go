@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // This file builds a stream's entries: one for each sequence, with bounds on when its message was
@@ -52,20 +51,25 @@ type entry struct {
 	size            amount        // what the message adds to the stream's byte count
 	timestamp       int64         // in Unix nanoseconds; 0 if no client saw it
 
-	// lastSeenOnLeader is a time at or after which the leader still had the message, so anything that
-	// finished earlier did not remove it there. replicaMayLackSince is the earliest time at which anything
-	// could have removed the message, regardless of lastSeenOnLeader. It applies to replicas, which may be
-	// ahead of the leader.
-	lastSeenOnLeader, replicaMayLackSince int64
-	lastSeenOp                            *history.Op // the operation that established lastSeenOnLeader
-	// keptUntil and firstEvictorSeq split the possible removals into two kinds: the message stays
-	// until keptUntil, unless storing sequence firstEvictorSeq or a later one evicts it. Sequences
-	// order evictions exactly, even when the publishes overlap in time.
-	keptUntil       int64
-	firstEvictorSeq uint64
-	evictableSince  int64 // when a limit may first have evicted it; 0 if none can have
-	limitReached    bool  // that limit was exceeded even without the messages that were due to expire
-	expirySpan      Span  // from when it is due to expire until it can no longer count toward a limit
+	// lastSeenOnLeader is a time at or after which the leader still had the message, so nothing that
+	// finished earlier removed it there.
+	lastSeenOnLeader int64
+	lastSeenOp       *history.Op // the operation that established lastSeenOnLeader
+	// replicaMayLackSince is what removed.From would be without lastSeenOnLeader. It applies to
+	// replicas, which may be ahead of the leader.
+	replicaMayLackSince int64
+
+	// An eviction is a removal that the storing of a newer message causes, by a limit or a rollup.
+	// Sequences order evictions exactly, even when the publishes overlap in time. So the possible
+	// removals in removed.From are also kept by kind; see presentOnArrivalOf.
+	firstEvictorSeq uint64 // the lowest sequence that may evict the message; math.MaxUint64 if none
+	keptUntil       int64  // the earliest time at which anything else may remove it
+
+	expirySpan Span // from when it is due to expire until it can no longer count toward a limit
+
+	// These two fields only add context to the text of a violation.
+	evictableSince int64 // when a limit may first have evicted it; 0 if none can have
+	limitReached   bool  // that limit was exceeded even without the messages that were due to expire
 }
 
 // An observation is a stored message as a client received it: from a get, a consumer or a
@@ -122,23 +126,29 @@ func (e *entry) noteRemoval(when Span, cause string) {
 
 // allowRemoval records that something may remove the message within window, but not later.
 func (e *entry) allowRemoval(window Span) {
-	const noEvictor = math.MaxUint64
-	if e.allowEviction(window, noEvictor) {
-		e.keptUntil = min(e.keptUntil, max(window.From, e.lastSeenOnLeader))
+	if from, onLeader := e.widenRemoved(window); onLeader {
+		e.keptUntil = min(e.keptUntil, from)
 	}
 }
 
-// allowEviction records that storing evictorSeq may remove the message within window. It returns
-// false if the leader was seen to have the message after the window, in which case only
-// replicaMayLackSince changes.
-func (e *entry) allowEviction(window Span, evictorSeq uint64) bool {
+// allowEviction records that storing evictorSeq may remove the message within window.
+func (e *entry) allowEviction(window Span, evictorSeq uint64) {
+	if _, onLeader := e.widenRemoved(window); onLeader {
+		e.firstEvictorSeq = min(e.firstEvictorSeq, evictorSeq)
+	}
+}
+
+// widenRemoved lowers the bounds that allowRemoval and allowEviction have in common. It returns the
+// time from which the removal may have happened on the leader. onLeader is false if the leader was
+// seen with the message after the window, so that only a replica can have removed it.
+func (e *entry) widenRemoved(window Span) (from int64, onLeader bool) {
 	e.replicaMayLackSince = min(e.replicaMayLackSince, window.From)
 	if window.To < e.lastSeenOnLeader {
-		return false
+		return 0, false
 	}
-	e.removed.From = min(e.removed.From, max(window.From, e.lastSeenOnLeader))
-	e.firstEvictorSeq = min(e.firstEvictorSeq, evictorSeq)
-	return true
+	from = max(window.From, e.lastSeenOnLeader)
+	e.removed.From = min(e.removed.From, from)
+	return from, true
 }
 
 // requireRemoval records that the message must have been removed by deadline.
@@ -188,7 +198,8 @@ func (e *entry) headersKnown() bool {
 // noteSeenOnLeader records that, according to op, the leader had the message at time from or later.
 func (e *entry) noteSeenOnLeader(from int64, op *history.Op) {
 	if from > e.lastSeenOnLeader {
-		e.lastSeenOnLeader, e.lastSeenOp = from, op
+		e.lastSeenOnLeader = from
+		e.lastSeenOp = op
 	}
 }
 
@@ -225,7 +236,9 @@ func (s *stream) findEntries() {
 	s.findUnplaced()
 	for _, e := range s.entries {
 		e.size = s.sizeOf(e)
-		if e.publish == nil && (e.Subject == "" || s.mayHaveUnknownPast && e.inheritedFrom == nil) {
+		neverSeen := e.Subject == ""
+		mayBeFromThePast := s.mayHaveUnknownPast && e.inheritedFrom == nil
+		if e.publish == nil && (neverSeen || mayBeFromThePast) {
 			// The sequence may be a gap, or its message may have a TTL or a past that the history does
 			// not show. Its absence proves nothing.
 			e.allowRemoval(wholeRun)
@@ -242,10 +255,10 @@ func (s *stream) firstSeq() uint64 {
 	return first
 }
 
-// makeEntries creates an empty entry for each sequence up to the highest that any client saw.
-func (s *stream) makeEntries() {
+// highestSeq returns the highest sequence that any client saw or that the stream inherited, or 0. It
+// reports a sequence that is implausibly high as a violation, and ignores that sequence.
+func (s *stream) highestSeq() (last uint64) {
 	first := s.firstSeq()
-	last := uint64(0)
 	note := func(seq uint64, op *history.Op) {
 		if seq < first || seq == maxSeq { // maxSeq is the end of an unbounded range, not a real sequence
 			return
@@ -273,6 +286,12 @@ func (s *stream) makeEntries() {
 	for _, e := range s.inheritedEntries() {
 		last = max(last, e.seq)
 	}
+	return last
+}
+
+// makeEntries creates an empty entry for each sequence up to the highest.
+func (s *stream) makeEntries() {
+	first, last := s.firstSeq(), s.highestSeq()
 	// A mirror or a purge can jump over billions of sequences, and some rules take quadratic time
 	// in the number of entries. So keep only the newest sequences.
 	maxCount := uint64(min(maxEntries, maxGenerated+4*len(s.h.Ops)))
@@ -341,6 +360,11 @@ func (s *stream) applyObservation(x observation) {
 		s.compareWithPublish(e, x)
 	}
 	s.compareWithObservations(e, x)
+	e.addObservation(x)
+}
+
+// addObservation appends x, and takes from it what is not yet known about the message.
+func (e *entry) addObservation(x observation) {
 	complete := func(x observation) bool { return !x.noPayload && !x.noHeaders }
 	// Take the content from the first complete observation. Until then, a partial one serves if the publish is
 	// unknown.
@@ -376,7 +400,7 @@ func (s *stream) applyRead(r *read) {
 }
 
 // orderEntries narrows the stored spans using the fact that a stream assigns sequences in order:
-// lower bounds propagate forward, and upper bounds backward.
+// lower bounds propagate forward, and upper bounds backward. It also checks that order.
 func (s *stream) orderEntries() {
 	var latest *entry // among the entries so far, the one whose publish was sent last
 	for i, e := range s.entries {
@@ -388,7 +412,7 @@ func (s *stream) orderEntries() {
 			inOrder := s.require(sequenceOrder, latest.publish.Invoke <= e.stored.To, ops(latest.publish, e.publish),
 				"%v gave sequence %d to a message that was sent after it had stored sequence %d.", s, latest.seq, e.seq)
 			if !inOrder {
-				latest = nil
+				latest = nil // do not report the same publish again for the following entries
 			}
 		}
 		if i > 0 {
@@ -398,103 +422,4 @@ func (s *stream) orderEntries() {
 	for i := len(s.entries) - 2; i >= 0; i-- {
 		s.entries[i].stored.To = min(s.entries[i].stored.To, s.entries[i+1].stored.To)
 	}
-}
-
-// findUnplaced sets s.unplacedPublishes and s.unknownTailSince. A publish is unplaced if it may have been
-// stored, either as an entry whose publish is unknown or after the last entry.
-func (s *stream) findUnplaced() {
-	placed := map[*history.Op]bool{}
-	tailFrom := s.alive.From // no sequence after the last entry can have been stored before this time
-	last := s.firstSeq() - 1
-	var unexplained []*entry
-	for _, e := range s.entries {
-		tailFrom = e.stored.From
-		last = e.seq
-		if e.publish != nil {
-			placed[e.publish.Op] = true
-		} else {
-			unexplained = append(unexplained, e)
-		}
-	}
-	for _, r := range s.reads {
-		if r.upToDate && r.state != nil && r.state.Last <= last {
-			tailFrom = max(tailFrom, r.applied.From)
-		}
-	}
-	s.unknownTailSince = forever
-	if s.mayHaveUnpublished() {
-		s.unknownTailSince = tailFrom
-	}
-	candidates := slices.DeleteFunc(s.allCalls(), func(c *call) bool {
-		hasSequence := placed[c.Op] || c.tookEffect == yes && c.ack.Seq != 0
-		return c.api != apiPublish || c.tookEffect == no || hasSequence
-	})
-	// effectDeadline is normally the last time at which a call can take effect. But a publish can arrive later: TCP may
-	// retransmit what a client wrote before an outage for as long again as the outage lasted, even on a closed
-	// connection. Allow that only for as many publishes as the replicas report sequences beyond the last entry.
-	extraSeqs := s.maxReplicaSeqsAfter(last)
-	for _, c := range candidates {
-		if c.effectDeadline >= tailFrom && extraSeqs > 0 { // this publish explains one without being late
-			extraSeqs--
-		}
-	}
-	for _, c := range candidates {
-		switch {
-		case c.effectDeadline >= tailFrom:
-			s.unknownTailSince = min(s.unknownTailSince, max(c.applied.From, tailFrom))
-		case extraSeqs > 0 && c.answeredAt == forever:
-			s.unknownTailSince = min(s.unknownTailSince, tailFrom)
-			extraSeqs = extraSeqs - 1
-		case !slices.ContainsFunc(unexplained, func(e *entry) bool { return e.stored.Overlaps(c.window()) }):
-			continue // no sequence is left that c can have got
-		}
-		s.unplacedPublishes = append(s.unplacedPublishes, c)
-	}
-	s.checkSequenceGaps(unexplained)
-}
-
-// sizeOf returns bounds on what an entry adds to the stream's byte count. If the stream had several
-// create requests, the storage type may be uncertain.
-func (s *stream) sizeOf(e *entry) amount {
-	inMemory := func(c *streamConfig) bool { return c.Storage == "memory" }
-	// A message takes less room in memory than in a file.
-	least := e.sizeIn(s.configs.ever(wholeRun, inMemory)).Least
-	most := e.sizeIn(s.configs.always(wholeRun, inMemory)).Most
-	return bounds(least, most)
-}
-
-// sizeIn returns bounds on the entry's size in a memory store or a file store. The size is exact if
-// the payload and the stored headers are known.
-func (e *entry) sizeIn(memory bool) amount {
-	const maxAddedHeaderBytes, maxMessageBytes = 512, 1 << 23
-	storedBytes := func(header int) int64 {
-		return semantics.StoredBytes(len(e.Subject)+header+e.Padding+len(e.Data), header > 0, memory)
-	}
-	payloadKnown := false
-	for _, x := range e.observations {
-		payloadKnown = payloadKnown || !x.noPayload
-		if payloadKnown && !x.noHeaders && (x.headerSize > 0 || len(x.Header) == 0) {
-			return bounds(storedBytes(x.headerSize), storedBytes(x.headerSize))
-		}
-	}
-	switch plain := e.hasPlainPublish() && e.Subject != ""; {
-	case plain && !hasRewritableHeader(e.publish.Wire.Message):
-		return bounds(storedBytes(headerBytes(e.publish.Wire.Header)), storedBytes(headerBytes(e.publish.Wire.Header)))
-	case plain, payloadKnown:
-		return bounds(storedBytes(0), storedBytes(headerBytes(e.Header))+maxAddedHeaderBytes)
-	}
-	return bounds(0, maxMessageBytes)
-}
-
-// headerBytes returns the encoded size of a header block, or 0 if it is empty.
-func headerBytes(header map[string][]string) (n int) {
-	for name, values := range header {
-		for _, v := range values {
-			n += len(name + ": " + v + "\r\n")
-		}
-	}
-	if n == 0 {
-		return 0
-	}
-	return n + len("NATS/1.0\r\n\r\n")
 }
