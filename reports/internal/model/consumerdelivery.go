@@ -172,8 +172,8 @@ func (c *consumer) confirmedAck(seq uint64, at Span) *call {
 		alwaysCumulative := c.configs.always(at, cumulative) // another creation may have another policy
 		// Only acks that advance the floor count. The server confirms an ack below the floor
 		// immediately, even if the floor is not yet committed.
-		acks = slices.DeleteFunc(slices.Clone(c.advancingAcks),
-			func(a ack) bool { return a.seq < seq || a.seq > seq && !alwaysCumulative })
+		covers := func(a ack) bool { return a.seq == seq || a.seq > seq && alwaysCumulative }
+		acks = slices.DeleteFunc(slices.Clone(c.advancingAcks), func(a ack) bool { return !covers(a) })
 	}
 	for _, a := range acks {
 		settledBefore := a.settles() && a.applied.Before(at)
@@ -248,18 +248,30 @@ func (c *consumer) checkRedelivery(d *delivery) {
 	c.require(ackedRedelivered, acked == nil, append(ops(acked), d.op),
 		"%v delivered sequence %d again, after it had confirmed its ack.%s", c, d.seq, c.replayDelayHint(d, acked))
 
-	// Count the deliveries of the message that clients saw, in case the server's own count is too low.
+	var earlier []*delivery // the deliveries of the same message that the consumer must still remember
+	for _, o := range c.deliveriesBySeq[d.seq] {
+		precedes := o.consumerSeq < d.consumerSeq && o.sent.To <= d.sent.To
+		if precedes && c.mustRememberDeliveries(span(o.sent.From, d.sent.To)) {
+			earlier = append(earlier, o)
+		}
+	}
+	for _, o := range earlier {
+		isPrevious := o.count > 0 && o.count+1 == d.count
+		if isPrevious && !c.unstable(span(o.sent.From, d.sent.To)) {
+			c.checkAckWait(o, d)
+		}
+	}
+	c.checkMaxDeliver(d, earlier)
+}
+
+// checkMaxDeliver checks that d, which follows the earlier deliveries of its message, does not exceed max_deliver.
+func (c *consumer) checkMaxDeliver(d *delivery, earlier []*delivery) {
+	// Count the deliveries that clients saw, in case the server's own count is too low.
 	consumerSeqs := map[uint64]bool{d.consumerSeq: true}
 	from := d.sent.From
-	for _, o := range c.deliveriesBySeq[d.seq] {
-		between := span(o.sent.From, d.sent.To)
-		if o.consumerSeq < d.consumerSeq && o.sent.To <= d.sent.To && c.mustRememberDeliveries(between) {
-			consumerSeqs[o.consumerSeq] = true
-			from = min(from, o.sent.From)
-			if o.count > 0 && o.count+1 == d.count && !c.unstable(between) {
-				c.checkAckWait(o, d)
-			}
-		}
+	for _, o := range earlier {
+		consumerSeqs[o.consumerSeq] = true
+		from = min(from, o.sent.From)
 	}
 	n := max(len(consumerSeqs), int(d.count))
 	if during := span(from, d.sent.To); c.configs.always(during, (*consumerConfig).HasMaxDeliver) {
@@ -285,21 +297,30 @@ func (c *consumer) checkAckWait(prev, d *delivery) {
 		"%v delivered sequence %d again %d ms before its wait for the ack was over.", c, d.seq, (due-d.sent.To)/1e6)
 }
 
-// checkPause checks that d was not sent while the consumer was paused. It applies only if the last
-// pause request certainly came after all others, and had reached every node.
-func (c *consumer) checkPause(d *delivery) {
-	var pause *call           // the last pause request that may have preceded the delivery
-	var earlierEffectBy int64 // by then, all earlier pause requests had taken effect
+// effectivePause returns the pause request that determined whether the consumer was paused when it sent d, or nil. That
+// is known only if the last request before d certainly came after all others, and had reached every node.
+func (c *consumer) effectivePause(d *delivery) *call {
+	var last *call
+	var earlierEffectBy int64 // by then, all pause requests before last had taken effect
 	for _, x := range c.calls[apiPause] {
 		if x.applied.From > d.sent.To {
 			break
 		}
-		if pause != nil {
-			earlierEffectBy = max(earlierEffectBy, pause.effectDeadline)
+		if last != nil {
+			earlierEffectBy = max(earlierEffectBy, last.effectDeadline)
 		}
-		pause = x
+		last = x
 	}
-	if pause == nil || earlierEffectBy >= pause.applied.From || pause.propagatedBy >= d.sent.From {
+	if last == nil || earlierEffectBy >= last.applied.From || last.propagatedBy >= d.sent.From {
+		return nil
+	}
+	return last
+}
+
+// checkPause checks that d was not sent while the consumer was paused.
+func (c *consumer) checkPause(d *delivery) {
+	pause := c.effectivePause(d)
+	if pause == nil {
 		return
 	}
 	state, ok := decodeResponse[struct {

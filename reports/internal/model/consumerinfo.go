@@ -85,6 +85,11 @@ func (c *consumer) findInfos() {
 	}
 }
 
+// firstAuditInfo returns the first consumer info of the audit. There must be one.
+func (c *consumer) firstAuditInfo() consumerInfo {
+	return c.infos[slices.IndexFunc(c.infos, func(i consumerInfo) bool { return i.Invoke >= c.auditStart })]
+}
+
 // lastAuditInfo returns the last consumer info of the audit, if there is one.
 func (c *consumer) lastAuditInfo() (consumerInfo, bool) {
 	if n := len(c.infos); n > 0 && c.infos[n-1].Invoke >= c.auditStart {
@@ -153,13 +158,21 @@ func (c *consumer) checkInfo(info consumerInfo) {
 	c.require(consumerChanged, c.configs.ever(info.applied, info.Config.MatchesRequested), ops(info.call),
 		"%v has a configuration that it was not last given: %v.", c, info.Config)
 	c.checkPosition(info)
+	if info.Invoke < c.auditStart {
+		return
+	}
 	// A push consumer's counters stand still only at the audit's first info, before the consumer
 	// gets a subscriber.
-	first := slices.IndexFunc(c.infos, func(o consumerInfo) bool { return o.Invoke >= c.auditStart })
-	if info.Invoke >= c.auditStart && (!info.Config.IsPush() || c.infos[first].call == info.call) {
+	if !info.Config.IsPush() || c.firstAuditInfo().call == info.call {
 		c.checkNumPending(info)
 		c.checkDeliveryCounts(info)
 	}
+}
+
+// isRequired reports whether e was certainly stored, cannot have been removed by the given time, and is a message that
+// the consumer must deliver.
+func (c *consumer) isRequired(e *entry, at int64) bool {
+	return e.stored.To != forever && at < e.removed.From && c.mustDeliver(e, at)
 }
 
 // checkAckFloor checks that every required message at or below the ack floor was acked. If the
@@ -174,8 +187,7 @@ func (c *consumer) checkAckFloor(info consumerInfo) {
 			hint = " A later message may have been removed."
 		}
 		passed := e.seq <= info.Floor.StreamSeq || drained && e.stored.To < c.auditStart
-		inStream := e.stored.To != forever && info.answeredAt < e.removed.From // certainly stored, and certainly not removed
-		if !passed || !inStream || !c.mustDeliver(e, info.answeredAt) {
+		if !passed || !c.isRequired(e, info.answeredAt) {
 			continue
 		}
 		mayBeDone := c.mayBeDoneSince(e, info.answeredAt) <= info.answeredAt || c.mayHaveExhausted(e, info)
@@ -239,28 +251,35 @@ func (c *consumer) checkNumPending(info consumerInfo) {
 		"%v has a num_pending of %d, but at most %d messages wait for it.", c, info.Pending, most)
 }
 
+// lostDeliveries returns how many of the deliveries that the info counts no client received.
+func (c *consumer) lostDeliveries(info consumerInfo) int {
+	received := map[uint64]bool{} // by consumer sequence
+	for _, d := range c.deliveries {
+		if d.consumerSeq <= info.Delivered.ConsumerSeq {
+			received[d.consumerSeq] = true
+		}
+	}
+	return int(info.Delivered.ConsumerSeq) - len(received)
+}
+
 // checkDeliveryCounts checks the info's position, num_ack_pending and num_redelivered against all
-// deliveries. Each consumer sequence that no client received may account for one message.
+// deliveries. Each lost delivery may account for one message.
 func (c *consumer) checkDeliveryCounts(info consumerInfo) {
 	if !c.mustRememberDeliveries(span(c.creations[0].Invoke, info.answeredAt)) || info.Config.ReplaysOriginal() {
 		return
 	}
-	seen := map[uint64]bool{}
-	unacked := map[uint64]bool{}
-	for _, d := range c.deliveries {
-		if d.consumerSeq <= info.Delivered.ConsumerSeq {
-			seen[d.consumerSeq] = true
-			if c.confirmedAck(d.seq, info.applied) == nil {
-				unacked[d.seq] = true
-			}
-		}
-	}
-	lost := int(info.Delivered.ConsumerSeq) - len(seen) // deliveries that no client received
+	lost := c.lostDeliveries(info)
+	c.checkNoneSkipped(info, lost)
+	c.checkAckCounts(info, lost)
+}
+
+// checkNoneSkipped checks that clients received all required messages up to the info's position, apart from the given
+// number of lost deliveries.
+func (c *consumer) checkNoneSkipped(info consumerInfo, lost int) {
 	var missing []*entry
 	for _, e := range c.stream.entries {
 		passedUnseen := e.seq <= info.Delivered.StreamSeq && len(c.deliveriesBySeq[e.seq]) == 0
-		inStream := e.stored.To != forever && info.answeredAt < e.removed.From
-		if passedUnseen && inStream && c.mustDeliver(e, info.answeredAt) {
+		if passedUnseen && c.isRequired(e, info.answeredAt) {
 			missing = append(missing, e)
 		}
 	}
@@ -268,6 +287,16 @@ func (c *consumer) checkDeliveryCounts(info consumerInfo) {
 		c.require(consumerSkipped, false, ops(missing[0].publish, info.call),
 			"%v never delivered %d messages from sequence %d on, and only %d deliveries were lost on their way.", c,
 			len(missing), missing[0].seq, lost)
+	}
+}
+
+// checkAckCounts checks num_ack_pending and num_redelivered, given the number of lost deliveries.
+func (c *consumer) checkAckCounts(info consumerInfo, lost int) {
+	unacked := map[uint64]bool{} // by stream sequence
+	for _, d := range c.deliveries {
+		if d.consumerSeq <= info.Delivered.ConsumerSeq && c.confirmedAck(d.seq, info.applied) == nil {
+			unacked[d.seq] = true
+		}
 	}
 	c.require(consumerMiscounted, info.AckPending <= len(unacked)+lost, ops(info.call),
 		"%v has a num_ack_pending of %d, but at most %d messages lack their ack.", c, info.AckPending, len(unacked)+lost)
@@ -292,12 +321,16 @@ func (c *consumer) checkProgress() {
 		c.require(consumerStalled, answered && last.answeredAt > lastCall.Invoke-semantics.AuditStall, ops(proof, lastCall),
 			"%v does not describe itself after the faults: %s.", c, cmp.Or(lastCall.errText, lastCall.Err))
 	}
-	if !answered || last.Config.ReplaysOriginal() {
-		return
+	if answered && !last.Config.ReplaysOriginal() {
+		c.checkStillDelivering(last)
 	}
+}
+
+// checkStillDelivering checks that the consumer had not fallen silent by last, the audit's last info, unless it had
+// nothing to deliver.
+func (c *consumer) checkStillDelivering(last consumerInfo) {
 	// Silence counts from the audit's first info or from the last delivery, whichever is later.
-	firstInAudit := slices.IndexFunc(c.infos, func(i consumerInfo) bool { return i.Invoke >= c.auditStart })
-	quietSince := c.infos[firstInAudit].answeredAt
+	quietSince := c.firstAuditInfo().answeredAt
 	if n := len(c.deliveries); n > 0 {
 		quietSince = max(quietSince, c.deliveries[n-1].sent.To)
 	}
@@ -314,7 +347,7 @@ func (c *consumer) checkProgress() {
 	}
 	c.require(consumerStalled, last.Pending == 0 || !silent, ops(last.call),
 		"%v delivers nothing more, although it has %d messages pending.", c, last.Pending)
-	// A stream that started over may no longer have the unacknowledged messages.
+	// A stream with an unknown past may no longer have the unacknowledged messages.
 	overdue := silent && awaitsAcks && last.Pending == 0 && !c.stream.mayHaveUnknownPast
 	c.require(consumerStalled, !overdue, ops(last.call),
 		"%v awaits %d acks, but does not deliver their messages again.", c, last.AckPending)

@@ -6,8 +6,7 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// This file works out which messages a consumer must deliver, and when its acks allow an interest
-// or work queue stream to remove them.
+// This file works out which messages a consumer must deliver, and when it may be done with them.
 //
 // A consumer must deliver a message that matches its filters and is at or after its start position.
 // The start position is often uncertain. For example, with the deliver policy "new", a message
@@ -17,8 +16,7 @@ import (
 // The model checks a recorded test run from the outside, so it knows times only as spans: an entry (one stream
 // sequence) was stored somewhere within e.stored, and removed somewhere within e.removed. A check must never blame
 // a correct server, so every doubt counts in the server's favour. Doubt is greatest in an unstable period: the time
-// around a fault or an election, in which a deposed leader may respond. The run ends with the audit, in which the
-// clients read everything back after the faults.
+// around a fault or an election, in which a deposed leader may respond.
 //
 // Times are in nanoseconds. As a result, 0 means "possibly from the start" and forever means "never".
 
@@ -34,8 +32,8 @@ type creation struct {
 
 // lastKey returns e's subject if the deliver policy is last_per_subject. The key "" stands for all
 // subjects under other policies, and for an unknown subject under this one.
-func (s *creation) lastKey(e *entry) string {
-	if s.config.DeliverPolicy == semantics.DeliverLastPerSubject {
+func (created *creation) lastKey(e *entry) string {
+	if created.config.DeliverPolicy == semantics.DeliverLastPerSubject {
 		return e.Subject
 	}
 	return ""
@@ -63,42 +61,63 @@ func (c *consumer) findLastSequences() {
 // startIncludes reports whether e is at or after the start position that the creation chose,
 // considering events up to until. It ignores whether e matches the filters.
 func (c *consumer) startIncludes(created *creation, e *entry, until int64) certainty {
-	switch created.config.DeliverPolicy {
+	policy := created.config.DeliverPolicy
+	switch policy {
 	case semantics.DeliverAll, "":
 		return yes
 	case semantics.DeliverBySequence:
 		return certaintyOf(e.seq >= created.config.StartSeq)
 	}
-	lifetime := span(created.Invoke, until)
-	during := c.withReplicaLag(created.window())
-	// Stable also requires that the consumer was given only one configuration.
-	stable := !c.unstable(span(during.From, until)) && len(c.configs) == 1
-	policy := created.config.DeliverPolicy
-	startsAtLast := policy == semantics.DeliverLast || policy == semantics.DeliverLastPerSubject
+	// The other policies depend on what the stream held when the consumer was created.
 	switch {
-	case !c.mustKeepState(lifetime):
+	case !c.mustKeepState(span(created.Invoke, until)):
 		return maybe // the consumer may have lost its state, and chosen its start again
-	case policy == semantics.DeliverByTime && c.clockFaultSpan.From < until:
-		return maybe // a clock fault may have falsified the timestamps
-	case e.stored.From > created.effectDeadline && policy != semantics.DeliverByTime:
-		return yes // the message was stored after the latest time at which the creation can have taken effect
 	case policy == semantics.DeliverByTime:
-		// A message before the start time is certainly excluded only if it is older than the consumer.
-		// The timestamp is 0 if no client saw it.
-		after := e.timestamp >= created.config.StartTime.UnixNano()
-		if after || e.timestamp != 0 && stable && e.stored.Before(during) {
-			return certaintyOf(after)
-		}
-	case !stable || !e.stored.Before(during) || created.certainLast == nil:
-		// The stream's contents at the time of the creation are not known well enough.
-	case !startsAtLast:
-		return no // the policy is "new", and the message is older than the consumer
-	case e.seq < created.certainLast[created.lastKey(e)]:
+		return c.startTimeIncludes(created, e, until)
+	case e.stored.From > created.effectDeadline:
+		return yes // the message is certainly newer than the consumer
+	case !c.certainlyPredates(created, e, until) || created.certainLast == nil:
+		return maybe
+	case policy == semantics.DeliverLast, policy == semantics.DeliverLastPerSubject:
+		return c.wasLastAtCreation(created, e)
+	}
+	return no // the policy is "new"
+}
+
+// certainlyPredates reports whether every replica had e when the consumer chose its start. That is known only if the
+// cluster was stable from then until the given time, and the consumer was given only one configuration.
+func (c *consumer) certainlyPredates(created *creation, e *entry, until int64) bool {
+	during := c.withReplicaLag(created.window())
+	return !c.unstable(span(during.From, until)) && len(c.configs) == 1 && e.stored.Before(during)
+}
+
+// startTimeIncludes is startIncludes for the deliver policy by_start_time.
+func (c *consumer) startTimeIncludes(created *creation, e *entry, until int64) certainty {
+	timestampKnown := e.timestamp != 0
+	switch {
+	case c.clockFaultSpan.From < until:
+		return maybe // a clock fault may have falsified the timestamps
+	case e.timestamp >= created.config.StartTime.UnixNano():
+		return yes
+	case timestampKnown && c.certainlyPredates(created, e, until):
+		return no // a message before the start time is certainly excluded only if it is older than the consumer
+	}
+	return maybe
+}
+
+// wasLastAtCreation is startIncludes for the deliver policies last and last_per_subject, and for an entry that is
+// older than the consumer.
+func (c *consumer) wasLastAtCreation(created *creation, e *entry) certainty {
+	key := created.lastKey(e)
+	// Without a filter, the policy last starts at the stream's last sequence even if that message is gone, so the
+	// consumer may skip the last message that is present.
+	startsAtLastSeq := created.config.DeliverPolicy == semantics.DeliverLast && created.config.Selects("")
+	switch {
+	case e.seq < created.certainLast[key]:
 		return no // a newer message had certainly superseded it
-	case policy == semantics.DeliverLast && created.config.Selects("") && c.stream.mayHaveSuccessor(e, during.To):
-		// Without a filter, the consumer starts at the stream's last sequence even if that message is
-		// gone, so it may skip the last message that is present.
-	case e.seq >= max(created.possibleLast[created.lastKey(e)], created.possibleLast[""]):
+	case startsAtLastSeq && c.stream.mayHaveSuccessor(e, created.effectDeadline):
+		return maybe
+	case e.seq >= max(created.possibleLast[key], created.possibleLast[""]):
 		return yes // no newer message can have superseded it
 	}
 	return maybe
@@ -126,7 +145,7 @@ func (c *consumer) mustDeliver(e *entry, until int64) bool { return until < c.ma
 func (c *consumer) maySkipSince(e *entry, until int64) int64 {
 	t := int64(forever)
 	startUncertain := slices.ContainsFunc(c.creations,
-		func(s *creation) bool { return c.startIncludes(s, e, until) != yes })
+		func(created *creation) bool { return c.startIncludes(created, e, until) != yes })
 	// An ambiguous consumer may belong to an earlier or later stream of the same name, so it need not deliver e.
 	if c.ambiguous || startUncertain && !c.hasDelivered(e, until) {
 		return 0
@@ -154,8 +173,9 @@ func (c *consumer) hasDelivered(e *entry, until int64) bool {
 // maySelect reports whether the consumer's filters and start position may have selected e during
 // the span.
 func (c *consumer) maySelect(e *entry, during Span) bool {
-	return c.configs.ever(during, func(x *consumerConfig) bool { return x.MaySelect(e.Subject) }) &&
-		slices.ContainsFunc(c.creations, func(s *creation) bool { return c.startIncludes(s, e, during.To) != no })
+	mayMatch := func(x *consumerConfig) bool { return x.MaySelect(e.Subject) }
+	mayInclude := func(created *creation) bool { return c.startIncludes(created, e, during.To) != no }
+	return c.configs.ever(during, mayMatch) && slices.ContainsFunc(c.creations, mayInclude)
 }
 
 // mayBeDoneSince returns the earliest time at which the consumer may have been done with e, because
@@ -179,89 +199,6 @@ func (c *consumer) mayBeDoneSince(e *entry, until int64) int64 {
 	return t
 }
 
-// noteRetentionRemovals records when an interest or work queue stream may and must remove each
-// entry because of its consumers.
-//
-// The lower bound comes from the acks. There is an upper bound only once the audit has found the
-// consumers idle, and only if the history shows all of the stream's consumers.
-func (s *stream) noteRetentionRemovals() {
-	i := slices.IndexFunc(s.configs, func(v version[streamConfig]) bool { return v.value.RemovesOnAck() })
-	if i < 0 {
-		return
-	}
-	queue := s.configs[i].value.Retention == semantics.WorkQueue
-	hidden := s.hasHiddenConsumers()
-	alwaysRemovesOnAck := s.configs.always(wholeRun, (*streamConfig).RemovesOnAck)
-	copied := len(s.downstreamLinks()) > 0
-	for _, e := range s.entries {
-		when := since(e.stored.From)
-		switch {
-		case queue && !hidden:
-			when.From = max(when.From, s.earliestQueueRemoval(e))
-		case !queue:
-			when.From = max(when.From, s.configs[i].applied.From, s.interestUntil(e))
-		}
-		onlyKnownConsumers := !hidden && !copied
-		if alwaysRemovesOnAck && onlyKnownConsumers && e.stored.To < s.auditStart && when.From != forever {
-			// The stream gets a grace period from when the audit saw that no consumer needs e.
-			when.To = saturatingAdd(max(when.From, s.drainedAt(e, queue)), semantics.AuditRemovalGrace)
-		}
-		e.noteRemoval(when, "the acks of its consumers")
-	}
-}
-
-// hasHiddenConsumers reports whether the stream may have consumers that the history does not
-// explain, because it may continue an earlier stream of the same name, or be confused with one. The internal
-// consumers of mirrors and sources are handled by [stream.noteCopyRemovals].
-func (s *stream) hasHiddenConsumers() bool {
-	return s.mayHaveUnknownPast || slices.ContainsFunc(s.consumers, func(c *consumer) bool { return c.ambiguous })
-}
-
-// earliestQueueRemoval returns the earliest time at which some consumer may have let a work queue
-// remove e, or forever.
-func (s *stream) earliestQueueRemoval(e *entry) int64 {
-	t := int64(forever)
-	for _, c := range s.consumers {
-		if c.ever(func(x *consumerConfig) bool { return x.MaySelect(e.Subject) }) {
-			t = min(t, max(c.creations[0].applied.From, c.allowsRemovalSince(e)))
-		}
-	}
-	return t
-}
-
-// interestUntil returns the time until which some consumer certainly had interest in e, or 0.
-func (s *stream) interestUntil(e *entry) (t int64) {
-	for _, c := range s.consumers {
-		// Only a consumer that every replica knew of before e was stored certainly keeps e in the stream.
-		if x := c.proofOfExistence(span(e.stored.From, e.stored.From)); x != nil && c.knownBy(x) < e.stored.From {
-			t = max(t, min(c.allowsRemovalSince(e), c.earliestEnd(x.applied.From)))
-		}
-	}
-	return t
-}
-
-// knownBy returns the time by which all stream replicas know of the consumer that call x created.
-func (c *consumer) knownBy(x *call) int64 {
-	if soon := x.applied.To + clockSlack; !c.unstable(span(x.applied.From, soon)) {
-		return soon
-	}
-	return x.propagatedBy
-}
-
-// allowsRemovalSince returns the earliest time at which the consumer may let its stream remove e. A
-// message that has reached max_deliver stays in the stream, but a purge or a reset makes the
-// consumer forget that.
-func (c *consumer) allowsRemovalSince(e *entry) int64 {
-	// Before nats-server 2.11, or after a loss of its state, a consumer is not trusted to remember it either.
-	keepsExhausted := c.hasConsistentState() && len(c.stateLosses) == 0 &&
-		!slices.ContainsFunc(c.stream.calls, func(x *call) bool { return x.api == apiPurge }) &&
-		c.always(func(x *consumerConfig) bool { return x.AckPolicy == semantics.AckExplicit })
-	if last, _ := c.lastAuditInfo(); !keepsExhausted && c.mayHaveExhausted(e, last) {
-		return 0
-	}
-	return c.mayBeDoneSince(e, forever-1) // considers the whole run
-}
-
 // mayHaveExhausted reports whether e may have reached max_deliver by the time of info, which may be
 // the zero value.
 //
@@ -272,42 +209,14 @@ func (c *consumer) mayHaveExhausted(e *entry, info consumerInfo) bool {
 	if !limited || info.call == nil || !c.mustRememberDeliveries(span(0, info.answeredAt)) {
 		return limited
 	}
-	seen := map[uint64]bool{}
-	maxDeliveries := len(c.deliveriesBySeq[e.seq])
-	for _, d := range c.deliveries {
-		if d.consumerSeq <= info.Delivered.ConsumerSeq {
-			seen[d.consumerSeq] = true
-		}
-		if d.seq > e.seq && info.Config.AckPolicy != semantics.AckExplicit {
-			maxDeliveries = max(maxDeliveries, len(c.deliveriesBySeq[d.seq]))
+	deliveries := len(c.deliveriesBySeq[e.seq])
+	if info.Config.AckPolicy != semantics.AckExplicit {
+		for _, d := range c.deliveries {
+			if d.seq > e.seq {
+				deliveries = max(deliveries, len(c.deliveriesBySeq[d.seq]))
+			}
 		}
 	}
-	maxDeliveries += int(info.Delivered.ConsumerSeq) - len(seen) // the deliveries that no client received
-	return c.ever(func(x *consumerConfig) bool { return x.HasMaxDeliver() && maxDeliveries >= x.MaxDeliver })
-}
-
-// drainedAt returns the time at which the audit had seen that no consumer still needs e, or forever
-// if it did not see that.
-func (s *stream) drainedAt(e *entry, queue bool) int64 {
-	t := s.auditStart
-	taken := false // some consumer selects e; without one, a work queue keeps it
-	for _, c := range s.consumers {
-		if c.proofOfDeletion(since(s.auditStart)) != nil ||
-			!c.ever(func(x *consumerConfig) bool { return x.MaySelect(e.Subject) }) {
-			continue
-		}
-		last, ok := c.lastAuditInfo()
-		if !ok || !last.idle() || !c.mustDeliver(e, last.answeredAt) {
-			return forever
-		}
-		if c.ever((*consumerConfig).HasMaxDeliver) && c.confirmedAck(e.seq, last.applied) == nil {
-			return forever // a message that has reached max_deliver stays in the stream
-		}
-		t = max(t, last.answeredAt)
-		taken = true
-	}
-	if queue && !taken {
-		return forever
-	}
-	return t
+	deliveries += c.lostDeliveries(info)
+	return c.ever(func(x *consumerConfig) bool { return x.HasMaxDeliver() && deliveries >= x.MaxDeliver })
 }

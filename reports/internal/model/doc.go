@@ -26,7 +26,8 @@
 //  1. Decode operations into calls, and decide whether each took effect (call.go, stability.go).
 //  2. Split each stream's history into incarnations (stream.go, dataloss.go).
 //  3. Collect what clients read, and build an entry for each sequence (read.go, entry.go).
-//  4. Derive when each entry may and must have been removed (removal.go, eviction.go).
+//  4. Derive when each entry may and must have been removed (removal.go, eviction.go,
+//     retention.go).
 //  5. Check the rules, which [Rules] lists (readcheck.go and others). Each [Rule] states the
 //     guarantee behind it.
 //
