@@ -54,8 +54,20 @@ type outage struct {
 // converged (the harness has seen that all replicas are current), or once [semantics.Election] has passed without an
 // outage on any node.
 func (m *model) findOutages() {
-	var anyOutage semantics.Spans
+	anyNodeDown := append(m.addFaultOutages(), m.addRestartOutages()...).Merged()
+	for i, o := range m.outages {
+		m.outages[i].caughtUpBy = min(semantics.ConvergedAt(m.h, o.To), anyNodeDown.FirstGap(o.To, semantics.Election).To)
+	}
 	m.fakeSyncSince = forever
+	for _, f := range history.Faults(m.h) {
+		if impact.Of(f.Kind).Has(impact.FakesSync) { // the disk confirms syncs that it has not done
+			m.fakeSyncSince = min(m.fakeSyncSince, f.Decided)
+		}
+	}
+}
+
+// addFaultOutages adds an outage for each node of each fault, and returns the periods of the faults.
+func (m *model) addFaultOutages() (periods semantics.Spans) {
 	for _, f := range history.Faults(m.h) {
 		during := span(f.Decided, f.Until())
 		// InForce and Healed are the times at which the fault was seen to begin and end, or 0.
@@ -63,14 +75,17 @@ func (m *model) findOutages() {
 		if neverSeenHealed && !f.Action { // an operator action needs no healing
 			during.To = semantics.ConvergedAt(m.h, during.To)
 		}
-		if impact.Of(f.Kind).Has(impact.FakesSync) { // the disk confirms syncs that it has not done
-			m.fakeSyncSince = min(m.fakeSyncSince, f.Decided)
-		}
-		anyOutage = append(anyOutage, during)
+		periods = append(periods, during)
 		for _, node := range f.Nodes {
 			m.outages = append(m.outages, outage{Span: during, node: node, traits: f.Traits})
 		}
 	}
+	return periods
+}
+
+// addRestartOutages adds an outage for each stop, exit and start of a node. It returns the periods from each stop until
+// the node's next start, and the moments of the starts.
+func (m *model) addRestartOutages() (periods semantics.Spans) {
 	nextStart := map[string]int64{} // by node; the loop runs backward in time
 	for _, e := range slices.Backward(semantics.Restarts(m.h)) {
 		traits := history.FaultEndsProcess
@@ -85,15 +100,12 @@ func (m *model) findOutages() {
 			}
 			// An exit is not paired with a start, because healing a fault records no start event.
 			if e.Name != history.NodeExited {
-				anyOutage = append(anyOutage, span(e.At, cmp.Or(nextStart[node], forever)))
+				periods = append(periods, span(e.At, cmp.Or(nextStart[node], forever)))
 			}
 			m.outages = append(m.outages, outage{Span: span(e.At, e.At), node: node, traits: traits})
 		}
 	}
-	anyOutage = anyOutage.Merged()
-	for i, o := range m.outages {
-		m.outages[i].caughtUpBy = min(semantics.ConvergedAt(m.h, o.To), anyOutage.FirstGap(o.To, semantics.Election).To)
-	}
+	return periods
 }
 
 // lastOutage returns the last moment in the span at which some node had an outage with any of the
@@ -118,14 +130,15 @@ func (m *model) quorumOutages(replicas int, holders []string, existed Span,
 		onOtherNode := holders != nil && !slices.Contains(holders, o.node)
 		return !o.traits.Has(traits) || !o.Overlaps(existed) || onOtherNode
 	})
-	for _, last := range relevant {
-		nodes := map[string]bool{} // those that had not caught up when the outage last began
+	for _, latest := range relevant {
+		behind := map[string]bool{} // the nodes that had not caught up when latest began
 		for _, o := range relevant {
-			if span(o.From, o.caughtUpBy).Has(last.From) {
-				nodes[o.node] = true
+			if span(o.From, o.caughtUpBy).Has(latest.From) {
+				behind[o.node] = true
 			}
 		}
-		if i := slices.IndexFunc(m.unstablePeriods, last.Overlaps); i >= 0 && len(nodes) > replicas/2 {
+		isQuorum := len(behind) > replicas/2
+		if i := slices.IndexFunc(m.unstablePeriods, latest.Overlaps); i >= 0 && isQuorum {
 			periods = append(periods, m.unstablePeriods[i])
 		}
 	}
@@ -142,11 +155,15 @@ func (m *model) permittedLosses(calls []*call) (losses []discontinuity) {
 			continue
 		}
 		existed := configActiveSpan(c, calls)
-		// allow permits the given kind of loss whenever outages with the traits hit a quorum.
+		// allow permits a loss whenever outages with the traits hit a quorum. Its lossWindow is the age of the
+		// oldest write that can be lost.
 		allow := func(traits history.FaultTraits, loss discontinuity) {
 			for _, during := range m.quorumOutages(c.config.Replicas, holders, existed, traits) {
-				losses = append(losses, discontinuity{window: during, confirmedAt: forever, propagatedBy: during.To,
-					dataLoss: true, mayDeleteStream: loss.mayDeleteStream, lossWindow: loss.lossWindow})
+				loss.window = during
+				loss.confirmedAt = forever
+				loss.propagatedBy = during.To
+				loss.dataLoss = true
+				losses = append(losses, loss)
 			}
 		}
 		async := c.config.PersistMode == "async"
@@ -184,20 +201,22 @@ func configActiveSpan(c *call, calls []*call) Span {
 		if other.config == nil || other.tookEffect != yes {
 			continue
 		}
-		deletes := func(d *call) bool {
+		mayDeleteBetween := func(d *call) bool {
 			return d.api == apiDelete && d.tookEffect != no &&
 				d.window().Overlaps(span(min(other.applied.From, c.applied.From), c.effectDeadline))
 		}
 		// A stream's storage type is immutable. So a confirmed file stream rules out the memory
 		// stream that c requested, unless a deletion may have come between them.
-		switch storageConflict := c.config.Storage == "memory" && other.config.Storage != "memory"; {
-		case storageConflict && c.tookEffect == maybe && other.applied.To < c.applied.From &&
-			!slices.ContainsFunc(calls, deletes):
+		storageConflict := c.config.Storage == "memory" && other.config.Storage != "memory"
+		ruledOut := storageConflict && !slices.ContainsFunc(calls, mayDeleteBetween)
+		otherSentLater := c.applied.From < other.applied.From
+		otherAppliedLater := c.effectDeadline < other.applied.From
+		switch {
+		case ruledOut && c.tookEffect == maybe && other.applied.Before(c.applied):
 			return never // the name was already in use
-		case storageConflict && c.applied.From < other.applied.From &&
-			(c.effectDeadline < other.applied.From || !slices.ContainsFunc(calls, deletes)):
+		case otherSentLater && (ruledOut || storageConflict && otherAppliedLater):
 			during.To = min(during.To, other.applied.To) // the later request found or made a file stream
-		case c.effectDeadline < other.applied.From:
+		case otherAppliedLater:
 			during.To = min(during.To, other.propagatedBy) // other replaced the configuration
 		}
 	}
@@ -212,14 +231,14 @@ var movesPeers = regexp.MustCompile(`MOVE|EVACUATE`)
 // group placed the stream.
 func (m *model) placement(calls []*call) (holders []string, clustered bool) {
 	// A move or an operator action may put the stream on nodes that no response names.
-	known := !slices.ContainsFunc(m.calls, func(c *call) bool { return movesPeers.MatchString(c.Key) }) &&
+	complete := !slices.ContainsFunc(m.calls, func(c *call) bool { return movesPeers.MatchString(c.Key) }) &&
 		!slices.ContainsFunc(history.Faults(m.h), func(f history.FaultRun) bool { return f.Action })
-	peers := ""
+	firstPeerSettings := "" // the replica count and the placement of the first request
 	for _, c := range calls {
 		if c.config == nil || c.tookEffect == no {
 			continue
 		}
-		peers = cmp.Or(peers, c.config.Peers())
+		firstPeerSettings = cmp.Or(firstPeerSettings, c.config.Peers())
 		namedPeers := 0
 		if info, _ := decodeResponse[streamInfo](c); info.Cluster != nil && info.Cluster.Leader != "" {
 			group := info.Cluster
@@ -232,20 +251,23 @@ func (m *model) placement(calls []*call) (holders []string, clustered bool) {
 			clustered = clustered || group.Name != "" && group.Name != group.Leader
 		}
 		clustered = clustered || c.tookEffect == yes && c.config.Replicas > 1
-		// Peers is a key of the replica count and the placement. If it changes, the stream may have got other nodes.
-		known = known && peers == c.config.Peers() && (c.api == apiUpdate || namedPeers >= c.config.Replicas)
+		mayHaveMoved := c.config.Peers() != firstPeerSettings
+		peersUnnamed := c.api != apiUpdate && namedPeers < c.config.Replicas
+		if mayHaveMoved || peersUnnamed {
+			complete = false
+		}
 	}
-	if !known {
+	if !complete {
 		return nil, clustered
 	}
 	return holders, clustered
 }
 
 // wasDurableBefore reports whether a write that was made by the given time had become durable before
-// discontinuity r. The write's whole loss window must have been stable.
-func (m *model) wasDurableBefore(r discontinuity, written int64) bool {
-	safe := saturatingAdd(written, r.lossWindow)
-	return safe < r.window.From && !m.unstable(span(written, safe))
+// discontinuity d. The write's whole loss window must have been stable.
+func (m *model) wasDurableBefore(d discontinuity, written int64) bool {
+	safe := saturatingAdd(written, d.lossWindow)
+	return safe < d.window.From && !m.unstable(span(written, safe))
 }
 
 // inheritedEntries returns the previous incarnation's acknowledged entries that this incarnation

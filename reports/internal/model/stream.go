@@ -29,14 +29,16 @@ import (
 // A stream is one incarnation of a JetStream stream: its lifetime between two discontinuities.
 type stream struct {
 	*model
-	account, name    string
+	account, name string
+	// If the stream is created by a request from 1s to 2s, and deleted by one from 5s to 6s, then created is
+	// [1s, 2s], deleted is [5s, 6s], and alive lasts from 1s until all nodes know of the deletion.
 	created, deleted Span
 	alive            Span // when any node may have responded for this incarnation
 	// mayHaveUnknownPast is set if this incarnation may continue an earlier one: a deletion may have
 	// failed, a snapshot was restored, or a fault may or may not have destroyed the data. The
 	// stream may then have messages and consumers that its own calls do not explain.
 	mayHaveUnknownPast bool
-	prev               *stream       // previous incarnation, or nil
+	prev               *stream       // the incarnation that startedBy ended, or nil
 	startedBy          discontinuity // the discontinuity that precedes this incarnation
 	configs            timeline[streamConfig]
 	// calls holds the calls that can have reached only this incarnation. ambiguousCalls holds those
@@ -114,7 +116,7 @@ func (m *model) findStreams() {
 
 // A discontinuity is a period in which a stream may have been deleted or may have lost its data.
 type discontinuity struct {
-	window          Span
+	window          Span  // when it may have happened
 	confirmedAt     int64 // when a deletion was confirmed; forever if none was
 	propagatedBy    int64 // until then, a node may still respond with the earlier state
 	dataLoss        bool  // caused by a fault, so the stream may start over without a create request
@@ -180,69 +182,72 @@ func mergeDiscontinuities(list []discontinuity) (merged []discontinuity) {
 // findIncarnations adds an incarnation for each period between two discontinuities in which the
 // stream may have existed. calls holds all calls to one stream name.
 func (m *model) findIncarnations(calls []*call) {
-	var prev *stream
-	opening := discontinuity{window: span(-1, -1)} // the one before the current period; at first, before the run
 	unmerged := m.discontinuities(calls)
-	// A sentinel at each end gives the first and the last period their boundaries.
-	final := discontinuity{window: never, confirmedAt: forever, propagatedBy: forever}
-	for _, next := range append(mergeDiscontinuities(unmerged), final) {
-		s := &stream{model: m, account: calls[0].account, name: calls[0].stream, created: never,
-			deleted: span(next.window.From, next.confirmedAt), goneBy: max(next.confirmedAt, next.window.To), prev: prev,
-			startedBy: opening}
-		s.findCreation(calls, unmerged, next.window)
+	// Each period lies between an opening and a closing discontinuity. Two sentinels bound the first and the last.
+	opening := discontinuity{window: span(-1, -1)}
+	endOfRun := discontinuity{window: never, confirmedAt: forever, propagatedBy: forever}
+	var prev *stream
+	for _, closing := range append(mergeDiscontinuities(unmerged), endOfRun) {
+		s := &stream{model: m, account: calls[0].account, name: calls[0].stream, startedBy: opening, created: never,
+			deleted: span(closing.window.From, closing.confirmedAt), goneBy: max(closing.confirmedAt, closing.window.To)}
+		s.findCreation(calls, unmerged, closing.window)
+		mayBeCreated := s.created.From != forever
 		prevMaySurvive := prev != nil && prev.deleted.To == forever // no deletion of it was confirmed
 		// After a data loss, the stream can exist without a new create request.
-		if prev != nil && opening.dataLoss && (prevMaySurvive || prev.deleted.To >= opening.window.From) {
-			s.created.From = opening.window.From
-			s.mayHaveUnknownPast = true
-		}
+		mayOutliveLoss := prev != nil && opening.dataLoss && prev.deleted.To >= opening.window.From
 		switch {
-		case s.created.From != forever: // the stream may have existed in this period
-			s.mayHaveUnknownPast = s.mayHaveUnknownPast || prevMaySurvive
-			if prevMaySurvive {
+		case mayBeCreated || mayOutliveLoss:
+			if prevMaySurvive || mayOutliveLoss {
 				s.created.From = opening.window.From
+				s.mayHaveUnknownPast = true
 			}
-			// The previous incarnation ended at an earlier deletion, so no entries carry over.
-			if prev != nil && prev.deleted.From != opening.window.From {
-				s.prev = nil
+			// Entries can carry over only if prev lasted until the opening discontinuity.
+			if prev != nil && prev.deleted.From == opening.window.From {
+				s.prev = prev
 			}
-			s.alive = span(s.created.From, next.propagatedBy)
+			s.alive = span(s.created.From, closing.propagatedBy)
 			m.streams = append(m.streams, s)
 			prev = s
 		case prevMaySurvive:
 			// Nothing created the stream in this period, but its deletion may have failed. Extend the
 			// previous incarnation instead of adding one.
-			prev.deleted.To = next.confirmedAt
-			prev.alive.To = next.propagatedBy
+			prev.deleted.To = closing.confirmedAt
+			prev.alive.To = closing.propagatedBy
 			prev.goneBy = s.goneBy
 		}
-		opening = next
+		opening = closing
 	}
 }
 
-// findCreation sets s.created. next is the window of the discontinuity that ends the incarnation.
+// findCreation sets s.created. closing is the window of the discontinuity that ends the incarnation.
 //
 // The stream may exist from the first call that may have created it. It certainly exists once a
 // response shows it, unless a discontinuity may have deleted it after that response.
-func (s *stream) findCreation(calls []*call, discontinuities []discontinuity, next Span) {
+func (s *stream) findCreation(calls []*call, discontinuities []discontinuity, closing Span) {
 	opening := s.startedBy.window
 	for _, c := range calls {
-		if c.mayCreateStream() && c.window().Overlaps(span(opening.From, next.To)) {
+		if c.mayCreateStream() && c.window().Overlaps(span(opening.From, closing.To)) {
 			s.created.From = min(s.created.From, max(c.applied.From, opening.From))
 			s.mayHaveUnknownPast = s.mayHaveUnknownPast || c.api == apiRestore
 		}
-		confirmed := (c.api == apiCreate || c.api == apiRestoreDone) && c.tookEffect == yes
-		// mayUndo reports whether r may have deleted the stream after c. It cannot if it had finished before c, or
-		// if the stream was durable by then.
-		mayUndo := func(r discontinuity) bool {
-			finished := c.applied.From > r.propagatedBy || confirmed && c.applied.From > r.window.To
-			return r.mayDeleteStream && r.window.From < next.From && !finished && !s.wasDurableBefore(r, c.applied.To)
-		}
-		if (confirmed || c.provesStreamExists()) && c.applied.To < next.From &&
-			!slices.ContainsFunc(discontinuities, mayUndo) {
+		showsStream := (c.confirmsCreation() || c.provesStreamExists()) && c.applied.To < closing.From
+		mayUndo := func(d discontinuity) bool { return d.window.From < closing.From && s.mayDeleteAfter(d, c) }
+		if showsStream && !slices.ContainsFunc(discontinuities, mayUndo) {
 			s.created.To = min(s.created.To, max(c.applied.To, opening.To))
 		}
 	}
+}
+
+// confirmsCreation reports whether the call is a successful creation or restore of its stream.
+func (c *call) confirmsCreation() bool {
+	return (c.api == apiCreate || c.api == apiRestoreDone) && c.tookEffect == yes
+}
+
+// mayDeleteAfter reports whether d may have deleted the stream that the response to c showed. It cannot have if it
+// had finished before c, or if the stream was durable by the time of d.
+func (m *model) mayDeleteAfter(d discontinuity, c *call) bool {
+	finished := c.applied.From > d.propagatedBy || c.confirmsCreation() && c.applied.From > d.window.To
+	return d.mayDeleteStream && !finished && !m.wasDurableBefore(d, c.applied.To)
 }
 
 // assignCall adds a call to the incarnations that it may have reached. If there are several, the
@@ -260,17 +265,22 @@ func (m *model) assignCall(c *call) {
 			reached = append(reached, s)
 		}
 	}
-	for _, s := range reached {
-		if len(reached) == 1 {
-			s.calls = append(s.calls, c)
-			if !c.ack.Duplicate && c.applied.To < s.deleted.From {
-				s.maxAckedSeq = max(s.maxAckedSeq, c.ack.Seq)
-			}
-		} else if ambiguous := *c; c.tookEffect != no {
-			ambiguous.tookEffect = maybe
-			ambiguous.applied.To = forever
-			s.ambiguousCalls = append(s.ambiguousCalls, &ambiguous)
+	if len(reached) == 1 {
+		s := reached[0]
+		s.calls = append(s.calls, c)
+		if !c.ack.Duplicate && c.applied.To < s.deleted.From {
+			s.maxAckedSeq = max(s.maxAckedSeq, c.ack.Seq)
 		}
+		return
+	}
+	if c.tookEffect == no {
+		return
+	}
+	for _, s := range reached {
+		ambiguous := *c
+		ambiguous.tookEffect = maybe
+		ambiguous.applied.To = forever
+		s.ambiguousCalls = append(s.ambiguousCalls, &ambiguous)
 	}
 }
 
