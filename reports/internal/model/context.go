@@ -124,39 +124,47 @@ func (s *stream) configEvents(from int64) (events []pastEvent) {
 // time from are left out.
 func (s *stream) requestEvents(from int64, touched *entry) (events []pastEvent) {
 	for _, c := range s.allCalls() {
-		what := ""
-		switch {
-		case touched != nil && !s.mayAffect(c, touched): // irrelevant to that entry
-		case c.api == apiMsgDelete && c.tookEffect != yes: // the deletion failed or timed out
-			if e := s.deletionTarget(c); e != nil && (c.Invoke < e.stored.From || strings.HasSuffix(c.errText, "EOF")) {
-				what = "deletion ahead" // the sequence had not been stored yet
-			}
-		case c.tookEffect == no: // the request certainly changed nothing
-		case c.api == apiRestore:
-			what = "restore"
-		case c.api == apiPeerRemove:
-			what = "removal of a peer"
-		case c.api == apiPurge:
-			if r, _ := decodeRequest[purgeRequest](c); r.Keep > 0 {
-				what = "purge with keep"
-			} else if r.Filter != "" {
-				what = "filtered purge"
-			} else {
-				what = "purge"
-			}
-		case c.api == apiConsumerCreate, c.api == apiConsumerDelete:
-			if c.effectDeadline >= from && s.configs.ever(since(c.Invoke), (*streamConfig).RemovesOnAck) {
-				what = "change of consumers"
-			}
-		case strings.EqualFold(c.Wire.Get(headerTTL), "never") &&
-			s.configs.ever(since(c.Invoke), func(x *streamConfig) bool { return x.MaxAge > 0 }):
-			what = "TTL never"
+		if touched != nil && !s.mayAffect(c, touched) {
+			continue
 		}
-		if what != "" {
+		if what := s.requestEventName(c, from); what != "" {
 			events = append(events, pastEvent{c.Invoke, what})
 		}
 	}
 	return events
+}
+
+// requestEventName returns the words for call c in a list of past events, or "" if c is not listed.
+func (s *stream) requestEventName(c *call, from int64) string {
+	switch {
+	case c.api == apiMsgDelete && c.tookEffect != yes: // the deletion failed or timed out
+		if e := s.deletionTarget(c); e != nil && (c.Invoke < e.stored.From || strings.HasSuffix(c.errText, "EOF")) {
+			return "deletion ahead" // the sequence had not been stored yet
+		}
+	case c.tookEffect == no:
+		return ""
+	case c.api == apiRestore:
+		return "restore"
+	case c.api == apiPeerRemove:
+		return "removal of a peer"
+	case c.api == apiPurge:
+		switch r, _ := decodeRequest[purgeRequest](c); {
+		case r.Keep > 0:
+			return "purge with keep"
+		case r.Filter != "":
+			return "filtered purge"
+		}
+		return "purge"
+	case c.api == apiConsumerCreate, c.api == apiConsumerDelete:
+		if c.effectDeadline >= from && s.configs.ever(since(c.Invoke), (*streamConfig).RemovesOnAck) {
+			return "change of consumers"
+		}
+	case strings.EqualFold(c.Wire.Get(headerTTL), "never"):
+		if s.configs.ever(since(c.Invoke), func(x *streamConfig) bool { return x.MaxAge > 0 }) {
+			return "TTL never"
+		}
+	}
+	return ""
 }
 
 // mayAffect reports whether call c published e, named it, or may have run while e was in the
@@ -206,14 +214,13 @@ func (s *stream) reappearableEntries(at int64) (entries []*entry) {
 	var msgs, bytes int64
 	subjects := map[string]int64{}
 	for _, e := range slices.Backward(s.entries) {
-		if e.mustBePresent(now) && (e.evictableSince == 0 || e.evictableSince > at) {
-			msgs, bytes = msgs+1, bytes+e.size.Least
+		if e.mustBePresent(now) && !e.mayBeEvictedBy(at) {
+			msgs++
+			bytes += e.size.Least
 			subjects[e.Subject]++
 			continue
 		}
-		// evictableSince is when a limit may first have evicted the message, or 0 if none can have.
-		evictedBeforeRestart := e.evictableSince != 0 && e.evictableSince <= restarted
-		if !evictedBeforeRestart {
+		if !e.mayBeEvictedBy(restarted) {
 			continue
 		}
 		fits := msgs < s.highestLimit(semantics.MaxMsgs, now) &&
@@ -226,10 +233,13 @@ func (s *stream) reappearableEntries(at int64) (entries []*entry) {
 	return entries
 }
 
+// mayBeEvictedBy reports whether a limit may have evicted e by time t.
+func (e *entry) mayBeEvictedBy(t int64) bool { return e.evictableSince != 0 && e.evictableSince <= t }
+
 // reappearanceHint returns [forgottenEvictionHint] if that may explain why e is present at the
 // given time, and "" otherwise.
 func (s *stream) reappearanceHint(e *entry, at int64) string {
-	if e.evictableSince != 0 && slices.Contains(s.reappearableEntries(at), e) {
+	if e.mayBeEvictedBy(forever) && slices.Contains(s.reappearableEntries(at), e) {
 		return forgottenEvictionHint
 	}
 	return ""

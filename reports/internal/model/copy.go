@@ -8,7 +8,6 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
-	"github.com/unibus/unibus/sut/spelling"
 )
 
 // This file checks mirrors and sources (NATS ADR-59 and ADR-60). A "copy" is a stream that mirrors or
@@ -43,7 +42,7 @@ func copyRules() []*Rule {
 // A link is the mirror setting or one source of a stream, merged over all versions of the stream's
 // configuration.
 type link struct {
-	source // StartSeq is the highest that it ever had
+	source // the setting; its StartSeq is the highest that it ever had
 
 	copy        *stream   // the stream that mirrors or sources
 	minStartSeq uint64    // the lowest StartSeq that it ever had
@@ -82,12 +81,12 @@ func (s *stream) downstreamLinks() (links []*link) {
 // copy's internal consumer acks the messages that it selects. In a copy, a message expires by the
 // TTL that it had in the origin.
 func (s *stream) noteCopyRemovals() {
-	consumed := s.configs.ever(wholeRun, (*streamConfig).RemovesOnAck)
-	copiers := s.downstreamLinks()
+	removesOnAck := s.configs.ever(wholeRun, (*streamConfig).RemovesOnAck)
+	downstream := s.downstreamLinks()
 	expiring := s.mayCopyHeader(headerTTL)
 	for _, e := range s.entries {
 		selects := func(l *link) bool { _, selected := l.Selects(e.Subject); return selected || e.Subject == "" }
-		mayBeAcked := consumed && slices.ContainsFunc(copiers, selects)
+		mayBeAcked := removesOnAck && slices.ContainsFunc(downstream, selects)
 		mayExpire := expiring && (e.Get(headerTTL) != "" || !e.headersKnown())
 		if mayBeAcked || mayExpire {
 			e.noteRemoval(since(e.stored.From), "copying")
@@ -154,40 +153,6 @@ func (s *stream) maySkipRejected() bool {
 	return s.rejectsWhenNotFull()
 }
 
-// An auditState lists the sequences that a stream had in the audit, after the clients had waited for
-// it to catch up.
-type auditState struct {
-	First   uint64   `json:"first_seq"`
-	Last    uint64   `json:"last_seq"`
-	Deleted []uint64 `json:"deleted"`
-
-	call *call // the stream info request; nil if the audit has none
-}
-
-func (v auditState) contains(seq uint64) bool {
-	return v.First <= seq && seq <= v.Last && !slices.Contains(v.Deleted, seq)
-}
-
-// stateInAudit returns the audit's first stream info that lists the deleted sequences, or the
-// zero value.
-func (s *stream) stateInAudit() auditState {
-	for _, c := range s.calls {
-		if c.api != apiInfo || c.Invoke < s.auditStart || !strings.Contains(c.Wire.Data, "deleted_details") {
-			continue
-		}
-		if info, ok := decodeResponse[struct{ State auditState }](c); ok {
-			info.State.call = c
-			return info.State
-		}
-	}
-	return auditState{}
-}
-
-// versionAtLeast reports whether the servers run the given release or a later one.
-func (m *model) versionAtLeast(release string) bool {
-	return !spelling.ReleaseBefore(m.Version, release)
-}
-
 // checkCopies checks the mirror or each source of s.
 func (s *stream) checkCopies() {
 	for _, l := range s.upstreamLinks() {
@@ -217,29 +182,39 @@ type position struct {
 func (l *link) traceToOrigin(e *entry, seq uint64) position {
 	var unknown []*stream // the incarnations whose message at seq no client saw
 	for _, origin := range l.origins {
-		switch o := origin.entry(seq); {
-		case o == nil || o.Subject == "":
+		o := origin.entry(seq)
+		if o == nil || o.Subject == "" {
 			unknown = append(unknown, origin)
-		case o.Data == e.Data || e.Data == "" || o.Data == "": // a client may have seen only the headers
-			if len(l.origins) > 1 && (e.Data == "" || o.Data == "") {
-				return position{} // without payloads, any incarnation may match
-			}
-			subject, selected := l.Selects(o.Subject)
-			transforms := l.copy.configs.ever(wholeRun, func(c *streamConfig) bool { return c.Transform != nil })
-			// Some servers lower a start sequence that lies beyond the end of the origin.
-			started := seq >= l.minStartSeq || len(l.origins) > 1
-			// require reports a violation of the rule if the condition is false.
-			l.copy.require(copyDiffers, selected && started && (subject == e.Subject || transforms), evidenceFor(e),
-				"%v has sequence %d of %s under %s, against its filter, start or transform.", l.copy, seq, l.Name, e.Subject)
-			return position{origin, seq}
+			continue
 		}
+		payloadsKnown := e.Data != "" && o.Data != "" // a client may have seen only the headers
+		if payloadsKnown && o.Data != e.Data {
+			continue
+		}
+		if !payloadsKnown && len(l.origins) > 1 {
+			return position{} // any incarnation may match
+		}
+		l.checkSelected(e, o)
+		return position{origin: origin, seq: seq}
 	}
 	l.copy.require(copyDiffers, len(unknown) > 0 || l.ackedByHiddenIncarnation(e, seq), evidenceFor(e),
 		"%v has %q as sequence %d of %s, which has another message there.", l.copy, e.Data, seq, l.Name)
 	if len(unknown) == 1 && len(l.origins) == 1 {
-		return position{unknown[0], seq}
+		return position{origin: unknown[0], seq: seq}
 	}
 	return position{}
+}
+
+// checkSelected checks that the link's filter and start select the origin's entry o, and that the copy's entry e has
+// the subject that the link's transforms give.
+func (l *link) checkSelected(e, o *entry) {
+	subject, selected := l.Selects(o.Subject)
+	streamTransforms := l.copy.configs.ever(wholeRun, func(c *streamConfig) bool { return c.Transform != nil })
+	// Some servers lower a start sequence that lies beyond the end of the origin.
+	started := o.seq >= l.minStartSeq || len(l.origins) > 1
+	// require reports a violation of the rule if the condition is false.
+	l.copy.require(copyDiffers, selected && started && (subject == e.Subject || streamTransforms), evidenceFor(e),
+		"%v has sequence %d of %s under %s, against its filter, start or transform.", l.copy, o.seq, l.Name, e.Subject)
 }
 
 // ackedByHiddenIncarnation reports whether the origin acked e's payload at seq in an incarnation
@@ -334,17 +309,19 @@ func (l *link) checkMirror() {
 	from := l.startPosition()
 	final := l.copy.stateInAudit()
 	for _, e := range s.entries {
-		if e.Subject != "" {
-			if at := l.traceToOrigin(e, e.seq); from.origin == nil && len(l.origins) == 1 {
-				from = at
-			}
+		if e.Subject == "" {
+			continue
+		}
+		at := l.traceToOrigin(e, e.seq)
+		if from.origin == nil && len(l.origins) == 1 {
+			from = at
 		}
 	}
 	if from.origin == nil || final.call == nil {
 		return
 	}
 	l.checkMirrorGaps(from, final)
-	l.checkCaughtUp(position{from.origin, max(from.seq, final.Last)}, final)
+	l.checkCaughtUp(position{origin: from.origin, seq: max(from.seq, final.Last)}, final)
 }
 
 // checkMirrorGaps checks that the mirror has every required message after from, up to the mirror's
@@ -386,16 +363,13 @@ func (l *link) checkSource() {
 		if final.call != nil && e.seq > final.Last {
 			break
 		}
-		// The header is "NAME SEQUENCE FILTER DESTINATION", possibly followed by more fields.
-		fields := strings.Split(e.Get("Nats-Stream-Source"), " ")
-		hasHeader := len(fields) >= 4
-		fromThisSource := hasHeader && fields[0]+" "+fields[2]+" "+fields[3] == l.ID()
-		if !fromThisSource {
+		sourceID, originSeq := parseSourceHeader(e)
+		if sourceID != l.ID() {
 			// The entry is known not to be from this source only if it names another source, or a client published it.
-			lastIsCertain = lastIsCertain && (hasHeader || e.publish != nil)
+			lastIsCertain = lastIsCertain && (sourceID != "" || e.publish != nil)
 			continue
 		}
-		at := l.traceToOrigin(e, parseUint(fields[1]))
+		at := l.traceToOrigin(e, originSeq)
 		if at.origin != nil && at.origin == last.origin && l.remembersCopying(lastEntry, s.storedBy(e)) {
 			l.checkSourceStep(last, at, e, lastIsCertain)
 		}
@@ -410,6 +384,17 @@ func (l *link) checkSource() {
 	if l.remembersCopying(lastEntry, final.call.answeredAt) && endIsKnown {
 		l.checkCaughtUp(last, final)
 	}
+}
+
+// parseSourceHeader returns the ID of the source that e came from, and its sequence in the origin. The ID is "" if e
+// has no Nats-Stream-Source header.
+func parseSourceHeader(e *entry) (sourceID string, originSeq uint64) {
+	// The header is "NAME SEQUENCE FILTER DESTINATION", possibly followed by more fields.
+	fields := strings.Split(e.Get("Nats-Stream-Source"), " ")
+	if len(fields) < 4 {
+		return "", 0
+	}
+	return fields[0] + " " + fields[2] + " " + fields[3], parseUint(fields[1])
 }
 
 // storedBy returns a time by which e was stored. The message's timestamp may give a tighter bound

@@ -111,65 +111,86 @@ func (s *stream) checkSourcedCounters() {
 	if !onlySourcedCounters || final.call == nil || s.mayHaveUnknownPast || s.mayRejectInternal() {
 		return
 	}
-	want := map[string]int64{} // by subject, the sum of the sources' last acked values
-	// An increment with an unknown outcome can still arrive during the audit, when its client
-	// reconnects. Each later entry of the subject in a source may be such an increment.
-	unknown := map[string][]int64{} // by subject, the amounts of those increments
-	late := map[string]int64{}      // by subject, how many of them may have been stored
-	for _, l := range s.upstreamLinks() {
-		// l is one source. It has several origins if the sourced stream was recreated, and then the sum is unknown.
-		if len(l.origins) != 1 || l.origins[0].mayHaveUnknownPast {
-			return
+	sums, ok := s.sumSources()
+	if !ok {
+		return
+	}
+	unchecked := maps.Clone(sums.acked)
+	for _, e := range slices.Backward(s.entries) { // a subject's last message holds its value
+		if !final.contains(e.seq) {
+			continue
 		}
-		acked, uncertain := l.origins[0].increments()
-		last := map[string]*call{}
+		var got struct{ Val string }
+		if json.Unmarshal([]byte(e.Data), &got) != nil {
+			return // no client has read it
+		}
+		if sum, ok := unchecked[e.Subject]; ok {
+			s.require(counterSum, sums.allow(e.Subject, parseInt(got.Val)), evidenceFor(e),
+				"%v has the value %s at %s after the faults, and its sources add up to %d.", s, got.Val, e.Subject, sum)
+			delete(unchecked, e.Subject)
+		}
+	}
+	// If every message of the stream is known, it has none for the subjects that are left.
+	endIsKnown := final.Last == 0 || s.entry(final.Last) != nil
+	if !endIsKnown || s.mayLackSourcedCounter(final.call.window()) {
+		return
+	}
+	for _, subject := range slices.Sorted(maps.Keys(unchecked)) {
+		s.require(counterSum, sums.allow(subject, 0), ops(final.call),
+			"%v has no value at %s after the faults, and its sources add up to %d.", s, subject, unchecked[subject])
+	}
+}
+
+// sourceSums holds what the counters of a stream's sources add up to. The keys are subjects in the sourcing stream.
+//
+// An increment with an unknown outcome can still arrive during the audit, when its client reconnects. So each message
+// that follows a subject's last acked increment in a source may be such an increment.
+type sourceSums struct {
+	acked     map[string]int64   // the sum of the sources' last acked values
+	uncertain map[string][]int64 // the amounts of the increments with an unknown outcome
+	late      map[string]int64   // how many of those may have been stored after the last acked increment
+}
+
+// allow reports whether the sources may add up to value for the subject.
+func (sums sourceSums) allow(subject string, value int64) bool {
+	return canSum(value-sums.acked[subject], sums.uncertain[subject], sums.late[subject])
+}
+
+// sumSources adds up the final counter values of the stream's sources. ok is false if those values are unknown.
+func (s *stream) sumSources() (sums sourceSums, ok bool) {
+	sums = sourceSums{acked: map[string]int64{}, uncertain: map[string][]int64{}, late: map[string]int64{}}
+	for _, l := range s.upstreamLinks() {
+		// l is one source. It has several origins if the sourced stream was recreated.
+		if len(l.origins) != 1 || l.origins[0].mayHaveUnknownPast {
+			return sourceSums{}, false
+		}
+		origin := l.origins[0]
+		acked, uncertain := origin.increments()
+		last := map[string]*call{} // by subject
 		for _, c := range acked {
 			last[c.Key] = c
 		}
 		for originSubject, c := range last {
 			if c.Invoke < s.auditStart {
-				return // only an increment of the audit is sure to show the final value
+				return sourceSums{}, false // only an increment of the audit is sure to show the final value
 			}
 			subject, selected := l.Selects(originSubject) // applies the source's filter and subject transform
 			if !selected {
 				continue
 			}
-			want[subject] += parseInt(c.ack.Value)
-			for _, e := range l.origins[0].entries {
+			sums.acked[subject] += parseInt(c.ack.Value)
+			for _, e := range origin.entries {
 				if e.seq > c.ack.Seq && e.Subject == originSubject {
-					late[subject]++
+					sums.late[subject]++
 				}
 			}
 		}
 		for _, c := range uncertain {
 			subject, _ := l.Selects(c.Key)
-			unknown[subject] = append(unknown[subject], parseInt(c.Wire.Get(incrementHeader)))
+			sums.uncertain[subject] = append(sums.uncertain[subject], parseInt(c.Wire.Get(incrementHeader)))
 		}
 	}
-	// A subject's last message holds its value. Check that message, and then remove the subject from want.
-	for _, e := range slices.Backward(s.entries) {
-		var got struct{ Val string }
-		if e.seq > final.Last || !final.contains(e.seq) {
-			continue
-		}
-		if json.Unmarshal([]byte(e.Data), &got) != nil {
-			return // no client has read it
-		}
-		if sum, unchecked := want[e.Subject]; unchecked {
-			s.require(counterSum, canSum(parseInt(got.Val)-sum, unknown[e.Subject], late[e.Subject]), evidenceFor(e),
-				"%v has the value %s at %s after the faults, and its sources add up to %d.", s, got.Val, e.Subject, sum)
-			delete(want, e.Subject)
-		}
-	}
-	// Every message of the stream is known, so it has none for the subjects that are left.
-	endIsKnown := final.Last == 0 || s.entry(final.Last) != nil
-	if !endIsKnown || s.mayLackSourcedCounter(final.call.window()) {
-		return
-	}
-	for _, subject := range slices.Sorted(maps.Keys(want)) {
-		s.require(counterSum, canSum(-want[subject], unknown[subject], late[subject]), ops(final.call),
-			"%v has no value at %s after the faults, and its sources add up to %d.", s, subject, want[subject])
-	}
+	return sums, true
 }
 
 // mayLackSourcedCounter reports whether the stream may legitimately have no message under a subject

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
@@ -74,6 +75,35 @@ func (s *stream) addInfoRead(r *read) {
 	for _, seq := range state.Deleted {
 		r.absences = append(r.absences, absence{first: seq, last: seq, nodeHadPassed: true})
 	}
+}
+
+// An auditState lists the sequences that a stream had in the audit, the last phase of a run, after the
+// clients had waited for it to catch up.
+type auditState struct {
+	First   uint64   `json:"first_seq"`
+	Last    uint64   `json:"last_seq"`
+	Deleted []uint64 `json:"deleted"`
+
+	call *call // the stream info request; nil if the audit has none
+}
+
+func (v auditState) contains(seq uint64) bool {
+	return v.First <= seq && seq <= v.Last && !slices.Contains(v.Deleted, seq)
+}
+
+// stateInAudit returns the audit's first stream info that lists the deleted sequences, or the
+// zero value.
+func (s *stream) stateInAudit() auditState {
+	for _, c := range s.calls {
+		if c.api != apiInfo || c.Invoke < s.auditStart || !strings.Contains(c.Wire.Data, "deleted_details") {
+			continue
+		}
+		if info, ok := decodeResponse[struct{ State auditState }](c); ok {
+			info.State.call = c
+			return info.State
+		}
+	}
+	return auditState{}
 }
 
 // A tally bounds the contents of a stream during a span. Each amount is a range from Least to Most.

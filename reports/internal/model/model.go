@@ -8,6 +8,7 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // This file has the entry point, which runs the model's phases over a history, the recording of a test run,
@@ -153,6 +154,11 @@ func (m *model) reportUnchecked() {
 		}
 	}
 	slices.Sort(m.report.NotExamined)
+}
+
+// versionAtLeast reports whether the servers run the given release or a later one.
+func (m *model) versionAtLeast(release string) bool {
+	return !spelling.ReleaseBefore(m.Version, release)
 }
 
 // forEachStream runs step on every incarnation.

@@ -33,10 +33,11 @@ const (
 // checkPublishes checks every stored message, duplicate ack and rejected publish.
 func (s *stream) checkPublishes() {
 	for _, e := range s.entries {
-		// Special publishes (counter increments, schedules and unfinished batches) have their own rules. If an
-		// unconfirmed publish was retried with the same payload, another attempt may have stored the message.
-		if c := e.publish; c != nil && !c.skipsPublishRules &&
-			(c.tookEffect == yes || len(s.publishesByPayload[c.Wire.Data]) == 1) {
+		if !e.hasPlainPublish() {
+			continue // counter increments, schedules and unfinished batches have their own rules
+		}
+		// If an unconfirmed publish was retried with the same payload, another attempt may have stored the message.
+		if c := e.publish; c.tookEffect == yes || len(s.publishesByPayload[c.Wire.Data]) == 1 {
 			s.checkAdmission(c)
 			s.checkExpectations(e, c)
 		}
@@ -48,7 +49,7 @@ func (s *stream) checkPublishes() {
 		case c.ack.Duplicate:
 			s.checkDuplicateAck(c)
 		// A rejection cannot be checked if a deposed leader may have sent it, or if the stream may hold unknown
-		// messages from before a deletion, restore or data loss.
+		// messages.
 		case c.errCode != 0 && c.inStablePeriod && !s.mayHaveUnknownPast:
 			s.require(wrongRefusal, s.mayReject(c), ops(c), "%v refused a publish without a cause: %s (%d).", s, c.errText,
 				c.errCode)
@@ -122,6 +123,12 @@ func (s *stream) checkExpectations(e *entry, c *call) {
 		s.require(conditionIgnored, prev.publish.Wire.Get(headerID) == id, ops(prev.publish, c),
 			"%v stored a message at sequence %d that expected another last message id.", s, e.seq)
 	}
+	s.checkExpectedSubjectSeq(e, c)
+}
+
+// checkExpectedSubjectSeq checks that the Nats-Expected-Last-Subject-Sequence of publish c was the subject's last
+// sequence when c was stored as e.
+func (s *stream) checkExpectedSubjectSeq(e *entry, c *call) {
 	last, ok := c.expectedSeq(headerExpectedSubjectSeq)
 	filter := s.expectedSubject(c)
 	if !ok || filter == "" {
@@ -261,17 +268,20 @@ func (s *stream) expectedSeqMayDiffer(c *call) bool {
 	if last != nil {
 		lastSeq = last.seq
 	}
-	// From s.unknownTailSince on, the stream may have messages that the model has no entry for. c.effectDeadline is the
-	// latest time at which the publish can have taken effect.
-	if s.unknownTailSince <= c.effectDeadline || last != nil && !last.stored.Before(c.window()) {
-		return true // the last sequence at the time of the publish is uncertain
+	mayHaveUnseenMessages := s.unknownTailSince <= c.effectDeadline
+	lastMayBeInFlight := last != nil && !last.stored.Before(c.window())
+	if mayHaveUnseenMessages || lastMayBeInFlight {
+		return true
 	}
 	if want, ok := c.expectedSeq(headerExpectedSeq); c.Wire.Get(headerExpectedSeq) != "" && (!ok || want != lastSeq) {
 		return true
 	}
-	if c.Wire.Get(headerExpectedSubjectSeq) == "" {
-		return false
-	}
+	return c.Wire.Get(headerExpectedSubjectSeq) != "" && s.expectedSubjectSeqMayDiffer(c, lastSeq)
+}
+
+// expectedSubjectSeqMayDiffer reports whether the subject's last sequence may have differed from the sequence that
+// publish c expected, given the stream's last sequence.
+func (s *stream) expectedSubjectSeqMayDiffer(c *call, lastSeq uint64) bool {
 	want, ok := c.expectedSeq(headerExpectedSubjectSeq)
 	filter := s.expectedSubject(c)
 	expected := s.entry(want)
