@@ -92,7 +92,7 @@ func Trace(h *history.History, findings []Finding) (chains []Chain, warnings map
 			warnings[i] = t.exposureOf(t.byFinding[i][0])
 			continue
 		}
-		root := t.rootOf(i)
+		root := t.rootOfFailure(i)
 		harm := harmOf(f)
 		k := slices.IndexFunc(chains, func(c Chain) bool { return c.root == root })
 		if k < 0 {
@@ -124,13 +124,15 @@ func (t *timeline) newChain(root *event, harm check.Harm) Chain {
 	return c
 }
 
-// sortTime returns the time by which a chain is sorted. A failure that another event explains in part
-// sorts after that event's chain.
+// sortTime returns the time by which a chain is sorted. A root has a cause if it is the first event of a failure that
+// is explained only in part. Its chain then sorts after the chain of that cause.
 func (t *timeline) sortTime(root *event) int64 {
 	if root.cause == nil {
 		return root.at
 	}
-	return max(root.at, min(t.sortTime(t.origin(root.cause)), never-1)+1)
+	causeTime := t.sortTime(t.rootOfEvent(root.cause))
+	justAfterCause := min(causeTime, never-1) + 1 // never+1 would overflow
+	return max(root.at, justAfterCause)
 }
 
 // harmOf returns a finding's harm. An application that is down counts as an outage, although the code
@@ -142,25 +144,26 @@ func harmOf(f Finding) check.Harm {
 	return f.Harm
 }
 
-// rootOf returns the root event of a failure's chain. A failure with any unexplained evidence needs a
+// rootOfFailure returns the root event of a failure's chain. A failure with any unexplained evidence needs a
 // separate fix, so it is its own root.
-func (t *timeline) rootOf(failure int) *event {
+func (t *timeline) rootOfFailure(failure int) *event {
 	first := t.byFinding[failure][0]
 	if t.firstUnexplained(failure) != nil {
 		return first
 	}
-	return t.origin(first.cause)
+	return t.rootOfEvent(first.cause)
 }
 
-// origin returns the root of the chain that cause belongs to.
-func (t *timeline) origin(cause *event) *event {
+// rootOfEvent returns the root of the chain that e belongs to. The events of one failure stay together, so e follows
+// its own cause only if it is an exit or belongs to a warning.
+func (t *timeline) rootOfEvent(e *event) *event {
 	switch {
-	case t.isFailure(cause):
-		return t.rootOf(cause.finding)
-	case cause.cause == nil:
-		return cause
+	case t.isFailure(e):
+		return t.rootOfFailure(e.finding)
+	case e.cause == nil:
+		return e
 	}
-	return t.origin(cause.cause)
+	return t.rootOfEvent(e.cause)
 }
 
 // firstUnexplained returns the first event of a failure that has no cause, or nil.
@@ -173,55 +176,65 @@ func (t *timeline) firstUnexplained(failure int) *event {
 	return nil
 }
 
-// link sets the cause of each event to the earliest event that explains it. Failures and exits take
-// precedence over warnings.
+// link sets the cause of each event to the best event that explains it.
 func (t *timeline) link() {
-	lasting, byMessage := t.candidates()
+	general, byMessage := t.candidates()
 	for _, e := range t.events {
-		for _, cause := range slices.Concat(lasting, byMessage[e.message]) {
-			if cause.kind < e.kind && t.isBetter(cause, e.cause) && t.explains(cause, e) {
+		for _, cause := range slices.Concat(general, byMessage[e.message]) {
+			if cause.kind < e.kind && t.isBetterCause(cause, e.cause) && t.explains(cause, e) {
 				e.cause = cause
 			}
 		}
 	}
 }
 
-func (t *timeline) isBetter(cause, other *event) bool {
-	return other == nil || cmp.Or(trueFirst(!t.isWarning(cause), !t.isWarning(other)), byTime(cause, other)) < 0
+// isBetterCause reports whether cause is preferred to other, which may be nil. Failures and exits take precedence over
+// warnings, and then the earlier event wins.
+func (t *timeline) isBetterCause(cause, other *event) bool {
+	switch {
+	case other == nil:
+		return true
+	case t.isWarning(cause) != t.isWarning(other):
+		return t.isWarning(other)
+	}
+	return cause.at < other.at
 }
 
 // candidates returns the events that may explain others. Events that can only explain the fate of their
-// own message are in byMessage. A history can have as many events as operations, so among events that
-// differ only in time, only the first is kept. All exits are kept.
-func (t *timeline) candidates() (lasting []*event, byMessage map[string][]*event) {
-	type subject struct {
+// own message are in byMessage, and the rest in general. A history can have as many events as operations,
+// so among events that differ only in time, only the first is kept. All exits are kept.
+func (t *timeline) candidates() (general []*event, byMessage map[string][]*event) {
+	type key struct {
 		finding                   int
 		instance, stream, message string
 	}
-	seen := map[subject]bool{}
+	seen := map[key]bool{}
 	byMessage = map[string][]*event{}
 	for _, e := range t.events {
-		s := subject{finding: e.finding, instance: e.witness.Instance, stream: e.witness.Stream}
-		if e.kind.isPerMessage() {
-			s.message = e.message
+		if e.exit != nil {
+			general = append(general, e)
+			continue
 		}
-		switch {
-		case e.exit != nil:
-			lasting = append(lasting, e)
-		case seen[s]:
-		case e.kind.isPerMessage():
-			seen[s] = true
+		k := key{finding: e.finding, instance: e.witness.Instance, stream: e.witness.Stream}
+		if e.kind.isPerMessage() {
+			k.message = e.message
+		}
+		if seen[k] {
+			continue
+		}
+		seen[k] = true
+		if e.kind.isPerMessage() {
 			byMessage[e.message] = append(byMessage[e.message], e)
-		default:
-			seen[s] = true
-			lasting = append(lasting, e)
+		} else {
+			general = append(general, e)
 		}
 	}
-	return lasting, byMessage
+	return general, byMessage
 }
 
 func byTime(a, b *event) int { return cmp.Compare(a.at, b.at) }
 
+// trueFirst compares two booleans for sorting, with true before false.
 func trueFirst(a, b bool) int {
 	switch {
 	case a == b:

@@ -24,11 +24,14 @@ import (
 const never = math.MaxInt64
 
 // An event is one thing that went wrong: a witness of a finding, or an instance's exit.
+//
+// For example, an instance's publish fails at 10s, the instance exits because of that at 12s, and it is back at work at
+// 20s. The exit is at 12s, is active from 10s to 20s, and has the faultTime 10s.
 type event struct {
 	kind      kind
 	at        int64          // when it was observed; never if that is unknown
 	active    semantics.Span // when it can have had consequences
-	exposedAt int64          // the time at which to look for an active fault; see [Exposure.At]
+	faultTime int64          // the time at which to look for an active fault; see [Exposure.At]
 
 	// What the event concerns; empty if unknown.
 	instances, streams []string
@@ -50,7 +53,7 @@ type timeline struct {
 	streams   map[string]*ledger.Stream // by target, the name by which claims refer to a stream
 	events    []*event                  // sorted by time
 	byFinding [][]*event                // at least one event per finding, in the order of its evidence
-	unsentAt  map[occurrence]bool       // the events of kind unsent
+	unsentAt  map[occurrence]bool       // an index of the events of kind unsent
 }
 
 // occurrence identifies an event by its finding and its time.
@@ -62,25 +65,18 @@ type occurrence struct {
 func newTimeline(h *history.History, findings []Finding) *timeline {
 	t := &timeline{history: h, faults: history.Faults(h), findings: findings, flows: flowsOf(h),
 		streams: ledger.New(h).Streams, byFinding: make([][]*event, len(findings))}
-	for i, f := range findings {
-		streams := t.namesOf(streamsOf(f.Spec))
-		for _, w := range slices.Concat(f.Result.Witnesses, f.Result.Further) {
-			if w.At > 0 { // 0 means that the witness has no time
-				t.byFinding[i] = append(t.byFinding[i], t.newEvent(i, streams, w))
-			}
-		}
-		if len(t.byFinding[i]) == 0 {
-			t.byFinding[i] = []*event{t.newEvent(i, streams, check.Witness{})}
-		}
+	for i := range findings {
+		t.byFinding[i] = t.witnessEvents(i)
 	}
 	t.events = slices.Concat(t.byFinding...)
 	t.unsentAt = map[occurrence]bool{}
 	for _, e := range t.events {
 		if e.kind == unsent {
-			t.unsentAt[occurrence{e.finding, e.at}] = true
+			t.unsentAt[occurrence{finding: e.finding, at: e.at}] = true
 		}
 	}
 	exits := t.exits()
+	// The claim about exits has the exits themselves as its events, so that it is in their chain.
 	for i, f := range findings {
 		if f.ID == ClaimExits && !f.Warning {
 			t.byFinding[i] = countedExits(t.byFinding[i], exits)
@@ -94,11 +90,27 @@ func newTimeline(h *history.History, findings []Finding) *timeline {
 func (t *timeline) isFailure(e *event) bool { return e.exit == nil && !t.findings[e.finding].Warning }
 func (t *timeline) isWarning(e *event) bool { return e.exit == nil && t.findings[e.finding].Warning }
 
+// witnessEvents returns an event for each of a finding's witnesses that has a time. If there is none, it returns one
+// event at an unknown time.
+func (t *timeline) witnessEvents(finding int) (events []*event) {
+	f := t.findings[finding]
+	streams := t.trafficStreamNames(streamsOf(f.Spec))
+	for _, w := range slices.Concat(f.Result.Witnesses, f.Result.Further) {
+		if w.At > 0 {
+			events = append(events, t.newEvent(finding, streams, w))
+		}
+	}
+	if len(events) == 0 {
+		return []*event{t.newEvent(finding, streams, check.Witness{})}
+	}
+	return events
+}
+
 // newEvent returns the event for a finding's witness. streams are the streams that its claim names.
 func (t *timeline) newEvent(finding int, streams []string, w check.Witness) *event {
 	f := t.findings[finding]
 	e := &event{kind: kindOf(f), at: cmp.Or(w.At, never), finding: finding, witness: w, message: w.Message,
-		instances: t.instancesOf(f, w), exposedAt: w.At}
+		instances: t.instancesOf(f, w), faultTime: w.At}
 	e.active = semantics.Between(e.at, never)
 	if !f.OfApp { // the finding is about the cluster, not about the application
 		e.streams = streams
@@ -145,9 +157,9 @@ func streamsOf(s check.Spec) []string {
 	return slices.DeleteFunc(all, func(name string) bool { return name == "" })
 }
 
-// namesOf translates targets into the stream names that traffic records use. The two differ for the
+// trafficStreamNames translates targets into the stream names that traffic records use. The two differ for the
 // application's streams.
-func (t *timeline) namesOf(targets []string) (names []string) {
+func (t *timeline) trafficStreamNames(targets []string) (names []string) {
 	for _, target := range targets {
 		if s := t.streams[target]; s != nil && s.App {
 			target = s.Name
@@ -174,7 +186,7 @@ func (t *timeline) exits() (all []*event) {
 			// An exit has consequences from its setback, the failed publish or lost connection that led to it, until the
 			// instance is back at work.
 			all = append(all, &event{kind: exited, at: x.At,
-				active: semantics.Between(cmp.Or(x.Setback.At, x.At), x.RecoveredAt), exposedAt: x.DisturbedAt,
+				active: semantics.Between(cmp.Or(x.Setback.At, x.At), x.RecoveredAt), faultTime: x.DisturbedAt,
 				instances: []string{name}, exit: &x})
 		}
 	}
@@ -186,7 +198,8 @@ func (t *timeline) exits() (all []*event) {
 // come first. If there are none, it returns the witnesses.
 func countedExits(witnesses, exits []*event) (counted []*event) {
 	for _, x := range exits {
-		if slices.ContainsFunc(witnesses, func(w *event) bool { return sameInstance(x, w) && w.at < x.active.To }) {
+		beforeRecovery := func(w *event) bool { return sameInstance(x, w) && w.at < x.active.To }
+		if slices.ContainsFunc(witnesses, beforeRecovery) {
 			counted = append(counted, x)
 		}
 	}
@@ -199,6 +212,7 @@ func countedExits(witnesses, exits []*event) (counted []*event) {
 	return counted
 }
 
+// isPermanent reports whether the consequences of e never end, as for an instance that does not come back.
 func (e *event) isPermanent() bool { return e.active.To == never }
 
 // streamLostAt estimates when a stream vanished, given when it was found missing. It returns the start of
@@ -216,31 +230,4 @@ func (t *timeline) streamLostAt(f Finding, missed int64) int64 {
 		}
 	}
 	return from
-}
-
-// timePointsToFault reports whether the time of a finding's evidence can identify the fault behind it.
-func (t *timeline) timePointsToFault(f Finding, at int64) bool {
-	if slices.Contains(faultIndependentCodes, f.Result.Code) {
-		return false
-	}
-	afterFaults := !slices.ContainsFunc(t.faults, func(x history.FaultRun) bool { return at <= x.Until() })
-	return !afterFaults || !t.isInspection(f, at)
-}
-
-// isInspection reports whether at is the time at which the test inspected the cluster, rather than the
-// time at which the harm was done.
-func (t *timeline) isInspection(f Finding, at int64) bool {
-	h := t.history
-	described := func(e history.Event) bool {
-		if e.At != at {
-			return false
-		}
-		_, ok := e.Metadata()
-		return ok
-	}
-	// Measurements, descriptions of a stream, read-backs (Drains) and reports of replicas are all inspections.
-	return f.Spec.Checker == check.Measured{}.Name() ||
-		slices.ContainsFunc(h.Events, described) ||
-		slices.ContainsFunc(h.Drains, func(d history.Drain) bool { return d.At == at }) ||
-		slices.ContainsFunc(h.Replicas, func(r history.Replica) bool { return r.At == at })
 }

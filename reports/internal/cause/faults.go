@@ -3,6 +3,7 @@ package cause
 import (
 	"slices"
 
+	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/conduct"
 	"github.com/unibus/unibus/reports/internal/semantics"
@@ -17,6 +18,8 @@ import (
 // An event is one piece of evidence for a failed check, or the exit of an instance, which is one replica of the user's
 // application. A message's trail is the records of its publishes, deliveries and acks. The choice is a heuristic that
 // affects only the wording of a report, never a verdict.
+//
+// A fault lasts from f.Decided until f.Until(). f.Nodes names the servers or instances that it hit.
 
 // Exposure says which faults a report may name for an event.
 type Exposure struct {
@@ -24,49 +27,77 @@ type Exposure struct {
 	At     int64              // the time at which to look for an active fault; 0 if none is implicated
 }
 
-// exposureOf returns the candidate faults for e. If e names no instance and its message has no trail, the test
-// client's request was never published. The instances that published that client's other requests are then taken to be
-// involved.
+// exposureOf returns the candidate faults for e. The first case that applies narrows them down; otherwise all faults
+// are candidates.
 func (t *timeline) exposureOf(e *event) Exposure {
 	if e.exit != nil {
 		return t.exposureOfExit(e.exit)
 	}
 	finding := t.findings[e.finding]
 	trail := t.trailOf(e.message)
-	exposure := Exposure{Faults: t.faults, At: e.exposedAt}
+	exposure := Exposure{Faults: t.faults, At: e.faultTime}
 	// Name no fault for a failure that needs none, or whose time is only that of an inspection after the faults.
 	if !finding.Warning && !t.timePointsToFault(finding, exposure.At) {
 		exposure.At = 0
 	}
-	switch workerFault := t.faultOnWorker(finding, e); {
-	case workerFault != nil: // the culprit is already known
-		exposure.Faults = workerFault
+	switch culprit := t.faultBehindSkip(finding, e); {
+	case culprit != nil:
+		exposure.Faults = []history.FaultRun{*culprit}
 	case finding.OfApp && t.hitByMessageFault(e): // a fault hit a single message at that very time
-		exposure.Faults = t.faultsAffecting(e.instances,
-			t.records(func(record *history.Traffic) bool { return record.At == e.exposedAt }))
-	case !finding.OfApp, e.awaitsReader(): // the evidence names streams, so their readers may be involved
+		hit := t.records(func(record *history.Traffic) bool { return record.At == e.faultTime })
+		exposure.Faults = t.faultsAffecting(e.instances, hit)
+	case !finding.OfApp, e.isUnreadMessage(): // the evidence names streams, so their readers may be involved
 		exposure.Faults = t.faultsAffecting(t.flows.readers(e.streams), trail)
 	case len(e.instances) > 0:
 		exposure.Faults = t.faultsAffecting(slices.Concat(e.instances, t.involvedInstances(e, trail)), trail)
 	case len(trail) == 0:
-		if senders, overtaken := t.sendersOf(e.message); len(senders) > 0 {
+		// A test client's request was accepted but never published. Suspect the instances that published that
+		// client's other requests.
+		if senders, overtakenAt := t.expectedPublishers(e.message); len(senders) > 0 {
 			exposure.Faults = t.faultsAffecting(senders, nil)
-			exposure.At = t.queuedFaultTime(exposure, senders, overtaken)
+			exposure.At = t.queuedFaultTime(exposure, senders, overtakenAt)
 		}
 	}
 	return exposure
 }
 
-// faultOnWorker returns the fault on a worker that package conduct found behind a skipped message, or
+// timePointsToFault reports whether the time of a finding's evidence can identify the fault behind it.
+func (t *timeline) timePointsToFault(f Finding, at int64) bool {
+	if slices.Contains(faultIndependentCodes, f.Result.Code) {
+		return false
+	}
+	afterFaults := !slices.ContainsFunc(t.faults, func(x history.FaultRun) bool { return at <= x.Until() })
+	return !afterFaults || !t.isInspection(f, at)
+}
+
+// isInspection reports whether at is the time at which the test inspected the cluster, rather than the
+// time at which the harm was done.
+func (t *timeline) isInspection(f Finding, at int64) bool {
+	h := t.history
+	described := func(e history.Event) bool {
+		if e.At != at {
+			return false
+		}
+		_, ok := e.Metadata()
+		return ok
+	}
+	// Measurements, descriptions of a stream, read-backs (Drains) and reports of replicas are all inspections.
+	return f.Spec.Checker == check.Measured{}.Name() ||
+		slices.ContainsFunc(h.Events, described) ||
+		slices.ContainsFunc(h.Drains, func(d history.Drain) bool { return d.At == at }) ||
+		slices.ContainsFunc(h.Replicas, func(r history.Replica) bool { return r.At == at })
+}
+
+// faultBehindSkip returns the fault on a worker that the checker found behind a skipped message, or
 // nil. The evidence has that fault's time. Other faults that were active then did not interrupt the
 // worker, so a report leaves them out.
-func (t *timeline) faultOnWorker(f Finding, e *event) []history.FaultRun {
+func (t *timeline) faultBehindSkip(f Finding, e *event) *history.FaultRun {
 	if f.Result.Code != "message-skipped" {
 		return nil
 	}
 	for _, fault := range t.faults {
-		if fault.Decided == e.exposedAt && slices.Contains(fault.Nodes, e.witness.Instance) {
-			return []history.FaultRun{fault}
+		if fault.Decided == e.faultTime && slices.Contains(fault.Nodes, e.witness.Instance) {
+			return &fault
 		}
 	}
 	return nil
@@ -131,61 +162,66 @@ func repeaters(trail []*history.Traffic) (names []string) {
 // published. If the senders were still publishing, the request may have waited in their queue until the
 // next fault. That fault's time is returned, provided that it came soon, and before a later request
 // overtook this one. Otherwise the result is x.At.
-func (t *timeline) queuedFaultTime(x Exposure, senders []string, overtaken int64) int64 {
-	stableFrom := int64(0) // when the faults that began before the request had ended
-	for _, f := range x.Faults {
-		if f.Decided <= x.At {
-			stableFrom = max(stableFrom, f.Until())
-			continue
-		}
-		stillPublishing := slices.ContainsFunc(t.history.Traffic, func(record *history.Traffic) bool {
-			between := stableFrom < record.At && record.At <= f.Decided
-			return between && record.Kind == history.AppPublish && slices.Contains(senders, record.Instance)
-		})
-		if stillPublishing && stableFrom < x.At && f.Decided <= min(overtaken, x.At+semantics.AppAftermath) {
-			return f.Decided
-		}
-		break // only the first fault after the request can have caught it in the queue
+//
+// For example, a request is accepted at 10s while no fault is active, and its sender is killed at 11s. The
+// request's time matches no fault, but the kill may have destroyed the queue.
+func (t *timeline) queuedFaultTime(x Exposure, senders []string, overtakenAt int64) int64 {
+	acceptedAt := x.At
+	next := slices.IndexFunc(x.Faults, func(f history.FaultRun) bool { return f.Decided > acceptedAt })
+	if next < 0 {
+		return acceptedAt
 	}
-	return x.At
+	nextFaultAt := x.Faults[next].Decided
+	earlierFaultsEnd := int64(0)
+	for _, f := range x.Faults[:next] {
+		earlierFaultsEnd = max(earlierFaultsEnd, f.Until())
+	}
+	stillPublishing := slices.ContainsFunc(t.history.Traffic, func(record *history.Traffic) bool {
+		between := earlierFaultsEnd < record.At && record.At <= nextFaultAt
+		return between && record.Kind == history.AppPublish && slices.Contains(senders, record.Instance)
+	})
+	mayStillBeQueued := nextFaultAt <= min(overtakenAt, acceptedAt+semantics.AppAftermath)
+	if stillPublishing && earlierFaultsEnd < acceptedAt && mayStillBeQueued {
+		return nextFaultAt
+	}
+	return acceptedAt
 }
 
-// exposureOfExit returns the candidate faults for an exit. It dates the exit's cause by the first of these events that
-// exists: the failed publish or lost connection that led to the exit, a dropped ack right before the exit, or a fault
-// that hit an earlier copy of the message that the instance was handling.
+// exposureOfExit returns the candidate faults for an exit. An instance may exit some time after the fault that
+// disturbed it, so the time of the exit is only the last resort for dating the cause.
 func (t *timeline) exposureOfExit(exit *conduct.Exit) Exposure {
 	instances := []string{exit.Instance}
-	// exit.DisturbedAt is the time of the setback, if there is one. Otherwise it is the exit's time or 0.
-	x := Exposure{Faults: t.faultsAffecting(instances, nil), At: exit.DisturbedAt}
-	if exit.Setback.At > 0 {
-		return x
+	faults := t.faultsAffecting(instances, nil)
+	if exit.Setback.At > 0 { // a failed publish or a lost connection led to the exit
+		return Exposure{Faults: faults, At: exit.DisturbedAt}
 	}
-	done, held := t.lastWork(exit)
-	if done != nil && done.Kind == history.AppAck && done.Fault != "" {
-		x.At = done.At
-		return x
+	finished, unfinished := t.lastWork(exit)
+	if finished != nil && finished.Kind == history.AppAck && finished.Fault != "" { // a fault hit its last ack
+		return Exposure{Faults: faults, At: finished.At}
 	}
-	trail := t.earlierCopies(held)
+	// Look for a fault that hit an earlier copy of the message that the instance was handling.
+	copies := t.earlierCopies(unfinished)
 	for _, f := range slices.Backward(t.faults) {
-		if slices.ContainsFunc(trail, func(y *history.Traffic) bool { return hitRecord(f, y) }) {
-			return Exposure{Faults: t.faultsAffecting(instances, trail), At: f.Decided}
+		if slices.ContainsFunc(copies, func(record *history.Traffic) bool { return hitRecord(f, record) }) {
+			return Exposure{Faults: t.faultsAffecting(instances, copies), At: f.Decided}
 		}
 	}
 	// A fault remains a suspect only if it lasted until the instance's last finished work or, if there is none, until
 	// AppAftermath before the exit.
-	since := exit.At - semantics.AppAftermath
-	if done != nil {
-		since = done.At
+	workedAt := exit.At - semantics.AppAftermath
+	if finished != nil {
+		workedAt = finished.At
 	}
-	if !slices.ContainsFunc(x.Faults, func(f history.FaultRun) bool { return f.Decided <= x.At && since <= f.Until() }) {
-		x.At = 0 // the instance had recovered from the faults that affected it
+	isSuspect := func(f history.FaultRun) bool { return f.Decided <= exit.DisturbedAt && workedAt <= f.Until() }
+	if !slices.ContainsFunc(faults, isSuspect) {
+		return Exposure{Faults: faults} // the instance had recovered from the faults that affected it
 	}
-	return x
+	return Exposure{Faults: faults, At: exit.DisturbedAt}
 }
 
 // lastWork returns the last work that an instance finished shortly before its exit, and an unfinished
 // message that it received right before the exit. Either may be nil.
-func (t *timeline) lastWork(exit *conduct.Exit) (done, held *history.Traffic) {
+func (t *timeline) lastWork(exit *conduct.Exit) (finished, unfinished *history.Traffic) {
 	recent := t.records(func(x *history.Traffic) bool {
 		return x.Instance == exit.Instance && exit.At-semantics.AppAftermath <= x.At && x.At <= exit.At
 	})
@@ -193,12 +229,12 @@ func (t *timeline) lastWork(exit *conduct.Exit) (done, held *history.Traffic) {
 		switch {
 		case x.Kind == history.AppDeliver:
 			if exit.At-x.At <= maxLead {
-				held = x
+				unfinished = x
 			}
 		case x.Kind == history.AppAck, x.IsWork():
-			done = x
-			held = nil
+			finished = x
+			unfinished = nil
 		}
 	}
-	return done, held
+	return finished, unfinished
 }

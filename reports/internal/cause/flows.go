@@ -42,6 +42,11 @@ func (all flows) usesStream(instances, streams []string) bool {
 	return anyFlow(all.sent, instances, streams) || anyFlow(all.received, instances, streams)
 }
 
+// readsStream is like [flows.usesStream], but counts only reading.
+func (all flows) readsStream(instances, streams []string) bool {
+	return anyFlow(all.received, instances, streams)
+}
+
 // anyFlow is like [flows.usesStream] for a single set of flows.
 func anyFlow(some map[flow]bool, instances, streams []string) bool {
 	for f := range some {
@@ -56,7 +61,7 @@ func anyFlow(some map[flow]bool, instances, streams []string) bool {
 // readers returns the instances that read any of the streams.
 func (all flows) readers(streams []string) (names []string) {
 	for name := range all.instances {
-		if anyFlow(all.received, []string{name}, streams) {
+		if all.readsStream([]string{name}, streams) {
 			names = append(names, name)
 		}
 	}

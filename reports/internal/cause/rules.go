@@ -16,6 +16,10 @@ import (
 //
 // A finding is a failed claim (a checked statement about the run) or a warning. An event is one piece of a finding's
 // evidence, or the exit of an instance, which is one replica of the user's application.
+//
+// A report lists an explained failure as a mere consequence of its cause, so a wrong link draws attention away from a
+// second defect. Closeness in time is therefore not enough: both events must concern the same stream, instance or
+// message, unless one concerns the whole cluster or the whole application.
 
 // A kind classifies an event. An event can only explain events of a later kind, so the order of the
 // constants matters, and rules out cycles.
@@ -88,8 +92,8 @@ func kindOf(f Finding) kind {
 // last success, or a message that was in flight.
 const maxLead = int64(time.Second)
 
-// during reports whether e happened while cause was active, that is, able to have consequences.
-func (e *event) during(cause *event) bool {
+// whileActive reports whether e happened while cause was active, that is, able to have consequences.
+func (e *event) whileActive(cause *event) bool {
 	return cause.active.From-maxLead <= e.at && e.at <= cause.active.To
 }
 
@@ -100,13 +104,13 @@ func (t *timeline) explains(cause, e *event) bool {
 	}
 	switch cause.kind {
 	case serverCrashed:
-		return e.during(cause) && t.isClusterOutage(e)
+		return e.whileActive(cause) && t.isClusterOutage(e)
 	case streamLost:
 		return t.followsStreamLoss(cause, e)
 	case ackedLost:
-		return e.awaitsReader() && e.during(cause) && shareStream(cause.streams, e.streams)
+		return e.isUnreadMessage() && e.whileActive(cause) && shareStream(cause.streams, e.streams)
 	case exited, disconnected, stuck:
-		return e.during(cause) && t.followsInstanceDown(cause, e)
+		return e.whileActive(cause) && t.followsInstanceDown(cause, e)
 	case unsent, dropped:
 		return e.kind == effectMissing && sameMessage(cause, e)
 	case repeated:
@@ -121,13 +125,14 @@ func (t *timeline) confirms(e, warning *event) bool {
 	if !t.isFailure(e) {
 		return false
 	}
-	switch f := t.findings[e.finding]; warning.kind {
+	f := t.findings[e.finding]
+	switch warning.kind {
 	case streamLost: // no message was lost, but readers are now ahead of the stream
-		ofReader := slices.Contains(sequenceReuseCodes, f.Result.Code) || f.Spec.Checker == check.DeliveryGap{}.Name()
-		ofInstance := e.kind == stuck || e.awaitsReader()
-		return (ofReader || ofInstance) && e.during(warning) && shareStream(warning.streams, e.streams)
+		readerFailed := slices.Contains(sequenceReuseCodes, f.Result.Code) || f.Spec.Checker == check.DeliveryGap{}.Name()
+		appStoppedReading := e.kind == stuck || e.isUnreadMessage()
+		return (readerFailed || appStoppedReading) && e.whileActive(warning) && shareStream(warning.streams, e.streams)
 	case stuck:
-		return e.awaitsReader() && shareStream(warning.streams, e.streams)
+		return e.isUnreadMessage() && shareStream(warning.streams, e.streams)
 	case unsent: // the message was not seen after that publish
 		return sameInstance(warning, e) && e.at <= warning.at
 	}
@@ -149,21 +154,23 @@ func (t *timeline) followsStreamLoss(lost, e *event) bool {
 	case ackedLost, clusterFailed:
 		// The evidence of lost or altered data may have the time of the write, which precedes the loss of the stream.
 		hasWriteTime := t.findings[e.finding].Harm.ToData()
-		return onStream && (hasWriteTime || e.during(lost))
+		return onStream && (hasWriteTime || e.whileActive(lost))
 	case exited:
-		// flows.usesStream reports whether the instances use one of the streams.
 		return t.survivedStreamLoss(lost, e) && !t.hitByMessageFault(e) && t.flows.usesStream(e.instances, lost.streams)
 	case stuck, unsent, dropped, effectMissing, unavailable:
-		if onStream && e.awaitsReader() {
+		if onStream && e.isUnreadMessage() {
 			return true // its message was lost with the stream
 		}
-		if !e.during(lost) {
+		if !e.whileActive(lost) {
 			return false
 		}
 		if t.findings[lost.finding].Result.Code == check.CodeStreamReset && t.hitByMessageFault(e) {
 			return false // the stream existed again by then
 		}
-		return onStream || len(e.streams) == 0 && t.flows.usesStream(e.instances, lost.streams)
+		if len(e.streams) > 0 {
+			return onStream
+		}
+		return t.flows.usesStream(e.instances, lost.streams)
 	}
 	return false
 }
@@ -186,7 +193,7 @@ func (t *timeline) survivedStreamLoss(lost, exit *event) bool {
 // explanation than a lost stream or a stopped instance.
 func (t *timeline) hitByMessageFault(e *event) bool {
 	return slices.ContainsFunc(t.faults, func(f history.FaultRun) bool {
-		return f.Decided == e.exposedAt && f.InForce == e.exposedAt
+		return f.Decided == e.faultTime && f.InForce == e.faultTime
 	})
 }
 
@@ -198,27 +205,28 @@ func (t *timeline) followsInstanceDown(down, e *event) bool {
 	case e.kind == unavailable:
 		return ofSameInstance || ofWholeApp || t.flows.publishesTo(down.instances, e.instances)
 	case e.kind == unsent && down.kind == exited:
-		// The report leads with the publish at which the instance ended, so that publish must be among the lost ones.
-		// It may just as well have been stored, and have lost only its ack.
-		endedAtLoss := t.unsentAt[occurrence{e.finding, down.exit.LastAttemptAt}]
-		return ofSameInstance && endedAtLoss && e.at >= down.active.From // the instance survived any earlier losses
+		// The report leads with the publish at which the instance exited, so that publish must be among the lost ones.
+		// It need not be: it may have been stored, and have lost only its ack.
+		exitedAtLostPublish := t.unsentAt[occurrence{finding: e.finding, at: down.exit.LastAttemptAt}]
+		survivedThisLoss := e.at < down.active.From
+		return ofSameInstance && exitedAtLostPublish && !survivedThisLoss
 	case e.kind == unsent:
 		return down.kind == disconnected && (ofSameInstance || ofWholeApp)
 	case !down.isPermanent(): // the instance came back, and a restart does not excuse the failures below
 		return false
 	case e.kind == stuck:
 		return ofSameInstance
-	case e.awaitsReader():
-		return anyFlow(t.flows.received, down.instances, e.streams)
+	case e.isUnreadMessage():
+		return t.flows.readsStream(down.instances, e.streams)
 	case e.kind == effectMissing:
 		return !t.hitByMessageFault(e) && (ofSameInstance || ofWholeApp)
 	}
 	return false
 }
 
-// awaitsReader reports whether e is an effect that is missing because no instance received its stored
-// message.
-func (e *event) awaitsReader() bool {
+// isUnreadMessage reports whether e is an effect that is missing because no instance received its stored
+// message. Such an event names the stream, and no instance.
+func (e *event) isUnreadMessage() bool {
 	return e.kind == effectMissing && len(e.streams) > 0 && len(e.instances) == 0
 }
 

@@ -77,10 +77,10 @@ func (t *timeline) earlierCopies(delivery *history.Traffic) []*history.Traffic {
 	return trail
 }
 
-// sendersOf returns the application instances that should have published the request with this value, which are the
-// instances that first published other requests from the same test client. overtaken is when they first published a
-// later request, or the constant never.
-func (t *timeline) sendersOf(value string) (names []string, overtaken int64) {
+// expectedPublishers returns the application instances that should have published the request with this value, which
+// are the instances that first published other requests from the same test client. overtakenAt is when they first
+// published a later request, or the constant never.
+func (t *timeline) expectedPublishers(value string) (names []string, overtakenAt int64) {
 	ops := t.history.Ops
 	// A Call is a test client's request to the application.
 	i := slices.IndexFunc(ops, func(op history.Op) bool { return op.Kind == history.Call && op.Value == value })
@@ -94,7 +94,7 @@ func (t *timeline) sendersOf(value string) (names []string, overtaken int64) {
 			unseen[op.Value] = op.Invoke
 		}
 	}
-	overtaken = never
+	overtakenAt = never
 	for _, x := range t.trail(func(x *history.Traffic) bool { return len(x.Values) > 0 }) {
 		for _, v := range x.Values {
 			madeAt, first := unseen[v]
@@ -106,9 +106,9 @@ func (t *timeline) sendersOf(value string) (names []string, overtaken int64) {
 				names = append(names, x.Instance)
 			}
 			if madeAt > answeredAt {
-				overtaken = min(overtaken, x.At)
+				overtakenAt = min(overtakenAt, x.At)
 			}
 		}
 	}
-	return names, overtaken
+	return names, overtakenAt
 }
