@@ -20,9 +20,13 @@ type Instability struct {
 	Spans             // the merged periods of faults, operator actions and restarts
 	ClockFaults Span  // from the start of the first clock fault to the end of the last; To is 0 for none
 	skew        int64 // the most that all clock faults together can have aged a message
-	// Unmerged has the individual periods, for a checker that sees every request. Unlike Spans, it
-	// includes node exits, and starts the period of a kill, an exit or a start only
-	// [AbruptNodeEvent] before the event.
+	// Unmerged has the individual periods, for a checker that sees every request. It differs from Spans
+	// in how long before a node event the period starts:
+	//
+	//	event        Spans       Unmerged
+	//	kill, start  Aftermath   AbruptNodeEvent
+	//	exit         no period   AbruptNodeEvent
+	//	any other    Aftermath   Aftermath
 	Unmerged []Span
 }
 
@@ -40,13 +44,9 @@ const (
 // InstabilityOf returns the unstable periods of a history.
 func InstabilityOf(h *history.History) (t Instability) {
 	for _, f := range history.Faults(h) {
-		decidedAt, endedAt := f.Decided, f.Until() // the fault cannot act before the harness decides to inject it
-		s := Span{decidedAt, RecoveredAt(h, endedAt)}
+		s := faultPeriod(h, f)
 		if f.Traits.Has(history.FaultMovesClock) {
-			t.ClockFaults.From = min(cmp.Or(t.ClockFaults.From, s.From), s.From) // From is 0 before the first
-			t.ClockFaults.To = max(t.ClockFaults.To, s.To)
-			// Add the fault's offset, and its duration for drift, which is 100% at most.
-			t.skew = SaturatingAdd(SaturatingAdd(t.skew, skewOf(h, f)), s.To-s.From)
+			t.addClockFault(s, skewOf(h, f))
 		}
 		t.Spans = append(t.Spans, s)
 		t.Unmerged = append(t.Unmerged, s)
@@ -54,7 +54,7 @@ func InstabilityOf(h *history.History) (t Instability) {
 	for _, e := range Restarts(h) {
 		// The period begins before the event, because a stopping node first disconnects its
 		// clients.
-		s := Span{e.At - Aftermath, RecoveredAt(h, e.At)}
+		s := Between(e.At-Aftermath, RecoveredAt(h, e.At))
 		if e.Name != history.NodeExited {
 			t.Spans = append(t.Spans, s)
 		}
@@ -65,6 +65,19 @@ func InstabilityOf(h *history.History) (t Instability) {
 	}
 	t.Spans = t.Merged()
 	return t
+}
+
+// faultPeriod returns the unstable period of a fault, which cannot act before the harness decides to inject it.
+func faultPeriod(h *history.History, f history.FaultRun) Span {
+	return Between(f.Decided, RecoveredAt(h, f.Until()))
+}
+
+// addClockFault adds a fault that moved a clock by offset during the period s.
+func (t *Instability) addClockFault(s Span, offset int64) {
+	t.ClockFaults.From = min(cmp.Or(t.ClockFaults.From, s.From), s.From) // From is 0 before the first
+	t.ClockFaults.To = max(t.ClockFaults.To, s.To)
+	maxDrift := s.To - s.From // a clock drifts by 100% at most
+	t.skew = SaturatingAdd(SaturatingAdd(t.skew, offset), maxDrift)
 }
 
 // skewOf returns the clock offset of a fault, or Forever if the history does not record it.
@@ -79,7 +92,8 @@ func skewOf(h *history.History, f history.FaultRun) int64 {
 
 // EarliestExpiry returns the earliest time at which any node's clock may consider a message expired, given
 // when it was stored and its lifetime. A clock fault can bring that time forward by the total skew,
-// but not to before the first clock fault began.
+// but not to before the first clock fault began. For example, a message stored at 10s with a lifetime of
+// 60s is due at about 70s. With a total skew of 45s it may expire at about 25s, or at 30s if the fault began then.
 func (t Instability) EarliestExpiry(storedAt, lifetime int64) int64 {
 	due := SaturatingAdd(storedAt-ClockSlack, lifetime)
 	if due == Forever || !t.HasClockFault() || storedAt > t.ClockFaults.To {
@@ -132,7 +146,7 @@ const LosesBuffers = history.FaultKills | history.FaultFailsDisk
 func FaultsWith(h *history.History, traits history.FaultTraits) (all Spans) {
 	for _, f := range history.Faults(h) {
 		if f.Traits.Has(traits) {
-			all = append(all, Span{f.Decided, RecoveredAt(h, f.Until())})
+			all = append(all, faultPeriod(h, f))
 		}
 	}
 	return all.Merged()
