@@ -63,7 +63,7 @@ type call struct {
 	stream, consumer string // names in the subject; for a publish, the stream that responded
 	subjectTail      string // the subject's tokens after the names
 
-	// For a call that was sent at 1s in a stable period and answered at 2s:
+	// For a call that was sent at 1s, and was answered or timed out at 2s:
 	//
 	//	tookEffect   applied         window()
 	//	yes          [1s, 2s]        [1s, 2s]

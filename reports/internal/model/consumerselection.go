@@ -18,7 +18,7 @@ import (
 // a correct server, so every doubt counts in the server's favour. Doubt is greatest in an unstable period: the time
 // around a fault or an election, in which a deposed leader may respond.
 //
-// Times are in nanoseconds. As a result, 0 means "possibly from the start" and forever means "never".
+// Times are in nanoseconds. In results, 0 means "possibly from the start" and forever means "never".
 
 // A creation is a recorded request that may have created a consumer, and so determined its start position.
 type creation struct {

@@ -54,9 +54,11 @@ type outage struct {
 // converged (the harness has seen that all replicas are current), or once [semantics.Election] has passed without an
 // outage on any node.
 func (m *model) findOutages() {
-	anyNodeDown := append(m.addFaultOutages(), m.addRestartOutages()...).Merged()
+	faultPeriods := m.addFaultOutages()
+	restartPeriods := m.addRestartOutages()
+	anyOutage := append(faultPeriods, restartPeriods...).Merged()
 	for i, o := range m.outages {
-		m.outages[i].caughtUpBy = min(semantics.ConvergedAt(m.h, o.To), anyNodeDown.FirstGap(o.To, semantics.Election).To)
+		m.outages[i].caughtUpBy = min(semantics.ConvergedAt(m.h, o.To), anyOutage.FirstGap(o.To, semantics.Election).To)
 	}
 	m.fakeSyncSince = forever
 	for _, f := range history.Faults(m.h) {

@@ -14,7 +14,7 @@ import (
 //
 // The removal is required only in the audit, the last phase of a recorded test run, in which the clients drain each
 // consumer after the faults. An entry is what the model knows about one sequence: its message was stored within
-// e.stored. As a result, the time 0 means "possibly from the start" and forever means "never".
+// e.stored. In results, the time 0 means "possibly from the start" and forever means "never".
 
 // noteRetentionRemovals records when an interest or work queue stream may and must remove each
 // entry because of its consumers.
