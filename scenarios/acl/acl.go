@@ -35,8 +35,8 @@ func Scenario() engine.Scenario {
 	return engine.Scenario{
 		Name: "acl", Family: "acl", Only: cluster.Membershipd, Seconds: 35,
 		MinDensity: 0.5, // slower canaries would pause for much of effectAlone
-		Doc: "users try every operation while permissions change and nodes are killed: the cluster allows what the rules " +
-			"allow, and nothing else",
+		Doc: "users try every operation while permissions change and nodes are killed: the cluster allows exactly what " +
+			"each user's permissions allow",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(*engine.Plan) []engine.Step {
 			users, canaries := &access.Matrix{}, &access.Canaries{}
@@ -76,7 +76,7 @@ func tryGrants(users *access.Matrix) engine.Step {
 func OverWebsockets() engine.Scenario {
 	s := Scenario()
 	s.Name, s.Websocket, s.Nightly = "acl-websocket", true, true
-	s.Doc = "the same as acl, with every user on a websocket"
+	s.Doc = "the same as acl, but every user connects over WebSocket"
 	steps := s.Steps
 	s.Steps = func(p *engine.Plan) []engine.Step {
 		const afterStart = 1

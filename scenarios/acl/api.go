@@ -24,8 +24,8 @@ const (
 func ControlAPI() engine.Scenario {
 	return engine.Scenario{
 		Name: "control-api", Family: "acl", Only: cluster.Membershipd, Nightly: true, Seconds: 70,
-		Doc: "administrators change users, roles and rooms at random while a leader is isolated, frozen and killed: a " +
-			"model gives the same answers, and each change is enforced and audited",
+		Doc: "administrators change users, roles and rooms at random while a leader is isolated, frozen and killed: the " +
+			"responses match a model of the control API, and each change is enforced and audited",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPartition},
 		Steps: func(*engine.Plan) []engine.Step {
 			calls := engine.MoreWrites(check.TargetAPI, apiCalls)

@@ -23,8 +23,8 @@ func PriorityGroups() engine.Scenario {
 	tasks := workloadList{{Do: load.PriorityGroups, To: tasksStream}}
 	return engine.Scenario{
 		Name: "priority-groups", Family: "priority-groups", Seconds: 50, Nightly: true,
-		Doc: "each node is killed while one consumer pins a client and clients of another one help when much is pending: " +
-			"only the right clients get messages, and none is lost",
+		Doc: "each node is killed in turn while clients read from a pinned_client consumer and an overflow consumer: only " +
+			"eligible clients receive messages, and no message is lost",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(p *engine.Plan) []engine.Step {
 			var steps []engine.Step

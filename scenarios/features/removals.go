@@ -47,8 +47,8 @@ func Removals() engine.Scenario {
 	}
 	return engine.Scenario{
 		Name: "removals", Family: "removals", Seconds: 75, Nightly: true, MinDensity: 1,
-		Doc: "keys, jobs, objects, old messages and whole streams are removed in every way, and a consumer is paused, " +
-			"while leaders are killed, and then all nodes: nothing removed comes back, and nothing disappears early",
+		Doc: "keys, jobs, objects, old messages and whole streams are deleted, purged or expire, and a consumer is paused, " +
+			"while leaders and then all nodes are killed: nothing that was removed reappears, and nothing disappears early",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(p *engine.Plan) []engine.Step {
 			return clients.steps(p, func(set load.Set) []engine.Step {

@@ -93,7 +93,7 @@ func EveryWorkload() engine.Scenario {
 	return engine.Scenario{
 		// Alone reserves the machine for this cluster, and MinDensity keeps a run from thinning out the traffic.
 		Name: "every-workload", Family: "every-workload", Seconds: 120, Nightly: true, Alone: true, MinDensity: 1,
-		Doc:   "all workloads run together while a node is stopped and started again: the claims of each one hold",
+		Doc:   "all workloads run together while a node is stopped and restarted: every workload's claims hold",
 		Needs: []cluster.Capability{cluster.CapLifecycle}, FirstAdmins: load.Admins(),
 		Steps: func(p *engine.Plan) []engine.Step {
 			user, set, err := userConsumer(p)

@@ -51,9 +51,9 @@ func Scenario() engine.Scenario {
 	return engine.Scenario{
 		Name: "deploy-rehearsal", Family: "deploy-rehearsal", Only: cluster.Membershipd, Hosts: true, Nightly: true,
 		Replicas: 1, SecondSite: true, Seconds: 900, Revision: diskRevision,
-		Doc: "the runbook of the deploy kit on hosts with systemd: installation, first start, users, scaling, upgrade, " +
-			"certificates, a dead host, a dead disk, single sign-on, new secrets, other nodes, a second site, backup and " +
-			"restore, and the loss of the quorum; every command does what the runbook says",
+		Doc: "the deploy kit's runbook is followed on hosts with systemd (installation, first start, users, scaling, " +
+			"upgrade, certificates, a failed host, a failed disk, single sign-on, secret rotation, adding and removing a " +
+			"node, a second site, backup and restore, and loss of quorum): every command does what the runbook says",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
 		Steps: func(p *engine.Plan) []engine.Step {
 			w, second := &workstation{}, &workstation{site: secondSite}

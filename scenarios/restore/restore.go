@@ -79,8 +79,8 @@ func (a *archive) file(name string) string { return filepath.Join(a.dir, name) }
 func Scenario() engine.Scenario {
 	return engine.Scenario{
 		Name: "backup-restore", Family: "backup-restore", Only: cluster.Membershipd, Nightly: true, Seconds: 90,
-		Doc: "the cluster is backed up, users are deleted, and the backup is restored, each while a node is killed: writes " +
-			"go on, the restored stream is complete, and no deleted user comes back",
+		Doc: "the cluster is backed up, users are deleted and the backup is restored, with a node killed during each step: " +
+			"writes continue, the restored stream is complete, and no deleted user reappears",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapCommands},
 		Steps: func(*engine.Plan) []engine.Step {
 			a := &archive{Streams: workload.Streams{Target: stream, Subjects: []string{"archive.>"}, Label: "archive",

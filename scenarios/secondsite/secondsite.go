@@ -43,7 +43,7 @@ func Scenario() engine.Scenario {
 	return engine.Scenario{
 		Name: "second-site", Family: "second-site", Only: cluster.Membershipd, Nightly: true, SecondSite: true, Seconds: 60,
 		Doc: "a cluster at a second site mirrors a stream, and all nodes of the first site are killed at once: the mirror " +
-			"takes its place, and lacks nothing but the last messages",
+			"is promoted to replace the stream, and only the most recent messages may be lost",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapMembers},
 		Steps: func(p *engine.Plan) []engine.Step {
 			orders, later := traffic.Orders(), traffic.Orders()

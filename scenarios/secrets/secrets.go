@@ -51,8 +51,8 @@ type rotation struct {
 func Scenario() engine.Scenario {
 	return engine.Scenario{
 		Name: "secret-rotation", Family: "secret-rotation", Only: cluster.Membershipd, Nightly: true, TLS: true, Seconds: 70,
-		Doc: "the password of the routes, a static key and the keys of all nodes are replaced under load, while nodes are " +
-			"killed: writes go on, and nothing that was replaced works any more",
+		Doc: "the route password, a static key and the keys of all nodes are rotated under load, while nodes are killed: " +
+			"writes continue, and the old credentials no longer work",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
 		Steps: func(p *engine.Plan) []engine.Step {
 			w, order := &rotation{}, p.ShuffledNodes()

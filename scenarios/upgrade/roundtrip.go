@@ -60,7 +60,7 @@ func (o RoundTrip) Scenario() engine.Scenario {
 	return engine.Scenario{
 		Name: "upgrade", Family: "upgrade", Only: cluster.NATSServer, Upgrade: true, Seconds: 60 + 40*o.Size,
 		Doc: fmt.Sprintf("every node is upgraded from %s to %s under load, then downgraded: no acknowledged write is lost, "+
-			"and writes go on", o.From, o.To),
+			"and writes continue", o.From, o.To),
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
 		Size:  o.Size, Names: o.Names, Config: o.Config, Steps: o.steps, Claims: o.claims,
 		Command: func(engine.Settings) string { return o.Command },
