@@ -103,20 +103,20 @@ func aclClaims(r *engine.Run) []reports.Claim {
 	matrix := check.ACL{Window: engine.Window("confirmed", ""), Actions: check.Actions(),
 		Nodes: []string{"n1", "n2", "n3"}, MinCases: aclAttempts / 2, MaxUnsettled: 0.05}
 	return []reports.Claim{
-		engine.Claim("acl-enforced", "While permissions change and nodes are killed, a node allows nothing that the rules "+
-			"forbid, and refuses nothing that they allow once it has confirmed the change.",
+		engine.Claim("acl-enforced", "While permissions change and nodes are killed, each node enforces every change that "+
+			"it has confirmed: it allows no forbidden operation, and rejects no permitted one.",
 			check.ACL{Actions: check.Actions(), MinCases: aclAttempts, MinAllowed: aclAttempts / 10,
 				MinRefused: aclAttempts / 2, MinEach: 10, MinUsers: 10, MinChanges: 50, MaxUnsettled: 0.7}),
-		engine.Claim("acl-matrix", "Once every node has confirmed every change, each user may do exactly what the rules "+
-			"allow, at every node.", matrix),
-		engine.Claim("change-in-effect", fmt.Sprintf("A change is in effect on every node that confirmed it: the 99th "+
-			"percentile is below %g s.", effect), check.Effect{Users: []string{access.CanaryPrefix}, MaxP99: effect,
+		engine.Claim("acl-matrix", "Once every node has confirmed every change, each user can do exactly what the user's "+
+			"permissions allow, on every node.", matrix),
+		engine.Claim("change-in-effect", fmt.Sprintf("A permission change takes effect on every node that confirmed it, "+
+			"with a p99 delay below %g s.", effect), check.Effect{Users: []string{access.CanaryPrefix}, MaxP99: effect,
 			MinSamples: 60, MinNodes: 3}),
-		WrongModel("wrong-model-deny", "in which a role's deny list means nothing", check.CodeWronglyRefused, matrix,
+		WrongModel("wrong-model-deny", "in which a role's deny list is ignored", check.CodeWronglyRefused, matrix,
 			check.WrongNoDeny),
-		WrongModel("wrong-model-rooms", "in which rooms give no permissions", check.CodeForbidden, matrix,
+		WrongModel("wrong-model-rooms", "in which rooms grant no permissions", check.CodeForbidden, matrix,
 			check.WrongNoRooms),
-		WrongModel("wrong-model-replies", "in which a client may have answers sent anywhere", check.CodeWronglyRefused,
+		WrongModel("wrong-model-replies", "in which a client may use any reply subject", check.CodeWronglyRefused,
 			matrix, check.WrongAnyReply),
 		WrongModel("wrong-model-disable", "in which disabled users keep their access", check.CodeWronglyRefused,
 			check.ACL{Users: []string{access.CanaryPrefix}}, check.WrongNoDisable),
@@ -128,7 +128,7 @@ func aclClaims(r *engine.Run) []reports.Claim {
 // WrongModel is a negative control: the cluster must not follow rules that are wrong in one way.
 func WrongModel(id, how, code string, c check.ACL, wrong string) reports.Claim {
 	c.Wrong = wrong
-	return engine.NegativeControl(id, "The cluster follows rules "+how+". (Must fail.)", code, c)
+	return engine.NegativeControl(id, "The cluster matches a permission model "+how+". (Must fail.)", code, c)
 }
 
 // WaitConfirmed waits until every node has confirmed every change of the users.

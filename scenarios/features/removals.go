@@ -61,7 +61,7 @@ func Removals() engine.Scenario {
 				cs[i].ID = cmp.Or(formerIDs[c.ID], c.ID)
 			}
 			return append(cs,
-				engine.Claim("pause-kept", "A paused consumer delivers nothing, also after its leader was killed.",
+				engine.Claim("pause-kept", "A paused consumer delivers nothing, even after its leader is killed.",
 					check.DeliveryTimes{Target: noticesStream, MinPauses: 1}),
 				engine.ConsumersAgree(clients.createdNames(r, true)...), engine.Converged(r),
 				nodesAgree(clients.createdNames(r, false)...), engine.FaultsInForce(r),

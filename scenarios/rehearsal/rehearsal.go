@@ -77,7 +77,7 @@ func claims(r *engine.Run) []reports.Claim {
 			Same: [][2]string{{"is", "wanted"}}})
 	}
 	gap := func(id, text, from, to string, seconds float64) reports.Claim {
-		claim := fmt.Sprintf("Writes go on %s: the longest time without an acknowledged publish is below %g s.", text,
+		claim := fmt.Sprintf("Writes continue %s: the longest time without an acknowledged publish is below %g s.", text,
 			seconds)
 		return engine.Claim(id, claim,
 			check.Availability{Window: engine.Window(from, to), Kinds: []string{string(history.Publish)},
@@ -89,43 +89,48 @@ func claims(r *engine.Run) []reports.Claim {
 	}
 	cs := []reports.Claim{
 		commands("runbook-works", "Every command of the runbook succeeds.", succeeds, check.Exactly("exit", 0)),
-		commands("refusals", "Commands refuse placeholders, a missing proof, a known user name with another key, hosts "+
-			"that already run, and a restart while another node is down.", refuses, check.AtLeast("exit", 1)),
+		commands("refusals", "Commands reject a host list with placeholders, a build without a proof, an existing user "+
+			"name with a different key, an installation on running hosts, and a restart while another node is "+
+			"down.", refuses, check.AtLeast("exit", 1)),
 		measured("dry-run", "A dry run of the installation leaves no file on any host.", "files after the dry run", 3,
 			check.Exactly("files", 0)),
-		engine.NegativeControl("installation-seen", "An installation leaves no file on any host. (Must fail: it does.)",
+		engine.NegativeControl("installation-seen", "An installation leaves no file on any host. (Must fail: this "+
+			"installation is not a dry run.)",
 			check.CodeOutOfBounds,
 			check.Measured{Names: []string{checked + "files after the installation"}, Min: 3,
 				Bounds: []check.Bound{check.Exactly("files", 0)}}),
-		measured("sandboxed", "systemd-analyze security rates the unit below 2.0.", "exposure", 3,
+		measured("sandboxed", "'systemd-analyze security' gives the unit an exposure score below 2.0.", "exposure", 3,
 			check.AtMost("exposure", maxExposure)),
-		asWanted("deploys-logged", "Every host has a log of what was installed, and why without a proof.", "deploy log", 3),
-		asWanted("posture", "Each node reports TLS, enforced permissions, sync always and its quorum.", "posture", 6),
-		asWanted("user-everywhere", "A user that was added through one node logs in at each.", "login", 9),
-		asWanted("upgraded", "Each node reports the second build after the upgrade, and the first one after the way back.",
+		asWanted("deploys-logged", "Every host's deploy log records which build was installed, and the reason for "+
+			"installing it without a proof.", "deploy log", 3),
+		asWanted("posture", "Each node reports that it uses TLS, enforces permissions, syncs every write and has a "+
+			"quorum.", "posture", 6),
+		asWanted("user-everywhere", "A user who was added through one node can log in on every node.", "login", 9),
+		asWanted("upgraded", "Each node reports the new build after the upgrade, and the old build after the rollback.",
 			"version", 6),
-		asWanted("unit-migrated", "Hosts with the unit of release 5da7d72 run it until the upgrade. Then they run only "+
-			"today's unit, and the old settings and keys are gone.", "layout", 6),
-		asWanted("certificates", "Each node shows its new certificate, and clients that trust only the old authority "+
-			"refuse it.", "certificate", 6),
-		asWanted("host-replaced", "The new host has another address than the dead one.", "new host", 1),
+		asWanted("unit-migrated", "Hosts with the systemd unit of release 5da7d72 run that unit until the upgrade. "+
+			"Afterwards they run only the current unit, and the old settings and keys are gone.", "layout", 6),
+		asWanted("certificates", "Each node presents its new certificate, and clients that trust only the old CA reject "+
+			"it.", "certificate", 6),
+		asWanted("host-replaced", "The replacement host has a different address from the failed host.", "new host", 1),
 		asWanted("stream-restored", "A stream that is restored into the running cluster has every message.",
 			"restored stream", 1),
-		asWanted("recovered", "After two hosts lost their disks, the third one goes on with every message and user.",
+		asWanted("recovered", "After two hosts lose their disks, the third host recovers with every message and user.",
 			"recovered", 1),
-		asWanted("single-sign-on", "People with a token of the issuer log in at each node, if they have a user or a "+
-			"group with a role, until the user is disabled.", "token", 12),
-		asWanted("second-site", "At the second site the mirror takes the place of its stream, with all messages, and the "+
-			"users of the first site log in.", "second site", 1),
-		asWanted("backup-refused", "A backup that cannot reach a host stops no node.", "start after the refused backup", 3),
+		asWanted("single-sign-on", "A person with a token from the identity provider can log in on every node if the token "+
+			"matches a user, or a group with a role. Disabling the user ends that access.", "token", 12),
+		asWanted("second-site", "At the second site, the promoted mirror replaces its stream and has all messages, and the "+
+			"first site's users can log in.", "second site", 1),
+		asWanted("backup-refused", "A backup that cannot reach a host does not stop any "+
+			"node.", "start after the refused backup", 3),
 		asWanted("restored", "After a restore the cluster has the messages and users of the backup, and nothing newer.",
 			"restored", 6),
 		gap("upgrade-write-gap", "during the rolling upgrade", "upgrade", "upgraded", upgradeGap),
-		gap("certs-write-gap", "while certificates and authorities are replaced", "certs", "certs-end", certsGap),
+		gap("certs-write-gap", "while certificates and CAs are replaced", "certs", "certs-end", certsGap),
 		gap("secrets-write-gap", "while passwords and keys are replaced", "secrets", "secrets-end", upgradeGap),
 		gap("nodes-write-gap", "while a node is added and removed", "nodes", "nodes-end", deadGap),
-		gap("dead-host-write-gap", "while a dead host is replaced", "dead", "replaced", deadGap),
-		engine.Claim("no-client-stranded", "Every publisher is served again.",
+		gap("dead-host-write-gap", "while a failed host is replaced", "dead", "replaced", deadGap),
+		engine.Claim("no-client-stranded", "Every publisher can publish again after the maintenance tasks.",
 			check.ClientGaps{Window: engine.Window("upgrade", "nodes-end"), MinClients: traffic.Publishers,
 				EndSeconds: strandedSeconds}),
 		traffic.NoFalseReady(),
@@ -137,7 +142,7 @@ func claims(r *engine.Run) []reports.Claim {
 		cs = append(cs,
 			asWanted("disk-replaced", "A node starts on a new, empty disk, and keeps its store and its key there.",
 				"new disk", 2),
-			gap("dead-disk-write-gap", "while a dead disk is replaced and a node is rebuilt", "disk", "disk-end", deadGap))
+			gap("dead-disk-write-gap", "while a failed disk is replaced and a node is rebuilt", "disk", "disk-end", deadGap))
 	}
 	return append(cs, traffic.WriterClaims(r, 300, 200, check.Preconditions{MinOps: 500, Marks: marks})...)
 }

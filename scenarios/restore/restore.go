@@ -200,24 +200,28 @@ func claims(r *engine.Run) []reports.Claim {
 		engine.EnoughTraffic(check.Preconditions{MinOps: 500, MinBefore: 100, MinDuring: 20, MinAfter: 20,
 			Marks: []string{"backup", "backup-end"}, Drained: []string{traffic.OrdersStream, traffic.OrdersBucket, stream}}),
 		engine.Claim("backup", "A backup of the running cluster succeeds.", measured(backupExit, check.Exactly("exit", 0))),
-		engine.Claim("write-gap", fmt.Sprintf("Meanwhile the longest time without an acknowledged publish is below %d s.",
+		engine.Claim("write-gap", fmt.Sprintf("During the backup, the longest time without an acknowledged publish is "+
+			"below %d s.",
 			maxGap), check.Availability{Window: engine.Window("backup", "backup-end"),
 			Kinds: []string{string(history.Publish)}, Targets: []string{traffic.OrdersStream}, MaxGapSeconds: maxGap,
 			MinOK: 20}),
-		engine.Claim("backup-during-kill", "It also succeeds if the leader of a stream is killed meanwhile.",
+		engine.Claim("backup-during-kill", "A backup succeeds even if a stream leader is killed while it runs.",
 			measured(faultyExit, check.Exactly("exit", 0), check.Exactly("file", 1))),
-		engine.Claim("restored", "A restore succeeds, although a node is killed meanwhile.",
+		engine.Claim("restored", "A restore succeeds even if a node is killed while it runs.",
 			measured(restoreExit, check.Exactly("exit", 0))),
-		engine.Claim("archive-intact", "The restored stream has every message once, in the order of each publisher.",
+		engine.Claim("archive-intact", "The restored stream holds every message exactly once, and each publisher's "+
+			"messages are in order.",
 			check.StreamAccounting{Target: stream, MinAcked: archived}),
-		engine.Claim("deleted-users-gone", "A deleted user never logs in again: not at the node that was down, and not "+
-			"after the restore.", operator.Accepted(deletedLogin, 0)),
-		engine.NegativeControl("users-exist", "The user never logs in. (Must fail: it is not deleted yet.)",
+		engine.Claim("deleted-users-gone", "A deleted user cannot log in again, either on the node that was down during "+
+			"the deletion or after the restore.", operator.Accepted(deletedLogin, 0)),
+		engine.NegativeControl("users-exist", "The user cannot log in. (Must fail: the user has not been deleted yet.)",
 			check.CodeOutOfBounds, operator.Accepted(earlyLogin, 0)),
-		engine.Claim("name-used-again", "Another key has the name of a deleted user, and keeps it.",
+		engine.Claim("name-used-again", "A user who was deleted and added again with a new key can log in with that key "+
+			"after the restore.",
 			operator.Accepted(newLogin, 1)),
-		engine.Claim("old-key-refused", "The former key of that name is refused.", operator.Accepted(formerLogin, 0)),
-		engine.Claim("room-kept", "The room stays with its new owner.",
+		engine.Claim("old-key-refused", "A user who was deleted and added again with a new key cannot log in with the old "+
+			"key.", operator.Accepted(formerLogin, 0)),
+		engine.Claim("room-kept", "A room that changed owner after the backup keeps its new owner after the restore.",
 			check.Measured{Names: []string{roomOwner}, Min: 1, Same: [][2]string{{"is", "wanted"}}}),
 	}
 }

@@ -64,10 +64,12 @@ func Scenario() engine.Scenario {
 
 func claims(r *engine.Run) []reports.Claim {
 	return []reports.Claim{
-		engine.Claim("lost-with-the-site", fmt.Sprintf("The mirror has the messages of the stream from the first one on, at "+
-			"the same sequences. It lacks only some that were acknowledged in the last %d s.", maxLost),
+		engine.Claim("lost-with-the-site", fmt.Sprintf("The mirror holds the stream's messages from the first one onwards, "+
+			"with the same sequence numbers. Only messages acknowledged in the last %d s before the site was lost may be "+
+			"missing.", maxLost),
 			check.StreamAccounting{Target: traffic.OrdersStream, MinAcked: minOps, LostSite: siteEnd, MaxLostSeconds: maxLost}),
-		engine.Claim("mirror-follows", fmt.Sprintf("Before that, every message is at the second site within %d s.", maxLost),
+		engine.Claim("mirror-follows", fmt.Sprintf("While the first site is up, every sampled message reaches the mirror "+
+			"within %d s.", maxLost),
 			check.Measured{Names: []string{lagName}, Min: lagSamples, Bounds: []check.Bound{check.AtMost("seconds", maxLost)}}),
 		engine.Converged(r),
 		engine.EnoughTraffic(check.Preconditions{MinOps: minOps + opsAfter, Marks: []string{siteEnd},

@@ -81,18 +81,21 @@ func claims(r *engine.Run) []reports.Claim {
 	during := engine.Window("rotate", "rotated")
 	return append(traffic.WriterClaims(r, 300, 200, check.Preconditions{MinOps: 500, MinBefore: 100, MinAfter: 20,
 		Marks: []string{"rotate", "rotated"}}),
-		engine.Claim("old-password-refused", "No node accepts the old password of the routes.",
+		engine.Claim("old-password-refused", "No node accepts the old route password.",
 			operator.Accepted(oldPassword, 0)),
-		engine.Claim("new-password-accepted", "Every node accepts the new one.", operator.Accepted(newPassword, 1)),
-		engine.NegativeControl("old-password-early", "No node accepts the old password of the routes. (Must fail: it is "+
+		engine.Claim("new-password-accepted", "Every node accepts the new route password.",
+			operator.Accepted(newPassword, 1)),
+		engine.NegativeControl("old-password-early", "No node accepts the old route password. (Must fail: the password is "+
 			"still in use.)", check.CodeOutOfBounds, operator.Accepted(early+oldPassword, 0)),
 		engine.Claim("old-key-refused", "No node accepts the static key that was removed.", operator.Accepted(oldKey, 0)),
-		engine.Claim("new-key-accepted", "Every node accepts the new one.", operator.Accepted(newKey, 1)),
-		engine.NegativeControl("old-key-early", "No node accepts the static key. (Must fail: it is not removed yet.)",
+		engine.Claim("new-key-accepted", "Every node accepts the new static key.", operator.Accepted(newKey, 1)),
+		engine.NegativeControl("old-key-early", "No node accepts the static key. (Must fail: the key has not been removed "+
+			"yet.)",
 			check.CodeOutOfBounds, operator.Accepted(early+oldKey, 0)),
-		engine.Claim("node-keys-replaced", "Each node has made a new key for itself.",
+		engine.Claim("node-keys-replaced", "Each node has generated a new node key.",
 			check.Measured{Names: []string{nodeKeys}, Min: 3, Nodes: 3, Differ: [][2]string{{"before", "after"}}}),
-		engine.Claim("write-gap", fmt.Sprintf("Writes go on: the longest time without an acknowledged publish is below %d s.",
+		engine.Claim("write-gap", fmt.Sprintf("Writes continue: the longest time without an acknowledged publish is below "+
+			"%d s.",
 			maxGap),
 			check.Availability{Window: during, Kinds: []string{string(history.Publish)},
 				Targets: []string{traffic.OrdersStream}, MaxGapSeconds: maxGap, MinOK: 100}),

@@ -21,8 +21,8 @@ func StreamIntact(minAcked int) reports.Claim { return Intact(OrdersStream, minA
 
 // Intact is [StreamIntact] for another stream of [workload.Streams].
 func Intact(stream string, minAcked int) reports.Claim {
-	return engine.Claim("stream-intact", "No acknowledged message is lost, no message appears twice or from nowhere, "+
-		"and each publisher's order is kept.",
+	return engine.Claim("stream-intact", "No acknowledged message is lost, no message is stored twice or without having "+
+		"been published, and each publisher's messages are in order.",
 		check.StreamAccounting{Target: stream, MinAcked: minAcked, FirstAsConfigured: true})
 }
 
@@ -40,7 +40,7 @@ func KVLinearizable(r *engine.Run, minOps int) reports.Claim {
 // Linearizable is [KVLinearizable] for another bucket with [KVKeys] keys.
 func Linearizable(r *engine.Run, bucket string, minOps int) reports.Claim {
 	c := check.KVLinearizable{Target: bucket, Keys: KVKeys, MinOps: minOps}
-	text := "The key-value history is linearizable for each key; the leader answers reads."
+	text := "The operations on each key are linearizable, including reads, which go to the stream leader."
 	if slices.ContainsFunc(r.Steps, func(s engine.Step) bool {
 		return s.Kind == engine.KindInject && !faults.EndsDaemon(s.Fault)
 	}) {
@@ -91,8 +91,8 @@ func ConsumerClaims() []reports.Claim {
 
 // Deduplicated is about publishers that repeat acknowledged messages.
 func Deduplicated(stream string) reports.Claim {
-	return engine.Claim("deduplicated", "A message that was published again under the same id is stored once, and no "+
-		"publish is taken for a duplicate of a message that does not exist.",
+	return engine.Claim("deduplicated", "A message that is published again with the same message ID is stored once, and "+
+		"no publish is reported as a duplicate of a message that does not exist.",
 		check.Deduplication{Target: stream, MinRepeats: 5})
 }
 
@@ -105,8 +105,8 @@ func Followed(stream string, clients int) reports.Claim {
 
 // Watched is about the clients of a [workload.Watcher].
 func Watched(bucket string, clients int) reports.Claim {
-	return engine.Claim("kv-watcher", "The watchers receive every remaining revision in order, up to the last value of "+
-		"every key.",
+	return engine.Claim("kv-watcher", "The watchers receive every revision that the bucket still holds, in order, up to "+
+		"the latest value of every key.",
 		check.Consumers{Target: bucket, Kinds: []string{"watch"}, Clients: []string{"watch-"}, MinClients: clients,
 			MinDeliveries: 20, Complete: true})
 }
@@ -115,16 +115,15 @@ func Watched(bucket string, clients int) reports.Claim {
 func Queued(stream string) reports.Claim {
 	return engine.Claim(
 		"work-queue",
-		"Every job was delivered or is still queued, and none was delivered again after its "+
-			"ack was confirmed.",
+		"Every job was delivered or is still queued, and no job was redelivered after its ack was confirmed.",
 		check.WorkQueue{Target: stream, MinAcked: 20, MinHandled: 20},
 	)
 }
 
 // Appended is about [workload.Appends].
 func Appended(stream string) reports.Claim {
-	return engine.Claim("appends-serialized", "Every publish with an expected last sequence is stored right behind that "+
-		"sequence, and no two succeeded with the same one.",
+	return engine.Claim("appends-serialized", "Every publish with an expected last sequence is stored directly after "+
+		"that sequence, and no two publishes succeed with the same expected sequence.",
 		check.Appends{Target: stream, MinAcked: 10, FirstAsConfigured: true})
 }
 
@@ -132,7 +131,7 @@ func Appended(stream string) reports.Claim {
 // messages.
 func Kept(stream string, keepsStart bool) reports.Claim {
 	return engine.Claim("kept-"+strings.ToLower(stream),
-		fmt.Sprintf("%s was neither deleted nor created again, and its configuration is the same.", stream),
+		fmt.Sprintf("%s was neither deleted nor recreated, and its configuration is unchanged.", stream),
 		check.StreamMetadata{Target: stream, Last: workload.DescribedLast, KeepsStart: keepsStart})
 }
 
@@ -142,7 +141,8 @@ func SettingsClaims(r *engine.Run) []reports.Claim {
 		return nil
 	}
 	return []reports.Claim{
-		engine.Claim("control-linearizable", "The settings are linearizable for each name, whichever node answers.",
+		engine.Claim("control-linearizable", "The operations on each membershipd setting are linearizable, whichever node "+
+			"responds.",
 			check.KVLinearizable{Target: Settings, Keys: ControlKeys, MinOps: 10}),
 		engine.Claim("control-durable", "Each setting ends with its last acknowledged value.",
 			check.KVDurable{Target: Settings, MinKeys: ControlKeys}),
@@ -152,8 +152,8 @@ func SettingsClaims(r *engine.Run) []reports.Claim {
 
 // Audited is about a [workload.Control].
 func Audited() reports.Claim {
-	return engine.Claim("control-audited", "The audit trail has every confirmed change of a setting once, with its "+
-		"author.", check.Audited{Target: Settings, MinChanges: 5})
+	return engine.Claim("control-audited", "The audit trail records every confirmed change to a setting exactly once, "+
+		"with its author.", check.Audited{Target: Settings, MinChanges: 5})
 }
 
 // ReplicasAgree claims that the nodes' own files hold the same orders and settings.
@@ -168,8 +168,8 @@ func ReplicasAgree(r *engine.Run) reports.Claim {
 // NoFalseReady claims that no node reported that it was ready while no client could write, or log in
 // there.
 func NoFalseReady() reports.Claim {
-	return engine.Claim("no-false-ready", fmt.Sprintf("No node reports that it is ready while no client can write, or "+
-		"log in there, later than %d s into such an outage.", readyGrace),
+	return engine.Claim("no-false-ready", fmt.Sprintf("No node reports ready more than %d s into an outage in which no "+
+		"client can write, or no client can log in on that node.", readyGrace),
 		check.HealthTruth{Targets: []string{OrdersStream, OrdersBucket, Settings}, GraceSeconds: readyGrace, MinSamples: 100,
 			MinLogins: 10})
 }

@@ -95,8 +95,8 @@ func recordLeader(measurement, name string) engine.Step {
 // ReadFromNode is the precondition that everything was read back from the node of [ReadBackFrom].
 // The run is inconclusive if another node led.
 func ReadFromNode() reports.Claim {
-	return engine.Claim("read-from-node", fmt.Sprintf("The node that was down led %s before and after everything was "+
-		"read back.",
+	return engine.Claim("read-from-node", fmt.Sprintf("The node that had been down was the leader of %s both before and "+
+		"after the stream was read back.",
 		OrdersStream), check.Measured{Names: []string{leaderPrefix}, Min: 2,
 		Needs: []check.Bound{check.Exactly("node_leads", 1)}})
 }

@@ -212,17 +212,18 @@ func (o RoundTrip) claims(r *engine.Run) []reports.Claim {
 	cs := []reports.Claim{
 		engine.Claim("upgraded", "Each node reports "+o.To+".", check.Measured{Names: []string{Upgraded}, Min: o.Size,
 			Nodes: o.Size, Same: [][2]string{{"after", "wanted"}}}),
-		engine.Claim("converged", "During the upgrade the cluster converged every time: all nodes ready, every replica "+
-			"current and identical.", check.Converged{Min: r.Count(engine.KindConverge), Buckets: -1, Nodes: o.Size}),
+		engine.Claim("converged", "During the upgrade the cluster recovered every time: all nodes were ready, and all "+
+			"replicas were current and identical.",
+			check.Converged{Min: r.Count(engine.KindConverge), Buckets: -1, Nodes: o.Size}),
 	}
 	if o.Stores != nil && o.readsFiles() {
-		cs = append(cs, kept("store-kept", "After the upgrade the nodes' files have every stream, message and consumer of "+
-			"your store.", keptByUpgrade))
+		cs = append(cs, kept("store-kept", "After the upgrade, the nodes' files still hold every stream, message and "+
+			"consumer from your store.", keptByUpgrade))
 	}
 	cs = append(cs, o.served(r, "upgrade", "upgraded", upgradeStream, upgradeBucket)...)
 	cs = append(cs, traffic.Followed(upgradeStream, traffic.Followers))
 	back := []reports.Claim{
-		engine.Claim("downgraded", fmt.Sprintf("Each node returns with %s, and the cluster converges.", o.From),
+		engine.Claim("downgraded", fmt.Sprintf("Each node restarts with %s, and the cluster recovers.", o.From),
 			check.Measured{Names: []string{downgradedPrefix}, Min: o.Size, Nodes: o.Size,
 				Bounds: []check.Bound{check.Exactly("returned", 1)}}),
 	}
@@ -252,7 +253,8 @@ func kept(id, text, name string) reports.Claim {
 // served are the claims about the test clients between two marks.
 func (o RoundTrip) served(r *engine.Run, from, to, stream, bucket string) []reports.Claim {
 	return []reports.Claim{
-		engine.Claim("write-gap", fmt.Sprintf("Writes go on: the longest time without an acknowledged publish is below %d s.",
+		engine.Claim("write-gap", fmt.Sprintf("Writes continue: the longest time without an acknowledged publish is below "+
+			"%d s.",
 			MaxGap), check.Availability{Window: engine.Window(from, to), Kinds: []string{string(history.Publish)},
 			Targets: []string{stream}, MaxGapSeconds: MaxGap, MinOK: 20}),
 		traffic.Intact(stream, 100), traffic.Linearizable(r, bucket, 50), traffic.Durable(bucket),

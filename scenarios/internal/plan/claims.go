@@ -126,8 +126,8 @@ func readBack(loads load.Set) (targets []string) {
 
 // writeGapClaim returns the claim that publishes to stream never stall for longer than the allowed gap.
 func (p Plan) writeGapClaim(stream string) reports.Claim {
-	return engine.Claim("write-gap", fmt.Sprintf("Writes to %s go on: the longest time without an "+
-		"acknowledged publish is below %v.", stream, p.maxWriteGap()),
+	return engine.Claim("write-gap", fmt.Sprintf("Writes to %s continue: the longest time without an acknowledged "+
+		"publish is below %v.", stream, p.maxWriteGap()),
 		check.Availability{Window: Window(), Kinds: []string{string(history.Publish)}, Targets: []string{stream},
 			MaxGapSeconds: p.maxWriteGap().Seconds(), MinOK: 10})
 }
@@ -137,7 +137,8 @@ func (p Plan) recoveryClaim(r *engine.Run) reports.Claim {
 	var c check.Converged
 	_ = json.Unmarshal(engine.Converged(r).Spec.Params, &c) // cannot fail: Params is an encoded check.Converged
 	c.MaxSeconds = p.recoveryTimeout().Seconds()
-	return engine.Claim("recovery", fmt.Sprintf("After each fault all nodes are healthy and all replicas agree within %v.",
+	return engine.Claim("recovery", fmt.Sprintf("Within %v after each fault ends, all nodes are healthy and all "+
+		"replicas agree.",
 		p.recoveryTimeout()), c)
 }
 

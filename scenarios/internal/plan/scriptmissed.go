@@ -26,7 +26,7 @@ const playedMeasurement, figureMissed = "requests of the scripts", "refused"
 // NoMissedStepsClaim returns the claim that every required step of a script happened as written. See
 // [script.Script.MissedSteps].
 func NoMissedStepsClaim() reports.Claim {
-	return engine.Claim("scripts-played", "Each step that a script needs happened as written.",
+	return engine.Claim("scripts-played", "Every required step of the script ran as written.",
 		check.Measured{Names: []string{playedMeasurement}, Needs: []check.Bound{check.Exactly(figureMissed, 0)}})
 }
 

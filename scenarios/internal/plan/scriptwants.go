@@ -193,7 +193,7 @@ func WantedAnswerClaims(id string, sc script.Script) []reports.Claim {
 	if c.Min == 0 {
 		return nil
 	}
-	return []reports.Claim{engine.Claim(id, "Each read of the script gets the answer that it wants.", c)}
+	return []reports.Claim{engine.Claim(id, "Every read in the script gets the expected response.", c)}
 }
 
 // expectationClaims returns the claim about [script.Step.Expect], if the script has such steps.
@@ -210,5 +210,5 @@ func expectationClaims(sc script.Script) []reports.Claim {
 	if c.Min == 0 {
 		return nil
 	}
-	return []reports.Claim{engine.Claim(claimFields, "Each step of the script gets the answer that it wants.", c)}
+	return []reports.Claim{engine.Claim(claimFields, "Every step in the script gets the expected response.", c)}
 }

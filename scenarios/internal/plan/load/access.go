@@ -34,7 +34,7 @@ func seedFile() Definition {
 	}, func(c *specBuilder) Load {
 		w := &access.Seeded{Admin: Admins()[1]}
 		return Load{Clients: clients(w), Admins: Admins(), claims: c.readBackClaim("admin-stays-disabled",
-			"An administrator of the seed file who was disabled stays so.",
+			"An administrator from the seed file who was disabled stays disabled.",
 			check.Measured{Names: []string{w.Name()}, Bounds: []check.Bound{check.AtMost("enabled", 0)}})}
 	})
 }
@@ -43,8 +43,8 @@ func seedFile() Definition {
 // prefix.
 func PermissionsClaim(id, prefix string) reports.Claim {
 	// MaxUnsettled is the share of attempts that may be undecidable because a change was in flight. 1 allows any.
-	return engine.Claim(id, "A node allows nothing that the rules forbid, and refuses nothing that they allow once it "+
-		"has confirmed the change.", check.ACL{Users: []string{prefix}, MaxUnsettled: 1})
+	return engine.Claim(id, "Each node enforces every permission change that it has confirmed: it allows no forbidden "+
+		"operation, and rejects no permitted one.", check.ACL{Users: []string{prefix}, MaxUnsettled: 1})
 }
 
 // ChurnClaims returns the claims that the changes made by [access.Churn] are enforced and audited.
@@ -52,8 +52,8 @@ func ChurnClaims() []reports.Claim {
 	claims := []reports.Claim{PermissionsClaim("changes-enforced", access.ChurnPrefix)}
 	for _, target := range []string{check.TargetUsers, check.TargetRoles, check.TargetRooms, check.TargetMembers} {
 		kind := path.Base(target) // such as "users"
-		claims = append(claims, engine.Claim(kind+"-audited", "The audit trail has every confirmed change of the "+kind+
-			" once, with its author.", check.Audited{Target: target}))
+		claims = append(claims, engine.Claim(kind+"-audited", "The audit trail records every confirmed change to the "+kind+
+			" exactly once, with its author.", check.Audited{Target: target}))
 	}
 	return claims
 }
@@ -87,8 +87,8 @@ func accessMatrix() Definition {
 // APILinearizableClaim returns the claim that the control API calls made by [access.Calls] are
 // linearizable.
 func APILinearizableClaim() reports.Claim {
-	return engine.Claim("api-linearizable", "Calls about users, roles and rooms are linearizable: a model of the API "+
-		"gives the same answers.", check.ControlAPI{})
+	return engine.Claim("api-linearizable", "Control API calls for users, roles and rooms are linearizable: the "+
+		"responses match a model of the API.", check.ControlAPI{})
 }
 
 func controlAPI() Definition {
@@ -132,9 +132,10 @@ func users() Definition {
 		return Load{Clients: clients(w), WriteTarget: check.TargetUsers, ComparedStreams: []string{traffic.UsersReplicas},
 			After: []engine.Step{engine.Mark(mark), logIn},
 			claims: func(r *engine.Run) []reports.Claim {
-				return []reports.Claim{engine.Claim("users-intact", "Every confirmed user exists with its one key and logs in. "+
-					"No other key does.", check.Users{Prefix: access.AddPrefix, Logins: engine.Window(mark, ""),
-					Nodes: members(r)[:1]})} // only the first node must have seen a login of every user
+				return []reports.Claim{engine.Claim("users-intact", "Every user whose creation was confirmed exists with exactly "+
+					"one key, and can log in with it. No other key can log in.",
+					check.Users{Prefix: access.AddPrefix, Logins: engine.Window(mark, ""),
+						Nodes: members(r)[:1]})} // only the first node must have seen a login of every user
 			}}
 	})
 }

@@ -185,7 +185,7 @@ func defineObjectStore(d Definition, bytes int) Definition {
 	return define(d, ClientOptions{Clients: 3, Rate: 3}, func(o ClientOptions, c *specBuilder) (Load, error) {
 		return Load{Clients: clients(&workload.Files{Target: c.To, Clients: o.Clients, Rate: o.Rate, Bytes: bytes}),
 			WriteTarget: c.To, Before: c.awaitConfirmed(history.Delete), whyRemoves: c.whyKeysRemoved(),
-			claims: fixedClaims(engine.Claim(d.Name+"-intact", "A deleted object is never found again, and every other one is "+
-				"read whole.", check.KeyRemoval{Target: c.To, MinEach: c.minOps(3)}))}, nil
+			claims: fixedClaims(engine.Claim(d.Name+"-intact", "A deleted object never reappears, and every other object is "+
+				"read back intact.", check.KeyRemoval{Target: c.To, MinEach: c.minOps(3)}))}, nil
 	})
 }

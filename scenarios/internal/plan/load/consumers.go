@@ -127,8 +127,8 @@ func (c *specBuilder) orderedClaims(r *engine.Run, w *workload.OrderedConsumer) 
 		r.NotExamined(fmt.Sprintf("The ordered consumers of %s: %s.", c.To, changed))
 		return nil
 	case w.Config != "":
-		return []reports.Claim{engine.Claim("ordered-consumer", "The ordered consumers receive the messages of their "+
-			"filters from their start on, once and in order, and no others.",
+		return []reports.Claim{engine.Claim("ordered-consumer", "The ordered consumers receive exactly the messages that "+
+			"match their filters, from their start position onwards, once and in order.",
 			check.Followed{Target: c.To, MinClients: w.Clients, Kind: w.Kind, Config: w.Config})}
 	case changed == "" && c.isPlainLog() && !c.followsAnother():
 		return []reports.Claim{traffic.Followed(c.To, w.Clients)}
@@ -167,7 +167,7 @@ func consumers() Definition {
 	}, RateOptions{Rate: 10}, func(o RateOptions, c *specBuilder) (Load, error) {
 		w := &workload.Durables{Target: c.To, Rate: o.Rate}
 		return Load{Clients: clients(w), WriteTarget: c.To, claims: c.readBackClaim("consumers-kept",
-			"Every consumer that was created still answers.", check.Measured{Names: []string{w.Name()},
+			"Every consumer that was created still responds.", check.Measured{Names: []string{w.Name()},
 				Needs: []check.Bound{check.AtLeast("created", 1)}, Bounds: []check.Bound{check.AtMost("missing", 0)}})}, nil
 	})
 }

@@ -166,7 +166,7 @@ func placement() Definition {
 		})
 		// The steps in Before run after the faults, before the other clients stop.
 		return Load{Before: []engine.Step{engine.WaitHealthy(), create}, claims: fixedClaims(engine.Claim("stream-placed",
-			"Once all nodes are ready, a new stream finds its peers within three seconds.",
+			"Once all nodes are ready, the cluster can place a new stream's replicas within three seconds.",
 			// One attempt is made each second, so three refusals stand for three seconds.
 			check.Measured{Names: []string{c.To}, Bounds: []check.Bound{check.AtMost("refused", 3)}}))}, nil
 	})

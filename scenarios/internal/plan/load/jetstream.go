@@ -56,8 +56,8 @@ func ModelClaim(r *engine.Run) reports.Claim {
 		model.Unsynced, model.SyncSeconds = periodicSync(launch.SyncPolicy(r.Cluster.Spec()))
 		model.Quotas = quotaSetting.MatchString(fmt.Sprint(r.Cluster.Spec().Settings))
 	}
-	return engine.Claim("model-allows", "A model of JetStream and core NATS allows every answer, "+
-		"every delivery and the final state.", model)
+	return engine.Claim("model-allows", "Every response, every delivery and the final state are consistent with a model "+
+		"of JetStream and core NATS.", model)
 }
 
 // periodicSync reports whether a sync policy syncs at an interval rather than on every write. An

@@ -144,10 +144,10 @@ func refusals() Definition {
 			jobs.MinRepeats = 5
 		}
 		return c.adoptableQueue(w,
-			engine.Claim("jobs-stay-refused", fmt.Sprintf("A job is delivered at most %d times. An acknowledged or "+
-				"terminated job is never delivered again, also if it is published again to another leader. No other job is "+
+			engine.Claim("jobs-stay-refused", fmt.Sprintf("A job is delivered at most %d times. An acknowledged or terminated "+
+				"job is never redelivered, even if it is published again after a leader change. No other job is "+
 				"lost.", attempts), jobs),
-			engine.Claim("jobs-back-off", "A job without an answer is delivered again after the consumer's backoff, and not "+
+			engine.Claim("jobs-back-off", "A job that gets no response is redelivered after the consumer's backoff, and not "+
 				"before.", check.DeliveryTimes{Target: c.To, BackOffSeconds: []float64{1, 2}}))
 	})
 }
@@ -173,9 +173,9 @@ func interest() Definition {
 	}, InterestOptions{Clients: 3, Rate: 5}, func(o InterestOptions, c *specBuilder) (Load, error) {
 		w := &workload.WorkQueue{Target: c.To, Clients: o.Clients, Rate: o.Rate, Consumers: []string{"mail", "audit"},
 			MaxMsgs: o.MaxMsgs}
-		text := "A notice stays until both consumers have acknowledged it, and no longer."
+		text := "A message stays in the interest stream until both consumers have acknowledged it, and is then removed."
 		if o.MaxMsgs > 0 {
-			text += " A full stream refuses notices and loses none."
+			text += " A full stream rejects new messages, and loses no stored message."
 		}
 		return c.queue(w, engine.Claim("notices-reach-all", text, check.WorkQueue{Target: c.To, MinAcked: c.minOps(30),
 			MinHandled: c.minOps(60), Consumers: w.Consumers, MaxMsgs: o.MaxMsgs})), nil
@@ -202,11 +202,12 @@ func priorityGroups() Definition {
 			Priorities: map[string]workload.Priority{pinned: {Pinned: pinnedFor},
 				overflow: {MinPending: helpFrom, TakeRate: o.Rate}}}
 		return c.queue(w,
-			engine.Claim("one-client-pinned", "While a client is pinned, no other one gets messages.",
+			engine.Claim("one-client-pinned", "While a client is pinned, no other client receives messages.",
 				check.PriorityGroup{Target: c.To, Consumer: pinned, Pinned: true, MinDeliveries: c.minOps(100)}),
-			engine.Claim("help-when-pending", fmt.Sprintf("Clients that help get messages only while at least %d are "+
-				"pending.", helpFrom), check.PriorityGroup{Target: c.To, Consumer: overflow, MinDeliveries: c.minOps(100)}),
-			engine.Claim("tasks-reach-both", "A task stays until both consumers have acknowledged it, and no longer.",
+			engine.Claim("help-when-pending", fmt.Sprintf("Overflow clients receive messages only while at least %d messages "+
+				"are pending.", helpFrom), check.PriorityGroup{Target: c.To, Consumer: overflow, MinDeliveries: c.minOps(100)}),
+			engine.Claim("tasks-reach-both", "A message stays in the stream until both consumers have acknowledged it, and is "+
+				"then removed.",
 				check.WorkQueue{Target: c.To, MinAcked: c.minOps(100), MinHandled: c.minOps(200), Consumers: w.Consumers})), nil
 	})
 }

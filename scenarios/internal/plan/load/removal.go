@@ -142,8 +142,8 @@ func (c *specBuilder) removalClaims(ttl time.Duration) func(*engine.Run) []repor
 			checker.Expiring = workload.ExpiringSession // the prefix of the keys that have a TTL
 			checker.TTLSeconds = ttl.Seconds()
 		}
-		return []reports.Claim{engine.Claim("keys-stay-removed", "A deleted, purged or expired key is never found "+
-			"again, and no key disappears before.", checker)}
+		return []reports.Claim{engine.Claim("keys-stay-removed", "A deleted, purged or expired key never reappears, and no "+
+			"key disappears early.", checker)}
 	}
 }
 

@@ -51,8 +51,8 @@ func request() Definition {
 			// These steps run after the faults, before the clients stop.
 			Before: []engine.Step{engine.Converge("before the last requests"),
 				engine.Hold("requests are answered again", check.Reconnection+finalRequestTime)},
-			claims: fixedClaims(engine.Claim("requests-answered", fmt.Sprintf("Every request to %s gets its own answer, once, "+
-				"while no fault is in force.", requestSubject),
+			claims: fixedClaims(engine.Claim("requests-answered", fmt.Sprintf("While no fault is active, every request to %s "+
+				"gets exactly one reply, which matches the request.", requestSubject),
 				check.Replies{Target: requestSubject, MinOps: c.minOps(10)}))}
 		if o.Responder != "" && o.Responder != c.accountName("") { // not the default account, so it must be added
 			l.Accounts = []string{o.Responder}

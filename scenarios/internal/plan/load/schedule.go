@@ -63,7 +63,7 @@ func schedule() Definition {
 // scheduleClaims returns the claim that schedules fire once. It weakens the claim if a schedule can
 // disappear without a trace, and makes none if a step replaced the stream.
 func (c *specBuilder) scheduleClaims(r *engine.Run, checker check.Schedules) []reports.Claim {
-	text := "Every acknowledged schedule fires once, and not before its time."
+	text := "Every acknowledged schedule fires once, and not before it is due."
 	inScope := func(change history.Change) bool {
 		if change.Stream == c.To {
 			return c.inScope(change)
@@ -80,7 +80,7 @@ func (c *specBuilder) scheduleClaims(r *engine.Run, checker check.Schedules) []r
 	}
 	if why := cmp.Or(changed, c.whyFiringsLost()); why != "" {
 		checker.MayVanish = true
-		text = "No schedule fires twice or before its time, and none stays in the stream."
+		text = "No schedule fires twice or before it is due, and no schedule is left in the stream."
 		r.NotExamined(fmt.Sprintf("Whether the schedules that are gone from %s have fired: %s.", c.To, why))
 	}
 	return []reports.Claim{engine.Claim("schedules-fire", text, checker)}

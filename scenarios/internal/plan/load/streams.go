@@ -161,8 +161,8 @@ func mirror() Definition {
 			check.StreamCopy{})},
 	}, ClientOptions{Clients: 1, Rate: 30}, func(o ClientOptions, c *specBuilder) (Load, error) {
 		name := MirrorOf(c.To)
-		cs := []reports.Claim{engine.Claim("mirror-complete", "The mirror of a stream ends with the same messages at the "+
-			"same sequences.", check.StreamCopy{Target: name, Origins: []string{c.To}, Mirror: true, MinMessages: 1})}
+		cs := []reports.Claim{engine.Claim("mirror-complete", "A mirror ends up with the same messages as its origin, with "+
+			"the same sequence numbers.", check.StreamCopy{Target: name, Origins: []string{c.To}, Mirror: true, MinMessages: 1})}
 		if !c.Context.Exploring { // in exploration, the publish workload covers this
 			cs = append(cs, traffic.Intact(c.To, 1))
 		}
@@ -179,8 +179,8 @@ func rescale() Definition {
 	}, ClientOptions{Clients: 1, Rate: 30}, func(o ClientOptions, c *specBuilder) (Load, error) {
 		return Load{Clients: clients(&workload.Rescaled{Streams: *publishersOf(c.To, o)}), WriteTarget: c.To,
 			claims: fixedClaims(
-				engine.Claim("rescaled-intact", "No acknowledged message is lost while the number of a stream's "+
-					"replicas changes.", check.StreamAccounting{Target: c.To, MinAcked: 1}))}, nil
+				engine.Claim("rescaled-intact", "No acknowledged message is lost while a stream is scaled up and down.",
+					check.StreamAccounting{Target: c.To, MinAcked: 1}))}, nil
 	})
 }
 
@@ -205,8 +205,8 @@ func recreate() Definition {
 			Clients: clients(&workload.ShortLived{Target: c.To, Clients: o.Clients, Messages: o.Messages, Rate: o.Rate}),
 			Before:  []engine.Step{awaitDeletion(c.To)},
 			claims: fixedClaims(
-				engine.Claim("streams-start-empty", "A stream that is deleted and created again has none of the "+
-					"old messages, and loses none of its own.", recreation))}, nil
+				engine.Claim("streams-start-empty", "A stream that is deleted and recreated has none of the old messages, and "+
+					"loses none of the new ones.", recreation))}, nil
 	})
 }
 
@@ -227,7 +227,8 @@ func core() Definition {
 	}, ClientOptions{Clients: 3, Rate: 50}, func(o ClientOptions, _ *specBuilder) (Load, error) {
 		return Load{Clients: clients(&workload.Senders{Clients: o.Clients, Rate: o.Rate, Echo: true}),
 			WriteTarget: workload.EventSubject,
-			claims: fixedClaims(engine.Claim("core-delivered", "A subscriber receives each of its own messages that the server "+
-				"accepted.", check.CoreDelivered{Target: workload.EventSubject, Clients: []string{"send"}, Echo: true}))}, nil
+			claims: fixedClaims(engine.Claim("core-delivered", "A client that subscribes to its own messages receives every "+
+				"message that the server accepted.",
+				check.CoreDelivered{Target: workload.EventSubject, Clients: []string{"send"}, Echo: true}))}, nil
 	})
 }

@@ -64,7 +64,7 @@ func (f Files) Claims(r *engine.Run) []reports.Claim {
 		return nil
 	}
 	return []reports.Claim{engine.Claim("replicas-agree",
-		"The files of all replicas hold the same messages, every checksum verified.", checker)}
+		"The files of all replicas hold the same messages, with valid checksums.", checker)}
 }
 
 // Converge is like [engine.Converge]. If consumed is set, meaning that acks remove messages from a
