@@ -30,7 +30,7 @@ func Admins() []string { return []string{"first-admin", "second-admin"} }
 
 func seedFile() Definition {
 	return defineAccess(Definition{
-		Name: "seed-file", Doc: "disables an administrator of the seed file; no start of a node enables it again",
+		Name: "seed-file", Doc: "disables an administrator from the seed file; restarting a node does not re-enable it",
 	}, func(c *specBuilder) Load {
 		w := &access.Seeded{Admin: Admins()[1]}
 		return Load{Clients: clients(w), Admins: Admins(), claims: c.readBackClaim("admin-stays-disabled",
@@ -60,7 +60,7 @@ func ChurnClaims() []reports.Claim {
 
 func permissions() Definition {
 	return defineAccess(Definition{
-		Name: "permissions", Doc: "changes users, roles and rooms; each change is enforced at every node, and audited",
+		Name: "permissions", Doc: "changes users, roles and rooms; each change is enforced on every node, and audited",
 		Features: []Feature{{Name: "users and permissions of membershipd",
 			Checkers: []check.Checker{check.ACL{}, check.Effect{}}, Target: func(w workload.Workload) string {
 				switch w.(type) {
@@ -77,7 +77,7 @@ func permissions() Definition {
 func accessMatrix() Definition {
 	return defineAccess(Definition{
 		Name: "acl-matrix", Traits: Optional,
-		Doc: "has users with random roles try every operation; nodes allow exactly what the rules allow",
+		Doc: "tries every operation as users with random roles; nodes allow exactly what the permissions allow",
 	}, func(*specBuilder) Load {
 		return Load{Clients: clients(&access.Matrix{}),
 			claims: fixedClaims(PermissionsClaim("matrix-enforced", access.MatrixPrefix))}
@@ -93,7 +93,7 @@ func APILinearizableClaim() reports.Claim {
 
 func controlAPI() Definition {
 	return defineAccess(Definition{
-		Name: "control-api", Doc: "calls every method for users, roles and rooms; a model gives the same answers",
+		Name: "control-api", Doc: "calls every API method for users, roles and rooms; the responses match a model",
 		Features: []Feature{feature("control API of membershipd", func(*access.Calls) string { return check.TargetAPI },
 			check.ControlAPI{})},
 	}, func(*specBuilder) Load {
@@ -105,7 +105,7 @@ func controlAPI() Definition {
 
 func logins() Definition {
 	return defineAccess(Definition{
-		Name: "logins", Doc: "disables users and replaces keys after the faults; exactly those with access log in",
+		Name: "logins", Doc: "disables users and replaces keys after the faults; only users with access can log in",
 	}, func(*specBuilder) Load {
 		w := &access.Logins{Users: 3}
 		change := engine.Do("change users", func(ctx context.Context, _ *engine.Run) error {
@@ -123,7 +123,7 @@ func logins() Definition {
 func users() Definition {
 	const mark = "logins"
 	return defineAccess(Definition{
-		Name: "users", Doc: "adds the same users at all nodes; each confirmed one exists with one key, and logs in",
+		Name: "users", Doc: "adds the same users on all nodes; each confirmed user has one key, and can log in",
 	}, func(*specBuilder) Load {
 		w := &access.Adders{}
 		logIn := engine.Do("log in with every key at every node", func(ctx context.Context, r *engine.Run) error {

@@ -31,7 +31,7 @@ const maxStaleSeconds = 60
 // KeyValueOptions configures the [KeyValue] workload.
 type KeyValueOptions struct {
 	Clients int     `json:"clients,omitempty" max:"5000" doc:"the number of clients"`
-	Rate    float64 `json:"rate,omitempty" max:"1000000" doc:"operations a second and client"`
+	Rate    float64 `json:"rate,omitempty" max:"1000000" doc:"operations per second for each client"`
 	Direct  float64 `json:"direct,omitempty" max:"1" doc:"the share of operations that are reads from any replica"`
 	Keys    int     `json:"keys,omitempty" max:"1000" doc:"the number of keys; all clients share them"`
 }
@@ -163,7 +163,7 @@ const (
 
 func objects() Definition {
 	return defineObjectStore(Definition{Name: Objects,
-		Doc: "puts, reads and deletes small objects; a deleted one stays gone, and every other is read whole",
+		Doc: "puts, reads and deletes small objects; deleted objects stay deleted, and the others stay intact",
 		Features: []Feature{feature("object store", func(w *workload.Files) string { return w.Target },
 			check.KeyRemoval{})}}, smallObjectBytes)
 }
@@ -172,7 +172,7 @@ func objects() Definition {
 // chunks when nats.go resends them after an election.
 func largeObjects() Definition {
 	return defineObjectStore(Definition{Name: LargeObjects, Traits: Optional,
-		Doc: "does the same with objects of six chunks"}, defaultObjectBytes)
+		Doc: "is like 'objects', with objects of six chunks"}, defaultObjectBytes)
 }
 
 // defineObjectStore completes the definition of an object store workload. bytes is the object size,

@@ -22,7 +22,7 @@ const Consume = "consume"
 // ConsumeOptions configures the [Consume] workload.
 type ConsumeOptions struct {
 	Clients int             `json:"clients,omitempty" max:"200" doc:"the number of clients"`
-	Takes   faults.Duration `json:"takes,omitempty" doc:"the work on one message, before its ack"`
+	Takes   faults.Duration `json:"takes,omitempty" doc:"the processing time per message, before its ack"`
 	Nak     float64         `json:"nak,omitempty" max:"1" doc:"the share of messages that get a nak"`
 	Term    float64         `json:"term,omitempty" max:"1" doc:"the share that is terminated"`
 	Ignore  float64         `json:"ignore,omitempty" max:"1" doc:"the share that gets no answer"`
@@ -35,7 +35,7 @@ type ConsumeOptions struct {
 func consume() Definition {
 	return define(Definition{
 		Name: Consume, To: ToConsumer, Traits: ReadOnly | Optional, acceptsUserStream: true,
-		Doc: "reads your consumer as an application does; it delivers every message of its filters, and no others",
+		Doc: "reads your consumer like an application; it delivers exactly the messages that match its filters",
 		Features: []Feature{
 			feature("durable consumers with acks", func(w *workload.PullConsumer) string { return w.Target },
 				check.Consumers{}).forKind("pull"),

@@ -28,12 +28,12 @@ const OrderedConsumer = "ordered-consumer"
 // settings of the JetStream API.
 type OrderedOptions struct {
 	Clients  int             `json:"clients,omitempty" max:"5000" doc:"the number of clients"`
-	Filter   string          `json:"filter_subject,omitempty" doc:"the subject that they read; default: all"`
-	Filters  []string        `json:"filter_subjects,omitempty" doc:"several such subjects"`
-	Policy   string          `json:"deliver_policy,omitempty" doc:"where they begin, as for any consumer"`
+	Filter   string          `json:"filter_subject,omitempty" doc:"the subject to read; default: all"`
+	Filters  []string        `json:"filter_subjects,omitempty" doc:"several subjects to read"`
+	Policy   string          `json:"deliver_policy,omitempty" doc:"the consumers' deliver policy"`
 	Seq      uint64          `json:"opt_start_seq,omitempty" doc:"for by_start_sequence"`
 	Time     time.Time       `json:"opt_start_time,omitzero" doc:"for by_start_time"`
-	Inactive faults.Duration `json:"inactive_threshold,omitempty" doc:"until an unread one is deleted; default: 30s"`
+	Inactive faults.Duration `json:"inactive_threshold,omitempty" doc:"the idle time before deletion; default: 30s"`
 }
 
 var deliverPolicies = []string{"all", "new", "last", "last_per_subject", "by_start_sequence", "by_start_time"}
@@ -92,7 +92,7 @@ func orderedConsumer() Definition {
 	return define(Definition{
 		Name: OrderedConsumer, To: ToStream, Default: traffic.OrdersStream,
 		Traits: ReadOnly | Optional, acceptsUserStream: true,
-		Doc: "reads a stream with ordered consumers; each receives every message of its filters, once and in order",
+		Doc: "reads a stream with ordered consumers; each receives every matching message, once and in order",
 		Features: []Feature{feature("ordered consumers", func(w *workload.OrderedConsumer) string { return w.Target },
 			check.Consumers{}, check.Followed{}).forKind("ordered")},
 		// The cheaper specs that exploration, the search with many short simulated runs, uses for this workload.
@@ -156,14 +156,14 @@ func (c *specBuilder) isPlainLog() bool {
 
 // RateOptions configures the workloads that have a fixed number of clients.
 type RateOptions struct {
-	Rate float64 `json:"rate,omitempty" max:"10000" doc:"operations a second and client"`
+	Rate float64 `json:"rate,omitempty" max:"10000" doc:"operations per second for each client"`
 }
 
 // consumers defines the workload that creates and updates durable consumers.
 func consumers() Definition {
 	return define(Definition{
 		Name: "consumers", To: ToStream, Default: "READ",
-		Doc: "creates and updates durable consumers; each one that was confirmed still answers at the end",
+		Doc: "creates and updates durable consumers; every confirmed consumer still responds at the end",
 	}, RateOptions{Rate: 10}, func(o RateOptions, c *specBuilder) (Load, error) {
 		w := &workload.Durables{Target: c.To, Rate: o.Rate}
 		return Load{Clients: clients(w), WriteTarget: c.To, claims: c.readBackClaim("consumers-kept",

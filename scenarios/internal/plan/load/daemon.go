@@ -42,7 +42,7 @@ func serverPromises(p cluster.Promise) func(cluster.Server) bool {
 func health() Definition {
 	return define(Definition{
 		Name: Health, Outage: detectionTime, supportsServer: serverPromises(cluster.ReadyNeedsQuorum),
-		Doc: "polls the health endpoints; all nodes end ready, and in exploration only a fault's node reports it",
+		Doc: "polls the health endpoints; all nodes end up ready, and in exploration only a faulty node is unready",
 	}, noOptions{}, func(_ noOptions, c *specBuilder) (Load, error) {
 		const mark, polled = "all nodes are healthy", 2 * time.Second
 		w := &sampler.Health{Hz: pollHz}
@@ -82,7 +82,7 @@ func members(r *engine.Run) (names []string) {
 func settings() Definition {
 	return define(Definition{
 		Name: "settings", Outage: electionTime, supportsServer: cluster.Server.HasControlAPI,
-		Doc: "changes settings and polls health; they are linearizable and audited, and no node is falsely ready",
+		Doc: "changes settings and polls health; changes are linearizable and audited, and no node is falsely ready",
 		Features: []Feature{feature("settings and audit of membershipd",
 			func(*workload.Control) string { return workload.ControlTarget }, append(registerCheckers(), check.Audited{})...)},
 	}, noOptions{}, func(noOptions, *specBuilder) (Load, error) {
@@ -149,7 +149,7 @@ func placement() Definition {
 	const noPeers = "10005" // the code of "no suitable peers for placement"
 	return define(Definition{
 		Name: "placement", To: ToPrefix, Default: "PLACED", supportsServer: serverPromises(cluster.ReadyNeedsQuorum),
-		Doc: "creates streams after the faults; once all nodes are ready, each finds its peers within 3 s",
+		Doc: "creates streams after the faults; once all nodes are ready, each stream is placed within 3 s",
 	}, noOptions{}, func(_ noOptions, c *specBuilder) (Load, error) {
 		create := engine.Do("create a stream each second", func(ctx context.Context, r *engine.Run) error {
 			refused := 0

@@ -23,12 +23,12 @@ import (
 
 // FillOptions configures the [Fill] workload.
 type FillOptions struct {
-	Messages int               `json:"messages,omitempty" need:"true" max:"1000000" doc:"how many are published"`
-	Size     int               `json:"size,omitempty" max:"8388608" doc:"bytes of a message"`
-	Subjects []string          `json:"subjects,omitempty" doc:"used in turn; default: all that the stream has"`
+	Messages int               `json:"messages,omitempty" need:"true" max:"1000000" doc:"how many to publish"`
+	Size     int               `json:"size,omitempty" max:"8388608" doc:"the message size in bytes"`
+	Subjects []string          `json:"subjects,omitempty" doc:"subjects to use in turn; default: all of the stream's"`
 	Spread   int               `json:"spread,omitempty" doc:"how many different tokens replace each wildcard"`
-	Headers  map[string]string `json:"headers,omitempty" doc:"of every message"`
-	TTL      faults.Duration   `json:"ttl,omitempty" doc:"of every message; the stream needs allow_msg_ttl"`
+	Headers  map[string]string `json:"headers,omitempty" doc:"the headers of every message"`
+	TTL      faults.Duration   `json:"ttl,omitempty" doc:"the per-message TTL; the stream needs allow_msg_ttl"`
 }
 
 // Limits on the fill workload. maxFillBytes applies to each fill, because the harness holds a
@@ -42,7 +42,7 @@ const (
 func fill() Definition {
 	return define(Definition{
 		Name: Fill, To: ToStream, Default: traffic.OrdersStream, Traits: Optional | ExpiresMessages, acceptsUserStream: true,
-		Doc: "publishes messages as fast as it can, before the faults; the stream keeps them as those of publish",
+		Doc: "publishes a backlog at full speed before the faults; the stream keeps every acknowledged message",
 		Features: []Feature{feature("streams with a backlog", func(w *workload.Fill) string { return w.Target },
 			check.StreamAccounting{})},
 		explorationSpecs: []Spec{NewSpec(Fill, "FILLED", FillOptions{Messages: 200, Size: 64})},

@@ -20,16 +20,16 @@ const JetStream = "jetstream"
 
 // JetStreamOptions configures the [JetStream] workload.
 type JetStreamOptions struct {
-	Features []string `json:"features,omitempty" doc:"the options and operations to use; default: the seed draws some"`
+	Features []string `json:"features,omitempty" doc:"the options and operations to use; default: a random subset"`
 	Clients  int      `json:"clients,omitempty" max:"32" doc:"the number of clients"`
 	Streams  int      `json:"streams,omitempty" max:"32" doc:"the number of streams at the start"`
-	Rate     float64  `json:"rate,omitempty" max:"1000" doc:"operations a second and client"`
+	Rate     float64  `json:"rate,omitempty" max:"1000" doc:"operations per second for each client"`
 }
 
 func jetStream() Definition {
 	return define(Definition{
 		Name: JetStream,
-		Doc:  "draws streams, consumers and operations from the whole API; a model of NATS allows every answer",
+		Doc:  "uses random streams, consumers and API calls; every response must match a model of NATS",
 		// The example fixes the features, because random ones may hit a nats-server bug or change the
 		// leaders of other workloads' streams.
 		example: []Spec{{Do: JetStream, Args: []byte(`{"features": ["replicas", "max_msgs", "msg_id", "consumers"]}`)}},

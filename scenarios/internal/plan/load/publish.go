@@ -35,12 +35,12 @@ const (
 // PublishOptions configures the [Publish] workload.
 type PublishOptions struct {
 	Clients  int               `json:"clients,omitempty" max:"5000" doc:"the number of clients"`
-	Rate     float64           `json:"rate,omitempty" max:"1000000" doc:"messages a second and client"`
-	Size     int               `json:"size,omitempty" max:"67108864" doc:"bytes of a message"`
+	Rate     float64           `json:"rate,omitempty" max:"1000000" doc:"messages per second for each client"`
+	Size     int               `json:"size,omitempty" max:"67108864" doc:"the message size in bytes"`
 	Repeat   float64           `json:"repeat,omitempty" max:"1" doc:"the share of messages that are published again"`
-	Subjects []string          `json:"subjects,omitempty" doc:"used in turn; default: all that the stream has"`
-	Headers  map[string]string `json:"headers,omitempty" doc:"of every message"`
-	TTL      faults.Duration   `json:"ttl,omitempty" doc:"of every message; the stream needs allow_msg_ttl"`
+	Subjects []string          `json:"subjects,omitempty" doc:"subjects to use in turn; default: all of the stream's"`
+	Headers  map[string]string `json:"headers,omitempty" doc:"the headers of every message"`
+	TTL      faults.Duration   `json:"ttl,omitempty" doc:"the per-message TTL; the stream needs allow_msg_ttl"`
 	NoID     bool              `json:"no_id,omitempty" doc:"leave out Nats-Msg-Id: a retry may then be stored twice"`
 }
 
@@ -48,7 +48,7 @@ func publish() Definition {
 	return define(Definition{
 		Name: Publish, Former: "stream", To: ToStream, Default: traffic.OrdersStream, Traits: ExpiresMessages,
 		acceptsUserStream: true,
-		Doc:               "publishes with message ids; the stream keeps every acknowledged message, once and in order",
+		Doc:               "publishes with message IDs; the stream keeps every acknowledged message, once and in order",
 		Features: []Feature{
 			feature("publish to a stream", func(w *workload.Streams) string { return w.Target }, check.StreamAccounting{}),
 			feature("deduplication of message ids", func(w *workload.Streams) string { return targetIf(w.Repeat > 0, w.Target) },

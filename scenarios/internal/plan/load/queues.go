@@ -32,8 +32,8 @@ const (
 
 // QueueOptions configures the [WorkQueue] workload.
 type QueueOptions struct {
-	Clients int     `json:"clients,omitempty" max:"5000" doc:"publishers, and as many workers"`
-	Rate    float64 `json:"rate,omitempty" max:"1000000" doc:"jobs a second and publisher"`
+	Clients int     `json:"clients,omitempty" max:"5000" doc:"the number of publishers, and of workers"`
+	Rate    float64 `json:"rate,omitempty" max:"1000000" doc:"jobs per second for each publisher"`
 	Slow    float64 `json:"slow,omitempty" max:"1" doc:"the share of jobs that are acked only at their second delivery"`
 }
 
@@ -46,7 +46,7 @@ func usedBy(name string, uses func(w *workload.WorkQueue) bool, by check.Checker
 func workQueue() Definition {
 	return define(Definition{
 		Name: WorkQueue, To: ToStream, Default: traffic.JobsStream, acceptsUserStream: true,
-		Doc: "publishes jobs and works on them; none is lost, and none is delivered after its ack",
+		Doc: "publishes and consumes jobs on a work queue; no job is lost, or redelivered after its ack",
 		Features: []Feature{
 			usedBy("work queues", func(*workload.WorkQueue) bool { return true }, check.WorkQueue{}),
 			usedBy("deduplication of jobs that are done", func(w *workload.WorkQueue) bool { return w.Repeat > 0 },
@@ -125,7 +125,7 @@ func refusals() Definition {
 	const attempts = 3 // the consumer's max_deliver
 	return define(Definition{
 		Name: Refusals, To: ToStream, Default: "REFUSED", Traits: Optional, acceptsUserStream: true,
-		Doc: "naks, terminates and ignores jobs; they come again after the backoff, up to max_deliver times",
+		Doc: "naks, terminates and ignores jobs; redeliveries respect the consumer's backoff and max_deliver",
 		Features: []Feature{
 			usedBy("Nak, Term and MaxDeliver", func(w *workload.WorkQueue) bool { return w.MaxDeliver > 0 }, check.WorkQueue{}),
 			usedBy("consumers with BackOff", func(w *workload.WorkQueue) bool { return w.BackOff != nil },
@@ -154,15 +154,15 @@ func refusals() Definition {
 
 // InterestOptions configures the [Interest] workload.
 type InterestOptions struct {
-	Clients int     `json:"clients,omitempty" max:"200" doc:"publishers, and as many clients of each consumer"`
-	Rate    float64 `json:"rate,omitempty" max:"10000" doc:"messages a second and publisher"`
-	MaxMsgs int     `json:"max_msgs,omitempty" doc:"the stream refuses messages while it has so many; some must be"`
+	Clients int     `json:"clients,omitempty" max:"200" doc:"the number of publishers, and of clients per consumer"`
+	Rate    float64 `json:"rate,omitempty" max:"10000" doc:"messages per second for each publisher"`
+	MaxMsgs int     `json:"max_msgs,omitempty" doc:"the stream's limit; the run must reach it and see a rejection"`
 }
 
 func interest() Definition {
 	return define(Definition{
 		Name: Interest, To: ToStream, Default: "NOTICES", Traits: Optional,
-		Doc: "has the consumers mail and audit on an interest stream; a message stays until both have acked it",
+		Doc: "reads an interest stream with the consumers 'mail' and 'audit'; a message stays until both ack it",
 		Features: []Feature{
 			usedBy("interest retention, and full streams", func(w *workload.WorkQueue) bool { return w.Consumers != nil },
 				check.WorkQueue{}),
@@ -191,7 +191,7 @@ func priorityGroups() Definition {
 	)
 	return define(Definition{
 		Name: PriorityGroups, To: ToStream, Default: "TASKS", Traits: Optional,
-		Doc: "has the consumers pinned and overflow; only the right clients get messages, and none is lost",
+		Doc: "reads the consumers 'pinned' and 'overflow'; only eligible clients get messages, and none is lost",
 		Features: []Feature{usedBy("consumers with priority groups",
 			func(w *workload.WorkQueue) bool { return w.Priorities != nil }, check.PriorityGroup{})},
 		explorationSpecs: []Spec{NewSpec(PriorityGroups, "", RateOptions{Rate: 30})},

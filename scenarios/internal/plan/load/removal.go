@@ -26,8 +26,8 @@ const KeyRemoval = "key-removal"
 // RemovalOptions configures the [KeyRemoval] workload.
 type RemovalOptions struct {
 	Clients int             `json:"clients,omitempty" max:"200" doc:"the number of clients"`
-	Rate    float64         `json:"rate,omitempty" max:"10000" doc:"operations a second and client"`
-	TTL     faults.Duration `json:"ttl,omitempty" max:"1m" doc:"of the keys that expire, in whole seconds"`
+	Rate    float64         `json:"rate,omitempty" max:"10000" doc:"operations per second for each client"`
+	TTL     faults.Duration `json:"ttl,omitempty" max:"1m" doc:"the TTL of the keys that expire, in whole seconds"`
 }
 
 // expiryGraceSeconds is how late a key may expire. Only the stream leader removes an expired key,
@@ -43,7 +43,7 @@ const (
 func keyRemoval() Definition {
 	return define(Definition{
 		Name: KeyRemoval, To: ToBucket, Default: "sessions", Traits: Optional, acceptsUserStream: true,
-		Doc: "creates keys, deletes or purges some, and lets others expire; none comes back or goes early",
+		Doc: "creates keys, deletes or purges some, and lets others expire; no key reappears or disappears early",
 		Features: []Feature{feature("KV delete, purge and TTL", func(w *workload.Sessions) string { return w.Target },
 			check.KeyRemoval{})},
 		explorationSpecs: []Spec{NewSpec(KeyRemoval, "",

@@ -18,7 +18,7 @@ import (
 // RequestOptions configures the "request" workload.
 type RequestOptions struct {
 	Clients    int     `json:"clients,omitempty" max:"200" doc:"the number of requesters"`
-	Rate       float64 `json:"rate,omitempty" max:"10000" doc:"requests a second and client"`
+	Rate       float64 `json:"rate,omitempty" max:"10000" doc:"requests per second for each client"`
 	AnswersAt  string  `json:"answers_at,omitempty" doc:"the cluster or node at which other connections get the answers"`
 	NewInbox   bool    `json:"new_inbox,omitempty" doc:"each request subscribes to its answer, as 'nats request' does"`
 	Responder  string  `json:"responder,omitempty" account:"true" doc:"the account of the responders, if it is another"`
@@ -34,7 +34,7 @@ const finalRequestTime = 2 * time.Second
 func request() Definition {
 	return define(Definition{
 		Name: "request", To: ToSubject, Default: "service", Traits: Optional,
-		Doc: "sends requests to a responder at each node; outside the faults, each gets its own answer, once",
+		Doc: "sends requests to a responder on each node; while no fault is active, each gets exactly one reply",
 		// Features says which clients exercise each NATS feature, and which checkers cover it.
 		Features: []Feature{
 			feature("requests across nodes and accounts", func(w *workload.Service) string { return w.Subject },

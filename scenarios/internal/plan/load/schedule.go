@@ -26,10 +26,10 @@ const Schedule = "schedule"
 // ScheduleOptions configures the [Schedule] workload.
 type ScheduleOptions struct {
 	Clients int             `json:"clients,omitempty" max:"200" doc:"the number of clients"`
-	Rate    float64         `json:"rate,omitempty" max:"1000" doc:"schedules a second and client"`
-	Target  string          `json:"target,omitempty" doc:"the subject that they fire to; default: as 'subject'"`
-	Subject string          `json:"subject,omitempty" doc:"of the schedules, with a wildcard; default: the stream's"`
-	Within  faults.Duration `json:"within,omitempty" max:"1m" doc:"each is due after this time at the latest"`
+	Rate    float64         `json:"rate,omitempty" max:"1000" doc:"schedules per second for each client"`
+	Target  string          `json:"target,omitempty" doc:"the schedules' target subject; default: as 'subject'"`
+	Subject string          `json:"subject,omitempty" doc:"a wildcard subject for schedules; default: the stream's"`
+	Within  faults.Duration `json:"within,omitempty" max:"1m" doc:"the longest delay until a schedule is due"`
 }
 
 // schedule defines the workload. In its build function, c is the workload's entry in the plan, and c.To its stream.

@@ -45,13 +45,13 @@ type ReaderOptions struct {
 // ClientOptions configures most of the workloads that write.
 type ClientOptions struct {
 	Clients int     `json:"clients,omitempty" max:"5000" doc:"the number of clients"`
-	Rate    float64 `json:"rate,omitempty" max:"1000000" doc:"operations a second and client"`
+	Rate    float64 `json:"rate,omitempty" max:"1000000" doc:"operations per second for each client"`
 }
 
 func appends() Definition {
 	return define(Definition{
 		Name: Append, Former: "appends", To: ToStream, Default: traffic.LedgerStream, acceptsUserStream: true,
-		Doc: "publishes with an expected last sequence; each message is stored right behind that sequence",
+		Doc: "publishes with an expected last sequence; each message is stored directly after that sequence",
 		Features: []Feature{feature("publish with an expected last message",
 			func(w *workload.Appends) string { return w.Target }, check.Appends{})},
 		explorationSpecs: []Spec{NewSpec(Append, "", ClientOptions{Clients: 2, Rate: 20})},
@@ -80,14 +80,14 @@ func checkAcceptsPublishes(stream *workload.Object) error { return stream.Refuse
 
 // TrimOptions configures the workloads whose stream keeps only its latest messages.
 type TrimOptions struct {
-	Rate    float64 `json:"rate,omitempty" max:"10000" doc:"messages a second and publisher"`
+	Rate    float64 `json:"rate,omitempty" max:"10000" doc:"messages per second for each publisher"`
 	MaxMsgs int     `json:"max_msgs,omitempty" doc:"how many messages the stream keeps; at least 4"`
 }
 
 func purges() Definition {
 	const sameLimit = true
 	return defineTrimmed(Definition{Name: "purges", Default: "RECENT",
-		Doc: "purges and updates a stream with a limit; only the oldest messages go",
+		Doc: "purges and updates a stream with max_msgs; only the oldest messages are removed",
 		Features: []Feature{feature("purges and limits of streams", func(w *workload.Recent) string { return w.Target },
 			check.StreamAccounting{})}}, sameLimit)
 }
@@ -97,7 +97,7 @@ func purges() Definition {
 func limits() Definition {
 	const sameLimit = false
 	return defineTrimmed(Definition{Name: Limits, Default: "LIMITED", Traits: Optional,
-		Doc: "purges a stream and changes its limit; only the oldest messages go"}, sameLimit)
+		Doc: "purges a stream and changes its max_msgs; only the oldest messages are removed"}, sameLimit)
 }
 
 // defineTrimmed completes the definition of a workload that purges and updates a stream with
@@ -156,7 +156,7 @@ func MirrorOf(stream string) string { return stream + "_MIRROR" }
 func mirror() Definition {
 	return define(Definition{
 		Name: Mirror, To: ToStream, Default: "SALES",
-		Doc: "publishes to a stream with the mirror STREAM_MIRROR, which ends with the same messages",
+		Doc: "publishes to a stream that STREAM_MIRROR mirrors; the mirror ends up with the same messages",
 		Features: []Feature{feature("mirrors and sources", func(w *workload.Copy) string { return w.Target },
 			check.StreamCopy{})},
 	}, ClientOptions{Clients: 1, Rate: 30}, func(o ClientOptions, c *specBuilder) (Load, error) {
@@ -175,7 +175,7 @@ func mirror() Definition {
 func rescale() Definition {
 	return define(Definition{
 		Name: "rescale", To: ToStream, Default: "RESCALED", Traits: Unreplicated,
-		Doc: "publishes to a stream that has one and three replicas in turn; no acknowledged message is lost",
+		Doc: "publishes to a stream that is scaled between R1 and R3; no acknowledged message is lost",
 	}, ClientOptions{Clients: 1, Rate: 30}, func(o ClientOptions, c *specBuilder) (Load, error) {
 		return Load{Clients: clients(&workload.Rescaled{Streams: *publishersOf(c.To, o)}), WriteTarget: c.To,
 			claims: fixedClaims(
@@ -187,15 +187,15 @@ func rescale() Definition {
 // RecreateOptions configures the [Recreate] workload.
 type RecreateOptions struct {
 	Clients  int             `json:"clients,omitempty" max:"200" doc:"the number of clients, each with its own stream"`
-	Rate     float64         `json:"rate,omitempty" max:"10000" doc:"messages a second and client"`
-	Messages int             `json:"messages,omitempty" max:"10000" doc:"in each stream"`
-	Within   faults.Duration `json:"within,omitempty" doc:"until a stream can be created again; default: any time"`
+	Rate     float64         `json:"rate,omitempty" max:"10000" doc:"messages per second for each client"`
+	Messages int             `json:"messages,omitempty" max:"10000" doc:"the number of messages in each stream"`
+	Within   faults.Duration `json:"within,omitempty" doc:"the deadline for recreating a stream; default: none"`
 }
 
 func recreate() Definition {
 	return define(Definition{
 		Name: Recreate, To: ToPrefix, Default: "TEMP",
-		Doc: "creates, fills and deletes streams again and again; each has only its own messages, and all of them",
+		Doc: "repeatedly creates, fills and deletes streams; each new stream holds exactly its own messages",
 		Features: []Feature{feature("deletion and re-creation of streams",
 			func(w *workload.ShortLived) string { return w.Target }, check.Recreation{})},
 		explorationSpecs: []Spec{NewSpec(Recreate, "", RecreateOptions{Clients: 1, Messages: 3, Rate: 60})},
@@ -221,7 +221,7 @@ func awaitDeletion(prefix string) engine.Step {
 
 func core() Definition {
 	return define(Definition{
-		Name: "core", Doc: "publishes core NATS messages to 'events'; each client receives its own that a server accepted",
+		Name: "core", Doc: "publishes core NATS messages to 'events'; each client gets back those that a server accepted",
 		Features: []Feature{feature("core publish and subscribe",
 			func(*workload.Senders) string { return workload.EventSubject }, check.CoreDelivered{}, check.ClientGaps{})},
 	}, ClientOptions{Clients: 3, Rate: 50}, func(o ClientOptions, _ *specBuilder) (Load, error) {
