@@ -20,9 +20,9 @@ import (
 // run's history.
 
 // defineAccess completes the definition of a workload that needs membershipd's control API.
-func defineAccess(d Definition, build func(c *specBuilder) Load) Definition {
+func defineAccess(d Definition, build func(b *specBuilder) Load) Definition {
 	d.supportsServer = cluster.Server.HasControlAPI
-	return define(d, noOptions{}, func(_ noOptions, c *specBuilder) (Load, error) { return build(c), nil })
+	return define(d, noOptions{}, func(_ noOptions, b *specBuilder) (Load, error) { return build(b), nil })
 }
 
 // Admins returns the administrators that the seed-file workload needs in membershipd's seed file.
@@ -31,9 +31,9 @@ func Admins() []string { return []string{"first-admin", "second-admin"} }
 func seedFile() Definition {
 	return defineAccess(Definition{
 		Name: "seed-file", Doc: "disables an administrator from the seed file; restarting a node does not re-enable it",
-	}, func(c *specBuilder) Load {
+	}, func(b *specBuilder) Load {
 		w := &access.Seeded{Admin: Admins()[1]}
-		return Load{Clients: clients(w), Admins: Admins(), claims: c.readBackClaim("admin-stays-disabled",
+		return Load{Clients: clients(w), Admins: Admins(), claims: b.readBackClaim("admin-stays-disabled",
 			"An administrator from the seed file who was disabled stays disabled.",
 			check.Measured{Names: []string{w.Name()}, Bounds: []check.Bound{check.AtMost("enabled", 0)}})}
 	})
@@ -114,9 +114,9 @@ func logins() Definition {
 		logIn := engine.Do("log in at every node", func(ctx context.Context, r *engine.Run) error {
 			return w.At(ctx, cluster.IDs(r.Cluster)...)
 		})
-		// Before runs after the faults, WhileOneNodeUp while only one node has restarted, and After follows the read-back.
-		return Load{Clients: clients(w), Before: []engine.Step{change}, WhileOneNodeUp: w.At, After: []engine.Step{logIn},
-			claims: fixedClaims(PermissionsClaim("logins-enforced", access.LoginPrefix))}
+		return Load{Clients: clients(w), AfterFaults: []engine.Step{change}, WhileOneNodeUp: w.At,
+			AfterReadBack: []engine.Step{logIn},
+			claims:        fixedClaims(PermissionsClaim("logins-enforced", access.LoginPrefix))}
 	})
 }
 
@@ -130,7 +130,7 @@ func users() Definition {
 			return w.Logins(ctx, r.Env)
 		})
 		return Load{Clients: clients(w), WriteTarget: check.TargetUsers, ComparedStreams: []string{traffic.UsersReplicas},
-			After: []engine.Step{engine.Mark(mark), logIn},
+			AfterReadBack: []engine.Step{engine.Mark(mark), logIn},
 			claims: func(r *engine.Run) []reports.Claim {
 				return []reports.Claim{engine.Claim("users-intact", "Every user whose creation was confirmed exists with exactly "+
 					"one key, and can log in with it. No other key can log in.",

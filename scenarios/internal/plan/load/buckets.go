@@ -13,10 +13,9 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
-// This file defines the workloads on key-value buckets and object stores. A [Definition] pairs test clients with
-// claims: statements that a checker decides from the run's history. Its explorationSpecs are the variant for
-// exploration, the search with many short simulated runs. A workload with acceptsUserStream can use a bucket that the
-// user declared.
+// This file defines the workloads on key-value buckets and object stores. Each pairs test clients with claims:
+// statements that a checker decides from the run's history. If the plan declares the bucket, its limits may remove keys
+// legitimately, so each workload passes that reason on (whyKeysRemoved) to keep the removal from counting as data loss.
 
 // Names of workloads on buckets.
 const (
@@ -53,32 +52,40 @@ func keyValue() Definition {
 		},
 		explorationSpecs: []Spec{NewSpec(KeyValue, "", KeyValueOptions{Clients: 2, Keys: 2, Rate: 40}),
 			NewSpec(Watch, "", ReaderOptions{Clients: 1})},
-	}, KeyValueOptions{Clients: traffic.KVClients, Rate: 20, Keys: traffic.KVKeys},
-		func(o KeyValueOptions, c *specBuilder) (Load, error) {
-			bucket := c.To // c is the workload's entry in the plan
-			w := &workload.KV{Target: bucket, Clients: o.Clients, Keys: o.Keys, Rate: o.Rate}
-			if o.Direct > 0 {
-				usual, rest := workload.DefaultMix, (1-o.Direct)/100 // DefaultMix is in percent
-				w.Mix = workload.Mix{Put: usual.Put * rest, Create: usual.Create * rest, Update: usual.Update * rest,
-					Get: usual.Get * rest, Direct: o.Direct}
-			}
-			return Load{Clients: clients(w), WriteTarget: bucket, ReadsBack: true, ComparedStreams: c.replicaNames(c.Stream()),
-				whyRemoves: c.whyKeysRemoved(), claims: func(r *engine.Run) []reports.Claim {
-					cs := c.keyClaims(r, o.Keys)
-					if o.Direct > 0 {
-						cs = append(cs, engine.Claim("direct-reads", "A read from any replica returns a value that was written to "+
-							"the key.", check.StaleReads{Target: bucket}))
-					}
-					return cs
-				}}, nil
-		})
+	}, KeyValueOptions{Clients: traffic.KVClients, Rate: 20, Keys: traffic.KVKeys}, buildKeyValue)
+}
+
+func buildKeyValue(o KeyValueOptions, b *specBuilder) (Load, error) {
+	bucket := b.To
+	w := &workload.KV{Target: bucket, Clients: o.Clients, Keys: o.Keys, Rate: o.Rate}
+	if o.Direct > 0 {
+		w.Mix = mixWithDirectGets(o.Direct)
+	}
+	claims := func(r *engine.Run) []reports.Claim {
+		cs := b.keyClaims(r, o.Keys)
+		if o.Direct > 0 {
+			cs = append(cs, engine.Claim("direct-reads", "A read from any replica returns a value that was written to the key.",
+				check.StaleReads{Target: bucket}))
+		}
+		return cs
+	}
+	return Load{Clients: clients(w), WriteTarget: bucket, ReadsBack: true, ComparedStreams: b.replicaNames(b.Stream()),
+		whyRemoves: b.whyKeysRemoved(), claims: claims}, nil
+}
+
+// mixWithDirectGets returns the default mix of operations, scaled down to leave the given share for direct gets.
+func mixWithDirectGets(share float64) workload.Mix {
+	percent := workload.DefaultMix
+	scale := (1 - share) / 100
+	return workload.Mix{Put: percent.Put * scale, Create: percent.Create * scale, Update: percent.Update * scale,
+		Get: percent.Get * scale, Direct: share}
 }
 
 // whyKeysRemoved explains how the user's bucket can remove a key's current value, or returns "".
 // The per-key history limit does not count, because it removes only old revisions. [Load.Claims] weakens the claims if
 // there is such a reason.
-func (c *specBuilder) whyKeysRemoved() string {
-	o := c.userStream(c.Stream())
+func (b *specBuilder) whyKeysRemoved() string {
+	o := b.userStream(b.Stream())
 	if o == nil {
 		return ""
 	}
@@ -88,23 +95,24 @@ func (c *specBuilder) whyKeysRemoved() string {
 }
 
 // keyClaims returns the claims that the bucket's keys are linearizable and durable.
-func (c *specBuilder) keyClaims(r *engine.Run, keys int) []reports.Claim {
-	if c.Context.Exploring {
-		return registerClaims("kv", c.To, "key")
+func (b *specBuilder) keyClaims(r *engine.Run, keys int) []reports.Claim {
+	if b.Context.Exploring {
+		return registerClaims("kv", b.To, "key")
 	}
-	durable := check.KVDurable{Target: c.To, MinKeys: min(keys, traffic.KVKeys), History: workload.KVHistory}
-	if o := c.userStream(c.Stream()); o != nil && o.StreamConfig.MaxMsgsPerSubject > 0 {
+	durable := check.KVDurable{Target: b.To, MinKeys: min(keys, traffic.KVKeys), History: workload.KVHistory}
+	if o := b.userStream(b.Stream()); o != nil && o.StreamConfig.MaxMsgsPerSubject > 0 {
 		durable.History = int(o.StreamConfig.MaxMsgsPerSubject)
 	}
 	// Take the standard claims for their IDs and text, and adapt their checkers to this bucket.
-	kept := traffic.Durable(c.To)
-	kept.Spec = check.Of(durable)
+	durableClaim := traffic.Durable(b.To)
+	durableClaim.Spec = check.Of(durable)
+
 	const minOps = 200
-	linear := traffic.Linearizable(r, c.To, minOps)
-	params := decodeLeniently[check.KVLinearizable](linear.Spec.Params)
-	params.Keys = durable.MinKeys
-	linear.Spec = check.Of(params)
-	return []reports.Claim{linear, kept}
+	linearizableClaim := traffic.Linearizable(r, b.To, minOps)
+	linearizable := decodeLeniently[check.KVLinearizable](linearizableClaim.Spec.Params)
+	linearizable.Keys = durable.MinKeys
+	linearizableClaim.Spec = check.Of(linearizable)
+	return []reports.Claim{linearizableClaim, durableClaim}
 }
 
 // registerClaims returns durability and linearizability claims with minimal operation counts, so
@@ -126,12 +134,11 @@ func watch() Definition {
 			check.Consumers{}).forKind("watch")},
 		explorationSpecs: []Spec{NewSpec(KeyValue, "watched", KeyValueOptions{Clients: 1, Keys: 2, Rate: 40}),
 			{Do: Watch, To: "watched"}},
-	}, ReaderOptions{Clients: traffic.Followers}, func(o ReaderOptions, c *specBuilder) (Load, error) {
-		l := Load{Clients: clients(&workload.Watcher{Target: c.To, Clients: o.Clients}), whyRemoves: c.whyKeysRemoved(),
-			claims: fixedClaims(c.watchClaim(o.Clients))}
-		// writers has indexes into c.all, the plan's workloads. Setting whyUnchecked withdraws the claim.
-		if writers := c.writers(); len(writers) == 0 || c.all[writers[0]].Do != KeyValue {
-			l.whyUnchecked = "no workload key-value writes to it"
+	}, ReaderOptions{Clients: traffic.Followers}, func(o ReaderOptions, b *specBuilder) (Load, error) {
+		l := Load{Clients: clients(&workload.Watcher{Target: b.To, Clients: o.Clients}), whyRemoves: b.whyKeysRemoved(),
+			claims: fixedClaims(b.watchClaim(o.Clients))}
+		if writers := b.writers(); len(writers) == 0 || writers[0].Do != KeyValue {
+			l.whyUncheckable = "no workload key-value writes to it"
 		}
 		return l, nil
 	})
@@ -139,15 +146,15 @@ func watch() Definition {
 
 // watchClaim returns the claim about this spec's watchers. The clients of a run's second watch
 // workload are named watch2-N, and so on, and the claim must select them by that prefix.
-func (c *specBuilder) watchClaim(clients int) reports.Claim {
-	claim := traffic.Watched(c.To, clients)
-	earlier := slices.DeleteFunc(slices.Clone(c.all[:c.index]), func(s Spec) bool { return s.Do != Watch })
-	if len(earlier) == 0 {
+func (b *specBuilder) watchClaim(clients int) reports.Claim {
+	claim := traffic.Watched(b.To, clients)
+	earlierWatches := slices.DeleteFunc(slices.Clone(b.earlierSpecs()), func(s Spec) bool { return s.Do != Watch })
+	if len(earlierWatches) == 0 {
 		return claim
 	}
 	var checker check.Consumers
 	_ = json.Unmarshal(claim.Spec.Params, &checker) // Params was encoded from this type
-	checker.Clients = []string{fmt.Sprintf("watch%d-", len(earlier)+1)}
+	checker.Clients = []string{fmt.Sprintf("watch%d-", len(earlierWatches)+1)}
 	claim.Spec = check.Of(checker)
 	return claim
 }
@@ -182,10 +189,10 @@ func defineObjectStore(d Definition, bytes int) Definition {
 	d.To = ToStore
 	d.Default = d.Name
 	d.explorationSpecs = []Spec{NewSpec(d.Name, "", ClientOptions{Clients: 1, Rate: 50})}
-	return define(d, ClientOptions{Clients: 3, Rate: 3}, func(o ClientOptions, c *specBuilder) (Load, error) {
-		return Load{Clients: clients(&workload.Files{Target: c.To, Clients: o.Clients, Rate: o.Rate, Bytes: bytes}),
-			WriteTarget: c.To, Before: c.awaitConfirmed(history.Delete), whyRemoves: c.whyKeysRemoved(),
+	return define(d, ClientOptions{Clients: 3, Rate: 3}, func(o ClientOptions, b *specBuilder) (Load, error) {
+		return Load{Clients: clients(&workload.Files{Target: b.To, Clients: o.Clients, Rate: o.Rate, Bytes: bytes}),
+			WriteTarget: b.To, AfterFaults: b.awaitConfirmed(history.Delete), whyRemoves: b.whyKeysRemoved(),
 			claims: fixedClaims(engine.Claim(d.Name+"-intact", "A deleted object never reappears, and every other object is "+
-				"read back intact.", check.KeyRemoval{Target: c.To, MinEach: c.minOps(3)}))}, nil
+				"read back intact.", check.KeyRemoval{Target: b.To, MinEach: b.minOps(3)}))}, nil
 	})
 }

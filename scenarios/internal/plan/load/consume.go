@@ -1,7 +1,6 @@
 package load
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -42,19 +41,19 @@ func consume() Definition {
 			feature("durable consumers of any configuration", func(w *workload.Consume) string { return w.Stream },
 				check.ConsumerDelivery{}),
 		},
-	}, ConsumeOptions{Clients: 3}, func(o ConsumeOptions, c *specBuilder) (Load, error) {
+	}, ConsumeOptions{Clients: 3}, func(o ConsumeOptions, b *specBuilder) (Load, error) {
 		// Rounding to float32 keeps shares that add up to 1 from exceeding it by a rounding error.
 		if sum := o.Nak + o.Term + o.Ignore; float32(sum) > 1 {
 			return Load{}, fmt.Errorf("nak, term and ignore add up to %.3g, but together must not exceed 1", sum)
 		}
-		if err := c.checkPulls(o); err != nil {
+		if err := b.checkPulls(o); err != nil {
 			return Load{}, err
 		}
-		stream, consumer, _ := strings.Cut(c.To, "/")
+		stream, consumer, _ := strings.Cut(b.To, "/")
 		return Load{Clients: clients(&workload.Consume{Stream: stream, Consumer: consumer, Clients: o.Clients,
 			Takes: time.Duration(o.Takes), Nak: o.Nak, Term: o.Term, Ignore: o.Ignore, Batch: o.Batch, NoWait: o.NoWait,
 			// nil unless the readers should recreate the consumer when it disappears
-			Ephemeral: c.recreatableConsumer().ConsumerConfig})}, nil
+			Ephemeral: b.recreatableConsumer().ConsumerConfig})}, nil
 	})
 }
 
@@ -66,17 +65,15 @@ type pullSettings struct {
 
 // checkPulls returns an error if the consumer would reject the pull options, either as the plan
 // declares it or after a step has updated it.
-func (c *specBuilder) checkPulls(o ConsumeOptions) error {
+func (b *specBuilder) checkPulls(o ConsumeOptions) error {
 	var all []pullSettings
-	stream := cmp.Or(c.userStream(c.Stream()), &workload.Object{}) // empty if the plan does not declare it
-	if declared := c.consumerOf(*stream); declared != nil {
-		all = append(all, pullSettings{declared.ConsumerConfig.DeliverSubject, declared.ConsumerConfig.MaxRequestBatch})
+	if declared := b.userConsumer(); declared != nil {
+		config := declared.ConsumerConfig
+		all = append(all, pullSettings{DeliverSubject: config.DeliverSubject, MaxBatch: config.MaxRequestBatch})
 	}
-	for _, s := range c.Context.Steps {
-		if s.Target.Stream+"/"+s.Target.Consumer == c.To && c.accountName(s.Target.Account) == c.account() {
-			// A step that edits the consumer has its new settings under "set". For other steps decodeLeniently returns zero
-			// values.
-			all = append(all, decodeLeniently[struct{ Set pullSettings }](s.Args).Set)
+	for _, s := range b.Context.Steps {
+		if s.Target.Stream+"/"+s.Target.Consumer == b.To && b.accountName(s.Target.Account) == b.account() {
+			all = append(all, updatedSettings[pullSettings](s))
 		}
 	}
 	for _, s := range all {

@@ -79,15 +79,13 @@ func (o OrderedOptions) config() string {
 	}
 	// Omit Clients, and shadow Inactive so that it is encoded in nanoseconds.
 	o.Clients = 0
-	b, _ := json.Marshal(struct { // cannot fail for these types
+	encoded, _ := json.Marshal(struct { // cannot fail for these types
 		OrderedOptions
 		Inactive int64 `json:"inactive_threshold,omitempty"`
-	}{o, int64(o.Inactive)})
-	return string(b)
+	}{OrderedOptions: o, Inactive: int64(o.Inactive)})
+	return string(encoded)
 }
 
-// orderedConsumer defines the [OrderedConsumer] workload. Its function turns one entry (spec) of a plan, which c
-// describes, into clients and claims.
 func orderedConsumer() Definition {
 	return define(Definition{
 		Name: OrderedConsumer, To: ToStream, Default: traffic.OrdersStream,
@@ -98,60 +96,65 @@ func orderedConsumer() Definition {
 		// The cheaper specs that exploration, the search with many short simulated runs, uses for this workload.
 		explorationSpecs: []Spec{NewSpec(Publish, "FOLLOWED", lightPublishers(1)),
 			NewSpec(OrderedConsumer, "FOLLOWED", ReaderOptions{Clients: 1})},
-	}, OrderedOptions{Clients: traffic.Followers}, func(o OrderedOptions, c *specBuilder) (Load, error) {
-		// c.To names the stream to read. userStream returns nil unless the user has declared that stream.
-		if stream := c.userStream(c.To); stream != nil && stream.StreamConfig.Retention == workload.WorkQueuePolicy {
-			return Load{}, errors.New("a work queue does not allow ordered consumers: use 'consume', or read a mirror")
-		}
-		w := &workload.OrderedConsumer{Target: c.To, Clients: o.Clients, Config: o.config()}
-		// Record these deliveries under their own kind, so that the claim checks only them against this configuration.
-		if w.Config != "" {
-			w.Kind = fmt.Sprint("ordered_", c.index+1)
-		}
-		l := Load{Clients: clients(w), staysValid: alwaysValid,
-			claims: func(r *engine.Run) []reports.Claim { return c.orderedClaims(r, w) }}
-		if cmp.Or(o.Policy, "all") != "all" {
-			l.BeforeFaults = []engine.Step{engine.Hold("the ordered consumers begin", orderedStartDelay)}
-		}
-		return l, o.check()
-	})
+	}, OrderedOptions{Clients: traffic.Followers}, buildOrderedConsumer)
 }
 
-// orderedClaims returns the strongest claim about the ordered consumers that the run supports. It
-// makes none if a step replaced the stream.
-func (c *specBuilder) orderedClaims(r *engine.Run, w *workload.OrderedConsumer) []reports.Claim {
-	// changed describes an operator action that may have removed messages, and is "" if there was none.
-	changed, replaced := operatorChange(r, c.inScope, []string{c.To})
+func buildOrderedConsumer(o OrderedOptions, b *specBuilder) (Load, error) {
+	stream := b.To
+	if declared := b.userStream(stream); declared != nil && declared.StreamConfig.Retention == workload.WorkQueuePolicy {
+		return Load{}, errors.New("a work queue does not allow ordered consumers: use 'consume', or read a mirror")
+	}
+	w := &workload.OrderedConsumer{Target: stream, Clients: o.Clients, Config: o.config()}
+	// Record these deliveries under their own kind, so that the claim checks only them against this configuration.
+	if w.Config != "" {
+		w.Kind = fmt.Sprint("ordered_", b.index+1)
+	}
+	l := Load{Clients: clients(w), needsNoAdapting: everyClaim,
+		claims: func(r *engine.Run) []reports.Claim { return b.orderedClaims(r, w) }}
+	if cmp.Or(o.Policy, "all") != "all" {
+		l.BeforeFaults = []engine.Step{engine.Hold("the ordered consumers begin", orderedStartDelay)}
+	}
+	return l, o.check()
+}
+
+// orderedClaims returns the strongest claim about the ordered consumers that the run supports. Only if nothing is ever
+// removed from the stream can the claim require every published message. There is no claim if a step replaced the
+// stream.
+func (b *specBuilder) orderedClaims(r *engine.Run, w *workload.OrderedConsumer) []reports.Claim {
+	stream := b.To
+	change := findOperatorChange(r, b.isInScope, []string{stream})
 	switch {
-	case replaced:
-		r.NotExamined(fmt.Sprintf("The ordered consumers of %s: %s.", c.To, changed))
+	case change.replacedStream:
+		r.NotExamined(fmt.Sprintf("The ordered consumers of %s: %s.", stream, change.description))
 		return nil
 	case w.Config != "":
 		return []reports.Claim{engine.Claim("ordered-consumer", "The ordered consumers receive exactly the messages that "+
 			"match their filters, from their start position onwards, once and in order.",
-			check.Followed{Target: c.To, MinClients: w.Clients, Kind: w.Kind, Config: w.Config})}
-	case changed == "" && c.isPlainLog() && !c.followsAnother():
-		return []reports.Claim{traffic.Followed(c.To, w.Clients)}
+			check.Followed{Target: stream, MinClients: w.Clients, Kind: w.Kind, Config: w.Config})}
+	case change.description == "" && b.holdsExactlyWhatWasPublished() && !b.earlierSpecReadsOtherStream():
+		return []reports.Claim{traffic.Followed(stream, w.Clients)}
 	}
-	return []reports.Claim{engine.Claim("ordered-consumer", "The ordered consumers receive every message that the stream "+
-		"still has, once and in order.", check.Followed{Target: c.To, MinClients: w.Clients, MinDeliveries: c.minOps(100)})}
+	return []reports.Claim{engine.Claim("ordered-consumer",
+		"The ordered consumers receive every message that the stream still has, once and in order.",
+		check.Followed{Target: stream, MinClients: w.Clients, MinDeliveries: b.minOps(100)})}
 }
 
-// followsAnother reports whether an earlier ordered-consumer spec reads a different stream. The
+// earlierSpecReadsOtherStream reports whether an earlier ordered-consumer spec reads a different stream. The
 // claim from [traffic.Followed] would confuse the clients of the two specs.
-func (c *specBuilder) followsAnother() bool {
-	earlierSpecs := c.all[:c.index]
-	return slices.ContainsFunc(earlierSpecs, func(s Spec) bool { return s.Do == c.Do && s.To != c.To })
+func (b *specBuilder) earlierSpecReadsOtherStream() bool {
+	return slices.ContainsFunc(b.earlierSpecs(), func(s Spec) bool { return s.Do == b.Do && s.To != b.To })
 }
 
-// isPlainLog reports whether the stream holds exactly what the test clients published: nothing else
-// writes to it, nothing is removed, and message IDs prevent duplicates.
-func (c *specBuilder) isPlainLog() bool {
-	writers := c.writers() // indexes into c.all, the plan's specs
-	// Context.App means that the user's application uses the stream too.
-	return len(writers) > 0 && slices.Contains([]string{Publish, Fill, Append}, c.all[writers[0]].Do) &&
-		!c.Context.App && c.whyRemoves() == "" &&
-		!slices.ContainsFunc(c.writerOptions(), func(p PublishOptions) bool { return p.NoID })
+// holdsExactlyWhatWasPublished reports whether only test clients write to the stream, nothing is removed from it, and
+// message IDs prevent duplicates.
+func (b *specBuilder) holdsExactlyWhatWasPublished() bool {
+	writers := b.writers()
+	if len(writers) == 0 || !slices.Contains([]string{Publish, Fill, Append}, writers[0].Do) {
+		return false
+	}
+	applicationMayWrite := b.Context.App
+	omitsMessageIDs := slices.ContainsFunc(b.writerOptions(), func(p PublishOptions) bool { return p.NoID })
+	return !applicationMayWrite && b.whyRemoves() == "" && !omitsMessageIDs
 }
 
 // RateOptions configures the workloads that have a fixed number of clients.
@@ -164,19 +167,21 @@ func consumers() Definition {
 	return define(Definition{
 		Name: "consumers", To: ToStream, Default: "READ",
 		Doc: "creates and updates durable consumers; every confirmed consumer still responds at the end",
-	}, RateOptions{Rate: 10}, func(o RateOptions, c *specBuilder) (Load, error) {
-		w := &workload.Durables{Target: c.To, Rate: o.Rate}
-		return Load{Clients: clients(w), WriteTarget: c.To, claims: c.readBackClaim("consumers-kept",
-			"Every consumer that was created still responds.", check.Measured{Names: []string{w.Name()},
-				Needs: []check.Bound{check.AtLeast("created", 1)}, Bounds: []check.Bound{check.AtMost("missing", 0)}})}, nil
+	}, RateOptions{Rate: 10}, func(o RateOptions, b *specBuilder) (Load, error) {
+		w := &workload.Durables{Target: b.To, Rate: o.Rate}
+		// With no consumer created, the claim is inconclusive (Needs). With a consumer missing, it fails (Bounds).
+		noneMissing := check.Measured{Names: []string{w.Name()},
+			Needs: []check.Bound{check.AtLeast("created", 1)}, Bounds: []check.Bound{check.AtMost("missing", 0)}}
+		return Load{Clients: clients(w), WriteTarget: b.To,
+			claims: b.readBackClaim("consumers-kept", "Every consumer that was created still responds.", noneMissing)}, nil
 	})
 }
 
 // readBackClaim returns a claim about measurements that the clients record when they read back. In
 // exploration it returns nil: a bad measurement also makes the clients' Drain fail, and exploration
 // already has a claim for that, which its stored findings refer to.
-func (c *specBuilder) readBackClaim(id, text string, m check.Measured) func(*engine.Run) []reports.Claim {
-	if c.Context.Exploring {
+func (b *specBuilder) readBackClaim(id, text string, m check.Measured) func(*engine.Run) []reports.Claim {
+	if b.Context.Exploring {
 		return nil
 	}
 	return fixedClaims(engine.Claim(id, text, m))

@@ -43,11 +43,11 @@ func health() Definition {
 	return define(Definition{
 		Name: Health, Outage: detectionTime, supportsServer: serverPromises(cluster.ReadyNeedsQuorum),
 		Doc: "polls the health endpoints; all nodes end up ready, and in exploration only a faulty node is unready",
-	}, noOptions{}, func(_ noOptions, c *specBuilder) (Load, error) {
+	}, noOptions{}, func(_ noOptions, b *specBuilder) (Load, error) {
 		const mark, polled = "all nodes are healthy", 2 * time.Second
 		w := &sampler.Health{Hz: pollHz}
 		l := Load{Clients: clients(w)}
-		if !c.Context.Exploring { // exploration has its own health checks
+		if !b.Context.Exploring { // exploration has its own health checks
 			poll := engine.Do("poll the nodes", func(ctx context.Context, r *engine.Run) error {
 				ctx, cancel := context.WithTimeout(ctx, polled)
 				defer cancel()
@@ -55,7 +55,7 @@ func health() Definition {
 			})
 			// Check readiness only after the other clients have stopped. While they create or scale
 			// streams, a node may legitimately be unready for a moment. The two marks delimit the polls that count.
-			l.After = []engine.Step{engine.WaitHealthy(), engine.Mark(mark), poll, engine.Mark(mark + " end")}
+			l.AfterReadBack = []engine.Step{engine.WaitHealthy(), engine.Mark(mark), poll, engine.Mark(mark + " end")}
 			l.claims = func(r *engine.Run) []reports.Claim {
 				return []reports.Claim{engine.Claim("ends-ready", "After the faults every node reports that it is ready.",
 					check.HealthCheck{Probe: "ready", Nodes: members(r), Window: engine.Window(mark, mark+" end"),
@@ -104,12 +104,12 @@ func expiry() Definition {
 		Doc:            "publishes messages with a maximum age of 30 minutes among short-lived ones; none expires early",
 		Features: []Feature{feature("maximum age of messages", func(w *workload.Aging) string { return w.Name() },
 			check.Measured{})},
-	}, noOptions{}, func(_ noOptions, c *specBuilder) (Load, error) {
-		w := agingClient{&workload.Aging{Streams: []workload.AgingStream{{Name: c.To, MaxAge: MaxAge, ShortLived: true}},
+	}, noOptions{}, func(_ noOptions, b *specBuilder) (Load, error) {
+		w := agingClient{&workload.Aging{Streams: []workload.AgingStream{{Name: b.To, MaxAge: MaxAge, ShortLived: true}},
 			Messages: 5}}
 		// A violated Bounds fails the claim. A violated Needs makes it inconclusive: in a run that lasts longer than
 		// MaxAge, the messages may rightly be gone.
-		return Load{Clients: clients(w), ComparedStreams: c.replicaNames(c.To), claims: c.readBackClaim("none-expires-early",
+		return Load{Clients: clients(w), ComparedStreams: b.replicaNames(b.To), claims: b.readBackClaim("none-expires-early",
 			"No message expires before its maximum age.", check.Measured{Names: []string{w.measurement()},
 				Needs:  []check.Bound{check.AtMost("age_s", MaxAge.Seconds())},
 				Bounds: []check.Bound{check.AtLeast("left", float64(w.Messages))}})}, nil
@@ -150,24 +150,23 @@ func placement() Definition {
 	return define(Definition{
 		Name: "placement", To: ToPrefix, Default: "PLACED", supportsServer: serverPromises(cluster.ReadyNeedsQuorum),
 		Doc: "creates streams after the faults; once all nodes are ready, each stream is placed within 3 s",
-	}, noOptions{}, func(_ noOptions, c *specBuilder) (Load, error) {
+	}, noOptions{}, func(_ noOptions, b *specBuilder) (Load, error) {
 		create := engine.Do("create a stream each second", func(ctx context.Context, r *engine.Run) error {
 			refused := 0
-			err := r.Env.In(c.scope()).CreateStreams(ctx, c.To, time.Second, 4*time.Second)
+			err := r.Env.In(b.scope()).CreateStreams(ctx, b.To, time.Second, 4*time.Second)
 			r.Rec.Last(func(h *history.History) {
 				for _, op := range h.Ops {
-					if strings.HasPrefix(op.Target, c.To) && strings.Contains(op.Err, noPeers) {
+					if strings.HasPrefix(op.Target, b.To) && strings.Contains(op.Err, noPeers) {
 						refused++
 					}
 				}
 			})
-			r.Measure(c.To, "", map[string]any{"refused": refused})
+			r.Measure(b.To, "", map[string]any{"refused": refused})
 			return err
 		})
-		// The steps in Before run after the faults, before the other clients stop.
-		return Load{Before: []engine.Step{engine.WaitHealthy(), create}, claims: fixedClaims(engine.Claim("stream-placed",
-			"Once all nodes are ready, the cluster can place a new stream's replicas within three seconds.",
+		return Load{AfterFaults: []engine.Step{engine.WaitHealthy(), create}, claims: fixedClaims(engine.Claim(
+			"stream-placed", "Once all nodes are ready, the cluster can place a new stream's replicas within three seconds.",
 			// One attempt is made each second, so three refusals stand for three seconds.
-			check.Measured{Names: []string{c.To}, Bounds: []check.Bound{check.AtMost("refused", 3)}}))}, nil
+			check.Measured{Names: []string{b.To}, Bounds: []check.Bound{check.AtMost("refused", 3)}}))}, nil
 	})
 }

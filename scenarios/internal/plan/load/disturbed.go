@@ -26,9 +26,6 @@ import (
 // report data loss. Such a claim is wrapped in [check.Trimmed], which treats the writes that may
 // have been removed as having an unknown outcome. If that is not possible, the claim is withdrawn
 // and reported as not checked.
-//
-// A claim is a statement about a run, such as "no acknowledged write is lost", that a checker decides from the
-// recorded history.
 
 // harmlessSettings are the stream and consumer settings that no checker depends on.
 var harmlessSettings = []string{"description", "metadata", "num_replicas", "placement", "compression", "allow_direct",
@@ -38,107 +35,135 @@ var harmlessSettings = []string{"description", "metadata", "num_replicas", "plac
 // itself.
 var trackedSettings = map[string][]string{check.WorkQueue{}.Name(): {"ack_wait", "backoff", "pause_until"}}
 
-// alwaysValid is the Load.staysValid function for workloads whose claims already allow for removals
+// everyClaim is the Load.needsNoAdapting function of workloads whose claims all allow for removals
 // and operator actions.
-func alwaysValid(reports.Claim) bool { return true }
+func everyClaim(reports.Claim) bool { return true }
 
-// Claims returns the workload's claims for a finished run. Where the stream's limits or an operator
-// action may have removed messages, a claim is either adapted with [check.Trimmed] or reported to r
-// as not checked.
-func (l Load) Claims(r *engine.Run) (kept []reports.Claim) {
+// Claims returns the workload's claims for a finished run. Each claim is treated in one of three ways:
+//
+//   - It stays as it is if nothing else can have removed messages, or if it allows for that itself.
+//   - It is wrapped in [check.Trimmed] if messages may have been removed only from the workload's own stream.
+//   - Otherwise it is withdrawn, and reported to r as not checked.
+func (l Load) Claims(r *engine.Run) (claims []reports.Claim) {
 	if l.claims == nil {
 		return nil
 	}
-	// Operator actions on the workload's own stream are treated separately from those on its consumers and other
-	// streams.
-	changed, replaced := operatorChange(r, l.inScope, []string{l.Stream()})
-	otherObjects := slices.DeleteFunc(slices.Clone(l.Creates), func(s string) bool { return s == l.Stream() })
-	for _, c := range l.claims(r) {
-		otherChanged, _ := operatorChange(r, l.inScope, otherObjects, trackedSettings[c.Spec.Checker]...)
-		// why is the first reason that the claim cannot stay as it is, or "".
-		why := cmp.Or(l.whyUnchecked, otherChanged, changed, l.whyRemoves, l.whyLossHidden(r, c))
-		if why == "" || l.staysValid != nil && l.staysValid(c) {
-			kept = append(kept, c)
+	stream := l.Stream()
+	otherObjects := slices.DeleteFunc(slices.Clone(l.Creates), func(name string) bool { return name == stream })
+	streamChange := findOperatorChange(r, l.isInScope, []string{stream})
+	for _, claim := range l.claims(r) {
+		otherChange := findOperatorChange(r, l.isInScope, otherObjects, trackedSettings[claim.Spec.Checker]...)
+		untrimmable := cmp.Or(l.whyUncheckable, otherChange.description)
+		reason := cmp.Or(untrimmable, streamChange.description, l.whyRemoves, l.whyLossHidden(r, claim))
+		if reason == "" || l.needsNoAdapting != nil && l.needsNoAdapting(claim) {
+			claims = append(claims, claim)
 			continue
 		}
-		trimmed := check.Trimmed{Stream: l.Stream(), Check: c.Spec}
-		// Trimmed covers only removals from the workload's own stream. If that stream was replaced, it
-		// is used only for the KV durability checker.
-		onlyOwnStream := l.whyUnchecked == "" && otherChanged == ""
-		applies := onlyOwnStream && (!replaced || c.Spec.Checker == check.KVDurable{}.Name())
-		// Try the wrapped checker on the history. It returns CodeNotPromised if it cannot allow for these removals.
-		r.Rec.Last(func(h *history.History) { applies = applies && check.Judge(trimmed, h).Code != check.CodeNotPromised })
-		if applies {
-			c.Spec = check.Of(trimmed)
-			kept = append(kept, c)
-		} else {
-			r.NotExamined(fmt.Sprintf("The claim %s about %s: %s.", c.ID, l.To, why))
+		// If a step replaced the stream, Trimmed is used only for the KV durability checker.
+		mayTrim := untrimmable == "" && (!streamChange.replacedStream || isKVDurable(claim))
+		trimmed := check.Trimmed{Stream: stream, Check: claim.Spec}
+		if !mayTrim || !allowsForRemovals(r, trimmed) {
+			r.NotExamined(fmt.Sprintf("The claim %s about %s: %s.", claim.ID, l.To, reason))
+			continue
 		}
+		claim.Spec = check.Of(trimmed)
+		claims = append(claims, claim)
 	}
-	return kept
+	return claims
+}
+
+func isKVDurable(claim reports.Claim) bool { return claim.Spec.Checker == check.KVDurable{}.Name() }
+
+// allowsForRemovals runs the wrapped checker on r's history, and reports whether it can cope with the removals there.
+func allowsForRemovals(r *engine.Run, trimmed check.Trimmed) (ok bool) {
+	r.Rec.Last(func(h *history.History) { ok = check.Judge(trimmed, h).Code != check.CodeNotPromised })
+	return ok
 }
 
 // whyLossHidden returns a reason to adapt a KV durability claim, or "". A bucket's final state does
 // not show every loss, because a later revision can replace a lost one. The inventories (listings
 // of the stream) taken during the run do show it, so the claim is adapted if the history has any.
-func (l Load) whyLossHidden(r *engine.Run, c reports.Claim) (why string) {
+func (l Load) whyLossHidden(r *engine.Run, claim reports.Claim) (why string) {
 	r.Rec.Last(func(h *history.History) {
-		if c.Spec.Checker == (check.KVDurable{}).Name() && inventory.IsRecorded(h, l.Stream()) {
+		if isKVDurable(claim) && inventory.IsRecorded(h, l.Stream()) {
 			why = "new revisions replace old ones"
 		}
 	})
 	return why
 }
 
-// inScope reports whether a change was made in the workload's account and JetStream domain. A stream
+// isInScope reports whether a change was made in the workload's account and JetStream domain. A stream
 // of the same name elsewhere is a different stream, and its changes must not relax the workload's
 // claims.
-//
-// A step need not name its stream's domain. The domain therefore rules a change out only if the plan declares another
-// stream of that name there. c is the workload's entry in the plan, and a home is the cluster that stores a stream.
-func (c *specBuilder) inScope(change history.Change) bool {
-	inChangedDomain := func(home cluster.Site) bool {
-		return observe.Domain(c.topology(), home.Nodes[0].ID) == change.Domain
-	}
-	if c.accountName(change.Account) != c.account() {
+func (b *specBuilder) isInScope(change history.Change) bool {
+	if b.accountName(change.Account) != b.account() {
 		return false
 	}
-	return inChangedDomain(c.homeCluster()) || !slices.ContainsFunc(c.userStreamsNamed(change.Stream),
-		func(o workload.Object) bool { return inChangedDomain(HomeCluster(c.topology(), c.placeOf(o))) })
+	inChangedDomain := func(site cluster.Site) bool {
+		return observe.Domain(b.topology(), site.Nodes[0].ID) == change.Domain
+	}
+	if inChangedDomain(b.homeCluster()) {
+		return true
+	}
+	// A step need not name its stream's domain. A different domain therefore rules the change out only if the plan
+	// declares another stream of that name there.
+	return !slices.ContainsFunc(b.userStreamsNamed(change.Stream), func(stream workload.Object) bool {
+		return inChangedDomain(HomeCluster(b.topology(), b.placeOf(stream)))
+	})
 }
 
-// operatorChange describes an operator action that may have removed or redirected messages of the
-// named streams or consumers (STREAM/consumer). It returns "" if there was none. replaced reports
-// that a stream's sequence numbers restarted or went back. Updates to harmless or ignored settings
-// do not count, and neither do the changes that inScope rejects.
-func operatorChange(r *engine.Run, inScope func(history.Change) bool, names []string,
-	ignored ...string) (what string, replaced bool) {
+// An operatorChange is an operator action that may have removed or redirected messages. The zero value means that
+// there was no such action.
+type operatorChange struct {
+	description    string // such as "a step purged ORDERS"
+	replacedStream bool   // the stream was deleted, created or restored, so its sequences restarted or went back
+}
+
+// findOperatorChange searches r's history for operator actions on the named streams or consumers (STREAM/consumer). It
+// returns the first action that replaced a stream, or else the last action. Updates to harmlessSettings and
+// ignoredSettings do not count, and neither do the changes that isInScope rejects.
+func findOperatorChange(r *engine.Run, isInScope func(history.Change) bool, names []string,
+	ignoredSettings ...string) (found operatorChange) {
 	var changes []history.Change
 	r.Rec.Last(func(h *history.History) { changes = history.Changes(h) })
-	for _, c := range changes {
-		name := strings.TrimSuffix(c.Stream+"/"+c.Consumer, "/")
-		consumerAdded := c.Kind == history.ChangeCreated && slices.ContainsFunc(names, func(n string) bool {
-			return strings.HasPrefix(n, c.Stream+"/") // messages now wait for one more consumer
-		})
-		switch keys := changedSettings(c, slices.Concat(harmlessSettings, ignored)); {
-		case !inScope(c), !slices.Contains(names, name) && !consumerAdded, c.Kind == history.ChangeMoved:
-			// The change concerns another object, or only moved replicas, which removes no message.
-		case c.Kind == history.ChangeEdited && len(keys) == 0: // only harmless or ignored settings changed
-		case c.Kind == history.ChangeEdited:
-			what = fmt.Sprintf("a step changed %s of %s", strings.Join(keys, " and "), name)
-		case c.Kind == history.ChangePurged || c.Consumer != "":
-			what = fmt.Sprintf("a step %s %s", c.Kind, name)
-		default: // the stream itself was deleted, created or restored
-			return fmt.Sprintf("a step %s %s", c.Kind, name), true
+	for _, change := range changes {
+		// Moving replicas removes no message.
+		if !isInScope(change) || !affectsAny(change, names) || change.Kind == history.ChangeMoved {
+			continue
+		}
+		name := changedObject(change)
+		if change.Kind == history.ChangeEdited {
+			if keys := changedSettings(change, slices.Concat(harmlessSettings, ignoredSettings)); len(keys) > 0 {
+				found.description = fmt.Sprintf("a step changed %s of %s", strings.Join(keys, " and "), name)
+			}
+			continue
+		}
+		found.description = fmt.Sprintf("a step %s %s", change.Kind, name)
+		if change.Consumer == "" && change.Kind != history.ChangePurged {
+			found.replacedStream = true
+			return found
 		}
 	}
-	return what, false
+	return found
 }
 
-// changedSettings returns the sorted keys of the settings that c changed, except the ignored keys.
-func changedSettings(c history.Change, ignored []string) (keys []string) {
-	before, after := decodeLeniently[map[string]any](json.RawMessage(c.Before)),
-		decodeLeniently[map[string]any](json.RawMessage(c.After))
+// changedObject returns the name of the stream or consumer (STREAM/consumer) that was changed.
+func changedObject(change history.Change) string {
+	return strings.TrimSuffix(change.Stream+"/"+change.Consumer, "/")
+}
+
+// affectsAny reports whether a change affects one of the named streams or consumers. A new consumer affects the other
+// consumers of its stream, because messages now wait for one more ack.
+func affectsAny(change history.Change, names []string) bool {
+	isOnSameStream := func(name string) bool { return strings.HasPrefix(name, change.Stream+"/") }
+	return slices.Contains(names, changedObject(change)) ||
+		change.Kind == history.ChangeCreated && slices.ContainsFunc(names, isOnSameStream)
+}
+
+// changedSettings returns the sorted keys of the settings that an update changed, except the ignored keys.
+func changedSettings(update history.Change, ignored []string) (keys []string) {
+	before := decodeLeniently[map[string]any](json.RawMessage(update.Before))
+	after := decodeLeniently[map[string]any](json.RawMessage(update.After))
 	both := map[string]any{}
 	maps.Copy(both, before)
 	maps.Copy(both, after)

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/faults"
-	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
@@ -30,15 +29,16 @@ func WithReaders(specs []Spec, ctx Context) []Spec {
 		if !isEphemeral(o) {
 			continue
 		}
-		// A call resolves the new spec's account and stream against the rest of the plan.
-		c := &specBuilder{Spec: NewSpec(Consume, o.Stream+"/"+ConsumerName(o), ConsumeOptions{Clients: 1}), Context: ctx}
-		c.Account = o.Account
-		stream := c.userStream(o.Stream) // nil unless the plan declares the stream
-		forApp := ctx.App && stream != nil && stream.StreamConfig.Retention == workload.WorkQueuePolicy
-		if !forApp && !slices.ContainsFunc(specs, func(s Spec) bool {
-			return s.Do == Consume && s.To == c.To && c.accountName(s.Account) == c.account()
-		}) {
-			specs = append(slices.Clip(specs), c.Spec) // Clip: do not write into the caller's array
+		reader := NewSpec(Consume, o.Stream+"/"+ConsumerName(o), ConsumeOptions{Clients: 1})
+		reader.Account = o.Account
+		b := &specBuilder{Spec: reader, Context: ctx}
+		stream := b.userStream(o.Stream) // nil unless the plan declares the stream
+		hasApplicationJobs := ctx.App && stream != nil && stream.StreamConfig.Retention == workload.WorkQueuePolicy
+		hasReader := slices.ContainsFunc(specs, func(s Spec) bool {
+			return s.Do == Consume && s.To == reader.To && b.accountName(s.Account) == b.account()
+		})
+		if !hasApplicationJobs && !hasReader {
+			specs = append(slices.Clip(specs), reader) // Clip: do not write into the caller's array
 		}
 	}
 	return specs
@@ -48,17 +48,18 @@ func WithReaders(specs []Spec, ctx Context) []Spec {
 // disappears, and otherwise the zero Object. Only ephemeral consumers qualify, and only if no step
 // acts on the consumer or replaces its stream, because recreating the consumer would undo that
 // step.
-func (c *specBuilder) recreatableConsumer() workload.Object {
-	// o is nil unless the plan declares the consumer. affectsConsumer is not called in that case.
-	o := c.consumerOf(*cmp.Or(c.userStream(c.Stream()), &workload.Object{}))
-	affectsConsumer := func(s engine.StepSpec) bool {
-		d, _ := faults.Lookup(s.Verb)
-		onConsumer := d.On == faults.OnConsumer && s.Target.Consumer == ConsumerName(*o)
-		replacesStream := slices.Contains([]string{"delete-stream", "recreate-stream", "restore-stream"}, s.Verb)
-		return s.Target.Stream == o.Stream && (onConsumer || replacesStream)
-	}
-	if o == nil || !isEphemeral(*o) || slices.ContainsFunc(c.Context.Steps, affectsConsumer) {
+func (b *specBuilder) recreatableConsumer() workload.Object {
+	consumer := b.userConsumer()
+	if consumer == nil || !isEphemeral(*consumer) {
 		return workload.Object{}
 	}
-	return *o
+	for _, step := range b.Context.Steps {
+		action, _ := faults.Lookup(step.Verb)
+		actsOnConsumer := action.On == faults.OnConsumer && step.Target.Consumer == ConsumerName(*consumer)
+		replacesStream := slices.Contains([]string{"delete-stream", "recreate-stream", "restore-stream"}, step.Verb)
+		if step.Target.Stream == consumer.Stream && (actsOnConsumer || replacesStream) {
+			return workload.Object{}
+		}
+	}
+	return *consumer
 }

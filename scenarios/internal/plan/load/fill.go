@@ -15,8 +15,8 @@ import (
 )
 
 // This file defines the workload that gives a stream a backlog before the faults begin. A [Definition] turns one
-// entry of a test plan (a call, whose To field names the stream) into test clients and claims: statements that a
-// checker decides from the run's history.
+// entry of a test plan, whose To field names the stream, into test clients and claims: statements that a checker
+// decides from the run's history.
 //
 // Every message is recorded when it is published, and again when the whole stream is read back at the end of the
 // run. The history has room for a limited number of records, so a plan with too large a fill is rejected.
@@ -46,34 +46,34 @@ func fill() Definition {
 		Features: []Feature{feature("streams with a backlog", func(w *workload.Fill) string { return w.Target },
 			check.StreamAccounting{})},
 		explorationSpecs: []Spec{NewSpec(Fill, "FILLED", FillOptions{Messages: 200, Size: 64})},
-	}, FillOptions{Size: traffic.PayloadBytes, Spread: 1}, func(o FillOptions, c *specBuilder) (Load, error) {
+	}, FillOptions{Size: traffic.PayloadBytes, Spread: 1}, func(o FillOptions, b *specBuilder) (Load, error) {
 		w := &workload.Fill{Messages: o.Messages, Spread: o.Spread}
-		l, err := c.setUpPublishers(&w.Streams,
+		l, err := b.setUpPublishers(&w.Streams,
 			PublishOptions{Size: o.Size, Subjects: o.Subjects, Headers: o.Headers, TTL: o.TTL})
 		l.Clients = clients(w) // keep the setup of the publish workload, but replace its paced publishers
-		l.BeforeFaults = []engine.Step{engine.Do(fmt.Sprintf("fill %s with %d messages", c.To, o.Messages),
+		l.BeforeFaults = []engine.Step{engine.Do(fmt.Sprintf("fill %s with %d messages", b.To, o.Messages),
 			func(ctx context.Context, _ *engine.Run) error { return w.Publish(ctx) })}
 		l.claims = func(r *engine.Run) []reports.Claim {
 			reportShortfall(r, w.Name())
-			return []reports.Claim{c.intactClaim()}
+			return []reports.Claim{b.intactClaim()}
 		}
 		if err == nil {
-			err = c.checkFill(o)
+			err = b.checkFill(o)
 		}
 		return l, err
 	})
 }
 
 // checkFill returns an error if the harness could not read back or record so many messages.
-func (c *specBuilder) checkFill(o FillOptions) error {
+func (b *specBuilder) checkFill(o FillOptions) error {
 	if o.Messages*o.Size > maxFillBytes {
 		return fmt.Errorf("%d messages of %d bytes are more than the limit of 1 GiB", o.Messages, o.Size)
 	}
 	records := 0
 	// Add up this fill and the fills before it in the plan.
-	for i, s := range c.all[:c.index+1] {
+	for i, s := range b.allSpecs[:b.index+1] {
 		if s.Do == Fill {
-			other := &specBuilder{Spec: s, Context: c.Context, all: c.all, index: i}
+			other := newSpecBuilder(b.allSpecs, i, b.Context)
 			records += decodeLeniently[FillOptions](s.Args).Messages * other.recordsPerMessage()
 		}
 	}
@@ -86,11 +86,11 @@ func (c *specBuilder) checkFill(o FillOptions) error {
 
 // recordsPerMessage estimates the history records that one message produces: its publish, its
 // read-back from the stream and from each mirror or sourcing stream, and its deliveries.
-func (c *specBuilder) recordsPerMessage() int {
-	n := 2 + len(c.copyingStreams()) // the publish and the read-backs
-	for _, s := range c.all {
+func (b *specBuilder) recordsPerMessage() int {
+	n := 2 + len(b.copyingStreams()) // the publish and the read-backs
+	for _, s := range b.allSpecs {
 		switch d, _ := Lookup(s.Do); {
-		case !d.Has(ReadOnly) || s.Stream() != c.To: // does not consume this stream
+		case !d.Has(ReadOnly) || s.Stream() != b.To: // does not consume this stream
 		case s.Do == OrderedConsumer: // every client receives every message
 			n += cmp.Or(decodeLeniently[ReaderOptions](s.Args).Clients, traffic.Followers)
 		default: // the clients share a consumer

@@ -33,14 +33,14 @@ func jetStream() Definition {
 		// The example fixes the features, because random ones may hit a nats-server bug or change the
 		// leaders of other workloads' streams.
 		example: []Spec{{Do: JetStream, Args: []byte(`{"features": ["replicas", "max_msgs", "msg_id", "consumers"]}`)}},
-	}, JetStreamOptions{Clients: 4, Streams: 2, Rate: 20}, func(o JetStreamOptions, c *specBuilder) (Load, error) {
+	}, JetStreamOptions{Clients: 4, Streams: 2, Rate: 20}, func(o JetStreamOptions, b *specBuilder) (Load, error) {
 		if err := generate.Check(o.Features, ""); err != nil { // "" is the newest release
 			return Load{}, err
 		}
 		// Exploring is set during exploration, which continues many simulated runs from one snapshot. IgnoreSeed makes their
 		// operations differ, although the seed is the same.
 		g := &generate.Generator{Features: o.Features, Clients: o.Clients, Streams: o.Streams, Rate: o.Rate,
-			IgnoreSeed: c.Context.Exploring}
+			IgnoreSeed: b.Context.Exploring}
 		return Load{Clients: clients(g), claims: func(r *engine.Run) []reports.Claim {
 			return []reports.Claim{ModelClaim(r)}
 		}}, nil

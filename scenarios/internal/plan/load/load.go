@@ -47,10 +47,10 @@ type Spec struct {
 // Definition describes one workload.
 type Definition struct {
 	Name    string
-	Former  string // an older name that is still accepted; "" for none
-	Doc     string // what the clients do, and what is claimed
-	To      Object // what Spec.To names
-	Default string // the default for Spec.To; "" if a target is required
+	Former  string     // an older name that is still accepted; "" for none
+	Doc     string     // what the clients do, and what is claimed
+	To      TargetKind // what Spec.To names
+	Default string     // the default for Spec.To; "" if a target is required
 	// Params is the struct type of the workload's options. A field with its zero value gets the
 	// default. The fields have these tags:
 	//
@@ -77,18 +77,18 @@ type Definition struct {
 	make     func(*specBuilder) (Load, error)
 }
 
-// Object is the kind of target that a workload works on.
-type Object string
+// A TargetKind is the kind of target that a workload works on.
+type TargetKind string
 
-// Kinds of objects.
+// Kinds of targets.
 const (
-	ToNothing  Object = ""
-	ToStream   Object = "stream"
-	ToConsumer Object = "STREAM/consumer"
-	ToBucket   Object = "bucket"
-	ToStore    Object = "object store"
-	ToSubject  Object = "subject"
-	ToPrefix   Object = "prefix of streams" // the clients create and delete streams with this prefix
+	ToNothing  TargetKind = ""
+	ToStream   TargetKind = "stream"
+	ToConsumer TargetKind = "STREAM/consumer"
+	ToBucket   TargetKind = "bucket"
+	ToStore    TargetKind = "object store"
+	ToSubject  TargetKind = "subject"
+	ToPrefix   TargetKind = "prefix of streams" // the clients create and delete streams with this prefix
 )
 
 // A Trait is a property of a workload that matters when choosing workloads and faults for a run.
@@ -124,22 +124,22 @@ func definitions() []Definition {
 // The catalogue is built on first use. A variable initializer would be an initialization cycle,
 // because the definitions refer to Lookup.
 var (
-	listOnce sync.Once
-	list     []Definition
+	catalogueOnce sync.Once
+	catalogue     []Definition
 )
 
-func listed() []Definition {
-	listOnce.Do(func() { list = definitions() })
-	return list
+func cachedDefinitions() []Definition {
+	catalogueOnce.Do(func() { catalogue = definitions() })
+	return catalogue
 }
 
 // All returns the definitions of all workloads.
-func All() []Definition { return slices.Clone(listed()) }
+func All() []Definition { return slices.Clone(cachedDefinitions()) }
 
 // Lookup finds a workload by its current or former name.
 func Lookup(name string) (Definition, bool) {
-	for i := range listed() {
-		if d := &list[i]; d.Name == name || d.Former != "" && d.Former == name {
+	for i := range cachedDefinitions() {
+		if d := &catalogue[i]; d.Name == name || d.Former != "" && d.Former == name {
 			return *d, true
 		}
 	}
@@ -150,11 +150,12 @@ func Lookup(name string) (Definition, bool) {
 // Exploration runs the usual workloads by default, and the optional ones only on request.
 func Names(kind cluster.Kind) (usual, optional []string) {
 	for _, d := range All() {
-		switch {
-		case !d.RunsOn(kind), d.To == ToConsumer:
-		case d.Has(Optional):
+		if !d.RunsOn(kind) || d.To == ToConsumer {
+			continue
+		}
+		if d.Has(Optional) {
 			optional = append(optional, d.Name)
-		default:
+		} else {
 			usual = append(usual, d.Name)
 		}
 	}
@@ -197,11 +198,8 @@ func (d Definition) Example() []Spec {
 // Stream returns the name of the stream that backs the spec's target, or "" if there is none.
 func (s Spec) Stream() string {
 	d, _ := Lookup(s.Do)
-	return d.stream(s.To)
-}
-
-func (d Definition) stream(to string) string {
-	switch to = cmp.Or(to, d.Default); d.To {
+	to := cmp.Or(s.To, d.Default)
+	switch d.To {
 	case ToStream, ToConsumer:
 		stream, _, _ := strings.Cut(to, "/")
 		return stream

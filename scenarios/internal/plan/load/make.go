@@ -43,11 +43,14 @@ type Context struct {
 type Load struct {
 	Spec // with the current name and the default target filled in
 
-	Scope        workload.Scope      // where the clients connect, and in which account
-	Clients      []workload.Workload // already bound to Scope
-	BeforeFaults []engine.Step       // steps after the clients have started, before the faults
-	Before       []engine.Step       // steps after the faults, before the clients stop
-	After        []engine.Step       // steps after the clients have read everything back
+	Scope   workload.Scope      // where the clients connect, and in which account
+	Clients []workload.Workload // already bound to Scope
+
+	// The workload's extra steps, in the order of a run:
+	//
+	//	clients start, BeforeFaults, faults, AfterFaults, clients stop and read back, AfterReadBack
+	BeforeFaults, AfterFaults, AfterReadBack []engine.Step
+
 	// WhileOneNodeUp, if not nil, is called while only one node has been restarted.
 	WhileOneNodeUp func(context.Context, ...cluster.NodeID) error
 	Admins         []string // administrators that membershipd's seed file must contain
@@ -71,13 +74,13 @@ type Load struct {
 	// whyRemoves explains how the stream itself removes messages that the claims expect to find. It
 	// is "" if the stream does not.
 	whyRemoves string
-	// whyUnchecked explains why the claims cannot be checked at all. It is "" if they can.
-	whyUnchecked string
-	// staysValid, if not nil, selects the claims that [Load.Claims] must keep unchanged even if there
+	// whyUncheckable explains why the claims cannot be checked at all. It is "" if they can.
+	whyUncheckable string
+	// needsNoAdapting, if not nil, selects the claims that [Load.Claims] must keep unchanged even if there
 	// is a reason to adapt or withdraw them.
-	staysValid func(reports.Claim) bool
-	// inScope reports whether an operator's change was made in the workload's account and domain.
-	inScope func(history.Change) bool
+	needsNoAdapting func(reports.Claim) bool
+	// isInScope reports whether an operator's change was made in the workload's account and domain.
+	isInScope func(history.Change) bool
 }
 
 // A Set holds the workloads of one run.
@@ -106,8 +109,7 @@ func Make(specs []Spec, ctx Context) (Set, error) {
 	var set Set
 	var errs []error
 	for i, s := range specs {
-		c := &specBuilder{Spec: s, Context: ctx, all: specs, index: i}
-		l, err := c.load()
+		l, err := newSpecBuilder(specs, i, ctx).build()
 		if err != nil {
 			errs = append(errs, &Error{Index: i, Spec: s, Err: err})
 		}
@@ -131,52 +133,57 @@ func withDefaults(specs []Spec) []Spec {
 	return specs
 }
 
-// A specBuilder is one use of a definition: the spec being built, together with the plan and the other
-// specs, which it may share a stream with.
+// A specBuilder builds the Load for one spec. It also knows the rest of the plan, including the other
+// specs, which may share the spec's stream.
 type specBuilder struct {
 	Spec
-	Context Context
-	all     []Spec // all specs of the run
-	index   int    // the position of Spec in all
+	Context  Context
+	allSpecs []Spec
+	index    int // the position of Spec in allSpecs
+}
+
+func newSpecBuilder(specs []Spec, index int, ctx Context) *specBuilder {
+	return &specBuilder{Spec: specs[index], Context: ctx, allSpecs: specs, index: index}
 }
 
 // checkSpec validates the spec's target and place, and checks that the spec does not conflict with other specs.
-func (c *specBuilder) checkSpec(d Definition) error {
-	if err := d.checkTarget(c.To); err != nil {
+func (b *specBuilder) checkSpec(d Definition) error {
+	if err := d.checkTarget(b.To); err != nil {
 		return err
 	}
-	if err := c.checkPlace("from", c.From); err != nil {
+	if err := b.checkPlace("from", b.From); err != nil {
 		return err
 	}
-	if err := c.checkNameClash(d); err != nil {
+	if err := b.checkNameClash(d); err != nil {
 		return err
 	}
-	return c.checkSharing(d)
+	return b.checkSharing(d)
 }
 
-// load validates the spec and builds its Load.
-func (c *specBuilder) load() (Load, error) {
-	d, ok := Lookup(c.Do)
+// build validates the spec and builds its Load.
+func (b *specBuilder) build() (Load, error) {
+	d, ok := Lookup(b.Do)
 	if !ok {
 		return Load{}, errors.New("no workload has that name; run 'chaos list --workloads' to see the names")
 	}
-	if !d.RunsOn(c.Context.Kind) {
+	if !d.RunsOn(b.Context.Kind) {
 		return Load{}, errors.New("the workload tests membershipd, and does not run on plain nats-server")
 	}
-	if err := c.checkSpec(d); err != nil {
+	if err := b.checkSpec(d); err != nil {
 		return Load{}, err
 	}
-	l, err := d.make(c)
-	l.Spec = c.Spec
-	l.Scope = c.scope()
-	l.inScope = c.inScope
+	l, err := d.make(b)
+	l.Spec = b.Spec
+	l.Scope = b.scope()
+	l.isInScope = b.isInScope
 	// A writer's stream exists once the clients have started, so steps may target it.
-	if d.To != ToConsumer && !d.Has(ReadOnly) && c.Stream() != "" {
-		l.Creates = append([]string{c.Stream()}, l.Creates...)
+	if d.To != ToConsumer && !d.Has(ReadOnly) && b.Stream() != "" {
+		l.Creates = append([]string{b.Stream()}, l.Creates...)
 	}
+	hasExplicitRate := b.Context.FromPlan && b.volume().Rate > 0
 	for i, w := range l.Clients {
-		if c.Context.FromPlan && c.volume().Rate > 0 {
-			w = fullRate{w} // the plan gives an explicit rate, which must not be scaled down
+		if hasExplicitRate {
+			w = fullRate{w} // a simulation must not scale this rate down
 		}
 		l.Clients[i] = workload.In(l.Scope, w)
 	}
@@ -217,16 +224,16 @@ func (d Definition) checkTarget(to string) error {
 
 // checkPlace returns an error if place, where clients are to connect, is set but names no cluster or node. key is the
 // option's name, for the error message.
-func (c *specBuilder) checkPlace(key, place string) error {
-	if _, ok := siteOf(c.topology(), place); !ok && place != "" {
+func (b *specBuilder) checkPlace(key, place string) error {
+	if _, ok := siteOf(b.topology(), place); !ok && place != "" {
 		return fmt.Errorf("%s is %s, but no cluster or node has that name", key, place)
 	}
 	return nil
 }
 
 // topology returns the plan's topology, or the default cluster if the plan has none.
-func (c *specBuilder) topology() cluster.Topology {
-	return cluster.Spec{Topology: c.Context.Topology}.Layout()
+func (b *specBuilder) topology() cluster.Topology {
+	return cluster.Spec{Topology: b.Context.Topology}.Layout()
 }
 
 // siteOf returns the cluster named place, or the cluster that contains the node named place.
@@ -239,16 +246,17 @@ func siteOf(t cluster.Topology, place string) (cluster.Site, bool) {
 
 // Clients lists the clients of all workloads, in the order in which they are set up and read back.
 func (s Set) Clients() (all []workload.Workload) {
-	for _, l := range slices.SortedStableFunc(slices.Values(s), func(a, b Load) int { return a.rank() - b.rank() }) {
+	bySetupOrder := func(a, b Load) int { return a.setupOrder() - b.setupOrder() }
+	for _, l := range slices.SortedStableFunc(slices.Values(s), bySetupOrder) {
 		all = append(all, l.Clients...)
 	}
 	return all
 }
 
-// rank orders workloads for setup. Readers come after the workloads that create their streams. The
+// setupOrder is the sort key for setup. Readers come after the workloads that create their streams. The
 // workload that tests membershipd's seed file, its list of initial users, comes first, because a node
 // rejects that file once other workloads have added users.
-func (l Load) rank() int {
+func (l Load) setupOrder() int {
 	switch d, _ := Lookup(l.Do); {
 	case len(l.Admins) > 0: // only the seed-file workload has Admins
 		return 0
@@ -264,10 +272,14 @@ func (s Set) BeforeFaults() []engine.Step {
 }
 
 // Before returns the steps to run after the faults and before the clients stop.
-func (s Set) Before() []engine.Step { return s.steps(func(l Load) []engine.Step { return l.Before }) }
+func (s Set) Before() []engine.Step {
+	return s.steps(func(l Load) []engine.Step { return l.AfterFaults })
+}
 
 // After returns the steps to run after the clients have read everything back.
-func (s Set) After() []engine.Step { return s.steps(func(l Load) []engine.Step { return l.After }) }
+func (s Set) After() []engine.Step {
+	return s.steps(func(l Load) []engine.Step { return l.AfterReadBack })
+}
 
 func (s Set) steps(of func(Load) []engine.Step) (all []engine.Step) {
 	for _, l := range s {
@@ -283,11 +295,12 @@ func (s Set) Claims(r *engine.Run) (all []reports.Claim) {
 		for _, sentence := range l.LeftOut {
 			r.NotExamined("The workload " + sentence + ".")
 		}
-		for _, c := range l.Claims(r) {
-			if !slices.ContainsFunc(all, func(x reports.Claim) bool {
-				return x.Spec.Checker == c.Spec.Checker && bytes.Equal(x.Spec.Params, c.Spec.Params)
-			}) {
-				all = append(all, c)
+		for _, claim := range l.Claims(r) {
+			checksTheSame := func(other reports.Claim) bool {
+				return other.Spec.Checker == claim.Spec.Checker && bytes.Equal(other.Spec.Params, claim.Spec.Params)
+			}
+			if !slices.ContainsFunc(all, checksTheSame) {
+				all = append(all, claim)
 			}
 		}
 	}
@@ -315,8 +328,8 @@ func clients(ws ...workload.Workload) []workload.Workload { return ws }
 
 // minOps returns how many operations a claim needs to be conclusive: usual, or 1 in the short runs
 // of exploration.
-func (c *specBuilder) minOps(usual int) int {
-	if c.Context.Exploring {
+func (b *specBuilder) minOps(usual int) int {
+	if b.Context.Exploring {
 		return 1
 	}
 	return usual

@@ -21,12 +21,12 @@ import (
 func define[P any](d Definition, defaults P, build func(P, *specBuilder) (Load, error)) Definition {
 	d.Params = reflect.TypeFor[P]()
 	d.defaults = reflect.ValueOf(defaults)
-	d.make = func(c *specBuilder) (Load, error) { // c is the workload's Spec, together with the rest of the plan
+	d.make = func(b *specBuilder) (Load, error) {
 		var p P
-		if err := d.decode(c.Args, reflect.ValueOf(&p).Elem()); err != nil {
+		if err := d.decode(b.Args, reflect.ValueOf(&p).Elem()); err != nil {
 			return Load{}, err
 		}
-		return build(p, c)
+		return build(p, b)
 	}
 	return d
 }

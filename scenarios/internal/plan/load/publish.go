@@ -22,9 +22,9 @@ import (
 // This file defines the workload that publishes to a stream, and the setup that it shares with the fill workload. A
 // [Definition] pairs test clients with claims: statements that a checker decides from the run's history.
 //
-// The methods of call look at one workload entry of a plan, whose To names the stream. If the user declared that
-// stream, the publishers adapt to it; otherwise they create it. Exploration, the search with many short simulated
-// runs, uses the same workload and sets Context.Exploring.
+// If the plan declares the stream (userStream), the publishers must adapt to it: they use its subjects and its
+// consumers' filters, and the claims must allow for its limits. Otherwise they create the stream. Exploration, the
+// search with many short simulated runs, uses the same workload and sets Context.Exploring.
 
 // Names of the workloads that publish to any stream.
 const (
@@ -44,6 +44,8 @@ type PublishOptions struct {
 	NoID     bool              `json:"no_id,omitempty" doc:"leave out Nats-Msg-Id: a retry may then be stored twice"`
 }
 
+func (p PublishOptions) hasTTL() bool { return p.TTL > 0 || p.Headers["Nats-TTL"] != "" }
+
 func publish() Definition {
 	return define(Definition{
 		Name: Publish, Former: "stream", To: ToStream, Default: traffic.OrdersStream, Traits: ExpiresMessages,
@@ -56,78 +58,79 @@ func publish() Definition {
 		},
 		explorationSpecs: []Spec{NewSpec(Publish, "", lightPublishers(2)),
 			NewSpec(OrderedConsumer, "", ReaderOptions{Clients: 1})},
-	}, PublishOptions{Clients: traffic.Publishers, Rate: traffic.PublishRate, Size: traffic.PayloadBytes},
-		func(o PublishOptions, c *specBuilder) (Load, error) {
-			w := &workload.Streams{Publishers: o.Clients, Rate: o.Rate, Repeat: o.Repeat, NoID: o.NoID}
-			l, err := c.setUpPublishers(w, o)
-			l.Clients = clients(w)
-			l.WriteTarget = c.To
-			cs := []reports.Claim{c.intactClaim()}
-			if o.Repeat > 0 {
-				cs = append(cs, traffic.Deduplicated(c.To))
-			}
-			// Exploration also claims here that the stream itself is kept. For other plans, package promise does that.
-			if c.Context.Exploring && c.userStream(c.To) == nil {
-				l.Clients = append(l.Clients, &workload.Described{Streams: []string{c.To}})
-				const keepsStart = true // nothing removes the stream's oldest messages
-				cs = append(cs, traffic.Kept(c.To, keepsStart))
-			}
-			l.claims = fixedClaims(cs...)
-			return l, err
-		})
+	}, PublishOptions{Clients: traffic.Publishers, Rate: traffic.PublishRate, Size: traffic.PayloadBytes}, buildPublish)
+}
+
+func buildPublish(o PublishOptions, b *specBuilder) (Load, error) {
+	stream := b.To
+	w := &workload.Streams{Publishers: o.Clients, Rate: o.Rate, Repeat: o.Repeat, NoID: o.NoID}
+	l, err := b.setUpPublishers(w, o)
+	l.Clients = clients(w)
+	l.WriteTarget = stream
+	claims := []reports.Claim{b.intactClaim()}
+	if o.Repeat > 0 {
+		claims = append(claims, traffic.Deduplicated(stream))
+	}
+	// Exploration also claims here that the stream is never recreated or reconfigured. For other plans, package promise
+	// does that.
+	if b.Context.Exploring && b.userStream(stream) == nil {
+		infoRecorder := &workload.Described{Streams: []string{stream}}
+		l.Clients = append(l.Clients, infoRecorder)
+		const keepsStart = true // nothing removes the stream's oldest messages
+		claims = append(claims, traffic.Kept(stream, keepsStart))
+	}
+	l.claims = fixedClaims(claims...)
+	return l, err
 }
 
 func lightPublishers(n int) PublishOptions { return PublishOptions{Clients: n, Rate: 30, Size: 64} }
 
 // setUpPublishers does the setup shared by publish and fill. It configures w, and returns a Load without
-// clients or claims. The claim from intactClaim is marked as staying valid, because package promise
-// adapts it to whatever removes messages.
-func (c *specBuilder) setUpPublishers(w *workload.Streams, o PublishOptions) (Load, error) {
-	w.Target = c.To
-	w.Subjects = c.subjects()
+// clients or claims.
+func (b *specBuilder) setUpPublishers(w *workload.Streams, o PublishOptions) (Load, error) {
+	w.Target = b.To
+	w.Subjects = b.subjects()
 	w.Use = o.Subjects
 	w.PayloadBytes = o.Size
 	w.Headers = o.Headers
 	w.TTL = time.Duration(o.TTL)
-	stream := c.userStream(c.To)
-	if len(o.Subjects) == 0 && (!c.Context.Exploring || stream != nil) {
+	stream := b.userStream(b.To)
+	if len(o.Subjects) == 0 && (!b.Context.Exploring || stream != nil) {
 		w.Follow = true // publish to the subjects that the stream has at the time, even after an update
-		w.Filters = c.filters()
+		w.Filters = b.filters()
 	}
 	// Only a server that guards its clock keeps messages with a maximum age through a clock fault.
-	if c.Context.Exploring && c.Context.Kind.Server().Promises(cluster.GuardsClock) {
+	if b.Context.Exploring && b.Context.Kind.Server().Promises(cluster.GuardsClock) {
 		w.MaxAge = MaxAge
 	}
-	// Load.Claims weakens the claims if whyRemoves is set, and withdraws them if whyUnchecked is set, except for the
-	// claims that staysValid selects.
-	l := Load{ReadsBack: true, ComparedStreams: c.replicaNames(c.To), whyRemoves: c.whyRemoves(),
-		staysValid: func(x reports.Claim) bool { return x.ID == c.intactClaim().ID }}
+	l := Load{ReadsBack: true, ComparedStreams: b.replicaNames(b.To), whyRemoves: b.whyRemoves()}
+	// Package promise adapts the intact claim to whatever removes messages, so Load.Claims must leave it alone.
+	l.needsNoAdapting = func(claim reports.Claim) bool { return claim.ID == b.intactClaim().ID }
 	if stream != nil && stream.StreamConfig.Duplicates > 0 && stream.StreamConfig.Duplicates < dedupWindow {
-		l.whyUnchecked = fmt.Sprintf("it forgets a message id after %v", stream.StreamConfig.Duplicates)
+		l.whyUncheckable = fmt.Sprintf("it forgets a message id after %v", stream.StreamConfig.Duplicates)
 	}
-	return l, c.checkMessages(o)
+	return l, b.checkMessages(o)
 }
 
 // dedupWindow is the duplicate window that [check.Deduplication] assumes.
 const dedupWindow = 2 * time.Minute
 
 // intactClaim returns the claim that the stream keeps every acknowledged message.
-func (c *specBuilder) intactClaim() reports.Claim {
-	minOps := c.minOps(100)
-	if writers := c.writers(); !slices.ContainsFunc(writers, func(i int) bool { return c.all[i].Do == Publish }) {
+func (b *specBuilder) intactClaim() reports.Claim {
+	minOps := b.minOps(100)
+	if !slices.ContainsFunc(b.writers(), func(s Spec) bool { return s.Do == Publish }) {
 		minOps = 1 // a fill may publish fewer than 100 messages
 	}
-	return traffic.Intact(c.To, minOps)
+	return traffic.Intact(b.To, minOps)
 }
 
 // whyRemoves explains how the stream removes published messages by itself, or returns "".
-func (c *specBuilder) whyRemoves() string {
-	if declared := c.userStream(c.To); declared != nil && declared.Deletes() != "" {
+func (b *specBuilder) whyRemoves() string {
+	if declared := b.userStream(b.To); declared != nil && declared.Deletes() != "" {
 		return declared.Deletes()
 	}
-	if slices.ContainsFunc(c.writerOptions(), func(p PublishOptions) bool {
-		return p.TTL > 0 || p.Headers["Nats-TTL"] != "" || p.Headers["Nats-Rollup"] != ""
-	}) {
+	expiresOrRollsUp := func(p PublishOptions) bool { return p.hasTTL() || p.Headers["Nats-Rollup"] != "" }
+	if slices.ContainsFunc(b.writerOptions(), expiresOrRollsUp) {
 		return "its messages expire or replace others"
 	}
 	return ""
@@ -135,17 +138,17 @@ func (c *specBuilder) whyRemoves() string {
 
 // subjects returns the subjects of the user's stream or, if there is none, the subjects with which
 // the publishers create the stream.
-func (c *specBuilder) subjects() []string {
-	if declared := c.userStream(c.To); declared != nil {
+func (b *specBuilder) subjects() []string {
+	if declared := b.userStream(b.To); declared != nil {
 		if len(declared.Subjects) == 0 {
-			return []string{c.To} // nats-server's default
+			return []string{b.To} // nats-server's default
 		}
 		return declared.Subjects
 	}
 	var all []string
-	for _, p := range c.writerOptions() {
+	for _, p := range b.writerOptions() {
 		if len(p.Subjects) == 0 {
-			p.Subjects = []string{strings.ToLower(c.To) + ".>"}
+			p.Subjects = []string{strings.ToLower(b.To) + ".>"}
 		}
 		all = append(all, p.Subjects...)
 	}
@@ -154,9 +157,9 @@ func (c *specBuilder) subjects() []string {
 
 // writerOptions returns the options of every spec that writes to the stream, read as
 // PublishOptions.
-func (c *specBuilder) writerOptions() (all []PublishOptions) {
-	for _, i := range c.writers() {
-		all = append(all, decodeLeniently[PublishOptions](c.all[i].Args))
+func (b *specBuilder) writerOptions() (all []PublishOptions) {
+	for _, writer := range b.writers() {
+		all = append(all, decodeLeniently[PublishOptions](writer.Args))
 	}
 	return all
 }
@@ -164,29 +167,34 @@ func (c *specBuilder) writerOptions() (all []PublishOptions) {
 // filters returns the subject filters that apply to the stream, initially or after a step: those of
 // consumers, mirrors, sources and the subject transform. Publishers need them, because subjects
 // made only by filling in the stream's wildcards would never match.
-func (c *specBuilder) filters() (all []string) {
-	for _, o := range c.Context.Objects {
-		all = append(all, o.Filters(c.To)...)
+func (b *specBuilder) filters() (all []string) {
+	for _, o := range b.Context.Objects {
+		all = append(all, o.Filters(b.To)...)
 	}
-	for _, s := range c.all {
-		if s.Do == OrderedConsumer && s.To == c.To {
+	for _, s := range b.allSpecs {
+		if s.Do == OrderedConsumer && s.To == b.To {
 			all = append(all, decodeLeniently[OrderedOptions](s.Args).filters()...)
 		}
 	}
-	for _, s := range c.Context.Steps {
-		if s.Target.Stream == c.To {
-			// A step that updates a consumer has the new settings under "set". decodeLeniently decodes only the fields named
-			// here.
-			set := decodeLeniently[struct {
-				Set struct {
-					One  string   `json:"filter_subject"`
-					Many []string `json:"filter_subjects"`
-				}
-			}](s.Args).Set
-			all = append(append(all, set.Many...), set.One)
+	for _, s := range b.Context.Steps {
+		if s.Target.Stream == b.To {
+			update := updatedSettings[filterSettings](s)
+			all = append(all, update.FilterSubjects...)
+			all = append(all, update.FilterSubject)
 		}
 	}
 	return slices.DeleteFunc(all, func(s string) bool { return s == "" })
+}
+
+type filterSettings struct {
+	FilterSubject  string   `json:"filter_subject"`
+	FilterSubjects []string `json:"filter_subjects"`
+}
+
+// updatedSettings decodes the new settings of a step that updates a stream or consumer. It returns the zero value for
+// a step without settings.
+func updatedSettings[Settings any](step engine.StepSpec) Settings {
+	return decodeLeniently[struct{ Set Settings }](step.Args).Set
 }
 
 // validHeader matches a header name: printable ASCII without spaces or colons.
@@ -194,7 +202,7 @@ var validHeader = regexp.MustCompile(`^[!-9;-~]+$`)
 
 // checkMessages returns an error if the message options are invalid, or if the stream would reject
 // every message.
-func (c *specBuilder) checkMessages(p PublishOptions) error {
+func (b *specBuilder) checkMessages(p PublishOptions) error {
 	for _, s := range p.Subjects {
 		if !subject.Valid(s) {
 			return fmt.Errorf("%q is not a valid subject", s)
@@ -216,16 +224,15 @@ func (c *specBuilder) checkMessages(p PublishOptions) error {
 	if p.TTL > 0 && time.Duration(p.TTL) < time.Second {
 		return fmt.Errorf("ttl is %v, but nats-server requires at least 1s", p.TTL)
 	}
-	if declared := c.userStream(c.To); declared != nil && !c.isUpdatedByStep() { // an update may make them acceptable
-		return declared.Refuses(p.Subjects, p.Size, p.TTL > 0 || p.Headers["Nats-TTL"] != "")
+	if declared := b.userStream(b.To); declared != nil && !b.isUpdatedByStep() { // an update may make them acceptable
+		return declared.Refuses(p.Subjects, p.Size, p.hasTTL())
 	}
 	return nil
 }
 
 // isUpdatedByStep reports whether a step may update the stream's configuration.
-func (c *specBuilder) isUpdatedByStep() bool {
-	return slices.ContainsFunc(c.Context.Steps, func(s engine.StepSpec) bool {
-		return s.Target.Stream == c.To && s.Target.Consumer == "" &&
-			len(decodeLeniently[struct{ Set map[string]any }](s.Args).Set) > 0
+func (b *specBuilder) isUpdatedByStep() bool {
+	return slices.ContainsFunc(b.Context.Steps, func(s engine.StepSpec) bool {
+		return s.Target.Stream == b.To && s.Target.Consumer == "" && len(updatedSettings[map[string]any](s)) > 0
 	})
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // This file defines the workloads in which publishers add jobs to a stream and workers acknowledge them. A
-// [Definition] turns one entry of a test plan (a call, whose To field names the stream) into test clients and
+// [Definition] turns one entry of a test plan (a spec, whose To field names the stream) into test clients and
 // claims: statements that a checker decides from the run's history.
 //
 // Exploration, the search with many short simulated runs, uses each definition's explorationSpecs and sets
@@ -53,47 +53,47 @@ func workQueue() Definition {
 				check.WorkQueue{}),
 		},
 		explorationSpecs: []Spec{NewSpec(WorkQueue, "", QueueOptions{Clients: 1, Rate: 30, Slow: 0.2})},
-	}, QueueOptions{Clients: 3, Rate: 5}, func(o QueueOptions, c *specBuilder) (Load, error) {
-		w := &workload.WorkQueue{Target: c.To, Clients: o.Clients, Rate: o.Rate}
+	}, QueueOptions{Clients: 3, Rate: 5}, func(o QueueOptions, b *specBuilder) (Load, error) {
+		w := &workload.WorkQueue{Target: b.To, Clients: o.Clients, Rate: o.Rate}
 		if o.Slow > 0 {
 			// An ignored job is redelivered after a second. MaxDeliver is so high that no job should reach it.
 			w.Refusals = workload.Refusals{IgnoreOnce: o.Slow, BackOff: []time.Duration{time.Second}, MaxDeliver: 1000}
 		}
-		return c.adoptableQueue(w, traffic.Queued(c.To))
+		return b.adoptableQueue(w, traffic.Queued(b.To))
 	})
 }
 
 // adoptableQueue is like queue, but can also run on a stream that the user declared ("adopt" it), instead of one
 // that the workload creates. That stream must remove acked messages, and the workers must be its only readers.
-func (c *specBuilder) adoptableQueue(w *workload.WorkQueue, cs ...reports.Claim) (Load, error) {
-	l := c.queue(w, cs...)
-	stream := c.userStream(c.To)
+func (b *specBuilder) adoptableQueue(w *workload.WorkQueue, cs ...reports.Claim) (Load, error) {
+	l := b.queue(w, cs...)
+	stream := b.userStream(b.To)
 	switch {
 	case stream == nil: // the workload creates the stream
 		return l, nil
 	case stream.StreamConfig.Retention == workload.LimitsPolicy:
 		return l, errors.New("a limits stream keeps jobs that are done: use 'publish', or set 'retention: workqueue'")
-	case len(c.copyingStreams()) > 0 || slices.ContainsFunc(c.Context.Objects, func(x workload.Object) bool {
-		return x.Stream == c.To && x.ConsumerConfig != nil
+	case len(b.copyingStreams()) > 0 || slices.ContainsFunc(b.Context.Objects, func(x workload.Object) bool {
+		return x.Stream == b.To && x.ConsumerConfig != nil
 	}):
 		return l, errors.New("the stream must not be mirrored, sourced or have other consumers: use 'publish' and 'consume'")
 	}
-	w.Subjects = c.subjects()
+	w.Subjects = b.subjects()
 	l.whyRemoves = stream.Trims() // why its limits may remove jobs, or ""
 	return l, checkAcceptsPublishes(stream)
 }
 
 // queue returns the Load for w's publishers and workers.
-func (c *specBuilder) queue(w *workload.WorkQueue, cs ...reports.Claim) Load {
-	l := Load{Clients: clients(w), WriteTarget: c.To, claims: fixedClaims(cs...)}
-	if c.Context.Exploring {
+func (b *specBuilder) queue(w *workload.WorkQueue, cs ...reports.Claim) Load {
+	l := Load{Clients: clients(w), WriteTarget: b.To, claims: fixedClaims(cs...)}
+	if b.Context.Exploring {
 		l.Clients = clients(rereadingQueue{w})
 	}
 	for _, name := range w.Consumers {
-		l.Creates = append(l.Creates, c.To+"/"+name)
+		l.Creates = append(l.Creates, b.To+"/"+name)
 	}
 	if len(w.Consumers) == 0 {
-		l.Creates = []string{c.To + "/" + workload.Durable}
+		l.Creates = []string{b.To + "/" + workload.Durable}
 	}
 	return l
 }
@@ -132,23 +132,23 @@ func refusals() Definition {
 				check.DeliveryTimes{}),
 		},
 		explorationSpecs: []Spec{NewSpec(Refusals, "", ClientOptions{Clients: 2, Rate: 40})},
-	}, ClientOptions{Clients: 3, Rate: 5}, func(o ClientOptions, c *specBuilder) (Load, error) {
-		w := &workload.WorkQueue{Target: c.To, Clients: o.Clients, Rate: o.Rate, Refusals: refusalShares}
+	}, ClientOptions{Clients: 3, Rate: 5}, func(o ClientOptions, b *specBuilder) (Load, error) {
+		w := &workload.WorkQueue{Target: b.To, Clients: o.Clients, Rate: o.Rate, Refusals: refusalShares}
 		w.MaxDeliver = attempts
 		w.BackOff = []time.Duration{time.Second, 2 * time.Second}
-		jobs := check.WorkQueue{Target: c.To, MinAcked: c.minOps(50), MinHandled: c.minOps(30), MaxDeliver: attempts}
+		jobs := check.WorkQueue{Target: b.To, MinAcked: b.minOps(50), MinHandled: b.minOps(30), MaxDeliver: attempts}
 		// Publish a fifth of the jobs again, to test deduplication. That happens seconds after the first publish, which
 		// is too late for a brief run.
-		if !c.Context.Exploring && c.userStream(c.To) == nil {
+		if !b.Context.Exploring && b.userStream(b.To) == nil {
 			w.Repeat = 0.2
 			jobs.MinRepeats = 5
 		}
-		return c.adoptableQueue(w,
+		return b.adoptableQueue(w,
 			engine.Claim("jobs-stay-refused", fmt.Sprintf("A job is delivered at most %d times. An acknowledged or terminated "+
 				"job is never redelivered, even if it is published again after a leader change. No other job is "+
 				"lost.", attempts), jobs),
 			engine.Claim("jobs-back-off", "A job that gets no response is redelivered after the consumer's backoff, and not "+
-				"before.", check.DeliveryTimes{Target: c.To, BackOffSeconds: []float64{1, 2}}))
+				"before.", check.DeliveryTimes{Target: b.To, BackOffSeconds: []float64{1, 2}}))
 	})
 }
 
@@ -170,15 +170,15 @@ func interest() Definition {
 				check.DeliveryTimes{}),
 		},
 		explorationSpecs: []Spec{NewSpec(Interest, "", InterestOptions{Clients: 1, Rate: 30})},
-	}, InterestOptions{Clients: 3, Rate: 5}, func(o InterestOptions, c *specBuilder) (Load, error) {
-		w := &workload.WorkQueue{Target: c.To, Clients: o.Clients, Rate: o.Rate, Consumers: []string{"mail", "audit"},
+	}, InterestOptions{Clients: 3, Rate: 5}, func(o InterestOptions, b *specBuilder) (Load, error) {
+		w := &workload.WorkQueue{Target: b.To, Clients: o.Clients, Rate: o.Rate, Consumers: []string{"mail", "audit"},
 			MaxMsgs: o.MaxMsgs}
 		text := "A message stays in the interest stream until both consumers have acknowledged it, and is then removed."
 		if o.MaxMsgs > 0 {
 			text += " A full stream rejects new messages, and loses no stored message."
 		}
-		return c.queue(w, engine.Claim("notices-reach-all", text, check.WorkQueue{Target: c.To, MinAcked: c.minOps(30),
-			MinHandled: c.minOps(60), Consumers: w.Consumers, MaxMsgs: o.MaxMsgs})), nil
+		return b.queue(w, engine.Claim("notices-reach-all", text, check.WorkQueue{Target: b.To, MinAcked: b.minOps(30),
+			MinHandled: b.minOps(60), Consumers: w.Consumers, MaxMsgs: o.MaxMsgs})), nil
 	})
 }
 
@@ -195,19 +195,19 @@ func priorityGroups() Definition {
 		Features: []Feature{usedBy("consumers with priority groups",
 			func(w *workload.WorkQueue) bool { return w.Priorities != nil }, check.PriorityGroup{})},
 		explorationSpecs: []Spec{NewSpec(PriorityGroups, "", RateOptions{Rate: 30})},
-	}, RateOptions{Rate: 5}, func(o RateOptions, c *specBuilder) (Load, error) {
+	}, RateOptions{Rate: 5}, func(o RateOptions, b *specBuilder) (Load, error) {
 		// One client of the overflow consumer takes messages at the rate of just one of the three
 		// publishers. A backlog builds up, so the other clients have to help.
-		w := &workload.WorkQueue{Target: c.To, Rate: o.Rate, Consumers: []string{pinned, overflow},
+		w := &workload.WorkQueue{Target: b.To, Rate: o.Rate, Consumers: []string{pinned, overflow},
 			Priorities: map[string]workload.Priority{pinned: {Pinned: pinnedFor},
 				overflow: {MinPending: helpFrom, TakeRate: o.Rate}}}
-		return c.queue(w,
+		return b.queue(w,
 			engine.Claim("one-client-pinned", "While a client is pinned, no other client receives messages.",
-				check.PriorityGroup{Target: c.To, Consumer: pinned, Pinned: true, MinDeliveries: c.minOps(100)}),
+				check.PriorityGroup{Target: b.To, Consumer: pinned, Pinned: true, MinDeliveries: b.minOps(100)}),
 			engine.Claim("help-when-pending", fmt.Sprintf("Overflow clients receive messages only while at least %d messages "+
-				"are pending.", helpFrom), check.PriorityGroup{Target: c.To, Consumer: overflow, MinDeliveries: c.minOps(100)}),
+				"are pending.", helpFrom), check.PriorityGroup{Target: b.To, Consumer: overflow, MinDeliveries: b.minOps(100)}),
 			engine.Claim("tasks-reach-both", "A message stays in the stream until both consumers have acknowledged it, and is "+
 				"then removed.",
-				check.WorkQueue{Target: c.To, MinAcked: c.minOps(100), MinHandled: c.minOps(200), Consumers: w.Consumers})), nil
+				check.WorkQueue{Target: b.To, MinAcked: b.minOps(100), MinHandled: b.minOps(200), Consumers: w.Consumers})), nil
 	})
 }

@@ -48,32 +48,32 @@ func keyRemoval() Definition {
 			check.KeyRemoval{})},
 		explorationSpecs: []Spec{NewSpec(KeyRemoval, "",
 			RemovalOptions{Clients: 2, Rate: 60, TTL: faults.Duration(2 * time.Second)})},
-	}, RemovalOptions{Clients: 3, Rate: 15, TTL: faults.Duration(6 * time.Second)},
-		func(o RemovalOptions, c *specBuilder) (Load, error) {
-			ttl := time.Duration(o.TTL)
-			if ttl%time.Second != 0 {
-				return Load{}, fmt.Errorf("ttl is %v, but nats-server supports only whole seconds", ttl)
-			}
-			// c is the workload's entry in the plan, and c.To names its bucket.
-			w := &workload.Sessions{Target: c.To, Clients: o.Clients, Rate: o.Rate, TTL: ttl}
-			var leftOut []string
-			if bucket := c.userStream(c.Stream()); bucket != nil {
-				if err := c.checkRemovable(*bucket); err != nil {
-					return Load{}, err
-				}
-				leftOut = adaptToBucket(w, *bucket)
-				w.Keeps = lastingKeys
-			}
-			// Before keeps the clients of a short run going until a delete has succeeded, without which the claim would
-			// be inconclusive.
-			return Load{Clients: clients(w), WriteTarget: c.To, Before: c.awaitConfirmed(history.Delete), LeftOut: leftOut,
-				whyRemoves: c.whyKeysRemoved(), claims: c.removalClaims(w.TTL)}, nil
-		})
+	}, RemovalOptions{Clients: 3, Rate: 15, TTL: faults.Duration(6 * time.Second)}, buildKeyRemoval)
+}
+
+func buildKeyRemoval(o RemovalOptions, b *specBuilder) (Load, error) {
+	ttl := time.Duration(o.TTL)
+	if ttl%time.Second != 0 {
+		return Load{}, fmt.Errorf("ttl is %v, but nats-server supports only whole seconds", ttl)
+	}
+	bucket := b.To
+	w := &workload.Sessions{Target: bucket, Clients: o.Clients, Rate: o.Rate, TTL: ttl}
+	var leftOut []string
+	if declared := b.userStream(b.Stream()); declared != nil {
+		if err := b.checkRemovable(*declared); err != nil {
+			return Load{}, err
+		}
+		leftOut = adaptToBucket(w, *declared)
+		w.Keeps = lastingKeys
+	}
+	return Load{Clients: clients(w), WriteTarget: bucket, LeftOut: leftOut, whyRemoves: b.whyKeysRemoved(),
+		AfterFaults: b.awaitConfirmed(history.Delete), // without a delete, the claim would be inconclusive
+		claims:      b.removalClaims(w.TTL)}, nil
 }
 
 // checkRemovable returns an error if the clients could not create and delete keys in the user's
 // bucket.
-func (c *specBuilder) checkRemovable(bucket workload.Object) error {
+func (b *specBuilder) checkRemovable(bucket workload.Object) error {
 	switch config := bucket.StreamConfig; {
 	case config.Sealed:
 		return errors.New("the bucket is sealed and rejects writes: choose another bucket")
@@ -85,7 +85,7 @@ func (c *specBuilder) checkRemovable(bucket workload.Object) error {
 			"another bucket", keyBytes, config.MaxMsgSize)
 	}
 	const size, withTTL = 0, false // the size was checked above, and adaptToBucket deals with TTLs
-	return bucket.Refuses([]string{"$KV." + c.To + ".>"}, size, withTTL)
+	return bucket.Refuses([]string{"$KV." + b.To + ".>"}, size, withTTL)
 }
 
 // adaptToBucket restricts w to the operations that the user's bucket supports, and returns a
@@ -131,13 +131,13 @@ func leftOutOf(bucket, what, why string) string {
 }
 
 // removalClaims returns the claim that removed keys stay removed. ttl is 0 if no key gets a TTL.
-func (c *specBuilder) removalClaims(ttl time.Duration) func(*engine.Run) []reports.Claim {
+func (b *specBuilder) removalClaims(ttl time.Duration) func(*engine.Run) []reports.Claim {
 	return func(r *engine.Run) []reports.Claim {
-		checker := check.KeyRemoval{Target: c.To, GraceSeconds: expiryGraceSeconds, MinEach: c.minOps(10)}
+		checker := check.KeyRemoval{Target: b.To, GraceSeconds: expiryGraceSeconds, MinEach: b.minOps(10)}
 		switch {
 		case ttl == 0: // no key expires
-		case c.serverLackedTTLs(r):
-			r.NotExamined("The workload " + leftOutOf(c.To, keyTTLs, "they need nats-server 2.11") + ".")
+		case b.serverLackedTTLs(r):
+			r.NotExamined("The workload " + leftOutOf(b.To, keyTTLs, "they need nats-server 2.11") + ".")
 		default:
 			checker.Expiring = workload.ExpiringSession // the prefix of the keys that have a TTL
 			checker.TTLSeconds = ttl.Seconds()
@@ -148,9 +148,9 @@ func (c *specBuilder) removalClaims(ttl time.Duration) func(*engine.Run) []repor
 }
 
 // serverLackedTTLs reports whether the clients found their server too old for TTLs.
-func (c *specBuilder) serverLackedTTLs(r *engine.Run) (found bool) {
+func (b *specBuilder) serverLackedTTLs(r *engine.Run) (found bool) {
 	r.Rec.Last(func(h *history.History) {
-		found = slices.ContainsFunc(h.Events, func(e history.Event) bool { return e.Data[workload.NoKeyTTLs] == c.To })
+		found = slices.ContainsFunc(h.Events, func(e history.Event) bool { return e.Data[workload.NoKeyTTLs] == b.To })
 	})
 	return found
 }

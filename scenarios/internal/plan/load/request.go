@@ -42,28 +42,27 @@ func request() Definition {
 			feature("request and reply", func(*workload.Requesters) string { return workload.RequestSubject },
 				check.ClientGaps{}, check.Latency{}),
 		},
-	}, RequestOptions{Clients: 3, Rate: 10}, func(o RequestOptions, c *specBuilder) (Load, error) {
-		requestSubject := c.To // c is the workload's entry in the plan
+	}, RequestOptions{Clients: 3, Rate: 10}, func(o RequestOptions, b *specBuilder) (Load, error) {
+		requestSubject := b.To
 		w := &workload.Service{Subject: requestSubject, Clients: o.Clients, Rate: o.Rate, AnswersAt: o.AnswersAt,
 			Responders: workload.Scope{Account: o.Responder, At: o.RespondsAt}, ListenOn: o.ListensOn, Queue: o.Queue,
 			NewInbox: o.NewInbox}
 		l := Load{Clients: clients(w), WriteTarget: requestSubject,
-			// These steps run after the faults, before the clients stop.
-			Before: []engine.Step{engine.Converge("before the last requests"),
+			AfterFaults: []engine.Step{engine.Converge("before the last requests"),
 				engine.Hold("requests are answered again", check.Reconnection+finalRequestTime)},
 			claims: fixedClaims(engine.Claim("requests-answered", fmt.Sprintf("While no fault is active, every request to %s "+
 				"gets exactly one reply, which matches the request.", requestSubject),
-				check.Replies{Target: requestSubject, MinOps: c.minOps(10)}))}
-		if o.Responder != "" && o.Responder != c.accountName("") { // not the default account, so it must be added
+				check.Replies{Target: requestSubject, MinOps: b.minOps(10)}))}
+		if !b.isDefaultAccount(o.Responder) {
 			l.Accounts = []string{o.Responder}
 		}
-		return l, c.checkRequest(o)
+		return l, b.checkRequest(o)
 	})
 }
 
 // checkRequest returns an error if the options are invalid, or if a stream would also answer the
 // requests.
-func (c *specBuilder) checkRequest(o RequestOptions) error {
+func (b *specBuilder) checkRequest(o RequestOptions) error {
 	switch {
 	case o.ListensOn != "" && !subject.Valid(o.ListensOn):
 		return fmt.Errorf("listens_on is %q, which is not a valid subject", o.ListensOn)
@@ -72,16 +71,16 @@ func (c *specBuilder) checkRequest(o RequestOptions) error {
 	case strings.ContainsAny(o.Queue, " \t\r\n"):
 		return fmt.Errorf("queue is %q, but a queue group name must not contain spaces", o.Queue)
 	}
-	for _, object := range c.Context.Objects {
+	for _, object := range b.Context.Objects {
 		for _, stored := range object.Subjects {
-			if _, overlaps := subject.Intersect(stored, c.To); overlaps && c.accountName(object.Account) == c.account() {
+			if _, overlaps := subject.Intersect(stored, b.To); overlaps && b.accountName(object.Account) == b.account() {
 				return fmt.Errorf("the stream %s stores that subject, and would answer too: use 'publish'",
 					object.Stream)
 			}
 		}
 	}
-	if err := c.checkPlace("answers_at", o.AnswersAt); err != nil {
+	if err := b.checkPlace("answers_at", o.AnswersAt); err != nil {
 		return err
 	}
-	return c.checkPlace("responds_at", o.RespondsAt)
+	return b.checkPlace("responds_at", o.RespondsAt)
 }

@@ -21,13 +21,10 @@ import (
 // This file defines workloads that each test one behavior of streams, and the core NATS workload. A workload pairs
 // test clients with claims: statements that a checker decides from the run's history.
 //
-// Each definition passes define its description, its default options, and a function that builds the clients and
-// claims for one entry of a plan, whose To names the stream. Exploration, the search with many short simulated runs,
-// uses the definition's explorationSpecs and sets Context.Exploring.
-//
-// c is the workload's entry in the plan, and c.To is its stream. c.userStream returns that stream if the user declared
-// it. c.minOps is the number of operations that a claim needs to be conclusive. Load.Before has steps that run after
-// the faults, before the clients stop.
+// Each workload calls define with its description, its default options, and a function that builds the clients and
+// claims for one entry of a plan, whose To field names the stream. A claim is inconclusive with too few operations.
+// Exploration, the search with many short simulated runs, therefore lowers those minimums (minOps), and waits for the
+// rare operations (awaitConfirmed).
 
 // Names of workloads on streams.
 const (
@@ -55,12 +52,12 @@ func appends() Definition {
 		Features: []Feature{feature("publish with an expected last message",
 			func(w *workload.Appends) string { return w.Target }, check.Appends{})},
 		explorationSpecs: []Spec{NewSpec(Append, "", ClientOptions{Clients: 2, Rate: 20})},
-	}, ClientOptions{Clients: 3, Rate: 5}, func(o ClientOptions, c *specBuilder) (Load, error) {
-		w := &workload.Appends{Target: c.To, Subject: strings.ToLower(c.To), Clients: o.Clients, Rate: o.Rate}
-		l := Load{Clients: clients(w), WriteTarget: c.To, ComparedStreams: c.replicaNames(c.To),
-			claims: fixedClaims(traffic.Appended(c.To))}
+	}, ClientOptions{Clients: 3, Rate: 5}, func(o ClientOptions, b *specBuilder) (Load, error) {
+		w := &workload.Appends{Target: b.To, Subject: strings.ToLower(b.To), Clients: o.Clients, Rate: o.Rate}
+		l := Load{Clients: clients(w), WriteTarget: b.To, ComparedStreams: b.replicaNames(b.To),
+			claims: fixedClaims(traffic.Appended(b.To))}
 		// If the user declared the stream, the clients must adapt to it. Otherwise they create it as they need it.
-		declared := c.userStream(c.To)
+		declared := b.userStream(b.To)
 		if declared == nil {
 			return l, nil
 		}
@@ -68,7 +65,7 @@ func appends() Definition {
 			return l, errors.New("the clients cannot predict the stream's last message: the stream mirrors or sources " +
 				"other streams, or transforms subjects")
 		}
-		w.Subject = subject.FillWildcards(c.subjects()[0], "ledger")
+		w.Subject = subject.FillWildcards(b.subjects()[0], "ledger")
 		l.whyRemoves = declared.Deletes() // why the stream may remove messages, or ""
 		return l, checkAcceptsPublishes(declared)
 	})
@@ -104,29 +101,27 @@ func limits() Definition {
 // max_msgs. If sameLimit is set, the updates leave the limit unchanged.
 func defineTrimmed(d Definition, sameLimit bool) Definition {
 	d.To = ToStream
-	return define(d, TrimOptions{Rate: 15, MaxMsgs: 8}, func(o TrimOptions, c *specBuilder) (Load, error) {
+	return define(d, TrimOptions{Rate: 15, MaxMsgs: 8}, func(o TrimOptions, b *specBuilder) (Load, error) {
 		if o.MaxMsgs < 4 { // an update may quarter the limit, and 0 would mean no limit
 			return Load{}, fmt.Errorf("max_msgs is %d, but must be at least 4", o.MaxMsgs)
 		}
-		w := &workload.Recent{Target: c.To, Rate: o.Rate, MaxMsgs: o.MaxMsgs, SameLimit: sameLimit}
-		// The steps in Before run after the faults, before the clients stop. With fewer than MinAcked acks, the claim is
-		// inconclusive.
-		return Load{Clients: clients(w), WriteTarget: c.To, Before: c.awaitConfirmed(history.Purge, history.Edit),
+		w := &workload.Recent{Target: b.To, Rate: o.Rate, MaxMsgs: o.MaxMsgs, SameLimit: sameLimit}
+		return Load{Clients: clients(w), WriteTarget: b.To, AfterFaults: b.awaitConfirmed(history.Purge, history.Edit),
 			claims: fixedClaims(engine.Claim(d.Name+"-exact", "Purges and limits remove the oldest messages, and nothing else.",
-				check.StreamAccounting{Target: c.To, MinAcked: c.minOps(50), MaxMsgs: o.MaxMsgs}))}, nil
+				check.StreamAccounting{Target: b.To, MinAcked: b.minOps(50), MaxMsgs: o.MaxMsgs}))}, nil
 	})
 }
 
 // awaitConfirmed returns steps that keep the clients running until an operation of each kind has
 // succeeded. It applies only to exploration, whose runs are so short that faults can defeat every
 // instance of a rare operation, leaving the claim inconclusive.
-func (c *specBuilder) awaitConfirmed(kinds ...history.Kind) (steps []engine.Step) {
-	if !c.Context.Exploring {
+func (b *specBuilder) awaitConfirmed(kinds ...history.Kind) (steps []engine.Step) {
+	if !b.Context.Exploring {
 		return nil
 	}
 	for _, kind := range kinds {
-		what := fmt.Sprintf("confirmed %s in %s", kind, c.To)
-		confirmed := func(op history.Op) bool { return op.Target == c.To && op.Kind == kind && op.Outcome == history.OK }
+		what := fmt.Sprintf("confirmed %s in %s", kind, b.To)
+		confirmed := func(op history.Op) bool { return op.Target == b.To && op.Kind == kind && op.Outcome == history.OK }
 		steps = append(steps, awaitHistory("wait for a "+what, what, func(h *history.History) bool {
 			return slices.ContainsFunc(h.Ops, confirmed)
 		}))
@@ -159,15 +154,15 @@ func mirror() Definition {
 		Doc: "publishes to a stream that STREAM_MIRROR mirrors; the mirror ends up with the same messages",
 		Features: []Feature{feature("mirrors and sources", func(w *workload.Copy) string { return w.Target },
 			check.StreamCopy{})},
-	}, ClientOptions{Clients: 1, Rate: 30}, func(o ClientOptions, c *specBuilder) (Load, error) {
-		name := MirrorOf(c.To)
+	}, ClientOptions{Clients: 1, Rate: 30}, func(o ClientOptions, b *specBuilder) (Load, error) {
+		name := MirrorOf(b.To)
 		cs := []reports.Claim{engine.Claim("mirror-complete", "A mirror ends up with the same messages as its origin, with "+
-			"the same sequence numbers.", check.StreamCopy{Target: name, Origins: []string{c.To}, Mirror: true, MinMessages: 1})}
-		if !c.Context.Exploring { // in exploration, the publish workload covers this
-			cs = append(cs, traffic.Intact(c.To, 1))
+			"the same sequence numbers.", check.StreamCopy{Target: name, Origins: []string{b.To}, Mirror: true, MinMessages: 1})}
+		if !b.Context.Exploring { // in exploration, the publish workload covers this
+			cs = append(cs, traffic.Intact(b.To, 1))
 		}
-		return Load{Clients: clients(publishersOf(c.To, o), &workload.Copy{Target: name, Mirror: c.To}),
-			Creates: []string{name}, WriteTarget: c.To, ComparedStreams: c.replicaNames(c.To, name),
+		return Load{Clients: clients(publishersOf(b.To, o), &workload.Copy{Target: name, Mirror: b.To}),
+			Creates: []string{name}, WriteTarget: b.To, ComparedStreams: b.replicaNames(b.To, name),
 			claims: fixedClaims(cs...)}, nil
 	})
 }
@@ -176,11 +171,11 @@ func rescale() Definition {
 	return define(Definition{
 		Name: "rescale", To: ToStream, Default: "RESCALED", Traits: Unreplicated,
 		Doc: "publishes to a stream that is scaled between R1 and R3; no acknowledged message is lost",
-	}, ClientOptions{Clients: 1, Rate: 30}, func(o ClientOptions, c *specBuilder) (Load, error) {
-		return Load{Clients: clients(&workload.Rescaled{Streams: *publishersOf(c.To, o)}), WriteTarget: c.To,
+	}, ClientOptions{Clients: 1, Rate: 30}, func(o ClientOptions, b *specBuilder) (Load, error) {
+		return Load{Clients: clients(&workload.Rescaled{Streams: *publishersOf(b.To, o)}), WriteTarget: b.To,
 			claims: fixedClaims(
 				engine.Claim("rescaled-intact", "No acknowledged message is lost while a stream is scaled up and down.",
-					check.StreamAccounting{Target: c.To, MinAcked: 1}))}, nil
+					check.StreamAccounting{Target: b.To, MinAcked: 1}))}, nil
 	})
 }
 
@@ -199,11 +194,11 @@ func recreate() Definition {
 		Features: []Feature{feature("deletion and re-creation of streams",
 			func(w *workload.ShortLived) string { return w.Target }, check.Recreation{})},
 		explorationSpecs: []Spec{NewSpec(Recreate, "", RecreateOptions{Clients: 1, Messages: 3, Rate: 60})},
-	}, RecreateOptions{Clients: 3, Rate: 20, Messages: 10}, func(o RecreateOptions, c *specBuilder) (Load, error) {
-		recreation := check.Recreation{Target: c.To, MinStreams: c.minOps(12), MaxSeconds: time.Duration(o.Within).Seconds()}
+	}, RecreateOptions{Clients: 3, Rate: 20, Messages: 10}, func(o RecreateOptions, b *specBuilder) (Load, error) {
+		recreation := check.Recreation{Target: b.To, MinStreams: b.minOps(12), MaxSeconds: time.Duration(o.Within).Seconds()}
 		return Load{
-			Clients: clients(&workload.ShortLived{Target: c.To, Clients: o.Clients, Messages: o.Messages, Rate: o.Rate}),
-			Before:  []engine.Step{awaitDeletion(c.To)},
+			Clients:     clients(&workload.ShortLived{Target: b.To, Clients: o.Clients, Messages: o.Messages, Rate: o.Rate}),
+			AfterFaults: []engine.Step{awaitDeletion(b.To)},
 			claims: fixedClaims(
 				engine.Claim("streams-start-empty", "A stream that is deleted and recreated has none of the old messages, and "+
 					"loses none of the new ones.", recreation))}, nil
