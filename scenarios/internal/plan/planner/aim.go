@@ -1,7 +1,6 @@
 package planner
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -18,6 +17,8 @@ import (
 //
 // A verb names a fault or an operator action. A [Space] describes the cluster, and what a random schedule may use. A
 // target names nodes, or a role such as "the leader of ORDERS" that is resolved when the step runs.
+//
+// Callers pick from these lists by index, so adding or reordering a candidate changes what every stored seed replays.
 
 // prerequisites describes what some operator actions need beyond their kind of target. The text
 // appears in error messages. Having an entry also keeps an action from being treated as one that
@@ -67,53 +68,53 @@ func (s Space) validate(d faults.Definition, step engine.StepSpec) error {
 // candidateSteps returns one step for each candidate target of d. The steps have only their required
 // arguments, and no start time or duration.
 func (s Space) candidateSteps(d faults.Definition, seed uint64) (steps []engine.StepSpec) {
-	// add proposes a step whose JSON arguments are built from format; "" means no arguments.
-	add := func(t faults.Target, format string, a ...any) {
-		step := engine.StepSpec{Verb: d.Name, Target: t}
-		if format != "" {
-			step.Args = json.RawMessage(fmt.Sprintf(format, a...))
-		}
-		steps = append(steps, step)
+	// Remove a node from the whole cluster only if at least four remain.
+	if d.Name == "peer-remove" && s.MayRemoveNodes && len(s.metaGroup()) > minToOutvote+1 {
+		steps = append(steps, engine.StepSpec{Verb: d.Name, Target: randomNodes(seed, s.metaGroup(), 1)})
 	}
 	const variants = 1000
-	variant := seed % variants // varies the arguments, so that a repeated action still changes something
-	// Remove a node from the whole cluster only if at least four remain.
-	if d.Name == "peer-remove" && s.MayRemoveNodes && len(s.hubs()) > minToOutvote+1 {
-		add(randomNodes(seed, s.hubs(), 1), "")
-	}
 	for _, o := range s.candidateTargets(d, seed) {
-		hasFreeNode := o.Replicas > 0 && o.Replicas < s.largestHub()
-		switch t := o.Target; d.Name {
-		// A new description takes the same path as any configuration update, but does not affect what
-		// the stream or consumer guarantees.
-		case "edit-stream", "edit-consumer":
-			add(t, `{"set":{"description":"edit %d"}}`, variant)
-		case "create-consumer":
-			t.Consumer = fmt.Sprintf("drawn-%d", variant)
-			add(t, "")
-		case "move-stream":
-			if hasFreeNode {
-				from := faults.RoleLeader
-				if variant%2 == 1 && o.Replicas > 1 {
-					from = faults.RoleFollower
-				}
-				add(t, `{"from":%q}`, from)
-			}
-		case "peer-remove":
-			t.Role = faults.RoleReplica
-			if hasFreeNode && o.Replicas > 1 {
-				add(t, `{"stream":%q}`, t.Stream)
-			}
-		case "reload":
-			// Just above nats-server's default of 10s, so that the reload changes a setting with little effect.
-			add(t, `{"set":{"write_deadline":"%dms"}}`, 10_001+variant)
-		case "rollout":
-			add(t, `{"keep_address":%t}`, !s.Topology.DNS)
-		default:
-			add(t, "")
+		if step, ok := s.stepOn(o, d.Name, seed%variants); ok {
+			steps = append(steps, step)
 		}
 	}
 	return steps
+}
+
+// stepOn returns a step that applies verb to o, or false if o lacks the verb's prerequisite. variant varies the
+// arguments, so that a repeated action still changes something.
+func (s Space) stepOn(o Object, verb string, variant uint64) (engine.StepSpec, bool) {
+	step := engine.StepSpec{Verb: verb, Target: o.Target}
+	hasFreeNode := o.Replicas > 0 && o.Replicas < s.largestHub()
+	switch verb {
+	case "edit-stream", "edit-consumer":
+		// A new description takes the same path as any configuration update, but does not affect what
+		// the stream or consumer guarantees.
+		step.Args = fmt.Appendf(nil, `{"set":{"description":"edit %d"}}`, variant)
+	case "create-consumer":
+		step.Target.Consumer = fmt.Sprintf("drawn-%d", variant)
+	case "move-stream":
+		if !hasFreeNode {
+			return engine.StepSpec{}, false
+		}
+		from := faults.RoleLeader
+		if variant%2 == 1 && o.Replicas > 1 {
+			from = faults.RoleFollower
+		}
+		step.Args = fmt.Appendf(nil, `{"from":%q}`, from)
+	case "peer-remove":
+		if !hasFreeNode || o.Replicas == 1 {
+			return engine.StepSpec{}, false
+		}
+		step.Target.Role = faults.RoleReplica
+		step.Args = fmt.Appendf(nil, `{"stream":%q}`, o.Stream)
+	case "reload":
+		// Just above nats-server's default of 10s, so that the reload changes a setting with little effect.
+		step.Args = fmt.Appendf(nil, `{"set":{"write_deadline":"%dms"}}`, 10_001+variant)
+	case "rollout":
+		step.Args = fmt.Appendf(nil, `{"keep_address":%t}`, !s.Topology.DNS)
+	}
+	return step, true
 }
 
 // candidateTargets returns the nodes, streams, consumers or applications that d may target.
@@ -138,7 +139,7 @@ func (s Space) candidateTargets(d faults.Definition, seed uint64) (all []Object)
 		return objects(func(o Object) bool { return o.Consumer != "" })
 	case d.On == faults.OnGroup:
 		all = objects(func(o Object) bool { return o.Replicas > 1 })
-		if len(s.hubs()) > 1 {
+		if len(s.metaGroup()) > 1 {
 			all = append(all, Object{}) // the meta group
 		}
 	case d.On == faults.OnNodes:
@@ -152,50 +153,59 @@ func (s Space) candidateTargets(d faults.Definition, seed uint64) (all []Object)
 // nodeTargets returns the node targets for a fault: roles such as the stream leader, and randomly
 // chosen nodes. A fault that loses data is not extended to a majority even with QuorumLoss, because
 // no system survives losing a majority of its disks.
-func (s Space) nodeTargets(d faults.Definition, seed uint64) (all []faults.Target) {
-	sites := s.victims(d)
+func (s Space) nodeTargets(d faults.Definition, seed uint64) (targets []faults.Target) {
+	sites := s.possibleVictims(d)
 	if len(sites) == 0 {
 		return nil
 	}
 	// The second seed keeps these numbers apart from those of randomNodes and of an episode's variations.
 	rng := rand.New(rand.NewPCG(seed, 2))
 	site := pick(rng, sites)
-	pool := slices.Concat(sites...)
-	var object Object
+	var object Object // the stream or consumer that the roles refer to
 	if len(s.Objects) > 0 {
 		object = pick(rng, s.Objects)
 	}
-	add := func(possible bool, t faults.Target) {
-		if possible {
-			all = append(all, t)
-		}
-	}
-	role := func(r faults.Role) faults.Target {
+	withRole := func(role faults.Role) faults.Target {
 		t := object.Target
-		t.Role = r
+		t.Role = role
 		return t
 	}
+	isReplicated := object.Replicas > 1
+
 	if d.MinVictims > 1 {
-		add(d.MinVictims == 2 && object.Replicas > 1, role(faults.RoleLeaderAndFollower))
-		return append(all, randomNodes(seed, site, d.MinVictims))
+		if d.MinVictims == 2 && isReplicated {
+			targets = append(targets, withRole(faults.RoleLeaderAndFollower))
+		}
+		return append(targets, randomNodes(seed, site, d.MinVictims))
 	}
+
 	// A role may resolve to any member, so use roles only if the fault can hit every member.
-	byRole := len(s.hubs()) > 1 && len(pool) == len(s.Topology.Members())
-	add(byRole && object.Stream != "", role(faults.RoleLeader))
-	add(byRole, faults.Target{Role: faults.RoleLeader}) // the meta leader
-	add(byRole && object.Replicas > 1, role(faults.RoleFollower))
-	add(true, randomNodes(seed, pool, 1))
-	if minority := (len(site) - 1) / 2; s.QuorumLoss && !d.Has(faults.LosesData) {
-		add(true, randomNodes(seed, site, len(site)/2+1)) // a majority
-		add(true, onNodes(site...))
-		add(minority > 1, randomNodes(seed, site, minority))
+	eligible := slices.Concat(sites...)
+	if len(s.metaGroup()) > 1 && len(eligible) == len(s.Topology.Members()) {
+		if object.Stream != "" {
+			targets = append(targets, withRole(faults.RoleLeader))
+		}
+		metaLeader := faults.Target{Role: faults.RoleLeader}
+		targets = append(targets, metaLeader)
+		if isReplicated {
+			targets = append(targets, withRole(faults.RoleFollower))
+		}
 	}
-	return all
+	targets = append(targets, randomNodes(seed, eligible, 1))
+
+	if s.QuorumLoss && !d.Has(faults.LosesData) {
+		majority, minority := len(site)/2+1, (len(site)-1)/2
+		targets = append(targets, randomNodes(seed, site, majority), onNodes(site...))
+		if minority > 1 {
+			targets = append(targets, randomNodes(seed, site, minority))
+		}
+	}
+	return targets
 }
 
-// victims returns the nodes that a fault can hit, grouped by cluster. It omits clusters with too
+// possibleVictims returns the nodes that a fault can hit, grouped by cluster. It omits clusters with too
 // few such nodes.
-func (s Space) victims(d faults.Definition) (sites [][]cluster.NodeID) {
+func (s Space) possibleVictims(d faults.Definition) (sites [][]cluster.NodeID) {
 	for _, c := range s.Topology.Clusters {
 		ids := c.Members()
 		// Only a fault that can hit a single node can be validated node by node.
@@ -212,8 +222,8 @@ func (s Space) victims(d faults.Definition) (sites [][]cluster.NodeID) {
 // operatorGroup is the [faults.Definition] group of operator actions.
 const operatorGroup = "operator"
 
-// hubs returns the members of the clusters that are not leaf clusters. They form the meta group.
-func (s Space) hubs() []cluster.NodeID {
+// metaGroup returns the members of the clusters that are not leaf clusters.
+func (s Space) metaGroup() []cluster.NodeID {
 	return cluster.Topology{Clusters: s.Topology.Hubs()}.Members()
 }
 

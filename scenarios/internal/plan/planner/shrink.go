@@ -48,35 +48,42 @@ func IsFault(step engine.StepSpec) bool {
 // it.
 //
 // Other steps stay. In particular, a wait for convergence is removed only if it has become
-// redundant, because a schedule without it could fail for an unrelated reason.
+// redundant, because a schedule without it could fail for an unrelated reason. For example, removing the kill from
+// [pause, wait, kill, wait, converge] leaves [pause, wait, converge].
 func keepFaults(steps []engine.StepSpec, keep []int) (kept []engine.StepSpec) {
-	// removing is true from a removed fault until the next step that is kept.
-	removing := false
+	followsRemovedFault := false // true from a removed fault until the next step that is kept
 	removedLabels := map[string]bool{}
 	for i, step := range steps {
-		backup, needsBackup := backupFor(step)
-		switch {
-		case step.Of != "" && removedLabels[step.Of]: // it refers to a removed step
-			removing = removing || IsFault(step)
+		if step.Of != "" && removedLabels[step.Of] { // it refers to a removed step
+			followsRemovedFault = followsRemovedFault || IsFault(step)
 			removedLabels[step.Label] = true
 			continue
+		}
+		remove := false
+		switch {
 		case IsFault(step):
-			lacksBackup := needsBackup && !slices.ContainsFunc(kept, func(o engine.StepSpec) bool {
-				return o.Verb == backup.Verb && o.Target.String() == backup.Target.String()
-			})
-			removing = !slices.Contains(keep, i) || lacksBackup
+			remove = !slices.Contains(keep, i) || lacksBackup(step, kept)
 		case step.Verb == verb.Converge:
 			redundant := len(kept) == 0 || kept[len(kept)-1].Verb == verb.Converge
-			removing = removing && redundant
-		case step.Verb != verb.Wait:
-			removing = false
+			remove = followsRemovedFault && redundant
+		case step.Verb == verb.Wait:
+			remove = followsRemovedFault
 		}
-		removedLabels[step.Label] = removing
-		if !removing {
+		followsRemovedFault = remove
+		removedLabels[step.Label] = remove
+		if !remove {
 			kept = append(kept, step)
 		}
 	}
 	return kept
+}
+
+// lacksBackup reports whether step needs a backup that none of the earlier steps takes.
+func lacksBackup(step engine.StepSpec, earlier []engine.StepSpec) bool {
+	backup, needed := backupFor(step)
+	return needed && !slices.ContainsFunc(earlier, func(o engine.StepSpec) bool {
+		return o.Verb == backup.Verb && o.Target.String() == backup.Target.String()
+	})
 }
 
 // simplify tries to simplify steps[i] in three ways: by sparing victims, by dropping a power
@@ -84,13 +91,16 @@ func keepFaults(steps []engine.StepSpec, keep []int) (kept []engine.StepSpec) {
 // simplification modifies the step, and reports whether the result is worth trying.
 func simplify(steps []engine.StepSpec, i int, shortest faults.Duration, fails func([]engine.StepSpec) (bool, error)) (
 	[]engine.StepSpec, error) {
+	if !IsFault(steps[i]) {
+		return steps, nil
+	}
 	halveDuration := func(step *engine.StepSpec) bool {
 		step.For /= 2
 		return step.For >= shortest
 	}
 	simplifications := append(victimRemovers(steps[i].Target.Nodes), dropPowerFailure, halveDuration)
 	for _, apply := range simplifications {
-		for IsFault(steps[i]) { // skips other steps; for a fault, only a break ends the loop
+		for {
 			next := slices.Clone(steps)
 			if !apply(&next[i]) {
 				break

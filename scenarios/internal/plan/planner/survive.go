@@ -60,14 +60,14 @@ func splitByVictim(steps ...engine.StepSpec) (all []engine.StepSpec) {
 // survivesOne is Survives for steps that have been split by victim.
 func (s Space) survivesOne(before []engine.StepSpec, next engine.StepSpec) bool {
 	if !s.MayCorruptFiles { // if set, files may be damaged whatever the server promises
-		if !s.canRecoverDisk(next) || !s.keepsACopy(append(slices.Clone(before), next)) {
+		if !s.canRecoverDisk(next) || !s.leavesIntactReplica(append(slices.Clone(before), next)) {
 			return false
 		}
 	}
 	conflicts := func(o engine.StepSpec) bool {
 		return conflictsWithWrongDisk(o, next) || conflictsWithWrongDisk(next, o)
 	}
-	return s.keepsTime(before, next) && !slices.ContainsFunc(before, conflicts)
+	return s.clocksKeepMajority(before, next) && !slices.ContainsFunc(before, conflicts)
 }
 
 // canRecoverDisk reports whether the server promises to recover from what step does to a node's
@@ -88,18 +88,17 @@ func (s Space) canRecoverDisk(step engine.StepSpec) bool {
 		return false
 	}
 	// A repair needs other replicas to copy from, and enough nodes to outvote the damaged one.
-	metaGroupSize := len(s.hubs())
 	hasUnreplicated := slices.ContainsFunc(s.Objects, func(o Object) bool { return o.Replicas == 1 })
-	return server.Promises(cluster.RepairsStore) && metaGroupSize >= minToOutvote && !hasUnreplicated
+	return server.Promises(cluster.RepairsStore) && len(s.metaGroup()) >= minToOutvote && !hasUnreplicated
 }
 
-// keepsACopy reports whether some node is certain to still have all the data after these steps.
+// leavesIntactReplica reports whether some node is certain to still have all the data after these steps.
 //
 // One data loss is always allowed. With two, everything depends on the third node being up to date,
 // and any earlier fault could have made it lag. So both losses must be "damage", and the only other
 // faults allowed are kills that start after both victims have stopped and their last packets have
 // arrived.
-func (s Space) keepsACopy(all []engine.StepSpec) bool {
+func (s Space) leavesIntactReplica(all []engine.StepSpec) bool {
 	lost := slices.DeleteFunc(slices.Clone(all), func(x engine.StepSpec) bool { return !hasTrait(x, faults.LosesData) })
 	if len(lost) < 2 {
 		return true
@@ -125,23 +124,23 @@ func stoppedBy(step engine.StepSpec) faults.Duration {
 	return *step.At
 }
 
-// keepsTime reports whether the correct clocks still outvote the wrong ones if next is added.
-func (s Space) keepsTime(before []engine.StepSpec, next engine.StepSpec) bool {
+// clocksKeepMajority reports whether the correct clocks still outvote the wrong ones if next is added.
+func (s Space) clocksKeepMajority(before []engine.StepSpec, next engine.StepSpec) bool {
 	// A node whose clock was behind may remove expired messages late, which NeedsTimelyExpiry forbids.
 	if s.NeedsTimelyExpiry && hasTrait(next, faults.MovesClock) && next.Verb != "clock-forward" {
 		return false
 	}
 	// A clock that jumps past MaxAge would expire messages. It takes both other nodes to outvote that
 	// clock, so no other node may have a fault at the same time.
-	expires := func(x engine.StepSpec) bool {
+	expiresMessages := func(x engine.StepSpec) bool {
 		return s.MaxAge > 0 && x.Verb == "clock-forward" && time.Duration(ArgsOf(x).Offset) > s.MaxAge
 	}
-	if expires(next) && !s.Server.Server().Promises(cluster.GuardsClock) {
+	if expiresMessages(next) && !s.Server.Server().Promises(cluster.GuardsClock) {
 		return false
 	}
 	return !slices.ContainsFunc(before, func(o engine.StepSpec) bool {
 		twoClocks := hasTrait(o, faults.MovesClock) && hasTrait(next, faults.MovesClock)
-		return overlapElsewhere(o, next) && (twoClocks || expires(o) || expires(next))
+		return overlapOnDifferentNodes(o, next) && (twoClocks || expiresMessages(o) || expiresMessages(next))
 	})
 }
 
@@ -160,9 +159,9 @@ func Overlap(a, b engine.StepSpec) bool {
 	return *a.At < *b.At+b.For+recoveryTime && *b.At < *a.At+a.For+recoveryTime
 }
 
-// overlapElsewhere reports whether two faults overlap in time on different nodes. Only the first
+// overlapOnDifferentNodes reports whether two faults overlap in time on different nodes. Only the first
 // node of each target counts: a cut link names two nodes, but leaves the cluster its quorum.
-func overlapElsewhere(a, b engine.StepSpec) bool {
+func overlapOnDifferentNodes(a, b engine.StepSpec) bool {
 	x, y := a.Target.Nodes, b.Target.Nodes
 	return len(x) > 0 && len(y) > 0 && x[0] != y[0] && Overlap(a, b)
 }

@@ -26,10 +26,10 @@ const minClockFaultDuration = faults.Duration(250 * time.Millisecond)
 // A mix is the set of faults that one timeline uses, and their rate. Each timeline has a different
 // mix, because frequent faults would otherwise hide the bugs that rare faults expose.
 type mix struct {
-	verbs    []faults.Definition
-	gap      time.Duration // mean time between two faults
-	majority bool          // more than one node may be hit at the same time
-	lasting  bool          // every fault stays active until the end of the timeline
+	verbs         []faults.Definition
+	gap           time.Duration // mean time between two faults
+	mayLoseQuorum bool          // more than one node may be hit at the same time
+	neverHeals    bool          // every fault stays active until the end of the timeline
 }
 
 // provenWeights lists the faults that have found bugs, each with its weight in a mix.
@@ -86,9 +86,10 @@ func (s Space) PickVerbs(rng *rand.Rand, n int) (verbs []string) {
 func (s Space) drawMix(rng *rand.Rand) mix {
 	s = s.narrowToThreats(rng)
 	names, families := s.families()
-	// The random gap is drawn even if s.Gap overrides it.
-	m := mix{gap: cmp.Or(s.Gap, 500*time.Millisecond+upTo(rng, 4*time.Second)),
-		majority: s.QuorumLoss && rng.IntN(2) == 0, lasting: rng.IntN(4) == 0}
+	randomGap := 500*time.Millisecond + upTo(rng, 4*time.Second) // drawn even if s.Gap overrides it
+	m := mix{gap: cmp.Or(s.Gap, randomGap)}
+	m.mayLoseQuorum = s.QuorumLoss && rng.IntN(2) == 0
+	m.neverHeals = rng.IntN(4) == 0
 	if len(s.OnlyVerbs) > 0 {
 		s.Verbs = s.OnlyVerbs
 		m.verbs = s.definitions()
@@ -127,14 +128,14 @@ func (s Space) Timeline(rng *rand.Rand, before []engine.StepSpec, from, until ti
 	for at := from + upTo(rng, m.gap); at < until && len(m.verbs) > 0; at += upTo(rng, 2*m.gap) {
 		fault := pick(rng, m.verbs)
 		step := s.randomTimedStep(rng, fault, at, until)
-		if m.lasting && !fault.Has(faults.Instant) {
+		if m.neverHeals && !fault.Has(faults.Instant) {
 			step.For = faults.Duration(until) - *step.At
 		}
 		if fault.Has(faults.MovesClock) && step.For < minClockFaultDuration {
 			continue
 		}
-		// Keep the quorum: no two faults at once on different nodes.
-		if !m.majority && slices.ContainsFunc(all, func(o engine.StepSpec) bool { return overlapElsewhere(o, step) }) {
+		hitsSecondNode := slices.ContainsFunc(all, func(o engine.StepSpec) bool { return overlapOnDifferentNodes(o, step) })
+		if hitsSecondNode && !m.mayLoseQuorum {
 			continue
 		}
 		for _, next := range s.withRelated(rng, m, step, until) {
@@ -165,27 +166,11 @@ func (s Space) SingleFaultTimeline(rng *rand.Rand, until time.Duration) []engine
 // randomTimedStep returns a step for a fault, with a random target, arguments and duration. The step starts at the
 // given time and ends by until.
 func (s Space) randomTimedStep(rng *rand.Rand, fault faults.Definition, at, until time.Duration) engine.StepSpec {
-	step := engine.StepSpec{Verb: fault.Name}
-	if fault.Group == operatorGroup || fault.On == faults.OnApp {
-		steps := s.validSteps(fault, rng.Uint64())
-		step = pick(rng, steps)
-		// An action with a prerequisite, such as a spare node, cannot hit just any node, and keeps its target.
-		if fault.On == faults.OnNodes && prerequisites[fault.Name] == "" {
-			step.Target = s.drawNodes(rng, fault) // by name rather than role, so that other faults can avoid the node
-		}
-		if fault.Name == "reload" {
-			step.Args = nil // a stored finding omits settings, so its replay would differ
-		}
+	var step engine.StepSpec
+	if isActionOrAppFault(fault) {
+		step = s.randomAction(rng, fault)
 	} else {
-		args, fixed := s.FixedArgs[fault.Name]
-		if !fixed {
-			args = drawArgs(rng, fault.Name, slices.Contains(s.Verbs, "power-failure"))
-		}
-		step.Target = s.drawNodes(rng, fault)
-		step.Args = args.JSON()
-		if s.MayCorruptFiles && fault.Name == "damage" { // also damage that the server does not promise to survive
-			step.Args = drawCorruption(rng)
-		}
+		step = s.randomNodeFault(rng, fault)
 	}
 	step.At = new(faults.Duration(at.Truncate(time.Microsecond)))
 	if !fault.Has(faults.Instant) {
@@ -195,10 +180,42 @@ func (s Space) randomTimedStep(rng *rand.Rand, fault faults.Definition, at, unti
 	return step
 }
 
+func isActionOrAppFault(d faults.Definition) bool {
+	return d.Group == operatorGroup || d.On == faults.OnApp
+}
+
+// randomAction returns an untimed step for an operator action or a fault on the user's application.
+func (s Space) randomAction(rng *rand.Rand, action faults.Definition) engine.StepSpec {
+	candidates := s.validSteps(action, rng.Uint64())
+	step := pick(rng, candidates)
+	// An action with a prerequisite, such as a spare node, cannot hit just any node, and keeps its target.
+	if action.On == faults.OnNodes && prerequisites[action.Name] == "" {
+		step.Target = s.drawNodes(rng, action) // by name rather than role, so that other faults can avoid the node
+	}
+	if action.Name == "reload" {
+		step.Args = nil // a stored finding omits settings, so its replay would differ
+	}
+	return step
+}
+
+// randomNodeFault returns an untimed step for a fault on nodes.
+func (s Space) randomNodeFault(rng *rand.Rand, fault faults.Definition) engine.StepSpec {
+	args, fixed := s.FixedArgs[fault.Name]
+	if !fixed {
+		allowPowerFailure := slices.Contains(s.Verbs, "power-failure")
+		args = drawArgs(rng, fault.Name, allowPowerFailure)
+	}
+	step := engine.StepSpec{Verb: fault.Name, Target: s.drawNodes(rng, fault), Args: args.JSON()}
+	if s.MayCorruptFiles && fault.Name == "damage" { // also damage that the server does not promise to survive
+		step.Args = drawCorruption(rng)
+	}
+	return step
+}
+
 // drawNodes picks the minimum number of victims for a fault, as consecutive members of one cluster.
 // With QuorumLoss, a partition may get up to half of the cluster.
 func (s Space) drawNodes(rng *rand.Rand, fault faults.Definition) faults.Target {
-	sites := s.victims(fault)
+	sites := s.possibleVictims(fault)
 	first := pick(rng, slices.Concat(sites...))
 	site := sites[slices.IndexFunc(sites, func(ids []cluster.NodeID) bool { return slices.Contains(ids, first) })]
 	n := max(1, fault.MinVictims)
@@ -223,37 +240,43 @@ func (s Space) Next(id cluster.NodeID) cluster.NodeID {
 // isolation of a node whose clock is wrong, or the same fault on further nodes.
 func (s Space) withRelated(rng *rand.Rand, m mix, step engine.StepSpec, until time.Duration) []engine.StepSpec {
 	fault, _ := faults.Lookup(step.Verb)
-	all := []engine.StepSpec{step}
 	if backup, needed := backupFor(step); needed {
 		backup.At = step.At
-		all[0].At = new((*step.At + faults.Duration(until)) / 2) // halfway to the end, to follow the backup
-		return []engine.StepSpec{backup, all[0]}
+		step.At = new((*step.At + faults.Duration(until)) / 2) // halfway to the end, to follow the backup
+		return []engine.StepSpec{backup, step}
 	}
+	steps := []engine.StepSpec{step}
 	if fault.Has(faults.MovesClock) && slices.Contains(s.Verbs, "isolate") && rng.IntN(2) == 0 {
 		// A host without a network has no time source, and no peer tells it that its clock is wrong.
-		all = append(all, engine.StepSpec{Verb: "isolate", Target: step.Target, Args: Args{Link: AllLinks}.JSON(),
+		steps = append(steps, engine.StepSpec{Verb: "isolate", Target: step.Target, Args: Args{Link: AllLinks}.JSON(),
 			At: step.At, For: step.For})
 	}
-	canSpread := m.majority && fault.Group != operatorGroup && fault.On != faults.OnApp && family(fault) != otherFamily
+	canSpread := m.mayLoseQuorum && !isActionOrAppFault(fault) && family(fault) != otherFamily
 	if !canSpread || rng.IntN(2) == 0 {
-		return all
+		return steps
 	}
-	// Model a correlated failure: nodes share a power supply, or crash at the same point of the same
-	// request.
+	return append(steps, s.correlatedFaults(rng, step, until)...)
+}
+
+// correlatedFaults returns copies of step for one or more of the following nodes of its cluster. That models nodes that
+// share a power supply, or that crash at the same point of the same request.
+func (s Space) correlatedFaults(rng *rand.Rand, step engine.StepSpec, until time.Duration) (copies []engine.StepSpec) {
 	site, _ := s.Topology.SiteOf(step.Target.Nodes[0])
-	for n := range 1 + rng.IntN(max(1, len(site.Members())-1)) {
-		ids := slices.Clone(step.Target.Nodes)
-		for i := range ids {
-			ids[i] = s.Next(ids[i])
+	for range 1 + rng.IntN(max(1, len(site.Members())-1)) {
+		nextNodes := slices.Clone(step.Target.Nodes)
+		for i, id := range nextNodes {
+			nextNodes[i] = s.Next(id)
 		}
-		step.Target = onNodes(ids...)
-		left := faults.Duration(until) - *step.At - maxPacketDelay
-		if step.Verb == "damage" && n > 0 && left > 0 && slices.Contains(s.Verbs, "kill") {
-			// Two nodes are damaged already. Kill the next one instead and keep it down until the end, so
-			// that the only intact replica is the last to return.
-			step = engine.StepSpec{Verb: "kill", Target: step.Target, At: new(*step.At + maxPacketDelay), For: left}
+		step.Target = onNodes(nextNodes...)
+
+		// Instead of damaging a third node, kill it and keep it down until the end, so that the only intact replica is
+		// the last to return.
+		twoAreDamaged := step.Verb == "damage" && len(copies) > 0
+		killAt := *step.At + maxPacketDelay
+		if twoAreDamaged && killAt < faults.Duration(until) && slices.Contains(s.Verbs, "kill") {
+			step = engine.StepSpec{Verb: "kill", Target: step.Target, At: &killAt, For: faults.Duration(until) - killAt}
 		}
-		all = append(all, step)
+		copies = append(copies, step)
 	}
-	return all
+	return copies
 }
