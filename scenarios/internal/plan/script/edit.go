@@ -117,29 +117,31 @@ func mapSteps(steps []Step, change func(*Step)) []Step {
 // Removing the creation of a stream or consumer also removes the requests to it, which could otherwise only wait for
 // their timeouts.
 func removeSteps(steps []Step, drop func(i int) bool) (kept []Step) {
-	removed := map[string][]uint64{} // the sequences of removed publishes, by stream
+	removedSeqs := map[string][]uint64{} // the sequences of removed publishes, by stream
 	type asset struct{ stream, consumer string }
 	// An asset is missing while every step so far that creates it has been dropped.
 	created, missing := map[asset]bool{}, map[asset]bool{}
 	for i, s := range steps {
 		call := s.Call()
-		target := asset{s.Stream, call.Consumer}
+		target := asset{stream: s.Stream, consumer: call.Consumer}
 		if s.creates() {
 			created[target] = created[target] || !drop(i)
 			missing[target] = !created[target]
 		}
-		switch api := call.API; {
-		case drop(i), missing[target], missing[asset{stream: s.Stream}]:
-			if api == Publish && s.Seq > 0 {
-				removed[s.Stream] = append(removed[s.Stream], s.Seq)
+		targetIsMissing := missing[target] || missing[asset{stream: s.Stream}]
+		if drop(i) || targetIsMissing {
+			if call.API == Publish && s.Seq > 0 {
+				removedSeqs[s.Stream] = append(removedSeqs[s.Stream], s.Seq)
 			}
-		case slices.Contains(removed[s.Stream], s.ackedOrDeletedSeq()): // it acks or deletes a removed message
-		case api == DeleteStream:
-			delete(removed, s.Stream) // a new stream of that name starts its sequences again
-			kept = append(kept, s)
-		default:
-			kept = append(kept, s.renumbered(removed[s.Stream]))
+			continue
 		}
+		if slices.Contains(removedSeqs[s.Stream], s.ackedOrDeletedSeq()) {
+			continue
+		}
+		if call.API == DeleteStream {
+			delete(removedSeqs, s.Stream) // a new stream of that name starts its sequences again
+		}
+		kept = append(kept, s.renumbered(removedSeqs[s.Stream]))
 	}
 	return kept
 }
@@ -220,11 +222,14 @@ func (s Script) StepsForTopology(t cluster.Topology) []Step {
 	size := len(t.Members())
 	lacks := func(id cluster.NodeID) bool { _, exists := t.Node(id); return !exists }
 	steps := mapSteps(s.Steps, func(step *Step) {
-		step.Node = stringIf(!lacks(cluster.NodeID(step.Node)), step.Node)
+		if lacks(cluster.NodeID(step.Node)) {
+			step.Node = ""
+		}
+		remainingVictims := slices.DeleteFunc(slices.Clone(step.Fault.Target.Nodes), lacks)
 		if step.Do == Fault && size == 1 {
 			step.Fault.Target = faults.Target{Role: faults.RoleAll}
-		} else if kept := slices.DeleteFunc(slices.Clone(step.Fault.Target.Nodes), lacks); len(kept) > 0 {
-			step.Fault.Target.Nodes = kept
+		} else if len(remainingVictims) > 0 { // a fault with no victim left is invalid, and is dropped below
+			step.Fault.Target.Nodes = remainingVictims
 		}
 		*step = step.withConfig(func(o jsonObject) jsonObject {
 			if n, _ := strconv.Atoi(string(o["num_replicas"])); n > size {

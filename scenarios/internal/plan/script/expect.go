@@ -90,8 +90,8 @@ func (e Expectation) compareError(r Reply) (difference string, _ error) {
 	if r.Error != "" && e.matchesError(r) {
 		return "", nil
 	}
-	if e.MayBeElection(r) && r.After == 0 {
-		// The request was sent once and may even have taken effect. A correct server can cause that during a fault.
+	if sentOnce := r.After == 0; sentOnce && e.MayBeElection(r) {
+		// The request may even have taken effect. A correct server can cause that during a fault.
 		return "", fmt.Errorf("%s, which does not show that the server refuses the request; if that outcome is the "+
 			"wanted one, write {error: %s}", e.otherOutcome(r), ClusterUnavailable)
 	}
@@ -125,10 +125,11 @@ func (e Expectation) MayBeElection(r Reply) bool {
 
 func (e Expectation) compareFields(r Reply) (difference string, _ error) {
 	// "No message" is an error only if no field is wanted. Otherwise the fields decide, as in {found: false}.
-	if r.Refused() || r.failed() && len(e.Fields) == 0 {
+	wantsOnlySuccess := len(e.Fields) == 0
+	if r.Refused() || wantsOnlySuccess && r.failed() {
 		return e.otherOutcome(r), nil
 	}
-	missed := Expectation{Within: e.Within}
+	unmet := Expectation{Within: e.Within} // with only the fields that are wrong
 	var got []string
 	for _, f := range e.Fields {
 		values, err := f.valuesIn(r)
@@ -136,7 +137,7 @@ func (e Expectation) compareFields(r Reply) (difference string, _ error) {
 			return "", err
 		}
 		if !f.holds(values) {
-			missed.Fields = append(missed.Fields, f)
+			unmet.Fields = append(unmet.Fields, f)
 			got = append(got, fmt.Sprintf("%s: %.200s", f.Path, f.print(values)))
 		}
 	}
@@ -144,16 +145,16 @@ func (e Expectation) compareFields(r Reply) (difference string, _ error) {
 	case len(got) == 0:
 		return "", nil
 	case r.Error != "":
-		return fmt.Sprintf("wanted %v, and got no message", missed), nil
+		return fmt.Sprintf("wanted %v, and got no message", unmet), nil
 	}
-	return fmt.Sprintf("wanted %v, and got {%s}", missed, strings.Join(got, "; ")), nil
+	return fmt.Sprintf("wanted %v, and got {%s}", unmet, strings.Join(got, "; ")), nil
 }
 
 // valuesIn returns the field's values in a reply. If the field could not be checked when the script was read,
 // valuesIn checks its name and its type now.
 func (f Field) valuesIn(r Reply) (Values, error) {
 	node, found := r.body.find(f.Path)
-	if f.Default == nil {
+	if mayBeMisspelt := f.Default == nil; mayBeMisspelt {
 		if !found {
 			return nil, fmt.Errorf("the answer has no field %s: %.300s", f.Path, r.body.value.Text)
 		}

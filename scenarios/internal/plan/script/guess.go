@@ -24,30 +24,39 @@ const SimplifyRounds = 6
 // hide the damage, so higher values of round, which is less than [SimplifyRounds], put the restart at earlier points.
 func (s Script) Simplifications(stream string, round int) [][]Step {
 	relevant := s.onlyStream(stream)
-	// Drop the requests that had no effect in the original run. Without the faults they would take effect.
-	effective := tidy(removeSteps(relevant, func(i int) bool {
-		step := relevant[i]
-		recordedAnswer := step.Got
-		unanswered := recordedAnswer == NoAnswer && !step.creates() // later steps may depend on a creation
-		refusedWrite := step.refused() && !step.IsReadOnly()
-		return unanswered || refusedWrite
-	}))
+	effective := withoutIneffectiveRequests(relevant)
 	faultFree := tidy(removeSteps(effective,
 		func(i int) bool { return effective[i].Do == Fault || effective[i].Do == Converge }))
 	if round > 0 {
 		// Round 1 keeps all steps, and each later round drops another fifth from the end.
-		faultFree = capWaits(faultFree[:len(faultFree)*(SimplifyRounds-round)/(SimplifyRounds-1)])
+		const fifths = SimplifyRounds - 1
+		keptFifths := SimplifyRounds - round
+		faultFree = capWaits(faultFree[:len(faultFree)*keptFifths/fifths])
 	}
-	victims := []faults.Target{{Role: faults.RoleAll}, {Role: faults.RoleFollower, Stream: stream},
-		{Role: faults.RoleLeader, Stream: stream}}
+
+	allNodes := faults.Target{Role: faults.RoleAll}
+	follower := faults.Target{Role: faults.RoleFollower, Stream: stream}
+	leader := faults.Target{Role: faults.RoleLeader, Stream: stream}
+	roles := []faults.Target{allNodes, follower, leader}
+	roleOfRound := roles[round%len(roles)] // successive rounds try each role
 	// A fault without a Heal step is healed at once, so this kill is a restart. Its label is arbitrary, because
 	// faultFree has no other fault.
 	thenKill := func(t faults.Target) []Step {
 		return append(slices.Clip(faultFree), Step{Do: Fault, Fault: engine.StepSpec{Verb: "kill", Label: "f1", Target: t}})
 	}
-	allNodes, follower := victims[0], victims[1]
-	victimOfRound := victims[round%len(victims)] // successive rounds try each role
-	return [][]Step{thenKill(allNodes), thenKill(follower), withRestartsOnly(effective, victimOfRound), relevant, s.Steps}
+	return [][]Step{thenKill(allNodes), thenKill(follower), withRestartsOnly(effective, roleOfRound), relevant, s.Steps}
+}
+
+// withoutIneffectiveRequests drops the requests that had no effect in the original run. Without the original faults,
+// they would take effect.
+func withoutIneffectiveRequests(steps []Step) []Step {
+	return tidy(removeSteps(steps, func(i int) bool {
+		step := steps[i]
+		recordedAnswer := step.Got
+		unanswered := recordedAnswer == NoAnswer && !step.creates() // later steps may depend on a creation
+		refusedWrite := step.refused() && !step.IsReadOnly()
+		return unanswered || refusedWrite
+	}))
 }
 
 // onlyStream returns the steps that concern stream, a stream that it mirrors or sources, or no stream at all. If stream

@@ -23,7 +23,10 @@ import (
 //
 // A history has concurrent operations with start and end times, whereas a script is sequential. Operations are
 // therefore sorted by start time, the gaps between them become Wait steps, and a request that overlapped the next step
-// becomes Async.
+// becomes Async. For example:
+//
+//	history:  publish a from 0 to 3 ms, publish b from 1 to 4 ms, get from 9 to 10 ms
+//	script:   publish a (async), wait 1ms, publish b, wait 5ms, get
 
 // auditMark is the mark in a history at which the audit, the read-back at the end of a run, begins.
 const auditMark = "audit"
@@ -32,40 +35,52 @@ const auditMark = "audit"
 type timedStep struct {
 	Step
 
-	From, To int64
+	start, end int64
 }
 
 // FromHistory builds a script from the requests in h, the harness's own restarts and waits for convergence, and the
 // injected faults. Each injected fault must have At set, relative to the history time since. The script has no steps if
 // h has no recorded request.
 func FromHistory(h *history.History, injected []engine.StepSpec, since int64) Script {
-	all := requestSteps(h, nil, func(*history.Op) bool { return true })
-	if len(all) == 0 {
+	steps := requestSteps(h, nil, func(*history.Op) bool { return true })
+	if len(steps) == 0 {
 		return Script{}
 	}
-	first := all[0].From
-	for i, f := range slices.Concat(trimOverlaps(injected), harnessRestarts(h, since)) {
-		from, to := since+int64(*f.At), since+int64(*f.At+f.For)
-		first = min(first, from)
-		f.Label = fmt.Sprint("f", i+1)
-		f.At, f.For = nil, 0
-		definition, _ := faults.Lookup(f.Verb)
-		all = append(all, timedStep{Step{Do: Fault, Fault: f, Async: definition.Has(faults.Instant)}, from, from})
-		// An instant fault is a one-time action, which has no duration and needs no Heal step.
-		if !definition.Has(faults.Instant) {
-			all = append(all, timedStep{Step{Do: Heal, Fault: engine.StepSpec{Label: f.Label}}, to, to})
-		}
+	scriptStart := steps[0].start
+	for i, fault := range slices.Concat(trimOverlaps(injected), harnessRestarts(h, since)) {
+		scriptStart = min(scriptStart, since+int64(*fault.At))
+		steps = append(steps, faultSteps(fault, fmt.Sprint("f", i+1), since)...)
 	}
 	for _, e := range h.Events {
-		if c, is := e.Convergence(); is && e.At > first {
-			all = append(all, timedStep{Step{Do: Converge}, e.At, e.At})
-			if !c.OK { // the run has already failed, so later steps are not needed
-				all = slices.DeleteFunc(all, func(t timedStep) bool { return t.From >= e.At })
-				break
-			}
+		convergence, isConvergence := e.Convergence()
+		if !isConvergence || e.At <= scriptStart {
+			continue
 		}
+		if !convergence.OK { // the run has already failed, so later steps are not needed
+			steps = slices.DeleteFunc(steps, func(t timedStep) bool { return t.start >= e.At })
+			break
+		}
+		steps = append(steps, instantStep(Step{Do: Converge}, e.At))
 	}
-	return Script{Steps: tidy(sequence(all))}
+	return Script{Steps: tidy(sequence(steps))}
+}
+
+func instantStep(s Step, at int64) timedStep { return timedStep{Step: s, start: at, end: at} }
+
+// faultSteps converts a fault, whose At is relative to since, into a Fault step and a Heal step with the given label. A
+// one-time action has no duration, and gets no Heal step.
+func faultSteps(fault engine.StepSpec, label string, since int64) []timedStep {
+	injectedAt := since + int64(*fault.At)
+	healedAt := injectedAt + int64(fault.For)
+	fault.Label = label
+	fault.At, fault.For = nil, 0
+	if definition, _ := faults.Lookup(fault.Verb); definition.Has(faults.Instant) {
+		return []timedStep{instantStep(Step{Do: Fault, Fault: fault, Async: true}, injectedAt)}
+	}
+	return []timedStep{
+		instantStep(Step{Do: Fault, Fault: fault}, injectedAt),
+		instantStep(Step{Do: Heal, Fault: engine.StepSpec{Label: label}}, healedAt),
+	}
 }
 
 // trimOverlaps returns the faults sorted by start time. If a fault stops or pauses a node that an earlier fault still
@@ -90,18 +105,19 @@ func trimOverlaps(all []engine.StepSpec) []engine.StepSpec {
 // sequence sorts steps by start time, and inserts waits that reproduce the recorded timing. A request becomes Async if
 // it got no answer or was still in flight when the next step started.
 func sequence(all []timedStep) (steps []Step) {
-	slices.SortStableFunc(all, func(a, b timedStep) int { return cmp.Compare(a.From, b.From) })
+	slices.SortStableFunc(all, func(a, b timedStep) int { return cmp.Compare(a.start, b.start) })
 	for i, t := range all {
-		next := t.To
+		nextStart := t.end
 		if i+1 < len(all) {
-			next = all[i+1].From
+			nextStart = all[i+1].start
 		}
-		if next < t.To || t.Got == NoAnswer {
+		waitFrom := t.end
+		if overlapsNext := nextStart < t.end; overlapsNext || t.Got == NoAnswer {
 			t.Async = t.Do == Request
-			t.To = t.From
+			waitFrom = t.start
 		}
 		steps = append(steps, t.Step)
-		if pause := time.Duration(next - t.To).Round(time.Microsecond); pause > 0 {
+		if pause := time.Duration(nextStart - waitFrom).Round(time.Microsecond); pause > 0 {
 			steps = append(steps, Step{Do: Wait, For: faults.Duration(pause)})
 		}
 	}
@@ -138,7 +154,7 @@ func harnessRestarts(h *history.History, since int64) (all []engine.StepSpec) {
 // checker cited as evidence of the failure. It skips requests that cannot have reached a server, unless they are
 // witnesses.
 func requestSteps(h *history.History, witnesses []int64, selected func(*history.Op) bool) (all []timedStep) {
-	streamBySubject := map[string]string{} // stream names, by configured subject
+	streams := streamsBySubject{}
 	for i := range h.Ops {
 		op := &h.Ops[i]
 		// Wire holds a request's message and its answers. Without it, the request cannot be replayed.
@@ -147,26 +163,44 @@ func requestSteps(h *history.History, witnesses []int64, selected func(*history.
 		}
 		s := stepOf(op, h.Start)
 		s.Witness = slices.Contains(witnesses, op.ID)
-		unsent := op.Outcome == history.Failed && len(op.Wire.Answers) == 0 && !s.Witness
-		// The player sends flow control responses and the chunks of a restore by itself.
-		if api := s.Call().API; unsent || api == "FC" || api == "SNAPSHOT.RESTORE" {
+		unsent := op.Outcome == history.Failed && len(op.Wire.Answers) == 0
+		// A replay sends flow control responses and the chunks of a restore by itself.
+		api := s.Call().API
+		isAutomatic := api == "FC" || api == "SNAPSHOT.RESTORE"
+		if isAutomatic || unsent && !s.Witness {
 			continue
 		}
-		// A publish does not name its stream, so learn each stream's subjects from the steps that configure it.
-		var subjects []string
-		_ = json.Unmarshal(s.config()["subjects"], &subjects) // most steps have none
-		for _, subject := range subjects {
-			streamBySubject[subject] = cmp.Or(streamBySubject[subject], s.Stream)
-		}
-		for _, subject := range slices.Sorted(maps.Keys(streamBySubject)) {
-			if s.Stream == "" && history.Matches(subject, s.Subject) {
-				s.Stream = streamBySubject[subject]
-			}
+		streams.learn(s)
+		if s.Stream == "" {
+			s.Stream = streams.find(s.Subject)
 		}
 		sentAt, completedAt := op.Invoke, op.Complete
-		all = append(all, timedStep{s, sentAt, max(sentAt, completedAt)})
+		all = append(all, timedStep{Step: s, start: sentAt, end: max(sentAt, completedAt)})
 	}
 	return all
+}
+
+// streamsBySubject maps the subjects that streams were configured with to the streams' names. It is needed because a
+// publish does not name its stream.
+type streamsBySubject map[string]string
+
+// learn adds the subjects of the stream that s configures, if any. The first stream to use a subject keeps it.
+func (m streamsBySubject) learn(s Step) {
+	var subjects []string
+	_ = json.Unmarshal(s.config()["subjects"], &subjects) // most steps have none
+	for _, subject := range subjects {
+		m[subject] = cmp.Or(m[subject], s.Stream)
+	}
+}
+
+// find returns the stream that stores subject, or "".
+func (m streamsBySubject) find(subject string) string {
+	for _, filter := range slices.Sorted(maps.Keys(m)) {
+		if m[filter] != "" && history.Matches(filter, subject) {
+			return m[filter]
+		}
+	}
+	return ""
 }
 
 var absoluteTime = regexp.MustCompile(`2\d{3}-\d\d-\d\dT[\d:.]+Z`)
@@ -242,30 +276,35 @@ func (s Script) WithAnswers(h *history.History, witnesses []int64) Script {
 		steps[i].Got, steps[i].Witness = "", false
 	}
 	var lastWitnessAt int64
-	unseen := false // a witness is a delivery to a subscription, which no step shows
+	failedInDelivery := false
 	for i := range h.Ops {
 		op := &h.Ops[i]
 		isWitness := slices.Contains(witnesses, op.ID)
 		if isWitness {
 			lastWitnessAt = max(lastWitnessAt, op.Invoke)
-			unseen = unseen || op.Kind == history.Received
+			failedInDelivery = failedInDelivery || op.Kind == history.Received
 		}
-		if n := int(op.Prev); op.Kind == history.Sent && n > 0 && n <= len(steps) {
-			steps[n-1] = steps[n-1].withAnswer(op)
-			steps[n-1].Witness = steps[n-1].Witness || isWitness
+		if number := int(op.Prev); op.Kind == history.Sent && number > 0 && number <= len(steps) {
+			step := &steps[number-1]
+			*step = step.withAnswer(op)
+			step.Witness = step.Witness || isWitness
 		}
 	}
-	began, audited := h.Mark(auditMark)
+	return Script{Steps: steps, FailedInDelivery: failedInDelivery, Audit: auditSteps(h, witnesses, lastWitnessAt)}
+}
+
+// auditSteps returns the requests of the audit in h that show the failure: the witnesses, and the requests that may
+// have changed something before the last witness.
+func auditSteps(h *history.History, witnesses []int64, lastWitnessAt int64) []Step {
+	auditStart, audited := h.Mark(auditMark)
 	audit := requestSteps(h, witnesses, func(op *history.Op) bool {
-		return audited && op.Invoke >= began && op.Invoke <= lastWitnessAt
+		return audited && op.Invoke >= auditStart && op.Invoke <= lastWitnessAt
 	})
-	// Of the audit, keep the witnesses and the requests that may have changed something before them.
 	audit = slices.DeleteFunc(audit, func(t timedStep) bool { return t.IsReadOnly() && !t.Witness })
 	for i := range audit {
 		audit[i].Node = ""
 	}
-	return Script{Steps: steps, FailedInDelivery: unseen,
-		Audit: mapSteps(sequence(audit), func(s *Step) { s.Async = false })}
+	return mapSteps(sequence(audit), func(s *Step) { s.Async = false })
 }
 
 // Unanswered returns a script with only the steps of s, without the annotations that [Script.WithAnswers] adds.

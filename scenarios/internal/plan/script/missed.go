@@ -40,9 +40,12 @@ func MissEvent(n int, why error) history.Event {
 		Data: map[string]any{dataMissedStep: float64(n)}}
 }
 
+// step returns the n-th step, counted from 1.
+func (s Script) step(n int) Step { return s.Steps[n-1] }
+
 // MissedSteps describes each step that has been missed so far, except for the steps that the script allows to fail.
 func (s Script) MissedSteps(h *history.History) []string {
-	problems := s.missReasons(h, func(n int) bool { return !s.Steps[n-1].mayFail() })
+	problems := s.missReasons(h, func(n int) bool { return !s.step(n).mayFail() })
 	denials := history.Refusals(h)
 	for i, step := range s.Steps {
 		if denial := step.denialIn(denials); denial != "" {
@@ -51,7 +54,7 @@ func (s Script) MissedSteps(h *history.History) []string {
 	}
 	var lines []string
 	for _, n := range slices.Sorted(maps.Keys(problems)) {
-		step := s.Steps[n-1]
+		step := s.step(n)
 		step.Got, step.Expect = "", nil // describe the request without its recorded or wanted answer
 		lines = append(lines, fmt.Sprintf("%s, %s: %s", step.Position(n), s.Describe(step), problems[n]))
 	}
@@ -60,7 +63,8 @@ func (s Script) MissedSteps(h *history.History) []string {
 
 // WasMissed reports whether the n-th step was missed, in which case it has no answer to compare with its want.
 func (s Script) WasMissed(h *history.History, n int) bool {
-	return len(s.missReasons(h, func(other int) bool { return other == n && !s.Steps[n-1].mayFail() })) > 0
+	isThisRequiredStep := func(other int) bool { return other == n && !s.step(n).mayFail() }
+	return len(s.missReasons(h, isThisRequiredStep)) > 0
 }
 
 // UnsentSteps returns the positions ([Step.Position]) of the optional written steps that the client never sent. Such
@@ -68,8 +72,12 @@ func (s Script) WasMissed(h *history.History, n int) bool {
 func (s Script) UnsentSteps(h *history.History) (places []string) {
 	for i := range h.Ops {
 		op := &h.Ops[i]
-		if n := s.numberOf(op); n > 0 && s.Steps[n-1].Optional && s.Steps[n-1].IsHandwritten() && neverSent(op) {
-			places = append(places, s.Steps[n-1].Position(n))
+		n := s.numberOf(op)
+		if n == 0 {
+			continue
+		}
+		if step := s.step(n); step.Optional && step.IsHandwritten() && neverSent(op) {
+			places = append(places, step.Position(n))
 		}
 	}
 	return slices.Compact(places)
@@ -80,9 +88,13 @@ func (s Script) missReasons(h *history.History, selected func(n int) bool) map[i
 	problems := map[int]string{}
 	for i := range h.Ops {
 		op := &h.Ops[i]
+		n := s.numberOf(op)
+		if n == 0 || !selected(n) {
+			continue
+		}
 		// For a retried read the last attempt counts. For any other step the first problem does.
-		if n := s.numberOf(op); n > 0 && selected(n) && (problems[n] == "" || s.Steps[n-1].IsReadOnly()) {
-			problems[n] = s.Steps[n-1].missReason(op)
+		if step := s.step(n); problems[n] == "" || step.IsReadOnly() {
+			problems[n] = step.missReason(op)
 		}
 	}
 	for i := range h.Events {
@@ -100,7 +112,7 @@ func (s Script) numberOf(op *history.Op) int {
 	n := int(op.Prev)                                                 //nolint:gosec // the number of a step
 	isStep := op.Kind == history.Sent || op.Kind == history.Subscribe // other kinds use Prev differently
 	inFlight := op.Complete == 0
-	if !isStep || inFlight || n > len(s.Steps) {
+	if !isStep || inFlight || n < 1 || n > len(s.Steps) {
 		return 0
 	}
 	return n
@@ -116,29 +128,31 @@ func neverSent(op *history.Op) bool {
 // error from the server is no reason if the step has a want, because the want decides about that error.
 func (s Step) missReason(op *history.Op) string {
 	checkedByWant := s.HasWant() && !s.isAutoAck(op)
+	checkedByModel := !checkedByWant && !s.IsHandwritten()
 	switch {
-	case !checkedByWant && !s.IsHandwritten() && op.Outcome == history.Unknown:
+	case checkedByModel && op.Outcome == history.Unknown:
 		return "" // the model allows for a recorded request that may have taken effect
 	case neverSent(op):
 		return "the client could not send it (" + op.Err + ")"
-	case op.Err == opDisconnected && !s.wantsSilence(op):
+	case op.Err == opDisconnected && !s.wantsNoAnswer(op):
 		return "the connection broke before the answer was complete"
 	case checkedByWant:
 		return ""
 	case len(op.Wire.Answers) == 0:
 		return op.Err
 	}
-	// Refused does not count "no message". For a recorded step that error is a miss too.
 	subject := op.Key
-	if reply := ReplyTo(subject, answersOf(op)); reply.Refused() || reply.Code == noMessage && !s.IsHandwritten() {
+	reply := ReplyTo(subject, answersOf(op))
+	// Refused does not count "no message". For a recorded step that error is a miss too.
+	if reply.Refused() || reply.Code == noMessage && !s.IsHandwritten() {
 		return reply.Problem()
 	}
 	return ""
 }
 
-// wantsSilence reports whether the operation got no answer and the step wants just that, as for a request that is
+// wantsNoAnswer reports whether the operation got no answer and the step wants just that, as for a request that is
 // meant to crash its node.
-func (s Step) wantsSilence(op *history.Op) bool {
+func (s Step) wantsNoAnswer(op *history.Op) bool {
 	if len(op.Wire.Answers) > 0 || s.isAutoAck(op) {
 		return false
 	}

@@ -94,10 +94,10 @@ func (n *neighbour) addOutage() {
 	if next := slices.IndexFunc(n.Steps[from:until], func(s Step) bool { return s.Do == Fault }); next >= 0 {
 		until = from + next
 	}
-	away := n.fault(oneOf(n.rng, "stop", "kill", "pause", "isolate"), n.randomNode())
+	outage := n.fault(oneOf(n.rng, "stop", "kill", "pause", "isolate"), n.randomNode())
 	// Insert at the later index first, so that from stays valid.
-	n.insert(until, n.randomWait(), Step{Do: Heal, Fault: engine.StepSpec{Label: away.Fault.Label}}, Step{Do: Converge})
-	n.insert(from, away, wait(2*time.Second)) // leave time for elections
+	n.insert(until, n.randomWait(), Step{Do: Heal, Fault: engine.StepSpec{Label: outage.Fault.Label}}, Step{Do: Converge})
+	n.insert(from, outage, wait(2*time.Second)) // leave time for elections
 }
 
 // addRestart inserts a restart, or replaces a fault that has no Heal step with a restart. A restart is a fault without
@@ -133,7 +133,8 @@ func (n *neighbour) addStreamUpdate() {
 	}
 	n.insert(at, apiRequest(UpdateStream, name, config))
 	// A setting that only the earlier steps have is removed by the update. Otherwise the update adds it.
-	mergeSettings(oneOf(n.rng, n.Steps[:at], n.Steps[at:]), name, "", oneOf(n.rng, streamSettings...))
+	beforeUpdate, fromUpdateOn := n.Steps[:at], n.Steps[at:]
+	mergeSettings(oneOf(n.rng, beforeUpdate, fromUpdateOn), name, "", oneOf(n.rng, streamSettings...))
 }
 
 // changeRetention sets a stream's retention policy, and makes sure that the stream has a consumer.
@@ -157,8 +158,8 @@ func (n *neighbour) changeConsumer() {
 
 // addMirrorOrSource adds a stream that mirrors or sources the script's first stream.
 func (n *neighbour) addMirrorOrSource() {
-	origin := n.Streams()[0]
-	name := n.uniqueName("M") // always copy the first stream: the checkers cannot follow chains of copies
+	origin := n.Streams()[0] // always the first stream, because the checkers cannot follow chains of mirrors and sources
+	name := n.uniqueName("M")
 	from := fmt.Sprintf(oneOf(n.rng, `"mirror":{"name":%q}`, `"sources":[{"name":%q}]`), origin)
 	n.insert(n.randomIndexAfter(n.creationIndex(origin)), apiRequest(CreateStream, name,
 		fmt.Sprintf(`{"name":%q,"storage":"file","num_replicas":3,%s}`, name, from)))
@@ -189,24 +190,30 @@ func (n *neighbour) addPublishes() {
 // from the consumer. The node thus delivers messages before a replica comparison can resync its replica.
 func (n *neighbour) leadAfterHeal() {
 	var steps []Step
-	away := map[string][]cluster.NodeID{}
-	consumer := ""
+	victims := map[string][]cluster.NodeID{} // by fault label
+	consumer := ""                           // as STREAM.CONSUMER
 	for _, s := range n.Steps {
 		steps = append(steps, s)
-		switch call, nodes := s.Call(), away[s.Fault.Label]; {
+		switch call, returned := s.Call(), victims[s.Fault.Label]; {
 		case call.API == CreateConsumer:
 			consumer = call.Stream + "." + call.Consumer
 		case s.Do == Fault:
-			away[s.Fault.Label] = s.Fault.Target.Nodes
-		case s.Do == Heal && consumer != "" && len(nodes) > 0:
-			lead := apiRequest("CONSUMER.LEADER.STEPDOWN", consumer, fmt.Sprintf(`{"placement":{"preferred":%q}}`, nodes[0]))
-			take := pull(consumer)
-			// Do not wait for the answers.
-			lead.Async, take.Async = true, true
-			steps = append(steps, wait(time.Second), lead, wait(time.Second/2), take, wait(time.Second/2))
+			victims[s.Fault.Label] = s.Fault.Target.Nodes
+		case s.Do == Heal && consumer != "" && len(returned) > 0:
+			steps = append(steps, fetchFrom(returned[0], consumer)...)
 		}
 	}
 	n.Steps = steps
+}
+
+// fetchFrom returns steps that ask node to become the consumer's leader, and then fetch from the consumer. They do not
+// wait for the answers.
+func fetchFrom(node cluster.NodeID, consumer string) []Step {
+	stepdown := apiRequest("CONSUMER.LEADER.STEPDOWN", consumer, fmt.Sprintf(`{"placement":{"preferred":%q}}`, node))
+	stepdown.Async = true
+	fetch := pull(consumer)
+	fetch.Async = true
+	return []Step{wait(time.Second), stepdown, wait(time.Second / 2), fetch, wait(time.Second / 2)}
 }
 
 // randomStream picks a stream, and returns its name and the index of the step that creates it.

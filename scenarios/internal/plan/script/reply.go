@@ -52,13 +52,18 @@ const (
 )
 
 // Refused reports whether the request failed, including by timeout. An error that only means "no message" does not
-// count.
+// count. The predicates on a reply differ as follows:
+//
+//	reply                        failed  Refused  Unavailable
+//	empty fetch                  no      no       no
+//	get of a missing message     yes     no       no
+//	wrong last sequence          yes     yes      no
+//	timeout, or no responders    yes     yes      yes
 func (r Reply) Refused() bool {
 	return r.Error != "" && !r.emptyFetch && r.Code != notFound && r.Code != noMessage
 }
 
-// failed reports whether the request ended in an error for an application. A get of a missing message does, and an
-// empty fetch does not.
+// failed reports whether an application would see the reply as an error.
 func (r Reply) failed() bool { return r.Error != "" && !r.emptyFetch }
 
 // Unavailable reports whether the cluster could not answer, as during an election.

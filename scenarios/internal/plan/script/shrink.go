@@ -33,14 +33,14 @@ type TryFunc func(steps []Step, next ...[]Step) ([]Step, error)
 func Shrink(steps []Step, effort int, try TryFunc) ([]Step, error) {
 	const chunksPerEffort, shortScriptSteps = 8, 40
 	s := &shrinker{steps: steps, try: try, maxChunks: chunksPerEffort * effort}
-	s.removeGroups(func(_ int, step Step) string { return step.noEffectReason() })
-	s.removeGroups(func(_ int, step Step) string { return step.Stream })
-	s.removeGroups(func(_ int, step Step) string { return step.Fault.Label })
-	s.removeGroups(func(_ int, step Step) string { return step.Call().Consumer })
-	// Ranges of requests, except those that create the streams and consumers which the others need.
+	s.removeGroups(Step.noEffectReason)
+	s.removeGroups(func(step Step) string { return step.Stream })
+	s.removeGroups(func(step Step) string { return step.Fault.Label }) // a fault together with its heal
+	s.removeGroups(func(step Step) string { return step.Call().Consumer })
+	// Remove ranges of requests, and then all requests of a kind, except the creations that the others need.
 	s.removeEach(func(step Step) bool { return step.Subject != "" && !step.creates() })
 	s.simplifyTiming()
-	s.removeGroups(func(_ int, step Step) string { return stringIf(!step.creates(), step.Call().API) })
+	s.removeGroups(func(step Step) string { return stringIf(!step.creates(), step.Call().API) })
 	s.simplifyFaults()
 	s.lowerLimits()
 	// The remaining changes take about one run for each step, which is too slow for a long script.
@@ -120,8 +120,7 @@ func (s *shrinker) reduce(names []string, build func(kept map[string]bool) []Ste
 		}
 		return tidy(build(kept))
 	}
-	// The size halves, rounding up, and goes from 1 to 0, which ends the loop.
-	for size := len(distinct); size > 0 && len(distinct) <= size*s.maxChunks; size = min(size-1, (size+1)/2) {
+	for size := len(distinct); size > 0 && len(distinct) <= size*s.maxChunks; size = nextChunkSize(size) {
 		for from := 0; from < len(distinct) && s.err == nil; {
 			var next [][]Step
 			for at := from + size; at < len(distinct) && len(next) < MaxSpeculativeRuns; at += size {
@@ -136,18 +135,30 @@ func (s *shrinker) reduce(names []string, build func(kept map[string]bool) []Ste
 	}
 }
 
+// nextChunkSize halves size, rounding up, except that 1 becomes 0. For example: 10, 5, 3, 2, 1, 0.
+func nextChunkSize(size int) int { return min(size-1, (size+1)/2) }
+
 // removeEach tries to remove ranges of the steps for which removable is true.
 func (s *shrinker) removeEach(removable func(Step) bool) {
-	s.removeGroups(func(i int, step Step) string { return stringIf(removable(step), strconv.Itoa(i)) })
+	groups := make([]string, len(s.steps))
+	for i, step := range s.steps {
+		groups[i] = stringIf(removable(step), strconv.Itoa(i))
+	}
+	s.removeByGroup(groups)
 }
 
-// removeGroups tries to remove groups of steps. group returns a step's group, or "" if the step must stay.
-func (s *shrinker) removeGroups(group func(int, Step) string) {
-	all := s.steps
+// removeGroups tries to remove groups of steps. groupOf returns a step's group, or "" if the step must stay.
+func (s *shrinker) removeGroups(groupOf func(Step) string) {
 	groups := make([]string, len(s.steps))
-	for i, step := range all {
-		groups[i] = group(i, step)
+	for i, step := range s.steps {
+		groups[i] = groupOf(step)
 	}
+	s.removeByGroup(groups)
+}
+
+// removeByGroup tries to remove groups of steps. groups[i] is the group of s.steps[i], or "" if that step must stay.
+func (s *shrinker) removeByGroup(groups []string) {
+	all := s.steps // s.steps changes with each accepted candidate, but groups refers to these indexes
 	s.reduce(groups, func(kept map[string]bool) []Step {
 		// removeSteps also renumbers the stream sequences to which the remaining steps refer.
 		return removeSteps(all, func(i int) bool { return !kept[groups[i]] })
@@ -224,32 +235,49 @@ func (s *shrinker) simplifyTiming() {
 func (s *shrinker) simplifyFaults() {
 	const maxFaults = 6 // if there are more faults, leave it to the next pass to remove some
 	all := Script{Steps: s.steps}.Faults()
-	for _, f := range all[:min(maxFaults, len(all))] {
-		change := func(edit func(*engine.StepSpec)) bool {
-			return s.attempt(mapSteps(s.steps, func(step *Step) {
-				if step.Do == Fault && step.Fault.Label == f.Label {
-					edit(&step.Fault)
-				}
-			}))
-		}
-		s.attempt(removeSteps(s.steps,
-			func(i int) bool { return s.steps[i].Do == Heal && s.steps[i].Fault.Label == f.Label }))
-		signals := []string{"kill", "stop", "pause"}
-		if !slices.Contains(signals, f.Verb) {
-			for _, verb := range signals {
-				if change(func(f *engine.StepSpec) { f.Verb, f.Args = verb, nil }) {
-					break
-				}
-			}
-		}
-		if len(f.Target.Nodes) > 0 {
-			for _, t := range s.roles() {
-				if change(func(f *engine.StepSpec) { f.Target = t }) {
-					break
-				}
-			}
+	for _, fault := range all[:min(maxFaults, len(all))] {
+		s.healAtOnce(fault)
+		s.replaceWithSignal(fault)
+		s.targetByRole(fault)
+	}
+}
+
+// healAtOnce tries to remove a fault's Heal step. A fault without a Heal step ends immediately.
+func (s *shrinker) healAtOnce(fault engine.StepSpec) {
+	isItsHeal := func(i int) bool { return s.steps[i].Do == Heal && s.steps[i].Fault.Label == fault.Label }
+	s.attempt(removeSteps(s.steps, isItsHeal))
+}
+
+func (s *shrinker) replaceWithSignal(fault engine.StepSpec) {
+	signals := []string{"kill", "stop", "pause"}
+	if slices.Contains(signals, fault.Verb) {
+		return
+	}
+	for _, verb := range signals {
+		if s.attemptFaultChange(fault.Label, func(f *engine.StepSpec) { f.Verb, f.Args = verb, nil }) {
+			return
 		}
 	}
+}
+
+func (s *shrinker) targetByRole(fault engine.StepSpec) {
+	if len(fault.Target.Nodes) == 0 {
+		return
+	}
+	for _, role := range s.roles() {
+		if s.attemptFaultChange(fault.Label, func(f *engine.StepSpec) { f.Target = role }) {
+			return
+		}
+	}
+}
+
+// attemptFaultChange attempts the current script with change applied to the fault that has the given label.
+func (s *shrinker) attemptFaultChange(label string, change func(*engine.StepSpec)) bool {
+	return s.attempt(mapSteps(s.steps, func(step *Step) {
+		if step.Do == Fault && step.Fault.Label == label {
+			change(&step.Fault)
+		}
+	}))
 }
 
 // roles returns the targets to try for a fault: all nodes, and the leader and a follower of the stream that is created

@@ -34,7 +34,10 @@ func (s Script) Prefixed(prefix string) Script {
 	streams := s.Streams()
 	rename := func(text string) string {
 		return word.ReplaceAllStringFunc(text, func(w string) string {
-			return stringIf(slices.Contains(streams, w), prefix) + w
+			if slices.Contains(streams, w) {
+				return prefix + w
+			}
+			return w
 		})
 	}
 	return Script{Steps: mapSteps(s.Steps, func(step *Step) {
@@ -45,7 +48,10 @@ func (s Script) Prefixed(prefix string) Script {
 		step.Data = rename(step.Data)
 		step.Stream = rename(step.Stream)
 		step.Header = mapHeader(step.Header, func(key, value string) string {
-			return stringIf(key == "Nats-Batch-Id", prefix) + rename(value) // and a batch by its ID
+			if key == "Nats-Batch-Id" { // the model identifies a batch by its ID
+				return prefix + rename(value)
+			}
+			return rename(value)
 		})
 		step.Fault.Target.Stream = rename(step.Fault.Target.Stream)
 		step.Want = rename(step.Want)
@@ -63,31 +69,45 @@ func Merge(scripts ...Script) (joined Script) {
 	var groups []group
 	for _, s := range scripts {
 		g := groupOf(s)
-		if i := slices.IndexFunc(groups, g.sameFaults); i >= 0 {
-			for n := range g.phases {
-				groups[i].phases[n] = append(groups[i].phases[n], g.phases[n]...)
-			}
+		if i := slices.IndexFunc(groups, g.sameBarriers); i >= 0 {
+			groups[i].add(g)
 		} else {
 			groups = append(groups, g)
 		}
 	}
 	for i, g := range groups {
-		for n, shared := range g.shared {
+		for n, barrier := range g.barriers {
 			// A label pairs a fault with its Heal step. Every group numbers its labels from f1, so make them
 			// unique.
-			shared.Fault.Label += stringIf(shared.Do != Converge, fmt.Sprint("-of-", i+1))
+			if barrier.Do != Converge {
+				barrier.Fault.Label += fmt.Sprint("-of-", i+1)
+			}
 			joined.Steps = append(joined.Steps, interleave(g.phases[n])...)
-			joined.Steps = append(joined.Steps, shared)
+			joined.Steps = append(joined.Steps, barrier)
 		}
-		joined.Steps = append(joined.Steps, interleave(g.phases[len(g.shared)])...)
+		lastPhase := g.phases[len(g.barriers)]
+		joined.Steps = append(joined.Steps, interleave(lastPhase)...)
 	}
 	return joined
 }
 
-// A group is a set of scripts with the same Fault, Heal and Converge steps.
+// A group is a set of scripts with the same barriers. A barrier is a Fault, Heal or Converge step. It affects the whole
+// cluster, so it runs once for all scripts of the group:
+//
+//	phases[0], barriers[0], phases[1], barriers[1], ..., phases[len(barriers)]
 type group struct {
-	shared []Step     // the Fault, Heal and Converge steps, which affect the whole cluster
-	phases [][][]Step // phases[i][k] is script k's steps before shared[i]; the last phase follows them all
+	barriers []Step
+	phases   []phase
+}
+
+// A phase holds the steps between two barriers, as one list for each script of a group.
+type phase [][]Step
+
+// add adds the scripts of other, which must have the same barriers, to g.
+func (g *group) add(other group) {
+	for n := range other.phases {
+		g.phases[n] = append(g.phases[n], other.phases[n]...)
+	}
 }
 
 // groupOf returns a group that contains only s. It renumbers the fault labels, so that scripts whose faults differ only
@@ -98,17 +118,20 @@ func groupOf(s Script) (g group) {
 		if step.Do != Fault && step.Do != Heal && step.Do != Converge {
 			continue
 		}
-		first := slices.IndexFunc(s.Faults(), func(f engine.StepSpec) bool { return f.Label == step.Fault.Label })
-		step.Fault.Label = stringIf(first >= 0, fmt.Sprint("f", first+1))
-		g.shared = append(g.shared, step)
-		g.phases = append(g.phases, [][]Step{s.Steps[begin:i]})
+		faultIndex := slices.IndexFunc(s.Faults(), func(f engine.StepSpec) bool { return f.Label == step.Fault.Label })
+		step.Fault.Label = "" // for a Converge step, which belongs to no fault
+		if faultIndex >= 0 {
+			step.Fault.Label = fmt.Sprint("f", faultIndex+1)
+		}
+		g.barriers = append(g.barriers, step)
+		g.phases = append(g.phases, phase{s.Steps[begin:i]})
 		begin = i + 1
 	}
-	g.phases = append(g.phases, [][]Step{s.Steps[begin:]})
+	g.phases = append(g.phases, phase{s.Steps[begin:]})
 	return g
 }
 
-func (g group) sameFaults(o group) bool { return reflect.DeepEqual(g.shared, o.shared) }
+func (g group) sameBarriers(o group) bool { return reflect.DeepEqual(g.barriers, o.barriers) }
 
 // interleave merges lists of steps so that all lists end at the same moment, assuming that only waits take time.
 // Aligning the ends preserves each step's distance from the fault that follows.
@@ -124,21 +147,22 @@ func interleave(lists [][]Step) (merged []Step) {
 			remaining += step.For
 		}
 		for _, step := range steps {
-			all = append(all, scheduled{step, remaining})
+			all = append(all, scheduled{step: step, remaining: remaining})
 			remaining -= step.For
 		}
 	}
 	slices.SortStableFunc(all, func(a, b scheduled) int { return cmp.Compare(b.remaining, a.remaining) })
-	for i, d := range all {
-		if d.step.Do != Wait {
-			merged = append(merged, d.step)
+	for i, current := range all {
+		if current.step.Do != Wait {
+			merged = append(merged, current.step)
 		}
 		// Wait until the next step of any list is due or, after the last step, until the end.
+		pause := current.remaining
 		if i+1 < len(all) {
-			d.remaining -= all[i+1].remaining
+			pause -= all[i+1].remaining
 		}
-		if d.remaining > 0 {
-			merged = append(merged, Step{Do: Wait, For: d.remaining})
+		if pause > 0 {
+			merged = append(merged, Step{Do: Wait, For: pause})
 		}
 	}
 	return merged
