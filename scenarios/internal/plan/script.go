@@ -46,15 +46,15 @@ func ScriptScenario(s engine.Scenario, sc *script.Script, first ...engine.Step) 
 	s.Recovery, s.Teardown = 0, nil
 	s.Steps = func(*engine.Plan) []engine.Step {
 		run := engine.Do("play the script", func(ctx context.Context, r *engine.Run) error {
-			return (&scriptRun{Script: sc.LabelledByLine(), r: r, active: map[string]faults.Fault{}}).run(ctx)
+			sr := &scriptRun{Script: sc.LabelledByLine(), r: r, activeFaults: map[string]faults.Fault{}}
+			return sr.run(ctx)
 		})
 		return slices.Concat([]engine.Step{engine.StartAll(), engine.Supervise(), engine.Converge("first start")}, first,
 			[]engine.Step{run})
 	}
 	s.Claims = func(r *engine.Run) (cs []reports.Claim) {
-		// OutsideFaults means that faults are injected without the engine's knowledge, as when the explorer replays a
-		// failure. The engine then omits NoUnplannedExit, and the run does not measure what NoMissedStepsClaim needs.
-		if r.Scenario.OutsideFaults {
+		// In the explorer, the engine omits NoUnplannedExit, and the run does not measure what NoMissedStepsClaim needs.
+		if runsInExplorer(r) {
 			cs = append(cs, engine.NoUnplannedExit(r))
 		} else {
 			cs = append(cs, NoMissedStepsClaim())
@@ -68,6 +68,10 @@ func ScriptScenario(s engine.Scenario, sc *script.Script, first ...engine.Step) 
 	}
 	return s
 }
+
+// runsInExplorer reports whether the explorer, the search for failures in simulated runs, is replaying the script. It
+// injects faults without the engine's knowledge, and counts missed steps itself.
+func runsInExplorer(r *engine.Run) bool { return r.Scenario.OutsideFaults }
 
 // modelClaims returns the claim that the model allows every answer. It omits the claim if the script has wants and the
 // model has too few operations to check, as in a script without a stream. The wants alone then decide the run.
@@ -92,7 +96,7 @@ func (p Plan) checkScript() error {
 		return errors.New("a script cannot be combined with checks, which apply only to workloads: remove 'checks'")
 	}
 	for i, s := range p.Script.Steps {
-		if s.Line == 0 { // a recorded step uses the accounts of the variant that was explored
+		if !s.IsHandwritten() { // a recorded step uses the accounts of the variant that was explored
 			continue
 		}
 		err := p.checkAccount(s.Account)
@@ -124,10 +128,10 @@ func (p Plan) saveScriptStep() engine.Step {
 type scriptRun struct {
 	script.Script
 
-	r       *engine.Run
-	clients *generate.Player
-	active  map[string]faults.Fault // the faults that have not been healed, by label
-	actions sync.WaitGroup          // operator actions in progress
+	r            *engine.Run
+	clients      *generate.Player
+	activeFaults map[string]faults.Fault // the faults that have not been healed, by label
+	actions      sync.WaitGroup          // operator actions in progress
 
 	latestProbe atomic.Pointer[runningProbe] // nil until a written fault has been injected
 	// justConverged is true at the start and after each convergence, until the next fault or stream placement. The meta
@@ -135,90 +139,97 @@ type scriptRun struct {
 	justConverged bool
 }
 
+func (sr *scriptRun) step(n int) script.Step { return sr.Steps[n-1] }
+
 // run takes the script's steps and then audits the cluster. It audits even if the cluster failed a step, because a
 // cluster that does not converge may also have lost messages.
-func (p *scriptRun) run(ctx context.Context) (err error) {
-	p.clients, err = generate.NewPlayer(ctx, p.r.Env, p.Script)
-	defer p.clients.Close()
+func (sr *scriptRun) run(ctx context.Context) (err error) {
+	sr.clients, err = generate.NewPlayer(ctx, sr.r.Env, sr.Script)
+	defer sr.clients.Close()
 	if err != nil {
 		return err
 	}
 	// The explorer's replays must cause the same traffic each time, so their clients add no requests of their own.
-	p.clients.Exploring = p.r.Scenario.OutsideFaults
-	p.justConverged = true
+	sr.clients.Exploring = runsInExplorer(sr.r)
+	sr.justConverged = true
 	audit := engine.Do("read everything back", func(ctx context.Context, _ *engine.Run) error {
 		limited, cancel := context.WithTimeout(ctx, ReadBackTimeout)
 		defer cancel()
-		return engine.ClusterFailed(p.clients.Audit(limited))
+		return engine.ClusterFailed(sr.clients.Audit(limited))
 	})
 	// If the cluster fails a step, WithFinalSteps still records the replicas and runs the audit.
-	steps := replicas.WithFinalSteps(engine.Do("take the steps", p.runSteps), []engine.Step{replicas.Record(), audit})
-	return p.r.Play(ctx, steps, audit, replicas.Converge("at the end", p.mayRemoveLate()))
+	steps := replicas.WithFinalSteps(engine.Do("take the steps", sr.runSteps), []engine.Step{replicas.Record(), audit})
+	return sr.r.Play(ctx, steps, audit, replicas.Converge("at the end", sr.mayRemoveLate()))
 }
 
 // mayRemoveLate reports whether convergence needs extra time, because acks remove messages from one of the script's
 // streams and a replica that missed an ack removes the message late. [script.Script.NoLateRemoval] rules that out.
-func (p *scriptRun) mayRemoveLate() bool { return p.RemovesOnAck() && !p.NoLateRemoval }
+func (sr *scriptRun) mayRemoveLate() bool { return sr.RemovesOnAck() && !sr.NoLateRemoval }
 
 // runSteps takes the steps in order until one fails, and then heals all remaining faults. If nothing failed, it waits
 // for the cluster to converge.
-func (p *scriptRun) runSteps(ctx context.Context, _ *engine.Run) (err error) {
-	taken := 0
-	for ; taken < len(p.Steps) && err == nil; taken++ {
-		err = p.runStep(ctx, taken+1, p.Steps[taken])
+func (sr *scriptRun) runSteps(ctx context.Context, _ *engine.Run) (err error) {
+	n := 1 // the next step
+	for ; n <= len(sr.Steps) && err == nil; n++ {
+		err = sr.runStep(ctx, n, sr.step(n))
 		if err == nil {
 			err = ctx.Err()
 		}
 	}
-	if taken < len(p.Steps) {
-		p.recordMiss(taken+1, errors.New("the run ended before this step"))
+	if n <= len(sr.Steps) {
+		sr.recordMiss(n, errors.New("the run ended before this step"))
 	}
-	p.clients.Pause(ctx)
-	p.actions.Wait()
-	for _, label := range slices.Sorted(maps.Keys(p.active)) { // only after an error
-		err = errors.Join(err, p.heal(context.WithoutCancel(ctx), label))
+	sr.clients.Finish(ctx)
+	sr.actions.Wait()
+	for _, label := range slices.Sorted(maps.Keys(sr.activeFaults)) { // only after an error
+		err = errors.Join(err, sr.heal(context.WithoutCancel(ctx), label))
 	}
-	p.recordMissedCount()
+	sr.recordMissedCount()
 	if err != nil {
 		return err
 	}
-	return p.converge(ctx)
+	return sr.converge(ctx)
 }
 
 // runStep takes the n-th step.
-func (p *scriptRun) runStep(ctx context.Context, n int, s script.Step) error {
+func (sr *scriptRun) runStep(ctx context.Context, n int, s script.Step) error {
 	switch s.Do {
 	case script.Wait:
 		await.Sleep(ctx, time.Duration(s.For))
 	case script.Converge:
-		// A fault's entry ends with an implicit Converge step, which may be skipped while other faults are active.
-		// Only a Converge step that starts its own entry counts as missed.
-		if ownEntry := n > 1 && !s.SameEntry(p.Steps[n-2]); ownEntry && s.IsHandwritten() && len(p.active) > 0 {
-			p.recordMiss(n, errors.New("the cluster cannot converge while a fault is active; heal the fault first"))
+		if sr.isExplicitConverge(n) && len(sr.activeFaults) > 0 {
+			sr.recordMiss(n, errors.New("the cluster cannot converge while a fault is active; heal the fault first"))
 		}
-		return p.converge(ctx)
+		return sr.converge(ctx)
 	case script.Intact:
-		p.checkIntact(ctx, n, s)
+		sr.checkIntact(ctx, n, s)
 	case script.Heal:
-		return p.heal(ctx, s.Fault.Label)
+		return sr.heal(ctx, s.Fault.Label)
 	case script.Fault:
-		return p.runFault(ctx, n, s)
+		return sr.runFault(ctx, n, s)
 	default:
-		if p.justConverged && s.PlacesStream() { // the step makes the meta leader choose nodes for a stream
-			p.justConverged = false
-			p.clients.AwaitPlacement(ctx, s)
+		if sr.justConverged && s.PlacesStream() { // the step makes the meta leader choose nodes for a stream
+			sr.justConverged = false
+			sr.clients.AwaitPlacement(ctx, s)
 		}
-		p.runClientStep(ctx, n, s)
+		sr.runClientStep(ctx, n, s)
 	}
 	return nil
 }
 
+// isExplicitConverge reports whether the n-th step, a Converge, was written by the user as an entry of its own. A
+// fault's entry also ends with a Converge step, but that implicit step may be skipped while other faults are active.
+func (sr *scriptRun) isExplicitConverge(n int) bool {
+	s := sr.step(n)
+	return n > 1 && s.IsHandwritten() && !s.SameEntry(sr.step(n-1))
+}
+
 // converge waits for the cluster to converge and the clients to reconnect. It does nothing while a fault is active.
-func (p *scriptRun) converge(ctx context.Context) error {
-	if len(p.active) > 0 {
+func (sr *scriptRun) converge(ctx context.Context) error {
+	if len(sr.activeFaults) > 0 {
 		return nil
 	}
-	p.justConverged = true
-	defer p.clients.AwaitClients(ctx)
-	return replicas.Converge("after the faults", p.mayRemoveLate()).Do(ctx, p.r)
+	sr.justConverged = true
+	defer sr.clients.AwaitClients(ctx)
+	return replicas.Converge("after the faults", sr.mayRemoveLate()).Do(ctx, sr.r)
 }

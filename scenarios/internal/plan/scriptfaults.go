@@ -45,37 +45,38 @@ func isUnprobedFault(s script.Step) bool { return s.Do == script.Fault && !s.IsH
 
 // runFault takes a step that is a fault or an operator action. Steps are numbered from 1. If the step is
 // impossible, such as killing a node that is already down, runFault records it as missed and the script continues.
-func (p *scriptRun) runFault(ctx context.Context, stepNumber int, s script.Step) error {
-	p.awaitProbe()
+func (sr *scriptRun) runFault(ctx context.Context, stepNumber int, s script.Step) error {
+	sr.awaitProbe()
 	def, _ := faults.Lookup(s.Fault.Verb)
 	if def.Has(faults.Instant) { // a one-time action, such as a leader stepdown
 		// recordMiss does nothing if the error is nil.
-		p.actions.Go(func() { p.recordMiss(stepNumber, p.runAction(ctx, s)) })
+		sr.actions.Go(func() { sr.recordMiss(stepNumber, sr.runAction(ctx, s)) })
 		if s.Async {
 			return nil
 		}
-		p.actions.Wait()
+		sr.actions.Wait()
 	} else {
-		p.recordMiss(stepNumber, noteNotTaken(p.r, s.Fault, p.inject(ctx, def, stepNumber, s)))
+		err := sr.inject(ctx, def, stepNumber, s)
+		sr.recordMiss(stepNumber, noteNotTaken(sr.r, s.Fault, err))
 	}
-	p.notifyClients()
-	if p.HasHealStep(s.Fault.Label) { // a later Heal step ends it
+	sr.notifyClients()
+	if sr.HasHealStep(s.Fault.Label) { // a later Heal step ends it
 		return nil
 	}
-	if err := p.heal(ctx, s.Fault.Label); err != nil {
+	if err := sr.heal(ctx, s.Fault.Label); err != nil {
 		return err
 	}
-	return p.converge(ctx)
+	return sr.converge(ctx)
 }
 
 // runAction performs an operator action. The engine confirms its effect, so it needs no background probe. For a written
 // step, it is an error if the action had nothing to change.
-func (p *scriptRun) runAction(ctx context.Context, s script.Step) error {
-	if err := TryStep(ctx, p.r, s.Fault); err != nil || !s.IsHandwritten() {
+func (sr *scriptRun) runAction(ctx context.Context, s script.Step) error {
+	if err := TryStep(ctx, sr.r, s.Fault); err != nil || !s.IsHandwritten() {
 		return err
 	}
 	changedNothing := false
-	p.r.Rec.Last(func(h *history.History) {
+	sr.r.Rec.Last(func(h *history.History) {
 		changedNothing = slices.ContainsFunc(h.Events, func(e history.Event) bool {
 			return e.Data[dataHeldAlready] != nil && strings.HasPrefix(e.Name, s.Fault.Label+" ")
 		})
@@ -87,42 +88,42 @@ func (p *scriptRun) runAction(ctx context.Context, s script.Step) error {
 }
 
 // inject starts the fault of a step and, for a written step, its probe.
-func (p *scriptRun) inject(ctx context.Context, def faults.Definition, stepNumber int, s script.Step) error {
-	f, err := p.makeFault(ctx, def, s.Fault)
+func (sr *scriptRun) inject(ctx context.Context, def faults.Definition, stepNumber int, s script.Step) error {
+	f, err := sr.makeFault(ctx, def, s.Fault)
 	if err != nil {
 		return err
 	}
-	p.active[s.Fault.Label] = f // even if Inject fails, since it may have hit some victims
-	p.record(s, f, history.StageDecided, "")
-	err = f.Inject(ctx, p.r.Cluster)
+	sr.activeFaults[s.Fault.Label] = f // even if Inject fails, since it may have hit some victims
+	sr.recordStage(s, f, history.StageDecided, "")
+	err = f.Inject(ctx, sr.r.Cluster)
 	if err == nil {
 		err = checkTriggered(f)
 	}
 	switch {
 	case !s.IsHandwritten(): // not probed, so it is recorded as active without a check
-		p.record(s, f, history.StageInForce, "")
+		sr.recordStage(s, f, history.StageInForce, "")
 	case err != nil:
-		p.record(s, f, history.StageNotSeen, err.Error())
+		sr.recordStage(s, f, history.StageNotSeen, err.Error())
 	default:
 		running := &runningProbe{done: make(chan struct{})}
-		p.latestProbe.Store(running)
+		sr.latestProbe.Store(running)
 		go func() {
 			defer close(running.done)
-			p.recordMiss(stepNumber, p.probe(ctx, s, f, &running.awaited))
+			sr.recordMiss(stepNumber, sr.probe(ctx, s, f, &running.awaited))
 		}()
 	}
 	return err
 }
 
 // makeFault selects the fault's victims, the nodes that it hits, and constructs the fault.
-func (p *scriptRun) makeFault(ctx context.Context, d faults.Definition, s engine.StepSpec) (faults.Fault, error) {
-	call := faults.Call{Target: s.Target, Args: s.Args, Seed: p.r.Env.Seed, Victims: s.Target.Nodes}
+func (sr *scriptRun) makeFault(ctx context.Context, d faults.Definition, s engine.StepSpec) (faults.Fault, error) {
+	call := faults.Call{Target: s.Target, Args: s.Args, Seed: sr.r.Env.Seed, Victims: s.Target.Nodes}
 	if call.Target.Stream != "" {
-		call.Target.Account = cmp.Or(s.Target.Account, p.r.Env.Account())
+		call.Target.Account = cmp.Or(s.Target.Account, sr.r.Env.Account())
 	}
 	if d.On == faults.OnNodes && len(call.Victims) == 0 {
 		var err error
-		if call.Victims, err = p.r.Select(ctx, call.Target.Selector()); err != nil {
+		if call.Victims, err = sr.r.Select(ctx, call.Target.Selector()); err != nil {
 			return nil, err
 		}
 	}
@@ -141,14 +142,14 @@ func checkTriggered(f faults.Fault) error {
 // probe records whether the fault is active, and returns an error if it is not. It keeps polling for as long as the
 // script is not waiting for the result: a CPU limit, for example, becomes visible only once later steps make the daemon
 // busy.
-func (p *scriptRun) probe(ctx context.Context, s script.Step, f faults.Fault, awaited *atomic.Bool) error {
+func (sr *scriptRun) probe(ctx context.Context, s script.Step, f faults.Fault, awaited *atomic.Bool) error {
 	var seen faults.Observation
 	var err error
 	deadline := time.Now().Add(probeDeadline)
 	await.Until(ctx, probeInterval, func() bool {
 		limited, cancel := context.WithTimeout(ctx, probeTimeout)
 		defer cancel()
-		seen, err = f.InForce(limited, p.r.Cluster)
+		seen, err = f.InForce(limited, sr.r.Cluster)
 		timeIsUp := awaited.Load() && time.Now().After(deadline)
 		return timeIsUp || err == nil && seen.InForce
 	})
@@ -156,46 +157,46 @@ func (p *scriptRun) probe(ctx context.Context, s script.Step, f faults.Fault, aw
 	case err != nil:
 		err = fmt.Errorf("cannot tell whether the fault took effect: %w", err)
 	case seen.InForce:
-		p.record(s, f, history.StageInForce, seen.Detail)
+		sr.recordStage(s, f, history.StageInForce, seen.Detail)
 		return nil
 	default:
 		err = fmt.Errorf("the fault did not take effect: %s", seen.Detail)
 	}
-	p.record(s, f, history.StageNotSeen, err.Error())
+	sr.recordStage(s, f, history.StageNotSeen, err.Error())
 	return err
 }
 
 // awaitProbe returns when the probe of the latest fault has recorded its result.
-func (p *scriptRun) awaitProbe() {
-	if running := p.latestProbe.Load(); running != nil {
+func (sr *scriptRun) awaitProbe() {
+	if running := sr.latestProbe.Load(); running != nil {
 		running.awaited.Store(true)
 		<-running.done
 	}
 }
 
 // heal ends the fault with the given label, if it is active.
-func (p *scriptRun) heal(ctx context.Context, label string) error {
-	f := p.active[label]
+func (sr *scriptRun) heal(ctx context.Context, label string) error {
+	f := sr.activeFaults[label]
 	if f == nil {
 		return nil
 	}
-	p.awaitProbe()
-	i := slices.IndexFunc(p.Steps, func(s script.Step) bool { return s.Do == script.Fault && s.Fault.Label == label })
-	p.record(p.Steps[i], f, history.StageHealing, "")
-	err := f.Heal(ctx, p.r.Cluster)
-	p.record(p.Steps[i], f, history.StageHealed, "")
-	p.recordMiss(i+1, checkTriggered(f)) // the fault may have ended without its trigger ever occurring
-	delete(p.active, label)
-	p.notifyClients()
+	sr.awaitProbe()
+	n := 1 + slices.IndexFunc(sr.Steps, func(s script.Step) bool { return s.Do == script.Fault && s.Fault.Label == label })
+	sr.recordStage(sr.step(n), f, history.StageHealing, "")
+	err := f.Heal(ctx, sr.r.Cluster)
+	sr.recordStage(sr.step(n), f, history.StageHealed, "")
+	sr.recordMiss(n, checkTriggered(f)) // the fault may have ended without its trigger ever occurring
+	delete(sr.activeFaults, label)
+	sr.notifyClients()
 	return err
 }
 
 // notifyClients tells the clients that their connections may have broken, and which nodes the active faults affect.
-func (p *scriptRun) notifyClients() {
-	p.justConverged = false
+func (sr *scriptRun) notifyClients() {
+	sr.justConverged = false
 	affected := map[string]generate.FaultEffect{}
-	for _, spec := range p.Faults() {
-		f := p.active[spec.Label]
+	for _, spec := range sr.Faults() {
+		f := sr.activeFaults[spec.Label]
 		if f == nil {
 			continue
 		}
@@ -207,15 +208,15 @@ func (p *scriptRun) notifyClients() {
 			affected[node] = max(affected[node], effect)
 		}
 	}
-	p.clients.FaultsChanged(affected)
+	sr.clients.FaultsChanged(affected)
 }
 
-// record adds a stage of the fault of step s to the history.
-func (p *scriptRun) record(s script.Step, f faults.Fault, stage history.Stage, detail string) {
+// recordStage adds a stage of the fault of step s to the history.
+func (sr *scriptRun) recordStage(s script.Step, f faults.Fault, stage history.Stage, detail string) {
 	e := history.Event{Name: s.Fault.Label + " " + f.Name(), Stage: stage, Nodes: cluster.Names(f.Victims()),
 		Detail: detail, Data: map[string]any{}}
 	if !s.IsHandwritten() {
 		e.Data[history.DataUnprobed] = f.Name()
 	}
-	p.r.Rec.Event(e.OfFault(faults.Recorded(f)))
+	sr.r.Rec.Event(e.OfFault(faults.Recorded(f)))
 }

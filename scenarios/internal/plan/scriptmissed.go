@@ -30,46 +30,46 @@ func NoMissedStepsClaim() reports.Claim {
 		check.Measured{Names: []string{playedMeasurement}, Needs: []check.Bound{check.Exactly(figureMissed, 0)}})
 }
 
-// recordMiss records that the n-th step did not happen as written, unless err is nil. It records nothing during an
-// exploration, which injects faults of its own (Scenario.OutsideFaults) and counts such steps itself.
-func (p *scriptRun) recordMiss(n int, err error) {
-	if err != nil && !p.r.Scenario.OutsideFaults {
-		p.r.Rec.Event(script.MissEvent(n, err))
+// recordMiss records that the n-th step did not happen as written, unless err is nil. It records nothing in the
+// explorer, which counts such steps itself.
+func (sr *scriptRun) recordMiss(n int, err error) {
+	if err != nil && !runsInExplorer(sr.r) {
+		sr.r.Rec.Event(script.MissEvent(n, err))
 	}
 }
 
 // wasMissed reports whether the n-th step did not happen as written. Rec.Last gives access to the history so far.
-func (p *scriptRun) wasMissed(n int) (missed bool) {
-	p.r.Rec.Last(func(h *history.History) { missed = p.WasMissed(h, n) })
+func (sr *scriptRun) wasMissed(n int) (missed bool) {
+	sr.r.Rec.Last(func(h *history.History) { missed = sr.WasMissed(h, n) })
 	return missed
 }
 
 // anyMissed reports whether any step has been missed so far, in which case a wrong answer may only be a consequence.
-func (p *scriptRun) anyMissed() bool { return len(p.missedSteps()) > 0 }
+func (sr *scriptRun) anyMissed() bool { return len(sr.missedSteps()) > 0 }
 
 // missedSteps describes the steps that have been missed so far. It first waits for the background check that the latest
 // fault took effect, because a fault without effect is a missed step too.
-func (p *scriptRun) missedSteps() (lines []string) {
-	p.awaitProbe()
-	p.r.Rec.Last(func(h *history.History) { lines = p.MissedSteps(h) })
+func (sr *scriptRun) missedSteps() (lines []string) {
+	sr.awaitProbe()
+	sr.r.Rec.Last(func(h *history.History) { lines = sr.MissedSteps(h) })
 	return lines
 }
 
 // recordMissedCount records the measurement that [NoMissedStepsClaim] checks. Call it after the last step has ended.
-func (p *scriptRun) recordMissedCount() {
+func (sr *scriptRun) recordMissedCount() {
 	const shown = 3 // missed steps that the measurement describes
-	lines := p.missedSteps()
-	if p.r.Scenario.OutsideFaults { // an exploration; see recordMiss
+	lines := sr.missedSteps()
+	if runsInExplorer(sr.r) {
 		return
 	}
 	detail := strings.Join(lines[:min(len(lines), shown)], "; ")
 	if len(lines) > shown {
 		detail += fmt.Sprintf("; and %d more", len(lines)-shown)
 	}
-	p.r.Measure(playedMeasurement, detail, map[string]any{figureMissed: len(lines)})
+	sr.r.Measure(playedMeasurement, detail, map[string]any{figureMissed: len(lines)})
 	var unsent []string
-	p.r.Rec.Last(func(h *history.History) { unsent = p.UnsentSteps(h) })
+	sr.r.Rec.Last(func(h *history.History) { unsent = sr.UnsentSteps(h) })
 	if len(unsent) > 0 {
-		p.r.NotExamined("Optional requests that the client could not send, in " + strings.Join(unsent, ", ") + ".")
+		sr.r.NotExamined("Optional requests that the client could not send, in " + strings.Join(unsent, ", ") + ".")
 	}
 }

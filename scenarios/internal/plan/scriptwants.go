@@ -49,45 +49,49 @@ func IsWantClaim(claim string) bool { return claim == claimAnswers || claim == c
 func wantMeasurement(s script.Step) string { return "[" + cmp.Or(s.Subject, "stream "+s.Stream) + "]" }
 
 // runClientStep takes the n-th step, counted from 1, which a client performs, and checks its answer.
-func (p *scriptRun) runClientStep(ctx context.Context, n int, s script.Step) {
-	beganAt := p.r.Rec.Now()
-	// Send the step once. An async step is not retried, because the script does not wait for it.
-	if !s.IsReadOnly() || s.Async {
-		p.clients.Play(ctx, n, s, func(answers script.Answers) {
-			p.checkAnswer(ctx, n, beganAt, answers, p.replyTo(ctx, n, answers))
+func (sr *scriptRun) runClientStep(ctx context.Context, n int, s script.Step) {
+	beganAt := sr.r.Rec.Now()
+	switch {
+	case !s.IsReadOnly() || s.Async: // an async read is not retried either, because the script does not wait for it
+		sr.clients.Play(ctx, n, s, func(answers script.Answers) {
+			sr.checkAnswer(ctx, n, beganAt, answers, sr.replyTo(ctx, n, answers))
 		})
-		return
+	case s.Expect != nil:
+		sr.readUntilSettled(ctx, n, beganAt, s)
+	default:
+		sr.readUntilWanted(ctx, n, beganAt, s)
 	}
-	if s.Expect != nil {
-		p.readUntilSettled(ctx, n, beganAt, s)
-		return
-	}
+}
+
+// readUntilWanted retries the n-th step, a read, until its answer is s.Want or wantTimeout has passed. A read without a
+// Want is sent once.
+func (sr *scriptRun) readUntilWanted(ctx context.Context, n int, beganAt int64, s script.Step) {
 	var last script.Answers
 	await.Until(ctx, retryInterval, func() bool {
-		sentAfter := time.Duration(p.r.Rec.Now() - beganAt)
-		p.clients.Play(ctx, n, s, func(answers script.Answers) { last = answers })
+		sentAfter := time.Duration(sr.r.Rec.Now() - beganAt)
+		sr.clients.Play(ctx, n, s, func(answers script.Answers) { last = answers })
 		return s.Want == "" || last.Gist() == s.Want || sentAfter >= wantTimeout
 	})
-	p.checkAnswer(ctx, n, beganAt, last, last.To(s))
+	sr.checkAnswer(ctx, n, beganAt, last, last.To(s))
 }
 
 // readUntilSettled retries the n-th step, a read, until its expectation holds or its time is up.
-func (p *scriptRun) readUntilSettled(ctx context.Context, n int, beganAt int64, s script.Step) {
-	elapsed := func() time.Duration { return time.Duration(p.r.Rec.Now() - beganAt) }
+func (sr *scriptRun) readUntilSettled(ctx context.Context, n int, beganAt int64, s script.Step) {
+	elapsed := func() time.Duration { return time.Duration(sr.r.Rec.Now() - beganAt) }
 	baseTimeout := cmp.Or(time.Duration(s.Timeout), script.AnswerWithin)
 	for {
 		var answers script.Answers
 		sentAfter := elapsed()
 		// Shorten the timeout, so that a request that is dropped in an election leaves time for another attempt.
 		s.Timeout = faults.Duration(s.Expect.Timeout(baseTimeout, sentAfter))
-		p.clients.Play(ctx, n, s, func(got script.Answers) { answers = got })
-		after := elapsed()
-		reply := p.replyTo(ctx, n, answers).WithElapsed(after)
+		sr.clients.Play(ctx, n, s, func(got script.Answers) { answers = got })
+		answeredAfter := elapsed()
+		reply := sr.replyTo(ctx, n, answers).WithElapsed(answeredAfter)
 		if ctx.Err() != nil || s.Expect.Settled(reply, sentAfter) {
-			if s.Do == script.Received {
-				p.recordMiss(n, p.clients.CheckSubscribers(n, s))
+			if s.Do == script.Received { // what a disconnected subscriber has received says nothing about the server
+				sr.recordMiss(n, sr.clients.CheckSubscribers(n, s))
 			}
-			p.checkAnswer(ctx, n, beganAt, answers, reply)
+			sr.checkAnswer(ctx, n, beganAt, answers, reply)
 			return
 		}
 		await.Sleep(ctx, s.Expect.Pause(elapsed()))
@@ -96,86 +100,99 @@ func (p *scriptRun) readUntilSettled(ctx context.Context, n int, beganAt int64, 
 
 // replyTo parses the answers to the n-th step. If the step's want depends on it, replyTo also finds out whether the
 // error outlasts a leader election.
-func (p *scriptRun) replyTo(ctx context.Context, n int, answers script.Answers) script.Reply {
-	s := p.Steps[n-1]
+func (sr *scriptRun) replyTo(ctx context.Context, n int, answers script.Answers) script.Reply {
+	s := sr.step(n)
 	reply := answers.To(s)
-	switch {
-	case s.Expect == nil || !s.Expect.MayBeElection(reply) || p.wasMissed(n): // the duration does not matter
-	case s.IsReadOnly() || s.Async:
+	if s.Expect == nil || !s.Expect.MayBeElection(reply) || sr.wasMissed(n) {
+		return reply
+	}
+	recipient := sr.clients.RecipientOf(s) // the stream, consumer or meta leader that had to answer
+	if s.IsReadOnly() || s.Async {
 		// Do not wait out an election. A read is retried anyway, and while an async step waited, later steps would
 		// change the cluster's state.
-		reply.Lasting = p.clients.RecipientOf(s).Absent(reply)
-	default:
-		reply.Lasting = p.clients.RecipientOf(s).ErrorLasts(ctx, reply)
+		reply.Lasting = recipient.Absent(reply)
+	} else {
+		reply.Lasting = recipient.ErrorLasts(ctx, reply)
 	}
 	return reply
 }
 
 // checkAnswer records whether the n-th step got its wanted answer. It records nothing for a missed step, and does not
 // count a wrong answer as a failure if any step was missed. beganAt is the step's start on the history's clock.
-func (p *scriptRun) checkAnswer(ctx context.Context, n int, beganAt int64, answers script.Answers, reply script.Reply) {
-	s := p.Steps[n-1]
-	switch {
-	case ctx.Err() != nil, p.wasMissed(n): // there is no answer to compare
-	case s.Expect != nil:
-		p.checkExpectation(n, beganAt, reply)
-	case s.Want != "" && (answers.Gist() == s.Want || !p.anyMissed()):
-		p.r.Measure(wantMeasurement(s), "", map[string]any{figureStep: n, figureGot: answers.Gist(), figureWant: s.Want})
+func (sr *scriptRun) checkAnswer(ctx context.Context, n int, beganAt int64, answers script.Answers,
+	reply script.Reply) {
+	s := sr.step(n)
+	if ctx.Err() != nil || sr.wasMissed(n) {
+		return // there is no answer to compare
 	}
+	if s.Expect != nil {
+		sr.checkExpectation(n, beganAt, reply)
+		return
+	}
+	if s.Want == "" {
+		return
+	}
+	got := answers.Gist()
+	if got != s.Want && sr.anyMissed() {
+		return // without this step's measurement, the claim is inconclusive
+	}
+	sr.r.Measure(wantMeasurement(s), "", map[string]any{figureStep: n, figureGot: got, figureWant: s.Want})
 }
 
 // checkExpectation is checkAnswer for a step with an Expect. If the reply cannot be compared with the expectation, the
 // step counts as missed.
-func (p *scriptRun) checkExpectation(n int, beganAt int64, r script.Reply) {
-	s := p.Steps[n-1]
+func (sr *scriptRun) checkExpectation(n int, beganAt int64, r script.Reply) {
+	s := sr.step(n)
 	difference, err := s.Expect.Compare(r)
 	if err != nil {
-		p.recordMiss(n, err)
+		sr.recordMiss(n, err)
 		return
 	}
-	inconclusive := difference != "" && p.anyMissed()
+	inconclusive := difference != "" && sr.anyMissed()
 	if inconclusive {
 		difference += ", but that may follow from a step that did not happen as written"
 	}
-	figures := map[string]any{check.FigureFailed: difference != "" && !inconclusive, figureConclusive: !inconclusive}
-	figures[figureStep] = n
+	failed := difference != "" && !inconclusive
+	figures := map[string]any{figureStep: n, check.FigureFailed: failed, figureConclusive: !inconclusive}
 	if difference != "" {
 		figures[figureSymptom] = s.Expect.Symptom(r)
 	}
 	// The step may have run out of time. Record when it waited, so that the checker can tell whether a stall of the
 	// machine explains a failure.
 	if r.Error == script.NoAnswer || s.Expect.Within > 0 {
-		figures[check.FigureWaits] = [][2]int64{{beganAt, p.r.Rec.Now()}}
+		figures[check.FigureWaits] = [][2]int64{{beganAt, sr.r.Rec.Now()}}
 	}
-	p.r.Measure(expectPrefix+s.Position(n), difference, figures)
+	sr.r.Measure(expectPrefix+s.Position(n), difference, figures)
 }
 
 // checkIntact takes the n-th step, a [script.Intact], which wants that no node has resynced its replica of the stream.
 // If it finds no resync but some node's status is unavailable or truncated, it records nothing, so that the claim
 // cannot pass.
-func (p *scriptRun) checkIntact(ctx context.Context, n int, s script.Step) {
+func (sr *scriptRun) checkIntact(ctx context.Context, n int, s script.Step) {
 	const none = "no healing" // the output calls a resync a healing
-	prefix := fmt.Sprintf("stream %s/%s: ", cmp.Or(s.Account, p.r.Env.Account()), s.Stream)
+	prefix := fmt.Sprintf("stream %s/%s: ", cmp.Or(s.Account, sr.r.Env.Account()), s.Stream)
 	ctx, cancel := context.WithTimeout(ctx, wantTimeout)
 	defer cancel()
 	var resyncs []string
 	complete := true
-	for _, node := range p.r.Env.Nodes() {
+	for _, node := range sr.r.Env.Nodes() {
 		var status health.Status
 		if url := node.Endpoints().Status; url != "" && observe.GetJSON(ctx, url, &status) != nil {
 			complete = false
 		}
 		// Healed counts the replicas that the node has resynced since it started, but describes only the first few.
-		list := status.Replicas.Healed
-		complete = complete && list.Count == len(list.First)
-		for _, line := range list.First {
+		count, descriptions := status.Replicas.Healed.Count, status.Replicas.Healed.First
+		if count != len(descriptions) {
+			complete = false
+		}
+		for _, line := range descriptions {
 			if how, ok := strings.CutPrefix(line, prefix); ok {
 				resyncs = append(resyncs, fmt.Sprintf("a healing on %s, which %s", node.ID(), how))
 			}
 		}
 	}
 	if complete || len(resyncs) > 0 {
-		p.r.Measure(wantMeasurement(s), "",
+		sr.r.Measure(wantMeasurement(s), "",
 			map[string]any{figureStep: n, figureGot: cmp.Or(strings.Join(resyncs, "; "), none), figureWant: none})
 	}
 }

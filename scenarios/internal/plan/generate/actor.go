@@ -25,12 +25,12 @@ const requestTimeout = 2 * time.Second
 // An actor is a client with its own source of random numbers. The methods in this file record everything that they
 // send and receive in the history. Its random numbers are not safe for concurrent use; see [actor.fork].
 type actor struct {
-	*world               // the state that all actors of the run share
-	env    *workload.Env // scoped to this actor's site and account, unlike world.env
-	client *workload.Client
-	rand   *rand.Rand
-	focus  *collisionTarget // the target that several actors race on; nil outside [actor.collide]
-	step   uint64           // number of the script step being run, from 1; 0 outside a script
+	*world                   // the state that all actors of the run share
+	env        *workload.Env // scoped to this actor's site and account, unlike world.env
+	client     *workload.Client
+	rand       *rand.Rand
+	collision  *collisionTarget // the target that several actors race on; nil outside [actor.collide]
+	scriptStep uint64           // number of the script step being run, from 1; 0 outside a script
 	// timeout overrides requestTimeout for a script step, unless it is zero.
 	timeout time.Duration
 }
@@ -63,7 +63,7 @@ func (a *actor) conn() *nats.Conn { return a.client.JS.Conn() }
 // function with a timeout and records the entry with the outcome. Wire holds the message and its replies, and Prev
 // the number of the script step that caused the operation, if any.
 func (a *actor) newOp(kind history.Kind, m *nats.Msg) *history.Op {
-	return &history.Op{Kind: kind, Target: Target, Key: m.Subject, Prev: a.step,
+	return &history.Op{Kind: kind, Target: Target, Key: m.Subject, Prev: a.scriptStep,
 		Wire: &history.Wire{Account: a.env.Scope().Account, Message: recordedContent(m)}}
 }
 

@@ -12,9 +12,7 @@ import (
 // history and checked after the run.
 //
 // A stream value is the clients' cached view of a stream, and may be stale. onRandomStream picks a stream that
-// satisfies a predicate: isShared (not reserved for one area of the generator, such as buckets), takesPlainPublishes
-// (shared, and takes ordinary publishes), writable (takes them, and is not sealed) or deletable (shared, and not kept
-// for the final read-back).
+// satisfies a predicate. A shared stream is one that no part of the generator, such as buckets, has reserved.
 
 func adminFeatures() []Feature {
 	return []Feature{

@@ -61,7 +61,7 @@ func (a *actor) auditStream(ctx context.Context, name string) {
 	for _, i := range a.rand.Perm(len(subjects))[:min(len(subjects), auditSubjects)] {
 		_, _ = a.getWithRetry(ctx, name, msgGetRequest{LastFor: subjects[i]})
 	}
-	s, known := a.stream(name)
+	s, known := a.cachedStream(name)
 	s.StreamConfig = info.Config
 	// A script must cause only its own writes, so its audit publishes nothing here.
 	acksPublishes := known && s.takesPlainPublishes() && !s.NoAck

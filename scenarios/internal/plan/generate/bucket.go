@@ -94,7 +94,7 @@ func (a *actor) randomBucket() stream {
 
 // randomKey picks the subject of a key in bucket s.
 func (a *actor) randomKey(s stream) string {
-	if a.picksHot() {
+	if a.choosesHotSubject() {
 		return subjectOf(s, hotKey)
 	}
 	return strings.TrimSuffix(s.Subjects[0], ">") + pickTarget(a, []string{"a.1", "a.2", "b.1", "c.1"})

@@ -70,8 +70,8 @@ func (s stream) acceptsChurn() bool { return s.takesPlainPublishes() || isBucket
 // would evict those messages before the rollup removes them.
 func (a *actor) churnLimit() int64 { return oneOf[int64](a, 3, 5) }
 
-// picksHot decides whether a request goes to the hot subject, as 15 of 16 do with churn.
-func (a *actor) picksHot() bool { return a.featureEnabled(churn) && !a.oneIn(16) }
+// choosesHotSubject decides whether a request goes to the hot subject, as 15 of 16 do with churn.
+func (a *actor) choosesHotSubject() bool { return a.featureEnabled(churn) && !a.oneIn(16) }
 
 // subjectOf fills the wildcard of a stream's first subject with a key such as "a.1".
 func subjectOf(s stream, key string) string {
@@ -81,7 +81,7 @@ func subjectOf(s stream, key string) string {
 
 // newSubject returns a subject of a stream that no other request has used.
 func (a *actor) newSubject(s stream, kind string) string {
-	return subjectOf(s, "a."+kind+strconv.FormatUint(a.serial.Add(1), 10))
+	return subjectOf(s, "a."+kind+strconv.FormatUint(a.idCounter.Add(1), 10))
 }
 
 // overwriteHot writes about the given number of bytes to the hot subject, in more messages than any churnLimit

@@ -28,7 +28,7 @@ func (a *actor) collide(ctx context.Context, operations []operation) {
 	var wg sync.WaitGroup
 	for range 2 + a.rand.IntN(2) {
 		racer := a.fork(pick(a.rand, a.actors).client)
-		racer.focus = common
+		racer.collision = common
 		if !a.oneIn(4) { // otherwise the operation races with itself
 			op = pick(a.rand, operations)
 		}

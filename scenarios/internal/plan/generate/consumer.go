@@ -80,7 +80,11 @@ func (s stream) storesWithoutInterest() bool {
 // more likely.
 func (cs *consumers) setup(ctx context.Context, a *actor) error {
 	for _, s := range a.allStreams() {
-		for n := oneOf(a, 1, 1, 2, 3); n > 0 && s.isShared() && a.featureEnabled("consumers"); n-- {
+		count := oneOf(a, 1, 1, 2, 3) // drawn even for a stream that is skipped, because stored seeds depend on that
+		if !s.isShared() || !a.featureEnabled("consumers") {
+			continue
+		}
+		for range count {
 			cs.add(ctx, a, s)
 		}
 	}
@@ -200,20 +204,20 @@ func (a *actor) deleteConsumer(ctx context.Context, c *consumer) {
 }
 
 func (a *actor) recreateConsumer(ctx context.Context, c *consumer) {
-	if s, ok := a.stream(c.stream); ok {
+	if s, ok := a.cachedStream(c.stream); ok {
 		a.deleteConsumer(ctx, c)
 		_ = a.putConsumer(ctx, c, "create", a.randomConsumerConfig(s, c.name))
 	}
 }
 
 func (a *actor) updateConsumer(ctx context.Context, c *consumer) {
-	if s, ok := a.stream(c.stream); ok {
+	if s, ok := a.cachedStream(c.stream); ok {
 		_ = a.putConsumer(ctx, c, "update", a.randomConsumerUpdate(s, c.cachedConfig()))
 	}
 }
 
 func (a *actor) scaleConsumer(ctx context.Context, c *consumer) {
-	if s, ok := a.stream(c.stream); ok {
+	if s, ok := a.cachedStream(c.stream); ok {
 		cfg := c.cachedConfig()
 		cfg.Replicas = oneOf(a, 0, 1, s.Replicas, 1+a.rand.IntN(max(1, s.Replicas)))
 		_ = a.putConsumer(ctx, c, "update", cfg)
@@ -242,7 +246,7 @@ func (a *actor) pauseConsumer(ctx context.Context, c *consumer) {
 
 // resetConsumer resets c to its ack floor or to a random sequence.
 func (a *actor) resetConsumer(ctx context.Context, c *consumer) {
-	if s, ok := a.stream(c.stream); ok {
+	if s, ok := a.cachedStream(c.stream); ok {
 		_ = a.api(ctx, c.subject("RESET"), oneOf(a, nil, encode(map[string]uint64{"seq": a.randomSequence(s)})))
 	}
 }
@@ -259,20 +263,19 @@ func (a *actor) misuseConsumer(ctx context.Context, c *consumer) {
 			pullRequest{Group: "unknown", ID: "unknown", NoWait: true}, pullRequest{MaxBytes: 1, NoWait: true}))
 		return
 	}
-	if s, ok := a.stream(c.stream); ok && a.oneIn(3) { // the name is taken
+	if s, ok := a.cachedStream(c.stream); ok && a.oneIn(3) { // the name is taken
 		_ = a.putConsumer(ctx, c, "create", a.randomConsumerConfig(s, c.name))
 		return
 	}
-	oneOf(a,
-		// In order: overlapping filters, an empty token, more delays than deliveries, a start sequence that the policy
-		// does not take, an impossible replica count, a wildcard in the deliver subject, and a mismatched name.
-		func() { cfg.FilterSubject, cfg.FilterSubjects = "", []string{c.stream + ".>", c.stream + ".a.>"} },
-		func() { cfg.FilterSubject, cfg.FilterSubjects = c.stream+"..a", nil },
-		func() { cfg.MaxDeliver, cfg.BackOff = 1, []time.Duration{1, 2, 3} },
-		func() { cfg.DeliverPolicy, cfg.OptStartSeq = jetstream.DeliverNewPolicy, 1 },
+	makeInvalid := oneOf(a,
+		func() { cfg.FilterSubject, cfg.FilterSubjects = "", []string{c.stream + ".>", c.stream + ".a.>"} }, // overlap
+		func() { cfg.FilterSubject, cfg.FilterSubjects = c.stream+"..a", nil },                              // empty token
+		func() { cfg.MaxDeliver, cfg.BackOff = 1, []time.Duration{1, 2, 3} },                                // extra delays
+		func() { cfg.DeliverPolicy, cfg.OptStartSeq = jetstream.DeliverNewPolicy, 1 },                       // wrong policy
 		func() { cfg.Replicas = oneOf(a, -1, 99) },
-		func() { cfg.DeliverSubject = "push.*" },
-		func() { cfg.Durable = "other" },
-	)()
+		func() { cfg.DeliverSubject = "push.*" }, // wildcard
+		func() { cfg.Durable = "other" },         // differs from the name
+	)
+	makeInvalid()
 	_ = a.putConsumer(ctx, c, "update", cfg)
 }

@@ -14,7 +14,8 @@ import (
 
 // This file has the random operations on mirrors and streams with sources. Both are called copies here, and a stream
 // that they copy from is an origin. Replies are only recorded; a checker ("the model") compares them with JetStream's
-// rules after the run.
+// rules after the run. Stored seeds depend on the order of the random calls here, including those whose result goes
+// unused.
 
 const v214 = "v2.14.0"
 
@@ -104,18 +105,24 @@ func (c *copies) setup(ctx context.Context, a *actor) error {
 		}
 	}
 	if a.featureEnabled("consumed_origin") {
-		origin, copied := a.privateStream("O"), a.privateStream("C")
-		origin.Retention = oneOf(a, jetstream.WorkQueuePolicy, jetstream.InterestPolicy)
-		copied.Subjects = nil
-		if a.oneIn(2) {
-			a.mirror(&copied, a.randomSource(origin))
-		} else {
-			copied.Sources = []*jetstream.StreamSource{a.randomSource(origin)}
-		}
-		a.createWithRetry(ctx, origin)
-		a.createWithRetry(ctx, copied)
+		a.createConsumedOrigin(ctx)
 	}
 	return ctx.Err()
+}
+
+// createConsumedOrigin creates a work queue or interest stream, and a copy that is its only consumer.
+func (a *actor) createConsumedOrigin(ctx context.Context) {
+	origin := a.privateStream("O")
+	copied := a.privateStream("C")
+	origin.Retention = oneOf(a, jetstream.WorkQueuePolicy, jetstream.InterestPolicy)
+	copied.Subjects = nil
+	if a.oneIn(2) {
+		a.makeMirror(&copied, a.randomSource(origin))
+	} else {
+		copied.Sources = []*jetstream.StreamSource{a.randomSource(origin)}
+	}
+	a.createWithRetry(ctx, origin)
+	a.createWithRetry(ctx, copied)
 }
 
 // privateStream returns a stream without limits that is reserved for the calling area. Only its replica count,
@@ -129,7 +136,7 @@ func (a *actor) privateStream(prefix string) stream {
 
 func (c *copies) createLate(ctx context.Context, a *actor) {
 	const maxCopies = 4
-	n := len(slices.DeleteFunc(a.allStreams(), func(s stream) bool { return !isCopy(s) }))
+	n := a.countStreams(isCopy)
 	if s, ok := c.randomCopy(a, oneOf(a, "mirror", "sources")); ok && n < maxCopies {
 		_ = a.create(ctx, s) // the model checks the reply
 	}
@@ -151,7 +158,7 @@ func (c *copies) randomCopy(a *actor, kind string) (s stream, ok bool) {
 	if kind == "mirror" {
 		src, ok := c.anySource(a)
 		if ok {
-			a.mirror(&s, src)
+			a.makeMirror(&s, src)
 		}
 		return s, ok
 	}
@@ -164,9 +171,9 @@ func (c *copies) randomCopy(a *actor, kind string) (s stream, ok bool) {
 	return s, len(s.Sources) > 0
 }
 
-// mirror makes s a mirror of src. A mirror that skips messages gets one replica unless "sparse_mirror" is enabled.
+// makeMirror makes s a mirror of src. A mirror that skips messages gets one replica unless "sparse_mirror" is enabled.
 // In v2.15.3 its followers often stop at the first gap, which would hide any other bug in the run.
-func (a *actor) mirror(s *stream, src *jetstream.StreamSource) {
+func (a *actor) makeMirror(s *stream, src *jetstream.StreamSource) {
 	whole := src.FilterSubject == "" && src.SubjectTransforms == nil && src.OptStartSeq == 0 && src.OptStartTime == nil
 	s.Mirror = src
 	if !whole && !a.featureEnabled("sparse_mirror") {
@@ -187,10 +194,14 @@ func (c *copies) anySource(a *actor) (*jetstream.StreamSource, bool) {
 // addSource adds a random source to cfg, unless it would overlap with an existing source from the same origin.
 func (c *copies) addSource(a *actor, cfg *config) {
 	src, ok := c.anySource(a)
-	if ok && !slices.ContainsFunc(cfg.Sources, func(other *jetstream.StreamSource) bool {
-		return other.Name == src.Name &&
-			(other.FilterSubject == "" || src.FilterSubject == "" || other.FilterSubject == src.FilterSubject)
-	}) {
+	if !ok {
+		return
+	}
+	overlaps := func(other *jetstream.StreamSource) bool {
+		eitherUnfiltered := other.FilterSubject == "" || src.FilterSubject == ""
+		return other.Name == src.Name && (eitherUnfiltered || other.FilterSubject == src.FilterSubject)
+	}
+	if !slices.ContainsFunc(cfg.Sources, overlaps) {
 		cfg.Sources = append(slices.Clone(cfg.Sources), src)
 	}
 }
@@ -206,12 +217,13 @@ func (a *actor) randomSource(origin stream) *jetstream.StreamSource {
 	case a.sometimesUse("source_filter"):
 		src.FilterSubject = under(oneOf(a, "a.>", "b.*", "c.1"))
 	}
-	switch {
-	case !a.sometimesUse("source_start"):
-	case a.oneIn(4):
+	if !a.sometimesUse("source_start") {
+		return src
+	}
+	if a.oneIn(4) {
 		now := time.Now()
 		src.OptStartTime = &now
-	default:
+	} else {
 		src.OptStartSeq = a.randomSequence(origin)
 	}
 	return src
@@ -256,22 +268,26 @@ func auditCopies(ctx context.Context, a *actor) error {
 
 // lags reports whether the copy s may be behind an origin that still exists, or has lost contact with that origin.
 func (a *actor) lags(ctx context.Context, s stream) bool {
-	const heartbeat = 1100 * time.Millisecond // an origin sends one each second
 	info, err := call[jetstream.StreamInfo](ctx, a, "STREAM.INFO."+s.Name, nil)
-	// A transient error, a timeout or a temporary rejection, leaves the lag unknown.
-	return isTransient(err) || slices.ContainsFunc(append(info.Sources, info.Mirror),
-		func(src *jetstream.StreamSourceInfo) bool {
-			if src == nil {
-				return false
-			}
-			inContact := src.Active >= 0 && src.Active < heartbeat // the time since the last contact; -1 for never
-			if src.Lag == 0 && inContact {
-				return false
-			}
-			// A copy cannot catch up with a deleted origin, so only an origin that may exist counts.
-			err := a.api(ctx, "STREAM.INFO."+src.Name, nil)
-			return err == nil || isTransient(err)
-		})
+	if isTransient(err) {
+		return true // after a timeout or a temporary rejection, the lag is unknown
+	}
+	for _, origin := range append(info.Sources, info.Mirror) {
+		if origin == nil || isCaughtUp(origin) {
+			continue
+		}
+		// A copy cannot catch up with a deleted origin, so only an origin that may exist counts.
+		if err := a.api(ctx, "STREAM.INFO."+origin.Name, nil); err == nil || isTransient(err) {
+			return true
+		}
+	}
+	return false
+}
+
+func isCaughtUp(origin *jetstream.StreamSourceInfo) bool {
+	const heartbeat = 1100 * time.Millisecond // an origin sends one each second
+	sinceContact := origin.Active             // -1 for never
+	return origin.Lag == 0 && sinceContact >= 0 && sinceContact < heartbeat
 }
 
 // readNewest requests the list of s's deleted sequences, and reads its newest few hundred messages.
@@ -287,13 +303,15 @@ func (a *actor) readNewest(ctx context.Context, s stream) {
 		return
 	}
 	state := info.State
-	for seq, n := state.LastSeq, min(state.Msgs, limit); !isTransient(err) && n > 0 && seq >= state.FirstSeq; seq-- {
-		if _, deleted := slices.BinarySearch(state.Deleted, seq); !deleted {
-			err = a.retry(ctx, func() error {
-				return a.api(ctx, "STREAM.MSG.GET."+s.Name, encode(map[string]uint64{"seq": seq}))
-			})
-			n--
+	remaining := min(state.Msgs, limit)
+	for seq := state.LastSeq; seq >= state.FirstSeq && remaining > 0 && !isTransient(err); seq-- {
+		if _, deleted := slices.BinarySearch(state.Deleted, seq); deleted {
+			continue
 		}
+		err = a.retry(ctx, func() error {
+			return a.api(ctx, "STREAM.MSG.GET."+s.Name, encode(map[string]uint64{"seq": seq}))
+		})
+		remaining--
 	}
 }
 

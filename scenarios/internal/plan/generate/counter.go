@@ -22,30 +22,40 @@ func counterArea() area {
 			{Name: "counter", Doc: "clients add to counters", Since: v212},
 			{Name: "counter_sources", Doc: "a counter is the sum of two others", Since: v212, Needs: []string{"counter"}},
 		},
-		operations: []operation{{name: "add", feature: "counter", weight: 25,
-			do: onRandomStream(isCounter, func(a *actor, ctx context.Context, s stream) {
-				var burst []*nats.Msg
-				for range oneOf(a, 1, 1, 1, 4) { // one time in four, several increments are in flight at once
-					// The amount is from -500 to 1499, so a quarter of the increments are negative.
-					burst = append(burst, increment(s, pickTarget(a, counterKeys), a.rand.IntN(2000)-500))
-				}
-				a.pipeline(ctx, burst)
-			})}},
-		setup: createCounters,
-		audit: func(ctx context.Context, a *actor) error { // the ack for adding 0 reports the current value
-			for _, s := range a.allStreams() {
-				for i := 0; isCounter(s) && i < len(counterKeys); i++ {
-					// A failed read is in the history like any reply. Returning its error would mean that the harness
-					// failed.
-					_ = a.retry(ctx, func() error {
-						_, err := a.publish(ctx, increment(s, counterKeys[i], 0))
-						return err
-					})
-				}
-			}
-			return nil
+		operations: []operation{
+			{name: "add", feature: "counter", weight: 25, do: onRandomStream(isCounter, (*actor).addToCounters)},
 		},
+		setup: createCounters,
+		audit: auditCounters,
 	}
+}
+
+// addToCounters sends one increment or, one time in four, several that are in flight at once.
+func (a *actor) addToCounters(ctx context.Context, s stream) {
+	var burst []*nats.Msg
+	for range oneOf(a, 1, 1, 1, 4) {
+		key := pickTarget(a, counterKeys)
+		amount := a.rand.IntN(2000) - 500 // a quarter of the increments are negative
+		burst = append(burst, increment(s, key, amount))
+	}
+	a.pipeline(ctx, burst)
+}
+
+// auditCounters reads each counter by adding 0 to it, because the ack reports the current value.
+func auditCounters(ctx context.Context, a *actor) error {
+	for _, s := range a.allStreams() {
+		if !isCounter(s) {
+			continue
+		}
+		for _, key := range counterKeys {
+			// A failed read is in the history like any reply. Returning its error would mean that the harness failed.
+			_ = a.retry(ctx, func() error {
+				_, err := a.publish(ctx, increment(s, key, 0))
+				return err
+			})
+		}
+	}
+	return nil
 }
 
 // isCounter reports whether s is a counter stream that clients increment directly.

@@ -21,55 +21,55 @@ type operation struct {
 	do      func(context.Context, *actor)
 }
 
-// reshuffleOneIn is the average number of operations after which a varying operationPicker gets new weights. Simulated
+// reweighOneIn is the average number of operations after which a varying operationPicker gets new weights. Simulated
 // runs fork from a snapshot at a time that the actors do not know, so weights picked once at the start would be the
 // same in every fork.
-const reshuffleOneIn = 100
+const reweighOneIn = 100
 
 // An operationPicker picks the enabled operations at random, in proportion to their weights.
 type operationPicker struct {
 	operations []operation
-	vary       bool // the weights change from time to time; see reshuffleOneIn
+	vary       bool // the weights change from time to time; see reweighOneIn
 
-	mu    sync.Mutex
-	cards []int // indexes into operations, each repeated according to its weight
+	mu       sync.Mutex
+	weighted []int // indexes into operations, each repeated according to its weight
 }
 
 func newOperationPicker(w *world, vary bool) *operationPicker {
-	d := &operationPicker{vary: vary}
+	p := &operationPicker{vary: vary}
 	for _, area := range w.areas {
 		for _, op := range area.operations {
 			if op.feature == "" || w.featureEnabled(op.feature) {
-				d.operations = append(d.operations, op)
+				p.operations = append(p.operations, op)
 			}
 		}
 	}
 	// A collision races several of the other operations on one object. It gets a sixteenth of their total weight.
-	if candidates := slices.Clone(d.operations); w.featureEnabled("collisions") {
+	if candidates := slices.Clone(p.operations); w.featureEnabled("collisions") {
 		weight := 0
 		for _, op := range candidates {
 			weight += op.weight
 		}
-		d.operations = append(d.operations, operation{name: "collide", feature: "collisions", weight: weight / 16,
+		p.operations = append(p.operations, operation{name: "collide", feature: "collisions", weight: weight / 16,
 			do: func(ctx context.Context, a *actor) { a.collide(ctx, candidates) }})
 	}
-	d.fill(func(operation) int { return 1 })
-	return d
+	p.setWeights(func(operation) int { return 1 })
+	return p
 }
 
-// fill rebuilds the cards, multiplying each operation's weight by its factor.
-func (d *operationPicker) fill(factor func(operation) int) {
-	d.cards = nil
-	for i, op := range d.operations {
-		d.cards = append(d.cards, slices.Repeat([]int{i}, op.weight*factor(op))...)
+// setWeights rebuilds p.weighted, multiplying each operation's weight by its factor.
+func (p *operationPicker) setWeights(factor func(operation) int) {
+	p.weighted = nil
+	for i, op := range p.operations {
+		p.weighted = append(p.weighted, slices.Repeat([]int{i}, op.weight*factor(op))...)
 	}
 }
 
-func (d *operationPicker) next(rng *rand.Rand) operation {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.vary && rng.IntN(reshuffleOneIn) == 0 {
-		d.fill(func(op operation) int {
+func (p *operationPicker) next(rng *rand.Rand) operation {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.vary && rng.IntN(reweighOneIn) == 0 {
+		p.setWeights(func(op operation) int {
 			// The basic operations always stay in the picker, so that it is never empty.
 			if op.feature == "" {
 				return pick(rng, []int{1, 1, 2})
@@ -77,27 +77,27 @@ func (d *operationPicker) next(rng *rand.Rand) operation {
 			return pick(rng, []int{0, 0, 1, 1, 2, 5})
 		})
 	}
-	return d.operations[pick(rng, d.cards)]
+	return p.operations[pick(rng, p.weighted)]
 }
 
 // runOperations runs random operations until ctx ends, with an average delay of pause between them. A slow operation
 // continues in the background. Otherwise all clients could end up waiting for one unavailable stream, and would send
 // almost nothing while a fault is active.
-func (a *actor) runOperations(ctx context.Context, d *operationPicker, pause time.Duration) {
+func (a *actor) runOperations(ctx context.Context, p *operationPicker, pause time.Duration) {
 	const slow, maxConcurrent = 200 * time.Millisecond, 4
 	var running sync.WaitGroup
 	defer running.Wait()
 	slots := make(chan struct{}, maxConcurrent)
 	for await.Sleep(ctx, time.Duration(a.rand.ExpFloat64()*float64(pause))) {
 		slots <- struct{}{}
-		op := d.next(a.rand)
+		op := p.next(a.rand)
 		worker := a.fork(a.client)
-		waiting, done := context.WithTimeout(ctx, slow)
+		finishedOrSlow, finished := context.WithTimeout(ctx, slow)
 		running.Go(func() {
 			op.do(ctx, worker)
 			<-slots
-			done()
+			finished()
 		})
-		<-waiting.Done()
+		<-finishedOrSlow.Done()
 	}
 }

@@ -115,14 +115,14 @@ func (g *Generator) Setup(ctx context.Context, e *workload.Env) error {
 
 // Run implements workload.Workload.
 func (g *Generator) Run(ctx context.Context, e *workload.Env) error {
-	deck := newOperationPicker(g.world, g.IgnoreSeed)
+	picker := newOperationPicker(g.world, g.IgnoreSeed)
 	pause := e.Pause(time.Duration(float64(time.Second) / g.Rate))
 	return g.Each(ctx, e, func(_ *workload.Client, i int) int {
 		a := g.world.actors[i]
 		if g.IgnoreSeed {
 			a.rand = rand.New(runtimeSource{})
 		}
-		a.runOperations(ctx, deck, pause)
+		a.runOperations(ctx, picker, pause)
 		return 0 // the number of skipped operations
 	})
 }
@@ -135,11 +135,10 @@ func (g *Generator) Drain(ctx context.Context, _ *workload.Env) (err error) {
 			err = errors.Join(err, a.audit(ctx, g.world.actors[0]))
 		}
 	}
-	ctxErr := ctx.Err()
 	if err != nil {
 		return err
 	}
-	return ctxErr
+	return ctx.Err()
 }
 
 // Close implements workload.Workload.

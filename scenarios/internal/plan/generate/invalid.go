@@ -79,7 +79,7 @@ func (a *actor) oddRequest(ctx context.Context, s stream) {
 }
 
 func (a *actor) oddHeader(ctx context.Context, s stream) {
-	m := a.withHeaders(s)
+	m := a.newMessageWithHeaders(s)
 	m.Header.Set(oneOf(a, jetstream.MsgRollup, jetstream.MsgTTLHeader, jetstream.ExpectedLastSeqHeader,
 		jetstream.ExpectedLastSubjSeqHeader, jetstream.ExpectedLastSubjSeqSubjHeader, jetstream.ExpectedStreamHeader),
 		oneOf(a, "x", "-1", "1ms", "1h", "99999999999999999999"))

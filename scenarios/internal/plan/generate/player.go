@@ -37,20 +37,20 @@ type Player struct {
 	// cause the same traffic each time, so the player adds no requests of its own to help them succeed.
 	Exploring bool
 
-	steps     []script.Step
-	world     *world    // the state that the actors share
-	consumers consumers // the consumers that the audit drains
-	clients   map[script.Client]*connection
-	effects   map[string]FaultEffect // how the active faults affect each node; see [Player.FaultsChanged]
-	running   sync.WaitGroup         // async requests in flight
+	steps        []script.Step
+	world        *world    // the state that the actors share
+	consumers    consumers // the consumers that the audit drains
+	clients      map[script.Client]*connection
+	faultEffects map[string]FaultEffect // how the active faults affect each node; see [Player.FaultsChanged]
+	running      sync.WaitGroup         // async requests in flight
 
 	subscriptions map[string][]stepSubscription // open subscriptions, by subject
 	fastBatches   map[string]*nats.Subscription // the subscription for each fast batch's acks, by batch ID
 
-	mu         sync.Mutex
-	deliveries map[script.Delivery]string // the latest ack subject of each message
-	received   map[string][]arrival       // by the subject of a subscription
-	backups    map[string]backup          // by stream
+	mu          sync.Mutex
+	ackSubjects map[script.Delivery]string // the latest ack subject of each delivered message
+	received    map[string][]arrival       // by the subject of a subscription
+	backups     map[string]backup          // by stream
 }
 
 // A stepSubscription is a subscription that a step opened.
@@ -69,7 +69,7 @@ type arrival struct {
 func NewPlayer(ctx context.Context, e *workload.Env, s script.Script) (*Player, error) {
 	p := &Player{world: newWorld(e, &Generator{Features: []string{"consumers"}}),
 		clients: map[script.Client]*connection{}, subscriptions: map[string][]stepSubscription{},
-		fastBatches: map[string]*nats.Subscription{}, deliveries: map[script.Delivery]string{},
+		fastBatches: map[string]*nats.Subscription{}, ackSubjects: map[script.Delivery]string{},
 		backups: map[string]backup{}, steps: s.Steps, received: map[string][]arrival{}}
 	p.world.scripted = true
 	// The empty step connects the default client, which the audit uses.
@@ -91,13 +91,16 @@ func (p *Player) Play(ctx context.Context, n int, s script.Step, answered func(s
 	case script.Received:
 		p.awaitSubscriber(ctx, n, s)
 		answered(p.receivedBy(n, s))
-		return
 	case script.Unsubscribe:
 		p.unsubscribe(ctx, n, s)
-		return
 	default:
+		p.sendStep(ctx, n, s, answered)
 	}
-	client, err := p.connectionOf(ctx, s)
+}
+
+// sendStep is [Player.Play] for a step that subscribes, publishes or sends a request.
+func (p *Player) sendStep(ctx context.Context, n int, s script.Step, answered func(script.Answers)) {
+	conn, err := p.connectionOf(ctx, s)
 	if err != nil {
 		p.recordMiss(n, err)
 		return
@@ -105,21 +108,15 @@ func (p *Player) Play(ctx context.Context, n int, s script.Step, answered func(s
 	if s.IsHandwritten() {
 		began := time.Now()
 		p.awaitConnections(ctx, s)
-		// The deadline of a request that is sent only once counts from the start of the step, so deduct the wait. The timeout
-		// must stay positive, because zero selects the default.
-		if s.Expect != nil && s.Expect.Within > 0 && !s.IsReadOnly() {
-			s.Timeout = max(s.Timeout-faults.Duration(time.Since(began)), faults.Duration(time.Millisecond))
-		}
+		s.Timeout = timeoutAfterWaiting(s, time.Since(began))
 	}
-	a := client.fork(client.client) // an actor for this step alone, on the same connection
-	a.step = uint64(n)              //nolint:gosec // it is positive
+	a := conn.fork(conn.client) // an actor for this step alone, on the same connection
+	a.scriptStep = uint64(n)    //nolint:gosec // it is positive
 	a.timeout = time.Duration(s.Timeout)
+
 	m := script.Message(s.Subject, s.Header, s.Data, s.Padding)
-	// An ack step names a consumer and a sequence. The real ack subject is known only from the delivery.
 	if s.Call().API == script.Ack {
-		p.mu.Lock()
-		m.Subject = p.deliveries[script.Delivery{Consumer: s.Subject, Seq: s.Seq}]
-		p.mu.Unlock()
+		m.Subject = p.ackSubject(s)
 	}
 	switch {
 	case m.Subject == "": // an ack of a message that has not been delivered
@@ -129,7 +126,7 @@ func (p *Player) Play(ctx context.Context, n int, s script.Step, answered func(s
 			p.recordMiss(n, errors.New("that message was not delivered"))
 		}
 	case s.Do == script.Subscribe:
-		p.subscribe(ctx, client.actor, a, s)
+		p.subscribe(ctx, conn.actor, a, s)
 	case s.Reply != "": // a message of a fast batch
 		p.sendFast(ctx, a, s, m)
 	case s.Do == script.Send:
@@ -141,10 +138,29 @@ func (p *Player) Play(ctx context.Context, n int, s script.Step, answered func(s
 	default:
 		answered(p.request(ctx, a, n, s, m, func() {}))
 		// After a creation, give other nodes time to learn the new subjects, unless the next step waits anyway.
-		if n == len(p.steps) || p.steps[n].Do != script.Wait {
+		if nextStepWaits := n < len(p.steps) && p.steps[n].Do == script.Wait; !nextStepWaits {
 			await.Sleep(ctx, script.Settles(m))
 		}
 	}
+}
+
+// timeoutAfterWaiting returns the timeout for a step whose client first had to wait for its connection. If the request
+// is sent only once and has a deadline, that deadline counts from the start of the step, so the wait is deducted.
+func timeoutAfterWaiting(s script.Step, waited time.Duration) faults.Duration {
+	hasDeadline := s.Expect != nil && s.Expect.Within > 0
+	if !hasDeadline || s.IsReadOnly() {
+		return s.Timeout
+	}
+	const shortest = faults.Duration(time.Millisecond) // zero would select the default timeout
+	return max(s.Timeout-faults.Duration(waited), shortest)
+}
+
+// ackSubject returns the subject on which to send an ack step, or "" if its message has not been delivered. The step
+// names only a consumer and a stream sequence, because the real subject differs for each delivery.
+func (p *Player) ackSubject(s script.Step) string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.ackSubjects[script.Delivery{Consumer: s.Subject, Seq: s.Seq}]
 }
 
 // recordMiss records that the n-th step could not be carried out.
@@ -154,14 +170,16 @@ func (p *Player) recordMiss(n int, why error) { p.world.env.Recorder.Event(scrip
 // control replies are not part of the step, so they are sent through client instead.
 func (p *Player) subscribe(ctx context.Context, client, a *actor, s script.Step) {
 	end := a.subscribe(ctx, s.Subject, s.Queue, func(m *nats.Msg) {
-		p.respond(ctx, client, s, m)
+		if isDelivery := p.noteDelivery(m); !isDelivery {
+			p.respond(ctx, client, s, m)
+		}
 		awaitConfirmation := p.ack(ctx, a, s, m)
 		awaitConfirmation()
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.received[s.Subject] = append(p.received[s.Subject], arrival{s.Client, m})
+		p.received[s.Subject] = append(p.received[s.Subject], arrival{client: s.Client, msg: m})
 	})
-	p.subscriptions[s.Subject] = append(p.subscriptions[s.Subject], stepSubscription{s.Client, end})
+	p.subscriptions[s.Subject] = append(p.subscriptions[s.Subject], stepSubscription{client: s.Client, end: end})
 	await.Sleep(ctx, s.PropagationWait()) // until the other nodes know the subscription
 }
 
@@ -204,20 +222,20 @@ func (p *Player) request(ctx context.Context, a *actor, n int, s script.Step, m 
 		}
 		return nil
 	case script.CreateStream:
-		a.remember(stream{StreamConfig: config{Name: call.Stream}})
+		a.cacheStream(stream{StreamConfig: config{Name: call.Stream}})
 	case script.CreateConsumer, script.CreateDurable:
 		p.trackConsumer(call.Stream, call.Consumer)
 	}
-	within, more := script.Awaits(m) // the timeout, and whether further replies follow a given one
-	if s.Timeout > 0 {               // replace the default timeout, but keep a pull's expiry on top of it
-		within += time.Duration(s.Timeout) - script.AnswerWithin
+	timeout, moreFollow := script.Awaits(m)
+	if s.Timeout > 0 { // replace the default timeout, but keep a pull's expiry on top of it
+		timeout += time.Duration(s.Timeout) - script.AnswerWithin
 	}
 	var confirmations []func()
-	err := a.exchange(ctx, m, within, sent, func(answer *nats.Msg) bool {
+	err := a.exchange(ctx, m, timeout, sent, func(answer *nats.Msg) bool {
 		p.noteDelivery(answer)
 		answers = append(answers, answer)
 		confirmations = append(confirmations, p.ack(ctx, a, s, answer))
-		return more(answer)
+		return moreFollow(answer)
 	})
 	for _, wait := range confirmations {
 		wait()
@@ -293,11 +311,13 @@ func (p *Player) mustReplayExactly(s script.Step) bool { return p.Exploring && !
 // listens: its echo could arrive before the stream's ack, and be taken for the answer to a publish.
 func (p *Player) respond(ctx context.Context, a *actor, s script.Step, m *nats.Msg) {
 	// A heartbeat of a stalled push consumer names the flow control subject in a header instead of its reply.
-	switch to := cmp.Or(m.Reply, m.Header.Get("Nats-Consumer-Stalled")); {
-	case p.noteDelivery(m), to == "": // a consumer's delivery, or a message that asks for no reply
-	case script.ServerStatus(m) != "": // a flow control request or such a heartbeat
-		a.send(ctx, &nats.Msg{Subject: to})
-	case !s.IsHandwritten():
+	replyTo := cmp.Or(m.Reply, m.Header.Get("Nats-Consumer-Stalled"))
+	if replyTo == "" {
+		return
+	}
+	if script.ServerStatus(m) != "" { // a flow control request or such a heartbeat
+		a.send(ctx, &nats.Msg{Subject: replyTo})
+	} else if !s.IsHandwritten() {
 		_ = m.Respond(m.Data) // the requester records that no answer came
 	}
 }
@@ -308,7 +328,7 @@ func (p *Player) noteDelivery(m *nats.Msg) bool {
 	if d.Seq > 0 {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.deliveries[d] = m.Reply
+		p.ackSubjects[d] = m.Reply
 	}
 	return d.Seq > 0
 }
@@ -323,8 +343,8 @@ func (p *Player) trackConsumer(stream, name string) {
 	}
 }
 
-// Pause waits for the requests in flight, and ends all subscriptions.
-func (p *Player) Pause(ctx context.Context) {
+// Finish waits for the requests in flight, and ends all subscriptions. Call it after the last step.
+func (p *Player) Finish(ctx context.Context) {
 	p.running.Wait()
 	for _, subject := range slices.Sorted(maps.Keys(p.subscriptions)) {
 		for _, sub := range p.subscriptions[subject] {
@@ -344,7 +364,7 @@ func (p *Player) Audit(ctx context.Context) error {
 		_ = a.retry(ctx, func() error {
 			info, err := a.streamInfo(ctx, name, streamInfoRequest{})
 			if err == nil {
-				a.remember(stream{StreamConfig: info.Config})
+				a.cacheStream(stream{StreamConfig: info.Config})
 			}
 			return err
 		})

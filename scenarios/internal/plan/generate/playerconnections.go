@@ -37,16 +37,16 @@ var errNotMember = errors.New("its node is not a member of the cluster")
 type connection struct {
 	*actor
 
-	pinnedTo   string          // the only node that it connects to; "" if it fails over
-	check      connectionCheck // the result of the last ping
-	reconnects uint64          // the client's reconnect count at the last call of hasReconnected
+	pinnedTo   string // the only node that it connects to; "" if it fails over
+	lastPing   pingResult
+	reconnects uint64 // the client's reconnect count at the last call of hasReconnected
 }
 
-// A connectionCheck is what the player has found out about a connection since the last fault began or ended.
-type connectionCheck int
+// A pingResult is what the player has found out about a connection since the last fault began or ended.
+type pingResult int
 
 const (
-	unchecked connectionCheck = iota
+	unchecked pingResult = iota
 	reachable
 	unreachable // later steps do not wait again, or a step with 'count: 1000' would take hours
 )
@@ -64,9 +64,9 @@ const (
 // FaultsChanged tells the player that a fault or an operator action has begun or ended, so connections must be checked
 // again. effects lists the nodes that active faults affect, by name.
 func (p *Player) FaultsChanged(effects map[string]FaultEffect) {
-	p.effects = effects
+	p.faultEffects = effects
 	for _, c := range p.clients {
-		c.check = unchecked
+		c.lastPing = unchecked
 	}
 }
 
@@ -119,15 +119,15 @@ func (p *Player) awaitConnections(ctx context.Context, s script.Step) {
 	defer cancel()
 	// A script may send to a paused node on purpose, and a ping would wait until the client has given up on that node.
 	own := p.clients[s.Client]
-	connectedToImpaired := p.effects[own.pinnedTo] == NodeImpaired && own.conn().IsConnected()
+	connectedToImpaired := p.faultEffects[own.pinnedTo] == NodeImpaired && own.conn().IsConnected()
 	if !connectedToImpaired {
-		own.await(limited)
+		own.awaitPong(limited)
 	}
 	resubscribed := false
 	for _, subject := range slices.Sorted(maps.Keys(p.subscriptions)) {
 		for _, sub := range p.subscriptions[subject] {
-			if c := p.clients[sub.client]; p.effects[c.pinnedTo] == unaffected {
-				c.await(limited)
+			if c := p.clients[sub.client]; p.faultEffects[c.pinnedTo] == unaffected {
+				c.awaitPong(limited)
 				resubscribed = c.hasReconnected() || resubscribed
 			}
 		}
@@ -147,7 +147,7 @@ func (p *Player) subscribersOf(n int, s script.Step) (subscribers []*connection)
 		}
 	}
 	slices.SortStableFunc(subscribers, func(a, b *connection) int {
-		return cmp.Compare(p.effects[a.pinnedTo], p.effects[b.pinnedTo])
+		return cmp.Compare(p.faultEffects[a.pinnedTo], p.faultEffects[b.pinnedTo])
 	})
 	return subscribers
 }
@@ -157,7 +157,7 @@ func (p *Player) awaitSubscriber(ctx context.Context, n int, s script.Step) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
 	for _, c := range p.subscribersOf(n, s) {
-		if c.await(ctx); c.check == reachable {
+		if c.awaitPong(ctx); c.lastPing == reachable {
 			return
 		}
 	}
@@ -168,24 +168,26 @@ func (p *Player) awaitSubscriber(ctx context.Context, n int, s script.Step) {
 // connection is enough, so that a script can count the messages of a queue group that has lost a member.
 func (p *Player) CheckSubscribers(n int, s script.Step) error {
 	subscribers := p.subscribersOf(n, s)
-	isConnected := func(c *connection) bool { return c.check == reachable }
+	isConnected := func(c *connection) bool { return c.lastPing == reachable }
 	if len(subscribers) == 0 || slices.ContainsFunc(subscribers, isConnected) {
 		return nil
 	}
 	return errors.New("its subscriber has no connection, so no message could arrive")
 }
 
-// await waits until the server answers a ping or ctx ends, and stores the result in c.check. It returns at once if
-// an earlier result still matches the connection's status. ctx must have a deadline.
-func (c *connection) await(ctx context.Context) {
+// awaitPong waits until the server answers a ping or ctx ends, and stores the result in c.lastPing. It returns at once
+// if an earlier result still matches the connection's status. ctx must have a deadline.
+func (c *connection) awaitPong(ctx context.Context) {
 	connected := c.conn().IsConnected()
-	if c.check == reachable && connected || c.check == unreachable && !connected {
+	stillReachable := c.lastPing == reachable && connected
+	stillUnreachable := c.lastPing == unreachable && !connected
+	if stillReachable || stillUnreachable {
 		return
 	}
-	c.check = unreachable
+	c.lastPing = unreachable
 	pong := func() bool { return c.conn().IsConnected() && c.conn().FlushWithContext(ctx) == nil }
 	if await.Until(ctx, connectPoll, pong) {
-		c.check = reachable
+		c.lastPing = reachable
 	}
 }
 

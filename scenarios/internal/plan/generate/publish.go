@@ -46,7 +46,7 @@ func (a *actor) publish(ctx context.Context, m *nats.Msg) (jetstream.PubAck, err
 // handlePubAck decodes the reply to a publish, and advances the stream's cached last sequence.
 func (a *actor) handlePubAck(answer *nats.Msg) (jetstream.PubAck, error) {
 	ack, err := decode[jetstream.PubAck](answer)
-	a.changeCached(ack.Stream, func(s *stream) { s.lastSeq = max(s.lastSeq, ack.Sequence) })
+	a.changeCachedStream(ack.Stream, func(s *stream) { s.lastSeq = max(s.lastSeq, ack.Sequence) })
 	return ack, err
 }
 
@@ -78,17 +78,17 @@ func publishOperations() []operation {
 			do: onRandomStream(stream.takesPlainPublishes, (*actor).compareAndSet)},
 		{name: "publish without reply", feature: "no_ack", weight: 10, do: onRandomStream(
 			func(s stream) bool { return s.takesPlainPublishes() || s.NoAck },
-			func(a *actor, ctx context.Context, s stream) { a.send(ctx, a.withHeaders(s)) })},
+			func(a *actor, ctx context.Context, s stream) { a.send(ctx, a.newMessageWithHeaders(s)) })},
 	}
 }
 
-// withHeaders returns a new message for s with random headers for the enabled features.
-func (a *actor) withHeaders(s stream) *nats.Msg {
+// newMessageWithHeaders returns a new message for s with random headers for the enabled features.
+func (a *actor) newMessageWithHeaders(s stream) *nats.Msg {
 	m := a.newMessage(s)
 	if a.sometimesUse("msg_id") {
 		id := a.recentID(oneOf[uint64](a, 0, 0, 0, 0, 1, 3, 20))
 		m.Header.Set(jetstream.MsgIDHeader, id)
-		a.changeCached(s.Name, func(s *stream) { // the final audit publishes the newest IDs again
+		a.changeCachedStream(s.Name, func(s *stream) { // the final audit publishes the newest IDs again
 			older := s.msgIDs[:min(len(s.msgIDs), auditMsgIDs-1)]
 			s.msgIDs = append([]string{id}, older...)
 		})
@@ -121,14 +121,16 @@ func (a *actor) withHeaders(s stream) *nats.Msg {
 	return m
 }
 
-// recentID returns a message ID made from the serial counter minus back. With back 0 it belongs to the newest
+// recentID returns a message ID made from idCounter minus back. With back 0 it belongs to the newest
 // payload. A larger value may repeat an earlier message's ID, which tests deduplication.
 func (w *world) recentID(back uint64) string {
-	newest := w.serial.Load()
+	newest := w.idCounter.Load()
 	return "m" + strconv.FormatUint(newest-min(back, newest), 10)
 }
 
-func (a *actor) publishOne(ctx context.Context, s stream) { a.publishWithRetry(ctx, a.withHeaders(s)) }
+func (a *actor) publishOne(ctx context.Context, s stream) {
+	a.publishWithRetry(ctx, a.newMessageWithHeaders(s))
+}
 
 // publishWithRetry publishes m, and retries a few times after a failure if m has a message ID. Each attempt has its
 // own payload, so that the history shows which attempt was stored.
@@ -152,7 +154,7 @@ func (a *actor) publishWithRetry(ctx context.Context, m *nats.Msg) {
 func (a *actor) burst(ctx context.Context, s stream) {
 	messages := make([]*nats.Msg, oneOf(a, 2, 3, 5, 10, 20))
 	for i := range messages {
-		messages[i] = a.withHeaders(s)
+		messages[i] = a.newMessageWithHeaders(s)
 		s.lastSeq++
 	}
 	a.publishAll(ctx, messages)
@@ -166,7 +168,7 @@ func (a *actor) publishAll(ctx context.Context, messages []*nats.Msg) {
 
 // compareAndSet reads the last sequence of a subject or filter, and publishes with that sequence as a condition.
 func (a *actor) compareAndSet(ctx context.Context, s stream) {
-	m := a.withHeaders(s)
+	m := a.newMessageWithHeaders(s)
 	subject := m.Subject
 	if a.featureEnabled("expected_filter") && a.oneIn(2) {
 		subject = a.randomFilter(s)

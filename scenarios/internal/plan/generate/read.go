@@ -62,7 +62,7 @@ func readOperations() []operation {
 func (a *actor) streamInfo(ctx context.Context, name string, d streamInfoRequest) (jetstream.StreamInfo, error) {
 	info, err := call[jetstream.StreamInfo](ctx, a, "STREAM.INFO."+name, encode(d))
 	if err == nil {
-		a.changeCached(name, func(s *stream) {
+		a.changeCachedStream(name, func(s *stream) {
 			s.StreamConfig = info.Config
 			s.firstSeq = info.State.FirstSeq
 			s.lastSeq = info.State.LastSeq

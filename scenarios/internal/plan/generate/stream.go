@@ -47,9 +47,10 @@ func setUpStreams(ctx context.Context, a *actor) error {
 	for i := range n {
 		c := a.randomStreamConfig()
 		_ = a.retry(ctx, func() error { return a.createWithBlockSize(ctx, stream{StreamConfig: c}) }) // a limit may refuse it
-		a.changeCached(c.Name, func(s *stream) { s.keepForAudit = i == 0 && n > 1 })
+		a.changeCachedStream(c.Name, func(s *stream) { s.keepForAudit = i == 0 && n > 1 })
 		// Prefill only streams that take ordinary publishes, and not the extra ones of many_streams.
-		if s, ok := a.stream(c.Name); ok && s.takesPlainPublishes() && i < a.initialStreams && a.sometimesUse("prefill") {
+		s, ok := a.cachedStream(c.Name)
+		if ok && s.takesPlainPublishes() && i < a.initialStreams && a.sometimesUse("prefill") {
 			filled = append(filled, s)
 		}
 	}
@@ -77,7 +78,7 @@ func (a *actor) prefill(ctx context.Context, s stream) {
 			messages[i] = a.newMessage(s)
 		}
 		a.publishAll(ctx, messages)
-		if now, ok := a.stream(s.Name); ok && !a.oneIn(3) {
+		if now, ok := a.cachedStream(s.Name); ok && !a.oneIn(3) {
 			a.deleteRange(ctx, now, oneOf[uint64](a, 1, 3, 12))
 		}
 	}
@@ -106,7 +107,7 @@ func (a *actor) create(ctx context.Context, s stream) error {
 // stream is cached in that case too.
 func (a *actor) afterCreate(ctx context.Context, s stream, err error) {
 	if err == nil || errors.Is(err, errNoAnswer) {
-		a.remember(s)
+		a.cacheStream(s)
 	}
 	for _, area := range a.areas {
 		if err == nil && area.created != nil {
@@ -142,7 +143,7 @@ func (a *actor) update(ctx context.Context, c jetstream.StreamConfig) error {
 	dropConflictingOptions(&c)
 	err := a.api(ctx, "STREAM.UPDATE."+c.Name, encode(c))
 	if err == nil {
-		a.changeCached(c.Name, func(s *stream) { s.StreamConfig = c })
+		a.changeCachedStream(c.Name, func(s *stream) { s.StreamConfig = c })
 	}
 	return err
 }
@@ -162,7 +163,7 @@ func (a *actor) randomWildcard(s stream) string {
 
 // randomSubject picks a literal subject of s, such as S1.a.2.
 func (a *actor) randomSubject(s stream) string {
-	if len(s.Subjects) > 0 && a.picksHot() {
+	if len(s.Subjects) > 0 && a.choosesHotSubject() {
 		return subjectOf(s, hotKey)
 	}
 	keys := 2

@@ -61,7 +61,8 @@ func PickRelatedFeatures(rng *rand.Rand, lead, version string) []string {
 	group := pick(rng, groups)
 	names := []string{lead}
 	all := Features()
-	size := pick(rng, []int{2 + rng.IntN(4), len(group)/2 + 1}) // including lead
+	few, halfOfGroup := 2+rng.IntN(4), len(group)/2+1
+	size := pick(rng, []int{few, halfOfGroup}) // including lead
 	for _, i := range rng.Perm(len(all)) {
 		f := all[i]
 		eligible := len(names) < size && f.Name != lead && f.SupportedBy(version) && slices.Contains(group, f.Name)

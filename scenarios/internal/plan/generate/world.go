@@ -27,13 +27,13 @@ type world struct {
 	initialStreams int      // see [Generator.Streams]
 	scripted       bool     // a [Player] is running, so the final audit adds no random writes or consumers
 
-	serial           atomic.Uint64 // counter for unique IDs and subjects
+	idCounter        atomic.Uint64 // makes IDs and subjects unique
 	retriesExhausted atomic.Bool   // see [actor.retry]
 	peerRemoved      sync.Map      // names of the streams for which a peer removal was requested
 
-	mu      sync.Mutex
-	streams []stream
-	names   []string // names of all streams that may ever have existed
+	mu          sync.Mutex
+	streams     []stream
+	streamNames []string // names of all streams that may ever have existed
 }
 
 // stream is the cached configuration and state of a stream.
@@ -108,10 +108,10 @@ func (w *world) countStreams(fits func(stream) bool) int {
 func (w *world) allStreamNames() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return slices.Clone(w.names)
+	return slices.Clone(w.streamNames)
 }
 
-func (w *world) stream(name string) (stream, bool) {
+func (w *world) cachedStream(name string) (stream, bool) {
 	for _, s := range w.allStreams() {
 		if s.Name == name {
 			return s, true
@@ -120,14 +120,14 @@ func (w *world) stream(name string) (stream, bool) {
 	return stream{}, false
 }
 
-// remember adds s to the cache, replacing any stream with the same name.
-func (w *world) remember(s stream) {
+// cacheStream adds s to the cache, replacing any stream with the same name.
+func (w *world) cacheStream(s stream) {
 	w.uncacheStream(s.Name)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.streams = append(w.streams, s)
-	if !slices.Contains(w.names, s.Name) {
-		w.names = append(w.names, s.Name)
+	if !slices.Contains(w.streamNames, s.Name) {
+		w.streamNames = append(w.streamNames, s.Name)
 	}
 }
 
@@ -137,8 +137,8 @@ func (w *world) uncacheStream(name string) {
 	w.streams = slices.DeleteFunc(w.streams, func(s stream) bool { return s.Name == name })
 }
 
-// changeCached applies change to the named stream in the cache, if it is there.
-func (w *world) changeCached(name string, change func(*stream)) {
+// changeCachedStream applies change to the named stream in the cache, if it is there.
+func (w *world) changeCachedStream(name string, change func(*stream)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for i := range w.streams {
@@ -149,7 +149,7 @@ func (w *world) changeCached(name string, change func(*stream)) {
 }
 
 // uniqueID returns a string that is unique in the run and is a valid subject token.
-func (a *actor) uniqueID() string { return fmt.Sprintf("%s-%d", a.client.Name, a.serial.Add(1)) }
+func (a *actor) uniqueID() string { return fmt.Sprintf("%s-%d", a.client.Name, a.idCounter.Add(1)) }
 
 // sometimesUse decides whether to apply a feature to one object or request. It returns true three times in four if the
 // feature is enabled, and never otherwise.
@@ -163,10 +163,10 @@ func pick[T any](rng *rand.Rand, from []T) T { return from[rng.IntN(len(from))] 
 func oneOf[T any](a *actor, values ...T) T { return pick(a.rand, values) }
 
 // pickTarget picks an object to operate on. In a collision, where several actors operate on one object at once,
-// a.focus is set and makes them all pick the same element from the same list.
+// a.collision is set and makes them all pick the same element from the same list.
 func pickTarget[T any](a *actor, from []T) T {
-	if a.focus != nil {
-		return from[a.focus.index%len(from)]
+	if a.collision != nil {
+		return from[a.collision.index%len(from)]
 	}
 	return pick(a.rand, from)
 }
@@ -179,7 +179,7 @@ func (a *actor) randomStream(fits func(stream) bool) (stream, bool) {
 		return stream{}, false
 	}
 	for _, s := range all {
-		if a.focus != nil && s.Name == a.focus.stream {
+		if a.collision != nil && s.Name == a.collision.stream {
 			return s, true
 		}
 	}

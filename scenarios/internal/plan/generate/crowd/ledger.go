@@ -47,7 +47,7 @@ func (l *ledger) saw(seq uint64, subject string, body []byte) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.last = max(l.last, seq)
-	l.messages[seq] = message{subject, string(body)}
+	l.messages[seq] = message{subject: subject, body: string(body)}
 }
 
 func (l *ledger) delivered(seq uint64, subject string, body []byte) {
@@ -69,28 +69,32 @@ func (l *ledger) ackConfirmed(body []byte) {
 func (l *ledger) compare(c contents, config jetstream.StreamConfig) (saw int, lost, returned []uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	queue := config.Retention == jetstream.WorkQueuePolicy
-	has := map[uint64]string{}
-	latest := map[string]uint64{}
+	isWorkQueue := config.Retention == jetstream.WorkQueuePolicy
+	storedBodies := map[uint64]string{}
+	lastSeqOfSubject := map[string]uint64{}
 	for _, m := range c.messages {
-		has[m.Sequence] = string(m.Data)
-		latest[m.Subject] = m.Sequence
-		if queue && l.ackedBodies[string(m.Data)] {
+		storedBodies[m.Sequence] = string(m.Data)
+		lastSeqOfSubject[m.Subject] = m.Sequence
+		if isWorkQueue && l.ackedBodies[string(m.Data)] {
 			returned = append(returned, m.Sequence)
 		}
 	}
+	mayBeRemoved := func(seq uint64, m message) bool {
+		evicted := config.MaxMsgs > 0 && seq+uint64(config.MaxMsgs) <= c.last
+		replaced := config.MaxMsgsPerSubject == 1 && lastSeqOfSubject[m.subject] > seq
+		mayBeAcked := isWorkQueue && l.deliveredBodies[m.body] // even an unconfirmed ack may have removed it
+		return evicted || replaced || mayBeAcked
+	}
 	for _, seq := range slices.Sorted(maps.Keys(l.messages)) {
-		switch m := l.messages[seq]; {
-		case has[seq] == m.body, seq > c.last: // intact, or past the end and reported by the next loop
-		case has[seq] != "": // another message has its sequence
-			lost = append(lost, seq)
-		case config.MaxMsgs > 0 && seq+uint64(config.MaxMsgs) <= c.last: // evicted by max_msgs
-		case config.MaxMsgsPerSubject == 1 && latest[m.subject] > seq: // replaced by a newer message
-		case queue && l.deliveredBodies[m.body]: // the worker's ack may have removed it, even if unconfirmed
-		default:
+		seen, stored := l.messages[seq], storedBodies[seq]
+		if stored == seen.body || seq > c.last { // the next loop reports the sequences past the end
+			continue
+		}
+		if seqWasReused := stored != ""; seqWasReused || !mayBeRemoved(seq, seen) {
 			lost = append(lost, seq)
 		}
 	}
+	// No removal lowers a stream's last sequence, so every higher sequence that a client saw was lost.
 	for seq := c.last + 1; seq <= l.last; seq++ {
 		lost = append(lost, seq)
 	}
