@@ -121,23 +121,26 @@ func (p Plan) targetOf(i int) faults.Target {
 }
 
 // stepsBefore returns the steps that start before step i, in the order in which they start. Steps normally run in list
-// order, but consecutive steps that have an At time form a timeline, within which they start in order of At.
+// order, but consecutive steps that have an At time form a timeline, within which they start in order of At. For
+// example, in the list [A, B at 5s, C at 1s, D], the steps before B are A and C.
 func (p Plan) stepsBefore(i int) []engine.StepSpec {
+	startsAt := p.Steps[i].At
+	if startsAt == nil {
+		return inStartOrder(p.Steps[:i])
+	}
 	first, last := i, i // the bounds of the timeline that contains step i
-	if p.Steps[i].At != nil {
-		for first > 0 && p.Steps[first-1].At != nil {
-			first--
-		}
-		for last+1 < len(p.Steps) && p.Steps[last+1].At != nil {
-			last++
-		}
+	for first > 0 && p.Steps[first-1].At != nil {
+		first--
 	}
-	inOrder := inStartOrder(p.Steps[:last+1])
-	// Advance first past the steps of the timeline that start earlier than step i.
-	for first < last && *inOrder[first].At < *p.Steps[i].At {
-		first++
+	for last+1 < len(p.Steps) && p.Steps[last+1].At != nil {
+		last++
 	}
-	return inOrder[:first]
+	ordered := inStartOrder(p.Steps[:last+1])
+	end := first
+	for end < last && *ordered[end].At < *startsAt {
+		end++
+	}
+	return ordered[:end]
 }
 
 // inStartOrder returns a copy of steps in which each timeline is sorted by At.
@@ -162,11 +165,17 @@ func (p Plan) checkNames(i int, objects []planner.Object) error {
 	if t.Stream == "" {
 		return nil
 	}
-	if err := p.checkAccount(t.Account); err != nil || p.App != nil {
+	if err := p.checkAccount(t.Account); err != nil {
 		return err
 	}
-	if err := checkStream(t, objects); err != nil || t.Consumer == "" || s.Verb == createConsumer {
+	if p.App != nil {
+		return nil
+	}
+	if err := checkStream(t, objects); err != nil {
 		return err
+	}
+	if t.Consumer == "" || s.Verb == createConsumer {
+		return nil
 	}
 	var known []string
 	for _, o := range objects {
@@ -212,23 +221,28 @@ func (p Plan) checkRequired(s engine.StepSpec) error {
 // added before it is targeted.
 func (p Plan) checkOrder(i int, top cluster.Topology) error {
 	s := p.Steps[i]
+	needs := requirementsOf(s)
+	addedNodes := needs.Nodes
+	targetsSpareNode := checkJoined(s.Target.Nodes, nil, top) != nil
 	// Most steps have no prerequisite, and need no search through the earlier steps.
-	if r := requirementsOf(s); !r.Backup && len(r.Nodes) == 0 && checkJoined(s.Target.Nodes, nil, top) == nil {
+	if !needs.Backup && len(addedNodes) == 0 && !targetsSpareNode {
 		return nil
 	}
 	earlier := p.stepsBefore(i)
-	if requirementsOf(s).Backup && !slices.ContainsFunc(earlier, func(x engine.StepSpec) bool {
-		return x.Verb == backupStream && x.Target.Group() == s.Target.Group()
-	}) {
+
+	backsUpTarget := func(x engine.StepSpec) bool { return x.Verb == backupStream && x.Target.Group() == s.Target.Group() }
+	if needs.Backup && !slices.ContainsFunc(earlier, backsUpTarget) {
 		return fmt.Errorf("%s needs an earlier %s of %s", s.Verb, backupStream, s.Target.Stream)
 	}
-	joined := requirementsOf(s).Nodes // the nodes that this step adds
-	for _, id := range joined {
-		n, _ := top.Node(id)
-		if !slices.ContainsFunc(earlier, func(x engine.StepSpec) bool { return x.Verb == peerRemove }) && !n.Spare {
+
+	followsPeerRemove := slices.ContainsFunc(earlier, func(x engine.StepSpec) bool { return x.Verb == peerRemove })
+	for _, id := range addedNodes {
+		if node, _ := top.Node(id); !node.Spare && !followsPeerRemove {
 			return fmt.Errorf("%s is a member already: give the new node another name", id)
 		}
 	}
+
+	joined := addedNodes
 	for _, x := range earlier {
 		joined = slices.Concat(joined, requirementsOf(x).Nodes)
 	}

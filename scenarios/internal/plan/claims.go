@@ -58,31 +58,38 @@ func (p Plan) claims(r *engine.Run) (cs []reports.Claim) {
 		// Make the run inconclusive if a loss in some stream or consumer would have gone unnoticed.
 		r.TestEachObject(p.Checks.MayBeUnchecked...)
 	}
-	var written, refused []string // streams that get publishes, and those of them that rightly rejected some
-	for _, l := range loads {
-		stream := l.To
-		if l.Do != load.Publish || slices.Contains(written, stream) {
-			continue
-		}
-		written = append(written, stream)
-		// A stream that was right to reject publishes, because it was full for example, has no outage. It keeps the claim
-		// only if the user set a limit explicitly.
-		if why := p.promises().WhyRefusesPublishes(r, stream); why != "" && p.Checks.LongestWriteGap == 0 {
-			refused = append(refused, stream)
-			r.NotExamined(fmt.Sprintf("Whether writes to %s go on: %s.", stream, why))
-		} else {
-			cs = append(cs, p.writeGapClaim(stream))
-		}
-	}
+	writeGapClaims, rejectingStreams := p.writeGapClaims(r, loads)
+	cs = append(cs, writeGapClaims...)
 	cs = append(cs, p.recoveryClaim(r))
 	cs = append(cs, p.dataClaims(r, loads)...)
 	if len(p.actions()) > 0 || p.injectsAppFaults() {
 		cs = append(cs, engine.FaultsInForce(r))
 	}
 	// Require no traffic from the workloads whose publishes were rightly rejected.
-	served := slices.DeleteFunc(loads, func(l load.Load) bool { return slices.Contains(refused, l.To) })
+	served := slices.DeleteFunc(loads, func(l load.Load) bool { return slices.Contains(rejectingStreams, l.To) })
 	// AdjustForRefusals withdraws the claims that fail only because the server refused a call that the clients need.
 	return promise.AdjustForRefusals(r, FinalizeClaims(append(cs, p.enoughTrafficClaim(served))))
+}
+
+// writeGapClaims returns a write gap claim for each stream that the publish workload writes to. A stream that was right
+// to reject publishes, because it was full for example, has had no outage. Unless the user set a limit explicitly, such
+// a stream gets no claim, and is returned in rejectingStreams.
+func (p Plan) writeGapClaims(r *engine.Run, loads load.Set) (claims []reports.Claim, rejectingStreams []string) {
+	seen := map[string]bool{}
+	for _, l := range loads {
+		stream := l.To
+		if l.Do != load.Publish || seen[stream] {
+			continue
+		}
+		seen[stream] = true
+		if why := p.promises().WhyRefusesPublishes(r, stream); why != "" && p.Checks.LongestWriteGap == 0 {
+			rejectingStreams = append(rejectingStreams, stream)
+			r.NotExamined(fmt.Sprintf("Whether writes to %s go on: %s.", stream, why))
+			continue
+		}
+		claims = append(claims, p.writeGapClaim(stream))
+	}
+	return claims, rejectingStreams
 }
 
 // DataClaims returns only the claims about what the cluster stores and delivers, which hold whatever the faults were.
@@ -112,10 +119,10 @@ func LeftOutByLoad(p Plan) (sentences []string) {
 // ReadBackTargets returns the streams and buckets that test clients read back and compare with what they wrote.
 func (p Plan) ReadBackTargets() []string {
 	loads, _ := p.loads(p.ServerKind()) // Check has reported any error
-	return readBack(loads)
+	return readBackTargets(loads)
 }
 
-func readBack(loads load.Set) (targets []string) {
+func readBackTargets(loads load.Set) (targets []string) {
 	for _, l := range loads {
 		if l.ReadsBack && !slices.Contains(targets, l.To) {
 			targets = append(targets, l.To)
@@ -145,7 +152,7 @@ func (p Plan) recoveryClaim(r *engine.Run) reports.Claim {
 // enoughTrafficClaim returns the claim that clients performed enough operations before, during and after the faults for
 // the other claims to be meaningful.
 func (p Plan) enoughTrafficClaim(loads load.Set) reports.Claim {
-	want := check.Preconditions{Drained: readBack(loads)}
+	want := check.Preconditions{Drained: readBackTargets(loads)}
 	if !hasContinuousWriter(loads) {
 		return engine.EnoughTraffic(want)
 	}

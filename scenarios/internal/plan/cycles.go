@@ -15,19 +15,26 @@ func (p Plan) checkCycles(ms *Mistakes) {
 	for i, o := range p.Objects {
 		self := p.identity(o) // its account, JetStream domain and name
 		origins[self] = p.origins(o)
-		seen := map[objectID]bool{}
-		var leadsBack func(objectID) bool
-		leadsBack = func(id objectID) bool {
-			visited := seen[id]
-			seen[id] = true
-			return id == self || !visited && slices.ContainsFunc(origins[id], leadsBack)
-		}
+		visited := map[objectID]bool{}
+		leadsBack := func(origin objectID) bool { return reaches(origins, origin, self, visited) }
 		if at := slices.IndexFunc(origins[self], leadsBack); at >= 0 {
 			ms.add(InObjects, i, fmt.Errorf("%s would copy its own messages from %s: remove a mirror or a source of "+
 				"this cycle", o.Stream, origins[self][at].path))
 			return
 		}
 	}
+}
+
+// reaches reports whether edges has a path between from and to. It skips the streams in visited, and adds to that set.
+func reaches(edges map[objectID][]objectID, from, to objectID, visited map[objectID]bool) bool {
+	if from == to {
+		return true
+	}
+	if visited[from] {
+		return false
+	}
+	visited[from] = true
+	return slices.ContainsFunc(edges[from], func(next objectID) bool { return reaches(edges, next, to, visited) })
 }
 
 // origins returns the identities of the streams that o mirrors or sources. It omits sources that have a filter or a
@@ -40,7 +47,7 @@ func (p Plan) origins(o workload.Object) (ids []objectID) {
 		return nil
 	}
 	if m := c.Mirror; m != nil && m.External == nil {
-		ids = append(ids, objectID{self.account, self.domain, m.Name})
+		ids = append(ids, objectID{account: self.account, domain: self.domain, path: m.Name})
 	}
 	// An external mirror counts if its API prefix names the JetStream domain of one of the plan's clusters.
 	for _, site := range p.Topology.Clusters {
@@ -50,7 +57,7 @@ func (p Plan) origins(o workload.Object) (ids []objectID) {
 	}
 	for _, s := range c.Sources {
 		if s.External == nil && s.FilterSubject == "" && len(s.SubjectTransforms) == 0 {
-			ids = append(ids, objectID{self.account, self.domain, s.Name})
+			ids = append(ids, objectID{account: self.account, domain: self.domain, path: s.Name})
 		}
 	}
 	return ids

@@ -75,8 +75,9 @@ func requirementsOf(s engine.StepSpec) faults.Requirements {
 // neededCapabilities returns the backend capabilities that a step needs.
 func neededCapabilities(s engine.StepSpec) []cluster.Capability {
 	if d, ok := faults.Lookup(s.Verb); ok {
-		if all := d.NeedsFor(s.Target, s.Args); len(all) > 0 || s.Target.String() != "" {
-			return all
+		hasTarget := s.Target.String() != ""
+		if capabilities := d.NeedsFor(s.Target, s.Args); len(capabilities) > 0 || hasTarget {
+			return capabilities
 		}
 		// The placeholder for a random step has no target or parameters, which may be invalid, so use the defaults.
 		return d.Needs()
@@ -92,7 +93,8 @@ func (p Plan) Layout() cluster.Topology {
 		t.DNS = t.DNS || r.DNS
 		// A new node joins the cluster that the step names, or else the first cluster.
 		at := max(0, slices.IndexFunc(t.Clusters, func(c cluster.Site) bool { return c.Name == s.Target.Cluster }))
-		for _, id := range r.Nodes {
+		addedNodes := r.Nodes
+		for _, id := range addedNodes {
 			if _, known := t.Node(id); !known {
 				t.Clusters[at].Nodes = append(t.Clusters[at].Nodes, cluster.NodeSpec{ID: id, Spare: true})
 			}
@@ -146,16 +148,18 @@ func distinct[S ~string](words []S) []S {
 
 // loads instantiates the plan's workloads. Every call creates new clients.
 func (p Plan) loads(kind cluster.Kind) (load.Set, error) {
-	// Stated keeps a simulation from lowering the rates that the plan states.
+	// FromPlan keeps a simulation from lowering the rates that the plan states.
 	return load.Make(p.workloads(), load.Context{Kind: kind, Topology: p.Layout(), Account: p.account(),
 		Objects: p.Objects, Steps: p.Steps, App: p.App != nil, FromPlan: true})
 }
 
+// workloads returns the plan's workloads, with the readers that the plan's consumers need added.
 func (p Plan) workloads() []load.Spec {
 	return load.WithReaders(load.WithUserConsumers(p.Workloads, p.Objects),
 		load.Context{Topology: p.Topology, Account: p.account(), Objects: p.Objects, App: p.App != nil})
 }
 
+// promises returns the input from which package promise derives the claims about the plan's streams and consumers.
 func (p Plan) promises() promise.Promises {
 	return promise.Promises{Objects: p.Objects, Workloads: p.workloads(), Steps: p.Steps, Topology: p.Layout(),
 		Account: p.account(), App: p.App != nil, AllowLoss: p.Checks.AllowLoss,
@@ -165,36 +169,48 @@ func (p Plan) promises() promise.Promises {
 
 // targets returns the streams and consumers that exist once the clients have started, each with its account and, if it
 // is on a leaf, its JetStream domain.
-func (p Plan) targets(loads load.Set) (all []planner.Object) {
-	top := p.Layout()
-	// add lists STREAM or STREAM/consumer once. place is a cluster or node; "" and 0 replicas select the defaults.
-	add := func(name, account, place string, replicas int) {
-		t := faults.Target{Account: cmp.Or(account, p.account())}
-		t.Stream, t.Consumer, _ = strings.Cut(name, "/")
-		at := slices.IndexFunc(all, func(o planner.Object) bool { return o.Stream == t.Stream && o.Account == t.Account })
-		if at >= 0 && place == "" { // the stream is listed already, so inherit from it, as a consumer does
-			t.Domain = all[at].Domain
-			replicas = cmp.Or(replicas, all[at].Replicas)
-		} else {
-			var size int
-			t.Domain, size = jetStreamHome(top, place)
-			replicas = cmp.Or(replicas, min(cluster.DefaultSize, size))
-		}
-		if !slices.ContainsFunc(all, func(o planner.Object) bool { return o.Group() == t.Group() }) {
-			all = append(all, planner.Object{Target: t, Replicas: replicas})
-		}
-	}
+func (p Plan) targets(loads load.Set) []planner.Object {
+	list := targetList{topology: p.Layout()}
 	for _, o := range p.Objects {
-		add(objectPath(o), o.Account, o.Cluster, o.Replicas)
+		list.add(objectPath(o), cmp.Or(o.Account, p.account()), o.Cluster, o.Replicas)
 	}
+	const defaultReplicas = 0
 	for _, l := range loads {
-		for _, name := range l.Creates {
-			if !slices.ContainsFunc(all, func(o planner.Object) bool { return o.Stream == name }) {
-				add(name, l.Account, l.From, 0)
+		for _, path := range l.Creates {
+			isListedStream := slices.ContainsFunc(list.objects, func(o planner.Object) bool { return o.Stream == path })
+			if !isListedStream {
+				list.add(path, cmp.Or(l.Account, p.account()), l.From, defaultReplicas)
 			}
 		}
 	}
-	return all
+	return list.objects
+}
+
+// A targetList collects streams and consumers without duplicates.
+type targetList struct {
+	topology cluster.Topology
+	objects  []planner.Object
+}
+
+// add adds the object with the given path, STREAM or STREAM/consumer, which is created at place, a cluster or a node.
+// If place is "" and the object's stream is in the list already, the object inherits that stream's domain and, if
+// replicas is 0, its replica count. Otherwise "" and 0 select the defaults.
+func (l *targetList) add(path, account, place string, replicas int) {
+	t := faults.Target{Account: account}
+	t.Stream, t.Consumer, _ = strings.Cut(path, "/")
+	at := slices.IndexFunc(l.objects, func(o planner.Object) bool { return o.Stream == t.Stream && o.Account == account })
+	if at >= 0 && place == "" {
+		stream := l.objects[at]
+		t.Domain = stream.Domain
+		replicas = cmp.Or(replicas, stream.Replicas)
+	} else {
+		domain, clusterSize := jetStreamHome(l.topology, place)
+		t.Domain = domain
+		replicas = cmp.Or(replicas, min(cluster.DefaultSize, clusterSize))
+	}
+	if !slices.ContainsFunc(l.objects, func(o planner.Object) bool { return o.Group() == t.Group() }) {
+		l.objects = append(l.objects, planner.Object{Target: t, Replicas: replicas})
+	}
 }
 
 // jetStreamHome returns where a client that is connected to place, a cluster or a node, creates its streams: the

@@ -49,7 +49,7 @@ func Parse(content []byte) (p Plan, err error) {
 	}
 	for i := range p.Workloads {
 		if err := p.Workloads[i].NormalizeSize(); err != nil {
-			return p, Mistakes{{InWorkloads, i, err}}
+			return p, Mistakes{{Part: InWorkloads, Index: i, Err: err}}
 		}
 	}
 	return p, nil

@@ -24,8 +24,9 @@ func (p Plan) CheckSimulatedRates() error {
 		ops, bytes := s.PerSecond()
 		share += seconds * max(ops/maxSimulatedOps, bytes/maxSimulatedBytes)
 		if share > 1 {
-			return Mistakes{{InWorkloads, i, fmt.Errorf("in about %.0f s the load reaches %.1f times the simulation's "+
-				"capacity (%d operations or %d MiB): lower 'rate', 'clients' or 'size', or use 'chaos run --backend process'",
+			return Mistakes{{Part: InWorkloads, Index: i, Err: fmt.Errorf(
+				"in about %.0f s the load reaches %.1f times the simulation's "+
+					"capacity (%d operations or %d MiB): lower 'rate', 'clients' or 'size', or use 'chaos run --backend process'",
 				seconds, share, maxSimulatedOps, maxSimulatedBytes>>20)}}
 		}
 	}

@@ -53,13 +53,26 @@ func (p Plan) Scenario() engine.Scenario {
 	}
 	loads, _ := p.loads(p.ServerKind()) // Check has reported any error
 	s := engine.Scenario{
-		Name: p.Name, Family: cmp.Or(p.Family, "experiment"), Doc: cmp.Or(p.Doc, p.TopologySummary()+": "+p.StepsSummary()),
-		Seconds: p.estimatedSeconds(), Only: p.ServerKind(), Needs: distinct(caps), Sync: p.Sync, Config: p.Config,
-		Topology: p.Layout(), Size: len(p.Layout().Members()), Builds: p.builds(), Accounts: p.accounts(loads),
+		Name:    p.Name,
+		Family:  cmp.Or(p.Family, "experiment"),
+		Doc:     cmp.Or(p.Doc, p.TopologySummary()+": "+p.StepsSummary()),
+		Seconds: p.estimatedSeconds(),
+		Only:    p.ServerKind(),
+		Needs:   distinct(caps),
+
+		Topology:       p.Layout(),
+		Size:           len(p.Layout().Members()),
+		Builds:         p.builds(),
+		Accounts:       p.accounts(loads),
+		Config:         p.Config,
+		ServerSettings: p.Settings,
+		Sync:           p.Sync,
+		FailoverAfter:  time.Duration(p.FailoverAfter),
+		FileSystem:     p.FileSystem,
 		// Power failures and disk faults need the harness's own file system.
 		PowerFS:  slices.Contains(caps, cluster.CapPowerFail) || slices.Contains(caps, cluster.CapDiskFaults),
-		Recovery: p.recoveryTimeout(), ServerSettings: p.Settings, FileSystem: p.FileSystem,
-		FailoverAfter: time.Duration(p.FailoverAfter),
+		Recovery: p.recoveryTimeout(),
+
 		// ForRun picks the plan's random steps from the run's seed.
 		Steps:  func(run *engine.Plan) []engine.Step { return p.ForRun(run).buildSteps(run.Kind) },
 		Claims: func(r *engine.Run) []reports.Claim { return p.ForRun(r.Plan).claims(r) },
@@ -104,7 +117,7 @@ func (p Plan) estimatedSeconds() int {
 	timelineStart := length // a step with an At time counts from the end of the last step without one
 	for _, s := range p.Steps {
 		takes := time.Duration(s.For)
-		if s.Between != nil {
+		if s.Between != nil { // the pause between one node and the next
 			takes += time.Duration(*s.Between) * time.Duration(len(p.Layout().Members())-1)
 		}
 		if s.At != nil {
@@ -194,41 +207,49 @@ func (p Plan) buildSteps(kind cluster.Kind) []engine.Step {
 		return []engine.Step{engine.Do("check the plan", func(context.Context, *engine.Run) error { return err })}
 	}
 	clients := p.promises().Clients(loads.Clients())
-	// before, watch and after are the application's steps: before the faults, once the cluster has converged after them,
-	// and after the cooldown. verify runs after the window.
-	var before, watch, after, verify []engine.Step
+	// The user's application runs as one more workload, and adds steps of its own.
+	var appBeforeFaults, appAfterFaults, appAfterCooldown, verify []engine.Step
 	if p.App != nil {
-		guest := p.App.NewRunner()
-		// The guest is the user's application, run as a workload.
-		clients = slices.Insert(clients, 0, workload.Workload(guest))
-		before, watch, after = guest.Steps()
-		verify = guest.VerifySteps()
+		application := p.App.NewRunner()
+		clients = slices.Insert(clients, 0, workload.Workload(application))
+		appBeforeFaults, appAfterFaults, appAfterCooldown = application.Steps()
+		verify = application.VerifySteps()
 	}
-	opsBefore := int64(traffic.OpsBefore)
+	opsBeforeFaults := int64(traffic.OpsBefore)
 	if slices.ContainsFunc(p.Steps, losesData) {
-		opsBefore = opsBeforeDamage
+		opsBeforeFaults = opsBeforeDamage
 		verify = append(verify, replicas.VerifyChecksums())
 	}
-	var early []engine.Step
-	// With FaultsFirst, the plan's steps hit the cluster while it first starts, before any client connects.
-	if p.FaultsFirst {
-		early, planSteps = planSteps, nil
+
+	// Start the cluster and the clients.
+	steps := []engine.Step{engine.StartAll()}
+	faultsUnderLoad := planSteps
+	if p.FaultsFirst { // the plan's steps hit the cluster while it first starts, before any client connects
+		steps = append(steps, planSteps...)
+		faultsUnderLoad = nil
 	}
-	cooldown := engine.Hold("every client recovers", p.cooldown())
-	if len(planSteps) == 0 && !p.injectsAppFaults() {
-		cooldown = engine.Hold("the clients work", p.cooldown())
-	} else {
-		planSteps = append(planSteps, engine.Converge("after the last fault"), awaitSteadyState(traffic.OpsBetween, loads))
+	steps = append(steps, engine.Converge("first start"), engine.StartLoad(clients...))
+	steps = append(steps, loads.BeforeFaults()...)
+	steps = append(steps, awaitSteadyState(opsBeforeFaults, loads))
+	steps = append(steps, appBeforeFaults...)
+
+	// The window that the claims examine.
+	steps = append(steps, engine.Mark(faultsStartMark))
+	cooldownName := "the clients work"
+	if len(faultsUnderLoad) > 0 || p.injectsAppFaults() {
+		steps = append(steps, faultsUnderLoad...)
+		steps = append(steps, engine.Converge("after the last fault"), awaitSteadyState(traffic.OpsBetween, loads))
+		cooldownName = "every client recovers"
 	}
-	return slices.Concat(
-		// Start the cluster and the clients.
-		[]engine.Step{engine.StartAll()}, early, []engine.Step{engine.Converge("first start"), engine.StartLoad(clients...)},
-		loads.BeforeFaults(), []engine.Step{awaitSteadyState(opsBefore, loads)}, before,
-		// The window that the claims examine.
-		[]engine.Step{engine.Mark(faultsStartMark)}, planSteps, watch, []engine.Step{cooldown}, after,
-		[]engine.Step{engine.Mark(faultsEndMark)},
-		// Stop the clients and read back. loads.Before and loads.After are named relative to that stop.
-		verify, loads.Before(), []engine.Step{engine.StopLoad(), engine.Converge("at the end")}, loads.After())
+	steps = append(steps, appAfterFaults...)
+	steps = append(steps, engine.Hold(cooldownName, p.cooldown()))
+	steps = append(steps, appAfterCooldown...)
+	steps = append(steps, engine.Mark(faultsEndMark))
+
+	// Stop the clients, which then read everything back.
+	beforeStop, afterReadBack := loads.Before(), loads.After()
+	return slices.Concat(steps, verify, beforeStop,
+		[]engine.Step{engine.StopLoad(), engine.Converge("at the end")}, afterReadBack)
 }
 
 // opsBeforeDamage is the number of operations to wait for before a fault that loses data. It is prime, and so is the

@@ -41,7 +41,7 @@ func (f Files) Claims(r *engine.Run) []reports.Claim {
 	checker := check.ReplicaAgreement{Source: history.SourceBlocks, AllowDeleted: true, Configured: f.Generated,
 		Targets: slices.Clone(f.Targets), Nodes: min(len(r.Plan.Nodes()), cluster.DefaultSize)}
 	if f.Generated {
-		r.Rec.Last(func(h *history.History) { checker.Targets = append(checker.Targets, generatedFiles(h)...) })
+		r.Rec.Last(func(h *history.History) { checker.Targets = append(checker.Targets, generatedStreams(h)...) })
 	}
 	if checker.Nodes == 1 {
 		return nil
@@ -67,12 +67,12 @@ func (f Files) Claims(r *engine.Run) []reports.Claim {
 		"The files of all replicas hold the same messages, with valid checksums.", checker)}
 }
 
-// Converge is like [engine.Converge]. If consumed is set, meaning that acks remove messages from a
+// Converge is like [engine.Converge]. If acks remove messages from a
 // stream, it first waits up to [check.LateRemoval] longer: a replica that missed an ack only
 // removes the message at its next periodic check.
-func Converge(when string, consumed bool) engine.Step {
+func Converge(when string, acksRemoveMessages bool) engine.Step {
 	step := engine.Converge(when)
-	if consumed {
+	if acksRemoveMessages {
 		step.Do = func(ctx context.Context, r *engine.Run) error {
 			waiting, cancel := context.WithTimeout(ctx, check.LateRemoval)
 			defer cancel()
@@ -124,44 +124,56 @@ func lastWaitConverged(r *engine.Run) (ok bool) {
 // Files that are unreadable for another reason may be damaged, so they do not count as lagging.
 // Unless another replica lags, the checker gets the stream and reports the claim as inconclusive.
 func filesLag(h *history.History, target string) bool {
-	type size struct{ messages, first, last uint64 }
-	reported, onDisk := map[string]size{}, map[string]size{}
+	reported, onDisk := map[string]replicaState{}, map[string]replicaState{} // by node
 	unreadable := map[string]bool{}
 	for _, replica := range h.Replicas {
+		if replica.Target != target {
+			continue
+		}
+		state := replicaState{messages: replica.Msgs, firstSeq: replica.First, lastSeq: replica.Last}
+		isFromFiles := replica.Source == history.SourceBlocks
+		hasStaleIndex := strings.Contains(replica.Damage, "index.db")
 		switch {
-		case replica.Target != target:
 		case replica.BadRecords > 0: // no lag explains a wrong checksum
 			return false
 		case replica.Source == history.SourceJsz:
-			reported[replica.Node] = size{replica.Msgs, replica.First, replica.Last}
-		case replica.Source != history.SourceBlocks: // neither reported state nor files
-		case replica.Err != "":
+			reported[replica.Node] = state
+		case isFromFiles && replica.Err != "":
 			unreadable[replica.Node] = !strings.Contains(replica.Err, store.ErrEncrypted.Error())
-		case !strings.Contains(replica.Damage, "index.db"): // readable, and without a stale index.db
-			onDisk[replica.Node] = size{replica.Msgs, replica.First, replica.Last}
+		case isFromFiles && !hasStaleIndex:
+			onDisk[replica.Node] = state
 			unreadable[replica.Node] = false
 		}
 	}
-	for _, sizes := range []map[string]size{reported, onDisk} {
-		maps.DeleteFunc(sizes, func(node string, _ size) bool { return unreadable[node] })
-	}
+	isUnreadable := func(node string, _ replicaState) bool { return unreadable[node] }
+	maps.DeleteFunc(reported, isUnreadable)
+	maps.DeleteFunc(onDisk, isUnreadable)
+
 	for node, files := range onDisk {
-		state := reported[node]
-		if files.first > state.first || files.last > state.last {
-			continue // the files cover another range, so their count says nothing about the middle
-		}
-		unflushed := state.last - files.last
-		if files.messages+unflushed < state.messages {
-			return false // the unflushed tail does not explain all the missing messages
+		if lacksMessagesInMiddle(files, reported[node]) {
+			return false
 		}
 	}
 	// A node whose files are encrypted, or have a stale index.db, is missing from onDisk, which counts as lag.
-	return !maps.EqualFunc(reported, onDisk, func(a, b size) bool { return a.messages == b.messages && a.last == b.last })
+	upToDate := func(a, b replicaState) bool { return a.messages == b.messages && a.lastSeq == b.lastSeq }
+	return !maps.EqualFunc(reported, onDisk, upToDate)
 }
 
-// generatedFiles returns the streams created by package generate that end the run with file storage
+type replicaState struct{ messages, firstSeq, lastSeq uint64 }
+
+// lacksMessagesInMiddle reports whether a replica's files have fewer messages than an unflushed tail explains. For
+// example, if the node reports 9 messages up to sequence 9, files that end at sequence 7 must have at least 7.
+func lacksMessagesInMiddle(files, reported replicaState) bool {
+	if files.firstSeq > reported.firstSeq || files.lastSeq > reported.lastSeq {
+		return false // the files cover another range, so their count says nothing about the middle
+	}
+	unflushed := reported.lastSeq - files.lastSeq
+	return files.messages+unflushed < reported.messages
+}
+
+// generatedStreams returns the streams created by package generate that end the run with file storage
 // and more than one replica.
-func generatedFiles(h *history.History) (targets []string) {
+func generatedStreams(h *history.History) (targets []string) {
 	created := map[string]bool{}
 	replicated := map[string]bool{}
 	for i := range h.Ops {
@@ -177,7 +189,8 @@ func generatedFiles(h *history.History) (targets []string) {
 	}
 	for _, r := range h.Replicas {
 		_, name, _ := strings.Cut(r.Target, "/")
-		if r.Source == history.SourceBlocks && created[name] && replicated[r.Target] && !slices.Contains(targets, r.Target) {
+		hasFiles := r.Source == history.SourceBlocks
+		if hasFiles && created[name] && replicated[r.Target] && !slices.Contains(targets, r.Target) {
 			targets = append(targets, r.Target)
 		}
 	}
