@@ -103,8 +103,8 @@ func claims(r *engine.Run) []reports.Claim {
 			check.AtMost("exposure", maxExposure)),
 		asWanted("deploys-logged", "Every host's deploy log records which build was installed, and the reason for "+
 			"installing it without a proof.", "deploy log", 3),
-		asWanted("posture", "Each node reports that it uses TLS, enforces permissions, syncs every write and has a "+
-			"quorum.", "posture", 6),
+		asWanted("posture", "Each node reports that it uses TLS, enforces permissions, syncs every write and has a quorum.",
+			"posture", 6),
 		asWanted("user-everywhere", "A user who was added through one node can log in on every node.", "login", 9),
 		asWanted("upgraded", "Each node reports the new build after the upgrade, and the old build after the rollback.",
 			"version", 6),
@@ -121,8 +121,8 @@ func claims(r *engine.Run) []reports.Claim {
 			"matches a user, or a group with a role. Disabling the user ends that access.", "token", 12),
 		asWanted("second-site", "At the second site, the promoted mirror replaces its stream and has all messages, and the "+
 			"first site's users can log in.", "second site", 1),
-		asWanted("backup-refused", "A backup that cannot reach a host does not stop any "+
-			"node.", "start after the refused backup", 3),
+		asWanted("backup-refused", "A backup that cannot reach a host does not stop any node.",
+			"start after the refused backup", 3),
 		asWanted("restored", "After a restore the cluster has the messages and users of the backup, and nothing newer.",
 			"restored", 6),
 		gap("upgrade-write-gap", "during the rolling upgrade", "upgrade", "upgraded", upgradeGap),

@@ -94,9 +94,8 @@ func claims(r *engine.Run) []reports.Claim {
 			check.CodeOutOfBounds, operator.Accepted(early+oldKey, 0)),
 		engine.Claim("node-keys-replaced", "Each node has generated a new node key.",
 			check.Measured{Names: []string{nodeKeys}, Min: 3, Nodes: 3, Differ: [][2]string{{"before", "after"}}}),
-		engine.Claim("write-gap", fmt.Sprintf("Writes continue: the longest time without an acknowledged publish is below "+
-			"%d s.",
-			maxGap),
+		engine.Claim("write-gap",
+			fmt.Sprintf("Writes continue: the longest time without an acknowledged publish is below %d s.", maxGap),
 			check.Availability{Window: during, Kinds: []string{string(history.Publish)},
 				Targets: []string{traffic.OrdersStream}, MaxGapSeconds: maxGap, MinOK: 100}),
 		traffic.NoFalseReady())
