@@ -318,7 +318,7 @@ func (f *fetched) upTo(ctx context.Context, seq uint64, w *writer) error {
 	return nil
 }
 
-// writer writes blocks with the numbers from index to last.
+// writer writes blocks with consecutive numbers, from number to last.
 type writer struct {
 	stream  Stream
 	dir     string
