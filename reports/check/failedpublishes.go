@@ -61,8 +61,8 @@ func (c FailedPublishes) judge(h *history.History) (judgement, error) {
 	}
 	if failed.count > 0 {
 		j.passWitnesses = failed.witnesses
-		j.passReason = fmt.Sprintf("%d of %d publishes failed (%s); %s got no ack in any attempt.", failed.count, attempts,
-			formatErrorCounts(j.figures), plural(neverAcked, "message", "messages"))
+		j.passReason = fmt.Sprintf("%d of %d publishes failed (%s); %d messages got no ack in any attempt.",
+			failed.count, attempts, formatErrorCounts(j.figures), neverAcked)
 	}
 	if c.Max != nil && failed.count > *c.Max {
 		j.violations = []*violation{failed}

@@ -51,9 +51,9 @@ func Scenario() engine.Scenario {
 	return engine.Scenario{
 		Name: "deploy-rehearsal", Family: "deploy-rehearsal", Only: cluster.Membershipd, Hosts: true, Nightly: true,
 		Replicas: 1, SecondSite: true, Seconds: 900, Revision: diskRevision,
-		Doc: "the deploy kit's runbook is followed on hosts with systemd (installation, first start, users, scaling, " +
+		Doc: "the deploy kit's commands work on hosts with systemd: installation, first start, users, scaling, " +
 			"upgrade, certificates, a failed host, a failed disk, single sign-on, secret rotation, adding and removing a " +
-			"node, a second site, backup and restore, and loss of quorum): every command does what the runbook says",
+			"node, a second site, backup and restore, and loss of quorum",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
 		Steps: func(p *engine.Plan) []engine.Step {
 			w, second := &workstation{}, &workstation{site: secondSite}

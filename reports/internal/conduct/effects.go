@@ -133,7 +133,7 @@ func (r *Run) Effects(rule history.Rule, readBack ReadBack) (rep Report) {
 		rep.Findings = nil
 	}
 	rep.Summary = fmt.Sprintf(
-		"%d of %s had the expected effect by the end of the run. None was acknowledged without its effect.", withEffect,
+		"%d of %s had the expected effect by the end of the run. No lost effect was found.", withEffect,
 		counted(rep.Examined, "{message|messages}"))
 	if e.keylessCauses > 0 {
 		rep.Summary += fmt.Sprintf(" %s not checked because %s is missing.",

@@ -227,7 +227,7 @@ func (r *Run) Readers(mustReceive bool) (rep Report) {
 			ended.addAt(placeOf(rd.lastDelivery).withTime(at), "%s", text)
 		}
 	}
-	rep.Summary = fmt.Sprintf("%s checked. None stopped receiving messages after a fault.",
+	rep.Summary = fmt.Sprintf("%s checked. No fault was found to stop their deliveries.",
 		counted(rep.Examined, "{subscription, consumer or watcher was|subscriptions, consumers or watchers were}"))
 	return rep
 }
