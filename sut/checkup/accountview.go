@@ -59,9 +59,8 @@ func (a *accountAPI) readAccount(ctx context.Context) *accountView {
 // older than 2.10, if the user may not ask, or if the JetStream API is imported from another
 // account.
 func (a *accountAPI) identifyAccount(ctx context.Context) (id, name string) {
-	// conn.api is the API prefix that the user gave, or "" for $JS.API. A prefix outside $JS. is an import, whose
-	// streams belong to another account than the user's.
-	if a.conn.api != "" && !strings.HasPrefix(a.conn.api, "$JS.") {
+	// A prefix outside $JS. is an import, whose streams belong to another account than the user's.
+	if a.conn.apiPrefix != "" && !strings.HasPrefix(a.conn.apiPrefix, "$JS.") {
 		return "", ""
 	}
 	var user struct {
@@ -87,11 +86,11 @@ func (s *snapshot) addAccountView(ctx context.Context, v *accountView) {
 	s.Access = max(s.Access, accountAccess)
 	infos := s.decodeStreams(v)
 	a := s.findOrAddAccount(v, infos)
-	if a.listed {
+	if a.streamsListed {
 		return // another user has already listed this account
 	}
-	a.listed = v.listErr == nil
-	if !a.listed {
+	a.streamsListed = v.listErr == nil
+	if !a.streamsListed {
 		s.addFailure("some streams of "+a.title(), v.listErr)
 	}
 	if v.limitsErr == nil {
@@ -116,9 +115,9 @@ func (s *snapshot) addStreams(v *accountView, a *account, infos []streamInfo) {
 		return st.owner() == a.key() && v.streams.offline[st.Config.Name] != ""
 	})
 	for i := range s.Streams {
-		if st := &s.Streams[i]; a.listed && st.owner() == a.key() {
+		if st := &s.Streams[i]; a.streamsListed && st.owner() == a.key() {
 			_, listed := v.streams.items[st.Config.Name]
-			st.unlisted = !listed
+			st.missingFromList = !listed
 		}
 	}
 	s.index = streamIndex{} // s.Streams has changed
@@ -140,14 +139,15 @@ func (s *snapshot) recordListFailure(v *accountView) {
 		s.Unavailable = append(s.Unavailable, shortName(v.connectedServer.Name)+": "+v.listErr.Error())
 	}
 	switch {
-	case v.api.conn.api != "" && errors.Is(v.listErr, nats.ErrNoResponders):
-		s.recordMissing(what, "no server answers at "+v.api.conn.api+": is the domain or prefix right, and connected?")
+	case v.api.conn.apiPrefix != "" && errors.Is(v.listErr, nats.ErrNoResponders):
+		s.recordMissing(what,
+			"no server answers at "+v.api.conn.apiPrefix+": is the domain or prefix right, and connected?")
 	// A real failure, or a denial that leaves no other way to see the streams.
-	case !outOfReach(v.listErr), errors.Is(v.listErr, errDenied) && s.Access < serversAccess:
+	case !isLackOfAccess(v.listErr), errors.Is(v.listErr, errDenied) && s.Access < serversAccess:
 		s.recordMissing(what, v.listErr.Error())
 	default:
 		if len(s.views) > 1 || s.Access == serversAccess { // otherwise the list of skipped checks already says so
-			s.recordSkipped(what, s.needs(accountAccess))
+			s.recordSkipped(what, s.howToGetAccess(accountAccess))
 		}
 		return
 	}
@@ -175,7 +175,7 @@ func (s *snapshot) decodeStreams(v *accountView) []streamInfo {
 		} else if err := json.Unmarshal(raw, &info); err != nil {
 			s.recordMissing("the stream "+name, err.Error())
 			continue
-		} else if s.verbatim {
+		} else if s.keepRawJSON {
 			info.raw = raw
 		}
 		infos = append(infos, info)
@@ -201,7 +201,7 @@ func (s *snapshot) findOrAddAccount(v *accountView, infos []streamInfo) *account
 	}
 	// If the user's own server serves the API and was also monitored, its realm is known exactly.
 	for i := range s.Nodes {
-		if n := &s.Nodes[i]; n.ID == v.connectedServer.ID && n.domain() == v.Domain && v.api.conn.api == "" {
+		if n := &s.Nodes[i]; n.ID == v.connectedServer.ID && n.domain() == v.Domain && v.api.conn.apiPrefix == "" {
 			v.Realm = cmp.Or(n.Realm, v.Realm)
 		}
 	}
@@ -242,7 +242,7 @@ func (s *snapshot) addConsumers(ctx context.Context, api *accountAPI, a *account
 		if consumers == nil || hasErrorCode(err, codeNoStream) {
 			return
 		}
-		err = errors.Join(err, st.addListedConsumers(consumers, s.verbatim))
+		err = errors.Join(err, st.addListedConsumers(consumers, s.keepRawJSON))
 		mu.Lock()
 		defer mu.Unlock()
 		if err != nil {
@@ -257,7 +257,7 @@ func (s *snapshot) addConsumers(ctx context.Context, api *accountAPI, a *account
 
 // addListedConsumers adds the consumers in l that are neither known already nor offline. It removes
 // the known consumers from l.
-func (st *stream) addListedConsumers(l *listing, verbatim bool) (failed error) {
+func (st *stream) addListedConsumers(l *listing, keepRawJSON bool) (failed error) {
 	for i := range st.Consumers {
 		delete(l.items, st.Consumers[i].Name)
 	}
@@ -271,7 +271,7 @@ func (st *stream) addListedConsumers(l *listing, verbatim bool) (failed error) {
 		} else if err := json.Unmarshal(raw, &c); err != nil {
 			failed = err
 			continue
-		} else if verbatim {
+		} else if keepRawJSON {
 			c.raw = raw
 		}
 		st.Consumers = append(st.Consumers, c)

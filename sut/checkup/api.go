@@ -70,7 +70,7 @@ func newAccountAPI(c Connection) *accountAPI {
 
 // request makes an API call, such as "DIRECT.GET.ORDERS", and returns the raw response.
 func (a *accountAPI) request(ctx context.Context, call, body string) (*nats.Msg, error) {
-	subject := cmp.Or(a.conn.api, "$JS.API") + "." + call
+	subject := cmp.Or(a.conn.apiPrefix, "$JS.API") + "." + call
 	if !slices.ContainsFunc(readOnlyCalls, func(r string) bool { return strings.HasPrefix(call+".", r+".") }) {
 		return nil, fmt.Errorf("%s: %w", subject, errNotReadOnly)
 	}

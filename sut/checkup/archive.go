@@ -66,8 +66,7 @@ func (s *snapshot) demoteUnconfirmed(findings []Finding) []Finding {
 	s.recordSkipped("whether replicas and consumers make progress",
 		"an archive made by 'nats audit gather' with its default flags")
 	return slices.DeleteFunc(findings, func(f Finding) bool {
-		// A check is marked "passes" if its problem may be transient.
-		needsConfirmation := func(c check) bool { return c.id == f.ID && c.passes }
+		needsConfirmation := func(c check) bool { return c.id == f.ID && c.mayBeTransient }
 		if !slices.ContainsFunc(checks, needsConfirmation) || slices.ContainsFunc(clusterChecks, needsConfirmation) {
 			return false
 		}

@@ -22,8 +22,7 @@ import (
 // problem that may be transient must also show in a second snapshot, which is taken two seconds later.
 
 // assignmentChecks compare what the meta group has assigned with what the servers run. A check's probe fetches
-// extra data into the snapshot, and its judge computes the findings. "passes" marks a problem that may be
-// transient.
+// extra data into the snapshot, and its judge computes the findings.
 var assignmentChecks = []check{
 	{
 		id: "offline", about: "offline streams and consumers", needs: accountAccess,
@@ -33,7 +32,7 @@ var assignmentChecks = []check{
 		fix:      "if you downgraded the servers, go back to the release that created these streams or consumers",
 	},
 	{
-		id: "orphan", about: "orphaned streams", needs: serversAccess, passes: true, judge: orphanedStreams,
+		id: "orphan", about: "orphaned streams", needs: serversAccess, mayBeTransient: true, judge: orphanedStreams,
 		severity: Critical,
 		problem:  "Servers run streams that the meta leader does not know about: a restart may delete them",
 		fix:      "back up the directories of these streams from the store before you restart these servers",
@@ -59,7 +58,7 @@ func offlineAssets(s *snapshot) []Finding {
 	})
 	var f Finding
 	for _, o := range s.Offline {
-		f.list(o.String()+": "+o.reason, o.Asset)
+		f.addEvidence(o.String()+": "+o.reason, o.Asset)
 	}
 	return withEvidence(f)
 }
@@ -71,7 +70,7 @@ func offlineAssets(s *snapshot) []Finding {
 func probeOfflineStreams(ctx context.Context, s *snapshot) {
 	unlistedAccounts := map[accountKey]*account{}
 	for i, a := range s.Accounts {
-		if !a.listed { // no user of the account has listed its streams
+		if !a.streamsListed { // no user of the account has listed its streams
 			unlistedAccounts[a.key()] = &s.Accounts[i]
 		}
 	}
@@ -96,7 +95,7 @@ func probeOfflineStreams(ctx context.Context, s *snapshot) {
 				return
 			}
 			s.notRunning[k] = true
-			s.needsAnother = true                          // ask for a second snapshot
+			s.needsSecondSnapshot = true
 			if s.before != nil && s.before.notRunning[k] { // if seen only once, it may just have been created
 				s.Offline = append(s.Offline,
 					offlineAsset{a.asset(k.name, ""), "it is assigned to servers, but none of them runs it"})
@@ -142,13 +141,13 @@ func orphanedStreams(s *snapshot) []Finding {
 		st := &s.Streams[i]
 		// The first snapshot is compared with itself. A finding then causes a second snapshot.
 		previous := cmp.Or(s.before, s).find(st.key())
-		// unlisted: its account's stream list lacks it. Equal creation times rule out a recreated stream.
-		if st.unlisted && previous != nil && previous.unlisted && previous.Created == st.Created {
+		// Equal creation times rule out a recreated stream.
+		if st.missingFromList && previous != nil && previous.missingFromList && previous.Created == st.Created {
 			var servers []string
-			for _, r := range st.Copies {
+			for _, r := range st.ReportedReplicas {
 				servers = append(servers, shortName(r.Node))
 			}
-			f.list(s.label(st)+" on "+list(servers), st.asset())
+			f.addEvidence(s.label(st)+" on "+list(servers), st.asset())
 		}
 	}
 	return withEvidence(f)

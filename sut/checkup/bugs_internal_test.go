@@ -38,7 +38,7 @@ func TestKnownBugs(t *testing.T) {
 		{"a feature used", "2.14.2", compress, Critical, "unreadable (B); fixed in 2.14.3", ""},
 		{"used on other servers", "2.14.2", func(s *snapshot) {
 			compress(s)
-			s.Streams[1].Copies = []replica{{Node: "n2"}}
+			s.Streams[1].ReportedReplicas = []replica{{Node: "n2"}}
 		}, Warning, "", "8312"},
 		{"two features in two streams", "2.14.2", func(s *snapshot) {
 			s.Streams[0].Config.Retention, s.Streams[1].Config.AllowSchedules = "workqueue", true

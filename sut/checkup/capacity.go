@@ -29,7 +29,7 @@ func (f *Finding) addUsage(owner, resource string, used uint64, limit int64) boo
 	if share >= criticalUsage {
 		f.Severity = Critical
 	}
-	f.list(fmt.Sprintf("%s uses %.0f%% of its %s limit (%s of %s)", owner, 100*share, resource,
+	f.addEvidence(fmt.Sprintf("%s uses %.0f%% of its %s limit (%s of %s)", owner, 100*share, resource,
 		size(used), size(uint64(limit))))
 	return true
 }
@@ -45,7 +45,7 @@ func storageFull(s *snapshot) []Finding {
 		}
 	}
 	if st := s.largestUnlimitedStream(); st != nil && len(f.Evidence) > 0 {
-		f.list(fmt.Sprintf("%s holds %s and has no limit", s.label(st), size(st.State.Bytes)), st.asset())
+		f.addEvidence(fmt.Sprintf("%s holds %s and has no limit", s.label(st), size(st.State.Bytes)), st.asset())
 	}
 	return withEvidence(f)
 }
@@ -86,11 +86,12 @@ func (s *snapshot) addTierUsage(f *Finding, a account, tierName string, streams 
 		s.addLargestStream(f, streams, "memory")
 	}
 	if limit := t.Limits.Streams; limit > 0 && t.Streams >= limit {
-		f.list(fmt.Sprintf("%s has %d of the %s that it is allowed", who, t.Streams, count(limit, "stream", "streams")))
+		f.addEvidence(fmt.Sprintf("%s has %d of the %s that it is allowed", who, t.Streams,
+			count(limit, "stream", "streams")))
 	}
 	for _, st := range streams { // max_consumers is a limit per stream
 		if limit := t.Limits.Consumers; limit > 0 && st.State.Consumers >= limit {
-			f.list(fmt.Sprintf("%s has reached the consumer limit of %s (%d)", s.label(st), who, limit), st.asset())
+			f.addEvidence(fmt.Sprintf("%s has reached the consumer limit of %s (%d)", s.label(st), who, limit), st.asset())
 		}
 	}
 }
@@ -100,7 +101,7 @@ func (s *snapshot) addLargestStream(f *Finding, streams []*stream, storage strin
 	streams = slices.DeleteFunc(slices.Clone(streams), func(st *stream) bool { return st.Config.Storage != storage })
 	if len(streams) > 0 {
 		st := slices.MaxFunc(streams, func(a, b *stream) int { return cmp.Compare(a.State.Bytes, b.State.Bytes) })
-		f.list(fmt.Sprintf("its largest stream is %s, with %s", s.label(st), size(st.State.Bytes)), st.asset())
+		f.addEvidence(fmt.Sprintf("its largest stream is %s, with %s", s.label(st), size(st.State.Bytes)), st.asset())
 	}
 }
 

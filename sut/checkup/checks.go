@@ -7,11 +7,11 @@ import (
 
 // check is one entry of the table of checks.
 type check struct {
-	id     string // never changes: scripts ignore findings by it
-	about  string // what it looks at, for the list of what could not be checked
-	needs  access
-	passes bool // what it finds may pass by itself: a second look decides
-	judge  func(*snapshot) []Finding
+	id             string // never changes: scripts ignore findings by it
+	about          string // what it looks at, for the list of what could not be checked
+	needs          access
+	mayBeTransient bool // what it finds may pass by itself: a second look decides
+	judge          func(*snapshot) []Finding
 
 	// probe, if set, asks for what only this check needs. It runs after each look at a live cluster.
 	probe func(context.Context, *snapshot)

@@ -51,7 +51,7 @@ func (s *snapshot) later(t *testing.T, f func(*snapshot)) {
 	before := recorded(t, healthy)
 	before.Streams = slices.Clone(s.Streams)
 	for i := range before.Streams {
-		before.Streams[i].Copies = slices.Clone(before.Streams[i].Copies)
+		before.Streams[i].ReportedReplicas = slices.Clone(before.Streams[i].ReportedReplicas)
 	}
 	s.before = before
 	f(s)

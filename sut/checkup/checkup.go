@@ -39,7 +39,8 @@ func Run(ctx context.Context, sources []Source, ignore []string) (*Report, error
 		}
 		findings, passing := judge(s, ignore)
 		// What only the second look has reached is not confirmed yet.
-		again := looks == 1 && (passing || s.needsAnother) || looks == 2 && s.streamReporters() > before.streamReporters()
+		again := looks == 1 && (passing || s.needsSecondSnapshot) ||
+			looks == 2 && s.streamReporters() > before.streamReporters()
 		if !again {
 			return s.report(findings, ignore), nil
 		}
@@ -99,7 +100,7 @@ func judge(s *snapshot, ignore []string) (findings []Finding, passing bool) {
 			f.ID, f.Severity = c.id, cmp.Or(f.Severity, c.severity)
 			f.Problem, f.Fix = cmp.Or(f.Problem, c.problem), cmp.Or(f.Fix, c.fix)
 			f.Proof = cmp.Or(f.Proof, s.demoCommand(f))
-			findings, passing = append(findings, f), passing || c.passes
+			findings, passing = append(findings, f), passing || c.mayBeTransient
 		}
 	}
 	slices.SortStableFunc(findings, func(a, b Finding) int {
@@ -112,7 +113,7 @@ func judge(s *snapshot, ignore []string) (findings []Finding, passing bool) {
 func (s *snapshot) skipped(ignore []string) []Skipped {
 	var out []Skipped
 	for access := s.Access + 1; access <= serversAccess; access++ {
-		g := Skipped{Needs: s.needs(access)}
+		g := Skipped{Needs: s.howToGetAccess(access)}
 		for _, c := range checks {
 			if c.needs == access && !slices.Contains(ignore, c.id) {
 				g.Checks = append(g.Checks, c.about)

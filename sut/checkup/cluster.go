@@ -10,27 +10,27 @@ import (
 
 var clusterChecks = []check{
 	{
-		id: "no-meta-leader", about: "the meta leader", needs: serversAccess, passes: true, judge: noMetaLeader,
+		id: "no-meta-leader", about: "the meta leader", needs: serversAccess, mayBeTransient: true, judge: noMetaLeader,
 		severity: Critical, problem: "JetStream has no meta leader: streams and consumers cannot be created or changed",
 		fix: "start the servers that are down",
 	},
 	{
-		id: "server-down", about: "stopped servers", needs: serversAccess, passes: true, judge: serverDown,
+		id: "server-down", about: "stopped servers", needs: serversAccess, mayBeTransient: true, judge: serverDown,
 	},
 	{
-		id: "not-a-member", about: "meta group membership", needs: serversAccess, passes: true, judge: notAMember,
+		id: "not-a-member", about: "meta group membership", needs: serversAccess, mayBeTransient: true, judge: notAMember,
 		severity: Critical, problem: "Some servers are not in the meta group: no streams are placed on them",
 		fix: "give all servers the same cluster name, routes and system account, " +
 			"then restart the servers that are not in the meta group",
 	},
 	{
-		id: "missing-routes", about: "routes", needs: serversAccess, passes: true, judge: missingRoutes,
+		id: "missing-routes", about: "routes", needs: serversAccess, mayBeTransient: true, judge: missingRoutes,
 		severity: Warning,
 		problem:  "Routes between servers are missing: messages in some accounts do not reach the other server",
 		fix:      "check that each of the two servers can reach the other's cluster port, then restart one of them",
 	},
 	{
-		id: "unhealthy", about: "health checks", needs: serversAccess, passes: true, judge: healthzFindings,
+		id: "unhealthy", about: "health checks", needs: serversAccess, mayBeTransient: true, judge: healthzFindings,
 		severity: Warning, problem: "Servers report that they are not healthy",
 		fix: "look for the cause in /healthz?details=true on the monitoring port, and in the server's log",
 	},
@@ -82,7 +82,7 @@ func (s *snapshot) reaches(name string) bool {
 			return true
 		}
 	}
-	return !s.askedAll && slices.Contains(s.Silent, name)
+	return !s.askedAll && slices.Contains(s.SilentServers, name)
 }
 
 // lost reports whether a group has no leader, or one that does not answer. If not every server was
@@ -120,9 +120,9 @@ func serverDown(s *snapshot) (out []Finding) {
 			out = append(out, s.missingMembers(leader.JS.Meta, nameAndIDSet(members))...)
 		}
 	}
-	silent := s.Dead
+	silent := s.FailedURLs
 	if s.askedAll {
-		silent = append(silent, s.Silent...)
+		silent = append(silent, s.SilentServers...)
 	}
 	if len(out) > 0 || len(silent) == 0 {
 		return out

@@ -31,7 +31,7 @@ func clusterCases() []checkCase {
 			meta.Size, meta.Peers = 4, append(meta.Peers, ghost)
 		}, finds: []string{"server-down"}, says: "peer-remove abc"},
 		{name: "a monitoring port that does not answer", change: func(s *snapshot) {
-			s.Dead = []string{"http://192.0.2.4:8222: connection refused"}
+			s.FailedURLs = []string{"http://192.0.2.4:8222: connection refused"}
 		}, finds: []string{"server-down"}, says: "1 server does not answer"},
 		{name: "a meta group that counts too few", change: func(s *snapshot) { s.node("n1").JS.Meta.Size = 2 },
 			finds: []string{"not-a-member"}, says: "its quorum from 2 members"},
@@ -76,11 +76,11 @@ func clusterCases() []checkCase {
 			s.Offline = []offlineAsset{{Asset{Stream: "NEW"}, "unsupported"}}
 		}, finds: []string{"offline"}, says: "stream NEW: unsupported"},
 		{name: "a stream that the meta leader does not list", change: func(s *snapshot) {
-			s.Accounts[0].listed = true
+			s.Accounts[0].streamsListed = true
 			s.addStreams(&accountView{streams: &listing{}}, &s.Accounts[0], nil)
 		}, finds: []string{"orphan"}, says: "on n1, n2 and n3"},
 		{name: "a stream that was created after the list", change: func(s *snapshot) {
-			s.Streams[0].unlisted, s.before = true, &snapshot{}
+			s.Streams[0].missingFromList, s.before = true, &snapshot{}
 		}},
 		{name: "clocks", change: func(s *snapshot) {
 			s.node("n2").clockMin, s.node("n2").clockMax = 5*time.Second, 6*time.Second

@@ -17,8 +17,8 @@ type Connection struct {
 	Conn    *nats.Conn
 	Timeout time.Duration // how long a server may be silent, beyond what a question is known to take
 
-	api  string    // the prefix of the JetStream API; "" for the usual one
-	link *watchdog // nil unless [Connect] made the connection
+	apiPrefix string    // the prefix of the JetStream API; "" for the usual one
+	link      *watchdog // nil unless [Connect] made the connection
 }
 
 func (c Connection) look(ctx context.Context, s *snapshot) error {
@@ -38,14 +38,14 @@ func (c Connection) look(ctx context.Context, s *snapshot) error {
 	}
 	v := newAccountAPI(c).readAccount(ctx)
 	s.views = append(s.views, v)
-	if err != nil && outOfReach(v.listErr) && !outOfReach(err) { // it may well be the system account
+	if err != nil && isLackOfAccess(v.listErr) && !isLackOfAccess(err) { // it may well be the system account
 		s.recordMissing("the servers", err.Error())
 	}
 	return nil
 }
 
-// outOfReach reports whether err says that the user has no such access, and not that it has failed.
-func outOfReach(err error) bool {
+// isLackOfAccess reports whether err says that the user has no such access, and not that it has failed.
+func isLackOfAccess(err error) bool {
 	return errors.Is(err, errDenied) || errors.Is(err, nats.ErrNoResponders) ||
 		hasErrorCode(err, codeNotEnabled) || hasErrorCode(err, codeNotEnabledForAccount)
 }

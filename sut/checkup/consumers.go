@@ -22,35 +22,34 @@ const (
 )
 
 // consumerChecks are this file's entries in the table of checks.
-// "passes" marks a problem that may be transient, so that a second snapshot must confirm it.
 var consumerChecks = []check{
 	{
-		id: "consumer-ahead", about: "consumer positions", needs: accountAccess, passes: true,
+		id: "consumer-ahead", about: "consumer positions", needs: accountAccess, mayBeTransient: true,
 		judge:    forEachConsumer(consumerAhead),
 		severity: Critical, problem: "Consumers are ahead of their stream: they will skip the next messages",
 	},
 	{
-		id: "consumer-stalled", about: "stalled consumers", needs: accountAccess, passes: true,
+		id: "consumer-stalled", about: "stalled consumers", needs: accountAccess, mayBeTransient: true,
 		judge:    forEachConsumer(notDelivering, notRedelivering),
 		severity: Critical, problem: "Consumers deliver nothing, although they have pending messages and waiting clients",
 	},
 	{
-		id: "ack-window-full", about: "consumers at max_ack_pending", needs: accountAccess, passes: true,
+		id: "ack-window-full", about: "consumers at max_ack_pending", needs: accountAccess, mayBeTransient: true,
 		judge:    forEachConsumer(ackWindowFull),
 		severity: Critical, problem: "Consumers are stuck at max_ack_pending: they deliver no new messages",
 	},
 	{
-		id: "consumer-skipped", about: "skipped messages", needs: accountAccess, passes: true,
+		id: "consumer-skipped", about: "skipped messages", needs: accountAccess, mayBeTransient: true,
 		judge:    forEachConsumer(removedBeforeDelivery, tooFewDeliveries),
 		severity: Warning, problem: "Consumers have missed messages",
 	},
 	{
-		id: "consumer-miscounts", about: "consumer counters", needs: accountAccess, passes: true,
+		id: "consumer-miscounts", about: "consumer counters", needs: accountAccess, mayBeTransient: true,
 		judge:    forEachConsumer(consumerMiscounts),
 		severity: Warning, problem: "Consumer counters do not match the state of their stream",
 	},
 	{
-		id: "consumer-idle", about: "paused and unused consumers", needs: accountAccess, passes: true,
+		id: "consumer-idle", about: "paused and unused consumers", needs: accountAccess, mayBeTransient: true,
 		judge:    forEachConsumer(consumerIdle),
 		severity: Note, problem: "Messages are waiting for consumers that are paused or have no client",
 	},
@@ -141,9 +140,9 @@ func notDelivering(c consumerView) []violation {
 	}
 	// The server pauses a push consumer until its client answers flow control, so the client may be at fault.
 	if c.Config.FlowControl {
-		return demoteToWarningIf(true,
-			newViolations("check that the client of CONSUMER is reading messages and is allowed to publish to $JS.FC.>",
-				"%s waiting for the client's flow control reply", count(pending, "message is", "messages are")))
+		return asWarnings(newViolations(
+			"check that the client of CONSUMER is reading messages and is allowed to publish to $JS.FC.>",
+			"%s waiting for the client's flow control reply", count(pending, "message is", "messages are")))
 	}
 	// If the stream's state does not confirm that messages are waiting, as with a filter, the only
 	// fault may be the server's pending count.
@@ -162,7 +161,7 @@ func notRedelivering(c consumerView) []violation {
 	if c.AckPending == 0 || c.atMaxAckPending() || !c.clientsStarved() || idle < c.Config.maxAckWait()+maxPeerSilence {
 		return nil
 	}
-	return demoteToWarningIf(true, newViolations("unless clients asked for this delay with a nak, "+c.reloadAdvice(),
+	return asWarnings(newViolations("unless clients asked for this delay with a nak, "+c.reloadAdvice(),
 		"%s not been redelivered for %s; the ack wait is %s",
 		count(c.AckPending, "unacknowledged message has", "unacknowledged messages have"), short(idle),
 		short(c.Config.maxAckWait())))

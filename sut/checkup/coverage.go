@@ -122,7 +122,7 @@ func (s *snapshot) streamReporters() (n int) {
 		}
 	}
 	for i := range s.Accounts {
-		if s.Accounts[i].listed {
+		if s.Accounts[i].streamsListed {
 			n++
 		}
 	}
@@ -159,7 +159,7 @@ func (s *snapshot) countServers() Count {
 			}
 		}
 		for _, l := range n.Leaves {
-			if !known[l.Remote] && !slices.Contains(s.Silent, l.Remote) {
+			if !known[l.Remote] && !slices.Contains(s.SilentServers, l.Remote) {
 				s.recordSkipped("the server "+shortName(l.Remote),
 					"a leaf node connection in the system account, or that server's URL in --monitor")
 			}
@@ -180,7 +180,7 @@ func (s *snapshot) countReplicaHosts() (n int) {
 			if !known[name] {
 				known[name] = true
 				n++
-				s.recordSkipped("the server "+shortName(name), s.needs(serversAccess))
+				s.recordSkipped("the server "+shortName(name), s.howToGetAccess(serversAccess))
 			}
 		}
 	}
@@ -196,17 +196,17 @@ func (s *snapshot) countAbsentServers() int {
 		why = "no answer at any --monitor URL"
 	}
 	absent, atLeast := s.absentMetaPeers()
-	if atLeast > 0 && slices.ContainsFunc(s.Accounts, func(a account) bool { return !a.listed }) {
+	if atLeast > 0 && slices.ContainsFunc(s.Accounts, func(a account) bool { return !a.streamsListed }) {
 		s.recordMissing("streams and consumers that exist only on the missing servers",
 			"only a user in their account can list them")
 	}
-	// Members that are known only from the group's size get a line, unless they may be among s.Silent, the servers that
-	// others are connected to but that did not respond.
-	if nameless := atLeast - len(absent); nameless > len(s.Silent) {
+	// Members that are known only from the group's size get a line, unless they may be among the silent
+	// servers, which others are connected to but which did not respond.
+	if nameless := atLeast - len(absent); nameless > len(s.SilentServers) {
 		s.recordMissing(count(nameless, "member", "members")+" of the meta group", why)
 	}
 	var bareIDs []string
-	for _, name := range s.Silent {
+	for _, name := range s.SilentServers {
 		if len(name) == serverIDLength {
 			bareIDs = append(bareIDs, name)
 		} else {
@@ -216,8 +216,8 @@ func (s *snapshot) countAbsentServers() int {
 	// List the bare IDs only if the names cannot account for all silent servers. Otherwise one
 	// server could appear twice, by name and by ID.
 	absent = sortedUnique(absent)
-	if len(s.Silent) > len(absent) {
-		atLeast = max(atLeast, len(s.Silent))
+	if len(s.SilentServers) > len(absent) {
+		atLeast = max(atLeast, len(s.SilentServers))
 		absent = append(absent, bareIDs...)
 	} else {
 		atLeast = max(atLeast, len(absent))
@@ -225,10 +225,10 @@ func (s *snapshot) countAbsentServers() int {
 	for _, name := range absent {
 		s.recordMissing("the server "+shortName(name), why)
 	}
-	for _, dead := range s.Dead { // the monitoring URLs that failed
-		s.recordMissing("a monitoring port", dead)
+	for _, urlAndError := range s.FailedURLs {
+		s.recordMissing("a monitoring port", urlAndError)
 	}
-	return max(atLeast, len(s.Dead))
+	return max(atLeast, len(s.FailedURLs))
 }
 
 // serverIDLength is the length of a server ID, which is a public NKey.

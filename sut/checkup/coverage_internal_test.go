@@ -50,8 +50,8 @@ func TestRealms(t *testing.T) {
 		t.Errorf("covers %+v, misses %q, and finds %q", got, s.misses, leafDown(s))
 	}
 	for _, st := range s.Streams {
-		if len(st.Copies) != 1 || (st.api != nil) != (s.label(&st) == "ORDERS@edge") {
-			t.Errorf("%s has %d copies and the API %v", s.label(&st), len(st.Copies), st.api)
+		if len(st.ReportedReplicas) != 1 || (st.api != nil) != (s.label(&st) == "ORDERS@edge") {
+			t.Errorf("%s has %d copies and the API %v", s.label(&st), len(st.ReportedReplicas), st.api)
 		}
 	}
 }
@@ -124,7 +124,7 @@ func TestLongLists(t *testing.T) {
 func TestPagesWithGaps(t *testing.T) {
 	t.Parallel()
 	c := testCluster{startNode(t, "n1", "", testAccounts)}.connect(t, "app")
-	c.api = "mock"
+	c.apiPrefix = "mock"
 	_, err := c.Conn.Subscribe("mock.STREAM.LIST", func(m *nats.Msg) {
 		_ = m.Respond([]byte(`{"total":5,"limit":2,` + map[string]string{
 			`{"offset":0}`: `"streams":[{"config":{"name":"B"}}],"missing":["A"]}`,
@@ -245,7 +245,7 @@ func TestOfflineWithoutItsUser(t *testing.T) {
 func TestGivesUpOnASilentAPI(t *testing.T) {
 	t.Parallel()
 	c := testCluster{startNode(t, "n1", "", testAccounts)}.connect(t, "app")
-	c.api, c.Timeout = "mock", 100*time.Millisecond-listGatherTimeout
+	c.apiPrefix, c.Timeout = "mock", 100*time.Millisecond-listGatherTimeout
 	asked, err := c.Conn.SubscribeSync("mock.>")
 	noError(t, err)
 	api := newAccountAPI(c)

@@ -11,7 +11,7 @@ import (
 
 // This file describes a running cluster for 'chaos init', which writes an experiment that imitates
 // it. It takes the same snapshot of the cluster as a checkup but runs no checks. With
-// snapshot.verbatim set, each stream and consumer keeps the server's JSON in its raw field.
+// snapshot.keepRawJSON set, each stream and consumer keeps the server's JSON in its raw field.
 
 // Deployment describes the servers, streams and consumers of a running cluster.
 type Deployment struct {
@@ -52,7 +52,7 @@ var discoveryRequest = monitorRequest{endpoint: "connz", body: `{"limit":1}`}
 // Deployment reads the servers, streams and consumers that are visible to the connected user. It
 // changes nothing in the cluster.
 func (c Connection) Deployment(ctx context.Context) (d Deployment, err error) {
-	s := &snapshot{verbatim: true}
+	s := &snapshot{keepRawJSON: true}
 	if err := s.take(ctx, []Source{c}); err != nil {
 		return d, err
 	}
@@ -67,7 +67,7 @@ func (c Connection) Deployment(ctx context.Context) (d Deployment, err error) {
 	}
 	// s.misses is what the cluster failed to report, and the skipped groups are what the user may not read.
 	if s.whyNoStreams != "" {
-		d.Unknown = append(d.Unknown, s.needs(accountAccess))
+		d.Unknown = append(d.Unknown, s.howToGetAccess(accountAccess))
 	} else {
 		d.Unknown = append(d.Unknown, s.misses...)
 		for _, g := range s.appendSkipped(nil) {

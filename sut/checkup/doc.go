@@ -16,10 +16,10 @@
 //
 // One snapshot cannot tell a fault from a transient state: the replicas of a busy stream differ at
 // any instant, and elections end by themselves. If the first snapshot has a finding from a check
-// that is marked "passes", meaning that the problem may be transient, Run waits for secondLook (two
-// seconds) and takes another. Only the findings of the last snapshot are reported. A third snapshot
-// is taken if the second reached more servers or accounts than the first. invariant.go explains how
-// two snapshots can be compared safely.
+// that is marked mayBeTransient, Run waits for secondLook (two seconds) and takes
+// another. Only the findings of the last snapshot are reported. A third snapshot is taken if the
+// second reached more servers or accounts than the first. invariant.go explains how two snapshots
+// can be compared safely.
 //
 // # Access and coverage
 //

@@ -18,8 +18,8 @@ const (
 	serversAccess                // the state of every server
 )
 
-// needs says how to get the access.
-func (s *snapshot) needs(a access) string {
+// howToGetAccess says how to get the access.
+func (s *snapshot) howToGetAccess(a access) string {
 	if a == accountAccess {
 		return "the list of the account's streams (" + s.whyNoStreams + ")"
 	}
@@ -28,29 +28,29 @@ func (s *snapshot) needs(a access) string {
 
 // snapshot is what a cluster said at one moment.
 type snapshot struct {
-	At       time.Time // when the look began
-	Access   access
-	Accounts []account
-	Nodes    []node
-	Streams  []stream
-	Silent   []string // servers that others are connected to, and that did not answer
-	Dead     []string // monitoring URLs that did not answer, each with the reason
+	At            time.Time // when the look began
+	Access        access
+	Accounts      []account
+	Nodes         []node
+	Streams       []stream
+	SilentServers []string // servers that others are connected to, and that did not answer
+	FailedURLs    []string // monitoring URLs that did not answer, each with the reason
 
 	Offline     []offlineAsset
 	Unavailable []string // refusals of the JetStream API for want of a meta leader
 
-	askedAll     bool      // every server of the cluster was asked, not only those that are named
-	whyNoStreams string    // why the streams of the account could not be listed
-	before       *snapshot // an earlier look; nil at the first
-	recorded     bool      // the answers come from a file, so there is no second look
-	needsAnother bool      // a check wants a second look, although it has found nothing yet
-	conns        []Connection
-	index        streamIndex
-	verbatim     bool                                       // streams and consumers keep the words of the servers
-	views        []*accountView                             // until they are added
-	unread       struct{ accounts, streams, consumers int } // known only by their number
-	notRunning   map[streamKey]bool                         // see [probeOfflineStreams]
-	allRunning   bool                                       // so the next look need not ask
+	askedAll            bool      // every server of the cluster was asked, not only those that are named
+	whyNoStreams        string    // why the streams of the account could not be listed
+	before              *snapshot // an earlier look; nil at the first
+	recorded            bool      // the answers come from a file, so there is no second look
+	needsSecondSnapshot bool      // a check wants a second look, although it has found nothing yet
+	conns               []Connection
+	index               streamIndex
+	keepRawJSON         bool                                       // streams and consumers keep the words of the servers
+	views               []*accountView                             // until they are added
+	unread              struct{ accounts, streams, consumers int } // known only by their number
+	notRunning          map[streamKey]bool                         // see [probeOfflineStreams]
+	allRunning          bool                                       // so the next look need not ask
 	gaps
 }
 
@@ -61,11 +61,11 @@ type stream struct {
 	Account   string // the name, which need not be unique
 	AccountID string
 	streamInfo
-	api    *accountAPI // nil without a user of its account
-	Copies []replica   // empty unless a server that holds one was asked
+	api              *accountAPI // nil without a user of its account
+	ReportedReplicas []replica   // empty unless a server that holds one was asked
 
-	unlisted     bool     // a complete list of its account lacks it
-	unsubscribed []string // its subjects that the leader has no subscription for
+	missingFromList bool     // a complete list of its account lacks it
+	unsubscribed    []string // its subjects that the leader has no subscription for
 }
 
 // replica is one node's own replica of a stream.
@@ -83,8 +83,8 @@ type account struct {
 	Realm, Domain, Name, ID string
 	Tiers                   map[string]tier // "R1", "R3" and so on, or "" alone
 
-	reportedBy *node // nil without access to the servers
-	listed     bool  // one of its users has listed all its streams
+	reportedBy    *node // nil without access to the servers
+	streamsListed bool  // one of its users has listed all its streams
 }
 
 type accountKey struct{ realm, id string }

@@ -17,7 +17,7 @@ import (
 // outcomes: not exposed, possibly exposed and certainly exposed. See [exposure].
 //
 // Access is how much the user can see: a server's INFO message, then one account's streams, then,
-// with serversAccess, every server's monitoring data. A node is a server, and a stream's Copies are
+// with serversAccess, every server's monitoring data. A node is a server, and a stream's ReportedReplicas are
 // the replicas that servers have reported.
 
 // feature is a precondition of a known bug. Its stream and server functions detect it. A feature
@@ -128,7 +128,8 @@ func (s *snapshot) versionGroup(version string) *versionGroup {
 	}
 	for i := range s.Streams {
 		st := &s.Streams[i]
-		if len(st.Copies) == 0 || slices.ContainsFunc(st.Copies, func(r replica) bool { return inFleet[r.Node] }) {
+		if len(st.ReportedReplicas) == 0 ||
+			slices.ContainsFunc(st.ReportedReplicas, func(r replica) bool { return inFleet[r.Node] }) {
 			f.streams = append(f.streams, st)
 			f.settings[st] = st.bugMatchConfig()
 		}

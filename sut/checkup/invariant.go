@@ -52,12 +52,18 @@ func newViolations(fix, format string, args ...any) []violation {
 	return []violation{{fix: fix, evidence: fmt.Sprintf(format, args...)}}
 }
 
+// asWarnings lowers the violations to warnings, and returns them.
+func asWarnings(violations []violation) []violation {
+	for i := range violations {
+		violations[i].severity = Warning
+	}
+	return violations
+}
+
 // demoteToWarningIf lowers the violations to warnings if mayBeHarmless is set, and returns them.
 func demoteToWarningIf(mayBeHarmless bool, violations []violation) []violation {
 	if mayBeHarmless {
-		for i := range violations {
-			violations[i].severity = Warning
-		}
+		return asWarnings(violations)
 	}
 	return violations
 }

@@ -15,8 +15,8 @@ import (
 // into one stream value for each stream.
 //
 // The result goes into the snapshot, the cluster's reported state that the checks examine. A merged stream has the info
-// from its leader, if that responded, and every server's own replica in Copies. A stream's name is unique only within
-// its account and its realm, which is the meta group or standalone server that it belongs to.
+// from its leader, if that responded, and every server's own replica in ReportedReplicas. A stream's name is
+// unique only within its account and its realm, which is the meta group or standalone server that it belongs to.
 
 // jsz holds the fields of a jsz response that the checks use.
 type jsz struct {
@@ -67,8 +67,8 @@ var allReplicasRequest = monitorRequest{
 const noLimit = "1000000000"
 
 // readReplicas replaces n.JS with a jsz response that includes the server's stream and consumer
-// replicas. If verbatim is set, their raw JSON is kept too.
-func (n *node) readReplicas(ctx context.Context, verbatim bool) error {
+// replicas. If keepRawJSON is set, their raw JSON is kept too.
+func (n *node) readReplicas(ctx context.Context, keepRawJSON bool) error {
 	var js jsz
 	cost := requestCost{assets: n.assetCount(), inResponse: true}
 	// The response can have many megabytes, so decode it one stream at a time instead of holding its text in memory.
@@ -76,7 +76,7 @@ func (n *node) readReplicas(ctx context.Context, verbatim bool) error {
 		return readObject(d, &js, "account_details", func() error {
 			return readEach(d, '[', func() error {
 				js.details = append(js.details, accountDetail{})
-				return js.details[len(js.details)-1].read(d, verbatim)
+				return js.details[len(js.details)-1].read(d, keepRawJSON)
 			})
 		})
 	})
@@ -94,12 +94,12 @@ func (n *node) readReplicas(ctx context.Context, verbatim bool) error {
 	return nil
 }
 
-func (a *accountDetail) read(d *json.Decoder, verbatim bool) error {
+func (a *accountDetail) read(d *json.Decoder, keepRawJSON bool) error {
 	return readObject(d, a, "stream_detail", func() error {
 		return readEach(d, '[', func() error {
 			info := new(streamInfo)
 			a.streams = append(a.streams, info)
-			if verbatim {
+			if keepRawJSON {
 				return d.Decode((*verbatimStream)(info))
 			}
 			return d.Decode(info)
@@ -113,7 +113,7 @@ func (s *snapshot) readServers(ctx context.Context) {
 	reportProgress(ctx, "reading the streams of "+count(len(s.Nodes), "server", "servers"))
 	inParallel(ctx, s.Nodes, func(n *node) {
 		if n.JS != nil { // from the earlier jsz request, which had no details
-			n.recordResult("jsz", n.readReplicas(ctx, s.verbatim))
+			n.recordResult("jsz", n.readReplicas(ctx, s.keepRawJSON))
 		}
 	})
 	s.assignRealms()
@@ -169,12 +169,12 @@ func (a *accountDetail) account(n *node) account {
 func (st *stream) addReplica(node string, info *streamInfo) {
 	slices.SortFunc(info.Consumers, compareConsumers)
 	added := replica{Node: node, State: info.State, Group: info.Group, Consumers: info.Consumers, Created: info.Created}
-	if len(st.Copies) > 0 && reflect.DeepEqual(st.Copies[0].Config, &info.Config) {
-		added.Config = st.Copies[0].Config
+	if len(st.ReportedReplicas) > 0 && reflect.DeepEqual(st.ReportedReplicas[0].Config, &info.Config) {
+		added.Config = st.ReportedReplicas[0].Config
 	} else {
 		added.Config = new(info.Config)
 	}
-	st.Copies = append(st.Copies, added)
+	st.ReportedReplicas = append(st.ReportedReplicas, added)
 	if moreAuthoritative(node, info.Group, st.Group) {
 		st.streamInfo = *info
 	}
@@ -185,7 +185,7 @@ func (st *stream) addReplica(node string, info *streamInfo) {
 func (st *stream) mergeConsumers() {
 	st.Consumers = nil
 	indexByName := map[string]int{}
-	for _, r := range st.Copies {
+	for _, r := range st.ReportedReplicas {
 		for _, c := range r.Consumers {
 			if i, ok := indexByName[c.Name]; !ok {
 				indexByName[c.Name] = len(st.Consumers)

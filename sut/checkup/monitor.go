@@ -35,14 +35,14 @@ func (m Monitor) look(ctx context.Context, s *snapshot) (failed error) {
 		defer mu.Unlock()
 		if err != nil {
 			failed = fmt.Errorf("%s: %w", redact(base), err)
-			s.Dead = append(s.Dead, failed.Error())
+			s.FailedURLs = append(s.FailedURLs, failed.Error())
 			return
 		}
 		n.prepareAnonymousLogin(base, m.TLS, m.Timeout)
 		s.add(n)
 		s.Access = serversAccess
 	})
-	slices.Sort(s.Dead)
+	slices.Sort(s.FailedURLs)
 	return failed
 }
 

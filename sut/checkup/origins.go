@@ -25,16 +25,15 @@ const (
 )
 
 // originChecks are this file's entries in the table of checks.
-// "passes" marks a problem that may be transient, so that a second snapshot must confirm it.
 var originChecks = []check{
 	{
-		id: "source-incomplete", about: "missing messages in mirrors and sources", needs: accountAccess, passes: true,
+		id: "source-incomplete", about: "missing messages in mirrors and sources", needs: accountAccess, mayBeTransient: true,
 		judge:    forEachOrigin(aheadOfOrigin, copyingStalled, originRecreated, fewerThanOrigin),
 		severity: Critical,
 		problem:  "Mirrors or sources are missing messages from their origin stream, and are not fetching them",
 	},
 	{
-		id: "source-behind", about: "mirror and source lag", needs: accountAccess, passes: true,
+		id: "source-behind", about: "mirror and source lag", needs: accountAccess, mayBeTransient: true,
 		judge:    forEachOrigin(sourceBehind),
 		severity: Warning, problem: "Mirrors or sources are behind their origin stream",
 	},
@@ -339,10 +338,10 @@ func fewerThanOrigin(c originView) []violation {
 		return nil
 	}
 	// Always a warning, because the message lists legitimate causes that a snapshot cannot rule out.
-	return demoteToWarningIf(true,
-		newViolations("unless the missing messages were deleted, duplicates or too large, "+fixRecreatedOrigin,
-			"it reports no lag, but is missing at least %d of the origin's %s", missing,
-			count(from.Msgs, "message", "messages")))
+	return asWarnings(newViolations(
+		"unless the missing messages were deleted, duplicates or too large, "+fixRecreatedOrigin,
+		"it reports no lag, but is missing at least %d of the origin's %s", missing,
+		count(from.Msgs, "message", "messages")))
 }
 
 // sourceBehind finds a mirror or source that reports an error, has lost contact or lags, or whose

@@ -24,7 +24,7 @@ func oneReplica(s *snapshot) []Finding {
 				where = " on " + shortName(st.Group.Leader)
 			}
 			messages := count(int(st.State.Msgs), "message", "messages")
-			streams.list(s.label(st)+where+": "+messages+", "+size(st.State.Bytes), st.asset())
+			streams.addEvidence(s.label(st)+where+": "+messages+", "+size(st.State.Bytes), st.asset())
 			streams.Fix = cmp.Or(streams.Fix, st.scaleUpAdvice())
 		}
 		for _, c := range st.Consumers {
@@ -54,7 +54,7 @@ func (st *stream) scaleUpAdvice() string {
 func (s *snapshot) addUnderReplicatedConsumer(f *Finding, st *stream, name string) {
 	asset := st.asset()
 	asset.Consumer = name
-	f.list(name+" of "+s.label(st), asset)
+	f.addEvidence(name+" of "+s.label(st), asset)
 	f.Fix = cmp.Or(f.Fix,
 		fmt.Sprintf("`nats consumer edit %s %s --replicas %d`", quoted(st.Config.Name), quoted(name), st.Config.Replicas))
 }
@@ -70,7 +70,7 @@ func evenReplicas(s *snapshot) []Finding {
 	for i := range s.Streams {
 		st := &s.Streams[i]
 		if f := byReplicas[st.Config.Replicas]; f != nil {
-			f.list(s.label(st), st.asset())
+			f.addEvidence(s.label(st), st.asset())
 			f.Fix = cmp.Or(f.Fix, st.scaleUpAdvice())
 			continue
 		}
@@ -120,13 +120,13 @@ func oneZone(s *snapshot) []Finding {
 			continue
 		}
 		zone, replicas := st.largestZone(zones)
-		if slices.ContainsFunc(st.Copies, func(c replica) bool { return zones[c.Node] == "" }) {
+		if slices.ContainsFunc(st.ReportedReplicas, func(c replica) bool { return zones[c.Node] == "" }) {
 			// Tell the user that this check is incomplete, and what it needs. The zones that are known are still
 			// checked.
 			s.recordSkipped("zones", "server_tags such as az:a on every server")
 		}
 		if replicas > 1 && 2*replicas >= st.Config.Replicas {
-			f.list(fmt.Sprintf("%s has %d of its %d replicas in %s", s.label(st), replicas, st.Config.Replicas, zone),
+			f.addEvidence(fmt.Sprintf("%s has %d of its %d replicas in %s", s.label(st), replicas, st.Config.Replicas, zone),
 				st.asset())
 			f.Fix = cmp.Or(f.Fix, "run servers in three zones, and set unique_tag in their jetstream blocks; then move "+
 				"one replica at a time: `nats stream cluster peer-remove "+quoted(st.Config.Name)+" SERVER`")
@@ -139,7 +139,7 @@ func oneZone(s *snapshot) []Finding {
 // maps server names to zones.
 func (st *stream) largestZone(zones map[string]string) (largest string, replicas int) {
 	replicasIn := map[string]int{}
-	for _, c := range st.Copies { // the replicas that servers have reported
+	for _, c := range st.ReportedReplicas {
 		zone := zones[c.Node]
 		if replicasIn[zone]++; zone != "" && replicasIn[zone] > replicas {
 			largest, replicas = zone, replicasIn[zone]

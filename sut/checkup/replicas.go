@@ -24,21 +24,20 @@ import (
 // later one. A hole is a sequence between the first and the last that has no message.
 
 // replicaChecks are this file's entries in the table of checks.
-// "passes" marks a problem that may be transient, so that a second snapshot must confirm it.
 var replicaChecks = []check{
 	{
-		id: "replicas-differ", about: "differences between replicas", needs: serversAccess, passes: true,
+		id: "replicas-differ", about: "differences between replicas", needs: serversAccess, mayBeTransient: true,
 		judge:    forEachStream(replicasDiffer),
 		severity: Critical, problem: "Stream replicas differ: what clients read depends on which server is the leader",
 	},
 	{
-		id: "consumer-replicas-differ", about: "consumer replicas", needs: serversAccess, passes: true,
+		id: "consumer-replicas-differ", about: "consumer replicas", needs: serversAccess, mayBeTransient: true,
 		judge:    forEachConsumer(consumerReplicasDiffer),
 		severity: Critical,
 		problem:  "Consumer replicas differ: after a leader change, messages may be redelivered or skipped",
 	},
 	{
-		id: "replica-behind", about: "replica lag", needs: accountAccess, passes: true,
+		id: "replica-behind", about: "replica lag", needs: accountAccess, mayBeTransient: true,
 		judge:    forEachStream(replicaBehind, peerBehind),
 		severity: Warning, problem: "Replicas are lagging or offline: they cannot take over if the leader fails",
 	},
@@ -110,7 +109,7 @@ func (r replicaView) unchanged() bool { return r.now.sameRange(r.was) }
 // replicaViews returns the replicas that are in both snapshots, except those on servers that the
 // leader no longer lists as members.
 func (v streamView) replicaViews() (out []replicaView) {
-	for _, r := range v.Copies { // the replicas that servers have reported
+	for _, r := range v.ReportedReplicas {
 		membersKnown := v.Group != nil && v.snap.reportedByLeader(v.Group)
 		member := !membersKnown || isLeader(v.Group, r.Node) || v.Group.peer(r.Node) != nil
 		if old := v.was.replicaOn(r.Node); old != nil && member {
@@ -122,8 +121,8 @@ func (v streamView) replicaViews() (out []replicaView) {
 
 // replicaOn returns the stream's replica on the named server, or nil.
 func (st *stream) replicaOn(node string) *replica {
-	if i := slices.IndexFunc(st.Copies, func(r replica) bool { return r.Node == node }); i >= 0 {
-		return &st.Copies[i]
+	if i := slices.IndexFunc(st.ReportedReplicas, func(r replica) bool { return r.Node == node }); i >= 0 {
+		return &st.ReportedReplicas[i]
 	}
 	return nil
 }
@@ -245,7 +244,7 @@ func replicasDiffer(v streamView) []violation {
 				conflicts[b.node]++
 			}
 			undecided = undecided || !v.replicasAgree(a, b)
-			v.snap.needsAnother = v.snap.needsAnother || !a.now.equals(b.now)
+			v.snap.needsSecondSnapshot = v.snap.needsSecondSnapshot || !a.now.equals(b.now)
 		}
 	}
 	if len(conflicts) > 0 {
@@ -325,7 +324,7 @@ func (v streamView) divergenceViolation(replicas []replicaView, conflicts map[st
 func consumerReplicasDiffer(c consumerView) (out []violation) {
 	const fix = "if the difference persists, restart SERVER while the other servers are healthy; if that does not " +
 		"help, note the ack floor (`nats consumer info STREAM CONSUMER`) and recreate the consumer from there"
-	for _, r := range c.stream.Copies {
+	for _, r := range c.stream.ReportedReplicas {
 		now, was := r.consumer(c.Name), c.stream.was.replicaOn(r.Node).consumer(c.Name)
 		if now == nil || was == nil || c.Group.peer(r.Node) == nil || c.Delivered.Consumer < c.was.Delivered.Consumer {
 			continue // not a follower, or the consumer was reset

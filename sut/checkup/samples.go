@@ -50,8 +50,7 @@ type sample struct {
 
 // afterReread returns the sample that results if rereading the stream returns found and err.
 func (first sample) afterReread(found []violation, err error) sample {
-	// lasting keeps the violations that both reads found.
-	second := sample{violations: lasting(first.violations, found), err: err, reread: true}
+	second := sample{violations: recurringViolations(first.violations, found), err: err, reread: true}
 	if len(second.violations) == 0 && err != nil && !errors.Is(err, errPartlyRead) {
 		second.unconfirmed = first.violations
 	}
@@ -63,7 +62,7 @@ func (first sample) afterReread(found []violation, err error) sample {
 func (sm sampler) asCheck() check {
 	c := sm.check
 	c.needs = accountAccess
-	c.passes = true // the problem may be transient, so a second snapshot must confirm it
+	c.mayBeTransient = true
 	c.probe = sm.readSamples
 	c.judge = sm.findings
 	return c

@@ -195,7 +195,7 @@ func expiringCertificates(s *snapshot) []Finding {
 			if left <= 0 {
 				f.Severity = Critical
 			}
-			f.list("the certificate for " + p.clientKind + " of " + n.Name + " expires at " +
+			f.addEvidence("the certificate for " + p.clientKind + " of " + n.Name + " expires at " +
 				p.CertExpiry.Format(time.DateTime))
 		}
 	}

@@ -143,14 +143,14 @@ func asyncPersist(s *snapshot) []Finding {
 	var f Finding
 	for i := range s.Streams {
 		if st := &s.Streams[i]; st.Config.PersistMode == "async" {
-			f.list(s.label(st)+" has persist_mode: async", st.asset())
+			f.addEvidence(s.label(st)+" has persist_mode: async", st.asset())
 		}
 	}
 	return withEvidence(f)
 }
 
-// list adds a line of evidence, and what it is about.
-func (f *Finding) list(evidence string, about ...Asset) {
+// addEvidence adds a line of evidence, and what it is about.
+func (f *Finding) addEvidence(evidence string, about ...Asset) {
 	f.Evidence, f.Assets = append(f.Evidence, evidence), append(f.Assets, about...)
 }
 

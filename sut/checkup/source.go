@@ -55,7 +55,7 @@ func (s *snapshot) settle(ctx context.Context) {
 		return cmp.Or(cmp.Compare(a.Realm, b.Realm), cmp.Compare(a.Account, b.Account),
 			cmp.Compare(a.AccountID, b.AccountID), cmp.Compare(a.Config.Name, b.Config.Name))
 	})
-	s.views, s.index, s.Silent = nil, streamIndex{}, silentNeighbours(s.Nodes, s.askedAll)
+	s.views, s.index, s.SilentServers = nil, streamIndex{}, silentNeighbours(s.Nodes, s.askedAll)
 }
 
 // add adds a server that no other source has asked.

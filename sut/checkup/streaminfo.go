@@ -34,7 +34,7 @@ type streamInfo struct {
 	Mirror    *origin        `json:"mirror"`
 	Sources   []origin       `json:"sources"`
 
-	raw     json.RawMessage   // the server's JSON, if snapshot.verbatim is set
+	raw     json.RawMessage   // the server's JSON, if snapshot.keepRawJSON is set
 	samples map[string]sample // by check ID
 }
 
@@ -112,7 +112,7 @@ type consumerInfo struct {
 	PushBound   bool           `json:"push_bound"`
 	Paused      bool           `json:"paused"`
 
-	raw json.RawMessage // the server's JSON, if snapshot.verbatim is set
+	raw json.RawMessage // the server's JSON, if snapshot.keepRawJSON is set
 }
 
 type consumerConfig struct {

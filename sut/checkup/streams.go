@@ -15,22 +15,23 @@ var streamChecks = slices.Concat(groupChecks, replicaChecks, consumerChecks, ret
 
 var groupChecks = []check{
 	{
-		id: "no-leader", about: "leaders", needs: accountAccess, passes: true, judge: noLeader,
+		id: "no-leader", about: "leaders", needs: accountAccess, mayBeTransient: true, judge: noLeader,
 		severity: Critical, problem: "Streams or consumers have no leader: clients cannot use them",
 		fix: "wait ten seconds for an election to finish; if there is still no leader, " +
 			"start the servers that hold the replicas",
 	},
 	{
-		id: "group-split", about: "Raft group leaders and members", needs: serversAccess, passes: true,
+		id: "group-split", about: "Raft group leaders and members", needs: serversAccess, mayBeTransient: true,
 		judge:    ofGroups(twoLeaders, orphanedReplica, absentReplica, membersDiffer),
 		severity: Critical, problem: "Servers disagree about the leader or the members of a stream or consumer",
 	},
 	{
-		id: "group-size", about: "the number of replicas", needs: accountAccess, passes: true, judge: ofGroups(wrongSize),
+		id: "group-size", about: "the number of replicas", needs: accountAccess, mayBeTransient: true,
+		judge:    ofGroups(wrongSize),
 		severity: Warning, problem: "Streams or consumers do not have the configured number of replicas",
 	},
 	{
-		id: "config-differs", about: "replica configurations", needs: serversAccess, passes: true,
+		id: "config-differs", about: "replica configurations", needs: serversAccess, mayBeTransient: true,
 		judge:    ofGroups(configsDiffer),
 		severity: Critical, problem: "Replicas have different configurations: behaviour can change when the leader changes",
 	},
@@ -66,7 +67,7 @@ func noLeader(s *snapshot) []Finding {
 			continue
 		}
 		if s.leaderless(st.Group) && before.leaderless(was.Group) {
-			f.list("stream "+s.label(st), st.asset())
+			f.addEvidence("stream "+s.label(st), st.asset())
 			continue
 		}
 		earlier := map[string]bool{}
@@ -76,7 +77,7 @@ func noLeader(s *snapshot) []Finding {
 		for _, c := range st.Consumers {
 			if asset := st.asset(); earlier[c.Name] && s.leaderless(c.Group) {
 				asset.Consumer = c.Name
-				f.list("consumer "+c.Name+" of "+s.label(st), asset)
+				f.addEvidence("consumer "+c.Name+" of "+s.label(st), asset)
 			}
 		}
 	}
@@ -119,7 +120,7 @@ func ofGroups(invariants ...func(membership) []violation) func(*snapshot) []Find
 		if len(now) == 0 {
 			return nil
 		}
-		return lasting(at(cmp.Or(v.snap.before, v.snap), v.was), now)
+		return recurringViolations(at(cmp.Or(v.snap.before, v.snap), v.was), now)
 	})
 }
 
@@ -128,8 +129,8 @@ func (m *migration) young(now timestamp) bool {
 	return m != nil && (m.Began == 0 || now.since(m.Began) < time.Minute)
 }
 
-// lasting keeps the violations of the later look that the earlier one had too.
-func lasting(earlier, later []violation) []violation {
+// recurringViolations keeps the violations of the later look that the earlier one had too.
+func recurringViolations(earlier, later []violation) []violation {
 	seen := map[violation]bool{}
 	for _, bad := range earlier {
 		seen[bad] = true
@@ -140,12 +141,12 @@ func lasting(earlier, later []violation) []violation {
 func (s *snapshot) memberships(st *stream) []membership {
 	own := membership{group: st.Group, replicas: st.Config.Replicas}
 	for i := range s.Nodes {
-		if n := &s.Nodes[i]; n.JS != nil && n.Failed["jsz"] == nil && n.Realm == st.Realm && len(st.Copies) > 0 {
+		if n := &s.Nodes[i]; n.JS != nil && n.Failed["jsz"] == nil && n.Realm == st.Realm && len(st.ReportedReplicas) > 0 {
 			own.told = append(own.told, n.Name)
 		}
 	}
 	var nodes []string
-	for _, r := range st.Copies {
+	for _, r := range st.ReportedReplicas {
 		own.holders, nodes = append(own.holders, holder{r.Node, r.Group, r.Config}), append(nodes, r.Node)
 	}
 	all := []membership{own}
@@ -155,7 +156,7 @@ func (s *snapshot) memberships(st *stream) []membership {
 		if m.replicas == 0 && c.Config.Durable != "" {
 			m.replicas = len(st.Group.members())
 		}
-		for _, r := range st.Copies {
+		for _, r := range st.ReportedReplicas {
 			if held := r.consumer(c.Name); held != nil {
 				m.holders = append(m.holders, holder{r.Node, held.Group, &held.Config})
 			}
@@ -199,7 +200,7 @@ func twoLeaders(m membership) []violation {
 func orphanedReplica(m membership) []violation {
 	for _, h := range m.holders {
 		if h.node != m.group.Leader && m.group.peer(h.node) == nil {
-			return demoteToWarningIf(true, withServer(h.node,
+			return asWarnings(withServer(h.node,
 				newViolations(fixRestart, "%s has a replica, but the members are %s",
 					h.node, list(m.group.members()))))
 		}
@@ -226,7 +227,7 @@ func absentReplica(m membership) []violation {
 func membersDiffer(m membership) []violation {
 	for _, h := range m.holders {
 		if h.group != nil && h.group.Leader == m.group.Leader && len(h.group.Peers) != len(m.group.Peers) {
-			return demoteToWarningIf(true, withServer(h.node,
+			return asWarnings(withServer(h.node,
 				newViolations(fixRestart, "the members are %s according to %s, but %s according to the leader",
 					list(h.group.members(h.node)), h.node, list(m.group.members()))))
 		}

@@ -59,8 +59,8 @@ func configured(f func(*streamConfig)) edit {
 		c := st.Config
 		f(&c)
 		st.Config = c
-		for i := range st.Copies {
-			st.Copies[i].Config = &c
+		for i := range st.ReportedReplicas {
+			st.ReportedReplicas[i].Config = &c
 		}
 	}))
 }
@@ -69,8 +69,8 @@ func configured(f func(*streamConfig)) edit {
 func holding(name string, first, last, msgs uint64, nodes ...string) edit {
 	return func(s *snapshot) {
 		st := s.stream(name)
-		for i := range st.Copies {
-			if r := &st.Copies[i]; len(nodes) == 0 || slices.Contains(nodes, r.Node) {
+		for i := range st.ReportedReplicas {
+			if r := &st.ReportedReplicas[i]; len(nodes) == 0 || slices.Contains(nodes, r.Node) {
 				r.State.First, r.State.Last, r.State.Msgs, r.State.Bytes = first, last, msgs, 100*msgs
 				if r.State.Subjects = min(msgs, 1); st.Config.MaxMsgsPer == 1 {
 					r.State.Subjects = msgs
@@ -119,12 +119,12 @@ var groupCases = []twoLooks{
 	{"an election during a look", edits(), onOrders(func(st *stream) {
 		st.Consumers[0].Group = &raftGroup{}
 	}), "", ""},
-	{"two leaders", onOrders(func(st *stream) { st.Copies[2].Group = &raftGroup{Leader: "n3"} }), nil,
+	{"two leaders", onOrders(func(st *stream) { st.ReportedReplicas[2].Group = &raftGroup{Leader: "n3"} }), nil,
 		"group-split", "both n3 and n2"},
 	{"a change of leader during a look", edits(),
-		onOrders(func(st *stream) { st.Copies[2].Group = &raftGroup{Leader: "n3"} }),
+		onOrders(func(st *stream) { st.ReportedReplicas[2].Group = &raftGroup{Leader: "n3"} }),
 		"", ""},
-	{"a member without the consumer", onOrders(func(st *stream) { st.Copies[2].Consumers = nil }), nil,
+	{"a member without the consumer", onOrders(func(st *stream) { st.ReportedReplicas[2].Consumers = nil }), nil,
 		"group-split", "billing of ORDERS: n3 is a member, but has no replica"},
 	{"a removed member keeps its replica", onCopy(func(st *stream) { st.Group.Peers = st.Group.Peers[:1] }), nil,
 		"group-split group-size", "configured for 3 replicas, but runs on n1 and n2"},
@@ -137,14 +137,14 @@ var groupCases = []twoLooks{
 		"config-differs", `filter_subject is "a.>" on n3 and unset on n1`},
 	{"an older release omits a default", onOrders(func(st *stream) {
 		c := st.Config
-		c.Compression, st.Copies[0].Config = "", &c
+		c.Compression, st.ReportedReplicas[0].Config = "", &c
 	}), nil, "", ""},
 }
 
 var replicaCases = []twoLooks{
 	{"idle replicas differ", edits(orders(1, 20, 20), orders(1, 20, 19, "n3")), nil,
 		"replicas-differ", "n2 has 20 messages (1 to 20), n3 has 19 messages (1 to 20)"},
-	{"other bytes at the same sequences", onOrders(func(st *stream) { st.Copies[0].State.Bytes++ }), nil,
+	{"other bytes at the same sequences", onOrders(func(st *stream) { st.ReportedReplicas[0].State.Bytes++ }), nil,
 		"replicas-differ", "4761 bytes"},
 	{"the only complete replica is not replaced", edits(asLog, orders(1, 30, 25), orders(1, 30, 30, "n3")), nil,
 		"replicas-differ", "step-down ORDERS --preferred n3"},
@@ -234,7 +234,7 @@ var retentionCases = []twoLooks{
 	{"an interest stream that was read", edits(asInterest, delivered(20, 0), orders(21, 20, 0),
 		onBilling(func(c *consumerInfo) { c.Created -= timestamp(time.Second) })), nil, "", ""},
 	{"two streams take a subject", edits(configured(func(c *streamConfig) { c.Subjects = []string{"a.*"} }),
-		onCopy(func(st *stream) { st.Config.Subjects, st.Copies = []string{"*.b"}, nil })), nil,
+		onCopy(func(st *stream) { st.Config.Subjects, st.ReportedReplicas = []string{"*.b"}, nil })), nil,
 		"subjects-overlap", "ORDERS: a.* overlaps a subject of COPY"},
 }
 

@@ -9,10 +9,10 @@ import (
 // on that: for subjects that overlap, and for filters that match nothing.
 
 // subjectChecks are this file's entries in the table of checks.
-// "passes" marks a problem that may be transient, so that a second snapshot must confirm it.
 var subjectChecks = []check{
 	{
-		id: "subjects-overlap", about: "overlapping subjects", needs: accountAccess, passes: true, judge: subjectsOverlap,
+		id: "subjects-overlap", about: "overlapping subjects", needs: accountAccess, mayBeTransient: true,
+		judge:    subjectsOverlap,
 		severity: Warning, problem: "Subjects or filters overlap: a message is stored or processed twice",
 	},
 	{

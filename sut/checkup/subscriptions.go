@@ -21,9 +21,8 @@ import (
 const maxSubscriptions = 50_000
 
 // subscriptionChecks are this file's entries in the table of checks.
-// "passes" marks a problem that may be transient, so that a second snapshot must confirm it.
 var subscriptionChecks = []check{{
-	id: "stream-not-subscribed", about: "the subscriptions of streams", needs: serversAccess, passes: true,
+	id: "stream-not-subscribed", about: "the subscriptions of streams", needs: serversAccess, mayBeTransient: true,
 	probe: probeSubscriptions, judge: forEachStream(notSubscribed), severity: Critical,
 	problem: "Streams are not subscribed to their subjects: messages published there are not stored",
 }}
@@ -31,7 +30,7 @@ var subscriptionChecks = []check{{
 // subscribingServer returns the server that must subscribe to the stream's subjects, or "" if no
 // replica claims to be the leader.
 func (st *stream) subscribingServer() string {
-	for _, replica := range st.Copies {
+	for _, replica := range st.ReportedReplicas {
 		if replica.Group == nil || isLeader(replica.Group, replica.Node) { // without a Raft group it is the only one
 			return replica.Node
 		}

@@ -117,7 +117,7 @@ func (sys *systemClient) sendTo(server DeployedNode) sendFunc {
 			defer sys.pendingBytes.Release(responseSize)
 		}
 		answer, err := sys.conn.request(ctx, m, cost.extraTimeout())
-		if outOfReach(err) { // denied, or no responders
+		if isLackOfAccess(err) { // denied, or no responders
 			m.Subject = query.message("PING").Subject
 			answer, err = sys.requestByName(ctx, server, m, cost.extraTimeout())
 		}

@@ -14,35 +14,37 @@ import (
 // a snapshot, which is what the servers reported at one moment. Elections and reconnects look like failures for a
 // moment, so most checks report only what a second snapshot confirms.
 
-// topologyChecks cover what connects the servers: the meta group, gateways and leaf node connections. The field passes
-// marks a problem that may pass by itself, and serversAccess is access to every server's monitoring data.
+// topologyChecks cover what connects the servers: the meta group, gateways and leaf node connections. serversAccess is
+// access to every server's monitoring data.
 var topologyChecks = []check{
 	{
-		id: "jetstream-unavailable", about: "the JetStream API", passes: true,
+		id: "jetstream-unavailable", about: "the JetStream API", mayBeTransient: true,
 		judge:    func(s *snapshot) []Finding { return findingFrom(s.Unavailable) },
 		severity: Critical, problem: "JetStream refuses requests, because it has no meta leader",
 		fix: "start the servers that are down",
 	},
 	{
-		id: "meta-split", about: "split meta groups", needs: serversAccess, passes: true, judge: inBothSnapshots(metaSplit),
+		id: "meta-split", about: "split meta groups", needs: serversAccess, mayBeTransient: true,
+		judge:    inBothSnapshots(metaSplit),
 		severity: Critical, problem: "JetStream has several meta leaders: their streams and consumers diverge",
 		fix: "back up the streams on each side before you reconnect the sides, because the losing side drops whatever " +
 			"the other side does not have",
 	},
 	{
-		id: "meta-behind", about: "meta group followers", needs: serversAccess, passes: true,
+		id: "meta-behind", about: "meta group followers", needs: serversAccess, mayBeTransient: true,
 		judge: inBothSnapshots(metaBehind), severity: Warning,
 		problem: "Servers are not keeping up with the meta leader: they miss new streams and consumers",
 		fix:     "look for the cause in the logs of these servers, and restart them one at a time",
 	},
 	{
-		id: "missing-gateways", about: "gateways", needs: serversAccess, passes: true,
+		id: "missing-gateways", about: "gateways", needs: serversAccess, mayBeTransient: true,
 		judge:    inBothSnapshots(missingGateways),
 		severity: Critical, problem: "Gateways are missing: messages do not reach the other cluster",
 		fix: "check that the other cluster is running and that its gateway port is reachable",
 	},
 	{
-		id: "leaf-down", about: "leaf node remotes", needs: serversAccess, passes: true, judge: inBothSnapshots(leafDown),
+		id: "leaf-down", about: "leaf node remotes", needs: serversAccess, mayBeTransient: true,
+		judge:    inBothSnapshots(leafDown),
 		severity: Warning, problem: "Leaf nodes are not connected: their accounts are cut off from the hub",
 		fix: "look for the cause in the logs of these servers, and check the URLs and credentials of their remotes",
 	},
