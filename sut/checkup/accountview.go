@@ -108,7 +108,7 @@ func (s *snapshot) addAccountView(ctx context.Context, v *accountView) {
 func (s *snapshot) addStreams(v *accountView, a *account, infos []streamInfo) {
 	s.unread.streams += max(0, v.streams.total-len(v.streams.items))
 	for name, why := range v.streams.offline {
-		s.Offline = append(s.Offline, offlineAsset{a.asset(name, ""), why})
+		s.Offline = append(s.Offline, offlineAsset{Asset: a.asset(name, "" /* consumer */), reason: why})
 	}
 	// A standalone server may also have reported the offline streams. Keep them only in s.Offline.
 	s.Streams = slices.DeleteFunc(s.Streams, func(st stream) bool {
@@ -138,12 +138,12 @@ func (s *snapshot) recordListFailure(v *accountView) {
 	if hasErrorCode(v.listErr, codeUnavailable) {
 		s.Unavailable = append(s.Unavailable, shortName(v.connectedServer.Name)+": "+v.listErr.Error())
 	}
+	prefix := v.api.conn.apiPrefix
+	deniedOnlyAccess := errors.Is(v.listErr, errDenied) && s.Access < serversAccess // no other way to see the streams
 	switch {
-	case v.api.conn.apiPrefix != "" && errors.Is(v.listErr, nats.ErrNoResponders):
-		s.recordMissing(what,
-			"no server answers at "+v.api.conn.apiPrefix+": is the domain or prefix right, and connected?")
-	// A real failure, or a denial that leaves no other way to see the streams.
-	case !isLackOfAccess(v.listErr), errors.Is(v.listErr, errDenied) && s.Access < serversAccess:
+	case prefix != "" && errors.Is(v.listErr, nats.ErrNoResponders):
+		s.recordMissing(what, "no server answers at "+prefix+": is the domain or prefix right, and connected?")
+	case !isLackOfAccess(v.listErr), deniedOnlyAccess:
 		s.recordMissing(what, v.listErr.Error())
 	default:
 		if len(s.views) > 1 || s.Access == serversAccess { // otherwise the list of skipped checks already says so
@@ -228,7 +228,7 @@ func (s *snapshot) addConsumers(ctx context.Context, api *accountAPI, a *account
 	reportProgress(ctx, "listing the consumers of "+count(len(infos), "stream", "streams"))
 	var mu sync.Mutex
 	inParallel(ctx, infos, func(info *streamInfo) {
-		st := s.find(streamKey{a.Realm, a.ID, info.Config.Name})
+		st := s.find(streamKey{realm: a.Realm, account: a.ID, name: info.Config.Name})
 		var consumers *listing
 		var err error
 		if isPlaceholderGroup(st.Group) { // CONSUMER.LIST would wait in vain for the consumers
@@ -250,7 +250,7 @@ func (s *snapshot) addConsumers(ctx context.Context, api *accountAPI, a *account
 			s.unread.consumers += max(0, info.State.Consumers-len(st.Consumers))
 		}
 		for name, why := range consumers.offline {
-			s.Offline = append(s.Offline, offlineAsset{a.asset(st.Config.Name, name), why})
+			s.Offline = append(s.Offline, offlineAsset{Asset: a.asset(st.Config.Name, name), reason: why})
 		}
 	})
 }

@@ -70,7 +70,7 @@ func offlineAssets(s *snapshot) []Finding {
 func probeOfflineStreams(ctx context.Context, s *snapshot) {
 	unlistedAccounts := map[accountKey]*account{}
 	for i, a := range s.Accounts {
-		if !a.streamsListed { // no user of the account has listed its streams
+		if !a.streamsListed {
 			unlistedAccounts[a.key()] = &s.Accounts[i]
 		}
 	}
@@ -90,15 +90,15 @@ func probeOfflineStreams(ctx context.Context, s *snapshot) {
 		err := n.forEachAssignedStream(ctx, func(k streamKey) {
 			mu.Lock()
 			defer mu.Unlock()
-			a := unlistedAccounts[accountKey{k.realm, k.account}]
+			a := unlistedAccounts[accountKey{realm: k.realm, id: k.account}]
 			if a == nil || s.notRunning[k] || s.find(k) != nil {
 				return
 			}
 			s.notRunning[k] = true
 			s.needsSecondSnapshot = true
 			if s.before != nil && s.before.notRunning[k] { // if seen only once, it may just have been created
-				s.Offline = append(s.Offline,
-					offlineAsset{a.asset(k.name, ""), "it is assigned to servers, but none of them runs it"})
+				s.Offline = append(s.Offline, offlineAsset{Asset: a.asset(k.name, "" /* consumer */),
+					reason: "it is assigned to servers, but none of them runs it"})
 			}
 		})
 		if err != nil {
@@ -125,7 +125,7 @@ func (n *node) forEachAssignedStream(ctx context.Context, visit func(streamKey))
 				err := d.Decode(&sub)
 				rest, ok := strings.CutPrefix(sub.Subject, "$JSC.SI.")
 				if dot := strings.LastIndex(rest, "."); ok && dot > 0 && !strings.ContainsAny(rest, "*>") {
-					visit(streamKey{n.Realm, rest[:dot], rest[dot+1:]})
+					visit(streamKey{realm: n.Realm, account: rest[:dot], name: rest[dot+1:]})
 				}
 				return err
 			})

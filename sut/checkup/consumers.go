@@ -221,8 +221,11 @@ func tooFewDeliveries(c consumerView) []violation {
 	// assumed to lie in that range.
 	position := min(c.was.Delivered.Stream, c.Delivered.Stream)
 	passed := subOrZero(position+1, st.firstSeq()+st.interiorDeletes())
-	if c.Config.DeliverPolicy != "all" || passed <= c.Delivered.Consumer || c.Delivered.Stream > st.Last ||
-		!c.stream.Config.coveredBy(c.Config.filters()) {
+	aheadOfStream := c.Delivered.Stream > st.Last // left to consumerAhead
+	if c.Config.DeliverPolicy != "all" || passed <= c.Delivered.Consumer || aheadOfStream {
+		return nil
+	}
+	if !c.stream.Config.coveredBy(c.Config.filters()) { // the filters may exclude some messages
 		return nil
 	}
 	return newViolations("unless CONSUMER was reset or its filter was changed, read the missed messages with a new "+
@@ -238,6 +241,7 @@ func consumerMiscounts(c consumerView) []violation {
 		return nil
 	}
 	maxPending := min(st.Msgs, st.Last-c.Delivered.Stream)
+	moreAcksThanMessages := c.AckPending > 0 && uint64(c.AckPending) > st.Msgs
 	switch {
 	case c.AckFloor.Stream > c.Delivered.Stream || c.AckFloor.Consumer > c.Delivered.Consumer:
 		return newViolations(c.reloadAdvice(), "its ack floor (delivery %d, sequence %d) is ahead of its %s",
@@ -251,7 +255,7 @@ func consumerMiscounts(c consumerView) []violation {
 		return newViolations(c.reloadAdvice(),
 			"it reports %s, but the stream has at least %d for it", count(c.Pending, "pending message", "pending messages"),
 			c.minUndelivered())
-	case c.AckPending > 0 && uint64(c.AckPending) > st.Msgs && c.timeSince(c.Delivered.ActiveAt) > c.Config.maxAckWait():
+	case moreAcksThanMessages && c.timeSince(c.Delivered.ActiveAt) > c.Config.maxAckWait():
 		return newViolations(c.reloadAdvice(), "it is waiting for %s, but the stream has only %s",
 			count(c.AckPending, "ack", "acks"), count(st.Msgs, "message", "messages"))
 	}
@@ -260,12 +264,14 @@ func consumerMiscounts(c consumerView) []violation {
 
 // consumerIdle finds a consumer that has pending messages and is paused or has no client.
 func consumerIdle(c consumerView) []violation {
-	switch idle := c.timeSince(c.lastActive()); {
+	hadNoClient := !c.hasClient() && !c.was.hasClient()
+	inactive := c.sameProgress(c.was) && c.timeSince(c.lastActive()) > maxPullInterval
+	switch {
 	case c.Pending == 0:
 	case c.Paused:
 		return newViolations("resume the consumer: `nats consumer resume STREAM CONSUMER`", "paused until %v, with %s",
 			c.Config.PauseUntil, count(c.Pending, "pending message", "pending messages"))
-	case !c.hasClient() && !c.was.hasClient() && c.was.Pending > 0 && c.sameProgress(c.was) && idle > maxPullInterval:
+	case hadNoClient && inactive && c.was.Pending > 0:
 		return newViolations("start or restart the clients of CONSUMER", "no client is requesting messages, and %s pending",
 			count(c.Pending, "message is", "messages are"))
 	}

@@ -13,6 +13,12 @@ import (
 //
 // A snapshot is what the cluster reported at one moment. It has two kinds of gap: s.recordMissing makes the report
 // incomplete, and s.recordSkipped, for a lack of access, does not.
+//
+// A server that did not respond shows in up to three ways, which overlap:
+//
+//	a responding server is connected to it   s.SilentServers    by name, or by ID for a gateway
+//	it is a member of a meta group           absentMetaPeers    by name, or only in the group's size
+//	its monitoring URL did not answer        s.FailedURLs       by URL
 
 // nameAndIDSet returns the set of the nodes' names and IDs. The set includes "", so that a
 // neighbour without a name is never waited for or reported as silent.
@@ -200,8 +206,7 @@ func (s *snapshot) countAbsentServers() int {
 		s.recordMissing("streams and consumers that exist only on the missing servers",
 			"only a user in their account can list them")
 	}
-	// Members that are known only from the group's size get a line, unless they may be among the silent
-	// servers, which others are connected to but which did not respond.
+	// Members that are known only from the group's size get a line, unless they may be among the silent servers.
 	if nameless := atLeast - len(absent); nameless > len(s.SilentServers) {
 		s.recordMissing(count(nameless, "member", "members")+" of the meta group", why)
 	}

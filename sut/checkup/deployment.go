@@ -60,20 +60,7 @@ func (c Connection) Deployment(ctx context.Context) (d Deployment, err error) {
 	if err := ctx.Err(); err != nil {
 		return d, err
 	}
-	for _, n := range s.Nodes {
-		if err := n.Failed["jsz"]; err != nil {
-			d.Unknown = append(d.Unknown, "the streams of "+n.Name+": "+err.Error())
-		}
-	}
-	// s.misses is what the cluster failed to report, and the skipped groups are what the user may not read.
-	if s.whyNoStreams != "" {
-		d.Unknown = append(d.Unknown, s.howToGetAccess(accountAccess))
-	} else {
-		d.Unknown = append(d.Unknown, s.misses...)
-		for _, g := range s.appendSkipped(nil) {
-			d.Unknown = append(d.Unknown, list(g.Checks)+": needs "+g.Needs)
-		}
-	}
+	d.Unknown = s.describeGaps()
 	if len(answers) == 0 && c.Conn.ConnectedClusterName() != "" {
 		d.Unknown = append(d.Unknown, "servers that hold no replica: this user is not allowed to list them")
 	}
@@ -84,6 +71,23 @@ func (c Connection) Deployment(ctx context.Context) (d Deployment, err error) {
 		d.addStream(st)
 	}
 	return d, nil
+}
+
+// describeGaps returns a line for each thing that the cluster failed to report, or that the user may not read.
+func (s *snapshot) describeGaps() (lines []string) {
+	for _, n := range s.Nodes {
+		if err := n.Failed["jsz"]; err != nil {
+			lines = append(lines, "the streams of "+n.Name+": "+err.Error())
+		}
+	}
+	if s.whyNoStreams != "" {
+		return append(lines, s.howToGetAccess(accountAccess))
+	}
+	lines = append(lines, s.misses...)
+	for _, skipped := range s.appendSkipped(nil) {
+		lines = append(lines, list(skipped.Checks)+": needs "+skipped.Needs)
+	}
+	return lines
 }
 
 // pingServers returns the servers that respond to discoveryRequest, by ID. The result is empty if
@@ -112,12 +116,12 @@ func (s *snapshot) deployedNodes(connected DeployedNode, answers map[string]Depl
 		nodes[name] = DeployedNode{Name: name, Version: connected.Version, Cluster: connected.Cluster,
 			Domain: connected.Domain}
 	}
+	settingsKnown := s.askedAll // the servers were read through the system account, which shows their settings
 	for _, n := range answers {
 		// A leaf node has another domain, or no cluster, or a cluster that is named after itself.
 		looksLikeLeaf := n.Domain != connected.Domain || n.Cluster == "" || n.Cluster == n.Name
 		n.Leaf = n.Name != connected.Name && looksLikeLeaf
-		// askedAll means that the servers were read through the system account, which shows their settings.
-		if at := slices.IndexFunc(s.Nodes, func(x node) bool { return x.ID == n.ID }); at >= 0 && s.askedAll {
+		if at := slices.IndexFunc(s.Nodes, func(x node) bool { return x.ID == n.ID }); at >= 0 && settingsKnown {
 			n.copySettings(s.Nodes[at])
 		}
 		nodes[n.Name] = n

@@ -139,7 +139,7 @@ func (s *snapshot) mergeReplicas() {
 				// In older releases, the name is missing from the configuration.
 				info.Config.Name = cmp.Or(info.Config.Name, info.Name)
 				info.Now = timestampOf(n.JS.Now)
-				k := streamKey{a.Realm, a.ID, info.Config.Name}
+				k := streamKey{realm: a.Realm, account: a.ID, name: info.Config.Name}
 				if streams[k] == nil {
 					streams[k] = new(a.stream(*info))
 				}

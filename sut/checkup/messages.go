@@ -263,8 +263,8 @@ func messagesOverlooked(ctx context.Context, v streamView) (out []violation, err
 // subject.
 func needsSampling(c originView) bool {
 	renames := slices.ContainsFunc(c.Transforms, func(t transform) bool { return t.To != "" && t.To != t.From })
-	// c.from is the origin, the stream that is copied. Its api is nil without a user in its account.
-	if !c.originKnown || c.from.api == nil {
+	// The origin's api is nil without a user in its account.
+	if !c.originKnown || c.originStream.api == nil {
 		return false
 	}
 	oneToOne := c.isOnlyInput() && c.copiesEverything()
@@ -282,15 +282,16 @@ func hasOriginsToSample(v streamView) bool {
 // that subject in the stream, and reports the origins whose message is newer.
 func newestNotCopied(ctx context.Context, v streamView) (out []violation, err error) {
 	origins := slices.DeleteFunc(v.originViews(nil), func(c originView) bool { return !needsSampling(c) })
-	slices.SortFunc(origins, func(a, b originView) int { return cmp.Compare(b.from.Created, a.from.Created) })
+	slices.SortFunc(origins, func(a, b originView) int {
+		return cmp.Compare(b.originStream.Created, a.originStream.Created)
+	})
 	for i, c := range origins { // newest first: these are the most likely to have been recreated
 		if i == samplesPerStream {
 			return out, errPartlyRead
 		}
 		// Sample the first filter or, without a filter, the origin's first subject.
-		originStream := c.from
-		subject := append(c.filters(), originStream.Config.storedSubjects()...)[0]
-		newest, err := originStream.getMessage(ctx, getRequest{Last: subject})
+		subject := append(c.filters(), c.originStream.Config.storedSubjects()...)[0]
+		newest, err := c.originStream.getMessage(ctx, getRequest{Last: subject})
 		if err != nil {
 			return out, err
 		}

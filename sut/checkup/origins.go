@@ -39,15 +39,18 @@ var originChecks = []check{
 	},
 }
 
-// originView is the link from an origin to a mirror, or to a stream that sources it, in two
-// snapshots. The embedded origin is the link's current status, with the start position filled in from the
-// configuration. In it, Seq is the last origin sequence copied (0 if the server does not report it), and SinceContact
+// originView is the link from an origin to a mirror, or to a stream that sources it, in two snapshots:
+//
+//	originStream ──link──> dest
+//
+// In a link's status, Seq is the last origin sequence copied (0 if the server does not report it), and SinceContact
 // is negative if there has been no contact.
 type originView struct {
-	origin
-	was         origin     // the status in the earlier snapshot
-	dest, from  streamView // the copying stream and its origin; each has its earlier state in its own was
-	originKnown bool       // from is valid, and both streams had a leader in both snapshots
+	origin         // the link's current status, with the start position filled in from the configuration
+	earlier origin // the link's status in the earlier snapshot
+
+	originStream, dest streamView // each has its state from the earlier snapshot in the field was
+	originKnown        bool       // originStream is valid, and both streams had a leader in both snapshots
 }
 
 // origins returns the status of the stream's mirror, or else of its sources.
@@ -92,8 +95,8 @@ func forEachOrigin(invariants ...func(originView) []violation) func(*snapshot) [
 		return forEachStream(func(v streamView) (out []violation) {
 			for _, c := range v.originViews(externals) {
 				name := c.Name
-				if c.from.stream != nil {
-					name = s.label(c.from.stream)
+				if c.originStream.stream != nil {
+					name = s.label(c.originStream.stream)
 				} else if c.apiPrefix() != "" {
 					s.recordSkipped(s.label(v.stream)+" compared with its origin "+name,
 						"access to the origin stream's account or domain")
@@ -113,7 +116,7 @@ func forEachOrigin(invariants ...func(originView) []violation) func(*snapshot) [
 
 // originViews returns a view of each mirror or source that the stream had in both snapshots.
 // externals comes from indexExternalOrigins; if it is nil, only local origins are resolved.
-func (v streamView) originViews(externals map[streamKey][]*stream) (out []originView) {
+func (v streamView) originViews(externals map[originKey][]*stream) (out []originView) {
 	if len(v.origins()) == 0 || !v.hadLeaderInBoth() {
 		return nil // only the stream leader runs mirrors and sources
 	}
@@ -134,23 +137,28 @@ func (v streamView) originViews(externals map[streamKey][]*stream) (out []origin
 		} else if v.Config.Mirror != nil {
 			o.originConfig = *v.Config.Mirror
 		}
-		from, ok := v.snap.streamView(v.findOrigin(o, externals))
-		out = append(out, originView{origin: o, was: old, dest: v, from: from, originKnown: ok && from.hadLeaderInBoth()})
+		originStream, ok := v.snap.streamView(v.findOrigin(o, externals))
+		out = append(out, originView{origin: o, earlier: old, originStream: originStream, dest: v,
+			originKnown: ok && originStream.hadLeaderInBoth()})
 	}
 	return out
 }
 
+// An originKey is what a mirror's or source's configuration reveals about an external origin. domain and account
+// are empty for an origin behind an imported API.
+type originKey struct{ domain, account, name string }
+
 // indexExternalOrigins indexes the streams for findOrigin. Each stream is listed under its name
-// alone and, if it has a domain, under a key that has the domain in place of the realm.
-func (s *snapshot) indexExternalOrigins() map[streamKey][]*stream {
-	index := map[streamKey][]*stream{}
+// alone and, if it has a domain, under its full key.
+func (s *snapshot) indexExternalOrigins() map[originKey][]*stream {
+	index := map[originKey][]*stream{}
 	for i := range s.Streams {
 		st := &s.Streams[i]
-		if k := st.key(); st.Domain != "" {
-			k.realm = st.Domain
+		if st.Domain != "" {
+			k := originKey{domain: st.Domain, account: st.key().account, name: st.Config.Name}
 			index[k] = append(index[k], st)
 		}
-		k := streamKey{name: st.Config.Name}
+		k := originKey{name: st.Config.Name}
 		index[k] = append(index[k], st)
 	}
 	return index
@@ -160,15 +168,15 @@ func (s *snapshot) indexExternalOrigins() map[streamKey][]*stream {
 // ambiguous. A prefix of the form $JS.<domain>.API names a domain. Any other prefix is an imported
 // API, which does not reveal its account, so the origin is assumed to be the only other stream with
 // that name.
-func (v streamView) findOrigin(o origin, externals map[streamKey][]*stream) *stream {
+func (v streamView) findOrigin(o origin, externals map[originKey][]*stream) *stream {
 	k := v.key()
 	k.name = o.Name
 	if o.apiPrefix() == "" {
 		return v.snap.find(k)
 	}
-	candidates := externals[streamKey{name: o.Name}]
+	candidates := externals[originKey{name: o.Name}]
 	if rest, ok := strings.CutPrefix(o.apiPrefix(), "$JS."); ok {
-		candidates = externals[streamKey{realm: strings.TrimSuffix(rest, ".API"), account: k.account, name: k.name}]
+		candidates = externals[originKey{domain: strings.TrimSuffix(rest, ".API"), account: k.account, name: k.name}]
 	}
 	// k is the stream of that name in the copying stream's own account, which an external origin is
 	// not. With more than two candidates, the result is ambiguous even without it.
@@ -185,8 +193,8 @@ func (v streamView) findOrigin(o origin, externals map[streamKey][]*stream) *str
 // copied: no filter excludes any, the copying stream is not sealed, and the start position has been
 // reached.
 func (c originView) copiesEverything() bool {
-	return c.originKnown && c.from.Config.coveredBy(c.filters()) && !c.dest.Config.Sealed &&
-		c.StartSeq <= c.from.was.State.Last && c.StartTime <= c.from.was.State.LastTime
+	return c.originKnown && c.originStream.Config.coveredBy(c.filters()) && !c.dest.Config.Sealed &&
+		c.StartSeq <= c.originStream.was.State.Last && c.StartTime <= c.originStream.was.State.LastTime
 }
 
 // isOnlyInput reports whether all of the copying stream's messages come from this origin.
@@ -205,7 +213,7 @@ func (c originView) lastCopiedSeq() (uint64, bool) {
 
 // madeNoProgress reports whether nothing was copied between the snapshots.
 func (c originView) madeNoProgress() bool {
-	return c.dest.State.Last == c.dest.was.State.Last || c.Seq > 0 && c.Seq == c.was.Seq
+	return c.dest.State.Last == c.dest.was.State.Last || c.Seq > 0 && c.Seq == c.earlier.Seq
 }
 
 // predatesOrigin reports whether the copying stream has messages from before its origin was
@@ -215,8 +223,9 @@ func (c originView) predatesOrigin() bool {
 	if !c.originKnown || !c.isOnlyInput() {
 		return false
 	}
-	copyIsOlder := c.dest.State.Msgs > 0 && c.dest.State.FirstTime < c.from.Created && c.dest.Created < c.from.Created
-	originRestored := c.from.State.Msgs > 0 && c.from.State.FirstTime < c.from.Created
+	originCreated := c.originStream.Created
+	copyIsOlder := c.dest.State.Msgs > 0 && c.dest.State.FirstTime < originCreated && c.dest.Created < originCreated
+	originRestored := c.originStream.State.Msgs > 0 && c.originStream.State.FirstTime < originCreated
 	return copyIsOlder && !originRestored
 }
 
@@ -229,9 +238,9 @@ func aheadOfOrigin(c originView) []violation {
 	if !c.originKnown {
 		return nil
 	}
-	originEnd := c.from.State.Last
+	originEnd := c.originStream.State.Last
 	// Taking the lower of the two snapshots ignores a copy that only seems ahead because it was read later.
-	if seq := min(c.Seq, c.was.Seq); !c.mayBeResuming() && seq > max(originEnd, c.StartSeq) {
+	if seq := min(c.Seq, c.earlier.Seq); !c.mayBeResuming() && seq > max(originEnd, c.StartSeq) {
 		return newViolations(fixRecreatedOrigin, "the source is at sequence %d, but the origin ends at %d", seq, originEnd)
 	}
 	if last := min(c.dest.State.Last, c.dest.was.State.Last); c.dest.Mirror != nil && last > originEnd &&
@@ -265,20 +274,20 @@ func (c originView) mayBeResuming() bool {
 // newer messages in the previous snapshot. If the last copied sequence is unknown, it falls back on
 // the reported lag and on the timestamps of the streams' last messages.
 func copyingStalled(c originView) []violation {
-	if !c.copiesEverything() || !c.madeNoProgress() || c.mayBeResuming() || c.from.State.Msgs == 0 {
+	if !c.copiesEverything() || !c.madeNoProgress() || c.mayBeResuming() || c.originStream.State.Msgs == 0 {
 		return nil
 	}
-	originBefore := c.from.was.State
-	holes := c.from.State.interiorDeletes()
+	originBefore := c.originStream.was.State
+	holes := c.originStream.State.interiorDeletes()
 	seq, exact := c.lastCopiedSeq()
 	var behind bool
 	if exact {
 		// Sequences that the origin has removed cannot be copied, and every hole may lie ahead.
-		doneUpTo := max(seq, c.from.State.First-1)
+		doneUpTo := max(seq, c.originStream.State.First-1)
 		behind = originBefore.Last > doneUpTo+holes
 	} else {
-		lastStillStored := holes == 0 && originBefore.Last >= c.from.State.First
-		laggedTwice := c.Lag > 0 && c.was.Lag > 0
+		lastStillStored := holes == 0 && originBefore.Last >= c.originStream.State.First
+		laggedTwice := c.Lag > 0 && c.earlier.Lag > 0
 		originIsNewer := originBefore.LastTime.since(c.dest.State.LastTime) > clockSkewGrace
 		behind = lastStillStored && (laggedTwice || originIsNewer)
 	}
@@ -287,45 +296,49 @@ func copyingStalled(c originView) []violation {
 	}
 	// The gap may be harmless: a stream drops duplicates and rejects messages beyond its limits, and
 	// timestamps from two servers can be skewed.
-	originIsYounger := c.from.Created > c.dest.Created
+	originIsYounger := c.originStream.Created > c.dest.Created
 	shownBySequences := c.isOnlyInput() && (exact || c.dest.State.Last < originBefore.Last || originIsYounger)
 	copyIsFull := c.dest.Config.rejectingLimit(c.dest.State) != ""
 	reportsHealthy := c.Lag == 0 && c.Error == nil
 	mayBeHarmless := copyIsFull || !shownBySequences && reportsHealthy
 	return demoteToWarningIf(mayBeHarmless,
 		newViolations(c.stallAdvice(), "it reports a lag of %d and is stuck at its sequence %d; the origin has newer "+
-			"messages up to sequence %d", c.Lag, c.dest.State.Last, c.from.State.Last))
+			"messages up to sequence %d", c.Lag, c.dest.State.Last, c.originStream.State.Last))
 }
 
 // originRecreated finds a mirror or source that continued at its old sequence after the origin was
 // recreated, and so skipped the origin's first messages. Sources that report their sequence are
 // exempt, because the releases that report it also detect a recreated origin.
 func originRecreated(c originView) []violation {
-	if !c.predatesOrigin() || c.Seq > 0 || c.from.State.Msgs == 0 || c.from.State.First > c.dest.State.Last {
+	if !c.predatesOrigin() || c.Seq > 0 {
 		return nil
+	}
+	if c.originStream.State.Msgs == 0 || c.originStream.State.First > c.dest.State.Last {
+		return nil // the origin holds none of the skipped sequences
 	}
 	// The loss is certain if the mirror's old messages have sequences that the new origin also holds,
 	// or if a complete copy is level with the origin although some of its messages are old ones.
-	mirrorOverlaps := c.dest.Mirror != nil && c.from.State.First <= c.dest.State.First
-	sameEnd := c.dest.was.State.Last <= c.from.State.Last && c.dest.State.Last >= c.from.was.State.Last
+	mirrorOverlaps := c.dest.Mirror != nil && c.originStream.State.First <= c.dest.State.First
+	sameEnd := c.dest.was.State.Last <= c.originStream.State.Last && c.dest.State.Last >= c.originStream.was.State.Last
 	certain := mirrorOverlaps || c.copiesEverything() && c.Lag == 0 && sameEnd
 	return demoteToWarningIf(!certain,
 		newViolations(fixRecreatedOrigin, "the origin was recreated at %v; this stream has older messages, and skips the "+
-			"new origin's messages up to the sequence that it had reached", c.from.Created))
+			"new origin's messages up to the sequence that it had reached", c.originStream.Created))
 }
 
 // fewerThanOrigin finds a mirror or source that reports no lag but has fewer messages than it
 // should. A mirror must have no more holes than its origin. A stream with sources must have stored
 // at least as many messages, ever, as the origin holds.
 func fewerThanOrigin(c originView) []violation {
-	lagging := c.Lag+c.was.Lag > 0
+	lagging := c.Lag+c.earlier.Lag > 0
 	inContact := c.SinceContact >= 0 && c.SinceContact <= secondLook
 	startsLate := c.StartSeq > 1 || c.StartTime > 0
 	if !c.copiesEverything() || lagging || !inContact || startsLate {
 		return nil
 	}
-	from, to := c.from.State, c.dest.State
-	missing := subOrZero(min(c.from.was.State.Msgs, from.Msgs), to.Last) // to.Last counts every message ever stored
+	from, to := c.originStream.State, c.dest.State
+	everStored := to.Last
+	missing := subOrZero(min(c.originStream.was.State.Msgs, from.Msgs), everStored)
 	if c.dest.Mirror != nil {
 		// The counts of holes are comparable only if the mirror removes no inner messages itself, and the
 		// origin still covers the mirror's whole range.
@@ -353,19 +366,19 @@ func sourceBehind(c originView) []violation {
 		return newViolations(fix, "%s", c.Error.Description)
 	case c.originMissing():
 		return newViolations(fix, "none of the servers that responded has this stream")
-	case c.SinceContact < 0 && c.was.SinceContact < 0:
+	case c.SinceContact < 0 && c.earlier.SinceContact < 0:
 		return newViolations(fix, "no contact yet")
 	case c.SinceContact > maxPeerSilence:
 		return newViolations(fix, "last contact %s", ago(c.SinceContact))
-	case min(c.Lag, c.was.Lag) > maxLag:
+	case min(c.Lag, c.earlier.Lag) > maxLag:
 		return newViolations(fix, "%s behind", count(c.Lag, "message", "messages"))
 	// A stall that copyingStalled finds is reported there, and not a second time here.
-	case len(copyingStalled(c)) == 0 && c.was.Lag > 0 && c.Lag >= c.was.Lag && c.madeNoProgress():
+	case len(copyingStalled(c)) == 0 && c.earlier.Lag > 0 && c.Lag >= c.earlier.Lag && c.madeNoProgress():
 		return newViolations(c.stallAdvice(), "%s behind, and not catching up", count(c.Lag, "message", "messages"))
-	case c.originKnown && len(c.from.Config.unmatchedFilters(c.filters())) > 0:
+	case c.originKnown && len(c.originStream.Config.unmatchedFilters(c.filters())) > 0:
 		return newViolations("correct the filter: `nats stream edit STREAM`",
 			"no subject of the origin matches the filter %s",
-			list(c.from.Config.unmatchedFilters(c.filters())))
+			list(c.originStream.Config.unmatchedFilters(c.filters())))
 	}
 	return nil
 }
@@ -373,7 +386,7 @@ func sourceBehind(c originView) []violation {
 // originMissing reports whether a local origin is absent from the snapshot, and no recent contact
 // shows that it exists. A provisional snapshot ignores the contact, so that a second one is taken.
 func (c originView) originMissing() bool {
-	if c.from.stream != nil || c.apiPrefix() != "" {
+	if c.originStream.stream != nil || c.apiPrefix() != "" {
 		return false
 	}
 	return c.SinceContact < 0 || c.SinceContact > secondLook || c.dest.snap.isProvisional()

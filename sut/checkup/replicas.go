@@ -244,7 +244,9 @@ func replicasDiffer(v streamView) []violation {
 				conflicts[b.node]++
 			}
 			undecided = undecided || !v.replicasAgree(a, b)
-			v.snap.needsSecondSnapshot = v.snap.needsSecondSnapshot || !a.now.equals(b.now)
+			if !a.now.equals(b.now) {
+				v.snap.needsSecondSnapshot = true
+			}
 		}
 	}
 	if len(conflicts) > 0 {
@@ -325,30 +327,49 @@ func consumerReplicasDiffer(c consumerView) (out []violation) {
 	const fix = "if the difference persists, restart SERVER while the other servers are healthy; if that does not " +
 		"help, note the ack floor (`nats consumer info STREAM CONSUMER`) and recreate the consumer from there"
 	for _, r := range c.stream.ReportedReplicas {
-		now, was := r.consumer(c.Name), c.stream.was.replicaOn(r.Node).consumer(c.Name)
-		if now == nil || was == nil || c.Group.peer(r.Node) == nil || c.Delivered.Consumer < c.was.Delivered.Consumer {
-			continue // not a follower, or the consumer was reset
+		follower := followerView{node: r.Node, now: r.consumer(c.Name),
+			was: c.stream.was.replicaOn(r.Node).consumer(c.Name)}
+		isFollower := follower.now != nil && follower.was != nil && c.Group.peer(r.Node) != nil
+		consumerWasReset := c.Delivered.Consumer < c.was.Delivered.Consumer
+		if !isFollower || consumerWasReset {
+			continue
 		}
-		// now and was are the follower, and c and c.was the leader. The follower is stuck if it stands
-		// still below the leader's earlier count, and ahead if it exceeded the leader's latest count twice.
-		stuck := now.sameProgress(was) && now.Delivered.Consumer < c.was.Delivered.Consumer
-		ahead := min(was.Delivered.Consumer, now.Delivered.Consumer) > c.Delivered.Consumer
-		idle := now.sameProgress(was) && c.sameProgress(c.was)
-		nothingDropped := c.stream.State.removed() == 0 && c.Config.MaxDeliver <= 0
-		// A delivery that reached max_deliver stays pending on followers only, so consumers with that limit are exempt.
-		acksDiffer := idle && now.AckPending != c.AckPending && c.Config.MaxDeliver <= 0
-		positionDiffers := idle && nothingDropped && len(c.Config.filters()) == 0 && c.Delivered.Consumer > 0 &&
-			now.Delivered.Stream != c.Delivered.Stream
-		if stuck || ahead || acksDiffer || positionDiffers {
-			stuckBriefly := stuck && c.timeSince(now.lastActive()) < stallThreshold
-			leaderMayHaveDropped := !stuck && !ahead && !nothingDropped
-			mayBeHarmless := c.Group.catchingUp(r.Node) || stuckBriefly || leaderMayHaveDropped
+		if differs, mayBeHarmless := follower.differsFrom(c); differs {
 			out = append(out, demoteToWarningIf(mayBeHarmless, withServer(r.Node,
 				newViolations(fix, "%s has %s, but the leader %s has %s",
-					r.Node, now.describeProgress(), c.Group.Leader, c.describeProgress())))...)
+					r.Node, follower.now.describeProgress(), c.Group.Leader, c.describeProgress())))...)
 		}
 	}
 	return out
+}
+
+// followerView is one follower's replica of a consumer in two snapshots.
+type followerView struct {
+	node     string
+	was, now *consumerInfo
+}
+
+// differsFrom reports whether the follower differs from the consumer leader, and if so, whether the
+// difference may be harmless. For example, if the leader's delivery count went from 10 to 12, a follower
+// that stayed at 8 is stuck, and a follower that was at 13 or more both times is ahead.
+func (f followerView) differsFrom(leader consumerView) (differs, mayBeHarmless bool) {
+	stoodStill := f.now.sameProgress(f.was)
+	stuck := stoodStill && f.now.Delivered.Consumer < leader.was.Delivered.Consumer
+	ahead := min(f.was.Delivered.Consumer, f.now.Delivered.Consumer) > leader.Delivered.Consumer
+
+	bothIdle := stoodStill && leader.sameProgress(leader.was)
+	nothingDropped := leader.stream.State.removed() == 0 && leader.Config.MaxDeliver <= 0
+	// A delivery that reached max_deliver stays pending on followers only, so consumers with that limit are exempt.
+	acksDiffer := bothIdle && f.now.AckPending != leader.AckPending && leader.Config.MaxDeliver <= 0
+	positionsComparable := nothingDropped && len(leader.Config.filters()) == 0 && leader.Delivered.Consumer > 0
+	positionDiffers := bothIdle && positionsComparable && f.now.Delivered.Stream != leader.Delivered.Stream
+	if !stuck && !ahead && !acksDiffer && !positionDiffers {
+		return false, false
+	}
+
+	stuckBriefly := stuck && leader.timeSince(f.now.lastActive()) < stallThreshold
+	leaderMayHaveDropped := !stuck && !ahead && !nothingDropped
+	return true, leader.Group.catchingUp(f.node) || stuckBriefly || leaderMayHaveDropped
 }
 
 // sameProgress reports whether the consumer has neither delivered a message nor received an ack

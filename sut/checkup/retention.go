@@ -140,8 +140,8 @@ func strandedMessages(v streamView) []violation {
 	if !v.Config.removesOnAck() || v.Config.AllowSchedules || !oldestStayed {
 		return nil
 	}
-	consumers, ok := v.allConsumers()
-	if !ok || len(consumers) == 0 && v.Config.Retention == "workqueue" {
+	consumers, complete := v.allConsumers()
+	if !complete || len(consumers) == 0 && v.Config.Retention == "workqueue" {
 		return nil
 	}
 	allPastOldest := true
@@ -209,11 +209,16 @@ func droppedFromWorkQueue(v streamView) []violation {
 	if v.Config.Retention != "workqueue" || v.Config.MaxMsgsPer > 0 || v.Mirror != nil {
 		return nil
 	}
-	consumers, ok := v.allConsumers()
+	consumers, complete := v.allConsumers()
+	if !complete || len(consumers) == 0 {
+		return nil
+	}
 	var deliveries uint64
 	for _, c := range consumers {
+		if c.Created.since(v.Created) >= time.Minute {
+			return nil
+		}
 		deliveries += c.Delivered.Consumer // the consumer sequence, which counts deliveries
-		ok = ok && c.Created.since(v.Created) < time.Minute
 	}
 	// Sequences below a configured first_seq never had a message.
 	// removed() counts all sequences up to the last that have no message. It is taken from the earlier snapshot, so
@@ -223,7 +228,7 @@ func droppedFromWorkQueue(v streamView) []violation {
 	if v.Config.AllowSchedules {
 		explained *= 2 // a schedule is removed when it fires, in addition to the message that it produces
 	}
-	if !ok || len(consumers) == 0 || removed <= explained {
+	if removed <= explained {
 		return nil
 	}
 	return []violation{{
@@ -242,16 +247,19 @@ func droppedFromInterestStream(v streamView) []violation {
 	if v.Config.Retention != "interest" || was.Msgs > 0 || !everHadMessage {
 		return nil
 	}
-	consumers, ok := v.allConsumers()
+	consumers, complete := v.allConsumers()
+	if !complete {
+		return nil
+	}
 	for _, c := range consumers {
 		// A consumer's position also passes messages that it skips. It can have delivered the last message
 		// only if its last delivery was not clearly before that message arrived.
 		delivered := c.Delivered.Stream >= was.Last && was.LastTime.since(c.Delivered.ActiveAt) < secondLook
 		deliveryTimeUnknown := c.Delivered.Stream >= was.Last && c.Delivered.ActiveAt == 0 && c.Delivered.Consumer > 0
-		ok = ok && !delivered && !deliveryTimeUnknown && c.Created < was.LastTime
-	}
-	if !ok {
-		return nil
+		createdLater := c.Created >= was.LastTime
+		if delivered || deliveryTimeUnknown || createdLater {
+			return nil
+		}
 	}
 	return newViolations("unless the stream was purged, check that every subject matches a consumer's filter: "+
 		"`nats consumer report STREAM`; if so, restart the stream's servers one at a time",

@@ -68,52 +68,62 @@ func (sm sampler) asCheck() check {
 	return c
 }
 
-// readSamples reads the samples and stores the results in the streams. It starts at a pseudo-random
-// stream, so that repeated checkups eventually cover an account that is too large for one.
+// readSamples reads the samples and stores the results in the streams.
 func (sm sampler) readSamples(ctx context.Context, s *snapshot) {
-	var toRead []streamView
+	isFirstSnapshot := s.before == nil
+	toRead := limitStreams(sm.selectStreams(s), s.At)
+	var bytesSpent atomic.Uint64
+	began := time.Now()
+	inParallel(ctx, toRead, func(v *streamView) {
+		if !isFirstSnapshot { // no budget applies, because every violation must be confirmed
+			found, err := sm.read(ctx, *v)
+			v.storeSample(sm.id, v.was.samples[sm.id].afterReread(found, err))
+			return
+		}
+		// The most that the server may have to load: one block for each position.
+		bytes := min(v.State.Bytes, samplesPerStream*blockSize)
+		if time.Since(began) > maxSampleTime || bytesSpent.Add(bytes) > maxSampleBytes {
+			return
+		}
+		found, err := sm.read(ctx, *v)
+		v.storeSample(sm.id, sample{violations: found, err: err})
+	})
+}
+
+// selectStreams returns the streams to read in this snapshot. For the other streams, it carries the previous
+// snapshot's sample over, if there is one.
+func (sm sampler) selectStreams(s *snapshot) (toRead []streamView) {
+	isFirstSnapshot := s.before == nil
 	for i := range s.Streams {
 		v, ok := s.streamView(&s.Streams[i])
 		if !ok {
 			continue
 		}
-		// v.was is the stream in the previous snapshot, s.before, which is nil during the first.
-		previous, sampled := v.was.samples[sm.id]
-		needsRead := s.before == nil || len(previous.violations) > 0 && !previous.reread
+		previous, sampled := v.was.samples[sm.id] // v.was is the stream in the previous snapshot
+		awaitsConfirmation := len(previous.violations) > 0 && !previous.reread
+		if !isFirstSnapshot && !awaitsConfirmation {
+			if sampled {
+				v.storeSample(sm.id, previous)
+			}
+			continue
+		}
 		reachable := v.api != nil && v.hadLeaderInBoth() // v.api is nil without a user in the stream's account
 		switch {
-		case !needsRead && sampled:
-			v.storeSample(sm.id, previous)
-		case !needsRead: // never sampled, so there is nothing to carry over
-		case !reachable && s.before != nil: // the violations can be neither confirmed nor dropped
+		case !reachable && !isFirstSnapshot: // the violations can be neither confirmed nor dropped
 			v.storeSample(sm.id, previous.afterReread(nil, errUnreadable))
 		case reachable && sm.applies(v) && (v.Config.AllowDirect || !sm.needsDirectGet):
 			toRead = append(toRead, v)
 		}
 	}
-	start := s.At.Nanosecond() / int(time.Microsecond) % max(len(toRead), 1)
-	rotated := slices.Concat(toRead[start:], toRead[:start])
-	toRead = rotated[:min(len(rotated), maxSampledStreams)]
-	var bytesSpent atomic.Uint64
-	began := time.Now()
-	inParallel(ctx, toRead, func(v *streamView) {
-		// The most that the server may have to load: one block for each position.
-		bytes := min(v.State.Bytes, samplesPerStream*blockSize)
-		if s.before == nil { // only the first snapshot has a budget; the second must confirm every violation
-			if time.Since(began) > maxSampleTime {
-				return
-			}
-			if spent := bytesSpent.Add(bytes); spent > maxSampleBytes {
-				return
-			}
-		}
-		found, err := sm.read(ctx, *v)
-		if s.before == nil {
-			v.storeSample(sm.id, sample{violations: found, err: err})
-		} else {
-			v.storeSample(sm.id, v.was.samples[sm.id].afterReread(found, err))
-		}
-	})
+	return toRead
+}
+
+// limitStreams returns at most maxSampledStreams of the streams. It derives a pseudo-random first stream from seed,
+// so that repeated checkups eventually cover an account that is too large for one.
+func limitStreams(streams []streamView, seed time.Time) []streamView {
+	start := seed.Nanosecond() / int(time.Microsecond) % max(len(streams), 1)
+	rotated := slices.Concat(streams[start:], streams[:start])
+	return rotated[:min(len(rotated), maxSampledStreams)]
 }
 
 func (st *stream) storeSample(checkID string, result sample) {
