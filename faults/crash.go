@@ -51,12 +51,18 @@ type crash struct {
 	crashTimeout time.Duration // how long Inject waits for the crashes; 0 allows them until Heal
 	lease        lease         // renews the traps, which would otherwise expire in the nodes' file systems
 
-	mu             sync.Mutex
-	stopWatchers   func()                           // stops the watchers and waits for them; nil if none run
-	crashed        map[cluster.NodeID]cluster.State // each crashed victim's process state before the kill
-	watchErr       error                            // errors that stopped a watcher
-	notCrashed     map[cluster.NodeID]bool          // victims that have not crashed, or crashed too late
-	deadlinePassed bool                             // the deadline for the crashes has passed
+	mu           sync.Mutex
+	stopWatchers func() // stops the watchers and waits for them; nil if none run
+	watchErr     error  // errors that stopped a watcher
+
+	// stateBeforeKill has an entry for each victim that Heal may have to start again: from its crash, or its
+	// watcher's error, until it is healed.
+	stateBeforeKill map[cluster.NodeID]cluster.State
+
+	// awaited holds the victims that have not crashed in time. It no longer shrinks once the deadline has passed,
+	// so Overdue still reports a victim that crashed late, even after Heal.
+	awaited        map[cluster.NodeID]bool
+	deadlinePassed bool
 }
 
 // crashAt validates the parameters of a crash step, and returns the constructor of its fault.
@@ -77,7 +83,7 @@ func crashAt(name string, p crashParams, c Call) (Constructor, error) {
 		KeepPercent: p.Keep, Seed: c.Seed}
 	return func(victims ...cluster.NodeID) Fault {
 		return &crash{target: newTarget(name, victims), trap: trap, crashTimeout: time.Duration(p.Within),
-			crashed: map[cluster.NodeID]cluster.State{}}
+			stateBeforeKill: map[cluster.NodeID]cluster.State{}}
 	}, nil
 }
 
@@ -104,29 +110,14 @@ func (f *crash) Inject(ctx context.Context, c cluster.Cluster) error {
 		return err
 	}
 	f.lease.keepDisks(ctx, victims, disks)
-	f.mu.Lock()
-	f.notCrashed = map[cluster.NodeID]bool{}
-	f.deadlinePassed = false
-	for _, n := range victims {
-		f.notCrashed[n.ID()] = true
-	}
-	f.mu.Unlock()
-	// The watchers outlive Inject, because a trap may be triggered at any time until Heal.
-	watchCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	var watchers sync.WaitGroup
-	for _, n := range victims {
-		watchers.Go(func() { f.watch(watchCtx, n, disks[n.ID()]) })
-	}
-	f.mu.Lock()
-	f.stopWatchers = func() { cancel(); watchers.Wait() }
-	f.mu.Unlock()
+	f.startWatchers(ctx, victims, disks)
 
 	waitCtx, done := context.WithTimeout(ctx, f.crashTimeout)
 	defer done()
 	await.Until(waitCtx, crashPollInterval, func() bool {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		return len(f.crashed) == len(victims) || f.watchErr != nil
+		return len(f.stateBeforeKill) == len(victims) || f.watchErr != nil
 	})
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -135,15 +126,36 @@ func (f *crash) Inject(ctx context.Context, c cluster.Cluster) error {
 	return ctx.Err() // the probe tells whether the daemons have crashed
 }
 
+// startWatchers marks every victim as awaited, and starts a goroutine that watches its trap. The watchers outlive ctx,
+// because a trap may be triggered at any time until Heal.
+func (f *crash) startWatchers(ctx context.Context, victims []cluster.Node,
+	disks map[cluster.NodeID]cluster.DiskFaulty) {
+	f.mu.Lock()
+	f.awaited = map[cluster.NodeID]bool{}
+	f.deadlinePassed = false
+	for _, n := range victims {
+		f.awaited[n.ID()] = true
+	}
+	f.mu.Unlock()
+	watchCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	var watchers sync.WaitGroup
+	for _, n := range victims {
+		watchers.Go(func() { f.watch(watchCtx, n, disks[n.ID()]) })
+	}
+	f.mu.Lock()
+	f.stopWatchers = func() { cancel(); watchers.Wait() }
+	f.mu.Unlock()
+}
+
 // Overdue returns an error if the deadline has passed and a victim did not crash before it. The
 // deadline passes when Inject returns or, with 'within: 0s', when the fault is healed.
 func (f *crash) Overdue() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.deadlinePassed || len(f.notCrashed) == 0 {
+	if !f.deadlinePassed || len(f.awaited) == 0 {
 		return nil
 	}
-	nodes := strings.Join(cluster.Names(slices.Sorted(maps.Keys(f.notCrashed))), " and ")
+	nodes := strings.Join(cluster.Names(slices.Sorted(maps.Keys(f.awaited))), " and ")
 	missing := fmt.Sprintf("%s did not reach change %d to %s", nodes, f.trap.Nth, cmp.Or(f.trap.File, "any file"))
 	if f.crashTimeout == 0 {
 		return fmt.Errorf("%s before the fault was healed", missing)
@@ -152,11 +164,10 @@ func (f *crash) Overdue() error {
 		missing, f.crashTimeout)
 }
 
-// noteCrash records that a victim crashed, unless the deadline has passed. The caller must hold
-// f.mu.
-func (f *crash) noteCrash(id cluster.NodeID) {
+// noteCrashIfInTime records that a victim crashed, unless the deadline has passed. The caller must hold f.mu.
+func (f *crash) noteCrashIfInTime(id cluster.NodeID) {
 	if !f.deadlinePassed {
-		delete(f.notCrashed, id)
+		delete(f.awaited, id)
 	}
 }
 
@@ -178,16 +189,16 @@ func (f *crash) watch(ctx context.Context, n cluster.Node, d cluster.DiskFaulty)
 		if err == nil && trap.Hit == 0 { // not triggered yet
 			continue
 		}
-		var ended cluster.State
+		var before cluster.State
 		if err == nil {
-			ended, err = f.killDaemon(callCtx, n, d)
+			before, err = f.killDaemon(callCtx, n, d)
 		}
 		f.mu.Lock()
 		// Record the node even after an error. Heal then starts its daemon if necessary, and probe reports the error.
-		f.crashed[n.ID()] = ended
+		f.stateBeforeKill[n.ID()] = before
 		f.watchErr = errors.Join(f.watchErr, nodeError(n.ID(), "crash", err))
 		if err == nil {
-			f.noteCrash(n.ID())
+			f.noteCrashIfInTime(n.ID())
 		}
 		f.mu.Unlock()
 		return
@@ -244,10 +255,11 @@ func (f *crash) heal(ctx context.Context, n cluster.Node) error {
 		return err
 	}
 	f.mu.Lock()
-	before, crashed := f.crashed[n.ID()]
+	before, crashed := f.stateBeforeKill[n.ID()]
 	f.mu.Unlock()
+	triggered := trap.Hit > 0
 	now, err := n.State(ctx)
-	if err == nil && (crashed || trap.Hit > 0) {
+	if err == nil && (crashed || triggered) {
 		err = startAgain(ctx, n, before, now)
 	}
 	if err != nil {
@@ -255,10 +267,10 @@ func (f *crash) heal(ctx context.Context, n cluster.Node) error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if trap.Hit > 0 {
-		f.noteCrash(n.ID())
+	if triggered {
+		f.noteCrashIfInTime(n.ID())
 	}
-	delete(f.crashed, n.ID())
+	delete(f.stateBeforeKill, n.ID())
 	f.watchErr = nil
 	return nil
 }
@@ -278,7 +290,7 @@ func (f *crash) probe(ctx context.Context, n cluster.Node) (finding, error) {
 	}
 	trap, armed, err := diskFaultState(ctx, n.ID(), d, f.Name())
 	f.mu.Lock()
-	before, crashed := f.crashed[n.ID()]
+	before, crashed := f.stateBeforeKill[n.ID()]
 	err = errors.Join(err, f.watchErr)
 	f.mu.Unlock()
 	now, stateErr := processState(ctx, n)

@@ -53,22 +53,23 @@ func damageStep(name string, p damageParams, c Call) (Constructor, error) {
 		return nil, err
 	}
 	stop := killAndWait()
-	file := matchingFile(cmp.Or(p.Stream, c.Target.Stream), p.File, pick)
-	if p.Stream == "" && p.File != "" { // the pattern may match Raft files, which are outside the stream's directory
-		file = matchingFile("", p.File, pick)
+	if p.Graceful {
+		stop = Stop()
 	}
-	fault := damageConstructor(name, damage, file)
 	if p.Bit != nil {
 		hasOtherParams := p.How != howBitFlip || p.Stream != "" || p.Position != nil || p.Pick != 0
 		if p.File == "" || *p.Bit < 0 || hasOtherParams {
 			return nil, errors.New("'bit' must be 0 or more, requires 'file', and allows no other parameter but 'graceful'")
 		}
-		fault = flipChosenBit(name, p.File, *p.Bit)
+		return withStopFirst(stop, flipChosenBit(name, p.File, *p.Bit)), nil
 	}
-	if p.Graceful {
-		stop = Stop()
+	stream := p.Stream
+	// A pattern is not limited to the target's stream, because it may match Raft files, which are outside the
+	// stream's directory.
+	if stream == "" && p.File == "" {
+		stream = c.Target.Stream
 	}
-	return withStopFirst(stop, fault), nil
+	return withStopFirst(stop, damageConstructor(name, damage, matchingFile(stream, p.File, pick))), nil
 }
 
 // damage returns the edit that p describes. pick selects the bit within a byte and, unless
@@ -93,15 +94,15 @@ func (p damageParams) damage(pick int) (Damage, error) {
 	}
 	switch p.How {
 	case howBitFlip:
-		return Damage{p.How, func(f cluster.FileInfo, read readFunc) (cluster.Edit, error) {
+		return Damage{name: p.How, edit: func(f cluster.FileInfo, read readFunc) (cluster.Edit, error) {
 			return flip(f, read, offsetIn(f), 1<<(pick%8))
 		}}, nil
 	case howTruncate:
-		return Damage{p.How, func(f cluster.FileInfo, _ readFunc) (cluster.Edit, error) {
+		return Damage{name: p.How, edit: func(f cluster.FileInfo, _ readFunc) (cluster.Edit, error) {
 			return cluster.Edit{Path: f.Path, Kind: cluster.EditTruncate, Offset: offsetIn(f)}, nil
 		}}, nil
 	case howRemove:
-		return Damage{p.How, func(f cluster.FileInfo, _ readFunc) (cluster.Edit, error) {
+		return Damage{name: p.How, edit: func(f cluster.FileInfo, _ readFunc) (cluster.Edit, error) {
 			return cluster.Edit{Path: f.Path, Kind: cluster.EditRemove}, nil
 		}}, nil
 	}
@@ -113,7 +114,7 @@ func (p damageParams) damage(pick int) (Damage, error) {
 // an index into the sorted matches. An empty stream means any stream, and an empty pattern means
 // any message block.
 func matchingFile(stream, pattern string, pick int) StoreFile {
-	name := "file like " + pattern
+	name := "file like " + pattern // describes the selection in reports
 	dir := ""
 	if pattern == "" {
 		name, pattern = "block of messages", "/streams/*/msgs/*"+blockExt
@@ -122,8 +123,7 @@ func matchingFile(stream, pattern string, pick int) StoreFile {
 		name = name + " of " + stream
 		dir = "/streams/" + stream + "/"
 	}
-	// name describes the selection in reports.
-	return StoreFile{name, func(files []cluster.FileInfo) ([]cluster.FileInfo, error) {
+	return StoreFile{name: name, find: func(files []cluster.FileInfo) ([]cluster.FileInfo, error) {
 		found := slices.DeleteFunc(slices.Clone(files), func(f cluster.FileInfo) bool {
 			return f.Size == 0 || !strings.Contains(f.Path, dir) || !cluster.PathHas(f.Path, pattern)
 		})
@@ -131,7 +131,8 @@ func matchingFile(stream, pattern string, pick int) StoreFile {
 			return nil, ErrNoFile
 		}
 		slices.SortFunc(found, func(a, b cluster.FileInfo) int { return strings.Compare(a.Path, b.Path) })
-		return found[pick%len(found):][:1], nil
+		i := pick % len(found)
+		return found[i : i+1], nil
 	}}
 }
 
@@ -156,13 +157,14 @@ func ChooseBit(files []cluster.FileInfo, pattern string, bit int) (cluster.FileI
 
 // flipChosenBit returns the constructor of a fault that flips the bit which ChooseBit selects.
 func flipChosenBit(name, pattern string, bit int) Constructor {
-	file := StoreFile{"file like " + pattern, func(files []cluster.FileInfo) ([]cluster.FileInfo, error) {
+	find := func(files []cluster.FileInfo) ([]cluster.FileInfo, error) {
 		f, _, err := ChooseBit(files, pattern, bit)
 		return []cluster.FileInfo{f}, err
-	}}
+	}
+	file := StoreFile{name: "file like " + pattern, find: find}
 	return damageAmong(name, file, func(files []cluster.FileInfo) Damage {
 		_, bitOffset, _ := ChooseBit(files, pattern, bit) // the file selector above reports the error
-		return Damage{howBitFlip, func(f cluster.FileInfo, read readFunc) (cluster.Edit, error) {
+		return Damage{name: howBitFlip, edit: func(f cluster.FileInfo, read readFunc) (cluster.Edit, error) {
 			return flip(f, read, bitOffset/8, 1<<(bitOffset%8))
 		}}
 	})

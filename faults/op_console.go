@@ -19,8 +19,8 @@ import (
 // This file implements how operator actions, such as a purge or a stream update (see op.go), talk to a cluster that may
 // be suffering from other faults. Each layer builds on the previous one:
 //
-//   - ask makes a single request.
-//   - send retries the request until the server accepts or rejects it.
+//   - requestOnce makes a single request.
+//   - sendWithRetry retries the request until the server accepts or rejects it.
 //   - apply also waits for the effect, and records the change in the history for the checkers.
 //
 // There are three kinds of error. ErrRefused means that the server rejected the request, and
@@ -273,7 +273,7 @@ func (c *console) retry(ctx context.Context, try func() error) error {
 
 // sendWithRetry retries r until the cluster accepts or rejects it.
 //
-// A request whose response was lost may still have taken effect, so send probes before each retry.
+// A request whose response was lost may still have taken effect, so the goal is probed before each retry.
 // For the same reason a rejection counts as success if it answers a retry, or says "not found", and
 // the probe sees the goal: the second attempt to delete a stream fails because the first one
 // worked. The probe proves nothing if the goal held before the action, and is then ignored.

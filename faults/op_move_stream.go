@@ -89,7 +89,7 @@ func (m *move) prepare(ctx context.Context) (err error) {
 
 func (m *move) perform(ctx context.Context) error {
 	placement := map[string]any{"cluster": m.Cluster, "tags": m.Tags}
-	// write only builds the request; send sends it, with retries.
+	// write only builds the request; it is sent below.
 	req := m.write("update", m.before.Config.with(config{"placement": placement}), nil)
 	if m.from != "" {
 		account := cmp.Or(m.Target.Account, m.cluster.Spec().Account())

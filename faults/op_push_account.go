@@ -99,7 +99,6 @@ func (p *pushAccount) perform(ctx context.Context) error {
 	if p.hasMemoryResolver() {
 		r.subject = "$SYS.REQ.ACCOUNT." + p.account + ".CLAIMS.UPDATE"
 	}
-	// send retries the request, and await polls the probe until it sees the new JWT.
 	if err := p.sendWithRetry(ctx, r, p.probe); err != nil {
 		return err
 	}
