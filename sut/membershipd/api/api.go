@@ -370,7 +370,7 @@ func (a *Server) put(ctx context.Context, who caller, data []byte) (any, error) 
 		expect = &streams.Expect{Seq: *req.Expect}
 	}
 	if err := a.checkSpace(streams.BucketSettings, streams.NewMsg(streams.KeySubject(streams.BucketSettings, req.Name),
-		who.headers("settings.put", a.node), []byte(req.Value), nil), roomToAdd); err != nil {
+		who.headers("settings.put", a.node), []byte(req.Value), nil), fillLimitToAdd); err != nil {
 		return nil, err
 	}
 	rev, err := a.write(ctx, who, "settings.put", req.Name, req.Value, expect)

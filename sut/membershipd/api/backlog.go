@@ -45,32 +45,36 @@ const (
 // carryAuditRecords ensures that writing m does not evict a revision whose audit record would be lost. It waits briefly
 // for the trail, and then adds the endangered records to m's header. No other write to the bucket may happen between
 // this call and the write of m. It returns the same errors as [Trail.waitForRecords].
-func (a *Trail) carryAuditRecords(ctx context.Context, bucket string, m *nats.Msg, r room) error {
+func (a *Trail) carryAuditRecords(ctx context.Context, bucket string, m *nats.Msg, limit fillLimit) error {
 	// history is the number of revisions that the bucket keeps per key.
 	key, history := strings.TrimPrefix(m.Subject, streams.KeySubject(bucket, "")), streams.History(bucket)
 	// Skip the wait if one has timed out recently. Writes are serialized, so if each of them waited, the requests at
 	// the end of the queue would time out.
-	if at := a.waitedInVain.Load(); at == nil || time.Since(*at) > requestTimeout {
+	if at := a.waitTimedOutAt.Load(); at == nil || time.Since(*at) > requestTimeout {
 		wait, cancel := context.WithTimeout(ctx, carryTimeout)
 		defer cancel()
 		if err := a.waitForRecords(wait, bucket, key, history); err == nil || wait.Err() == nil {
 			return err
 		}
-		a.waitedInVain.Store(new(time.Now()))
+		a.waitTimedOutAt.Store(new(time.Now()))
 	}
-	audited := a.audited(bucket)                                  // the revision up to which the bucket has been copied
-	missing, err := a.missing(ctx, bucket, key, audited, history) // the key's uncopied revisions, oldest first
-	if err != nil || len(missing) < history {                     // with fewer, the write evicts none of them
+	audited := a.auditedRevision(bucket)
+	uncopied, err := a.revisionsAfter(ctx, bucket, key, audited, history) // oldest first
+	if err != nil {
 		return err
 	}
-	records, err := recordsIn(bucket, missing[0], audited)
+	if len(uncopied) < history { // the write evicts none of them
+		return nil
+	}
+	records, err := recordsIn(bucket, uncopied[0], audited)
 	for _, record := range records {
 		text, e := json.Marshal(record)
 		m.Header.Add(headerCarried, string(text))
 		err = errors.Join(err, e)
 	}
 	headerSize := m.Size() - len(m.Data)
-	if headerSize > maxCarriedBytes && r != roomToRevoke { // roomToRevoke marks a write that only takes permissions away
+	onlyRevokes := limit == fillLimitToRevoke
+	if headerSize > maxCarriedBytes && !onlyRevokes {
 		return control.Errorf(control.Unavailable, "the audit trail misses about %d changes of %q: until it works "+
 			"again, that can only be disabled, revoked or deleted", len(records)*history, key)
 	}
@@ -97,8 +101,9 @@ func recordsIn(bucket string, m streams.Stored, after uint64) ([]control.AuditRe
 // in the settings bucket never carry records.
 func (a *Trail) backlog(ctx context.Context, bucket string, after uint64) ([]control.AuditRecord, error) {
 	found := map[uint64]control.AuditRecord{}
-	for at := after; ; {
-		page, err := readPage(ctx, a.js, streams.BucketStream(bucket), streams.KeySubject(bucket, ">"), at, auditPage)
+	for readUpTo := after; ; {
+		page, err := readPage(ctx, a.js, streams.BucketStream(bucket), streams.KeySubject(bucket, ">"), readUpTo,
+			auditPage)
 		if err != nil {
 			return nil, err
 		}
@@ -110,9 +115,9 @@ func (a *Trail) backlog(ctx context.Context, bucket string, after uint64) ([]con
 			for _, r := range records {
 				found[r.Revision] = r
 			}
-			at = m.Seq
+			readUpTo = m.Seq
 		}
-		noGap := uint64(len(found)) == at-after
+		noGap := uint64(len(found)) == readUpTo-after
 		if len(page) == 0 || noGap || bucket == streams.BucketSettings {
 			return slices.SortedFunc(maps.Values(found), func(a, b control.AuditRecord) int {
 				return cmp.Compare(a.Revision, b.Revision)

@@ -32,8 +32,8 @@ const (
 // of the present record.
 type plan struct {
 	key       string
-	record    any  // nil deletes
-	room      room // how full the bucket may be; 0 means roomToEdit
+	record    any       // nil deletes
+	fillLimit fillLimit // how full the bucket may be; 0 means fillLimitToEdit
 	unchanged bool
 	revision  uint64
 	differs   string // see control.Change
@@ -155,7 +155,7 @@ func (a *Server) decideAndWrite(ctx context.Context, who caller, what string, tu
 			switch {
 			case errFresh != nil:
 				return p, 0, errFresh
-			case fresh && a.wasDone(ctx, b, before):
+			case fresh && a.wasStoredAnyway(ctx, b, before):
 				return tried, before.revision + 1, nil
 			case fresh:
 				return p, p.revision, err
@@ -173,7 +173,7 @@ func (a *Server) decideAndWrite(ctx context.Context, who caller, what string, tu
 			return p, 0, err
 		}
 		if !who.own {
-			if err := a.checkSpace(users.BucketNames[b], m, cmp.Or(p.room, roomToEdit)); err != nil {
+			if err := a.checkSpace(users.BucketNames[b], m, cmp.Or(p.fillLimit, fillLimitToEdit)); err != nil {
 				seq, err := a.deniedAfterAttempt(ctx, b, before, err)
 				return tried, seq, err
 			}
@@ -181,7 +181,7 @@ func (a *Server) decideAndWrite(ctx context.Context, who caller, what string, tu
 		if mutant.Planted == mutant.SuccessBeforeConfirmed {
 			return p, revisions[b] + 1, a.js.NC.PublishMsg(m)
 		}
-		seq, err := a.publishAudited(ctx, b, p.room, revisions[b], m)
+		seq, err := a.publishAudited(ctx, b, p.fillLimit, revisions[b], m)
 		if err == nil {
 			return p, seq, nil
 		}
@@ -211,9 +211,9 @@ type attempt struct {
 	revision uint64
 }
 
-// wasDone reports whether the real leader has accepted an attempt that a deposed one refused. The next
+// wasStoredAnyway reports whether the real leader has accepted an attempt that a deposed one refused. The next
 // decision then takes the caller's own change for that of another.
-func (a *Server) wasDone(ctx context.Context, b access.Bucket, before attempt) bool {
+func (a *Server) wasStoredAnyway(ctx context.Context, b access.Bucket, before attempt) bool {
 	if before.m == nil {
 		return false
 	}
@@ -252,18 +252,20 @@ func (w attempt) matches(m streams.Stored) bool {
 }
 
 // publishAudited writes a message that expects the bucket to end at that revision.
-func (a *Server) publishAudited(ctx context.Context, b access.Bucket, r room, revision uint64,
+func (a *Server) publishAudited(ctx context.Context, b access.Bucket, r fillLimit, revision uint64,
 	m *nats.Msg) (uint64, error) {
-	if err := a.keepRecords(ctx, b, r, revision, m); err != nil {
+	if err := a.protectAuditRecords(ctx, b, r, revision, m); err != nil {
 		return 0, err
 	}
 	return a.js.Publish(ctx, m.Subject, m.Header, m.Data, nil)
 }
 
-// keepRecords prepares a write to a key that has not changed after that revision; see [Trail.carryAuditRecords].
-func (a *Server) keepRecords(ctx context.Context, b access.Bucket, r room, revision uint64, m *nats.Msg) error {
+// protectAuditRecords prepares a write to a key that has not changed after that revision; see
+// [Trail.carryAuditRecords].
+func (a *Server) protectAuditRecords(ctx context.Context, b access.Bucket, r fillLimit, revision uint64,
+	m *nats.Msg) error {
 	bucket := users.BucketNames[b]
-	if a.trail.audited(bucket) >= revision {
+	if a.trail.auditedRevision(bucket) >= revision {
 		return nil
 	}
 	err := a.trail.carryAuditRecords(ctx, bucket, m, r)

@@ -12,7 +12,7 @@ import (
 // nothing.
 func (a *Server) deletion(b access.Bucket, name string, exists bool) (plan, error) {
 	if exists {
-		return plan{key: name, room: roomToRevoke}, nil
+		return plan{key: name, fillLimit: fillLimitToRevoke}, nil
 	}
 	if revision := a.users.Index().Deleted(b, name); revision > 0 {
 		return plan{unchanged: true, revision: revision}, nil

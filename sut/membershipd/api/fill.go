@@ -16,15 +16,15 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/users"
 )
 
-// room is the percentage of a bucket's size up to which a change is accepted. JetStream refuses
+// fillLimit is the percentage of a bucket's size up to which a change is accepted. JetStream refuses
 // every write to a full bucket, even one that frees as much as it takes. So there is always space
 // to take rights away, and for the daemon's own records.
-type room uint64
+type fillLimit uint64
 
 const (
-	roomToAdd    room = rules.FullPercent // for new records
-	roomToEdit   room = 95                // for changes of records
-	roomToRevoke room = 100               // for changes that only take rights away
+	fillLimitToAdd    fillLimit = rules.FullPercent // for new records
+	fillLimitToEdit   fillLimit = 95                // for changes of records
+	fillLimitToRevoke fillLimit = 100               // for changes that only take rights away
 )
 
 // fullHint says, by bucket, what to do instead of adding a record.
@@ -78,12 +78,12 @@ func (f *fills) reserve(now time.Time, bucket string, look time.Time, bytes, lim
 
 // checkSpace refuses a change if the bucket or a disk is too full for it. This node's own replica tells
 // how full the bucket is.
-func (a *Server) checkSpace(bucket string, m *nats.Msg, r room) error {
-	if r == roomToRevoke {
+func (a *Server) checkSpace(bucket string, m *nats.Msg, r fillLimit) error {
+	if r == fillLimitToRevoke {
 		return nil
 	}
 	if a.takeDisk != nil {
-		if err := a.takeDisk(m.Size()+storeOverhead, r == roomToAdd); err != nil {
+		if err := a.takeDisk(m.Size()+storeOverhead, r == fillLimitToAdd); err != nil {
 			return control.Errorf(control.Unavailable, "%v", err)
 		}
 	}
@@ -95,8 +95,8 @@ func (a *Server) checkSpace(bucket string, m *nats.Msg, r room) error {
 		}
 		return control.Errorf(control.Unavailable, "the bucket %s is %d %% full: %d of %d bytes. It takes new "+
 			"records up to %d %%, other changes up to %d %%, and "+
-			"always those that take rights away; %s", bucket, b.Bytes*100/b.MaxBytes, b.Bytes, b.MaxBytes, roomToAdd,
-			roomToEdit, fullHint[bucket])
+			"always those that take rights away; %s", bucket, b.Bytes*100/b.MaxBytes, b.Bytes, b.MaxBytes, fillLimitToAdd,
+			fillLimitToEdit, fullHint[bucket])
 	}
 	return nil
 }

@@ -19,8 +19,9 @@ import (
 // this node's index, its in-memory copy of the KV buckets, and its first message expects the bucket to still be at the
 // index's revision. If another write gets in between, JetStream rejects the whole batch, and it is planned again.
 //
-// A rejection is not always final: a deposed stream leader may reject a batch that the real leader has stored. So the
-// last rejected attempt is remembered, and Server.wasDone later checks whether it was stored after all.
+// A rejection is not always final: a deposed stream leader may reject a batch that the real leader has stored. The next
+// plan then finds that the users exist, and the response would say that none was added. So the last rejected attempt
+// is remembered, and Server.wasStoredAnyway checks whether it was stored after all.
 
 // maxImportBatch is the maximum number of users in one atomic batch.
 const maxImportBatch = 250
@@ -66,8 +67,8 @@ func (a *Server) userImport(ctx context.Context, who caller, data []byte) (any, 
 	return resp, nil
 }
 
-// importPart atomically adds users up to the first one that is rejected, and updates resp. It returns how many of the
-// leading users exist now, and the rejection if there was one. It handles races and uncertain writes in the same way
+// importPart atomically adds users up to the first one that cannot be added, and updates resp. It returns how many of
+// the leading users exist now, and that user's error, if any. It handles races and uncertain writes in the same way
 // as [Server.commit].
 func (a *Server) importPart(ctx context.Context, who caller, users []control.UserAddRequest,
 	resp *control.UserImportResponse) (int, error) {
@@ -78,18 +79,9 @@ func (a *Server) importPart(ctx context.Context, who caller, users []control.Use
 		return 0, err
 	}
 	defer turn.release()
-	who.change = nuid.Next() // identifies this batch in all its attempts
-	var rejected attempt     // the last batch that failed; zero if none has
-	var tried []*nats.Msg    // the messages of that batch
-	added := func(msgs []*nats.Msg, last uint64) {
-		resp.Revision, resp.Changed = last, true
-		for _, m := range msgs {
-			if m.Header.Get(headerWhat) != whatBind { // an SSO binding is a second message for the same user
-				resp.Added++
-			}
-		}
-		a.announce(ctx, access.Users, last)
-	}
+	who.change = nuid.Next()     // identifies this batch in all its attempts
+	var rejected attempt         // the last batch that failed; zero if none has
+	var rejectedMsgs []*nats.Msg // the messages of that batch
 	for {
 		revisions, _ := a.users.Index().Revisions()
 		revision := revisions[access.Users]
@@ -102,7 +94,7 @@ func (a *Server) importPart(ctx context.Context, who caller, users []control.Use
 			return 0, control.Errorf(control.Unknown, "permission was revoked during the import; some users were added")
 		}
 		who = current
-		msgs, done, refused := a.planImport(who, users, revision)
+		msgs, done, userErr := a.planImport(who, users, revision)
 		if len(msgs) == 0 {
 			// With nothing to write, JetStream does not check the revision, so ask whether the index was current.
 			switch fresh, err := a.upToDate(ctx, access.Users, revision); {
@@ -110,23 +102,34 @@ func (a *Server) importPart(ctx context.Context, who caller, users []control.Use
 				return 0, err
 			case !fresh:
 				continue
-			case a.wasDone(ctx, access.Users, rejected): // the previous attempt succeeded after all
+			case a.wasStoredAnyway(ctx, access.Users, rejected):
 				// The batch was stored directly after the revision that it expected, one revision per message.
-				added(tried, rejected.revision+uint64(len(tried)))
+				a.recordImported(ctx, resp, rejectedMsgs, rejected.revision+uint64(len(rejectedMsgs)))
 			}
 			resp.Revision = max(resp.Revision, revision)
-			return done, refused
+			return done, userErr
 		}
 		last, err := a.publishImport(ctx, msgs)
 		if err == nil {
-			added(msgs, last)
-			return done, refused
+			a.recordImported(ctx, resp, msgs, last)
+			return done, userErr
 		}
-		rejected, tried = attempt{m: msgs[0], revision: revision}, msgs
-		if err := a.afterRefusedBatch(ctx, rejected, err); err != nil {
+		rejected, rejectedMsgs = attempt{m: msgs[0], revision: revision}, msgs
+		if err := a.afterRejectedBatch(ctx, rejected, err); err != nil {
 			return 0, err
 		}
 	}
+}
+
+// recordImported adds a stored batch to resp, and announces its last revision to the other nodes.
+func (a *Server) recordImported(ctx context.Context, resp *control.UserImportResponse, msgs []*nats.Msg, last uint64) {
+	resp.Revision, resp.Changed = last, true
+	for _, m := range msgs {
+		if m.Header.Get(headerWhat) != whatBind { // an SSO binding is a second message for the same user
+			resp.Added++
+		}
+	}
+	a.announce(ctx, access.Users, last)
 }
 
 // publishImport writes a batch of new users and their SSO bindings. Only the name of a deleted user has earlier
@@ -136,9 +139,8 @@ func (a *Server) publishImport(ctx context.Context, msgs []*nats.Msg) (uint64, e
 	g.SetLimit(listReaders)
 	for _, m := range msgs {
 		name, _, _ := strings.Cut(strings.TrimPrefix(m.Subject, streams.KeySubject(streams.BucketUsers, "")), ".")
-		if deleted := a.users.Index().Deleted(access.Users, name); deleted > 0 {
-			// deleted is the revision of the deletion. roomToAdd is how full a bucket may be for a new record.
-			g.Go(func() error { return a.keepRecords(ctx, access.Users, roomToAdd, deleted, m) })
+		if deletionRevision := a.users.Index().Deleted(access.Users, name); deletionRevision > 0 {
+			g.Go(func() error { return a.protectAuditRecords(ctx, access.Users, fillLimitToAdd, deletionRevision, m) })
 		}
 	}
 	if err := g.Wait(); err != nil {
@@ -147,9 +149,9 @@ func (a *Server) publishImport(ctx context.Context, msgs []*nats.Msg) (uint64, e
 	return a.js.PublishBatch(ctx, msgs)
 }
 
-// afterRefusedBatch handles the error of a failed batch. It returns nil if the batch should be planned and tried
+// afterRejectedBatch handles the error of a failed batch. It returns nil if the batch should be planned and tried
 // again.
-func (a *Server) afterRefusedBatch(ctx context.Context, rejected attempt, why error) error {
+func (a *Server) afterRejectedBatch(ctx context.Context, rejected attempt, why error) error {
 	switch _, typed := errors.AsType[*control.Error](why); {
 	case typed: // already an error for the client
 		return why
@@ -170,9 +172,9 @@ func (a *Server) afterRefusedBatch(ctx context.Context, rejected attempt, why er
 }
 
 // planImport returns the messages that add users to the bucket at the given revision. It stops at the first user that
-// is rejected. The done result is the number of users before that one, and refused is the reason.
+// cannot be added. The done result is the number of users before that one, and userErr is the reason.
 func (a *Server) planImport(who caller, users []control.UserAddRequest, revision uint64) (msgs []*nats.Msg, done int,
-	refused error) {
+	userErr error) {
 	planned := &batch{names: map[string]string{}, keys: map[string]string{}}
 	expect := &streams.Expect{Seq: revision, Whole: true} // set on the first message only; guards the whole batch
 	for i, req := range users {
@@ -191,7 +193,7 @@ func (a *Server) planImport(who caller, users []control.UserAddRequest, revision
 		}
 		m, err := a.message(who, "users.import", access.Users, p, expect)
 		if err == nil {
-			err = a.checkSpace(streams.BucketUsers, m, roomToAdd)
+			err = a.checkSpace(streams.BucketUsers, m, fillLimitToAdd)
 		}
 		if err != nil {
 			return msgs, i, err

@@ -42,14 +42,14 @@ func (a *Server) rolePut(ctx context.Context, who caller, data []byte) (any, err
 		if exists && !old.Trimmed && reflect.DeepEqual(old.Role, r) {
 			return plan{unchanged: true, revision: old.Revision}, nil
 		}
-		// JetStream refuses every write to a full bucket. p.room therefore limits how full the bucket may be for this
+		// JetStream refuses every write to a full bucket. p.fillLimit therefore limits how full the bucket may be for this
 		// change: additions stop early, so that there is always space to take permissions away.
 		p := plan{key: r.Name, record: r}
 		switch {
 		case !exists || old.Builtin: // a built-in role has no stored record yet
-			p.room = roomToAdd
+			p.fillLimit = fillLimitToAdd
 		case r.Narrows(old.Role):
-			p.room = roomToRevoke
+			p.fillLimit = fillLimitToRevoke
 		}
 		return p, nil
 	})

@@ -47,8 +47,7 @@ func (a *Server) roomCreate(ctx context.Context, who caller, data []byte) (any, 
 		// A generation is the revision at which an earlier record with the same name was deleted, or 0. It keeps references
 		// to that earlier room or user from applying to the new one.
 		r.Generation, r.OwnerGeneration = a.users.Index().Deleted(access.Rooms, r.Name), owner.Generation
-		// roomToAdd concerns storage: it is how full the bucket may be for this write. New records are refused first.
-		return plan{key: r.Name, record: r, room: roomToAdd}, err
+		return plan{key: r.Name, record: r, fillLimit: fillLimitToAdd}, err
 	})
 }
 
@@ -194,9 +193,9 @@ func (a *Server) setLevel(ctx context.Context, who caller, what, room, user, lev
 		// A revocation is accepted in a fuller bucket than a new membership, so that rights can always be taken away.
 		switch {
 		case level == "":
-			p.room = roomToRevoke
+			p.fillLimit = fillLimitToRevoke
 		case oldLevel == "":
-			p.room = roomToAdd
+			p.fillLimit = fillLimitToAdd
 		}
 		return p, nil
 	})

@@ -55,7 +55,7 @@ type Trail struct {
 	failing map[string]*streak
 	slack   time.Duration // by which the clocks of two streams' leaders may differ
 
-	waitedInVain atomic.Pointer[time.Time] // when a change last gave up waiting for the trail
+	waitTimedOutAt atomic.Pointer[time.Time] // when a change last gave up waiting for the trail
 
 	mu   sync.Mutex
 	done map[string]uint64 // by bucket: a revision up to which the trail is complete, as far as this node knows
@@ -150,9 +150,9 @@ func (a *Trail) replaceStuckLeader(ctx context.Context, bucket string, err error
 	leadership.FromContext(ctx).RecordAPIStepDown(trail, leadership.AuditStuck)
 }
 
-// audited returns a revision up to which the trail of a bucket is complete. The real one may be
+// auditedRevision returns a revision up to which the trail of a bucket is complete. The real one may be
 // higher.
-func (a *Trail) audited(bucket string) uint64 {
+func (a *Trail) auditedRevision(bucket string) uint64 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.done[bucket]
@@ -173,15 +173,15 @@ func (a *Trail) waitForRecords(ctx context.Context, bucket, key string, limit in
 		"the audit trail is behind: it misses %d changes of %q, and more would push them out of the bucket's history", limit,
 		key)
 	for asked := false; ; {
-		known := a.audited(bucket)
-		missing, err := a.missing(ctx, bucket, key, known, limit)
+		known := a.auditedRevision(bucket)
+		missing, err := a.revisionsAfter(ctx, bucket, key, known, limit)
 		switch {
 		case asked && ctx.Err() != nil: // ctx ended during the read
 			return behind
 		case err != nil || len(missing) < limit:
 			return err
 		}
-		if _, err := a.last(ctx, bucket); err == nil && a.audited(bucket) > known {
+		if _, err := a.last(ctx, bucket); err == nil && a.auditedRevision(bucket) > known {
 			continue // the trail was further than this node knew
 		}
 		if !asked {
@@ -194,8 +194,9 @@ func (a *Trail) waitForRecords(ctx context.Context, bucket, key string, limit in
 	}
 }
 
-// missing returns the revisions of a key after a revision, up to limit.
-func (a *Trail) missing(ctx context.Context, bucket, key string, after uint64, limit int) ([]streams.Stored, error) {
+// revisionsAfter returns the revisions of a key after a revision, up to limit.
+func (a *Trail) revisionsAfter(ctx context.Context, bucket, key string, after uint64,
+	limit int) ([]streams.Stored, error) {
 	var all []streams.Stored
 	for len(all) < limit {
 		m, err := a.js.Next(ctx, streams.BucketStream(bucket), after+1, streams.KeySubject(bucket, key))
@@ -212,7 +213,7 @@ func (a *Trail) catchUp(ctx context.Context, bucket string) error {
 	look, cancel := context.WithTimeout(ctx, auditTimeout)
 	defer cancel()
 	// Most looks find nothing new. Then this is the only question.
-	m, err := a.js.Next(look, streams.BucketStream(bucket), a.audited(bucket)+1, streams.KeySubject(bucket, ">"))
+	m, err := a.js.Next(look, streams.BucketStream(bucket), a.auditedRevision(bucket)+1, streams.KeySubject(bucket, ">"))
 	if err != nil || m.Seq == 0 {
 		return err
 	}
@@ -305,7 +306,7 @@ func (a *Trail) pushedOut(ctx context.Context, bucket string) (uint64, error) {
 	if err := a.learnAll(ctx); err != nil {
 		return 0, err
 	}
-	if known := a.audited(bucket); known > 0 {
+	if known := a.auditedRevision(bucket); known > 0 {
 		return known, nil
 	}
 	revision, err := a.before(ctx, streams.BucketStream(bucket), streams.KeySubject(bucket, ">"),
@@ -388,7 +389,7 @@ func publishAtomically(ctx context.Context, js streams.Client, msgs []*nats.Msg)
 func (a *Trail) marks() string {
 	var all []string
 	for _, bucket := range streams.AuditedBuckets {
-		if revision := a.audited(bucket); revision > 0 {
+		if revision := a.auditedRevision(bucket); revision > 0 {
 			all = append(all, bucket+"="+strconv.FormatUint(revision, 10))
 		}
 	}

@@ -207,7 +207,7 @@ func TestTwoAuditors(t *testing.T) {
 		both.Go(func() {
 			b := testAuditor(js, slog.New(slog.DiscardHandler), nil)
 			for deadline := time.Now().Add(servertest.WaitTimeout); time.Now().Before(deadline); {
-				if b.catchUp(t.Context(), streams.BucketSettings) == nil && b.audited(streams.BucketSettings) == 11 {
+				if b.catchUp(t.Context(), streams.BucketSettings) == nil && b.auditedRevision(streams.BucketSettings) == 11 {
 					return
 				}
 			}

@@ -72,7 +72,7 @@ func (a *Server) planAdd(req control.UserAddRequest, before *batch) (plan, error
 			return plan{}, control.Errorf(control.Conflict, "the request repeats the name or the key of %q", other)
 		}
 	}
-	return plan{key: u.Name, record: u, room: roomToAdd}, nil
+	return plan{key: u.Name, record: u, fillLimit: fillLimitToAdd}, nil
 }
 
 // differences says how a user's record is not what a repeated request to add the user wants.
@@ -114,7 +114,7 @@ func (a *Server) changeUser(ctx context.Context, who caller, what, name string, 
 		}
 		p := plan{key: name, record: next}
 		if next.Disabled && !stored.Disabled {
-			p.room = roomToRevoke
+			p.fillLimit = fillLimitToRevoke
 		}
 		return p, nil
 	})
