@@ -37,11 +37,11 @@ func (s *storage) causedByFullDisk(err error) bool {
 // newBudget returns a disk budget that queries the running node r.
 func (s *storage) newBudget(r *runningParts) *space.Budget {
 	return space.New(s.spaceConfig(), space.Server{
-		// NoFiles and FewFiles report a shortage of file descriptors for another replica.
+		// NoDescriptors and FewDescriptors report a shortage of file descriptors for another replica.
 		NoDescriptors:  func() bool { return !descriptors.ReplicaFits(r.server.NumStores) },
 		FewDescriptors: descriptors.Scarce,
 		Streams:        r.server.CallGuard.BudgetStreams,
-		// Current reports whether the census has examined this node's replicas, and found none that is behind.
+		// CaughtUp reports whether the census has examined this node's replicas, and found none that is behind.
 		CaughtUp: func() bool {
 			replicas := r.census.Facts()
 			return replicas.Examined && replicas.Behind.Count == 0

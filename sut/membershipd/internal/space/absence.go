@@ -31,30 +31,33 @@ const (
 // A ReturnGate keeps a node that lacks disk space from starting its server. It is kept across server restarts within
 // one process. The zero value is a node that has not stepped out.
 type ReturnGate struct {
-	steppedOut bool          // the node has stepped out, or has found at its start that it can
+	// isOut means that the other nodes have been found to do without this one: either the running node stepped out, or
+	// the node started with an exhausted disk and Wait saw that the others can spare it.
+	isOut bool
+
 	stableTime time.Duration // how long the node must have room before it returns
 	returnedAt time.Time
 	growth     int64 // bytes by which catching up will grow this node's store; negative after a purge
 }
 
 // MarkSteppedOut records that the node has stepped out.
-func (a *ReturnGate) MarkSteppedOut() {
-	if time.Since(a.returnedAt) > relapseWindow {
-		a.stableTime = 0
+func (g *ReturnGate) MarkSteppedOut() {
+	if time.Since(g.returnedAt) > relapseWindow {
+		g.stableTime = 0
 	}
-	a.steppedOut = true
-	doubled := max(2*a.stableTime, minStableTime)
-	a.stableTime = min(doubled, maxStableTime)
-	a.growth = 0
+	g.isOut = true
+	doubled := max(2*g.stableTime, minStableTime)
+	g.stableTime = min(doubled, maxStableTime)
+	g.growth = 0
 }
 
 // Wait blocks until the node has room to catch up, or the other nodes need it. It returns immediately if the node has
 // not stepped out, unless the disk is exhausted and the cluster has at least three nodes. setReason receives the
 // reason for the wait, and "" when the wait ends.
-func (a *ReturnGate) Wait(ctx context.Context, c Config, connect streams.Connector, setReason func(string)) error {
+func (g *ReturnGate) Wait(ctx context.Context, c Config, connect streams.Connector, setReason func(string)) error {
 	volume := c.Volume()
 	wouldStay := !volume.Exhausted() || c.ClusterSize() < 3 // a smaller cluster has no quorum without this node
-	if !a.steppedOut && wouldStay {
+	if !g.isOut && wouldStay {
 		return nil
 	}
 	setReason(volume.shortageMessage())
@@ -69,7 +72,7 @@ func (a *ReturnGate) Wait(ctx context.Context, c Config, connect streams.Connect
 		askedAt := time.Now()
 		replies := c.ask(ctx, nc, question{Streams: true}, listTimeout, waitForAll)
 		volume = c.Volume()
-		hasRoom, needed := a.reasonsToReturn(c, volume, replies)
+		hasRoom, needed := g.reasonsToReturn(c, volume, replies)
 		if !hasRoom {
 			lastWithoutRoom = time.Now()
 		}
@@ -77,16 +80,16 @@ func (a *ReturnGate) Wait(ctx context.Context, c Config, connect streams.Connect
 			lastNotNeeded = time.Now()
 		}
 		// Measure up to the start of the question, so that one slow question cannot fill the whole period.
-		roomIsStable := askedAt.Sub(lastWithoutRoom) >= max(a.stableTime, minStableTime)
+		roomIsStable := askedAt.Sub(lastWithoutRoom) >= max(g.stableTime, minStableTime)
 		needIsStable := askedAt.Sub(lastNotNeeded) >= minStableTime
 		if roomIsStable || needIsStable {
-			a.steppedOut = false
-			a.returnedAt = time.Now()
+			g.isOut = false
+			g.returnedAt = time.Now()
 			return ctx.Err()
 		}
 		setReason(fmt.Sprintf("this node stays out until its disk has space: %d MiB are free, and it needs %d MiB to "+
 			"catch up; purge or delete streams, remove other files, or enlarge the disk", volume.Free>>20,
-			a.spaceToReturn(volume)>>20))
+			g.spaceToReturn(volume)>>20))
 		if !await.Sleep(ctx, reportInterval) {
 			return ctx.Err()
 		}
@@ -95,34 +98,38 @@ func (a *ReturnGate) Wait(ctx context.Context, c Config, connect streams.Connect
 
 // spaceToReturn returns the free space that the node needs in order to return. It is never zero, because even applying
 // a purge needs some space.
-func (a *ReturnGate) spaceToReturn(v Volume) int64 {
-	return max(v.ampleLevel()+a.growth, v.Reserve()/64)
+func (g *ReturnGate) spaceToReturn(v Volume) int64 {
+	return max(v.ampleLevel()+g.growth, v.Reserve()/64)
 }
 
-// reasonsToReturn evaluates the two reasons to return, and updates the growth estimate. needed is false if catching up
+// reasonsToReturn evaluates the two reasons to return, and updates g.growth and g.isOut. needed is false if catching up
 // would fill the disk, because the node would then be of no use to a quorum.
-func (a *ReturnGate) reasonsToReturn(c Config, volume Volume, replies answers) (hasRoom, needed bool) {
+func (g *ReturnGate) reasonsToReturn(c Config, volume Volume, replies answers) (hasRoom, needed bool) {
 	assigned, growth := c.estimateGrowth(replies)
-	// A node is current if it knows all streams and none of its replicas is behind.
-	anyCurrent := slices.ContainsFunc(replies, func(s answer) bool { return s.Current })
-	// A node that is behind may not know all streams, so its answer can raise the estimate but not lower it.
-	if anyCurrent || growth > max(a.growth, 0) {
-		a.growth = growth
-	}
+	g.updateGrowth(growth, replies)
 	available := nodesWithRoom(replies.reports())
 	// Once the node is out, only a lost quorum calls it back, not another node's shortage. Otherwise it would keep
 	// stepping out and returning.
-	if a.steppedOut {
+	if g.isOut {
 		available = replies.nodes()
 		// Nor does it return for streams with one or two replicas, unless they are marked as vital.
 		assigned = slices.DeleteFunc(assigned, Stream.mayStop)
 	}
 	spared := c.whyNeeded(volume, assigned, available) == "" // the available nodes can do without this one
 	// A node that starts with an exhausted disk counts as out from the moment that the others can spare it.
-	a.steppedOut = a.steppedOut || spared
-	hasRoom = volume.Free >= a.spaceToReturn(volume)
-	catchUpFits := a.growth < volume.Free
+	g.isOut = g.isOut || spared
+	hasRoom = volume.Free >= g.spaceToReturn(volume)
+	catchUpFits := g.growth < volume.Free
 	return hasRoom, !spared && catchUpFits
+}
+
+// updateGrowth records a new estimate of the growth. A node that is not caught up may not know all streams, so if only
+// such nodes have replied, the estimate can rise but not fall.
+func (g *ReturnGate) updateGrowth(growth int64, replies answers) {
+	anyCaughtUp := slices.ContainsFunc(replies, func(a answer) bool { return a.CaughtUp })
+	if anyCaughtUp || growth > max(g.growth, 0) {
+		g.growth = growth
+	}
 }
 
 // estimateGrowth returns the streams that are assigned to this node, with their local sizes, and the bytes by which

@@ -53,10 +53,10 @@ type Budget struct {
 	shortage      atomic.Pointer[string]
 	noDescriptors atomic.Bool // NoDescriptors in this node's last report
 
-	mu         sync.Mutex
-	disks      []*disk       // one for each node that has reported recently, including this node
-	accepted   pendingWrites // recent writes that this node accepted, for any disk
-	unreported int64         // bytes that this node accepted since its last report, for any disk
+	mu               sync.Mutex
+	disks            []*disk       // one for each node that has reported recently, including this node
+	recentlyAccepted pendingWrites // recent writes that this node accepted, for any disk
+	unreportedTotal  int64         // bytes that this node accepted since its last report, for any disk
 }
 
 // New returns a Budget. It refuses nothing until Run is called.
@@ -81,14 +81,13 @@ func (b *Budget) Take(p Purpose, bytes int64, nodes Nodes) error {
 		}
 		// The write takes this disk below its floor. That is tolerable if the node can step out or is still above the
 		// overdraft level (2/3 of the reserve), provided that a quorum has ample space.
-		canStepOut := d.Spare
-		mayOverdraw := canStepOut || d.leavesFree(d.noNewDataLevel(), bytes)
+		mayOverdraw := d.CanStepOut || d.leavesFree(d.noNewDataLevel(), bytes)
 		if !mayOverdraw || !b.quorumHasRoom(bytes, nodes) {
 			return fmt.Errorf("the disk of %s is too full for this write: %d MiB are free, %d MiB are reserved, and other "+
 				"writes may be under way; delete data, or enlarge the disk", d.Node, d.Free>>20, d.Reserve()>>20)
 		}
 	}
-	b.unreported += bytes
+	b.unreportedTotal += bytes
 	for _, d := range b.disks {
 		if !nodes.has(d.Node) {
 			continue
@@ -119,7 +118,7 @@ func (b *Budget) quorumHasRoom(bytes int64, nodes Nodes) bool {
 // TakeReplica is Take for a new stream or consumer, which also needs file descriptors on each node.
 func (b *Budget) TakeReplica(p Purpose, bytes int64, on Nodes) error {
 	for _, r := range b.reports() {
-		if r.NoFiles && on.has(r.Node) {
+		if r.NoDescriptors && on.has(r.Node) {
 			return fmt.Errorf("%s is near its limit of open files; delete streams or consumers, or raise the limit", r.Node)
 		}
 	}

@@ -10,7 +10,7 @@ const mib = 1 << 20
 
 // node has a reserve of 64 MiB.
 func node(name string, freeMiB int64) report {
-	return report{Node: name, Volume: Volume{Size: 1 << 30, Free: freeMiB * mib}, Current: true,
+	return report{Node: name, Volume: Volume{Size: 1 << 30, Free: freeMiB * mib}, CaughtUp: true,
 		Accepted: map[string]int64{}}
 }
 
@@ -41,7 +41,7 @@ func TestShortNodeStopsOnlyWritesThatNeedIt(t *testing.T) {
 		b, now := New(configOf(4), Server{}), time.Now()
 		for i, free := range c.free {
 			r := node(fmt.Sprint("n", i+1), free)
-			r.Spare = c.spare
+			r.CanStepOut = c.spare
 			b.recordReport(r, now)
 		}
 		if err := b.Take(c.purpose, mib, c.on); (err == nil) != c.fits {
@@ -98,7 +98,7 @@ func TestNewReplicaCausesAReportOnlyNearTheLimitOfFiles(t *testing.T) {
 		{}, {few: true, reports: true}, {hadNone: true, reports: true},
 	} {
 		b := New(configOf(3), Server{FewDescriptors: func() bool { return c.few }})
-		b.recordOwnReport(&report{Node: "n1", NoFiles: c.hadNone}, time.Now())
+		b.recordOwnReport(&report{Node: "n1", NoDescriptors: c.hadNone}, time.Now())
 		b.CheckDescriptors()
 		if got := len(b.reportNow) > 0; got != c.reports {
 			t.Errorf("%+v: got %t", c, got)

@@ -27,7 +27,7 @@ func (s Stream) mayStop() bool { return s.NeedsAllNodes() && !s.Vital }
 // nodesWithRoom returns the nodes that are caught up and have ample space, and so can carry on when a node steps out.
 func nodesWithRoom(reports []report) (nodes []string) {
 	for _, r := range reports {
-		if r.Current && r.Free >= r.ampleLevel() {
+		if r.CaughtUp && r.Free >= r.ampleLevel() {
 			nodes = append(nodes, r.Node)
 		}
 	}

@@ -16,9 +16,13 @@ import (
 // out", that is, stop its server for lack of space (stepout.go). From all nodes' reports, the Budget keeps one disk
 // value per node, which estimates the free space that is left after the writes in flight (pending.go).
 //
-// The bytes of a write move through three counters. They are disk.unreported on the node that accepted the write,
-// until that node reports them in Accepted. Every node then adds them to disk.pending, until the disk's own report
-// shows them, and to disk.unmeasured, which triggers an early measurement by the disk's node if it grows large.
+// For example, a write that n1 accepts for n2's disk moves through these fields of the disk value for n2:
+//
+//	n1 accepts the write        n1 adds it to unreported
+//	n1 reports it in Accepted   n1 clears unreported, and every node adds it to pending and unmeasured
+//	n2 reports its free space   every node clears unmeasured, and removes from pending what has arrived
+//
+// If unmeasured grows large, n2 measures and reports early.
 
 const (
 	reportSubject  = "unibus.internal.space" // in account CONTROL, which users cannot reach
@@ -34,10 +38,10 @@ const (
 // only be added.
 type report struct {
 	Volume
-	Node    string `json:"node"`
-	NoFiles bool   `json:"no_files,omitempty"` // see Server.NoDescriptors
-	Current bool   `json:"current,omitempty"`  // see Server.CaughtUp
-	Spare   bool   `json:"spare,omitempty"`    // the node is not needed, and will step out before its disk is full
+	Node          string `json:"node"`
+	NoDescriptors bool   `json:"no_files,omitempty"` // see Server.NoDescriptors
+	CaughtUp      bool   `json:"current,omitempty"`  // see Server.CaughtUp
+	CanStepOut    bool   `json:"spare,omitempty"`    // the node is not needed, and will step out before its disk is full
 	// Accepted holds the bytes that the node has accepted since its last report, by destination node. Release 0.5.0
 	// sends and reads only InFlight, the total of the recently accepted bytes for all destinations.
 	Accepted map[string]int64 `json:"accepted"`
@@ -80,7 +84,7 @@ func (b *Budget) Run(ctx context.Context, nc *nats.Conn) error {
 		r := b.measure()
 		w.assess(&r)
 		left := b.recordOwnReport(&r, time.Now())
-		if r.Size > 0 || r.NoFiles { // a size of 0 means unknown, which is not worth a report
+		if r.Size > 0 || r.NoDescriptors { // a size of 0 means unknown, which is not worth a report
 			body, _ := json.Marshal(r)          // cannot fail
 			_ = nc.Publish(reportSubject, body) // the next report follows
 		}
@@ -88,7 +92,7 @@ func (b *Budget) Run(ctx context.Context, nc *nats.Conn) error {
 			return fmt.Errorf("%w: %d MiB are free", ErrStepsOut, r.Free>>20)
 		}
 		pause := reportInterval
-		if r.Spare && left < 2*r.Reserve() {
+		if r.CanStepOut && left < 2*r.Reserve() {
 			pause = fastInterval
 		}
 		select {
@@ -102,7 +106,7 @@ func (b *Budget) Run(ctx context.Context, nc *nats.Conn) error {
 
 func (b *Budget) measure() report {
 	return report{
-		Volume: b.cfg.Volume(), Node: b.cfg.Node, NoFiles: b.server.NoDescriptors(), Current: b.server.CaughtUp(),
+		Volume: b.cfg.Volume(), Node: b.cfg.Node, NoDescriptors: b.server.NoDescriptors(), CaughtUp: b.server.CaughtUp(),
 	}
 }
 
@@ -111,10 +115,10 @@ func (b *Budget) measure() report {
 func (b *Budget) recordOwnReport(r *report, now time.Time) (left int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.noDescriptors.Store(r.NoFiles)
-	b.accepted.add(b.unreported, now)
-	b.unreported = 0
-	r.InFlight = b.accepted.sum
+	b.noDescriptors.Store(r.NoDescriptors)
+	b.recentlyAccepted.add(b.unreportedTotal, now)
+	b.unreportedTotal = 0
+	r.InFlight = b.recentlyAccepted.sum
 	r.Accepted = map[string]int64{}
 	for _, d := range b.disks {
 		r.Accepted[d.Node] = d.unreported
@@ -137,12 +141,7 @@ func (b *Budget) recordReport(r report, now time.Time) *disk {
 		b.disks = append(b.disks, &disk{})
 	}
 	b.disks[i].update(r, now)
-	var unattributed int64
-	for _, d := range b.disks {
-		if d.Accepted == nil { // the node runs 0.5.0, so its writes count against every disk
-			unattributed += d.InFlight
-		}
-	}
+	unattributed := b.unattributedBytes()
 	for _, d := range b.disks {
 		d.unattributed = unattributed
 		if d.Node == b.cfg.Node && d.worthReporting(d.unmeasured) {
@@ -150,6 +149,17 @@ func (b *Budget) recordReport(r report, now time.Time) *disk {
 		}
 	}
 	return b.disks[i]
+}
+
+// unattributedBytes returns the bytes in flight from nodes that run 0.5.0. Their reports do not say for which disks the
+// writes are, so the bytes count against every disk. The caller must hold b.mu.
+func (b *Budget) unattributedBytes() (bytes int64) {
+	for _, d := range b.disks {
+		if d.Accepted == nil {
+			bytes += d.InFlight
+		}
+	}
+	return bytes
 }
 
 func (b *Budget) reports() (all []report) {

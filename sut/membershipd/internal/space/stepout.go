@@ -39,8 +39,7 @@ type stepOutWatch struct {
 	listedAt    time.Time
 }
 
-// assess completes this node's report: it sets own.Spare, which says whether the cluster can do without the node. It
-// also updates the node's complaint.
+// assess completes this node's report by setting own.CanStepOut, and updates the shortage message.
 func (w *stepOutWatch) assess(own *report) {
 	if own.Size == 0 { // the volume could not be measured
 		return
@@ -53,25 +52,29 @@ func (w *stepOutWatch) assess(own *report) {
 	whyNeeded := w.cfg.whyNeeded(own.Volume, w.streams, nodesWithRoom(reports))
 	// A node that has just returned must not block writes merely because the others' reports have not arrived yet.
 	awaitingReports := time.Since(w.startedAt) < reportTTL && len(reports) < w.cfg.ClusterSize()
-	own.Spare = whyNeeded == "" || awaitingReports
-	w.caughtUp = w.caughtUp || own.Current // Current: none of this node's replicas is behind
+	own.CanStepOut = whyNeeded == "" || awaitingReports
+	w.caughtUp = w.caughtUp || own.CaughtUp
+	w.updateShortageMessage(own.Volume, whyNeeded)
+}
 
-	// Once raised, the complaint stays until space is ample again, so that the node's health does not flap.
-	var complaint string
+// updateShortageMessage sets the text that [Budget.ShortageMessage] returns. Once set, the text stays until space is
+// ample again, so that the node's health does not flap.
+func (w *stepOutWatch) updateShortageMessage(own Volume, whyNeeded string) {
+	var shortage string
 	recovering := w.ShortageMessage() != "" && own.Free < own.ampleLevel()
 	if own.isShort() || recovering {
-		complaint = own.shortageMessage()
+		shortage = own.shortageMessage()
 		if whyNeeded != "" {
-			complaint += "; this node cannot step out: " + whyNeeded
+			shortage += "; this node cannot step out: " + whyNeeded
 		}
 	}
-	w.shortage.Store(&complaint)
+	w.shortage.Store(&shortage)
 }
 
 // shouldStepOut reports whether the node should step out now. left is its free space after the writes in flight.
 func (w *stepOutWatch) shouldStepOut(own report, left int64) bool {
 	switch {
-	case !own.Spare || !own.isShort():
+	case !own.CanStepOut || !own.isShort():
 		return false
 	// The node may have returned to an almost full disk in order to apply a purge. Let it use most of the space that
 	// it started with.

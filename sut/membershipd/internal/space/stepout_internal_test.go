@@ -10,7 +10,7 @@ import (
 func TestNeededNodeStays(t *testing.T) {
 	t.Parallel()
 	n2, n3, behind := node("n2", 500), node("n3", 500), node("n3", 500)
-	behind.Current = false
+	behind.CaughtUp = false
 	both, withoutN3 := []report{n2, n3}, []report{n2, node("n4", 500), node("n5", 500)}
 	for name, c := range map[string]struct {
 		size   int
