@@ -32,9 +32,9 @@ var errScrubRestart = fmt.Errorf("scrub: %w", repair.ErrDamaged)
 // errInterrupted aborts the start of a node that was told to stop. Run does not return it.
 var errInterrupted = errors.New("the start was interrupted")
 
-// waitError converts the results of a wait that returns (false, nil) when its context ends. It returns nil if the wait
-// completed, and otherwise err or errInterrupted.
-func waitError(done bool, err error) error {
+// errUnlessCompleted converts the results of a wait that returns (false, nil) when its context ends. It returns nil if
+// the wait completed, and otherwise err or errInterrupted.
+func errUnlessCompleted(done bool, err error) error {
 	if done {
 		return nil
 	}

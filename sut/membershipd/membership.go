@@ -32,8 +32,8 @@ type membership struct {
 	log  *slog.Logger
 	eval *nodeHealth
 
-	target        *streams.ReplicaTarget
-	beats         *monitor.Heartbeats
+	replicaTarget *streams.ReplicaTarget
+	heartbeats    *monitor.Heartbeats
 	founder       *founding.Founder
 	vacancies     founding.SizeTracker // only the evaluator uses it
 	routesChanged tick.Signal
@@ -47,7 +47,7 @@ type membership struct {
 func newMembership(cfg Config, log *slog.Logger, eval *nodeHealth) *membership {
 	return &membership{
 		cfg: cfg, log: log, eval: eval, routesChanged: tick.NewSignal(),
-		target: streams.NewReplicaTarget(cfg.Replicas), beats: monitor.NewHeartbeats(cfg.Name),
+		replicaTarget: streams.NewReplicaTarget(cfg.Replicas), heartbeats: monitor.NewHeartbeats(cfg.Name),
 		founder: &founding.Founder{Name: cfg.Name, Routes: cfg.Routes, Advertise: cfg.ClusterAdvertise,
 			NewCluster: cfg.NewCluster, Log: log},
 	}
@@ -101,7 +101,7 @@ func (m *membership) attach(events *seam.Events) {
 }
 
 func (m *membership) newBootstrap(s *embedded.Server, js streams.Client) *streams.Bootstrap {
-	return streams.NewBootstrap(js, m.log, m.eval.Facts, m.expectedMembers(s), m.target, m.eval.Kick,
+	return streams.NewBootstrap(js, m.log, m.eval.Facts, m.expectedMembers(s), m.replicaTarget, m.eval.Kick,
 		func(peer string) error { return seam.AddPeer(s.NATS, streams.MetaGroup, peer) })
 }
 
@@ -110,7 +110,7 @@ func (m *membership) start(ctx context.Context, tasks *supervisor.Group, r *runn
 	if err := r.leaver.Listen(ctx, r.Control); err != nil {
 		return err
 	}
-	tasks.GoOrFail("heartbeats", func(ctx context.Context) error { return m.beats.Run(ctx, r.Control) })
+	tasks.GoOrFail("heartbeats", func(ctx context.Context) error { return m.heartbeats.Run(ctx, r.Control) })
 	tasks.GoOrFail("failover", func(ctx context.Context) error { return m.failOver(ctx, r) })
 	tasks.GoOrFail("pulls in flight", func(ctx context.Context) error { return r.server.PullTracker.Run(ctx, r.System) })
 	tasks.GoOrFail("replica target", func(ctx context.Context) error { return r.bootstrap.FollowSetting(ctx, r.Control) })
@@ -128,7 +128,7 @@ func (m *membership) failOver(ctx context.Context, r *runningParts) error {
 	err := failover.Run(ctx, failover.Config{
 		Server: r.server.NATS, SysConn: r.System, Log: m.log, RouteChanged: m.routesChanged, After: m.cfg.failoverAfter(),
 		Passive:       !m.cfg.FastFailover || mutant.Planted == mutant.SlowFailover,
-		SendHeartbeat: func(ask bool) { m.beats.Send(r.Control, ask) },
+		SendHeartbeat: func(ask bool) { m.heartbeats.Send(r.Control, ask) },
 		Leadership:    r.server.Leadership,
 	})
 	if err != nil {
@@ -140,7 +140,8 @@ func (m *membership) failOver(ctx context.Context, r *runningParts) error {
 // describe adds the facts that need no server.
 func (m *membership) describe(f *health.Facts) {
 	size := m.clusterSize()
-	f.Node, f.ClusterSize, f.WantReplicas, f.NewCluster = m.cfg.Name, size, m.target.For(size), m.founder.State(size)
+	f.Node, f.ClusterSize, f.WantReplicas, f.NewCluster = m.cfg.Name, size, m.replicaTarget.For(size),
+		m.founder.State(size)
 	if at := m.routeRefused.Load(); at != nil {
 		f.RouteRefused = time.Since(*at) < routeRefusedFor
 	}
@@ -153,7 +154,7 @@ func (m *membership) describe(f *health.Facts) {
 func (m *membership) learnSize(f *health.Facts) {
 	if f.Meta.Exists && !f.Meta.Fresh { // the members are known, and can change at any time
 		m.size.Store(int64(f.Meta.Size))
-		f.ClusterSize, f.WantReplicas = f.Meta.Size, m.target.For(f.Meta.Size)
+		f.ClusterSize, f.WantReplicas = f.Meta.Size, m.replicaTarget.For(f.Meta.Size)
 	}
 	if members, incomplete := founding.JoinedMembers(f.Meta); incomplete { // replicas need nodes that the cluster knows
 		f.WantReplicas = min(f.WantReplicas, members)

@@ -16,7 +16,7 @@ import (
 // how the server stops. In a lame duck period, it first hands its leaders and clients to other nodes. A node whose
 // disk is almost full "steps out", and starts again when it has room.
 //
-// If a server goroutine may outlive the shutdown, the node "abandons" the server, which keeps the data directory
+// If a server goroutine may outlive the shutdown, the node marks the server as hung, which keeps the data directory
 // locked until the process exits.
 
 // watchInterval is how often waitForEnd checks that JetStream and the disk still work.

@@ -132,8 +132,8 @@ func (n *node) serveHTTP(ctx context.Context) error {
 
 // startHostMonitors starts the tasks that run from before the server starts until after it has stopped.
 func (n *node) startHostMonitors(ctx context.Context) error {
-	tasks, life := n.sup.NewGroup(context.WithoutCancel(ctx))
-	n.lifetimeCtx = life // outlives ctx, to cover the lame duck period
+	tasks, lifetimeCtx := n.sup.NewGroup(context.WithoutCancel(ctx))
+	n.lifetimeCtx = lifetimeCtx // outlives ctx, to cover the lame duck period
 	n.atExit(tasks.StopWithTimeout)
 	tasks.Go("health", n.evaluator.Run)
 	tasks.Go("certificates", func(ctx context.Context) { n.tls.Watch(ctx, n.reloads) })
@@ -148,12 +148,11 @@ func (n *node) waitForPeers(ctx context.Context) error {
 	if fresh, err := storeIsNew(n.cfg.DataDir); !fresh {
 		return err
 	}
-	// waitError below returns nil for a completed wait, and otherwise the error, or errInterrupted if ctx has ended.
-	met, forming, err := n.cluster.meet(ctx, n.tls.Of(certs.Routes).TLSConfig())
-	if !met || forming { // interrupted, or the cluster is new and there is nothing to wait for
-		return waitError(met, err)
+	met, clusterIsNew, err := n.cluster.meet(ctx, n.tls.Of(certs.Routes).TLSConfig())
+	if !met || clusterIsNew { // the wait failed or was interrupted, or there is nothing more to wait for
+		return errUnlessCompleted(met, err)
 	}
-	return waitError(n.store.guard.WaitUntilReplicated(ctx, n.connectToPeers))
+	return errUnlessCompleted(n.store.guard.WaitUntilReplicated(ctx, n.connectToPeers))
 }
 
 func (n *node) waitForDiskSpace(ctx context.Context) error {
@@ -193,16 +192,17 @@ func (n *node) openStore(ctx context.Context) error {
 	embedCfg.Events = n.events()
 	embedCfg.Fail = n.sup.Fail
 	embedCfg.Resync = func(ctx context.Context) (bool, error) { return n.store.resyncStreams(ctx, embedCfg.Peers) }
-	// Released is called when replicas that returned after a restart have been checked, and begin to serve.
+	// OnProbationEnd is called when replicas that returned after a restart have been checked, and begin to serve.
 	embedCfg.OnProbationEnd = func() { n.cluster.routesChanged.Send(); n.evaluator.Kick() }
-	// Admit sets up authentication and the firewall before the server starts to accept connections.
+	// SetUpAuth sets up authentication and the firewall before the server starts to accept connections.
 	embedCfg.SetUpAuth = func(s *embedded.Server) error {
 		auth.Use(s.NATS)
 		n.access.users.Use(s.Clients())
 		return n.cfg.firewall(opts, n.tls, n.log, n.sup.Fail).InstallContext(n.lifetimeCtx, s.NATS)
 	}
 	n.server, err = embedded.Open(ctx, n.lifetimeCtx, embedCfg)
-	return waitError(n.server != nil, err)
+	opened := n.server != nil // Open may return neither a server nor an error if ctx has ended
+	return errUnlessCompleted(opened, err)
 }
 
 // events returns a dispatcher that passes the server's events to the parts of the node.
@@ -248,7 +248,7 @@ func (n *node) connect(ctx context.Context) error {
 
 	r := &runningParts{server: n.server, Conns: conns}
 	self := nodeRecord(n.cfg, n.secrets.identity.PublicKey, n.startedAt)
-	r.monitors = newMonitors(n.server, conns, self, n.cfg.DataDir, n.cluster.beats, n.evaluator, n.log)
+	r.monitors = newMonitors(n.server, conns, self, n.cfg.DataDir, n.cluster.heartbeats, n.evaluator, n.log)
 	r.bootstrap = n.cluster.newBootstrap(n.server, r.js())
 	r.audit = api.NewTrail(r.js(), n.log, n.evaluator.leadsMeta)
 	r.leaver = leave.New(n.cfg.Name, n.cfg.DataDir, n.server.NATS, conns.System)
@@ -295,7 +295,7 @@ func (n *node) serveAPI(ctx context.Context, tasks *supervisor.Group, r *running
 	a := api.New(api.Config{
 		Node: n.cfg.Name, ClusterSize: n.cluster.clusterSize, JS: r.js(), Sys: streams.Client{NC: r.System}, Log: n.log,
 		Users: n.access.users, Identities: n.access.identities(n.secrets), Trail: r.audit,
-		Replicas: n.cluster.target, Scale: r.scaleTo, Health: n.evaluator.View, Status: n.reporter.freshStatus,
+		Replicas: n.cluster.replicaTarget, Scale: r.scaleTo, Health: n.evaluator.View, Status: n.reporter.freshStatus,
 		Count: n.metrics.Request, TakeDisk: r.budget.TakeRecord, Resolve: r.comparer.Resolve,
 	})
 	n.access.importSeedFile(tasks, api.NewSeeder(a, n.cfg.DataDir, n.secrets.seedFile))

@@ -125,7 +125,7 @@ func (s *storage) waitForDisk(ctx context.Context) error {
 
 // waitForClock waits until the clock is plausible, given when the node was last up and what its peers' clocks show.
 func (s *storage) waitForClock(ctx context.Context, peers streams.Connector) error {
-	return waitError(s.clocks.WaitUntilRight(ctx, s.lastAliveAt, peers, s.guard.SetReason))
+	return errUnlessCompleted(s.clocks.WaitUntilRight(ctx, s.lastAliveAt, peers, s.guard.SetReason))
 }
 
 // resyncStreams fetches from the other nodes the messages that this node may have expired while its clock was wrong.

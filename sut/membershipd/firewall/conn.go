@@ -71,9 +71,9 @@ type Conn struct {
 
 	workarounds *workaround.Set
 
-	ids        [maxRecentIDs][]byte // of the last messages that had one
-	identified int
-	ahead      bool // something precedes the command in question that the server has not got yet
+	recentIDs [maxRecentIDs][]byte // of the last messages that had one
+	idCount   int
+	ahead     bool // something precedes the command in question that the server has not got yet
 }
 
 // Wrap returns the server's side of an accepted connection. config is nil for no TLS.

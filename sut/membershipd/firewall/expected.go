@@ -24,7 +24,8 @@ const (
 	msgIDHeader           = "Nats-Msg-Id"
 	impossibleSequence    = "999999999999999999" // never reached, so JetStream answers "wrong last sequence"
 
-	maxRecentIDs   = 8 // message IDs remembered per connection; those messages may still be in flight
+	maxRecentIDs   = 8   // message IDs remembered per connection; those messages may still be in flight
+	maxRecentIDLen = 256 // bytes; longer IDs are not remembered, to bound memory
 	firstPollDelay = 2 * time.Millisecond
 	maxPollDelay   = 512 * time.Millisecond // the delay doubles up to this, for a total of about a second
 )
@@ -53,26 +54,29 @@ func isHeader(line []byte, name string) bool {
 }
 
 // expectsID reports whether the publish m has a Nats-Expected-Last-Msg-Id header that the firewall should translate.
-// m.passesID is set if the workaround is off. No stream is looked up for a subject that has wildcards, or that the
-// client may not publish to.
 func (r *Rules) expectsID(m message) bool {
-	return !m.passesID && len(headerValue(m.headers, lastMsgID)) > 0 && r.Streams != nil && literal(m.subject) &&
-		r.mayPublish(string(m.subject))
+	if m.serverChecksID { // the workaround is off
+		return false
+	}
+	if len(headerValue(m.headers, expectedLastIDHeader)) == 0 || r.Streams == nil {
+		return false
+	}
+	// No stream is looked up for a subject that has wildcards, or that the client may not publish to.
+	return literal(m.subject) && r.mayPublish(string(m.subject))
 }
 
 // rememberID adds the ID of a message that the client publishes to the connection's ring of recent IDs.
 func (c *Conn) rememberID(headers []byte) {
-	// maxReason is an unrelated limit, reused to bound memory.
-	if id := headerValue(headers, msgIDHeader); len(id) > 0 && len(id) <= maxReason {
-		slot := &c.ids[c.identified%maxRecentIDs] // identified counts the IDs so far
+	if id := headerValue(headers, msgIDHeader); len(id) > 0 && len(id) <= maxRecentIDLen {
+		slot := &c.recentIDs[c.idCount%maxRecentIDs]
 		*slot = append((*slot)[:0], id...)
-		c.identified++
+		c.idCount++
 	}
 }
 
 // expectSequence returns m's headers with the expected message ID replaced by an expected sequence.
 func (c *Conn) expectSequence(s Streams, m message) ([]byte, error) {
-	want, err := c.sequenceOf(s, string(m.subject), headerValue(m.headers, lastMsgID))
+	want, err := c.sequenceOf(s, string(m.subject), headerValue(m.headers, expectedLastIDHeader))
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +87,7 @@ func (c *Conn) expectSequence(s Streams, m message) ([]byte, error) {
 	replaced := false
 	for line := range bytes.Lines(m.headers) {
 		switch {
-		case !isHeader(line, lastMsgID) && !isHeader(line, expectedLastSeqHeader):
+		case !isHeader(line, expectedLastIDHeader) && !isHeader(line, expectedLastSeqHeader):
 			out = append(out, line...)
 		case !replaced:
 			out, replaced = append(out, expectedLastSeqHeader+": "+want+"\r\n"...), true
@@ -100,7 +104,7 @@ func (c *Conn) sequenceOf(s Streams, subject string, id []byte) (string, error) 
 	if err != nil || stream == "" {
 		return impossibleSequence, err
 	}
-	sentRecently := slices.ContainsFunc(c.ids[:], func(sent []byte) bool { return bytes.Equal(sent, id) })
+	sentRecently := slices.ContainsFunc(c.recentIDs[:], func(sent []byte) bool { return bytes.Equal(sent, id) })
 	for pause := firstPollDelay; ; pause *= 2 {
 		last, seq, err := s.Last(stream)
 		switch {

@@ -178,7 +178,7 @@ type message struct {
 	subject, reply   []byte
 	headers, payload []byte // payload is nil for a subject where it does not matter
 	empty            bool   // there is no payload
-	passesID         bool   // the firewall leaves Nats-Expected-Last-Msg-Id to the server
+	serverChecksID   bool   // the firewall leaves Nats-Expected-Last-Msg-Id to the server
 }
 
 // publish checks "subject [reply] size", or "subject [reply] header-size size" if sizes is 2. The
@@ -217,7 +217,7 @@ func (c *Conn) publish(b, args []byte, line, sizes int) (verdict, error) {
 	}
 	c.need = 0
 	m.headers, m.payload = b[line:line+headers], b[line+headers:line+inspected]
-	m.passesID = !c.workarounds.On(workaround.ExpectedID)
+	m.serverChecksID = !c.workarounds.On(workaround.ExpectedID)
 	// The expected message, or the reply's SUB, may precede it.
 	if c.ahead && (rules.expectsID(m) || rules.isListRequest(m)) {
 		return verdict{}, nil
@@ -260,7 +260,7 @@ func (c *Conn) rewrite(rules *Rules, m *message) (changed bool, why string) {
 		}
 		m.headers, changed = headers, true
 	}
-	if !m.passesID {
+	if !m.serverChecksID {
 		c.rememberID(m.headers)
 	}
 	if payload := rules.ownDelivery(*m); payload != nil {

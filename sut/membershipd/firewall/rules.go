@@ -110,15 +110,15 @@ func isAnswer(subject []byte) bool { return subject[0] == '_' }
 
 // Headers that nats-server or client libraries act on.
 const (
-	lastMsgID    = "Nats-Expected-Last-Msg-Id"
-	rollup       = "Nats-Rollup"
-	scheduler    = "Nats-Scheduler"
-	scheduleInto = "Nats-Schedule-Target"
-	scheduleFrom = "Nats-Schedule-Source"
-	traceInto    = "Nats-Trace-Dest"
-	countedFrom  = "Nats-Counter-Sources"
-	storedAs     = "Nats-Subject" // a direct get shows it instead of the subject of the stored message
-	status       = "Status"       // libraries see it, too, if it follows the version in the first line
+	expectedLastIDHeader = "Nats-Expected-Last-Msg-Id"
+	rollup               = "Nats-Rollup"
+	scheduler            = "Nats-Scheduler"
+	scheduleInto         = "Nats-Schedule-Target"
+	scheduleFrom         = "Nats-Schedule-Source"
+	traceInto            = "Nats-Trace-Dest"
+	countedFrom          = "Nats-Counter-Sources"
+	storedAs             = "Nats-Subject" // a direct get shows it instead of the subject of the stored message
+	status               = "Status"       // libraries see it, too, if it follows the version in the first line
 
 	purgeStreams = "$JS.API.STREAM.PURGE.*"
 )
@@ -159,9 +159,9 @@ func (r *Rules) refusedHeaders(m message) string {
 
 func (r *Rules) mayAsk(m message, name, value []byte) bool {
 	switch string(name) {
-	case lastMsgID:
+	case expectedLastIDHeader:
 		// One that does not match makes every replica give the stream up: see expectSequence.
-		return m.passesID
+		return m.serverChecksID
 	case rollup:
 		// It deletes every other message of the stream. A user who may write to a bucket may do that.
 		return literal(m.subject) &&

@@ -40,15 +40,15 @@ func (p *Cache) Announce(nc *nats.Conn, written access.Revisions) {
 
 // appliedRevisions holds what the other nodes have announced.
 type appliedRevisions struct {
-	mu      sync.Mutex
-	nodes   map[string]nodeApplied
-	changed chan struct{}          // closed and replaced by wake
-	written func(access.Revisions) // called with the revisions that others know to be written
+	mu            sync.Mutex
+	nodes         map[string]nodeApplied
+	changed       chan struct{}          // closed and replaced by wake
+	reportWritten func(access.Revisions) // called with the revisions that others know to be written
 }
 
 // nodeApplied is the state from another node's latest announcement.
 type nodeApplied struct {
-	at          time.Time // when the announcement arrived
+	announcedAt time.Time // when the announcement arrived
 	key         string    // see applyNotice.Key
 	progress    [access.NumBuckets]progress
 	lacksGrants bool // the node's release cannot read roles that grant object stores and services
@@ -58,10 +58,16 @@ type nodeApplied struct {
 //
 // If the bucket was replaced or lost its latest entries, that node may still announce a high revision of the old
 // contents, which would seem to cover every new write. An announced revision therefore counts only once this node has
-// reached it too.
+// reached it too. Under constant writes, the latest announcement may always be ahead of this node, so an earlier one is
+// kept as the next goal. For example, after each call of confirm:
+//
+//	announced  this node  awaited  confirmed
+//	    7          5         7         0      7 may belong to the old contents
+//	    9          7         9         7      this node has reached the awaited 7
+//	    9          9         9         9
 type progress struct {
 	announced uint64 // the latest announcement
-	awaited   uint64 // an earlier announcement; under constant writes, the latest may always be ahead of this node
+	awaited   uint64 // the announcement that this node must reach next
 	confirmed uint64 // the latest announcement that this node was seen to reach
 }
 
@@ -96,23 +102,23 @@ func (a *appliedRevisions) onAnnouncement(self string, body []byte) {
 		return
 	}
 	a.mu.Lock()
-	peer := nodeApplied{at: time.Now(), key: notice.Key, progress: a.nodes[notice.Node].progress,
+	peer := nodeApplied{announcedAt: time.Now(), key: notice.Key, progress: a.nodes[notice.Node].progress,
 		lacksGrants: !notice.Grants}
 	for bucket, revision := range notice.Applied {
 		peer.progress[bucket].announce(revision)
 	}
 	a.nodes[notice.Node] = peer
-	written := a.written
+	reportWritten := a.reportWritten
 	a.mu.Unlock()
 	a.wake()
-	if written == nil {
+	if reportWritten == nil {
 		return
 	}
 	// A revision that was applied must have been written.
 	for bucket := range notice.Written {
 		notice.Written[bucket] = max(notice.Written[bucket], notice.Applied[bucket])
 	}
-	written(notice.Written)
+	reportWritten(notice.Written)
 }
 
 // wake makes the goroutines that wait on a.changed check again.
@@ -139,7 +145,7 @@ func (a *appliedRevisions) isNode(key string) bool {
 func (a *appliedRevisions) onWritten(f func(access.Revisions)) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.written = f
+	a.reportWritten = f
 }
 
 // splitByProgress divides nodes into those that have applied the want revisions (done) and the rest (pending). The
@@ -159,7 +165,7 @@ func (a *appliedRevisions) splitByProgress(nodes map[string]bool, want, mine acc
 			continue
 		}
 		pending = append(pending, node)
-		mayAnnounce := !ok || time.Since(peer.at) <= announceFresh
+		mayAnnounce := !ok || time.Since(peer.announcedAt) <= maxAnnouncementAge
 		wait = wait || (up && mayAnnounce)
 	}
 	return done, pending, wait, a.changed

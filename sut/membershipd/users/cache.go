@@ -25,14 +25,14 @@ import (
 )
 
 const (
-	subjectApplied   = "unibus.internal.applied" // in CONTROL: what each node has applied
-	announceInterval = time.Second
-	announceFresh    = 3 * time.Second // a node that was silent for longer is not waited for
-	sweepInterval    = 5 * time.Second
-	confirmInterval  = 10 * time.Second // between two notes on disk of how fresh the index is
-	clockTolerance   = time.Minute      // by which a time on disk may be in the future
-	saveRetry        = 5 * time.Second
-	waitingRecords   = 1 << 17 // waiting for the journal; with more, a snapshot replaces it
+	subjectApplied     = "unibus.internal.applied" // in CONTROL: what each node has applied
+	announceInterval   = time.Second
+	maxAnnouncementAge = 3 * time.Second // a node that was silent for longer is not waited for
+	sweepInterval      = 5 * time.Second
+	confirmInterval    = 10 * time.Second // between two notes on disk of how fresh the index is
+	clockTolerance     = time.Minute      // by which a time on disk may be in the future
+	saveRetry          = 5 * time.Second
+	waitingRecords     = 1 << 17 // waiting for the journal; with more, a snapshot replaces it
 )
 
 // Cache holds who may do what on this node.

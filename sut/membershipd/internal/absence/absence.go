@@ -109,7 +109,7 @@ func Track(m seam.Machine, dir string, opened bool) *Record {
 		r.path = filepath.Join(dir, fileName)
 	}
 	r.lastStoredSeq = r.state().LastSeq
-	r.evicted.limits = limitsOf(m.Config())
+	r.evicted.notedLimits = limitsOf(m.Config())
 	loaded := false
 	if opened {
 		loaded = r.load() == nil
@@ -198,7 +198,7 @@ func (r *Record) MarkRemoved(gone seqset.Set) error {
 	r.evicted.forget(gone)
 	// Remember them as evicted: a replica that applies the log again may evict differently, and keep one of them.
 	if uneven {
-		r.evicted.settled = seqset.Union(r.evicted.settled, gone)
+		r.evicted.goneEverywhere = seqset.Union(r.evicted.goneEverywhere, gone)
 	}
 	r.mu.Unlock()
 	// The file lists no gaps, so it has nothing to correct.

@@ -13,7 +13,9 @@ import (
 //
 // With some configurations, healthy replicas evict different messages. For example, a write finds replica A at
 // max_msgs, while a TTL has just made room on replica B. A evicts its oldest message, and B keeps it. Package
-// compare uses these records to avoid treating that as damage.
+// compare uses these records to avoid treating that as damage. A mistake is harmful in both directions. An eviction
+// that is not reported can cause a needless resync. A loss that is reported as an eviction can go unrepaired, and if a
+// majority reports it as Known, the other replicas remove the message too.
 //
 // Evictions are tracked only in memory. After a restart, a replica can only presume which messages it had evicted.
 //
@@ -37,12 +39,12 @@ type Evictions struct {
 // evictionState is the part of a Record that Evictions reports. It stays empty for streams whose replicas all evict
 // the same messages.
 type evictionState struct {
-	recent   seqset.Set // evicted since the start
-	settled  seqset.Set // missing on all replicas; see MarkRemoved
-	presumed seqset.Set // see Evictions.Presumed
+	sinceStart     seqset.Set // evicted by this replica since its start; reported as Known
+	goneEverywhere seqset.Set // missing on all replicas (see MarkRemoved); reported as Known
+	presumed       seqset.Set // reported as Presumed
 
-	limits  limits // as of the last call of InitPresumedEvictions or NoteLimits
-	routine routineEvictions
+	notedLimits limits           // as of the last call of Track, InitPresumedEvictions or NoteLimits
+	routine     routineEvictions // the more recent part of sinceStart
 }
 
 // routineEvictions holds what a replica has evicted in normal operation: under one set of limits, and since its last
@@ -105,7 +107,8 @@ func (r *Record) InitPresumedEvictions(cfg server.StreamConfig) {
 		gone = nil
 	}
 	// The gaps are messages that are missing without a known removal. Presuming them evicted would hide a loss.
-	r.evicted = evictionState{presumed: gone.Without(r.gaps.Lost).Without(r.gaps.Unseen), limits: limitsOf(cfg)}
+	r.evicted = evictionState{presumed: gone.Without(r.gaps.Lost).Without(r.gaps.Unseen),
+		notedLimits: limitsOf(cfg)}
 }
 
 // SaveAgreedLimits saves the limits under which a comparison has found the replica to agree with its peers.
@@ -117,7 +120,7 @@ func (r *Record) SaveAgreedLimits() error {
 	r.saveMu.Lock()
 	defer r.saveMu.Unlock()
 	r.mu.Lock()
-	r.agreedLimits = r.evicted.limits
+	r.agreedLimits = r.evicted.notedLimits
 	alreadySaved := r.agreedLimits == r.saved.Agreed
 	r.mu.Unlock()
 	if alreadySaved {
@@ -155,7 +158,7 @@ func (r *Record) noteEviction(seq uint64) {
 	}
 	e.routine.lastAt = time.Now()
 	insertBounded(&e.routine.seqs, gone)
-	insertBounded(&e.recent, gone)
+	insertBounded(&e.sinceStart, gone)
 }
 
 // RoutineEvictions returns the part of seqs that the current limits have evicted in normal operation, and the time
@@ -192,7 +195,7 @@ func (r *Record) MayHaveEvictions() bool {
 	uneven := evictsUnevenly(r.config())
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return uneven || len(r.evicted.recent)+len(r.evicted.presumed) > 0
+	return uneven || len(r.evicted.sinceStart)+len(r.evicted.presumed) > 0
 }
 
 // Evictions reports which of seqs were evicted. It leaves Wanted to the caller.
@@ -203,8 +206,8 @@ func (r *Record) Evictions(seqs seqset.Set) Evictions {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	// Merged spans may cover sequences that are missing for other reasons.
-	recent := seqs.Intersect(r.evicted.recent).Without(r.gaps.Lost).Without(r.gaps.Unseen)
-	return Evictions{Known: seqset.Union(recent, seqs.Intersect(r.evicted.settled)),
+	witnessed := seqs.Intersect(r.evicted.sinceStart).Without(r.gaps.Lost).Without(r.gaps.Unseen)
+	return Evictions{Known: seqset.Union(witnessed, seqs.Intersect(r.evicted.goneEverywhere)),
 		Presumed: seqs.Intersect(r.evicted.presumed)}
 }
 
@@ -217,10 +220,10 @@ func (r *Record) NoteLimits(onProbation bool) {
 	current := limitsOf(r.config())
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if onProbation && current != r.evicted.limits {
+	if onProbation && current != r.evicted.notedLimits {
 		r.evicted = evictionState{}
 	}
-	r.evicted.limits = current
+	r.evicted.notedLimits = current
 }
 
 // PresumeEvicted records sequences that some replica has reported as evicted. That replica may be down at the next
@@ -236,8 +239,8 @@ func (r *Record) PresumeEvicted(evicted seqset.Set) {
 
 // forget removes the sequences s from every set of evictions.
 func (e *evictionState) forget(s seqset.Set) {
-	e.recent = e.recent.Without(s)
-	e.settled = e.settled.Without(s)
+	e.sinceStart = e.sinceStart.Without(s)
+	e.goneEverywhere = e.goneEverywhere.Without(s)
 	e.presumed = e.presumed.Without(s)
 	e.routine.seqs = e.routine.seqs.Without(s)
 }

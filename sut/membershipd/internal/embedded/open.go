@@ -27,9 +27,9 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
-// This file assembles the embedded nats-server and the components that work around its bugs. Most of them hook into the
-// server through cfg.Events, which calls them when the server logs certain lines, such as the opening of a stream. The
-// operator can turn each workaround off.
+// This file assembles the embedded nats-server and its guards, the components that work around its bugs. Most of them
+// hook into the server through cfg.Events, which calls them when the server logs certain lines, such as the opening of
+// a stream. The operator can turn each workaround off.
 
 // Open repairs and prepares a node's store, and returns a server with its hooks installed. It is the only safe way to
 // open the store, because a plain nats-server drops messages while doing so. The caller must start the server and then
@@ -63,6 +63,19 @@ func Open(ctx, serverCtx context.Context, cfg Config) (s *Server, err error) {
 	}
 	cfg.RepairGuard.Use(s.NATS) // RepairGuard verifies and repairs the store's files
 	cfg.Events.On(seam.BadRecord, func(bad seam.Event) { cfg.preserveDamagedBlock(workarounds, bad) })
+	if err := s.installGuards(serverCtx, workarounds, crashed); err != nil {
+		return nil, err
+	}
+	if err := cfg.Events.Attach(s.NATS, cfg.Options.Debug); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// installGuards creates the guards, and registers their hooks with s.cfg.Events. It must run before those events are
+// attached to the server. crashed means that the previous run did not stop cleanly.
+func (s *Server) installGuards(serverCtx context.Context, workarounds *workaround.Set, crashed bool) error {
+	cfg := s.cfg
 	s.QuarantineDir = &diverged.Dir{DataDir: cfg.DataDir, Key: cfg.Keys.Key} // quarantines discarded messages
 	s.Leadership = leadership.New(s.NATS, cfg.Log)                           // carries out step-downs and campaigns
 	// CallGuard intercepts JetStream API requests.
@@ -75,7 +88,7 @@ func Open(ctx, serverCtx context.Context, cfg Config) (s *Server, err error) {
 		BeforeApply: func(m seam.Machine) { s.LogReplay.BeforeApply(m) }})
 	s.Probation.Attach(cfg.Events)
 	if err := s.installOpenHooks(serverCtx, crashed); err != nil {
-		return nil, err
+		return err
 	}
 	// The order matters: group commit must see a new consumer before CallGuard saves the consumer's start position.
 	s.groupCommit = groupcommit.New(s.NATS, cfg.Events, workarounds,
@@ -83,10 +96,7 @@ func Open(ctx, serverCtx context.Context, cfg Config) (s *Server, err error) {
 	s.CallGuard.RegisterHooks(cfg.Events) //nolint:contextcheck // the server calls the hooks
 	// PullTracker ends the pull requests that a deposed consumer leader still holds.
 	s.PullTracker = inflight.New(s.NATS, cfg.Events)
-	if err := cfg.Events.Attach(s.NATS, cfg.Options.Debug); err != nil {
-		return nil, err
-	}
-	return s, nil
+	return nil
 }
 
 // preserveDamagedBlock keeps the server from truncating a block with a bad record, which would hide the damage. The
@@ -131,22 +141,24 @@ func (s *Server) installOpenHooks(ctx context.Context, crashed bool) error {
 		return fmt.Errorf("list the Raft logs: %w", err)
 	}
 	workarounds := workaround.FromContext(ctx)
-	// Prepare lifts the limits of some streams until they are open. Its error is returned at the end.
-	opened, err := opening.Prepare(keys, s.cfg.DataDir, workarounds)
+	// Prepare lifts the limits of some streams until they are open.
+	storedStreams, prepareErr := opening.Prepare(keys, s.cfg.DataDir, workarounds)
 	// LogReplay makes the replay of Raft logs after a restart safe.
 	s.LogReplay = replay.New(replay.Config{Server: s.NATS, Logs: logs, Log: s.cfg.Log,
-		ConfigWithLimits: opened.ConfigWithLimits, Crashed: crashed, Workarounds: workarounds,
+		ConfigWithLimits: storedStreams.ConfigWithLimits, Crashed: crashed, Workarounds: workarounds,
 		MaintainStream: func(m seam.Machine) { s.groupCommit.RefreshStream(m) }})
 	// Fail stops the node, and ignores a nil error.
-	s.cfg.Events.On(seam.StreamOpening, func(e seam.Event) { s.cfg.Fail(opened.RestoreMetadata(e.Account, e.Stream)) })
+	s.cfg.Events.On(seam.StreamOpening, func(e seam.Event) {
+		s.cfg.Fail(storedStreams.RestoreMetadata(e.Account, e.Stream))
+	})
 	s.cfg.Events.On(seam.StreamOpened, func(e seam.Event) {
 		// This must precede FinishOpening, which restores the limits: removed messages must not count towards them.
 		s.cfg.Fail(s.LogReplay.PrepareReplay(ctx, e.Account, e.Stream))
 		s.cfg.RepairGuard.Recovered(e.Account, e.Stream)
-		s.cfg.Fail(opened.FinishOpening(s.NATS, e.Account, e.Stream))
+		s.cfg.Fail(storedStreams.FinishOpening(s.NATS, e.Account, e.Stream))
 		s.LogReplay.RewriteEmptiedBlocks(e.Account, e.Stream)
 	})
-	return err
+	return prepareErr
 }
 
 // StartGuards starts the guards' background tasks once the server is running. ctx must be the context of tasks, and

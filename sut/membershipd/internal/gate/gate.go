@@ -31,7 +31,7 @@ type Set struct {
 
 type gate struct {
 	file          *os.File
-	busy          func() bool
+	mayHaveReader func() bool
 	readerWaiting chan struct{} // closed by Poll when a reader is waiting
 }
 
@@ -45,7 +45,7 @@ func (s *Set) BlockReads(ctx context.Context, f *os.File, k Callbacks) error {
 	if _, err := f.Seek(1, io.SeekStart); err != nil {
 		return err
 	}
-	g := &gate{file: f, busy: k.MayHaveReader, readerWaiting: make(chan struct{})}
+	g := &gate{file: f, mayHaveReader: k.MayHaveReader, readerWaiting: make(chan struct{})}
 	// The first goroutine holds the read lock for as long as its callback runs. The first value on locked is nil once
 	// it has the lock, or the error if it cannot get it. The buffer has room for the second value, which is unused.
 	locked := make(chan error, 2)
@@ -97,7 +97,7 @@ func (s *Set) Poll() (found bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for g := range s.shut {
-		if !g.busy() {
+		if !g.mayHaveReader() {
 			continue
 		}
 		if offset, err := g.file.Seek(0, io.SeekCurrent); err == nil && offset == 0 {

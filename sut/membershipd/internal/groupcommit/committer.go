@@ -22,7 +22,12 @@ import (
 // The committer claims the stream's queue of publishes and, for a work queue, diverts its consumers' acks to
 // itself. Whenever work arrives, it commits one group while holding the stream's write lock,
 // [seam.Machine.WriteLock]. If the stream stops qualifying, for example because it is scaled up, the committer
-// hands both back to the server.
+// hands both back to the server. Until then it keeps the queue, also between groups, except while the server has to
+// process a batch or a traced publish.
+//
+// Between a group's writes and its sync, the store has messages that a power failure would undo. No client may learn
+// of them, or an acknowledged publish could be lost. So the outbox holds back what the stream sends, requests that
+// read the store wait in betweenGroups, and neither resumes after a failed write or sync.
 //
 // A change is one publish or one ack, and a group (group.go) is the changes that share one sync. The grouping file
 // (groupingfile.go) tells the next startup how much of the stream's last message block is synced.
@@ -130,7 +135,7 @@ func (c *committer) commitNextGroup() error {
 	if c.groupingFile.exists() {
 		_, _ = c.recordSyncedPosition() // the next group tries again
 	}
-	waitingPublishes = c.publishQueue.Claim() // if a batch publish is next, this hands the queue to the server
+	waitingPublishes = c.publishQueue.Claim() // if a batch or traced publish is next, this hands the queue to the server
 	if waitingPublishes+c.waitingAcks() > 0 {
 		c.wake.Send()
 		if g.changes == 0 { // let the server finish the publishes that it took from the queue earlier

@@ -25,7 +25,7 @@ const maxChanges = 1024
 
 // A group is the changes that share one sync. It is used only while [seam.Machine.WriteLock] is held.
 type group struct {
-	*committer // has the stream's store, its waiting publishes (intake) and acks, and its outbox
+	*committer // has the stream's store, its waiting publishes and acks, and its outbox
 
 	config   server.StreamConfig
 	mayDefer bool // if false, the group has one change, which the server syncs

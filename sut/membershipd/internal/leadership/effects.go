@@ -13,7 +13,7 @@ import (
 // (holds.go).
 //
 // The server also uses observer mode and paused logs itself, for example after a write error or during a catch-up.
-// Lifting an effect must not undo that, so a hold records in setByUs whether the daemon set the flag.
+// Lifting an effect must not undo that, so a hold records in ownsRaftFlag whether the daemon set the flag.
 
 // An effect is what a reason withholds from a replica.
 type effect string
@@ -59,14 +59,14 @@ func (h *hold) impose(replica seam.Member, reason Reason) error {
 	case noLeading:
 		if !seam.IsObserver(h.node) { // a Raft node in observer mode does not campaign
 			h.node.SetObserver(true)
-			h.setByUs = true
+			h.ownsRaftFlag = true
 		}
 	case noApplying:
 		return h.pauseLog(reason)
 	case noDirectGets:
 		replica.StopDirectGets()
 	case noDeliveries:
-		h.pauses.Set(replica, true) // pause the consumers
+		h.pausedConsumers.Set(replica, true) // pause the consumers
 	}
 	return nil
 }
@@ -80,14 +80,14 @@ func (h *hold) pauseLog(reason Reason) error {
 		seam.PauseOnceFollower(h.node)
 	case h.node.State() == server.Leader:
 		return errLeads
-	case seam.IsApplyPaused(h.node) && !h.setByUs: // the server has paused it, and will resume it
+	case seam.IsApplyPaused(h.node) && !h.ownsRaftFlag: // the server has paused it, and will resume it
 		return nil
 	default:
 		if err := h.node.PauseApply(); err != nil {
 			return err
 		}
 	}
-	h.setByUs = true
+	h.ownsRaftFlag = true
 	return nil
 }
 
@@ -96,11 +96,11 @@ func (h *hold) pauseLog(reason Reason) error {
 func (o *Owner) lift(h *hold, replica seam.Member) {
 	switch h.effect {
 	case noLeading:
-		if h.setByUs && replica.WriteErr() == nil && !o.stopping.Load() {
+		if h.ownsRaftFlag && replica.WriteErr() == nil && !o.stopping.Load() {
 			h.node.SetObserver(false)
 		}
 	case noApplying:
-		if h.setByUs {
+		if h.ownsRaftFlag {
 			h.node.ResumeApply()
 		}
 	case noDirectGets:
@@ -109,6 +109,6 @@ func (o *Owner) lift(h *hold, replica seam.Member) {
 				"error", err)
 		}
 	case noDeliveries:
-		h.pauses.Set(replica, false) // resume the consumers
+		h.pausedConsumers.Set(replica, false) // resume the consumers
 	}
 }

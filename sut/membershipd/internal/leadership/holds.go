@@ -25,18 +25,21 @@ type hold struct {
 	// stream that hangs delays no other.
 	mu      sync.Mutex
 	reasons map[Reason]bool
-	setByUs bool                 // the daemon set the Raft node's flag, and so must clear it
-	pauses  seam.PausedConsumers // the paused consumers, for the effect noDeliveries
-	removed bool                 // no longer in Owner.holds; see lockHold
+	removed bool // no longer in Owner.holds; see lockHold
+
+	// ownsRaftFlag means that the daemon put the Raft node into observer mode (noLeading) or paused its log
+	// (noApplying), and so must undo that. The server also does both itself, and a release must not undo those.
+	ownsRaftFlag    bool
+	pausedConsumers seam.PausedConsumers // for the effect noDeliveries
 }
 
-// Hold imposes the reason's effects on a replica; see the reasons table. If m has no Node, only the effects on a
+// Hold imposes the reason's effects on a replica; see reasonTable. If m has no Node, only the effects on a
 // stream's reads apply. Hold does not make a leader step down.
 //
 // Repeat the call while deliveries are withheld, because a consumer's pause lasts only a minute. Hold fails only for
 // a reason that pauses the log, if the replica is the leader.
 func (o *Owner) Hold(m seam.Member, reason Reason) (err error) {
-	o.forEachHold(m, reasons[reason].withholds, func(h *hold) {
+	o.forEachHold(m, reasonTable[reason].withholds, func(h *hold) {
 		if imposeErr := h.impose(m, reason); imposeErr != nil {
 			err = imposeErr
 			return
@@ -48,7 +51,7 @@ func (o *Owner) Hold(m seam.Member, reason Reason) (err error) {
 
 // Holds reports whether a replica is held for this reason.
 func (o *Owner) Holds(m seam.Member, reason Reason) (held bool) {
-	o.forEachHold(m, reasons[reason].withholds, func(h *hold) { held = held || h.reasons[reason] })
+	o.forEachHold(m, reasonTable[reason].withholds, func(h *hold) { held = held || h.reasons[reason] })
 	return held
 }
 
@@ -57,23 +60,23 @@ func (o *Owner) Holds(m seam.Member, reason Reason) (held bool) {
 // Taking the lead undoes one part of the pause (see seam.PausedConsumers), and the server has no hook after that step.
 // So PauseNewConsumer renews the pause several times within the next second.
 func (o *Owner) PauseNewConsumer(stream seam.Member, consumer string) {
-	if !o.pause(stream, consumer) {
+	if !o.pauseConsumer(stream, consumer) {
 		return
 	}
 	go func() {
 		for delay := 100 * time.Microsecond; delay < time.Second; delay *= 2 {
 			<-time.After(delay)
-			if !o.pause(stream, consumer) {
+			if !o.pauseConsumer(stream, consumer) {
 				return
 			}
 		}
 	}()
 }
 
-// pause pauses the consumer if its stream's deliveries are withheld, and reports whether the consumer is paused.
-func (o *Owner) pause(stream seam.Member, consumer string) (paused bool) {
+// pauseConsumer pauses the consumer if its stream's deliveries are withheld, and reports whether it is paused.
+func (o *Owner) pauseConsumer(stream seam.Member, consumer string) (paused bool) {
 	o.forEachHold(stream, []effect{noDeliveries}, func(h *hold) {
-		paused = len(h.reasons) > 0 && h.pauses.PauseOne(stream, consumer)
+		paused = len(h.reasons) > 0 && h.pausedConsumers.PauseOne(stream, consumer)
 	})
 	return paused
 }
@@ -81,7 +84,7 @@ func (o *Owner) pause(stream seam.Member, consumer string) (paused bool) {
 // Release removes a reason from a replica, and lifts the effects that have no other reason. It does nothing if the
 // replica is not held for that reason.
 func (o *Owner) Release(m seam.Member, reason Reason) {
-	o.forEachHold(m, reasons[reason].withholds, func(h *hold) {
+	o.forEachHold(m, reasonTable[reason].withholds, func(h *hold) {
 		wasLastReason := h.reasons[reason] && len(h.reasons) == 1
 		delete(h.reasons, reason)
 		if wasLastReason && !h.closed() {
@@ -95,7 +98,7 @@ func (o *Owner) Release(m seam.Member, reason Reason) {
 func (o *Owner) ReleaseKeepPaused(m seam.Member, reason Reason) {
 	o.forEachHold(m, []effect{noApplying}, func(h *hold) {
 		delete(h.reasons, reason)
-		h.setByUs = false
+		h.ownsRaftFlag = false
 	})
 }
 
@@ -110,7 +113,7 @@ func (o *Owner) ReplaySnapshot(m seam.Member, reason Reason) error {
 		return nil
 	}
 	// The server does not resume a consumer after a replay, so Release must.
-	o.forEachHold(m, []effect{noApplying}, func(h *hold) { h.setByUs = true })
+	o.forEachHold(m, []effect{noApplying}, func(h *hold) { h.ownsRaftFlag = true })
 	o.Release(m, reason)
 	return nil
 }
@@ -160,7 +163,7 @@ func (o *Owner) holdOf(t target) *hold {
 		o.sweepThreshold = 2 * len(o.holds)
 	}
 	if o.holds[t] == nil {
-		o.holds[t] = &hold{target: t, reasons: map[Reason]bool{}, pauses: seam.PausedConsumers{}}
+		o.holds[t] = &hold{target: t, reasons: map[Reason]bool{}, pausedConsumers: seam.PausedConsumers{}}
 	}
 	return o.holds[t]
 }

@@ -61,7 +61,7 @@ func (o *Owner) MoveCounts() map[Reason]uint64 {
 	moves := map[Reason]uint64{}
 	for reason := range numReasons {
 		switch {
-		case reasons[reason].moves == movesNever:
+		case reasonTable[reason].moves == movesNever:
 		case o == nil:
 			moves[reason] = 0
 		default:
@@ -130,12 +130,12 @@ func (j *journal) write(b batch) {
 	// A consumer's name has one more slash than a stream's name.
 	slices.SortStableFunc(b.groups, func(a, b string) int { return strings.Count(a, "/") - strings.Count(b, "/") })
 	log := j.log.Info
-	if reasons[b.reason].moves == movesOnFault {
+	if reasonTable[b.reason].moves == movesOnFault {
 		log = j.log.Warn
 	}
 	for names := range slices.Chunk(b.groups, namesPerLine) {
-		log("this node moves leaders", "reason", b.reason.String(), "action", string(b.action), "why", reasons[b.reason].why,
-			"groups", len(b.groups), "what", strings.Join(names, ", "))
+		log("this node moves leaders", "reason", b.reason.String(), "action", string(b.action),
+			"why", reasonTable[b.reason].why, "groups", len(b.groups), "what", strings.Join(names, ", "))
 		log = j.log.Debug
 	}
 }

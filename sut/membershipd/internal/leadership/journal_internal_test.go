@@ -78,10 +78,10 @@ func TestTheArchitectureListsTheReasons(t *testing.T) {
 	_, table, _ := strings.Cut(string(page), "| withholds | ends when |\n|---|---|---|---|---|\n")
 	table, _, _ = strings.Cut(table, "\n\n")
 	rows := strings.Split(table, "\n")
-	if len(rows) != len(reasons) {
-		t.Fatalf("ARCHITECTURE.md lists %d reasons, want %d", len(rows), len(reasons))
+	if len(rows) != len(reasonTable) {
+		t.Fatalf("ARCHITECTURE.md lists %d reasons, want %d", len(rows), len(reasonTable))
 	}
-	for why, r := range reasons {
+	for why, r := range reasonTable {
 		var withheld []string
 		for _, e := range r.withholds {
 			withheld = append(withheld, string(e))

@@ -11,7 +11,7 @@ package leadership
 // A Reason says why the daemon moves a leader, or holds a replica back.
 type Reason int
 
-// The reasons table describes each Reason.
+// reasonTable describes each Reason.
 const (
 	NoLeader Reason = iota
 	QuorumLost
@@ -45,9 +45,9 @@ const (
 	movesOnFault            // logged at WARN
 )
 
-// reasons describes each Reason. A test keeps it equal to the table in ARCHITECTURE.md. The names appear in logs and
-// metrics, so they must not change.
-var reasons = [numReasons]struct {
+// reasonTable describes each Reason. A test keeps it equal to the table in ARCHITECTURE.md. The names appear in logs
+// and metrics, so they must not change.
+var reasonTable = [numReasons]struct {
 	name      string
 	moves     moveKind
 	withholds []effect
@@ -100,4 +100,4 @@ var reasons = [numReasons]struct {
 		why: "this node stops without a lame duck"},
 }
 
-func (r Reason) String() string { return reasons[r].name }
+func (r Reason) String() string { return reasonTable[r].name }
