@@ -77,7 +77,7 @@ func TestTheArchitectureListsTheReasons(t *testing.T) {
 	}
 	_, table, _ := strings.Cut(string(page), "| withholds | ends when |\n|---|---|---|---|---|\n")
 	table, _, _ = strings.Cut(table, "\n\n")
-	rows := strings.Split(table, "\n")
+	rows := strings.Split(strings.TrimSuffix(table, "\n"), "\n") // the table may end the page
 	if len(rows) != len(reasonTable) {
 		t.Fatalf("ARCHITECTURE.md lists %d reasons, want %d", len(rows), len(reasonTable))
 	}
