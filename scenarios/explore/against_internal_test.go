@@ -94,7 +94,7 @@ func TestOnlyTheListExcusesALossOfTheDaemon(t *testing.T) {
 		{"nats-server@v2.15.3", "acked-missing", listed, 0},
 	} {
 		for _, known := range []string{"", "batch-at-limit"} {
-			r := Result{build: c.build, options: map[string]string{"S1": c.options}, compared: map[Failure]comparison{}}
+			r := Result{build: c.build, streamOptions: map[string]string{"S1": c.options}, compared: map[Failure]comparison{}}
 			r.Run.Features = []string{"peer_remove"}
 			r.fail("model-allows", "wrong-state", symptom{detail: "Stream S1 counts 2."})
 			r.fail("model-allows", c.code, symptom{detail: "Stream S1 is wrong."})

@@ -23,7 +23,11 @@ import (
 // [tactic.scheduleTriggered], which adds an ordinary step with a fixed time and fixed nodes to the run. A finding
 // therefore contains no aims, and is replayed and shrunk like any other.
 //
-// Times of type Offset count from the start of the run's fault phase.
+// For example, a tactic that deposes two leaders in a row could produce these steps. Times of type Offset count from
+// the start of the run's fault phase.
+//
+//	1.000s  n1 is elected  aim 1: partition n1 until the fault phase ends
+//	4.000s  n2 is elected  aim 2, with a delay of 2 ms and endsPrevious: at 4.002s, kill n2 and heal n1's partition
 
 const (
 	// minAimedFault is the minimum duration of an aimed fault.
@@ -70,7 +74,7 @@ type tactic struct {
 	redrawAims  func(now Offset) // replaces the aims with new random aims; nil if there are no more
 
 	seenDetails    []string        // log lines and file changes seen in this run, sorted
-	trigger        *raft.Moment    // the event that has triggered an aim and awaits resolve
+	trigger        *raft.Moment    // the event that has triggered an aim and awaits scheduleTriggered
 	triggeredIndex int             // index in aims of the triggered aim
 	previousStep   engine.StepSpec // the step that the previous aim produced
 }
@@ -84,11 +88,11 @@ func (t *tactic) observeEvent(m raft.Moment, now Offset) {
 	if t.trigger != nil {
 		return
 	}
-	routine := t.remember(m)
-	if routine || now < t.notBefore {
+	seenBefore := t.remember(m)
+	if seenBefore || now < t.notBefore {
 		return
 	}
-	if t.redrawAims != nil { // once next is nil, there may be neither aims nor a previous step
+	if t.redrawAims != nil { // once redrawAims is nil, there may be neither aims nor a previous step
 		timedOut := now > t.notBefore+triggerTimeout
 		finished := len(t.aims) == 0 && now > stepEnd(t.previousStep)
 		if finished || timedOut {
@@ -99,25 +103,27 @@ func (t *tactic) observeEvent(m raft.Moment, now Offset) {
 	for i := range t.aims {
 		a := &t.aims[i]
 		if t.matchesTrigger(*a, m, now) {
-			if a.skipEvents--; a.skipEvents < 0 {
+			a.skipEvents--
+			if a.skipEvents < 0 {
 				t.trigger = &m
 				t.triggeredIndex = i
+				return
 			}
 		}
-		if t.trigger != nil || !a.optional {
-			return
+		if !a.optional {
+			return // later aims must wait for this one
 		}
 	}
 }
 
 // remember records a log line or a file change, and reports whether the run has seen one like it before. Only
 // first occurrences trigger aims, so that a rare line is as likely a trigger as a frequent line.
-func (t *tactic) remember(m raft.Moment) (routine bool) {
+func (t *tactic) remember(m raft.Moment) (seenBefore bool) {
 	if m.Detail == "" {
 		return false
 	}
 	if m.Kind == raft.LogLine {
-		m.Detail = particulars.ReplaceAllString(m.Detail, "") // drop names and numbers
+		m.Detail = namesAndNumbers.ReplaceAllString(m.Detail, "")
 	}
 	i, seen := slices.BinarySearch(t.seenDetails, m.Detail)
 	if !seen {
@@ -156,29 +162,23 @@ func (t *tactic) scheduleTriggered(run *Run, inj *injector, now Offset, running 
 	t.trigger = nil
 	// Start at the next whole microsecond after the delay.
 	at := faults.Duration((time.Duration(now) + a.delay).Truncate(time.Microsecond) + time.Microsecond)
-	left := faults.Duration(run.FaultsFor) - at
-	step, ok := t.step(a, m, running)
+	timeLeft := faults.Duration(run.FaultsFor) - at
+	step, hasTarget := t.stepFor(a, m, running)
 	step.At = &at
 	if !isAction(a.verb) {
-		step.For = min(left, max(minAimedFault, faults.Duration(a.faultDuration)))
+		step.For = min(timeLeft, max(minAimedFault, faults.Duration(a.faultDuration)))
 	}
-	if !ok || left < minAimedFault || run.checkStep(step, t.space.Topology) != nil {
+	if !hasTarget || timeLeft < minAimedFault || !t.mayAdd(run, step) {
 		return
 	}
-	// nonConflicting drops the step if it conflicts with one that the run already has.
-	if !t.space.Survives(run.Steps, step) || len(nonConflicting(run.Steps, []engine.StepSpec{step})) == 0 {
-		return
-	}
+
 	run.Steps = slices.Clone(run.Steps)
 	if a.endsPrevious {
 		t.endPrevious(run, inj, at)
 	}
-	i := slices.IndexFunc(run.Steps, func(o engine.StepSpec) bool { return *o.At > at })
-	if i < 0 {
-		i = len(run.Steps)
-	}
-	run.Steps = slices.Insert(run.Steps, i, step)
+	run.Steps = insertByStartTime(run.Steps, step)
 	inj.add([]engine.StepSpec{step})
+
 	t.aims = slices.Delete(t.aims, t.triggeredIndex, t.triggeredIndex+1)
 	t.previousStep = step
 	t.notBefore = Offset(at)
@@ -187,14 +187,30 @@ func (t *tactic) scheduleTriggered(run *Run, inj *injector, now Offset, running 
 	}
 }
 
+// mayAdd reports whether step is valid, survivable and free of conflicts together with the steps that run already has.
+func (t *tactic) mayAdd(run *Run, step engine.StepSpec) bool {
+	return run.checkStep(step, t.space.Topology) == nil && t.space.Survives(run.Steps, step) &&
+		!conflictsWithAny(step, run.Steps)
+}
+
+// insertByStartTime inserts step before the first of steps that starts later.
+func insertByStartTime(steps []engine.StepSpec, step engine.StepSpec) []engine.StepSpec {
+	i := slices.IndexFunc(steps, func(o engine.StepSpec) bool { return *o.At > *step.At })
+	if i < 0 {
+		i = len(steps)
+	}
+	return slices.Insert(steps, i, step)
+}
+
+// isAction reports whether verb names an operator action, which unlike a fault has no duration.
 func isAction(verb string) bool {
 	d, _ := faults.Lookup(verb)
 	return d.Group == faults.GroupOperator
 }
 
-// step returns the step for aim a at event m, without its start time and duration. An operator action applies
+// stepFor returns the step for aim a at event m, without its start time and duration. An operator action applies
 // to the stream, consumer or meta group of the event. ok is false if there is nothing to target.
-func (t *tactic) step(a aim, m raft.Moment, running func(node int) bool) (step engine.StepSpec, ok bool) {
+func (t *tactic) stepFor(a aim, m raft.Moment, running func(node int) bool) (step engine.StepSpec, ok bool) {
 	var nodes []cluster.NodeID
 	for _, n := range t.victims(a, m) {
 		if n != raft.UnknownNode && running(n) && !slices.Contains(nodes, t.nodeID(n)) {
@@ -237,21 +253,24 @@ func (t *tactic) endPrevious(run *Run, inj *injector, at faults.Duration) {
 // victims returns the indexes of the nodes that a targets at event m. They may include raft.UnknownNode.
 func (t *tactic) victims(a aim, m raft.Moment) []int {
 	others := slices.DeleteFunc(shuffled(t.rng, m.Members), func(n int) bool { return n == m.Node })
+	oneOther := others[:min(1, len(others))] // empty if the actor is the only known member
+	hasPeer := m.Peer != raft.UnknownNode
 	switch {
 	// cut-links needs two nodes, whatever the role.
-	case a.verb == "cut-links" && m.Peer != raft.UnknownNode && m.Peer != m.Node:
+	case a.verb == "cut-links" && hasPeer && m.Peer != m.Node:
 		return []int{m.Node, m.Peer}
 	case a.verb == "cut-links":
-		return append([]int{m.Node}, others[:min(1, len(others))]...)
-	case a.role == rolePeer && m.Peer != raft.UnknownNode:
+		return append([]int{m.Node}, oneOther...)
+	case a.role == rolePeer && hasPeer:
 		return []int{m.Peer}
 	case a.role == roleActorAndPeer:
 		return []int{m.Node, m.Peer}
 	case a.role == rolePeer, a.role == roleBystander:
-		return others[:min(1, len(others))]
+		return oneOther
 	// isolate also cuts its victims off from each other, so they would not form a minority. It hits only the actor.
 	case a.role == roleMinority && a.verb != "isolate":
-		return append([]int{m.Node}, others[:max(0, len(others)/2-1)]...)
+		largestMinority := max(1, len(others)/2) // 1 of 3 members, 2 of 5
+		return append([]int{m.Node}, others[:largestMinority-1]...)
 	case a.role == roleSurvivors:
 		return slices.DeleteFunc(slices.Clone(m.Members), t.isPreviousVictim)
 	}

@@ -111,7 +111,7 @@ func appSymptom(c reports.Claim, res check.Result) symptom {
 const exampleSeparator = " First: "
 
 func warning(c reports.Claim, w check.Warning) string {
-	text := fmt.Sprintf("warning of %s (%s): %s. %s", c.ID, w.Code, general(w.Reason), w.Fix)
+	text := fmt.Sprintf("warning of %s (%s): %s. %s", c.ID, w.Code, withoutRunDetails(w.Reason), w.Fix)
 	if len(w.Witnesses) > 0 {
 		text += exampleSeparator + w.Witnesses[0].Text
 	}

@@ -73,7 +73,7 @@ func (s Setup) Against(ctx context.Context, build string, log io.Writer) (Setup,
 	base.job.Build = b
 	base.job.NATSServer = b
 	s.baseline = &base
-	s.comparisons = log
+	s.comparisonLog = log
 	return s, s.runner.Add(ctx, b)
 }
 
@@ -87,11 +87,13 @@ func (s Setup) oldestRelease() string {
 	return own
 }
 
-// A comparison counts the variations of a run and their failures. testedFailures counts failures on the build under
-// test and baselineFailures counts failures on the baseline. Each includes the variations that failed on both builds.
+// A comparison counts the variations of a run and their failures.
 type comparison struct {
-	verdict                                              string
-	runs, testedFailures, baselineFailures, bothFailures int
+	verdict          string // a value of Finding.Baseline
+	runs             int    // variations, each of which ran on both builds
+	testedFailures   int    // variations that failed on the build under test, including bothFailures
+	baselineFailures int    // variations that failed on the baseline, including bothFailures
+	bothFailures     int
 }
 
 func (c comparison) String() string {
@@ -118,13 +120,26 @@ func (c comparison) withVariation(testedFailed, baselineFailed bool) comparison 
 	return c
 }
 
+// plus returns the comparison of the variations of c and o together.
+func (c comparison) plus(o comparison) comparison {
+	c.runs += o.runs
+	c.testedFailures += o.testedFailures
+	c.baselineFailures += o.baselineFailures
+	c.bothFailures += o.bothFailures
+	c.verdict = c.decide()
+	return c
+}
+
+func (c comparison) showsRegression() bool { return c.verdict == baselinePasses }
+
 // decide returns the verdict for the counts so far. It is a sequential probability ratio test, so its false
 // positive rate holds even though it is evaluated after every variation. Only variations that fail on exactly
 // one build enter the likelihood ratio. Eight against none are enough, since 1.9^8 > 128.
 func (c comparison) decide() string {
 	// Each such variation multiplies the ratio by its probability under a regression, divided by one half.
-	ratio := math.Pow(2*regressionShare, float64(c.testedFailures-c.bothFailures)) *
-		math.Pow(2*(1-regressionShare), float64(c.baselineFailures-c.bothFailures))
+	onlyTested := float64(c.testedFailures - c.bothFailures)
+	onlyBaseline := float64(c.baselineFailures - c.bothFailures)
+	ratio := math.Pow(2*regressionShare, onlyTested) * math.Pow(2*(1-regressionShare), onlyBaseline)
 	switch {
 	case ratio*falsePositiveRate >= 1:
 		return baselinePasses
@@ -138,13 +153,14 @@ func (c comparison) decide() string {
 func (c comparison) settled() bool {
 	// No worse is convincing once the baseline has failed three times, or half of the variations have run.
 	noWorse := c.testedFailures <= c.baselineFailures && (c.baselineFailures > 2 || c.runs >= maxVariations/2)
-	return c.verdict == baselinePasses || noWorse || c.runs == maxVariations
+	return c.showsRegression() || noWorse || c.runs == maxVariations
 }
 
 // causeStats accumulates the comparisons of one cause over a whole exploration.
 type causeStats struct {
-	sum              comparison
-	shared, oneSided uint // failing runs whose replay on the baseline did and did not fail
+	sum      comparison // of all compared runs; no longer changes once it shows a regression
+	shared   uint       // failing runs whose replay failed on the baseline too
+	oneSided uint       // failing runs whose replay did not fail on the baseline
 }
 
 // startComparison counts a failing run; shared says whether its replay on the baseline failed too. It returns the
@@ -155,14 +171,16 @@ type causeStats struct {
 // shown to be a regression.
 func (t *causeStats) startComparison(f Finding, shared bool) (_ comparison, vary bool) {
 	switch {
-	case t.sum.verdict == baselinePasses:
+	case t.sum.showsRegression():
 		return t.sum, false
 	case shared: // the baseline's failure says nothing about other runs with this cause
 		t.shared++
-		return comparison{}.withVariation(true, true), isPowerOfTwo(t.shared) // one run, which failed on both builds
+		const testedFailed, baselineFailed = true, true
+		return comparison{}.withVariation(testedFailed, baselineFailed), isPowerOfTwo(t.shared)
 	}
 	t.oneSided++
-	alwaysVary := f.Known == "" && !f.Loss // Known names the known bug that f matches
+	isKnownBug := f.Known != ""
+	alwaysVary := !isKnownBug && !f.Loss
 	if alwaysVary || isPowerOfTwo(t.oneSided) {
 		return comparison{}, true // the run was selected for failing, so counting it would bias the test
 	}
@@ -176,18 +194,18 @@ func isPowerOfTwo(n uint) bool { return bits.OnesCount(n) == 1 }
 // the sum shows a regression, and otherwise c. The sum never clears a run, because a new bug may have the same
 // cause as an old bug.
 func (t *causeStats) add(c comparison) comparison {
-	switch s := t.sum; {
-	case s.verdict == baselinePasses: // the sum already shows a regression
-	case c.verdict == baselinePasses:
-		t.sum = c
-	default:
-		t.sum = comparison{runs: s.runs + c.runs, testedFailures: s.testedFailures + c.testedFailures,
-			baselineFailures: s.baselineFailures + c.baselineFailures, bothFailures: s.bothFailures + c.bothFailures}
-		if t.sum.verdict = t.sum.decide(); t.sum.verdict != baselinePasses {
-			return c
-		}
+	if t.sum.showsRegression() {
+		return t.sum
 	}
-	return t.sum
+	if c.showsRegression() {
+		t.sum = c
+		return c
+	}
+	t.sum = t.sum.plus(c)
+	if t.sum.showsRegression() {
+		return t.sum
+	}
+	return c
 }
 
 // compareWithBaseline compares each failure of r with the baseline, if there is one, and stores the results in
@@ -201,22 +219,22 @@ func (e *explorer) compareWithBaseline(ctx context.Context, r *Result) error {
 		return fmt.Errorf("repeat a run on the baseline: %w", err)
 	}
 	compared := map[Failure]comparison{}
-	varied := &variationCache{run: r.Run}
+	cache := &variationCache{run: r.Run}
 	for _, f := range r.Failed {
 		found := e.Finding(*r, f)
 		cause := Cause{Name: f.Name(), Text: found.Cause, Bug: found.Known}
 		e.mu.Lock()
-		causeRates := cmp.Or(e.rates[cause], &causeStats{})
-		e.rates[cause] = causeRates
-		// resembling returns the baseline's failure with a similar cause, or nil.
-		c, vary := causeRates.startComparison(found, onBaseline.resembling(found) != nil)
+		stats := cmp.Or(e.statsByCause[cause], &causeStats{})
+		e.statsByCause[cause] = stats
+		shared := onBaseline.findSimilar(found) != nil
+		c, vary := stats.startComparison(found, shared)
 		e.mu.Unlock()
 		if vary {
-			if c, err = e.compareVariations(ctx, *r, f, varied, c); err != nil {
+			if c, err = e.compareVariations(ctx, *r, f, cache, c); err != nil {
 				return fmt.Errorf("compare a run with the baseline: %w", err)
 			}
 			e.mu.Lock()
-			c = causeRates.add(c)
+			c = stats.add(c)
 			e.mu.Unlock()
 		}
 		if c.verdict == baselineUndecided && r.symptoms[f].accepted {
@@ -240,52 +258,64 @@ func setAsideVerdict(verdict string, loss bool) string {
 // variationCache caches the results of a run's variations, so that all failures of the run can share them.
 type variationCache struct {
 	run     Run
-	results [][]Result // by variation: the results of the build under test and of the baseline
+	results []resultPair // by variation
 }
 
-// runOnBothBuilds returns the results of variation n on the build under test and on the baseline, running it if it is
-// not cached. n must not exceed len(p.results).
-func (s Setup) runOnBothBuilds(ctx context.Context, p *variationCache, n int) (both []Result, _ error) {
-	if n < len(p.results) {
-		return p.results[n], nil
+// A resultPair holds the failures of one variation on each build.
+type resultPair struct{ tested, baseline Result }
+
+// runOnBothBuilds returns the results of variation n, running it if it is not cached. n must not exceed
+// len(cache.results).
+func (s Setup) runOnBothBuilds(ctx context.Context, cache *variationCache, n int) (pair resultPair, err error) {
+	if n < len(cache.results) {
+		return cache.results[n], nil
 	}
-	run := p.run
-	// A script was selected for failing on one of its first seeds, so skip those. The constant clusters is their
-	// number.
+	run := cache.run
+	// A script was selected for failing on one of its first clustersPerScript seeds, so skip those.
 	run.Seed += uint64(clustersPerScript + n)
-	for _, build := range []Setup{s, *s.baseline} {
-		for res, err := range Variations(ctx, build, run, 1) {
-			if err != nil {
-				return nil, err
-			}
-			both = append(both, Result{Failed: res.Failed, symptoms: res.symptoms})
-		}
+	if pair.tested, err = s.runVariation(ctx, run); err != nil {
+		return resultPair{}, err
 	}
-	p.results = append(p.results, both)
-	return both, nil
+	if pair.baseline, err = s.baseline.runVariation(ctx, run); err != nil {
+		return resultPair{}, err
+	}
+	cache.results = append(cache.results, pair)
+	return pair, nil
+}
+
+// runVariation runs one variation of run. The result has only the failures and their symptoms.
+func (s Setup) runVariation(ctx context.Context, run Run) (failures Result, _ error) {
+	for res, err := range Variations(ctx, s, run, 1) {
+		if err != nil {
+			return Result{}, err
+		}
+		failures = Result{Failed: res.Failed, symptoms: res.symptoms}
+	}
+	return failures, nil
 }
 
 // compareVariations adds variations to c until its verdict is settled. If the failure can be reproduced as a script,
 // compareVariations varies the script, because variations of the original run would send different random requests.
-func (e *explorer) compareVariations(ctx context.Context, r Result, f Failure, varied *variationCache,
+func (e *explorer) compareVariations(ctx context.Context, r Result, f Failure, cache *variationCache,
 	c comparison) (comparison, error) {
 	e.logComparison(f, "this can take minutes")
-	// The shrinker is used only for switchToScript, which tries to convert the run to a script: a fixed list of requests
-	// and faults. switchToScript leaves the result in found.best.
-	found := &shrinker{player: &player{Setup: e.Setup}, best: e.Finding(r, f), shown: r, report: func(int, Run) {}}
-	if _, err := found.switchToScript(ctx); err != nil {
+	// The shrinker only tries to convert the run to a script, a fixed list of requests and faults. If that fails, best
+	// stays the original finding.
+	converter := &shrinker{player: &player{Setup: e.Setup}, best: e.Finding(r, f), bestResult: r,
+		report: func(int, Run) {}}
+	if _, err := converter.switchToScript(ctx); err != nil {
 		return c, err
 	}
-	if found.best.IsScript() {
-		varied = &variationCache{run: found.best.Run}
+	found := converter.best
+	if found.IsScript() {
+		cache = &variationCache{run: found.Run}
 	}
 	for n := 0; !c.settled(); n++ {
-		both, err := e.runOnBothBuilds(ctx, varied, n)
+		pair, err := e.runOnBothBuilds(ctx, cache, n)
 		if err != nil {
 			return c, err
 		}
-		tested, baseline := both[0], both[1]
-		c = c.withVariation(tested.resembling(found.best) != nil, baseline.resembling(found.best) != nil)
+		c = c.withVariation(pair.tested.findSimilar(found) != nil, pair.baseline.findSimilar(found) != nil)
 		e.logComparison(f, "it repeats in "+c.String())
 	}
 	return c, nil
@@ -294,8 +324,8 @@ func (e *explorer) compareVariations(ctx context.Context, r Result, f Failure, v
 func (e *explorer) logComparison(f Failure, progress string) {
 	e.mu.Lock() // Options.Report runs under this lock, and may write to the same writer
 	defer e.mu.Unlock()
-	if e.comparisons != nil {
-		_, _ = fmt.Fprintf(e.comparisons, "comparing %s: %s\n", f.Name(), progress)
+	if e.comparisonLog != nil {
+		_, _ = fmt.Fprintf(e.comparisonLog, "comparing %s: %s\n", f.Name(), progress)
 	}
 }
 

@@ -39,7 +39,7 @@ var toldByWitness = []string{check.CodeWrongAnswer, check.CodeRefused,
 
 // symptoms returns those of a result that is a failure.
 func symptoms(res check.Result, logs nodeLogs) []symptom {
-	s := symptom{detail: detail(res), cause: general(res.Reason), promise: res.Promise}
+	s := symptom{detail: detail(res), cause: withoutRunDetails(res.Reason), promise: res.Promise}
 	if len(res.Witnesses) == 0 {
 		return []symptom{s}
 	}
@@ -47,21 +47,22 @@ func symptoms(res check.Result, logs nodeLogs) []symptom {
 	s.at = first.At
 	switch {
 	case res.Code == check.CodeAssertion: // they have nothing to do with each other
-		return perWitness(res, "An assertion in the server's code failed: ", general)
+		return perWitness(res, "An assertion in the server's code failed: ", withoutRunDetails)
 	case res.Code == check.CodeNotConverged:
 		s = s.stalled(first, logs)
 	case strings.HasPrefix(first.Text, leak.TeardownStepName):
 		_, s.detail, _ = strings.Cut(first.Text, ": ")
-		s.cause, s.promise = general(s.detail), "A server gives back what it held for clients and streams that are gone."
+		s.cause = withoutRunDetails(s.detail)
+		s.promise = "A server gives back what it held for clients and streams that are gone."
 	case res.Code == check.CodeOutOfBounds: // a client was not served
 		s.detail = noWrites.ReplaceAllString(first.Text,
 			"$1 must take writes again after the faults, but accepted too few or none in $2.")
-		s.cause = general(first.Text)
+		s.cause = withoutRunDetails(first.Text)
 		s = s.with(logs.lastErrors(first.At, nil))
 	case res.Code == check.CodeReplicasDiffer && twoReplicas.MatchString(first.Text):
 		return diverged(res)
 	case slices.Contains(toldByWitness, res.Code):
-		s.cause = general(first.Text)
+		s.cause = withoutRunDetails(first.Text)
 	}
 	return []symptom{s}
 }
@@ -96,7 +97,7 @@ func sameCause(a, b string) bool {
 func (s symptom) with(lines []logLine) symptom {
 	var causes []string
 	for _, l := range lines {
-		causes = append(causes, l.general())
+		causes = append(causes, l.withoutRunDetails())
 	}
 	if slices.Sort(causes); len(causes) > 0 {
 		s.cause += lastErrors + strings.Join(slices.Compact(causes), "; ")
@@ -116,12 +117,12 @@ var (
 func (s symptom) stalled(w check.Witness, logs nodeLogs) symptom {
 	m := notConverged.FindStringSubmatch(w.Text)
 	if m == nil {
-		s.cause = general(w.Text)
+		s.cause = withoutRunDetails(w.Text)
 		return s.with(logs.lastErrors(w.At, nil))
 	}
 	wait, seconds, complaint, ready, why := m[1], m[2], m[3], m[4], m[5]
 	last := logs.lastErrors(w.At, strings.Split(ready, ", "))
-	s.cause = general(inParentheses.ReplaceAllString(why, ""))
+	s.cause = withoutRunDetails(inParentheses.ReplaceAllString(why, ""))
 	if strings.HasSuffix(why, notReady) && complaint == "" && len(last) > 0 { // the log names the object
 		l := last[max(0, slices.IndexFunc(last, func(l logLine) bool { return unhealthy.MatchString(l.text) }))]
 		why += ", and " + l.node + " says: " + l.text
@@ -142,13 +143,13 @@ func diverged(res check.Result) (all []symptom) {
 		return s
 	}
 	for _, w := range res.Witnesses {
-		s := symptom{detail: w.Text, cause: general(w.Text), promise: res.Promise, at: w.At}
+		s := symptom{detail: w.Text, cause: withoutRunDetails(w.Text), promise: res.Promise, at: w.At}
 		if m := twoReplicas.FindStringSubmatch(w.Text); m != nil {
 			what := m[1] + ": " + cmp.Or(
 				observe.Difference(cluster.NodeID(m[3]), figures(m[4]), cluster.NodeID(m[6]), figures(m[7])),
 				fmt.Sprintf("the replica on %s has other messages than that on %s", m[3], m[6]))
 			s.detail = fmt.Sprintf("All replicas must store the same, but in %s (%s; %s).", what, m[2], m[5])
-			s.cause = general(what)
+			s.cause = withoutRunDetails(what)
 		}
 		all = append(all, s)
 	}
@@ -188,10 +189,11 @@ var (
 	listed    = regexp.MustCompile(`\bN((,| and| or| to)? N\b)+`)
 )
 
-// anonymous is [general] for a violation of the model. Its objects are drawn, so that their names
+// anonymous is [withoutRunDetails] for a violation of the model. Its objects are drawn, so that their names
 // and options are particulars too.
 func anonymous(text string) string {
-	return listed.ReplaceAllString(general(numbered.ReplaceAllString(bracketed.ReplaceAllString(text, ""), "N")), "N")
+	text = numbered.ReplaceAllString(bracketed.ReplaceAllString(text, ""), "N")
+	return listed.ReplaceAllString(withoutRunDetails(text), "N")
 }
 
 var (
@@ -206,9 +208,9 @@ var (
 	nodeList      = regexp.MustCompile(`NODE((,| and)? ?NODE)+`)
 )
 
-// general removes the particulars of a run from a text: numbers, times, nodes and generated names.
+// withoutRunDetails removes the particulars of a run from a text: numbers, times, nodes and generated names.
 // The names of streams stay.
-func general(text string) string {
+func withoutRunDetails(text string) string {
 	text = word.ReplaceAllStringFunc(raftGroup.ReplaceAllString(text, "$1-GROUP"), generalWord)
 	text = nodeList.ReplaceAllString(figures.ReplaceAllString(text, "N"), "NODE")
 	return strings.TrimSuffix(strings.Join(strings.Fields(text), " "), ".")

@@ -70,15 +70,15 @@ type finalSnapshot struct {
 }
 
 // observeProgress notes whether the harness has reached the phase.
-func (l *finalSnapshot) observeProgress(at engine.Progress) {
-	l.reached = l.reached || at.Phase == guest.CheckPhase
+func (s *finalSnapshot) observeProgress(at engine.Progress) {
+	s.reached = s.reached || at.Phase == guest.CheckPhase
 }
 
 // captureIfReached takes the snapshot once the phase has been reached. observeProgress cannot take it: the harness
 // reports its progress during a simulation event, and a snapshot must be taken between events.
-func (l *finalSnapshot) captureIfReached(w *simulation.World) {
-	if l.reached && l.snapshot == nil {
-		l.snapshot = w.Snapshot()
+func (s *finalSnapshot) captureIfReached(w *simulation.World) {
+	if s.reached && s.snapshot == nil {
+		s.snapshot = w.Snapshot()
 	}
 }
 
@@ -104,7 +104,7 @@ func (p *player) runChecker(ctx context.Context, end *simulation.Snapshot) (*che
 		return nil, err
 	}
 	for limit := w.Now() + checkerTimeout; machine.Running() && w.Now() < limit && ctx.Err() == nil; {
-		w.RunUntil(slice, func() bool { return !machine.Running() }) // slice is a short step of simulated time
+		w.RunUntil(timeSlice, func() bool { return !machine.Running() })
 	}
 	if machine.Running() {
 		return nil, fmt.Errorf("it has not ended after %v", checkerTimeout)
@@ -134,32 +134,41 @@ func (f Failure) divergedOrStuck() bool {
 func (r *Result) checkCheckupReport(report *checkup.Report, err error) {
 	r.Checkup = report
 	r.Claims = append(r.Claims, checkupClaimID)
-	broken := slices.IndexFunc(r.Failed, Failure.divergedOrStuck)
-	inconclusive := r.Open
+	brokenIndex := slices.IndexFunc(r.Failed, Failure.divergedOrStuck)
+	inconclusive := len(r.Open) > 0
 	damagedOnPurpose := r.Run.Corrupts
-	well := len(r.Failed) == 0 && len(inconclusive) == 0 && !damagedOnPurpose
+	endedWell := len(r.Failed) == 0 && !inconclusive && !damagedOnPurpose
 	switch {
-	case err != nil && well:
-		// general strips numbers and node names, so that the same error has the same cause in every run.
-		r.failCheckup("no-report", general(err.Error()), "chaos check has no report, because "+err.Error()+".")
+	case err != nil && endedWell:
+		r.failCheckup("no-report", withoutRunDetails(err.Error()), "chaos check has no report, because "+err.Error()+".")
 	case err != nil:
-		r.notExamined = append(r.notExamined, "What chaos check says of a run, because "+general(err.Error())+".")
-	case well:
-		r.checkups = Checkups{Well: 1}
-		for _, f := range report.Findings {
-			if f.Severity == checkup.Critical {
-				r.checkups.Alarms = 1
-				r.failCheckup("alarm", f.ID, fmt.Sprintf("All other claims hold, but chaos check finds %s: %s %s",
-					f.ID, f.Problem, strings.Join(f.Evidence, "; ")))
-			}
+		r.notExamined = append(r.notExamined, "What chaos check says of a run, because "+withoutRunDetails(err.Error())+".")
+	case endedWell:
+		r.expectNothingCritical(report)
+	case brokenIndex >= 0:
+		r.expectCritical(report, r.Failed[brokenIndex])
+	}
+}
+
+// expectNothingCritical checks the report of a run that ended well for false positives.
+func (r *Result) expectNothingCritical(report *checkup.Report) {
+	r.checkups = Checkups{Well: 1}
+	for _, f := range report.Findings {
+		if f.Severity == checkup.Critical {
+			r.checkups.Alarms = 1
+			r.failCheckup("alarm", f.ID, fmt.Sprintf("All other claims hold, but chaos check finds %s: %s %s",
+				f.ID, f.Problem, strings.Join(f.Evidence, "; ")))
 		}
-	case broken >= 0:
-		r.checkups = Checkups{Broken: 1}
-		if f := r.Failed[broken]; !report.Worst(checkup.Critical) {
-			r.checkups.Missed = 1
-			r.failCheckup("missed", r.Cause(f), fmt.Sprintf("chaos check finds nothing critical, but %s fails: %s",
-				f.Claim, f.Detail))
-		}
+	}
+}
+
+// expectCritical checks the report of a run that ended diverged or stuck, with failure f, for a false negative.
+func (r *Result) expectCritical(report *checkup.Report, f Failure) {
+	r.checkups = Checkups{Broken: 1}
+	if hasCritical := report.Worst(checkup.Critical); !hasCritical {
+		r.checkups.Missed = 1
+		r.failCheckup("missed", r.Cause(f), fmt.Sprintf("chaos check finds nothing critical, but %s fails: %s",
+			f.Claim, f.Detail))
 	}
 }
 

@@ -24,12 +24,19 @@ import (
 // earlierFormats has the values that formats 1 and 2 implied instead of storing a [Start]: the length of the
 // fault phase, the workloads for any server, and the additional workloads for membershipd.
 var earlierFormats = map[string]struct {
-	faultsFor         time.Duration
-	plain, daemonOnly []string
+	faultsFor                  time.Duration
+	workloads, daemonWorkloads []string
 }{
-	"unibus-finding/1": {8 * time.Second, []string{"stream", "kv", "work-queue"}, []string{"settings"}},
-	"unibus-finding/2": {5 * time.Second, []string{"stream", "kv", "work-queue", "rescale", "recreate"},
-		[]string{"settings", "permissions"}},
+	"unibus-finding/1": {
+		faultsFor:       8 * time.Second,
+		workloads:       []string{"stream", "kv", "work-queue"},
+		daemonWorkloads: []string{"settings"},
+	},
+	"unibus-finding/2": {
+		faultsFor:       5 * time.Second,
+		workloads:       []string{"stream", "kv", "work-queue", "rescale", "recreate"},
+		daemonWorkloads: []string{"settings", "permissions"},
+	},
 }
 
 // earlierKinds maps the fault kinds of formats 1 and 2 to their later names.
@@ -55,9 +62,9 @@ func (f *Finding) translate() {
 		f.Claim = "changes-enforced"
 	}
 	if f.Experiment == "" { // an experiment file brings its own workloads
-		f.Workloads = slices.Clone(old.plain)
+		f.Workloads = slices.Clone(old.workloads)
 		if !strings.HasPrefix(f.Build, string(cluster.NATSServer)) {
-			f.Workloads = append(f.Workloads, old.daemonOnly...)
+			f.Workloads = append(f.Workloads, old.daemonWorkloads...)
 		}
 	}
 	for i, x := range f.Faults {
@@ -120,7 +127,7 @@ func (o Options) Notes() (notes []string) {
 // meaning, which is to cut all links, unless o.Verbs also names isolate.
 func (o Options) withVerbs() Options {
 	if slices.Contains(o.Kinds, Isolate) && !slices.Contains(o.Verbs, Isolate) {
-		o.fixed = map[string]planner.Args{Isolate: {Link: planner.AllLinks}}
+		o.fixedArgs = map[string]planner.Args{Isolate: {Link: planner.AllLinks}}
 	}
 	named := slices.Concat(o.Verbs, o.Kinds)
 	o.Verbs = nil
@@ -189,7 +196,9 @@ func (f Fault) step(ids []cluster.NodeID) engine.StepSpec {
 	case PowerOff:
 		args.Keep = &f.Keep
 	case Crash:
-		if args.File, args.Write = f.File, max(1, f.Step); f.Keep >= 0 {
+		args.File = f.File
+		args.Write = max(1, f.Step)
+		if f.Keep >= 0 {
 			args.PowerFailure = true
 			// The simulation's crash keeps either none or half of the unsynced pages, so any positive Keep means half.
 			args.Keep = new(min(f.Keep, 1) * halfKept)
@@ -198,7 +207,8 @@ func (f Fault) step(ids []cluster.NodeID) engine.StepSpec {
 		args.File = cmp.Or(f.File, "*")
 		args.Pick = &f.Step // which bit to flip
 	case ClockJump, ClockBack:
-		if verb = ClockJump; f.Ahead < 0 {
+		verb = ClockJump
+		if f.Ahead < 0 {
 			verb = ClockBack
 		}
 		args.Offset = faults.Duration(max(time.Second, time.Duration(f.Ahead).Abs().Truncate(time.Second)))
@@ -214,24 +224,34 @@ func faultOf(step engine.StepSpec, ids []cluster.NodeID) (Fault, bool) {
 	if step.At == nil || !isDirect(step) || !slices.Contains(ids, step.Target.Nodes[0]) {
 		return Fault{}, false
 	}
-	a := planner.ArgsOf(step)
-	f := Fault{Node: 1 + slices.Index(ids, step.Target.Nodes[0]), At: stepStart(step), For: Offset(step.For), File: a.File,
-		Step: *cmp.Or(a.Pick, &a.Write), Keep: *cmp.Or(a.Keep, new(0)), Ahead: Offset(a.Offset)}
+	args := planner.ArgsOf(step)
+	f := Fault{
+		Node: 1 + slices.Index(ids, step.Target.Nodes[0]), At: stepStart(step), For: Offset(step.For),
+		File: args.File, Step: args.Write, Ahead: Offset(args.Offset),
+	}
+	if args.Pick != nil {
+		f.Step = *args.Pick
+	}
+	if args.Keep != nil {
+		f.Keep = *args.Keep
+	}
 	switch {
-	case step.Verb == Crash && !a.PowerFailure:
+	case step.Verb == Crash && !args.PowerFailure:
 		f.Keep = -1
 	case step.Verb == ClockBack:
 		f.Ahead = -f.Ahead
 	case step.Verb == "partition" && len(step.Target.Nodes) == 1:
 		step.Verb = "isolate"
 	}
-	for _, f.Kind = range Kinds() {
+	for _, kind := range Kinds() {
+		f.Kind = kind
 		movesClock := f.Kind == ClockJump || f.Kind == ClockBack
 		if movesClock && f.Kind != step.Verb { // either kind can make the step, by the sign of Ahead
 			continue
 		}
-		same := f.step(ids)
-		if same.Verb == step.Verb && slices.Equal(same.Target.Nodes, step.Target.Nodes) && bytes.Equal(same.Args, a.JSON()) {
+		candidate := f.step(ids)
+		if candidate.Verb == step.Verb && slices.Equal(candidate.Target.Nodes, step.Target.Nodes) &&
+			bytes.Equal(candidate.Args, args.JSON()) {
 			return f, true
 		}
 	}
@@ -241,7 +261,7 @@ func faultOf(step engine.StepSpec, ids []cluster.NodeID) (Fault, bool) {
 // withFaults returns r with Faults set to the steps that a [Fault] can describe.
 func (r Run) withFaults(t cluster.Topology) Run {
 	r.Faults = nil
-	for _, step := range oneByOne(r.Steps) { // splits a step on several nodes into one step per node
+	for _, step := range splitByNode(r.Steps) {
 		if f, ok := faultOf(step, t.Members()); ok {
 			r.Faults = append(r.Faults, f)
 		}
@@ -253,11 +273,11 @@ func (r Run) withFaults(t cluster.Topology) Run {
 // withSteps returns r with any changes to r.Faults applied to its steps. Steps that no [Fault] can describe are
 // kept.
 func (r Run) withSteps(t cluster.Topology) (Run, error) {
-	if slices.Equal(r.Faults, r.returnedFaults) { // shown is the view as the caller received it
+	if slices.Equal(r.Faults, r.returnedFaults) { // the caller has not changed the view
 		return r, nil
 	}
 	ids := t.Members()
-	r.Steps = slices.DeleteFunc(oneByOne(r.Steps), func(step engine.StepSpec) bool {
+	r.Steps = slices.DeleteFunc(splitByNode(r.Steps), func(step engine.StepSpec) bool {
 		_, replaced := faultOf(step, ids)
 		return replaced
 	})
@@ -266,7 +286,8 @@ func (r Run) withSteps(t cluster.Topology) (Run, error) {
 		if unknownNode || f.Step < 0 || !slices.Contains(Kinds(), f.Kind) {
 			return r, fmt.Errorf("invalid node, step or kind in the fault %v", f)
 		}
-		if len(ids) > 1 || f.Kind != Partition && f.Kind != CutLink { // a single node has no links to cut
+		cutsLinks := f.Kind == Partition || f.Kind == CutLink
+		if len(ids) > 1 || !cutsLinks { // a single node has no links to cut
 			r.Steps = append(r.Steps, f.step(ids))
 		}
 	}

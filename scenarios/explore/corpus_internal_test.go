@@ -89,7 +89,7 @@ func TestMutationsKeepToTheOptions(t *testing.T) {
 	var c corpus
 	for seed := range uint64(20) {
 		s := sample{recipe: wide.draw(seed), Reseeds: []Reseed{{0, seed}}, Score: maxScore}
-		s.Steps = drawSteps(wide.spaceOf(s.recipe), moment{run: s.run()}, seed)
+		s.Steps = drawSteps(wide.spaceOf(s.recipe), branchPoint{run: s.run()}, seed)
 		c.add(s)
 	}
 	for seed := range uint64(40) {
@@ -109,7 +109,7 @@ func TestAForkKeepsTheBeginningOfARun(t *testing.T) {
 	for seed := range uint64(10) {
 		r := s.draw(seed)
 		sp, old := s.spaceOf(r), Run{Start: r.Start, Reseeds: []Reseed{{0, 7}}}
-		old.Steps = drawSteps(sp, moment{run: old}, seed)
+		old.Steps = drawSteps(sp, branchPoint{run: old}, seed)
 		run := forkRun(sp, old, 99)
 		at := run.Reseeds[1].At
 		if err := run.check(sp.Topology); err != nil || at <= 0 || at >= r.FaultsFor || run.Reseeds[0] != old.Reseeds[0] ||

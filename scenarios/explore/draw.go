@@ -20,6 +20,18 @@ import (
 // the simulation. The harness, inside it, runs the others and confirms each with a probe. The generator is the
 // workload that creates streams and sends requests at random.
 
+// The second seed of each random source that is derived from a cluster's or a run's seed. Changing a value changes
+// the runs that each seed generates.
+const (
+	timelineSequence     = 0
+	recipeSequence       = 1
+	mutationSequence     = 2 // used with a cluster's seed
+	tacticSequence       = 2 // used with a run's seed
+	forkSequence         = 3
+	useNeighbourSequence = 4
+	neighbourSequence    = 5
+)
+
 // favouredFaults lists, by workload, the faults that are most likely to break the workload's claims.
 var favouredFaults = map[string][]string{
 	"expiry": {"clock-forward", "isolate"}, "placement": {"reset-connections"}, "settings": {"kill", "pause"},
@@ -29,57 +41,71 @@ var favouredFaults = map[string][]string{
 // plannerSpace returns the faults, targets and constraints from which the planner builds runs that begin at start.
 func (s Setup) plannerSpace(start Start, opts Options) planner.Space {
 	p := s.plan(start)
-	sp := planner.Space{Topology: p.Topology, Server: s.job.Build.Kind, Verbs: opts.Verbs, FixedArgs: opts.fixed,
-		QuorumLoss: true, Forming: start.Stage == FirstStart, NoSystemAccount: !guest.HasSystemLogin(p),
-		Objects: p.Targets(s.job.Build.Kind)}
-	sp.Verbs = slices.DeleteFunc(slices.Clone(sp.Verbs),
-		func(verb string) bool { return !s.promisesToSurvive(start, verb) })
+	kind := s.job.Build.Kind
+	isMembershipd := kind.Server().HasControlAPI()
+	unsurvivable := func(verb string) bool { return !s.promisesToSurvive(start, verb) }
+	sp := planner.Space{
+		Topology:        p.Topology,
+		Server:          kind,
+		Verbs:           slices.DeleteFunc(slices.Clone(opts.Verbs), unsurvivable),
+		FixedArgs:       opts.fixedArgs,
+		QuorumLoss:      true,
+		Forming:         start.Stage == FirstStart,
+		NoSystemAccount: !guest.HasSystemLogin(p),
+		Objects:         p.Targets(kind),
+		MayCorruptFiles: start.Corrupts,
+		// A node may be removed for good only if no data depends on that node alone.
+		MayRemoveNodes: s.Experiment == "" && !start.hasSingleReplicas(),
+		// The generator's streams are not in Objects. This stays false for membershipd, which manages stream moves itself.
+		HasUnlistedObjects: start.usesGenerator() && !isMembershipd,
+	}
 	if s.hasApp() {
 		sp.Apps = p.Instances()
 		sp.VerbsByWorkload = [][]string{AppVerbs()} // VerbsByWorkload lists the verbs that the planner favours
 	}
-	// A node may be removed for good only if no data depends on that node alone.
-	sp.MayRemoveNodes = s.Experiment == "" && !start.hasSingleReplicas()
-	// MayCorruptFiles allows file damage that the server does not promise to survive.
-	sp.MayCorruptFiles = start.Corrupts
-	// HasUnlistedObjects says that the generator's streams are not in sp.Objects. It is left unset for membershipd, which
-	// manages stream moves itself.
-	sp.HasUnlistedObjects = start.usesGenerator() && !sp.Server.Server().HasControlAPI()
-	// Adapt the space to each workload. Unreplicated means that its stream sometimes has a single replica, and
-	// ExpiresMessages that its messages expire after load.MaxAge, so no clock may jump that far.
 	for _, workload := range start.definitions() {
-		sp.MayRemoveNodes = sp.MayRemoveNodes && !workload.Has(load.Unreplicated) && workload.RunsOn(cluster.NATSServer)
-		if workload.Has(load.ExpiresMessages) && sp.Server.Server().Promises(cluster.GuardsClock) {
-			// The shortest lifetime that a message can have left, even at the end of the longest run.
-			sp.MaxAge = load.MaxAge - maxRun
-		}
-		for i, o := range sp.Objects {
-			if workload.Has(load.Unreplicated) && o.Stream == workload.ExplorationSpecs()[0].Stream() {
-				sp.Objects[i].Replicas = 1
-			}
-		}
-		// The expiry workload claims that messages do not expire late.
-		sp.NeedsTimelyExpiry = sp.NeedsTimelyExpiry || workload.Name == "expiry"
-		sp.VerbsByWorkload = append(sp.VerbsByWorkload, favouredFaults[workload.Name])
+		adaptToWorkload(&sp, workload)
 	}
 	for _, o := range p.Objects {
 		if c := o.StreamConfig; c != nil && (c.MaxAge > 0 || c.AllowMsgTTL) {
-			sp.MaxAge, sp.NeedsTimelyExpiry = time.Nanosecond, true // some message is always about to expire
+			sp.MaxAge = time.Nanosecond // some message is always about to expire
+			sp.NeedsTimelyExpiry = true
 		}
 	}
 	return sp
 }
 
+// adaptToWorkload restricts sp to the faults under which the workload's claims hold, and adds its favoured faults.
+func adaptToWorkload(sp *planner.Space, workload load.Definition) {
+	sometimesOneReplica := workload.Has(load.Unreplicated)
+	if sometimesOneReplica || !workload.RunsOn(cluster.NATSServer) {
+		sp.MayRemoveNodes = false
+	}
+	for i, o := range sp.Objects {
+		if sometimesOneReplica && o.Stream == workload.ExplorationSpecs()[0].Stream() {
+			sp.Objects[i].Replicas = 1
+		}
+	}
+	if workload.Has(load.ExpiresMessages) && sp.Server.Server().Promises(cluster.GuardsClock) {
+		// No clock may jump further than the lifetime that a message has left at the end of the longest run.
+		sp.MaxAge = load.MaxAge - maxRun
+	}
+	if workload.Name == "expiry" { // it claims that messages do not expire late
+		sp.NeedsTimelyExpiry = true
+	}
+	sp.VerbsByWorkload = append(sp.VerbsByWorkload, favouredFaults[workload.Name])
+}
+
 // drawSteps returns random steps for a run that continues from the time from.at, after the steps in from.run. With the
 // health workload, half of the runs instead get a single fault whose effect on the nodes' health can be checked; see
 // [Run.reactions].
-func drawSteps(sp planner.Space, from moment, seed uint64) []engine.StepSpec {
-	rng := rand.New(rand.NewPCG(seed, 0))
+func drawSteps(sp planner.Space, from branchPoint, seed uint64) []engine.StepSpec {
+	rng := rand.New(rand.NewPCG(seed, timelineSequence))
 	until := time.Duration(from.run.FaultsFor)
-	known := intersectNames(verbsWith(affectsHealth), sp.Verbs)
-	canCheckHealth := len(known) > 0 && from.at == 0 && slices.Contains(from.run.Workloads, load.Health)
+	healthVerbs := intersectNames(verbsWith(affectsHealth), sp.Verbs)
+	canCheckHealth := len(healthVerbs) > 0 && from.at == 0 && slices.Contains(from.run.Workloads, load.Health)
 	if canCheckHealth && rng.IntN(2) == 0 {
-		sp.Verbs = known
+		sp.Verbs = healthVerbs
 		sp.QuorumLoss = false
 		return sp.SingleFaultTimeline(rng, until)
 	}
@@ -97,11 +123,15 @@ func drawSteps(sp planner.Space, from moment, seed uint64) []engine.StepSpec {
 func nonConflicting(before, next []engine.StepSpec) []engine.StepSpec {
 	all := slices.Clone(before)
 	for _, step := range next {
-		if !slices.ContainsFunc(all, func(o engine.StepSpec) bool { return conflicts(o, step) || conflicts(step, o) }) {
+		if !conflictsWithAny(step, all) {
 			all = append(all, step)
 		}
 	}
 	return all[len(before):]
+}
+
+func conflictsWithAny(step engine.StepSpec, others []engine.StepSpec) bool {
+	return slices.ContainsFunc(others, func(o engine.StepSpec) bool { return conflicts(o, step) || conflicts(step, o) })
 }
 
 // removesNode reports whether a step takes a node out of its cluster.
@@ -110,10 +140,6 @@ func removesNode(step engine.StepSpec) bool {
 }
 
 // conflicts reports whether step b conflicts with step a. It is not symmetric, so callers check both orders.
-//
-// Apart from membership changes, it protects the steps that the harness executes inside the simulation. Their
-// probes would mistake the same fault on another node for their own, and the harness does not know when the
-// injector is keeping a daemon down.
 func conflicts(a, b engine.StepSpec) bool {
 	if a.Target.App != "" {
 		return conflictsOnApp(a, b)
@@ -126,8 +152,15 @@ func conflicts(a, b engine.StepSpec) bool {
 		return true // a removal together with a lost disk can also destroy a majority
 	}
 	if removesNode(a) { // healing b would restart the removed node
-		return b.Verb == "wrong-disk" || faultB.Group != "network" && slices.Contains(b.Target.Nodes, a.Target.Nodes[0])
+		hitsRemovedNode := faultB.Group != "network" && slices.Contains(b.Target.Nodes, a.Target.Nodes[0])
+		return hitsRemovedNode || b.Verb == "wrong-disk"
 	}
+	return disturbsHarnessStep(a, b)
+}
+
+// disturbsHarnessStep reports whether the harness runs a, and b would get in its way. The probe of a would mistake the
+// same fault on another node for its own, and the harness does not know when the injector is keeping a daemon down.
+func disturbsHarnessStep(a, b engine.StepSpec) bool {
 	if isDirect(a) || len(a.Target.Nodes) == 0 || !planner.Overlap(a, b) {
 		return false
 	}

@@ -25,7 +25,7 @@ type examples struct {
 func (x *examples) add(r Result, f Failure) bool {
 	// A stream's description has its options and then its past events, as in "R3, memory; after purge, restart".
 	failedStream := r.symptoms[f].stream
-	options, _, _ := strings.Cut(r.options[failedStream], ";")
+	options, _, _ := strings.Cut(r.streamOptions[failedStream], ";")
 	newOptions := without(strings.Split(options, ", "), x.options...)
 	if len(newOptions) == 0 || len(x.clusterSeeds) == maxExamples || slices.Contains(x.clusterSeeds, r.Run.Seed) {
 		return false
@@ -39,19 +39,23 @@ func (x *examples) add(r Result, f Failure) bool {
 // other failures of r that are worth saving to Options.Example. The caller holds e.mu.
 func (e *explorer) reportFindings(r Result, first []Failure) error {
 	for _, f := range r.Failed {
-		var report func(Finding) error
 		found := e.Finding(r, f)
-		cause := f.Name() + " " + found.Cause
-		kept := e.examples[cause]
+		found.example = !slices.Contains(first, f)
 		// A known bug, or a failure that is no regression, is set aside and needs no examples. A first failure is added
 		// too, so that later examples must differ from it.
-		if !found.SetAside() && kept.add(r, f) {
-			e.examples[cause] = kept
-			report = e.opts.Example
+		cause := f.Name() + " " + found.Cause
+		saved := e.examples[cause]
+		worthSaving := !found.SetAside() && saved.add(r, f)
+		if worthSaving {
+			e.examples[cause] = saved
 		}
-		found.example = !slices.Contains(first, f)
-		if !found.example {
+
+		var report func(Finding) error
+		switch {
+		case !found.example:
 			report = e.opts.Found
+		case worthSaving:
+			report = e.opts.Example
 		}
 		if report == nil { // not worth saving, or the caller has set no callback
 			continue

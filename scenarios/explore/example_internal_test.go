@@ -17,7 +17,7 @@ func TestOtherOptionsGiveAnotherExample(t *testing.T) {
 	for seed, options := range []string{"R3, max_age", "R3; after purge", "R3, first_seq", "R3, first_seq, max_age"} {
 		f := Failure{"model-allows", "acked-missing", options}
 		r := Result{Run: Run{Start: Start{Seed: uint64(seed)}, Reseeds: []Reseed{{}}}, Failed: []Failure{f},
-			options: map[string]string{"S1": options}, symptoms: map[Failure]symptom{f: {stream: "S1", cause: "lost"}}}
+			streamOptions: map[string]string{"S1": options}, symptoms: map[Failure]symptom{f: {stream: "S1", cause: "lost"}}}
 		if err := e.reportFindings(r, e.summary.Count(r)); err != nil {
 			t.Fatal(err)
 		}

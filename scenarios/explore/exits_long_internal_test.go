@@ -31,7 +31,7 @@ func TestPanicIsAFinding(t *testing.T) {
 	p := must(newPlayer(ctx, s, Start{Seed: 1, Workloads: []string{"core"}, FaultsFor: 3 * second}, Output{}))(t)
 	for name, cpu := range map[string]time.Duration{"the node is killed later": 0, "a busy loop follows": time.Hour} {
 		t.Run(name, func(t *testing.T) {
-			plant := func(w *simulation.World, _ *injector, at Offset, _ func() moment) {
+			plant := func(w *simulation.World, _ *injector, at Offset, _ func() branchPoint) {
 				switch m := w.Machines[0]; at {
 				case second:
 					server := m.Program
@@ -40,7 +40,7 @@ func TestPanicIsAFinding(t *testing.T) {
 					if err := m.Start(); err != nil {
 						t.Fatal(err)
 					}
-					w.RunUntil(slice, func() bool { return !m.Running() })
+					w.RunUntil(timeSlice, func() bool { return !m.Running() })
 					m.Program = server
 				case 2 * second:
 					m.CPUTime += cpu

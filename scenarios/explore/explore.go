@@ -64,9 +64,9 @@ type Options struct {
 	// Example gets a few more runs of a cause, whose streams have other options. They may show other bugs.
 	Example func(Finding) error
 
-	fixed      map[string]planner.Args // see [Options.withVerbs]
-	namesVerbs bool                    // every run then has some of them
-	neighbours int                     // percent of the clusters; see [Setup.withNeighbours]
+	fixedArgs         map[string]planner.Args // see [Options.withVerbs]
+	userChoseVerbs    bool                    // every run then has some of them
+	neighboursPercent int                     // percent of the clusters; see [Setup.withNeighbours]
 }
 
 // Check returns what is wrong with the options for any target.
@@ -130,8 +130,8 @@ type explorer struct {
 	stale   int
 	summary Summary
 
-	rates    map[Cause]*causeStats // of the comparisons with the baseline
-	examples map[string]examples   // by name and cause
+	statsByCause map[Cause]*causeStats // of the comparisons with the baseline
+	examples     map[string]examples   // by name and cause
 }
 
 // Explore runs random plans of faults until a limit is reached or ctx ends. Each run is exact: see
@@ -153,7 +153,7 @@ func Explore(ctx context.Context, s Setup, opts Options) (Summary, error) {
 	e := &explorer{Setup: s, opts: opts, began: time.Now(), next: opts.Seed + c.Seeds + uint64(opts.Shard-1),
 		swarm: swarm{Setup: s, opts: opts, unusedThemes: shuffled(rand.New(rand.NewPCG(opts.Seed, uint64(opts.Shard))),
 			intersectNames(c.Themes, s.features(opts)))}, corpus: c,
-		rates: map[Cause]*causeStats{}, examples: map[string]examples{},
+		statsByCause: map[Cause]*causeStats{}, examples: map[string]examples{},
 		summary: Summary{Target: s.Target, Digest: s.job.Build.Digest, Seed: opts.Seed, Shard: opts.Shard,
 			Shards: opts.Shards, Failed: map[string]int{}, NotJudged: map[string]int{}, Version: s.job.Build.Version,
 			Notes:    slices.Concat(s.notes, notes),
@@ -210,7 +210,7 @@ func (s Setup) complete(opts Options) (_ Options, notes []string, err error) {
 	}
 	notes, opts = append(notes, opts.Notes()...), opts.withVerbs()
 	verbs, named := opts.Verbs, len(opts.Verbs) > 0
-	if opts.namesVerbs = named; !named {
+	if opts.userChoseVerbs = named; !named {
 		verbs = s.defaultVerbs()
 	}
 	opts.Verbs = slices.DeleteFunc(verbs, func(verb string) bool {
@@ -289,7 +289,7 @@ func (e *explorer) seed() uint64 {
 // exploreCluster forms a cluster, and does runs on copies of it for as long as they gain something.
 func (e *explorer) exploreCluster(ctx context.Context) error {
 	seed := e.seed()
-	if withChance(rand.New(rand.NewPCG(seed, 4)), e.opts.neighbours) {
+	if withChance(rand.New(rand.NewPCG(seed, useNeighbourSequence)), e.opts.neighboursPercent) {
 		return e.exploreNeighbours(ctx, seed)
 	}
 	e.mu.Lock()
@@ -301,7 +301,7 @@ func (e *explorer) exploreCluster(ctx context.Context) error {
 	}
 	c, runs := &search{player: p, space: e.swarm.spaceOf(start.recipe), best: start,
 		visit: visit{all: &e.corpus.reached}}, minRuns
-	if c.best.Score = 0; !p.loaded {
+	if c.best.Score = 0; !p.loadStarted {
 		c.space, c.best.Reseeds, runs = planner.Space{}, nil, 1 // the claims say why
 	}
 	return e.search(ctx, c, runs)
@@ -336,8 +336,8 @@ type search struct {
 	visit  visit
 	runs   int
 	failed int
-	best   sample   // of the corpus, until a run has a score
-	todo   []moment // at which something was new
+	best   sample        // of the corpus, until a run has a score
+	todo   []branchPoint // at which something was new
 
 	scripts []script.Script // whose neighbours take the place of space; they get no score
 }
@@ -348,7 +348,7 @@ func (e *explorer) run(ctx context.Context, c *search) (score float64, err error
 	if v.news, v.gain = 0, 0; c.runs == 0 {
 		usual = &e.corpus.First
 	}
-	var kept *moment
+	var kept *branchPoint
 	var blocks []int
 	addCode := func(w *simulation.World) {
 		for _, m := range simulated.NodesOf(w) {
@@ -361,7 +361,7 @@ func (e *explorer) run(ctx context.Context, c *search) (score float64, err error
 	obs := observer{
 		line:  v.addLine,
 		ended: func(w *simulation.World) error { addCode(w); return nil },
-		pause: func(w *simulation.World, in *injector, at Offset, take func() moment) {
+		pause: func(w *simulation.World, in *injector, at Offset, take func() branchPoint) {
 			for _, state := range append(in.raft.States(), in.state()) {
 				v.addState(state)
 			}
@@ -394,7 +394,7 @@ func (e *explorer) run(ctx context.Context, c *search) (score float64, err error
 		e.mu.Unlock()
 	}
 	if score > 1 && kept != nil {
-		c.todo = slices.Repeat([]moment{*kept}, moreRuns)
+		c.todo = slices.Repeat([]branchPoint{*kept}, moreRuns)
 	}
 	if score > max(1, c.best.Score) {
 		c.best.Reseeds, c.best.Steps, c.best.Score = res.Run.Reseeds, res.Run.Steps, score

@@ -37,7 +37,7 @@ func drawn(size int, seed uint64, opts Options) Run {
 	run := Run{Start: Start{Seed: 7, Workloads: []string{"key-value"}, Stage: Restarted,
 		FaultsFor: Offset(guest.LongFaultPhase)},
 		Reseeds: []Reseed{{0, 7}, {Offset(1250 * time.Millisecond), 8}}}
-	run.Steps = drawSteps(s.plannerSpace(run.Start, opts.withVerbs()), moment{run: run}, seed)
+	run.Steps = drawSteps(s.plannerSpace(run.Start, opts.withVerbs()), branchPoint{run: run}, seed)
 	return run.withFaults(s.layout(run.Start))
 }
 

@@ -218,7 +218,7 @@ func (s stored) decode() (f Finding, err error) {
 	}
 	if s.Plan != nil {
 		f.script = s.Plan.Script
-		for _, step := range oneByOne(renameDamageKey(s.Plan.Steps, damageKeyInPlan, damageKeyInRun)) {
+		for _, step := range splitByNode(renameDamageKey(s.Plan.Steps, damageKeyInPlan, damageKeyInRun)) {
 			if step.At == nil && (!planner.IsFault(step) || isPrepared(step)) {
 				continue
 			}

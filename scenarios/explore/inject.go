@@ -73,8 +73,8 @@ type injector struct {
 	now     time.Duration // of the latest change to a disk, as World.Now
 	journal journal
 
-	raft   *raft.Monitor // has followed the world since its first start
-	synced bool          // a power failure takes nothing that a server has acknowledged
+	raft            *raft.Monitor // has followed the world since its first start
+	syncsEveryWrite bool          // a power failure takes nothing that a server has acknowledged
 }
 
 // A fault is a step of a run. It never changes, so copies of an injector share it.
@@ -103,7 +103,7 @@ func newInjector(t cluster.Topology, steps []engine.StepSpec) *injector {
 // add plans more steps. Changes at the same time have the order in which their steps begin,
 // whenever they were added: a replay depends on it.
 func (in *injector) add(steps []engine.StepSpec) {
-	for _, step := range oneByOne(steps) {
+	for _, step := range splitByNode(steps) {
 		f := &fault{StepSpec: step, args: planner.ArgsOf(step), traits: planner.Traits(step), direct: isDirect(step)}
 		for _, id := range step.Target.Nodes {
 			f.nodes = append(f.nodes, slices.Index(in.ids, id))

@@ -22,17 +22,19 @@ import (
 // also explains that stream's stalls and wrong counts in the same run, but not a loss. Known returns "" for a
 // failure that the baseline was shown to lack, and for a [Finding.Loss].
 func (r Result) Known(f Failure) string {
-	if r.compared[f].verdict == baselinePasses || r.symptoms[f].loss {
+	s := r.symptoms[f]
+	if r.compared[f].showsRegression() || s.loss {
 		return ""
 	}
-	own := r.symptoms[f]
+	if s.known != "" || s.stream == "" {
+		return s.known
+	}
 	for _, other := range r.Failed {
-		cause := r.symptoms[other]
-		if own.stream != "" && cause.stream == own.stream && bugs.ExplainsFailure(cause.known, f.Name()) {
-			own.known = cmp.Or(own.known, cause.known)
+		if o := r.symptoms[other]; o.stream == s.stream && bugs.ExplainsFailure(o.known, f.Name()) {
+			return o.known
 		}
 	}
-	return own.known
+	return ""
 }
 
 // DescribeBug returns a one-line description of a known bug, with a link to its documentation.
@@ -45,19 +47,19 @@ func DescribeBug(name string) string {
 	return name // the name comes from another release of chaos
 }
 
-// matchKnownBug matches a symptom against the known bugs and, on membershipd, the accepted failures. If membershipd
-// has lost or altered data, a matching signature is ignored, unless the failure is accepted or
-// [bugs.MayExcuseLoss] allows that bug.
+// matchKnownBug returns s, the explorer's internal description of failure f, with these fields set:
+//
+//   - known: the known bug whose signature f matches, unless f is a loss;
+//   - accepted: f is on the list of membershipd's investigated and accepted failures;
+//   - loss: membershipd lost or altered data, and neither that list nor [bugs.MayExcuseLoss] allows it.
 func (r Result) matchKnownBug(f Failure, s symptom) symptom {
-	// Build a temporary Finding only to get its marks. r.logs.text has one log for each node.
-	found := Finding{Target: Target{Nodes: len(r.logs.text)}, Failure: f, Errors: s.errors, Run: r.Run}
-	marks := found.Marks()
+	logsByNode := r.logs.text
+	marks := Finding{Target: Target{Nodes: len(logsByNode)}, Failure: f, Errors: s.errors, Run: r.Run}.Marks()
 	marks.Stream = s.stream
-	marks.Logs = slices.Collect(maps.Values(r.logs.text))
+	marks.Logs = slices.Collect(maps.Values(logsByNode))
 	known := bugs.Recognise(r.build, marks)
 	if r.build == string(engine.DefaultKind) { // membershipd
-		streamOptions := r.options[s.stream] // such as "R3, memory; after purge, restart"
-		s.accepted = bugs.Accepted(marks, streamOptions)
+		s.accepted = bugs.Accepted(marks, r.streamOptions[s.stream])
 		// If the symptom does not state its harm, the failure's code implies it.
 		harm := cmp.Or(s.harm, check.Spec{}.Harm(check.Result{Code: f.Code}))
 		s.loss = harm.ToData() && !s.accepted && !bugs.MayExcuseLoss(known)

@@ -113,7 +113,7 @@ func TestANodeThatIsNotReadySaysWhy(t *testing.T) {
 func TestAKnownBugExplainsOnlyTheStreamThatItDamaged(t *testing.T) {
 	const mirror = "R3, file, mirror"
 	r := Result{build: "nats-server@v2.15.3",
-		options: map[string]string{"C1": mirror, "S1": "R3, file"}}
+		streamOptions: map[string]string{"C1": mirror, "S1": "R3, file"}}
 	r.fail("model-allows", "wrong-state", symptom{detail: "Stream C1 [" + mirror + "] counts 2 messages.", cause: "a"},
 		symptom{detail: "Consumer C1 [ack_none] of stream S1 [R3, file] counts 2 messages.", cause: "b"})
 	r.fail("assertions-hold", check.CodeAssertion, symptom{detail: `{"err":"last sequence mismatch","stream":"C1"}`})
@@ -127,7 +127,7 @@ func TestAKnownBugExplainsOnlyTheStreamThatItDamaged(t *testing.T) {
 }
 
 func TestABrokenStreamIsOneFinding(t *testing.T) {
-	r := Result{options: map[string]string{"S1": "R1, file", "S2": "R1, file"}}
+	r := Result{streamOptions: map[string]string{"S1": "R1, file", "S2": "R1, file"}}
 	r.fail("model-allows", "acked-missing", symptom{detail: "Stream S1 lost a message."})
 	r.fail("model-allows", "wrong-state", symptom{detail: "Stream S1 counts 2."}, symptom{detail: "Stream S2 counts 2."})
 	if len(r.Failed) != 2 || r.Failed[0].Code != "acked-missing" || !strings.HasPrefix(r.Failed[1].Detail, "Stream S2") {

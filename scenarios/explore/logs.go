@@ -73,7 +73,7 @@ func (l nodeLogs) recent(at int64) (all []string) {
 	for _, node := range slices.Sorted(maps.Keys(l.text)) {
 		first, seen := len(all), map[string]bool{}
 		for text := range l.complaints(node, at) {
-			if kind := (logLine{node, text}).general(); !seen[kind] {
+			if kind := (logLine{node, text}).withoutRunDetails(); !seen[kind] {
 				all, seen[kind] = slices.Insert(all, first, node+": "+text), true
 			}
 			if len(seen) == errorsOfNode {
@@ -109,4 +109,6 @@ func (l nodeLogs) complaints(node string, at int64) iter.Seq[string] {
 	}
 }
 
-func (l logLine) general() string { return general(objectNames.ReplaceAllString(l.text, "")) }
+func (l logLine) withoutRunDetails() string {
+	return withoutRunDetails(objectNames.ReplaceAllString(l.text, ""))
+}

@@ -18,13 +18,21 @@ import (
 // mutatedPercent is the share of clusters that are derived from a sample, if the corpus has good samples.
 const mutatedPercent = 25
 
+// The ways to mutate a sample, which are equally likely.
+const (
+	mutateRun = iota
+	mutateCluster
+	mutateFaults
+	mutateFeatures
+	mutationKinds
+)
+
 // next returns the recipe for the next cluster: a new random recipe, or a mutation of a sample's recipe. It may
 // also return a sample unchanged and with its steps, for the caller to fork; see [forkRun].
 func (s *swarm) next(c *corpus, seed uint64) sample {
-	rng := rand.New(rand.NewPCG(seed, 2)) // 2 selects another random sequence than that of s.draw
+	rng := rand.New(rand.NewPCG(seed, mutationSequence))
 	// draw consumes workloads and themes that have not had their turn yet. Save both lists to undo that.
-	deck := s.unusedWorkloads
-	themes := s.unusedThemes
+	workloads, themes := s.unusedWorkloads, s.unusedThemes
 	fresh := s.draw(seed)
 	if !withChance(rng, mutatedPercent) {
 		return sample{recipe: fresh}
@@ -39,23 +47,23 @@ func (s *swarm) next(c *corpus, seed uint64) sample {
 		return sample{recipe: fresh}
 	}
 	// The fresh recipe is discarded, so its workloads and theme have not had their turn.
-	s.unusedWorkloads, s.unusedThemes = deck, themes
+	s.unusedWorkloads, s.unusedThemes = workloads, themes
 	r := old.recipe
 	r.Seed = seed
-	switch rng.IntN(4) {
-	case 0: // fork the same run or, if it is no longer allowed, only change the seed
+	switch rng.IntN(mutationKinds) {
+	case mutateRun: // fork the same run or, if it is no longer allowed, only change the seed
 		if s.couldGenerateRun(old) {
 			return old
 		}
-	case 1: // a new cluster, and new faults
+	case mutateCluster:
 		s.drawTopology(rng, &r)
 		s.drawSettings(rng, &r)
-		fallthrough
-	case 2: // new faults
+		fallthrough // the possible faults depend on the cluster
+	case mutateFaults:
 		s.drawStage(rng, &r)
 		drawRate(rng, &r)
 		s.drawFaults(rng, &r)
-	case 3: // other features
+	case mutateFeatures:
 		s.crossFeatures(rng, &r, fresh.Features)
 		drawLockPauses(rng, &r)
 	}
@@ -64,18 +72,20 @@ func (s *swarm) next(c *corpus, seed uint64) sample {
 
 // crossFeatures keeps most features of a recipe, and adds some of the others.
 func (s *swarm) crossFeatures(rng *rand.Rand, r *recipe, others []string) {
-	some := func(names []string, percent int) []string {
+	keepPercent := func(percent int, names []string) []string {
 		return slices.DeleteFunc(slices.Clone(names), func(string) bool { return !withChance(rng, percent) })
 	}
-	// A recipe with a theme keeps about half of its features, and gets new ones that suit the theme.
-	if slices.Contains(r.Features, r.Theme) && len(s.opts.Features) == 0 {
-		r.Features = intersectNames(s.features(s.opts),
-			append(some(r.Features, 50), generate.PickRelatedFeatures(rng, r.Theme, s.oldestRelease())...))
+	allowed := s.features(s.opts)
+	fixedByUser := len(s.opts.Features) > 0
+	if slices.Contains(r.Features, r.Theme) && !fixedByUser {
+		kept := keepPercent(50, r.Features)
+		suitingTheme := generate.PickRelatedFeatures(rng, r.Theme, s.oldestRelease())
+		r.Features = intersectNames(allowed, append(kept, suitingTheme...))
 		return
 	}
-	// intersectNames keeps the allowed features that were picked. Features that the user has fixed are never changed.
-	crossed := intersectNames(s.features(s.opts), append(some(r.Features, 70), some(others, 30)...))
-	if len(crossed) > 0 && len(s.opts.Features) == 0 {
+	kept := keepPercent(70, r.Features)
+	added := keepPercent(30, others)
+	if crossed := intersectNames(allowed, append(kept, added...)); len(crossed) > 0 && !fixedByUser {
 		r.Features = crossed
 	}
 }
@@ -85,8 +95,8 @@ func (s *swarm) crossFeatures(rng *rand.Rand, r *recipe, others []string) {
 func (s *swarm) couldGenerate(start Start) bool {
 	o := s.opts
 	names := varietyOf(start.Variant)
-	if start.Topology == "" && len(s.topologies(o)) == 0 { // the target fixes the topology
-		names = names[1:] // drop the topology
+	if targetFixesTopology := start.Topology == "" && len(s.topologies(o)) == 0; targetFixesTopology {
+		names = names[1:] // names has the topology, followed by the settings and features
 	}
 	if s.drawable == nil {
 		s.drawable = slices.Concat(s.possibleVariety(o), o.Workloads, o.Stages)
@@ -130,17 +140,15 @@ func (s *swarm) couldGenerateRun(old sample) bool {
 
 func (s sample) run() Run { return Run{Start: s.Start, Reseeds: s.Reseeds, Steps: s.Steps} }
 
-// forkRun returns a run that equals old up to a random slice boundary, and then continues with new faults and
-// new random events.
-//
-// A slice is the fixed interval of virtual time by which the simulation is advanced.
+// forkRun returns a run that equals old up to a random time strictly inside the fault phase, and then continues with
+// new faults and new random events. That time is a multiple of timeSlice, because snapshots are taken only then.
 func forkRun(sp planner.Space, old Run, seed uint64) Run {
-	slicesOfFaults := uint64(old.FaultsFor / Offset(slice))
-	// Pick a boundary strictly inside the fault phase. 3 selects a separate random sequence for the seed.
-	at := Offset(1+rand.New(rand.NewPCG(seed, 3)).Uint64N(slicesOfFaults-1)) * Offset(slice)
+	rng := rand.New(rand.NewPCG(seed, forkSequence))
+	sliceCount := uint64(old.FaultsFor / Offset(timeSlice))
+	at := Offset(1+rng.Uint64N(sliceCount-1)) * Offset(timeSlice)
 	run := Run{Start: old.Start, Steps: stepsBetween(old.Steps, 0, at)}
 	run.Reseeds = append(slices.DeleteFunc(slices.Clone(old.Reseeds), func(r Reseed) bool { return r.At >= at }),
 		Reseed{At: at, Seed: seed})
-	run.Steps = slices.Concat(run.Steps, drawSteps(sp, moment{at: at, run: run}, seed))
+	run.Steps = slices.Concat(run.Steps, drawSteps(sp, branchPoint{at: at, run: run}, seed))
 	return run
 }

@@ -16,8 +16,8 @@ import (
 // A script is a fixed list of requests and faults. The explorer forms many simulated clusters, each in one stage:
 // its state when the faults begin. The stage guest.StageScript is an empty cluster that runs a script.
 
-// neighboursPercent is the share of clusters that run neighbours when other stages are enabled too.
-const neighboursPercent = 15
+// mixedNeighboursPercent is the share of clusters that run neighbours when other stages are enabled too.
+const mixedNeighboursPercent = 15
 
 // withNeighbours removes the script stage from o.Stages, and sets the share of clusters that run neighbours.
 // The scripts are written for membershipd and bring their own nodes, requests and faults, so options that
@@ -26,19 +26,20 @@ func (s Setup) withNeighbours(o Options) (Options, error) {
 	defaultCluster := s.Experiment == "" && s.Nodes == 0
 	defaultOptions := o.FaultsFor == 0 && len(slices.Concat(o.Verbs, o.Kinds, o.Workloads, o.Features, o.Topologies)) == 0
 	isMembershipd := s.job.Build.Kind.Server().HasControlAPI()
-	suits := isMembershipd && defaultCluster && defaultOptions
-	named := slices.Contains(o.Stages, guest.StageScript) // the user asked for the script stage
-	others := without(o.Stages, guest.StageScript)
+	possible := isMembershipd && defaultCluster && defaultOptions
+	requested := slices.Contains(o.Stages, guest.StageScript)
+	otherStages := without(o.Stages, guest.StageScript)
+	allStages := len(o.Stages) == 0
 	switch {
-	case named && !suits:
+	case requested && !possible:
 		return o, fmt.Errorf("the stage %s requires membershipd, and allows no options for nodes, workloads or faults",
 			guest.StageScript)
-	case named && len(others) == 0:
-		o.neighbours = 100 // percent
-	case named, suits && len(others) == 0: // named along with other stages, or no stage was named at all
-		o.neighbours = neighboursPercent
+	case requested && len(otherStages) == 0:
+		o.neighboursPercent = 100
+	case requested, possible && allStages:
+		o.neighboursPercent = mixedNeighboursPercent
 	}
-	o.Stages = others
+	o.Stages = otherStages
 	return o, nil
 }
 
@@ -54,7 +55,7 @@ func (e *explorer) exploreNeighbours(ctx context.Context, seed uint64) error {
 		return err
 	}
 	c := &search{player: p, visit: visit{all: &e.corpus.reached}, scripts: known}
-	if !p.loaded { // the harness ended before the cluster was ready
+	if !p.loadStarted { // the harness ended before the cluster was ready
 		c.scripts = nil
 		c.best.Start = start
 		return e.search(ctx, c, 1) // one run, whose claims report why the cluster did not start
@@ -64,7 +65,7 @@ func (e *explorer) exploreNeighbours(ctx context.Context, seed uint64) error {
 
 // nextNeighbours runs the neighbours of one randomly picked script, in one run that branches from the snapshot.
 func (c *search) nextNeighbours(ctx context.Context, seed uint64, obs observer) (Result, error) {
-	rng := rand.New(rand.NewPCG(seed, 5)) // 5 is arbitrary, but differs from the other uses of this seed
+	rng := rand.New(rand.NewPCG(seed, neighbourSequence))
 	start := c.root.run.Start
 	near := pick(rng, c.scripts).Mutations(rng, c.layout(start).Members())
 	return c.repeat(ctx, Run{Start: start, Reseeds: []Reseed{{At: 0, Seed: seed}}, script: &near}, obs)

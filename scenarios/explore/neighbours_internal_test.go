@@ -16,9 +16,10 @@ func TestNeighboursLeaveANarrowedSearchAlone(t *testing.T) {
 		opts    Options
 		percent int
 	}{
-		"by default":     {cluster.Membershipd, Options{}, neighboursPercent},
-		"alone":          {cluster.Membershipd, Options{Stages: scripts}, 100},
-		"among others":   {cluster.Membershipd, Options{Stages: []string{Running, guest.StageScript}}, neighboursPercent},
+		"by default": {cluster.Membershipd, Options{}, mixedNeighboursPercent},
+		"alone":      {cluster.Membershipd, Options{Stages: scripts}, 100},
+		"among others": {cluster.Membershipd, Options{Stages: []string{Running, guest.StageScript}},
+			mixedNeighboursPercent},
 		"other stages":   {cluster.Membershipd, Options{Stages: []string{Running}}, 0},
 		"named faults":   {cluster.Membershipd, Options{Verbs: []string{"kill"}}, 0},
 		"plain server":   {cluster.NATSServer, Options{}, 0},
@@ -29,8 +30,8 @@ func TestNeighboursLeaveANarrowedSearchAlone(t *testing.T) {
 		s.job.Build.Kind = c.kind
 		got, err := s.withNeighbours(c.opts)
 		if (err != nil) != (c.percent == refused) ||
-			err == nil && (got.neighbours != c.percent || slices.Contains(got.Stages, guest.StageScript)) {
-			t.Errorf("%s: %d %%, with the stages %v (%v)", name, got.neighbours, got.Stages, err)
+			err == nil && (got.neighboursPercent != c.percent || slices.Contains(got.Stages, guest.StageScript)) {
+			t.Errorf("%s: %d %%, with the stages %v (%v)", name, got.neighboursPercent, got.Stages, err)
 		}
 	}
 }

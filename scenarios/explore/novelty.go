@@ -66,7 +66,7 @@ func (r *reached) unreached(names []string) (left []string) {
 type visit struct {
 	all            *reached
 	blocks, states tally           // 1 for what it has reached
-	lines          map[string]bool // that it has seen, with 0 for each digit; [particulars] is slow
+	lines          map[string]bool // that it has seen, with 0 for each digit; [namesAndNumbers] is slow
 
 	// Of the current run:
 
@@ -106,9 +106,9 @@ func (v *visit) addState(state string) {
 	v.count(&v.all.States, &v.states, int(h.Sum32()%stateSlots))
 }
 
-// particulars are what differs between two log lines that say the same: quoted names, and words with
+// namesAndNumbers matches what differs between two log lines that say the same: quoted names, and words with
 // digits or in capitals.
-var particulars = regexp.MustCompile(`'[^']*'|\[[^\]]*\]|[\w$.+/:-]*([0-9]|[A-Z]\w*[A-Z])[\w$.+/:µ-]*`)
+var namesAndNumbers = regexp.MustCompile(`'[^']*'|\[[^\]]*\]|[\w$.+/:-]*([0-9]|[A-Z]\w*[A-Z])[\w$.+/:µ-]*`)
 
 func (v *visit) addLine(line string) {
 	plain := strings.Map(func(r rune) rune {
@@ -122,6 +122,6 @@ func (v *visit) addLine(line string) {
 	}
 	if !v.lines[plain] {
 		v.lines[plain] = true
-		v.addState(particulars.ReplaceAllString(plain, ""))
+		v.addState(namesAndNumbers.ReplaceAllString(plain, ""))
 	}
 }

@@ -74,7 +74,8 @@ func (f Finding) planOn(p plan.Plan) plan.Plan {
 	case Lagging:
 		p.Steps = []engine.StepSpec{work, down(Lagging, faults.Duration(guest.TrafficDuration+guest.CompactionDelay))}
 	}
-	if p.Steps = append(p.Steps, renameDamageKey(joined(f.Steps), damageKeyInRun, damageKeyInPlan)...); f.OneDown {
+	p.Steps = append(p.Steps, renameDamageKey(joinSimultaneous(f.Steps), damageKeyInRun, damageKeyInPlan)...)
+	if f.OneDown {
 		p.Steps = append(p.Steps, down(oneDown, p.Checks.LongestWriteGap+work.For))
 	}
 	if p.App != nil {
@@ -128,7 +129,7 @@ func (f Finding) LoggedIn(bundle fs.FS) bool {
 	for _, file := range files {
 		log, _ := fs.ReadFile(bundle, file) // or it shows nothing
 		for _, m := range complaint.FindAllStringSubmatch(string(log), -1) {
-			if sameCause(f.Cause, what+lastErrors+logLine{text: m[5]}.general()) {
+			if sameCause(f.Cause, what+lastErrors+logLine{text: m[5]}.withoutRunDetails()) {
 				return true
 			}
 		}
@@ -141,9 +142,9 @@ func perNode(step engine.StepSpec) bool {
 	return isDirect(step) && step.Verb != "partition" && step.Verb != "cut-links"
 }
 
-// joined makes one step of those that do the same to several nodes at the same time. The probes of
+// joinSimultaneous makes one step of those that do the same to several nodes at the same time. The probes of
 // separate steps would see each other's faults.
-func joined(steps []engine.StepSpec) (all []engine.StepSpec) {
+func joinSimultaneous(steps []engine.StepSpec) (all []engine.StepSpec) {
 	for _, step := range steps {
 		if n := len(all); n > 0 && perNode(step) {
 			if last := &all[n-1]; last.Verb == step.Verb && *last.At == *step.At && last.For == step.For &&
@@ -157,8 +158,8 @@ func joined(steps []engine.StepSpec) (all []engine.StepSpec) {
 	return all
 }
 
-// oneByOne undoes [joined].
-func oneByOne(steps []engine.StepSpec) (all []engine.StepSpec) {
+// splitByNode undoes [joinSimultaneous].
+func splitByNode(steps []engine.StepSpec) (all []engine.StepSpec) {
 	for _, step := range steps {
 		if !perNode(step) {
 			all = append(all, step)

@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	// slice is how long a world runs between two looks at what is new. Snapshots are taken at its ends
+	// timeSlice is how long a world runs between two looks at what is new. Snapshots are taken at its ends
 	// only.
-	slice = 250 * time.Millisecond
+	timeSlice = 250 * time.Millisecond
 	// maxRun ends a run that does not end, in virtual time after the load began.
 	maxRun = 15 * time.Minute
 
@@ -30,9 +30,9 @@ const (
 	cpuShare = 0.05
 )
 
-// A moment is a world between two events, with how it came about. Any number of runs can continue
+// A branchPoint is a world between two events, with how it came about. Any number of runs can continue
 // from it.
-type moment struct {
+type branchPoint struct {
 	snapshot *simulation.Snapshot
 	at       Offset
 	run      Run       // what led here
@@ -42,10 +42,10 @@ type moment struct {
 // A player runs one cluster with one load.
 type player struct {
 	Setup
-	out    Output
-	root   moment        // the load has just begun
-	begin  time.Duration // the same moment, as World.Now
-	loaded bool          // false if the harness ended before the load began
+	out         Output
+	root        branchPoint   // the load has just begun
+	begin       time.Duration // the same moment, as World.Now
+	loadStarted bool          // false if the harness ended before the load began
 }
 
 // newPlayer forms the cluster and begins the load. All runs continue from there, and write to out.
@@ -61,7 +61,7 @@ func newPlayer(ctx context.Context, s Setup, start Start, out Output) (*player, 
 	}
 	defer w.Close()
 	in := newInjector(p.job.Topology, nil)
-	w.Log, in.synced = out.Log, s.syncsEveryWrite(start)
+	w.Log, in.syncsEveryWrite = out.Log, s.syncsEveryWrite(start)
 	p.attachRaftMonitor(w, in, nil)
 	begun := false
 	output := &simulated.Output{Progress: func(at engine.Progress) {
@@ -72,7 +72,7 @@ func newPlayer(ctx context.Context, s Setup, start Start, out Output) (*player, 
 		return nil, err
 	}
 	for !begun && harness.Running() && ctx.Err() == nil && w.Now() < maxRun {
-		w.RunUntil(slice, func() bool { return begun || !harness.Running() })
+		w.RunUntil(timeSlice, func() bool { return begun || !harness.Running() })
 		if err := simulated.CheckLoad(w, p.job); err != nil {
 			return nil, err
 		}
@@ -83,11 +83,11 @@ func newPlayer(ctx context.Context, s Setup, start Start, out Output) (*player, 
 	if err := output.Check(harness, maxRun); !begun && err != nil {
 		return nil, fmt.Errorf("form a cluster with the seed %d: %w", start.Seed, err)
 	}
-	p.begin, p.loaded = w.Now(), begun
+	p.begin, p.loadStarted = w.Now(), begun
 	for _, m := range simulated.NodesOf(w) {
 		m.PauseAtLocks(simulation.Pauses{Strategy: start.LockPauses}, p.begin+time.Duration(start.FaultsFor))
 	}
-	p.root = moment{snapshot: w.Snapshot(), run: Run{Start: start}, injector: in}
+	p.root = branchPoint{snapshot: w.Snapshot(), run: Run{Start: start}, injector: in}
 	return p, nil
 }
 
@@ -97,12 +97,12 @@ type observer struct {
 	line   func(line string)             // a node has written a line
 	ended  func(*simulation.World) error // the harness has ended, and its files can be read
 	// pause is called at the end of each slice; take makes a snapshot.
-	pause func(w *simulation.World, in *injector, at Offset, take func() moment)
+	pause func(w *simulation.World, in *injector, at Offset, take func() branchPoint)
 }
 
 // continueFrom plays a run from a moment on, with other random events and more steps, and judges
 // it.
-func (p *player) continueFrom(ctx context.Context, m moment, seed uint64, more []engine.StepSpec, obs observer) (
+func (p *player) continueFrom(ctx context.Context, m branchPoint, seed uint64, more []engine.StepSpec, obs observer) (
 	Result, error) {
 	w, err := m.snapshot.Branch(seed)
 	if err != nil {
@@ -181,7 +181,7 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 				return Result{}, err
 			}
 		}
-		until := now().next(slice)
+		until := now().next(timeSlice)
 		for w.RunUntil(time.Duration(in.dueBy(until)-now()), interrupted) && harness.Running() {
 			obs.tactic.scheduleTriggered(&run, in, now(), func(node int) bool { return w.Machines[node].Running() })
 		}
@@ -191,12 +191,12 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 		if failed := busyLoop(w); failed != nil {
 			return p.cutShort(ctx, w, in, run, failed[0])
 		}
-		if obs.pause != nil && now()%Offset(slice) == 0 {
-			obs.pause(w, in, now(), func() moment { return momentOf(w, in, run, now()) })
+		if obs.pause != nil && now()%Offset(timeSlice) == 0 {
+			obs.pause(w, in, now(), func() branchPoint { return branchPointAt(w, in, run, now()) })
 		}
 	}
 	res := Result{Run: run.withFaults(p.job.Topology), Hash: w.Hash(), Virtual: time.Duration(now()),
-		began: simulation.Epoch.Add(p.begin)}
+		faultsBeganAt: simulation.Epoch.Add(p.begin)}
 	if err := output.Check(harness, maxRun); err != nil {
 		return res, err
 	}
@@ -249,9 +249,9 @@ func busyLoop(w *simulation.World) []Failure {
 	return nil
 }
 
-func momentOf(w *simulation.World, in *injector, run Run, at Offset) moment {
+func branchPointAt(w *simulation.World, in *injector, run Run, at Offset) branchPoint {
 	run = Run{Start: run.Start, Reseeds: run.Reseeds, Steps: stepsBetween(run.Steps, 0, at), script: run.script}
-	return moment{w.Snapshot(), at, run, in.clone(at, nil)}
+	return branchPoint{w.Snapshot(), at, run, in.clone(at, nil)}
 }
 
 // next is the end of the slice that o is in.

@@ -56,7 +56,7 @@ func (in *injector) updateRaftMonitor(f *fault) {
 	}))
 	definition, _ := faults.Lookup(f.Verb)
 	// A power failure takes acknowledged writes only from servers that do not sync before they acknowledge.
-	losesAcked := !in.synced && f.traits.Has(history.FaultLosesUnsynced)
+	losesAcked := !in.syncsEveryWrite && f.traits.Has(history.FaultLosesUnsynced)
 	mayForget := definition.Has(faults.LosesData) || hasTreatment(f.Verb, mayLoseRaftState) || losesAcked
 	if !mayForget {
 		return
@@ -80,7 +80,6 @@ func (r *Result) checkRaft(m *raft.Monitor) {
 	r.Claims = append(r.Claims, raftClaimID)
 	r.notExamined = append(r.notExamined, m.NotExamined()...)
 	for _, v := range m.Violations() {
-		// general strips numbers and node names, so that the same violation has the same cause in every run.
-		r.fail(raftClaimID, v.Code, symptom{detail: v.Text, cause: general(v.Rule)})
+		r.fail(raftClaimID, v.Code, symptom{detail: v.Text, cause: withoutRunDetails(v.Rule)})
 	}
 }

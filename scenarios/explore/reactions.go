@@ -30,7 +30,7 @@ func (r Run) reactions(t cluster.Topology) (all []guest.Reaction) {
 		to = min(to, time.Duration(stepStart(next)))
 	}
 	known := hasTreatment(f.Verb, affectsHealth) || f.Verb == "isolate" && args.Link == ""
-	to -= slice
+	to -= timeSlice
 	if f.Verb == "pause" {
 		to -= probeWaits // the node answers these probes after its pause
 	}

@@ -33,19 +33,19 @@ type Result struct {
 	// Checkup is what 'chaos check' says at the end; nil without [Target.Checkup].
 	Checkup *checkup.Report
 
-	checkups    Checkups // of this run
-	build       string   // as "nats-server@v2.15.3", also for a source folder
-	logs        nodeLogs
-	options     map[string]string // see [check.Modelled]
-	states      []string
-	renamed     map[string]string // the ids of claims, by their former ones
-	symptoms    map[Failure]symptom
-	notExamined []string               // as in the evidence
-	warnings    []string               // what the traffic of an application suggests
-	notTaken    []string               // the verb of each step that the harness could not take
-	compared    map[Failure]comparison // with the baseline
-	history     *history.History
-	began       time.Time // the time of the faults
+	checkups      Checkups // of this run
+	build         string   // as "nats-server@v2.15.3", also for a source folder
+	logs          nodeLogs
+	streamOptions map[string]string // see [check.Modelled]
+	states        []string
+	renamed       map[string]string // the ids of claims, by their former ones
+	symptoms      map[Failure]symptom
+	notExamined   []string               // as in the evidence
+	warnings      []string               // what the traffic of an application suggests
+	notTaken      []string               // the verb of each step that the harness could not take
+	compared      map[Failure]comparison // with the baseline
+	history       *history.History
+	faultsBeganAt time.Time
 }
 
 // A Failure is a claim that does not hold.
@@ -81,13 +81,13 @@ func (r Result) Cause(f Failure) string { return r.symptoms[f].cause }
 // has any.
 func (r Result) Same(f Finding) *Failure {
 	if r.Run.script != nil {
-		return r.resembling(f)
+		return r.findSimilar(f)
 	}
 	return r.find(f.Failure, func(o Failure) bool { return f.Cause == "" || f.Cause == r.Cause(o) })
 }
 
-// resembling is [Result.Same] for a run with other faults or of another build: see [sameCause].
-func (r Result) resembling(f Finding) *Failure {
+// findSimilar is [Result.Same] for a run with other faults or of another build: see [sameCause].
+func (r Result) findSimilar(f Finding) *Failure {
 	return r.find(f.Failure, func(o Failure) bool { return r.resembles(o, f) })
 }
 
@@ -102,7 +102,7 @@ func (r *Result) fail(claim, code string, all ...symptom) {
 		r.symptoms = map[Failure]symptom{}
 	}
 	for _, s := range all {
-		if s = s.withOptions(r.options); code == check.CodeAssertion && r.lostUnsynced(s) {
+		if s = s.withOptions(r.streamOptions); code == check.CodeAssertion && r.lostUnsynced(s) {
 			continue
 		}
 		f := Failure{claim, code, s.detail}
@@ -126,7 +126,7 @@ func (r *Result) fail(claim, code string, all ...symptom) {
 // failure may take such messages, and the model judges whether there was one.
 func (r *Result) lostUnsynced(s symptom) bool {
 	return strings.Contains(s.detail, "could not be repaired in full") &&
-		strings.Contains(r.options[s.stream], "persist_mode")
+		strings.Contains(r.streamOptions[s.stream], "persist_mode")
 }
 
 // repeatsStall reports whether a rule of the model only says again that the cluster has not converged.
@@ -150,7 +150,7 @@ func (r *Result) judge(w *simulation.World, job simulated.Job) error {
 
 func (r *Result) judgeRecord(ev reports.Evidence, h *history.History, logs nodeLogs) error {
 	r.notExamined, r.build, r.logs, r.history = ev.NotExamined, buildOf(ev.Build), logs, h
-	r.options, r.states = check.Modelled(h)
+	r.streamOptions, r.states = check.Modelled(h)
 	r.renamed = map[string]string{}
 	exited := false
 	for _, c := range ev.Claims {
@@ -192,14 +192,14 @@ func (r *Result) judgeRecord(ev reports.Evidence, h *history.History, logs nodeL
 		}
 	}
 	if len(ev.Errors) > 0 && !exited { // a step that finds a server dead has an error too
-		r.fail(HarnessClaim, "error", symptom{detail: ev.Errors[0], cause: general(ev.Errors[0])})
+		r.fail(HarnessClaim, "error", symptom{detail: ev.Errors[0], cause: withoutRunDetails(ev.Errors[0])})
 	}
 	for _, e := range h.Events {
 		if verb, ok := e.Data[plan.KeySkippedStep].(string); ok {
 			r.notTaken = append(r.notTaken, verb)
 		}
 		if len(r.Open) > 0 && e.Kind == "note" && e.Name == "scenario stopped early" {
-			r.Open = append(r.Open, "stopped early: "+general(e.Detail))
+			r.Open = append(r.Open, "stopped early: "+withoutRunDetails(e.Detail))
 		}
 	}
 	return nil

@@ -55,8 +55,8 @@ func (s Setup) convertToScript(r Result, f Failure) (Run, bool) {
 	// FromHistory needs the steps in a plan's form: simultaneous faults on several nodes are joined into one step, and the
 	// argument of a damage step has its key in a plan. It also needs the start of the fault phase on the history's
 	// clock.
-	lifted := script.FromHistory(r.history, renameDamageKey(joined(run.Steps), damageKeyInRun, damageKeyInPlan),
-		int64(r.began.Sub(r.history.Start)))
+	lifted := script.FromHistory(r.history, renameDamageKey(joinSimultaneous(run.Steps), damageKeyInRun, damageKeyInPlan),
+		int64(r.faultsBeganAt.Sub(r.history.Start)))
 	// The script replaces everything that was random. Keep only the topology and the server settings.
 	run.Workloads = nil
 	run.Theme = ""

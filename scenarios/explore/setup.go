@@ -48,9 +48,9 @@ type Setup struct {
 	notes   []string
 	file    plan.Plan // of the experiment, without its steps
 
-	baseline    *Setup    // see [Setup.Against]; nil for none
-	comparisons io.Writer // for their progress; may be nil
-	appDigest   string    // see [Finding.App]
+	baseline      *Setup    // see [Setup.Against]; nil for none
+	comparisonLog io.Writer // for the progress of comparisons; may be nil
+	appDigest     string    // see [Finding.App]
 }
 
 // Prepare builds the harness and the target for the simulation. It writes to log what it builds, and

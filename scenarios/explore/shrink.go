@@ -63,7 +63,7 @@ func (s Setup) failures(ctx context.Context, f Finding, n int) (failed int, _ er
 		if err != nil {
 			return failed, err
 		}
-		if res.resembling(f) != nil {
+		if res.findSimilar(f) != nil {
 			failed++
 		}
 	}
@@ -71,11 +71,11 @@ func (s Setup) failures(ctx context.Context, f Finding, n int) (failed int, _ er
 }
 
 type shrinker struct {
-	*player // of best
-	best    Finding
-	shown   Result // of best
-	tries   int
-	report  func(int, Run)
+	*player    // of best
+	best       Finding
+	bestResult Result
+	tries      int
+	report     func(int, Run)
 }
 
 // try plays a run and keeps it if it fails in the same way.
@@ -87,7 +87,7 @@ func (s *shrinker) try(ctx context.Context, run Run) (bool, error) {
 func (s *shrinker) keep(res Result) bool {
 	same := res.Same(s.best)
 	if same != nil {
-		s.best, s.shown = s.Finding(res, *same), res
+		s.best, s.bestResult = s.Finding(res, *same), res
 	}
 	s.tries++
 	s.report(s.tries, s.best.Run)

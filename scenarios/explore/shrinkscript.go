@@ -13,8 +13,8 @@ import (
 // here decides whether a candidate still fails.
 //
 // Many failures depend on timing or on which node leads, so one passing run does not prove that a removed step
-// was needed. A candidate therefore gets several attempts with different seeds; their number is the effort. The
-// effort starts at 1 and grows when a pass removes little. Conversely, if the script fails reliably, a
+// was needed. A candidate therefore gets several attempts with different seeds. Their number, triesPerCandidate,
+// starts at 1 and grows when a pass removes little. Conversely, if the script fails reliably, a
 // candidate must fail twice, so that shrinking does not trade a reliable script for a flaky one.
 //
 // A script is a fixed list of requests and faults. An attempt is a run of its steps with a number n, which selects the
@@ -23,16 +23,16 @@ import (
 const (
 	// maxScriptAttempts limits the total number of attempts, so that shrinking ends even if the failure is rare.
 	maxScriptAttempts = 1200
-	// shortScriptSteps is the number of steps at or below which the effort is no longer raised.
-	shortScriptSteps = 12
-	maxEffort        = 4
+	// shortScriptSteps is the number of steps at or below which triesPerCandidate is no longer raised.
+	shortScriptSteps     = 12
+	maxTriesPerCandidate = 4
 )
 
 var errAttemptLimit = errors.New("the limit on shrink attempts was reached")
 
 // A scriptShrinker is a shrinker whose best run is a script.
 type scriptShrinker struct {
-	*shrinker // best is the smallest failing run so far, and shown is its result
+	*shrinker // best is the smallest failing run so far
 
 	trial             *scriptRunner // runs attempts, and caches their outcomes
 	bestAttempt       int           // number of the attempt in which the best script failed
@@ -56,7 +56,7 @@ func (s *shrinker) shrinkScript(ctx context.Context) error {
 // switchToScript replaces the best run with a script that reproduces its failure, and returns a shrinker for the
 // script. It returns nil if it finds no such script.
 func (s *shrinker) switchToScript(ctx context.Context) (*scriptShrinker, error) {
-	run, ok := s.convertToScript(s.shown, s.best.Failure)
+	run, ok := s.convertToScript(s.bestResult, s.best.Failure)
 	if !ok {
 		return nil, nil //nolint:nilnil // no script
 	}
@@ -66,7 +66,7 @@ func (s *shrinker) switchToScript(ctx context.Context) (*scriptShrinker, error) 
 	for n := range script.SimplifyRounds {
 		guesses := [][]script.Step{run.script.Steps}
 		if !s.best.IsScript() {
-			guesses = run.script.Simplifications(s.shown.symptoms[s.best.Failure].stream, n)
+			guesses = run.script.Simplifications(s.bestResult.symptoms[s.best.Failure].stream, n)
 		}
 		for _, steps := range guesses {
 			attempts = append(attempts, attempt{steps: steps, n: n})
@@ -79,10 +79,10 @@ func (s *shrinker) switchToScript(ctx context.Context) (*scriptShrinker, error) 
 	return scripts, nil
 }
 
-// shrink repeats passes until a short script stops shrinking or the effort is exhausted. It raises the effort
-// after a pass that removes less than a quarter of a long script.
+// shrink repeats passes until a short script stops shrinking or triesPerCandidate exceeds its limit. It raises
+// triesPerCandidate after a pass that removes less than a quarter of a long script.
 func (s *scriptShrinker) shrink(ctx context.Context) error {
-	for s.triesPerCandidate <= maxEffort {
+	for s.triesPerCandidate <= maxTriesPerCandidate {
 		before := len(s.best.script.Steps)
 		if err := s.pass(ctx); err != nil {
 			return err
@@ -97,31 +97,37 @@ func (s *scriptShrinker) shrink(ctx context.Context) error {
 	return nil
 }
 
-// pass measures whether the best script fails reliably, simplifies its cluster, and then removes steps. For each
-// candidate, script.Shrink also names the candidates that it may propose next.
+// pass measures whether the best script fails reliably, simplifies its cluster, and then removes steps.
 func (s *scriptShrinker) pass(ctx context.Context) (err error) {
 	s.failsReliably = false
-	if s.triesPerCandidate < maxEffort { // at the last level, prefer a short flaky script to a long reliable one
-		// Try one new attempt on each cluster; the constant clusters is their number. [1:] skips the attempt that is
-		// already known to fail.
-		if s.failsReliably, err = s.failsAlways(ctx, s.attempts(s.best.script.Steps, clustersPerScript+1)[1:]); err != nil {
+	// At the limit, prefer a short flaky script to a long reliable one.
+	if s.triesPerCandidate < maxTriesPerCandidate {
+		// Skip the first attempt, which is already known to fail.
+		onEachCluster := s.attempts(s.best.script.Steps, 1+clustersPerScript)[1:]
+		if s.failsReliably, err = s.failsAlways(ctx, onEachCluster); err != nil {
 			return err
 		}
 	}
 	if err := s.simplifyStart(ctx); err != nil {
 		return err
 	}
-	_, err = script.Shrink(s.best.script.Steps, s.triesPerCandidate, func(steps []script.Step, next ...[]script.Step) (
-		[]script.Step, error) {
+	return s.removeSteps(ctx)
+}
+
+// removeSteps runs the smaller candidates that [script.Shrink] proposes, and keeps those that still fail.
+func (s *scriptShrinker) removeSteps(ctx context.Context) error {
+	// tryCandidate returns the steps of the new best script, or nil if the candidate does not fail.
+	tryCandidate := func(candidate []script.Step, likelyNext ...[]script.Step) ([]script.Step, error) {
 		var ahead []attempt
-		for _, steps := range next {
+		for _, steps := range likelyNext {
 			ahead = append(ahead, attempt{steps: steps, n: s.bestAttempt})
 		}
-		if failed, err := s.keepFirstFailing(ctx, s.attempts(steps, s.triesPerCandidate), ahead); !failed {
+		if failed, err := s.keepFirstFailing(ctx, s.attempts(candidate, s.triesPerCandidate), ahead); !failed {
 			return nil, err
 		}
 		return s.best.script.Steps, nil
-	})
+	}
+	_, err := script.Shrink(s.best.script.Steps, s.triesPerCandidate, tryCandidate)
 	return err
 }
 
@@ -143,9 +149,8 @@ func (s *scriptShrinker) simplifyStart(ctx context.Context) error {
 			continue
 		}
 		other.trial = newScriptRunner(ctx, s.Setup, start, s.trial.wanted)
-		// StepsForTopology adapts the steps to the nodes of the simpler cluster.
-		failed, err := other.keepFirstFailing(ctx,
-			s.attempts(s.best.script.StepsForTopology(s.layout(start)), s.triesPerCandidate+1), nil)
+		steps := s.best.script.StepsForTopology(s.layout(start))
+		failed, err := other.keepFirstFailing(ctx, s.attempts(steps, s.triesPerCandidate+1), nil)
 		if err != nil {
 			return err
 		}
@@ -207,11 +212,14 @@ func (s *scriptShrinker) try(ctx context.Context, a attempt, ahead []attempt) (*
 	}
 	s.tries++
 	s.report(s.tries, s.best.Run)
-	// fresh is false if the outcome is cached. There is then no wait to fill with other attempts.
 	wait, fresh := s.trial.outcome(ctx, a)
+	if !fresh { // the outcome is cached, so there is no wait to fill with other attempts
+		return wait()
+	}
 	var running sync.WaitGroup
 	defer running.Wait()
-	for i := 0; fresh && i < min(len(ahead), script.MaxSpeculativeRuns, runtime.GOMAXPROCS(0)-1); i++ {
+	spareCPUs := runtime.GOMAXPROCS(0) - 1
+	for i := range min(len(ahead), script.MaxSpeculativeRuns, spareCPUs) {
 		early, _ := s.trial.outcome(ctx, ahead[i])
 		running.Go(func() { _, _ = early() }) // the scriptRunner caches the result
 	}

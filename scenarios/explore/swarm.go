@@ -85,7 +85,7 @@ type swarm struct {
 }
 
 func (s *swarm) draw(seed uint64) recipe {
-	rng := rand.New(rand.NewPCG(seed, 1)) // other uses of the seed have other second arguments
+	rng := rand.New(rand.NewPCG(seed, recipeSequence))
 	r := recipe{Start: Start{Seed: seed, Workloads: s.drawWorkloads(rng)}}
 	for _, part := range s.recipeDrawers() {
 		part(rng, &r)
@@ -138,9 +138,11 @@ func (s *swarm) drawTopology(rng *rand.Rand, r *recipe) {
 	var deck []string
 	for _, t := range s.topologies(s.opts) {
 		// Only the generator has clients in all clusters, and streams of any size.
-		suits := r.usesGenerator() || len(t.Clusters) == 1 && len(t.Members()) > 1
+		oneReplicatedCluster := len(t.Clusters) == 1 && len(t.Members()) > 1
+		suitsWorkloads := r.usesGenerator() || oneReplicatedCluster
+		namedByUser := len(s.opts.Topologies) > 0
 		r.Topology = t.Name // tentatively, for hasFaults
-		if (suits || len(s.opts.Topologies) > 0) && s.hasFaults(r.Start) {
+		if (suitsWorkloads || namedByUser) && s.hasFaults(r.Start) {
 			deck = append(deck, slices.Repeat([]string{t.Name}, t.Weight)...)
 		}
 	}
@@ -258,24 +260,33 @@ func (s *swarm) drawStage(rng *rand.Rand, r *recipe) {
 		stages = others
 	}
 	r.Stage = pick(rng, stages)
-	r.FaultsFor = s.shortFaultPhase()
-	r.OneDown = canSpareNode && r.Stage != FirstStart && len(intersectNames(r.Workloads, guest.SteadyWorkloads)) > 0 &&
-		withChance(rng, oneDownPercent)
-	if len(s.layout(r.Start).Members()) > 1 && withChance(rng, longPhasePercent) &&
-		(r.usesGenerator() || withChance(rng, 50)) {
-		r.FaultsFor = Offset(guest.LongFaultPhase)
-		if r.usesGenerator() && withChance(rng, 50) { // time for a chain of elections, at the same number of operations
-			r.FaultsFor = Offset(maxFaultsFor)
+	hasSteadyWorkload := len(intersectNames(r.Workloads, guest.SteadyWorkloads)) > 0
+	canTestOneDown := canSpareNode && r.Stage != FirstStart && hasSteadyWorkload
+	r.OneDown = canTestOneDown && withChance(rng, oneDownPercent)
+	r.FaultsFor = s.drawFaultPhase(rng, r.Start)
+}
+
+// drawFaultPhase picks the length of the fault phase. Each rule overrides the earlier ones, which have still consumed
+// their random numbers.
+func (s *swarm) drawFaultPhase(rng *rand.Rand, start Start) Offset {
+	length := s.shortFaultPhase()
+	if len(s.layout(start).Members()) > 1 && withChance(rng, longPhasePercent) {
+		heads := withChance(rng, 50)
+		switch {
+		case start.usesGenerator() && heads:
+			length = Offset(maxFaultsFor) // time for a chain of elections, at the same number of operations
+		case start.usesGenerator(), heads:
+			length = Offset(guest.LongFaultPhase)
 		}
 	}
 	if s.hasApp() { // a client gives up only in a long outage
-		r.FaultsFor = Offset(pick(rng,
+		length = Offset(pick(rng,
 			[]time.Duration{guest.ShortFaultPhase, guest.LongFaultPhase, guest.LongFaultPhase, maxFaultsFor}))
 	}
-	for _, d := range r.definitions() {
-		r.FaultsFor = max(r.FaultsFor, Offset(d.Outage)) // a workload may need a longer fault phase
+	for _, d := range start.definitions() {
+		length = max(length, Offset(d.Outage)) // a workload may need a longer fault phase
 	}
-	r.FaultsFor = cmp.Or(Offset(s.opts.FaultsFor), r.FaultsFor)
+	return cmp.Or(Offset(s.opts.FaultsFor), length)
 }
 
 // drawFaults picks the kinds of faults for the cluster's runs: none, only file damage, a few, or all.
@@ -284,8 +295,8 @@ func (s *swarm) drawFaults(rng *rand.Rand, r *recipe) {
 	r.Gap = 0
 	r.Calm = false
 	r.Corrupts = false
-	// If the user has named the faults (namesVerbs), every run must have some of them.
-	if r.usesGenerator() && !s.opts.namesVerbs && r.Stage != FirstStart {
+	// If the user has named the faults, every run must have some of them.
+	if r.usesGenerator() && !s.opts.userChoseVerbs && r.Stage != FirstStart {
 		r.Calm = withChance(rng, noFaultsPercent)
 	}
 	if r.Calm {
@@ -301,13 +312,13 @@ func (s *swarm) drawFaults(rng *rand.Rand, r *recipe) {
 		return
 	}
 	sp := s.plannerSpace(r.Start, s.opts)
-	changes := intersectNames(membershipVerbs, sp.UsableVerbs()) // the intersection
-	if len(changes) == 0 && !withChance(rng, fewFaultsPercent) {
+	membershipChanges := intersectNames(membershipVerbs, sp.UsableVerbs())
+	if len(membershipChanges) == 0 && !withChance(rng, fewFaultsPercent) {
 		return // nil Verbs allows all faults
 	}
 	r.Verbs = sp.PickVerbs(rng, 2+rng.IntN(4))
-	if len(changes) > 0 { // clusters that allow membership changes exist to test them
-		r.Verbs = append(without(r.Verbs, changes...), changes...)
+	if len(membershipChanges) > 0 { // clusters that allow membership changes exist to test them
+		r.Verbs = append(without(r.Verbs, membershipChanges...), membershipChanges...)
 	}
 	const shortestGap, longestGap = 300 * time.Millisecond, 3 * time.Second
 	r.Gap = Offset((shortestGap + time.Duration(rng.Int64N(int64(longestGap-shortestGap)))).Round(time.Millisecond))
@@ -338,7 +349,7 @@ func (s *swarm) hasFaults(start Start) bool {
 // spaceOf returns the planner's space for the runs of r.
 func (s *swarm) spaceOf(r recipe) planner.Space {
 	sp := s.plannerSpace(r.Start, s.opts)
-	if r.Calm && !s.opts.namesVerbs {
+	if r.Calm && !s.opts.userChoseVerbs {
 		sp.Verbs = nil
 	}
 	sp.OnlyVerbs = intersectNames(r.Verbs, sp.UsableVerbs())
@@ -419,8 +430,10 @@ func (s Setup) possibleVariety(opts Options) (names []string) {
 	}
 	if slices.Contains(opts.Workloads, load.JetStream) {
 		v.Features = s.features(opts)
-		for i := 0; i < len(v.Features) && len(opts.Features) == 0; i++ {
-			names = append(names, "theme "+v.Features[i])
+	}
+	if len(opts.Features) == 0 { // features that the user has fixed leave no room for themes
+		for _, feature := range v.Features {
+			names = append(names, "theme "+feature)
 		}
 	}
 	return append(names, varietyOf(v)[1:]...) // [0] is the topology, which is listed above

@@ -39,7 +39,7 @@ func TestTheSwarmDrawsEverything(t *testing.T) {
 		for seed := uint64(0); len(left) > 0 && seed < 1000; seed++ {
 			r := s.draw(seed)
 			run := Run{Start: r.Start, Reseeds: []Reseed{{}}}
-			run.Steps = drawSteps(s.spaceOf(r), moment{run: run}, seed)
+			run.Steps = drawSteps(s.spaceOf(r), branchPoint{run: run}, seed)
 			if calm := len(run.Steps) == 0; calm != r.Calm {
 				t.Errorf("seed %d: Calm is %t, but the run has the faults %v", seed, r.Calm, run.Steps)
 			}
@@ -111,7 +111,7 @@ func TestImpossibleVarietyIsRefused(t *testing.T) {
 func TestDamageToPlainServersHasAWeakerPromise(t *testing.T) {
 	s := swarmOf(t, cluster.NATSServer, program.LatestServer, Options{Verbs: []string{"damage"}})
 	r := s.draw(1)
-	if steps := drawSteps(s.spaceOf(r), moment{run: Run{Start: r.Start}}, 1); !r.Corrupts || len(steps) == 0 {
+	if steps := drawSteps(s.spaceOf(r), branchPoint{run: Run{Start: r.Start}}, 1); !r.Corrupts || len(steps) == 0 {
 		t.Errorf("%+v has the steps %v", r, steps)
 	}
 	panicked := Failure{Claim: engine.ExitsClaim, Code: check.CodePanicked}

@@ -18,12 +18,13 @@ import (
 //
 // A tactic is a sequence of aims. An aim is a fault that waits for a Raft event and hits nodes by their role in
 // it: the actor that caused the event, its peer, a bystander, a minority, or the survivors of the previous aim.
-// For example, d.aim(leaderEvents, actor, handoverFaults, hold) means "at a leader's next append, commit or heartbeat,
-// stop it or make it step down", where a stop lasts for hold. All percentages and repeated list entries are weights,
-// which affect only how often a situation is tried.
+// For example, d.aim(leaderEvents, roleActor, handoverFaults, time.Second) means "at a leader's next append, commit or
+// heartbeat, stop it for a second or make it step down". All percentages and repeated list entries are weights, which
+// affect only how often a situation is tried.
 
 const (
-	aimedPercent = 70 // share of runs that have a tactic
+	aimedPercent     = 70 // share of runs that have a tactic
+	onlyAimedPercent = 60 // share of the runs with a provoking tactic that get no random steps
 	// maxElectionTimeout is nats-server's maximum election timeout.
 	maxElectionTimeout = 9 * time.Second
 	// untilEnd is a duration that keeps a fault active until the fault phase ends or a later aim ends it.
@@ -57,9 +58,9 @@ var (
 //
 // space has the faults, operator actions (together, "verbs") and targets that the cluster allows. from is the point
 // from which the run continues.
-func drawAimed(space planner.Space, from moment, seed uint64) ([]engine.StepSpec, *tactic) {
+func drawAimed(space planner.Space, from branchPoint, seed uint64) ([]engine.StepSpec, *tactic) {
 	steps := drawSteps(space, from, seed)
-	rng := rand.New(rand.NewPCG(seed, 2)) // 2: a different sequence from that of draw
+	rng := rand.New(rand.NewPCG(seed, tacticSequence))
 	d := aimDrawer{rng: rng, verbs: space.UsableVerbs(), nodes: len(space.Topology.Members())}
 	// Streams that clients create are not in the space (HasUnlistedObjects), so the planner cannot move them. An aim can,
 	// because it takes the stream from the event.
@@ -86,7 +87,7 @@ func drawAimed(space planner.Space, from moment, seed uint64) ([]engine.StepSpec
 	}
 	t.redrawAims(from.at)
 	provokes := len(t.aims) > 0 && !t.aims[0].optional // only follow-ups are optional
-	if provokes && withChance(rng, 60) {               // in 60% of these runs
+	if provokes && withChance(rng, onlyAimedPercent) {
 		steps = nil
 	}
 	return steps, t
@@ -124,8 +125,8 @@ func (d aimDrawer) randomDuration(most time.Duration) time.Duration {
 
 // aim returns an aim with one of verbs. Its delay is log-uniform between 1 µs and 30 ms; for comparison, a
 // packet takes about 1 ms.
-func (d aimDrawer) aim(at []raft.Kind, r role, verbs []string, hold time.Duration) aim {
-	a := aim{triggerKinds: at, role: r, faultDuration: hold,
+func (d aimDrawer) aim(triggers []raft.Kind, victims role, verbs []string, duration time.Duration) aim {
+	a := aim{triggerKinds: triggers, role: victims, faultDuration: duration,
 		delay: time.Duration(math.Pow(30_000, d.rng.Float64())) * time.Microsecond}
 	if verbs = intersectNames(verbs, d.verbs); len(verbs) > 0 {
 		a.verb = pick(d.rng, verbs)
@@ -135,11 +136,13 @@ func (d aimDrawer) aim(at []raft.Kind, r role, verbs []string, hold time.Duratio
 
 // followUps returns one to three aims that may trigger in any order, each on one or two of the given kinds of
 // event.
-func (d aimDrawer) followUps(at []raft.Kind) (all []aim) {
+func (d aimDrawer) followUps(kinds []raft.Kind) (all []aim) {
 	for range 1 + d.rng.IntN(3) {
-		a := d.aim(shuffled(d.rng, at)[:1+d.rng.IntN(2)],
-			pick(d.rng, []role{roleActor, roleActor, rolePeer, rolePeer, roleActorAndPeer, roleBystander}),
-			followUpFaults, d.randomDuration(pick(d.rng, []time.Duration{time.Second, maxElectionTimeout, d.timeLeft})))
+		triggers := shuffled(d.rng, kinds)
+		triggers = triggers[:1+d.rng.IntN(2)]
+		victims := pick(d.rng, []role{roleActor, roleActor, rolePeer, rolePeer, roleActorAndPeer, roleBystander})
+		maxDuration := pick(d.rng, []time.Duration{time.Second, maxElectionTimeout, d.timeLeft})
+		a := d.aim(triggers, victims, followUpFaults, d.randomDuration(maxDuration))
 		if slices.Contains(a.triggerKinds, raft.CatchUpEntry) || slices.Contains(a.triggerKinds, raft.StreamCatchUp) {
 			// These events repeat during one catch-up, so skip some to hit its middle too.
 			a.skipEvents = d.rng.IntN(1 + d.rng.IntN(20))
@@ -160,14 +163,14 @@ func forAnyGroup(aims ...aim) []aim {
 
 // election deposes a leader, and disturbs the elections that follow.
 func (d aimDrawer) election() []aim {
-	return append([]aim{d.aim(leaderEvents, roleActor, handoverFaults, d.randomDuration(d.timeLeft/2))},
-		d.followUps(electionEvents)...)
+	depose := d.aim(leaderEvents, roleActor, handoverFaults, d.randomDuration(d.timeLeft/2))
+	return append([]aim{depose}, d.followUps(electionEvents)...)
 }
 
 // catchUp makes a follower fall behind, and disturbs its catch-up.
 func (d aimDrawer) catchUp() []aim {
-	return append([]aim{d.aim(leaderEvents, roleBystander, disconnectingFaults, d.randomDuration(d.timeLeft/2))},
-		d.followUps(catchUpEvents)...)
+	disconnect := d.aim(leaderEvents, roleBystander, disconnectingFaults, d.randomDuration(d.timeLeft/2))
+	return append([]aim{disconnect}, d.followUps(catchUpEvents)...)
 }
 
 // snapshot makes a follower fall behind, and restarts the other members before it returns. They compact their
@@ -177,15 +180,16 @@ func (d aimDrawer) snapshot() []aim {
 	restart := d.aim(leaderEvents, roleSurvivors, []string{"stop"}, time.Second/4)
 	restart.delay = time.Second/2 + d.randomDuration(d.timeLeft/2)
 	restart.endsPrevious = true
-	return append([]aim{d.aim(leaderEvents, roleBystander, disconnectingFaults, untilEnd), restart},
-		forAnyGroup(d.followUps(slices.Concat(snapshotEvents, snapshotEvents, catchUpEvents))...)...)
+	disconnect := d.aim(leaderEvents, roleBystander, disconnectingFaults, untilEnd)
+	followUps := d.followUps(slices.Concat(snapshotEvents, snapshotEvents, catchUpEvents))
+	return append([]aim{disconnect, restart}, forAnyGroup(followUps...)...)
 }
 
 // successiveLeaders cuts off each new leader while it may have unreplicated entries, and lets the previous leader
 // return, so that the logs diverge over several terms.
 func (d aimDrawer) successiveLeaders() []aim {
-	return slices.Concat([]aim{d.aim(leaderEvents, roleMinority, silencingFaults, untilEnd)},
-		d.leaderCuts(1+d.rng.IntN(4)), d.followUps(catchUpEvents))
+	firstCut := d.aim(leaderEvents, roleMinority, silencingFaults, untilEnd)
+	return slices.Concat([]aim{firstCut}, d.leaderCuts(1+d.rng.IntN(4)), d.followUps(catchUpEvents))
 }
 
 // staleLeader partitions a leader just after an append, and restarts it during the partition. The node returns
@@ -202,8 +206,9 @@ func (d aimDrawer) staleLeader() []aim {
 // leaderCuts returns n aims that each disable the current leader and end the previous aim's fault.
 func (d aimDrawer) leaderCuts(n int) (all []aim) {
 	for range n {
-		a := d.aim(pick(d.rng, [][]raft.Kind{{raft.Elected}, {raft.Append, raft.Heartbeat}, {raft.Commit}}),
-			pick(d.rng, []role{roleActor, roleMinority}), slices.Concat(silencingFaults, disconnectingFaults), untilEnd)
+		triggers := pick(d.rng, [][]raft.Kind{{raft.Elected}, {raft.Append, raft.Heartbeat}, {raft.Commit}})
+		victims := pick(d.rng, []role{roleActor, roleMinority})
+		a := d.aim(triggers, victims, slices.Concat(silencingFaults, disconnectingFaults), untilEnd)
 		a.endsPrevious = true
 		all = append(all, a)
 	}
@@ -214,15 +219,16 @@ func (d aimDrawer) leaderCuts(n int) (all []aim) {
 // replicated, it cuts off or stops the leader, the node that joins or leaves, or both.
 func (d aimDrawer) reconfigure() (all []aim) {
 	if withChance(d.rng, 25) {
-		all = append(all,
-			d.aim(leaderEvents, roleBystander, slices.Concat(silencingFaults, disconnectingFaults),
-				d.randomDuration(d.timeLeft)))
+		verbs := slices.Concat(silencingFaults, disconnectingFaults)
+		all = append(all, d.aim(leaderEvents, roleBystander, verbs, d.randomDuration(d.timeLeft)))
 	}
-	change := d.aim(leaderEvents, pick(d.rng, []role{roleActor, roleBystander}), membershipVerbs, 0)
-	cut := d.aim([]raft.Kind{raft.MembershipChange},
-		pick(d.rng, []role{roleActor, roleActor, roleActorAndPeer, roleActorAndPeer, roleMinority, rolePeer}),
-		slices.Concat(silencingFaults, silencingFaults, disconnectingFaults),
-		pick(d.rng, []time.Duration{d.randomDuration(maxElectionTimeout), untilEnd}))
+	const noDuration = 0 // a membership change is an operator action
+	change := d.aim(leaderEvents, pick(d.rng, []role{roleActor, roleBystander}), membershipVerbs, noDuration)
+
+	victims := pick(d.rng, []role{roleActor, roleActor, roleActorAndPeer, roleActorAndPeer, roleMinority, rolePeer})
+	verbs := slices.Concat(silencingFaults, silencingFaults, disconnectingFaults)
+	duration := pick(d.rng, []time.Duration{d.randomDuration(maxElectionTimeout), untilEnd})
+	cut := d.aim([]raft.Kind{raft.MembershipChange}, victims, verbs, duration)
 	cut.skipEvents = d.rng.IntN(2) // a move adds a node, and then removes one
 	return slices.Concat(all, forAnyGroup(change, cut), d.leaderCuts(d.rng.IntN(3)),
 		d.followUps(slices.Concat(membershipEvents, electionEvents)))
@@ -231,9 +237,11 @@ func (d aimDrawer) reconfigure() (all []aim) {
 // outage removes a minority that includes the leader for the rest of the fault phase, and briefly disturbs the
 // following election. The remaining nodes must recover without the minority.
 func (d aimDrawer) outage() []aim {
-	return []aim{d.aim(leaderEvents, roleMinority, []string{"kill", "partition"}, untilEnd),
-		d.aim([]raft.Kind{pick(d.rng, electionEvents)}, pick(d.rng, []role{roleActor, rolePeer}),
-			disconnectingFaults, d.randomDuration(time.Second))}
+	remove := d.aim(leaderEvents, roleMinority, []string{"kill", "partition"}, untilEnd)
+	trigger := pick(d.rng, electionEvents)
+	victims := pick(d.rng, []role{roleActor, rolePeer})
+	disturb := d.aim([]raft.Kind{trigger}, victims, disconnectingFaults, d.randomDuration(time.Second))
+	return []aim{remove, disturb}
 }
 
 // onClusterChange provokes nothing. It waits for membership changes, assignments and snapshots that clients, operator

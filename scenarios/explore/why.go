@@ -28,13 +28,13 @@ func Why(ctx context.Context, s Setup, f Finding, moments, branches int, report 
 	if err != nil {
 		return err
 	}
-	var taken []moment
+	var taken []branchPoint
 	end := f.FaultsFor
 	every := end / Offset(moments)
-	every -= every % Offset(slice)
-	every = max(every, Offset(slice))
+	every -= every % Offset(timeSlice)
+	every = max(every, Offset(timeSlice))
 	res, err := p.repeat(ctx, f.Run, observer{
-		pause: func(_ *simulation.World, _ *injector, at Offset, take func() moment) {
+		pause: func(_ *simulation.World, _ *injector, at Offset, take func() branchPoint) {
 			if at <= end && at%every == 0 {
 				taken = append(taken, take())
 			}
@@ -47,7 +47,7 @@ func Why(ctx context.Context, s Setup, f Finding, moments, branches int, report 
 		return ErrPasses
 	}
 	p.root.run.script = f.script
-	taken = append([]moment{p.root}, taken...)
+	taken = append([]branchPoint{p.root}, taken...)
 	for i, m := range taken {
 		c, err := p.chance(ctx, f, m, branches)
 		if err != nil {
@@ -93,7 +93,7 @@ func (s Setup) variations(ctx context.Context, run Run, n int, sameCluster uint6
 }
 
 // chance continues from a moment several times.
-func (p *player) chance(ctx context.Context, f Finding, m moment, runs int) (Chance, error) {
+func (p *player) chance(ctx context.Context, f Finding, m branchPoint, runs int) (Chance, error) {
 	c := Chance{At: m.at, Runs: runs}
 	for i := range runs {
 		res, err := p.continueFrom(ctx, m, uint64(i)+1, stepsBetween(f.Steps, m.at, Offset(maxRun)), observer{})

@@ -27,7 +27,7 @@ func TestADivergedStreamIsNamedWithItsOptions(t *testing.T) {
 			}
 		}
 		res := check.Judge(check.ReplicaAgreement{Source: source}, &h)
-		r := Result{options: map[string]string{"S1": "R3, file", "S2": "R5, file"}}
+		r := Result{streamOptions: map[string]string{"S1": "R3, file", "S2": "R5, file"}}
 		r.fail("replicas-agree", res.Code, symptoms(res, nodeLogs{})...)
 		if len(r.Failed) != 1 || r.Failed[0].Detail != want {
 			t.Errorf("%s: got %q", source, r.Failed)
@@ -42,7 +42,7 @@ func TestOnlyAnUnsyncedStreamMayReportALoss(t *testing.T) {
 			Nodes: []string{"n2"}, Detail: `{"what":"stream BUS/` + stream + `: message 7 is lost"}`})
 	}
 	res := check.Judge(check.Assertions{}, &h)
-	r := Result{options: map[string]string{"S1": "R1, file, persist_mode", "S2": "R1, file"}}
+	r := Result{streamOptions: map[string]string{"S1": "R1, file, persist_mode", "S2": "R1, file"}}
 	r.fail("assertions-hold", res.Code, symptoms(res, nodeLogs{})...)
 	if len(r.Failed) != 1 || !strings.Contains(r.Failed[0].Detail, "BUS/S2 [R1, file]") {
 		t.Errorf("got %q", r.Failed)
