@@ -11,7 +11,7 @@ package bugs
 
 // consumerBugs returns the consumer and subscription bugs that the jetstream workload finds.
 func consumerBugs() []Bug {
-	// The pattern "then" skips ahead within the brackets, so consumer + `x` matches a consumer with the option x.
+	// consumer + `x` matches a consumer with the option x.
 	const consumer = `^Consumer \w+ \[` + laterInBrackets
 	return []Bug{{
 		ID: "filter-ignored", Membershipd: true,

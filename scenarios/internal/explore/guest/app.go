@@ -37,24 +37,32 @@ func forExploration(c app.Config) *app.Config {
 
 // appSteps returns the steps of the scenario. The application runs continuously from before the faults until it has
 // recovered. load holds the test clients that run next to it.
-func appSteps(guest *app.Runner, load workloadPart, x simulated.Exploration) []engine.Step {
-	type steps = []engine.Step
+func appSteps(application *app.Runner, load workloadPart, x simulated.Exploration) []engine.Step {
 	clients, awaitClients, afterReadBack := load.steps()
-	awaitConnected, watchRecovery, awaitRecovered := guest.Steps()
-	awaitRecovered = append(awaitRecovered, guest.VerifySteps()...)
-	record := recordFaults() // copies the faults that the explorer injected into the history
-	return slices.Concat(
-		// Start the cluster, and after a random idle time the application and the test clients.
-		steps{engine.StartAll(), engine.Supervise(), engine.Converge("first start"), idle(),
-			engine.StartLoad(slices.Insert(clients, 0, workload.Workload(guest))...)}, load.loads.BeforeFaults(), awaitConnected,
-		// Let the explorer inject faults.
-		steps{engine.Mark(faultsMark), faultPhase(x.FaultsFor, justWait), record, engine.Converge("after the faults")},
-		// Give the application time to recover. The second record adds only what has happened since the first.
-		watchRecovery, steps{engine.Hold("the application recovers", appRecovery), record},
-		awaitRecovered, awaitClients,
-		// Stop the traffic, and read the streams back for the checkers.
-		steps{engine.Mark(recoveredMark), engine.PauseLoad(), engine.ReadBackWithin(plan.ReadBackTimeout)}, afterReadBack,
-		steps{engine.Converge("at the end")})
+	awaitConnected, watchRecovery, awaitRecovered := application.Steps()
+	awaitRecovered = append(awaitRecovered, application.VerifySteps()...)
+	record := recordFaults() // copies the faults that the explorer has injected since the last time into the history
+
+	// Start the cluster, and after a random idle time the application and the test clients.
+	steps := []engine.Step{engine.StartAll(), engine.Supervise(), engine.Converge("first start"), idle(),
+		engine.StartLoad(slices.Insert(clients, 0, workload.Workload(application))...)}
+	steps = append(steps, load.loads.BeforeFaults()...)
+	steps = append(steps, awaitConnected...)
+
+	// Let the explorer inject faults.
+	steps = append(steps, engine.Mark(faultsMark), faultPhase(x.FaultsFor, justWait), record,
+		engine.Converge("after the faults"))
+
+	// Give the application time to recover.
+	steps = append(steps, watchRecovery...)
+	steps = append(steps, engine.Hold("the application recovers", appRecovery), record)
+	steps = append(steps, awaitRecovered...)
+	steps = append(steps, awaitClients...)
+
+	// Stop the traffic, and read the streams back for the checkers.
+	steps = append(steps, engine.Mark(recoveredMark), engine.PauseLoad(), engine.ReadBackWithin(plan.ReadBackTimeout))
+	steps = append(steps, afterReadBack...)
+	return append(steps, engine.Converge("at the end"))
 }
 
 // justWait ends the fault phase by waiting for the faults that are still running. Unlike [pauseIfLong], it never

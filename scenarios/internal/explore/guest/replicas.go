@@ -11,12 +11,10 @@ import (
 
 // replicasAgree returns the claims that the replicas of the workloads' streams have equal files.
 // [engine.Converged] separately compares the state that the nodes report, for all streams.
-//
-// A part is one workload. For the streams in mayLag, a replica's files may be behind the state that its node
-// reports. generated says that the jetstream workload, which creates streams at random, is among the parts.
 func replicasAgree(r *engine.Run, parts []workloadPart, x simulated.Exploration) []reports.Claim {
-	var targets, mayLag []string
-	generated := false
+	var targets []string // the streams to compare
+	var mayLag []string  // the targets whose files may be behind the state that their node reports
+	generated := false   // the jetstream workload, which creates streams at random, is among the parts
 	for _, p := range parts {
 		if p.mayBeDeleted(r) {
 			r.NotExamined("The files of the streams of " + p.name + ": a step has deleted one, or a consumer.")

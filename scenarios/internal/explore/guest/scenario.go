@@ -82,7 +82,7 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 		PowerFS: true,
 		Needs:   []cluster.Capability{cluster.CapLifecycle}, Size: x.Nodes, Replicas: min(x.Nodes, cluster.DefaultSize),
 		Accounts: []string{workload.SystemAccount}, ServerSettings: variant.SettingsOf(x.Variant),
-		Finally:  writeLogins(x, true), // true: with a login for the system account
+		Finally:  writeLogins(x, true /* withSystem */),
 		Teardown: []engine.Step{leaks.Teardown()},
 	}
 	topology := variant.LayoutOf(x.Variant, x.Nodes)
@@ -108,10 +108,11 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 		if parts, err = makeParts(x, p.Kind, topology); err != nil {
 			return []engine.Step{engine.Do("make the workloads", func(context.Context, *engine.Run) error { return err })}
 		}
+		var last []engine.Step
 		if slices.ContainsFunc(parts, func(p workloadPart) bool { return p.name == load.Health }) {
-			return steps(parts, x, []engine.Step{leaks.MeasureBaseline()}, health.read())
+			last = append(last, health.read())
 		}
-		return steps(parts, x, []engine.Step{leaks.MeasureBaseline()})
+		return runSteps(parts, x, []engine.Step{leaks.MeasureBaseline()}, last...)
 	}
 	s.Claims = func(r *engine.Run) []reports.Claim {
 		cs := []reports.Claim{engine.NoUnplannedExit(r), engine.Converged(r)}
@@ -141,7 +142,7 @@ func ScenarioOfPlan(p plan.Plan, x simulated.Exploration) engine.Scenario {
 		if p.App != nil {
 			return appSteps(p.App.NewRunner(), planPart, x)
 		}
-		return steps([]workloadPart{planPart}, x, nil)
+		return runSteps([]workloadPart{planPart}, x, nil)
 	}
 	s.Claims = func(r *engine.Run) []reports.Claim {
 		return slices.Concat([]reports.Claim{engine.NoUnplannedExit(r)}, appClaims(p, r), p.DataClaims(r),
@@ -152,8 +153,10 @@ func ScenarioOfPlan(p plan.Plan, x simulated.Exploration) engine.Scenario {
 
 // WithoutSteps returns p without its faults and without the limits that the explorer's faults would break.
 func WithoutSteps(p plan.Plan) plan.Plan {
-	// Doc goes too, because it describes the steps.
-	p.Steps, p.Random, p.Doc, p.Checks.FailedPublishes = nil, nil, "", nil
+	p.Steps = nil
+	p.Random = nil
+	p.Doc = "" // it describes the steps
+	p.Checks.FailedPublishes = nil
 	if p.App != nil {
 		p.App = forExploration(*p.App)
 	}
@@ -164,42 +167,53 @@ func WithoutSteps(p plan.Plan) plan.Plan {
 // HasSystemLogin reports whether the harness can log in to the system account.
 func HasSystemLogin(p plan.Plan) bool {
 	c := p.Config
-	// A token allows only one login. With credentials files, the user must have given one for the system account.
-	return c == nil || c.Token == "" && (c.Credentials == "" || c.Logins[c.System] != "")
+	switch {
+	case c == nil:
+		return true
+	case c.Token != "":
+		return false // a token allows only one login
+	}
+	// With credentials files, the user must have given one for the system account.
+	return c.Credentials == "" || c.Logins[c.System] != ""
 }
 
-// steps returns the steps of a run: start the clients, wait while faults are injected, wait for recovery, and
+// runSteps returns the steps of a run: start the clients, wait while faults are injected, wait for recovery, and
 // read everything back. first runs before the clients start, and last runs after the read-back.
-func steps(parts []workloadPart, x simulated.Exploration, first []engine.Step, last ...engine.Step) []engine.Step {
+func runSteps(parts []workloadPart, x simulated.Exploration, first []engine.Step, last ...engine.Step) []engine.Step {
 	var clients, observers []workload.Workload
-	var begin, before, after []engine.Step // once the clients have started; before and after the read-back
+	var beforeFaults, recovery, afterReadBack []engine.Step
 	for _, p := range parts {
-		partClients, recovery, afterReadBack := p.steps()
+		partClients, partRecovery, partAfterReadBack := p.steps()
 		clients = append(clients, partClients...)
-		begin = append(begin, p.loads.BeforeFaults()...)
-		before = append(before, recovery...)
-		after = append(after, afterReadBack...)
+		beforeFaults = append(beforeFaults, p.loads.BeforeFaults()...)
+		recovery = append(recovery, partRecovery...)
+		afterReadBack = append(afterReadBack, partAfterReadBack...)
 		if observers == nil { // all plain publishers share one stream
 			observers = p.promises.Clients(nil)
 		}
 	}
 	clients = append(clients, observers...)
 	record := recordFaults() // copies the faults that the explorer injected into the history
-	start := slices.Concat(first, []engine.Step{engine.StartLoad(clients...)}, begin)
+	startLoad := slices.Concat(first, []engine.Step{engine.StartLoad(clients...)}, beforeFaults)
 	// salvage collects evidence if the cluster does not converge. It records the replicas first, because the
 	// read-back writes, which can make them equal again. The read timeout is divided because every client may
 	// time out.
 	salvage := []engine.Step{record, replicas.Record(),
 		engine.ReadBackWithin(plan.ReadBackTimeout / time.Duration(max(1, len(clients))))}
 	if x.OneDown {
-		before = append(withOneDown(parts), before...)
+		recovery = append(withOneDown(parts), recovery...)
 	}
-	return slices.Concat(stepsUntilHealed(x, start, record), before, []engine.Step{
-		engine.PauseLoad(), replicas.WithFinalSteps(converge(x, "after the faults"), salvage), record, idleSometimes(),
-		replicas.WithFinalSteps(restartSometimes(x, parts), salvage), engine.ReadBackWithin(plan.ReadBackTimeout),
-	}, after, last, []engine.Step{
-		converge(x, "at the end"), // a node that ended because its clock was wrong may still be catching up
-	})
+	untilHealed := stepsUntilHealed(x, startLoad, record)
+	readBack := []engine.Step{
+		engine.PauseLoad(),
+		replicas.WithFinalSteps(converge(x, "after the faults"), salvage),
+		record,
+		idleSometimes(),
+		replicas.WithFinalSteps(restartSometimes(x, parts), salvage),
+		engine.ReadBackWithin(plan.ReadBackTimeout),
+	}
+	end := converge(x, "at the end") // a node that ended because its clock was wrong may still be catching up
+	return slices.Concat(untilHealed, recovery, readBack, afterReadBack, last, []engine.Step{end})
 }
 
 // converge returns the step that waits until all replicas agree. It tells [replicas.Converge] whether x has a feature
@@ -295,28 +309,19 @@ func restartSometimes(x simulated.Exploration, parts []workloadPart) engine.Step
 		}
 		ids := cluster.IDs(r.Cluster)
 		rand.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
-		end := engine.StopAll(syscall.SIGKILL)
+		stop := engine.StopAll(syscall.SIGKILL)
 		if rand.IntN(3) == 0 {
-			end = engine.StopAll(syscall.SIGTERM) // the nodes then start from their indexes and snapshots
+			stop = engine.StopAll(syscall.SIGTERM) // the nodes then start from their indexes and snapshots
 		}
-		// The promise holds only if every write is synced, which is the default.
-		if r.Plan.Server().Promises(cluster.SurvivesPowerFailure) && cmp.Or(r.Settings.Sync, "always") == "always" &&
-			rand.IntN(2) == 0 {
-			end = engine.Do("cut the power", func(ctx context.Context, r *engine.Run) error {
-				f := faults.PowerFailure(cluster.PowerLoss{})(ids...)
-				// The injector is bypassed here, so record the stages of the fault for the checkers.
-				for _, stage := range []history.Stage{history.StageDecided, history.StageInForce, history.StageHealing,
-					history.StageHealed} {
-					r.Rec.Event(history.Event{Name: f.Name(), Stage: stage, Nodes: cluster.Names(ids),
-						Data: map[string]any{history.DataUnprobed: "power-failure"}}.OfFault(faults.Recorded(f)))
-				}
-				return f.Inject(ctx, r.Cluster)
-			})
+		syncsEveryWrite := cmp.Or(r.Settings.Sync, "always") == "always"
+		survivesPowerFailure := r.Plan.Server().Promises(cluster.SurvivesPowerFailure) && syncsEveryWrite
+		if survivesPowerFailure && rand.IntN(2) == 0 {
+			stop = cutPower(ids)
 		}
-		steps := []engine.Step{end, engine.Start(0, ids[0])} // 0: no pause between nodes
+		const noPause = 0 // between the starts of two nodes
+		steps := []engine.Step{stop, engine.Start(noPause, ids[0])}
 		for _, p := range parts {
 			for _, l := range p.loads {
-				// Alone is what a workload does while only the first node is running.
 				if l.WhileOneNodeUp != nil {
 					steps = append(steps, engine.Do(p.name, func(ctx context.Context, _ *engine.Run) error {
 						return l.WhileOneNodeUp(ctx, ids[0])
@@ -324,11 +329,25 @@ func restartSometimes(x simulated.Exploration, parts []workloadPart) engine.Step
 				}
 			}
 		}
-		for _, s := range append(steps, engine.Start(0, ids[1:]...), converge(x, "started once more")) {
+		for _, s := range append(steps, engine.Start(noPause, ids[1:]...), converge(x, "started once more")) {
 			if err := s.Do(ctx, r); err != nil {
 				return err
 			}
 		}
 		return nil
+	})
+}
+
+// cutPower returns a step that cuts the power of the given nodes. It bypasses the injector, so it records the stages
+// of the fault for the checkers itself.
+func cutPower(ids []cluster.NodeID) engine.Step {
+	return engine.Do("cut the power", func(ctx context.Context, r *engine.Run) error {
+		f := faults.PowerFailure(cluster.PowerLoss{})(ids...)
+		for _, stage := range []history.Stage{history.StageDecided, history.StageInForce, history.StageHealing,
+			history.StageHealed} {
+			r.Rec.Event(history.Event{Name: f.Name(), Stage: stage, Nodes: cluster.Names(ids),
+				Data: map[string]any{history.DataUnprobed: "power-failure"}}.OfFault(faults.Recorded(f)))
+		}
+		return f.Inject(ctx, r.Cluster)
 	})
 }

@@ -26,8 +26,8 @@ import (
 // down.
 var SteadyWorkloads = []string{load.Publish, load.KeyValue, load.Append}
 
-// light returns the low-traffic specs of a workload. The jetstream workload takes its options from the variant.
-func light(definition load.Definition, variant simulated.Variant) []load.Spec {
+// lightSpecsOf returns the low-traffic specs of a workload. The jetstream workload takes its options from the variant.
+func lightSpecsOf(definition load.Definition, variant simulated.Variant) []load.Spec {
 	specs := definition.ExplorationSpecs()
 	if definition.Name == load.JetStream {
 		options := load.JetStreamOptions{Features: variant.Features, Clients: variant.Clients,
@@ -44,7 +44,7 @@ func light(definition load.Definition, variant simulated.Variant) []load.Spec {
 func LightSpecs(names []string, v simulated.Variant, kind cluster.Kind) (specs []load.Spec) {
 	for _, name := range names {
 		if d, ok := load.Lookup(name); ok && d.RunsOn(kind) {
-			specs = append(specs, light(d, v)...)
+			specs = append(specs, lightSpecsOf(d, v)...)
 		}
 	}
 	return specs
@@ -69,7 +69,8 @@ func makeParts(explored simulated.Exploration, kind cluster.Kind,
 		if i < 0 || !d.RunsOn(kind) {
 			continue
 		}
-		loads, err := load.Make(light(d, explored.Variant), load.Context{Kind: kind, Topology: topology, Exploring: true})
+		loads, err := load.Make(lightSpecsOf(d, explored.Variant),
+			load.Context{Kind: kind, Topology: topology, Exploring: true})
 		if err != nil {
 			return nil, err
 		}
@@ -88,7 +89,7 @@ func makeParts(explored simulated.Exploration, kind cluster.Kind,
 
 // steps returns the part's clients, the recovery steps that precede the read-back, and the steps that follow
 // it.
-func (p workloadPart) steps() (clients []workload.Workload, before, after []engine.Step) {
+func (p workloadPart) steps() (clients []workload.Workload, recovery, afterReadBack []engine.Step) {
 	var readBackErr error
 	for _, c := range p.clients {
 		clients = append(clients, readBack{Workload: c, err: &readBackErr})
@@ -97,14 +98,17 @@ func (p workloadPart) steps() (clients []workload.Workload, before, after []engi
 	for _, l := range p.loads {
 		if l.WriteTarget != "" && !slices.Contains(written, l.WriteTarget) {
 			written = append(written, l.WriteTarget)
-			before = append(before, p.recordingFailure(engine.MoreWrites(l.WriteTarget, 1))) // wait for one more write
+			recovery = append(recovery, p.recordingFailure(engine.MoreWrites(l.WriteTarget, 1))) // wait for one more write
 		}
 	}
 	for _, s := range p.loads.Before() {
-		before = append(before, p.recordingFailure(s))
+		recovery = append(recovery, p.recordingFailure(s))
 	}
-	read := engine.Do("read back", func(context.Context, *engine.Run) error { return engine.ClusterFailed(readBackErr) })
-	return clients, before, append([]engine.Step{p.recordingFailure(read)}, p.loads.After()...)
+	// The read-back of all parts is one shared step. This step runs after it, and only reports this part's errors.
+	reportErr := engine.Do("read back", func(context.Context, *engine.Run) error {
+		return engine.ClusterFailed(readBackErr)
+	})
+	return clients, recovery, append([]engine.Step{p.recordingFailure(reportErr)}, p.loads.After()...)
 }
 
 // readBack wraps a workload to record the error of its read-back.
@@ -170,13 +174,15 @@ func (p workloadPart) recoveryClaims(r *engine.Run) []reports.Claim {
 // mayBeDeleted reports whether an operator action may have permanently deleted one of the part's streams or
 // consumers.
 func (p workloadPart) mayBeDeleted(r *engine.Run) bool {
-	gone := map[[4]string]bool{}
+	type asset struct{ account, domain, stream, consumer string }
+	gone := map[asset]bool{}
 	for _, c := range p.changes(r) {
-		switch key := [4]string{c.Account, c.Domain, c.Stream, c.Consumer}; {
-		case c.Kind == history.ChangeDeleted:
+		key := asset{account: c.Account, domain: c.Domain, stream: c.Stream, consumer: c.Consumer}
+		confirmed := c.Seen
+		switch {
+		case c.Kind == history.ChangeDeleted: // even an unconfirmed deletion may have happened
 			gone[key] = true
-		// Only a confirmed (Seen) re-creation undoes a deletion, whereas an unconfirmed deletion may have happened.
-		case c.Seen && (c.Kind == history.ChangeCreated || c.Kind == history.ChangeRestored):
+		case confirmed && (c.Kind == history.ChangeCreated || c.Kind == history.ChangeRestored):
 			delete(gone, key)
 		}
 	}

@@ -70,26 +70,33 @@ func (c *Check) Teardown() engine.Step {
 		if c.baseline == nil || !slices.Equal(c.nodes, cluster.IDs(r.Cluster)) || !c.deleteStreams(ctx, r) {
 			return ctx.Err()
 		}
-		leaked, aboveLevel := "", slices.Clone(r.Cluster.Nodes())
-		for pause := firstPause; len(aboveLevel) > 0 && pause <= lastPause && await.Sleep(ctx, pause); pause *= 2 {
-			aboveLevel = slices.DeleteFunc(aboveLevel, func(n cluster.Node) bool {
-				excess := c.excess(ctx, n)
-				if excess != "" {
-					leaked = fmt.Sprintf("Without clients and their streams, %s has %s.", n.ID(), excess)
-				}
-				return excess == ""
-			})
-		}
+		leaked := c.awaitBaseline(ctx, r.Cluster.Nodes())
 		if !allRunning(ctx, r.Cluster) { // the others keep dialling a dead node, whose exit another claim checks
 			return ctx.Err()
 		}
 		c.measured = true
-		if len(aboveLevel) == 0 {
-			leaked = ""
-		}
 		r.Measure(TeardownStepName, leaked, map[string]any{check.FigureFailed: leaked != ""})
 		return ctx.Err()
 	})
+}
+
+// awaitBaseline polls each node until it has been at the baseline once. It returns "" if all nodes get there in time,
+// and otherwise describes what one of the remaining nodes has leaked.
+func (c *Check) awaitBaseline(ctx context.Context, nodes []cluster.Node) (leaked string) {
+	aboveBaseline := slices.Clone(nodes)
+	for pause := firstPause; len(aboveBaseline) > 0; pause *= 2 {
+		if pause > lastPause || !await.Sleep(ctx, pause) {
+			return leaked
+		}
+		aboveBaseline = slices.DeleteFunc(aboveBaseline, func(n cluster.Node) bool {
+			excess := c.excess(ctx, n)
+			if excess != "" {
+				leaked = fmt.Sprintf("Without clients and their streams, %s has %s.", n.ID(), excess)
+			}
+			return excess == ""
+		})
+	}
+	return ""
 }
 
 func allRunning(ctx context.Context, c cluster.Cluster) bool {

@@ -21,29 +21,38 @@ const groupsDir = "/_js_/"
 
 // OnFileChange processes a change that a node makes to its disk. op is an operation such as "mkdir" or "truncate".
 func (m *Monitor) OnFileChange(node int, op, file string) {
-	_, below, ok := strings.Cut(file, groupsDir)
-	name, below, _ := strings.Cut(below, "/")
+	_, inGroupsDir, isRaftFile := strings.Cut(file, groupsDir)
+	name, inGroup, _ := strings.Cut(inGroupsDir, "/")
 	g := m.group(node, cmp.Or(name, MetaGroup)) // other files count as the meta group's
 	if m.OnMoment != nil {
 		g.emitDetail(FileChange, node, g.leader(), op+" "+kindOfFile(file))
 	}
-	// r.term is the highest term in which the node voted or led, and r.lastAcked the highest entry that it acked. When the
-	// node discards them, they move to termAtVoteLoss and ackedAtLogLoss.
-	switch r := &g.replicas[node]; {
-	case !ok: // not a Raft file
-	case op == "mkdir" && below == "": // the node is new to the group, or had left it
-		*r = replica{termAtVoteLoss: max(r.term, r.termAtVoteLoss), ackedAtLogLoss: later(r.lastAcked, r.ackedAtLogLoss)}
+	if !isRaftFile {
+		return
+	}
+	switch {
+	case op == "mkdir" && inGroup == "": // the node is new to the group, or had left it
+		g.replicas[node].forgetVoteAndLog()
 		g.emit(Join, node, g.leader())
-	case op == "mkdir" && below == "snapshots", // an in-memory log starts empty
-		op == "unlink" && below == "meta.inf": // the node deletes the group, and may crash halfway
-		// Only the log is forgotten here. The node is still held to its term.
-		*r = replica{term: r.term, termStamp: r.termStamp, termAtVoteLoss: r.termAtVoteLoss,
-			ackedAtLogLoss: later(r.lastAcked, r.ackedAtLogLoss)}
-	case op == "create" && path.Dir(below) == "snapshots":
+	case op == "mkdir" && inGroup == "snapshots", // an in-memory log starts empty
+		op == "unlink" && inGroup == "meta.inf": // the node deletes the group, and may crash halfway
+		g.replicas[node].forgetLog()
+	case op == "create" && path.Dir(inGroup) == "snapshots":
 		g.emit(SnapshotWrite, node, g.leader())
-	case op == "truncate" && path.Ext(below) == ".blk":
+	case op == "truncate" && path.Ext(inGroup) == ".blk":
 		g.emit(Truncation, node, g.leader())
 	}
+}
+
+// forgetVoteAndLog releases the node from its votes and acks. It keeps only a record of how much the node has lost.
+func (r *replica) forgetVoteAndLog() {
+	*r = replica{termAtVoteLoss: max(r.term, r.termAtVoteLoss), ackedAtLogLoss: later(r.lastAcked, r.ackedAtLogLoss)}
+}
+
+// forgetLog releases the node from its acks. The node is still held to the highest term in which it voted or led.
+func (r *replica) forgetLog() {
+	*r = replica{term: r.term, termStamp: r.termStamp, termAtVoteLoss: r.termAtVoteLoss,
+		ackedAtLogLoss: later(r.lastAcked, r.ackedAtLogLoss)}
 }
 
 // kindOfFile returns a label that is shared by files with the same purpose, such as "S- tav.idx", "obs o.dat"
@@ -94,11 +103,15 @@ func (m *Monitor) InspectDisk(node int, d Disk) {
 	for _, g := range m.sortedGroups() {
 		groupFiles := files[g.name]
 		peers := find(groupFiles, "peers.idx")
-		if peers != "" && g.domain == m.nodes[node].domain && g.config().members.has(node) {
-			g.inspectMembers(node, d, peers)
-			if find(groupFiles, "meta.inf") != "" && find(groupFiles, "meta.key") == "" { // neither in memory nor encrypted
-				g.inspectLog(node, d, groupFiles)
-			}
+		isMember := g.domain == m.nodes[node].domain && g.config().members.has(node)
+		if peers == "" || !isMember {
+			continue
+		}
+		g.inspectMembers(node, d, peers)
+		logOnDisk := find(groupFiles, "meta.inf") != ""
+		encrypted := find(groupFiles, "meta.key") != ""
+		if logOnDisk && !encrypted {
+			g.inspectLog(node, d, groupFiles)
 		}
 	}
 }
@@ -115,7 +128,7 @@ func find(files []string, name string) string {
 // the newest leader's whole log and all of it is committed.
 func (g *group) inspectMembers(node int, d Disk, file string) {
 	b, err := d.Read(file)
-	if err != nil || g.m.hasPre215Server { // older servers also change the membership outside the log
+	if err != nil || g.monitor.hasPre215Server { // older servers also change the membership outside the log
 		return
 	}
 	if last := g.leaderTerms[g.newestTerm].last; g.replicas[node].lastAcked != last || g.committed != last {
@@ -124,7 +137,7 @@ func (g *group) inspectMembers(node int, d Disk, file string) {
 	peers, _ := decodeMembers(b)
 	if stored, c := g.members(peers...), g.config(); c.complete() && stored != c.members {
 		g.reportNodeViolation(node, MembersDiffer, "ends with the members %s, but by its log they are %s",
-			g.m.formatNodes(stored), g.m.formatNodes(c.members))
+			g.monitor.formatNodes(stored), g.monitor.formatNodes(c.members))
 	}
 }
 

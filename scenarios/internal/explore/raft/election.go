@@ -4,12 +4,11 @@ package raft
 // quorum of votes and every committed entry, and a healthy quorum eventually elects a leader.
 //
 // The monitor (monitor.go) decodes the Raft traffic of a simulated cluster, and calls these methods. Nodes are
-// indexes, a set is a bit set of nodes, and a position is a term with a log index.
+// indexes, and a position is a term with a log index.
 //
-// Raft's guarantees assume that nodes keep their data. A node is distrusted once a fault may have destroyed its data.
-// It is forgetful if it is distrusted, or has deleted its log and not yet caught up again. If that can explain a
-// violation, the monitor gives up on the group, after which reportViolation reports nothing. reportNodeViolation is
-// reportViolation for one node's mistake, and gives up first if that node is distrusted.
+// Raft's guarantees assume that nodes keep their data. If a node that may have lost data can explain a violation,
+// reporting it would be a false positive. The monitor then calls stopChecking, after which reportViolation reports
+// nothing for the group. reportNodeViolation does so by itself if a fault may have destroyed the blamed node's data.
 
 import "slices"
 
@@ -35,7 +34,7 @@ func (g *group) checkTerm(node int, term uint64, persisted bool, at sendStamp) {
 	case persisted && term <= r.termAtVoteLoss:
 		g.stopChecking(reasonLostState)
 	// A message with an older term may merely have been overtaken, so it must provably have been created later.
-	case term < r.term && at.after(r.termStamp):
+	case term < r.term && at.createdAfter(r.termStamp):
 		g.reportNodeViolation(node, TermWentBack, "went back to term %d after it had voted in term %d", term, r.term)
 	case persisted && term > r.term:
 		r.term, r.termStamp = term, at
@@ -55,7 +54,7 @@ func (g *group) recordVote(voter, candidate int, term uint64) bool {
 
 // onVoteRequest processes a vote request, which includes the candidate's vote for itself.
 func (g *group) onVoteRequest(candidate int, v voteRequest, at sendStamp) {
-	g.checkTerm(candidate, v.term, true, at)
+	g.checkTerm(candidate, v.term, true /* persisted */, at)
 	// lastAcked is the highest entry that the node has acked. If it is of this term or a later one, it may be newer than
 	// the request, and proves nothing about the log that the request describes.
 	if r := g.replicas[candidate]; v.term > r.lastAcked.Term {
@@ -94,8 +93,8 @@ func (g *group) onVoteSent(voter, candidate int, v vote, at sendStamp) inFlightR
 	return sent
 }
 
-// countVote adds a vote that has arrived to its ballot, and checks that elections make progress. In a healthy group
-// with stable membership, an election counts as failed once a quorum has responded; onElected resets the count.
+// countVote adds a vote that has arrived to its ballot. Once a quorum has responded, the election counts as failed
+// until onElected sees a winner.
 func (g *group) countVote(voter, candidate int, v vote) {
 	key := termAndNode{v.term, candidate}
 	election, known := g.ballots[key]
@@ -103,7 +102,7 @@ func (g *group) countVote(voter, candidate int, v vote) {
 		return
 	}
 	membership := g.config()
-	answeredBefore := election.answered &^ election.emptyLog // voters with an empty log do not count towards a quorum
+	hadQuorum := election.answeredByQuorum(membership)
 	election.answered = election.answered.with(voter)
 	if v.granted {
 		election.granted = election.granted.with(voter)
@@ -112,52 +111,41 @@ func (g *group) countVote(voter, candidate int, v vote) {
 		election.emptyLog = election.emptyLog.with(voter)
 	}
 	g.ballots[key] = election
-	// All members are known, the last membership change is committed, and no node may have lost entries.
-	stableMembers := membership.complete() && membership.changeIndex <= g.committed.Index && g.mayLackEntries() == 0
+
+	completesQuorum := !hadQuorum && election.answeredByQuorum(membership)
 	late := v.term < g.replicas[candidate].term // a healed link delivers the requests of many terms at once
-	needsLeader := g.m.expectLeaders && stableMembers && v.term > g.newestTerm
-	completesQuorum := !membership.isQuorum(answeredBefore) && membership.isQuorum(election.answered&^election.emptyLog)
-	if !needsLeader || late || !completesQuorum {
+	if !completesQuorum || late || !g.mustElectLeader(v.term) {
 		return
 	}
 	g.failedElections++
-	if g.failedElections > maxFailedElections(membership.members.size()) {
-		g.reportViolation(ElectionStalled, "%d elections in a row had no winner, although a quorum took part in each",
-			maxFailedElections(membership.members.size()))
+	if limit := maxFailedElections(membership.members.size()); g.failedElections > limit {
+		g.reportViolation(ElectionStalled, "%d elections in a row had no winner, although a quorum took part in each", limit)
 	}
+}
+
+// answeredByQuorum reports whether a quorum has responded, not counting voters with an empty log.
+func (b ballot) answeredByQuorum(membership config) bool {
+	return membership.isQuorum(b.answered &^ b.emptyLog)
+}
+
+// mustElectLeader reports whether neither term nor any later term has had a leader, and nothing excuses that.
+func (g *group) mustElectLeader(term uint64) bool {
+	membership := g.config()
+	stableMembers := membership.complete() && membership.changeIndex <= g.committed.Index
+	return g.monitor.expectLeaders && stableMembers && g.mayLackEntries() == 0 && term > g.newestTerm
 }
 
 // onElected checks the election behind a leader's first message in a term, and returns the new leaderTerm.
 func (g *group) onElected(leader int, first appendEntry) leaderTerm {
-	election, sawBallot := g.ballots[termAndNode{first.term, leader}]
-	hasForgetfulVoter := election.granted&g.mayLackEntries() != 0
-	tenure := leaderTerm{leader: leader, lastAtElection: first.previous, mayLackCommits: !sawBallot || hasForgetfulVoter}
-	// The membership is the one in the candidate's log if that can be trusted, and otherwise the one that the
-	// leader's first entry announces.
-	logged, announced := g.entries[election.last].config, config{}
-	if len(first.parts) > 0 && first.previous == election.last { // the message has the term's first entries
-		announced = g.entries[first.last()].config
-	}
-	membership := announced
-	// Servers before 2.15 also change the membership outside the log.
-	if sawBallot && !g.m.hasPre215Server && logged.complete() && logged.members.has(leader) {
-		membership = logged
-		if announced.known() && announced.members != logged.members {
-			g.reportNodeViolation(leader, MembersDiffer,
-				"took %s for the members when it was elected, but by its log they are %s",
-				g.m.formatNodes(announced.members), g.m.formatNodes(logged.members))
+	// If the monitor did not see the election, it cannot rule out that a voter had lost entries.
+	tenure := leaderTerm{leader: leader, lastAtElection: first.previous, mayLackCommits: true}
+	if election, sawBallot := g.ballots[termAndNode{first.term, leader}]; sawBallot {
+		membership := g.membershipAtElection(leader, election, first)
+		if membership.known() && !membership.winsElection(election.granted) {
+			g.reportNodeViolation(leader, NoMajority, "became the leader of term %d with the votes of %s; the members are %s",
+				first.term, g.monitor.formatNodes(election.granted), g.monitor.formatNodes(membership.members))
 		}
-	}
-	if sawBallot && membership.known() && !membership.winsElection(election.granted) {
-		g.reportNodeViolation(leader, NoMajority, "became the leader of term %d with the votes of %s; the members are %s",
-			first.term, g.m.formatNodes(election.granted), g.m.formatNodes(membership.members))
-	}
-	// Since 2.15, the vote of a node with an empty log counts only if all members grant their votes. If the leader
-	// needed such a vote and won without unanimity, only a fault that destroyed data excuses missing entries.
-	neededEmptyVoter := !membership.isQuorum(election.granted &^ election.emptyLog)
-	unanimous := membership.members&^election.granted == 0
-	if sawBallot && !g.m.hasPre215Server && membership.complete() && neededEmptyVoter && !unanimous {
-		tenure.mayLackCommits = g.m.mayLoseState != 0
+		tenure.mayLackCommits = g.winnerMayLackCommits(election, membership)
 	}
 	hasEntries := func(x replica) bool { return x.lastAcked.Index > 0 }
 	if tenure.mayLackCommits && tenure.lastAtElection.Index == 0 && !slices.ContainsFunc(g.replicas, hasEntries) {
@@ -169,6 +157,38 @@ func (g *group) onElected(leader int, first appendEntry) leaderTerm {
 	g.newestTerm = max(g.newestTerm, first.term)
 	g.failedElections = 0
 	return tenure
+}
+
+// membershipAtElection returns the membership in the winner's log if that can be trusted, and otherwise the
+// membership that its first message announces. It reports a violation if it knows both and they differ.
+func (g *group) membershipAtElection(leader int, election ballot, first appendEntry) config {
+	var announced config
+	if len(first.parts) > 0 && first.previous == election.last { // the message has the term's first entries
+		announced = g.entries[first.last()].config
+	}
+	logged := g.entries[election.last].config
+	// Servers before 2.15 also change the membership outside the log.
+	if g.monitor.hasPre215Server || !logged.complete() || !logged.members.has(leader) {
+		return announced
+	}
+	if announced.known() && announced.members != logged.members {
+		g.reportNodeViolation(leader, MembersDiffer,
+			"took %s for the members when it was elected, but by its log they are %s",
+			g.monitor.formatNodes(announced.members), g.monitor.formatNodes(logged.members))
+	}
+	return logged
+}
+
+// winnerMayLackCommits reports whether lost data can explain that the winner of an election lacks committed entries.
+func (g *group) winnerMayLackCommits(election ballot, membership config) bool {
+	// Since 2.15, the vote of a node with an empty log counts only if all members grant their votes. If the leader
+	// needed such a vote and won without unanimity, only a fault that destroyed data excuses missing entries.
+	neededEmptyVoter := !membership.isQuorum(election.granted &^ election.emptyLog)
+	unanimous := membership.members&^election.granted == 0
+	if !g.monitor.hasPre215Server && membership.complete() && neededEmptyVoter && !unanimous {
+		return g.monitor.mayLoseState != 0
+	}
+	return election.granted&g.mayLackEntries() != 0
 }
 
 // checkComplete checks Raft's leader completeness: the leader of term must have been elected with the entry

@@ -11,7 +11,7 @@ import (
 // This file holds what the [Monitor] knows about one Raft group, and how it reports a violation. election.go,
 // replication.go and disk.go update that state and check it. Nodes are indexes into Monitor.nodes. A position is
 // a term and a log index, and p.Covers(q) is Raft's "p is at least as up to date as q". A sendStamp is a message's
-// logical time (route.go). A node is distrusted once a fault may have destroyed its data.
+// logical time (route.go).
 
 // MetaGroup is the name of the JetStream meta group, which assigns streams and consumers to the other groups.
 const MetaGroup = "_meta_"
@@ -20,7 +20,7 @@ const MetaGroup = "_meta_"
 // sends nothing while no other node is subscribed.
 type group struct {
 	groupID
-	m *Monitor
+	monitor *Monitor
 
 	replicas    []replica              // by node
 	entries     map[position]entry     // the entries of all nodes' logs
@@ -66,14 +66,14 @@ type leaderTerm struct {
 }
 
 func newGroup(m *Monitor, id groupID) *group {
-	return &group{groupID: id, m: m, replicas: make([]replica, len(m.nodes)), entries: map[position]entry{},
+	return &group{groupID: id, monitor: m, replicas: make([]replica, len(m.nodes)), entries: map[position]entry{},
 		leaderTerms: map[uint64]leaderTerm{}, votes: map[termAndNode]int{}, ballots: map[termAndNode]ballot{},
 		acked: map[termAndNode]uint64{}}
 }
 
 func (g *group) clone(m *Monitor) *group {
 	c := *g
-	c.m = m
+	c.monitor = m
 	c.replicas = slices.Clone(g.replicas)
 	c.entries = maps.Clone(g.entries)
 	c.leaderTerms = maps.Clone(g.leaderTerms)
@@ -91,8 +91,12 @@ func (g *group) reportViolation(code, format string, args ...any) {
 	}
 	text := fmt.Sprintf(format, args...)
 	g.unchecked = true
-	g.m.violations = append(g.m.violations,
-		Violation{Code: code, Text: "In " + g.m.title(g.name) + ", " + text + ".", Rule: "in " + g.kind() + ", " + text})
+	g.monitor.violations = append(g.monitor.violations,
+		Violation{
+			Code: code,
+			Text: "In " + g.monitor.title(g.name) + ", " + text + ".",
+			Rule: "in " + g.kind() + ", " + text,
+		})
 }
 
 // kind describes the group without its name: the meta group, a stream's group or a consumer's group.
@@ -120,17 +124,17 @@ const reasonLostState = "a member lost its log or its votes"
 // reportNodeViolation records a violation by node. If a fault may have destroyed the node's data, it gives up on the
 // group instead.
 func (g *group) reportNodeViolation(node int, code, format string, args ...any) {
-	if g.m.mayLoseState.has(node) {
+	if g.monitor.mayLoseState.has(node) {
 		g.stopChecking(reasonLostState)
 	}
 	g.reportViolation(code, "%s %s", g.nodeName(node), fmt.Sprintf(format, args...))
 }
 
-func (g *group) nodeName(n int) string { return g.m.nodes[n].name }
+func (g *group) nodeName(n int) string { return g.monitor.nodes[n].name }
 
 // mayLackEntries returns the nodes that may lack entries which they have acknowledged.
 func (g *group) mayLackEntries() nodeSet {
-	all := g.m.mayLoseState
+	all := g.monitor.mayLoseState
 	for n, r := range g.replicas {
 		if !r.lastAcked.Covers(r.ackedAtLogLoss) {
 			all = all.with(n)

@@ -49,7 +49,7 @@ func (g *group) config() config { return g.entries[g.leaderTerms[g.newestTerm].l
 
 // nodeOf returns the node with a peer ID, or [UnknownNode].
 func (g *group) nodeOf(peer string) int {
-	return slices.IndexFunc(g.m.nodes, func(n node) bool { return n.peer == peer && n.domain == g.domain })
+	return slices.IndexFunc(g.monitor.nodes, func(n node) bool { return n.peer == peer && n.domain == g.domain })
 }
 
 // members returns the nodes with the given peer IDs. It stops checking the group if an ID is unknown.
@@ -105,18 +105,18 @@ func (g *group) recordAssignment(leader int, data []byte) {
 	if !ok {
 		return
 	}
-	g.m.assets[assignment.group] = assignment.Asset
-	if assignment.sync != "" {
-		g.m.groupBySyncSubject[assignment.sync] = assignment.group // sync is the subject of the stream's catch-up requests
+	g.monitor.assets[assignment.group] = assignment.Asset
+	if assignment.catchUpSubject != "" {
+		g.monitor.groupBySyncSubject[assignment.catchUpSubject] = assignment.group
 	}
-	g.emit(Assignment, leader, g.m.group(leader, assignment.group).leader())
+	g.emit(Assignment, leader, g.monitor.group(leader, assignment.group).leader())
 }
 
 // changeMembership returns the membership after the addition or removal in p. Raft allows only one uncommitted
 // membership change at a time.
 func (g *group) changeMembership(sender int, current config, p entryPart, sent appendEntry) config {
 	// Servers before 2.15 also change the membership outside the log, so the rule cannot be checked for them.
-	if current.changeIndex > sent.commit && !g.m.hasPre215Server {
+	if current.changeIndex > sent.commit && !g.monitor.hasPre215Server {
 		g.reportNodeViolation(sender, TwoChanges, "changed the members in %s before the change in entry %d was committed",
 			describe(sent.last()), current.changeIndex)
 	}

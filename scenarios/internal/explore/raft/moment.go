@@ -53,9 +53,9 @@ type Asset struct{ Account, Stream, Consumer string }
 func (g *group) emit(kind Kind, node, peer int) { g.emitDetail(kind, node, peer, "") }
 
 func (g *group) emitDetail(kind Kind, node, peer int, detail string) {
-	if g.m.OnMoment != nil {
-		g.m.OnMoment(Moment{Kind: kind, Group: g.name, Node: node, Peer: peer, Members: g.config().members.nodes(),
-			Asset: g.m.assets[g.name], Detail: detail})
+	if g.monitor.OnMoment != nil {
+		g.monitor.OnMoment(Moment{Kind: kind, Group: g.name, Node: node, Peer: peer, Members: g.config().members.nodes(),
+			Asset: g.monitor.assets[g.name], Detail: detail})
 	}
 }
 

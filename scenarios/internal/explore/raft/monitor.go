@@ -111,10 +111,13 @@ func New(t cluster.Topology) *Monitor {
 // Clone returns an independent copy of m, for a run that branches from the current state.
 func (m *Monitor) Clone() *Monitor {
 	c := *m
-	c.OnMoment, c.violations = nil, slices.Clone(m.violations)
-	c.inboxes, c.assets, c.groupBySyncSubject = maps.Clone(m.inboxes), maps.Clone(m.assets),
-		maps.Clone(m.groupBySyncSubject)
-	c.conns, c.groups = maps.Clone(m.conns), maps.Clone(m.groups)
+	c.OnMoment = nil
+	c.violations = slices.Clone(m.violations)
+	c.inboxes = maps.Clone(m.inboxes)
+	c.assets = maps.Clone(m.assets)
+	c.groupBySyncSubject = maps.Clone(m.groupBySyncSubject)
+	c.conns = maps.Clone(m.conns)
+	c.groups = maps.Clone(m.groups)
 	for key, old := range c.conns {
 		c.conns[key] = old.clone()
 	}
@@ -191,20 +194,26 @@ func (m *Monitor) sortedGroups() []*group {
 // handle processes a message at the time when it is sent. For a vote or an ack it returns an inFlightReply, which the
 // caller applies when the message arrives. Nodes also forward messages between clusters, so handle ignores a
 // Raft message whose sender is not the peer that it names.
-//
-// Requests are recognised by subject: $NRG.AE.GROUP is AppendEntries, $NRG.V.GROUP is a vote request, and
-// m.groupBySyncSubject has the subjects of stream catch-ups. Responses are recognised by the inbox that their request
-// registered.
-func (m *Monitor) handle(from, to int, msg message, at sendStamp) (r inFlightReply) {
-	isSender := func(peer string) bool { return peer == m.nodes[from].peer }
-	box := m.inboxes[msg.subject]
+func (m *Monitor) handle(from, to int, msg message, at sendStamp) inFlightReply {
+	box, isResponse := m.inboxes[msg.subject]
+	m.handleRequest(from, to, msg, at)
+	if !isResponse {
+		return inFlightReply{}
+	}
+	return m.handleResponse(from, box, msg, at)
+}
+
+// handleRequest processes msg if its subject is that of an AppendEntries, vote or stream catch-up request, and
+// registers the inbox for the responses.
+func (m *Monitor) handleRequest(from, to int, msg message, at sendStamp) {
+	sender := m.nodes[from].peer
 	if name, ok := strings.CutPrefix(msg.subject, "$NRG.AE."); ok {
-		if a, ok := decodeAppend(msg.data); ok && isSender(a.leader) {
+		if a, ok := decodeAppend(msg.data); ok && a.leader == sender {
 			m.inboxes[msg.reply] = inbox{kind: ackInbox, group: name, owner: from}
 			m.group(from, name).onAppendEntries(from, a, at)
 		}
 	} else if name, ok := strings.CutPrefix(msg.subject, "$NRG.V."); ok {
-		if v, ok := decodeVoteRequest(msg.data); ok && isSender(v.candidate) {
+		if v, ok := decodeVoteRequest(msg.data); ok && v.candidate == sender {
 			m.inboxes[msg.reply] = inbox{kind: voteInbox, group: name, owner: from}
 			m.group(from, name).onVoteRequest(from, v, at)
 		}
@@ -212,18 +221,26 @@ func (m *Monitor) handle(from, to int, msg message, at sendStamp) (r inFlightRep
 		m.inboxes[msg.reply] = inbox{kind: streamCatchUpInbox, group: name, owner: from}
 		m.group(from, name).emit(StreamCatchUp, from, to)
 	}
-	if box.kind == 0 { // not a response
-		return r
-	}
-	switch g := m.group(box.owner, box.group); box.kind {
+}
+
+// handleResponse processes a message to a registered inbox.
+func (m *Monitor) handleResponse(from int, box inbox, msg message, at sendStamp) inFlightReply {
+	sender := m.nodes[from].peer
+	g := m.group(box.owner, box.group)
+	switch box.kind {
 	case voteInbox:
-		if v, ok := decodeVote(msg.data); ok && isSender(v.peer) {
+		if v, ok := decodeVote(msg.data); ok && v.peer == sender {
 			return g.onVoteSent(from, box.owner, v, at)
 		}
 	case ackInbox:
-		if a, ok := decodeAck(msg.data); ok && isSender(a.peer) && a.success {
+		a, ok := decodeAck(msg.data)
+		if !ok || a.peer != sender {
+			break
+		}
+		if a.success {
 			return g.onAckSent(from, box.owner, a.last, at)
-		} else if ok && isSender(a.peer) && msg.reply != "" { // a rejection with a reply subject asks for a catch-up
+		}
+		if msg.reply != "" { // a rejection with a reply subject asks for a catch-up
 			m.inboxes[msg.reply] = inbox{kind: raftCatchUpInbox, group: box.group, owner: from}
 			g.catchUpRequested(from, box.owner, a.last, at)
 		}
@@ -234,7 +251,7 @@ func (m *Monitor) handle(from, to int, msg message, at sendStamp) (r inFlightRep
 	case streamCatchUpInbox:
 		g.emit(StreamCatchUp, box.owner, from)
 	}
-	return r
+	return inFlightReply{}
 }
 
 // formatNodes formats a set of nodes, as in "n1, n3".

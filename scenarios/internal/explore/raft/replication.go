@@ -16,15 +16,13 @@ import (
 // onAppendEntries processes a leader's AppendEntries message, which is an entry or a heartbeat.
 func (g *group) onAppendEntries(leader int, a appendEntry, at sendStamp) {
 	g.checkTerm(leader, a.term, true /* persisted */, at)
-	r, hasLeader := g.leaderTerms[a.term]
-	if hasLeader && r.leader != leader {
-		// A distrusted node is one whose data a fault may have destroyed. If it lost its stored vote, it may have
-		// voted twice. After stopChecking, reportViolation does nothing.
-		if g.m.mayLoseState != 0 {
-			g.stopChecking(reasonLostState)
+	tenure, hasLeader := g.leaderTerms[a.term]
+	if hasLeader && tenure.leader != leader {
+		if g.monitor.mayLoseState != 0 { // a node that lost its stored vote may have voted twice
+			g.stopChecking(reasonLostState) // silences the violation below
 		}
 		g.reportViolation(TwoLeaders, "both %s and %s were the leader of term %d",
-			g.nodeName(r.leader), g.nodeName(leader), a.term)
+			g.nodeName(tenure.leader), g.nodeName(leader), a.term)
 		return
 	}
 	isNewEntry := false
@@ -32,14 +30,14 @@ func (g *group) onAppendEntries(leader int, a appendEntry, at sendStamp) {
 		isNewEntry = g.recordEntry(leader, a)
 	}
 	if !hasLeader {
-		r = g.onElected(leader, a)
+		tenure = g.onElected(leader, a)
 	}
-	if a.last().Covers(r.last) { // Covers is Raft's "at least as up to date as"
-		r.last = a.last()
+	if a.last().Covers(tenure.last) { // Covers is Raft's "at least as up to date as"
+		tenure.last = a.last()
 	}
-	advancesCommit := a.commit > r.commit
-	r.commit = max(r.commit, a.commit)
-	g.leaderTerms[a.term] = r
+	advancesCommit := a.commit > tenure.commit
+	tenure.commit = max(tenure.commit, a.commit)
+	g.leaderTerms[a.term] = tenure
 	g.advanceLastAcked(leader, a.last(), at)
 	if advancesCommit {
 		g.checkCommit(a)
@@ -81,14 +79,13 @@ func (g *group) checkCommit(a appendEntry) {
 	terms := slices.Sorted(maps.Keys(g.leaderTerms))
 	// The quorum may have formed under an earlier leader, which was deposed before it could announce the
 	// commit.
-	if !slices.ContainsFunc(terms, func(t uint64) bool {
-		return committed.Term <= t && t <= a.term && g.hadQuorum(t, committed)
-	}) {
-		r := g.leaderTerms[a.term]
+	hadQuorumIn := func(t uint64) bool { return committed.Term <= t && t <= a.term && g.hadQuorum(t, committed) }
+	if !slices.ContainsFunc(terms, hadQuorumIn) {
+		tenure := g.leaderTerms[a.term]
 		// Unlike reportViolation, reportNodeViolation stops checking instead if a fault may have destroyed the node's data.
-		g.reportNodeViolation(r.leader, NoQuorum, "committed %s when it knew only %s to have it; the members are %s",
-			describe(committed), g.m.formatNodes(g.holders(a.term, committed.Index)),
-			g.m.formatNodes(g.entries[r.last].config.members))
+		g.reportNodeViolation(tenure.leader, NoQuorum, "committed %s when it knew only %s to have it; the members are %s",
+			describe(committed), g.monitor.formatNodes(g.holders(a.term, committed.Index)),
+			g.monitor.formatNodes(g.entries[tenure.last].config.members))
 	}
 	// Leaders of later terms may have been elected before this announcement was seen. They must have the entry too.
 	for _, t := range terms {
@@ -123,7 +120,7 @@ func (g *group) hadQuorum(term uint64, p position) bool {
 		e := g.entries[last]
 		old := config{members: e.config.previousMembers, size: e.config.previousMembers.size()}
 		// A server older than 2.15 may still count by the members from before the last change.
-		byOldMembers := g.m.hasPre215Server && old.known() && old.isQuorum(holders)
+		byOldMembers := g.monitor.hasPre215Server && old.known() && old.isQuorum(holders)
 		if !e.config.known() || e.config.isQuorum(holders) || byOldMembers {
 			return true
 		}
@@ -139,8 +136,8 @@ func (g *group) onAckSent(follower, leader int, last position, at sendStamp) inF
 	if t, ok := g.leaderTerms[last.Term]; !ok || t.leader != leader {
 		return inFlightReply{} // the ack does not go to the leader of the entry's term
 	}
-	// Messages can overtake each other, so after is true only if the ack was certainly created later than the vote.
-	if last.Term < r.term && at.after(r.termStamp) {
+	// Messages can overtake each other, so an ack that was sent after the vote may still predate it.
+	if last.Term < r.term && at.createdAfter(r.termStamp) {
 		return inFlightReply{}
 	}
 	g.advanceLastAcked(follower, last, at)
@@ -173,15 +170,15 @@ func (g *group) advanceMustKeep(node int) {
 
 // checkLogLength checks that a log ending with last is long enough to have the node's mustKeep position.
 func (g *group) checkLogLength(node int, last position) {
-	if safe := g.replicas[node].mustKeep; last.Index < safe.Index {
+	if mustKeep := g.replicas[node].mustKeep; last.Index < mustKeep.Index {
 		g.reportNodeViolation(node, CommitLost, "lost the committed %s, which it had acknowledged; its log ends with %s",
-			describe(safe), describe(last))
+			describe(mustKeep), describe(last))
 	}
 }
 
 // catchUpRequested processes a follower's catch-up request for the entries after last.
 func (g *group) catchUpRequested(follower, leader int, last position, at sendStamp) {
-	if at.after(g.replicas[follower].lastAckedStamp) { // otherwise the request may predate the ack
+	if at.createdAfter(g.replicas[follower].lastAckedStamp) { // otherwise the request may predate the ack
 		g.checkLogLength(follower, last)
 	}
 	g.replicas[follower].catchingUp = true

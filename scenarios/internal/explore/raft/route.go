@@ -39,10 +39,10 @@ func (c *conn) clone() *conn {
 // which also identifies the connection.
 type sendStamp struct{ at, opened int }
 
-// after reports whether s, which was sent later than o, was also definitely created later. Messages can
+// createdAfter reports whether s, which was sent later than o, was also definitely created later. Messages can
 // overtake each other on different connections, so that is certain only if both used the same connection, or if
 // the connection of s was opened after o was sent.
-func (s sendStamp) after(o sendStamp) bool { return s.opened == o.opened || s.opened > o.at }
+func (s sendStamp) createdAfter(o sendStamp) bool { return s.opened == o.opened || s.opened > o.at }
 
 // A message is a NATS protocol message. subject and reply are empty unless [nextSubject] recognises them.
 type message struct {

@@ -149,7 +149,8 @@ func decodeMembers(b []byte) (peers []string, size int) {
 // An assignment is a meta group entry that assigns a stream or a consumer to a Raft group, or deletes it.
 type assignment struct {
 	Asset
-	group, sync string // the Raft group's name, and the subject of the stream's catch-up requests
+	group          string // the Raft group's name
+	catchUpSubject string // the subject of the stream's catch-up requests
 }
 
 // decodeAssignment decodes an operation byte followed by JSON, which may be compressed with S2.
@@ -174,5 +175,5 @@ func decodeAssignment(data []byte) (assignment, bool) {
 	ok := json.Unmarshal(raw.Stream, &stream.Name) == nil || json.Unmarshal(raw.Stream, &stream) == nil
 	// As in the server's ClientInfo.serviceAccount, the service account takes precedence over the client's own.
 	asset := Asset{Account: cmp.Or(raw.Client.Svc, raw.Client.Acc), Stream: stream.Name, Consumer: raw.Name}
-	return assignment{Asset: asset, group: raw.Group.Name, sync: raw.Sync}, ok
+	return assignment{Asset: asset, group: raw.Group.Name, catchUpSubject: raw.Sync}, ok
 }
