@@ -88,13 +88,13 @@ func (c adminConn) Request(ctx context.Context, subject string, body []byte) ([]
 	case err != nil:
 		return nil, err
 	}
-	// membershipd's control API reports errors in headers. certain means that the request did not take effect. That
-	// is a refusal, unless the node was merely unavailable, in which case a retry may succeed.
+	// membershipd's control API reports errors in headers. An error that changed nothing is a refusal, unless the node
+	// was merely unavailable, in which case a retry may succeed.
 	apiErr := &controlError{Code: m.Header.Get(micro.ErrorCodeHeader), Text: m.Header.Get(micro.ErrorHeader)}
 	switch {
 	case apiErr.Code == "":
 		return m.Data, nil
-	case apiErr.certain() && apiErr.Code != "unavailable":
+	case apiErr.changedNothing() && apiErr.Code != "unavailable":
 		return nil, fmt.Errorf("%w: the server says: %w", faults.ErrRefused, apiErr)
 	}
 	return nil, apiErr

@@ -84,7 +84,7 @@ func (w *Aging) Publish(ctx context.Context) error {
 	for _, s := range w.Streams {
 		for n := range w.Messages {
 			c := w.Members[n%len(w.Members)]
-			id := s.Name + "." + c.value(n)
+			id := s.Name + "." + c.uniqueID(n)
 			// The client's node may not know of a new stream yet.
 			err := pace.Until(ctx, APITimeout, shortEvery, func(ctx context.Context) error {
 				if _, out := s.publish(ctx, c, id); out != history.OK {

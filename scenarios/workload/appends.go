@@ -66,7 +66,7 @@ func (w *Appends) Run(ctx context.Context, e *Env) error {
 					end.seq = st.last
 				}
 			}
-			if now := w.append(ctx, c, rng, end, c.value(n)); now.known {
+			if now := w.append(ctx, c, rng, end, c.uniqueID(n)); now.known {
 				end = now
 			} else {
 				end.known = false
@@ -80,7 +80,7 @@ func (w *Appends) readEnd(ctx context.Context, c *Client) streamEnd {
 	op := history.Op{Kind: history.Get, Target: w.Target, Key: w.Subject}
 	out := c.Do(ctx, &op, opTimeout, func(ctx context.Context) error {
 		m, err := c.get(ctx, w.Target, msgGet{LastBy: w.Subject})
-		if errors.Is(err, errNone) {
+		if errors.Is(err, errNoMessage) {
 			return nil
 		}
 		if err != nil {

@@ -38,11 +38,11 @@ func (w *Everyday) newBystanderParts(e *Env, user Identity) (parts []part) {
 	}
 	if w.Tasks != "" {
 		tasks := WorkQueue{Target: w.Tasks, Clients: n, Rate: taskRate / float64(n)}
-		parts = append(parts, part{&noRetryQueue{tasks}, envFor(OncePrefix)})
+		parts = append(parts, part{Workload: &noRetryQueue{WorkQueue: tasks}, env: envFor(OncePrefix)})
 	}
 	if w.Events != "" {
 		events := Streams{Target: w.Events, Subjects: queueSubjects(w.Events), Publishers: n, Rate: eventRate / float64(n)}
-		parts = append(parts, part{&pipeline{events}, envFor(PipelinePrefix)})
+		parts = append(parts, part{Workload: &pipeline{Streams: events}, env: envFor(PipelinePrefix)})
 	}
 	return parts
 }

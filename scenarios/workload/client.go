@@ -330,8 +330,8 @@ func (g *Group) Each(ctx context.Context, e *Env, f func(c *Client, i int) (skip
 	return nil
 }
 
-// open has every client start work(c, i, n) at a rate, also while earlier operations are in flight.
-func (g *Group) open(ctx context.Context, e *Env, rate float64, work func(c *Client, i, n int)) error {
+// runOpenLoop has every client start work(c, i, n) at a rate, also while earlier operations are in flight.
+func (g *Group) runOpenLoop(ctx context.Context, e *Env, rate float64, work func(c *Client, i, n int)) error {
 	return g.Each(ctx, e, func(c *Client, i int) int {
 		return pace.Open(ctx, e.Pacer(rate), func(n int) { work(c, i, n) })
 	})

@@ -31,8 +31,8 @@ type controlError struct{ Code, Text string }
 
 func (e *controlError) Error() string { return e.Code + ": " + e.Text }
 
-// certain reports whether the API guarantees that nothing was changed.
-func (e *controlError) certain() bool {
+// changedNothing reports whether the API guarantees that nothing was changed.
+func (e *controlError) changedNothing() bool {
 	return slices.Contains([]string{"invalid", "denied", "not_found", "conflict", "unavailable"}, e.Code)
 }
 

@@ -97,8 +97,8 @@ func (w *Senders) Setup(ctx context.Context, e *Env) error {
 
 // Run implements Workload.
 func (w *Senders) Run(ctx context.Context, e *Env) error {
-	return w.open(ctx, e, w.Rate, func(c *Client, _, n int) {
-		op := history.Op{Kind: history.Send, Target: EventSubject, Key: EventSubject, Value: c.value(n)}
+	return w.runOpenLoop(ctx, e, w.Rate, func(c *Client, _, n int) {
+		op := history.Op{Kind: history.Send, Target: EventSubject, Key: EventSubject, Value: c.uniqueID(n)}
 		c.Do(ctx, &op, opTimeout, func(ctx context.Context) error { return c.send(ctx, EventSubject, []byte(op.Value)) })
 	})
 }
@@ -162,8 +162,8 @@ func (w *Requesters) Setup(ctx context.Context, e *Env) error {
 
 // Run implements Workload.
 func (w *Requesters) Run(ctx context.Context, e *Env) error {
-	return w.open(ctx, e, w.Rate, func(c *Client, _, n int) {
-		op := history.Op{Kind: history.Request, Target: RequestSubject, Key: RequestSubject, Value: c.value(n)}
+	return w.runOpenLoop(ctx, e, w.Rate, func(c *Client, _, n int) {
+		op := history.Op{Kind: history.Request, Target: RequestSubject, Key: RequestSubject, Value: c.uniqueID(n)}
 		c.Do(ctx, &op, w.Timeout, func(ctx context.Context) error {
 			m, err := c.nc.RequestWithContext(ctx, RequestSubject, []byte(op.Value))
 			if err == nil && string(m.Data) != op.Value {

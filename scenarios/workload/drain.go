@@ -55,8 +55,8 @@ type msgGet struct {
 	LastBy string `json:"last_by_subj,omitempty"`
 }
 
-// errNone means that the stream has no such message.
-var errNone = errors.New("no such message")
+// errNoMessage means that the stream has no such message.
+var errNoMessage = errors.New("no such message")
 
 // get asks the stream's leader for one message.
 func (c *Client) get(ctx context.Context, stream string, req msgGet) (*message, error) {
@@ -77,7 +77,7 @@ func (c *Client) get(ctx context.Context, stream string, req msgGet) (*message, 
 	}
 	switch {
 	case resp.Error != nil && resp.Error.ErrorCode == codeNotFound:
-		return nil, errNone
+		return nil, errNoMessage
 	case resp.Error != nil:
 		return nil, resp.Error
 	case resp.Message == nil || resp.Message.Seq == 0:
@@ -99,7 +99,7 @@ func (c *Client) state(ctx context.Context, stream string) (state, error) {
 	if err != nil {
 		return state{}, fmt.Errorf("ask for %s: %w", stream, err)
 	}
-	if err := led(s.CachedInfo()); err != nil {
+	if err := requireLeader(s.CachedInfo()); err != nil {
 		return state{}, err
 	}
 	st := s.CachedInfo().State
@@ -223,7 +223,7 @@ func (c *Client) readChunk(ctx context.Context, stream string, from, to uint64) 
 	var got []*message
 	for seq := from; seq <= to; {
 		m, err := c.getWithRetry(ctx, stream, msgGet{Seq: seq, Next: ">"})
-		if errors.Is(err, errNone) {
+		if errors.Is(err, errNoMessage) {
 			return got, nil
 		}
 		if err != nil {
@@ -245,7 +245,7 @@ func (c *Client) getWithRetry(ctx context.Context, stream string, req msgGet) (*
 		ctx, cancel := context.WithTimeout(ctx, APITimeout)
 		defer cancel()
 		var err error
-		if m, err = c.get(ctx, stream, req); errors.Is(err, errNone) {
+		if m, err = c.get(ctx, stream, req); errors.Is(err, errNoMessage) {
 			return pace.Permanent(err)
 		}
 		return err

@@ -43,7 +43,7 @@ func durableName(request int) string { return fmt.Sprintf("reader-%d", request%d
 func (w *Durables) Run(ctx context.Context, e *Env) error {
 	return w.Each(ctx, e, func(c *Client, _ int) int {
 		return pace.Closed(ctx, e.Pacer(w.Rate), func(int) {
-			op := history.Op{Kind: history.Make, Target: w.Target, Key: durableName(w.confirmed), Value: c.value(w.confirmed)}
+			op := history.Op{Kind: history.Make, Target: w.Target, Key: durableName(w.confirmed), Value: c.uniqueID(w.confirmed)}
 			if c.Do(ctx, &op, opTimeout, func(ctx context.Context) error {
 				_, err := c.JS.CreateOrUpdateConsumer(ctx, w.Target,
 					jetstream.ConsumerConfig{Durable: op.Key, Description: op.Value})
@@ -64,7 +64,7 @@ func (w *Durables) Drain(ctx context.Context, e *Env) error {
 	}
 	var errs []error
 	for i := range min(w.confirmed, durableCount) {
-		err := pace.Until(ctx, describeWithin, inspectEvery, func(ctx context.Context) error {
+		err := pace.Until(ctx, describeTimeout, inspectEvery, func(ctx context.Context) error {
 			ctx, cancel := context.WithTimeout(ctx, APITimeout)
 			defer cancel()
 			_, err := c.JS.Consumer(ctx, w.Target, durableName(i))

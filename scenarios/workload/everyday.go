@@ -86,19 +86,21 @@ func (w *Everyday) Setup(ctx context.Context, e *Env) error {
 func (w *Everyday) mainParts(e *Env, user Identity) (parts []part) {
 	nodes := len(e.Nodes())
 	env := e.withStockClients(user, StockPrefix) // stock clients keep nats.go's default settings
+	const noTTL = 0
 	all := []Workload{
 		&WorkQueue{Target: w.Jobs, Clients: nodes, Rate: 1},
 		&WorkQueue{Target: w.Backlog, Clients: 1, Rate: 1},
 		&KV{Target: w.Settings, Clients: nodes, Rate: 2, Mix: Mix{Put: 3, Direct: 1}},
 		&Watcher{Target: w.Settings, Clients: nodes},
-		w.presence("present", 0), w.presence("fleeting", time.Second), // without and with a TTL
+		w.presence("present", noTTL),
+		w.presence("fleeting", time.Second),
 		&Watcher{Target: w.Presence, Clients: nodes},
 		&leases{bucket: w.Leases},
 		&Files{Target: w.Files, Clients: 1, Rate: 1, Bytes: objectBytes},
 		&instances{stream: w.streams[0], bucket: w.Settings, admin: e.Identity}, // streams[0] is Jobs
 	}
 	for _, wl := range all {
-		parts = append(parts, part{wl, env})
+		parts = append(parts, part{Workload: wl, env: env})
 	}
 	return parts
 }
@@ -200,10 +202,10 @@ func (w *Everyday) addUser(ctx context.Context, e *Env) (Identity, error) {
 // values expire through their TTL while the history limit evicts others.
 func (w *Everyday) presence(label string, ttl time.Duration) *Streams {
 	return &Streams{Label: label, Target: bucketStream(w.Presence), Publishers: 2, Rate: presenceRate, TTL: ttl,
-		PayloadBytes: 32, once: true, // a publish without an ack is not retried
+		PayloadBytes: 32, neverRetry: true,
 		subject: func(c *Client, i, n int) string {
 			// The n-th write of publisher i goes to one of presenceHistory keys, in a window that slides with n.
-			key := n/presenceHistory + c.RandFor(c.value(n)).IntN(presenceHistory)
+			key := n/presenceHistory + c.RandFor(c.uniqueID(n)).IntN(presenceHistory)
 			return bucketSubject(w.Presence, fmt.Sprintf("p%d.%d", i, key))
 		}}
 }

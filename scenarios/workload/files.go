@@ -81,7 +81,7 @@ func (w *Files) Run(ctx context.Context, e *Env) error {
 			}
 			switch x := rng.Float64(); {
 			case len(names) == 0 || x < createShare:
-				op := history.Op{Kind: history.Create, Target: w.Target, Value: c.value(n)}
+				op := history.Op{Kind: history.Create, Target: w.Target, Value: c.uniqueID(n)}
 				op.Key = op.Value
 				if w.put(ctx, c, store, &op) == history.OK {
 					names = append(names[max(0, len(names)-filesRead):], op.Key)
@@ -137,7 +137,7 @@ func (w *Files) read(ctx context.Context, c *Client, store jetstream.ObjectStore
 	found := err == nil
 	if w.direct {
 		m, err := w.description(ctx, c, op.Key)
-		if err != nil && !errors.Is(err, errNone) {
+		if err != nil && !errors.Is(err, errNoMessage) {
 			return err
 		}
 		if found != (err == nil && !w.item(m).Del) {
@@ -219,7 +219,7 @@ func (w *Files) destroyed(ctx context.Context, c *Client, name string) bool {
 		}
 		digest.Write(m.Data)
 	}
-	if !errors.Is(err, errNone) || jetstream.GetObjectDigestValue(digest) == info.Digest {
+	if !errors.Is(err, errNoMessage) || jetstream.GetObjectDigestValue(digest) == info.Digest {
 		return false
 	}
 	c.env.note("the object "+name+" is damaged", jetstream.ErrDigestMismatch.Error(), nil)

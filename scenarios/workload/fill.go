@@ -65,8 +65,8 @@ func (w *Fill) Publish(ctx context.Context) error {
 					return
 				}
 				c := w.Members[i]
-				// publishOften retries the publish, and reports whether it was acknowledged.
-				if w.publishOften(ctx, c, w.subjects.nth(n, max(1, w.Spread)), c.value(n) /* unique message ID */) {
+				subject := w.subjects.nth(n, max(1, w.Spread))
+				if gotAck := w.publishWithRetries(ctx, c, subject, c.uniqueID(n)); gotAck {
 					acked.Add(1)
 					failedInRow.Store(0)
 				} else {

@@ -209,7 +209,7 @@ func (w *OrderedConsumer) missingSelected(ctx context.Context, c *Client, last u
 		last = min(last, w.received[i].Load())
 	}
 	for _, f := range filtersOf(w.Config) {
-		if _, err := c.getWithRetry(ctx, w.stream, msgGet{Seq: last + 1, Next: f}); !errors.Is(err, errNone) {
+		if _, err := c.getWithRetry(ctx, w.stream, msgGet{Seq: last + 1, Next: f}); !errors.Is(err, errNoMessage) {
 			return cmp.Or(err, fmt.Errorf("a client is at %d, and %s has later messages", last, f))
 		}
 	}

@@ -22,8 +22,8 @@ const (
 	inspectEvery = 250 * time.Millisecond
 	// missingFor is how long "no such stream" must be the only answer until it counts: nodes that have
 	// just started do not know all streams yet.
-	missingFor     = 5 * time.Second
-	describeWithin = 15 * time.Second
+	missingFor      = 5 * time.Second
+	describeTimeout = 15 * time.Second
 )
 
 // Names of the descriptions that [Described] records.
@@ -55,7 +55,7 @@ func (w *Described) Drain(ctx context.Context, e *Env) error { return w.inspect(
 func (w *Described) inspect(ctx context.Context, e *Env, name string) error {
 	var errs []error
 	for _, stream := range w.Streams {
-		errs = append(errs, e.Inspect(ctx, name, stream, describeWithin))
+		errs = append(errs, e.Inspect(ctx, name, stream, describeTimeout))
 	}
 	return errors.Join(errs...)
 }
@@ -110,7 +110,7 @@ func (c *Client) streamInfo(ctx context.Context, target string) (*history.Metada
 		return nil, err
 	}
 	info := s.CachedInfo()
-	if err := led(info); err != nil {
+	if err := requireLeader(info); err != nil {
 		return nil, err
 	}
 	cfg := info.Config
@@ -129,8 +129,8 @@ func (c *Client) streamInfo(ctx context.Context, target string) (*history.Metada
 	return m, nil
 }
 
-// led returns an error for a stream without a leader.
-func led(info *jetstream.StreamInfo) error {
+// requireLeader returns an error for a stream without a leader.
+func requireLeader(info *jetstream.StreamInfo) error {
 	return inventory.CheckHasLeader(info)
 }
 

@@ -121,7 +121,7 @@ func (r *register) run(ctx context.Context, e *Env, clients *Group, rate float64
 		return pace.Closed(ctx, e.Pacer(rate), func(n int) {
 			op := r.plan(mem)
 			if op.Kind != history.Get && op.Kind != history.Direct {
-				op.Value = c.value(n)
+				op.Value = c.uniqueID(n)
 			}
 			mem.update(op, c.Do(ctx, &op, r.timeout, func(ctx context.Context) error { return do(ctx, c, &op) }))
 		})
@@ -189,7 +189,7 @@ func (c *Client) kvOp(ctx context.Context, bucket string, op *history.Op) error 
 // answer.
 func (c *Client) leaderGet(ctx context.Context, op *history.Op, subject, stream string) error {
 	m, err := c.getLast(ctx, stream, subject)
-	if errors.Is(err, errNone) {
+	if errors.Is(err, errNoMessage) {
 		return nil
 	}
 	if err != nil {

@@ -31,10 +31,10 @@ func (w *leases) Setup(ctx context.Context, e *Env) error {
 func (w *leases) Run(ctx context.Context, e *Env) error {
 	return w.Each(ctx, e, func(c *Client, _ int) int {
 		var last history.Op
-		// Closed runs one operation after another at the given rate, and returns how many it had to skip.
+		// Closed loop: each write waits for the previous one, whose revision it needs.
 		return pace.Closed(ctx, pace.New(leaseRate), func(n int) {
-			uniqueID := c.value(n)
-			op := history.Op{Kind: history.Create, Target: w.bucket, Key: uniqueID, Value: uniqueID}
+			id := c.uniqueID(n)
+			op := history.Op{Kind: history.Create, Target: w.bucket, Key: id, Value: id}
 			if last.Outcome == history.OK && n%leaseRenewals > 0 {
 				// Renew the current lease, expecting the revision of the last write.
 				op.Kind, op.Key, op.Prev = history.Update, last.Key, last.Seq

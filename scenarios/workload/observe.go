@@ -54,12 +54,12 @@ type Observed struct {
 func Observe(streams []Observed) []Workload {
 	o := &observers{}
 	for _, s := range streams {
-		o.all = append(o.all, &observer{Observed: s, group: o})
+		o.all = append(o.all, &observer{Observed: s, parent: o})
 	}
 	return []Workload{
-		&drainPhase{o, "the end of consumers and copies", (*observer).catchUp},
-		&drainPhase{o, "the removal of acknowledged messages", (*observer).awaitRemoval},
-		&drainPhase{o, "all streams", (*observer).readBack},
+		&drainPhase{observers: o, name: "the end of consumers and copies", step: (*observer).catchUp},
+		&drainPhase{observers: o, name: "the removal of acknowledged messages", step: (*observer).awaitRemoval},
+		&drainPhase{observers: o, name: "all streams", step: (*observer).readBack},
 		o,
 	}
 }
@@ -77,7 +77,7 @@ type observers struct {
 // observer watches one stream.
 type observer struct {
 	Observed
-	group            *observers
+	parent           *observers
 	c                *Client // set by connect
 	config           jetstream.StreamConfig
 	readers          []*Consume // clients that read the consumers during the drain
@@ -135,7 +135,7 @@ func (o *observer) stopReading() {
 
 // connect sets o.c to the shared client of the observer's scope, and connects that client first if necessary.
 func (o *observer) connect(ctx context.Context) error {
-	w := o.group
+	w := o.parent
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.clients[o.Scope] == nil {
@@ -199,14 +199,15 @@ func (w *drainPhase) Drain(ctx context.Context, _ *Env) error {
 //
 // The status is StreamSilence if the stream or its consumer list did not respond in time.
 func (o *observer) recordState(ctx context.Context, name string) bool {
-	m := o.c.describe(ctx, o.Use.Name, describeWithin)
+	m := o.c.describe(ctx, o.Use.Name, describeTimeout)
 	m.Target, m.Use = o.Target, &o.Use
 	_ = json.Unmarshal([]byte(m.Config), &o.config) // m.Config is empty if the server did not respond
 	if m.Status == history.StreamFound && !o.DescribeOnly {
-		if err := pace.Until(ctx, describeWithin, inspectEvery, func(ctx context.Context) (err error) {
+		err := pace.Until(ctx, describeTimeout, inspectEvery, func(ctx context.Context) (err error) {
 			m.Consumers, err = o.consumers(ctx)
 			return err
-		}); err != nil && m.Consumers == nil {
+		})
+		if listFailed := err != nil && m.Consumers == nil; listFailed {
 			m.Status, m.Err = history.StreamSilence, Shorten(err.Error())
 		}
 	}
@@ -242,7 +243,7 @@ func (o *observer) consumers(ctx context.Context) (all []history.ConsumerState, 
 			all = append(all, history.ConsumerState{Name: name})
 			err = infoErr
 		default:
-			all = append(all, history.ConsumerState{Name: name, Config: string(info.Raw), Pending: info.Pending,
+			all = append(all, history.ConsumerState{Name: name, Config: string(info.RawConfig), Pending: info.Pending,
 				AckPending: info.AckPending, Paused: info.Paused, AckFloor: info.AckFloor.Seq, Idle: info.Delivered.Seq == 0})
 		}
 	}
@@ -293,8 +294,8 @@ func (o *observer) hasCurrentReadBack(st state) (same bool) {
 	o.c.env.Recorder.Last(func(h *history.History) {
 		for _, d := range h.Drains {
 			if d.Target == o.Target {
-				// The last read-back wins. state is the first and last sequence, and the numbers of messages and gaps.
-				same = d.Complete && st == state{d.First, d.Last, uint64(d.Items), d.Missing}
+				// The last read-back wins.
+				same = d.Complete && st == state{first: d.First, last: d.Last, msgs: uint64(d.Items), missing: d.Missing}
 			}
 		}
 		same = same && !slices.ContainsFunc(h.Items, func(it history.Item) bool {
@@ -309,14 +310,15 @@ type progress struct {
 	done         bool
 	position     uint64        // any value that changes while there is progress, such as a sequence
 	stableFor    time.Duration // how long done must hold, with position unchanged, to end the wait
-	stallTimeout time.Duration // how long position may stay unchanged before giving up; 0 means describeWithin
+	stallTimeout time.Duration // how long position may stay unchanged before giving up; 0 means describeTimeout
 }
 
 // waitForProgress polls until the work is done or has stopped making progress. A stall is not an error here,
 // because the checkers detect it from the history. The result is the error of the last poll, if any.
 func waitForProgress(ctx context.Context, poll func(context.Context) (progress, error)) error {
 	var position uint64
-	changedAt, steadySince := time.Now(), time.Now()
+	changedAt := time.Now()   // when position last changed
+	steadySince := time.Now() // when position last changed or the work was last not done, whichever is later
 	for {
 		p, err := poll(ctx)
 		if err == nil && p.position != position {
@@ -329,7 +331,7 @@ func waitForProgress(ctx context.Context, poll func(context.Context) (progress, 
 		if p.done && time.Since(steadySince) >= p.stableFor {
 			return nil
 		}
-		stalled := !p.done && time.Since(changedAt) > cmp.Or(p.stallTimeout, describeWithin)
+		stalled := !p.done && time.Since(changedAt) > cmp.Or(p.stallTimeout, describeTimeout)
 		if stalled || !await.Sleep(ctx, catchUpEvery) {
 			return err
 		}

@@ -39,7 +39,7 @@ func (o *observer) info(ctx context.Context) (*jetstream.StreamInfo, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s.CachedInfo(), led(s.CachedInfo())
+	return s.CachedInfo(), requireLeader(s.CachedInfo())
 }
 
 // linkStatus returns the number of the stream's links, whether all of them are connected, and whether any has lag. It
@@ -144,23 +144,26 @@ func (o *observer) hasLeftovers(ctx context.Context, stream *jetstream.StreamInf
 		return false, nil
 	}
 	consumers, err := o.consumers(ctx)
-	var filters []string
-	for _, c := range consumers {
-		if c.Pending > 0 || c.AckPending > 0 {
-			if stream.Config.Retention == jetstream.InterestPolicy {
-				return false, err // this consumer may still need the messages
-			}
-		} else if slices.Contains(o.Use.Read, c.Name) {
-			filters = append(filters, filtersOf(c.Config)...)
-		}
+	isInterest := stream.Config.Retention == jetstream.InterestPolicy
+	hasPending := func(c history.ConsumerState) bool { return c.Pending > 0 || c.AckPending > 0 }
+	if isInterest && slices.ContainsFunc(consumers, hasPending) {
+		return false, err // a consumer may still need the messages
 	}
-	if err != nil || stream.Config.Retention == jetstream.InterestPolicy {
+	if isInterest || err != nil {
 		hasUnrecordedClients := o.Use.Shared
 		return !hasUnrecordedClients, err
 	}
+
+	var filters []string
+	testConsumers := o.Use.Read
+	for _, c := range consumers {
+		if !hasPending(c) && slices.Contains(testConsumers, c.Name) {
+			filters = append(filters, filtersOf(c.Config)...)
+		}
+	}
 	for _, f := range filters {
-		// Ask for the first message that matches the filter. errNone means that there is none.
-		if _, err := o.c.getWithRetry(ctx, o.Use.Name, msgGet{Seq: 1, Next: f}); !errors.Is(err, errNone) {
+		firstMatch := msgGet{Seq: 1, Next: f}
+		if _, err := o.c.getWithRetry(ctx, o.Use.Name, firstMatch); !errors.Is(err, errNoMessage) {
 			return true, err
 		}
 	}

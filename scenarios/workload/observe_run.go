@@ -47,10 +47,10 @@ type expiry struct {
 func (o *observer) sampleStream(ctx context.Context) {
 	var unanswered []string // subjects that must be probed again
 	rng := o.c.RandFor("lookups of " + o.Target)
-	for seenChanges := 0; !o.DescribeOnly && await.Sleep(ctx, observeInterval); {
+	seenChanges := 0
+	for !o.DescribeOnly && await.Sleep(ctx, observeInterval) {
 		changes := o.scanHistory()
-		hasSizeLimit := max(o.config.MaxMsgs, o.config.MaxBytes, o.config.MaxMsgsPerSubject) > 0
-		removesMessages := len(o.expiries) > 0 || o.expiresSoon() || hasSizeLimit && !o.Use.Shared
+		removesMessages := o.removesOldMessages()
 		hasOrigins := len(o.Use.Origins) > 0 // the stream mirrors or sources other streams of the run
 		needsSample := changes != seenChanges || o.mayHideLoss() || hasOrigins || len(unanswered) > 0
 		if !needsSample {
@@ -76,7 +76,7 @@ func (o *observer) sampleStream(ctx context.Context) {
 			o.lookup(ctx, o.expiries[rng.IntN(n)].seq)
 		}
 		if removesMessages {
-			o.lookup(ctx, 1) // the stream's oldest message
+			o.lookupOldest(ctx)
 		}
 		if hasOrigins && removesMessages && o.serverTerminated {
 			o.sampleGap(ctx, rng)
@@ -85,6 +85,13 @@ func (o *observer) sampleStream(ctx context.Context) {
 			o.recordLastMessage(ctx)
 		}
 	}
+}
+
+// removesOldMessages reports whether expiry, or a size limit of a stream that is not shared, is expected to remove
+// messages during the run. Unlike mayHideLoss, it ignores removals that are merely possible.
+func (o *observer) removesOldMessages() bool {
+	hasSizeLimit := max(o.config.MaxMsgs, o.config.MaxBytes, o.config.MaxMsgsPerSubject) > 0
+	return len(o.expiries) > 0 || o.expiresSoon() || hasSizeLimit && !o.Use.Shared
 }
 
 // mayHideLoss reports whether messages can legitimately leave the stream, which could hide an earlier loss. Other
@@ -172,11 +179,13 @@ func (o *observer) lookup(ctx context.Context, from uint64) (seq uint64, answere
 	return op.Seq, outcome == history.OK
 }
 
+func (o *observer) lookupOldest(ctx context.Context) { o.lookup(ctx, 1) }
+
 // read gets a message from the stream leader and records the request as op. "No message found" counts as success.
 func (o *observer) read(ctx context.Context, op *history.Op, req msgGet) history.Outcome {
 	return o.c.Do(ctx, op, opTimeout, func(ctx context.Context) error {
 		m, err := o.c.get(ctx, o.Use.Name, req)
-		if errors.Is(err, errNone) {
+		if errors.Is(err, errNoMessage) {
 			return nil
 		}
 		if err != nil {
@@ -195,17 +204,18 @@ func (o *observer) awaitExpiry(ctx context.Context) error {
 	}
 	o.scanHistory()
 	now := o.c.env.Recorder.Now()
-	last := expiry{seq: info.State.LastSeq, at: now + int64(info.Config.MaxAge)}
-	switch ttl := o.expiries; {
-	case info.Config.MaxAge > 0 && info.Config.MaxAge <= maxWatchedTTL: // wait for the stream's last message
-	case len(ttl) > 0:
-		last = slices.MaxFunc(ttl, func(a, b expiry) int { return int(a.at/1e6 - b.at/1e6) }) // in milliseconds
+	var last expiry
+	switch maxAge := info.Config.MaxAge; {
+	case maxAge > 0 && maxAge <= maxWatchedTTL:
+		last = expiry{seq: info.State.LastSeq, at: now + int64(maxAge)}
+	case len(o.expiries) > 0:
+		last = slices.MaxFunc(o.expiries, func(a, b expiry) int { return int(a.at/1e6 - b.at/1e6) }) // in milliseconds
 	default:
 		return nil
 	}
 	deadline := max(now, last.at) + int64(check.ExpiryGrace+2*observeInterval)
 	for o.c.env.Recorder.Now() < deadline {
-		o.lookup(ctx, 1) // the stream's oldest message
+		o.lookupOldest(ctx)
 		seq, answered := o.lookup(ctx, last.seq)
 		gone := answered && seq != last.seq
 		if gone || !await.Sleep(ctx, observeInterval) {

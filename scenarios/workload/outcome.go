@@ -100,7 +100,7 @@ var rules = []rule{
 		name: "control: certain", outcome: history.Failed,
 		match: func(_ *history.Op, err error) bool {
 			var ce *controlError
-			return errors.As(err, &ce) && ce.certain()
+			return errors.As(err, &ce) && ce.changedNothing()
 		},
 		why: "the control API's contract: invalid, denied, not_found, conflict and unavailable mean certainly not done",
 	},

@@ -17,8 +17,8 @@ func (w *pipeline) Run(ctx context.Context, e *Env) error {
 		defer acks.Wait()
 		for n, pacer := 0, e.Pacer(w.Rate); pacer.Wait(ctx); n++ {
 			sent := make(chan struct{})
-			// Each publish waits for its ack in a goroutine. c.value(n) is a unique message ID.
-			acks.Go(func() { w.publishAsync(ctx, c, w.subjects.at(clientIndex, n), c.value(n), sent) })
+			// Each publish waits for its ack in a goroutine.
+			acks.Go(func() { w.publishAsync(ctx, c, w.subjects.at(clientIndex, n), c.uniqueID(n), sent) })
 			<-sent
 		}
 		return 0 // no publish is skipped
@@ -37,7 +37,7 @@ func (w *pipeline) publishAsync(ctx context.Context, c *Client, subject, id stri
 		}
 		select {
 		case ack := <-future.Ok():
-			return c.stored(op, w.Target, ack) // checks the ack, and copies its sequence to op
+			return c.applyAck(op, w.Target, ack)
 		case err := <-future.Err():
 			return err
 		case <-ctx.Done():

@@ -49,7 +49,7 @@ func (w *WorkQueue) Setup(ctx context.Context, e *Env) error {
 		w.Subjects = []string{label + ".>"}
 	}
 	w.jobs = &Streams{Label: label, Target: w.Target, Subjects: w.Subjects, Publishers: w.Clients,
-		Rate: cmp.Or(w.Rate, 5), Repeat: w.Repeat, once: true, within: jobRepeated, adjust: w.configure}
+		Rate: cmp.Or(w.Rate, 5), Repeat: w.Repeat, neverRetry: true, within: jobRepeated, adjust: w.configure}
 	if err := w.jobs.Setup(ctx, e); err != nil {
 		return err
 	}

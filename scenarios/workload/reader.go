@@ -64,6 +64,9 @@ var _ Workload = (*Consume)(nil)
 // Name implements Workload.
 func (w *Consume) Name() string { return "readers of " + w.Stream + "/" + w.Consumer }
 
+// target returns the stream's name in the history.
+func (w *Consume) target() string { return cmp.Or(w.Target, w.Stream) }
+
 // Setup implements Workload.
 func (w *Consume) Setup(ctx context.Context, e *Env) error {
 	if err := w.Connect(ctx, e, "consume", cmp.Or(w.Clients, 3)); err != nil {
@@ -133,7 +136,7 @@ func (w *Consume) Close() {
 // consumerInfo is the response to CONSUMER.INFO. It is decoded here because nats.go rejects some configurations and
 // has separate calls for push and pull consumers.
 type consumerInfo struct {
-	Raw       json.RawMessage `json:"config"`
+	RawConfig json.RawMessage `json:"config"`
 	Delivered struct {
 		Seq uint64 `json:"consumer_seq"`
 	} `json:"delivered"`
@@ -146,16 +149,16 @@ type consumerInfo struct {
 	Cluster    *jetstream.ClusterInfo `json:"cluster"`
 	Error      *jetstream.APIError    `json:"error"`
 
-	config struct {
-		Ack        string          `json:"ack_policy"`
-		AckWait    time.Duration   `json:"ack_wait"`
-		BackOff    []time.Duration `json:"backoff"`
-		MaxDeliver int             `json:"max_deliver"`
-		Subject    string          `json:"deliver_subject"`
-		Queue      string          `json:"deliver_group"`
-		MaxBatch   int             `json:"max_batch"`
-		MaxExpires time.Duration   `json:"max_expires"`
-		Groups     []string        `json:"priority_groups"`
+	config struct { // decoded from RawConfig
+		AckPolicy      string          `json:"ack_policy"`
+		AckWait        time.Duration   `json:"ack_wait"`
+		BackOff        []time.Duration `json:"backoff"`
+		MaxDeliver     int             `json:"max_deliver"`
+		DeliverSubject string          `json:"deliver_subject"`
+		DeliverGroup   string          `json:"deliver_group"`
+		MaxBatch       int             `json:"max_batch"`
+		MaxExpires     time.Duration   `json:"max_expires"`
+		Groups         []string        `json:"priority_groups"`
 	}
 }
 
@@ -181,7 +184,7 @@ func (c *Client) consumerInfo(ctx context.Context, stream, name string) (info co
 	case info.Cluster != nil && info.Cluster.Leader == "" && len(info.Cluster.Replicas) > 0:
 		return info, fmt.Errorf("%s/%s has no leader", stream, name)
 	}
-	return info, json.Unmarshal(info.Raw, &info.config)
+	return info, json.Unmarshal(info.RawConfig, &info.config)
 }
 
 // reader is one client of a [Consume].
@@ -193,11 +196,15 @@ type reader struct {
 	ackSlots chan struct{} // semaphore that limits the acks in flight
 	acks     sync.WaitGroup
 
-	// lastResponseAt is when the consumer last responded, and busyUntil is when the reader last finished processing a
-	// message. Both are on the history's clock. recordMissing resets lastResponseAt to 0. See [history.ConsumerMissed].
-	lastResponseAt, busyUntil atomic.Int64
-	// savedResponseAt saves lastResponseAt while the reader recreates its consumer. It is 0 at other times.
-	savedResponseAt int64
+	// The server may delete a consumer that has been inactive. When a consumer goes missing, the reader therefore records
+	// when it was last known to be active, on the history's clock. For an ephemeral consumer:
+	//
+	//	1s  a pull is sent, and answered  lastResponseAt = 1s
+	//	9s  the consumer is not found     ConsumerMissed event; lastResponseAt = 0, savedResponseAt = 1s
+	//	10s it has been created again     ConsumerRenewed event; lastResponseAt = 1s, savedResponseAt = 0
+	lastResponseAt  atomic.Int64 // when the last request that the consumer answered was sent
+	savedResponseAt int64        // not 0 only while the reader recreates its consumer
+	busyUntil       atomic.Int64 // when the reader last finished processing a message
 }
 
 // An arrival is a received message together with its delivery record, which is completed after the ack.
@@ -206,18 +213,19 @@ type arrival struct {
 	history.Delivery
 }
 
+// run reads the consumer until ctx ends. After an error it fetches the configuration again, which may have changed.
 func (r *reader) run(ctx context.Context) {
 	defer r.acks.Wait()
 	for ctx.Err() == nil {
 		info, err := r.find(ctx)
 		switch {
 		case err != nil: // retry after the pause below
-		case info.config.Subject == "": // a pull consumer
+		case info.config.DeliverSubject == "": // a pull consumer
 			for err == nil && ctx.Err() == nil {
 				err = r.pull(ctx, info)
-				r.c.recordCallResult(callPull, cmp.Or(r.Target, r.Stream), err) // records when refusals begin and end
+				r.c.recordCallResult(callPull, r.target(), err) // records when refusals begin and end
 			}
-		case r.first || info.config.Queue != "":
+		case r.first || info.config.DeliverGroup != "":
 			err = r.subscribe(ctx, info)
 		default: // a second subscriber would get every message too
 			await.Sleep(ctx, pullExpiry)
@@ -230,21 +238,23 @@ func (r *reader) run(ctx context.Context) {
 // find returns the consumer's info. If an ephemeral consumer is missing, the first reader recreates it and still
 // returns an error, so that the caller tries again.
 func (r *reader) find(ctx context.Context) (consumerInfo, error) {
-	heard := r.lastResponseAt.Load()
+	lastResponseAt := r.lastResponseAt.Load() // before recordMissing resets it
 	info, err := r.c.consumerInfo(ctx, r.Stream, r.Consumer)
 	r.recordMissing(err)
 	switch {
 	case errors.Is(err, errNoConsumer) && r.Ephemeral != nil && r.first:
-		// Keep the value from the first attempt. 1 stands for "never heard", because 0 means "not recreating".
-		r.savedResponseAt = cmp.Or(r.savedResponseAt, heard, 1)
+		const never = 1 // 0 would mean that the reader is not recreating the consumer
+		if r.savedResponseAt == 0 {
+			r.savedResponseAt = cmp.Or(lastResponseAt, never)
+		}
 		ctx, cancel := context.WithTimeout(ctx, APITimeout)
 		defer cancel()
 		_, createErr := r.c.JS.CreateOrUpdateConsumer(ctx, r.Stream, *r.Ephemeral)
-		r.c.recordCallResult(callCreateConsumer, cmp.Or(r.Target, r.Stream), createErr)
+		r.c.recordCallResult(callCreateConsumer, r.target(), createErr)
 		return info, errors.Join(err, createErr)
 	case err == nil && r.savedResponseAt > 0:
 		r.c.env.Recorder.Event(history.Event{Kind: history.ConsumerRenewed,
-			Name: cmp.Or(r.Target, r.Stream) + "/" + r.Consumer, Data: map[string]any{"heard": float64(r.savedResponseAt)}})
+			Name: r.target() + "/" + r.Consumer, Data: map[string]any{"heard": float64(r.savedResponseAt)}})
 		r.lastResponseAt.Store(r.savedResponseAt)
 		r.savedResponseAt = 0
 	}
@@ -256,7 +266,7 @@ func (r *reader) find(ctx context.Context) (consumerInfo, error) {
 func (r *reader) recordMissing(err error) {
 	if errors.Is(err, errNoConsumer) && r.lastResponseAt.Load() > 0 {
 		r.c.env.Recorder.Event(history.Event{Kind: history.ConsumerMissed,
-			Name: cmp.Or(r.Target, r.Stream) + "/" + r.Consumer,
+			Name: r.target() + "/" + r.Consumer,
 			Data: map[string]any{"heard": float64(r.lastResponseAt.Swap(0)), "busy": float64(r.busyUntil.Load())}})
 	}
 }
@@ -352,7 +362,7 @@ func (r *reader) fetch(ctx context.Context, request pullRequest, receive func(ar
 func (r *reader) subscribe(ctx context.Context, info consumerInfo) error {
 	backlog := make(chan arrival, pushQueueSize)
 	fellBehind := false // once the backlog has been full, arrival times no longer show when the server delivered
-	sub, err := r.c.nc.QueueSubscribe(info.config.Subject, info.config.Queue, func(m *nats.Msg) {
+	sub, err := r.c.nc.QueueSubscribe(info.config.DeliverSubject, info.config.DeliverGroup, func(m *nats.Msg) {
 		if a, ok := r.newArrival(m, "push"); ok {
 			fellBehind = fellBehind || len(backlog) == cap(backlog)
 			if !fellBehind {
@@ -371,18 +381,8 @@ func (r *reader) subscribe(ctx context.Context, info consumerInfo) error {
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	watching.Go(func() {
-		for await.Sleep(ctx, pullExpiry) {
-			asked := r.c.env.Recorder.Now()
-			current, err := r.find(ctx)
-			if err != nil {
-				continue
-			}
-			r.lastResponseAt.Store(asked)
-			if current.config.Ack != info.config.Ack || current.config.Subject != info.config.Subject ||
-				current.config.Queue != info.config.Queue {
-				break
-			}
-		}
+		r.awaitPushChange(ctx, info)
+		// Ending the subscription closes backlog, and so ends the loop below.
 		if !r.c.nc.IsConnected() || sub.Drain() != nil {
 			_ = sub.Unsubscribe() // without a connection, there are no messages in flight to drain
 		}
@@ -391,6 +391,22 @@ func (r *reader) subscribe(ctx context.Context, info consumerInfo) error {
 		r.work(ctx, a, info)
 	}
 	return err
+}
+
+// awaitPushChange polls the consumer until ctx ends, or until a subscription that was made for old no longer fits.
+func (r *reader) awaitPushChange(ctx context.Context, old consumerInfo) {
+	for await.Sleep(ctx, pullExpiry) {
+		sentAt := r.c.env.Recorder.Now()
+		current, err := r.find(ctx)
+		if err != nil {
+			continue
+		}
+		r.lastResponseAt.Store(sentAt)
+		if current.config.AckPolicy != old.config.AckPolicy || current.config.DeliverSubject != old.config.DeliverSubject ||
+			current.config.DeliverGroup != old.config.DeliverGroup {
+			return
+		}
+	}
 }
 
 // newArrival starts the delivery record of m. It returns false if m is a status message rather than a stream
@@ -409,7 +425,7 @@ func (r *reader) newArrival(m *nats.Msg, kind string) (arrival, bool) {
 		}
 	}
 	return arrival{m, history.Delivery{Client: r.c.Name, Node: r.c.nc.ConnectedServerName(), Kind: kind,
-		Target: cmp.Or(r.Target, r.Stream), Consumer: r.Consumer, Key: m.Subject, Value: value, Bytes: len(m.Data),
+		Target: r.target(), Consumer: r.Consumer, Key: m.Subject, Value: value, Bytes: len(m.Data),
 		Seq: md.Sequence.Stream, Count: md.NumDelivered, At: r.c.env.Recorder.Now()}}, true
 }
 
@@ -421,27 +437,36 @@ func (r *reader) processingTime() time.Duration {
 	return r.Takes
 }
 
-// work spends the processing time on a message, and then sends the ack, nak or term in the background. The delivery
-// is recorded once the outcome of that response is known.
+// work spends the processing time on a message, and then responds to it or ignores it.
 func (r *reader) work(ctx context.Context, a arrival, info consumerInfo) {
 	// Sleep in short steps, so that the wait ends soon after fullSpeed is set.
 	for end := time.Now().Add(r.processingTime()); r.processingTime() > 0 && time.Until(end) > 0; {
 		await.Sleep(context.WithoutCancel(ctx), min(time.Until(end), pullExpiry))
 	}
 	r.busyUntil.Store(r.c.env.Recorder.Now())
-	mayRefuse := info.config.MaxDeliver > 0 || a.Count <= maxUnackedDeliveries
-	if r.Nak+r.Term+r.Ignore > 0 && !r.fullSpeed.Load() && mayRefuse {
-		// chance depends on the message but not on the delivery, so a redelivery gets the same value. Said becomes
-		// "nak", "term" or noAnswer, or stays "" for an ack.
-		chance := r.c.RandFor(fmt.Sprint("answer ", r.Consumer, a.Seq)).Float64()
-		a.Said = Refusals{Nak: r.Nak, Term: r.Term, Ignore: r.Ignore}.choose(chance, a.Count)
-	}
-	if info.config.Ack == "none" || a.Said == noAnswer {
-		a.Said = ""
+	response := r.chooseResponse(a, info)
+	if info.config.AckPolicy == "none" || response == noAnswer {
 		a.Delivery.Ack = history.Failed // nothing is sent, so the message is certainly not acked
 		r.c.env.Recorder.Delivery(a.Delivery)
 		return
 	}
+	a.Said = response
+	r.respond(ctx, a)
+}
+
+// chooseResponse returns "nak", "term", noAnswer, or "" for an ack.
+func (r *reader) chooseResponse(a arrival, info consumerInfo) string {
+	mayRefuse := info.config.MaxDeliver > 0 || a.Count <= maxUnackedDeliveries
+	if r.Nak+r.Term+r.Ignore > 0 && !r.fullSpeed.Load() && mayRefuse {
+		// chance depends on the message but not on the delivery, so a redelivery gets the same value.
+		chance := r.c.RandFor(fmt.Sprint("answer ", r.Consumer, a.Seq)).Float64()
+		return Refusals{Nak: r.Nak, Term: r.Term, Ignore: r.Ignore}.choose(chance, a.Count)
+	}
+	return ""
+}
+
+// respond sends the response a.Said in the background, and records the delivery once the outcome is known.
+func (r *reader) respond(ctx context.Context, a arrival) {
 	r.ackSlots <- struct{}{}
 	r.acks.Go(func() {
 		defer func() { <-r.ackSlots }()
@@ -459,7 +484,7 @@ func (r *reader) work(ctx context.Context, a arrival, info consumerInfo) {
 // isTestID reports whether id was generated by a test client of this run. All such IDs end in a suffix that is
 // derived from the run's seed.
 func (c *Client) isTestID(id string) bool {
-	own := c.value(0) // any of this client's IDs will do
+	own := c.uniqueID(0) // any of this client's IDs will do
 	return strings.HasSuffix(id, own[strings.LastIndexByte(own, '.'):])
 }
 

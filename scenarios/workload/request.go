@@ -58,21 +58,9 @@ func (w *Service) Name() string { return "requests to " + w.Subject }
 func (w *Service) Setup(ctx context.Context, e *Env) error {
 	w.inbox = nats.InboxPrefix + e.Label("service")
 	w.Responders.Account = cmp.Or(w.Responders.Account, e.scope.Account)
-	scoped := e.In(w.Responders)
-	responders, nextIndex := len(scoped.Nodes()), 0
-	err := w.responders.subscribe(ctx, scoped, "responder", responders, func(c *Client) (*nats.Subscription, error) {
-		index := nextIndex
-		nextIndex++
-		return c.nc.QueueSubscribe(cmp.Or(w.ListenOn, w.Subject), w.Queue, func(m *nats.Msg) {
-			if !strings.HasPrefix(string(m.Data), w.inbox+" ") {
-				return // not a request of this workload
-			}
-			if w.Queue != "" || requestNumber(m.Data)%responders == index {
-				w.respond(c, m)
-			}
-		})
-	})
-	if err != nil {
+	responderEnv := e.In(w.Responders)
+	responders := len(responderEnv.Nodes())
+	if err := w.connectResponders(ctx, responderEnv, responders); err != nil {
 		return err
 	}
 	if err := w.connectRequesters(ctx, e); err != nil {
@@ -80,6 +68,24 @@ func (w *Service) Setup(ctx context.Context, e *Env) error {
 	}
 	w.awaitInterest(ctx, responders)
 	return nil
+}
+
+// connectResponders connects n responders. Without a queue group, responder i replies to the requests whose number is
+// i modulo n.
+func (w *Service) connectResponders(ctx context.Context, e *Env, n int) error {
+	nextIndex := 0
+	return w.responders.subscribe(ctx, e, "responder", n, func(c *Client) (*nats.Subscription, error) {
+		index := nextIndex
+		nextIndex++
+		return c.nc.QueueSubscribe(cmp.Or(w.ListenOn, w.Subject), w.Queue, func(m *nats.Msg) {
+			if !strings.HasPrefix(string(m.Data), w.inbox+" ") {
+				return // not a request of this workload
+			}
+			if w.Queue != "" || requestNumber(m.Data)%n == index {
+				w.respond(c, m)
+			}
+		})
+	})
 }
 
 // connectRequesters connects the requesters and subscribes to their replies, on separate connections if AnswersAt is
@@ -122,9 +128,11 @@ func (w *Service) respond(c *Client, m *nats.Msg) {
 	}
 }
 
-func (w *Service) record(c *Client, kind, request, payload string) {
+// record records that a request or a reply has arrived. request is the ID of the request that the message belongs to,
+// and payloadID is the ID that it carries. The two differ if a reply has reached another request's inbox.
+func (w *Service) record(c *Client, kind, request, payloadID string) {
 	c.env.Recorder.Delivery(history.Delivery{Client: c.Name, Node: c.nc.ConnectedServerName(), Kind: kind,
-		Target: w.Subject, Key: request, Value: payload})
+		Target: w.Subject, Key: request, Value: payloadID})
 }
 
 // receiver returns a function whose i-th call subscribes a client to the replies for the i-th requester.
@@ -201,11 +209,9 @@ func (w *Service) ask(ctx context.Context, requester int, id string, number int)
 
 // Run implements Workload.
 func (w *Service) Run(ctx context.Context, e *Env) error {
-	// open calls the function at the given rate for each requester i, with the request number n. c.Do records the
-	// outcome.
-	err := w.open(ctx, e, w.Rate, func(c *Client, i, n int) {
-		op := history.Op{Kind: history.Request, Target: w.Subject, Key: w.Subject, Value: c.value(n)}
-		c.Do(ctx, &op, opTimeout, func(ctx context.Context) error { return w.ask(ctx, i, op.Value, n) })
+	err := w.runOpenLoop(ctx, e, w.Rate, func(c *Client, requester, n int) {
+		op := history.Op{Kind: history.Request, Target: w.Subject, Key: w.Subject, Value: c.uniqueID(n)}
+		c.Do(ctx, &op, opTimeout, func(ctx context.Context) error { return w.ask(ctx, requester, op.Value, n) })
 	})
 	await.Sleep(context.WithoutCancel(ctx), lateWait) // so that late replies are still recorded
 	return err

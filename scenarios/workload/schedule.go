@@ -76,8 +76,8 @@ func (w *Schedules) Setup(ctx context.Context, e *Env) error {
 
 // Run implements Workload. It does not retry a publish that gets no ack.
 func (w *Schedules) Run(ctx context.Context, e *Env) error {
-	return w.open(ctx, e, w.Rate, func(c *Client, _, n int) {
-		id := c.value(n) // unique for this client's n-th operation
+	return w.runOpenLoop(ctx, e, w.Rate, func(c *Client, _, n int) {
+		id := c.uniqueID(n)
 		token := strings.ReplaceAll(id, ".", "-")
 		due := w.pickDueTime(c.RandFor(id))
 		firesTo := subject.FillWildcards(w.FiresTo, "due-"+token)

@@ -46,17 +46,21 @@ func (e *Env) Account() string { return cmp.Or(e.scope.Account, e.Cluster.Spec()
 // nodes of that domain.
 func (e *Env) Nodes() []cluster.Node {
 	t := e.Cluster.Spec().Topology
-	// The function returns true for the nodes to leave out.
 	return slices.DeleteFunc(slices.Clone(e.Cluster.Nodes()), func(n cluster.Node) bool {
 		site, _ := t.SiteOf(n.ID())
-		switch s := e.scope; {
-		case s.At != "":
-			return s.At != site.Name && s.At != string(n.ID())
-		case s.Domain != "":
-			return s.Domain != site.Domain
-		}
-		return site.LeafOf != ""
+		return !e.scope.includes(n.ID(), site)
 	})
+}
+
+// includes reports whether the scope's clients connect to a node of the given site.
+func (s Scope) includes(node cluster.NodeID, site cluster.Site) bool {
+	switch {
+	case s.At != "":
+		return s.At == site.Name || s.At == string(node)
+	case s.Domain != "":
+		return s.Domain == site.Domain
+	}
+	return site.LeafOf == ""
 }
 
 // jetStreamSite returns the cluster that stores the clients' streams by default. A leaf node without JetStream uses
@@ -135,12 +139,20 @@ func (e *Env) login() (Identity, []nats.Option, error) {
 func (e *Env) user() (Identity, *Keyless, error) {
 	account, defaultAccount := e.Account(), cluster.Spec{Config: e.userConfig()}.Account()
 	config := cmp.Or(e.userConfig(), &cluster.ServerConfig{})
-	if e.scope.Account == "" || account == defaultAccount {
-		if config.Open || config.Token != "" || config.Credentials != "" { // Open: no authentication
-			return e.Identity, &Keyless{Token: config.Token, Credentials: config.Credentials}, nil
-		}
-		return e.Identity, nil, nil // the nkey user of the default account
+	if e.scope.Account != "" && account != defaultAccount {
+		return e.userInOtherAccount(account, config)
 	}
+	noAuthentication := config.Open
+	if noAuthentication || config.Token != "" || config.Credentials != "" {
+		return e.Identity, &Keyless{Token: config.Token, Credentials: config.Credentials}, nil
+	}
+	return e.Identity, nil, nil // the nkey user of the default account
+}
+
+// userInOtherAccount is [Env.user] for an account other than the default account. It prefers a credentials file from
+// the user's configuration to an nkey user of the run.
+func (e *Env) userInOtherAccount(account string, config *cluster.ServerConfig) (Identity, *Keyless, error) {
+	operatorMode := config.Credentials != "" // the servers accept no plain nkey users
 	names := []string{account}
 	if account == SystemAccount || account == config.System {
 		names = []string{config.System, SystemAccount} // its real name and its alias
@@ -149,12 +161,11 @@ func (e *Env) user() (Identity, *Keyless, error) {
 		if file := config.Logins[name]; file != "" {
 			return e.Identity, &Keyless{Credentials: file}, nil
 		}
-		// config.Credentials is set in operator mode, where the servers accept no plain nkey users.
-		if id, ok := e.Users[name]; ok && config.Credentials == "" {
+		if id, ok := e.Users[name]; ok && !operatorMode {
 			return id, nil, nil
 		}
 	}
-	if config.Credentials != "" {
+	if operatorMode {
 		return Identity{}, nil, fmt.Errorf("no credentials file was given for the account %s", account)
 	}
 	return Identity{}, nil, fmt.Errorf("the run has no user in the account %s: add it to Scenario.Accounts", account)

@@ -106,7 +106,7 @@ func (w *Sessions) Run(ctx context.Context, e *Env) error {
 }
 
 func (w *Sessions) create(ctx context.Context, c *Client, rng *rand.Rand, n int) (key string, ok bool) {
-	value := c.value(n)
+	value := c.uniqueID(n)
 	op := history.Op{Kind: history.Create, Target: w.Target, Key: "kept." + value, Value: value}
 	opts := []jetstream.PublishOpt{jetstream.WithExpectLastSequencePerSubject(0)}
 	if expires := rng.IntN(2) == 0; expires && w.TTL > 0 {

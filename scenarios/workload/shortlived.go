@@ -133,7 +133,7 @@ func (w *ShortLived) delete(ctx context.Context, c *Client, l *life) bool {
 		case deleted, missing && unanswered:
 			return true
 		case missing:
-			if c.describe(ctx, l.stream, describeWithin).Status == history.StreamAbsent {
+			if c.describe(ctx, l.stream, describeTimeout).Status == history.StreamAbsent {
 				return true
 			}
 		case op.Outcome == history.Unknown:
@@ -155,7 +155,7 @@ func (l *life) do(ctx context.Context, c *Client, op *history.Op, f func(ctx con
 // publish sends a message once.
 func (w *ShortLived) publish(ctx context.Context, c *Client, l *life, target string) {
 	l.sent++
-	op := history.Op{Kind: history.Publish, Target: target, Key: l.subject(), Value: c.value(l.sent)}
+	op := history.Op{Kind: history.Publish, Target: target, Key: l.subject(), Value: c.uniqueID(l.sent)}
 	l.own = append(l.own, op.Value)
 	l.do(ctx, c, &op, func(ctx context.Context) error {
 		m := &nats.Msg{Subject: op.Key, Data: payload(op.Value, 0)}

@@ -119,7 +119,7 @@ var ErrRefused = errors.New("the cluster refused it")
 // write.
 func (e *Env) RollUp(ctx context.Context, bucket, key string) error {
 	return e.With(ctx, "roller", func(c *Client) error {
-		op := history.Op{Kind: history.Put, Target: bucket, Key: key, Value: c.value(1)}
+		op := history.Op{Kind: history.Put, Target: bucket, Key: key, Value: c.uniqueID(1)}
 		m := &nats.Msg{Subject: bucketSubject(bucket, key), Data: []byte(op.Value),
 			Header: nats.Header{jetstream.MsgRollup: []string{jetstream.MsgRollupAll}}}
 		out := c.Do(ctx, &op, opTimeout, func(ctx context.Context) error {
@@ -137,7 +137,7 @@ func (e *Env) RollUp(ctx context.Context, bucket, key string) error {
 func (e *Env) UpdateMissing(ctx context.Context, bucket string, keys int) error {
 	return e.With(ctx, "updater", func(c *Client) error {
 		for i := range keys {
-			op := history.Op{Kind: history.Update, Target: bucket, Key: fmt.Sprintf("missing-%d", i), Value: c.value(i + 1),
+			op := history.Op{Kind: history.Update, Target: bucket, Key: fmt.Sprintf("missing-%d", i), Value: c.uniqueID(i + 1),
 				Prev: uint64(i + 1)}
 			c.Do(ctx, &op, opTimeout, func(ctx context.Context) error { return c.kvOp(ctx, bucket, &op) })
 		}

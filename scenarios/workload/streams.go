@@ -59,11 +59,11 @@ type Streams struct {
 	TTL     time.Duration     // of every message; 0 for none
 	NoID    bool              // messages have no Nats-Msg-Id, so a retry may be stored twice
 
-	subjects *subjectRotation
-	subject  func(c *Client, i, n int) string  // of the n-th message of publisher i; nil for the rotation
-	once     bool                              // a message without an ack is not published again
-	within   time.Duration                     // of the repetition; 0 means repeatWithin
-	adjust   func(cfg *jetstream.StreamConfig) // changes the configuration of a new stream; nil for none
+	subjects   *subjectRotation
+	subject    func(c *Client, i, n int) string  // of the n-th message of publisher i; nil for the rotation
+	neverRetry bool                              // a message without an ack is not published again
+	within     time.Duration                     // of the repetition; 0 means repeatWithin
+	adjust     func(cfg *jetstream.StreamConfig) // changes the configuration of a new stream; nil for none
 
 	Group
 }
@@ -158,23 +158,23 @@ func (w *Streams) Run(ctx context.Context, e *Env) error {
 	if w.Follow {
 		following.Go(func() { w.followSubjects(ctx, e) })
 	}
-	return w.open(ctx, e, w.Rate, func(c *Client, i, n int) {
-		subject, id := w.subjects.at(i, n), c.value(n)
+	return w.runOpenLoop(ctx, e, w.Rate, func(c *Client, i, n int) {
+		subject, id := w.subjects.at(i, n), c.uniqueID(n)
 		if w.subject != nil {
 			subject = w.subject(c, i, n)
 		}
-		if w.publishOften(ctx, c, subject, id) {
+		if w.publishWithRetries(ctx, c, subject, id) {
 			w.repeat(ctx, w.Members[(i+1)%len(w.Members)], subject, id)
 		}
 	})
 }
 
-// publishOften repeats a message until it is acknowledged, the attempts are used up, or the run
+// publishWithRetries repeats a message until it is acknowledged, the attempts are used up, or the run
 // ends.
-func (w *Streams) publishOften(ctx context.Context, c *Client, subject, id string) (acked bool) {
+func (w *Streams) publishWithRetries(ctx context.Context, c *Client, subject, id string) (acked bool) {
 	rng := c.RandFor(id)
 	for k := range publishAttempts {
-		if k > 0 && (w.once || !await.Sleep(ctx, pace.Backoff(rng, retryBase, retryLimit, k))) {
+		if k > 0 && (w.neverRetry || !await.Sleep(ctx, pace.Backoff(rng, retryBase, retryLimit, k))) {
 			return false
 		}
 		if w.publish(ctx, c, subject, id) {
@@ -242,11 +242,11 @@ func (c *Client) store(ctx context.Context, op *history.Op, stream string, m *na
 	if err != nil {
 		return err
 	}
-	return c.stored(op, stream, ack)
+	return c.applyAck(op, stream, ack)
 }
 
-// stored enters an ack into its operation.
-func (c *Client) stored(op *history.Op, stream string, ack *jetstream.PubAck) error {
+// applyAck enters an ack into its operation.
+func (c *Client) applyAck(op *history.Op, stream string, ack *jetstream.PubAck) error {
 	if ack.Stream != stream || ack.Sequence == 0 {
 		return fmt.Errorf("%w: ack of %q at %d", ErrBadAnswer, ack.Stream, ack.Sequence)
 	}

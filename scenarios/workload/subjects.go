@@ -63,8 +63,7 @@ func (w *Streams) followSubjects(ctx context.Context, e *Env) {
 		reqCtx, cancel := context.WithTimeout(ctx, APITimeout)
 		s, err := c.JS.Stream(reqCtx, w.Target)
 		cancel()
-		// led returns an error if the stream has no leader.
-		if err == nil && led(s.CachedInfo()) == nil && len(s.CachedInfo().Config.Subjects) > 0 {
+		if err == nil && requireLeader(s.CachedInfo()) == nil && len(s.CachedInfo().Config.Subjects) > 0 {
 			w.subjects.set(s.CachedInfo().Config.Subjects, w.Filters)
 		}
 	}

@@ -18,10 +18,10 @@ func Hash(s string) uint64 {
 	return h.Sum64()
 }
 
-// value is the n-th value that a client writes. It is unique, and the same seed repeats it. A
+// uniqueID is the n-th value that a client writes. It is unique, and the same seed repeats it. A
 // workload that resumes counts from 0 again, so the value includes the number of the run: a
 // repeated message id could be dropped as a duplicate.
-func (c *Client) value(n int) string {
+func (c *Client) uniqueID(n int) string {
 	return fmt.Sprintf("%s.%d.%d.%08x", c.Name, c.Runs, n, uint32(c.env.Seed^c.env.Seed>>32))
 }
 

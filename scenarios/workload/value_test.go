@@ -48,14 +48,14 @@ func TestValuesAreUniqueAndRepeatable(t *testing.T) {
 	seen := map[string]bool{}
 	for n := range 100 {
 		for _, x := range []*Client{a, b, c} {
-			v := x.value(n)
+			v := x.uniqueID(n)
 			if seen[v] {
 				t.Fatalf("two clients or seeds have the value %s", v)
 			}
 			seen[v] = true
 		}
 	}
-	if a.value(3) != (&Client{Name: "pub-0", env: &Env{Seed: 7}}).value(3) {
+	if a.uniqueID(3) != (&Client{Name: "pub-0", env: &Env{Seed: 7}}).uniqueID(3) {
 		t.Error("the same seed gives another value")
 	}
 }
@@ -113,7 +113,7 @@ func TestTheRecordKeepsNoPayloadOfAnApplication(t *testing.T) {
 	if got := c.item(&message{Data: []byte("card 1234")}).Value; !strings.HasPrefix(got, history.Foreign) {
 		t.Errorf("a message of an application is recorded as %q", got)
 	}
-	if got := c.item(&message{Data: payload(c.value(1), 64)}).Value; !strings.HasPrefix(got, "damaged:") {
+	if got := c.item(&message{Data: payload(c.uniqueID(1), 64)}).Value; !strings.HasPrefix(got, "damaged:") {
 		t.Errorf("a test message without its header is recorded as %q", got)
 	}
 }
