@@ -22,6 +22,13 @@ const (
 	dnsQueryTimeout = 5 * time.Second // resolv.conf's default
 )
 
+func socketAddress(ip uint64, port uint16) uint64 { return ip<<16 | uint64(port) }
+func ipOf(addr uint64) uint64                     { return addr >> 16 }
+func portOf(addr uint64) uint16                   { return uint16(addr) }
+
+// inRange reports whether ip is one of the count addresses that start at first.
+func inRange(ip, first, count uint64) bool { return ip >= first && ip-first < count }
+
 // IP returns the machine's current IP address.
 func (m *Machine) IP() string { return address(m.ip) }
 
@@ -32,8 +39,8 @@ func (m *Machine) Relocate() error {
 	if m.Running() {
 		return fmt.Errorf("relocate %s: %w", m.Name, cluster.ErrRunning)
 	}
-	m.ip = firstRelocatedIP + m.w.moves // moves counts the relocations in the whole simulation
-	m.w.moves++
+	m.ip = firstRelocatedIP + m.w.relocations
+	m.w.relocations++
 	return nil
 }
 
@@ -49,18 +56,20 @@ func (w *World) Find(name string) int {
 // resolveLoopback returns the socket address that a connection to addr reaches. It replaces a loopback or
 // unspecified IP address with the machine's own.
 func (m *Machine) resolveLoopback(addr uint64) uint64 {
-	if ip := addr >> 16; ip == 0 || ip>>24 == localhost>>24 {
-		return m.ip<<16 | uint64(uint16(addr))
+	ip := ipOf(addr)
+	isLoopback := ip>>24 == localhost>>24 // 127.0.0.0/8
+	if ip == 0 || isLoopback {
+		return socketAddress(m.ip, portOf(addr))
 	}
 	return addr
 }
 
 // machineAt returns the index of the machine that has a socket address's IP address, or -1 if there is none.
 func (w *World) machineAt(addr uint64) int {
-	ip := addr >> 16
-	// Fast path for a machine that still has its first address. An address below firstIP wraps around to a large i.
-	if i := ip - firstIP; i < uint64(len(w.Machines)) && w.Machines[i].ip == ip {
-		return int(i)
+	ip := ipOf(addr)
+	// Fast path for a machine that still has its first address.
+	if inRange(ip, firstIP, uint64(len(w.Machines))) && w.Machines[ip-firstIP].ip == ip {
+		return int(ip - firstIP)
 	}
 	return slices.IndexFunc(w.Machines, func(m *Machine) bool { return m.ip == ip })
 }
@@ -71,10 +80,9 @@ func (w *World) dropsPackets(addr uint64) bool {
 	if i := w.machineAt(addr); i >= 0 {
 		return w.Machines[i].off
 	}
-	ip := addr >> 16
-	// Did a machine ever have this address? The subtractions are unsigned, so each comparison tests both ends of a
-	// range.
-	return ip-firstIP < uint64(len(w.Machines)) || ip-firstRelocatedIP < w.moves
+	// No machine has the address now. Did one ever have it?
+	ip := ipOf(addr)
+	return inRange(ip, firstIP, uint64(len(w.Machines))) || inRange(ip, firstRelocatedIP, w.relocations)
 }
 
 // lookUpName resolves a host name and returns how long the lookup takes. The simulated name server knows only the
@@ -83,13 +91,13 @@ func (w *World) dropsPackets(addr uint64) bool {
 func (m *Machine) lookUpName(name string, timeout time.Duration) (ip uint64, took time.Duration, _ errno) {
 	name = strings.TrimSuffix(name, ".")
 	i := slices.IndexFunc(m.w.Machines, func(o *Machine) bool { return strings.EqualFold(o.Name, name) })
-	query := packet{conn: noConn, from: m.ip<<16 | probePort, to: nameServer, size: udpHeaders}
+	query := packet{conn: noConn, from: socketAddress(m.ip, probePort), to: nameServer, size: udpHeaders}
 	switch {
 	case strings.EqualFold(name, "localhost"):
 		return localhost, 0, 0
 	case i == m.id:
 		return m.ip, 0, 0
-	case m.w.judgeBoth(query) != accept: // a network fault blocks the query or its reply
+	case m.w.judgeRoundTrip(query) != accept: // a network fault blocks the query or its reply
 		return 0, timeout, errAgain
 	case i < 0:
 		return 0, dnsQueryLatency, errNoEntry

@@ -31,26 +31,38 @@ type eventQueue []event
 
 func (q *eventQueue) push(e event) {
 	*q = append(*q, e)
-	heap, i := *q, len(*q)-1
-	for ; i > 0 && e.before(heap[(i-1)/2]); i = (i - 1) / 2 {
-		heap[i] = heap[(i-1)/2]
+	heap := *q
+	// Move later parents down until the hole is where e belongs.
+	hole := len(heap) - 1
+	for hole > 0 {
+		parent := (hole - 1) / 2
+		if !e.before(heap[parent]) {
+			break
+		}
+		heap[hole] = heap[parent]
+		hole = parent
 	}
-	heap[i] = e
+	heap[hole] = e
 }
 
+// pop removes and returns the earliest event. The queue must not be empty.
 func (q *eventQueue) pop() event {
-	heap, n := *q, len(*q)-1
-	next, last, i := heap[0], heap[n], 0
-	for child := 1; child < n; i, child = child, 2*child+1 {
+	heap := *q
+	n := len(heap) - 1
+	next, last := heap[0], heap[n]
+	// Move earlier children up until the hole is where last belongs.
+	hole := 0
+	for child := 1; child < n; child = 2*hole + 1 {
 		if child+1 < n && heap[child+1].before(heap[child]) {
 			child++
 		}
 		if last.before(heap[child]) {
 			break
 		}
-		heap[i] = heap[child]
+		heap[hole] = heap[child]
+		hole = child
 	}
-	heap[i] = last
+	heap[hole] = last
 	*q = heap[:n]
 	return next
 }

@@ -127,8 +127,8 @@ func (w *World) judge(p packet) (v verdict) {
 	return v
 }
 
-// judgeBoth judges a packet and the answer to it.
-func (w *World) judgeBoth(p packet) verdict {
+// judgeRoundTrip judges a packet and the answer to it.
+func (w *World) judgeRoundTrip(p packet) verdict {
 	if v := w.judge(p); v != accept {
 		return v
 	}

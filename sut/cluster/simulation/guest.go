@@ -43,10 +43,10 @@ func (m *Machine) TakeBlocks(into []int) []int {
 	}
 	// Block numbers are valid only for one program, and m.Program may have been replaced since a process started. So
 	// both exited and running processes count only if they have m.Program's layout.
-	if exited := m.left; exited.layout == &m.Program.layout {
+	if exited := m.exitedBlocks; exited.layout == &m.Program.layout {
 		into = append(into, exited.blocks...)
 	}
-	m.left = pendingBlocks{}
+	m.exitedBlocks = pendingBlocks{}
 	s := m.sharedState()
 	if s == nil || m.running.layout != &m.Program.layout {
 		return into
@@ -82,6 +82,6 @@ func (m *Machine) Usage() Usage {
 
 // Collect makes the program start a garbage collection as soon as the world runs again.
 func (m *Machine) Collect() {
-	m.collect = m.running != nil
+	m.mustCollect = m.running != nil
 	m.w.wake(m, m.w.now)
 }

@@ -53,8 +53,8 @@ var network = []hostFunc{
 			c.random(c.mem[c.u32(0):][:seedSize])
 			what |= newSeed
 		}
-		if c.collect {
-			c.collect = false
+		if c.mustCollect {
+			c.mustCollect = false
 			what |= collect
 		}
 		return what

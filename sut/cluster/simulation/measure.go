@@ -45,7 +45,7 @@ func (m *Machine) dial(p agent.DialParams) (r agent.DialResult, _ time.Duration,
 	}
 	syn, limit := packet{noConn, m.ip<<16 | probePort, to, headers}, timeout(p.TimeoutMS)
 	for at, rto := int64(0), synRTO; at < limit; at, rto = at+rto, 2*rto {
-		v := m.w.judgeBoth(syn)
+		v := m.w.judgeRoundTrip(syn)
 		took := at + m.w.delay(syn, m.now()+at) + m.w.delay(syn.reversed(), m.now()+at)
 		if v == drop || took > limit || m.w.dropsPackets(to) {
 			continue

@@ -25,7 +25,7 @@ type nativeEngine struct {
 // loadNative compiles a WebAssembly module for the native engine. The error wraps [errors.ErrUnsupported] if the
 // module or the CPU needs the portable engine instead.
 func loadNative(wasm []byte) (engine, rewrite.Result, error) {
-	translated, err := rewrite.Translate(wasm, covered...) // covered selects the functions whose coverage is recorded
+	translated, err := rewrite.Translate(wasm, coveredPrefixes...)
 	if err != nil {
 		return nil, translated.Result, err
 	}

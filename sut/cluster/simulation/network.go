@@ -144,7 +144,7 @@ func (w *World) synArrived(id int) {
 	if e.closed {
 		return
 	}
-	switch v := w.judgeBoth(w.packet(id, 0)); {
+	switch v := w.judgeRoundTrip(w.packet(id, 0)); {
 	case v == reject:
 		w.reset(id, errConnRefused, 0)
 		return
@@ -219,7 +219,7 @@ func (w *World) arrive(id int) {
 		return
 	}
 	m := w.Machines[e.machine]
-	v := w.judgeBoth(w.packet(id^1, 0))
+	v := w.judgeRoundTrip(w.packet(id^1, 0))
 	if v == reject {
 		e.queue = nil
 		w.reset(id^1, errConnReset, 0)

@@ -118,27 +118,35 @@ func (m *Machine) updatePauseFlag() {
 	}
 }
 
-// pauseMicrosAt returns how many microseconds a goroutine must sleep before it takes a lock. The result 0 means no
-// pause, and 1 means to yield. site is the caller's program counter, and slot is its index in Visits and Ignored
-// of [rewrite.Shared]. afterUnlock is true if the goroutine has released a lock and taken none since.
+// Results of pauseMicrosAt that the patched runtime does not treat as durations.
+const (
+	noPause   = 0
+	yieldOnly = 1
+)
+
+// pauseMicrosAt returns how many microseconds a goroutine must sleep before it takes a lock, or noPause or yieldOnly.
+// site is the caller's program counter, and slot is its index in Visits and Ignored of [rewrite.Shared]. afterUnlock
+// is true if the goroutine has released a lock and taken none since.
 func (m *Machine) pauseMicrosAt(site uint64, slot uint32, afterUnlock bool) uint32 {
-	p, s := &m.pausing, m.sharedState()
-	rule, visits := pauseRules[p.Strategy], s.Visits[slot]
+	p := &m.pausing
+	rule := pauseRules[p.Strategy]
+	shared := m.sharedState()
+	visits := shared.Visits[slot]
 	function, covered := m.running.layout.FunctionAt(site)
 	visitedTooOften := rule.visitLimit > 0 && visits >= rule.visitLimit
 	if !covered || !rule.selects(cmp.Or(p.Seed, m.w.seed), site, afterUnlock) || visitedTooOften {
-		s.Ignored[slot] = true
-		return 0
+		shared.Ignored[slot] = true
+		return noPause
 	}
 	if m.rand.Uint32N(max(1, visits)) >= rule.certainVisits {
-		return 0
+		return noPause
 	}
 	drawn := rule.shortest << m.rand.IntN(rule.doublings+1)
 	budgetLeft := maxTotalPause - p.total
 	timeLeft := time.Duration(p.until - m.time)
 	d := min(drawn, budgetLeft, timeLeft)
 	if d <= time.Microsecond {
-		return 1
+		return yieldOnly
 	}
 	p.total += d
 	p.pauses = append(p.pauses, LockPause{At: time.Duration(m.time), For: d, Function: m.Program.Functions[function]})
@@ -147,6 +155,6 @@ func (m *Machine) pauseMicrosAt(site uint64, slot uint32, afterUnlock bool) uint
 
 // selects reports whether a call site pauses under this rule. The result depends only on the arguments.
 func (r pauseRule) selects(seed, site uint64, afterUnlock bool) bool {
-	n := stream(seed, site).Uint64N(r.oneIn) // stream returns a random generator
+	n := newRand(seed, site).Uint64N(r.oneIn)
 	return n == 0 || afterUnlock && n < afterUnlockWeight
 }

@@ -27,7 +27,7 @@ type portableEngine struct {
 // loadPortable rewrites a WebAssembly module for speed and coverage, and compiles it with wazero. cache is a
 // directory for the compiled code, or "" for none.
 func loadPortable(ctx context.Context, wasm []byte, cache string) (engine, rewrite.Result, error) {
-	rewritten, err := rewrite.Module(wasm, covered...) // covered selects the functions whose coverage is recorded
+	rewritten, err := rewrite.Module(wasm, coveredPrefixes...)
 	if err != nil {
 		return nil, rewritten, err
 	}

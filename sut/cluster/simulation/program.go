@@ -50,8 +50,8 @@ type instance struct {
 	call   call // the present host call; to allocate each one is slow
 }
 
-// covered begins the names of the functions whose coverage is recorded.
-var covered = []string{"main.", "github.com/nats-io/nats-server/v2/", "github.com/unibus/unibus/sut/"}
+// coveredPrefixes begins the names of the functions whose coverage is recorded.
+var coveredPrefixes = []string{"main.", "github.com/nats-io/nats-server/v2/", "github.com/unibus/unibus/sut/"}
 
 // maxIdleMemory is the size from which an instance is not reused: its memory cannot shrink.
 const maxIdleMemory = 1 << 30

@@ -36,9 +36,9 @@ func (s *Snapshot) Branch(seed uint64) (*World, error) {
 	// Without the time, a branch with the seed of its world would draw the same numbers again, such as
 	// keys that the programs use already.
 	moment := uint64(w.now) << streamBits
-	w.seed, w.rand = seed, stream(seed, moment|1)
+	w.seed, w.rand = seed, newRand(seed, moment|1)
 	for i, m := range w.Machines {
-		m.rand, m.pausing.ignoredIsCurrent = stream(seed, moment|uint64(2+i)), false
+		m.rand, m.pausing.ignoredIsCurrent = newRand(seed, moment|uint64(2+i)), false
 		if s.images[i] == nil {
 			continue
 		}

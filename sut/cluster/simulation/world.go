@@ -92,15 +92,15 @@ type World struct {
 	// Stats counts work, for measurements.
 	Stats Stats
 
-	now   int64 // since Epoch
-	seq   uint64
-	queue eventQueue
-	ends  []*endpoint
-	links []Link
-	moves uint64 // how often machines have changed their address
-	seed  uint64 // of the world, or of its last branch
-	rand  *rand.Rand
-	sum   hash.Hash
+	now         int64 // since Epoch
+	seq         uint64
+	queue       eventQueue
+	ends        []*endpoint
+	links       []Link
+	relocations uint64 // how often machines have changed their address
+	seed        uint64 // of the world, or of its last branch
+	rand        *rand.Rand
+	sum         hash.Hash
 }
 
 // A Segment is what one write to a TCP connection has sent.
@@ -146,34 +146,34 @@ type Machine struct {
 	// Busy is how long the machine's programs have computed in real time, for measurements.
 	Busy time.Duration
 
-	id          int
-	ip          uint64
-	w           *World
-	ownDisk     *Disk     // while Disk is a copy of another machine's
-	running     *instance // nil when no program runs
-	exit        int       // code of the last program that ended; -1 for none
-	time        int64     // the machine's own progress; ahead of the world's while the program computes
-	until       int64     // idle until then
-	wakeAt      int64     // time of the earliest event that resumes the program, or -1
-	generation  int       // counts starts and ends of programs: events for earlier ones are ignored
-	off         bool      // no power
-	outOfMemory bool      // the last program ended because of that
-	stopped     bool      // by SIGSTOP
-	rand        *rand.Rand
-	files       []*file
-	listeners   map[uint16]*listener
-	ports       uint64
-	line        []byte           // of output, not complete yet
-	signals     []syscall.Signal // that the program has not received yet
-	crash       Crash            // that ended the program at a disk step
-	reseed      bool             // the program must draw new random state when it resumes
-	answer      []byte           // to the last control call
-	delays      map[uint32]delay
-	lastDelay   uint32
-	coverage    rewrite.Coverage
-	left        pendingBlocks
-	pausing     pauseState
-	collect     bool // the program must collect its garbage when it resumes
+	id           int
+	ip           uint64
+	w            *World
+	ownDisk      *Disk     // while Disk is a copy of another machine's
+	running      *instance // nil when no program runs
+	exit         int       // code of the last program that ended; -1 for none
+	time         int64     // the machine's own progress; ahead of the world's while the program computes
+	until        int64     // idle until then
+	wakeAt       int64     // time of the earliest event that resumes the program, or -1
+	generation   int       // counts starts and ends of programs: events for earlier ones are ignored
+	off          bool      // no power
+	outOfMemory  bool      // the last program ended because of that
+	stopped      bool      // by SIGSTOP
+	rand         *rand.Rand
+	files        []*file
+	listeners    map[uint16]*listener
+	ports        uint64
+	line         []byte           // of output, not complete yet
+	signals      []syscall.Signal // that the program has not received yet
+	crash        Crash            // that ended the program at a disk step
+	reseed       bool             // the program must draw new random state when it resumes
+	answer       []byte           // to the last control call
+	delays       map[uint32]delay
+	lastDelay    uint32
+	coverage     rewrite.Coverage
+	exitedBlocks pendingBlocks
+	pausing      pauseState
+	mustCollect  bool // the program must collect its garbage when it resumes
 
 	folder sharedFolder
 	piped  bool // the output of the running program also goes to the endpoint pipe
@@ -219,7 +219,7 @@ func (c Clock) ahead(now int64) int64 { return int64(c.Ahead(time.Duration(now) 
 // New makes a world of machines m0, m1, ... that run p. All links are like l. No program runs yet:
 // see Machine.Start.
 func New(p *Program, seed uint64, machines int, l Link) *World {
-	w := &World{Step: defaultStep, seed: seed, rand: stream(seed, 1), sum: sha256.New()}
+	w := &World{Step: defaultStep, seed: seed, rand: newRand(seed, 1), sum: sha256.New()}
 	w.links = make([]Link, machines*machines)
 	for i := range w.links {
 		w.links[i] = l
@@ -227,7 +227,7 @@ func New(p *Program, seed uint64, machines int, l Link) *World {
 	for i := range machines {
 		m := &Machine{
 			id: i, ip: firstIP + uint64(i), w: w, Name: fmt.Sprintf("m%d", i), Program: p,
-			rand: stream(seed, uint64(2+i)), wakeAt: -1, exit: -1,
+			rand: newRand(seed, uint64(2+i)), wakeAt: -1, exit: -1,
 		}
 		m.Root, m.Disk = newDisk(uint64(2*i), m.trueTime), newDisk(uint64(2*i+1), m.trueTime)
 		if err := m.Root.Mount(dataDir, m.Disk); err != nil {
@@ -239,7 +239,7 @@ func New(p *Program, seed uint64, machines int, l Link) *World {
 	return w
 }
 
-func stream(seed, which uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, which)) }
+func newRand(seed, which uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, which)) }
 
 // Now is the true time since Epoch.
 func (w *World) Now() time.Duration { return time.Duration(w.now) }
@@ -405,7 +405,7 @@ func (m *Machine) end(tell bool) {
 		}
 	}
 	m.updateCoverage()
-	m.left, m.collect = pendingBlocks{m.running.layout, m.TakeBlocks(nil)}, false
+	m.exitedBlocks, m.mustCollect = pendingBlocks{m.running.layout, m.TakeBlocks(nil)}, false
 	m.Program.release(m.running)
 	m.running, m.listeners, m.files, m.delays, m.piped = nil, nil, nil, nil, false
 	m.generation++

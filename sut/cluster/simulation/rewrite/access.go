@@ -28,11 +28,13 @@ var memoryOps = [...]amd64.Op{
 }
 
 // memoryOperand returns the operand for a linear memory address plus the static offset of in. It may clobber
-// spare. The caller can add up to maxClear to the result's Offset without overflow.
+// spare. The caller can add up to maxInlineClear to the result's Offset without overflow.
 func (l *funcCompiler) memoryOperand(address value, in instruction, spare amd64.Register) amd64.Operand {
 	staticOffset := in.arg
 	// An amd64 displacement is a signed 32-bit number.
-	fitsOffset := func(n int64) bool { return n >= 0 && staticOffset >= 0 && n < math.MaxInt32-maxClear-staticOffset }
+	fitsOffset := func(n int64) bool {
+		return n >= 0 && staticOffset >= 0 && n < math.MaxInt32-maxInlineClear-staticOffset
+	}
 	switch {
 	case !fitsOffset(0):
 		l.fail("the offset is too large", in)
@@ -42,13 +44,13 @@ func (l *funcCompiler) memoryOperand(address value, in instruction, spare amd64.
 		// The upper half of the goroutine's stack pointer is always zero, so it can be the index register as it is.
 		return amd64.MemoryBase.MemoryAt(int32(address.addend+staticOffset)).WithIndex(registerSP, 0)
 	}
-	l.move(spare, address, 0) // a 32-bit move, which clears the upper half
+	l.move(spare, address, size32) // a 32-bit move, which clears the upper half
 	return amd64.MemoryBase.MemoryAt(int32(staticOffset)).WithIndex(spare, 0)
 }
 
 func (l *funcCompiler) load(in instruction) {
 	from := l.memoryOperand(l.pop(), in, amd64.AX)
-	to := l.resultRegister(value{}) // there is no second operand
+	to := l.resultRegister(noOperand)
 	l.Binary(memoryOps[in.op-opI32Load], to, from)
 	l.pushResult(to)
 }
@@ -62,7 +64,8 @@ func (l *funcCompiler) store(in instruction) {
 // stores, and any other range calls an assembly routine.
 func (l *funcCompiler) copyOrClear(in instruction) {
 	// Only what Go's compiler emits is supported: the three operands are the whole stack, and a fill writes zeros.
-	if len(l.stack) != len(stackRegisters) || in.op == opMemoryFill && l.stack[1] != constantValue(0) {
+	const operands = 3
+	if len(l.stack) != operands || in.op == opMemoryFill && l.stack[1] != constantValue(0) {
 		l.fail("this is not how Go copies or clears memory", in)
 		return
 	}
@@ -70,31 +73,39 @@ func (l *funcCompiler) copyOrClear(in instruction) {
 	canInline := func(limit int64) bool {
 		return size.kind == kindConstant && size.addend >= vectorSize && size.addend <= limit
 	}
-	routine := amd64.Copy
 	l.stack = nil
 	switch {
-	case in.op == opMemoryCopy && canInline(maxCopy):
-		l.moveVectors(amd64.LoadVector, from, size.addend, 1) // load everything first: the ranges may overlap
-		l.moveVectors(amd64.StoreVector, to, size.addend, 1)
-	case in.op == opMemoryFill && canInline(maxClear):
+	case in.op == opMemoryCopy && canInline(maxInlineCopy):
+		l.moveVectors(amd64.LoadVector, from, size.addend, nextRegister) // load everything first: the ranges may overlap
+		l.moveVectors(amd64.StoreVector, to, size.addend, nextRegister)
+	case in.op == opMemoryCopy:
+		l.callRoutine(amd64.Copy, to, from, size)
+	case canInline(maxInlineClear):
 		l.Binary(amd64.XorVector, 0, amd64.Operand{}) // X0 = 0
-		l.moveVectors(amd64.StoreVector, to, size.addend, 0)
-	case in.op == opMemoryFill:
-		routine = amd64.Clear
-		fallthrough
+		l.moveVectors(amd64.StoreVector, to, size.addend, sameRegister)
 	default:
-		for i, v := range []value{to, from, size} {
-			l.move(stackRegisters[i], v, 0)
-		}
-		l.Unary(amd64.Call, routine.Operand())
+		l.callRoutine(amd64.Clear, to, from, size)
 	}
 }
 
-// moveVectors emits the vector loads or stores that cover size bytes at address. With step 1, each instruction
-// uses the next vector register. With step 0, all use X0.
+// callRoutine calls a routine that takes 32-bit arguments in stackRegisters.
+func (l *funcCompiler) callRoutine(routine amd64.Routine, arguments ...value) {
+	for i, v := range arguments {
+		l.move(stackRegisters[i], v, size32)
+	}
+	l.Unary(amd64.Call, routine.Operand())
+}
+
+// Steps for moveVectors.
+const (
+	sameRegister amd64.Register = 0 // all instructions use X0
+	nextRegister amd64.Register = 1 // the instructions use X0, X1 and so on
+)
+
+// moveVectors emits the vector loads or stores that cover size bytes at address.
 func (l *funcCompiler) moveVectors(op amd64.Op, address value, size int64, step amd64.Register) {
 	first := l.memoryOperand(address, instruction{}, amd64.AX)
-	for i, offset := range offsets(size) {
+	for i, offset := range vectorOffsets(size) {
 		place := first
 		place.Offset += int32(offset)
 		l.Binary(op, amd64.Register(i)*step, place)

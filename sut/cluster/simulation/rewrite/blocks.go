@@ -17,30 +17,31 @@ import (
 // jumps to a block index.
 
 // A Layout describes where a rewritten module records its coverage. In its methods, a block is a basic block that
-// a branch in a covered function leads to. Blocks are numbered from 0.
+// a branch in a covered function leads to. Blocks are numbered from 0, function by function. For example, three
+// covered functions with 2, 0 and 3 blocks have the coverage bits 0, 1 and 2, and blockEnds is {2, 2, 5}.
 type Layout struct {
-	shared int64       // the address of the Shared variable, or 0 if the module has none
-	bits   map[int]int // each covered function's coverage bit, by its position in the code section
-	ends   []int       // for each coverage bit, one more than the number of the function's last block
-	digest string
+	sharedAddress int64       // the address of the Shared variable, or 0 if the module has none
+	coverageBits  map[int]int // each covered function's coverage bit, by its position in the code section
+	blockEnds     []int       // for each coverage bit, one more than the number of the function's last block
+	digest        string
 
 	firstInTable int // the first function's index in the indirect call table
 }
 
 // Blocks returns the number of blocks.
-func (l Layout) Blocks() int { return l.firstBlock(len(l.ends)) }
+func (l Layout) Blocks() int { return l.firstBlock(len(l.blockEnds)) }
 
 // Numbering returns a digest of the block numbering: the covered functions' names and block counts.
 func (l Layout) Numbering() string { return l.digest }
 
 // FunctionOfBlock returns the index in [Result.Functions] of the function that contains a block.
-func (l Layout) FunctionOfBlock(block int) int { return sort.SearchInts(l.ends, block+1) }
+func (l Layout) FunctionOfBlock(block int) int { return sort.SearchInts(l.blockEnds, block+1) }
 
 // FunctionAt returns the index in [Result.Functions] of the function that contains a program counter, and whether
 // that function is covered. Go's WebAssembly port keeps the function's table index above the low 16 bits of a
 // program counter.
 func (l Layout) FunctionAt(pc uint64) (int, bool) {
-	bit, ok := l.bits[int(uint32(pc>>16))-l.firstInTable]
+	bit, ok := l.coverageBits[int(uint32(pc>>16))-l.firstInTable]
 	return bit, ok
 }
 
@@ -49,7 +50,7 @@ func (l Layout) firstBlock(bit int) int {
 	if bit == 0 {
 		return 0
 	}
-	return l.ends[bit-1]
+	return l.blockEnds[bit-1]
 }
 
 // numberBlocks assigns block numbers and computes the digest. names and targets hold each covered function's name
@@ -57,10 +58,10 @@ func (l Layout) firstBlock(bit int) int {
 func (l *Layout) numberBlocks(names []string, targets [][]int64) {
 	h, end := sha256.New(), 0
 	for bit, blocks := range targets {
-		if l.shared != 0 && end+len(blocks) <= maxBlocks {
+		if l.sharedAddress != 0 && end+len(blocks) <= maxBlocks {
 			end += len(blocks)
 		}
-		l.ends = append(l.ends, end)
+		l.blockEnds = append(l.blockEnds, end)
 		_, _ = fmt.Fprintln(h, names[bit], end) // writing to a hash cannot fail
 	}
 	l.digest = fmt.Sprintf("%x", h.Sum(nil)[:8])
@@ -72,13 +73,13 @@ func (l *Layout) numberBlocks(names []string, targets [][]int64) {
 var compilerInsertedCall = regexp.MustCompile(`^(runtime\.)?(gcWriteBarrier|wbMove|wbZero|growslice|panic|goPanic)`)
 
 // branchTargets returns the sorted indexes of the blocks on both sides of each conditional branch, except for
-// branches that the compiler inserted. f must be unchanged since parse. isImplicit says, by function index,
+// branches that the compiler inserted. f must be unchanged since parse. insertedCallees says, by function index,
 // whether [compilerInsertedCall] matches the function's name.
-func (f *function) branchTargets(isImplicit map[int64]bool) (targets []int64) {
+func (f *function) branchTargets(insertedCallees map[int64]bool) (targets []int64) {
 	unwindBlock := int64(len(f.blocks) - 1) // leaves the function for a goroutine switch
 	byCompiler := func(block int64) bool {
 		return slices.ContainsFunc(f.blocks[block].code, func(in instruction) bool {
-			return in.op == opCall && isImplicit[in.arg]
+			return in.op == opCall && insertedCallees[in.arg]
 		})
 	}
 	for i, b := range f.blocks {
@@ -107,13 +108,14 @@ func (f *function) addCoverage(l Layout, bit int, targets []int64) {
 	set := code{zero, zero, {opI32Load8, at}, {opI32Const, 1 << (bit % 8)}, {opI32Or, 0}, {opI32Store8, at}}
 	f.blocks[0].code = append(set, f.blocks[0].code...)
 
-	at = l.shared + int64(unsafe.Offsetof(Shared{}.Marks)) + int64(l.firstBlock(bit))
-	// The slice is empty for a function that got no block numbers.
-	for _, i := range targets[:l.ends[bit]-l.firstBlock(bit)] {
-		f.blocks[i].code = append(code{zero, {opI32Const, 1}, {opI32Store8, at}}, f.blocks[i].code...)
+	mark := l.sharedAddress + int64(unsafe.Offsetof(Shared{}.Marks)) + int64(l.firstBlock(bit))
+	numbered := l.blockEnds[bit] - l.firstBlock(bit) // 0 if the function's blocks did not fit in Marks
+	for _, i := range targets[:numbered] {
+		// memory[mark] = 1
+		f.blocks[i].code = append(code{zero, {opI32Const, 1}, {opI32Store8, mark}}, f.blocks[i].code...)
 		// f.entry runs at each call, and ends up with an unused load of the highest mark. The runtime, wazero, then omits
 		// the bounds checks of the stores, because it has already checked the same base with a higher offset.
-		f.entry = code{zero, {opI32Load8, at}, {opDrop, 0}}
-		at++
+		f.entry = code{zero, {opI32Load8, mark}, {opDrop, 0}}
+		mark++
 	}
 }

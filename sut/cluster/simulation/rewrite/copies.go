@@ -4,9 +4,9 @@ import "slices"
 
 // Sizes in bytes.
 const (
-	vectorSize = 16
-	maxCopy    = 8 * vectorSize // that becomes loads and stores
-	maxClear   = 32 * vectorSize
+	vectorSize     = 16
+	maxInlineCopy  = 8 * vectorSize // that becomes loads and stores
+	maxInlineClear = 32 * vectorSize
 )
 
 var (
@@ -29,9 +29,9 @@ func (f *function) inlineCopies() {
 		var out code
 		for c := b.code; len(c) > 0; {
 			switch {
-			case c.hasPrefix(constantCopy) && c[0].arg >= vectorSize && c[0].arg <= maxCopy:
+			case c.hasPrefix(constantCopy) && c[0].arg >= vectorSize && c[0].arg <= maxInlineCopy:
 				out, c = v.copy(out, c[0].arg), c[len(constantCopy):]
-			case c.hasPrefix(constantClear) && c[1].arg >= vectorSize && c[1].arg <= maxClear:
+			case c.hasPrefix(constantClear) && c[1].arg >= vectorSize && c[1].arg <= maxInlineClear:
 				out, c = v.clear(out, c[1].arg), c[len(constantClear):]
 			default:
 				out, c = append(out, c[0]), c[1:]
@@ -44,7 +44,7 @@ func (f *function) inlineCopies() {
 // copyLocals are the variables that all copies in a function use.
 type copyLocals struct {
 	to, from, zero int64
-	vectors        [maxCopy / vectorSize]int64
+	vectors        [maxInlineCopy / vectorSize]int64
 }
 
 func (f *function) addCopyLocals() *copyLocals {
@@ -59,10 +59,10 @@ func (f *function) addCopyLocals() *copyLocals {
 func (v *copyLocals) copy(c code, size int64) code {
 	c, from := c.popAddress(v.from)
 	c, to := c.popAddress(v.to)
-	for i, at := range offsets(size) {
+	for i, at := range vectorOffsets(size) {
 		c = append(append(c, from...), code{{opV128Load, at}, {opLocalSet, v.vectors[i]}}...)
 	}
-	for i, at := range offsets(size) {
+	for i, at := range vectorOffsets(size) {
 		c = append(append(c, to...), code{{opLocalGet, v.vectors[i]}, {opV128Store, at}}...)
 	}
 	return c
@@ -70,7 +70,7 @@ func (v *copyLocals) copy(c code, size int64) code {
 
 func (v *copyLocals) clear(c code, size int64) code {
 	c, to := c.popAddress(v.to)
-	for _, at := range offsets(size) {
+	for _, at := range vectorOffsets(size) {
 		c = append(append(c, to...), code{{opLocalGet, v.zero}, {opV128Store, at}}...)
 	}
 	return c
@@ -85,8 +85,8 @@ func (c code) popAddress(spare int64) (rest, push code) {
 	return append(c, instruction{opLocalSet, spare}), code{{opLocalGet, spare}}
 }
 
-// offsets covers size bytes with vectors. The highest is first, so one bounds check does for all.
-func offsets(size int64) (out []int64) {
+// vectorOffsets covers size bytes with vectors. The highest is first, so one bounds check does for all.
+func vectorOffsets(size int64) (out []int64) {
 	for ; size > 0; size -= vectorSize {
 		out = append(out, max(0, size-vectorSize))
 	}

@@ -65,13 +65,13 @@ func functionNames(sections []section) (imported int64, names []string) {
 		switch r := (&reader{rest: s.content}); {
 		case s.id == sectionImport:
 			imported = r.unsigned() // Go imports only functions
-		case s.id == sectionCustom && string(r.sized()) == "name" && r.byte() == ofFunctions:
-			list.rest = r.sized()
+		case s.id == sectionCustom && string(r.lengthPrefixed()) == "name" && r.byte() == ofFunctions:
+			list.rest = r.lengthPrefixed()
 			list.unsigned() // its length
 		}
 	}
 	for list.more() {
-		if index, name := list.unsigned(), list.sized(); index == imported+int64(len(names)) {
+		if index, name := list.unsigned(), list.lengthPrefixed(); index == imported+int64(len(names)) {
 			names = append(names, string(name))
 		}
 	}

@@ -165,8 +165,8 @@ func (r *reader) byte() (b byte) {
 	return b
 }
 
-// sized reads a length and that many bytes.
-func (r *reader) sized() []byte { return r.take(r.unsigned()) }
+// lengthPrefixed reads a length and that many bytes.
+func (r *reader) lengthPrefixed() []byte { return r.take(r.unsigned()) }
 
 // fixed reads a little-endian number.
 func (r *reader) fixed(size int64) int64 {

@@ -24,8 +24,8 @@ type floatOp struct {
 // floatOps holds the supported floating-point instructions.
 var floatOps = func() map[opcode]floatOp {
 	all := map[opcode]floatOp{
-		opF32Demote:  {1, func(a, _ uint64) uint64 { return single.bits(float32(double.value(a))) }},
-		opF64Promote: {1, func(a, _ uint64) uint64 { return double.bits(float64(single.value(a))) }},
+		opF32Demote:  {operands: 1, calculate: func(a, _ uint64) uint64 { return single.bits(float32(double.value(a))) }},
+		opF64Promote: {operands: 1, calculate: func(a, _ uint64) uint64 { return double.bits(float64(single.value(a))) }},
 	}
 	single.addTo(all)
 	double.addTo(all)
@@ -60,28 +60,42 @@ var (
 
 // addTo adds the format's instructions to ops. Each group is listed in opcode order.
 func (f floatFormat[F]) addTo(ops map[opcode]floatOp) {
-	add := func(op opcode, operands int, group ...func(a, b uint64) uint64) {
-		for i, calculate := range group {
-			ops[op+opcode(i)] = floatOp{operands, calculate}
+	const oneOperand, twoOperands = 1, 2
+	// add assigns consecutive opcodes to a group, and returns the opcode that follows the group.
+	add := func(op opcode, operands int, group ...func(a, b uint64) uint64) opcode {
+		for _, calculate := range group {
+			ops[op] = floatOp{operands: operands, calculate: calculate}
+			op++
 		}
+		return op
 	}
-	// eq, ne, lt, gt, le, ge
-	add(f.eq, 2, f.comparison(func(a, b F) bool { return a == b }), f.comparison(func(a, b F) bool { return a != b }),
-		f.comparison(func(a, b F) bool { return a < b }), f.comparison(func(a, b F) bool { return a > b }),
-		f.comparison(func(a, b F) bool { return a <= b }), f.comparison(func(a, b F) bool { return a >= b }))
-	// abs, neg, ceil, floor, trunc, nearest, sqrt
-	add(f.abs, 1, func(a, _ uint64) uint64 { return a &^ f.sign }, func(a, _ uint64) uint64 { return a ^ f.sign },
-		f.unary(math.Ceil), f.unary(math.Floor), f.unary(math.Trunc), f.unary(math.RoundToEven), f.unary(math.Sqrt))
-	// add, sub, mul, div, min, max, copysign, which follow the seven opcodes above
-	add(f.abs+7, 2, f.binary(func(a, b F) F { return a + b }), f.binary(func(a, b F) F { return a - b }),
-		f.binary(func(a, b F) F { return a * b }), f.binary(func(a, b F) F { return a / b }),
-		f.minOrMax(func(a, b F) F { return min(a, b) }), f.minOrMax(func(a, b F) F { return max(a, b) }),
-		func(a, b uint64) uint64 { return a&^f.sign | b&f.sign })
-	// convert_i64_s, convert_i64_u
-	add(f.convert, 1, func(a, _ uint64) uint64 { return f.bits(F(int64(a))) },
+	add(f.eq, twoOperands,
+		f.comparison(func(a, b F) bool { return a == b }),
+		f.comparison(func(a, b F) bool { return a != b }),
+		f.comparison(func(a, b F) bool { return a < b }),
+		f.comparison(func(a, b F) bool { return a > b }),
+		f.comparison(func(a, b F) bool { return a <= b }),
+		f.comparison(func(a, b F) bool { return a >= b }))
+	opAdd := add(f.abs, oneOperand,
+		func(a, _ uint64) uint64 { return a &^ f.sign }, // abs
+		func(a, _ uint64) uint64 { return a ^ f.sign },  // neg
+		f.unary(math.Ceil),
+		f.unary(math.Floor),
+		f.unary(math.Trunc),
+		f.unary(math.RoundToEven), // nearest
+		f.unary(math.Sqrt))
+	add(opAdd, twoOperands,
+		f.binary(func(a, b F) F { return a + b }),
+		f.binary(func(a, b F) F { return a - b }),
+		f.binary(func(a, b F) F { return a * b }),
+		f.binary(func(a, b F) F { return a / b }),
+		f.minOrMax(func(a, b F) F { return min(a, b) }),
+		f.minOrMax(func(a, b F) F { return max(a, b) }),
+		func(a, b uint64) uint64 { return a&^f.sign | b&f.sign }) // copysign
+	add(f.convert, oneOperand, // convert_i64, signed and unsigned
+		func(a, _ uint64) uint64 { return f.bits(F(int64(a))) },
 		func(a, _ uint64) uint64 { return f.bits(F(a)) })
-	// i64.trunc_sat, signed and unsigned
-	add(f.truncated, 1,
+	add(f.truncated, oneOperand, // i64.trunc_sat, signed and unsigned
 		func(a, _ uint64) uint64 { return uint64(saturate[int64](f.value(a), math.MinInt64, math.MaxInt64)) },
 		func(a, _ uint64) uint64 { return saturate[uint64](f.value(a), 0, math.MaxUint64) })
 }

@@ -26,16 +26,27 @@ var (
 // Indexes in the arithmetic table.
 const firstDivision, firstLogical, firstShift = 3, 7, 10
 
+// integerSize returns the operand size of an integer instruction, and the opcodes of eqz and add for that size, from
+// which the tables above are indexed.
+func integerSize(op opcode) (size amd64.Op, eqz, add opcode) {
+	isI64Comparison := op >= opI64Eqz && op < opF32Eq
+	isI64Arithmetic := op > opI32Rotr
+	if isI64Comparison || isI64Arithmetic {
+		return amd64.Wide, opI64Eqz, opI64Add
+	}
+	return size32, opI32Eqz, opI32Add
+}
+
 // compileNumeric compiles a numeric instruction or a select.
 func (l *funcCompiler) compileNumeric(in instruction) {
-	// Choose the first opcodes of the comparisons and of the arithmetic for the instruction's size. The cases below
-	// index the tables by the distance from them. size is ORed into an amd64 opcode: 0 for 32 bits, Wide for 64.
-	size, eqz, add := amd64.Op(0), opI32Eqz, opI32Add
-	// The i64 comparisons end where the float comparisons begin, and the i64 arithmetic follows i32.rotr.
-	if in.op >= opI64Eqz && in.op < opF32Eq || in.op > opI32Rotr {
-		size, eqz, add = amd64.Wide, opI64Eqz, opI64Add
-	}
-	switch op := in.op; {
+	op := in.op
+	size, eqz, add := integerSize(op)
+	// The opcode's index in each table, which is out of range for the tables that do not have it.
+	comparison := int(op) - int(eqz) - 1
+	bitCount := int(op) - int(add) + len(bitCounts)
+	signExtension := int(op) - int(opI64Extend32) + len(signExtensions) - 1
+	operation := int(op) - int(add)
+	switch {
 	case op == opI32Wrap: // needs no code, because the upper half of a 32-bit value is ignored
 	case op == opI64Extend:
 		l.zeroExtend()
@@ -45,20 +56,20 @@ func (l *funcCompiler) compileNumeric(in instruction) {
 		l.selectValue()
 	case op == eqz:
 		l.push(flagsValue(l.nonzero(l.pop(), size).Not()))
-	case op > eqz && int(op-eqz) <= len(comparisons): // eq, ne, lt, gt, le and ge
+	case comparison >= 0 && comparison < len(comparisons):
 		second := l.pop()
 		l.combine(amd64.Compare|size, l.register(l.pop(), amd64.AX), second)
-		l.push(flagsValue(comparisons[op-eqz-1]))
-	case op < add && int(add-op) <= len(bitCounts): // clz, ctz and popcnt
-		l.unary(bitCounts[len(bitCounts)-int(add-op)] | size)
-	case op <= opI64Extend32 && int(opI64Extend32-op) < len(signExtensions): // i64.extend8_s, 16_s and 32_s
-		l.unary(signExtensions[len(signExtensions)-1-int(opI64Extend32-op)])
-	case op >= opI64Add+firstDivision && op < opI64Add+firstLogical: // only for i64; i32 division is unsupported
-		l.divide(op - opI64Add - firstDivision)
-	case op >= add && int(op-add) < len(arithmetic) && arithmetic[op-add] != 0:
-		l.binary(arithmetic[op-add], size, op-add >= firstShift)
+		l.push(flagsValue(comparisons[comparison]))
+	case bitCount >= 0 && bitCount < len(bitCounts):
+		l.unary(bitCounts[bitCount] | size)
+	case signExtension >= 0 && signExtension < len(signExtensions):
+		l.unary(signExtensions[signExtension])
+	case size == amd64.Wide && operation >= firstDivision && operation < firstLogical: // i32 division is unsupported
+		l.divide(operation - firstDivision)
+	case operation >= 0 && operation < len(arithmetic) && arithmetic[operation] != 0:
+		l.binary(arithmetic[operation], size, operation >= firstShift)
 	case floatOps[op].calculate != nil: // floating point is not compiled; the host computes the one result
-		l.emitHostRequest(floatRequestBase+int(op), signature{floatOps[op].operands, 1})
+		l.emitHostRequest(floatRequestBase+int(op), signature{params: floatOps[op].operands, results: 1})
 	default:
 		l.fail("unsupported instruction", in)
 	}
@@ -73,8 +84,8 @@ func (l *funcCompiler) zeroExtend() {
 		// 0 or 1, or the stack pointer: the upper half is zero
 		l.push(v)
 	default:
-		to := l.resultRegister(value{}) // there is no second operand whose register must be avoided
-		l.move(to, v, 0)                // a 32-bit move clears the upper half
+		to := l.resultRegister(noOperand)
+		l.move(to, v, size32) // a 32-bit move clears the upper half
 		l.pushResult(to)
 	}
 }
@@ -92,7 +103,7 @@ func (l *funcCompiler) selectValue() {
 
 func (l *funcCompiler) unary(op amd64.Op) {
 	from := l.operand(l.pop(), amd64.AX)
-	to := l.resultRegister(value{})
+	to := l.resultRegister(noOperand)
 	l.Binary(op, to, from)
 	l.pushResult(to)
 }
@@ -119,14 +130,14 @@ func (l *funcCompiler) binary(op, size amd64.Op, isShift bool) {
 	case second.kind == kindConstant:
 		l.Immediate(op|size, to.Operand(), int32(second.addend))
 	default:
-		l.move(amd64.CX, second, 0) // amd64 takes a variable shift count in CL
+		l.move(amd64.CX, second, size32) // amd64 takes a variable shift count in CL
 		l.Unary(op|size, to.Operand())
 	}
 	l.pushResult(to)
 }
 
-// combine emits a two-operand instruction, in its immediate form if second is a suitable constant. The assembler's
-// Constant cannot encode a multiplication.
+// combine emits a two-operand instruction, in its immediate form if second is a suitable constant.
+// [amd64.Assembler.Immediate] cannot encode a multiplication.
 func (l *funcCompiler) combine(op amd64.Op, first amd64.Register, second value) {
 	if second.fits(op) && op&^amd64.Wide != amd64.Multiply {
 		l.Immediate(op, first.Operand(), int32(second.addend))
@@ -136,7 +147,7 @@ func (l *funcCompiler) combine(op amd64.Op, first amd64.Register, second value) 
 }
 
 // divide compiles i64.div_s, div_u, rem_s or rem_u, which variant selects with the values 0 to 3.
-func (l *funcCompiler) divide(variant opcode) {
+func (l *funcCompiler) divide(variant int) {
 	l.move(amd64.CX, l.pop(), amd64.Wide)
 	l.move(amd64.AX, l.pop(), amd64.Wide)
 	routine, result := amd64.DivideSigned, amd64.AX

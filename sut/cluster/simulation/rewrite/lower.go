@@ -75,19 +75,7 @@ func (t *translator) lower(f *function, self callee) (amd64.Function, error) {
 	}
 	l.placeLocals(f)
 	resume := l.NewLabel()
-	// Compiled Go code starts with the resume check: a localPC other than 0 continues in the middle of the
-	// function.
-	if self.convention == goFunction {
-		l.Binary(amd64.Test, registerPC, registerPC.Operand())
-		l.JumpIf(amd64.NotEqual, resume)
-	}
-	// Only a helper, a runtime function with ordinary parameters, saves registers. Its parameters come first.
-	for i, op := range l.saved {
-		l.Unary(amd64.Push, op)
-		if i < self.params {
-			l.Binary(amd64.Load|amd64.Wide, op.Register, amd64.Argument(i))
-		}
-	}
+	l.emitPrologue(resume)
 	for i, b := range f.blocks {
 		l.BindLabel(amd64.Label(i))
 		l.block = i
@@ -100,6 +88,22 @@ func (t *translator) lower(f *function, self callee) (amd64.Function, error) {
 	l.BindLabel(resume)
 	l.dispatch(f, resumes)
 	return l.Finish(), l.err
+}
+
+// emitPrologue emits the start of the function. A Go function jumps to resume if localPC is not 0, which must take
+// exactly resumeCheckSize bytes. A helper, a runtime function with ordinary parameters, saves the registers that it
+// uses, and loads its parameters into the first of them.
+func (l *funcCompiler) emitPrologue(resume amd64.Label) {
+	if l.self.convention == goFunction {
+		l.Binary(amd64.Test, registerPC, registerPC.Operand())
+		l.JumpIf(amd64.NotEqual, resume)
+	}
+	for i, op := range l.saved { // empty unless the function is a helper
+		l.Unary(amd64.Push, op)
+		if i < l.self.params {
+			l.Binary(amd64.Load|amd64.Wide, op.Register, amd64.Argument(i))
+		}
+	}
 }
 
 // fail records that an instruction cannot be compiled, unless an error is already recorded.
@@ -206,18 +210,19 @@ func (l *funcCompiler) instruction(in instruction) {
 
 // variable compiles a get, set or tee of a local or global variable.
 func (l *funcCompiler) variable(in instruction) {
-	// The opcodes are in the order local.get, local.set, local.tee, global.get, global.set.
+	isLocal := in.op == opLocalGet || in.op == opLocalSet || in.op == opLocalTee
 	var v value
 	switch {
-	case in.op <= opLocalTee && in.arg < int64(len(l.locals)):
+	case isLocal && in.arg < int64(len(l.locals)):
 		v = l.locals[in.arg]
-	case in.op <= opLocalTee || in.arg >= amd64.NumGlobals:
+	case isLocal || in.arg >= amd64.NumGlobals:
 		l.fail("no such variable", in)
 	case in.arg == globalSP:
 		v = placedValue(registerSP.Operand())
 	default:
 		v = placedValue(amd64.Global(int(in.arg)))
 	}
+	// A tee does both: it assigns the value, and leaves it on the stack.
 	if in.op != opLocalGet && in.op != opGlobalGet {
 		l.assign(v.place, l.pop())
 	}
@@ -321,25 +326,30 @@ func (l *funcCompiler) call(in instruction) {
 	case l.callees[index].convention == importedFunction: // a host function
 		l.emitHostRequest(index, l.callees[index].signature)
 	default:
-		l.passArguments(l.callees[index].params)
-		// The callee uses the same operand stack registers and slots, so save the ones that hold a value.
-		var live []amd64.Operand
-		for i, v := range l.stack {
-			if v.place == stackPlace(i) {
-				live = append(live, v.place)
-			}
-		}
-		l.save(live)
-		l.CallFunction(index-len(l.Imports), 0) // only Go functions have a test to skip
-		l.restore(live)
-		l.takeResults(l.callees[index].results)
+		l.callHelper(index)
 	}
+}
+
+// callHelper compiles a call to a function with ordinary WebAssembly parameters and results.
+func (l *funcCompiler) callHelper(index int) {
+	l.passArguments(l.callees[index].params)
+	// The callee uses the same operand stack registers and slots, so save the ones that hold a value.
+	var live []amd64.Operand
+	for i, v := range l.stack {
+		if v.place == stackPlace(i) {
+			live = append(live, v.place)
+		}
+	}
+	l.save(live)
+	l.CallFunction(index-len(l.Imports), 0) // only Go functions have a resume check to skip
+	l.restore(live)
+	l.takeResults(l.callees[index].results)
 }
 
 // callGo compiles a direct or indirect call to a Go function.
 func (l *funcCompiler) callGo(in instruction) {
 	if in.op == opCallIndirect {
-		l.move(amd64.AX, l.pop(), 0) // the table index; 0 instead of amd64.Wide moves 32 bits
+		l.move(amd64.AX, l.pop(), size32) // the table index
 	}
 	pc := l.pop()
 	var live []amd64.Operand
@@ -354,7 +364,7 @@ func (l *funcCompiler) callGo(in instruction) {
 	}
 	l.save(live)
 	if in.op == opCallIndirect {
-		l.move(registerPC, pc, 0)
+		l.move(registerPC, pc, size32)
 		// Masking keeps the index within the table.
 		l.Immediate(amd64.And, amd64.AX.Operand(), int32(len(l.Code.Table)-1))
 		l.Binary(amd64.Load|amd64.Wide, amd64.CX, amd64.Table())

@@ -100,24 +100,24 @@ func readModule(wasm []byte, prefixes []string) (*module, error) {
 		return nil, errors.New("the file is not a WebAssembly module")
 	}
 	for r.more() {
-		m.sections = append(m.sections, section{r.byte(), r.sized()})
+		m.sections = append(m.sections, section{r.byte(), r.lengthPrefixed()})
 	}
-	readBody := func(r *reader) { m.bodies = append(m.bodies, r.sized()) }
-	if err := cmp.Or(r.err, m.each(sectionCode, readBody), m.each(sectionElement, m.readTable)); err != nil {
+	readBody := func(r *reader) { m.bodies = append(m.bodies, r.lengthPrefixed()) }
+	if err := cmp.Or(r.err, m.eachEntry(sectionCode, readBody), m.eachEntry(sectionElement, m.readTable)); err != nil {
 		return nil, fmt.Errorf("read the sections of the module: %w", err)
 	}
 	imported, names := functionNames(m.sections)
-	m.names, m.shared = names, findShared(names, m.bodies)
-	m.bits, m.Functions = chooseFunctions(names, prefixes)
-	isImplicit := map[int64]bool{}
+	m.names, m.sharedAddress = names, findShared(names, m.bodies)
+	m.coverageBits, m.Functions = chooseFunctions(names, prefixes)
+	insertedCallees := map[int64]bool{}
 	for i, name := range names {
-		isImplicit[imported+int64(i)] = compilerInsertedCall.MatchString(name)
+		insertedCallees[imported+int64(i)] = compilerInsertedCall.MatchString(name)
 	}
 	m.targets = make([][]int64, len(m.Functions))
 	inParallel(len(m.bodies), func(i int) {
-		if bit, covered := m.bits[i]; covered {
+		if bit, covered := m.coverageBits[i]; covered {
 			if f, ok := parse(m.bodies[i]); ok {
-				m.targets[bit] = f.branchTargets(isImplicit)
+				m.targets[bit] = f.branchTargets(insertedCallees)
 			}
 		}
 	})
@@ -131,8 +131,8 @@ func (m *module) readTable(r *reader) {
 	m.firstInTable = int(uint16(r.instruction().arg))
 }
 
-// each calls read for each entry of a section.
-func (m *module) each(id byte, read func(*reader)) error {
+// eachEntry calls read for each entry of a section.
+func (m *module) eachEntry(id byte, read func(*reader)) error {
 	r := &reader{}
 	if i := slices.IndexFunc(m.sections, func(s section) bool { return s.id == id }); i >= 0 {
 		r.rest = m.sections[i].content
@@ -144,7 +144,7 @@ func (m *module) each(id byte, read func(*reader)) error {
 }
 
 func (m *module) cover(position int, f *function) {
-	if bit, covered := m.bits[position]; covered {
+	if bit, covered := m.coverageBits[position]; covered {
 		f.addCoverage(m.Layout, bit, m.targets[bit])
 	}
 }

@@ -29,11 +29,11 @@ type Shared struct {
 
 // SharedIn returns a pointer to the shared variable in a program's linear memory, or nil if the module has none.
 func (l Layout) SharedIn(memory []byte) *Shared {
-	if l.shared == 0 {
+	if l.sharedAddress == 0 {
 		return nil
 	}
 	// The conversion to an array pointer panics unless the whole variable lies within memory.
-	return (*Shared)(unsafe.Pointer((*[unsafe.Sizeof(Shared{})]byte)(memory[l.shared:])))
+	return (*Shared)(unsafe.Pointer((*[unsafe.Sizeof(Shared{})]byte)(memory[l.sharedAddress:])))
 }
 
 // findShared returns the address of the shared variable, or 0 if the module has none. The patched runtime has a

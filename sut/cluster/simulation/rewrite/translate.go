@@ -103,10 +103,10 @@ func (t *translator) readSections() error {
 // Any other function is a helper if it has a result, and an outermost function if not.
 func (t *translator) readCallees() error {
 	var types []signature
-	err := t.each(sectionType, func(r *reader) {
+	err := t.eachEntry(sectionType, func(r *reader) {
 		r.byte() // the tag of a function type
-		// sized reads a length and that many bytes. The parameter types and then the result types take one byte each.
-		types = append(types, signature{params: len(r.sized()), results: len(r.sized())})
+		// The parameter types and then the result types take one byte each.
+		types = append(types, signature{params: len(r.lengthPrefixed()), results: len(r.lengthPrefixed())})
 	})
 	if err != nil {
 		return err
@@ -118,16 +118,16 @@ func (t *translator) readCallees() error {
 		r.fail(errors.New("a function has an unknown type"))
 		return s
 	}
-	err = t.each(sectionImport, func(r *reader) {
-		t.Imports = append(t.Imports, string(r.sized())+"."+string(r.sized()))
+	err = t.eachEntry(sectionImport, func(r *reader) {
+		t.Imports = append(t.Imports, string(r.lengthPrefixed())+"."+string(r.lengthPrefixed()))
 		r.byte() // the kind of import, assumed to be a function
-		t.callees = append(t.callees, callee{typeOf(r), importedFunction})
+		t.callees = append(t.callees, callee{signature: typeOf(r), convention: importedFunction})
 	})
 	if err != nil {
 		return err
 	}
-	err = t.each(sectionFunction, func(r *reader) {
-		c := callee{typeOf(r), helperFunction}
+	err = t.eachEntry(sectionFunction, func(r *reader) {
+		c := callee{signature: typeOf(r), convention: helperFunction}
 		if c.results == 0 {
 			c.convention = outermostFunction
 		}
@@ -152,18 +152,18 @@ func (t *translator) readCallees() error {
 // readMemory builds the initial linear memory from the memory and data sections.
 func (t *translator) readMemory() error {
 	const pageSize = 64 << 10
-	err := t.each(sectionMemory, func(r *reader) {
+	err := t.eachEntry(sectionMemory, func(r *reader) {
 		r.byte() // the flag that says that no maximum size follows
 		t.Memory = make([]byte, int(uint16(r.unsigned()))*pageSize)
 	})
 	if err != nil {
 		return err
 	}
-	return t.each(sectionData, func(r *reader) {
+	return t.eachEntry(sectionData, func(r *reader) {
 		r.byte() // the index of the memory; there is only one
 		offset := r.instruction().arg
 		r.instruction() // the end of the offset expression
-		data := r.sized()
+		data := r.lengthPrefixed()
 		if offset < 0 || offset+int64(len(data)) > int64(len(t.Memory)) {
 			r.fail(errors.New("data lies outside of the memory"))
 			return
@@ -175,8 +175,8 @@ func (t *translator) readMemory() error {
 // readStart finds the entry point, which is exported as _start.
 func (t *translator) readStart() error {
 	t.Code.Start = -1
-	err := t.each(sectionExport, func(r *reader) {
-		name := r.sized()
+	err := t.eachEntry(sectionExport, func(r *reader) {
+		name := r.lengthPrefixed()
 		r.byte() // the kind of export
 		index := r.unsigned()
 		if string(name) == "_start" {

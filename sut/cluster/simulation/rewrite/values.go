@@ -36,6 +36,13 @@ const (
 // flagConsumers are the instructions that accept an operand that is still in the CPU flags.
 var flagConsumers = []opcode{opIf, opBrIf, opGotoIf, opSelect, opI32Eqz, opI64Eqz, opI32Wrap, opI64Extend}
 
+// size32 is the counterpart of amd64.Wide: the operand size of a 32-bit instruction, which clears the upper half of
+// the register that it writes.
+const size32 amd64.Op = 0
+
+// noOperand is the argument of resultRegister for an instruction without a second operand.
+var noOperand value
+
 func constantValue(n int64) value           { return value{addend: n} }
 func placedValue(place amd64.Operand) value { return value{kind: kindPlaced, place: place} }
 func flagsValue(c amd64.Condition) value    { return value{kind: kindFlags, cond: c} }
@@ -71,10 +78,10 @@ func (l *funcCompiler) pop() (v value) {
 	return v
 }
 
-// move loads v into a register, without changing the CPU flags. size is amd64.Wide for 64 bits, or 0 for 32 bits.
+// move loads v into a register, without changing the CPU flags. size is amd64.Wide or size32.
 func (l *funcCompiler) move(to amd64.Register, v value, size amd64.Op) {
 	switch {
-	case v.kind == kindConstant && size == 0:
+	case v.kind == kindConstant && size == size32:
 		l.Set(to, int64(uint32(v.addend)))
 	case v.kind == kindConstant:
 		l.Set(to, v.addend)
@@ -85,7 +92,7 @@ func (l *funcCompiler) move(to amd64.Register, v value, size amd64.Op) {
 		l.Binary(amd64.LoadAddress|size, to, l.register(placedValue(v.place), to).MemoryAt(int32(v.addend)))
 	// A 32-bit move of a register to itself clears its upper half. The upper half of registerSP, which holds the
 	// goroutine's stack pointer, is always zero.
-	case v.place != to.Operand() || size == 0 && to != registerSP:
+	case v.place != to.Operand() || size == size32 && to != registerSP:
 		l.Binary(amd64.Load|size, to, v.place)
 	}
 }
@@ -113,7 +120,7 @@ func (l *funcCompiler) register(v value, spare amd64.Register) amd64.Register {
 func (l *funcCompiler) write(to amd64.Operand, v value) {
 	switch {
 	case to == registerSP.Operand():
-		l.move(registerSP, v, 0) // used as an index in addresses, so its upper half must be zero
+		l.move(registerSP, v, size32) // used as an index in addresses, so its upper half must be zero
 	case !to.InMemory:
 		l.move(to.Register, v, amd64.Wide)
 	default:
@@ -157,7 +164,7 @@ func (l *funcCompiler) saveFlags() {
 }
 
 // condition returns the condition that holds if the 32-bit value v is not zero. It may emit a test instruction.
-func (l *funcCompiler) condition(v value) amd64.Condition { return l.nonzero(v, 0) }
+func (l *funcCompiler) condition(v value) amd64.Condition { return l.nonzero(v, size32) }
 
 func (l *funcCompiler) nonzero(v value, size amd64.Op) amd64.Condition {
 	if v.kind == kindFlags {

@@ -36,6 +36,12 @@ const (
 	MemoryBase // R15, which holds the address of the program's linear memory
 )
 
+// lowBits returns the three bits of the register's number that go in the opcode, the ModRM byte or the SIB byte.
+func (r Register) lowBits() byte { return byte(r & 7) }
+
+// highBit returns the fourth bit of the register's number, which goes in the REX prefix.
+func (r Register) highBit() byte { return byte(r >> 3) }
+
 // An Operand is a register, or the memory at Register + Index<<Shift + Offset.
 type Operand struct {
 	Register Register
@@ -173,7 +179,10 @@ func (a *Assembler) Binary(op Op, r Register, o Operand) {
 	}
 	// The REX prefix is 0100WRXB: W selects 64 bits, and R, X and B are the fourth bits of the register, the index
 	// and the base.
-	rex := byte(op&Wide>>21) | byte(r>>3<<2|o.Index>>3<<1|o.Register>>3)
+	rex := r.highBit()<<2 | o.Index.highBit()<<1 | o.Register.highBit()
+	if op&Wide != 0 {
+		rex |= 1 << 3
+	}
 	if rex != 0 || op&lowByte != 0 {
 		a.code = append(a.code, 0x40|rex)
 	}
@@ -181,13 +190,14 @@ func (a *Assembler) Binary(op Op, r Register, o Operand) {
 		a.code = append(a.code, escape)
 	}
 	a.code = append(a.code, byte(op))
-	a.emitOperand(byte(r&7<<3), o)
+	a.emitOperand(r.lowBits()<<3, o)
 }
 
 // emitOperand emits the ModRM byte and, if needed, the SIB byte and the displacement. The caller has set modRM's
 // reg field.
 func (a *Assembler) emitOperand(modRM byte, o Operand) {
-	base, size := byte(o.Register&7), 0
+	base := o.Register.lowBits()
+	size := 0 // of the displacement
 	switch {
 	case !o.InMemory:
 		a.code = append(a.code, 0xc0|modRM|base) // mod 11: a register
@@ -199,7 +209,7 @@ func (a *Assembler) emitOperand(modRM byte, o Operand) {
 	}
 	switch {
 	case o.Indexed: // SP in the r/m field announces a SIB byte: scale, index, base
-		a.code = append(a.code, modRM|byte(SP), o.Shift<<6|byte(o.Index&7<<3)|base)
+		a.code = append(a.code, modRM|byte(SP), o.Shift<<6|o.Index.lowBits()<<3|base)
 	case base == byte(SP): // SP and R12 cannot be a base without a SIB byte
 		a.code = append(a.code, modRM|base, base<<3|base)
 	default:
@@ -219,23 +229,29 @@ func (a *Assembler) Unary(op Op, o Operand) { a.Binary(op, Register(op/opExtensi
 // Immediate emits the immediate form of op, with the source n and the destination o. op must be a store, a shift, a
 // rotation, or one of Add, Or, And, Sub, Xor and Compare.
 func (a *Assembler) Immediate(op Op, o Operand, n int32) {
-	wide, size := op&Wide, 1
-	switch op &^= Wide; {
-	case op == Store8:
-		op = 0xc6 | lowByte
-	case op == Store16:
-		op, size = 0x6600c7, 2
-	case op == Store:
-		op, size = 0xc7, 4
-	case op%opExtension == RotateLeft: // any shift or rotation: 0xc1 replaces 0xd3, and the extension stays
-		op -= RotateLeft - 0xc1
-	case fitsInt8(n): // arithmetic: bits 3-5 of the opcode become the extension of 0x83 or 0x81
-		op = 0x83 | op>>3*opExtension
-	default:
-		op, size = 0x81|op>>3*opExtension, 4
-	}
-	a.Unary(op|wide, o)
+	form, size := immediateForm(op&^Wide, n)
+	a.Unary(form|op&Wide, o)
 	a.emitImmediate(int64(n), size)
+}
+
+// immediateForm returns the instruction that performs op with the immediate n, and the immediate's size in bytes.
+func immediateForm(op Op, n int32) (_ Op, size int) {
+	switch {
+	case op == Store8:
+		return 0xc6 | lowByte, 1
+	case op == Store16:
+		return 0x6600c7, 2
+	case op == Store:
+		return 0xc7, 4
+	case op%opExtension == RotateLeft: // any shift or rotation: 0xc1 replaces 0xd3, and the extension stays
+		return op - RotateLeft + 0xc1, 1
+	}
+	// In arithmetic, bits 3-5 of the opcode become the extension of 0x83 or 0x81.
+	extension := (op >> 3) * opExtension
+	if fitsInt8(n) {
+		return 0x83 | extension, 1
+	}
+	return 0x81 | extension, 4
 }
 
 // Set loads any 64-bit constant into a register, without changing the CPU flags.
@@ -244,13 +260,13 @@ func (a *Assembler) Set(r Register, n int64) {
 	case uint64(n) > math.MaxUint32 && FitsInt32(n): // a small negative number, which is sign-extended
 		a.Immediate(Store|Wide, r.Operand(), int32(n))
 	case uint64(n) > math.MaxUint32: // REX.W MOV r64, imm64
-		a.code = append(a.code, 0x48|byte(r>>3), 0xb8|byte(r&7))
+		a.code = append(a.code, 0x48|r.highBit(), 0xb8|r.lowBits())
 		a.emitImmediate(n, 8)
 	case r >= R8:
 		a.code = append(a.code, 0x41) // REX.B
 		fallthrough
 	default: // MOV r32, imm32, which clears the upper half
-		a.code = append(a.code, 0xb8|byte(r&7))
+		a.code = append(a.code, 0xb8|r.lowBits())
 		a.emitImmediate(n, 4)
 	}
 }
@@ -275,7 +291,7 @@ func (a *Assembler) JumpIf(c Condition, to Label) {
 		a.code = append(a.code, 0x0f, 0x80|byte(c))
 	}
 	a.emitImmediate(0, 4)
-	a.jumps = append(a.jumps, relocation{len(a.code), int(to)})
+	a.jumps = append(a.jumps, relocation{end: len(a.code), target: int(to)})
 }
 
 // CallFunction emits a call to the function at an index of [Module.Functions]. The call enters the function skip
@@ -283,7 +299,7 @@ func (a *Assembler) JumpIf(c Condition, to Label) {
 func (a *Assembler) CallFunction(index int, skip int64) {
 	a.code = append(a.code, 0xe8)
 	a.emitImmediate(skip, 4)
-	a.calls = append(a.calls, relocation{len(a.code), index})
+	a.calls = append(a.calls, relocation{end: len(a.code), target: index})
 }
 
 // Return emits a return instruction.

@@ -3,8 +3,8 @@ package amd64
 import "unsafe"
 
 // This file defines what the machine code generated for a WebAssembly program can rely on at run time: the routines
-// that it may call, and the state that it may address. An [Operand] is the operand of an x86-64 instruction, and
-// The host is the simulator's Go code, which serves the program's requests as a kernel serves system calls.
+// that it may call, and the state that it may address. An [Operand] is the operand of an x86-64 instruction. The host
+// is the simulator's Go code, which serves the program's requests as a kernel serves system calls.
 
 // A Module is a whole program.
 type Module struct {
