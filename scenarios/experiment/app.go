@@ -87,7 +87,7 @@ func (f *File) spec(p *Problems, a App) app.Spec {
 	s := app.Spec{Name: cmp.Or(a.Name, app.DefaultName), Run: a.Run, Args: a.Args, Dir: f.path(a.Dir), Env: a.Env,
 		Instances: a.Instances, From: a.From, Restart: a.Restart, Health: a.Health}
 	if a.Go != "" {
-		s.Go = relative(s.Dir, a.Go)
+		s.Go = resolvePath(s.Dir, a.Go)
 	}
 	for _, dir := range slices.Compact([]string{s.Dir, cmp.Or(s.Go, s.Dir)}) {
 		if info, err := os.Stat(dir); err != nil || !info.IsDir() {
@@ -97,8 +97,8 @@ func (f *File) spec(p *Problems, a App) app.Spec {
 	return s
 }
 
-// aimsAtApp explains a fault for nodes whose target is an application.
-func (f *File) aimsAtApp(x Fault, top cluster.Topology) error {
+// appTargetError explains a fault for nodes whose target is an application.
+func (f *File) appTargetError(x Fault, top cluster.Topology) error {
 	if c := f.applications(&Problems{}, top); c != nil && c.Check(top) == nil {
 		if _, err := c.SelectInstances(x.Target); err == nil && c.Compose == nil || x.Target == "app" {
 			return fmt.Errorf("%s cannot hit an application: use kill-app, stop-app, pause-app or cut-app", x.Fault)

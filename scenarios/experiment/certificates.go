@@ -23,7 +23,7 @@ type certificate struct {
 // read loads the PEM files, whose names are relative to dir, and checks that the key matches the certificate.
 func (c certificate) read(dir string) (loaded app.Certificate, err error) {
 	read := func(name string) []byte {
-		content, readErr := spelling.ReadFile(relative(dir, name), maxFileBytes)
+		content, readErr := spelling.ReadFile(resolvePath(dir, name), maxFileBytes)
 		err = errors.Join(err, readErr)
 		return content
 	}

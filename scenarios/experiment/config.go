@@ -26,8 +26,8 @@ import (
 //   - f.LeftOut holds sentences that tell the user which settings the test ignores or replaces.
 //
 // A node holds the settings (server, config, env, args) at one level of the file: the cluster, a gateway or leaf, or
-// a single node. A [cluster.Site] is one cluster of the topology. p collects the user's mistakes, and p.addAtLine
-// records one at a line of the file. A throwaway &Problems{} discards mistakes that another call reports.
+// a single node. A [cluster.Site] is one cluster of the topology. A throwaway &Problems{} discards the user's mistakes
+// where another call reports them.
 
 // readCluster applies the defaults of 'cluster', validates the server names, and reads the server
 // configurations and credentials.
@@ -55,6 +55,14 @@ func (f *File) readCluster(p *Problems) {
 	if c.Account != "" && f.resolveAccount(c.Account) != f.Account {
 		f.LeftOut = append(f.LeftOut, "the account "+c.Account+" is left out: test clients work in "+f.Account)
 	}
+	f.readNodeConfigs(p)
+	for _, s := range f.topology(&Problems{}).Clusters {
+		f.noteOverrides(s)
+	}
+}
+
+// readNodeConfigs validates the entries of 'gateways', 'leafs' and 'nodes', and fills f.configs.
+func (f *File) readNodeConfigs(p *Problems) {
 	for _, n := range f.nodeOverrides() {
 		f.checkServer(p, n.Line, n.Server)
 		if !n.hasOwnConfig() && n.Account != "" {
@@ -65,12 +73,9 @@ func (f *File) readCluster(p *Problems) {
 	f.configs = map[cluster.NodeID]*cluster.ServerConfig{}
 	top, nodes := f.layout(&Problems{})
 	for _, spec := range top.Nodes() {
-		if n := nodes[spec.ID]; n.own && len(p.List) == 0 { // own: its configuration differs from the cluster's
+		if n := nodes[spec.ID]; n.overridesConfig && len(p.List) == 0 {
 			f.configs[spec.ID] = f.readNodeConfig(p, n)
 		}
-	}
-	for _, s := range f.topology(&Problems{}).Clusters {
-		f.noteOverrides(s)
 	}
 }
 
@@ -97,7 +102,8 @@ func (f *File) noteOverrides(s cluster.Site) {
 			f.noteLeftOut("jetstream.domain of " + clusterName + " is " + s.Domain + " instead of " + domain)
 		}
 		// A single node runs without a cluster block, unless it takes part in a supercluster.
-		if len(s.Nodes) == 1 && c.Settings["cluster"] != nil && (s.LeafOf != "" || len(f.Cluster.Gateways) == 0) {
+		inSupercluster := s.LeafOf == "" && len(f.Cluster.Gateways) > 0
+		if len(s.Nodes) == 1 && !inSupercluster && c.Settings["cluster"] != nil {
 			f.noteLeftOut("cluster is left out on " + string(n.ID) + ": it is a single node")
 		} else if name := configString(c, "cluster", "name"); name != "" && s.Name != "" && name != s.Name {
 			f.noteLeftOut("cluster.name is " + s.Name + " instead of " + name)
@@ -271,9 +277,9 @@ func (f *File) checkStorage(p *Problems) {
 		switch rules := f.Settings.Streams[cmp.Or(o.Account, f.Account)]; {
 		case o.StreamConfig == nil: // a consumer
 		case rules.MemoryOnly && !o.InMemory():
-			p.addAtLine(f.lines[i], "the configuration has no file storage: give %s 'storage: memory'", o.Stream)
+			p.addAtLine(f.objectLines[i], "the configuration has no file storage: give %s 'storage: memory'", o.Stream)
 		case rules.MaxBytes > 0 && o.StreamConfig.MaxBytes <= 0: // the account requires max_bytes
-			p.addAtLine(f.lines[i], "the configuration has max_bytes_required: give %s a 'max_bytes'", o.Stream)
+			p.addAtLine(f.objectLines[i], "the configuration has max_bytes_required: give %s a 'max_bytes'", o.Stream)
 		}
 	}
 }

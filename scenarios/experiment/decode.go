@@ -42,7 +42,7 @@ func (p *Problems) decode(n *yaml.Node, v reflect.Value, f field) any {
 	case n.Tag == "!!binary" && v.Type() == payloadType:
 		v.SetString(p.decodeBinaryPayload(n, f.name))
 		return v.String()
-	case readsItself(v.Type()):
+	case hasUnmarshaler(v.Type()):
 	case kind == reflect.Struct:
 		return p.decodeStruct(n, v, f.name)
 	case kind == reflect.Slice:
@@ -94,7 +94,7 @@ func (p *Problems) decodeAny(n *yaml.Node, f field) (value any) {
 
 // decodeFile returns what a parameter takes from the file that it names.
 func (p *Problems) decodeFile(n *yaml.Node, f field) any {
-	path := relative(p.dir, n.Value)
+	path := resolvePath(p.dir, n.Value)
 	content, err := spelling.ReadFile(path, maxFileBytes)
 	var value any = string(content)
 	switch {
@@ -137,7 +137,7 @@ func (p *Problems) decodeList(n *yaml.Node, v reflect.Value, f field) any {
 func (p *Problems) decodeMap(n *yaml.Node, v reflect.Value, f field) any {
 	v.Set(reflect.MakeMap(v.Type()))
 	values := object{}
-	p.pairs(n, f.name, func(key, value *yaml.Node) {
+	p.eachPair(n, f.name, func(key, value *yaml.Node) {
 		item := reflect.New(v.Type().Elem()).Elem()
 		if p.hasScript && f.name == "headers" && value.Tag == "!!null" && value.Value != "" {
 			p.add(value, `the header %s is null: write "" for an empty header, or put text in quotes`, key.Value)
@@ -148,8 +148,8 @@ func (p *Problems) decodeMap(n *yaml.Node, v reflect.Value, f field) any {
 	return values
 }
 
-// pairs calls do for each key of a mapping.
-func (p *Problems) pairs(n *yaml.Node, name string, do func(key, value *yaml.Node)) {
+// eachPair calls do for each key of a mapping.
+func (p *Problems) eachPair(n *yaml.Node, name string, do func(key, value *yaml.Node)) {
 	if n.Kind != yaml.MappingNode {
 		p.add(n, "%s must have keys with values", name)
 		return
@@ -174,7 +174,7 @@ func (p *Problems) decodeStruct(n *yaml.Node, v reflect.Value, name string) any 
 		return p.decode(n, v.FieldByIndex(own[0].index), own[0])
 	}
 	values, others := object{}, &yaml.Node{Kind: yaml.MappingNode, Line: n.Line}
-	p.pairs(n, name, func(key, value *yaml.Node) {
+	p.eachPair(n, name, func(key, value *yaml.Node) {
 		if f, ok := findField(own, key.Value); ok {
 			values[f.name] = p.decode(value, v.FieldByIndex(f.index), f)
 		} else {
@@ -198,14 +198,14 @@ func (p *Problems) decodeStruct(n *yaml.Node, v reflect.Value, name string) any 
 // demand names the needed keys that have no value.
 func (p *Problems) demand(n *yaml.Node, name string, keys []field, values object) {
 	for _, f := range keys {
-		if _, given := values[f.name]; f.required && (!given || values[f.name] == nil && !p.has(n.Line)) {
+		if _, given := values[f.name]; f.required && (!given || values[f.name] == nil && !p.hasProblemAt(n.Line)) {
 			p.add(n, "%s needs the key %q: %s", name, f.name, f.doc)
 		}
 	}
 }
 
-// has reports whether a line has a mistake already.
-func (p *Problems) has(line int) bool {
+// hasProblemAt reports whether a line has a mistake already.
+func (p *Problems) hasProblemAt(line int) bool {
 	return slices.ContainsFunc(p.List, func(one Problem) bool { return one.Line == line })
 }
 
@@ -218,7 +218,7 @@ func (p *Problems) decodeArguments(n *yaml.Node, e extensible, name string, give
 		return // that word is the mistake
 	}
 	own, added, args := fieldsOf(reflect.TypeOf(e).Elem()), fieldsOf(all[at].keysType), object{}
-	p.pairs(n, name, func(key, value *yaml.Node) {
+	p.eachPair(n, name, func(key, value *yaml.Node) {
 		f, ok := findField(added, key.Value)
 		if f.name == "set" {
 			f.settingsType = all[at].settingsType
@@ -230,7 +230,7 @@ func (p *Problems) decodeArguments(n *yaml.Node, e extensible, name string, give
 		}
 	})
 	added = slices.DeleteFunc(added, func(f field) bool { return given[f.name] != nil })
-	if !p.has(n.Line) {
+	if !p.hasProblemAt(n.Line) {
 		p.demand(n, word, added, args)
 	}
 	e.set(args, given)
@@ -254,8 +254,8 @@ func elsewhere(key string, all []variant, own, added []field) string {
 	return s
 }
 
-// readsItself reports whether a type has a form of its own as text, such as "2Mbit" or "workqueue".
-func readsItself(t reflect.Type) bool {
+// hasUnmarshaler reports whether a type has a form of its own as text, such as "2Mbit" or "workqueue".
+func hasUnmarshaler(t reflect.Type) bool {
 	t = reflect.PointerTo(t)
 	return t.Implements(reflect.TypeFor[encoding.TextUnmarshaler]()) || t.Implements(reflect.TypeFor[json.Unmarshaler]())
 }
@@ -266,7 +266,7 @@ func (p *Problems) decodeScalar(n *yaml.Node, v reflect.Value, f field) any {
 		p.add(n, "%s cannot be %q%s", f.name, n.Value, vocabulary.hint(n.Value))
 		return nil
 	}
-	value, want := scalar(n.Value, v.Type(), f.hasJSONTag)
+	value, want := parseScalar(n.Value, v.Type(), f.hasJSONTag)
 	if hasUnit(f.name, n.Value) {
 		size, err := spelling.ParseSize(n.Value)
 		if err != nil {
@@ -290,10 +290,10 @@ func (p *Problems) decodeScalar(n *yaml.Node, v reflect.Value, f field) any {
 	return nil
 }
 
-// scalar returns a word as JSON has it for a type, or nil, and what the type wants. Only foreign
+// parseScalar returns a word as JSON has it for a type, or nil, and what the type wants. Only foreign
 // numbers can be negative, and only foreign durations can be nanoseconds: the JetStream API has
 // both.
-func scalar(word string, t reflect.Type, foreign bool) (value any, want string) {
+func parseScalar(word string, t reflect.Type, foreign bool) (value any, want string) {
 	number, err := strconv.ParseFloat(word, 64)
 	isNumber := err == nil && (foreign || number >= 0)
 	whole, err := strconv.ParseInt(word, 10, 64)
@@ -313,7 +313,7 @@ func scalar(word string, t reflect.Type, foreign bool) (value any, want string) 
 		if at, err := spelling.ParseTime(word); err == nil {
 			value = at.Format(time.RFC3339Nano)
 		}
-	case kind == reflect.String || readsItself(t):
+	case kind == reflect.String || hasUnmarshaler(t):
 		value = word
 	case kind == reflect.Bool:
 		want = "true or false"

@@ -30,7 +30,7 @@ const (
 func (f *File) addDefaultLoad(*Problems) {
 	if f.App != nil || len(f.Apps) > 0 || f.Compose != nil {
 		if len(f.Objects) > 0 {
-			f.remark("test clients write only to %s, because your application would get their messages; "+
+			f.addNote("test clients write only to %s, because your application would get their messages; "+
 				"'load' changes that", defaultStream)
 		}
 		return
@@ -38,8 +38,8 @@ func (f *File) addDefaultLoad(*Problems) {
 	hasWriter := map[string]bool{}
 	// f.Objects holds the user's streams and consumers, with buckets as their backing streams.
 	for i, o := range f.Objects {
-		if o.StreamConfig == nil || o.Stream == defaultStream || len(o.Origins()) > 0 && len(o.Subjects) == 0 {
-			continue // not a stream that needs writers; mirrors and sources are fed by their origins
+		if !needsWriters(o) {
+			continue
 		}
 		switch l, err := defaultWriters(o); {
 		case err != nil:
@@ -49,7 +49,7 @@ func (f *File) addDefaultLoad(*Problems) {
 		case len(f.Load) == plan.MaxWorkloads:
 			f.noteNoWriter(o.Stream, errors.New("the run already has the maximum number of workloads"))
 		default:
-			l.Line = f.lines[i] // errors then point at the stream's line in the file
+			l.Line = f.objectLines[i] // errors then point at the stream's line in the file
 			hasWriter[o.Stream] = true
 			f.Load = append(f.Load, l)
 		}
@@ -65,8 +65,17 @@ func (f *File) addDefaultLoad(*Problems) {
 	}
 }
 
+// needsWriters reports whether o is a stream that would otherwise get no test messages.
+func needsWriters(o workload.Object) bool {
+	if o.StreamConfig == nil || o.Stream == defaultStream {
+		return false
+	}
+	fedOnlyByOrigins := len(o.Origins()) > 0 && len(o.Subjects) == 0 // a mirror, or a stream with only sources
+	return !fedOnlyByOrigins
+}
+
 func (f *File) noteNoWriter(name string, why error) {
-	f.remark("no test client writes to %s: %v", name, why)
+	f.addNote("no test client writes to %s: %v", name, why)
 }
 
 // defaultWriters returns the workload that suits stream o, or an error that says why test clients cannot write
@@ -74,17 +83,20 @@ func (f *File) noteNoWriter(name string, why error) {
 func defaultWriters(o workload.Object) (Load, error) {
 	l := Load{Do: load.Publish, To: o.Stream, Account: o.Account, Clients: cluster.DefaultSize}
 	limit := int(o.StreamConfig.MaxMsgSize)
-	switch _, bucket, _ := strings.Cut(o.Stream, "_"); {
+	_, bucket, _ := strings.Cut(o.Stream, "_")
+	isKeyValue := o.Stream == "KV_"+bucket && slices.Contains(o.Subjects, "$KV."+bucket+".>")
+	isObjectStore := o.Stream == "OBJ_"+bucket && slices.Contains(o.Subjects, "$O."+bucket+".M.>")
+	switch {
 	case o.StreamConfig.Sealed:
 		return l, errors.New("it is sealed")
 	case limit > 0 && limit < minMessageBytes:
 		return l, errors.New("a test message would exceed its max_msg_size")
-	case o.Stream == "KV_"+bucket && slices.Contains(o.Subjects, "$KV."+bucket+".>"):
+	case isKeyValue:
 		if len(o.Origins()) > 0 {
 			return l, errors.New("its sources write the same keys")
 		}
 		l.Do, l.To = load.KeyValue, bucket
-	case o.Stream == "OBJ_"+bucket && slices.Contains(o.Subjects, "$O."+bucket+".M.>"):
+	case isObjectStore:
 		l.Do, l.To = load.Objects, bucket
 	case slices.ContainsFunc(o.Subjects, func(s string) bool { return strings.HasPrefix(s, "$") }):
 		return l, errors.New("NATS reserves subjects that begin with $")
@@ -115,5 +127,5 @@ func (f *File) dropInvalidWriters() {
 func (f *File) conflictsWithDefaultStream(o workload.Object) bool {
 	return cmp.Or(o.Account, f.Account) == f.Account && o.Cluster == "" &&
 		subject.Overlap(o.Subjects, []string{strings.ToLower(defaultStream) + ".>"}) &&
-		f.streamNamed(defaultStream, "", "").StreamConfig == nil
+		!f.definesStream(defaultStream)
 }

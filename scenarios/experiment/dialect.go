@@ -39,9 +39,10 @@ func (d dialect) translate(settings object, t reflect.Type) (object, error) {
 	var errs []error
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
 		index := slices.IndexFunc(known, func(f field) bool { return strings.EqualFold(d.spellKey(f.name, t), key) })
+		value := settings[key]
+		text, _ := value.(string)
 		var err error
-		text, _ := settings[key].(string)
-		switch value := settings[key]; {
+		switch {
 		case index < 0:
 			err = d.handleUnknownKey(key, value, t)
 		case hasUnit(known[index].name, text): // a size such as 10MB
@@ -102,45 +103,55 @@ func (d dialect) translateValue(key string, value any, t reflect.Type) (_ any, e
 	}
 	switch v := value.(type) {
 	case object:
-		if t.Kind() == reflect.Struct && !readsItself(t) { // readsItself: t has its own unmarshaler
+		if t.Kind() == reflect.Struct && !hasUnmarshaler(t) {
 			return d.translate(v, t)
 		}
 	case []any:
-		for i := 0; t.Kind() == reflect.Slice && i < len(v) && err == nil; i++ {
-			v[i], err = d.translateValue(key, v[i], t.Elem())
+		if t.Kind() != reflect.Slice {
+			break
+		}
+		for i := range v {
+			if v[i], err = d.translateValue(key, v[i], t.Elem()); err != nil {
+				return value, err
+			}
 		}
 	case string:
-		duration, err := spelling.ParseDuration(v)
-		// Other text falls through to the check below, whose error says what is expected.
-		if t == durationType && (err == nil || errors.Is(err, spelling.ErrRange)) {
-			return duration, err
-		}
-		// scalar parses a word as type t, and returns nil if it cannot.
-		if at, _ := scalar(v, t, true /* foreign: a JetStream API type */); t == timeType && at != nil {
-			return at, nil
-		}
-	}
-	// Unless an item of a list has failed above, check the value by decoding it as the JetStream client would.
-	if b, _ := json.Marshal(value); err == nil {
-		if decodeErr := json.Unmarshal(b, reflect.New(t).Interface()); decodeErr != nil {
-			err = fmt.Errorf("%s cannot be %.60s: %s", key, b, describeExpected(t, decodeErr))
+		// Text that is no duration or time gets to checkDecodes, whose error says what is expected.
+		switch t {
+		case durationType:
+			if duration, err := spelling.ParseDuration(v); err == nil || errors.Is(err, spelling.ErrRange) {
+				return duration, err
+			}
+		case timeType:
+			if at, _ := parseScalar(v, t, true /* foreign: a JetStream API type */); at != nil {
+				return at, nil
+			}
 		}
 	}
-	return value, err
+	return value, checkDecodes(key, value, t)
+}
+
+// checkDecodes checks the value of a setting by decoding it into type t, as the JetStream client would.
+func checkDecodes(key string, value any, t reflect.Type) error {
+	b, _ := json.Marshal(value)
+	if err := json.Unmarshal(b, reflect.New(t).Interface()); err != nil {
+		return fmt.Errorf("%s cannot be %.60s: %s", key, b, describeExpected(t, err))
+	}
+	return nil
 }
 
 // describeExpected describes the values that type t accepts, for an error message.
 func describeExpected(t reflect.Type, decodeErr error) string {
 	switch kind := t.Kind(); {
-	case t == timeType: // has its own unmarshaler too, but scalar describes it with an example
-	case readsItself(t):
+	case t == timeType: // has its own unmarshaler too, but parseScalar describes it with an example
+	case hasUnmarshaler(t):
 		return decodeErr.Error()
 	case kind == reflect.Slice:
 		return "expected a list"
 	case kind == reflect.Struct || kind == reflect.Map:
 		return "expected keys with values"
 	}
-	// Only scalar's second result is needed, which describes the values of t.
-	_, want := scalar("", t, true /* foreign: a JetStream API type */)
+	// Only parseScalar's second result is needed, which describes the values of t.
+	_, want := parseScalar("", t, true /* foreign: a JetStream API type */)
 	return "expected " + cmp.Or(want, "a string")
 }

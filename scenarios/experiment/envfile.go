@@ -52,7 +52,7 @@ func (p *Problems) readEnvFiles(list *yaml.Node) map[string]string {
 	merged := map[string]string{}
 	experimentDir := p.dir
 	for _, name := range files {
-		text, err := spelling.ReadEnvFile(relative(experimentDir, name), nil)
+		text, err := spelling.ReadEnvFile(resolvePath(experimentDir, name), nil)
 		if errors.Is(err, fs.ErrNotExist) {
 			p.add(list, "env_file: %s is missing: create it", name)
 		} else if err != nil {

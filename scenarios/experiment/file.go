@@ -50,10 +50,10 @@ type found struct {
 	LeftOut  []string              // of the user's configuration, streams and consumers
 	Objects  []workload.Object     // streams and consumers to create
 
-	configs  map[cluster.NodeID]*cluster.ServerConfig // of nodes that have their own
-	accounts map[string]string                        // public keys, by the names in cluster.accounts
-	lines    []int                                    // of Objects
-	remarks  []string                                 // notes that are not about the verdict
+	configs     map[cluster.NodeID]*cluster.ServerConfig // of nodes that have their own
+	accounts    map[string]string                        // public keys, by the names in cluster.accounts
+	objectLines []int                                    // of Objects
+	remarks     []string                                 // notes that are not about the verdict
 
 	certificates []app.Certificate
 	mapsUsers    bool // the configuration has verify_and_map
@@ -99,8 +99,8 @@ type node struct {
 	Env  map[string]string `yaml:"env" doc:"environment variables, added to cluster.env"`
 	Args []string          `yaml:"args" doc:"nats-server's command line; default: cluster.args"`
 
-	own  bool // its configuration is not that of the cluster
-	leaf bool
+	overridesConfig bool // its configuration is not that of the cluster
+	leaf            bool
 }
 
 // site is a further cluster.

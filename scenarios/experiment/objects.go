@@ -22,7 +22,7 @@ import (
 // both; its args hold the JetStream settings that its struct does not declare. The result is a [workload.Object] for
 // each stream (StreamConfig is set) and each consumer. The lower-case type object is just a JSON object.
 
-// readObjects fills f.Objects with the file's streams, buckets and consumers, and f.lines with their line
+// readObjects fills f.Objects with the file's streams, buckets and consumers, and f.objectLines with their line
 // numbers. Exact duplicates are dropped. A consumer's account and cluster default to its stream's.
 func (f *File) readObjects(problems *Problems) {
 	add := func(line int, o workload.Object, err error) {
@@ -32,7 +32,7 @@ func (f *File) readObjects(problems *Problems) {
 		}
 		if !slices.ContainsFunc(f.Objects, func(x workload.Object) bool { return reflect.DeepEqual(x, o) }) {
 			f.Objects = append(f.Objects, o)
-			f.lines = append(f.lines, line)
+			f.objectLines = append(f.objectLines, line)
 		}
 	}
 	streams, consumers := f.expandEntries(problems)
@@ -61,7 +61,7 @@ func (f *File) impliedStream(name string) (Stream, bool) {
 	at := slices.IndexFunc(f.Load, func(l Load) bool {
 		return l.To == name && (l.Do == load.Publish || l.Do == load.Fill)
 	})
-	if at < 0 || f.streamNamed(name, "", "").StreamConfig != nil {
+	if at < 0 || f.definesStream(name) {
 		return Stream{}, false
 	}
 	l := f.Load[at] // the first workload that publishes to the stream
@@ -70,6 +70,12 @@ func (f *File) impliedStream(name string) (Stream, bool) {
 		args["subjects"] = subjects
 	}
 	return Stream{Line: l.Line, Name: name, Account: l.Account, arguments: arguments{args: args}}, true
+}
+
+// definesStream reports whether f.Objects has a stream with the given name, in any account and cluster.
+func (f *File) definesStream(name string) bool {
+	const anyAccount, anySite = "", ""
+	return f.streamNamed(name, anyAccount, anySite).StreamConfig != nil
 }
 
 // streamNamed returns the stream with the given name, or the zero Object. site is the name of a cluster. An empty
@@ -128,11 +134,11 @@ func (f *File) consumerObject(c Exported, i int) (workload.Object, error) {
 	ephemeral := durable == "" && (hasDurableKey || c.Name == "")
 	if ephemeral {
 		settings["name"] = cmp.Or(c.Name, name, fmt.Sprint("ephemeral-", i+1))
-		f.remark("the consumer %s/%s is ephemeral: it has no durable name", c.Stream, settings["name"])
+		f.addNote("the consumer %s/%s is ephemeral: it has no durable name", c.Stream, settings["name"])
 	} else {
 		// The settings look like those of an ephemeral consumer, so the user may not expect a durable one.
 		if !hasDurableKey && (c.File != "" || settings["inactive_threshold"] != nil) {
-			f.remark(`'name' makes the consumer %s/%s durable; for an ephemeral one add durable_name: ""`, c.Stream, c.Name)
+			f.addNote(`'name' makes the consumer %s/%s durable; for an ephemeral one add durable_name: ""`, c.Stream, c.Name)
 		}
 		settings["name"] = ""
 		settings["durable_name"] = cmp.Or(c.Name, durable)
@@ -177,17 +183,19 @@ func (f *File) initialClusterSize(name string) int {
 // with the definitions in that file. A file that defines both streams and consumers needs to be listed only
 // once.
 func (f *File) expandEntries(problems *Problems) (streams []Stream, consumers []Exported) {
-	listed := slices.Clone(f.Streams)
+	streamEntries := slices.Clone(f.Streams) // including buckets
 	for _, b := range f.Buckets {
 		if s, err := f.bucketAsStream(b); err != nil {
 			problems.addAtLine(b.Line, "%v", err)
 		} else {
-			listed = append(listed, s)
+			streamEntries = append(streamEntries, s)
 		}
 	}
-	full := func() bool { return len(streams)+len(consumers) > maxEntries } // too many for a plan
-	for i := 0; i < len(listed) && !full(); i++ {
-		s := listed[i]
+	tooMany := func() bool { return len(streams)+len(consumers) > maxEntries }
+	for _, s := range streamEntries {
+		if tooMany() {
+			break
+		}
 		file := f.readObjectFile(problems, s.Line, s.File, false /* expectConsumers */)
 		streams = append(streams, s.expand(file)...)
 		// Take the file's consumers too, unless 'consumers' lists the file. The next loop does the reverse.
@@ -196,11 +204,13 @@ func (f *File) expandEntries(problems *Problems) (streams []Stream, consumers []
 			consumers = append(consumers, implicit.expand(file)...)
 		}
 	}
-	for i := 0; i < len(f.Consumers) && !full(); i++ {
-		c := f.Consumers[i]
+	for _, c := range f.Consumers {
+		if tooMany() {
+			break
+		}
 		file := f.readObjectFile(problems, c.Line, c.File, true /* expectConsumers */)
 		consumers = append(consumers, c.expand(file)...)
-		if !slices.ContainsFunc(listed, func(s Stream) bool { return s.File == c.File }) {
+		if !slices.ContainsFunc(streamEntries, func(s Stream) bool { return s.File == c.File }) {
 			implicit := Stream{Line: c.Line, File: c.File, Account: c.Account, Cluster: c.Cluster}
 			streams = append(streams, implicit.expand(file)...)
 		}
@@ -230,9 +240,7 @@ func (f *File) readObjectFile(problems *Problems, line int, name string, expectC
 		return &objectFile{}
 	}
 	for _, note := range file.notes {
-		if note = name + ": " + note; !slices.Contains(f.LeftOut, note) {
-			f.LeftOut = append(f.LeftOut, note)
-		}
+		f.noteLeftOut(name + ": " + note)
 	}
 	return file
 }
@@ -263,7 +271,7 @@ func (c Exported) expand(file *objectFile) (entries []Exported) {
 // ParseObjects returns the streams and consumers in text, which is the content of a file that 'streams' can
 // name. A consumer's Stream is empty if the file does not state it.
 func ParseObjects(name string, text []byte) (objects []workload.Object, err error) {
-	file, err := parseObjectFile(name, text, false)
+	file, err := parseObjectFile(name, text, false /* expectConsumers */)
 	if err != nil {
 		return nil, err
 	}

@@ -97,7 +97,7 @@ func (f *File) workload(l Load) load.Spec {
 // noteLoad names what the workloads leave out.
 func (f *File) noteLoad(*Problems) {
 	for _, sentence := range plan.LeftOutByLoad(f.Plan()) {
-		f.remark("%s", sentence)
+		f.addNote("%s", sentence)
 	}
 }
 
@@ -142,7 +142,7 @@ func (f *File) locate(p *Problems, err error) {
 		case plan.InTopology:
 			line = f.Cluster.Line
 		case plan.InObjects:
-			line = f.lines[m.Index]
+			line = f.objectLines[m.Index]
 		case plan.InWorkloads:
 			line = f.Load[min(m.Index, len(f.Load)-1)].Line
 		case plan.InSteps:

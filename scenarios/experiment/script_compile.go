@@ -46,7 +46,7 @@ func (f *File) compileScript(p *Problems, top cluster.Topology) *script.Script {
 	c := &compiler{File: f, problems: p, clusterTopology: top, lastSent: map[string]object{}, tracked: newTracker(),
 		entriesInLine: map[int]int{}}
 	for i, o := range f.Objects { // the declared streams and consumers
-		c.entry = scriptStep{Line: f.lines[i]}
+		c.entry = scriptStep{Line: f.objectLines[i]}
 		c.entriesInLine[c.entry.Line]++
 		c.reportProblem(c.create(o, f.inlineSettings(o)))
 	}
@@ -136,32 +136,24 @@ func (c *compiler) send(s script.Step) {
 // compileFault compiles c.Faults[i], with its repetitions and the steps that follow each.
 func (c *compiler) compileFault(i int) error {
 	fault := c.Faults[i]
+	healedLater := c.isHealedLater(i)
 	spec, err := c.step(i, c.clusterTopology)
+	targetIsLabel := spec.Of != ""
 	switch {
 	case err != nil:
 		return err
 	case fault.At != nil || fault.Between != nil:
 		return errors.New("a script does not support 'at' or 'between', because its steps run in order: use 'label', " +
 			"'wait' and 'heal' instead")
-	case fault.Label != "" && c.healIndex(i) == 0:
+	case fault.Label != "" && !healedLater:
 		return fmt.Errorf("no later step heals this fault: add '- heal: %s'", fault.Label)
-	case isFault(fault) && spec.Of != "": // Of is set if the target is a label
+	case isFault(fault) && targetIsLabel:
 		return errors.New("in a script only 'heal' takes a label as its target")
 	}
-	if t := &spec.Target; t.Stream != "" {
-		// Resolve the target against the streams and consumers that the file knows.
-		name, err := c.objectNamed(strings.TrimSuffix(t.Stream+"/"+t.Consumer, "/"))
-		c.reportProblem(err)
-		t.Stream, t.Consumer, _ = strings.Cut(name, "/")
+	targets, err := c.faultTargets(fault.Fault, spec.Target)
+	if err != nil {
+		return err
 	}
-	targets := []faults.Target{spec.Target}
-	// A fault with a duration is injected and healed on one node after the other.
-	if d, _ := faults.Lookup(fault.Fault); spec.Target.Role == faults.RoleEach && !d.Has(faults.Instant) {
-		if targets, err = c.expandEach(spec.Target); err != nil {
-			return err
-		}
-	}
-	healedLater := c.healIndex(i) > 0 // the index of the entry that heals this fault, or 0
 	for _, target := range slices.Repeat(targets, max(1, fault.Repeat)) {
 		spec.Target = target
 		spec.Label = fault.Label
@@ -169,12 +161,26 @@ func (c *compiler) compileFault(i int) error {
 			spec.Label = fmt.Sprintf("step-%d", len(c.compiledSteps)+1)
 		}
 		c.addEngineStep(spec, healedLater)
-		spec.Verb = cmp.Or(fault.repeatsAs, spec.Verb)
-		for _, next := range c.stepsAfter(i, "") {
-			c.addEngineStep(next, false) // waits, which nothing heals
+		spec.Verb = cmp.Or(fault.repeatsAs, spec.Verb) // later repetitions may use another verb
+		for _, wait := range c.stepsAfter(i, "") {
+			c.addEngineStep(wait, false /* healedLater */)
 		}
 	}
 	return nil
+}
+
+// faultTargets resolves t against the streams and consumers that the file knows. It returns several targets if a
+// fault with a duration targets 'each', because such a fault is injected and healed on one node after the other.
+func (c *compiler) faultTargets(faultName string, t faults.Target) ([]faults.Target, error) {
+	if t.Stream != "" {
+		name, err := c.objectNamed(strings.TrimSuffix(t.Stream+"/"+t.Consumer, "/"))
+		c.reportProblem(err)
+		t.Stream, t.Consumer, _ = strings.Cut(name, "/")
+	}
+	if d, _ := faults.Lookup(faultName); t.Role == faults.RoleEach && !d.Has(faults.Instant) {
+		return c.expandEach(t)
+	}
+	return []faults.Target{t}, nil
 }
 
 // expandEach expands the target 'each' to one target per node.

@@ -57,7 +57,7 @@ func (p *Problems) decodeWant(n *yaml.Node, response reflect.Type) *script.Expec
 	rest, within := cutKey(n, "within") // the mapping without this key, and the key's value
 	if within != nil {
 		decoded := p.decode(within, reflect.ValueOf(&e.Within).Elem(), field{name: "within"})
-		if decoded == nil && !p.has(within.Line) { // unless this line already has a problem
+		if decoded == nil && !p.hasProblemAt(within.Line) {
 			p.add(within, "within needs a duration such as 10s")
 		}
 	}
@@ -111,7 +111,7 @@ type responseField struct {
 // decodeAssertions decodes a mapping whose keys are paths below at, or the comparisons at_least, at_most and
 // not.
 func (p *Problems) decodeAssertions(n *yaml.Node, at responseField) (assertions []script.Field) {
-	p.pairs(n, "want", func(key, value *yaml.Node) {
+	p.eachPair(n, "want", func(key, value *yaml.Node) {
 		value = cmp.Or(value.Alias, value)
 		// The keys of a map are the application's names, so quotes set them apart from "not" and "count".
 		isName := at.is(reflect.Map) && isQuoted(key)
@@ -160,7 +160,14 @@ func (p *Problems) decodeAssertion(n *yaml.Node, at responseField, test string) 
 	return f
 }
 
-// wantsAbsent reports whether n says that a field is absent. "null" says so, and "none" does unless it could be text.
+// wantsAbsent reports whether n says that a field is absent. It also returns true after it has recorded a problem.
+//
+//	             text    list of text   other list, object, time or pointer
+//	null         absent  absent         absent
+//	none         error   absent (*)     absent
+//	"none"       text    text           absent
+//
+// (*) In received messages it is an error. For a field that is never absent, null is an error and none is a value.
 func (p *Problems) wantsAbsent(n *yaml.Node, at responseField) bool {
 	omitted := at.valueIfOmitted()
 	mayBeAbsent := omitted == nil || omitted.Type == script.TypeAbsent || at.inOptional

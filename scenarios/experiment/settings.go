@@ -19,7 +19,7 @@ import (
 func (p *Problems) decodeSet(n *yaml.Node, set field) any {
 	configType := set.settingsType // the struct type of the stream or consumer configuration
 	values := object{}
-	p.pairs(n, set.name, func(key, value *yaml.Node) {
+	p.eachPair(n, set.name, func(key, value *yaml.Node) {
 		// For an unknown key, f is the zero field, whose empty name is not that of a size.
 		f, known := findField(fieldsOf(configType), key.Value)
 		isSizeWithUnit := value.Tag == "!!str" && hasUnit(f.name, value.Value)

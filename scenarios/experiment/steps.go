@@ -33,7 +33,7 @@ const (
 // steps converts the entries of 'faults' to engine steps, and returns the line number of each step. A fault
 // without a label gets a generated one. If a labelled fault repeats, its last repetition carries the label.
 func (f *File) steps(problems *Problems, top cluster.Topology) (steps []engine.StepSpec, lines []int) {
-	total, number := 0, 0 // both count repetitions
+	total := 0 // entries, counting each repetition
 	for _, entry := range f.Faults {
 		total += min(max(1, entry.Repeat), maxRepeat)
 		if total > maxFaults {
@@ -41,6 +41,7 @@ func (f *File) steps(problems *Problems, top cluster.Topology) (steps []engine.S
 			return nil, nil
 		}
 	}
+	number := 0 // of the current repetition among all total, from 1
 	for i, entry := range f.Faults {
 		step, err := f.step(i, top)
 		if err != nil {
@@ -59,7 +60,7 @@ func (f *File) steps(problems *Problems, top cluster.Topology) (steps []engine.S
 			}
 			steps = append(steps, step)
 			steps = append(steps, f.stepsAfter(i, name)...)
-			step.Verb = cmp.Or(entry.repeatsAs, step.Verb)
+			step.Verb = cmp.Or(entry.repeatsAs, step.Verb) // see wipeOnce
 		}
 		// Every step that this entry has added gets the entry's line number.
 		lines = append(lines, slices.Repeat([]int{entry.Line}, len(steps)-len(lines))...)
@@ -83,8 +84,8 @@ func (x Fault) hasExplicitZeroDuration() bool { return x.For == 0 && x.ownValues
 func (f *File) noteIdleRestart(*Problems) {
 	for i, entry := range f.Faults {
 		timed := entry.Then != "" && entry.Then != thenConverged
-		if entry.Fault == "restart" && timed && entry.ownValues["for"] == nil && f.healIndex(i) == 0 {
-			f.remark("the restart in line %d idles for %v before its 'then' begins; write 'for: 0s' to skip that wait",
+		if entry.Fault == "restart" && timed && entry.ownValues["for"] == nil && !f.isHealedLater(i) {
+			f.addNote("the restart in line %d idles for %v before its 'then' begins; write 'for: 0s' to skip that wait",
 				entry.Line, defaultFaultDuration)
 			return
 		}
@@ -102,7 +103,7 @@ func (f *File) step(i int, top cluster.Topology) (s engine.StepSpec, err error) 
 		return s, errors.New("a fault with 'at' cannot have 'then' or 'repeat'")
 	case entry.Repeat > maxRepeat:
 		return s, fmt.Errorf("repeat is %d, and the limit is %d", entry.Repeat, maxRepeat)
-	case entry.Repeat > 1 && f.healIndex(i) > 0:
+	case entry.Repeat > 1 && f.isHealedLater(i):
 		return s, errors.New("a fault that a later step heals cannot have 'repeat'")
 	case entry.hasExplicitZeroDuration() &&
 		slices.Contains([]string{verb.Settle, verb.WaitHealthy, verb.WaitOps}, entry.Fault):
@@ -111,7 +112,7 @@ func (f *File) step(i int, top cluster.Topology) (s engine.StepSpec, err error) 
 	case entry.hasExplicitZeroDuration(): // keep the 0, and apply no default
 	case entry.For == 0 && (entry.Fault == verb.Wait || entry.Fault == verb.Settle):
 		return s, fmt.Errorf("%s needs the key \"for\": a duration such as 30s", entry.Fault)
-	case isFault(entry) && !definition.Has(faults.Instant) && f.healIndex(i) == 0:
+	case isFault(entry) && !definition.Has(faults.Instant) && !f.isHealedLater(i):
 		s.For = cmp.Or(s.For, faults.Duration(defaultFaultDuration))
 	}
 	targetIsLabel := slices.ContainsFunc(f.Faults[:i], func(other Fault) bool {
@@ -153,7 +154,7 @@ func (f *File) target(entry Fault, top cluster.Topology) (t faults.Target, err e
 	}
 	if t, err = faults.ParseTarget(entry.Target, definition.On, top); err != nil {
 		// Give a more helpful error if the target names an application.
-		if appErr := f.aimsAtApp(entry, top); appErr != nil {
+		if appErr := f.appTargetError(entry, top); appErr != nil {
 			return t, appErr
 		}
 		return t, err
@@ -195,22 +196,17 @@ func (f *File) encodeArgs(args object, params reflect.Type) json.RawMessage {
 	return b
 }
 
-// healIndex returns the index of the later entry that heals f.Faults[i], or 0 if there is none.
-func (f *File) healIndex(i int) int {
+// isHealedLater reports whether a later entry heals f.Faults[i].
+func (f *File) isHealedLater(i int) bool {
 	label := f.Faults[i].Label
-	if label == "" {
-		return 0
-	}
-	at := slices.IndexFunc(f.Faults[i:], func(y Fault) bool { return y.Fault == verb.Heal && y.Target == label })
-	if at <= 0 {
-		return 0
-	}
-	return i + at
+	heals := func(entry Fault) bool { return entry.Fault == verb.Heal && entry.Target == label }
+	return label != "" && slices.IndexFunc(f.Faults[i:], heals) > 0
 }
 
 // stepsAfter returns the steps that follow f.Faults[i], according to its 'then'. By default, the run waits for
 // the cluster to converge after a fault, a heal or a start. It does not wait while the cluster cannot converge,
-// nor after an entry with 'at' that is the last entry or is followed by another entry with 'at'.
+// nor after an entry with 'at' that is the last entry or is followed by another entry with 'at'. name appears in the
+// label of that wait.
 func (f *File) stepsAfter(i int, name string) []engine.StepSpec {
 	entry := f.Faults[i]
 	converge := []engine.StepSpec{{Verb: verb.Converge, Label: "after " + name}}

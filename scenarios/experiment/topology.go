@@ -45,14 +45,38 @@ func (f *File) topology(problems *Problems) cluster.Topology {
 // A node inherits from 'cluster', then from its entry in 'gateways' or 'leafs', then from its entry in 'nodes'.
 func (f *File) layout(problems *Problems) (cluster.Topology, map[cluster.NodeID]node) {
 	c := f.Cluster
+	top, siteSettings := f.sites(problems)
+	for _, step := range f.Faults {
+		addSpares(problems, &top, step)
+	}
+	nodes := map[cluster.NodeID]node{}
+	for i, s := range top.Clusters {
+		common := c.inheritedSettings().overriddenBy(siteSettings[i])
+		common.leaf = s.LeafOf != ""
+		for _, n := range s.Nodes {
+			nodes[n.ID] = common.overriddenBy(c.Nodes[string(n.ID)])
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Nodes)) {
+		if _, ok := top.Node(cluster.NodeID(name)); !ok {
+			all := cluster.Names(cluster.Site{Nodes: top.Nodes()}.IDs())
+			problems.addAtLine(c.Nodes[name].Line, "there is no node %s; the nodes are %s", name, strings.Join(all, ", "))
+		}
+	}
+	return top, nodes
+}
+
+// sites returns the first cluster, its gateways and its leafs, without spare nodes. settings[i] holds what the file
+// says about all nodes of top.Clusters[i].
+func (f *File) sites(problems *Problems) (top cluster.Topology, settings []node) {
+	c := f.Cluster
 	if len(c.Gateways)+len(c.Leafs) > 0 {
 		// Other clusters refer to this one by name. f.Settings is the user's default server configuration.
 		c.Name = cmp.Or(c.Name, configString(f.Settings, "cluster", "name"), defaultHub)
 		c.Domain = cmp.Or(c.Domain, configString(f.Settings, "jetstream", "domain"))
 	}
 	first := site{Name: c.Name, Size: c.Size, node: node{Line: c.Line, Tags: c.Tags}}
-	top := cluster.Topology{DNS: c.DNS}
-	var settings []node // settings[i] is for top.Clusters[i]
+	top.DNS = c.DNS
 	for _, s := range append([]site{first}, c.Gateways...) {
 		if s.Name == "" && len(c.Gateways) > 0 {
 			problems.addAtLine(s.Line, "a cluster in 'gateways' needs a name")
@@ -70,24 +94,7 @@ func (f *File) layout(problems *Problems) (cluster.Topology, map[cluster.NodeID]
 		top.Clusters = append(top.Clusters, s)
 		settings = append(settings, l.node)
 	}
-	for _, x := range f.Faults {
-		addSpares(problems, &top, x)
-	}
-	nodes := map[cluster.NodeID]node{}
-	for i, s := range top.Clusters {
-		common := c.inheritedSettings().overriddenBy(settings[i])
-		common.leaf = s.LeafOf != ""
-		for _, n := range s.Nodes {
-			nodes[n.ID] = common.overriddenBy(c.Nodes[string(n.ID)])
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(c.Nodes)) {
-		if _, ok := top.Node(cluster.NodeID(name)); !ok {
-			all := cluster.Names(cluster.Site{Nodes: top.Nodes()}.IDs())
-			problems.addAtLine(c.Nodes[name].Line, "there is no node %s; the nodes are %s", name, strings.Join(all, ", "))
-		}
-	}
-	return top, nodes
+	return top, settings
 }
 
 // configString returns the string at block.key in a server configuration, or "". c may be nil.
@@ -137,7 +144,7 @@ func (n node) overriddenBy(override node) node {
 	}
 	if override.hasOwnConfig() {
 		n.Line = override.Line
-		n.own = true // the node needs a configuration of its own
+		n.overridesConfig = true
 	}
 	return n
 }
