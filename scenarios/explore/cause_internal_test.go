@@ -106,7 +106,7 @@ func TestWhatWasNotJudgedIsNamed(t *testing.T) {
 	s := Summary{NotTried: tried([]string{Kill, Wipe}, nil)}
 	s.Count(r)
 	s.Count(Result{})
-	if !strings.HasSuffix(s.String(), "0 findings, 1 runs inconclusive") ||
+	if !strings.HasSuffix(s.String(), "0 findings, 1 run inconclusive") ||
 		s.NotJudged["converged: too-few-events"] != 1 ||
 		s.NotJudged["stopped early: NODE refuses"] != 1 || !reflect.DeepEqual(s.NotTried, []string{"fault wipe"}) ||
 		s.NotTaken[Wipe] != 1 || !reflect.DeepEqual(s.Notes, []string{"not examined: The mirror M has no claim."}) {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/explore/guest"
 	"github.com/unibus/unibus/scenarios/simulated"
@@ -50,8 +52,8 @@ func (c Checkups) plus(o Checkups) Checkups {
 }
 
 func (c Checkups) String() string {
-	return fmt.Sprintf("chaos check was critical in %d of %d runs that ended well, and in %d of %d that ended "+
-		"diverged or stuck", c.Alarms, c.Well, c.Broken-c.Missed, c.Broken)
+	return fmt.Sprintf("chaos check was critical in %d of %s that ended well, and in %d of %d that ended "+
+		"diverged or stuck", c.Alarms, english.Plural(c.Well, "run", ""), c.Broken-c.Missed, c.Broken)
 }
 
 func loadChecker(ctx context.Context, opts program.Options) (*simulation.Program, error) {

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
@@ -94,14 +96,22 @@ func buildOf(b reports.Build) string {
 
 // Marks returns the properties of the finding that the signatures of known bugs are matched against.
 func (f Finding) Marks() bugs.Failure {
-	return bugs.Failure{Name: f.Name(), Text: f.Detail, Steps: f.Lines(), Features: f.Circumstances(),
+	size := fmt.Sprintf("%d nodes", f.nodeCount()) // signatures match "1 nodes"
+	return bugs.Failure{Name: f.Name(), Text: f.Detail, Steps: f.Lines(), Features: f.circumstances(size),
 		Errors: append(slices.Clip(f.Errors), f.Detail)} // older findings have their errors in the detail
 }
 
 // Circumstances describes everything about the run except its steps: the cluster, settings, stage, workloads
 // and features.
 func (f Finding) Circumstances() []string {
-	all := []string{fmt.Sprintf("%d nodes", len(variant.LayoutOf(f.Variant, f.Nodes).Members()))}
+	return f.circumstances(english.Plural(f.nodeCount(), "node", ""))
+}
+
+func (f Finding) nodeCount() int { return len(variant.LayoutOf(f.Variant, f.Nodes).Members()) }
+
+// circumstances implements [Finding.Circumstances], given the text for the cluster's size.
+func (f Finding) circumstances(size string) []string {
+	all := []string{size}
 	if f.Topology != "" {
 		all = append(all, "topology "+f.Topology)
 	}

@@ -134,3 +134,11 @@ func TestABrokenStreamIsOneFinding(t *testing.T) {
 		t.Errorf("got %q", r.Failed)
 	}
 }
+
+// The signature of ack-disk-full matches "1 nodes", although users read "1 node".
+func TestSignaturesKeepTheirSpellingOfOneNode(t *testing.T) {
+	f := Finding{Target: Target{Nodes: 1}}
+	if printed, matched := f.Circumstances()[0], f.Marks().Features[0]; printed != "1 node" || matched != "1 nodes" {
+		t.Errorf("users read %q, and signatures see %q", printed, matched)
+	}
+}

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"iter"
+
+	"github.com/dustin/go-humanize/english"
 )
 
 // A finding is a failed simulated run that was saved with its seeds, so that it can be replayed exactly. This file lets
@@ -55,9 +57,11 @@ func (s Setup) renew(f Finding, replayed Result, variations iter.Seq2[Result, er
 			otherCause++
 		}
 	}
-	err := fmt.Errorf("%w, nor do %d runs with its faults and other random events", ErrPasses, runs)
+	err := fmt.Errorf("%w, nor %s %s with its faults and other random events", ErrPasses,
+		english.PluralWord(runs, "does", "do"), english.Plural(runs, "run", ""))
 	if otherCause > 0 {
-		err = fmt.Errorf("%w; %d fail the same claim with a cause other than %q", err, otherCause, f.Cause)
+		err = fmt.Errorf("%w; %s the same claim with a cause other than %q", err,
+			english.Plural(otherCause, "fails", "fail"), f.Cause)
 	}
 	return f, err
 }

@@ -24,7 +24,7 @@ func TestRenewSaysWhatItDid(t *testing.T) {
 		"another chaos": {"today", []Result{{}, {}, fails("b", "gone")}, "b", "chaos or Go has changed", nil},
 		"another build": {"earlier", []Result{{}, fails("a", "else"), fails("b", "gone")}, "b", "run 2 with other", nil},
 		"fixed":         {"earlier", []Result{{}, {}, {}}, "old", "nor do 2 runs", ErrPasses},
-		"another cause": {"today", []Result{{}, fails("a", "else")}, "old", "1 fail the same claim", ErrPasses},
+		"another cause": {"today", []Result{{}, fails("a", "else")}, "old", "1 fails the same claim", ErrPasses},
 		"interrupted":   {"today", []Result{{}, {Hash: "stop"}}, "old", "trying", context.Canceled},
 	} {
 		others := func(yield func(Result, error) bool) {

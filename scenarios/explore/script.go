@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/unibus/unibus/scenarios/internal/explore/guest"
 	"github.com/unibus/unibus/scenarios/internal/plan/script"
 	"github.com/unibus/unibus/scenarios/simulated"
@@ -26,10 +28,11 @@ func (f Finding) SameScript(o Finding) bool {
 // Size describes the size of the run, such as "12 steps".
 func (r Run) Size() string {
 	if r.script != nil {
-		return fmt.Sprintf("%d steps", len(r.script.Steps))
+		return english.Plural(len(r.script.Steps), "step", "")
 	}
-	return fmt.Sprintf("%d workloads, %d features, %d settings and %d faults", len(r.Workloads), len(r.Features),
-		len(r.Settings), len(r.Steps))
+	return fmt.Sprintf("%s, %s, %s and %s", english.Plural(len(r.Workloads), "workload", ""),
+		english.Plural(len(r.Features), "feature", ""), english.Plural(len(r.Settings), "setting", ""),
+		english.Plural(len(r.Steps), "fault", ""))
 }
 
 // writeScript writes s, if not nil, to the harness's machine. It omits the answers recorded by an earlier

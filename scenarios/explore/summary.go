@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/dustin/go-humanize/english"
 )
 
 // SummaryFile is beside the findings of an exploration.
@@ -209,9 +211,10 @@ func (s Summary) cause(like Cause) *Cause {
 // String is one line.
 func (s Summary) String() string {
 	elapsed := time.Duration(s.Elapsed)
-	line := fmt.Sprintf("%7v  %d runs (%.0f a minute), %.1f virtual hours, %d of %d functions reached, %d findings",
-		elapsed.Round(time.Second), s.Runs, float64(s.Runs)/max(elapsed, 1).Minutes(), time.Duration(s.Virtual).Hours(),
-		s.Functions-len(s.Unreached), s.Functions, s.Findings())
+	line := fmt.Sprintf("%7v  %s (%.0f a minute), %.1f virtual hours, %d of %d functions reached, %s",
+		elapsed.Round(time.Second), english.Plural(s.Runs, "run", ""), float64(s.Runs)/max(elapsed, 1).Minutes(),
+		time.Duration(s.Virtual).Hours(), s.Functions-len(s.Unreached), s.Functions,
+		english.Plural(s.Findings(), "finding", ""))
 	if len(s.Known) > 0 {
 		line += fmt.Sprintf(" and %d of known bugs", len(s.Known))
 	}
@@ -219,7 +222,7 @@ func (s Summary) String() string {
 		line += fmt.Sprintf(", %d not counted after comparison with the baseline", len(s.Aside))
 	}
 	if s.Inconclusive > 0 {
-		line += fmt.Sprintf(", %d runs inconclusive", s.Inconclusive)
+		line += fmt.Sprintf(", %s inconclusive", english.Plural(s.Inconclusive, "run", ""))
 	}
 	return line
 }
