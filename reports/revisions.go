@@ -31,45 +31,48 @@ var revisions = []revision{{
 	number: 1,
 	checkers: []check.Checker{check.JetStream{}, check.Retention{}, check.CatchUp{}, check.ConsumerDelivery{},
 		check.StreamAccounting{}},
-	changed:   "A missing message is excused only with evidence about that message.",
+	changed:   "A missing message counts as legitimately removed only if there is evidence about that message.",
 	appliesTo: mayExcuseRemovals,
 }, {
 	number:   2,
 	checkers: []check.Checker{check.Application{}},
-	changed:  "An application's work, its message ids and its answers to drivers are judged too.",
+	changed:  "An application's work, its message IDs and its responses to the harness's requests are checked too.",
 }, {
 	number: 3,
 	checkers: []check.Checker{check.Trimmed{}, check.Retention{}, check.CatchUp{}, check.ConsumerDelivery{},
 		check.StreamAccounting{}},
-	changed:   "An absence is judged at the time at which a client saw it.",
+	changed:   "A missing message is checked as of the time at which a client found it missing.",
 	appliesTo: mayExcuseRemovals,
 }, {
 	number: 4,
 	checkers: []check.Checker{check.Trimmed{}, check.Retention{}, check.CatchUp{}, check.ConsumerDelivery{},
 		check.StreamAccounting{}, check.DeliveryGap{}, check.ReplicaAgreement{}},
-	changed:   "A later removal excuses no earlier read or wait. A stream that began again has lost only what it held.",
+	changed: "Removing a message later does not justify that it was missing or delayed earlier. A stream that " +
+		"started over has lost only the messages that it had to hold at that time.",
 	appliesTo: mayExcuseRemovals,
 }, {
 	number:   5,
 	checkers: []check.Checker{check.StreamMetadata{}, check.ConsumerDelivery{}},
-	changed:  "An absent setting equals its default. An edit that was undone shows, also if its setting was unset before.",
+	changed: "An absent setting equals its default. A configuration update that was undone is detected even if the " +
+		"setting was unset before.",
 }, {
-	number:    6,
-	checkers:  []check.Checker{check.JetStream{}, check.StreamAccounting{}},
-	changed:   "Settings alone excuse neither a gap in a full copy, nor what a replica with TTLs lacks.",
+	number:   6,
+	checkers: []check.Checker{check.JetStream{}, check.StreamAccounting{}},
+	changed: "A stream's settings alone justify neither a gap in a mirror or source that is at its limit, nor a " +
+		"message that a replica with TTLs lacks.",
 	appliesTo: mayExcuseRemovals,
 }, {
 	number: 7,
 	checkers: []check.Checker{check.Retention{}, check.CatchUp{}, check.ConsumerDelivery{}, check.StreamAccounting{},
 		check.DeliveryGap{}, check.ReplicaAgreement{}},
-	changed: "A late redelivery is a gap, and a removed message must not come again. A late consumer owes its backlog. " +
-		"A replica needs the time to catch up.",
+	changed: "A late redelivery counts as a delivery gap, and a removed message must not be redelivered. A consumer " +
+		"that was created late must deliver its backlog. A replica must have had time to catch up.",
 	appliesTo: mayExcuseRemovals,
 }, {
 	number:   8,
 	checkers: []check.Checker{check.Application{}},
-	changed: "A reader that its program has ended is owed nothing. A duplicate without an effect is a warning. " +
-		"A request over NATS is not its own result, and a payload can match a field.",
+	changed: "A subscription that the application closed is not checked for missed messages. A duplicate without " +
+		"an effect is a warning. A request over NATS is not its own result, and a payload can match a field.",
 }, {
 	number:   9,
 	checkers: []check.Checker{check.JetStream{}},
