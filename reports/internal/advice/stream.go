@@ -71,40 +71,55 @@ func (f Failure) stream(target string, p checkerParams, metadata []history.Metad
 		tookEffectAt := x.InForce
 		return x.Noop || tookEffectAt == 0 // deliberately not injected, or never took effect
 	})
-	replicaTarget := "" // "ACCOUNT/STREAM", under which the history lists the replicas; "" if unknown
+	replicaTarget := s.readMetadata(target, p.Consumer, metadata)
+	s.inferRetention(p)
+	s.locateReplicas(f.History, replicaTarget)
+	s.ruleOutHarmlessFaults(f.History)
+	return s
+}
+
+// readMetadata sets the stream's name, configuration and consumers from the recorded descriptions of target. If
+// consumer is not "", it ignores all other consumers. It returns the name under which the history lists the stream's
+// replicas, or "" if that is unknown.
+//
+// Depending on its checker, a claim has one of three names for the same stream:
+//
+//	KV_cfg           the stream     Metadata.Target
+//	cfg              its bucket     Metadata.Use.Bucket, or Metadata.Target without "KV_"
+//	ACCOUNT/KV_cfg   its replicas   Metadata.Use.Group
+func (s *stream) readMetadata(target, consumer string, metadata []history.Metadata) (replicaTarget string) {
 	for _, m := range metadata {
-		// m.Use has the stream's other names. Only some descriptions have it; the rest go by m.Target.
-		use := cmp.Or(m.Use, &history.Use{Name: m.Target})
-		// Depending on its checker, a claim names the stream ("ORDERS"), a bucket ("cfg" for the stream
-		// "KV_cfg"), or the stream's replicas ("ACCOUNT/ORDERS", which is use.Group).
-		ofTarget := m.Target == target || m.Target == "KV_"+target || use.Group == target || use.Bucket == target
+		names := cmp.Or(m.Use, &history.Use{Name: m.Target}) // only some descriptions have Use
+		ofTarget := m.Target == target || m.Target == "KV_"+target || names.Group == target || names.Bucket == target
 		// A description without Use has no account, so only the last part of the target can be compared.
 		byNameAlone := m.Use == nil && m.Target == s.name
 		if !ofTarget && !byNameAlone {
 			continue
 		}
-		s.name = use.Name
-		replicaTarget = cmp.Or(use.Group, replicaTarget)
+		s.name = names.Name
+		replicaTarget = cmp.Or(names.Group, replicaTarget)
 		_ = json.Unmarshal([]byte(m.Config), &s.Stream) // the server wrote this JSON
 		for _, c := range m.Consumers {
 			var config knownbugs.Consumer
-			if (p.Consumer == "" || p.Consumer == c.Name) && json.Unmarshal([]byte(c.Config), &config) == nil {
+			if (consumer == "" || consumer == c.Name) && json.Unmarshal([]byte(c.Config), &config) == nil {
 				s.Consumers = append(s.Consumers, config)
 			}
 		}
 	}
-	// The work queue checker implies the retention policy: a work queue, or interest if the claim lists
-	// Consumers.
-	if cmp.Or(p.Check.Checker, f.Spec.Checker) == (check.WorkQueue{}).Name() {
-		s.Retention = "workqueue"
-		s.Consumers = append(s.Consumers, knownbugs.Consumer{MaxDeliver: p.MaxDeliver})
-		if len(p.Consumers) > 0 {
-			s.Retention = "interest"
-		}
+	return replicaTarget
+}
+
+// inferRetention sets the retention policy that the work queue checker implies: a work queue, or interest if the claim
+// lists Consumers. It does nothing for the claims of other checkers.
+func (s *stream) inferRetention(p checkerParams) {
+	if cmp.Or(p.Check.Checker, s.failure.Spec.Checker) != (check.WorkQueue{}).Name() {
+		return
 	}
-	s.locateReplicas(f.History, replicaTarget)
-	s.ruleOutHarmlessFaults(f.History)
-	return s
+	s.Retention = "workqueue"
+	if len(p.Consumers) > 0 {
+		s.Retention = "interest"
+	}
+	s.Consumers = append(s.Consumers, knownbugs.Consumer{MaxDeliver: p.MaxDeliver})
 }
 
 // hasName reports whether name refers to the stream, with or without the "KV_" prefix of a bucket's stream.
