@@ -12,15 +12,22 @@ import (
 	"github.com/unibus/unibus/reports/internal/journal"
 )
 
-// This file finds every execution of a scenario that an output folder knows of, so that the release gate cannot
-// overlook a failure. There are two sources. A bundle is the folder with one execution's evidence. It is sealed
-// once a manifest lists its files, and its proof holds the verdict. The journal is a log in the output folder, with
-// a line for the start and for the end of each attempt. The digest of the evidence links a line to its bundle; the
-// line's Evidence field holds it, and is "" until the attempt has finished. A soak is a series of runs, called
-// rounds.
+// This file finds every attempt at a scenario that an output folder knows of, so that the release gate cannot
+// overlook a failure. It merges two sources, because either can be incomplete: the folder's journal, which has a line
+// for the start and for the end of each attempt, and the bundles, which are the folders with each attempt's evidence.
+// An attempt leaves these traces, in this order:
+//
+//	journal line without an evidence digest   the attempt has started
+//	bundle without a manifest (unsealed)      the scenario is running
+//	manifest (sealed)                         the evidence is complete, and has a digest
+//	proof                                     the verdict is known
+//	journal line with the evidence digest     the attempt has finished
+//
+// A kill can end this sequence at any point. A finished line is matched with its bundle by the digest, which is in
+// [journal.Attempt.Evidence]. A line without a digest has to be matched by its scenario; see startOf and addUnsealed.
 
-// maxBundleDepth is how far below an output folder the commands put a bundle. The deepest is a replaced bundle of a
-// soak round, round-7/.runs/1/node-kill. The limit keeps the search short if the output folder is a home directory.
+// maxBundleDepth is how far below an output folder the commands put a bundle. The deepest is a replaced bundle in one
+// round of a soak test, round-7/.runs/1/node-kill. The limit keeps the search short in a home directory.
 const maxBundleDepth = 4
 
 // An Attempt is one execution of one scenario, as found by [Attempts].
@@ -32,6 +39,9 @@ type Attempt struct {
 	// Unreadable is set for a sealed bundle that no journal lists and that cannot be checked. It may hold a failure.
 	Unreadable error
 }
+
+// hasDigest reports whether the digest of the attempt's evidence is known.
+func (a *Attempt) hasDigest() bool { return a.Evidence != "" }
 
 // Attempts returns every attempt recorded in the output folders, oldest first. It reads their journals and the journals
 // in their subfolders, such as the rounds of a soak.
@@ -78,7 +88,7 @@ func (s *attemptSearch) walk(root, relative string) error {
 		return fmt.Errorf("look for earlier attempts: %w", err)
 	}
 	if relative != "." && slices.ContainsFunc(entries, isBundleFile) {
-		s.bundles = append(s.bundles, foundBundle{dir, filepath.ToSlash(relative)})
+		s.bundles = append(s.bundles, foundBundle{dir: dir, relative: filepath.ToSlash(relative)})
 		return nil
 	}
 	lines, err := journal.Read(dir)
@@ -116,20 +126,20 @@ func isBundleFile(e fs.DirEntry) bool { return e.Name() == HistoryFile || e.Name
 
 // An attemptSet combines what several journal lines and bundles say about the same attempt.
 type attemptSet struct {
-	inOrder    []*Attempt
-	byID       map[string]*Attempt
-	byEvidence map[string]*Attempt
+	inOrder  []*Attempt
+	byID     map[string]*Attempt
+	byDigest map[string]*Attempt // by the digest of the evidence; only finished attempts have one
 }
 
 func newAttemptSet() *attemptSet {
-	return &attemptSet{byID: map[string]*Attempt{}, byEvidence: map[string]*Attempt{}}
+	return &attemptSet{byID: map[string]*Attempt{}, byDigest: map[string]*Attempt{}}
 }
 
 // add merges a journal line into the set, and reports whether the set changed.
 func (s *attemptSet) add(line journal.Attempt) bool {
 	known := s.byID[line.ID]
 	if known == nil {
-		known = s.byEvidence[line.Evidence] // two journals may have different IDs for the same bundle
+		known = s.byDigest[line.Evidence] // two journals may have different IDs for the same bundle
 	}
 	switch {
 	case known == nil:
@@ -141,15 +151,18 @@ func (s *attemptSet) add(line journal.Attempt) bool {
 	known.Attempt = line
 	s.byID[line.ID] = known
 	if line.Evidence != "" {
-		s.byEvidence[line.Evidence] = known
+		s.byDigest[line.Evidence] = known
 	}
 	return true
 }
 
 // addBundle records the location of a bundle. If no journal lists the bundle, it also adds an attempt.
 func (s *attemptSet) addBundle(b foundBundle) {
-	if m, err := readManifest(b.dir); err == nil && s.locate(m.evidence().digest(), b.dir) {
-		return // the usual case; the proof need not be read
+	if m, err := readManifest(b.dir); err == nil {
+		if journaled := s.byDigest[m.evidence().digest()]; journaled != nil { // the usual case; the proof need not be read
+			journaled.foundIn(b.dir)
+			return
+		}
 	}
 	if !exists(filepath.Join(b.dir, ManifestFile)) && !hasProof(b.dir) { // neither sealed nor given a proof
 		s.addUnsealed(b)
@@ -163,26 +176,23 @@ func (s *attemptSet) addBundle(b foundBundle) {
 	line := finishedAttempt(proof.EvidenceDigest, proof)
 	line.Bundle = b.relative
 	// If a journal has only the start of this attempt, complete that line instead of adding a second attempt.
-	if started := s.startOf(line); started != nil && s.byEvidence[line.Evidence] == nil {
+	if started := s.startOf(line); started != nil && s.byDigest[line.Evidence] == nil {
 		line.ID = started.ID
 	}
 	s.add(line)
-	s.locate(line.Evidence, b.dir)
+	if added := s.byDigest[line.Evidence]; added != nil {
+		added.foundIn(b.dir)
+	}
 }
 
-// locate reports whether the set has an attempt with the given evidence digest, and records dir as its bundle. Among
-// several copies of a bundle it prefers the shortest path that is named after the scenario.
-func (s *attemptSet) locate(evidence, dir string) bool {
-	a := s.byEvidence[evidence]
-	if a == nil {
-		return false
-	}
+// foundIn records dir as the location of the attempt's bundle. Among several copies of a bundle it prefers the
+// shortest path that is named after the scenario.
+func (a *Attempt) foundIn(dir string) {
 	named := func(path string) bool { return strings.TrimSuffix(filepath.Base(path), StalledSuffix) == a.Scenario }
 	better := named(dir) && (!named(a.Dir) || len(dir) < len(a.Dir))
 	if a.Dir == "" || better {
 		a.Dir = dir
 	}
-	return true
 }
 
 // startOf returns the unfinished attempt that produced the bundle described by finished, or nil. A run makes one
@@ -197,17 +207,17 @@ func (s *attemptSet) startOf(finished journal.Attempt) *Attempt {
 			last = a
 		}
 	}
-	if last == nil || last.Evidence != "" {
+	if last == nil || last.hasDigest() {
 		return nil
 	}
 	return last
 }
 
 // addUnsealed adds an attempt for the unsealed bundle of a killed scenario, unless the set already has an attempt at
-// that scenario without evidence.
+// that scenario without an evidence digest.
 func (s *attemptSet) addUnsealed(b foundBundle) {
 	line := describeBundle(b)
-	explains := func(a *Attempt) bool { return a.Scenario == line.Scenario && a.Evidence == "" }
+	explains := func(a *Attempt) bool { return a.Scenario == line.Scenario && !a.hasDigest() }
 	if !slices.ContainsFunc(s.inOrder, explains) {
 		s.add(line)
 	}

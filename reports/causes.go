@@ -9,49 +9,64 @@ import (
 	"github.com/unibus/unibus/reports/internal/cause"
 )
 
-// This file groups a proof's failures by root cause. One event often fails several claims: if the application crashes,
-// for example, its messages also stay unprocessed. Package cause links such failures into chains. The first failure of
-// a chain gets the fault and the fix, and the others are reported as its consequences.
+// This file groups a run's failed claims by root cause. One event often fails several claims, and separate diagnoses
+// would send the user after problems that are only symptoms. For example:
 //
-// A Proof is the stored outcome of a run, and a claim is one checked statement about the run. A Diagnosis explains a
-// failed claim or a warning to the user, with witnesses as its evidence. A chain's root is a failure, a warning, or
-// the exit of an application instance.
+//	the application crashes       the root cause; its diagnosis gets the fault and the fix
+//	  messages stay unprocessed   a consequence; its diagnosis only points to the root cause
+//
+// Package cause finds these chains. The root of a chain is a failure, a warning, or the exit of an application
+// instance. The package also narrows down the faults that may be blamed for the root, which it calls the exposure.
 
 // traceCauses fills in [Proof.Diagnoses] and [Proof.Warned].
 func (p *Proof) traceCauses(h *history.History) {
-	warned := p.warningResults()
+	warnings := p.warningResults()
 	// A negative control is a claim that is meant to fail, so it needs no diagnosis.
-	failed := slices.DeleteFunc(p.Failed(), func(r ClaimResult) bool { return r.Claim.NegativeControl() })
-	results := slices.Concat(warned, failed) // chains refer to these by index; the warnings come first
+	failures := slices.DeleteFunc(p.Failed(), func(r ClaimResult) bool { return r.Claim.NegativeControl() })
+
+	// Chains refer to results by index. The warnings come first, so a warning has the same index in p.Warned.
+	results := slices.Concat(warnings, failures)
+	isWarning := func(index int) bool { return index < len(warnings) }
 	var findings []cause.Finding
 	for i, r := range results {
-		findings = append(findings, cause.Finding{ID: r.Claim.ID, OfApp: r.Claim.aboutApp(), Warning: i < len(warned),
+		findings = append(findings, cause.Finding{ID: r.Claim.ID, OfApp: r.Claim.aboutApp(), Warning: isWarning(i),
 			Spec: r.Claim.Spec, Result: r.Result, Harm: gravityOf(r)})
 	}
-	chains, exposures := cause.Trace(h, findings)
-	for i, r := range warned {
-		p.Warned = append(p.Warned, p.diagnoseWarning(r, exposures[i]))
+	chains, warningExposures := cause.Trace(h, findings)
+
+	for i, r := range warnings {
+		p.Warned = append(p.Warned, p.diagnoseWarning(r, warningExposures[i]))
 	}
 	for _, chain := range chains {
-		first := p.diagnoseCause(results[chain.Failures[0]], chain)
-		var consequences []Diagnosis
-		for _, i := range chain.Failures[1:] {
-			d := newDiagnosis(results[i])
-			d.Follows, d.Fix = first.Claim, "" // only fixing the root cause can help
-			first.Consequences = append(first.Consequences, d.Claim)
-			consequences = append(consequences, d)
+		first, consequences := p.diagnoseChain(chain, results)
+		rootIndex := chain.Finding // valid only if the root is not an exit
+		if chain.Exit == nil && isWarning(rootIndex) {
+			first = p.afterWarning(first, warnings[rootIndex], chain)
+			warning := &p.Warned[rootIndex]
+			warning.Consequences = slices.Concat(warning.Consequences, []string{first.Claim}, first.Consequences)
 		}
-		if i := chain.Finding; chain.Exit == nil && i < len(warned) { // the root is a warning
-			first = p.afterWarning(first, warned[i], chain)
-			p.Warned[i].Consequences = slices.Concat(p.Warned[i].Consequences, []string{first.Claim}, first.Consequences)
-		}
-		p.Diagnoses = append(append(p.Diagnoses, first), consequences...)
+		p.Diagnoses = append(p.Diagnoses, first)
+		p.Diagnoses = append(p.Diagnoses, consequences...)
 	}
+}
+
+// diagnoseChain returns the diagnoses of the chain's first failure and of the other failures, linked to each other.
+// chain.Failures holds indexes into results.
+func (p Proof) diagnoseChain(chain cause.Chain, results []ClaimResult) (first Diagnosis, consequences []Diagnosis) {
+	first = p.diagnoseCause(results[chain.Failures[0]], chain)
+	for _, i := range chain.Failures[1:] {
+		d := newDiagnosis(results[i])
+		d.Follows = first.Claim
+		d.Fix = "" // only fixing the root cause can help
+		first.Consequences = append(first.Consequences, d.Claim)
+		consequences = append(consequences, d)
+	}
+	return first, consequences
 }
 
 // afterWarning returns d prefixed with the warning that explains it.
 func (p Proof) afterWarning(d Diagnosis, warning ClaimResult, chain cause.Chain) Diagnosis {
-	warning.Result.Witnesses = []check.Witness{chain.Witness}
+	warning.Result.Witnesses = []check.Witness{chain.Witness} // only the piece of evidence that is the chain's root
 	w := p.diagnoseWarning(warning, chain.Exposure)
 	d.Observed = w.Observed + asAResult + d.Observed
 	d.Evidence = slices.Concat(w.Evidence, d.Evidence)
@@ -84,7 +99,7 @@ func (p Proof) diagnoseCause(r ClaimResult, chain cause.Chain) Diagnosis {
 		d.Observed = exit.Text + asAResult + d.Observed
 		d.Fix = exit.Fix
 	}
-	// Begin the evidence with the setback that preceded the exit, if any, and the exit.
+	// Begin the evidence with the failed publish or lost connection that led to the exit, if any, and the exit.
 	leadUp := []check.Witness{{At: exit.Setback.At, Text: exit.Setback.Text}, {At: exit.At, Text: exit.Text}}
 	leadUp = slices.DeleteFunc(leadUp, func(w check.Witness) bool { return w.Text == "" })
 	d.Evidence = append(leadUp, d.Evidence...)

@@ -15,12 +15,15 @@ import (
 )
 
 // This file turns failed claims and warnings into diagnoses. The hard part is naming the fault. If a result lists
-// suspect faults, those are named. Otherwise a heuristic names the faults that are close in time to the first witness.
-// A diagnosis only explains a verdict and never changes it.
+// suspect faults, those are named. Otherwise a heuristic names the faults that are close in time to the result's first
+// witness (piece of evidence). A wrong guess misleads the user, but never changes a verdict.
 //
-// A Proof is the stored outcome of a run. A claim is one checked statement about the run, and a witness is one
-// piece of evidence in its result. Times are nanoseconds in the run's history, and 0 means that there is no such
-// time.
+// A [history.FaultRun] has up to four times, each in nanoseconds on the history's clock, or 0 if it was not reached:
+//
+//	Decided            InForce        Healing          Healed
+//	injection begins   takes effect   undoing begins   is gone
+//
+// Until returns the latest of them. An operator action, such as a purge, is never undone and has only the first two.
 
 // Diagnosis explains a failed claim or a warning: which fault preceded it, what happened, and what to do. Every report
 // format prints it.
@@ -48,7 +51,7 @@ func (p Proof) Failures() []Diagnosis { return mapSlice(p.Failed(), p.diagnose) 
 
 // diagnose returns the proof's stored diagnosis of r. If there is none, it derives one from the result alone.
 func (p Proof) diagnose(r ClaimResult) Diagnosis {
-	if i := p.diagnosisIndex(r); i < len(p.Diagnoses) { // rank returns the length if there is no diagnosis
+	if i := p.diagnosisIndex(r); i < len(p.Diagnoses) {
 		return p.Diagnoses[i]
 	}
 	d := newDiagnosis(r)
@@ -67,37 +70,42 @@ func (p Proof) faultOf(r ClaimResult, exposure cause.Exposure) string {
 	if suspects := p.describeSuspects(r.Result.Suspects); suspects != "" || len(p.Faults) == 0 {
 		return suspects
 	}
-	// ahead is how long after the witness a fault can still be the cause. The witness of a loss is the ack, and the
-	// witness of a gap is the last success, so in both cases the fault comes after the witness.
-	ahead := inFlightWindow
-	switch {
-	case gravityOf(r) == check.HarmLost && !r.Claim.aboutApp():
-		ahead = time.Hour // any later fault can have destroyed the message
-	case r.Result.Code == check.CodeGapTooLong || r.Result.Code == check.CodeStranded:
-		ahead = 2 * time.Second
-	case isMeasured(r) && !r.Claim.aboutApp(): // the measured step was already over
-		ahead = 0
-	}
-	if exposure.At == 0 || r.Claim.aboutApp() && stableAgain(exposure, ahead) {
+	ahead := lookAhead(r)
+	if exposure.At == 0 || r.Claim.aboutApp() && recoveredFromAllFaults(exposure, ahead) {
 		return noFaultTied
 	}
 	return p.nameFaults(newDiagnosis(r), exposure, ahead)
 }
 
-// stableAgain reports whether there were faults up to the time exposure.At+ahead, and the aftermath of each had
-// ended before exposure.At. An event at such a time is not blamed on a fault.
-func stableAgain(exposure cause.Exposure, ahead time.Duration) (stable bool) {
+// lookAhead returns how long after r's witness a fault can begin and still be the cause. The witness of a loss is the
+// ack, and the witness of a gap is the last success, so in both cases the fault comes after the witness.
+func lookAhead(r ClaimResult) time.Duration {
+	switch {
+	case gravityOf(r) == check.HarmLost && !r.Claim.aboutApp():
+		return time.Hour // any later fault can have destroyed the message
+	case r.Result.Code == check.CodeGapTooLong || r.Result.Code == check.CodeStranded:
+		return 2 * time.Second
+	case isMeasured(r) && !r.Claim.aboutApp(): // the measured step was already over
+		return 0
+	}
+	return inFlightWindow
+}
+
+// recoveredFromAllFaults reports whether there were faults up to the time exposure.At+ahead, and each had ended more
+// than [semantics.AppAftermath] before exposure.At. An event at such a time is not blamed on a fault.
+func recoveredFromAllFaults(exposure cause.Exposure, ahead time.Duration) bool {
+	hadFault := false
 	for _, f := range exposure.Faults {
-		if beganAt := f.Decided; beganAt > exposure.At+int64(ahead) {
+		if f.Decided > exposure.At+int64(ahead) {
 			continue
 		}
-		// Healing is when the harness began to undo the fault. An operator action needs no healing.
-		if neverHealed := !f.Action && f.Healing == 0; neverHealed || exposure.At <= f.Until()+semantics.AppAftermath {
+		neverHealed := !f.Action && f.Healing == 0
+		if neverHealed || exposure.At <= f.Until()+semantics.AppAftermath {
 			return false
 		}
-		stable = true
+		hadFault = true
 	}
-	return stable
+	return hadFault
 }
 
 // describeSuspects lists the named faults as alternatives, in the order in which they were injected.
@@ -142,7 +150,7 @@ func (p Proof) diagnoseWarning(r ClaimResult, exposure cause.Exposure) Diagnosis
 	w := r.Result
 	d := Diagnosis{Claim: r.Claim.ID, Code: w.Code, Observed: sentence(w.Reason), Evidence: w.Witnesses, Fix: w.Fix}
 	d.Fault = noFaultTied
-	if !stableAgain(exposure, inFlightWindow) {
+	if !recoveredFromAllFaults(exposure, inFlightWindow) {
 		d.Fault = p.nameFaults(d, exposure, inFlightWindow)
 	}
 	return d
@@ -156,9 +164,10 @@ func (p Proof) exposureToAllFaults(r ClaimResult) cause.Exposure {
 // nameFaults returns [Diagnosis.Fault] based on the exposure's faults that are close to its time.
 func (p Proof) nameFaults(d Diagnosis, exposure cause.Exposure, ahead time.Duration) string {
 	near := faultsNear(exposure.Faults, exposure.At, ahead)
-	none := near == "" || near == noFaultBefore
-	if none && near != faultsNear(p.Faults, exposure.At, ahead) {
-		near = noFaultTied // there were faults, but they affected something else
+	// The exposure omits faults that affected something else. If such a fault was near, do not claim that there was none.
+	foundNone := near == "" || near == noFaultBefore
+	if foundNone && near != faultsNear(p.Faults, exposure.At, ahead) {
+		near = noFaultTied
 	}
 	return near + d.furtherTargetedFaults(p.Faults)
 }
@@ -182,7 +191,7 @@ const (
 // faultsNear describes the last fault injected before the time at, any earlier faults that were still active then, and
 // the next fault if it followed within ahead. It returns "" if at is 0 or no fault took effect.
 func faultsNear(faults []history.FaultRun, at int64, ahead time.Duration) string {
-	// Ignore faults that were deliberately not injected, or never took effect. Decided is when a fault began.
+	// Ignore faults that were deliberately not injected, or never took effect.
 	faults = slices.DeleteFunc(slices.Clone(faults), func(f history.FaultRun) bool { return f.Noop || f.InForce == 0 })
 	if at == 0 || len(faults) == 0 {
 		return ""
@@ -194,7 +203,8 @@ func faultsNear(faults []history.FaultRun, at int64, ahead time.Duration) string
 	}
 	for i, f := range faults {
 		if f.Decided == at { // a fault that is aimed at one message has that message's timestamp
-			name(f, cmp.Or(f.Measured, "at that moment"))
+			observedEffect := f.Measured
+			name(f, cmp.Or(observedEffect, "at that moment"))
 			break
 		}
 		if f.Decided > at {
@@ -203,9 +213,11 @@ func faultsNear(faults []history.FaultRun, at int64, ahead time.Duration) string
 			}
 			break
 		}
-		if last := i+1 == len(faults) || faults[i+1].Decided > at; last { // the last one before at
+		mostRecent := i+1 == len(faults) || faults[i+1].Decided > at
+		stillActive := !f.Action && (f.Healing == 0 || f.Healing > at)
+		if mostRecent {
 			name(f, text.Duration(at-f.Decided)+" earlier")
-		} else if !f.Action && (f.Healing == 0 || f.Healing > at) {
+		} else if stillActive {
 			name(f, "still active")
 		}
 	}

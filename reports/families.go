@@ -13,16 +13,14 @@ import (
 )
 
 // This file summarizes the core scenarios, with one verdict for each family (a group of related scenarios). A family
-// that passed is described by its key measurements, and any other family by its worst scenario.
-//
-// A Proof is the stored outcome of one scenario. It has a result for each claim, which is a checked statement about
-// the run, and a figure is a named number in such a result.
+// that passed is described by its key measurements, and any other family by its worst scenario. The input is one
+// [Proof] for each scenario, and the measurements are the named figures in the results of its claims.
 
 // A coreFamily is a row of the summary.
 type coreFamily struct {
-	name, title string
-	figures     func(family) []string // returns the sentences to show if the family passed
-	writeTime   string                // the measurement of [check.Availability] that those sentences quote, if any
+	name, title     string
+	describe        func(family) []string // returns the sentences to show if the family passed
+	writeTimeFigure string                // the measurement of [check.Availability] that those sentences quote, if any
 }
 
 // Measurements that the summary quotes.
@@ -33,51 +31,61 @@ const (
 
 // coreFamilies lists the families in the summary.
 var coreFamilies = []coreFamily{
-	{"lone-node", "lone node", family.withoutQuorum, firstAckFigure},
-	{"quorum-loss", "quorum loss", family.withoutQuorum, firstAckFigure},
-	{"node-kill", "node kill", family.nodeKill, longestGapFigure},
-	{"r1-spof", "R1", family.singleReplica, ""},
-	{"dataplane-failover", "client failover", family.clientFailover, ""},
-	{"cold-start", "cold start", family.coldStart, ""},
+	{name: "lone-node", title: "lone node", describe: family.withoutQuorum, writeTimeFigure: firstAckFigure},
+	{name: "quorum-loss", title: "quorum loss", describe: family.withoutQuorum, writeTimeFigure: firstAckFigure},
+	{name: "node-kill", title: "node kill", describe: family.nodeKill, writeTimeFigure: longestGapFigure},
+	{name: "r1-spof", title: "R1", describe: family.singleReplica},
+	{name: "dataplane-failover", title: "client failover", describe: family.clientFailover},
+	{name: "cold-start", title: "cold start", describe: family.coldStart},
 }
 
-// A familyLine is one family's verdict and measurements.
+// A familyLine is one family's verdict and measurements. The index page and the Markdown summary use its exported
+// fields.
 type familyLine struct {
-	// The verdict, its CSS class, the family's title and its description.
-	Word, Class, Title, Figure string
-	sentences                  []string // Figure, split into sentences
-	measured                   bool     // the sentences quote measurements, and not a failure
-	timedTargets               string   // the streams or buckets whose writes were timed; "" for all or none
+	Word, Class  string // the verdict, and its CSS class
+	Title        string
+	Figure       string   // the sentences as one text
+	sentences    []string // the measurements, or why the family did not pass
+	measured     bool     // the sentences quote measurements, and not a failure
+	timedTargets string   // the streams or buckets whose writes were timed; "" for all or none
 }
 
 // familyLines returns a line for each core family that has a proof.
 func familyLines(proofs []Proof) (lines []familyLine) {
-	// A scenario that left no proof could belong to any family, so no family can be shown as passed. Its
-	// placeholder has no Format.
-	missing := slices.ContainsFunc(proofs, func(p Proof) bool { return p.Format == "" && p.Evidence.Family == "" })
+	// A scenario that left no proof is represented by a placeholder without a Format. If its family is unknown too,
+	// it could belong to any family.
+	incomplete := slices.ContainsFunc(proofs, func(p Proof) bool { return p.Format == "" && p.Evidence.Family == "" })
 	for _, core := range coreFamilies {
 		members := slices.DeleteFunc(slices.Clone(proofs), func(p Proof) bool { return p.Evidence.Family != core.name })
-		if len(members) == 0 {
-			continue
+		if len(members) > 0 {
+			lines = append(lines, core.line(members, incomplete))
 		}
-		worst := slices.MinFunc(members, worseProof)
-		status, line := worst.Status, familyLine{Title: core.title}
-		if status == StatusPass {
-			line.sentences = slices.DeleteFunc(core.figures(members), func(s string) bool { return s == "" })
-			line.measured = len(line.sentences) > 0
-			// The summary quotes the longest time, so name the streams of the claim that measured it.
-			line.timedTargets = largest(family(members).values(check.Pass, check.Availability{}, core.writeTime)...).scope
-		} else {
-			line.sentences = []string{joinSome(": ", worst.Evidence.Name(), worst.briefReason())}
-		}
-		if status == StatusPass && missing {
-			status = StatusInconclusive
-			line.sentences = slices.Insert(line.sentences, 0, "The run is incomplete. So far:")
-		}
-		line.Word, line.Class, line.Figure = status.Word(), statusClass(status), strings.Join(line.sentences, " ")
-		lines = append(lines, line)
 	}
 	return lines
+}
+
+// line summarizes the family's proofs. If they may be incomplete, it shows a pass as inconclusive.
+func (core coreFamily) line(members family, incomplete bool) familyLine {
+	line := familyLine{Title: core.title}
+	worst := slices.MinFunc(members, worseProof)
+	status := worst.Status
+	if status == StatusPass {
+		line.sentences = slices.DeleteFunc(core.describe(members), func(s string) bool { return s == "" })
+		line.measured = len(line.sentences) > 0
+		// The summary quotes the longest time, so name the streams of the claim that measured it.
+		writeTimes := members.values(check.Pass, check.Availability{}, core.writeTimeFigure)
+		line.timedTargets = largest(writeTimes...).scope
+	} else {
+		line.sentences = []string{joinSome(": ", worst.Evidence.Name(), worst.briefReason())}
+	}
+	if status == StatusPass && incomplete {
+		status = StatusInconclusive
+		line.sentences = slices.Insert(line.sentences, 0, "The run is incomplete. So far:")
+	}
+	line.Word = status.Word()
+	line.Class = statusClass(status)
+	line.Figure = strings.Join(line.sentences, " ")
+	return line
 }
 
 // measuredClientsNote returns the line below the summary, or "" if the summary quotes no measurement. The core
@@ -145,8 +153,9 @@ func (f family) values(verdict check.Verdict, checker check.Checker, figure stri
 	for _, p := range f {
 		for _, r := range p.Claims {
 			value, ok := r.Result.Figure(figure)
+			onBuildUnderTest := p.Evidence.Variant == ""
 			matches := r.Result.Verdict == verdict && r.Claim.Spec.Checker == checker.Name()
-			if ok && p.Evidence.Variant == "" && r.Satisfied && matches {
+			if ok && onBuildUnderTest && r.Satisfied && matches {
 				all = append(all, newScopedValue(r.Claim, value))
 			}
 		}

@@ -39,22 +39,15 @@ func canReadFormat(got, current string) bool {
 // verifyLegacyProof verifies the stored proof of a bundle from an earlier version. The result keeps the recorded
 // verdicts, and lists the claims for which this version reaches a different verdict.
 func verifyLegacyProof(stored Proof, bundle *Sealed) (*judgement, error) {
-	var c comparison // differ adds an error to c.errs if its two values are not equal
-	c.differ("evidence", stored.Evidence, bundle.Evidence)
-	c.differ("digest of the evidence", stored.EvidenceDigest, bundle.manifest.evidence().digest())
-	c.differ("operations", stored.Ops, len(bundle.History.Ops))
-	c.differ("number of claims", len(stored.Claims), len(bundle.Evidence.Claims))
-	// conclude derives the status from the recorded verdicts. The recorded status must match, except that a recorded
-	// failure may now count as inconclusive.
-	if status, _ := conclude(stored); status != StatusInconclusive || stored.Status != StatusFail {
-		c.differ("status", stored.Status, status)
+	if err := compareWithEvidence(stored, bundle); err != nil {
+		return nil, err
 	}
-	if len(c.errs) > 0 {
-		return nil, errors.Join(c.errs...)
-	}
-	j := &judgement{sealed: bundle, proof: stored, legacy: true}
+	var (
+		c             comparison // differ adds an error to c.errs if its two values are not equal
+		unconfirmed   []string   // IDs of the claims for which this version reaches another verdict
+		disagreements []string   // a note for each of those claims
+	)
 	deadline := time.Now().Add(maxJudging)
-	var disagreements []string
 	for i, was := range stored.Claims {
 		if time.Now().After(deadline) {
 			return nil, ErrTooSlow
@@ -64,42 +57,73 @@ func verifyLegacyProof(stored Proof, bundle *Sealed) (*judgement, error) {
 		c.differ(name, was.Claim, now.Claim)
 		switch {
 		case verdictOf(was) == verdictOf(now):
-		// No change in the checkers explains the next three differences. First, only Satisfied differs.
-		case was.Result.Verdict == now.Result.Verdict && was.Result.Code == now.Result.Code,
-			// The claim is recorded as satisfied, although its verdict is not the expected one.
-			was.Satisfied && was.Result.Verdict != was.Claim.Expect,
-			// A recorded pass hides a lost message, which every version detects unless the rules have been revised.
-			was.Result.Verdict == check.Pass && now.Result.Code == check.CodeAckedMissing &&
-				!rulesChangedFor(now.Claim, bundle):
+		case impossibleInAnyVersion(was, now, bundle):
 			c.differ("verdict of "+name, verdictOf(was), verdictOf(now))
 		default:
-			j.recorded = append(j.recorded, now.Claim.ID)
+			unconfirmed = append(unconfirmed, now.Claim.ID)
 			disagreements = append(disagreements, fmt.Sprintf("%s is recorded as %s; this version says %s: %s", now.Claim.ID,
 				verdictWithCode(was.Result.Verdict, was.Result.Code),
 				verdictWithCode(now.Result.Verdict, now.Result.Code), sentence(now.Result.Reason)))
 		}
 	}
+	j := &judgement{sealed: bundle, proof: stored, legacy: true, recorded: unconfirmed}
+	j.explainLegacy(unconfirmed, disagreements)
+	return j, errors.Join(c.errs...)
+}
+
+// compareWithEvidence checks the parts of a stored proof that do not depend on the version of the checkers.
+func compareWithEvidence(stored Proof, bundle *Sealed) error {
+	var c comparison
+	c.differ("evidence", stored.Evidence, bundle.Evidence)
+	c.differ("digest of the evidence", stored.EvidenceDigest, bundle.manifest.evidence().digest())
+	c.differ("operations", stored.Ops, len(bundle.History.Ops))
+	c.differ("number of claims", len(stored.Claims), len(bundle.Evidence.Claims))
+	// conclude derives the status from the recorded verdicts. The recorded status must match, except that a recorded
+	// failure may now count as inconclusive.
+	status, _ := conclude(stored)
+	failureIsNowInconclusive := stored.Status == StatusFail && status == StatusInconclusive
+	if !failureIsNowInconclusive {
+		c.differ("status", stored.Status, status)
+	}
+	return errors.Join(c.errs...)
+}
+
+// impossibleInAnyVersion reports whether no change in the checkers can explain why the recorded result was differs
+// from the recomputed result now.
+func impossibleInAnyVersion(was, now ClaimResult, bundle *Sealed) bool {
+	onlySatisfiedDiffers := was.Result.Verdict == now.Result.Verdict && was.Result.Code == now.Result.Code
+	wronglySatisfied := was.Satisfied && was.Result.Verdict != was.Claim.Expect
+	if onlySatisfiedDiffers || wronglySatisfied {
+		return true
+	}
+	// Every version detects a lost message, unless the claim's rules have been revised.
+	hidesLoss := was.Result.Verdict == check.Pass && now.Result.Code == check.CodeAckedMissing
+	return hidesLoss && !rulesChangedFor(now.Claim, bundle)
+}
+
+// explainLegacy adds the notes and caveats that tell the user which parts of a legacy proof were taken as recorded.
+func (j *judgement) explainLegacy(unconfirmed, disagreements []string) {
+	format, claims := j.proof.Format, len(j.proof.Claims)
 	j.notes = append([]string{fmt.Sprintf("an earlier version wrote this bundle (%s): its digests were checked, and "+
-		"%d of %s judged again with the same verdict; figures, self-tests and reports are as recorded", stored.Format,
-		len(stored.Claims)-len(j.recorded), plural(len(stored.Claims), "claim was", "claims were"))}, disagreements...)
-	earlier := "has the earlier format " + stored.Format
-	if stored.Format == ProofFormat {
+		"%d of %s judged again with the same verdict; figures, self-tests and reports are as recorded", format,
+		claims-len(unconfirmed), plural(claims, "claim was", "claims were"))}, disagreements...)
+	earlier := "has the earlier format " + format
+	if format == ProofFormat {
 		earlier = "was judged by earlier rules"
 	}
 	j.addCaveat("this bundle " + earlier + ", and its figures and self-tests are shown as recorded")
-	if len(j.recorded) > 0 {
-		j.addCaveat("the verdicts of " + strings.Join(j.recorded, ", ") + " are the recorded ones, which this version " +
+	if len(unconfirmed) > 0 {
+		j.addCaveat("the verdicts of " + strings.Join(unconfirmed, ", ") + " are the recorded ones, which this version " +
 			"could not confirm")
 	}
-	return j, errors.Join(c.errs...)
 }
 
 // addCaveat adds a remark that is shown with the verdict.
 func (j *judgement) addCaveat(what string) {
 	p := &j.proof
-	why := p.reason()
+	withoutCaveats := p.reason() // Why ends with the text of all caveats, which is rebuilt below
 	p.Evidence.NotExamined = append(slices.Clip(p.Evidence.NotExamined), what)
-	p.Why = why + p.caveat()
+	p.Why = withoutCaveats + p.caveat()
 }
 
 // formatOf returns the "format" field of a JSON document, or "".

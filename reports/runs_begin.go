@@ -43,7 +43,7 @@ func (r Run) begin(out string) (notes []string, _ error) {
 	if err := adoptUnrecorded(out, folderNames(r.Scenarios...)); err != nil {
 		return nil, err
 	}
-	if err := r.fetchOtherShards(out); err != nil {
+	if err := r.reopenSiblingShards(out); err != nil {
 		return nil, err
 	}
 	earlier, err := readRuns(out)
@@ -53,19 +53,24 @@ func (r Run) begin(out string) (notes []string, _ error) {
 	if notes, err = moveBundlesToRuns(out, earlier, r.Scenarios); err != nil {
 		return notes, err
 	}
-	if len(earlier) > 0 && r.Info.Shard != "" && r.Info.ID == earlier[0].Info.ID { // shards may share a folder
+	followsSiblingShard := r.Info.Shard != "" && len(earlier) > 0 && earlier[0].Info.ID == r.Info.ID
+	if followsSiblingShard { // r's record takes over the sibling's scenarios
 		r.Scenarios = slices.Concat(r.Scenarios, earlier[0].Scenarios)
 	}
-	if err := r.add(out); err != nil {
+	if err := r.recordAsNewest(out); err != nil {
 		return notes, err
 	}
 	removed, err := prune(out)
 	return append(notes, removed...), err
 }
 
-// fetchOtherShards handles a shard r whose sibling shards ran in this folder before some unrelated run did. It makes
-// the siblings the newest run again, so that all shards in the folder form one run that can be checked and resumed.
-func (r Run) fetchOtherShards(out string) error {
+// isAnnouncement reports whether r only announces the next run; see [Run.Begin].
+func (r Run) isAnnouncement() bool { return len(r.Scenarios) == 0 }
+
+// reopenSiblingShards makes the earlier shards of r's run the newest run again, if an unrelated run has used the
+// folder since. All shards in the folder then form one run that can be checked and resumed. For example, after shard
+// 1/2 of run A and then run B, beginning shard 2/2 of A moves the bundles of shard 1/2 back to the top level.
+func (r Run) reopenSiblingShards(out string) error {
 	if r.Info.Shard == "" {
 		return nil
 	}
@@ -75,7 +80,7 @@ func (r Run) fetchOtherShards(out string) error {
 	}
 	for i, other := range runs {
 		switch {
-		case len(other.Scenarios) == 0: // an announcement: nothing before it may count as part of the new run
+		case other.isAnnouncement(): // nothing before it may count as part of the new run
 			return nil
 		case other.Info.ID == r.Info.ID && i == 0: // the siblings are the newest run already
 			return nil
@@ -86,8 +91,8 @@ func (r Run) fetchOtherShards(out string) error {
 	return nil
 }
 
-// add writes r's record under the next free number.
-func (r Run) add(out string) (err error) {
+// recordAsNewest writes r's record under the next free number.
+func (r Run) recordAsNewest(out string) (err error) {
 	r.out = out
 	r.Scenarios = slices.Compact(slices.Sorted(slices.Values(r.Scenarios)))
 	if r.number, err = nextNumber(out); err != nil {
@@ -115,11 +120,12 @@ func moveBundlesToRuns(out string, runs []Run, scenarios []string) (notes []stri
 		if len(names) > 0 {
 			notes = append(notes, fmt.Sprintf("moved %s of an earlier run to %s", plural(len(names), "bundle"), r.Dir()))
 		}
-		if i == 0 && exists(filepath.Join(out, suiteLog)) { // Ginkgo's files belong to the newest run
+		newest := i == 0
+		if newest && exists(filepath.Join(out, suiteLog)) { // Ginkgo's files belong to the newest run
 			names = append(names, suiteFiles...)
 		}
-		// An older run that loses no bundle need not be archived again, if it has its summary.
-		if unchanged := i > 0 && len(names) == 0; unchanged && r.result.Summary != "" {
+		archived := r.result.Summary != ""
+		if archived && !newest && len(names) == 0 { // nothing has changed since
 			continue
 		}
 		if err := errors.Join(moveAll(names, out, r.Dir()), r.archive()); err != nil {
@@ -164,45 +170,55 @@ func (r Run) archive() error {
 	return errors.Join(page.write(r.Dir()), r.write())
 }
 
-// adoptUnrecorded creates run records for the top-level bundles that no record accounts for. A folder that is not named
-// after its scenario may be a user's copy, so it is left alone unless its name is in needed.
+// adoptUnrecorded creates run records for the top-level bundles that no record accounts for, such as the bundles of a
+// release that wrote no records. Without a record, moveBundlesToRuns would not move a bundle out of the new run's way.
 func adoptUnrecorded(out string, needed []string) error {
-	known, err := readRuns(out)
+	runs, err := reconstructRuns(out, needed)
 	if err != nil {
 		return err
 	}
-	dirs, err := Bundles(out)
-	if err != nil {
-		return err
-	}
-	found := map[string]Run{}
-	for _, dir := range dirs {
-		ev, _, evidenceErr := readEvidence(dir)
-		name := filepath.Base(dir)
-		id := ev.Plan.Run
-		if !slices.Contains(folderNames(ev.Scenario), name) && !slices.Contains(needed, name) {
-			continue
-		}
-		// Skip a bundle that a record accounts for. If its evidence is unreadable, the name alone has to decide.
-		if slices.ContainsFunc(known, func(r Run) bool { return r.owns(name) && (evidenceErr != nil || r.Info.ID == id) }) {
-			continue
-		}
-		r := found[id]
-		r.include(name, ev)
-		found[id] = r
-	}
-	for _, r := range slices.SortedFunc(maps.Values(found), func(a, b Run) int {
-		return a.Info.Started.Compare(b.Info.Started)
-	}) {
+	for _, r := range runs {
 		// Prefer the details in the folder's index, if it belongs to this run.
 		if x, err := readIndexFile(out); err == nil && x.Info.ID == r.Info.ID {
 			r.Info = x.Info
 		}
-		if err := r.add(out); err != nil {
+		if err := r.recordAsNewest(out); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// reconstructRuns groups the unrecorded top-level bundles into runs, oldest first. A folder that is not named after its
+// scenario may be a user's copy, so it is left alone unless its name is in needed.
+func reconstructRuns(out string, needed []string) ([]Run, error) {
+	recorded, err := readRuns(out)
+	if err != nil {
+		return nil, err
+	}
+	dirs, err := Bundles(out)
+	if err != nil {
+		return nil, err
+	}
+	byID := map[string]Run{}
+	for _, dir := range dirs {
+		ev, _, evidenceErr := readEvidence(dir)
+		name := filepath.Base(dir)
+		runID := ev.Plan.Run
+		namedAfterScenario := slices.Contains(folderNames(ev.Scenario), name)
+		if !namedAfterScenario && !slices.Contains(needed, name) {
+			continue
+		}
+		// If the bundle's evidence is unreadable, the name alone has to decide.
+		wroteBundle := func(r Run) bool { return r.owns(name) && (evidenceErr != nil || r.Info.ID == runID) }
+		if slices.ContainsFunc(recorded, wroteBundle) {
+			continue
+		}
+		r := byID[runID]
+		r.include(name, ev)
+		byID[runID] = r
+	}
+	return slices.SortedFunc(maps.Values(byID), func(a, b Run) int { return a.Info.Started.Compare(b.Info.Started) }), nil
 }
 
 // include adds a bundle to a run that is being reconstructed. The earliest bundle supplies the run's details.

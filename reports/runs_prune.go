@@ -38,7 +38,7 @@ func prune(out string) (notes []string, _ error) {
 		sizes[r.number] = size
 		total += size
 		switch current := !r.superseded(runs); {
-		case len(r.Scenarios) == 0: // a record that only announced the next run; see Run.Begin
+		case r.isAnnouncement(): // it has no scenarios, and so no bundles
 			err = errors.Join(err, r.remove(runs))
 		case current && size == 0: // no bundles to delete, and the record must stay
 		case current || r.result.Status == StatusFail:
