@@ -84,9 +84,10 @@ func newExperiment(ctx context.Context, o *Options, p plan.Plan, notes []string)
 		return Experiment{}, err
 	}
 	if Simulated(o.Backend) {
-		// The simulation cannot start a Compose project, so test the cluster alone. LacksApp says that a project was
-		// removed. If the plan is invalid without the project, keep it: Packed below then explains the problem.
-		if clusterOnly := p.WithoutComposeApp(); clusterOnly.LacksApp && clusterOnly.Check() == nil {
+		// The simulation cannot start a Compose project, so test the cluster alone. If the plan is invalid without the
+		// project, keep the project: JSONAndFiles below then explains the problem.
+		clusterOnly := p.WithoutComposeApp()
+		if hadProject := clusterOnly.LacksApp; hadProject && clusterOnly.Check() == nil {
 			p = clusterOnly
 			notes = append(notes, app.NoComposeInSimNote)
 		}
@@ -101,12 +102,15 @@ func newExperiment(ctx context.Context, o *Options, p plan.Plan, notes []string)
 	if o.SUT != "" && p.Command != "" {
 		p.Command += " --server " + plan.ShellQuote(o.SUT) // p.Command is the command line that reruns the test
 	}
+	// In the simulation the harness itself runs on a simulated machine, so it needs a copy of the plan and of the files
+	// that the plan names. Many applications cannot be copied in that way, but real backends can still run them.
 	x := Experiment{Scenario: p.Scenario(), Server: p.Server, Notes: notes, plan: &p, project: project}
-	// Packed encodes the plan (x.File) and reads the files that it names (x.Files), for use inside the simulation. It
-	// fails for many applications that real backends can run. That is then no error, and x.File stays nil.
-	if x.File, x.Files, err = p.JSONAndFiles(); err != nil && (Simulated(o.Backend) || p.App == nil) {
+	planJSON, namedFiles, err := p.JSONAndFiles()
+	appOnRealBackend := p.App != nil && !Simulated(o.Backend)
+	if err != nil && !appOnRealBackend {
 		return Experiment{}, err
 	}
+	x.File, x.Files = planJSON, namedFiles
 	return x, nil
 }
 
@@ -116,20 +120,22 @@ func (x Experiment) checkStepsSupported(name string) error {
 	if x.plan == nil {
 		return nil
 	}
-	return x.plan.CheckBackend(name, backend.Named(name).Missing(), func(needs []cluster.Capability) string {
-		var capable []string
-		for _, other := range backend.All() {
-			lacking := other.Missing()
-			whyUnable := lacking.Missing(needs...)
-			hasCapabilities := whyUnable == ""
-			canLoadPlan := !other.Simulated || x.File != nil // the simulation needs the packed plan
-			if hasCapabilities && canLoadPlan {
-				capable = append(capable, other.Name)
-			}
+	return x.plan.CheckBackend(name, backend.Named(name).Missing(), x.suggestBackends)
+}
+
+// suggestBackends returns advice that names the backends which can run the experiment and have the needed capabilities.
+func (x Experiment) suggestBackends(needs []cluster.Capability) string {
+	hasPlanJSON := x.File != nil
+	var capable []string
+	for _, b := range backend.All() {
+		unavailable := b.Missing() // why b lacks each capability that it lacks
+		hasCapabilities := unavailable.Missing(needs...) == ""
+		if hasCapabilities && (hasPlanJSON || !b.Simulated) {
+			capable = append(capable, b.Name)
 		}
-		if len(capable) == 0 {
-			return "no other backend can here"
-		}
-		return "use --backend " + strings.Join(capable, " or ")
-	})
+	}
+	if len(capable) == 0 {
+		return "no other backend can here"
+	}
+	return "use --backend " + strings.Join(capable, " or ")
 }

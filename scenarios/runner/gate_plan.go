@@ -36,7 +36,7 @@ func (s *session) planForGate(ctx context.Context) (reports.Plan, error) {
 		switch {
 		case !scenarios.AppliesTo(s.kind, sc): // it is for another kind of server
 		case sc.Metered && s.backend().Simulated: // it measures what real processes use
-			if err := s.excludeScenario(&p, sc.Name, "", errNotMetered); err != nil {
+			if err := s.excludeScenario(&p, sc.Name, noConsequence, errNotMetered); err != nil {
 				return p, err
 			}
 		case sc.Family == regressions.Family:
@@ -47,34 +47,44 @@ func (s *session) planForGate(ctx context.Context) (reports.Plan, error) {
 	}
 	slices.Sort(p.Regressions)
 	slices.Sort(p.Defaults)
-	isTests := func(name string) bool { return name == regressions.Tests }
-	if !slices.ContainsFunc(p.Regressions, isTests) {
-		return p, nil
-	}
-	why := s.whyNoGoTests(ctx)
-	if why == nil || ctx.Err() != nil {
-		return p, ctx.Err()
-	}
-	effect := ", so the built-in gate will not pass"
-	// The gate keeps requiring the Go tests, unless they could not run here with any build.
-	if s.cfg.Source == "" || s.backend().Simulated {
-		p.Regressions = slices.DeleteFunc(p.Regressions, isTests)
-		effect = ""
-	}
-	err := s.excludeScenario(&p, regressions.Tests, effect, why)
+	err := s.excludeUnusableGoTests(ctx, &p)
 	return p, err
 }
 
-// excludeScenario removes the named scenario from the run and records why in p. It fails if no scenario is left. effect
-// is added to the note that tells the user.
-func (s *session) excludeScenario(p *reports.Plan, name, effect string, why error) error {
+// excludeUnusableGoTests removes the Go tests from the run if they cannot check the build under test.
+//
+// If the tests could have run here with another build, they stay in p.Regressions. The gate then still requires them,
+// and does not pass a build that they have not checked.
+func (s *session) excludeUnusableGoTests(ctx context.Context, p *reports.Plan) error {
+	if !slices.Contains(p.Regressions, regressions.Tests) {
+		return nil
+	}
+	why := s.whyNoGoTests(ctx)
+	if why == nil || ctx.Err() != nil {
+		return ctx.Err()
+	}
+	if impossibleHere := s.cfg.Source == "" || s.backend().Simulated; impossibleHere {
+		p.Regressions = slices.DeleteFunc(p.Regressions, func(name string) bool { return name == regressions.Tests })
+		return s.excludeScenario(p, regressions.Tests, noConsequence, why)
+	}
+	return s.excludeScenario(p, regressions.Tests, gateWillNotPass, why)
+}
+
+// Consequences of excluding a scenario, as they appear in the note to the user.
+const (
+	noConsequence   = ""
+	gateWillNotPass = ", so the built-in gate will not pass"
+)
+
+// excludeScenario removes the named scenario from the run and records why in p. It fails if no scenario is left.
+func (s *session) excludeScenario(p *reports.Plan, name, consequence string, why error) error {
 	// s.list has the scenarios that this process runs, and s.planned those of all shards.
 	s.list = slices.DeleteFunc(s.list, func(sc engine.Scenario) bool { return sc.Name == name })
 	if len(s.list) == 0 {
 		return fmt.Errorf("cannot run %s: %w", name, why)
 	}
 	if slices.Contains(s.planned, name) {
-		s.note("%s is left out%s: %v", name, effect, why)
+		s.note("%s is left out%s: %v", name, consequence, why)
 	}
 	s.planned = slices.DeleteFunc(s.planned, func(planned string) bool { return planned == name })
 	p.Scenarios = s.planned

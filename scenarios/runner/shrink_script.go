@@ -265,7 +265,7 @@ func (r *scriptReducer) planOf(kept []int) (p plan.Plan, want int) {
 // must also hold under c.
 func (r *scriptReducer) stillFails(kept []int, c *control) (bool, error) {
 	p, want := r.planOf(kept)
-	// Lacks reports whether a kept step depends on a removed one, such as the step that creates its stream.
+	// A kept step may depend on a removed one, such as the step that creates its stream.
 	if p.Check() != nil || p.Script.LacksDependency(*r.whole.Script) {
 		return false, nil //nolint:nilerr // a step needs one that was removed
 	}
