@@ -85,8 +85,7 @@ func (r *Run) selectVictims(ctx context.Context, s StepSpec, rng *rand.Rand) (id
 	return ids, err
 }
 
-// runAction runs an operator action or injects a fault. If an operator action changes the cluster's membership, it
-// updates the watched nodes and the clients' server pools.
+// runAction selects the step's victims, and then runs its operator action or injects its fault.
 func (r *Run) runAction(ctx context.Context, d faults.Definition, s StepSpec) (err error) {
 	rng := r.randFor(s.Label)
 	call := faults.Call{Target: s.Target, Args: s.Args, Seed: rng.Uint64(), Operator: r.operator}
@@ -99,20 +98,30 @@ func (r *Run) runAction(ctx context.Context, d faults.Definition, s StepSpec) (e
 	if err != nil {
 		return err
 	}
-	if !d.Has(faults.Instant) {
-		return r.injectAndSave(ctx, s.Label, f)
+	if d.Has(faults.Instant) {
+		return r.runOperatorAction(ctx, s.Label, f)
 	}
-	members := cluster.IDs(r.Cluster)
-	err = r.activate(ctx, s.Label, &activeFault{fault: f, instant: true})
-	r.forget(s.Label) // there is nothing to heal, so the action does not stay active
-	r.setLastStart()  // the time limit of the next Converge step counts from here
+	return r.injectAndSave(ctx, s.Label, f)
+}
+
+// runOperatorAction runs an instant action. If the action has changed the cluster's membership, even though it may
+// have failed, runOperatorAction updates the watched nodes and the clients' server pools.
+func (r *Run) runOperatorAction(ctx context.Context, label string, f faults.Fault) error {
+	membersBefore := cluster.IDs(r.Cluster)
+	// An action runs through the same injector as a fault, and counts as an active fault only while it runs.
+	err := r.activate(ctx, label, &activeFault{fault: f, instant: true})
+	r.forget(label)
+	r.setLastStart() // the time limit of the next Converge step counts from here
+
+	// An action whose goal already held, such as a purge of an empty stream, has tested nothing. The report says so,
+	// unless the caller injects further faults that the engine does not know of (OutsideFaults).
 	action, ok := f.(interface{ HeldAlready() bool })
-	// An action whose goal already held, such as a purge of an empty stream, has tested nothing. The report says so.
 	changedNothing := ok && err == nil && action.HeldAlready()
 	if changedNothing && !r.Scenario.OutsideFaults {
-		r.NotExamined(fmt.Sprintf("A change by %s %s: its goal held already.", s.Label, f.Name()))
+		r.NotExamined(fmt.Sprintf("A change by %s %s: its goal held already.", label, f.Name()))
 	}
-	if !slices.Equal(members, cluster.IDs(r.Cluster)) {
+
+	if !slices.Equal(membersBefore, cluster.IDs(r.Cluster)) {
 		r.watchMembers()
 		if err := r.Env.FollowMembers(); err != nil {
 			return fmt.Errorf("tell the clients of the new members: %w", err)
@@ -124,24 +133,32 @@ func (r *Run) runAction(ctx context.Context, d faults.Definition, s StepSpec) (e
 // eachStep returns the step for the target "each", which applies the fault or action to one node at a time.
 func eachStep(d faults.Definition, s StepSpec) Step {
 	step := actionStep(d, s)
-	step.Do = func(ctx context.Context, r *Run) error {
-		ids, err := r.selectVictims(ctx, s, r.randFor(s.Label))
-		for i, id := range ids {
-			nodeSpec := s
-			nodeSpec.Label = s.Label + "-" + string(id)
-			nodeSpec.Target = faults.Target{Nodes: ids[i : i+1]}
-			nodeSpec.At = nil // only the enclosing step is on the timeline
-			err = r.runSubsteps(ctx, actionSteps(d, nodeSpec)...)
-			if err == nil && i+1 < len(ids) {
-				err = r.awaitNodeRecovery(ctx, s, nodeSpec.Label, id)
-			}
-			if err != nil {
-				break
-			}
-		}
+	step.Do = func(ctx context.Context, r *Run) error { return r.runOnEachNode(ctx, d, s) }
+	return step
+}
+
+// runOnEachNode runs the steps of s on one victim after another, and lets each victim but the last recover.
+func (r *Run) runOnEachNode(ctx context.Context, d faults.Definition, s StepSpec) error {
+	ids, err := r.selectVictims(ctx, s, r.randFor(s.Label))
+	if err != nil {
 		return err
 	}
-	return step
+	for i, id := range ids {
+		nodeSpec := s
+		nodeSpec.Label = s.Label + "-" + string(id)
+		nodeSpec.Target = faults.Target{Nodes: ids[i : i+1]}
+		nodeSpec.At = nil // only the enclosing step is on the timeline
+		if err := r.runSubsteps(ctx, actionSteps(d, nodeSpec)...); err != nil {
+			return err
+		}
+		if i == len(ids)-1 {
+			break
+		}
+		if err := r.awaitNodeRecovery(ctx, s, nodeSpec.Label, id); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // awaitNodeRecovery waits between two nodes of an eachStep: for s.Between if it is set, and otherwise until the cluster
