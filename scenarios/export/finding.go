@@ -25,9 +25,13 @@ import (
 // same as in the failed run, or if the cluster stalls as it did in that run.
 //
 // A step was either written by a person in an experiment file, and then has a Line and may state the answer that it
-// wants, or it was recorded from the failed run, with the answer that it got. The audit is the series of reads with
-// which the harness checked the cluster after the last step. To converge means that all nodes are ready and all
-// replicas agree.
+// wants, or it was recorded from the failed run, with the answer that it got.
+//
+// The export can be incomplete. The test must then neither report a bug that is not there, nor pass without having
+// looked. So it never passes if anything is missing, and what a failure means depends on what is missing:
+//
+//	a step or configuration   an expected answer may depend on it, so a failure is not reported as a bug
+//	only a caveat             for example a check that the test cannot make; a failure is still a bug
 
 var (
 	//go:embed script_test.go.txt
@@ -48,8 +52,7 @@ type ScriptTest struct {
 	Stalls    bool   // the failure is that the cluster does not converge, or that a node exits
 	Consumers bool   // convergence also requires the consumers' replicas to agree
 
-	// caveats are what the test lacks besides steps and configuration, such as the check of a claim. A caveat keeps
-	// the test from passing, but a failure still shows a bug.
+	// caveats are what the test lacks besides steps and configuration, such as the check of a claim.
 	caveats []string
 }
 
@@ -57,7 +60,7 @@ type ScriptTest struct {
 // exported.
 //
 // A test with missing parts never passes. If a step or a part of the configuration is missing, it does not report a
-// bug either, because an expected answer may depend on the missing part.
+// bug either.
 func (t ScriptTest) Write(dir string) (missing []string, err error) {
 	topology := t.Plan.Layout()
 	if err := t.Plan.Script.Check(topology); err != nil {
@@ -69,48 +72,70 @@ func (t ScriptTest) Write(dir string) (missing []string, err error) {
 		w.lack(what)
 	}
 	w.translate()
+	files, err := w.files(topology)
+	if err != nil {
+		return nil, err
+	}
+	return w.missing, writeAll(dir, files)
+}
+
+// files returns the contents of the test's directory, by file name.
+func (w *testWriter) files(topology cluster.Topology) (map[string][]byte, error) {
+	nodes := cluster.Site{Nodes: topology.Nodes()}.IDs()
+	code, err := w.testSource(nodes)
+	if err != nil {
+		return nil, err
+	}
+	readme, err := w.readme()
+	if err != nil {
+		return nil, err
+	}
+	files := map[string][]byte{"README.md": readme, "reproduce_test.go": code, "cluster_test.go": helpers,
+		"clients_test.go": scriptHelpers, "ports_test.go": portHelpers, "connections_test.go": connectionHelpers,
+		"subscriptions_test.go": subscriptionHelpers, "backups_test.go": backupHelpers,
+		"wire_test.go": []byte(strings.Replace(steps.WireSource, "package script", "package reproduce", 1))}
+	if err := addExpectSources(files); err != nil {
+		return nil, err
+	}
+	if files["go.mod"], err = render("go.mod", w.ScriptTest); err != nil {
+		return nil, err
+	}
+	for i, id := range nodes {
+		conf, err := json.MarshalIndent(w.config(id, i, len(topology.Members())), "", "  ")
+		if err != nil {
+			return nil, err
+		}
+		// encoding/json escapes >, the subject wildcard. Undo that for nats-server's configuration parser.
+		files[string(id)+".conf"] = bytes.ReplaceAll(conf, []byte(`\u003e`), []byte(">"))
+	}
+	return files, nil
+}
+
+// testSource returns reproduce_test.go, whose test function consists of the lines emitted so far.
+func (w *testWriter) testSource(nodes []cluster.NodeID) ([]byte, error) {
+	violation := w.Defect.Observed + "\nExpected: " + w.Defect.Expected
+	return format.Source(fmt.Appendf(nil, "package reproduce\n\nimport (\n\"testing\"\n\"time\"\n)\n\n"+
+		"const violation = %q\n\nfunc Test(t *testing.T) {\nc := &clients{cluster: newCluster(t, %q, %s)}\n%s\n}\n",
+		violation, w.Release, nodeLiterals(nodes), strings.Join(w.lines, "\n")))
+}
+
+// readme returns README.md: how to run the test, what must be added by hand, and the bug report.
+func (w *testWriter) readme() ([]byte, error) {
 	var readme bytes.Buffer
 	_, _ = fmt.Fprintf(&readme, "```\n%s\n```\n\nThis installs the release of nats-server below, and starts it on this "+
 		"machine. `NATS_SERVER=/path/to/nats-server`\ntests another build. A failure that begins with `BUG` is a "+
 		"reproduction. One that begins with `another failure`, such as a step that could not be sent, shows "+
 		"nothing.\n\n", "go test -mod=mod -v -count=5 -failfast .")
-	if len(w.omitted) > 0 {
+	if len(w.missingInputs) > 0 {
 		readme.WriteString("**The test cannot report a bug until you add these parts by hand, and remove `c.omitted` and " +
 			"`t.Skip` from\n`reproduce_test.go`:**\n\n")
-		for _, what := range w.omitted {
+		for _, what := range w.missingInputs {
 			_, _ = fmt.Fprintf(&readme, "- %s\n", escapeMarkdown(what))
 		}
 		readme.WriteString("\n")
 	}
-	nodes := cluster.Site{Nodes: topology.Nodes()}.IDs()
-	code, err := format.Source(fmt.Appendf(nil, "package reproduce\n\nimport (\n\"testing\"\n\"time\"\n)\n\n"+
-		"const violation = %q\n\nfunc Test(t *testing.T) {\nc := &clients{cluster: newCluster(t, %q, %s)}\n%s\n}\n",
-		t.Defect.Observed+"\nExpected: "+t.Defect.Expected, t.Release, nodeLiterals(nodes), strings.Join(w.lines, "\n")))
-	if err != nil {
-		return nil, err
-	}
-	if err := t.Defect.Write(&readme); err != nil {
-		return nil, err
-	}
-	output := map[string][]byte{"README.md": readme.Bytes(), "reproduce_test.go": code, "cluster_test.go": helpers,
-		"clients_test.go": scriptHelpers, "ports_test.go": portHelpers, "connections_test.go": connectionHelpers,
-		"subscriptions_test.go": subscriptionHelpers, "backups_test.go": backupHelpers,
-		"wire_test.go": []byte(strings.Replace(steps.WireSource, "package script", "package reproduce", 1))}
-	if err := addExpectSources(output); err != nil {
-		return nil, err
-	}
-	if output["go.mod"], err = render("go.mod", t); err != nil {
-		return nil, err
-	}
-	for i, id := range nodes {
-		conf, err := json.MarshalIndent(t.config(id, i, len(topology.Members())), "", "  ")
-		if err != nil {
-			return nil, err
-		}
-		// encoding/json escapes >, the subject wildcard. Undo that for nats-server's configuration parser.
-		output[string(id)+".conf"] = bytes.ReplaceAll(conf, []byte(`\u003e`), []byte(">"))
-	}
-	return w.missing, writeAll(dir, output)
+	err := w.Defect.Write(&readme)
+	return readme.Bytes(), err
 }
 
 // addExpectSources adds the script package's source files that compare actual with expected answers, as test files.
@@ -172,15 +197,33 @@ type testWriter struct {
 	// fault, by label.
 	script
 
-	omitted    []string // the steps and configuration among script.missing
-	faultCount int      // number of faults emitted so far
+	missingInputs []string // the steps and configuration among script.missing, without the caveats
+	faultCount    int      // number of faults emitted so far
 
 	earlierSteps  []steps.Step // the steps before the current step
 	justConverged bool         // the cluster has converged, and no step has placed a stream since
 }
 
-// translate emits the script's steps, the requests of the final audit, and the check that decides the test.
+// translate emits the body of the test function.
 func (w *testWriter) translate() {
+	w.emitSteps()
+	// Everything that is missing so far is a step or configuration. Setting c.omitted keeps the test from reporting a bug.
+	w.missingInputs = slices.Clone(w.missing)
+	if len(w.missingInputs) > 0 {
+		w.lines = slices.Insert(w.lines, 0, fmt.Sprintf("c.omitted = %q", strings.Join(w.missingInputs, "; ")))
+	}
+	for _, what := range w.caveats {
+		w.lack(what)
+	}
+	w.emitAudit()
+	w.emitFinalCheck()
+	if len(w.missing) > 0 {
+		w.add("t.Skip(%q)", "undecided: this test lacks "+strings.Join(w.missing, "; "))
+	}
+}
+
+// emitSteps emits the script's steps, and waits for those that a person marked as asynchronous.
+func (w *testWriter) emitSteps() {
 	s := w.Plan.Script
 	w.add("c.begin()")
 	w.connect()
@@ -195,19 +238,21 @@ func (w *testWriter) translate() {
 	if slices.ContainsFunc(s.Steps, func(step steps.Step) bool { return step.Async && step.IsHandwritten() }) {
 		w.add("c.writtenInFlight.Wait()")
 	}
-	w.omitted = slices.Clone(w.missing)
-	if len(w.omitted) > 0 {
-		w.lines = slices.Insert(w.lines, 0, fmt.Sprintf("c.omitted = %q", strings.Join(w.omitted, "; ")))
-	}
-	for _, what := range w.caveats {
-		w.lack(what)
-	}
+}
+
+// emitAudit emits the reads with which the harness checked the cluster after the last step.
+func (w *testWriter) emitAudit() {
 	w.add("")
 	w.awaitConvergence()
 	w.add("c.rest(time.Second)")
-	for _, step := range s.Audit {
+	for _, step := range w.Plan.Script.Audit {
 		w.step(step)
 	}
+}
+
+// emitFinalCheck emits the check that decides whether the test has reproduced the failure.
+func (w *testWriter) emitFinalCheck() {
+	s := w.Plan.Script
 	hasWitness := slices.ContainsFunc(slices.Concat(s.Steps, s.Audit), func(step steps.Step) bool {
 		return step.Witness && step.Do == steps.Request // the checker cited this request as evidence
 	})
@@ -222,9 +267,6 @@ func (w *testWriter) translate() {
 	case slices.ContainsFunc(s.Steps, steps.Step.HasWant): // the steps check their own answers
 	default:
 		w.lack("the check: the failure shows in no answer to a request")
-	}
-	if len(w.missing) > 0 {
-		w.add("t.Skip(%q)", "undecided: this test lacks "+strings.Join(w.missing, "; "))
 	}
 }
 
@@ -242,11 +284,11 @@ func (w *testWriter) connect() {
 	w.add("\n")
 }
 
-// awaitConvergence emits a wait for the cluster to converge, unless a fault is active.
+// awaitConvergence emits a wait until all nodes are ready and all replicas agree, unless a fault is active.
 func (w *testWriter) awaitConvergence() {
-	w.justConverged = len(w.heals) == 0
+	w.justConverged = !w.faultActive()
 	switch {
-	case len(w.heals) > 0: // a fault is active
+	case w.faultActive():
 	case w.Stalls:
 		// The bug is a stall, so a failure to converge reproduces it.
 		w.add("c.recover(violation)")
@@ -254,6 +296,8 @@ func (w *testWriter) awaitConvergence() {
 		w.add(`c.recover("")`)
 	}
 }
+
+func (w *testWriter) faultActive() bool { return len(w.heals) > 0 }
 
 // step emits the code for one step.
 func (w *testWriter) step(s steps.Step) {
@@ -264,7 +308,7 @@ func (w *testWriter) step(s steps.Step) {
 		}
 	case steps.Converge:
 		// A fault's line also ends with a Converge step, which is meant to be skipped during other faults.
-		if s.IsHandwritten() && len(w.heals) > 0 && !s.SameEntry(w.earlierSteps[len(w.earlierSteps)-1]) {
+		if s.IsHandwritten() && w.faultActive() && !s.SameEntry(w.earlierSteps[len(w.earlierSteps)-1]) {
 			w.add("c.spoil(%q)", fmt.Sprintf("line %d: the cluster cannot converge while a fault is active; heal the "+
 				"fault first", s.Line))
 		}
