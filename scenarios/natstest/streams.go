@@ -12,51 +12,62 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
-// This file is the part of [Cluster.Verify] that checks stored data. It compares the program's traffic, which a proxy
-// recorded, with what the streams hold when they are read back.
+// This file is the part of [Cluster.Verify] that checks stored data. It compares two histories: v.history, in which a
+// proxy recorded the program's traffic, and readBack, which has what the streams held afterwards. The checkers expect a
+// single history, so they get the two merged.
 //
 // A verdict collects the problems of one attempt to verify. A problem that is marked mayPass can go away with time, so
 // Verify tries again before it fails the test.
 
-// checkStreams checks the named streams, or all streams if names is empty, and adds the problems to v. read is what
-// was read back from the streams. It returns false if there was no stream to check and v has no definite failure.
-func (c *Cluster) checkStreams(v *verdict, read *history.History, names []string) bool {
-	recorded := *v.history
-	// The deliveries are the program's calls of Cluster.Received, which checkReceived examines separately.
-	recorded.Deliveries = nil
-	recorded.Traffic = slices.DeleteFunc(slices.Clone(recorded.Traffic), removesFromStream)
-	h := app.MergeHistories(&recorded, read)
+// checkStreams checks the named streams, or all streams if names is empty, and adds the problems to v. It returns
+// false if there was no stream to check and v has no definite failure. Verify must not pass on that alone.
+func (c *Cluster) checkStreams(v *verdict, readBack *history.History, names []string) bool {
+	merged := mergeForCheckers(v.history, readBack)
 	var claims []check.Spec
-	// runChecker adds a failure to v as a problem with the flags of kind.
-	runChecker := func(claim string, checker check.Checker, kind problem) {
+	runChecker := func(claim string, checker check.Checker, onFailure problem) {
 		claims = append(claims, check.Of(checker))
-		if r := check.Judge(checker, h); r.Code == check.CodeNotPromised {
+		if r := check.Judge(checker, merged); r.Code == check.CodeNotPromised {
 			v.add(notExamined("%s", r.Reason))
 		} else {
-			v.report(claim, c.program.excerpts.annotate(r), kind)
+			v.report(claim, c.program.excerpts.annotate(r), onFailure)
 		}
 	}
-	streams := v.selectStreams(h, names)
+	retry, failAtOnce := problem{mayPass: true}, problem{}
+	streams := v.selectStreams(merged, names)
 	for _, s := range streams {
-		if s.Copies { // a mirror, or a stream with sources
-			runChecker("copy "+s.Name, check.CatchUp{Target: s.Name}, problem{mayPass: true})
+		if s.Copies { // a mirror, or a stream with sources, which may still be catching up
+			runChecker("copy "+s.Name, check.CatchUp{Target: s.Name}, retry)
 		}
 		if s.Acked > 0 { // it has acknowledged publishes of the program
-			runChecker("stream "+s.Name, check.StreamAccounting{Target: s.Name, AsConfigured: true}, problem{})
+			runChecker("stream "+s.Name, check.StreamAccounting{Target: s.Name, AsConfigured: true}, failAtOnce)
 		}
-		v.checkReceived(s, read)
+		v.checkReceived(s, readBack)
 		for _, r := range c.program.rules {
 			v.checkConsumersDrained(s, r)
 		}
 	}
-	// TestObjects removes a message from a copy of the history and reruns the checkers. If they do not notice, a real
-	// loss in that stream would go unnoticed too.
+	v.checkCoverage(streams, claims, merged)
+	return len(streams) > 0 || v.failed()
+}
+
+// mergeForCheckers returns the history on which the stream checkers run. It does not modify traffic.
+func mergeForCheckers(traffic, readBack *history.History) *history.History {
+	recorded := *traffic
+	// The deliveries are the program's calls of Cluster.Received, which checkReceived examines separately.
+	recorded.Deliveries = nil
+	recorded.Traffic = slices.DeleteFunc(slices.Clone(recorded.Traffic), removesFromStream)
+	return app.MergeHistories(&recorded, readBack)
+}
+
+// checkCoverage adds a problem for each of the streams in which the claims would not notice a loss. TestObjects finds
+// that out by removing a message from a copy of h and rerunning the claims.
+func (v *verdict) checkCoverage(streams []app.Stream, claims []check.Spec, h *history.History) {
 	for _, t := range check.TestObjects(claims, h) {
-		if !t.Judged && slices.ContainsFunc(streams, func(s app.Stream) bool { return s.Name == t.Object }) {
+		covered := t.Judged // the loss was noticed, or the stream had no required message to lose
+		if !covered && slices.ContainsFunc(streams, func(s app.Stream) bool { return s.Name == t.Object }) {
 			v.add(problem{text: fmt.Sprintf("cannot verify %s: %s; name the other streams in Verify", t.Object, t.Note)})
 		}
 	}
-	return len(streams) > 0 || v.failed()
 }
 
 // removesFromStream reports whether x is a purge or deletion that the program made on a stream. These are hidden from
@@ -95,14 +106,14 @@ func (v *verdict) selectStreams(h *history.History, names []string) (chosen []ap
 
 // checkReceived adds a problem if a stored message of s was never passed to [Cluster.Received]. It applies only if the
 // program has reported at least one message of s, and not to work queues, where messages may still be waiting.
-func (v *verdict) checkReceived(s app.Stream, read *history.History) {
+func (v *verdict) checkReceived(s app.Stream, readBack *history.History) {
 	received := map[uint64]bool{}
 	for _, d := range v.history.Deliveries {
 		if d.Target == s.Name {
 			received[d.Seq] = true
 		}
 	}
-	missing := slices.DeleteFunc(slices.Clone(read.Items), func(it history.Item) bool {
+	missing := slices.DeleteFunc(slices.Clone(readBack.Items), func(it history.Item) bool {
 		return it.Target != s.Name || received[it.Seq]
 	})
 	config, err := workload.ReadStream([]byte(s.Config))
@@ -120,11 +131,12 @@ func (v *verdict) checkReceived(s app.Stream, read *history.History) {
 // problem may pass with time, so Verify waits for the consumer.
 func (v *verdict) checkConsumersDrained(s app.Stream, rule Rule) {
 	for _, c := range s.Consumers {
-		left := c.Pending + uint64(c.AckPending)
-		if left > 0 && slices.ContainsFunc(v.history.Traffic, func(x *history.Traffic) bool {
+		deliversCause := func(x *history.Traffic) bool {
 			return x.Kind == history.AppDeliver && x.Stream == s.Name && x.Consumer == c.Name &&
 				subject.Covers(rule.Each, x.Subject)
-		}) {
+		}
+		left := c.Pending + uint64(c.AckPending)
+		if left > 0 && slices.ContainsFunc(v.history.Traffic, deliversCause) {
 			v.add(problem{mayPass: true, text: fmt.Sprintf("the program has not finished %d messages of %s/%s: "+
 				"keep reading after an error, or raise Options.Patience", left, s.Name, c.Name)})
 		}
