@@ -36,7 +36,8 @@ func (n Node) addLeafnodes(generated settings, given *cluster.ServerConfig) (fil
 	}
 	generated["leafnodes"] = leafnodes
 	n.setDefaultJSDomain(generated, given)
-	if n.Addr.Gateway != "" && systemAccountOf(given) == systemAccount && given.Credentials == "" {
+	hasGateway := n.Addr.Gateway != ""
+	if hasGateway && systemAccountOf(given) == systemAccount && !inOperatorMode(given) {
 		declareSystemAccount(generated)
 	}
 	return files, nil
@@ -62,13 +63,13 @@ func (n Node) listenForLeafnodes(generated, leafnodes settings, given *cluster.S
 		leafnodes["tls"] = n.tls(given.Leafnodes["tls"],
 			cluster.FileClientCert, cluster.FileClientKey, cluster.FileClientCA)
 	}
-	if given.Credentials != "" { // operator mode
+	if inOperatorMode(given) {
 		return
 	}
 	for i, account := range clientAccounts(given) {
 		user := settings{"user": leafUser(i), "password": n.Password}
 		// Leaf nodes authenticate against the client users, unless the leafnodes block has its own users.
-		if cloneBlock(leafnodes["authorization"])["users"] == nil && hasUsers(given) {
+		if !hasLeafUsers(leafnodes) && hasUsers(given) {
 			addUser(generated, account, user)
 			continue
 		}
@@ -84,6 +85,11 @@ func leafUser(i int) string { return fmt.Sprintf("chaos-leaf-%d", i+1) }
 
 // hasUsers reports whether clients log in as users, rather than anonymously or with a token.
 func hasUsers(c *cluster.ServerConfig) bool { return !c.Open && c.Token == "" }
+
+// hasLeafUsers reports whether a leafnodes block lists users of its own.
+func hasLeafUsers(leafnodes settings) bool {
+	return cloneBlock(leafnodes["authorization"])["users"] != nil
+}
 
 func (n Node) encryptsLeaves(hub *cluster.ServerConfig) bool {
 	return n.TLS != nil && hub.Leafnodes["tls"] != nil
@@ -112,7 +118,7 @@ func (n Node) leafRemotes(given *cluster.ServerConfig) (remotes []settings, file
 		if credentials != nil {
 			file := n.conf(fmt.Sprintf("leaf-%d.creds", i+1))
 			r["credentials"] = file
-			files = append(files, File{file, credentials})
+			files = append(files, File{Path: file, Content: credentials})
 		}
 	}
 	return remotes, files, nil
@@ -125,12 +131,12 @@ func (n Node) completeRemote(remote settings, hub *cluster.ServerConfig) (creden
 	accounts := clientAccounts(hub)
 	i := max(0, slices.Index(accounts, asString(remote["account"]))) // 0, the default account, if the hub lacks it
 	login := url.UserPassword(leafUser(i), n.Password)
-	hubHasUsers := hasUsers(hub) || cloneBlock(hub.Leafnodes["authorization"])["users"] != nil
+	hubHasUsers := hasUsers(hub) || hasLeafUsers(hub.Leafnodes)
 	switch {
-	case hub.Credentials != "" && remote["credentials"] != nil: // operator mode; the value is the file's contents
+	case inOperatorMode(hub) && remote["credentials"] != nil: // the value is the file's contents
 		login = nil
 		credentials = []byte(asString(remote["credentials"]))
-	case hub.Credentials != "": // operator mode; use the test clients' credentials for the account
+	case inOperatorMode(hub): // use the test clients' credentials for the account
 		login = nil
 		if credentials, err = os.ReadFile(cmp.Or(hub.Logins[accounts[i]], hub.Credentials)); err != nil {
 			return nil, fmt.Errorf("read the credentials for the leaf link: %w", err)
@@ -155,18 +161,19 @@ func (n Node) completeRemote(remote settings, hub *cluster.ServerConfig) (creden
 // setDefaultJSDomain sets default_js_domain so that clients of a leaf node without JetStream can use the hub's
 // JetStream. By default, both ends of a leaf connection block the JetStream API.
 func (n Node) setDefaultJSDomain(generated settings, given *cluster.ServerConfig) {
+	if generated["default_js_domain"] != nil { // the user's own setting
+		return
+	}
 	t, site := n.Spec.Layout(), n.site()
-	provider := site
+	// A site with JetStream needs the setting only if it has no domain and serves leaf nodes without JetStream.
+	lacksJetStream := func(leaf cluster.Site) bool { return !leaf.HasJetStream() }
+	sharesUnnamedDomain := site.Domain == "" && slices.ContainsFunc(leavesOf(t, site), lacksJetStream)
+	if site.HasJetStream() && !sharesUnnamedDomain {
+		return
+	}
+	provider := site // the nearest site with JetStream, following the leaf connections towards the hub
 	for !provider.HasJetStream() {
 		provider, _ = t.Site(provider.LeafOf)
-	}
-	servesLeaves := site.Domain == "" && slices.ContainsFunc(leavesOf(t, site), func(leaf cluster.Site) bool {
-		return !leaf.HasJetStream()
-	})
-	// Keep the user's own setting. A site with JetStream needs the setting only if it has no domain and serves
-	// leaf nodes without JetStream.
-	if generated["default_js_domain"] != nil || site.HasJetStream() && !servesLeaves {
-		return
 	}
 	domains := settings{}
 	for _, account := range clientAccounts(given) {
@@ -183,6 +190,6 @@ func disableJetStream(s settings) {
 		account := cloneBlock(accounts[name])
 		delete(account, "jetstream")
 		accounts[name] = account
-		s["accounts"] = accounts // block returned a copy; inside the loop, so that no empty block is added
+		s["accounts"] = accounts // accounts is a copy; inside the loop, so that no empty block is added
 	}
 }

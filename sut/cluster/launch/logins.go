@@ -35,11 +35,15 @@ func systemAccountOf(c *cluster.ServerConfig) string {
 	return cmp.Or(c.System, asString(c.Settings["system_account"]), asString(c.Settings["system"]), systemAccount)
 }
 
+// inOperatorMode reports whether accounts and users are defined in JWTs. The harness cannot add users then, and logs in
+// with the user's credentials files.
+func inOperatorMode(c *cluster.ServerConfig) bool { return c.Credentials != "" }
+
 // clientAccounts lists the accounts that the harness can log in to, except the system account. The default account
 // of the harness's clients comes first, and the rest are sorted.
 func clientAccounts(c *cluster.ServerConfig) []string {
 	others := slices.Sorted(maps.Keys(cloneBlock(c.Settings["accounts"])))
-	if c.Credentials != "" { // operator mode: accounts are in JWTs, and only those with a login are usable
+	if inOperatorMode(c) { // accounts are in JWTs, and only those with a login are usable
 		others = slices.Sorted(maps.Keys(c.Logins))
 	}
 	defaultAccount := cmp.Or(c.Account, globalAccount)
@@ -52,7 +56,7 @@ func clientAccounts(c *cluster.ServerConfig) []string {
 // configuration, and generated is the node's configuration that is being built from it.
 func (n Node) addLogins(generated settings, given *cluster.ServerConfig) {
 	switch {
-	case given.Credentials != "" || given.Token != "": // users come from JWTs, or a token rules out users
+	case inOperatorMode(given) || given.Token != "": // users come from JWTs, or a token rules out users
 		return
 	case given.Open && n.Spec.SystemKey != "":
 		// The user's clients need no credentials, but adding the system user below turns authentication on.

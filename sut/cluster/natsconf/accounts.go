@@ -14,6 +14,12 @@ import (
 // This file handles configurations whose accounts are defined in the file rather than in JWTs. It chooses the
 // account for the test clients (the harness's own clients) and prepares the configuration so that package launch
 // can add users for them.
+//
+// Both can change how nats-server treats the user's own clients. Adding the first user turns authentication on, which
+// locks out clients without credentials, and a single user and password cannot be combined with a users list.
+//
+// r.Account is the account that the user asked for, or "" to let this file choose. c.Account is the result, in which ""
+// means the global account.
 
 // Accounts that every nats-server has.
 const globalAccount, systemAccount = "$G", "$SYS"
@@ -21,14 +27,7 @@ const globalAccount, systemAccount = "$G", "$SYS"
 // chooseAccountAndLogin chooses the account that the test clients use, and how they log in. The user's own clients keep
 // their logins.
 func (r *reader) chooseAccountAndLogin(c *cluster.ServerConfig) error {
-	// nats-server also accepts a list of account names. Turn it into a block of empty accounts, to which users can
-	// be added.
-	if names, ok := c.Settings["accounts"].([]any); ok {
-		c.Settings["accounts"] = cluster.Settings{}
-		for _, name := range names {
-			asBlock(c.Settings["accounts"])[asString(name)] = cluster.Settings{}
-		}
-	}
+	convertAccountList(c.Settings)
 	auth := asBlock(c.Settings["authorization"]) // not a copy: changes apply to c.Settings
 	convertSingleUser(auth)
 	if err := r.chooseAccount(c); err != nil {
@@ -58,26 +57,41 @@ func (r *reader) chooseAccountAndLogin(c *cluster.ServerConfig) error {
 	return nil
 }
 
+// convertAccountList rewrites a list of account names, which nats-server also accepts, as a block of empty accounts,
+// to which users can be added.
+func convertAccountList(s cluster.Settings) {
+	names, ok := s["accounts"].([]any)
+	if !ok {
+		return
+	}
+	accounts := cluster.Settings{}
+	for _, name := range names {
+		accounts[asString(name)] = cluster.Settings{}
+	}
+	s["accounts"] = accounts
+}
+
 func isBcryptHash(s string) bool {
 	return strings.HasPrefix(s, "$2a$") || strings.HasPrefix(s, "$2b$") || strings.HasPrefix(s, "$2y$")
 }
 
 // admitAnonymous keeps the server open to clients that send no credentials, if the user's configuration accepts
-// them. Adding a user for the harness would otherwise lock those clients out.
+// them.
 func (r *reader) admitAnonymous(c *cluster.ServerConfig) {
 	s := c.Settings
 	hasUsers := slices.ContainsFunc(append(accountNames(s), ""), func(a string) bool { return len(usersOf(s, a)) > 0 })
+	inGlobalAccount := c.Account == ""
+	// r.settings is the user's original configuration, of which s has only the part that nodes may get.
+	logsInByCertificate := asBlock(r.settings["tls"])["verify_and_map"] == true
 	switch {
 	case s["no_auth_user"] != nil: // the user's configuration already admits them
-	case c.Account == "" && (!hasUsers || s["authorization"] == nil): // system users do not force a login
+	case inGlobalAccount && (!hasUsers || s["authorization"] == nil): // system users do not force a login
 		c.Open = true // clients need no credentials
 	case !hasUsers:
 		s["no_auth_user"] = "anonymous"
 		setInAccount(s, c.Account, "users", []any{cluster.Settings{"user": "anonymous"}})
 		r.note("no_auth_user is set: clients without credentials work in %s, which has no users", c.Account)
-	// r.settings is the user's original configuration. With verify_and_map, its clients log in by certificate
-	// alone.
-	case asBlock(r.settings["tls"])["verify_and_map"] == true:
+	case logsInByCertificate:
 		for _, user := range usersOf(s, c.Account) {
 			if name := asString(asBlock(user)["user"]); name != "" {
 				s["no_auth_user"] = name
@@ -109,32 +123,39 @@ func convertSingleUser(auth cluster.Settings, extraKeys ...string) {
 // account, preferring accounts with JetStream. It leaves c.Account empty for the global account, which has
 // JetStream only if the configuration defines no account other than the system account.
 func (r *reader) chooseAccount(c *cluster.ServerConfig) error {
-	s, system := c.Settings, cmp.Or(c.System, systemAccount)
+	s := c.Settings
+	requested := r.Account
+	system := cmp.Or(c.System, systemAccount)
 	lacksJetStream := func(name string) bool { return !enabled(accountOf(s, name)["jetstream"]) }
-	candidates := slices.DeleteFunc(accountNames(s), func(name string) bool { return name == system })
-	withJetStream := slices.DeleteFunc(slices.Clone(candidates), lacksJetStream)
-	switch {
-	case !lacksJetStream(system) && !r.Leaf: // a leaf node needs no JetStream
+	if !lacksJetStream(system) && !r.Leaf { // a leaf node needs no JetStream
 		return fmt.Errorf("nats-server does not start with JetStream in the system account %s", system)
-	case len(candidates) == 0 && cmp.Or(r.Account, globalAccount) == globalAccount:
+	}
+	candidates := slices.DeleteFunc(accountNames(s), func(name string) bool { return name == system })
+	if len(candidates) == 0 && (requested == "" || requested == globalAccount) {
 		return nil
-	case r.Account == system && accountOf(s, system) != nil:
+	}
+	switch {
+	case requested == system && accountOf(s, system) != nil:
 		return fmt.Errorf("%s is the system account, which cannot have streams: remove 'account'", system)
 	case len(candidates) == 0:
-		return fmt.Errorf("there is no account %s: the file has no accounts", r.Account)
-	case r.Account != "" && !slices.Contains(candidates, r.Account):
-		return fmt.Errorf("there is no account %s; it has %s", r.Account, strings.Join(accountNames(s), ", "))
-	case len(withJetStream) > 0:
+		return fmt.Errorf("there is no account %s: the file has no accounts", requested)
+	case requested != "" && !slices.Contains(candidates, requested):
+		return fmt.Errorf("there is no account %s; it has %s", requested, strings.Join(accountNames(s), ", "))
+	}
+
+	withJetStream := slices.DeleteFunc(slices.Clone(candidates), lacksJetStream)
+	if len(withJetStream) > 0 {
 		candidates = withJetStream
 	}
 	byRank := func(a, b string) int { return accountRank(s, a) - accountRank(s, b) }
-	c.Account = cmp.Or(r.Account, slices.MaxFunc(candidates, byRank))
-	if r.Account == "" && len(candidates) > 1 {
+	c.Account = cmp.Or(requested, slices.MaxFunc(candidates, byRank))
+	if requested == "" && len(candidates) > 1 {
 		r.note("streams and test clients are in the account %s, one of %d; 'account' chooses another",
 			c.Account, len(candidates))
 	}
-	// With a default_js_domain, the account uses the JetStream of another domain.
-	if len(withJetStream) == 0 && !r.Leaf && asString(asBlock(s["default_js_domain"])[c.Account]) == "" {
+
+	usesOtherDomain := asString(asBlock(s["default_js_domain"])[c.Account]) != ""
+	if len(withJetStream) == 0 && !r.Leaf && !usesOtherDomain {
 		setInAccount(s, c.Account, "jetstream", "enabled")
 		r.note("accounts.%s.jetstream is turned on: no account has it, and the test needs it", c.Account)
 	}

@@ -14,7 +14,8 @@ import (
 )
 
 // The chaos binary embeds the source that it was built from, so that it can build membershipd and the simulated
-// harness outside a git clone. This file holds that source and compares it with a tree on disk.
+// harness outside a git clone. This file holds that source and compares it with a tree on disk, which
+// detects both a clone that has changed since chaos was built and a damaged copy of the source in the cache.
 
 // embeddedSource is the part of the module's source that builds need, or nil if this binary embeds none.
 var embeddedSource fs.FS
@@ -50,15 +51,19 @@ func firstDifferingFile(tree string) string {
 	onDisk := os.DirFS(tree)
 	found := ""
 	_ = fs.WalkDir(embeddedSource, ".", func(name string, d fs.DirEntry, _ error) error { // in memory: cannot fail
-		names := []string{name}
-		if d.IsDir() && name != "." {
-			names, _ = fs.Glob(onDisk, path.Join(name, "[a-z]*.go")) // the pattern is well-formed
-		} else if d.IsDir() || pin.HasChanges() && (name == "go.mod" || name == "go.sum") {
-			return nil
+		var files []string
+		switch isModFile := name == "go.mod" || name == "go.sum"; {
+		case name == ".": // files that were added to the root directory do not count
+		case d.IsDir():
+			// The walk visits only embedded files, so list the directory on disk to find the added ones.
+			files, _ = fs.Glob(onDisk, path.Join(name, "[a-z]*.go")) // the pattern is well-formed
+		case isModFile && pin.HasChanges():
+		default:
+			files = []string{name}
 		}
-		for _, n := range names {
-			if !strings.HasSuffix(n, "_test.go") && !matchesEmbedded(onDisk, n) {
-				found = n
+		for _, file := range files {
+			if !strings.HasSuffix(file, "_test.go") && !matchesEmbedded(onDisk, file) {
+				found = file
 				return fs.SkipAll
 			}
 		}
