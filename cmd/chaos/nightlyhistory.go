@@ -16,8 +16,9 @@ import (
 // This file finds the earlier builds that 'chaos nightly' needs. The main one is the baseline: the last build that
 // passed a whole nightly run. The random search for failures (--explore) and the failover times are compared with it.
 //
-// Earlier builds are compiled from git, and a CI checkout often lacks their commits. The policy of the deploy gate,
-// which decides whether a build may be released, says whether the run may go on without them.
+// Earlier builds are compiled from git, and a CI checkout often lacks their commits. If n.plan, the list of builds to
+// test, names such a commit, the run fails. For the baseline and the last release, n.policy decides. It is the policy
+// of the deploy gate, the check that a build must pass to be released.
 
 const noBaselineWarning = "The search compares the build with itself, so only data loss counts as a finding."
 
@@ -52,12 +53,12 @@ func (n *nightlyRun) checkHistory(ctx context.Context) error {
 // source is unpacked into scratch, which must be an empty directory.
 func (n *nightlyRun) chooseBaseline(ctx context.Context, scratch string) error {
 	if n.exploreDuration == 0 {
-		compares := slices.ContainsFunc(n.plan, func(c nightly.Column) bool { return c.FailoverRounds > 0 })
+		comparesFailover := slices.ContainsFunc(n.plan, func(c nightly.Column) bool { return c.FailoverRounds > 0 })
 		// The policy asks for a search against the baseline, so a failover comparison alone does not satisfy it.
 		if err := n.requireBaseline(); err != nil {
 			return err
 		}
-		if !compares {
+		if !comparesFailover {
 			return nil // without a search or a failover comparison, nothing uses the baseline
 		}
 	}
