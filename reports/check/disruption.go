@@ -10,11 +10,13 @@ import (
 )
 
 // This file implements the checker Disruption, which tells from a run's history how much the clients noticed of a
-// period such as a rolling restart.
+// period such as a rolling restart. A violation collects the occurrences of one kind of failure, and a figure is a
+// named number in the result.
 //
-// A slow test machine could cause the same symptoms. So each failure that consists of waiting carries the period of
-// that wait, as in withDelays(abandonedWaitDelay(span)), and a stall of the machine in that period can make the
-// result inconclusive instead (stalled.go).
+// A slow test machine could cause the same symptoms. So an occurrence records with withDelays when the client was
+// waiting. If stalls of the machine explain every occurrence, the result is inconclusive instead of a failure
+// (stalled.go). A wait that exceeded a limit is an overrunDelay, and a wait that never succeeded is an
+// abandonedWaitDelay.
 
 // promiseUndisturbed is the guarantee that a report quotes when too many calls fail.
 const promiseUndisturbed = "The scenario's own bound: no more calls of clients fail than the claim allows."
@@ -30,7 +32,7 @@ const promiseUndisturbed = "The scenario's own bound: no more calls of clients f
 type Disruption struct {
 	Window  Window   `json:"window"`
 	Clients []string `json:"clients,omitempty"` // client name prefixes; empty means all
-	// Settled is the part of the window in which each client must have a success.
+	// Settled is the part of the window in which the disruption should be over, so each client must have a success.
 	Settled   Window `json:"settled"`
 	None      bool   `json:"none,omitempty"`       // no call may fail, and no connection may end
 	MaxFailed int    `json:"max_failed,omitempty"` // maximum number of failed calls; 0 means no limit
@@ -120,7 +122,8 @@ func (c Disruption) judgeClients(h *history.History) (judgement, error) {
 		j.violations = append(j.violations, c.longWaits(h, clients, window))
 	}
 	if c.OrderOf != "" {
-		c.addOrder(&j, c.overtaken(h, window))
+		reordered := c.overtaken(h, window)
+		c.addOrder(&j, reordered)
 	}
 	return j, nil
 }

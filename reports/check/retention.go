@@ -16,8 +16,9 @@ import (
 // and the earliest time at which a limit may have removed it. Its sequence is 0 if no client saw it.
 //
 // There are three kinds of evidence. The read-back, or drain, is what the stream held after the workload; its messages
-// are the items. An inventory lists the sequences that the stream held at one moment of the run. A lookup is a
-// client's request for the first message at or after some sequence.
+// are the items. An inventory lists the sequences that the stream held at one moment of the run. A lookup is a client's
+// request for the first message at or after some sequence. The limits come from s.Configs, the stream's configurations
+// over time, and the byte count from s.Final, the last stream info.
 
 // CodeExpiredLate means that a message outlived max_age or its TTL.
 const CodeExpiredLate = "expired-late"
@@ -105,13 +106,14 @@ func (c Retention) judge(h *history.History) (judgement, error) {
 	for _, e := range s.Entries {
 		rule := slices.IndexFunc(removals, func(r removalRule) bool { return e.Seq != 0 && r.due(e) })
 		inventory, outlived := s.HeldAfterExpiry(e)
+		limitMayApply := e.KeptUntil <= s.ReadBack.At
 		switch {
 		case rule >= 0 && e.InReadBack:
 			removals[rule].add(entryMoment(e), "%q (%s) is still at sequence %d", e.Value, e.Subject, e.Seq)
 		case outlived:
 			late.add(atTime(inventory.At), "%q was at sequence %d when it was %.1f s old", e.Value, e.Seq,
 				seconds(inventory.Asked-e.Stored.To))
-		case e.SurelyStored && !e.InReadBack && (rule >= 0 || e.KeptUntil <= s.ReadBack.At): // a rule or a limit removed it
+		case e.SurelyStored && !e.InReadBack && (rule >= 0 || limitMayApply): // rightly gone
 			removed++
 		}
 	}
@@ -287,10 +289,10 @@ func (rb readback) replace(h *history.History, items []history.Item) {
 	h.Drains = append(slices.Clone(h.Drains), d)
 }
 
-// changeLookup returns a corruption that appends a modified copy of the last or first lookup made
-// in a stable period. f rewrites the lookup's result for an entry, and reports whether the new
-// result is a violation.
-func (c Retention) changeLookup(f func(*ledger.Stream, *ledger.Entry, *history.Op) bool) corruptFunc {
+// changeLookup returns a corruption that appends a modified copy of the last or first lookup made while no fault
+// disturbed the cluster. rewrite changes the lookup's result for an entry, and reports whether the new result is a
+// violation.
+func (c Retention) changeLookup(rewrite func(*ledger.Stream, *ledger.Entry, *history.Op) bool) corruptFunc {
 	return func(h *history.History, rng *rand.Rand) string {
 		s, err := ledgerOf(h, c.Target)
 		if err != nil {
@@ -304,8 +306,9 @@ func (c Retention) changeLookup(f func(*ledger.Stream, *ledger.Entry, *history.O
 		}
 		// The last lookup is the most likely to follow an expiry, and the first to precede one.
 		for _, op := range []history.Op{lookups[len(lookups)-1], lookups[0]} {
-			if i := pick(rng, s.Entries, func(e **ledger.Entry) bool { return (*e).Seq != 0 && f(s, *e, &op) }); i >= 0 {
-				f(s, s.Entries[i], &op) // pick has left op rewritten for whichever entry it tried last
+			violates := func(e **ledger.Entry) bool { return (*e).Seq != 0 && rewrite(s, *e, &op) }
+			if i := pick(rng, s.Entries, violates); i >= 0 {
+				rewrite(s, s.Entries[i], &op) // pick has left op rewritten for whichever entry it tried last
 				addOp(h, op)
 				return fmt.Sprintf("changed what a lookup found at sequence %d", op.Prev)
 			}

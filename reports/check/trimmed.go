@@ -14,18 +14,20 @@ import (
 // put at 1 s, and lacks the key at 60 s. KVDurable would report a loss. Trimmed shows it the put as timed out
 // instead, and a put that timed out need not have been stored.
 //
-// What may have been removed comes from the stream's ledger, which package ledger derives from the history. The
-// ledger has one entry for each message that may have been stored, with the times from which the stream's limits may
-// have removed it. The read-back is what the stream held after the workload.
+// What may have been removed comes from the stream's ledger, which package ledger derives from the history. The ledger
+// has one entry for each message that may have been stored. A limit or an operator may have removed the message from
+// the time KeptUntil on. TrimmableAt, which MayBeTrimmed tests, is the same time except that it ignores the stream's
+// initial max_msgs_per_subject: that is a bucket's history length, which the KV checkers allow for themselves. The
+// read-back is what the stream held after the workload.
 
 // Trimmed adapts a checker that assumes nothing is ever removed to a stream with limits or operator
 // actions.
 //
-// The inner checker receives a modified view of the history, in which an acked write that may have
-// been removed has an unknown outcome. Checkers allow such a write to be either present or absent,
-// so a legitimate removal is not reported as a loss. A limit that the run never reached changes
-// nothing. If messages may have been removed and the inner checker is not one that Trimmed
-// supports, the result is inconclusive.
+// The inner checker receives a view of the history that is modified so that a legitimate removal is not reported as a
+// loss. For [KVDurable] and [WorkQueue], an acked write that may have been removed gets an unknown outcome, and so may
+// be either present or absent. The method view has the rules for the other supported checkers. A limit that the run
+// never reached changes nothing. If messages may have been removed and the inner checker is not supported, the result
+// is inconclusive.
 type Trimmed struct {
 	Stream string `json:"stream"` // as in Metadata.Target
 	Check  Spec   `json:"check"`
@@ -56,7 +58,7 @@ func (c Trimmed) judge(h *history.History) (judgement, error) {
 	if watchers, ok := inner.(Consumers); ok {
 		j = watchers.withRemovedRevisions(s, j)
 	}
-	if view == h { // no ack was hidden
+	if view == h { // the history needed no modification
 		return j, nil
 	}
 	j.figures = withExcused(j.figures, s, view)
@@ -93,7 +95,7 @@ func withEarlierLosses(s *ledger.Stream, inner Checker, j judgement) judgement {
 		j.violations = append([]*violation{missing}, j.violations...)
 	}
 	j.figures = append(j.figures, firstMissedFigure(s)...)
-	return withStreamFailures(s, j)
+	return withStreamFailures(s, j) // adds any disappearance or rollback of the stream
 }
 
 // withExcused adds the acks that the view hid back to the "acked" figure, and appends figures for
@@ -117,7 +119,7 @@ func withExcused(figures []Figure, s *ledger.Stream, view *history.History) []Fi
 	return append(figures, excusedFigures(s.CountAbsences(func(e *ledger.Entry) bool { return all[e.Value] }))...)
 }
 
-// isTooFew reports whether err was created by [tooFew].
+// isTooFew reports whether err was created by [tooFew], and so says that there is too little evidence for a verdict.
 func isTooFew(err error) bool {
 	few, ok := errors.AsType[*insufficient](err)
 	return ok && few.missingShare > 0

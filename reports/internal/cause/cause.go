@@ -11,16 +11,18 @@
 //
 //   - Each witness of a failed claim or warning becomes an event, and so does each exit of an instance
 //     that a failure concerns (events.go).
-//   - Each event is linked to the earliest event that explains it (rules.go).
+//   - Each event is linked to the earliest event that explains it (rules.go). A warning is chosen only
+//     if no failure or exit explains the event.
 //   - A failure is a consequence only if all of its events are explained. It then joins the [Chain] of
 //     its first event's root. Otherwise it starts a chain.
 //   - Each root gets an [Exposure]: the faults that a report may name for it (faults.go).
 //
 // # Terms
 //
-// A finding is a failed claim, which is also called a failure, or a warning. A witness is one piece of
-// a finding's evidence. A message is identified by its request value or rule key, and its trail is its
-// publishes, deliveries and acks. Package conduct defines the terms for applications.
+// A claim is a checked statement about the run, and a failure is a claim that failed. A finding is a failure or a
+// warning, and a witness is one piece of its evidence. An instance is one replica of the user's application. A message
+// is identified by the unique value of the request that caused it, or by the key that a 'follows' rule names. Its trail
+// is its publishes, deliveries and acks.
 //
 // # Invariants
 //
@@ -28,8 +30,9 @@
 // failures, and each failure is in exactly one chain.
 //
 // Closeness in time is not enough for a link. Both events must concern the same stream, instance or
-// message, unless one concerns the whole cluster or the whole application. An event explains only
-// events of a later kind, which rules out cycles.
+// message, unless one concerns the whole cluster or the whole application. The kinds of event are ordered from causes,
+// such as a server crash, to symptoms, such as an unavailable application. An event explains only events of a later
+// kind, which rules out cycles.
 package cause
 
 import (
@@ -50,7 +53,7 @@ const (
 // A Finding is a failed claim, or a claim's warning.
 type Finding struct {
 	ID      string
-	OfApp   bool
+	OfApp   bool // the claim is about the application, not the cluster
 	Warning bool // a warning may explain a failure, but is not listed in Chain.Failures
 	Spec    check.Spec
 	Result  check.Result
@@ -68,7 +71,7 @@ type Chain struct {
 	// failure or a warning.
 	Finding int
 	Witness check.Witness
-	// Unexplained is set if another event explains the first failure only in part. It is that failure's
+	// Unexplained is set if the first witness of Failures[0] has a cause, but some other witness has none. It is the
 	// first witness without a cause.
 	Unexplained check.Witness
 	Exposure    Exposure

@@ -10,7 +10,8 @@ import (
 //
 // For example, a producer numbers its messages with a counter, restarts, and counts from 1 again. The
 // stream acks the new messages as duplicates and discards them. Conversely, a worker that gives each
-// result a random ID stores a second result when its input is redelivered.
+// result a random ID stores a second result when its input is redelivered. findIDCollisions detects the first mistake,
+// and findSurplusResults the second.
 //
 // A proxy between the application and NATS records each publish attempt, and a message here is all attempts with one
 // Nats-Msg-Id. Two things identify a message better than its payload, if it has them: the unique values of the
@@ -18,8 +19,8 @@ import (
 
 // findIDCollisions finds new messages that a stream discarded as duplicates. A different payload alone
 // is only a warning, since a retry may have a new timestamp. A collision is proven by a different
-// request value or key, or by a process that reuses a series of another process's IDs. Both series must
-// span two seconds, which a burst of retries after a restart would not.
+// request value or key, or by a process that reuses at least minOccurrences IDs of another process. The original
+// publishes and the reuses must each span two seconds, which a burst of retries after a restart would not.
 func (df duplicateFinder) findIDCollisions(rep *Report, messages []*message) {
 	proven := rep.newFailure("id-collision",
 		"new {message|messages} {was|were} discarded because an earlier message had the same id", fixUniqueID)
@@ -50,7 +51,8 @@ func (df duplicateFinder) findIDCollisions(rep *Report, messages []*message) {
 			min(originalsSpan, reusesSpan) >= 2*second
 		for _, c := range *collisions {
 			finding := likely
-			if _, known := sameCause(c.original, c.reuse); known || reusesSeries { // if known, isNewMessage found them different
+			// If they can be compared by request value or key, isNewMessage has found them different.
+			if _, known := sameIdentity(c.original, c.reuse); known || reusesSeries {
 				finding = proven
 			}
 			finding.addAt(placeOf(c.reuse),
@@ -64,10 +66,10 @@ func (df duplicateFinder) findIDCollisions(rep *Report, messages []*message) {
 // ID.
 func (df duplicateFinder) isNewMessage(first, previous, x *traffic) bool {
 	why, _ := df.explain(previous, x)
-	if same, known := sameCause(first, x); known {
+	if same, known := sameIdentity(first, x); known {
 		return !same
 	}
-	// x is new unless something, such as a retry or a redelivery, explains it as a repeat by the same process.
+	// x is new unless it may be a retry of previous, or may result from a redelivery of the same input.
 	return why == intentional || why == otherProcess
 }
 
@@ -75,9 +77,9 @@ func differs(a, b *traffic) bool {
 	return a.Subject != b.Subject || payloadDigest(a) != payloadDigest(b)
 }
 
-// sameCause compares two messages by their request values, or else by their rule keys. known is false
+// sameIdentity compares two messages by their request values, or else by their rule keys. known is false
 // if they cannot be compared by either.
-func sameCause(a, b *traffic) (same, known bool) {
+func sameIdentity(a, b *traffic) (same, known bool) {
 	switch {
 	case len(a.Values) > 0 && len(b.Values) > 0:
 		return slices.Equal(a.Values, b.Values), true

@@ -12,7 +12,8 @@ import (
 //
 // A program that is done with a consumer unsubscribes, deletes the consumer or closes the connection. A program that
 // gives up at an error cleans up with the same calls. A stop during a fault therefore proves no mistake, unless the
-// tap saw the consumer report an error right before it. Whether a rule needs the reader is checked in abandoned.go.
+// consumer reported an error right before it, or the reader had already been missing messages outside faults.
+// abandoned.go checks whether one of the user's 'follows' rules still needs the reader.
 //
 // The evidence is the traffic recorded by the tap, a proxy between the application and NATS. A reader is a
 // subscription, a consumer or a watcher.
@@ -48,7 +49,9 @@ func (r *Run) endingOf(rd *reader) (how ending, stop *traffic) {
 	if atError || silentOutsideFaults > semantics.AppLastMessages {
 		return fellSilent, stop
 	}
-	if endedOnlyReader { // unrelated errors rarely end a watcher, so a delivery since the fault excuses it
+	// A program rarely ends just one watcher or subscription because of an unrelated error. So if that reader got a
+	// message after the fault ended, the stop counts as deliberate even during the recovery period.
+	if endedOnlyReader {
 		unstable = r.faultTimesFor(stop.Instance, 0)
 	}
 	if unstable.Overlap(between(min(lastDeliveryAt, stop.At), stop.At)) {
@@ -88,7 +91,7 @@ func (r *Run) stopOf(rd *reader) (stop *traffic, atError bool) {
 		switch {
 		case x.Kind == history.AppRequest && ofCurrent: // a pull
 			stop = nil
-		case !sameProcess || process.endedBy != "": // only its own process counts, if that ran to the end
+		case !sameProcess || process.endedBy != "": // only the reader's process can stop it, and only if it never exited
 		case recreates && x.At > rd.lastDelivery.At:
 			replace(name)
 		case x.Kind == history.AppConsumer && !ofCurrent: // the server has described another consumer

@@ -15,7 +15,8 @@ import (
 //
 // In an unstable period, the time around a fault or restart, an inventory may come from a deposed leader, which lacks
 // the newest messages and may still have removed ones. That leader has stored every sequence up to its last one,
-// though, so a gap below that sequence is evidence at any time.
+// though, so a missing message below that sequence is evidence at any time. The exceptions are that the stream may have
+// been deleted in between, or that writers whom the history does not record may have replaced the message.
 
 // isCurrent reports whether an inventory found the stream and cannot have come from a deposed
 // leader.
@@ -23,7 +24,8 @@ func (s *Stream) isCurrent(v history.Inventory) bool {
 	return v.Status == history.StreamFound && !s.Unstable(span(v.Asked, v.At))
 }
 
-// findMissedInInventories notes when an inventory first lacked each published entry.
+// findMissedInInventories notes when an inventory first lacked each entry that was published directly to the stream,
+// and was gone when the stream was read back at the end of the run.
 func (s *Stream) findMissedInInventories() {
 	if len(s.Inventories) == 0 {
 		return
@@ -54,8 +56,8 @@ func (s *Stream) findMissedInInventories() {
 // messages of at most one subject, unless it rolls up the whole stream.
 func (s *Stream) othersMayHaveReplaced(lacking []*Entry, v history.Inventory) bool {
 	rollsUp := s.Configs.Ever(wholeRun, func(c *streamConfig) bool { return c.AllowRollup })
-	replaces := rollsUp || s.Configs.Ever(wholeRun, semantics.MaxPerSubject.IsSet)
-	if !replaces || !s.HasOtherWriters() {
+	newMessagesEvict := rollsUp || s.Configs.Ever(wholeRun, semantics.MaxPerSubject.IsSet)
+	if !newMessagesEvict || !s.HasOtherWriters() {
 		return false
 	}
 	subjects := map[string]bool{}
@@ -77,19 +79,19 @@ func (s *Stream) othersMayHaveReplaced(lacking []*Entry, v history.Inventory) bo
 		return true // the oldest remaining message may be another writer's rollup of the whole stream
 	}
 	// Otherwise each subject needs its own unknown message, stored after the oldest missing one.
-	unexplained := len(subjects)
-	for seq := oldest + 1; seq <= v.Last && unexplained > 0; seq++ {
+	needed := len(subjects)
+	for seq := oldest + 1; seq <= v.Last && needed > 0; seq++ {
 		if isUnknown(seq) {
-			unexplained--
+			needed--
 		}
 	}
-	return unexplained == 0
+	return needed == 0
 }
 
 // HeldAfterExpiry returns the first current inventory taken after an entry must have expired, and reports
 // whether that inventory still holds the entry.
 func (s *Stream) HeldAfterExpiry(e *Entry) (history.Inventory, bool) {
-	if len(s.Inventories) == 0 || e.rolledBack {
+	if len(s.Inventories) == 0 || e.rolledBack { // after a rollback, another message may have the sequence
 		return history.Inventory{}, false
 	}
 	due := s.expiredBy(e)

@@ -92,10 +92,10 @@ func (s *Stream) mayStartOver(e *Entry, during Span) bool {
 	if l == nil {
 		return false
 	}
-	unedited := func(src semantics.Source) bool {
+	sameStart := func(src semantics.Source) bool {
 		return l.matches(src) && src.StartSeq == l.StartSeq && src.StartTime == l.StartTime
 	}
-	hasLink := func(c *streamConfig) bool { return slices.ContainsFunc(c.Origins(), unedited) }
+	hasLink := func(c *streamConfig) bool { return slices.ContainsFunc(c.Origins(), sameStart) }
 	added := slices.IndexFunc(s.Configs, func(v version[streamConfig]) bool {
 		return v.config != nil && hasLink(v.config)
 	})
@@ -105,21 +105,22 @@ func (s *Stream) mayStartOver(e *Entry, during Span) bool {
 
 // crashes returns the times in which a node may have forgotten what the stream, or a copy that feeds it, had copied.
 func (s *Stream) crashes() semantics.Spans {
-	// Collect the traits of the faults that can cause this. With memory storage, a clean stop is enough.
+	// Any fault that loses unsynced writes or stored data can cause this. With memory storage, so can any fault that ends
+	// the process.
 	traits := semantics.LosesBuffers | history.FaultLosesData
 	for _, o := range s.Streams {
-		// The other stream matters if s copies from it, directly or not, and it is a copy too. No chain of copies is
-		// longer than the number of streams.
-		feeds := o == s || len(o.Links) > 0 && s.reaches(o, len(s.Streams))
-		if feeds && o.Configs.Latest().Storage == "memory" {
+		// A duplicate can arise in s itself, or in any upstream stream that is a copy too. The number of streams bounds the
+		// length of the chain that s.reaches follows.
+		mayDuplicate := o == s || len(o.Links) > 0 && s.reaches(o, len(s.Streams))
+		if mayDuplicate && o.Configs.Latest().Storage == "memory" {
 			traits |= history.FaultEndsProcess
 		}
 	}
 	times := semantics.FaultsWith(s.History, traits)
 	for _, e := range s.History.Events {
 		abrupt := e.Name == semantics.NodeKilled || e.Name == semantics.NodeWiped
-		emptied := e.Name == semantics.NodeStarted && traits.Has(history.FaultEndsProcess)
-		if e.Kind == "node" && (abrupt || emptied) {
+		memoryEmptied := e.Name == semantics.NodeStarted && traits.Has(history.FaultEndsProcess)
+		if e.Kind == "node" && (abrupt || memoryEmptied) {
 			times = append(times, span(e.At, e.At))
 		}
 	}

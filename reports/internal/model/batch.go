@@ -18,7 +18,10 @@ import (
 // A fast batch is not atomic, so its messages stay "maybe stored", and only the final ack is
 // checked.
 //
-// Each publish is a call, whose effect is yes, no or maybe (for example after a timeout).
+// Each publish is a call. Its Outcome says only what the client saw, and tookEffect says whether the message was
+// stored: yes, no or maybe (for example after a timeout). If it was stored, that happened within c.applied and
+// by effectDeadline, and all nodes knew of it by propagatedBy. An observation is a client's sighting of a message at a
+// sequence. The checks report a violation by calling require with a false condition.
 
 var (
 	batchPartial = &Rule{"batch-not-atomic",
@@ -143,7 +146,8 @@ func (m *model) resolveFastBatch(b *batch) {
 	acked := b.commit != nil && b.commit.tookEffect == yes && b.commit.ack.Count == uint64(len(b.sent))
 	for _, c := range b.sent {
 		c.skipsPublishRules = true
-		if c.Outcome != history.Failed && (!acked || c != b.commit) {
+		keepsAck := acked && c == b.commit
+		if c.Outcome != history.Failed && !keepsAck {
 			c.tookEffect = maybe
 			c.applied = since(c.Invoke)
 			c.ack = pubAck{}
@@ -219,6 +223,7 @@ func (s *stream) observeWholeBatch(b *batch, firstSeq uint64, seen observation) 
 func (s *stream) checkFastBatches() {
 	for _, b := range s.batches {
 		acked := b.commit != nil && b.commit.tookEffect == yes
+		// A stream with an unknown past, such as a restored one, may have messages that its own calls do not explain.
 		if !b.fast || !acked || !slices.Contains(s.calls, b.commit) || s.mayHaveUnknownPast {
 			continue
 		}

@@ -13,8 +13,12 @@ import (
 // even if the ack was lost.
 //
 // The model has an entry for each stream sequence. Acks link most entries to their publishes, and the payloads that
-// clients read back (observations) link the rest. A publish is placed once it is linked to an entry. The checks
-// report a violation by calling require with a false condition.
+// clients read back (observations) link the rest. A publish is placed once it is linked to an entry. The checks report
+// a violation by calling require with a false condition.
+//
+// A stream value stands for one incarnation, from a creation of the stream to its deletion. It has mayHaveUnknownPast
+// set if it may continue an earlier incarnation, as after a restore. Counter increments, schedules and unconfirmed
+// batch messages have skipsPublishRules set, and are not compared with the stored message.
 
 // serverMayRewrite reports whether the server may change or drop the header before it stores a
 // message.
@@ -65,7 +69,7 @@ func (s *stream) compareWithObservations(e *entry, x observation) {
 	sameSubject := x.Subject == prev.Subject || x.Subject == "" || prev.Subject == ""
 	samePayload := x.noPayload || prev.noPayload || x.Data == prev.Data && x.Padding == prev.Padding
 	same := sameSubject && samePayload
-	// compareWithPublish has already reported any difference, except for special publishes such as counter increments.
+	// compareWithPublish has already reported any difference, unless the publish is unknown or skips its rules.
 	comparedWithPublish := e.hasPlainPublish()
 	if s.require(sequenceReused, same || comparedWithPublish, evidence,
 		"%v gave two different messages for sequence %d.", s, e.seq) {
@@ -89,7 +93,8 @@ func (s *stream) matchPublishesByPayload() {
 	}
 	for _, e := range s.entries {
 		i := slices.IndexFunc(e.observations, func(x observation) bool { return !x.noPayload && x.Data != "" })
-		// Count the rules that checkUnexplainedMessage would report if this message had no publish.
+		// The report says how often each rule was checked. Every observed payload is a check of these three rules, which
+		// checkUnexplainedMessage reports if the message has no publish.
 		if i >= 0 {
 			s.countCheck(neverSent)
 			s.countCheck(refusedStored)
@@ -125,14 +130,14 @@ func (s *stream) matchPublishesByPayload() {
 // incarnation, or generated or rewritten by the server.
 func (s *stream) mayBeGenerated(x observation) bool {
 	republished := x.Get("Nats-Stream") != "" && x.Get("Nats-Stream") != s.name
-	sourced := x.noHeaders || x.Get("Nats-Stream-Source") != ""
-	isSpecial := func(c *call) bool { return c.skipsPublishRules }
+	mayBeSourced := x.noHeaders || x.Get("Nats-Stream-Source") != ""
+	skipsRules := func(c *call) bool { return c.skipsPublishRules }
 	generates := func(c *streamConfig) bool {
-		return c.Mirror != nil || c.AllowCounter || len(c.Sources) > 0 && sourced
+		return c.Mirror != nil || c.AllowCounter || len(c.Sources) > 0 && mayBeSourced
 	}
 	scheduled := x.Get(schedulerHeader) != ""
 	return s.mayHaveUnknownPast || republished || scheduled ||
-		slices.ContainsFunc(s.publishesByPayload[x.Data], isSpecial) || s.configs.ever(wholeRun, generates)
+		slices.ContainsFunc(s.publishesByPayload[x.Data], skipsRules) || s.configs.ever(wholeRun, generates)
 }
 
 // checkUnexplainedMessage reports the violation for a stored message that matches no ack and no

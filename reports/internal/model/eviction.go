@@ -7,14 +7,15 @@ import (
 )
 
 // This file works out when max_msgs, max_bytes and max_msgs_per_subject may have evicted a message, and when they must
-// have. Other checks report a message that is missing before the first time, or present after the second.
+// have. Other checks report a message that is missing before it may be evicted, or present after it must have been.
 //
 // The two bounds use opposite assumptions. A limit may evict a message if enough newer messages may be present, and
 // must evict it if enough newer messages are certainly present. For example, with max_msgs 2 and the acked messages 1
 // and 2, a third publish that times out allows the removal of message 1. A third publish that is acked requires it.
 //
 // The input is a recorded test run, so times and sizes are certain only as ranges. An entry is what the model knows
-// about one sequence: its message was stored within e.stored, and removed within e.removed.
+// about one sequence: its message was stored within e.stored, and removed within e.removed. Likewise, a version v of
+// the configuration took effect within v.applied, and had reached all nodes by v.setBy.propagatedBy.
 
 // weight returns what e counts toward limit l: its size, or 1.
 func weight(l limit, e *entry) amount {
@@ -148,7 +149,8 @@ func allowOverflow(present []*entry, l limit, v version[streamConfig], updated b
 		room -= weight(l, e).Most
 		if room < 0 {
 			e.allowEviction(window, newest.seq)
-			e.noteEvictionContext(window.From, room+overdue < 0)
+			limitReached := room+overdue < 0
+			e.noteEvictionContext(window.From, limitReached)
 		}
 		if e.expirySpan.From < newest.stored.From {
 			overdue += weight(l, e).Most
@@ -166,8 +168,8 @@ func (e *entry) noteEvictionContext(from int64, limitReached bool) {
 	}
 }
 
-// noteTailEvictions records which of the present entries limit l may evict to make room for unknown
-// messages after the last entry, which may exist from s.unknownTailSince on.
+// noteTailEvictions records which of the present entries limit l may evict to make room for messages after the last
+// known entry. Such messages may have been stored from the time s.unknownTailSince on.
 func (s *stream) noteTailEvictions(present []*entry, l limit) {
 	room := int64(forever)
 	for _, c := range s.configs.during(since(s.unknownTailSince)) {

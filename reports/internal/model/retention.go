@@ -7,7 +7,7 @@ import (
 )
 
 // This file works out when an interest or work queue stream may and must remove a message because of its consumers.
-// Other checks report a message that is missing before the first time, or present after the second.
+// Other checks report a message that is missing before it may be removed, or present after it must have been.
 //
 // A work queue may remove a message once any consumer is done with it, and an interest stream once all are. For
 // example, if two consumers of an interest stream send their acks at 3s and 5s, the message may be gone from 5s on.
@@ -89,13 +89,15 @@ func (c *consumer) knownBy(x *call) int64 {
 	return x.propagatedBy
 }
 
-// allowsRemovalSince returns the earliest time at which the consumer may let its stream remove e. A
-// message that has reached max_deliver stays in the stream, but a purge or a reset makes the
-// consumer forget that.
+// allowsRemovalSince returns the earliest time at which the consumer may let its stream remove e. Normally that is when
+// e may have been acked, terminated or skipped.
+//
+// A message that has reached max_deliver (is exhausted) stays in the stream only while the consumer remembers it. That
+// is relied on only with explicit acks, on nats-server 2.11 or later, and if neither a purge nor a loss of the
+// consumer's state occurred. Otherwise a message that may be exhausted may be removed at any time.
 func (c *consumer) allowsRemovalSince(e *entry) int64 {
 	isPurge := func(x *call) bool { return x.api == apiPurge }
 	acksExplicitly := func(x *consumerConfig) bool { return x.AckPolicy == semantics.AckExplicit }
-	// Before nats-server 2.11, or after a loss of its state, a consumer is not trusted to remember it either.
 	keepsExhausted := c.hasConsistentState() && len(c.stateLosses) == 0 &&
 		!slices.ContainsFunc(c.stream.calls, isPurge) && c.always(acksExplicitly)
 	if last, _ := c.lastAuditInfo(); !keepsExhausted && c.mayHaveExhausted(e, last) {

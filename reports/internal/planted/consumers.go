@@ -14,7 +14,8 @@ import (
 // delivery of one message, as if the consumer had skipped that message.
 //
 // The history has two kinds of traffic: that of the harness's test clients, and that of the application, the user's
-// program under test. A target is the history's name for a stream.
+// program under test. A target is the history's name for a stream. r.acked and r.appAcked hold the publishes that a
+// stream acked to a test client and to the application.
 
 // consumerID identifies a consumer of a stream or bucket.
 type consumerID struct{ target, consumer string }
@@ -22,7 +23,7 @@ type consumerID struct{ target, consumer string }
 // consumerName returns the name of a delivery's consumer, or the delivery's kind if the consumer has no name.
 func consumerName(d *history.Delivery) string { return cmp.Or(d.Consumer, d.Kind) }
 
-// consumers returns an Object for each consumer that delivered acked messages to test clients.
+// consumers returns an Object for each consumer that delivered messages with an acked publish to test clients.
 func (r indexedHistory) consumers() []Object {
 	delivered := map[consumerID][]uint64{}
 	for i := range r.Deliveries {
@@ -78,9 +79,9 @@ func (r indexedHistory) appConsumers() []Object {
 	return r.consumerObjects(delivered)
 }
 
-// firstConsumed returns the first sequence in delivered that has left its stream, or nil. A sample of a work
-// queue's deliveries may contain only jobs that the client refused. Those jobs are still in the queue, so removing
-// their deliveries would not be a loss.
+// firstConsumed returns a slice with the first sequence in delivered that has left its stream, or nil. It supplements a
+// sample of a work queue's deliveries, which may contain only messages that the client did not ack. Those are still in
+// the queue, so removing their deliveries would not be a loss.
 func (r indexedHistory) firstConsumed(target string, delivered []uint64) []uint64 {
 	if i := slices.IndexFunc(delivered, r.notHeld(target)); i >= 0 {
 		return delivered[i : i+1]
@@ -113,11 +114,15 @@ func (r indexedHistory) consumerObjects(delivered map[consumerID][]uint64) (obje
 // targets are the stream's names.
 func (r indexedHistory) mayBeGone(targets []string) func(uint64) bool {
 	for _, target := range targets {
-		if c, name := r.config(target); c.Retention != "" && c.RemovesOnAck() && !r.expires(target) {
-			acked := r.isAckedBy(name)
+		c, name := r.config(target)
+		hasConfig := c.Retention != ""
+		if hasConfig && c.RemovesOnAck() && !r.expires(target) {
+			pubAcked := r.isAckedBy(name)
 			rolledUp := r.lastRollUp(name)
 			// Only a consumer's ack or a rollup can have removed a message whose publish was acked.
-			return func(seq uint64) bool { return seq < rolledUp || !acked(seq) && r.appAcked[messageID{name, seq}] == nil }
+			return func(seq uint64) bool {
+				return seq < rolledUp || !pubAcked(seq) && r.appAcked[messageID{name, seq}] == nil
+			}
 		}
 	}
 	return r.notHeld(targets...)
