@@ -18,7 +18,11 @@ import (
 
 // This file recognises known nats-server bugs (package bugs) in the failures of a run, so that a search for bugs
 // reports only what is new. Two kinds of failure are never written off as known: a regression against the baseline,
-// which is an earlier build, and data loss on membershipd that is not explicitly accepted.
+// which is an earlier build, and data loss on membershipd, unless it is listed as accepted or [bugs.MayExcuseLoss]
+// allows it.
+//
+// A Failure names a failed check, and its symptom holds the details from one run. A signature is the pattern by which
+// package bugs recognises a bug from a failure's name, text, steps and logs.
 
 // Known returns the name of the known bug that explains failure f, or "". A known bug that has damaged a stream
 // also explains that stream's stalls and wrong counts in the same run, but not a loss. Known returns "" for a
@@ -28,7 +32,7 @@ func (r Result) Known(f Failure) string {
 	if r.compared[f].showsRegression() || s.loss {
 		return ""
 	}
-	if s.known != "" || s.stream == "" {
+	if s.known != "" || s.stream == "" { // without a stream, no other failure can explain this one
 		return s.known
 	}
 	for _, other := range r.Failed {
@@ -49,7 +53,7 @@ func DescribeBug(name string) string {
 	return name // the name comes from another release of chaos
 }
 
-// matchKnownBug returns s, the explorer's internal description of failure f, with these fields set:
+// matchKnownBug returns s, the symptom of failure f, with these fields set:
 //
 //   - known: the known bug whose signature f matches, unless f is a loss;
 //   - accepted: f is on the list of membershipd's investigated and accepted failures;
@@ -101,8 +105,8 @@ func (f Finding) Marks() bugs.Failure {
 		Errors: append(slices.Clip(f.Errors), f.Detail)} // older findings have their errors in the detail
 }
 
-// Circumstances describes everything about the run except its steps: the cluster, settings, stage, workloads
-// and features.
+// Circumstances describes everything about the run except its steps: the cluster, its settings, its state when the
+// faults began (the stage), the workloads and their features.
 func (f Finding) Circumstances() []string {
 	return f.circumstances(english.Plural(f.nodeCount(), "node", ""))
 }

@@ -25,7 +25,8 @@ import (
 // same as in the failed run, or if the cluster stalls as it did in that run.
 //
 // A step was either written by a person in an experiment file, and then has a Line and may state the answer that it
-// wants, or it was recorded from the failed run, with the answer that it got.
+// wants, or it was recorded from the failed run, with the answer that it got. The script's Audit steps are the reads
+// with which the harness checked the cluster at the end.
 //
 // The export can be incomplete. The test must then neither report a bug that is not there, nor pass without having
 // looked. So it never passes if anything is missing, and what a failure means depends on what is missing:
@@ -192,9 +193,10 @@ func (t ScriptTest) config(id cluster.NodeID, i, members int) cluster.Settings {
 // in the generated code.
 type testWriter struct {
 	ScriptTest
-	// script collects the output. Its add appends a line of code, in which c is the generated test's clients and cluster.
-	// Its lack adds to missing something that the test cannot reproduce, and heals has the code that ends each active
-	// fault, by label.
+	// script collects the output:
+	//   - add appends a line of code to lines. In that code, c is the generated test's clients and cluster.
+	//   - lack appends to missing something that the test cannot reproduce.
+	//   - heals holds the code that ends each active fault, by the fault's label.
 	script
 
 	missingInputs []string // the steps and configuration among script.missing, without the caveats
@@ -207,7 +209,8 @@ type testWriter struct {
 // translate emits the body of the test function.
 func (w *testWriter) translate() {
 	w.emitSteps()
-	// Everything that is missing so far is a step or configuration. Setting c.omitted keeps the test from reporting a bug.
+	// Everything that is missing so far is a step or configuration. Setting c.omitted keeps the test from reporting a
+	// bug.
 	w.missingInputs = slices.Clone(w.missing)
 	if len(w.missingInputs) > 0 {
 		w.lines = slices.Insert(w.lines, 0, fmt.Sprintf("c.omitted = %q", strings.Join(w.missingInputs, "; ")))
@@ -263,7 +266,7 @@ func (w *testWriter) emitFinalCheck() {
 		}
 		w.awaitConvergence()
 	case hasWitness && !s.FailedInDelivery:
-		w.add("c.judge(violation)")
+		w.add("c.judge(violation)") // reports a bug if all answers are the same as in the failed run
 	case slices.ContainsFunc(s.Steps, steps.Step.HasWant): // the steps check their own answers
 	default:
 		w.lack("the check: the failure shows in no answer to a request")
@@ -307,7 +310,8 @@ func (w *testWriter) step(s steps.Step) {
 			w.add("time.Sleep(%d * time.Millisecond)", ms)
 		}
 	case steps.Converge:
-		// A fault's line also ends with a Converge step, which is meant to be skipped during other faults.
+		// A script entry with a fault ends with an implicit Converge step, which is skipped while another fault is active.
+		// An explicit one cannot succeed then, so c.spoil fails the test without reporting a bug.
 		if s.IsHandwritten() && w.faultActive() && !s.SameEntry(w.earlierSteps[len(w.earlierSteps)-1]) {
 			w.add("c.spoil(%q)", fmt.Sprintf("line %d: the cluster cannot converge while a fault is active; heal the "+
 				"fault first", s.Line))
@@ -362,7 +366,7 @@ func (w *testWriter) inject(s steps.Step) {
 		w.noteMissingFault(s)
 		return
 	}
-	if s.IsHandwritten() && f.Verb != "wipe" { // only a wipe needs no running daemon
+	if s.IsHandwritten() && f.Verb != "wipe" { // the victims of any other fault must be running
 		w.add("c.checkVictims(%d, %q, %s)", s.Line, f.Verb, victims)
 	}
 	w.add(code.inject, victims)

@@ -11,9 +11,9 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 )
 
-// This file builds the claims about the NATS traffic that the tap recorded. The checkers are in
-// [check.Application]. A claim is made only if the history has something for it to check; otherwise
-// the report lists it as not checked.
+// This file builds the claims about the NATS traffic that the tap recorded. The checkers are in [check.Application],
+// and each Aspect selects one of them. A claim is made only if the history has something for it to check; otherwise the
+// report lists it as not checked.
 //
 // The tap is the proxy between the user's application and the nodes. A claim is a sentence about the run, with a
 // checker that decides it from the recorded history.
@@ -76,8 +76,8 @@ func TrafficClaimIDs() (ids []string) {
 type Traffic struct {
 	Follows  []history.Rule // the user's statements that each message on one subject leads to one on another
 	Servers  int            // number of servers that each instance was given
-	Patience time.Duration
-	Skip     []string // IDs of disabled claims
+	Patience time.Duration  // how long the application may take to react; normally ReactionTimeout
+	Skip     []string       // IDs of disabled claims
 }
 
 func (t Traffic) checker(a trafficClaimDef) check.Application {
@@ -87,8 +87,8 @@ func (t Traffic) checker(a trafficClaimDef) check.Application {
 // Claims returns the claims that can be checked against h, and report sentences about what cannot.
 func (t Traffic) Claims(h *history.History) (claims []reports.Claim, unexamined []string) {
 	// After the faults the harness gives the application time to recover, and records recoveryBeganNote; older histories
-	// lack it. With that period, app-reads covers only readers that got a message after the last fault, and the others
-	// are reported as not checked.
+	// lack it. If there was such a period, MustReceive limits the claim app-reads to the subscriptions, consumers and
+	// watchers that got a message after the last fault. The others are reported as not checked.
 	hadRecoveryPeriod := slices.ContainsFunc(h.Events, func(e history.Event) bool { return e.Name == recoveryBeganNote })
 	for _, a := range trafficClaimDefs(t.Follows) {
 		if slices.Contains(t.Skip, a.id()) {
@@ -116,7 +116,7 @@ func (t Traffic) Claims(h *history.History) (claims []reports.Claim, unexamined 
 		unexamined = append(unexamined, "Whether the work of acknowledged messages was done: no rule in 'follows' says "+
 			"what a message leads to.")
 	}
-	return claims, slices.Compact(unexamined) // two adjacent aspects have the same note
+	return claims, slices.Compact(unexamined) // AppDuplicates and AppPublishes have the same note
 }
 
 // coverage reports whether h has anything for the checker to check, and describes what stays

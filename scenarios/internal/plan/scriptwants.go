@@ -17,8 +17,10 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/health"
 )
 
-// This file runs the client steps of a script, and compares their answers with what the script wants. A step's Want is
-// a one-line summary of the answer (a gist) such as "stored as 3", and its Expect tests single fields or the error.
+// This file runs the client steps of a script, and compares their answers with what the script wants. A step states
+// that in one of two ways. Its Want is a one-line summary of the answer (a gist) such as "stored as 3". Its Expect
+// instead tests single fields or the error. script.Answers are the raw responses, and a script.Reply is their parsed
+// form.
 //
 // Each comparison is recorded in the history as a measurement, an event with named values (figures). After the run, the
 // claims at the end of this file turn the measurements into verdicts. Only reads are retried, because repeating any
@@ -48,7 +50,7 @@ func IsWantClaim(claim string) bool { return claim == claimAnswers || claim == c
 // wantMeasurement returns the name of the measurement for a step with a Want, or for an Intact step.
 func wantMeasurement(s script.Step) string { return "[" + cmp.Or(s.Subject, "stream "+s.Stream) + "]" }
 
-// runClientStep takes the n-th step, counted from 1, which a client performs, and checks its answer.
+// runClientStep has a client perform s, the n-th step counted from 1, and checks its answer.
 func (sr *scriptRun) runClientStep(ctx context.Context, n int, s script.Step) {
 	beganAt := sr.r.Rec.Now()
 	switch {
@@ -98,8 +100,9 @@ func (sr *scriptRun) readUntilSettled(ctx context.Context, n int, beganAt int64,
 	}
 }
 
-// replyTo parses the answers to the n-th step. If the step's want depends on it, replyTo also finds out whether the
-// error outlasts a leader election.
+// replyTo parses the answers to the n-th step. If the step expects any error, and got one that a leader election can
+// also cause, replyTo sets Lasting to whether the error outlasts an election. Otherwise any request just after a
+// leader's failure would meet the expectation.
 func (sr *scriptRun) replyTo(ctx context.Context, n int, answers script.Answers) script.Reply {
 	s := sr.step(n)
 	reply := answers.To(s)
@@ -165,9 +168,9 @@ func (sr *scriptRun) checkExpectation(n int, beganAt int64, r script.Reply) {
 	sr.r.Measure(expectPrefix+s.Position(n), difference, figures)
 }
 
-// checkIntact takes the n-th step, a [script.Intact], which wants that no node has resynced its replica of the stream.
-// If it finds no resync but some node's status is unavailable or truncated, it records nothing, so that the claim
-// cannot pass.
+// checkIntact runs the n-th step, a [script.Intact], which requires that no node has resynced its replica of the
+// stream. If it finds no resync but some node's status is unavailable or truncated, it records nothing, so that the
+// claim cannot pass.
 func (sr *scriptRun) checkIntact(ctx context.Context, n int, s script.Step) {
 	const none = "no healing" // the output calls a resync a healing
 	prefix := fmt.Sprintf("stream %s/%s: ", cmp.Or(s.Account, sr.r.Env.Account()), s.Stream)

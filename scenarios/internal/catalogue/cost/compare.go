@@ -18,10 +18,11 @@ import (
 // alternate between the clusters, so a busy machine slows both equally. And passes are usually much shorter than
 // the one-second period of most of a cluster's background work, so the median pass contains none of it.
 //
-// A work (work.go) is one kind of operation, such as a publish, and a figure (meter.go) is one measured quantity, such
-// as syncs per operation. The reference build is the previous release. Without it, t.reference is nil and recorded
-// counts take its place. A figure passes if it is at most Ratio times the reference value plus Margin: with 1 sync per
-// publish on the reference, a ratio of 1.2 and a margin of 2/25, the limit is 1.28.
+// A work (work.go) is one kind of operation, such as a publish; the idle work performs none, and measures the
+// background work. A figure (meter.go) is one measured quantity, such as syncs per operation. The reference build is
+// the previous release. Without it, t.reference is nil and recorded counts take its place. A figure passes if it is at
+// most Ratio times the reference value plus Margin: with 1 sync per publish on the reference, a ratio of 1.2 and a
+// margin of 2/25, the limit is 1.28.
 
 const (
 	minPasses, maxPasses = 5, 25
@@ -93,7 +94,8 @@ func (t *comparison) prepareBoth(ctx context.Context, r *engine.Run) error {
 // and measures nothing.
 func (t *comparison) compare(w work) engine.Step {
 	return engine.Do("measure "+w.unit, func(ctx context.Context, r *engine.Run) error {
-		// Try the operation once. If that fails, the note makes withoutMissing drop the limits of this work.
+		// Try the operation once. If that fails, the note marks the work as not measurable, and withoutMissing then returns
+		// no limits for it.
 		if w.needsUsers && t.reference != nil {
 			if err := w.do.once(ctx, t.reference); err != nil { // release 0.1.0 cannot delete users
 				r.Note(notCountedNote, w.name)
@@ -107,22 +109,22 @@ func (t *comparison) compare(w work) engine.Step {
 		if w.isIdle() {
 			minCount, maxCount = 1, maxIdlePasses
 		}
-		return measureRepeatedly(r, w.limits(), minCount, maxCount, func() (before, now figures, _ error) {
+		return measureRepeatedly(r, w.limits(), minCount, maxCount, func() (reference, tested figures, _ error) {
 			usage, err := w.pass(ctx, t.clusters())
 			if err != nil {
 				return nil, nil, err
 			}
-			now = usage[0] // the build under test comes first, and then the reference
+			tested = usage[0] // the build under test comes first, and then the reference
 			if t.reference == nil {
-				return t.recorded.expected(w.name, t.build.idleUsage, now[elapsed]), now, nil
+				return t.recorded.expected(w.name, t.build.idleUsage, tested[elapsed]), tested, nil
 			}
-			return usage[1], now, nil
+			return usage[1], tested, nil
 		})
 	})
 }
 
 // pass runs one pass of w and returns each cluster's usage per operation. For the idle work it returns the usage
-// per second, which it also stores in the cluster's idle field.
+// per second, which it also stores in the cluster's idleUsage.
 func (w work) pass(ctx context.Context, clusters []*testCluster) (each []figures, err error) {
 	for _, s := range clusters {
 		// Move the leaders to a fixed node, so that the layout is the same in every pass and on both clusters.

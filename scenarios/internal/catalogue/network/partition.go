@@ -13,21 +13,26 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// A scenario is a list of steps, and claims that are checked against the recorded history afterwards. Each scenario
+// here runs one or two partitions in turn under the standard load. "The leader" is the leader of that load's orders
+// stream, and r.Chosen maps a partition's name to the nodes that its fault was applied to.
+
 const (
-	// A leader of nats-server notices a lost quorum after 10 to 20 s. A follower campaigns within 9 s.
+	// How long a partition lasts. A nats-server leader notices a lost quorum after 10 to 20 s, and a follower campaigns
+	// within 9 s.
 	leaderCutFor   = 20 * time.Second
 	followerCutFor = 10 * time.Second
-	partitionGap   = 15 // seconds; an election takes up to 10 s
-	partitionGrace = 5  // seconds for operations that were in flight
+	partitionGap   = 15 // seconds that writes may pause; an election takes up to 10 s
+	partitionGrace = 5  // seconds for which a minority may still ack the operations in flight
 )
 
-// minority is the nodes that a partition leaves without a quorum.
+// minority says which nodes a partition leaves without a quorum.
 type minority int
 
 const (
 	none    minority = iota
-	victims          // the nodes that were selected
-	others           // all nodes that were not selected
+	victims          // the nodes that the fault is applied to
+	others           // the remaining nodes
 	all
 )
 
@@ -44,24 +49,24 @@ func (m minority) nodes(p *engine.Plan, selected []cluster.NodeID) []cluster.Nod
 	return nil
 }
 
-// partitionPhase is one partition.
+// partitionPhase is one partition: its fault, the nodes that it leaves without a quorum, and its duration.
 type partitionPhase struct {
 	catalogue.FaultPhase
 	minority minority
 	length   time.Duration
 }
 
+// cut returns a partition that lasts long enough for a leader to notice a lost quorum.
 func cut(name string, fault faults.Constructor, on faults.Selector, m minority) partitionPhase {
 	return partitionPhase{catalogue.Phase(name, fault, on), m, leaderCutFor}
 }
 
-// cutFollower is a partition in which the leader of the orders keeps its quorum.
+// cutFollower returns a shorter partition, in which the leader keeps its quorum.
 func cutFollower(name string, fault faults.Constructor, on faults.Selector, m minority) partitionPhase {
 	return partitionPhase{catalogue.Phase(name, fault, on), m, followerCutFor}
 }
 
-// Partitions are the shapes that a partition can have. Each is a scenario of its own, because they
-// fail in different ways.
+// Partitions returns a scenario for each shape of partition. They are separate because they fail in different ways.
 func Partitions() []engine.Scenario {
 	leader, follower, both := catalogue.OrdersLeader(), catalogue.OrdersFollower(),
 		faults.LeaderAndFollower(traffic.OrdersReplicas)
@@ -118,11 +123,12 @@ func partition(name, what string, phases ...partitionPhase) engine.Scenario {
 	}
 }
 
-// claims are about the time of the partition.
+// claims returns the claims about the time of the partition: the majority, if there is one, keeps accepting writes, and
+// the minority neither reports ready nor acknowledges writes.
 func (p partitionPhase) claims(r *engine.Run) []reports.Claim {
 	var cs []reports.Claim
 	gap := float64(partitionGap)
-	if p.minority != none { // a quorum agrees that the node is gone
+	if p.minority != none { // a quorum agrees that the node is gone, so a build with fast failover gets a lower limit
 		gap = catalogue.LimitForBuild(r, catalogue.AdjustForFailover(r, catalogue.FastSilenceGap), gap)
 	}
 	if p.minority != all {

@@ -18,15 +18,16 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// This file turns the explorer's list of workload names into parts: clients with their recovery steps and claims.
-// A claim is a property that is checked against the run's history. Package load defines the workloads. The read-back
-// reads all stored data at the end of the run.
+// The explorer searches for bugs with many short simulated runs. This file turns its list of workload names into parts:
+// one workload's clients with their recovery steps and claims. A claim is a property that is checked against the run's
+// history. Package load defines the workloads. The read-back reads all stored data at the end of the run.
 
 // SteadyWorkloads lists the workloads that keep one stream with three replicas, which must accept writes with one node
 // down.
 var SteadyWorkloads = []string{load.Publish, load.KeyValue, load.Append}
 
-// lightSpecsOf returns the low-traffic specs of a workload. The jetstream workload takes its options from the variant.
+// lightSpecsOf returns the low-traffic specs of a workload. The jetstream workload takes its options from variant, the
+// settings that the explorer has picked at random for this cluster.
 func lightSpecsOf(definition load.Definition, variant simulated.Variant) []load.Spec {
 	specs := definition.ExplorationSpecs()
 	if definition.Name == load.JetStream {
@@ -56,7 +57,7 @@ type workloadPart struct {
 	name     string
 	loads    load.Set
 	clients  []workload.Workload
-	promises promise.Promises // what the plain publishers' stream must keep; empty for other parts
+	promises promise.Promises // what the stream of the publish or fill workload must keep; otherwise empty
 }
 
 // makeParts creates a part for each workload of the exploration that runs on this kind of build. A part keeps the name
@@ -75,7 +76,7 @@ func makeParts(explored simulated.Exploration, kind cluster.Kind,
 			return nil, err
 		}
 		p := workloadPart{name: names[i], loads: loads, clients: loads.Clients()}
-		// These two are the plain publishers. The promises cover all workloads that write to their stream.
+		// The promises must know every workload that uses the stream, not just this one.
 		if d.Name == load.Publish || d.Name == load.Fill {
 			specs := slices.DeleteFunc(LightSpecs(names, explored.Variant, kind), func(s load.Spec) bool {
 				return s.Stream() != loads[0].Stream()

@@ -13,9 +13,10 @@ import (
 )
 
 // This file has the random operations on mirrors and streams with sources. Both are called copies here, and a stream
-// that they copy from is an origin. Replies are only recorded; a checker ("the model") compares them with JetStream's
-// rules after the run. Stored seeds depend on the order of the random calls here, including those whose result goes
-// unused.
+// that they copy from is an origin. An area is the set of features and operations for one part of NATS, such as this
+// one. Each run enables some features, and its clients (actors) pick operations by weight. Replies are only recorded; a
+// checker ("the model") compares them with JetStream's rules after the run. Stored seeds depend on the order of the
+// random calls here, including those whose result goes unused.
 
 const v214 = "v2.14.0"
 
@@ -57,6 +58,7 @@ func copyArea() area {
 
 func isCopy(s stream) bool { return s.Mirror != nil || len(s.Sources) > 0 }
 
+// hasSources reports whether s has sources and is not private.
 func hasSources(s stream) bool { return s.isShared() && len(s.Sources) > 0 }
 
 // isConsumedOrigin reports whether s is the work queue or interest stream of the "consumed_origin" feature.
@@ -172,7 +174,7 @@ func (c *copies) randomCopy(a *actor, kind string) (s stream, ok bool) {
 }
 
 // makeMirror makes s a mirror of src. A mirror that skips messages gets one replica unless "sparse_mirror" is enabled.
-// In v2.15.3 its followers often stop at the first gap, which would hide any other bug in the run.
+// In v2.15.3 such a mirror's followers often stop at the first gap, which would hide any other bug in the run.
 func (a *actor) makeMirror(s *stream, src *jetstream.StreamSource) {
 	whole := src.FilterSubject == "" && src.SubjectTransforms == nil && src.OptStartSeq == 0 && src.OptStartTime == nil
 	s.Mirror = src

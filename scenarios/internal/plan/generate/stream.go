@@ -17,10 +17,11 @@ import (
 // This file creates and updates the generator's streams, and picks random subjects and sequences in them.
 //
 // The generator sends random requests through actors: test clients that record every request and reply. After the run,
-// a checker ("the model") compares the records with JetStream's rules. That is why most errors are ignored here.
+// a checker ("the model") compares the records with JetStream's rules. That is why most errors are ignored here. The
+// actors pick their targets from a cache of the streams that they believe to exist.
 
 // streamArea returns the generator's features and operations for stream options, publishes, reads and stream
-// administration. Its audit reads the streams back after the faults.
+// administration. Each run enables a random set of features. The audit reads the streams back after the faults.
 func streamArea() area {
 	return area{
 		features: slices.Concat(optionFeatures(), publishFeatures(), readFeatures(), adminFeatures(), peerFeatures(),
@@ -55,7 +56,7 @@ func setUpStreams(ctx context.Context, a *actor) error {
 		}
 	}
 	if a.featureEnabled("blocks") {
-		await.Sleep(ctx, inFlightWait) // so the model knows that createWithBlockSize has removed max_bytes
+		await.Sleep(ctx, inFlightWait) // so that the model can be sure that createWithBlockSize has removed max_bytes
 	}
 	for _, s := range filled {
 		a.prefill(ctx, s)
@@ -109,7 +110,7 @@ func (a *actor) afterCreate(ctx context.Context, s stream, err error) {
 	if err == nil || errors.Is(err, errNoAnswer) {
 		a.cacheStream(s)
 	}
-	for _, area := range a.areas {
+	for _, area := range a.areas { // each area covers one part of NATS, and may have a hook for new streams
 		if err == nil && area.created != nil {
 			area.created(ctx, a, s)
 		}
@@ -163,7 +164,7 @@ func (a *actor) randomWildcard(s stream) string {
 
 // randomSubject picks a literal subject of s, such as S1.a.2.
 func (a *actor) randomSubject(s stream) string {
-	if len(s.Subjects) > 0 && a.choosesHotSubject() {
+	if len(s.Subjects) > 0 && a.choosesHotSubject() { // the churn feature sends most requests to one subject
 		return subjectOf(s, hotKey)
 	}
 	keys := 2

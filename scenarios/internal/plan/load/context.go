@@ -14,7 +14,9 @@ import (
 
 // This file resolves a spec, a plan's entry for one workload, against the rest of the plan: which account and JetStream
 // domain it works in, which stream it refers to, and which other specs share that stream. For example,
-// {do: publish, to: ORDERS, from: shop} publishes to ORDERS from clients that are connected to the cluster shop.
+// {do: publish, to: ORDERS, from: shop} publishes to ORDERS from clients that are connected to the cluster shop. A
+// specBuilder embeds the spec: b.Do names the workload, b.To is its target, and b.Stream() is the stream behind that
+// target, such as KV_USERS for the bucket USERS. A place is the name of a cluster or a node.
 //
 // The plan may declare ORDERS itself (a "user's stream"), even several times, because a stream name is unique only
 // within an account and a domain. A workload that picked the wrong stream, or shared a stream with a writer that its
@@ -144,7 +146,7 @@ func (b *specBuilder) userStreamsNamed(stream string) []workload.Object {
 // there, and a writer cannot use a mirror or sourcing stream that has no subjects.
 func (b *specBuilder) canUse(stream workload.Object) bool {
 	definition, _ := Lookup(b.Do)
-	if definition.To == ToConsumer {
+	if targetKind := definition.To; targetKind == ToConsumer {
 		return b.consumerOf(stream) != nil
 	}
 	takesPublishes := len(stream.Origins()) == 0 || len(stream.Subjects) > 0
@@ -208,7 +210,7 @@ func (b *specBuilder) checkSharing(d Definition) error {
 			targetKind)
 	}
 	isRepeated := slices.ContainsFunc(b.earlierSpecs(), func(s Spec) bool { return s.Do == b.Do && s.To == b.To })
-	if isRepeated && (targetKind == ToNothing || targetKind == ToPrefix) {
+	if isRepeated && (targetKind == ToNothing || targetKind == ToPrefix) { // no stream, so the loop below would miss it
 		return errors.New("the workload is in the list twice: remove one entry")
 	}
 	if d.Has(ReadOnly) {

@@ -20,7 +20,8 @@ import (
 )
 
 // This file defines the workload that publishes to a stream, and the setup that it shares with the fill workload. A
-// [Definition] pairs test clients with claims: statements that a checker decides from the run's history.
+// [Definition] pairs test clients with claims: statements that a checker decides from the run's history. A specBuilder
+// builds the [Load] for one of the plan's workloads (a spec), whose stream is b.To.
 //
 // If the plan declares the stream (userStream), the publishers must adapt to it: they use its subjects and its
 // consumers' filters, and the claims must allow for its limits. Otherwise they create the stream. Exploration, the
@@ -89,8 +90,8 @@ func lightPublishers(n int) PublishOptions { return PublishOptions{Clients: n, R
 // clients or claims.
 func (b *specBuilder) setUpPublishers(w *workload.Streams, o PublishOptions) (Load, error) {
 	w.Target = b.To
-	w.Subjects = b.subjects()
-	w.Use = o.Subjects
+	w.Subjects = b.subjects() // the stream's subjects
+	w.Use = o.Subjects        // the subjects to publish to, if not all
 	w.PayloadBytes = o.Size
 	w.Headers = o.Headers
 	w.TTL = time.Duration(o.TTL)
@@ -104,7 +105,8 @@ func (b *specBuilder) setUpPublishers(w *workload.Streams, o PublishOptions) (Lo
 		w.MaxAge = MaxAge
 	}
 	l := Load{ReadsBack: true, ComparedStreams: b.replicaNames(b.To), whyRemoves: b.whyRemoves()}
-	// Package promise adapts the intact claim to whatever removes messages, so Load.Claims must leave it alone.
+	// Load.Claims weakens or withdraws the claims if the stream may remove messages. It must skip intactClaim, which
+	// package promise adapts instead.
 	l.needsNoAdapting = func(claim reports.Claim) bool { return claim.ID == b.intactClaim().ID }
 	if stream != nil && stream.StreamConfig.Duplicates > 0 && stream.StreamConfig.Duplicates < dedupWindow {
 		l.whyUncheckable = fmt.Sprintf("it forgets a message id after %v", stream.StreamConfig.Duplicates)

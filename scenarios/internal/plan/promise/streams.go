@@ -21,7 +21,10 @@ import (
 // of the stream's writes.
 //
 // To observe a stream, a client records its configuration and, unless DescribeOnly is set, its messages. The plan's
-// objects are the streams and consumers that the user declares; workloads create further streams.
+// objects are the streams and consumers that the user declares; workloads create further streams. The plan's steps are
+// its faults and operator actions, such as a purge.
+//
+// "Target" has two meanings. A step's Target is what the step acts on. A stream's Target is its name in the history.
 
 // A stream holds what the plan says about one observed stream.
 type stream struct {
@@ -132,10 +135,10 @@ func (p Promises) streams() (all streams) {
 			s.bareName = true
 			s.DescribeOnly = false
 		}
-		listed := all.find(p.streamID(spec.Stream(), spec.Account, home)) != nil
+		observed := all.find(p.streamID(spec.Stream(), spec.Account, home)) != nil
 		onlyWrites := slices.Contains(publishOnlyWorkloads, def.Name) || def.To == load.ToStore || def.To == load.ToBucket
-		writesToTarget := onlyWrites && p.isStepTarget(spec.Stream())
-		if listed || slices.Contains(steadyWriters, def.Name) || all.isOrigin(spec.Stream()) || writesToTarget {
+		writesToStepTarget := onlyWrites && p.isStepTarget(spec.Stream())
+		if observed || slices.Contains(steadyWriters, def.Name) || all.isOrigin(spec.Stream()) || writesToStepTarget {
 			add(spec.Stream(), spec.Account, home).addWorkload(def, spec)
 		}
 	}
@@ -144,7 +147,7 @@ func (p Promises) streams() (all streams) {
 		s.Operated = p.isStepTarget(s.Use.Name)
 		s.DescribeOnly = s.DescribeOnly && !s.Operated // a step may remove messages, so they must be recorded
 		s.Use.Shared = s.Use.Shared || p.hasIndirectWriters(s, all)
-		if !p.App { // Use.Read lists the consumers that only test clients read; without an application, that is all
+		if !p.App { // without an application, only test clients read the consumers, which is what Use.Read lists
 			s.Use.Read = slices.Clone(s.consumers)
 		}
 	}
@@ -197,7 +200,7 @@ func (s *stream) addWorkload(def load.Definition, spec load.Spec) {
 		}
 		s.deletes = s.deletes || def.Name == load.KeyRemoval
 		s.publishOnly = slices.Contains(publishOnlyWorkloads, def.Name)
-		s.DescribeOnly = s.DescribeOnly && def.Name != "expiry" // expiry only counts its messages
+		s.DescribeOnly = s.DescribeOnly && def.Name != "expiry" // that workload only counts its messages
 		if def.Name == load.WorkQueue {
 			s.readConsumers = append(s.readConsumers, workload.Durable)
 		}

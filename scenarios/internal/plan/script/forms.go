@@ -7,6 +7,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
+// This file maps the JetStream API calls that a script can make to Go types. Most request types only declare which JSON
+// fields exist.
+
 // An APITypes describes the request and response bodies of a JetStream API call as Go types, so that a misspelt field
 // in an experiment file can be rejected before the run. A type is nil if it is unknown.
 type APITypes struct{ Request, Answer reflect.Type }
@@ -24,40 +27,42 @@ type (
 func APITypesOf(api string) APITypes {
 	switch api {
 	case CreateStream, UpdateStream:
-		return form(jetstream.StreamConfig{}, jetstream.StreamInfo{})
+		return typesOf(jetstream.StreamConfig{}, jetstream.StreamInfo{})
 	case StreamInfo:
-		return form(infoRequest{}, jetstream.StreamInfo{})
+		return typesOf(infoRequest{}, jetstream.StreamInfo{})
 	case CreateConsumer, CreateDurable:
-		return form(consumerRequest{}, jetstream.ConsumerInfo{})
+		return typesOf(consumerRequest{}, jetstream.ConsumerInfo{})
 	case ConsumerInfo:
-		return form(struct{}{}, jetstream.ConsumerInfo{})
+		return typesOf(struct{}{}, jetstream.ConsumerInfo{})
 	case PauseConsumer:
-		return form(pauseRequest{}, jetstream.ConsumerPauseResponse{})
+		return typesOf(pauseRequest{}, jetstream.ConsumerPauseResponse{})
 	case Pull:
-		return form(pullRequest{}, MessageFields{})
+		return typesOf(pullRequest{}, MessageFields{})
 	case Get, DirectGet:
-		return form(getRequest{}, MessageFields{})
+		return typesOf(getRequest{}, MessageFields{})
 	case Purge:
-		return form(jetstream.StreamPurgeRequest{}, purgeAnswer{})
+		return typesOf(jetstream.StreamPurgeRequest{}, purgeAnswer{})
 	case DeleteMessage:
-		return form(deleteRequest{}, success{})
+		return typesOf(deleteRequest{}, success{})
 	case DeleteStream, DeleteConsumer:
-		return form(struct{}{}, success{})
+		return typesOf(struct{}{}, success{})
 	case "STREAM.NAMES", "CONSUMER.NAMES":
-		return form(namesRequest{}, namesAnswer{})
+		return typesOf(namesRequest{}, namesAnswer{})
 	case "INFO":
-		return form(struct{}{}, jetstream.AccountInfo{})
+		return typesOf(struct{}{}, jetstream.AccountInfo{})
 	case Ack:
 		return APITypes{Answer: reflect.TypeFor[struct{}]()}
 	}
 	return APITypes{}
 }
 
-func form[Request, Answer any](Request, Answer) APITypes {
+// typesOf returns the types of its arguments, whose values are ignored.
+func typesOf[Request, Answer any](Request, Answer) APITypes {
 	return APITypes{reflect.TypeFor[Request](), reflect.TypeFor[Answer]()}
 }
 
-// MessageFields lists the fields of a [Reply] that [Messages] builds.
+// MessageFields lists the fields that a script can test in the answer to a pull or a get. The server sends plain
+// messages, from which [Messages] builds a [Reply] with these fields.
 type MessageFields struct {
 	Messages  int                 `json:"messages"`
 	Found     bool                `json:"found"` // there is a message, and the last is not a delete marker
