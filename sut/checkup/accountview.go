@@ -19,7 +19,9 @@ import (
 // responding server holds, and the user's connection makes it possible to sample messages.
 //
 // The snapshot is everything that the cluster reported at one moment. Stream names in it are unique within an account
-// and a realm, which is a meta group or a standalone server.
+// and a realm, which is a meta group or a standalone server. s.Access is the most that any login could see. In
+// ascending order, that is a server's INFO message, an account's streams (accountAccess), or all servers' monitoring
+// data (serversAccess). s.unread counts the assets that are known only by their number.
 
 // accountView is what a user sees of its own account. In a cluster, the lists come from the meta
 // leader, so they also name the streams and consumers that no running server holds.
@@ -120,7 +122,7 @@ func (s *snapshot) addStreams(v *accountView, a *account, infos []streamInfo) {
 			st.missingFromList = !listed
 		}
 	}
-	s.index = streamIndex{} // s.Streams has changed
+	s.index = streamIndex{} // s.Streams has changed, so s.find must rebuild its index
 	var added []stream
 	for _, info := range infos {
 		if st := a.stream(info); s.find(st.key()) == nil {
@@ -146,7 +148,8 @@ func (s *snapshot) recordListFailure(v *accountView) {
 	case !isLackOfAccess(v.listErr), deniedOnlyAccess:
 		s.recordMissing(what, v.listErr.Error())
 	default:
-		if len(s.views) > 1 || s.Access == serversAccess { // otherwise the list of skipped checks already says so
+		// If this user is the only source of streams, the report's list of skipped checks already says so.
+		if hasOtherSource := len(s.views) > 1 || s.Access == serversAccess; hasOtherSource {
 			s.recordSkipped(what, s.howToGetAccess(accountAccess))
 		}
 		return

@@ -11,9 +11,10 @@ import (
 // contents can be reconciled with their consumers' counters: a surplus means stranded messages, and
 // a deficit means messages that were dropped without a delivery.
 //
-// The checks compare two snapshots of the cluster, taken secondLook (two seconds) apart. A problem counts only if both
-// show it, because counters that are read at different moments can disagree briefly. The field "was" of a stream or
-// consumer is its state in the earlier snapshot.
+// The checks compare two snapshots of the cluster, taken secondLook (two seconds) apart. The field "was" of a stream or
+// consumer is its state in the earlier snapshot. Counters that are read at different moments can disagree briefly, so a
+// problem counts only if both snapshots show it. messagesDropped instead compares the removals in the earlier snapshot
+// with the deliveries in the later one.
 
 // expiryGrace is how long a message may outlive its expiry, to allow for late timers and clock
 // skew.
@@ -76,7 +77,8 @@ func (c *streamConfig) rejectingLimit(st streamState) string {
 
 // forEachReplicaState returns a stream invariant that applies problem to the state of each replica,
 // and finally to the state that the leader reported, which is all that an account user sees.
-// problem returns a description, or "" for a valid state. It must fail in both snapshots to count.
+// problem returns a description, or "" for a valid state. A replica is reported only if its state is invalid in both
+// snapshots.
 func forEachReplicaState(problem func(streamView, streamState) string) func(streamView) []violation {
 	const fix = "back up the stream (`nats stream backup STREAM DIR`), then restart its servers one at a time"
 	return func(v streamView) []violation {
@@ -220,9 +222,9 @@ func droppedFromWorkQueue(v streamView) []violation {
 		}
 		deliveries += c.Delivered.Consumer // the consumer sequence, which counts deliveries
 	}
-	// Sequences below a configured first_seq never had a message.
-	// removed() counts all sequences up to the last that have no message. It is taken from the earlier snapshot, so
-	// that the deliveries include every delivery that preceded those removals.
+	// removed() counts the sequences up to the last one that have no message, including those below a configured
+	// first_seq, which never had one. It is taken from the earlier snapshot, so that deliveries includes every delivery
+	// that preceded those removals.
 	removed := subOrZero(v.was.State.removed(), subOrZero(v.Config.FirstSeq, 1))
 	explained := deliveries
 	if v.Config.AllowSchedules {

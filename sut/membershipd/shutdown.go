@@ -49,8 +49,10 @@ func (n *node) waitForEnd(ctx context.Context) error {
 
 // stop undoes the startup steps that have run. The cause is nil if the node was told to stop, and is included in err.
 // The order is:
-//
-//	unready -> API -> tasks -> internal connections -> server -> held blocks -> health -> HTTP -> data directory
+//  1. Report the node as unready, and stop the control plane: the daemon's API, tasks and internal connections.
+//  2. Stop the embedded server.
+//  3. Run n.cleanups, which close the guard of the message blocks, stop the health checks and the HTTP server, and
+//     unlock the data directory.
 //
 // storeFree reports that the server shut down cleanly and that no goroutine of this node can touch the store again.
 func (n *node) stop(cause error) (storeFree bool, err error) {
@@ -78,8 +80,9 @@ func (p *controlPlane) stop() (err error) {
 	return err
 }
 
-// stopServer stops the embedded server, and reports whether it shut down cleanly. After a requested stop, or a restart
-// for the scrub, it first moves leaders and clients to other nodes in a lame duck period.
+// stopServer stops the embedded server, and reports whether it shut down cleanly. It first moves leaders and clients to
+// other nodes in a lame duck period if the stop was requested, or if the node restarts to repair damage that the
+// background verification (the scrub) has found.
 func (n *node) stopServer(cause error) (clean bool) {
 	if errors.Is(cause, ErrDiskFull) {
 		return n.stopForLowDisk()
@@ -110,7 +113,7 @@ func (n *node) stopServer(cause error) (clean bool) {
 // stopForLowDisk stops the server of a node that is short of disk space, and reports whether it shut down cleanly. It
 // gives up its leaderships but skips the lame duck period, during which the disk would continue to fill.
 func (n *node) stopForLowDisk() (clean bool) {
-	n.store.absence.MarkSteppedOut() // see package space for when the node returns
+	n.store.absence.MarkSteppedOut() // delays the next start until the disk has room
 	n.server.Resign(n.lifetimeCtx)
 	clean = n.server.LameDuckShutdown(0)
 	if !clean || n.store.guard.Stuck() {

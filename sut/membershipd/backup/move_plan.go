@@ -23,6 +23,9 @@ import (
 //
 //	source: stageServing (no fence) -> stageLeaving -> stageLeft (committed)
 //	target: no stream -> stageArriving -> stageServing (opened)
+//
+// r.From and r.To are the clients for the source and the target, and r.from and r.to add the server's version to them.
+// A transfer is the state of one stream during the move.
 
 // listTransfers returns a transfer for each selected stream, with the stream's current state in both
 // clusters.
@@ -60,7 +63,7 @@ func (r *moveRun) listTransfers(ctx context.Context) (transfers []*transfer, _ e
 			t.killedRunID = s.stamp.runID
 		}
 		t.atSource = s
-		if r.To == nil {
+		if r.To == nil { // Undo can run without a target
 			return nil
 		}
 		if t.atTarget, err = getStreamWithRetry(ctx, r.To, t.name()); err != nil && !notFound(err) {
@@ -292,9 +295,10 @@ func (r *moveRun) checkFenceAccepted(ctx context.Context, t *transfer) error {
 }
 
 // checkContent checks that the target can restore the stream's messages. That requires reading the whole stream, which
-// it does only in a dry run or if one of two problems is possible. A message may exceed the target's lower
-// max_payload. Or the stream evicts messages and the position of one of its sources is unknown, which can fail the
-// move: a message that is sourced twice could evict a newer one.
+// it does only in a dry run or if one of these problems is possible:
+//   - The target has a lower max_payload, which a message may exceed.
+//   - The stream evicts messages, and it is unknown how far it has copied one of its origins. That can fail the move,
+//     because a message that is copied twice could evict a newer one.
 func (r *moveRun) checkContent(ctx context.Context, t *transfer) error {
 	if t.atSource.config.inMemory() && !r.to.versionAtLeast(versionArchive) {
 		return fmt.Errorf("it is in memory, and nats-server %s restores only files: upgrade the target to %s, or leave "+
@@ -307,14 +311,14 @@ func (r *moveRun) checkContent(ctx context.Context, t *transfer) error {
 		if !c.evicts() {
 			return nil
 		}
-		if known := caughtUpPositions(ctx, r.From, c.Name, mayBeBusy); len(known) == len(c.Sources) {
+		if positions := caughtUpPositions(ctx, r.From, c.Name, mayBeBusy); len(positions) == len(c.Sources) {
 			return nil
 		}
 	}
 	if err := retryFor(ctx, responseTimeout, func() error { return r.read(ctx, t) }); err != nil {
 		return err
 	}
-	t.spool.removeFile()
+	t.spool.removeFile() // read has made a local copy, of which only maxMsgSize is needed
 	if targetLimitIsLower && t.spool.maxMsgSize > limit {
 		return fmt.Errorf("it has a message of %d bytes, and the target accepts at most %d: raise its max_payload first",
 			t.spool.maxMsgSize, limit)

@@ -21,7 +21,8 @@ import (
 // The restore then fails, and the assignment monitor (assignments.go), which periodically repairs streams that do not
 // work on this node, cleans up. A Raft node on hold keeps working while it leads, but applies no entries as a follower.
 
-// expectRestore records an assignment that makes this node the receiver of a replicated restore.
+// expectRestore adds the Raft group of a stream assignment to g.awaitedRestores, if the assignment makes this node,
+// whose peer ID is self, the receiver of a replicated restore.
 func (g *Guard) expectRestore(assignment []byte, self string) {
 	var a struct {
 		Group struct {
@@ -66,9 +67,9 @@ func (g *Guard) stopAwaitingRestore(group string) {
 	}
 }
 
-// awaitsRestoreAgain reports whether a running stream has an assignment that announces a restore,
-// which the server ignores. A meta leader that has no replica of a restored stream copies the restore
-// into the next assignment, for example when it replaces a peer.
+// awaitsRestoreAgain reports whether a stream is already running although its assignment announces a restore. The
+// server ignores such an assignment. It arises when a meta leader that has no replica of a restored stream copies the
+// restore state into the stream's next assignment, for example to replace a peer.
 func (m *assignmentMonitor) awaitsRestoreAgain(a seam.Asset) (restores bool) {
 	m.js.WithAssignment(a.Account, a.Stream, func(now seam.Assignment) { restores = now.RestorePending() })
 	return restores && m.js.Replica(a).Running

@@ -50,12 +50,13 @@ func (c *Comparer) reportToProbation(ctx context.Context, r *replica, rd *round,
 	})
 	result := probation.Agrees
 	switch {
-	// Another replica is better than this one (fenced), or a replica that is down may have the only copy of some
-	// messages.
+	// This replica is fenced because the vote preferred another replica's messages, or a replica that is down may have
+	// the only copy of some messages.
 	case f.fenced || f.ambiguity == awaitingReplica:
 		result = probation.Differs
-	// This replica lacks messages, but no other is better. Wait until a follower has merged the messages of all
-	// replicas (merge.go), which happens only with AutoResync.
+	// Enough replicas responded (decided), and nothing prevents a resync (unambiguous). This replica lacks messages, but
+	// no other is better. Wait until a follower has merged the messages of all replicas (merge.go), which happens only
+	// with AutoResync.
 	case f.decided && f.ambiguity == unambiguous && c.AutoResync:
 		result = probation.Pending
 	// The check has failed.
@@ -66,8 +67,9 @@ func (c *Comparer) reportToProbation(ctx context.Context, r *replica, rd *round,
 	// The messages agree, but this node may still have an outdated stream configuration.
 	case !c.waitForMeta(ctx, rd.after):
 		result = probation.Unanswered
+	// The responding replicas agree, but one that did not respond may have the messages that this replica has lost.
 	case !rd.allResponded() && len(c.absenceRecord(r).Lost()) > 0 && len(rd.disputes) == 0:
-		result = probation.Unanswered // the replica that did not respond may have the lost messages
+		result = probation.Unanswered
 	}
 	c.Probation.ReportComparison(r.StreamReplica(), began, result)
 }
@@ -81,7 +83,7 @@ type failedCheck struct {
 
 // result chooses how long the probation waits for a comparison: briefly after Unanswered, and longer after Pending.
 //
-// Both limits run only while the stream has a leader, so another replica is usually up and merely busy, as during a
+// Both timeouts run only while the stream has a leader, so another replica is usually up and merely busy, as during a
 // migration. A replica that may lack messages must wait for it, because a consumer that skips a message never goes
 // back. If no other node takes requests at all, as when they run an older release, only a follower with a proven loss
 // waits: unseen messages are common in healthy streams.
@@ -122,7 +124,7 @@ func (c *Comparer) lostJobs(ctx context.Context, r *replica, rd *round) (jobs se
 		return nil, nil
 	}
 	var unread seqset.Set
-	for _, consumer := range r.removingConsumers() {
+	for _, consumer := range r.removingConsumers() { // the consumers whose acks remove messages
 		state, err := consumerStateOf(consumer)
 		if err != nil {
 			return nil, err
@@ -130,7 +132,8 @@ func (c *Comparer) lostJobs(ctx context.Context, r *replica, rd *round) (jobs se
 		acked := seqset.Range(0, state.AckFloor.Stream)
 		unread = seqset.Union(unread, c.absenceRecord(r).Lost().Without(acked).Sample())
 	}
-	// readPage asks all responding replicas about some of the sequences, and removes those from unread.
+	// readPage asks all responding replicas about some of the sequences, and removes those from unread. For each sequence
+	// it passes every replica's digest of the message, and the reasons why replicas lack it (the evidence).
 	for err == nil && len(unread) > 0 {
 		_, err = rd.readPage(ctx, &unread, withEvidence, func(seq uint64, digests []uint64, ev evidenceList) {
 			allLack := slices.Max(digests) == digestAbsent // digestAbsent is 0, the lowest digest

@@ -18,9 +18,10 @@ import (
 // A follower receives the leader's snapshot first, and the messages afterwards. If the leader is lost in between,
 // the follower cannot lead. If it has the longest Raft log, no other replica can win an election either. nats-server
 // fetches messages only from a leader, so the stream would stay down. The stranded replica therefore fetches the
-// messages from the other followers.
+// messages from the other followers: copyFrom sends verbFetch requests, and handleFetch responds on the other node.
 
-// maxFetchBytes ends a response to verbFetch or verbLend. The last message may exceed it.
+// maxFetchBytes is the size at which a response with messages is cut off, here and in a merge (verbLend). The last
+// message may exceed it.
 const maxFetchBytes = 1 << 20
 
 // A catchUpMessage is a message encoded as in nats-server's catch-up.
@@ -83,8 +84,8 @@ func (c *Comparer) catchUp(ctx context.Context, r *replica) error {
 	return r.SkipTo(goal.LastSeq) // the snapshot may end with removed messages
 }
 
-// copyFrom appends the missing messages that one node has. It returns nil once nothing is missing, or the node has
-// no more messages for the snapshot at index.
+// copyFrom appends the missing messages that one node has. It returns nil once nothing is missing, or the node has no
+// more messages for the snapshot at the given Raft index.
 func (c *Comparer) copyFrom(ctx context.Context, node string, r *replica, index uint64,
 	missing func() seqset.Set) error {
 	group := r.asset.Group
@@ -119,9 +120,12 @@ func (c *Comparer) handleFetch(r *replica, req request) (resp response, err erro
 	var differs, otherHistory bool
 	c.withLock(func() {
 		differs = r.finding != nil
+		// The replica uses a sequence for a different message than its peers do, or its Raft log has diverged.
 		otherHistory = differs && (r.finding.ambiguity == twoHistories || r.fork.forked.Load())
 	})
-	if now := c.js.Replica(r.asset); otherHistory || now.Node != r.Node || now.Err != nil || !now.Running {
+	now := c.js.Replica(r.asset)
+	replacedOrDown := now.Node != r.Node || now.Err != nil || !now.Running
+	if otherHistory || replacedOrDown {
 		return resp, errNotCurrent
 	}
 	// The requester's snapshot proves which entries are committed, so this follower can apply them without a leader.

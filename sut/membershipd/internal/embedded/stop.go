@@ -18,9 +18,8 @@ import (
 
 // This file has the ways to stop the embedded server. LameDuckShutdown is the orderly one, and StopWithTimeout is for
 // failures. A server can hang on a failing disk, so most waits use await.AtMost, which runs a function in a goroutine
-// and stops waiting for it after a timeout. The server also blocks for good when it tries to read a damaged message
-// block, which repair.Guard.Await detects. Server.Leadership makes the daemon's Raft step-downs, and counts them by
-// reason.
+// and stops waiting for it after a timeout. The server also hangs for good when it tries to read a damaged message
+// block. repair.Guard.Await runs a function, and returns false if that happens meanwhile.
 
 // StopTimeout is how long StopWithTimeout waits for the server to shut down.
 const StopTimeout = 3 * time.Second
@@ -35,8 +34,8 @@ func (s *Server) StopAndWait() {
 	s.NATS.WaitForShutdown()
 }
 
-// announceAndStop is StopAndWait for a node whose Raft groups continue without it: it first announces the shutdown to
-// Leadership.
+// announceAndStop is StopAndWait for a node whose Raft groups continue without it: it first tells s.Leadership, which
+// keeps track of this node's Raft step-downs and their reasons.
 func (s *Server) announceAndStop() {
 	s.Leadership.RecordShutdown(leadership.Shutdown)
 	s.StopAndWait()
@@ -50,8 +49,8 @@ func (s *Server) StopWithTimeout() {
 	}
 }
 
-// Resign gives up the leadership of this node's Raft groups, and waits briefly for new leaders to be elected. A leader
-// that simply shut down would drop the publishes that still reach it.
+// Resign is for a node that is short of disk space. It gives up the leadership of all Raft groups for good, and waits
+// briefly for new leaders to be elected. A leader that simply shut down would drop the publishes that still reach it.
 func (s *Server) Resign(ctx context.Context) {
 	const timeout, pollInterval = 250 * time.Millisecond, 10 * time.Millisecond
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -74,7 +73,7 @@ func (s *Server) LameDuckShutdown(duration time.Duration) (stopped bool) {
 	}
 	var inTime bool
 	lameDuckEnd := time.Now().Add(duration)
-	blocked := !s.cfg.RepairGuard.Await(func() {
+	hitDamage := !s.cfg.RepairGuard.Await(func() {
 		countOpen := s.openPartsCounter()
 		// AtMost returns when the lame duck period is over, and done tells when the shutdown is. After that period,
 		// the shutdown may go on for as long as the number of open parts keeps changing.
@@ -88,7 +87,7 @@ func (s *Server) LameDuckShutdown(duration time.Duration) (stopped bool) {
 		inTime = stall.Await(done, shutdownStallTimeout, countOpen)
 	})
 	switch {
-	case blocked:
+	case hitDamage:
 		s.cfg.Log.Warn("ending lame duck mode early: the embedded server is blocked on a damaged block")
 		_, _ = await.AtMost(StopTimeout, s.Clients().CloseAll)
 	case !inTime:

@@ -10,12 +10,12 @@ import (
 
 // This file holds a replica of a stream or consumer back, for example while it may be outdated, by switching off one
 // of its functions inside nats-server. Such a restriction is an effect, and a hold is one effect on one replica
-// (holds.go).
+// (holds.go). A [Reason] says why the daemon asks for the hold.
 //
 // The server also uses observer mode and paused logs itself, for example after a write error or during a catch-up.
 // Lifting an effect must not undo that, so a hold records in ownsRaftFlag whether the daemon set the flag.
 
-// An effect is what a reason withholds from a replica.
+// An effect is a function of a replica that the daemon can switch off.
 type effect string
 
 const (
@@ -91,8 +91,8 @@ func (h *hold) pauseLog(reason Reason) error {
 	return nil
 }
 
-// lift ends an effect, unless the server needs it too: it set the flag itself, has had a write error, or is
-// stopping.
+// lift ends an effect. It leaves observer mode or a paused log in place if the server set that flag itself. Observer
+// mode also stays after a write error, and while the server is stopping.
 func (o *Owner) lift(h *hold, replica seam.Member) {
 	switch h.effect {
 	case noLeading:

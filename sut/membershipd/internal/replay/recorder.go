@@ -212,7 +212,7 @@ func (r *recorder) markMustBeWritten(before seam.Extent, madeRoom bool) bool {
 		return true
 	}
 	lastBlock := r.extent.Last
-	return lastBlock != r.mark.Block && r.tracksSyncedBlocks() // the second test takes the store's lock
+	return lastBlock != r.mark.Block && r.tracksSyncedBlocks() // tested last because it takes the store's lock
 }
 
 // recordRemoval works out why the store removed a message, which the callback does not say, and writes the
@@ -233,7 +233,7 @@ func (r *recorder) recordRemoval(seq uint64) (madeRoom bool, err error) {
 			return true, err
 		}
 		return true, r.recordEmptiedBlocks(seq, after)
-	// The skip has grown the last block, so the block's size does not show whether the server wrote a
+	// Skipping sequences has grown the last block, so the block's size does not show whether the server wrote a
 	// tombstone.
 	case skipped:
 		r.tombstonesUnflushed = true
@@ -345,7 +345,8 @@ func (r *recorder) writeMark(next mark.Mark, sync bool) error {
 	if next == r.mark && !sync {
 		return nil
 	}
-	// During a group commit, an eviction must not become durable before the message that caused it.
+	// A group commit defers the sync of several messages. An eviction must not become durable before the message that
+	// caused it.
 	if err := r.appender.SyncDeferred(); err != nil {
 		return err
 	}
@@ -411,8 +412,8 @@ func (r *recorder) flush() error {
 }
 
 // flushBounds is like flush, but also makes sure that the stream's last sequence can be recovered from the last
-// block. Afterwards neither the first nor the last sequence depends on a removed record in an earlier block, so
-// the cleaner may drop such records.
+// block. Afterwards neither the first nor the last sequence depends on a removed record in an earlier block, so a
+// cleanup (cleanup.go) may drop such records.
 func (r *recorder) flushBounds() error {
 	// If the last block has no message yet and the stream's last message is removed, record that message's sequence in
 	// a tombstone.
@@ -451,7 +452,7 @@ func (r *recorder) compactBlockHeads() error {
 	return err
 }
 
-// flushIfIdle is called on every sweep. It flushes tombstones that no later message has flushed, because they
+// flushIfIdle is called every sweepInterval. It flushes tombstones that no later message has flushed, because they
 // keep a block's cache in memory, and updates the source positions and the mark. It does nothing while the
 // recorder is busy.
 func (r *recorder) flushIfIdle() {

@@ -14,7 +14,9 @@ import (
 
 // This file runs the loop in which each node measures its disk, broadcasts a report, and checks whether it must "step
 // out", that is, stop its server for lack of space (stepout.go). From all nodes' reports, the Budget keeps one disk
-// value per node, which estimates the free space that is left after the writes in flight (pending.go).
+// value per node, which estimates the free space that is left after the writes in flight (pending.go). With these
+// estimates it decides which writes to accept. A disk's reserve is the space that is set aside for writes that cannot
+// be refused, such as acks and snapshots.
 //
 // For example, a write that n1 accepts for n2's disk moves through these fields of the disk value for n2:
 //
@@ -74,6 +76,7 @@ func (b *Budget) Run(ctx context.Context, nc *nats.Conn) error {
 		return fmt.Errorf("subscribe to disk space reports: %w", err)
 	}
 	defer reports.Unsubscribe() //nolint:errcheck // the connection is about to close
+	// A question is another node's request for a fresh report.
 	questions, err := nc.Subscribe(questionSubject, b.answer)
 	if err != nil {
 		return fmt.Errorf("subscribe to disk space queries: %w", err)
@@ -86,7 +89,7 @@ func (b *Budget) Run(ctx context.Context, nc *nats.Conn) error {
 		left := b.recordOwnReport(&r, time.Now())
 		if r.Size > 0 || r.NoDescriptors { // a size of 0 means unknown, which is not worth a report
 			body, _ := json.Marshal(r)          // cannot fail
-			_ = nc.Publish(reportSubject, body) // the next report follows
+			_ = nc.Publish(reportSubject, body) // a lost report is followed by the next
 		}
 		if w.shouldStepOut(r, left) && w.confirm(ctx, nc) {
 			return fmt.Errorf("%w: %d MiB are free", ErrStepsOut, r.Free>>20)
