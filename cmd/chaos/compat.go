@@ -27,7 +27,8 @@ import (
 
 // This file keeps the command lines of earlier releases working. Former flags are registered as hidden flags, and
 // pre-run hooks translate them to the current flags and print a notice. The commands themselves therefore see only
-// current names.
+// current names. The end of the file keeps former output: the fault timings of 'chaos bench', and the result table and
+// the JSON list of 'chaos mutants'.
 
 // addFormerNames adds the former flags, and the translation of former scenario names, to the subcommands of root.
 func addFormerNames(root *cobra.Command) {
@@ -285,6 +286,7 @@ func copyMutantTable(cmd *cobra.Command) {
 		from := out.Value.String()
 		before, _ := os.Stat(filepath.Join(from, "mutants.json")) // nil before the first run
 		err := run(cmd, args)
+		// The table is replaced by a rename, so a new table is a different file.
 		if after, statErr := os.Stat(filepath.Join(from, "mutants.json")); statErr != nil || os.SameFile(before, after) {
 			return err // no table was written
 		}

@@ -18,8 +18,9 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// This file finds a project's NATS setup for 'chaos init'. It searches a folder, classifies the files by content, and
-// passes each kind to its reader, which adds what it finds to the Draft of the experiment.
+// This file finds a project's NATS setup for 'chaos init'. It searches a folder and classifies the files: server
+// configurations by their extension, and Compose files, Kubernetes manifests and objects by their content. It passes
+// each kind to its reader, which adds what it finds to the Draft, the experiment file being written.
 //
 // Objects are streams and consumers, defined by NACK resources (the JetStream controller for Kubernetes) or by JSON
 // that the nats command has exported.
@@ -96,15 +97,15 @@ func (d *Draft) addDocument(ctx context.Context, doc document) error {
 	if known := inv.classify(doc); !known && doc.path != standardInput {
 		inv.configs = []document{doc}
 	}
-	before := len(d.notes)
-	objects := len(d.objects)
-	if err := d.addInventory(ctx, inv); err != nil || len(d.objects) > objects {
+	notesBefore := len(d.notes)
+	objectsBefore := len(d.objects)
+	if err := d.addInventory(ctx, inv); err != nil || len(d.objects) > objectsBefore {
 		return err
 	}
 	// It added no objects. A new note with the outcome Found shows that it added something else. Any other notes
 	// explain the error.
 	err := fmt.Errorf("%s has no servers or streams to add", doc.path)
-	for _, n := range d.notes[before:] {
+	for _, n := range d.notes[notesBefore:] {
 		if n.Outcome == Found {
 			return nil
 		}
@@ -126,6 +127,7 @@ func (inv *inventory) classify(doc document) (known bool) {
 		inv.compose = append(inv.compose, doc)
 		return true
 	}
+	// One file can hold both Kubernetes workloads and NACK resources.
 	if known = workloadPattern.Match(doc.text); known {
 		inv.manifests = append(inv.manifests, doc)
 	}

@@ -15,10 +15,10 @@ import (
 // The measurements are noisy, so a build is only "clearly worse" if its figure exceeds twice the reference
 // figure plus a margin. The factor allows for elections, which take nats-server 4 to 9 s, and the margin allows
 // for random variation in small figures. For example, with 10 failed calls on the reference build and a margin
-// of 20, up to 40 failed calls pass.
+// of 20, up to 40 failed calls pass. The plan can raise one such limit with an [AcceptedRegression].
 //
 // The figures come from proofs, the results of scenario runs. A Column is one build of the nightly plan, and its Beside
-// field names the reference build.
+// field names the reference build. Its Trades field lists the accepted regressions.
 
 // A cost is a figure (a named measurement) of [check.Disruption], with its column title and its margin.
 type cost struct {
@@ -149,8 +149,8 @@ func counterpart(proofs []reports.Proof, like reports.Evidence, claim string) ch
 	return check.Result{}
 }
 
-// row compares one fault's figures and applies the column's trades. measured is false if either build lacks a
-// figure.
+// row compares one fault's figures and applies the column's accepted regressions. measured is false if either
+// build lacks a figure.
 func (c Column) row(costs []cost, scenario string, own reports.ClaimResult,
 	other check.Result) (_ reports.BesideRow, measured bool) {
 	row := reports.BesideRow{Scenario: scenario, Fault: own.Claim.ID}
@@ -163,12 +163,12 @@ func (c Column) row(costs []cost, scenario string, own reports.ClaimResult,
 		// Round before comparing, so that the verdict agrees with the values in the table.
 		pair := reports.BesidePair{Own: math.Round(ownValue*10) / 10, Other: math.Round(referenceValue*10) / 10}
 		pair.Worse = pair.Own > metric.limit(pair.Other)
-		for _, t := range c.Trades {
-			if t.Fault != row.Fault || t.Figure != metric.figure {
+		for _, accepted := range c.Trades {
+			if accepted.Fault != row.Fault || accepted.Figure != metric.figure {
 				continue
 			}
-			row.Trades = append(row.Trades, fmt.Sprintf("%s up to %g: %s", metric.title, t.UpTo, t.Why))
-			if pair.Worse && pair.Own <= t.UpTo {
+			row.Trades = append(row.Trades, fmt.Sprintf("%s up to %g: %s", metric.title, accepted.UpTo, accepted.Why))
+			if pair.Worse && pair.Own <= accepted.UpTo {
 				pair.Worse = false
 				pair.Traded = true
 			}
