@@ -27,8 +27,8 @@ import (
 // would not be enough, because an unrelated service may listen at the same address.
 //
 // The probe is a pod, one node's set of containers, with only its pause container: the container that normally just
-// holds the node's network namespace. job.Own().Joins is set if the harness itself runs in a container and joins the
-// cluster's network, in which case no port is published.
+// holds the node's network namespace. If the harness itself runs in a container and joins the cluster's network
+// (JoinsNetwork), the pod publishes no port.
 
 // portForwardTimeout is how long an engine in a virtual machine may take to forward a published port.
 const portForwardTimeout = 5 * time.Second
