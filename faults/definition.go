@@ -12,7 +12,8 @@ import (
 
 // This file defines the entries of the fault catalogue. A step of a test plan names a fault or an
 // operator action, a target and parameters. The Definition with that name turns the step into a
-// Fault, which acts on the victims, the nodes that the target selects.
+// Fault, which acts on the victims, the nodes that the target selects. The daemon is the server
+// process of a node.
 
 // Definition describes one fault or operator action of the catalogue.
 type Definition struct {
@@ -21,8 +22,8 @@ type Definition struct {
 	Doc        string // what it does, in one sentence
 	Mechanism  string // how it is implemented
 	MinVictims int    // the minimum number of victims
-	// New creates the fault with its default parameters. It is nil except in the entries of
-	// [Catalogue].
+	// New creates the fault from its victims alone, with the default parameters. Only the entries
+	// of [Catalogue], which need nothing but nodes of one cluster, have it. Make works for all.
 	New Constructor
 
 	On     Object // the kind of target that it takes

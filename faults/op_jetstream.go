@@ -97,7 +97,7 @@ func (c *console) fetchInfo(ctx context.Context) (jetStreamInfo, error) {
 	return i, nil
 }
 
-// read is like info, but retries until the leader responds.
+// read is like fetchInfo, but retries until the leader responds.
 func (c *console) read(ctx context.Context) (i jetStreamInfo, err error) {
 	err = c.retry(ctx, func() (err error) { i, err = c.fetchInfo(ctx); return err })
 	return i, err
@@ -139,7 +139,7 @@ func (c *console) probeExists(change *history.Change) probeFunc {
 	}
 }
 
-// write builds the request that creates or updates the target. verb is "create" or "update".
+// write builds, but does not send, the request that creates or updates the target. verb is "create" or "update".
 func (c *console) write(verb string, cfg config, resp any) request {
 	if c.Target.Consumer == "" {
 		return c.apiRequest("STREAM."+strings.ToUpper(verb), cfg, resp)
