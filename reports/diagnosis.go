@@ -16,7 +16,8 @@ import (
 
 // This file turns failed claims and warnings into diagnoses. The hard part is naming the fault. If a result lists
 // suspect faults, those are named. Otherwise a heuristic names the faults that are close in time to the result's first
-// witness (piece of evidence). A wrong guess misleads the user, but never changes a verdict.
+// witness (piece of evidence). It names none for a warning or an application's failure that came well after all earlier
+// faults had ended. A wrong guess misleads the user, but never changes a verdict.
 //
 // A [history.FaultRun] has up to four times, each in nanoseconds on the history's clock, or 0 if it was not reached:
 //
@@ -65,7 +66,7 @@ func newDiagnosis(r ClaimResult) Diagnosis {
 }
 
 // faultOf returns [Diagnosis.Fault] for r: the result's suspects, or else the faults near the start of the failure.
-// exposure lists the faults that may be blamed, and the time at which to look for them.
+// exposure lists the faults that may be blamed, and the time at which to look for them, which is 0 if there is none.
 func (p Proof) faultOf(r ClaimResult, exposure cause.Exposure) string {
 	if suspects := p.describeSuspects(r.Result.Suspects); suspects != "" || len(p.Faults) == 0 {
 		return suspects
@@ -85,7 +86,7 @@ func lookAhead(r ClaimResult) time.Duration {
 		return time.Hour // any later fault can have destroyed the message
 	case r.Result.Code == check.CodeGapTooLong || r.Result.Code == check.CodeStranded:
 		return 2 * time.Second
-	case isMeasured(r) && !r.Claim.aboutApp(): // the measured step was already over
+	case isMeasured(r) && !r.Claim.aboutApp(): // the witness is a step's measurement, which no later fault can affect
 		return 0
 	}
 	return inFlightWindow
@@ -169,7 +170,8 @@ func (p Proof) nameFaults(d Diagnosis, exposure cause.Exposure, ahead time.Durat
 	if foundNone && near != faultsNear(p.Faults, exposure.At, ahead) {
 		near = noFaultTied
 	}
-	return near + d.furtherTargetedFaults(p.Faults)
+	faultsOnOtherWitnesses := d.furtherTargetedFaults(p.Faults)
+	return near + faultsOnOtherWitnesses
 }
 
 // firstWitnessAt returns the time of the first witness that has a time, or 0.
@@ -233,11 +235,11 @@ const shownEvidence = 2
 // field is one labelled part of a diagnosis.
 type field struct{ label, text string }
 
-// fields returns the non-empty parts of d, with at most evidence witnesses. It omits a witness whose text is already in
-// d.Observed.
-func (d Diagnosis) fields(evidence int) []field {
+// fields returns the non-empty parts of d, with at most maxWitnesses witnesses. It omits a witness whose text is
+// already in d.Observed.
+func (d Diagnosis) fields(maxWitnesses int) []field {
 	all := []field{{"Expected", d.Expected}, {"Fault", d.Fault}, {"Caused by", d.Follows}, {"Observed", d.Observed}}
-	for _, w := range d.Evidence[:min(evidence, len(d.Evidence))] {
+	for _, w := range d.Evidence[:min(maxWitnesses, len(d.Evidence))] {
 		if strings.Contains(d.Observed, w.Text) {
 			continue
 		}

@@ -15,7 +15,7 @@ import (
 // versions.
 //
 // Each layout embeds the current type, and adds the old fields or shadows an embedded field with the same JSON key.
-// Each file method converts to the layout, and each current method converts back.
+// The methods named file convert the current type to its layout, and the methods named current convert back.
 
 type evidenceFile struct {
 	Evidence
@@ -96,9 +96,10 @@ func (f proofFile) current() Proof {
 	p := f.Proof
 	p.Evidence = f.Evidence.current()
 	p.Claims = mapSlice(f.Claims, func(r ClaimResult) ClaimResult {
-		// A claim about the user's application has a FormerID of its own.
+		// Remove the FormerID that Proof.file added, because the evidence does not have it. A claim about the user's
+		// application keeps its FormerID, which is part of the claim: "app-works-2" for "app-works-billing".
 		if !r.Claim.aboutApp() {
-			r.Claim.FormerID = "" // added by Proof.file; the evidence does not have it
+			r.Claim.FormerID = ""
 		}
 		return r
 	})

@@ -30,7 +30,8 @@ const (
 	AppExits      Aspect = "exits"      // instances that exited with an error too often
 )
 
-// FigureRedeliveries counts the redeliveries that faults have caused, and that have not arrived yet.
+// FigureRedeliveries names the figure that counts the redeliveries still due at the end of the history, because a fault
+// dropped the application's response. Only AppDuplicates and AppFollows report it, and only if it is not 0.
 const FigureRedeliveries = "redeliveries_due"
 
 // appPromises say what NATS leaves to an application.
@@ -58,11 +59,12 @@ type Application struct {
 	// PatienceSeconds is the time without a fault that the application gets to retry a publish, to finish its
 	// work or to reconnect.
 	PatienceSeconds float64 `json:"patience_seconds,omitempty"`
-	// MustReceive lets AppReads count only the readers that got a message after the last fault. The witnesses of a
-	// pass name the others.
+	// MustReceive makes AppReads count a reader as checked only if it got a message after the last fault. If the
+	// claim passes, its witnesses name the readers that were not checked.
 	MustReceive bool `json:"must_receive,omitempty"`
 
-	Of string `json:"of,omitempty"` // the instances for AppWorks, with spaces between; the command for AppEffects
+	// Of is a space-separated list of instances for AppWorks, and the verify command's name for AppEffects.
+	Of string `json:"of,omitempty"`
 	// For AppEffects, Driver names the load generator whose requests the command lists, or is "" for all. Expect says
 	// how often the command must print each request: "once", "at-least-once", or "" if only its exit code counts.
 	Driver string `json:"driver,omitempty"`
@@ -107,6 +109,8 @@ func witnessesOf(evidence []conduct.Evidence) (all []Witness) {
 	return all
 }
 
+// examine runs the aspect's analysis. Mind the names: run.Effects checks the user's rule for AppFollows, whereas
+// AppEffects, which is about a verify command, uses run.Verified.
 func (c Application) examine(h *history.History, run *conduct.Run) (conduct.Report, error) {
 	switch c.Aspect {
 	case AppDuplicates:

@@ -52,7 +52,8 @@ func (c Followed) judge(h *history.History) (judgement, error) {
 		"deliveries from %s were outside the filters of their ordered consumer, or before its start", c.Target)
 	rb.items = c.expectedItems(h, rb)
 	// Borrow the check of order and completeness from Consumers. arrived collects its violations:
-	// differing, skipped, reordered and outstanding messages.
+	// differs (another value or subject), skipped (missing before a later delivery), order, and
+	// behind (missing after the client's last delivery).
 	arrived := Consumers{Target: c.Target, Complete: true}.arrivals(h, rb)
 	sent := map[string]bool{} // the values that test clients wrote; only those can be compared
 	for op := range operations(h, "") {
@@ -60,7 +61,7 @@ func (c Followed) judge(h *history.History) (judgement, error) {
 	}
 	clients := sel.clients
 	total := 0
-	items := arrived.rb.items
+	items := arrived.rb.items // sorted by sequence; saved because the loop overwrites the field
 	for _, client := range sortedKeys(clients) {
 		for _, d := range clients[client] {
 			// A delivery must match the stored message in its subject (Key) and, where known, its
@@ -79,9 +80,10 @@ func (c Followed) judge(h *history.History) (judgement, error) {
 		arrived.judgeOrdered(client, clients[client])
 	}
 	// A client that received nothing is absent from the history, so it is noticed only as a
-	// shortfall from MinClients. That is a failure if there was anything to receive for a client
-	// whose start is unknown, which "" stands for.
-	required, _ := sel.expectationsFor("", items)
+	// shortfall from MinClients. That is a failure if there are messages that a client must
+	// receive even though we do not know when it started.
+	const unknownClient = ""
+	required, _ := sel.expectationsFor(unknownClient, items)
 	if silent := c.MinClients - len(clients); silent > 0 && len(required) > 0 {
 		arrived.behind.add(atTime(rb.drain.At), "%s received no message, although the stream holds %s",
 			plural(silent, "ordered client", "ordered clients"), plural(len(required), "message", "messages"))
@@ -142,7 +144,8 @@ func (c Followed) corruptibleFilter(h *history.History) func(d *history.Delivery
 	}
 	return func(d *history.Delivery) bool {
 		_, held := slices.BinarySearchFunc(due[d.Client], d.Seq, bySeq)
-		return held && c.covers(d) && d.Seq > sel.starts[d.Client].after
+		lastSeqAfterCreation := sel.starts[d.Client].after
+		return held && c.covers(d) && d.Seq > lastSeqAfterCreation
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 
 // This file defines how the traffic of the application under test is recorded. An instance is one
 // process of the application. A driver is a client that the harness runs to give the application
-// work.
+// work. The read-back is the harness's read of the streams at the end of a run.
 
 // TrafficKind tells what a [Traffic] is about.
 type TrafficKind string
@@ -51,9 +51,9 @@ const (
 	AppConsumer TrafficKind = "consumer" // Stream, Consumer, State; Instance is "" if the harness asked
 	AppStream   TrafficKind = "stream"   // Stream, State; it follows the stream's AppStored
 	AppChange   TrafficKind = "change"   // Stream, Change: what the application did to a stream or a consumer
-	// AppStored is a message found in the read-back, whose publish was never answered or which is a
-	// [Rule]'s cause that appears in no other traffic. It has Stream, Seq, Subject, MsgID, Digest and
-	// Keys.
+	// AppStored is a message found in the read-back. Only two kinds are recorded: a message whose
+	// publish was never answered, and a [Rule]'s cause that appears in no other traffic. It has Stream,
+	// Seq, Subject, MsgID, Digest and Keys.
 	AppStored TrafficKind = "stored"
 
 	// Results of a user's verification command, which looks outside NATS. Subject names the command.
@@ -62,15 +62,17 @@ const (
 	AppVerified TrafficKind = "verified" // the command, started at Since, ended: Outcome, and Text on failure
 
 	AppDriven TrafficKind = "driven" // like AppPublish, but by a driver; never Failed
-	// AppCalled records that the instance published to the [Traffic.Family] in Subject before and
-	// after its callers were frozen, but not while they were. Text names the callers.
+	// AppCalled records that the instance publishes to the [Traffic.Family] in Subject on behalf of
+	// other services, as an API does for each request from a frontend. The evidence is that the
+	// publishes stopped while the harness paused those services, and then resumed. Text names them.
 	AppCalled TrafficKind = "called"
 
 	AppEnd  TrafficKind = "end"  // the run is over; the application may still finish its work
 	AppFull TrafficKind = "full" // [MaxTraffic] was reached; later messages are not recorded
 )
 
-// Targets of operations of the kind [Call]. The Value of one is its unique value, if it has one.
+// Values of Op.Target for an operation of the kind [Call]. Op.Value is then the unique value that
+// identifies the request, or "".
 const (
 	TargetReported = "application" // a program printed the outcome when it knew it
 	TargetDriven   = "drive"       // the harness gave work to the application
@@ -123,7 +125,7 @@ type Traffic struct {
 	Filter  string `json:"filter,omitempty"` // the subscription's subject, if no consumer is involved
 	Queue   string `json:"queue,omitempty"`
 	MsgID   string `json:"id,omitempty"`     // Nats-Msg-Id
-	Digest  uint64 `json:"digest,omitempty"` // of the payload, and of the application's own headers
+	Digest  uint64 `json:"digest,omitempty"` // a hash of the payload and the application's own headers
 	Keys    []Key  `json:"keys,omitempty"`
 
 	Payload uint64   `json:"payload,omitempty"` // the digest of the payload alone, if that differs

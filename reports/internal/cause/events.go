@@ -53,7 +53,7 @@ type timeline struct {
 	streams   map[string]*ledger.Stream // by target, the name by which claims refer to a stream
 	events    []*event                  // sorted by time
 	byFinding [][]*event                // at least one event per finding, in the order of its evidence
-	unsentAt  map[occurrence]bool       // an index of the events of kind unsent
+	unsentAt  map[occurrence]bool       // an index of the events in which a message never reached its stream
 }
 
 // occurrence identifies an event by its finding and its time.
@@ -76,7 +76,8 @@ func newTimeline(h *history.History, findings []Finding) *timeline {
 		}
 	}
 	exits := t.exits()
-	// The claim about exits has the exits themselves as its events, so that it is in their chain.
+	// For the claim about exits, replace the witnesses with the exit events. Whatever explains an exit then also
+	// explains the claim's failure.
 	for i, f := range findings {
 		if f.ID == ClaimExits && !f.Warning {
 			t.byFinding[i] = countedExits(t.byFinding[i], exits)
@@ -123,8 +124,8 @@ func (t *timeline) newEvent(finding int, streams []string, w check.Witness) *eve
 	return e
 }
 
-// instancesOf returns the instances that a witness concerns. If the witness of a lifecycle claim names
-// none, they are looked up in the history by its time.
+// instancesOf returns the instances that a witness concerns. If a witness of the claim about recovery
+// or about exits names none, they are looked up in the history by the witness's time.
 func (t *timeline) instancesOf(f Finding, w check.Witness) (names []string) {
 	switch {
 	case w.Instance != "":
@@ -216,12 +217,12 @@ func countedExits(witnesses, exits []*event) (counted []*event) {
 func (e *event) isPermanent() bool { return e.active.To == never }
 
 // streamLostAt estimates when a stream vanished, given when it was found missing. It returns the start of
-// the first fault that the checker suspects, or else of the last fault before missed.
-func (t *timeline) streamLostAt(f Finding, missed int64) int64 {
-	from := missed
+// the first fault that the checker suspects, or else of the last fault before foundMissingAt.
+func (t *timeline) streamLostAt(f Finding, foundMissingAt int64) int64 {
+	from := foundMissingAt
 	for _, fault := range t.faults {
 		startedAt := fault.Decided
-		if startedAt > missed {
+		if startedAt > foundMissingAt {
 			break
 		}
 		from = startedAt

@@ -32,9 +32,12 @@ type content struct {
 // application's headers. x.Payload covers the payload alone, and is 0 if there are no such headers.
 func payloadDigest(x *traffic) uint64 { return cmp.Or(x.Payload, x.Digest) }
 
-// contentFinder returns a function that computes a record's content. Headers are ignored on subject families (subjects
-// with their IDs replaced by "*") where they rarely tell equal payloads apart, because a header such as a trace ID may
-// differ between attempts.
+// contentFinder returns a function that computes a record's content.
+//
+// Whether headers belong to the content is a heuristic. A header such as a trace ID may differ between the attempts of
+// one message, but another header may be all that distinguishes two messages. So it is decided for each subject family
+// (the subject with its IDs replaced by "*"): headers are ignored if, among the publishes that did not need a
+// retry, hardly any repeats a payload with other headers.
 func (r *Run) contentFinder() func(stream string, x *traffic) content {
 	type headerCounts struct {
 		total      int // a family's publishes that have headers

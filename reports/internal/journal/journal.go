@@ -1,8 +1,9 @@
 // Package journal reads and writes the file in which an output folder records every attempt at a scenario.
 //
-// Bundles are a poor memory of failures. A later run moves them, pruning deletes them, a copy of the folder can leave
-// them out, and a killed run never finishes its bundle. The journal is the memory that the gate relies on instead: a
-// small, visible file to which lines are only ever appended.
+// The gate, which decides whether a build may be released, must know of every failed attempt. Each attempt leaves a
+// bundle (a directory of evidence), but bundles can go missing: a later run moves them, pruning deletes them, a copy of
+// the folder can leave them out, and a killed run never finishes its bundle. So the gate relies on the journal instead,
+// a small, visible file to which lines are only ever appended.
 //
 // Each line is one [Attempt] as JSON. An attempt gets a line when it starts, with the outcome [Unfinished], and a
 // second line with the same ID when it ends. So an attempt that was killed stays unfinished, with nothing to clean up.

@@ -16,6 +16,8 @@ import (
 //
 // An entry is what the model knows about one sequence, including when it may have been stored and removed. Each info
 // is also a read (read.go): it shows that some ranges of sequences were absent.
+//
+// s.require reports a violation of a rule if its condition is false, and returns the condition.
 
 // streamState is the "state" object of a stream info.
 type streamState struct {
@@ -69,6 +71,7 @@ func (s *stream) addInfoRead(r *read) {
 	if state.Msgs == 0 {
 		first = state.Last + 1
 	}
+	// nodeHadPassed means that the node was beyond these sequences, so lag cannot explain their absence.
 	beforeFirst := absence{last: max(first, 1) - 1, nodeHadPassed: true}
 	afterLast := absence{first: state.Last + 1, last: maxSeq}
 	r.absences = []absence{beforeFirst, afterLast}
@@ -132,7 +135,7 @@ func (s *stream) tally(during Span) tally {
 // violation, because a wrong counter stays wrong.
 func (s *stream) checkStates() {
 	for _, r := range s.reads {
-		if r.state == nil || !r.upToDate {
+		if r.state == nil || !r.upToDate { // another kind of read, or a response that may be stale
 			continue
 		}
 		if !s.checkState(r) {
@@ -150,14 +153,13 @@ func (s *stream) checkState(r *read) bool {
 	state := r.state
 	expected := s.tally(r.during)
 	evidence := ops(r.call)
-	next := s.entry(state.Last + 1)
+	afterLast := s.entry(state.Last + 1)
 	// A file store that does not stop cleanly may forget that a limit evicted a message. If that can explain the
-	// surplus, say so instead of reporting a wrong count. require reports a violation of the rule if the condition is
-	// false, and returns the condition.
+	// surplus, say so instead of reporting a wrong count.
 	if extra := state.Msgs - expected.msgs.Most; extra > 0 && extra <= int64(len(s.reappearableEntries(r.Invoke))) {
 		return s.require(notRemoved, false, evidence, "%v counts a message that was gone.%s", s, forgottenEvictionHint)
 	}
-	if !s.require(sequenceReused, next == nil || !next.stored.Before(r.during), evidence,
+	if !s.require(sequenceReused, afterLast == nil || !afterLast.stored.Before(r.during), evidence,
 		"%v went back to the last sequence %d.", s, state.Last) {
 		return false
 	}
