@@ -74,19 +74,19 @@ func (f *File) impliedStream(name string) (Stream, bool) {
 
 // definesStream reports whether f.Objects has a stream with the given name, in any account and cluster.
 func (f *File) definesStream(name string) bool {
-	const anyAccount, anySite = "", ""
-	return f.streamNamed(name, anyAccount, anySite).StreamConfig != nil
+	const anyAccount, anyCluster = "", ""
+	return f.streamNamed(name, anyAccount, anyCluster).StreamConfig != nil
 }
 
-// streamNamed returns the stream with the given name, or the zero Object. site is the name of a cluster. An empty
-// account or site matches any. If several streams match, the stream in the default account is preferred.
-func (f *File) streamNamed(name, account, site string) (found workload.Object) {
+// streamNamed returns the stream with the given name, or the zero Object. An empty account or clusterName
+// matches any. If several streams match, the stream in the default account is preferred.
+func (f *File) streamNamed(name, account, clusterName string) (found workload.Object) {
 	for _, o := range f.Objects {
 		streamAccount := cmp.Or(o.Account, f.Account) // f.Account is the default account
 		inAccount := account == "" || account == streamAccount
-		inSite := site == "" || site == o.Cluster
+		inCluster := clusterName == "" || clusterName == o.Cluster
 		switch {
-		case o.StreamConfig == nil || o.Stream != name || !inAccount || !inSite:
+		case o.StreamConfig == nil || o.Stream != name || !inAccount || !inCluster:
 		case streamAccount == f.Account:
 			return o
 		case found.StreamConfig == nil:

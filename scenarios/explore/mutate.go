@@ -11,9 +11,12 @@ import (
 // This file is the mutation step of exploration, a coverage-guided search for bugs in simulated clusters. It derives
 // new clusters and runs from the samples in the corpus (corpus.go).
 //
-// A recipe is a cluster's random configuration, and the swarm (swarm.go) picks recipes. A sample is a recipe with the
-// run that gained the most coverage. The generator is the workload that sends random requests, and features are the
-// options that it may use. The order of random calls determines what a seed produces.
+// The swarm (swarm.go) picks recipes at random. A recipe is a [Start], which describes a cluster and its workloads,
+// plus the parameters for generating faults. A sample is a recipe with the run that gained the most coverage. The
+// generator is the workload that sends random requests, and features are the options that it may use. A recipe's theme,
+// if it has one, is the feature that its other features were picked to suit.
+//
+// Changing the order of the random calls changes what a seed produces.
 
 // mutatedPercent is the share of clusters that are derived from a sample, if the corpus has good samples.
 const mutatedPercent = 25
@@ -70,7 +73,8 @@ func (s *swarm) next(c *corpus, seed uint64) sample {
 	return sample{recipe: r}
 }
 
-// crossFeatures keeps most features of a recipe, and adds some of the others.
+// crossFeatures replaces a random part of a recipe's features. The new features suit the recipe's theme or, without a
+// theme, come from others. Features that the user has chosen stay as they are.
 func (s *swarm) crossFeatures(rng *rand.Rand, r *recipe, others []string) {
 	keepPercent := func(percent int, names []string) []string {
 		return slices.DeleteFunc(slices.Clone(names), func(string) bool { return !withChance(rng, percent) })
@@ -94,11 +98,11 @@ func (s *swarm) crossFeatures(rng *rand.Rand, r *recipe, others []string) {
 // other options or another build.
 func (s *swarm) couldGenerate(start Start) bool {
 	o := s.opts
-	names := varietyOf(start.Variant)
+	names := varietyOf(start.Variant) // the topology, followed by the settings and features
 	if targetFixesTopology := start.Topology == "" && len(s.topologies(o)) == 0; targetFixesTopology {
-		names = names[1:] // names has the topology, followed by the settings and features
+		names = names[1:]
 	}
-	if s.drawable == nil {
+	if s.drawable == nil { // caches every name that the options allow the swarm to pick
 		s.drawable = slices.Concat(s.possibleVariety(o), o.Workloads, o.Stages)
 	}
 	if !containsAll(s.drawable, slices.Concat(names, start.Workloads, []string{start.Stage})) {

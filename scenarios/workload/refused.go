@@ -140,14 +140,15 @@ func (k callKey) isRefusedBy(api *jetstream.APIError, previous callStatus) bool 
 	)
 	switch api.ErrorCode {
 	case noPeers, writeInFlight, batchIncomplete, otherStream, moving, changingMembers, reconfiguring:
-		return false
+		return false // a fault or a concurrent request can cause these
 	case consumerInUse, streamInUse, stillActive, consumerExists: // an earlier attempt succeeded without a response
 		return false
 	case sealed: // left to the checkers, like a full stream
 		return false
-	case wrongLastID, codeWrongLast: // writes other than plain publishes race on purpose
+	// The expected last ID or sequence was wrong. Writes other than plain publishes race on purpose, which causes that.
+	case wrongLastID, codeWrongLast:
 		return k.name == string(history.Publish)
-	case invalidConfig, notClustered, rollupFailed:
+	case invalidConfig, notClustered, rollupFailed: // refusals, although their status is 500
 		return true
 	case noMemory, noStorage, consumerFailed, purgeFailed: // a full or broken disk also causes these
 		return previous != callAccepted // once the call has worked, assume that the disk is the cause

@@ -59,8 +59,9 @@ func (c Config) Claims(r *engine.Run, window check.Window) (cs []reports.Claim) 
 	return append(cs, c.reportedClaims(r, window)...)
 }
 
-// exitsClaim limits the number of failed exits. It uses the plain count, unless the traffic checker
-// allows some exits as restarts under a fault, which it signals with a warning.
+// exitsClaim limits the number of exits with an error. An exit does not count if it happened during a
+// fault and the instance worked again afterwards. The traffic checker warns about each such exit, so
+// if it has no warning, the claim simply limits the count that each instance has recorded.
 func (c Config) exitsClaim(h *history.History) reports.Claim {
 	const id = "app-exits"
 	text := fmt.Sprintf("The application ends with an error at most %d times", c.Checks.Failures)
@@ -137,13 +138,15 @@ func (u natsUsage) usedUnderFaults(instance string) bool {
 	return u.lastActiveAt[instance] > u.faultsBeganAt
 }
 
-// endedWithError reports whether one of the instances has a counted failure. The exit count event
-// that [instance.run] records has the timestamp of the first such exit.
+// endedWithError reports whether one of the instances had an exit that counts as a failure.
+//
+// At its end, [instance.run] records an event named appTarget with the time and description (Detail)
+// of its first such exit. The event does not name the instance, so it is matched to the exit by time.
 func endedWithError(h *history.History, instances []string) bool {
 	return slices.ContainsFunc(h.Traffic, func(x *history.Traffic) bool {
-		// Detail describes the first counted failure, and is empty if there was none.
-		counts := func(e history.Event) bool { return e.Name == appTarget && e.At == x.At && e.Detail != "" }
-		return x.Kind == history.AppExit && slices.Contains(instances, x.Instance) && slices.ContainsFunc(h.Events, counts)
+		isFailure := func(e history.Event) bool { return e.Name == appTarget && e.At == x.At && e.Detail != "" }
+		isTheirExit := x.Kind == history.AppExit && slices.Contains(instances, x.Instance)
+		return isTheirExit && slices.ContainsFunc(h.Events, isFailure)
 	})
 }
 
@@ -171,7 +174,8 @@ func (c Config) reportedClaims(r *engine.Run, window check.Window) (cs []reports
 	for _, sentence := range reported.notCheckedNotes {
 		r.NotExamined(sentence)
 	}
-	// A limit on the gaps needs a claim to enforce it. Without drivers that is this claim, even if no call was printed.
+	// A limit on the gaps needs a claim to enforce it. If no driver's request succeeded, there is no app-accepts claim,
+	// so add app-serves even if the application printed no operation.
 	gapLimitNeedsClaim := c.Checks.LongestGap > 0 && !reported.driverSucceeded
 	if reported.printedOperation || gapLimitNeedsClaim {
 		cs = append(cs, availabilityClaim("app-serves", "The application's operations succeed", appTarget, window,

@@ -18,6 +18,9 @@ import (
 // A plan describes one test: a topology, streams and consumers, workloads (groups of test clients), and steps such as
 // faults. This file derives what a plan only implies: the server kind, the full topology, the accounts and builds in
 // use, and the streams and consumers that steps can target.
+//
+// In the code, an object is a stream or a consumer, a load is an instantiated workload, and a cluster.Site is one NATS
+// cluster of the topology.
 
 // ServerKind returns the kind of server that the plan requires, or "" if any kind will do.
 func (p Plan) ServerKind() cluster.Kind {
@@ -103,7 +106,7 @@ func (p Plan) Layout() cluster.Topology {
 	return t
 }
 
-// cloneTopology copies t deeply enough that its sites and nodes can be modified.
+// cloneTopology copies t deeply enough that its clusters and nodes can be modified.
 func cloneTopology(t cluster.Topology) cluster.Topology {
 	t.Clusters = slices.Clone(t.Clusters)
 	for i := range t.Clusters {

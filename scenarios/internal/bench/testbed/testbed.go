@@ -59,6 +59,7 @@ func WithCluster(ctx context.Context, backend cluster.Backend, spec cluster.Spec
 func Converge(ctx context.Context, c cluster.Cluster) error {
 	ctx, cancel := context.WithTimeout(ctx, StartTimeout)
 	defer cancel()
+	// The KV buckets that the server creates for its own use must exist, with three replicas. Plain nats-server has none.
 	want := observe.Want{Buckets: c.Spec().Build.Kind.Server().Buckets(), Replicas: 3}
 	if p := observe.WaitConverged(ctx, c, want); !p.OK {
 		return fmt.Errorf("the cluster did not converge within %v: %s", StartTimeout, p.Why)

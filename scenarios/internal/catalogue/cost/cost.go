@@ -66,9 +66,13 @@ func scenario(recorded func() (recordedCosts, error)) engine.Scenario {
 				engine.Converge("first start"),
 				inParallel("create streams and a role, and warm up", leaks.warmUp, both.prepareBoth),
 			}
-			// A node keeps removed objects for a few seconds (lingerTime). To use that time, each leak round is followed by
-			// a group of comparisons, which run on the other clusters, and is measured only afterwards.
-			// A churn is one kind of object to create and remove. The first group, which has the idle work, gets no round.
+			// The leak search has a round for each churn, or kind of object, in which it creates and removes many of them.
+			// A node keeps removed objects for a few seconds (lingerTime), so a round cannot be measured at once. To use
+			// that time, the works are split into groups, which are compared on the other two clusters meanwhile:
+			//
+			//	group 0, round 0, group 1, measure round 0, round 1, group 2, measure round 1, ...
+			//
+			// Group 0, which has the idle work, follows no round.
 			groupSize := len(works) / (len(churns) + 1)
 			for i, group := range slices.Collect(slices.Chunk(works, groupSize)) {
 				var compared []engine.Step
@@ -114,10 +118,11 @@ func claims(r *engine.Run) []reports.Claim {
 // inconclusive.
 const notCountedNote = "not counted"
 
-// noteMissing records a [notCountedNote] note, and a remark in the report, for each wanted figure that have lacks.
-func noteMissing(r *engine.Run, have figures, want ...string) {
+// noteMissing records a [notCountedNote] note, and a remark in the report, for each wanted figure that was not
+// measured.
+func noteMissing(r *engine.Run, measured figures, want ...string) {
 	for _, figure := range want {
-		if _, ok := have[figure]; !ok {
+		if _, ok := measured[figure]; !ok {
 			r.Note(notCountedNote, figure)
 			r.NotExamined("The figure " + figure + ": this machine cannot count it.")
 		}

@@ -1,6 +1,9 @@
 // Package elections contains the scenario "needless-elections". It injects faults under which every leader can
 // still reach a quorum, so no election should be necessary. It detects elections by comparing each Raft group's
 // term before and after each fault.
+//
+// There is one exception. When a link breaks, a leader at that link may hand over its leadership, which takes one
+// election.
 package elections
 
 import (
@@ -40,8 +43,8 @@ const (
 	minGroups = 6 // the meta group, three streams, a bucket and a consumer
 )
 
-// cutEndsLabel is the label under which the two nodes of the cut link are recorded. Runs of releases without leader
-// handovers did not record them, and their claims allow no election at all.
+// cutEndsLabel is the label under which the two nodes of the cut link are recorded. Releases without leader
+// handovers did not use the label, so a recorded run that lacks it is allowed no election at all.
 const cutEndsLabel = "cut-ends"
 
 // phase is one fault under which every leader can still reach a quorum.
@@ -136,7 +139,8 @@ func claims(r *engine.Run) (cs []reports.Claim) {
 	for _, p := range phases(r.Plan.Seed, nil) { // no step runs, so no backlog is needed
 		text := "No Raft group loses its leader while %s."
 		bounds := []check.Bound{check.AtMost("deposed", 0), check.AtMost("terms", 0)}
-		if p.handsOver && len(r.Chosen[cutEndsLabel]) > 0 {
+		releaseHandsOver := len(r.Chosen[cutEndsLabel]) > 0
+		if p.handsOver && releaseHandsOver {
 			text = "No Raft group has more than one election while %s."
 			bounds = []check.Bound{check.AtMost("most", 1)}
 		}

@@ -15,6 +15,9 @@ import (
 // This file has the random operations on key-value buckets and object stores. Their streams are private, which means
 // that the generator's general operations, such as option updates, leave them alone. Replies are only recorded; a model
 // of JetStream checks them after the run.
+//
+// An actor is one of the generator's test clients. An area lists the operations for one part of NATS, which actors pick
+// in proportion to their weights, and the features that a run must have enabled for them.
 
 // bucketArea covers key-value buckets (ADR-8) and object stores (ADR-20). It accesses their underlying streams
 // directly, so the checker's rules for streams apply to them.
@@ -52,9 +55,11 @@ func bucketArea() area {
 	}
 }
 
-// createBucket creates the stream of a bucket or an object store. It asks for small file store blocks only together
-// with churn, the feature that overwrites one hot key all the time. Doing so for the feature "blocks" alone would
-// change the requests of failed runs that have been saved, which must replay exactly.
+// createBucket creates the stream of a bucket or an object store.
+//
+// The feature "blocks" asks for small file store blocks. It applies to this stream only if the run also has churn, the
+// feature that overwrites one hot key all the time. Applying it without churn would change the requests of failed runs
+// that have been saved, which must replay exactly.
 func (a *actor) createBucket(ctx context.Context, s stream) {
 	if !a.featureEnabled(churn) {
 		a.createWithRetry(ctx, s)

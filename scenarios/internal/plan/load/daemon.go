@@ -20,15 +20,19 @@ import (
 //
 // A workload pairs test clients with claims: statements that a checker decides from the run's history. Exploration,
 // the search with many short simulated runs, uses the same workloads and sets Context.Exploring.
+//
+// Each workload is a call of define with its description, its default options, and a function that builds the Load: the
+// clients, extra steps and claims for one entry of a test plan. b.To is the stream or name prefix that the entry gives.
 
 // Health is the name of the workload that polls the health endpoints. Exploration additionally
 // checks how the nodes react to each fault.
 const Health = "health"
 
+const pollHz = 10
+
+// Values of Definition.Outage, which is how long a fault must last for a workload's claims to detect anything.
 const (
-	pollHz = 10
-	// detectionTime is long enough for a node to notice a fault and be polled a few times. Like electionTime, it is an
-	// Outage: how long a fault must last for a workload's claims to detect anything.
+	// detectionTime is long enough for a node to notice a fault and be polled a few times.
 	detectionTime = 10 * time.Second
 	// electionTime is long enough for an election, which can take 9s.
 	electionTime = 15 * time.Second
@@ -44,12 +48,12 @@ func health() Definition {
 		Name: Health, Outage: detectionTime, supportsServer: serverPromises(cluster.ReadyNeedsQuorum),
 		Doc: "polls the health endpoints; all nodes end up ready, and in exploration only a faulty node is unready",
 	}, noOptions{}, func(_ noOptions, b *specBuilder) (Load, error) {
-		const mark, polled = "all nodes are healthy", 2 * time.Second
+		const mark, pollFor = "all nodes are healthy", 2 * time.Second
 		w := &sampler.Health{Hz: pollHz}
 		l := Load{Clients: clients(w)}
 		if !b.Context.Exploring { // exploration has its own health checks
 			poll := engine.Do("poll the nodes", func(ctx context.Context, r *engine.Run) error {
-				ctx, cancel := context.WithTimeout(ctx, polled)
+				ctx, cancel := context.WithTimeout(ctx, pollFor)
 				defer cancel()
 				return w.Run(ctx, r.Env)
 			})

@@ -37,10 +37,10 @@ type QueueOptions struct {
 	Slow    float64 `json:"slow,omitempty" max:"1" doc:"the share of jobs that are acked only at their second delivery"`
 }
 
-// usedBy returns a Feature: a named part of NATS that the checker by verifies. A [workload.WorkQueue] exercises the
-// feature if uses returns true.
-func usedBy(name string, uses func(w *workload.WorkQueue) bool, by check.Checker) Feature {
-	return feature(name, func(w *workload.WorkQueue) string { return targetIf(uses(w), w.Target) }, by)
+// usedBy returns a Feature: a named part of NATS, with the checker that can verify it. A [workload.WorkQueue] exercises
+// the feature if uses returns true.
+func usedBy(name string, uses func(w *workload.WorkQueue) bool, checker check.Checker) Feature {
+	return feature(name, func(w *workload.WorkQueue) string { return targetIf(uses(w), w.Target) }, checker)
 }
 
 func workQueue() Definition {
@@ -83,7 +83,7 @@ func (b *specBuilder) adoptableQueue(w *workload.WorkQueue, cs ...reports.Claim)
 	return l, checkAcceptsPublishes(stream)
 }
 
-// queue returns the Load for w's publishers and workers.
+// queue returns the Load for w's publishers and workers. Its Creates lists the consumers, as STREAM/CONSUMER.
 func (b *specBuilder) queue(w *workload.WorkQueue, cs ...reports.Claim) Load {
 	l := Load{Clients: clients(w), WriteTarget: b.To, claims: fixedClaims(cs...)}
 	if b.Context.Exploring {
@@ -184,10 +184,10 @@ func interest() Definition {
 
 func priorityGroups() Definition {
 	const (
-		pinned    = "pinned"
-		overflow  = "overflow"
-		pinnedFor = 4 * time.Second
-		helpFrom  = 5 // the overflow consumer's min_pending
+		pinned     = "pinned"
+		overflow   = "overflow"
+		pinnedFor  = 4 * time.Second
+		minPending = 5 // the overflow consumer's min_pending
 	)
 	return define(Definition{
 		Name: PriorityGroups, To: ToStream, Default: "TASKS", Traits: Optional,
@@ -200,12 +200,13 @@ func priorityGroups() Definition {
 		// publishers. A backlog builds up, so the other clients have to help.
 		w := &workload.WorkQueue{Target: b.To, Rate: o.Rate, Consumers: []string{pinned, overflow},
 			Priorities: map[string]workload.Priority{pinned: {Pinned: pinnedFor},
-				overflow: {MinPending: helpFrom, TakeRate: o.Rate}}}
+				overflow: {MinPending: minPending, TakeRate: o.Rate}}}
 		return b.queue(w,
 			engine.Claim("one-client-pinned", "While a client is pinned, no other client receives messages.",
 				check.PriorityGroup{Target: b.To, Consumer: pinned, Pinned: true, MinDeliveries: b.minOps(100)}),
 			engine.Claim("help-when-pending", fmt.Sprintf("Overflow clients receive messages only while at least %d messages "+
-				"are pending.", helpFrom), check.PriorityGroup{Target: b.To, Consumer: overflow, MinDeliveries: b.minOps(100)}),
+				"are pending.", minPending),
+				check.PriorityGroup{Target: b.To, Consumer: overflow, MinDeliveries: b.minOps(100)}),
 			engine.Claim("tasks-reach-both", "A message stays in the stream until both consumers have acknowledged it, and is "+
 				"then removed.",
 				check.WorkQueue{Target: b.To, MinAcked: b.minOps(100), MinHandled: b.minOps(200), Consumers: w.Consumers})), nil

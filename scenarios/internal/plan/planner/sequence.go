@@ -11,9 +11,11 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/base/verb"
 )
 
-// This file generates sequences: random schedules in which one fault ends before the next begins. A [Space] describes
-// the cluster and the verbs (names of faults and operator actions) to pick from. To converge is to wait until all nodes
-// are healthy and their replicas agree.
+// This file generates sequences: random schedules in which one fault ends before the next begins. The exception is a
+// companion, a mild network fault such as packet loss, which sometimes runs in the background of another fault.
+//
+// A [Space] describes the cluster and the verbs (names of faults and operator actions) to pick from. To converge is to
+// wait until all nodes are healthy and their replicas agree.
 
 // Parameters of a sequence. A fault's hold is how long it stays active. Short holds overlap with
 // elections and catch-up, where published bugs were found. Long holds let nats-server notice a lost
@@ -108,14 +110,14 @@ func (s Space) episode(rng *rand.Rand, d faults.Definition) Episode {
 	// Variations use a separate generator, so they consume no numbers from rng.
 	variationRNG := rand.New(rand.NewPCG(seed, 1))
 	repeats := variationRNG.IntN(variedOneIn) == 0
-	coincides := variationRNG.IntN(variedOneIn) == 0
-	switch with := intersect(companions, s.Verbs); {
+	hasCompanion := variationRNG.IntN(variedOneIn) == 0
+	switch usableCompanions := intersect(companions, s.Verbs); {
 	case repeats && slices.Contains(flapping, d.Name):
 		e.repeat = minRepeats + variationRNG.IntN(maxRepeats-minRepeats+1)
 		hold = minHold + upTo(variationRNG, repeatPause)
 		e.gap = upTo(variationRNG, repeatPause)
-	case coincides && slices.Contains(accompanied, d.Name) && len(with) > 0:
-		e.companion = engine.StepSpec{Verb: pick(variationRNG, with),
+	case hasCompanion && slices.Contains(accompanied, d.Name) && len(usableCompanions) > 0:
+		e.companion = engine.StepSpec{Verb: pick(variationRNG, usableCompanions),
 			Target: randomNodes(variationRNG.Uint64(), s.Topology.Members(), 1)}
 	}
 	e.gap = e.gap.Round(precision)
@@ -175,15 +177,16 @@ func (e Episode) steps() (steps []engine.StepSpec) {
 // once returns the steps for one run of the fault, followed by the gap. The label is derived from
 // the episode number, which gives the step the same victims when other episodes are removed.
 func (e Episode) once(name string) []engine.StepSpec {
-	step, with := e.step, e.companion
-	step.Label, with.Label = name+"-"+step.Verb, name+"-"+with.Verb
+	step, companion := e.step, e.companion
+	step.Label, companion.Label = name+"-"+step.Verb, name+"-"+companion.Verb
 	steps := []engine.StepSpec{step}
 	if backup, needed := backupFor(step); needed {
 		steps = []engine.StepSpec{backup, step}
 	}
-	if with.Verb != "" {
-		steps = []engine.StepSpec{with, {Verb: verb.Wait, Label: "first fault alone", For: faults.Duration(companionLead)},
-			step, {Verb: verb.Heal, Of: with.Label}}
+	if companion.Verb != "" {
+		steps = []engine.StepSpec{companion,
+			{Verb: verb.Wait, Label: "first fault alone", For: faults.Duration(companionLead)},
+			step, {Verb: verb.Heal, Of: companion.Label}}
 	}
 	if e.gap > 0 {
 		steps = append(steps, engine.StepSpec{Verb: verb.Wait, Label: "no fault", For: faults.Duration(e.gap)})

@@ -62,7 +62,7 @@ func FromHistory(h *history.History, injected []engine.StepSpec, since int64) Sc
 		}
 		steps = append(steps, instantStep(Step{Do: Converge}, e.At))
 	}
-	return Script{Steps: tidy(sequence(steps))}
+	return Script{Steps: tidy(sequence(steps))} // tidy merges adjacent waits, and drops steps without an effect
 }
 
 func instantStep(s Step, at int64) timedStep { return timedStep{Step: s, start: at, end: at} }
@@ -84,8 +84,8 @@ func faultSteps(fault engine.StepSpec, label string, since int64) []timedStep {
 }
 
 // trimOverlaps returns the faults sorted by start time. If a fault stops or pauses a node that an earlier fault still
-// has stopped or paused, the earlier fault is shortened to end at that moment. The explorer lets such faults overlap,
-// but the fault catalogue can only stop a daemon that is running.
+// has stopped or paused, the earlier fault is shortened to end at that moment. Exploration lets such faults overlap,
+// but a script's fault can only stop a server that is running.
 func trimOverlaps(all []engine.StepSpec) []engine.StepSpec {
 	suspends := func(f engine.StepSpec) bool { return endsProcess(f) || f.Verb == "pause" }
 	all = slices.Clone(all)
@@ -132,8 +132,10 @@ func harnessRestarts(h *history.History, since int64) (all []engine.StepSpec) {
 	for _, e := range h.Events {
 		at := faults.Duration(e.At - since)
 		verb := verbs[e.Name]
+		// The harness describes its own power cut with exactly this word. The description of an injected power failure
+		// also has parameters.
 		if e.Data[history.DataUnprobed] == "power-failure" && e.Stage == history.StageInForce {
-			verb = "power-failure" // not an injected power failure, which has parameters
+			verb = "power-failure"
 		}
 		switch {
 		case verb != "":
@@ -294,7 +296,7 @@ func (s Script) WithAnswers(h *history.History, witnesses []int64) Script {
 }
 
 // auditSteps returns the requests of the audit in h that show the failure: the witnesses, and the requests that may
-// have changed something before the last witness.
+// have changed something before the last witness. These steps only document the failure, and are never run.
 func auditSteps(h *history.History, witnesses []int64, lastWitnessAt int64) []Step {
 	auditStart, audited := h.Mark(auditMark)
 	audit := requestSteps(h, witnesses, func(op *history.Op) bool {
