@@ -16,8 +16,9 @@ import (
 // A typical cause is an origin that was deleted and created again. Its sequences restart at 1,
 // while a mirror that had reached 500 may wait for 501 and miss the first 500 new messages.
 //
-// The invariants compare two snapshots of the cluster, taken secondLook (two seconds) apart. A hole is a sequence
-// between a stream's first and last that has no message.
+// An invariant is a function, such as aheadOfOrigin, that returns the violations of one mirror or source. It compares
+// two snapshots of the cluster, taken secondLook (two seconds) apart. A check reports only the first of its invariants
+// that is violated. A hole, or interior delete, is a sequence between a stream's first and last that has no message.
 
 const (
 	maxLag         = 1000        // messages or Raft entries that a healthy follower may lag by
@@ -178,8 +179,8 @@ func (v streamView) findOrigin(o origin, externals map[originKey][]*stream) *str
 	if rest, ok := strings.CutPrefix(o.apiPrefix(), "$JS."); ok {
 		candidates = externals[originKey{domain: strings.TrimSuffix(rest, ".API"), account: k.account, name: k.name}]
 	}
-	// k is the stream of that name in the copying stream's own account, which an external origin is
-	// not. With more than two candidates, the result is ambiguous even without it.
+	// An external origin cannot be k, the stream of that name in the copying stream's own account, so
+	// remove k. Skip that with more than two candidates, because several would remain anyway.
 	if len(candidates) <= 2 {
 		candidates = slices.DeleteFunc(slices.Clone(candidates), func(st *stream) bool { return st.key() == k })
 	}
@@ -384,7 +385,8 @@ func sourceBehind(c originView) []violation {
 }
 
 // originMissing reports whether a local origin is absent from the snapshot, and no recent contact
-// shows that it exists. A provisional snapshot ignores the contact, so that a second one is taken.
+// shows that it exists. The first (provisional) snapshot of a live cluster ignores the contact: it
+// reports the origin as missing, so that a second snapshot is taken to confirm that.
 func (c originView) originMissing() bool {
 	if c.originStream.stream != nil || c.apiPrefix() != "" {
 		return false

@@ -28,6 +28,14 @@ import (
 //
 // A stream drains a work queue or interest stream that it mirrors or sources (its origin), because
 // the origin drops each message once it is copied.
+//
+// The seal is skipped in three cases:
+//
+//   - The stream has no subjects and drains nothing any more, so it can only receive copies.
+//   - The stream is the user's own, and its draining could not be paused; see streamDeletion.isOriginal.
+//   - nats-server cannot seal the stream; see streamDetails.seal.
+//
+// A failed upload has no stream to check, and is deleted directly; see deleteFailedUpload.
 
 var (
 	// errNotDeleted is wrapped by every refusal to delete a stream.
@@ -107,7 +115,8 @@ func (d streamDeletion) attempt(ctx context.Context, s *streamDetails) (err erro
 	}
 	drainingStopped := s.config.pauseDraining(ctx, d.client, drained)
 	if len(drained) > 0 {
-		// A restore pauses an original before saving it, and resumes it at the end of the run.
+		// Undo the pause on return, but only for an uploaded copy. A restore has already paused an original before
+		// saving it, and resumes it at the end of the run.
 		if !d.isOriginal {
 			defer func(c config) { err = errors.Join(err, c.resumeDraining(ctx, d.client, drained)) }(s.config)
 		}

@@ -24,8 +24,8 @@ const recordOverhead = 240
 // A rehearsal is a dry run of a list of steps. It applies them to a local copy of the cluster's records, using the
 // same rules as the nodes, so that a bad file is rejected before any of it has been applied.
 type rehearsal struct {
-	// Rules has the checks that the nodes run before a write, such as PutRole and AddUser. Despite their names they
-	// change nothing; they read Rules.Index, which here is the local copy.
+	// Rules has the checks that the nodes run before a write, such as CheckPutRole. They read
+	// Rules.Index, which here is the local copy.
 	rules.Rules
 	revision uint64                    // of the last simulated write
 	buckets  map[string]*health.Bucket // keyed by access.Bucket.String

@@ -27,6 +27,8 @@ func (r *Record) IgnoreRemovals() (done func()) {
 
 // onStoreUpdate is the store's callback. delta is the change in the number of messages, and seq is the affected
 // sequence, or 0 if there may be several.
+//
+// noteEviction separately lists the messages that a publish pushed out of a full stream (evictions.go).
 func (r *Record) onStoreUpdate(delta int64, seq uint64, subject string) {
 	switch {
 	case delta > 0:
@@ -50,7 +52,7 @@ func (r *Record) removedOne(seq uint64, subject string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if explained {
-		r.gaps.Unseen.Remove(seq) // insertBounded may have merged spans across it
+		r.gaps.Unseen.Remove(seq) // Unseen may contain seq without cause; see insertBounded
 	} else {
 		r.addUnseen(seqset.Range(seq, seq))
 	}
@@ -59,7 +61,7 @@ func (r *Record) removedOne(seq uint64, subject string) {
 // limitsExplain reports whether expiry or a limit of the stream may have removed a message.
 func (r *Record) limitsExplain(seq uint64, subject string) bool {
 	cfg := r.config()
-	// With per-message TTLs, any message can expire at any time.
+	// With per-message TTLs and no delete markers, any message can expire at any time without a log entry.
 	if ExpiresUnlogged(cfg) {
 		return true
 	}
@@ -91,6 +93,8 @@ func (r *Record) removedSeveral(anyRemoved bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
+	// Read the state again under the lock. A message that was stored since the first read has raised lastStoredSeq,
+	// and would look like a truncation.
 	case r.state().LastSeq < r.lastStoredSeq: // truncated: the sequences will be used again
 		cut := seqset.Range(state.LastSeq+1, seqset.MaxSeq)
 		r.lastStoredSeq = state.LastSeq

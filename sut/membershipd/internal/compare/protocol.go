@@ -69,27 +69,35 @@ type response struct {
 	First uint64    `json:"first,omitempty"` // a stream's first sequence
 	// End is a stream's last sequence or a consumer's number of deliveries. For verbFetch and verbLend, it is the
 	// last sequence that the response covers.
-	End         uint64            `json:"end"`
-	State       []byte            `json:"state,omitempty"` // a stream's sequences, encoded as in a Raft snapshot
-	Outstanding seqset.Set        `json:"owed,omitempty"`  // for a consumer; for verbEvictions, for any local consumer
-	Digests     []byte            `json:"sums,omitempty"`  // for the first requested sequences, digestSize bytes each
-	BytesRead   int64             `json:"cost,omitempty"`  // bytes read
+	End   uint64 `json:"end"`
+	State []byte `json:"state,omitempty"` // a stream's sequences, encoded as in a Raft snapshot
+	// Outstanding has the sequences that a consumer has yet to deliver or get an ack for. For verbEvictions, it
+	// covers all of the stream's consumers on the responding node.
+	Outstanding seqset.Set        `json:"owed,omitempty"`
+	Digests     []byte            `json:"sums,omitempty"` // for the first requested sequences, digestSize bytes each
+	BytesRead   int64             `json:"cost,omitempty"` // the cost of computing Digests
 	Snapshot    seam.RaftSnapshot `json:"snapshot,omitzero"`
 	Messages    []catchUpMessage  `json:"messages,omitempty"`
 
-	Evidence       evidenceList    `json:"testimonies,omitempty"` // one for each digest
-	MergeMessages  []diverged.Line `json:"lent,omitempty"`
-	Bound          *seam.Position  `json:"bound,omitempty"`
-	AcksBehind     bool            `json:"acks_behind,omitempty"` // some relevant log may be missing acks; see lacksAcks
-	Migrating      bool            `json:"migrating,omitempty"`   // the group is being scaled or moved
-	KnowsAcks      bool            `json:"knows_acks,omitempty"`  // it is migrating, but has all consumers' acks
-	Chosen         bool            `json:"chosen,omitempty"`      // the operator has chosen this replica
-	Differs        bool            `json:"differs,omitempty"`     // it has a confirmed or suspected difference
-	Outvoted       bool            `json:"outvoted,omitempty"`    // it lost a final vote, and may not lead
-	AwaitsDecision bool            `json:"doubts,omitempty"`      // the operator must choose a replica
-	Forked         bool            `json:"forked,omitempty"`      // its Raft log has forked
+	Evidence      evidenceList    `json:"testimonies,omitempty"` // verbRead: one for each digest
+	MergeMessages []diverged.Line `json:"lent,omitempty"`        // verbLend
+	Bound         *seam.Position  `json:"bound,omitempty"`       // verbLogMatch
 
-	MayHaveEvictions bool              `json:"evicts,omitempty"` // it may have something to report for verbEvictions
+	// For verbRead.
+	AcksBehind bool `json:"acks_behind,omitempty"` // the node may have missed acks that other replicas have applied
+	Migrating  bool `json:"migrating,omitempty"`   // the group is being scaled or moved
+	KnowsAcks  bool `json:"knows_acks,omitempty"`  // the group is migrating, but the node has all consumers' acks
+
+	// For verbSurvey.
+	Chosen   bool `json:"chosen,omitempty"`   // the operator has chosen this replica
+	Differs  bool `json:"differs,omitempty"`  // the replica has a confirmed or suspected difference
+	Outvoted bool `json:"outvoted,omitempty"` // the replica lost a final vote, and may not lead
+
+	// For verbChoose.
+	AwaitsDecision bool `json:"doubts,omitempty"` // the operator must choose a replica
+	Forked         bool `json:"forked,omitempty"` // the replica's Raft log has forked
+
+	MayHaveEvictions bool              `json:"evicts,omitempty"` // verbEvictions may have something to report
 	Evictions        absence.Evictions `json:"evictions,omitzero"`
 }
 

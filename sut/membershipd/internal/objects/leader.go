@@ -6,13 +6,14 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// This file has the goroutine that decides a bucket's records and purges. The first request starts the goroutine. It
-// ends when the bucket is idle or this replica does not lead, so followers and unused buckets cost nothing.
+// An object is stored as chunks, followed by a record: a metadata message that names the chunks. A Bucket holds back
+// the records and purge requests that clients send to an object store, and decides each: it refuses the request or
+// passes it on to the stream. A record is passed on only if its chunks are intact (verify.go), and a purge of chunks
+// only if no record names them (purge.go). Both checks read the store, and would miss a write that is queued or
+// proposed but not yet applied. So requests are decided in rounds that first wait for such writes.
 //
-// An object is stored as chunks, followed by a record: a metadata message that names the chunks. To decide a request is
-// to refuse it or to pass it on to the stream. A record is passed on only if its chunks are intact (verify.go), and a
-// purge of chunks only if no record names them (purge.go). Both checks read the store, and would miss a write that is
-// queued or proposed but not yet applied. So requests are decided in rounds that first wait for such writes.
+// This file has the goroutine that runs the rounds. The first request starts the goroutine. It ends when the bucket is
+// idle or this replica does not lead, so followers and unused buckets cost nothing.
 
 const (
 	// tidyInterval is the time between two checks for applied purges and for idleness.
@@ -99,7 +100,7 @@ func (b *Bucket) abandon(work *requests) {
 	*work = requests{}
 }
 
-// A leader is the guard's state during one Raft term in which this replica leads. Only serve's goroutine uses it.
+// A leader is a Bucket's state during one Raft term in which this replica leads. Only serve's goroutine uses it.
 type leader struct {
 	*Bucket
 

@@ -26,6 +26,9 @@ import (
 //	latestResult          a comparison agrees
 //	ending                Run decides to end the probation, which can then no longer be restarted
 //	released, done        the holds are lifted
+//
+// Two of the waits have timeouts. Without a meta leader, the replica goes on with the configuration that it has after
+// configTimeout. If no comparison reaches a verdict, it serves without one; see [Result].
 
 // A Result is the outcome of comparing a replica with its peers. Agrees and Differs are verdicts.
 type Result int32
@@ -205,9 +208,9 @@ func (w *Manager) stalledFor(r *replica) time.Duration {
 	return r.stallClock.Stalled(int(w.awaitingVerdict.Load()))
 }
 
-// knowsNextWrite reports whether the replica knows enough about the writes that it missed to start applying its log.
-// That matters only with per-message TTLs: a message counts against a limit only if it was still alive at the next
-// write.
+// knowsNextWrite reports whether the replica has received the writes that it missed, or need not wait for them. That
+// matters only with per-message TTLs: a stored message counts against a limit only if it had not expired by the time of
+// the next write.
 //
 // A leader that has such a write is heard within two heartbeats, so the wait ends then. A node that took part in
 // electing the meta leader expects no such write.

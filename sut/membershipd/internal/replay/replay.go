@@ -103,7 +103,8 @@ func (k *Tracker) PrepareReplay(ctx context.Context, account, stream string) err
 	rec := replica.recorder
 	log := k.Log.With("account", account, "stream", stream)
 	logs := k.logs[account+"/"+stream]
-	// Read both before removeResurrected, which can move or clear the mark.
+	// The server may have found messages in its blocks that were removed before the crash. removeResurrected removes
+	// them again, and can move or clear the mark, so read these two values first.
 	gapless := rec.isGapless() // the store has every write before its last one
 	markedFirstSeq := mark.Read(rec.appender.Dir()).FirstSeq
 	// The removals below repeat earlier removals that a crash has undone, so the record of why messages are absent
@@ -117,9 +118,14 @@ func (k *Tracker) PrepareReplay(ctx context.Context, account, stream string) err
 	if len(logs) > 1 {
 		return rec.clearMark()
 	}
-	// Read the log's entries after its snapshot, note the messages that the store has lost, add writes that bypassed
-	// the log to the snapshot, and move the snapshot past the applied entries. An error in any of these four steps is
-	// not fatal. The server then replays from the old snapshot.
+	// Skipping takes four steps:
+	//
+	//  1. readTail reads the log's entries after its snapshot.
+	//  2. recordMissing notes the messages that the store has lost.
+	//  3. snapshotLocalWrites adds the writes that bypassed the log to the snapshot.
+	//  4. skipApplied moves the snapshot past the entries that the store has applied.
+	//
+	// An error in any step is not fatal. The server then replays from the old snapshot.
 	logTail, skipErr := readTail(ctx, logs[0], machine.Config().FirstSeq)
 	logTail.crashed = k.Crashed
 	if skipErr == nil {
@@ -138,8 +144,8 @@ func (k *Tracker) PrepareReplay(ctx context.Context, account, stream string) err
 	var markErr error
 	if skipErr != nil {
 		log.Info("the Raft log is replayed from its last snapshot", "why", skipErr)
-		// The server is about to truncate a store that relies on its log to the snapshot. The mark must be cleared
-		// before that, because block numbers are reused afterwards.
+		// If the store relies on its log for durability, the server is about to truncate it to the snapshot. The mark
+		// must be cleared before that, because it also names a block, and block numbers are reused afterwards.
 		if rec.appender.ReliesOnLog() {
 			replayAfterSeq = min(replayAfterSeq, logTail.snapshot.LastSeq)
 		}
@@ -156,6 +162,7 @@ func (k *Tracker) PrepareReplay(ctx context.Context, account, stream string) err
 		// The server will not see the skipped entries, so give it their message IDs for deduplication.
 		go restoreMsgIDs(ctx, machine, logTail.steps[:skipped], exists)
 	}
+	// For the entries that will be replayed, prepare expiry and the purges with keep, which the server leaves out.
 	replayed := logTail.steps[skipped:]
 	expiryErr := replica.expirer.prepareReplay(machine, rec.appender, replayed, replayAfterSeq)
 	logTail.repeatPurgesWithKeep(machine, k.Workarounds, replayed, replayAfterSeq, logFailure)

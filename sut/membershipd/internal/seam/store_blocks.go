@@ -71,9 +71,9 @@ func (b *Blocks) remove(block *msgBlock) error {
 
 func keyPath(block string) string { return strings.TrimSuffix(block, "blk") + "key" }
 
-// mayExceed reports whether a block's file may contain more than the given bytes of records. That is always true with
-// compression, where the file size does not tell. The caller must hold the locks of the store and the block, and must
-// have called ensureRawBytesLoaded.
+// mayExceed reports whether a block's file may contain more than the given bytes of records. It returns false only if
+// the file has exactly that size and the stream has no compression, with which the size does not tell. The caller must
+// hold the locks of the store and the block, and must have called ensureRawBytesLoaded.
 func (b *Blocks) mayExceed(block *msgBlock, bytes uint64) bool {
 	return *blockFileSize.of(block) != bytes || filesStream.of(b.store).Compression != server.NoCompression
 }
@@ -144,8 +144,8 @@ func (b *Blocks) LoadFileSizes() {
 	}
 }
 
-// fixErasedEndTimes gives each block that ends with an erased record the timestamp of its last live message as its end
-// time. A server that starts without an index uses the erased record's timestamp, which is zero.
+// fixErasedEndTimes repairs the end time of each block whose last record was erased. A server that starts without an
+// index takes that record's timestamp, which is zero. The block's last live message supplies the end time instead.
 func (b *Blocks) fixErasedEndTimes(store server.StreamStore) (changed bool) {
 	filesLock.of(b.store).RLock()
 	blocks := slices.Clone(*filesBlocks.of(b.store))

@@ -10,10 +10,11 @@ import (
 )
 
 // This file defines the vocabulary of the tables in keys.go, which have a rule for every key of nats-server's
-// configuration file. A rule starts from one of the variables below, and its methods add a check. For example,
-// serverSetting.minLimit(16, why) hands a setting to the embedded server if it is at least 16, or leaves the default.
+// configuration file. A rule starts from one of the variables below, and a method such as minLimit sets its check,
+// replacing any earlier check. For example, serverSetting.minLimit(16, why) is a setting for the embedded server that
+// must be at least 16, unless it is 0 or -1.
 
-// A use says which component acts on a setting, and how it gets the value.
+// A use says which component acts on a setting, and how it gets the value. A rule that names no use has byValue.
 type use int
 
 const (
