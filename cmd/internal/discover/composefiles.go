@@ -20,6 +20,9 @@ import (
 // file is first loaded alone. A file with servers is then extended greedily with the profiles and files that
 // add clients, and the first project with the highest completeness wins. For example, if compose.yaml has only
 // NATS and compose.app.yaml adds a worker that connects to it, both files are chosen.
+//
+// Two rules come before completeness. A file that a default file such as compose.yaml already loads is never a
+// starting point. And a broken default file that may have servers is an error, unless an earlier file has been chosen.
 
 // Limits on the profiles and additional files that are tried for each file with servers.
 const (
@@ -32,7 +35,7 @@ type completeness int
 
 const (
 	hasNoServer     completeness = iota
-	hasServer                    // but no client, or its files lack a base file
+	hasServer                    // a server, but either no client or no base file; see lacksBaseFile
 	hasLikelyClient              // a server, and a service that is probably a client
 	hasSureClient                // a server, and a service that is certainly a client
 )
@@ -132,8 +135,10 @@ func chooseProject(ctx context.Context, candidates []candidate) (*project, error
 		if c.standalone.completeness() == hasNoServer || isPartOfDefault(c, candidates) {
 			continue
 		}
-		if p := c.standalone.withOverlays(ctx, candidates).withGuessedImages(ctx); p.completeness() > best.completeness() {
-			best = p
+		// If no service is certainly a client, withGuessedImages may count a prebuilt image as a likely client.
+		extended := c.standalone.withOverlays(ctx, candidates).withGuessedImages(ctx)
+		if extended.completeness() > best.completeness() {
+			best = extended
 		}
 	}
 	if best == nil {
@@ -154,6 +159,7 @@ func isPartOfDefault(c candidate, candidates []candidate) bool {
 	})
 }
 
+// loads reports whether p, which may be nil, reads file, either directly or through include or extends.
 func (p *project) loads(file string) bool { return p != nil && slices.Contains(p.files, file) }
 
 // noteUnused reports the relevant Compose files that the chosen project does not load. chosen may be nil.
@@ -211,7 +217,8 @@ func (p *project) mayCombineWith(c candidate) bool {
 }
 
 // withOverlay returns p combined with c if c completes p (as its base file, or by defining a dependency) or adds
-// clients of the same servers. Otherwise it returns p.
+// clients of the same servers. Otherwise it returns p. It also returns p if c is only an optional variant, or if c is
+// from another directory and combining would break its relative paths.
 func (p *project) withOverlay(ctx context.Context, c candidate) *project {
 	sameDir := filepath.Dir(c.path) == p.WorkingDir
 	paths := append(slices.Clip(p.ComposeFiles), c.path)
@@ -224,7 +231,7 @@ func (p *project) withOverlay(ctx context.Context, c candidate) *project {
 	}
 	combined = combined.withProfiles(ctx)
 
-	// Once there is an application, an overlay that cannot stand alone is taken to be an optional variant.
+	// Once p has a certain client, a non-default file that cannot stand alone is taken to be an optional variant.
 	needsBase := c.standalone == nil || c.standalone.lacksBaseFile()
 	if p.completeness() == hasSureClient && !c.isDefault() && needsBase {
 		return p
@@ -316,6 +323,7 @@ func (p *project) withProfile(ctx context.Context, profile string) *project {
 	}
 	for _, name := range next.DisabledServiceNames() {
 		if slices.ContainsFunc(next.otherServices, func(s service) bool { return s.spec.DependsOn[name].Required }) {
+			// Any one of a service's profiles enables it.
 			firstProfile := cmp.Or(next.DisabledServices[name].Profiles...)
 			return next.withProfile(ctx, firstProfile)
 		}

@@ -17,11 +17,15 @@ import (
 // subjects into a role's access levels.
 //
 // A role cannot list $JS, $KV or $O subjects. Instead it has an access level for each stream, bucket and object
-// store, and each level implies a set of subjects. A user gets the highest level for which nats-server already
-// allowed every subject. The one exception, for flow control, is described at notPermittedBy.
+// store, and each level implies a set of subjects. A user gets the highest level to whose subjects nats-server already
+// allowed it to publish, with these exceptions:
 //
-// A rule is a nats-server user's allow and deny list. Wherever the role differs from the user's permissions, a note
-// for the operator is added to role.notes.
+//   - A user who may send acks also gains the flow control subjects; see notPermittedBy.
+//   - A user gets no level if it may not subscribe at all, or if a role cannot express its subscribe denials for the
+//     stream's subjects.
+//
+// A permissionRule is a nats-server user's allow and deny list, for either publishing or subscribing. Wherever the role
+// differs from the user's permissions, a note for the operator is added to role.notes.
 
 // inventory holds the subjects and streams that the account is known to use.
 type inventory struct {
@@ -175,14 +179,15 @@ func (r *role) grantStreams(known *inventory, publish, subscribe permissionRule)
 			s.grant(&r.FileRole, s.levels[i].name)
 			granted = append(granted, s.levels[i].publishSubjects...)
 			// Only flow control subjects can be left over: see notPermittedBy.
-			if more := slices.DeleteFunc(slices.Clone(s.levels[i].publishSubjects), publish.permits); len(more) > 0 {
-				r.notes.add("gains %s with the right to acknowledge", strings.Join(more, " "))
+			if gained := slices.DeleteFunc(slices.Clone(s.levels[i].publishSubjects), publish.permits); len(gained) > 0 {
+				r.notes.add("gains %s with the right to acknowledge", strings.Join(gained, " "))
 			}
 		case i >= 0: // the publish rule allows a level, but the subscribe rule does not
 			r.notes.add("%s is left out: the user may not subscribe to all of it", s.name)
-		case slices.ContainsFunc(lowest.publishSubjects, func(g string) bool {
-			return strings.Contains(g, s.name) && overlaps(publish.allow, g) && !covers(publish.deny, g)
-		}): // the user had only a part of the lowest level
+		// The user had only a part of the lowest level. Subjects that do not name this stream do not count.
+		case slices.ContainsFunc(lowest.publishSubjects, func(subject string) bool {
+			return strings.Contains(subject, s.name) && overlaps(publish.allow, subject) && !covers(publish.deny, subject)
+		}):
 			r.notes.add("\"%s: %s\" is left out: it would also allow %s", s.name, lowest.name,
 				strings.Join(lowest.notPermittedBy(publish), " "))
 		}
