@@ -57,7 +57,7 @@ func onLink(name string, kind cluster.Link, nodes, clients Constructor) (Constru
 	case !slices.Contains(allowed, string(kind)):
 		return nil, fmt.Errorf("link cannot be %q%s", kind, suggestionSuffix(string(kind), allowed, "use one of"))
 	case kind == cluster.LinkClient:
-		return restrictToLink(clients, name, ""), nil // only renames it; it affects nothing but clients already
+		return restrictToLink(clients, name, ""), nil // this fault already affects only client connections
 	case kind == linkAll:
 		return func(victims ...cluster.NodeID) Fault {
 			return Group(newTarget(name, victims).Name(), restrictToLink(nodes, name, "")(victims...),
@@ -70,7 +70,7 @@ func onLink(name string, kind cluster.Link, nodes, clients Constructor) (Constru
 }
 
 // restrictToLink renames a network fault and restricts it to one kind of link between nodes. If
-// only is "", the fault affects every kind.
+// only is "", it just renames the fault.
 func restrictToLink(network Constructor, name string, only cluster.Link) Constructor {
 	return func(victims ...cluster.NodeID) Fault {
 		made := network(victims...)
@@ -123,9 +123,12 @@ func (f *networkFault) linkName() string {
 	return string(f.only) + " link"
 }
 
-// fits returns an error if the fault would have no link to affect. If the victim is chosen blindly
-// ("each", or "random" without a stream), every candidate must have such a link. For other roles
-// one candidate is enough.
+// fits returns an error if the fault would have no link to affect. It runs before the victims are known, so it looks at
+// the candidates: the nodes that the target t may select.
+//
+//   - If the victims are hit together, as with "n1 n2" or "all", the candidates together must have such a link.
+//   - If any candidate may be the victim ("each", or "random" without a stream), every candidate must have one.
+//   - For other roles, such as "leader of ORDERS", one candidate with such a link is enough.
 func (f *networkFault) fits(t Target, top cluster.Topology) error {
 	all := cluster.Site{Nodes: top.Nodes()}.IDs()
 	candidates := t.candidates(top)
@@ -136,8 +139,8 @@ func (f *networkFault) fits(t Target, top cluster.Topology) error {
 	hits := func(victims ...cluster.NodeID) bool { return len(f.rulesIn(top, all, victims)) > 0 }
 	misses := func(id cluster.NodeID) bool { return !hits(id) }
 	var ok bool
-	switch {
-	case len(t.Nodes) > 0 || t.role() == RoleAll || f.minVictims > 1: // all candidates are victims together
+	switch { // t.role() is t.Role, or a default if that is empty
+	case len(t.Nodes) > 0 || t.role() == RoleAll || f.minVictims > 1: // the victims are hit together
 		ok = hits(candidates...)
 	case t.Role == RoleEach || t.role() == RoleRandom && t.Stream == "":
 		if i := slices.IndexFunc(candidates, misses); i >= 0 {
