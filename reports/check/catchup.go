@@ -47,7 +47,9 @@ func (c CatchUp) judge(h *history.History) (judgement, error) {
 	var whyInconclusive error
 	for _, l := range s.Links {
 		names = append(names, l.Name)
-		if l.WhyIncomplete != "" && !c.Partly {
+		// The target need not have all messages if, for example, the origin was restored from a backup.
+		mayBeIncomplete := l.WhyIncomplete != ""
+		if mayBeIncomplete && !c.Partly {
 			whyInconclusive = inconclusive(CodeNotPromised, "Whether %s has all messages of %s: %s.", c.Target, l.Name,
 				l.WhyIncomplete)
 		}
@@ -65,10 +67,11 @@ func (c CatchUp) judge(h *history.History) (judgement, error) {
 	for seq, at := range s.Holes {
 		holes.add(atTime(at), "sequence %d is missing", seq)
 	}
+	// excused counts the missing messages by the reason for their absence, such as a limit.
 	excused := s.CountAbsences(func(e *ledger.Entry) bool { return e.IsCopy() })
-	rest := "none is missing"
+	missingSummary := "none is missing"
 	if reasons := excused.String(); reasons != "" {
-		rest = "every missing message is explained: " + reasons
+		missingSummary = "every missing message is explained: " + reasons
 	}
 	notCopied := newViolation(codeNotCopied, "", "")
 	notCopied.count = excused[ledger.NotCopied]
@@ -83,7 +86,7 @@ func (c CatchUp) judge(h *history.History) (judgement, error) {
 		violations:      slices.Concat([]*violation{skipped}, judgeCopiedItems(s, twice), []*violation{behind, holes}),
 		whyInconclusive: whyInconclusive,
 		passReason: fmt.Sprintf("%s has caught up with %s: %s arrived, each once and in order, and %s.", c.Target, origins,
-			plural(copied, "message", "messages"), rest),
+			plural(copied, "message", "messages"), missingSummary),
 	}, nil
 }
 
@@ -113,7 +116,7 @@ func judgeMissing(s *ledger.Stream, origins string, copied int) (skipped, behind
 			category = behind
 		}
 		if e.Origin.Incarnation > 0 {
-			origin += " after it was created again"
+			origin += " after it was created again" // the origin's sequences have started over
 		}
 		category.add(entryMoment(e), "%s lacks %q (%s), sequence %d of %s", s.Target, e.Value, e.Origin.Subject,
 			e.Origin.Seq, origin)
@@ -161,8 +164,10 @@ func judgeCopiedItems(s *ledger.Stream, twice *violation) []*violation {
 		e := s.EntryAt(it.Value, it.Seq)
 		first := s.ByValue[it.Value][0] // the first entry with this payload
 		switch {
+		// MayHold allows for messages from writers or origins that the history does not have.
 		case first.Unexplained && !s.MayHold(e.Value):
 			unexplained.add(at, "sequence %d holds %q (%s)", it.Seq, it.Value, it.Key)
+		// AtMostOnce rules out that a publisher's retry has stored the message a second time.
 		case e.Unexplained && first.IsCopy() && first.AtMostOnce && first.InReadBack:
 			twice.add(at, "%q is at sequence %d and again at %d", it.Value, first.Seq, it.Seq)
 		case !e.IsCopy(): // not copied from an origin
@@ -213,7 +218,9 @@ func (c CatchUp) corrupt(f func(items []history.Item, i, last int) []history.Ite
 		}
 		entryOf := func(it history.Item) *ledger.Entry { return s.EntryAt(it.Value, it.Seq) }
 		// Without a later message of its link, a deleted message would be reported as behind, not as skipped.
-		type indexRange struct{ afterFirst, last int } // of the positions in the origin that were read back
+		// An indexRange is the half-open range of origin positions between a link's first and last message in the
+		// read-back. afterFirst is 0 until the first message is found.
+		type indexRange struct{ afterFirst, last int }
 		ranges := map[*ledger.Link]indexRange{}
 		for _, it := range s.ReadBackItems {
 			e := entryOf(it)
@@ -225,6 +232,7 @@ func (c CatchUp) corrupt(f func(items []history.Item, i, last int) []history.Ite
 		i := pick(rng, s.ReadBackItems, func(it *history.Item) bool {
 			e := entryOf(*it)
 			interior := ranges[e.Link].afterFirst <= e.OriginIndex && e.OriginIndex < ranges[e.Link].last
+			// ProvablyCopied means that the ledger still requires the message once the read-back no longer shows it.
 			return e.IsCopy() && e.AtMostOnce && interior && s.ProvablyCopied(e)
 		})
 		if i < 0 {

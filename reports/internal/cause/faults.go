@@ -11,13 +11,15 @@ import (
 
 // This file decides which faults a report may name for an event.
 //
-// Faults overlap, so the time alone would blame unrelated ones, such as the kill of a dashboard for an
-// order that a worker lost. Faults on servers are candidates by default. A fault on an instance is a
-// candidate only if that instance may be involved, or if the fault hit the event's message.
+// An event is one piece of evidence for a finding (a failed check or a warning), or the exit of an instance, which is
+// one replica of the user's application. A message's trail is the records of its publishes, deliveries and acks.
 //
-// An event is one piece of evidence for a failed check, or the exit of an instance, which is one replica of the user's
-// application. A message's trail is the records of its publishes, deliveries and acks. The choice is a heuristic that
-// affects only the wording of a report, never a verdict.
+// Faults overlap, so the time alone would blame unrelated ones, such as the kill of a dashboard for an order that a
+// worker lost. A fault on an instance is therefore a candidate only if that instance may be involved, or if the fault
+// hit the event's message. Faults on servers are candidates regardless. There are two exceptions: if the checker has
+// identified the fault, it is the only candidate, and if no instance can be linked to the event, all faults are.
+//
+// The choice is a heuristic that affects only the wording of a report, never a verdict.
 //
 // A fault lasts from f.Decided until f.Until(). f.Nodes names the servers or instances that it hit.
 
@@ -40,19 +42,21 @@ func (t *timeline) exposureOf(e *event) Exposure {
 	if !finding.Warning && !t.timePointsToFault(finding, exposure.At) {
 		exposure.At = 0
 	}
+	isAboutServers := !finding.OfApp // as opposed to the application
 	switch culprit := t.faultBehindSkip(finding, e); {
 	case culprit != nil:
 		exposure.Faults = []history.FaultRun{*culprit}
-	case finding.OfApp && t.hitByMessageFault(e): // a fault hit a single message at that very time
+	case finding.OfApp && t.hitByMessageFault(e): // a fault such as a dropped ack hit one message at e.faultTime
 		hit := t.records(func(record *history.Traffic) bool { return record.At == e.faultTime })
 		exposure.Faults = t.faultsAffecting(e.instances, hit)
-	case !finding.OfApp, e.isUnreadMessage(): // the evidence names streams, so their readers may be involved
+	// The evidence names streams, so the instances that read them may be involved.
+	case isAboutServers, e.isUnreadMessage():
 		exposure.Faults = t.faultsAffecting(t.flows.readers(e.streams), trail)
 	case len(e.instances) > 0:
 		exposure.Faults = t.faultsAffecting(slices.Concat(e.instances, t.involvedInstances(e, trail)), trail)
 	case len(trail) == 0:
-		// A test client's request was accepted but never published. Suspect the instances that published that
-		// client's other requests.
+		// No instance has a record of the message. If it is a test client's request to the application, the request was
+		// never published. Suspect the instances that published that client's other requests.
 		if senders, overtakenAt := t.expectedPublishers(e.message); len(senders) > 0 {
 			exposure.Faults = t.faultsAffecting(senders, nil)
 			exposure.At = t.queuedFaultTime(exposure, senders, overtakenAt)
@@ -121,7 +125,8 @@ func hitRecord(f history.FaultRun, x *history.Traffic) bool {
 	return f.Decided == x.At && slices.Contains(f.Nodes, x.Instance)
 }
 
-// involvedInstances returns further instances whose faults may have affected the message of e.
+// involvedInstances returns further instances whose faults may have affected the message of e. It applies to events in
+// which the effect of a message, such as a publish that it leads to, was repeated or is missing.
 func (t *timeline) involvedInstances(e *event, trail []*history.Traffic) []string {
 	switch {
 	case e.kind == effectRepeated && len(trail) == 0: // any reader of the same consumer may have had the message
@@ -158,7 +163,7 @@ func repeaters(trail []*history.Traffic) (names []string) {
 	return names
 }
 
-// queuedFaultTime returns the exposure time for a request that was accepted at x.At but never
+// queuedFaultTime returns the [Exposure.At] for a request that was accepted at x.At but never
 // published. If the senders were still publishing, the request may have waited in their queue until the
 // next fault. That fault's time is returned, provided that it came soon, and before a later request
 // overtook this one. Otherwise the result is x.At.
@@ -180,6 +185,7 @@ func (t *timeline) queuedFaultTime(x Exposure, senders []string, overtakenAt int
 		between := earlierFaultsEnd < record.At && record.At <= nextFaultAt
 		return between && record.Kind == history.AppPublish && slices.Contains(senders, record.Instance)
 	})
+	// AppAftermath, the time allowed for elections and reconnects after a fault, is the limit for "soon".
 	mayStillBeQueued := nextFaultAt <= min(overtakenAt, acceptedAt+semantics.AppAftermath)
 	if stillPublishing && earlierFaultsEnd < acceptedAt && mayStillBeQueued {
 		return nextFaultAt
@@ -228,7 +234,7 @@ func (t *timeline) lastWork(exit *conduct.Exit) (finished, unfinished *history.T
 	for _, x := range recent {
 		switch {
 		case x.Kind == history.AppDeliver:
-			if exit.At-x.At <= maxLead {
+			if rightBeforeExit := exit.At-x.At <= maxLead; rightBeforeExit {
 				unfinished = x
 			}
 		case x.Kind == history.AppAck, x.IsWork():

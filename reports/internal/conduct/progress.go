@@ -12,10 +12,12 @@ import (
 // check, so a run in which it did no work from the first fault on is inconclusive.
 //
 // The input is the traffic that a proxy recorded between the application and NATS. An instance is one replica of the
-// application.
+// application, and a process is one execution of an instance.
 
 // Progress checks that the instances did some work from the first fault on, and finds consumers and
-// publishers that stopped making progress.
+// publishers that stopped making progress. It also warns of acked messages that were delivered again.
+//
+// Work is either NATS traffic, or a successful operation that the history attributes to the instance.
 func (r *Run) Progress(instances []string) (rep Report) {
 	isChecked := func(x *traffic) bool { return slices.Contains(instances, x.Instance) }
 	var since int64
@@ -60,7 +62,7 @@ func (r *Run) findStalledConsumers(rep *Report, isChecked func(*traffic) bool) {
 	finding := rep.newFailure("finishes-nothing", "{consumer|consumers} stopped acknowledging messages", lookAtHandler)
 	for consumer, deliveries := range byConsumer(r.deliveries).all {
 		if r.ackWait(consumer) == 0 {
-			continue
+			continue // the consumer takes no acks, or its configuration is unknown
 		}
 		var lastAckAt int64
 		for _, d := range *deliveries {
@@ -68,16 +70,17 @@ func (r *Run) findStalledConsumers(rep *Report, isChecked func(*traffic) bool) {
 				lastAckAt = max(lastAckAt, d.answer.At)
 			}
 		}
-		refused := slices.DeleteFunc(slices.Clone(*deliveries), func(d *delivery) bool {
+		// Keep the deliveries after the last ack that were rejected or have expired.
+		unacked := slices.DeleteFunc(slices.Clone(*deliveries), func(d *delivery) bool {
 			stillOpen := d.answer == nil && d.redelivery == nil // no ack, nak or term yet, and no redelivery
-			leftOver := lastAckAt > 0 && d.prev != nil          // a redelivery, to a consumer that has finished others
-			return d.At <= lastAckAt || stillOpen || !isChecked(d.traffic) || leftOver
+			mayBePoison := lastAckAt > 0 && d.prev != nil       // a redelivery, to a consumer that has acked others
+			return d.At <= lastAckAt || stillOpen || !isChecked(d.traffic) || mayBePoison
 		})
 		// Blame the application only if it then had a fault-free grace period in which to recover.
-		if len(refused) >= minOccurrences && r.hadGracePeriod(refused[0].At, r.end) {
-			finding.addAt(placeOf(refused[0].traffic),
+		if len(unacked) >= minOccurrences && r.hadGracePeriod(unacked[0].At, r.end) {
+			finding.addAt(placeOf(unacked[0].traffic),
 				"The consumer %s of %s acknowledged nothing after %s. It rejected %d deliveries, or let their AckWait expire.",
-				consumer, refused[0].Instance, seconds(refused[0].At), len(refused))
+				consumer, unacked[0].Instance, seconds(unacked[0].At), len(unacked))
 		}
 	}
 }
@@ -96,6 +99,7 @@ func (r *Run) findHungPublishers(rep *Report, isChecked func(*traffic) bool) {
 	}
 	for family, publishes := range families.all {
 		first, last := (*publishes)[0], (*publishes)[len(*publishes)-1]
+		// The publish has a reply subject, and either a fault hit it or no reply came.
 		unanswered := last.Reply && (last.Fault != "" || last.Outcome == history.Unknown)
 		usualPause := (last.At - first.At) / int64(len(*publishes))
 		regular := len(*publishes) >= minOccurrences && last.At-first.At >= second
@@ -113,12 +117,13 @@ func (r *Run) findHungPublishers(rep *Report, isChecked func(*traffic) bool) {
 func (r *Run) findHandledTwice(rep *Report, isChecked func(*traffic) bool) {
 	replayed := rep.newWarning("consumer-deleted",
 		"acknowledged {message|messages} {was|were} delivered again because the consumer was deleted", fixBind)
-	unseen := rep.newWarning("handled-twice",
+	twice := rep.newWarning("handled-twice",
 		"{message|messages} {was|were} handled twice, with effects that the test cannot see", fixAddVerify)
 	deleted := r.consumerDeletions()
 	for c, deliveries := range byConsumer(r.deliveries).all {
 		deletions := deleted[c]
-		// The effects are visible if a verify command printed some, or if nearly every delivery leads to a publish.
+		// An effect is what handling a message causes, such as a database row. Effects are visible if one of the user's
+		// 'verify' commands printed some, or if nearly every delivery leads to a publish.
 		effectsVisible := len(r.records(history.AppEffect)) > 0 ||
 			nearlyAll(countPublishing(*deliveries, r.records(history.AppPublish)), len(*deliveries))
 		for _, d := range *deliveries {
@@ -130,8 +135,9 @@ func (r *Run) findHandledTwice(rep *Report, isChecked func(*traffic) bool) {
 					"%s had acknowledged %s at %s. %s was deleted and recreated, and delivered it again at %s.", d.prev.Instance, d,
 					seconds(d.prev.answer.At), c, seconds(d.At))
 			case d.answeredWith(history.SaidAck) && !effectsVisible && len(d.Keys) == 0:
-				// A delivery with Keys is skipped, because a 'follows' rule matches it with its effects.
-				r.addForMessage(unseen, placeOf(d.traffic), recordsOf(d.prev), "%s acknowledged %s as %s at %s, and again at %s.",
+				// A delivery with Keys is skipped, because one of the user's 'follows' rules matches it with its effects.
+				r.addForMessage(twice, placeOf(d.traffic), recordsOf(d.prev),
+					"%s acknowledged %s as %s at %s, and again at %s.",
 					d.Instance, label(d.traffic), d, seconds(d.prev.answer.At), seconds(d.answer.At))
 			}
 		}

@@ -18,6 +18,9 @@ import (
 // The read-back (a [history.Drain]) is the harness's read of the whole stream at the end of the run. Earlier evidence
 // comes from lookups, which read the first message at or after a sequence, and from inventories, in which the leader
 // lists the sequences that the stream holds.
+//
+// An [Entry] is one message. It is a copy (IsCopy) if the stream mirrored or sourced it from another stream. An
+// incarnation is one lifetime of the stream, after which its sequences start over.
 
 // AbsenceReason returns why an entry may be missing at the given time, or NoReason if it must be present.
 func (s *Stream) AbsenceReason(e *Entry, at int64) Reason {
@@ -26,7 +29,9 @@ func (s *Stream) AbsenceReason(e *Entry, at int64) Reason {
 		return Consumed
 	case e.KeptUntil <= at: // something else, such as a limit, may have removed it by then
 		return e.removalReason
-	case at >= s.Final.At && !s.Exists() && !s.vanished(): // the stream is gone, and a client may have deleted it
+	// The stream was gone at the last check (Final), and an operator action may have deleted it. A stream that is gone
+	// without such an action has vanished, which is no reason.
+	case at >= s.Final.At && !s.Exists() && !s.vanished():
 		return Deleted
 	}
 	return NoReason
@@ -46,8 +51,8 @@ type Absence struct {
 
 // Absence returns when and why an entry that is not in the read-back went missing.
 func (s *Stream) Absence(e *Entry) Absence {
-	at := cmp.Or(e.missedAt, s.ReadBack.At)
-	next := e.successor // the message that later got the same sequence
+	at := cmp.Or(e.missedAt, s.ReadBack.At) // missedAt is 0 if nothing missed the entry before the read-back
+	next := e.successor                     // the message that later got the same sequence
 	sequenceReused := next != nil && !e.IsCopy() && s.hasKnownPosition(e) && s.hasKnownPosition(next)
 	if sequenceReused && !s.mayBeConsumed(e) {
 		return Absence{At: min(at, next.Stored.To), Reason: NoReason} // no limit frees a sequence for reuse
@@ -60,20 +65,20 @@ func (s *Stream) Lost(e *Entry) bool {
 	return e.SurelyStored && !e.InReadBack && s.Absence(e).Reason == NoReason
 }
 
-// CountAbsences counts, by reason, the missing messages that were stored or selected for copying, and for
-// which include returns true.
+// CountAbsences counts, by reason, the missing messages for which include returns true. It covers the messages that
+// were certainly stored, and those that a mirror or source had to copy if the origin kept them long enough (selected).
 func (s *Stream) CountAbsences(include func(*Entry) bool) ReasonCounts {
-	excused := ReasonCounts{}
+	counts := ReasonCounts{}
 	for _, e := range s.Entries {
 		if (e.SurelyStored || e.selected) && include(e) && !s.holds(e.Value) {
 			reason := s.Absence(e).Reason
 			if !e.SurelyStored {
 				reason = cmp.Or(reason, NotCopied)
 			}
-			excused[reason]++
+			counts[reason]++
 		}
 	}
-	return excused
+	return counts
 }
 
 // Lookups yields the stream's successful lookups, except those in an unstable period (the time around a fault or
@@ -102,6 +107,7 @@ func (s *Stream) Misses(yield func(*Entry, *history.Op) bool) {
 		wasStored := func(e *Entry) bool { return s.storedBefore(e, op.Invoke) }
 		requested := op.Prev
 		found := cmp.Or(op.Seq, math.MaxUint64) // a lookup that found nothing skipped all later sequences
+		// The lookup skipped the sequences from requested up to found. Each entry is taken only once.
 		for _, e := range remaining.take(requested, found, wasStored) {
 			if !yield(e, op) {
 				return
@@ -126,8 +132,8 @@ func (s *Stream) storedBefore(e *Entry, at int64) bool {
 // time.
 func (e *Entry) markMissing(at int64) { e.missedAt = min(cmp.Or(e.missedAt, at), at) }
 
-// findAbsences sets each entry's missedAt from rollbacks, inventories, lookups and an earlier
-// read-back.
+// findAbsences sets each entry's missedAt from rollbacks (acked sequences that the stream assigned again), inventories,
+// the stream's vanishing, lookups and an earlier read-back.
 func (s *Stream) findAbsences() {
 	s.findRolledBack()
 	s.findMissedInInventories()
@@ -167,12 +173,13 @@ func (s *Stream) findMissedInFirstReadBack() {
 	}
 }
 
-// CountExpiring counts the read-back messages that may have expired within a span in which the stream's
-// first sequence advanced from oldFirstSeq to newFirstSeq. Only a per-message TTL can remove a later sequence.
+// CountExpiring counts, by reason, the read-back messages that may have expired within a span. It explains why two
+// replicas' reports differ: one has the first sequence oldFirstSeq, and the other newFirstSeq. max_age can have removed
+// only the sequences between the two, whereas a per-message TTL can also remove later ones.
 func (s *Stream) CountExpiring(during Span, oldFirstSeq, newFirstSeq uint64) ReasonCounts {
 	expiring := ReasonCounts{}
 	for _, e := range s.Entries {
-		ttlMayEndDuring := e.expiryReason() == TTL && e.goneBy > during.From
+		ttlMayEndDuring := e.expiryReason() == TTL && e.goneBy > during.From // it need not have expired earlier
 		switch {
 		case !e.InReadBack || e.Seq < oldFirstSeq: // not in the read-back, or before the range
 		case e.Publish == nil && s.mayReachOwnTTL(e, during): // no recorded publish tells its TTL
@@ -192,6 +199,6 @@ func (s *Stream) mayReachOwnTTL(e *Entry, during Span) bool {
 	if len(s.Inventories) == 0 {
 		return true // such a history lacks the headers of other writers' messages
 	}
-	ends := s.item(e.Seq).Expires
-	return ends != 0 && s.unstable.EarliestExpiry(0, ends) <= during.To
+	expiresAt := s.item(e.Seq).Expires // as read back
+	return expiresAt != 0 && s.unstable.EarliestExpiry(0, expiresAt) <= during.To
 }

@@ -14,10 +14,15 @@ import (
 // It replays the stream and assumes that it was as full as possible: each message arrives as early as it can, is as
 // large as it can be, and stays until it is certainly gone. Sequences that no client saw take up room too. For example,
 // with a max_msgs of 2, sequence 1 may be gone as soon as the publish of sequence 3 was sent. Overestimating the
-// contents can hide a loss, but cannot report a false one. An [Entry] is one message. Its Seq is 0 if no client saw
-// where it was stored. The time of a configuration update is uncertain too, so each version of the configuration has a
-// span in which it may have applied, and the spans overlap. The results go to Entry.allowRemovalFrom, which keeps the
-// earliest time of any removal.
+// contents can hide a loss, but cannot report a false one.
+//
+// An [Entry] is one message. It was stored at some time in the span Stored, and was certainly removed by goneBy. Its
+// Seq is 0 if no client saw where it was stored. It is a copy (IsCopy) if it came from another stream, the origin, over
+// a link, which is a mirror or source setting.
+//
+// The time of a configuration update is uncertain too, so each version of the configuration has a span in which it may
+// have applied, and the spans overlap. Each version is replayed separately. The results go to Entry.allowRemovalFrom,
+// which keeps the earliest time of any removal.
 
 const (
 	// maxAddedBytes is an upper bound on the bytes that a source or a transform adds to a message.
@@ -54,7 +59,7 @@ func (s *Stream) applyLimit(limit semantics.Limit, why Reason) {
 // allowRefusedCopies excuses the mirrored or sourced messages that no client saw, and that did not fit into the stream
 // at the end. A full stream with the discard policy "new" may never have stored them.
 func (s *Stream) allowRefusedCopies(limit semantics.Limit, v version[streamConfig], why Reason) {
-	if !limit.Refuses(v.config) {
+	if !limit.Refuses(v.config) { // discard "old"
 		return
 	}
 	finalUsage := int64(s.Final.Msgs)
@@ -75,7 +80,7 @@ func (s *Stream) evictsUntil(limit semantics.Limit, k int) int64 {
 	switch version := s.Configs[k]; {
 	case !limit.Refuses(version.config): // discard "old"
 		return version.To
-	case k == 0:
+	case k == 0: // no update has lowered the initial limit
 		return -1
 	}
 	return s.Configs[k-1].To // the update has taken effect once the previous version has certainly ended
@@ -163,7 +168,9 @@ func (s *Stream) applySubjectLimit() {
 				case displacedAt > s.evictsUntil(limit, k): // by then this configuration removes nothing
 				case k > 0: // an update set the limit
 					e.allowRemovalFrom(max(displacedAt, version.From, fitsUntil[e]), PerSubject)
-				default: // the initial limit: a KV bucket's history length, which its checkers allow for themselves
+				default:
+					// For a KV bucket, the initial limit is the history length. The KV checkers allow for that themselves, and
+					// read Entry.TrimmableAt. Unlike allowRemovalFrom, lowerKeptUntil leaves that field alone.
 					e.lowerKeptUntil(max(displacedAt, fitsUntil[e]), PerSubject)
 				}
 			}
@@ -192,8 +199,8 @@ func (s *Stream) superseded(entries, unknownSubject []*Entry, c *streamConfig) i
 		// If something else can remove newer messages first, they need not displace an older one.
 		onlyLimitRemoves := len(s.Configs) == 1 && len(s.purges) == 0 &&
 			!c.RemovesOnAck() && !c.AllowTTL && !c.NewPerSubject
-		// Other writers' messages may have been removed already, or have come too late for the
-		// read-back.
+		// A Shared stream may have writers that the history lacks. Their messages may have been removed already, or have
+		// come too late for the read-back, the harness's read of the whole stream at the end of the run.
 		mayHaveUnseenWrites := s.Shared && (c.RemovesOnAck() || c.AllowTTL || s.ReadBack.Last > s.Final.Last)
 		newer := withSeq // the entries of withSeq that follow e
 		for _, e := range entries {
@@ -209,6 +216,7 @@ func (s *Stream) superseded(entries, unknownSubject []*Entry, c *streamConfig) i
 			}
 			displacedAt := nthStoredFrom(newer, limit)
 			// Messages with an unknown sequence or subject may have filled some of the subject's slots sooner.
+			// Each of them lowers by one the number of entries in newer that it takes to displace e.
 			maybeNewer := countPossiblyLater(e, withoutSeq, displacedAt, min(limit, e.laterUnseenCount)) +
 				countPossiblyLater(e, unknownSubject, displacedAt, limit)
 			switch {

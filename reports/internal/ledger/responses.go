@@ -15,6 +15,10 @@ import (
 // a message is to ack or terminate it. An [Entry] is one message of the stream. The history shows only roughly when a
 // configuration update took effect, so a rule that requires something tests all configurations that may have applied
 // (Always), and a rule that allows something tests any (Ever).
+//
+// At the end of the run, the clients wait for outstanding messages until Consumer.WaitedUntil. Consumer.State is the
+// server's report at that time, or nil if the consumer was gone. Stream.trafficTruncated means that the recording of
+// the application's traffic stopped early.
 
 // defaultPullConsumer is the consumer of the pull deliveries that name no consumer.
 const defaultPullConsumer = "workers"
@@ -102,31 +106,29 @@ func (s *Stream) entryWithSeqAt(seq uint64, at int64) (found *Entry) {
 
 // recordArrival records a delivery. e is nil if the message is unknown.
 func (c *Consumer) recordArrival(e *Entry, seq uint64, at int64) {
-	a := c.responses[e]
-	a.arrivedAt = min(cmp.Or(a.arrivedAt, at), at)
-	c.responses[e] = a
+	r := c.responses[e]
+	r.arrivedAt = min(cmp.Or(r.arrivedAt, at), at)
+	c.responses[e] = r
 	c.arrivals = append(c.arrivals, at)
 	c.lowestArrived, c.highestArrived = min(cmp.Or(c.lowestArrived, seq), seq), max(c.highestArrived, seq)
 }
 
 // recordSettlement records an ack or a term that may have reached the server.
-func (c *Consumer) recordSettlement(e *Entry, seq uint64, acked int64) {
-	a := c.responses[e]
-	a.settled = true
-	a.ackedAt = max(a.ackedAt, acked)
-	c.responses[e] = a
+func (c *Consumer) recordSettlement(e *Entry, seq uint64, ackedAt int64) {
+	r := c.responses[e]
+	r.settled = true
+	r.ackedAt = max(r.ackedAt, ackedAt)
+	c.responses[e] = r
 	c.highestSettled = max(c.highestSettled, seq)
 }
 
 // fullyObserved reports whether the history has every delivery and response of the consumer's
 // readers.
 func (c *Consumer) fullyObserved() bool {
-	// State is the server's report at the end of the run, or nil if the consumer was gone. Idle means that the consumer
-	// has never delivered.
-	idle := c.State != nil && c.State.Idle
+	neverDelivered := c.State != nil && c.State.Idle
 	used := c.usedByApp || len(c.arrivals) > 0
 	// A consumer that has delivered although the history shows no reader must have a reader that was not recorded.
-	return c.OnlyTestReaders || idle || used && !c.Stream.trafficTruncated
+	return c.OnlyTestReaders || neverDelivered || used && !c.Stream.trafficTruncated
 }
 
 // mayBeDone reports whether the consumer may consider an entry acked, by an ack or term for that
@@ -139,12 +141,13 @@ func (c *Consumer) mayBeDone(e *Entry) bool {
 	if e.Seq == 0 && c.responses[nil].settled && c.MaySelect(e.Subject, during) {
 		return true // a reader settled an unidentified message, which may be e
 	}
+	// e.minSeq is e.Seq, or a lower bound if that is unknown.
 	return c.Configs.Ever(during, func(cfg *consumerConfig) bool {
 		return cfg.MaySelect(e.Subject) && (!c.fullyObserved() || cfg.ImpliesAck(e.minSeq, c.highestSettled))
 	})
 }
 
-// keepsInStream reports whether an interest stream must keep an entry for the consumer.
+// keepsInStream reports whether an interest or work-queue stream must keep an entry for the consumer.
 func (c *Consumer) keepsInStream(e *Entry) bool {
 	if c.OnlyTestReaders {
 		c.Load() // fills c.ByValue with the delivered values
@@ -152,6 +155,8 @@ func (c *Consumer) keepsInStream(e *Entry) bool {
 			return true // it had to be delivered and never was, so no reader can have acked it
 		}
 	}
+	// Otherwise the consumer must still exist, certainly not have acked e, and have selected e until the end. It must
+	// also be certain to deliver e even if a crash made it lose its state (survivesCrashes).
 	return c.State != nil && !c.mayBeDone(e) && c.MustSelect(e, c.WaitedUntil) &&
 		c.Configs.Always(since(e.Stored.From), func(cfg *consumerConfig) bool {
 			// A message that reaches max_deliver is relied on to stay only with explicit acks.
@@ -189,12 +194,13 @@ func (c *Consumer) Skipped(e *Entry) bool {
 	if !c.MustSelect(e, c.WaitedUntil) && !c.startIncludes(e) {
 		return false
 	}
-	// The ack floor refers to sequences of the last incarnation.
+	// The ack floor refers to the stream's last incarnation: the sequences since they last started over.
 	if !c.Stream.hasKnownPosition(e) || e.Incarnation != c.Stream.lastIncarnation() {
 		return false
 	}
 	cfg := c.Configs.Latest()
 	mayHaveGivenUp := cfg.HasMaxDeliver() && c.responses[e].arrivedAt != 0
+	// Deliveries that were lost during faults may have used up max_deliver too; mustRedeliverUnder rules that out.
 	return c.mustRedeliverUnder(cfg, e) && !mayHaveGivenUp
 }
 

@@ -144,8 +144,8 @@ func (c *consumer) findStateLosses() {
 	}
 	// A later creation may have replaced the consumer with a new one, at any time from its sending (Invoke) until all
 	// nodes knew of both creations.
-	for _, s := range c.creations[1:] {
-		c.stateLosses = append(c.stateLosses, span(s.Invoke, max(s.propagatedBy, c.creations[0].propagatedBy)))
+	for _, later := range c.creations[1:] {
+		c.stateLosses = append(c.stateLosses, span(later.Invoke, max(later.propagatedBy, c.creations[0].propagatedBy)))
 	}
 	// A memory consumer loses its state with its process. So can an R1 consumer, which writes its
 	// state some time after it has confirmed an ack.

@@ -158,6 +158,7 @@ func (s *stream) checkCopies() {
 	for _, l := range s.upstreamLinks() {
 		switch {
 		case s.configs.ever(wholeRun, func(c *streamConfig) bool { return c.AllowCounter }): // see checkSourcedCounters
+		// One of the streams may have been restored, or may have lost its state, so its earlier contents are unknown.
 		case s.mayHaveUnknownPast || slices.ContainsFunc(l.origins, func(o *stream) bool { return o.mayHaveUnknownPast }):
 			s.report.NotExamined = append(s.report.NotExamined,
 				fmt.Sprintf("What %s copied from %s: one of them may have begun again.", s.name, l.Name))
@@ -180,11 +181,11 @@ type position struct {
 // position. It returns the zero value if it cannot tell which incarnation of the origin had the
 // message.
 func (l *link) traceToOrigin(e *entry, seq uint64) position {
-	var unknown []*stream // the incarnations whose message at seq no client saw
+	var unseenIn []*stream // the incarnations whose message at seq no client saw
 	for _, origin := range l.origins {
 		o := origin.entry(seq)
 		if o == nil || o.Subject == "" {
-			unknown = append(unknown, origin)
+			unseenIn = append(unseenIn, origin)
 			continue
 		}
 		payloadsKnown := e.Data != "" && o.Data != "" // a client may have seen only the headers
@@ -197,10 +198,11 @@ func (l *link) traceToOrigin(e *entry, seq uint64) position {
 		l.checkSelected(e, o)
 		return position{origin: origin, seq: seq}
 	}
-	l.copy.require(copyDiffers, len(unknown) > 0 || l.ackedByHiddenIncarnation(e, seq), evidenceFor(e),
+	// No known message matches e, which is a violation unless e may be a message that the model does not know.
+	l.copy.require(copyDiffers, len(unseenIn) > 0 || l.ackedByHiddenIncarnation(e, seq), evidenceFor(e),
 		"%v has %q as sequence %d of %s, which has another message there.", l.copy, e.Data, seq, l.Name)
-	if len(unknown) == 1 && len(l.origins) == 1 {
-		return position{origin: unknown[0], seq: seq}
+	if len(unseenIn) == 1 && len(l.origins) == 1 {
+		return position{origin: unseenIn[0], seq: seq}
 	}
 	return position{}
 }
@@ -210,16 +212,17 @@ func (l *link) traceToOrigin(e *entry, seq uint64) position {
 func (l *link) checkSelected(e, o *entry) {
 	subject, selected := l.Selects(o.Subject)
 	streamTransforms := l.copy.configs.ever(wholeRun, func(c *streamConfig) bool { return c.Transform != nil })
-	// Some servers lower a start sequence that lies beyond the end of the origin.
-	started := o.seq >= l.minStartSeq || len(l.origins) > 1
+	// The start sequence is not checked if the origin has several incarnations. It may lie beyond the end of a new
+	// incarnation, and some servers then lower it.
+	startAllows := o.seq >= l.minStartSeq || len(l.origins) > 1
 	// require reports a violation of the rule if the condition is false.
-	l.copy.require(copyDiffers, selected && started && (subject == e.Subject || streamTransforms), evidenceFor(e),
+	l.copy.require(copyDiffers, selected && startAllows && (subject == e.Subject || streamTransforms), evidenceFor(e),
 		"%v has sequence %d of %s under %s, against its filter, start or transform.", l.copy, o.seq, l.Name, e.Subject)
 }
 
 // ackedByHiddenIncarnation reports whether the origin acked e's payload at seq in an incarnation
-// that the model does not know. Overlapping deletions are merged into one discontinuity, which
-// hides any incarnation between them.
+// that the model does not know. The model treats overlapping deletions as a single deletion, which
+// hides any incarnation between them. ambiguousCalls holds the calls whose incarnation is uncertain.
 func (l *link) ackedByHiddenIncarnation(e *entry, seq uint64) bool {
 	return slices.ContainsFunc(l.origins, func(origin *stream) bool {
 		return slices.ContainsFunc(origin.ambiguousCalls, func(c *call) bool {
@@ -236,7 +239,7 @@ func evidenceFor(e *entry) []*history.Op {
 	return []*history.Op{e.observations[0].op}
 }
 
-// mustCopy reports whether the copy must have received the origin's entry o, given that it had
+// mustCopy reports whether the copy must have received the origin's entry o, given that the copy had
 // moved past o by time t.
 func (l *link) mustCopy(origin *stream, o *entry, t int64) bool {
 	_, selected := l.Selects(o.Subject)
@@ -246,7 +249,8 @@ func (l *link) mustCopy(origin *stream, o *entry, t int64) bool {
 	if o.stored.To >= origin.auditStart || l.mayDeduplicate(origin, o) {
 		return false // it may have come too late, or may count as a duplicate
 	}
-	return o.removed.From > t || l.isOnlyRemover(origin)
+	stillInOrigin := o.removed.From > t
+	return stillInOrigin || l.isOnlyRemover(origin)
 }
 
 // mayDeduplicate reports whether the copy may drop o as a duplicate, because its message ID may
@@ -307,14 +311,14 @@ func (l *link) startPosition() position {
 func (l *link) checkMirror() {
 	s := l.copy
 	from := l.startPosition()
-	final := l.copy.stateInAudit()
+	final := l.copy.stateInAudit() // final.call is nil if the audit did not get the copy's state
 	for _, e := range s.entries {
 		if e.Subject == "" {
 			continue
 		}
-		at := l.traceToOrigin(e, e.seq)
+		traced := l.traceToOrigin(e, e.seq)
 		if from.origin == nil && len(l.origins) == 1 {
-			from = at
+			from = traced
 		}
 	}
 	if from.origin == nil || final.call == nil {
@@ -354,7 +358,8 @@ func (l *link) checkSource() {
 	var last position    // the origin position of lastEntry
 	var lastEntry *entry // the previous entry from this source
 	// lastIsCertain means that no unobserved entry after lastEntry can have come from this source.
-	// A stream that no longer has its first message starts a source by time.
+	// At first, last is the source's start position. That is used only if the copy still has its first message, because
+	// otherwise the server starts a source by time.
 	lastIsCertain := final.call != nil && final.First <= 1
 	if lastIsCertain {
 		last = l.startPosition()
@@ -369,11 +374,11 @@ func (l *link) checkSource() {
 			lastIsCertain = lastIsCertain && (sourceID != "" || e.publish != nil)
 			continue
 		}
-		at := l.traceToOrigin(e, originSeq)
-		if at.origin != nil && at.origin == last.origin && l.remembersCopying(lastEntry, s.storedBy(e)) {
-			l.checkSourceStep(last, at, e, lastIsCertain)
+		traced := l.traceToOrigin(e, originSeq)
+		if traced.origin != nil && traced.origin == last.origin && l.remembersCopying(lastEntry, s.storedBy(e)) {
+			l.checkSourceStep(last, traced, e, lastIsCertain)
 		}
-		last = at
+		last = traced
 		lastEntry = e
 		lastIsCertain = true
 	}
@@ -439,16 +444,16 @@ func (m *model) mayHaveCrashed(during Span) bool {
 	return semantics.FaultsWith(m.h, losesBuffers).Overlap(during)
 }
 
-// checkSourceStep checks that entry e, copied from position at, follows position last in order and,
+// checkSourceStep checks that entry e, copied from position traced, follows position last in order and,
 // if lastIsCertain, without skipping a required message.
-func (l *link) checkSourceStep(last, at position, e *entry, lastIsCertain bool) {
+func (l *link) checkSourceStep(last, traced position, e *entry, lastIsCertain bool) {
 	s := l.copy
-	inOrder := s.require(copyDuplicated, at.seq > last.seq, evidenceFor(e),
-		"%v stored sequence %d of %s at %d, after sequence %d.", s, at.seq, l.Name, e.seq, last.seq)
+	inOrder := s.require(copyDuplicated, traced.seq > last.seq, evidenceFor(e),
+		"%v stored sequence %d of %s at %d, after sequence %d.", s, traced.seq, l.Name, e.seq, last.seq)
 	if inOrder && lastIsCertain && !s.maySkipRejected() {
-		o := l.firstRequired(last, at.seq, s.storedBy(e))
+		o := l.firstRequired(last, traced.seq, s.storedBy(e))
 		s.require(copySkipped, o == nil, evidenceFor(e), "%v skipped sequence %d of a source. %v had it.", s,
-			cmp.Or(o, e).seq, at.origin)
+			cmp.Or(o, e).seq, traced.origin)
 	}
 }
 

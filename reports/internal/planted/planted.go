@@ -30,8 +30,8 @@ type Object struct {
 	Name    string   // as a user knows it: "ORDERS", or "ORDERS/billing"
 	Targets []string // the names by which claims may refer to the object
 	Losses  []Loss   // candidates, sampled from across the run
-	// Emptied is set if the object has no required message left. It is then acceptable that no claim detects any of
-	// the losses.
+	// Emptied is set if it is acceptable that no claim detects any of the losses. Usually that is because the object has
+	// no required message left. streamObject has two more cases, which concern mirrors and sources.
 	Emptied bool
 }
 
@@ -94,6 +94,7 @@ func Objects(h *history.History) (objects []Object) {
 	}
 	for _, target := range slices.Sorted(maps.Keys(written)) {
 		o := r.streamObject(target)
+		// A mid-run loss can be detected even if the stream ends empty; see midrun.go.
 		o.Losses = append(o.Losses, r.midRunLosses(target, o.Name)...)
 		o.Emptied = o.Emptied && !r.mustDetectMidRunLoss(target)
 		objects = append(objects, o)
@@ -166,16 +167,17 @@ func (r indexedHistory) streamObject(target string) Object {
 	}
 	if len(o.Losses) > 0 && !config.RemovesOnAck() {
 		o.Emptied = r.hasOnlyEmptyOrigins(target)
-		return o
+		return o // the losses from the read-back are enough
 	}
 	observed := r.observedMessages(target, name)
 	if len(o.Losses) == 0 {
 		// Only an ack removes a message from a work queue, so its loss must be detected even if the queue ends
-		// empty.
+		// empty. That does not hold if its messages may have expired, or may never have been copied to it.
 		hadJobs := len(observed) > 0 && config.Retention == semantics.WorkQueue
 		o.Emptied = !hadJobs || r.expires(target) || r.hasOnlyEmptyOrigins(target)
 	}
-	// A stream that mirrors or sources this stream is tested as a separate object.
+	// If another stream mirrors or sources this stream, no detection is required here. That other stream is tested as a
+	// separate object.
 	if s := r.streams[target]; s != nil && s.MayBeCopied("" /* any subject */) {
 		o.Emptied = true
 	}
@@ -215,7 +217,7 @@ func (r indexedHistory) hasOnlyEmptyOrigins(target string) bool {
 }
 
 // observedMessages returns target's acked messages that clients received during the run, through a delivery or a
-// read, in sequence order.
+// read, in sequence order. name is the user-facing name, which differs from target only for an application's stream.
 func (r indexedHistory) observedMessages(target, name string) (messages []messageID) {
 	isAcked := r.isAckedBy(name)
 	if s := r.streams[target]; s != nil && s.App {
@@ -248,7 +250,8 @@ func (r indexedHistory) observedMessages(target, name string) (messages []messag
 	return slices.Compact(messages)
 }
 
-// isAckedBy returns a function that reports whether target acked a sequence to a test client.
+// isAckedBy returns a function that reports whether target acked a sequence to a test client. The application's
+// publishes are not included, because their entries in r.acked have no sequence.
 func (r indexedHistory) isAckedBy(target string) func(uint64) bool {
 	seqs := map[uint64]bool{}
 	for _, op := range r.acked {
