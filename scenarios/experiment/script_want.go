@@ -31,11 +31,11 @@ var messageFieldsType = reflect.TypeFor[script.MessageFields]()
 // responseType returns the type that describes the response to step s, or nil if its fields are unknown before
 // the run.
 func responseType(c call, s script.Step) reflect.Type {
-	switch _, raw := c.(*request); {
+	switch _, isRequestStep := c.(*request); {
 	case s.Do == script.Received:
 		return messageFieldsType
 	// A 'request' step may go to any responder, so its reply need not be a publish ack.
-	case s.Call().API == script.Publish && !raw:
+	case s.Call().API == script.Publish && !isRequestStep:
 		return reflect.TypeFor[script.PubAck]()
 	}
 	return script.APITypesOf(s.Call().API).Answer
@@ -103,7 +103,7 @@ type responseField struct {
 	path, name string       // such as "state.messages" and "messages"
 	parentPath string       // path of the enclosing object or list item
 	typ        reflect.Type // nil if it is unknown
-	ofMessages bool         // the response is a list of messages
+	ofMessages bool         // the response is a [script.MessageFields], whose lists have an item for each message
 	inOptional bool         // the field is inside an object or list that a response may lack
 	isMapEntry bool         // the field is an entry of a map, such as a header
 }
@@ -113,17 +113,18 @@ type responseField struct {
 func (p *Problems) decodeAssertions(n *yaml.Node, at responseField) (assertions []script.Field) {
 	p.eachPair(n, "want", func(key, value *yaml.Node) {
 		value = cmp.Or(value.Alias, value)
-		// The keys of a map are the application's names, so quotes set them apart from "not" and "count".
-		isName := at.is(reflect.Map) && isQuoted(key)
-		isTest := slices.Contains([]string{script.AtLeast, script.AtMost, script.Not}, key.Value)
-		if at.path != "" && isTest && !isName {
+		// The application chooses the keys of a map such as metadata, so a key may be called not or count. Quotes mark
+		// such a word as a map key.
+		isMapKey := at.is(reflect.Map) && isQuoted(key)
+		isComparison := slices.Contains([]string{script.AtLeast, script.AtMost, script.Not}, key.Value)
+		if at.path != "" && isComparison && !isMapKey {
 			assertions = append(assertions, p.decodeAssertion(value, at, key.Value))
 			return
 		}
 		switch next, err := at.follow(key.Value); {
 		case err != nil:
 			p.add(key, "%v", err)
-		case next.isMapEntry && next.name == "count" && !isName:
+		case next.isMapEntry && next.name == "count" && !isMapKey:
 			p.add(key, `%s may mean a number of entries, or the entry called count: for the entry write {%s: {"count": `+
 				`...}}; the number of a stream's subjects is num_subjects`, next.path, strings.TrimSuffix(next.path, ".count"))
 		case value.Kind == yaml.MappingNode && len(value.Content) > 0:
@@ -140,7 +141,7 @@ func (p *Problems) decodeAssertion(n *yaml.Node, at responseField, test string) 
 	// Default applies if the reply has the enclosing object (In) but lacks the field. An empty Want means "absent".
 	f := script.Field{Path: at.path, Test: test, In: at.parentPath, Default: at.valueIfOmitted(), Want: script.Values{}}
 	if at.name == "bytes" {
-		at.name = "size" // so that it may have a unit
+		at.name = "size" // only the names that isSize lists may have a unit, as in 10MB
 	}
 	if p.wantsAbsent(n, at) {
 		return f
@@ -161,6 +162,7 @@ func (p *Problems) decodeAssertion(n *yaml.Node, at responseField, test string) 
 }
 
 // wantsAbsent reports whether n says that a field is absent. It also returns true after it has recorded a problem.
+// The meaning of n depends on how it is written (rows) and on the field's type (columns):
 //
 //	             text    list of text   other list, object, time or pointer
 //	null         absent  absent         absent
@@ -222,6 +224,7 @@ func (at responseField) follow(path string) (responseField, error) {
 	}
 	name, rest, _ := strings.Cut(path, ".")
 	_, indexErr := strconv.ParseUint(name, 10, 16) // nil if name is a list index
+	// The lists of a [script.MessageFields] can be compared only as a whole, so they have no index and no count.
 	switch isList := at.is(reflect.Slice) && !at.ofMessages; {
 	case path == "" || strings.HasSuffix(path, "."):
 		return at, fmt.Errorf("the path %q must end with a field name", path)

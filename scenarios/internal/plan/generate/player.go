@@ -30,11 +30,11 @@ import (
 // each step that it cannot carry out, for [script.Script.MissedSteps]. Its audit reads back the streams and consumers
 // that the steps created.
 //
-// A step is either written, if it comes from an experiment file, or recorded from an earlier run. The player waits
-// for connections before a written step, but replays recorded steps at their recorded pace.
+// A step is either handwritten in an experiment file, or recorded from an earlier run. The player waits for
+// connections before a handwritten step, but replays recorded steps at their recorded pace.
 type Player struct {
-	// Exploring says that the script is a finding which the explorer shrinks or replays. Its recorded steps must
-	// cause the same traffic each time, so the player adds no requests of its own to help them succeed.
+	// Exploring says that the script is a finding: a failed run that 'chaos explore' shrinks or replays. Its recorded
+	// steps must cause the same traffic each time, so the player adds no requests of its own to help them succeed.
 	Exploring bool
 
 	steps        []script.Step
@@ -120,8 +120,8 @@ func (p *Player) sendStep(ctx context.Context, n int, s script.Step, answered fu
 	}
 	switch {
 	case m.Subject == "": // an ack of a message that has not been delivered
-		// A finding replays the failed run's acks, but a correct server may deliver different messages. So a recorded ack is
-		// missed only if the script waits for it and has no recorded answer (Got) for it.
+		// A finding replays the failed run's acks, but a correct server may deliver different messages. So a recorded ack
+		// is missed only if the script waits for it and has no recorded answer (Got) for it.
 		if s.IsHandwritten() || !s.Async && s.Got == "" {
 			p.recordMiss(n, errors.New("that message was not delivered"))
 		}
@@ -138,6 +138,7 @@ func (p *Player) sendStep(ctx context.Context, n int, s script.Step, answered fu
 	default:
 		answered(p.request(ctx, a, n, s, m, func() {}))
 		// After a creation, give other nodes time to learn the new subjects, unless the next step waits anyway.
+		// n counts from 1, so p.steps[n] is the next step.
 		if nextStepWaits := n < len(p.steps) && p.steps[n].Do == script.Wait; !nextStepWaits {
 			await.Sleep(ctx, script.Settles(m))
 		}
@@ -166,14 +167,14 @@ func (p *Player) ackSubject(s script.Step) string {
 // recordMiss records that the n-th step could not be carried out.
 func (p *Player) recordMiss(n int, why error) { p.world.env.Recorder.Event(script.MissEvent(n, why)) }
 
-// subscribe opens the subscription of step s through a, which tags its history entries with the step number. Flow
-// control replies are not part of the step, so they are sent through client instead.
-func (p *Player) subscribe(ctx context.Context, client, a *actor, s script.Step) {
-	end := a.subscribe(ctx, s.Subject, s.Queue, func(m *nats.Msg) {
+// subscribe opens the subscription of step s through stepActor, which tags its history entries with the step number.
+// Flow control replies are not part of the step, so they are sent through untagged, on the same connection.
+func (p *Player) subscribe(ctx context.Context, untagged, stepActor *actor, s script.Step) {
+	end := stepActor.subscribe(ctx, s.Subject, s.Queue, func(m *nats.Msg) {
 		if isDelivery := p.noteDelivery(m); !isDelivery {
-			p.respond(ctx, client, s, m)
+			p.respond(ctx, untagged, s, m)
 		}
-		awaitConfirmation := p.ack(ctx, a, s, m)
+		awaitConfirmation := p.ack(ctx, stepActor, s, m)
 		awaitConfirmation()
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -226,6 +227,7 @@ func (p *Player) request(ctx context.Context, a *actor, n int, s script.Step, m 
 	case script.CreateConsumer, script.CreateDurable:
 		p.trackConsumer(call.Stream, call.Consumer)
 	}
+	// moreFollow tells from a reply whether to wait for another.
 	timeout, moreFollow := script.Awaits(m)
 	if s.Timeout > 0 { // replace the default timeout, but keep a pull's expiry on top of it
 		timeout += time.Duration(s.Timeout) - script.AnswerWithin
@@ -307,7 +309,7 @@ func (p *Player) mustReplayExactly(s script.Step) bool { return p.Exploring && !
 
 // respond answers flow control for the subscription of step s.
 //
-// A recorded subscription also echoes requests, as the generator's subscription did. A written subscription only
+// A recorded subscription also echoes requests, as the generator's subscription did. A handwritten subscription only
 // listens: its echo could arrive before the stream's ack, and be taken for the answer to a publish.
 func (p *Player) respond(ctx context.Context, a *actor, s script.Step, m *nats.Msg) {
 	// A heartbeat of a stalled push consumer names the flow control subject in a header instead of its reply.

@@ -19,7 +19,8 @@ import (
 	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
-// This file adapts a workload's claims to removals that its clients did not cause.
+// This file adapts a workload's claims to removals that its clients did not cause. A claim is a statement that a
+// checker decides from the run's history, and a [Load] is a workload that has been built for one run.
 //
 // Most checkers assume that only the workload's clients change the stream. If a step purges it, or
 // a user's stream has max_msgs, acknowledged messages disappear legitimately, and the checker would
@@ -42,27 +43,32 @@ func everyClaim(reports.Claim) bool { return true }
 // Claims returns the workload's claims for a finished run. Each claim is treated in one of three ways:
 //
 //   - It stays as it is if nothing else can have removed messages, or if it allows for that itself.
-//   - It is wrapped in [check.Trimmed] if messages may have been removed only from the workload's own stream.
+//   - It is wrapped in [check.Trimmed] if messages may have been removed only from the workload's own stream, and
+//     Trimmed can allow for those removals. A KV durability claim may be wrapped for another reason too; see
+//     whyLossHidden.
 //   - Otherwise it is withdrawn, and reported to r as not checked.
 func (l Load) Claims(r *engine.Run) (claims []reports.Claim) {
 	if l.claims == nil {
 		return nil
 	}
 	stream := l.Stream()
+	// The workload's consumers, and any further streams.
 	otherObjects := slices.DeleteFunc(slices.Clone(l.Creates), func(name string) bool { return name == stream })
 	streamChange := findOperatorChange(r, l.isInScope, []string{stream})
 	for _, claim := range l.claims(r) {
 		otherChange := findOperatorChange(r, l.isInScope, otherObjects, trackedSettings[claim.Spec.Checker]...)
-		untrimmable := cmp.Or(l.whyUncheckable, otherChange.description)
-		reason := cmp.Or(untrimmable, streamChange.description, l.whyRemoves, l.whyLossHidden(r, claim))
+		// Each of these strings is a reason for the report, or "" if it does not apply. l.whyRemoves names a way in which
+		// the stream itself removes messages, and l.whyUncheckable rules out all of the workload's claims.
+		whyWithdraw := cmp.Or(l.whyUncheckable, otherChange.description)
+		reason := cmp.Or(whyWithdraw, streamChange.description, l.whyRemoves, l.whyLossHidden(r, claim))
 		if reason == "" || l.needsNoAdapting != nil && l.needsNoAdapting(claim) {
 			claims = append(claims, claim)
 			continue
 		}
 		// If a step replaced the stream, Trimmed is used only for the KV durability checker.
-		mayTrim := untrimmable == "" && (!streamChange.replacedStream || isKVDurable(claim))
+		mayWrap := whyWithdraw == "" && (!streamChange.replacedStream || isKVDurable(claim))
 		trimmed := check.Trimmed{Stream: stream, Check: claim.Spec}
-		if !mayTrim || !allowsForRemovals(r, trimmed) {
+		if !mayWrap || !allowsForRemovals(r, trimmed) {
 			r.NotExamined(fmt.Sprintf("The claim %s about %s: %s.", claim.ID, l.To, reason))
 			continue
 		}

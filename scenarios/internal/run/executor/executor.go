@@ -7,7 +7,8 @@
 //
 // An attempt is one execution of a scenario. The journal logs all attempts, so that 'chaos gate' knows what was run
 // before it approves a build. If an attempt is inconclusive only because the machine stalled, its bundle is set aside
-// under a name with [reports.StalledSuffix], and the scenario is rerun once.
+// under a name with [reports.StalledSuffix], and the scenario is rerun once. That happens at the end of the run
+// ([Executor.RerunAllStalled], for built-in scenarios only), or when the run is resumed ([Executor.Run]).
 package executor
 
 import (
@@ -97,15 +98,16 @@ func (x Executor) Run(ctx context.Context, s engine.Scenario, progress func(engi
 	if position := slices.Index(x.Config.Scenarios, s.Name); position < x.Config.Env.Clusters {
 		await.Sleep(ctx, time.Duration(position)*stagger)
 	}
-	leave, err := admit.EnterWithin(ctx, s, backend.Named(x.Config.Backend).Size(ctx).Clusters, progress)
+	// Wait in the machine's queue until there is capacity for the scenario's cluster.
+	releaseCapacity, err := admit.EnterWithin(ctx, s, backend.Named(x.Config.Backend).Size(ctx).Clusters, progress)
 	if err != nil {
 		return reports.Proof{}, err
 	}
-	defer leave()
+	defer releaseCapacity()
 	// Admitted scenarios also take turns at some phases, so that they do not disturb failover measurements. The first
 	// turn is for creating the cluster.
-	ctx, end := admit.FirstTurn(ctx, s, progress)
-	defer end()
+	ctx, endTurn := admit.FirstTurn(ctx, s, progress)
+	defer endTurn()
 	if ctx.Err() != nil {
 		return reports.Proof{}, context.Cause(ctx)
 	}
@@ -170,15 +172,15 @@ func (x Executor) RerunIfStalled(ctx context.Context, s engine.Scenario,
 	if err != nil {
 		return nil, err
 	}
-	var repeated *reports.Proof
+	var rerun *reports.Proof
 	_, err = x.record(s, func() (reports.Proof, error) {
 		var err error
-		if repeated, err = suite.Repeat(ctx, s, settings); repeated == nil {
+		if rerun, err = suite.Repeat(ctx, s, settings); rerun == nil {
 			return reports.Proof{}, err
 		}
-		return *repeated, err
+		return *rerun, err
 	})
-	return repeated, errors.Join(err, settings.Backend.Close())
+	return rerun, errors.Join(err, settings.Backend.Close())
 }
 
 // RerunAllStalled calls [Executor.RerunIfStalled] for each built-in scenario of the run. Experiments are not rerun, so
@@ -232,7 +234,7 @@ func (x Executor) job(s engine.Scenario) simulated.Job {
 		Build: cfg.Build.Resolve(), NATSServer: cfg.NATSServer.Resolve(), NoPrevious: cfg.NoPrevious,
 		Harness: cfg.Harness, Plan: cfg.Plan, Env: cfg.Env, Repeats: x.rerunOfDigest,
 	}
-	if experiment := x.Experiment; experiment.Experiment != nil {
+	if experiment := x.Experiment; experiment.Experiment != nil { // the user's plan; nil for a built-in scenario
 		job.Experiment = experiment.Experiment
 		job.Files = experiment.Files
 		job.Apps = experiment.Apps
