@@ -60,6 +60,7 @@ var features = withStreamFeatures(map[string]feature{
 	"imports":      {name: "imports"},
 	"secret-flags": {name: "credentials in flags"},
 
+	// withStreamFeatures adds the names and the stream functions of these.
 	"consumers": {common: true},
 	"file":      {common: true},
 	"replicas":  {common: true, server: isClustered},
@@ -117,24 +118,25 @@ type versionGroup struct {
 // versionGroup returns the group for a version. A stream whose replicas are unknown belongs to every
 // group.
 func (s *snapshot) versionGroup(version string) *versionGroup {
-	f := &versionGroup{access: s.Access, cache: map[string]exposure{}, settings: map[*stream]*serverbugs.Stream{}}
-	f.complete = s.Access == serversAccess && len(s.misses) == 0
-	inFleet := map[string]bool{}
+	g := &versionGroup{access: s.Access, cache: map[string]exposure{}, settings: map[*stream]*serverbugs.Stream{}}
+	noDataMissing := len(s.misses) == 0
+	g.complete = s.Access == serversAccess && noDataMissing
+	inGroup := map[string]bool{}
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.Version == version {
-			f.nodes = append(f.nodes, n)
-			inFleet[n.Name] = true
+			g.nodes = append(g.nodes, n)
+			inGroup[n.Name] = true
 		}
 	}
 	for i := range s.Streams {
 		st := &s.Streams[i]
 		if len(st.ReportedReplicas) == 0 ||
-			slices.ContainsFunc(st.ReportedReplicas, func(r replica) bool { return inFleet[r.Node] }) {
-			f.streams = append(f.streams, st)
-			f.settings[st] = st.bugMatchConfig()
+			slices.ContainsFunc(st.ReportedReplicas, func(r replica) bool { return inGroup[r.Node] }) {
+			g.streams = append(g.streams, st)
+			g.settings[st] = st.bugMatchConfig()
 		}
 	}
-	return f
+	return g
 }
 
 // exposure says whether a versionGroup uses all the features that a bug needs.
@@ -147,25 +149,25 @@ type exposure struct {
 func (e exposure) certain() bool { return e.possible && len(e.unobserved) == 0 }
 
 // exposureTo returns the group's exposure to a bug that needs the given feature keywords.
-func (f *versionGroup) exposureTo(needs []string) exposure {
+func (g *versionGroup) exposureTo(needs []string) exposure {
 	key := strings.Join(needs, " ")
-	e, ok := f.cache[key]
+	e, ok := g.cache[key]
 	if !ok {
-		servers := f.serverExposure(needs)
-		e = f.streamExposure(needs)
+		servers := g.serverExposure(needs)
+		e = g.streamExposure(needs)
 		e.possible = e.possible && servers.possible
 		e.unobserved = append(e.unobserved, servers.unobserved...)
-		f.cache[key] = e
+		g.cache[key] = e
 	}
 	return e
 }
 
 // serverExposure looks for one server that has all the server features in needs.
-func (f *versionGroup) serverExposure(needs []string) (e exposure) {
-	nodes := slices.Clone(f.nodes)
+func (g *versionGroup) serverExposure(needs []string) (e exposure) {
+	nodes := slices.Clone(g.nodes)
 	for _, keyword := range needs {
 		ft := features[keyword]
-		observable := ft.server != nil && f.access >= ft.minAccess
+		observable := ft.server != nil && g.access >= ft.minAccess
 		if observable {
 			nodes = slices.DeleteFunc(nodes, func(n *node) bool { return !ft.server(n) })
 		}
@@ -180,25 +182,26 @@ func (f *versionGroup) serverExposure(needs []string) (e exposure) {
 
 // streamExposure looks for streams that have all the stream features in needs. If there are none,
 // the bug is ruled out only if all of the group's streams are known.
-func (f *versionGroup) streamExposure(needs []string) exposure {
-	var unseen []string
-	streams := slices.Clone(f.streams)
-	needed := false // whether needs has any stream feature
+func (g *versionGroup) streamExposure(needs []string) exposure {
+	var unobserved []string
+	streams := slices.Clone(g.streams)
+	needsStream := false
 	for _, keyword := range needs {
 		if ft := features[keyword]; ft.stream != nil {
-			needed = true
-			streams = slices.DeleteFunc(streams, func(st *stream) bool { return !ft.stream(f.settings[st]) })
-			// A common feature is assumed if no stream is known. unobserved is used only if no stream matches.
-			if !ft.common || len(f.streams) > 0 {
-				unseen = append(unseen, ft.name)
+			needsStream = true
+			streams = slices.DeleteFunc(streams, func(st *stream) bool { return !ft.stream(g.settings[st]) })
+			// If no stream matches, the feature is reported as unobserved. The exception is a common feature when no
+			// stream is known at all: it is assumed to be in use.
+			if !ft.common || len(g.streams) > 0 {
+				unobserved = append(unobserved, ft.name)
 			}
 		}
 	}
 	switch {
-	case !needed:
+	case !needsStream:
 		return exposure{possible: true}
 	case len(streams) > 0:
 		return exposure{possible: true, streams: streams}
 	}
-	return exposure{possible: !f.complete, unobserved: unseen}
+	return exposure{possible: !g.complete, unobserved: unobserved}
 }

@@ -28,6 +28,8 @@ import (
 // removed. It also rewinds consumers that have recorded deliveries of messages which the stream lacks. Any other
 // damage is left for [Stream.Audit].
 func (s Stream) RecoverGroup() (cut int64, _ error) {
+	// Without a GroupCommitFile, no group commit was in progress. If it is torn or empty, synced is zero, so only the
+	// look of the gap and index.db protect acked messages.
 	synced, err := mark.ReadGroupCommitPos(s.Dir)
 	if errors.Is(err, fs.ErrNotExist) || s.Err != nil {
 		return 0, nil //nolint:nilerr // the audit reports damaged metadata

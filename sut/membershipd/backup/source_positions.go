@@ -29,6 +29,9 @@ import (
 //
 // In this file "a source" is an element of a stream's sources setting, not the cluster that a move leaves. The target
 // is the cluster that receives the upload.
+//
+// caughtUpPositions runs before the snapshot. planSources then decides for each source whether its position must be
+// passed on, and records that in sourceState.overridePosition.
 
 // sourceRetryWait is longer than a source waits before it retries a message for which the stream
 // had no room.
@@ -156,9 +159,9 @@ func (c *streamContents) planSources(ctx context.Context, origins originContext)
 //	s.last.originSeq            8   the last header in the snapshot
 //	s.position                  9   the target must resume after this
 func (c *streamContents) planSource(ctx context.Context, origins originContext, s *sourceState) error {
-	reached, positionKnown := origins.positions[s.key()]
-	s.position = max(s.last.originSeq, reached)
-	s.originRecreated = origins.isMove
+	caughtUpTo, positionKnown := origins.positions[s.key()]
+	s.position = max(s.last.originSeq, caughtUpTo)
+	s.originRecreated = origins.isMove // that is, the origin has another identity at the target
 	originStream, err := s.fetchDetails(ctx, origins.client)
 	// An origin that was created after the stream's last message cannot be the stream that it has
 	// copied.
@@ -179,7 +182,7 @@ func (c *streamContents) planSource(ctx context.Context, origins originContext, 
 		s.position = min(s.position, originStream.State.Last)
 		s.originRecreated = true
 	}
-	// Nothing was removed after the source's last message, so its header has the position.
+	// If the stream has removed nothing after the source's last message, that message's header has the position.
 	if !s.removedAfterLast {
 		s.position = min(s.position, s.last.originSeq)
 	}
@@ -188,7 +191,8 @@ func (c *streamContents) planSource(ctx context.Context, origins originContext, 
 	if s.Consumer != nil || c.config.Sealed {
 		return nil
 	}
-	// The headers may be behind, caughtUpPositions found no position, and the origin has later messages.
+	// The position must be guessed if the headers may be behind, caughtUpPositions found no position, and the origin has
+	// later messages.
 	if s.removedAfterLast && !positionKnown && s.nextSeq(ctx, origins.client, s.position) > 0 {
 		if err := c.guessPosition(ctx, origins, s, originStream); err != nil {
 			return err
@@ -201,8 +205,9 @@ func (c *streamContents) planSource(ctx context.Context, origins originContext, 
 // planOverride sets s.overridePosition if the target, by resuming after the last unexpired message,
 // would skip past s.position or copy a message again.
 func (c *streamContents) planOverride(ctx context.Context, client *control.Client, s *sourceState) {
-	next := s.nextSeq(ctx, client, s.lastUnexpired.originSeq)
-	hasHeader := s.lastUnexpired.seq > 0 // some message from the origin is left to carry the position
+	next := s.nextSeq(ctx, client, s.lastUnexpired.originSeq) // what the target would copy first; 0 for nothing
+	// Some message from the origin is left to carry the position. seq is its sequence in this stream.
+	hasHeader := s.lastUnexpired.seq > 0
 	copiesNothingAgain := next == 0 || (next > s.position && hasHeader)
 	switch {
 	case s.position >= s.lastUnexpired.originSeq && copiesNothingAgain: // the headers are good enough
@@ -222,7 +227,7 @@ func (s *streamDetails) wasRestored() bool {
 	return s.State.Messages > 0 && s.State.FirstTime.Before(s.Created)
 }
 
-// guessPosition handles a source whose position is unknown although messages may be copied again.
+// guessPosition handles a source whose position is unknown, so that the target may copy messages a second time.
 // originStream is nil if the origin could not be fetched.
 //
 // Duplicates are better than a gap, so it normally just adds a note. But if the stream evicts

@@ -8,9 +8,12 @@ import (
 
 // This file compiles WebAssembly loads, stores and bulk memory instructions to amd64.
 //
-// A funcCompiler compiles one function. It tracks the operand stack at compile time, where each value is a constant, or
-// a register or slot plus an addend, so that additions can be folded into an address. The register amd64.MemoryBase
-// holds the address of the linear memory.
+// A funcCompiler compiles one function, and its methods Unary and Binary emit one amd64 instruction each. It tracks the
+// operand stack at compile time. A value on that stack has an addend: either the value is that constant, or the addend
+// is still to be added to a register or memory slot. That lets an addition be folded into an address.
+//
+// The register amd64.MemoryBase holds the address of the linear memory, and registerSP holds the stack pointer of the
+// compiled program's goroutine, as an offset into that memory.
 
 // memoryOps holds the amd64 instruction for each WebAssembly load and store, indexed by opcode - opI32Load. Floats
 // are moved as integers of the same size.
@@ -28,19 +31,24 @@ var memoryOps = [...]amd64.Op{
 }
 
 // memoryOperand returns the operand for a linear memory address plus the static offset of in. It may clobber
-// spare. The caller can add up to maxInlineClear to the result's Offset without overflow.
+// spare. The caller can add up to maxInlineClear to the result's Offset without overflow, as moveVectors does.
+//
+//	address                  operand
+//	constant                 [MemoryBase + addend + offset]
+//	registerSP plus addend   [MemoryBase + registerSP + addend + offset]
+//	anything else            [MemoryBase + spare + offset], after moving the address to spare
 func (l *funcCompiler) memoryOperand(address value, in instruction, spare amd64.Register) amd64.Operand {
 	staticOffset := in.arg
 	// An amd64 displacement is a signed 32-bit number.
-	fitsOffset := func(n int64) bool {
-		return n >= 0 && staticOffset >= 0 && n < math.MaxInt32-maxInlineClear-staticOffset
+	fitsDisplacement := func(addend int64) bool {
+		return addend >= 0 && staticOffset >= 0 && addend < math.MaxInt32-maxInlineClear-staticOffset
 	}
 	switch {
-	case !fitsOffset(0):
+	case !fitsDisplacement(0):
 		l.fail("the offset is too large", in)
-	case address.kind == kindConstant && fitsOffset(address.addend):
+	case address.kind == kindConstant && fitsDisplacement(address.addend):
 		return amd64.MemoryBase.MemoryAt(int32(address.addend + staticOffset))
-	case address.reads(registerSP.Operand()) && fitsOffset(address.addend):
+	case address.reads(registerSP.Operand()) && fitsDisplacement(address.addend):
 		// The upper half of the goroutine's stack pointer is always zero, so it can be the index register as it is.
 		return amd64.MemoryBase.MemoryAt(int32(address.addend+staticOffset)).WithIndex(registerSP, 0)
 	}
@@ -69,7 +77,7 @@ func (l *funcCompiler) copyOrClear(in instruction) {
 		l.fail("this is not how Go copies or clears memory", in)
 		return
 	}
-	to, from, size := l.stack[0], l.stack[1], l.stack[2]
+	to, from, size := l.stack[0], l.stack[1], l.stack[2] // for a fill, from is the zero to write
 	canInline := func(limit int64) bool {
 		return size.kind == kindConstant && size.addend >= vectorSize && size.addend <= limit
 	}
@@ -96,7 +104,7 @@ func (l *funcCompiler) callRoutine(routine amd64.Routine, arguments ...value) {
 	l.Unary(amd64.Call, routine.Operand())
 }
 
-// Steps for moveVectors.
+// Values for the step parameter of moveVectors: how far the vector register advances from one instruction to the next.
 const (
 	sameRegister amd64.Register = 0 // all instructions use X0
 	nextRegister amd64.Register = 1 // the instructions use X0, X1 and so on

@@ -50,8 +50,9 @@ type standIn struct {
 // assigned only to other nodes, is paced, or has failed to start here. Scans over all consumers use it to choose the
 // consumers for syncStandIn, which makes the decision.
 //
-// The two tests differ for a consumer that is assigned here, but is still starting. It has no error, so a scan adds no
-// stand-in for it. But if it has moved here and so has a stand-in, syncStandIn keeps it covered until it exists.
+// needsStandIn and syncStandIn differ for a consumer that is assigned here, but is still starting. It has no error, so
+// a scan adds no stand-in for it. But if the consumer has moved here, it already has a stand-in, and syncStandIn keeps
+// a stand-in for it until its local replica exists.
 func (g *Guard) needsStandIn(assignment seam.Asset) bool {
 	remote := !slices.Contains(assignment.Peers, g.srv.NodeName())
 	failedToStart := assignment.Err != nil
@@ -67,7 +68,7 @@ func (g *Guard) syncStandIns(name streamName, consumers ...string) {
 		replica.Config().Retention != server.InterestPolicy {
 		return
 	}
-	s := g.streamFor(name)
+	s := g.streamFor(name) // the Guard's state for the replica
 	if s == nil {
 		return
 	}
@@ -102,7 +103,7 @@ func (s *stream) releaseDelivered(consumer string) {
 	// Unlock before removing messages, to avoid a deadlock: a removal waits for a configuration update
 	// in progress, and the update waits for its callbacks, which take this lock.
 	s.standIns.mu.Unlock()
-	if !has || current.remote || !s.opened.Load() {
+	if !has || current.remote || !s.opened.Load() { // until the stream is opened, s has no store
 		return
 	}
 	var ledger *seam.Ledger // the real consumer's local replica

@@ -16,9 +16,11 @@ import (
 // This file tracks the node's replicas, and decides when each is due for a check.
 //
 // A check compares one replica with its peers on the other nodes (check.go). It becomes due after a start, a
-// catch-up or a configuration update, and periodically if the replica has changed. A check looks mainly at which
-// sequences exist. The content scan compares the messages themselves (scan.go), and its "recent cursor" rescans the
-// latest messages after the same three events.
+// catch-up or a configuration update, and periodically if the replica has changed. A confirmed difference is a finding.
+// The replicas vote on it, and a replica that loses is resynced: its contents are replaced from its peers.
+//
+// A check looks mainly at which sequences exist. The content scan compares the messages themselves (scan.go). After a
+// start, a catch-up or a configuration update, it goes over the latest messages again, which is called a rescan.
 //
 // The replicas to track come from the meta group's assignments (seam.Asset). Each is paired with its running instance
 // in this node's nats-server (seam.Member).

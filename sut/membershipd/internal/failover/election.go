@@ -16,12 +16,15 @@ import (
 //
 // A member is a node's part in one Raft group. A pre-vote asks the members whether this member would win an election;
 // their answers are ballots. A turn is the time allowed for one election.
+//
+// Two kinds of node change the timing. A passive member takes no part in pre-votes; see promptTurns. An outsider runs
+// the group, but is missing from this member's member list; see election.yields.
 
 const (
 	// minTurnDuration is the shortest turn. It allows for two synced writes on a busy disk.
 	minTurnDuration = 300 * time.Millisecond
-	// promptTurns is how many extra turns a prompted passive member gets. A passive member takes no part in pre-votes.
-	// If only it can win, this member campaigns to prompt it: nats-server campaigns within 0.8 s of refusing a vote.
+	// promptTurns is how many extra turns this member waits after it has prompted a passive member. If only a passive
+	// member can win, this member campaigns just to be refused: nats-server campaigns within 0.8 s of refusing a vote.
 	promptTurns = 4
 	// quickAttempts is the number of campaigns without backoff. Each later campaign waits twice as long.
 	quickAttempts = 3
@@ -32,9 +35,8 @@ const (
 	// link. It is the time that the leader gets for a handover. A passive or older node makes no handover;
 	// nats-server's own elections then find a leader that both ends can reach.
 	handoverTimeout = 2 * time.Second
-	// outsiderTimeout is how long members that could elect a leader wait for an outsider, a node that runs the group but
-	// is missing from their member list. The outsider may never win, because it can need the votes of all members that it
-	// knows.
+	// outsiderTimeout is how long members that could elect a leader wait for an outsider. The outsider may never win,
+	// because it can need the votes of all members that it knows.
 	outsiderTimeout = 30 * time.Second
 )
 
@@ -67,7 +69,7 @@ type action int
 
 const (
 	wait     action = iota // do nothing, and leave nats-server's election timer running
-	postpone               // restart the election timer, if the ballots are complete
+	postpone               // restart the election timer, if this is a follower with a log and all polled members answered
 	yield                  // restart the election timer in any case, to let an outsider win
 	campaign               // start an election now
 )
@@ -87,7 +89,7 @@ func (e *election) next(now time.Time, self string, p prevote, turnDuration time
 	case outcome == abstain: // a quorum lacks a leader, but this member should not campaign
 		e.waitingSince = time.Time{}
 		return wait
-	case outcome == noElectionQuorum:
+	case outcome == noElectionQuorum: // fewer than a quorum report that they lack a leader
 		e.waitingSince = time.Time{}
 		// Do not postpone during the first tick, so that a deliberately short timer, as after a leadership
 		// transfer, can still expire.
@@ -132,8 +134,9 @@ func (e *election) campaignDelay(result outcome, turns int, turnDuration time.Du
 // lost their logs could elect one of themselves, although the outsider has the only complete log.
 func (e *election) yields(now time.Time, p prevote, result outcome) bool {
 	// The limit outsiderTimeout runs only while all members answer, from the moment at which this member would win.
+	// p.yieldToOutsider says that the pre-vote has found an outsider with precedence.
 	switch {
-	case len(p.ballots) < p.size:
+	case len(p.ballots) < p.size: // some member has not answered
 		e.couldWinSince = time.Time{}
 	case p.yieldToOutsider && result == wouldWin && e.couldWinSince.IsZero():
 		e.couldWinSince = now

@@ -11,12 +11,15 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// This file begins probations when the node starts. It hooks into the server, because a replica must be held before
-// it first expires a message or applies a log entry.
+// This file begins probations when the node starts. It hooks into the server, because a probation must begin before
+// the replica first expires a message or applies a log entry.
 //
 // A replica that was offline may have missed writes and configuration updates. On probation it is therefore
 // suspended: it expires no messages and serves no reads until it has the current configuration, has caught up, and
 // has been compared with its peers.
+//
+// The type replica holds the state of one probation. Its local field, a seam.Machine, is nats-server's stream object.
+// The server first opens a stream's store (StreamOpened), and later starts to apply its Raft log (StreamStarts).
 
 // Attach registers the Manager's hooks. Call it before registering the hooks that give an opened stream its max_age,
 // so that expiry is suspended first.
@@ -40,16 +43,16 @@ func (w *Manager) Attach(events *seam.Events) {
 	events.On(seam.ConsumerLeads, func(e seam.Event) {
 		w.holdIfStarting(e)
 		if m, ok := seam.FindStream(w.Server, e.Account, e.Stream); ok {
-			// Pause the new consumer leader if its stream's deliveries are withheld. They may be even without a
-			// probation, because the replica differs from its peers.
+			// Pause the new consumer leader if its stream may not deliver messages. That can be the case even without a
+			// probation, if the replica differs from its peers.
 			w.Leadership.PauseNewConsumer(m.Member(), e.Consumer)
 		}
 	})
 }
 
-// holdIfStarting returns the probation of the event's stream, or nil. Until the node has first caught up with the
-// meta group, it begins a probation for every replicated stream. That includes replicas that the node creates from
-// scratch, because they were in memory or on a disk that is gone.
+// holdIfStarting puts the event's stream on probation and suspends it, if the stream is replicated and the node has not
+// yet caught up with the meta group since its start. That includes replicas that the node creates from scratch, because
+// they were in memory or on a disk that is gone. It returns the stream's probation, new or existing, or nil.
 func (w *Manager) holdIfStarting(e seam.Event) *replica {
 	m, ok := seam.FindStream(w.Server, e.Account, e.Stream) // this node's replica of the stream
 	if !ok || w.startupSynced.Load() {
@@ -65,12 +68,12 @@ func (w *Manager) holdIfStarting(e seam.Event) *replica {
 }
 
 // awaitConfig blocks the goroutine that applies a stream's log until the node has the current configuration, if an
-// outdated one could do harm.
+// outdated one could do harm. It then calls the BeforeApply callback.
 func (w *Manager) awaitConfig(r *replica) {
 	quit := r.local.MonitorQuit()
 	if node := r.local.Group(); node != nil && staleConfigMatters(r.asset.Account, r.local.Config()) {
 		select {
-		case <-r.mayApply:
+		case <-r.mayApply: // the node has the current configuration
 		case <-r.done: // the probation has ended
 		case <-quit: // the server is stopping this goroutine
 		case <-node.QuitC():

@@ -28,7 +28,11 @@ import (
 // the snapshot is installed last.
 //
 // The tail is the part of the Raft log after the snapshot, and each of its steps is one entry with the sequences and
-// removals that result from it (tail.go).
+// removals that result from it (tail.go). A removal is a purge, a message deletion or a snapshot's list of deleted
+// messages. A recorder gives access to the replica's file store.
+//
+// The file has three more parts of the same startup. snapshotLocalWrites runs before skipApplied. restoreMsgIDs gives
+// the server the message IDs of the skipped entries, and repeatPurgesWithKeep completes the replay of the rest.
 
 const raftStartPollInterval = 10 * time.Millisecond
 
@@ -72,10 +76,10 @@ func (t *raftLogTail) snapshotLocalWrites(rec *recorder) error {
 }
 
 // skipApplied moves the snapshot past the entries that the replica's store has applied, and returns their number.
-// After an error the log is unchanged. limits is the stream's configuration with all limits in place. gapless reports
-// that a crash can only have cut off the end of the store; otherwise its last sequence proves nothing about earlier
-// messages.
-func (t *raftLogTail) skipApplied(replica seam.Machine, limits server.StreamConfig, rec *recorder,
+// After an error the log is unchanged. configWithLimits is the stream's configuration with all limits in place. gapless
+// reports that a crash can only have cut off the end of the store; otherwise its last sequence proves nothing about
+// earlier messages.
+func (t *raftLogTail) skipApplied(replica seam.Machine, configWithLimits server.StreamConfig, rec *recorder,
 	gapless bool) (int, error) {
 	storeLastSeq := rec.appender.Extent().LastSeq
 	if len(t.steps) == 0 || storeLastSeq <= t.snapshot.LastSeq {
@@ -87,7 +91,7 @@ func (t *raftLogTail) skipApplied(replica seam.Machine, limits server.StreamConf
 	if !gapless {
 		return 0, errMayHaveGaps
 	}
-	mayBeRemoved := t.mayHaveRemoved(limits) || t.predatesConfigUpdate(rec.appender.Dir())
+	mayBeRemoved := t.mayHaveRemoved(configWithLimits) || t.predatesConfigUpdate(rec.appender.Dir())
 	applied, err := t.appliedSteps(replica.Store(), storeLastSeq, mayBeRemoved)
 	if err != nil {
 		return 0, err
@@ -100,7 +104,7 @@ func (t *raftLogTail) skipApplied(replica seam.Machine, limits server.StreamConf
 		return 0, err
 	}
 	// Repeat all removals, including the snapshot's. A crash may have interrupted them, or a power failure
-	// undone them.
+	// undone them. repeatRemovals first repeats the roll-up of the message storeLastSeq, if it is a roll-up.
 	removals := []removal{{snapshot: &t.snapshot}}
 	for _, s := range applied {
 		removals = append(removals, s.removals...)
@@ -130,7 +134,7 @@ func (t *raftLogTail) repeatRollups(messages server.StreamStore, cfg server.Stre
 		return nil
 	}
 	for _, seq := range t.rollups {
-		if err := repeatRemovals(messages, cfg, seq, nil); err != nil {
+		if err := repeatRemovals(messages, cfg, seq, nil); err != nil { // only the roll-up at seq
 			return err
 		}
 	}
@@ -162,9 +166,9 @@ func (t *raftLogTail) appliedSteps(messages server.StreamStore, storeLastSeq uin
 				return nil, fmt.Errorf("the store lacks message %d of entry %d", s.lastSeq, s.entry.Index)
 			}
 		}
-		// Removals after the store's last message are left to the server, which also notifies the consumers. A
-		// stored message proves that its entry was committed, because only committed entries are applied.
+		// Removals after the store's last message are left to the server, which also notifies the consumers.
 		afterLastMessage := prevSeq >= storeLastSeq
+		// A stored message proves that its entry was committed, because only committed entries are applied.
 		knownCommitted := msg != nil || s.entry.Index <= t.commitIndex
 		// A snapshot must not split an atomic batch: inBatch means that the batch is incomplete after this entry.
 		if !afterLastMessage && !s.inBatch && knownCommitted {

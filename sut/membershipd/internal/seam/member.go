@@ -10,7 +10,8 @@ import (
 
 // This file gives uniform access to stream and consumer replicas, for code that compares or repairs both. An expression
 // such as *consumerStore.of(c) is a private field of the server (layout.go), and functions such as lookupConsumer are
-// the server's own (links.go).
+// the server's own (links.go). A [Machine] is also a replica on this server, but only of a stream, and it need not have
+// a Raft group.
 
 // A Member is this server's replica of a stream or a consumer, together with its node in the replica's Raft group.
 type Member struct {
@@ -23,9 +24,9 @@ type Member struct {
 // Member returns this server's replica of an asset, which is a stream or consumer as the meta group has assigned it. It
 // returns the zero Member, whose Node is nil, unless the replica is running in the Raft group that the asset names.
 func (j *JetStream) Member(a Asset) Member {
-	r := j.Replica(Asset{Account: a.Account, Stream: a.Stream}) // the stream, also for a consumer
-	m := Member{Node: r.Node, stream: r.stream}
-	if r.Exists && a.Consumer != nil {
+	streamStatus := j.Replica(Asset{Account: a.Account, Stream: a.Stream}) // for a consumer, its stream
+	m := Member{Node: streamStatus.Node, stream: streamStatus.stream}
+	if streamStatus.Exists && a.Consumer != nil {
 		if m.consumer = lookupConsumer(m.stream, a.ConsumerName); m.consumer != nil {
 			m.Node = consumerNode(m.consumer)
 		}
