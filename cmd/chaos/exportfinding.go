@@ -21,9 +21,10 @@ import (
 // result is a bug report for the nats-server project. A finding of membershipd must therefore first be reproduced on
 // plain nats-server; until then, Finding.Defect returns export.ErrNotServer.
 
-// exportFinding exports the finding in the file args[0] as a bug report for nats-server, with a test that
-// reproduces it. The report goes to the file args[1], or to out if there is no such argument. If args[1] ends in a
-// slash, only the test is written, to that directory. Progress and notes go to log.
+// exportFinding exports the finding in the file args[0] as a bug report for nats-server, with a test that reproduces
+// it. The report goes to the file args[1], or to out if there is no such argument. The test goes to the directory
+// reproduce-NAME next to that file, or else in the working directory. If args[1] ends in a slash, only the test is
+// written, to that directory. Progress and notes go to log.
 func exportFinding(ctx context.Context, out, log io.Writer, args []string) error {
 	f, err := explore.ReadFinding(args[0])
 	if err != nil {
@@ -69,7 +70,8 @@ func writeDefect(d export.Defect, path string, out io.Writer) error {
 	return errors.Join(d.Write(file), file.Close())
 }
 
-// exportTest writes a test that reproduces the finding to dir.
+// exportTest writes a test that reproduces the finding to dir. Only a finding that is a script, a fixed list of
+// requests and faults, can become a test.
 func exportTest(f explore.Finding, dir string, log io.Writer) error {
 	test, err := f.Test()
 	if err != nil {
@@ -90,8 +92,8 @@ func reproduceOnPlainServer(ctx context.Context, f explore.Finding, log io.Write
 	hasServerWorkload := slices.ContainsFunc(f.Workloads, func(name string) bool {
 		return slices.Contains(usual, name) || slices.Contains(optional, name)
 	})
-	// An experiment file names its own server. A finding that is not a script (a fixed list of requests) needs at least
-	// one workload that runs on nats-server.
+	// Give up if the finding cannot run on nats-server: an experiment file names its own server, and a finding that is
+	// not a script needs at least one workload that nats-server supports.
 	if f.Experiment != "" || (!f.IsScript() && !hasServerWorkload) {
 		return f, export.ErrNotServer
 	}
@@ -108,10 +110,10 @@ func reproduceOnPlainServer(ctx context.Context, f explore.Finding, log io.Write
 		if err != nil {
 			return f, err
 		}
-		if same := res.Same(f); same != nil {
+		if sameFailure := res.Same(f); sameFailure != nil {
 			_, _ = fmt.Fprintln(log, "both fail in the same way; the report and its test cover only nats-server")
 			_, _ = fmt.Fprintln(printable(log), blame)
-			return setup.Finding(res, *same), nil
+			return setup.Finding(res, *sameFailure), nil
 		}
 	}
 	return f, fmt.Errorf("none of %d runs on nats-server fails in the same way, so the bug is likely in membershipd: %w",

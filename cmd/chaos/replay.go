@@ -21,7 +21,7 @@ import (
 // with the same workloads and faults, but other random events. "In the same way" means with the same claim and cause.
 
 func replayCmd() *cobra.Command {
-	var log, sut string
+	var logFile, sut string
 	var out explore.Output
 	var runs int
 	var check bool
@@ -38,7 +38,7 @@ Exit codes: 0 the run fails again with the same cause, 3 it does not.`,
   chaos replay findings/stream-intact-acked-missing.json --log nodes.log --traffic
   chaos replay findings/stream-intact-acked-missing.json --runs 20 --sut ../nats-server`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if out.Traffic && log == "" {
+			if out.Traffic && logFile == "" {
 				return errors.New("--traffic needs --log FILE")
 			}
 			f, err := explore.ReadFinding(args[0])
@@ -57,21 +57,22 @@ Exit codes: 0 the run fails again with the same cause, 3 it does not.`,
 				return err
 			}
 			if runs > 0 {
-				if log != "" || out.Dir != "" {
+				if logFile != "" || out.Dir != "" {
 					cmd.PrintErrln("--runs only counts failures, so --log and --out are not written; omit --runs to get them")
 				}
 				return replayVariations(cmd.Context(), setup, f, runs, cmd.OutOrStdout())
 			}
-			recorded := f
-			f, renewErr := findFailingVariation(cmd.Context(), setup, f, cmd.OutOrStdout())
-			// ErrPasses means that no run failed in the same way. Such a run still has a log and a report.
-			wantsOutput := log != "" || out.Dir != ""
-			replayAnyway := wantsOutput && errors.Is(renewErr, explore.ErrPasses)
-			if renewErr != nil && !replayAnyway {
-				return renewErr
+			recorded := f // f becomes a variation if the recorded run no longer fails
+			f, searchErr := findFailingVariation(cmd.Context(), setup, f, cmd.OutOrStdout())
+			// ErrPasses means that no run failed in the same way. If the user asked for a log or a report, replay the
+			// recorded run to write them, and return the error afterwards.
+			wantsOutput := logFile != "" || out.Dir != ""
+			replayAnyway := wantsOutput && errors.Is(searchErr, explore.ErrPasses)
+			if searchErr != nil && !replayAnyway {
+				return searchErr
 			}
-			if log != "" {
-				file, err := os.Create(log)
+			if logFile != "" {
+				file, err := os.Create(logFile)
 				if err != nil {
 					return err
 				}
@@ -84,15 +85,15 @@ Exit codes: 0 the run fails again with the same cause, 3 it does not.`,
 				return err
 			}
 			printFailures(cmd.OutOrStdout(), setup, res)
-			if renewErr != nil {
-				return renewErr
+			if searchErr != nil {
+				return searchErr
 			}
 			return reportReplay(cmd.OutOrStdout(), recorded, res)
 		},
 	}
 	cmd.Flags().StringVar(&out.Dir, "out", "", "`directory` in which to write a proof bundle with a report")
 	cmd.Flags().StringVar(&sut, "sut", "", "replay on this `build` instead of the finding's build")
-	cmd.Flags().StringVar(&log, "log", "", "`file` for the output of all nodes and applications")
+	cmd.Flags().StringVar(&logFile, "log", "", "`file` for the output of all nodes and applications")
 	cmd.Flags().BoolVar(&out.Traffic, "traffic", false, "also write all traffic between nodes and clients to --log")
 	cmd.Flags().BoolVar(&check, "check", false, checkUsage)
 	cmd.Flags().IntVar(&runs, "runs", 0,
@@ -105,21 +106,21 @@ Exit codes: 0 the run fails again with the same cause, 3 it does not.`,
 func replayVariations(ctx context.Context, s explore.Setup, f explore.Finding, runs int, out io.Writer) error {
 	printFinding(out, f)
 	sum := explore.Summary{Target: s.Target}
-	same := false
+	reproduced := false
 	for res, err := range explore.Variations(ctx, s, f.Run, runs) {
 		if err != nil {
 			return err
 		}
 		sum.Count(res)
-		same = same || res.Same(f) != nil // Same returns the matching failure, if any
+		reproduced = reproduced || res.Same(f) != nil // Same returns the matching failure, if any
 	}
 	printCounts(out, sum)
-	switch sameClaim := sum.Failed[f.Name()]; {
-	case same:
+	switch sameClaimRuns := sum.Failed[f.Name()]; {
+	case reproduced:
 		return nil
-	case sameClaim > 0:
+	case sameClaimRuns > 0:
 		return reports.StatusInconclusive.Errorf("none of %s fails in the same way, "+
-			"but the same claim fails with another cause in %d", english.Plural(runs, "run", ""), sameClaim)
+			"but the same claim fails with another cause in %d", english.Plural(runs, "run", ""), sameClaimRuns)
 	}
 	return reports.StatusInconclusive.Errorf("none of %s fails in the same way", english.Plural(runs, "run", ""))
 }
@@ -144,11 +145,11 @@ func reportReplay(out io.Writer, f explore.Finding, res explore.Result) error {
 	if res.Same(f) == nil {
 		return reports.StatusInconclusive.Errorf("%w when it is replayed", explore.ErrPasses)
 	}
-	same := "the run is the same, byte for byte"
+	outcome := "the run is the same, byte for byte"
 	if res.Hash != f.Hash {
-		same = "the run differs from the recorded one, and fails in the same way"
+		outcome = "the run differs from the recorded one, and fails in the same way"
 	}
-	_, err := fmt.Fprintf(out, "%s (%s)\n", same, res.Hash)
+	_, err := fmt.Fprintf(out, "%s (%s)\n", outcome, res.Hash)
 	return err
 }
 

@@ -14,7 +14,7 @@ import (
 // test on one side, with an outcome for the test and each subtest. A test is "listed" if a documentation page
 // (differencesPage) says that it fails on membershipd with a certain message.
 
-// After an unexpected failure, a test runs at least minTries times, and up to maxTries while a verdict is "differs".
+// After an unexpected failure, a test gets at least minTries attempts, and up to maxTries while a verdict is "differs".
 const (
 	minTries = 3
 	maxTries = 8
@@ -30,8 +30,8 @@ const (
 	flaky        verdict = "flaky"         // passes on both sides, but not in every attempt
 	bothFail     verdict = "both-fail"     // passes on neither side
 	controlFails verdict = "control-fails" // passes only on membershipd
-	differs      verdict = "differs"       // passes only on the control, or fails too often on membershipd
-	stale        verdict = "stale"         // is listed in differencesPage, but does not differ
+	differs      verdict = "differs"       // does clearly worse on membershipd than on the control; see decide
+	stale        verdict = "stale"         // is listed, but passes on membershipd or never on the control
 	crashed      verdict = "crashed"       // a daemon exited by itself or with an error, in any attempt
 )
 
@@ -58,9 +58,10 @@ type result struct {
 	Reason     string  `json:"reason,omitempty"` // from differencesPage, or a description of the crash
 }
 
-// count tallies the named test's outcomes. Failures that d explains count as expected.
-func count(name string, tries []attempt, d difference) (t tally) {
-	for _, attempt := range tries {
+// count tallies the named test's outcomes. d is the test's entry in differencesPage, or zero; failures with the message
+// that d gives count as expected.
+func count(name string, attempts []attempt, d difference) (t tally) {
+	for _, attempt := range attempts {
 		switch o := attempt.outcomes[name]; {
 		case o.status == pass:
 			t.Passed++
@@ -165,9 +166,11 @@ func runUntilDecided(top string, run attemptFunc, replicate bool, listed differe
 	}
 }
 
-// compare runs a test and returns its results. A subtest that never passes on the control with three replicas may
-// assume a single replica. In that case the test is rerun with the replica counts it asks for, and the new result
-// replaces that subtest's. A new result that fails the run replaces the earlier one for any subtest.
+// compare runs a test and returns its results.
+//
+// A subtest that never passes on the control with three replicas may assume a single replica. The whole test is then
+// rerun with the replica counts that it asks for. The rerun's result replaces the first result for such a subtest, and
+// for any other subtest whose verdict in the rerun fails the run.
 func compare(top string, run attemptFunc, replicate bool, listed differences) ([]result, error) {
 	controlNeverPassed := func(r result) bool { return r.Control.Passed+r.Control.Skipped == 0 && r.Verdict != crashed }
 	results, err := runUntilDecided(top, run, replicate, listed)

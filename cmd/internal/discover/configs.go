@@ -16,12 +16,14 @@ import (
 // the experiment that 'chaos init' is writing, and each guess is noted in the report for the user.
 
 var (
-	// natsPattern recognises a nats-server configuration by its keys or file name, even if it does not parse.
+	// natsPattern recognises a nats-server configuration even if it does not parse. It is matched against both the text,
+	// for typical keys, and the file name, for names such as "nats-1.conf".
 	natsPattern = regexp.MustCompile(`(?im)^\s*"?(jetstream|leafnodes|http_port|system_account|routes)\b|^nats[^/\s]*\.c`)
 	digits      = regexp.MustCompile(`[0-9]+`)
 )
 
-// addConfigs adds the servers that docs configure, unless the draft already has a cluster.
+// addConfigs adds the servers that docs configure, unless the draft already has a cluster. One file may stand for
+// several nodes, so each site is grown to the size that its routes suggest.
 func (d *Draft) addConfigs(docs []document) {
 	servers := d.parseConfigs(docs)
 	if len(d.sites) > 0 && len(servers) > 0 {
@@ -92,9 +94,12 @@ func resolveSymlinks(path string) string {
 	return path
 }
 
-// sameClusterConfigs guesses whether two files configure nodes of one cluster, as opposed to alternative
-// setups. The paths must differ only in digits (n1.conf and n2.conf), or the files must be clustered, close
-// together, and differ in name, address or routes.
+// sameClusterConfigs guesses whether two files configure nodes of one cluster, as opposed to alternative setups. The
+// files must have the same cluster name, and be both leaf nodes or neither. In addition, one of these must hold:
+//
+//   - The paths differ only in digits (n1.conf and n2.conf). For leaf nodes, both also need a cluster block.
+//   - Both have a cluster block, and differ in server name, address or routes. They are in one folder, or have the
+//     same name in sibling folders (a/nats.conf and b/nats.conf).
 func sameClusterConfigs(a, b *server) bool {
 	dirA, dirB := filepath.Dir(a.config), filepath.Dir(b.config)
 	near := dirA == dirB || filepath.Dir(dirA) == filepath.Dir(dirB) && filepath.Base(a.config) == filepath.Base(b.config)
