@@ -46,7 +46,7 @@ func refusef(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", ErrRefused, fmt.Sprintf(format, args...))
 }
 
-// operatorActions lists what operators do to a cluster. Each action has a file op_NAME.go.
+// operatorActions returns the definitions of all operator actions.
 func operatorActions() []Definition {
 	return []Definition{
 		defineEditStream(), defineDeleteStream(), defineRecreateStream(), definePurge(), defineDeleteMessage(),
@@ -117,7 +117,7 @@ func defineAction[P any](d Definition, defaults P, build func(P, *console) (oper
 
 // action adapts an operation to the [Fault] interface. Its effect is permanent.
 type action struct {
-	target   // the name of the action, and the nodes that it targets (victims)
+	target   // has fault, the action's name, and victims, the selected nodes; the step's Target is in console
 	*console // shared with op; also has lastObservation and goalAlreadyMet
 	op       operation
 
@@ -224,8 +224,12 @@ func actionOf(f Fault) (*action, bool) {
 	return a, ok
 }
 
-// perform runs an operator action and records its stages in the run's history. f is either a itself or a [Noop] of a,
-// which skips the injection in order to test that the probe notices.
+// perform runs an operator action and records its stages in the run's history. f is normally the action a itself. It
+// may also be a [Noop] that wraps a: a negative control, which skips the injection to test that the probe then sees no
+// effect.
+//
+// The stage absent records the state before the action, and decided its start. The stage in-force means that the probe
+// has seen the effect, and not-seen that the action failed or had no effect:
 //
 //	absent -> decided -> (perform) -> in-force
 //	   |                     |
@@ -237,8 +241,9 @@ func (i *Injector) perform(ctx context.Context, f Fault, a *action) error {
 	a.activeFaults = &i.others
 	began := time.Now()
 	report := func(stage history.Stage, o Observation, marks ...string) {
-		o.Figures = maps.Collect(maps.All(o.Figures)) // a copy that is never nil
-		// The probe says "in force" at every stage, so report what the stage expects instead.
+		o.Figures = maps.Collect(maps.All(o.Figures)) // the event's data; make a copy that is never nil
+		// If the goal already held, the probe sets InForce even before the action. Record InForce only for the stage
+		// in-force, as for any other action.
 		if a.goalAlreadyMet {
 			o.InForce = stage == history.StageInForce
 			o.Figures[keyGoalAlreadyMet] = 1
