@@ -23,15 +23,17 @@ const appPrefix = "app-"
 // aboutApp reports whether the claim is about the user's application. Reports list such claims first.
 func (c Claim) aboutApp() bool { return strings.HasPrefix(c.ID, appPrefix) }
 
-// furtherTargetedFaults returns a suffix for [Diagnosis.Fault]. It names the faults that were aimed at the messages of
-// the other witnesses shown. Such a fault has exactly the timestamp of its message.
+// furtherTargetedFaults returns a suffix for [Diagnosis.Fault], which describes the fault behind the first witness in
+// d.Evidence. The suffix names the faults that hit the messages of the other witnesses that the report shows. A fault
+// that targets a single message is recognized by its times: it begins and takes effect exactly at the message's
+// timestamp.
 func (d Diagnosis) furtherTargetedFaults(faults []history.FaultRun) (more string) {
 	for _, w := range d.Evidence[:min(len(d.Evidence), shownEvidence)] {
 		targetsWitness := func(f history.FaultRun) bool {
 			beganAt, tookEffectAt := f.Decided, f.InForce
 			return beganAt == w.At && tookEffectAt == w.At
 		}
-		if i := slices.IndexFunc(faults, targetsWitness); i >= 0 && w.At != d.firstWitnessAt() { // skip the main witness
+		if i := slices.IndexFunc(faults, targetsWitness); i >= 0 && w.At != d.firstWitnessAt() { // skip the first witness
 			more += fmt.Sprintf("; for another message, %s at %s", faults[i].Label(), text.Stamp(w.At))
 		}
 	}
@@ -132,22 +134,23 @@ const maxPageTraffic = 10_000
 // the witnesses or the log.
 func pageTraffic(h *history.History, diagnoses []Diagnosis) (kept []*history.Traffic, all int) {
 	const slot = int64(500 * time.Millisecond)
-	// exact has the times of the witnesses. near has the numbers of their slots, and of the slots on either side.
+	// Time is divided into slots. exact has the times of the witnesses, and near has the numbers of their slots and of
+	// the slots on either side.
 	exact, near := map[int64]bool{}, map[int64]bool{}
 	for _, d := range diagnoses {
 		for _, w := range d.Evidence {
 			exact[w.At], near[w.At/slot-1], near[w.At/slot], near[w.At/slot+1] = true, true, true, true
 		}
 	}
-	var evidence, troubled, logged, around, rest []*history.Traffic
+	var essential, troubled, logged, around, rest []*history.Traffic
 	for _, x := range h.Traffic {
-		if x.Kind == history.AppChange { // the request that caused it is shown instead
+		if x.Kind == history.AppChange { // a stream or consumer change; the request that caused it is shown instead
 			continue
 		}
 		switch {
 		case x.Instance == "": // belongs to no instance, so it is not shown
 		case exact[x.At] || x.Kind == history.AppStart || x.Kind == history.AppConnect:
-			evidence = append(evidence, x)
+			essential = append(essential, x)
 		case x.Troubled():
 			troubled = append(troubled, x)
 		case x.Kind == history.AppLog:
@@ -158,7 +161,7 @@ func pageTraffic(h *history.History, diagnoses []Diagnosis) (kept []*history.Tra
 			rest = append(rest, x)
 		}
 	}
-	for _, group := range [][]*history.Traffic{evidence, troubled, logged, around, rest} {
+	for _, group := range [][]*history.Traffic{essential, troubled, logged, around, rest} {
 		all += len(group)
 		// Take n evenly spaced records.
 		for i, n := 0, min(len(group), maxPageTraffic); i < n; i++ {

@@ -15,7 +15,11 @@ import (
 // them. Without AsConfigured the ledger is nil, and the helpers here allow nothing extra.
 //
 // The ledger has one entry for each message that may have been stored, and knows what may have removed it. The
-// checker compares it with the read-back: the messages (items) that the stream held after the workload.
+// checker compares it with the read-back: the messages (items) that the stream held after the workload. A link is a
+// mirror or source configuration, and its origin is the stream that it copies from.
+//
+// The type accounts (stream.go) is the checker's state for one stream. It has a violation, such as l.missing, for each
+// kind of failure, with a count and a few example lines for the report (witnesses).
 
 // evidence returns the stream's read-back and, if AsConfigured is set, its ledger.
 func (c StreamAccounting) evidence(h *history.History) (readback, *ledger.Stream, error) {
@@ -33,7 +37,8 @@ func (c StreamAccounting) evidence(h *history.History) (readback, *ledger.Stream
 // hasOtherSource reports whether the ledger explains a message that no test client published to
 // this stream.
 func (l *accounts) hasOtherSource(it history.Item) bool {
-	// The first entry with this payload decides. MayHold allows messages that neither a publish nor an origin explains.
+	// The message is legitimate if a publish or an origin explains the first entry with its payload, or if the stream may
+	// hold messages from writers that the history lacks (MayHold).
 	return l.ledger != nil && (!l.ledger.ByValue[it.Value][0].Unexplained || l.ledger.MayHold(it.Value))
 }
 
@@ -65,8 +70,8 @@ func (l *accounts) reappeared(pub publish) bool {
 		!s.MayHold(pub.Value)
 }
 
-// maxDeliverNote returns a suffix for a lost message's witness, its example line in the report, if the message had
-// reached a consumer's max_deliver, and "" otherwise. It skips the search once no more witnesses are kept.
+// maxDeliverNote returns a suffix for a lost message's witness if the message had reached a consumer's max_deliver, and
+// "" otherwise. It skips the search once no more witnesses are kept.
 func (l *accounts) maxDeliverNote(pub publish) string {
 	if l.ledger == nil || len(l.missing.witnesses) == MaxWitnesses {
 		return ""
@@ -98,7 +103,8 @@ func (l *accounts) configuredJudgement(lost [3]int) judgement {
 	})
 	j.figures = slices.Concat(j.figures, excusedFigures(excused), firstMissedFigure(s))
 	j = withStreamFailures(s, j)
-	kept := len(without(l.order, func(m *message) bool { return m.acked == 0 || m.seq == 0 }))
+	unackedOrAbsent := func(m *message) bool { return m.acked == 0 || m.seq == 0 }
+	kept := len(without(l.order, unackedOrAbsent))
 	acked := l.missing.total
 	if removed := acked - kept; removed > 0 {
 		j.passReason = fmt.Sprintf(
@@ -201,7 +207,8 @@ func (c StreamAccounting) keptItems(h *history.History) (readback, []int) {
 		e := s.EntryAt(it.Value, it.Seq)
 		// The self-tests need a message that is certain to be checked: published directly, stored only once and at
 		// the sequence in its ack, under a known subject.
-		ackedHere := !s.App && !e.IsCopy() && e.AtMostOnce && e.Publish.Seq == e.Seq
+		fromTestClients := !s.App
+		ackedHere := fromTestClients && !e.IsCopy() && e.AtMostOnce && e.Publish.Seq == e.Seq
 		if ackedHere && s.StoredSubject(e.Publish.Key, e.Stored) != "" && s.MustHold(e) {
 			kept = append(kept, i)
 		}

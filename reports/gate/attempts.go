@@ -22,8 +22,13 @@ import (
 // whole new run does, and even then the gate mentions the failure. The run must have started after the failure,
 // because otherwise one could leave a run unfinished, and resume it whenever a scenario fails.
 //
-// A failure that says nothing about this build does not stop the gate, and gets at most a note. That applies to
-// failures of another binary, and to failures under other [journal.Settings].
+// These failures do not stop the gate, and get at most a note:
+//
+//   - a failure of another binary, or under other [journal.Settings], which says nothing about this build;
+//   - a failure of a control, an attempt that is meant to fail to show that the checkers detect a known bug;
+//   - a failure whose bundle passes under the gate's policy (see [Gate.accepts]).
+//
+// An unfinished attempt gets only a note too. An unreadable bundle stops the gate wherever a failure in it might.
 
 // judgedRun holds what the rule needs to know about the judged run.
 type judgedRun struct {
@@ -52,7 +57,8 @@ func (g Gate) judgedRun(d *Decision, c Choice, bundles []judgedBundle, proofs ma
 			identity = a.Run
 			run.binary = cmp.Or(run.binary, a.Binary)
 		}
-		// An earlier run may have had the same identity, so notBefore, the recorded start of this run, excludes it.
+		// An earlier run may have had the same identity. Its attempts began before notBefore, the recorded start of this
+		// run.
 		if a.Run == identity && a.Binary == run.binary && !a.Started.Before(c.notBefore) {
 			run.startedAt = earliest(run.startedAt, a.Started)
 		}
@@ -82,7 +88,7 @@ func earliest(known, t time.Time) time.Time {
 // checkAttempts applies the rule at the top of this file to each attempt outside the judged run. d.add stops the
 // gate, whereas d.note only informs.
 func (g Gate) checkAttempts(d *Decision, c Choice, run judgedRun) {
-	g.Keys, g.Progress = nil, nil // a failure counts even without a signature
+	g.Keys, g.Progress = nil, nil // g is a copy; without Keys, g.accepts does not require bundles to be signed
 	stopped := map[string]bool{}  // the scenarios that have stopped the gate
 	for _, a := range c.attempts {
 		if run.evidence[a.Evidence] || slices.Contains(c.Dirs, a.Dir) { // part of the judged run
@@ -94,7 +100,7 @@ func (g Gate) checkAttempts(d *Decision, c Choice, run judgedRun) {
 		thisBinary := a.Binary == run.binary
 		otherBinary := a.Binary != "" && !thisBinary // false if the attempt's binary is unknown
 		switch {
-		case !thisBinary && earlier: // the past of another build
+		case !thisBinary && earlier: // another build, before the judged run
 		case a.Unreadable != nil && (passedSince || otherBinary): // even a failure would not count
 		case a.Unreadable != nil:
 			d.add(a.Dir, BadProof, "This bundle cannot be read, and it may contain a failure: %v", a.Unreadable)

@@ -13,6 +13,9 @@ import (
 // The input is the traffic that a proxy recorded between NATS and the instances (replicas) of the user's
 // application, while faults were injected. Faults slow every handler down, so the hard part is not to blame the
 // application for an unstable period: a fault and a fixed time after it. Times are in nanoseconds.
+//
+// A response is anything that the application sends to a delivery's ack subject. The answer is the final response: an
+// ack, a nak or a term, but not an in-progress ack.
 
 // defaultAckWait is nats-server's default ack_wait.
 const defaultAckWait = 30 * second
@@ -104,10 +107,14 @@ func (r *Run) ackWait(c consumer) int64 {
 	return 0
 }
 
-// AckWait finds handlers that take longer than their consumer's ack wait. Faults delay all work, so a
-// slow delivery proves a mistake only if it happened outside unstable periods and publish waits, or if
-// nearly all of the consumer's deliveries are slow. It must also have been redelivered before its ack.
-// A delivery that overlaps an unstable period, and is too slow even without that time, is a warning.
+// AckWait finds handlers that take longer than their consumer's ack wait. A slow delivery is a failure if the message
+// was redelivered before its ack, and otherwise a warning.
+//
+// Faults delay all work, so there are two exceptions, unless nearly all of the consumer's deliveries are slow:
+//
+//   - A delivery that overlaps a slow or failed publish of its instance is ignored.
+//   - A delivery that overlaps an unstable period is a warning if it is too slow even without that time, and is
+//     otherwise ignored.
 func (r *Run) AckWait() (rep Report) {
 	redelivered := rep.newFailure("ack-wait-exceeded",
 		"{message|messages} {was|were} redelivered because processing took longer than AckWait", fixAckWait)
@@ -153,8 +160,8 @@ func (r *Run) AckWait() (rep Report) {
 	return rep
 }
 
-// publishWaits returns when each instance was waiting for a slow or failed publish. A cluster may be
-// slow long after a fault.
+// publishWaits returns when each instance was waiting for a slow or failed publish. Unstable periods do not cover all
+// such waits, because a cluster may be slow long after a fault.
 func (r *Run) publishWaits() spansByInstance {
 	times := spansByInstance{}
 	streamOf := r.streamFinder()

@@ -16,9 +16,12 @@ import (
 // it delegated the failure in such a way.
 //
 // The input is the traffic that a proxy between the application and NATS has recorded. A publish is confirmed if it
-// succeeded and no fault dropped the ack, and a message is all attempts with one Nats-Msg-Id. A driver is a test
-// client that sends requests to the application, each with a unique value that can be recognized in the resulting
-// publishes (traffic.Values). A subject family is a subject with its IDs replaced by "*".
+// succeeded and no fault dropped the ack. A message is all attempts with one Nats-Msg-Id, or a single publish without
+// an ID. An application may also retry with a new ID or none, so messages with the same content (equalMessages) can be
+// retries of each other.
+//
+// A driver is a test client that sends requests to the application, each with a unique value that can be recognized in
+// the resulting publishes (traffic.Values). A subject family is a subject with its IDs replaced by "*".
 
 // Publishes finds stream publishes that got no ack and were not retried, and accepted requests whose
 // message was never sent.
@@ -27,7 +30,7 @@ func (r *Run) Publishes() (rep Report) {
 		"{message|messages} {was|were} lost because the publish got no ack and was not retried", fixRepeat)
 	uncertain := rep.newWarning("publish-not-repeated", "{publish|publishes} got no ack and {was|were} not retried",
 		fixRepeat)
-	unseen := rep.newWarning("caller-unseen",
+	callerMayKnow := rep.newWarning("caller-unseen",
 		"{publish|publishes} {was|were} lost, but the caller may have received the error", fixDriveRequests)
 	noAck := rep.newWarning("publish-without-ack", "{publish|publishes} to a stream did not ask for an ack", fixAskForAck)
 
@@ -67,8 +70,8 @@ func (r *Run) Publishes() (rep Report) {
 			uncertain.addAt(placeOf(x).withStream(m.stream), "%s %s %s", describePublish(x), storageNote,
 				delegated.whyNoRetryNeeded(m))
 		case delegated.caller(x) != "":
-			unseen.addAt(placeOf(x).withStream(m.stream), "%s %s These publishes are made on behalf of %s.", describePublish(x),
-				storageNote, delegated.caller(x))
+			callerMayKnow.addAt(placeOf(x).withStream(m.stream), "%s %s These publishes are made on behalf of %s.",
+				describePublish(x), storageNote, delegated.caller(x))
 		default:
 			lost.addAt(placeOf(x).withStream(m.stream), "%s It was never sent again. %s%s", describePublish(x), storageNote,
 				delegated.requests.acceptanceNote(x))
@@ -96,9 +99,11 @@ func (r *Run) Publishes() (rep Report) {
 	return rep
 }
 
-// hadNoTimeToRetry reports whether the process that made the failed publish x was stopped, or the run ended, within
-// the grace period. That is no excuse if the process had accepted the request and a grace period followed its end,
-// because an accepted request must survive a crash.
+// hadNoTimeToRetry reports whether the process that made the failed publish x was stopped, or the run ended, before the
+// process had a grace period: the fault-free time that an application gets to retry.
+//
+// It returns false if the process exited by itself. It also returns false if the process had accepted the driver's
+// request and a grace period followed the end of the process, because an accepted request must survive a crash.
 func (r *Run) hadNoTimeToRetry(x *traffic, calls requests) bool {
 	process := r.processOf(x)
 	if process.endedBy == history.ByApplication || r.hadGracePeriod(max(x.At, x.Done), process.end) {
@@ -116,8 +121,8 @@ func (r *Run) isMissing(m *message) (missing bool, note string) {
 	seqs := m.equalMessages.seqs // where the stream has a message with this content
 	refused := !m.equalMessages.mayBeStored
 	if m.repetitive() {
-		// Other acks explain most of the sequences. Count only those above the highest acked sequence or, if m has an
-		// ID, those at which m itself is known to be stored.
+		// Most of these sequences belong to other, confirmed messages with the same content. Keep only the sequences above
+		// the highest confirmed one or, if m has an ID, the sequences at which m itself is known to be stored.
 		unexplained, _ := slices.BinarySearch(seqs, m.equalMessages.maxConfirmedSeq+1)
 		seqs = seqs[unexplained:]
 		if m.MsgID != "" {
@@ -215,7 +220,8 @@ func (d delegations) resent(x *traffic) bool {
 }
 
 // caller names the services that may have been told of the failure of x, or returns "". A record in d.callers says that
-// an instance stopped publishing to a subject family while the services in its Text were frozen.
+// an instance stopped publishing to a subject family while the services in the record's Text were frozen, which
+// suggests that it publishes on their behalf.
 func (d delegations) caller(x *traffic) string {
 	for _, c := range d.callers {
 		matches := c.Instance == x.Instance && c.Subject == x.Family()

@@ -16,7 +16,11 @@ import (
 // either would turn correct deliveries into violations.
 //
 // Test clients are the harness's clients, and the application is the user's program under test. A reader is any client
-// of a consumer. Times are nanoseconds on the history's clock, and since(t) is the span from t to forever.
+// of a consumer. An [Entry] is a message that the stream may have stored, and the read-back is what the stream held at
+// the end of the run. Times are nanoseconds on the history's clock.
+//
+// Configs.replace(span, config) puts a configuration on the timeline that took effect at some moment of the span. A nil
+// configuration means that the consumer did not exist.
 
 // Consumer is one consumer of a [Stream].
 type Consumer struct {
@@ -80,7 +84,7 @@ func (s *Stream) consumer(name string) *Consumer {
 		responses:       map[*Entry]response{},
 	}
 	s.Consumers[name] = c
-	// If the consumer did not exist at first, the empty Config parses to nil, which means just that.
+	// If the consumer did not exist at first, the empty Config parses to nil.
 	first := cmp.Or(stateOf(s.initialDescription(), name), &history.ConsumerState{})
 	c.Configs.replace(Span{}, parseConsumer(first.Config))
 	for _, change := range mergeChanges(s.changes, s.withoutRedeclarations(s.consumerChanges[name])) {
@@ -101,7 +105,7 @@ func (c *Consumer) applyChange(change history.Change) {
 	switch {
 	case change.Consumer == c.name, ofStream && change.Kind == history.ChangeDeleted:
 		if change.Kind == history.ChangeCreated {
-			if s.App && s.tookEffectPromptly(change) { // the application may rely on it at once
+			if s.App && s.tookEffectPromptly(change) { // the application may use the consumer once it has the reply
 				effect.To = change.To
 			}
 			c.createdAfter, c.createdBefore = effect.From, effect.To
@@ -132,9 +136,10 @@ func (s *Stream) initialDescription() Description {
 
 // withoutRedeclarations drops inferred consumer deletions that cannot have happened.
 //
-// Whenever a server reports a new creation time for a consumer, the application's traffic has a
-// deletion and an update with identical times. But a server also reports a new time for a consumer
-// that was merely declared again before a restart. A deletion by a client is recorded as a separate
+// When a server reports a new creation time for a consumer, the recording of the application's traffic infers that the
+// consumer was deleted and created again. It records that as a deletion and an update with identical times. But a
+// server also reports a new time for a consumer that was merely declared again before a restart. So the inferred
+// deletion is dropped if the consumer cannot have vanished by itself. A deletion by a client is recorded as a separate
 // change, and is kept.
 func (s *Stream) withoutRedeclarations(changes []history.Change) (kept []history.Change) {
 	for i, c := range changes {
@@ -252,7 +257,8 @@ func (c *Consumer) doneAt(e *Entry) int64 {
 	return forever
 }
 
-// halfShortestAckWait returns half of the consumer's shortest ack wait.
+// halfShortestAckWait returns half of the consumer's shortest ack wait. doneAt trusts only an ack that was confirmed
+// within this time to have arrived before the ack wait expired.
 func (c *Consumer) halfShortestAckWait() int64 {
 	least, _ := c.Configs.Latest().AckWaitRange()
 	return least / 2

@@ -15,7 +15,11 @@ import (
 // checkers can report them as lost.
 //
 // The time of a configuration update is known only roughly, so several configurations may have applied at one time.
-// Configs.Ever tests whether any of them satisfies a condition.
+// Configs.Ever tests whether any of them satisfies a condition. The read-back is what a stream held at the end of the
+// run, and an entry's Stored is the span of time within which it was stored.
+//
+// Being selected by a link's filters is not enough to set Entry.selected. That field means that the link had to copy
+// the message, provided that the origin kept it long enough.
 
 // maxSourceHeaderBytes is an upper bound on the bytes that a source adds to a message.
 const maxSourceHeaderBytes = 512
@@ -130,18 +134,18 @@ func (l *Link) findLapse(mirror bool) {
 // addCopy adds the copy of an origin's entry, unless the link's filters certainly exclude it. originIndex is the
 // entry's index in the origin.
 func (s *Stream) addCopy(l *Link, original *Entry, originIndex int) {
-	subject, selected := l.Selects(original.Subject)
+	subject, passesFilters := l.Selects(original.Subject)
 	if original.Subject == "" { // the subject is unknown, so a filter may or may not select it
 		subject = ""
-		selected = l.Filter == "" && len(l.Transforms) == 0
-	} else if !selected {
+		passesFilters = l.Filter == "" && len(l.Transforms) == 0
+	} else if !passesFilters {
 		if l.Origin.hasKnownPosition(original) && !l.cyclic { // the entries of a cycle are not sorted yet
 			l.filteredOut++
 		}
 		return
 	}
 	if !l.Origin.hasKnownPosition(original) {
-		originIndex = -1
+		originIndex = -1 // the order is unknown
 	}
 	_, restored := l.Origin.restoredAfter(original.Stored.From)
 	s.add(&Entry{
@@ -151,7 +155,7 @@ func (s *Stream) addCopy(l *Link, original *Entry, originIndex int) {
 		ttl:         original.ttl,
 		Publish:     original.Publish,
 		AtMostOnce:  original.AtMostOnce && !restored && !l.cyclic, // a restore or a cycle may present it again
-		selected:    selected && s.mustCopy(l, original),
+		selected:    passesFilters && s.mustCopy(l, original),
 		Link:        l,
 		Origin:      original,
 		OriginIndex: originIndex,
@@ -160,8 +164,9 @@ func (s *Stream) addCopy(l *Link, original *Entry, originIndex int) {
 	})
 }
 
-// linkNeededFrom returns the time from which a link must have existed for the copy of original to be required. A link
-// with an explicit start also copies what the origin held before an update added the link.
+// linkNeededFrom returns the time from which a link must have existed for the copy of original to be required. That is
+// normally when the origin stored the message. But a link with an explicit start also copies older messages, so if the
+// origin kept the message to the end, it is enough that a later update added the link.
 func (s *Stream) linkNeededFrom(l *Link, original *Entry) int64 {
 	from := original.Stored.From
 	hasExplicitStart := l.StartSeq != 0 || l.StartTime != ""
@@ -248,7 +253,8 @@ func (s *Stream) ProvablyCopied(e *Entry) bool {
 	return !s.Configs.Ever(wholeRun, limited) && len(s.purges) == 0 && !rollsUp
 }
 
-// onlyCopyCanRemove reports whether only a copy can have taken an entry out of a work queue.
+// onlyCopyCanRemove reports whether s is a work queue from which only a mirror or source can have removed an entry.
+// Here s is the origin.
 func (s *Stream) onlyCopyCanRemove(e *Entry) bool {
 	for _, c := range s.Consumers {
 		if c.fullyObserved() && c.mayBeDone(e) {

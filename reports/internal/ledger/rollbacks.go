@@ -16,7 +16,8 @@ import (
 // sample is compared only with acks that completed before the sample began.
 //
 // The evidence consists of publish acks and of inventories, which are a leader's reports of the sequences that the
-// stream holds. A Span (From, To) is the interval of time within which something must have happened.
+// stream holds. An [Entry] is a message that the stream may have stored. A Span (From, To), such as an entry's Stored,
+// is the interval of time within which something must have happened.
 
 // A Rollback is an event in which a stream lost acked sequences and began to assign them again.
 type Rollback struct {
@@ -104,9 +105,9 @@ func (s *Stream) RollbackLostData(r Rollback) bool {
 	return slices.ContainsFunc(s.Entries, func(e *Entry) bool { return r.Discarded(e) && !s.mayBeConsumed(e) })
 }
 
-// findRolledBack marks the entries that rollbacks discarded as missing. It dates the absence before
-// the first message stored after the rollback, so that displacement by that message cannot explain
-// the loss.
+// findRolledBack marks the entries that rollbacks discarded as missing. It dates their absence before the first message
+// that may have been stored after the rollback. Otherwise a limit such as max_msgs could seem to have evicted them to
+// make room for that message, which would hide the loss.
 func (s *Stream) findRolledBack() {
 	for _, r := range s.Rollbacks {
 		at := r.To

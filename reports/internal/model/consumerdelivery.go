@@ -22,7 +22,11 @@ import (
 // Most rules apply only over a span in which the consumer must remember its deliveries, which it need not across a
 // reset, for example. An unstable period is the time around a fault or an election, in which a deposed leader may
 // respond. Around an update, several configurations are possible, so a rule asks whether any of them (ever) or all of
-// them (always) have a property.
+// them (always) have a property. Each c.require call states one rule, and reports a violation if its condition is
+// false.
+//
+// A call is a client's request, such as an ack. Its field applied is the span in which it took effect. It cannot take
+// effect after effectDeadline, and all nodes know of its effect by propagatedBy.
 
 // deliveryMeta is the metadata in a delivery's ack subject.
 type deliveryMeta struct {
@@ -196,7 +200,6 @@ func (c *consumer) checkDeliveries() {
 		unacked = c.checkMaxAckPending(d, unacked)
 		o := byConsumerSeq[d.consumerSeq]
 		if o != nil && c.mustRememberDeliveries(span(min(o.sent.From, d.sent.From), d.sent.To)) {
-			// require reports a violation of the rule if the condition is false.
 			c.require(consumerRewound, o.deliveryMeta == d.deliveryMeta, []*history.Op{o.op, d.op},
 				"%v used its sequence %d twice, for the stream's sequences %d and %d.", c, d.consumerSeq, o.seq, d.seq)
 		}
@@ -223,8 +226,8 @@ func (c *consumer) checkSelection(d *delivery) {
 		"%v did not keep to headers_only with sequence %d.", c, d.seq)
 }
 
-// replayDelayHint returns a hint if the ack arrived while the replay policy "original" was already
-// delaying delivery d. Otherwise it returns "".
+// replayDelayHint returns a sentence to append to the violation if the ack may have arrived while the replay policy
+// "original" was already delaying delivery d. Otherwise it returns "".
 func (c *consumer) replayDelayHint(d *delivery, acked *call) string {
 	if acked == nil || !c.always((*consumerConfig).ReplaysOriginal) || c.unstable(span(acked.Invoke, d.sent.To)) {
 		return ""
@@ -343,7 +346,7 @@ func (c *consumer) checkMaxAckPending(d *delivery, unacked []*delivery) []*deliv
 	}
 	unacked = slices.DeleteFunc(unacked, func(o *delivery) bool {
 		e := c.stream.entry(o.seq)
-		if e == nil || o.seq >= d.seq {
+		if e == nil || o.seq >= d.seq { // an unknown message, or not an earlier one
 			return true
 		}
 		mayBeSettled := min(e.removed.From, c.mayBeDoneSince(e, d.sent.To)) <= d.sent.To

@@ -17,6 +17,10 @@ import (
 // only as a span of time. Several configurations may be possible within a span. To avoid false positives, a response
 // is a violation only if no possible configuration and order of events explains it. Each s.require call states one
 // rule, and reports a violation if its condition is false.
+//
+// An entry is the message at one sequence of the stream. A call is a client's request or publish, and its window()
+// lasts from its invocation until effectDeadline, after which it cannot take effect. An unstable period is the time
+// around a fault or an election, in which a deposed leader may respond.
 
 // Publish headers.
 const (
@@ -143,7 +147,7 @@ func (s *stream) checkExpectedSubjectSeq(e *entry, c *call) {
 		if newer.presentOnArrivalOf(e) && newer.matches(filter) {
 			what := "subject"
 			if inFlight := newer.stored.To >= c.Invoke; inFlight && filter != newer.Subject {
-				what = "wildcard filter" // the known bug expected-wildcard matches on these words
+				what = "wildcard filter" // the signature of the known bug expected-wildcard needs these words
 			}
 			s.require(conditionIgnored, false, ops(newer.publish, c),
 				"%v stored a message at sequence %d that expected sequence %d, and its %s was at %d.%s", s, e.seq,
@@ -161,21 +165,21 @@ func (s *stream) checkDeduplication() {
 			continue
 		}
 		id := e.publish.Wire.Get(headerID)
-		first := last[id]
+		earlier := last[id]
 		last[id] = e
-		if first == nil {
+		if earlier == nil {
 			continue
 		}
-		both := span(first.stored.From, e.stored.To)
+		both := span(earlier.stored.From, e.stored.To)
 		// A node that restarts or catches up rebuilds its message IDs from the messages that are
 		// still stored, so it may not know the ID of a removed message.
-		mayHaveForgotten := s.unstable(both) && first.replicaMayLackSince <= both.To
+		mayHaveForgotten := s.unstable(both) && earlier.replicaMayLackSince <= both.To
 		// s.clockFaultSpan starts at the first clock fault. From then on, a node's measure of the window is unknown.
 		windowMayHavePassed := !both.Before(s.clockFaultSpan) || s.configs.ever(both, func(c *streamConfig) bool {
 			return both.To-both.From+clockSlack >= c.DuplicateWindow
 		})
-		s.require(storedTwice, mayHaveForgotten || windowMayHavePassed, ops(first.publish, e.publish),
-			"%v stored one message id at sequences %d and %d, within its duplicate window.", s, first.seq, e.seq)
+		s.require(storedTwice, mayHaveForgotten || windowMayHavePassed, ops(earlier.publish, e.publish),
+			"%v stored one message id at sequences %d and %d, within its duplicate window.", s, earlier.seq, e.seq)
 	}
 }
 
@@ -221,6 +225,7 @@ func (s *stream) mayReject(c *call) bool {
 	switch c.errCode {
 	case errSealed, errTooLarge, errWrongStream, errTTLDisabled, errInvalidTTL, errRollup:
 		return s.configs.ever(c.window(), func(config *streamConfig) bool {
+			// For a message with headers, any max_msg_size justifies errTooLarge, whatever the computed size.
 			mayBeTooLarge := config.MaxMsgSize > 0 && len(c.Wire.Header) > 0
 			return slices.Contains(rejectionCodes(config, c), c.errCode) || c.errCode == errTooLarge && mayBeTooLarge
 		})

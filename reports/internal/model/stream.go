@@ -23,8 +23,12 @@ import (
 // then marked mayHaveUnknownPast, and the rules that need a stream's complete history skip it.
 //
 // The history rarely shows exactly when something happened, so events are placed in a [Span] from their earliest to
-// their latest possible time. To is forever if the event may not have happened at all, as for a call (a request or
-// publish) that timed out, whose effect is "maybe". The span of an event that did not happen is never.
+// their latest possible time. Two values are special: To is forever if the event may not have happened at all, and the
+// whole span is the constant never if it did not happen.
+//
+// A call is a client's request or publish. Its tookEffect is yes, no or, after a timeout, maybe. Its field applied is
+// the span in which it took effect, window() lasts from its invocation until it can no longer take effect, and by
+// propagatedBy all nodes know of its effect.
 
 // A stream is one incarnation of a JetStream stream: its lifetime between two discontinuities.
 type stream struct {
@@ -165,16 +169,16 @@ func (c *call) provesStreamExists() bool {
 // ones merged. mayDeleteStream is not merged; read it from the original list.
 func mergeDiscontinuities(list []discontinuity) (merged []discontinuity) {
 	slices.SortStableFunc(list, func(a, b discontinuity) int { return cmp.Compare(a.window.From, b.window.From) })
-	for _, r := range list {
-		if n := len(merged); n == 0 || merged[n-1].window.To < r.window.From {
-			merged = append(merged, r)
+	for _, d := range list {
+		if n := len(merged); n == 0 || merged[n-1].window.To < d.window.From {
+			merged = append(merged, d)
 		}
 		last := &merged[len(merged)-1]
-		last.window.To = max(last.window.To, r.window.To)
-		last.confirmedAt = min(last.confirmedAt, r.confirmedAt)
-		last.propagatedBy = max(last.propagatedBy, r.propagatedBy)
-		last.dataLoss = last.dataLoss || r.dataLoss
-		last.lossWindow = max(last.lossWindow, r.lossWindow)
+		last.window.To = max(last.window.To, d.window.To)
+		last.confirmedAt = min(last.confirmedAt, d.confirmedAt)
+		last.propagatedBy = max(last.propagatedBy, d.propagatedBy)
+		last.dataLoss = last.dataLoss || d.dataLoss
+		last.lossWindow = max(last.lossWindow, d.lossWindow)
 	}
 	return merged
 }
