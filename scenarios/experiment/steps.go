@@ -23,6 +23,9 @@ import (
 // Fault holds that verb. A fault lasts for its 'for', or until a later heal entry names its label as the target. An
 // instant fault has no duration and is never healed. 'then' says what follows the entry: a pause, or a wait until the
 // cluster has converged (all replicas agree). 'at' schedules an entry at a fixed time.
+//
+// Most engine steps take no target. The exceptions are heal, start, choose, which only selects nodes for later entries,
+// and the wait for a number of operations.
 
 const (
 	defaultFaultDuration = 5 * time.Second
@@ -60,7 +63,7 @@ func (f *File) steps(problems *Problems, top cluster.Topology) (steps []engine.S
 			}
 			steps = append(steps, step)
 			steps = append(steps, f.stepsAfter(i, name)...)
-			step.Verb = cmp.Or(entry.repeatsAs, step.Verb) // see wipeOnce
+			step.Verb = cmp.Or(entry.repeatsAs, step.Verb) // later repetitions may have another verb; see wipeOnce
 		}
 		// Every step that this entry has added gets the entry's line number.
 		lines = append(lines, slices.Repeat([]int{entry.Line}, len(steps)-len(lines))...)
@@ -125,7 +128,8 @@ func (f *File) step(i int, top cluster.Topology) (s engine.StepSpec, err error) 
 	if s.Target, err = f.target(entry, top); err != nil || !isFault(entry) {
 		return s, err
 	}
-	// Only with the target known can the fault say which server builds its arguments name, as an upgrade's do.
+	// Some arguments name a server build, such as the release that an upgrade installs. Which ones do is known only now
+	// that the target is, so encode the arguments again, with absolute paths for those builds.
 	builds := definition.Requires(s.Target, s.Args).Builds
 	s.Args = f.encodeArgs(f.resolveBuildPaths(entry.args, builds), definition.Params)
 	return s, nil
@@ -200,7 +204,7 @@ func (f *File) encodeArgs(args object, params reflect.Type) json.RawMessage {
 func (f *File) isHealedLater(i int) bool {
 	label := f.Faults[i].Label
 	heals := func(entry Fault) bool { return entry.Fault == verb.Heal && entry.Target == label }
-	return label != "" && slices.IndexFunc(f.Faults[i:], heals) > 0
+	return label != "" && slices.IndexFunc(f.Faults[i:], heals) > 0 // index 0 is the entry itself
 }
 
 // stepsAfter returns the steps that follow f.Faults[i], according to its 'then'. By default, the run waits for
@@ -246,9 +250,9 @@ func (f *File) cannotConvergeAfter(i int) bool {
 // applyVolatileStore implements 'cluster.volatile'. A store on a tmpfs is lost when its container ends, so
 // kill, stop and restart are replaced with kill-and-wipe.
 //
-// A wipe is confirmed only if it removes files. A cluster node writes its Raft state again at every start, even
-// after all nodes were wiped. A single server has no Raft state and may stay empty, so there the replacement
-// ends after the first such fault, and the report says so.
+// The check that kill-and-wipe took effect passes only if it has removed files. A cluster node always has files to
+// remove, because it writes its Raft state again at every start. A single server has no Raft state, and its store may
+// stay empty after a wipe. There, only the first such fault is replaced, and the report says so.
 func (f *File) applyVolatileStore(*Problems) {
 	if !f.Cluster.Volatile {
 		return

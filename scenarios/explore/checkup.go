@@ -18,10 +18,11 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
-// This file uses exploration to test 'chaos check' itself (see [Target.Checkup]). A run's claims (checks) say
-// whether the cluster ended healthy, so they serve as an oracle: 'chaos check' must report nothing critical
-// after a run that passed, and something critical after a run that ended diverged or stuck. The checks run in a
-// copy of the simulated world, so they cannot affect the run.
+// This file uses exploration, the search for failures in simulated runs, to test 'chaos check' itself (see
+// [Target.Checkup]). A run's claims are the statements that are checked at its end. They say whether the cluster ended
+// healthy, so they serve as an oracle: 'chaos check' must report nothing critical after a run that passed, and
+// something critical after a run that ended diverged or stuck. 'chaos check' runs as a program (the checker) in a copy
+// of the simulated world, so it cannot affect the run.
 //
 // An alarm after a run that passed may be correct, because no claim checks states such as an account over its
 // limit. 'chaos check' is known to miss streams that are gone, damaged files, stalled push consumers, differing
@@ -37,8 +38,9 @@ const (
 	checkerTimeout = 5 * time.Minute
 )
 
-// Checkups counts how often 'chaos check' agreed with the claims; see [Target.Checkup]. It omits runs that were
-// inconclusive, have no report, or failed without ending diverged or stuck.
+// Checkups counts how often 'chaos check' agreed with the claims; see [Target.Checkup]. A run ended well if no claim
+// failed or was inconclusive, and the run was not one that corrupts files. Checkups omits runs that have no report, and
+// runs that ended neither well nor diverged or stuck.
 type Checkups struct {
 	Well   int `json:"ended_well"`
 	Alarms int `json:"alarms"`       // runs in Well with a critical finding (false positives)

@@ -12,10 +12,10 @@ import (
 // This file shrinks a failing run to a short script. [script.Shrink] proposes smaller candidates, and the code
 // here decides whether a candidate still fails.
 //
-// Many failures depend on timing or on which node leads, so one passing run does not prove that a removed step
-// was needed. A candidate therefore gets several attempts with different seeds. Their number, triesPerCandidate,
-// starts at 1 and grows when a pass removes little. Conversely, if the script fails reliably, a
-// candidate must fail twice, so that shrinking does not trade a reliable script for a flaky one.
+// Many failures depend on timing or on which node leads, so one run without the failure does not prove that a removed
+// step was needed. A candidate therefore gets several attempts with different seeds. Their number, triesPerCandidate,
+// starts at 1 and grows when a round of shrinking removes little. Conversely, if the script fails reliably, a candidate
+// must fail twice, so that shrinking does not trade a reliable script for a flaky one.
 //
 // A script is a fixed list of requests and faults. An attempt is a run of its steps with a number n, which selects the
 // seeds and one of a few differently seeded clusters.
@@ -34,7 +34,7 @@ var errAttemptLimit = errors.New("the limit on shrink attempts was reached")
 type scriptShrinker struct {
 	*shrinker // best is the smallest failing run so far
 
-	trial             *scriptRunner // runs attempts, and caches their outcomes
+	runner            *scriptRunner // runs attempts, and caches their outcomes
 	bestAttempt       int           // number of the attempt in which the best script failed
 	triesPerCandidate int           // attempts for each candidate
 	failsReliably     bool          // the best script failed on all clusters, so a candidate must fail on two
@@ -60,8 +60,8 @@ func (s *shrinker) switchToScript(ctx context.Context) (*scriptShrinker, error) 
 	if !ok {
 		return nil, nil //nolint:nilnil // no script
 	}
-	// Most failures need only the affected stream and a restart. Simplifications cuts the recording down accordingly, and
-	// puts the restart earlier in later rounds.
+	// Most failures need only the affected stream and a restart. So unless the best run is a script already, try versions
+	// of its recording that are cut down to those. The higher n is, the earlier Simplifications puts the restart.
 	var attempts []attempt
 	for n := range script.SimplifyRounds {
 		guesses := [][]script.Step{run.script.Steps}
@@ -72,19 +72,20 @@ func (s *shrinker) switchToScript(ctx context.Context) (*scriptShrinker, error) 
 			attempts = append(attempts, attempt{steps: steps, n: n})
 		}
 	}
-	scripts := &scriptShrinker{shrinker: s, trial: newScriptRunner(ctx, s.Setup, run.Start, s.best), triesPerCandidate: 1}
+	scripts := &scriptShrinker{shrinker: s, runner: newScriptRunner(ctx, s.Setup, run.Start, s.best),
+		triesPerCandidate: 1}
 	if failed, err := scripts.keepFirstFailing(ctx, attempts, nil); !failed {
 		return nil, err
 	}
 	return scripts, nil
 }
 
-// shrink repeats passes until a short script stops shrinking or triesPerCandidate exceeds its limit. It raises
-// triesPerCandidate after a pass that removes less than a quarter of a long script.
+// shrink repeats rounds until a short script stops shrinking or triesPerCandidate exceeds its limit. It raises
+// triesPerCandidate after a round that removes less than a quarter of a long script.
 func (s *scriptShrinker) shrink(ctx context.Context) error {
 	for s.triesPerCandidate <= maxTriesPerCandidate {
 		before := len(s.best.script.Steps)
-		if err := s.pass(ctx); err != nil {
+		if err := s.shrinkRound(ctx); err != nil {
 			return err
 		}
 		switch left := len(s.best.script.Steps); {
@@ -97,8 +98,8 @@ func (s *scriptShrinker) shrink(ctx context.Context) error {
 	return nil
 }
 
-// pass measures whether the best script fails reliably, simplifies its cluster, and then removes steps.
-func (s *scriptShrinker) pass(ctx context.Context) (err error) {
+// shrinkRound measures whether the best script fails reliably, simplifies its cluster, and then removes steps.
+func (s *scriptShrinker) shrinkRound(ctx context.Context) (err error) {
 	s.failsReliably = false
 	// At the limit, prefer a short flaky script to a long reliable one.
 	if s.triesPerCandidate < maxTriesPerCandidate {
@@ -131,7 +132,8 @@ func (s *scriptShrinker) removeSteps(ctx context.Context) error {
 	return err
 }
 
-// simplifyStart leaves out the settings and the nodes that the script does not need.
+// simplifyStart simplifies the cluster that the script starts on. It leaves out the nodes, lock pauses and server
+// settings that the failure does not need.
 func (s *scriptShrinker) simplifyStart(ctx context.Context) error {
 	// Each change reports whether it changed anything. "one" is a single node, and "" the default topology.
 	changes := []func(*Start) bool{
@@ -139,16 +141,16 @@ func (s *scriptShrinker) simplifyStart(ctx context.Context) error {
 		func(s *Start) bool { return s.Topology != "one" && replace(&s.Topology, "") },
 		func(s *Start) bool { return replace(&s.LockPauses, "") },
 	}
-	for _, name := range s.trial.start.Settings {
+	for _, name := range s.runner.start.Settings {
 		changes = append(changes, func(s *Start) bool { s.Settings = without(s.Settings, name); return true })
 	}
 	for _, change := range changes {
-		start := s.trial.start
+		start := s.runner.start
 		other := *s // a copy, which replaces s only if the script still fails
 		if !change(&start) || !s.fits(Run{Start: start}) {
 			continue
 		}
-		other.trial = newScriptRunner(ctx, s.Setup, start, s.trial.wanted)
+		other.runner = newScriptRunner(ctx, s.Setup, start, s.runner.wanted)
 		steps := s.best.script.StepsForTopology(s.layout(start))
 		failed, err := other.keepFirstFailing(ctx, s.attempts(steps, s.triesPerCandidate+1), nil)
 		if err != nil {
@@ -212,16 +214,17 @@ func (s *scriptShrinker) try(ctx context.Context, a attempt, ahead []attempt) (*
 	}
 	s.tries++
 	s.report(s.tries, s.best.Run)
-	wait, fresh := s.trial.outcome(ctx, a)
-	if !fresh { // the outcome is cached, so there is no wait to fill with other attempts
-		return wait()
+	// outcome only returns a function. Calling that function runs the attempt, or returns its cached result.
+	result, fresh := s.runner.outcome(ctx, a)
+	if !fresh { // cached, so there is no wait to fill with other attempts
+		return result()
 	}
 	var running sync.WaitGroup
 	defer running.Wait()
 	spareCPUs := runtime.GOMAXPROCS(0) - 1
 	for i := range min(len(ahead), script.MaxSpeculativeRuns, spareCPUs) {
-		early, _ := s.trial.outcome(ctx, ahead[i])
+		early, _ := s.runner.outcome(ctx, ahead[i])
 		running.Go(func() { _, _ = early() }) // the scriptRunner caches the result
 	}
-	return wait()
+	return result()
 }

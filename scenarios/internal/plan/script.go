@@ -30,20 +30,21 @@ import (
 //
 // A script is an explicit list of requests, waits and faults. A written step comes from a user's experiment file, and a
 // recorded step from an earlier run. A want is the answer that a step must get. The model is the checker that compares
-// all answers with JetStream's rules.
+// all answers with JetStream's rules. A claim is a statement about the run that is checked at its end, and
+// r.NotExamined adds a note to the report on what was not checked.
 
 // ReadBackTimeout is the timeout for reading everything back. A mirror may wait 40s for its origin, and a work queue
 // may take minutes to remove acked messages.
 const ReadBackTimeout = 2*time.Minute + check.LateRemoval
 
-// Unprobed is the note on what was not checked, for a script with recorded faults. Unlike written faults, they get no
-// probe to confirm that they have taken effect.
+// Unprobed is the r.NotExamined note for a script with recorded faults. Unlike written faults, they get no probe to
+// confirm that they have taken effect.
 const Unprobed = "Whether the faults took effect: faults in a recorded script are injected without probes."
 
 // ScriptScenario returns s with its steps and claims replaced by those that run sc. The steps in first run after the
 // cluster has started and before the script, and may still fill in *sc.
 func ScriptScenario(s engine.Scenario, sc *script.Script, first ...engine.Step) engine.Scenario {
-	s.Recovery, s.Teardown = 0, nil
+	s.Recovery, s.Teardown = 0, nil // with no Recovery time, the steps end if the cluster does not converge
 	s.Steps = func(*engine.Plan) []engine.Step {
 		run := engine.Do("play the script", func(ctx context.Context, r *engine.Run) error {
 			sr := &scriptRun{Script: sc.LabelledByLine(), r: r, activeFaults: map[string]faults.Fault{}}
@@ -145,7 +146,7 @@ func (sr *scriptRun) step(n int) script.Step { return sr.Steps[n-1] }
 // cluster that does not converge may also have lost messages.
 func (sr *scriptRun) run(ctx context.Context) (err error) {
 	sr.clients, err = generate.NewPlayer(ctx, sr.r.Env, sr.Script)
-	defer sr.clients.Close()
+	defer sr.clients.Close() // NewPlayer returns a player that must be closed even with an error
 	if err != nil {
 		return err
 	}
@@ -157,7 +158,8 @@ func (sr *scriptRun) run(ctx context.Context) (err error) {
 		defer cancel()
 		return engine.ClusterFailed(sr.clients.Audit(limited))
 	})
-	// If the cluster fails a step, WithFinalSteps still records the replicas and runs the audit.
+	// Play stops at the first failure. If the cluster fails a step, WithFinalSteps therefore records the replicas and
+	// runs the audit itself; otherwise the audit is the next step. Either way it runs once.
 	steps := replicas.WithFinalSteps(engine.Do("take the steps", sr.runSteps), []engine.Step{replicas.Record(), audit})
 	return sr.r.Play(ctx, steps, audit, replicas.Converge("at the end", sr.mayRemoveLate()))
 }

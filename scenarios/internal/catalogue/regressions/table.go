@@ -3,7 +3,7 @@ package regressions
 // This file lists the fixed bugs of membershipd (the daemon) that a Go test guards. The scenario [Tests] runs these
 // tests and reports one claim, a checked statement, for each entry. To add a bug, add an entry in alphabetical order:
 // the claim's ID, a sentence that says what must hold, the test's package directory, and the test or subtest. The
-// sentences are stored with every run; GLOSSARY.md explains the project terms in them.
+// sentences are stored with every run.
 
 // Package directories, relative to the repository root.
 const (
@@ -197,9 +197,9 @@ var excludedTests = []string{
 	"TestFlood", "TestUsersRace",
 }
 
-// workaroundEntries maps each of the daemon's workarounds for a nats-server bug that causes data loss or an outage to
-// the entry that fails when the workaround is disabled. Not all of those entries are Go tests, so some are not in this
-// file.
+// workaroundEntries has a key for each of the daemon's workarounds for a nats-server bug that causes data loss or an
+// outage. The value is the ID of the entry that fails when that workaround is disabled. Entries that are not Go tests
+// are defined in other files.
 var workaroundEntries = map[string]string{
 	"ack-all-removed":      "ack-all-removed",
 	"async-metadata":       "async-metadata",

@@ -1,4 +1,4 @@
-// Package bugs recognises known nats-server bugs in the failures of explored runs, so that a search can report
+// Package bugs recognises known nats-server bugs in the failed runs of 'chaos explore', so that its search can report
 // only what is new.
 //
 // Each [Bug] has signatures: sets of regular expressions over a [Failure]. A signature that is too broad hides
@@ -20,7 +20,7 @@ import (
 type Bug struct {
 	ID          string      // key in the table of known bugs; see [Bug.Facts]
 	Membershipd bool        // membershipd has the bug too
-	Damages     bool        // the bug also explains the [followOnFailures] on the same stream
+	Damages     bool        // the bug also explains later failures on the same stream; see [ExplainsFailure]
 	Signatures  []Signature // alternatives: one match is enough
 }
 
@@ -43,11 +43,11 @@ type Signature struct {
 
 // A Failure holds the properties of a failed run that signatures are matched against.
 type Failure struct {
-	Name     string   // "CLAIM-CODE"
+	Name     string   // the failed claim's ID and the failure code, as in "converged-not-converged"
 	Text     string   // what happened
 	Errors   []string // the nodes' last warnings and errors
 	Steps    []string // faults and operator actions, with their parameters and nodes
-	Features []string // workloads, their features, and the stage
+	Features []string // the run's circumstances: cluster size, topology, settings, workloads and their features
 	Stream   string   // the stream that Text names; "" matches any
 	Logs     []string // the nodes' logs; a stored finding has none
 }
@@ -71,7 +71,7 @@ var nodeName = regexp.MustCompile(`\bn\d+\b`)
 
 // inTurn reports whether the steps of f match s.InTurn in order, on one of the nodes that f.Text names.
 func (s Signature) inTurn(f Failure) bool {
-	steps := strings.Join(slices.Sorted(slices.Values(f.Steps)), "\n") // each begins with its time
+	steps := strings.Join(slices.Sorted(slices.Values(f.Steps)), "\n") // each begins with its time or position
 	return slices.ContainsFunc(nodeName.FindAllString(f.Text, -1), func(node string) bool {
 		// For InTurn {A, B} and node n1, the pattern is in effect "(A).* on .*n1", any lines, "(B).* on .*n1".
 		on := `).* on .*\b` + node + `\b`
@@ -124,8 +124,9 @@ func Recognise(build string, f Failure) string {
 	return ""
 }
 
-// ExplainsFailure reports whether the known bug id also explains a failure with the given name ("CLAIM-CODE") on a
-// stream that the bug has damaged.
+// ExplainsFailure reports whether the known bug id also explains a failure with the given [Failure.Name] on a stream
+// that the bug has damaged. Such failures are the [followOnFailures] of a stuck or diverged replica, failed assertions
+// in the server, and a server that hangs when it is stopped. Data loss is never among them.
 func ExplainsFailure(id, name string) bool {
 	return slices.ContainsFunc(Known(), func(b Bug) bool { return b.ID == id && b.Damages }) &&
 		Signature{Name: followOnFailures + `|assertions-hold-.*|.*-hung-at-stop`}.Matches(Failure{Name: name})

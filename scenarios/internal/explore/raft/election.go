@@ -4,11 +4,14 @@ package raft
 // quorum of votes and every committed entry, and a healthy quorum eventually elects a leader.
 //
 // The monitor (monitor.go) decodes the Raft traffic of a simulated cluster, and calls these methods. Nodes are
-// indexes, and a position is a term with a log index.
+// indexes, a nodeSet is a bit set of them, and a position is a term with a log index. The membership (config) is
+// inferred from the traffic. It is known once its size is, and complete once as many members are known as its size.
 //
 // Raft's guarantees assume that nodes keep their data. If a node that may have lost data can explain a violation,
 // reporting it would be a false positive. The monitor then calls stopChecking, after which reportViolation reports
 // nothing for the group. reportNodeViolation does so by itself if a fault may have destroyed the blamed node's data.
+// monitor.mayLoseState is the set of such nodes, and mayLackEntries adds the nodes that have lost their log and not yet
+// regained what they had acknowledged.
 
 import "slices"
 
@@ -128,7 +131,9 @@ func (b ballot) answeredByQuorum(membership config) bool {
 	return membership.isQuorum(b.answered &^ b.emptyLog)
 }
 
-// mustElectLeader reports whether neither term nor any later term has had a leader, and nothing excuses that.
+// mustElectLeader reports whether an election in term ought to have a winner. That requires that the monitor expects
+// leaders at this time, the membership is complete and committed, no node may have lost entries, and neither term nor
+// any later term has had a leader.
 func (g *group) mustElectLeader(term uint64) bool {
 	membership := g.config()
 	stableMembers := membership.complete() && membership.changeIndex <= g.committed.Index

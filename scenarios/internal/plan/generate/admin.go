@@ -8,11 +8,13 @@ import (
 )
 
 // This file has the random operations that administer streams: purge, delete messages, update, seal, delete and create.
-// An operation runs only if the run has enabled its feature. Errors are ignored, because every reply is recorded in the
-// history and checked after the run.
+// Each run enables a random set of features, and actors (test clients) pick from the operations of those features, both
+// in proportion to their weights. Errors are ignored, because every reply is recorded in the history and checked after
+// the run.
 //
 // A stream value is the clients' cached view of a stream, and may be stale. onRandomStream picks a stream that
-// satisfies a predicate. A shared stream is one that no part of the generator, such as buckets, has reserved.
+// satisfies a predicate. The generator is divided into areas, such as consumers or buckets, and a shared stream is one
+// that no area has reserved. oneOf picks one of its arguments at random, and a.oneIn(n) is true once in n times.
 
 func adminFeatures() []Feature {
 	return []Feature{
@@ -141,8 +143,8 @@ func (a *actor) deleteStream(ctx context.Context, name string) error {
 	return err
 }
 
-// recreate usually deletes s, and then creates a stream with the same name whether or not the deletion succeeded. If
-// s still exists, the request tests a repeated or conflicting creation.
+// recreate deletes s, except one time in four, and then creates a stream with the same name whether or not the deletion
+// succeeded. If s still exists, the request tests a repeated or conflicting creation.
 func (a *actor) recreate(ctx context.Context, s stream) {
 	if !a.oneIn(4) {
 		_ = a.deleteStream(ctx, s.Name)

@@ -13,6 +13,10 @@ import (
 // This file has the random operations that create, change and delete consumers. Actors (test clients) run them
 // concurrently and only record the replies, which are checked after the run. The actors share a cache of the consumers.
 // It only steers the choice of requests, so it may be stale.
+//
+// The generator is divided into areas, one for each part of NATS. An operation is picked in proportion to its weight,
+// and only in runs that have enabled its feature. oneOf picks one of its arguments at random, so a repeated value is
+// more likely.
 
 // maxConsumers is the number of consumers on a stream at which the actors stop adding more.
 const maxConsumers = 4
@@ -76,11 +80,10 @@ func (s stream) storesWithoutInterest() bool {
 	return s.isShared() && s.Retention != jetstream.InterestPolicy
 }
 
-// setup gives each shared stream one to three consumers. oneOf picks an argument at random, so a repeated value is
-// more likely.
+// setup gives each shared stream one to three consumers.
 func (cs *consumers) setup(ctx context.Context, a *actor) error {
 	for _, s := range a.allStreams() {
-		count := oneOf(a, 1, 1, 2, 3) // drawn even for a stream that is skipped, because stored seeds depend on that
+		count := oneOf(a, 1, 1, 2, 3) // also for a skipped stream, or stored seeds would produce other runs
 		if !s.isShared() || !a.featureEnabled("consumers") {
 			continue
 		}
@@ -162,7 +165,7 @@ func (c *consumer) subject(verb string) string {
 func (a *actor) putConsumer(ctx context.Context, c *consumer, action string, cfg jetstream.ConsumerConfig) error {
 	cfg.Description = a.uniqueID()
 	err := a.api(ctx, c.subject("CREATE"), encode(consumerRequest{Stream: c.stream, Config: cfg, Action: action}))
-	// After a transient error, a timeout or a temporary rejection, the request may still have taken effect.
+	// After a transient error (a timeout or a temporary rejection), the request may still have taken effect.
 	mayBeCreated := action == "create" && isTransient(err)
 	if err == nil || mayBeCreated {
 		c.withLock(func() { c.config, c.gone = cfg, false })

@@ -15,16 +15,17 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// This file gets the clients of a script ready for their steps.
+// This file gets the clients of a script ready for their steps. A script is an explicit list of requests, waits and
+// faults, and the [Player] runs its requests.
 //
-// A written step runs as soon as the step before it has ended. Right after a kill, its client may still hold a dead
-// connection or be about to reconnect, and the request would never reach a server. So after each fault the player
-// pings the server, and waits for the client to reconnect, before it sends the client's next request. It does not ping
-// before every request, which would slow down bursts of requests that are meant to race.
+// A written step comes from a user's experiment file, and runs as soon as the step before it has ended. Right after a
+// kill, its client may still hold a dead connection or be about to reconnect, and the request would never reach a
+// server. So after each fault the player pings the server, and waits for the client to reconnect, before it sends the
+// client's next request. It does not ping before every request, which would slow down bursts of requests that are meant
+// to race.
 //
-// A written step comes from a user's experiment file; other steps were recorded from a run and keep their recorded
-// pace. Steps are numbered from 1. A client is pinned if it may connect to only one node. The actor in a connection is
-// the test client that sends and records its requests.
+// Other steps were recorded from a run, and keep their recorded pace. Steps are numbered from 1. A client is pinned if
+// it may connect to only one node.
 
 const (
 	connectTimeout = 10 * time.Second
@@ -35,7 +36,7 @@ var errNotMember = errors.New("its node is not a member of the cluster")
 
 // A connection is one client of a script.
 type connection struct {
-	*actor
+	*actor // sends the requests, and records them in the run's history
 
 	pinnedTo   string // the only node that it connects to; "" if it fails over
 	lastPing   pingResult
@@ -83,12 +84,12 @@ func (p *Player) connectionOf(ctx context.Context, s script.Step) (*connection, 
 		scope.At = s.Node
 		c.pinnedTo = s.Node
 	}
-	first := slices.IndexFunc(e.In(scope).Nodes(), func(n cluster.Node) bool { return string(n.ID()) == s.Node })
-	if first < 0 && s.Pinned() {
+	nodeIndex := slices.IndexFunc(e.In(scope).Nodes(), func(n cluster.Node) bool { return string(n.ID()) == s.Node })
+	if nodeIndex < 0 && s.Pinned() {
 		return nil, errNotMember
 	}
 	var err error
-	if c.actor, err = (&actor{world: p.world, env: e}).connect(ctx, scope, max(0, first)); err != nil {
+	if c.actor, err = (&actor{world: p.world, env: e}).connect(ctx, scope, max(0, nodeIndex)); err != nil {
 		return nil, err
 	}
 	p.mu.Lock() // for RecipientOf
@@ -101,7 +102,7 @@ func (p *Player) connectionOf(ctx context.Context, s script.Step) (*connection, 
 func (p *Player) AwaitClients(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	for _, a := range p.world.extraActors {
+	for _, a := range p.world.extraActors { // the actors that connectionOf has created
 		await.Until(ctx, connectPoll, func() bool {
 			return a.conn().IsConnected() && a.conn().FlushTimeout(time.Second) == nil
 		})
@@ -117,7 +118,8 @@ func (p *Player) awaitConnections(ctx context.Context, s script.Step) {
 	}
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	// A script may send to a paused node on purpose, and a ping would wait until the client has given up on that node.
+	// Do not ping a node that may be paused. A script may send to it on purpose, and the ping would wait until the client
+	// has given up its connection.
 	own := p.clients[s.Client]
 	connectedToImpaired := p.faultEffects[own.pinnedTo] == NodeImpaired && own.conn().IsConnected()
 	if !connectedToImpaired {

@@ -16,8 +16,12 @@ import (
 // This file defines the workloads that test membershipd's access control: its users, roles and rooms. They have no
 // options.
 //
-// A [Definition] pairs test clients, here from package access, with claims: statements that a checker decides from the
-// run's history.
+// A [Definition] builds a [Load]: test clients, here from package access, and claims, which are statements that a
+// checker decides from the run's history. A Load may add steps to the run, which has this order:
+//
+//	clients start, faults, AfterFaults, clients stop and read the final state back, AfterReadBack
+//
+// A definition's Features list what the workload tests, each with the checkers that can verify it.
 
 // defineAccess completes the definition of a workload that needs membershipd's control API.
 func defineAccess(d Definition, build func(b *specBuilder) Load) Definition {
@@ -121,7 +125,7 @@ func logins() Definition {
 }
 
 func users() Definition {
-	const mark = "logins"
+	const mark = "logins" // names the moment in the history from which the checker looks at logins
 	return defineAccess(Definition{
 		Name: "users", Doc: "adds the same users on all nodes; each confirmed user has one key, and can log in",
 	}, func(*specBuilder) Load {

@@ -15,8 +15,9 @@ import (
 )
 
 // This file defines the workload that gives a stream a backlog before the faults begin. A [Definition] turns one
-// entry of a test plan, whose To field names the stream, into test clients and claims: statements that a checker
-// decides from the run's history.
+// entry of a test plan (a [Spec]) into test clients and claims: statements that a checker decides from the run's
+// history. The entry's Do names the workload, and To the stream. A specBuilder holds the entry together with the rest
+// of the plan.
 //
 // Every message is recorded when it is published, and again when the whole stream is read back at the end of the
 // run. The history has room for a limited number of records, so a plan with too large a fill is rejected.
@@ -45,6 +46,7 @@ func fill() Definition {
 		Doc: "publishes a backlog at full speed before the faults; the stream keeps every acknowledged message",
 		Features: []Feature{feature("streams with a backlog", func(w *workload.Fill) string { return w.Target },
 			check.StreamAccounting{})},
+		// The entry that 'chaos explore' uses for this workload.
 		explorationSpecs: []Spec{NewSpec(Fill, "FILLED", FillOptions{Messages: 200, Size: 64})},
 	}, FillOptions{Size: traffic.PayloadBytes, Spread: 1}, func(o FillOptions, b *specBuilder) (Load, error) {
 		w := &workload.Fill{Messages: o.Messages, Spread: o.Spread}
@@ -100,8 +102,8 @@ func (b *specBuilder) recordsPerMessage() int {
 	return n
 }
 
-// reportShortfall notes in the report if the stream acknowledged fewer messages than the fill asked
-// for.
+// reportShortfall notes in the report if the stream acknowledged fewer messages than the fill asked for. Each note
+// names what was not checked: the fill at its full size.
 func reportShortfall(r *engine.Run, name string) {
 	var short []string
 	r.Rec.Last(func(h *history.History) {

@@ -22,6 +22,10 @@ import (
 // The evidence that a schedule fired is the message that it stored. If the plan declares the stream, its limits or its
 // retention policy may remove that message before a client sees it, which would look like a schedule that never fired.
 // The claim is weakened in those cases.
+//
+// A claim is a statement that a checker decides from the run's history. A specBuilder holds the workload's entry in the
+// test plan, and b.To is the entry's stream. b.userStream returns the plan's declaration of a stream, or nil if the
+// workload creates the stream itself.
 
 // Schedule is the name of the workload with message schedules.
 const Schedule = "schedule"
@@ -60,7 +64,7 @@ func buildSchedule(o ScheduleOptions, b *specBuilder) (Load, error) {
 		}
 	}
 	l := Load{Clients: clients(w), WriteTarget: stream, ComparedStreams: b.replicaNames(stream),
-		needsNoAdapting: everyClaim,
+		needsNoAdapting: everyClaim, // scheduleClaims itself allows for removals and operator actions
 		claims:          func(r *engine.Run) []reports.Claim { return b.scheduleClaims(r, checker) }}
 	return l, b.checkSchedules(o, w.Subject, w.FiresTo)
 }
@@ -69,6 +73,7 @@ func buildSchedule(o ScheduleOptions, b *specBuilder) (Load, error) {
 // disappear without a trace, and makes none if a step replaced the stream.
 func (b *specBuilder) scheduleClaims(r *engine.Run, checker check.Schedules) []reports.Claim {
 	text := "Every acknowledged schedule fires once, and not before it is due."
+	// isInScope reports whether an operator's change hit the workload's stream, or a stream that mirrors or sources it.
 	isInScope := func(change history.Change) bool {
 		if change.Stream == b.To {
 			return b.isInScope(change)
@@ -152,6 +157,7 @@ func (b *specBuilder) checkSchedules(o ScheduleOptions, publishOn, target string
 	case declared.StreamConfig.SubjectTransform != nil:
 		return errors.New("the stream transforms subjects, so the clients would not recognize the fired messages")
 	}
+	// Check that the stream accepts an empty message without a TTL on both subjects.
 	const size, withTTL = 0, false
 	return declared.Refuses([]string{publishOn, target}, size, withTTL)
 }

@@ -43,7 +43,8 @@ var (
 // its stream.
 func (s Script) Mutations(rng *rand.Rand, nodes []cluster.NodeID) Script {
 	shared := &neighbour{rng: rng, nodes: nodes}
-	// After a mutation, other answers may be correct and a resync may be legitimate, so drop Want and the Intact steps.
+	// Drop what the script expects, because it may not hold after a mutation: the recorded answers, the wanted answers
+	// (Want), and the Intact steps, which check that no replica had to be resynced.
 	shared.Steps = mapSteps(s.Unanswered().Steps, func(step *Step) {
 		step.Want = ""
 		if step.Fault.Target.Stream != "" { // a fault that targets a stream cannot be shared by the copies
@@ -100,8 +101,8 @@ func (n *neighbour) addOutage() {
 	n.insert(from, outage, wait(2*time.Second)) // leave time for elections
 }
 
-// addRestart inserts a restart, or replaces a fault that has no Heal step with a restart. A restart is a fault without
-// a Heal step, because such a fault ends at once.
+// addRestart inserts a restart, or replaces an existing one with it. A restart is a fault without a Heal step: such a
+// fault ends at once, so the node starts again.
 func (n *neighbour) addRestart() {
 	step := n.fault(oneOf(n.rng, "stop", "kill", "power-failure"),
 		oneOf(n.rng, n.randomNode(), faults.Target{Role: faults.RoleAll}))
@@ -187,20 +188,21 @@ func (n *neighbour) addPublishes() {
 }
 
 // leadAfterHeal asks each node that returns from a fault to become the leader of the latest consumer, and then fetches
-// from the consumer. The node thus delivers messages before a replica comparison can resync its replica.
+// from the consumer. If the node's replica has diverged, clients thus see that before membershipd has compared the
+// replicas and resynced it.
 func (n *neighbour) leadAfterHeal() {
 	var steps []Step
 	victims := map[string][]cluster.NodeID{} // by fault label
 	consumer := ""                           // as STREAM.CONSUMER
 	for _, s := range n.Steps {
 		steps = append(steps, s)
-		switch call, returned := s.Call(), victims[s.Fault.Label]; {
+		switch call, healedNodes := s.Call(), victims[s.Fault.Label]; {
 		case call.API == CreateConsumer:
 			consumer = call.Stream + "." + call.Consumer
 		case s.Do == Fault:
 			victims[s.Fault.Label] = s.Fault.Target.Nodes
-		case s.Do == Heal && consumer != "" && len(returned) > 0:
-			steps = append(steps, fetchFrom(returned[0], consumer)...)
+		case s.Do == Heal && consumer != "" && len(healedNodes) > 0:
+			steps = append(steps, fetchFrom(healedNodes[0], consumer)...)
 		}
 	}
 	n.Steps = steps
