@@ -44,7 +44,8 @@ const (
 
 // carryAuditRecords ensures that writing m does not evict a revision whose audit record would be lost. It waits briefly
 // for the trail, and then adds the endangered records to m's header. No other write to the bucket may happen between
-// this call and the write of m. It returns the same errors as [Trail.waitForRecords].
+// this call and the write of m. It returns the same errors as [Trail.waitForRecords], and also refuses the write if its
+// header would exceed maxCarriedBytes, unless the write is a revocation.
 func (a *Trail) carryAuditRecords(ctx context.Context, bucket string, m *nats.Msg, limit fillLimit) error {
 	// history is the number of revisions that the bucket keeps per key.
 	key, history := strings.TrimPrefix(m.Subject, streams.KeySubject(bucket, "")), streams.History(bucket)
@@ -58,6 +59,7 @@ func (a *Trail) carryAuditRecords(ctx context.Context, bucket string, m *nats.Ms
 		}
 		a.waitTimedOutAt.Store(new(time.Now()))
 	}
+	// The trail is complete up to the revision audited.
 	audited := a.auditedRevision(bucket)
 	uncopied, err := a.revisionsAfter(ctx, bucket, key, audited, history) // oldest first
 	if err != nil {
@@ -73,8 +75,9 @@ func (a *Trail) carryAuditRecords(ctx context.Context, bucket string, m *nats.Ms
 		err = errors.Join(err, e)
 	}
 	headerSize := m.Size() - len(m.Data)
-	onlyRevokes := limit == fillLimitToRevoke
+	onlyRevokes := limit == fillLimitToRevoke // the limit of changes that only take rights away
 	if headerSize > maxCarriedBytes && !onlyRevokes {
+		// Each of the key's stored revisions carries about as many records as m does, which gives the estimate.
 		return control.Errorf(control.Unavailable, "the audit trail misses about %d changes of %q: until it works "+
 			"again, that can only be disabled, revoked or deleted", len(records)*history, key)
 	}

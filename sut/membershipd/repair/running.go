@@ -15,6 +15,9 @@ import (
 // missing, or that a block was truncated exactly between two records. The server knows what it wrote to each block, so
 // comparing the files with its state finds such damage.
 //
+// The [Guard] verifies the store before the server starts (the audit), and watches it from then on. A block is one of a
+// stream's message files, and s.Target() is the stream's name as ACCOUNT/STREAM.
+//
 // The second half of the file helps to answer a peer that repairs its own replica. The peer's question names a range
 // of sequences that excludes both ends: After 4 and Before 8 mean the messages 5, 6 and 7. A gap is such a range too.
 
@@ -35,7 +38,9 @@ func (g *Guard) Recovered(account, stream string) {
 	if serverView == nil {
 		return
 	}
-	// Opening a held block waits until it is verified (faststart.go), so the server must not open one just for its size.
+	// After a clean stop, the audit skips unchanged blocks and locks them instead (g.held, see faststart.go). Opening
+	// such a block waits until it is verified, so load the file sizes now, or the server would open blocks just to learn
+	// their sizes.
 	if g.held.Bytes() > 0 {
 		serverView.LoadFileSizes()
 	}
@@ -66,6 +71,7 @@ func (g *Guard) reportDropped(s store.Stream, serverView *seam.Blocks) error {
 	if len(seqs) == 0 {
 		return nil
 	}
+	// A quarantine record normally describes the files that a repair has replaced. This one only lists the loss.
 	record, err := g.newQuarantine(&storedReplica{Stream: s, why: "the server met a block that was missing or too short"})
 	if err != nil {
 		return err
@@ -84,8 +90,8 @@ func (g *Guard) filesAreComplete(s store.Stream, q question) bool {
 	}
 	serverView := g.serverBlocks(s)
 	if serverView == nil {
-		// The stream is not open, so the audit at the start still holds. But if seam could not resolve the server's
-		// private fields, serverBlocks is nil for open streams too.
+		// The stream is not open, so the audit's result still holds. But serverBlocks also returns nil for an open stream
+		// if package seam cannot read this server's private fields, which CheckLayout detects.
 		return seam.CheckLayout() == nil
 	}
 	for _, number := range serverView.Between(q.After, q.Before) {

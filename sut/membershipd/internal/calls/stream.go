@@ -17,8 +17,11 @@ import (
 // This file ties the package's workarounds, each of which counters one bug of nats-server, to the local replica of a
 // stream. installWorkarounds installs their callbacks when the replica is first seen, and tick runs their periodic work
 // once a second. The workarounds themselves are in the neighbouring files.
+//
+// Package seam exposes the server's internals: a seam.Machine is its stream, and a seam.Ledger is the delivery state of
+// one local consumer replica, such as its pending messages and ack floor.
 
-// stream is the Guard's state for the local replica of one stream. A stream that is deleted and
+// stream is the state that the workarounds keep for the local replica of one stream. A stream that is deleted and
 // created again gets a new one; see [Guard.streamFor].
 type stream struct {
 	name        string
@@ -29,7 +32,7 @@ type stream struct {
 	nodes       atomic.Pointer[space.Nodes] // the nodes that have replicas; see cacheNodes
 
 	once            sync.Once   // runs installWorkarounds
-	opened          atomic.Bool // installWorkarounds has set store and the fields up to isolationLock
+	opened          atomic.Bool // installWorkarounds has set the fields from store to isolationLock
 	store           server.StreamStore
 	blocks          *seam.Blocks     // the store's message files; nil for memory storage
 	bucket          *objects.Bucket  // nil unless the stream is a guarded object store
@@ -69,6 +72,7 @@ func (s *stream) installWorkarounds() {
 	s.resumeSources() // corrects where a source resumes; see sources.go
 	s.bucket = objects.GuardBucket(s.replica, s.workarounds)
 	s.opened.Store(true)
+	// The store calls this function after it has removed messages, but before it notifies the consumers.
 	seam.BeforeRemovals(s.store, func(seq uint64, subject string) {
 		if seq == anyRemoved { // a purge or a truncation
 			// After truncating the store, the server looks up the start of the duplicate window by time.
@@ -156,7 +160,7 @@ func (s *stream) tickConsumers() {
 func (s *stream) forgetFormerLeaders() {
 	for key, leader := range s.consumerLeaders.Range {
 		var leads bool
-		key.(seam.Ledger).WithLock(func(consumer seam.Ledger) { leads = consumer.Term() != 0 })
+		key.(seam.Ledger).WithLock(func(consumer seam.Ledger) { leads = consumer.Term() != 0 }) // 0 on a follower
 		if !leads {
 			s.consumerLeaders.CompareAndDelete(key, leader)
 		}

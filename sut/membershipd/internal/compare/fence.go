@@ -17,7 +17,13 @@ import (
 //
 // The fenced replica may have the longest Raft log, in which case no other replica can win an election. So if a
 // quorum is up but has had no leader for fenceWaiverTimeout, the fenced replica may lead until another replica has
-// caught up.
+// caught up. A consumer that is the only voter of its group may lead too.
+//
+// Package leadership enforces these restrictions. Each is a hold on a replica, with its own reason:
+//
+//	Fence           the replica does not lead
+//	ReplicaDiffers  the stream answers no direct gets
+//	Outvoted        the stream's unreplicated consumers are paused
 
 // fenceWaiverTimeout is how long a quorum may be without a leader before a fenced replica is allowed to lead. It is
 // longer than an election takes.
@@ -39,7 +45,7 @@ func (c *Comparer) updateFences() {
 	wanted := map[*replica]bool{} // the replicas to fence; the value says whether the vote is decided
 	c.withLock(func() {
 		for _, r := range c.replicas {
-			// A consumer is fenced by its own finding or by its stream's.
+			// A consumer is fenced by its own finding or by its stream's. r.stream is nil if r is itself a stream.
 			for _, cause := range []*replica{r, r.stream} {
 				if cause != nil && cause.finding != nil && cause.finding.fenced {
 					wanted[r] = cause.finding.fenceIsFinal
@@ -59,8 +65,8 @@ func (c *Comparer) updateFences() {
 		if c.fences[r] == nil {
 			c.fences[r] = &fence{waiverClockStart: time.Now()}
 		}
-		c.setHold(r, leadership.ReplicaDiffers, true) // stops direct gets
-		c.setHold(r, leadership.Outvoted, decided)    // pauses unreplicated consumers
+		c.setHold(r, leadership.ReplicaDiffers, true)
+		c.setHold(r, leadership.Outvoted, decided)
 		c.keepFromLeading(r, c.fences[r])
 	}
 }
@@ -104,8 +110,7 @@ func (c *Comparer) fenceMayBlockElection(r *replica, s seam.RaftStatus) bool {
 	return nodesUp >= s.Quorum && !hearsLeader && !hasSuccessor
 }
 
-// setHold adds or removes a hold, which is a restriction that package leadership enforces on a replica. Each reason
-// restricts something else; Fence keeps the replica from leading.
+// setHold adds or removes the replica's hold with the given reason.
 func (c *Comparer) setHold(r *replica, why leadership.Reason, held bool) {
 	if held {
 		_ = c.Leadership.Hold(r.Member, why) // fails only for reasons that pause the log

@@ -14,12 +14,13 @@ import (
 )
 
 // This file implements "membershipd resolve", with which the operator settles an ambiguous difference by choosing a
-// replica. The choice is kept only in memory. The chosen replica announces it in its surveys and wins every vote,
+// replica. The replicas of a stream regularly compare their contents, and vote on which of them is wrong. The
+// operator's choice is kept only in memory: the chosen replica announces it in each comparison and wins every vote,
 // until all replicas agree with it.
 //
 // A difference is ambiguous if a repair would lose messages and nothing proves that it should, for example if one
-// replica has deleted a message that another has lost (vote.go). A survey is the first request of each comparison.
-// A replica has forked if its Raft log has committed entries that the leader lacks (fork.go).
+// replica has deleted a message that another has lost (vote.go). A replica has forked if its Raft log has committed
+// entries that the leader lacks (fork.go).
 
 // downNodeTimeout is how long Resolve waits for a node that appears to be down. The whole request has two seconds.
 const downNodeTimeout = 250 * time.Millisecond
@@ -59,10 +60,10 @@ func (c *Comparer) Resolve(ctx context.Context, req control.ResolveRequest, reco
 	nodes := []string{chosen} // the chosen node is told first
 	awaitsDecision := false
 	for _, node := range assets[i].Peers {
-		needed := node == chosen || node == c.self || c.PeersUp()[c.js.NodeName(node)]
-		resp, err := c.queryAmbiguity(ctx, node, group, needed)
+		mustAnswer := node == chosen || node == c.self || c.PeersUp()[c.js.NodeName(node)]
+		resp, err := c.queryAmbiguity(ctx, node, group, mustAnswer)
 		switch {
-		case err != nil && !needed: // the node is down
+		case err != nil && !mustAnswer: // the node is down
 		case err != nil:
 			return control.Errorf(control.Unavailable, "cannot ask %s: %v", c.js.NodeName(node), err)
 		case node == chosen && resp.Forked:
@@ -88,10 +89,10 @@ func (c *Comparer) Resolve(ctx context.Context, req control.ResolveRequest, reco
 	return nil
 }
 
-// queryAmbiguity asks a node whether its replica awaits a decision. A node that appears to be down (needed is false)
-// is asked too, with a short timeout, because it may have just returned with the disputed replica.
-func (c *Comparer) queryAmbiguity(ctx context.Context, node, group string, needed bool) (response, error) {
-	if !needed {
+// queryAmbiguity asks a node whether its replica awaits a decision. A node that appears to be down (mustAnswer is
+// false) is asked too, with a short timeout, because it may have just returned with the disputed replica.
+func (c *Comparer) queryAmbiguity(ctx context.Context, node, group string, mustAnswer bool) (response, error) {
+	if !mustAnswer {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, downNodeTimeout)
 		defer cancel()
@@ -99,15 +100,15 @@ func (c *Comparer) queryAmbiguity(ctx context.Context, node, group string, neede
 	return c.ask(ctx, node, request{Verb: verbChoose, Group: group}) // without Chosen, this only asks
 }
 
-// handleChoose responds to verbChoose. It reports whether the replica awaits a decision and, unless node is empty,
-// records that the operator has chosen that node's replica.
-func (c *Comparer) handleChoose(r *replica, node string) (resp response) {
+// handleChoose responds to verbChoose. It reports whether the replica awaits a decision and, unless chosen is empty,
+// records that the operator has chosen the replica of the node with that peer ID.
+func (c *Comparer) handleChoose(r *replica, chosen string) (resp response) {
 	defer c.wake.Send() // wakes the comparer's loop, for the check requested below
 	c.withLock(func() {
 		resp.Forked = r.fork.forked.Load()
 		resp.AwaitsDecision = r.finding != nil && r.finding.ambiguity != unambiguous
-		if node != "" {
-			r.chosenByOperator = node == c.self
+		if chosen != "" {
+			r.chosenByOperator = chosen == c.self
 			// Resolve never chooses a forked replica, so this one has lost, and its repair may proceed (fork.go).
 			r.forkOverruled = resp.Forked
 			// By choosing, the operator gives up the messages that only an absent replica may have.

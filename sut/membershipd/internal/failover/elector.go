@@ -22,6 +22,9 @@ import (
 // A member is this node's part in one Raft group. The view lists the other nodes that the failure detector has not
 // given up on (detector.go); a node in it may be silent, and a node outside it is lost. A pre-vote asks the members of
 // a group for ballots, which say whether they hear a leader, and changes no Raft state (prevote.go).
+//
+// So that votes do not split, the members that could win campaign in a fixed order. Each waits one turn, the time
+// allowed for one election, for every member ahead of it (election.go).
 
 const (
 	minRoundInterval    = 2 * time.Millisecond
@@ -76,14 +79,14 @@ func (e *elector) round(ctx context.Context, v peerView) {
 	}
 	answers := e.poll(ctx, v.withoutSilent(), leaderless)
 	now := time.Now()
-	// A turn is the time allowed for one election. The poll has measured both the network and the load.
+	// The poll's duration reflects both the network and the load, so the length of a turn grows with it.
 	turnDuration := minTurnDuration + roundTrips*now.Sub(began)
 	freeSlots := maxCampaigns - e.campaignsSince(now.Add(-turnDuration))
 	started := 0
 	queueIsDraining := previousCount > maxCampaigns && len(e.elections) < previousCount
 	for _, el := range leaderless {
-		// With more elections than maxCampaigns, the member whose turn it is may not have reached this group
-		// yet. Do not count turns against it while elections are still completing.
+		// With more elections than maxCampaigns, the member whose turn it is may not have reached this group yet. Restart
+		// this member's wait while elections are still completing, so that it does not campaign ahead of that member.
 		if queueIsDraining {
 			el.waitingSince = now
 		}
@@ -103,7 +106,7 @@ func (e *elector) round(ctx context.Context, v peerView) {
 			if allAnswered && el.status.State == server.Follower && el.status.LastIndex > 0 {
 				e.raft.PostponeElection(el.node, el.status, now.Sub(el.quorumSeenAt))
 			}
-		case yield: // restart the election timer in any case; see mustYieldToOutsider
+		case yield: // another node should win (see mustYieldToOutsider), so postpone unconditionally
 			e.raft.PostponeElection(el.node, el.status, now.Sub(el.quorumSeenAt))
 		case wait:
 		}
@@ -192,8 +195,8 @@ func (e *elector) checkQuorum(node server.RaftNode, s seam.RaftStatus, v peerVie
 }
 
 // lostHaveQuorum reports whether the lost members form a quorum and the remaining members do not. That is never the
-// case in a group of two, or while a rescue has lowered the quorum enough for the remaining members to reach
-// it.
+// case in a group of two, or while nats-server's RescueQuorum has lowered the quorum enough for the remaining members
+// to reach it.
 func lostHaveQuorum(s seam.RaftStatus, lost int) bool {
 	return lost >= s.Quorum && len(s.Members)-lost < s.Quorum
 }

@@ -18,6 +18,9 @@ import (
 // has just uploaded. If the record was stored after all, that purge would destroy the only remaining version of the
 // object.
 //
+// Only that cleanup is guarded against. A purge proceeds unchecked if it does not have the form that clients send (see
+// [Bucket.Purge]), or if the chunks are older than maxPutAge, so that their Put has long finished.
+//
 // Purge intercepts each API request before nats-server sees it, and queues it on the Bucket. The methods of leader run
 // in the one goroutine that serves this queue during a Raft term (leader.go), and either pass a request on to the
 // server (Proceed) or refuse it.
@@ -79,8 +82,9 @@ func (l *leader) decidePurges(purges []purgeRequest) (undecided []purgeRequest) 
 	return nil
 }
 
-// purgeRecord indexes a record before it is purged. nats.rs renames an object by purging the old record first, and
-// without the index entry the new record would look like a new upload.
+// purgeRecord adds a record to l.index, which maps chunk subjects to the records that have named them, and passes its
+// purge on. nats.rs renames an object by purging the old record first, and without the index entry the new record would
+// look like a new upload.
 func (l *leader) purgeRecord(p purgeRequest) {
 	_, _ = l.index.addCurrent(p.subject) // after an error, the rename is only slower
 	p.call.Proceed()

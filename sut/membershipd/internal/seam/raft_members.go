@@ -16,10 +16,12 @@ import (
 // An expression such as *raftPeers.of(n) is a private field of the server's Raft node n (layout.go).
 
 // SetFounders makes the vote of this node count although its log is empty, as nats-server does in a new stream's group.
-// An empty list undoes that. It has no effect once the log has entries.
+// With an empty list, the vote no longer counts, but the peers stay. SetFounders has no effect once the log has
+// entries.
 //
-// The founders, given as peer IDs, become peers immediately. If the first leader had to add them one by one, it would
-// shrink the group to their number.
+// The founders, given as peer IDs, become peers immediately. Otherwise the first leader would add them one by one, and
+// each addition resets the group's size, and so its quorum, to the number of peers known so far (nats-server's
+// adjustClusterSizeAndQuorum).
 func SetFounders(node server.RaftNode, founders []string) {
 	n := raftOf(node)
 	raftLock.of(n).Lock()
