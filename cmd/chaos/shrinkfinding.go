@@ -101,7 +101,7 @@ func shrinkFile(ctx context.Context, path string, out io.Writer) (small explore.
 	if err != nil {
 		return small, err
 	}
-	// If the finding no longer reproduces, renew looks for a variation of it that fails in the same way.
+	// Keep f if it still reproduces. Otherwise look for a variation of it that fails in the same way.
 	if f, err = findFailingVariation(ctx, setup, f, out); err != nil {
 		return small, err
 	}

@@ -166,12 +166,13 @@ func (s *server) configVariables() (names []string) {
 // If a missing value does not affect the test, the draft only becomes provisional.
 func (d *Draft) noteMissingVariables(p *project) {
 	needed := d.neededEnvFiles(p)
-	if d.application.Compose != nil && p.needsValues {
+	startsServices := d.application.Compose != nil
+	if startsServices && p.needsValues { // Compose cannot load the project until the user supplies values
 		d.unloadable = true
 	}
 	switch _, needsDotEnv := needed[p.dotEnv]; {
 	case needsDotEnv: // it gets a to-do note below
-	case len(p.unsetVars) > 0:
+	case len(p.unsetVars) > 0: // variables with neither a value nor a default
 		d.note(NotFound, "values for %s in %s, so Compose leaves them empty; if you set them, run 'chaos init' again",
 			listNames(p.unsetVars), p.dotEnv)
 		d.provisional = true
@@ -200,7 +201,7 @@ func (d *Draft) neededEnvFiles(p *project) map[string][]string {
 			}
 		}
 	}
-	if p.needsValues { // Compose cannot load the project without them
+	if p.needsValues { // the project loaded only after placeholderVars were given placeholder values
 		need(p.dotEnv, p.placeholderVars...)
 	}
 	if len(p.unsetVars) > 0 && p.hasOnlySampleDotEnv() {
