@@ -14,6 +14,10 @@ import (
 // has a bundle, a directory of evidence, for each scenario that ran. Each run also has a numbered folder with its
 // record, which takes the run's bundles when a later run needs their names. A run can be split into shards, which have
 // the same ID. See [Run] for the layout, and runs_prune.go for what is eventually deleted.
+//
+// A scenario can have two bundles (folderNames): one under its name, and one with [StalledSuffix] for an attempt that
+// was rerun. A run owns a top-level name if it was the last to run that scenario, and has not taken the bundle into its
+// numbered folder yet.
 
 const suiteLog = "ginkgo.log"
 

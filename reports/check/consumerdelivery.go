@@ -22,7 +22,8 @@ import (
 // certain to be due and to arrive. Otherwise it is counted as excused.
 //
 // Test clients belong to the harness, and record every delivery. The application is the user's program, and may
-// stop reading at any time. The read-back is what the stream held after the workload.
+// stop reading at any time. The read-back is what the stream held after the workload. For a consumer, the run ends at
+// WaitedUntil, when its clients gave up waiting for messages.
 
 // Codes of [ConsumerDelivery].
 const (
@@ -162,7 +163,7 @@ func judgeAckFloor(c *ledger.Consumer, name string) judgement {
 		passReason: name + " did not move its ack floor past an unacknowledged message."}
 }
 
-// presenceNote says, for a witness, whether an undelivered message is still in the stream.
+// presenceNote says, for a violation's text, whether an undelivered message is still in the stream.
 func presenceNote(e *ledger.Entry) string {
 	if e.InReadBack {
 		return "the stream still has it"
@@ -176,25 +177,26 @@ func presenceNote(e *ledger.Entry) string {
 func judgeConsumerState(c *ledger.Consumer, name string) *violation {
 	v := newViolation(CodeConsumerGone, promiseMetadata, "")
 	end := semantics.Since(c.WaitedUntil)
-	switch lost := changedSettings(c); {
-	case c.State == nil && c.Configs.Always(end, ledger.AnyConfig) && !c.MayHaveExpired():
+	existsAtEnd, recreatedByReader := c.State != nil, c.RenewedAt > 0
+	switch changed := changedSettings(c); {
+	case !existsAtEnd && c.Configs.Always(end, ledger.AnyConfig) && !c.MayHaveExpired():
 		v.reason = fmt.Sprintf("The consumer %s is gone, although no client deleted it.", name)
 		if c.Configs.Latest().InactiveThreshold > 0 {
 			v.reason += " It had not been without a reader for its inactive_threshold."
 		}
-	case c.RenewedAt > 0 && !c.MayHaveExpired():
+	case recreatedByReader && !c.MayHaveExpired():
 		v.reason = fmt.Sprintf("The consumer %s was gone, although it had not been without a reader for its "+
 			"inactive_threshold.", name)
 		v.add(atTime(c.RenewedAt), "its reader created it again")
 		return v
-	case c.State != nil && !c.Configs.Ever(end, ledger.AnyConfig):
+	case existsAtEnd && !c.Configs.Ever(end, ledger.AnyConfig):
 		v.code = CodeCameBack
 		v.reason = fmt.Sprintf("The consumer %s exists again, although it was deleted.", name)
-	case len(lost) > 0:
+	case len(changed) > 0:
 		v.code = CodeConfigChanged
 		v.reason = fmt.Sprintf("The consumer %s has another configuration than it was last "+
 			"given.", name)
-		v.add(atTime(c.WaitedUntil), "%s", strings.Join(lost, "; "))
+		v.add(atTime(c.WaitedUntil), "%s", strings.Join(changed, "; "))
 		return v
 	default:
 		return v
@@ -243,14 +245,15 @@ func judgeDeliveries(c *ledger.Consumer, name string) []*violation {
 		subject := d.Key
 		at := atTime(d.At)
 		during := semantics.Between(min(e.Stored.From, d.At), d.At)
+		noKnownSender := e.Unexplained && e.Publish == nil // neither a publish nor a mirror or source explains it
 		switch {
 		case !c.MaySelect(subject, during):
 			outside.add(at, "%s got sequence %d, which has the subject %s", d.Client, d.Seq, subject)
 		case c.BeforeStart(d):
 			outside.add(at, "%s got sequence %d, which is before the consumer's start", d.Client, d.Seq)
-		case e.Unexplained && e.Publish == nil && !c.Stream.MayHold(e.Value):
+		case noKnownSender && !c.Stream.MayHold(e.Value): // MayHold allows for writers that the history lacks
 			differs.add(at, "%s got %q at sequence %d, which no client sent", d.Client, d.Value, d.Seq)
-		case otherKey(e.Subject, subject):
+		case otherKey(e.Subject, subject): // both are recorded, and differ
 			differs.add(at, "%s got %q with the subject %s instead of %s", d.Client, d.Value, subject, e.Subject)
 		case d.Bytes > 0 && !c.Configs.Ever(during, func(cfg *semantics.ConsumerConfig) bool { return !cfg.HeadersOnly }):
 			differs.add(at, "%s got %d bytes of payload with sequence %d, despite headers_only", d.Client, d.Bytes, d.Seq)

@@ -35,14 +35,14 @@ func operatorEffectsBetween(h *history.History, first *observation, later observ
 	if first == nil {
 		return eff
 	}
-	// Any fault that replaces a server counts if it was decided before the later observation, even if also before
-	// first.
+	// An upgrade counts if it began (Decided) at any time before the later observation, even before first. It only allows
+	// the configuration's JSON text to change, not its settings; see differences.
 	eff.upgraded = slices.ContainsFunc(history.Faults(h), func(f history.FaultRun) bool {
 		return impact.Of(f.Kind).Has(impact.ReplacesServer) && f.Decided < later.event.At
 	})
 	affectsStream := func(change history.Change) bool { return change.Stream == later.Target }
-	// A description with a Use may be recorded under a target other than the stream's name, such as "ORDERS in leaf".
-	// The account and domain must then be compared too.
+	// Streams in different accounts or domains can share a name, and then have targets such as "ORDERS in leaf". If the
+	// description records the account and domain (in Use), compare those too.
 	if later.Use != nil {
 		affectsStream = ledger.New(h).Streams[later.Target].IsTargetOf
 	}

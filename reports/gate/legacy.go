@@ -17,11 +17,14 @@ import (
 
 // judgeLegacy checks a bundle in an earlier format. Its history may lack what the current catalogue's claims need, so
 // the bundle's own claims decide. However, a forger could claim an old format to avoid the current claims. So a pass
-// becomes inconclusive if:
+// becomes inconclusive if the current claims find that an acked message is missing.
 //
-//   - the current claims find a lost message, or
-//   - the bundle has no trusted signature, and this version cannot confirm a recorded verdict, does not know the
-//     scenario, or fails a claim that counts according to failsLegacy.
+// Without a trusted signature, it also becomes inconclusive if:
+//
+//   - this version cannot confirm a recorded verdict,
+//   - this version cannot derive the scenario's current claims, or
+//   - a current claim fails, and either is about lost or wrong data, or has another checker or expected verdict than
+//     the bundle's claim with the same ID.
 //
 // The proof's Why says what was taken on trust and what was not checked.
 func (g Gate) judgeLegacy(v reports.Verification) (*reports.Proof, error) {

@@ -51,9 +51,12 @@ func (s *stream) destructiveTraits() history.FaultTraits {
 // lossOverlaps reports whether the loss may have happened within period. The loss happened after the write, and before
 // a client found the data missing.
 //
-// f.At is the time of the failure's first evidence, or 0 if that is unknown. If the evidence is a read that missed a
-// key, the loss lies between the last sighting and f.At. If it is the write, the loss lies between f.At and the first
-// miss, a figure in seconds. Otherwise the loss only has to precede f.At.
+// f.At is the time of the failure's first evidence, or 0 if that is unknown. The bounds depend on that evidence:
+//
+//	evidence                    the loss is after            and before
+//	a read that missed a key    the key's last sighting      f.At
+//	the lost message's write    f.At                         the first miss, if the result has that figure
+//	anything else               -                            f.At, if it is known
 func (f Failure) lossOverlaps(period span) bool {
 	if seenAt, ok := f.lastSeenAt(); ok {
 		return period.to >= seenAt && period.from <= f.At
@@ -61,8 +64,8 @@ func (f Failure) lossOverlaps(period span) bool {
 	switch f.Result.Code {
 	case check.CodeAckedMissing, check.CodeUnackedMissing, check.CodeHistoryLost, check.CodeSkipped,
 		check.CodeNotDelivered: // for these codes, f.At is the time of the write
-		missed, known := f.Result.Figure(ledger.FirstMissedKey)
-		return period.to >= f.At && (!known || period.from <= int64(missed*1e9))
+		firstMissSeconds, known := f.Result.Figure(ledger.FirstMissedKey)
+		return period.to >= f.At && (!known || period.from <= int64(firstMissSeconds*1e9))
 	}
 	return period.from <= cmp.Or(f.At, forever)
 }

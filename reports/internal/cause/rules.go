@@ -15,7 +15,9 @@ import (
 // that is not listed in kinds explains nothing.
 //
 // A finding is a failed claim (a checked statement about the run) or a warning. An event is one piece of a finding's
-// evidence, or the exit of an instance, which is one replica of the user's application.
+// evidence, or the exit of an instance, which is one replica of the user's application. An event has three times. If a
+// publish fails at 10s, the instance exits because of that at 12s, and it is back at 20s, then the exit is at 12s, is
+// active from 10s to 20s, and has the faultTime 10s, at which a fault may have triggered it.
 //
 // A report lists an explained failure as a mere consequence of its cause, so a wrong link draws attention away from a
 // second defect. Closeness in time is therefore not enough: both events must concern the same stream, instance or
@@ -187,7 +189,7 @@ func (t *timeline) survivedStreamLoss(lost, exit *event) bool {
 	return exit.at >= max(t.faults[i].InForce, t.faults[i].Healing)
 }
 
-// hitByMessageFault reports whether a fault on a single message hit at the exposure time of e.
+// hitByMessageFault reports whether a fault on a single message hit at e.faultTime.
 //
 // Such a fault, a dropped ack for example, begins and takes effect at the same instant. It is a more direct
 // explanation than a lost stream or a stopped instance.

@@ -18,7 +18,8 @@ import (
 // message is not checked.
 //
 // The input is the traffic that a proxy between the application and NATS has recorded. An instance is one replica of
-// the application, and a process is one execution of an instance.
+// the application, and a process is one execution of an instance. r.unstablePeriods are the faults, each extended by a
+// time for its aftermath.
 
 // A readerID identifies a reader across reconnects, and across the ephemeral consumers that a watcher
 // creates one after another.
@@ -130,8 +131,8 @@ func (rd *reader) isContinuous() bool {
 	return isCoreSubscription || rd.longLived || rd.renewals >= minOccurrences
 }
 
-// writes returns the publishes of the application, drivers and test clients, sorted by time. It leaves
-// out duplicates, publishes hit by a fault, and those too close to the end to be delivered.
+// writes returns the publishes of the application, of the drivers that give it work, and of test clients, sorted by
+// time. It leaves out duplicates, publishes hit by a fault, and those too close to the end to be delivered.
 func (r *Run) writes() []*traffic {
 	writes := r.records(history.AppPublish, history.AppDriven) // a new slice, so it may be modified
 	for i := range r.history.Ops {
@@ -175,8 +176,10 @@ func (rd *reader) findMissed(writes []*traffic) {
 }
 
 // Readers finds subscriptions, consumers and watchers that receive nothing after the cluster has
-// recovered, although messages were published for them. With mustReceive, a reader that is not at fault
-// counts as checked only if it received a message after the last fault.
+// recovered, although messages were published for them.
+//
+// With mustReceive, a reader that missed nothing, or whose silence is excused, counts as checked only if it received a
+// message after the last fault. Otherwise it is listed as untested, unless it was a one-off read.
 func (r *Run) Readers(mustReceive bool) (rep Report) {
 	silent := rep.newFailure("stays-silent",
 		"{subscription, consumer or watcher|subscriptions, consumers or watchers} stopped receiving messages after a fault",

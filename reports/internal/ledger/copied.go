@@ -19,14 +19,16 @@ import (
 // [semantics.CopyLag] while the link was undisturbed.
 //
 // A copy is a stream that mirrors or sources another stream, its origin, over a [Link]. It has an [Entry] for each
-// origin message that a link may select. The evidence is what clients read from the copy during the run: gets of its
-// last message, lookups of the first message at or after a sequence, and inventories, which list the sequences that
-// it holds.
+// origin message that a link may select. e.Origin is the same message in the origin, and e.selected says that the link
+// had to copy it if the origin kept it long enough. The evidence is what clients read from the copy during the run:
+// gets of its last message, lookups of the first message at or after a sequence, and inventories, which list the
+// sequences that it holds.
 
 // copyRetryDelay is how long a mirror or source may back off before it reconnects after a fault.
 const copyRetryDelay = int64(2 * time.Minute)
 
-// findRequiredCopies sets mustBeCopied and SurelyStored. Each link's entries must be in origin order.
+// findRequiredCopies marks the entries that the copy had to store, by setting mustBeCopied and SurelyStored. Each
+// link's entries must be in origin order.
 func (s *Stream) findRequiredCopies() {
 	if len(s.Links) == 0 {
 		return
@@ -52,7 +54,8 @@ func (s *Stream) requirePassedCopies(seenAt map[*Entry]int64) {
 			passedBy = min(cmp.Or(laterSeenAt[e.Link], passedBy), cmp.Or(seenAt[e], passedBy))
 			laterSeenAt[e.Link] = passedBy
 		}
-		// Before KeptUntil, only a consumer can have removed a message.
+		// The origin had to keep the message until KeptUntil, except for removal by consumers. InReadBack means that it
+		// still had the message at the end of the run.
 		availableInOrigin := e.selected && (e.Origin.KeptUntil > passedBy || e.Origin.InReadBack)
 		e.mustBeCopied = seenAt[e] > 0 || availableInOrigin
 	}
@@ -176,12 +179,12 @@ func (s *Stream) findMissedCopies() {
 	if len(s.resets()) > 0 {
 		return
 	}
+	// pending holds the entries that no lookup has missed yet. missedAt cannot tell that, because it may already hold the
+	// later time at which the whole copy vanished.
 	for _, pending := range s.inOriginOrder() {
 		for op := range s.Lookups {
 			first, end := s.passedOver(op, pending)
 			stillPending := without(pending[first:end], func(e *Entry) bool {
-				// e.missedAt may already hold the later time at which the whole copy vanished, so it does
-				// not show whether a lookup has missed e.
 				foundLater := op.Seq != 0
 				longGoneFromOrigin := cmp.Or(e.Origin.missedAt, forever) < op.Invoke-semantics.CopyLag
 				missed := foundLater || longGoneFromOrigin

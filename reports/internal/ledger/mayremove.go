@@ -17,6 +17,10 @@ import (
 // expiry, rollup and limits. A time that is too early can hide a loss. A time that is too late
 // reports a false one, so every doubt is resolved towards the earlier time.
 //
+// The checkers of key-value buckets allow for the history limit themselves, so they use [Entry.TrimmableAt], the same
+// bound without the stream's initial max_msgs_per_subject. TrimmableWithoutRollupAt also leaves out rollups. goneBy is
+// the opposite bound: the time by which the message was certainly removed.
+//
 // An [Entry] is one message of a stream. The read-back is the harness's read of the whole stream at the end of the run.
 // An incarnation is the stream's lifetime between two resets, that is, deletions or rollbacks.
 
@@ -70,7 +74,7 @@ func (s *Stream) findSurvivors() {
 	older := false
 	for _, e := range s.Entries {
 		e.olderSurvived = older && e.Incarnation == incarnation
-		// The stream may have removed it while later ones were read.
+		// A message below the read-back's first sequence was read, but then removed while later messages were read.
 		stayed := e.InReadBack && e.Seq >= s.ReadBack.First
 		if stayed && e.Incarnation == incarnation && e.ttl != forever { // max_age spares a message with the TTL "never"
 			older = true

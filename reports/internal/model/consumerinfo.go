@@ -21,6 +21,9 @@ import (
 // within which its message was stored and removed. The run ends with the audit, in which the clients read
 // everything back after the faults. Most checks apply only to a stable response, which no fault or election
 // overlapped, because otherwise a deposed leader may have sent it.
+//
+// A call takes effect at an unknown moment of its span applied, normally from Invoke to answeredAt. withReplicaLag
+// moves a span's start back by the time that a change may need to reach all replicas.
 
 // The consumer rules. A check calls require with a rule and a condition, which reports a violation of the rule if
 // the condition is false, and returns the condition.
@@ -347,7 +350,8 @@ func (c *consumer) checkStillDelivering(last consumerInfo) {
 	}
 	c.require(consumerStalled, last.Pending == 0 || !silent, ops(last.call),
 		"%v delivers nothing more, although it has %d messages pending.", c, last.Pending)
-	// A stream with an unknown past may no longer have the unacknowledged messages.
+	// The stream may no longer have the unacknowledged messages if its past is unknown: after a restore, a deletion that
+	// may have failed, or a fault that may have destroyed its data.
 	overdue := silent && awaitsAcks && last.Pending == 0 && !c.stream.mayHaveUnknownPast
 	c.require(consumerStalled, !overdue, ops(last.call),
 		"%v awaits %d acks, but does not deliver their messages again.", c, last.AckPending)

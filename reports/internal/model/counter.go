@@ -57,20 +57,22 @@ func (s *stream) mayResetCounters() bool {
 }
 
 // checkCounters checks each acknowledged value against the previous value of the same subject. It
-// skips streams in which a counter may have been reset, or may have started at an unknown value.
+// skips streams in which a counter may have been reset, or may have started at an unknown value, as after a restore
+// (mayHaveUnknownPast).
 func (s *stream) checkCounters() {
 	acked, uncertain := s.increments()
 	if s.mayHaveUnknownPast || s.mayResetCounters() {
 		return
 	}
-	// unexplained counts the sequences so far that no acked increment accounts for.
-	type step struct{ value, unexplained int64 }
-	last := map[string]step{} // by subject
+	// A reading is a counter's acked value, and the number of stream sequences up to that ack which no acked increment
+	// accounts for.
+	type reading struct{ value, unexplained int64 }
+	last := map[string]reading{} // by subject
 	for i, c := range acked {
 		subject := c.Key
 		prev := last[subject]
 		// Of the sequences up to this ack, i+1 belong to acked increments.
-		cur := step{value: parseInt(c.ack.Value), unexplained: int64(c.ack.Seq) - int64(i) - 1}
+		cur := reading{value: parseInt(c.ack.Value), unexplained: int64(c.ack.Seq) - int64(i) - 1}
 		increment := parseInt(c.Wire.Get(incrementHeader))
 		var candidates []int64
 		for _, o := range uncertain {
@@ -103,7 +105,8 @@ func canSum(sum int64, terms []int64, n int64) bool {
 }
 
 // checkSourcedCounters checks that each counter in a stream that is fed only by sources equals the
-// sum of the sources' values in the audit. A counter without a message has the value 0.
+// sum of the sources' values in the audit. A counter without a message has the value 0. It skips a
+// stream whose settings may make it reject a sourced message (mayRejectInternal).
 func (s *stream) checkSourcedCounters() {
 	final := s.stateInAudit() // the stream's state in the audit; final.call is nil if it was not read
 	config := s.configs.at(forever)

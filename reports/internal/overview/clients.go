@@ -60,9 +60,10 @@ func writeRows(h *history.History, expected []bool, claims []check.Availability,
 		{"other writes", writeSpans(others, nil, pauses)}}
 }
 
-// writeSpans returns spans for the periods in which writes were acked, and labeled spans for notable gaps. A gap
-// is notable if it lasts at least minOutage, if no ack ever ends it, or if it is the longest during a fault or the
-// longest since the first fault. Long gaps in which no write was waiting are left blank.
+// writeSpans returns spans for the periods in which writes were acked, and labeled spans for notable gaps between
+// acks. A gap is notable if it lasts at least minOutage, if no ack ever ends it, or if it is the longest during a fault
+// or the longest since the first fault. The other gaps merge into the acked periods. Long gaps in which no write
+// was waiting are left blank.
 func writeSpans(writes []*history.Op, faults []fault, pauses semantics.Spans) []Span {
 	idle := func(g Span) bool { return g.Class == Pace && g.length() >= minOutage }
 	gaps := slices.DeleteFunc(splitAtAcks(writes, pauses), idle)
@@ -75,7 +76,7 @@ func writeSpans(writes []*history.Op, faults []fault, pauses semantics.Spans) []
 	}
 	var acked, shown []Span
 	for i, g := range gaps {
-		// The last piece is endless if the end of the writes closed it, rather than an ack.
+		// The last gap is endless if the end of the writes closed it, rather than an ack.
 		endless := i == len(gaps)-1 && !slices.ContainsFunc(writes, func(op *history.Op) bool {
 			return op.Outcome == history.OK && op.Complete == g.To
 		})
@@ -92,9 +93,10 @@ func writeSpans(writes []*history.Op, faults []fault, pauses semantics.Spans) []
 	return append(acked, shown...)
 }
 
-// splitAtAcks splits the time from the first write to the last at each ack and at the bounds of each client pause.
-// A piece is a [Gap] if a write was pending for at least half of it, or if a write that was invoked in it did not
-// succeed. Otherwise the piece only reflects the clients' [Pace]. splitAtAcks sorts writes in place.
+// splitAtAcks returns the gaps between acks, from the first write to the last. It also splits a gap at the bounds of a
+// client pause. A gap has the class [Gap] if the writes stalled: a write was pending for at least half of it, or a
+// write that was invoked in it did not succeed. Otherwise it only reflects the clients' rate, and has the class
+// [Pace]. splitAtAcks sorts writes in place.
 func splitAtAcks(writes []*history.Op, pauses semantics.Spans) (gaps []Span) {
 	if len(writes) == 0 {
 		return nil
@@ -118,8 +120,8 @@ func splitAtAcks(writes []*history.Op, pauses semantics.Spans) (gaps []Span) {
 	for i, to := range cuts[1:] {
 		gaps = append(gaps, Span{Span: between(cuts[i], to), Class: Pace})
 	}
-	// Sweep the writes in order of invocation. If lastEnd, the latest completion so far, reaches the end of a piece,
-	// an earlier write was pending throughout that piece.
+	// Sweep the writes in order of invocation. If lastEnd, the latest completion so far, reaches the end of a gap,
+	// an earlier write was pending throughout that gap.
 	slices.SortFunc(writes, func(a, b *history.Op) int { return cmp.Compare(a.Invoke, b.Invoke) })
 	var lastEnd int64
 	for i := range gaps {
