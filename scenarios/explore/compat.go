@@ -45,7 +45,7 @@ var earlierKinds = map[string]string{"power-off": PowerOff, "clock": ClockJump}
 // translate upgrades f to the current format. A finding of format 1 or 2 keeps its faults, which
 // [Run.withSteps] later converts to steps, but no longer replays exactly.
 func (f *Finding) translate() {
-	// These two formats decode into the current fields as they are.
+	// Format 3 and the format of findings with a script decode into the current fields as they are.
 	if f.Format == "unibus-finding/3" || f.Format == scriptFormat {
 		f.Format = FindingFormat
 	}
@@ -258,7 +258,8 @@ func faultOf(step engine.StepSpec, ids []cluster.NodeID) (Fault, bool) {
 	return Fault{}, false
 }
 
-// withFaults returns r with Faults set to the steps that a [Fault] can describe.
+// withFaults returns r with Faults set to the steps that a [Fault] can describe. A Fault has one node, so a step that
+// kills n1 and n2, for example, becomes two.
 func (r Run) withFaults(t cluster.Topology) Run {
 	r.Faults = nil
 	for _, step := range splitByNode(r.Steps) {

@@ -31,6 +31,11 @@ import (
 //
 // "The generator" is the jetstream workload, which sends random requests; its features are the stream options and
 // operations that it may use. All other workloads are "fixed". A verb is the name of a fault or an operator action.
+//
+// A [Start] describes a cluster and its workloads at the moment when the faults begin. Its stage is the cluster's state
+// then: at [FirstStart] the nodes have empty disks and no clients yet, and at [Lagging] a node returns that must catch
+// up from snapshots. With OneDown, a node is stopped after the faults, and the others must take writes without it. With
+// Corrupts, faults damage files that the server does not promise to repair.
 
 const (
 	// generatedPercent is the share of clusters that run the jetstream workload (the "generator" of random
@@ -44,7 +49,7 @@ const (
 
 	oneDownPercent   = 40 // share of eligible clusters that get [simulated.Variant.OneDown]
 	fewFaultsPercent = 60 // share of clusters that are limited to a few kinds of faults
-	// noFaultsPercent is the share of the generator's clusters that get no faults. The model is strictest there.
+	// noFaultsPercent is the share of the generator's clusters that get no faults. The checks are strictest there.
 	noFaultsPercent = 8
 	corruptsPercent = 5 // share of eligible clusters that get [Start.Corrupts]
 
@@ -119,8 +124,8 @@ func (s *swarm) drawWorkloads(rng *rand.Rand) (names []string) {
 	return names
 }
 
-// topologies returns the topologies that the target supports and opts allows, or nil if the target fixes its
-// own.
+// topologies returns the topologies that the build supports and opts allows. It returns nil if the number of nodes or
+// an experiment file fixes the topology.
 func (s Setup) topologies(opts Options) []variant.NamedTopology {
 	if s.Nodes != 0 || s.Experiment != "" {
 		return nil
@@ -159,7 +164,7 @@ func (s *swarm) drawTopology(rng *rand.Rand, r *recipe) {
 	}
 }
 
-// settings returns the server settings that the target supports and opts allows.
+// settings returns the server settings that the build supports and opts allows.
 func (s Setup) settings(opts Options) []variant.Setting {
 	// Only plain nats-server gets random settings; membershipd is the server with a control API.
 	if s.Experiment != "" || s.job.Build.Kind.Server().HasControlAPI() {
@@ -192,7 +197,7 @@ func (s *swarm) drawSettings(rng *rand.Rand, r *recipe) {
 	}
 }
 
-// features returns the generator features that the target supports and opts allows.
+// features returns the generator features that the build supports and opts allows.
 func (s Setup) features(opts Options) (names []string) {
 	for _, f := range generate.Features() {
 		if f.SupportedBy(s.oldestRelease()) && (len(opts.Features) == 0 || slices.Contains(opts.Features, f.Name)) {
@@ -248,8 +253,7 @@ func drawRate(rng *rand.Rand, r *recipe) {
 	}
 }
 
-// drawStage picks the stage (the cluster's state when the faults begin), the length of the fault phase, and whether
-// the recovery is tested with one node down.
+// drawStage picks the stage, the length of the fault phase, and whether the recovery is tested with one node down.
 func (s *swarm) drawStage(rng *rand.Rand, r *recipe) {
 	stages := s.opts.Stages
 	// A node can stay down outside the fault phase only if a majority remains. The membershipd-only
@@ -387,7 +391,7 @@ func (s Setup) corruptible() bool {
 	return s.Experiment == "" && !s.job.Build.Kind.Server().Promises(cluster.RepairsStore)
 }
 
-// mayCorrupt reports whether the target and the options allow [Start.Corrupts].
+// mayCorrupt reports whether the setup and the options allow [Start.Corrupts].
 func (s *swarm) mayCorrupt() bool { return s.corruptible() && slices.Contains(s.opts.Verbs, "damage") }
 
 // keepPanicsAndHangs drops all failures except panics and hangs. In a run with [Start.Corrupts] the server

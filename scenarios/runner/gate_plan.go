@@ -17,9 +17,10 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// This file records what a run was supposed to contain. The gate ('chaos gate') later decides from the run's proofs
-// whether a build may be deployed, and it needs this record to notice a required scenario that is missing. The record
-// is a [reports.Plan]: lists of scenario names, unrelated to the test plans of package plan.
+// This file records what a run was supposed to contain. The gate ('chaos gate') later decides from the run's proofs,
+// the saved results of its scenarios, whether a build may be deployed. It needs this record to notice a required
+// scenario that is missing. The record is a [reports.Plan]: lists of scenario names, unrelated to the test plans of
+// package plan.
 //
 // One scenario is special: [regressions.Tests], "the Go tests", runs the Go tests of fixed bugs, and so needs the
 // source of the build under test.
@@ -27,8 +28,8 @@ import (
 // planForGate returns the plan that is stored in each proof: the run's scenarios, and the default and regression
 // scenarios that a gate policy can require.
 //
-// It also removes scenarios that cannot run from the session: cost measurements in the simulation, and the Go tests if
-// the source of the build under test is not available.
+// It also removes from the session the scenarios that cannot run: cost measurements in the simulation, and the Go tests
+// if they cannot check the build under test.
 func (s *session) planForGate(ctx context.Context) (reports.Plan, error) {
 	p := reports.Plan{Run: cmp.Or(s.opts.RunID, s.cfg.RunID), Scenarios: s.planned,
 		Regressions: slices.Collect(maps.Keys(s.userRegressions)), LeftOut: map[string]string{}}

@@ -59,7 +59,7 @@ func (r *Runner) world(job Job, extra int) (*simulation.World, *simulation.Machi
 	harness.Name = inside.Harness
 	harness.Program = r.harness
 	harness.Args = []string{"harness"}
-	harness.Env = []string{inside.FewCollections}
+	harness.Env = []string{inside.FewCollections} // a higher GOGC, which saves CPU time
 	errs := []error{writeJob(harness, job), harness.Root.MakeDir(tmpDir), harness.Root.MakeDir(OutDir)}
 	for i, m := range w.Machines[:len(nodes)] {
 		m.Name, m.LogFile = string(nodes[i].ID), inside.LogFile
@@ -68,7 +68,7 @@ func (r *Runner) world(job Job, extra int) (*simulation.World, *simulation.Machi
 	for i, a := range job.Apps {
 		m := w.Machines[firstApp+i]
 		m.Name = a.Name
-		m.FatalSignals = true
+		m.FatalSignals = true // a signal without a handler ends the program, instead of being dropped
 		errs = append(errs, mount(harness, firstApp+i, m), m.Root.MakeDir(tmpDir), WorkIn(m, a.Dir, a.Module))
 	}
 	return w, harness, errors.Join(errs...)
@@ -79,7 +79,7 @@ func mount(harness *simulation.Machine, i int, m *simulation.Machine) error {
 	return harness.Root.Mount(path.Join(inside.Machines, strconv.Itoa(i)), m.Root)
 }
 
-// HarnessOf returns the harness's machine in a world created by [Runner.World], or in a branch of such a world.
+// HarnessOf returns the harness's machine in a world created by [Runner.World], or continued from a snapshot of one.
 func HarnessOf(w *simulation.World) *simulation.Machine { return w.Machines[harnessIndex(w)] }
 
 // NodesOf returns the machines of the cluster's nodes, in the order of [Job.Nodes]. Each is named after its node.
@@ -101,7 +101,8 @@ func (r *Runner) addedPrograms() map[string]*simulation.Program {
 	return maps.Clone(r.programs)
 }
 
-// writeJob writes the masked job to JobFile on the harness's machine.
+// writeJob writes the job to JobFile on the harness's machine. It masks the values that are specific to this host or
+// invocation, such as paths, so that the run does not depend on them.
 func writeJob(harness *simulation.Machine, job Job) error {
 	job, _ = job.masked()
 	b, err := json.Marshal(job)

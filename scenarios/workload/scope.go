@@ -135,7 +135,8 @@ func (e *Env) login() (Identity, []nats.Option, error) {
 	return id, keyless.options(), err
 }
 
-// user returns the credentials for the scope's account. If the Keyless is not nil, it replaces the identity's nkey.
+// user returns the credentials for the scope's account. Clients log in with the identity's nkey if the Keyless is nil.
+// Otherwise they use its token or credentials file, or nothing if both are empty.
 func (e *Env) user() (Identity, *Keyless, error) {
 	account, defaultAccount := e.Account(), cluster.Spec{Config: e.userConfig()}.Account()
 	config := cmp.Or(e.userConfig(), &cluster.ServerConfig{})

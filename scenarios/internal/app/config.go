@@ -34,7 +34,7 @@ type Config struct {
 	Specs   []Spec         `json:"specs"`
 	Follows []history.Rule `json:"follows,omitempty"` // each message of one kind must lead to one of another
 	Checks  Checks         `json:"checks,omitzero"`
-	// Aim injects the default application faults before the plan's own steps.
+	// Aim injects the default application faults (defaultfaults.go) before the plan's own steps.
 	Aim bool `json:"aim,omitempty"`
 
 	Compose *Compose     `json:"compose,omitempty"`
@@ -75,7 +75,8 @@ type Checks struct {
 	LongestGap       faults.Duration `json:"longest_gap,omitempty"`       // without a successful operation
 	LongestUnhealthy faults.Duration `json:"longest_unhealthy,omitempty"` // without a 2xx from the health URL
 	Skip             []string        `json:"skip,omitempty"`              // claims to disable, from [TrafficClaimIDs]
-	Unjudged         []string        `json:"unjudged,omitempty"`          // includes applications that may be idle
+	// Unjudged names the streams, consumers and applications that may go unchecked. An application in it may be idle.
+	Unjudged []string `json:"unjudged,omitempty"`
 }
 
 func (c Checks) mayBeIdle(s Spec) bool { return slices.ContainsFunc(c.Unjudged, s.hasName) }

@@ -6,9 +6,16 @@ import "slices"
 // failures. program.KnownBug(ID) says what each bug does.
 //
 // A bug matches a failure if one of its signatures does, and a signature matches if all its regular expressions do.
-// For example, "update-crash" matches if the cluster stalled (Name, the failure's "CLAIM-CODE"), a node logged a
-// checksum error (Errors), and one of the run's faults was a crash at a stream's metadata file (Steps). Text matches
-// the failure's description, and Features the run's workloads and their options.
+// For example, "update-crash" matches if the cluster stalled, a node logged a checksum error, and one of the run's
+// faults was a crash at a stream's metadata file. A signature's fields are matched against:
+//
+//	Name       the failure's whole name, "CLAIM-CODE"
+//	Text       its description
+//	Errors     the nodes' last warnings and errors
+//	Logs       a node's entire log; STREAM stands for the name of the affected stream
+//	Steps      the faults and operator actions, with their parameters and nodes
+//	InTurn     the same, but in this order, and all on one node that the description names
+//	Features   the run's circumstances, such as its size ("1 nodes"), stage ("first-start"), settings and workloads
 
 // Names of failures.
 const (
@@ -90,7 +97,6 @@ func fixedWorkloadBugs() []Bug {
 			{Name: `converged-not-converged`, Text: []string{`nodes are ready`},
 				Errors: []string{`assignment error: .* on workqueue stream`}},
 			{Name: `converged-not-converged|model-allows-work-queue-shared`, Text: []string{`assignment error|shares`},
-				// STREAM stands for the name of the affected stream.
 				Logs: []string{`> STREAM > \w+' rejected by assigned member: .* on workqueue`}},
 			{Name: `converged-not-converged`, Text: []string{`nodes are ready`}, // it was created on only some of its nodes
 				Errors: []string{`filter subject that overlaps`, `not unique on workqueue stream`}},
@@ -104,7 +110,6 @@ func fixedWorkloadBugs() []Bug {
 	}, {
 		ID: "fsync-restart",
 		Signatures: []Signature{
-			// The faults of InTurn must hit one node, in this order.
 			{Name: `raft-rules-commit-lost`, InTurn: []string{`fsync-error`, `power|torn-write`}},
 		},
 	}, {

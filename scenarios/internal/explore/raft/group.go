@@ -118,11 +118,11 @@ func (g *group) stopChecking(why string) {
 	}
 }
 
-// reasonLostState is the reason for giving up on a group in which a member may have lost persistent Raft state.
+// reasonLostState is the reason to stop checking a group in which a member may have lost persistent Raft state.
 const reasonLostState = "a member lost its log or its votes"
 
-// reportNodeViolation records a violation by node. If a fault may have destroyed the node's data, it gives up on the
-// group instead.
+// reportNodeViolation records a violation by node. If a fault may have destroyed the node's data, it stops checking
+// the group instead.
 func (g *group) reportNodeViolation(node int, code, format string, args ...any) {
 	if g.monitor.mayLoseState.has(node) {
 		g.stopChecking(reasonLostState)
@@ -132,7 +132,8 @@ func (g *group) reportNodeViolation(node int, code, format string, args ...any) 
 
 func (g *group) nodeName(n int) string { return g.monitor.nodes[n].name }
 
-// mayLackEntries returns the nodes that may lack entries which they have acknowledged.
+// mayLackEntries returns the nodes that may lack entries which they have acknowledged: those whose data a fault may
+// have destroyed, and those whose log was deleted and that have not acked up to its former end again.
 func (g *group) mayLackEntries() nodeSet {
 	all := g.monitor.mayLoseState
 	for n, r := range g.replicas {

@@ -193,7 +193,7 @@ func (s Space) randomAction(rng *rand.Rand, action faults.Definition) engine.Ste
 		step.Target = s.drawNodes(rng, action) // by name rather than role, so that other faults can avoid the node
 	}
 	if action.Name == "reload" {
-		step.Args = nil // a stored finding omits settings, so its replay would differ
+		step.Args = nil // the saved plan of a failed run omits settings, so its replay would differ
 	}
 	return step
 }
@@ -251,8 +251,8 @@ func (s Space) withRelated(rng *rand.Rand, m mix, step engine.StepSpec, until ti
 		steps = append(steps, engine.StepSpec{Verb: "isolate", Target: step.Target, Args: Args{Link: AllLinks}.JSON(),
 			At: step.At, For: step.For})
 	}
-	canSpread := m.mayLoseQuorum && !isActionOrAppFault(fault) && family(fault) != otherFamily
-	if !canSpread || rng.IntN(2) == 0 {
+	canHitMoreNodes := m.mayLoseQuorum && !isActionOrAppFault(fault) && family(fault) != otherFamily
+	if !canHitMoreNodes || rng.IntN(2) == 0 {
 		return steps
 	}
 	return append(steps, s.correlatedFaults(rng, step, until)...)
@@ -270,7 +270,7 @@ func (s Space) correlatedFaults(rng *rand.Rand, step engine.StepSpec, until time
 		step.Target = onNodes(nextNodes...)
 
 		// Instead of damaging a third node, kill it and keep it down until the end, so that the only intact replica is
-		// the last to return.
+		// the last to return. [Space.Survives] requires the kill to follow the damage by maxPacketDelay or more.
 		twoAreDamaged := step.Verb == "damage" && len(copies) > 0
 		killAt := *step.At + maxPacketDelay
 		if twoAreDamaged && killAt < faults.Duration(until) && slices.Contains(s.Verbs, "kill") {
