@@ -87,7 +87,8 @@ func (a *Server) importPart(ctx context.Context, who caller, users []control.Use
 		revision := revisions[access.Users]
 		current, err := a.reauthorize(who) // the caller may have lost its rights meanwhile
 		if err != nil {
-			// deniedAfterAttempt returns no error if the rejected batch was stored after all.
+			// A plain denial would be wrong if the rejected batch was stored after all. deniedAfterAttempt returns nil in
+			// that case, and otherwise the denial, or an error that says that the outcome is unknown.
 			if _, err := a.deniedAfterAttempt(ctx, access.Users, rejected, err); err != nil {
 				return 0, err
 			}
@@ -132,8 +133,11 @@ func (a *Server) recordImported(ctx context.Context, resp *control.UserImportRes
 	a.announce(ctx, access.Users, last)
 }
 
-// publishImport writes a batch of new users and their SSO bindings. Only the name of a deleted user has earlier
-// revisions that the write could evict, so only such names need their audit records protected.
+// publishImport writes a batch of new users and their SSO bindings.
+//
+// The bucket keeps a limited number of revisions per key, so a write can evict a revision that the audit trail has not
+// copied yet. protectAuditRecords keeps that revision's audit record from being lost. In an import, only the name of a
+// deleted user has earlier revisions.
 func (a *Server) publishImport(ctx context.Context, msgs []*nats.Msg) (uint64, error) {
 	var g errgroup.Group
 	g.SetLimit(listReaders)

@@ -17,7 +17,10 @@ import (
 // fence of the existing stream or, if it is already deleted, restores it from the file to which it
 // was saved.
 //
-// A fence is a subject prefix that keeps publishers away from a stream (fence.go).
+// A fence is a subject prefix that keeps publishers away from a stream (fence.go). A client can
+// lift a fence, so a deletion first seals the stream, and then checks that it has no new messages
+// (discard.go). If it may have some, the deletion is refused with errNotDeleted. A restore that
+// fails between these steps leaves a sealed stream.
 
 // UnfinishedError is returned by a restore that failed after it had begun to change the cluster.
 type UnfinishedError struct {
@@ -132,7 +135,7 @@ func (r *restoration) cleanUp(ctx context.Context, s Stream) error {
 	sealedForDeletion := current.config.Sealed && !old.Config.Sealed
 	reachable := !current.inStage(stageReplacing) && len(current.config.Subjects) > 0 // by publishers
 	recreated := reachable && !current.Created.Equal(old.Created)
-	var outcome error
+	var leftSealed error
 	switch {
 	case deletionBegun && sealedForDeletion:
 		// A seal cannot be undone. Only deleting the stream and putting it back lets it accept
@@ -140,9 +143,10 @@ func (r *restoration) cleanUp(ctx context.Context, s Stream) error {
 		if err := r.discardReplaced(ctx, s.Name); !errors.Is(err, errNotDeleted) {
 			return err
 		}
-		outcome = errLeftSealed
+		leftSealed = errLeftSealed
 	case deletionBegun && recreated:
-		// The deletion succeeded, and a client has since created a stream of the same name.
+		// The deletion succeeded, and a client has since created a stream of the same name. That stream must stay, which
+		// errFenceLifted reports by wrapping errNotDeleted.
 		return errFenceLifted
 	}
 	// The old stream stays, so it need not be put back.
@@ -150,7 +154,7 @@ func (r *restoration) cleanUp(ctx context.Context, s Stream) error {
 	if err := r.setFence(ctx, s.Name, stamp{}); err != nil { // the zero stamp lifts the fence
 		return err
 	}
-	return outcome
+	return leftSealed
 }
 
 // restoreReplaced restores the named streams from the file to which they were saved before being replaced.

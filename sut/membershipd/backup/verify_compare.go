@@ -110,8 +110,8 @@ func (a *comparison) loadTargetConsumers(ctx context.Context) error {
 	return err
 }
 
-// mayBeAbsent reports whether the target may lack the consumer, because it is not transferable or
-// because its inactive threshold may have passed.
+// mayBeAbsent reports whether the target may lack the consumer: its inactive threshold may have passed, or it is not
+// transferable, because it belongs to a watcher, mirror or source that recreates it.
 func (a *comparison) mayBeAbsent(c *consumerInfo) bool {
 	threshold := c.config.InactiveThreshold
 	if c.config.Durable == "" { // the server gives an ephemeral consumer a default threshold
@@ -132,6 +132,7 @@ func (a *comparison) mayBeAbsent(c *consumerInfo) bool {
 // sequence order. It fails at the first message that differs, and records the absent ones.
 func (a *comparison) compareMessages(ctx context.Context, progress func(int64)) error {
 	var readErr error
+	// The upload rewrites some TTL and source headers, so expect the messages in that form.
 	next, stop := iter.Pull(func(yield func(entry) bool) {
 		readErr = a.forEachRewritten(ctx, func(e entry) error {
 			if !yield(e) {
@@ -249,6 +250,7 @@ func (a *comparison) explainAbsence(ctx context.Context, e entry, current state)
 	// Eviction is only an explanation if the stream has stored new messages since the upload.
 	if current.Last > a.state.Last && c.evicts() {
 		evictedAsOldest := e.Sequence < current.First && (c.MaxMsgs > 0 || c.MaxBytes > 0 || c.AllowRollup)
+		// An absent schedule is accepted whatever the subjects of the new messages are.
 		if evictedAsOldest || e.hasHeader(server.JSSchedulePattern) {
 			return absentEvicted, nil
 		}
@@ -281,7 +283,7 @@ func (a *comparison) wasConsumed(e entry) bool {
 				return false
 			}
 		}
-		// A sourcing consumer feeds another stream, which may have taken the message.
+		// The consumer selects e but was already done with it, or it feeds another stream, which may have taken e.
 		removable = removable || want.movedPast(e) || (want.config.Sourcing && want.matches(subject))
 	}
 	for _, got := range a.targetConsumers {

@@ -24,7 +24,7 @@ import (
 var remedies = map[diagnosis]func(failedAsset, context.Context) error{
 	restoreMissed:      failedAsset.abandonRestore,
 	restoreFailed:      failedAsset.undoRestore,
-	restoreReannounced: failedAsset.assignAgain, // the new assignment announces no restore
+	restoreReannounced: failedAsset.assignAgain, // the new assignment has no pending restore
 	logUnapplied:       failedAsset.detachLog,
 	strayVoter:         failedAsset.evictStrays,
 	consumerOutdated:   failedAsset.replaceConsumer,
@@ -80,9 +80,9 @@ func (f failedAsset) undoRestore(ctx context.Context) error {
 }
 
 // deleteUnlessUsed deletes the stream of a failed restore, so that the client can retry. That is
-// unsafe if a client has also created the stream, if the other replicas have elected a leader, or if a
-// replica does not respond. In those cases the stream is assigned again and stays, without any data
-// from the backup.
+// unsafe if a client has created or updated the stream since, if a replica does not respond, or if a
+// replica is in use: it leads, has consumers or has stored a message. In those cases the stream is
+// assigned again and stays, without any data from the backup.
 func (f failedAsset) deleteUnlessUsed(ctx context.Context) error {
 	reports := f.monitor.collectReports(ctx, f.assigned.Asset)
 	allResponded := len(reports) >= len(f.assigned.Peers)
@@ -138,6 +138,9 @@ func (f failedAsset) correctConfig(ctx context.Context) error {
 // workingConfig returns a configuration with which a stream can run after a replica has rejected assignment a. In each
 // report, Config is the configuration with which that replica last ran, which is the previous one if it has rejected
 // the update. runsHere says whether this node runs the stream.
+//
+// The result is the first of these that applies: the new configuration without its delete markers, the new
+// configuration unchanged, the previous configuration, or the new configuration without its seal.
 func workingConfig(a seam.Assignment, reports []replicaReport, runsHere bool) (*server.StreamConfig, error) {
 	config := *a.Config
 	invalidSeal := checkSeal(a.Config) != nil // sealed with schedules or counters, which no replica accepts

@@ -18,15 +18,15 @@ import (
 // This file detects and repairs a forked Raft log: a follower's log with committed entries that its leader lacks.
 //
 // That happens only if a quorum has lost committed entries, for example because two data directories were replaced
-// with older copies. nats-server lets such a follower ignore its leader and reports nothing. A normal round cannot
-// compare the replica, because the same log index means different entries on the two sides.
+// with older copies. nats-server lets such a follower ignore its leader and reports nothing. The usual comparison of
+// replicas (round.go) cannot work, because the same log index means different entries on the two sides.
 //
 // Instead, the follower asks its leader for a bound: the latest index and term at which their logs can still match.
 // For example, if the follower has committed up to index 90 and the bound is 80, the log has forked.
 //
-// The replica is then reported with a finding and fenced, so that it does not lead or answer direct gets. Messages
-// that only this replica has are quarantined, that is, saved in a file, and the operator must choose between the
-// two histories (resolve.go).
+// The replica then gets a finding, which shows the difference to the operator, and is fenced, so that it does not lead
+// or answer direct gets. If it has messages that the leader lacks, they are quarantined, that is, saved in a file, and
+// the operator must choose between the two histories (resolve.go).
 
 // forkState records whether a Raft node's log has forked.
 type forkState struct {
@@ -121,7 +121,7 @@ func (c *Comparer) repairFork(ctx context.Context, r *replica) error {
 		return errForked
 	}
 	raftStatus, _ := c.raft.Status(r.Node)
-	if err := c.dropIndexes(r); err != nil {
+	if err := c.dropIndexes(r); err != nil { // they would seem to describe the new blocks, which reuse the numbers
 		return err
 	}
 	// ResetFollower returns false if the follower is busy, or if its term or log has changed since raftStatus was
@@ -163,8 +163,8 @@ func (c *Comparer) missingFromLeader(ctx context.Context, r *replica) (surplus s
 	return surplus, err
 }
 
-// isNodesBucket reports whether losing the replica's messages is harmless. That is true only of the nodes bucket, which
-// every node rewrites each second.
+// isNodesBucket reports whether the replica belongs to the nodes bucket. Losing its messages is harmless, because every
+// node writes to it each second.
 func (r *replica) isNodesBucket() bool {
 	return r.asset.Account == streams.AccountControl && r.asset.Stream == streams.BucketStream(streams.BucketNodes)
 }

@@ -24,8 +24,9 @@ import (
 // A consumer's snapshot contains its whole state, so a consumer simply adopts it.
 //
 // The input is a round, a comparison of all replicas with a vote on each difference (round.go, vote.go). The round is
-// decided if the replicas that did not respond could not change it, and ambiguous if the operator must choose. To
-// quarantine messages is to save them in a file. Log messages and options call a resync "healing".
+// decided if the replicas that did not respond could not change it, and ambiguous if the operator must choose. A
+// replica that differs has a finding, whose status tells the operator what is being done about it. To quarantine
+// messages is to save them in a file. Log messages and options call a resync "healing".
 
 const (
 	// The delay between resyncs of one replica grows, so that a persistent cause does not lead to a resync loop.
@@ -39,11 +40,11 @@ const (
 const haltedMessage = "it is not healed, because of --on-corruption=halt"
 
 // tryResync resyncs the replica if that is possible now, and otherwise updates the finding's status with the reason.
-// It does nothing while another of the node's replicas is being resynced.
+// It does nothing while another of the node's replicas is being resynced. An ambiguous round leads to resync even if it
+// is undecided or resyncs are turned off, so that the disputed messages are quarantined.
 func (c *Comparer) tryResync(ctx context.Context, r *replica, rd *round) {
 	setStatus := func(why string) {
 		c.withLock(func() {
-			// The finding is what the operator sees about this replica.
 			if r.finding.ambiguity == unambiguous { // otherwise the status names the resolve command
 				r.finding.status = why
 			}
@@ -56,7 +57,7 @@ func (c *Comparer) tryResync(ctx context.Context, r *replica, rd *round) {
 	case amb == unambiguous && !rd.decided():
 		setStatus(fmt.Sprintf("%d of %d replicas answer, too few to tell which is right", rd.responders, rd.groupSize))
 	case time.Now().Before(r.nextResyncAt):
-		if r.resyncUnconfirmed {
+		if r.resyncUnconfirmed { // no check has found the replica equal since its last resync
 			setStatus("it differs again after a repair; the next one begins at " + r.nextResyncAt.UTC().Format(time.RFC3339))
 		}
 	case c.resyncMu.TryLock():
@@ -87,7 +88,7 @@ func (c *Comparer) resync(ctx context.Context, r *replica) error {
 	if len(seqs) == 0 {
 		return nil // the next check clears the finding
 	}
-	c.rememberSuspects(r, rd, seqs)
+	c.rememberSuspects(r, rd, seqs) // the next check reads a sample of them
 	c.recordFinding(r, rd)
 	if amb, _ := rd.ambiguity(); amb != unambiguous {
 		return c.quarantineDisputed(r, rd.surplusSeqs(rd.self))

@@ -24,12 +24,12 @@ import (
 // A group moves only to a node that reaches every node that its leader reaches, and at least one more. So the
 // group cannot move back while the links stay as they are.
 //
-// A view lists the peers that this node reaches, according to its failure detector; any other node is lost
-// (detector.go).
+// A node reaches a peer if its failure detector hears from that peer, and otherwise has lost it (detector.go). A
+// peerView lists peers that this node reaches.
 
 const (
 	subjectReach = "unibus.internal.reach." // followed by a node ID
-	// brokenTicks is for how many consecutive ticks another node must hear a peer that this node has lost,
+	// brokenTicks is for how many consecutive ticks another node must reach a peer that this node has lost,
 	// before the link counts as broken. Nodes do not all notice at the same instant that a peer has died or
 	// returned.
 	brokenTicks = 4
@@ -44,7 +44,7 @@ type (
 		Groups []string `json:"groups,omitempty"`
 	}
 	reachResponse struct {
-		Hears []string `json:"hears"`           // IDs of the nodes that the responder hears
+		Hears []string `json:"hears"`           // IDs of the nodes that the responder reaches and does not expect to lose
 		Ready []string `json:"ready,omitempty"` // the requested groups that the responder could lead now
 	}
 )
@@ -153,7 +153,7 @@ func (h *handover) transfer(successors map[string][]string) {
 }
 
 // ask sends a reachRequest to a peer. It returns an empty response if the peer does not reply, as is the case
-// for a passive or older node.
+// for a node with an older release or with fast failover turned off.
 func (h *handover) ask(ctx context.Context, id string, p peer, groups []string) reachResponse {
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()

@@ -119,8 +119,9 @@ func (s *Manager) findByName(account, stream string) *committer {
 	return s.find(m)
 }
 
-// interceptAll keeps JetStream API calls from overlapping with a group. Their replies do not go through the
-// stream's outbox, so they would not be held back until the sync.
+// interceptAll keeps JetStream API calls from overlapping with a group. A committer holds back only what the stream
+// itself sends, so an API reply could reveal a write before its sync. A stream info request must also wait for the sync
+// of an atomic batch, which the server does by itself only for a message get.
 func (s *Manager) interceptAll() error {
 	err := errors.Join(s.intercept(server.JSApiMsgGet, (*committer).betweenGroups),
 		s.intercept(server.JSApiStreamInfo, (*committer).betweenGroupsAndBatches))

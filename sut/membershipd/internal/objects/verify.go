@@ -10,12 +10,15 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// This file enforces the first of the package's two rules: a record (an object's metadata message) is stored only if
-// its chunks are intact. Otherwise a Put that has lost a chunk would replace a good object with an unreadable one.
+// This file lets an object store accept a record (an object's metadata message) only if its chunks are intact.
+// Otherwise a Put that has lost a chunk would replace a good object with an unreadable one. Two kinds of records are
+// stored unchecked: those in a batch, and those that expect the stream's last sequence. The chunks are not hashed again
+// for a rename or a change of metadata.
 //
 // holdRecord queues each published record on the Bucket. The methods of leader run in the one goroutine that serves
-// this queue, in rounds (leader.go). Its index maps a chunk subject to the records that have named it, and its digests
-// are the hashes of uploads so far. hashChunks returns errHashUnfinished if a large upload needs another round.
+// this queue, in rounds (leader.go). Hashing a large upload can take several rounds: hashChunks then returns
+// errHashUnfinished, and keeps its progress in l.digests. l.index maps a chunk subject to the records that have named
+// it.
 
 // maxRecordsPerRound keeps purges from piling up behind a burst of records. Each nats.go Put ends a
 // wildcard subscription, for which nats-server scans all unanswered API requests, so a pile of purges
@@ -123,6 +126,7 @@ func (l *leader) isRename(r record) (bool, error) {
 	if l.countMessages(r.chunkSubject) != r.Chunks {
 		return false, nil
 	}
+	// For old chunks, lookup does not search for records, and reports only that their Put must have finished.
 	recordSubjects, putFinished, err := l.index.lookup(r.chunkSubject)
 	return putFinished || len(recordSubjects) > 0, err
 }

@@ -23,8 +23,8 @@ import (
 // restoreStore puts them back. If a client then acks them, that happens in the same leadership, and is kept.
 //
 // The daemon pauses such a consumer until its stream replica has been checked or resynced, and renews the pause
-// periodically (consumer_pauses.go). An expression such as *consumerQuit.of(c) is an unexported field of the server's
-// consumer c.
+// periodically (consumer_pauses.go). A [Ledger] wraps the server's consumer, l.c, whose lock must be held to use it. An
+// expression such as *consumerQuit.of(l.c) is an unexported field of that consumer.
 
 // savedState is the latest undamaged state of a paused consumer. It is zero if the server has nothing to drop.
 type savedState struct {
