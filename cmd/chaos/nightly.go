@@ -26,8 +26,9 @@ import (
 // runs its part of every column, then compares failover times with the baseline (first shard only), then optionally
 // searches for new failures. The report merges the shards and checks the results against the plan.
 //
-// The baseline is the earlier build that the current build is compared with. A nightly run that passes with
-// --explore admits the current build as the next baseline.
+// The baseline is the earlier build that the current build is compared with. A nightly run that passes with --explore
+// makes the current build the next baseline, and records that in OUT's file of earlier nightly runs
+// ([nightly.History]).
 //
 // Each run of a scenario leaves a bundle, a directory of evidence whose proof holds the verdicts. The deploy gate
 // decides from a column's bundles, by the rules of a policy, whether the build may be deployed.
@@ -108,11 +109,11 @@ does not skip it.`,
 			if err := n.readPolicy(); err != nil {
 				return fmt.Errorf("--policy: %w", err)
 			}
-			record, err := nightly.ReadHistory(filepath.Join(n.opts.Out, nightly.HistoryFile))
+			earlierRuns, err := nightly.ReadHistory(filepath.Join(n.opts.Out, nightly.HistoryFile))
 			if err != nil {
 				return err
 			}
-			n.baseline = record.Baseline()
+			n.baseline = earlierRuns.Baseline()
 			if report {
 				return n.reportShards()
 			}
@@ -208,7 +209,8 @@ func (n *nightlyRun) runShard(ctx context.Context, runs []runner.Options) error 
 			return cmp.Or(err, ctx.Err())
 		}
 		columnErrs := checkColumn(c, proofs)
-		if err != nil && exitCode(err) != exitFail && len(columnErrs) == 0 { // no proof reports this error
+		// A failed scenario (exitFail) counts only through checkColumn, because the plan may expect the failure.
+		if err != nil && exitCode(err) != exitFail && len(columnErrs) == 0 {
 			runErrs = append(runErrs, fmt.Errorf("%s: %w", c.Build, err))
 		}
 		unexpected = append(unexpected, columnErrs...)

@@ -1,8 +1,8 @@
 // Command conformance runs the JetStream, key-value and object store tests of nats.go against a three-node
 // membershipd cluster, and against three plain nats-servers as the control.
 //
-// It patches a copy of nats.go so that the tests use these clusters (suite.go), runs each test on both (run.go,
-// side.go), and compares the outcomes (verdict.go). It reads the expected differences from the table in
+// It patches a copy of nats.go so that the tests use these clusters (suite.go), runs each test on both clusters, called
+// sides (run.go, side.go), and compares the outcomes (verdict.go). It reads the expected differences from the table in
 // docs/clients.md, so that the manual cannot omit one. 'make conformance' builds and runs it.
 //
 // # Results
@@ -18,10 +18,12 @@
 //
 //   - Each server that a test asks for is an empty cluster of three processes on loopback. Stopping the server stops
 //     all three. The client can dial no other address.
-//   - Streams get three replicas, because most workarounds concern replication. A test that the control never passes
-//     that way uses the replica counts that it asks for. So do the paging tests, which create up to 1,025 streams or
-//     consumers. Their ephemeral consumers last an hour, so that the first does not expire before the last exists.
-//   - The client waits 30 ms after it creates a stream or consumer, and between a write and an API call.
+//   - Streams get three replicas, because most of membershipd's workarounds for nats-server bugs concern replication.
+//     Two kinds of test keep the replica counts that they ask for: tests that the control never passes with three, and
+//     the paging tests, which create up to 1,025 streams or consumers. The paging tests' ephemeral consumers last an
+//     hour, so that the first does not expire before the last exists.
+//   - The client waits 30 ms after it creates a stream or consumer, and between a write and an API call. Most tests
+//     were written for one server, and do not give a change time to reach all nodes.
 //   - The check that is expected to fail in legacy/TestJetStreamPublish does not end the test, so its later checks run.
 //
 // The client is an administrator, so roles are not tested. The nodes use no TLS, and sync every two minutes.

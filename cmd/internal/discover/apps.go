@@ -38,8 +38,10 @@ type app struct {
 	Restart string `yaml:"restart,omitempty"`
 }
 
-// addApplications decides what the application is and fills in d.application. It prefers the project's client
-// services. If no service is convincing, it looks for Go programs in the source tree.
+// addApplications decides what the application is and fills in d.application. It takes the first of these:
+//   - the services that appear to be NATS clients, if isConvincing accepts one or one was guessed from its image;
+//   - the Go programs in the source tree that use NATS;
+//   - the services that appear to be NATS clients, although the evidence is weak.
 func (d *Draft) addApplications(p *project) {
 	var targets []workTarget // the services or programs to which a run could send requests
 	var names []string
@@ -113,7 +115,8 @@ func (d *Draft) projectKeys(p *project) *composeKeys {
 func (d *Draft) composeKeys(p *project) *composeKeys {
 	keys := d.projectKeys(p)
 	keys.Without = d.omittedServices(p)
-	var unchecked, doubtful []string
+	var unchecked []string // services that need not connect to NATS
+	var doubtful []string  // services that have a server address, but do not appear to be clients
 	for _, s := range p.startedServices(keys) {
 		// A run expects a connection from each service that has a server address. Infrastructure may have the
 		// address and never use it, so such a service must be exempted.
