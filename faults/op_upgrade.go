@@ -23,7 +23,8 @@ type upgradeParams struct {
 }
 
 func defineUpgrade() Definition {
-	// The default timeout is the long copyTimeout, because a node may have streams to recover before it is ready.
+	// The default timeout is that of actions which copy streams, because a node may have streams to recover before it is
+	// ready.
 	return defineAction(Definition{
 		Name: "upgrade", Traits: EndsProcess | traitWholeCluster, Doc: "restarts the nodes one at a time with a " +
 			"different build",
@@ -42,7 +43,7 @@ type upgrade struct {
 }
 
 func (u *upgrade) perform(ctx context.Context) error {
-	sig, grace := syscall.SIGTERM, exitBound
+	sig, grace := syscall.SIGTERM, exitBound // grace is how long a node may take to exit
 	if u.LameDuck {
 		sig, grace = lameDuckSignal(u.cluster), lameDuckTimeout
 	}
@@ -63,7 +64,7 @@ func (u *upgrade) perform(ctx context.Context) error {
 // restarts is the logic that upgrade and rollout share: every victim is restarted, optionally with
 // a different build.
 type restarts struct {
-	*console // the action's access to the cluster; its await method polls a probe until the goal holds
+	*console // the action's access to the cluster; its awaitEffect method polls a probe until the goal holds
 
 	to string // a key of Spec.Builds; "" keeps the build
 
