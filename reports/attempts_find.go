@@ -12,7 +12,7 @@ import (
 	"github.com/unibus/unibus/reports/internal/journal"
 )
 
-// This file finds every attempt at a scenario that an output folder knows of, so that the release gate cannot
+// This file finds every attempt at a scenario that an output folder knows of, so that the deploy gate cannot
 // overlook a failure. It merges two sources, because either can be incomplete: the folder's journal, which has a line
 // for the start and for the end of each attempt, and the bundles, which are the folders with each attempt's evidence.
 // An attempt leaves these traces, in this order:

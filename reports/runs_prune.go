@@ -14,6 +14,9 @@ import (
 // each scenario. When a later run repeats a scenario, the old bundle moves to the earlier run's own subfolder,
 // [Run.Dir]. Each new run calls prune to delete the oldest of those. The folder may also hold a user's files, so only
 // files that a run is known to have written are deleted.
+//
+// A run's record is the file run.json in its subfolder. The deploy gate reads the records to choose the run that it
+// checks, so a record can outlive its bundles.
 
 // Limits on the earlier runs whose replaced bundles an output folder keeps. One earlier run is always kept, whatever
 // its size.
@@ -38,7 +41,7 @@ func prune(out string) (notes []string, _ error) {
 		sizes[r.number] = size
 		total += size
 		switch current := !r.superseded(runs); {
-		case r.isAnnouncement(): // it has no scenarios, and so no bundles
+		case r.isAnnouncement(): // a record without scenarios, which only announced the next run
 			err = errors.Join(err, r.remove(runs))
 		case current && size == 0: // no bundles to delete, and the record must stay
 		case current || r.result.Status == StatusFail:

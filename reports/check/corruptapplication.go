@@ -12,10 +12,11 @@ import (
 // shows that a checker can fail: it damages a passing history, and the checker must then give the stated verdict
 // and code. Its function describes the damage, or returns "" if the history lacks what the test needs.
 //
-// Most of these tests add the traffic of a fictitious buggy instance. The traffic is placed at the end of the last
-// fault, early enough for the checker's timeout to expire before the history ends. The added records use neverSent,
-// a name that no workload uses, so that they cannot mix with real ones. They are a few nanoseconds apart, since
-// only their order matters. The history's slices are shared, so they are clipped or cloned before a change.
+// Most of these tests add the traffic of a fictitious buggy instance (one running copy of the program). The traffic is
+// placed at the end of the last fault, early enough for the checker's timeout, PatienceSeconds, to expire before the
+// history ends. The added records use neverSent, a name that no workload uses, so that they cannot mix with real ones.
+// They are a few nanoseconds apart, since only their order matters. The history's slices are shared, so they are
+// clipped or cloned before a change.
 
 // A simulatedBug is an application bug that a self-test simulates.
 type simulatedBug struct {
@@ -65,6 +66,8 @@ func (c Application) corruptions() []Corruption {
 
 // addBuggyInstance adds the traffic of an instance that has the given bug.
 func (c Application) addBuggyInstance(h *history.History, rng *rand.Rand, bug simulatedBug) string {
+	// Start from a random record. If the checker has a rule, such as "each order leads to an invoice", the record must be
+	// on a subject that the rule is about.
 	i := pick(rng, h.Traffic, func(x **history.Traffic) bool {
 		return (*x).Kind == bug.template && (c.Rule == nil || history.Matches(c.Rule.Each, (*x).Subject))
 	})
@@ -87,6 +90,7 @@ func (c Application) lastFaultEnd(h *history.History) (at int64) {
 	for _, f := range history.Faults(h) {
 		at = max(at, f.Until())
 	}
+	// The usable traffic ends with the run (AppEnd), or when the recording reaches its size limit (AppFull).
 	i := slices.IndexFunc(h.Traffic, func(x *history.Traffic) bool {
 		return x.Kind == history.AppEnd || x.Kind == history.AppFull
 	})

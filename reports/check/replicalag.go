@@ -11,11 +11,15 @@ import (
 
 // This file implements [ReplicaAgreement.Running], the comparison of replicas on running nodes.
 //
-// Once the writers stop, most streams no longer change, and their replicas must be identical. A
-// stream that removes messages by itself, for example through max_age, keeps changing while the
-// nodes are inspected one after another. If n1 reports 100 messages and n2 reports 97 a moment
-// later, that is allowed only if three messages may have expired in between. Any remainder is a
-// violation, and lag never explains a bad checksum.
+// Once the writers stop, most streams no longer change, and their replicas must be identical. A stream that removes
+// messages by itself, for example through max_age, keeps changing while the nodes are inspected one after another. If
+// n1 reports 100 messages and n2 reports 97 a moment later, that is allowed only if three messages may have expired in
+// between. Any remainder is a violation, with these exceptions:
+//   - After a removal, a node's files may lack its newest messages until the next sync (explainMissing).
+//   - Until that sync, the files may also have an outdated index or an empty block (outdatedIndex).
+//   - The last sequences may differ by the delete markers that expiry adds (markersExplain).
+//
+// Lag never explains a bad checksum, even if the damaged message has expired since (earlierDamage).
 //
 // A replica is observed in two ways: its node's jsz output is a "report", and the scan of its
 // message blocks on disk is its "files".

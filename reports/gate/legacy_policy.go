@@ -16,6 +16,9 @@ import (
 // A policy says which test results a build needs before it may be deployed. This file reads policies in the first
 // release's format, and translates them to the current format. Requirements that the current format cannot express are
 // kept in unexported fields of the [Policy] and still enforced, so that an upgrade does not weaken a policy.
+//
+// The result of a scenario is its proof, which has a verdict for each claim, such as "no acked message is lost". A
+// family is a group of related scenarios.
 
 // firstPolicyFormat identifies the first release's policy format.
 const firstPolicyFormat = "unibus-policy/1"
@@ -97,11 +100,11 @@ func (d *Decision) checkRequirements(policy Policy, proofs map[string]*reports.P
 	}
 	for _, r := range policy.requirements {
 		what := "require " + r.Scenario
-		named := proofs[r.Scenario] != nil // a scenario takes precedence over a family of the same name
+		namesScenario := proofs[r.Scenario] != nil // a scenario takes precedence over a family of the same name
 		otherVariant, found := false, false
 		for _, name := range slices.Sorted(maps.Keys(proofs)) {
 			p := proofs[name]
-			if !matches(r.Scenario, *p) || named && name != r.Scenario {
+			if !matches(r.Scenario, *p) || namesScenario && name != r.Scenario {
 				continue
 			}
 			if v := p.Evidence.Variant; v != r.Variant && !strings.HasPrefix(v, r.Variant+"@") {

@@ -77,9 +77,10 @@ func (t *timeline) earlierCopies(delivery *history.Traffic) []*history.Traffic {
 	return trail
 }
 
-// expectedPublishers returns the application instances that should have published the request with this value, which
-// are the instances that first published other requests from the same test client. overtakenAt is when they first
-// published a later request, or the constant never.
+// expectedPublishers returns the application instances that should have published the request with this value. It
+// infers them from all requests of the same test client: an instance counts if a request's value first appears in one
+// of its publishes. overtakenAt is the first such publish of a request that was made after this one had been answered,
+// or the constant never.
 func (t *timeline) expectedPublishers(value string) (names []string, overtakenAt int64) {
 	ops := t.history.Ops
 	// A Call is a test client's request to the application.
@@ -88,7 +89,7 @@ func (t *timeline) expectedPublishers(value string) (names []string, overtakenAt
 		return nil, never
 	}
 	answeredAt := ops[i].Complete
-	unseen := map[string]int64{} // by value, when each of the client's requests was made
+	unseen := map[string]int64{} // when each of the client's requests was made, by value, until a record shows it
 	for _, op := range ops {
 		if op.Kind == history.Call && op.Client == ops[i].Client {
 			unseen[op.Value] = op.Invoke
@@ -97,9 +98,9 @@ func (t *timeline) expectedPublishers(value string) (names []string, overtakenAt
 	overtakenAt = never
 	for _, x := range t.trail(func(x *history.Traffic) bool { return len(x.Values) > 0 }) {
 		for _, v := range x.Values {
-			madeAt, first := unseen[v]
+			madeAt, isFirstRecord := unseen[v]
 			delete(unseen, v) // only the first record with a value shows who sent it
-			if !first || x.Kind != history.AppPublish {
+			if !isFirstRecord || x.Kind != history.AppPublish {
 				continue
 			}
 			if !slices.Contains(names, x.Instance) {

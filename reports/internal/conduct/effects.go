@@ -19,8 +19,11 @@ import (
 // have happened, no later stage of a pipeline is still working on it, and the grace period has passed. An effect whose
 // publish has an unknown outcome therefore counts neither way, unless a delivery or the read-back resolves it.
 //
-// skipped.go covers causes that were stored but never finished, and abandoned.go covers readers that the application
-// stopped.
+// The grace period is the uninterrupted time without faults that the application gets to finish its work. A delivery's
+// answer is the application's ack, nak or term, and a delivery is settled by an ack or term that no fault dropped.
+//
+// skipped.go finds skips: stored causes that the application moved past without finishing them. abandoned.go covers
+// readers that the application stopped.
 
 // A chain holds the causes and effects that share one value of a rule's key.
 type chain struct {
@@ -34,8 +37,9 @@ type chain struct {
 	mayHaveMoreEffects bool                         // the publish of a further effect has an unknown outcome
 }
 
-// keyOf reports whether the subject of x matches filter, and returns the value of its key by, or "".
-// The history has only digests of payloads, so a value that is compared with a payload is hashed too.
+// keyOf reports whether the subject of x matches filter. It also returns the value that x has at the location by, which
+// is a rule's By or As, or "" if x has none. The history has only digests of payloads, so a value that is compared with
+// a whole payload is hashed too.
 func (e *ruleCheck) keyOf(x *traffic, filter, by string) (value string, matches bool) {
 	if !history.Matches(filter, x.Subject) {
 		return "", false
@@ -45,8 +49,8 @@ func (e *ruleCheck) keyOf(x *traffic, filter, by string) (value string, matches 
 	}
 	const payload = "payload"
 	// By locates the key in a cause, and As in an effect if that differs.
-	meetsPayload := e.rule.By == payload || e.rule.As == payload
-	if meetsPayload && by != payload && value != "" {
+	comparedWithPayload := e.rule.By == payload || e.rule.As == payload
+	if comparedWithPayload && by != payload && value != "" {
 		digest := fnv.New64a()
 		_, _ = digest.Write([]byte(value)) // a hash takes every write
 		value = strconv.FormatUint(digest.Sum64(), 16)

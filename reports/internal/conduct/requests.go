@@ -33,9 +33,10 @@ type requests struct {
 	failing spans // when a request that did not succeed was in progress
 }
 
-// requests collects the calls made by drivers, and those reported by programs that do not connect to
-// NATS. A program reports a call only once it knows the outcome, so the real start is unknown. The call is assumed to
-// have begun as much earlier as elections and reconnects may have delayed it.
+// requests collects the calls that drivers made (TargetDriven), and the calls that the user's programs reported
+// themselves (TargetReported) if those programs never connect to NATS. A program reports a call only once it knows the
+// outcome, so the real start is unknown. The start is therefore moved back by the time for which elections and
+// reconnects may have delayed the call.
 func (r *Run) requests() (calls requests) {
 	connects := map[string]bool{}
 	for _, connect := range r.records(history.AppConnect) {
@@ -68,8 +69,9 @@ func (r *Run) requests() (calls requests) {
 	return calls
 }
 
-// drivenFamilies returns the subject families that, before the first fault, were published to only
-// while a request was in progress. A subject family is a subject with its IDs replaced by "*".
+// drivenFamilies returns the subject families on which the application publishes in order to serve a request: before
+// the first fault, at least 99% of their confirmed messages were sent and acked while a request was in progress. A
+// subject family is a subject with its IDs replaced by "*".
 func (r *Run) drivenFamilies(calls requests, messages []*message) map[string]bool {
 	early := slices.DeleteFunc(slices.Clone(messages), func(m *message) bool {
 		return len(r.faults) > 0 && m.At >= r.faults[0].From
@@ -180,8 +182,8 @@ func (r *Run) findUnsent(finding *Finding, calls requests) {
 	}
 }
 
-// lagsBefore returns, for each driver, the longest time from accepting a request to its first message,
-// among the messages before end. An outbox may take seconds.
+// lagsBefore returns, for each driver, the longest time from accepting a request to its first message, among the
+// messages before end. That can be seconds, if the application publishes later from a transactional outbox.
 func (calls requests) lagsBefore(end int64, carriers map[string][]*traffic) map[string]int64 {
 	lags := map[string]int64{}
 	for value, req := range calls.byValue.all {

@@ -20,10 +20,12 @@ import (
 // Kinds of deliveries from durable consumers.
 const kindPull, kindPush = "pull", "push"
 
-// BeforeStart reports whether a delivery is of a message that predates the consumer and that its
-// deliver policy excludes. Later messages are not checked, because a server that is given a start
-// beyond the end of the stream may begin with the next message. The exception is an ephemeral
-// consumer whose first delivery respected opt_start_seq: it must keep respecting it.
+// BeforeStart reports whether a delivery is of a message that predates the consumer and that its deliver policy
+// excludes. Later messages are not checked, because a server that is given a start beyond the end of the stream may
+// begin with the next message.
+//
+// Without a recorded creation, no message is known to predate the consumer. An ephemeral consumer is checked even then:
+// if its first delivery respected opt_start_seq, all later deliveries must respect it too.
 func (c *Consumer) BeforeStart(d Delivered) bool {
 	s := c.Stream
 	e := d.Entry
@@ -86,30 +88,30 @@ func (c *Consumer) ArrivedTooOften(d Delivered) bool {
 // AckedBefore reports whether the same consumer had confirmed an ack of the message before it sent
 // the delivery.
 func (c *Consumer) AckedBefore(d Delivered) bool {
-	return slices.ContainsFunc(c.ByEntry[d.Entry], func(first *history.Delivery) bool {
-		between := span(first.At, d.At)
+	return slices.ContainsFunc(c.ByEntry[d.Entry], func(earlier *history.Delivery) bool {
+		between := span(earlier.At, d.At)
 		// Ack is OK if the server confirmed the client's response, at the time Acked. Said is "nak" or "term" if that
 		// response was not a plain ack.
-		ackConfirmed := first.Ack == history.OK && first.Said != history.SaidNak
+		ackConfirmed := earlier.Ack == history.OK && earlier.Said != history.SaidNak
 		// A consumer without replicated file storage may forget the ack in a fault.
 		keepsState := func(cfg *consumerConfig) bool { return c.hasDurableState(cfg) || !c.Stream.Unstable(between) }
-		return ackConfirmed && first.Acked < c.sentAfter(d) && c.Configs.Always(between, keepsState)
+		return ackConfirmed && earlier.Acked < c.sentAfter(d) && c.Configs.Always(between, keepsState)
 	})
 }
 
 // RedeliveredTooEarly reports whether d redelivers a message that got no response before its ack wait expired.
 func (c *Consumer) RedeliveredTooEarly(d Delivered) bool {
 	deliveries := c.ByEntry[d.Entry]
-	return slices.ContainsFunc(deliveries, func(first *history.Delivery) bool {
-		isPrevious := first.Count > 0 && first.Count+1 == d.Count
-		noResponse := first.Ack == history.Failed && first.Said == "" // certainly no ack, nak or term
+	return slices.ContainsFunc(deliveries, func(earlier *history.Delivery) bool {
+		isPrevious := earlier.Count > 0 && earlier.Count+1 == d.Count
+		noResponse := earlier.Ack == history.Failed && earlier.Said == "" // certainly no ack, nak or term
 		// The ack wait is measured from the pull request, the earliest possible send time. A push delivery has none.
-		if !isPrevious || !noResponse || first.Kind == kindPush {
+		if !isPrevious || !noResponse || earlier.Kind == kindPush {
 			return false
 		}
-		between := span(first.Asked, d.At)
+		between := span(earlier.Asked, d.At)
 		withinAckWait := func(cfg *consumerConfig) bool {
-			return d.At+semantics.ClockSlack < first.Asked+cfg.Wait(first.Count)
+			return d.At+semantics.ClockSlack < earlier.Asked+cfg.Wait(earlier.Count)
 		}
 		return !c.Stream.Unstable(between) && c.Configs.Always(between, withinAckWait)
 	})

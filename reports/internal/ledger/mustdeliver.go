@@ -26,6 +26,9 @@ import (
 // removed it. An unstable period is the time around a fault or restart, in which a deposed leader may respond.
 // Configs has every configuration that may have applied at each time: Always tests all of them, and fails if the
 // consumer may not have existed, whereas Ever tests any. Times are nanoseconds on the history's clock.
+//
+// "The end" is c.WaitedUntil, when the clients gave up waiting for messages. c.State is the consumer's info at that
+// time, or nil if the consumer no longer existed.
 
 // MaySelect reports whether the consumer may have selected a subject at some time of a span.
 func (c *Consumer) MaySelect(subject string, during Span) bool {
@@ -37,7 +40,7 @@ func (c *Consumer) MaySelect(subject string, during Span) bool {
 func (c *Consumer) MustSelect(e *Entry, until int64) bool {
 	s := c.Stream
 	from := e.Stored.From
-	createdAt := max(c.createdBefore, c.RenewedAt)
+	createdAt := max(c.createdBefore, c.RenewedAt) // RenewedAt is when a reader recreated an ephemeral consumer
 	// A consumer that is newer than the entry need only exist from its creation on, if its deliver policy
 	// includes the entry. That is not safe with work-queue or interest retention, which may have removed the
 	// entry before.
@@ -60,8 +63,8 @@ func (c *Consumer) HadToDeliver(e *Entry) bool {
 	if e.Stored.To > c.WaitedUntil && e.Seq > lastSeqAtEnd {
 		return false // it may have been stored after the clients stopped waiting
 	}
-	// With headers_only, a message that no test client sent can be identified only through the read-back. If it
-	// is not there, it may have arrived unrecognised.
+	// With headers_only, a message that no test client sent (IsForeign) can be identified only through the read-back, the
+	// final read of the stream. If it is not there, it may have arrived unrecognised.
 	if IsForeign(e.Value) && c.Configs.Latest().HeadersOnly && !e.InReadBack {
 		return false
 	}
@@ -202,7 +205,7 @@ func (c *Consumer) hasDurableState(cfg *consumerConfig) bool {
 // there is no such reason.
 func (c *Consumer) WhyUnfinished() string {
 	if c.State == nil {
-		// If no client deleted the consumer, the timeline still has it.
+		// If no client deleted the consumer, Configs still has a configuration for it.
 		if c.Configs.Latest().InactiveThreshold > 0 && c.Configs.Always(since(c.WaitedUntil), AnyConfig) {
 			return "the server has deleted it after its inactive_threshold"
 		}

@@ -45,7 +45,7 @@ func (s *Stream) subjectIfListening(subject string) string {
 // findAppWrites adds the application's publishes that the stream acked before the harness last read its info.
 // An ack marked as a duplicate counts only if no other ack has that sequence, as when the first ack was lost.
 func (s *Stream) findAppWrites() {
-	incarnationStart := s.lastConfirmedResetAt()
+	lastResetAt := s.lastConfirmedResetAt()
 	acked := without(s.History.Traffic, func(x *history.Traffic) bool {
 		return !x.IsAcknowledged() || x.Stream != s.Name || x.Done > s.Final.At
 	})
@@ -62,8 +62,8 @@ func (s *Stream) findAppWrites() {
 		op := s.appWrite(x)
 		held := s.item(x.Seq) // what the final read of the stream found at that sequence
 		ackedAt := x.Done
-		// A later incarnation may have an equal message at that sequence, so make this one's identity unique.
-		if ackedAt < incarnationStart {
+		// A reset reuses sequences, so the stream may now have an equal message at this one. Keep their identities apart.
+		if ackedAt < lastResetAt {
 			op.Value += fmt.Sprint(" at ", ackedAt)
 		}
 		expectedSubject := s.StoredSubject(op.Key, span(x.At, ackedAt)) // after the stream's subject transform
@@ -111,7 +111,7 @@ func (s *Stream) appWrite(x *history.Traffic) *history.Op {
 		Outcome:  history.OK,
 		Seq:      x.Seq,
 	}
-	switch held := s.item(x.Seq); {
+	switch held := s.item(x.Seq); { // what the final read of the stream found at that sequence
 	// The ack is for an earlier message, whose content may differ. Bytes is 0 for a message that only ends a batch.
 	case x.Duplicate, x.Bytes == 0:
 		op.Invoke = 0 // that message may have been sent at any time

@@ -12,8 +12,8 @@ import (
 // be identical: each skips gaps and non-matching subjects at its own pace, and only the leader
 // cleans up after an abandoned delivery. The comparison ignores those differences.
 //
-// Each node reports its replica as a [history.Replica] during the audit, the last phase of a run, in which the
-// clients read everything back after the faults.
+// Each node reports its replica as a [history.Replica] during the audit, the last phase of a run, in which the clients
+// read everything back after the faults. For a consumer, Digest is not a hash: it is the replica's state as text.
 
 // A consumerReplica is a replica whose digest could be parsed.
 type consumerReplica struct {
@@ -106,9 +106,11 @@ func (c *consumer) mayHaveAbandoned(at int64) bool {
 	for _, d := range c.deliveries {
 		consumerSeqs[d.consumerSeq] = true
 	}
+	// Either the server counts more deliveries than the clients received, or it may have forgotten some.
 	mayHaveUnseenDeliveries := last.Delivered.ConsumerSeq > uint64(len(consumerSeqs)) ||
 		!c.mustRememberDeliveries(span(c.creations[0].Invoke, at))
-	if c.stream.mayHaveUnknownPast || mayHaveUnseenDeliveries && slices.ContainsFunc(c.stream.entries, removed) {
+	mayHaveUnknownMessages := c.stream.mayHaveUnknownPast // for example after a restore
+	if mayHaveUnknownMessages || mayHaveUnseenDeliveries && slices.ContainsFunc(c.stream.entries, removed) {
 		return true // a delivery that no client received may have been of a removed message
 	}
 	return c.ever((*consumerConfig).HasMaxDeliver) ||

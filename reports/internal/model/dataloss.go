@@ -25,8 +25,11 @@ import (
 //	uncleanly
 //	their process    storage: memory         all messages; on a single server, the stream too
 //
-// For example, an R3 memory stream may lose its messages if n1 and n2 are killed together, but not
-// if n2 is killed a minute after n1 has returned.
+// For example, an R3 memory stream may lose its messages if n1 and n2 are killed together, but not if n2 is killed a
+// minute after n1 has returned.
+//
+// Disk errors count like an unclean end of the process, because the server may give up its stores. If a disk has only
+// pretended to sync, a power failure is treated as with periodic syncs, even if the servers sync every write.
 //
 // Each permitted loss is a discontinuity, which starts a new incarnation, or lifetime, of the stream (see stream.go).
 // Messages that were already durable carry over into the new incarnation and are still required.
