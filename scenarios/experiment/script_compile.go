@@ -161,7 +161,9 @@ func (c *compiler) compileFault(i int) error {
 			spec.Label = fmt.Sprintf("step-%d", len(c.compiledSteps)+1)
 		}
 		c.addEngineStep(spec, healedLater)
-		spec.Verb = cmp.Or(fault.repeatsAs, spec.Verb) // later repetitions may use another verb
+		spec.Verb = cmp.Or(fault.repeatsAs, spec.Verb) // a fault that wipeOnce has replaced wipes only the first time
+		// Add the pause or the wait for convergence that follows the entry, as set by its 'then'. Scripts do not use the
+		// wait's label, so the name is empty.
 		for _, wait := range c.stepsAfter(i, "") {
 			c.addEngineStep(wait, false /* healedLater */)
 		}

@@ -18,9 +18,10 @@ import (
 // This file implements the corpus, which guides the search by coverage as in a fuzzer and carries over from one
 // exploration to the next.
 //
-// A run's gain measures how much rare code and state it reached (see novelty.go). Gains fall as a search goes
-// on, so runs are ranked by score: the gain divided by the recent mean gain. If the best run of a cluster
-// scores above 1, it is stored as a sample, from which mutate.go derives later clusters.
+// The search starts one simulated cluster after another, and branches several runs from a snapshot of each. A run's
+// gain measures how much rare code and state it reached (see novelty.go). Gains fall as a search goes on, so runs are
+// ranked by score: the gain divided by the recent mean gain. If the best run of a cluster scores above 1, it is stored
+// as a sample, from which mutate.go derives later clusters.
 
 const (
 	// CorpusFile is the default name of the corpus file in the findings directory.
@@ -62,7 +63,7 @@ type meanGain float64
 // score returns gain as a multiple of the average, capped at maxScore, and updates the average.
 func (avg *meanGain) score(gain float64) float64 {
 	const least = 1 // lower limit of the divisor: late in a search most runs gain nothing
-	// Everything is new to the first run, so its gain is untypically high. A fraction of it initializes the average.
+	// Everything is new when there is no average yet, so that gain is untypically high. Start from a fraction of it.
 	if *avg <= 0 {
 		*avg = meanGain(max(least, gain/4))
 		return 0

@@ -41,6 +41,9 @@ func (c *Cluster) Inject(fault faults.Constructor, nodes ...cluster.NodeID) {
 //
 //	c.Do("step-down", "leader of ORDERS/billing", "")
 //	c.Do("edit-stream", "ORDERS", `{"set": {"max_age": "1h"}}`)
+//
+// For a fault that waits for a message of the program, such as "drop-publish-ack", Do returns immediately, and target
+// and params must be "". See [Cluster.DropPublishAck].
 func (c *Cluster) Do(action, target, params string) {
 	c.t.Helper()
 	if slices.Contains(messageFaults, action) {

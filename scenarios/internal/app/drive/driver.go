@@ -24,9 +24,10 @@ import (
 // This file sends a driver's requests. A driver gives the user's application work by repeating one request ([Spec]):
 // an HTTP request, a NATS publish or request, or a shell command.
 //
-// Each request is recorded as an operation in the history, from which the checkers later judge the run. If the
-// template has ${ID} or ${NUMBER}, each request carries a unique value from [Values], so that its effects can be
-// traced. A request is accepted if it succeeded. A [PermanentError] is a failure that a retry would not fix.
+// Each request is recorded as an operation in the history, from which the checkers later judge the run. If the template
+// has ${ID} or ${NUMBER}, each request carries a unique value from [Values], so that its effects can be traced. The
+// driver counts a request as accepted if it succeeded, or if it is a core NATS publish that was sent (errNoAck). A
+// [PermanentError] is a failure that a retry would not fix.
 
 // Request timeouts.
 const (
@@ -83,11 +84,11 @@ func (d *Driver) Work(ctx context.Context, e *workload.Env) (skipped int, err er
 // request sends one request and records it in the history.
 func (d *Driver) request(ctx context.Context, rec *history.Recorder) {
 	var v value
-	var name string
+	var recordedValue string // v as the history has it: in the form of ${ID} if the template uses that
 	if d.HasUniqueValue() {
-		v, name = d.Values.next(strings.Contains(d.templates(), idVariable))
+		v, recordedValue = d.Values.next(strings.Contains(d.templates(), idVariable))
 	}
-	op := d.invoke(rec, name)
+	op := d.invoke(rec, recordedValue)
 	var err error
 	if d.HasUniqueValue() && v == "" {
 		err = errors.New("the run has used its million unique values: lower the rate")
@@ -119,16 +120,16 @@ func complete(rec *history.Recorder, op *history.Op, err error) {
 }
 
 // send sends s, whose variables are already expanded. began is the request's start on the history's clock.
-func (d *Driver) send(ctx context.Context, s Spec, began int64) (a response, err error) {
+func (d *Driver) send(ctx context.Context, s Spec, began int64) (result response, err error) {
 	switch {
 	case s.HTTP != "":
-		err = d.sendHTTP(ctx, s, &a)
+		err = d.sendHTTP(ctx, s, &result)
 	case s.Run != "":
-		err = d.Exec(ctx, s.In, s.Run, &a)
+		err = d.Exec(ctx, s.In, s.Run, &result)
 	default:
-		err = d.sendNATS(ctx, s, began, &a)
+		err = d.sendNATS(ctx, s, began, &result)
 	}
-	return a, err
+	return result, err
 }
 
 // ResetAccepted resets the count of accepted requests, which [Driver.AcceptedCount] and [Driver.FailureReason] use.
@@ -159,7 +160,7 @@ func (d *Driver) FailureReason() string {
 
 // sendHTTP sends the request without following redirects. Any status other than 2xx or 5xx is a
 // [PermanentError].
-func (d *Driver) sendHTTP(ctx context.Context, s Spec, a *response) error {
+func (d *Driver) sendHTTP(ctx context.Context, s Spec, result *response) error {
 	method, target := s.methodAndURL()
 	req, err := http.NewRequestWithContext(ctx, method, target, strings.NewReader(s.Body))
 	if err != nil {
@@ -183,8 +184,8 @@ func (d *Driver) sendHTTP(ctx context.Context, s Spec, a *response) error {
 		return err
 	}
 	defer func() { _ = resp.Body.Close() }() // read-only
-	a.status, a.header = resp.StatusCode, resp.Header
-	_, err = io.Copy(a, resp.Body) // read it all; closing early would cancel the server's handler
+	result.status, result.header = resp.StatusCode, resp.Header
+	_, err = io.Copy(result, resp.Body) // read it all; closing early would cancel the server's handler
 	switch resp.StatusCode / 100 {
 	case 2:
 		return err
@@ -198,7 +199,7 @@ func (d *Driver) sendHTTP(ctx context.Context, s Spec, a *response) error {
 // guaranteed, so the history records its outcome as unknown.
 var errNoAck = errors.New("no stream has its subject")
 
-func (d *Driver) sendNATS(ctx context.Context, s Spec, began int64, a *response) error {
+func (d *Driver) sendNATS(ctx context.Context, s Spec, began int64, result *response) error {
 	m := nats.NewMsg(s.Publish + s.Request)
 	m.Data = []byte(s.Body)
 	for name, value := range s.Headers {
@@ -208,7 +209,7 @@ func (d *Driver) sendNATS(ctx context.Context, s Spec, began int64, a *response)
 	case !isSubject(m.Subject):
 		return PermanentError{"the subject is not valid with the values of 'setup'"}
 	case s.Request != "": // otherwise it is a publish
-		return d.requestReply(ctx, m, a)
+		return d.requestReply(ctx, m, result)
 	case d.hasStream(ctx, m.Subject):
 		ack, err := d.js.PublishMsg(ctx, m, jetstream.WithRetryAttempts(0))
 		if err == nil {
@@ -223,14 +224,14 @@ func (d *Driver) sendNATS(ctx context.Context, s Spec, began int64, a *response)
 	return errNoAck
 }
 
-func (d *Driver) requestReply(ctx context.Context, m *nats.Msg, a *response) error {
+func (d *Driver) requestReply(ctx context.Context, m *nats.Msg, result *response) error {
 	reply, err := d.js.Conn().RequestMsgWithContext(ctx, m)
 	if err != nil {
 		return err
 	}
-	a.header, a.body = http.Header{}, reply.Data
+	result.header, result.body = http.Header{}, reply.Data
 	for name := range reply.Header {
-		a.header.Set(name, reply.Header.Get(name))
+		result.header.Set(name, reply.Header.Get(name))
 	}
 	if code := reply.Header.Get("Nats-Service-Error-Code"); code != "" {
 		return PermanentError{"service error " + code}

@@ -23,7 +23,8 @@ func (c *conn) handleClientFrame(f *frame) {
 		f.drop()
 		return
 	}
-	// A client that has reconnected first renews its subscriptions. Any other frame shows that it has finished.
+	// A client that has reconnected first renews its subscriptions. Any other frame shows that it has finished, so the
+	// subscriptions that it has not renewed are recorded as ended.
 	if c.previousConn != nil && f.op != "SUB" && f.op != "UNSUB" {
 		c.closeAbandoned()
 	}
@@ -40,10 +41,10 @@ func (c *conn) handleClientFrame(f *frame) {
 	case "UNSUB":
 		if args := f.args(); len(args) > 0 {
 			c.recordSubscription(history.AppUnsubscribe, c.subs[args[0]])
-			c.closeInbox(c.subs[args[0]].subject)
-			delete(c.subs, args[0]) // an UNSUB with a message limit is treated as immediate
+			c.closeInbox(c.subs[args[0]].subject) // may record that the application stopped reading a consumer
+			delete(c.subs, args[0])               // an UNSUB with a message limit is treated as immediate
 		}
-	case "PUB":
+	case "PUB": // includes HPUB
 		c.markLoggedIn() // not every client waits for a PONG
 		c.handlePublish(f)
 	}
@@ -66,7 +67,7 @@ func (c *conn) subscribe(args []string) {
 	if last := len(args) - 1; last > 0 {
 		c.markLoggedIn()
 		c.subs[args[last]] = subscription{subject: args[0], queue: strings.Join(args[1:last], " ")}
-		c.openInbox(args[0])
+		c.openInbox(args[0]) // sets c.previousConn if the subject shows that the client has reconnected
 		c.recordSubscription(history.AppSubscribe, c.subs[args[last]])
 	}
 }

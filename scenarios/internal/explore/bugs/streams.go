@@ -10,8 +10,9 @@ package bugs
 // the same stream, such as stalls. The patterns stallFailures, divergenceFailures, lossFailure and followOnFailures are
 // failure names from known.go.
 
-// Patterns for failure texts. The model puts a stream's options and history in brackets:
-// "S1 [R3, file, max_msgs; after edit of max_msgs, restart]".
+// Patterns for failure texts. Most come from the claim "model-allows", which compares a run with a model of JetStream.
+// Its texts have a stream's options and history in brackets: "S1 [R3, file, max_msgs; after edit of max_msgs,
+// restart]".
 const (
 	replicatedStream = `\[R[2-5], [^\]]*`
 	laterInBrackets  = `[^\]]*`
@@ -110,10 +111,10 @@ func replayBugs() []Bug {
 func streamBugs() []Bug {
 	const mirror, stalled = replicatedStream + `mirror\b`, stallFailures + `|model-allows-.*-stalled`
 	powerLoss := []string{`power|torn-write`}
-	hole := []string{`Filestore \[STREAM\] indexCacheBuf corrupt record state .* rl 0 `}
+	zeroLengthRecord := []string{`Filestore \[STREAM\] indexCacheBuf corrupt record state .* rl 0 `}
 	unreadable := []string{`STREAM['\]].*error reading compression reader`}
-	full := []string{`resource limits exceeded for server`}
-	const immortal = `\[R\d, file` + laterInBrackets + `TTL never` + laterInBrackets + `restart`
+	storageFull := []string{`resource limits exceeded for server`}
+	const restartWithTTLNever = `\[R\d, file` + laterInBrackets + `TTL never` + laterInBrackets + `restart`
 	return []Bug{{
 		ID: "limit-forgotten", Damages: true,
 		Signatures: []Signature{
@@ -130,8 +131,8 @@ func streamBugs() []Bug {
 	}, {
 		ID: "never-expires", Damages: true,
 		Signatures: []Signature{
-			{Name: divergenceFailures, Text: []string{immortal, `lacks old messages`}},
-			{Name: lossFailure, Text: []string{immortal, `with the TTL never`}},
+			{Name: divergenceFailures, Text: []string{restartWithTTLNever, `lacks old messages`}},
+			{Name: lossFailure, Text: []string{restartWithTTLNever, `with the TTL never`}},
 		},
 	}, {
 		ID: "schedule-crash",
@@ -179,8 +180,8 @@ func streamBugs() []Bug {
 	}, {
 		ID: "power-hole", Damages: true,
 		Signatures: []Signature{
-			{Name: followOnFailures, Text: []string{replicatedStream}, Steps: powerLoss, Logs: hole},
-			{Name: lossFailure, Text: []string{replicatedStream, messageHistory + `power failure`}, Logs: hole},
+			{Name: followOnFailures, Text: []string{replicatedStream}, Steps: powerLoss, Logs: zeroLengthRecord},
+			{Name: lossFailure, Text: []string{replicatedStream, messageHistory + `power failure`}, Logs: zeroLengthRecord},
 		},
 	}, {
 		ID: "memory-leaderless", Damages: true,
@@ -209,8 +210,8 @@ func streamBugs() []Bug {
 		ID: "batch-at-limit", Membershipd: true, Damages: true,
 		Signatures: []Signature{
 			{Name: `model-allows-(batch-.*|sequence-reused)`,
-				Text: []string{`\[R1, ` + laterInBrackets + `allow_atomic`}, Logs: full},
-			{Name: lossFailure, Text: []string{`\[R1, `, messageHistory + `batch`}, Logs: full},
+				Text: []string{`\[R1, ` + laterInBrackets + `allow_atomic`}, Logs: storageFull},
+			{Name: lossFailure, Text: []string{`\[R1, `, messageHistory + `batch`}, Logs: storageFull},
 		},
 	}, {
 		ID: "async-metadata", Damages: true,

@@ -29,12 +29,13 @@ type ConsumeOptions struct {
 	NoWait  bool            `json:"no_wait,omitempty" doc:"each pull returns at once with the messages that are there"`
 }
 
-// consume defines the [Consume] workload. It makes no claims, because package promise makes the
-// claims about the plan's consumers, whoever reads them.
+// consume defines the [Consume] workload. It makes no claims (statements that are checked after the run), because
+// package promise makes the claims about the plan's consumers, whoever reads them.
 func consume() Definition {
 	return define(Definition{
 		Name: Consume, To: ToConsumer, Traits: ReadOnly | Optional, acceptsUserStream: true,
 		Doc: "reads your consumer like an application; it delivers exactly the messages that match its filters",
+		// For the coverage report: the parts of NATS that are tested, with the clients and the checker that test each.
 		Features: []Feature{
 			feature("durable consumers with acks", func(w *workload.PullConsumer) string { return w.Target },
 				check.Consumers{}).forKind("pull"),

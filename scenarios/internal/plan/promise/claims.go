@@ -153,7 +153,11 @@ func (c *claimBuilder) wasEmptied(s *stream) bool {
 	})
 }
 
-// addMessageClaims adds the claims about which messages a stream keeps, copies and removes.
+// addMessageClaims adds the claims about which messages a stream keeps, copies and removes. They depend on the writers:
+//
+//	s.written      any test client writes to the stream
+//	s.published    the publish or fill workload does
+//	s.publishOnly  another workload does, which writes only by publishing, such as the work queue
 func (c *claimBuilder) addMessageClaims(s *stream) {
 	isCopy := len(s.origins) > 0
 	switch {
@@ -193,13 +197,14 @@ func (c *claimBuilder) addRetentionClaim(target, name string) {
 // addConsumerClaims adds a delivery claim for each of the stream's consumers that test clients
 // read.
 func (c *claimBuilder) addConsumerClaims(s *stream) {
+	readByTestClients := s.Use.Read
 	for _, name := range s.consumers {
 		switch {
 		case c.AllowLoss:
 			c.noteNotChecked("The deliveries of the consumer %s/%s: %s.", s.Target, name, lossAllowed)
 		// addApplicationClaims covers the consumers that the application reads.
-		case !slices.Contains(s.Use.Read, name) && slices.Contains(c.appStream(s).Readers, name):
-		case !slices.Contains(s.Use.Read, name): // no test client reads it either
+		case !slices.Contains(readByTestClients, name) && slices.Contains(c.appStream(s).Readers, name):
+		case !slices.Contains(readByTestClients, name): // the application does not read it either
 			c.noteNotChecked("The deliveries of the consumer %s/%s: it is left to your application. The workload consume would "+
 				"read and judge it.", s.Target, name)
 		default:
@@ -234,7 +239,7 @@ func (c *claimBuilder) addReplicaClaims(encrypted bool) {
 		which = "every stream."
 		c.noteNotChecked("The files of replicas: the configuration has encryption. What the nodes report is compared.")
 	}
-	// The release gate derives the claims of a stored run again, and must get the claims that the run made.
+	// The deploy gate derives the claims of a stored run again, and must get the claims that the run made.
 	// Histories up to release 0.4.0, which lack the flag AllFiles, therefore follow the older rules in compat.go.
 	allFiles := slices.ContainsFunc(c.all, func(s *stream) bool {
 		use := c.finalDescription(s).last.Use
