@@ -21,7 +21,8 @@ import (
 // If replicas can be shown neither to agree nor to diverge, the stream is listed as not checked.
 //
 // The snapshots are two readings of the cluster, about two seconds apart: "was" is the earlier state, and "now" is the
-// later one. A hole is a sequence between the first and the last that has no message.
+// later one. A streamView or consumerView embeds the later state, and has the earlier one in its field was. A hole, or
+// interior delete, is a sequence between the first and the last that has no message.
 
 // replicaChecks are this file's entries in the table of checks.
 var replicaChecks = []check{
@@ -52,7 +53,7 @@ func (a streamState) firstSeq() uint64 {
 	return a.First
 }
 
-// interiorDeletes returns the number of sequences between the first and the last that have no message.
+// interiorDeletes returns the number of holes.
 func (a streamState) interiorDeletes() uint64 { return subOrZero(a.Last+1, a.firstSeq()+a.Msgs) }
 
 // removed returns the number of sequences up to the last that have no message. It never decreases.

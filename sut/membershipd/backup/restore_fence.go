@@ -29,7 +29,8 @@ func withRestoreFence(settings json.RawMessage, st stamp) (json.RawMessage, erro
 	if !hasRestoreFence && st.stage == stageServing {
 		return settings, nil
 	}
-	// Parse again without stripping anything, to preserve a move's fence.
+	// parse has removed the stamp and the subject prefix from s.config. Unless they are a restore's, they must stay, so
+	// start again from the configuration as it is.
 	if !hasRestoreFence {
 		s = &streamDetails{RawConfig: settings}
 		if err := s.parseSettings(); err != nil {
@@ -83,8 +84,9 @@ func (r *restoration) setFence(ctx context.Context, name string, st stamp) error
 	})
 }
 
-// discardCopy deletes the fenced stream that this run or an earlier run has uploaded for s. It fails with
-// errNotDeleted if the fence was lifted or the stream has messages that were not uploaded (see discard.go).
+// discardCopy deletes the fenced stream that this run or an earlier run has uploaded for s. It fails with errNotDeleted
+// if the fence was lifted, or if the stream has messages beyond the savedExtent, which is the part of a stream that
+// also exists elsewhere (see discard.go).
 func (r *restoration) discardCopy(ctx context.Context, s Stream) error {
 	return streamDeletion{
 		client:            r.client,

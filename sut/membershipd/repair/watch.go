@@ -35,6 +35,12 @@ import (
 //	   If it is damaged, the reader stays blocked and the node stops (stop.go).
 //
 // A periodic search finds new blocks. It also checks for missing and empty files, which no gate can catch.
+//
+// The watch does not verify a load in these cases:
+//   - The block has no gate: no search has found it yet, or there is no file descriptor to spare.
+//   - The block was verified within checkValidFor, and its file has not changed since.
+//   - The block was skipped at startup, and faststart.go verifies it when the server first opens it.
+//   - check cannot find the block's stream on disk.
 
 const (
 	watchInterval     = time.Second          // between searches for new blocks
@@ -46,7 +52,7 @@ const (
 	maxPinned         = 256 << 20            // total bytes of pinned block caches
 )
 
-// A watch keeps the running server from loading a block that has not just been verified.
+// A watch verifies blocks before the running server loads them.
 type watch struct {
 	*Guard
 	leadership *leadership.Owner

@@ -23,8 +23,13 @@ import (
 //     restart. Votes from empty logs elect it only if every peer that it knows of has voted,
 //     including the removed one.
 //
-// Changing the membership without a quorum bypasses Raft's safety rules, so each repair first asks the
-// other nodes whether it is safe.
+// There are three repairs:
+//   - evictStrayVoters removes the stray voters from this node's list of voters.
+//   - countEmptyVotes lets the votes from empty logs count, where the server would refuse that removal.
+//   - admitJoiningPeer handles a different cause: the peer with the newest log may not campaign, because it counts as
+//     still joining.
+//
+// The repairs bypass Raft's safety rules, so each first asks the other nodes whether it is safe.
 //
 // The assignment monitor (assignments.go) runs these repairs for each local asset, that is, stream or consumer. An
 // asset's Peers are those that the meta group has assigned, whereas its Raft node has its own list of voters.

@@ -21,8 +21,11 @@ import (
 // it has applied its logs up to the watermark, and returns its own watermark for the next request. Otherwise a replica
 // that merely lags would seem to lack messages, and would be resynced.
 //
-// The kinds of request, called verbs, are described in protocol.go. A finding is a confirmed difference between the
-// local replica and its peers.
+// The kinds of request, called verbs, are described in protocol.go. verbLogMatch, verbFetch and verbChoose compare no
+// replicas, so they neither wait for a watermark nor return one.
+//
+// A finding is a confirmed difference between the local replica and its peers, and to resync a replica is to replace
+// its contents. A log has forked if it has committed entries that its leader lacks (fork.go).
 
 const (
 	// applyTimeout is how long to wait for a lagging replica that makes no progress.
@@ -89,7 +92,7 @@ func (c *Comparer) handleSurvey(r *replica, brief bool) (response, error) {
 	c.withLock(func() {
 		resp.Chosen = r.chosenByOperator
 		resp.Differs = r.finding != nil || len(r.suspectSeqs) > 0
-		resp.Outvoted = r.finding != nil && r.finding.fenceIsFinal
+		resp.Outvoted = r.finding != nil && r.finding.fenceIsFinal // it has lost a vote, and is kept from leading
 	})
 	return resp, err
 }
@@ -164,8 +167,8 @@ func (r *replica) removingConsumers() []seam.Member {
 
 // waitForWatermark waits until the replica has applied all relevant logs up to mark, and reports whether it has.
 //
-// A stream does not wait for consumers that have no leader. After a start, probation keeps them from electing one
-// until the stream has been compared, so the wait would be circular.
+// A stream does not wait for consumers that have no leader. After a start, package probation keeps them from electing
+// one until the stream has been compared, so the wait would be circular.
 func (c *Comparer) waitForWatermark(ctx context.Context, r *replica, mark watermark) bool {
 	if len(mark.Commits) == 0 {
 		return true

@@ -32,6 +32,10 @@ import (
 // checksum of a live message, or a marker for one that is absent, expiring or acknowledged. A replica that lacks a
 // message also gives evidence: whether it has removed the message, has provably lost it, or has never seen it. The
 // replicas then vote on each difference (vote.go).
+//
+// An outvoted replica is later resynced, which replaces its contents. Messages that only it has are first quarantined,
+// that is, saved in a file for the operator. A replica that has just returned is on probation: it is kept from serving
+// until it has been compared.
 
 // A round is one comparison of a group's replicas, run by the local replica r. Replicas are identified by their
 // index in nodes.
@@ -44,7 +48,7 @@ type round struct {
 	self        int        // the local replica's index in nodes
 	surveys     []response // by replica
 	after       watermark  // Raft commit indexes and a time that cover all responses so far
-	background  bool       // the round belongs to the content scan; see request.Background
+	background  bool       // the round belongs to the background scan of all messages (scan.go)
 	requiredEnd uint64     // if the surveyed ends differed, the end that all must have reached by the next read; else 0
 
 	hasOldNode      bool // some node is up but takes no requests, as with a release before 0.4.0
@@ -240,7 +244,8 @@ func (rd *round) comparePage(ctx context.Context, seqs *seqset.Set) (cost int64,
 	if err == nil {
 		err = rd.allowEvictions(ctx, lacking) // messages may have been evicted since the survey
 	}
-	// The second read. Only streams give evidence. The nodes bucket needs none, because it is rewritten every second.
+	// The second read. Only streams give evidence. The bucket that lists the nodes needs none: every node rewrites it
+	// each second, so a lost message there is harmless.
 	wantEvidence := rd.r.isStream() && !rd.r.isNodesBucket()
 	for err == nil && len(differing) > 0 {
 		_, err = rd.readPage(ctx, &differing, wantEvidence, func(seq uint64, digests []uint64, ev evidenceList) {
@@ -270,7 +275,8 @@ func (rd *round) classify(seq uint64, digests []uint64, ev evidenceList) {
 	case !rd.mayRemove(digests): // too few replicas have removed it
 	case rd.awaitsRemoval(digests[rd.self]):
 		rd.missedRemovals.Add(seq, seq)
-		// Only a replica on probation quarantines it. Any other replica has been serving the message.
+		// A consumer may have skipped the message on the replica that lost it, so it is quarantined before its removal.
+		// That applies only on probation: any other replica has been serving the message.
 		if lost && digests[rd.self] == digestAcked && rd.c.onProbation(rd.r) {
 			rd.maybeSkippedSeqs.Add(seq, seq)
 		}

@@ -28,7 +28,9 @@ import (
 //	release:    the stream leader resumes writes
 //
 // Without the barrier, a replica that applies a higher max_msgs late evicts messages that its peers keep. An edit is
-// risky if it could lose messages in this way, and is refused if the hold or the checkpoint fails.
+// risky if it could lose messages in this way, and is refused if the hold or the checkpoint fails. It may proceed
+// without the hold in two cases: if no majority of the replicas is running (see hold), and if one of the stream's nodes
+// runs a version without the barrier (see retry).
 
 // A round is retried so that it can outlast an election or a write backlog, but only briefly, so that the client gets
 // a response before its request times out.

@@ -16,8 +16,8 @@ import (
 //
 // At startup, the snapshot and the tail of the Raft log show which messages should exist. A message that the
 // store lacks is accounted for if the mark, a tombstone or a log entry records its removal. Any other message
-// is either "unseen", if it could have been removed without a trace, or "lost". Package absence keeps both
-// sets.
+// is either "unseen", if it could have been removed without a trace, or "lost". Both sets are kept in the replica's
+// absence record (package absence).
 //
 // The tail is the part of the log after the snapshot, with one step per entry (tail.go). A block is one of the
 // store's message files, and a tombstone is a record in it that marks a message as removed. The mark is a small
@@ -103,8 +103,9 @@ func (t *raftLogTail) removedSeqs() (exactly seqset.Set, upTo uint64) {
 	return seqset.Union(exactly), upTo
 }
 
-// recordMissing adds the missing messages to the replica's absence record. It must be called before the
-// snapshot is moved, because the new snapshot describes the store as it is and would hide the loss.
+// recordMissing adds the missing messages to the replica's absence record. It must be called before the Raft snapshot
+// is moved past the applied entries of the tail (skip.go), because the new snapshot describes the store as it is and
+// would hide the loss.
 func (r *trackedReplica) recordMissing(t *raftLogTail, cfg server.StreamConfig, markedFirstSeq uint64,
 	log *slog.Logger) error {
 	lost, unseen, err := t.findMissing(r.recorder.store, r.recorder.appender, cfg, markedFirstSeq)
@@ -116,7 +117,7 @@ func (r *trackedReplica) recordMissing(t *raftLogTail, cfg server.StreamConfig, 
 	if len(lost) > 0 {
 		log.Warn("the store lacks messages that its Raft log shows: the other replicas will be asked",
 			"from", lost[0].First, "to", lost[len(lost)-1].Last)
-	} else if len(t.steps) == 0 { // the snapshot will not move, so there is no need to save
+	} else if len(t.steps) == 0 { // without a tail the snapshot stays as it is, so there is no need to save
 		return nil
 	}
 	return r.absences.Save()

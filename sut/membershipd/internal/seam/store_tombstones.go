@@ -38,8 +38,8 @@ func (a *Appender) BeforePeriodicSync(f func()) {
 	})
 }
 
-// CompactHeads compacts the blocks whose files may begin with a removed message whose tombstone the next periodic sync
-// would drop. It reports whether it compacted any.
+// CompactHeads compacts the blocks whose head, the part of the file before the first live message, may hold a removed
+// message whose tombstone the next periodic sync would drop. It reports whether it compacted any.
 //
 // The periodic sync compacts sparse blocks, and keeps a tombstone only if its message lies between two live messages of
 // a block. But a removed message before a block's first live message can still be in that block's file, and without its
@@ -111,7 +111,9 @@ func (a *Appender) compactIfDirty(block *msgBlock) (compacted bool, err error) {
 	a.withBlock(block, func(block *msgBlock) {
 		live := *blockBytes.of(block)
 		sizeKnown := ensureRawBytesLoaded(block) == nil
-		if sizeKnown && a.mayExceed(block, live) && live != *blockCompactedBytes.of(block) {
+		mayHaveDeadRecords := sizeKnown && a.mayExceed(block, live) // the file may hold more than the live messages
+		// blockCompactedBytes is the size of the live messages after the last compaction.
+		if mayHaveDeadRecords && live != *blockCompactedBytes.of(block) {
 			compacted, err = true, compactBlock(block, keepAllTombstones, nil)
 		}
 	})
