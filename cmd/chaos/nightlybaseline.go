@@ -19,9 +19,10 @@ import (
 )
 
 // This file implements the search of a nightly run (--explore), and the choice of the next baseline. The baseline is
-// the last build that passed a whole nightly run. The search runs random faults in the simulation, and saves each
-// failure as a finding. Its corpus, the runs that later searches start from, is carried over from one nightly run to
-// the next. Each shard (one machine's part of the run) searches separately, and the report merges the results.
+// the last build that passed a whole nightly run; to admit a build is to make it the baseline. The search runs random
+// faults in the simulation, and saves each failure as a finding. Its corpus, the runs that later searches start from,
+// is carried over from one nightly run to the next. Each shard (one machine's part of the run) searches separately, and
+// the report merges the results.
 
 const (
 	explorationFolder = "exploration" // in --out, and in the directory of each shard
@@ -59,8 +60,9 @@ func (n *nightlyRun) explore(ctx context.Context, shardDir string, seed uint64) 
 	return err
 }
 
-// mergeExplorations merges the searches of all shards and checks the result. It returns the version of the build
-// that passed the search, or "" if the search failed or did not run.
+// mergeExplorations merges the searches of all shards and checks the result. It returns the version of the build that
+// passed the search, or "" if the search failed or did not run. A missing search, or one without an earlier build to
+// compare with, is an error only if the policy requires a baseline (requireBaseline).
 func (n *nightlyRun) mergeExplorations(shards []string) (version string, _ error) {
 	var parts []string
 	for _, shard := range shards {
@@ -93,8 +95,8 @@ func (n *nightlyRun) mergeExplorations(shards []string) (version string, _ error
 }
 
 // admit makes the explored version the next baseline in record, provided that the whole run passed, including the
-// deploy gate, and that the version can be built again from a commit or from the source embedded in chaos. It
-// returns a line that describes the decision.
+// deploy gate (the release policy of 'chaos gate'), and that the version can be built again from a commit or from the
+// source embedded in chaos. It returns a line that describes the decision.
 func (n *nightlyRun) admit(record *nightly.History, m reports.Matrix, explored string) (string, error) {
 	build, gated := n.gatedBuild(m, explored)
 	embedded, _ := program.SourceVersion(unibus.Source) // "" on error, which matches no explored version
@@ -122,7 +124,8 @@ func (n *nightlyRun) admit(record *nightly.History, m reports.Matrix, explored s
 	return "admitted: the next baseline is " + record.Baseline(), nil
 }
 
-// gatedBuild returns the build with the given version, and reports whether the deploy gate was applied to it.
+// gatedBuild returns the build with the given version, and reports whether the deploy gate was applied to it. The
+// report m has a column for each entry of n.plan, with one proof (the verdicts and evidence) for each scenario.
 func (n *nightlyRun) gatedBuild(m reports.Matrix, version string) (_ reports.Build, gated bool) {
 	for i, c := range n.plan {
 		proofs := m.Columns[i].Proofs

@@ -73,6 +73,7 @@ func (p *project) likelihoodOf(s service) clientLikelihood {
 	if !hasAddress && (slices.Contains(s.protocols, overMQTT) || slices.Contains(s.protocols, overWebSocket)) {
 		return noEvidence // MQTT or WebSocket use would explain a depends_on
 	}
+	// code.usesNATS is weak evidence: any mention of NATS or port 4222. code.importsNATS needs an import of a client.
 	code := p.codeEvidenceOf(s)
 	hasBareHost := slices.ContainsFunc(p.servers, s.hasHost) // as in NATS_HOST=nats
 	if p.dependsOnServer(s) {
@@ -85,6 +86,7 @@ func (p *project) likelihoodOf(s service) clientLikelihood {
 		}
 		return likelyClient
 	}
+	// Without a depends_on, only the configuration and the code can show that s is a client.
 	switch {
 	case hasBareHost && !hasAddress:
 		return likelyClient
@@ -105,7 +107,7 @@ func (p *project) hasOwnAddress(s service) bool {
 		return other.name != s.name && shareAny(envFilesOf(s.spec), envFilesOf(other.spec))
 	})
 	if sharesFile {
-		s.env = p.source.OwnEnvironment(s.name)
+		s.env = p.source.OwnEnvironment(s.name) // only its 'environment' key; s is a copy
 	}
 	return slices.Contains(p.protocolsOf(s), overNATS)
 }
@@ -156,8 +158,8 @@ func (p *project) codePaths(s service) (paths []string) {
 		}
 	}
 	if b := s.spec.Build; b != nil {
-		if own := filepath.Dir(dockerfileOf(b)); own != b.Context && p.codeIndex.scan(own).hasSource {
-			return []string{own} // one of several programs in the context
+		if dir := filepath.Dir(dockerfileOf(b)); dir != b.Context && p.codeIndex.scan(dir).hasSource {
+			return []string{dir} // the Dockerfile lies next to one of several programs in the build context
 		}
 		paths = slices.Clone(s.copiedPaths) // what the Dockerfile copies into the image
 		// If the image copies only something that is built beforehand, the source may be anywhere in the context.

@@ -24,12 +24,12 @@ import (
 // become to-do notes, not errors.
 func (d *Draft) Write() (Report, error) {
 	d.applyDefaults()
-	yours := d.sections()
-	// d.supportDir keeps its write errors for this check.
+	sections := d.sections()
+	// d.supportDir is the folder for the other generated files, such as secrets.env. It collects its write errors.
 	if d.supportDir.err != nil {
 		return Report{}, fmt.Errorf("write the files of the experiment: %w", d.supportDir.err)
 	}
-	if err := d.create(yours); err != nil {
+	if err := d.create(sections); err != nil {
 		return Report{}, fmt.Errorf("write the experiment: %w", err)
 	}
 	if err := d.check(); err != nil {
@@ -57,13 +57,13 @@ func (d *Draft) Write() (Report, error) {
 }
 
 // create writes the experiment file. It fails instead of overwriting an existing file.
-func (d *Draft) create(yours experiment.Yours) error {
+func (d *Draft) create(sections experiment.Yours) error {
 	var b bytes.Buffer
-	if err := experiment.Template(&b, yours); err != nil {
+	if err := experiment.Template(&b, sections); err != nil {
 		return err
 	}
 	text := b.Bytes()
-	if d.provisional { // the sources lack something, so the next 'chaos init' may replace this file
+	if d.provisional { // a discovered file lacks something, so the next 'chaos init' may replace this file
 		text = withProvisionalMark(text, d.supportDir.dir)
 	}
 	f, err := os.OpenFile(d.path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
@@ -88,7 +88,8 @@ func (d *Draft) check() error {
 	return d.Check(f) // the caller's further validation, for an experiment with Compose services
 }
 
-// applyDefaults fills in defaults for the cluster and the release, and reports what no source provided.
+// applyDefaults fills in defaults for the cluster and the release, and adds a note for each thing that was not
+// discovered.
 func (d *Draft) applyDefaults() {
 	if len(d.sites) == 0 {
 		d.note(NotFound, "a NATS server in any Compose file, Kubernetes manifest or configuration file; "+
@@ -115,14 +116,15 @@ func (d *Draft) hasApps() bool {
 	return d.App != "" || d.application.Compose != nil || len(d.application.Apps) > 0
 }
 
-// sections renders the YAML fragments for the experiment template.
+// sections renders the YAML fragments that replace the examples in the experiment template. It also writes secrets.env,
+// if that file is needed.
 func (d *Draft) sections() experiment.Yours {
 	yours := experiment.Yours{App: d.App, Cluster: encodeKey("cluster", d.clusterSection())}
 	if d.App == "" && d.hasApps() { // d.App is the command line from --app, which overrides discovered applications
 		yours.Apps = encode(d.application) + d.application.suggestions
 		yours.Unjudged = strings.Join(d.application.uncheckedServices, ", ")
 	}
-	if d.App != "" {
+	if d.App != "" { // yours.App has only the command line, so a restart policy needs the long form of 'app'
 		if policy := d.inheritPolicy("the application", d.restarts); policy != "" {
 			yours.Apps = encodeKey("app", app{Run: d.App, Restart: policy})
 		}
