@@ -59,8 +59,8 @@ type crash struct {
 	// watcher's error, until it is healed.
 	stateBeforeKill map[cluster.NodeID]cluster.State
 
-	// awaited holds the victims that have not crashed in time. It no longer shrinks once the deadline has passed,
-	// so Overdue still reports a victim that crashed late, even after Heal.
+	// awaited holds the victims that have not crashed yet. It no longer shrinks once the deadline has passed, so Overdue
+	// still reports a victim that crashed late, even after Heal.
 	awaited        map[cluster.NodeID]bool
 	deadlinePassed bool
 }
@@ -123,7 +123,7 @@ func (f *crash) Inject(ctx context.Context, c cluster.Cluster) error {
 	defer f.mu.Unlock()
 	// With 'within: 0s' there is no deadline until Heal.
 	f.deadlinePassed = f.crashTimeout > 0
-	return ctx.Err() // the probe tells whether the daemons have crashed
+	return ctx.Err()
 }
 
 // startWatchers marks every victim as awaited, and starts a goroutine that watches its trap. The watchers outlive ctx,
@@ -218,7 +218,7 @@ func (f *crash) killDaemon(ctx context.Context, n cluster.Node, d cluster.DiskFa
 			_, err = power.PowerFail(ctx, cluster.PowerLoss{Seed: f.trapOf(n.ID()).Seed, KeepPercent: f.trap.KeepPercent})
 		}
 	default:
-		err = signalAndWait(ctx, n, syscall.SIGKILL, func() {})
+		err = signalAndWait(ctx, n, syscall.SIGKILL, func() {} /* nothing to do before the signal */)
 	}
 	return s, errors.Join(err, d.ClearDiskFault(ctx, f.Name()))
 }
@@ -282,7 +282,8 @@ func (f *crash) InForce(ctx context.Context, c cluster.Cluster) (Observation, er
 }
 
 // probe measures how far the fault is present on n: not at all (the default), partially if the trap is armed but the
-// daemon has not ended, and fully once the daemon has crashed.
+// daemon has not ended, and fully once the daemon has crashed. With 'within: 0s', an armed trap counts as fully
+// present.
 func (f *crash) probe(ctx context.Context, n cluster.Node) (finding, error) {
 	d, err := diskOf(n)
 	if err != nil {

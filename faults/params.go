@@ -19,8 +19,9 @@ import (
 // parameters of the struct defaults. For each step that uses the fault, build then receives the decoded arguments and
 // returns a Constructor, which creates the fault for its victims, the target nodes.
 
-// withParams sets d's Params and Make for parameters of type P. Make decodes a step's arguments
-// over a copy of defaults and passes the result to build.
+// withParams sets d's Params and Make for parameters of type P. Make decodes a step's arguments over a copy of defaults
+// and passes the result to build, together with the Call, which has the step's target and seed. For a fault on nodes,
+// use params, which adds the naming and the victims.
 func withParams[P any](d Definition, defaults P, build func(P, Call) (Fault, error)) Definition {
 	d.Params = reflect.TypeFor[P]()
 	d.parameters = describeParams(reflect.ValueOf(defaults))
@@ -45,11 +46,12 @@ func (d Definition) withParamSet(p paramSet) Definition { return p(d) }
 func params[P any](defaults P, build func(name string, p P, c Call) (Constructor, error)) paramSet {
 	return func(d Definition) Definition {
 		return withParams(d, defaults, func(p P, c Call) (Fault, error) {
-			fault, err := build(d.Name+formatNonDefaults(reflect.ValueOf(p), reflect.ValueOf(defaults)), p, c)
+			name := d.Name + formatNonDefaults(reflect.ValueOf(p), reflect.ValueOf(defaults))
+			newFault, err := build(name, p, c)
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", d.Name, err)
 			}
-			return fault(c.Victims...), nil
+			return newFault(c.Victims...), nil
 		})
 	}
 }
@@ -78,7 +80,7 @@ func formatNonDefaults(p, defaults reflect.Value) string {
 	if len(pairs) == 0 {
 		return ""
 	}
-	// Checkers extract a fault's kind from the text between a space and a bracket, so escape both.
+	// Checkers parse the recorded name, and take the fault's kind from between a space and a "[", so escape both.
 	return "(" + strings.NewReplacer(" ", "%20", "[", "%5B").Replace(strings.Join(pairs, ",")) + ")"
 }
 
@@ -124,7 +126,7 @@ func (d Definition) decode(args json.RawMessage, into any) error {
 		one := json.NewDecoder(bytes.NewReader(fmt.Appendf(nil, "{%q:%s}", key, given[key])))
 		one.DisallowUnknownFields()
 		err := one.Decode(into)
-		if wrong := new(json.UnmarshalTypeError); errors.As(err, &wrong) && wrong.Field == key {
+		if typeErr := new(json.UnmarshalTypeError); errors.As(err, &typeErr) && typeErr.Field == key {
 			doc := d.parameters[slices.Index(names, key)].Doc
 			return fmt.Errorf("%s of %s cannot be %s (%s)", key, d.Name, given[key], doc)
 		}
