@@ -46,19 +46,19 @@ const Reconnection = time.Duration(semantics.Reconnection)
 func (Replies) Name() string { return "replies" }
 
 func (c Replies) judge(h *history.History) (judgement, error) {
-	none := newViolation(CodeNoAnswer, promiseRequest, "requests to %s got no answer while no fault was active",
+	noReply := newViolation(CodeNoAnswer, promiseRequest, "requests to %s got no answer while no fault was active",
 		c.Target)
-	twice := newViolation(CodeTooOften, promiseRequest, "requests to %s got two answers", c.Target)
-	wrong := newViolation(CodeWrongAnswer, promiseReply, "answers from %s belong to another request", c.Target)
-	answers := map[string]int{}
-	served := map[string]string{}
+	duplicate := newViolation(CodeTooOften, promiseRequest, "requests to %s got two answers", c.Target)
+	misdirected := newViolation(CodeWrongAnswer, promiseReply, "answers from %s belong to another request", c.Target)
+	answers := map[string]int{}   // the number of replies, by request ID
+	served := map[string]string{} // describes the responder that got the request, by request ID
 	for i := range h.Deliveries {
 		switch d := &h.Deliveries[i]; {
 		case d.Target != c.Target:
 		case d.Kind == KindRequest:
 			served[d.Key] = fmt.Sprintf("%s at %s received it and answered", d.Client, orDash(d.Node))
 		case d.Kind == KindAnswer && d.Key != d.Value:
-			wrong.add(atTime(d.At), "%s received %q as the answer to %q", d.Client, d.Value, d.Key)
+			misdirected.add(atTime(d.At), "%s received %q as the answer to %q", d.Client, d.Value, d.Key)
 		case d.Kind == KindAnswer:
 			answers[d.Key]++
 		}
@@ -76,31 +76,31 @@ func (c Replies) judge(h *history.History) (judgement, error) {
 		if !isUndisturbed(op) {
 			continue
 		}
-		none.total++ // the number of requests that were checked
+		noReply.total++ // the number of requests that were checked
 		switch {
 		case n == 0:
-			none.add(atOps(op), "%s sent %q through %s (%s); %s", op.Client, requestID, orDash(op.Node), orDash(op.Err),
+			noReply.add(atOps(op), "%s sent %q through %s (%s); %s", op.Client, requestID, orDash(op.Node), orDash(op.Err),
 				cmp.Or(served[requestID], "no responder received it"))
 		case n > 1:
-			twice.add(atOps(op), "%q of %s got %d answers", requestID, op.Client, n)
+			duplicate.add(atOps(op), "%q of %s got %d answers", requestID, op.Client, n)
 		}
 	}
 	return judgement{
-		figures:    []Figure{count("requests", sent), count("judged", none.total), count("unanswered", unanswered)},
-		violations: []*violation{wrong, none, twice},
-		whyInconclusive: tooFew(CodeTooFewOps, none.total, max(c.MinOps, 1),
+		figures:    []Figure{count("requests", sent), count("judged", noReply.total), count("unanswered", unanswered)},
+		violations: []*violation{misdirected, noReply, duplicate},
+		whyInconclusive: tooFew(CodeTooFewOps, noReply.total, max(c.MinOps, 1),
 			"requests to %s were sent while no fault was active", c.Target),
 		passReason: fmt.Sprintf(
-			"All %d requests to %s that no fault overlapped got exactly one reply. Of the other %d, %d got none.", none.total,
-			c.Target, sent-none.total, unanswered),
+			"All %d requests to %s that no fault overlapped got exactly one reply. Of the other %d, %d got none.",
+			noReply.total, c.Target, sent-noReply.total, unanswered),
 	}, nil
 }
 
 // undisturbedFilter returns a predicate for the completed operations that overlap no disturbance. A disturbance
 // lasts until the cluster has converged again, plus [Reconnection].
 func undisturbedFilter(h *history.History) func(op *history.Op) bool {
-	// began is the first invocation. A disturbance that converged before it is ignored, without the
-	// allowance for reconnection.
+	// began is when the first operation was sent. A disturbance is ignored if the cluster had converged by then, even if
+	// that was less than Reconnection earlier.
 	var began int64 = math.MaxInt64
 	for i := range h.Ops {
 		began = min(began, h.Ops[i].Invoke)
@@ -169,10 +169,10 @@ func (c Replies) corruptions() []Corruption {
 
 // judged returns a predicate for the replies that the checker requires.
 func (c Replies) judged(h *history.History) func(d *history.Delivery) bool {
-	judged := undisturbedFilter(h)
+	isUndisturbed := undisturbedFilter(h)
 	ids := map[string]bool{}
 	for op := range operations(h, c.Target, history.Request) {
-		ids[op.Value] = judged(op)
+		ids[op.Value] = isUndisturbed(op)
 	}
 	return func(d *history.Delivery) bool { return d.Kind == KindAnswer && ids[d.Key] }
 }

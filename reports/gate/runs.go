@@ -13,9 +13,10 @@ import (
 	"github.com/unibus/unibus/reports"
 )
 
-// This file chooses which run of an output folder the gate evaluates. The choice depends on what each run planned,
-// never on its result. For example, rerunning one scenario after a full run leaves the full run as the judged run. But
-// a newer full run is chosen even if it failed or was killed, so the gate cannot fall back to an older pass.
+// This file chooses which run of an output folder the gate evaluates: the judged run. The choice depends on what each
+// run planned, never on its result. For example, rerunning one scenario after a full run leaves the full run as the
+// judged run. But a newer full run is chosen even if it failed or was killed, so the gate cannot fall back to an older
+// pass.
 //
 // The gate decides whether a build may be released, according to a Policy. Each execution of a scenario (an
 // attempt) leaves a bundle, a folder with its evidence and verdict. An output folder has the latest bundles at its
@@ -33,8 +34,9 @@ type Choice struct {
 	resumeCommands []string // commands that would finish an interrupted run
 }
 
-// Choose is like [Expand], but selects one run from each folder that has several. It selects the newest run that
-// planned everything the policy requires, whatever its result. If there is no such run, it selects the newest run.
+// Choose lists the bundles in args like [Expand], but selects one run from each folder that has several. It selects the
+// newest run that planned everything the policy requires, whatever its result. If there is no such run, it selects the
+// newest run.
 func (g Gate) Choose(args []string) (Choice, error) {
 	var c Choice
 	for _, arg := range args {
@@ -51,14 +53,14 @@ func (g Gate) Choose(args []string) (Choice, error) {
 func (g Gate) chooseFrom(c *Choice, folder string) error {
 	runs, runsErr := reports.Runs(folder)
 	if len(runs) > 0 {
-		if err := checkListed(folder); err != nil {
+		if err := checkListed(folder); err != nil { // every bundle in the folder's index must be present
 			return err
 		}
 		g.chooseRecorded(c, folder, runs)
 		return nil
 	}
-	// The folder has no run records. Expand lists its bundles, and an error from Expand takes precedence over
-	// runsErr.
+	// The folder has no readable run records (in reports.RunsFolder). Expand lists its bundles, and an error from Expand
+	// takes precedence over runsErr.
 	dirs, err := Expand([]string{folder})
 	if err != nil {
 		return err
@@ -75,7 +77,7 @@ func (g Gate) chooseFrom(c *Choice, folder string) error {
 
 // chooseRecorded adds the judged run to c, for a folder that has run records. runs must be sorted newest first.
 func (g Gate) chooseRecorded(c *Choice, folder string, runs []reports.Run) {
-	chosen := g.renamedPolicy().newestPlanned(runs)
+	chosen := g.renamedPolicy().newestPlanned(runs) // renamedPolicy translates outdated scenario names
 	run := runs[chosen]
 	c.Dirs = append(c.Dirs, run.Bundles()...)
 	c.runID = run.Info.ID
@@ -163,7 +165,7 @@ func outputFolders(args []string) []string {
 			folder = filepath.Join(folder, "..")
 		}
 		abs, err := filepath.Abs(folder)
-		if err == nil && filepath.Base(filepath.Dir(abs)) == reports.RunsFolder {
+		if err == nil && filepath.Base(filepath.Dir(abs)) == reports.RunsFolder { // the folder of an earlier run
 			folder = filepath.Join(folder, "..", "..")
 		}
 		// A bundle that was copied on its own can be anywhere, and the folders next to it are unrelated.

@@ -8,16 +8,13 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// This file finds consumers and watchers that the application stopped or paused although a rule needs
-// them.
+// This file finds readers (consumers and watchers) that the application stopped or paused although a rule needs them.
+// A rule is the user's statement that each message on the subjects Each (a cause) leads to a message on LeadsTo (its
+// effect) with the same key, such as an invoice for each order number.
 //
-// For example, a worker stops its consumer at the first failed publish. Later orders stay pending, so
-// they look like a backlog, and the stop looks like a live view being closed. Only the rule tells the
-// cases apart: the reader's messages had effects, and no later cause has one. It does not matter when
-// or how the reader was stopped.
-//
-// A rule is the user's statement that each message of one kind (a cause) leads to a message of another kind (its
-// effect) with the same key, such as an invoice for each order number. A reader is a consumer or watcher.
+// For example, a worker stops its consumer at the first failed publish. Later orders stay pending, so they look like a
+// backlog, and the stop looks as harmless as closing a dashboard. Only the rule tells the cases apart: the reader's
+// messages had effects, and no later cause has one. It does not matter when or how the reader was stopped.
 
 // abandonedReaders returns evidence for each stopped or paused reader after which the rule's effects
 // ceased.
@@ -64,13 +61,14 @@ func (r *Run) haltedAt(rd *reader) int64 {
 		return stop.At
 	}
 	pause := r.lastPause(consumerOf(rd.lastDelivery))
+	// A pause counts if it outlasted the last delivery, and ended too late for a fault-free grace period to follow.
 	if pause.To > rd.lastDelivery.At && !r.hadGracePeriod(pause.To, r.end) {
 		return pause.From
 	}
 	return 0
 }
 
-// lastEffectOf returns when the last of the causes that rd received first led to an effect, or 0.
+// lastEffectOf returns the latest time at which a cause that rd received had its first effect, or 0 if none had one.
 func (e *ruleCheck) lastEffectOf(rd *reader) (at int64) {
 	id, _ := e.readerOf(rd.lastDelivery)
 	for _, delivered := range e.records(history.AppDeliver) {
@@ -89,7 +87,7 @@ func (e *ruleCheck) lastEffectOf(rd *reader) (at int64) {
 // unreadCause is a stored cause that a stopped reader did not get to.
 type unreadCause struct {
 	message *traffic
-	chain   *chain
+	chain   *chain // the causes and effects with the message's key
 }
 
 // causesLeftBy returns the stored causes beyond a reader's last delivery, in stream order. It returns
@@ -115,8 +113,8 @@ func (e *ruleCheck) causesLeftBy(rd *reader) (left []unreadCause) {
 	return left
 }
 
-// awaitsOtherReader reports whether a running reader has the cause in its backlog or in progress. The
-// stopped reader may then have been a live view that was ahead of a slow worker.
+// awaitsOtherReader reports whether a running reader has the cause in its backlog or in progress. The stopped reader
+// may then have been a mere viewer, such as a dashboard, that was ahead of a slow worker.
 func (e *ruleCheck) awaitsOtherReader(cause unreadCause, running map[readerID]*reader) bool {
 	m := cause.message
 	for _, rd := range running {

@@ -12,8 +12,9 @@ import (
 // This file finds the probable reason why an instance (one replica of the user's application) exited by itself, so
 // that package cause can link the exit to a fault and suggest a fix. It decides no verdict; restarts.go does that.
 //
-// It reads the instance's records: its starts, exits, log lines and NATS traffic. In them it looks for a setback,
-// which is a failed publish or a lost connection that the process did not recover from.
+// It reads the instance's records: its starts, exits, log lines and NATS traffic. In them it looks for a setback, which
+// is a failed publish or a lost connection that the process did not recover from. A process is one execution of an
+// instance, and its work is what shows progress: a delivery, a response, a message get or a successful publish.
 
 // An Exit describes an instance that exited by itself. The exits of a crash loop form a single Exit.
 type Exit struct {
@@ -152,34 +153,35 @@ func unansweredAt(x *traffic, at int64) bool {
 // since the process last completed work, at workedAt. Failing that, it returns a recent failed publish
 // that was never retried successfully, or nil.
 //
-// It walks backwards, so first ends up as the earliest match, and a retry is seen before the attempt that failed.
+// It walks backwards, so that a retry is seen before the attempt that failed.
 func findSetback(records []*traffic, workedAt, end int64) *traffic {
-	var first, givenUp *traffic
+	var earliest, abandonedPublish *traffic
 	succeededLater := map[content]bool{}
 	recovered := false
 	for _, x := range slices.Backward(records) {
-		recent := end-x.At <= semantics.AppAftermath
+		recent := end-x.At <= semantics.AppAftermath // the time that elections and reconnects may take
 		message := content{subject: x.Subject, key: x.MsgID, digest: payloadDigest(x)}
+		// A publish may still have been waiting for its ack if nothing failed it and it was sent just before the exit.
 		inFlight := x.Outcome != history.Failed && x.Fault == "" && end-x.At < slowAckThreshold
 		switch {
 		case x.Kind == history.AppConnect:
-			recovered = !recent // a connection from long before the exit makes up for earlier disconnects
+			recovered = !recent // a process that reconnected long before its exit has recovered from earlier disconnects
 		case x.Kind == history.AppDisconnect:
 			if x.By != history.ByApplication && x.At >= workedAt && !recovered {
-				first = x
+				earliest = x
 			}
 		case x.Kind != history.AppPublish:
 		case !unansweredAt(x, end):
 			succeededLater[message] = true
 		case inFlight: // the exit cut it short
 		case x.At >= workedAt:
-			first = x
-		case recent && givenUp == nil && !succeededLater[message]:
-			givenUp = x
+			earliest = x
+		case recent && abandonedPublish == nil && !succeededLater[message]:
+			abandonedPublish = x
 		}
 	}
-	if first == nil {
-		return givenUp
+	if earliest == nil {
+		return abandonedPublish
 	}
-	return first
+	return earliest
 }

@@ -15,7 +15,8 @@ import (
 
 // This file finds messages that a stream stored and the application skipped, although it had to process them. The user
 // states that duty as a rule: each message on the subjects Each (a cause) leads to a message on LeadsTo (its effect). A
-// worker is an instance of the application that turns causes into effects.
+// worker is an instance (replica) of the application that turns causes into effects. The input is a list of records
+// (type traffic), one for each publish, delivery, ack or request that a proxy saw.
 //
 // For example, a worker receives #1 to #20 and is killed. It restarts with a new consumer whose deliver policy is
 // "new", and receives #45 and later. No delivery shows #21 to #44, so the check starts from the stored messages.
@@ -68,12 +69,12 @@ type skip struct {
 // skipFinder knows how far the application has read the streams of one rule's causes.
 type skipFinder struct {
 	*Run
-	workers      map[string]bool
+	workers      map[string]bool // by instance name
 	causeStreams map[string]bool // the streams that delivered a cause to a worker
 	selections   orderedMap[string, selection]
 	positions    orderedMap[consumer, position]
-	active       []consumer // the consumers that the application still used at the end
-	deletions    map[consumer]spans
+	active       []consumer         // the consumers that the application still used at the end
+	deletions    map[consumer]spans // when each consumer was deleted
 
 	readBack ReadBack
 	streams  map[string]*finalStream
@@ -93,7 +94,7 @@ func (e *ruleCheck) newSkipFinder(readBack ReadBack) *skipFinder {
 	for _, x := range e.records(history.AppConsumer, history.AppDeliver, history.AppAck, history.AppRequest) {
 		c := consumerOf(x)
 		switch {
-		case x.Instance == "": // the read-back
+		case x.Instance == "": // not from the application, as in the read-back
 		case x.Consumer != "":
 			states[c] = cmp.Or(x.State, states[c], e.consumers[c])
 			f.notePosition(x)
@@ -103,7 +104,7 @@ func (e *ruleCheck) newSkipFinder(readBack ReadBack) *skipFinder {
 			if states[c] != nil {
 				f.noteSelection(x, states[c].Subjects)
 			}
-		case x.Kind == history.AppDeliver && x.Filter != "":
+		case x.Kind == history.AppDeliver && x.Filter != "": // a core subscription
 			f.noteSelection(x, []string{x.Filter})
 		}
 	}
@@ -151,8 +152,8 @@ func (e *ruleCheck) workers() map[string]bool {
 	return readers
 }
 
-// consumerDeletions returns when consumers were deleted. It has the deletions that the application requested, and
-// those that showed when the application found a new consumer under an old name.
+// consumerDeletions returns when consumers were deleted. It includes the deletions that the application requested, and
+// those inferred from the application finding a new consumer under an old name.
 func (r *Run) consumerDeletions() map[consumer]spans {
 	deletions := map[consumer]spans{}
 	for _, x := range r.records(history.AppChange) {
@@ -201,13 +202,15 @@ func (f *skipFinder) find(c *chain) *skip {
 		return nil // without acks, nothing shows whether the worker lost the cause or ignored it
 	}
 	var droppedAt int64 // when the last worker that held the cause ended
-	refused := false    // a worker used up a delivery by itself, so the cause may be a poison message
-	messages := slices.Clip(c.stored)
+	// refused is set if a worker sent a nak, let the ack wait pass or exited by itself, as for a poison message.
+	refused := false
+	messages := slices.Clip(c.stored) // the stored copies of the cause, and below the deliveries that a worker dropped
 	for _, d := range c.deliveries {
 		if !f.workers[d.Instance] {
 			continue
 		}
 		process := f.processOf(d.traffic)
+		// d.answer is the worker's ack, nak or term, or nil. An ack or a term settles the delivery.
 		redeliveredUnsettled := d.redelivery != nil && !d.settled()
 		if redeliveredUnsettled && (d.answer != nil || process == f.processOf(d.redelivery.traffic)) {
 			refused = true // with a nak, or by letting the ack wait pass
@@ -338,7 +341,7 @@ func (s *skip) advance(sel *selection) {
 
 // storedAt returns the earliest time at which a message may have been stored, or 0 if that is unknown.
 func (f *skipFinder) storedAt(m *traffic) int64 {
-	if m.Kind != history.AppStored {
+	if m.Kind != history.AppStored { // AppStored is a record from the read-back, so its time is too late
 		return m.At
 	}
 	if stream := f.finalStreamOf(m.Stream); stream != nil && stream.entries[m.Seq] != nil {
@@ -405,7 +408,7 @@ func (f *skipFinder) whyUnproven(s *skip) string {
 		return "Whether it will still be delivered is unknown."
 	}
 	// An interest stream removes a message when no consumer wants it, which is a result of the skip.
-	// No limit can have removed the message before KeptUntil.
+	// Before KeptUntil, only consumers can have removed the message.
 	entry := stream.entries[s.message.Seq]
 	removedLater := entry != nil && entry.KeptUntil > s.movedPast.At &&
 		(stream.interest || entry.KeptUntil < semantics.Forever)

@@ -16,8 +16,9 @@ import (
 //
 // The checkers use the entries to decide whether a message was lost, duplicated or invented. Messages come from the
 // harness's test clients or from the user's application. The read-back is the harness's read of the whole stream at the
-// end of the run. A copy is a stream that mirrors or sources another stream, its origin. An incarnation is a stream's
-// lifetime between two resets, that is, deletions or rollbacks.
+// end of the run. A stream's origins are the streams that it mirrors or sources, each over one [Link], and a copy is a
+// message that came from an origin. An incarnation is a stream's lifetime between two resets, that is, deletions or
+// rollbacks.
 
 // Entry is one message that a stream stored, or may have stored.
 //
@@ -38,7 +39,7 @@ type Entry struct {
 	rollup      string      // the Nats-Rollup header in the read-back
 	AtMostOnce  bool        // no retry can have stored the message a second time
 
-	SurelyStored bool // the stream certainly stored the message or, as a copy, had to
+	SurelyStored bool // the stream certainly stored the message, or had to copy it from an origin
 	Unexplained  bool // a client saw the message, but no publish or origin explains it
 	InReadBack   bool // the message is in the read-back
 
@@ -106,7 +107,9 @@ func (s *Stream) Load(read ReadBackFunc) error {
 		return s.err
 	}
 	s.addSeen()
-	if s.App && len(s.resets()) == 0 { // this matches by sequence, which is ambiguous after a reset
+	// s.App marks the view of the stream that is built from the application's traffic. setTestMessageTimes matches
+	// messages by sequence, which is ambiguous after a reset.
+	if s.App && len(s.resets()) == 0 {
 		s.setTestMessageTimes()
 	}
 	s.sortEntries()
@@ -163,7 +166,7 @@ func (s *Stream) addMessage(value string, attempts []*history.Op) {
 		AtMostOnce: len(attempts) == 1,
 	}
 	for _, op := range attempts {
-		if op.NoID && op.Outcome == history.Unknown {
+		if op.NoID && op.Outcome == history.Unknown { // NoID: sent without a Nats-Msg-Id
 			e := template
 			e.Publish = op
 			s.add(&e)
@@ -203,8 +206,9 @@ func (e *Entry) knowsTTL() bool {
 	if e.Publish == nil {
 		return false
 	}
-	ackedAsDuplicate := e.Publish.Invoke == 0             // appWrite marks a duplicate ack this way
-	isSchedule := 0 < e.ttl && e.ttl < int64(time.Second) // may be removed at once, or stay
+	ackedAsDuplicate := e.Publish.Invoke == 0 // appWrite marks a duplicate ack this way
+	// A Nats-Schedule message is recorded with a TTL of 1 ns. It may be removed at once, or stay.
+	isSchedule := 0 < e.ttl && e.ttl < int64(time.Second)
 	return !ackedAsDuplicate && !isSchedule
 }
 
@@ -266,18 +270,18 @@ func (s *Stream) recordSighting(value, subject string, seq uint64, at int64) *En
 	return e
 }
 
-// entryWithoutSeq returns the first entry that has no sequence and may have the subject. Failing that, it
-// returns the first test message without a sequence, or nil.
-func entryWithoutSeq(entries []*Entry, subject string) (other *Entry) {
+// entryWithoutSeq returns the first entry that has no sequence and may have the subject. Failing that, it returns the
+// first entry without a sequence whose message a test client sent, or nil.
+func entryWithoutSeq(entries []*Entry, subject string) (fallback *Entry) {
 	for _, e := range entries {
 		if e.Seq == 0 && (e.Subject == subject || e.Subject == "" || subject == "") {
 			return e
 		}
-		if e.Seq == 0 && other == nil && !IsForeign(e.Value) {
-			other = e
+		if e.Seq == 0 && fallback == nil && !IsForeign(e.Value) {
+			fallback = e
 		}
 	}
-	return other
+	return fallback
 }
 
 // sortEntries sorts the entries by incarnation and sequence, and sets Incarnation and minSeq.
@@ -341,7 +345,8 @@ func (s *Stream) MayHold(value string) bool {
 	})
 }
 
-// HasOtherWriters reports whether other clients, or the server itself, may write to the stream.
+// HasOtherWriters reports whether clients that the history does not record (s.Shared), or the server itself, may write
+// to the stream.
 func (s *Stream) HasOtherWriters() bool {
 	return s.Shared || s.Configs.Ever(wholeRun, func(c *streamConfig) bool { return c.AllowSchedule || c.MarkerTTL > 0 })
 }
@@ -358,7 +363,7 @@ func (s *Stream) MayRepeat(it history.Item) bool {
 		attempts = span(min(attempts.From, op.Invoke), max(attempts.To, op.Complete))
 		n++
 		if op.NoID {
-			// addPublished gave each such attempt its own entry, so only a copy beyond those is illegitimate.
+			// addPublished gave each such attempt its own entry, so only a duplicate beyond those is illegitimate.
 			return !s.EntryAt(it.Value, it.Seq).Unexplained
 		}
 		if op.Outcome == history.Unknown {

@@ -8,11 +8,12 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-// This file decides when a message must have been removed, so that a stream that still has it is in
-// violation. It is the counterpart of mayremove.go: when in doubt, the message may stay.
-// An [Entry] is one message. The exact time at which a configuration update took effect is unknown, so a rule must
-// hold for every configuration that may have applied (Configs.Always).
-// An unstable period is the time around a fault or restart, in which a deposed leader may respond.
+// This file decides when a message must have been removed, so that a stream that still has it is in violation. It is
+// the counterpart of mayremove.go: when in doubt, the message may stay.
+//
+// An [Entry] is one message, which was stored within the span e.Stored. The exact time at which a configuration update
+// took effect is unknown, so a rule must hold for every configuration that may have applied (Configs.Always). An
+// unstable period is the time around a fault or restart, in which a deposed leader may respond.
 
 // Deleted reports whether an entry was certainly in the stream when the stream was deleted, and no
 // restore can have brought it back.
@@ -54,20 +55,21 @@ func (s *Stream) Purged(e *Entry) bool {
 // have.
 func (s *Stream) MustBeConsumed(e *Entry) bool {
 	during := since(e.Stored.From)
-	by := s.ReadBack.At - semantics.RemovalGrace
+	ackDeadline := s.ReadBack.At - semantics.RemovalGrace
 	retention := s.Configs.Latest().Retention
 	if !s.Configs.Always(during, func(c *streamConfig) bool { return c.RemovesOnAck() && c.Retention == retention }) {
 		return false
 	}
 	acked := false // some consumer that had to select e has finished with it
-	// An unrecorded reader, a mirror or source, or a consumer may still have interest in e.
-	mayHaveInterest := s.Shared || e.Stored.To > by || s.MayBeCopied(e.Subject)
+	// An interest stream may keep e if it has unrecorded readers (s.Shared), if e is too new, or if a mirror or source
+	// may want e. The loop adds the consumers that have not finished with e.
+	mayHaveInterest := s.Shared || e.Stored.To > ackDeadline || s.MayBeCopied(e.Subject)
 	for _, c := range s.Consumers {
 		doneAt := int64(forever)
-		if c.OnlyTestReaders {
+		if c.OnlyTestReaders { // only then does the history have all of the consumer's acks
 			doneAt = c.doneAt(e)
 		}
-		done := doneAt <= by
+		done := doneAt <= ackDeadline
 		if done && !acked {
 			acked = c.MustSelect(e, doneAt)
 		}
@@ -86,7 +88,8 @@ func (s *Stream) MustBeConsumed(e *Entry) bool {
 	return false
 }
 
-// Overdue reports whether an entry must have expired by a time.
+// Overdue reports whether an entry must have expired by the time at: its lifetime ended at least
+// [semantics.ExpiryGrace] earlier, that grace period was stable, and no clock fault had begun.
 func (s *Stream) Overdue(e *Entry, at int64) bool {
 	grace := span(at-semantics.ExpiryGrace, at)
 	afterClockFault := s.unstable.HasClockFault() && at >= s.unstable.ClockFaults.From

@@ -16,13 +16,13 @@ import (
 // not have been applied. So several configurations may be possible at one time, and a rule is violated only if none of
 // them explains the response.
 //
-// A stream value is one incarnation: the lifetime of a stream between deletions or permitted data losses. The audit is
-// the last phase of a run, in which the clients read everything back after the faults.
+// The type stream stands for one incarnation: the lifetime of a stream between deletions or permitted data losses. The
+// audit is the last phase of a run, in which the clients read everything back after the faults.
 
 // checkAdminCalls checks the responses to requests that modify or describe the stream.
 func (s *stream) checkAdminCalls() {
 	for _, c := range s.calls {
-		aboutStreamOnly := c.config == nil && c.consumer == ""
+		aboutStreamOnly := c.config == nil && c.consumer == "" // it sends no configuration, and names no consumer
 		if c.errCode == errNoStream && c.inStablePeriod && aboutStreamOnly {
 			if !s.checkNotLost(c) {
 				return // the stream is lost, and further violations would only follow from that
@@ -57,6 +57,7 @@ func (s *stream) checkNotLost(c *call) bool {
 func (s *stream) checkReportedConfig(c *call) {
 	info, _ := decodeResponse[streamInfo](c)
 	if got := semantics.ParseConfig(info.Config); got != nil && info.fromLeader() && c.inStablePeriod {
+		// After a cancelled move, the stream may be back at any replica count that it ever had.
 		scalingUndone := s.moveCancelledBy(c.answeredAt) && s.configs.ever(wholeRun, func(x *streamConfig) bool {
 			return x.Replicas == got.Replicas
 		})
@@ -92,6 +93,8 @@ func (s *stream) checkAcceptedConfig(c *call) {
 		return
 	}
 	s.require(wronglyAccepted, c.config.WhyInvalid() == "", ops(c), "%v accepted %s.", s, c.config.WhyInvalid())
+	// The update is wrong only if every configuration that it may have replaced forbids it. That cannot be known if
+	// the stream may continue an earlier incarnation (mayHaveUnknownPast).
 	others := slices.DeleteFunc(slices.Clone(s.configs), func(v version[streamConfig]) bool { return v.setBy == c })
 	forbidden := others.always(c.window(), func(x *streamConfig) bool { return x.ForbidsUpdateTo(c.config) })
 	s.require(wronglyAccepted, s.mayHaveUnknownPast || !forbidden, ops(c),
@@ -168,6 +171,8 @@ func (c *call) listedStreams() (names []string, complete bool) {
 
 // checkListedStream checks that a stream named in the response to c may have existed at that time.
 func (m *model) checkListedStream(c *call, name string) {
+	// The stream must have an incarnation that overlaps c. If it has had none at all, that is a violation only if a
+	// client tried to create it.
 	if earlier := m.incarnations(c.account, name, span(0, c.answeredAt)); len(earlier) > 0 {
 		m.requireForStream(name, streamCameBack, len(m.incarnations(c.account, name, c.window())) > 0, ops(c),
 			"%v exists although it was deleted.", earlier[len(earlier)-1])

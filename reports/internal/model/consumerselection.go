@@ -18,6 +18,9 @@ import (
 // a correct server, so every doubt counts in the server's favour. Doubt is greatest in an unstable period: the time
 // around a fault or an election, in which a deposed leader may respond.
 //
+// A call is a recorded request. It takes effect within its window, from Invoke to effectDeadline. A consumer's configs
+// are the configurations that it may have had, each possibly active from applied.From to replacedByTime.
+//
 // Times are in nanoseconds. In results, 0 means "possibly from the start" and forever means "never".
 
 // A creation is a recorded request that may have created a consumer, and so determined its start position.
@@ -45,7 +48,7 @@ func (c *consumer) findLastSequences() {
 	for _, created := range c.creations {
 		created.certainLast = map[string]uint64{}
 		created.possibleLast = map[string]uint64{}
-		during := c.withReplicaLag(created.window())
+		during := c.withReplicaLag(created.window()) // begins earlier, because the consumer's replica may lag
 		for _, e := range c.stream.entries {
 			subjectKnown := e.Subject != ""
 			if subjectKnown && created.config.Selects(e.Subject) && e.mustBePresent(during) {
@@ -77,7 +80,7 @@ func (c *consumer) startIncludes(created *creation, e *entry, until int64) certa
 	case e.stored.From > created.effectDeadline:
 		return yes // the message is certainly newer than the consumer
 	case !c.certainlyPredates(created, e, until) || created.certainLast == nil:
-		return maybe
+		return maybe // e may be newer than the consumer, or findLastSequences has not run yet
 	case policy == semantics.DeliverLast, policy == semantics.DeliverLastPerSubject:
 		return c.wasLastAtCreation(created, e)
 	}
@@ -126,6 +129,7 @@ func (c *consumer) wasLastAtCreation(created *creation, e *entry) certainty {
 // mayHaveSuccessor reports whether the stream may have assigned a sequence after e by time t.
 func (s *stream) mayHaveSuccessor(e *entry, t int64) bool {
 	next := s.entry(e.seq + 1)
+	// From unknownTailSince on, the stream may have sequences that no client saw.
 	return s.unknownTailSince <= t || next != nil && next.stored.From <= t
 }
 
@@ -155,7 +159,7 @@ func (c *consumer) maySkipSince(e *entry, until int64) int64 {
 			t = min(t, v.applied.From)
 		}
 	}
-	for _, reset := range c.calls[apiReset] {
+	for _, reset := range c.calls[apiReset] { // a reset moves the consumer to a given sequence
 		if to, _ := decodeRequest[struct{ Seq uint64 }](reset); to.Seq > e.seq {
 			t = min(t, reset.applied.From)
 		}
@@ -183,7 +187,7 @@ func (c *consumer) maySelect(e *entry, during Span) bool {
 // [consumer.mayHaveExhausted].
 func (c *consumer) mayBeDoneSince(e *entry, until int64) int64 {
 	if !c.always((*consumerConfig).AwaitsAcks) {
-		return 0
+		return 0 // without acks, nothing shows when it was done
 	}
 	t := c.maySkipSince(e, until)
 	cumulative := c.ever(func(x *consumerConfig) bool { return x.AckPolicy == semantics.AckAll })
@@ -199,8 +203,8 @@ func (c *consumer) mayBeDoneSince(e *entry, until int64) int64 {
 	return t
 }
 
-// mayHaveExhausted reports whether e may have reached max_deliver by the time of info, which may be
-// the zero value.
+// mayHaveExhausted reports whether e may have reached max_deliver by the time of info. If info is the zero value, or
+// the consumer may have forgotten deliveries, any max_deliver may have been reached.
 //
 // Each consumer sequence that no client received may have been a delivery of e. With ack_all,
 // giving up on a later message also moves the consumer past e.

@@ -25,8 +25,8 @@ import (
 //	-------[From    To]--------[From    To]-------> time
 //	absent    either    present   either    absent
 //
-// A call is one recorded request or publish, and its effect is yes, no or maybe (for example after a timeout). A
-// stream value is one incarnation: the lifetime of a stream between deletions or permitted data losses.
+// A call is one recorded request or publish, and its effect is yes, no or maybe (for example after a timeout). The type
+// stream stands for one incarnation: the lifetime of a stream between deletions or permitted data losses.
 //
 // Times are nanoseconds, and forever is later than the end of the run.
 
@@ -59,9 +59,9 @@ type entry struct {
 	// replicas, which may be ahead of the leader.
 	replicaMayLackSince int64
 
-	// An eviction is a removal that the storing of a newer message causes, by a limit or a rollup.
-	// Sequences order evictions exactly, even when the publishes overlap in time. So the possible
-	// removals in removed.From are also kept by kind; see presentOnArrivalOf.
+	// An eviction is a removal that the storing of a newer message causes, by a limit or a rollup. Sequences order
+	// evictions exactly, even when the publishes overlap in time. These two fields therefore split removed.From into
+	// evictions and all other removals, for presentOnArrivalOf.
 	firstEvictorSeq uint64 // the lowest sequence that may evict the message; math.MaxUint64 if none
 	keptUntil       int64  // the earliest time at which anything else may remove it
 
@@ -233,7 +233,7 @@ func (s *stream) findEntries() {
 		s.applyRead(r)
 	}
 	s.orderEntries()
-	s.findUnplaced()
+	s.findUnplaced() // the publishes that may have been stored at an unknown sequence
 	for _, e := range s.entries {
 		e.size = s.sizeOf(e)
 		neverSeen := e.Subject == ""
@@ -263,6 +263,7 @@ func (s *stream) highestSeq() (last uint64) {
 		if seq < first || seq == maxSeq { // maxSeq is the end of an unbounded range, not a real sequence
 			return
 		}
+		// A purge up to a sequence can advance the stream's last sequence without storing messages.
 		plausible := s.mayHaveUnpublished() || seq < s.maxPurgeSeq()
 		// An unconfirmed create request may have set another first_seq. The +1 is for an empty
 		// stream, whose last sequence is first_seq-1.
@@ -353,7 +354,7 @@ func (s *stream) applyObservation(x observation) {
 	switch {
 	case x.upToDate && (e.publish == nil || x.cameFrom(apiMsgGet)):
 		e.stored.To = min(e.stored.To, x.during.To)
-	case e.publish == nil:
+	case e.publish == nil: // the node may be stale or ahead, so allow the time until all nodes know what it knew
 		e.stored.To = min(e.stored.To, s.propagationDeadline(x.during.To))
 	}
 	if e.hasPlainPublish() {
@@ -376,9 +377,9 @@ func (e *entry) addObservation(x observation) {
 	e.observations = append(e.observations, x)
 }
 
-// applyRead narrows the entries' times using the highest sequence that a read reached and, for a
-// stream info, the sequences that it shows to be present. A read is a get or a stream info, and it is upToDate if the
-// only leader responded.
+// applyRead narrows the entries' times using the highest sequence that a read reached and, for a stream info, the
+// sequences that it shows to be present. A read is a get or a stream info. It is upToDate if it came from the leader
+// while no other node can have acted as one.
 func (s *stream) applyRead(r *read) {
 	if e := s.entry(r.reachedSeq); e != nil && r.upToDate {
 		e.stored.To = min(e.stored.To, r.answeredAt)

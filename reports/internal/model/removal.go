@@ -17,8 +17,10 @@ import (
 // checks then report a message that is missing before the first bound, or present after the second. So a "may" that
 // is left out and a "must" that is too early both blame a correct server.
 //
-// For example, a purge that is sent at 5s and confirmed at 6s may remove messages from 5s on, and must have removed
-// by 6s those that were stored before 5s. If the purge times out, it only may remove them.
+// A request takes effect within its span applied, whose end is forever unless the request is confirmed. It cannot take
+// effect after its effectDeadline, and all nodes know of it by propagatedBy. For example, a purge that is sent at 5s
+// and confirmed at 6s may remove messages from 5s on, and must have removed by 6s those that were stored before 5s. If
+// the purge times out, it only may remove them.
 //
 // The entries can be incomplete. A publish that timed out may have been stored at a sequence that no client saw, so
 // the stream may have an unknown tail after its last entry. Whatever is unknown widens "may", and never "must".
@@ -30,8 +32,8 @@ type purgeRequest struct {
 	Keep   int    `json:"keep"`
 }
 
-// findRemovals records the remaining causes of removal. It must run after the removals by
-// consumers, schedules and copies have been recorded.
+// findRemovals records the remaining causes of removal. It must run after the removals by consumers, schedules, mirrors
+// and sources have been recorded.
 //
 // The order of the steps matters. For "must", a limit counts the newer entries that nothing else
 // may have removed, so all other causes come first. A newer entry that max_msgs or max_bytes may
@@ -56,7 +58,7 @@ func (s *stream) findRemovals() {
 	s.noteExpiry()
 	s.noteRollups()
 	for _, r := range s.reads {
-		s.noteAbsences(r)
+		s.noteAbsences(r) // a message that an up-to-date read has missed must stay removed
 	}
 	s.notePerSubjectEvictions()
 	for _, l := range []limit{semantics.MaxMsgs, semantics.MaxBytes} {
@@ -86,6 +88,7 @@ func (s *stream) notePurge(purge *call) {
 		if purge.effectDeadline < e.stored.From || !e.mayMatch(req.Filter) || beyondPurge {
 			continue
 		}
+		// Messages in the unknown tail are newer than e, and may be the ones that the purge keeps.
 		tailMayFillKeep := s.unknownTailSince <= purge.effectDeadline
 		if newer >= req.Keep || tailMayFillKeep {
 			e.allowRemoval(span(purge.applied.From, purge.propagatedBy))
@@ -177,6 +180,7 @@ func (s *stream) allowExpiry(e *entry, v version[streamConfig], lifetime int64) 
 	if v.value.Mirror != nil || e.publish == nil && s.mayHaveUnknownPast {
 		storedAt = 0 // the message keeps its original timestamp, which may be older
 	}
+	// A clock fault can bring the expiry forward. By v.replacedByTime, no node has configuration v any more.
 	if from := s.faults.EarliestExpiry(storedAt, lifetime); from <= v.replacedByTime {
 		e.allowRemoval(span(max(from, v.applied.From), v.replacedByTime))
 	}
@@ -206,7 +210,7 @@ func (s *stream) noteRollups() {
 	}
 	mayGenerateRollups := s.mayGenerateRollups()
 	earliestGenerated := s.earliestGeneratedRollups() // by the entry that the rollup would remove
-	for i, next := range s.entries {
+	for i, next := range s.entries {                  // next is the possible rollup, and e below an older message
 		filter, isRollup := semantics.RollUpFilter(next.Get(headerRollup), next.Subject)
 		mayBeRollup := mayGenerateRollups && !next.headersKnown()
 		if !isRollup && !mayBeRollup {
