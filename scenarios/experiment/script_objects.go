@@ -20,6 +20,10 @@ import (
 // A script is an experiment's fixed list of client calls and faults. Each call is a struct with a compile method, which
 // appends the requests for that call to the compiler. A target is "STREAM" or "STREAM/consumer".
 //
+// The compiler remembers two things about each target. c.lastSent has the settings that were last sent, even if the
+// target has been deleted since, and its keys are the "known" targets. c.tracked has the settings that the servers are
+// expected to have now (script_settings.go).
+//
 // A [workload.Object] is a finished stream or consumer definition, while the lower-case object is just a JSON object.
 
 const bucketPrefix = "KV_"
@@ -185,7 +189,7 @@ func (c *compiler) bucketNamed(name string) (string, error) {
 	return strings.TrimPrefix(stream, bucketPrefix), nil
 }
 
-// sendStreamRequest adds a JetStream API request about a stream.
+// sendStreamRequest adds a JetStream API request about a stream. It returns an error if the stream is not known.
 func (c *compiler) sendStreamRequest(endpoint, stream string, body object) error {
 	c.send(apiRequest(endpoint, stream, body))
 	return c.checkKnown(stream)
@@ -266,7 +270,8 @@ func (p *pauseConsumer) compile(c *compiler) error {
 	return c.sendConsumerRequest(script.PauseConsumer, p.Target, object{"pause_until": fmt.Sprintf("{now+%v}", p.Pause)})
 }
 
-// An edit changes some settings of a stream or consumer. See script_settings.go for the other settings.
+// An edit changes some settings of a stream or consumer. The API needs the complete configuration, so
+// script_settings.go supplies the unchanged settings.
 type edit[Settings script.StreamConfig | script.ConsumerConfig] struct {
 	targetArg
 	Set Settings `yaml:"set" need:"true" doc:"the settings that change, with the keys of the JetStream API"`
@@ -277,6 +282,7 @@ type edit[Settings script.StreamConfig | script.ConsumerConfig] struct {
 // the decoder keep the keys that the user wrote in e.ownValues, so that apply sees only the changed settings.
 func (*edit[Settings]) variants() (string, []variant) { return "", []variant{{}} }
 
+// apply adds the request that updates target, with the changes merged into its current settings.
 func (e *edit[Settings]) apply(c *compiler, target string) error {
 	changes, _ := e.ownValues["set"].(object)
 	settings, err := c.settingsForEdit(target, changes)

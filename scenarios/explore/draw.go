@@ -20,8 +20,8 @@ import (
 // the simulation. The harness, inside it, runs the others and confirms each with a probe. The generator is the
 // workload that creates streams and sends requests at random.
 
-// The second seed of each random source that is derived from a cluster's or a run's seed. Changing a value changes
-// the runs that each seed generates.
+// Each random source is a rand.PCG, seeded with a cluster's or a run's seed and with one of these constants, so that
+// the sources for different purposes are independent. Changing a value changes the runs that each seed generates.
 const (
 	timelineSequence     = 0
 	recipeSequence       = 1
@@ -38,9 +38,10 @@ var favouredFaults = map[string][]string{
 	load.WorkQueue: {"clock-forward", "kill"},
 }
 
-// plannerSpace returns the faults, targets and constraints from which the planner builds runs that begin at start.
+// plannerSpace returns the faults, targets and constraints from which the planner builds runs. start describes the
+// cluster and its workloads at the time when the faults begin.
 func (s Setup) plannerSpace(start Start, opts Options) planner.Space {
-	p := s.plan(start)
+	p := s.plan(start) // the topology, the streams and consumers (objects), and the application
 	kind := s.job.Build.Kind
 	isMembershipd := kind.Server().HasControlAPI()
 	unsurvivable := func(verb string) bool { return !s.promisesToSurvive(start, verb) }
@@ -54,7 +55,8 @@ func (s Setup) plannerSpace(start Start, opts Options) planner.Space {
 		NoSystemAccount: !guest.HasSystemLogin(p),
 		Objects:         p.Targets(kind),
 		MayCorruptFiles: start.Corrupts,
-		// A node may be removed for good only if no data depends on that node alone.
+		// A node may be removed for good only if no data depends on that node alone. A user's experiment file
+		// (s.Experiment) is never assumed to allow that.
 		MayRemoveNodes: s.Experiment == "" && !start.hasSingleReplicas(),
 		// The generator's streams are not in Objects. This stays false for membershipd, which manages stream moves itself.
 		HasUnlistedObjects: start.usesGenerator() && !isMembershipd,
@@ -101,7 +103,7 @@ func adaptToWorkload(sp *planner.Space, workload load.Definition) {
 // [Run.reactions].
 func drawSteps(sp planner.Space, from branchPoint, seed uint64) []engine.StepSpec {
 	rng := rand.New(rand.NewPCG(seed, timelineSequence))
-	until := time.Duration(from.run.FaultsFor)
+	until := time.Duration(from.run.FaultsFor) // the end of the fault phase
 	healthVerbs := intersectNames(verbsWith(affectsHealth), sp.Verbs)
 	canCheckHealth := len(healthVerbs) > 0 && from.at == 0 && slices.Contains(from.run.Workloads, load.Health)
 	if canCheckHealth && rng.IntN(2) == 0 {
@@ -158,8 +160,9 @@ func conflicts(a, b engine.StepSpec) bool {
 	return disturbsHarnessStep(a, b)
 }
 
-// disturbsHarnessStep reports whether the harness runs a, and b would get in its way. The probe of a would mistake the
-// same fault on another node for its own, and the harness does not know when the injector is keeping a daemon down.
+// disturbsHarnessStep reports whether the harness runs a, and an overlapping step b would get in its way. That happens
+// in two cases. If b has the same verb, the probe of a would mistake b's fault for its own. If a ends a daemon that b
+// ends or pauses, the harness does not know that the injector is keeping the daemon down.
 func disturbsHarnessStep(a, b engine.StepSpec) bool {
 	if isDirect(a) || len(a.Target.Nodes) == 0 || !planner.Overlap(a, b) {
 		return false

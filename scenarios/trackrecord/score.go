@@ -41,7 +41,8 @@ type Score struct {
 	Missing  []string   `json:"missing,omitempty"` // needed releases that have no exploration summary
 }
 
-// Part is the score of either the open or the held-out bugs.
+// Part is the score of one part of the benchmark: the open bugs, or the held-out bugs, which must not be looked at
+// while exploration is tuned.
 type Part struct {
 	Name   string          `json:"name"`
 	Counts map[Outcome]int `json:"counts"`
@@ -74,7 +75,8 @@ type scorer struct {
 	err      error                        // once set, no more trials are run
 }
 
-// score scores the findings in b.Dir. try runs a trial, and returns how many of its runs reproduced the bug.
+// score scores the findings in b.Dir. sample lists the benchmark's bugs. try runs a trial, which reruns one finding
+// several times on one release, and returns how many of those runs reproduced the bug.
 func (b Benchmark) score(sample []sampledBug, try func(trial) (int, error)) (Score, error) {
 	s := &scorer{dir: b.Dir, sample: sample, runTrial: try, findings: map[string][]explore.Finding{}}
 	for _, name := range []string{openPart, heldOutPart} {
@@ -95,7 +97,7 @@ func (b Benchmark) score(sample []sampledBug, try func(trial) (int, error)) (Sco
 	return s.Score, s.err
 }
 
-// scoreBug returns the outcome for one bug. It tries the findings with the fewest steps first.
+// scoreBug returns the outcome for one bug. It tries up to maxTrials findings, those with the fewest steps first.
 func (s *scorer) scoreBug(bug sampledBug) (_ Outcome, why string) {
 	affectedRelease := bug.Has
 	matches, ok := s.matchingFindings(bug)
@@ -105,7 +107,7 @@ func (s *scorer) scoreBug(bug sampledBug) (_ Outcome, why string) {
 	case len(matches) == 0:
 		return Missed, ""
 	}
-	// This reason stands only if the next line removes every match. Marks is the description of the failure.
+	// Drop the findings whose failure description (Marks) also fits another bug. If any remain, the loop replaces why.
 	why = "fits another bug too: " + matches[0].Detail
 	matches = slices.DeleteFunc(matches, func(f explore.Finding) bool { return s.matchesOtherBug(bug, f.Marks()) })
 	slices.SortStableFunc(matches, func(a, b explore.Finding) int { return len(a.Steps) - len(b.Steps) })

@@ -19,7 +19,8 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// This file has the lookups and probes that an observer (see observe.go) performs during and after the run.
+// This file has the lookups and probes that an observer, the test client that watches one stream, performs during and
+// after the run. o.Use.Name is the stream's name on the server, and o.Target its name in the run's history.
 //
 // A stream may remove messages legitimately, so the observer records what it held over time, for the checkers to
 // examine after the run. An inventory lists all its sequences. A lookup asks for the first message at or after a
@@ -41,9 +42,9 @@ type expiry struct {
 }
 
 // sampleStream samples the stream until ctx ends, unless the observer only records the stream's configuration and state
-// (DescribeOnly). It takes inventories, looks up the messages that are due to be removed next, and probes the stream's
-// subjects after each operator action on the stream. It does not probe a shared stream, because the user's application
-// might receive the probes.
+// (DescribeOnly). It takes inventories, looks up the oldest message and a random short-lived one, and probes the
+// stream's subjects after each operator action on the stream. For a mirror or sourcing stream, it also records the last
+// message and samples gaps. It does not probe a shared stream, because the user's application might receive the probes.
 func (o *observer) sampleStream(ctx context.Context) {
 	var unanswered []string // subjects that must be probed again
 	rng := o.c.RandFor("lookups of " + o.Target)
@@ -78,7 +79,7 @@ func (o *observer) sampleStream(ctx context.Context) {
 		if removesMessages {
 			o.lookupOldest(ctx)
 		}
-		if hasOrigins && removesMessages && o.serverTerminated {
+		if hasOrigins && removesMessages && o.serverTerminated { // serverTerminated: a fault has ended a server process
 			o.sampleGap(ctx, rng)
 		}
 		if hasOrigins {

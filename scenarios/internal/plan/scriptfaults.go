@@ -26,7 +26,7 @@ import (
 // The next fault or heal does wait for the probe, since it would change what the probe sees. Faults that were recorded
 // from a run are not probed, because reproducing a failure depends on exact timing.
 //
-// A step from an experiment file is called written. If it does not happen as written, it is recorded as missed, and
+// A step from an experiment file is called handwritten. If it does not happen as written, it is recorded as missed, and
 // the run is inconclusive.
 
 // The probe's limits are the defaults of [faults.Limits].
@@ -43,8 +43,9 @@ type runningProbe struct {
 
 func isUnprobedFault(s script.Step) bool { return s.Do == script.Fault && !s.IsHandwritten() }
 
-// runFault takes a step that is a fault or an operator action. Steps are numbered from 1. If the step is
-// impossible, such as killing a node that is already down, runFault records it as missed and the script continues.
+// runFault takes a step that is a fault or an operator action. Steps are numbered from 1. If the step is impossible,
+// such as killing a node that is already down, runFault records it as missed and the script continues. Unless the
+// script has a Heal step for it, the fault is healed at once, and the cluster must converge.
 func (sr *scriptRun) runFault(ctx context.Context, stepNumber int, s script.Step) error {
 	sr.awaitProbe()
 	def, _ := faults.Lookup(s.Fault.Verb)
@@ -57,7 +58,7 @@ func (sr *scriptRun) runFault(ctx context.Context, stepNumber int, s script.Step
 		sr.actions.Wait()
 	} else {
 		err := sr.inject(ctx, def, stepNumber, s)
-		sr.recordMiss(stepNumber, noteNotTaken(sr.r, s.Fault, err))
+		sr.recordMiss(stepNumber, noteNotTaken(sr.r, s.Fault, err)) // noteNotTaken notes err in the history, and returns it
 	}
 	sr.notifyClients()
 	if sr.HasHealStep(s.Fault.Label) { // a later Heal step ends it
@@ -69,8 +70,8 @@ func (sr *scriptRun) runFault(ctx context.Context, stepNumber int, s script.Step
 	return sr.converge(ctx)
 }
 
-// runAction performs an operator action. The engine confirms its effect, so it needs no background probe. For a written
-// step, it is an error if the action had nothing to change.
+// runAction performs an operator action. The engine confirms its effect, so it needs no background probe. For a
+// handwritten step, it is an error if the action had nothing to change.
 func (sr *scriptRun) runAction(ctx context.Context, s script.Step) error {
 	if err := TryStep(ctx, sr.r, s.Fault); err != nil || !s.IsHandwritten() {
 		return err
@@ -87,7 +88,7 @@ func (sr *scriptRun) runAction(ctx context.Context, s script.Step) error {
 	return nil
 }
 
-// inject starts the fault of a step and, for a written step, its probe.
+// inject starts the fault of a step and, for a handwritten step, its probe.
 func (sr *scriptRun) inject(ctx context.Context, def faults.Definition, stepNumber int, s script.Step) error {
 	f, err := sr.makeFault(ctx, def, s.Fault)
 	if err != nil {
@@ -139,9 +140,9 @@ func checkTriggered(f faults.Fault) error {
 	return nil
 }
 
-// probe records whether the fault is active, and returns an error if it is not. It keeps polling for as long as the
-// script is not waiting for the result: a CPU limit, for example, becomes visible only once later steps make the daemon
-// busy.
+// probe records whether the fault is active, and returns an error if it is not. It gives up only when probeDeadline has
+// passed and the script is waiting for the result: a CPU limit, for example, becomes visible only once later steps make
+// the daemon busy.
 func (sr *scriptRun) probe(ctx context.Context, s script.Step, f faults.Fault, awaited *atomic.Bool) error {
 	var seen faults.Observation
 	var err error
@@ -181,6 +182,7 @@ func (sr *scriptRun) heal(ctx context.Context, label string) error {
 		return nil
 	}
 	sr.awaitProbe()
+	// n is the number of the step that injected the fault.
 	n := 1 + slices.IndexFunc(sr.Steps, func(s script.Step) bool { return s.Do == script.Fault && s.Fault.Label == label })
 	sr.recordStage(sr.step(n), f, history.StageHealing, "")
 	err := f.Heal(ctx, sr.r.Cluster)

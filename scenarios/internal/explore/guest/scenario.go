@@ -75,7 +75,10 @@ const (
 // Scenario returns the scenario that runs the workloads of x while the explorer injects faults.
 func Scenario(x simulated.Exploration) engine.Scenario {
 	var parts []workloadPart // set by s.Steps, and read later by s.Claims
+	// Their steps collect the evidence for the claims about health reports and about resource leaks.
 	health, leaks := &reactions{}, &leak.Check{}
+	// Seconds is the expected duration. Unsampled turns off the polls of the health endpoints. PowerFS asks for a file
+	// system that can lose unsynced data, because the explorer may cut the power.
 	s := engine.Scenario{
 		Name: ScenarioName, Family: ScenarioName, Nightly: true, Seconds: 60, Unsampled: true, DiskFaults: true,
 		Doc:     "random faults under light traffic, injected by 'chaos explore'",
@@ -91,7 +94,7 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 	}
 	if x.Stage == StageScript {
 		if slices.Contains(x.Settings, variant.SecondAccount) {
-			s.Accounts = append(s.Accounts, "PEER")
+			s.Accounts = append(s.Accounts, "PEER") // the name of that second account
 		}
 		return scripted(s) // a fixed script replaces the workloads
 	}
@@ -128,9 +131,9 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 func ScenarioOfPlan(p plan.Plan, x simulated.Exploration) engine.Scenario {
 	p = WithoutSteps(p)
 	s, planPart := p.Scenario(), workloadPart{name: "load"}
-	s.PowerFS = true // a file system that can lose unsynced data, because the explorer may cut the power
+	s.PowerFS = true
 	s.Name = ScenarioName
-	s.Unsampled = true // no claim needs polls of the health endpoints
+	s.Unsampled = true
 	s.DiskFaults = true
 	s.Recovery = 0 // end the run if the cluster does not converge in the default time
 	s.Finally = writeLogins(x, HasSystemLogin(p))
@@ -188,16 +191,17 @@ func runSteps(parts []workloadPart, x simulated.Exploration, first []engine.Step
 		beforeFaults = append(beforeFaults, p.loads.BeforeFaults()...)
 		recovery = append(recovery, partRecovery...)
 		afterReadBack = append(afterReadBack, partAfterReadBack...)
-		if observers == nil { // all plain publishers share one stream
+		// Observers record a stream's contents. Only plain publishers have them, and those all share one stream.
+		if observers == nil {
 			observers = p.promises.Clients(nil)
 		}
 	}
 	clients = append(clients, observers...)
 	record := recordFaults() // copies the faults that the explorer injected into the history
 	startLoad := slices.Concat(first, []engine.Step{engine.StartLoad(clients...)}, beforeFaults)
-	// salvage collects evidence if the cluster does not converge. It records the replicas first, because the
-	// read-back writes, which can make them equal again. The read timeout is divided because every client may
-	// time out.
+	// salvage collects evidence if the cluster does not converge. It records the replicas first, because the read-back
+	// writes, which can make them equal again. The timeout applies to each workload, and all may time out, so it is
+	// divided among them.
 	salvage := []engine.Step{record, replicas.Record(),
 		engine.ReadBackWithin(plan.ReadBackTimeout / time.Duration(max(1, len(clients))))}
 	if x.OneDown {
@@ -225,23 +229,25 @@ func converge(x simulated.Exploration, when string) engine.Step {
 }
 
 // stepsUntilHealed returns the steps of x's stage, up to the point where the faults have ended and the clients are
-// running.
+// running. startLoad starts the clients, and record copies the injected faults into the history.
 func stepsUntilHealed(x simulated.Exploration, startLoad []engine.Step, record engine.Step) []engine.Step {
 	type steps = []engine.Step
 	start := steps{engine.StartAll(), engine.Supervise()} // a node whose clock is wrong exits by design
-	formed, work := engine.Converge("first start"), engine.Hold("no fault", TrafficDuration)
+	formed := engine.Converge("first start")
+	faultFree := engine.Hold("no fault", TrafficDuration)
 	faultSteps := steps{engine.Mark(faultsMark), faultPhase(x.FaultsFor, pauseIfLong), record}
 	switch x.Stage {
 	case StageFirstStart:
 		// The faults come before the cluster has formed. [1:] leaves out the mark.
-		return slices.Concat(start, faultSteps[1:], steps{formed}, startLoad, steps{work})
+		return slices.Concat(start, faultSteps[1:], steps{formed}, startLoad, steps{faultFree})
 	case StageRestarted:
 		return slices.Concat(start, steps{formed}, startLoad,
-			steps{work, engine.StopAll(syscall.SIGTERM), engine.StartAll(), engine.WaitHealthy(), work}, faultSteps)
+			steps{faultFree, engine.StopAll(syscall.SIGTERM), engine.StartAll(), engine.WaitHealthy(), faultFree},
+			faultSteps)
 	case StageLagging:
 		return slices.Concat(start, steps{formed}, startLoad,
 			steps{engine.Hold("no fault", rand.N(TrafficDuration)), killLast(),
-				work, engine.PauseLoad(), engine.Hold("the logs are compacted", CompactionDelay), engine.ResumeLoad(),
+				faultFree, engine.PauseLoad(), engine.Hold("the logs are compacted", CompactionDelay), engine.ResumeLoad(),
 				engine.Hold("the logs grow again", rand.N(time.Second)), startLast()}, faultSteps)
 	}
 	return slices.Concat(start, steps{formed, idle()}, startLoad, faultSteps)
@@ -261,7 +267,7 @@ func withOneDown(parts []workloadPart) []engine.Step {
 	})
 	steps := []engine.Step{repaired, killLast()}
 	for _, p := range parts {
-		if slices.Contains(SteadyWorkloads, p.name) {
+		if slices.Contains(SteadyWorkloads, p.name) { // it keeps one stream with three replicas
 			writes := engine.MoreWrites(p.loads[0].WriteTarget, 1)
 			writes.Name += " while one node is down"
 			steps = append(steps, engine.Hold("answers in flight arrive", time.Second), p.recordingFailure(writes))

@@ -19,7 +19,9 @@ import (
 )
 
 // This file defines the workloads that read with ordered consumers and that create durable consumers. A [Definition]
-// pairs test clients with claims: statements that a checker decides from the run's history.
+// pairs test clients with claims: statements that a checker decides from the run's history. A [Spec] is one use of a
+// workload in a plan: Do names the workload, and To its stream. A specBuilder turns a Spec into a [Load], the clients
+// and claims for one run.
 
 // OrderedConsumer is the name of the workload that reads a stream with ordered consumers.
 const OrderedConsumer = "ordered-consumer"
@@ -109,6 +111,7 @@ func buildOrderedConsumer(o OrderedOptions, b *specBuilder) (Load, error) {
 	if w.Config != "" {
 		w.Kind = fmt.Sprint("ordered_", b.index+1)
 	}
+	// orderedClaims already allows for removals and operator actions, so Load.Claims must not weaken its claims.
 	l := Load{Clients: clients(w), needsNoAdapting: everyClaim,
 		claims: func(r *engine.Run) []reports.Claim { return b.orderedClaims(r, w) }}
 	if cmp.Or(o.Policy, "all") != "all" {
@@ -122,6 +125,7 @@ func buildOrderedConsumer(o OrderedOptions, b *specBuilder) (Load, error) {
 // stream.
 func (b *specBuilder) orderedClaims(r *engine.Run, w *workload.OrderedConsumer) []reports.Claim {
 	stream := b.To
+	// change.description is "" if no step of the plan has purged, reconfigured or replaced the stream.
 	change := findOperatorChange(r, b.isInScope, []string{stream})
 	switch {
 	case change.replacedStream:
@@ -177,9 +181,9 @@ func consumers() Definition {
 	})
 }
 
-// readBackClaim returns a claim about measurements that the clients record when they read back. In
-// exploration it returns nil: a bad measurement also makes the clients' Drain fail, and exploration
-// already has a claim for that, which its stored findings refer to.
+// readBackClaim returns a claim about measurements that the clients record when they read back. In exploration it
+// returns nil. There, a bad measurement already fails the claim that the read-back succeeds, and stored findings refer
+// to that claim.
 func (b *specBuilder) readBackClaim(id, text string, m check.Measured) func(*engine.Run) []reports.Claim {
 	if b.Context.Exploring {
 		return nil
