@@ -72,7 +72,7 @@ type Skipped struct {
 	Needs  string   `json:"needs"`
 }
 
-// Report is the result of a checkup.
+// Report is the result of a checkup, an examination of a cluster's servers, streams and consumers.
 type Report struct {
 	Cluster  string    `json:"cluster"`
 	Servers  []Server  `json:"servers"`
@@ -94,7 +94,7 @@ type Server struct {
 	Version string `json:"version"`
 }
 
-// Worst reports whether the report has a finding that is at least as serious as limit.
+// Worst reports whether the worst finding is at least as serious as limit. It is false if there are no findings.
 func (r *Report) Worst(limit Severity) bool {
 	return slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Severity.AtLeast(limit) })
 }

@@ -12,16 +12,16 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// This file implements the steps of a move that change a stream's stage: fence, commit and open,
-// and their rollback. See [Move] for the order, and fence.go for fences and stamps.
+// A move transfers streams from a source cluster (r.From) to a target cluster (r.To). It first makes a plan, with one
+// transfer for each stream. This file implements the steps that change a stream's stage: fence, commit and open, and
+// their rollback. See [Move] for the order.
 //
-// A fence is only a stream configuration, which a client or another move can overwrite at any time.
-// So the steps fetch the stream again and check its stamp, rather than rely on what the plan found.
+// A fence is a prefix on a stream's subjects that keeps publishers away, and a stamp in the description names the
+// stage and the run (fence.go). At the source cluster, a stream goes from stageServing (no fence) to stageLeaving, and
+// to stageLeft at the commit. Its copy at the target cluster is in stageArriving until it is opened.
 //
-// A fence is a prefix on a stream's subjects that keeps publishers away, and a stamp in the
-// description names the stage and the run. At the source cluster, a stream goes from stageServing (no
-// fence) to stageLeaving, and to stageLeft at the commit. Its copy at the target cluster is in
-// stageArriving until it is opened.
+// A fence is only a stream configuration, which a client or another move can overwrite at any time. So the steps fetch
+// the stream again and check its stamp, rather than rely on what the plan found (t.atSource and t.atTarget).
 
 var errFenceChanged = errors.New("its fence was changed: stop clients that update the stream, and other moves")
 
@@ -102,12 +102,13 @@ func (r *moveRun) checkSourceUnchanged(ctx context.Context, t *transfer) error {
 	lastCopied := t.spool.state.Last // the spool is the local copy of the stream's messages
 	grew := current.State.Last > lastCopied
 	behind := grew || current.lags()
-	// In both of these cases, the target could not copy the missing messages from its own origin.
+	// A stream's origins are the streams that it mirrors or sources. In both of these cases, the copy at the target could
+	// not get the missing messages from its origin there.
 	if (grew && r.precedesDrainedOrigin(t)) || (behind && r.copiesInterestStream(t)) {
 		return errors.New("it is still copying its origin")
 	}
-	// A mirror catches up by itself at the target. Other streams do the same for the messages that
-	// the server generates, unless the source's position is already past them.
+	// A mirror catches up by itself at the target. Other streams do the same for the messages that the server generates,
+	// except for a sourced message that the copy's position in that origin is already past.
 	if current.config.Mirror != nil {
 		return nil
 	}
@@ -128,10 +129,9 @@ func (r *moveRun) copiesInterestStream(t *transfer) bool {
 	})
 }
 
-// precedesDrainedOrigin reports whether the stream is copied before one of its origins (the streams that it mirrors or
-// sources) that drops each message once it is taken, as happens if two streams source each other. A message that the
-// stream takes from the origin between the two copies is in neither of them. In the usual order, the origin's copy
-// still has the message.
+// precedesDrainedOrigin reports whether the stream is copied before one of its origins that drops each message once it
+// is taken, as happens if two streams source each other. A message that the stream takes from the origin between the
+// two copies is in neither of them. In the usual order, the origin's copy still has the message.
 func (r *moveRun) precedesDrainedOrigin(t *transfer) bool {
 	return slices.ContainsFunc(r.toCopy[slices.Index(r.toCopy, t)+1:], func(o *transfer) bool {
 		return o.atSource.config.Retention != "limits" && t.atSource.config.copiesFrom(o.atSource.config)
@@ -214,8 +214,8 @@ var errNotOurs = fmt.Errorf("it is not a copy of this move: %w", errNotDeleted)
 // deleteTargetCopy deletes the unfinished copy at the target and, with Replace, the fenced stream that an
 // earlier move left there. It leaves any other stream of that name alone.
 func (r *moveRun) deleteTargetCopy(ctx context.Context, t *transfer) error {
-	// A killed run may have been in the middle of an upload, which a cluster needs time to give up
-	// on.
+	// An earlier run that left the source fenced (t.killedRunID) may have been killed in the middle of an upload, which a
+	// cluster needs time to give up on.
 	killedUpload := t.killedRunID != "" && !t.atTarget.inStage(stageLeft) && r.To.Conn().ConnectedClusterName() != ""
 	if killedUpload {
 		names, err := StreamNames(ctx, r.To)

@@ -22,17 +22,18 @@ import (
 // and then rewrites consumer states and message headers during the upload. The backup file is not
 // modified.
 
-// prepareUpload returns s with the configuration and the edits for its upload, and the contents against which to
-// verify the result. The configuration has a fence, a subject prefix that keeps publishers away until the stream is
+// prepareUpload returns s with the configuration and the edit function for its upload, and the contents against which
+// to verify the result. The configuration has a fence, a subject prefix that keeps publishers away until the stream is
 // verified (fence.go). batch lists the streams that are restored together with s.
 func (r *restoration) prepareUpload(ctx context.Context, s Stream, batch []Stream) (Stream, *streamContents, error) {
 	contents, err := s.loadContents()
 	if err != nil {
 		return s, nil, err
 	}
-	if err := contents.findFailedJobs(ctx); err != nil {
+	if err := contents.findFailedJobs(ctx); err != nil { // the messages that have exhausted max_deliver
 		return s, nil, err
 	}
+	// Decide where each source resumes. s.extras holds what the backup saved in addition to the server's snapshot.
 	origins := originContext{client: r.client, positions: s.extras.Positions, batch: batch}
 	if err := contents.planSources(ctx, origins); err != nil {
 		return s, nil, err
@@ -51,7 +52,7 @@ func (r *restoration) prepareUpload(ctx context.Context, s Stream, batch []Strea
 	// Rewritten headers can make a message larger. s.maxMsgSize must allow for that, because it
 	// determines how far max_msg_size is raised during the upload.
 	s.maxMsgSize += contents.maxHeaderGrowth()
-	// edit is called for each record of the snapshot, such as a consumer or a message.
+	// edit is called for each entry of the snapshot, such as a consumer or a message, and passes its replacement to add.
 	s.edit = func(e entry, add func(entry) error) (err error) {
 		if e.isConsumer() {
 			consumer := consumerNamed(contents.consumers, strings.TrimPrefix(e.Name, consumerEntry))

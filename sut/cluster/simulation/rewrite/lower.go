@@ -17,9 +17,14 @@ import (
 // unwinding. It later resumes a function by calling it with the position to continue at, localPC. Here, unwinding
 // is a single jump that resets the native stack pointer, and a direct call skips the test of localPC.
 //
-// The input is a function as a list of basic blocks, in which opGoto and opGotoIf jump to a block index. The
-// operand stack exists only at compile time (see values.go): each value on it is a constant, a register or slot, or
-// a condition in the CPU flags.
+// Each function has one of four conventions. A goFunction is compiled Go code, and behaves as above. A helperFunction
+// is a runtime function with ordinary parameters, and must preserve its caller's locals. An outermostFunction is the
+// entry point or the loop that resumes goroutines, and unwinding stops there. An importedFunction is implemented by the
+// host, the simulator.
+//
+// The input is a function as a list of basic blocks, in which opGoto and opGotoIf jump to a block index. The operand
+// stack exists only at compile time (see values.go): each value on it is a constant, a register or slot, or a condition
+// in the CPU flags.
 
 // Fixed register assignments. AX and CX are scratch registers within one WebAssembly instruction.
 const (
@@ -91,8 +96,8 @@ func (t *translator) lower(f *function, self callee) (amd64.Function, error) {
 }
 
 // emitPrologue emits the start of the function. A Go function jumps to resume if localPC is not 0, which must take
-// exactly resumeCheckSize bytes. A helper, a runtime function with ordinary parameters, saves the registers that it
-// uses, and loads its parameters into the first of them.
+// exactly resumeCheckSize bytes. A helper saves the registers that it uses, and loads its parameters into the first of
+// them.
 func (l *funcCompiler) emitPrologue(resume amd64.Label) {
 	if l.self.convention == goFunction {
 		l.Binary(amd64.Test, registerPC, registerPC.Operand())
@@ -159,7 +164,7 @@ func (l *funcCompiler) dispatch(f *function, blocks []int) {
 	for len(blocks) > 1 {
 		half := len(blocks) / 2
 		upper := amd64.Label(blocks[half])
-		if len(blocks) > 2 {
+		if len(blocks) > 2 { // the upper half needs further comparisons; a single block is jumped to directly
 			upper = l.NewLabel()
 		}
 		l.Immediate(amd64.Compare, registerPC.Operand(), int32(f.blocks[blocks[half]].pc))
@@ -341,7 +346,8 @@ func (l *funcCompiler) callHelper(index int) {
 		}
 	}
 	l.save(live)
-	l.CallFunction(index-len(l.Imports), 0) // only Go functions have a resume check to skip
+	// Imports come first in the function index space, but have no code. Only Go functions have a resume check to skip.
+	l.CallFunction(index-len(l.Imports), 0)
 	l.restore(live)
 	l.takeResults(l.callees[index].results)
 }
@@ -351,7 +357,7 @@ func (l *funcCompiler) callGo(in instruction) {
 	if in.op == opCallIndirect {
 		l.move(amd64.AX, l.pop(), size32) // the table index
 	}
-	pc := l.pop()
+	pc := l.pop() // the callee's localPC; a direct call must pass 0
 	var live []amd64.Operand
 	switch l.self.convention {
 	case helperFunction: // the write barrier calls Go code when its buffer is full, and must preserve its caller's locals

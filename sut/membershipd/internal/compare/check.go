@@ -15,13 +15,15 @@ import (
 // This file implements a check: it compares one local replica with its peers, confirms any difference, and records
 // or clears the replica's finding.
 //
-// To be cheap, a check reads only a sample of the sequences on which the surveys disagree, plus the sequences that
-// earlier checks or other nodes have flagged as suspect. A resync repeats the comparison on all messages before it
+// To be cheap, a check reads only a sample of the sequences that some replicas have and others lack, plus the sequences
+// that earlier checks or other nodes have flagged as suspect. A resync repeats the comparison on all messages before it
 // changes anything.
 //
 // A check runs one or more rounds. In a round, all replicas list their sequences (a survey), and vote on each
-// difference (round.go, vote.go). A fence stops a replica from leading and from answering direct gets, so a false
-// positive is costly, and the check of a damaged replica goes like this:
+// difference, called a dispute (round.go, vote.go). They also vote on their ends: a stream's last sequence, or a
+// consumer's number of deliveries. In a set of sequences, endMarker stands for that vote. A fence stops a replica from
+// leading and from answering direct gets, so a false positive is costly, and the check of a damaged replica goes like
+// this:
 //
 //	0s     A round outvotes the local replica. That may be transient, so nothing is recorded.
 //	1s     A second round agrees. The check records a finding, and fences the replica (fence.go).
@@ -29,7 +31,7 @@ import (
 //	later  Another check finds no difference, clears the finding and lifts the fence.
 //
 // A vote is decided if the replicas that did not respond could not change it, and ambiguous if only the operator or an
-// absent replica can settle it. Status output calls a resync healing. A stream replica that has just returned is on
+// absent replica can settle it. Status output calls a resync "healing". A stream replica that has just returned is on
 // probation: it does not serve until a check has found that it agrees with its peers.
 
 const (
@@ -67,7 +69,7 @@ func (c *Comparer) check(ctx context.Context, r *replica) {
 	if err != nil {
 		c.Log.Debug("replicas were not compared", "what", r.name, "error", err)
 	}
-	migrating := r.Migrating()
+	migrating := r.Migrating() // a scale or move is changing the group's members
 	defer c.wake.Send()
 	c.withLock(func() {
 		// With no peer to compare with, there is nothing more to wait for.
@@ -132,7 +134,8 @@ func (c *Comparer) checkOnce(ctx context.Context, r *replica) (*round, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The operator's choice has served its purpose once all replicas agree.
+	// An operator can settle an ambiguous vote by choosing a replica (resolve.go). That choice has served its purpose
+	// once all replicas agree.
 	anyDiffers := slices.ContainsFunc(rd.surveys, func(resp response) bool { return resp.Differs })
 	if chosenByOperator && len(rd.disputes) == 0 && !anyDiffers {
 		c.withLock(func() { r.chosenByOperator = false })
@@ -177,11 +180,10 @@ func (c *Comparer) confirmDifference(ctx context.Context, r *replica, first *rou
 		return nil, nil, err
 	}
 	confirmed = outvoted.Intersect(second.outvotedSeqs(second.self))
-	// A consumer's end is its number of deliveries. At each roll-up, a consumer's leader stores its deliveries
-	// ahead of its log, so its end can differ briefly and repeatedly. A difference in the ends is confirmed only if
-	// the local end has not moved.
+	// At each roll-up, a consumer's leader stores its deliveries ahead of its log, so its end can differ briefly and
+	// repeatedly. A difference in the ends is confirmed only if the local end has not moved.
 	if r.isConsumer() && second.surveys[second.self].End != firstEnd {
-		confirmed = withoutEndMarker(confirmed) // in a vote, the marker is the sequence that stands for the ends
+		confirmed = withoutEndMarker(confirmed)
 	}
 	return second, confirmed, nil
 }
@@ -299,7 +301,7 @@ func (c *Comparer) clearFinding(r *replica, rd *round, examined seqset.Set) {
 		previous = r.finding
 		r.finding = nil
 		r.suspectSeqs = r.suspectSeqs.Without(examined)
-		if r.resyncUnconfirmed {
+		if r.resyncUnconfirmed { // this is the first check to agree since a resync
 			c.resynced.Add(func() string { return r.name + ": differed " + previous.location })
 		}
 		r.resyncUnconfirmed = false

@@ -21,14 +21,15 @@ import (
 // replicas differ, the round has a dispute: the side that each replica is on, and the side that won the vote
 // (vote.go).
 
-// merge resyncs a follower when no replica is complete, for example when the leader lacks message 3 and the
-// followers lack message 5. The follower then has the best replica, and the others resync from it once it leads.
+// merge resyncs a follower when no replica is complete, for example when the leader lacks message 3 and the followers
+// lack message 5. The follower is then complete, and the others resync from it once it leads.
 //
-// A store can only append, so the gaps cannot be filled in place. Instead the follower writes the winning messages
-// of all replicas to a file, empties its store and refills it from the file. If the node crashes in between, the
-// file remains and is reported like any quarantine file.
+// A store can only append, so the gaps cannot be filled in place. Instead the follower writes the winning messages of
+// all replicas to a file, empties its store and refills it from the file. If the node crashes in between, the file
+// remains, and is reported to the operator like the other files of quarantined messages.
 func (c *Comparer) merge(ctx context.Context, r *replica, rd *round) error {
-	if rd.outvotedSeqs(rd.self).Has(endMarker) { // its end differs, which a merge cannot fix
+	// endMarker stands for the vote on the last sequence. A merge cannot fix a difference there.
+	if rd.outvotedSeqs(rd.self).Has(endMarker) {
 		return errors.New("it waits for a complete replica")
 	}
 	// The hold keeps the follower from applying its Raft log while its store is rewritten.
@@ -113,9 +114,9 @@ func (t *tally) removedByVote() seqset.Set {
 	return t.disputedSeqs(func(d *dispute) bool { return d.winner == sideAbsent })
 }
 
-// winningMessages yields the merged stream in order: the local messages in held, except that the winning side's
-// message is used wherever the local replica is outvoted. Peers first apply the log up to index, so they send no
-// message that the local replica knows to be deleted.
+// winningMessages yields the merged stream in order: the messages that the local replica holds (held), except that the
+// winning side's message is used wherever the local replica is outvoted. Peers first apply the log up to index, so they
+// send no message that the local replica knows to be deleted.
 func (rd *round) winningMessages(ctx context.Context, held seqset.Set, index uint64) diverged.Source {
 	type part struct {
 		seqset.Span
@@ -172,8 +173,8 @@ func (rd *round) borrowedMessages(ctx context.Context, node string, span seqset.
 	}
 }
 
-// handleLend responds to verbLend with about maxFetchBytes of the messages at seqs. End is the last sequence that the
-// response covers.
+// handleLend is the peer's side of borrowedMessages. It responds with about maxFetchBytes of the messages at seqs. End
+// is the last sequence that the response covers.
 func (r *replica) handleLend(seqs seqset.Set) (resp response, err error) {
 	load := r.Loader()
 	for seq := range seqs.All {

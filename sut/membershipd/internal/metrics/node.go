@@ -27,48 +27,49 @@ type nodeCollector struct {
 }
 
 var (
-	descInfo     = gauge("info", "Always 1. The labels give the node's name and version.", "node", "version")
-	descReady    = gauge("ready", "1 if the node is healthy, as /healthz reports it.")
-	descHave     = gauge("quorum_have", "Nodes that count towards the quorum, including this node.")
-	descNeed     = gauge("quorum_need", "Nodes that a quorum requires.")
-	descSize     = gauge("cluster_size", "Number of nodes in the cluster.")
-	descLeader   = gauge("meta_leader", "1 for the node that this one considers the meta leader.", "leader")
-	descIsLeader = gauge("is_meta_leader", "1 if this node leads the meta group.")
-	descReplicas = gauge("bucket_replicas", "Replicas of a control-plane stream.", "bucket")
-	descWant     = gauge("bucket_want_replicas", "Configured number of replicas for control-plane streams.")
-	descCurrent  = gauge("bucket_current", "1 if the stream can be written and this node's replica is current.",
-		"bucket")
+	descInfo         = gauge("info", "Always 1. The labels give the node's name and version.", "node", "version")
+	descReady        = gauge("ready", "1 if the node is healthy, as /healthz reports it.")
+	descQuorumHave   = gauge("quorum_have", "Nodes that count towards the quorum, including this node.")
+	descQuorumNeed   = gauge("quorum_need", "Nodes that a quorum requires.")
+	descClusterSize  = gauge("cluster_size", "Number of nodes in the cluster.")
+	descLeader       = gauge("meta_leader", "1 for the node that this one considers the meta leader.", "leader")
+	descIsLeader     = gauge("is_meta_leader", "1 if this node leads the meta group.")
+	descReplicas     = gauge("bucket_replicas", "Replicas of a control-plane stream.", "bucket")
+	descWantReplicas = gauge("bucket_want_replicas", "Configured number of replicas for control-plane streams.")
+	descCurrent      = gauge("bucket_current",
+		"1 if the stream can be written and this node's replica is current.", "bucket")
 	descLag = gauge("bucket_lag",
 		"Entries by which this node's replica lags. The leader reports its slowest replica.", "bucket")
-	descBytes    = gauge("bucket_bytes", "Size of a control-plane stream, including history.", "bucket")
-	descMaxBytes = gauge("bucket_max_bytes", "Maximum size of a control-plane stream.", "bucket")
-	descPeer     = gauge("peer_seen_seconds", "Time since this node last heard from a peer; -1 for never.", "peer")
-	descClock    = gauge("clock_ahead_seconds",
+	descBytes      = gauge("bucket_bytes", "Size of a control-plane stream, including history.", "bucket")
+	descMaxBytes   = gauge("bucket_max_bytes", "Maximum size of a control-plane stream.", "bucket")
+	descPeerSeen   = gauge("peer_seen_seconds", "Time since this node last heard from a peer; -1 for never.", "peer")
+	descClockAhead = gauge("clock_ahead_seconds",
 		"How far this node's clock is ahead of a peer's clock, accurate to a second.",
 		"peer")
-	descProbe       = gauge("probe_age_seconds", "Time since the last successful test write began; -1 for never.")
-	descAge         = gauge("judgement_age_seconds", "Time since the node last checked its own health.")
-	descDegraded    = gauge("posture_degraded", "1 if the loss of one more node may stop the control plane.")
-	descRoutes      = gauge("routes", "Open routes.")
-	descConnections = gauge("connections", "Open client connections, including the node's own.")
-	descUsers       = gauge("users", "Users that this node knows, including disabled ones.")
-	descQuarantined = gauge("quarantined_records",
+	descProbeAge       = gauge("probe_age_seconds", "Time since the last successful test write began; -1 for never.")
+	descHealthCheckAge = gauge("judgement_age_seconds", "Time since the node last checked its own health.")
+	descDegraded       = gauge("posture_degraded", "1 if the loss of one more node may stop the control plane.")
+	descRoutes         = gauge("routes", "Open routes.")
+	descConnections    = gauge("connections", "Open client connections, including the node's own.")
+	descUsers          = gauge("users", "Users that this node knows, including disabled ones.")
+	descQuarantined    = gauge("quarantined_records",
 		"User, role, room and member records that this build cannot read. They grant no permissions.")
 	descUsersAge = gauge("users_age_seconds",
 		"Time since the node last confirmed that its user records are current; -1 for never.")
 	descUsersLoaded = gauge("users_loaded", "1 if the node has loaded all user records since the process started.")
-	descApplied     = gauge("users_applied_revision", "Last revision of a bucket that this node has applied.", "bucket")
-	descSessions    = gauge("user_sessions", "Open connections of users.")
-	descEnforce     = gauge("enforce", "1 if users are limited to the permissions of their roles and rooms.")
-	descKicked      = prometheus.NewDesc("unibus_sessions_closed_total",
+	descApplied     = gauge("users_applied_revision", "Last revision of a bucket that this node has applied.",
+		"bucket")
+	descSessions       = gauge("user_sessions", "Open connections of users.")
+	descEnforce        = gauge("enforce", "1 if users are limited to the permissions of their roles and rooms.")
+	descSessionsClosed = prometheus.NewDesc("unibus_sessions_closed_total",
 		"Connections that were closed because their user's permissions changed.", nil, nil)
 	descRewinds = prometheus.NewDesc("unibus_users_rewinds_total",
 		"Times that the node reloaded a control-plane bucket because its revision went backwards.", nil, nil)
-	descAuditBytes = gauge("store_audit_bytes", "Bytes of the store that the node verified at startup.")
-	descAuditTook  = gauge("store_audit_seconds", "Time that the verification of the store took at startup.")
-	descDamaged    = gauge("store_damaged", "1 while the store has damage that is not repaired yet.")
-	descRepaired   = gauge("store_repaired", "Damaged streams and Raft logs that this node repaired at startup.")
-	descLost       = gauge("store_lost",
+	descVerifiedBytes = gauge("store_audit_bytes", "Bytes of the store that the node verified at startup.")
+	descVerifySeconds = gauge("store_audit_seconds", "Time that the verification of the store took at startup.")
+	descDamaged       = gauge("store_damaged", "1 while the store has damage that is not repaired yet.")
+	descRepaired      = gauge("store_repaired", "Damaged streams and Raft logs that this node repaired at startup.")
+	descLost          = gauge("store_lost",
 		"Streams that lost acknowledged messages. A stream counts until an operator removes its report.")
 	descBackup = gauge("last_backup_timestamp_seconds",
 		"Unix time of the last backup of all streams, or of the cluster's first start if there is none.")
@@ -78,13 +79,14 @@ var (
 
 // Describe implements prometheus.Collector.
 func (c *nodeCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descInfo, descReady, descHave, descNeed, descSize, descLeader, descIsLeader,
-		descReplicas, descWant,
-		descCurrent, descLag, descBytes, descMaxBytes, descPeer, descClock, descProbe, descAge, descDegraded, descRoutes,
-		descConnections, descProbeFailed,
-		descUsers, descQuarantined, descUsersAge, descUsersLoaded, descApplied, descSessions, descEnforce,
-		descKicked, descRewinds, descWorkaround, descActions,
-		descAuditBytes, descAuditTook, descDamaged, descRepaired, descRebuilt, descLost, descBackup} {
+	for _, d := range []*prometheus.Desc{
+		descInfo, descReady, descQuorumHave, descQuorumNeed, descClusterSize, descLeader, descIsLeader, descReplicas,
+		descWantReplicas, descCurrent, descLag, descBytes, descMaxBytes, descPeerSeen, descClockAhead, descProbeAge,
+		descHealthCheckAge, descDegraded, descRoutes, descConnections, descProbeFailed, descUsers, descQuarantined,
+		descUsersAge, descUsersLoaded, descApplied, descSessions, descEnforce, descSessionsClosed, descRewinds,
+		descWorkaround, descActions, descVerifiedBytes, descVerifySeconds, descDamaged, descRepaired, descRebuilt, descLost,
+		descBackup,
+	} {
 		ch <- d
 	}
 	for _, d := range dataDescs {
@@ -103,25 +105,25 @@ func (c *nodeCollector) Collect(ch chan<- prometheus.Metric) {
 	collectData(status, set)
 	collectWorkarounds(status.Server.Workarounds, ch)
 	collectReplicas(status.Replicas, ch)
-	set(descHave, float64(status.Quorum.Have))
-	set(descNeed, float64(status.Quorum.Need))
-	set(descSize, float64(status.ClusterSize))
+	set(descQuorumHave, float64(status.Quorum.Have))
+	set(descQuorumNeed, float64(status.Quorum.Need))
+	set(descClusterSize, float64(status.ClusterSize))
 	if status.MetaLeader != "" {
 		set(descLeader, 1, status.MetaLeader)
 	}
 	set(descIsLeader, boolValue(status.MetaLeader == status.Node))
-	set(descWant, float64(status.Posture.Replicas))
-	set(descProbe, status.ProbeSeconds)
-	set(descAge, status.AgeSeconds)
+	set(descWantReplicas, float64(status.Posture.Replicas))
+	set(descProbeAge, status.ProbeSeconds)
+	set(descHealthCheckAge, status.AgeSeconds)
 	set(descDegraded, boolValue(status.Posture.State != health.PostureOK))
 	for _, p := range status.Peers {
-		set(descPeer, p.SeenSeconds, p.Name)
+		set(descPeerSeen, p.SeenSeconds, p.Name)
 		if p.ClockAheadSeconds != nil {
-			set(descClock, *p.ClockAheadSeconds, p.Name)
+			set(descClockAhead, *p.ClockAheadSeconds, p.Name)
 		}
 	}
 	streams := status.Buckets
-	if status.Audit.Name != "" {
+	if status.Audit.Name != "" { // the audit stream, which has the same metrics as a bucket
 		// Limit the capacity, so that append copies the slice and does not write into the shared status.
 		streams = append(streams[:len(streams):len(streams)], status.Audit)
 	}
@@ -140,8 +142,8 @@ func (c *nodeCollector) Collect(ch chan<- prometheus.Metric) {
 	set(descUsersLoaded, boolValue(status.Access.Loaded))
 	set(descSessions, float64(status.Access.Sessions))
 	set(descEnforce, boolValue(status.Posture.Enforce))
-	set(descAuditBytes, float64(status.Store.AuditedBytes))
-	set(descAuditTook, status.Store.AuditSeconds)
+	set(descVerifiedBytes, float64(status.Store.AuditedBytes))
+	set(descVerifySeconds, status.Store.AuditSeconds)
 	set(descDamaged, boolValue(len(status.Store.Damaged) > 0))
 	set(descRepaired, float64(len(status.Store.Repaired)))
 	set(descRebuilt, float64(len(status.Store.Repaired))) // a deprecated alias
@@ -152,7 +154,7 @@ func (c *nodeCollector) Collect(ch chan<- prometheus.Metric) {
 	for bucket, revision := range status.Access.Applied {
 		set(descApplied, float64(revision), bucket)
 	}
-	ch <- prometheus.MustNewConstMetric(descKicked, prometheus.CounterValue, float64(counts.SessionsClosed))
+	ch <- prometheus.MustNewConstMetric(descSessionsClosed, prometheus.CounterValue, float64(counts.SessionsClosed))
 	ch <- prometheus.MustNewConstMetric(descRewinds, prometheus.CounterValue, float64(status.Access.Rewinds))
 	set(descRoutes, float64(counts.Routes))
 	set(descConnections, float64(counts.Clients))

@@ -14,7 +14,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// This file begins probations on a running node that may have missed a configuration update.
+// This file puts stream replicas on probation if their running node may have missed a configuration update.
 //
 // A node has lost contact if it has not heard the meta leader for contactTimeout, or if it was frozen for that long,
 // which shows as a gap between two contact checks. After a freeze all timers fire at once, so a stream could expire
@@ -51,7 +51,7 @@ func (w *Manager) watchContact(ctx context.Context) {
 func (w *Manager) hookExpiryTimers(ctx context.Context,
 	known map[seam.Machine]*seam.Expiry) map[seam.Machine]*seam.Expiry {
 	timers := map[seam.Machine]*seam.Expiry{}
-	for localReplica, maxAge := range w.updatableStreams {
+	for localReplica, maxAge := range w.replicatedAppStreams {
 		if maxAge == 0 {
 			continue
 		}
@@ -84,8 +84,9 @@ func (w *Manager) checkContact() {
 	if !w.metaLeaderSilent() && !frozen {
 		return
 	}
-	for localReplica := range w.updatableStreams {
-		// During the start, the stream waits for its configuration anyway, and its consumers may not be running yet.
+	for localReplica := range w.replicatedAppStreams {
+		// Add no stand-ins until the node has first caught up with the meta group. Until then the stream waits for its
+		// configuration anyway, and its consumers may not be running yet.
 		if w.startupSynced.Load() {
 			w.contact.standIns.add(localReplica, frozen)
 		}
@@ -105,7 +106,7 @@ func (w *Manager) OnMisorderedUpdate(account string, localReplica seam.Machine) 
 		return
 	}
 	r, _ := w.beginProbation(account, localReplica)
-	// If the previous probation is already ending, wait for that and begin a new one.
+	// restart demands a new comparison. It fails if the probation is already ending; then wait, and begin a new one.
 	for !r.restart() {
 		<-r.done
 		r, _ = w.beginProbation(account, localReplica)
@@ -140,7 +141,7 @@ func (w *Manager) metaLeaderSilent() bool {
 	if meta == nil {
 		return false
 	}
-	if s, known := w.raft.Status(meta); !known || meta.Leader() {
+	if s, known := w.raft.Status(meta); !known || meta.Leader() { // both count as contact
 		w.contact.leaderHeardAt = time.Now()
 	} else if s.LeaderHeardAt.After(w.contact.leaderHeardAt) {
 		w.contact.leaderHeardAt = s.LeaderHeardAt
@@ -164,9 +165,9 @@ func (w *Manager) inContactWithGroup(node server.RaftNode) bool {
 	return s.State == server.Follower && time.Since(s.LeaderHeardAt) < contactTimeout
 }
 
-// updatableStreams yields the replicated application streams, each with its max_age. That includes streams without
+// replicatedAppStreams yields the replicated application streams, each with its max_age. That includes streams without
 // limits, because a missed update may have set their first limit.
-func (w *Manager) updatableStreams(yield func(seam.Machine, time.Duration) bool) {
+func (w *Manager) replicatedAppStreams(yield func(seam.Machine, time.Duration) bool) {
 	account, err := w.Server.LookupAccount(streams.AccountBus) // the application's account
 	if err != nil {
 		return // the server is stopping
