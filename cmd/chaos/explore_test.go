@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/explore"
@@ -53,7 +55,7 @@ func TestExploreAbridgesALongFinding(t *testing.T) {
 		t.Fatal(err)
 	}
 	if strings.Count(out.String(), "kill on") != 29 ||
-		!strings.Contains(out.String(), "164 more steps; "+saved.saved[0].file) {
+		!strings.Contains(out.String(), "164 more steps; see "+saved.saved[0].file) {
 		t.Error(&out)
 	}
 }
@@ -62,7 +64,7 @@ func TestExploreWithoutEvidenceDoesNotPass(t *testing.T) {
 	for inconclusive, passes := range map[int]bool{1: true, 2: false} {
 		var out strings.Builder
 		err := saveSummary(&out, t.TempDir(), explore.Summary{Runs: 3, Inconclusive: inconclusive})
-		if (err == nil) != passes || !strings.Contains(out.String(), "runs inconclusive") {
+		if (err == nil) != passes || !strings.Contains(out.String(), english.Plural(inconclusive, "run", "")+" inconclusive") {
 			t.Errorf("%d of 3 runs are inconclusive: %v\n%s", inconclusive, err, &out)
 		}
 	}
