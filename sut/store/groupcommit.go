@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"slices"
 	"time"
@@ -33,6 +34,11 @@ func (s Stream) RecoverGroup() (cut int64, _ error) {
 	synced, err := mark.ReadGroupCommitPos(s.Dir)
 	if errors.Is(err, fs.ErrNotExist) || s.Err != nil {
 		return 0, nil //nolint:nilerr // the audit reports damaged metadata
+	}
+	if err != nil {
+		// The file cannot be read, so any message may have been acked. Treating the whole stream as synced leaves a gap
+		// to the audit, whereas returning the error would keep the node and all its other streams from starting.
+		synced = mark.Position{Block: math.MaxUint32, Offset: math.MaxInt64}
 	}
 	cut, err = s.undoGroupCommit(synced)
 	if err != nil {

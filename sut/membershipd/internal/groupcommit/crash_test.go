@@ -62,6 +62,23 @@ func TestSyncedDamageIsNoTornGroup(t *testing.T) {
 	}
 }
 
+// Without the synced position, zeros in acked messages cannot be told from a torn group, so nothing may be cut off.
+func TestUnreadableSyncedPositionCutsNothing(t *testing.T) {
+	t.Parallel()
+	crash := newNode(t, config{MaxMsgsPerSubject: 1}).crashInSecondGroup(bytes.Repeat([]byte("x"), 1200))
+	path := mark.GroupCommitFile(crash.copy.Dir)
+	crash.must(os.Remove(path))
+	for at := 0; at < crash.synced; at += sector {
+		block := bytes.Clone(crash.block)
+		clear(block[at:min(at+sector, crash.synced)])
+		crash.must(os.WriteFile(crash.copy.Block(1).Path, block, 0o600))
+		crash.must(os.Mkdir(path, 0o700)) // reading a directory fails, even for root
+		if cut, err := crash.copy.RecoverGroup(); cut > 0 || err != nil {
+			t.Errorf("with zeros at offset %d, %d bytes are cut off (error: %v)", at, cut, err)
+		}
+	}
+}
+
 // A crash has the files of a stream between the write of a group and its sync.
 type crash struct {
 	*node
