@@ -102,14 +102,24 @@ func (w *testWriter) files(topology cluster.Topology) (map[string][]byte, error)
 		return nil, err
 	}
 	for i, id := range nodes {
-		conf, err := json.MarshalIndent(w.config(id, i, len(topology.Members())), "", "  ")
-		if err != nil {
+		if files[string(id)+".conf"], err = configFile(w.config(id, i, len(topology.Members()))); err != nil {
 			return nil, err
 		}
-		// encoding/json escapes >, the subject wildcard. Undo that for nats-server's configuration parser.
-		files[string(id)+".conf"] = bytes.ReplaceAll(conf, []byte(`\u003e`), []byte(">"))
 	}
 	return files, nil
+}
+
+// configFile encodes settings as a nats-server configuration file. The server reads JSON, except for the \u escapes
+// that encoding/json writes by default for <, > and &.
+func configFile(settings cluster.Settings) ([]byte, error) {
+	var file bytes.Buffer
+	encoder := json.NewEncoder(&file)
+	encoder.SetEscapeHTML(false)
+	encoder.SetIndent("", "  ")
+	if err := encoder.Encode(settings); err != nil {
+		return nil, fmt.Errorf("encode the server configuration: %w", err)
+	}
+	return file.Bytes(), nil
 }
 
 // testSource returns reproduce_test.go, whose test function consists of the lines emitted so far.
