@@ -15,8 +15,13 @@ import (
 //	the application crashes       the root cause; its diagnosis gets the fault and the fix
 //	  messages stay unprocessed   a consequence; its diagnosis only points to the root cause
 //
-// Package cause finds these chains. The root of a chain is a failure, a warning, or the exit of an application
-// instance. The package also narrows down the faults that may be blamed for the root, which it calls the exposure.
+// A [Proof] is the checked result of one scenario run, with a verdict for each claim. A witness ([check.Witness]) is a
+// piece of the run's history that shows a verdict. A [Diagnosis] explains a failed claim or a warning to the user:
+// which fault preceded it, what happened, and what to do.
+//
+// Package cause finds the chains of cause and consequence. The root of a chain is a failure, a warning, or the exit of
+// an application instance. The package also narrows down the faults that may be blamed for the root, which it calls the
+// exposure.
 
 // traceCauses fills in [Proof.Diagnoses] and [Proof.Warned].
 func (p *Proof) traceCauses(h *history.History) {
@@ -39,7 +44,7 @@ func (p *Proof) traceCauses(h *history.History) {
 	}
 	for _, chain := range chains {
 		first, consequences := p.diagnoseChain(chain, results)
-		rootIndex := chain.Finding // valid only if the root is not an exit
+		rootIndex := chain.RootIndex // valid only if the root is not an exit
 		if chain.Exit == nil && isWarning(rootIndex) {
 			first = p.afterWarning(first, warnings[rootIndex], chain)
 			warning := &p.Warned[rootIndex]

@@ -67,10 +67,10 @@ type Chain struct {
 	// follow, sorted by time.
 	Failures []int
 	Exit     *conduct.Exit // the root event, if that is an exit
-	// If Exit is nil, the root event is Witness, which belongs to Finding. That finding is the first
+	// If Exit is nil, the root event is Witness, which belongs to the finding at RootIndex. That finding is the first
 	// failure or a warning.
-	Finding int
-	Witness check.Witness
+	RootIndex int
+	Witness   check.Witness
 	// Unexplained is set if the first witness of Failures[0] has a cause, but some other witness has none. It is the
 	// first witness without a cause.
 	Unexplained check.Witness
@@ -119,8 +119,8 @@ func Trace(h *history.History, findings []Finding) (chains []Chain, warnings map
 }
 
 func (t *timeline) newChain(root *event, harm check.Harm) Chain {
-	c := Chain{Exit: root.exit, Finding: root.finding, Witness: root.witness, Exposure: t.exposureOf(root), root: root,
-		harm: harm}
+	c := Chain{Exit: root.exit, RootIndex: root.finding, Witness: root.witness, Exposure: t.exposureOf(root),
+		root: root, harm: harm}
 	if t.isFailure(root) && root.cause != nil {
 		c.Unexplained = t.firstUnexplained(root.finding).witness
 	}
