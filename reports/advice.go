@@ -31,7 +31,7 @@ func (p *Proof) addAdvice(h *history.History) {
 // adviceInput describes r for package advice. It returns false if r needs no advice: it is not a failure of the
 // cluster, or it already has a fix.
 func (p Proof) adviceInput(r ClaimResult, h *history.History) (advice.Failure, bool) {
-	harm := gravityOf(r)
+	harm := harmOf(r)
 	failure := advice.Failure{Spec: r.Claim.Spec, Result: r.Result, At: newDiagnosis(r).firstWitnessAt(),
 		Loss: harm == check.HarmLost, Outage: harm == check.HarmOutage || harm == check.HarmSlow, History: h,
 		Sync: strings.ToLower(p.Evidence.Build.Sync)}

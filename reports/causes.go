@@ -35,7 +35,7 @@ func (p *Proof) traceCauses(h *history.History) {
 	var findings []cause.Finding
 	for i, r := range results {
 		findings = append(findings, cause.Finding{ID: r.Claim.ID, OfApp: r.Claim.aboutApp(), Warning: isWarning(i),
-			Spec: r.Claim.Spec, Result: r.Result, Harm: gravityOf(r)})
+			Spec: r.Claim.Spec, Result: r.Result, Harm: harmOf(r)})
 	}
 	chains, warningExposures := cause.Trace(h, findings)
 

@@ -82,7 +82,7 @@ func (p Proof) faultOf(r ClaimResult, exposure cause.Exposure) string {
 // ack, and the witness of a gap is the last success, so in both cases the fault comes after the witness.
 func lookAhead(r ClaimResult) time.Duration {
 	switch {
-	case gravityOf(r) == check.HarmLost && !r.Claim.aboutApp():
+	case harmOf(r) == check.HarmLost && !r.Claim.aboutApp():
 		return time.Hour // any later fault can have destroyed the message
 	case r.Result.Code == check.CodeGapTooLong || r.Result.Code == check.CodeStranded:
 		return 2 * time.Second

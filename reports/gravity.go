@@ -7,29 +7,28 @@ import (
 	"github.com/unibus/unibus/reports/check"
 )
 
-// gravity orders claims: first the failures by their harm, then these two. Reports lead with the lowest.
-type gravity = check.Harm
-
+// These values extend [check.Harm] to the claims that are not failures, which sort after all failures. Reports lead
+// with the lowest value.
 const (
-	gravityOpen    = check.HarmFault + 1 + iota // the claim could not be judged, or a negative control did not fail
-	gravityNothing                              // the claim is satisfied, or is no promise
+	harmUnknown = check.HarmFault + 1 + iota // the claim could not be judged, or a negative control did not fail
+	harmNone                                 // the claim is satisfied, or is no promise
 )
 
-func gravityOf(r ClaimResult) gravity {
+func harmOf(r ClaimResult) check.Harm {
 	switch {
 	case r.Satisfied || r.Claim.Information:
-		return gravityNothing
+		return harmNone
 	case r.Result.Verdict != check.Fail || r.Claim.NegativeControl():
-		return gravityOpen
+		return harmUnknown
 	}
 	return cmp.Or(r.Claim.Spec.Harm(r.Result), check.HarmWrong) // another release may have more codes
 }
 
-// gravestFirst returns the claims in the order of their diagnoses. Those without one follow by gravity, then those
+// gravestFirst returns the claims in the order of their diagnoses. Those without one follow by harm, then those
 // about the application, and otherwise in the scenario's order.
 func (p Proof) gravestFirst() []ClaimResult {
 	return slices.SortedStableFunc(slices.Values(p.Claims), func(a, b ClaimResult) int {
-		return cmp.Or(cmp.Compare(p.diagnosisIndex(a), p.diagnosisIndex(b)), cmp.Compare(gravityOf(a), gravityOf(b)),
+		return cmp.Or(cmp.Compare(p.diagnosisIndex(a), p.diagnosisIndex(b)), cmp.Compare(harmOf(a), harmOf(b)),
 			appFirst(a, b))
 	})
 }
@@ -52,13 +51,13 @@ func (p Proof) Failed() []ClaimResult {
 	})
 }
 
-// gravity is that of the gravest claim.
-func (p Proof) gravity() gravity {
-	g := gravityNothing
+// worstHarm returns the harm of the gravest claim.
+func (p Proof) worstHarm() check.Harm {
+	worst := harmNone
 	for _, r := range p.Claims {
-		g = min(g, gravityOf(r))
+		worst = min(worst, harmOf(r))
 	}
-	return g
+	return worst
 }
 
 // Gravest returns the failed proof with which a report leads. It returns false if no claim has failed.
@@ -71,9 +70,9 @@ func Gravest(proofs []Proof) (Proof, bool) {
 	return Proof{}, false
 }
 
-// worseProof orders proofs as a reader looks for problems: by status, then by gravity.
+// worseProof orders proofs as a reader looks for problems: by status, then by harm.
 func worseProof(a, b Proof) int {
-	return cmp.Or(cmp.Compare(urgency(a.Status), urgency(b.Status)), cmp.Compare(a.gravity(), b.gravity()))
+	return cmp.Or(cmp.Compare(urgency(a.Status), urgency(b.Status)), cmp.Compare(a.worstHarm(), b.worstHarm()))
 }
 
 func urgency(s Status) int {

@@ -247,7 +247,7 @@ func whyNotPassed(p Proof, t tally) string {
 	failed := p.explain(t.failed, "failed")
 	if errs := p.Evidence.Errors; len(errs) > 0 {
 		harness := p.blame(errs[0])
-		if p.gravity() == check.HarmCrash {
+		if p.worstHarm() == check.HarmCrash {
 			return joinSome(" ", failed, p.Stopped, harness, foldedText(folded))
 		}
 		if failed != "" {
@@ -259,7 +259,7 @@ func whyNotPassed(p Proof, t tally) string {
 	case failed == "":
 		open := p.explain(slices.DeleteFunc(t.open, p.cutOff), "could not be checked")
 		return joinSome(" ", p.Stopped, foldedText(folded), open)
-	case p.gravity() < check.HarmOutage:
+	case p.worstHarm() < check.HarmOutage:
 		return joinSome(" ", failed, p.Stopped, foldedText(folded))
 	case p.Stopped != "":
 		failed = plural(len(t.failed), "claim") + " failed: " + claimIDs(t.failed) + "."

@@ -92,7 +92,7 @@ func junitCases(p Proof) []junitCase {
 		case p.cutOff(r):
 			c.Error, c.Skipped = nil, &junitProblem{Message: "Not checked: the run stopped early."}
 			rest = append(rest, c)
-		case gravityOf(r) < check.HarmOutage:
+		case harmOf(r) < check.HarmOutage:
 			grave = append(grave, c)
 		default:
 			rest = append(rest, c)

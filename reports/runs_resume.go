@@ -141,6 +141,6 @@ func (p Proof) Accuses() bool {
 		comparedTooSoon := r.Claim.Spec.Checker == check.ReplicaAgreement{}.Name() && p.endedEarly()
 		// Lower is graver: crashes, lost or altered data and wrong answers rank below HarmOutage, and all else does
 		// not.
-		return gravityOf(r) < check.HarmOutage && !comparedTooSoon
+		return harmOf(r) < check.HarmOutage && !comparedTooSoon
 	})
 }

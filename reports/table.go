@@ -155,7 +155,7 @@ func scenarioRow(p Proof) row {
 // hasOwnReason reports whether the status has a reason that no claim shows.
 func hasOwnReason(p Proof) bool {
 	return p.Status == StatusNotRun || len(p.Evidence.Errors) > 0 || p.Stopped != "" ||
-		p.doubtful() && p.gravity() == gravityNothing
+		p.doubtful() && p.worstHarm() == harmNone
 }
 
 // claimRows begins with the application, and then with the gravest claim. The claims that an early
