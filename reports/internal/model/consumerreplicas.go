@@ -33,12 +33,14 @@ func (c *consumer) checkReplicas() {
 	if len(replicas) == 0 || replicas[0].At < c.auditStart || c.stream.alive.To != forever {
 		return // there are no reports from the audit, or they are about a later stream of this name
 	}
-	// A consumer that was certainly deleted must have no replica left. Otherwise the replicas are compared only if the
-	// consumer must still exist, and if its replay policy is not "original": with that policy, it may still be in the
-	// middle of a delayed delivery.
 	if at := replicas[0].At; c.proofOfDeletion(since(at)) != nil {
-		c.checkPresence(true /* present */, since(at), "the monitoring of a node", nil)
+		// The consumer was certainly deleted, so it must have no replica left, yet a node reports one. checkPresence
+		// takes what was observed, not what is expected, and reports the violation.
+		const reportedPresent = true
+		c.checkPresence(reportedPresent, since(at), "the monitoring of a node", nil)
 	} else if c.earliestEnd(at) > at && !c.ever((*consumerConfig).ReplaysOriginal) {
+		// The consumer must still exist. The replay policy "original" is excluded, because such a consumer may still be
+		// in the middle of a delayed delivery.
 		slices.SortFunc(replicas, func(a, b history.Replica) int { return strings.Compare(a.Node, b.Node) })
 		c.compareReplicas(replicas)
 	}
@@ -98,23 +100,42 @@ func (c *consumer) checkAgreement(a, b consumerReplica) bool {
 // mayHaveAbandoned reports whether a delivery may have ended without an ack by the given time,
 // because it reached max_deliver or because the stream removed its message.
 func (c *consumer) mayHaveAbandoned(at int64) bool {
-	// The stream may have removed the message before the consumer was done with it. A nil entry is a sequence about
-	// which nothing is known.
-	removed := func(e *entry) bool { return e == nil || e.removed.From < min(at, c.mayBeDoneSince(e, at)) }
+	removedEarly := func(e *entry) bool { return c.mayBeRemovedBeforeDone(e, at) }
+	deliveredAndRemovedEarly := func(d *delivery) bool { return removedEarly(c.stream.entry(d.seq)) }
+	switch {
+	case c.stream.mayHaveUnknownPast: // for example after a restore
+		return true // a message that the model does not know may have been delivered and removed
+	case c.mayHaveUnseenDeliveries(at) && slices.ContainsFunc(c.stream.entries, removedEarly):
+		return true // a delivery that no client received may have been of a removed message
+	case c.ever((*consumerConfig).HasMaxDeliver):
+		return true // a message may have reached max_deliver
+	}
+	return slices.ContainsFunc(c.deliveries, deliveredAndRemovedEarly)
+}
+
+// mayBeRemovedBeforeDone reports whether, by the given time, the stream may have removed e before the consumer was done
+// with it. A nil entry is a sequence about which nothing is known.
+func (c *consumer) mayBeRemovedBeforeDone(e *entry, at int64) bool {
+	if e == nil {
+		return true
+	}
+	// Neither time is known exactly, so the earliest possible times are compared. A removal after the consumer was done
+	// abandons no delivery, and a removal after the given time cannot have affected the state at that time.
+	earliestRemoval := e.removed.From
+	earliestDone := c.mayBeDoneSince(e, at)
+	return earliestRemoval < min(at, earliestDone)
+}
+
+// mayHaveUnseenDeliveries reports whether the consumer may have made a delivery that no client received. Either the
+// server counts more deliveries than the clients received, or it may have forgotten some by the given time.
+func (c *consumer) mayHaveUnseenDeliveries(at int64) bool {
 	last, _ := c.lastAuditInfo()
 	consumerSeqs := map[uint64]bool{}
 	for _, d := range c.deliveries {
 		consumerSeqs[d.consumerSeq] = true
 	}
-	// Either the server counts more deliveries than the clients received, or it may have forgotten some.
-	mayHaveUnseenDeliveries := last.Delivered.ConsumerSeq > uint64(len(consumerSeqs)) ||
+	return last.Delivered.ConsumerSeq > uint64(len(consumerSeqs)) ||
 		!c.mustRememberDeliveries(span(c.creations[0].Invoke, at))
-	mayHaveUnknownMessages := c.stream.mayHaveUnknownPast // for example after a restore
-	if mayHaveUnknownMessages || mayHaveUnseenDeliveries && slices.ContainsFunc(c.stream.entries, removed) {
-		return true // a delivery that no client received may have been of a removed message
-	}
-	return c.ever((*consumerConfig).HasMaxDeliver) ||
-		slices.ContainsFunc(c.deliveries, func(d *delivery) bool { return removed(c.stream.entry(d.seq)) })
 }
 
 // lastRequiredSeq returns the highest sequence up to seq that was certainly in the stream at the
