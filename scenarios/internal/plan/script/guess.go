@@ -21,7 +21,12 @@ const SimplifyRounds = 6
 // itself. stream is the stream in which the failure showed, or "" if that is unknown.
 //
 // Most failures need only that stream, and many need no fault other than a restart. Later requests or a snapshot may
-// hide the damage, so higher values of round, which is less than [SimplifyRounds], put the restart at earlier points.
+// hide the damage, so later rounds put the restart at earlier points. round, which is less than [SimplifyRounds],
+// controls three things:
+//
+//   - Truncation: from round 2 on, the first two candidates lose another fifth of their steps from the end.
+//   - Wait capping: from round 1 on, the waits of the first two candidates are shortened by capWaits.
+//   - The victim's role: the third candidate restarts all nodes, a follower or the leader, in rotation.
 func (s Script) Simplifications(stream string, round int) [][]Step {
 	relevant := s.onlyStream(stream)
 	effective := withoutIneffectiveRequests(relevant)
@@ -44,7 +49,13 @@ func (s Script) Simplifications(stream string, round int) [][]Step {
 	thenKill := func(t faults.Target) []Step {
 		return append(slices.Clip(faultFree), Step{Do: Fault, Fault: engine.StepSpec{Verb: "kill", Label: "f1", Target: t}})
 	}
-	return [][]Step{thenKill(allNodes), thenKill(follower), withRestartsOnly(effective, roleOfRound), relevant, s.Steps}
+	return [][]Step{
+		thenKill(allNodes),                       // for a failure that needs only the requests and a final restart
+		thenKill(follower),                       // the same, if the other replicas must keep running
+		withRestartsOnly(effective, roleOfRound), // for a failure that needs restarts between the requests
+		relevant,                                 // for a failure that needs the original faults, but no unrelated stream
+		s.Steps,                                  // the fallback, with nothing removed
+	}
 }
 
 // withoutIneffectiveRequests drops the requests that had no effect in the original run. Without the original faults,
