@@ -24,6 +24,12 @@ import (
 //
 // A session is one invocation of the runner. It loads every file of the folder, even if only some are selected to
 // run.
+//
+// Three fields of a session describe the selection:
+//
+//	opts.Scenarios   what the user asked for: names and families, separated by commas
+//	list             the scenarios that this session runs, both built-in ones and user regressions
+//	cfg.Scenarios    the names of the built-in scenarios in list, for the Ginkgo suite and for reruns
 
 // maxUserRegressions limits the number of files in the folder, because each one starts a cluster.
 const maxUserRegressions = 200
@@ -146,7 +152,8 @@ func (s *session) runAllScenarios(ctx context.Context) (err error) {
 	catalogue, user := *s, *s
 	catalogue.list = slices.DeleteFunc(slices.Clone(s.list), isUserRegression)
 	user.list = slices.DeleteFunc(slices.Clone(s.list), func(sc engine.Scenario) bool { return !isUserRegression(sc) })
-	// execute reruns the scenarios during which the machine stalled, and must not rerun built-in ones.
+	// execute runs list, but then looks in cfg.Scenarios for scenarios to rerun because the machine stalled. Those are
+	// the built-in ones, which the catalogue copy handles. With nil, the user copy finds nothing to rerun.
 	user.cfg.Scenarios = nil
 	if len(catalogue.list) > 0 {
 		err = catalogue.suite(ctx)
