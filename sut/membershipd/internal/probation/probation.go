@@ -9,7 +9,8 @@
 //  1. After a start, it waits for the current stream configuration before it applies its Raft log, if an
 //     outdated configuration could remove messages (start.go).
 //  2. It catches up with its stream leader.
-//  3. Package compare checks it against its peers, and reports a Result (replica.go).
+//  3. Package compare checks it against its peers, and reports a Result (replica.go): Agrees, Differs, or
+//     Unanswered if too few replicas took part. Until then, the Result is Pending.
 //  4. Once it agrees, it is released: overdue messages expire, and it serves again.
 //
 // Until then, its consumers do not campaign (consumers.go). It is usually also suspended: it expires no messages,
@@ -135,9 +136,9 @@ func (w *Manager) Run(ctx context.Context) error {
 	meta := metaView{leaderHeardAt: time.Now(), lastCatchUpAt: time.Now()}
 	for ctx.Err() == nil {
 		began := time.Now()
-		held := w.heldReplicas()
+		replicas := w.replicasOnProbation()
 		w.updateMetaView(&meta)
-		for _, r := range held {
+		for _, r := range replicas {
 			if r.endIf(func(since time.Time) bool { return w.advance(r, since, &meta) }) {
 				tasks.Go(func() { w.release(r) })
 			}
@@ -146,7 +147,7 @@ func (w *Manager) Run(ctx context.Context) error {
 		const sleepFactor = 4
 		await.Sleep(ctx, sleepFactor*min(time.Since(began), maxPollInterval))
 		var nextPoll <-chan time.Time
-		if len(held) > 0 || !w.startupSynced.Load() {
+		if len(replicas) > 0 || !w.startupSynced.Load() {
 			// Poll quickly after a catch-up, when a release is likely, and then ever more slowly.
 			backoff := time.Since(meta.lastCatchUpAt) / 50 // reaches maxPollInterval after about 5 s
 			nextPoll = time.After(min(minPollInterval+backoff, maxPollInterval))
@@ -167,9 +168,13 @@ type metaView struct {
 	leaderHeardAt   time.Time // when the node last heard a meta leader, or was still starting its groups
 	configCurrentAt time.Time // when configCurrent last became true
 	firstTerm       uint64    // the meta group's term when it was first observed
-	votedSinceStart bool      // the node had voted in a later term when configCurrent became true
 	announcedTerm   uint64    // see announceCommit
 	lastCatchUpAt   time.Time // when the node or one of its replicas last caught up
+
+	// votedSinceStart means that the node had voted in a term after firstTerm when configCurrent became true. A node
+	// that took part in electing the meta leader expects to have missed no writes, so its replicas with per-message
+	// TTLs need not wait to hear from their stream leaders before they apply their logs. See knowsNextWrite.
+	votedSinceStart bool
 }
 
 // updateMetaView updates v from the meta group's current state.
@@ -189,6 +194,8 @@ func (w *Manager) updateMetaView(v *metaView) {
 	}
 	v.firstTerm = cmp.Or(v.firstTerm, meta.Term())
 	if current && !v.configCurrent {
+		// The second result is false if the server holds the Raft node's lock. s is then zero, so votedSinceStart
+		// becomes false, which costs a replica a wait of at most two heartbeats.
 		s, _ := w.raft.Status(meta)
 		v.lastCatchUpAt = time.Now()
 		v.configCurrentAt = time.Now()
@@ -202,9 +209,13 @@ func (w *Manager) updateMetaView(v *metaView) {
 }
 
 // hearsLeader reports whether a Raft node leads, has recently heard its leader, or is in a catch-up that makes
-// progress. For a follower it is false while the server holds the Raft node's lock.
+// progress.
+//
+// For a follower it is false while the server holds the Raft node's lock. That is safe, because false begins no
+// probation and only makes Run wait for a later poll. The exception is a meta leader that no poll hears for
+// configTimeout: the replicas then go on with the configuration that they have.
 func (w *Manager) hearsLeader(node server.RaftNode) bool {
-	s, _ := w.raft.Status(node)
+	s, _ := w.raft.Status(node) // s is zero if the server holds the lock
 	if node.Leader() {
 		return true
 	}
@@ -226,7 +237,7 @@ func announceCommit(l seam.ReplicaStatus, announcedTerm *uint64) {
 	}
 }
 
-func (w *Manager) heldReplicas() []*replica {
+func (w *Manager) replicasOnProbation() []*replica {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Collect(maps.Values(w.onProbation))
@@ -247,7 +258,7 @@ func (w *Manager) Amend(d *health.Data) {
 	if d.Behind.Count+d.Leaderless.Count > 0 { // the node is unhealthy already
 		return
 	}
-	if slices.ContainsFunc(w.heldReplicas(), func(r *replica) bool { return r.result() != Differs }) {
+	if slices.ContainsFunc(w.replicasOnProbation(), func(r *replica) bool { return r.result() != Differs }) {
 		d.Behind.First = nil
 		d.Behind.Add(func() string { return "this node's replicas are being compared with the others" })
 	}
