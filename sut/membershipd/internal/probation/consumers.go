@@ -71,14 +71,14 @@ func (r *replica) reviewConsumers() {
 // The fence can take up to a second to reach the new Raft node. That is enough for a move to make it the leader,
 // which drops the pending messages that the replica lacks. So a fenced replica begins a probation, which ends with
 // the fence.
-func (w *Manager) onConsumerStart(e seam.Event) {
-	r := w.holdIfStarting(e) // the stream's probation, or nil
-	stream, ok := seam.FindStream(w.Server, e.Account, e.Stream)
-	if r == nil && ok && w.Leadership.Holds(stream.Member(), leadership.ReplicaDiffers) { // the stream is fenced
-		r, _ = w.beginProbation(e.Account, stream)
+func (mgr *Manager) onConsumerStart(e seam.Event) {
+	r := mgr.holdIfStarting(e) // the stream's probation, or nil
+	stream, ok := seam.FindStream(mgr.Server, e.Account, e.Stream)
+	if r == nil && ok && mgr.Leadership.Holds(stream.Member(), leadership.ReplicaDiffers) { // the stream is fenced
+		r, _ = mgr.beginProbation(e.Account, stream)
 	}
-	node := seam.RaftNode(w.Server, e.Group)
+	node := seam.RaftNode(mgr.Server, e.Group)
 	if r != nil && node != nil && r.keepFromLeading(r.local.ConsumerMember(e.Consumer, node)) {
-		w.Leadership.StepDown(node, leadership.Probation) // the preferred leader of a new group may have won already
+		mgr.Leadership.StepDown(node, leadership.Probation) // the preferred leader of a new group may have won already
 	}
 }

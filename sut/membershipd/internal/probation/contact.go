@@ -35,23 +35,23 @@ type contact struct {
 }
 
 // watchContact runs the periodic contact check until ctx is done.
-func (w *Manager) watchContact(ctx context.Context) {
+func (mgr *Manager) watchContact(ctx context.Context) {
 	timers := map[seam.Machine]*seam.Expiry{}
 	for n := 0; tick.Wait(ctx, contactCheckInterval); n++ {
-		w.endStandIns()
-		w.checkContact()
+		mgr.endStandIns()
+		mgr.checkContact()
 		if n%2 == 0 { // once a second
-			timers = w.hookExpiryTimers(ctx, timers)
+			timers = mgr.hookExpiryTimers(ctx, timers)
 		}
 	}
 }
 
 // hookExpiryTimers makes the expiry timer of each stream with a max_age call checkContact first. It must be
 // repeated, because an empty store drops its timer. known is the result of the previous call.
-func (w *Manager) hookExpiryTimers(ctx context.Context,
+func (mgr *Manager) hookExpiryTimers(ctx context.Context,
 	known map[seam.Machine]*seam.Expiry) map[seam.Machine]*seam.Expiry {
 	timers := map[seam.Machine]*seam.Expiry{}
-	for localReplica, maxAge := range w.replicatedAppStreams {
+	for localReplica, maxAge := range mgr.replicatedAppStreams {
 		if maxAge == 0 {
 			continue
 		}
@@ -62,7 +62,7 @@ func (w *Manager) hookExpiryTimers(ctx context.Context,
 		timers[localReplica] = timer
 		timer.Before(func() {
 			if ctx.Err() == nil {
-				w.checkContact()
+				mgr.checkContact()
 			}
 		})
 	}
@@ -71,27 +71,27 @@ func (w *Manager) hookExpiryTimers(ctx context.Context,
 
 // checkContact begins probations if the node has lost contact. Unless the node was frozen, it spares the streams
 // that are still in contact with their own group.
-func (w *Manager) checkContact() {
-	w.contact.mu.Lock()
-	defer w.contact.mu.Unlock()
-	gap := time.Since(w.contact.checkedAt)
+func (mgr *Manager) checkContact() {
+	mgr.contact.mu.Lock()
+	defer mgr.contact.mu.Unlock()
+	gap := time.Since(mgr.contact.checkedAt)
 	// Many expiry timers can call this at once. One recent check is enough.
 	if gap < contactCheckInterval/2 {
 		return
 	}
-	frozen := !w.contact.checkedAt.IsZero() && gap > contactTimeout
-	defer func() { w.contact.checkedAt = time.Now() }()
-	if !w.metaLeaderSilent() && !frozen {
+	frozen := !mgr.contact.checkedAt.IsZero() && gap > contactTimeout
+	defer func() { mgr.contact.checkedAt = time.Now() }()
+	if !mgr.metaLeaderSilent() && !frozen {
 		return
 	}
-	for localReplica := range w.replicatedAppStreams {
+	for localReplica := range mgr.replicatedAppStreams {
 		// Add no stand-ins until the node has first caught up with the meta group. Until then the stream waits for its
 		// configuration anyway, and its consumers may not be running yet.
-		if w.startupSynced.Load() {
-			w.contact.standIns.add(localReplica, frozen)
+		if mgr.startupSynced.Load() {
+			mgr.contact.standIns.add(localReplica, frozen)
 		}
-		if frozen || !w.inContactWithGroup(localReplica.Group()) {
-			w.holdAfterLostContact(localReplica)
+		if frozen || !mgr.inContactWithGroup(localReplica.Group()) {
+			mgr.holdAfterLostContact(localReplica)
 		}
 	}
 }
@@ -101,19 +101,19 @@ func (w *Manager) checkContact() {
 //
 // The consumers that the replica leads step down. They would skip the messages that only this replica evicts, and a
 // work queue would then remove those messages everywhere.
-func (w *Manager) OnMisorderedUpdate(account string, localReplica seam.Machine) {
-	if !w.Workarounds.On(workaround.Probation) || account != streams.AccountBus || localReplica.Group() == nil {
+func (mgr *Manager) OnMisorderedUpdate(account string, localReplica seam.Machine) {
+	if !mgr.Workarounds.On(workaround.Probation) || account != streams.AccountBus || localReplica.Group() == nil {
 		return
 	}
-	r, _ := w.beginProbation(account, localReplica)
+	r, _ := mgr.beginProbation(account, localReplica)
 	// restart demands a new comparison. It fails if the probation is already ending; then wait, and begin a new one.
 	for !r.restart() {
 		<-r.done
-		r, _ = w.beginProbation(account, localReplica)
+		r, _ = mgr.beginProbation(account, localReplica)
 	}
 	for _, consumer := range r.stream.Consumers() {
 		if r.keepFromLeading(consumer) {
-			w.Leadership.StepDown(consumer.Node, leadership.MissedConfigUpdate)
+			mgr.Leadership.StepDown(consumer.Node, leadership.MissedConfigUpdate)
 		}
 	}
 	r.suspend()
@@ -121,8 +121,8 @@ func (w *Manager) OnMisorderedUpdate(account string, localReplica seam.Machine) 
 
 // holdAfterLostContact puts a replica on probation. It may be called again during the probation, and then suspends a
 // replica that has been given a max_age since.
-func (w *Manager) holdAfterLostContact(localReplica seam.Machine) {
-	r, began := w.beginProbation(streams.AccountBus, localReplica)
+func (mgr *Manager) holdAfterLostContact(localReplica seam.Machine) {
+	r, began := mgr.beginProbation(streams.AccountBus, localReplica)
 	// Only max_age removes messages while no log entries arrive. Other streams may go on serving stale reads.
 	if localReplica.Config().MaxAge > 0 {
 		r.suspend()
@@ -135,27 +135,27 @@ func (w *Manager) holdAfterLostContact(localReplica seam.Machine) {
 }
 
 // metaLeaderSilent reports whether the node has not heard a meta leader for contactTimeout, so a quick election does
-// not count. The caller must hold w.contact.mu.
-func (w *Manager) metaLeaderSilent() bool {
-	meta := seam.MetaNode(w.Server)
+// not count. The caller must hold mgr.contact.mu.
+func (mgr *Manager) metaLeaderSilent() bool {
+	meta := seam.MetaNode(mgr.Server)
 	if meta == nil {
 		return false
 	}
-	if s, known := w.raft.Status(meta); !known || meta.Leader() { // both count as contact
-		w.contact.leaderHeardAt = time.Now()
-	} else if s.LeaderHeardAt.After(w.contact.leaderHeardAt) {
-		w.contact.leaderHeardAt = s.LeaderHeardAt
+	if s, known := mgr.raft.Status(meta); !known || meta.Leader() { // both count as contact
+		mgr.contact.leaderHeardAt = time.Now()
+	} else if s.LeaderHeardAt.After(mgr.contact.leaderHeardAt) {
+		mgr.contact.leaderHeardAt = s.LeaderHeardAt
 	}
-	return time.Since(w.contact.leaderHeardAt) > contactTimeout
+	return time.Since(mgr.contact.leaderHeardAt) > contactTimeout
 }
 
 // inContactWithGroup reports whether a stream leads with a quorum, or has recently heard its leader. It is also true
 // if the stream has no Raft node, or the node's status is unavailable.
-func (w *Manager) inContactWithGroup(node server.RaftNode) bool {
+func (mgr *Manager) inContactWithGroup(node server.RaftNode) bool {
 	if node == nil {
 		return true
 	}
-	s, known := w.raft.Status(node)
+	s, known := mgr.raft.Status(node)
 	if !known {
 		return true
 	}
@@ -167,8 +167,8 @@ func (w *Manager) inContactWithGroup(node server.RaftNode) bool {
 
 // replicatedAppStreams yields the replicated application streams, each with its max_age. That includes streams without
 // limits, because a missed update may have set their first limit.
-func (w *Manager) replicatedAppStreams(yield func(seam.Machine, time.Duration) bool) {
-	account, err := w.Server.LookupAccount(streams.AccountBus) // the application's account
+func (mgr *Manager) replicatedAppStreams(yield func(seam.Machine, time.Duration) bool) {
+	account, err := mgr.Server.LookupAccount(streams.AccountBus) // the application's account
 	if err != nil {
 		return // the server is stopping
 	}

@@ -13,11 +13,13 @@ import (
 func TestAReplicaWaitsWhileTheQueueMoves(t *testing.T) {
 	const queued = 100
 	inTurn := func(result Result) func(*Manager, []*replica, int) {
-		return func(w *Manager, queue []*replica, n int) { w.applyResult(queue[min(n, queued-1)], time.Now(), result) }
+		return func(mgr *Manager, queue []*replica, n int) {
+			mgr.applyResult(queue[min(n, queued-1)], time.Now(), result)
+		}
 	}
 	for name, c := range map[string]struct {
 		own    Result
-		others func(w *Manager, queue []*replica, n int)
+		others func(mgr *Manager, queue []*replica, n int)
 		want   time.Duration
 	}{
 		"no answer for any": {Unanswered, inTurn(Unanswered), unansweredTimeout},
@@ -25,25 +27,25 @@ func TestAReplicaWaitsWhileTheQueueMoves(t *testing.T) {
 		"no answer for one": {Unanswered, inTurn(Agrees), queued*time.Second + unansweredTimeout},
 		"the others differ": {Unanswered, inTurn(Differs), queued*time.Second + unansweredTimeout},
 		"no result for one": {Pending, inTurn(Agrees), queued*time.Second + compareTimeout},
-		"later probations": {Unanswered, func(w *Manager, _ []*replica, _ int) {
-			w.awaitingVerdict.Add(1)
-			w.applyResult(&replica{}, time.Now(), Agrees)
+		"later probations": {Unanswered, func(mgr *Manager, _ []*replica, _ int) {
+			mgr.awaitingVerdict.Add(1)
+			mgr.applyResult(&replica{}, time.Now(), Agrees)
 		}, unansweredTimeout},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			w, r := New(Config{Log: slog.New(slog.DiscardHandler)}), &replica{caughtUpAt: time.Now()}
-			w.SetCompareFunc(func(string) bool { return true })
-			w.applyResult(r, time.Now(), c.own)
+			mgr, r := New(Config{Log: slog.New(slog.DiscardHandler)}), &replica{caughtUpAt: time.Now()}
+			mgr.SetCompareFunc(func(string) bool { return true })
+			mgr.applyResult(r, time.Now(), c.own)
 			var queue []*replica
 			for range queued {
 				queue = append(queue, &replica{})
 			}
 			for n := range 2 * queued {
-				if w.mayServe(r, "", w.stalledFor(r)) {
+				if mgr.mayServe(r, "", mgr.stalledFor(r)) {
 					break
 				}
 				await.Sleep(t.Context(), time.Second)
-				c.others(w, queue, n)
+				c.others(mgr, queue, n)
 			}
 			if held := time.Since(r.caughtUpAt) - time.Second; held != c.want {
 				t.Errorf("%s: the replica was last held after %v, want %v", name, held, c.want)

@@ -111,50 +111,50 @@ type Manager struct {
 
 // New returns a Manager. Call Attach before the server starts, and Run afterwards.
 func New(cfg Config) *Manager {
-	w := &Manager{Config: cfg, wake: tick.NewSignal(), onProbation: map[seam.Machine]*replica{}}
-	w.contact.standIns.byStream = map[seam.Machine]seam.StandIn{}
-	w.startupSynced.Store(cfg.StartsAlone)
-	return w
+	mgr := &Manager{Config: cfg, wake: tick.NewSignal(), onProbation: map[seam.Machine]*replica{}}
+	mgr.contact.standIns.byStream = map[seam.Machine]seam.StandIn{}
+	mgr.startupSynced.Store(cfg.StartsAlone)
+	return mgr
 }
 
 // Run advances and ends probations, and watches for lost contact, until ctx is done.
-func (w *Manager) Run(ctx context.Context) error {
-	if !w.Workarounds.On(workaround.Probation) {
+func (mgr *Manager) Run(ctx context.Context) error {
+	if !mgr.Workarounds.On(workaround.Probation) {
 		return nil
 	}
-	js, raft := seam.JetStreamOf(w.Server), seam.RaftOf(w.Server)
+	js, raft := seam.JetStreamOf(mgr.Server), seam.RaftOf(mgr.Server)
 	if js == nil || raft == nil {
 		return nil // the server is shutting down
 	}
-	w.js, w.raft = js, raft
-	if err := w.interceptGets(ctx); err != nil {
+	mgr.js, mgr.raft = js, raft
+	if err := mgr.interceptGets(ctx); err != nil {
 		return err
 	}
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
-	tasks.Go(func() { w.watchContact(ctx) })
+	tasks.Go(func() { mgr.watchContact(ctx) })
 	meta := metaView{leaderHeardAt: time.Now(), lastCatchUpAt: time.Now()}
 	for ctx.Err() == nil {
 		began := time.Now()
-		replicas := w.replicasOnProbation()
-		w.updateMetaView(&meta)
+		replicas := mgr.replicasOnProbation()
+		mgr.updateMetaView(&meta)
 		for _, r := range replicas {
-			if r.endIf(func(since time.Time) bool { return w.advance(r, since, &meta) }) {
-				tasks.Go(func() { w.release(r) })
+			if r.endIf(func(since time.Time) bool { return mgr.advance(r, since, &meta) }) {
+				tasks.Go(func() { mgr.release(r) })
 			}
 		}
 		// With many replicas a poll is expensive. Sleep in proportion, to leave CPU time for the catch-up itself.
 		const sleepFactor = 4
 		await.Sleep(ctx, sleepFactor*min(time.Since(began), maxPollInterval))
 		var nextPoll <-chan time.Time
-		if len(replicas) > 0 || !w.startupSynced.Load() {
+		if len(replicas) > 0 || !mgr.startupSynced.Load() {
 			// Poll quickly after a catch-up, when a release is likely, and then ever more slowly.
 			backoff := time.Since(meta.lastCatchUpAt) / 50 // reaches maxPollInterval after about 5 s
 			nextPoll = time.After(min(minPollInterval+backoff, maxPollInterval))
 		}
 		select {
 		case <-ctx.Done():
-		case <-w.wake:
+		case <-mgr.wake:
 		case <-nextPoll:
 		}
 	}
@@ -178,13 +178,13 @@ type metaView struct {
 }
 
 // updateMetaView updates v from the meta group's current state.
-func (w *Manager) updateMetaView(v *metaView) {
-	meta := seam.MetaNode(w.Server)
+func (mgr *Manager) updateMetaView(v *metaView) {
+	meta := seam.MetaNode(mgr.Server)
 	if meta == nil {
 		return
 	}
-	hasLeader := w.hearsLeader(meta)
-	status := w.js.Meta()
+	hasLeader := mgr.hearsLeader(meta)
+	status := mgr.js.Meta()
 	current := hasLeader && status.Running && status.CaughtUp()
 	if hasLeader || !status.Running {
 		v.leaderHeardAt = time.Now()
@@ -196,7 +196,7 @@ func (w *Manager) updateMetaView(v *metaView) {
 	if current && !v.configCurrent {
 		// The second result is false if the server holds the Raft node's lock. s is then zero, so votedSinceStart
 		// becomes false, which costs a replica a wait of at most two heartbeats.
-		s, _ := w.raft.Status(meta)
+		s, _ := mgr.raft.Status(meta)
 		v.lastCatchUpAt = time.Now()
 		v.configCurrentAt = time.Now()
 		v.votedSinceStart = s.Vote != "" && s.Term > v.firstTerm
@@ -204,7 +204,7 @@ func (w *Manager) updateMetaView(v *metaView) {
 	v.running = status.Running
 	v.configCurrent = current
 	if current {
-		w.startupSynced.Store(true)
+		mgr.startupSynced.Store(true)
 	}
 }
 
@@ -214,8 +214,8 @@ func (w *Manager) updateMetaView(v *metaView) {
 // For a follower it is false while the server holds the Raft node's lock. That is safe, because false begins no
 // probation and only makes Run wait for a later poll. The exception is a meta leader that no poll hears for
 // configTimeout: the replicas then go on with the configuration that they have.
-func (w *Manager) hearsLeader(node server.RaftNode) bool {
-	s, _ := w.raft.Status(node) // s is zero if the server holds the lock
+func (mgr *Manager) hearsLeader(node server.RaftNode) bool {
+	s, _ := mgr.raft.Status(node) // s is zero if the server holds the lock
 	if node.Leader() {
 		return true
 	}
@@ -237,28 +237,28 @@ func announceCommit(l seam.ReplicaStatus, announcedTerm *uint64) {
 	}
 }
 
-func (w *Manager) replicasOnProbation() []*replica {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return slices.Collect(maps.Values(w.onProbation))
+func (mgr *Manager) replicasOnProbation() []*replica {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	return slices.Collect(maps.Values(mgr.onProbation))
 }
 
-func (w *Manager) find(m seam.Machine) *replica {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.onProbation[m]
+func (mgr *Manager) find(m seam.Machine) *replica {
+	mgr.mu.Lock()
+	defer mgr.mu.Unlock()
+	return mgr.onProbation[m]
 }
 
 // Holds reports whether a stream replica is on probation.
-func (w *Manager) Holds(m seam.Machine) bool { return w.find(m) != nil }
+func (mgr *Manager) Holds(m seam.Machine) bool { return mgr.find(m) != nil }
 
 // Amend keeps an otherwise healthy node unhealthy while a replica awaits its comparison. Package compare reports the
 // replicas that differ.
-func (w *Manager) Amend(d *health.Data) {
+func (mgr *Manager) Amend(d *health.Data) {
 	if d.Behind.Count+d.Leaderless.Count > 0 { // the node is unhealthy already
 		return
 	}
-	if slices.ContainsFunc(w.replicasOnProbation(), func(r *replica) bool { return r.result() != Differs }) {
+	if slices.ContainsFunc(mgr.replicasOnProbation(), func(r *replica) bool { return r.result() != Differs }) {
 		d.Behind.First = nil
 		d.Behind.Add(func() string { return "this node's replicas are being compared with the others" })
 	}

@@ -72,23 +72,23 @@ type replica struct {
 func (r *replica) result() Result { return Result(r.latestResult.Load()) }
 
 // beginProbation returns the stream's probation, and whether this call began it.
-func (w *Manager) beginProbation(account string, m seam.Machine) (r *replica, began bool) {
-	if r := w.find(m); r != nil {
+func (mgr *Manager) beginProbation(account string, m seam.Machine) (r *replica, began bool) {
+	if r := mgr.find(m); r != nil {
 		return r, false
 	}
 	r = &replica{local: m, asset: seam.Asset{Account: account, Stream: m.Config().Name}, stream: m.Member(),
 		expiry: m.Expiry(), startedAt: time.Now(), mayApply: make(chan struct{}), done: make(chan struct{}),
-		owner: w.Leadership}
-	w.mu.Lock()
+		owner: mgr.Leadership}
+	mgr.mu.Lock()
 	// Another goroutine may have begun one in the meantime.
-	registered := cmp.Or(w.onProbation[m], r)
-	w.onProbation[m] = registered
-	w.mu.Unlock()
+	registered := cmp.Or(mgr.onProbation[m], r)
+	mgr.onProbation[m] = registered
+	mgr.mu.Unlock()
 	if registered == r {
-		w.awaitingVerdict.Add(1)
-		w.Workarounds.Count(workaround.Probation)
+		mgr.awaitingVerdict.Add(1)
+		mgr.Workarounds.Count(workaround.Probation)
 	}
-	w.wake.Send()
+	mgr.wake.Send()
 	return registered, registered == r
 }
 
@@ -148,12 +148,12 @@ func (r *replica) hold(m seam.Member) {
 
 // advance moves a probation through the steps at the top of this file, and reports whether it is over. since is the
 // probation's start or latest restart.
-func (w *Manager) advance(r *replica, since time.Time, meta *metaView) bool {
+func (mgr *Manager) advance(r *replica, since time.Time, meta *metaView) bool {
 	if !meta.running { // the server is still starting its streams
 		return false
 	}
 	node := r.local.Group()
-	if current, _ := seam.FindStream(w.Server, r.asset.Account, r.asset.Stream); current != r.local {
+	if current, _ := seam.FindStream(mgr.Server, r.asset.Account, r.asset.Stream); current != r.local {
 		return true // the stream was deleted or recreated
 	}
 	if node == nil {
@@ -165,8 +165,8 @@ func (w *Manager) advance(r *replica, since time.Time, meta *metaView) bool {
 		r.unlessReleased(func() { r.hold(r.stream) })
 	}
 	r.reviewConsumers()
-	hearsLeader := w.hearsLeader(node)
-	raftLog := w.js.Replica(r.asset) // the status of its Raft log
+	hearsLeader := mgr.hearsLeader(node)
+	raftLog := mgr.js.Replica(r.asset) // the status of its Raft log
 	if !r.applying && r.mayStartApplying(raftLog, meta) {
 		r.applying = true
 		close(r.mayApply)
@@ -184,13 +184,13 @@ func (w *Manager) advance(r *replica, since time.Time, meta *metaView) bool {
 		r.stallClock = stall.Clock{}
 		meta.lastCatchUpAt = time.Now()
 	}
-	stalled := w.stalledFor(r)
+	stalled := mgr.stalledFor(r)
 	// Without a meta leader, the configuration cannot be confirmed. Do not wait for one forever.
 	withoutMetaLeader := min(time.Since(r.caughtUpAt), time.Since(meta.leaderHeardAt))
 	if !meta.configCurrent && withoutMetaLeader <= configTimeout {
 		return false
 	}
-	return w.mayServe(r, node.Group(), stalled)
+	return mgr.mayServe(r, node.Group(), stalled)
 }
 
 // mayStartApplying reports whether the replica has what it needs to apply its log, or has waited too long for a meta
@@ -204,8 +204,8 @@ func (r *replica) mayStartApplying(raftLog seam.ReplicaStatus, meta *metaView) b
 
 // stalledFor returns how long a replica that has caught up has been waiting without the node's comparisons making
 // progress.
-func (w *Manager) stalledFor(r *replica) time.Duration {
-	return r.stallClock.Stalled(int(w.awaitingVerdict.Load()))
+func (mgr *Manager) stalledFor(r *replica) time.Duration {
+	return r.stallClock.Stalled(int(mgr.awaitingVerdict.Load()))
 }
 
 // knowsNextWrite reports whether the replica has received the writes that it missed, or need not wait for them. That
@@ -226,7 +226,7 @@ func (r *replica) knowsNextWrite(raftLog seam.ReplicaStatus, meta *metaView) boo
 
 // mayServe reports whether a replica that has caught up may serve, because it agrees with its peers or has waited
 // too long. Otherwise it requests a comparison, at growing intervals.
-func (w *Manager) mayServe(r *replica, group string, stalled time.Duration) bool {
+func (mgr *Manager) mayServe(r *replica, group string, stalled time.Duration) bool {
 	result := r.result()
 	// Ask again after a quarter of the time waited so far, up to a limit.
 	requestInterval := 2*minPollInterval + min(time.Since(r.caughtUpAt), unansweredTimeout)/4
@@ -241,13 +241,13 @@ func (w *Manager) mayServe(r *replica, group string, stalled time.Duration) bool
 		}
 		return false
 	case result == Unanswered && stalled > unansweredTimeout, stalled > compareTimeout:
-		w.Log.Info("a replica serves without a comparison: the others do not answer", "account", r.asset.Account,
+		mgr.Log.Info("a replica serves without a comparison: the others do not answer", "account", r.asset.Account,
 			"stream", r.asset.Stream)
 		return true
 	case r.requestedAt.Before(r.caughtUpAt) || time.Since(r.requestedAt) > requestInterval:
 		r.requestedAt = time.Now()
 		// If no comparison will come, use the shorter timeout.
-		if ask := w.requestComparison.Load(); ask == nil || !(*ask)(group) {
+		if ask := mgr.requestComparison.Load(); ask == nil || !(*ask)(group) {
 			r.latestResult.CompareAndSwap(int32(Pending), int32(Unanswered))
 		}
 	}
@@ -255,7 +255,7 @@ func (w *Manager) mayServe(r *replica, group string, stalled time.Duration) bool
 }
 
 // release ends a probation. Expiry resumes first, so that a file store drops its overdue messages before it serves.
-func (w *Manager) release(r *replica) {
+func (mgr *Manager) release(r *replica) {
 	if r.suspended.Load() {
 		r.expiry.Resume()
 	}
@@ -263,39 +263,39 @@ func (w *Manager) release(r *replica) {
 		r.released = true
 		for _, consumer := range r.consumers {
 			r.owner.Release(consumer.Member, leadership.Probation)
-			if w.CampaignOnRelease && consumer.Node.Leaderless() {
+			if mgr.CampaignOnRelease && consumer.Node.Leaderless() {
 				_ = r.owner.Campaign(consumer.Node, leadership.ProbationOver) // on failure, its election timer does the job
 			}
 		}
 		r.owner.Release(r.stream, leadership.Probation)
 	})
-	w.mu.Lock()
-	delete(w.onProbation, r.local)
-	w.mu.Unlock()
+	mgr.mu.Lock()
+	delete(mgr.onProbation, r.local)
+	mgr.mu.Unlock()
 	close(r.done)
-	w.OnRelease()
+	mgr.OnRelease()
 }
 
 // SetCompareFunc sets the function that requests a comparison of a Raft group's local replica. ask returns false if
 // there will be no comparison.
-func (w *Manager) SetCompareFunc(ask func(group string) bool) {
-	w.requestComparison.Store(&ask)
+func (mgr *Manager) SetCompareFunc(ask func(group string) bool) {
+	mgr.requestComparison.Store(&ask)
 }
 
 // ReportComparison reports the result of a comparison that began at the given time. It does nothing if the stream is
 // not on probation.
-func (w *Manager) ReportComparison(m seam.Machine, began time.Time, result Result) {
-	if r := w.find(m); r != nil {
-		w.applyResult(r, began, result)
+func (mgr *Manager) ReportComparison(m seam.Machine, began time.Time, result Result) {
+	if r := mgr.find(m); r != nil {
+		mgr.applyResult(r, began, result)
 	}
 }
 
-func (w *Manager) applyResult(r *replica, began time.Time, result Result) {
+func (mgr *Manager) applyResult(r *replica, began time.Time, result Result) {
 	r.recordResult(began, result)
 	if result := r.result(); result == Agrees || result == Differs {
-		r.firstVerdict.Do(func() { w.awaitingVerdict.Add(-1) })
+		r.firstVerdict.Do(func() { mgr.awaitingVerdict.Add(-1) })
 	}
-	w.wake.Send()
+	mgr.wake.Send()
 }
 
 // recordResult stores a result, unless its comparison began before the probation's start or latest restart.

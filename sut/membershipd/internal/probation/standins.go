@@ -39,14 +39,14 @@ func (s *standIns) add(m seam.Machine, frozen bool) {
 // endStandIns deletes the stand-ins once the node has been in contact for contactTimeout and has caught up with the
 // meta group. Catching up alone proves nothing, because a returning node first receives old heartbeats. A stream
 // leader loses its stand-in at once, since it removes messages on behalf of all replicas.
-func (w *Manager) endStandIns() {
-	w.contact.mu.Lock()
-	defer w.contact.mu.Unlock()
-	s := &w.contact.standIns
+func (mgr *Manager) endStandIns() {
+	mgr.contact.mu.Lock()
+	defer mgr.contact.mu.Unlock()
+	s := &mgr.contact.standIns
 	if len(s.byStream) == 0 {
 		return
 	}
-	configCurrent := time.Since(s.neededAt) > contactTimeout && w.js.Meta().CaughtUp()
+	configCurrent := time.Since(s.neededAt) > contactTimeout && mgr.js.Meta().CaughtUp()
 	for m, standIn := range s.byStream {
 		if configCurrent || isLeader(m) {
 			// Deleting scans the stream. If that delayed the next contact check, the delay would look like a freeze.

@@ -23,29 +23,29 @@ import (
 
 // Attach registers the Manager's hooks. Call it before registering the hooks that give an opened stream its max_age,
 // so that expiry is suspended first.
-func (w *Manager) Attach(events *seam.Events) {
+func (mgr *Manager) Attach(events *seam.Events) {
 	// Without probations, the BeforeApply callback must still learn that a replica is about to apply its log.
-	if !w.Workarounds.On(workaround.Probation) {
+	if !mgr.Workarounds.On(workaround.Probation) {
 		events.On(seam.StreamStarts, func(e seam.Event) {
-			if m, ok := seam.FindStream(w.Server, e.Account, e.Stream); ok {
-				w.BeforeApply(m)
+			if m, ok := seam.FindStream(mgr.Server, e.Account, e.Stream); ok {
+				mgr.BeforeApply(m)
 			}
 		})
 		return
 	}
-	events.On(seam.StreamOpened, func(e seam.Event) { w.holdIfStarting(e) })
+	events.On(seam.StreamOpened, func(e seam.Event) { mgr.holdIfStarting(e) })
 	events.On(seam.StreamStarts, func(e seam.Event) {
-		if r := w.holdIfStarting(e); r != nil {
-			w.awaitConfig(r)
+		if r := mgr.holdIfStarting(e); r != nil {
+			mgr.awaitConfig(r)
 		}
 	})
-	events.On(seam.ConsumerStarts, w.onConsumerStart)
+	events.On(seam.ConsumerStarts, mgr.onConsumerStart)
 	events.On(seam.ConsumerLeads, func(e seam.Event) {
-		w.holdIfStarting(e)
-		if m, ok := seam.FindStream(w.Server, e.Account, e.Stream); ok {
+		mgr.holdIfStarting(e)
+		if m, ok := seam.FindStream(mgr.Server, e.Account, e.Stream); ok {
 			// Pause the new consumer leader if its stream may not deliver messages. That can be the case even without a
 			// probation, if the replica differs from its peers.
-			w.Leadership.PauseNewConsumer(m.Member(), e.Consumer)
+			mgr.Leadership.PauseNewConsumer(m.Member(), e.Consumer)
 		}
 	})
 }
@@ -53,23 +53,23 @@ func (w *Manager) Attach(events *seam.Events) {
 // holdIfStarting puts the event's stream on probation and suspends it, if the stream is replicated and the node has not
 // yet caught up with the meta group since its start. That includes replicas that the node creates from scratch, because
 // they were in memory or on a disk that is gone. It returns the stream's probation, new or existing, or nil.
-func (w *Manager) holdIfStarting(e seam.Event) *replica {
-	m, ok := seam.FindStream(w.Server, e.Account, e.Stream) // this node's replica of the stream
-	if !ok || w.startupSynced.Load() {
-		return w.find(m) // only a probation that has already begun
+func (mgr *Manager) holdIfStarting(e seam.Event) *replica {
+	m, ok := seam.FindStream(mgr.Server, e.Account, e.Stream) // this node's replica of the stream
+	if !ok || mgr.startupSynced.Load() {
+		return mgr.find(m) // only a probation that has already begun
 	}
 	// During a scale-down or a move, a stream that is configured with one replica still has a Raft group.
 	if m.Config().Replicas < 2 && m.Group() == nil {
-		return w.find(m)
+		return mgr.find(m)
 	}
-	r, _ := w.beginProbation(e.Account, m)
+	r, _ := mgr.beginProbation(e.Account, m)
 	r.suspend()
 	return r
 }
 
 // awaitConfig blocks the goroutine that applies a stream's log until the node has the current configuration, if an
 // outdated one could do harm. It then calls the BeforeApply callback.
-func (w *Manager) awaitConfig(r *replica) {
+func (mgr *Manager) awaitConfig(r *replica) {
 	quit := r.local.MonitorQuit()
 	if node := r.local.Group(); node != nil && staleConfigMatters(r.asset.Account, r.local.Config()) {
 		select {
@@ -79,7 +79,7 @@ func (w *Manager) awaitConfig(r *replica) {
 		case <-node.QuitC():
 		}
 	}
-	w.BeforeApply(r.local)
+	mgr.BeforeApply(r.local)
 }
 
 // staleConfigMatters reports whether a replica that has missed a configuration update could remove messages that its
@@ -94,11 +94,11 @@ func staleConfigMatters(account string, c server.StreamConfig) bool {
 
 // interceptGets delays message get requests to a suspended stream leader until its probation ends. Unlike direct
 // gets, these cannot be left to another replica. A request is dropped once its client has probably timed out.
-func (w *Manager) interceptGets(ctx context.Context) error {
-	return seam.Intercept(w.Server, server.JSApiMsgGet, func(c *seam.Call) {
+func (mgr *Manager) interceptGets(ctx context.Context) error {
+	return seam.Intercept(mgr.Server, server.JSApiMsgGet, func(c *seam.Call) {
 		// Without a local replica, m is zero and find returns nil.
-		m, _ := seam.FindStream(w.Server, c.Account.Name, c.Stream())
-		r := w.find(m)
+		m, _ := seam.FindStream(mgr.Server, c.Account.Name, c.Stream())
+		r := mgr.find(m)
 		if r == nil || !r.suspended.Load() || !isLeader(m) {
 			c.Proceed()
 			return
