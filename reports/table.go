@@ -198,6 +198,9 @@ func claimRow(c ClaimResult) row {
 	if n := len(c.Result.Warnings); n > 0 {
 		r.lines = []string{plural(n, "warning")}
 	}
+	if c.Claim.Information && c.Satisfied { // its PASS is not counted as verified, because it cannot fail the run
+		r.lines = append(r.lines, "information only")
+	}
 	limits := thresholds(c)
 	for _, t := range limits {
 		r.lines = append(r.lines, figureText(t.Figure)+" ("+t.Limit()+")")
