@@ -26,7 +26,8 @@ func Expected(ev reports.Evidence, h *history.History) (gate.Expected, error) {
 	if ev.Family == regressions.UserFamily {
 		return gate.Expected{Family: ev.Family, Claims: ev.Claims}, nil
 	}
-	return gate.Expected{}, fmt.Errorf("this version has no scenario %s", ev.Name())
+	return gate.Expected{}, fmt.Errorf("this version has no scenario %s; if it is an experiment, which cannot approve a "+
+		"build, check it with 'chaos verify'", ev.Name())
 }
 
 // SetsSync reports whether a scenario sets JetStream's sync policy itself.
