@@ -118,7 +118,7 @@ func (r *Run) runOperatorAction(ctx context.Context, label string, f faults.Faul
 	action, ok := f.(interface{ HeldAlready() bool })
 	changedNothing := ok && err == nil && action.HeldAlready()
 	if changedNothing && !r.Scenario.OutsideFaults {
-		r.NotExamined(fmt.Sprintf("A change by %s %s: its goal held already.", label, f.Name()))
+		r.NotExamined(fmt.Sprintf("The effect of %s %s: there was nothing for it to change.", label, f.Name()))
 	}
 
 	if !slices.Equal(membersBefore, cluster.IDs(r.Cluster)) {

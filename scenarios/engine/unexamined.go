@@ -27,6 +27,7 @@ func (r *Run) Unexamined() []string {
 func (r *Run) TestEachObject(except ...string) {
 	r.eachObject, r.unjudged = true, except
 	if len(except) > 0 {
-		r.NotExamined("Whether a loss in " + strings.Join(except, " or ") + " would have shown: the plan accepts that.")
+		r.NotExamined("Whether a loss in " + strings.Join(except, " or ") + " would have been detected: " +
+			"the scenario turns this check off.")
 	}
 }

@@ -164,7 +164,7 @@ func (d *downgrade) wait(ctx context.Context, r *engine.Run, id cluster.NodeID) 
 // compare looks for what the upgrade and the downgrade have lost.
 func (d *downgrade) compare(ctx context.Context, r *engine.Run) error {
 	if !d.readsFiles() {
-		r.NotExamined("What the nodes' files have kept: the configuration has encryption, or no file storage.")
+		r.NotExamined("Whether the nodes' files kept their data: the configuration has encryption, or no file storage.")
 		return nil
 	}
 	var upgraded, downgraded []string

@@ -91,13 +91,14 @@ func (c Config) workClaims(r *engine.Run, h *history.History) (cs []reports.Clai
 		switch {
 		case c.Checks.mayBeIdle(s):
 			programMayBeIdle = programMayBeIdle || isProgram
-			r.NotExamined("Whether " + s.Name + " has work: 'checks.unjudged' names it.")
+			r.NotExamined("Whether " + s.Name + " does any work under faults: it is listed in 'checks.unjudged'.")
 		case isProgram && len(usage.lastActiveAt) == 0, slices.ContainsFunc(s.Names(), shouldWork):
 			cs = append(cs, withEntryName(WorkClaim("The application "+s.Name, s.Names()...), len(cs), s.Name, DefaultName))
 		case endedWithError(h, s.Names()):
-			r.NotExamined(s.Name + " under faults: it ended with an error, and did not use NATS under them.")
+			r.NotExamined("How " + s.Name + " handles faults: it exited with an error, and did not use NATS after the " +
+				"first fault began.")
 		case usage.used(s.Names()[0]):
-			r.NotExamined(s.Name + " under faults: it used NATS only before them, as a job that sets things up does.")
+			r.NotExamined("How " + s.Name + " handles faults: it used NATS only before the first fault, like a setup job.")
 		}
 	}
 	if len(cs) == 0 && !programMayBeIdle {
@@ -188,7 +189,7 @@ func (c Config) reportedClaims(r *engine.Run, window check.Window) (cs []reports
 	first := len(cs) // health claims are numbered from here
 	for _, s := range c.Specs {
 		if shellPipe.MatchString(s.Run) {
-			r.NotExamined("What the application prints at its end: SIGTERM also ends the programs behind the '|' in 'run'.")
+			r.NotExamined("What the application prints at shutdown: SIGTERM also stops the programs after the '|' in 'run'.")
 		}
 		if s.Health != "" {
 			healthy := availabilityClaim("app-healthy", "The health URL of "+s.Name+" answers 2xx", s.healthTarget(), window,

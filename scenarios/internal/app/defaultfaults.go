@@ -67,8 +67,8 @@ func (g *Runner) killClients(ctx context.Context) error {
 			g.killInstances(ctx, s.Name, clients)
 		} else if len(clients) > 0 {
 			// Have the report list this as not checked.
-			notExamined(g.env.Recorder, "What a crash of "+s.Name+" loses: it has 'restart: never', so the default "+
-				"faults have not killed it.")
+			notExamined(g.env.Recorder, "Whether a crash of "+s.Name+" loses work: it has 'restart: never', so the "+
+				"default faults did not kill it.")
 		}
 	}
 	return ctx.Err()

@@ -94,8 +94,8 @@ func (g *Runner) runDrivers(ctx context.Context) error {
 		skipped, err := ds.requests[i].Work(ctx, g.env)
 		if skipped > 0 {
 			// The report lists the skipped requests as not checked.
-			notExamined(g.env.Recorder, fmt.Sprintf("%d requests of '%s': too many earlier ones still waited for their "+
-				"answers.", skipped, ds.requests[i].Name))
+			notExamined(g.env.Recorder, fmt.Sprintf("%d requests of '%s': they were not sent, because too many "+
+				"earlier requests were still waiting for a response.", skipped, ds.requests[i].Name))
 		}
 		return err
 	})

@@ -97,8 +97,8 @@ func (g *Runner) injectAtMessage(ctx context.Context, s engine.StepSpec, victims
 	}
 	wg.Wait()
 	if hits == 0 && ctx.Err() == nil {
-		notExamined(g.env.Recorder, fmt.Sprintf("The fault %s: %s sent nothing that it aims at within %v.", s.Verb,
-			cmp.Or(s.Target.App, "the application"), wait))
+		notExamined(g.env.Recorder, fmt.Sprintf("The fault %s: it was not injected, because %s sent no matching "+
+			"publish or ack within %v.", s.Verb, cmp.Or(s.Target.App, "the application"), wait))
 	}
 }
 

@@ -200,11 +200,12 @@ func (in *instance) recordExit(end exit, stopRequested bool) (how string, failed
 		entry.By = history.ByApplication
 		in.exitedCleanly.Store(!failed)
 	case end.code > 0 && !signalled && in.spec.Service == "": // an error code in answer to SIGTERM
-		notExamined(rec, "The application's answer to SIGTERM does not count as a failure: "+end.text)
+		notExamined(rec, "Whether the application shuts down cleanly: an error exit after SIGTERM does not count as a "+
+			"failure. It ended with: "+end.text)
 	}
 	if end.neededKill { // notExamined makes the report list the sentence as not checked
-		notExamined(rec, fmt.Sprintf("What the application would have printed at its end: it still ran %v after "+
-			"SIGTERM, and was killed.", in.runner.stopGrace))
+		notExamined(rec, fmt.Sprintf("What the application would have printed at shutdown: it was still running %v "+
+			"after SIGTERM, and was killed.", in.runner.stopGrace))
 	}
 	if failed {
 		in.countFailure(&entry)
@@ -226,7 +227,8 @@ func (in *instance) countFailure(exit *history.Traffic) {
 		in.firstFailure.Detail = cmp.Or(in.firstFailure.Detail, in.withName(how))
 	case !in.ignoredExitNoted:
 		in.ignoredExitNoted = true
-		notExamined(in.out.rec, fmt.Sprintf("Why %s ended with an error, not as a client under faults: %s.", in.name, how))
+		notExamined(in.out.rec, fmt.Sprintf("Why %s exited with an error: it was not a NATS client under faults at "+
+			"that time, so the exit does not count as a failure. It ended with: %s.", in.name, how))
 	}
 }
 

@@ -28,8 +28,8 @@ func (g *Runner) markNonClients(ctx context.Context) {
 		}
 		if g.answersDriver(in) || g.pauseSlowsOthers(ctx, in, proc) {
 			in.nonClient = true
-			notExamined(g.env.Recorder, in.name+" as a client of NATS: it dials no node, and answers a driver or gives "+
-				"the others their work.")
+			notExamined(g.env.Recorder, "How "+in.name+" uses NATS: it did not connect to any node. It only answers a "+
+				"driver's requests or gives work to the other programs.")
 		}
 	}
 }

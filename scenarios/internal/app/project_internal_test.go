@@ -61,7 +61,7 @@ func TestServiceThatCrashesAtItsStartIsNoJob(t *testing.T) {
 		}
 		r := &engine.Run{Rec: history.Recorded(h)}
 		Config{Specs: []Spec{{Name: "early", Service: "early"}}}.workClaims(r, h)
-		if job := strings.Contains(r.Unexamined()[0], "a job"); s.in.failures != failures || job != (failures == 0) {
+		if job := strings.Contains(r.Unexamined()[0], "setup job"); s.in.failures != failures || job != (failures == 0) {
 			t.Errorf("restart %s: %d failures; not examined: %q", restart, s.in.failures, r.Unexamined())
 		}
 	}

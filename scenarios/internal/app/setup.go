@@ -99,8 +99,8 @@ func (g *Runner) saveValues(values map[string]string) {
 		g.drivers.saved[name] = values[name]
 		g.secrets = append(g.secrets, redact.Secret{Name: name, Value: values[name]})
 		if len(values[name]) < redact.MinSecretLength {
-			notExamined(g.env.Recorder, fmt.Sprintf("Whether the proof has the value %s: one of less than %d bytes "+
-				"is not hidden.", name, redact.MinSecretLength))
+			notExamined(g.env.Recorder, fmt.Sprintf("Whether the saved value %s appears in the proof: values shorter "+
+				"than %d bytes are not redacted.", name, redact.MinSecretLength))
 		}
 	}
 }

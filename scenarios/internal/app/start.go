@@ -29,7 +29,7 @@ const (
 
 // abortUntested notes for the report that the application was not tested, and returns the error that ends the run.
 func (g *Runner) abortUntested(format string, args ...any) error {
-	notExamined(g.env.Recorder, "The application under faults: it did not start its work, so no fault was injected.")
+	notExamined(g.env.Recorder, "How the application handles faults: it did not start its work, so no fault was injected.")
 	return engine.ClusterFailed(fmt.Errorf(format, args...))
 }
 
@@ -130,7 +130,7 @@ func (g *Runner) abortUnconnected(why string) error {
 	recordOutcome(g.env.Recorder, connectOutcome, "it did not connect: "+why+". It must use NATS_URL, which is a list. "+
 		`For a client that takes one URL, write env: {NATS_URL: "${NATS_URL_N1}"}. A program that needs no NATS belongs `+
 		"below 'drive' (checks.app_start sets the time to wait; 'any' turns this off)")
-	notExamined(g.env.Recorder, "The application under faults: it did not connect, so no fault was injected.")
+	notExamined(g.env.Recorder, "How the application handles faults: it did not connect, so no fault was injected.")
 	return engine.ClusterFailed(errors.New("the application did not connect"))
 }
 
@@ -171,7 +171,7 @@ func (g *Runner) recordBaseline(ctx context.Context, d time.Duration) {
 		case !in.watch.connected && g.Checks.mayBeIdle(in.spec):
 			in.nonClient = true
 		case in.hasExitedForGood():
-			notExamined(g.env.Recorder, "The application under faults: "+in.withName("it ended by itself ("+
+			notExamined(g.env.Recorder, "How the application handles faults: "+in.withName("it ended by itself ("+
 				in.finalExit())+") before the first fault. Let it run until it is stopped, or set 'restart: always'.")
 		}
 	}

@@ -183,8 +183,8 @@ func (g *Runner) noteIdleClients() {
 		reportsOps, _ := in.out.failing()
 		hasTraffic := in.watch.sent.seen() || in.watch.received.seen()
 		if !reportsOps && !hasTraffic {
-			notExamined(g.env.Recorder, "The work of the application: "+in.withName("it is connected after the last fault, "+
-				"but it reports no operations, and sent and received no message."))
+			notExamined(g.env.Recorder, "Whether the application does any work: "+in.withName("it is connected after "+
+				"the last fault, but it reported no operations, and sent and received no messages."))
 		}
 	}
 }

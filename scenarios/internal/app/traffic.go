@@ -105,16 +105,16 @@ func (t Traffic) Claims(h *history.History) (claims []reports.Claim, unexamined 
 	}
 	for _, x := range h.Traffic {
 		if x.Kind == history.AppFull {
-			unexamined = append(unexamined, fmt.Sprintf("The application's traffic after %.0f s: the record is full "+
-				"at %d entries. Let it send less.", time.Duration(x.At).Seconds(), history.MaxTraffic))
+			unexamined = append(unexamined, fmt.Sprintf("The application's traffic after %.0f s: recording stopped at "+
+				"the limit of %d entries. Reduce the message rate.", time.Duration(x.At).Seconds(), history.MaxTraffic))
 		}
 	}
 	hasAcks := slices.ContainsFunc(h.Traffic, func(x *history.Traffic) bool { return x.Kind == history.AppAck })
 	hasEffects := slices.ContainsFunc(h.Traffic, func(x *history.Traffic) bool { return x.Kind == history.AppEffect })
 	// An ack does not show that the work was done. That takes a 'follows' rule, or the output of a verify command.
 	if hasAcks && len(t.Follows) == 0 && !hasEffects {
-		unexamined = append(unexamined, "Whether the work of acknowledged messages was done: no rule in 'follows' says "+
-			"what a message leads to.")
+		unexamined = append(unexamined, "Whether the application processed the messages that it acked: no rule in "+
+			"'follows' says what each message should produce.")
 	}
 	return claims, slices.Compact(unexamined) // AppDuplicates and AppPublishes have the same note
 }

@@ -84,7 +84,7 @@ func (p Plan) writeGapClaims(r *engine.Run, loads load.Set) (claims []reports.Cl
 		seen[stream] = true
 		if why := p.promises().WhyRefusesPublishes(r, stream); why != "" && p.Checks.LongestWriteGap == 0 {
 			rejectingStreams = append(rejectingStreams, stream)
-			r.NotExamined(fmt.Sprintf("Whether writes to %s go on: %s.", stream, why))
+			r.NotExamined(fmt.Sprintf("Whether %s keeps accepting writes: %s.", stream, why))
 			continue
 		}
 		claims = append(claims, p.writeGapClaim(stream))

@@ -83,7 +83,7 @@ func modelClaims(r *engine.Run, sc script.Script) []reports.Claim {
 		r.Rec.Last(func(h *history.History) { result, _ = claim.Spec.Run(h) }) // on error, keep the claim
 	}
 	if result.Code == check.CodeTooFewOps {
-		r.NotExamined("Anything but the wanted answers: the model has no rule for these calls.")
+		r.NotExamined("Anything other than the responses that the script expects: the model has no rule for these calls.")
 		return nil
 	}
 	return []reports.Claim{claim}

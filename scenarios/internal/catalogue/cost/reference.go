@@ -56,7 +56,7 @@ func (t *comparison) startReference(ctx context.Context, r *engine.Run,
 	switch {
 	case isPreviousRelease: // start it below
 	case found && r.Build.Race: // start the substitute below, and add a caveat to the report
-		r.NotExamined("Costs beside an earlier build: the recorded counts are not those of the race detector.")
+		r.NotExamined("Costs compared with an earlier build: the recorded counts do not apply to race detector builds.")
 	default:
 		noteUnrecordedFigures(r)
 		t.recorded, err = recorded()
@@ -80,6 +80,6 @@ func noteUnrecordedFigures(r *engine.Run) {
 	for _, name := range missing {
 		r.Note(notCountedNote, name)
 	}
-	r.NotExamined("Costs beside the previous release itself: the recorded counts stood in. They lack what depends on " +
-		"the number of cores: " + strings.Join(missing, ", ") + ".")
+	r.NotExamined("Costs compared with a run of the previous release: recorded counts were used instead. They omit " +
+		"the costs that depend on the number of cores: " + strings.Join(missing, ", ") + ".")
 }

@@ -110,8 +110,8 @@ func allRunning(ctx context.Context, c cluster.Cluster) bool {
 // checked.
 func (c *Check) Claims(r *engine.Run) []reports.Claim {
 	if !c.measured {
-		r.NotExamined("Leaks, in a run that ends early, changes or loses members, or does not get back to its " +
-			"first streams.")
+		r.NotExamined("Resource leaks: the run ended early, changed or lost cluster members, or did not return to its " +
+			"initial set of streams.")
 		return nil
 	}
 	return []reports.Claim{engine.Claim(Claim, "Goroutines and memory return to their level from before the clients.",

@@ -109,8 +109,8 @@ func reportShortfall(r *engine.Run, name string) {
 	r.Rec.Last(func(h *history.History) {
 		for _, e := range h.Events {
 			if e.Kind == check.KindMeasured && e.Name == name && e.Data["acked"] != e.Data["wanted"] {
-				short = append(short, fmt.Sprintf("The whole %s: only %.0f of %.0f messages were acknowledged.", name,
-					e.Data["acked"], e.Data["wanted"]))
+				short = append(short, fmt.Sprintf("The %s at its full size: only %.0f of %.0f messages were acknowledged.",
+					name, e.Data["acked"], e.Data["wanted"]))
 			}
 		}
 	})

@@ -51,7 +51,7 @@ func (p Promises) Claims(r *engine.Run, workloadClaims []reports.Claim) []report
 	})
 	for _, o := range p.Objects {
 		if _, left := o.PlacedIn(p.layout()); left != "" {
-			c.noteNotChecked("The placement of %s: the test leaves out %s, for lack of such nodes.", o.Stream, left)
+			c.noteNotChecked("The placement of %s: the test ignores %s, because the cluster has no such nodes.", o.Stream, left)
 		}
 	}
 	for _, sentence := range c.notChecked {
@@ -205,8 +205,8 @@ func (c *claimBuilder) addConsumerClaims(s *stream) {
 		// addApplicationClaims covers the consumers that the application reads.
 		case !slices.Contains(readByTestClients, name) && slices.Contains(c.appStream(s).Readers, name):
 		case !slices.Contains(readByTestClients, name): // the application does not read it either
-			c.noteNotChecked("The deliveries of the consumer %s/%s: it is left to your application. The workload consume would "+
-				"read and judge it.", s.Target, name)
+			c.noteNotChecked("The deliveries of the consumer %s/%s: it is left to your application, which was not seen "+
+				"reading it. Add a 'consume' workload to check it.", s.Target, name)
 		default:
 			c.addIfPromised(claimID("consumer", s.Target, name),
 				fmt.Sprintf("The consumer %s/%s delivers every message that matches its filters, and no others.",
@@ -237,7 +237,8 @@ func (c *claimBuilder) addReplicaClaims(encrypted bool) {
 	which := "memory streams, and for streams that remove messages by age or on ack."
 	if encrypted {
 		which = "every stream."
-		c.noteNotChecked("The files of replicas: the configuration has encryption. What the nodes report is compared.")
+		c.noteNotChecked("Whether the replicas' files match: encryption is configured, so only the state that the nodes " +
+			"report is compared.")
 	}
 	// The deploy gate derives the claims of a stored run again, and must get the claims that the run made.
 	// Histories up to release 0.4.0, which lack the flag AllFiles, therefore follow the older rules in compat.go.

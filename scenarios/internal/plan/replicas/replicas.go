@@ -47,7 +47,7 @@ func (f Files) Claims(r *engine.Run) []reports.Claim {
 		return nil
 	}
 	if !lastWaitConverged(r) {
-		r.NotExamined("The files of replicas, because the cluster has not converged.")
+		r.NotExamined("Whether the replicas' files match: the cluster did not converge.")
 		return nil
 	}
 	targetCount := len(checker.Targets)
@@ -57,8 +57,8 @@ func (f Files) Claims(r *engine.Run) []reports.Claim {
 		})
 	})
 	if len(checker.Targets) < targetCount {
-		r.NotExamined("The files of streams that are encrypted, or behind the memory of their node. What the nodes " +
-			"report about them is compared.")
+		r.NotExamined("Whether the replicas' files match, for streams whose files are encrypted or lag behind the " +
+			"node's in-memory state: only the state that the nodes report is compared.")
 	}
 	if len(checker.Targets) == 0 {
 		return nil
