@@ -180,18 +180,18 @@ func (c *conn) handleAck(entry *history.Traffic, f *frame) {
 }
 
 func describeHit(x *history.Traffic) string {
-	delivery := fmt.Sprintf("%s #%d of the consumer %s", x.Stream, x.Seq, x.Consumer)
+	delivery := fmt.Sprintf("%s #%d (consumer %s)", x.Stream, x.Seq, x.Consumer)
 	switch x.Fault {
 	case DropPublish:
-		return fmt.Sprintf("a publish of %s to %s reached no server", x.Instance, x.Subject)
+		return fmt.Sprintf("%s's publish to %s was dropped before it reached a server", x.Instance, x.Subject)
 	case KillAtPublish:
-		return fmt.Sprintf("%s was killed at a publish to %s, which reached no server", x.Instance, x.Subject)
+		return fmt.Sprintf("%s was killed while publishing to %s; the message did not reach a server", x.Instance, x.Subject)
 	case DropPublishAck:
-		return fmt.Sprintf("%s stored a publish of %s as #%d, and the ack was lost", x.Stream, x.Instance, x.Seq)
+		return fmt.Sprintf("%s stored %s's message as #%d, but the publish ack was lost", x.Stream, x.Instance, x.Seq)
 	case DeliverTwice:
-		return fmt.Sprintf("the ack of %s for %s was lost, and the server delivers it again", x.Instance, delivery)
+		return fmt.Sprintf("%s's ack for %s was lost, so the server redelivers the message", x.Instance, delivery)
 	case CutBeforeAck:
-		return fmt.Sprintf("the connection of %s broke before its ack for %s", x.Instance, delivery)
+		return fmt.Sprintf("%s's connection was cut before its ack for %s reached the server", x.Instance, delivery)
 	}
-	return fmt.Sprintf("%s was killed right after its ack for %s", x.Instance, delivery)
+	return fmt.Sprintf("%s was killed right after it acked %s", x.Instance, delivery)
 }
