@@ -64,7 +64,8 @@ func TestExploreWithoutEvidenceDoesNotPass(t *testing.T) {
 	for inconclusive, passes := range map[int]bool{1: true, 2: false} {
 		var out strings.Builder
 		err := saveSummary(&out, t.TempDir(), explore.Summary{Runs: 3, Inconclusive: inconclusive})
-		if (err == nil) != passes || !strings.Contains(out.String(), english.Plural(inconclusive, "run", "")+" inconclusive") {
+		want := english.Plural(inconclusive, "run", "") + " inconclusive"
+		if (err == nil) != passes || !strings.Contains(out.String(), want) {
 			t.Errorf("%d of 3 runs are inconclusive: %v\n%s", inconclusive, err, &out)
 		}
 	}

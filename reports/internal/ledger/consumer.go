@@ -74,7 +74,7 @@ func (s *Stream) consumer(name string) *Consumer {
 	if c := s.Consumers[name]; c != nil {
 		return c
 	}
-	readOnlyByTestClients := s.Use.Read
+	readOnlyByTestClients := s.Read
 	c := &Consumer{
 		Stream:          s,
 		name:            name,

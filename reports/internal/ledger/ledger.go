@@ -158,7 +158,7 @@ func (s *Stream) buildTimelines(changes []history.Change) {
 		}
 	}
 	// s.consumer creates each Consumer and its timeline on first use.
-	readOnlyByTestClients := s.Use.Read
+	readOnlyByTestClients := s.Read
 	for _, name := range readOnlyByTestClients {
 		s.consumer(name)
 	}
