@@ -90,6 +90,29 @@ func BenchmarkShaperThroughput(b *testing.B) {
 	}
 }
 
+// BenchmarkHealingBlip reports the latency of the slowest datagram to an unaffected peer while a delay is healed, as a
+// ratio to that latency just before.
+func BenchmarkHealingBlip(b *testing.B) {
+	const datagrams = 5_000
+	p := newPod(b)
+	delay := agent.NetworkFault{ID: "x", Peers: []string{peerAddr}, Out: true, Action: agent.ActionImpair,
+		Impairment: agent.Impairment{DelayMS: 300, Seed: 1}}
+	var beforeMS, duringMS float64
+	for b.Loop() {
+		if err := p.agent.call(agent.SetNetworkFault, delay, nil); err != nil {
+			b.Fatal(err)
+		}
+		beforeMS += p.spray(b, fairAddr, datagrams).MaxMS
+		healed := make(chan error, 1)
+		go func() { healed <- p.agent.call(agent.ClearNetworkFault, agent.FaultID{ID: "x"}, nil) }()
+		duringMS += p.spray(b, fairAddr, datagrams).MaxMS
+		if err := <-healed; err != nil {
+			b.Fatal(err)
+		}
+	}
+	b.ReportMetric(duringMS/beforeMS, "during/before")
+}
+
 // BenchmarkShaperLatency sends 5,000 datagrams a second through the agent. Compare it with "none".
 func BenchmarkShaperLatency(b *testing.B) {
 	const every = time.Second / 5000

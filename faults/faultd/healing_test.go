@@ -200,7 +200,8 @@ func TestEveryNetworkFaultHealsByItself(t *testing.T) {
 	}
 }
 
-// Healing a rate or a delay neither drops nor delays other packets, and releases the held ones.
+// Healing a rate or a delay neither drops nor reorders other packets, and releases the held ones. A fault can delay
+// only the packets that its rules match, so the test counts those. BenchmarkHealingBlip measures the latency.
 func TestHealingHasNoBlip(t *testing.T) {
 	t.Parallel()
 	for _, i := range []agent.Impairment{{DelayMS: 300, Seed: 1}, {RateKbit: 200, Seed: 1}} {
@@ -211,6 +212,9 @@ func TestHealingHasNoBlip(t *testing.T) {
 		}
 		const held, passing = 50, 5_000
 		usual := p.spray(t, fairAddr, passing)
+		if c := p.counters(t); usual.Received != passing || c.SeenOut > 0 || c.Delayed > 0 {
+			t.Errorf("%+v: the fault touched others' traffic: %+v; counters: %+v", i, usual, c)
+		}
 		hold := make(chan agent.CollectUDPResult, 1)
 		go func() { hold <- p.sprayAndWait(t, peerAddr, held, 1000) }()
 		// All datagrams must be sent before the fault is healed: later ones would overtake those
@@ -222,11 +226,9 @@ func TestHealingHasNoBlip(t *testing.T) {
 			t.Fatal(err)
 		}
 		r := <-others
-		if r.Received != passing || r.Reordered > 0 || r.Duplicated > 0 || r.MaxMS > 3*usual.MaxMS+100 {
+		if r.Received != passing || r.Reordered > 0 || r.Duplicated > 0 {
 			t.Errorf("%+v: others' traffic while it was healed: %+v; before: %+v", i, r, usual)
 		}
-		t.Logf("%d datagrams of others while a fault was healed: all arrived, the slowest in %.1f ms; without that in "+
-			"%.1f ms", r.Received, r.MaxMS, usual.MaxMS)
 		if h := <-hold; h.Received < held/5 || i.RateKbit == 0 && h.Received != held || h.Reordered > 0 {
 			t.Errorf("%+v: what was held when it was healed: %+v", i, h)
 		}
