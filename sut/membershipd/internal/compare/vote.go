@@ -104,7 +104,13 @@ func (t *tally) vote(seq uint64, digests []uint64, ev evidenceList) {
 			d.sides[i] = byte(slices.Index(digests, digest) + 1)
 		}
 	}
-	d.winner = plurality(d.sides, t.losesTies)
+	losesTies := t.losesTies
+	// A fenced replica may have been outvoted on another sequence, and still have the only copy of this message. So it
+	// loses a tie against the message's absence only if the other replica has removed the message.
+	if ev != nil && slices.Contains(d.sides, sideAbsent) && !ev.hasReason(absence.Removed) {
+		losesTies = nil
+	}
+	d.winner = plurality(d.sides, losesTies)
 	switch {
 	case t.chosen != nil:
 		d.winner = d.sides[*t.chosen]

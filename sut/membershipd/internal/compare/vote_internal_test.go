@@ -44,16 +44,17 @@ func TestVerdict(t *testing.T) {
 }
 
 func TestAFencedReplicaLosesTies(t *testing.T) {
-	// Two of three replicas respond. a and b are two forms of one message, R has removed it, and L has lost it.
+	// Two of three replicas respond. a and b are two forms of one message, R has removed it, L has lost it, and
+	// the stream of E ends before it.
 	words := map[rune]evidence{'a': {Time: 1}, 'b': {Time: 1}, 'R': {Absent: absence.Removed},
-		'L': {Absent: absence.Lost}}
+		'L': {Absent: absence.Lost}, 'E': {Absent: absence.Unreached}}
 	for _, c := range []struct {
 		replicas string
 		fenced   []int
 		best     int
 	}{
 		{"Ra", nil, 1}, {"Ra", []int{1}, 0}, {"Ra", []int{0, 1}, 1}, {"ab", []int{0}, 1},
-		{"La", []int{1}, 1}, // a message loses only to a removal
+		{"La", []int{1}, 1}, {"Ea", []int{1}, 1}, // a message loses only to a removal
 	} {
 		digests, ev := make([]uint64, 2), make(evidenceList, 2)
 		for i, r := range c.replicas {
