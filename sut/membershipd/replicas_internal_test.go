@@ -409,6 +409,20 @@ func (s *comparedStream) fences() {
 	})
 }
 
+// forgetLeader makes every replica forget the stream's leader, as a request for a vote does. It reports whether none of
+// them knew a leader.
+func (s *comparedStream) forgetLeader() (noneKnew bool) {
+	noneKnew = true
+	for node := range s.c.nodes {
+		knowsLeader, err := seamtest.Field[atomic.Bool](reflect.ValueOf(s.member(node, "").Node).Elem(), "hasleader")
+		s.must(err)
+		if knowsLeader.Swap(false) {
+			noneKnew = false
+		}
+	}
+	return noneKnew
+}
+
 // strand ends the lead, and cuts each node's store back to a sequence. No node may campaign until all have caught up.
 func (s *comparedStream) strand(last [3]uint64) {
 	for node := range last {
@@ -417,6 +431,9 @@ func (s *comparedStream) strand(last [3]uint64) {
 	for node := range last {
 		_ = s.member(node, "").Node.StepDown() // fails on a follower
 	}
+	// Replicas that know a leader compare themselves. A comparison during the cuts would find that a majority has lost
+	// committed messages, and rightly wait for the operator.
+	untilTrue(s, "no node knows a leader", s.forgetLeader)
 	for node, seq := range last {
 		raft := seam.RaftOf(s.c.nodes[node].running.Load().server.NATS)
 		replica := s.member(node, "")
@@ -428,12 +445,9 @@ func (s *comparedStream) strand(last [3]uint64) {
 		s.member(node, "").Node.DrainAndReplaySnapshot()
 	}
 	untilTrue(s, "the replicas have caught up", func() bool {
+		s.forgetLeader()
 		for node := range last {
-			replica := s.member(node, "")
-			knowsLeader, err := seamtest.Field[atomic.Bool](reflect.ValueOf(replica.Node).Elem(), "hasleader")
-			s.must(err)
-			knowsLeader.Store(false) // as after a request for a vote
-			last[node] = replica.Store().State().LastSeq
+			last[node] = s.member(node, "").Store().State().LastSeq
 		}
 		return last == [3]uint64{10, 10, 10}
 	})
