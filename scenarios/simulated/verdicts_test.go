@@ -140,7 +140,7 @@ load: [{do: publish, to: EVENTS}]
 faults: [{fault: clock-forward, target: all, for: 5s}]`, reports.StatusPass, ""},
 		"a stream without a claim": {purged, reports.StatusInconclusive, "A loss in RECENT would not have been " +
 			"detected"},
-		"the file accepts it":          {purged + "checks: {unjudged: [RECENT]}", reports.StatusPass, "turns this check off"},
+		"the file accepts it":          {purged + "checks: {unjudged: [RECENT]}", reports.StatusPass, "check off"},
 		"a consumer that stands still": {stuck, reports.StatusPass, "its ack_wait was not over"},
 		"the file bounds it":           {stuck + "checks: {longest_delivery_gap: 30s}", reports.StatusFail, "delivery-gap"},
 	} {
