@@ -23,8 +23,8 @@ type upgradeParams struct {
 }
 
 func defineUpgrade() Definition {
-	// The default timeout is that of actions which copy streams, because a node may have streams to recover before it is
-	// ready.
+	// An upgrade has the same default timeout as actions that copy streams, because a node may have streams to recover
+	// before it is ready.
 	return defineAction(Definition{
 		Name: "upgrade", Traits: EndsProcess | traitWholeCluster, Doc: "restarts the nodes one at a time with a " +
 			"different build",

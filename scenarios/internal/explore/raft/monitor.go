@@ -203,7 +203,7 @@ func (m *Monitor) handle(from, to int, msg message, at sendStamp) inFlightReply 
 	return m.handleResponse(from, box, msg, at)
 }
 
-// handleRequest processes msg if its subject is that of an AppendEntries, vote or stream catch-up request, and
+// handleRequest processes msg if its subject marks it as an AppendEntries, vote or stream catch-up request, and
 // registers the inbox for the responses.
 func (m *Monitor) handleRequest(from, to int, msg message, at sendStamp) {
 	sender := m.nodes[from].peer

@@ -32,7 +32,7 @@ import (
 // The repairs bypass Raft's safety rules, so each first asks the other nodes whether it is safe.
 //
 // The assignment monitor (assignments.go) runs these repairs for each local asset, that is, stream or consumer. An
-// asset's Peers are those that the meta group has assigned, whereas its Raft node has its own list of voters.
+// asset's Peers are the nodes that the meta group has assigned, whereas its Raft node has its own list of voters.
 
 // Requests about a Raft group, in the system account. Each subject is followed by a peer ID.
 const (
