@@ -3,6 +3,7 @@ package operations
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/base/wording"
 	"github.com/unibus/unibus/scenarios/internal/catalogue"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
 	"github.com/unibus/unibus/scenarios/traffic"
@@ -25,6 +27,10 @@ const (
 
 	recoverRefused = "recover refused"
 	recoverDone    = "recover done"
+
+	// formerRecoverDone is what earlier releases print instead of wording.RecoverDone. They can still be the build
+	// under test, for example in a bisection.
+	formerRecoverDone = "is a cluster of one node now"
 )
 
 // Recovery destroys two of three nodes. The survivor led the streams, so it has everything that was
@@ -39,7 +45,7 @@ func Recovery() engine.Scenario {
 		Steps: func(*engine.Plan) []engine.Step {
 			return catalogue.UnderLoad([]workload.Workload{traffic.Orders(), traffic.KV()},
 				engine.Choose(survivor, catalogue.OrdersLeader()), traffic.MakeLeaderOf(survivor, traffic.BucketStream),
-				onNode(survivor, recoverRefused, "answers", "recover", "--yes"),
+				onNode(survivor, recoverRefused, []string{wording.RecoverRefused}, "recover", "--yes"),
 				engine.Inject("disks-lost", faults.KillAndWipe(), engine.NotChosen(survivor)),
 				engine.Do("kill the survivor, then a dry run of its recovery",
 					func(ctx context.Context, r *engine.Run) error {
@@ -53,7 +59,7 @@ func Recovery() engine.Scenario {
 						r.Note("a dry run was killed", fmt.Sprintf("%v: %s", err, out), id)
 						return ctx.Err()
 					}),
-				onNode(survivor, recoverDone, "is a cluster of one node now", "recover", "--yes"),
+				onNode(survivor, recoverDone, []string{wording.RecoverDone, formerRecoverDone}, "recover", "--yes"),
 				engine.Mark(alone),
 				engine.Do("start the survivor", func(ctx context.Context, r *engine.Run) error {
 					return r.StartNode(ctx, r.Chosen[survivor][0])
@@ -80,8 +86,8 @@ func Recovery() engine.Scenario {
 }
 
 // onNode runs a command of membershipd on the host of the chosen node. The measurement has its exit
-// code, and whether it said what it should.
-func onNode(chosen, measurement, wanted string, args ...string) engine.Step {
+// code, and whether its output contains one of the phrases.
+func onNode(chosen, measurement string, phrases []string, args ...string) engine.Step {
 	return engine.Do("membershipd "+strings.Join(args, " "), func(ctx context.Context, r *engine.Run) error {
 		ctx, cancel := context.WithTimeout(ctx, commandLimit)
 		defer cancel()
@@ -94,7 +100,8 @@ func onNode(chosen, measurement, wanted string, args ...string) engine.Step {
 		if err != nil {
 			return err
 		}
-		r.Measure(measurement, out, map[string]any{"exit": exit, "said": strings.Contains(out, wanted)}, id)
+		said := slices.ContainsFunc(phrases, func(phrase string) bool { return strings.Contains(out, phrase) })
+		r.Measure(measurement, out, map[string]any{"exit": exit, "said": said}, id)
 		return nil
 	})
 }
