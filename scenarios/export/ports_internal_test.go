@@ -48,6 +48,15 @@ func Test(t *testing.T) {
 `
 
 func TestEachClusterHasItsOwnPorts(t *testing.T) {
+	want := regexp.MustCompile(`the port is taken\n.*n2 cannot listen`)
+	if out := runWithHelpers(t, "ports", twoClusters); !want.MatchString(out) {
+		t.Errorf("want %q in:\n%s", want, out)
+	}
+}
+
+// runWithHelpers runs the Go test in source next to the helper files of an exported test, and returns its output.
+func runWithHelpers(t *testing.T, name, source string) string {
+	t.Helper()
 	if testing.Short() {
 		t.Skip("builds nats-server")
 	}
@@ -56,16 +65,14 @@ func TestEachClusterHasItsOwnPorts(t *testing.T) {
 	if err := errors.Join(errServer, err); err != nil {
 		t.Fatal(err)
 	}
-	dir := filepath.Join("testdata", "ports") // in this module, which has nats.go
+	dir := filepath.Join("testdata", name) // in this module, which has nats.go
 	t.Cleanup(func() { _ = os.RemoveAll("testdata") })
 	if err := errors.Join(r.Write(dir), os.Remove(filepath.Join(dir, "go.mod")),
-		os.WriteFile(filepath.Join(dir, "reproduce_test.go"), []byte(twoClusters), 0o600)); err != nil {
+		os.WriteFile(filepath.Join(dir, "reproduce_test.go"), []byte(source), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	test := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-count=1", "./"+dir)
+	test := exec.CommandContext(t.Context(), "go", "test", "-v", "-vet=off", "-count=1", "./"+dir)
 	test.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=-trimpath", "NATS_SERVER="+server.Path)
-	want := regexp.MustCompile(`the port is taken\n.*n2 cannot listen`)
-	if out, _ := test.CombinedOutput(); !want.Match(out) {
-		t.Errorf("want %q in:\n%s", want, out)
-	}
+	out, _ := test.CombinedOutput() // the caller knows whether the test should fail
+	return string(out)
 }
