@@ -104,18 +104,19 @@ func (t *tally) vote(seq uint64, digests []uint64, ev evidenceList) {
 			d.sides[i] = byte(slices.Index(digests, digest) + 1)
 		}
 	}
-	losesTies := t.losesTies
-	// A fenced replica may have been outvoted on another sequence, and still have the only copy of this message. So it
-	// loses a tie against the message's absence only if the other replica has removed the message.
-	if ev != nil && slices.Contains(d.sides, sideAbsent) && !ev.hasReason(absence.Removed) {
-		losesTies = nil
+	var tieLosers []byte // the side of each fenced replica
+	for _, i := range t.losesTies {
+		tieLosers = append(tieLosers, d.sides[i])
 	}
-	d.winner = plurality(d.sides, losesTies)
+	// A fenced replica may have been outvoted on another sequence, and still have the only copy of this message. So it
+	// loses a tie against the message's absence only if another replica has removed the message.
+	messageFirst := ev != nil && !ev.hasReason(absence.Removed)
+	d.winner = plurality(d.sides, tieLosers, messageFirst)
 	switch {
 	case t.chosen != nil:
 		d.winner = d.sides[*t.chosen]
 	case ev != nil:
-		d.applyEvidence(ev)
+		d.applyEvidence(ev, tieLosers)
 	}
 	i := slices.IndexFunc(t.disputes, func(x *dispute) bool {
 		return bytes.Equal(x.sides, d.sides) && x.winner == d.winner && x.ambiguity == d.ambiguity
@@ -127,25 +128,25 @@ func (t *tally) vote(seq uint64, digests []uint64, ev evidenceList) {
 	t.disputes[i].seqs.Add(seq, seq)
 }
 
-// plurality returns the side with the most replicas. A tie goes to the side with fewer replicas in losesTies, then to
-// a message over its absence, and then to the side of the first replica, which is the leader.
-func plurality(sides []byte, losesTies []int) byte {
-	var tieLosers []byte
-	for _, i := range losesTies {
-		tieLosers = append(tieLosers, sides[i])
-	}
+// plurality returns the side with the most replicas. A tie goes to the side that occurs less often in tieLosers, then
+// to a message over its absence, and then to the side of the first replica, which is the leader. messageFirst swaps the
+// first two of these rules.
+func plurality(sides, tieLosers []byte, messageFirst bool) byte {
 	// MaxFunc returns the first of several equal elements.
 	return slices.MaxFunc(sides, func(a, b byte) int {
 		moreReplicas := bytes.Count(sides, []byte{a}) - bytes.Count(sides, []byte{b})
 		fewerTieLosers := bytes.Count(tieLosers, []byte{b}) - bytes.Count(tieLosers, []byte{a})
 		hasMessage := cmp.Compare(min(a, 1), min(b, 1)) // 0 for sideAbsent, and 1 for any message
+		if messageFirst {
+			return cmp.Or(moreReplicas, hasMessage, fewerTieLosers)
+		}
 		return cmp.Or(moreReplicas, fewerTieLosers, hasMessage)
 	})
 }
 
 // applyEvidence corrects the plurality's result. A message may lose only to a removal that some replica has applied,
 // or to another version of the same message, meaning one with the same timestamp.
-func (d *dispute) applyEvidence(ev evidenceList) {
+func (d *dispute) applyEvidence(ev evidenceList, tieLosers []byte) {
 	var holders []byte
 	var times []int64
 	var lackers evidenceList
@@ -170,7 +171,7 @@ func (d *dispute) applyEvidence(ev evidenceList) {
 	case removed && lackers.hasReason(absence.Lost), !removed && lackers.hasReason(absence.Unknown):
 		d.ambiguity = unexplainedRemoval
 	case !removed: // the absence has won, but no replica has removed the message
-		d.winner = plurality(holders, nil)
+		d.winner = plurality(holders, tieLosers, true)
 	}
 }
 

@@ -44,7 +44,7 @@ func TestVerdict(t *testing.T) {
 }
 
 func TestAFencedReplicaLosesTies(t *testing.T) {
-	// Two of three replicas respond. a and b are two forms of one message, R has removed it, L has lost it, and
+	// One replica does not respond. a and b are two forms of one message, R has removed it, L has lost it, and
 	// the stream of E ends before it.
 	words := map[rune]evidence{'a': {Time: 1}, 'b': {Time: 1}, 'R': {Absent: absence.Removed},
 		'L': {Absent: absence.Lost}, 'E': {Absent: absence.Unreached}}
@@ -55,14 +55,17 @@ func TestAFencedReplicaLosesTies(t *testing.T) {
 	}{
 		{"Ra", nil, 1}, {"Ra", []int{1}, 0}, {"Ra", []int{0, 1}, 1}, {"ab", []int{0}, 1},
 		{"La", []int{1}, 1}, {"Ea", []int{1}, 1}, // a message loses only to a removal
+		{"abL", []int{0}, 1}, {"abE", []int{0}, 1}, // a third replica's gap does not help the fenced form
+		{"abL", []int{0, 1}, 0}, {"abLL", []int{0}, 1},
 	} {
-		digests, ev := make([]uint64, 2), make(evidenceList, 2)
+		n := len(c.replicas)
+		digests, ev := make([]uint64, n), make(evidenceList, n)
 		for i, r := range c.replicas {
 			if ev[i] = words[r]; ev[i].Time != 0 {
 				digests[i] = uint64(r)
 			}
 		}
-		v := tally{groupSize: 3, responders: 2, losesTies: c.fenced}
+		v := tally{groupSize: n + 1, responders: n, losesTies: c.fenced}
 		v.vote(1, digests, ev)
 		if !slices.Equal(v.bestReplicas(), []int{c.best}) || v.decided() {
 			t.Errorf("%+v: the best are %v, decided %t", c, v.bestReplicas(), v.decided())
