@@ -29,15 +29,15 @@ import (
 // removed. It also rewinds consumers that have recorded deliveries of messages which the stream lacks. Any other
 // damage is left for [Stream.Audit].
 func (s Stream) RecoverGroup() (cut int64, _ error) {
-	// Without a GroupCommitFile, no group commit was in progress. If it is torn or empty, synced is zero, so only the
-	// look of the gap and index.db protect acked messages.
+	// Without a GroupCommitFile, no group commit was in progress. If it is empty, synced is zero, so only the look of
+	// the gap and index.db protect acked messages.
 	synced, err := mark.ReadGroupCommitPos(s.Dir)
 	if errors.Is(err, fs.ErrNotExist) || s.Err != nil {
 		return 0, nil //nolint:nilerr // the audit reports damaged metadata
 	}
 	if err != nil {
-		// The file cannot be read, so any message may have been acked. Treating the whole stream as synced leaves a gap
-		// to the audit, whereas returning the error would keep the node and all its other streams from starting.
+		// The file is unreadable or damaged, so any message may have been acked. Treating the whole stream as synced
+		// leaves a gap to the audit, whereas returning the error would keep the node and its other streams from starting.
 		synced = mark.Position{Block: math.MaxUint32, Offset: math.MaxInt64}
 	}
 	cut, err = s.undoGroupCommit(synced)

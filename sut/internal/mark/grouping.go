@@ -1,6 +1,7 @@
 package mark
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 )
@@ -32,9 +33,16 @@ func (p Position) Before(q Position) bool {
 func (p Position) Bytes() []byte { return encode(p.Block, uint64(p.Offset)) } //nolint:gosec // a size
 
 // ReadGroupCommitPos returns the position in the stream's [GroupCommitFile]. It returns the zero Position if the file
-// is torn or empty, as release 0.6.0 left it, and an error if the file is missing or unreadable.
+// is empty, as release 0.6.0 left it, and an error if the file is missing, unreadable or damaged.
 func ReadGroupCommitPos(streamDir string) (synced Position, _ error) {
-	b, err := os.ReadFile(GroupCommitFile(streamDir))
-	block, offset := decode(b)
-	return Position{block, int64(offset)}, err //nolint:gosec // a size
+	file := GroupCommitFile(streamDir)
+	b, err := os.ReadFile(file)
+	if err != nil || len(b) == 0 {
+		return Position{}, err
+	}
+	block, offset, ok := decode(b)
+	if !ok {
+		return Position{}, fmt.Errorf("%s has a wrong length or checksum", file)
+	}
+	return Position{block, int64(offset)}, nil //nolint:gosec // a size
 }

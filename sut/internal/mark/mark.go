@@ -37,7 +37,7 @@ func path(streamDir string) string { return filepath.Join(streamDir, "msgs", "ma
 // Read returns the stream's mark. If the file is missing or damaged, it returns the zero Mark, which claims nothing.
 func Read(streamDir string) Mark {
 	b, _ := os.ReadFile(path(streamDir))
-	block, first := decode(b)
+	block, first, _ := decode(b)
 	return Mark{block, first}
 }
 
@@ -58,13 +58,13 @@ func encode(block uint32, n uint64) []byte {
 	return binary.LittleEndian.AppendUint32(b, crc32.ChecksumIEEE(b))
 }
 
-// decode reverses encode. It returns zeros if the length or the checksum is wrong.
-func decode(b []byte) (block uint32, n uint64) {
+// decode reverses encode. It returns zeros and false if the length or the checksum is wrong.
+func decode(b []byte) (block uint32, n uint64, ok bool) {
 	if len(b) != payloadSize+crc32.Size {
-		return 0, 0
+		return 0, 0, false
 	}
 	if crc32.ChecksumIEEE(b[:payloadSize]) != binary.LittleEndian.Uint32(b[payloadSize:]) {
-		return 0, 0
+		return 0, 0, false
 	}
-	return binary.LittleEndian.Uint32(b), binary.LittleEndian.Uint64(b[4:])
+	return binary.LittleEndian.Uint32(b), binary.LittleEndian.Uint64(b[4:]), true
 }

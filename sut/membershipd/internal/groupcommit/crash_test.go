@@ -79,6 +79,27 @@ func TestUnreadableSyncedPositionCutsNothing(t *testing.T) {
 	}
 }
 
+// A synced position with a wrong checksum says as little as an unreadable one. It must not count as "nothing is
+// synced".
+func TestDamagedSyncedPositionCutsNothing(t *testing.T) {
+	t.Parallel()
+	crash := newNode(t, config{MaxMsgsPerSubject: 1}).crashInSecondGroup(bytes.Repeat([]byte("x"), 1200))
+	flipped := bytes.Clone(crash.note)
+	flipped[5] ^= 1
+	damaged := map[string][]byte{"flipped": flipped, "zeroed": make([]byte, len(flipped)), "short": crash.note[:7]}
+	for name, note := range damaged {
+		crash.note = note
+		for at := 0; at < crash.synced; at += sector {
+			block := bytes.Clone(crash.block)
+			clear(block[at:min(at+sector, crash.synced)])
+			if cut, left := crash.recover(block); cut > 0 || len(left.Damaged) == 0 {
+				t.Errorf("%s: with zeros at offset %d, %d bytes are cut off, and the damage is %v", name, at, cut,
+					left.Damaged)
+			}
+		}
+	}
+}
+
 // A crash has the files of a stream between the write of a group and its sync.
 type crash struct {
 	*node
