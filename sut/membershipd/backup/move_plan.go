@@ -83,6 +83,9 @@ func (r *moveRun) plan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := r.checkDistinct(ctx, transfers); err != nil { // classify would mistake the source's streams for copies
+		return err
+	}
 	for _, t := range transfers {
 		if e := r.classify(t, transfers); e != nil {
 			err = errors.Join(err, fmt.Errorf("stream %s: %w", t.name(), e))
@@ -114,7 +117,8 @@ func (r *moveRun) classify(t *transfer, transfers []*transfer) error {
 	case sourceStamp.stage.isRestore(), t.atTarget != nil && t.atTarget.stamp.stage.isRestore():
 		return errors.New("a restore of it is unfinished: run that restore again, or leave the stream out with --skip")
 	case sourceStamp.stage == stageArriving, t.atTarget.inStage(stageLeaving):
-		return errors.New("a move in the other direction is unfinished: complete it, or take it back with --undo")
+		return errors.New("a move in the other direction is unfinished: run the command of that move again, or add " +
+			"--undo to that command")
 	// An earlier run has moved the stream completely.
 	case sourceStamp.stage == stageLeft && t.atTarget.inStage(stageServing):
 		if targetLast, sourceLast := t.atTarget.State.Last, t.atSource.State.Last; targetLast < sourceLast {
@@ -130,11 +134,16 @@ func (r *moveRun) classify(t *transfer, transfers []*transfer) error {
 	case committed && t.atTarget.inStage(stageArriving) && t.atTarget.stamp.runID == sourceStamp.runID:
 		r.committed = append(r.committed, t)
 		r.result.Earlier = append(r.result.Earlier, t.name())
+	case sourceStamp.stage == stageLeft && t.atTarget.inStage(stageLeft): // Undo refuses this case
+		return errors.New("it has moved away from both the source and the target: move it from the cluster that " +
+			"serves it now, or leave it out with --skip")
 	case sourceStamp.stage == stageLeft:
-		return errors.New("it has moved, but is not at this target: --skip leaves it out, --undo opens it again")
+		return errors.New("it has moved, but is not at this target: check the target's address, or leave it out with " +
+			"--skip; if the moved stream is lost, --undo reopens the source's stream with its data from before the move")
+	// The target's stream may be the moved one, if a client has since overwritten the stamp at the source.
 	case t.atTarget.inStage(stageServing):
-		return fmt.Errorf("the target has a stream of this name, with %d messages: delete it there, or leave it out "+
-			"with --skip", t.atTarget.State.Messages)
+		return fmt.Errorf("the target has a stream of this name, with %d messages that may exist nowhere else: "+
+			"back it up and delete it there, or leave it out with --skip", t.atTarget.State.Messages)
 	case t.atTarget != nil && t.atTarget.fenceLifted:
 		return errTargetFenceLifted
 	case t.atTarget.inStage(stageLeft) && !r.Replace:
