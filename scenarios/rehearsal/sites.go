@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/base/wording"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -107,7 +108,7 @@ func (w *workstation) siteLost(firstSite []cluster.NodeID, second *workstation) 
 			err = w.r.Until(ctx, mirrorLimit, "mirror that has caught up", func(ctx context.Context) bool {
 				exit, err = w.admin(ctx, "n1", "mirror", "list")
 				f := strings.Fields(lastLine(w.output)) // ORDERS at east 0 connected
-				return err != nil || exit != 0 || len(f) == 5 && f[3] == "0" && f[4] == "connected"
+				return err != nil || exit != 0 || len(f) == 5 && f[3] == "0" && f[4] == wording.MirrorConnected
 			})
 			return exit, err
 		}),

@@ -22,17 +22,19 @@ func TestDaemonStillUsesEachPhrase(t *testing.T) {
 			continue
 		}
 		checked++
-		name, file := spec.Names[0].Name, strings.TrimSpace(spec.Comment.Text())
+		name, files := spec.Names[0].Name, strings.Fields(spec.Comment.Text())
 		phrase, ok := stringValue(spec.Values[0])
-		if !ok || file == "" {
+		if !ok || len(files) == 0 {
 			t.Errorf("%s must be a string literal, followed by a comment that names the daemon's source file", name)
 			continue
 		}
 		matches := func(literal string) bool {
 			return literal == phrase || strings.Contains(phrase, " ") && strings.Contains(literal, phrase)
 		}
-		if !slices.ContainsFunc(stringLiterals(t, file), matches) {
-			t.Errorf("%s no longer has the string %q, which a scenario looks for; update wording.%s", file, phrase, name)
+		for _, file := range files {
+			if !slices.ContainsFunc(stringLiterals(t, file), matches) {
+				t.Errorf("%s no longer has %q, which a scenario looks for; update wording.%s", file, phrase, name)
+			}
 		}
 	}
 	if checked == 0 {

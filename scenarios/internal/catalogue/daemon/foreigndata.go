@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/base/wording"
 	"github.com/unibus/unibus/scenarios/internal/catalogue"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
 	"github.com/unibus/unibus/scenarios/traffic"
@@ -36,7 +37,7 @@ func ForeignData() engine.Scenario {
 			ids := p.ShuffledNodes()
 			node, owner = ids[0], ids[1]
 			return catalogue.UnderLoad(traffic.Writers(p),
-				changeOwner(node, node, owner), engine.ExpectExit(node, wrongSettings, "belongs to node"),
+				changeOwner(node, node, owner), engine.ExpectExit(node, wrongSettings, wording.ForeignDataDir),
 				engine.Mark("foreign"), engine.Start(0, node),
 				engine.Hold("on another node's data directory", foreignFor), waitfor.Evidence("own"), engine.Mark("own"),
 				changeOwner(node, owner, node), engine.Start(0, node), engine.Converge("on its own data directory"),

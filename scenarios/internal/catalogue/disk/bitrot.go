@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/base/wording"
 	"github.com/unibus/unibus/scenarios/internal/catalogue"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
@@ -60,7 +61,7 @@ func runningDamage() engine.Scenario {
 
 // mayExit allows a node to exit because of the damage. A simulated daemon does so, because it cannot restart
 // itself.
-func mayExit(id cluster.NodeID) engine.Step { return engine.ExpectExit(id, 1, "the store is damaged") }
+func mayExit(id cluster.NodeID) engine.Step { return engine.ExpectExit(id, 1, wording.StoreDamaged) }
 
 // bitRot returns a scenario that fills two message blocks and then runs the steps that damage returns. Those steps
 // must damage the first two of the nodes that damage is given.

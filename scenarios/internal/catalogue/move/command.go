@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/base/wording"
 	"github.com/unibus/unibus/scenarios/operator"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
@@ -145,7 +146,7 @@ func (s *migration) waitForMove(direction string) action {
 		}
 		// The command reports the redeliveries only in a sentence, so search its output for the beginning of that
 		// sentence.
-		if strings.Contains(c.result.String(), traffic.OrdersStream+"/"+workload.Durable+": gets acknowledged") {
+		if strings.Contains(c.result.String(), traffic.OrdersStream+"/"+workload.Durable+wording.MoveRedelivers) {
 			r.Rec.Mark(rewoundPrefix + direction)
 		}
 		r.Measure("move "+direction, c.log.String()+c.result.String(),

@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/base/wording"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
@@ -34,6 +35,7 @@ func Scenario() engine.Scenario {
 			"itself are killed: no acknowledged write is lost, and consumers keep their position",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapCommands},
 		Steps: func(*engine.Plan) []engine.Step {
+			const fenced = traffic.OrdersStream + " " + wording.MoveFenced
 			s := &migration{}
 			orders := traffic.Orders()
 			orders.Repeat = duplicateShare
@@ -42,9 +44,9 @@ func Scenario() engine.Scenario {
 				engine.StartAll(), engine.Do("start plain nats-server", s.start), engine.Converge("first start"),
 				engine.StartLoad(s.redirectable(orders, traffic.KV(), traffic.PullConsumer(),
 					&workload.WorkQueue{Target: traffic.JobsStream})...), moreOrders,
-			}, s.move(directionIn, traffic.OrdersStream+" copied"), []engine.Step{
-				moreOrders, engine.Do("kill a move out after its fence", s.killAt(directionOut, traffic.OrdersStream+" fenced")),
-			}, s.move(directionOut, traffic.OrdersStream+" fenced"), []engine.Step{
+			}, s.move(directionIn, traffic.OrdersStream+" "+wording.MoveCopied), []engine.Step{
+				moreOrders, engine.Do("kill a move out after its fence", s.killAt(directionOut, fenced)),
+			}, s.move(directionOut, fenced), []engine.Step{
 				moreOrders, engine.StopLoad(), engine.Converge("at the end"),
 			})
 		},

@@ -12,6 +12,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/base/wording"
 	"github.com/unibus/unibus/scenarios/internal/catalogue"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/waitfor"
 	"github.com/unibus/unibus/scenarios/operator"
@@ -59,7 +60,7 @@ func Replacement() engine.Scenario {
 						return err
 					}
 					return r.Until(ctx, moveLimit, "stream that moves", func(context.Context) bool {
-						return strings.Contains(c.Output(), "copy")
+						return strings.Contains(c.Output(), wording.ReplaceCopies)
 					})
 				}),
 				engine.Inject(kill, faults.Kill(), victim), engine.Hold("one node down", catalogue.NodeDownFor), engine.Heal(kill),
