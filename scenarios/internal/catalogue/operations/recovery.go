@@ -23,7 +23,6 @@ import (
 const (
 	commandLimit  = 2 * time.Minute  // for a command that copies streams
 	recoveryLimit = 90 * time.Second // until the survivor serves
-	recoveryKill  = 2 * time.Second  // after the start of the command
 
 	recoverRefused = "recover refused"
 	recoverDone    = "recover done"
@@ -39,6 +38,7 @@ func Recovery() engine.Scenario {
 	const survivor, alone, grows = "survivor", "alone", "grows"
 	return engine.Scenario{
 		Name: "recovery", Family: "recovery", Only: cluster.Membershipd, Nightly: true, Seconds: 80,
+		Revision: dryRunRevision,
 		Doc: "two of three nodes are killed and lose their disks: 'membershipd recover' brings the third node back with " +
 			"all acknowledged writes, and two new nodes join it",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage, cluster.CapCommands},
@@ -53,11 +53,7 @@ func Recovery() engine.Scenario {
 						if err := r.StopNode(ctx, id, syscall.SIGKILL); err != nil {
 							return err
 						}
-						limited, cancel := context.WithTimeout(ctx, recoveryKill)
-						defer cancel()
-						out, _, err := r.Node(id).(cluster.Commanded).Command(limited, "recover")
-						r.Note("a dry run was killed", fmt.Sprintf("%v: %s", err, out), id)
-						return ctx.Err()
+						return killDryRun(ctx, r, id)
 					}),
 				onNode(survivor, recoverDone, []string{wording.RecoverDone, formerRecoverDone}, "recover", "--yes"),
 				engine.Mark(alone),
@@ -68,7 +64,7 @@ func Recovery() engine.Scenario {
 				engine.Heal("disks-lost"), engine.Converge("with two new nodes"), engine.MoreOps(traffic.OpsBetween))
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
-			return []reports.Claim{
+			claims := []reports.Claim{
 				commandWorks("refused", "'membershipd recover' refuses to run while another node is reachable.", recoverRefused,
 					check.AtLeast("exit", 1)),
 				commandWorks("recovered", "'membershipd recover' succeeds, even after an earlier dry run was killed.", recoverDone,
@@ -81,6 +77,10 @@ func Recovery() engine.Scenario {
 				engine.EnoughTraffic(check.Preconditions{MinOps: 300, MinBefore: 100, MinDuring: 20, MinAfter: 20,
 					Drained: []string{traffic.OrdersStream, traffic.OrdersBucket}}),
 			}
+			if r.Plan.Revision >= dryRunRevision {
+				claims = append(claims, dryRunWasKilled())
+			}
+			return claims
 		},
 	}
 }
