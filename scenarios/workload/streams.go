@@ -58,6 +58,9 @@ type Streams struct {
 	Headers map[string]string // of every message
 	TTL     time.Duration     // of every message; 0 for none
 	NoID    bool              // messages have no Nats-Msg-Id, so a retry may be stored twice
+	// Incompressible pads payloads with pseudo-random bytes. The usual padding compresses so well that the snapshot
+	// of a large stream is tiny.
+	Incompressible bool
 
 	subjects   *subjectRotation
 	subject    func(c *Client, i, n int) string  // of the n-th message of publisher i; nil for the rotation
@@ -192,6 +195,9 @@ func (w *Streams) publish(ctx context.Context, c *Client, subject, id string) (a
 // message has its id in a header, and at the start of its payload.
 func (w *Streams) message(subject, id string) (*nats.Msg, *history.Op) {
 	m := &nats.Msg{Subject: subject, Data: payload(id, w.PayloadBytes), Header: nats.Header{jetstream.MsgIDHeader: {id}}}
+	if w.Incompressible {
+		m.Data = incompressiblePayload(id, w.PayloadBytes)
+	}
 	if w.NoID {
 		m.Header = nats.Header{plainIDHeader: {id}}
 	}

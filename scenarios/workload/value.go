@@ -1,8 +1,11 @@
 package workload
 
 import (
+	"bytes"
+	"crypto/sha256"
 	"fmt"
 	"hash/fnv"
+	"math/rand/v2"
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
@@ -39,11 +42,21 @@ func payload(id string, size int) []byte {
 	return b[:size]
 }
 
+// incompressiblePayload is like payload, but pads with pseudo-random bytes. The id is their seed, so that idOf can
+// check them.
+func incompressiblePayload(id string, size int) []byte {
+	b := payload(id, size)
+	if len(b) > len(id) {
+		_, _ = rand.NewChaCha8(sha256.Sum256([]byte(id))).Read(b[len(id)+1:]) // never fails
+	}
+	return b
+}
+
 // idOf returns the id in a payload. If the padding is damaged it returns "damaged:...", which no
 // client sends.
 func idOf(data []byte) string {
 	id, _, _ := strings.Cut(string(data), " ")
-	if string(payload(id, len(data))) != string(data) {
+	if !bytes.Equal(data, payload(id, len(data))) && !bytes.Equal(data, incompressiblePayload(id, len(data))) {
 		return history.Damaged + string(data[:min(len(data), 64)])
 	}
 	return id

@@ -117,3 +117,14 @@ func TestTheRecordKeepsNoPayloadOfAnApplication(t *testing.T) {
 		t.Errorf("a test message without its header is recorded as %q", got)
 	}
 }
+
+func TestDamageToIncompressiblePaddingShows(t *testing.T) {
+	p := incompressiblePayload("pub-0.1", 1024)
+	if got := idOf(p); got != "pub-0.1" || strings.Contains(string(p), filler) {
+		t.Errorf("the payload has the id %q, and begins with %q", got, p[:32])
+	}
+	p[len(p)-1]++
+	if got := idOf(p); !strings.HasPrefix(got, "damaged:") {
+		t.Errorf("a changed payload has the id %q", got)
+	}
+}
