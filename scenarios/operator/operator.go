@@ -53,12 +53,17 @@ func Exec(ctx context.Context, r *engine.Run, output io.Writer, args ...string) 
 
 // Start adds an administrator and runs the command with its key.
 func (c *Command) Start(ctx context.Context, r *engine.Run, args ...string) error {
+	return c.StartVia(ctx, r, clientURLs(r), args...)
+}
+
+// StartVia is like [Command.Start], but the command connects to the given URLs, such as proxies, instead of the nodes.
+func (c *Command) StartVia(ctx context.Context, r *engine.Run, servers []string, args ...string) error {
 	dir, err := os.MkdirTemp("", "unibus-command-")
 	if err != nil {
 		return fmt.Errorf("run a command: %w", err)
 	}
 	c.log, c.done = filepath.Join(r.LogDir(), cmp.Or(c.Name, "command")+".log"), make(chan struct{})
-	options, err := Login(ctx, r, dir)
+	options, err := login(ctx, r, dir, servers)
 	log, err2 := os.Create(c.log)
 	if err := errors.Join(err, err2); err != nil {
 		return errors.Join(fmt.Errorf("run a command: %w", err), os.RemoveAll(dir))
@@ -73,6 +78,17 @@ func (c *Command) Start(ctx context.Context, r *engine.Run, args ...string) erro
 
 // Login creates an administrator, and returns the options that make a command log in as such.
 func Login(ctx context.Context, r *engine.Run, dir string) ([]string, error) {
+	return login(ctx, r, dir, clientURLs(r))
+}
+
+func clientURLs(r *engine.Run) (urls []string) {
+	for _, n := range r.Cluster.Nodes() {
+		urls = append(urls, n.Endpoints().Client)
+	}
+	return urls
+}
+
+func login(ctx context.Context, r *engine.Run, dir string, servers []string) ([]string, error) {
 	seed, public, err := engine.NewUserKey()
 	if err != nil {
 		return nil, err
@@ -93,8 +109,8 @@ func Login(ctx context.Context, r *engine.Run, dir string) ([]string, error) {
 			return nil, err
 		}
 	}
-	for _, n := range r.Cluster.Nodes() {
-		options = append(options, "--server", n.Endpoints().Client)
+	for _, server := range servers {
+		options = append(options, "--server", server)
 	}
 	return options, nil
 }
@@ -106,6 +122,16 @@ func (c *Command) Output() string {
 		return err.Error()
 	}
 	return string(b)
+}
+
+// Exited reports whether a started command has ended.
+func (c *Command) Exited() bool {
+	select {
+	case <-c.done:
+		return true
+	default:
+		return false
+	}
 }
 
 // Wait returns the exit code.
