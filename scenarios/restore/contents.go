@@ -15,8 +15,11 @@ import (
 // follows the restore of the first backup. So the stream that the second backup restores is compared with the original
 // stream by a digest instead.
 
-// streamLimit is how long reading or purging the stream is retried.
-const streamLimit = time.Minute
+const (
+	streamLimit = 2 * time.Minute // for reading or purging the stream, with all retries
+	// requestTimeout applies to each request and not to a whole read, which can be slow on a busy machine.
+	requestTimeout = 5 * time.Second
+)
 
 // contents summarizes the messages of the stream.
 type contents struct {
@@ -58,6 +61,8 @@ func (a *archive) restoreSecond(ctx context.Context, r *engine.Run) error {
 }
 
 func purge(ctx context.Context, c *workload.Client) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
 	s, err := c.JS.Stream(ctx, stream)
 	if err != nil {
 		return err
@@ -67,7 +72,9 @@ func purge(ctx context.Context, c *workload.Client) error {
 
 func readContents(ctx context.Context, r *engine.Run) (found contents, err error) {
 	err = retryWithClient(ctx, r, "complete read of "+stream, func(ctx context.Context, c *workload.Client) error {
-		s, err := c.JS.Stream(ctx, stream)
+		request, cancel := context.WithTimeout(ctx, requestTimeout)
+		s, err := c.JS.Stream(request, stream)
+		cancel()
 		if err != nil {
 			return err
 		}
@@ -78,7 +85,9 @@ func readContents(ctx context.Context, r *engine.Run) (found contents, err error
 			return nil
 		}
 		for seq := state.FirstSeq; seq <= state.LastSeq; seq++ {
-			m, err := s.GetMsg(ctx, seq)
+			request, cancel := context.WithTimeout(ctx, requestTimeout)
+			m, err := s.GetMsg(request, seq)
+			cancel()
 			if err != nil {
 				return fmt.Errorf("get message %d: %w", seq, err)
 			}
@@ -98,9 +107,6 @@ func retryWithClient(ctx context.Context, r *engine.Run, what string,
 	return r.Env.With(ctx, "archive-admin", func(c *workload.Client) error {
 		var last error
 		err := r.Until(ctx, streamLimit, what, func(ctx context.Context) bool {
-			// A request that is lost in an election must not use up the time for the retries.
-			ctx, cancel := context.WithTimeout(ctx, streamLimit/3)
-			defer cancel()
 			last = attempt(ctx, c)
 			return last == nil
 		})
