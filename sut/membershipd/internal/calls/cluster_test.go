@@ -134,11 +134,7 @@ func (c *cluster) start(guarded bool) {
 		}
 	}
 	c.js = servertest.JetStream(c, c.connect(c.servers[0], "BUS"))
-	for _, srv := range c.servers { // the first route of a pool makes a server forget the statistics of that peer
-		c.until("all routes are up", func() bool {
-			return srv.NumRoutes() >= (len(c.servers)-1)*(server.DEFAULT_ROUTE_POOL_SIZE+1)
-		})
-	}
+	servertest.WaitForRoutes(c, c.servers) // the first route of a pool makes a server forget the statistics of that peer
 	c.until("there is a meta leader", func() bool {
 		return slices.ContainsFunc(c.servers, (*server.Server).JetStreamIsLeader)
 	})
