@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
+	"debug/elf"
 	_ "embed"
 	"encoding/hex"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/containerd/errdefs"
@@ -50,6 +52,9 @@ func (b *Backend) image(ctx context.Context, binary string) (image, error) {
 	if i, ok := b.images[binary]; ok {
 		return i, nil
 	}
+	if err := checkStatic(binary); err != nil {
+		return image{}, err
+	}
 	name := filepath.Base(binary)
 	digest, err := contentDigest(binary)
 	if err != nil {
@@ -69,6 +74,21 @@ func (b *Backend) image(ctx context.Context, binary string) (image, error) {
 	}
 	b.images[binary] = i
 	return i, nil
+}
+
+// checkStatic refuses a dynamically linked binary. The image has no loader for it, so starting it would fail with the
+// misleading error "no such file or directory". Any other problem with the file is left to the step that meets it.
+func checkStatic(binary string) error {
+	f, err := elf.Open(binary)
+	if err != nil {
+		return nil //nolint:nilerr // not known to be dynamically linked
+	}
+	defer func() { _ = f.Close() }() // read-only
+	if slices.ContainsFunc(f.Progs, func(p *elf.Prog) bool { return p.Type == elf.PT_INTERP }) {
+		return fmt.Errorf("%s is dynamically linked, and the containers have no C library: build it with CGO_ENABLED=0, "+
+			"or pass --backend process (BACKEND=process for make)", binary)
+	}
+	return nil
 }
 
 // contentDigest covers all that goes into an image. Each cluster needs it, so it does not load the binary.
