@@ -65,7 +65,7 @@ func (v *safety) judgeNodes(nodes []health.Status) {
 	}
 	if len(unknown) > 0 {
 		slices.Sort(unknown)
-		v.Risks = append(v.Risks, "not examined: the replicas on "+strings.Join(unknown, ", "))
+		v.Risks = append(v.Risks, "the replicas on "+strings.Join(unknown, ", ")+" were not checked")
 	}
 }
 
@@ -158,5 +158,5 @@ func (v safety) spaceWord(s health.Status) string {
 				health.Size(l.MaxBytes))
 		}
 	}
-	return "not examined"
+	return "not checked"
 }

@@ -18,8 +18,8 @@ func TestStatusOfData(t *testing.T) {
 		safe   bool
 		want   string
 	}{
-		{func(*health.Status) {}, true, "space\tnot examined"},
-		{func(s *health.Status) { s.Data = health.Data{} }, false, "not examined: the replicas on n3"},
+		{func(*health.Status) {}, true, "space\tnot checked"},
+		{func(s *health.Status) { s.Data = health.Data{} }, false, "the replicas on n3 were not checked"},
 		{func(s *health.Status) { s.Serves = false }, false, "n3 does not serve"},
 		{func(s *health.Status) { s.Posture = health.Posture{Why: "lost"} }, false, "n3: lost"},
 		{func(s *health.Status) { s.Data.Behind = list(31, "stream BUS/A: being copied") }, false,

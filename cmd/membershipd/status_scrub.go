@@ -17,7 +17,7 @@ func describeScrub(store health.Store) string {
 	case len(store.Damaged) > 0:
 		return "found DAMAGE"
 	case s.LastPass.IsZero():
-		return "not examined"
+		return "not checked"
 	case s.Rate == 0:
 		return "off; " + last
 	case s.Running:

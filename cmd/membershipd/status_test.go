@@ -54,9 +54,9 @@ func TestStatus(t *testing.T) {
 		"serves\tNO: 0 of 3 nodes are ready\n\tn1 is not ready: no quorum\n", "leader\tNONE\n",
 		"nodes\t2 of 3 answer: n1, n2\n",
 		"\tthe clock of n2 is 3600 s behind\n", "\tn3 does not answer; last seen: 40 s ago\n",
-		"data\tAT RISK: 1 of 3 nodes missing; n1 does not serve; n2 does not serve; not examined: the replicas on n3\n",
+		"data\tAT RISK: 1 of 3 nodes missing; n1 does not serve; n2 does not serve; the replicas on n3 were not checked\n",
 		"\tUNIBUS_users is 90 % full\n", "\tn2: stream BUS/A\n",
-		"scrub\tn1: not examined\n\tn2: 25% of 120 MiB, about 1m31s left\n",
+		"scrub\tn1: not checked\n\tn2: 25% of 120 MiB, about 1m31s left\n",
 		"LOST\tn2: stream BUS/B: 3 messages\n", "\tn1 has no encryption for clients\n",
 		"\tn2 for routes: the new files are not in use: expired\n", "access\tNOT ENFORCED",
 	} {
