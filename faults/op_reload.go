@@ -88,7 +88,7 @@ type reload struct {
 
 func (r *reload) prepare(ctx context.Context) (err error) {
 	if r.server().HasControlAPI() { // refusef marks the step as impossible, as opposed to a cluster failure
-		return refusef("membershipd has no configuration file")
+		return refusef("membershipd does not reload its configuration")
 	}
 	if r.nodes, _, err = r.runningVictims(ctx); err != nil { // the running nodes that the target selects
 		return err

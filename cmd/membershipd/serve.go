@@ -42,9 +42,9 @@ func newServe(getenv func(string) string) *cobra.Command {
 		Use: "serve", Short: "Run a node", Args: cobra.NoArgs, Example: serveExample,
 		Long: `Run a node. On SIGTERM or SIGINT the node moves its leaders and clients to the other nodes and then
 exits; a second signal stops it immediately. SIGHUP reloads certificates, keys and CAs. They are
-also reloaded automatically when the files change. Every flag can also be given in the environment:
---data-dir as UNIBUS_DATA_DIR. A flag takes precedence. An unknown UNIBUS_ variable is an error,
-except for UNIBUS_CHAOS_* and names with the word TEST. Secrets are given as files only.
+also reloaded automatically when the files change. Every flag except --check can also be given in the
+environment: --data-dir as UNIBUS_DATA_DIR. A flag takes precedence. An unknown UNIBUS_ variable is an
+error, except for UNIBUS_CHAOS_* and names with the word TEST. Secrets are given as files only.
 
 --config adds a file in nats-server's syntax, of at most 4 MiB: websockets, max_payload, encryption
 at rest, tags, JetStream's limits and more. The node rejects, and names, any setting that would

@@ -121,7 +121,7 @@ func (c Config) checkStore() error {
 	case c.MaxMemory < 1<<20:
 		return fmt.Errorf("--max-memory %d: want at least 1M", c.MaxMemory)
 	case c.MaxStore < minMaxStore:
-		return fmt.Errorf("--max-store %d: want at least %dM, which the control plane reserves", c.MaxStore, minMaxStore>>20)
+		return fmt.Errorf("--max-store %d: want at least %dM, for the control plane", c.MaxStore, minMaxStore>>20)
 	}
 	if err := c.translateOnDamage(); err != nil {
 		return err
