@@ -77,6 +77,19 @@ func newDraft(t *testing.T) *discover.Draft {
 	return d
 }
 
+// draftOf returns the draft for a folder, which is given as a txtar archive.
+func draftOf(t *testing.T, files string) *discover.Draft {
+	t.Helper()
+	d := newDraft(t)
+	if err := os.CopyFS(".", must(txtar.FS(txtar.Parse([]byte(files))))); err != nil {
+		t.Fatal(err)
+	}
+	if err := d.AddPath(t.Context(), "."); err != nil {
+		t.Fatal(err)
+	}
+	return d
+}
+
 func compare(t *testing.T, d *discover.Draft, expectation string) {
 	t.Helper()
 	report := must(d.Write())

@@ -125,15 +125,14 @@ type objectsSection struct {
 // a consumer without a stream to the only stream, and drops consumers whose stream is unknown.
 func (d *Draft) objectsSection() (section objectsSection) {
 	var streams []string
-	mainCluster := d.sites[0]
-	size := len(mainCluster.servers)
 	for _, f := range d.objects {
 		for _, o := range f.streams() {
 			streams = append(streams, o.Stream)
-			if o.Replicas > size {
-				f.Replicas = size
-				d.note(Guessed, "%s for the streams of %s: the cluster is too small for more", plural(size, "replica"), f.File)
-			}
+		}
+		f.Replicas = d.replicaCap(f)
+		if f.Replicas > 0 {
+			d.note(Guessed, "%s for the streams of %s: the cluster is too small for more",
+				plural(f.Replicas, "replica"), f.File)
 		}
 		if len(f.streams()) > 0 {
 			section.Streams = append(section.Streams, f)
@@ -159,6 +158,37 @@ func (d *Draft) objectsSection() (section objectsSection) {
 		}
 	}
 	return section
+}
+
+// replicaCap returns the 'replicas' key for a file's entry, or 0 if every stream fits its cluster. The key applies to
+// all streams in the file, so it must fit the smallest of their clusters.
+func (d *Draft) replicaCap(f objectFile) int {
+	var sizes []int
+	needsCap := false
+	for _, o := range f.streams() {
+		size := len(d.siteOf(f, o).servers)
+		sizes = append(sizes, size)
+		needsCap = needsCap || o.Replicas > size
+	}
+	if !needsCap {
+		return 0
+	}
+	return slices.Min(sizes)
+}
+
+// siteOf returns the site in which a run creates a stream of the file f. As in [workload.Object.PlacedIn], the entry's
+// 'cluster' key takes precedence over the stream's placement, and a placement in an unknown cluster is ignored.
+func (d *Draft) siteOf(f objectFile, stream workload.Object) *site {
+	name := f.Cluster
+	if placement := stream.StreamConfig.Placement; name == "" && placement != nil {
+		name = placement.Cluster
+	}
+	for _, c := range d.sites {
+		if name != "" && c.name == name {
+			return c
+		}
+	}
+	return d.sites[0]
 }
 
 // load is an entry of the experiment's 'load' key.
