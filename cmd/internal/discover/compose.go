@@ -23,6 +23,8 @@ type service struct {
 	spec types.ServiceConfig
 	// hosts lists the names and addresses by which other services reach this one. Some may be empty.
 	hosts []string
+	// exposedPorts lists the operands of the image's EXPOSE instructions, such as "80" or "53/udp".
+	exposedPorts []string
 
 	protocols  []protocol       // the protocols for which the service has a server's address
 	likelihood clientLikelihood // how likely the service is to be a NATS client
@@ -174,6 +176,7 @@ func newService(p *types.Project, spec types.ServiceConfig, image stage) service
 	s := service{container: image.container, spec: spec, hosts: []string{spec.Name, spec.ContainerName, spec.Hostname}}
 	s.name = spec.Name
 	s.buildInputs = image.buildInputs
+	s.exposedPorts = image.exposedPorts
 	s.workdir = cmp.Or(spec.WorkingDir, s.workdir)
 	s.command = slices.Concat(image.entrypoint, image.command)
 	s.mounts = append(s.mounts, mountsOf(p, spec)...)

@@ -6,26 +6,28 @@ import (
 	"maps"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/compose-spec/compose-go/v2/template"
 	"github.com/compose-spec/compose-go/v2/types"
-	"github.com/mattn/go-shellwords"
 
 	"github.com/unibus/unibus/sut/spelling"
 )
 
 // This file helps 'chaos init' to understand a Compose project. It approximates what a service's Dockerfile builds,
-// without running Docker. It follows FROM, ARG, ENV, WORKDIR, COPY, ADD, CMD and ENTRYPOINT, which is enough to find a
-// server's command and configuration and a client's source code.
+// without running Docker. It follows FROM, ARG, ENV, WORKDIR, COPY, ADD, EXPOSE, CMD and ENTRYPOINT, which is enough to
+// find a server's command and configuration and a client's source code and port.
 
 // stage is what a Dockerfile reveals about one build stage. Copied files are represented as the container's mounts,
 // which map a path in the container to a local file.
 type stage struct {
 	container
-	entrypoint []string
+	entrypoint   []string
+	setsCommand  bool          // its command comes from a CMD in this stage, not from the stage it is based on
+	args         types.Mapping // the build arguments that it has declared with ARG
+	exposedPorts []string
 	buildInputs
 }
 
@@ -62,82 +64,133 @@ func imageOf(spec types.ServiceConfig) (stage, error) {
 // expansion, which can grow exponentially. file is used only in errors.
 func readDockerfile(b *types.BuildConfig, file, text string) (stage, error) {
 	var budget spelling.Expansion // Add fails once the variables have expanded to too much text
-	s := stage{container: container{env: map[string]string{}}}
-	stageName := "" // from "FROM image AS name", or else the image
-	earlier := map[string]stage{}
-	args := b.Args.ToMapping()
-	lookUp := func(name string) (string, bool) {
-		if value, ok := args[name]; ok {
-			return value, true
-		}
-		return types.Mapping(s.env).Resolve(name)
-	}
-	for line := range strings.Lines(strings.ReplaceAll(text, "\\\n", " ")) {
-		verb, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
-		if err := budget.Add(rest, args, s.env); err != nil {
-			return s, fmt.Errorf("%s: %w", file, err)
-		}
-		expanded, _ := template.SubstituteWithOptions(rest, lookUp, template.WithoutLogging)
-		if len(expanded) > maxLine {
-			if len(expanded) > len(rest) {
-				return s, fmt.Errorf("%s: variables expand a line to more than the limit of %d KiB", file, maxLine>>10)
+	buildArgs := b.Args.ToMapping()
+	globalArgs := types.Mapping{}
+	// The instructions before the first FROM are read as a stage whose build arguments are the global ones.
+	s := &stage{container: container{env: map[string]string{}}, args: globalArgs}
+	stages := map[string]*stage{} // by index and by lower-case name
+	stageCount := 0
+	for _, in := range readInstructions(text) {
+		scope := s
+		if in.verb == "FROM" {
+			if stages[strings.ToLower(b.Target)] != nil { // the target stage has just ended
+				break
 			}
-			continue // it was written that long, which is no error, but too slow to split
+			scope = &stage{args: globalArgs} // FROM does not see the previous stage's variables
 		}
-		words, _ := shellwords.Parse(expanded) // a line that only a shell can parse yields no words
-		operands := slices.DeleteFunc(words, func(w string) bool { return strings.HasPrefix(w, "--") })
-		switch verb = strings.ToUpper(verb); {
-		case verb == "CMD":
-			s.command = execForm(rest)
-		case verb == "ENTRYPOINT":
-			s.entrypoint = execForm(rest)
+		expanded, err := scope.expand(in, &budget)
+		if err != nil {
+			return stage{}, fmt.Errorf("%s: %w", file, err)
+		}
+		switch operands := expanded.operands(); {
+		case in.verb == "CMD":
+			s.command = execForm(in.args)
+			s.setsCommand = true
+		case in.verb == "ENTRYPOINT":
+			s.entrypoint = execForm(in.args)
+			if !s.setsCommand { // as in Docker, a new entrypoint discards an inherited command
+				s.command = nil
+			}
 		case len(operands) == 0: // nothing to interpret
-		case copyFromStage.MatchString(rest):
-			s.inheritInputs(earlier[copyFromStage.FindStringSubmatch(rest)[1]])
-		case verb == "ARG":
-			args.Merge(types.NewMapping(operands)) // keeps existing values, so the service's build arguments win
-		case verb == "FROM" && b.Target != "" && stageName == b.Target: // the target stage has just ended
-			return s, nil
-		case verb == "FROM":
-			earlier[stageName] = s
-			s = nextStage(operands[0], earlier)
-			stageName = operands[len(operands)-1]
+		case in.verb == "FROM":
+			s = nextStage(operands[0], stages)
+			stages[strconv.Itoa(stageCount)] = s
+			stageCount++
+			if len(operands) == 3 { // FROM image AS name
+				stages[strings.ToLower(operands[2])] = s
+			}
+		case in.verb == "ARG":
+			s.declareArgs(operands, buildArgs, globalArgs)
+		case in.verb == "COPY" && in.flags["from"] != "":
+			s.inheritInputs(stages[strings.ToLower(expanded.flags["from"])])
 		default:
-			s.apply(verb, operands, b.Context)
+			s.apply(in.verb, operands, b.Context)
 		}
 	}
-	return s, nil
+	return *s, nil
 }
 
-var copyFromStage = regexp.MustCompile(`--from=(\S*)`)
+// expand returns the instruction with the stage's variables substituted in its arguments and flags.
+func (s *stage) expand(in instruction, budget *spelling.Expansion) (instruction, error) {
+	args, err := s.expandText(in.args, budget)
+	if err != nil {
+		return instruction{}, err
+	}
+	in.args = args
+	in.flags = maps.Clone(in.flags)
+	for name, value := range in.flags {
+		if in.flags[name], err = s.expandText(value, budget); err != nil {
+			return instruction{}, err
+		}
+	}
+	return in, nil
+}
 
-// maxLine limits the length of a line that is split into words, because splitting takes quadratic time.
-const maxLine = 1 << 16
+func (s *stage) expandText(text string, budget *spelling.Expansion) (string, error) {
+	if err := budget.Add(text, s.args, s.env); err != nil {
+		return "", err
+	}
+	lookUp := func(name string) (string, bool) {
+		if value, ok := s.env[name]; ok { // ENV overrides an ARG of the same name
+			return value, true
+		}
+		return s.args.Resolve(name)
+	}
+	expanded, _ := template.SubstituteWithOptions(text, lookUp, template.WithoutLogging)
+	if len(expanded) > max(maxLine, len(text)) { // a line that was written that long is no error
+		return "", fmt.Errorf("variables expand a line to more than the limit of %d KiB", maxLine>>10)
+	}
+	return expanded, nil
+}
+
+// declareArgs applies an ARG instruction. The service's build arguments override the instruction's defaults, and an
+// argument without a default takes the value that it was given before the first FROM.
+func (s *stage) declareArgs(operands []string, buildArgs, globalArgs types.Mapping) {
+	for _, operand := range operands {
+		name, defaultValue, hasDefault := strings.Cut(operand, "=")
+		if value, ok := buildArgs[name]; ok {
+			s.args[name] = value
+		} else if hasDefault {
+			s.args[name] = defaultValue
+		} else if value, ok := globalArgs[name]; ok {
+			s.args[name] = value
+		}
+	}
+}
 
 // nextStage returns the stage that "FROM image" starts. image may name an earlier stage.
-func nextStage(image string, earlier map[string]stage) stage {
-	next, ok := earlier[image]
+func nextStage(image string, earlier map[string]*stage) *stage {
+	base, ok := earlier[strings.ToLower(image)]
 	if !ok {
-		next.container = container{image: image, env: map[string]string{}}
+		return &stage{container: container{image: image, env: map[string]string{}}, args: types.Mapping{}}
 	}
-	next.env = maps.Clone(next.env)
-	next.mounts = slices.Clone(next.mounts)
-	return next
+	next := *base
+	next.setsCommand = false
+	next.args = maps.Clone(base.args)
+	next.env = maps.Clone(base.env)
+	next.mounts = slices.Clone(base.mounts)
+	return &next
 }
 
 // inheritInputs handles "COPY --from". It assumes that the copied files derive from everything that the stage from took
-// from the build context. from is empty if the instruction names an image instead of a stage.
-func (s *stage) inheritInputs(from stage) {
+// from the build context. from is nil if the instruction names an image instead of a stage.
+func (s *stage) inheritInputs(from *stage) {
+	if from == nil {
+		s.copiesUnknown = true
+		return
+	}
 	s.copiedPaths = slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.copiedPaths, from.copiedPaths))))
 	s.copiesUnknown = s.copiesUnknown || from.copiesUnknown || from.copiedPaths == nil
 }
 
-// apply applies a WORKDIR, ENV, COPY or ADD instruction, and ignores any other.
+// apply applies a WORKDIR, EXPOSE, ENV, COPY or ADD instruction, and ignores any other.
 func (s *stage) apply(verb string, operands []string, context string) {
 	last := len(operands) - 1
 	switch {
 	case verb == "WORKDIR":
 		s.workdir = s.abs(operands[0])
+	case verb == "EXPOSE":
+		s.exposedPorts = slices.Concat(s.exposedPorts, operands)
 	case verb == "ENV" && !strings.Contains(operands[0], "="):
 		s.env[operands[0]] = strings.Join(operands[1:], " ")
 	case verb == "ENV":

@@ -79,11 +79,7 @@ func (p *project) workTargetOf(s service) workTarget {
 			found.publishedPort = cmp.Or(found.publishedPort, fmt.Sprint(port.Target))
 		}
 	}
-	declared := slices.Clone(s.spec.Expose)
-	if s.spec.Build != nil {
-		declared = append(declared, exposedBy(dockerfileOf(s.spec.Build))...)
-	}
-	for _, text := range declared {
+	for _, text := range slices.Concat([]string(s.spec.Expose), s.exposedPorts) {
 		port, err := strconv.ParseUint(strings.TrimSuffix(text, "/tcp"), 10, 16)
 		if err == nil && !slices.Contains(notHTTP, uint32(port)) {
 			found.exposedPort = cmp.Or(found.exposedPort, fmt.Sprint(port))

@@ -5,7 +5,6 @@ import (
 	"context"
 	"path"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,8 +18,6 @@ import (
 // in the repository. It guesses that a service is a NATS client if its name, image name or port matches a directory
 // with NATS client code. For example, if worker/main.py imports nats, a service with the image acme/worker is probably
 // a client.
-
-var exposes = regexp.MustCompile(`(?im)^\s*EXPOSE\s+(\d+)`)
 
 // clientCode summarises the NATS client code in a source tree.
 type clientCode struct {
@@ -53,12 +50,20 @@ func (p *project) readClientCode() (c clientCode) {
 	return c
 }
 
-// exposedBy returns the first port of each EXPOSE line in a Dockerfile.
+// exposedBy returns the ports that a Dockerfile exposes. It includes every stage, because any of them may have been the
+// target of a prebuilt image.
 func exposedBy(file string) (ports []string) {
-	if isFile(file) {
-		text, _ := spelling.ReadFile(file, maxFileBytes) // an unreadable file exposes nothing
-		for _, m := range exposes.FindAllSubmatch(text, -1) {
-			ports = append(ports, string(m[1]))
+	if !isFile(file) {
+		return nil
+	}
+	text, _ := spelling.ReadFile(file, maxFileBytes) // an unreadable file exposes nothing
+	for _, in := range readInstructions(string(text)) {
+		if in.verb != "EXPOSE" {
+			continue
+		}
+		for _, operand := range in.operands() {
+			port, _, _ := strings.Cut(operand, "/") // without the protocol
+			ports = append(ports, port)
 		}
 	}
 	return ports
