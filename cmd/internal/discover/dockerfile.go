@@ -1,6 +1,7 @@
 package discover
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -18,7 +19,8 @@ import (
 
 // This file helps 'chaos init' to understand a Compose project. It approximates what a service's Dockerfile builds,
 // without running Docker. It follows FROM, ARG, ENV, WORKDIR, COPY, ADD, EXPOSE, CMD and ENTRYPOINT, which is enough to
-// find a server's command and configuration and a client's source code and port.
+// find a server's command and configuration and a client's source code and port. RUN is only searched for the files
+// that it writes (see imagefiles.go).
 
 // stage is what a Dockerfile reveals about one build stage. Copied files are represented as the container's mounts,
 // which map a path in the container to a local file.
@@ -91,6 +93,11 @@ func readDockerfile(b *types.BuildConfig, file, text string) (stage, error) {
 			if !s.setsCommand { // as in Docker, a new entrypoint discards an inherited command
 				s.command = nil
 			}
+		case in.verb == "RUN":
+			s.addScriptOutput(cmp.Or(expanded.args, in.args)) // expansion yields "" for syntax that only a shell knows
+			for _, doc := range in.heredocs {
+				s.addScriptOutput(doc.body)
+			}
 		case len(operands) == 0: // nothing to interpret
 		case in.verb == "FROM":
 			s = nextStage(operands[0], stages)
@@ -103,8 +110,11 @@ func readDockerfile(b *types.BuildConfig, file, text string) (stage, error) {
 			s.declareArgs(operands, buildArgs, globalArgs)
 		case in.verb == "COPY" && in.flags["from"] != "":
 			s.inheritInputs(stages[strings.ToLower(expanded.flags["from"])])
+			for _, source := range operands[:len(operands)-1] {
+				s.addOpaqueCopy(source, operands[len(operands)-1])
+			}
 		default:
-			s.apply(in.verb, operands, b.Context)
+			s.apply(in, operands, b.Context)
 		}
 	}
 	return *s, nil
@@ -169,6 +179,7 @@ func nextStage(image string, earlier map[string]*stage) *stage {
 	next.args = maps.Clone(base.args)
 	next.env = maps.Clone(base.env)
 	next.mounts = slices.Clone(base.mounts)
+	next.possibleFiles = slices.Clone(base.possibleFiles)
 	return &next
 }
 
@@ -184,9 +195,9 @@ func (s *stage) inheritInputs(from *stage) {
 }
 
 // apply applies a WORKDIR, EXPOSE, ENV, COPY or ADD instruction, and ignores any other.
-func (s *stage) apply(verb string, operands []string, context string) {
+func (s *stage) apply(in instruction, operands []string, context string) {
 	last := len(operands) - 1
-	switch {
+	switch verb := in.verb; {
 	case verb == "WORKDIR":
 		s.workdir = s.abs(operands[0])
 	case verb == "EXPOSE":
@@ -196,10 +207,19 @@ func (s *stage) apply(verb string, operands []string, context string) {
 	case verb == "ENV":
 		maps.Copy(s.env, types.NewMapping(operands))
 	case verb == "COPY" || verb == "ADD":
+		for _, doc := range in.heredocs {
+			s.addHeredocCopy(doc, operands[last])
+		}
 		for _, pattern := range operands[:last] {
 			sources, _ := filepath.Glob(filepath.Join(context, pattern)) // an invalid pattern matches nothing
 			s.copiedPaths = slices.Concat(s.copiedPaths, sources)
 			s.copiesUnknown = s.copiesUnknown || sources == nil
+			if sources == nil { // a URL, or a file that is generated before the build
+				s.addOpaqueCopy(pattern, operands[last])
+			}
+			if verb == "ADD" && tarArchive.MatchString(pattern) { // ADD unpacks it
+				s.possibleFiles = append(s.possibleFiles, s.abs(operands[last])+"/")
+			}
 			for _, source := range sources {
 				m := mount{target: s.abs(operands[last]), source: source}
 				if isFile(source) { // the target may be a folder or the file's new name, so record both
