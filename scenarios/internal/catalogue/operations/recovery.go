@@ -42,10 +42,9 @@ func Recovery() engine.Scenario {
 		Doc: "two of three nodes are killed and lose their disks: 'membershipd recover' brings the third node back with " +
 			"all acknowledged writes, and two new nodes join it",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage, cluster.CapCommands},
-		Steps: func(*engine.Plan) []engine.Step {
-			return catalogue.UnderLoad([]workload.Workload{traffic.Orders(), traffic.KV()},
+		Steps: func(p *engine.Plan) []engine.Step {
+			steps := append(recoverNextToOthers(p),
 				engine.Choose(survivor, catalogue.OrdersLeader()), traffic.MakeLeaderOf(survivor, traffic.BucketStream),
-				onNode(survivor, recoverRefused, []string{wording.RecoverRefused}, "recover", "--yes"),
 				engine.Inject("disks-lost", faults.KillAndWipe(), engine.NotChosen(survivor)),
 				engine.Do("kill the survivor, then a dry run of its recovery",
 					func(ctx context.Context, r *engine.Run) error {
@@ -57,11 +56,10 @@ func Recovery() engine.Scenario {
 					}),
 				onNode(survivor, recoverDone, []string{wording.RecoverDone, formerRecoverDone}, "recover", "--yes"),
 				engine.Mark(alone),
-				engine.Do("start the survivor", func(ctx context.Context, r *engine.Run) error {
-					return r.StartNode(ctx, r.Chosen[survivor][0])
-				}),
+				startChosen("start the survivor", survivor),
 				engine.MoreOpsWithin(traffic.OpsBetween, recoveryLimit), waitfor.Evidence(grows), engine.Mark(grows),
 				engine.Heal("disks-lost"), engine.Converge("with two new nodes"), engine.MoreOps(traffic.OpsBetween))
+			return catalogue.UnderLoad([]workload.Workload{traffic.Orders(), traffic.KV()}, steps...)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			claims := []reports.Claim{
@@ -83,6 +81,31 @@ func Recovery() engine.Scenario {
 			return claims
 		},
 	}
+}
+
+// recoverNextToOthers returns the steps that try to recover one node while the other nodes run. That node is stopped
+// first, or the command would refuse merely because the node's own port answers.
+func recoverNextToOthers(p *engine.Plan) []engine.Step {
+	const stopped = "stopped"
+	steps := []engine.Step{
+		engine.Choose(stopped, faults.Random(1)),
+		engine.Do("stop one node", func(ctx context.Context, r *engine.Run) error {
+			return r.StopNode(ctx, r.Chosen[stopped][0], syscall.SIGTERM)
+		}),
+		onNode(stopped, recoverRefused, []string{wording.RecoverRefused}, "recover", "--yes"),
+		startChosen("start that node again", stopped),
+	}
+	if p.Revision >= dryRunRevision { // the claim "converged" counts these steps, also when it checks an older run
+		steps = append(steps, engine.Converge("after the refused recovery"))
+	}
+	return steps
+}
+
+// startChosen starts the node that was chosen under the name chosen.
+func startChosen(step, chosen string) engine.Step {
+	return engine.Do(step, func(ctx context.Context, r *engine.Run) error {
+		return r.StartNode(ctx, r.Chosen[chosen][0])
+	})
 }
 
 // onNode runs a command of membershipd on the host of the chosen node. The measurement has its exit

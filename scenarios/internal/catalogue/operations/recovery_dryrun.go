@@ -23,7 +23,8 @@ import (
 // remain afterwards prove that the dry run was killed and did not finish.
 
 const (
-	// dryRunRevision is the revision of the scenario "recovery" that added the claim [dryRunWasKilled].
+	// dryRunRevision is the revision of the scenario "recovery" that added the claim [dryRunWasKilled], and the
+	// restart in [recoverNextToOthers].
 	dryRunRevision = 1
 
 	dryRunAttempts = 3 // on a busy machine, a dry run can finish before the kill arrives
