@@ -92,7 +92,7 @@ type throttledWriter struct {
 // Write implements io.Writer.
 func (w throttledWriter) Write(p []byte) (int, error) {
 	if w.throttle.slowed() && !w.throttle.released.Load() {
-		time.Sleep(time.Duration(len(p)) * time.Second / throttledRate)
+		time.Sleep(time.Duration(len(p)) * time.Second / throttledRate) //nolint:forbidigo // the delay sets the rate
 	}
 	w.throttle.forwarded.Add(int64(len(p)))
 	return w.to.Write(p)

@@ -64,8 +64,8 @@ func interruptMove(t *testing.T, m Move, lastStep string) {
 }
 
 // checkSameAccountRefused checks that every form of a move from one connection to the other is refused, and that it
-// neither changes a stream nor leaves a probe behind. It returns the last error.
-func checkSameAccountRefused(t *testing.T, from, to plainServer, skip ...string) (err error) {
+// neither changes a stream nor leaves a probe behind. It returns the text of the last refusal.
+func checkSameAccountRefused(t *testing.T, from, to plainServer, skip ...string) (refusal string) {
 	t.Helper()
 	ctx, names := t.Context(), from.names()
 	type contents struct {
@@ -74,7 +74,7 @@ func checkSameAccountRefused(t *testing.T, from, to plainServer, skip ...string)
 	}
 	read := func() (streams []contents) {
 		for _, name := range names {
-			config := sure(getStreamWithRetry(ctx, from.c, name)).RawConfig
+			config := sure(getStreamWithRetry(t.Context(), from.c, name)).RawConfig
 			streams = append(streams, contents{string(config), from.messages(name)})
 		}
 		return streams
@@ -82,6 +82,7 @@ func checkSameAccountRefused(t *testing.T, from, to plainServer, skip ...string)
 	before := read()
 	for _, form := range []string{"plain", "dry run", "replace", "undo"} {
 		m := Move{From: from.c, To: to.c, Skip: skip, DryRun: form == "dry run", Replace: form == "replace"}
+		var err error
 		if form == "undo" {
 			_, err = m.Undo(ctx)
 		} else {
@@ -94,8 +95,9 @@ func checkSameAccountRefused(t *testing.T, from, to plainServer, skip ...string)
 		if !reflect.DeepEqual(read(), before) {
 			t.Fatalf("%s: a stream has changed", form)
 		}
+		refusal = err.Error()
 	}
-	return err
+	return refusal
 }
 
 // checkMoves checks that stream S moves, also after the runs that need a probe to tell the two ends apart.
@@ -160,9 +162,9 @@ func TestMoveToSameAccountWithLimits(t *testing.T) {
 			t.Parallel()
 			a := startPlain(t, c.config, jetstream.StreamConfig{Name: "S", MaxBytes: 100000})
 			for _, skip := range [][]string{nil, {"S"}} {
-				err := checkSameAccountRefused(t, a, a.login("u"), skip...)
-				if usedCreationTime := strings.Contains(err.Error(), "creation time"); usedCreationTime == c.takesProbe {
-					t.Errorf("skipping %v: %v", skip, err)
+				refusal := checkSameAccountRefused(t, a, a.login("u"), skip...)
+				if usedCreationTime := strings.Contains(refusal, "creation time"); usedCreationTime == c.takesProbe {
+					t.Errorf("skipping %v: %s", skip, refusal)
 				}
 			}
 		})
