@@ -23,7 +23,7 @@ type service struct {
 	spec types.ServiceConfig
 	// hosts lists the names and addresses by which other services reach this one. Some may be empty.
 	hosts []string
-	// exposedPorts lists the operands of the image's EXPOSE instructions, such as "80" or "53/udp".
+	// exposedPorts lists the TCP ports in the image's EXPOSE instructions.
 	exposedPorts []string
 
 	protocols  []protocol       // the protocols for which the service has a server's address

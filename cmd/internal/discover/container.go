@@ -50,15 +50,14 @@ type container struct {
 	env                  map[string]string
 	mounts               []mount        // later mounts shadow earlier ones
 	unsetVars            unsetVariables // the variables that have no value yet
-	// possibleFiles lists glob patterns, and folders with a trailing slash, where the image's build may have put files.
-	possibleFiles []string
+	// opaqueSteps holds the text of the image's build steps whose result is unknown; see imagefiles.go.
+	opaqueSteps []string
 }
 
 // mount is a file or directory at target in a container. It is backed by the path source on this machine or, if
 // source is empty, by inline content.
 type mount struct {
 	target, source, content string
-	opaque                  bool // the image's build writes the file, and its content is unknown
 }
 
 // abs resolves a path against the container's working directory.
@@ -73,7 +72,7 @@ func (c container) abs(name string) string {
 func (c container) lookupFile(name string) (mount, bool) {
 	for _, m := range slices.Backward(c.mounts) {
 		below := relativeTo(m.target, c.abs(name))
-		if m.source == "" && below == "." && !m.opaque {
+		if m.source == "" && below == "." {
 			return m, true
 		}
 		if source := filepath.Join(m.source, below); m.source != "" && filepath.IsLocal(below) && isFile(source) {
@@ -153,6 +152,9 @@ func (d *Draft) serverIn(c container, hosts ...string) *server {
 	if config != "" {
 		d.findConfig(s, c, c.abs(config))
 	}
+	if !s.configUnreadable { // otherwise the report already asks for the file
+		d.noteOpaqueSteps(c, config)
+	}
 	d.dropUnusedVariables(s)
 	// Flags take precedence over the configuration file, which s.configValue reads.
 	s.port = cmp.Or(s.port, s.configValue("port"), portOf(s.configValue("listen")))
@@ -169,12 +171,11 @@ func (d *Draft) configPath(c container, fromFlag string) string {
 		return fromFlag
 	}
 	for _, name := range imageConfigs {
-		_, mounted := c.lookupFile(name)
-		if len(c.command) == 0 && c.readsConfig(name) && (mounted || c.onlyInImage(name)) {
-			return name
-		}
-		if !mounted {
+		if _, mounted := c.lookupFile(name); !mounted {
 			continue
+		}
+		if len(c.command) == 0 && c.readsConfig(name) {
+			return name
 		}
 		d.note(LeftOut, "%s of %s: its image and command do not read that path, so the server ignores it in "+
 			"production too; add '-c %[1]s'", name, c.name)
@@ -230,12 +231,10 @@ func (c container) readsConfig(name string) bool {
 // is missing, so that the experiment cannot run without it. An image's unmodified default configuration is
 // ignored.
 func (d *Draft) findConfig(s *server, c container, config string) {
-	onlyInImage := c.onlyInImage(config)
-	isImageDefault := serverImage.MatchString(c.image) && slices.Contains(imageConfigs, config)
 	switch _, ok := c.expectedFile(config); {
-	case ok && !onlyInImage:
+	case ok:
 		d.readMounted(s, c, config)
-	case onlyInImage || !isImageDefault:
+	case !slices.Contains(imageConfigs, config):
 		s.config = strings.TrimSuffix(d.path, filepath.Ext(d.path)) + "." + path.Base(c.name) + ".conf"
 		if err := s.parse(); err != nil && !isFile(s.config) {
 			d.noteMissingInput("%s is only in the container of %s: copy it to %s", config, c.name, s.config)

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,8 +20,8 @@ import (
 
 // This file helps 'chaos init' to understand a Compose project. It approximates what a service's Dockerfile builds,
 // without running Docker. It follows FROM, ARG, ENV, WORKDIR, COPY, ADD, EXPOSE, CMD and ENTRYPOINT, which is enough to
-// find a server's command and configuration and a client's source code and port. RUN is only searched for the files
-// that it writes (see imagefiles.go).
+// find a server's command and configuration and a client's source code and port. RUN is only searched for mentions
+// of the server's configuration (see imagefiles.go).
 
 // stage is what a Dockerfile reveals about one build stage. Copied files are represented as the container's mounts,
 // which map a path in the container to a local file.
@@ -94,9 +95,10 @@ func readDockerfile(b *types.BuildConfig, file, text string) (stage, error) {
 				s.command = nil
 			}
 		case in.verb == "RUN":
-			s.addScriptOutput(cmp.Or(expanded.args, in.args)) // expansion yields "" for syntax that only a shell knows
+			// Expansion yields "" for syntax that only a shell knows.
+			s.opaqueSteps = append(s.opaqueSteps, cmp.Or(expanded.args, in.args))
 			for _, doc := range in.heredocs {
-				s.addScriptOutput(doc.body)
+				s.opaqueSteps = append(s.opaqueSteps, doc.body)
 			}
 		case len(operands) == 0: // nothing to interpret
 		case in.verb == "FROM":
@@ -110,9 +112,7 @@ func readDockerfile(b *types.BuildConfig, file, text string) (stage, error) {
 			s.declareArgs(operands, buildArgs, globalArgs)
 		case in.verb == "COPY" && in.flags["from"] != "":
 			s.inheritInputs(stages[strings.ToLower(expanded.flags["from"])])
-			for _, source := range operands[:len(operands)-1] {
-				s.addOpaqueCopy(source, operands[len(operands)-1])
-			}
+			s.addOpaqueCopy(operands[:len(operands)-1], operands[len(operands)-1])
 		default:
 			s.apply(in, operands, b.Context)
 		}
@@ -179,7 +179,7 @@ func nextStage(image string, earlier map[string]*stage) *stage {
 	next.args = maps.Clone(base.args)
 	next.env = maps.Clone(base.env)
 	next.mounts = slices.Clone(base.mounts)
-	next.possibleFiles = slices.Clone(base.possibleFiles)
+	next.opaqueSteps = slices.Clone(base.opaqueSteps)
 	return &next
 }
 
@@ -194,6 +194,8 @@ func (s *stage) inheritInputs(from *stage) {
 	s.copiesUnknown = s.copiesUnknown || from.copiesUnknown || from.copiedPaths == nil
 }
 
+var tarArchive = regexp.MustCompile(`\.(tar(\.\w+)?|tgz)$`)
+
 // apply applies a WORKDIR, EXPOSE, ENV, COPY or ADD instruction, and ignores any other.
 func (s *stage) apply(in instruction, operands []string, context string) {
 	last := len(operands) - 1
@@ -201,7 +203,7 @@ func (s *stage) apply(in instruction, operands []string, context string) {
 	case verb == "WORKDIR":
 		s.workdir = s.abs(operands[0])
 	case verb == "EXPOSE":
-		s.exposedPorts = slices.Concat(s.exposedPorts, operands)
+		s.exposedPorts = slices.Concat(s.exposedPorts, tcpPorts(operands))
 	case verb == "ENV" && !strings.Contains(operands[0], "="):
 		s.env[operands[0]] = strings.Join(operands[1:], " ")
 	case verb == "ENV":
@@ -214,11 +216,9 @@ func (s *stage) apply(in instruction, operands []string, context string) {
 			sources, _ := filepath.Glob(filepath.Join(context, pattern)) // an invalid pattern matches nothing
 			s.copiedPaths = slices.Concat(s.copiedPaths, sources)
 			s.copiesUnknown = s.copiesUnknown || sources == nil
-			if sources == nil { // a URL, or a file that is generated before the build
-				s.addOpaqueCopy(pattern, operands[last])
-			}
-			if verb == "ADD" && tarArchive.MatchString(pattern) { // ADD unpacks it
-				s.possibleFiles = append(s.possibleFiles, s.abs(operands[last])+"/")
+			// Without sources, the pattern is a URL or a file that is generated before the build. ADD unpacks an archive.
+			if sources == nil || verb == "ADD" && tarArchive.MatchString(pattern) {
+				s.addOpaqueCopy([]string{pattern}, operands[last])
 			}
 			for _, source := range sources {
 				m := mount{target: s.abs(operands[last]), source: source}
@@ -229,6 +229,18 @@ func (s *stage) apply(in instruction, operands []string, context string) {
 			}
 		}
 	}
+}
+
+// tcpPorts returns the TCP ports among the operands of EXPOSE. A range such as 8000-8002 yields its first port.
+func tcpPorts(operands []string) (ports []string) {
+	for _, operand := range operands {
+		portRange, protocol, _ := strings.Cut(operand, "/")
+		if protocol == "" || strings.EqualFold(protocol, "tcp") {
+			first, _, _ := strings.Cut(portRange, "-")
+			ports = append(ports, first)
+		}
+	}
+	return ports
 }
 
 // execForm converts the operand of CMD or ENTRYPOINT to an argument list. It uses 'sh -c' only for shell

@@ -89,7 +89,7 @@ RUN cat <<EOF
 EXPOSE 7002
 EOF
 expose \
-  7003/tcp
+  7000/udp 7003-7005/TCP
 `)
 	compare(t, d, "{todo: true, drafts: [':7003']}")
 }

@@ -5,7 +5,8 @@ import (
 	"testing"
 )
 
-func TestConfigurationOnlyInTheImageIsReported(t *testing.T) {
+// A build step that mentions the configuration causes a note, and the experiment can still run.
+func TestStepThatMayWriteTheConfigurationIsNoted(t *testing.T) {
 	const (
 		build  = "FROM python AS build\n"
 		alpine = "FROM nats:2.14.3-alpine\n"
@@ -13,46 +14,35 @@ func TestConfigurationOnlyInTheImageIsReported(t *testing.T) {
 	for name, dockerfile := range map[string]string{
 		"file from a stage":      build + fromNATS + "COPY --from=build /out/a.conf /nats-server.conf\n",
 		"file into a folder":     build + fromNATS + "COPY --from=0 /out/nats-server.conf /\n",
-		"pattern from a stage":   build + fromNATS + "COPY --from=build /out/*.conf /\n",
 		"folder from a stage":    build + alpine + "COPY --from=build /out /etc/nats\n",
-		"tree from a stage":      build + alpine + "COPY --from=build /out/ /\n",
 		"replaced from a stage":  build + fromNATS + copyBus + "COPY --from=build /a.conf /nats-server.conf\n",
 		"download":               fromNATS + "ADD https://example.invalid/a.conf /nats-server.conf\n",
 		"not in the context":     fromNATS + "COPY generated.conf /nats-server.conf\n",
 		"archive":                alpine + "ADD conf.tar.gz /etc/nats/\n-- conf.tar.gz --\n",
 		"written by a command":   alpine + "RUN generate --out=/etc/nats/nats-server.conf\n",
 		"written by a script":    alpine + "WORKDIR /etc/nats\nRUN <<EOF\necho 'debug: true' >nats-server.conf\nEOF\n",
-		"appended to":            fromNATS + copyBus + "RUN echo 'debug: true' >> /nats-server.conf\n",
-		"edited":                 fromNATS + copyBus + "RUN sed -i 's|100|5|' /nats-server.conf && true\n",
+		"written after cd":       alpine + "RUN cd /etc/nats && generate > limits.conf\n",
+		"edited":                 fromNATS + copyBus + "RUN sed -E -i 's|100|5|' /nats-server.conf && true\n",
 		"overwritten with tee":   fromNATS + copyBus + "RUN generate ${A%b} | tee /nats-server.conf\n",
-		"variables in a heredoc": fromNATS + "COPY <<EOF /nats-server.conf\nmax_connections: $MAX\nEOF\n",
-		"another base image":     "FROM example/base\nCMD nats-server -c /etc/nats/nats-server.conf\n",
+		"only read":              alpine + "RUN chown nats /etc/nats/nats-server.conf\n",
+		"variables in a heredoc": fromNATS + "COPY <<EOF /nats-server.conf\n# for $USER\nmax_connections: 5\nEOF\n",
 	} {
 		t.Run(name, func(t *testing.T) {
-			compare(t, draftOf(t, builtServer+dockerfile),
-				"{todo: true, broken: true, says: ['is only in the container of bus: copy it to chaos.bus.conf']}")
+			compare(t, draftOf(t, builtServer+dockerfile), "{says: ['the build of bus leaves']}")
 		})
 	}
 }
 
-func TestKnownConfigurationIsNotReported(t *testing.T) {
+func TestOtherStepsAreNotNoted(t *testing.T) {
 	const defaults, bus = "{size: 1, server: v2.14.3}", "{size: 1, server: v2.14.3, config: bus.conf}"
-	const generate = "RUN generate > /nats-server.conf\n"
-	mounted := "-- compose.override.yaml --\nservices: {bus: {volumes: ['./bus.conf:/nats-server.conf']}}\n"
 	for name, tc := range map[string]struct{ dockerfile, cluster string }{
 		"program from an image": {fromNATS + "COPY --from=busybox /bin/wget /\n", defaults},
-		"written in a stage":    {fromNATS + generate + fromNATS, defaults},
-		"only read":             {fromNATS + copyBus + "RUN nats-server -t -c /nats-server.conf > /dev/null\n", bus},
+		"users from an image":   {"FROM nats:2.14.3-alpine\nCOPY --from=busybox /etc/passwd /etc/\n", defaults},
+		"written in a stage":    {fromNATS + "RUN generate > /nats-server.conf\n" + fromNATS, defaults},
 		"folder from an image":  {fromNATS + copyBus + "COPY --from=busybox /bin/ /\n", bus},
-		"replaced by a copy":    {fromNATS + generate + copyBus, bus},
-		"replaced by a mount":   {fromNATS + generate + mounted, bus},
-		"supplied by the user": {
-			fromNATS + generate + "-- chaos.bus.conf --\nmax_connections: 5\n",
-			"{size: 1, server: v2.14.3, config: chaos.bus.conf}",
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			compare(t, draftOf(t, builtServer+tc.dockerfile), "writes: {cluster: "+tc.cluster+"}")
+			compare(t, draftOf(t, builtServer+tc.dockerfile), "{omits: ['the build of'], writes: {cluster: "+tc.cluster+"}}")
 		})
 	}
 }

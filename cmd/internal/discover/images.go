@@ -58,12 +58,8 @@ func exposedBy(file string) (ports []string) {
 	}
 	text, _ := spelling.ReadFile(file, maxFileBytes) // an unreadable file exposes nothing
 	for _, in := range readInstructions(string(text)) {
-		if in.verb != "EXPOSE" {
-			continue
-		}
-		for _, operand := range in.operands() {
-			port, _, _ := strings.Cut(operand, "/") // without the protocol
-			ports = append(ports, port)
+		if in.verb == "EXPOSE" {
+			ports = append(ports, tcpPorts(in.operands())...)
 		}
 	}
 	return ports
