@@ -67,6 +67,12 @@ var writtenScripts = map[string]struct {
 - {received: news, want: {messages: 1, within: 5s}}
 - heal: frozen`, []string{passes}},
 
+	"stops-a-paused-node": {oneNode + `script:
+- pause: {target: n1, label: frozen}
+- stop: {target: n1, label: down}
+- heal: down
+- heal: frozen`, []string{"another failure: n1 is paused, so it cannot shut down"}},
+
 	"pinned": {threeNodes + `script:
 - kill: {target: n2, label: down}
 - {publish: s, from: n2, want: {error: cluster unavailable}}
