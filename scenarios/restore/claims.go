@@ -58,7 +58,10 @@ func claims(r *engine.Run) []reports.Claim {
 		restored := measured(secondRestore, check.Exactly("exit", 0))
 		restored.Same = [][2]string{{"restored", "original"}}
 		all = append(all, engine.Claim("interrupted-backup-intact",
-			"The backup during which the stream leader was killed restores every message unchanged.", restored))
+			"The backup during which the stream leader was killed restores every message of "+stream+" unchanged.", restored),
+			engine.Claim("interrupted-backup-complete", "The backup during which the stream leader was killed has every "+
+				"stream, and no stream ends earlier than in the first backup.",
+				measured(secondInventory, check.Exactly("exit", 0), check.Exactly(incompleteStreams, 0))))
 	}
 	return all
 }

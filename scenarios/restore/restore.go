@@ -29,14 +29,17 @@ const (
 	downFor      = 3 * time.Second
 	maxGap       = 1 // seconds without an acknowledged publish while a backup is made
 
-	backupExit    = "undisturbed backup"
-	faultyExit    = "backup while a node is killed"
-	restoreExit   = "restore while a node is killed"
-	secondRestore = "restore of the second backup"
-	roomOwner     = "owner of the room"
+	backupExit      = "undisturbed backup"
+	faultyExit      = "backup while a node is killed"
+	restoreExit     = "restore while a node is killed"
+	secondRestore   = "restore of the second backup"
+	secondInventory = "streams in the second backup"
+	roomOwner       = "owner of the room"
 
 	// duringTransfer is the figure of faultyExit and restoreExit that says whether the kill interrupted the transfer.
 	duringTransfer = "killed_during_transfer"
+	// incompleteStreams is the figure of secondInventory that counts the streams that are missing or end too early.
+	incompleteStreams = "incomplete_streams"
 
 	earlyLogin   = "early login"
 	deletedLogin = "login of a deleted user"
@@ -114,7 +117,8 @@ func (a *archive) faults(p *engine.Plan, u *users) []engine.Step {
 			return err
 		})})
 	if p.Revision >= transferRevision {
-		steps = append(steps, engine.Do("restore the second backup", a.restoreSecond),
+		steps = append(steps, engine.Do("verify both backups", a.compareBackups),
+			engine.Do("restore the second backup", a.restoreSecond),
 			engine.Converge("after the restore of the second backup"))
 	}
 	// The first backup is restored last, so that the final read-back and the comparison of the replicas check the
