@@ -23,7 +23,7 @@ import (
 const checkEndsAdvice = "check the address and the login of both ends (--server, --nats-server, --nats-context and " +
 	"their environment variables)"
 
-var errSameAccount = errors.New("the source and the target are the same account of the same cluster")
+var errSameAccount = errors.New("the source and the target are the same account of the same cluster or supercluster")
 
 // checkDistinct fails if the source and the target are the same account of the same cluster. transfers is the result
 // of listTransfers.
