@@ -11,8 +11,8 @@ import (
 // settings, or an outdated copy, and nobody would notice.
 //
 // Only building the image would show what such a step does. "RUN sed -i ... nats.conf" changes the file, whereas
-// "RUN chown nats nats.conf" does not. So any step that mentions the file or its folder causes a note, and the note does
-// not keep the experiment from running.
+// "RUN chown nats nats.conf" does not. So any step that mentions the file or its folder causes a note, and the note
+// does not keep the experiment from running.
 
 // addOpaqueCopy records a COPY or ADD whose sources cannot be read on this machine.
 func (s *stage) addOpaqueCopy(sources []string, target string) {
