@@ -5,6 +5,7 @@ import (
 	"crypto/elliptic"
 	"crypto/rand"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http/httptest"
@@ -117,7 +118,15 @@ func (c *signOnCluster) addPerson(t *testing.T, name string) {
 
 func (c *signOnCluster) wantSub(t *testing.T, name, sub string) control.User {
 	t.Helper()
-	u, err := c.client.User(t.Context(), name)
+	var u control.User
+	var err error
+	// The control API has no answer during an election, which a busy machine can cause at any time. The first answer
+	// that it does give must be right.
+	servertest.Eventually(func() bool {
+		u, err = c.client.User(t.Context(), name)
+		refusal, ok := errors.AsType[*control.Error](err)
+		return !ok || refusal.Code != control.Unavailable
+	})
 	if want := (access.Binding{Issuer: c.issuer, Subject: sub}); err != nil || u.SSO != want {
 		t.Fatalf("%s is bound to %s, want %s; %v", name, u.SSO, want, err)
 	}
