@@ -218,6 +218,7 @@ var daemonImports = []struct{ from, to, why string }{
 	{"api", "streams", "conditional writes"},
 	{"api", "users", "every change is decided on the index, with the caller's present rights"},
 	{"backup", "control", "access is read and written through the control API"},
+	{"backup", "internal/fence", "the stamps of fenced streams"},
 	{"certs", "health", "the status of the listeners"},
 	{"clock", "streams", "questions to the other nodes"},
 	{"control", "access", "records are part of the answers"},

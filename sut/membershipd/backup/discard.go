@@ -9,6 +9,7 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/fence"
 )
 
 // This file implements the only way in which a restore or a move deletes a user's stream. Its job
@@ -175,7 +176,7 @@ func (d streamDeletion) sealAndDelete(ctx context.Context, s *streamDetails, sav
 func (d streamDeletion) lastSavedSeq(ctx context.Context, s *streamDetails, extent savedExtent,
 	drained []origin) (uint64, error) {
 	last := min(extent.lastSeq, s.State.Last)
-	isCopy := s.inStage(stageRestoring) || s.inStage(stageArriving) // uploaded by a restore or a move
+	isCopy := s.inStage(fence.Restoring) || s.inStage(fence.Arriving) // uploaded by a restore or a move
 	if !isCopy || len(drained) == 0 {
 		return last, nil
 	}

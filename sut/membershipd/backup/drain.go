@@ -13,6 +13,7 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/fence"
 )
 
 // This file stops and resumes draining.
@@ -50,7 +51,7 @@ func (c config) drainedOrigins(ctx context.Context, client *control.Client) (dra
 			return nil, fmt.Errorf("look at its origin %s: %w", o.Name, err)
 		case originStream.config.Retention == "limits": // copying removes nothing
 		// No move or restore has fenced the origin, or a restore is about to delete it.
-		case originStream.inStage(stageServing), originStream.inStage(stageReplacing):
+		case originStream.inStage(fence.Serving), originStream.inStage(fence.Replacing):
 			drained = append(drained, o)
 		}
 	}

@@ -5,9 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -16,6 +14,7 @@ import (
 
 	"github.com/unibus/unibus/sut/internal/release"
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/fence"
 )
 
 // This file defines fences and stamps, which moves and restores share, and fetches streams with
@@ -62,97 +61,8 @@ func (c clusterClient) versionAtLeast(version string) bool {
 	return release.AtLeast(c.version, version)
 }
 
-// A stage says how far a stream has come in a [Move] or a restore. The stream is fenced in every
-// stage except stageServing.
-type stage string
-
-const (
-	stageServing  stage = ""         // no stamp
-	stageLeaving  stage = "leaving"  // at the source, before the commit
-	stageLeft     stage = "left"     // at the source, after the commit
-	stageArriving stage = "arriving" // at the target, until it is opened
-
-	stageRestoring stage = "restoring" // uploaded from a backup, and not yet verified
-	stageReplacing stage = "replacing" // about to be deleted by restore --replace
-)
-
-func (s stage) isRestore() bool { return s == stageRestoring || s == stageReplacing }
-
-// moveFencePrefix is the subject prefix of a stream that a move has fenced.
-const moveFencePrefix = "_MOVE."
-
-// fencePrefix returns the subject prefix of a stream in this stage. The two stages of a restore need
-// different prefixes, because an uploaded stream may have the subjects of another stream that is
-// yet to be replaced.
-func (s stage) fencePrefix() string {
-	switch s {
-	case stageServing:
-		return ""
-	case stageRestoring:
-		return "_RESTORE.NEW."
-	case stageReplacing:
-		return "_RESTORE.OLD."
-	default:
-		return moveFencePrefix
-	}
-}
-
-// A stamp records who fenced a stream, and why. It is appended to the stream's description, because
-// nats-server has no stream metadata before 2.10. The zero stamp means that there is no fence.
-type stamp struct {
-	stage stage
-	runID string    // identifies the run that set the fence
-	since time.Time // when the move set its first fence, or the restore began
-	// lastUploadedSeq is the last sequence in a restore's upload, or 0 in other stamps. Timestamps
-	// could not tell later messages from uploaded ones, because a mirror keeps its origin's
-	// timestamps.
-	lastUploadedSeq uint64
-}
-
-// stampKey is the metadata key that holds a restore's stamp if the description has no room for it.
-const stampKey = "membershipd.restore"
-
-// stampPattern matches a description that ends with the output of [stamp.String]. Its groups are the
-// original description, the stage, the run ID, the time and the optional last uploaded sequence.
-var stampPattern = regexp.MustCompile(`(?s)^(.*)\[(leaving|left|arriving|restoring|replacing): ` +
-	`membershipd (?:move|restore) (\w+) at (\S+)(?: up to (\d+))?\]$`)
-
-func (s stamp) String() string {
-	if s.stage == stageServing {
-		return ""
-	}
-	command := "move"
-	if s.stage.isRestore() {
-		command = "restore"
-	}
-	extent := ""
-	if s.lastUploadedSeq > 0 {
-		extent = fmt.Sprint(" up to ", s.lastUploadedSeq)
-	}
-	return fmt.Sprintf("[%s: membershipd %s %s at %s%s]", s.stage, command, s.runID,
-		s.since.UTC().Format("2006-01-02T15:04:05.000Z"), extent)
-}
-
-// cutStamp returns a stream's description without its stamp, and the stamp.
-func cutStamp(description string) (string, stamp) {
-	m := stampPattern.FindStringSubmatch(description)
-	if m == nil {
-		return description, stamp{}
-	}
-	original, stageName, runID, sinceText, uploadedText := m[1], m[2], m[3], m[4], m[5]
-	since, _ := time.Parse(time.RFC3339, sinceText)        // only used to report the duration of the pause
-	uploaded, _ := strconv.ParseUint(uploadedText, 10, 64) // 0 if it is absent
-	return original, stamp{stage: stage(stageName), runID: runID, since: since, lastUploadedSeq: uploaded}
-}
-
-// splitStamp is like [cutStamp] for the stream's description, but prefers a restore's stamp in the
-// metadata.
-func (c config) splitStamp() (string, stamp) {
-	if _, st := cutStamp(c.Metadata[stampKey]); st.stage.isRestore() {
-		return c.Description, st
-	}
-	return cutStamp(c.Description)
-}
+// splitStamp returns the stream's description without its stamp, and the stamp.
+func (c config) splitStamp() (string, fence.Stamp) { return fence.CutStamp(c.Description, c.Metadata) }
 
 // streamDetails is a stream as its leader describes it, with the fence separated from the
 // configuration.
@@ -171,12 +81,12 @@ type streamDetails struct {
 		AllowCounter   bool          `json:"allow_msg_counter"`
 		MarkerTTL      time.Duration `json:"subject_delete_marker_ttl"`
 	}
-	stamp       stamp
+	stamp       fence.Stamp
 	fenceLifted bool // the stream has a stamp, but a subject lacks the fence prefix
 }
 
 // inStage reports whether the stream is in the given stage. It is false for a nil stream.
-func (s *streamDetails) inStage(st stage) bool { return s != nil && s.stamp.stage == st }
+func (s *streamDetails) inStage(st fence.Stage) bool { return s != nil && s.stamp.Stage == st }
 
 // lags reports whether the stream's mirror or one of its sources is behind its origin.
 func (s *streamDetails) lags() bool {
@@ -228,7 +138,7 @@ func (s *streamDetails) parse() error {
 	}
 	s.config.Description, s.stamp = s.config.splitStamp()
 	for i, subject := range s.config.Subjects {
-		unfenced, fenced := strings.CutPrefix(subject, s.stamp.stage.fencePrefix())
+		unfenced, fenced := strings.CutPrefix(subject, s.stamp.Stage.Prefix())
 		s.config.Subjects[i] = unfenced
 		s.fenceLifted = s.fenceLifted || !fenced
 	}
@@ -237,10 +147,10 @@ func (s *streamDetails) parse() error {
 
 // fenceChanges returns the configuration changes that give the stream the stamp and the fence of
 // its stage. For the zero stamp, they lift the fence.
-func (s *streamDetails) fenceChanges(st stamp) fields {
+func (s *streamDetails) fenceChanges(st fence.Stamp) fields {
 	var subjects []string
 	for _, subject := range s.config.Subjects {
-		subject = st.stage.fencePrefix() + subject
+		subject = st.Stage.Prefix() + subject
 		if !slices.Contains(subjects, subject) { // a client may have added the unfenced subject as well
 			subjects = append(subjects, subject)
 		}
@@ -277,7 +187,7 @@ func StreamSubjects(ctx context.Context, c *control.Client) (map[string][]string
 	return subjects, listStreams(ctx, c, func(streams []existingStream, _ []string) {
 		for _, s := range streams {
 			for i, subject := range s.Config.Subjects {
-				s.Config.Subjects[i] = strings.TrimPrefix(subject, moveFencePrefix)
+				s.Config.Subjects[i] = strings.TrimPrefix(subject, fence.MovePrefix)
 			}
 			subjects[s.Config.Name] = s.Config.Subjects
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/fence"
 )
 
 // A move transfers streams from a source cluster (r.From) to a target cluster (r.To). It first makes a plan, with one
@@ -17,8 +18,8 @@ import (
 // their rollback. See [Move] for the order.
 //
 // A fence is a prefix on a stream's subjects that keeps publishers away, and a stamp in the description names the
-// stage and the run (fence.go). At the source cluster, a stream goes from stageServing (no fence) to stageLeaving, and
-// to stageLeft at the commit. Its copy at the target cluster is in stageArriving until it is opened.
+// stage and the run (fence.go). At the source cluster, a stream goes from Serving (no fence) to Leaving, and to Left
+// at the commit. Its copy at the target cluster is Arriving until it is opened.
 //
 // A fence is only a stream configuration, which a client or another move can overwrite at any time. So the steps fetch
 // the stream again and check its stamp, rather than rely on what the plan found (t.atSource and t.atTarget).
@@ -33,7 +34,9 @@ const notDeletedAdvice = "save them and delete the stream at the target, or leav
 var errTargetFenceLifted = fmt.Errorf("a client has lifted the fence of its copy at the target: %w; %s", errNotDeleted,
 	notDeletedAdvice)
 
-func (r *moveRun) stamp(s stage) stamp { return stamp{stage: s, runID: r.id, since: r.fencedAt} }
+func (r *moveRun) stamp(s fence.Stage) fence.Stamp {
+	return fence.Stamp{Stage: s, RunID: r.id, Since: r.fencedAt}
+}
 
 // fence stops publishing at the source. An interrupt does not cancel the update, because it might
 // then take effect after the rollback.
@@ -43,7 +46,7 @@ func (r *moveRun) fence(ctx context.Context, t *transfer) error {
 		err = errFenceChanged
 	}
 	if err == nil {
-		err = s.update(context.WithoutCancel(ctx), r.From, s.fenceChanges(r.stamp(stageLeaving)))
+		err = s.update(context.WithoutCancel(ctx), r.From, s.fenceChanges(r.stamp(fence.Leaving)))
 	}
 	if err != nil {
 		return fmt.Errorf("fence it: %w", err)
@@ -83,7 +86,7 @@ func (r *moveRun) checkSourceUnchanged(ctx context.Context, t *transfer) error {
 	if err != nil {
 		return err
 	}
-	if current.stamp.runID != r.id || current.fenceLifted {
+	if current.stamp.RunID != r.id || current.fenceLifted {
 		return errFenceChanged
 	}
 	consumers, err := listConsumerInfos(ctx, r.From, t.name())
@@ -148,10 +151,10 @@ func (e entry) serverGenerated() bool {
 // ownsFence reports whether the stream is fenced with this run's stamp, or with the stamp that the plan
 // found. planned may be nil.
 func (r *moveRun) ownsFence(current, planned *streamDetails) bool {
-	if current.inStage(stageServing) {
+	if current.inStage(fence.Serving) {
 		return false
 	}
-	return current.stamp.runID == r.id || (planned != nil && current.stamp == planned.stamp)
+	return current.stamp.RunID == r.id || (planned != nil && current.stamp == planned.stamp)
 }
 
 // commit marks the stream at the source as "left". It keeps the run ID in the stamp, by which a
@@ -164,7 +167,7 @@ func (r *moveRun) commit(ctx context.Context, t *transfer) error {
 	if !r.ownsFence(current, t.atSource) || current.fenceLifted {
 		return errFenceChanged
 	}
-	current.stamp.stage = stageLeft
+	current.stamp.Stage = fence.Left
 	if err := current.update(ctx, r.From, current.fenceChanges(current.stamp)); err != nil {
 		return err
 	}
@@ -182,7 +185,7 @@ func (r *moveRun) openAtTarget(ctx context.Context, t *transfer) error {
 	if err := resumeConsumers(ctx, r.To, t.name()); err != nil {
 		return err
 	}
-	changes := s.fenceChanges(stamp{})           // the zero stamp lifts the fence
+	changes := s.fenceChanges(fence.Stamp{})     // the zero stamp lifts the fence
 	changes["sealed"] = t.atSource.config.Sealed // an earlier release uploaded the copy without its seal
 	if err := s.update(ctx, r.To, changes); err != nil {
 		return err
@@ -199,13 +202,13 @@ func (r *moveRun) unfence(ctx context.Context, t *transfer) error {
 		return nil
 	case err != nil:
 		return err
-	case !s.inStage(stageServing) && !r.ownsFence(s, t.atSource): // another run has taken over
+	case !s.inStage(fence.Serving) && !r.ownsFence(s, t.atSource): // another run has taken over
 		return errFenceChanged
 	}
-	if err := resumeConsumers(ctx, r.From, t.name()); err != nil || s.inStage(stageServing) {
+	if err := resumeConsumers(ctx, r.From, t.name()); err != nil || s.inStage(fence.Serving) {
 		return err
 	}
-	return s.update(ctx, r.From, s.fenceChanges(stamp{}))
+	return s.update(ctx, r.From, s.fenceChanges(fence.Stamp{}))
 }
 
 // errNotOurs marks a stream at the target that the move has no reason to delete.
@@ -216,7 +219,7 @@ var errNotOurs = fmt.Errorf("it is not a copy of this move: %w", errNotDeleted)
 func (r *moveRun) deleteTargetCopy(ctx context.Context, t *transfer) error {
 	// An earlier run that left the source fenced (t.killedRunID) may have been killed in the middle of an upload, which a
 	// cluster needs time to give up on.
-	killedUpload := t.killedRunID != "" && !t.atTarget.inStage(stageLeft) && r.To.Conn().ConnectedClusterName() != ""
+	killedUpload := t.killedRunID != "" && !t.atTarget.inStage(fence.Left) && r.To.Conn().ConnectedClusterName() != ""
 	if killedUpload {
 		names, err := StreamNames(ctx, r.To)
 		if err == nil && slices.Contains(names, t.name()) {
@@ -231,7 +234,7 @@ func (r *moveRun) deleteTargetCopy(ctx context.Context, t *transfer) error {
 		name:              t.name(),
 		check:             func(s *streamDetails) (savedExtent, error) { return r.checkDiscard(t, s) },
 		mayBeFailedUpload: t.uploaded || killedUpload,
-		fenceSubject:      t.atSource.config.fenceSubject(stageArriving),
+		fenceSubject:      t.atSource.config.fenceSubject(fence.Arriving),
 	}.run(ctx)
 	switch {
 	case errors.Is(err, errNotOurs):
@@ -245,17 +248,17 @@ func (r *moveRun) deleteTargetCopy(ctx context.Context, t *transfer) error {
 // checkDiscard decides whether the move may delete s, the stream as the target has it now. If so, it
 // returns up to where the messages of s also exist at the source.
 func (r *moveRun) checkDiscard(t *transfer, s *streamDetails) (savedExtent, error) {
-	ours := r.ownsFence(s, t.atTarget) || s.stamp.runID == t.killedRunID
+	ours := r.ownsFence(s, t.atTarget) || s.stamp.RunID == t.killedRunID
 	switch {
 	// What an earlier move left behind is deleted only with Replace, and only if the plan has seen it.
-	case s.inStage(stageLeft) && (!r.Replace || !ours || t.atTarget == nil):
+	case s.inStage(fence.Left) && (!r.Replace || !ours || t.atTarget == nil):
 		return savedExtent{}, errNotOurs
 	// Publishers can reach the stream, so it may have new messages.
-	case s.fenceLifted, s.inStage(stageServing) && t.uploaded:
+	case s.fenceLifted, s.inStage(fence.Serving) && t.uploaded:
 		return savedExtent{}, errTargetFenceLifted
-	case s.inStage(stageLeft):
+	case s.inStage(fence.Left):
 		return savedExtent{lastSeq: t.atTarget.State.Last}, nil // checkReplaced has checked these messages
-	case !s.inStage(stageArriving) || !ours:
+	case !s.inStage(fence.Arriving) || !ours:
 		return savedExtent{}, errNotOurs
 	// The source has grown since t.atSource was fetched, and the upload included those messages.
 	case t.spool != nil && t.spool.state.Last > t.atSource.State.Last:

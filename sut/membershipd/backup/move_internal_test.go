@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/fence"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/store"
 )
@@ -249,7 +250,7 @@ func TestMoveIsDisturbed(t *testing.T) {
 			disturb := sync.OnceFunc(map[string]func(){
 				"interrupt":     cancel,
 				"fence lifted":  func() { sure(a.UpdateStream(ctx, plain)) },
-				"late message":  func() { sure(a.Publish(ctx, moveFencePrefix+"S", nil)) },
+				"late message":  func() { sure(a.Publish(ctx, fence.MovePrefix+"S", nil)) },
 				"message lost":  func() { sure(0, sure(b.Stream(ctx, "S")).DeleteMsg(ctx, 4)) },
 				"consumer lost": func() { sure(0, b.DeleteConsumer(ctx, "S", "c")) },
 			}[name])
@@ -333,7 +334,7 @@ func TestMoveOfLaggingSource(t *testing.T) {
 // moves S back with Replace.
 func TestMoveBackKeepsNewMessages(t *testing.T) {
 	t.Parallel()
-	const fenced = moveFencePrefix + "S"
+	const fenced = fence.MovePrefix + "S"
 	publish := func(s plainServer, subject, payload string) uint64 {
 		return sure(s.Publish(s.t.Context(), subject, []byte(payload))).Sequence
 	}
@@ -402,7 +403,7 @@ func TestMoveBackKeepsMessageUnderRemovedSequence(t *testing.T) {
 	t.Parallel()
 	ctx, a, b := t.Context(), startPlain(t, "", jetstream.StreamConfig{Name: "S"}), startPlain(t, "")
 	sure(Move{From: a.c, To: b.c}.Run(ctx))
-	sure(a.Publish(ctx, moveFencePrefix+"S", nil))
+	sure(a.Publish(ctx, fence.MovePrefix+"S", nil))
 	sure(b.Publish(ctx, "S", nil))
 	sure(0, sure(b.Stream(ctx, "S")).Purge(ctx))
 	r := Move{From: b.c, To: a.c, Replace: true}.newRun()

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/fence"
 )
 
 // This file plans a move. It works out from the streams' stages what is left to do, and looks for
@@ -21,8 +22,8 @@ import (
 // subjects keeps publishers away, and a stamp in its description records the stage and the run (fence.go). The stamps
 // let a later run finish an interrupted move:
 //
-//	source: stageServing (no fence) -> stageLeaving -> stageLeft (committed)
-//	target: no stream -> stageArriving -> stageServing (opened)
+//	source: fence.Serving (no fence) -> fence.Leaving -> fence.Left (committed)
+//	target: no stream -> fence.Arriving -> fence.Serving (opened)
 //
 // r.From and r.To are the clients for the source and the target, and r.from and r.to add the server's version to them.
 // A transfer is the state of one stream during the move.
@@ -58,9 +59,9 @@ func (r *moveRun) listTransfers(ctx context.Context) (transfers []*transfer, _ e
 		if err != nil {
 			return fmt.Errorf("at the source: %w", err)
 		}
-		if s.inStage(stageLeaving) {
+		if s.inStage(fence.Leaving) {
 			// An earlier run fenced the stream, and neither committed nor rolled back.
-			t.killedRunID = s.stamp.runID
+			t.killedRunID = s.stamp.RunID
 		}
 		t.atSource = s
 		if r.To == nil { // Undo can run without a target
@@ -111,16 +112,16 @@ func (r *moveRun) classify(t *transfer, transfers []*transfer) error {
 	// A run commits only after it has verified all its streams. So if any stream with the same run
 	// ID has left, this stream's copy is verified too.
 	committed := slices.ContainsFunc(transfers, func(o *transfer) bool {
-		return o.atSource.inStage(stageLeft) && o.atSource.stamp.runID == sourceStamp.runID
+		return o.atSource.inStage(fence.Left) && o.atSource.stamp.RunID == sourceStamp.RunID
 	})
 	switch {
-	case sourceStamp.stage.isRestore(), t.atTarget != nil && t.atTarget.stamp.stage.isRestore():
+	case sourceStamp.Stage.IsRestore(), t.atTarget != nil && t.atTarget.stamp.Stage.IsRestore():
 		return errors.New("a restore of it is unfinished: run that restore again, or leave the stream out with --skip")
-	case sourceStamp.stage == stageArriving, t.atTarget.inStage(stageLeaving):
+	case sourceStamp.Stage == fence.Arriving, t.atTarget.inStage(fence.Leaving):
 		return errors.New("a move in the other direction is unfinished: run the command of that move again, or add " +
 			"--undo to that command")
 	// An earlier run has moved the stream completely.
-	case sourceStamp.stage == stageLeft && t.atTarget.inStage(stageServing):
+	case sourceStamp.Stage == fence.Left && t.atTarget.inStage(fence.Serving):
 		if targetLast, sourceLast := t.atTarget.State.Last, t.atSource.State.Last; targetLast < sourceLast {
 			r.note("stream %s: ends at %d at the source, but at %d at the target: has it moved elsewhere?", t.name(),
 				sourceLast, targetLast)
@@ -131,29 +132,29 @@ func (r *moveRun) classify(t *transfer, transfers []*transfer) error {
 		r.result.Earlier = append(r.result.Earlier, t.name())
 		return nil
 	// An earlier run has copied and verified the stream, but has not opened it.
-	case committed && t.atTarget.inStage(stageArriving) && t.atTarget.stamp.runID == sourceStamp.runID:
+	case committed && t.atTarget.inStage(fence.Arriving) && t.atTarget.stamp.RunID == sourceStamp.RunID:
 		r.committed = append(r.committed, t)
 		r.result.Earlier = append(r.result.Earlier, t.name())
-	case sourceStamp.stage == stageLeft && t.atTarget.inStage(stageLeft): // Undo refuses this case
+	case sourceStamp.Stage == fence.Left && t.atTarget.inStage(fence.Left): // Undo refuses this case
 		return errors.New("it has moved away from both the source and the target: move it from the cluster that " +
 			"serves it now, or leave it out with --skip")
-	case sourceStamp.stage == stageLeft:
+	case sourceStamp.Stage == fence.Left:
 		return errors.New("it has moved, but is not at this target: check the target's address, or leave it out with " +
 			"--skip; if the moved stream is lost, --undo reopens the source's stream with its data from before the move")
 	// The target's stream may be the moved one, if a client has since overwritten the stamp at the source.
-	case t.atTarget.inStage(stageServing):
+	case t.atTarget.inStage(fence.Serving):
 		return fmt.Errorf("the target has a stream of this name, with %d messages that may exist nowhere else: "+
 			"back it up and delete it there, or leave it out with --skip", t.atTarget.State.Messages)
 	case t.atTarget != nil && t.atTarget.fenceLifted:
 		return errTargetFenceLifted
-	case t.atTarget.inStage(stageLeft) && !r.Replace:
+	case t.atTarget.inStage(fence.Left) && !r.Replace:
 		return errors.New("the target still has the fenced copy that an earlier move left: --replace deletes it")
 	default:
 		r.toCopy = append(r.toCopy, t)
 	}
 	// The pause that clients see began with the earliest fence that still stands.
-	if sourceStamp.stage != stageServing && (r.fencedAt.IsZero() || sourceStamp.since.Before(r.fencedAt)) {
-		r.fencedAt = sourceStamp.since
+	if sourceStamp.Stage != fence.Serving && (r.fencedAt.IsZero() || sourceStamp.Since.Before(r.fencedAt)) {
+		r.fencedAt = sourceStamp.Since
 	}
 	return nil
 }
@@ -218,9 +219,9 @@ func (r *moveRun) checkSubjects(ctx context.Context, t *transfer) error {
 	}
 	for _, subject := range c.Subjects {
 		for _, at := range []need{
-			{side: "target", client: r.to.Client, subject: subject},                     // once it is open
-			{side: "target", client: r.to.Client, subject: moveFencePrefix + subject},   // while it is arriving
-			{side: "source", client: r.from.Client, subject: moveFencePrefix + subject}, // once it is fenced
+			{side: "target", client: r.to.Client, subject: subject},                      // once it is open
+			{side: "target", client: r.to.Client, subject: fence.MovePrefix + subject},   // while it is arriving
+			{side: "source", client: r.from.Client, subject: fence.MovePrefix + subject}, // once it is fenced
 		} {
 			names, err := streamsWith(ctx, at.client, at.subject)
 			if err != nil {
@@ -246,7 +247,7 @@ func (r *moveRun) checkOrigins(ctx context.Context, t *transfer) error {
 		if err != nil {
 			return err
 		}
-		if !s.inStage(stageLeft) {
+		if !s.inStage(fence.Left) {
 			return fmt.Errorf("it copies stream %s, which stays: move both", o.Name)
 		}
 	}
@@ -288,7 +289,7 @@ func (r *moveRun) checkExternalOrigins(ctx context.Context, t *transfer) error {
 // it. It asks the source to create the stream: nats-server validates the configuration before it
 // notices that the name is in use.
 func (r *moveRun) checkFenceAccepted(ctx context.Context, t *transfer) error {
-	changes := t.atSource.fenceChanges(r.stamp(stageLeaving))
+	changes := t.atSource.fenceChanges(r.stamp(fence.Leaving))
 	changes["sealed"] = false // nats-server does not create a sealed stream
 	config, err := changes.set(t.atSource.RawConfig)
 	if err != nil {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/fence"
 )
 
 // This file protects messages when a stream is moved back to the cluster that it came from. The earlier move left the
@@ -21,7 +23,7 @@ import (
 // a time, until it reaches the messages that were copied.
 func (r *moveRun) checkReplaced(ctx context.Context, t *transfer) error {
 	leftover := t.atTarget
-	if !leftover.inStage(stageLeft) { // not the leftover of a committed move
+	if !leftover.inStage(fence.Left) { // not the leftover of a committed move
 		return nil
 	}
 	drained, err := leftover.config.drainedOrigins(ctx, r.To)
@@ -47,7 +49,7 @@ func (r *moveRun) checkReplaced(ctx context.Context, t *transfer) error {
 		}
 		if !isNew {
 			// If the source has removed everything, only the time of the fence ends the search.
-			fencedAt := leftover.stamp.since
+			fencedAt := leftover.stamp.Since
 			reachedCopied = reachedCopied || sourceMsg.Sequence > 0 || storedAt.Before(fencedAt.Add(-clockSlack))
 			return nil
 		}

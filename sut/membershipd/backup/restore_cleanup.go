@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/fence"
 )
 
 // This file cleans up after a failed restore.
@@ -106,7 +108,7 @@ func (r *restoration) fail(ctx context.Context, cause error) error {
 // otherwise.
 func (r *restoration) stillFencedClause(ctx context.Context, name string) string {
 	current, err := getStream(ctx, r.client, name)
-	if err == nil && current.stamp.stage.isRestore() && !current.fenceLifted {
+	if err == nil && current.stamp.Stage.IsRestore() && !current.fenceLifted {
 		return ", is still fenced"
 	}
 	return ""
@@ -133,7 +135,7 @@ func (r *restoration) cleanUp(ctx context.Context, s Stream) error {
 	}
 	_, deletionBegun := r.deletionBegun.Load(s.Name)
 	sealedForDeletion := current.config.Sealed && !old.Config.Sealed
-	reachable := !current.inStage(stageReplacing) && len(current.config.Subjects) > 0 // by publishers
+	reachable := !current.inStage(fence.Replacing) && len(current.config.Subjects) > 0 // by publishers
 	recreated := reachable && !current.Created.Equal(old.Created)
 	var leftSealed error
 	switch {
@@ -151,7 +153,7 @@ func (r *restoration) cleanUp(ctx context.Context, s Stream) error {
 	}
 	// The old stream stays, so it need not be put back.
 	r.deletionBegun.Delete(s.Name)
-	if err := r.setFence(ctx, s.Name, stamp{}); err != nil { // the zero stamp lifts the fence
+	if err := r.setFence(ctx, s.Name, fence.Stamp{}); err != nil { // the zero stamp lifts the fence
 		return err
 	}
 	return leftSealed
@@ -166,7 +168,7 @@ func (r *restoration) restoreReplaced(ctx context.Context, names []string, note 
 		onUploaded := func() {} // no other upload is waiting
 		_, err := r.uploadAndVerify(ctx, s, streams, pass, onUploaded)
 		if err == nil {
-			err = r.setFence(ctx, s.Name, stamp{}) // lifts the fence
+			err = r.setFence(ctx, s.Name, fence.Stamp{}) // lifts the fence
 		}
 		if err != nil {
 			note("the previous stream %s was deleted, and could not be put back: %v", s.Name, err)

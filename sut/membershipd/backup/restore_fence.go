@@ -6,6 +6,8 @@ import (
 	"maps"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/fence"
 )
 
 // This file sets and lifts the fences of a restore, and deletes the streams that it has fenced.
@@ -15,18 +17,18 @@ import (
 // preserves the move's like any other setting.
 //
 // A fence is a subject prefix that keeps publishers away, and a stamp in the description names the stage and the run.
-// An uploaded copy is in stageRestoring, and an existing stream that --replace will delete is in stageReplacing. The
-// zero stamp has stageServing, which means no fence.
+// An uploaded copy is in fence.Restoring, and an existing stream that --replace will delete is in fence.Replacing. The
+// zero stamp has fence.Serving, which means no fence.
 
 // withRestoreFence returns the stream configuration with the fence and stamp st, in place of any
 // earlier restore fence. For the zero stamp, it returns the configuration without a restore fence.
-func withRestoreFence(settings json.RawMessage, st stamp) (json.RawMessage, error) {
+func withRestoreFence(settings json.RawMessage, st fence.Stamp) (json.RawMessage, error) {
 	s := &streamDetails{RawConfig: settings}
 	if err := s.parse(); err != nil {
 		return nil, err
 	}
-	hasRestoreFence := s.stamp.stage.isRestore()
-	if !hasRestoreFence && st.stage == stageServing {
+	hasRestoreFence := s.stamp.Stage.IsRestore()
+	if !hasRestoreFence && st.Stage == fence.Serving {
 		return settings, nil
 	}
 	// parse has removed the stamp and the subject prefix from s.config. Unless they are a restore's, they must stay, so
@@ -38,15 +40,15 @@ func withRestoreFence(settings json.RawMessage, st stamp) (json.RawMessage, erro
 		}
 	}
 	changes := s.fenceChanges(st)
-	if _, inMetadata := s.config.Metadata[stampKey]; inMetadata {
-		delete(s.config.Metadata, stampKey)
+	if _, inMetadata := s.config.Metadata[fence.MetadataKey]; inMetadata {
+		delete(s.config.Metadata, fence.MetadataKey)
 		changes["metadata"] = s.config.Metadata
 	}
 	// If the description has no room for the stamp, the stamp goes into the metadata.
 	if len(s.config.Description+st.String()) > server.JSMaxDescriptionLen {
 		metadata := map[string]string{}
 		maps.Copy(metadata, s.config.Metadata)
-		metadata[stampKey] = st.String()
+		metadata[fence.MetadataKey] = st.String()
 		changes["metadata"] = metadata
 		changes["description"] = s.config.Description
 	}
@@ -55,25 +57,27 @@ func withRestoreFence(settings json.RawMessage, st stamp) (json.RawMessage, erro
 
 // fenceSubject returns the stream's first subject with the prefix of that stage, or "" if it has no
 // subjects.
-func (c config) fenceSubject(st stage) string {
+func (c config) fenceSubject(st fence.Stage) string {
 	if len(c.Subjects) == 0 {
 		return ""
 	}
-	return st.fencePrefix() + c.Subjects[0]
+	return st.Prefix() + c.Subjects[0]
 }
 
-func (r *restoration) stamp(st stage) stamp { return stamp{stage: st, runID: r.id, since: r.began} }
+func (r *restoration) stamp(st fence.Stage) fence.Stamp {
+	return fence.Stamp{Stage: st, RunID: r.id, Since: r.began}
+}
 
 // setFence fences the stream with st, or lifts a restore's fence if st is the zero stamp. An
 // interrupt does not cancel the update, because it might then take effect after the cleanup.
-func (r *restoration) setFence(ctx context.Context, name string, st stamp) error {
+func (r *restoration) setFence(ctx context.Context, name string, st fence.Stamp) error {
 	ctx = context.WithoutCancel(ctx)
 	return retry(ctx, func() error {
 		s, err := getStream(ctx, r.client, name)
 		if err != nil {
 			return err
 		}
-		if st.stage == stageServing && !s.stamp.stage.isRestore() {
+		if st.Stage == fence.Serving && !s.stamp.Stage.IsRestore() {
 			return nil // there is no fence to lift
 		}
 		settings, err := withRestoreFence(s.RawConfig, st)
@@ -92,12 +96,12 @@ func (r *restoration) discardCopy(ctx context.Context, s Stream) error {
 		client:            r.client,
 		name:              s.Name,
 		mayBeFailedUpload: true,
-		fenceSubject:      s.config.fenceSubject(stageRestoring),
+		fenceSubject:      s.config.fenceSubject(fence.Restoring),
 		check: func(current *streamDetails) (savedExtent, error) {
-			if !current.inStage(stageRestoring) || current.fenceLifted {
+			if !current.inStage(fence.Restoring) || current.fenceLifted {
 				return savedExtent{}, errFenceLifted
 			}
-			if uploaded := current.stamp.lastUploadedSeq; uploaded != s.Last { // an earlier run used another backup
+			if uploaded := current.stamp.LastUploadedSeq; uploaded != s.Last { // an earlier run used another backup
 				return savedExtent{lastSeq: uploaded}, nil
 			}
 			return savedExtent{lastSeq: s.Last, lastTime: s.state.LastTime}, nil
@@ -114,7 +118,7 @@ func (r *restoration) discardReplaced(ctx context.Context, name string) error {
 		name:       name,
 		isOriginal: true,
 		check: func(current *streamDetails) (savedExtent, error) {
-			fenced := current.inStage(stageReplacing) && current.stamp.runID == r.id && !current.fenceLifted
+			fenced := current.inStage(fence.Replacing) && current.stamp.RunID == r.id && !current.fenceLifted
 			// A stream without subjects has no publishers, and so needs no fence.
 			if len(current.config.Subjects) > 0 && !fenced {
 				return savedExtent{}, errFenceLifted

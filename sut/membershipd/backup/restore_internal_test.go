@@ -17,6 +17,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/fence"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
@@ -214,7 +215,7 @@ func TestRestoreAfterKill(t *testing.T) {
 			}
 			if name == "fence lifted" {
 				s := sure(getStreamWithRetry(ctx, l.c, "A"))
-				sure(0, s.update(ctx, l.c, fields{"subjects": []string{stageRestoring.fencePrefix() + "A", "A"}}))
+				sure(0, s.update(ctx, l.c, fields{"subjects": []string{fence.Restoring.Prefix() + "A", "A"}}))
 				sure(l.Publish(ctx, "A", nil))
 			}
 			rerun := l.file.newRestoration(l.c, l.choice("A", "B"), nil)
@@ -231,7 +232,7 @@ func TestRestoreAfterKill(t *testing.T) {
 // TestDisposalHasNoRace lets a client lift the fence and publish right after the first check.
 func TestDisposalHasNoRace(t *testing.T) {
 	t.Parallel()
-	ctx, s := t.Context(), startPlain(t, "", jetstream.StreamConfig{Name: "S", Subjects: []string{moveFencePrefix + "S"}})
+	ctx, s := t.Context(), startPlain(t, "", jetstream.StreamConfig{Name: "S", Subjects: []string{fence.MovePrefix + "S"}})
 	err := streamDeletion{client: s.c, name: "S", check: func(*streamDetails) (savedExtent, error) {
 		sure(s.UpdateStream(ctx, jetstream.StreamConfig{Name: "S"}))
 		sure(s.Publish(ctx, "S", nil))
@@ -321,7 +322,7 @@ func TestRestoreLongestDescription(t *testing.T) {
 	}
 	killed := l.file.newRestoration(l.c, l.choice(), nil)
 	sure(killed.uploadAndVerify(t.Context(), l.file.Streams[0], nil, func(string, int64) {}, func() {}))
-	if sure(describe(t.Context(), l.c, "A")).stage() != stageRestoring || l.serves("A") {
+	if sure(describe(t.Context(), l.c, "A")).stage() != fence.Restoring || l.serves("A") {
 		t.Error("a rerun would not recognize the fenced copy")
 	}
 }
@@ -375,7 +376,7 @@ func TestSealedOriginalIsReported(t *testing.T) {
 	sure(0, r.survey(ctx, l.file.Streams))
 	sure(0, r.saveReplaced(ctx))
 	defer r.replacedBackup.Close() //nolint:errcheck // only read
-	sure(l.Publish(ctx, stageReplacing.fencePrefix()+"A", nil))
+	sure(l.Publish(ctx, fence.Replacing.Prefix()+"A", nil))
 	sure(0, sure(getStreamWithRetry(ctx, l.c, "A")).seal(ctx, l.c))
 	text := r.fail(ctx, r.discardReplaced(ctx, "A")).Error()
 	if !strings.Contains(text, errLeftSealed.Error()) || strings.Contains(text, "may be deleted") ||

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/fence"
 )
 
 // This file prepares a saved stream for its upload.
@@ -42,8 +44,8 @@ func (r *restoration) prepareUpload(ctx context.Context, s Stream, batch []Strea
 	if err != nil {
 		return s, nil, err
 	}
-	fenceStamp := r.stamp(stageRestoring)
-	fenceStamp.lastUploadedSeq = s.Last
+	fenceStamp := r.stamp(fence.Restoring)
+	fenceStamp.LastUploadedSeq = s.Last
 	s.meta.Config, err = withRestoreFence(s.meta.Config, fenceStamp)
 	if err != nil {
 		return s, nil, err

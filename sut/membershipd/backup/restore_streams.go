@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/fence"
 )
 
 // This file takes each stream of a restore through these steps:
@@ -114,7 +116,7 @@ func (r *restoration) restoreStream(ctx context.Context, s Stream, later []Strea
 	// the journal lacks. A write error is not fatal, because the backup may be on a read-only disk.
 	entryPath, journalErr := r.journal.add(journalEntry{Stream: s.Name, Digest: s.digest, Created: creationTimes,
 		Command: r.options.commandDigest()})
-	if err := r.setFence(ctx, s.Name, stamp{}); err != nil { // the zero stamp opens the stream
+	if err := r.setFence(ctx, s.Name, fence.Stamp{}); err != nil { // the zero stamp opens the stream
 		return fmt.Errorf("open it: %w", err)
 	}
 	r.mu.Lock()
@@ -177,8 +179,8 @@ func (r *restoration) uploadAndVerify(ctx context.Context, s Stream, batch []Str
 	}
 	// A client's stream update may have removed the stamp. The creation time tells whether this is
 	// still the uploaded stream.
-	unstampedByUpdate := !current.stamp.stage.isRestore() && !current.Created.After(uploaded.Created)
-	stillStamped := current.inStage(stageRestoring) && current.stamp == uploaded.stamp
+	unstampedByUpdate := !current.stamp.Stage.IsRestore() && !current.Created.After(uploaded.Created)
+	stillStamped := current.inStage(fence.Restoring) && current.stamp == uploaded.stamp
 	if !unstampedByUpdate && !stillStamped {
 		return nil, errors.New("another client has created a stream of this name in its place")
 	}
@@ -222,7 +224,7 @@ func (r *restoration) reuseCopy(ctx context.Context, s Stream, notDeletedErr err
 	if err != nil {
 		return nil, err
 	}
-	if !current.inStage(stageRestoring) || current.config.Sealed != s.config.Sealed {
+	if !current.inStage(fence.Restoring) || current.config.Sealed != s.config.Sealed {
 		return nil, notDeletedErr
 	}
 	return current, retryFor(ctx, responseTimeout, func() error { return s.resetLimits(ctx, r.client) })

@@ -19,6 +19,7 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/fence"
 )
 
 const (
@@ -184,7 +185,8 @@ func (s saving) stream(ctx context.Context, name string, ownConsumers bool, know
 		return err
 	}
 	defer snap.close()
-	if snap.meta.Config, err = withRestoreFence(snap.meta.Config, stamp{}); err != nil { // a restore may be replacing it
+	// A restore may be replacing the stream, and its fence does not belong into the backup.
+	if snap.meta.Config, err = withRestoreFence(snap.meta.Config, fence.Stamp{}); err != nil {
 		return err
 	}
 	content := func(out io.Writer) error { return snap.copy(ctx, out, func(n int64) { s.progress.report(name, n) }) }
