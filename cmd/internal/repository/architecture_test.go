@@ -241,6 +241,7 @@ var daemonImports = []struct{ from, to, why string }{
 	{"internal/embedded", "internal/descriptors", "the budget of the server's own ports"},
 	{"internal/embedded", "internal/diverged", "the guards of a server share one such folder"},
 	{"internal/embedded", "internal/edits", "it runs the barrier"},
+	{"internal/embedded", "internal/fence", "each server enforces the fences of restores and moves"},
 	{"internal/embedded", "internal/groupcommit", "it attaches this to each server"},
 	{"internal/embedded", "internal/inflight", "it follows the pulls at each leader"},
 	{"internal/embedded", "internal/opening", "limits are lifted while the store opens"},

@@ -14,6 +14,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/calls"
 	"github.com/unibus/unibus/sut/membershipd/internal/diverged"
 	"github.com/unibus/unibus/sut/membershipd/internal/edits"
+	"github.com/unibus/unibus/sut/membershipd/internal/fence"
 	"github.com/unibus/unibus/sut/membershipd/internal/groupcommit"
 	"github.com/unibus/unibus/sut/membershipd/internal/inflight"
 	"github.com/unibus/unibus/sut/membershipd/internal/leadership"
@@ -166,6 +167,9 @@ func (s *Server) installOpenHooks(ctx context.Context, crashed bool) error {
 func (s *Server) StartGuards(ctx context.Context, tasks *supervisor.Group, sys *nats.Conn, healthy func() bool,
 	peersUp func() map[string]bool) error {
 	if err := s.groupCommit.Start(ctx, tasks.WaitGroup("group commit")); err != nil {
+		return err
+	}
+	if err := fence.Enforce(ctx, s.NATS); err != nil { // before every handler that can delay a request
 		return err
 	}
 	if err := s.CallGuard.Start(ctx, tasks.WaitGroup("JetStream calls"), sys, healthy); err != nil {

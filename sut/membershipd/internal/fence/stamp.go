@@ -1,4 +1,3 @@
-// Package fence marks the streams that a restore or a move is working on.
 package fence
 
 import (
@@ -28,6 +27,14 @@ const MovePrefix = "_MOVE."
 // IsRestore reports whether the stage belongs to a restore.
 func (s Stage) IsRestore() bool { return s == Restoring || s == Replacing }
 
+// command returns the membershipd command that sets this stage.
+func (s Stage) command() string {
+	if s.IsRestore() {
+		return "restore"
+	}
+	return "move"
+}
+
 // Prefix returns the subject prefix of a stream in this stage. The two stages of a restore need different prefixes,
 // because an uploaded stream may have the subjects of another stream that is yet to be replaced.
 func (s Stage) Prefix() string {
@@ -52,31 +59,35 @@ type Stamp struct {
 	// LastUploadedSeq is the last sequence in a restore's upload, or 0 in other stamps. Timestamps could not tell later
 	// messages from uploaded ones, because a mirror keeps its origin's timestamps.
 	LastUploadedSeq uint64
+	// Frozen asks membershipd to refuse clients' changes to the stream. Only the stamps of 0.8.0 and earlier lack it.
+	// Those commands do not send [Header], and so could not lift a fence that the daemon enforces.
+	Frozen bool
 }
 
 // MetadataKey is the key of the stream metadata that holds a restore's stamp if the description has no room for it.
 const MetadataKey = "membershipd.restore"
 
 // stampPattern matches a description that ends with the output of [Stamp.String]. Its groups are the original
-// description, the stage, the run ID, the time and the optional last uploaded sequence.
+// description, the stage, the run ID, the time, the optional last uploaded sequence and the optional frozenMark.
 var stampPattern = regexp.MustCompile(`(?s)^(.*)\[(leaving|left|arriving|restoring|replacing): ` +
-	`membershipd (?:move|restore) (\w+) at (\S+)(?: up to (\d+))?\]$`)
+	`membershipd (?:move|restore) (\w+) at (\S+)(?: up to (\d+))?(` + frozenMark + `)?\]$`)
+
+const frozenMark = " and frozen"
 
 // String returns the stamp as it appears in a description.
 func (s Stamp) String() string {
 	if s.Stage == Serving {
 		return ""
 	}
-	command := "move"
-	if s.Stage.IsRestore() {
-		command = "restore"
-	}
-	extent := ""
+	details := ""
 	if s.LastUploadedSeq > 0 {
-		extent = fmt.Sprint(" up to ", s.LastUploadedSeq)
+		details = fmt.Sprint(" up to ", s.LastUploadedSeq)
 	}
-	return fmt.Sprintf("[%s: membershipd %s %s at %s%s]", s.Stage, command, s.RunID,
-		s.Since.UTC().Format("2006-01-02T15:04:05.000Z"), extent)
+	if s.Frozen {
+		details += frozenMark
+	}
+	return fmt.Sprintf("[%s: membershipd %s %s at %s%s]", s.Stage, s.Stage.command(), s.RunID,
+		s.Since.UTC().Format("2006-01-02T15:04:05.000Z"), details)
 }
 
 // CutStamp returns a stream's description without its stamp, and the stamp. It prefers a restore's stamp in the
@@ -96,5 +107,6 @@ func cutStamp(text string) (string, Stamp) {
 	original, stage, runID, sinceText, uploadedText := m[1], m[2], m[3], m[4], m[5]
 	since, _ := time.Parse(time.RFC3339, sinceText)        // only used to report the duration of the pause
 	uploaded, _ := strconv.ParseUint(uploadedText, 10, 64) // 0 if it is absent
-	return original, Stamp{Stage: Stage(stage), RunID: runID, Since: since, LastUploadedSeq: uploaded}
+	return original, Stamp{Stage: Stage(stage), RunID: runID, Since: since, LastUploadedSeq: uploaded,
+		Frozen: m[6] != ""}
 }

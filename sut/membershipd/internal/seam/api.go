@@ -29,6 +29,7 @@ type Call struct {
 	Body    []byte // a handler may replace it before Proceed
 
 	srv    *server.Server
+	header []byte
 	reply  string
 	sender *server.ClientInfo
 	next   func(body []byte)
@@ -36,6 +37,15 @@ type Call struct {
 
 // Stream returns the last token of the subject, which is the stream name in requests such as STREAM.CREATE.
 func (c *Call) Stream() string { return c.Subject[strings.LastIndexByte(c.Subject, '.')+1:] }
+
+// Header returns the value of one of the request's headers, or "".
+func (c *Call) Header(name string) string { return Header(c.header, name) }
+
+// Respond answers the request in place of the server. Only the node that would have responded may call it.
+func (c *Call) Respond(body []byte) {
+	// A nil account stands for the system account, which imports the reply subject.
+	_ = sendInternalAccountMsg(c.srv, nil, c.reply, string(body)) // fails only if the server is shutting down
+}
 
 // Proceed passes the request to the next handler in the chain. Call it at most once.
 func (c *Call) Proceed() { c.next(c.Body) }
@@ -161,7 +171,7 @@ func (h apiHandler) precededBy(handle func(*Call), srv *server.Server) apiHandle
 			})
 		}
 		handle(&Call{Account: info.account, Subject: subject, Body: raw[len(info.header):], srv: srv, reply: reply,
-			sender: info.sender, next: next})
+			header: info.header, sender: info.sender, next: next})
 	}
 }
 

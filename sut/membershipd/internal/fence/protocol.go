@@ -1,0 +1,52 @@
+package fence
+
+import (
+	"fmt"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// This file has what the command and the daemon must agree on, beyond the stamp.
+
+// Header marks a JetStream API request as coming from a restore or a move, which may change a fenced stream. It grants
+// nothing: the sender still needs the permission for the request. Plain nats-server ignores it.
+const Header = "Unibus-Fence"
+
+// A Purpose is a value of [Header].
+type Purpose string
+
+const (
+	// Pass is for an ordinary request.
+	Pass Purpose = "pass"
+	// Settle turns a STREAM.INFO request into the question whether a fenced stream has come to rest. The stream leader
+	// waits briefly for that, and responds with a [Settlement].
+	Settle Purpose = "settle"
+	// Replace makes a STREAM.DELETE request conditional: it fails unless the stream is still Replacing. The stream's
+	// name then stays reserved for the upload that follows.
+	Replace Purpose = "replace"
+)
+
+// A Settlement is the response to [Settle]. A server that does not enforce fences sends its usual stream info instead,
+// which decodes as the zero Settlement.
+type Settlement struct {
+	Enforced bool `json:"fence_enforced"`
+	// Settled means that the stream is fenced, and has applied every publish, deletion and purge that it accepted
+	// before.
+	Settled bool `json:"fence_settled"`
+}
+
+// Covers reports whether a fence applies to a consumer. It does not apply to the consumers of watchers, mirrors and
+// sources: their owners recreate them, so they have no state to copy, and refusing them would interrupt readers.
+func Covers(c *server.ConsumerConfig) bool {
+	feedsStream := c.Direct || c.Sourcing
+	isWatcher := c.Durable == "" && c.AckPolicy == server.AckNone
+	return !feedsStream && !isWatcher
+}
+
+// Explain tells a client why a stream in this stage refuses its request, and what reopens the stream.
+func (s Stage) Explain() string {
+	if s == Left {
+		return "it has moved to another cluster; connect to that cluster instead"
+	}
+	return fmt.Sprintf("'membershipd %s' has fenced it; if that command is no longer running, run it again", s.command())
+}
