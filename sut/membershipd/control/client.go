@@ -111,9 +111,14 @@ func (c *Client) Conn() *nats.Conn { return c.nc }
 // Request sends a request that is not part of the control API. It returns an *Error if the user may
 // not send it.
 func (c *Client) Request(ctx context.Context, subject string, body []byte) (*nats.Msg, error) {
-	msg, err := c.ask(ctx, subject, body)
+	return c.RequestMsg(ctx, &nats.Msg{Subject: subject, Data: body})
+}
+
+// RequestMsg is like [Client.Request], for a request that has headers.
+func (c *Client) RequestMsg(ctx context.Context, request *nats.Msg) (*nats.Msg, error) {
+	msg, err := c.askMsg(ctx, request)
 	if errors.Is(err, errRefused) {
-		err = Errorf(Denied, "this key may not publish to %s", subject)
+		err = Errorf(Denied, "this key may not publish to %s", request.Subject)
 	}
 	return msg, err
 }
@@ -224,9 +229,13 @@ func decode(msg *nats.Msg, resp any) error {
 
 // ask sends one request. It returns errRefused if the server did not forward it.
 func (c *Client) ask(ctx context.Context, subject string, body []byte) (*nats.Msg, error) {
-	ctx, done := c.wait(ctx, subject)
+	return c.askMsg(ctx, &nats.Msg{Subject: subject, Data: body})
+}
+
+func (c *Client) askMsg(ctx context.Context, request *nats.Msg) (*nats.Msg, error) {
+	ctx, done := c.wait(ctx, request.Subject)
 	defer done()
-	msg, err := c.nc.RequestWithContext(ctx, subject, body)
+	msg, err := c.nc.RequestMsgWithContext(ctx, request)
 	if err != nil && errors.Is(context.Cause(ctx), errRefused) {
 		return nil, errRefused
 	}
