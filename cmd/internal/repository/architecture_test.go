@@ -217,6 +217,7 @@ var daemonImports = []struct{ from, to, why string }{
 	{"api", "internal/rules", "which changes it refuses"},
 	{"api", "streams", "conditional writes"},
 	{"api", "users", "every change is decided on the index, with the caller's present rights"},
+	{"backup", "access", "the consumers that feed second sites"},
 	{"backup", "control", "access is read and written through the control API"},
 	{"backup", "internal/fence", "the stamps of fenced streams"},
 	{"certs", "health", "the status of the listeners"},

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/s2"
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats-server/v2/server/archive"
 )
 
@@ -55,6 +56,16 @@ func (e entry) ttl() time.Duration {
 	}
 	seconds, _ := strconv.ParseInt(value, 10, 64) // the server refuses other values in a trial
 	return time.Duration(seconds) * time.Second
+}
+
+// isDueSchedule reports whether the message is a schedule that fires only once, and whose time has come. The server
+// removes such a schedule when it fires. A repeating schedule stays.
+func (e entry) isDueSchedule() bool {
+	_, rest, _ := bytes.Cut(e.content[:e.HeaderSize], []byte("\r\n"+server.JSSchedulePattern+":"))
+	line, _, _ := bytes.Cut(rest, []byte("\r\n"))
+	at, firesOnce := strings.CutPrefix(strings.TrimSpace(string(line)), "@at ")
+	due, err := time.Parse(time.RFC3339, at)
+	return firesOnce && err == nil && time.Until(due) < clockSlack
 }
 
 // expired reports whether the message has outlived its TTL or the stream's maximum age.

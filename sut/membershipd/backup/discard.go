@@ -15,26 +15,24 @@ import (
 // This file implements the only way in which a restore or a move deletes a user's stream. Its job
 // is to never delete a message that exists nowhere else.
 //
-// JetStream has no conditional delete, so a stream could acknowledge a message between a check and
-// the deletion. Both commands therefore delete only fenced streams, whose subjects have a prefix
-// that publishers do not use (see fence.go). But a client can lift a fence at any time by updating
-// the stream, as many applications do when they start. So the stream is also sealed, which no
-// client can undo, and checked once more:
+// Both commands delete only fenced streams, and only after checking that the stream has no new
+// messages. JetStream has no conditional delete, so the stream must not be able to acknowledge a
+// message between that check and the deletion:
 //
-//	pause draining -> check -> seal -> check -> delete
+//   - A stream that "restore --replace" deletes is on membershipd, which enforces the fence and
+//     refuses the deletion if the fence is gone. Such a stream is never sealed, so a failed restore
+//     can always reopen it.
+//   - An uploaded copy, or the stream that an earlier move has left behind, may be on plain
+//     nats-server, where a client can lift the fence by updating the stream. It is therefore sealed,
+//     which no client can undo, and checked once more.
 //
-// The second check decides. The first check avoids sealing a stream that is in use. The pause keeps
-// the stream's own sources from adding, between the checks, a message that they have removed from a
-// work queue or interest stream (see drain.go).
+// The steps are:
+//
+//	pause draining -> check -> [seal -> check] -> delete
 //
 // A stream drains a work queue or interest stream that it mirrors or sources (its origin), because
-// the origin drops each message once it is copied.
-//
-// The seal is skipped in three cases:
-//
-//   - The stream has no subjects and drains nothing any more, so it can only receive copies.
-//   - The stream is the user's own, and its draining could not be paused; see streamDeletion.isOriginal.
-//   - nats-server cannot seal the stream; see streamDetails.seal.
+// the origin drops each message once it is copied. The pause keeps such a message from arriving
+// after the check (see drain.go).
 //
 // A failed upload has no stream to check, and is deleted directly; see deleteFailedUpload.
 
@@ -65,9 +63,7 @@ type streamDeletion struct {
 	// elsewhere.
 	check func(*streamDetails) (savedExtent, error)
 
-	// isOriginal is set if the stream is the user's own, rather than an uploaded copy. Such a
-	// stream is not sealed while it may still be draining an origin: a late message would leave it
-	// sealed for good.
+	// isOriginal is set if the stream is one that a restore replaces, rather than a copy.
 	isOriginal bool
 	// mayBeFailedUpload is set if the name may be held by a failed upload, for which no node
 	// responds.
@@ -107,12 +103,12 @@ func (d streamDeletion) attempt(ctx context.Context, s *streamDetails) (err erro
 	if err != nil {
 		return err
 	}
+	if len(s.config.Subjects) == 0 && len(drained) == 0 {
+		return d.delete(ctx) // it can only have copies of its origins' messages
+	}
 	savedSeq, err := d.lastSavedSeq(ctx, s, extent, drained)
 	if err != nil {
 		return err
-	}
-	if len(s.config.Subjects) == 0 && len(drained) == 0 {
-		return deleteStream(ctx, d.client, d.name) // it can only have copies of its origins' messages
 	}
 	drainingStopped := s.config.pauseDraining(ctx, d.client, drained)
 	if len(drained) > 0 {
@@ -132,15 +128,17 @@ func (d streamDeletion) attempt(ctx context.Context, s *streamDetails) (err erro
 	if err := d.checkNoNewMessages(ctx, s, savedSeq, drained); err != nil {
 		return err
 	}
-	// Skip the seal if nothing can reach the stream any more, or if a message that is drained late
-	// could leave the user's own stream sealed.
-	noSubjects := len(s.config.Subjects) == 0
-	unreachable := drainingStopped && noSubjects
-	mustStayUnsealed := !drainingStopped && d.isOriginal
-	if unreachable || mustStayUnsealed {
-		return deleteStream(ctx, d.client, d.name)
+	if unreachable := drainingStopped && len(s.config.Subjects) == 0; unreachable || d.isOriginal {
+		return d.delete(ctx)
 	}
 	return d.sealAndDelete(ctx, s, savedSeq, drained)
+}
+
+func (d streamDeletion) delete(ctx context.Context) error {
+	if d.isOriginal {
+		return send(ctx, d.client, apiRequest("STREAM.DELETE."+d.name, fence.Replace, nil), nil)
+	}
+	return deleteStream(ctx, d.client, d.name)
 }
 
 // sealAndDelete seals s, makes the deciding check that it has no new messages after savedSeq, and
@@ -164,7 +162,7 @@ func (d streamDeletion) sealAndDelete(ctx context.Context, s *streamDetails, sav
 		}
 		return err
 	}
-	return deleteStream(ctx, d.client, d.name)
+	return d.delete(ctx)
 }
 
 // lastSavedSeq returns the sequence up to which the messages of s also exist elsewhere.

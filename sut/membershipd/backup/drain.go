@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/control"
@@ -67,7 +68,8 @@ func (o origin) getStreamAnywhere(ctx context.Context, c *control.Client) (*stre
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	s := &streamDetails{}
-	if err := send(ctx, c, strings.TrimSuffix(o.External.ApiPrefix, ".")+".STREAM.INFO."+o.Name, nil, s); err != nil {
+	request := &nats.Msg{Subject: strings.TrimSuffix(o.External.ApiPrefix, ".") + ".STREAM.INFO." + o.Name}
+	if err := send(ctx, c, request, s); err != nil {
 		return nil, err
 	}
 	return s, s.parse()

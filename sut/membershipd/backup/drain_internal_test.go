@@ -18,13 +18,17 @@ import (
 
 // newLab starts a server with the streams, and backs them up after fill has run.
 func newLab(t *testing.T, config string, fill func(plainServer), streams ...jetstream.StreamConfig) restoreLab {
-	s := startPlain(t, config, streams...)
+	s := startEnforcing(t, config, streams...)
 	fill(s)
-	// This stands in for the control API of a single node without users.
-	sure(s.Conn().Subscribe("unibus.>", func(m *nats.Msg) { _ = m.Respond([]byte(`{"cluster_size": 1}`)) }))
+	s.serveControlAPI()
 	f := sure(Save(t.Context(), s.c, filepath.Join(t.TempDir(), "b.tar"), Request{AllStreams: true, Wait: 1}, nil))
 	t.Cleanup(func() { _ = f.Close() })
 	return restoreLab{s, f}
+}
+
+// serveControlAPI stands in for the control API of a single node without users.
+func (s plainServer) serveControlAPI() {
+	sure(s.Conn().Subscribe("unibus.>", func(m *nats.Msg) { _ = m.Respond([]byte(`{"cluster_size": 1}`)) }))
 }
 
 // newDrainLab backs up a stream A that has taken one message out of the stream Q.
@@ -70,8 +74,8 @@ func TestReplaceStreamThatDrainsBusyOrigin(t *testing.T) {
 					t.Fatalf("the restore: %v", err)
 				}
 				l.awaitCopying()
-				if retention == jetstream.InterestPolicy {
-					return // it keeps nothing for a stream that does not exist
+				if consumers := sure(consumerNames(t.Context(), l.c, "Q")); len(consumers) != 1 {
+					t.Errorf("Q has the consumers %q", consumers)
 				}
 				saved := sure(Open(t.Context(), choice.Replaced))
 				defer saved.Close() //nolint:errcheck // only read

@@ -34,8 +34,9 @@ func (c *streamContents) findFailedJobs(ctx context.Context) error {
 	}
 	// ambiguous holds the possible failed jobs whose presence another consumer also accounts for.
 	ambiguous := map[*consumerInfo][]uint64{}
+	index := newConsumerIndex(c.consumers)
 	err := c.forEachStored(ctx, func(e entry) error {
-		c.attribute(e, candidates, ambiguous)
+		attribute(e, index.selecting(e.Name), ambiguous)
 		return nil
 	})
 	for _, consumer := range candidates {
@@ -54,21 +55,24 @@ func (c *streamContents) findFailedJobs(ctx context.Context) error {
 	return err
 }
 
-// attribute adds the message e to the failedJobs of each candidate for which it must be a failed job, and
-// to ambiguous for each candidate for which it only may be.
-func (c *streamContents) attribute(e entry, candidates []*consumerInfo, ambiguous map[*consumerInfo][]uint64) {
+// attribute adds the message e to the failedJobs of each consumer for which it must be a failed job, and to ambiguous
+// for each consumer for which it only may be. consumers lists the consumers that select e.
+func attribute(e entry, consumers []*consumerInfo, ambiguous map[*consumerInfo][]uint64) {
 	// holder is the consumer to which e is attributed if nothing else explains it: one that has
 	// moved past e, and preferably one that may have given up on it.
 	var holder *consumerInfo
-	for _, consumer := range candidates {
-		if consumer.movedPast(e) && (holder == nil || consumer.mayHaveFailed(e)) {
+	for _, consumer := range consumers {
+		if consumer.canHaveFailedJobs() && !consumer.needsMessage(e) && (holder == nil || consumer.mayHaveFailed(e)) {
 			holder = consumer
 		}
 	}
-	for _, consumer := range candidates {
-		keptForOther := slices.ContainsFunc(c.consumers, func(other *consumerInfo) bool {
-			return other != consumer && (other.needsMessage(e) || other.mayHaveFailed(e))
-		})
+	keptForOther := slices.ContainsFunc(consumers, func(other *consumerInfo) bool {
+		return other != holder && (other.needsMessage(e) || other.mayHaveFailed(e))
+	})
+	for _, consumer := range consumers {
+		if !consumer.canHaveFailedJobs() {
+			continue
+		}
 		listedBySnapshot := consumer.mayHaveFailed(e) && consumer.redeliveredSeqs != nil
 		onlyExplanation := consumer == holder && !keptForOther
 		if listedBySnapshot || onlyExplanation {
@@ -86,21 +90,14 @@ func (c *consumerInfo) canHaveFailedJobs() bool {
 		(c.config.MaxDeliver > 0 || c.NumRedelivered != 0)
 }
 
-// movedPast reports whether the consumer's filters select e, but the consumer will not deliver it
-// (again).
-func (c *consumerInfo) movedPast(e entry) bool {
-	subject := e.Name
-	return c.matches(subject) && !c.needsMessage(e) // it needs a message that is pending or still to be delivered
-}
-
-// mayHaveFailed reports whether there is evidence that e is a failed job of this consumer.
+// mayHaveFailed reports whether there is evidence that e, which the consumer selects, is one of its failed jobs.
 func (c *consumerInfo) mayHaveFailed(e entry) bool {
 	if c.redeliveredSeqs != nil { // the snapshot reliably lists the messages with a redelivery count
-		return containsSeq(c.redeliveredSeqs, e) && c.movedPast(e)
+		return containsSeq(c.redeliveredSeqs, e) && !c.needsMessage(e)
 	}
 	// With max_deliver 1, nats-server always reports num_redelivered as 0.
 	mayHaveGivenUp := c.config.MaxDeliver > 0 && (c.NumRedelivered != 0 || c.config.MaxDeliver == 1)
-	return c.canHaveFailedJobs() && mayHaveGivenUp && c.movedPast(e)
+	return c.canHaveFailedJobs() && mayHaveGivenUp && !c.needsMessage(e)
 }
 
 // lowerAckFloor moves the ack floor below the first failed job. This does not redeliver the failed

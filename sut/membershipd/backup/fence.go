@@ -17,23 +17,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/fence"
 )
 
-// This file defines fences and stamps, which moves and restores share, and fetches streams with
-// their fence parsed.
-//
-// A fence keeps publishers away from a stream by adding a prefix to each of its subjects, so that
-// they get "no responders". A stamp at the end of the stream's description says which run set the
-// fence, and which stage the stream is in. For example, a move changes a stream with the subject
-// "orders.*" and the description "Orders" to:
-//
-//	subjects:    _MOVE.orders.*
-//	description: Orders[leaving: membershipd move K3XQ7ZPA at 2026-01-02T15:04:05.000Z]
-//
-// One stream update sets or removes both. Because they are stored in the stream, a later run can
-// pick up after one that was killed. But any client that updates the stream can also remove them,
-// so callers must check that a fence still stands.
-//
-// A move takes a stream from one cluster, the source, to another, the target. Its commit is the point
-// after which it is completed rather than rolled back.
+// This file fetches streams with their fence parsed, and sets and lifts fences. Package fence explains what a fence is
+// and how membershipd enforces it. Plain nats-server does not enforce a fence, so callers check that it still stands.
 
 // The nats-server releases that introduced features on which a move depends.
 const (
@@ -77,6 +62,8 @@ type streamDetails struct {
 	config      config // parsed from RawConfig, without the fence prefix and the stamp
 	extraConfig struct {
 		NoAck          bool          `json:"no_ack"`
+		DenyDelete     bool          `json:"deny_delete"`
+		DenyPurge      bool          `json:"deny_purge"`
 		AllowSchedules bool          `json:"allow_msg_schedules"`
 		AllowCounter   bool          `json:"allow_msg_counter"`
 		MarkerTTL      time.Duration `json:"subject_delete_marker_ttl"`
@@ -166,6 +153,39 @@ func (s *streamDetails) update(ctx context.Context, c *control.Client, changes f
 	return callWithRetry(ctx, c, "STREAM.UPDATE."+s.config.Name, config, nil)
 }
 
+// askSettlement asks a stream's leader whether it enforces fences, and whether the stream has come to rest.
+func askSettlement(ctx context.Context, c *control.Client, name string) (s fence.Settlement, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	err := send(ctx, c, apiRequest("STREAM.INFO."+name, fence.Settle, nil), &s)
+	if errors.Is(err, context.DeadlineExceeded) {
+		err = errNoLeader
+	}
+	return s, err
+}
+
+// enforcesFences reports whether the server that leads the stream keeps clients from changing a fenced stream.
+func enforcesFences(ctx context.Context, c *control.Client, name string) (enforces bool, _ error) {
+	err := retryFor(ctx, responseTimeout, func() error {
+		s, err := askSettlement(ctx, c, name)
+		enforces = s.Enforced
+		return err
+	})
+	return enforces, err
+}
+
+// awaitSettled waits until a stream with an enforced fence has applied every request that it accepted before the fence.
+// From then on, no client can add, delete or purge a message.
+func awaitSettled(ctx context.Context, c *control.Client, name string) error {
+	return retry(ctx, func() error {
+		s, err := askSettlement(ctx, c, name)
+		if err == nil && !s.Settled {
+			return errors.New("its leader does not confirm that it has applied all requests from before the fence")
+		}
+		return err
+	})
+}
+
 // withoutServerMetadata returns a stream or consumer configuration without the metadata that
 // describes the server it came from.
 func withoutServerMetadata(config json.RawMessage) (json.RawMessage, error) {
@@ -186,6 +206,9 @@ func StreamSubjects(ctx context.Context, c *control.Client) (map[string][]string
 	subjects := map[string][]string{}
 	return subjects, listStreams(ctx, c, func(streams []existingStream, _ []string) {
 		for _, s := range streams {
+			if isOwnStream(s.Config.Name) {
+				continue
+			}
 			for i, subject := range s.Config.Subjects {
 				s.Config.Subjects[i] = strings.TrimPrefix(subject, fence.MovePrefix)
 			}

@@ -7,12 +7,15 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/fence"
 )
 
 // responseTimeout is how long nats-server may take for one answer.
@@ -30,7 +33,12 @@ func call(ctx context.Context, c *control.Client, what string, req, resp any) er
 			return err
 		}
 	}
-	return send(ctx, c, "$JS.API."+what, body, resp)
+	return send(ctx, c, apiRequest(what, fence.Pass, body), resp)
+}
+
+// apiRequest returns a request to JetStream's API that a fence does not stop.
+func apiRequest(what string, purpose fence.Purpose, body []byte) *nats.Msg {
+	return &nats.Msg{Subject: "$JS.API." + what, Header: nats.Header{fence.Header: {string(purpose)}}, Data: body}
 }
 
 // callWithin is [call] for a request that nats-server may drop, and that is then worth repeating.
@@ -45,10 +53,10 @@ func callWithin(ctx context.Context, limit time.Duration, c *control.Client, wha
 }
 
 // send takes an empty answer for a success.
-func send(ctx context.Context, c *control.Client, subject string, body []byte, resp any) error {
+func send(ctx context.Context, c *control.Client, request *nats.Msg, resp any) error {
 	limited, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
-	msg, err := c.Request(limited, subject, body)
+	msg, err := c.RequestMsg(limited, request)
 	switch {
 	case errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil:
 		return errSilent
@@ -85,7 +93,7 @@ func final(err error) bool {
 	e, ok := errors.AsType[*control.Error](err)
 	refusedByDaemon := ok && e.Code != control.Unavailable && e.Code != control.Unknown
 	return refusedByDaemon || errors.Is(err, errUnknownPosition) || errors.Is(err, errDiffers) ||
-		errors.Is(err, errNotDeleted)
+		errors.Is(err, errNotDeleted) || errors.Is(err, errFenceChanged)
 }
 
 // doubtful reports whether a refusal may have a passing cause, but needs a person if it lasts. For
@@ -121,13 +129,25 @@ func deleteStream(ctx context.Context, c *control.Client, name string) error {
 	return call(ctx, c, "STREAM.DELETE."+name, nil, nil)
 }
 
-// deleteProbe makes sure that there is no such probe. Nodes may fail meanwhile. A user's stream needs a
+// deleteProbe makes sure that there is no such probe or guard. Nodes may fail meanwhile. A user's stream needs a
 // [streamDeletion].
 func deleteProbe(ctx context.Context, c *control.Client, name string) error {
 	if err := retry(ctx, func() error { return deleteStream(ctx, c, name) }); !notFound(err) {
 		return err
 	}
 	return nil
+}
+
+// isOwnStream reports whether a move or a restore has created the named stream for its own purposes.
+func isOwnStream(name string) bool {
+	return slices.ContainsFunc([]string{probePrefix, moveProbePrefix, guardPrefix},
+		func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+}
+
+// streamsNamed returns the names of the streams that begin with prefix.
+func streamsNamed(ctx context.Context, c *control.Client, prefix string) ([]string, error) {
+	names, err := StreamNames(ctx, c)
+	return slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, prefix) }), err
 }
 
 // StreamNames returns the names of all streams of the users, in order.
@@ -156,7 +176,8 @@ func listNames(ctx context.Context, c *control.Client, what, subject string, wai
 		if subject != "" {
 			request["subject"] = subject
 		}
-		if err := retryFor(ctx, wait, func() error { return call(ctx, c, what, request, &page) }); err != nil {
+		err := retryFor(ctx, wait, func() error { return callWithin(ctx, attemptTimeout, c, what, request, &page) })
+		if err != nil {
 			return nil, err
 		}
 		more := slices.Concat(page.Streams, page.Consumers)

@@ -267,8 +267,11 @@ func TestMoveAdviceOnUndo(t *testing.T) {
 	}
 
 	sure(0, b.DeleteStream(ctx, "S"))
-	checkAdvice(aToB, "--undo reopens")
-	if sure(aToB.Undo(ctx)); !a.serves("S") {
+	checkAdvice(aToB, "--undo --force reopens")
+	if _, err := aToB.Undo(ctx); !errors.Is(err, errNotAtTarget) || a.serves("S") {
+		t.Fatalf("an undo at a target without the stream: %v", err)
+	}
+	if sure(Move{From: a.c}.Undo(ctx)); !a.serves("S") {
 		t.Error("the source was not reopened")
 	}
 }

@@ -1,9 +1,11 @@
 package backup
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"time"
 
@@ -21,8 +23,8 @@ import (
 // stage and the run (fence.go). At the source cluster, a stream goes from Serving (no fence) to Leaving, and to Left
 // at the commit. Its copy at the target cluster is Arriving until it is opened.
 //
-// A fence is only a stream configuration, which a client or another move can overwrite at any time. So the steps fetch
-// the stream again and check its stamp, rather than rely on what the plan found (t.atSource and t.atTarget).
+// Another move, or a client of plain nats-server, can overwrite a fence. So the steps fetch the stream again and check
+// its stamp, rather than rely on what the plan found (t.atSource and t.atTarget).
 
 var errFenceChanged = errors.New("its fence was changed: stop clients that update the stream, and other moves")
 
@@ -35,24 +37,62 @@ var errTargetFenceLifted = fmt.Errorf("a client has lifted the fence of its copy
 	notDeletedAdvice)
 
 func (r *moveRun) stamp(s fence.Stage) fence.Stamp {
-	return fence.Stamp{Stage: s, RunID: r.id, Since: r.fencedAt}
+	return fence.Stamp{Stage: s, RunID: r.id, Since: r.fencedAt, Frozen: true}
 }
 
 // fence stops publishing at the source. An interrupt does not cancel the update, because it might
 // then take effect after the rollback.
 func (r *moveRun) fence(ctx context.Context, t *transfer) error {
-	s, err := getStreamWithRetry(ctx, r.From, t.name())
-	if err == nil && s.stamp != t.atSource.stamp { // since the plan fetched it
-		err = errFenceChanged
-	}
-	if err == nil {
-		err = s.update(context.WithoutCancel(ctx), r.From, s.fenceChanges(r.stamp(fence.Leaving)))
-	}
+	uncancelled := context.WithoutCancel(ctx)
+	err := retryFor(ctx, responseTimeout, func() error {
+		s, err := getStream(ctx, r.From, t.name())
+		if err != nil {
+			return err
+		}
+		if !s.inStage(fence.Serving) && !r.ownsFence(s, t.atSource) {
+			return errFenceChanged
+		}
+		if err := s.update(uncancelled, r.From, s.fenceChanges(r.stamp(fence.Leaving))); err != nil {
+			return err
+		}
+		if t.atSource = s; !t.needsGuard() {
+			return nil
+		}
+		switch err := createGuard(uncancelled, r.From, s); {
+		case hasCode(err, server.JSStreamSubjectOverlapErr): // a client has declared the stream since the update
+			return retryableError{err}
+		case err != nil:
+			return fmt.Errorf("create stream %s, which keeps clients from reopening it: %w", guardName(t.name()), err)
+		}
+		return nil
+	})
 	if err != nil {
 		return fmt.Errorf("fence it: %w", err)
 	}
-	t.atSource = s
+	if t.fenceEnforced {
+		r.publishes.watch(t.atSource, rejectPublishes)
+	} else {
+		r.publishes.watch(t.atSource, onlyCount)
+	}
 	r.reportStep(t.name(), "fenced")
+	return nil
+}
+
+// settle waits until the source has stored the publishes that it accepted before the fence. Plain nats-server cannot
+// confirm that, so there it waits until the stream stops growing. That only saves a second copy: checkSourceUnchanged
+// decides whether the copy is complete.
+func (r *moveRun) settle(ctx context.Context, t *transfer) error {
+	if t.fenceEnforced {
+		return awaitSettled(ctx, r.From, t.name())
+	}
+	last := t.atSource.State.Last
+	for began := time.Now(); time.Since(began) < rejectionGrace; await.Sleep(ctx, pollInterval) {
+		s, err := getStreamWithRetry(ctx, r.From, t.name())
+		if err != nil || s.State.Last == last {
+			return err
+		}
+		last = s.State.Last
+	}
 	return nil
 }
 
@@ -78,8 +118,8 @@ func (r *moveRun) awaitAcks(deadline time.Time) transferStep {
 	}
 }
 
-// checkSourceUnchanged checks that the source is still fenced, and has gained no message or durable
-// consumer that the copy lacks. For example, a publish that was in flight at the time of the fence
+// checkSourceUnchanged checks that the source is still fenced, that it has the configuration and the durable consumers
+// of the copy, and that it has gained no message. For example, a publish that was in flight at the time of the fence
 // may have been stored late.
 func (r *moveRun) checkSourceUnchanged(ctx context.Context, t *transfer) error {
 	current, err := getStreamWithRetry(ctx, r.From, t.name())
@@ -89,18 +129,11 @@ func (r *moveRun) checkSourceUnchanged(ctx context.Context, t *transfer) error {
 	if current.stamp.RunID != r.id || current.fenceLifted {
 		return errFenceChanged
 	}
-	consumers, err := listConsumerInfos(ctx, r.From, t.name())
-	if err != nil {
-		return err
+	if !bytes.Equal(current.RawConfig, t.atSource.RawConfig) {
+		return errors.New("its configuration was updated during the copy")
 	}
-	for _, c := range consumers {
-		switch copied := consumerNamed(t.consumers, c.Name); {
-		case copied == nil && c.config.Durable != "" && c.transferable():
-			return fmt.Errorf("consumer %s was created during the copy", c.Name)
-		case copied != nil && c.NumAckPending < copied.NumAckPending:
-			t.notes = append(t.notes, fmt.Sprintf("consumer %s/%s: gets acknowledged messages again: %d acks came "+
-				"after --ack-wait", t.name(), c.Name, copied.NumAckPending-c.NumAckPending))
-		}
+	if err := r.checkConsumersUnchanged(ctx, t); err != nil {
+		return err
 	}
 	lastCopied := t.spool.state.Last // the spool is the local copy of the stream's messages
 	grew := current.State.Last > lastCopied
@@ -121,6 +154,40 @@ func (r *moveRun) checkSourceUnchanged(ctx context.Context, t *transfer) error {
 		}
 		return nil
 	})
+}
+
+// checkConsumersUnchanged fails if a durable consumer was created, updated or deleted at the source during the copy.
+func (r *moveRun) checkConsumersUnchanged(ctx context.Context, t *transfer) error {
+	consumers, err := listConsumerInfos(ctx, r.From, t.name())
+	if err != nil {
+		return err
+	}
+	current, copied := byName(consumers), byName(t.consumers)
+	for _, c := range consumers {
+		switch old := copied[c.Name]; {
+		case old == nil && c.config.Durable != "" && c.transferable():
+			return fmt.Errorf("consumer %s was created during the copy", c.Name)
+		case old == nil:
+		case !sameSettings(c.config, old.config):
+			return fmt.Errorf("consumer %s was updated during the copy", c.Name)
+		case c.NumAckPending < old.NumAckPending:
+			t.notes = append(t.notes, fmt.Sprintf("consumer %s/%s: gets acknowledged messages again: %d acks came "+
+				"after --ack-wait", t.name(), c.Name, old.NumAckPending-c.NumAckPending))
+		}
+	}
+	for _, c := range t.consumers {
+		if current[c.Name] == nil && c.config.Durable != "" {
+			return fmt.Errorf("consumer %s was deleted during the copy", c.Name)
+		}
+	}
+	return nil
+}
+
+// sameSettings compares two consumer configurations without their metadata, which nats-server changes even if a client
+// only declares the consumer again.
+func sameSettings(a, b server.ConsumerConfig) bool {
+	a.Metadata, b.Metadata = nil, nil
+	return reflect.DeepEqual(a, b)
 }
 
 // copiesInterestStream reports whether the stream mirrors or sources an interest stream that moves
@@ -185,6 +252,9 @@ func (r *moveRun) openAtTarget(ctx context.Context, t *transfer) error {
 	if err := resumeConsumers(ctx, r.To, t.name()); err != nil {
 		return err
 	}
+	if err := deleteGuard(ctx, r.To, t.name()); err != nil { // of the move that took the stream away from there
+		return err
+	}
 	changes := s.fenceChanges(fence.Stamp{})     // the zero stamp lifts the fence
 	changes["sealed"] = t.atSource.config.Sealed // an earlier release uploaded the copy without its seal
 	if err := s.update(ctx, r.To, changes); err != nil {
@@ -194,18 +264,22 @@ func (r *moveRun) openAtTarget(ctx context.Context, t *transfer) error {
 	return nil
 }
 
-// unfence resumes the consumers at the source and lifts the fence.
+// unfence resumes the consumers at the source, deletes the guard and lifts the fence.
 func (r *moveRun) unfence(ctx context.Context, t *transfer) error {
 	s, err := getStreamWithRetry(ctx, r.From, t.name())
 	switch {
-	case notFound(err):
-		return nil
+	case notFound(err): // a client has deleted it
+		return deleteGuard(ctx, r.From, t.name())
 	case err != nil:
 		return err
 	case !s.inStage(fence.Serving) && !r.ownsFence(s, t.atSource): // another run has taken over
 		return errFenceChanged
 	}
-	if err := resumeConsumers(ctx, r.From, t.name()); err != nil || s.inStage(fence.Serving) {
+	if err := resumeConsumers(ctx, r.From, t.name()); err != nil {
+		return err
+	}
+	r.publishes.unwatch(s.config)
+	if err := deleteGuard(ctx, r.From, t.name()); err != nil || s.inStage(fence.Serving) {
 		return err
 	}
 	return s.update(ctx, r.From, s.fenceChanges(fence.Stamp{}))
@@ -260,9 +334,6 @@ func (r *moveRun) checkDiscard(t *transfer, s *streamDetails) (savedExtent, erro
 		return savedExtent{lastSeq: t.atTarget.State.Last}, nil // checkReplaced has checked these messages
 	case !s.inStage(fence.Arriving) || !ours:
 		return savedExtent{}, errNotOurs
-	// The source has grown since t.atSource was fetched, and the upload included those messages.
-	case t.spool != nil && t.spool.state.Last > t.atSource.State.Last:
-		return savedExtent{lastSeq: t.spool.state.Last, lastTime: t.spool.state.LastTime}, nil
 	}
 	return savedExtent{lastSeq: t.atSource.State.Last, lastTime: t.atSource.State.LastTime}, nil
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/s2"
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -27,7 +28,7 @@ type plainServer struct {
 	jetstream.JetStream
 	t   *testing.T
 	c   *control.Client
-	srv nats.InProcessConnProvider
+	srv *server.Server
 }
 
 func sure[T any](v T, err error) T {
@@ -44,6 +45,13 @@ func startPlain(t *testing.T, config string, streams ...jetstream.StreamConfig) 
 	for _, c := range streams {
 		sure(s.CreateStream(t.Context(), c))
 	}
+	return s
+}
+
+// startEnforcing starts a server that enforces fences, as membershipd does.
+func startEnforcing(t *testing.T, config string, streams ...jetstream.StreamConfig) plainServer {
+	s := startPlain(t, config, streams...)
+	sure(0, fence.Enforce(t.Context(), s.srv))
 	return s
 }
 
@@ -248,8 +256,11 @@ func TestMoveIsDisturbed(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			defer cancel()
 			disturb := sync.OnceFunc(map[string]func(){
-				"interrupt":     cancel,
-				"fence lifted":  func() { sure(a.UpdateStream(ctx, plain)) },
+				"interrupt": cancel,
+				"fence lifted": func() {
+					sure(0, deleteGuard(ctx, a.c, "S"))
+					sure(a.UpdateStream(ctx, plain))
+				},
 				"late message":  func() { sure(a.Publish(ctx, fence.MovePrefix+"S", nil)) },
 				"message lost":  func() { sure(0, sure(b.Stream(ctx, "S")).DeleteMsg(ctx, 4)) },
 				"consumer lost": func() { sure(0, b.DeleteConsumer(ctx, "S", "c")) },

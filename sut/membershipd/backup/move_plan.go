@@ -46,11 +46,12 @@ func (r *moveRun) listTransfers(ctx context.Context) (transfers []*transfer, _ e
 	}
 	for _, name := range names {
 		switch {
+		case isOwnStream(name):
 		case slices.Contains(r.Skip, name), len(r.Streams) > 0 && !slices.Contains(r.Streams, name):
 			r.unselected = append(r.unselected, name)
 		case strings.HasPrefix(name, "$MQTT_"):
 			r.note("stream %s: is not moved: it is the server's own state of MQTT", name)
-		case !strings.HasPrefix(name, moveProbePrefix): // a move's own temporary streams are not moved
+		default:
 			transfers = append(transfers, &transfer{atSource: &streamDetails{config: config{Name: name}}})
 		}
 	}
@@ -64,6 +65,9 @@ func (r *moveRun) listTransfers(ctx context.Context) (transfers []*transfer, _ e
 			t.killedRunID = s.stamp.RunID
 		}
 		t.atSource = s
+		if t.fenceEnforced, err = enforcesFences(ctx, r.From, t.name()); err != nil {
+			return fmt.Errorf("at the source: %w", err)
+		}
 		if r.To == nil { // Undo can run without a target
 			return nil
 		}
@@ -105,6 +109,10 @@ func (r *moveRun) plan(ctx context.Context) error {
 	return r.probeAll(ctx) // tests with temporary streams that the target accepts each configuration
 }
 
+var errNotAtTarget = errors.New("it has moved, but is not at this target: check the target's address, or leave it out " +
+	"with --skip; if the moved stream is lost, --undo --force reopens the source's stream with its data from before " +
+	"the move")
+
 // classify decides from the stream's stages in both clusters whether it must be copied, only needs
 // to be opened, has already moved, or cannot move.
 func (r *moveRun) classify(t *transfer, transfers []*transfer) error {
@@ -133,14 +141,14 @@ func (r *moveRun) classify(t *transfer, transfers []*transfer) error {
 		return nil
 	// An earlier run has copied and verified the stream, but has not opened it.
 	case committed && t.atTarget.inStage(fence.Arriving) && t.atTarget.stamp.RunID == sourceStamp.RunID:
+		t.copiedLast, t.compared = min(t.atSource.State.Last, t.atTarget.State.Last), t.atTarget.State
 		r.committed = append(r.committed, t)
 		r.result.Earlier = append(r.result.Earlier, t.name())
 	case sourceStamp.Stage == fence.Left && t.atTarget.inStage(fence.Left): // Undo refuses this case
 		return errors.New("it has moved away from both the source and the target: move it from the cluster that " +
 			"serves it now, or leave it out with --skip")
 	case sourceStamp.Stage == fence.Left:
-		return errors.New("it has moved, but is not at this target: check the target's address, or leave it out with " +
-			"--skip; if the moved stream is lost, --undo reopens the source's stream with its data from before the move")
+		return errNotAtTarget
 	// The target's stream may be the moved one, if a client has since overwritten the stamp at the source.
 	case t.atTarget.inStage(fence.Serving):
 		return fmt.Errorf("the target has a stream of this name, with %d messages that may exist nowhere else: "+
@@ -192,6 +200,9 @@ func (r *moveRun) checkPermissions(ctx context.Context, t *transfer) (err error)
 		if len(t.consumers) > 0 && side.versionAtLeast(versionConsumerPause) {
 			side.needs = append(side.needs, "CONSUMER.PAUSE."+t.name()+"."+t.consumers[0].Name)
 		}
+		if side.name == "source" && t.needsGuard() {
+			side.needs = append(side.needs, "STREAM.CREATE."+guardName(t.name()))
+		}
 		for _, api := range side.needs {
 			malformed := fields{}
 			if strings.HasPrefix(api, "CONSUMER.") { // an empty request is valid, and would end a pause
@@ -227,7 +238,7 @@ func (r *moveRun) checkSubjects(ctx context.Context, t *transfer) error {
 			if err != nil {
 				return err
 			}
-			if i := slices.IndexFunc(names, func(n string) bool { return n != c.Name }); i >= 0 {
+			if i := slices.IndexFunc(names, func(n string) bool { return n != c.Name && n != guardName(c.Name) }); i >= 0 {
 				return fmt.Errorf("it needs the subject %s, which overlaps with stream %s at the %s: change or delete "+
 					"that stream first", at.subject, names[i], at.side)
 			}
@@ -307,8 +318,7 @@ func (r *moveRun) checkFenceAccepted(ctx context.Context, t *transfer) error {
 // checkContent checks that the target can restore the stream's messages. That requires reading the whole stream, which
 // it does only in a dry run or if one of these problems is possible:
 //   - The target has a lower max_payload, which a message may exceed.
-//   - The stream evicts messages, and it is unknown how far it has copied one of its origins. That can fail the move,
-//     because a message that is copied twice could evict a newer one.
+//   - It is unknown how far the stream has copied one of its origins, and its messages may not show that either.
 func (r *moveRun) checkContent(ctx context.Context, t *transfer) error {
 	if t.atSource.config.inMemory() && !r.to.versionAtLeast(versionArchive) {
 		return fmt.Errorf("it is in memory, and nats-server %s restores only files: upgrade the target to %s, or leave "+
@@ -318,7 +328,7 @@ func (r *moveRun) checkContent(ctx context.Context, t *transfer) error {
 	targetLimitIsLower := limit < r.From.Conn().MaxPayload()
 	c := t.atSource.config
 	if !targetLimitIsLower && !r.DryRun {
-		if !c.evicts() {
+		if neverRemoved := t.atSource.State.Messages == t.atSource.State.Last; neverRemoved {
 			return nil
 		}
 		if positions := caughtUpPositions(ctx, r.From, c.Name, mayBeBusy); len(positions) == len(c.Sources) {

@@ -19,10 +19,8 @@ import (
 // fence of the existing stream or, if it is already deleted, restores it from the file to which it
 // was saved.
 //
-// A fence is a subject prefix that keeps publishers away from a stream (fence.go). A client can
-// lift a fence, so a deletion first seals the stream, and then checks that it has no new messages
-// (discard.go). If it may have some, the deletion is refused with errNotDeleted. A restore that
-// fails between these steps leaves a sealed stream.
+// A copy that has taken messages out of a work queue or an interest stream is not deleted; the
+// deletion fails with errNotDeleted (discard.go).
 
 // UnfinishedError is returned by a restore that failed after it had begun to change the cluster.
 type UnfinishedError struct {
@@ -48,6 +46,34 @@ func (e *UnfinishedError) Error() string {
 // Unwrap returns the error that ended the restore.
 func (e *UnfinishedError) Unwrap() error { return e.cause }
 
+// refuse ends a run that has changed nothing. It first reopens the streams that a killed run has fenced to replace
+// them, because they would otherwise stay out of service for as long as the cause of the refusal lasts.
+func (r *restoration) refuse(ctx context.Context, cause error) error {
+	ctx = context.WithoutCancel(ctx)
+	var reopened, fenced []string
+	for _, c := range r.leftReplacing {
+		if !r.options.DryRun && r.liftFence(ctx, c) == nil && r.resumeStream(ctx, c) == nil {
+			reopened = append(reopened, c.Name)
+		} else {
+			fenced = append(fenced, c.Name)
+		}
+	}
+	fenced = slices.AppendSeq(fenced, maps.Keys(r.unfinished))
+	for _, s := range r.unopened {
+		fenced = append(fenced, s.Name)
+	}
+	if len(reopened) > 0 {
+		cause = fmt.Errorf("%w; these streams, which an earlier run had fenced, are open again as they were: %s", cause,
+			strings.Join(reopened, ", "))
+	}
+	if len(fenced) > 0 {
+		slices.Sort(fenced)
+		cause = fmt.Errorf("%w; an earlier run has left these streams fenced until a rerun of this command succeeds: %s",
+			cause, strings.Join(fenced, ", "))
+	}
+	return cause
+}
+
 // fail cleans up after cause has ended the restore, and returns an [*UnfinishedError] that
 // describes the result. The cleanup runs even if ctx is canceled.
 func (r *restoration) fail(ctx context.Context, cause error) error {
@@ -59,18 +85,20 @@ func (r *restoration) fail(ctx context.Context, cause error) error {
 	note := func(format string, args ...any) { e.notes = append(e.notes, fmt.Sprintf(format, args...)) }
 
 	var toPutBack []string
-	for _, s := range r.streams {
+	for _, s := range slices.Concat(r.unopened, r.streams) {
 		if r.restored[s.Name] {
 			continue
 		}
 		e.NotRestored = append(e.NotRestored, s.Name)
+		if r.verified[s.Name] { // clients may have used it, so it stays
+			note("stream %s is verified, but may still be fenced", s.Name)
+			continue
+		}
 		err := r.cleanUp(ctx, s)
 		switch {
-		case errors.Is(err, errLeftSealed):
-			note("the previous stream %s %v", s.Name, err)
 		case errors.Is(err, errNotDeleted): // it may have new messages
-			note("a stream %s exists%s, and may be incomplete: %v; if the next run refuses it too, back it up and "+
-				"delete it", s.Name, r.stillFencedClause(ctx, s.Name), err)
+			note("a stream %s exists, and may be fenced or incomplete: %v; if the next run refuses it too, back it up "+
+				"and delete it", s.Name, err)
 		case err != nil:
 			note("stream %s may be left fenced: %v", s.Name, err)
 		}
@@ -104,20 +132,8 @@ func (r *restoration) fail(ctx context.Context, cause error) error {
 	return e
 }
 
-// stillFencedClause returns a clause for an error message if the stream is still fenced, and ""
-// otherwise.
-func (r *restoration) stillFencedClause(ctx context.Context, name string) string {
-	current, err := getStream(ctx, r.client, name)
-	if err == nil && current.stamp.Stage.IsRestore() && !current.fenceLifted {
-		return ", is still fenced"
-	}
-	return ""
-}
-
-var errLeftSealed = errors.New("has all its messages, but is sealed and accepts no more")
-
 // cleanUp deletes the unfinished copy of s, if there is one. Otherwise it lifts the fence of the
-// stream that s was to replace, or completes that stream's deletion if it has already been sealed.
+// stream that s was to replace.
 func (r *restoration) cleanUp(ctx context.Context, s Stream) error {
 	if _, exists := r.mayHaveCopy.LoadAndDelete(s.Name); exists {
 		return r.discardCopy(ctx, s)
@@ -133,30 +149,15 @@ func (r *restoration) cleanUp(ctx context.Context, s Stream) error {
 	if err != nil {
 		return err
 	}
-	_, deletionBegun := r.deletionBegun.Load(s.Name)
-	sealedForDeletion := current.config.Sealed && !old.Config.Sealed
-	reachable := !current.inStage(fence.Replacing) && len(current.config.Subjects) > 0 // by publishers
-	recreated := reachable && !current.Created.Equal(old.Created)
-	var leftSealed error
-	switch {
-	case deletionBegun && sealedForDeletion:
-		// A seal cannot be undone. Only deleting the stream and putting it back lets it accept
-		// messages again.
-		if err := r.discardReplaced(ctx, s.Name); !errors.Is(err, errNotDeleted) {
-			return err
-		}
-		leftSealed = errLeftSealed
-	case deletionBegun && recreated:
-		// The deletion succeeded, and a client has since created a stream of the same name. That stream must stay, which
-		// errFenceLifted reports by wrapping errNotDeleted.
-		return errFenceLifted
+	if _, begun := r.deletionBegun.Load(s.Name); begun && !current.inStage(fence.Replacing) {
+		return errFenceLifted // the deletion has succeeded, and a client has created a stream of the same name
 	}
-	// The old stream stays, so it need not be put back.
-	r.deletionBegun.Delete(s.Name)
-	if err := r.setFence(ctx, s.Name, fence.Stamp{}); err != nil { // the zero stamp lifts the fence
+	// A deletion that is still under way cannot follow the update, because it requires the fence.
+	if err := r.liftFence(ctx, old.Config); !notFound(err) {
+		r.deletionBegun.Delete(s.Name)
 		return err
 	}
-	return leftSealed
+	return nil
 }
 
 // restoreReplaced restores the named streams from the file to which they were saved before being replaced.
@@ -168,7 +169,7 @@ func (r *restoration) restoreReplaced(ctx context.Context, names []string, note 
 		onUploaded := func() {} // no other upload is waiting
 		_, err := r.uploadAndVerify(ctx, s, streams, pass, onUploaded)
 		if err == nil {
-			err = r.setFence(ctx, s.Name, fence.Stamp{}) // lifts the fence
+			err = r.open(ctx, s)
 		}
 		if err != nil {
 			note("the previous stream %s was deleted, and could not be put back: %v", s.Name, err)

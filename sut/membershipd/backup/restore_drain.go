@@ -58,7 +58,8 @@ func (r *restoration) pauseReplaced(ctx context.Context) error {
 	})
 }
 
-// resumeAll undoes the drain pauses of this run and of earlier runs. Failures become warnings.
+// resumeAll undoes the drain pauses and the placeholders of this run and of earlier runs.
+// Failures become warnings.
 func (r *restoration) resumeAll(ctx context.Context) {
 	ctx = context.WithoutCancel(ctx) // a cancelled restore must not leave the feeds paused
 	var configs []config
@@ -88,5 +89,8 @@ func (r *restoration) resumeStream(ctx context.Context, c config) error {
 	if err != nil {
 		drained = c.origins() // an origin's consumers may respond even if the origin does not
 	}
-	return c.resumeDraining(ctx, r.client, drained)
+	if err := c.resumeDraining(ctx, r.client, drained); err != nil {
+		return err
+	}
+	return c.removePlaceholders(ctx, r.client)
 }

@@ -65,7 +65,7 @@ func (c config) fenceSubject(st fence.Stage) string {
 }
 
 func (r *restoration) stamp(st fence.Stage) fence.Stamp {
-	return fence.Stamp{Stage: st, RunID: r.id, Since: r.began}
+	return fence.Stamp{Stage: st, RunID: r.id, Since: r.began, Frozen: true}
 }
 
 // setFence fences the stream with st, or lifts a restore's fence if st is the zero stamp. An
@@ -86,6 +86,38 @@ func (r *restoration) setFence(ctx context.Context, name string, st fence.Stamp)
 		}
 		return callWithin(ctx, attemptTimeout, r.client, "STREAM.UPDATE."+name, settings, nil)
 	})
+}
+
+// fenceReplaced fences a stream that --replace names, and waits until it has applied the requests that were already
+// queued. A snapshot from then on has every message that the stream will ever acknowledge.
+func (r *restoration) fenceReplaced(ctx context.Context, name string) error {
+	r.step(name, "is fenced now; if this command is killed, run it again to reopen the stream")
+	if err := r.setFence(ctx, name, r.stamp(fence.Replacing)); err != nil {
+		return err
+	}
+	s, err := getStreamWithRetry(ctx, r.client, name)
+	if err != nil {
+		return err
+	}
+	r.publishes.watch(s, rejectPublishes)
+	return awaitSettled(ctx, r.client, name)
+}
+
+// open resumes the consumers of a fenced stream, and lifts its fence. The fence goes last, so that a later run can tell
+// that the stream is unfinished.
+func (r *restoration) open(ctx context.Context, s Stream) error {
+	if _, saved := s.config.splitStamp(); saved.Stage == fence.Serving { // a move's fence stays, and so does its pause
+		if err := resumeConsumers(ctx, r.client, s.Name); err != nil {
+			return err
+		}
+	}
+	return r.liftFence(ctx, s.config)
+}
+
+// liftFence lets publishers reach the stream with this configuration again.
+func (r *restoration) liftFence(ctx context.Context, c config) error {
+	r.publishes.unwatch(c)
+	return r.setFence(ctx, c.Name, fence.Stamp{})
 }
 
 // discardCopy deletes the fenced stream that this run or an earlier run has uploaded for s. It fails with errNotDeleted
@@ -118,9 +150,7 @@ func (r *restoration) discardReplaced(ctx context.Context, name string) error {
 		name:       name,
 		isOriginal: true,
 		check: func(current *streamDetails) (savedExtent, error) {
-			fenced := current.inStage(fence.Replacing) && current.stamp.RunID == r.id && !current.fenceLifted
-			// A stream without subjects has no publishers, and so needs no fence.
-			if len(current.config.Subjects) > 0 && !fenced {
+			if !current.inStage(fence.Replacing) || current.stamp.RunID != r.id {
 				return savedExtent{}, errFenceLifted
 			}
 			r.deletionBegun.Store(name, nil)

@@ -304,7 +304,7 @@ func TestFailedMoveReplacesNothingInVain(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	defer interrupt()
 	_, err := Move{From: b.c, To: a.c, Replace: true, Step: func(string, string) { interrupt() }}.Run(ctx)
-	if err == nil || len(a.names()) != 1 {
+	if err == nil || !slices.Equal(a.names(), []string{"S", guardName("S")}) {
 		t.Errorf("the target has %q: %v", a.names(), err)
 	}
 }
@@ -365,22 +365,5 @@ func TestRelatedStreams(t *testing.T) {
 		if got := streams[pair[0]].relatedTo(streams[pair[1]], find); got != want {
 			t.Errorf("%q: got %t", pair, got)
 		}
-	}
-}
-
-// TestSealedOriginalIsReported leaves a replaced stream that took a message just before its seal.
-func TestSealedOriginalIsReported(t *testing.T) {
-	t.Parallel()
-	ctx, l := t.Context(), newRestoreLab(t)
-	r := l.file.newRestoration(l.c, l.choice("A", "B"), nil)
-	sure(0, r.survey(ctx, l.file.Streams))
-	sure(0, r.saveReplaced(ctx))
-	defer r.replacedBackup.Close() //nolint:errcheck // only read
-	sure(l.Publish(ctx, fence.Replacing.Prefix()+"A", nil))
-	sure(0, sure(getStreamWithRetry(ctx, l.c, "A")).seal(ctx, l.c))
-	text := r.fail(ctx, r.discardReplaced(ctx, "A")).Error()
-	if !strings.Contains(text, errLeftSealed.Error()) || strings.Contains(text, "may be deleted") ||
-		l.settings("A").Subjects[0] != "A" {
-		t.Errorf("A has the subjects %q: %s", l.settings("A").Subjects, text)
 	}
 }

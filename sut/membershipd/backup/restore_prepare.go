@@ -32,6 +32,7 @@ func (r *restoration) prepareUpload(ctx context.Context, s Stream, batch []Strea
 	if err != nil {
 		return s, nil, err
 	}
+	contents.dropSiteConsumers()
 	if err := contents.findFailedJobs(ctx); err != nil { // the messages that have exhausted max_deliver
 		return s, nil, err
 	}
@@ -54,17 +55,40 @@ func (r *restoration) prepareUpload(ctx context.Context, s Stream, batch []Strea
 	// Rewritten headers can make a message larger. s.maxMsgSize must allow for that, because it
 	// determines how far max_msg_size is raised during the upload.
 	s.maxMsgSize += contents.maxHeaderGrowth()
-	// edit is called for each entry of the snapshot, such as a consumer or a message, and passes its replacement to add.
-	s.edit = func(e entry, add func(entry) error) (err error) {
-		if e.isConsumer() {
-			consumer := consumerNamed(contents.consumers, strings.TrimPrefix(e.Name, consumerEntry))
-			if e, err = consumer.snapshotEntry(consumer.RawConfig); err != nil {
-				return err
-			}
+	s.edit = func(e entry, add func(entry) error) error {
+		switch {
+		case e.isState():
+			return r.addStateAndConsumers(e, contents.consumers, add)
+		case e.isConsumer():
+			return nil // added with the state
 		}
 		return add(contents.rewriteHeaders(e))
 	}
 	return s, contents, nil
+}
+
+// addStateAndConsumers adds a snapshot's state entry, followed by the consumers in the form in which they are uploaded.
+func (r *restoration) addStateAndConsumers(state entry, consumers []*consumerInfo, add func(entry) error) (err error) {
+	if state.content, err = (fields{"consumer_count": len(consumers)}).set(state.content); err != nil {
+		return err
+	}
+	if err := add(state); err != nil {
+		return err
+	}
+	for _, c := range consumers {
+		config, err := c.pauseChanges(r.target).set(c.RawConfig)
+		if err != nil {
+			return err
+		}
+		e, err := c.snapshotEntry(config)
+		if err != nil {
+			return err
+		}
+		if err := add(e); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // loadContents reads the consumers from the saved snapshot of s. The messages are not kept in

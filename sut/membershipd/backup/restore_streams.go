@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,9 +20,9 @@ import (
 //	delete the stream that it replaces -> upload, fenced -> verify -> write the journal entry -> open
 //
 // Applications may be running, and a retry must never delete a message that was acknowledged to them. So
-// until it is opened, the uploaded copy is fenced: its subjects have a prefix that publishers do not use,
-// and a stamp in its description names the run and the stage (fence.go). A failed attempt can delete a
-// fenced copy and start again. Once open, the stream is never deleted.
+// until it is opened, the uploaded copy is fenced (see package fence) and its consumers are paused. No
+// client can change it, so a failed attempt can delete it and start again.
+// Once open, the stream is never deleted.
 //
 // The journal records finished streams, so that a rerun can skip them. See [restoration] for the whole run.
 
@@ -105,6 +106,9 @@ func (r *restoration) restoreStream(ctx context.Context, s Stream, later []Strea
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+	if err := s.config.addPlaceholders(ctx, r.client); err != nil {
+		return err
+	}
 	if err := r.deleteConflicting(ctx, s, later); err != nil {
 		return err
 	}
@@ -116,16 +120,17 @@ func (r *restoration) restoreStream(ctx context.Context, s Stream, later []Strea
 	// the journal lacks. A write error is not fatal, because the backup may be on a read-only disk.
 	entryPath, journalErr := r.journal.add(journalEntry{Stream: s.Name, Digest: s.digest, Created: creationTimes,
 		Command: r.options.commandDigest()})
-	if err := r.setFence(ctx, s.Name, fence.Stamp{}); err != nil { // the zero stamp opens the stream
+	r.mu.Lock()
+	r.verified[s.Name] = true
+	r.journalPaths = append(r.journalPaths, entryPath)
+	r.journalErr = cmp.Or(journalErr, r.journalErr)
+	r.mu.Unlock()
+	if err := r.open(ctx, s); err != nil {
 		return fmt.Errorf("open it: %w", err)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.restored[s.Name] = true
-	r.journalPaths = append(r.journalPaths, entryPath)
-	if journalErr != nil {
-		r.journalErr = journalErr
-	}
 	return nil
 }
 
@@ -140,6 +145,9 @@ func (r *restoration) deleteConflicting(ctx context.Context, s Stream, later []S
 		conflicts := replacedByS || s.config.conflictsWith(old.Config) || wouldDrainS
 		if !exists || !conflicts {
 			continue
+		}
+		if err := old.Config.addPlaceholders(ctx, r.client); err != nil {
+			return fmt.Errorf("the present stream %s: %w", next.Name, err)
 		}
 		if err := r.discardReplaced(ctx, next.Name); err != nil {
 			return fmt.Errorf("delete the present stream %s: %w", next.Name, err)
@@ -177,12 +185,8 @@ func (r *restoration) uploadAndVerify(ctx context.Context, s Stream, batch []Str
 	if err != nil {
 		return nil, err
 	}
-	// A client's stream update may have removed the stamp. The creation time tells whether this is
-	// still the uploaded stream.
-	unstampedByUpdate := !current.stamp.Stage.IsRestore() && !current.Created.After(uploaded.Created)
-	stillStamped := current.inStage(fence.Restoring) && current.stamp == uploaded.stamp
-	if !unstampedByUpdate && !stillStamped {
-		return nil, errors.New("another client has created a stream of this name in its place")
+	if !current.inStage(fence.Restoring) || current.stamp != uploaded.stamp {
+		return nil, errors.New("a client or another restore has put another stream in its place")
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -49,6 +50,7 @@ func (s saving) run(ctx context.Context) error {
 		if names, err = StreamNames(ctx, s.c); err != nil {
 			return fmt.Errorf("list the streams: %w", err)
 		}
+		names = slices.DeleteFunc(names, isOwnStream)
 	}
 	if err := s.streams(ctx, names); err != nil {
 		return err
@@ -87,8 +89,8 @@ func (s saving) streams(ctx context.Context, names []string) error {
 func (s saving) round(ctx context.Context, names []string, last bool) (failed []Missing, _ error) {
 	var total atomic.Int64
 	looks := askAll(ctx, names, func(ctx context.Context, name string) error {
-		size, err := s.look(ctx, name)
-		total.Add(size)
+		info, err := s.look(ctx, name)
+		total.Add(int64(info.State.Bytes))
 		return err
 	})
 	var knownConsumers map[string][]string
@@ -147,16 +149,16 @@ func askAll(ctx context.Context, names []string, ask func(ctx context.Context, n
 
 var errNoLeader = errors.New("no leader answers for it")
 
-// look returns the size of a stream that has a leader. Without one, a request for a snapshot gets no
+// look describes a stream that has a leader. Without one, a request for a snapshot gets no
 // answer.
-func (s saving) look(ctx context.Context, name string) (int64, error) {
+func (s saving) look(ctx context.Context, name string) (jetstream.StreamInfo, error) {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	info, err := streamInfo(ctx, s.c, name)
 	if errors.Is(err, context.DeadlineExceeded) || err == nil && !hasLeader(info.Cluster) {
-		return 0, errNoLeader
+		return jetstream.StreamInfo{}, errNoLeader
 	}
-	return int64(info.State.Bytes), err
+	return info, err
 }
 
 // gone reports whether the cluster has no such stream. A node without its copy also says so.
@@ -169,7 +171,7 @@ func (s saving) gone(ctx context.Context, name string) bool {
 // that does not answer. With ownConsumers, the consumers are therefore asked from here.
 func (s saving) stream(ctx context.Context, name string, ownConsumers bool, knownConsumers []string,
 	pass Progress) error {
-	size, err := s.look(ctx, name) // the streams before it may have taken long
+	info, err := s.look(ctx, name) // the streams before it may have taken long
 	if err != nil {
 		return err
 	}
@@ -179,12 +181,13 @@ func (s saving) stream(ctx context.Context, name string, ownConsumers bool, know
 	if ownConsumers {
 		consumers, missing = askConsumers(ctx, s.c, name)
 	}
-	snap, err := openSnapshot(ctx, s.from,
-		snapshotRequest{stream: name, size: size, window: backupWindow, consumers: !ownConsumers, timeout: responseTimeout})
+	snap, err := s.open(ctx, snapshotRequest{stream: name, size: int64(info.State.Bytes), leader: info.Cluster,
+		window: backupWindow, consumers: !ownConsumers, timeout: responseTimeout})
 	if err != nil {
 		return err
 	}
 	defer snap.close()
+	facts.Positions = snap.positions
 	// A restore may be replacing the stream, and its fence does not belong into the backup.
 	if snap.meta.Config, err = withRestoreFence(snap.meta.Config, fence.Stamp{}); err != nil {
 		return err
@@ -201,12 +204,50 @@ func (s saving) stream(ctx context.Context, name string, ownConsumers bool, know
 	if err := s.addFrom(part, readBack(s.f, content, check)); err != nil {
 		return err
 	}
+	if err := checkNothingSkipped(copied); err != nil {
+		return err
+	}
 	if err := s.checkConsumers(ctx, copied, knownConsumers); err != nil {
 		return err
 	}
 	s.saved.streams[part], s.saved.digests[part] = copied, s.manifest.SHA256[part]
 	s.manifest.Messages[name] = copied.Messages
 	s.manifest.Missing = append(s.manifest.Missing, missing...)
+	return nil
+}
+
+// open requests a snapshot, and makes sure that its positions say where each of the stream's sources must resume.
+// Without them, the restored stream could copy messages again, or skip some.
+func (s saving) open(ctx context.Context, request snapshotRequest) (*snapshot, error) {
+	snap, err := openSnapshot(ctx, s.from, request)
+	if err != nil || snap.positions.check(snap.meta) == nil {
+		return snap, err
+	}
+	// The leader does not know a position, or runs an earlier release. The positions can then only be observed while
+	// the sources have nothing to copy, and must not be newer than the snapshot.
+	snap.close()
+	observed := caughtUpPositions(ctx, s.c, request.stream, mustBeIdle)
+	if snap, err = openSnapshot(ctx, s.from, request); err != nil {
+		return nil, err
+	}
+	maps.Copy(observed, snap.positions)
+	snap.positions = observed
+	if err := observed.check(snap.meta); err != nil {
+		snap.close()
+		return nil, err
+	}
+	return snap, nil
+}
+
+// checkNothingSkipped fails if the copy of a bucket or a similar stream lacks some of the messages that it should have.
+// membershipd sends a stream as it was at one instant. A node of an earlier release skips each message that is replaced
+// before the snapshot gets there, and does not send its replacement either, so the key would be lost.
+func checkNothingSkipped(copied Stream) error {
+	replacesMessages := copied.config.MaxMsgsPer > 0 || copied.config.AllowRollup
+	if replacesMessages && copied.Messages < copied.state.Messages {
+		return fmt.Errorf("its leader has skipped %d messages that were replaced during the copy: upgrade that node",
+			copied.state.Messages-copied.Messages)
+	}
 	return nil
 }
 
@@ -227,7 +268,11 @@ func (s saving) listConsumers(ctx context.Context, streams []string) map[string]
 // checkConsumers fails if a copy lacks a durable consumer that was listed before it, and still exists. A snapshot
 // has only the consumers of which the stream's leader has heard, and that node may lag behind the meta leader.
 func (s saving) checkConsumers(ctx context.Context, copied Stream, knownConsumers []string) error {
-	others := slices.DeleteFunc(knownConsumers, func(name string) bool { return slices.Contains(copied.Consumers, name) })
+	saved := slices.Sorted(slices.Values(copied.Consumers))
+	others := slices.DeleteFunc(knownConsumers, func(name string) bool {
+		_, found := slices.BinarySearch(saved, name)
+		return found
+	})
 	return errors.Join(askAll(ctx, others, func(ctx context.Context, name string) error {
 		var info jetstream.ConsumerInfo
 		err := call(ctx, s.c, "CONSUMER.INFO."+copied.Name+"."+name, nil, &info)
@@ -253,9 +298,9 @@ type snapshotExtras struct {
 	Positions   sourcePositions `json:"sourced,omitempty"`
 }
 
-// fetchExtras must precede the snapshot, so that no source is ahead of the messages.
+// fetchExtras asks a stream's consumers how many messages they have redelivered.
 func fetchExtras(ctx context.Context, c *control.Client, stream string) snapshotExtras {
-	f := snapshotExtras{map[string]int{}, caughtUpPositions(ctx, c, stream, mustBeIdle)}
+	f := snapshotExtras{Redelivered: map[string]int{}}
 	if s, err := getStream(ctx, c, stream); err != nil || s.config.Retention == "limits" {
 		return f
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/control"
@@ -39,17 +40,20 @@ type meta struct {
 
 // snapshot is a stream that nats-server sends.
 type snapshot struct {
-	meta    meta
-	sub     *nats.Subscription
-	link    *downlink
-	release func()
+	meta      meta
+	positions sourcePositions // nil unless the server reports them, as membershipd does
+	sub       *nats.Subscription
+	link      *downlink
+	sender    *senderWatch
+	release   func()
 }
 
 // snapshotRequest is a request for a snapshot.
 type snapshotRequest struct {
 	stream    string
-	size      int64 // of the stream
-	window    int64 // at most
+	size      int64                  // of the stream
+	leader    *jetstream.ClusterInfo // as it was just before; nil outside a cluster
+	window    int64                  // at most
 	consumers bool
 	timeout   time.Duration // for the answer
 }
@@ -101,15 +105,23 @@ func (o snapshotRequest) place(ctx context.Context, c clusterClient) (*snapshot,
 		release()
 		return nil, err
 	}
-	s := &snapshot{sub: sub, link: c.link, release: release}
+	s := &snapshot{sub: sub, link: c.link, sender: watchSender(c.Client, o.stream, o.leader), release: release}
 	request := fields{"deliver_subject": sub.Subject, "chunk_size": min(chunkSize, window/4), "window_size": window,
 		"no_consumers": !o.consumers}
-	ask := func() error {
-		return callWithin(ctx, o.timeout, c.Client, "STREAM.SNAPSHOT."+o.stream, request, &s.meta)
+	var response struct {
+		meta
+		SourcePositions []*uint64 `json:"source_positions"`
 	}
-	if err = ask(); hasCode(err, server.JSInvalidJSONErr) { // 2.12 refuses a request with a window
+	ask := func(ctx context.Context) error {
+		return callWithin(ctx, o.timeout, c.Client, "STREAM.SNAPSHOT."+o.stream, request, &response)
+	}
+	if err = s.sender.await(ctx, ask); hasCode(err, server.JSInvalidJSONErr) { // 2.12 refuses a request with a window
 		delete(request, "window_size")
-		err = ask()
+		err = s.sender.await(ctx, ask)
+	}
+	if err == nil {
+		s.meta = response.meta
+		s.positions, err = reportedPositions(response.Config, response.SourcePositions)
 	}
 	if err != nil {
 		s.close()
@@ -151,10 +163,14 @@ func (s *snapshot) copy(ctx context.Context, out io.Writer, progress func(copied
 	}
 }
 
-func (s *snapshot) next(ctx context.Context) (*nats.Msg, error) {
+func (s *snapshot) next(ctx context.Context) (msg *nats.Msg, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
-	return s.sub.NextMsgWithContext(ctx)
+	err := s.sender.await(ctx, func(ctx context.Context) (err error) {
+		msg, err = s.sub.NextMsgWithContext(ctx)
+		return err
+	})
+	return msg, err
 }
 
 func (s Stream) snapshotReader() io.Reader { return io.NewSectionReader(s.data, 0, s.data.Size()) }
@@ -204,7 +220,7 @@ func (e notStartedError) Unwrap() error { return e.error }
 func end(ctx context.Context, c *control.Client, subject string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), chunkTimeout)
 	defer cancel()
-	_ = send(ctx, c, subject, nil, nil) // after an error the server gives up by itself
+	_ = send(ctx, c, &nats.Msg{Subject: subject}, nil) // after an error the server gives up by itself
 }
 
 func upload(ctx context.Context, c *control.Client, subject string, data io.Reader, progress func(copied int64)) error {
@@ -215,11 +231,11 @@ func upload(ctx context.Context, c *control.Client, subject string, data io.Read
 		if err != nil && err != io.EOF { //nolint:errorlint // a wrapped EOF is a copy that is cut short
 			return err
 		}
-		sent := time.Now()
-		err = send(ctx, c, subject, buf[:n], nil)
+		chunk, sent := &nats.Msg{Subject: subject, Data: buf[:n]}, time.Now()
+		err = send(ctx, c, chunk, nil)
 		for copied == 0 && errors.Is(err, nats.ErrNoResponders) && time.Since(start) < chunkTimeout &&
 			await.Sleep(ctx, pollInterval) { // the connected node does not know the subject yet, so no node has the chunk
-			err = send(ctx, c, subject, buf[:n], nil)
+			err = send(ctx, c, chunk, nil)
 		}
 		if copied > 0 && errors.Is(err, nats.ErrNoResponders) {
 			return fmt.Errorf("the node has stopped, or has given up after %v without progress: %w", chunkTimeout, err)

@@ -106,13 +106,13 @@ func (o origin) selectionFields() []string {
 	return []string{strings.Join(from, "\f"), strings.Join(to, "\f")}
 }
 
-// key returns a string that distinguishes the sources of one stream, or "" for an origin in another
-// account or domain. Backups store these keys.
+// key returns a string that distinguishes the sources of one stream. Backups store these keys.
 func (o origin) key() string {
+	key := o.Name + " " + strings.Join(o.selectionFields(), " ")
 	if o.External != nil {
-		return ""
+		key += " " + o.External.ApiPrefix
 	}
-	return o.Name + " " + strings.Join(o.selectionFields(), " ")
+	return key
 }
 
 // sourceState says how far a stream has copied one origin, and what the target needs to resume

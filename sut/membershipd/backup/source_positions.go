@@ -18,30 +18,64 @@ import (
 // This file makes the sources of an uploaded stream resume where they left off.
 //
 // A source's position is the last sequence of its origin (the stream that it copies) that it has
-// processed. nats-server does not report the position, and a snapshot does not include it. After an
+// processed. nats-server does not report the position; only membershipd sends it with a snapshot. After an
 // upload, the server derives it from the Nats-Stream-Source header of the last message from that
 // origin (see source_headers.go). That goes wrong if later messages have been removed.
 //
 // For example, a key-value bucket sources messages 1 and 2, and a local write then replaces message
 // 2. After an upload it would resume after message 1, copy message 2 again, and overwrite the newer
-// value. So we determine the position before the snapshot, and pass it to the target by rewriting
+// value. So we determine the position, and pass it to the target by rewriting
 // that header or, if no message from the origin is left, by setting the source's opt_start_seq.
 //
 // In this file "a source" is an element of a stream's sources setting, not the cluster that a move leaves. The target
 // is the cluster that receives the upload.
 //
-// caughtUpPositions runs before the snapshot. planSources then decides for each source whether its position must be
-// passed on, and records that in sourceState.overridePosition.
+// For a server that reports no positions, caughtUpPositions observes them before the snapshot. planSources then decides
+// for each source whether its position must be passed on, and records that in sourceState.overridePosition.
 
 // sourceRetryWait is longer than a source waits before it retries a message for which the stream
 // had no room.
 const sourceRetryWait = 3 * time.Second
 
-var errUnknownPosition = errors.New("it is not known how far it has been copied, and duplicates would evict newer " +
-	"messages: let the stream catch up, or remove the source first")
+var errUnknownPosition = errors.New("it is not known how far it has been copied, so messages could be copied again " +
+	"or be skipped: let the stream catch up, or remove the source first")
 
 // sourcePositions holds the position of each source of a stream, by [origin.key].
 type sourcePositions map[string]uint64
+
+// reportedPositions converts the positions in a snapshot's response, which has one for each of the sources in config,
+// or null if the server does not know it.
+func reportedPositions(rawConfig json.RawMessage, reported []*uint64) (sourcePositions, error) {
+	var c config
+	if err := json.Unmarshal(rawConfig, &c); err != nil || len(reported) == 0 || len(reported) != len(c.Sources) {
+		return nil, err
+	}
+	positions := sourcePositions{}
+	for i, position := range reported {
+		if position != nil {
+			positions[c.Sources[i].key()] = *position
+		}
+	}
+	return positions, nil
+}
+
+// check fails if the snapshot that m describes needs a position that p lacks.
+func (p sourcePositions) check(m meta) error {
+	var c config
+	var s state
+	if err := errors.Join(json.Unmarshal(m.Config, &c), json.Unmarshal(m.State, &s)); err != nil {
+		return err
+	}
+	if neverRemoved := s.Messages == s.Last; neverRemoved || c.Sealed {
+		return nil // the messages' headers have the positions, or the stream copies nothing
+	}
+	for _, o := range c.Sources {
+		if _, known := p[o.key()]; !known && o.Consumer == nil { // a durable consumer has its own position
+			return fmt.Errorf("its source %s: %w", o.Name, errUnknownPosition)
+		}
+	}
+	return nil
+}
 
 // Values for the requireIdle parameter of caughtUpPositions.
 const (
@@ -50,27 +84,31 @@ const (
 )
 
 // caughtUpPositions waits briefly for the stream's sources to catch up, and returns the positions
-// of those that do. It returns nil if the stream needs no positions, because it is sealed or has
+// of those that do. It returns none if the stream needs no positions, because it is sealed or has
 // never removed a message, or if it cannot be fetched or may be full.
 //
 // It first notes each origin's last sequence. A source that has heard from its origin since then
 // and reports no lag has reached that sequence. This is certain only if the stream has also stopped
 // storing messages, which requireIdle demands.
 func caughtUpPositions(ctx context.Context, c *control.Client, name string, requireIdle bool) sourcePositions {
+	originLastSeqs, reached := sourcePositions{}, sourcePositions{}
 	s, err := getStream(ctx, c, name)
 	if err != nil {
-		return nil
+		return reached
 	}
 	neverRemoved := s.State.Messages == s.State.Last
 	if neverRemoved || s.config.Sealed || s.mayBeFull() {
-		return nil
+		return reached
 	}
-	originLastSeqs, reached := sourcePositions{}, sourcePositions{}
 	for _, o := range s.config.Sources {
-		if originStream, err := o.fetchDetails(ctx, c); err == nil {
+		switch originStream, err := o.getStreamAnywhere(ctx, c); {
+		case err == nil:
 			originLastSeqs[o.key()] = o.lastReachableSeq(ctx, c, name, originStream)
+		case notFound(err): // a later stream of that name is copied from its start
+			reached[o.key()] = 0
 		}
 	}
+	wanted := len(reached) + len(originLastSeqs)
 	// A stream that can reject messages may look idle while a source waits to retry.
 	idlePeriod := pollInterval
 	if s.config.Discard == "new" && (s.config.MaxMsgs > 0 || s.config.MaxBytes > 0) {
@@ -79,7 +117,7 @@ func caughtUpPositions(ctx context.Context, c *control.Client, name string, requ
 	began := time.Now()
 	lastSeq := s.State.Last
 	changedAt := began
-	for len(reached) < len(originLastSeqs) && time.Since(began) < attemptTimeout && await.Sleep(ctx, pollInterval) {
+	for len(reached) < wanted && time.Since(began) < attemptTimeout && await.Sleep(ctx, pollInterval) {
 		elapsed := time.Since(began)
 		if s, err = getStream(ctx, c, name); err != nil || s.mayBeFull() {
 			break
@@ -230,13 +268,13 @@ func (s *streamDetails) wasRestored() bool {
 // guessPosition handles a source whose position is unknown, so that the target may copy messages a second time.
 // originStream is nil if the origin could not be fetched.
 //
-// Duplicates are better than a gap, so it normally just adds a note. But if the stream evicts
-// messages, a duplicate could replace a newer message. A move then fails. A restore skips the
-// origin's messages that are older than the stream's last message, provided that it can reach the
-// origin.
+// A move fails. Only a backup of an earlier release can lack a position, and it must still be restored. Duplicates
+// are better than a gap, so a restore normally just adds a note. But if the stream evicts messages, a duplicate could
+// replace a newer message. A restore then skips the origin's messages that are older than the stream's last message,
+// provided that it can reach the origin.
 func (c *streamContents) guessPosition(ctx context.Context, origins originContext, s *sourceState,
 	originStream *streamDetails) error {
-	if c.config.evicts() && origins.isMove {
+	if origins.isMove {
 		err := fmt.Errorf("its source %s: %w", s.Name, errUnknownPosition)
 		if s.External == nil {
 			// Have the caller retry: after an election, a source may be silent for longer than we waited.

@@ -17,11 +17,11 @@ import (
 // This file compares an uploaded stream, message by message and consumer by consumer, with the
 // contents that it should have.
 //
-// The two need not be equal, because the stream is already running at the target: messages expire,
-// sources add messages that evict older ones, and consumers may acknowledge messages. So a message
-// may be absent, but only if one of the stream's own rules explains it. For example, in a stream
-// with max_msgs_per_subject, an absent message is accepted if its subject has received a message
-// since the upload, but not if only other subjects have.
+// No client can change the stream meanwhile: it is fenced, and its consumers are paused. But the
+// server does: messages expire, schedules fire, and sources add messages that evict older ones. So a
+// message may be absent, but only if one of the stream's own rules explains it. For example, in a
+// stream with max_msgs_per_subject, an absent message is accepted if its subject has received a
+// message since the upload, but not if only other subjects have.
 //
 // The target is the cluster that received the upload. In the consumer checks, want is a consumer as it was uploaded,
 // and got is what the target reports.
@@ -40,7 +40,9 @@ const (
 type comparison struct {
 	*streamContents
 	target          clusterClient
+	index           consumerIndex            // of the uploaded consumers
 	targetConsumers map[string]*consumerInfo // by name
+	targetFeeds     consumerIndex            // the target's consumers through which other streams copy this one
 
 	found  uint64                // expected messages that the target has
 	absent map[absenceReason]int // number of absent messages, by reason
@@ -98,10 +100,8 @@ func (a *comparison) run(ctx context.Context, progress func(int64)) error {
 // loadTargetConsumers refreshes a.targetConsumers, and fails if a required consumer is missing.
 func (a *comparison) loadTargetConsumers(ctx context.Context) error {
 	consumers, err := listConsumerInfos(ctx, a.target.Client, a.config.Name)
-	a.targetConsumers = map[string]*consumerInfo{}
-	for _, c := range consumers {
-		a.targetConsumers[c.Name] = c
-	}
+	a.targetConsumers = byName(consumers)
+	a.targetFeeds = newConsumerIndex(slices.DeleteFunc(consumers, func(c *consumerInfo) bool { return !c.feedsStream() }))
 	for _, c := range a.consumers {
 		if err == nil && a.targetConsumers[c.Name] == nil && !a.mayBeAbsent(c) {
 			err = fmt.Errorf("consumer %s is missing", c.Name)
@@ -185,12 +185,15 @@ func (c *streamContents) alreadySourced(e entry) bool {
 // countMatch records that the target has e, and adds e to the counts expected of each consumer.
 func (a *comparison) countMatch(e entry) {
 	a.found++
-	for _, want := range a.consumers {
+	// A message that is about to expire may already be gone on the consumer leader's node.
+	if len(a.consumers) == 0 || e.expired(time.Now().Add(clockSlack), a.config) {
+		return
+	}
+	for _, want := range a.index.selecting(e.Name) {
 		got := a.targetConsumers[want.Name]
 		counts := a.expected[want]
 		switch {
-		// A message that is about to expire may already be gone on the consumer leader's node.
-		case got == nil, e.expired(time.Now().Add(clockSlack), a.config):
+		case got == nil:
 		case containsSeq(want.failedJobs, e):
 			counts.failed++
 		case !want.needsMessage(e): // neither pending nor still to be delivered
@@ -204,8 +207,8 @@ func (a *comparison) countMatch(e entry) {
 	}
 }
 
-// compareConsumers checks the position and counts of each consumer that is still unused at the
-// target. It also fails for a consumer whose leader has not received the messages yet, so its
+// compareConsumers checks the position and counts of each consumer that the fence covers.
+// It also fails for a consumer whose leader has not received the messages yet, so its
 // errors do not wrap errDiffers.
 func (a *comparison) compareConsumers() (err error) {
 	for _, want := range a.consumers {
@@ -213,7 +216,7 @@ func (a *comparison) compareConsumers() (err error) {
 		counts := a.expected[want]
 		var problem string
 		switch {
-		case got == nil, a.mayHaveAdvanced(got):
+		case got == nil, !got.transferable(), got.feedsStream(): // a watcher, mirror or source may have moved it
 			continue
 		case got.Delivered.Stream < want.Delivered.Stream:
 			problem = fmt.Sprintf("is at %d instead of %d", got.Delivered.Stream, want.Delivered.Stream)
@@ -232,14 +235,6 @@ func (a *comparison) compareConsumers() (err error) {
 	return err
 }
 
-// mayHaveAdvanced reports whether a consumer at the target may have left its uploaded state: it is
-// new, it has delivered messages, or a source reads from it (AckFlowControl), which restarts its
-// delivery count.
-func (a *comparison) mayHaveAdvanced(got *consumerInfo) bool {
-	want := consumerNamed(a.consumers, got.Name)
-	return want == nil || got.Delivered.Consumer > want.Delivered.Consumer || got.config.AckPolicy == server.AckFlowControl
-}
-
 // explainAbsence returns the reason why the target lacks e, or an error that wraps errDiffers if
 // there is none. current is the stream's state at the target after the scan.
 func (a *comparison) explainAbsence(ctx context.Context, e entry, current state) (absenceReason, error) {
@@ -249,9 +244,11 @@ func (a *comparison) explainAbsence(ctx context.Context, e entry, current state)
 	}
 	// Eviction is only an explanation if the stream has stored new messages since the upload.
 	if current.Last > a.state.Last && c.evicts() {
-		evictedAsOldest := e.Sequence < current.First && (c.MaxMsgs > 0 || c.MaxBytes > 0 || c.AllowRollup)
-		// An absent schedule is accepted whatever the subjects of the new messages are.
-		if evictedAsOldest || e.hasHeader(server.JSSchedulePattern) {
+		// Only the server can have stored those messages, and it never rolls up a whole stream by itself. A sourced
+		// message can.
+		dropsOldest := c.MaxMsgs > 0 || c.MaxBytes > 0 || c.AllowRollup && len(c.allOrigins()) > 0
+		evictedAsOldest := e.Sequence < current.First && dropsOldest
+		if evictedAsOldest || e.isDueSchedule() {
 			return absentEvicted, nil
 		}
 		subject := e.Name
@@ -267,27 +264,19 @@ func (a *comparison) explainAbsence(ctx context.Context, e entry, current state)
 }
 
 // wasConsumed reports whether work queue or interest retention allows the target to remove e. No
-// consumer may still need e or hold it as a failed job. A work queue also keeps a message until
-// some consumer has received it, whereas an interest stream does not.
+// consumer may still need e or hold it as a failed job, except for a feed, which the fence does not
+// pause. A work queue also keeps a message until some consumer has received it, whereas an interest
+// stream does not.
 func (a *comparison) wasConsumed(e entry) bool {
-	subject := e.Name
-	removable := a.config.Retention == "interest"
-	delivered := func(got *consumerInfo) bool {
-		return a.mayHaveAdvanced(got) && got.matches(subject) && e.Sequence <= got.Delivered.Stream
-	}
-	for _, want := range a.consumers {
-		got := a.targetConsumers[want.Name]
-		if got != nil {
-			stillNeeded := want.needsMessage(e) && !delivered(got)
-			if stillNeeded || containsSeq(want.failedJobs, e) {
-				return false
-			}
+	selecting := a.index.selecting(e.Name)
+	for _, want := range selecting {
+		covered := a.targetConsumers[want.Name] != nil && want.transferable() && !want.feedsStream()
+		if covered && (want.needsMessage(e) || containsSeq(want.failedJobs, e)) {
+			return false
 		}
-		// The consumer selects e but was already done with it, or it feeds another stream, which may have taken e.
-		removable = removable || want.movedPast(e) || (want.config.Sourcing && want.matches(subject))
 	}
-	for _, got := range a.targetConsumers {
-		removable = removable || delivered(got)
-	}
-	return removable
+	taken := func(c *consumerInfo) bool { return !c.needsMessage(e) }
+	return a.config.Retention == "interest" || slices.ContainsFunc(selecting, taken) ||
+		slices.ContainsFunc(selecting, (*consumerInfo).feedsStream) ||
+		slices.ContainsFunc(a.targetFeeds.selecting(e.Name), taken)
 }
