@@ -144,7 +144,7 @@ func TestStoredFailoversPassTheGate(t *testing.T) {
 }
 
 func TestStoredQuickFailoverPassesTheGate(t *testing.T) {
-	for _, release := range []string{"f3fc52bb", "cb3bef2b", "531ec4e2", "77cd8d2a"} {
+	for _, release := range []string{"f3fc52bb", "cb3bef2b", "531ec4e2", "77cd8d2a", "edd52e42"} {
 		run := storedRun(t, release)
 		key := filepath.Join(run, "key.pub")
 		proofCommand(t, exitOK, []string{"verify", "--key", key, run}, ": pass.")
@@ -207,6 +207,58 @@ func TestStoredScriptBundleOpens(t *testing.T) {
 	const failure = "wanted {state.messages: 2}, and got {state.messages: 1}"
 	if test.Release != "v2.15.3" || !strings.Contains(test.Defect.Observed, failure) {
 		t.Errorf("the failure on %s is %q", test.Release, test.Defect.Observed)
+	}
+}
+
+// TestStoredJournalsOpen reads the journals of a run that passed and of a run that failed. Each journal must identify
+// its bundle, and must still report the outcome after the bundle is deleted.
+func TestStoredJournalsOpen(t *testing.T) {
+	for _, want := range []struct{ folder, id, scenario, outcome, verdict string }{
+		{"edd52e42", "L4QB4W3TKUVTRNNJYNZZHHA52M", "dataplane-kill", "pass", ": pass."},
+		{"edd52e42/script", "GUFHK7DZ42HGJ27AFZ43BPMFVO", "jobs", "fail", ": fail."},
+	} {
+		out := storedRun(t, want.folder)
+		bundle := filepath.Join(out, want.scenario)
+		proofCommand(t, exitOK, []string{"verify", bundle}, want.verdict)
+		for _, wantDir := range []string{bundle, ""} {
+			attempts, err := reports.Attempts(out)
+			if err != nil || len(attempts) != 1 {
+				t.Fatalf("%s has the attempts %+v, want one: %v", want.folder, attempts, err)
+			}
+			got := attempts[0]
+			if got.ID != want.id || got.Scenario != want.scenario || string(got.Outcome) != want.outcome {
+				t.Errorf("got %+v, want %+v", got, want)
+			}
+			if got.Dir != wantDir {
+				t.Errorf("the bundle of %s is at %q, want %q", got.ID, got.Dir, wantDir)
+			}
+			// The journal's last line is the finished attempt. Every field of that line must have been read.
+			lines := strings.Split(strings.TrimSpace(fileText(t, out, reports.JournalFile)), "\n")
+			var stored, read map[string]json.RawMessage
+			encoded, err := json.Marshal(got.Attempt)
+			noError(t, err)
+			noError(t, json.Unmarshal(encoded, &read))
+			noError(t, json.Unmarshal([]byte(lines[len(lines)-1]), &stored))
+			delete(stored, "format")
+			for key, value := range stored {
+				if !bytes.Equal(read[key], value) {
+					t.Errorf("%s: %s is %s, want %s", want.folder, key, read[key], value)
+				}
+			}
+			noError(t, os.RemoveAll(bundle))
+		}
+	}
+}
+
+// TestStoredBinaryPayloadOpens reads the bundle of a script whose first step publishes a payload that is not UTF-8.
+func TestStoredBinaryPayloadOpens(t *testing.T) {
+	test, hasScript, err := export.ReadScript(filepath.Join(storedRun(t, "edd52e42/script"), "jobs"))
+	if err != nil || !hasScript {
+		t.Fatalf("has a script: %t, %v", hasScript, err)
+	}
+	publish := test.Plan.Script.Steps[1] // after the request that creates the stream
+	if want := "\xff\x00\xfe"; publish.Data != want {
+		t.Errorf("the script sends %q to %s, want %q", publish.Data, publish.Subject, want)
 	}
 }
 
@@ -279,7 +331,8 @@ func TestEarlierFormatsAreStillChecked(t *testing.T) {
 }
 
 func TestStoredPoliciesOpen(t *testing.T) {
-	for _, release := range []string{"5da7d72", "a09a63c", "6e58a22c", "f3fc52bb", "cb3bef2b", "531ec4e2", "77cd8d2a"} {
+	releases := []string{"5da7d72", "a09a63c", "6e58a22c", "f3fc52bb", "cb3bef2b", "531ec4e2", "77cd8d2a", "edd52e42"}
+	for _, release := range releases {
 		p, err := gate.Parse([]byte(fileText(t, "testdata", release, "built-in-policy.yaml")))
 		if err != nil || !slices.Contains(p.Require, "noop-faults") || p.MinSelfTests == 0 || p.BuildKind == "" {
 			t.Errorf("%s: %v: %+v", release, err, p)

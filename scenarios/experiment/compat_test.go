@@ -15,7 +15,7 @@ import (
 // TestStoredExperimentOpens reads what 'chaos init' of a release wrote. The file is never rewritten.
 func TestStoredExperimentOpens(t *testing.T) {
 	for release, rate := range map[string]string{"a09a63c": "10", "6e58a22c": "10", "f3fc52bb": "0", "cb3bef2b": "0",
-		"531ec4e2": "0", "77cd8d2a": "0"} {
+		"531ec4e2": "0", "77cd8d2a": "0", "edd52e42": "0"} {
 		t.Run(release, func(t *testing.T) { checkStored(t, "testdata/"+release+"/chaos.yaml", rate) })
 	}
 }
@@ -42,14 +42,19 @@ func checkStored(t *testing.T, file, rate string) {
 	enginetest.Check(t, f.Scenario())
 }
 
-// TestStoredScriptKeepsItsMeaning reads an experiment with a script. script.json is the plan that the release derived
-// from that experiment, so today's plan must have the same requests, faults and expected answers.
+// TestStoredScriptKeepsItsMeaning reads an experiment with a script. Each script.json is the plan that a release
+// derived from that experiment, so today's plan must have the same requests, faults and expected answers.
 func TestStoredScriptKeepsItsMeaning(t *testing.T) {
+	t.Run("77cd8d2a", func(t *testing.T) { checkStoredScript(t, "testdata/77cd8d2a/script.json", encodeUntypedStep) })
+	t.Run("edd52e42", func(t *testing.T) { checkStoredScript(t, "testdata/edd52e42/script.json", encodeStep) })
+}
+
+func checkStoredScript(t *testing.T, planFile string, encode func(*testing.T, script.Step) string) {
 	f, err := experiment.Read("testdata/77cd8d2a/script.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
-	text, err := os.ReadFile("testdata/77cd8d2a/script.json")
+	text, err := os.ReadFile(planFile)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -65,14 +70,14 @@ func TestStoredScriptKeepsItsMeaning(t *testing.T) {
 		t.Fatalf("the script has %d steps, want %d", len(got), len(want))
 	}
 	for i := range want {
-		if is, was := encodeStep(t, got[i]), encodeStep(t, want[i]); is != was {
+		if is, was := encode(t, got[i]), encode(t, want[i]); is != was {
 			t.Errorf("step %d is\n%s, want\n%s", i+1, is, was)
 		}
 	}
 }
 
-// encodeStep leaves out what the release did not store: the types of wanted values.
-func encodeStep(t *testing.T, step script.Step) string {
+// encodeUntypedStep leaves out what release 0.7.0 did not store: the types of wanted values.
+func encodeUntypedStep(t *testing.T, step script.Step) string {
 	t.Helper()
 	if step.Expect != nil {
 		for i := range step.Expect.Fields {
@@ -88,6 +93,11 @@ func encodeStep(t *testing.T, step script.Step) string {
 			}
 		}
 	}
+	return encodeStep(t, step)
+}
+
+func encodeStep(t *testing.T, step script.Step) string {
+	t.Helper()
 	text, err := json.Marshal(step)
 	if err != nil {
 		t.Fatal(err)

@@ -14,7 +14,7 @@ import (
 )
 
 func TestStoredPlanIsReadWhole(t *testing.T) {
-	for _, release := range []string{"6e58a22c", "cb3bef2b", "531ec4e2", "77cd8d2a"} {
+	for _, release := range []string{"6e58a22c", "cb3bef2b", "531ec4e2", "77cd8d2a", "edd52e42"} {
 		was := must(os.ReadFile("testdata/" + release + "/plan.json"))(t)
 		p := must(plan.Parse(was))(t)
 		if err := p.Check(); err != nil {
@@ -25,8 +25,10 @@ func TestStoredPlanIsReadWhole(t *testing.T) {
 }
 
 func TestStoredScriptIsReadWhole(t *testing.T) {
-	was := must(os.ReadFile("../experiment/testdata/77cd8d2a/script.json"))(t)
-	wantWhole(t, was, must(must(plan.Parse(was))(t).JSON())(t))
+	for _, release := range []string{"77cd8d2a", "edd52e42"} {
+		was := must(os.ReadFile("../experiment/testdata/" + release + "/script.json"))(t)
+		wantWhole(t, was, must(must(plan.Parse(was))(t).JSON())(t))
+	}
 }
 
 func TestStoredFindingIsReadWhole(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 )
 
 func TestStoredFilesOpen(t *testing.T) {
-	for _, release := range []string{"a09a63c", "6e58a22c", "f3fc52bb", "cb3bef2b", "531ec4e2", "77cd8d2a"} {
+	for _, release := range []string{"a09a63c", "6e58a22c", "f3fc52bb", "cb3bef2b", "531ec4e2", "77cd8d2a", "edd52e42"} {
 		t.Run(release, func(t *testing.T) {
 			checkAccessFile(t, "testdata/"+release+"/access.yaml")
 			checkBackup(t, "testdata/"+release+"/backup.tar", "")
