@@ -17,7 +17,7 @@ import (
 // commit's source tree pins one or more nats-server releases that membershipd can embed; see package pins.
 
 // lastReleaseCommit is the newest commit in the release table of CHANGELOG.md. Users refer to it as lastReleaseAlias.
-const lastReleaseCommit, lastReleaseAlias = "77cd8d2a", "last-release"
+const lastReleaseCommit, lastReleaseAlias = "edd52e42", "last-release"
 
 // LastRelease is the build name of the last membershipd release, for [Resolve].
 const LastRelease = string(cluster.Membershipd) + "@" + lastReleaseAlias
