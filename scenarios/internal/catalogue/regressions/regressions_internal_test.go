@@ -119,6 +119,7 @@ func tinyTree(t *testing.T) string {
 			func TestGood(t *testing.T) {}
 			func TestSkipped(t *testing.T) { t.Skip() }
 			func TestBad(t *testing.T) { t.Run("one case", func(t *testing.T) { t.Error("a message is gone") }) }`,
+		"blackbox/blackbox_test.go": `package blackbox; import "testing"; func TestOutside(t *testing.T) {}`,
 	} {
 		tree[name] = &fstest.MapFile{Data: []byte(text)}
 	}
@@ -137,14 +138,15 @@ func TestOnlyATestThatPassesOnTheBinarysSourceCounts(t *testing.T) {
 		"skipped": "TestSkipped", "deleted": "TestGone", "long": "TestLong"} {
 		run.entries = append(run.entries, testEntry{Entry{entry, "It holds."}, test{"cmd/membershipd", name}})
 	}
+	run.entries = append(run.entries, testEntry{Entry{"not-imported", "It holds."}, test{"blackbox", "TestOutside"}})
 	execute := func() enginetest.Result {
 		return enginetest.Execute(t.Context(), t, run.scenario(), &enginetest.Backend{T: t},
 			func(set *engine.Settings) { set.Build = build })
 	}
 	result := execute()
 	for claim, want := range map[string]check.Verdict{"good": check.Pass, "good-once": check.Fail,
-		allTestsClaim: check.Fail,
-		"skipped":     check.Inconclusive, "deleted": check.Inconclusive, "same-source": check.Pass, "long": check.Pass} {
+		allTestsClaim: check.Fail, "not-imported": check.Pass,
+		"skipped": check.Inconclusive, "deleted": check.Inconclusive, "same-source": check.Pass, "long": check.Pass} {
 		if !slices.ContainsFunc(result.Claims, func(c reports.ClaimResult) bool {
 			return c.Claim.ID == claim && c.Result.Verdict == want
 		}) {

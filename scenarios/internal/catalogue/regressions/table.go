@@ -22,6 +22,9 @@ var tests = []testEntry{
 		test{daemon + "/users", "TestABacklogFitsUnlessTheNodeIsFull"}},
 	{Entry{"backlog-reread", "One delayed redelivery does not make idle nodes keep rereading a backlog."},
 		test{calls, "TestABacklogIsReadOnlyInFullSearches"}},
+	{Entry{"backup-under-load",
+		"While clients change streams, backup, restore and move succeed and keep what the clients were told."},
+		test{internal + "backupmodel", "TestCommandsUnderLoadBriefly"}},
 	{Entry{"bad-record", "A running server does not truncate a corrupted block."},
 		test{repair, "TestRunningServerNeverReadsDamage/flipped"}},
 	{Entry{"batch-at-limit", "An atomic batch that exceeds a storage limit is rejected as a whole."},
@@ -193,6 +196,8 @@ var linuxOnlyEntries = []string{"bad-record", "failed-sync-eviction"}
 var excludedTests = []string{
 	"TestReleaseHasNone", // builds the daemon twice
 	"TestManual",         // tests documentation
+	// This takes minutes. The entry "backup-under-load" has a short version.
+	"TestCommandsUnderLoad",
 	// These need an idle machine. The scenarios "flood" and "user-add" check the same on the binary.
 	"TestFlood", "TestUsersRace",
 }

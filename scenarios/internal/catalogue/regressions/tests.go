@@ -157,6 +157,12 @@ func (t testRun) arguments(ctx context.Context, g *goCommand) ([]string, error) 
 			"-run=^" + strings.ReplaceAll(regexp.QuoteMeta(only.name), "/", "$/^") + "$"}, nil
 	}
 	packages, err := g.packagesOf(ctx, "./cmd/membershipd")
+	// A black-box test may be in a package that the daemon does not import.
+	for _, e := range t.entries {
+		if !slices.Contains(packages, module+e.dir) {
+			packages = append(packages, module+e.dir)
+		}
+	}
 	slices.Reverse(packages) // top-level packages first: their tests start clusters and take longest
 	return append([]string{"-tags=long", timeout, "-p=4", "-parallel=4",
 		"-skip=^(" + strings.Join(excludedTests, "|") + ")$"}, packages...), err
