@@ -5,6 +5,7 @@ package backupmodel
 import (
 	"context"
 	"errors"
+	"fmt"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -195,10 +196,14 @@ func (r *round) move(direction string, source, target cluster) {
 	r.createStreams(source)
 	r.startClients()
 	args := append([]string{"move", direction, "--nats-server", r.plain.urls}, r.eachStream("--stream")...)
+	lastUnmoved := r.watchTarget(target)
 	res := r.runWithFault(args...)
-	if res.err != nil && source.isPlain() {
-		// Plain nats-server cannot be made to refuse deletions and purges, so the move may give up because of them.
-		// Overwriting or deleting an object purges its chunks.
+	// Plain nats-server cannot be made to refuse deletions and purges, so the move may give up because of them, or
+	// report that they went on after it had opened the target. Overwriting or deleting an object purges its chunks.
+	if res.err != nil && source.isPlain() && r.isOpenAt(target) {
+		r.t.Log(res.err)
+		res.err = nil
+	} else if res.err != nil && source.isPlain() {
 		r.t.Log(res.err)
 		r.wantServing(source)
 		r.wantNoLeftovers(target)
@@ -206,6 +211,7 @@ func (r *round) move(direction string, source, target cluster) {
 		r.startClients("delete", "purge", "put-object", "delete-object")
 		res = r.run(noFault, args...)
 	}
+	switchover := lastUnmoved()
 	if res.err != nil {
 		r.t.Error(res.err)
 		r.wantServing(source)
@@ -213,11 +219,55 @@ func (r *round) move(direction string, source, target cluster) {
 	}
 	r.stopClients()
 	for _, s := range r.streams {
-		// A move may miss an ack, which only causes a redelivery, and it cannot know of removals after its end.
-		h := s.history().unsure(func(q request) bool { return isAck(q) || isRemoval(q) && q.end > res.to })
+		// A move may miss an ack, which only causes a redelivery. Plain nats-server keeps confirming removals after the
+		// switchover, when its clients should be using the target.
+		tooLate := func(q request) bool { return source.isPlain() && isRemoval(q) && q.end > switchover }
+		h := s.history().unsure(func(q request) bool { return isAck(q) || tooLate(q) })
 		r.wantDeliveries(target, s, r.wantStream(target, s, h))
 	}
 	r.wantClosed()
 	r.wantNoLeftovers(source)
 	r.wantServing(target)
+}
+
+// isOpenAt reports whether the round's first stream accepts publishes on c.
+func (r *round) isOpenAt(c cluster) bool {
+	ctx, cancel := context.WithTimeout(r.t.Context(), requestTimeout)
+	defer cancel()
+	return r.streams[0].probe(ctx, r.admin(c)) == nil
+}
+
+// watchTarget polls the target of a move until stop is called, which returns the last time at which the target was
+// seen without an open stream of this round. A command that a fault stops may never get to its check after the opening,
+// so with a fault stop returns the last time at which the target had none of the streams.
+func (r *round) watchTarget(target cluster) (stop func() instant) {
+	last := now()
+	poll := func() {
+		ctx, cancel := context.WithTimeout(r.t.Context(), requestTimeout)
+		defer cancel()
+		asked := now()
+		for _, s := range r.streams {
+			query := fmt.Sprintf(`{"subject": %q}`, s.config.Subjects[0])
+			if r.fault != noFault {
+				query = ""
+			}
+			list, err := callAPI(ctx, r.admin(target), "STREAM.NAMES", query)
+			if err != nil || slices.Contains(list.Streams, s.name) {
+				return
+			}
+		}
+		last = asked
+	}
+	watching, cancel := context.WithCancel(r.t.Context())
+	var done sync.WaitGroup
+	done.Go(func() {
+		for await.Sleep(watching, 50*time.Millisecond) {
+			poll()
+		}
+	})
+	return func() instant {
+		cancel()
+		done.Wait()
+		return last
+	}
 }
