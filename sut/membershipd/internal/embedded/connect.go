@@ -45,6 +45,7 @@ func (s *Server) Connect(id Identity) (c Conns, err error) {
 	if err != nil {
 		c.Close()
 	}
+	s.conns = c
 	return c, err
 }
 

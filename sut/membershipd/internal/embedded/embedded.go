@@ -62,6 +62,7 @@ type Server struct {
 	PullTracker   *inflight.Tracker  // tracks the pull requests of replicated consumers
 
 	cfg         Config
+	conns       Conns                // set by Connect
 	groupCommit *groupcommit.Manager // lets several writes share one fsync
 }
 

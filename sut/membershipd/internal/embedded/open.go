@@ -22,6 +22,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/probation"
 	"github.com/unibus/unibus/sut/membershipd/internal/replay"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/snapshot"
+	"github.com/unibus/unibus/sut/membershipd/internal/space"
 	"github.com/unibus/unibus/sut/membershipd/internal/supervisor"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/streams"
@@ -170,6 +172,13 @@ func (s *Server) StartGuards(ctx context.Context, tasks *supervisor.Group, sys *
 		return err
 	}
 	if err := fence.Enforce(ctx, s.NATS); err != nil { // before every handler that can delay a request
+		return err
+	}
+	if err := snapshot.Start(ctx, tasks.WaitGroup("snapshots"), snapshot.Config{
+		Server: s.NATS, Keys: s.cfg.Keys, Log: s.cfg.Log,
+		Conns:  map[string]*nats.Conn{streams.AccountBus: s.conns.Bus, streams.AccountControl: s.conns.Control},
+		Volume: func() space.Volume { return space.Measure(s.cfg.DataDir) },
+	}); err != nil {
 		return err
 	}
 	if err := s.CallGuard.Start(ctx, tasks.WaitGroup("JetStream calls"), sys, healthy); err != nil {

@@ -30,6 +30,9 @@ func (v Volume) Reserve() int64 {
 // the cluster can do without it.
 func (v Volume) Exhausted() bool { return v.Free < v.exhaustedLevel() }
 
+// Ample reports whether free space is safely above the reserve. It is true if the volume is unknown.
+func (v Volume) Ample() bool { return v.Free >= v.ampleLevel() }
+
 // A Purpose classifies a write, and determines how much of the reserve it may use.
 type Purpose int
 

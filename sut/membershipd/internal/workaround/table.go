@@ -33,6 +33,7 @@ const (
 	ProtectObjects
 	PreferredLeader
 	ClockAge
+	SnapshotView
 	FailedAssignment
 	SealedInvalid
 	SourceFilter
@@ -210,6 +211,11 @@ var table = [...]Workaround{
 	ClockAge: {
 		Name: "clock-age", Harm: Loss, BugIDs: []string{"clock-age"},
 		Bug: "A node whose clock is ahead expires messages early.",
+	},
+	SnapshotView: {
+		Name: "backup-omits-keys", Harm: Loss,
+		Bug: "A stream's snapshot omits the messages that are replaced or removed while it is sent, so a backup lacks " +
+			"the keys and objects that were overwritten in the meantime.",
 	},
 	FailedAssignment: {
 		Name: "failed-assignment", Harm: Outage, BugIDs: []string{"restore-stalled", "restored-peer"},
