@@ -114,15 +114,6 @@ func (c *Call) Sender() *server.ClientInfo {
 	return &sender
 }
 
-// SendSnapshotResponse responds to a STREAM.SNAPSHOT request that has succeeded. Unlike the server, it does not publish
-// the API's audit advisory.
-func (c *Call) SendSnapshotResponse(response []byte) error {
-	if c.reply == "" {
-		return nil
-	}
-	return sendInternalAccountMsg(c.srv, nil /* the system account */, c.reply, string(response))
-}
-
 // RefuseSnapshot is like [Call.Refuse], but the response has the type of a response to STREAM.SNAPSHOT.
 func (c *Call) RefuseSnapshot(why *server.ApiError) {
 	answer, _ := json.Marshal(server.ApiResponse{Type: server.JSApiStreamSnapshotResponseType, Error: why}) // cannot fail

@@ -58,6 +58,10 @@ func TestRefusalsAreThoseOfTheServer(t *testing.T) {
 			requests = append(requests, nats.Msg{Subject: "$JS.API.STREAM.SNAPSHOT." + stream, Data: []byte(body)})
 		}
 	}
+	for _, level := range []string{"1", "1000", "high"} {
+		requests = append(requests, nats.Msg{Subject: "$JS.API.STREAM.SNAPSHOT.S", Data: []byte(`{"deliver_subject":"a"}`),
+			Header: nats.Header{server.JSRequiredApiLevel: {level}}})
+	}
 	for _, request := range requests {
 		if got, want := answer(ours, request), answer(theirs, request); !reflect.DeepEqual(got, want) {
 			t.Errorf("%s %s %v: got %+v, want %+v", request.Subject, request.Data, request.Header, got, want)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -19,6 +20,8 @@ func (s *service) validate(call *seam.Call) (seam.Machine, server.JSApiStreamSna
 	request, err := decodeRequest(call.Body, s.strict)
 	var refusal *server.ApiError
 	switch {
+	case !supportsLevel(call.Header(server.JSRequiredApiLevel)):
+		refusal = server.NewJSRequiredApiLevelError()
 	case !call.Account.JetStreamEnabled():
 		refusal = server.NewJSNotEnabledForAccountError()
 	case isEmpty(call.Body):
@@ -31,6 +34,11 @@ func (s *service) validate(call *seam.Call) (seam.Machine, server.JSApiStreamSna
 		refusal = server.NewJSSnapshotDeliverSubjectInvalidError()
 	}
 	return stream, request, refusal
+}
+
+func supportsLevel(required string) bool {
+	level, err := strconv.Atoi(required)
+	return required == "" || err == nil && level <= server.JSApiLevel
 }
 
 func isEmpty(body []byte) bool {

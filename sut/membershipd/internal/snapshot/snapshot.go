@@ -185,7 +185,7 @@ func (j *job) respond(view seam.View) {
 		JSApiStreamSnapshotResponse: server.JSApiStreamSnapshotResponse{
 			ApiResponse: server.ApiResponse{Type: server.JSApiStreamSnapshotResponseType},
 			Config:      &view.Config, State: &view.State}})
-	_ = j.call.SendSnapshotResponse(body) // fails only if the server is stopping
+	j.call.Respond(body)
 	j.advise(server.JSAuditAdvisory, encode(server.JSAPIAudit{TypedEvent: newEvent(server.JSAPIAuditType),
 		Server: j.Server.Name(), Client: j.call.Sender(), Subject: j.call.Subject, Request: string(j.call.Body),
 		Response: string(body), Domain: j.domain}))
