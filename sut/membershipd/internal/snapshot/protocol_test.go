@@ -104,8 +104,8 @@ func TestArchiveAndAdvisoriesAreThoseOfTheServer(t *testing.T) {
 		return advisories
 	}
 	// describe returns all that a client sees of a snapshot, without the times.
-	describe := func(c *cluster, advisories *nats.Subscription, request server.JSApiStreamSnapshotRequest) (lines []string) {
-		d := c.request("S", request)
+	describe := func(c *cluster, advisories *nats.Subscription, r server.JSApiStreamSnapshotRequest) (lines []string) {
+		d := c.request("S", r)
 		messages, others := d.entries()
 		for _, e := range others {
 			var content struct {
