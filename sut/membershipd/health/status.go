@@ -124,4 +124,6 @@ type Store struct {
 	Rebuilt []string `json:"rebuilt"` // the former name of Repaired
 	Partial bool     `json:"partial"` // the audit ran out of time; only nodes of release 5da7d72 do that
 	Scrub   Scrub    `json:"scrub,omitzero"`
+	// Encrypted means that the node has a key for its store. Releases up to 0.8.0 do not report it.
+	Encrypted bool `json:"encrypted,omitempty"`
 }
