@@ -67,6 +67,10 @@ func (a *Server) roleList(ctx context.Context, _ caller, data []byte) (any, erro
 	if err := a.catchUp(ctx, access.Roles); err != nil {
 		return nil, err
 	}
+	if req.Deleted {
+		names, next := a.deletedPage(access.Roles, req)
+		return control.RoleListResponse{Roles: []control.Role{}, Deleted: names, Next: next}, nil
+	}
 	part, next := paginate(a.users.Index().RolesAfter(req.After), func(r access.StoredRole) string { return r.Name }, req)
 	resp := control.RoleListResponse{Roles: []control.Role{}, Next: next}
 	for _, r := range part {

@@ -103,6 +103,10 @@ func (a *Server) roomList(ctx context.Context, _ caller, data []byte) (any, erro
 	if err := a.catchUp(ctx, access.Rooms); err != nil {
 		return nil, err
 	}
+	if req.Deleted {
+		names, next := a.deletedPage(access.Rooms, req)
+		return control.RoomListResponse{Rooms: []control.Room{}, Deleted: names, Next: next}, nil
+	}
 	part, next := paginate(a.users.Index().RoomsAfter(req.After), func(r access.StoredRoom) string { return r.Name }, req)
 	resp := control.RoomListResponse{Rooms: []control.Room{}, Next: next}
 	for _, r := range part {
@@ -156,7 +160,7 @@ func (a *Server) roomGrant(ctx context.Context, who caller, data []byte) (any, e
 	if err := firstInvalid(access.CheckLevel(req.Level)); err != nil {
 		return nil, err
 	}
-	return a.setLevel(ctx, who, "rooms.grant", req.Room, req.User, req.Level)
+	return a.setLevel(ctx, who, "rooms.grant", req)
 }
 
 func (a *Server) roomRevoke(ctx context.Context, who caller, data []byte) (any, error) {
@@ -164,12 +168,13 @@ func (a *Server) roomRevoke(ctx context.Context, who caller, data []byte) (any, 
 	if err := decode(data, &req); err != nil {
 		return nil, err
 	}
-	return a.setLevel(ctx, who, "rooms.revoke", req.Room, req.User, "")
+	return a.setLevel(ctx, who, "rooms.revoke", control.RoomGrantRequest{Room: req.Room, User: req.User})
 }
 
 // setLevel sets a user's membership level in a room. An empty level revokes the membership. The what argument names
 // the operation in the audit trail.
-func (a *Server) setLevel(ctx context.Context, who caller, what, room, user, level string) (any, error) {
+func (a *Server) setLevel(ctx context.Context, who caller, what string, req control.RoomGrantRequest) (any, error) {
+	room, user, level := req.Room, req.User, req.Level
 	if err := firstInvalid(access.CheckName("room", room), access.CheckName("user", user)); err != nil {
 		return nil, err
 	}
@@ -185,7 +190,13 @@ func (a *Server) setLevel(ctx context.Context, who caller, what, room, user, lev
 			return plan{}, err
 		}
 		oldLevel := a.users.Index().Level(room, user)
-		if oldLevel == level {
+		unchanged := oldLevel == level
+		if req.OnlyFirst && !unchanged {
+			if unchanged, err = a.wasMember(ctx, member); err != nil {
+				return plan{}, err
+			}
+		}
+		if unchanged {
 			revisions, _ := a.users.Index().Revisions()
 			return plan{unchanged: true, revision: revisions[access.Members]}, nil
 		}

@@ -188,8 +188,7 @@ func (a *Server) userList(ctx context.Context, _ caller, data []byte) (any, erro
 		return nil, err
 	}
 	if req.Deleted {
-		names, next := paginate(a.users.Index().DeletedAfter(access.Users, req.After),
-			func(n string) string { return n }, req)
+		names, next := a.deletedPage(access.Users, req)
 		return control.UserListResponse{Users: []control.User{}, Deleted: names, Next: next}, nil
 	}
 	if err := a.bindingsRead(); err != nil {
@@ -219,7 +218,7 @@ func (a *Server) quarantinedUsers() (names []string) {
 
 // userShow lets every user see its own record.
 func (a *Server) userShow(ctx context.Context, who caller, data []byte) (any, error) {
-	var req control.UserRequest
+	var req control.UserShowRequest
 	if err := decode(data, &req); err != nil {
 		return nil, err
 	}
@@ -232,6 +231,9 @@ func (a *Server) userShow(ctx context.Context, who caller, data []byte) (any, er
 	}
 	if err := a.catchUp(ctx, access.Users, access.Rooms, access.Members); err != nil {
 		return nil, err
+	}
+	if req.Deleted {
+		return a.deletedUser(ctx, name)
 	}
 	if q, ok := a.users.Index().QuarantinedUser(name); ok {
 		return control.User{User: access.User{Name: name}, Revision: q.Revision, Quarantined: q.Why}, nil

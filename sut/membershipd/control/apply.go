@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"fmt"
+	"maps"
 )
 
 // This file applies an access file, which declares roles, users and rooms (the records), to a cluster. ApplyFile
@@ -30,6 +31,21 @@ func intersect[T any](out, records, names map[string]T) {
 	}
 }
 
+// without returns the records of f whose names do not appear in other.
+func (f File) without(other File) File {
+	return File{Roles: subtract(f.Roles, other.Roles), Users: subtract(f.Users, other.Users),
+		Rooms: subtract(f.Rooms, other.Rooms)}
+}
+
+// subtract returns the records whose keys are not in names.
+func subtract[T any](records, names map[string]T) map[string]T {
+	out := maps.Clone(records)
+	for name := range names {
+		delete(out, name)
+	}
+	return out
+}
+
 // applyRounds is how many times ApplyFile executes steps before it gives up. More than one round is needed only if
 // records change concurrently.
 const applyRounds = 3
@@ -41,6 +57,8 @@ type ApplyOptions struct {
 	// Among, if set, limits the changes to records that appear in the applied file or in Among. With Prune, only
 	// records in Among can then be deleted.
 	Among *File
+	// AddOnly leaves every role, user and room that exists as it is, and creates the others.
+	AddOnly bool
 }
 
 // ApplyFile changes the cluster's roles, users and rooms to match want, and calls done after each step. It checks all
@@ -51,6 +69,9 @@ func (c *Client) ApplyFile(ctx context.Context, want File, o ApplyOptions, done 
 		have, err := c.Export(ctx)
 		if err != nil {
 			return err
+		}
+		if o.AddOnly {
+			want = want.without(have)
 		}
 		inScope := have
 		if o.Among != nil {
@@ -72,7 +93,8 @@ func (c *Client) ApplyFile(ctx context.Context, want File, o ApplyOptions, done 
 		if round == applyRounds {
 			return fmt.Errorf("another client changes the same records: %s", steps[0].Text)
 		}
-		if err := c.apply(ctx, steps, done); err != nil {
+		// With AddOnly, another round could only add again what somebody has just deleted.
+		if err := c.apply(ctx, steps, done); err != nil || o.AddOnly {
 			return err
 		}
 	}

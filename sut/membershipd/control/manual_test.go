@@ -58,6 +58,7 @@ var types = map[string]func() any{
 	"UserImportResponse":   func() any { return new(control.UserImportResponse) },
 	"UserListResponse":     func() any { return new(control.UserListResponse) },
 	"UserRequest":          func() any { return new(control.UserRequest) },
+	"UserShowRequest":      func() any { return new(control.UserShowRequest) },
 	"UserRotateRequest":    func() any { return new(control.UserRotateRequest) },
 	"UserSetRoleRequest":   func() any { return new(control.UserSetRoleRequest) },
 	"UserSetExpiryRequest": func() any { return new(control.UserSetExpiryRequest) },

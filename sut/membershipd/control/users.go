@@ -101,6 +101,14 @@ type UserRequest struct {
 	Expect *uint64 `json:"expect,omitempty"`
 }
 
+// UserShowRequest asks for a user. Without a name it asks for the caller.
+type UserShowRequest struct {
+	Name   string  `json:"name"`
+	Expect *uint64 `json:"expect,omitempty"` // ignored
+	// Deleted asks for a deleted user, as it was just before the deletion.
+	Deleted bool `json:"deleted,omitempty"`
+}
+
 // UserRotateRequest gives a user another key. The old key stops working.
 type UserRotateRequest struct {
 	Name   string  `json:"name"`
@@ -142,7 +150,7 @@ type PageRequest struct {
 	After  string `json:"after,omitempty"`  // only names after this one
 	Prefix string `json:"prefix,omitempty"` // only names with this prefix
 	Limit  int    `json:"limit,omitempty"`  // 0 means MaxListPage
-	// Deleted lists deleted users instead. Only SubjectUsersList has them.
+	// Deleted lists the names of deleted users, roles or rooms instead.
 	Deleted bool `json:"deleted,omitempty"`
 }
 
@@ -183,6 +191,8 @@ type RoleRequest struct {
 type RoleListResponse struct {
 	Roles []Role `json:"roles"`
 	Next  string `json:"next,omitempty"`
+	// Deleted has names, if the request asks for them.
+	Deleted []string `json:"deleted,omitempty"`
 }
 
 // Room is a room with its present revision. Members maps users to levels. Only SubjectRoomsShow
@@ -231,6 +241,8 @@ type RoomGrantRequest struct {
 	Room  string `json:"room"`
 	User  string `json:"user"`
 	Level string `json:"level"`
+	// OnlyFirst changes nothing if the user has or ever had a level in the room, so it cannot undo a revocation.
+	OnlyFirst bool `json:"only_first,omitempty"`
 }
 
 // RoomRevokeRequest removes a user from a room.
@@ -243,4 +255,6 @@ type RoomRevokeRequest struct {
 type RoomListResponse struct {
 	Rooms []Room `json:"rooms"`
 	Next  string `json:"next,omitempty"`
+	// Deleted has names, if the request asks for them.
+	Deleted []string `json:"deleted,omitempty"`
 }
