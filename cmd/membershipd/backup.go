@@ -18,20 +18,29 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
+// backupOptions holds the flags of "backup".
+type backupOptions struct {
+	streams, keys []string
+	all, plain    bool
+	keep          int
+}
+
 func newBackup(getenv func(string) string) *cobra.Command {
 	var t target
-	var streams, keys []string
-	var all bool
-	var keep int
+	var o backupOptions
 	c := &cobra.Command{
 		Use: "backup FILE", Short: "Back up streams, users and permissions to a file", Args: exactly(1),
-		Long: `Back up the running cluster's streams, consumers and access data to a file. Access data is users,
-roles, rooms, members and settings. Clients can keep publishing: each stream is saved as it was when
-its copy began.
+		Long: `Back up all of the running cluster's streams, consumers and access data to a file. Access data is
+users, roles, rooms, members and settings. Clients can keep publishing: each stream is saved as it was
+when its copy began.
+
+With --stream, the backup is partial: it has only the named streams and the access data. A partial
+backup does not replace a backup that has other streams.
 
 The backup is read back before it is renamed into place, replacing any older file. It holds messages
 in plain text, unless you encrypt it with --recipient. "age-keygen -o backup.key" creates a key and
 prints its recipient. Keep the key on another host, because the backup cannot be restored without it.
+If the cluster's store is encrypted, you must give --recipient or --plain.
 
 If a stream or consumer cannot be copied for 30 seconds, the backup continues without it. The file then
 lists what is missing, and the exit code is 1. An incomplete backup does not replace an older file, but
@@ -39,38 +48,31 @@ is written next to it as NAME.incomplete.tar, and the metrics do not count it. I
 backup stops at once and leaves no file.
 
 With --keep, FILE is a directory. The new backup is named after the current time, and the oldest
-backups are deleted. The newest complete backup is never deleted. The deploy kit's
+backups are deleted; full and partial backups are counted separately. The directory may share its disk
+with a node's store, so old backups are deleted early when the disk is nearly full, and the backup fails
+rather than use the node's reserve. The newest complete backup is never deleted. The deploy kit's
 membershipd-backup.timer runs such a backup every night.`,
-		Example: "  membershipd backup monday.tar --all-streams --nkey-file admin.nk\n" +
+		Example: "  membershipd backup monday.tar --nkey-file admin.nk\n" +
 			"  membershipd backup orders.tar --stream ORDERS --stream INVOICES --nkey-file admin.nk\n" +
-			"  membershipd backup monday.tar.age --all-streams --recipient age1... --nkey-file admin.nk\n" +
-			"  membershipd backup /srv/backups --all-streams --keep 7 --nkey-file admin.nk\n" +
+			"  membershipd backup monday.tar.age --recipient age1... --nkey-file admin.nk\n" +
+			"  membershipd backup /srv/backups --keep 7 --nkey-file admin.nk\n" +
 			"  membershipd backup verify monday.tar",
 		RunE: func(c *cobra.Command, args []string) error {
-			recipients, err := parseRecipients(keys)
+			request, err := o.request(c)
 			if err != nil {
 				return err
 			}
-			if all && len(streams) > 0 {
-				return fmt.Errorf("--all-streams and --stream exclude each other")
-			}
-			slices.Sort(streams)
-			request := backup.Request{Streams: slices.Compact(streams), AllStreams: all, Recipients: recipients}
 			var incomplete error // apart from other errors, because the result on standard output has it
 			err = t.callFor(c, getenv, math.MaxInt64, func(ctx context.Context, client *control.Client) error {
-				path := args[0]
-				if keep > 0 {
-					path = backup.NewPath(path, time.Now(), len(recipients) > 0)
-				}
-				f, err := backup.Save(withProgress(ctx, c), client, path, request, nil)
+				f, err := o.save(ctx, c, client, args[0], request)
 				if err != nil {
 					return fmt.Errorf("no backup was written: %w", err)
 				}
-				if incomplete = f.Incomplete(); all && incomplete == nil {
+				if incomplete = f.Incomplete(); !f.Partial && incomplete == nil {
 					err = record(ctx, client, f.Created)
 				}
-				if keep > 0 {
-					err = errors.Join(err, backup.Prune(args[0], keep))
+				if o.keep > 0 {
+					err = errors.Join(err, backup.Prune(args[0], o.keep))
 				}
 				return errors.Join(t.printBackup(c, f), err)
 			})
@@ -81,13 +83,61 @@ membershipd-backup.timer runs such a backup every night.`,
 		},
 	}
 	t.flags(c)
-	c.Flags().StringSliceVar(&streams, "stream", nil, "`name` of a stream to include; can be repeated")
-	c.Flags().BoolVar(&all, "all-streams", false, "include all streams")
-	c.Flags().StringSliceVar(&keys, "recipient", nil,
+	c.Flags().StringSliceVar(&o.streams, "stream", nil, "save only the stream with this `name`; can be repeated")
+	c.Flags().BoolVar(&o.all, "all-streams", false, "save all streams, which is the default without --stream")
+	c.Flags().StringSliceVar(&o.keys, "recipient", nil,
 		"encrypt the backup to this age public `key` (age1...); can be repeated")
-	c.Flags().IntVar(&keep, "keep", 0, "write into the directory FILE, and keep this `number` of backups there")
+	c.Flags().BoolVar(&o.plain, "plain", false, "write plain text even if the cluster's store is encrypted")
+	c.Flags().IntVar(&o.keep, "keep", 0, "write into the directory FILE, and keep this `number` of backups there")
 	c.AddCommand(newBackupVerify(&t))
 	return c
+}
+
+// request checks the flags, and returns what to save.
+func (o backupOptions) request(c *cobra.Command) (backup.Request, error) {
+	if err := errors.Join(checkNotEmpty(c, "stream", o.streams), checkNotEmpty(c, "recipient", o.keys)); err != nil {
+		return backup.Request{}, err
+	}
+	switch {
+	case o.all && len(o.streams) > 0:
+		return backup.Request{}, errors.New("--all-streams and --stream exclude each other")
+	case o.plain && len(o.keys) > 0:
+		return backup.Request{}, errors.New("--plain and --recipient exclude each other")
+	}
+	recipients, err := parseRecipients(o.keys)
+	streams := slices.Compact(slices.Sorted(slices.Values(o.streams)))
+	return backup.Request{Streams: streams, AllStreams: len(streams) == 0, Recipients: recipients}, err
+}
+
+// checkNotEmpty refuses an empty value for a list flag. Such a value usually comes from a shell variable that is not
+// set, and must not pass for the absence of the flag.
+func checkNotEmpty(c *cobra.Command, flag string, values []string) error {
+	if c.Flags().Changed(flag) && (len(values) == 0 || slices.Contains(values, "")) {
+		return fmt.Errorf("--%s is empty: give it a value, or leave it out", flag)
+	}
+	return nil
+}
+
+// save writes the backup to path, which is a directory with --keep.
+func (o backupOptions) save(ctx context.Context, c *cobra.Command, client *control.Client, path string,
+	request backup.Request) (*backup.File, error) {
+	if len(request.Recipients) == 0 && !o.plain {
+		encrypted, err := backup.StoreEncrypted(ctx, client)
+		if err != nil {
+			return nil, err
+		}
+		if encrypted {
+			return nil, errors.New("the cluster's store is encrypted, and the backup would hold its messages in plain " +
+				"text; encrypt the backup with --recipient (BACKUP_RECIPIENT in the deploy kit), or give --plain")
+		}
+	}
+	ctx = withProgress(ctx, c)
+	if o.keep <= 0 {
+		return backup.Save(ctx, client, path, request, nil)
+	}
+	return backup.SaveRotated(ctx, client, path, request, func(name string) {
+		c.PrintErrf("warning: deleted the old backup %s early, because the disk is nearly full\n", name)
+	})
 }
 
 // record tells the nodes of a backup of all streams. Their metrics show when the last one was made.
@@ -170,6 +220,12 @@ func (t *target) printBackup(c *cobra.Command, f *backup.File) error {
 			english.Plural(len(f.Settings), "setting", "")))
 	}
 	verdict := "complete and readable"
+	switch {
+	case f.Partial:
+		verdict = "PARTIAL (only the streams named with --stream) and readable"
+	case len(f.Streams) == 0: // earlier releases saved no streams by default, and did not record that
+		verdict = "readable, with no streams"
+	}
 	for _, m := range f.Missing {
 		lines, verdict = append(lines, "NOT SAVED: "+m.String()), "INCOMPLETE; the rest is readable"
 	}

@@ -43,9 +43,12 @@ func (t *target) restore(ctx context.Context, c *cobra.Command, client *control.
 		}
 		return err
 	}
-	if t.json {
+	switch {
+	case t.json:
 		err = t.print(c, result, "")
-	} else {
+	case len(result.Changes) == 0 && len(result.Warnings)+len(deleted) > 0: // the cluster may differ from the file
+		err = t.print(c, result, "nothing was restored")
+	default:
 		err = t.printChanges(c, choice.DryRun, func(done func(string)) error {
 			for _, change := range result.Changes {
 				done(change)
@@ -91,11 +94,16 @@ accepts it. --dry-run test-restores the backup, and lists what it cannot check.
 With an incomplete backup, the command restores what the file has and lists what is missing. Streams
 and consumers that are missing from the file are left unchanged.
 
-Roles and rooms are set to match the file. Existing users are left unchanged. Deleted users stay
-deleted, unless --deleted-users is given.`,
+A restore never undoes a revocation. It adds the users, roles, rooms and settings that the cluster
+never had, and lists the other differences. What exists stays as it is, and what was deleted stays
+deleted. --deleted-users brings deleted users back, with the key, role and rooms that they had when
+they were deleted. A user who changed between the backup and the deletion comes back disabled.`,
 		Example: "  membershipd restore monday.tar --dry-run --nkey-file admin.nk   # only prints the difference\n" +
 			"  membershipd restore monday.tar --stream ORDERS --replace ORDERS --nkey-file admin.nk",
 		RunE: func(c *cobra.Command, args []string) error {
+			if err := checkNotEmpty(c, "stream", choice.Streams); err != nil {
+				return err
+			}
 			f, err := openBackup(withProgress(c.Context(), c), args[0], identity)
 			if err != nil {
 				return failed(err)
@@ -115,7 +123,7 @@ deleted, unless --deleted-users is given.`,
 	}
 	t.flags(c)
 	c.Flags().StringSliceVar(&choice.Streams, "stream", nil, "restore this `stream`; can be repeated")
-	c.Flags().BoolVar(&choice.Access, "access", false, "restore users, roles, rooms, members and settings")
+	c.Flags().BoolVar(&choice.Access, "access", false, "add missing users, roles, rooms, members and settings")
 	c.Flags().StringSliceVar(&choice.Replace, "replace", nil, "delete this `stream` first, if it exists; can be "+
 		"repeated")
 	c.Flags().BoolVar(&choice.DeletedUsers, "deleted-users", false,

@@ -73,6 +73,7 @@ func (p *reporter) status() health.Status {
 		*list = emptyNotNil(*list)
 	}
 	out.Store.Rebuilt = out.Store.Repaired
+	out.Store.Encrypted = p.cfg.Encryption.Key != ""
 	out.TLS = p.tls.Status(time.Now())
 	out.Posture.TLS = out.TLS.Clients.Enabled && out.TLS.Routes.Enabled && !p.cfg.plainWebsocket()
 	if l, ok := out.TLS.Expired(time.Now()); ok {

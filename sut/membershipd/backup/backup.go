@@ -45,6 +45,7 @@ type manifest struct {
 	SHA256   map[string]string `json:"sha256"`             // by name of the part
 	Messages map[string]uint64 `json:"messages,omitempty"` // by stream; older releases did not count
 	Missing  []Missing         `json:"missing,omitempty"`
+	Partial  bool              `json:"partial,omitempty"` // see [File.Partial]; older releases did not record it
 }
 
 // Request says what to save. Users, roles, rooms, members and settings are always saved.
@@ -71,9 +72,16 @@ func Create(ctx context.Context, c *control.Client, path string, streams []strin
 //
 // A complete backup replaces an older file at that path. An incomplete one does not: it gets
 // ".incomplete" into its name, as it always does at a path from [NewPath]. See [File.Path].
+// A backup of named streams refuses to replace a backup that may have other streams.
 func Save(ctx context.Context, c *control.Client, path string, r Request, progress Progress) (*File, error) {
 	r.Wait = cmp.Or(r.Wait, electionTime)
 	recipients := r.Recipients
+	if !r.AllStreams {
+		if err := checkReplaceable(path, r.Streams); err != nil && !r.whole {
+			return nil, err
+		}
+		recipients = withSelectionStanza(recipients, r.Streams)
+	}
 	tmp, err := createTemp(path)
 	if err != nil {
 		return nil, err
@@ -85,7 +93,7 @@ func Save(ctx context.Context, c *control.Client, path string, r Request, progre
 		}
 	}
 	w := &writer{f: tmp, manifest: manifest{Format: manifestFormat, Created: time.Now().UTC().Truncate(time.Second),
-		SHA256: map[string]string{}, Messages: map[string]uint64{}}}
+		SHA256: map[string]string{}, Messages: map[string]uint64{}, Partial: !r.AllStreams}}
 	saved := checked{streams: map[string]Stream{}, digests: map[string]string{}}
 	err = saving{w, c, newClusterClient(c), r, progress, saved}.run(ctx)
 	if missing := w.manifest.Missing; err == nil && len(missing) > 0 {
@@ -127,6 +135,8 @@ type File struct {
 	Streams  []Stream          `json:"streams"`
 	Missing  []Missing         `json:"missing,omitempty"` // what could not be saved
 	Path     string            `json:"path"`
+	// Partial means that only some streams were asked for. What was asked for but could not be saved is in Missing.
+	Partial bool `json:"partial,omitempty"`
 
 	f       *os.File
 	content *io.SectionReader // of f, decrypted
@@ -258,7 +268,7 @@ func (b *File) read(ctx context.Context, known checked) error {
 	case (m.Format == incompleteFormat) != (len(m.Missing) > 0):
 		return errors.New("its manifest is damaged")
 	}
-	b.Created, b.Missing = m.Created, m.Missing
+	b.Created, b.Missing, b.Partial = m.Created, m.Missing, m.Partial
 	delete(found, manifestPart)
 	for _, name := range slices.Sorted(maps.Keys(m.SHA256)) {
 		if found[name] != m.SHA256[name] {

@@ -44,6 +44,23 @@ func recipientOf(id age.Identity) []age.Recipient {
 	return nil
 }
 
+// hasAgeHeader reports whether the file is encrypted. A file that cannot be read is not.
+func hasAgeHeader(f io.ReaderAt) bool {
+	start := make([]byte, len(ageHeader))
+	_, err := f.ReadAt(start, 0)
+	return err == nil && string(start) == ageHeader
+}
+
+// isEncrypted is like hasAgeHeader, for the file at path.
+func isEncrypted(path string) bool {
+	f, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close() //nolint:errcheck // only read
+	return hasAgeHeader(f)
+}
+
 // decrypt returns the content of a file, which may be encrypted or not.
 func decrypt(f *os.File, identities []age.Identity) (*io.SectionReader, error) {
 	info, err := f.Stat()
@@ -51,9 +68,8 @@ func decrypt(f *os.File, identities []age.Identity) (*io.SectionReader, error) {
 		return nil, err
 	}
 	plain := io.NewSectionReader(f, 0, info.Size())
-	start := make([]byte, len(ageHeader))
-	if _, err := f.ReadAt(start, 0); err != nil || string(start) != ageHeader {
-		return plain, nil //nolint:nilerr // a file that is too short is refused as a backup
+	if !hasAgeHeader(f) {
+		return plain, nil
 	}
 	if len(identities) == 0 {
 		return nil, errors.New("it is encrypted: pass --identity-file")

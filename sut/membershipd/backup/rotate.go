@@ -7,6 +7,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 )
@@ -17,15 +18,23 @@ const (
 	namePattern = "unibus-????????T??????Z.tar*"
 	// incompleteMark precedes ".tar" in the name of a backup that lacks something.
 	incompleteMark = ".incomplete"
+	// partialMark precedes ".tar" in the name of a backup of named streams.
+	partialMark = ".partial"
 )
 
-// NewPath returns where to write a backup that begins now.
+// NewPath returns where to write a backup of all streams that begins now.
 func NewPath(dir string, now time.Time, encrypted bool) string {
 	name := now.UTC().Format(nameForm)
 	if encrypted {
 		name += ".age"
 	}
 	return filepath.Join(dir, name)
+}
+
+// NewPartialPath is like [NewPath], for a backup of named streams.
+func NewPartialPath(dir string, now time.Time, encrypted bool) string {
+	name := NewPath("", now, encrypted)
+	return filepath.Join(dir, strings.Replace(name, ".tar", partialMark+".tar", 1))
 }
 
 // ReplacedPath returns where a restore of that backup saves the streams that it replaces. It skips names
@@ -52,36 +61,63 @@ func incompletePath(wanted string) string {
 	return wanted + incompleteMark
 }
 
-// rotated reports whether the name is that of a backup from [NewPath], complete or not.
+// rotated reports whether the name is that of a backup from [NewPath] or [NewPartialPath], complete or not.
 func rotated(name string) bool {
-	ok, _ := path.Match(namePattern, strings.Replace(name, incompleteMark, "", 1)) // the pattern is valid
+	name = strings.Replace(strings.Replace(name, incompleteMark, "", 1), partialMark, "", 1)
+	ok, _ := path.Match(namePattern, name) // the pattern is valid
 	return ok
 }
 
-// Prune deletes all but the newest backups in the directory. The newest complete one always stays,
-// if need be as one more. Prune also deletes what older ones left that were killed. Other files stay.
-func Prune(dir string, keep int) error {
+// A series lists the names of a directory's full backups, or of its partial backups, oldest first.
+type series struct {
+	backups        []string
+	newestComplete string   // never deleted; "" if there is none
+	temporary      []string // of backups that are being written or were killed
+}
+
+// readSeries returns the full and the partial backups in dir. They are rotated separately, because a partial backup
+// cannot take the place of a full one.
+func readSeries(dir string) ([]series, error) {
 	files, err := os.ReadDir(dir) // sorted by name, and so by age
-	if err != nil {
-		return fmt.Errorf("delete old backups: %w", err)
-	}
-	var backups []string
-	var complete string
+	var full, partial series
 	for _, f := range files {
-		if rotated(f.Name()) {
-			if backups = append(backups, f.Name()); !strings.Contains(f.Name(), incompleteMark) {
-				complete = f.Name()
+		name, temporary := strings.CutPrefix(f.Name(), ".")
+		s := &full
+		if strings.Contains(name, partialMark) {
+			s = &partial
+		}
+		switch {
+		case !rotated(name):
+		case temporary:
+			s.temporary = append(s.temporary, f.Name())
+		default:
+			s.backups = append(s.backups, name)
+			if !strings.Contains(name, incompleteMark) {
+				s.newestComplete = name
 			}
 		}
 	}
-	if len(backups) < keep {
-		return nil
-	}
-	oldest := backups[len(backups)-keep]
-	for _, f := range files {
-		name := strings.TrimPrefix(f.Name(), ".") // files that are being written begin with a dot
-		if rotated(name) && name < oldest && f.Name() != complete {
-			err = errors.Join(err, os.Remove(filepath.Join(dir, f.Name())))
+	return []series{full, partial}, err
+}
+
+// olderThan returns the files of the series that are older than the given name and may be deleted.
+func (s series) olderThan(name string) []string {
+	return slices.DeleteFunc(slices.Concat(s.temporary, s.backups), func(file string) bool {
+		return strings.TrimPrefix(file, ".") >= name || file == s.newestComplete
+	})
+}
+
+// Prune deletes all but the newest backups in the directory. It counts full and partial backups separately. The newest
+// complete backup of each kind always stays, if need be as one more. Prune also deletes the temporary files of older
+// backups that were killed. Other files stay.
+func Prune(dir string, keep int) error {
+	all, err := readSeries(dir)
+	for _, s := range all {
+		if len(s.backups) < keep {
+			continue
+		}
+		for _, name := range s.olderThan(s.backups[len(s.backups)-keep]) {
+			err = errors.Join(err, os.Remove(filepath.Join(dir, name)))
 		}
 	}
 	if err != nil {
