@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -127,12 +128,26 @@ messages that the first site has not sent yet.`,
 	}
 }
 
+// promoteResult is the --json output of "mirror promote".
+type promoteResult struct {
+	*jetstream.StreamInfo
+	DroppedSources []string `json:"dropped_sources,omitempty"`
+}
+
 func newMirrorPromote(t *target, getenv func(string) string) *cobra.Command {
-	return &cobra.Command{
+	var force bool
+	c := &cobra.Command{
 		Use: "promote STREAM", Short: "Promote a mirror to a writable stream after the first site is lost",
 		Args: exactly(1),
 		Long: `Promote a mirror to a writable stream after the first site is lost. Clients can then publish to it.
-It does not follow the first site any more, not even if that comes back.`,
+It does not follow the first site any more, not even if that comes back.
+
+The command refuses if the mirror still hears from the first site, because both sites would then accept
+messages. Finding that out takes up to five seconds. It also refuses if the mirror knows that it lacks
+messages. --force skips both checks.
+
+The promoted stream has no sources, because they name streams of the first site. It still has the
+messages that were deleted or purged at the first site after the mirror had received them.`,
 		Example: "  membershipd mirror promote ORDERS --nkey-file east/admin.nk --server tls://e1.example.com:4222",
 		RunE: func(c *cobra.Command, args []string) error {
 			return t.callFor(c, getenv, listTimeout, func(ctx context.Context, client *control.Client) error {
@@ -140,15 +155,43 @@ It does not follow the first site any more, not even if that comes back.`,
 				if err != nil {
 					return err
 				}
-				i, err := mirror.Promote(ctx, js, args[0])
+				result, err := promote(ctx, js, args[0], force)
 				if err != nil {
 					return err
 				}
-				last := i.State.LastTime.UTC().Format("2006-01-02T15:04:05.000Z")
-				return t.print(c, i,
+				if len(result.DroppedSources) > 0 {
+					c.PrintErrf("warning: %s no longer has the sources %s; add them with \"nats stream edit\"\n", args[0],
+						strings.Join(result.DroppedSources, ", "))
+				}
+				last := result.State.LastTime.UTC().Format("2006-01-02T15:04:05.000Z")
+				return t.print(c, result,
 					fmt.Sprintf("%s now accepts messages on %s. Its last message is sequence %d, from %s.", args[0],
-						strings.Join(i.Config.Subjects, ", "), i.State.LastSeq, last))
+						strings.Join(result.Config.Subjects, ", "), result.State.LastSeq, last))
 			})
 		},
 	}
+	c.Flags().BoolVar(&force, "force", false, "promote even if the first site is connected or the mirror is behind")
+	return c
+}
+
+func promote(ctx context.Context, js jetstream.JetStream, stream string, force bool) (promoteResult, error) {
+	if !force {
+		err := mirror.CheckOriginLost(ctx, js, stream)
+		switch {
+		case errors.Is(err, mirror.ErrConnected):
+			return promoteResult{}, fmt.Errorf("%w, so both sites would accept messages; stop the first site, or stop "+
+				"its publishers, wait until \"mirror list\" shows 0 there, and use --force", err)
+		case errors.Is(err, mirror.ErrBehind):
+			return promoteResult{}, fmt.Errorf("%w; let it catch up if the first site can come back, or give up those "+
+				"messages with --force", err)
+		case err != nil:
+			return promoteResult{}, err
+		}
+	}
+	sources, err := mirror.OriginSources(ctx, js, stream)
+	if err != nil {
+		return promoteResult{}, err
+	}
+	info, err := mirror.Promote(ctx, js, stream)
+	return promoteResult{info, sources}, err
 }

@@ -24,6 +24,8 @@ import (
 const (
 	site = "second" // the name of its user at the first site
 
+	mirrorBehind = "the mirror is behind" // in a refusal of "mirror promote"
+
 	minOps      = 400              // before the first site is lost
 	opsAfter    = 60               // at the second one
 	commandTime = 30 * time.Second // of one command of an administrator
@@ -178,8 +180,15 @@ func lastOf(ctx context.Context, c *workload.Client) (uint64, error) {
 	return s.CachedInfo().State.LastSeq, nil
 }
 
+// promote fails over as the manual says. The site is killed under load, so the mirror may know of messages that it will
+// never get. Only that refusal is overridden, and the claim "lost-with-the-site" limits how many they are.
 func promote(ctx context.Context, r *engine.Run) error {
 	return at(ctx, r, func(login []string) error {
-		return run(ctx, r, append([]string{"mirror", "promote", traffic.OrdersStream}, login...)...)
+		args := append([]string{"mirror", "promote", traffic.OrdersStream}, login...)
+		err := run(ctx, r, args...)
+		if err != nil && strings.Contains(err.Error(), mirrorBehind) {
+			err = run(ctx, r, append(args, "--force")...)
+		}
+		return err
 	})
 }

@@ -22,8 +22,11 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/access"
 )
 
-// original is the key of a mirror's metadata with the configuration of the stream at the first site.
-const original = "unibus.original"
+// Keys of a mirror's metadata.
+const (
+	original        = "unibus.original" // the configuration of the stream at the first site, as JSON
+	originalSources = "unibus.sources"  // the names of that stream's sources, separated by spaces
+)
 
 const (
 	// heartbeat is the only one that nats-server accepts for mirrors.
@@ -82,6 +85,10 @@ func configuration(of jetstream.StreamConfig) (c jetstream.StreamConfig, err err
 	case of.AllowMsgCounter:
 		return c, fmt.Errorf("%w: %s has counters, which nats-server does not mirror", ErrUnsupported, of.Name)
 	}
+	metadata := map[string]string{}
+	for _, source := range of.Sources {
+		metadata[originalSources] = strings.TrimSpace(metadata[originalSources] + " " + source.Name)
+	}
 	of.Placement, of.Sources = nil, nil // they name servers and streams of the first site
 	of.FirstSeq = 0                     // the mirror has messages
 	of.Metadata = maps.Clone(of.Metadata)
@@ -90,36 +97,58 @@ func configuration(of jetstream.StreamConfig) (c jetstream.StreamConfig, err err
 	if err != nil {
 		return c, err
 	}
+	metadata[original] = string(b)
 	return jetstream.StreamConfig{
 		Name: of.Name, Description: of.Description, Storage: of.Storage, Replicas: of.Replicas, Compression: of.Compression,
 		MaxMsgs: of.MaxMsgs, MaxBytes: of.MaxBytes, MaxAge: of.MaxAge, MaxMsgsPerSubject: of.MaxMsgsPerSubject,
 		MaxMsgSize: of.MaxMsgSize, MaxConsumers: of.MaxConsumers, AllowDirect: of.AllowDirect, AllowMsgTTL: of.AllowMsgTTL,
 		PersistMode: of.PersistMode,
-		Metadata:    map[string]string{original: string(b)},
+		Metadata:    metadata,
 	}, nil
 }
 
 // Promote makes a mirror an ordinary stream, with the configuration that the stream at the first
-// site had. Clients can then publish to it.
+// site had. Clients can then publish to it. Promote does not check that the first
+// site is lost; see [CheckOriginLost].
 func Promote(ctx context.Context, js jetstream.JetStream, stream string) (*jetstream.StreamInfo, error) {
-	s, err := js.Stream(ctx, stream)
+	info, err := lookUp(ctx, js, stream)
 	if err != nil {
-		return nil, fmt.Errorf("look up the stream %s: %w", stream, err)
+		return nil, err
 	}
-	now := s.CachedInfo().Config
-	if now.Mirror == nil {
-		return nil, fmt.Errorf("%w: %s", ErrNoMirror, stream)
-	}
+	now := info.Config
 	var c jetstream.StreamConfig
 	if err := json.Unmarshal([]byte(now.Metadata[original]), &c); err != nil {
 		return nil, fmt.Errorf("%s was not made by this command: remove its mirror setting with \"nats stream edit\": %w",
 			stream, err)
 	}
 	c.Replicas = now.Replicas
-	if s, err = js.UpdateStream(ctx, c); err != nil {
+	s, err := js.UpdateStream(ctx, c)
+	if err != nil {
 		return nil, fmt.Errorf("promote %s: %w", stream, err)
 	}
 	return s.CachedInfo(), nil
+}
+
+// lookUp returns the state of a stream that must be a mirror.
+func lookUp(ctx context.Context, js jetstream.JetStream, stream string) (*jetstream.StreamInfo, error) {
+	s, err := js.Stream(ctx, stream)
+	if err != nil {
+		return nil, fmt.Errorf("look up the stream %s: %w", stream, err)
+	}
+	if s.CachedInfo().Config.Mirror == nil {
+		return nil, fmt.Errorf("%w: %s", ErrNoMirror, stream)
+	}
+	return s.CachedInfo(), nil
+}
+
+// OriginSources returns the names of the sources that the mirrored stream had when the mirror was added. [Promote]
+// drops them.
+func OriginSources(ctx context.Context, js jetstream.JetStream, stream string) ([]string, error) {
+	info, err := lookUp(ctx, js, stream)
+	if err != nil {
+		return nil, err
+	}
+	return strings.Fields(info.Config.Metadata[originalSources]), nil
 }
 
 // Mirror is one end of a mirror.
@@ -141,7 +170,7 @@ func List(ctx context.Context, js jetstream.JetStream) ([]Mirror, error) {
 	for i := range streams.Info() {
 		name := i.Config.Name
 		if m := i.Mirror; m != nil && i.Config.Metadata[original] != "" {
-			all = append(all, Mirror{Stream: name, Behind: m.Lag, Connected: m.Active >= 0 && m.Active < silence,
+			all = append(all, Mirror{Stream: name, Behind: m.Lag, Connected: heardWithin(m, silence),
 				LastTime: i.State.LastTime.UTC().Format(time.RFC3339)})
 			continue
 		}
