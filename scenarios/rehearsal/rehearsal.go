@@ -35,6 +35,10 @@ const (
 	checked  = "check: "  // what was found on the hosts
 )
 
+// safeDefaultsRevision is the revision of the scenario from which "mirror promote" refuses a connected mirror, two
+// nodes make nightly backups, and a restore of the nodes' files keeps the current users.
+const safeDefaultsRevision = 2
+
 // hosts is a cluster of hosts on which nothing is installed. Package docker/hosts implements it.
 type hosts interface {
 	cluster.Cluster
@@ -50,7 +54,7 @@ type hosts interface {
 func Scenario() engine.Scenario {
 	return engine.Scenario{
 		Name: "deploy-rehearsal", Family: "deploy-rehearsal", Only: cluster.Membershipd, Hosts: true, Nightly: true,
-		Replicas: 1, SecondSite: true, Seconds: 900, Revision: diskRevision,
+		Replicas: 1, SecondSite: true, Seconds: 900, Revision: safeDefaultsRevision,
 		Doc: "the deploy kit's commands work on hosts with systemd: installation, first start, users, scaling, " +
 			"upgrade, certificates, a failed host, a failed disk, single sign-on, secret rotation, adding and removing a " +
 			"node, a second site, backup and restore, and loss of quorum",
@@ -61,8 +65,8 @@ func Scenario() engine.Scenario {
 				w.beforeMigration(), w.upgrade(), w.checkMigrated(), w.certificates(),
 				w.prepareSites(second), w.deadHost(), w.diskRepairs(p), w.signOn(), w.newSecrets(), w.fourthNode(),
 				w.mirror(p.Nodes(), second),
-				[]engine.Step{engine.StopLoad(), engine.Converge("without clients")}, w.siteLost(p.Nodes(), second),
-				w.restoreStream(), w.backup(), w.quorumGone())
+				[]engine.Step{engine.StopLoad(), engine.Converge("without clients")}, w.siteLost(p, second),
+				w.restoreStream(), w.backup(p), w.quorumGone())
 		},
 		Claims: claims,
 	}
@@ -86,6 +90,11 @@ func claims(r *engine.Run) []reports.Claim {
 	commands := func(id, text, prefix string, exit check.Bound) reports.Claim {
 		return engine.Claim(id, text, check.Measured{Names: []string{prefix}, Min: countSteps(r, prefix),
 			Bounds: []check.Bound{exit}})
+	}
+	restored := "After a restore the cluster has the messages and users of the backup, and nothing newer."
+	if r.Plan.Revision >= safeDefaultsRevision {
+		restored = "After a restore the cluster has the messages of the backup, and a user who was deleted since stays " +
+			"deleted. With --old-access it also has the users of the backup, and nothing newer."
 	}
 	cs := []reports.Claim{
 		commands("runbook-works", "Every command of the runbook succeeds.", succeeds, check.Exactly("exit", 0)),
@@ -123,8 +132,7 @@ func claims(r *engine.Run) []reports.Claim {
 			"first site's users can log in.", "second site", 1),
 		asWanted("backup-refused", "A backup that cannot reach a host does not stop any node.",
 			"start after the refused backup", 3),
-		asWanted("restored", "After a restore the cluster has the messages and users of the backup, and nothing newer.",
-			"restored", 6),
+		asWanted("restored", restored, "restored", 6),
 		gap("upgrade-write-gap", "during the rolling upgrade", "upgrade", "upgraded", upgradeGap),
 		gap("certs-write-gap", "while certificates and CAs are replaced", "certs", "certs-end", certsGap),
 		gap("secrets-write-gap", "while passwords and keys are replaced", "secrets", "secrets-end", upgradeGap),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -77,7 +78,7 @@ func (w *workstation) mirror(firstSite []cluster.NodeID, second *workstation) []
 				first = append(first, w.hosts.Address(id)+":"+leafnodePort)
 			}
 			second.settings = map[string]string{"FIRST_SITE=\n": "FIRST_SITE=" + strings.Join(first, ",") + "\n",
-				"BACKUP_NODE=n1": "BACKUP_NODE="}
+				"BACKUP_NODE=n1,n2": "BACKUP_NODE="}
 			if err := second.writeNodes(3); err != nil {
 				return 0, err
 			}
@@ -102,8 +103,8 @@ func (w *workstation) mirror(firstSite []cluster.NodeID, second *workstation) []
 }
 
 // siteLost lets the second site take over, while no client uses the first one.
-func (w *workstation) siteLost(firstSite []cluster.NodeID, second *workstation) []engine.Step {
-	return []engine.Step{
+func (w *workstation) siteLost(p *engine.Plan, second *workstation) []engine.Step {
+	catchUp := []engine.Step{
 		w.run("mirror list until nothing is missing", func(ctx context.Context) (exit int, err error) {
 			err = w.r.Until(ctx, mirrorLimit, "mirror that has caught up", func(ctx context.Context) bool {
 				exit, err = w.admin(ctx, "n1", "mirror", "list")
@@ -121,9 +122,8 @@ func (w *workstation) siteLost(firstSite []cluster.NodeID, second *workstation) 
 		}),
 		engine.Do("count the messages of the first site", w.countMessages),
 		at("second", engine.SecondSite()),
-		w.run("mirror promote", func(ctx context.Context) (int, error) {
-			return second.admin(ctx, "n4", "mirror", "promote", traffic.OrdersStream)
-		}),
+	}
+	return slices.Concat(catchUp, w.promote(p, second), []engine.Step{
 		w.run("apply of access at the second site", func(ctx context.Context) (int, error) {
 			return second.admin(ctx, "n4", "apply", "-f", w.path("access.yaml"))
 		}),
@@ -131,6 +131,21 @@ func (w *workstation) siteLost(firstSite []cluster.NodeID, second *workstation) 
 		w.run("stop of the second site", func(ctx context.Context) (int, error) {
 			return second.deploy(ctx, "stop", "--yes")
 		}),
-		at("first", firstSite),
+		at("first", p.Nodes()),
+	})
+}
+
+// promote promotes the mirror. The first site still runs, so that takes --force.
+func (w *workstation) promote(p *engine.Plan, second *workstation) []engine.Step {
+	command := func(more ...string) func(context.Context) (int, error) {
+		return func(ctx context.Context) (int, error) {
+			return second.admin(ctx, "n4", append([]string{"mirror", "promote", traffic.OrdersStream}, more...)...)
+		}
+	}
+	if p.Revision < safeDefaultsRevision {
+		return []engine.Step{w.run("mirror promote", command())}
+	}
+	return []engine.Step{
+		w.refuse("mirror promote while the first site runs", command()), w.run("mirror promote", command("--force")),
 	}
 }

@@ -319,18 +319,27 @@ func (w *workstation) deadHost() []engine.Step {
 
 // backup is chapter 12: all nodes are backed up and restored, then one. At the end the first build
 // returns.
-func (w *workstation) backup() []engine.Step {
+func (w *workstation) backup(p *engine.Plan) []engine.Step {
+	backupNodes := []cluster.NodeID{"n1"}
+	if p.Revision >= safeDefaultsRevision {
+		backupNodes = append(backupNodes, "n2")
+	}
 	return slices.Concat(
 		[]engine.Step{
 			w.run("nightly backup", func(ctx context.Context) (int, error) {
-				_, err := w.hosts.Run(ctx, "n1",
-					"systemctl start membershipd-backup.service && ls /var/lib/unibus/backups/unibus-*.tar")
-				return 0, err
+				for _, id := range backupNodes {
+					if _, err := w.hosts.Run(ctx, id,
+						"systemctl start membershipd-backup.service && ls /var/lib/unibus/backups/unibus-*.tar"); err != nil {
+						return 0, err
+					}
+				}
+				return 0, nil
 			}),
 			engine.Do("count the messages", w.countMessages),
 		},
 		w.failedBackups(),
-		w.backupAndRestore("all nodes", "late"), w.backupAndRestore("n3", "later", "--node", "n3"),
+		w.restoreKeepsDeletion(p),
+		w.backupAndRestore(p, "all nodes", "late"), w.backupAndRestore(p, "n3", "later", "--node", "n3"),
 		[]engine.Step{
 			w.run("downgrade to the first build", func(ctx context.Context) (int, error) {
 				return w.deploy(ctx, "upgrade", "--binary", w.first(), "--without-proof", withoutProof, "--yes")
@@ -387,15 +396,48 @@ func (w *workstation) failedBackups() []engine.Step {
 	}
 }
 
-// backupAndRestore adds a user after the backup. The restore must remove it, and keep everything
-// else.
-func (w *workstation) backupAndRestore(of, user string, nodes ...string) []engine.Step {
+// restoreKeepsDeletion deletes a user after a backup. The restore must not bring the user back.
+func (w *workstation) restoreKeepsDeletion(p *engine.Plan) []engine.Step {
+	if p.Revision < safeDefaultsRevision {
+		return nil
+	}
+	const user = "leaver"
+	return []engine.Step{
+		w.run("user add before a backup", func(ctx context.Context) (int, error) { return w.addMember(ctx, user) }),
+		w.run("backup with that user", func(ctx context.Context) (int, error) {
+			return w.backupScript(ctx, "backup", "--out", w.path("backup-"+user), "--yes")
+		}),
+		engine.ConvergeFromNow("after the backup with that user"),
+		w.run("user delete after the backup", func(ctx context.Context) (int, error) {
+			return w.admin(ctx, "n3", "user", "delete", user)
+		}),
+		w.run("restore after the deletion", func(ctx context.Context) (int, error) {
+			return w.backupScript(ctx, "restore", "--from", w.path("backup-"+user), "--yes")
+		}),
+		engine.ConvergeFromNow("after the restore that keeps the deletion"), w.restoredWithout(user),
+	}
+}
+
+func (w *workstation) addMember(ctx context.Context, user string) (int, error) {
+	public, err := w.newKey(ctx, w.path(user+".nk"))
+	if err != nil {
+		return 0, err
+	}
+	return w.admin(ctx, "n3", "user", "add", user, "--role", "member", "--nkey", public)
+}
+
+// backupAndRestore adds a user after the backup. A restore with --old-access must remove it, and keep
+// everything else.
+func (w *workstation) backupAndRestore(p *engine.Plan, of, user string, nodes ...string) []engine.Step {
 	backup := func(more ...string) func(context.Context) (int, error) {
 		return func(ctx context.Context) (int, error) {
 			return w.backupScript(ctx, "backup", slices.Concat([]string{"--out", w.path("backup-" + user)}, nodes, more)...)
 		}
 	}
 	restore := func(more ...string) func(context.Context) (int, error) {
+		if p.Revision >= safeDefaultsRevision {
+			more = append(more, "--old-access")
+		}
 		return func(ctx context.Context) (int, error) {
 			return w.backupScript(ctx, "restore", append([]string{"--from", w.path("backup-" + user)}, more...)...)
 		}
@@ -404,11 +446,7 @@ func (w *workstation) backupAndRestore(of, user string, nodes ...string) []engin
 		w.run("dry run of the backup of "+of, backup()), w.run("backup of "+of, backup("--yes")),
 		engine.ConvergeFromNow("after the backup of " + of),
 		w.run("user add after the backup of "+of, func(ctx context.Context) (int, error) {
-			public, err := w.newKey(ctx, w.path(user+".nk"))
-			if err != nil {
-				return 0, err
-			}
-			return w.admin(ctx, "n3", "user", "add", user, "--role", "member", "--nkey", public)
+			return w.addMember(ctx, user)
 		}),
 		w.onEachHost("login before the restore", func(ctx context.Context, r *engine.Run, id cluster.NodeID) error {
 			node, _, err := w.login(ctx, w.path(user+".nk"), w.secret("client-trust.crt"), id)
@@ -416,20 +454,24 @@ func (w *workstation) backupAndRestore(of, user string, nodes ...string) []engin
 			return err
 		}),
 		w.run("dry run of the restore of "+of, restore()), w.run("restore of "+of, restore("--yes")),
-		engine.ConvergeFromNow("after the restore of " + of),
-		w.onEachHost("restored", func(ctx context.Context, r *engine.Run, id cluster.NodeID) error {
-			v := observe.Node(ctx, r.Node(id))
-			s := v.Stream(traffic.OrdersReplicas)
-			if s == nil {
-				return errors.Join(errors.New("the orders stream does not exist"), v.Err)
-			}
-			_, _, early := w.login(ctx, w.path("alice.nk"), w.secret("client-trust.crt"), id)
-			_, _, late := w.login(ctx, w.path(user+".nk"), w.secret("client-trust.crt"), id)
-			measure(r, "restored", id, fmt.Sprintf("%d messages; alice %t; %s %t", s.Msgs, early == nil, user, late == nil),
-				fmt.Sprintf("%d messages; alice true; %s false", w.messages, user))
-			return nil
-		}),
+		engine.ConvergeFromNow("after the restore of " + of), w.restoredWithout(user),
 	}
+}
+
+// restoredWithout checks that every node has the counted messages, and accepts alice but not the given user.
+func (w *workstation) restoredWithout(user string) engine.Step {
+	return w.onEachHost("restored", func(ctx context.Context, r *engine.Run, id cluster.NodeID) error {
+		v := observe.Node(ctx, r.Node(id))
+		s := v.Stream(traffic.OrdersReplicas)
+		if s == nil {
+			return errors.Join(errors.New("the orders stream does not exist"), v.Err)
+		}
+		_, _, early := w.login(ctx, w.path("alice.nk"), w.secret("client-trust.crt"), id)
+		_, _, late := w.login(ctx, w.path(user+".nk"), w.secret("client-trust.crt"), id)
+		measure(r, "restored", id, fmt.Sprintf("%d messages; alice %t; %s %t", s.Msgs, early == nil, user, late == nil),
+			fmt.Sprintf("%d messages; alice true; %s false", w.messages, user))
+		return nil
+	})
 }
 
 func (w *workstation) countMessages(ctx context.Context, r *engine.Run) error {

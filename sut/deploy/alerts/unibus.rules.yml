@@ -254,9 +254,9 @@ groups:
         annotations:
           summary: The last backup of {{ $labels.job }} is {{ $value | humanizeDuration }} old.
           runbook: >-
-            Run "journalctl -u membershipd-backup -n 50" on the host of BACKUP_NODE: the last error
-            is the reason. Without such a node, follow "Backup and restore". Only backups with
-            --all-streams count.
+            Run "journalctl -u membershipd-backup -n 50" on the hosts of BACKUP_NODE: the last error
+            is the reason, such as a nearly full disk. Without such nodes, follow "Backup and restore".
+            Backups with --stream do not count.
 
       - alert: UnibusMirrorBehind
         expr: unibus_mirror_seen_seconds > 60 or unibus_mirror_seen_seconds == -1 or min_over_time(unibus_mirror_behind[5m]) > 1000

@@ -5,6 +5,8 @@ umask 077
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=lib.bash
 source "$here/lib.bash"
+# shellcheck source=keep-access.sh
+source "$here/keep-access.sh"
 
 usage() {
 	cat <<'EOF'
@@ -16,7 +18,8 @@ backup   stops all nodes, archives their stores into the new folder DIR, and sta
          streams that have no replica on that node.
 restore  returns the whole cluster to the backup in DIR. Each host keeps its previous store in
          /var/lib/unibus/data.before-TIME; if "data" is a mount point or a symlink, inside of it.
-         A backup of one node is restored to all nodes.
+         A backup of one node is restored to all nodes. Users, roles and rooms stay as they are
+         now, so that no revoked permission comes back. For that, the cluster must be running.
 
 Both check every host before they stop anything. After an error or Ctrl-C they start the nodes again
 that they stopped, with the stores that these had before.
@@ -25,6 +28,7 @@ The archives hold the messages and users of the cluster; keep them secret. Not i
 the folder with keys and certificates.
 
 Options:
+  --old-access       restore users, roles and rooms too, which undoes revocations since the backup
   --ssh-config FILE  configuration for ssh
   --wait SECONDS     how long to wait for an unhealthy node that makes no progress (default 180)
   --yes              do it; without it the commands are only printed
@@ -32,7 +36,7 @@ Options:
 EOF
 }
 
-action='' nodes_file='' dir='' given='' one=''
+action='' nodes_file='' dir='' given='' one='' old_access=''
 WAIT_SECONDS=180
 while (($#)); do
 	case $1 in
@@ -50,6 +54,7 @@ while (($#)); do
 		esac
 		shift
 		;;
+	--old-access) old_access=1 ;;
 	--yes) YES=1 ;;
 	--help)
 		usage
@@ -66,7 +71,7 @@ done
 [[ -n $nodes_file ]] || usage_error "--nodes is required"
 [[ $WAIT_SECONDS =~ ^[1-9][0-9]{0,4}$ ]] || usage_error "--wait is a number of seconds"
 case $action in
-backup) [[ $given == --out ]] || usage_error "backup needs --out" ;;
+backup) [[ $given == --out && -z $old_access ]] || usage_error "backup needs --out, and takes no --old-access" ;;
 restore) [[ $given == --from && -z $one ]] || usage_error "restore needs --from, and takes no --node" ;;
 *) usage_error "the action must be backup or restore" ;;
 esac
@@ -120,6 +125,7 @@ finish() {
 	await_healthy() { :; }
 	on_each "$start" "${again[@]}" || say "Cannot start ${FAILED[*]}: run deploy-cluster.sh start"
 	rm -rf "$dir.part"
+	if [[ -n $keeper && ($phase == starting || -n $resumed) ]]; then explain_closed; fi
 	say "Check the cluster with deploy-cluster.sh status."
 	exit "$code"
 }
@@ -270,6 +276,7 @@ exchange() {
 	change "$1" "exchange the stores" <<EOF
 $(places)
 $(moves)
+$(if [[ -n $keeper ]]; then close_to_clients; fi)
 if test -e \$data/node.json; then cp -p \$data/node.json \$restored/; fi
 chown -R unibus:unibus \$restored
 install -d -o unibus -g unibus -m 0700 \$before.part
@@ -295,6 +302,7 @@ if test -e \$before.part; then
 	move_store \$before.part \$data
 	rmdir \$before.part
 fi
+$(if [[ -n $keeper && -z $resumed ]]; then open_to_clients; fi)
 rm -rf \$restored
 sync -f \$data/
 EOF
@@ -303,6 +311,7 @@ EOF
 start_restored() {
 	{
 		say "rm -f $stopped"
+		if [[ -z $keeper ]]; then open_to_clients; fi # a failed run may have left the node closed
 		say "systemctl enable --quiet --now \$unit"
 		await_healthy "$1"
 	} | change "$1" "start the daemon and wait until it is healthy"
@@ -316,6 +325,9 @@ restore() {
 	on_each check_space "${NODE_NAMES[@]}" || die "nothing was changed: ${FAILED[*]} cannot be restored now"
 	phase=copying
 	on_each stage "${NODE_NAMES[@]}" || die "cannot unpack the backup on ${FAILED[*]}"
+	[[ -n $old_access ]] || save_access ||
+		die "nothing was changed: no node can export the current users, roles and rooms. Start the cluster," \
+			"or add --old-access to accept that permissions revoked since the backup come back"
 	phase=stopping
 	# A reboot in the middle must not start a node whose store differs from the others.
 	take_down "disable --quiet --now" "stop the daemon" note_running "${NODE_NAMES[@]}" || die "cannot stop ${FAILED[*]}"
@@ -324,6 +336,13 @@ restore() {
 	phase=starting start=start_restored # all hosts have the restored store, and keep it
 	on_each start_restored "${NODE_NAMES[@]}" ||
 		die "all nodes have the restored store, but ${FAILED[*]} did not become healthy"
+	if [[ -n $keeper ]]; then
+		apply_access "$keeper" || die "all nodes have the restored store, but not the current users, roles and rooms"
+		take_down restart "restart the daemon for all clients" open_to_clients "${NODE_NAMES[@]}" ||
+			die "the cluster is restored, but ${FAILED[*]} did not restart"
+		keeper=''
+		on_each start_restored "${NODE_NAMES[@]}" || die "the cluster is restored, but ${FAILED[*]} did not become healthy"
+	fi
 	phase=''
 	if [[ -n $YES ]]; then say "The cluster is restored from $dir."; fi
 }

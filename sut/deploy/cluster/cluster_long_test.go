@@ -18,7 +18,7 @@ func TestScriptsPassShellcheck(t *testing.T) {
 	if _, err := exec.LookPath("shellcheck"); err != nil {
 		t.Skip("shellcheck is not installed")
 	}
-	args := append([]string{"-x", "lib.bash", "compat.sh"}, scripts...)
+	args := append([]string{"-x", "lib.bash", "compat.sh", "keep-access.sh"}, scripts...)
 	out, err := exec.CommandContext(t.Context(), "shellcheck", args...).CombinedOutput()
 	if err != nil {
 		t.Errorf("%v\n%s", err, out)
@@ -114,7 +114,7 @@ func TestDryRunPrintsWhatIsRun(t *testing.T) {
 	}
 	const backups = "BACKUP_OPTIONS=--server tls://127.0.0.1:4222 --ca /etc/unibus/secrets/certs/client-trust.crt " +
 		"--keep 3 --recipient age1example\n"
-	if n := strings.Count(sent, backups); n != 1 {
+	if n := strings.Count(sent, backups); n != 2 {
 		t.Errorf("%d hosts back up the cluster", n)
 	}
 	if !strings.Contains(sent, `WITHOUT\ PROOF:\ a\ test\ of\ the\ script`) {

@@ -251,6 +251,7 @@ func TestNodesFileIsChecked(t *testing.T) {
 		{swap("SYNC=always", "SINK=always"), "unknown setting SINK"},
 		{swap("private", "open"), "private or public"},
 		{swap("BACKUP_NODE=n2", "BACKUP_NODE=n4"), "BACKUP_NODE 'n4' is none of n1 n2 n3"},
+		{swap("BACKUP_NODE=n2", "BACKUP_NODE=n1,n4"), "BACKUP_NODE 'n4' is none of n1 n2 n3"},
 		{swap("BACKUP_KEEP=3", "BACKUP_KEEP=0"), "not a number of backups"},
 		{swap("SYNC=always", "SYNC=always\nFIRST_SITE=a.example.org"), "FIRST_SITE 'a.example.org' is not a list"},
 		{swap("OIDC_AUDIENCE=bus", ""), "OIDC_ISSUER needs OIDC_AUDIENCE"},

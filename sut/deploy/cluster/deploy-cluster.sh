@@ -234,7 +234,7 @@ EOF
 	if has_server_config "$node"; then say "UNIBUS_CONFIG=$config/secrets/nats/nats.conf"; fi
 }
 
-# backup_settings prints the settings of the node that makes backups.
+# backup_settings prints the settings of the nodes that make backups.
 backup_settings() {
 	local options="--server tls://127.0.0.1:${SETTING[CLIENT_PORT]} --ca $config/secrets/certs/client-trust.crt"
 	options+=" --keep ${SETTING[BACKUP_KEEP]}"
@@ -243,6 +243,33 @@ backup_settings() {
 # deploy-cluster.sh wrote this file: change nodes.env and run it with "config".
 BACKUP_OPTIONS=$options
 EOF
+}
+
+makes_backups() { grep -qxF -- "$1" <<<"$(backup_nodes)"; }
+
+# encrypts_store: whether the nats-server settings of any node have a key for the store. The pattern
+# has the three spellings of jetstream.key, outside of comments.
+encrypts_store() {
+	local f
+	for f in "$secrets"/*.conf "$secrets"/*/*.conf; do
+		[[ -e $f ]] || continue
+		if grep -qiE '^(([^#/]|/[^/])*[[:space:]{,;])?"?(key|ek|encryption_key)"?[[:space:]:=]' "$f"; then return; fi
+	done
+	return 1
+}
+
+# check_backups refuses settings with which every nightly backup would fail: "membershipd backup"
+# does not write the messages of an encrypted store in plain text.
+check_backups() {
+	local -a nodes
+	mapfile -t nodes < <(backup_nodes)
+	((${#nodes[@]})) || return 0
+	if [[ -z ${SETTING[BACKUP_RECIPIENT]:-} ]] && encrypts_store; then
+		die "nothing was changed: nats.conf encrypts the store, so the nightly backups must be encrypted too." \
+			"Run 'age-keygen -o backup.key', keep that file on another host, and set BACKUP_RECIPIENT in" \
+			"$nodes_file to the public key that it prints"
+	fi
+	say "nightly backups are made on: ${nodes[*]}"
 }
 
 check_secrets() {
@@ -301,7 +328,7 @@ stage() {
 			done
 			cp "$secrets/cluster.pass" "$dir/"
 			stage_manual "$dir"
-			if [[ $node == "${SETTING[BACKUP_NODE]:-}" ]]; then backup_settings >"$dir/backup.env"; fi
+			if makes_backups "$node"; then backup_settings >"$dir/backup.env"; fi
 			for f in $optional; do
 				if [[ -e $secrets/$f ]]; then cp "$secrets/$f" "$dir/"; fi
 			done
@@ -566,6 +593,7 @@ do_install() {
 	find_binary
 	check_proof
 	check_secrets
+	check_backups
 	on_each check_stopped "${CHOSEN[@]}" || die "nothing was installed because of ${FAILED[*]}"
 	local node
 	for node in "${CHOSEN[@]}"; do
@@ -613,6 +641,7 @@ do_upgrade() {
 	find_binary
 	check_proof
 	check_secrets
+	check_backups
 	roll "upgrade and restart" place_upgrade binary config certs
 }
 
@@ -626,6 +655,7 @@ place_settings() {
 
 do_config() {
 	check_secrets
+	check_backups
 	roll "configure and restart" place_settings config certs
 }
 

@@ -136,9 +136,9 @@ check_settings() {
 	value=${SETTING[FIRST_SITE]:-}
 	[[ $value =~ ^([A-Za-z0-9.-]+:[0-9]+(,|$))*$ && $value != *, ]] ||
 		die "$file: FIRST_SITE '$value' is not a list such as a.example.com:7422,b.example.com:7422"
-	value=${SETTING[BACKUP_NODE]:-}
-	[[ -z $value || -n ${NODE_SSH[$value]+set} ]] ||
-		die "$file: BACKUP_NODE '$value' is none of ${NODE_NAMES[*]}"
+	for value in $(backup_nodes); do
+		[[ -n ${NODE_SSH[$value]+set} ]] || die "$file: BACKUP_NODE '$value' is none of ${NODE_NAMES[*]}"
+	done
 	[[ ${SETTING[BACKUP_KEEP]:=7} =~ ^[1-9][0-9]{0,3}$ ]] ||
 		die "$file: BACKUP_KEEP '${SETTING[BACKUP_KEEP]}' is not a number of backups"
 	[[ ${SETTING[BACKUP_RECIPIENT]:-} =~ ^(age1[a-z0-9]+)?$ ]] ||
@@ -148,6 +148,19 @@ check_settings() {
 	for name in "${NODE_NAMES[@]}"; do
 		private_address "${NODE_ROUTE[$name]}" ||
 			die "$file: ROUTE_NETWORK is private, but ${NODE_ROUTE[$name]} of $name is not a private address"
+	done
+}
+
+# backup_nodes: prints the nodes that make nightly backups, one per line. If BACKUP_NODE has only one
+# name, the next node of the list is added, so that one dead disk cannot take a store and all backups.
+# The name "none" stands for no node, as in BACKUP_NODE=n1,none.
+backup_nodes() {
+	local names=${SETTING[BACKUP_NODE]:-} name i count=${#NODE_NAMES[@]}
+	for name in ${names//,/ }; do
+		if [[ $name != none || -n ${NODE_SSH[none]+set} ]]; then say "$name"; fi
+	done
+	for i in "${!NODE_NAMES[@]}"; do
+		if [[ ${NODE_NAMES[i]} == "$names" ]]; then say "${NODE_NAMES[(i + 1) % count]}"; fi
 	done
 }
 

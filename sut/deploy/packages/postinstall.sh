@@ -6,6 +6,10 @@ systemd-sysusers membershipd.conf
 install -d -o unibus -g unibus -m 0700 /etc/unibus/secrets
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
+	if systemctl is-enabled --quiet membershipd-backup.timer &&
+		! grep -qsE '^BACKUP_OPTIONS=.*--(recipient|plain)' /etc/unibus/backup.env; then
+		echo "If the store is encrypted, nightly backups fail until /etc/unibus/backup.env has --recipient or --plain."
+	fi
 	if systemctl is-active --quiet membershipd; then
 		echo "membershipd still runs the old version. Restart one node at a time: systemctl restart membershipd"
 		echo "Before each restart, /healthz of all other nodes must answer 200."
