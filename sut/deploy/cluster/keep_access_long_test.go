@@ -26,7 +26,8 @@ stop() {
 start() {
 	test -e $HOST/pid && return
 	more=$(sed -n 's/^EnvironmentFile=//p' $HOST/etc/systemd/system/membershipd.service.d/*.conf 2>/dev/null)
-	cat $HOST/etc/unibus/membershipd.env $more | grep ^UNIBUS_CLIENT_LISTEN | tail -n 1 | grep -oE '[0-9.]+:' >>$HOST/starts
+	cat $HOST/etc/unibus/membershipd.env $more | grep ^UNIBUS_CLIENT_LISTEN | tail -n 1 |
+		grep -oE '[0-9.]+:' >>$HOST/starts
 	mapfile -t settings < <(sed -nE "s#=/(etc|var)/#=$HOST/\1/#; s#=(0.0.0.0|127.0.0.1):#=${HOST##*/}:#; /^UNIBUS_/p" \
 		$HOST/etc/unibus/membershipd.env $more)
 	mkdir -p $HOST/var/lib/unibus

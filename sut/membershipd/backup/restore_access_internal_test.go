@@ -59,6 +59,7 @@ func TestRerunGrantsWhatAnInterruptedRestoreLeft(t *testing.T) {
 func TestUndelete(t *testing.T) {
 	bound, other := access.Binding{Issuer: "https://a.example"}, access.Binding{Issuer: "https://b.example"}
 	same := access.User{Key: "K", Role: "member"}
+	expiring := access.User{Key: "K", Role: "member", Expires: time.Now()}
 	for name, c := range map[string]struct {
 		savedSSO access.Binding
 		former   control.User
@@ -68,7 +69,7 @@ func TestUndelete(t *testing.T) {
 		"first login": {former: control.User{User: same, SSO: bound}},
 		"rebound":     {bound, control.User{User: same, SSO: other}, true},
 		"unbound":     {bound, control.User{User: same}, true},
-		"expiry":      {former: control.User{User: access.User{Key: "K", Role: "member", Expires: time.Now()}}, disabled: true},
+		"expiry":      {former: control.User{User: expiring}, disabled: true},
 		"unknown":     {disabled: true},
 	} {
 		got, _ := undelete(control.FileUser{Key: "K", Role: "member", SSO: c.savedSSO}, c.former)
