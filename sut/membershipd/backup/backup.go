@@ -52,8 +52,7 @@ type manifest struct {
 type Request struct {
 	Streams    []string // by name; it is an error if one does not exist
 	AllStreams bool
-	// Recipients are those who can read the file; without any it is not encrypted. Until it is
-	// complete, its plain text is in a file without a name beside it.
+	// Recipients are those who can read the file; without any it is not encrypted.
 	Recipients []age.Recipient
 	// Wait is how long to try again what fails, for all streams together; 0 for 30 seconds.
 	Wait time.Duration
@@ -87,12 +86,16 @@ func Save(ctx context.Context, c *control.Client, path string, r Request, progre
 		return nil, err
 	}
 	defer os.Remove(tmp.Name()) //nolint:errcheck // gone after the rename
+	scratch := scratchFile{file: tmp}
 	if len(recipients) > 0 {
-		if err := os.Remove(tmp.Name()); err != nil {
+		if scratch, err = newEncryptedScratch(tmp); err == nil {
+			err = os.Remove(tmp.Name()) // nobody can read it after a kill
+		}
+		if err != nil {
 			return nil, errors.Join(err, tmp.Close())
 		}
 	}
-	w := &writer{f: tmp, manifest: manifest{Format: manifestFormat, Created: time.Now().UTC().Truncate(time.Second),
+	w := &writer{f: scratch, manifest: manifest{Format: manifestFormat, Created: time.Now().UTC().Truncate(time.Second),
 		SHA256: map[string]string{}, Messages: map[string]uint64{}, Partial: !r.AllStreams}}
 	saved := checked{streams: map[string]Stream{}, digests: map[string]string{}}
 	err = saving{w, c, newClusterClient(c), r, progress, saved}.run(ctx)
@@ -101,14 +104,18 @@ func Save(ctx context.Context, c *control.Client, path string, r Request, progre
 			err = errors.New(join(missing))
 		}
 	}
+	var size int64
+	if err == nil {
+		size, err = scratch.offset()
+	}
 	if err == nil {
 		err = tmp.Sync()
 	}
 	if err != nil {
 		return nil, errors.Join(err, tmp.Close())
 	}
-	f, err := read(ctx, tmp, nil, saved)
-	if err != nil {
+	f := &File{f: tmp, content: io.NewSectionReader(scratch, 0, size)}
+	if err := f.read(ctx, saved); err != nil {
 		return nil, errors.Join(fmt.Errorf("read the backup again: %w", err), tmp.Close())
 	}
 	if len(recipients) > 0 {
@@ -191,7 +198,7 @@ func Open(ctx context.Context, path string, identities ...age.Identity) (*File, 
 	if err != nil {
 		return nil, err
 	}
-	b, err := read(ctx, f, identities, checked{})
+	b, err := read(ctx, f, identities)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s cannot be restored: %w", path, err), f.Close())
 	}
@@ -205,7 +212,7 @@ type checked struct {
 	digests map[string]string
 }
 
-func read(ctx context.Context, f *os.File, identities []age.Identity, known checked) (*File, error) {
+func read(ctx context.Context, f *os.File, identities []age.Identity) (*File, error) {
 	content, err := decrypt(f, identities)
 	if err != nil {
 		return nil, err
@@ -214,7 +221,7 @@ func read(ctx context.Context, f *os.File, identities []age.Identity, known chec
 	if len(identities) > 0 {
 		b.recipients = recipientOf(identities[0])
 	}
-	return b, b.read(ctx, known)
+	return b, b.read(ctx, checked{})
 }
 
 // Close closes the file.

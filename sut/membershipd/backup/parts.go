@@ -9,14 +9,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 )
 
 const tarBlock = 512
 
 // writer writes a tar archive with parts whose size is known only at their end.
 type writer struct {
-	f        *os.File
+	f        scratchFile
 	manifest manifest
 }
 
@@ -39,14 +38,14 @@ func (w *writer) addJSON(name string, v any) error {
 // GNU format have the same length for every size.
 func (w *writer) addFrom(name string, content func(io.Writer) error) error {
 	header := tar.Header{Name: name, Mode: 0o600, ModTime: w.manifest.Created, Format: tar.FormatGNU}
-	start, err := w.f.Seek(0, io.SeekCurrent)
+	start, err := w.f.offset()
 	if err != nil {
 		return err
 	}
 	if err := tar.NewWriter(w.f).WriteHeader(&header); err != nil {
 		return err
 	}
-	begin, err := w.f.Seek(0, io.SeekCurrent)
+	begin, err := w.f.offset()
 	if err != nil {
 		return err
 	}
@@ -54,7 +53,7 @@ func (w *writer) addFrom(name string, content func(io.Writer) error) error {
 	if err := content(io.MultiWriter(w.f, sum)); err != nil {
 		return err
 	}
-	end, err := w.f.Seek(0, io.SeekCurrent)
+	end, err := w.f.offset()
 	if err != nil {
 		return err
 	}
@@ -73,12 +72,11 @@ func (w *writer) addFrom(name string, content func(io.Writer) error) error {
 
 // mark returns a function that removes the stream that is added next.
 func (w *writer) mark(stream string) (undo func() error, err error) {
-	at, err := w.f.Seek(0, io.SeekCurrent)
+	at, err := w.f.offset()
 	return func() error {
 		delete(w.manifest.SHA256, streamsDir+stream+metaPart)
 		delete(w.manifest.SHA256, streamsDir+stream+dataPart)
-		_, err := w.f.Seek(at, io.SeekStart)
-		return errors.Join(err, w.f.Truncate(at))
+		return w.f.truncate(at)
 	}, err
 }
 

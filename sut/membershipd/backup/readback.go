@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"io"
-	"os"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
@@ -21,9 +20,9 @@ const syncEvery = 16 << 20
 // readBack wraps content, a function that writes one stream's snapshot to the end of f, so that check
 // reads the data back from f while it is still being written. The check and the syncs run in the
 // background and never block the writer, because nats-server aborts a snapshot whose receiver stalls.
-func readBack(f *os.File, content func(io.Writer) error, check func(io.Reader) error) func(io.Writer) error {
+func readBack(f scratchFile, content func(io.Writer) error, check func(io.Reader) error) func(io.Writer) error {
 	return func(out io.Writer) error {
-		at, err := f.Seek(0, io.SeekCurrent)
+		at, err := f.offset()
 		if err != nil {
 			return err
 		}
@@ -44,7 +43,7 @@ func readBack(f *os.File, content func(io.Writer) error, check func(io.Reader) e
 
 // A fileTail lets one reader follow a file while one writer appends to it.
 type fileTail struct {
-	f     *os.File
+	f     scratchFile
 	grown chan struct{} // signaled after each write, and closed after the last
 
 	out      io.Writer // appends to f, without a buffer
@@ -72,8 +71,8 @@ func (t *fileTail) Write(p []byte) (int, error) {
 
 // sync flushes the file, and evicts the part that was already read back from the page cache.
 func (t *fileTail) sync() error {
-	err := t.f.Sync()
-	dropPageCache(t.f, t.readOffset.Load())
+	err := t.f.file.Sync()
+	dropPageCache(t.f.file, t.readOffset.Load())
 	return err
 }
 

@@ -18,8 +18,8 @@ func TestReadBack(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		w, read := writer{f, manifest{SHA256: map[string]string{}}}, int64(0)
-		err = w.addFrom("part", readBack(f, func(out io.Writer) (err error) {
+		w, read := writer{scratchFile{file: f}, manifest{SHA256: map[string]string{}}}, int64(0)
+		err = w.addFrom("part", readBack(w.f, func(out io.Writer) (err error) {
 			for i := 0; i < 1000 && err == nil; i++ {
 				_, err = io.WriteString(out, "abc")
 			}

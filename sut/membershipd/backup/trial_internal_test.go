@@ -47,7 +47,8 @@ func forge(t *testing.T, settings fields, counts map[string]uint64, entries []en
 	if err := errors.Join(err, err2); err != nil {
 		t.Fatal(err)
 	}
-	w := writer{f, manifest{Format: manifestFormat, SHA256: map[string]string{}, Messages: counts}}
+	w := writer{scratchFile{file: f},
+		manifest{Format: manifestFormat, SHA256: map[string]string{}, Messages: counts}}
 	err = w.addJSON(streamsDir+"S"+metaPart, meta{config, held})
 	err2 = w.addFrom(streamsDir+"S"+dataPart, func(out io.Writer) error {
 		return writeEntries(out, func(add func(entry) error) error {
