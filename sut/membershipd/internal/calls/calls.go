@@ -144,7 +144,7 @@ func (g *Guard) tickStreams(ctx context.Context, assigner *seam.Assigner) {
 		// remainingGrace samples the wall clock, and says how long message IDs must be kept after a jump forwards.
 		// Call it on every tick. Otherwise a stream that has been idle would take an old jump for a new one.
 		clock.remainingGrace()
-		g.unmarkAssignedStreams()
+		g.unmarkAssignedStreams() //nolint:contextcheck // a sync cannot be cancelled
 		g.measureStorageLimits()
 		clear(snapshot)
 		g.mu.Lock()

@@ -39,6 +39,7 @@ type cluster struct {
 	overhear       []func()     // the two steps that give each server its Guard
 	guard          []func()
 	syncAlways     bool
+	onFailure      func(error)          // gets the errors that would stop a node
 	onStart        func(*server.Server) // nil, or called before the next server starts
 	firstSnapshots *sync.Map            // by Raft group: the last sequence in the snapshot of its first leader
 	onElection     *sync.Map            // by stream: a func(server.RaftNode) that its next leader calls
@@ -50,11 +51,16 @@ type cluster struct {
 
 func newCluster(t *testing.T, guarded bool) *cluster { return clusterOf(t, 3, guarded) }
 
-func clusterOf(t *testing.T, size int, guarded bool) *cluster {
+// clusterOf starts a cluster, after configure has adjusted it.
+func clusterOf(t *testing.T, size int, guarded bool, configure ...func(*cluster)) *cluster {
 	t.Parallel()
 	c := &cluster{T: t, firstSnapshots: new(sync.Map), onElection: new(sync.Map), beforeApply: new(sync.Map),
 		warnings: new(sync.Map)}
 	c.options, c.apiWait = servertest.Cluster(t, size, accounts), servertest.WaitTimeout
+	c.onFailure = func(err error) { t.Error(err) }
+	for _, f := range configure {
+		f(c)
+	}
 	t.Cleanup(c.stop)
 	c.start(guarded)
 	c.insist("all nodes take replicas", func(c *cluster) error {
@@ -102,7 +108,7 @@ func (c *cluster) start(guarded bool) {
 		owner := leadership.New(srv, slog.New(slog.DiscardHandler)) // it may log after the test
 		guard := calls.New(srv, nil, owner, &diverged.Dir{DataDir: dir}, log, func(err error) {
 			if err != nil {
-				c.Error(err)
+				c.onFailure(err)
 			}
 		})
 		events := c.listen(srv)

@@ -3,6 +3,7 @@ package calls
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -19,9 +20,9 @@ import (
 //
 // nats-server writes the backup directly into the stream's directory, so a crash would leave a stream
 // with part of the backup. To prevent that, a marker file is created before the first write and
-// removed once the stream is complete and flushed. At startup, DropUnfinishedRestores deletes every stream
-// that still has a marker. restore_confirm.go delays the response to the client until the other
-// replicas have the data too.
+// removed once the stream is complete and synced. At startup, DropUnfinishedRestores deletes every stream
+// that still has a marker. Until then the stream needs no syncs, so restore_upload.go turns them off.
+// restore_confirm.go delays the response to the client until the other replicas have the data too.
 //
 // markRestore, completeRestore, unmarkRestore and abortStaleRetry are hooks (hooks.go), for which the server's
 // goroutine waits.
@@ -42,6 +43,7 @@ func (g *Guard) markRestore(name streamName) {
 		g.log.Warn("cannot mark a restore as unfinished", "account", name.Account, "stream", name.Stream, "error", err)
 	}
 	g.restoreMarkers.Store(name, marker)
+	go g.superviseUpload(name)
 }
 
 // raftNodeOf returns the local Raft node of a stream's assignment, or nil. The stream itself need not exist yet.
@@ -55,13 +57,19 @@ func (g *Guard) raftNodeOf(name streamName) (node server.RaftNode) {
 // completeRestore runs when this node has received the whole backup, just before the server responds
 // to the client.
 func (g *Guard) completeRestore(name streamName) {
-	g.unmarkRestore(name)
 	s := g.openedStream(name)
 	if s == nil { // there is no local replica, or its store is not available
 		return
 	}
 	node := g.raftNodeOf(name)
-	g.respondOnceDurable(name, s, node)
+	var err error
+	if node == nil {
+		err = s.saveConsumers()
+	}
+	if err == nil {
+		err = g.commitRestore(name, s)
+	}
+	g.respondOnceDurable(name, s, node, err)
 	// Followers get the consumers one at a time, and an interest stream keeps only the messages that
 	// its consumers so far need. So the consumers are assigned in order of their ack floors.
 	s.ledgers.SortByAckFloor()
@@ -106,22 +114,49 @@ func (g *Guard) abortStaleRetry(e seam.Event) {
 	}
 }
 
-// unmarkRestore flushes a stream and removes its restore marker. Call it when the restore is complete,
-// or when a client has created a stream of that name instead.
+// unmarkRestore commits a stream that has a restore marker although it is no longer being restored, for example
+// because a client has created a stream of that name instead.
 func (g *Guard) unmarkRestore(name streamName) {
-	marker, marked := g.restoreMarkers.Load(name)
-	s := g.streamFor(name)
-	if !marked || s == nil || !s.opened.Load() {
+	if _, marked := g.restoreMarkers.Load(name); !marked {
 		return
 	}
-	if err := s.store.FlushAllPending(); err != nil {
-		return // keep the marker until the stream is on disk
+	if s := g.openedStream(name); s != nil {
+		_ = g.commitRestore(name, s) // a disk error stops the node
 	}
-	if err := os.Remove(marker.(string)); !errors.Is(err, fs.ErrNotExist) {
-		// A marker that stays would delete the complete stream at the next startup, so an error stops the node.
-		g.failOn(errors.Join(err, durable.SyncDir(filepath.Dir(marker.(string)))))
+}
+
+// commitRestore makes a stream survive a crash: it turns the store's syncs on again, syncs the stream's files, and
+// removes the restore marker if there is one. A disk error stops the node, because a marker that stays would delete the
+// stream at the next startup, with all that clients have written to it since.
+func (g *Guard) commitRestore(name streamName, s *stream) error {
+	marker, marked := g.restoreMarkers.Load(name)
+	err := seam.SyncFiles(s.store)
+	if s.replica.Closed() { // by now, the marker may belong to the next restore
+		return errStopped
 	}
-	g.restoreMarkers.Delete(name)
+	if err == nil && marked {
+		err = removeMarker(marker.(string))
+	}
+	if err != nil {
+		err = fmt.Errorf("cannot sync the restored stream %s: %w", name.Stream, err)
+		g.failOn(err)
+		return err
+	}
+	if marked {
+		g.restoreMarkers.Delete(name)
+	}
+	return nil
+}
+
+// removeMarker syncs the directory even if the marker is gone, because a concurrent call may not have done so yet.
+func removeMarker(path string) error {
+	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := durable.SyncDir(filepath.Dir(path)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
 }
 
 // DropUnfinishedRestores deletes the streams of an account whose restore was interrupted. Call it before

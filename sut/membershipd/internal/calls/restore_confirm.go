@@ -67,14 +67,11 @@ type receivedRestore struct {
 }
 
 // respondOnceDurable withholds the server's upcoming success response to a restore, and sends it, or
-// an error, after the steps described above.
-func (g *Guard) respondOnceDurable(name streamName, s *stream, node server.RaftNode) {
+// an error, after the steps described above. If err is not nil, the restore has failed already.
+func (g *Guard) respondOnceDurable(name streamName, s *stream, node server.RaftNode, err error) {
 	r := receivedRestore{Guard: g, name: name, stream: s, lastSeq: s.state().LastSeq, node: node}
 	catchUpCtx, stop := context.WithTimeout(context.Background(), restoreStallTimeout)
-	var err error
-	if node == nil {
-		err = s.saveConsumers()
-	} else {
+	if node != nil {
 		r.term = node.Term()
 		r.indexBefore, _, _ = node.Progress()
 		r.watchCatchUps(catchUpCtx) // resends a follower's first catch-up request if the server drops it
