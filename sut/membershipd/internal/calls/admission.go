@@ -37,7 +37,7 @@ type check func(c *seam.Call, stream string) *server.ApiError
 func (a *admission) intercept() error {
 	return errors.Join(
 		a.interceptWith(server.JSApiStreamCreate, a.checkStream),
-		a.interceptWith(server.JSApiStreamUpdate, a.checkStream),
+		a.interceptWith(server.JSApiStreamUpdate, a.checkUpdate),
 		a.interceptWith(server.JSApiConsumerCreate, a.checkConsumer),
 		a.interceptWith(server.JSApiConsumerCreateEx, a.checkConsumer),
 		a.interceptWith(server.JSApiDurableCreate, a.checkConsumer),
@@ -87,6 +87,29 @@ func (a *admission) handlePurge(c *seam.Call) {
 		return
 	}
 	s.bucket.Purge(c)
+}
+
+// checkUpdate is like checkStream, but also rejects an update after which the stream would copy messages from a source
+// a second time.
+func (a *admission) checkUpdate(c *seam.Call, name string) *server.ApiError {
+	if apiErr := a.checkStream(c, name); apiErr != nil {
+		return apiErr
+	}
+	var next server.StreamConfig
+	if !a.workarounds.On(workaround.SourceDuplicates) || json.Unmarshal(c.Body, &next) != nil {
+		return nil //nolint:nilerr // the server responds to this request
+	}
+	if err := checkSourceUpdate(a.sourcesOf(streamName{c.Account.Name, name}), next.Sources); err != nil {
+		a.workarounds.Count(workaround.SourceDuplicates)
+		return server.NewJSStreamInvalidConfigError(err)
+	}
+	return nil
+}
+
+// sourcesOf returns a stream's sources, including the effect of updates that are proposed but not yet applied.
+func (a *admission) sourcesOf(name streamName) (sources []*server.StreamSource) {
+	a.js.WithAssignment(name.Account, name.Stream, func(s seam.Assignment) { sources = s.Config.Sources })
+	return sources
 }
 
 // checkStream rejects a configuration with which the stream, or a stream that mirrors or sources it,
