@@ -25,12 +25,16 @@ import (
 // That fails once the messages are removed: after a kill, a drained work queue would copy its finished jobs
 // again. So the positions are saved whenever a message is removed that the saved positions do not cover.
 //
+// With --sync always, the positions are synced too, or a power failure would have the same effect. One sync covers all
+// messages stored so far, so a work queue with a backlog rarely needs one. The sync for an eviction waits for the next
+// sweep, because a bucket with a busy key would otherwise sync once more for each write. That is safe for the source
+// of the evicting message, whose position the server derives from that message.
+//
 // A position is the last sequence copied from a source. Its Ident identifies the source stream, so that a position is
 // not applied to a stream that was recreated.
 
 // positionsFile is a file in the stream's directory. Its first line is a CRC-32, a space, and savedPositions as
-// JSON. The file is overwritten in place and never synced: if it is outdated or unreadable, the stream merely
-// copies some messages again.
+// JSON. The file is overwritten in place. If it is unreadable, the stream copies some messages again.
 const positionsFile = "source-positions"
 
 // anySeq makes [sourcePositions.save] check for changes whichever messages were removed.
@@ -51,6 +55,10 @@ type sourcePositions struct {
 	mu         sync.Mutex
 	saved      map[string]server.StreamSourceState
 	coveredSeq uint64 // the saved positions account for all messages up to this sequence
+	removedSeq uint64 // the highest sequence that has been removed, or may have been
+	syncedSeq  uint64 // like coveredSeq, but for the positions that survive a power failure
+	unsynced   bool   // the file has been written since its last sync
+	dirSynced  bool   // the file's directory entry survives a power failure
 }
 
 // restorePositions reads positionsFile and applies it to the store. It returns nil if the workaround is off.
@@ -69,6 +77,7 @@ func restorePositions(r *recorder, replicated bool, warn func(error)) *sourcePos
 		(replicated || file.LastSeq <= p.appender.Extent().LastSeq) {
 		p.saved = file.Sources
 	}
+	p.unsynced = p.saved != nil // the previous run may not have synced the file
 	p.save(anySeq)
 	return p
 }
@@ -114,9 +123,57 @@ func (p *sourcePositions) save(removedSeq uint64) {
 		if err := p.write(content); !errors.Is(err, fs.ErrNotExist) {
 			p.warn(err) // does nothing if err is nil
 		}
+		p.unsynced = true
 	}
 	p.saved = current
 	p.coveredSeq = before.LastSeq
+}
+
+// onRemoval saves the positions after the removal of the message seq, which may be severalMessages.
+func (p *sourcePositions) onRemoval(seq uint64, isEviction func() bool) {
+	if p == nil {
+		return
+	}
+	p.save(seq)
+	if seq == severalMessages {
+		seq = p.appender.Extent().LastSeq // the highest that may be among them
+	}
+	p.mu.Lock()
+	p.removedSeq = max(p.removedSeq, seq)
+	p.mu.Unlock()
+	if p.needsSync() && !isEviction() {
+		p.sync()
+	}
+}
+
+// needsSync reports whether a power failure could lose both a removed message and the position that it stands for.
+func (p *sourcePositions) needsSync() bool {
+	if p == nil {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.unsynced && p.removedSeq > p.syncedSeq && (p.appender.SyncsEachWrite() || p.appender.ReliesOnLog())
+}
+
+// sync makes the saved positions survive a power failure.
+func (p *sourcePositions) sync() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	f, err := os.OpenFile(p.path(), os.O_WRONLY, 0)
+	if err == nil {
+		err = errors.Join(f.Sync(), f.Close())
+	}
+	if err == nil && !p.dirSynced {
+		err = durable.SyncDir(p.appender.Dir())
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		p.warn(err)
+		return
+	}
+	p.unsynced = false
+	p.dirSynced = err == nil
+	p.syncedSeq = p.coveredSeq
 }
 
 func (p *sourcePositions) write(content savedPositions) error {

@@ -122,7 +122,7 @@ func (r *recorder) onStoreUpdate(msgDelta int64, seq uint64) error {
 	}
 	if msgDelta < 0 {
 		// The server derives a source's position from stored messages, so save the positions when a message goes.
-		r.sources.save(seq)
+		r.sources.onRemoval(seq, r.isEvicting)
 	}
 	// After a purge that empties the stream, the purged messages could reappear when the last block is read again.
 	if seq == severalMessages && r.workarounds.On(workaround.FinishFullPurge) {
@@ -134,6 +134,18 @@ func (r *recorder) onStoreUpdate(msgDelta int64, seq uint64) error {
 		return nil
 	}
 	return r.recordUpdate(msgDelta, seq)
+}
+
+// isEvicting reports, during a removal, whether a new message is the cause. See explainLastSeq.
+func (r *recorder) isEvicting() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	lastSeq := r.appender.Extent().LastSeq
+	if !r.enabled() || lastSeq <= r.lastReportedSeq {
+		return false
+	}
+	_, err := r.store.SubjectForSeq(lastSeq)
+	return !seam.IsAbsent(err)
 }
 
 // recordUpdate writes the tombstones and the mark that an update of the store calls for. The arguments are as for
@@ -464,6 +476,9 @@ func (r *recorder) flushIfIdle() {
 	}
 	defer r.mu.Unlock()
 	r.sources.save(anySeq) // a Raft snapshot may have changed the positions
+	if r.sources.needsSync() {
+		r.sources.sync()
+	}
 	if r.tombstonesUnflushed && !r.recentlyUpdated {
 		r.tombstonesUnflushed = r.appender.Flush() != nil // the store keeps the error, and reports it
 	}
