@@ -328,10 +328,10 @@ func (r *moveRun) checkContent(ctx context.Context, t *transfer) error {
 	targetLimitIsLower := limit < r.From.Conn().MaxPayload()
 	c := t.atSource.config
 	if !targetLimitIsLower && !r.DryRun {
-		if neverRemoved := t.atSource.State.Messages == t.atSource.State.Last; neverRemoved {
+		if !t.atSource.needsPositions() {
 			return nil
 		}
-		if positions := caughtUpPositions(ctx, r.From, c.Name, mayBeBusy); len(positions) == len(c.Sources) {
+		if positions := currentPositions(ctx, r.From, c.Name, mayBeBusy); len(positions) == len(c.Sources) {
 			return nil
 		}
 	}

@@ -213,6 +213,7 @@ func TestRestoreAfterKill(t *testing.T) {
 			if l.serves("A") || l.serves("B") {
 				t.Error("a fenced stream accepts messages")
 			}
+			_, _ = killed.publishes.close() // as the kill does
 			if name == "fence lifted" {
 				s := sure(getStreamWithRetry(ctx, l.c, "A"))
 				sure(0, s.update(ctx, l.c, fields{"subjects": []string{fence.Restoring.Prefix() + "A", "A"}}))

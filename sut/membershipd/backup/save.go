@@ -181,13 +181,16 @@ func (s saving) stream(ctx context.Context, name string, ownConsumers bool, know
 	if ownConsumers {
 		consumers, missing = askConsumers(ctx, s.c, name)
 	}
-	snap, err := s.open(ctx, snapshotRequest{stream: name, size: int64(info.State.Bytes), leader: info.Cluster,
-		window: backupWindow, consumers: !ownConsumers, timeout: responseTimeout})
+	snap, err := openSnapshot(ctx, s.from, snapshotRequest{stream: name, size: int64(info.State.Bytes),
+		leader: info.Cluster, window: backupWindow, consumers: !ownConsumers, timeout: responseTimeout})
 	if err != nil {
 		return err
 	}
 	defer snap.close()
-	facts.Positions = snap.positions
+	maps.Copy(facts.Positions, snap.positions) // those of the snapshot are exact
+	if err := facts.Positions.checkLagging(ctx, s.c, name); err != nil {
+		return err
+	}
 	// A restore may be replacing the stream, and its fence does not belong into the backup.
 	if snap.meta.Config, err = withRestoreFence(snap.meta.Config, fence.Stamp{}); err != nil {
 		return err
@@ -214,29 +217,6 @@ func (s saving) stream(ctx context.Context, name string, ownConsumers bool, know
 	s.manifest.Messages[name] = copied.Messages
 	s.manifest.Missing = append(s.manifest.Missing, missing...)
 	return nil
-}
-
-// open requests a snapshot, and makes sure that its positions say where each of the stream's sources must resume.
-// Without them, the restored stream could copy messages again, or skip some.
-func (s saving) open(ctx context.Context, request snapshotRequest) (*snapshot, error) {
-	snap, err := openSnapshot(ctx, s.from, request)
-	if err != nil || snap.positions.check(snap.meta) == nil {
-		return snap, err
-	}
-	// The leader does not know a position, or runs an earlier release. The positions can then only be observed while
-	// the sources have nothing to copy, and must not be newer than the snapshot.
-	snap.close()
-	observed := caughtUpPositions(ctx, s.c, request.stream, mustBeIdle)
-	if snap, err = openSnapshot(ctx, s.from, request); err != nil {
-		return nil, err
-	}
-	maps.Copy(observed, snap.positions)
-	snap.positions = observed
-	if err := observed.check(snap.meta); err != nil {
-		snap.close()
-		return nil, err
-	}
-	return snap, nil
 }
 
 // checkNothingSkipped fails if the copy of a bucket or a similar stream lacks some of the messages that it should have.
@@ -298,9 +278,9 @@ type snapshotExtras struct {
 	Positions   sourcePositions `json:"sourced,omitempty"`
 }
 
-// fetchExtras asks a stream's consumers how many messages they have redelivered.
+// fetchExtras must precede the snapshot, so that no source is ahead of the messages.
 func fetchExtras(ctx context.Context, c *control.Client, stream string) snapshotExtras {
-	f := snapshotExtras{Redelivered: map[string]int{}}
+	f := snapshotExtras{Redelivered: map[string]int{}, Positions: currentPositions(ctx, c, stream, mayBeBusy)}
 	if s, err := getStream(ctx, c, stream); err != nil || s.config.Retention == "limits" {
 		return f
 	}

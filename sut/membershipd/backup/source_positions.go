@@ -18,7 +18,7 @@ import (
 // This file makes the sources of an uploaded stream resume where they left off.
 //
 // A source's position is the last sequence of its origin (the stream that it copies) that it has
-// processed. nats-server does not report the position; only membershipd sends it with a snapshot. After an
+// processed. A snapshot does not include the position, although membershipd sends it along. After an
 // upload, the server derives it from the Nats-Stream-Source header of the last message from that
 // origin (see source_headers.go). That goes wrong if later messages have been removed.
 //
@@ -30,8 +30,8 @@ import (
 // In this file "a source" is an element of a stream's sources setting, not the cluster that a move leaves. The target
 // is the cluster that receives the upload.
 //
-// For a server that reports no positions, caughtUpPositions observes them before the snapshot. planSources then decides
-// for each source whether its position must be passed on, and records that in sourceState.overridePosition.
+// currentPositions runs before the snapshot. planSources then decides for each source whether its position must be
+// passed on, and records that in sourceState.overridePosition.
 
 // sourceRetryWait is longer than a source waits before it retries a message for which the stream
 // had no room.
@@ -59,25 +59,56 @@ func reportedPositions(rawConfig json.RawMessage, reported []*uint64) (sourcePos
 	return positions, nil
 }
 
-// check fails if the snapshot that m describes needs a position that p lacks.
-func (p sourcePositions) check(m meta) error {
-	var c config
-	var s state
-	if err := errors.Join(json.Unmarshal(m.Config, &c), json.Unmarshal(m.State, &s)); err != nil {
+// checkLagging fails if a source of the stream is behind its origin, and p lacks a position that the stream's messages
+// may not show either. That ends once the source has stored a message. A source without a position and without a lag is
+// accepted, because it may never get a position, and a backup must not lack the stream for that.
+func (p sourcePositions) checkLagging(ctx context.Context, c *control.Client, name string) error {
+	s, err := getStream(ctx, c, name)
+	if err != nil || !s.needsPositions() {
 		return err
 	}
-	if neverRemoved := s.Messages == s.Last; neverRemoved || c.Sealed {
-		return nil // the messages' headers have the positions, or the stream copies nothing
-	}
-	for _, o := range c.Sources {
-		if _, known := p[o.key()]; !known && o.Consumer == nil { // a durable consumer has its own position
-			return fmt.Errorf("its source %s: %w", o.Name, errUnknownPosition)
+	for _, info := range s.Sources {
+		if _, known := p[originOf(info).key()]; !known && info.Lag > 0 && !s.mayBeFull() {
+			return fmt.Errorf("its source %s: %w", info.Name, errUnknownPosition)
 		}
 	}
 	return nil
 }
 
-// Values for the requireIdle parameter of caughtUpPositions.
+// needsPositions reports whether the stream has sources whose positions its messages' headers may not show.
+func (s *streamDetails) needsPositions() bool {
+	hasRemoved := s.State.Messages < s.State.Last
+	return hasRemoved && len(s.config.Sources) > 0 && !s.config.Sealed // a sealed stream copies nothing
+}
+
+func originOf(info server.StreamSourceInfo) origin {
+	return origin{Name: info.Name, Filter: info.FilterSubject, External: info.External, Transforms: info.SubjectTransforms}
+}
+
+// currentPositions returns the positions of the stream's sources, as far as they can be found out. Since 2.15,
+// nats-server reports the position of a source that has stored a message. The others are observed.
+func currentPositions(ctx context.Context, c *control.Client, name string, requireIdle bool) sourcePositions {
+	reported := sourcePositions{}
+	s, err := getStream(ctx, c, name)
+	if err != nil || !s.needsPositions() {
+		return reported
+	}
+	for _, info := range s.Sources {
+		if info.Seq > 0 {
+			reported[originOf(info).key()] = info.Seq
+		}
+	}
+	if len(reported) == len(s.config.Sources) {
+		return reported
+	}
+	observed := caughtUpPositions(ctx, c, name, requireIdle)
+	for key, position := range reported {
+		observed[key] = max(observed[key], position) // observing takes time, in which a source may advance
+	}
+	return observed
+}
+
+// Values for the requireIdle// Values for the requireIdle parameter of caughtUpPositions.
 const (
 	mustBeIdle = true
 	mayBeBusy  = false
@@ -96,8 +127,7 @@ func caughtUpPositions(ctx context.Context, c *control.Client, name string, requ
 	if err != nil {
 		return reached
 	}
-	neverRemoved := s.State.Messages == s.State.Last
-	if neverRemoved || s.config.Sealed || s.mayBeFull() {
+	if !s.needsPositions() || s.mayBeFull() {
 		return reached
 	}
 	for _, o := range s.config.Sources {
@@ -268,10 +298,10 @@ func (s *streamDetails) wasRestored() bool {
 // guessPosition handles a source whose position is unknown, so that the target may copy messages a second time.
 // originStream is nil if the origin could not be fetched.
 //
-// A move fails. Only a backup of an earlier release can lack a position, and it must still be restored. Duplicates
-// are better than a gap, so a restore normally just adds a note. But if the stream evicts messages, a duplicate could
-// replace a newer message. A restore then skips the origin's messages that are older than the stream's last message,
-// provided that it can reach the origin.
+// A move fails. A backup lacks a position if the stream itself had lost it, or if an earlier release made the backup,
+// and it must still be restored. Duplicates are better than a gap, so a restore normally just adds a note. But if the
+// stream evicts messages, a duplicate could replace a newer message. A restore then skips the origin's messages that
+// are older than the stream's last message, provided that it can reach the origin.
 func (c *streamContents) guessPosition(ctx context.Context, origins originContext, s *sourceState,
 	originStream *streamDetails) error {
 	if origins.isMove {
