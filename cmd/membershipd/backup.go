@@ -122,13 +122,9 @@ func checkNotEmpty(c *cobra.Command, flag string, values []string) error {
 func (o backupOptions) save(ctx context.Context, c *cobra.Command, client *control.Client, path string,
 	request backup.Request) (*backup.File, error) {
 	if len(request.Recipients) == 0 && !o.plain {
-		encrypted, err := backup.StoreEncrypted(ctx, client)
+		err := refusePlainText(ctx, client, "the backup", "--recipient (BACKUP_RECIPIENT in the deploy kit)")
 		if err != nil {
 			return nil, err
-		}
-		if encrypted {
-			return nil, errors.New("the cluster's store is encrypted, and the backup would hold its messages in plain " +
-				"text; encrypt the backup with --recipient (BACKUP_RECIPIENT in the deploy kit), or give --plain")
 		}
 	}
 	ctx = withProgress(ctx, c)
@@ -138,6 +134,16 @@ func (o backupOptions) save(ctx context.Context, c *cobra.Command, client *contr
 	return backup.SaveRotated(ctx, client, path, request, func(name string) {
 		c.PrintErrf("warning: deleted the old backup %s early, because the disk is nearly full\n", name)
 	})
+}
+
+// refusePlainText fails if the cluster's store is encrypted. flag is how the user can encrypt the named file.
+func refusePlainText(ctx context.Context, client *control.Client, file, flag string) error {
+	encrypted, err := backup.StoreEncrypted(ctx, client)
+	if encrypted {
+		return fmt.Errorf("the cluster's store is encrypted, and %s would hold its messages in plain text; encrypt it "+
+			"with %s, or give --plain", file, flag)
+	}
+	return err
 }
 
 // record tells the nodes of a backup of all streams. Their metrics show when the last one was made.

@@ -149,6 +149,8 @@ func TestBackupOfEncryptedStore(t *testing.T) {
 		t.Error("the refused backup was written")
 	}
 	c.want(exitOK, "backup DIR/plain.tar --plain")
+	c.want(exitFailed, "restore DIR/plain.tar --stream A --replace A", "store is encrypted", "--identity-file")
+	c.want(exitOK, "restore DIR/plain.tar --stream A --replace A --plain", "run it again to reopen")
 
 	classic, err1 := age.GenerateX25519Identity()
 	hybrid, err2 := age.GenerateHybridIdentity()

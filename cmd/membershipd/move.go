@@ -26,7 +26,8 @@ positions.
 The command first fences the streams at the source, which makes them reject publishes. It then copies
 the streams, reads them back, and opens them at the target. Publishes fail during the move, which takes
 longer with more data. Afterwards, point the clients to the target. The source keeps its data and stays
-fenced. TMPDIR needs three times the size of the streams.
+fenced; on nats-server, an empty stream UNIBUS_MOVED_NAME keeps clients from reopening stream NAME.
+TMPDIR needs three times the size of the streams.
 
 An error or Ctrl-C lifts the fence. After a kill, run the same command again to continue, or add --undo.
 A stream that is already open at the target, or has accepted new messages there, is never deleted.

@@ -28,6 +28,7 @@ func (t *target) restore(ctx context.Context, c *cobra.Command, client *control.
 	result := restoreResult{applyResult: applyResult{Changes: []string{}, DryRun: choice.DryRun}, Missing: f.Missing}
 	choice.Unchecked = func(what string) { result.Unchecked = append(result.Unchecked, what) }
 	choice.Warn = func(effect string) { result.Warnings = append(result.Warnings, effect) }
+	choice.Step = func(stream, what string) { c.PrintErrln("stream", stream, what) }
 	deleted, err := f.Restore(withProgress(ctx, c), client, choice, nil, func(change string) {
 		result.Changes = append(result.Changes, change)
 	})
@@ -73,19 +74,23 @@ func newRestore(getenv func(string) string) *cobra.Command {
 	var t target
 	var choice backup.Choice
 	var identity string
+	var plain bool
 	c := &cobra.Command{
 		Use: "restore FILE", Short: "Restore streams, users and permissions from a backup", Args: exactly(1),
 		Long: `Restore streams, users and permissions from a backup into a running cluster. Without --stream and
 --access, everything in the file is restored.
 
-The file is checked first. Each restored stream is read back before it accepts publishes, and is kept
+The file is checked first. Each restored stream is read back before clients can use it, and is kept
 from then on. After an error or Ctrl-C, the command lists which streams are restored and which are not.
 To continue, even after a kill, run the same command again: it skips the restored streams, which the
 directory FILE.restoring records until the restore is complete.
 
 If a stream already exists, nothing is changed, unless --replace names that stream. The existing stream
-then stops accepting publishes, is saved next to the backup as replaced-TIME.tar, and is deleted. If the
-restore of its replacement fails, the saved stream is put back.
+is then fenced, so that clients cannot change it, is saved next to the backup as replaced-TIME.tar, and
+is deleted. If the restore of its replacement fails, the saved stream is put back. That file is
+encrypted to the key in --identity-file. If the store is encrypted, you must give that flag or --plain.
+
+A stream that others mirror or source must be restored together with them.
 
 Before anything is deleted, both the backup and the saved stream are test-restored, as by "backup
 verify". The command also briefly creates an empty stream of the same kind, to check that the cluster
@@ -117,6 +122,11 @@ they were deleted. A user who changed between the backup and the deletion comes 
 			}
 			choice.Replaced = backup.ReplacedPath(args[0], time.Now())
 			return t.callFor(c, getenv, math.MaxInt64, func(ctx context.Context, client *control.Client) error {
+				if len(choice.Replace) > 0 && identity == "" && !plain {
+					if err := refusePlainText(ctx, client, "replaced-TIME.tar", "--identity-file"); err != nil {
+						return fmt.Errorf("nothing was changed: %w", err)
+					}
+				}
 				return t.restore(ctx, c, client, f, choice)
 			})
 		},
@@ -129,6 +139,7 @@ they were deleted. A user who changed between the backup and the deletion comes 
 	c.Flags().BoolVar(&choice.DeletedUsers, "deleted-users", false,
 		"also restore users who were deleted after the backup")
 	identityFlag(c, &identity)
+	c.Flags().BoolVar(&plain, "plain", false, "save replaced streams in plain text even if the store is encrypted")
 	c.Flags().BoolVar(&choice.DryRun, "dry-run", false, "only print what would change")
 	return c
 }
