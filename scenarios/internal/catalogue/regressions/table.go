@@ -22,6 +22,8 @@ var tests = []testEntry{
 		test{daemon + "/users", "TestABacklogFitsUnlessTheNodeIsFull"}},
 	{Entry{"backlog-reread", "One delayed redelivery does not make idle nodes keep rereading a backlog."},
 		test{calls, "TestABacklogIsReadOnlyInFullSearches"}},
+	{Entry{"backup-omits-keys", "A snapshot has the keys that are overwritten while it is sent."},
+		test{internal + "snapshot", "TestSnapshotIsTheStreamAtItsStart"}},
 	{Entry{"backup-under-load",
 		"While clients change streams, backup, restore and move succeed and keep what the clients were told."},
 		test{internal + "backupmodel", "TestCommandsUnderLoadBriefly"}},
