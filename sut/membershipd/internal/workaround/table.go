@@ -151,7 +151,7 @@ var table = [...]Workaround{
 	RestoreCommit: {
 		Name: "restore-commit", Harm: Loss,
 		Bug: "A restore reports success while only one node has the data. A crash then leaves a partial stream, or " +
-			"loses its consumers.",
+			"loses its consumers. With `sync_interval: always`, a restore syncs each message and times out.",
 	},
 	InterestMoved: {
 		Name: "interest-moved", Harm: Loss, BugIDs: []string{"interest-moved"},
@@ -320,7 +320,8 @@ var table = [...]Workaround{
 	},
 	SaveSourcePositions: {
 		Name: "source-forgotten", Harm: Wrong,
-		Bug: "After a crash, a stream copies messages from a source again although it had already removed them.",
+		Bug: "After a crash or a power failure, a stream copies messages from a source again although it had already " +
+			"removed them.",
 	},
 	StreamSuperseded: {
 		Name: "stream-superseded", Harm: Wrong,
@@ -339,7 +340,8 @@ var table = [...]Workaround{
 	},
 	SourceDuplicates: {
 		Name: "source-twice", Harm: Wrong,
-		Bug: "A new stream leader copies messages from a source twice.",
+		Bug: "A new stream leader copies messages from a source twice. So does a stream after an update of a source's " +
+			"filter or transforms.",
 	},
 	DuplicateWindow: {
 		Name: "duplicate-window", Harm: Wrong,
