@@ -11,9 +11,14 @@
 // be killed at any point, and JetStream has no transactions or conditional deletes. Both operations
 // therefore take each stream through the same steps:
 //
-//	check in advance -> upload, fenced -> verify on another replica -> open
+//	check in advance -> upload, fenced and paused -> verify on another replica -> open
 //
-// They also add what a snapshot lacks: which messages have exhausted max_deliver (failed_jobs.go),
+// Publishers do not reach a fenced stream, paused consumers deliver nothing, and membershipd refuses every
+// other request that would change the stream (package fence). So a difference that verification finds is never
+// the work of a client. Plain nats-server, which can be the source of a move, enforces no fence. There, the move
+// repeats at the target what clients have removed meanwhile (move_removals.go).
+//
+// The operations also add what a snapshot lacks: which messages have exhausted max_deliver (failed_jobs.go),
 // and how far each source has been copied (source_positions.go).
 //
 // # Invariants
@@ -22,7 +27,8 @@
 //     then on, no retry or cleanup deletes it.
 //   - A user's stream is deleted only after a check that its messages also exist elsewhere
 //     (discard.go).
-//   - A moved stream is never open in both clusters, unless a client lifts its fence.
+//   - A moved stream is never open in both clusters. A guard stream holds its subjects at the source, so
+//     that a client cannot lift the fence by declaring the stream again (move_guard.go).
 //   - Running the same command again continues after a kill. A move keeps its state in the streams'
 //     stamps; a restore also keeps a journal next to the backup (journal.go).
 //
@@ -31,6 +37,7 @@
 //   - To fence a stream is to add a prefix to its subjects, so that publishers do not reach it. To
 //     open the stream is to lift the fence. A stamp in its description names the run that set the
 //     fence and the stream's stage (fence.go).
+//   - To settle a fenced stream is to wait until the requests that were queued before the fence have been applied.
 //   - The target is the cluster to which a stream is uploaded. In a move, "the source" is the other
 //     cluster, whereas "a source" of a stream is an entry in its sources setting.
 //   - An origin is a stream that another stream mirrors or sources. The other stream drains the

@@ -15,12 +15,16 @@ import (
 // out. So transfers start small, and grow to keep about as much data in flight as the link carries
 // in one second.
 //
-// An upload sends one chunk at a time, so its chunk size is its data in flight; chunkSize is the
-// maximum. A snapshot is a download, and its window is the number of bytes that the server may send
-// ahead.
+// An upload sends one chunk at a time, so its chunk size is its data in flight. A snapshot is a
+// download, and its window is the number of bytes that the server may send ahead.
 const (
 	minWindow    = 256 << 10 // two seconds at 1 Mbit/s
 	minChunkSize = 8 << 10
+	// maxChunkSize carries a compressed block in two round trips, and stays below the default max_payload. The server
+	// can unpack nothing until it has a whole block.
+	maxChunkSize = 768 << 10
+	// fastResponse is the response time below which an upload doubles its chunks.
+	fastResponse = slowResponse / 16
 	// slowResponse is the response time above which an upload shrinks its chunks. It is longer than
 	// the round trip of a satellite link.
 	slowResponse        = 700 * time.Millisecond
@@ -28,12 +32,15 @@ const (
 )
 
 // nextChunkSize returns the size of an upload's next chunk, given the size of the previous chunk
-// and the time until its response. It increases additively and decreases multiplicatively.
+// and the time until its response.
 func nextChunkSize(size int, took time.Duration) int {
-	if took > slowResponse {
+	switch {
+	case took > slowResponse:
 		return max(size/2, minChunkSize)
+	case took < fastResponse:
+		return min(2*size, maxChunkSize)
 	}
-	return min(size+minChunkSize, chunkSize)
+	return min(size+minChunkSize, maxChunkSize)
 }
 
 // A downlink measures the throughput of one connection, and shares it among concurrent snapshots.

@@ -224,7 +224,7 @@ func end(ctx context.Context, c *control.Client, subject string) {
 }
 
 func upload(ctx context.Context, c *control.Client, subject string, data io.Reader, progress func(copied int64)) error {
-	buf := make([]byte, min(chunkSize, c.Conn().MaxPayload()))
+	buf := make([]byte, min(maxChunkSize, c.Conn().MaxPayload()))
 	start, size := time.Now(), minChunkSize
 	for copied := int64(0); ; {
 		n, err := io.ReadAtLeast(data, buf[:min(size, len(buf))], 1)
