@@ -175,6 +175,7 @@ type Stream struct {
 	consumerCount int    // with the ephemeral ones
 	counted       bool   // the manifest confirms Messages
 	ignoredTTLs   uint64 // messages with a TTL that does not count in this stream
+	mirroredUpTo  uint64 // the last sequence of its mirrors in the same backup
 	withoutMaxAge bool   // it must be restored without max_age
 }
 

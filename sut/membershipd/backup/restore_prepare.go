@@ -32,6 +32,14 @@ func (r *restoration) prepareUpload(ctx context.Context, s Stream, batch []Strea
 	if err != nil {
 		return s, nil, err
 	}
+	if s.mirroredUpTo > s.Last {
+		contents.note("continues at sequence %d, because its saved mirror has %d later messages", s.mirroredUpTo+1,
+			s.mirroredUpTo-s.Last)
+		if s, err = s.continuedAfter(s.mirroredUpTo); err != nil {
+			return s, nil, err
+		}
+		contents.state = s.state
+	}
 	contents.dropSiteConsumers()
 	if err := contents.findFailedJobs(ctx); err != nil { // the messages that have exhausted max_deliver
 		return s, nil, err
@@ -58,7 +66,7 @@ func (r *restoration) prepareUpload(ctx context.Context, s Stream, batch []Strea
 	s.edit = func(e entry, add func(entry) error) error {
 		switch {
 		case e.isState():
-			return r.addStateAndConsumers(e, contents.consumers, add)
+			return r.addStateAndConsumers(e, s.sequenceRange(), contents.consumers, add)
 		case e.isConsumer():
 			return nil // added with the state
 		}
@@ -68,8 +76,10 @@ func (r *restoration) prepareUpload(ctx context.Context, s Stream, batch []Strea
 }
 
 // addStateAndConsumers adds a snapshot's state entry, followed by the consumers in the form in which they are uploaded.
-func (r *restoration) addStateAndConsumers(state entry, consumers []*consumerInfo, add func(entry) error) (err error) {
-	if state.content, err = (fields{"consumer_count": len(consumers)}).set(state.content); err != nil {
+func (r *restoration) addStateAndConsumers(state entry, changes fields, consumers []*consumerInfo,
+	add func(entry) error) (err error) {
+	changes["consumer_count"] = len(consumers)
+	if state.content, err = changes.set(state.content); err != nil {
 		return err
 	}
 	if err := add(state); err != nil {

@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -68,7 +67,8 @@ func (s saving) run(ctx context.Context) error {
 }
 
 // streams saves the streams in rounds. Those that fail wait for the next round, so that they delay
-// no other. The last round also takes streams without the consumers that do not answer.
+// only the streams that must follow them (save_order.go). The last round also takes streams without the consumers
+// that do not answer.
 func (s saving) streams(ctx context.Context, names []string) error {
 	failed, err := s.round(ctx, names, false)
 	for start, last := time.Now(), false; err == nil && len(failed) > 0 && !last; {
@@ -87,19 +87,29 @@ func (s saving) streams(ctx context.Context, names []string) error {
 
 // round tries each stream once, and returns those that deserve another attempt.
 func (s saving) round(ctx context.Context, names []string, last bool) (failed []Missing, _ error) {
-	var total atomic.Int64
-	looks := askAll(ctx, names, func(ctx context.Context, name string) error {
+	var mu sync.Mutex
+	var total int64
+	configs, lookErrs := map[string]jetstream.StreamConfig{}, map[string]error{}
+	askAll(ctx, names, func(ctx context.Context, name string) error {
 		info, err := s.look(ctx, name)
-		total.Add(int64(info.State.Bytes))
-		return err
+		mu.Lock()
+		defer mu.Unlock()
+		total += int64(info.State.Bytes)
+		configs[name], lookErrs[name] = info.Config, err
+		return nil
 	})
 	var knownConsumers map[string][]string
 	if !last {
 		knownConsumers = s.listConsumers(ctx, names)
 	}
-	pass := beginPass(ctx, "saving", total.Load(), nil)
-	for i, err := range looks {
-		name := names[i]
+	pass := beginPass(ctx, "saving", total, nil)
+	before := savedAfter(configs)
+	for _, name := range inOrder(names, before) {
+		err := lookErrs[name]
+		precedes := func(m Missing) bool { return slices.Contains(before[name], m.Stream) }
+		if err == nil && !last && slices.ContainsFunc(failed, precedes) {
+			err = errOutOfTurn
+		}
 		if err == nil {
 			undo, e := s.mark(name)
 			if e != nil {
@@ -147,7 +157,10 @@ func askAll(ctx context.Context, names []string, ask func(ctx context.Context, n
 	return errs
 }
 
-var errNoLeader = errors.New("no leader answers for it")
+var (
+	errNoLeader  = errors.New("no leader answers for it")
+	errOutOfTurn = errors.New("a related stream must be saved first")
+)
 
 // look describes a stream that has a leader. Without one, a request for a snapshot gets no
 // answer.

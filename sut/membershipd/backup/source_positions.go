@@ -108,7 +108,7 @@ func currentPositions(ctx context.Context, c *control.Client, name string, requi
 	return observed
 }
 
-// Values for the requireIdle// Values for the requireIdle parameter of caughtUpPositions.
+// Values for the requireIdle parameter of caughtUpPositions.
 const (
 	mustBeIdle = true
 	mayBeBusy  = false

@@ -1,0 +1,74 @@
+package backup
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
+)
+
+// TestSavedStreamsFitTogether lets a stream copy messages from its origin Q between their two instants. The copying
+// stream's name sorts before or after the origin's.
+func TestSavedStreamsFitTogether(t *testing.T) {
+	t.Parallel()
+	origin := &jetstream.StreamSource{Name: "Q"}
+	for _, retention := range []jetstream.RetentionPolicy{jetstream.LimitsPolicy, jetstream.WorkQueuePolicy} {
+		for _, copying := range []jetstream.StreamConfig{
+			{Name: "A", Mirror: origin}, {Name: "Z", Mirror: origin},
+			{Name: "A", Sources: []*jetstream.StreamSource{origin}},
+		} {
+			t.Run(fmt.Sprint(retention, " to ", copying.Name, " mirror=", copying.Mirror != nil), func(t *testing.T) {
+				t.Parallel()
+				checkSavedStreamsFit(t, jetstream.StreamConfig{Name: "Q", Retention: retention}, copying)
+			})
+		}
+	}
+}
+
+func checkSavedStreamsFit(t *testing.T, q, copying jetstream.StreamConfig) {
+	t.Helper()
+	ctx, s := t.Context(), startEnforcing(t, "", q, copying)
+	s.serveControlAPI()
+	var drained []origin
+	if q.Retention != jetstream.LimitsPolicy {
+		drained = []origin{{Name: "Q"}}
+	}
+	sure(s.Publish(ctx, "Q", []byte("copied")))
+	s.reaches(copying.Name, 1)
+	copier := config{Name: copying.Name}
+	copier.pauseDraining(ctx, s.c, drained)
+	sure(s.Publish(ctx, "Q", []byte("under way")))
+	between := sync.OnceFunc(func() {
+		sure(0, copier.resumeDraining(ctx, s.c, drained))
+		sure(s.Publish(ctx, "Q", []byte("between")))
+		s.reaches(copying.Name, 3)
+	})
+	l := restoreLab{s, sure(Save(ctx, s.c, filepath.Join(t.TempDir(), "b.tar"), Request{AllStreams: true},
+		func(string, int64) { between() }))}
+	defer l.file.Close() //nolint:errcheck // only read
+
+	l.deleteStreams()
+	sure(l.restore(Choice{Streams: []string{"Q", copying.Name}}))
+	sure(l.Publish(ctx, "Q", []byte("new")))
+	payloads := func(stream string) (all []string) {
+		for _, e := range l.messages(stream) {
+			all = append(all, string(e.content[e.HeaderSize:]))
+		}
+		return all
+	}
+	servertest.WaitUntil(t, "the new message is copied", func() bool {
+		return slices.Contains(payloads(copying.Name), "new")
+	})
+	want := []string{"copied", "under way", "between", "new"}
+	if got := payloads(copying.Name); !slices.Equal(got, want) {
+		t.Errorf("%s has %q, want %q", copying.Name, got, want)
+	}
+	if got := payloads("Q"); copying.Mirror != nil && drained == nil && !slices.Equal(got, want) {
+		t.Errorf("the mirrored stream has %q, want %q", got, want)
+	}
+}
