@@ -40,6 +40,13 @@ func (e entry) hasHeader(name string) bool {
 	return bytes.Contains(e.content[:e.HeaderSize], []byte("\r\n"+name+":"))
 }
 
+// header returns the value of one of the message's headers, or "".
+func (e entry) header(name string) string {
+	_, rest, _ := bytes.Cut(e.content[:e.HeaderSize], []byte("\r\n"+name+":"))
+	line, _, _ := bytes.Cut(rest, []byte("\r\n"))
+	return string(bytes.TrimSpace(line))
+}
+
 // ttl returns the message's own time to live: 0 if it has none, negative if it never expires.
 func (e entry) ttl() time.Duration {
 	_, rest, found := bytes.Cut(e.content[:e.HeaderSize], []byte(ttlHeader))
@@ -61,9 +68,7 @@ func (e entry) ttl() time.Duration {
 // isDueSchedule reports whether the message is a schedule that fires only once, and whose time has come. The server
 // removes such a schedule when it fires. A repeating schedule stays.
 func (e entry) isDueSchedule() bool {
-	_, rest, _ := bytes.Cut(e.content[:e.HeaderSize], []byte("\r\n"+server.JSSchedulePattern+":"))
-	line, _, _ := bytes.Cut(rest, []byte("\r\n"))
-	at, firesOnce := strings.CutPrefix(strings.TrimSpace(string(line)), "@at ")
+	at, firesOnce := strings.CutPrefix(e.header(server.JSSchedulePattern), "@at ")
 	due, err := time.Parse(time.RFC3339, at)
 	return firesOnce && err == nil && time.Until(due) < clockSlack
 }

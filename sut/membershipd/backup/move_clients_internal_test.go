@@ -9,7 +9,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/fence"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // These tests move streams while clients keep using the source.
@@ -102,6 +107,79 @@ func TestMoveUndoesNoConfigurationChange(t *testing.T) {
 	}))
 	if got := b.settings("T").MaxAge; got != time.Hour {
 		t.Errorf("the target has max_age %v", got)
+	}
+}
+
+func TestMoveReportsAChangeAfterTheCommit(t *testing.T) {
+	t.Parallel()
+	ctx, a, b := t.Context(), startPlain(t, "", jetstream.StreamConfig{Name: "S"}), startEnforcing(t, "")
+	_, err := moveWhile(t, Move{From: a.c, To: b.c}, "committed", func() {
+		sure(a.CreateConsumer(ctx, "S", jetstream.ConsumerConfig{Durable: "late"}))
+	})
+	if !strings.Contains(fmt.Sprint(err), "consumer late was created") || !b.serves("S") {
+		t.Errorf("got %v, or the target does not serve", err)
+	}
+}
+
+func TestMoveUndoesNoCancellation(t *testing.T) {
+	t.Parallel()
+	for name, firesAtTarget := range map[string]bool{"before it is due": false, "due during the move": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			config := jetstream.StreamConfig{Name: "S", Subjects: []string{"S.*"}, AllowMsgSchedules: true}
+			ctx, a, b := t.Context(), startPlain(t, "", config), startEnforcing(t, "")
+			due := time.Now().Add(clockSlack / 2).UTC().Format(time.RFC3339)
+			sure(a.PublishMsg(ctx, &nats.Msg{Subject: "S.timer", Header: nats.Header{
+				server.JSSchedulePattern: {"@at " + due}, server.JSScheduleTarget: {"S.fired"}}}))
+			m := Move{From: a.c, To: b.c, Step: func(_, what string) {
+				if what == "copied" {
+					sure(0, sure(a.Stream(ctx, "S")).Purge(ctx))
+				} else if what == "verified" && firesAtTarget {
+					b.reaches("S", 2)
+				}
+			}}
+			sure(m.Run(ctx))
+			if got := b.sequences("S"); len(got) > 0 {
+				t.Errorf("the target has %v", got)
+			}
+		})
+	}
+}
+
+func TestMoveUndoesNoPurgeOfASourcedStream(t *testing.T) {
+	t.Parallel()
+	a := startPlain(t, "", jetstream.StreamConfig{Name: "Q", Retention: jetstream.InterestPolicy},
+		jetstream.StreamConfig{Name: "A", Sources: []*jetstream.StreamSource{{Name: "Q"}}})
+	ctx, b := t.Context(), startEnforcing(t, "")
+	sure(a.CreateConsumer(ctx, "Q", jetstream.ConsumerConfig{Durable: "worker"}))
+	feedHasAcked := func(seq uint64) func() bool {
+		return func() bool {
+			feeds := sure(findConsumers(ctx, a.c, "Q", (*consumerInfo).feedsStream))
+			return len(feeds) == 1 && feeds[0].AckFloor.Stream == seq
+		}
+	}
+	servertest.WaitUntil(t, "A reads Q", feedHasAcked(0))
+	sure(a.Publish(ctx, "Q", nil))
+	servertest.WaitUntil(t, "A has the message", feedHasAcked(1))
+	sure(moveWhile(t, Move{From: a.c, To: b.c}, "verified", func() { sure(0, sure(a.Stream(ctx, "Q")).Purge(ctx)) }))
+	if q, archived := b.sequences("Q"), b.sequences("A"); len(q) != 0 || len(archived) != 1 {
+		t.Errorf("the target has %v in Q and %v in A", q, archived)
+	}
+}
+
+func TestMoveTrustsNoOtherLeader(t *testing.T) {
+	t.Parallel()
+	fencedAt := time.Now()
+	led := func(leader string, since time.Duration) *streamDetails {
+		return &streamDetails{config: config{Replicas: 3}, stamp: fence.Stamp{Since: fencedAt},
+			Cluster: &jetstream.ClusterInfo{Leader: leader, LeaderSince: new(fencedAt.Add(since))}}
+	}
+	copier, rerun := &transfer{spool: &spool{before: led("n1", time.Second)}}, &transfer{}
+	if !copier.wasCopiedFrom(led("n1", time.Minute)) || !rerun.wasCopiedFrom(led("n1", -time.Minute)) {
+		t.Error("the leader that sent the copy is not trusted")
+	}
+	if copier.wasCopiedFrom(led("n2", time.Minute)) || rerun.wasCopiedFrom(led("n2", time.Minute)) {
+		t.Error("a later leader is trusted")
 	}
 }
 

@@ -129,10 +129,7 @@ func (r *moveRun) checkSourceUnchanged(ctx context.Context, t *transfer) error {
 	if current.stamp.RunID != r.id || current.fenceLifted {
 		return errFenceChanged
 	}
-	if !bytes.Equal(current.RawConfig, t.atSource.RawConfig) {
-		return errors.New("its configuration was updated during the copy")
-	}
-	if err := r.checkConsumersUnchanged(ctx, t); err != nil {
+	if _, err := r.checkSettingsUnchanged(ctx, t, current); err != nil {
 		return err
 	}
 	lastCopied := t.spool.state.Last // the spool is the local copy of the stream's messages
@@ -156,31 +153,50 @@ func (r *moveRun) checkSourceUnchanged(ctx context.Context, t *transfer) error {
 	})
 }
 
-// checkConsumersUnchanged fails if a durable consumer was created, updated or deleted at the source during the copy.
-func (r *moveRun) checkConsumersUnchanged(ctx context.Context, t *transfer) error {
-	consumers, err := listConsumerInfos(ctx, r.From, t.name())
+// checkLateChanges runs after the target has opened. It repeats checkSettingsUnchanged, and notes late acks.
+func (r *moveRun) checkLateChanges(ctx context.Context, t *transfer) error {
+	current, err := getStreamWithRetry(ctx, r.From, t.name())
 	if err != nil {
 		return err
 	}
-	current, copied := byName(consumers), byName(t.consumers)
-	for _, c := range consumers {
-		switch old := copied[c.Name]; {
-		case old == nil && c.config.Durable != "" && c.transferable():
-			return fmt.Errorf("consumer %s was created during the copy", c.Name)
-		case old == nil:
-		case !sameSettings(c.config, old.config):
-			return fmt.Errorf("consumer %s was updated during the copy", c.Name)
-		case c.NumAckPending < old.NumAckPending:
+	consumers, err := r.checkSettingsUnchanged(ctx, t, current)
+	for _, old := range t.consumers {
+		if c := consumers[old.Name]; c != nil && c.NumAckPending < old.NumAckPending {
 			t.notes = append(t.notes, fmt.Sprintf("consumer %s/%s: gets acknowledged messages again: %d acks came "+
 				"after --ack-wait", t.name(), c.Name, old.NumAckPending-c.NumAckPending))
 		}
 	}
-	for _, c := range t.consumers {
-		if current[c.Name] == nil && c.config.Durable != "" {
-			return fmt.Errorf("consumer %s was deleted during the copy", c.Name)
+	return err
+}
+
+// checkSettingsUnchanged fails if the stream was updated at the source since it was copied, or a durable consumer was
+// created, updated or deleted. It returns the source's consumers by name.
+func (r *moveRun) checkSettingsUnchanged(ctx context.Context, t *transfer,
+	current *streamDetails) (map[string]*consumerInfo, error) {
+	then, err1 := t.atSource.fenceChanges(fence.Stamp{}).set(t.atSource.RawConfig) // a commit changes the stamp
+	now, err2 := current.fenceChanges(fence.Stamp{}).set(current.RawConfig)
+	listed, err3 := listConsumerInfos(ctx, r.From, t.name())
+	if err := errors.Join(err1, err2, err3); err != nil {
+		return nil, err
+	}
+	if !bytes.Equal(then, now) {
+		return nil, errors.New("its configuration was updated during the copy")
+	}
+	consumers, copied := byName(listed), byName(t.consumers)
+	for _, c := range listed {
+		switch old := copied[c.Name]; {
+		case old == nil && c.config.Durable != "" && c.transferable():
+			return nil, fmt.Errorf("consumer %s was created during the copy", c.Name)
+		case old != nil && !sameSettings(c.config, old.config):
+			return nil, fmt.Errorf("consumer %s was updated during the copy", c.Name)
 		}
 	}
-	return nil
+	for _, c := range t.consumers {
+		if consumers[c.Name] == nil && c.config.Durable != "" {
+			return nil, fmt.Errorf("consumer %s was deleted during the copy", c.Name)
+		}
+	}
+	return consumers, nil
 }
 
 // sameSettings compares two consumer configurations without their metadata, which nats-server changes even if a client

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/fence"
 )
 
 // This file keeps a move from undoing a deletion or a purge that plain nats-server has confirmed.
@@ -20,9 +21,15 @@ import (
 // time of the copy. If it differs, the move lists the messages in both clusters, and removes from the target what the
 // source no longer has. It repeats that until the count stays the same during a comparison.
 //
+// A message that is missing under another leader is no evidence of a deletion, because that replica may be damaged.
+//
 // This runs before the commit, and again after the target is open, so that it covers the whole command.
 
-var errStillRemoving = errors.New("clients keep deleting its messages at the source: stop them")
+var (
+	errStillRemoving = errors.New("clients keep deleting its messages at the source: stop them")
+	errLeadersDiffer = errors.New("its new leader at the source lacks messages that the old one had: unless a client " +
+		"has deleted them, repair that replica before you move the stream")
+)
 
 // carryRemovals removes the messages from the target that the source has removed since they were copied.
 func (r *moveRun) carryRemovals(ctx context.Context, t *transfer) error {
@@ -80,31 +87,28 @@ func (r *moveRun) onlyExpired(ctx context.Context, source *streamDetails) (bool,
 
 // removeAtTarget makes one comparison, and removes the copied messages that the source lacks.
 func (r *moveRun) removeAtTarget(ctx context.Context, t *transfer, source *streamDetails) error {
-	consumers, err := listConsumerInfos(ctx, r.From, t.name())
-	if err != nil {
-		return err
-	}
 	target, err := getStreamWithRetry(ctx, r.To, t.name())
 	if err != nil {
 		return err
 	}
-	var atSource []uint64
-	if err := new(spool).scan(ctx, r.from, t.name(), noProgress, func(e entry) error {
-		atSource = append(atSource, e.Sequence)
-		return nil
-	}); err != nil {
+	list, err := r.listSource(ctx, t)
+	if err != nil {
 		return err
 	}
-	feeds := newConsumerIndex(slices.DeleteFunc(consumers, func(c *consumerInfo) bool { return !c.feedsStream() }))
 	removals := newRemovals(source)
 	if err := new(spool).scan(ctx, r.to, t.name(), noProgress, func(e entry) error {
 		isNew := e.Sequence > t.copiedLast || e.serverGenerated() && e.Timestamp >= target.Created.UnixNano()
-		// What the source has made of these messages is not in the copy, so the target must make it again.
-		drained := source.config.Retention != "limits" && len(feeds.selecting(e.Name)) > 0
-		if isNew || drained || e.isDueSchedule() || containsSeq(atSource, e) {
+		// Until the target opens, each of its schedules is one of the source's.
+		firedInVain := isNew && target.inStage(fence.Arriving) && list.hasCancelled(e.header(server.JSScheduler))
+		switch {
+		case isNew && !firedInVain, !isNew && (containsSeq(list.sequences, e) || list.hasUsed(e)):
 			removals.keep(e)
-		} else {
+		case !list.leaderChanged, e.expired(time.Now(), source.config):
 			removals.remove(e)
+		case list.mayBeAcked(e): // to deliver it again is harmless
+			removals.keep(e)
+		default:
+			return errLeadersDiffer
 		}
 		return nil
 	}); err != nil {
@@ -114,6 +118,79 @@ func (r *moveRun) removeAtTarget(ctx context.Context, t *transfer, source *strea
 		t.note("%d messages were removed at the source during the move, and so at the target too", removals.count)
 	}
 	return removals.apply(ctx, r.To)
+}
+
+// A sourceListing says what has become of a stream's copied messages at the source.
+type sourceListing struct {
+	sequences     []uint64
+	schedules     map[string]bool // the subjects of the remaining schedules
+	fired         map[string]bool // the subjects of the schedules that have fired since the copy
+	consumers     consumerIndex   // none unless their acks remove messages
+	ackFloors     map[string]uint64
+	leaderChanged bool // since the copy
+}
+
+func (r *moveRun) listSource(ctx context.Context, t *transfer) (*sourceListing, error) {
+	list := &sourceListing{schedules: map[string]bool{}, fired: map[string]bool{}, ackFloors: t.ackFloors}
+	scanned := new(spool)
+	if err := scanned.scan(ctx, r.from, t.name(), noProgress, func(e entry) error {
+		list.sequences = append(list.sequences, e.Sequence)
+		if e.hasHeader(server.JSSchedulePattern) {
+			list.schedules[e.Name] = true
+		}
+		return nil
+	}); err != nil {
+		return nil, err
+	}
+	after, err := getStreamWithRetry(ctx, r.From, t.name())
+	if err != nil {
+		return nil, err
+	}
+	list.leaderChanged = !t.wasCopiedFrom(scanned.before) || !t.wasCopiedFrom(after)
+	var consumers []*consumerInfo
+	if after.config.Retention != "limits" {
+		if consumers, err = listConsumerInfos(ctx, r.From, t.name()); err != nil {
+			return nil, err
+		}
+	}
+	if list.consumers = newConsumerIndex(consumers); !after.extraConfig.AllowSchedules {
+		return list, nil
+	}
+	// A schedule disappears only after its message is stored, so this finds the message of each one that the scan missed.
+	return list, fetchMessages(ctx, r.From, t.name(), t.copiedLast+1, after.State.Last, func(e entry) error {
+		list.fired[e.header(server.JSScheduler)] = true
+		return nil
+	})
+}
+
+// hasUsed reports whether the source has made something of e that the copy lacks, so that the target must make it
+// again: e is a schedule that has fired, or another stream may have drained e since the copy.
+func (l *sourceListing) hasUsed(e entry) bool {
+	wasWaiting := func(c *consumerInfo) bool { return c.feedsStream() && e.Sequence > l.ackFloors[c.Name] }
+	return e.isDueSchedule() && l.fired[e.Name] || slices.ContainsFunc(l.consumers.selecting(e.Name), wasWaiting)
+}
+
+func (l *sourceListing) mayBeAcked(e entry) bool {
+	return slices.ContainsFunc(l.consumers.selecting(e.Name), func(c *consumerInfo) bool {
+		return c.Delivered.Stream >= e.Sequence
+	})
+}
+
+// hasCancelled reports whether the schedule with this subject is gone without having fired.
+func (l *sourceListing) hasCancelled(schedule string) bool {
+	return schedule != "" && !l.schedules[schedule] && !l.fired[schedule]
+}
+
+// wasCopiedFrom reports whether the stream's leader in s is the one that sent the copy. If an earlier run made the
+// copy, only a leader from before the fence is known to have sent it.
+func (t *transfer) wasCopiedFrom(s *streamDetails) bool {
+	switch {
+	case s.Cluster == nil || s.config.Replicas <= 1:
+		return true
+	case t.spool != nil && t.spool.before.Cluster != nil:
+		return s.Cluster.Leader == t.spool.before.Cluster.Leader
+	}
+	return s.Cluster.LeaderSince != nil && s.Cluster.LeaderSince.Before(s.stamp.Since)
 }
 
 // removals collects the requests that remove a set of messages from a stream. It must be given all of the stream's
