@@ -72,6 +72,25 @@ func TestReplaceWhileClientsPublishAndDeclare(t *testing.T) {
 	}
 }
 
+func TestClientsCannotTakeTheNameOfARestoredStream(t *testing.T) {
+	t.Parallel()
+	ctx, l := t.Context(), newRestoreLab(t)
+	run := l.file.newRestoration(l.c, l.replaceA(), nil)
+	run.streams = l.file.Streams
+	declare := func(name string) error {
+		_, err := l.CreateStream(ctx, jetstream.StreamConfig{Name: name})
+		return err
+	}
+	l.deleteStreams()
+	release := run.reserveNames(ctx)
+	sure(0, l.c.Conn().Flush())
+	reserved, other := declare("A"), declare("OTHER")
+	release()
+	if released := declare("A"); reserved == nil || other != nil || released != nil {
+		t.Errorf("reserved: %v; another name: %v; released: %v", reserved, other, released)
+	}
+}
+
 func TestClientsCannotChangeAnUnopenedCopy(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
@@ -105,7 +124,8 @@ func TestRerunOpensAVerifiedCopy(t *testing.T) {
 	choice, s := Choice{Streams: []string{"A"}}, l.file.Streams[0]
 	killed := l.file.newRestoration(l.c, choice, nil)
 	created := sure(killed.uploadAndVerify(ctx, s, nil, func(string, int64) {}, func() {}))
-	sure(killed.journal.add(journalEntry{Stream: "A", Digest: s.digest, Created: created, Command: choice.commandDigest()}))
+	verified := journalEntry{Stream: "A", Digest: s.digest, Created: created, Command: choice.commandDigest()}
+	sure(killed.journal.add(verified))
 	sure(0, resumeConsumers(ctx, l.c, "A"))
 	sure(0, sure(servertest.Next(sure(l.Consumer(ctx, "A", "c")))).DoubleAck(ctx))
 	want := l.sequences("A")

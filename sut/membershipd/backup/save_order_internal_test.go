@@ -44,8 +44,8 @@ func checkSavedStreamsFit(t *testing.T, q, copying jetstream.StreamConfig) {
 	copier.pauseDraining(ctx, s.c, drained)
 	sure(s.Publish(ctx, "Q", []byte("under way")))
 	between := sync.OnceFunc(func() {
-		sure(0, copier.resumeDraining(ctx, s.c, drained))
-		sure(s.Publish(ctx, "Q", []byte("between")))
+		sure(0, copier.resumeDraining(t.Context(), s.c, drained))
+		sure(s.Publish(t.Context(), "Q", []byte("between")))
 		s.reaches(copying.Name, 3)
 	})
 	l := restoreLab{s, sure(Save(ctx, s.c, filepath.Join(t.TempDir(), "b.tar"), Request{AllStreams: true},

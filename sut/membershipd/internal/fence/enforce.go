@@ -30,8 +30,8 @@ import (
 const (
 	settleTimeout      = 2 * time.Second // the command asks again
 	settlePollInterval = time.Millisecond
-	// reservationTimeout is how long a replaced stream's name waits for the upload. It is short, because the command
-	// may have been killed.
+	// reservationTimeout is how long a reservation lasts without a renewal. It is short, because the command may have
+	// been killed.
 	reservationTimeout = 15 * time.Second
 )
 
@@ -58,7 +58,7 @@ func Enforce(ctx context.Context, srv *server.Server) error {
 	}
 	return errors.Join(
 		e.intercept(server.JSApiStreamCreate, e.checkedBy(e.checkCreate)),
-		e.intercept(server.JSApiStreamUpdate, e.checkedBy(e.checkUpdate)),
+		e.intercept(server.JSApiStreamUpdate, e.handleUpdate),
 		e.intercept(server.JSApiStreamDelete, e.checkedBy(e.checkDelete)),
 		e.intercept(server.JSApiConsumerCreate, e.checkedBy(e.checkConsumerCreate)),
 		e.intercept(server.JSApiConsumerCreateEx, e.checkedBy(e.checkConsumerCreate)),
@@ -127,34 +127,44 @@ func (e *enforcer) checkedBy(refusal check) func(request) {
 	}
 }
 
-// checkCreate keeps a client that declares its stream from taking the name between a replaced stream's deletion and the
-// upload of its replacement.
-func (e *enforcer) checkCreate(r request, _ *server.StreamConfig) string {
-	if r.purpose == "" && time.Now().Before(e.reservedUntil[r.name]) {
-		return Restoring.Explain()
+// handleUpdate handles a stream update, or a request that sets or ends a reservation.
+func (e *enforcer) handleUpdate(r request) {
+	if r.purpose != Reserve && r.purpose != Release {
+		e.checkedBy(e.checkUpdate)(r)
+		return
 	}
-	delete(e.reservedUntil, r.name)
-	return ""
+	e.configMu.Lock()
+	defer e.configMu.Unlock()
+	if r.purpose == Release {
+		delete(e.reservedUntil, r.name)
+	} else {
+		e.reservedUntil[r.name] = time.Now().Add(reservationTimeout)
+	}
+}
+
+// checkCreate keeps a client that declares its stream from taking a reserved name, unless the stream is open.
+func (e *enforcer) checkCreate(r request, current *server.StreamConfig) string {
+	if time.Now().After(e.reservedUntil[r.name]) {
+		delete(e.reservedUntil, r.name)
+		return ""
+	}
+	if isOpen := current.Name != "" && frozenStage(current) == Serving; isOpen || r.purpose != "" {
+		return ""
+	}
+	return Restoring.Explain()
 }
 
 func (e *enforcer) checkDelete(r request, current *server.StreamConfig) string {
-	if r.purpose != Replace || current.Name == "" {
-		return ""
-	}
-	if frozenStage(current) != Replacing {
+	if r.purpose == Replace && current.Name != "" && frozenStage(current) != Replacing {
 		return "it is no longer fenced for a replacement"
 	}
-	e.reservedUntil[r.name] = time.Now().Add(reservationTimeout)
 	return ""
 }
 
 func (e *enforcer) checkUpdate(r request, current *server.StreamConfig) string {
 	stage := frozenStage(current)
 	switch {
-	case r.purpose != "":
-		delete(e.reservedUntil, r.name) // the upload has arrived
-		return ""
-	case stage == Serving:
+	case r.purpose != "", stage == Serving:
 		return ""
 	case stage == Left && keepsFence(current, r.Body): // this fence stays, so the stream must remain manageable
 		return ""

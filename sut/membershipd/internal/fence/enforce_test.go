@@ -177,16 +177,18 @@ func TestASettledStreamHasAllThatItAcknowledges(t *testing.T) {
 			// A publish that is on its way to the stream at the time of the fence gets no response at all.
 			wait, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
+			var refusal error
 			for _, ack := range acks {
 				select {
 				case stored := <-ack.Ok():
 					if stored.Sequence > settled.State.LastSeq {
 						t.Fatalf("message %d was stored after the stream settled at %d", stored.Sequence, settled.State.LastSeq)
 					}
-				case <-ack.Err():
+				case refusal = <-ack.Err():
 				case <-wait.Done():
 				}
 			}
+			t.Logf("the last publish that was refused: %v", refusal)
 		})
 	}
 }
@@ -200,9 +202,6 @@ func TestAReplacedStreamIsDeletedOnlyWhileFenced(t *testing.T) {
 	c.setFence(fence.Stamp{Stage: fence.Replacing, Frozen: true})
 	if r := c.command("STREAM.DELETE", fence.Replace, nil); r.Error != nil {
 		t.Fatal(r.Error)
-	}
-	if _, err := c.CreateStream(servertest.Context(t), c.config); !isOffline(err) {
-		t.Errorf("a client's creation before the upload: %v", err)
 	}
 }
 

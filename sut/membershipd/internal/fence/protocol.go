@@ -2,6 +2,7 @@ package fence
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -21,10 +22,17 @@ const (
 	// Settle turns a STREAM.INFO request into the question whether a fenced stream has come to rest. The stream leader
 	// waits briefly for that, and responds with a [Settlement].
 	Settle Purpose = "settle"
-	// Replace makes a STREAM.DELETE request conditional: it fails unless the stream is still Replacing. The stream's
-	// name then stays reserved for the upload that follows.
+	// Replace makes a STREAM.DELETE request conditional: it fails unless the stream is still Replacing.
 	Replace Purpose = "replace"
+	// Reserve turns a STREAM.UPDATE request without a body into a reservation of the stream's name: clients cannot create
+	// the stream. It gets no response, and must be repeated every RenewalInterval.
+	Reserve Purpose = "reserve"
+	// Release ends a reservation in the same way.
+	Release Purpose = "release"
 )
+
+// RenewalInterval is the time between two [Reserve] requests.
+const RenewalInterval = time.Second
 
 // A Settlement is the response to [Settle]. A server that does not enforce fences sends its usual stream info instead,
 // which decodes as the zero Settlement.
