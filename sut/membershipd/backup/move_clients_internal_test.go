@@ -43,6 +43,7 @@ func TestMoveUndoesNoRemoval(t *testing.T) {
 	purge := func(options ...jetstream.StreamPurgeOpt) func(context.Context, stream) error {
 		return func(ctx context.Context, s stream) error { return s.Purge(ctx, options...) }
 	}
+	purgeKey := purge(jetstream.WithPurgeSubject("S.1"))
 	deleteThird := func(ctx context.Context, s stream) error { return s.DeleteMsg(ctx, 3) }
 	for name, c := range map[string]struct {
 		config jetstream.StreamConfig
@@ -54,7 +55,7 @@ func TestMoveUndoesNoRemoval(t *testing.T) {
 		"no purges":          {jetstream.StreamConfig{DenyPurge: true}, deleteThird, []uint64{1, 2, 4}},
 		"purge":              {remove: purge()},
 		"purge with max_age": {jetstream.StreamConfig{MaxAge: time.Hour}, purge(jetstream.WithPurgeKeep(1)), []uint64{4}},
-		"key of a bucket":    {jetstream.StreamConfig{DenyDelete: true}, purge(jetstream.WithPurgeSubject("S.1")), []uint64{1, 3}},
+		"key of a bucket":    {jetstream.StreamConfig{DenyDelete: true}, purgeKey, []uint64{1, 3}},
 	} {
 		for _, step := range []string{"verified", "committed"} {
 			t.Run(name+" when "+step, func(t *testing.T) {
@@ -65,9 +66,10 @@ func TestMoveUndoesNoRemoval(t *testing.T) {
 				for i := range 4 {
 					sure(a.Publish(ctx, fmt.Sprint("S.", i%2), nil))
 				}
-				sure(moveWhile(t, Move{From: a.c, To: b.c}, step, func() { sure(0, c.remove(ctx, sure(a.Stream(ctx, "S")))) }))
-				if got := b.sequences("S"); !slices.Equal(got, c.want) {
-					t.Errorf("the target has %v, want %v", got, c.want)
+				remove := func() { sure(0, c.remove(ctx, sure(a.Stream(ctx, "S")))) }
+				reported := sure(moveWhile(t, Move{From: a.c, To: b.c}, step, remove)).Streams[0].Messages
+				if got := b.sequences("S"); !slices.Equal(got, c.want) || int(reported) != len(got) {
+					t.Errorf("the target has %v, want %v; the move reports %d messages", got, c.want, reported)
 				}
 			})
 		}
@@ -103,7 +105,7 @@ func TestMoveUndoesNoConfigurationChange(t *testing.T) {
 	sure(moveWhile(t, Move{From: a.c, To: b.c}, "verified", func() {
 		settings := a.settings("T")
 		settings.MaxAge = time.Hour
-		sure(a.UpdateStream(ctx, settings))
+		sure(a.UpdateStream(t.Context(), settings))
 	}))
 	if got := b.settings("T").MaxAge; got != time.Hour {
 		t.Errorf("the target has max_age %v", got)
@@ -133,7 +135,7 @@ func TestMoveUndoesNoCancellation(t *testing.T) {
 				server.JSSchedulePattern: {"@at " + due}, server.JSScheduleTarget: {"S.fired"}}}))
 			m := Move{From: a.c, To: b.c, Step: func(_, what string) {
 				if what == "copied" {
-					sure(0, sure(a.Stream(ctx, "S")).Purge(ctx))
+					sure(0, sure(a.Stream(t.Context(), "S")).Purge(t.Context()))
 				} else if what == "verified" && firesAtTarget {
 					b.reaches("S", 2)
 				}
@@ -167,6 +169,38 @@ func TestMoveUndoesNoPurgeOfASourcedStream(t *testing.T) {
 	}
 }
 
+func TestMoveKeepsTheJobsOfAConsumerThatLeavesTheSource(t *testing.T) {
+	t.Parallel()
+	config := jetstream.StreamConfig{Name: "Q", Retention: jetstream.InterestPolicy}
+	ctx, a, b := t.Context(), startPlain(t, "", config), startEnforcing(t, "")
+	sure(a.CreateConsumer(ctx, "Q", jetstream.ConsumerConfig{Durable: "worker"}))
+	sure(a.Publish(ctx, "Q", nil))
+	_, err := moveWhile(t, Move{From: a.c, To: b.c}, "committed", func() {
+		sure(0, a.DeleteConsumer(t.Context(), "Q", "worker"))
+		servertest.WaitUntil(t, "the source drops the job", func() bool { return len(a.sequences("Q")) == 0 })
+	})
+	if got := b.sequences("Q"); len(got) != 1 || !strings.Contains(fmt.Sprint(err), "consumer worker was deleted") {
+		t.Errorf("the target has %v; the move returned %v", got, err)
+	}
+}
+
+func TestGuardsFitTheSource(t *testing.T) {
+	t.Parallel()
+	const limited = "accounts {A {jetstream {max_streams: 3}, users [{user: u, password: p}]}}"
+	a := startPlain(t, limited, jetstream.StreamConfig{Name: "S", Subjects: []string{"s.s"}},
+		jetstream.StreamConfig{Name: "W", Subjects: []string{"*.audit.*"}, NoAck: true})
+	ctx, b := t.Context(), startEnforcing(t, "")
+	_, err := Move{From: a.c, To: b.c, DryRun: true}.Run(ctx)
+	if !strings.Contains(fmt.Sprint(err), "max_streams from 3 to 4") {
+		t.Errorf("a move without room for the guards: %v", err)
+	}
+	sure(0, a.DeleteStream(ctx, "S"))
+	sure(Move{From: a.c, To: b.c}.Run(ctx))
+	if _, err := a.CreateConsumer(ctx, guardName("W"), jetstream.ConsumerConfig{}); err == nil {
+		t.Error("a client has subscribed to the guard")
+	}
+}
+
 func TestMoveTrustsNoOtherLeader(t *testing.T) {
 	t.Parallel()
 	fencedAt := time.Now()
@@ -193,7 +227,7 @@ func TestDeclaringAMovedStreamDoesNotReopenIt(t *testing.T) {
 			declared := jetstream.StreamConfig{Name: "S"}
 			ctx, a, b := t.Context(), start(t, "", declared), startPlain(t, "")
 			declare := func() {
-				if _, err := a.CreateOrUpdateStream(ctx, declared); err == nil || a.serves("S") {
+				if _, err := a.CreateOrUpdateStream(t.Context(), declared); err == nil || a.serves("S") {
 					t.Error("the source accepts the declaration, or a publish")
 				}
 			}

@@ -45,26 +45,18 @@ func (r *moveRun) stamp(s fence.Stage) fence.Stamp {
 func (r *moveRun) fence(ctx context.Context, t *transfer) error {
 	uncancelled := context.WithoutCancel(ctx)
 	err := retryFor(ctx, responseTimeout, func() error {
-		s, err := getStream(ctx, r.From, t.name())
-		if err != nil {
+		if err := r.setFence(uncancelled, t); err != nil || !t.needsGuard() {
 			return err
 		}
-		if !s.inStage(fence.Serving) && !r.ownsFence(s, t.atSource) {
-			return errFenceChanged
-		}
-		if err := s.update(uncancelled, r.From, s.fenceChanges(r.stamp(fence.Leaving))); err != nil {
-			return err
-		}
-		if t.atSource = s; !t.needsGuard() {
-			return nil
-		}
-		switch err := createGuard(uncancelled, r.From, s); {
+		switch err := createGuard(uncancelled, r.From, t.atSource); {
 		case hasCode(err, server.JSStreamSubjectOverlapErr): // a client has declared the stream since the update
 			return retryableError{err}
 		case err != nil:
 			return fmt.Errorf("create stream %s, which keeps clients from reopening it: %w", guardName(t.name()), err)
 		}
-		return nil
+		// A 2.10 cluster checks a declaration only against the streams that it has finished creating, so one may have
+		// slipped past the guard. This update is applied after it.
+		return r.setFence(uncancelled, t)
 	})
 	if err != nil {
 		return fmt.Errorf("fence it: %w", err)
@@ -75,6 +67,21 @@ func (r *moveRun) fence(ctx context.Context, t *transfer) error {
 		r.publishes.watch(t.atSource, onlyCount)
 	}
 	r.reportStep(t.name(), "fenced")
+	return nil
+}
+
+func (r *moveRun) setFence(ctx context.Context, t *transfer) error {
+	s, err := getStream(ctx, r.From, t.name())
+	if err != nil {
+		return err
+	}
+	if !s.inStage(fence.Serving) && !r.ownsFence(s, t.atSource) {
+		return errFenceChanged
+	}
+	if err := s.update(ctx, r.From, s.fenceChanges(r.stamp(fence.Leaving))); err != nil {
+		return err
+	}
+	t.atSource = s
 	return nil
 }
 
@@ -350,6 +357,8 @@ func (r *moveRun) checkDiscard(t *transfer, s *streamDetails) (savedExtent, erro
 		return savedExtent{lastSeq: t.atTarget.State.Last}, nil // checkReplaced has checked these messages
 	case !s.inStage(fence.Arriving) || !ours:
 		return savedExtent{}, errNotOurs
+	case t.spool != nil && t.spool.state.Last > t.atSource.State.Last: // it was read after a client had lifted the fence
+		return savedExtent{lastSeq: t.spool.state.Last, lastTime: t.spool.state.LastTime}, nil
 	}
 	return savedExtent{lastSeq: t.atSource.State.Last, lastTime: t.atSource.State.LastTime}, nil
 }

@@ -4,10 +4,13 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/fence"
 )
 
 // This file keeps clients from lifting a fence on plain nats-server.
@@ -19,8 +22,10 @@ import (
 //
 // The guard stays for as long as the fence does. membershipd needs no guard, because it enforces fences itself.
 
-// guardPrefix starts the name of every guard.
-const guardPrefix = "UNIBUS_MOVED_"
+const (
+	guardPrefix   = "UNIBUS_MOVED_" // starts the name of every guard
+	guardConsumer = "guard"
+)
 
 // guardName returns the name of a stream's guard.
 func guardName(stream string) string {
@@ -33,9 +38,9 @@ func guardName(stream string) string {
 // createGuard gives the original subjects of a fenced stream to its guard, in place of an earlier run's guard.
 func createGuard(ctx context.Context, c *control.Client, s *streamDetails) error {
 	name := guardName(s.config.Name)
-	config := fields{"name": name, "subjects": s.config.Subjects, "no_ack": s.extraConfig.NoAck,
+	config := fields{"name": name, "subjects": guardSubjects(s.config.Subjects), "max_consumers": 1,
 		"description": "Keeps clients away from a stream that membershipd has moved to another cluster",
-		"max_bytes":   1, "discard": "new", "num_replicas": 1, "storage": s.config.Storage}
+		"no_ack":      s.extraConfig.NoAck, "max_bytes": 1, "discard": "new", "num_replicas": 1, "storage": s.config.Storage}
 	create := func() error { return callWithin(ctx, attemptTimeout, c, "STREAM.CREATE."+name, config, nil) }
 	err := create()
 	if hasCode(err, server.JSNoLimitsErr) { // the account has no tier for streams with one replica
@@ -45,7 +50,57 @@ func createGuard(ctx context.Context, c *control.Client, s *streamDetails) error
 	if hasCode(err, server.JSStreamNameExistErr) {
 		err = callWithin(ctx, attemptTimeout, c, "STREAM.UPDATE."+name, config, nil)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	// A client that looks its stream up by subject would subscribe to the guard, and get nothing after a rollback. This
+	// consumer takes the guard's only place, so that such a subscription fails.
+	request := server.CreateConsumerRequest{Stream: name,
+		Config: server.ConsumerConfig{Durable: guardConsumer, AckPolicy: server.AckExplicit}}
+	return callWithin(ctx, attemptTimeout, c, guardConsumerAPI(s.config.Name), request, nil)
+}
+
+// guardConsumerAPI returns the request that creates a guard's consumer, in the form that every release knows.
+func guardConsumerAPI(stream string) string {
+	return "CONSUMER.DURABLE.CREATE." + guardName(stream) + "." + guardConsumer
+}
+
+// guardSubjects returns subjects that overlap with a stream's, but not with its fenced ones. A leading wildcard would
+// also match the fence's prefix, so the guard takes only a part of such a subject.
+func guardSubjects(subjects []string) (guarded []string) {
+	for _, subject := range subjects {
+		switch {
+		case subject == ">":
+			subject = "_GUARD.>"
+		case subject == "*", strings.HasPrefix(subject, "*."):
+			subject = "_GUARD" + subject[1:]
+		}
+		guarded = append(guarded, subject)
+	}
+	return guarded
+}
+
+// checkRoomForGuards fails if the guards would exceed the source account's max_streams.
+func (r *moveRun) checkRoomForGuards(ctx context.Context) error {
+	guards := 0
+	for _, t := range r.toCopy {
+		if t.needsGuard() && t.atSource.inStage(fence.Serving) {
+			guards++
+		}
+	}
+	var account jetstream.AccountInfo
+	if err := callWithRetry(ctx, r.From, "INFO", nil, &account); err != nil {
+		return fmt.Errorf("ask for the source's limits: %w", err)
+	}
+	tier, tiered := account.Tiers["R1"]
+	if !tiered {
+		tier = account.Tier
+	}
+	if limit := tier.Limits.MaxStreams; guards > 0 && limit > 0 && tier.Streams+guards > limit {
+		return fmt.Errorf("the move adds a stream to the source for each one that it takes away, to keep clients from "+
+			"reopening it: raise the account's max_streams from %d to %d", limit, tier.Streams+guards)
+	}
+	return nil
 }
 
 // deleteGuard frees a stream's subjects, if the stream has a guard.

@@ -103,15 +103,18 @@ func (r *moveRun) plan(ctx context.Context) error {
 		r.checkFenceAccepted, r.checkReplaced, r.checkContent, r.checkExternalOrigins, r.noteDifferences)); err != nil {
 		return err
 	}
+	if err := r.checkRoomForGuards(ctx); err != nil {
+		return err
+	}
 	if len(r.unselected) > 0 {
 		r.note("not chosen: %s", strings.Join(r.unselected, ", "))
 	}
-	return r.probeAll(ctx) // tests with temporary streams that the target accepts each configuration
+	return r.probeAll(ctx) // tests that the target accepts each configuration
 }
 
-var errNotAtTarget = errors.New("it has moved, but is not at this target: check the target's address, or leave it out " +
-	"with --skip; if the moved stream is lost, --undo --force reopens the source's stream with its data from before " +
-	"the move")
+var errNotAtTarget = errors.New("it has moved, but is not at this target: check the target's address, or leave it " +
+	"out with --skip; if the moved stream is lost, --undo --force reopens the source's stream with its data from " +
+	"before the move")
 
 // classify decides from the stream's stages in both clusters whether it must be copied, only needs
 // to be opened, has already moved, or cannot move.
@@ -201,7 +204,7 @@ func (r *moveRun) checkPermissions(ctx context.Context, t *transfer) (err error)
 			side.needs = append(side.needs, "CONSUMER.PAUSE."+t.name()+"."+t.consumers[0].Name)
 		}
 		if side.name == "source" && t.needsGuard() {
-			side.needs = append(side.needs, "STREAM.CREATE."+guardName(t.name()))
+			side.needs = append(side.needs, "STREAM.CREATE."+guardName(t.name()), guardConsumerAPI(t.name()))
 		}
 		for _, api := range side.needs {
 			malformed := fields{}

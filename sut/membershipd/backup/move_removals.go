@@ -95,6 +95,13 @@ func (r *moveRun) removeAtTarget(ctx context.Context, t *transfer, source *strea
 	if err != nil {
 		return err
 	}
+	var interested []*consumerInfo // at the target
+	if source.config.Retention == "interest" {
+		if interested, err = listConsumerInfos(ctx, r.To, t.name()); err != nil {
+			return err
+		}
+	}
+	targetConsumers := newConsumerIndex(interested)
 	removals := newRemovals(source)
 	if err := new(spool).scan(ctx, r.to, t.name(), noProgress, func(e entry) error {
 		isNew := e.Sequence > t.copiedLast || e.serverGenerated() && e.Timestamp >= target.Created.UnixNano()
@@ -102,6 +109,8 @@ func (r *moveRun) removeAtTarget(ctx context.Context, t *transfer, source *strea
 		firedInVain := isNew && target.inStage(fence.Arriving) && list.hasCancelled(e.header(server.JSScheduler))
 		switch {
 		case isNew && !firedInVain, !isNew && (containsSeq(list.sequences, e) || list.hasUsed(e)):
+			removals.keep(e)
+		case list.lacksOneOf(targetConsumers.selecting(e.Name), e):
 			removals.keep(e)
 		case !list.leaderChanged, e.expired(time.Now(), source.config):
 			removals.remove(e)
@@ -114,7 +123,7 @@ func (r *moveRun) removeAtTarget(ctx context.Context, t *transfer, source *strea
 	}); err != nil {
 		return err
 	}
-	if removals.count > 0 {
+	if t.removed += uint64(removals.count); removals.count > 0 {
 		t.note("%d messages were removed at the source during the move, and so at the target too", removals.count)
 	}
 	return removals.apply(ctx, r.To)
@@ -168,6 +177,15 @@ func (r *moveRun) listSource(ctx context.Context, t *transfer) (*sourceListing, 
 func (l *sourceListing) hasUsed(e entry) bool {
 	wasWaiting := func(c *consumerInfo) bool { return c.feedsStream() && e.Sequence > l.ackFloors[c.Name] }
 	return e.isDueSchedule() && l.fired[e.Name] || slices.ContainsFunc(l.consumers.selecting(e.Name), wasWaiting)
+}
+
+// lacksOneOf reports whether one of these consumers of the target no longer selects e at the source. An interest stream
+// then drops e although nobody has deleted it, and the target's consumer still needs it.
+func (l *sourceListing) lacksOneOf(atTarget []*consumerInfo, e entry) bool {
+	return slices.ContainsFunc(atTarget, func(c *consumerInfo) bool {
+		sameName := func(other *consumerInfo) bool { return other.Name == c.Name }
+		return c.transferable() && !slices.ContainsFunc(l.consumers.selecting(e.Name), sameName)
+	})
 }
 
 func (l *sourceListing) mayBeAcked(e entry) bool {
@@ -239,7 +257,8 @@ func (r *removals) apply(ctx context.Context, c *control.Client) error {
 	}
 	return inParallel(r.deletions, func(seq uint64) error {
 		return retryFor(ctx, responseTimeout, func() error {
-			err := callWithin(ctx, attemptTimeout, c, "STREAM.MSG.DELETE."+name, server.JSApiMsgDeleteRequest{Seq: seq}, nil)
+			request := server.JSApiMsgDeleteRequest{Seq: seq, NoErase: true} // erasing would rewrite a block each time
+			err := callWithin(ctx, attemptTimeout, c, "STREAM.MSG.DELETE."+name, request, nil)
 			if !refused(err) {
 				return err
 			}
