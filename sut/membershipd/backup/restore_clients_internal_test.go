@@ -83,7 +83,7 @@ func TestClientsCannotTakeTheNameOfARestoredStream(t *testing.T) {
 	}
 	l.deleteStreams()
 	release := run.reserveNames(ctx)
-	sure(0, l.c.Conn().Flush())
+	sure(0, servertest.Flush(l.c.Conn()))
 	reserved, other := declare("A"), declare("OTHER")
 	release()
 	if released := declare("A"); reserved == nil || other != nil || released != nil {

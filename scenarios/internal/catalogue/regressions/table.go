@@ -210,6 +210,7 @@ var excludedTests = []string{
 var workaroundEntries = map[string]string{
 	"ack-all-removed":      "ack-all-removed",
 	"async-metadata":       "async-metadata",
+	"backup-omits-keys":    "backup-omits-keys",
 	"bad-record":           "bad-record",
 	"batch-at-limit":       "batch-at-limit",
 	"batch-evicts":         "batch-evicts",

@@ -234,7 +234,8 @@ func (c *client) purgeSubject(ctx context.Context) {
 func (c *client) work(ctx context.Context) {
 	// An ack counts from the fetch, since an ack for a delivery by a replaced stream means nothing to its successor.
 	start := now()
-	batch, err := c.worker.Fetch(3, jetstream.FetchMaxWait(200*time.Millisecond))
+	const idlePoll = 200 * time.Millisecond // an empty or paused queue is no failure
+	batch, err := c.worker.Fetch(3, jetstream.FetchMaxWait(idlePoll))
 	if err != nil {
 		return
 	}

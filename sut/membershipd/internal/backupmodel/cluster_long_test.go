@@ -61,9 +61,7 @@ func (c cluster) connect(t *testing.T) jetstream.JetStream {
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 	must(t, err)
 	t.Cleanup(nc.Close)
-	js, err := jetstream.New(nc, jetstream.WithPublishAsyncTimeout(requestTimeout))
-	must(t, err)
-	return js
+	return servertest.JetStream(t, nc, jetstream.WithPublishAsyncTimeout(requestTimeout))
 }
 
 func startPlainCluster(t *testing.T) cluster {

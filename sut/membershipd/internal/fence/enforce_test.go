@@ -175,7 +175,8 @@ func TestASettledStreamHasAllThatItAcknowledges(t *testing.T) {
 			settled, err := c.stream.Info(servertest.Context(t))
 			must(t, err)
 			// A publish that is on its way to the stream at the time of the fence gets no response at all.
-			wait, cancel := context.WithTimeout(t.Context(), time.Second)
+			const silence = time.Second // in which no late ack may arrive
+			wait, cancel := context.WithTimeout(t.Context(), silence)
 			defer cancel()
 			var refusal error
 			for _, ack := range acks {

@@ -22,9 +22,9 @@ func Connect(t testing.TB, srv nats.InProcessConnProvider, options ...nats.Optio
 }
 
 // JetStream returns a client whose calls time out after [WaitTimeout], unless their context has a deadline.
-func JetStream(t testing.TB, nc *nats.Conn) jetstream.JetStream {
+func JetStream(t testing.TB, nc *nats.Conn, options ...jetstream.JetStreamOpt) jetstream.JetStream {
 	t.Helper()
-	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(WaitTimeout))
+	js, err := jetstream.New(nc, append(options, jetstream.WithDefaultTimeout(WaitTimeout))...)
 	must(t, err)
 	return js
 }

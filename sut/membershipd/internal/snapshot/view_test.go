@@ -41,12 +41,13 @@ func (d *download) during(change func()) {
 	var receiver sync.WaitGroup
 	defer receiver.Wait()
 	defer close(changed)
+	const keepAliveInterval = 500 * time.Millisecond
 	receiver.Go(func() {
 		for {
 			select {
 			case <-changed:
 				return
-			case <-time.After(500 * time.Millisecond):
+			case <-time.After(keepAliveInterval):
 				d.next()
 			}
 		}
