@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"math"
 	"slices"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -13,9 +14,9 @@ import (
 // of the origin, the backup has the message nowhere. So an origin is saved first, and the restore makes a source resume
 // after what it already has (source_positions.go).
 //
-// A mirror cannot be told where to resume: it skips its origin's sequences up to its own last one. So the mirror of a
-// stream that keeps copied messages is saved first, and catches up after a restore. Where a saved mirror is ahead all
-// the same, the restored origin numbers its new messages after the mirror's last.
+// A mirror cannot be told where to resume: it skips its origin's sequences up to its own last one. So a mirror is saved
+// first if it can catch up after a restore. Where a saved mirror is ahead, the restored origin numbers its new messages
+// after the mirror's last.
 
 // savedAfter returns, for each stream, the streams that must be saved before it. configs has the streams of one round;
 // that of a stream without a leader is empty.
@@ -28,7 +29,7 @@ func savedAfter(configs map[string]jetstream.StreamConfig) map[string][]string {
 			}
 			switch originConfig, inRound := configs[o.Name]; {
 			case !inRound:
-			case o == c.Mirror && originConfig.Name != "" && originConfig.Retention == jetstream.LimitsPolicy:
+			case o == c.Mirror && keepsForMirror(originConfig, c):
 				before[o.Name] = append(before[o.Name], name)
 			default:
 				before[name] = append(before[name], o.Name)
@@ -36,6 +37,14 @@ func savedAfter(configs map[string]jetstream.StreamConfig) map[string][]string {
 		}
 	}
 	return before
+}
+
+// keepsForMirror reports whether a stream is known to keep every message that its mirror would keep, for as long as it
+// may take to save the mirror.
+func keepsForMirror(c, mirror jetstream.StreamConfig) bool {
+	evicts := c.MaxMsgs > 0 || c.MaxBytes > 0 || c.MaxAge > 0
+	keepsHistory := c.MaxMsgsPerSubject <= 0 || c.MaxMsgsPerSubject == mirror.MaxMsgsPerSubject
+	return c.Name != "" && c.Retention == jetstream.LimitsPolicy && !evicts && keepsHistory
 }
 
 // inOrder returns the names, each after those that before lists for it. It breaks a cycle where it meets it.
@@ -60,6 +69,22 @@ func lastMirrored(streams []Stream, name string) (last uint64) {
 	for _, s := range streams {
 		if m := s.config.Mirror; m != nil && !m.isExternal() && m.Name == name {
 			last = max(last, s.Last, lastMirrored(streams, s.Name))
+		}
+	}
+	return last
+}
+
+// eventualLast returns the last sequence that stream i has once the streams are restored and their mirrors have caught
+// up. A mirror of a stream that is not restored has no such limit.
+func eventualLast(streams []Stream, i int) (last uint64) {
+	for range streams { // a chain of mirrors cannot be longer
+		last = max(last, streams[i].Last)
+		mirror := streams[i].config.Mirror
+		if mirror == nil {
+			break
+		}
+		if i = indexOf(streams, mirror.Name); i < 0 || mirror.isExternal() {
+			return math.MaxUint64
 		}
 	}
 	return last

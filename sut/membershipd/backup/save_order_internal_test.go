@@ -2,6 +2,7 @@ package backup
 
 import (
 	"fmt"
+	"math"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -70,5 +71,36 @@ func checkSavedStreamsFit(t *testing.T, q, copying jetstream.StreamConfig) {
 	}
 	if got := payloads("Q"); copying.Mirror != nil && drained == nil && !slices.Equal(got, want) {
 		t.Errorf("the mirrored stream has %q, want %q", got, want)
+	}
+}
+
+func TestAMirrorIsSavedFirstOnlyIfItCanCatchUp(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		origin        jetstream.StreamConfig
+		mirrorHistory int64
+		first         string
+	}{
+		"no limits":      {first: "M"},
+		"max_msgs":       {origin: jetstream.StreamConfig{MaxMsgs: 20}, first: "O"},
+		"bucket":         {jetstream.StreamConfig{MaxMsgsPerSubject: 1}, 1, "M"},
+		"longer history": {jetstream.StreamConfig{MaxMsgsPerSubject: 1}, 5, "O"},
+	} {
+		c.origin.Name = "O"
+		before := savedAfter(map[string]jetstream.StreamConfig{"O": c.origin,
+			"M": {Name: "M", Mirror: &jetstream.StreamSource{Name: "O"}, MaxMsgsPerSubject: c.mirrorHistory}})
+		for _, names := range [][]string{{"M", "O"}, {"O", "M"}} {
+			if got := inOrder(names, before); got[0] != c.first {
+				t.Errorf("%s: the order is %q", name, got)
+			}
+		}
+	}
+}
+
+func TestARestoredMirrorEndsWithItsOrigin(t *testing.T) {
+	t.Parallel()
+	streams := []Stream{{Name: "M", Last: 5, config: config{Mirror: &origin{Name: "O"}}}, {Name: "O", Last: 8}}
+	if both, alone := eventualLast(streams, 0), eventualLast(streams[:1], 0); both != 8 || alone != math.MaxUint64 {
+		t.Errorf("restored with its origin: %d; alone: %d", both, alone)
 	}
 }

@@ -238,7 +238,7 @@ func (c *streamContents) planSource(ctx context.Context, origins originContext, 
 	case i >= 0 && s.External == nil:
 		// The origin is restored too. A backup saves its streams at different times, so the saved
 		// origin may end before the position.
-		s.position = min(s.position, origins.batch[i].Last)
+		s.position = min(s.position, eventualLast(origins.batch, i))
 		s.originRecreated = true
 	case notFound(err), originIsNewer && !originStream.wasRestored():
 		// The origin is gone, or an unrelated stream has its name, so the position means nothing.
