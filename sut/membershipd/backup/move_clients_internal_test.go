@@ -92,6 +92,36 @@ func TestRerunOfACommittedMoveUndoesNoRemoval(t *testing.T) {
 	}
 }
 
+func TestRerunOfACommittedMoveReportsANewConsumer(t *testing.T) {
+	t.Parallel()
+	ctx, a, b := t.Context(), startPlain(t, "", jetstream.StreamConfig{Name: "S"}), startEnforcing(t, "")
+	m := Move{From: a.c, To: b.c}
+	killed := m.newRun()
+	killed.dir = t.TempDir()
+	sure(0, killed.plan(ctx))
+	sure(0, eachTransfer(ctx, killed.toCopy, killed.fence, killed.pause, killed.read, killed.write, killed.commit))
+	sure(a.CreateConsumer(ctx, "S", jetstream.ConsumerConfig{Durable: "late"}))
+	if _, err := m.Run(ctx); !strings.Contains(fmt.Sprint(err), "a consumer was created") || !b.serves("S") {
+		t.Errorf("got %v, or the target does not serve", err)
+	}
+}
+
+func TestOnlyAStreamsOwnSchedulesCanBeCancelled(t *testing.T) {
+	t.Parallel()
+	fired := func(headers string) entry {
+		e := entry{content: []byte("NATS/1.0\r\n" + server.JSScheduler + ": timer\r\n" + headers + "\r\n")}
+		e.HeaderSize = int64(len(e.content))
+		return e
+	}
+	s := &streamDetails{stamp: fence.Stamp{Stage: fence.Arriving}}
+	s.extraConfig.AllowSchedules = true
+	own, sourced := s.copiedScheduleOf(fired("")), s.copiedScheduleOf(fired(server.JSStreamSource+": T 1\r\n"))
+	s.config.Mirror = &origin{Name: "T"}
+	if mirrored := s.copiedScheduleOf(fired("")); own != "timer" || sourced != "" || mirrored != "" {
+		t.Errorf("own: %q; sourced: %q; mirrored: %q", own, sourced, mirrored)
+	}
+}
+
 func TestMoveUndoesNoConfigurationChange(t *testing.T) {
 	t.Parallel()
 	ctx, a, b := t.Context(), startPlain(t, "", jetstream.StreamConfig{Name: "S"}), startEnforcing(t, "")
@@ -209,11 +239,13 @@ func TestMoveTrustsNoOtherLeader(t *testing.T) {
 			Cluster: &jetstream.ClusterInfo{Leader: leader, LeaderSince: new(fencedAt.Add(since))}}
 	}
 	copier, rerun := &transfer{spool: &spool{before: led("n1", time.Second)}}, &transfer{}
-	if !copier.wasCopiedFrom(led("n1", time.Minute)) || !rerun.wasCopiedFrom(led("n1", -time.Minute)) {
+	if !copier.wasCopiedFrom(led("n1", time.Second)) || !rerun.wasCopiedFrom(led("n1", -time.Minute)) {
 		t.Error("the leader that sent the copy is not trusted")
 	}
-	if copier.wasCopiedFrom(led("n2", time.Minute)) || rerun.wasCopiedFrom(led("n2", time.Minute)) {
-		t.Error("a later leader is trusted")
+	for _, later := range []*streamDetails{led("n2", time.Minute), led("n1", time.Minute)} {
+		if copier.wasCopiedFrom(later) || rerun.wasCopiedFrom(later) {
+			t.Errorf("%s is trusted after a later election", later.Cluster.Leader)
+		}
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"maps"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -82,23 +83,29 @@ func guardSubjects(subjects []string) (guarded []string) {
 
 // checkRoomForGuards fails if the guards would exceed the source account's max_streams.
 func (r *moveRun) checkRoomForGuards(ctx context.Context) error {
-	guards := 0
-	for _, t := range r.toCopy {
-		if t.needsGuard() && t.atSource.inStage(fence.Serving) {
-			guards++
-		}
-	}
 	var account jetstream.AccountInfo
 	if err := callWithRetry(ctx, r.From, "INFO", nil, &account); err != nil {
 		return fmt.Errorf("ask for the source's limits: %w", err)
 	}
-	tier, tiered := account.Tiers["R1"]
-	if !tiered {
-		tier = account.Tier
+	tiers, guards := map[string]jetstream.Tier{"": account.Tier}, map[string]int{}
+	maps.Copy(tiers, account.Tiers)
+	for _, t := range r.toCopy {
+		if !t.needsGuard() || !t.atSource.inStage(fence.Serving) {
+			continue
+		}
+		// The order in which createGuard tries them; an account without tiers has only the last.
+		for _, name := range []string{"R1", fmt.Sprint("R", t.atSource.config.Replicas), ""} {
+			if _, exists := tiers[name]; exists {
+				guards[name]++
+				break
+			}
+		}
 	}
-	if limit := tier.Limits.MaxStreams; guards > 0 && limit > 0 && tier.Streams+guards > limit {
-		return fmt.Errorf("the move adds a stream to the source for each one that it takes away, to keep clients from "+
-			"reopening it: raise the account's max_streams from %d to %d", limit, tier.Streams+guards)
+	for name, added := range guards {
+		if limit, needed := tiers[name].Limits.MaxStreams, tiers[name].Streams+added; limit > 0 && needed > limit {
+			return fmt.Errorf("the move adds a stream to the source for each one that it takes away, to keep clients from "+
+				"reopening it: raise the account's max_streams from %d to %d", limit, needed)
+		}
 	}
 	return nil
 }

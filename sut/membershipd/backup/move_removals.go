@@ -21,14 +21,14 @@ import (
 // time of the copy. If it differs, the move lists the messages in both clusters, and removes from the target what the
 // source no longer has. It repeats that until the count stays the same during a comparison.
 //
-// A message that is missing under another leader is no evidence of a deletion, because that replica may be damaged.
+// A message that is missing after an election or a restart is no evidence of a deletion: the replica may be damaged.
 //
 // This runs before the commit, and again after the target is open, so that it covers the whole command.
 
 var (
 	errStillRemoving = errors.New("clients keep deleting its messages at the source: stop them")
-	errLeadersDiffer = errors.New("its new leader at the source lacks messages that the old one had: unless a client " +
-		"has deleted them, repair that replica before you move the stream")
+	errLeadersDiffer = errors.New("it has lost messages at the source since its leader changed or restarted: unless a " +
+		"client has deleted them, repair that replica before you move the stream")
 )
 
 // carryRemovals removes the messages from the target that the source has removed since they were copied.
@@ -105,8 +105,7 @@ func (r *moveRun) removeAtTarget(ctx context.Context, t *transfer, source *strea
 	removals := newRemovals(source)
 	if err := new(spool).scan(ctx, r.to, t.name(), noProgress, func(e entry) error {
 		isNew := e.Sequence > t.copiedLast || e.serverGenerated() && e.Timestamp >= target.Created.UnixNano()
-		// Until the target opens, each of its schedules is one of the source's.
-		firedInVain := isNew && target.inStage(fence.Arriving) && list.hasCancelled(e.header(server.JSScheduler))
+		firedInVain := isNew && list.hasCancelled(target.copiedScheduleOf(e))
 		switch {
 		case isNew && !firedInVain, !isNew && (containsSeq(list.sequences, e) || list.hasUsed(e)):
 			removals.keep(e)
@@ -127,6 +126,18 @@ func (r *moveRun) removeAtTarget(ctx context.Context, t *transfer, source *strea
 		t.note("%d messages were removed at the source during the move, and so at the target too", removals.count)
 	}
 	return removals.apply(ctx, r.To)
+}
+
+// copiedScheduleOf returns the subject of the copied schedule that has generated e in the stream at the target, or "".
+// Once the stream is open, it may have other schedules. A message from an origin keeps the header of a schedule there.
+func (s *streamDetails) copiedScheduleOf(e entry) string {
+	if fromOrigin := s.config.Mirror != nil || e.hasHeader(server.JSStreamSource); fromOrigin {
+		return ""
+	}
+	if !s.extraConfig.AllowSchedules || !s.inStage(fence.Arriving) {
+		return ""
+	}
+	return e.header(server.JSScheduler)
 }
 
 // A sourceListing says what has become of a stream's copied messages at the source.
@@ -155,7 +166,8 @@ func (r *moveRun) listSource(ctx context.Context, t *transfer) (*sourceListing, 
 	if err != nil {
 		return nil, err
 	}
-	list.leaderChanged = !t.wasCopiedFrom(scanned.before) || !t.wasCopiedFrom(after)
+	restarted := r.From.Conn().ConnectedClusterName() == "" && r.From.Conn().ConnectedServerId() != r.sourceServerID
+	list.leaderChanged = restarted || !t.wasCopiedFrom(scanned.before) || !t.wasCopiedFrom(after)
 	var consumers []*consumerInfo
 	if after.config.Retention != "limits" {
 		if consumers, err = listConsumerInfos(ctx, r.From, t.name()); err != nil {
@@ -199,16 +211,33 @@ func (l *sourceListing) hasCancelled(schedule string) bool {
 	return schedule != "" && !l.schedules[schedule] && !l.fired[schedule]
 }
 
-// wasCopiedFrom reports whether the stream's leader in s is the one that sent the copy. If an earlier run made the
-// copy, only a leader from before the fence is known to have sent it.
+// wasCopiedFrom reports whether the stream's leader in s has sent the copy, and has not restarted since. If an earlier
+// run made the copy, only a leader from before the fence is known to have sent it.
 func (t *transfer) wasCopiedFrom(s *streamDetails) bool {
+	now := s.leadership()
 	switch {
-	case s.Cluster == nil || s.config.Replicas <= 1:
-		return true
-	case t.spool != nil && t.spool.before.Cluster != nil:
-		return s.Cluster.Leader == t.spool.before.Cluster.Leader
+	case t.spool != nil:
+		return now == t.spool.before.leadership()
+	case now.since.IsZero():
+		return s.config.Replicas <= 1
 	}
-	return s.Cluster.LeaderSince != nil && s.Cluster.LeaderSince.Before(s.stamp.Since)
+	return now.since.Before(s.stamp.Since)
+}
+
+// A leadership is one term of a stream's leader. Not every release reports its beginning.
+type leadership struct {
+	leader string
+	since  time.Time
+}
+
+func (s *streamDetails) leadership() (l leadership) {
+	if s.Cluster == nil {
+		return l
+	}
+	if l.leader = s.Cluster.Leader; s.Cluster.LeaderSince != nil {
+		l.since = s.Cluster.LeaderSince.UTC()
+	}
+	return l
 }
 
 // removals collects the requests that remove a set of messages from a stream. It must be given all of the stream's
