@@ -166,7 +166,7 @@ func (r *moveRun) listSource(ctx context.Context, t *transfer) (*sourceListing, 
 	if err != nil {
 		return nil, err
 	}
-	restarted := r.From.Conn().ConnectedClusterName() == "" && r.From.Conn().ConnectedServerId() != r.sourceServerID
+	restarted := t.senderID != "" && t.senderID != leaderID(ctx, r.From, after)
 	list.leaderChanged = restarted || !t.wasCopiedFrom(scanned.before) || !t.wasCopiedFrom(after)
 	var consumers []*consumerInfo
 	if after.config.Retention != "limits" {
@@ -209,35 +209,6 @@ func (l *sourceListing) mayBeAcked(e entry) bool {
 // hasCancelled reports whether the schedule with this subject is gone without having fired.
 func (l *sourceListing) hasCancelled(schedule string) bool {
 	return schedule != "" && !l.schedules[schedule] && !l.fired[schedule]
-}
-
-// wasCopiedFrom reports whether the stream's leader in s has sent the copy, and has not restarted since. If an earlier
-// run made the copy, only a leader from before the fence is known to have sent it.
-func (t *transfer) wasCopiedFrom(s *streamDetails) bool {
-	now := s.leadership()
-	switch {
-	case t.spool != nil:
-		return now == t.spool.before.leadership()
-	case now.since.IsZero():
-		return s.config.Replicas <= 1
-	}
-	return now.since.Before(s.stamp.Since)
-}
-
-// A leadership is one term of a stream's leader. Not every release reports its beginning.
-type leadership struct {
-	leader string
-	since  time.Time
-}
-
-func (s *streamDetails) leadership() (l leadership) {
-	if s.Cluster == nil {
-		return l
-	}
-	if l.leader = s.Cluster.Leader; s.Cluster.LeaderSince != nil {
-		l.since = s.Cluster.LeaderSince.UTC()
-	}
-	return l
 }
 
 // removals collects the requests that remove a set of messages from a stream. It must be given all of the stream's
