@@ -149,8 +149,10 @@ func TestBackupOfEncryptedStore(t *testing.T) {
 		t.Error("the refused backup was written")
 	}
 	c.want(exitOK, "backup DIR/plain.tar --plain")
-	c.want(exitFailed, "restore DIR/plain.tar --stream A --replace A", "store is encrypted", "--identity-file")
-	c.want(exitOK, "restore DIR/plain.tar --stream A --replace A --plain", "run it again to reopen")
+	admin := c // a node's key may only make backups
+	admin.login = []string{"--server", c.login[1], "--nkey-file", filepath.Join(c.dir, "rosa.nk")}
+	admin.want(exitFailed, "restore DIR/plain.tar --stream A --replace A", "store is encrypted", "--identity-file")
+	admin.want(exitOK, "restore DIR/plain.tar --stream A --replace A --plain", "run it again to reopen")
 
 	classic, err1 := age.GenerateX25519Identity()
 	hybrid, err2 := age.GenerateHybridIdentity()

@@ -168,11 +168,9 @@ func (l backupLab) testLimits(t *testing.T) {
 	}
 	l.update(t, "MIRROR", func(c *jetstream.StreamConfig) { c.MaxMsgSize = 1000 })
 	l.update(t, "SEALED", func(c *jetstream.StreamConfig) { c.MaxMsgSize, c.MaxConsumers, c.Sealed = 1000, 1, true })
-	var warnings []string
-	if _, err := l.save(t, "BIG").Restore(t.Context(), l.client, backup.Choice{Streams: []string{"BIG"},
-		Replace: []string{"BIG"}, DryRun: true, Warn: func(s string) { warnings = append(warnings, s) }}, quiet,
-		func(string) {}); err != nil || len(warnings) != 1 || !strings.Contains(warnings[0], "COPY sources BIG") {
-		t.Errorf("a dry run warns %q, %v", warnings, err)
+	if err := l.replace(t.Context(), l.save(t, "BIG"), true, quiet, "BIG"); err == nil ||
+		!strings.Contains(err.Error(), "COPY sources BIG") {
+		t.Errorf("a dry run that would make COPY repeat messages: %v", err)
 	}
 	names := []string{"COPY", "MIRROR", "SEALED"}
 	want, f := l.content(t, names...), l.save(t, names...)
