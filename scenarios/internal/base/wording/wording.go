@@ -18,7 +18,7 @@ const (
 	MoveCopied = "copied" // sut/membershipd/backup/move_write.go
 
 	// The note in the result of a move that a consumer will get redeliveries.
-	MoveRedelivers = ": gets acknowledged" // sut/membershipd/backup/move_read.go sut/membershipd/backup/move_fence.go
+	MoveRedelivers = ": gets acknowledged" // sut/membershipd/backup/move_read.go sut/membershipd/backup/move_unchanged.go
 
 	// Output of other commands.
 	ReplaceCopies   = "the other nodes copy" // sut/membershipd/internal/leave/leave.go
