@@ -60,6 +60,8 @@ type Guard struct {
 	heldLogs sync.Map
 	// restoreMarkers maps a streamName to the path of the file that marks its restore as unfinished.
 	restoreMarkers sync.Map
+	// pendingRestores protects the consumers that the meta group has not assigned yet.
+	pendingRestores pendingRestores
 	// restoreResponders maps a streamName to the func(seam.APIResponse) that sends the final response to its restore.
 	restoreResponders sync.Map
 	// failedRestores has the names of the Raft groups whose restore failed on this node, until their replica runs.

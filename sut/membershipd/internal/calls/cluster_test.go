@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -45,6 +46,7 @@ type cluster struct {
 	onElection     *sync.Map            // by stream: a func(server.RaftNode) that its next leader calls
 	beforeApply    *sync.Map            // by Raft group and node: a func(server.RaftNode) that holds up its log
 	warnings       *sync.Map            // by seam.Kind
+	orphanSearches *atomic.Int64
 	js             jetstream.JetStream
 	apiWait        time.Duration
 }
@@ -55,7 +57,7 @@ func newCluster(t *testing.T, guarded bool) *cluster { return clusterOf(t, 3, gu
 func clusterOf(t *testing.T, size int, guarded bool, configure ...func(*cluster)) *cluster {
 	t.Parallel()
 	c := &cluster{T: t, firstSnapshots: new(sync.Map), onElection: new(sync.Map), beforeApply: new(sync.Map),
-		warnings: new(sync.Map)}
+		warnings: new(sync.Map), orphanSearches: new(atomic.Int64)}
 	c.options, c.apiWait = servertest.Cluster(t, size, accounts), servertest.WaitTimeout
 	c.onFailure = func(err error) { t.Error(err) }
 	for _, f := range configure {
@@ -94,6 +96,7 @@ func (c *cluster) listen(srv *server.Server) *seam.Events {
 			call.(func(server.RaftNode))(seam.RaftNode(srv, e.Group))
 		}
 	})
+	events.On(seam.OrphanSearch, func(seam.Event) { c.orphanSearches.Add(1) })
 	for _, kind := range []seam.Kind{seam.ConsumerRetried, seam.ConsumerFailed} {
 		events.On(kind, func(seam.Event) { c.warnings.Store(kind, true) })
 	}

@@ -18,6 +18,7 @@ func (g *Guard) RegisterHooks(events *seam.Events) {
 	events.On(seam.RoutesListen, func(seam.Event) {
 		g.watchAssignments()
 		g.hookConsumerAssignments(&events.AssignmentHooks)
+		g.watchMetaSnapshots(&events.AssignmentHooks)
 	})
 	events.On(seam.RestoreBegins, byName(func(name streamName) { g.restoring.Store(name, true) }))
 	// streamFor installs the per-stream workarounds the first time that it sees a replica.
@@ -59,6 +60,7 @@ func (g *Guard) hooks() []hook {
 		{seam.RestoreBegins, workaround.RestoreReceiver, byName(g.pauseLogApply)},
 		{seam.RestoreBegins, workaround.RestoreCommit, byName(g.markRestore)},
 		{seam.RestoreEnds, workaround.RestoreCommit, byName(g.completeRestore)},
+		{seam.OrphanSearch, workaround.RestoreCommit, g.postponeOrphanSearch},
 		{seam.RestoreFailed, workaround.FailedAssignment, byName(g.noteFailedRestore)},
 
 		{seam.ConsumerStarts, workaround.InterestMoved, standIn},

@@ -35,7 +35,9 @@ const restoreMarkerDir = "__snapshots__/unfinished"
 // markRestore creates the marker for a stream before the server writes the first part of a backup.
 func (g *Guard) markRestore(name streamName) {
 	g.workarounds.Count(workaround.RestoreCommit)
+	uploadEnded := g.pendingRestores.begin(name)
 	if g.hasFiles(name) {
+		uploadEnded()
 		return // the files predate this restore, and must not be deleted with it
 	}
 	marker := filepath.Join(g.srv.StoreDir(), name.Account, restoreMarkerDir, name.Stream)
@@ -43,7 +45,10 @@ func (g *Guard) markRestore(name streamName) {
 		g.log.Warn("cannot mark a restore as unfinished", "account", name.Account, "stream", name.Stream, "error", err)
 	}
 	g.restoreMarkers.Store(name, marker)
-	go g.superviseUpload(name)
+	go func() {
+		defer uploadEnded()
+		g.superviseUpload(name)
+	}()
 }
 
 // raftNodeOf returns the local Raft node of a stream's assignment, or nil. The stream itself need not exist yet.

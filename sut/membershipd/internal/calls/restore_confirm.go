@@ -76,8 +76,10 @@ func (g *Guard) respondOnceDurable(name streamName, s *stream, node server.RaftN
 		r.indexBefore, _, _ = node.Progress()
 		r.watchCatchUps(catchUpCtx) // resends a follower's first catch-up request if the server drops it
 	}
+	responded := g.pendingRestores.beginPhase()
 	g.restoreResponders.Store(name, func(answer seam.APIResponse) {
 		defer stop()
+		defer responded()
 		if err == nil {
 			err = r.awaitDurable()
 		}
@@ -97,6 +99,9 @@ func (r receivedRestore) awaitDurable() error {
 		return err
 	}
 	if err := r.awaitConsumers(); err != nil {
+		return err
+	}
+	if err := r.pendingRestores.checkConsumersKept(r.name); err != nil {
 		return err
 	}
 	return r.awaitReplicas()

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	nodes "github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
@@ -33,11 +32,6 @@ func countSyncs(disks []*powerDisk) (syncs uint64) {
 	return syncs
 }
 
-// orphanCheckDelay is a little more than the time from a node's start to nats-server's only search for consumers
-// without an assignment. That search deletes the consumers of an upload in progress, which are assigned at its end.
-// "membershipd restore" notices the loss and uploads again, but a test that counts one upload's syncs cannot.
-const orphanCheckDelay = 33 * time.Second
-
 // The stream has a gap before each message, and several blocks. The syncs of the followers count too.
 func TestARestoreSyncsRarelyAndSurvivesAPowerFailure(t *testing.T) {
 	const name, msgs, consumers = "S", 4000, 5
@@ -59,7 +53,6 @@ func TestARestoreSyncsRarelyAndSurvivesAPowerFailure(t *testing.T) {
 					o.JetStreamKey = test.key
 				}
 			})
-			orphansChecked := time.After(orphanCheckDelay)
 			c.create(name, limits+test.more)
 			c.fill(2*msgs, make([]byte, 1500), func(i int) string { return fmt.Sprint(name, ".", i/2) })
 			for i := range consumers {
@@ -70,7 +63,6 @@ func TestARestoreSyncsRarelyAndSurvivesAPowerFailure(t *testing.T) {
 				disk.SetFileSystem(test.fileSystem)
 			}
 
-			<-orphansChecked
 			before := countSyncs(disks)
 			c.restore(name, limits+test.more, chunks)
 			crashed := c.afterPowerFailure(disks)

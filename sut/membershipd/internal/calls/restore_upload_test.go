@@ -72,10 +72,11 @@ func TestAChunkMayTakeLongWhileTheStreamGrows(t *testing.T) {
 // compressibleMsgs is the number of messages in the backup of restoreHalf. They fill several blocks of its compression.
 const compressibleMsgs = 600
 
-// restoreHalf backs up and deletes a new stream, and uploads the first half of the backup. It returns the subject of
-// the upload, the replica that receives it, and the second half.
+// restoreHalf backs up and deletes a new stream with the consumer "c", and uploads the first half of the backup. It
+// returns the subject of the upload, the replica that receives it, and the second half.
 func (c *cluster) restoreHalf(name, more string) (subject string, receiver seam.Machine, rest []byte) {
 	c.create(name, more)
+	c.check(c.consumer(name, "c", ""))
 	c.fill(compressibleMsgs, make([]byte, 10_000), func(int) string { return name + ".a" })
 	backup := slices.Concat(c.saveAndDelete(name)...)
 	subject = c.restore(name, more, [][]byte{backup[:len(backup)/2]})

@@ -46,6 +46,8 @@ const (
 	ConsumerRetried  // the server asks again for the assignment of a restored consumer
 	ConsumerOrphaned // the server has skipped an assignment, because the stream does not exist
 
+	OrphanSearch // the server holds the JetStream lock, and deletes the streams and consumers without an assignment next
+
 	BadRecord   // a block has a corrupt record, and the server rebuilds the block's state next
 	WriteFailed // a store or Raft group accepts no more writes; the server keeps running without it
 	DiskFull    // a stream could not store an entry; the server disables JetStream next

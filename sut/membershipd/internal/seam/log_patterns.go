@@ -75,6 +75,8 @@ var logPatterns = []logPattern{
 	{ConsumerOrphaned, atDebug, fromServer, "Consumer create failed, could not locate stream '%s > %s'",
 		[]arg{argAccount, argStream}},
 
+	{OrphanSearch, atDebug, fromServer, "JetStream cluster checking for orphans", nil},
+
 	{BadRecord, atWarn, fromStore, "indexCacheBuf corrupt record state in %s: dlen %d slen %d index %d rl %d lbuf %d",
 		[]arg{argPath, argUnused, argUnused, argUnused, argUnused, argUnused}},
 	{WriteFailed, atError, fromStore, "Critical write error: %v", []arg{argCause}},

@@ -144,6 +144,14 @@ func (j *JetStream) Used() (store, memory int64) {
 // a server forgets its peers' names when it restarts.
 func (j *JetStream) NodeName(id string) string { return cmp.Or(serverNameForNode(j.srv, id), id) }
 
+// WhileUnlocked releases the JetStream lock, calls f, and takes the lock again unless f has called [Event.Abort]. Only a
+// hook for [OrphanSearch] may call it.
+func (j *JetStream) WhileUnlocked(f func()) {
+	jsLock.of(j.js).Unlock()
+	f()
+	jsLock.of(j.js).Lock()
+}
+
 // Withdraw asks the meta leader to delete a consumer. The request includes the creation time, so it does not affect a
 // newer consumer of the same name. There is no response.
 func (j *JetStream) Withdraw(a Asset) {

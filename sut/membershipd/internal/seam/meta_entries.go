@@ -159,6 +159,15 @@ func (q *AssignmentHooks) Around(meta server.RaftNode, plan func(ConsumerEntry) 
 	})
 }
 
+// AroundSnapshots arranges for f to run before and after the server applies a snapshot of the meta group.
+func (q *AssignmentHooks) AroundSnapshots(meta server.RaftNode, f func()) {
+	onCommitted(meta, func(c *server.CommittedEntry) {
+		if slices.ContainsFunc(c.Entries, func(e *server.Entry) bool { return e.Type == server.EntrySnapshot }) {
+			c.Entries = q.appendCue(append(q.appendCue(nil, f), c.Entries...), f)
+		}
+	})
+}
+
 // appendCue appends a cue that runs f, unless f is nil.
 func (q *AssignmentHooks) appendCue(entries []*server.Entry, f func()) []*server.Entry {
 	if f == nil {

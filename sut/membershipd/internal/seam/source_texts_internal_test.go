@@ -36,6 +36,7 @@ var callers = map[Kind]string{
 	ConsumerFailed:        "(*jetStream).processClusterCreateConsumer",
 	ConsumerRetried:       "(*jetStream).requestConsumerAssignment",
 	ConsumerOrphaned:      "(*jetStream).processConsumerAssignment",
+	OrphanSearch:          "(*jetStream).checkForOrphans",
 	BadRecord:             "(*msgBlock).indexCacheBuf",
 	WriteFailed:           "(*fileStore).setWriteErr (*raft).setWriteErrLocked",
 }

@@ -151,7 +151,8 @@ var table = [...]Workaround{
 	RestoreCommit: {
 		Name: "restore-commit", Harm: Loss,
 		Bug: "A restore reports success while only one node has the data. A crash then leaves a partial stream, or " +
-			"loses its consumers. With `sync_interval: always`, a restore syncs each message and times out.",
+			"loses its consumers. A search for orphans can delete the consumers during the upload. With " +
+			"`sync_interval: always`, a restore syncs each message and times out.",
 	},
 	InterestMoved: {
 		Name: "interest-moved", Harm: Loss, BugIDs: []string{"interest-moved"},
