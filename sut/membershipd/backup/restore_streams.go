@@ -173,8 +173,9 @@ func (r *restoration) uploadAndVerify(ctx context.Context, s Stream, batch []Str
 			return nil, err
 		}
 		onUploaded()
-		earliestStepDown := time.Now().Add(minCatchUpDelay) // verify reads the stream back from a new leader
-		if _, err = contents.verify(ctx, r.target, earliestStepDown, noProgress); err == nil {
+		// verify reads the stream back from a new leader. The old one may step down at once, because membershipd
+		// confirms an upload only after the followers have begun to catch up.
+		if _, err = contents.verify(ctx, r.target, time.Now(), noProgress); err == nil {
 			break
 		}
 		if attempt == copyAttempts || ctx.Err() != nil {
