@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"sync"
@@ -31,7 +32,9 @@ const memoryPoll = 10 * time.Millisecond
 // plain nats-server, as "nats stream backup" and "nats stream restore" would. For each command it reports the time,
 // the peak memory, and the time as a multiple of plain nats-server's.
 //
-// Plain nats-server confirms a restore before it has synced the stream or copied it to the followers.
+// Plain nats-server confirms a restore before the followers have the stream, whereas the daemon waits for them. So
+// restore-x-plain compares with the time until all replicas have the messages, and restore-x-plain-ack with the time
+// until the confirmation. Neither time includes a sync.
 func BenchmarkBackupAndRestore(b *testing.B) {
 	daemon, plain := startDaemons(b), startPlain(b)
 	for _, replicas := range []int{1, 3} {
@@ -40,6 +43,7 @@ func BenchmarkBackupAndRestore(b *testing.B) {
 		} {
 			b.Run(fmt.Sprintf("R%d/%dB/%d", replicas, load.size, load.count), func(b *testing.B) {
 				var backup, restore cost
+				var plainAck time.Duration
 				for b.Loop() {
 					s := stream{name: nuid.Next(), replicas: replicas, size: load.size, count: load.count}
 					file := filepath.Join(b.TempDir(), "backup.tar")
@@ -49,12 +53,17 @@ func BenchmarkBackupAndRestore(b *testing.B) {
 					var request []byte
 					plain.roundTrip(b, s,
 						func() { backup.plain += timed(func() { request = plain.snapshot(b, s.name, file) }) },
-						func() { restore.plain += timed(func() { plain.upload(b, s.name, file, request) }) })
+						func() {
+							ack := timed(func() { plain.upload(b, s.name, file, request) })
+							plainAck += ack
+							restore.plain += ack + timed(func() { plain.awaitMessages(b, replicas*s.count) })
+						})
 					must(b, os.Remove(file))
 				}
 				b.ReportMetric(0, "ns/op") // it would include filling the streams
 				backup.report(b, "backup")
 				restore.report(b, "restore")
+				b.ReportMetric(float64(restore.daemon)/float64(plainAck), "restore-x-plain-ack")
 			})
 		}
 	}
@@ -204,6 +213,24 @@ func (c *cluster) upload(b *testing.B, name, path string, restoreRequest []byte)
 		c.request(b, response.DeliverSubject, chunk[:n], new(server.ApiResponse))
 	}
 	must(b, file.Close())
+}
+
+// awaitMessages waits until the nodes together store that many messages. A stream's info would not do, because it
+// shows the empty followers of a restored stream as current.
+func (c *cluster) awaitMessages(b *testing.B, total int) {
+	servertest.WaitUntil(b, "the followers have copied the stream", func() bool {
+		stored := 0
+		for _, address := range c.monitors {
+			request, err := http.NewRequestWithContext(b.Context(), http.MethodGet, "http://"+address+"/jsz", nil)
+			must(b, err)
+			response, err := http.DefaultClient.Do(request)
+			must(b, err)
+			var node struct{ Messages int }
+			must(b, errors.Join(json.NewDecoder(response.Body).Decode(&node), response.Body.Close()))
+			stored += node.Messages
+		}
+		return stored == total
+	})
 }
 
 // request sends a request, and decodes the response unless it is empty. It waits for a new subject to reach the

@@ -30,6 +30,8 @@ type cluster struct {
 	binary string
 	login  []string // the daemon's flags for connecting as an administrator
 	js     jetstream.JetStream
+
+	monitors []string // the addresses of nats-server's monitoring ports
 }
 
 // startDaemons starts membershipd with its default settings.
@@ -55,12 +57,12 @@ func startDaemons(b *testing.B) *cluster {
 
 // startPlain starts nats-server with its default sync interval.
 func startPlain(b *testing.B) *cluster {
-	c := &cluster{binary: build(b, "nats-server@v"+server.VERSION)}
+	c := &cluster{binary: build(b, "nats-server@v"+server.VERSION), monitors: addresses(b)}
 	clients, routes := addresses(b), addresses(b)
 	for i := range clusterSize {
-		c.startNode(b, "-c", writeFile(b, fmt.Sprintf(`server_name: n%d, listen: %q, jetstream { store_dir: %q }
+		c.startNode(b, "-c", writeFile(b, fmt.Sprintf(`server_name: n%d, listen: %q, http: %q, jetstream { store_dir: %q }
 			cluster { name: plain, listen: %q, routes: ["nats://%s"] }`,
-			i, clients[i], b.TempDir(), routes[i], strings.Join(routes, `", "nats://`))))
+			i, clients[i], c.monitors[i], b.TempDir(), routes[i], strings.Join(routes, `", "nats://`))))
 	}
 	c.connect(b, clients[0])
 	return c
