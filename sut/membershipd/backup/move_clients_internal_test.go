@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -76,19 +77,43 @@ func TestMoveUndoesNoRemoval(t *testing.T) {
 	}
 }
 
-func TestRerunOfACommittedMoveUndoesNoRemoval(t *testing.T) {
+func TestRerunOfACommittedMoveRepeatsOnlyDeletions(t *testing.T) {
+	t.Parallel()
+	for _, restarted := range []bool{false, true} {
+		ctx, a, b := t.Context(), startPlain(t, "", jetstream.StreamConfig{Name: "S"}), startEnforcing(t, "")
+		a.work("S")
+		m := Move{From: a.c, To: b.c}
+		killed := m.newRun()
+		killed.dir = t.TempDir()
+		sure(0, killed.plan(ctx))
+		sure(0, eachTransfer(ctx, killed.toCopy, killed.fence, killed.pause, killed.read))
+		if restarted {
+			killed.toCopy[0].senderID = "EARLIER"
+		}
+		sure(0, eachTransfer(ctx, killed.toCopy, killed.write, killed.commit))
+		sure(0, sure(a.Stream(ctx, "S")).DeleteMsg(ctx, 5))
+		moved, err := m.Run(ctx)
+		kept := slices.Contains(b.sequences("S"), 5)
+		noted := strings.Contains(fmt.Sprint(moved.Notes), "stream S: 1 messages were removed")
+		if kept != restarted || errors.Is(err, errLeadersDiffer) != restarted || noted == restarted {
+			t.Errorf("restarted: %t; the target has %v; got %q and %v", restarted, b.sequences("S"), moved.Notes, err)
+		}
+	}
+}
+
+func TestRerunOfAFinishedMoveReportsDeletions(t *testing.T) {
 	t.Parallel()
 	ctx, a, b := t.Context(), startPlain(t, "", jetstream.StreamConfig{Name: "S"}), startEnforcing(t, "")
 	a.work("S")
 	m := Move{From: a.c, To: b.c}
-	killed := m.newRun()
-	killed.dir = t.TempDir()
-	sure(0, killed.plan(ctx))
-	sure(0, eachTransfer(ctx, killed.toCopy, killed.fence, killed.pause, killed.read, killed.write, killed.commit))
-	sure(0, sure(a.Stream(ctx, "S")).DeleteMsg(ctx, 5))
 	sure(m.Run(ctx))
-	if got := b.sequences("S"); !slices.Equal(got, []uint64{1, 2, 3, 4, 6}) {
-		t.Errorf("the target has %v", got)
+	sure(b.Publish(ctx, "S", nil))
+	if notes := sure(m.Run(ctx)).Notes; len(notes) > 0 {
+		t.Errorf("without a deletion: %q", notes)
+	}
+	sure(0, sure(a.Stream(ctx, "S")).DeleteMsg(ctx, 5))
+	if notes := sure(m.Run(ctx)).Notes; !strings.Contains(fmt.Sprint(notes), "the target has 1 messages that are gone") {
+		t.Errorf("after a deletion: %q", notes)
 	}
 }
 
@@ -239,12 +264,23 @@ func TestMoveTrustsNoOtherLeader(t *testing.T) {
 			Cluster: &jetstream.ClusterInfo{Leader: leader, LeaderSince: new(fencedAt.Add(since))}}
 	}
 	copier, rerun := &transfer{spool: &spool{before: led("n1", time.Second)}}, &transfer{}
-	if !copier.wasCopiedFrom(led("n1", time.Second)) || !rerun.wasCopiedFrom(led("n1", -time.Minute)) {
+	if !copier.wasCopiedFrom(led("n1", time.Second), "") || !rerun.wasCopiedFrom(led("n1", -time.Minute), "") {
 		t.Error("the leader that sent the copy is not trusted")
 	}
 	for _, later := range []*streamDetails{led("n2", time.Minute), led("n1", time.Minute)} {
-		if copier.wasCopiedFrom(later) || rerun.wasCopiedFrom(later) {
+		if copier.wasCopiedFrom(later, "") || rerun.wasCopiedFrom(later, "") {
 			t.Errorf("%s is trusted after a later election", later.Cluster.Leader)
+		}
+	}
+	unreplicated := &streamDetails{}
+	for _, c := range []struct {
+		sender, current string
+		want            bool
+	}{{"A", "A", true}, {"A", "B", false}, {"A", "", false}, {"", "A", false}, {"", "", false}} {
+		for _, copied := range []*spool{nil, {before: unreplicated}} {
+			if got := (&transfer{spool: copied, senderID: c.sender}).wasCopiedFrom(unreplicated, c.current); got != c.want {
+				t.Errorf("sent by %q and now led by %q: trusted is %t", c.sender, c.current, got)
+			}
 		}
 	}
 }

@@ -137,6 +137,11 @@ func (r *moveRun) classify(t *transfer, transfers []*transfer) error {
 			r.note("stream %s: ends at %d at the source, but at %d at the target: has it moved elsewhere?", t.name(),
 				sourceLast, targetLast)
 		}
+		if n := t.atTarget.fewestMessagesUpTo(t.atSource.State.Last); n > t.atSource.State.Messages &&
+			!t.atSource.changesByItself() {
+			r.note("stream %s: the target has %d messages that are gone at the source: if clients have deleted them "+
+				"there since the move, repeat the deletions at the target", t.name(), n-t.atSource.State.Messages)
+		}
 		if t.atSource.fenceLifted {
 			r.note("stream %s: takes messages in both clusters: a client has lifted the fence at the source", t.name())
 		}
@@ -145,6 +150,7 @@ func (r *moveRun) classify(t *transfer, transfers []*transfer) error {
 	// An earlier run has copied and verified the stream, but has not opened it.
 	case committed && t.atTarget.inStage(fence.Arriving) && t.atTarget.stamp.RunID == sourceStamp.RunID:
 		t.copiedLast, t.compared = min(t.atSource.State.Last, t.atTarget.State.Last), t.atTarget.State
+		t.senderID = t.atTarget.stamp.Sender
 		r.committed = append(r.committed, t)
 		r.result.Earlier = append(r.result.Earlier, t.name())
 	case sourceStamp.Stage == fence.Left && t.atTarget.inStage(fence.Left): // Undo refuses this case

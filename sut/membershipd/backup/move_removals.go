@@ -21,14 +21,15 @@ import (
 // time of the copy. If it differs, the move lists the messages in both clusters, and removes from the target what the
 // source no longer has. It repeats that until the count stays the same during a comparison.
 //
-// A message that is missing after an election or a restart is no evidence of a deletion: the replica may be damaged.
+// A missing message is evidence of a deletion only if the server that sent the copy is known to be still running and
+// leading. After an election or a restart, the replica may be damaged, and the target may have the only good copy.
 //
 // This runs before the commit, and again after the target is open, so that it covers the whole command.
 
 var (
 	errStillRemoving = errors.New("clients keep deleting its messages at the source: stop them")
-	errLeadersDiffer = errors.New("it has lost messages at the source since its leader changed or restarted: unless a " +
-		"client has deleted them, repair that replica before you move the stream")
+	errLeadersDiffer = errors.New("messages are missing at the source, and its leader may have changed or restarted " +
+		"since the copy: stop the clients that delete its messages, or repair that replica if there are none")
 )
 
 // carryRemovals removes the messages from the target that the source has removed since they were copied.
@@ -68,6 +69,12 @@ func (s *streamDetails) changesByItself() bool {
 	c := s.config
 	expires := c.MaxAge > 0 || c.AllowTTL
 	return expires || c.Retention != "limits" || s.extraConfig.AllowSchedules || len(c.allOrigins()) > 0
+}
+
+// fewestMessagesUpTo returns how many messages up to seq the stream has at least.
+func (s *streamDetails) fewestMessagesUpTo(seq uint64) uint64 {
+	later := s.State.Last - min(seq, s.State.Last)
+	return s.State.Messages - min(later, s.State.Messages)
 }
 
 // onlyExpired reports whether the source has no gaps, and every message before its first has outlived max_age. That is
@@ -111,7 +118,7 @@ func (r *moveRun) removeAtTarget(ctx context.Context, t *transfer, source *strea
 			removals.keep(e)
 		case list.lacksOneOf(targetConsumers.selecting(e.Name), e):
 			removals.keep(e)
-		case !list.leaderChanged, e.expired(time.Now(), source.config):
+		case list.sameLeader, e.expired(time.Now(), source.config):
 			removals.remove(e)
 		case list.mayBeAcked(e): // to deliver it again is harmless
 			removals.keep(e)
@@ -122,9 +129,7 @@ func (r *moveRun) removeAtTarget(ctx context.Context, t *transfer, source *strea
 	}); err != nil {
 		return err
 	}
-	if t.removed += uint64(removals.count); removals.count > 0 {
-		t.note("%d messages were removed at the source during the move, and so at the target too", removals.count)
-	}
+	t.removed += uint64(removals.count)
 	return removals.apply(ctx, r.To)
 }
 
@@ -142,12 +147,12 @@ func (s *streamDetails) copiedScheduleOf(e entry) string {
 
 // A sourceListing says what has become of a stream's copied messages at the source.
 type sourceListing struct {
-	sequences     []uint64
-	schedules     map[string]bool // the subjects of the remaining schedules
-	fired         map[string]bool // the subjects of the schedules that have fired since the copy
-	consumers     consumerIndex   // none unless their acks remove messages
-	ackFloors     map[string]uint64
-	leaderChanged bool // since the copy
+	sequences  []uint64
+	schedules  map[string]bool // the subjects of the remaining schedules
+	fired      map[string]bool // the subjects of the schedules that have fired since the copy
+	consumers  consumerIndex   // none unless their acks remove messages
+	ackFloors  map[string]uint64
+	sameLeader bool // the process that sent the copy is known to have sent this listing
 }
 
 func (r *moveRun) listSource(ctx context.Context, t *transfer) (*sourceListing, error) {
@@ -166,8 +171,8 @@ func (r *moveRun) listSource(ctx context.Context, t *transfer) (*sourceListing, 
 	if err != nil {
 		return nil, err
 	}
-	restarted := t.senderID != "" && t.senderID != leaderID(ctx, r.From, after)
-	list.leaderChanged = restarted || !t.wasCopiedFrom(scanned.before) || !t.wasCopiedFrom(after)
+	currentID := leaderID(ctx, r.From, after)
+	list.sameLeader = t.wasCopiedFrom(scanned.before, currentID) && t.wasCopiedFrom(after, currentID)
 	var consumers []*consumerInfo
 	if after.config.Retention != "limits" {
 		if consumers, err = listConsumerInfos(ctx, r.From, t.name()); err != nil {

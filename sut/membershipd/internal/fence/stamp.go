@@ -59,6 +59,9 @@ type Stamp struct {
 	// LastUploadedSeq is the last sequence in a restore's upload, or 0 in other stamps. Timestamps could not tell later
 	// messages from uploaded ones, because a mirror keeps its origin's timestamps.
 	LastUploadedSeq uint64
+	// Sender identifies the server process that sent an arriving copy, if that is known. A rerun of the move needs it to
+	// tell a client's deletions at the source from messages that the source lost in a restart.
+	Sender string
 	// Frozen asks membershipd to refuse clients' changes to the stream. Only the stamps of 0.8.0 and earlier lack it.
 	// Those commands do not send [Header], and so could not lift a fence that the daemon enforces.
 	Frozen bool
@@ -68,9 +71,9 @@ type Stamp struct {
 const MetadataKey = "membershipd.restore"
 
 // stampPattern matches a description that ends with the output of [Stamp.String]. Its groups are the original
-// description, the stage, the run ID, the time, the optional last uploaded sequence and the optional frozenMark.
+// description, the stage, the run ID, the time, and optionally the last uploaded sequence, the sender and frozenMark.
 var stampPattern = regexp.MustCompile(`(?s)^(.*)\[(leaving|left|arriving|restoring|replacing): ` +
-	`membershipd (?:move|restore) (\w+) at (\S+)(?: up to (\d+))?(` + frozenMark + `)?\]$`)
+	`membershipd (?:move|restore) (\w+) at (\S+)(?: up to (\d+))?(?: from (\w+))?(` + frozenMark + `)?\]$`)
 
 const frozenMark = " and frozen"
 
@@ -82,6 +85,9 @@ func (s Stamp) String() string {
 	details := ""
 	if s.LastUploadedSeq > 0 {
 		details = fmt.Sprint(" up to ", s.LastUploadedSeq)
+	}
+	if s.Sender != "" {
+		details += " from " + s.Sender
 	}
 	if s.Frozen {
 		details += frozenMark
@@ -108,5 +114,5 @@ func cutStamp(text string) (string, Stamp) {
 	since, _ := time.Parse(time.RFC3339, sinceText)        // only used to report the duration of the pause
 	uploaded, _ := strconv.ParseUint(uploadedText, 10, 64) // 0 if it is absent
 	return original, Stamp{Stage: Stage(stage), RunID: runID, Since: since, LastUploadedSeq: uploaded,
-		Frozen: m[6] != ""}
+		Sender: m[6], Frozen: m[7] != ""}
 }
