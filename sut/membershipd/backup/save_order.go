@@ -1,8 +1,8 @@
 package backup
 
 import (
-	"math"
 	"slices"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 )
@@ -29,7 +29,7 @@ func savedAfter(configs map[string]jetstream.StreamConfig) map[string][]string {
 			}
 			switch originConfig, inRound := configs[o.Name]; {
 			case !inRound:
-			case o == c.Mirror && keepsForMirror(originConfig, c):
+			case o == c.Mirror && mirrorComesFirst(originConfig, c):
 				before[o.Name] = append(before[o.Name], name)
 			default:
 				before[name] = append(before[name], o.Name)
@@ -39,13 +39,27 @@ func savedAfter(configs map[string]jetstream.StreamConfig) map[string][]string {
 	return before
 }
 
-// keepsForMirror reports whether a stream is known to keep every message that its mirror would keep, for as long as it
-// may take to save the mirror.
-func keepsForMirror(c, mirror jetstream.StreamConfig) bool {
-	evicts := c.MaxMsgs > 0 || c.MaxBytes > 0 || c.MaxAge > 0
-	keepsHistory := c.MaxMsgsPerSubject <= 0 || c.MaxMsgsPerSubject == mirror.MaxMsgsPerSubject
-	return c.Name != "" && c.Retention == jetstream.LimitsPolicy && !evicts && keepsHistory
+// longestSave is how long we assume that it takes at most to save a mirror.
+const longestSave = 24 * time.Hour
+
+// mirrorComesFirst reports whether a mirror is saved before its origin, which has the configuration c.
+func mirrorComesFirst(c, mirror jetstream.StreamConfig) bool {
+	if c.Name == "" || c.Retention != jetstream.LimitsPolicy {
+		return false
+	}
+	// A bucket's mirror answers reads of the bucket. If it were ahead, a key would have two values for good.
+	if c.MaxMsgsPerSubject > 0 && mirror.MirrorDirect {
+		return true
+	}
+	// Otherwise the origin must keep every message that the mirror would keep, until the mirror is saved.
+	evicts := c.Discard == jetstream.DiscardOld &&
+		(isTighter(c.MaxMsgs, mirror.MaxMsgs) || isTighter(c.MaxBytes, mirror.MaxBytes))
+	expires := c.MaxAge < longestSave && isTighter(c.MaxAge, mirror.MaxAge)
+	return !evicts && !expires && !isTighter(c.MaxMsgsPerSubject, mirror.MaxMsgsPerSubject)
 }
+
+// isTighter reports whether a limit allows less than another. A limit that is not positive allows everything.
+func isTighter[T ~int64](limit, other T) bool { return limit > 0 && (other <= 0 || limit < other) }
 
 // inOrder returns the names, each after those that before lists for it. It breaks a cycle where it meets it.
 func inOrder(names []string, before map[string][]string) (sorted []string) {
@@ -69,22 +83,6 @@ func lastMirrored(streams []Stream, name string) (last uint64) {
 	for _, s := range streams {
 		if m := s.config.Mirror; m != nil && !m.isExternal() && m.Name == name {
 			last = max(last, s.Last, lastMirrored(streams, s.Name))
-		}
-	}
-	return last
-}
-
-// eventualLast returns the last sequence that stream i has once the streams are restored and their mirrors have caught
-// up. A mirror of a stream that is not restored has no such limit.
-func eventualLast(streams []Stream, i int) (last uint64) {
-	for range streams { // a chain of mirrors cannot be longer
-		last = max(last, streams[i].Last)
-		mirror := streams[i].config.Mirror
-		if mirror == nil {
-			break
-		}
-		if i = indexOf(streams, mirror.Name); i < 0 || mirror.isExternal() {
-			return math.MaxUint64
 		}
 	}
 	return last

@@ -2,11 +2,11 @@ package backup
 
 import (
 	"fmt"
-	"math"
 	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -56,51 +56,44 @@ func checkSavedStreamsFit(t *testing.T, q, copying jetstream.StreamConfig) {
 	l.deleteStreams()
 	sure(l.restore(Choice{Streams: []string{"Q", copying.Name}}))
 	sure(l.Publish(ctx, "Q", []byte("new")))
-	payloads := func(stream string) (all []string) {
-		for _, e := range l.messages(stream) {
-			all = append(all, string(e.content[e.HeaderSize:]))
-		}
-		return all
-	}
 	servertest.WaitUntil(t, "the new message is copied", func() bool {
-		return slices.Contains(payloads(copying.Name), "new")
+		return slices.Contains(l.payloads(copying.Name), "new")
 	})
 	want := []string{"copied", "under way", "between", "new"}
-	if got := payloads(copying.Name); !slices.Equal(got, want) {
+	if got := l.payloads(copying.Name); !slices.Equal(got, want) {
 		t.Errorf("%s has %q, want %q", copying.Name, got, want)
 	}
-	if got := payloads("Q"); copying.Mirror != nil && drained == nil && !slices.Equal(got, want) {
+	if got := l.payloads("Q"); copying.Mirror != nil && drained == nil && !slices.Equal(got, want) {
 		t.Errorf("the mirrored stream has %q, want %q", got, want)
 	}
 }
 
 func TestAMirrorIsSavedFirstOnlyIfItCanCatchUp(t *testing.T) {
 	t.Parallel()
+	type settings = jetstream.StreamConfig
 	for name, c := range map[string]struct {
-		origin        jetstream.StreamConfig
-		mirrorHistory int64
-		first         string
+		origin, mirror settings
+		first          string
 	}{
 		"no limits":      {first: "M"},
-		"max_msgs":       {origin: jetstream.StreamConfig{MaxMsgs: 20}, first: "O"},
-		"bucket":         {jetstream.StreamConfig{MaxMsgsPerSubject: 1}, 1, "M"},
-		"longer history": {jetstream.StreamConfig{MaxMsgsPerSubject: 1}, 5, "O"},
+		"max_msgs":       {origin: settings{MaxMsgs: 20}, first: "O"},
+		"same max_msgs":  {settings{MaxMsgs: 20}, settings{MaxMsgs: 20}, "M"},
+		"discard new":    {origin: settings{MaxBytes: 1 << 20, Discard: jetstream.DiscardNew}, first: "M"},
+		"short max_age":  {origin: settings{MaxAge: time.Minute}, first: "O"},
+		"same max_age":   {settings{MaxAge: time.Minute}, settings{MaxAge: time.Minute}, "M"},
+		"long max_age":   {origin: settings{MaxAge: longestSave}, first: "M"},
+		"same history":   {settings{MaxMsgsPerSubject: 1}, settings{MaxMsgsPerSubject: 1}, "M"},
+		"longer history": {settings{MaxMsgsPerSubject: 1}, settings{MaxMsgsPerSubject: 5}, "O"},
+		"bucket":         {settings{MaxMsgsPerSubject: 1, MaxAge: time.Minute}, settings{MirrorDirect: true}, "M"},
+		"work queue":     {origin: settings{Retention: jetstream.WorkQueuePolicy}, first: "O"},
 	} {
-		c.origin.Name = "O"
-		before := savedAfter(map[string]jetstream.StreamConfig{"O": c.origin,
-			"M": {Name: "M", Mirror: &jetstream.StreamSource{Name: "O"}, MaxMsgsPerSubject: c.mirrorHistory}})
+		c.origin.Name, c.mirror.Name = "O", "M"
+		c.mirror.Mirror = &jetstream.StreamSource{Name: "O"}
+		before := savedAfter(map[string]settings{"O": c.origin, "M": c.mirror})
 		for _, names := range [][]string{{"M", "O"}, {"O", "M"}} {
 			if got := inOrder(names, before); got[0] != c.first {
 				t.Errorf("%s: the order is %q", name, got)
 			}
 		}
-	}
-}
-
-func TestARestoredMirrorEndsWithItsOrigin(t *testing.T) {
-	t.Parallel()
-	streams := []Stream{{Name: "M", Last: 5, config: config{Mirror: &origin{Name: "O"}}}, {Name: "O", Last: 8}}
-	if both, alone := eventualLast(streams, 0), eventualLast(streams[:1], 0); both != 8 || alone != math.MaxUint64 {
-		t.Errorf("restored with its origin: %d; alone: %d", both, alone)
 	}
 }

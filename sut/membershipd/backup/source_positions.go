@@ -234,20 +234,23 @@ func (c *streamContents) planSource(ctx context.Context, origins originContext, 
 	// An origin that was created after the stream's last message cannot be the stream that it has
 	// copied.
 	originIsNewer := err == nil && originStream.Created.After(c.state.LastTime)
-	switch i := indexOf(origins.batch, s.Name); {
-	case i >= 0 && s.External == nil:
-		// The origin is restored too. A backup saves its streams at different times, so the saved
-		// origin may end before the position.
-		s.position = min(s.position, eventualLast(origins.batch, i))
-		s.originRecreated = true
-	case notFound(err), originIsNewer && !originStream.wasRestored():
+	restoredToo := s.External == nil && indexOf(origins.batch, s.Name) >= 0
+	switch {
+	case !restoredToo && (notFound(err) || originIsNewer && !originStream.wasRestored()):
 		// The origin is gone, or an unrelated stream has its name, so the position means nothing.
 		s.position = 0
 		s.originRecreated = false
 		return nil
-	case originIsNewer:
+	case origins.isMove && originIsNewer:
 		// The origin was recreated by an earlier restore or move.
 		s.position = min(s.position, originStream.State.Last)
+	case restoredToo, originIsNewer:
+		// A backup saves its streams at different times, so the restored origin may end before the position.
+		last, err := c.lastOldSeq(ctx, origins, s.Name)
+		if err != nil {
+			return fmt.Errorf("its source %s: %w", s.Name, err)
+		}
+		s.position = min(s.position, last)
 		s.originRecreated = true
 	}
 	// If the stream has removed nothing after the source's last message, that message's header has the position.
