@@ -17,8 +17,8 @@ import (
 // senderIDLength is how much of a random server ID is kept. The ID must fit into the stream's description.
 const senderIDLength = 12
 
-// wasCopiedFrom reports whether there is evidence that the stream's leader in s has sent the copy, and has not restarted
-// since. currentID is the result of [leaderID], requested after s.
+// wasCopiedFrom reports whether there is evidence that the stream's leader in s has sent the copy, and has not
+// restarted since. currentID is the result of [leaderID], requested after s.
 func (t *transfer) wasCopiedFrom(s *streamDetails, currentID string) bool {
 	now := s.leadership()
 	switch {
