@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -72,9 +73,23 @@ func (s plainServer) fill(stream string, messages int) {
 	}
 }
 
-func TestMoveAtOneMegabit(t *testing.T) {
+// inBubble runs a test with NATS servers and clients on a fake clock. The test must not be parallel, because nats.go
+// keeps timers in a global sync.Pool, and the runtime crashes if a bubble's timer is used outside that bubble.
+func inBubble(t *testing.T, test func(*testing.T)) {
+	emptyPools := func() {
+		runtime.GC() // moves the entries to the victim cache
+		runtime.GC()
+	}
+	emptyPools()
+	defer emptyPools()
 	synctest.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { <-time.After(time.Hour) }) // for the servers' last goroutines
+		test(t)
+	})
+}
+
+func TestMoveAtOneMegabit(t *testing.T) {
+	inBubble(t, func(t *testing.T) {
 		from, to := startPlain(t, ""), startPlain(t, "")
 		for i := range maxParallel {
 			from.fill(fmt.Sprint("S", i), 12)
@@ -88,8 +103,7 @@ func TestMoveAtOneMegabit(t *testing.T) {
 }
 
 func TestDistantSnapshotGetsALargerWindow(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		t.Cleanup(func() { <-time.After(time.Hour) })
+	inBubble(t, func(t *testing.T) {
 		s := startPlain(t, "")
 		s.fill("S", 300)
 		far, began := newClusterClient(s.over(line{delay: 50 * time.Millisecond})), time.Now()
