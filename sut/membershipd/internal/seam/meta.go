@@ -144,8 +144,8 @@ func (j *JetStream) Used() (store, memory int64) {
 // a server forgets its peers' names when it restarts.
 func (j *JetStream) NodeName(id string) string { return cmp.Or(serverNameForNode(j.srv, id), id) }
 
-// WhileUnlocked releases the JetStream lock, calls f, and takes the lock again unless f has called [Event.Abort]. Only a
-// hook for [OrphanSearch] may call it.
+// WhileUnlocked releases the JetStream lock, calls f, and takes the lock again unless f has called [Event.Abort]. Only
+// a hook for [OrphanSearch] may call it.
 func (j *JetStream) WhileUnlocked(f func()) {
 	jsLock.of(j.js).Unlock()
 	f()
