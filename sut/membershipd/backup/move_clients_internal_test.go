@@ -101,9 +101,32 @@ func TestRerunOfACommittedMoveRepeatsOnlyDeletions(t *testing.T) {
 	}
 }
 
+func TestRerunKeepsACopyWithMessagesThatTheSourceMayHaveLost(t *testing.T) {
+	t.Parallel()
+	for _, restarted := range []bool{false, true} {
+		ctx, a, b := t.Context(), startPlain(t, "", jetstream.StreamConfig{Name: "S"}), startEnforcing(t, "")
+		a.work("S")
+		m := Move{From: a.c, To: b.c}
+		killed := m.newRun()
+		killed.dir = t.TempDir()
+		sure(0, killed.plan(ctx))
+		sure(0, eachTransfer(ctx, killed.toCopy, killed.fence, killed.pause, killed.read))
+		if restarted {
+			killed.toCopy[0].senderID = "EARLIER"
+		}
+		sure(0, eachTransfer(ctx, killed.toCopy, killed.write))
+		sure(0, sure(a.Stream(ctx, "S")).DeleteMsg(ctx, 5))
+		_, err := m.Run(ctx)
+		if kept := slices.Contains(b.sequences("S"), 5); kept != restarted || (err != nil) != restarted {
+			t.Errorf("restarted: %t; the target has %v; got %v", restarted, b.sequences("S"), err)
+		}
+	}
+}
+
 func TestRerunOfAFinishedMoveReportsDeletions(t *testing.T) {
 	t.Parallel()
-	ctx, a, b := t.Context(), startPlain(t, "", jetstream.StreamConfig{Name: "S"}), startEnforcing(t, "")
+	limited := jetstream.StreamConfig{Name: "S", MaxAge: time.Hour, MaxMsgs: 6}
+	ctx, a, b := t.Context(), startPlain(t, "", limited), startEnforcing(t, "")
 	a.work("S")
 	m := Move{From: a.c, To: b.c}
 	sure(m.Run(ctx))
@@ -112,7 +135,7 @@ func TestRerunOfAFinishedMoveReportsDeletions(t *testing.T) {
 		t.Errorf("without a deletion: %q", notes)
 	}
 	sure(0, sure(a.Stream(ctx, "S")).DeleteMsg(ctx, 5))
-	if notes := sure(m.Run(ctx)).Notes; !strings.Contains(fmt.Sprint(notes), "the target has 1 messages that are gone") {
+	if notes := sure(m.Run(ctx)).Notes; !strings.Contains(fmt.Sprint(notes), "keeps 1 messages that are gone") {
 		t.Errorf("after a deletion: %q", notes)
 	}
 }

@@ -100,7 +100,8 @@ func (r *moveRun) plan(ctx context.Context) error {
 	const traversals = 1 // for the progress display: checkContent reads each stream once
 	r.beginPass(ctx, "reading", traversals)
 	if err := errors.Join(err, eachTransfer(ctx, r.toCopy, r.checkPermissions, r.checkSubjects, r.checkOrigins,
-		r.checkFenceAccepted, r.checkReplaced, r.checkContent, r.checkExternalOrigins, r.noteDifferences)); err != nil {
+		r.checkFenceAccepted, r.checkReplaced, r.checkKilledCopy, r.checkContent, r.checkExternalOrigins,
+		r.noteDifferences), eachTransfer(ctx, r.finished, r.noteMissingAtSource)); err != nil {
 		return err
 	}
 	if err := r.checkRoomForGuards(ctx); err != nil {
@@ -137,14 +138,10 @@ func (r *moveRun) classify(t *transfer, transfers []*transfer) error {
 			r.note("stream %s: ends at %d at the source, but at %d at the target: has it moved elsewhere?", t.name(),
 				sourceLast, targetLast)
 		}
-		if n := t.atTarget.fewestMessagesUpTo(t.atSource.State.Last); n > t.atSource.State.Messages &&
-			!t.atSource.changesByItself() {
-			r.note("stream %s: the target has %d messages that are gone at the source: if clients have deleted them "+
-				"there since the move, repeat the deletions at the target", t.name(), n-t.atSource.State.Messages)
-		}
 		if t.atSource.fenceLifted {
 			r.note("stream %s: takes messages in both clusters: a client has lifted the fence at the source", t.name())
 		}
+		r.finished = append(r.finished, t)
 		r.result.Earlier = append(r.result.Earlier, t.name())
 		return nil
 	// An earlier run has copied and verified the stream, but has not opened it.

@@ -71,12 +71,6 @@ func (s *streamDetails) changesByItself() bool {
 	return expires || c.Retention != "limits" || s.extraConfig.AllowSchedules || len(c.allOrigins()) > 0
 }
 
-// fewestMessagesUpTo returns how many messages up to seq the stream has at least.
-func (s *streamDetails) fewestMessagesUpTo(seq uint64) uint64 {
-	later := s.State.Last - min(seq, s.State.Last)
-	return s.State.Messages - min(later, s.State.Messages)
-}
-
 // onlyExpired reports whether the source has no gaps, and every message before its first has outlived max_age. That is
 // the usual case for a stream with max_age, and spares it a comparison.
 func (r *moveRun) onlyExpired(ctx context.Context, source *streamDetails) (bool, error) {
@@ -94,23 +88,38 @@ func (r *moveRun) onlyExpired(ctx context.Context, source *streamDetails) (bool,
 
 // removeAtTarget makes one comparison, and removes the copied messages that the source lacks.
 func (r *moveRun) removeAtTarget(ctx context.Context, t *transfer, source *streamDetails) error {
-	target, err := getStreamWithRetry(ctx, r.To, t.name())
+	removals, err := r.findRemovals(ctx, t, source)
 	if err != nil {
 		return err
 	}
+	if removals.unexplained > 0 {
+		return errLeadersDiffer
+	}
+	if t.removed += uint64(removals.count); removals.count > 0 {
+		r.reportStep(t.name(), fmt.Sprintf("repeats %d removals at the target", removals.count))
+	}
+	return removals.apply(ctx, r.To)
+}
+
+// findRemovals compares the messages in both clusters, and changes nothing.
+func (r *moveRun) findRemovals(ctx context.Context, t *transfer, source *streamDetails) (*removals, error) {
+	target, err := getStreamWithRetry(ctx, r.To, t.name())
+	if err != nil {
+		return nil, err
+	}
 	list, err := r.listSource(ctx, t)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var interested []*consumerInfo // at the target
 	if source.config.Retention == "interest" {
 		if interested, err = listConsumerInfos(ctx, r.To, t.name()); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	targetConsumers := newConsumerIndex(interested)
 	removals := newRemovals(source)
-	if err := new(spool).scan(ctx, r.to, t.name(), noProgress, func(e entry) error {
+	return removals, new(spool).scan(ctx, r.to, t.name(), noProgress, func(e entry) error {
 		isNew := e.Sequence > t.copiedLast || e.serverGenerated() && e.Timestamp >= target.Created.UnixNano()
 		firedInVain := isNew && list.hasCancelled(target.copiedScheduleOf(e))
 		switch {
@@ -123,14 +132,11 @@ func (r *moveRun) removeAtTarget(ctx context.Context, t *transfer, source *strea
 		case list.mayBeAcked(e): // to deliver it again is harmless
 			removals.keep(e)
 		default:
-			return errLeadersDiffer
+			removals.keep(e)
+			removals.unexplained++
 		}
 		return nil
-	}); err != nil {
-		return err
-	}
-	t.removed += uint64(removals.count)
-	return removals.apply(ctx, r.To)
+	})
 }
 
 // copiedScheduleOf returns the subject of the copied schedule that has generated e in the stream at the target, or "".
@@ -221,6 +227,8 @@ func (l *sourceListing) hasCancelled(schedule string) bool {
 type removals struct {
 	stream *streamDetails
 	count  int
+	// unexplained counts the messages that the source lacks, but that no client is known to have deleted.
+	unexplained int
 
 	keptSubjects       map[string]bool
 	purgeBefore        uint64            // all messages before this sequence are removed

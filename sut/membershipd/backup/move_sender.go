@@ -24,8 +24,10 @@ func (t *transfer) wasCopiedFrom(s *streamDetails, currentID string) bool {
 	switch {
 	case t.spool != nil && now != t.spool.before.leadership():
 		return false
+	case t.senderID != "" && currentID != "" && t.senderID != currentID:
+		return false
 	case now.since.IsZero():
-		return t.senderID != "" && t.senderID == currentID
+		return t.senderID != "" && currentID != ""
 	}
 	// If an earlier run made the copy, only a leader from before the fence is known to have sent it.
 	return t.spool != nil || now.since.Before(s.stamp.Since)
