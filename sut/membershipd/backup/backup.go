@@ -95,7 +95,7 @@ func Save(ctx context.Context, c *control.Client, path string, r Request, progre
 			return nil, errors.Join(err, tmp.Close())
 		}
 	}
-	w := &writer{f: scratch, manifest: manifest{Format: manifestFormat, Created: time.Now().UTC().Truncate(time.Second),
+	w := &writer{f: scratch, manifest: manifest{Format: manifestFormat, Created: time.Now().UTC(),
 		SHA256: map[string]string{}, Messages: map[string]uint64{}, Partial: !r.AllStreams}}
 	saved := checked{streams: map[string]Stream{}, digests: map[string]string{}}
 	err = saving{w, c, newClusterClient(c), r, progress, saved}.run(ctx)
@@ -145,6 +145,7 @@ type File struct {
 	// Partial means that only some streams were asked for. What was asked for but could not be saved is in Missing.
 	Partial bool `json:"partial,omitempty"`
 
+	savedAt time.Time // Created, with the fraction of a second
 	f       *os.File
 	content *io.SectionReader // of f, decrypted
 
@@ -276,7 +277,8 @@ func (b *File) read(ctx context.Context, known checked) error {
 	case (m.Format == incompleteFormat) != (len(m.Missing) > 0):
 		return errors.New("its manifest is damaged")
 	}
-	b.Created, b.Missing, b.Partial = m.Created, m.Missing, m.Partial
+	b.Created, b.savedAt = m.Created.Truncate(time.Second), m.Created
+	b.Missing, b.Partial = m.Missing, m.Partial
 	delete(found, manifestPart)
 	for _, name := range slices.Sorted(maps.Keys(m.SHA256)) {
 		if found[name] != m.SHA256[name] {

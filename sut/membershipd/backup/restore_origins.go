@@ -4,36 +4,40 @@ import (
 	"context"
 	"math"
 	"time"
+
+	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
 // This file keeps a restored stream from skipping messages of an origin that has gone back in time.
 //
 // For example, stream A had copied its origin O up to 10 when it was saved, but O was saved at 8. Once O is restored,
 // it gives the sequences 9 and 10 to new messages. A must therefore resume after 8. That holds whether O is restored
-// together with A or was restored earlier, and whether A sources O itself or a mirror of O, which has O's sequences.
+// before A, with A or after A, and whether A sources O itself or a mirror of O, which has O's sequences.
 
 // lastOldSeq returns the highest sequence up to which the named origin has, or will have, the messages that existed
 // when c was saved. It follows mirrors to the stream that assigns the sequences.
 func (c *streamContents) lastOldSeq(ctx context.Context, origins originContext, name string) (last uint64, _ error) {
+	var inSavedMirrors uint64 // a restored origin continues after these
 	for seen := map[string]bool{}; !seen[name]; {
 		seen[name] = true
 		var mirror *origin
-		if i := indexOf(origins.batch, name); i >= 0 {
-			last = max(last, origins.batch[i].Last)
-			mirror = origins.batch[i].config.Mirror
-		} else {
-			live, err := getStreamWithRetry(ctx, origins.client, name)
-			if notFound(err) {
-				return last, nil
-			} else if err != nil {
+		live, err := getStreamWithRetry(ctx, origins.client, name)
+		saved := indexOf(origins.saved, name)
+		switch {
+		case indexOf(origins.batch, name) >= 0, notFound(err) && saved >= 0:
+			inSavedMirrors = max(inSavedMirrors, origins.saved[saved].Last)
+			last, mirror = inSavedMirrors, origins.saved[saved].config.Mirror
+		case notFound(err):
+			return last, nil
+		case err != nil:
+			return 0, err
+		case !c.predates(origins, live): // it is the stream that c has copied
+			return math.MaxUint64, nil
+		default:
+			if last, err = lastSeqBefore(ctx, origins.client, live, live.Created); err != nil {
 				return 0, err
 			}
-			liveLast, err := c.lastOldSeqIn(ctx, origins, live)
-			if err != nil {
-				return 0, err
-			}
-			last = max(last, liveLast)
-			mirror = live.config.Mirror
+			last, mirror = max(last, inSavedMirrors), live.config.Mirror
 		}
 		if mirror == nil {
 			break
@@ -46,21 +50,19 @@ func (c *streamContents) lastOldSeq(ctx context.Context, origins originContext, 
 	return last, nil
 }
 
-// lastOldSeqIn returns the sequence before the first message of a live stream that c cannot have copied.
-func (c *streamContents) lastOldSeqIn(ctx context.Context, origins originContext, live *streamDetails) (uint64, error) {
-	if !live.Created.After(c.state.LastTime) { // it is the stream that c has copied
-		return math.MaxUint64, nil
-	}
-	// A message is new if it was published after the live stream was restored, or clearly after c's last message. The
-	// second rule covers a stream that was restored more than once, and a mirror that was restored after its origin.
-	newSince := live.Created
-	afterLast := c.state.LastTime.Add(clockSlack)
-	if knowsLastTime := c.state.LastTime.After(time.Unix(0, 0)); knowsLastTime && afterLast.Before(newSince) {
-		newSince = afterLast
-	}
-	first, err := getMessage(ctx, origins.client, live.config.Name, fields{"start_time": newSince})
+// predates reports whether c was saved before the live stream was created, so that c cannot have copied that stream.
+// The time of c's last message is not enough, because an upload resets it to the time of the last remaining message.
+func (c *streamContents) predates(origins originContext, live *streamDetails) bool {
+	return live.Created.After(c.state.LastTime) && live.Created.After(origins.savedAt)
+}
+
+// lastSeqBefore returns the sequence before the stream's first message from the given time on, or else its last one.
+func lastSeqBefore(ctx context.Context, c *control.Client, s *streamDetails, since time.Time) (uint64, error) {
+	// Without a filter, the server finds no message if the sequence for that time has been removed.
+	const allSubjects = ">"
+	first, err := getMessage(ctx, c, s.config.Name, fields{"start_time": since, "next_by_subj": allSubjects})
 	if err != nil || first.Sequence == 0 {
-		return live.State.Last, err
+		return s.State.Last, err
 	}
 	return first.Sequence - 1, nil
 }

@@ -3,7 +3,6 @@ package backup
 import (
 	"path/filepath"
 	"slices"
-	"sync"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -12,7 +11,7 @@ import (
 )
 
 // TestARestoredSourceSkipsNoNewMessage saves A when it is ahead of the saved O. It restores the streams in steps, and
-// publishes to O after the first step. M mirrors O.
+// publishes to O as soon as O is restored. M mirrors O.
 func TestARestoredSourceSkipsNoNewMessage(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -22,6 +21,7 @@ func TestARestoredSourceSkipsNoNewMessage(t *testing.T) {
 		"together":                {"M", [][]string{{"O", "M", "A"}}},
 		"after its origin":        {"O", [][]string{{"O"}, {"A"}}},
 		"with a mirror":           {"M", [][]string{{"O"}, {"M", "A"}}},
+		"before its origin":       {"M", [][]string{{"M", "A"}, {"O"}}},
 		"after a restored mirror": {"M", [][]string{{"O"}, {"M"}, {"A"}}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -44,20 +44,44 @@ func TestARestoredSourceSkipsNoNewMessage(t *testing.T) {
 			later := restoreLab{s, save("A")}
 
 			l.deleteStreams()
-			publish := sync.OnceFunc(func() {
-				sure(s.Publish(ctx, "O", []byte("new")))
-				sure(s.Publish(ctx, "O", []byte("newest")))
-			})
 			l.file.Streams = append(l.file.Streams, later.file.Streams...) // as if one backup had saved A last
 			for _, streams := range c.steps {
 				sure(l.restore(Choice{Streams: streams}))
-				publish()
+				if slices.Contains(streams, "O") {
+					sure(s.Publish(ctx, "O", []byte("new")))
+					sure(s.Publish(ctx, "O", []byte("newest")))
+				}
 			}
 			servertest.WaitUntil(t, "A has caught up", func() bool { return slices.Contains(s.payloads("A"), "newest") })
 			if got, want := s.payloads("A"), []string{"old", "only in A", "new", "newest"}; !slices.Equal(got, want) {
 				t.Errorf("A has %q, want %q", got, want)
 			}
 		})
+	}
+}
+
+func TestAMovedQueueRepeatsNoJobAfterARestore(t *testing.T) {
+	t.Parallel()
+	ctx, b := t.Context(), startEnforcing(t, "")
+	a := startPlain(t, "", jetstream.StreamConfig{Name: "O"},
+		jetstream.StreamConfig{Name: "A", Sources: []*jetstream.StreamSource{{Name: "O"}}})
+	sure(a.Publish(ctx, "O", []byte("waiting")))
+	a.reaches("A", 1)
+	sure(Move{From: a.c, To: b.c}.Run(ctx))
+	sure(b.Publish(ctx, "O", []byte("done")))
+	b.reaches("A", 2)
+	sure(0, sure(b.Stream(ctx, "A")).DeleteMsg(ctx, 2))
+	b.serveControlAPI()
+	for range 2 { // the first restore sets the time of A's last message back to before O's move
+		l := restoreLab{b, sure(Save(ctx, b.c, filepath.Join(t.TempDir(), "b.tar"), Request{Streams: []string{"A"}}, nil))}
+		sure(0, b.DeleteStream(ctx, "A"))
+		sure(l.restore(Choice{Streams: []string{"A"}}))
+		sure(0, l.file.Close())
+	}
+	sure(b.Publish(ctx, "O", []byte("new")))
+	servertest.WaitUntil(t, "A has caught up", func() bool { return slices.Contains(b.payloads("A"), "new") })
+	if got := b.payloads("A"); !slices.Equal(got, []string{"waiting", "new"}) {
+		t.Errorf("A has %q", got)
 	}
 }
 

@@ -45,7 +45,8 @@ func (r *restoration) prepareUpload(ctx context.Context, s Stream, batch []Strea
 		return s, nil, err
 	}
 	// Decide where each source resumes. s.extras holds what the backup saved in addition to the server's snapshot.
-	origins := originContext{client: r.client, positions: s.extras.Positions, batch: batch}
+	origins := originContext{client: r.client, positions: s.extras.Positions, batch: batch, saved: r.b.Streams,
+		savedAt: r.b.savedAt}
 	if err := contents.planSources(ctx, origins); err != nil {
 		return s, nil, err
 	}

@@ -32,11 +32,24 @@ func savedAfter(configs map[string]jetstream.StreamConfig) map[string][]string {
 			case o == c.Mirror && mirrorComesFirst(originConfig, c):
 				before[o.Name] = append(before[o.Name], name)
 			default:
-				before[name] = append(before[name], o.Name)
+				before[name] = append(before[name], withMirrored(configs, o.Name)...)
 			}
 		}
 	}
 	return before
+}
+
+// withMirrored returns the named stream, and the streams of this round that it mirrors directly or indirectly. A stream
+// that copies a mirror must come after all of them, because the restored mirror cannot get what they have evicted.
+func withMirrored(configs map[string]jetstream.StreamConfig, name string) []string {
+	chain := []string{name}
+	for m := configs[name].Mirror; m != nil && m.External == nil; m = configs[m.Name].Mirror {
+		if _, inRound := configs[m.Name]; !inRound || slices.Contains(chain, m.Name) {
+			break
+		}
+		chain = append(chain, m.Name)
+	}
+	return chain
 }
 
 // longestSave is how long we assume that it takes at most to save a mirror.
@@ -47,11 +60,7 @@ func mirrorComesFirst(c, mirror jetstream.StreamConfig) bool {
 	if c.Name == "" || c.Retention != jetstream.LimitsPolicy {
 		return false
 	}
-	// A bucket's mirror answers reads of the bucket. If it were ahead, a key would have two values for good.
-	if c.MaxMsgsPerSubject > 0 && mirror.MirrorDirect {
-		return true
-	}
-	// Otherwise the origin must keep every message that the mirror would keep, until the mirror is saved.
+	// The origin must keep every message that the mirror would keep, until the mirror is saved.
 	evicts := c.Discard == jetstream.DiscardOld &&
 		(isTighter(c.MaxMsgs, mirror.MaxMsgs) || isTighter(c.MaxBytes, mirror.MaxBytes))
 	expires := c.MaxAge < longestSave && isTighter(c.MaxAge, mirror.MaxAge)

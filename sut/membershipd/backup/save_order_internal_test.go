@@ -84,7 +84,7 @@ func TestAMirrorIsSavedFirstOnlyIfItCanCatchUp(t *testing.T) {
 		"long max_age":   {origin: settings{MaxAge: longestSave}, first: "M"},
 		"same history":   {settings{MaxMsgsPerSubject: 1}, settings{MaxMsgsPerSubject: 1}, "M"},
 		"longer history": {settings{MaxMsgsPerSubject: 1}, settings{MaxMsgsPerSubject: 5}, "O"},
-		"bucket":         {settings{MaxMsgsPerSubject: 1, MaxAge: time.Minute}, settings{MirrorDirect: true}, "M"},
+		"bucket archive": {settings{MaxMsgsPerSubject: 1}, settings{MirrorDirect: true}, "O"},
 		"work queue":     {origin: settings{Retention: jetstream.WorkQueuePolicy}, first: "O"},
 	} {
 		c.origin.Name, c.mirror.Name = "O", "M"
@@ -95,5 +95,15 @@ func TestAMirrorIsSavedFirstOnlyIfItCanCatchUp(t *testing.T) {
 				t.Errorf("%s: the order is %q", name, got)
 			}
 		}
+	}
+}
+
+func TestAStreamThatCopiesAMirrorIsSavedAfterTheMirrorsOrigin(t *testing.T) {
+	t.Parallel()
+	before := savedAfter(map[string]jetstream.StreamConfig{"O": {Name: "O", MaxMsgs: 20},
+		"M": {Name: "M", MaxMsgs: 20, Mirror: &jetstream.StreamSource{Name: "O"}},
+		"A": {Name: "A", Sources: []*jetstream.StreamSource{{Name: "M"}}}})
+	if got := inOrder([]string{"A", "M", "O"}, before); !slices.Equal(got, []string{"M", "O", "A"}) {
+		t.Errorf("the order is %q", got)
 	}
 }

@@ -202,7 +202,11 @@ type originContext struct {
 	client    *control.Client // connected to a cluster that has the origins
 	positions sourcePositions // from caughtUpPositions
 	isMove    bool            // this is a move, which recreates all origins at the target
-	batch     []Stream        // in a restore, the streams that are restored together
+
+	// The remaining fields are set only in a restore.
+	batch   []Stream  // the streams that are restored together
+	saved   []Stream  // all streams in the backup
+	savedAt time.Time // when the backup was made
 }
 
 // planSources fills c.sources, and decides where each source resumes at the target.
@@ -231,9 +235,7 @@ func (c *streamContents) planSource(ctx context.Context, origins originContext, 
 	s.position = max(s.last.originSeq, caughtUpTo)
 	s.originRecreated = origins.isMove // that is, the origin has another identity at the target
 	originStream, err := s.fetchDetails(ctx, origins.client)
-	// An origin that was created after the stream's last message cannot be the stream that it has
-	// copied.
-	originIsNewer := err == nil && originStream.Created.After(c.state.LastTime)
+	originIsNewer := err == nil && c.predates(origins, originStream)
 	restoredToo := s.External == nil && indexOf(origins.batch, s.Name) >= 0
 	switch {
 	case !restoredToo && (notFound(err) || originIsNewer && !originStream.wasRestored()):
@@ -319,9 +321,8 @@ func (c *streamContents) guessPosition(ctx context.Context, origins originContex
 		c.note("may copy messages of %s again that it had removed: it is not known how far it was", s.Name)
 		return nil
 	}
-	later, err := getMessage(ctx, origins.client, s.Name, fields{"start_time": c.state.LastTime})
-	resumeAt := cmp.Or(later.Sequence, originStream.State.Last+1) // the origin's end if nothing is newer
-	s.position = max(s.position, resumeAt-1)
+	older, err := lastSeqBefore(ctx, origins.client, originStream, c.state.LastTime)
+	s.position = max(s.position, older)
 	c.note("the backup does not say how far it had copied %s: it skips what is older than its own last message", s.Name)
 	return err
 }
