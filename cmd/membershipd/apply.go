@@ -62,6 +62,9 @@ Every role, user and room in the file is set to match the file exactly, includin
 Anything that is not in the file is left unchanged, unless --prune deletes it. A user without "sso"
 in the file stays bound to the same single sign-on account.
 
+An outdated file cannot undo the response to a leak: a disabled user is enabled only by
+"disabled: false", and a key that a rotation has replaced is refused.
+
 All changes are checked before the first is made: if the cluster would refuse one, none is
 made. --dry-run makes the same checks, and needs only read permission.`,
 		Example: "  membershipd apply -f access.yaml --dry-run --nkey-file admin.nk   # only prints the difference\n" +
@@ -98,10 +101,19 @@ made. --dry-run makes the same checks, and needs only read permission.`,
 
 func (t *target) apply(ctx context.Context, c *cobra.Command, client *control.Client, want control.File,
 	dryRun, prune bool) error {
-	return t.printChanges(c, dryRun, func(done func(string)) error {
+	err := t.printChanges(c, dryRun, func(done func(string)) error {
 		return client.ApplyFile(ctx, want, control.ApplyOptions{DryRun: dryRun, Prune: prune},
 			func(s control.Step) { done(s.Text) })
 	})
+	if err != nil {
+		return err
+	}
+	export, err := client.Export(ctx)
+	for _, name := range want.StillDisabled(export) {
+		c.PrintErrf("user %s stays disabled; to change that, write \"disabled: false\" or run \"membershipd user enable\"\n",
+			name)
+	}
+	return err
 }
 
 // printChanges prints each change once it is made, and their number at the end.

@@ -104,7 +104,9 @@ admin audit --json >restored-audit.json
 first=$(head -n 1 audit.json) prune=
 if [[ -n $first && ($first != '{"seq":1,'* || $first == "$(head -n 1 restored-audit.json)") ]]; then prune=--prune; fi
 delete_again 2>/dev/null || true # frees keys that other users have now; the owner of a room must wait
-admin apply -f access.yaml $prune
+# An export omits "disabled: false", without which a user who was disabled in the backup would stay so.
+sed 's/^    nkey: /    <<: {disabled: false}\n&/' access.yaml >enabling.yaml
+admin apply -f enabling.yaml $prune
 delete_again
 EOF
 	} | change "$1" "apply the users, roles and rooms from before the restore"

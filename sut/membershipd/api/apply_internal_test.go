@@ -46,7 +46,6 @@ func (c *cluster) observedClient(a *Server, key string, beforeRequest func()) *c
 			c.t.Fatal(err)
 		}
 	}
-	c.js.NC.Opts.Nkey = key
 	return control.New(c.js.NC)
 }
 
@@ -192,8 +191,8 @@ func TestInterruptedApplyWarnsOfDisabledUser(t *testing.T) {
 			caller := c.add(a, "rosa", "admin")
 			c.add(a, "ann", "member")
 			var callsLeft atomic.Int64
-			a.status = func() health.Status { // the last request before the changes
-				callsLeft.Store(int64(i + 1))
+			a.status = func() health.Status { // only the question for the caller's key follows before the changes
+				callsLeft.Store(int64(i + 2))
 				return health.Status{}
 			}
 			ctx, cancel := context.WithCancel(t.Context())
@@ -237,5 +236,60 @@ func TestExportInPages(t *testing.T) {
 	f, err := client.Export(t.Context())
 	if err != nil || len(f.Rooms) != rooms || len(f.Rooms["r0"].Members) != members {
 		t.Errorf("%d rooms, %d members, %v", len(f.Rooms), len(f.Rooms["r0"].Members), err)
+	}
+}
+
+func TestAnOutdatedFileUndoesNoResponseToALeak(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 0)
+	a := c.node("n1")
+	a.status = func() health.Status { return health.Status{} }
+	client := c.client(a, c.add(a, "rosa", "admin"))
+	leaked, present := c.add(a, "ann", "member"), userKey(t)
+	apply := func(user string) error {
+		f, err := control.ParseFile([]byte("users: {" + user + "}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return client.ApplyFile(t.Context(), f, control.ApplyOptions{}, func(control.Step) {})
+	}
+	must := func(_ control.Change, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	must(client.RotateUser(t.Context(), "ann", present))
+	for range streams.History(streams.BucketUsers) { // pushes the leaked key out of the record's history
+		must(client.EnableUser(t.Context(), "ann"))
+		must(client.DisableUser(t.Context(), "ann"))
+	}
+	for _, name := range []string{"ann", "bob"} {
+		err := apply(name + ": {nkey: " + leaked + ", role: member}")
+		if err == nil || !strings.Contains(err.Error(), "rotation") {
+			t.Errorf("giving the leaked key to %s: %v", name, err)
+		}
+	}
+	if deleted, err := client.DeletedUsers(t.Context()); err != nil || len(deleted) > 0 {
+		t.Errorf("the deleted users are %q, %v", deleted, err)
+	}
+
+	for _, step := range []struct {
+		more     string
+		disabled bool
+	}{
+		{"", true}, {", disabled: null", true}, {", disabled: false", false}, {"", false},
+		{", <<: {disabled: false}, disabled: true", true}, {", <<: {disabled: false}", false},
+	} {
+		err := apply("ann: {nkey: " + present + ", role: monitor" + step.more + "}")
+		if u, _ := a.users.Index().UserRecord("ann"); err != nil || u.Disabled != step.disabled || u.Role != "monitor" {
+			t.Errorf("after %q, the user is %+v, %v", step.more, u.User, err)
+		}
+	}
+
+	must(client.RotateUser(t.Context(), "ann", leaked)) // the way back that the refusal names
+	if err := apply("ann: {nkey: " + leaked + ", role: member}"); err != nil {
+		t.Error(err)
 	}
 }

@@ -68,13 +68,16 @@ func TestChangesOutliveTheHistory(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, r := range page.Records {
+			if r.What == "users.rotate" {
+				last[r.Bucket]++ // the marker of the former key, which is not audited
+			}
 			if last[r.Bucket]++; r.Revision != last[r.Bucket] || r.Who != self.key || r.When.IsZero() {
 				t.Fatalf("got %+v, want revision %d", r, last[r.Bucket])
 			}
 		}
 	}
-	if got := last[streams.BucketUsers]; got != 2+auditPage+9*4 {
-		t.Errorf("%d records of users", got)
+	if got := last[streams.BucketUsers]; got != 2+auditPage+9*5 {
+		t.Errorf("%d revisions of users", got)
 	}
 }
 

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
@@ -12,9 +13,18 @@ import (
 // This file answers questions about records that were deleted or revoked. A restore needs the answers to tell what a
 // cluster never had from what an administrator has taken away.
 
-// deletedPage returns a page of the names that are deleted in a bucket.
+// deletedPage returns a page of the names that are deleted in a bucket. It lists the markers of former keys only if the
+// request has their prefix.
 func (a *Server) deletedPage(b access.Bucket, req control.PageRequest) (names []string, next string) {
-	return paginate(a.users.Index().DeletedAfter(b, req.After), func(name string) string { return name }, req)
+	deleted := func(yield func(string) bool) {
+		for name := range a.users.Index().DeletedAfter(b, req.After) {
+			hidden := strings.HasPrefix(name, access.FormerKeyPrefix) && req.Prefix != access.FormerKeyPrefix
+			if !hidden && !yield(name) {
+				return
+			}
+		}
+	}
+	return paginate(deleted, func(name string) string { return name }, req)
 }
 
 // deletedUser returns a deleted user as it was just before the deletion. The index has dropped that record, but the

@@ -358,7 +358,7 @@ func (a *Trail) append(ctx context.Context, records []control.AuditRecord, last 
 		if err != nil {
 			return 0, err
 		}
-		if r.Name != access.FenceKey {
+		if r.Name != access.FenceKey && !strings.HasPrefix(r.Name, access.FormerKeyPrefix) {
 			msgs, expect = append(msgs, streams.NewMsg(streams.AuditSubject(r.Bucket), nil, body, expect)), nil
 		}
 	}

@@ -146,6 +146,9 @@ func (a *Server) userRotate(ctx context.Context, who caller, data []byte) (any, 
 	if err := firstInvalid(access.CheckKey(req.Key)); err != nil {
 		return nil, err
 	}
+	if err := a.rememberKey(ctx, req); err != nil {
+		return nil, err
+	}
 	return a.changeUser(ctx, who, "users.rotate", req.Name, req.Expect, func(u *access.User) {
 		u.Key = req.Key
 	})

@@ -1,6 +1,10 @@
 package control
 
-import "context"
+import (
+	"context"
+
+	"github.com/unibus/unibus/sut/membershipd/access"
+)
 
 // errNoDeletedLists is for a node that ignores PageRequest.Deleted, and answers with the records that exist.
 var errNoDeletedLists = Errorf(Invalid, "the node cannot list deleted roles and rooms: upgrade the cluster first")
@@ -25,6 +29,14 @@ func (c *Client) DeletedRooms(ctx context.Context) ([]string, error) {
 		if len(resp.Rooms) > 0 {
 			err = errNoDeletedLists
 		}
+		return resp.Deleted, resp.Next, err
+	})
+}
+
+// formerKeyMarkers lists the markers of the keys that rotations have replaced; see [access.FormerKeyPrefix].
+func (c *Client) formerKeyMarkers(ctx context.Context) ([]string, error) {
+	return pages(func(after string) ([]string, string, error) {
+		resp, err := c.UsersPage(ctx, PageRequest{After: after, Prefix: access.FormerKeyPrefix, Deleted: true})
 		return resp.Deleted, resp.Next, err
 	})
 }

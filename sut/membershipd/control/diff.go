@@ -48,6 +48,7 @@ func Diff(have, want File, prune bool) []Step {
 		next := want.Users[name]
 		// A file without an SSO binding keeps the existing binding. The times are normalized for the comparison.
 		next.SSO = cmp.Or(next.SSO, old.SSO)
+		next.Disabled = next.Disabled || next.keepsDisabled(old)
 		next.Expires, old.Expires = next.Expires.UTC(), old.Expires.UTC()
 		steps := step("user "+name, old, next, exists, func(ctx context.Context, c *Client) error {
 			return c.changeUser(ctx, name, old, next)
@@ -94,8 +95,14 @@ func userOrder(have, want File) []string {
 // For the same reason it disables an enabled user for the duration of a change that is unsafe in steps. It never does
 // that to the caller, who could not make the remaining calls.
 func (c *Client) changeUser(ctx context.Context, name string, old, next FileUser) error {
-	isCaller := old.Key == c.nc.Opts.Nkey
-	disabled := old.Disabled || next.Disabled || unsafeInSteps(old, next) && !isCaller // while the fields change
+	disabled := old.Disabled || next.Disabled // while the fields change
+	if !disabled && unsafeInSteps(old, next) {
+		caller, err := c.callerKey(ctx)
+		if err != nil {
+			return err
+		}
+		disabled = old.Key != caller
+	}
 	var err error
 	if disabled && !old.Disabled {
 		_, err = c.DisableUser(ctx, name)
@@ -110,7 +117,8 @@ func (c *Client) changeUser(ctx context.Context, name string, old, next FileUser
 		_, err = c.EnableUser(ctx, name)
 	}
 	if err != nil { // a call that timed out or was cancelled may have taken effect, so the user's state is unknown
-		return fmt.Errorf("%w; the user may stay disabled until the file is applied again", err)
+		return fmt.Errorf("%w; the user may stay disabled: apply the file again, and then run \"membershipd user enable %s\"",
+			err, name)
 	}
 	return nil
 }

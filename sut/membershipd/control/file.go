@@ -52,6 +52,26 @@ type FileUser struct {
 	Expires time.Time `json:"expires,omitzero"`
 	// SSO binds the user. Without it the user keeps the binding that a login has made.
 	SSO access.Binding `json:"sso,omitzero"`
+
+	// Enable says that the file has "disabled: false". Only that enables a disabled user, because a file is usually
+	// older than the decision to lock a user out.
+	Enable bool `json:"-"`
+}
+
+// keepsDisabled reports whether u leaves a disabled user as it is, without saying so.
+func (u FileUser) keepsDisabled(present FileUser) bool {
+	return present.Disabled && !u.Disabled && !u.Enable
+}
+
+// StillDisabled returns the users who are disabled in the cluster's export, and whom applying f does not enable although
+// f does not disable them.
+func (f File) StillDisabled(export File) (names []string) {
+	for _, name := range slices.Sorted(maps.Keys(f.Users)) {
+		if f.Users[name].keepsDisabled(export.Users[name]) {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 func (u FileUser) user(name string) access.User {

@@ -34,11 +34,14 @@ type rehearsal struct {
 // rehearse simulates the steps, and returns an error for the first step that the cluster would reject. It assumes that
 // the caller is an administrator, and changes nothing in the cluster.
 func (c *Client) rehearse(ctx context.Context, have, want File, steps []Step) error {
+	key, err := c.callerKey(ctx)
+	if err != nil {
+		return err
+	}
 	r, err := c.newRehearsal(ctx, have)
 	if err != nil {
 		return err
 	}
-	key := c.nc.Opts.Nkey
 	name, accessBefore, _ := r.Index.Caller(key) // a key without a user record is not affected by any step
 	for i, s := range steps {
 		if err := s.rehearse(r); err != nil {
@@ -57,6 +60,16 @@ func (c *Client) rehearse(ctx context.Context, have, want File, steps []Step) er
 	return r.checkMembersExist(want)
 }
 
+// callerKey returns the key of the user as whom c is logged in, or "" if c's key has no user record. The connection's
+// options would not do, because they have no key after a login with a token.
+func (c *Client) callerKey(ctx context.Context) (string, error) {
+	caller, err := c.User(ctx, "")
+	if refusal, ok := errors.AsType[*Error](err); ok && refusal.Code == Invalid { // the caller has no name
+		return "", nil
+	}
+	return caller.Key, err
+}
+
 // checkMembersExist rejects a file that lists a room member whose user the steps have deleted.
 func (r *rehearsal) checkMembersExist(want File) error {
 	for _, room := range slices.Sorted(maps.Keys(want.Rooms)) {
@@ -70,9 +83,13 @@ func (r *rehearsal) checkMembersExist(want File) error {
 }
 
 // newRehearsal returns a rehearsal that starts from the records in have. It asks the cluster for what a File does not
-// contain: reserved keys, quarantined users, and how full the buckets are.
+// contain: reserved and former keys, quarantined users, and how full the buckets are.
 func (c *Client) newRehearsal(ctx context.Context, have File) (*rehearsal, error) {
 	usersPage, err := c.UsersPage(ctx, PageRequest{Limit: 1}) // only for its reserved keys and quarantined users
+	if err != nil {
+		return nil, err
+	}
+	formerKeys, err := c.formerKeyMarkers(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -97,6 +114,9 @@ func (c *Client) newRehearsal(ctx context.Context, have File) (*rehearsal, error
 	}
 	for _, name := range usersPage.Quarantined { // users whose stored record the nodes cannot accept
 		r.write(access.Users, name, []byte("unreadable")) // not JSON, so the index quarantines it too
+	}
+	for _, marker := range formerKeys {
+		r.write(access.Users, marker, nil)
 	}
 	for _, b := range status.Buckets {
 		r.buckets[strings.TrimPrefix(b.Name, "UNIBUS_")] = &b
@@ -142,6 +162,10 @@ func (r *rehearsal) putUser(u access.User) (err error) {
 	}
 	if err != nil {
 		return err
+	}
+	if u.Key != old.Key && r.Index.Deleted(access.Users, access.FormerKeyPrefix+u.Key) > 0 {
+		return Errorf(Conflict, "a rotation has replaced this key, which may have leaked: put the user's present key "+
+			"into the file, or give this key back with \"membershipd user rotate\" or \"membershipd user add\"")
 	}
 	return r.put(access.Users, u.Name, u, !exists)
 }

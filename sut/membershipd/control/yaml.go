@@ -110,6 +110,7 @@ func (d *decoder) decodeStruct(n *yaml.Node, into reflect.Value) error {
 	for i := range names {
 		names[i], _, _ = strings.Cut(into.Type().Field(i).Tag.Get("json"), ",")
 	}
+	names = slices.DeleteFunc(names, func(name string) bool { return name == "-" }) // such fields come last
 	set := make([]bool, len(names))
 	return d.pairs(n, map[string]bool{}, 0 /* depth */, func(key, value *yaml.Node) error {
 		i := slices.Index(names, strings.ToLower(key.Value))
@@ -119,7 +120,11 @@ func (d *decoder) decodeStruct(n *yaml.Node, into reflect.Value) error {
 			return duplicateKeyError(key)
 		}
 		set[i] = true
-		return d.decode(value, into.Field(i))
+		err := d.decode(value, into.Field(i))
+		if u, ok := reflect.TypeAssert[*FileUser](into.Addr()); ok && names[i] == "disabled" {
+			u.Enable = !u.Disabled && value.ShortTag() != "!!null"
+		}
+		return err
 	})
 }
 
