@@ -55,6 +55,7 @@ func TestSignOn(t *testing.T) {
 	c.startAll()
 	c.client = c.api(c.admin, 0)
 	t.Run("first login", c.testFirstLogin)
+	t.Run("unverified address", c.testUnverifiedAddress)
 	t.Run("race", c.testFirstLoginsRace)
 	t.Run("new account", c.testNewAccount)
 	t.Run("export", c.testExportBindings)
@@ -62,10 +63,14 @@ func TestSignOn(t *testing.T) {
 	t.Run("no quorum", c.testSignOnWithoutQuorum)
 }
 
-// logIn presents a token for NAME@example.com at a node.
+// logIn presents a token for NAME@example.com at a node. The address is verified, unless it begins with "unverified".
 func (c *signOnCluster) logIn(node int, name, sub string, groups ...string) (*nats.Conn, error) {
-	claims, err := json.Marshal(map[string]any{"iss": c.issuer, "aud": "bus", "sub": sub, "groups": groups,
-		"email": name + "@example.com", "exp": time.Now().Add(time.Hour).Unix()})
+	fields := map[string]any{"iss": c.issuer, "aud": "bus", "sub": sub, "groups": groups,
+		"email": name + "@example.com", "exp": time.Now().Add(time.Hour).Unix()}
+	if !strings.HasPrefix(name, "unverified") {
+		fields["email_verified"] = true
+	}
+	claims, err := json.Marshal(fields)
 	if err != nil {
 		return nil, err
 	}
@@ -152,6 +157,19 @@ func (c *signOnCluster) testFirstLogin(t *testing.T) {
 		trail, _ := c.client.Audit(ctx, control.AuditRequest{User: "ann"})
 		return slices.ContainsFunc(trail.Records, func(r control.AuditRecord) bool { return r.What == "users.bind" })
 	})
+}
+
+func (c *signOnCluster) testUnverifiedAddress(t *testing.T) {
+	c.refuses(t, 0, "unverified-new", "1", "address unverified-new@example.com is verified", "staff")
+	if _, exists := c.nodes[0].access.users.Index().User("unverified-new-example-com"); exists {
+		t.Error("the refused token has created a user")
+	}
+	c.addPerson(t, "unverified")
+	c.refuses(t, 0, "unverified", "2", "address unverified@example.com is verified")
+	c.changes(t)(c.client.BindUser(t.Context(), control.UserBindRequest{Name: "unverified",
+		SSO: access.Binding{Issuer: c.issuer, Subject: "1"}}))
+	c.admits(t, 0, "unverified", "1")
+	c.refuses(t, 0, "unverified", "2", "the user unverified is bound to")
 }
 
 // testFirstLoginsRace lets accounts with one address and different groups log in at all nodes.

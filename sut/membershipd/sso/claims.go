@@ -72,7 +72,8 @@ func (i *Issuer) person(t *oidc.IDToken) (Person, error) {
 		return Person{}, fmt.Errorf("the token of %s was issued to the client %q (azp) for %q; "+
 			"if that client may log people in here, add it to --oidc-clients", name, party, t.Audience)
 	}
-	return Person{Name: name, Groups: c.names(groupsClaim), GroupsOmitted: c.omits(groupsClaim)}, nil
+	return Person{Name: name, Groups: c.names(groupsClaim), GroupsOmitted: c.omits(groupsClaim),
+		Unverified: nameClaim == emailClaim && !hasClaim}, nil
 }
 
 // omits reports whether the token indicates that the person has groups which it does not list. _claim_names is OpenID

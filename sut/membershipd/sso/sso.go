@@ -74,6 +74,8 @@ type Person struct {
 	Expires time.Time // when the token does
 
 	GroupsOmitted bool // by the issuer, because they are too many
+	// Unverified means that Name is an email address, and that the issuer does not say whether it belongs to the person.
+	Unverified bool
 }
 
 // Issuer verifies tokens. It keeps the issuer's keys, so that people can log in while the issuer does

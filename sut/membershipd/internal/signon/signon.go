@@ -58,6 +58,9 @@ func (s Service) signOn(ctx context.Context, p sso.Person) error {
 	if err := account.Check(); err != nil {
 		return fmt.Errorf("the token of %s names no account: %w", p.Name, err)
 	}
+	if err := s.checkAddress(p); err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(ctx, signOnTimeout)
 	defer cancel()
 	role, err := s.groupRole(p)
@@ -73,6 +76,17 @@ func (s Service) signOn(ctx context.Context, p sso.Person) error {
 		return err
 	}
 	return s.FollowGroups(ctx, p)
+}
+
+// checkAddress refuses an unverified email address, unless its user is bound already. Anyone might have entered that
+// address at the issuer, so it must not create or bind a user. A bound user is safe, because the account must match.
+func (s Service) checkAddress(p sso.Person) error {
+	name, _ := s.Users.Index().Holder(p.Key)
+	if u, _ := s.Users.Index().User(name); !p.Unverified || !u.SSO.Binding.IsZero() || u.SSO.Unknown {
+		return nil
+	}
+	return fmt.Errorf("the token does not say that the address %s is verified (email_verified); bind its user in advance "+
+		"with \"membershipd user bind\", or name users by another claim, such as --oidc-claim sub", p.Name)
 }
 
 // bind checks that the person's user is bound to account, and binds the user first if it is unbound. Concurrent first
