@@ -34,6 +34,10 @@ const (
 	minScrubRate         = 64 << 10
 	defaultScrubInterval = 24 * time.Hour
 
+	// defaultAuthMaxStaleness outlasts elections and restarts. It is short, because a node that is cut off goes on
+	// serving a user who was disabled meanwhile.
+	defaultAuthMaxStaleness = 5 * time.Minute
+
 	minClusterSize = 3         // of a new cluster: a smaller one cannot lose a node
 	minMaxStore    = 512 << 20 // the control plane reserves most of this (see streams.ReservedBytes)
 	maxLameDuck    = 10 * time.Minute
@@ -63,7 +67,7 @@ type Config struct {
 	// Enforce limits every user to the permissions of its role and rooms. Without it, users may do
 	// everything in account BUS.
 	Enforce bool
-	// AuthMaxStaleness is how long users can log in after this node last had their current records.
+	// AuthMaxStaleness is how long users can log in and stay connected after this node last had their current records.
 	// 0 means for ever.
 	AuthMaxStaleness time.Duration
 	SeedFile         string   // the first administrators, imported once when the cluster forms; "" means none
@@ -131,6 +135,8 @@ func DefaultConfig() Config {
 		FastFailover:  true,
 		FailoverAfter: failover.DefaultLostTimeout,
 		Version:       "devel",
+
+		AuthMaxStaleness: defaultAuthMaxStaleness,
 	}
 }
 

@@ -108,7 +108,7 @@ func (a *Authenticator) Check(c server.ClientAuthentication) bool {
 	return a.result(ok, through)
 }
 
-// result counts a login and returns ok. While this node knows no users yet, it closes the connection
+// result counts a login and returns ok. While this node cannot tell who may log in, it closes the connection
 // before nats-server answers: a client gives up for good when a server has refused it twice.
 func (a *Authenticator) result(ok bool, through *firewall.Conn) bool {
 	a.outcome(ok)

@@ -265,7 +265,9 @@ func (p *Cache) write() {
 	p.mu.Unlock()
 	switch {
 	case due:
+		age, now := p.Age(), time.Now()
 		p.save()
+		p.noteAge(age, now) // without it, a restart would find the new snapshot too old to use
 	case saved && len(records) > 0:
 		p.appendJournal(records, renewed)
 	}
@@ -438,14 +440,13 @@ func (p *Cache) login(key string) (access.Login, error) {
 	return p.index.Login(key)
 }
 
-// unsure reports whether this node has neither a copy of the users on disk, nor read them since it
-// started.
-func (p *Cache) unsure() bool { return !p.complete.Load() }
+// unsure reports whether this node cannot tell who may log in: its copy of the users is missing or too old.
+func (p *Cache) unsure() bool { return p.usable() != nil }
 
 // usable returns why the index must not decide about a user.
 func (p *Cache) usable() error {
 	switch {
-	case p.unsure():
+	case !p.complete.Load():
 		return ErrNotLoaded
 	case p.Stale():
 		return errStale
@@ -464,7 +465,8 @@ func (p *Cache) caller(key string) (name, control string, err error) {
 // ErrNotLoaded means that a node cannot tell yet who a user is. Another node may.
 var ErrNotLoaded = errors.New("this node has not read all users yet")
 
-var errStale = errors.New("this node's users are older than --auth-max-staleness")
+// errStale is an ErrNotLoaded, because another node may know better in this case too.
+var errStale = fmt.Errorf("%w: its copy is older than --auth-max-staleness", ErrNotLoaded)
 
 func (p *Cache) rightsOf(key string, l access.Login) rights {
 	return rights{key: key, name: l.Name, role: l.Role, fingerprint: l.Fingerprint, site: l.Site,
@@ -538,6 +540,7 @@ func (p *Cache) Refresh(ctx context.Context, nc *nats.Conn) error {
 			return nil
 		case <-announce:
 			p.expire()
+			p.disconnectIfStale()
 			p.Announce(nc, access.Revisions{})
 		case <-sweep:
 			p.dropClosed(p.sessions.list())
@@ -550,6 +553,19 @@ func (p *Cache) expire() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.enact(p.index.Expire(time.Now()))
+}
+
+// disconnectIfStale closes all connections of users once the index is too old. Any of these users may have been
+// disabled meanwhile.
+func (p *Cache) disconnectIfStale() {
+	if !p.Stale() || p.sessions.count() == 0 {
+		return
+	}
+	p.log.Warn("disconnect all users: this node has had no contact with a majority for --auth-max-staleness, and cannot "+
+		"know of revocations", "limit", p.maxStale)
+	for cid := range p.sessions.list() {
+		p.disconnect(cid)
+	}
 }
 
 func (p *Cache) dropClosed(sessions map[uint64]session) {
@@ -568,13 +584,18 @@ func (p *Cache) dropClosed(sessions map[uint64]session) {
 func (p *Cache) saveConfirmation() {
 	age, now := p.Age(), time.Now()
 	p.write()
+	p.noteAge(age, now)
+}
+
+// noteAge writes to disk that the index had this age at that time, which must precede the last write of the index.
+func (p *Cache) noteAge(age time.Duration, at time.Time) {
 	p.mu.Lock()
 	saved := p.saved
 	p.mu.Unlock()
 	if !saved || age < 0 {
 		return
 	}
-	if err := p.store.Confirm(now.Add(-age)); err != nil {
+	if err := p.store.Confirm(at.Add(-age)); err != nil {
 		p.log.Warn("write how fresh the users are", "error", err)
 	}
 }

@@ -462,9 +462,10 @@ groups:
           summary: >-
             {{ $labels.instance }} last verified its list of users {{ $value }} s ago (-1: never).
           runbook: >-
-            A user that was disabled since then can still log in on this node. Repair its connection
-            to the other nodes. If you had to lock out a user, stop this node now: "systemctl stop
-            membershipd".
+            A user that was disabled since then can still log in on this node. After
+            --auth-max-staleness (5 minutes by default), the node disconnects all users. Repair its
+            connection to the other nodes. If you had to lock out a user, stop this node now:
+            "systemctl stop membershipd".
 
       - alert: UnibusUsersDiffer
         expr: max by (job, bucket) (unibus_users_applied_revision) - min by (job, bucket) (unibus_users_applied_revision) > 0
