@@ -43,8 +43,8 @@ type Record struct {
 // FenceKey is not a record. A write to it proves that the bucket has a quorum, and where it ends.
 const FenceKey = "_fence"
 
-// FormerKeyPrefix, followed by an nkey, names a deletion marker in the users bucket. The marker says that a rotation has
-// replaced that nkey. No user's name begins with an underscore.
+// FormerKeyPrefix precedes an nkey in the name of a deletion marker in the users bucket. The marker says that a
+// rotation has replaced that nkey. No user's name begins with an underscore.
 const FormerKeyPrefix = "_former-key."
 
 // Revisions holds the last applied revision of each bucket.

@@ -63,8 +63,8 @@ func (u FileUser) keepsDisabled(present FileUser) bool {
 	return present.Disabled && !u.Disabled && !u.Enable
 }
 
-// StillDisabled returns the users who are disabled in the cluster's export, and whom applying f does not enable although
-// f does not disable them.
+// StillDisabled returns the users who are disabled in the cluster's export, and whom applying f does not enable
+// although f does not disable them.
 func (f File) StillDisabled(export File) (names []string) {
 	for _, name := range slices.Sorted(maps.Keys(f.Users)) {
 		if f.Users[name].keepsDisabled(export.Users[name]) {
