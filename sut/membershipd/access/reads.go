@@ -89,3 +89,15 @@ func (x *Index) InboxReader(subject, stream string) (may bool, denied []string, 
 	r := x.readsOf(Users, owner)
 	return max(r.level[stream], r.level[AnyStream]) >= levelRead, r.deny, true
 }
+
+// ReadWithDenials reports whether any role that has denied subjects may read the stream.
+func (x *Index) ReadWithDenials(stream string) bool {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	for _, r := range x.roles {
+		if len(r.Deny) > 0 && r.reads().level[stream] > 0 {
+			return true
+		}
+	}
+	return false
+}

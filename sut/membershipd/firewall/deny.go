@@ -1,6 +1,7 @@
 package firewall
 
 import (
+	"bytes"
 	"encoding/json"
 	"slices"
 	"strings"
@@ -147,4 +148,23 @@ func collisions(denied, others []string) (hit []string) {
 		}
 	}
 	return hit
+}
+
+// deliversDenied reports whether a MSG or HMSG line that nats-server sends to the client has a denied subject.
+//
+// A consumer, or a request for its next messages, is checked only when the client creates it. The stream may get a
+// denied subject afterwards, or the consumer another filter. nats-server checks only the inbox that such a message goes
+// to, but the line has the subject under which the message is stored.
+func deliversDenied(denied []string, line []byte) bool {
+	if len(denied) == 0 {
+		return false
+	}
+	_, args, _ := bytes.Cut(line, []byte(" "))
+	subject, _, _ := bytes.Cut(args, []byte(" "))
+	return slices.ContainsFunc(denied, func(d string) bool {
+		// The first token of a denied subject is literal, so most messages need no further look.
+		token, _, _ := strings.Cut(d, ".")
+		return len(subject) >= len(token) && string(subject[:len(token)]) == token &&
+			server.SubjectMatchesFilter(string(subject), d)
+	})
 }

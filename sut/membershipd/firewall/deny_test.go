@@ -3,8 +3,11 @@ package firewall_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/unibus/unibus/sut/membershipd/firewall"
 )
 
 // catalog has a stream with "orders.>", and in it a consumer of everything and one of "orders.new".
@@ -84,5 +87,30 @@ func TestDeniedSubjectsInStreams(t *testing.T) {
 	ack := "PUB $JS.ACK.ORDERS.all.1.1.1.1.0 0\r\n\r\n"
 	if got, _ := filterWith(rules, ack, 0); got != ack {
 		t.Errorf("a plain acknowledgement becomes %q", got)
+	}
+}
+
+func TestDeniedDeliveriesAreLeftOut(t *testing.T) {
+	const (
+		allowed = "MSG orders.new 1 $JS.ACK.ORDERS.c.1 23\r\nMSG orders.secret.1 1 0\r\n"
+		denied  = "MSG orders.secret.1 1 $JS.ACK.ORDERS.c.2 6\r\nsecret\r\n" +
+			"HMSG orders.secret.2 1 12 12\r\nNATS/1.0\r\n\r\n\r\n"
+		sent = "INFO {}\r\n" + denied + allowed + denied + "PING\r\n" + allowed + denied
+		want = "INFO {}\r\n" + allowed + "PING\r\n" + allowed
+	)
+	rules := aliceRules
+	rules.Denied = []string{"orders.secret.>"}
+	for size := 1; size <= len(sent); size++ {
+		client := newPieces("", 0)
+		conn := firewall.Wrap(client, nil)
+		conn.Permit(rules)
+		for piece := range slices.Chunk([]byte(sent), size) {
+			if _, err := conn.Write(piece); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := client.written.String(); got != want {
+			t.Fatalf("in pieces of %d bytes, the client gets %q", size, got)
+		}
 	}
 }

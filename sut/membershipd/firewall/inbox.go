@@ -89,6 +89,9 @@ type translator struct {
 	skip int    // payload bytes that are still to come
 	line []byte // the beginning of a control line whose end is still to come
 
+	denied   []string // messages with these subjects are left out; see deliversDenied
+	dropping bool     // the payload that is still to come is left out
+
 	info func(line []byte) []byte // translates INFO; nil does not
 }
 
@@ -100,6 +103,9 @@ func (t *translator) translate(p []byte) []byte {
 		if t.skip > 0 {
 			n := min(t.skip, len(p)-i)
 			i, t.skip = i+n, t.skip-n
+			if t.dropping {
+				done = i
+			}
 			continue
 		}
 		end := bytes.IndexByte(p[i:], '\n') + 1
@@ -114,6 +120,12 @@ func (t *translator) translate(p []byte) []byte {
 		}
 		prefix, skip := t.message(line)
 		t.skip = skip
+		if t.dropping = skip > 0 && deliversDenied(t.denied, line); t.dropping {
+			out = append(out, p[done:i]...)
+			i += end
+			done, t.line = i, t.line[:0]
+			continue
+		}
 		info := t.info != nil && bytes.HasPrefix(line, []byte("INFO "))
 		if info {
 			line = t.info(line)

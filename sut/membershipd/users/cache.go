@@ -478,7 +478,7 @@ func (p *Cache) grantOf(key string, login access.Login) grant {
 	g := unenforced(login.Admin)
 	if p.enforce {
 		g = enforced(streams.AccountBus, login.Permissions, login.Name)
-		g.rules.Catalog = &p.catalog
+		g.rules.Catalog = deniedCatalog{&p.catalog, login.Permissions.SubscribeDeny}
 		if login.Permissions.ListStreams {
 			g.rules.List = streamLister{&p.catalog, g.rules.MayPublish}.answer
 		}

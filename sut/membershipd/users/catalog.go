@@ -22,8 +22,8 @@ var everything = []string{">"}
 
 var errNotRunning = errors.New("the node does not run yet")
 
-// catalog implements firewall.Catalog and firewall.Streams. It asks JetStream, and keeps the answers
-// of the first for a moment.
+// catalog implements firewall.Streams, and firewall.Catalog through deniedCatalog. It asks JetStream, and keeps the
+// answers for the latter for a moment.
 type catalog struct {
 	mu   sync.Mutex
 	js   *streams.Client // nil until the node runs
@@ -43,7 +43,7 @@ func (c *catalog) use(js streams.Client) {
 
 func (c *catalog) lookup(key string, ask func(context.Context, streams.Client) ([]string, error)) ([]string, error) {
 	c.mu.Lock()
-	js, known := c.js, c.seen[key]
+	js, seen, known := c.js, c.seen, c.seen[key]
 	c.mu.Unlock()
 	switch {
 	case js == nil:
@@ -61,15 +61,24 @@ func (c *catalog) lookup(key string, ask func(context.Context, streams.Client) (
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.seen) >= catalogSize {
-		clear(c.seen)
+	if len(seen) >= catalogSize {
+		clear(seen)
 	}
-	c.seen[key] = entry{until: time.Now().Add(catalogFresh), subjects: subjects}
+	// If forget was called meanwhile, the answer may be outdated, and seen is no longer the cache.
+	seen[key] = entry{until: time.Now().Add(catalogFresh), subjects: subjects}
 	return subjects, nil
 }
 
-// Holds implements firewall.Catalog. What a stream copies from others may have any subject.
-func (c *catalog) Holds(stream string) ([]string, error) {
+// forget drops all cached answers.
+func (c *catalog) forget() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.seen = map[string]entry{}
+}
+
+// accepts returns the subjects of the messages that a stream takes now. What it copies from others may have any
+// subject.
+func (c *catalog) accepts(stream string) ([]string, error) {
 	return c.lookup(stream, func(ctx context.Context, js streams.Client) ([]string, error) {
 		info, err := js.StreamInfo(ctx, stream)
 		if cfg := info.Config; cfg.Mirror != nil || len(cfg.Sources) > 0 || cfg.SubjectTransform != nil {

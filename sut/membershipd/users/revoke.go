@@ -148,6 +148,7 @@ func (r *revocations) finish(failed map[string]bool) {
 // js is in the users' account. peers returns the other nodes, and whether each is up.
 func (p *Cache) RemoveConsumers(ctx context.Context, js streams.Client, peers func() map[string]bool) {
 	p.catalog.use(js)
+	p.watchStreams(ctx, js.NC)
 	all, retry := time.NewTicker(sweepAll), tick.Every(ctx, sweepRetry)
 	defer all.Stop()
 	todo := map[string]bool{}
@@ -260,7 +261,7 @@ func (p *Cache) checkConsumer(ctx context.Context, js streams.Client, c jetstrea
 		return err
 	}
 	if may {
-		holds, err := p.catalog.Holds(c.Stream) //nolint:contextcheck // it has a time limit of its own
+		holds, err := deniedCatalog{&p.catalog, denied}.Holds(c.Stream) //nolint:contextcheck // it has its own time limit
 		if err != nil || firewall.Denied(denied, holds, filters(c.Config)) == "" {
 			return err
 		}
