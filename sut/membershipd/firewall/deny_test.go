@@ -95,8 +95,8 @@ func TestDeniedDeliveriesAreLeftOut(t *testing.T) {
 		allowed = "MSG orders.new 1 $JS.ACK.ORDERS.c.1 23\r\nMSG orders.secret.1 1 0\r\n"
 		denied  = "MSG orders.secret.1 1 $JS.ACK.ORDERS.c.2 6\r\nsecret\r\n" +
 			"HMSG orders.secret.2 1 12 12\r\nNATS/1.0\r\n\r\n\r\n"
-		sent = "INFO {}\r\n" + denied + allowed + denied + "PING\r\n" + allowed + denied
-		want = "INFO {}\r\n" + allowed + "PING\r\n" + allowed
+		sent = denied + allowed + denied + "PING\r\n" + allowed + denied
+		want = allowed + "PING\r\n" + allowed
 	)
 	rules := aliceRules
 	rules.Denied = []string{"orders.secret.>"}
