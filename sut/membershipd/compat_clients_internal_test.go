@@ -125,9 +125,12 @@ func (s *stage) testPushConsumer(t *testing.T, nc *nats.Conn, js jetstream.JetSt
 			t.Fatalf("the consumer delivers %v, %v", m, err)
 		}
 		s.role(t, less)
-		servertest.RetryUntil(t, "the consumer is deleted", func(ctx context.Context) bool {
-			_, err := streams.Client{NC: s.owner}.ConsumerInfo(ctx, "ORDERS", name)
-			return streams.NotFound(err)
+		servertest.RetryUntil(t, "the consumer is paused", func(ctx context.Context) bool {
+			info, err := streams.Client{NC: s.owner}.ConsumerInfo(ctx, "ORDERS", name)
+			return err == nil && info.Paused
 		})
+		if err := s.js.DeleteConsumer(t.Context(), "ORDERS", name); err != nil { // it would resume in the next round
+			t.Fatal(err)
+		}
 	}
 }

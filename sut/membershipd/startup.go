@@ -60,6 +60,7 @@ func (n *node) steps() []step {
 		// The control plane starts without a quorum. Its tasks retry until there is one.
 		{"connect to the server", n.connect},
 		{"guard the server", n.controlPlaneStep(n.startServerGuards)},
+		{"guard the consumers", n.guardConsumers},
 		{"budget the disk", n.controlPlaneStep(startBudget)},
 		{"take part in the cluster", n.controlPlaneStep(n.cluster.start)},
 		{"monitor the cluster", n.controlPlaneStep(startMonitors)},
@@ -270,6 +271,10 @@ func (n *node) controlPlaneStep(
 
 func (n *node) startServerGuards(ctx context.Context, tasks *supervisor.Group, r *runningParts) error {
 	return r.server.StartGuards(ctx, tasks, r.System, n.evaluator.ready, n.evaluator.peersUp)
+}
+
+func (n *node) guardConsumers(context.Context) error {
+	return n.access.identities(n.secrets).GuardConsumers(n.server.NATS)
 }
 
 func startMonitors(_ context.Context, tasks *supervisor.Group, r *runningParts) error {

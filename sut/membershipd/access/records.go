@@ -60,7 +60,8 @@ type Role struct {
 
 	// ObjectStores take BucketRead or BucketWrite.
 	ObjectStores []BucketGrant `json:"object_stores,omitempty"`
-	// Consumers may be paused, resumed, reset and unpinned: "STREAM/NAME" or "STREAM/*", of Streams.
+	// Consumers may be paused, resumed, reset and unpinned: "STREAM/NAME" or "STREAM/*", of Streams. With StreamRead,
+	// they may also be updated and deleted, whoever has created them.
 	Consumers []string `json:"consumers,omitempty"`
 	// Services are the names of the micro services that the role runs, or "*". They imply Respond.
 	Services []string `json:"services,omitempty"`
@@ -73,7 +74,7 @@ type Role struct {
 // What a role may do with a stream.
 const (
 	StreamConsume = "consume" // look at it, fetch from consumers that exist, acknowledge
-	StreamRead    = "read"    // and read messages directly, create and delete consumers
+	StreamRead    = "read"    // and read messages directly, create consumers, update and delete the role's consumers
 	StreamManage  = "manage"  // and purge it, delete messages, and have all its consumers in Role.Consumers
 )
 

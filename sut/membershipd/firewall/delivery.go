@@ -9,7 +9,7 @@ import "github.com/nats-io/nats-server/v2/server"
 // inbox is the set of reply subjects that only this client receives.
 
 // OwnerKey is the consumer metadata key under which the firewall records the user who created a push consumer that
-// delivers outside the user's inbox. Such a consumer must be deleted when its owner loses the permissions for it.
+// delivers outside the user's inbox. Such a consumer must be stopped when its owner loses the permissions for it.
 const OwnerKey = "unibus.owner"
 
 // mayPublishDeliveries reports whether the consumer's deliver subject is a literal, unreserved subject that the client

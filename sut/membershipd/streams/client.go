@@ -216,6 +216,32 @@ func (a Client) DeleteConsumer(ctx context.Context, stream, consumer string) err
 	return a.Call(ctx, "$JS.API.CONSUMER.DELETE."+stream+"."+consumer, struct{}{}, &resp)
 }
 
+// ExpectedPauseHeader makes a request to pause a consumer conditional. Its value is the [FormatPause] of the
+// pause_until that the consumer must have. Otherwise the daemon refuses the request with [CodeWrongSequence].
+const ExpectedPauseHeader = "Unibus-Expected-Pause"
+
+// FormatPause formats a consumer's pause_until, which may be nil.
+func FormatPause(until *time.Time) string {
+	if until == nil {
+		until = &time.Time{}
+	}
+	return until.UTC().Format(time.RFC3339Nano)
+}
+
+// ReplacePause pauses a consumer until the given time, or resumes it if that is zero, provided that it still has the
+// pause_until in c. It returns before the consumer's leader has applied the change.
+func (a Client) ReplacePause(ctx context.Context, c jetstream.ConsumerInfo, until time.Time) error {
+	body, err := json.Marshal(struct {
+		Until time.Time `json:"pause_until,omitzero"`
+	}{until})
+	if err != nil {
+		return err
+	}
+	var resp struct{}
+	return a.Exchange(ctx, &nats.Msg{Subject: "$JS.API.CONSUMER.PAUSE." + c.Stream + "." + c.Name, Data: body,
+		Header: nats.Header{ExpectedPauseHeader: {FormatPause(c.Config.PauseUntil)}}}, &resp)
+}
+
 // NotFound is true for requests about a stream or consumer that does not exist.
 func NotFound(err error) bool { return HasCode(err, codeStreamNotFound, codeConsumerNotFound) }
 

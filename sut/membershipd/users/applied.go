@@ -26,13 +26,16 @@ type applyNotice struct {
 	Applied access.Revisions `json:"applied"`
 	Written access.Revisions `json:"written"`
 	Grants  bool             `json:"grants"` // the node can read roles that grant object stores and services
+
+	Creators bool `json:"creators"` // the node records who creates a consumer; see consumer_requests.go
 }
 
 // Announce broadcasts the revisions that this node has saved to disk, and the revisions that it knows were written.
-// Grants is always true in this release; older releases omit it. Delivery is best effort, because the other nodes also
-// watch the buckets themselves.
+// Grants and Creators are always true in this release; older releases omit them. Delivery is best effort, because the
+// other nodes also watch the buckets themselves.
 func (p *Cache) Announce(nc *nats.Conn, written access.Revisions) {
-	body, err := json.Marshal(applyNotice{Node: p.node, Key: p.key, Applied: p.OnDisk(), Written: written, Grants: true})
+	body, err := json.Marshal(applyNotice{Node: p.node, Key: p.key, Applied: p.OnDisk(), Written: written, Grants: true,
+		Creators: true})
 	if err == nil {
 		_ = nc.Publish(subjectApplied, body)
 	}
@@ -52,6 +55,8 @@ type nodeApplied struct {
 	key         string    // see applyNotice.Key
 	progress    [access.NumBuckets]progress
 	lacksGrants bool // the node's release cannot read roles that grant object stores and services
+
+	ignoresCreators bool // the node's release does not record who creates a consumer
 }
 
 // progress tracks how far another node has applied one bucket.
@@ -103,7 +108,7 @@ func (a *appliedRevisions) onAnnouncement(self string, body []byte) {
 	}
 	a.mu.Lock()
 	peer := nodeApplied{announcedAt: time.Now(), key: notice.Key, progress: a.nodes[notice.Node].progress,
-		lacksGrants: !notice.Grants}
+		lacksGrants: !notice.Grants, ignoresCreators: !notice.Creators}
 	for bucket, revision := range notice.Applied {
 		peer.progress[bucket].announce(revision)
 	}
@@ -135,6 +140,18 @@ func (a *appliedRevisions) isNode(key string) bool {
 	defer a.mu.Unlock()
 	for _, n := range a.nodes {
 		if n.key != "" && n.key == key {
+			return true
+		}
+	}
+	return false
+}
+
+// anyIgnoresCreators reports whether a running node has a release that does not record who creates a consumer.
+func (a *appliedRevisions) anyIgnoresCreators() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for _, n := range a.nodes {
+		if n.ignoresCreators && time.Since(n.announcedAt) <= maxAnnouncementAge {
 			return true
 		}
 	}

@@ -8,9 +8,9 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// When a user loses the permission for a consumer, a node deletes that consumer. This file lets the other nodes wait
-// until such a deletion is complete. The deleting node holds a mutex during each deletion, and answers a request only
-// once it can take that mutex, so the reply means that the deletion has ended.
+// When a user loses the permission for an ephemeral consumer, a node deletes that consumer. This file lets the other
+// nodes wait until such a deletion is complete. The deleting node holds a mutex during each deletion, and answers a
+// request only once it can take that mutex, so the reply means that the deletion has ended.
 
 // deletionWaitSubject, followed by a node's name, is a request subject in the CONTROL account. The node replies as soon
 // as it has no consumer deletion in progress.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/firewall"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
@@ -20,16 +21,17 @@ const (
 	holdLimit     = 5 * time.Second        // longest time that a changed user's commands wait
 	peersWait     = 2 * time.Second        // for the other nodes to close the user's connections
 	interestDelay = 100 * time.Millisecond // until all nodes know that a subscription has ended
+	confirmDelay  = 20 * time.Millisecond  // before the first look at whether a consumer has stopped
 	sweepRetry    = time.Second
 	sweepLimit    = 30 * time.Second
 	sweepAll      = 5 * time.Minute // for what was missed while JetStream or a node was away
 )
 
-// revocations take consumers away from users who may read less of a stream than before. JetStream
+// revocations stop the consumers of users who may read less of a stream than before. JetStream
 // does not know users: a push consumer goes on delivering into its maker's inbox, and so does a
 // request for messages that still waits. Both end here, while the user's new connections wait:
 //
-//	rights change -> connections closed -> other nodes did so, too -> consumers deleted -> commands pass
+//	rights change -> connections closed -> other nodes did so, too -> consumers stopped -> commands pass
 //	                 |<------------- new connections log in, and their commands wait ------------>|
 type revocations struct {
 	mu   sync.Mutex
@@ -38,6 +40,10 @@ type revocations struct {
 	// doubted are streams whose readers' rights have changed. A consumer may deliver where its owner
 	// may not publish any more. Nobody waits for these: they are looked at within sweepRetry.
 	doubted map[string]bool
+
+	// suspended are the streams on which the last sweep left a suspended consumer. Any change of rights may let such a
+	// consumer resume. Only RemoveConsumers uses the map.
+	suspended map[string]bool
 
 	deletions deletions
 }
@@ -59,7 +65,7 @@ func (r *revocation) concerns(names map[string]bool) bool {
 func (r *revocation) release() { r.once.Do(func() { close(r.done) }) }
 
 func newRevocations() *revocations {
-	return &revocations{kick: make(chan struct{}, 1), doubted: map[string]bool{}}
+	return &revocations{kick: make(chan struct{}, 1), doubted: map[string]bool{}, suspended: map[string]bool{}}
 }
 
 func (r *revocations) doubt(names []string) {
@@ -144,14 +150,15 @@ func (r *revocations) finish(failed map[string]bool) {
 	})
 }
 
-// RemoveConsumers deletes the consumers of users who lost access to their stream, until ctx ends.
-// js is in the users' account. peers returns the other nodes, and whether each is up.
+// RemoveConsumers stops the push consumers of users who lost access to their stream, and resumes them when the access
+// is back, until ctx ends. js is in the users' account. peers returns the other nodes, and whether each is up.
 func (p *Cache) RemoveConsumers(ctx context.Context, js streams.Client, peers func() map[string]bool) {
 	p.catalog.use(js)
 	p.watchStreams(ctx, js.NC)
 	all, retry := time.NewTicker(sweepAll), tick.Every(ctx, sweepRetry)
 	defer all.Stop()
 	todo := map[string]bool{}
+	var swept access.Revisions
 	for {
 		select {
 		case <-ctx.Done():
@@ -161,6 +168,10 @@ func (p *Cache) RemoveConsumers(ctx context.Context, js streams.Client, peers fu
 		case <-retry:
 			if p.Loaded() {
 				p.revoked.takeDoubted(todo)
+				if now, _ := p.index.Revisions(); now != swept {
+					swept = now
+					maps.Copy(todo, p.revoked.suspended)
+				}
 			}
 		case <-p.revoked.kick:
 		}
@@ -217,23 +228,49 @@ func (p *Cache) sweepConsumers(ctx context.Context, js streams.Client, todo map[
 			todo[s] = true
 		}
 	}
-	for stream := range todo {
-		all, err := js.Consumers(ctx, stream)
-		for _, c := range all {
-			err = errors.Join(err, p.checkConsumer(ctx, js, c))
+	// JetStream answers a pause before the consumer's leader has applied it, so look again until it has.
+	next := slices.Collect(maps.Keys(todo))
+	for delay := confirmDelay; ; delay *= 2 {
+		var stopping []string
+		for _, stream := range next {
+			switch stopped, err := p.sweepStream(ctx, js, stream); {
+			case err != nil:
+				p.log.Warn("cannot check a stream's consumers", "stream", stream, "error", err)
+			case stopped:
+				delete(todo, stream)
+			default:
+				stopping = append(stopping, stream)
+			}
 		}
-		switch {
-		case err == nil || streams.NotFound(err):
-			delete(todo, stream)
-		case !errors.Is(err, errDeleting):
-			p.log.Warn("cannot check a stream's consumers", "stream", stream, "error", err)
+		if len(stopping) == 0 || delay > sweepRetry || !await.Sleep(ctx, delay) {
+			return
 		}
+		next = stopping
 	}
 }
 
-// errDeleting says that another node deletes the consumer at the same time. Its leader may not know
-// yet, and still deliver.
-var errDeleting = errors.New("another node deletes the consumer")
+// sweepStream checks all consumers of a stream. It reports whether all forbidden consumers are known to have stopped.
+func (p *Cache) sweepStream(ctx context.Context, js streams.Client, stream string) (stopped bool, _ error) {
+	all, err := js.Consumers(ctx, stream)
+	if err == nil || streams.NotFound(err) {
+		err = nil
+		delete(p.revoked.suspended, stream)
+	}
+	stopped = true
+	confirmRights := sync.OnceValue(func() error { return p.confirmRights(ctx) })
+	for _, c := range all {
+		if checkErr := p.checkConsumer(ctx, js, c, confirmRights); errors.Is(checkErr, errUnconfirmed) {
+			stopped = false
+		} else {
+			err = errors.Join(err, checkErr)
+		}
+	}
+	return stopped, err
+}
+
+// errUnconfirmed says that a consumer is being paused or resumed, or that another node deletes it. Its leader may not
+// know yet, so the consumer must be checked again.
+var errUnconfirmed = errors.New("the consumer's leader may not have applied the change yet")
 
 // entitled says whether a consumer is a user's, and whether that user may have it. denied are subjects
 // that it must not deliver.
@@ -253,18 +290,38 @@ func (p *Cache) entitled(c jetstream.ConsumerInfo) (may bool, denied []string, k
 	return stream == "", denied, true, err
 }
 
-// checkConsumer deletes a consumer whose user may not read what it delivers, or not publish where it
-// delivers.
-func (p *Cache) checkConsumer(ctx context.Context, js streams.Client, c jetstream.ConsumerInfo) error {
-	may, denied, known, err := p.entitled(c) //nolint:contextcheck // it has a time limit of its own
-	if err != nil || !known || may && len(denied) == 0 {
-		return err
+// forbidden reports whether a consumer's user may not read what it delivers, or not publish where it delivers.
+func (p *Cache) forbidden(c jetstream.ConsumerInfo) (bool, error) {
+	if !p.enforce {
+		return false, nil
 	}
-	if may {
-		holds, err := deniedCatalog{&p.catalog, denied}.Holds(c.Stream) //nolint:contextcheck // it has its own time limit
-		if err != nil || firewall.Denied(denied, holds, filters(c.Config)) == "" {
-			return err
-		}
+	may, denied, known, err := p.entitled(c)
+	switch {
+	case err != nil || !known || may && len(denied) == 0:
+		return false, err
+	case !may:
+		return true, nil
+	}
+	holds, err := deniedCatalog{&p.catalog, denied}.Holds(c.Stream)
+	return firewall.Denied(denied, holds, filters(c.Config)) != "", err
+}
+
+// checkConsumer suspends or deletes a forbidden consumer, and resumes a suspended consumer that is allowed again.
+// confirmRights fails unless this node knows the newest rights.
+func (p *Cache) checkConsumer(ctx context.Context, js streams.Client, c jetstream.ConsumerInfo,
+	confirmRights func() error) error {
+	forbidden, err := p.forbidden(c) //nolint:contextcheck // it has a time limit of its own
+	suspended := isSuspension(c.Config.PauseUntil)
+	if suspended {
+		p.revoked.suspended[c.Stream] = true
+	}
+	switch {
+	case err != nil || forbidden == suspended:
+		return err
+	case suspended:
+		return p.resume(ctx, js, c, confirmRights)
+	case keepsPosition(c.Config):
+		return p.suspend(ctx, js, c)
 	}
 	p.log.Info("delete a consumer that its user may not have", "stream", c.Stream, "consumer", c.Name,
 		"delivers_to", c.Config.DeliverSubject)
@@ -272,5 +329,5 @@ func (p *Cache) checkConsumer(ctx context.Context, js streams.Client, c jetstrea
 	if !streams.NotFound(err) {
 		return err
 	}
-	return errDeleting
+	return errUnconfirmed
 }
