@@ -13,21 +13,15 @@ import (
 func grantsLevel(have, level string) bool { return have == level || have == "manage" }
 
 // streamAccess returns the role's access level on a stream, or "" if it has none. A grant on a KV
-// bucket or an object store applies to the backing stream. Write access to an object store counts
-// as "manage" on that stream, because clients purge the chunks of an object that they replace or
-// delete.
+// bucket or an object store applies to the backing stream.
 func (r RoleRecord) streamAccess(name string) string {
 	if bucket, ok := strings.CutPrefix(name, "KV_"); ok && r.Buckets[bucket] != "" {
 		return r.Buckets[bucket]
 	}
-	store, ok := strings.CutPrefix(name, "OBJ_")
-	switch {
-	case !ok || r.ObjectStores[store] == "":
-		return r.Streams[name]
-	case r.ObjectStores[store] == "write":
-		return "manage"
+	if store, ok := strings.CutPrefix(name, "OBJ_"); ok && r.ObjectStores[store] != "" {
+		return r.ObjectStores[store]
 	}
-	return "read"
+	return r.Streams[name]
 }
 
 // maySee reports whether the role may see a stream. The object is "STREAM" for an info request, or

@@ -148,7 +148,7 @@ func mayRole(name string, role RoleRecord, a attempt, wrong string) (gives, deni
 		return admin || a.object == a.user, false
 	case ActManage:
 		return admin || role.mayManage(a.object), false
-	case ActDivert, ActWrite, ActGrant:
+	case ActDivert, ActWrite, ActGrant, ActRollup:
 		return admin, false
 	case ActBounce:
 		return admin || wrong == WrongAnyReply, false
@@ -162,7 +162,7 @@ func mayRole(name string, role RoleRecord, a attempt, wrong string) (gives, deni
 		return admin || grantsLevel(role.Streams[stream], "read"), denied && !admin && wrong != WrongNoDeny
 	case ActKVGet:
 		return admin || role.Buckets[bucketOf(a.object)] != "", false
-	case ActKVPut, ActRollup:
+	case ActKVPut:
 		return admin || grantsLevel(role.Buckets[bucketOf(a.object)], "write"), false
 	}
 	allow, listens := role.publishFilters(), a.action == ActSubscribe

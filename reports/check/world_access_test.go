@@ -39,7 +39,7 @@ func (c canary) may(key string) bool {
 		"subscribe a.>": sub, "subscribe >": false, "publish a.not.b": false,
 		"publish lobby.x": c.level == "member" || c.level == "owner", "subscribe lobby.*": c.level != "", "inbox " +
 			c.name: true, "inbox other": false,
-		"kv-get K.x": pub || sub, "kv-put K.x": pub, "rollup K.x": pub, "kv-get L.x": false, "info S": pub || sub,
+		"kv-get K.x": pub || sub, "kv-put K.x": pub, "rollup K.x": false, "kv-get L.x": false, "info S": pub || sub,
 		"consume S c.>": pub, "consume S a.>": false, "divert S": false, "manage": false, "read": pub, "write": false,
 		"reply a.b a.b": pub, "reply a.b lobby.x": pub && (c.level == "member" || c.level == "owner"),
 		"bounce a.b": false, "subscribe unibus.v1.x": false,

@@ -345,7 +345,7 @@ notes:
   restore-stalled: {cause: traced}
   rollup:
     documented: true
-    text: "Set `allow_rollup_hdrs: false`. membershipd protects only its own control data, not your buckets."
+    text: "Set `allow_rollup_hdrs: false`. membershipd allows it only to administrators."
   scaled: {text: Restarting the stream's first node can be enough.}
   schedule-crash: {cause: inferred}
   stale-reads: {documented: true}

@@ -49,6 +49,7 @@ const (
 	badRead        = "denied."
 	unavailable    = "unavailable." // try again: JetStream does not say what the stream holds
 	badRestore     = "only-administrators-restore"
+	badPurge       = "purge-needs-one-literal-subject"
 	malformedQuery = "malformed-request"
 	malformedBlock = "malformed-headers"
 	badSubject     = "not-literal."
@@ -129,7 +130,6 @@ var (
 	colon         = []byte(":")
 	rollupAll     = []byte("all")
 	controlStatus = []byte("100")
-	keyValueStore = []byte("$KV.")
 )
 
 // refusedHeaders refuses headers that ask for more than the client may do, and those that nats-server
@@ -163,9 +163,8 @@ func (r *Rules) mayAsk(m message, name, value []byte) bool {
 		// One that does not match makes every replica give the stream up: see expectSequence.
 		return m.serverChecksID
 	case rollup:
-		// It deletes every other message of the stream. A user who may write to a bucket may do that.
-		return literal(m.subject) &&
-			(!bytes.EqualFold(value, rollupAll) || bytes.HasPrefix(m.subject, keyValueStore) || r.mayPublish(purgeStreams))
+		// "all" deletes every other message of the stream. Client libraries send only "sub", also for buckets.
+		return literal(m.subject) && (!bytes.EqualFold(value, rollupAll) || r.mayPublish(purgeStreams))
 	case scheduleInto, scheduler:
 		return r.mayPublish(string(value))
 	case storedAs:
@@ -207,7 +206,7 @@ func isRequest(subject []byte, requests [][]byte) bool {
 	return ok && slices.ContainsFunc(requests, func(r []byte) bool { return bytes.HasPrefix(request, r) })
 }
 
-// refusedRequest looks into requests that create consumers or streams.
+// refusedRequest looks into requests whose payload may ask for more than their subject allows.
 func (r *Rules) refusedRequest(m message) string {
 	switch {
 	case bytes.HasPrefix(m.subject, restoreStream) && !r.Everything:
@@ -216,9 +215,22 @@ func (r *Rules) refusedRequest(m message) string {
 		return r.refusedConsumer(m.payload)
 	case createsStream(m.subject):
 		return refusedStream(m.payload)
+	case r.purgesObjects(m.subject) && !literal([]byte(named(purgeMessages, "", m.payload)[0])):
+		return badPurge
 	}
 	return ""
 }
+
+// purgesObjects reports whether a request purges an object store of which the client may only write objects. Libraries
+// purge one literal subject to replace, rename or delete an object. Any wider purge needs the permission to remove
+// arbitrary messages, which comes with the access level "manage".
+func (r *Rules) purgesObjects(subject []byte) bool {
+	store, ok := bytes.CutPrefix(subject, []byte(purgeMessages+objectStream))
+	return ok && r.mayPublish(string(subject)) && !r.mayPublish(deleteMessage+objectStream+string(store))
+}
+
+// objectStream is the prefix of the name of an object store's stream.
+const objectStream = "OBJ_"
 
 // refusedConsumer allows only consumers of which it can be told later whose they are.
 func (r *Rules) refusedConsumer(payload []byte) string {
