@@ -91,7 +91,7 @@ func (v *safety) list(risk, prefix string, l health.List) {
 	for _, line := range l.First {
 		v.Details = append(v.Details, prefix+line)
 	}
-	if more := l.Count - len(l.First); more > 0 {
+	if more := l.Count - len(l.First); more > 0 && len(l.First) > 0 { // not every caller gets names
 		v.Details = append(v.Details, fmt.Sprintf("and %d more %s", more, risk))
 	}
 }

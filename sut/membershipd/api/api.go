@@ -252,7 +252,12 @@ func (a *Server) authorized(h nats.Header, n need) (caller, error) {
 	return a.reauthorize(caller{key: key, need: n})
 }
 
-func (a *Server) showStatus(context.Context, caller, []byte) (any, error) { return a.status(), nil }
+func (a *Server) showStatus(_ context.Context, who caller, _ []byte) (any, error) {
+	if !who.may(needRead) {
+		return a.status().WithoutNames(), nil
+	}
+	return a.status(), nil
+}
 
 // reauthorize looks up the caller's present rights. A request can wait for others or lose races, so
 // each new decision checks the rights again.

@@ -248,7 +248,7 @@ func (c *Conn) publish(b, args []byte, line, sizes int) (verdict, error) {
 
 func (r *Rules) inspectsPayload(m message) bool {
 	return namesSubjects(m.subject) || r.isListRequest(m) || r.purgesObjects(m.subject) ||
-		len(r.Denied) > 0 && r.readsBySubject(string(m.subject))
+		r.inspectsUnreadable(m.subject) || len(r.Denied) > 0 && r.readsBySubject(string(m.subject))
 }
 
 // rewrite translates the headers and the payload of a message, and says why the result is refused.

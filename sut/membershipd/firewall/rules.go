@@ -36,6 +36,8 @@ type Rules struct {
 	// List answers requests for lists of streams, and for their names, in the place of nats-server; nil
 	// does not. reply is in one of Inboxes.
 	List func(subject, reply string, request []byte)
+	// ListsOnlyNames limits List to the requests for names.
+	ListsOnlyNames bool
 }
 
 // Why a message is refused. The subject in question follows each.
@@ -50,6 +52,7 @@ const (
 	unavailable    = "unavailable." // try again: JetStream does not say what the stream holds
 	badRestore     = "only-administrators-restore"
 	badPurge       = "purge-needs-one-literal-subject"
+	badSubjectList = "subjects_filter-needs-access-to-messages"
 	malformedQuery = "malformed-request"
 	malformedBlock = "malformed-headers"
 	badSubject     = "not-literal."
@@ -217,6 +220,8 @@ func (r *Rules) refusedRequest(m message) string {
 		return refusedStream(m.payload)
 	case r.purgesObjects(m.subject) && !literal([]byte(named(purgeMessages, "", m.payload)[0])):
 		return badPurge
+	case r.inspectsUnreadable(m.subject) && len(named(readSubjects, "", m.payload)) > 0:
+		return badSubjectList
 	}
 	return ""
 }

@@ -479,9 +479,7 @@ func (p *Cache) grantOf(key string, login access.Login) grant {
 	if p.enforce {
 		g = enforced(streams.AccountBus, login.Permissions, login.Name)
 		g.rules.Catalog = deniedCatalog{&p.catalog, login.Permissions.SubscribeDeny}
-		if login.Permissions.ListStreams {
-			g.rules.List = streamLister{&p.catalog, g.rules.MayPublish}.answer
-		}
+		filterStreamLists(&g.rules, login.Permissions, &p.catalog)
 		if !login.Admin {
 			g.rules.Denied, g.rules.Owner = login.Permissions.SubscribeDeny, login.Name
 			g.rules.Wait = func() { p.revoked.await(login.Name, login.Role) }

@@ -10,6 +10,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/unibus/unibus/sut/membershipd/access"
+	"github.com/unibus/unibus/sut/membershipd/firewall"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -28,6 +30,15 @@ const (
 type streamLister struct {
 	catalog    *catalog
 	mayPublish func(subject string) bool
+}
+
+// filterStreamLists makes a streamLister answer a user's requests for lists, unless the user may see all streams. Every
+// role with a stream may ask for names, because clients look up a stream by its subject in that way.
+func filterStreamLists(rules *firewall.Rules, p access.Permissions, c *catalog) {
+	seesAll := p.MayPublish(server.JSApiStreamList)
+	if !seesAll && (p.ListStreams || p.MayPublish(server.JSApiStreams)) {
+		rules.List, rules.ListsOnlyNames = streamLister{c, p.MayPublish}.answer, !p.ListStreams
+	}
 }
 
 // listPage is the JetStream API response to STREAM.NAMES (for strings) or STREAM.LIST (for stream infos).
