@@ -226,6 +226,7 @@ func (n *node) events() *seam.Events {
 func (n *node) startServer(ctx context.Context) error {
 	n.log.Info("start", "version", n.cfg.Version, "replicas", n.cfg.Replicas, "sync", n.cfg.Sync,
 		"cluster_size", n.cluster.clusterSize())
+	n.server.CallGuard.MayRepeat = n.access.users.MayRepeat
 	select {
 	case <-n.server.Start(ctx):
 		return n.sup.PollFailure() // a failure may have been reported during the start

@@ -264,6 +264,9 @@ func (c *Conn) rewrite(rules *Rules, m *message) (changed bool, why string) {
 	if !m.serverChecksID {
 		c.rememberID(m.headers)
 	}
+	if headers := rules.ownSchedule(*m); headers != nil {
+		m.headers, changed = headers, true
+	}
 	if payload := rules.ownDelivery(*m); payload != nil {
 		m.payload, changed = payload, true
 	}

@@ -29,7 +29,8 @@ type Rules struct {
 	// Streams is needed for an expected message id, and for a push consumer that delivers outside of
 	// Inboxes; nil refuses both.
 	Streams Streams
-	// Owner is the user whom such a consumer names under OwnerKey; "" for rights that never shrink.
+	// Owner is the user whom such a consumer names under OwnerKey, and a schedule under ScheduleOwnerHeader; "" for
+	// rights that never shrink.
 	Owner string
 	// Wait delays what follows the login; nil does not.
 	Wait func()

@@ -32,6 +32,10 @@ const (
 
 // Guard runs this package's workarounds for one embedded server.
 type Guard struct {
+	// MayRepeat decides from its headers whether a repeating schedule may publish now; nil allows all. Set it before
+	// the server starts.
+	MayRepeat func(scheduleHeader []byte) bool
+
 	srv         *server.Server
 	workarounds *workaround.Set
 	leadership  *leadership.Owner // starts elections, and puts replicas on hold
@@ -107,6 +111,9 @@ func (g *Guard) streamFor(name streamName) *stream {
 	s.once.Do(func() {
 		g.chargePublishes(name.Account, s) // against the disk budget
 		s.installWorkarounds()
+		if g.MayRepeat != nil && s.opened.Load() {
+			replica.FilterRepeats(g.MayRepeat)
+		}
 		g.trackBatches(name.Account, s)
 	})
 	return s

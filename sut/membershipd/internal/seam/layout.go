@@ -370,6 +370,8 @@ var (
 	schedulesDue       = find[server.MsgScheduling, *thw.HashWheel]("ttls")
 	schedulesBySubject = find[server.MsgScheduling, map[string]*server.MsgSchedule]("schedules")
 	schedulesBySeq     = find[server.MsgScheduling, map[uint64]string]("seqToSubj")
+	schedulesInFlight  = find[server.MsgScheduling, map[string]struct{}]("inflight")
+	scheduleTime       = find[server.MsgSchedule, int64]("ts")
 
 	blockLock           = find[msgBlock, sync.RWMutex]("mu")
 	blockNumber         = find[msgBlock, uint32]("index")

@@ -34,18 +34,15 @@ func clearTTLsAndSchedules(store server.StreamStore) {
 	lock.Lock()
 	defer lock.Unlock()
 	var ttls *thw.HashWheel
-	var schedules *server.MsgScheduling
 	if store.Type() == server.FileStorage {
-		files := pointerIn[fileStore](store)
-		ttls, schedules = *filesTTLs.of(files), *filesSchedules.of(files)
+		ttls = *filesTTLs.of(pointerIn[fileStore](store))
 	} else {
-		memory := pointerIn[memStore](store)
-		ttls, schedules = *memoryTTLs.of(memory), *memorySchedules.of(memory)
+		ttls = *memoryTTLs.of(pointerIn[memStore](store))
 	}
 	if ttls != nil {
 		*ttls = *thw.NewHashWheel()
 	}
-	if schedules != nil {
+	if schedules := schedulesOf(store); schedules != nil {
 		*schedulesDue.of(schedules) = thw.NewHashWheel()
 		clear(*schedulesBySubject.of(schedules))
 		clear(*schedulesBySeq.of(schedules))
