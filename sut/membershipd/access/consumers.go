@@ -75,7 +75,7 @@ func (x *Index) MayChangeConsumer(name string, c Consumer) bool {
 // managesConsumer reports whether the role may change the consumer, whoever has created it.
 func (r Role) managesConsumer(stream, name string) bool {
 	bucket, isBucket := strings.CutPrefix(stream, "KV_")
-	return slices.Contains(r.Consumers, stream+"/"+name) || slices.Contains(r.Consumers, stream+"/"+anyName) ||
-		slices.Contains(r.Streams, StreamGrant{Name: stream, Access: StreamManage}) ||
+	listed := slices.Contains(r.Consumers, stream+"/"+name) || slices.Contains(r.Consumers, stream+"/"+anyName)
+	return listed || slices.Contains(r.Streams, StreamGrant{Name: stream, Access: StreamManage}) ||
 		isBucket && slices.Contains(r.Buckets, BucketGrant{Name: bucket, Access: BucketManage})
 }

@@ -247,8 +247,11 @@ func (c *Conn) publish(b, args []byte, line, sizes int) (verdict, error) {
 }
 
 func (r *Rules) inspectsPayload(m message) bool {
-	return namesSubjects(m.subject) || r.isListRequest(m) || r.purgesObjects(m.subject) ||
-		r.inspectsUnreadable(m.subject) || len(r.Denied) > 0 && r.readsBySubject(string(m.subject))
+	if !bytes.HasPrefix(m.subject, jetStream) {
+		return false
+	}
+	checksFilter := r.purgesObjects(m.subject) || r.inspectsUnreadable(m.subject) || r.readsBySubject(string(m.subject))
+	return checksFilter || namesSubjects(m.subject) || r.isListRequest(m)
 }
 
 // rewrite translates the headers and the payload of a message, and says why the result is refused.
