@@ -101,6 +101,9 @@ func TestRevocationKeepsDurableConsumers(t *testing.T) {
 	if _, err := servertest.JetStream(t, nc).ResumeConsumer(t.Context(), "ORDERS", "billing"); err == nil {
 		t.Error("the user resumes a forbidden consumer")
 	}
+	if _, err := s.js.CreatePushConsumer(t.Context(), "ORDERS", config); err != nil {
+		t.Error("create the suspended consumer again:", err)
+	}
 	config.FilterSubject = "orders.new"
 	sub, err := declare().SubscribeSync(config.DeliverSubject)
 	if err != nil {
@@ -179,5 +182,42 @@ func TestReadersChangeOnlyTheirRolesConsumers(t *testing.T) {
 	}
 	if err := users["shop-a"].DeleteConsumer(t.Context(), "ORDERS", name); err != nil {
 		t.Error("delete the user's own ephemeral consumer:", err)
+	}
+}
+
+func TestReaderUsesAndRemovesItsOwnConsumers(t *testing.T) {
+	t.Parallel()
+	s := newStage(t, nil)
+	s.stream(t, "ORDERS", "orders.>")
+	s.publishTo(t, "orders.new")
+	s.role(t, ordersReader("shop"))
+	nc := s.user(t, "shop", "shop", 1)
+	js := NewPatientJetStream(t, nc)
+	for range 2 { // the second call is that of a restarted worker
+		if _, err := js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Durable: "worker"}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	ordered, err := js.OrderedConsumer(t.Context(), "ORDERS", jetstream.OrderedConsumerConfig{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := ordered.Next(jetstream.FetchMaxWait(servertest.WaitTimeout)); err != nil {
+		t.Fatal(err)
+	}
+	if err := js.JetStream.DeleteConsumer(t.Context(), "ORDERS", ordered.CachedInfo().Name); err != nil {
+		t.Error(err)
+	}
+	legacy, err := nc.JetStream(nats.MaxWait(servertest.WaitTimeout))
+	if err != nil {
+		t.Fatal(err)
+	}
+	sub, err := legacy.SubscribeSync("orders.new", nats.Durable("push"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = sub.NextMsg(servertest.WaitTimeout)
+	if err := errors.Join(err, sub.Unsubscribe()); err != nil { // which deletes the consumer
+		t.Error(err)
 	}
 }

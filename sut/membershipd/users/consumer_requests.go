@@ -159,6 +159,11 @@ func (g *consumerGuard) checkCreate(r consumerRequest) *server.ApiError {
 		creator = g.identities.users.index.ConsumerCreator(r.user)
 	}
 	setOrDelete(metadata, creatorKey, creator)
+	// A user who has just been enabled may create a consumer again before its suspension has ended. The server would
+	// take the pause for a different configuration.
+	if r.existing != nil && isSuspension(r.existing.PauseUntil) {
+		req.Config.PauseUntil = r.existing.PauseUntil
+	}
 	if refusal := g.checkOwner(r); refusal != nil {
 		if !keepsDeliveries(r.existing, &req.Config) {
 			return refusal
