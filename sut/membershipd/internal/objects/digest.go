@@ -26,8 +26,6 @@ const (
 	// releaseLagMiB is how far hashing must be past a block before the store may drop the block from
 	// its cache. No block is that large, so this upload will not read the block again.
 	releaseLagMiB = 9
-	// digestMemoryBytes is a generous estimate of the memory of a digest and its subject, in bytes.
-	digestMemoryBytes = 1 << 10
 )
 
 var errHashUnfinished = errors.New("more chunks remain to be hashed")

@@ -1,6 +1,7 @@
 package objects
 
 import (
+	"errors"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -11,22 +12,23 @@ import (
 // This file finds the objects that use a given set of chunks. An object is stored as chunks, which share a chunk
 // subject, followed by a record: a metadata message, on a subject of its own, that names the chunk subject.
 //
-// A client that misses the ack of its record purges the chunks that it has just uploaded. If the record was stored
-// after all, it has replaced the old version, and the purge would destroy the new one. So the stream leader refuses to
-// purge chunks that a current record names (purge.go). The purge request has only the chunk subject, and the store
-// cannot find the record without reading all records, hence this index.
+// The stream leader does not purge chunks that a current record names (purge.go). The purge request has only the chunk
+// subject, and the store cannot find the records without reading all of them, hence this index. Building it can mean
+// reading the whole bucket, so a search runs in short steps between other requests, and the index lasts for the whole
+// Raft term.
 //
-// A missing entry can therefore lose an object. An outdated entry cannot block a purge, because the record is read
-// again before the purge is refused.
+// A missing entry can lose an object. An outdated entry cannot block a purge, because the record is read again before
+// the purge is decided.
 
 const (
-	// maxPutAge is how long after its last chunk a Put counts as finished. Older chunks need no protection from the
-	// Put's cleanup, so the search for their record never reads more than the last hour of the stream.
-	maxPutAge = time.Hour
+	// searchStep limits how long searches can delay the other requests of their bucket.
+	searchStep = 20 * time.Millisecond
 
-	// entryOverhead estimates the memory of an index entry without its two subjects, in bytes.
-	entryOverhead = 160
+	// spareEntries is how many entries an index may have beyond those that the stored messages explain.
+	spareEntries = 20_000
 )
+
+var errSearchUnfinished = errors.New("more records remain to be searched")
 
 // An index maps chunk subjects to the records that have named them, whether or not those records still exist. Only the
 // goroutine that checks a bucket's records and purges uses it (leader.go).
@@ -37,8 +39,9 @@ const (
 type index struct {
 	bucket   *Bucket
 	subjects map[string][]string // chunk subject -> record subjects, the latest last
+	entries  int                 // total length of the lists in subjects
 	searched seqset.Set          // sequences that need no search
-	bytes    int                 // estimated size of all entries that were ever added
+	timeLeft time.Duration       // for searches, until the next call of beginStep
 }
 
 // newIndex returns an empty index. Every record that was passed on to the stream must already be stored, because the
@@ -50,6 +53,18 @@ func newIndex(b *Bucket) *index {
 	return &index{bucket: b, subjects: map[string][]string{}, searched: futureSeqs}
 }
 
+// mostlyOutdated reports whether the index should be replaced to free memory. Entries become outdated when a limit or
+// an operator removes objects. A stored record accounts for at most two entries, from addCurrent and from a search, so
+// the index of a large bucket is never replaced merely because it is complete.
+func (x *index) mostlyOutdated() bool {
+	if x.entries <= spareEntries {
+		return false
+	}
+	var state server.StreamState
+	x.bucket.store.FastState(&state)
+	return uint64(x.entries-spareEntries) > 2*state.Msgs //nolint:gosec // it is positive
+}
+
 // add notes that the record on recordSubject refers to chunkSubject. It ignores a record without chunks.
 func (x *index) add(chunkSubject, recordSubject string) {
 	known := x.subjects[chunkSubject]
@@ -58,7 +73,7 @@ func (x *index) add(chunkSubject, recordSubject string) {
 		return
 	}
 	x.subjects[chunkSubject] = append(known, recordSubject)
-	x.bytes += len(chunkSubject) + len(recordSubject) + entryOverhead
+	x.entries++
 }
 
 // addCurrent adds the record that is now stored on a subject, and returns its chunk subject or "".
@@ -68,36 +83,50 @@ func (x *index) addCurrent(recordSubject string) (chunkSubject string, err error
 	return chunkSubject, err
 }
 
-// forget removes the entry for a chunk subject that has been purged.
-func (x *index) forget(chunkSubject string) { delete(x.subjects, chunkSubject) }
-
-// lookup returns the subjects of the records that have named chunkSubject, or none if no such chunks are stored.
-//
-// If the last chunk is older than maxPutAge, lookup does not search, and returns only putFinished = true. The empty
-// result then does not mean that the chunks are unused. The caller must treat them as the chunks of a completed Put:
-// a record that names them is a rename, and a purge of them is deliberate rather than the cleanup of a failed Put.
-func (x *index) lookup(chunkSubject string) (recordSubjects []string, putFinished bool, err error) {
-	lastChunk, err := x.bucket.lastMessage(chunkSubject)
-	if lastChunk == nil {
-		return nil, false, err
-	}
-	if time.Since(time.Unix(0, lastChunk.Time)) > maxPutAge {
-		return nil, true, nil
-	}
-	if x.subjects[chunkSubject] == nil {
-		err = x.search(chunkSubject, lastChunk.Seq) // a record is stored after its chunks
-	}
-	return x.subjects[chunkSubject], false, err
+// forget removes the entries for a chunk subject that has been purged.
+func (x *index) forget(chunkSubject string) {
+	x.entries -= len(x.subjects[chunkSubject])
+	delete(x.subjects, chunkSubject)
 }
 
-// search indexes the stored records from seq on, until it finds one that refers to the chunk subject wanted.
-func (x *index) search(wanted string, seq uint64) error {
-	for seq < seqset.MaxSeq && x.subjects[wanted] == nil {
+// beginStep allows the following searches to take searchStep in total.
+func (x *index) beginStep() { x.timeLeft = searchStep }
+
+// wasNamed reports whether any record has named the chunks. It may return errSearchUnfinished.
+func (x *index) wasNamed(chunkSubject string) (bool, error) {
+	found := func() bool { return len(x.subjects[chunkSubject]) > 0 }
+	if found() {
+		return true, nil
+	}
+	lastChunk, err := x.bucket.lastMessage(chunkSubject)
+	if lastChunk == nil {
+		return false, err
+	}
+	err = x.search(lastChunk.Seq, found) // a record is stored after its chunks
+	return found(), err
+}
+
+// allRecords returns the subjects of all records that may name the chunks, given the sequence of the last chunk. It
+// cannot stop at the first record, because an interrupted rename leaves two, at any distance from each other. It may
+// return errSearchUnfinished.
+func (x *index) allRecords(chunkSubject string, lastChunkSeq uint64) ([]string, error) {
+	err := x.search(lastChunkSeq, func() bool { return false })
+	return x.subjects[chunkSubject], err
+}
+
+// search indexes the stored records from seq on, until done returns true. If it returns errSearchUnfinished, a call in
+// a later step continues the work.
+func (x *index) search(seq uint64, done func() bool) error {
+	for seq < seqset.MaxSeq && !done() {
 		if x.searched.Has(seq) {
 			span := x.searched.From(seq)[0] // the run of searched sequences that starts at seq
 			seq = span.Last + 1
 			continue
 		}
+		if x.timeLeft <= 0 {
+			return errSearchUnfinished
+		}
+		began := time.Now()
 		m, err := x.bucket.nextMatch(x.bucket.recordPrefix+">", seq, nil)
 		if err != nil {
 			return err
@@ -106,14 +135,10 @@ func (x *index) search(wanted string, seq uint64) error {
 			x.searched.Insert(seqset.Span{First: seq, Last: seqset.MaxSeq})
 			return nil
 		}
-		chunkSubject := x.bucket.parseRecord(m.Body).chunkSubject
-		// A full index is replaced only before the next batch of requests, and must not keep growing until then.
-		// A record that is left out does not count as searched.
-		if hasRoom := x.bytes <= maxCachedBytes; hasRoom || chunkSubject == wanted {
-			x.add(chunkSubject, m.Subject)
-			x.searched.Insert(seqset.Span{First: seq, Last: m.Seq})
-		}
+		x.add(x.bucket.parseRecord(m.Body).chunkSubject, m.Subject)
+		x.searched.Insert(seqset.Span{First: seq, Last: m.Seq})
 		seq = m.Seq + 1
+		x.timeLeft -= time.Since(began)
 	}
 	return nil
 }

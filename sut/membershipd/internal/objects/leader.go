@@ -12,28 +12,27 @@ import (
 // only if no record names them (purge.go). Both checks read the store, and would miss a write that is queued or
 // proposed but not yet applied. So requests are decided in rounds that first wait for such writes.
 //
-// This file has the goroutine that runs the rounds. The first request starts the goroutine. It ends when the bucket is
-// idle or this replica does not lead, so followers and unused buckets cost nothing.
+// This file has the goroutine that runs the rounds. The first request starts the goroutine. It ends when this
+// replica does not lead, so followers and unused buckets cost nothing.
 
 const (
 	// tidyInterval is the time between two checks for applied purges and for idleness.
 	tidyInterval = time.Second
-	// idleTimeout is how long the goroutine and its caches outlive the last request.
+	// idleTimeout is how long the digests of unfinished uploads outlive the last request.
 	idleTimeout = time.Minute
 
 	// minPollInterval and maxPollInterval are the range of await's backoff. A publish that the stream refuses does not
 	// change the store, so waiting for storeChanged alone is not enough.
 	minPollInterval, maxPollInterval = 100 * time.Microsecond, 50 * time.Millisecond
 
-	// maxCachedBytes limits the index and the digests of one bucket, which is enough for about 500,000 objects.
-	// Beyond it, the leader starts again with empty caches.
-	maxCachedBytes = 128 << 20
+	// maxDigests limits the unfinished uploads whose digest is remembered. Each takes less than 1 KiB.
+	maxDigests = 100_000
 )
 
 // requests holds the work that waits for the leader, in order of arrival.
 type requests struct {
 	records []*recordRequest
-	purges  []purgeRequest
+	purges  []*purgeRequest
 	uploads map[string]bool // chunk subjects to hash ahead of their record
 }
 
@@ -94,7 +93,7 @@ func (b *Bucket) abandon(work *requests) {
 		b.unreserve(r.size)
 	}
 	for _, p := range work.purges {
-		p.call.Refuse(server.NewJSClusterNotAvailError())
+		p.refuse(server.NewJSClusterNotAvailError())
 		b.unreserve(p.size)
 	}
 	*work = requests{}
@@ -124,7 +123,7 @@ func (l *leader) leads() bool {
 	return !l.replica.Closed() && l.replica.Leads() && l.replica.Term() == l.term
 }
 
-// run decides requests in rounds until the term ends or the bucket is idle. It leaves undecided requests in work.
+// run decides requests in rounds until the term ends. It leaves undecided requests in work.
 func (l *leader) run(work *requests) {
 	tidy := time.NewTicker(tidyInterval)
 	defer tidy.Stop()
@@ -140,8 +139,8 @@ func (l *leader) run(work *requests) {
 			}
 		case <-tidy.C:
 			l.forgetAppliedPurges()
-			if len(l.pendingPurges) == 0 && time.Since(lastRound) > idleTimeout {
-				return
+			if time.Since(lastRound) > idleTimeout {
+				l.digests = nil
 			}
 		}
 	}
@@ -156,8 +155,10 @@ func (l *leader) decideRound(work *requests) {
 		return
 	}
 	// A new index expects to find all earlier records in the store, which is true only here.
-	if l.index == nil || l.cachedBytes() > maxCachedBytes {
+	if l.index == nil || l.index.mostlyOutdated() {
 		l.index = newIndex(l.Bucket)
+	}
+	if l.digests == nil || len(l.digests) > maxDigests {
 		l.digests = map[string]*digest{}
 	}
 	for chunkSubject := range work.uploads {
@@ -171,9 +172,6 @@ func (l *leader) decideRound(work *requests) {
 		work.purges = l.decidePurges(work.purges)
 	}
 }
-
-// cachedBytes estimates the memory of the index and the digests.
-func (l *leader) cachedBytes() int { return l.index.bytes + len(l.digests)*digestMemoryBytes }
 
 // awaitArrivals waits until the stream has proposed, stored or refused every publish that has arrived so far.
 func (l *leader) awaitArrivals() bool {

@@ -11,7 +11,8 @@
 // leader prevents both with two rules:
 //
 //   - A record is stored only if the stored chunks have the record's size and digest (verify.go).
-//   - Chunks are purged only if no current record names them (purge.go).
+//   - Chunks are purged only if no current record names them (purge.go). This rule also protects an object that an
+//     interrupted rename has left under two names.
 //
 // # Why this is sound
 //
@@ -30,7 +31,8 @@
 // # Limits
 //
 //   - Only a SHA-256 digest is verified. With any other digest, only the size is checked.
-//   - If the last chunk is older than maxPutAge, the chunks are only counted, and are not protected from a purge.
+//   - The first purge of old chunks in a term reads all later records. If that takes long, the client is told that the
+//     purge has succeeded before it is applied, and an election in between leaves the unused chunks in the bucket.
 //   - A record in a batch, or with Nats-Expected-Last-Sequence, is not verified.
 //   - A rename reads no chunks. The exception is nats.rs, which purges the old record first: if an election falls
 //     between its two requests, the new leader verifies the chunks again.

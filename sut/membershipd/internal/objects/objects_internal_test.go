@@ -32,12 +32,13 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// countingStore counts the guard's reads. onChunk, if set, is called before each search for a chunk.
+// countingStore counts the guard's reads. onChunk and onRecord, if set, are called before each search for a chunk and
+// for a record.
 type countingStore struct {
 	server.StreamStore
 
-	reads, bytes atomic.Int64
-	onChunk      func()
+	reads, bytes      atomic.Int64
+	onChunk, onRecord func()
 }
 
 func (s *countingStore) note(loaded *server.StoreMsg) {
@@ -57,6 +58,9 @@ func (s *countingStore) LoadNextMsg(filter string, wildcard bool, from uint64,
 	buffer *server.StoreMsg) (*server.StoreMsg, uint64, error) {
 	if s.onChunk != nil && !wildcard {
 		s.onChunk()
+	}
+	if s.onRecord != nil && wildcard {
+		s.onRecord()
 	}
 	m, seq, err := s.StreamStore.LoadNextMsg(filter, wildcard, from, buffer)
 	s.note(m)
@@ -326,21 +330,19 @@ func TestFullCachesAreDroppedWithoutLosingProtection(t *testing.T) {
 	f.putChunksFirst(3)
 	l := f.guard().bucket.newLeader()
 	l.decideRound(&requests{})
-	l.index.bytes = maxCachedBytes + 1
-	if err := l.checkUnused("$O.b.C.stored1"); !errors.Is(err, errChunksInUse) || len(l.index.subjects) != 1 {
-		t.Errorf("a search with a full index returned %v, and left %d entries", err, len(l.index.subjects))
-	}
-
-	l.index.bytes = 0
-	for i := range maxCachedBytes/digestMemoryBytes + 1 {
+	for i := range maxDigests + 1 {
 		l.digests[fmt.Sprint("abandoned", i)] = nil
+	}
+	for i := range 2 * spareEntries {
+		l.index.add(fmt.Sprint("expired", i), "x")
 	}
 	l.decideRound(&requests{})
 	if len(l.digests)+len(l.index.subjects) > 0 {
 		t.Errorf("%d digests and %d index entries remain", len(l.digests), len(l.index.subjects))
 	}
 	for i := range 3 {
-		if err := l.checkUnused(fmt.Sprint("$O.b.C.stored", i)); !errors.Is(err, errChunksInUse) {
+		l.index.timeLeft = servertest.WaitTimeout
+		if err := l.checkUnused(&purgeRequest{subject: fmt.Sprint("$O.b.C.stored", i)}); !errors.Is(err, errChunksInUse) {
 			t.Errorf("the check of object %d returned %v", i, err)
 		}
 	}
@@ -365,18 +367,92 @@ func TestARenameDoesNotReadTheObject(t *testing.T) {
 	}
 }
 
-// The digest is wrong, as in a bucket that a faulty client has filled. Only a read of the chunks would show that.
-func TestOldChunksAreOnlyCounted(t *testing.T) {
+func TestOldChunksAreVerifiedAndProtected(t *testing.T) {
 	f := newFixture(t).guard()
-	storedAt := time.Now().Add(-2 * maxPutAge).UnixNano()
+	storedAt := time.Now().AddDate(-1, 0, 0).UnixNano()
 	must(t, f.bucket.store.StoreRawMsg("$O.b.C.old", nil, []byte("a"), 1, storedAt, 0, false))
-	for chunks, wantStored := range map[int]bool{1: true, 2: false} {
-		body := fmt.Appendf(nil, `{"nuid":"old","size":1,"chunks":%d,"digest":"SHA-256=%043d="}`, chunks, 0)
-		if _, err := f.js.Publish(t.Context(), fmt.Sprint("$O.b.M.", chunks), body); (err == nil) != wantStored {
-			t.Errorf("a record with %d chunks returned %v", chunks, err)
+	wrongDigest := fmt.Appendf(nil, `{"nuid":"old","size":1,"chunks":1,"digest":"SHA-256=%043d="}`, 0)
+	if _, err := f.js.Publish(t.Context(), "$O.b.M.x", wrongDigest); err == nil {
+		t.Error("a record with a wrong digest was stored")
+	}
+	_, err := f.js.Publish(t.Context(), "$O.b.M.x", []byte(`{"nuid":"old","size":1,"chunks":1}`))
+	must(t, err)
+	if f.purge("$O.b.C.old") == nil {
+		t.Error("the chunks of a stored object were purged")
+	}
+}
+
+func TestAnInterruptedRenameLosesNoObject(t *testing.T) {
+	operations := map[string]func(f *fixture, name string) error{
+		"put": func(f *fixture, name string) error {
+			_, err := f.objects.PutString(f.Context(), name, "new")
+			return err
+		},
+		"delete": func(f *fixture, name string) error { return f.objects.Delete(f.Context(), name) },
+	}
+	for verb, operation := range operations {
+		for changed, other := range map[string]string{"from": "to", "to": "from"} {
+			t.Run(verb+"/"+changed, func(t *testing.T) {
+				f := newFixture(t)
+				info, err := f.objects.PutString(t.Context(), "from", "old")
+				must(t, err)
+				f.putChunksFirst(20)
+				info.Name = "to"
+				must(t, f.publishRecord(*info))
+
+				must(t, operation(f.guard(), changed))
+				chunks := "$O.b.C." + info.NUID
+				if f.bucket.countMessages(chunks) == 0 {
+					t.Fatalf("the chunks of %q were purged", other)
+				}
+				must(t, operation(f, other))
+				if f.bucket.countMessages(chunks) > 0 {
+					t.Error("the chunks have outlived their last name")
+				}
+			})
 		}
 	}
-	must(t, f.purge("$O.b.C.old"))
+}
+
+// The test runs the rounds itself, and makes each record take a whole step to read.
+func TestALongSearchDelaysNoClient(t *testing.T) {
+	const objects = 5
+	f := newFixture(t)
+	_, err := f.upload("", "unused")
+	must(t, err)
+	f.putChunksFirst(objects)
+	f.guard().bucket.running = true
+	f.counted.onRecord = func() { <-time.After(searchStep) }
+	l := f.bucket.newLeader()
+	var work requests
+	send := func(request func() error) <-chan error {
+		answer, waiting := make(chan error, 1), len(work.records)+len(work.purges)
+		go func() { answer <- request() }()
+		servertest.WaitUntil(t, "the request arrives", func() bool {
+			l.takeQueue(&work)
+			return len(work.records)+len(work.purges) > waiting
+		})
+		return answer
+	}
+	purged := send(func() error { return f.purge("$O.b.C.unused") })
+	l.decideRound(&work)
+
+	info, err := f.upload("x", "new")
+	must(t, err)
+	stored := send(func() error { return f.publishRecord(info) })
+	work.purges[0].arrivedAt = time.Now().Add(-2 * maxPurgeWait)
+	l.decideRound(&work)
+	must(t, errors.Join(<-stored, <-purged))
+	if f.bucket.countMessages("$O.b.C.unused") == 0 {
+		t.Fatal("the chunks were purged before the search had ended")
+	}
+
+	for range objects {
+		l.decideRound(&work)
+	}
+	if f.bucket.countMessages("$O.b.C.unused") > 0 {
+		t.Error("the chunks remain after the search")
+	}
 }
 
 // uploadUnhashed stores an upload that takes several rounds to hash, and returns its record.

@@ -4,8 +4,8 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
-	"slices"
 	"strings"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -14,24 +14,55 @@ import (
 )
 
 // This file protects objects in an object store from their own clients: chunks are purged only if no current record
-// (an object's metadata message) refers to them. A client that misses the ack of its record purges the chunks that it
-// has just uploaded. If the record was stored after all, that purge would destroy the only remaining version of the
-// object.
+// (an object's metadata message) refers to them. Clients ask for such a purge in two cases:
 //
-// Only that cleanup is guarded against. A purge proceeds unchecked if it does not have the form that clients send (see
-// [Bucket.Purge]), or if the chunks are older than maxPutAge, so that their Put has long finished.
+//   - A client that misses the ack of its record purges the chunks that it has just uploaded. If the record was stored
+//     after all, that purge would destroy the only remaining version of the object.
+//   - An interrupted rename leaves two names that share their chunks. A Put or a Delete of one name ends with a purge
+//     of the chunks, which would destroy the object under the other name.
+//
+// A purge proceeds unchecked if it does not have the form that clients send; see [Bucket.Purge].
 //
 // Purge intercepts each API request before nats-server sees it, and queues it on the Bucket. The methods of leader run
 // in the one goroutine that serves this queue during a Raft term (leader.go), and either pass a request on to the
 // server (Proceed) or refuse it.
 
-var errChunksInUse = errors.New("these chunks belong to a stored object; delete the object, or purge its record first")
+// maxPurgeWait is how long a client waits for the search that precedes a purge of chunks. It is well below the five
+// seconds after which clients give up.
+const maxPurgeWait = 2 * time.Second
+
+var (
+	errChunksInUse  = errors.New("these chunks belong to a stored object; delete the object, or purge its record first")
+	errChunksShared = errors.New("an object has released these chunks, but another object still uses them")
+)
 
 // A purgeRequest is a purge of one chunk subject or record subject that waits for the leader's decision.
 type purgeRequest struct {
-	call    *seam.Call
-	subject string
-	size    int64 // bytes counted against maxWaitingBytes
+	call      *seam.Call
+	subject   string
+	size      int64 // bytes counted against maxWaitingBytes
+	arrivedAt time.Time
+
+	lastChunkSeq uint64 // saved between the steps of a search; 0 before the first step
+	answered     bool   // the client has a response, although the purge may be undecided
+}
+
+// reportSuccess tells the client that the purge has succeeded without removing a message.
+func (p *purgeRequest) reportSuccess() {
+	if p.answered {
+		return
+	}
+	p.answered = true
+	response := server.JSApiStreamPurgeResponse{
+		ApiResponse: server.ApiResponse{Type: server.JSApiStreamPurgeResponseType}, Success: true}
+	body, _ := json.Marshal(response) // cannot fail
+	p.call.Respond(body)
+}
+
+func (p *purgeRequest) refuse(why *server.ApiError) {
+	if !p.answered {
+		p.call.Refuse(why)
+	}
 }
 
 // Purge handles a request to purge the bucket's stream. It checks only the form that object store clients send, which
@@ -47,7 +78,7 @@ func (b *Bucket) Purge(c *seam.Call) {
 		c.Proceed()
 		return
 	}
-	p := purgeRequest{call: c, subject: request.Subject, size: int64(len(c.Body))}
+	p := &purgeRequest{call: c, subject: request.Subject, size: int64(len(c.Body)), arrivedAt: time.Now()}
 	if refusal := b.reserve(p.size); refusal != nil { // limits the memory of waiting requests
 		c.Refuse(refusal)
 		return
@@ -66,35 +97,49 @@ func (b *Bucket) isFollower() bool {
 	return node != nil && node.State() == server.Follower
 }
 
-// decidePurges passes on or rejects each purge, and returns the purges left undecided because the term has ended.
-func (l *leader) decidePurges(purges []purgeRequest) (undecided []purgeRequest) {
+// decidePurges passes on or answers each purge, and returns the purges that must wait for another round.
+func (l *leader) decidePurges(purges []*purgeRequest) (postponed []*purgeRequest) {
+	l.index.beginStep()
 	for i, p := range purges {
 		if !l.leads() {
-			return purges[i:]
+			return append(postponed, purges[i:]...)
 		}
-		if l.isChunkSubject(p.subject) {
-			l.purgeChunks(p)
-		} else {
+		if !l.isChunkSubject(p.subject) {
 			l.purgeRecord(p)
+		} else if decided := l.purgeChunks(p); !decided {
+			postponed = append(postponed, p)
+			continue
 		}
 		l.unreserve(p.size)
 	}
-	return nil
+	return postponed
 }
 
 // purgeRecord adds a record to l.index, which maps chunk subjects to the records that have named them, and passes its
 // purge on. nats.rs renames an object by purging the old record first, and without the index entry the new record would
 // look like a new upload.
-func (l *leader) purgeRecord(p purgeRequest) {
+func (l *leader) purgeRecord(p *purgeRequest) {
 	_, _ = l.index.addCurrent(p.subject) // after an error, the rename is only slower
 	p.call.Proceed()
 }
 
-// purgeChunks passes on the purge of a chunk subject, unless a current record refers to the chunks.
-func (l *leader) purgeChunks(p purgeRequest) {
-	if err := l.checkUnused(p.subject); err != nil {
-		p.call.Refuse(server.NewJSStreamPurgeFailedError(err))
-		return
+// purgeChunks passes on the purge of a chunk subject, unless a current record refers to the chunks. It returns false if
+// the purge needs another round.
+func (l *leader) purgeChunks(p *purgeRequest) (decided bool) {
+	switch err := l.checkUnused(p); {
+	case errors.Is(err, errSearchUnfinished):
+		// The Put or Delete has already taken effect, and the purge only frees space. So a long search must not make
+		// that call fail. The client ignores the server's second response.
+		if time.Since(p.arrivedAt) > maxPurgeWait {
+			p.reportSuccess()
+		}
+		return false
+	case errors.Is(err, errChunksShared): // the chunks go with their last name, and a Delete would return any error
+		p.reportSuccess()
+		return true
+	case err != nil:
+		p.refuse(server.NewJSStreamPurgeFailedError(err))
+		return true
 	}
 	p.call.Proceed()
 	l.index.forget(p.subject)
@@ -105,27 +150,44 @@ func (l *leader) purgeChunks(p purgeRequest) {
 	var state server.StreamState
 	l.store.FastState(&state)
 	l.pendingPurges[p.subject] = state.LastSeq
+	return true
 }
 
-// checkUnused returns errChunksInUse if a current record names the chunks of a recent Put.
-func (l *leader) checkUnused(chunkSubject string) error {
-	// The index returns the records that have ever named these chunks. It returns none if the Put finished long ago,
-	// because its client is then no longer cleaning up.
-	recordSubjects, _, err := l.index.lookup(chunkSubject)
+// checkUnused returns nil if no current record names the chunks of a purge. Otherwise it returns errChunksShared if a
+// Put or a Delete has replaced another record that named them, and else errChunksInUse. It may also return
+// errSearchUnfinished.
+func (l *leader) checkUnused(p *purgeRequest) error {
+	if p.lastChunkSeq == 0 {
+		lastChunk, err := l.lastMessage(p.subject)
+		if lastChunk == nil {
+			return err
+		}
+		p.lastChunkSeq = lastChunk.Seq
+	}
+	recordSubjects, err := l.index.allRecords(p.subject, p.lastChunkSeq)
 	if err != nil {
 		return err
 	}
-	for _, subject := range slices.Backward(recordSubjects) {
-		current, err := l.currentChunkSubject(subject)
+	var inUse, released bool
+	for _, subject := range recordSubjects {
+		m, err := l.lastMessage(subject)
 		if err != nil {
 			return err
 		}
-		if current == chunkSubject {
-			l.workarounds.Count(workaround.ProtectObjects)
-			return errChunksInUse
+		if m != nil {
+			namesChunks := l.parseRecord(m.Body).chunkSubject == p.subject
+			inUse = inUse || namesChunks
+			released = released || !namesChunks
 		}
 	}
-	return nil
+	if !inUse {
+		return nil
+	}
+	l.workarounds.Count(workaround.ProtectObjects)
+	if released {
+		return errChunksShared
+	}
+	return errChunksInUse
 }
 
 // isPurging reports whether a purge that was passed on to the server has yet to remove some of the chunks.

@@ -52,6 +52,7 @@ func (b *Bucket) holdRecord(m seam.Arrival) {
 // decideRecords decides up to maxRecordsPerRound records, and returns the records that must wait for
 // another round. Records for the same object keep their order.
 func (l *leader) decideRecords(records []*recordRequest) (postponed []*recordRequest) {
+	l.index.beginStep()
 	postponedSubjects := map[string]bool{}
 	for i, r := range records {
 		if decided := i - len(postponed); decided == maxRecordsPerRound {
@@ -78,7 +79,7 @@ func (l *leader) decideRecord(request *recordRequest) (decided bool) {
 	if err == nil && r.chunkSubject != "" {
 		err = l.verify(r, currentChunks)
 	}
-	if errors.Is(err, errHashUnfinished) || !l.leads() {
+	if errors.Is(err, errHashUnfinished) || errors.Is(err, errSearchUnfinished) || !l.leads() {
 		return false
 	}
 	delete(l.digests, r.chunkSubject)
@@ -104,20 +105,24 @@ func (l *leader) verify(r record, currentChunks string) error {
 	if r.chunkSubject == currentChunks { // only the metadata changes
 		return nil
 	}
-	renamed, err := l.isRename(r)
-	if err != nil || renamed {
-		return err
+	// Either the search or the digest can accept the record. Both advance in each round, because either can take long.
+	renamed, searchErr := l.isRename(r)
+	if renamed {
+		return nil
 	}
 	d, err := l.hashChunks(r.chunkSubject)
 	if err != nil {
 		return err
 	}
-	if !r.matches(d) {
-		l.workarounds.Count(workaround.ProtectObjects)
-		return fmt.Errorf("the object is unchanged: the stored chunks (%d of %d bytes) do not match its new digest; "+
-			"an election or a limit may have interrupted the upload, so put it again", d.size, r.Size)
+	if r.matches(d) {
+		return nil
 	}
-	return nil
+	if searchErr != nil {
+		return searchErr
+	}
+	l.workarounds.Count(workaround.ProtectObjects)
+	return fmt.Errorf("the object is unchanged: the stored chunks (%d of %d bytes) do not match its new digest; "+
+		"an election or a limit may have interrupted the upload, so put it again", d.size, r.Size)
 }
 
 // isRename reports whether a record names the complete chunks of an earlier Put. Their digest was checked then, and
@@ -126,7 +131,5 @@ func (l *leader) isRename(r record) (bool, error) {
 	if l.countMessages(r.chunkSubject) != r.Chunks {
 		return false, nil
 	}
-	// For old chunks, lookup does not search for records, and reports only that their Put must have finished.
-	recordSubjects, putFinished, err := l.index.lookup(r.chunkSubject)
-	return putFinished || len(recordSubjects) > 0, err
+	return l.index.wasNamed(r.chunkSubject)
 }
