@@ -229,6 +229,7 @@ var daemonImports = []struct{ from, to, why string }{
 	{"control", "internal/rules", "an access file is checked as the nodes would"},
 	{"firewall", "internal/descriptors", "whether another client fits"},
 	{"internal/calls", "internal/diverged", "the messages of a last copy in memory"},
+	{"internal/calls", "internal/fence", "a restore or a move may keep a stream's unsafe settings"},
 	{"internal/calls", "internal/objects", "it attaches this to each object store"},
 	{"internal/calls", "internal/space", "whether a write fits on the disks"},
 	{"internal/calls", "streams", "the account whose batches must fit its limit"},

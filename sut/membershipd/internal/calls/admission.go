@@ -113,16 +113,16 @@ func (a *admission) sourcesOf(name streamName) (sources []*server.StreamSource) 
 }
 
 // checkStream rejects a configuration with which the stream, or a stream that mirrors or sources it,
-// would fail at its next start. If the request seals a stream that has delete markers, checkStream
-// rewrites the request to turn the markers off.
+// would fail at its next start, and one that can lose data (unsafe_settings.go). If the request seals
+// a stream that has delete markers, checkStream rewrites the request to turn the markers off.
 func (a *admission) checkStream(c *seam.Call, name string) *server.ApiError {
 	var config server.StreamConfig
 	var fields map[string]json.RawMessage
 	if json.Unmarshal(c.Body, &config) != nil || json.Unmarshal(c.Body, &fields) != nil || config.Name != name {
 		return nil //nolint:nilerr // the server responds to this request
 	}
-	// The workaround SourceFilter covers invalid filters. SealedInvalid covers all the checks after it, including that
-	// of max_msg_size.
+	// The workaround SourceFilter covers invalid filters. SealedInvalid covers the checks of sealing and of
+	// max_msg_size.
 	if err := checkSources(&config); err != nil && a.workarounds.On(workaround.SourceFilter) {
 		a.workarounds.Count(workaround.SourceFilter)
 		return server.NewJSStreamInvalidConfigError(err)
@@ -134,6 +134,9 @@ func (a *admission) checkStream(c *seam.Call, name string) *server.ApiError {
 	if err != nil && a.workarounds.On(workaround.SealedInvalid) {
 		a.workarounds.Count(workaround.SealedInvalid)
 		return server.NewJSStreamInvalidConfigError(err)
+	}
+	if apiErr := a.checkUnsafeSettings(c, &config); apiErr != nil {
+		return apiErr
 	}
 	if sealedWithMarkers(&config) && a.workarounds.On(workaround.SealedInvalid) {
 		a.workarounds.Count(workaround.SealedInvalid)

@@ -1,0 +1,72 @@
+package calls
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/fence"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
+)
+
+// This file refuses stream settings with which nats-server can lose data in a way that no workaround prevents.
+//
+// Only the request that introduces such a setting is refused. A stream that already has it, from an earlier release or
+// from another cluster, can still be declared, updated, restored, moved and promoted. Refusing those requests would
+// cause an outage without removing the risk.
+
+// An unsafeSetting is a combination of stream settings that the daemon refuses.
+type unsafeSetting struct {
+	workaround   workaround.ID
+	objectStores bool // the setting is unsafe only in an object store
+	present      func(*server.StreamConfig) bool
+	refusal      string // the risk, and the safe alternative
+}
+
+var unsafeSettings = []unsafeSetting{{
+	workaround: workaround.ProtectObjects, objectStores: true,
+	present: func(c *server.StreamConfig) bool { return c.Retention != server.LimitsPolicy },
+	refusal: "an object store would lose the chunks that its readers consume; use the retention policy limits",
+}, {
+	workaround: workaround.ProtectObjects, objectStores: true,
+	present: func(c *server.StreamConfig) bool { return c.SubjectTransform != nil },
+	refusal: "with a subject transform, an interrupted Put could destroy an object; remove subject_transform",
+}, {
+	workaround: workaround.ProtectObjects, objectStores: true,
+	present: func(c *server.StreamConfig) bool { return c.DenyPurge },
+	refusal: "an object store needs purges to replace an object; remove deny_purge, and seal the store or give its " +
+		"users read access instead",
+}, {
+	workaround: workaround.ProtectObjects, objectStores: true,
+	present: func(c *server.StreamConfig) bool { return c.AllowAtomicPublish || c.AllowBatchPublish },
+	refusal: "an object that is put in a batch cannot be verified; remove allow_atomic and allow_batched",
+}}
+
+// checkUnsafeSettings rejects a request to create or update a stream if the request introduces an unsafe setting.
+func (a *admission) checkUnsafeSettings(c *seam.Call, next *server.StreamConfig) *server.ApiError {
+	current := &server.StreamConfig{}
+	a.js.WithAssignment(c.Account.Name, next.Name, func(s seam.Assignment) { current = s.Config })
+	fromRestoreOrMove := c.Header(fence.Header) != ""
+	promotesMirror := current.Mirror != nil && next.Mirror == nil // the stream gets the settings of its origin
+	if fromRestoreOrMove || promotesMirror || next.Sealed {       // a sealed stream stores no more messages
+		return nil
+	}
+	for _, s := range unsafeSettings {
+		applies := !s.objectStores || isObjectStore(next)
+		if applies && s.present(next) && !s.present(current) && a.workarounds.CountIfOn(s.workaround) {
+			return server.NewJSStreamInvalidConfigError(fmt.Errorf("stream %s: %s", next.Name, s.refusal))
+		}
+	}
+	return nil
+}
+
+// isObjectStore reports whether a stream has both the name and the subjects that object store clients use.
+func isObjectStore(c *server.StreamConfig) bool {
+	bucket, hasPrefix := strings.CutPrefix(c.Name, "OBJ_")
+	return hasPrefix && slices.ContainsFunc(c.Subjects, func(subject string) bool {
+		return server.SubjectsCollide(subject, "$O."+bucket+".>")
+	})
+}
