@@ -13,6 +13,10 @@ import (
 // [Publish] may resend a message whose first attempt got no answer, but only if the stream would discard the second
 // copy. This file checks that: the stream must remember message IDs for longer than Publish keeps retrying, which is
 // retryPeriod (30 s).
+//
+// The stream must also be replicated. A stream with one replica rebuilds its message IDs from the stored messages when
+// it restarts, and so forgets the ID of a message that a consumer or a limit has removed. Such a stream has no failover
+// that a retry could shorten.
 
 const (
 	// minDuplicateWindow is the shortest duplicate window with which [Publish] retries a message that may already be
@@ -26,30 +30,32 @@ const (
 // errRetryUnsafe means that a retry could store the message twice. It is not returned to callers of [Publish].
 var errRetryUnsafe = errors.New("the stream is not known to recognize a repeat")
 
-// deduplicatingStreamConfig returns the current configuration of the stream that stores msg. It returns errRetryUnsafe
-// if that stream would not discard a retry of msg as a duplicate, or if p cannot read the stream's info.
-func deduplicatingStreamConfig(ctx context.Context, p jetstream.Publisher, msg *nats.Msg) (
-	*jetstream.StreamConfig, error) {
+// checkDeduplication returns errRetryUnsafe unless the stream that stores msg would discard a retry as a duplicate, and
+// p can read that stream's info. startedAt is the time of the first attempt.
+func checkDeduplication(ctx context.Context, p jetstream.Publisher, msg *nats.Msg, startedAt time.Time) error {
 	js, ok := p.(jetstream.JetStream)
 	if !ok || msg.Header.Get(batchHeader) != "" {
-		return nil, errRetryUnsafe
+		return errRetryUnsafe
 	}
 	name, err := queryAPI(ctx, js.Conn(), "STREAM.NAMES", func(ctx context.Context) (string, error) {
 		return js.StreamNameBySubject(ctx, msg.Subject)
 	})
 	if err != nil {
-		return nil, err
+		return err
 	}
 	stream, err := queryAPI(ctx, js.Conn(), "STREAM.INFO."+name, func(ctx context.Context) (jetstream.Stream, error) {
 		return js.Stream(ctx, name)
 	})
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if config := &stream.CachedInfo().Config; config.Duplicates >= minDuplicateWindow {
-		return config, nil
+	info := stream.CachedInfo()
+	// A stream that is younger than the call has taken over the subject, and does not know what its predecessor stored.
+	predatesCall := info.TimeStamp.Sub(info.Created) >= time.Since(startedAt)
+	if info.Config.Replicas > 1 && info.Config.Duplicates >= minDuplicateWindow && predatesCall {
+		return nil
 	}
-	return nil, errRetryUnsafe
+	return errRetryUnsafe
 }
 
 // queryAPI calls read, which makes a JetStream API request whose subject ends with api, and retries it during a

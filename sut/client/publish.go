@@ -28,8 +28,8 @@ import (
 // retry.
 //
 // Publish always retries an attempt that reached no leader. If an attempt may have arrived, Publish retries only after
-// it has confirmed that the stream's duplicate window is at least a minute. For that, js must be a
-// [jetstream.JetStream] whose user may read the stream's info.
+// it has confirmed that the stream is replicated and has a duplicate window of at least a minute. For that, js must be
+// a [jetstream.JetStream] whose user may read the stream's info.
 //
 // A [jetstream.APIError] means that the stream rejected every attempt. After any other error, the message may or may
 // not be stored. If an attempt remained unanswered, the error wraps ctx.Err() or [context.DeadlineExceeded].
@@ -62,17 +62,16 @@ type publishCall struct {
 	msg  *nats.Msg
 	opts []jetstream.PublishOpt
 
-	startedAt    time.Time
-	retryTimer   *time.Timer
-	results      chan result[attempt]
-	streamConfig chan result[*jetstream.StreamConfig] // nil unless the configuration is being read
-	giveUp       <-chan time.Time                     // set after a sequence conflict; see handleFailure
+	startedAt  time.Time
+	retryTimer *time.Timer
+	results    chan result[attempt]
+	dedupCheck chan result[struct{}] // nil unless the stream's configuration is being read
+	giveUp     <-chan time.Time      // set after a sequence conflict; see handleFailure
 
 	sent         int    // number of attempts begun
 	inFlight     int    // number of attempts that still wait for an answer
 	maybeStored  bool   // an attempt ended without an answer, so it may have been stored
 	retryUnsafe  bool   // the stream is not known to deduplicate; see errRetryUnsafe
-	replicated   bool   // the stream has more than one replica
 	permanentErr error  // the first error that a retry would not fix
 	lastErrText  string // the most recent error of any attempt
 }
@@ -92,8 +91,8 @@ func (p *publishCall) run(ctx context.Context) (*jetstream.PubAck, error) {
 			return nil, p.unknownOutcome(context.DeadlineExceeded)
 		case <-p.retryTimer.C:
 			p.sendOrReadConfig(ctx)
-		case s := <-p.streamConfig:
-			p.retryIfSafe(ctx, s)
+		case check := <-p.dedupCheck:
+			p.retryIfSafe(ctx, check.err)
 		case a := <-p.results:
 			if a.err == nil {
 				return a.value.ack, nil
@@ -130,24 +129,23 @@ func (p *publishCall) sendOrReadConfig(ctx context.Context) {
 	case !p.maySend():
 	case p.inFlight == 0 && !p.maybeStored:
 		p.send(ctx)
-	case p.streamConfig == nil && !p.retryUnsafe:
-		p.streamConfig = make(chan result[*jetstream.StreamConfig])
-		go runAttempt(ctx, func(ctx context.Context) (*jetstream.StreamConfig, error) {
-			return deduplicatingStreamConfig(ctx, p.js, p.msg)
-		}, p.streamConfig)
+	case p.dedupCheck == nil && !p.retryUnsafe:
+		p.dedupCheck = make(chan result[struct{}])
+		go runAttempt(ctx, func(ctx context.Context) (struct{}, error) {
+			return struct{}{}, checkDeduplication(ctx, p.js, p.msg, p.startedAt)
+		}, p.dedupCheck)
 	}
 }
 
-// retryIfSafe handles the result of deduplicatingStreamConfig, and sends the message again if the stream deduplicates.
-func (p *publishCall) retryIfSafe(ctx context.Context, streamConfig result[*jetstream.StreamConfig]) {
-	p.streamConfig = nil
+// retryIfSafe handles the result of checkDeduplication, and sends the message again if the stream deduplicates.
+func (p *publishCall) retryIfSafe(ctx context.Context, checkErr error) {
+	p.dedupCheck = nil
 	switch {
-	case errors.Is(streamConfig.err, errRetryUnsafe):
+	case errors.Is(checkErr, errRetryUnsafe):
 		p.retryUnsafe = true
-	case streamConfig.err != nil: // read the configuration again later
+	case checkErr != nil: // read the configuration again later
 		p.retryTimer.Reset(responseTimeout(p.startedAt))
 	case p.maySend():
-		p.replicated = streamConfig.value.Replicas > 1
 		p.send(ctx)
 	}
 }
@@ -185,7 +183,7 @@ func (p *publishCall) handleFailure(a attempt, err error) {
 	// A replicated stream checks the message ID before the expected sequence. A conflict on the latest attempt thus
 	// shows that no earlier attempt had been stored by then, so wait only briefly for the unanswered ones.
 	conflict := hasCode(err, jetstream.JSErrCodeStreamWrongLastSequence) || hasCode(err, codeSubjectInFlight)
-	if conflict && p.replicated && a.number == p.sent {
+	if conflict && a.number == p.sent {
 		p.giveUp = time.After(retryDelay(p.startedAt))
 	}
 }

@@ -26,6 +26,7 @@ type scriptedStream struct {
 	jetstream.JetStream
 
 	configs []jetstream.StreamConfig // after each attempt, likewise
+	created time.Time
 	replies []reply
 	mu      sync.Mutex
 	ids     []string
@@ -50,16 +51,19 @@ func (*scriptedStream) StreamNameBySubject(context.Context, string) (string, err
 func (s *scriptedStream) Stream(context.Context, string) (jetstream.Stream, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return described{config: s.configs[min(len(s.ids), len(s.configs))-1]}, nil
+	return described{config: s.configs[min(len(s.ids), len(s.configs))-1], created: s.created}, nil
 }
 
 type described struct {
 	jetstream.Stream
 
-	config jetstream.StreamConfig
+	config  jetstream.StreamConfig
+	created time.Time
 }
 
-func (d described) CachedInfo() *jetstream.StreamInfo { return &jetstream.StreamInfo{Config: d.config} }
+func (d described) CachedInfo() *jetstream.StreamInfo {
+	return &jetstream.StreamInfo{Config: d.config, Created: d.created, TimeStamp: time.Now()}
+}
 
 const ms = time.Millisecond
 
@@ -137,8 +141,19 @@ func TestARepeatNeverChangesTheResult(t *testing.T) {
 		"a conflict after a failover": {[]reply{lost, conflict}, 250 * ms, 2, unknown},
 	}.run(t, usual)
 	publishCases{
-		"one replica checks the sequence first": {[]reply{slowAck, conflict}, time.Second, 2, nil},
+		"one replica, slow":      {[]reply{slowAck}, time.Second, 1, nil},
+		"one replica, silent":    {[]reply{lost, ack}, 5 * time.Second, 1, unknown},
+		"one replica, cut off":   {[]reply{cutOff, ack}, 20 * ms, 1, unknown},
+		"one replica, no leader": {[]reply{noLeader, ack}, 20 * ms, 2, nil},
 	}.run(t, jetstream.StreamConfig{Replicas: 1, Duplicates: usual.Duplicates})
+
+	synctest.Test(t, func(t *testing.T) {
+		successor := &scriptedStream{replies: []reply{lost, ack}, configs: []jetstream.StreamConfig{usual},
+			created: time.Now().Add(100 * ms)}
+		if _, err := client.Publish(t.Context(), successor, &nats.Msg{}); !errors.Is(err, unknown) {
+			t.Errorf("a stream that was created during the call got %d attempts: %v", len(successor.ids), err)
+		}
+	})
 
 	synctest.Test(t, func(t *testing.T) {
 		stream := &scriptedStream{replies: []reply{slowAck}, configs: []jetstream.StreamConfig{usual}}

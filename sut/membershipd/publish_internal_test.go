@@ -1,6 +1,7 @@
 package membershipd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,10 +35,13 @@ func (l *losesAck) PublishMsg(ctx context.Context, m *nats.Msg, o ...jetstream.P
 
 func TestAPublishWithALostAckIsStoredOnce(t *testing.T) {
 	t.Parallel()
-	o := servertest.Standalone(t.TempDir())
-	o.Users = []*server.User{{Username: "admin"}, {Username: "blind",
-		Permissions: &server.Permissions{Publish: &server.SubjectPermission{Deny: []string{"$JS.>"}}}}}
-	srv := servertest.Start(t, o)
+	var servers []*server.Server
+	for _, o := range servertest.Cluster(t, 3,
+		`authorization { users: [{user: admin}, {user: blind, permissions: {publish: {deny: ["$JS.>"]}}}] }`) {
+		servers = append(servers, servertest.Start(t, o))
+	}
+	servertest.WaitForRoutes(t, servers)
+	srv := servers[0]
 	admin := servertest.JetStream(t, servertest.Connect(t, srv, nats.UserInfo("admin", "")))
 	blind := servertest.JetStream(t, servertest.Connect(t, srv, nats.UserInfo("blind", "")))
 	unknown := context.DeadlineExceeded
@@ -52,15 +56,19 @@ func TestAPublishWithALostAckIsStoredOnce(t *testing.T) {
 		{js: admin, config: jetstream.StreamConfig{MaxMsgs: 1, Discard: jetstream.DiscardNew}},
 		{js: admin, config: jetstream.StreamConfig{Sources: []*jetstream.StreamSource{{Name: "NONE"}}}, want: unknown},
 		{js: admin, config: jetstream.StreamConfig{Duplicates: time.Second}, want: unknown},
+		{js: admin, config: jetstream.StreamConfig{Replicas: 1}, want: unknown},
 		{js: admin, header: nats.Header{jetstream.ExpectedLastSeqHeader: {"0"}}, want: unknown},
 		{js: blind, want: unknown},
 	} {
 		ctx, name := servertest.Context(t), fmt.Sprint("S", i)
-		c.config.Name, c.config.Subjects = name, []string{name}
-		stream, err := admin.CreateStream(ctx, c.config)
+		c.config.Name, c.config.Subjects, c.config.Replicas = name, []string{name}, cmp.Or(c.config.Replicas, 3)
+		stream, err := PatientJetStream{admin}.CreateStream(ctx, c.config)
 		if err != nil {
 			t.Fatal(err)
 		}
+		servertest.WaitUntil(t, "publishes reach "+name, func() bool {
+			return srv.GlobalAccount().SubscriptionInterest(name)
+		})
 		_, err = client.Publish(ctx, &losesAck{JetStream: c.js}, &nats.Msg{Subject: name, Header: c.header})
 		if !errors.Is(err, c.want) {
 			t.Errorf("%s: got %v, want %v", name, err, c.want)
