@@ -106,7 +106,8 @@ func (c testCluster) addStreams(names ...string) {
 	noError(c.t, err)
 	defer admin.Close()
 	for _, name := range names {
-		m, err := admin.Conn().Request("$JS.API.STREAM.CREATE."+name, []byte(`{"name":"`+name+`"}`), patience)
+		config := `{"name":"` + name + `","num_replicas":1}`
+		m, err := admin.Conn().Request("$JS.API.STREAM.CREATE."+name, []byte(config), patience)
 		if err == nil && !bytes.Contains(m.Data, []byte(`"created"`)) {
 			err = errors.New(string(m.Data))
 		}

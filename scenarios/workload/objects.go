@@ -40,8 +40,9 @@ func ReadStream(exported []byte) (Object, error) {
 	if cfg.Name == "" {
 		return Object{}, errors.New("read the stream: it has no name; export it with 'nats stream info NAME --json'")
 	}
-	cfg.Metadata = nil // servers add their own
-	return Object{Stream: cfg.Name, Subjects: cfg.Subjects, Replicas: max(1, cfg.Replicas), StreamConfig: cfg}, nil
+	cfg.Metadata = nil                  // servers add their own
+	cfg.Replicas = max(1, cfg.Replicas) // membershipd and nats-server have different defaults
+	return Object{Stream: cfg.Name, Subjects: cfg.Subjects, Replicas: cfg.Replicas, StreamConfig: cfg}, nil
 }
 
 // ReadConsumer reads the output of "nats consumer info --json".

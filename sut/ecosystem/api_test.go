@@ -48,7 +48,8 @@ func (b *bus) callAPI(t *testing.T) {
 func (b *bus) mirror(t *testing.T) {
 	t.Helper()
 	c := b.dial(t, 0)
-	for _, config := range []string{`{"name": "MIRRORED"}`, `{"name": "MIRROR", "mirror": {"name": "MIRRORED"}}`} {
+	for _, config := range []string{`{"name": "MIRRORED", "num_replicas": 1}`,
+		`{"name": "MIRROR", "num_replicas": 1, "mirror": {"name": "MIRRORED"}}`} {
 		name := strings.Split(config, `"`)[3]
 		createStream(t, c, name, config)
 	}

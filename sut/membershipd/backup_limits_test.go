@@ -53,6 +53,7 @@ func TestBackupOfHardStreams(t *testing.T) {
 // create makes a stream, and publishes messages of these sizes.
 func (l backupLab) create(t *testing.T, config jetstream.StreamConfig, sizes ...int) jetstream.Stream {
 	t.Helper()
+	config.Replicas = max(config.Replicas, 1)
 	s, err := l.js.CreateStream(t.Context(), config)
 	for _, size := range sizes {
 		if err == nil {

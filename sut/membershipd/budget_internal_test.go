@@ -73,7 +73,7 @@ func TestFullDiskRefusesOnlyNewData(t *testing.T) {
 	works(js.CreateConsumer(ctx, "THREE", jetstream.ConsumerConfig{Durable: "old"}))
 	works(admin.DisableUser(ctx, "eve"))
 	works(nil, js.DeleteKeyValue(ctx, "K"))
-	works(js.CreateStream(ctx, jetstream.StreamConfig{Name: "MEMORY", Storage: jetstream.MemoryStorage}))
+	works(js.CreateStream(ctx, jetstream.StreamConfig{Name: "MEMORY", Replicas: 1, Storage: jetstream.MemoryStorage}))
 	works(js.Publish(ctx, "MEMORY", nil))
 	for _, config := range configs {
 		stream, err := js.CreateStream(ctx, config)

@@ -53,8 +53,9 @@ func TestShortNodeStepsOutAndReturns(t *testing.T) {
 	}
 	for _, config := range []jetstream.StreamConfig{
 		{Name: "THREE", Replicas: 3},
-		{Name: "MEMORY", Storage: jetstream.MemoryStorage, Placement: &jetstream.Placement{Tags: []string{"n3"}}},
-		{Name: "ELSEWHERE", Placement: &jetstream.Placement{Tags: []string{"n2"}}},
+		{Name: "MEMORY", Replicas: 1, Storage: jetstream.MemoryStorage,
+			Placement: &jetstream.Placement{Tags: []string{"n3"}}},
+		{Name: "ELSEWHERE", Replicas: 1, Placement: &jetstream.Placement{Tags: []string{"n2"}}},
 	} {
 		if _, err := js.CreateStream(ctx, config); err != nil {
 			t.Fatal(err)

@@ -35,7 +35,7 @@ func TestHealthCoversUsersStreams(t *testing.T) {
 	js := servertest.JetStream(t, c.nodes[0].running.Load().Bus)
 	must(js.CreateStream(ctx, jetstream.StreamConfig{Name: "BIG", Replicas: 3}))
 	must(js.CreateConsumer(ctx, "BIG", jetstream.ConsumerConfig{Durable: "billing"}))
-	single, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "ONE", Storage: jetstream.MemoryStorage})
+	single, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "ONE", Replicas: 1, Storage: jetstream.MemoryStorage})
 	must(single, err)
 	name := single.CachedInfo().Cluster.Leader
 	home := slices.IndexFunc(c.confs, func(c Config) bool { return c.Name == name })

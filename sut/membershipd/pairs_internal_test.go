@@ -154,7 +154,7 @@ func (s *comparedStream) playRow(writes int) {
 // createWithOrigin also deletes the streams after the test.
 func (s *comparedStream) createWithOrigin() {
 	origin := jetstream.StreamConfig{Name: "to" + s.cfg.Name, Subjects: []string{s.cfg.Name + ".>"},
-		Storage: jetstream.MemoryStorage, AllowMsgTTL: true, AllowRollup: true}
+		Replicas: 1, Storage: jetstream.MemoryStorage, AllowMsgTTL: true, AllowRollup: true}
 	all := []*jetstream.StreamConfig{&origin, &s.cfg}
 	switch {
 	case s.cfg.Mirror != nil:

@@ -106,7 +106,7 @@ func (c *testCluster) streamsElsewhere(ctx context.Context, t *testing.T, js mem
 	t.Helper()
 	var elsewhere []string
 	for i, here := 0, false; !here || len(elsewhere) == 0; i++ {
-		s, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: fmt.Sprint("ONE_", i),
+		s, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: fmt.Sprint("ONE_", i), Replicas: 1,
 			Subjects: []string{fmt.Sprint("one.", i)}})
 		if err != nil {
 			t.Fatal(err)

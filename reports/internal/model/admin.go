@@ -61,9 +61,10 @@ func (s *stream) checkReportedConfig(c *call) {
 		scalingUndone := s.moveCancelledBy(c.answeredAt) && s.configs.ever(wholeRun, func(x *streamConfig) bool {
 			return x.Replicas == got.Replicas
 		})
-		// ComparisonKey omits the replica count.
+		// ComparisonKey omits the replica count. Only the configuration of an unanswered request can lack that count.
 		s.require(configLost, s.configs.ever(c.window(), func(x *streamConfig) bool {
-			return x.ComparisonKey() == got.ComparisonKey() && (x.Replicas == got.Replicas || scalingUndone)
+			countAllowed := x.Replicas == got.Replicas || scalingUndone || !x.NamesReplicas()
+			return x.ComparisonKey() == got.ComparisonKey() && countAllowed
 		}), ops(c), "%v reports a configuration that is not the last confirmed one.", s)
 	}
 }

@@ -106,6 +106,12 @@ func ParseConfig(text []byte) *StreamConfig {
 	return c
 }
 
+// NamesReplicas reports whether the configuration has a replica count. If it has none, Replicas is nats-server's
+// default, but membershipd chooses the count itself.
+func (c *StreamConfig) NamesReplicas() bool {
+	return cmp.Or(string(c.Fields["num_replicas"]), "0") != "0"
+}
+
 // HasMirrorOrSources reports whether the stream is a mirror or has sources.
 func (c *StreamConfig) HasMirrorOrSources() bool { return c.Mirror != nil || len(c.Sources) > 0 }
 

@@ -58,8 +58,8 @@ func (nc *Conn) publish(subject, reply string, validate bool, header, data []byt
 	if !isCall(subject, "") || isCall(subject, "CONSUMER.DELETE.") { // Drain awaits no answer to that
 		defer note(&lastWrite)
 	}
-	if isCall(subject, "STREAM.CREATE.", "STREAM.UPDATE.") && os.Getenv("CONFORMANCE_REPLICATE") == "true" {
-		data = replicated(data)
+	if isCall(subject, "STREAM.CREATE.", "STREAM.UPDATE.") {
+		data = withReplicas(data)
 	}
 	if isCall(subject, "CONSUMER.CREATE.") && os.Getenv("CONFORMANCE_PAGING") == "true" {
 		data = lasting(data)
@@ -108,13 +108,17 @@ func isCall(subject string, prefixes ...string) bool {
 	return ok && slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(call, p) })
 }
 
-// replicated gives three replicas to a stream that would get one.
-func replicated(config []byte) []byte {
+// withReplicas gives a stream that nats-server would not replicate three replicas, or in a run without replication
+// exactly one. The tests assume nats-server's default of one, while membershipd's default is three.
+func withReplicas(config []byte) []byte {
 	var fields map[string]json.RawMessage
 	if json.Unmarshal(config, &fields) != nil || !slices.Contains([]string{"0", "1"}, string(fields["num_replicas"])) {
 		return config
 	}
-	fields["num_replicas"] = json.RawMessage("3")
+	fields["num_replicas"] = json.RawMessage("1")
+	if os.Getenv("CONFORMANCE_REPLICATE") == "true" {
+		fields["num_replicas"] = json.RawMessage("3")
+	}
 	config, _ = json.Marshal(fields) // it was JSON before
 	return config
 }

@@ -114,8 +114,10 @@ func (a *admission) sourcesOf(name streamName) (sources []*server.StreamSource) 
 
 // checkStream rejects a configuration with which the stream, or a stream that mirrors or sources it,
 // would fail at its next start, and one that can lose data (unsafe_settings.go). If the request seals
-// a stream that has delete markers, checkStream rewrites the request to turn the markers off.
+// a stream that has delete markers, checkStream rewrites the request to turn the markers off. It also
+// adds a missing replica count (replica_count.go).
 func (a *admission) checkStream(c *seam.Call, name string) *server.ApiError {
+	a.setReplicaCount(c, name)
 	var config server.StreamConfig
 	var fields map[string]json.RawMessage
 	if json.Unmarshal(c.Body, &config) != nil || json.Unmarshal(c.Body, &fields) != nil || config.Name != name {

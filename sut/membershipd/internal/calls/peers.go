@@ -53,6 +53,7 @@ type amendment struct {
 // subscribe starts responding to the other nodes' requests.
 func (m *assignmentMonitor) subscribe() error {
 	return errors.Join(
+		announceReplicaDefaults(m.sys, m.self), // must be first; see replica_count.go
 		serve(m.sys, reportSubject+m.self, m.reportReplica),
 		serve(m.sys, amendSubject+m.self, m.handleAmendment),
 		serve(m.sys, leftGroupSubject+m.self, m.hasLeft),        // see voters.go

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats-server/v2/server/gsl"
 	"github.com/nats-io/nats-server/v2/server/stree"
@@ -54,6 +55,7 @@ type (
 	msgTrace                    opaque
 	nextMsgReq                  opaque
 	node                        opaque
+	nodeInfo                    opaque
 	peerState                   opaque
 	proposedEntry               opaque
 	pubMsg                      opaque
@@ -96,6 +98,12 @@ var (
 	serverLeafListener  = find[server.Server, net.Listener]("leafNodeListener")
 	serverHTTPListener  = find[server.Server, net.Listener]("http")
 	serverWebsockets    = find[server.Server, []string]("websocket.connectURLs")
+
+	serverNodes     = find[server.Server, sync.Map]("nodeToInfo") // peer ID -> nodeInfo
+	nodeInfoTags    = find[nodeInfo, jwt.TagList]("tags")
+	nodeInfoConfig  = find[nodeInfo, *server.JetStreamConfig]("cfg")
+	nodeInfoOffline = find[nodeInfo, bool]("offline")
+	nodeInfoStats   = find[nodeInfo, *server.JetStreamStats]("stats")
 
 	sendQueue   = findQueue[*pubMsg]()
 	sendClient  = find[pubMsg, *client]("c")

@@ -86,6 +86,7 @@ func (k Kind) Create(ctx context.Context, env *workload.Env, client *workload.Cl
 	c := &s.config
 	c.Name = s.Name
 	c.Subjects = []string{s.Name + ".*"}
+	c.Replicas = 1
 	// One of the readers uses direct gets.
 	c.AllowDirect = true
 	c.MaxBytes = cmp.Or(c.MaxBytes, smallBlockLimit)
