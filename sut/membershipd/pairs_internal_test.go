@@ -57,6 +57,9 @@ func serverAccepts(cfg jetstream.StreamConfig) bool {
 	switch {
 	case cfg.DiscardNewPerSubject && cfg.MaxMsgsPerSubject < 0:
 		return false
+	case cfg.Mirror != nil && cfg.Discard == jetstream.DiscardNew &&
+		(cfg.MaxMsgs > 0 || cfg.MaxBytes > 0 || cfg.DiscardNewPerSubject): // the daemon refuses such a mirror
+		return false
 	case cfg.AllowMsgSchedules:
 		return cfg.Mirror == nil && cfg.Sources == nil && cfg.Discard == jetstream.DiscardOld
 	}

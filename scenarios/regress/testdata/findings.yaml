@@ -24,15 +24,12 @@ remaining:
     catching up.
   what: The consumer can skip its first messages. Make the consumer durable, or give it a start sequence.
 
-- name: mirror-shifted
-  when: "A mirror with one replica and `discard: new` is full."
-  what: The mirror skips messages, and stores later messages at lower sequences than its origin does.
-
 - name: expected-wildcard
-  when: A publish to a replicated stream has a wildcard in `Nats-Expected-Last-Subject-Sequence-Subject`.
-  what: >-
-    The check ignores a concurrent publish that lacks this header, so both publishes can succeed. Give all writers the
-    same wildcard.
+  workaround: expected-wildcard
+  when: >-
+    A publish to a replicated stream has a wildcard in `Nats-Expected-Last-Subject-Sequence-Subject`. While the publish
+    waits in the stream's queue, a source, a schedule or a delete marker writes to a matching subject.
+  what: The check ignores that write, so the publish can succeed.
 
 - name: batch-at-limit
   workaround: batch-at-limit
@@ -40,13 +37,6 @@ remaining:
     A stream with one replica commits an atomic batch just as other writes use up `--max-store`, `--max-memory` or the
     storage limit for all streams.
   what: The batch is not acknowledged, but part of it stays in the stream.
-
-- name: batch-evicts
-  workaround: batch-evicts
-  when: >-
-    A stream has `discard_new_per_subject` together with `max_msgs` or `max_bytes`. During an atomic batch, a source or
-    a schedule writes to the same subject, or a configuration update lowers the limit.
-  what: The batch can evict stored messages.
 
 - name: never-expires
   workaround: open-limits
@@ -136,7 +126,9 @@ open:
 - name: mirror-over-limit
   what: A replicated mirror holds more than `max_msgs` messages after its discard policy was updated.
   cause: inferred
-  why: This is the bug `mirror-unlimited`, which exploration does not recognize in an updated stream.
+  why: >-
+    This is the bug `mirror-unlimited`, which exploration does not recognize in an updated stream. The daemon now
+    refuses such an update.
 
 - name: paced-read-back
   what: The harness's final read of all streams times out, although the cluster responds.
@@ -329,7 +321,6 @@ notes:
   last-deleted: {cause: traced, shared: true}
   memory-leaderless: {cause: inferred}
   mirror-reads: {text: membershipd only shortens this time to about 10 s.}
-  mirror-unlimited: {shared: true}
   orphan-consumers: {cause: traced, shared: true, text: An interest stream keeps that consumer's messages meanwhile.}
   paced-redelivery: {shared: true, text: A rate limit has the same effect.}
   pending-replayed: {cause: inferred}

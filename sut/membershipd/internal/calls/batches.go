@@ -12,12 +12,13 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// This file rejects the commit of an atomic batch that nats-server would mishandle. There are two cases:
+// This file rejects the commit of an atomic batch that nats-server would mishandle. There are three cases:
 //   - With discard_new_per_subject and a limit on the whole stream, the server miscounts a batch
 //     that has several messages for one subject. It accepts the batch and evicts stored messages
 //     (workaround BatchEvicts).
 //   - With one replica, a storage limit can stop a commit halfway (workaround BatchAtLimit,
 //     batch_storage.go).
+//   - A condition with a wildcard overlooks concurrent writes (workaround ExpectedWildcard, expected_wildcard.go).
 //
 // The check runs when the commit enters the stream's inbound queue. Messages ahead of it in the queue
 // are not stored yet, so they are tracked too, and counted as if they were.
@@ -30,6 +31,10 @@ const (
 	maxOpenBatches   = 1000
 	batchIdleTimeout = time.Minute
 	maxBatchIDLen    = 64 // bytes; the server refuses longer ones
+
+	// maxWritesSize limits the memory of batch.writes, because a client can keep sending after the server has dropped
+	// its batch. The limit is ample for the 1000 messages that the server allows by default.
+	maxWritesSize = 512 << 10
 )
 
 // batchTracker tracks the atomic batches of one stream. It needs no lock, because the stream reports
@@ -37,7 +42,8 @@ const (
 type batchTracker struct {
 	guard        *Guard
 	stream       *stream
-	checkStorage bool // whether commits are checked against the storage limits
+	wildcards    *wildcardChecker // nil if that workaround is off
+	checkStorage bool             // whether commits are checked against the storage limits
 
 	allowsBatches bool              // the stream's allow_atomic setting when last checked
 	overflowed    bool              // open has overflowed, so the server may have a batch that is not tracked
@@ -63,15 +69,17 @@ type batch struct {
 	// rollup messages after a subject's last ordinary message, because a rollup replaces the subject's messages.
 	// For example, two publishes to a subject and then a rollup count 3 in subjects, and 2 here.
 	limitedCounts subjectCounts
+	writes        []write // for the wildcardChecker
+	writesSize    int     // estimated memory of writes, in bytes
 	lastActive    time.Time
 }
 
-// trackBatches starts tracking a stream's batches if either workaround applies. Storage limits are
+// trackBatches starts tracking a stream's batches if one of the workarounds applies. Storage limits are
 // known only for the application's account.
-func (g *Guard) trackBatches(account string, s *stream) {
+func (g *Guard) trackBatches(account string, s *stream, wildcards *wildcardChecker) {
 	checkStorage := account == streams.AccountBus && g.workarounds.On(workaround.BatchAtLimit)
-	if s.opened.Load() && (checkStorage || g.workarounds.On(workaround.BatchEvicts)) {
-		b := &batchTracker{guard: g, stream: s, checkStorage: checkStorage, allowsBatches: true,
+	if s.opened.Load() && (checkStorage || wildcards != nil || g.workarounds.On(workaround.BatchEvicts)) {
+		b := &batchTracker{guard: g, stream: s, wildcards: wildcards, checkStorage: checkStorage, allowsBatches: true,
 			open: map[string]*batch{}}
 		s.replica.OnArrivals(b.onArrival)
 	}
@@ -115,9 +123,7 @@ func (b *batchTracker) trimQueue(remaining int) {
 // subject, because its loop for the stream-wide limit overwrites the variable that holds the subject's count. So it
 // accepts too many.
 func (b *batchTracker) serverMiscounts(c *server.StreamConfig) bool {
-	limitsSubjects := c.DiscardNewPer && c.MaxMsgsPer > 0
-	limitsStream := c.MaxMsgs > 0 || c.MaxBytes > 0
-	return limitsSubjects && limitsStream && b.guard.workarounds.On(workaround.BatchEvicts)
+	return rejectsAtSubjectLimit(c) && rejectsAtStreamLimit(c) && b.guard.workarounds.On(workaround.BatchEvicts)
 }
 
 // stage adds a message to its batch, and begins the batch at its first message.
@@ -131,6 +137,10 @@ func (b *batchTracker) stage(id string, m seam.Arrival, added growth) {
 	}
 	staged.bytes += added.bytes
 	staged.lastActive = time.Now()
+	if w := writeOf(m); staged.writesSize < maxWritesSize {
+		staged.writes = append(staged.writes, w)
+		staged.writesSize += len(w.subject) + len(w.wildcard) + recordOverhead
+	}
 	for subject := range added.subjects {
 		staged.subjects[subject]++
 		if seam.Header(m.Header, server.JSMsgRollup) == "" {
@@ -176,7 +186,11 @@ func (b *batchTracker) commit(id string, m seam.Arrival, config *server.StreamCo
 	case !b.fits(config, b.queuedBytes+staged.bytes):
 		b.guard.workarounds.Count(workaround.BatchAtLimit)
 		m.RefuseBatch(server.NewJSInsufficientResourcesError())
+	case b.wildcards.batchConflicts(staged.writes):
+		b.guard.workarounds.Count(workaround.ExpectedWildcard)
+		m.RefuseBatch(server.NewJSStreamWrongLastSequenceConstantError())
 	default:
+		b.wildcards.noteCommit(staged.writes)
 		return staged.growth
 	}
 	return growth{}

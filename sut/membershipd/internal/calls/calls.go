@@ -114,7 +114,7 @@ func (g *Guard) streamFor(name streamName) *stream {
 		if g.MayRepeat != nil && s.opened.Load() {
 			replica.FilterRepeats(g.MayRepeat)
 		}
-		g.trackBatches(name.Account, s)
+		g.trackBatches(name.Account, s, s.checkWildcards())
 	})
 	return s
 }

@@ -79,7 +79,7 @@ func TestCallsLeaveStreamsThatStartAgain(t *testing.T) {
 			c.create(origin, "")
 			c.publish(origin, "yy")
 			full := fmt.Sprintf(`,"subjects":null,"mirror":{"name":%q,"filter_subject":"%[1]s.y"},"discard":"new"`, origin)
-			c.create(name, full+`,"max_msgs":1,"num_replicas":1`)
+			c.createInherited(name, full+`,"max_msgs":1,"num_replicas":1`)
 			servertest.RetryUntil(c, "the mirror refuses a message", func(ctx context.Context) bool {
 				info, err := c.js.Stream(ctx, name)
 				return err == nil && info.CachedInfo().State.Msgs == 1 && info.CachedInfo().Mirror.Lag == 0

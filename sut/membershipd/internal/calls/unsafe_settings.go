@@ -43,7 +43,37 @@ var unsafeSettings = []unsafeSetting{{
 	workaround: workaround.ProtectObjects, objectStores: true,
 	present: func(c *server.StreamConfig) bool { return c.AllowAtomicPublish || c.AllowBatchPublish },
 	refusal: "an object that is put in a batch cannot be verified; remove allow_atomic and allow_batched",
+}, {
+	// This entry is a special case of the next. It also refuses to scale down a mirror that has these settings, because
+	// that would turn a mirror that only ignores its limits into one that loses messages.
+	workaround: workaround.MirrorDiscard,
+	present:    func(c *server.StreamConfig) bool { return mirrorRejectsWhenFull(c) && c.Replicas == 1 },
+	refusal:    "a full mirror with one replica and the discard policy new would skip messages; " + mirrorAlternative,
+}, {
+	workaround: workaround.MirrorDiscard,
+	present:    mirrorRejectsWhenFull,
+	refusal:    "a replicated mirror with the discard policy new would ignore its limits; " + mirrorAlternative,
+}, {
+	// A source's messages bypass the inbound queue, so the check of a batch's commit (batches.go) cannot count them.
+	workaround: workaround.BatchEvicts,
+	present: func(c *server.StreamConfig) bool {
+		return c.AllowAtomicPublish && len(c.Sources) > 0 && rejectsAtSubjectLimit(c) && rejectsAtStreamLimit(c)
+	},
+	refusal: "with sources, discard_new_per_subject and a limit on the whole stream, an atomic batch could evict " +
+		"stored messages; remove allow_atomic, or remove max_msgs and max_bytes",
 }}
+
+const mirrorAlternative = "use the discard policy old, or remove max_msgs, max_bytes and discard_new_per_subject"
+
+func mirrorRejectsWhenFull(c *server.StreamConfig) bool {
+	return c.Mirror != nil && (rejectsAtStreamLimit(c) || rejectsAtSubjectLimit(c))
+}
+
+func rejectsAtStreamLimit(c *server.StreamConfig) bool {
+	return c.Discard == server.DiscardNew && (c.MaxMsgs > 0 || c.MaxBytes > 0)
+}
+
+func rejectsAtSubjectLimit(c *server.StreamConfig) bool { return c.DiscardNewPer && c.MaxMsgsPer > 0 }
 
 // checkUnsafeSettings rejects a request to create or update a stream if the request introduces an unsafe setting.
 func (a *admission) checkUnsafeSettings(c *seam.Call, next *server.StreamConfig) *server.ApiError {

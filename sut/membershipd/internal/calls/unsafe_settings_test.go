@@ -39,6 +39,30 @@ func TestUnsafeObjectStoresAreRefused(t *testing.T) {
 	})
 }
 
+//workaround:test mirror-discard
+func TestMirrorsThatRejectMessagesAreRefused(t *testing.T) {
+	const base = `,"subjects":null,"mirror":{"name":"FIRST"},"discard":"new","max_msgs_per_subject":1`
+	mirror := func(replicas, unsafe string) func(*cluster, string) {
+		return func(c *cluster, name string) { c.refusesOnlyNew(name, base+replicas, unsafe) }
+	}
+	const single = `,"num_replicas":1`
+	newCluster(t, true).all(map[string]func(*cluster, string){
+		"messages": mirror(single, `,"max_msgs":5`),
+		"bytes":    mirror("", `,"max_bytes":5000`),
+		"subject":  mirror(single, `,"discard_new_per_subject":true`),
+		"evicting": func(c *cluster, name string) { c.create(name, base+`,"discard":"old","max_msgs":5`) },
+		"scaled": func(c *cluster, name string) {
+			c.createInherited(name, base+`,"max_msgs":5`)
+			c.refuses(c.edit(name, base+`,"max_msgs":5`+single), "would skip messages")
+		},
+	})
+}
+
+//workaround:test batch-evicts
+func TestBatchesThatASourceCanOvertakeAreRefused(t *testing.T) {
+	newCluster(t, true).refusesOnlyNew("S", batches+`,"max_msgs_per_subject":2`, `,"sources":[{"name":"FIRST"}]`)
+}
+
 // refusesOnlyNew checks that no stream can gain the unsafe settings, and that a stream that has them stays manageable.
 func (c *cluster) refusesOnlyNew(name, base, unsafe string) {
 	c.Helper()

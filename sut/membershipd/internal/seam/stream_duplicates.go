@@ -94,6 +94,13 @@ func (t *IDTimer) purge() (kept bool) {
 	return kept
 }
 
+// HasMsgID reports whether the duplicate window has an ID.
+func (m Machine) HasMsgID(id string) bool {
+	streamIDLock.of(m.stream).Lock()
+	defer streamIDLock.of(m.stream).Unlock()
+	return checkMsgID(m.stream, id) != nil
+}
+
 // AddMsgIDs adds the IDs that the duplicate window does not have yet. ids must be ordered from oldest to newest; if an
 // ID occurs twice, the newer entry wins.
 func (m Machine) AddMsgIDs(ids []MsgID) {

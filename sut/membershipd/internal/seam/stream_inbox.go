@@ -62,6 +62,18 @@ func (m Machine) proposed(subject string) uint64 {
 // InFlight reports whether a message with this subject has been proposed but may not be stored yet.
 func (m Machine) InFlight(subject string) bool { return m.proposed(subject) > 0 }
 
+// AnyInFlight is like [Machine.InFlight], for all subjects for which match returns true.
+func (m Machine) AnyInFlight(match func(subject string) bool) bool {
+	streamProposalLock.of(m.stream).Lock()
+	defer streamProposalLock.of(m.stream).Unlock()
+	for subject := range *streamInflight.of(m.stream) {
+		if match(subject) {
+			return true
+		}
+	}
+	return false
+}
+
 // ProposalBarrier returns a function that reports whether the stream has applied every publish that was proposed
 // before this call. Later proposals do not delay the result. It is valid only within the current [Machine.Term].
 func (m Machine) ProposalBarrier() (passed func() bool) {

@@ -30,6 +30,8 @@ const (
 	TimerOrder
 	BatchEvicts
 	BatchAtLimit
+	ExpectedWildcard
+	MirrorDiscard
 	ProtectObjects
 	PreferredLeader
 	ClockAge
@@ -198,6 +200,15 @@ var table = [...]Workaround{
 	BatchAtLimit: {
 		Name: "batch-at-limit", Harm: Loss, BugIDs: []string{"batch-at-limit"},
 		Bug: "A stream with one replica keeps part of an atomic batch that reaches a storage limit.",
+	},
+	ExpectedWildcard: {
+		Name: "expected-wildcard", Harm: Loss, BugIDs: []string{"expected-wildcard"},
+		Bug: "A replicated stream overlooks concurrent publishes when it checks the last sequence of a wildcard filter.",
+	},
+	MirrorDiscard: {
+		Name: "mirror-discard", Harm: Loss, BugIDs: []string{"mirror-shifted", "mirror-unlimited"},
+		Bug: "A mirror can have `discard: new` and a limit. When it is full, it skips messages if it has one replica, " +
+			"and otherwise ignores the limit.",
 	},
 	ProtectObjects: {
 		Name: "object-destroyed", Harm: Loss, BugIDs: []string{"chunks-reordered"},

@@ -1,0 +1,80 @@
+package calls_test
+
+import (
+	"fmt"
+	"strconv"
+	"testing"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+)
+
+//workaround:test expected-wildcard
+func TestAWildcardConditionSeesConcurrentWrites(t *testing.T) {
+	// send publishes without waiting for the answer. As a batch, the message is followed by a separate commit.
+	send := func(c *cluster, subject string, header nats.Header, asBatch bool) *nats.Subscription {
+		answer, err := c.js.Conn().SubscribeSync(nats.NewInbox())
+		c.check(err)
+		m := &nats.Msg{Subject: subject, Header: header}
+		if asBatch {
+			m.Header.Set(server.JSBatchId, answer.Subject)
+			m.Header.Set(server.JSBatchSeq, "1")
+			c.check(c.js.Conn().PublishMsg(m))
+			m.Header = nats.Header{server.JSBatchId: {answer.Subject}, server.JSBatchSeq: {"2"},
+				server.JSBatchCommit: {"eob"}}
+		}
+		m.Reply = answer.Subject
+		c.check(c.js.Conn().PublishMsg(m))
+		return answer
+	}
+	expects := func(filter string, seq uint64) nats.Header {
+		return nats.Header{server.JSExpectedLastSubjSeqSubj: {filter},
+			server.JSExpectedLastSubjSeq: {strconv.FormatUint(seq, 10)}}
+	}
+	// race sends a plain write, and on the same connection two writes that expect no message for their filters. The
+	// first filter matches the plain write, and the second does not.
+	race := func(more, plainPrefix string, plainAsBatch, conditionAsBatch bool) func(*cluster, string) {
+		return func(c *cluster, name string) {
+			c.create(name, fmt.Sprintf(`,"subjects":["%s.>"],"allow_atomic":true%s`, name, more))
+			c.publish(name, "z")
+			c.everyNodeKnows(name + ".z")
+			for i := range 20 {
+				order, other := fmt.Sprint(name, ".order.", i), fmt.Sprint(name, ".other.", i)
+				plain := send(c, fmt.Sprint(name, plainPrefix, i, ".paid"), nats.Header{}, plainAsBatch)
+				late := send(c, order+".cancelled", expects(order+".*", 0), conditionAsBatch)
+				unrelated := send(c, other+".new", expects(other+".*", 0), conditionAsBatch)
+				paid := c.answer(plain)
+				if ack := c.answer(late); paid.Error != nil || ack.Error == nil {
+					c.Fatalf("the plain write gets %v, and the write with a false condition %v", paid.Error, ack.Error)
+				}
+				if ack := c.answer(unrelated); ack.Error != nil {
+					c.Fatalf("a write with a true condition gets %v", ack.Error)
+				}
+				c.until("a retry with the new sequence succeeds", func() bool {
+					retry := send(c, order+".cancelled", expects(order+".*", paid.Sequence), conditionAsBatch)
+					return c.answer(retry).Error == nil
+				})
+			}
+			c.holds(name, 61, 61)
+		}
+	}
+	const transform = `,"subject_transform":{"src":"transformed.raw.>","dest":"transformed.order.>"}`
+	newCluster(t, true).all(map[string]func(*cluster, string){
+		"plain":       race("", ".order.", false, false),
+		"after-batch": race("", ".order.", true, false),
+		"in-batch":    race("", ".order.", false, true),
+		"transformed": race(transform, ".raw.", false, false),
+		"duplicate": func(c *cluster, name string) {
+			c.create(name, "")
+			c.publish(name, "z")
+			c.everyNodeKnows(name + ".z")
+			header := expects(name+".*", 1)
+			header.Set(server.JSMsgId, "id")
+			c.answer(send(c, name+".a", header, false))
+			send(c, name+".b", nil, false)
+			if ack := c.answer(send(c, name+".a", header, false)); ack.Error != nil || !ack.Duplicate {
+				c.Errorf("a retry of a stored message gets %v", ack.Error)
+			}
+		},
+	})
+}
