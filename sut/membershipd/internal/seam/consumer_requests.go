@@ -32,10 +32,8 @@ func (c *Call) Consumer(stream, name string) (config *server.ConsumerConfig) {
 	}
 	jsLock.of(j.js).RLock()
 	defer jsLock.of(j.js).RUnlock()
-	for ca := range proposedConsumers(j.js, c.Account.Name, stream) {
-		if *caName.of(ca) == name {
-			return *caConfig.of(ca)
-		}
+	if ca := proposedConsumer(j.js, c.Account.Name, stream, name); ca != nil {
+		return *caConfig.of(ca)
 	}
 	return nil
 }

@@ -159,6 +159,9 @@ func syncBlocks(store *fileStore)
 //go:linkname writeTombstoneNoFlush github.com/nats-io/nats-server/v2/server.(*fileStore).writeTombstoneNoFlush
 func writeTombstoneNoFlush(store *fileStore, seq uint64, ts int64) error
 
+//go:linkname proposedConsumer github.com/nats-io/nats-server/v2/server.(*jetStream).consumerAssignmentOrInflight
+func proposedConsumer(js *jetStream, account, stream, consumer string) *consumerAssignment
+
 //go:linkname proposedConsumers github.com/nats-io/nats-server/v2/server.(*jetStream).consumerAssignmentsOrInflightSeq
 func proposedConsumers(js *jetStream, account, stream string) iter.Seq[*consumerAssignment]
 
