@@ -57,7 +57,7 @@ func TestAPublishWithALostAckIsStoredOnce(t *testing.T) {
 		{js: admin, config: jetstream.StreamConfig{Sources: []*jetstream.StreamSource{{Name: "NONE"}}}, want: unknown},
 		{js: admin, config: jetstream.StreamConfig{Duplicates: time.Second}, want: unknown},
 		{js: admin, config: jetstream.StreamConfig{Replicas: 1}, want: unknown},
-		{js: admin, header: nats.Header{jetstream.ExpectedLastSeqHeader: {"0"}}, want: unknown},
+		{js: admin, header: nats.Header{jetstream.ExpectedLastSeqHeader: {"0"}}}, // the ID is checked first
 		{js: blind, want: unknown},
 	} {
 		ctx, name := servertest.Context(t), fmt.Sprint("S", i)
