@@ -193,8 +193,10 @@ func (a *admission) checkDownstreamMsgSize(account string, origin *server.Stream
 }
 
 // checkConsumer rejects a work queue consumer whose filters overlap another consumer's filters. A
-// standalone server rejects such a consumer itself, but a cluster can accept it.
+// standalone server rejects such a consumer itself, but a cluster can accept it. checkConsumer
+// also adapts the replica count of an ordered consumer (replica_count.go).
 func (a *admission) checkConsumer(c *seam.Call, stream string) *server.ApiError {
+	a.adaptOrderedConsumer(c, stream)
 	var isWorkQueue bool
 	a.js.WithAssignment(c.Account.Name, stream, func(s seam.Assignment) {
 		isWorkQueue = s.Config.Retention == server.WorkQueuePolicy

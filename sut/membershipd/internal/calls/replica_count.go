@@ -50,6 +50,26 @@ func (a *admission) setReplicaCount(c *seam.Call, name string) {
 	c.Body = fmt.Appendf(slices.Clone(c.Body[:closingBrace]), `,"num_replicas":%d}`, count)
 }
 
+// adaptOrderedConsumer gives an ordered consumer of a replicated interest stream the stream's replica count. Clients
+// always ask for one replica, which the server refuses on such a stream. An application that names no count for its
+// stream could then no longer read it.
+func (a *admission) adaptOrderedConsumer(c *seam.Call, stream string) {
+	var replicatedInterest bool
+	a.js.WithAssignment(c.Account.Name, stream, func(s seam.Assignment) {
+		replicatedInterest = s.Config.Retention == server.InterestPolicy && s.Config.Replicas > 1
+	})
+	var request server.CreateConsumerRequest
+	if !replicatedInterest || json.Unmarshal(c.Body, &request) != nil {
+		return
+	}
+	config := &request.Config
+	ordered := config.Durable == "" && config.AckPolicy == server.AckNone && config.MemoryStorage && !config.Direct
+	if ordered && config.Replicas == 1 {
+		config.Replicas = 0 // as many as the stream has
+		c.Body = mustMarshal(request)
+	}
+}
+
 // defaultReplicaCount returns the replica count of a new stream that names none.
 func (a *admission) defaultReplicaCount(config *server.StreamConfig) int {
 	nodes, js := seam.Candidates(a.srv), a.srv.JetStreamConfig()

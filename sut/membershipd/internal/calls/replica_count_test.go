@@ -7,6 +7,9 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 func TestAMissingReplicaCount(t *testing.T) {
@@ -67,6 +70,25 @@ func TestTheDefaultWaitsForTheEndOfAnUpgrade(t *testing.T) {
 	c.until("the subscription ends", func() bool { return !seen() })
 	if got := c.declare("CREATE", "AFTER", ""); got != 3 {
 		t.Errorf("after the upgrade, a stream has %d replicas", got)
+	}
+}
+
+func TestAnOrderedConsumerReadsADefaultInterestStream(t *testing.T) {
+	c := newCluster(t, true)
+	c.createFrom("S", `{"name":"S","subjects":["S.*"],"retention":"interest"}`)
+	c.check(c.consumer("S", "keeper", ""))
+	c.publish("S", "ab")
+	ordered, err := c.js.OrderedConsumer(c.Context(), "S", jetstream.OrderedConsumerConfig{})
+	c.check(err)
+	messages, err := ordered.Messages()
+	c.check(err)
+	defer messages.Stop()
+	for _, want := range []string{"S.a", "S.b"} {
+		m, err := messages.Next(jetstream.NextMaxWait(servertest.WaitTimeout))
+		c.check(err)
+		if m.Subject() != want {
+			t.Errorf("got %s, want %s", m.Subject(), want)
+		}
 	}
 }
 
