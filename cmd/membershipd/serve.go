@@ -192,7 +192,7 @@ func addServeFlags(c *cobra.Command, cfg *membershipd.Config, f *serveFlags) {
 		"`file` with the CAs that sign the first site's certificates; requires encrypted connections")
 	fl.BoolVar(&cfg.Enforce, "enforce", cfg.Enforce, "limit every user to the permissions of its role and rooms")
 	fl.Var(spelling.Flag(&cfg.AuthMaxStaleness, cfg.AuthMaxStaleness), "auth-max-staleness",
-		"disconnect and refuse users when this node could not confirm their records for this `duration`; 0 for no limit")
+		"stop serving users when this node could not confirm their records for this `duration`; 0 for no limit")
 	fl.StringVar(&cfg.SeedFile, "seed-file", "",
 		"`file` with the first administrators, from \"user add --store seed\"; imported once, when the cluster forms")
 	fl.Var(spelling.Flag(&cfg.LameDuck, cfg.LameDuck), "lame-duck",

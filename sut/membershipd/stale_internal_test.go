@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/membershipd/access"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 func TestACutOffNodeServesUsersForALimitedTime(t *testing.T) {
@@ -18,17 +21,41 @@ func TestACutOffNodeServesUsersForALimitedTime(t *testing.T) {
 	c.startAll()
 	ann := c.add(t, c.api(c.admin, 0), "ann", "member")
 	var open *nats.Conn
-	logsIn := func() bool {
+	untilTrue(t, "the user logs in", func() bool {
 		var err error
-		open, err = c.login(ann, 0, nats.NoReconnect())
+		reconnect := func(o *nats.Options) error {
+			o.AllowReconnect = true
+			return nil
+		}
+		open, err = c.login(ann, 0, reconnect, nats.ReconnectWait(10*time.Millisecond))
 		return err == nil
+	})
+	inbox, err := open.SubscribeSync(access.InboxByName("ann") + ".news")
+	if err != nil {
+		t.Fatal(err)
 	}
-	untilTrue(t, "the user logs in", logsIn)
+	static, err := c.login(c.admin, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	receives := func() bool {
+		_, err := inbox.NextMsg(0)
+		for err == nil { // earlier messages
+			_, err = inbox.NextMsg(0)
+		}
+		if err := errors.Join(static.Publish(inbox.Subject, nil), servertest.Flush(static)); err != nil {
+			t.Fatal("a static key:", err)
+		}
+		_ = servertest.Flush(open) // fails during a reconnect
+		n, _, _ := inbox.Pending()
+		return n > 0
+	}
+	untilTrue(t, "the user receives messages", receives)
 
 	c.stop(1)
 	c.stop(2)
-	untilTrue(t, "the node closes the user's connection", open.IsClosed)
 	untilTrue(t, "the node's copy of the users is stale", func() bool { return c.nodes[0].status().Access.Stale })
+	untilTrue(t, "the user receives nothing", func() bool { return !receives() })
 	// After two authorization errors, nats.go would stop reconnecting for good.
 	if _, err := c.login(ann, 0); err == nil || errors.Is(err, nats.ErrAuthorization) {
 		t.Errorf("want a closed connection, got %v", err)
@@ -36,7 +63,10 @@ func TestACutOffNodeServesUsersForALimitedTime(t *testing.T) {
 	if _, err := c.login(c.admin, 0); err != nil {
 		t.Errorf("a static key: %v", err)
 	}
+	if !open.IsConnected() {
+		t.Fatal("the client has to reconnect, and may give up before the quorum is back")
+	}
 
 	c.start(1)
-	untilTrue(t, "the user logs in again", logsIn)
+	untilTrue(t, "the user's subscription works again", receives)
 }

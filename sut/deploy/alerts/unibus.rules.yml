@@ -465,7 +465,7 @@ groups:
             {{ $labels.instance }} last verified its list of users {{ $value }} s ago (-1: never).
           runbook: >-
             A user that was disabled since then can still log in on this node. After
-            --auth-max-staleness (5 minutes by default), the node disconnects all users. Repair its
+            --auth-max-staleness (5 minutes by default), the node stops serving users. Repair its
             connection to the other nodes. If you had to lock out a user, stop this node now:
             "systemctl stop membershipd".
 

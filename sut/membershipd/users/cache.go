@@ -82,6 +82,8 @@ type Cache struct {
 	renewed uint64           // counts changes that only a later snapshot can save
 	tried   time.Time        // last attempt to save
 
+	suspendedSessions map[uint64]bool // by connection ID; nil unless the index is stale (stale.go)
+
 	store     *access.Store // used by Load, then by Persist
 	unwritten chan struct{} // wakes Persist
 
@@ -538,7 +540,7 @@ func (p *Cache) Refresh(ctx context.Context, nc *nats.Conn) error {
 			return nil
 		case <-announce:
 			p.expire()
-			p.disconnectIfStale()
+			p.suspendSessionsIfStale()
 			p.Announce(nc, access.Revisions{})
 		case <-sweep:
 			p.dropClosed(p.sessions.list())
@@ -551,19 +553,6 @@ func (p *Cache) expire() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.enact(p.index.Expire(time.Now()))
-}
-
-// disconnectIfStale closes all connections of users once the index is too old. Any of these users may have been
-// disabled meanwhile.
-func (p *Cache) disconnectIfStale() {
-	if !p.Stale() || p.sessions.count() == 0 {
-		return
-	}
-	p.log.Warn("disconnect all users: this node has had no contact with a majority for --auth-max-staleness, and cannot "+
-		"know of revocations", "limit", p.maxStale)
-	for cid := range p.sessions.list() {
-		p.disconnect(cid)
-	}
 }
 
 func (p *Cache) dropClosed(sessions map[uint64]session) {
