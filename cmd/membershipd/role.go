@@ -44,9 +44,8 @@ func newRolePut(t *target, getenv func(string) string) *cobra.Command {
 		Long: `Create a role, or replace it completely. The role comes from flags, or from a JSON file in the format
 of "role show --json". A subject cannot begin with a wildcard.
 
-Access is granted to a whole bucket, not to single keys, because a user who may write one key can erase
-the bucket. The same applies to object stores. Only administrators can create, edit and delete streams,
-buckets and object stores.`,
+Access is granted to a whole bucket or object store, not to single keys or objects. Only administrators
+can create, edit and delete streams, buckets and object stores.`,
 		Example: "  membershipd role put trader --publish 'orders.>' --subscribe 'prices.>' --deny orders.admin --bucket " +
 			"limits=read --stream ORDERS=consume --nkey-file admin.nk\n" +
 			"  membershipd role put shop --service shop --subscribe 'shop.>' --object-store images=write --stream " +

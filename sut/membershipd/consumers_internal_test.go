@@ -101,6 +101,10 @@ func TestRevocationKeepsDurableConsumers(t *testing.T) {
 	if _, err := servertest.JetStream(t, nc).ResumeConsumer(t.Context(), "ORDERS", "billing"); err == nil {
 		t.Error("the user resumes a forbidden consumer")
 	}
+	// A restore resumes consumers in this way, whatever has been revoked since the backup.
+	if resumed, err := s.js.ResumeConsumer(t.Context(), "ORDERS", "billing"); err != nil || !resumed.Paused {
+		t.Errorf("an administrator's request lets a forbidden consumer deliver: %+v, %v", resumed, err)
+	}
 	if _, err := s.js.CreatePushConsumer(t.Context(), "ORDERS", config); err != nil {
 		t.Error("create the suspended consumer again:", err)
 	}
@@ -205,7 +209,7 @@ func TestReaderUsesAndRemovesItsOwnConsumers(t *testing.T) {
 	if _, err := ordered.Next(jetstream.FetchMaxWait(servertest.WaitTimeout)); err != nil {
 		t.Fatal(err)
 	}
-	if err := js.JetStream.DeleteConsumer(t.Context(), "ORDERS", ordered.CachedInfo().Name); err != nil {
+	if err := js.DeleteConsumer(t.Context(), "ORDERS", ordered.CachedInfo().Name); err != nil {
 		t.Error(err)
 	}
 	legacy, err := nc.JetStream(nats.MaxWait(servertest.WaitTimeout))
@@ -219,5 +223,21 @@ func TestReaderUsesAndRemovesItsOwnConsumers(t *testing.T) {
 	_, err = sub.NextMsg(servertest.WaitTimeout)
 	if err := errors.Join(err, sub.Unsubscribe()); err != nil { // which deletes the consumer
 		t.Error(err)
+	}
+}
+
+func TestAReaderDeclaresAConsumerThatInheritsALimit(t *testing.T) {
+	t.Parallel()
+	s := newStage(t, nil)
+	if _, err := s.js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS",
+		ConsumerLimits: jetstream.StreamConsumerLimits{InactiveThreshold: time.Hour}}); err != nil {
+		t.Fatal(err)
+	}
+	s.role(t, ordersReader("app"))
+	reader := servertest.JetStream(t, s.user(t, "app", "app", 0))
+	for _, js := range []jetstream.JetStream{s.js.JetStream, reader} {
+		if _, err := js.CreateConsumer(t.Context(), "ORDERS", jetstream.ConsumerConfig{Name: "billing"}); err != nil {
+			t.Fatal(err)
+		}
 	}
 }

@@ -9,6 +9,9 @@ import (
 // This file decides who may update or delete an existing consumer. A consumer belongs to the role of the user who
 // created it, because the instances of an application are often different users with one role.
 
+// CreatorKey is the consumer metadata key for the result of [Index.ConsumerCreator].
+const CreatorKey = "unibus.creator"
+
 // Consumer describes an existing consumer to [Index.MayChangeConsumer].
 type Consumer struct {
 	Stream, Name string

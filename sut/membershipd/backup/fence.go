@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/internal/release"
+	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/internal/fence"
 )
@@ -197,6 +198,8 @@ func withoutServerMetadata(config json.RawMessage) (json.RawMessage, error) {
 	}
 	delete(c.Metadata, "_nats.ver")
 	delete(c.Metadata, "_nats.level")
+	// With this key, nats-server would refuse an application that creates its consumer again, as a different consumer.
+	delete(c.Metadata, access.CreatorKey)
 	return fields{"metadata": c.Metadata}.set(config)
 }
 

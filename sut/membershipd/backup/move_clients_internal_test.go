@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/internal/fence"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
@@ -344,5 +345,16 @@ func TestMoveReportsPublishesWithoutAnAck(t *testing.T) {
 	})
 	if !strings.Contains(fmt.Sprint(err), "(1 in stream S)") || !b.serves("S") {
 		t.Errorf("the target does not serve, or the loss is not reported: %v", err)
+	}
+}
+
+func TestAMovedConsumerCanBeCreatedAgain(t *testing.T) {
+	t.Parallel()
+	ctx, a, b := t.Context(), startEnforcing(t, "", jetstream.StreamConfig{Name: "S"}), startPlain(t, "")
+	sure(a.CreateConsumer(ctx, "S", jetstream.ConsumerConfig{Durable: "c",
+		Metadata: map[string]string{access.CreatorKey: "shop"}}))
+	sure(Move{From: a.c, To: b.c}.Run(ctx))
+	if _, err := b.CreateConsumer(ctx, "S", jetstream.ConsumerConfig{Durable: "c"}); err != nil {
+		t.Error(err)
 	}
 }

@@ -2,6 +2,7 @@ package users
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -26,16 +27,13 @@ import (
 // consumer. NATS permissions cannot express the rule, because a reader needs the same API subjects for its own
 // consumers, whose names are often random.
 //
-// Each consumer that a user creates gets the metadata creatorKey, and [access.Index.MayChangeConsumer] decides by it.
-// Everybody else who may create consumers can still declare the consumer with the configuration that it has, as
-// applications do at startup. A consumer from an administrator, a move or an earlier release names no creator, and may
-// well be the sender's, so any reader may also change those of its settings that cannot lose a message.
+// Each consumer that a user creates gets the metadata [access.CreatorKey], by which [access.Index.MayChangeConsumer]
+// decides. Everybody else who may create consumers can still declare the consumer with the configuration that it has,
+// as applications do at startup. A consumer from an administrator, a move or an earlier release names no creator, and
+// may well be the sender's, so any reader may also change those of its settings that cannot lose a message.
 //
 // The check runs on the meta leader and not in the firewall. Only the meta leader sees the requests of all nodes in
 // order, so two applications that create a consumer of the same name at once cannot both succeed.
-
-// creatorKey is the consumer metadata key for the result of [access.Index.ConsumerCreator].
-const creatorKey = "unibus.creator"
 
 type consumerGuard struct {
 	identities Identities
@@ -56,7 +54,7 @@ type consumerRequest struct {
 
 // consumer describes the existing consumer.
 func (r consumerRequest) consumer() access.Consumer {
-	return access.Consumer{Stream: r.stream, Name: r.name, Creator: r.existing.Metadata[creatorKey],
+	return access.Consumer{Stream: r.stream, Name: r.name, Creator: r.existing.Metadata[access.CreatorKey],
 		Owner: r.existing.Metadata[firewall.OwnerKey], DeliverSubject: r.existing.DeliverSubject}
 }
 
@@ -91,7 +89,8 @@ func (g *consumerGuard) intercept(srv *server.Server, api string, check func(con
 			defer g.mu.Unlock()
 		}
 		r := consumerRequest{Call: c, stream: stream, name: name, existing: c.Consumer(stream, name)}
-		if r.existing != nil && r.existing.DeliverSubject != "" && r.existing.PauseUntil != nil {
+		pausedPush := r.existing != nil && r.existing.DeliverSubject != "" && r.existing.PauseUntil != nil
+		if pausedPush {
 			g.identities.users.recheckPaused(stream)
 		}
 		if decides {
@@ -101,6 +100,10 @@ func (g *consumerGuard) intercept(srv *server.Server, api string, check func(con
 			r.trusted = r.trusted || g.identities.users.applied.anyIgnoresCreators()
 			if refusal := check(r); refusal != nil {
 				c.Refuse(refusal)
+				return
+			}
+			if pausedPush && api == server.JSApiConsumerPause && c.Header(streams.ExpectedPauseHeader) == "" {
+				go g.identities.users.changePauseIfAllowed(r) // it makes JetStream requests
 				return
 			}
 		}
@@ -151,20 +154,21 @@ func (g *consumerGuard) checkCreate(r consumerRequest) *server.ApiError {
 	maps.Copy(metadata, req.Config.Metadata)
 	var creator string
 	switch {
-	case r.trusted && (r.existing == nil || r.existing.Metadata[creatorKey] == "" || metadata[creatorKey] != ""):
+	case r.trusted && (r.existing == nil || r.consumer().Creator == "" || metadata[access.CreatorKey] != ""):
 		return nil // an administrator may name a creator, and so hand the consumer to a role
 	case r.existing != nil:
-		creator = r.existing.Metadata[creatorKey]
+		creator = r.existing.Metadata[access.CreatorKey]
 	default:
 		creator = g.identities.users.index.ConsumerCreator(r.user)
 	}
-	setOrDelete(metadata, creatorKey, creator)
+	setOrDelete(metadata, access.CreatorKey, creator)
 	// A user who has just been enabled may create a consumer again before its suspension has ended. The server would
 	// take the pause for a different configuration.
 	if r.existing != nil && isSuspension(r.existing.PauseUntil) {
 		req.Config.PauseUntil = r.existing.PauseUntil
 	}
 	if refusal := g.checkOwner(r); refusal != nil {
+		req.Config.InactiveThreshold = cmp.Or(req.Config.InactiveThreshold, r.ConsumerLimits(r.stream).InactiveThreshold)
 		if !keepsDeliveries(r.existing, &req.Config) {
 			return refusal
 		}

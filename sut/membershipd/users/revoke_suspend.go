@@ -2,11 +2,14 @@ package users
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -51,18 +54,44 @@ func isSuspension(until *time.Time) bool {
 	return !earlier.Before(noPause) && earlier.Before(endlessPause)
 }
 
-// suspend pauses a consumer, and preserves its earlier pause.
-func (p *Cache) suspend(ctx context.Context, js streams.Client, c jetstream.ConsumerInfo) error {
+// suspensionOf returns the suspension that preserves a pause_until, which may be nil. It returns false if that pause
+// needs no suspension.
+func suspensionOf(until *time.Time) (time.Time, bool) {
 	earlier := noPause
-	if until := c.Config.PauseUntil; until != nil && until.After(noPause) {
+	if until != nil && until.After(noPause) {
 		earlier = until.UTC()
 	}
-	if !earlier.Before(endlessPause) {
+	return earlier.AddDate(suspensionYears, 0, 0), earlier.Before(endlessPause)
+}
+
+// suspend pauses a consumer, and preserves its earlier pause.
+func (p *Cache) suspend(ctx context.Context, js streams.Client, c jetstream.ConsumerInfo) error {
+	until, needed := suspensionOf(c.Config.PauseUntil)
+	if !needed {
 		return nil
 	}
 	p.log.Info("pause a consumer that its user may not have", "stream", c.Stream, "consumer", c.Name,
 		"delivers_to", c.Config.DeliverSubject)
-	return replacePause(ctx, js, c, earlier.AddDate(suspensionYears, 0, 0))
+	return replacePause(ctx, js, c, until)
+}
+
+// changePauseIfAllowed passes on a request that ends or changes the pause of a push consumer. If the consumer's user
+// may not have the consumer, it turns the request into a suspension. A restore, for example, resumes consumers from
+// before a revocation, which would deliver all their messages before the next sweep.
+func (p *Cache) changePauseIfAllowed(r consumerRequest) {
+	forbidden, err := p.forbidden(jetstream.ConsumerInfo{Stream: r.stream, Name: r.name, Config: jetstream.ConsumerConfig{
+		DeliverSubject: r.existing.DeliverSubject, FilterSubjects: seam.FiltersOf(r.existing),
+		Metadata: r.existing.Metadata}})
+	if err != nil {
+		r.Refuse(server.NewJSClusterNotAvailError())
+		return
+	}
+	var request server.JSApiConsumerPauseRequest
+	_ = json.Unmarshal(r.Body, &request) // an empty body asks to resume
+	if until, needed := suspensionOf(&request.PauseUntil); forbidden && needed {
+		r.Body, _ = json.Marshal(server.JSApiConsumerPauseRequest{PauseUntil: until}) // the year is in range
+	}
+	r.Proceed()
 }
 
 // replacePause changes a consumer's pause, unless somebody else has changed it since c was read. All nodes check the

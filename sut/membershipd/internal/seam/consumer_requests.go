@@ -37,3 +37,13 @@ func (c *Call) Consumer(stream, name string) (config *server.ConsumerConfig) {
 	}
 	return nil
 }
+
+// ConsumerLimits returns the settings that the consumers of a stream in the request's account inherit.
+func (c *Call) ConsumerLimits(stream string) (limits server.StreamConsumerLimits) {
+	if assigner := AssignerOf(c.srv); assigner != nil {
+		assigner.WithAssignment(c.Account.Name, stream, func(a Assignment) { limits = a.Config.ConsumerLimits })
+	} else if replica, ok := FindStream(c.srv, c.Account.Name, stream); ok {
+		limits = replica.Config().ConsumerLimits
+	}
+	return limits
+}
