@@ -54,6 +54,7 @@ func (n *node) steps() []step {
 		{"wait for the other nodes if new", n.waitForPeers},
 		{"stay out if short of space", n.waitForDiskSpace},
 		{"compare the clock", n.waitForClock},
+		{"note which streams the store has", n.store.noteStreams},
 		{"repair and open the store", n.openStore},
 		{"start the server", n.startServer},
 

@@ -128,6 +128,9 @@ func (s *storage) waitForClock(ctx context.Context, peers streams.Connector) err
 	return errUnlessCompleted(s.clocks.WaitUntilRight(ctx, s.lastAliveAt, peers, s.guard.SetReason))
 }
 
+// noteStreams records which streams the store has, before the server creates the missing ones again.
+func (s *storage) noteStreams(context.Context) error { return s.guard.NoteStreams() }
+
 // resyncStreams fetches from the other nodes the messages that this node may have expired while its clock was wrong.
 // It does nothing unless an earlier run left a note about a wrong clock. It reports whether the server may start.
 func (s *storage) resyncStreams(ctx context.Context, peers streams.Connector) (bool, error) {

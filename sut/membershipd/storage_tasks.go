@@ -35,6 +35,9 @@ func (s *storage) start(ctx context.Context, tasks *supervisor.Group, r *running
 	tasks.GoOrFail("store guard", func(ctx context.Context) error {
 		return s.guard.Watch(ctx, nc, func() bool { return s.acceptsClients(r) }, streams.AccountControl, streams.AccountBus)
 	})
+	tasks.Go("inventory", func(ctx context.Context) {
+		s.guard.KeepInventory(ctx, nc, func() bool { return s.evaluator.View().Data.Examined })
+	})
 	// Once the node serves, let work queues remove the messages that were acked just before a crash.
 	tasks.GoOrFail("recheck of acks", func(ctx context.Context) error {
 		return repair.RecheckAcks(ctx, srv, s.evaluator.isServing)

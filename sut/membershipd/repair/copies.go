@@ -40,6 +40,11 @@ type question struct {
 	AllLogs bool `json:"all_logs,omitempty"`
 	// Turn asks whether the node may restart, instead of all this.
 	Turn bool `json:"turn,omitempty"`
+	// RecallsInventory asks for the inventory that the asking node has last announced, instead of all this.
+	RecallsInventory bool `json:"recalls_inventory,omitempty"`
+	// Announces makes this an announcement of the node's Inventory, which gets no answer. See vanished.go.
+	Announces bool     `json:"announces,omitempty"`
+	Inventory []string `json:"inventory,omitempty"`
 }
 
 func (q question) wholeLog() bool { return q.Log && q.Before == 0 }
@@ -54,6 +59,8 @@ type answer struct {
 	Size       int            `json:"size,omitempty"`  // of the cluster; 0 unless the node is ready
 	// ServesClients is StaysReady for a node that may have replicas that are not current.
 	ServesClients bool `json:"serves,omitempty"`
+	// Inventory answers question.RecallsInventory.
+	Inventory []string `json:"inventory,omitempty"`
 }
 
 // shipment describes what came before it.
@@ -76,6 +83,12 @@ func (g *Guard) Answer(m *nats.Msg) {
 		g.send(m, q)
 		return
 	}
+	if q.Announces {
+		if err := g.inventories.save(q.Node, q.Inventory); err != nil { // the node announces it again
+			g.log.Debug("cannot save a node's inventory", "of", q.Node, "error", err)
+		}
+		return
+	}
 	if body, err := json.Marshal(g.testify(q)); err == nil {
 		_ = m.Respond(body) // who asks asks again
 	}
@@ -88,6 +101,10 @@ func (g *Guard) testify(q question) answer {
 	}
 	if q.Turn {
 		a.StaysReady, a.ServesClients = g.turnStatus()
+		return a
+	}
+	if q.RecallsInventory {
+		a.Inventory = g.inventories.of(q.Node)
 		return a
 	}
 	if q.AllLogs {

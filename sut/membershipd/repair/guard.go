@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -57,6 +58,10 @@ type Guard struct {
 	halted        atomic.Bool              // see halt
 	haltSignal    chan struct{}            // closed at the first halt
 
+	peerID         string // this node's name in Raft groups
+	inventories    *inventories
+	streamsAtStart []string // sorted targets; see NoteStreams
+
 	superseded   map[string]bool // directories that were moved out of the store, and need no repair
 	auditedClean map[string]bool // directories in which the audit found neither damage nor false tombstones
 
@@ -87,6 +92,8 @@ func New(cfg Config, log *slog.Logger) *Guard {
 	g := &Guard{cfg: cfg, log: log, now: time.Now, quarantines: map[string]quarantine{}, holes: map[string][]gap{},
 		superseded: map[string]bool{}, droppedAtStart: map[string][]uint64{}, haltSignal: make(chan struct{}),
 		auditedClean: map[string]bool{}}
+	g.peerID = store.PeerID(cfg.Name)
+	g.inventories = &inventories{path: filepath.Join(cfg.DataDir, inventoriesFile)}
 	status := health.Store{Policy: cfg.Policy}
 	if cfg.Policy != PolicyIgnore && cfg.ScrubRate > 0 {
 		status.Scrub = health.Scrub{Rate: cfg.ScrubRate, IntervalSeconds: cfg.ScrubInterval.Seconds()}

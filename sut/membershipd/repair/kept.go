@@ -35,6 +35,8 @@ type quarantine struct {
 	Cut    bool   `json:"cut,omitempty"`   // the server has yet to replay the end of it
 	// Dropped counts the messages of Lost that the running server gave up. Other nodes may have them.
 	Dropped int `json:"dropped,omitempty"`
+	// VanishedGroup is the name of the stream's Raft group, if all files of the stream were gone. See vanished.go.
+	VanishedGroup string `json:"vanished,omitempty"`
 	// UnconfirmedCreatedAt is when the stream was created, while a deletion may explain the loss. See
 	// [Guard.ConfirmLosses].
 	UnconfirmedCreatedAt time.Time `json:"unconfirmed,omitzero"`
@@ -59,6 +61,9 @@ func (l gap) String() string {
 // loss is "" where nothing needs a person.
 func (k quarantine) loss() string {
 	switch {
+	case k.VanishedGroup != "":
+		return fmt.Sprintf("%s: its only replica was gone when this node started, so any messages that it held are lost, "+
+			"and their sequences are used again; see %s", k.What, k.dir)
 	case k.Dropped > 0:
 		return fmt.Sprintf("%s: this node has dropped %d messages with a missing part of a file, see %s; "+
 			"if other nodes have replicas, start this one on an empty disk", k.What, k.Dropped, k.dir)
@@ -128,7 +133,9 @@ func (g *Guard) reportLoss(k quarantine) {
 		g.log.Warn("messages are missing in a stream that no other node has: it may be deleted", "what", k.What)
 		return
 	}
-	assert.Unreachable("A damaged copy could not be repaired in full", map[string]any{"what": k.loss()})
+	if len(k.Lost)+k.Alone+k.Dropped > 0 { // for the other kinds of loss, no repair is expected
+		assert.Unreachable("A damaged copy could not be repaired in full", map[string]any{"what": k.loss()})
+	}
 	g.log.Error("acknowledged messages are lost, or are on no other node", "what", k.loss())
 	g.updateStatus(func(s *health.Store) {
 		s.Lost, s.Kept = append(slices.Clone(s.Lost), k.loss()), cmp.Or(k.root, s.Kept)

@@ -48,6 +48,9 @@ func (m Machine) Config() server.StreamConfig { return configOf(m.stream) }
 // Closed reports whether the server has stopped or removed this replica.
 func (m Machine) Closed() bool { return streamClosed.of(m.stream).Load() }
 
+// BeingRestored reports whether the server is filling the stream from a backup.
+func (m Machine) BeingRestored() bool { return streamRestoring.readLocked(streamLock, m.stream) }
+
 // Node returns the stream's Raft node, or nil if its writes do not go through a Raft log.
 func (m Machine) Node() server.RaftNode {
 	if !streamIsClustered(m.stream) {

@@ -1,0 +1,228 @@
+package repair
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/membershipd/durable"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
+	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/store"
+)
+
+// This file reports a stream with one replica whose files have vanished, with their disk or their directory.
+// nats-server silently creates such a stream again from its assignment, the meta group's record of it, and starts over
+// at sequence 1.
+//
+// An assignment without files proves no loss, because a client may have created the stream while this node was down.
+// So each node announces its inventory: the streams with one replica in which it has stored messages. All nodes keep
+// all inventories on disk (inventory.go). A stream is lost if all of the following are true:
+//
+//   - Some node has it in this node's inventory.
+//   - The store did not have it when this node started.
+//   - This node has caught up with the meta group, and is still the stream's only peer.
+//
+// An inventory identifies a stream by the name of its Raft group, which a stream has even with one replica. The name is
+// random, and changes when the stream is created again, restored or scaled up. So an outdated inventory never names a
+// newer stream of the same name.
+
+const (
+	// streamsAtStartFile lists the streams that the store had at the start. It exists until they have been compared with
+	// the inventory. A node that restarts before then would otherwise take the empty streams for the original ones.
+	streamsAtStartFile = "streams-at-start.json"
+	// inventoryInterval is how often the node looks for streams that have stored their first message.
+	inventoryInterval = time.Second
+	// reannounceTicks is how often an unchanged inventory is sent again, for nodes that were down or have a new disk.
+	reannounceTicks = 10
+)
+
+// NoteStreams records which streams the store has. Call it before anything changes the store.
+func (g *Guard) NoteStreams() error {
+	_, stored, err := g.listStore()
+	if err != nil {
+		return err
+	}
+	g.streamsAtStart = []string{}
+	for _, s := range stored {
+		if blocks, _ := s.BlockNumbers(); s.Err == nil || len(blocks) > 0 { // more than an empty directory
+			g.streamsAtStart = append(g.streamsAtStart, s.Target())
+		}
+	}
+	path := filepath.Join(g.cfg.DataDir, streamsAtStartFile)
+	var earlier []string
+	if b, err := os.ReadFile(path); err == nil && json.Unmarshal(b, &earlier) == nil {
+		slices.Sort(earlier)
+		g.streamsAtStart = slices.DeleteFunc(g.streamsAtStart, func(target string) bool { return !has(earlier, target) })
+	}
+	slices.Sort(g.streamsAtStart)
+	b, _ := json.Marshal(g.streamsAtStart) // strings always can be
+	if err := durable.Replace(path, b); err != nil {
+		g.log.Warn("cannot record which streams the store has", "error", err)
+	}
+	return nil
+}
+
+func has(sorted []string, s string) bool {
+	_, found := slices.BinarySearch(sorted, s)
+	return found
+}
+
+// KeepInventory reports the streams that have vanished, and then announces this node's inventory until ctx ends.
+// [Guard.NoteStreams] must have run. knowsAssignments reports whether the node has caught up with the meta group.
+func (g *Guard) KeepInventory(ctx context.Context, nc *nats.Conn, knowsAssignments func() bool) {
+	js := seam.JetStreamOf(g.server.Load())
+	if js == nil {
+		return // the server is stopping
+	}
+	var inventory []string
+	for checked := false; !checked; {
+		if !tick.Wait(ctx, inventoryInterval/4) {
+			return
+		}
+		if knowsAssignments() {
+			var err error
+			if inventory, err = g.reportVanished(ctx, nc, js); err != nil {
+				g.log.Debug("the search for vanished streams will be retried", "error", err)
+			}
+			checked = err == nil
+		}
+	}
+	for ticks, warned := 0, false; ; ticks++ {
+		previous := inventory
+		inventory = g.takeInventory(js, previous)
+		if !slices.Equal(inventory, previous) || ticks == 0 || ticks%reannounceTicks == 0 && len(inventory) > 0 {
+			if err := g.announce(nc, inventory); err != nil && !warned && ctx.Err() == nil {
+				g.log.Warn("cannot announce the streams with one replica: their loss may go unreported", "error", err)
+				warned = true
+			}
+		}
+		if !tick.Wait(ctx, inventoryInterval) {
+			return
+		}
+	}
+}
+
+// reportVanished reports the streams of this node's inventory that the store lacked at the start, and returns the rest
+// of the inventory. It may be called again after an error.
+func (g *Guard) reportVanished(ctx context.Context, nc *nats.Conn, js *seam.JetStream) (intact []string, _ error) {
+	inventory, err := g.recallInventory(ctx, nc)
+	if err != nil {
+		return nil, err
+	}
+	for _, a := range js.Assets() {
+		switch {
+		case !g.isOnlyHere(a) || !has(inventory, a.Group):
+		case has(g.streamsAtStart, a.Account+"/"+a.Stream):
+			intact = append(intact, a.Group)
+		default:
+			if err := g.recordVanished(a); err != nil {
+				return nil, err
+			}
+		}
+	}
+	slices.Sort(intact)
+	// The removal must be durable before the inventory grows, or the next start would miss the newer streams in the file.
+	if err := os.Remove(filepath.Join(g.cfg.DataDir, streamsAtStartFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	return intact, durable.SyncDir(g.cfg.DataDir)
+}
+
+// isOnlyHere reports whether a is a stream whose only replica is on this node. It excludes the nodes bucket, whose
+// records are written again every second.
+func (g *Guard) isOnlyHere(a seam.Asset) bool {
+	if a.Consumer != nil || len(a.Peers) != 1 || a.Peers[0] != g.peerID {
+		return false
+	}
+	return a.Account != streams.AccountControl || a.Stream != streams.BucketStream(streams.BucketNodes)
+}
+
+// recordVanished saves and reports the loss of a stream, unless that has been done already.
+func (g *Guard) recordVanished(a seam.Asset) error {
+	if g.knowsVanished(a.Group) {
+		return nil
+	}
+	dir := filepath.Join(g.cfg.DataDir, jetstreamDir, a.Account, "streams", a.Stream)
+	record, err := g.newQuarantine(&storedReplica{Stream: store.Stream{Account: a.Account, Name: a.Stream, Dir: dir},
+		why: "its files were gone when the node started"})
+	if err != nil {
+		return err
+	}
+	record.VanishedGroup = a.Group
+	record.Last = math.MaxUint64 // or an earlier release would remove the record as settled
+	g.reportLoss(*record)
+	return g.saveQuarantine(record)
+}
+
+func (g *Guard) knowsVanished(group string) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, record := range g.quarantines {
+		if record.VanishedGroup == group {
+			return true
+		}
+	}
+	return false
+}
+
+// takeInventory returns the sorted Raft group names of the streams that only this node has, and that have stored a
+// message in a file. It does not examine the streams of the previous inventory again.
+func (g *Guard) takeInventory(js *seam.JetStream, previous []string) (groups []string) {
+	for _, a := range js.Assets() {
+		if g.isOnlyHere(a) && (has(previous, a.Group) || g.hasStoredMessages(a)) {
+			groups = append(groups, a.Group)
+		}
+	}
+	slices.Sort(groups)
+	return groups
+}
+
+func (g *Guard) hasStoredMessages(a seam.Asset) bool {
+	m, running := seam.FindStream(g.server.Load(), a.Account, a.Stream)
+	if !running || m.Blocks() == nil || m.BeingRestored() { // the server deletes the files of a failed restore
+		return false
+	}
+	var state server.StreamState
+	m.Store().FastState(&state)
+	return state.LastSeq >= max(m.Config().FirstSeq, 1)
+}
+
+// announce saves this node's inventory, and sends it to the other nodes.
+func (g *Guard) announce(nc *nats.Conn, groups []string) error {
+	body, _ := json.Marshal(question{Node: g.cfg.Name, Announces: true, Inventory: groups}) // cannot fail
+	return errors.Join(nc.Publish(Subject, body), g.inventories.save(g.cfg.Name, groups))
+}
+
+// recallInventory returns the sorted union of this node's inventories, as this node and the others have stored them.
+func (g *Guard) recallInventory(ctx context.Context, nc *nats.Conn) ([]string, error) {
+	groups := g.inventories.of(g.cfg.Name)
+	if peers := (&others{nc: nc, self: g.cfg.Name, size: g.cfg.ClusterSize()}); peers.size > 1 {
+		// Nodes that are down must not delay the next announcement for long.
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		defer cancel()
+		said, err := peers.ask(ctx, question{RecallsInventory: true}, func(answer) bool { return false })
+		if err != nil {
+			return nil, err
+		}
+		if len(said) < peers.size/2 { // together with this node, that is a majority
+			return nil, fmt.Errorf("%d of %d other nodes answer", len(said), peers.size-1)
+		}
+		for _, a := range said {
+			groups = append(groups, a.Inventory...)
+		}
+	}
+	slices.Sort(groups)
+	return groups, nil
+}

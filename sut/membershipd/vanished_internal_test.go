@@ -1,0 +1,120 @@
+package membershipd
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
+	"github.com/unibus/unibus/sut/membershipd/streams"
+)
+
+// busAt returns a client of the users' account at a running node.
+func (c *inProcess) busAt(node int) PatientJetStream {
+	return NewPatientJetStream(c.t, c.nodes[node].running.Load().Bus)
+}
+
+// unreplicatedStream creates a stream with one replica and some messages, and returns the node that has it.
+func (c *inProcess) unreplicatedStream(config jetstream.StreamConfig, messages int) (node int) {
+	c.t.Helper()
+	config.Replicas = 1
+	js := c.busAt(0)
+	s, err := js.CreateStream(c.t.Context(), config)
+	for i := 0; i < messages && err == nil; i++ {
+		_, err = js.Publish(c.t.Context(), config.Name, []byte("data"))
+	}
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return slices.IndexFunc(c.confs, func(conf Config) bool { return conf.Name == s.CachedInfo().Cluster.Leader })
+}
+
+func (c *inProcess) busStreamDir(node int, name string) string {
+	return filepath.Join(c.confs[node].DataDir, storeFolder, streams.AccountBus, "streams", name)
+}
+
+// lossesAfterStart starts a node, and returns the losses that it reports once it has searched for vanished streams.
+func (c *inProcess) lossesAfterStart(node int) []string {
+	c.t.Helper()
+	c.start(node)
+	c.ready(0, 1, 2)
+	untilTrue(c.t, "the node has searched for vanished streams", func() bool {
+		return pathMissing(filepath.Join(c.confs[node].DataDir, "streams-at-start.json"))
+	})
+	return c.nodes[node].status().Store.Lost
+}
+
+// awaitInventories waits until all nodes have recorded that a stream with one replica has messages.
+func (c *inProcess) awaitInventories(name string) {
+	c.t.Helper()
+	for node, conf := range c.confs {
+		js := seam.JetStreamOf(c.nodes[node].running.Load().server.NATS)
+		untilTrue(c.t, conf.Name+" has "+name+" in an inventory", func() bool {
+			inventories, _ := os.ReadFile(filepath.Join(conf.DataDir, "unreplicated.json"))
+			return slices.ContainsFunc(js.Assets(), func(a seam.Asset) bool {
+				return a.Stream == name && a.Consumer == nil && strings.Contains(string(inventories), a.Group)
+			})
+		})
+	}
+}
+
+// TestVanishedStreamIsReported gives each node an empty disk in turn. Only the stream that had messages on a disk, and
+// still exists, is lost.
+func TestVanishedStreamIsReported(t *testing.T) {
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("runs a cluster")
+	}
+	c := newInProcess(t, nil)
+	c.startAll()
+	c.unreplicatedStream(jetstream.StreamConfig{Name: "UNUSED"}, 0)
+	c.unreplicatedStream(jetstream.StreamConfig{Name: "MEMORY", Storage: jetstream.MemoryStorage}, 3)
+	deletedAt := c.unreplicatedStream(jetstream.StreamConfig{Name: "DELETED"}, 3)
+	ordersAt := c.unreplicatedStream(jetstream.StreamConfig{Name: "ORDERS"}, 3)
+	c.awaitInventories("DELETED")
+	wantLoss := func(when string, lost []string, want bool) {
+		t.Helper()
+		onlyOrders := len(lost) == 1 && strings.Contains(lost[0], "BUS/ORDERS: its only replica")
+		if want && !onlyOrders || !want && len(lost) > 0 {
+			t.Fatalf("%s, the node reports the losses %q", when, lost)
+		}
+	}
+	remove := func(path string) {
+		if err := os.RemoveAll(path); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.awaitInventories("ORDERS")
+	for i := range c.nodes {
+		node := (ordersAt + i) % len(c.nodes)
+		c.stop(node)
+		remove(c.confs[node].DataDir)
+		if node == deletedAt {
+			js := c.busAt((node + 1) % len(c.nodes))
+			servertest.RetryUntil(t, "the stream is deleted", func(ctx context.Context) bool {
+				return errors.Is(js.DeleteStream(ctx, "DELETED"), jetstream.ErrStreamNotFound)
+			})
+		}
+		wantLoss("on an empty disk", c.lossesAfterStart(node), node == ordersAt)
+	}
+
+	if _, err := c.busAt(0).Publish(t.Context(), "ORDERS", nil); err != nil {
+		t.Fatal(err)
+	}
+	c.awaitInventories("ORDERS")
+	c.stop(ordersAt)
+	wantLoss("after another restart", c.lossesAfterStart(ordersAt), true)
+	c.stop(ordersAt)
+	remove(filepath.Join(c.confs[ordersAt].DataDir, "damaged"))
+	wantLoss("after the report was removed", c.lossesAfterStart(ordersAt), false)
+	c.stop(ordersAt)
+	remove(c.busStreamDir(ordersAt, "ORDERS"))
+	wantLoss("without the stream's directory", c.lossesAfterStart(ordersAt), true)
+}
