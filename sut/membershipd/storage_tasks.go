@@ -35,6 +35,10 @@ func (s *storage) start(ctx context.Context, tasks *supervisor.Group, r *running
 	tasks.GoOrFail("store guard", func(ctx context.Context) error {
 		return s.guard.Watch(ctx, nc, func() bool { return s.acceptsClients(r) }, streams.AccountControl, streams.AccountBus)
 	})
+	// These two tasks let a later start notice what a stream with one replica has lost.
+	tasks.Go("synced ends", func(ctx context.Context) {
+		s.guard.RecordSyncedEnds(ctx, streams.AccountControl, streams.AccountBus)
+	})
 	tasks.Go("inventory", func(ctx context.Context) {
 		s.guard.KeepInventory(ctx, nc, func() bool { return s.evaluator.View().Data.Examined })
 	})

@@ -19,6 +19,8 @@ type Audited struct {
 	Holes   []Hole   // in which messages may be missing
 	First   uint64   // the lowest sequence of a message, deleted or not; 0 for none
 	Last    uint64   // the highest sequence
+	// SyncedLast is the sequence up to which the stream was synced, if [Stream.CheckSyncedEnd] finds it beyond Last.
+	SyncedLast uint64
 	// IndexAhead means that a crash has taken messages which index.db still counts.
 	IndexAhead bool
 	// FalseTombstones means that the stream needs [Stream.DropFalseTombstones].
@@ -49,7 +51,8 @@ func (a Audited) TornWrite() bool {
 // block with a current index.db, and verifies a log's snapshots. It keeps one block in memory at a
 // time. Damage is no error; the errors are ErrEncrypted, those of the file system and that of ctx.
 //
-// It cannot detect that a block lost its last records if index.db is not current, as after SIGKILL.
+// It cannot detect that a block lost its last records if index.db is not current, as after SIGKILL; see
+// [Stream.CheckSyncedEnd].
 // Of the metadata of a Raft log it reads only the key file: nats-server uses no more.
 func (s Stream) Audit(ctx context.Context) (Audited, error) { return s.AuditExcept(ctx, nil) }
 

@@ -19,7 +19,7 @@ import (
 // zeros followed by intact records, which looks like corruption. No client has seen these messages, so the block can
 // be truncated at the zeros. To avoid discarding acked messages after real corruption, the gap must lie beyond the
 // synced position in [mark.GroupCommitFile], look like unwritten sectors (see isTornGroupCommit), and precede no
-// message that index.db lists.
+// message that index.db or the [mark.End] covers.
 //
 // A recovery (recover.go) reads a stream's blocks (message files) the way the server would. For each block it lists
 // the intact messages and the damage. index.db is the server's summary of the blocks.
@@ -29,13 +29,17 @@ import (
 // removed. It also rewinds consumers that have recorded deliveries of messages which the stream lacks. Any other
 // damage is left for [Stream.Audit].
 func (s Stream) RecoverGroup() (cut int64, _ error) {
-	// Without a GroupCommitFile, no group commit was in progress. If it is empty, synced is zero, so only the look of
-	// the gap and index.db protect acked messages.
+	// Without a GroupCommitFile, no group commit was in progress.
 	synced, err := mark.ReadGroupCommitPos(s.Dir)
 	if errors.Is(err, fs.ErrNotExist) || s.Err != nil {
 		return 0, nil //nolint:nilerr // the audit reports damaged metadata
 	}
-	if err != nil {
+	// Release 0.6.0 left the file empty, which gives the zero position. Only the look of the gap and index.db then
+	// protect acked messages. Later releases sync a position before the first group, so if an EndFile shows that such a
+	// release has run, an empty file counts as damaged.
+	_, errEnd := os.Stat(mark.EndFile(s.Dir))
+	emptied := synced == mark.Position{} && errEnd == nil
+	if err != nil || emptied {
 		// The file is unreadable or damaged, so any message may have been acked. Treating the whole stream as synced
 		// leaves a gap to the audit, whereas returning the error would keep the node and its other streams from starting.
 		synced = mark.Position{Block: math.MaxUint32, Offset: math.MaxInt64}
@@ -84,9 +88,12 @@ func cutTornGroup(tail *recovery, synced mark.Position) (cut int64, _ error) {
 	if err != nil {
 		return 0, err
 	}
-	indexedAfterGap := func(r messageRef) bool { return index != nil && int64(r.off) > gapOffset && r.seq <= index.last }
-	// index.db is written after the sync. If it lists a later message, the gap is damage to synced data.
-	if slices.ContainsFunc(b.refs, indexedAfterGap) {
+	// index.db and the End are written after the sync. If they cover a later message, the gap is damage to synced data.
+	syncedSeq := mark.ReadEnd(tail.stream.Dir).Seq
+	if index != nil {
+		syncedSeq = max(syncedSeq, index.last)
+	}
+	if slices.ContainsFunc(b.refs, func(r messageRef) bool { return int64(r.off) > gapOffset && r.seq <= syncedSeq }) {
 		return 0, nil
 	}
 	f, err := os.OpenFile(b.path, os.O_WRONLY, 0)

@@ -172,6 +172,9 @@ func (g *Guard) auditOne(ctx context.Context, d *storedReplica, stopped time.Tim
 	if d.found, err = d.AuditExcept(ctx, g.auditSkipFunc(d, stopped)); err != nil && ctx.Err() == nil {
 		d.found.Damaged = append(d.found.Damaged, store.Damage{Kind: store.Unreadable, Why: err.Error()})
 	}
+	if err == nil {
+		d.CheckSyncedEnd(&d.found)
+	}
 }
 
 // dropIndexAhead removes the index of a replica that has lost its end in a crash. A server that syncs

@@ -1,5 +1,12 @@
 package repair
 
+import "github.com/unibus/unibus/sut/membershipd/internal/seam"
+
+// RecordSyncedEnd does for one stream what RecordSyncedEnds does at each tick.
+func RecordSyncedEnd(m seam.Machine) error {
+	return (&endRecord{dir: seam.AppenderOf(m.Store()).Dir()}).update(m)
+}
+
 // ReleaseBlocks does what the end of the process does.
 func (g *Guard) ReleaseBlocks() { g.held.ReleaseAll() }
 

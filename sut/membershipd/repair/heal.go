@@ -99,7 +99,7 @@ func (g *Guard) healStream(ctx context.Context, peers *others, d *storedReplica)
 			return err
 		}
 	}
-	if len(d.found.Holes) == 0 {
+	if len(d.found.Holes) == 0 && d.found.SyncedLast == 0 {
 		return nil
 	}
 	logged, err := g.logBeginsAfter(ctx, d.Stream)
@@ -122,6 +122,7 @@ func (g *Guard) healStream(ctx context.Context, peers *others, d *storedReplica)
 			if replicas == 1 && !d.found.TornWrite() {
 				h.Before++
 			}
+			h.Before = max(h.Before, d.found.SyncedLast+1)
 		}
 		e := evidence{logged: logged != nil && h.After >= *logged, replicas: replicas}
 		if err := g.healHole(ctx, peers, d, h, e); err != nil {
@@ -134,6 +135,12 @@ func (g *Guard) healStream(ctx context.Context, peers *others, d *storedReplica)
 			}
 		}
 		d.found.Holes = d.found.Holes[1:]
+	}
+	// Clients know the synced sequences, and a consumer that has passed them would skip new messages that reuse them.
+	if d.found.SyncedLast > 0 {
+		if err := d.Extend(ctx, d.found.SyncedLast, g.aside(d)); err != nil {
+			return err
+		}
 	}
 	return d.DropCaches()
 }

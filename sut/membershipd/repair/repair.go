@@ -42,8 +42,8 @@
 //   - The kernel breaks a lease after fs.lease-break-time. If the node freezes for longer, the server reads the block.
 //
 // Checksums do not reveal all damage. A flipped bit in a record's length fields can move the boundary between subject
-// and payload, and after SIGKILL a block may be missing or end early between two records. Only package compare notices
-// these cases, so a stream with one replica does not. A consumer's state has no checksum at all.
+// and payload, and after SIGKILL a block may be missing or end early between two records. Package compare notices these
+// cases. A stream with one replica notices only that its end is missing (syncedend.go), or all its files (vanished.go).
 //
 // A repair cannot restore everything. In a stream with one replica, an interrupted and unacknowledged write can be
 // reported as lost. A node whose meta group log was damaged may miss that a consumer was deleted and created again.

@@ -62,9 +62,9 @@
 //
 //   - A power failure during the commit of an atomic batch can keep part of the batch, which was not acknowledged.
 //   - The counts in stream lists, consumer info and monitoring can be one group ahead of the disk.
-//   - After a power failure, the grouping file can lag by the kernel's writeback delay, about 30 s on Linux. If the
-//     disk has also zeroed a sector of such a recent record in the block's last MiB, startup logs a truncation
-//     instead of a loss.
+//   - After a power failure, the grouping file and the record of the synced end ([mark.End]) can lag by the kernel's
+//     writeback delay, about 30 s on Linux. If the disk has also zeroed a sector of such a recent record in the block's
+//     last MiB, startup logs a truncation instead of a loss.
 //   - Without a grouping file, a missing sector inside a single write can look like zeros in the payload. Startup
 //     then reports the message as lost, although it was never acknowledged.
 //   - An ephemeral consumer that is created during a group can save its start sequence before the sync. If a crash
