@@ -256,7 +256,7 @@ func (n *node) connect(ctx context.Context) error {
 	r.audit = api.NewTrail(r.js(), n.log, n.evaluator.leadsMeta)
 	r.leaver = leave.New(n.cfg.Name, n.cfg.DataDir, n.server.NATS, conns.System)
 	r.budget = n.store.newBudget(r)
-	r.comparer = n.store.compareReplicas(tasks, n.server, conns.System)
+	r.comparer = n.store.compareReplicas(ctx, tasks, n.server, conns.System)
 	n.running.Store(r)
 	n.evaluator.Kick()
 	return nil

@@ -35,6 +35,10 @@ func (s *storage) start(ctx context.Context, tasks *supervisor.Group, r *running
 	tasks.GoOrFail("store guard", func(ctx context.Context) error {
 		return s.guard.Watch(ctx, nc, func() bool { return s.acceptsClients(r) }, streams.AccountControl, streams.AccountBus)
 	})
+	tasks.GoOrFail("repair of found damage", func(ctx context.Context) error { return s.restartForFoundDamage(ctx, nc) })
+	if err := r.comparer.GuardScaleDowns(ctx); err != nil {
+		return err
+	}
 	// These two tasks let a later start notice what a stream with one replica has lost.
 	tasks.Go("synced ends", func(ctx context.Context) {
 		s.guard.RecordSyncedEnds(ctx, streams.AccountControl, streams.AccountBus)
@@ -76,6 +80,18 @@ func (s *storage) scrub(ctx context.Context, nc *nats.Conn) error {
 	return nil
 }
 
+// restartForFoundDamage is like scrub, for damage that the verification before a scale-down has found.
+func (s *storage) restartForFoundDamage(ctx context.Context, nc *nats.Conn) error {
+	select {
+	case <-s.guard.DamageFound():
+		if s.guard.WaitForTurn(ctx, nc) {
+			return errScrubRestart
+		}
+	case <-ctx.Done():
+	}
+	return nil
+}
+
 // acceptsClients reports whether the node is serving clients. It turns false sooner than /readyz does, because the
 // locks held by a frozen stream can stall the whole server.
 func (s *storage) acceptsClients(r *runningParts) bool {
@@ -86,7 +102,8 @@ func (s *storage) acceptsClients(r *runningParts) bool {
 
 // compareReplicas starts comparing this node's replicas with their peers. It returns nil if the corruption policy is
 // "ignore".
-func (s *storage) compareReplicas(tasks *supervisor.Group, srv *embedded.Server, sys *nats.Conn) *compare.Comparer {
+func (s *storage) compareReplicas(ctx context.Context, tasks *supervisor.Group, srv *embedded.Server,
+	sys *nats.Conn) *compare.Comparer {
 	// A mutant is a test build with a deliberate bug, which the harness must detect. These three lose messages.
 	// The comparison would resync them, and the harness's checkers would have nothing to find.
 	const seededLoss = mutant.Planted == mutant.AuditSkipped || mutant.Planted == mutant.RepairAlone ||
@@ -99,6 +116,7 @@ func (s *storage) compareReplicas(tasks *supervisor.Group, srv *embedded.Server,
 		// With the policy "halt", a replica that differs is reported but not resynced.
 		AutoResync: s.cfg.OnCorruption != repair.PolicyHalt, Rate: s.cfg.ScrubRate, FullScanInterval: s.cfg.ScrubInterval,
 		PeersUp: s.evaluator.peersUp, VerifyAhead: s.guard.VerifyAhead, OnHealthChange: s.evaluator.Kick,
+		VerifyStream:    func(account, stream string) error { return s.guard.VerifyStream(ctx, account, stream) },
 		Leadership:      srv.Leadership,
 		AbsenceRecordOf: srv.LogReplay.Absences, OnEmptied: srv.LogReplay.ResetSourcePositions,
 		Probation: srv.Probation, QuarantineDir: srv.QuarantineDir,

@@ -58,6 +58,9 @@ type Guard struct {
 	halted        atomic.Bool              // see halt
 	haltSignal    chan struct{}            // closed at the first halt
 
+	signalDamage sync.Once
+	damageFound  chan struct{} // see DamageFound
+
 	peerID         string // this node's name in Raft groups
 	inventories    *inventories
 	streamsAtStart []string // sorted targets; see NoteStreams
@@ -91,7 +94,7 @@ type Config struct {
 func New(cfg Config, log *slog.Logger) *Guard {
 	g := &Guard{cfg: cfg, log: log, now: time.Now, quarantines: map[string]quarantine{}, holes: map[string][]gap{},
 		superseded: map[string]bool{}, droppedAtStart: map[string][]uint64{}, haltSignal: make(chan struct{}),
-		auditedClean: map[string]bool{}}
+		auditedClean: map[string]bool{}, damageFound: make(chan struct{})}
 	g.peerID = store.PeerID(cfg.Name)
 	g.inventories = &inventories{path: filepath.Join(cfg.DataDir, inventoriesFile)}
 	status := health.Store{Policy: cfg.Policy}

@@ -103,7 +103,9 @@ func (g *Guard) scrubPass(ctx context.Context) error {
 	defer g.updateStatus(func(s *health.Store) { s.Scrub.Running = false })
 	for _, v := range plan {
 		if v.compare(*g.scrubPosition.Load()) > 0 {
-			if err := g.scrubBlock(ctx, v); err != nil {
+			// ScrubRate is in bytes per second.
+			pause := time.Duration(max(v.size, minBlockCost)) * time.Second / time.Duration(g.cfg.ScrubRate)
+			if err := g.scrubBlock(ctx, v, pause); err != nil {
 				return err
 			}
 			g.scrubPosition.Store(&v.position)
@@ -129,22 +131,28 @@ func (g *Guard) planScrubPass() (plan []plannedBlock, err error) {
 		return nil, fmt.Errorf("list the store: %w", err)
 	}
 	for i, s := range slices.Concat(logs, streams) {
-		replica := &storedReplica{Stream: s, isLog: i < len(logs)}
-		numbers, err := g.blocksOf(s)
+		blocks, err := g.planBlocks(&storedReplica{Stream: s, isLog: i < len(logs)})
 		if err != nil {
 			return nil, err
 		}
-		for i, n := range numbers {
-			plan = append(plan, plannedBlock{
-				position: position{Target: replica.target(), Block: n},
-				replica:  replica,
-				size:     sizeOf(s.Block(n).Path),
-				last:     i == len(numbers)-1,
-			})
-		}
+		plan = append(plan, blocks...)
 	}
 	slices.SortFunc(plan, func(a, b plannedBlock) int { return a.compare(b.position) })
 	return plan, nil
+}
+
+// planBlocks lists the blocks of one stream or Raft log, in order.
+func (g *Guard) planBlocks(replica *storedReplica) (plan []plannedBlock, _ error) {
+	numbers, err := g.blocksOf(replica.Stream)
+	for i, n := range numbers {
+		plan = append(plan, plannedBlock{
+			position: position{Target: replica.target(), Block: n},
+			replica:  replica,
+			size:     sizeOf(replica.Block(n).Path),
+			last:     i == len(numbers)-1,
+		})
+	}
+	return plan, err
 }
 
 // blocksOf returns the block numbers of s. For an open stream it asks the server, which also knows of blocks whose
@@ -157,11 +165,9 @@ func (g *Guard) blocksOf(s store.Stream) ([]uint32, error) {
 	return serverView.Between(0, math.MaxUint64), g.reportDropped(s, serverView)
 }
 
-// scrubBlock sleeps as long as the rate limit requires, and then verifies one block. It releases a healthy block if it
-// is held, and returns ErrDamaged for a damaged block.
-func (g *Guard) scrubBlock(ctx context.Context, v plannedBlock) error {
-	// ScrubRate is in bytes per second.
-	pause := time.Duration(max(v.size, minBlockCost)) * time.Second / time.Duration(g.cfg.ScrubRate)
+// scrubBlock sleeps for pause, and then verifies one block. It releases a healthy block if it is held, and returns
+// ErrDamaged for a damaged block.
+func (g *Guard) scrubBlock(ctx context.Context, v plannedBlock, pause time.Duration) error {
 	var previous store.Damage // what the previous read found
 	for sameResults := 0; await.Sleep(ctx, pause); pause = max(pause, rereadInterval) {
 		block, found, err := g.verifyFromDisk(v)

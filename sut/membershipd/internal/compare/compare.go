@@ -59,6 +59,8 @@ type Config struct {
 	// VerifyAhead returns the last sequence up to which the server can read a stream, starting at seq, without
 	// hitting a damaged block.
 	VerifyAhead func(account, stream string, seq uint64) (last uint64, err error)
+	// VerifyStream reads all blocks of a local stream replica from disk, and returns an error if one is damaged.
+	VerifyStream func(account, stream string) error
 	// AbsenceRecordOf returns the record of why a stream replica lacks messages. The record may be nil.
 	AbsenceRecordOf func(seam.Machine) *absence.Record
 	// OnEmptied is called after a stream replica has been emptied for a resync.

@@ -23,7 +23,8 @@
 //
 // Special cases have their own files: limits that evict different messages on healthy replicas (evictions.go), a
 // Raft log that has forked (fork.go), a group that is being scaled or moved (migration.go), a replica that has just
-// returned (probation.go), the operator's decision (resolve.go), and a catch-up that loses its leader (stranded.go).
+// returned (probation.go), the operator's decision (resolve.go), a catch-up that loses its leader (stranded.go), and a
+// scale-down to one replica (scaledown.go).
 //
 // # Limits
 //
@@ -38,7 +39,8 @@
 //   - A running replica serves until a check finds the difference.
 //   - Two replicas with the same loss serve while the third is down, except in a work queue or an interest stream.
 //   - A replica serves when its probation times out, even if it knows that it has lost messages.
-//   - A scale-down to one replica keeps the stream leader, even if no check has yet found that it lacks messages.
+//   - A scale-down to one replica verifies the stream leader. If another replica takes the lead before the scale-down
+//     ends, that replica stays, although its verification was not awaited.
 //
 // Some differences are found late, or never:
 //

@@ -43,6 +43,7 @@ const (
 	verbLend     verb = "lend"     // send these messages, for a merge of replicas that are all incomplete
 	verbLogMatch verb = "bound"    // to the leader: how far can this follower's log match yours?
 	verbChoose   verb = "choose"   // apply the operator's decision, or ask whether one is needed
+	verbVerify   verb = "verify"   // is your replica fit to become the only one?
 
 	verbEvictions verb = "evictions" // which of these sequences have the stream's limits evicted?
 )
@@ -96,6 +97,10 @@ type response struct {
 	// For verbChoose.
 	AwaitsDecision bool `json:"doubts,omitempty"` // the operator must choose a replica
 	Forked         bool `json:"forked,omitempty"` // the replica's Raft log has forked
+
+	// For verbVerify.
+	Leads      bool   `json:"leads,omitempty"`      // a scale-down would keep this replica
+	Unverified string `json:"unverified,omitempty"` // why the replica has not passed; "" if it has
 
 	MayHaveEvictions bool              `json:"evicts,omitempty"` // verbEvictions may have something to report
 	Evictions        absence.Evictions `json:"evictions,omitzero"`

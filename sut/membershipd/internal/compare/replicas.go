@@ -68,6 +68,8 @@ type replica struct {
 	suspectSeqs seqset.Set // sequences that the next check must read
 	finding     *finding   // nil unless the replica is known to differ
 
+	verification *verification // the latest one for a scale-down, or nil; see scaledown.go
+
 	// The operator's decisions; see resolve.go.
 	chosenByOperator  bool // this replica wins every vote
 	forkOverruled     bool // its log has forked, and another replica was chosen
