@@ -70,7 +70,7 @@ func (s Stream) AuditExcept(ctx context.Context, skip func(Block) bool) (Audited
 	case s.Err != nil && !errors.Is(s.Err, ErrMeta):
 		return out, s.Err
 	}
-	out.Damaged = append(out.Damaged, s.consumerDamage()...)
+	out.Damaged = slices.Concat(out.Damaged, s.consumerDamage(), s.stateDamage())
 	if err := newRecovery(s, time.Now()).auditBlocks(ctx, skip, &out); err != nil {
 		return out, fmt.Errorf("audit %s: %w", s.Target(), err)
 	}

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"path/filepath"
+
+	"github.com/unibus/unibus/sut/internal/mark"
 )
 
 // This file decodes, edits and encodes o.dat, in which nats-server stores a consumer's deliveries and acks. Recovery
@@ -22,6 +24,7 @@ type consumerState struct {
 	baseTime         uint64 // the times of the pending deliveries are relative to this
 	pending          []pendingDelivery
 	redelivered      []redelivery
+	trailingBytes    int // the number of bytes that followed the state in its file
 }
 
 // A sequencePair is a consumer sequence and the corresponding stream sequence.
@@ -73,6 +76,9 @@ func decodeConsumerState(b []byte) (c consumerState, _ error) {
 		if !truncated {
 			c.redelivered = append(c.redelivered, r)
 		}
+	}
+	if !truncated {
+		c.trailingBytes = len(b)
 	}
 	return c, nil
 }
@@ -143,5 +149,5 @@ func (s Stream) editConsumer(name string, edit func(*consumerState)) error {
 		return err
 	}
 	edit(&state)
-	return replaceFile(path, key.seal(state.encode()))
+	return replaceFile(path, key.seal(mark.AppendConsumerSum(state.encode())))
 }

@@ -127,7 +127,8 @@ func (s Stream) rewindConsumers(tail *recovery) error {
 	}
 	consumers, err := s.Consumers()
 	for _, c := range consumers {
-		if c.AckFloor <= last && last < c.Delivered {
+		// An edit would give a damaged state a valid checksum, and so hide the damage from the audit.
+		if c.AckFloor <= last && last < c.Delivered && !s.hasDamagedPlainState(c.Name) {
 			err = errors.Join(err, s.editConsumer(c.Name, func(state *consumerState) { state.rewind(last) }))
 		}
 	}

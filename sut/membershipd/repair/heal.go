@@ -48,7 +48,7 @@ func (g *Guard) heal(ctx context.Context, peers *others, d *storedReplica) (err 
 			return err
 		}
 	}
-	if len(d.quarantine.Lost) == 0 {
+	if len(d.quarantine.Lost)+len(d.quarantine.Consumers) == 0 {
 		return g.settle(d)
 	}
 	g.setHoles(d.target(), nil) // a loss does not count as a repair
@@ -86,7 +86,16 @@ func (g *Guard) dropSuperseded(ctx context.Context, meta store.Stream) error {
 func (g *Guard) aside(d *storedReplica) string { return filepath.Join(g.cfg.DataDir, d.quarantine.dir) }
 
 func (g *Guard) healStream(ctx context.Context, peers *others, d *storedReplica) error {
+	if corrupt := d.CorruptConsumers(); len(corrupt) > 0 {
+		d.quarantine.Consumers = corrupt
+		if err := g.saveQuarantine(d.quarantine); err != nil { // the loss must be known after a crash
+			return err
+		}
+	}
 	if err := d.DropUndecryptable(g.aside(d)); err != nil {
+		return err
+	}
+	if err := d.DropCorruptStates(g.aside(d)); err != nil {
 		return err
 	}
 	replicas := d.Config.Replicas

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/antithesishq/antithesis-sdk-go/assert"
@@ -37,6 +38,8 @@ type quarantine struct {
 	Dropped int `json:"dropped,omitempty"`
 	// VanishedGroup is the name of the stream's Raft group, if all files of the stream were gone. See vanished.go.
 	VanishedGroup string `json:"vanished,omitempty"`
+	// Consumers names the consumers with one replica whose state was damaged.
+	Consumers []string `json:"consumers,omitempty"`
 	// UnconfirmedCreatedAt is when the stream was created, while a deletion may explain the loss. See
 	// [Guard.ConfirmLosses].
 	UnconfirmedCreatedAt time.Time `json:"unconfirmed,omitzero"`
@@ -60,6 +63,19 @@ func (l gap) String() string {
 
 // loss is "" where nothing needs a person.
 func (k quarantine) loss() string {
+	messages := k.messageLoss()
+	if len(k.Consumers) == 0 {
+		return messages
+	}
+	consumers := fmt.Sprintf("the state of these consumers was damaged, and they begin again by their deliver policy: %s",
+		strings.Join(k.Consumers, ", "))
+	if messages != "" {
+		return messages + "; " + consumers
+	}
+	return fmt.Sprintf("%s: %s; see %s", k.What, consumers, k.dir)
+}
+
+func (k quarantine) messageLoss() string {
 	switch {
 	case k.VanishedGroup != "":
 		return fmt.Sprintf("%s: its only replica was gone when this node started, so any messages that it held are lost, "+

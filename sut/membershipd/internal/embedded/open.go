@@ -93,6 +93,9 @@ func (s *Server) installGuards(serverCtx context.Context, workarounds *workaroun
 	if err := s.installOpenHooks(serverCtx, crashed); err != nil {
 		return err
 	}
+	cfg.Events.On(seam.ConsumerLeads, func(e seam.Event) {
+		seam.ChecksumConsumer(s.NATS, e.Account, e.Stream, e.Consumer)
+	})
 	// The order matters: group commit must see a new consumer before CallGuard saves the consumer's start position.
 	s.groupCommit = groupcommit.New(s.NATS, cfg.Events, workarounds,
 		func(err error) { cfg.Fail(fmt.Errorf("%w: %w", ErrFailed, err)) })

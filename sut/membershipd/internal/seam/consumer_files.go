@@ -65,7 +65,7 @@ func (f *ConsumerFiles) installHook(c *consumerFileStore) {
 	switch aead := stateCipher.of(c); (*aead).(type) {
 	case syncingCipher: // wrapped already
 	case nil: // the store is not encrypted
-		*aead = syncingCipher{AEAD: noCipher{}, files: f, store: c}
+		*aead = syncingCipher{AEAD: checksumCipher{}, files: f, store: c}
 	default:
 		*aead = syncingCipher{AEAD: *aead, files: f, store: c}
 	}
@@ -91,11 +91,3 @@ func (c syncingCipher) Seal(dst, nonce, plain, extra []byte) []byte {
 	}
 	return c.AEAD.Seal(dst, nonce, plain, extra)
 }
-
-// noCipher is the cipher for an unencrypted store. It leaves the data unchanged.
-type noCipher struct{}
-
-func (noCipher) NonceSize() int                               { return 0 }
-func (noCipher) Overhead() int                                { return 0 }
-func (noCipher) Seal(dst, _, plain, _ []byte) []byte          { return append(dst, plain...) }
-func (noCipher) Open(dst, _, plain, _ []byte) ([]byte, error) { return append(dst, plain...), nil }
